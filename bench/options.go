@@ -27,7 +27,7 @@ func parse(args []string) (options, error) {
 	var o options
 	var sizes, names string
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
-	f.StringVar(&o.etcd, "etcd", "3.7.3", "release of the servers, one that etcdtest knows")
+	f.StringVar(&o.etcd, "etcd", "3.7.4", "release of the servers, one that etcdtest knows")
 	f.BoolVar(&o.short, "short", false, "the main scenarios with few rounds: five minutes on two idle cores")
 	f.IntVar(&o.runs, "runs", 0, "rounds of each scenario; 0: what suits it")
 	f.StringVar(&sizes, "sizes", "", "MiB of data to join with, such as 64,512 (default 64, and in a full run 512 and 2048)")

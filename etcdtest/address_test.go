@@ -123,7 +123,7 @@ func TestSchemesAreEachServersOwn(t *testing.T) {
 
 func TestPlainVotersAndAJoinerOfTLS(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.35"))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.37"))
 	assert.Nil(t, cluster.PeerTLS())
 	node := cluster.NewServer("node-2", etcdtest.WithTLS())
 	joins(t, cluster, node) // it dials the voter, which cannot dial it

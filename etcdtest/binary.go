@@ -31,7 +31,12 @@ var templates embed.FS
 // machine that is busy with other things.
 const buildWithin = 20 * time.Minute
 
-// Versions are the etcd releases [Binary] and [WithVersion] know, oldest first.
+// superseded lists the releases that a later patch has replaced in [Versions]. Their
+// templates are kept because tests in other modules name them.
+var superseded = []string{"3.5.35", "3.6.16"}
+
+// Versions returns the etcd releases that this package is tested with, oldest first.
+// [Binary] and [WithVersion] accept these, and every release that was listed earlier.
 func Versions() []string {
 	dirs, err := templates.ReadDir("servers")
 	if err != nil {
@@ -39,7 +44,9 @@ func Versions() []string {
 	}
 	var versions []string
 	for _, d := range dirs {
-		versions = append(versions, d.Name())
+		if !slices.Contains(superseded, d.Name()) {
+			versions = append(versions, d.Name())
+		}
 	}
 	slices.SortFunc(versions, compareVersions)
 	return versions
@@ -49,7 +56,7 @@ func Versions() []string {
 // machine builds it with the go command, which may take a minute and asks the
 // module proxy, for Go 1.26 too unless GOTOOLCHAIN is local; every later one, of
 // any process, finds it in the user's cache directory, under etcdjoin/servers. It
-// fails the test if the release is not among [Versions] or the build fails.
+// fails the test if the release is unknown (see [Versions]) or the build fails.
 func Binary(tb testing.TB, version string) string {
 	tb.Helper()
 	bin, err := build(tb.Context(), version)

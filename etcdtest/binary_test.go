@@ -16,7 +16,7 @@ var reports = map[string]string{"3.8.0-alpha.0": "3.7.0-beta.0"}
 
 // everyRun are the releases of a plain run, embedded among them: each further one
 // costs a fresh machine most of a minute.
-var everyRun = []string{"", "3.5.35", process}
+var everyRun = []string{"", "3.5.37", process}
 
 // needs skips a test of servers that a plain run does not build.
 func needs(t *testing.T, version string) {

@@ -20,7 +20,7 @@ import (
 )
 
 // process is the version for tests of processes; the embedded one's own.
-const process = "3.7.3"
+const process = "3.7.4"
 
 func TestAFreshClusterTakesWrites(t *testing.T) {
 	t.Parallel()
@@ -167,7 +167,7 @@ func TestWrongArgumentsAreRefused(t *testing.T) {
 func TestAVoterThatGivesUpIsWhyAClusterDoesNotServe(t *testing.T) {
 	t.Parallel()
 	said := fatal(func(tb testing.TB) {
-		etcdtest.Start(tb, 2, etcdtest.WithVersion("3.7.3"), etcdtest.ForVoter(2, etcdtest.WithArgs("--no-such-flag")))
+		etcdtest.Start(tb, 2, etcdtest.WithVersion("3.7.4"), etcdtest.ForVoter(2, etcdtest.WithArgs("--no-such-flag")))
 	})
 	assert.Contains(t, said, "voter-2 does not serve")
 	assert.Contains(t, said, "no-such-flag")
@@ -179,7 +179,7 @@ func TestNoEmbeddedServerReadsWhatItPanicsOn(t *testing.T) {
 	if strings.HasPrefix(version.Version, "3.6.") {
 		t.Skip("the embedded one, of 3.6, reads the log of 3.5")
 	}
-	old := etcdtest.WithVersion("3.5.35")
+	old := etcdtest.WithVersion("3.5.37")
 	cluster := etcdtest.Start(t, 1, old)
 	joiner := cluster.NewServer("joiner", etcdtest.WithVersion(""))
 	assert.ErrorContains(t, joiner.Start(cluster.InitialCluster(joiner)), "use WithVersion")

@@ -13,7 +13,7 @@ import (
 func ExampleServer_Metric() {
 	t := newT() // in a test it is the test's own
 	defer t.end()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	leads, ok := cluster.Servers()[0].Metric("etcd_server_is_leader")
 	fmt.Println(leads, ok)
 	// Output: 1 true
@@ -23,7 +23,7 @@ func ExampleServer_Metric() {
 func ExampleServer_WaitLog() {
 	t := newT() // in a test it is the test's own
 	defer t.end()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	node := cluster.NewServer("node-2") // nobody has added it
 	if err := node.Start(cluster.InitialCluster(node) + "," + node.Name + "=" + node.PeerURL); err != nil {
 		fmt.Println(err)
@@ -40,7 +40,7 @@ func ExampleServer_WaitLog() {
 func ExampleServer_CopyData() {
 	t := newT() // in a test it is the test's own
 	defer t.end()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	voter := cluster.Servers()[0]
 	voter.Stop()
 	clone := cluster.NewServer(voter.Name)
@@ -61,7 +61,7 @@ func ExampleServer_CopyData() {
 func ExampleCluster_IssuePeer() {
 	t := newT() // in a test it is the test's own
 	defer t.end()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithTLS(), etcdtest.WithVersion("3.7.3"))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithTLS(), etcdtest.WithVersion("3.7.4"))
 	early := cluster.IssuePeer(func(leaf *x509.Certificate) { leaf.NotBefore = time.Now().Add(time.Hour) })
 	node := cluster.NewServer("node-2")
 	cluster.AddLearner(node)
@@ -78,7 +78,7 @@ func ExampleCluster_IssuePeer() {
 func ExampleProgram() {
 	t := newT() // in a test it is the test's own
 	defer t.end()
-	bin := etcdtest.Program(t, "3.7.3", `package main
+	bin := etcdtest.Program(t, "3.7.4", `package main
 
 import (
 	"fmt"

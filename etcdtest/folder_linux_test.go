@@ -20,13 +20,13 @@ func TestServersHaveRoomWhereTmpIsSmall(t *testing.T) {
 		if err := syscall.Mount("tmpfs", "/tmp", "tmpfs", 0, "size=100m"); err != nil { // etcd's log does not fit
 			t.Skip(err)
 		}
-		assert.True(t, strings.HasPrefix(Start(t, 1, WithVersion("3.7.3")).Servers()[0].Dir, "/var/tmp/"))
+		assert.True(t, strings.HasPrefix(Start(t, 1, WithVersion("3.7.4")).Servers()[0].Dir, "/var/tmp/"))
 		return
 	}
 	if err := syscall.Access("/var/tmp", 2); err != nil || free("/var/tmp") < 1<<30 {
 		t.Skipf("/var/tmp has no room: %v", err)
 	}
-	if bin := Binary(t, "3.7.3"); strings.HasPrefix(bin, "/tmp/") { // and would be hidden
+	if bin := Binary(t, "3.7.4"); strings.HasPrefix(bin, "/tmp/") { // and would be hidden
 		t.Skipf("the servers are in /tmp themselves: %s", bin)
 	}
 	child := exec.Command(os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")

@@ -32,9 +32,9 @@ func TestVersionsAreOrdered(t *testing.T) {
 		want int
 	}{
 		{"3.5.9", "3.5.10", -1},
-		{"3.6.0", "3.5.35", 1},
+		{"3.6.0", "3.5.37", 1},
 		{"3.8.0-alpha.0", "3.8.0", -1},
-		{"3.8.0-alpha.0", "3.7.3", 1},
+		{"3.8.0-alpha.0", "3.7.4", 1},
 		{"3.8.0-alpha.0", "3.8.0-beta.0", -1},
 		{"3.6.0", "3.6.0", 0},
 	} {
@@ -45,7 +45,7 @@ func TestVersionsAreOrdered(t *testing.T) {
 }
 
 func TestAnUnknownVersionNamesTheKnownOnes(t *testing.T) {
-	for _, version := range []string{"3.6.99", "", "*", "3.6.*", "../servers/3.6.16"} {
+	for _, version := range []string{"3.6.99", "", "*", "3.6.*", "../servers/3.6.17"} {
 		_, err := build(t.Context(), version)
 		require.Error(t, err, version)
 		for _, known := range Versions() {
@@ -56,23 +56,23 @@ func TestAnUnknownVersionNamesTheKnownOnes(t *testing.T) {
 
 func TestWhereServersAreKeptIsSaidWhereTheyCannotBe(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", os.DevNull)
-	_, err := build(t.Context(), "3.7.3")
+	_, err := build(t.Context(), "3.7.4")
 	assert.ErrorContains(t, err, "XDG_CACHE_HOME names")
 }
 
 // An installer's test gives itself a HOME of its own.
 func TestServersAreFoundFromAnotherHome(t *testing.T) {
-	before, err := build(t.Context(), "3.7.3")
+	before, err := build(t.Context(), "3.7.4")
 	require.NoError(t, err)
 	t.Setenv("HOME", t.TempDir())
-	after, err := build(t.Context(), "3.7.3")
+	after, err := build(t.Context(), "3.7.4")
 	require.NoError(t, err)
 	assert.Equal(t, before, after)
 }
 
 func TestAProgramThatDoesNotCompileSaysWhere(t *testing.T) {
-	_, err := recipe{version: "3.7.3", source: "package main\n\nfunc main() { return 1 }\n"}.build(t.Context())
-	require.ErrorContains(t, err, "build program of etcd 3.7.3")
+	_, err := recipe{version: "3.7.4", source: "package main\n\nfunc main() { return 1 }\n"}.build(t.Context())
+	require.ErrorContains(t, err, "build program of etcd 3.7.4")
 	assert.ErrorContains(t, err, "main.go:3")
 }
 
@@ -87,7 +87,7 @@ func TestManyBuildersBuildOnceAndLeaveNothingElse(t *testing.T) {
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	small := recipe{version: "3.7.3", source: "package main\n\nfunc main() { println(\"built\") }\n"} // a server takes longer
+	small := recipe{version: "3.7.4", source: "package main\n\nfunc main() { println(\"built\") }\n"} // a server takes longer
 	_, err = small.build(ended)
 	require.ErrorIs(t, err, context.Canceled)
 
@@ -252,7 +252,7 @@ func TestSettingsThatCannotHoldAreRefused(t *testing.T) {
 		"a host that is a name":            {WithHost("node-1.example")},
 		"a host with brackets":             {WithHost("[::1]")},
 		"a host without a certificate":     {WithTLS(), WithHost("127.0.1.1")},
-		"configuration for a process":      {WithVersion("3.7.3"), WithConfig(nil)},
+		"configuration for a process":      {WithVersion("3.7.4"), WithConfig(nil)},
 		"configuration by nobody":          {WithConfig(nil)},
 		"a quota in MiB":                   {WithQuota(64)},
 		"no option":                        {nil},
@@ -265,12 +265,12 @@ func TestSettingsThatCannotHoldAreRefused(t *testing.T) {
 		assert.ErrorContains(t, settings{server: defaults(), voters: map[int][]ServerOption{nobody: nil}}.check(1), "ForVoter")
 	}
 	process := defaults()
-	process.version, process.args, process.fsync = "3.6.16", []string{"--max-learners=2"}, true
+	process.version, process.args, process.fsync = "3.6.17", []string{"--max-learners=2"}, true
 	same, err := process.with([]ServerOption{WithArgs("--more")})
 	require.NoError(t, err)
 	assert.Equal(t, []string{"--max-learners=2", "--more"}, same.args)
 	assert.True(t, same.fsync)
-	other, err := process.with([]ServerOption{WithVersion("3.5.35")})
+	other, err := process.with([]ServerOption{WithVersion("3.5.37")})
 	require.NoError(t, err)
 	assert.Empty(t, other.args, "another version may not know the flag")
 	_, err = process.with([]ServerOption{WithConfig(nil)})
@@ -278,7 +278,7 @@ func TestSettingsThatCannotHoldAreRefused(t *testing.T) {
 }
 
 func TestServersGetNoProxyOfTheTestsEnvironment(t *testing.T) {
-	Binary(t, "3.7.3") // a fresh machine fetches and builds it, by the proxies that it really has
+	Binary(t, "3.7.4") // a fresh machine fetches and builds it, by the proxies that it really has
 	for _, name := range []string{"HTTP_PROXY", "https_proxy", "NO_PROXY", "ALL_PROXY", "ETCD_NAME"} {
 		t.Setenv(name, "of-the-test")
 	}
@@ -289,7 +289,7 @@ func TestServersGetNoProxyOfTheTestsEnvironment(t *testing.T) {
 	assert.Contains(t, env, "PROXY_OF_ANOTHER_KIND=kept")
 	assert.Regexp(t, `(?s)^GOMAXPROCS=1\n.*GOMAXPROCS=3`, env, "of two the last counts")
 
-	s := Start(t, 1, WithVersion("3.7.3"), WithEnv("HTTP_PROXY=http://127.0.0.1:1", "X=1")).Servers()[0]
+	s := Start(t, 1, WithVersion("3.7.4"), WithEnv("HTTP_PROXY=http://127.0.0.1:1", "X=1")).Servers()[0]
 	assert.Equal(t, []string{"HTTP_PROXY=http://127.0.0.1:1", "X=1"}, s.run.(*process).cmd.Env[len(s.run.(*process).cmd.Env)-2:])
 }
 
@@ -298,7 +298,7 @@ func TestNoProcessOutlivesItsTest(t *testing.T) {
 	var servers []*Server
 	var c *Cluster
 	started := t.Run("a test", func(t *testing.T) {
-		c = Start(t, 1, WithVersion("3.7.3"))
+		c = Start(t, 1, WithVersion("3.7.4"))
 		joiner := c.NewServer("joiner")
 		c.AddLearner(joiner)
 		require.NoError(t, joiner.Start(c.InitialCluster(joiner)))
@@ -323,12 +323,12 @@ const orphanEnv = "ETCDTEST_ORPHAN"
 
 func TestNoProcessOutlivesAKilledTest(t *testing.T) {
 	if os.Getenv(orphanEnv) != "" {
-		s := Start(t, 1, WithVersion("3.7.3")).Servers()[0]
+		s := Start(t, 1, WithVersion("3.7.4")).Servers()[0]
 		fmt.Printf("pid %d\n", s.run.(*process).cmd.Process.Pid)
 		time.Sleep(time.Minute) // killed before
 		return
 	}
-	bin := Binary(t, "3.7.3")
+	bin := Binary(t, "3.7.4")
 	parent := exec.Command(os.Args[0], "-test.run=^TestNoProcessOutlivesAKilledTest$")
 	parent.Env = append(os.Environ(), orphanEnv+"=1", "TMPDIR="+t.TempDir())
 	out, err := parent.StdoutPipe()

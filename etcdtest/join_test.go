@@ -75,16 +75,16 @@ func TestAClusterIsUsedAfterItsFirstVoterIsReplaced(t *testing.T) {
 
 func TestAJoinerOfAnotherVersion(t *testing.T) {
 	t.Parallel()
-	needs(t, "3.6.16")
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.35"))
-	s := cluster.NewServer("newer", etcdtest.WithVersion("3.6.16"))
+	needs(t, "3.6.17")
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.37"))
+	s := cluster.NewServer("newer", etcdtest.WithVersion("3.6.17"))
 	id := cluster.AddLearner(s)
 	require.NoError(t, s.Start(cluster.InitialCluster(s)))
 	require.NoError(t, s.WaitServing(t.Context()))
 	cluster.Promote(id)
 	status, err := cluster.ClientFor(s).Status(t.Context(), s.ClientURL)
 	require.NoError(t, err)
-	assert.Equal(t, "3.6.16", status.Version)
+	assert.Equal(t, "3.6.17", status.Version)
 }
 
 // A voter in the list that never started takes the quorum of a cluster of one,

@@ -110,7 +110,7 @@ func TestAWebServerAtAPeerPortThatSpeaksTLS(t *testing.T) {
 // What etcd does with such a server is why anybody wants to have one in a test.
 func TestAVoterEndsByAWebServerThatForbids(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.35", "3.7.3"} {
+	for _, version := range []string{"3.5.37", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithLinks())
@@ -127,7 +127,7 @@ func TestAVoterEndsByAWebServerThatForbids(t *testing.T) {
 
 func TestAMemberBehindALearnersURL(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.35", "3.7.3"} {
+	for _, version := range []string{"3.5.37", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithLinks())
@@ -158,8 +158,8 @@ func body(t *testing.T, url string) string {
 func TestOneDirectionOfOneServerIsCut(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]etcdtest.Option{
-		"3.5.35":     {etcdtest.WithVersion("3.5.35")},
-		"3.7.3, TLS": {etcdtest.WithVersion("3.7.3"), etcdtest.WithTLS()},
+		"3.5.37":     {etcdtest.WithVersion("3.5.37")},
+		"3.7.4, TLS": {etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -181,7 +181,7 @@ func TestOneDirectionOfOneServerIsCut(t *testing.T) {
 
 func TestOneDirectionOfRaftAlone(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.35", "3.7.3"} {
+	for _, version := range []string{"3.5.37", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			cluster, node := joined(t, etcdtest.WithVersion(version))

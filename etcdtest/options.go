@@ -23,7 +23,7 @@ type ServerOption interface {
 }
 
 // WithVersion makes the server a process of this etcd release, such as
-// "3.6.16", built by [Binary] when it is first needed. Without it, or with "",
+// "3.6.17", built by [Binary] when it is first needed. Without it, or with "",
 // servers are embedded in the test process.
 func WithVersion(version string) ServerOption {
 	return serverOption(func(s *serverSettings) { s.version = version })

@@ -14,7 +14,7 @@ import (
 // fail if it cannot be built. The returned function ends what is still being built.
 //
 //	func TestMain(m *testing.M) {
-//		stop := etcdtest.Prepare("3.7.3")
+//		stop := etcdtest.Prepare("3.7.4")
 //		code := m.Run()
 //		stop()
 //		os.Exit(code)

@@ -19,7 +19,7 @@ func (s serverSettings) reads(of serverSettings) error {
 	return nil
 }
 
-// minor is the 6 of "3.6.16"; the major version has always been 3.
+// minor is the 6 of "3.6.17"; the major version has always been 3.
 func minor(version string) int {
 	if n := numbers(version); len(n) > 1 {
 		return n[1]

@@ -60,7 +60,7 @@ type server struct {
 
 // newCluster is a cluster of one, as kubeadm init makes it.
 func newCluster(t *testing.T) *cluster {
-	c := &cluster{t: t, dir: t.TempDir(), etcd: etcdtest.Binary(t, "3.7.3"), api: fake.NewClientset()}
+	c := &cluster{t: t, dir: t.TempDir(), etcd: etcdtest.Binary(t, "3.7.4"), api: fake.NewClientset()}
 	net := fmt.Sprintf("127.%d.%d.", 64+rand.IntN(128), rand.IntN(256))
 	c.ips = []string{net + "1", net + "2", net + "3"}
 	first := c.node()

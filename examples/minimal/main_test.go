@@ -49,7 +49,7 @@ func TestTheProgramInTheReadme(t *testing.T) {
 
 	c := etcdtest.Start(t, 1)
 	s := c.NewServer("cp-2")
-	cmd := exec.CommandContext(t.Context(), bin, "-endpoints", strings.Join(c.Endpoints(), ","), "-etcd", mortal(t, etcdtest.Binary(t, "3.7.3")),
+	cmd := exec.CommandContext(t.Context(), bin, "-endpoints", strings.Join(c.Endpoints(), ","), "-etcd", mortal(t, etcdtest.Binary(t, "3.7.4")),
 		"-name", s.Name, "-peer-url", s.PeerURL, "-client-url", s.ClientURL)
 	var stdout, stderr bytes.Buffer
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &stdout, &stderr

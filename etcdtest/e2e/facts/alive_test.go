@@ -48,7 +48,7 @@ func cast(c *etcdtest.Cluster) (leader, one, other *etcdtest.Server) {
 // of joining in its place removes it, nor takes its address from it.
 func TestAVoterThatNobodyCanDialIsNotDead(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.7.3", "3.5.35", "3.4.13", "3.6.16"} {
+	for _, version := range []string{"3.7.4", "3.5.37", "3.4.13", "3.6.17"} {
 		for how, shut := range map[string]func(*etcdtest.Link){
 			"refused": func(l *etcdtest.Link) { l.Refuse() },
 			"reset":   func(l *etcdtest.Link) { l.Cut() },
@@ -56,7 +56,7 @@ func TestAVoterThatNobodyCanDialIsNotDead(t *testing.T) {
 			t.Run(version+"/"+how, func(t *testing.T) {
 				t.Parallel()
 				kit.Needs(t, version)
-				if version != "3.7.3" || how != "refused" {
+				if version != "3.7.4" || how != "refused" {
 					kit.NotInEveryRun(t)
 				}
 				c := etcdtest.Start(t, 3, etcdtest.WithVersion(version), etcdtest.WithLinks(), kit.Calm)
@@ -95,7 +95,7 @@ func TestAVoterThatNobodyCanDialIsNotDead(t *testing.T) {
 // Stopped, and going on before half a minute is over: it was never dead.
 func TestAVoterThatStoodStillIsNotDead(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	_, victim, _ := cast(c)
 	victim.Pause()
 	time.AfterFunc(12*time.Second, victim.Resume)
@@ -109,7 +109,7 @@ func TestAVoterThatStoodStillIsNotDead(t *testing.T) {
 func TestALeftoverGoesOnlyIfItDoesNotRun(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.35"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.37"))
 	s := c.NewServer("leftover")
 	id := c.AddVoter(s)
 	began := time.Now()

@@ -31,7 +31,7 @@ func TestALearnerThatHasNotAppliedItsDataStallsNobody(t *testing.T) {
 		return w
 	}
 	loaded := func(t *testing.T) *etcdtest.Cluster {
-		c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+		c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 		c.PutSmall(1_000_000)
 		return c
 	}
@@ -67,10 +67,10 @@ func TestAJoinerBySnapshotVotesBeforeItServes(t *testing.T) {
 		load    bool
 		opts    []etcdtest.Option
 	}{
-		"3.6, idle":             {version: "3.6.16"},
-		"3.6, under load, mTLS": {version: "3.6.16", load: true, opts: []etcdtest.Option{etcdtest.WithTLS()}},
-		"3.7, idle, mTLS":       {version: "3.7.3", opts: []etcdtest.Option{etcdtest.WithTLS()}},
-		"3.7, under load":       {version: "3.7.3", load: true},
+		"3.6, idle":             {version: "3.6.17"},
+		"3.6, under load, mTLS": {version: "3.6.17", load: true, opts: []etcdtest.Option{etcdtest.WithTLS()}},
+		"3.7, idle, mTLS":       {version: "3.7.4", opts: []etcdtest.Option{etcdtest.WithTLS()}},
+		"3.7, under load":       {version: "3.7.4", load: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -96,7 +96,7 @@ func TestAJoinerBySnapshotVotesBeforeItServes(t *testing.T) {
 // on an idle cluster that may stay silent for ever.
 func TestTheNudgeFreesASilentPort(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.6.16", "3.7.3"} {
+	for _, version := range []string{"3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.Needs(t, version)
@@ -165,7 +165,7 @@ func TestASnapshotThatStopsIsAStallWithNumbers(t *testing.T) {
 }
 
 func slowLink(t *testing.T) (*etcdtest.Cluster, *etcdtest.Server) {
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"), etcdtest.WithLinks(),
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks(),
 		etcdtest.WithArgs("--snapshot-count=200", "--snapshot-catchup-entries=100")) // the log does not reach back
 	c.PutMiB(8)
 	s := c.NewServer("slow")

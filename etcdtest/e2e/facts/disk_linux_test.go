@@ -19,7 +19,7 @@ import (
 // full disk.
 func TestAJoinerWhoseDiskIsFullIsToldSo(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.35", "3.7.3"} {
+	for _, version := range []string{"3.5.37", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.NotInEveryRun(t)

@@ -53,7 +53,7 @@ func refusedWhole(t *testing.T, client cluster.Client, why error, id cluster.ID,
 // address (rancher/k3k#836, kubespray#13329, etcd#19307): the endpoints are of two.
 func TestEndpointsOfTwoClusters(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.35"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.37"))
 	one, two, split := c.Servers()[0], c.Servers()[1], c.Servers()[2]
 	id := cluster.ID(kit.MemberOf(t, c, split).ID)
 	split.Stop()
@@ -83,7 +83,7 @@ func TestEndpointsOfTwoClusters(t *testing.T) {
 func TestEndpointsOfTwoHistories(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.35"), etcdtest.WithLinks())
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.37"), etcdtest.WithLinks())
 	one, two, three := c.Servers()[0], c.Servers()[1], c.Servers()[2]
 	id := cluster.ID(kit.MemberOf(t, c, three).ID)
 	for _, s := range c.Servers() {
@@ -127,7 +127,7 @@ func TestEndpointsOfTwoHistories(t *testing.T) {
 // A learner refuses the list, and is told of; the others do for all that follows.
 func TestAnEndpointThatIsALearnerHasNoSay(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("learner")
 	id := c.AddLearner(s)
 	require.NoError(t, s.Start(c.InitialCluster(s)))

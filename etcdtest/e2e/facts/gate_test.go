@@ -33,7 +33,7 @@ func whenInSync(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, do func()
 // longer than the learner lives.
 func TestALearnerThatDiesWhileItsVoteIsAnnouncedGetsNone(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("dead")
 	dies := kit.OnEvent(member.Promoting, func(member.Event) { s.Kill() })
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, dies, func(cfg *member.Config) { cfg.StallTimeout = 3 * time.Second })
@@ -56,7 +56,7 @@ func TestALearnerThatDiedAfterItCaughtUpGetsNoVote(t *testing.T) {
 			if tc.voters > 1 {
 				kit.NotInEveryRun(t)
 			}
-			c := etcdtest.Start(t, tc.voters, etcdtest.WithVersion("3.7.3"))
+			c := etcdtest.Start(t, tc.voters, etcdtest.WithVersion("3.7.4"))
 			c.PutIndex(500) // etcd asks for nine tenths of the log: one entry must not decide
 			s := c.NewServer("dead")
 			keep := func(c *member.Config) { c.OnFailure = member.Keep }
@@ -91,7 +91,7 @@ func TestADeadLearnerIsUndoneAsThePolicySays(t *testing.T) {
 			if !stays {
 				kit.NotInEveryRun(t)
 			}
-			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 			s := c.NewServer("dead")
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, whenInSync(t, c, s, s.Kill), func(c *member.Config) { c.OnFailure = policy })
 			require.ErrorIs(t, err, member.ErrNotLive)
@@ -106,7 +106,7 @@ func TestADeadLearnerIsUndoneAsThePolicySays(t *testing.T) {
 
 func TestALearnerCutOffFromItsLeaderGetsItsVoteOnceTheLinkIsBack(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"), etcdtest.WithLinks())
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks())
 	s := c.NewServer("cut")
 	cut := make(chan time.Time, 1)
 	events := &kit.Recorder{}

@@ -161,7 +161,7 @@ func TestAnAddAtALeaderThatStandsStill(t *testing.T) {
 func TestAnAddBehindABacklog(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.3"), etcdtest.WithLinks(), etcdtest.WithArgs("--heartbeat-interval=100", "--election-timeout=5000"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks(), etcdtest.WithArgs("--heartbeat-interval=100", "--election-timeout=5000"))
 	settle(t, c)
 	s, leader := c.NewServer("fourth"), c.Leader()
 	cli := c.ClientFor(leader)

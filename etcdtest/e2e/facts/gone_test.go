@@ -127,7 +127,7 @@ func TestAProofNeedsAUserAndNoRole(t *testing.T) {
 // leave as it is none, and stops nothing. By ID means that ID.
 func TestWhoIsNotThere(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	client := kit.NewClient(c)
 	t.Cleanup(client.Close)
 	before := index(t, c)
@@ -145,7 +145,7 @@ func TestWhoIsNotThere(t *testing.T) {
 // asked to promote the first gives the second no vote.
 func TestPromoteByIDGivesNoVoteToAnotherID(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("second")
 	first := c.AddLearner(s)
 	started := false

@@ -36,18 +36,18 @@ func TestADeadLearnerInWhosePlaceAnotherAnswersGetsNoVote(t *testing.T) {
 		stand   func(*testing.T, *etcdtest.Cluster, *etcdtest.Link)
 		why     error
 	}{
-		"the voter, 3.7": {"3.7.3", func(_ *testing.T, c *etcdtest.Cluster, l *etcdtest.Link) { l.LeadTo(c.Servers()[0].PeerURL) }, cluster.ErrWrongServer},
-		"the voter, 3.5": {"3.5.35", func(_ *testing.T, c *etcdtest.Cluster, l *etcdtest.Link) { l.LeadTo(c.Servers()[0].PeerURL) }, cluster.ErrWrongServer},
-		"the voter's client port": {"3.7.3", func(_ *testing.T, c *etcdtest.Cluster, l *etcdtest.Link) { l.LeadTo(c.Servers()[0].ClientURL) },
+		"the voter, 3.7": {"3.7.4", func(_ *testing.T, c *etcdtest.Cluster, l *etcdtest.Link) { l.LeadTo(c.Servers()[0].PeerURL) }, cluster.ErrWrongServer},
+		"the voter, 3.5": {"3.5.37", func(_ *testing.T, c *etcdtest.Cluster, l *etcdtest.Link) { l.LeadTo(c.Servers()[0].PeerURL) }, cluster.ErrWrongServer},
+		"the voter's client port": {"3.7.4", func(_ *testing.T, c *etcdtest.Cluster, l *etcdtest.Link) { l.LeadTo(c.Servers()[0].ClientURL) },
 			cluster.ErrWrongServer},
-		"another cluster's member": {"3.7.3", func(t *testing.T, _ *etcdtest.Cluster, l *etcdtest.Link) {
-			l.LeadTo(etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3")).Servers()[0].PeerURL)
+		"another cluster's member": {"3.7.4", func(t *testing.T, _ *etcdtest.Cluster, l *etcdtest.Link) {
+			l.LeadTo(etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4")).Servers()[0].PeerURL)
 		}, cluster.ErrWrongCluster},
-		"a web server that says 200":         {"3.7.3", says(200), cluster.ErrWrongServer},
-		"a web server that says 404":         {"3.7.3", says(404), cluster.ErrWrongServer},
-		"a web server with etcd's version":   {"3.7.3", says(200, "X-Server-Version", "3.7.3"), member.ErrNotLive},
-		"a balancer that has nobody behind":  {"3.7.3", says(503), cluster.ErrWrongServer},
-		"something that does not speak HTTP": {"3.7.3", func(_ *testing.T, _ *etcdtest.Cluster, l *etcdtest.Link) { l.Speak("SSH-2.0-OpenSSH_9.6\r\n") }, member.ErrNotLive},
+		"a web server that says 200":         {"3.7.4", says(200), cluster.ErrWrongServer},
+		"a web server that says 404":         {"3.7.4", says(404), cluster.ErrWrongServer},
+		"a web server with etcd's version":   {"3.7.4", says(200, "X-Server-Version", "3.7.4"), member.ErrNotLive},
+		"a balancer that has nobody behind":  {"3.7.4", says(503), cluster.ErrWrongServer},
+		"something that does not speak HTTP": {"3.7.4", func(_ *testing.T, _ *etcdtest.Cluster, l *etcdtest.Link) { l.Speak("SSH-2.0-OpenSSH_9.6\r\n") }, member.ErrNotLive},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -151,7 +151,7 @@ func TestALeaderWithDeadURLsFirst(t *testing.T) {
 	hung1, hung2 := etcdtest.NewLink(t, ""), etcdtest.NewLink(t, "")
 	hung1.Freeze()
 	hung2.Freeze()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	const timeout = 20 * time.Second // longer than anything else takes, on a busy machine too
 	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints()}), cluster.ClientConfig{
 		EndpointTimeout: timeout,

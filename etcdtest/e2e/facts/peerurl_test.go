@@ -71,7 +71,7 @@ func fork(t *testing.T, c *etcdtest.Cluster, of *etcdtest.Server) string {
 
 func TestNobodyIsAddedWhereSomebodyAnswers(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	foreign := etcdtest.Start(t, 1)
 	before := kit.Entries(t, c.Client())
 	voter := c.Servers()[1]
@@ -81,8 +81,8 @@ func TestNobodyIsAddedWhereSomebodyAnswers(t *testing.T) {
 	for name, url := range map[string]string{
 		"200": web(t, 200), "204": web(t, 204), "301": web(t, 301, "Location", voter.PeerURL), "401": web(t, 401), "403": web(t, 403),
 		"404": web(t, 404), "410": web(t, 410), "412": web(t, 412), "500": web(t, 500),
-		"410 that calls itself etcd":  web(t, 410, "X-Server-Version", "3.7.3"),
-		"503 that calls itself etcd":  web(t, 503, "X-Server-Version", "3.7.3"),
+		"410 that calls itself etcd":  web(t, 410, "X-Server-Version", "3.7.4"),
+		"503 that calls itself etcd":  web(t, 503, "X-Server-Version", "3.7.4"),
 		"a version that is none":      web(t, 200, "X-Server-Version", "banana"),
 		"502 that knows a cluster":    web(t, 502, "X-Etcd-Cluster-ID", "cdf818194e3a8c32"),
 		"a certificate is asked for":  asksForCertificates(t),
@@ -128,7 +128,7 @@ func TestNobodyIsAddedWhereSomebodyAnswers(t *testing.T) {
 // the members of a real cluster, one after the other.
 func TestAWebServerAtAnEntryEndsTheMembers(t *testing.T) {
 	t.Parallel()
-	for _, v := range []string{"3.7.3", "3.5.35"} {
+	for _, v := range []string{"3.7.4", "3.5.37"} {
 		t.Run(v, func(t *testing.T) {
 			t.Parallel()
 			kit.NewestAlone(t, v)
@@ -152,7 +152,7 @@ func TestAWebServerAtAnEntryEndsTheMembers(t *testing.T) {
 // peers, and knows nobody new.
 func TestARealServerIsAskedWithoutEffect(t *testing.T) {
 	t.Parallel()
-	for _, v := range []string{"3.4.13", "3.5.16", "3.5.35", "3.6.0", "3.6.16", "3.7.3"} {
+	for _, v := range []string{"3.4.13", "3.5.16", "3.5.37", "3.6.0", "3.6.17", "3.7.4"} {
 		t.Run(v, func(t *testing.T) {
 			t.Parallel()
 			kit.Needs(t, v)
@@ -214,7 +214,7 @@ func TestWrongPeerTLSIsFoundBeforeTheAdd(t *testing.T) {
 // after the other one has refused us: that one is asked again, and the learner does not stall.
 func TestASilentPeerURLDoesNotHoldUpAJoin(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	other := etcdtest.NewLink(t, "")
 	s := c.NewServer("second", etcdtest.WithPeerURLs(func(own string) []string { return []string{own, other.URL()} }))
 	other.LeadTo(s.PeerURL) // for the voter

@@ -29,7 +29,7 @@ func (f far) Write(b []byte) (int, error) {
 // nobody sets it. The error says what it needs, and with that it gets its vote.
 func TestAWayThatIsTooLongForReadWithinIsNamedWithWhatItNeeds(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("far")
 	client := cluster.NewClient(c.Client(), cluster.ClientConfig{Dialer: func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
@@ -60,7 +60,7 @@ func TestAWayThatIsTooLongForReadWithinIsNamedWithWhatItNeeds(t *testing.T) {
 // is between it and the cluster is open. That is said, and nothing of its contact.
 func TestWhereOnlyOurWayToItsPeerPortIsCutThatIsSaid(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("behind")
 	var shut atomic.Bool
 	shut.Store(true)

@@ -45,10 +45,10 @@ func TestAVoterIsProvenByLeading(t *testing.T) {
 // voter from then on, also when all servers were upgraded; raft does not count it.
 func TestALearnerThatWasUpdatedIsNoVoter(t *testing.T) {
 	t.Parallel()
-	for old, next := range map[string]string{"3.5.16": "", "3.6.0": "3.6.16", "3.4.13": ""} {
+	for old, next := range map[string]string{"3.5.16": "", "3.6.0": "3.6.17", "3.4.13": ""} {
 		t.Run(old, func(t *testing.T) {
 			t.Parallel()
-			kit.Needs(t, old, "3.6.16")
+			kit.Needs(t, old, "3.6.17")
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(old))
 			s := c.NewServer("second")
 			updated := false

@@ -39,7 +39,7 @@ func toldOneWay(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, change ..
 func TestAMemberThatTheVotersCannotDial(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	for _, version := range []string{"3.5.35", "3.7.3"} {
+	for _, version := range []string{"3.5.37", "3.7.4"} {
 		t.Run(version+"/log", func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithLinks())

@@ -19,7 +19,7 @@ import (
 // its server, and must not take the time of both for the server's silence.
 func TestAHostThatStoodStillGoesOnWithItsJoin(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("second")
 	var pid int
 	var frozen sync.WaitGroup

@@ -26,7 +26,7 @@ func TestAnotherProcessGoesOnWhereAKilledOneStopped(t *testing.T) {
 			if !slices.Contains([]member.Kind{member.Added, member.Started, member.Promoting}, diesAt) {
 				kit.NotInEveryRun(t)
 			}
-			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 			s := c.NewServer("second")
 			require.ErrorContains(t, runChild(t, c, s, childDiesAt+"="+string(diesAt), func(string) {}), "killed")
 			before := kit.MemberOf(t, c, s)
@@ -50,7 +50,7 @@ func TestAnotherProcessGoesOnWhereAKilledOneStopped(t *testing.T) {
 // vote stays. The join after that succeeds, and nothing is pending then.
 func TestAKilledProcessLeavesWordOfWhatIsItsOwn(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.35", "3.6.16", "3.7.3"} {
+	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		for diesAt, undone := range map[member.Kind]bool{member.Starting: true, member.Promoting: false} {
 			t.Run(version+", killed when "+string(diesAt), func(t *testing.T) {
 				t.Parallel()
@@ -97,7 +97,7 @@ func TestAVoterThatNeverRanIsStartedWhereItsAddStoppedTheCluster(t *testing.T) {
 			return j.Join(kit.Within(t, time.Minute), s.PeerURL)
 		},
 	} {
-		for _, version := range []string{"3.5.35", "3.7.3"} {
+		for _, version := range []string{"3.5.37", "3.7.4"} {
 			t.Run(name+" on "+version, func(t *testing.T) {
 				t.Parallel()
 				kit.NewestAlone(t, version)

@@ -56,7 +56,7 @@ func byStep(step func(context.Context, cluster.Client, cluster.ID, member.Config
 // dead, changes its leader and loses that one too.
 func TestAnotherProcessDoesTheSameByID(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.35", "3.6.16", "3.7.3"} {
+	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.NotInEveryRun(t)
@@ -95,7 +95,7 @@ func TestAnotherProcessDoesTheSameByID(t *testing.T) {
 // one finds by the data alone what is to be stopped and moved aside.
 func TestAnAbortIsFinishedByTheNext(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.35", "3.6.16", "3.7.3"} {
+	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.NotInEveryRun(t)

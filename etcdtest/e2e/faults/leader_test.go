@@ -60,7 +60,7 @@ func removes(ctx context.Context, client cluster.Client, leader cluster.ID) erro
 // server.go). That is told, and is nothing that a remove could spare them.
 func TestTheLeaderIsRemovedUnderLoad(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.35", "3.6.16", "3.7.3"} {
+	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.NotInEveryRun(t)

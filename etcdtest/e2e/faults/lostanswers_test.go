@@ -33,7 +33,7 @@ func TestALostAnswerIsFoundOutByLooking(t *testing.T) {
 			if tc.call == "" {
 				kit.NotInEveryRun(t)
 			}
-			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 			voter := c.Servers()[0]
 			link := etcdtest.NewLink(t, voter.ClientURL)
 			through := link.URL()
@@ -65,7 +65,7 @@ func TestALostAnswerIsFoundOutByLooking(t *testing.T) {
 
 func TestALostAnswerOfARemoveIsFoundOutByLooking(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	voter, s := c.Servers()[0], c.NewServer("second")
 	link := etcdtest.NewLink(t, voter.ClientURL)
 	through := link.URL()

@@ -42,7 +42,7 @@ func idOf(s *etcdtest.Server) cluster.ID { return cluster.ID(s.MemberID()) }
 // place, and one that runs is. Three vote after each.
 func TestReplaces(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.16", "3.5.35", "3.6.16", "3.7.3"} {
+	for _, version := range []string{"3.5.16", "3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.NewestAlone(t, version)
@@ -91,7 +91,7 @@ func follower(c *etcdtest.Cluster, leader *etcdtest.Server) *etcdtest.Server {
 func TestReplacesADeadMember(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	for _, version := range []string{"3.5.16", "3.5.35", "3.6.16", "3.7.3"} {
+	for _, version := range []string{"3.5.16", "3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
@@ -112,7 +112,7 @@ func TestReplacesADeadMember(t *testing.T) {
 // A live member beside a dead one of three: nothing is written.
 func TestReplaceIsRefusedWhereNoOrderIsSafe(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.35", "3.6.16", "3.7.3"} {
+	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.NotInEveryRun(t)
@@ -132,14 +132,14 @@ func TestReplaceIsRefusedWhereNoOrderIsSafe(t *testing.T) {
 // The only voter is replaced, and the replacing process is killed: another one goes on.
 func TestAnotherProcessFinishesAReplacement(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.35", "3.6.16", "3.7.3"} {
+	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		for i, diesAt := range []member.Kind{member.Removing, member.GotVote, member.Added, member.Adding, member.Started, member.Promoting, member.Moving, member.Removed} {
 			t.Run(version+", killed when "+string(diesAt), func(t *testing.T) {
 				t.Parallel()
 				switch {
-				case version != "3.7.3" && i > 3:
-					t.Skip("played on 3.7.3 alone: the releases differ in none of it")
-				case version != "3.7.3" || i > 0:
+				case version != "3.7.4" && i > 3:
+					t.Skip("played on 3.7.4 alone: the releases differ in none of it")
+				case version != "3.7.4" || i > 0:
 					kit.NotInEveryRun(t)
 				}
 				c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
@@ -164,7 +164,7 @@ func TestAnotherProcessFinishesAReplacement(t *testing.T) {
 // Three members of 3.5 are replaced by three of 3.6, one after the other, in load.
 func TestARollingReplacementLosesNoWrite(t *testing.T) {
 	t.Parallel()
-	for from, to := range map[string]string{"3.5.35": "3.6.16", "3.6.16": "3.7.3"} {
+	for from, to := range map[string]string{"3.5.37": "3.6.17", "3.6.17": "3.7.4"} {
 		t.Run(from+" to "+to, func(t *testing.T) {
 			t.Parallel()
 			kit.Needs(t, from, to)

@@ -45,9 +45,9 @@ func TestARootUsersJoinOutlivesItsTokens(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	for name, tc := range map[string]struct{ version, flag string }{
-		"simple tokens, 3.7": {"3.7.3", "--auth-token-ttl=2"},
-		"JWT, 3.7":           {"3.7.3", jwtFlag(t, "2s")},
-		"JWT, 3.5":           {"3.5.35", jwtFlag(t, "2s")},
+		"simple tokens, 3.7": {"3.7.4", "--auth-token-ttl=2"},
+		"JWT, 3.7":           {"3.7.4", jwtFlag(t, "2s")},
+		"JWT, 3.5":           {"3.5.37", jwtFlag(t, "2s")},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -68,7 +68,7 @@ func TestARootUsersJoinOutlivesItsTokens(t *testing.T) {
 func TestACertificatesCommonNameJoins(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.3"), etcdtest.WithTLS(), kit.Calm)
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS(), kit.Calm)
 	kit.EnableAuth(t, c)
 	const name = "etcdtest client" // what the cluster's client certificate says
 	admin := kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints(), TLS: c.ClientTLS(), Username: "root", Password: "secret of root"})
@@ -96,7 +96,7 @@ func TestACertificatesCommonNameJoins(t *testing.T) {
 // out when a connection is made anew: it is asked for again.
 func TestACertificateThatIsRotatedDuringAJoinIsTakenUp(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"), etcdtest.WithTLS())
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
 	const lives = 5 * time.Second // from when it is asked for
 	var ends atomic.Pointer[time.Time]
 	peer := c.PeerTLS()
@@ -131,7 +131,7 @@ func TestACertificateThatIsRotatedDuringAJoinIsTakenUp(t *testing.T) {
 // join that follows has a quorum to ask.
 func TestAfterAPowerCutAClientWithoutAUserStartsOurData(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	kit.EnableAuth(t, c)
 	s := c.Servers()[0]
 	s.Kill()

@@ -28,13 +28,13 @@ import (
 func TestAfterAPowerCutAllHostsComeUpByThemselves(t *testing.T) {
 	t.Parallel()
 	for version, reach := range map[string]func(*testing.T, *etcdtest.Cluster, *etcdtest.Server) cluster.Client{
-		"3.5.35": fromItsHost,
-		"3.7.3":  func(_ *testing.T, c *etcdtest.Cluster, _ *etcdtest.Server) cluster.Client { return kit.NewClient(c) },
+		"3.5.37": fromItsHost,
+		"3.7.4":  func(_ *testing.T, c *etcdtest.Cluster, _ *etcdtest.Server) cluster.Client { return kit.NewClient(c) },
 	} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			options := []etcdtest.Option{etcdtest.WithVersion(version)}
-			if version == "3.5.35" {
+			if version == "3.5.37" {
 				options = append(options, etcdtest.WithClientURLs(func(string) []string { return []string{everyHosts} }))
 			}
 			c := etcdtest.Start(t, 3, options...)
@@ -74,7 +74,7 @@ func TestAfterAPowerCutAllHostsComeUpByThemselves(t *testing.T) {
 // servers are started first, and dial the one whose address is unchanged.
 func TestHostsUnderNewAddressesBringTheQuorumBack(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	kit.TakesWrites(t, c)
 	stays, endpoints := c.Servers()[0], []string{c.Servers()[0].ClientURL}
 	var moved []*etcdtest.Server

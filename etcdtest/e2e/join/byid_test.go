@@ -19,7 +19,7 @@ import (
 )
 
 // byID are the releases on which members are promoted, removed and tended by their IDs.
-var byID = []string{"3.5.35", "3.6.16", "3.7.3"}
+var byID = []string{"3.5.37", "3.6.17", "3.7.4"}
 
 // inTurn plays the newest release in every run, and the others with the switch.
 func inTurn(t *testing.T, play func(*testing.T, string)) {

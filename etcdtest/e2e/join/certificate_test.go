@@ -20,7 +20,7 @@ import (
 // its server says so in the middle of its log, and the join says it, too.
 func TestAJoinerWhosePeerCertificateIsWrongIsToldSo(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"), etcdtest.WithTLS())
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
 	for name, tc := range map[string]struct {
 		spoil      func(*x509.Certificate)
 		says, hint string

@@ -36,7 +36,7 @@ func TestManyJoinersAtOnceNeedNoOrderAndNoSleeps(t *testing.T) {
 	for _, tc := range []struct{ from, to int }{{1, 3}, {1, 5}, {3, 7}} {
 		t.Run(fmt.Sprintf("%d to %d", tc.from, tc.to), func(t *testing.T) {
 			t.Parallel()
-			c := etcdtest.Start(t, tc.from, etcdtest.WithVersion("3.7.3"), kit.Calm)
+			c := etcdtest.Start(t, tc.from, etcdtest.WithVersion("3.7.4"), kit.Calm)
 			w := c.WritersEvery(2, 100*time.Millisecond)
 			var joiners []*etcdtest.Server
 			for i := tc.from; i < tc.to; i++ {
@@ -70,7 +70,7 @@ func TestTwoJoinersOfOneURLMakeOneMember(t *testing.T) {
 
 func TestOfTwoJoinersOfOneNameOneIsRefused(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	servers := []*etcdtest.Server{c.NewServer("same"), c.NewServer("same")}
 	errs := joinAll(t, kit.Within(t, 2*time.Minute), c, servers)
 	if errs[0] != nil {
@@ -108,7 +108,7 @@ func TestAnOperatorInTheMiddleEndsInOneClearState(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 			s := c.NewServer("second")
 			var operator sync.WaitGroup // the vote waits for it
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnEvent(tc.when, func(member.Event) {
@@ -128,7 +128,7 @@ func TestAnOperatorInTheMiddleEndsInOneClearState(t *testing.T) {
 
 func TestALeaderThatDiesBetweenAddAndPromoteStopsNoJoin(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("fourth")
 	r, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s,
 		kit.Hold(2*time.Second), func(c *member.Config) { c.AcceptNoMargin = true },
@@ -143,7 +143,7 @@ func TestALeaderThatDiesBetweenAddAndPromoteStopsNoJoin(t *testing.T) {
 func TestALearnerGetsItsVoteOnceADeadVoterIsBack(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("fourth")
 	dead := c.Servers()[2]
 	var back time.Time

@@ -69,7 +69,7 @@ func TestAPeerPortThatRefusesUsIsNotTakenForAServerThatDoesNotRun(t *testing.T) 
 
 func TestWithAuthOnOnlyRootJoins(t *testing.T) {
 	t.Parallel()
-	flags, index := kit.BySnapshot("3.7.3")
+	flags, index := kit.BySnapshot("3.7.4")
 	c := etcdtest.Start(t, 1, kit.Outside, flags)
 	c.PutIndex(index) // the joiner takes a snapshot, so that it has no token issued before
 	kit.EnableAuth(t, c)
@@ -154,7 +154,7 @@ func TestUnreachableEndpointsAreAnErrorOfTheirOwn(t *testing.T) {
 
 func TestWithoutAQuorumNothingIsWritten(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	c.Servers()[1].Kill()
 	unhealthy(t, c, c.Servers()[1])
 	c.Servers()[2].Kill()

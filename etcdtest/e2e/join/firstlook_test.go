@@ -18,7 +18,7 @@ import (
 func TestAFirstLookAtDeadAndHungEndpointsTakesOneTimeout(t *testing.T) {
 	t.Parallel()
 	const timeout = 6 * time.Second // a busy machine answers late too
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	leader := c.Leader()
 	var live, stopped string
 	for _, s := range c.Servers() {

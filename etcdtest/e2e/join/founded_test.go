@@ -54,7 +54,7 @@ func TestAClusterFoundedAMomentAgoIsWaitedFor(t *testing.T) {
 		}},
 	} {
 		for _, v := range kit.Played(t) {
-			if name != "as it is" && v != "3.7.3" { // the host is no matter of the release
+			if name != "as it is" && v != "3.7.4" { // the host is no matter of the release
 				continue
 			}
 			t.Run(name+"/"+v, func(t *testing.T) {
@@ -136,7 +136,7 @@ func waitsItself(_, joiner *etcdtest.Server) func(*member.Config) {
 func TestALearnerThatIsBehindIsNotAskedForTheList(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"), etcdtest.WithLinks(), etcdtest.WithArgs("--max-learners=2"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks(), etcdtest.WithArgs("--max-learners=2"))
 	c.PutMiB(12)
 	slow := c.NewServer("slow")
 	for slow.PeerURL > c.Servers()[0].PeerURL { // it is to be asked first

@@ -77,7 +77,7 @@ func TestHalfDoneStatesOnRealServers(t *testing.T) {
 			}},
 		"the data of another cluster is refused": {voters: 1, total: 1, err: member.ErrForeignData,
 			before: func(t *testing.T, w scene) uint64 {
-				other := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+				other := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 				_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), other, w.s)
 				require.NoError(t, err)
 				w.s.Kill()
@@ -89,7 +89,7 @@ func TestHalfDoneStatesOnRealServers(t *testing.T) {
 			if tc.long {
 				kit.NotInEveryRun(t)
 			}
-			c := etcdtest.Start(t, tc.voters, etcdtest.WithVersion("3.7.3"))
+			c := etcdtest.Start(t, tc.voters, etcdtest.WithVersion("3.7.4"))
 			w := scene{c, c.NewServer("ours")}
 			gone := tc.before(t, w)
 			time.Sleep(1100 * time.Millisecond) // an ID is a hash of the second too
@@ -130,7 +130,7 @@ func removedWithData(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, id u
 // members on the peer port looks right for ever.
 func TestALearnerThatPanicsOverItsLostLogIsReplaced(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("ours")
 	old := wipedLearner(t, c, s)
 	// Nobody looks into the directory: only the process tells.
@@ -150,7 +150,7 @@ func TestALearnerThatPanicsOverItsLostLogIsReplaced(t *testing.T) {
 func TestADeadMemberOfOurNameIsReplacedWhereThatIsAllowed(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	old, s := c.Servers()[2], c.NewServer("voter-3")
 	require.Equal(t, old.Name, s.Name)
 	replace := func(cfg *member.Config) { cfg.SameName = member.ReplaceIfDead }
@@ -169,7 +169,7 @@ func TestADeadMemberOfOurNameIsReplacedWhereThatIsAllowed(t *testing.T) {
 func TestAMemberWhoseAddressChangedKeepsItsData(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("ours")
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
 	require.NoError(t, err)

@@ -30,7 +30,7 @@ func TestNoVerbLeavesAnythingBehind(t *testing.T) {
 	if !alone(t) {
 		return
 	}
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	second, third, dead := c.NewServer("second"), c.NewServer("third"), c.NewServer("dead")
 	kit.TakesWrites(t, c) // the test's own client is connected
 	others, files := goleak.IgnoreCurrent(), openFiles(t)

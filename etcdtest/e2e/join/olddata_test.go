@@ -24,7 +24,7 @@ import (
 func TestWhatOldDataComesTo(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	for _, version := range []string{"3.4.13", "3.5.35", "3.6.16", "3.7.3", "3.8.0-alpha.0"} {
+	for _, version := range []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4", "3.8.0-alpha.0"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))

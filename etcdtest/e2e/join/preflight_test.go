@@ -20,15 +20,15 @@ import (
 
 func TestVersionsThatDoNotGoTogetherAreRefusedBeforeAnyWrite(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.35"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.37"))
 	for name, tc := range map[string]struct {
 		joiner string
 		err    error
 	}{
 		"older than the cluster":             {"3.4.13", member.ErrSkew},
-		"two minor versions above":           {"3.7.3", member.ErrSkew},
-		"the same":                           {"3.5.35", nil},
-		"one above, where the members allow": {"3.6.16", nil},
+		"two minor versions above":           {"3.7.4", member.ErrSkew},
+		"the same":                           {"3.5.37", nil},
+		"one above, where the members allow": {"3.6.17", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := planOf(t, c, tc.joiner)
@@ -44,8 +44,8 @@ func TestAHazardIsRefusedUnlessItIsNamed(t *testing.T) {
 	t.Parallel()
 	kit.Needs(t, "3.5.16") // its members are not where 3.6 looks for them
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.16"))
-	require.ErrorIs(t, planOf(t, c, "3.6.16").Why, member.ErrHazard)
-	p := planOf(t, c, "3.6.16", "unsaved-members-into-3.6")
+	require.ErrorIs(t, planOf(t, c, "3.6.17").Why, member.ErrHazard)
+	p := planOf(t, c, "3.6.17", "unsaved-members-into-3.6")
 	assert.Equal(t, member.DoAddLearner, p.Do)
 	assert.NotEmpty(t, p.Hazards)
 }
@@ -62,7 +62,7 @@ func planOf(t *testing.T, c *etcdtest.Cluster, joiner string, accepted ...string
 
 func TestNobodyJoinsDuringADowngrade(t *testing.T) {
 	t.Parallel()
-	for from, to := range map[string]string{"3.5.35": "3.4.0", "3.6.16": "3.5.0", "3.7.3": "3.6.0"} {
+	for from, to := range map[string]string{"3.5.37": "3.4.0", "3.6.17": "3.5.0", "3.7.4": "3.6.0"} {
 		t.Run(from, func(t *testing.T) {
 			t.Parallel()
 			kit.Needs(t, from)
@@ -93,7 +93,7 @@ func TestNobodyJoinsDuringADowngrade(t *testing.T) {
 func TestVotersWhoseListsDifferAreFoundOut(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"), kit.Calm)
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), kit.Calm)
 	second := c.NewServer("second", etcdtest.WithArgs("--max-learners=2"))
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, second)
 	require.NoError(t, err)
@@ -114,7 +114,7 @@ func TestVotersWhoseListsDifferAreFoundOut(t *testing.T) {
 func TestAHolderOfTheSlotIsEvictedOnlyWithProof(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	holder, s := c.NewServer("holder"), c.NewServer("second")
 	id := cluster.ID(c.AddLearner(holder))
 	cfg := kit.Config(t, s)

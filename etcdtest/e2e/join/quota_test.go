@@ -141,7 +141,7 @@ func TestASmallerQuotaIsFoundOutBehindWhateverHidesIt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			kit.NotInEveryRun(t)
-			c := etcdtest.Start(t, tc.voters, append(tc.options, etcdtest.WithVersion("3.7.3"))...)
+			c := etcdtest.Start(t, tc.voters, append(tc.options, etcdtest.WithVersion("3.7.4"))...)
 			tc.prepare(t, c)
 			through := c.Client()
 			if tc.through != nil {
@@ -194,7 +194,7 @@ func alarmed(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) cluster.ID {
 func TestAnAlarmIsDisarmedByTheNextRemoveToo(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	c.PutMiB(moreMiB)
 	id, client := alarmed(t, c, cramped(c, "cramped")), kit.NewClient(c)
 	_, err := member.RemoveStep(t.Context(), client, id, member.Config{}, member.Memory{})
@@ -207,7 +207,7 @@ func TestAnAlarmIsDisarmedByTheNextRemoveToo(t *testing.T) {
 func TestTheGuardOfACorruptClusterStays(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.35"), kit.Calm)
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.37"), kit.Calm)
 	leaver := c.Servers()[0]
 	if leaver == c.Leader() {
 		leaver = c.Servers()[1]

@@ -15,7 +15,7 @@ import (
 
 // minors are a release of each minor version, the last one of its own where there is a
 // choice.
-var minors = []string{"3.4.13", "3.5.35", "3.6.16", "3.7.3", "3.8.0-alpha.0"}
+var minors = []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4", "3.8.0-alpha.0"}
 
 // Each release joins a cluster of each other: it votes in the end and goes on running, or
 // is refused before anything is written. Nothing is left behind that crashes again and

@@ -103,7 +103,7 @@ func TestTheFeatureGatePicksTheWayAtEachStage(t *testing.T) {
 func TestOfThreeVotersOfOneClientURLTheDeadOneIsNotTakenForAlive(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	one := c.Servers()[0].ClientURL
 	for _, s := range c.Servers()[1:] {
 		s.Stop()

@@ -10,10 +10,10 @@ var Releases = []Release{
 	{Name: "3.4.13"},
 	{Name: "3.5.0"},
 	{Name: "3.5.16"},
-	{Name: "3.5.35"},
+	{Name: "3.5.37"},
 	{Name: "3.6.0"},
-	{Name: "3.6.16"},
-	{Name: "3.7.3"},
+	{Name: "3.6.17"},
+	{Name: "3.7.4"},
 	{Name: "3.8.0-alpha.0", says: "3.7.0-beta.0"},
 }
 
@@ -45,4 +45,4 @@ func BySnapshot(release string) (flags etcdtest.ServerOption, index uint64) {
 
 // Outside makes a server a process: one that is asked for its Status while it is
 // removed panics (etcd PR #22205), and would take the tests with it.
-var Outside = etcdtest.WithVersion("3.7.3")
+var Outside = etcdtest.WithVersion("3.7.4")

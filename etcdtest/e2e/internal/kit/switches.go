@@ -20,7 +20,7 @@ const Faults = "ETCDJOIN_FAULTS"
 
 // EveryRun are the releases of a plain run: the newest, and the last that names
 // things the old way. Each further one costs a fresh machine most of a minute.
-var EveryRun = []string{"3.5.35", "3.7.3"}
+var EveryRun = []string{"3.5.37", "3.7.4"}
 
 // All reports whether the run plays everything.
 func All() bool { return os.Getenv(AllVersions) == "1" }
@@ -29,7 +29,7 @@ func All() bool { return os.Getenv(AllVersions) == "1" }
 func Plays(version string) bool { return All() || slices.Contains(EveryRun, version) }
 
 // eachOf are the releases whose servers were asked for the facts that all rests on.
-var eachOf = []string{"3.4.13", "3.5.16", "3.5.35", "3.6.0", "3.6.16", "3.7.3"}
+var eachOf = []string{"3.4.13", "3.5.16", "3.5.37", "3.6.0", "3.6.17", "3.7.4"}
 
 // Played are the releases that a fact is shown on: two in a plain run.
 func Played(t *testing.T) []string {
