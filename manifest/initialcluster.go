@@ -1,12 +1,14 @@
 package manifest
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/internal/initialcluster"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // InitialCluster is a value of --initial-cluster, each name once. Its String
@@ -41,6 +43,18 @@ func ownEntry(cluster InitialCluster, name string, urls []string) string {
 		return mergedEntry(cluster[i], urls)
 	}
 	return ""
+}
+
+// initialClusterForRestart returns the initial cluster for a member that has its data. It keeps
+// the value in the file, to avoid a restart, unless the member's name or peer URLs have changed.
+func initialClusterForRestart(inFile string, start member.StartSpec) string {
+	if inFile == "" {
+		return start.InitialCluster
+	}
+	if old, err := ParseInitialCluster(inFile); err != nil || ownEntry(old, start.Name, start.PeerURLs) == "" {
+		return inFile // a value that does not parse can be a reference to a variable
+	}
+	return cmp.Or(start.InitialCluster, InitialCluster{{Name: start.Name, PeerURLs: start.PeerURLs}}.String())
 }
 
 // mergedEntry words what is wrong with our own entry.

@@ -45,8 +45,8 @@ func (s Spec) settled(ctx context.Context, form Form, path string, start member.
 	if err != nil {
 		return start
 	}
-	if reading, err := Read(form, path, old); err == nil && reading.Spec.InitialCluster != "" {
-		start.InitialCluster = reading.Spec.InitialCluster
+	if reading, err := Read(form, path, old); err == nil {
+		start.InitialCluster = initialClusterForRestart(reading.Spec.InitialCluster, start)
 	}
 	return start
 }

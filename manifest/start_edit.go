@@ -21,7 +21,8 @@ import (
 // be nil, since the kubelet watches the file. [SystemdRun] is one for a unit that is
 // there.
 //
-// Once the member has its data, the initial cluster of the file stays. A config
+// Once the member has its data, the initial cluster of the file is kept, unless the
+// member's name or peer URLs have changed. A config
 // file or an environment file gets a comment in its first line with the member's
 // ID, so that another member's file is another file; a config file in JSON has no
 // place for it.
@@ -105,8 +106,8 @@ func editedFor(ctx context.Context, form Form, path string, start member.StartSp
 	if err != nil {
 		return nil, err
 	}
-	if info.Kind == cluster.DataMember && info.MemberID == start.MemberID && reading.Spec.InitialCluster != "" {
-		start.InitialCluster = reading.Spec.InitialCluster
+	if info.Kind == cluster.DataMember && info.MemberID == start.MemberID {
+		start.InitialCluster = initialClusterForRestart(reading.Spec.InitialCluster, start)
 	}
 	edited, err := Edit(form, path, old, Identity(start))
 	if err != nil || form == StaticPod {
