@@ -104,6 +104,7 @@ func FuzzDatabase(f *testing.F) {
 	f.Add(boltFile(f, boltPage{ID: 2, Flags: boltLeafPage, Count: 9}, "alarm"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if used, err := hasBuckets(bytes.NewReader(b)); err != nil {
+			assert.Zero(t, appliedIndexIn(bytes.NewReader(b)))
 			assert.False(t, used)
 		}
 	})

@@ -30,19 +30,7 @@ func listedMembers(path string) []cluster.Member {
 
 // membersIn reads the bucket "members": since 3.3 each is a value of it, as JSON.
 func membersIn(r io.ReaderAt) ([]cluster.Member, error) {
-	meta, err := newestMeta(r)
-	if err != nil {
-		return nil, err
-	}
-	buckets, err := leaves(pageAt(r, meta, meta.Root))
-	if err != nil || len(buckets["members"]) < boltBucketHead {
-		return nil, err
-	}
-	page, err := buckets["members"][boltBucketHead:], error(nil) // a small one is kept in its own value
-	if root := binary.NativeEndian.Uint64(buckets["members"]); root != 0 {
-		page, err = pageAt(r, meta, root)
-	}
-	entries, err := leaves(page, err)
+	entries, err := smallBucket(r, "members")
 	var members []cluster.Member
 	for _, id := range slices.Sorted(maps.Keys(entries)) {
 		var m struct {
@@ -55,6 +43,23 @@ func membersIn(r io.ReaderAt) ([]cluster.Member, error) {
 		members = append(members, cluster.Member{ID: cluster.ID(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, Learner: m.IsLearner})
 	}
 	return members, err
+}
+
+// smallBucket returns the keys and values of a bucket that fits in one page.
+func smallBucket(r io.ReaderAt, name string) (map[string][]byte, error) {
+	meta, err := newestMeta(r)
+	if err != nil {
+		return nil, err
+	}
+	buckets, err := leaves(pageAt(r, meta, meta.Root))
+	if err != nil || len(buckets[name]) < boltBucketHead {
+		return nil, err
+	}
+	page, err := buckets[name][boltBucketHead:], error(nil) // a small one is kept in its own value
+	if root := binary.NativeEndian.Uint64(buckets[name]); root != 0 {
+		page, err = pageAt(r, meta, root)
+	}
+	return leaves(page, err)
 }
 
 const (

@@ -9,21 +9,15 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// places are whose our data is, if that one has another address than we, and who has ours, by
-// what the data itself lists: we have moved, the disks of two hosts were exchanged, or one is
-// a copy. A server that is started on a copy votes in the place of the true one.
-func places(c Case) (held, other cluster.Member) {
+// listedElsewhere returns the member in the data directory if the data lists it with other peer
+// URLs than this host's. That list can be out of date, so it never justifies a refusal.
+func listedElsewhere(c Case) (cluster.Member, bool) {
 	for _, m := range c.Data.Members {
-		switch ours := peerurl.SameSet(m.PeerURLs, c.PeerURLs); {
-		case m.ID == c.Data.MemberID && ours:
-			return cluster.Member{}, cluster.Member{}
-		case m.ID == c.Data.MemberID:
-			held = m
-		case ours:
-			other = m
+		if m.ID == c.Data.MemberID {
+			return m, !peerurl.SameSet(m.PeerURLs, c.PeerURLs)
 		}
 	}
-	return held, other
+	return cluster.Member{}, false
 }
 
 // alone is why nobody answers though our own server was started with its data: it waits for

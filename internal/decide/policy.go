@@ -21,6 +21,8 @@ type Policy struct {
 	ReadWithin     time.Duration
 	StallTimeout   time.Duration
 	ReturnAt       Moment
+
+	ArchiveNewerData bool
 }
 
 // OnFailure is a policy for the entry of a join that failed. No policy removes a voter,
