@@ -1,0 +1,83 @@
+package compat_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+type renderCase struct {
+	spec    manifest.Spec
+	peerURL string
+}
+
+func plainSpec(release string) manifest.Spec {
+	return manifest.Spec{Version: version.MustParse(release), Pod: manifest.Pod{Image: "etcd:" + release}}
+}
+
+func tlsSpec(release string) manifest.Spec {
+	s := plainSpec(release)
+	s.ClientTLS = manifest.TLS{CertFile: "/pki/server.crt", KeyFile: "/pki/server.key", TrustedCAFile: "/pki/ca.crt"}
+	s.PeerTLS = manifest.TLS{CertFile: "/pki/peer.crt", KeyFile: "/pki/peer.key", TrustedCAFile: "/pki/ca.crt"}
+	return s
+}
+
+func renderCases() map[string]renderCase {
+	bare := plainSpec("3.6.16")
+	bare.Bare = true
+	full := tlsSpec("3.6.16")
+	full.DataDir, full.WALDir = "/data/etcd", "/fast/etcd wal"
+	full.ListenPeerURLs, full.ListenClientURLs = []string{"https://0.0.0.0:2380"}, []string{"https://0.0.0.0:2379"}
+	full.MetricsURLs = []string{"http://0.0.0.0:9379"}
+	full.Settings = map[string]string{"quota-backend-bytes": "8589934592", "compact-hash-check-enabled": "true", "initial-cluster-token": `a'b "c"`}
+	full.Unknown, full.Without = map[string]string{"new-flag": "7"}, []string{"snapshot-count"}
+	full.Pod.Limits, full.Pod.Labels = map[string]string{"memory": "8Gi"}, map[string]string{"team": "storage"}
+	full.Pod.Env = []manifest.EnvVar{{Name: "GOGC", Value: "50"}}
+	full.Pod.Volumes = []manifest.Volume{{Name: "localtime", HostPath: "/etc/localtime", Type: "File", ReadOnly: true}}
+	full.Unit = manifest.Unit{Program: "/opt/etcd", EnvironmentFile: "/etc/default/etcd", User: "etcd", Group: "etcd"}
+	cases := map[string]renderCase{
+		"plain": {plainSpec("3.7.3"), "http://10.0.0.2:2380"},
+		"bare":  {bare, "http://10.0.0.2:2380"},
+		"ipv6":  {tlsSpec("3.7.3"), "https://[2001:db8::2]:2380"},
+		"full":  {full, "https://cp-2.example:2380"},
+	}
+	for _, release := range []string{"3.4.13", "3.5.0", "3.5.35", "3.6.16", "3.7.3"} {
+		cases["tls-"+release] = renderCase{tlsSpec(release), "https://10.0.0.2:2380"}
+	}
+	return cases
+}
+
+// render returns the files of all forms, each below a heading.
+func (c renderCase) render(t *testing.T) (all []byte) {
+	spec, err := c.spec.For(member.StartSpec{
+		Name: "cp-2", PeerURLs: []string{c.peerURL}, InitialCluster: "cp-1=http://10.0.0.1:2380,cp-2=" + c.peerURL,
+	})
+	require.NoError(t, err)
+	for _, form := range []manifest.Form{manifest.StaticPod, manifest.ConfigFile, manifest.Environment} {
+		file, err := spec.Render(form)
+		require.NoError(t, err)
+		all = fmt.Appendf(all, "-- %s --\n%s", form, file)
+	}
+	unit, err := spec.UnitFile()
+	require.NoError(t, err)
+	return fmt.Appendf(all, "-- unit --\n%s", unit)
+}
+
+func TestSpecRendersSameBytesAsEarlierVersion(t *testing.T) {
+	for name, c := range renderCases() {
+		t.Run(name, func(t *testing.T) {
+			rendered := c.render(t)
+			forEachVersion(t, "rendered-"+name+".txt", func() []byte { return rendered }, func(t *testing.T, recorded []byte) {
+				assert.Equal(t, string(recorded), string(rendered),
+					"A changed file restarts etcd at the installer's next run. If the change is needed, describe it in the "+
+						"upgrade steps of CHANGELOG.md, delete the recorded file, and record it for the new version.")
+			})
+		})
+	}
+}
