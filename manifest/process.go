@@ -16,6 +16,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
+	stophook "github.com/etcdjoin/etcdjoin/internal/hook"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -81,10 +82,14 @@ func (p *Process) start(ctx context.Context, restart bool, args []string) error 
 
 // Stop ends the child: SIGTERM, then SIGKILL after StopWithin or when ctx ends,
 // whichever is first. It returns when the child is gone; where none runs, at once.
-// A start that is under way is waited for and then stopped.
+// A start that is under way is waited for and then stopped. As a stop hook it does
+// nothing once the library has found that another member replaces the removed one.
 func (p *Process) Stop(ctx context.Context) error {
 	p.change.Lock()
 	defer p.change.Unlock()
+	if stophook.Replaced(ctx) {
+		return nil
+	}
 	if run := p.child.Load(); run.running() {
 		run.stop(ctx, orElse(p.StopWithin, defaultStopWithin))
 	}

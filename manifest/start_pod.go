@@ -23,16 +23,16 @@ func StaticPodStart(path string, spec Spec) func(context.Context, member.StartSp
 		if err != nil {
 			return err
 		}
-		_, err = WriteFile(path, data)
-		return err
+		return service{{path, data, fileMode}}.write(ctx)
 	}
 }
 
 // StaticPodStop is the stop hook that belongs to [StaticPodStart]: it removes
 // the file, and the kubelet stops the pod soon after. It does not wait for that;
-// [DataDir.Archive] does. A file that is missing is no error.
+// [DataDir.Archive] does. A file that is missing is no error. If the library calls
+// the hook, a file that starts another member than the removed one is kept.
 func StaticPodStop(path string) func(context.Context) error {
-	return func(context.Context) error { return atomicfile.Remove(path) }
+	return guardStop(StaticPod, path, func(context.Context) error { return atomicfile.Remove(path) })
 }
 
 // annotated is the pod with one more annotation.

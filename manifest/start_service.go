@@ -40,15 +40,25 @@ func (s service) start(ctx context.Context, run func(ctx context.Context, restar
 	if err != nil {
 		return err
 	}
-	for _, f := range s {
-		if _, err := f.write(); err != nil {
-			return err
-		}
+	if err := s.write(ctx); err != nil {
+		return err
 	}
 	if err := run(ctx, restart); err != nil {
 		return err
 	}
 	return atomicfile.Remove(s.note())
+}
+
+// write writes the files, after any stop hook that is running for them has returned.
+func (s service) write(ctx context.Context) error {
+	return whileLocked(ctx, s[0].path, func() error {
+		for _, f := range s {
+			if _, err := f.write(); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 // noteRestart reports whether a restart is due, and has it on disk if so.

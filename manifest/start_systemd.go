@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -51,14 +52,26 @@ func SystemdStart(unitFile string, spec Spec, run Runner) func(context.Context, 
 
 // SystemdStop is the stop hook that belongs to [SystemdStart]: it stops and
 // disables the unit, and returns when etcd has ended. A unit file that is
-// missing is no error. The files stay.
+// missing is no error. The files stay. If the library calls the hook, a unit that
+// starts another member than the removed one keeps running.
 func SystemdStop(unitFile string, run Runner) func(context.Context) error {
 	return func(ctx context.Context) error {
 		if info, err := atomicfile.Look(unitFile); err != nil || info == nil {
 			return err
 		}
-		return run.systemctl(ctx, [][]string{{"disable", "--now", filepath.Base(unitFile)}})
+		return guardStop(Environment, environmentFileOf(unitFile), func(ctx context.Context) error {
+			return run.systemctl(ctx, [][]string{{"disable", "--now", filepath.Base(unitFile)}})
+		})(ctx)
 	}
+}
+
+// environmentFileOf returns the first environment file of a unit, or "" if it is unknown.
+func environmentFileOf(unitFile string) string {
+	u := unitScan{root: os.DirFS(filepath.Dir(unitFile))}
+	if err := u.take(filepath.Base(unitFile)); err != nil || len(u.envFiles) == 0 {
+		return ""
+	}
+	return strings.TrimPrefix(u.envFiles[0], "-")
 }
 
 func (s Spec) systemdFiles(ctx context.Context, unitFile string, start member.StartSpec) (service, error) {

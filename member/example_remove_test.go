@@ -30,7 +30,7 @@ func ExampleRemove() {
 func ExampleLeave() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380")
 	host := c.Host("https://10.0.0.2:2380")
-	err := member.Leave(context.Background(), c, 2, member.Config{Stop: host.Stop, DataDir: host})
+	err := member.Leave(context.Background(), c, 2, member.Config{StopMember: host.StopMember, DataDir: host})
 	fmt.Println(err, len(c.Members()), host.Running())
 	// Output: <nil> 1 false
 }
@@ -40,7 +40,7 @@ func ExampleLeave() {
 func ExampleEngine_Abort() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
 	host := c.Host("https://10.0.0.4:2380")
-	joiner, err := learner.NewJoiner(c, "cp-4", member.Config{Start: host.Start, Stop: host.Stop, DataDir: host})
+	joiner, err := learner.NewJoiner(c, "cp-4", member.Config{Start: host.Start, StopMember: host.StopMember, DataDir: host})
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -65,7 +65,19 @@ const (
 	CaughtUp = decide.CaughtUp // the learner has all the data, as the gate wants to see it, and stays a learner
 )
 
-// Memory is what a joiner must remember from one Step to the next. It is plain
-// data: an operator may keep it in its own object, or lose it. Without it nothing
-// goes wrong; the clocks begin anew, and the Start hook is called once more.
+// Memory is the state that one Step passes to the next. It is plain data: store it, for
+// example in the status of your object. Losing it once restarts the time limits, and Start
+// may be called once more.
+//
+// If every Step gets a zero Memory, a join still finishes, with these differences:
+//
+//   - Each Step calls Start until the server responds at its peer URL. StepResult.After then
+//     gives the server time to come up: at least 30 s and a tenth of Config.StallTimeout.
+//     For a new member it grows with the age of the entry, up to StallTimeout. If you step
+//     sooner, Start is called sooner.
+//   - No wait ends with an error, and Config.Exited has no effect. If a member that was added
+//     within the last day has not come up after StallTimeout, StepResult.Why is [ErrStalled].
+//   - Checks that span several Steps never finish, such as the proof that a member is dead
+//     or absent. [ReplaceIfDead], [EvictStalled], Config.Rejoin, AbortStep and RemoveStep
+//     can depend on them.
 type Memory = decide.Memory

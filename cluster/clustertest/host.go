@@ -12,7 +12,7 @@ import (
 
 // Host is a machine of the cluster, with a data directory and perhaps a running
 // server; its peer URLs tell it from others. Its methods fit the hooks of
-// [member.Config]: Start, Stop, Exited, and the Host itself is its DataDir.
+// [member.Config]: Start, StopMember or Stop, Exited, and the Host itself is its DataDir.
 type Host struct {
 	c                      *Cluster
 	urls                   []string
@@ -92,11 +92,21 @@ func shares(as, bs []string) bool {
 	})
 }
 
-// Stop fits [member.Config]: it ends the server. The data stays.
+// Stop fits [member.Config]: it stops the server and keeps the data. Called by the library,
+// it acts as [Host.StopMember] for the removed member, as the hooks of package manifest do.
 func (h *Host) Stop(ctx context.Context) error {
+	spec, _ := member.StopTarget(ctx)
+	return h.StopMember(ctx, spec)
+}
+
+// StopMember fits [member.Config]: it stops the server, unless that runs as another member
+// than spec.MemberID. A zero MemberID matches every server.
+func (h *Host) StopMember(ctx context.Context, spec member.StartSpec) error {
 	_, err := do(h.c, ctx, Call{Op: OpStop, ID: h.member()}, func(*record, Fault) asking[none] {
 		return func(*wait) (none, error) {
-			h.end()
+			if spec.MemberID == 0 || h.proc == nil || h.proc.id == spec.MemberID {
+				h.end()
+			}
 			return none{}, nil
 		}
 	})

@@ -25,7 +25,7 @@ const (
 
 // machine is what manifest has for a real host.
 func machine(h *clustertest.Host) member.Config {
-	return member.Config{Start: h.Start, Stop: h.Stop, Exited: h.Exited, DataDir: h}
+	return member.Config{Start: h.Start, StopMember: h.StopMember, Exited: h.Exited, DataDir: h}
 }
 
 // within bounds a call generously; in virtual time that costs nothing.

@@ -26,16 +26,26 @@ type Agent interface {
 	member.DataDir
 }
 
+// A MemberStopper is an Agent that stops its server only if that runs as the given member.
+// Implement it: a delayed request then cannot stop the machine's next member.
+type MemberStopper interface {
+	StopMember(context.Context, member.StartSpec) error
+}
+
 // Add returns when the machine's member votes and serves. After an error what was begun is
 // undone, on the machine too, or the error says what is left.
 func (m Manager) Add(ctx context.Context, name, peerURL string, agent Agent) (member.Result, error) {
 	backup := func(ctx context.Context, _ cluster.Member) error { return m.Backup(ctx) }
-	j, err := learner.NewJoiner(m.Etcd, name, member.Config{
+	config := member.Config{
 		Start: agent.Start, Stop: agent.Stop, Exited: agent.Exited, DataDir: agent,
 		MayAdd: backup, MayRemove: backup,
 		OnFailure: member.Undo,          // nobody comes back to a machine that failed
 		SameName:  member.ReplaceIfDead, // a new machine may have a dead one's name
-	})
+	}
+	if stopper, ok := agent.(MemberStopper); ok {
+		config.StopMember = stopper.StopMember
+	}
+	j, err := learner.NewJoiner(m.Etcd, name, config)
 	if err != nil {
 		return member.Result{}, err
 	}

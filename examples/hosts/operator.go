@@ -17,8 +17,8 @@ type EtcdMember struct {
 	Status        Status
 }
 
-// Status is what the operator keeps in the object. To lose it costs time, nothing else: a pod
-// that nobody remembers to delete is owned by its object, and goes with it.
+// Status is the part of the object that the operator must save after each Reconcile.
+// [member.Memory] describes what happens if it is lost.
 type Status struct {
 	Memory member.Memory
 	Ready  Condition
@@ -36,7 +36,10 @@ type Condition struct {
 // Choose steps where something comes back in any case.
 type Reconciler struct {
 	Etcd cluster.Client
-	Pod  func(EtcdMember) member.Config // has the member's pod made and deleted
+	// Pod returns the hooks for the member's pod. Start labels the pod with the member ID.
+	// StopMember deletes only a pod with that label, because the next leader may already
+	// have created a pod of the same name for another member.
+	Pod func(EtcdMember) member.Config
 }
 
 // Reconcile does at most one thing, and says when to come back; 0: when the object changes.

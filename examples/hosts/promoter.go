@@ -31,7 +31,7 @@ func (s Server) Start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.Host.Start(ctx, start)
+	return s.Host.CallStart(ctx, start)
 }
 
 // Tend gives every learner its vote when it is ready, until ctx ends. It may run on all

@@ -3,6 +3,7 @@ package hosts
 import (
 	"context"
 	"net/http/httptest"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -21,13 +22,22 @@ const enough = 5 * time.Minute
 // that hang most on what etcd itself does are tried on it.
 func oneVoter(t *testing.T, options ...etcdtest.ServerOption) (cluster.Client, *etcdtest.Server, member.Config) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.3"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	client := cluster.NewClient(c.Client(), cluster.ClientConfig{})
 	t.Cleanup(client.Close)
 	s := c.NewServer("second", options...)
+	var started atomic.Uint64
 	return client, s, member.Config{
-		Start: func(_ context.Context, spec member.StartSpec) error { return s.Start(spec.InitialCluster) },
-		Stop:  func(context.Context) error { s.Stop(); return nil },
+		Start: func(_ context.Context, spec member.StartSpec) error {
+			started.Store(uint64(spec.MemberID))
+			return s.Start(spec.InitialCluster)
+		},
+		StopMember: func(_ context.Context, spec member.StartSpec) error {
+			if started.Load() == uint64(spec.MemberID) {
+				s.Stop()
+			}
+			return nil
+		},
 	}
 }
 

@@ -43,7 +43,7 @@ func (p TwoPhases) Prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.Host.Start(ctx, start)
+	return p.Host.CallStart(ctx, start)
 }
 
 // Finish gives the member its vote once it has the data, and returns when it serves.

@@ -82,14 +82,14 @@ func (c *servers) dial(clientURL string) (*clientv3.Client, error) {
 func (c *servers) close() {
 	var wg sync.WaitGroup
 	for _, n := range c.nodes {
-		wg.Go(func() { _ = n.Stop(context.Background()) })
+		wg.Go(func() { n.running().stop() })
 	}
 	wg.Wait()
 	c.logFile.Close()
 }
 
 // A node is the place of one server: its name, its URLs, its directory. Its
-// methods Start, Stop and Exited are the hooks of a join.
+// methods Start, StopMember and Exited are the hooks of a join.
 type node struct {
 	name, peerURL, clientURL string
 	cluster                  *servers
@@ -130,9 +130,13 @@ func (n *node) Start(_ context.Context, spec member.StartSpec) error {
 	return nil
 }
 
-// Stop ends the server and returns when it is gone.
-func (n *node) Stop(context.Context) error {
-	n.running().stop()
+// StopMember stops the server if it runs as the given member, and waits until it has exited.
+func (n *node) StopMember(_ context.Context, spec member.StartSpec) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.id == spec.MemberID {
+		n.server.stop()
+	}
 	return nil
 }
 

@@ -112,11 +112,11 @@ func (d *demo) join(ctx context.Context, n *node) (member.Result, error) {
 	view := d.screen.newView(n, d.cluster.nodes[0])
 	defer view.close()
 	joiner, err := learner.NewJoiner(client, n.name, member.Config{
-		Start:     n.Start,
-		Stop:      n.Stop,
-		Exited:    n.Exited,
-		Observe:   view.observe,
-		OnFailure: member.Undo,
+		Start:      n.Start,
+		StopMember: n.StopMember,
+		Exited:     n.Exited,
+		Observe:    view.observe,
+		OnFailure:  member.Undo,
 	})
 	if err != nil {
 		return member.Result{}, err

@@ -11,9 +11,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Memory is what a Step must know of those before it. It is plain data: an operator
-// keeps it in its own object, over processes and hosts, or loses it. Without it nothing
-// goes wrong; waits begin anew, and the Start hook is called once more.
+// Memory is the state that one Step passes to the next. It is plain data that can move
+// between processes and hosts. The comment of member.Memory describes a Step without it.
 //
 // What an act or an end hangs on is an age, as of the moment At by the wall clock of
 // whoever wrote it. A Step adds the time that has passed, but never less than nothing

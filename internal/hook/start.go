@@ -1,0 +1,74 @@
+package hook
+
+import (
+	"context"
+	"errors"
+	"time"
+)
+
+// ErrTimeout is returned by [Start.Run] if the hook has not returned within its limit.
+var ErrTimeout = errors.New("the hook exceeded its time limit")
+
+// A start hook that is still running is reported after slowAfter, then every slowEvery.
+const (
+	slowAfter = 5 * time.Second
+	slowEvery = 30 * time.Second
+)
+
+// Start calls a hook that leaves a server running. Its functions are optional and run on
+// the goroutine that calls Run.
+type Start struct {
+	Limit time.Duration       // how long Run waits for the hook
+	Slow  func(time.Duration) // reports how long the hook has been running
+	// MayCancel reports whether to cancel the hook's context at the limit, which can kill
+	// the server. Otherwise that context ends with the caller's.
+	MayCancel func() bool
+}
+
+// Run calls f as [Do] does. If Run returns nil, the context of f never ends, so a process
+// that is bound to it outlives ctx. In every other case it ends with ctx at the latest.
+func (s Start) Run(ctx context.Context, f func(context.Context) error) error {
+	detached, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	detach := context.AfterFunc(ctx, func() { cancel(ctx.Err()) })
+	bounded, release := context.WithTimeout(ctx, s.Limit)
+	defer release()
+	done := make(chan error, 1)
+	go func() {
+		done <- Do(bounded, func(context.Context) error { return f(causeAsErr{detached}) })
+	}()
+	err := s.await(done)
+	switch {
+	case err == nil && !detach(): // the cancellation may have killed the server
+		return ctx.Err()
+	case err != nil && ctx.Err() == nil && errors.Is(err, bounded.Err()):
+		if s.MayCancel != nil && s.MayCancel() {
+			detach()
+			cancel(context.DeadlineExceeded)
+		}
+		return ErrTimeout
+	}
+	return err
+}
+
+// await returns the hook's result, and calls Slow until it arrives.
+func (s Start) await(done <-chan error) error {
+	began := time.Now()
+	slow := time.NewTimer(slowAfter)
+	defer slow.Stop()
+	for {
+		select {
+		case err := <-done:
+			return err
+		case <-slow.C:
+			if s.Slow != nil {
+				s.Slow(time.Since(began).Round(time.Second))
+			}
+			slow.Reset(slowEvery)
+		}
+	}
+}
+
+// causeAsErr lets a hook distinguish the caller's deadline from a cancellation.
+type causeAsErr struct{ context.Context }
+
+func (c causeAsErr) Err() error { return context.Cause(c.Context) }

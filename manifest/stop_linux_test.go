@@ -1,0 +1,95 @@
+package manifest
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// leavingID is the member that leaveWith removes.
+const leavingID cluster.ID = 3
+
+func leaveWith(t *testing.T, config member.Config) {
+	t.Helper()
+	fake := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
+	require.NoError(t, member.Leave(t.Context(), fake, leavingID, config))
+}
+
+func startWithID(ctx context.Context, config member.Config, id cluster.ID) error {
+	start := startOf(twoMembers)
+	start.MemberID = id
+	return config.Start(ctx, start)
+}
+
+// stoppableHosts return a config that keeps its file at path, and whether its server runs.
+var stoppableHosts = map[string]func(t *testing.T, path string) (member.Config, func() bool){
+	"static pod": func(t *testing.T, path string) (member.Config, func() bool) {
+		return hookSpec(t).StaticPod(path), func() bool { _, err := os.Stat(path); return err == nil }
+	},
+	"systemd": func(t *testing.T, path string) (member.Config, func() bool) {
+		runs := false
+		run := func(_ context.Context, _ string, args ...string) error { runs = args[0] != "disable"; return nil }
+		return hookSpec(t).Systemd(path+".service", run), func() bool { return runs }
+	},
+}
+
+func TestHostStopsOnlyRemovedMember(t *testing.T) {
+	wrap := func(c *member.Config) {
+		stop := c.Stop
+		c.Stop = func(ctx context.Context) error { return stop(ctx) }
+	}
+	for name, tc := range map[string]struct {
+		started cluster.ID
+		change  func(*member.Config)
+		runs    bool
+	}{
+		"removed member":             {leavingID, func(*member.Config) {}, false},
+		"next member":                {9, func(*member.Config) {}, true},
+		"wrapped for removed member": {leavingID, wrap, false},
+		"wrapped for next member":    {9, wrap, true},
+		"replaced":                   {leavingID, func(c *member.Config) { c.Stop = func(context.Context) error { return nil } }, true},
+		"cleared":                    {leavingID, func(c *member.Config) { c.Stop = nil }, true},
+	} {
+		for kind, host := range stoppableHosts {
+			t.Run(kind+"/"+name, func(t *testing.T) {
+				original, runs := host(t, filepath.Join(t.TempDir(), "etcd.yaml"))
+				config := original
+				tc.change(&config)
+				require.NoError(t, startWithID(t.Context(), config, tc.started))
+				leaveWith(t, config)
+				assert.Equal(t, tc.runs, runs())
+				require.NoError(t, original.Stop(t.Context()))
+				assert.False(t, runs(), "a direct call stops any member")
+			})
+		}
+	}
+}
+
+func TestStartOfNextMemberWaitsForRunningStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		spec, unit := hookSpec(t), filepath.Join(t.TempDir(), "etcd.service")
+		order := make(chan string, 2)
+		next := spec.Systemd(unit, func(context.Context, string, ...string) error { return nil })
+		require.NoError(t, startWithID(t.Context(), next, leavingID))
+		leaveWith(t, spec.Systemd(unit, func(context.Context, string, ...string) error {
+			go func() {
+				assert.NoError(t, startWithID(t.Context(), next, 9))
+				order <- "started"
+			}()
+			time.Sleep(3 * time.Second)
+			order <- "stopped"
+			return nil
+		}))
+		assert.Equal(t, []string{"stopped", "started"}, []string{<-order, <-order})
+	})
+}
