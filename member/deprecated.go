@@ -1,6 +1,8 @@
 package member
 
 import (
+	"cmp"
+	"context"
 	"crypto/tls"
 	"time"
 
@@ -101,4 +103,34 @@ func NewClient(c *clientv3.Client, config ClientConfig) *cluster.EtcdClient {
 // Deprecated: Use [cluster.Foresee].
 func Foresee(s cluster.Snapshot, change cluster.Change, m cluster.Member) cluster.Forecast {
 	return cluster.Foresee(s, change, m)
+}
+
+// applyDeprecated passes the fields that have moved to [cluster.ClientConfig] to the looker.
+// A wrapper around the client would hide the client's optional interfaces.
+func (c Config) applyDeprecated(l *cluster.Looker) {
+	l.Reach.EndpointTimeout = cmp.Or(c.EndpointTimeout, l.Reach.EndpointTimeout)
+	if c.Alive != nil {
+		l.Reach.Alive = c.Alive
+	}
+}
+
+// withSettleAsHook replaces Settle with a wait at the start of the MayPromote hook.
+func (c Config) withSettleAsHook() Config {
+	settle, mayPromote := c.Settle, c.MayPromote
+	if settle == 0 {
+		return c
+	}
+	c.Settle = 0
+	c.MayPromote = func(ctx context.Context, m cluster.Member) error {
+		select {
+		case <-time.After(settle):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		if mayPromote == nil {
+			return nil
+		}
+		return mayPromote(ctx, m)
+	}
+	return c
 }
