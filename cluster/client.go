@@ -13,6 +13,9 @@ import (
 // A write that returns an error may still have been applied. It is sent to a server of
 // the target's cluster, or to nobody: a [*WriteError] says that it was not sent, and a
 // [*WrongServerError] in it whose server answered.
+//
+// A client should also implement [RaftReader] and [V2Reader]. Without them, some hazards
+// of clusters that have run etcd 3.5 are not detected.
 type Client interface {
 	// Reach tells how the members are reached; it asks nobody.
 	Reach() Reach

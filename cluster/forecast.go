@@ -87,6 +87,10 @@ func (f Forecast) String() string {
 // failed, which errs towards refusing. For [ToRemove] and [ToPromote], m is the member concerned.
 func Foresee(s Snapshot, change Change, m Member) Forecast {
 	n, live := len(s.Voters()), len(s.VotersInContact())
+	subject, _ := s.ByID(m.ID)
+	if change == ToRemove && subject.Ghost { // the raft configuration stays as it is
+		n = len(s.where(func(v Seen) bool { return v.Voting() && !v.Ghost }))
+	}
 	f := Forecast{Change: change, Voters: n, VotersAfter: n, Quorum: quorum(n), Live: live, LiveAfter: live, Margin: live - quorum(n)}
 	f.Unseen = f.Margin < 0 && !s.NoQuorum
 	after := live
@@ -94,9 +98,9 @@ func Foresee(s Snapshot, change Change, m Member) Forecast {
 	case ToAddVoter, ToPromote:
 		f.VotersAfter, after = n+1, live+1
 	case ToRemove:
-		if !m.Learner {
+		if !m.Learner && !subject.Ghost {
 			f.VotersAfter = n - 1
-			if seen, ok := s.ByID(m.ID); ok && s.InContact(seen) {
+			if s.InContact(subject) {
 				f.LiveAfter, after = live-1, live-1
 			}
 		}
@@ -151,7 +155,7 @@ func disconnected(s Snapshot, n, live int) (why string, removeFirst bool) {
 
 func removeRefused(s Snapshot, m Member, n, live, started int) string {
 	seen, ok := s.ByID(m.ID)
-	if !ok || seen.Learner {
+	if !ok || seen.Learner || seen.Ghost { // removing a ghost risks no quorum, and the servers' check may be off
 		return ""
 	}
 	if seen.Started() {

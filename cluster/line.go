@@ -24,6 +24,8 @@ type line struct {
 	conn   net.Conn // that the last answer came on
 	name   string   // of it, never given twice
 	proven provenConn
+
+	mayServeV2 bool // the server is etcd 3.5, and this port has not been found free of the v2 API
 }
 
 // provenConn is who has answered on a connection, asked for a member.
@@ -83,6 +85,9 @@ func (l *line) bound(ctx context.Context, t Target, path string, ask func(contex
 			asked = true
 		}
 		if err := who.Err(cmp.Or(t.ClusterID, who.clusterID()), t.ID); err != nil {
+			return exchange{}, who, err
+		}
+		if err := l.checkHarmless(ctx, path); err != nil {
 			return exchange{}, who, err
 		}
 		x, err := l.get(ctx, path, mostBody, nil)

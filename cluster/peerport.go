@@ -89,12 +89,14 @@ func (e *EtcdClient) readPeer(ctx context.Context, url string, t Target) (ReadAn
 	return answer, err
 }
 
+const healthPath = "/health?exclude=NOSPACE"
+
 // readHealth asks the linearizable /health. NOSPACE does not make a member
 // unfit to vote; the servers below 3.4.16 that do not know exclude ignore it.
 func (e *EtcdClient) readHealth(ctx context.Context, way, url string, t Target) (ReadAnswer, error) {
 	l := e.plainLines.take(url)
 	defer e.plainLines.give(l)
-	x, _, err := l.bound(ctx, t, "/health?exclude=NOSPACE", func(ctx context.Context) (Answer, error) { return l.whoMetrics(ctx, t.ID) })
+	x, _, err := l.bound(ctx, t, healthPath, func(ctx context.Context) (Answer, error) { return l.whoMetrics(ctx, t.ID) })
 	switch {
 	case err != nil:
 		return ReadAnswer{}, err

@@ -44,6 +44,11 @@ func (e *ExitError) Error() string {
 // exitAdvice is what to do about what etcd says last.
 var exitAdvice = []struct{ words, hint string }{
 	{"incompatible with current running cluster", "start the same minor version as the cluster, or one above it, and tell it in Config.ServerVersion"},
+	{"detected disallowed v2 WAL", v2Leftovers},
+	{"non-metadata legacy v2 request", v2Leftovers},
+	{"disallowed custom content in v2store", v2Leftovers},
+	{"unmarshal should never fail", "this release cannot read log entries of etcd 3.5: start the member with 3.6, or with 3.7.4 or a later 3.7"},
+	{"invalid downgrade", "the data is from a newer minor release: start the member with that release"},
 	{unequal, "the member list changed while it started, or the member that it asked was behind: Join again"},
 	{"couldn't find local name", "the server was started with another initial cluster or name than StartSpec has: use both as they are"},
 	{"has already been bootstrapped", "the server was started with initial-cluster-state new, or beside old data: StartSpec is for \"existing\" and an empty directory"},
@@ -54,6 +59,9 @@ var exitAdvice = []struct{ words, hint string }{
 	{wasRemoved, "by all signs its member was removed: give endpoints of the others, who can tell; its data must be moved aside to join as a new one, which Config.Rejoin does"},
 	{`/members\": EOF`, "a member ended its connection: where they speak TLS, check the host names and addresses in its peer certificate; else Join again"},
 }
+
+const v2Leftovers = "the cluster has data of the v2 API, which etcd 3.6 and later cannot read: use 3.5 for this member, " +
+	"or follow the steps of hazard v2-leftovers (docs/hazards.md) and join again with an empty data directory"
 
 // wasRemoved is what a server says whose member was removed, before it ends and all else fails.
 const wasRemoved = "the member has been permanently removed from the cluster"

@@ -40,6 +40,7 @@ type Seen struct {
 	Silence  Silence   `json:"silence,omitzero"` // what is held against it, where that was asked for
 	Led      bool      `json:"led,omitempty"`    // this look's series has seen it leading: it votes
 	Voted    time.Time `json:"voted,omitzero"`   // when this look's series saw it become a voter; zero: it was one when first looked at
+	Ghost    bool      `json:"ghost,omitempty"`  // listed, but not in the raft configuration; see [Snapshot.Ghosts]
 }
 
 // MarshalJSON is the member for another program.
@@ -138,6 +139,8 @@ func (s Snapshot) Ailing() []error {
 	var all []error
 	for _, m := range s.Voters() {
 		switch {
+		case m.Ghost:
+			all = append(all, fmt.Errorf("%s is a ghost: see hazard %s before removing it", m, version.GhostRemovalPanic))
 		case m.Liveness != Alive:
 			all = append(all, fmt.Errorf("%s does not answer: %w", m, cmp.Or(m.Err, ErrUnreachable)))
 		case !s.InContact(m):
@@ -183,13 +186,14 @@ func (s Snapshot) where(keep func(Seen) bool) []Seen {
 	return out
 }
 
-func (s Snapshot) find(is func(Seen) bool) (Seen, bool) {
+// find returns the first match. It returns a ghost only if no other member matches.
+func (s Snapshot) find(is func(Seen) bool) (match Seen, found bool) {
 	for _, m := range s.Members {
-		if is(m) {
-			return m, true
+		if (!found || match.Ghost && !m.Ghost) && is(m) {
+			match, found = m, true
 		}
 	}
-	return Seen{}, false
+	return match, found
 }
 
 // ByID finds a member by its ID.
@@ -227,7 +231,7 @@ func (s Snapshot) Versions() version.Seen {
 		switch {
 		case m.Answered(), m.Status.Version != "":
 			seen.Answered = append(seen.Answered, server)
-		case m.Started():
+		case m.Started() && !m.Ghost:
 			seen.Silent = append(seen.Silent, server)
 		}
 	}

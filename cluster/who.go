@@ -191,6 +191,7 @@ func (l *line) whoMetrics(ctx context.Context, m ID) (Answer, error) {
 		a.Identity = AnotherMember
 	}
 	l.proven = provenConn{a, 0, m}
+	l.mayServeV2 = strings.Contains(x.body, `etcd_server_version{server_version="3.5.`)
 	return a, nil
 }
 

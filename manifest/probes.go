@@ -35,7 +35,8 @@ type target struct {
 
 // probesFor follows the first metrics URL. Where no path there is decided by
 // this process alone, liveness asks whether the peer port is open, which needs
-// no client certificate.
+// no client certificate. Probes never use a client port: with --enable-v2, /health
+// there writes a log entry at which etcd 3.6 panics.
 func (r *resolved) probesFor() probes {
 	p := probes{startup: orElse(r.Pod.StartupSeconds, defaultStartupSeconds)}
 	if u := firstURL(r.MetricsURLs); u != nil && !r.table.IsZero() {

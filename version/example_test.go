@@ -46,6 +46,8 @@ func ExampleHazards() {
 	// warn promotion-not-saved [3.5.19]
 	// warn zombie-members [3.5.19]
 	// warn stale-reads [3.5.19]
+	// warn v2-leftovers [3.5.19 3.5.35]
+	// warn auth-off-during-alarm [3.5.19 3.5.35]
 	// true
 	// false
 }

@@ -14,8 +14,8 @@ var ErrHazard = errors.New("known hazard of these etcd versions")
 type Severity int
 
 const (
-	// Note: the joiner keeps clear of it by itself, or notices and says so. Worth
-	// knowing when something looks odd.
+	// Note: the library avoids or reports the problem, or the problem is rare and most
+	// branches have no fix. Notes appear in a plan and cause no warning.
 	Note Severity = iota
 	// Warn: the join is safe, but something else, a crash or an upgrade or an
 	// operator's command, can set the bug off. Somebody should be told.
@@ -48,6 +48,9 @@ type Hazard struct {
 	What     string
 	Do       string
 	Issues   []string // URLs
+	// Condition is what must also be true of the cluster or the data; empty if the
+	// versions are sufficient. [Hazards] omits hazards with a condition, see [Observed].
+	Condition string `json:",omitempty"`
 }
 
 // Finding is a hazard that two sides of a join are in.
@@ -84,7 +87,7 @@ func Hazards(servers []Version, joiner Version) []Finding {
 }
 
 // AllHazards is the whole table, for documents and for who must accept by name.
-func AllHazards() []Hazard { return slices.Clone(hazards) }
+func AllHazards() []Hazard { return slices.Concat(hazards, conditional) }
 
 func (h Hazard) find(servers []Version, joiner Version) (Finding, bool) {
 	f := Finding{Hazard: h}
@@ -137,7 +140,7 @@ func Refusal(findings []Finding, accepted []string) error {
 // nothing, and be noticed at the join that needed it.
 func CheckAccepted(names []string) error {
 	for _, name := range names {
-		if !slices.ContainsFunc(hazards, func(h Hazard) bool { return h.Name == name }) {
+		if !slices.ContainsFunc(AllHazards(), func(h Hazard) bool { return h.Name == name }) {
 			return fmt.Errorf("accepted hazard %q: no hazard has this name", name)
 		}
 	}

@@ -90,19 +90,19 @@ func TestHazardsToWarnOf(t *testing.T) {
 		servers, joiner string
 		want            []string
 	}{
-		"the latest 3.5":        {"3.5.35", "3.5.35", nil},
-		"the latest 3.6":        {"3.6.16", "3.6.16", nil},
-		"the latest 3.7":        {"3.7.3", "3.7.3", nil},
-		"an alpha":              {"3.8.0-alpha.0", "3.8.0-alpha.0", nil},
-		"3.5 to 3.6":            {"3.5.35", "3.6.16", nil},
+		"the latest 3.5":        {"3.5.37", "3.5.37", nil},
+		"the latest 3.6":        {"3.6.17", "3.6.17", nil},
+		"the latest 3.7":        {"3.7.4", "3.7.4", nil},
+		"an alpha":              {"3.8.0-alpha.0", "3.8.0-alpha.0", []string{"snapshot-not-durable", "raft-messages-reversed"}},
+		"3.5 to 3.6":            {"3.5.37", "3.6.16", []string{"v2-leftovers"}},
 		"3.6 to 3.7":            {"3.6.16", "3.7.3", []string{"no-repair-in-3.7", "publish-panic-from-log"}},
-		"the last of 3.4":       {"3.4.45", "3.4.45", []string{"snapshot-not-durable"}},
-		"an unknown joiner":     {"3.5.35", "", nil},
-		"an old snapshot":       {"3.5.19", "3.5.23", []string{"promotion-not-saved", "unsaved-members-by-snapshot", "zombie-members", "stale-reads", "snapshot-not-durable"}},
+		"the last of 3.4":       {"3.4.45", "3.4.45", []string{"snapshot-not-durable", "auth-off-during-alarm"}},
+		"an unknown joiner":     {"3.5.37", "", nil},
+		"an old snapshot":       {"3.5.19", "3.5.23", []string{"promotion-not-saved", "unsaved-members-by-snapshot", "zombie-members", "stale-reads", "snapshot-not-durable", "auth-off-during-alarm"}},
 		"3.6.0":                 {"3.6.0", "3.6.16", []string{"repair-fails-at-start", "promote-panic", "stale-reads"}},
-		"lone voter":            {"3.4.3", "", []string{"lone-voter-cannot-promote", "lone-member-loses-writes", "stale-reads"}},
-		"a joiner of 3.5.7":     {"3.5.35", "3.5.7", []string{"promotion-not-saved", "zombie-members", "partial-transaction", "defragment-during-snapshot", "stale-reads", "snapshot-not-durable", "foreign-messages", "ipv6-spelling"}},
-		"defragmented on 3.5.5": {"3.5.5", "3.5.35", []string{"promotion-not-saved", "zombie-members", "defragment-crash", "partial-transaction", "stale-reads"}},
+		"lone voter":            {"3.4.3", "", []string{"lone-voter-cannot-promote", "lone-member-loses-writes", "stale-reads", "auth-off-during-alarm", "compaction-crash"}},
+		"a joiner of 3.5.7":     {"3.5.37", "3.5.7", []string{"promotion-not-saved", "zombie-members", "partial-transaction", "defragment-during-snapshot", "stale-reads", "snapshot-not-durable", "foreign-messages", "ipv6-spelling", "auth-off-during-alarm", "compaction-crash"}},
+		"defragmented on 3.5.5": {"3.5.5", "3.5.37", []string{"promotion-not-saved", "zombie-members", "defragment-crash", "partial-transaction", "stale-reads", "auth-off-during-alarm", "compaction-crash"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			refuse, warn := findings(tc.servers, tc.joiner)
@@ -196,4 +196,32 @@ func TestCheckAccepted(t *testing.T) {
 
 func TestSeverityPrints(t *testing.T) {
 	assert.Equal(t, "note warn refuse severity 7", fmt.Sprint(Note, Warn, Refuse, Severity(7)))
+}
+
+func TestHazardRangesEndAtTheFix(t *testing.T) {
+	for name, tc := range map[string]struct{ affected, safe string }{
+		"publish-panic-into-3.5":            {"3.7.0 3.7.3 3.8.0-alpha.0", "3.6.17 3.7.4"},
+		"publish-panic-from-log":            {"3.7.0 3.7.3 3.8.0-alpha.0", "3.6.17 3.7.4"},
+		"snapshot-not-durable":              {"3.5.34 3.6.14 3.7.1 3.8.0-alpha.0", "3.5.35 3.6.15 3.7.2"},
+		"auth-off-during-alarm":             {"3.4.45 3.5.35", "3.5.36 3.6.0"},
+		"transaction-at-compacted-revision": {"3.4.45 3.5.17 3.6.17 3.7.0-beta.0", "3.7.0-rc.0"},
+		"compaction-crash":                  {"3.4.31 3.5.13", "3.4.32 3.5.14 3.6.0"},
+		"raft-messages-reversed":            {"3.7.0-rc.0 3.7.2 3.8.0-alpha.0", "3.6.17 3.7.0-beta.0 3.7.3"},
+		"two-snapshots-panic":               {"3.5.0 3.7.4", "3.4.45"},
+		"defragment-not-durable":            {"3.5.36 3.6.17 3.7.4", "3.5.37"},
+	} {
+		for _, v := range versions(tc.affected) {
+			assert.True(t, hazardNamed(t, name).Joiner.Has(v), "%s in %s", name, v)
+		}
+		for _, v := range versions(tc.safe) {
+			assert.False(t, hazardNamed(t, name).Joiner.Has(v), "%s in %s", name, v)
+		}
+	}
+}
+
+func TestHazardWithConditionIsReportedOnlyByObserved(t *testing.T) {
+	servers := versions("3.5.37 3.6.17")
+	require.NoError(t, Refusal(Hazards(servers, MustParse("3.6.17")), nil))
+	require.ErrorIs(t, Refusal(Observed(GhostRemovalPanic, servers, Version{}), nil), ErrHazard)
+	assert.Nil(t, Observed(GhostRemovalPanic, versions("3.7.4"), Version{}))
 }

@@ -16,9 +16,16 @@ func changeLog(branch string) []string {
 	return []string{"https://github.com/etcd-io/etcd/blob/main/CHANGELOG/CHANGELOG-" + branch + ".md"}
 }
 
+// Ranges of hazards that affect servers and joiners alike.
+var (
+	reversesMessages       = MustRange("3.7.0-rc.0 to 3.7.2, 3.8 to 3.8.0-alpha.0")
+	skipsRangeCheck        = MustRange("3.4, 3.5, 3.6, 3.7 to 3.7.0-beta.0")
+	defragmentsWithoutSync = MustRange("3.4, 3.5 to 3.5.36, 3.6+")
+)
+
 // hazards is what is known to go wrong around a join, from etcd's change logs,
-// its tracker, its source and runs of real servers up to 3.5.35, 3.6.16, 3.7.3
-// and 3.8.0-alpha.0.
+// its tracker, its source and runs of real servers up to 3.5.37, 3.6.17, 3.7.4
+// and 3.8.0-alpha.0. docs/hazards.md says which entries are reproduced by tests.
 //
 // A range that begins with a branch, as "3.5 to 3.5.25" does, has its
 // pre-releases too.
@@ -53,7 +60,7 @@ var hazards = []Hazard{
 	},
 	{
 		Name: "publish-panic-into-3.5", Severity: Refuse, Together: true,
-		Servers: MustRange("3.5"), Joiner: MustRange("3.7+"),
+		Servers: MustRange("3.5"), Joiner: panicsOnPublish,
 		What:   "the joiner panics on the entries by which 3.5 members publish themselves, at each start; as a voter it would count and never live",
 		Do:     "join with 3.5 or 3.6",
 		Issues: changeLog("3.7"),
@@ -86,7 +93,7 @@ var hazards = []Hazard{
 		Name: "zombie-members", Severity: Warn,
 		Servers: MustRange("3.5 to 3.5.25"), Joiner: MustRange("3.5 to 3.5.25"),
 		What:   "records of removed members stay in the v3 store; 3.5.0 lists them, and so does 3.6 after an upgrade",
-		Do:     "upgrade by way of 3.5.26 or later; on 3.6 remove them by ID, one at a time",
+		Do:     "upgrade by way of 3.5.26 or later; on 3.6, removing one makes the servers panic unless they are prepared: see hazard " + GhostRemovalPanic,
 		Issues: issues(13196, 20967, 20995),
 	},
 	{
@@ -114,10 +121,10 @@ var hazards = []Hazard{
 		// Run with 3.5.35 upgraded to 3.6.16 and a 3.7.3 joiner: panic at raft index 7
 		// and 67, none at 147 and later, where the leader sends a snapshot.
 		Name: "publish-panic-from-log", Severity: Warn, Together: true,
-		Servers: MustRange("3.6"), Joiner: MustRange("3.7+"),
+		Servers: MustRange("3.6"), Joiner: panicsOnPublish,
 		What: "a leader upgraded from 3.5 that has written next to nothing since its start still sends the entries by which 3.5 members published themselves, " +
 			"and the joiner panics on them at each start: \"unmarshal should never fail\"",
-		Do:     "if it happens, write a few hundred entries, remove the joiner, wipe it and join again",
+		Do:     "start the joiner with 3.7.4 or a later 3.7; or, if it happens, write a few hundred entries, remove the joiner, wipe it and join again",
 		Issues: changeLog("3.7"),
 	},
 	{
@@ -146,7 +153,7 @@ var hazards = []Hazard{
 		Servers: MustRange("3.5 to 3.5.16"), Joiner: MustRange("3.5 to 3.5.16"),
 		What:   "a write transaction that fails halfway panics the server, which after its restart counts it as applied: the members' data differs",
 		Do:     "upgrade to 3.5.17 or later",
-		Issues: issues(18679, 18667),
+		Issues: issues(18679),
 	},
 	{
 		Name: "defragment-during-snapshot", Severity: Warn,
@@ -164,9 +171,9 @@ var hazards = []Hazard{
 	},
 	{
 		Name: "snapshot-not-durable", Severity: Warn,
-		Joiner: MustRange("3.4, 3.5 to 3.5.34, 3.6 to 3.6.15, 3.7 to 3.7.2"),
+		Joiner: MustRange("3.4, 3.5 to 3.5.34, 3.6 to 3.6.14, 3.7 to 3.7.1, 3.8 to 3.8.0-alpha.0"),
 		What:   "a power loss while the joiner takes in a snapshot can leave it without the file its log speaks of; it does not start again and has to be removed, wiped and added anew",
-		Do:     "start the joiner with 3.5.35, 3.6.16, 3.7.3 or later",
+		Do:     "start the joiner with 3.5.35, 3.6.15, 3.7.2 or a later patch release",
 		Issues: issues(22340),
 	},
 	{
@@ -182,6 +189,57 @@ var hazards = []Hazard{
 		What:   "the joiner compares IPv6 peer URLs letter by letter and does not start if one is spelled in two ways",
 		Do:     "spell IPv6 peer URLs as the member list does, or start the joiner with 3.4.24, 3.5.8 or later",
 		Issues: issues(15127, 15153),
+	},
+	{
+		Name: "v2-leftovers", Severity: Warn, Together: true,
+		Servers: MustRange("3.5"), Joiner: MustRange("3.6+"),
+		What:   "if the cluster has ever used the v2 API, the joiner panics on v2 requests in the log and on v2 keys in a snapshot",
+		Do:     "in that case, before the join: " + clearV2,
+		Issues: issues(20351, 20809),
+	},
+	{
+		Name: "auth-off-during-alarm", Severity: Warn,
+		Servers: MustRange("3.4, 3.5 to 3.5.35"), Joiner: MustRange("3.4, 3.5 to 3.5.35"),
+		What:   "after an alarm is raised, a server applies requests without checking permissions, while a restarted or new member checks them, so their data can differ",
+		Do:     "if authentication is enabled, upgrade to 3.5.36 or later, or disarm all alarms before a join",
+		Issues: issues(22386),
+	},
+	{
+		Name: "compaction-crash", Severity: Warn,
+		Servers: MustRange("3.4 to 3.4.31, 3.5 to 3.5.13"), Joiner: MustRange("3.4 to 3.4.31, 3.5 to 3.5.13"),
+		What:   "after a crash during a compaction, a member's revision can go back",
+		Do:     "upgrade to 3.4.32, 3.5.14 or later",
+		Issues: issues(17780),
+	},
+	{
+		Name: "raft-messages-reversed", Severity: Warn,
+		Servers: reversesMessages, Joiner: reversesMessages,
+		What:   "a leader sends raft messages in reverse order, so followers reject many of them and learners lag under load",
+		Do:     "use 3.7.3 or a later 3.7, or join while there are few writes",
+		Issues: changeLog("3.7"),
+	},
+
+	// These are rare, and most branches have no fix.
+	{
+		Name: "transaction-at-compacted-revision", Severity: Note,
+		Servers: skipsRangeCheck, Joiner: skipsRangeCheck,
+		What:   "a write transaction with a range at a compacted revision is refused by the member that receives it and applied by the others, so their data differs",
+		Do:     "do not read old revisions in write transactions, or upgrade to 3.7",
+		Issues: issues(18667),
+	},
+	{
+		Name: "two-snapshots-panic", Severity: Note,
+		Joiner: MustRange("3.5+"),
+		What:   "a member that receives two snapshots in quick succession can panic: \"failed to open snapshot backend\"",
+		Do:     "restart it; if it panics again, remove it and join with an empty data directory",
+		Issues: issues(18055),
+	},
+	{
+		Name: "defragment-not-durable", Severity: Note,
+		Servers: defragmentsWithoutSync, Joiner: defragmentsWithoutSync,
+		What:   "a power loss soon after a defragmentation can bring back the old database file, without the writes made since",
+		Do:     "run sync on the host after a defragmentation; only 3.5.37 and later 3.5 releases have the fix",
+		Issues: changeLog("3.5"),
 	},
 
 	// The joiner keeps clear of these by itself, or notices.

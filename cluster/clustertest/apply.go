@@ -70,6 +70,9 @@ func (c *Cluster) applyRemove(id cluster.ID) error {
 	if n == nil {
 		return rpctypes.ErrMemberNotFound
 	}
+	if n.ghost {
+		c.panicAtGhostRemoval()
+	}
 	told := c.proc(id)
 	c.nodes = slices.DeleteFunc(c.nodes, func(other *node) bool { return other == n })
 	c.removed[id] = true

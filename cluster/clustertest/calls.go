@@ -23,6 +23,8 @@ const (
 	OpEndpoints   Op = "endpoints"
 	OpAsk         Op = "ask"
 	OpMetrics     Op = "metrics"
+	OpRaftMembers Op = "raft-members"
+	OpServesV2    Op = "serves-v2"
 	OpMayChange   Op = "may-change"
 	OpAdd         Op = "add" // printed as add-learner for a learner
 	OpPromote     Op = "promote"
@@ -89,7 +91,7 @@ func (c Call) args() []string {
 		return []string{c.ID.String(), strings.Join(c.URLs, ",")}
 	case OpPromote, OpRemove, OpMoveLeader, OpDisarm, OpStart, OpStop, OpArchive:
 		return []string{c.ID.String()}
-	case OpListAt, OpStatus, OpWho, OpRead, OpPeerMembers, OpMetrics:
+	case OpListAt, OpStatus, OpWho, OpRead, OpPeerMembers, OpMetrics, OpRaftMembers, OpServesV2:
 		return []string{c.At.String()}
 	}
 	return nil

@@ -100,6 +100,7 @@ type options struct {
 type node struct {
 	cluster.Member
 	voter bool    // in raft; the list may say otherwise (etcd #21694)
+	ghost bool    // in the member list only
 	match float64 // the leader's Match: what it has received
 	acked float64 // of that, what counts for a commit
 	added time.Time

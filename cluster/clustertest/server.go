@@ -84,7 +84,8 @@ type knobs struct {
 	diverged    []cluster.Member
 	oneWay      bool
 	hidden      bool
-	breaks      int // snapshots still to break off; -1: all
+	v2          bool // --enable-v2
+	breaks      int  // snapshots still to break off; -1: all
 }
 
 func (c *Cluster) knob(id cluster.ID) *knobs {

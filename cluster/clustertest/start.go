@@ -107,5 +107,5 @@ func (c *Cluster) expel(p *process) {
 // older entries (E§4.5).
 func (c *Cluster) tooNew(h *Host) bool {
 	joiner, fake := c.hostVersion(h), c.clusterVersion()
-	return !fake.IsZero() && joiner.AtLeast(version.MustParse("3.7.0-alpha.0")) && !fake.AtLeast(version.MustParse("3.6.0-alpha.0"))
+	return !fake.IsZero() && version.Observed(version.PublishInLog, nil, joiner) != nil && !fake.AtLeast(version.MustParse("3.6.0-alpha.0"))
 }

@@ -20,6 +20,9 @@ func Doubts(c Case) (lines []string) {
 			lines = append(lines, h.String())
 		}
 	}
+	if ghosts := c.Snapshot.Ghosts(); len(ghosts) > 0 {
+		lines = append(lines, describeGhosts(ghosts...)+"; "+ghostAdvice(c))
+	}
 	for _, k := range c.Knocks {
 		if text := Noted(k); text != "" {
 			lines = append(lines, text)

@@ -29,6 +29,9 @@ func mayRemove(c Case, m cluster.Seen, why error) Act {
 		return act
 	case holds(c, m.ID) && !crashes(c, m):
 		return Refused(m.Member, reason.Advise(reason.Of(why, "our own data directory is its"), "start it under its own peer URLs, or move its data aside"))
+	case m.Ghost:
+		act.Text += ": it is a ghost"
+		return act
 	case m.Liveness == cluster.Alive:
 		return stays(m, why, "it answers")
 	case proven && m.Started():

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -96,5 +97,6 @@ func strayed(c Case) (Act, bool) {
 	if !listed || !m.Learner || m.Started() || m.Liveness == cluster.Alive || !idle || c.Policy.OnFailure == Keep {
 		return Act{}, false
 	}
-	return RemoveIt(c, m.Member, fmt.Sprintf("an earlier join of this host has added it under %s, and it never ran", reason.Shown(m.PeerURLs[0]))), true
+	urls := cmp.Or(strings.Join(m.PeerURLs, ","), "other peer URLs") // a custom client may omit them
+	return RemoveIt(c, m.Member, fmt.Sprintf("an earlier join of this host has added it under %s, and it never ran", reason.Shown(urls))), true
 }

@@ -48,7 +48,7 @@ func refusesUs(s cluster.Snapshot) error {
 func everyCan(s cluster.Snapshot, but cluster.ID, a version.Ability) bool {
 	lacks := func(m cluster.Seen) bool {
 		v, err := version.Parse(m.Status.Version)
-		return m.ID != but && m.Started() && (err != nil || !v.Can(a))
+		return m.ID != but && m.Started() && !m.Ghost && (err != nil || !v.Can(a))
 	}
 	return len(s.ServerVersions()) > 0 && !slices.ContainsFunc(s.Members, lacks)
 }

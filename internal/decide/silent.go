@@ -26,6 +26,8 @@ func Silent(c Case) string {
 	for _, m := range c.Snapshot.Voters() {
 		switch {
 		case c.Snapshot.InContact(m), c.Snapshot.NoQuorum && m.Liveness == cluster.Alive:
+		case m.Ghost:
+			who = append(who, m.Member.String()+" is a ghost")
 		case m.Liveness == cluster.Alive:
 			who = append(who, m.Member.String()+" answers, and is cut off from its peers")
 		case !m.Started() && len(m.ClientURLs) == 0:

@@ -1,0 +1,86 @@
+package clustertest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+var (
+	_ cluster.RaftReader = (*Cluster)(nil)
+	_ cluster.V2Reader   = (*Cluster)(nil)
+)
+
+// AddGhost lists a member that is not in the raft configuration, as etcd does with the
+// record of a removed member after an upgrade from 3.5. It returns the ID, which it
+// chooses if m has none. Removing the ghost makes every running 3.6 server panic.
+// Unlike real servers, they can be restarted afterwards.
+func (c *Cluster) AddGhost(m cluster.Member) cluster.ID {
+	c.change(func() {
+		if m.ID == 0 {
+			c.nextID++
+			m.ID = c.nextID
+		}
+		c.skip()
+		c.nodes = append(c.nodes, &node{Member: clone(m), ghost: true, added: c.now})
+		c.remember()
+	})
+	return m.ID
+}
+
+// panicAtGhostRemoval stops the servers whose release cannot remove a ghost.
+func (c *Cluster) panicAtGhostRemoval() {
+	for _, p := range c.servers() {
+		if version.Observed(version.GhostRemovalPanic, []version.Version{c.versionOf(p)}, version.Version{}) != nil {
+			c.doom(p, 2, "panic: failed to delete member from store")
+		}
+	}
+}
+
+// RaftMembers implements [cluster.RaftReader].
+func (c *Cluster) RaftMembers(ctx context.Context, leader cluster.Target) ([]cluster.ID, error) {
+	return query(c, ctx, OpRaftMembers, leader, func(p *process) ([]cluster.ID, error) {
+		if p.id != c.leader || p.id != leader.ID {
+			return nil, fmt.Errorf("/debug/vars does not show member %s as the leader", leader.ID)
+		}
+		var ids []cluster.ID
+		for _, n := range c.nodes {
+			if !n.ghost {
+				ids = append(ids, n.ID)
+			}
+		}
+		slices.Sort(ids)
+		return ids, nil
+	})
+}
+
+// EnableV2 sets a member's --enable-v2 flag. It affects only [Cluster.ServesV2].
+func (c *Cluster) EnableV2(id cluster.ID, on bool) { c.change(func() { c.knob(id).v2 = on }) }
+
+// ServesV2 implements [cluster.V2Reader].
+func (c *Cluster) ServesV2(ctx context.Context, at cluster.Target) (bool, error) {
+	return query(c, ctx, OpServesV2, at, func(p *process) (bool, error) { return c.knob(p.id).v2, nil })
+}
+
+// query records a request to a member's client port and responds to it.
+func query[T any](c *Cluster, ctx context.Context, op Op, at cluster.Target, respond func(*process) (T, error)) (T, error) {
+	return do(c, ctx, Call{Op: op, At: at.ID}, func(r *record, _ Fault) asking[T] {
+		return func(*wait) (T, error) {
+			return onClient(c, c.endpoints(at), func(p *process) (T, error) {
+				r.Reached = true
+				return respond(p)
+			})
+		}
+	})
+}
+
+func (v dialled) RaftMembers(ctx context.Context, leader cluster.Target) ([]cluster.ID, error) {
+	return v.Cluster.RaftMembers(ctx, v.at(leader))
+}
+
+func (v dialled) ServesV2(ctx context.Context, at cluster.Target) (bool, error) {
+	return v.Cluster.ServesV2(ctx, v.at(at))
+}

@@ -1,0 +1,175 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// RaftReader is an optional interface of a [Client]. It lets the library recognise ghost
+// members, see [Snapshot.Ghosts]. A client that wraps another one should forward it.
+type RaftReader interface {
+	// RaftMembers returns the voters and learners in the leader's raft configuration,
+	// sorted by ID. It fails if the target is not the leader.
+	RaftMembers(ctx context.Context, leader Target) ([]ID, error)
+}
+
+// RaftMembers implements [RaftReader] with GET /debug/vars on the leader's client URL.
+func (e *EtcdClient) RaftMembers(ctx context.Context, leader Target) ([]ID, error) {
+	return first(ctx, e.endpoints(leader), func(ctx context.Context, url string) ([]ID, error) {
+		body, err := get(ctx, e.plain, url, "/debug/vars")
+		if err != nil {
+			return nil, err
+		}
+		return parseRaftMembers(body, leader.ID)
+	})
+}
+
+// parseRaftMembers checks the ID in the response, because all servers that are embedded
+// in one process report the raft status of the same server.
+func parseRaftMembers(body []byte, leader ID) ([]ID, error) {
+	var vars struct {
+		Raft struct {
+			ID       ID              `json:"id"`
+			Progress map[ID]struct{} `json:"progress"`
+		} `json:"raft.status"`
+	}
+	if err := json.Unmarshal(body, &vars); err != nil {
+		return nil, fmt.Errorf("/debug/vars: %w", err)
+	}
+	if _, leads := vars.Raft.Progress[leader]; !leads || vars.Raft.ID != leader {
+		return nil, fmt.Errorf("/debug/vars does not show member %s as the leader", leader)
+	}
+	return slices.Sorted(maps.Keys(vars.Raft.Progress)), nil
+}
+
+// Ghosts returns the members that are in the member list but not in the raft
+// configuration. etcd 3.5 before 3.5.26 can keep the record of a removed member in its
+// database, and later releases list it again. A ghost never votes, but etcd's checks of
+// membership changes count it as a member that is down, and so does [Snapshot.Margin].
+//
+// Without a [RaftReader], only ghosts with the peer URL of a running member are found.
+func (s Snapshot) Ghosts() []Seen { return s.where(func(m Seen) bool { return m.Ghost }) }
+
+// SharedPeerURL returns a peer URL that two different members have in the same spelling,
+// or "" if there is none. etcd refuses to create such a pair, so one of them is a ghost.
+func (m Member) SharedPeerURL(other Member) string {
+	for _, url := range m.PeerURLs {
+		if m.ID != other.ID && slices.Contains(other.PeerURLs, url) {
+			return url
+		}
+	}
+	return ""
+}
+
+// ghostCheckAttempts limits the failed requests to one leader: if a firewall drops them,
+// each one delays a read of the cluster by an EndpointTimeout.
+const ghostCheckAttempts = 3
+
+// ghostCheck holds what a Looker knows about the raft configuration.
+type ghostCheck struct {
+	ghost    map[ID]bool // result by member; missing if the member has not been checked
+	failures map[ID]int  // failed requests by leader
+	began    time.Time   // time of the first read; a member that appears later at this host's URLs was just added
+	err      error       // error of the last request; nil if no member is left to check
+}
+
+// GhostCheck returns why the last read could not check the members that are down for
+// ghosts, and whether the next fresh read tries again. The error is nil if the check
+// succeeded or was not needed, or if the client is not a [RaftReader].
+func (l *Looker) GhostCheck() (retry bool, err error) {
+	return l.ghosts.err != nil && l.ghosts.failures[l.Last.Leader] < ghostCheckAttempts, l.ghosts.err
+}
+
+// markGhosts sets Seen.Ghost. It sends no request while all members respond.
+func (l *Looker) markGhosts(ctx context.Context, s *Snapshot, listedBy ID) {
+	l.ghosts.began = cmp.Or(l.ghosts.began, s.At)
+	if !slices.ContainsFunc(s.ServerVersions(), version.MembersInV3Store.Range().Has) {
+		return
+	}
+	for _, m := range s.Members {
+		// The Alive hook is no evidence: it may know a member by its name only.
+		responds := s.InContact(m) && m.Way != HostsWord
+		justAdded := m.Since.After(l.ghosts.began) && !m.Started() && peerurl.SameSet(m.PeerURLs, l.Ours)
+		if responds || justAdded && !l.ghosts.ghost[m.ID] {
+			l.ghosts.ghost[m.ID] = false
+		}
+		for _, other := range s.Members {
+			if responds && m.SharedPeerURL(other.Member) != "" {
+				l.ghosts.ghost[other.ID] = true
+			}
+		}
+	}
+	l.checkRaftMembers(ctx, *s, listedBy)
+	for i, m := range s.Members {
+		if l.ghosts.ghost[m.ID] {
+			s.Members[i].Ghost, s.Members[i].Liveness = true, Unknown
+		}
+	}
+}
+
+// checkRaftMembers looks up the unchecked members in the leader's raft configuration.
+func (l *Looker) checkRaftMembers(ctx context.Context, s Snapshot, listedBy ID) {
+	reader, can := l.client.(RaftReader)
+	unchecked := s.where(func(m Seen) bool { _, checked := l.ghosts.ghost[m.ID]; return !checked })
+	if !can || len(unchecked) == 0 {
+		l.ghosts.err = nil
+		return
+	}
+	if !s.Fresh || s.NoQuorum || l.ghosts.failures[s.Leader] >= ghostCheckAttempts {
+		return
+	}
+	l.ghosts.err = errors.New("the leader's client port is unreachable")
+	if leader, _ := s.ByID(s.Leader); leader.Way == ClientPort {
+		l.ghosts.err = l.findGhosts(ctx, reader, leader.Target, s.lister(listedBy, leader), unchecked)
+	}
+	if l.ghosts.err != nil {
+		l.ghosts.failures[s.Leader]++
+	}
+}
+
+// findGhosts reads the raft configuration between two linearizable member lists. The first
+// makes the leader apply a recent add, and the second reveals a concurrent removal.
+// Either change would otherwise look like a ghost.
+func (l *Looker) findGhosts(ctx context.Context, reader RaftReader, leader, lister Target, members []Seen) error {
+	ctx, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout)
+	defer cancel()
+	inRaft, err := reader.RaftMembers(ctx, leader)
+	if err != nil {
+		return err
+	}
+	var after List
+	if slices.ContainsFunc(members, func(m Seen) bool { return !slices.Contains(inRaft, m.ID) }) {
+		if _, err = l.client.List(ctx, leader); err != nil {
+			return err
+		}
+		if inRaft, err = reader.RaftMembers(ctx, leader); err != nil {
+			return err
+		}
+		if after, err = l.client.List(ctx, lister); err != nil {
+			return err
+		}
+	}
+	for _, m := range members {
+		listed := slices.ContainsFunc(after.Members, func(a Member) bool { return a.ID == m.ID })
+		l.ghosts.ghost[m.ID] = listed && !slices.Contains(inRaft, m.ID)
+	}
+	return nil
+}
+
+// lister returns the server that sent the member list, or fallback if it is unknown.
+// A ghost may be in the databases of some servers only.
+func (s Snapshot) lister(id ID, fallback Seen) Target {
+	if m, ok := s.ByID(id); ok && m.Way == ClientPort {
+		return m.Target
+	}
+	return fallback.Target
+}

@@ -1,0 +1,110 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// V2Reader is an optional interface of a [Client]. It lets the library detect the hazard
+// [version.V2Enabled]. A client that wraps another one should forward it.
+type V2Reader interface {
+	// ServesV2 reports whether the member runs with --enable-v2. It writes nothing to the log.
+	ServesV2(ctx context.Context, at Target) (bool, error)
+}
+
+// v2Path exists only with --enable-v2. It needs no authentication and no quorum.
+const v2Path = "/v2/stats/self"
+
+// ServesV2 implements [V2Reader].
+func (e *EtcdClient) ServesV2(ctx context.Context, at Target) (bool, error) {
+	return first(ctx, e.endpoints(at), func(ctx context.Context, url string) (bool, error) {
+		body, err := get(ctx, e.plain, url, v2Path)
+		if errors.Is(err, errNoPath) {
+			return false, nil
+		}
+		return isV2Stats(body), err
+	})
+}
+
+// isV2Stats distinguishes etcd's response from that of a proxy that accepts every path.
+func isV2Stats(body []byte) bool {
+	var stats struct{ ID ID }
+	return json.Unmarshal(body, &stats) == nil && stats.ID != 0
+}
+
+// lastWithV2 reports whether a release has the v2 API and can share a cluster with one
+// that panics on it.
+func lastWithV2(release string) bool {
+	v, err := version.Parse(release)
+	return err == nil && v.Major() == 3 && v.Minor() == 5
+}
+
+// CheckV2 queries the etcd 3.5 members of the last read for [Looker.V2Servers]. Later
+// calls repeat only failed requests, twice at most.
+func (l *Looker) CheckV2(ctx context.Context) {
+	reader, can := l.client.(V2Reader)
+	if !can {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout)
+	defer cancel()
+	servers := l.Last.where(func(m Seen) bool { return lastWithV2(m.Status.Version) })
+	var wg sync.WaitGroup
+	for _, m := range servers {
+		if l.v2[m.ID] == nil {
+			l.v2[m.ID] = &v2Check{attemptsLeft: 3}
+		}
+		if check := l.v2[m.ID]; check.attemptsLeft > 0 && m.Way == ClientPort {
+			wg.Go(func() { check.record(reader.ServesV2(ctx, m.Target)) })
+		}
+	}
+	wg.Wait()
+}
+
+// V2Servers returns the listed members that [Looker.CheckV2] found to run with --enable-v2.
+func (l *Looker) V2Servers() []Member {
+	var enabled []Member
+	for _, m := range l.Last.Members {
+		if check := l.v2[m.ID]; check != nil && check.enabled {
+			enabled = append(enabled, m.Member)
+		}
+	}
+	return enabled
+}
+
+// v2Check holds what a Looker knows about one member's v2 API.
+type v2Check struct {
+	enabled      bool
+	attemptsLeft int
+}
+
+func (c *v2Check) record(enabled bool, err error) {
+	c.attemptsLeft--
+	if err == nil {
+		*c = v2Check{enabled: enabled}
+	}
+}
+
+// checkHarmless returns an error if a GET of path would write a v2 request to the log, as
+// /health does on the client port of etcd 3.5 with --enable-v2. That request stops every
+// member of 3.6 or later, also one that joins afterwards.
+func (l *line) checkHarmless(ctx context.Context, path string) error {
+	if path != healthPath || !l.mayServeV2 {
+		return nil
+	}
+	x, err := l.get(ctx, v2Path, mostBody, nil)
+	if err != nil {
+		return err
+	}
+	if l.mayServeV2 = isV2Stats([]byte(x.body)); l.mayServeV2 {
+		return fmt.Errorf("%s runs with --enable-v2, so GET /health would write a log entry at which etcd 3.6 panics: "+
+			"set Config.MetricsURL to one of its --listen-metrics-urls, or unset ClientConfig.SkipPeer", reason.Shown(l.url))
+	}
+	return nil
+}
