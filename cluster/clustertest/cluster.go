@@ -4,7 +4,7 @@
 //
 //	cluster := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 //	host := cluster.Host("http://d:2380")
-//	joiner, err := learner.NewJoiner(cluster, "m4", member.Config{Start: host.Start, Stop: host.Stop})
+//	joiner, err := learner.NewJoiner(cluster, "m4", member.Config{Start: host.Start, StopMember: host.StopMember})
 //
 // It is a cluster, not a mock. It keeps a raft log with an index, the members
 // with their roles and names, what each server has received and applied, and who

@@ -36,7 +36,7 @@ func Example_installer() {
 	fake := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 	host := fake.Host("http://d:2380")
 	install := func() error { // yours, with the cluster.Client as a parameter
-		j, err := learner.NewJoiner(fake, "m4", member.Config{Start: host.Start, Stop: host.Stop, DataDir: host})
+		j, err := learner.NewJoiner(fake, "m4", member.Config{Start: host.Start, StopMember: host.StopMember, DataDir: host})
 		if err != nil {
 			return err
 		}
