@@ -10,8 +10,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// guard reads the facts on which the hazards of an act depend, and refuses the act if it
-// would trigger one.
+// guard checks a decision for hazards. Before a removal, it repeats a failed ghost check.
 func (r *run) guard(ctx context.Context, c decide.Case, act decide.Act) (decide.Case, decide.Act, error) {
 	if retry, err := r.looker.GhostCheck(); err != nil && decide.MayRemoveGhost(c, act) {
 		if retry {
@@ -22,6 +21,12 @@ func (r *run) guard(ctx context.Context, c decide.Case, act decide.Act) (decide.
 			act.Member, version.GhostRemovalPanic, err)
 		r.warnOnce(text, Event{Kind: Warned, Text: text})
 	}
+	return c, r.guarded(ctx, c, act), nil
+}
+
+// guarded reads the facts on which the hazards of an act depend. It returns the act, or
+// a refusal if the act would trigger one.
+func (r *run) guarded(ctx context.Context, c decide.Case, act decide.Act) decide.Act {
 	known := decide.Conditions{Joining: r.joining(), V2: r.looker.V2Servers()}
 	if dir, can := r.config.DataDir.(cluster.FormatReader); can && decide.NeedsFormat(c, act) {
 		if format, err := hook.Call(ctx, dir.Format); err == nil { // otherwise etcd reports the problem
@@ -31,7 +36,7 @@ func (r *run) guard(ctx context.Context, c decide.Case, act decide.Act) (decide.
 	if text := decide.V2Warning(c, act, known); text != "" {
 		r.warnOnce(text, Event{Kind: Warned, Text: text})
 	}
-	return c, decide.Guard(c, act, known), nil
+	return decide.Guard(c, act, known)
 }
 
 // joining reports whether this pass works towards starting or promoting a member.

@@ -28,6 +28,7 @@ func guardGhosts(c Case, act Act) Act {
 		return Refused(act.Member, ghostError(c, describeGhosts(subject)+"; no server can run as this member"))
 	case act.Do == DoAddLearner && blockedByGhosts(c, Learning{}), act.Do == DoAddVoter && blockedByGhosts(c, Voting{}):
 		return Refused(ghosts[0].Member, ghostError(c, describeGhosts(ghosts...)+"; etcd counts ghosts as voters that are down, so the cluster cannot grow"))
+	case errors.Is(act.Why, reason.ErrHazard), strings.Contains(act.Text, ghostOrigin): // already explained
 	case act.Why != nil && (subject.Ghost || errors.Is(act.Why, reason.ErrQuorumAtRisk)):
 		act.Why = reason.Advise(fmt.Errorf("%w; %s", act.Why, describeGhosts(ghosts...)), ghostAdvice(c))
 		act.Text = act.Why.Error()
@@ -67,15 +68,17 @@ func ghostError(c Case, text string) error {
 	return reason.Advise(reason.Within(reason.ErrHazard, errors.New(text)), ghostAdvice(c))
 }
 
+const ghostOrigin = "(removed under etcd 3.5, listed again since the upgrade)"
+
 func describeGhosts(ghosts ...cluster.Seen) string {
 	if len(ghosts) == 1 {
-		return ghosts[0].Member.String() + " is a ghost (a removed member that etcd lists again after an upgrade from 3.5)"
+		return ghosts[0].Member.String() + " is a ghost " + ghostOrigin
 	}
 	names := make([]string, len(ghosts))
 	for i, m := range ghosts {
 		names[i] = m.Member.String()
 	}
-	return strings.Join(names, ", ") + " are ghosts (removed members that etcd lists again after an upgrade from 3.5)"
+	return strings.Join(names, ", ") + " are ghosts " + ghostOrigin
 }
 
 // ghostAdvice explains how to remove the ghosts of this cluster safely.
