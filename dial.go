@@ -1,0 +1,115 @@
+package etcdjoin
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// DialConfig describes how to connect to a cluster. Only Endpoints is required. For other
+// settings, create an etcd client yourself and pass it to [cluster.NewClient].
+type DialConfig struct {
+	// Endpoints are the client URLs of one or more existing members.
+	Endpoints []string
+	// ClientTLS is used for client ports and https metrics URLs.
+	ClientTLS TLSFiles
+	// PeerTLS is used for peer ports, on which the learner is checked before its promotion.
+	// The peer certificate of the joining member is the usual choice.
+	PeerTLS TLSFiles
+	// Username and Password identify a user with the root role. Leave them empty if
+	// authentication is off or the client certificate names the user.
+	Username, Password string
+	// LoginTimeout limits the login with Username and Password. The default is 10 s.
+	LoginTimeout time.Duration
+}
+
+// Client is a [cluster.Client] that owns its etcd client. It is safe for concurrent use.
+type Client struct {
+	*cluster.EtcdClient
+	etcd *clientv3.Client
+}
+
+// Dial returns a client for the cluster. The client writes no log. An invalid setting or an
+// unusable TLS file results in a [*github.com/etcdjoin/etcdjoin/member.InputError].
+//
+// Without a Username, Dial does not wait for a connection and succeeds even if the cluster
+// is down. With a Username it logs in, which needs a quorum; [cluster.NewClient] describes
+// how to boot a cluster that has none.
+func Dial(config DialConfig) (*Client, error) {
+	config.Endpoints = slices.Clone(config.Endpoints)
+	for i, endpoint := range config.Endpoints {
+		config.Endpoints[i] = strings.TrimSpace(endpoint)
+	}
+	if err := config.check(); err != nil {
+		return nil, err
+	}
+	clientTLS, err := config.ClientTLS.load("DialConfig.ClientTLS")
+	if err != nil {
+		return nil, err
+	}
+	peerTLS, err := config.PeerTLS.load("DialConfig.PeerTLS")
+	if err != nil {
+		return nil, err
+	}
+	etcd, err := clientv3.New(clientv3.Config{
+		Endpoints: config.Endpoints, TLS: clientTLS, Username: config.Username, Password: config.Password,
+		DialTimeout: config.dialTimeout(), Logger: zap.NewNop(),
+	})
+	if err != nil {
+		return nil, config.dialError(err)
+	}
+	return &Client{cluster.NewClient(etcd, cluster.ClientConfig{ClientTLS: clientTLS, PeerTLS: peerTLS}), etcd}, nil
+}
+
+// Close closes all connections. It may be called more than once.
+func (c *Client) Close() {
+	if c == nil || c.etcd == nil {
+		return
+	}
+	c.EtcdClient.Close()
+	_ = c.etcd.Close() // fails only if it is closed already
+}
+
+func (c DialConfig) check() error {
+	switch {
+	case len(c.Endpoints) == 0 || slices.Contains(c.Endpoints, ""):
+		return reason.Input("DialConfig.Endpoints", c.shownEndpoints(), "must have at least one URL and no empty entry")
+	case slices.ContainsFunc(c.Endpoints, func(e string) bool { return strings.Contains(e, ",") }):
+		return reason.Input("DialConfig.Endpoints", c.shownEndpoints(), "must have one URL per entry")
+	case (c.Username == "") != (c.Password == ""): // etcd's client would ignore both
+		return reason.Input("DialConfig.Username", c.Username, "and Password must be set together")
+	case c.LoginTimeout < 0:
+		return reason.Input("DialConfig.LoginTimeout", c.LoginTimeout.String(), "must not be negative")
+	}
+	return nil
+}
+
+// dialTimeout returns 0 if there is no login, because some releases of etcd's client wait
+// for a connection whenever they have a timeout.
+func (c DialConfig) dialTimeout() time.Duration {
+	if c.Username == "" {
+		return 0
+	}
+	return cmp.Or(c.LoginTimeout, 10*time.Second)
+}
+
+// dialError adds a reason and the next step to an error of etcd's client.
+func (c DialConfig) dialError(err error) error {
+	why, next := cluster.ErrUnreachable, "check Endpoints and ClientTLS, and that the cluster has a quorum"
+	if errors.Is(classify.Reason(err), cluster.ErrDenied) {
+		why, next = cluster.ErrDenied, "check Username and Password"
+	}
+	return fmt.Errorf("etcdjoin: connect to %s: %w: %w. Cluster not changed. Next: %s", c.shownEndpoints(), why, err, next)
+}
+
+func (c DialConfig) shownEndpoints() string { return reason.Shown(strings.Join(c.Endpoints, ",")) }

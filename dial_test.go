@@ -1,0 +1,79 @@
+package etcdjoin_test
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"github.com/etcdjoin/etcdjoin"
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// unresponsive returns an endpoint that accepts connections and never responds.
+func unresponsive(t *testing.T) []string {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { l.Close() })
+	return []string{"http://" + l.Addr().String()}
+}
+
+func TestDialRejectsInvalidConfig(t *testing.T) {
+	type files = etcdjoin.TLSFiles
+	urls, dir := unresponsive(t), t.TempDir()
+	text, large := filepath.Join(dir, "text"), filepath.Join(dir, "large")
+	require.NoError(t, os.WriteFile(text, []byte("text"), 0o600))
+	require.NoError(t, os.WriteFile(large, make([]byte, 5<<20), 0o600))
+	for want, config := range map[string]etcdjoin.DialConfig{
+		`Endpoints .* at least one URL`:             {},
+		`Endpoints .* no empty entry`:               {Endpoints: []string{urls[0], " "}},
+		`Endpoints .* one URL per entry`:            {Endpoints: []string{urls[0] + "," + urls[0]}},
+		`Username "root" and Password`:              {Endpoints: urls, Username: "root"},
+		`Username "" and Password`:                  {Endpoints: urls, Password: "secret"},
+		`LoginTimeout .* negative`:                  {Endpoints: urls, LoginTimeout: -1},
+		`ClientTLS.TrustedCAFile .* cannot be read`: {Endpoints: urls, ClientTLS: files{TrustedCAFile: dir}},
+		`ClientTLS.TrustedCAFile .* no PEM`:         {Endpoints: urls, ClientTLS: files{TrustedCAFile: text}},
+		`PeerTLS.TrustedCAFile .* larger`:           {Endpoints: urls, PeerTLS: files{TrustedCAFile: large}},
+		`PeerTLS.CertFile .* set together`:          {Endpoints: urls, PeerTLS: files{CertFile: text}},
+		`PeerTLS.KeyFile .* cannot be read`:         {Endpoints: urls, PeerTLS: files{CertFile: text, KeyFile: text + ".missing"}},
+		`PeerTLS.CertFile .* not a valid pair`:      {Endpoints: urls, PeerTLS: files{CertFile: text, KeyFile: text}},
+	} {
+		_, err := etcdjoin.Dial(config)
+		require.ErrorAs(t, err, new(*member.InputError), want)
+		assert.Regexp(t, want, err.Error())
+		assert.NotContains(t, err.Error(), "secret")
+	}
+}
+
+func TestDialWithoutUserSucceedsWhileClusterIsDown(t *testing.T) {
+	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: unresponsive(t)})
+	require.NoError(t, err)
+	client.Close()
+	client.Close()
+	_, err = cluster.Look(t.Context(), client)
+	assert.ErrorIs(t, err, cluster.ErrClosed)
+}
+
+func TestDialWithUserGivesUpAfterLoginTimeout(t *testing.T) {
+	urls := unresponsive(t)
+	_, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: urls, Username: "root", Password: "secret", LoginTimeout: 50 * time.Millisecond})
+	require.ErrorIs(t, err, cluster.ErrUnreachable)
+	assert.ErrorContains(t, err, urls[0])
+	assert.NotContains(t, err.Error(), "secret")
+}
+
+func TestJoinRejectsClientThatWasNotDialled(t *testing.T) {
+	for _, client := range []*etcdjoin.Client{nil, {}} {
+		_, err := etcdjoin.Join(t.Context(), client, "second", unresponsive(t)[0], member.Config{})
+		assert.ErrorAs(t, err, new(*member.InputError))
+		client.Close()
+	}
+}

@@ -1,0 +1,34 @@
+// Package etcdjoin adds a member to a running etcd cluster without risking its quorum.
+//
+// [Join] adds the member as a non-voting learner, calls your hook to start the new etcd
+// server, waits until the server has caught up, and promotes it after a safety check.
+// After a failure or a crash, call Join again: it does only what is still missing.
+//
+//	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{"http://10.0.0.1:2379"}})
+//	if err != nil {
+//		return err
+//	}
+//	defer client.Close()
+//	_, err = etcdjoin.Join(ctx, client, "node-2", "http://10.0.0.2:2380", member.Config{
+//		Start: func(ctx context.Context, s member.StartSpec) error {
+//			// Start etcd with --initial-cluster-state=existing and return without waiting.
+//			return startEtcd(s.Name, s.PeerURLs, s.InitialCluster)
+//		},
+//	})
+//
+// # Packages
+//
+// This package only connects and joins. Its [Client] also works with the other packages:
+//
+//   - [github.com/etcdjoin/etcdjoin/member]: hooks, options, events and errors; removing
+//     a member.
+//   - [github.com/etcdjoin/etcdjoin/learner]: the joiner behind Join, which can also plan,
+//     abort, replace, and work in steps for an operator; promoting existing learners.
+//   - [github.com/etcdjoin/etcdjoin/manifest]: etcd's configuration files, and ready-made
+//     hooks for a static pod, systemd, a supervisor or a child process.
+//   - [github.com/etcdjoin/etcdjoin/cluster]: reading members and health; using an existing
+//     etcd client or a tunnel.
+//   - [github.com/etcdjoin/etcdjoin/version]: the abilities and known bugs of etcd releases.
+//   - [github.com/etcdjoin/etcdjoin/cluster/clustertest]: an in-memory cluster for unit tests.
+//   - [github.com/etcdjoin/etcdjoin/etcdtest]: real etcd servers for tests (a separate module).
+package etcdjoin

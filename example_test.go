@@ -1,0 +1,46 @@
+package etcdjoin_test
+
+import (
+	"context"
+	"fmt"
+	"log"
+
+	"github.com/etcdjoin/etcdjoin"
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// This example joins an in-memory cluster. A real program gets its client from Dial.
+func ExampleJoin() {
+	client := clustertest.NewInstant("http://a:2380", "http://b:2380")
+	host := client.Host("http://c:2380")
+
+	result, err := etcdjoin.Join(context.Background(), client, "c", "http://c:2380", member.Config{Start: host.Start})
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%d voters, of which %d may fail\n", result.Voters, result.Margin)
+	// Output: 3 voters, of which 1 may fail
+}
+
+// This example uses the certificates of a kubeadm control plane node.
+func ExampleDial() {
+	const pki = "/etc/kubernetes/pki/etcd/"
+	client, err := etcdjoin.Dial(etcdjoin.DialConfig{
+		Endpoints: []string{"https://10.0.0.1:2379"},
+		ClientTLS: etcdjoin.TLSFiles{CertFile: pki + "healthcheck-client.crt", KeyFile: pki + "healthcheck-client.key", TrustedCAFile: pki + "ca.crt"},
+		PeerTLS:   etcdjoin.TLSFiles{CertFile: pki + "peer.crt", KeyFile: pki + "peer.key", TrustedCAFile: pki + "ca.crt"},
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+
+	snapshot, err := cluster.Look(context.Background(), client)
+	if err != nil {
+		log.Print(err)
+		return
+	}
+	fmt.Println(len(snapshot.Voters()), "voters")
+}
