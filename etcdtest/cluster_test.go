@@ -19,7 +19,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// process is the version for tests of processes; the embedded one's own.
+// process is the version for tests of processes.
 const process = "3.7.4"
 
 func TestAFreshClusterTakesWrites(t *testing.T) {

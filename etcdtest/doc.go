@@ -19,14 +19,16 @@
 //
 // # Which etcd
 //
-// The servers run inside the test process, as the embedded etcd this module
-// requires: nothing to install, started in a fraction of a second. With
-// [WithVersion] they are processes of a chosen release instead, which can also
-// be killed, stopped and continued as the kernel does it. [Binary] builds such
-// a release once from the Go module proxy and keeps it in the user's cache
-// directory; [Versions] lists those it knows. The first build of each takes
-// most of a minute, and go test gives a package ten: build them beforehand
-// where many are needed.
+// By default, servers are processes of the newest known release that has the minor
+// version of your etcd client. [WithVersion] chooses another release. [Binary] builds
+// each release once from the Go module proxy and keeps it in the user's cache
+// directory; [Versions] lists the releases. A build takes about a minute, and go test
+// allows ten for a package, so build them beforehand if you need many.
+//
+// This package does not import etcd's server and compiles with every client from 3.6.0
+// on. To run the default servers inside the test process instead, without a build, add:
+//
+//	import _ "github.com/etcdjoin/etcdjoin/etcdtest/embedded"
 //
 // What cannot be had embedded: other versions, [Server.Pause], a true SIGKILL,
 // an exit code, metrics of one server alone (they are the process's), and an

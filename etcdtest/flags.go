@@ -29,10 +29,10 @@ func (s *Server) flags(how start) []string {
 		"--election-timeout=" + strconv.FormatInt(s.set.election.Milliseconds(), 10),
 	}
 	// With this flag 3.4 keeps its log in a buffer of its own, which a kill loses.
-	if !s.set.fsync && minor(s.set.version) >= 5 {
+	if !s.set.fsync && minor(s.set.release()) >= 5 {
 		args = append(args, "--unsafe-no-fsync")
 	}
-	if minor(s.set.version) >= 5 {
+	if minor(s.set.release()) >= 5 {
 		args = append(args, "--bcrypt-cost="+strconv.Itoa(bcryptCost))
 	}
 	client, peer := s.c.Files()

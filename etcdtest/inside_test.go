@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"go.etcd.io/etcd/server/v3/embed"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 )
@@ -252,8 +253,9 @@ func TestSettingsThatCannotHoldAreRefused(t *testing.T) {
 		"a host that is a name":            {WithHost("node-1.example")},
 		"a host with brackets":             {WithHost("[::1]")},
 		"a host without a certificate":     {WithTLS(), WithHost("127.0.1.1")},
-		"configuration for a process":      {WithVersion("3.7.4"), WithConfig(nil)},
-		"configuration by nobody":          {WithConfig(nil)},
+		"configuration for a process":      {WithVersion("3.7.4"), WithConfig(func(*embed.Config) {})},
+		"configuration by nobody":          {WithConfig[embed.Config](nil)},
+		"configuration of another type":    {WithConfig(func(*int) {})},
 		"a quota in MiB":                   {WithQuota(64)},
 		"no option":                        {nil},
 	} {
@@ -273,7 +275,7 @@ func TestSettingsThatCannotHoldAreRefused(t *testing.T) {
 	other, err := process.with([]ServerOption{WithVersion("3.5.37")})
 	require.NoError(t, err)
 	assert.Empty(t, other.args, "another version may not know the flag")
-	_, err = process.with([]ServerOption{WithConfig(nil)})
+	_, err = process.with([]ServerOption{WithConfig(func(*embed.Config) {})})
 	assert.ErrorContains(t, err, "embedded")
 }
 

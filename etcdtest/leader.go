@@ -55,8 +55,8 @@ func (s *Server) isLed(ctx context.Context) error {
 // follows is the server's own ID and its leader's. An embedded one is not asked for its
 // Status: one that was just removed panics, and would end the test process.
 func (s *Server) follows(ctx context.Context) (self, leader uint64, err error) {
-	if r, ok := s.present().(*embedded); ok {
-		return r.follows()
+	if r, ok := s.present().(embedded); ok {
+		return r.Leader()
 	}
 	err = s.ask(ctx, func(ctx context.Context, cli *clientv3.Client) error {
 		status, err := cli.Status(ctx, s.ClientURL)

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	_ "github.com/etcdjoin/etcdjoin/etcdtest/embedded" // runs the default servers in this process
 )
 
 func TestMain(m *testing.M) {

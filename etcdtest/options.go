@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"go.etcd.io/etcd/server/v3/embed"
+	"github.com/etcdjoin/etcdjoin/etcdtest/internal/inprocess"
 )
 
 // An Option is a setting of a cluster, given to [Start].
@@ -24,7 +24,7 @@ type ServerOption interface {
 
 // WithVersion makes the server a process of this etcd release, such as
 // "3.6.17", built by [Binary] when it is first needed. Without it, or with "",
-// servers are embedded in the test process.
+// the test gets the default server that the package comment describes.
 func WithVersion(version string) ServerOption {
 	return serverOption(func(s *serverSettings) { s.version = version })
 }
@@ -37,11 +37,16 @@ func WithArgs(args ...string) ServerOption {
 	return serverOption(func(s *serverSettings) { s.args = append(s.args, args...) })
 }
 
-// WithConfig lets change change an embedded server's configuration right
-// before each start. Joiners inherit it. It must call no method of its server or
-// cluster: those wait until it has returned. A server process has no such
-// configuration, so there it fails the test.
-func WithConfig(change func(*embed.Config)) ServerOption {
+// WithConfig changes the configuration of a default server before each start. Config must be
+// embed.Config of go.etcd.io/etcd/server/v3; it is a type parameter so that this package does
+// not import etcd's server. Joiners inherit the option. change must not call methods of its
+// server or cluster, which block until it returns. Together with [WithVersion], the option
+// fails the test; use [WithArgs] there.
+//
+// If package embedded is not imported, the numbers, strings and booleans that change assigns
+// become flags of the server process. change is then called twice for each start and may read
+// only Name and Dir. Any other change fails the start.
+func WithConfig[Config any](change func(*Config)) ServerOption {
 	return serverOption(func(s *serverSettings) { s.changes = append(s.changes, change) })
 }
 
@@ -136,10 +141,10 @@ type settings struct {
 }
 
 type serverSettings struct {
-	version string // "" is embedded
+	version string // "" for the default server
 	fsync   bool
 	args    []string
-	changes []func(*embed.Config)
+	changes []any // of WithConfig
 
 	host                     string
 	clientScheme, peerScheme string
@@ -176,7 +181,8 @@ type serverOption func(*serverSettings)
 
 func (f serverOption) applyCluster(s *settings)      { f(&s.server) }
 func (f serverOption) applyServer(s *serverSettings) { f(s) }
-func (s serverSettings) embedded() bool              { return s.version == "" }
+
+func (s serverSettings) embedded() bool { return s.version == "" && inprocess.Start != nil }
 
 // smallestQuota is what a fresh database has twice over: with less no write ever succeeds.
 const smallestQuota = 128 << 10
@@ -196,10 +202,13 @@ func (s serverSettings) check() error {
 		return fmt.Errorf("etcdtest: WithHost(%q): etcd listens at an IP or at localhost", s.host)
 	case (s.clientScheme == "https" || s.peerScheme == "https") && !certified(s.host):
 		return fmt.Errorf("etcdtest: WithHost(%q): with TLS it is ::1, localhost or one of 127.0.0.1 to 127.0.0.9, which the certificates are good for", s.host)
-	case !s.embedded() && len(s.changes) > 0:
+	case s.version != "" && len(s.changes) > 0:
 		return errors.New("etcdtest: WithConfig is for embedded servers, and this one is a process: use WithArgs")
-	case slices.ContainsFunc(s.changes, func(change func(*embed.Config)) bool { return change == nil }):
-		return errors.New("etcdtest: WithConfig(nil): there is nothing to change with")
+	}
+	for _, change := range s.changes {
+		if err := checkChange(change); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -212,7 +221,7 @@ func (s serverSettings) binary(ctx context.Context) (string, error) {
 	if s.embedded() {
 		return "", nil
 	}
-	return build(ctx, s.version)
+	return build(ctx, s.release())
 }
 
 // with is what a server gets whose own options are opts, in a cluster with
@@ -232,7 +241,7 @@ func (s serverSettings) with(opts []ServerOption) (serverSettings, error) {
 	}
 	if own.version == s.version {
 		own.args = append(append([]string{}, s.args...), own.args...)
-		own.changes = append(append([]func(*embed.Config){}, s.changes...), own.changes...)
+		own.changes = slices.Concat(s.changes, own.changes)
 		own.env = append(append([]string{}, s.env...), own.env...)
 	}
 	return own, nil

@@ -195,17 +195,14 @@ func (s *Server) impossible(how start) error {
 }
 
 func (s *Server) launch(how start) (run, error) {
-	if !s.set.embedded() {
-		return startProcess(s.bin, append(s.flags(how), how.args...), s.set.env, &s.log)
+	if s.set.embedded() {
+		return s.startEmbedded(how)
 	}
-	if len(how.args) > 0 {
-		return nil, errors.New("an embedded server takes no flags")
-	}
-	cfg, err := s.config(how)
+	configured, err := configFlags(s.set.changes, s.Name, s.Dir)
 	if err != nil {
 		return nil, err
 	}
-	return startEmbedded(cfg), nil
+	return startProcess(s.bin, slices.Concat(s.flags(how), configured, how.args), s.set.env, &s.log)
 }
 
 // Stop ends the server as SIGTERM does, or closes an embedded one, and returns
@@ -310,7 +307,7 @@ func (s *Server) hold() (letGo func()) {
 }
 
 // UseVersion makes the next start one of another release, as an upgrade would,
-// or embedded with "". Flags, variables and configuration given before are
+// or of the default with "". Flags, variables and configuration given before are
 // dropped, since another release may not know them. It fails the test as [Binary] does, and
 // where an embedded server would panic on the log of the former release.
 func (s *Server) UseVersion(version string) {
@@ -454,7 +451,7 @@ func (s *Server) describe() string {
 	if s.set.embedded() {
 		return "embedded"
 	}
-	return "etcd " + s.set.version
+	return "etcd " + s.set.release()
 }
 
 // close ends the server for good and frees its ports.

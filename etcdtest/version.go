@@ -10,6 +10,25 @@ import (
 	"go.etcd.io/etcd/api/v3/version"
 )
 
+// release returns the etcd release that a server process runs.
+func (s serverSettings) release() string {
+	if s.version != "" {
+		return s.version
+	}
+	return defaultRelease(Versions(), version.Version)
+}
+
+// defaultRelease returns the newest stable release whose minor version is at most that of
+// the client. known is sorted, oldest first.
+func defaultRelease(known []string, client string) (release string) {
+	for _, v := range known {
+		if minor(v) <= minor(client) && !strings.Contains(v, "-") {
+			release = v
+		}
+	}
+	return release
+}
+
 // reads refuses the log of a release that is older by more than one: etcd panics on it, and
 // an embedded one ends the test process.
 func (s serverSettings) reads(of serverSettings) error {

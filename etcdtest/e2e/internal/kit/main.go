@@ -11,6 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	_ "github.com/etcdjoin/etcdjoin/etcdtest/embedded" // runs the default servers in this process
 )
 
 // parallel is how many tests of a package run at once: they wait for etcd far more

@@ -1,0 +1,221 @@
+// Package embedded makes package etcdtest run its servers inside the test process, unless
+// a test chooses a release with WithVersion. Import it for this side effect:
+//
+//	import _ "github.com/etcdjoin/etcdjoin/etcdtest/embedded"
+//
+// The tests then need no etcd binary, and use the etcd server that your module requires.
+// etcd's server compiles only with a client of the same minor version. If your client is
+// newer than 3.6, require the matching server, for example:
+//
+//	go get go.etcd.io/etcd/server/v3@v3.7.4
+package embedded
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"sync"
+
+	"go.etcd.io/etcd/server/v3/embed"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
+	"google.golang.org/grpc"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest/internal/inprocess"
+)
+
+func init() { inprocess.Start = start }
+
+// server implements [inprocess.Server].
+type server struct {
+	quit chan struct{}
+	once sync.Once
+	hard bool // set before quit is closed
+	done chan struct{}
+	err  error // set before done is closed
+
+	mu   sync.Mutex
+	apis []*grpc.Server // of the client ports, once they serve
+	etcd *embed.Etcd    // once it has started
+}
+
+// start does not wait for the server, because a joining etcd first requests the member list,
+// which takes ten seconds for each member that hangs.
+func start(s inprocess.Settings) (inprocess.Server, error) {
+	cfg, err := config(s)
+	if err != nil {
+		return nil, err
+	}
+	r := &server{quit: make(chan struct{}), done: make(chan struct{})}
+	r.learnOfAPIs(cfg)
+	go func() {
+		defer close(r.done)
+		defer func() {
+			switch p := recover().(type) {
+			case nil:
+			case fatal:
+				r.err = p
+			default:
+				panic(p)
+			}
+		}()
+		r.err = r.live(cfg, s.AwaitFree)
+	}()
+	return r, nil
+}
+
+func (r *server) live(cfg *embed.Config, awaitFree func(string)) error {
+	defer func() {
+		for _, u := range slices.Concat(cfg.ListenPeerUrls, cfg.ListenClientUrls, cfg.ListenMetricsUrls) {
+			awaitFree(u.Host)
+		}
+	}()
+	etcd, err := embed.StartEtcd(cfg)
+	if err != nil {
+		return err
+	}
+	defer closeEtcd(etcd)
+	r.mu.Lock()
+	r.etcd = etcd
+	r.mu.Unlock()
+	select {
+	case <-r.quit:
+		if r.hard {
+			r.abandonClients()
+			etcd.Server.HardStop()
+		}
+		return nil
+	case <-etcd.Server.StopNotify(): // it was removed from the cluster
+		return nil
+	case err := <-etcd.Err():
+		return err
+	}
+}
+
+// learnOfAPIs has etcd tell us of its gRPC servers when it makes them.
+func (r *server) learnOfAPIs(cfg *embed.Config) {
+	then := cfg.ServiceRegister
+	cfg.ServiceRegister = func(api *grpc.Server) {
+		r.mu.Lock()
+		r.apis = append(r.apis, api)
+		r.mu.Unlock()
+		if then != nil {
+			then(api)
+		}
+	}
+}
+
+func (r *server) Leader() (self, leader uint64, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.etcd == nil {
+		return 0, 0, errors.New("it is starting")
+	}
+	s := r.etcd.Server
+	if s.Cluster().Member(s.MemberID()) == nil { // it may believe still that it leads
+		return 0, 0, errors.New("it is no member")
+	}
+	return uint64(s.MemberID()), s.Lead(), nil
+}
+
+// abandonClients closes their connections. Etcd's Close waits for seven seconds
+// that open streams, such as watches, end by themselves.
+func (r *server) abandonClients() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, api := range r.apis {
+		api.Stop()
+	}
+}
+
+// closeEtcd closes what may not have begun to serve: Close alone waits for the
+// client ports to do so, which a joiner without a leader never does.
+func closeEtcd(etcd *embed.Etcd) {
+	if !isReady(etcd) {
+		etcd.Server.HardStop()
+	}
+	etcd.Close()
+}
+
+func isReady(etcd *embed.Etcd) bool {
+	select {
+	case <-etcd.Server.ReadyNotify():
+		return true
+	default:
+		return false
+	}
+}
+
+func (r *server) Stop() { r.end(false) }
+func (r *server) Kill() { r.end(true) }
+
+func (r *server) end(hard bool) {
+	r.once.Do(func() {
+		r.hard = hard
+		close(r.quit)
+	})
+}
+
+func (r *server) Done() <-chan struct{} { return r.done }
+func (r *server) Err() error            { return r.err }
+
+func config(s inprocess.Settings) (*embed.Config, error) {
+	cfg := embed.NewConfig()
+	cfg.Name = s.Name
+	cfg.Dir = s.Dir
+	cfg.InitialCluster = s.InitialCluster
+	cfg.ClusterState = s.ClusterState
+	cfg.InitialClusterToken = s.ClusterToken
+	cfg.QuotaBackendBytes = s.Quota
+	cfg.ElectionMs = uint(s.Election.Milliseconds())
+	cfg.UnsafeNoFsync = !s.Fsync
+	cfg.BcryptCost = s.BcryptCost
+	cfg.ClientTLSInfo, cfg.PeerTLSInfo = s.ClientTLS, s.PeerTLS
+	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(zapLogger(s.Log))
+	for list, raws := range map[*[]url.URL][]string{
+		&cfg.ListenPeerUrls:      {s.ListenPeerURL},
+		&cfg.AdvertisePeerUrls:   s.AdvertisePeerURLs,
+		&cfg.ListenClientUrls:    {s.ListenClientURL},
+		&cfg.AdvertiseClientUrls: s.AdvertiseClientURLs,
+		&cfg.ListenMetricsUrls:   {s.MetricsURL},
+	} {
+		*list = nil
+		for _, raw := range raws {
+			u, err := url.Parse(raw)
+			if err != nil {
+				return nil, err
+			}
+			*list = append(*list, *u)
+		}
+	}
+	for _, change := range s.Changes {
+		change.(func(*embed.Config))(cfg)
+	}
+	return cfg, nil
+}
+
+// fatal is what etcd would exit or panic for.
+type fatal struct{ error }
+
+// OnWrite panics with what etcd has logged: an exit would end the test process without a word.
+func (fatal) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field) {
+	said := zapcore.NewMapObjectEncoder()
+	for _, f := range fields {
+		f.AddTo(said)
+	}
+	text := "etcd: " + entry.Message
+	if why, told := said.Fields["error"]; told {
+		text += fmt.Sprint(": ", why)
+	}
+	panic(fatal{errors.New(text)})
+}
+
+// zapLogger writes what an etcd process would write.
+func zapLogger(w io.Writer) *zap.Logger {
+	enc := zap.NewProductionEncoderConfig()
+	enc.EncodeTime = zapcore.ISO8601TimeEncoder
+	core := zapcore.NewCore(zapcore.NewJSONEncoder(enc), zapcore.AddSync(w), zap.InfoLevel)
+	return zap.New(core, zap.AddCaller(), zap.WithFatalHook(fatal{}), zap.WithPanicHook(fatal{}))
+}
