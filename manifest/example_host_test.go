@@ -129,15 +129,15 @@ func ExampleSpec_Found() {
 	}
 	pod, err := os.ReadFile(path)
 	for line := range strings.Lines(string(pod)) {
-		if strings.Contains(line, "--initial-cluster") {
+		if strings.Contains(line, "--initial-cluster") && !strings.Contains(line, "token") { // the token is random
 			fmt.Println(strings.TrimSpace(line))
 		}
 	}
-	fmt.Println(start.ClusterID, err)
+	fmt.Println(err)
 	// Output:
 	// - --initial-cluster=cp-1=http://10.0.0.1:2380
 	// - --initial-cluster-state=new
-	// ba8922d7af06ed93 <nil>
+	// <nil>
 }
 
 // What a directory holds decides what may be started on it. Nothing is ever deleted.

@@ -21,6 +21,8 @@ import (
 // MayAdd; who has a MayAdd of his own calls the one that is there from his. All
 // other knobs are the caller's to set, as in [Spec.Systemd], [Spec.ConfigFile] and
 // [Spec.Process].
+//
+// When the library calls Stop, only the removed member is stopped; see [member.StopTarget].
 func (s Spec) StaticPod(path string) member.Config {
 	return s.host(StaticPod, path, member.Config{
 		Start: StaticPodStart(path, s),
@@ -48,7 +50,7 @@ func (s Spec) Systemd(unitFile string, run Runner) member.Config {
 func (s Spec) ConfigFile(path string, run func(ctx context.Context, restart bool) error, stop func(context.Context) error) member.Config {
 	return s.host(ConfigFile, path, member.Config{
 		Start: ConfigFileStart(path, s, run),
-		Stop:  stop,
+		Stop:  guardStop(ConfigFile, path, stop),
 	})
 }
 
@@ -71,7 +73,7 @@ func (s Spec) Process(path string, p *Process) member.Config {
 		}
 		return s.leftBehind(p)
 	}
-	config := s.host(ConfigFile, path, member.Config{Start: ConfigFileStart(path, s, run), Stop: stop, Exited: p.Exited})
+	config := s.host(ConfigFile, path, member.Config{Start: ConfigFileStart(path, s, run), Stop: guardStop(ConfigFile, path, stop), Exited: p.Exited})
 	return alsoCheck(config, func() error {
 		if _, err := exec.LookPath(p.Program); err != nil {
 			return err
@@ -101,6 +103,9 @@ func onlyIf(ok bool, err error) error {
 
 // host adds to a config what the Spec knows.
 func (s Spec) host(form Form, path string, config member.Config) member.Config {
+	if s.onFile != nil {
+		s.onFile(form, path)
+	}
 	config.DataDir = s.dataDir()
 	config.ServerVersion = s.Version
 	config.MetricsURL = s.metricsURL()

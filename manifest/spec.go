@@ -82,6 +82,8 @@ type Spec struct {
 	Unit Unit
 
 	founds bool // set by Found alone
+	// onFile receives the file that a config method writes. FoundOn sets it to find the founder's file.
+	onFile func(form Form, path string)
 }
 
 // TLS is the files of one port. CertFile and KeyFile go together.

@@ -42,7 +42,7 @@ func EditStart(form Form, path string, run func(ctx context.Context, restart boo
 			return err
 		}
 		if form == StaticPod {
-			if _, err := WriteFile(path, data); err != nil {
+			if err := (service{{path, data, fileMode}}).write(ctx); err != nil {
 				return err
 			}
 			return run(ctx, false)
@@ -55,7 +55,7 @@ func EditStart(form Form, path string, run func(ctx context.Context, restart boo
 // the file to .NAME.stopped beside it, which the kubelet ignores, and the next
 // start moves it back. A file that is missing is no error.
 func EditStop(path string) func(context.Context) error {
-	return func(context.Context) error {
+	return guardStop(StaticPod, path, func(context.Context) error {
 		info, err := atomicfile.Look(path)
 		if err != nil || info == nil {
 			return err
@@ -64,7 +64,7 @@ func EditStop(path string) func(context.Context) error {
 			return err
 		}
 		return atomicfile.SyncDir(filepath.Dir(path))
-	}
+	})
 }
 
 func stoppedName(path string) string {

@@ -24,7 +24,7 @@ import (
 // form. Inputs that tell the same settings start one server.
 func TestCasesStartARealServer(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"3.4.13", "3.5.35", "3.6.16", "3.7.3"} {
+	for _, release := range []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			kit.Needs(t, release)

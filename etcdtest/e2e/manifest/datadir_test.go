@@ -25,7 +25,7 @@ import (
 // What manifest.DataDir says of directories that real servers wrote, and what
 // those servers do with directories that it judges.
 
-var dataDirVersions = []string{"3.4.13", "3.5.16", "3.5.35", "3.6.16", "3.7.3", "3.8.0-alpha.0"}
+var dataDirVersions = []string{"3.4.13", "3.5.16", "3.5.37", "3.6.17", "3.7.4", "3.8.0-alpha.0"}
 
 func eachDataDirVersion(t *testing.T, test func(t *testing.T, version string)) {
 	for _, version := range dataDirVersions {

@@ -28,11 +28,11 @@ import (
 // lost, and nothing is founded a second time.
 func TestAClusterFromOneSpec(t *testing.T) {
 	t.Parallel()
-	for _, v := range []string{"3.4.13", "3.5.35", "3.6.16", "3.7.3"} {
+	for _, v := range []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4"} {
 		for _, form := range []string{"static pod", "systemd", "config file", "process"} {
 			t.Run(v+" "+form, func(t *testing.T) {
 				t.Parallel()
-				if v != "3.7.3" || form != "static pod" {
+				if v != "3.7.4" || form != "static pod" {
 					kit.NotInEveryRun(t)
 				}
 				aClusterFromOneSpec(t, v, form)

@@ -45,7 +45,7 @@ func TestManifestStartsAMember(t *testing.T) {
 // inEveryRun is each form once, in turn for the newest patch of an old way to name
 // things and of the new one.
 func inEveryRun(r kit.Release, ports string, form int) bool {
-	return r.Name == "3.5.35" && ports == "TLS" && form%2 == 0 || r.Name == "3.7.3" && ports == "plain" && form%2 == 1
+	return r.Name == "3.5.37" && ports == "TLS" && form%2 == 0 || r.Name == "3.7.4" && ports == "plain" && form%2 == 1
 }
 
 func joinsAndComesBack(h *host) {
@@ -110,7 +110,7 @@ spec:
     - --experimental-warning-apply-duration=200ms
     - --experimental-txn-mode-write-with-shared-buffer=true
     - --enable-v2=false
-    image: registry.k8s.io/etcd:3.5.35-0
+    image: registry.k8s.io/etcd:3.5.37-0
     name: etcd
     volumeMounts:
     - mountPath: DATA
@@ -133,7 +133,7 @@ spec:
 // Nothing less does.
 func TestManifestMigratedFrom35Starts37(t *testing.T) {
 	t.Parallel()
-	r := kit.Releases[slices.IndexFunc(kit.Releases, func(r kit.Release) bool { return r.Name == "3.7.3" })]
+	r := kit.Releases[slices.IndexFunc(kit.Releases, func(r kit.Release) bool { return r.Name == "3.7.4" })]
 	fake := etcdtest.Start(t, 1, etcdtest.WithVersion(r.Name), etcdtest.WithTLS())
 	h := newHost(t, fake, r, editedPod)
 	client, peer := fake.Files()
@@ -148,7 +148,7 @@ func TestManifestMigratedFrom35Starts37(t *testing.T) {
 		says      string
 	}{
 		{"3.5 takes its flags, and finds no cluster to join yet", old, 1, "cannot fetch cluster info from peer urls"},
-		{"3.7 does not take them", strings.Replace(old, "3.5.35-0", "3.7.3-0", 1), 2, "flag provided but not defined: -experimental-"},
+		{"3.7 does not take them", strings.Replace(old, "3.5.37-0", "3.7.4-0", 1), 2, "flag provided but not defined: -experimental-"},
 	} {
 		h.write(tc.pod)
 		require.NoError(t, h.run(false))
@@ -159,7 +159,7 @@ func TestManifestMigratedFrom35Starts37(t *testing.T) {
 
 	migrated, changes, err := manifest.Migrate(manifest.StaticPod, h.file, []byte(old), manifest.Migration{
 		To:    theversion.MustParse(r.Name),
-		Image: "registry.k8s.io/etcd:3.7.3-0",
+		Image: "registry.k8s.io/etcd:3.7.4-0",
 	})
 	require.NoError(t, err)
 	for _, change := range changes {
