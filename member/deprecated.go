@@ -108,6 +108,7 @@ func Foresee(s cluster.Snapshot, change cluster.Change, m cluster.Member) cluste
 // applyDeprecated passes the fields that have moved to [cluster.ClientConfig] to the looker.
 // A wrapper around the client would hide the client's optional interfaces.
 func (c Config) applyDeprecated(l *cluster.Looker) {
+	l.Endpoints = c.Endpoints
 	l.Reach.EndpointTimeout = cmp.Or(c.EndpointTimeout, l.Reach.EndpointTimeout)
 	if c.Alive != nil {
 		l.Reach.Alive = c.Alive
