@@ -9,11 +9,7 @@ import (
 	"strings"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
-
-	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/manifest"
 )
 
@@ -27,21 +23,20 @@ func main() {
 	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
 	defer cancel()
 
-	c, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(*endpoints, ","), Logger: zap.NewNop()})
+	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: strings.Split(*endpoints, ",")})
 	check(err)
+	defer client.Close()
 	etcd := &manifest.Process{Program: *program, Log: *name + ".log"} // it outlives this program
 	version, err := etcd.Version(ctx)
 	check(err)
 	host := manifest.Spec{
 		Version: version, DataDir: *name + ".etcd", AdvertiseClientURLs: []string{*clientURL},
-		Without: []string{"listen-metrics-urls"}, // whose port all on one machine would share
+		Without: []string{"listen-metrics-urls"}, // members on one machine cannot share the default port
 	}.Process(*name+".yaml", etcd)
 	host.Logger = slog.Default()
 
-	joiner, err := learner.NewJoiner(cluster.NewClient(c, cluster.ClientConfig{}), *name, host)
-	check(err)
-	r, err := joiner.Join(ctx, *peerURL)
-	check(err) // it says how far it got, what was changed, and what a person should do
+	r, err := etcdjoin.Join(ctx, client, *name, *peerURL, host)
+	check(err) // names the failed step, whether the cluster was changed, and what to do next
 	fmt.Printf("%s votes; %d of %d voters may fail\n", r.Member, r.Margin, r.Voters)
 }
 

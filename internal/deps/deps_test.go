@@ -25,8 +25,8 @@ var forbidden = []string{
 
 func TestNothingForbiddenIsReached(t *testing.T) {
 	reach := reaches(t)
-	for _, pkg := range []string{"version", "cluster", "member", "learner", "manifest", "cluster/clustertest"} {
-		reached := reach[ours+pkg]
+	for _, pkg := range []string{"", "version", "cluster", "member", "learner", "manifest", "cluster/clustertest"} {
+		reached := reach[strings.TrimSuffix(ours+pkg, "/")]
 		require.Greater(t, len(reached), 10, pkg)
 		for _, path := range reached {
 			for _, f := range forbidden {
