@@ -1,33 +1,26 @@
-// Package fetch_test does what strangers will do: fetch the library, its test kit and an
-// example as modules, outside the repository.
+// Package fetch_test uses the modules from outside the repository, as users do.
 package fetch_test
 
 import (
 	"encoding/json"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	"golang.org/x/mod/module"
-	"golang.org/x/mod/zip"
-
-	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
 
 const (
-	ours    = "github.com/etcdjoin/etcdjoin"
-	version = "v0.0.0" // what our modules require of each other, as nothing is tagged
-	repo    = "../../.."
+	etcdClient = "go.etcd.io/etcd/client/v3"
+	etcdServer = "go.etcd.io/etcd/server/v3"
 )
 
-// What a stranger's test looks like.
-const strangersTest = `package installer
+const importEmbedded = "package installer\n\nimport _ \"" + rootModule + "/etcdtest/embedded\"\n"
+
+const installerTest = `package installer
 
 import (
 	"context"
@@ -58,28 +51,70 @@ func TestJoins(t *testing.T) {
 }
 `
 
+// newInstaller returns a user whose module has this etcd client and a test that uses etcdtest.
+func newInstaller(t *testing.T, client string) user {
+	u := newUser(t)
+	u.publishCheckout()
+	u.write("go.mod", "module example.org/installer\n\ngo 1.26.0\n\nrequire "+etcdClient+" "+client+"\n")
+	u.write("installer_test.go", installerTest)
+	u.run("go", "get", rootModule, rootModule+"/etcdtest")
+	return u
+}
+
+func (u user) versionOf(module string) string {
+	return u.run("go", "list", "-m", "-f", "{{.Version}}", module)
+}
+
 func TestAStrangerFetchesTheModules(t *testing.T) {
-	g := newStranger(t)
-	g.write("go.mod", "module example.org/installer\n\ngo 1.26.0\n")
-	g.run("go", "get", ours+"@"+version)
-	g.run("go", "get", ours+"/etcdtest@"+version)
-	g.write("installer_test.go", strangersTest)
-	g.run("go", "mod", "tidy")
-	g.run("go", "list", "-deps", "-test", "./...") // every import is there, and every embedded file
+	u := newInstaller(t, "v3.6.0")
+	u.run("go", "mod", "tidy")
+	assert.NotContains(t, u.run("go", "list", "-deps", "-test", "./..."), etcdServer)
+	assert.NotContains(t, inRepo(t).read("etcdtest/go.mod"), rootModule+" v", "etcdtest must not require the library")
+	assert.Equal(t, "v3.6.0", u.versionOf(etcdServer), "a program that embeds etcd must keep its server")
+}
 
-	// What is required is no more than that: the kit brings nothing of ours with it.
-	required := g.run("go", "mod", "edit", "-json", filepath.Join(g.proxyMod("/etcdtest")))
-	assert.NotContains(t, required, `"`+ours+`"`, "etcdtest requires something of ours")
-	// An installer that has an etcd server in it, as k3s, ships the one that it chose.
-	assert.Equal(t, "v3.6.0\n", g.run("go", "list", "-m", "-f", "{{.Version}}", "go.etcd.io/etcd/server/v3"))
+func TestEtcdtestWorksWithEveryClient(t *testing.T) {
+	needsInstallSwitch(t)
+	for _, client := range []string{"v3.6.0", "v3.6.17", "v3.7.4", "v3.8.0-alpha.0"} {
+		t.Run(client, func(t *testing.T) {
+			u := newInstaller(t, client)
+			u.test()
+			u.run("go", "mod", "tidy")
+			require.Equal(t, client, u.versionOf(etcdClient))
+			u.test()
+			u.run("go", "get", "-u", "-t", "./...")
+			u.run("go", "mod", "tidy")
+			u.test()
+		})
+	}
+}
 
-	t.Run("and uses them", func(t *testing.T) {
-		kit.NotInEveryRun(t) // nothing that is compiled for the workspace serves a stranger: it takes minutes
-		g.t = t
-		g.run("go", "test", "./...")
-		g.run("go", "install", ours+"/examples/minimal@"+version)
-		assert.FileExists(t, filepath.Join(g.dir, "bin", "minimal"))
-	})
+func TestEmbeddedWorksWithMatchingServer(t *testing.T) {
+	needsInstallSwitch(t)
+	for _, release := range []string{"v3.6.0", "v3.7.4"} {
+		t.Run(release, func(t *testing.T) {
+			u := newInstaller(t, release)
+			u.write("embedded_test.go", importEmbedded)
+			u.run("go", "get", etcdServer+"@"+release)
+			u.run("go", "mod", "tidy")
+			u.test()
+		})
+	}
+}
+
+func TestReadmeCommandsBuildReadmeProgram(t *testing.T) {
+	needsInstallSwitch(t)
+	block := func(language string) string {
+		_, rest, found := strings.Cut(inRepo(t).read("README.md"), "```"+language+"\n")
+		require.True(t, found, "README.md has no %s block", language)
+		text, _, _ := strings.Cut(rest, "```")
+		return text
+	}
+	u := newUser(t)
+	u.publishCheckout()
+	u.write("main.go", block("go"))
+	u.run("sh", "-ec", block("sh"))
+	assert.Contains(t, u.run("sh", "-c", "./join -help 2>&1"), "-peer-url")
 }
 
 func TestNoModuleReplacesAnything(t *testing.T) {
@@ -95,97 +130,4 @@ func TestNoModuleReplacesAnything(t *testing.T) {
 		assert.True(t, outside || len(mod.Replace) == 0, "%s replaces something: nobody could install from it", path)
 		return nil
 	}))
-}
-
-// stranger is a folder outside the repository, with a module cache in which ours come
-// from a proxy made of this checkout and all others are those of this machine.
-type stranger struct {
-	t          *testing.T
-	dir, proxy string
-}
-
-func newStranger(t *testing.T) *stranger {
-	t.Helper()
-	g := &stranger{t, t.TempDir(), t.TempDir()}
-	for _, sub := range []string{"", "/etcdtest", "/examples"} {
-		g.publish(sub)
-	}
-	g.borrowCache()
-	return g
-}
-
-// publish puts a module into the proxy.
-func (g *stranger) publish(sub string) {
-	g.t.Helper()
-	m := module.Version{Path: ours + sub, Version: version}
-	at := strings.TrimSuffix(g.proxyMod(sub), ".mod")
-	require.NoError(g.t, os.MkdirAll(filepath.Dir(at), 0o755))
-	mod, err := os.ReadFile(filepath.Join(repo, sub, "go.mod"))
-	require.NoError(g.t, err)
-	info, err := json.Marshal(map[string]any{"Version": version, "Time": time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)})
-	require.NoError(g.t, err)
-	for ending, text := range map[string][]byte{".mod": mod, ".info": info} {
-		require.NoError(g.t, os.WriteFile(at+ending, text, 0o600))
-	}
-	require.NoError(g.t, os.WriteFile(filepath.Join(filepath.Dir(at), "list"), []byte(version+"\n"), 0o600))
-	f, err := os.Create(at + ".zip")
-	require.NoError(g.t, err)
-	require.NoError(g.t, zip.CreateFromDir(f, m, filepath.Join(repo, sub)))
-	require.NoError(g.t, f.Close())
-}
-
-func (g *stranger) proxyMod(sub string) string {
-	return filepath.Join(g.proxy, ours+sub, "@v", version+".mod")
-}
-
-// borrowCache makes a module cache of links into this machine's, without ours: what is
-// fetched of ours leaves no trace in it, and nothing is fetched twice.
-func (g *stranger) borrowCache() {
-	g.t.Helper()
-	out, err := exec.CommandContext(g.t.Context(), "go", "env", "GOMODCACHE").Output()
-	require.NoError(g.t, err)
-	real, cache := strings.TrimSpace(string(out)), g.cache()
-	for _, part := range []string{"", "cache/download"} {
-		for _, level := range []string{"", "github.com"} {
-			require.NoError(g.t, os.MkdirAll(filepath.Join(cache, part, level), 0o755))
-			entries, err := os.ReadDir(filepath.Join(real, part, level))
-			require.NoError(g.t, err)
-			for _, e := range entries {
-				if e.Name() == "github.com" || e.Name() == "etcdjoin" || part == "" && level == "" && e.Name() == "cache" {
-					continue
-				}
-				require.NoError(g.t, os.Symlink(filepath.Join(real, part, level, e.Name()), filepath.Join(cache, part, level, e.Name())))
-			}
-		}
-	}
-}
-
-func (g *stranger) cache() string { return filepath.Join(g.dir, "modcache") }
-
-func (g *stranger) write(name, text string) {
-	g.t.Helper()
-	require.NoError(g.t, os.MkdirAll(filepath.Join(g.dir, "installer"), 0o755))
-	require.NoError(g.t, os.WriteFile(filepath.Join(g.dir, "installer", name), []byte(text), 0o600))
-}
-
-// run runs the go command as the stranger would.
-func (g *stranger) run(name string, args ...string) string {
-	g.t.Helper()
-	cmd := exec.CommandContext(g.t.Context(), name, args...)
-	cmd.Dir = filepath.Join(g.dir, "installer")
-	proxies, err := exec.CommandContext(g.t.Context(), "go", "env", "GOPROXY").Output()
-	require.NoError(g.t, err)
-	cmd.Env = append(os.Environ(),
-		"GOWORK=off", "GOFLAGS=-trimpath -modcacherw", "GOMODCACHE="+g.cache(), "GOBIN="+filepath.Join(g.dir, "bin"),
-		"GOPROXY="+fileURL(g.proxy)+","+strings.TrimSpace(string(proxies)), "GOSUMDB=off",
-		"GOENV=off", "GOPRIVATE=", "GONOPROXY=") // a stranger has no settings of who runs this
-	out, err := cmd.CombinedOutput()
-	require.NoError(g.t, err, "%s %s\n%s", name, strings.Join(args, " "), out)
-	return string(out)
-}
-
-// fileURL is a folder as GOPROXY takes it: a comma in its name would end it there, and a
-// percent sign begin an escape.
-func fileURL(dir string) string {
-	return "file://" + strings.ReplaceAll(url.PathEscape(dir), "%2F", "/")
 }

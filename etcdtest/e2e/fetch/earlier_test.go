@@ -1,0 +1,44 @@
+package fetch_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+)
+
+// testdata/568afa6 holds unchanged copies of the examples and the README program of that
+// commit. The README program has fixed addresses, so it is only built.
+func TestProgramsOfEarlierVersionWork(t *testing.T) {
+	needsInstallSwitch(t)
+	const programs = "./etcdtest/e2e/fetch/testdata/568afa6/"
+	bin := t.TempDir()
+	inRepo(t).run("go", "build", "-o", bin, programs+"readme", programs+"minimal", programs+"quickstart")
+
+	t.Run("quickstart", func(t *testing.T) {
+		assert.Contains(t, inRepo(t).run(filepath.Join(bin, "quickstart"), "-voters=2"), " 0 lost")
+	})
+	t.Run("minimal", func(t *testing.T) {
+		c := etcdtest.Start(t, 1)
+		s := c.NewServer("second")
+		work := shell{t: t, dir: t.TempDir()}
+		log, err := os.Create(filepath.Join(work.dir, "log")) // etcd would keep a pipe open
+		require.NoError(t, err)
+		defer log.Close()
+		cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "minimal"), "-endpoints", c.Endpoints()[0], "-name", s.Name,
+			"-peer-url", s.PeerURL, "--", "--listen-client-urls", s.ClientURL, "--advertise-client-urls", s.ClientURL)
+		cmd.Env = []string{"PATH=" + filepath.Dir(etcdtest.Binary(t, "3.7.4"))}
+		cmd.Dir, cmd.Stdout, cmd.Stderr = work.dir, log, log
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+		require.NoError(t, cmd.Start())
+		t.Cleanup(func() { syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }) // etcd outlives the program
+		assert.NoError(t, cmd.Wait())
+		assert.Contains(t, work.read("log"), "0 of 2 voters may fail")
+	})
+}
