@@ -4,8 +4,8 @@ go 1.26.0
 
 require (
 	github.com/creack/pty v1.1.24
-	github.com/etcdjoin/etcdjoin v0.0.0
-	github.com/etcdjoin/etcdjoin/etcdtest v0.0.0
+	github.com/etcdjoin/etcdjoin v0.0.0-20261225004738-9101f9328cc2
+	github.com/etcdjoin/etcdjoin/etcdtest v0.0.0-20261225004738-9101f9328cc2
 	github.com/stretchr/testify v1.12.1
 	github.com/vbauerster/mpb/v8 v8.16.2
 	go.etcd.io/etcd/client/v3 v3.7.3
