@@ -36,6 +36,12 @@ var stoppableHosts = map[string]func(t *testing.T, path string) (member.Config, 
 	"static pod": func(t *testing.T, path string) (member.Config, func() bool) {
 		return hookSpec(t).StaticPod(path), func() bool { _, err := os.Stat(path); return err == nil }
 	},
+	"config file": func(t *testing.T, path string) (member.Config, func() bool) {
+		runs := false
+		run := func(context.Context, bool) error { runs = true; return nil }
+		stop := func(context.Context) error { runs = false; return nil }
+		return hookSpec(t).ConfigFile(path, run, stop), func() bool { return runs }
+	},
 	"systemd": func(t *testing.T, path string) (member.Config, func() bool) {
 		runs := false
 		run := func(_ context.Context, _ string, args ...string) error { runs = args[0] != "disable"; return nil }

@@ -52,9 +52,10 @@ func (r *run) stopSpec(id cluster.ID) StartSpec {
 func (r *run) stopServer(ctx context.Context, host Config, id cluster.ID) (kept string, err error) {
 	r.stops.Add(1) // before the check, so that this joiner starts no server between check and hook
 	defer r.stops.Add(-1)
-	next, replaced := r.replacement(ctx, host.DataDir, id)
+	held, listed := r.memberIn(ctx, host.DataDir), r.currentMembers(ctx)
+	next, replaced := decide.ReplacedBy(listed.Members, id, held, r.urls)
 	if !replaced {
-		next, err = r.callStop(ctx, host, id)
+		next, err = r.callStop(ctx, host, id, listed)
 	}
 	if next.ID == 0 {
 		return "", err
@@ -65,8 +66,8 @@ func (r *run) stopServer(ctx context.Context, host Config, id cluster.ID) (kept 
 }
 
 // callStop calls the stop hook. A plain Stop hook may stop any server, so it is cancelled as
-// soon as a replacement is listed; callStop then returns that member.
-func (r *run) callStop(ctx context.Context, host Config, id cluster.ID) (cluster.Member, error) {
+// soon as a replacement is added to the list; if that interrupts it, callStop returns the new member.
+func (r *run) callStop(ctx context.Context, host Config, id cluster.ID, before cluster.List) (cluster.Member, error) {
 	stopping, cancel := context.WithCancelCause(context.WithValue(ctx, stopTargetKey{}, r.stopSpec(id)))
 	defer cancel(nil)
 	if host.StopMember != nil {
@@ -86,25 +87,33 @@ func (r *run) callStop(ctx context.Context, host Config, id cluster.ID) (cluster
 			return cluster.Member{}, err
 		case <-time.After(often):
 		}
-		if next, replaced := r.replacement(ctx, host.DataDir, id); replaced {
+		next, replaced := decide.ReplacedBy(r.currentMembers(ctx).Members, id, 0, r.urls)
+		if _, known := find(before, next.ID); replaced && !known {
 			cancel(hook.ErrReplaced)
-			<-done
+			if <-done == nil {
+				return cluster.Member{}, nil
+			}
 			return next, nil
 		}
 	}
 }
 
-// replacement returns the member that has replaced the removed one on this host. It reads
-// the member list again, because hooks and observers can delay a stop for any time. If that
-// fails it uses the last list: after Leave, the only endpoint may be the removed server.
-func (r *run) replacement(ctx context.Context, dir DataDir, id cluster.ID) (cluster.Member, bool) {
-	var held cluster.ID
-	last := r.looker.Last
-	if dir != nil {
-		if data, err := hook.Call(ctx, dir.Inspect); err == nil && r.holds(data, data.MemberID) {
-			held = data.MemberID
-		}
+// memberIn returns the member of this cluster whose data is in dir, or 0 if that is unknown.
+func (r *run) memberIn(ctx context.Context, dir DataDir) cluster.ID {
+	if dir == nil {
+		return 0
 	}
+	if data, err := hook.Call(ctx, dir.Inspect); err == nil && r.holds(data, data.MemberID) {
+		return data.MemberID
+	}
+	return 0
+}
+
+// currentMembers reads the member list again, because hooks and observers can delay a stop
+// for any time. If that fails it returns the last list: after Leave, the only endpoint may be
+// the removed server.
+func (r *run) currentMembers(ctx context.Context) cluster.List {
+	last := r.looker.Last
 	via, _ := last.Via()
 	bounded, cancel := context.WithTimeout(ctx, r.reach.EndpointTimeout)
 	defer cancel()
@@ -115,7 +124,7 @@ func (r *run) replacement(ctx context.Context, dir DataDir, id cluster.ID) (clus
 			list.Members = append(list.Members, m.Member)
 		}
 	}
-	return decide.ReplacedBy(list.Members, id, held, r.urls)
+	return list
 }
 
 // pendingStop returns an error while a plain Stop hook of this joiner is running, because
