@@ -70,12 +70,19 @@ type Target struct {
 	// Known are endpoints of the caller's that have answered as this member: it is
 	// dialled there, for its own client URLs are those of its machine alone.
 	Known []string
+	// Endpoints are the client URLs to dial if Known is empty.
+	//
+	// Deprecated: Set ClientURLs.
+	Endpoints []string
 }
 
 // Dialled are the client URLs where t is to be dialled.
 func (t Target) Dialled() []string {
 	if len(t.Known) > 0 {
 		return t.Known
+	}
+	if len(t.Endpoints) > 0 {
+		return t.Endpoints
 	}
 	return t.ClientURLs
 }
