@@ -8,12 +8,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// A told is one setting in the words of one version: the flag and its value.
-type told struct {
-	spelling
-	value string
-}
-
 // Args is what follows the program on etcd's command line: one --flag=value for
 // each setting, sorted by flag.
 func (s Spec) Args() ([]string, error) {
@@ -33,46 +27,29 @@ func (r *resolved) args() []string {
 	return args
 }
 
-// flags is every setting by the flag of the version, gates gathered in one.
+// flags returns all settings by the flags of the release.
 func (r *resolved) flags() map[string]string {
-	flags := make(map[string]string)
-	for name, value := range r.unknown {
-		if name != featureGates {
-			flags[name] = value
-		}
-	}
-	var gates []string
-	for _, t := range r.told(spell) {
-		if t.gate != "" {
-			gates = append(gates, t.gate+"="+t.value)
-			continue
-		}
-		flags[t.flag] = t.value
-	}
-	if all := r.gates(gates); all != "" {
-		flags[featureGates] = all
-	}
-	return flags
+	return r.spelled(spell, func(s spelling) string { return s.flag })
 }
 
-// told is every setting in the words that spell finds for it, sorted by name.
-// What has none is left out; resolve has refused that for flags.
-func (r *resolved) told(spell func(string, version.Version) (spelling, bool)) []told {
-	var all []told
-	for _, name := range slices.Sorted(maps.Keys(r.values)) {
-		if s, ok := spell(name, r.table); ok {
-			all = append(all, told{s, r.values[name]})
+// spelled returns all settings by flag or by key. feature-gates has the known gates,
+// sorted, and then the unknown ones.
+func (r *resolved) spelled(spell func(string, version.Version) (spelling, bool), nameOf func(spelling) string) map[string]string {
+	all := maps.Clone(r.Unknown)
+	var gates []string
+	for name, value := range r.values {
+		if s, ok := spell(name, r.table); s.gate != "" {
+			gates = append(gates, s.gate+"="+value)
+		} else if ok {
+			all = withEntry(all, nameOf(s), value)
 		}
+	}
+	slices.Sort(gates)
+	if more := all[featureGates]; more != "" {
+		gates = append(gates, more)
+	}
+	if delete(all, featureGates); len(gates) > 0 {
+		all = withEntry(all, featureGates, strings.Join(gates, ","))
 	}
 	return all
-}
-
-// gates is the value of --feature-gates: the known ones, sorted, and the
-// unknown ones as they were given.
-func (r *resolved) gates(known []string) string {
-	slices.Sort(known)
-	if more := r.unknown[featureGates]; more != "" {
-		known = append(known, more)
-	}
-	return strings.Join(known, ",")
 }

@@ -16,6 +16,8 @@
 //   - [Migrate] rewrites a file for another version of etcd, up or down, and says
 //     what and why.
 //
+// Read, Edit and Migrate also accept a [SystemdUnit] with flags in ExecStart=.
+//
 // The tests ask the originals: etcd's own reader of each minor, a real server,
 // Kubernetes' validation, kubeadm. Where we refuse more than they do there is a
 // reason, listed with the test.

@@ -1,129 +1,152 @@
 package manifest
 
 import (
-	"net/netip"
+	"cmp"
+	"net"
 	"net/url"
 	"slices"
 	"strings"
 )
 
-// hostURLs are the settings beside the peer URLs that have a host's address.
-var hostURLs = []string{"advertise-client-urls", "listen-client-http-urls", "listen-client-urls", "listen-metrics-urls", "listen-peer-urls"}
+const (
+	advertisePeer   = "initial-advertise-peer-urls"
+	advertiseClient = "advertise-client-urls"
+	listenPeer      = "listen-peer-urls"
+	listenClient    = "listen-client-urls"
+)
 
-// moveHost adds to what will be set all URLs that move with the peer URLs, unless
-// they are set already, or the kubelet looks up whose they are.
-func moveHost(e editor, values map[string]string) error {
-	now, given := values["initial-advertise-peer-urls"]
-	if !given {
-		return nil
-	}
-	h := hostMove{to: splitList(now), from: formerPeerURLs(e)}
-	if sameStrings(h.from, h.to) {
-		return nil
-	}
-	for _, f := range e.settings() {
-		_, set := values[f.canonical()]
-		if set || f.none || strings.Contains(f.value, "$(") || !slices.Contains(hostURLs, f.canonical()) {
-			continue
-		}
-		moved, err := h.move(f)
-		if err != nil {
-			return err
-		}
-		if moved != f.value {
-			values[f.canonical()] = moved
-		}
-	}
-	return nil
+// hostURLs lists the settings besides the peer URLs that contain the host's address.
+var hostURLs = []string{advertiseClient, "listen-client-http-urls", listenClient, "listen-metrics-urls", listenPeer}
+
+// A hostMove adapts the URLs of a file to new peer URLs.
+type hostMove struct {
+	*editor
+	from, to []string            // the peer URLs
+	urls     map[string][]string // the new values of hostURLs
 }
 
-// formerPeerURLs are the member's that the file was written for.
-func formerPeerURLs(e editor) []string {
-	settings := map[string]string{}
-	for _, f := range e.settings() {
-		settings[f.canonical()] = f.value
+// moveHost adds to values the URLs that must change with the peer URLs. It skips
+// URLs that the caller sets or that are expanded at the start.
+func (e *editor) moveHost(values map[string]string) {
+	h := hostMove{e, e.formerPeerURLs(), splitList(values[advertisePeer]), map[string][]string{}}
+	free := filter(hostURLs, func(name string) bool { return values[name] == "" && !e.get(name).dynamic })
+	for _, name := range hostURLs {
+		f := e.get(name)
+		h.urls[name] = splitList(cmp.Or(values[name], f.value))
+		if slices.Contains(free, name) && !sameStrings(h.from, h.to) {
+			h.urls[name] = mapped(h.urls[name], func(raw string) string { return h.move(f, raw) })
+		}
 	}
-	if urls := splitList(settings["initial-advertise-peer-urls"]); len(urls) > 0 {
-		return urls
+	if len(h.urls[listenPeer]) == 0 || localOnly(h.urls[listenPeer]) && !localOnly(h.to) {
+		h.urls[listenPeer] = h.to
 	}
-	cluster, _ := ParseInitialCluster(settings["initial-cluster"])
+	if peer := firstURL(filter(h.to, isRemote)); peer != nil && !e.get(listenClient).dynamic && !e.get(advertiseClient).dynamic {
+		h.openClientPort(peer.Hostname(), values)
+	}
+	for _, name := range filter(free, func(name string) bool { return !slices.Equal(h.urls[name], splitList(e.get(name).value)) }) {
+		values[name] = strings.Join(unique(h.urls[name]), ",")
+		if u := firstURL(filter(h.urls[name], hasHostName)); u != nil && name != advertiseClient {
+			f := e.get(name)
+			e.fail(fault(f.line, "%s needs an IP address to listen on, but the member has the host name %s: set %s, too", cmp.Or(f.label, name), u.Hostname(), name))
+		}
+	}
+}
+
+// formerPeerURLs returns the peer URLs of the member that the file was written for.
+func (e *editor) formerPeerURLs() []string {
+	urls := splitList(e.get(advertisePeer).value)
+	cluster, _ := ParseInitialCluster(e.get("initial-cluster").normal())
 	for _, m := range cluster {
-		if m.Name == settings["name"] {
+		if urls == nil && m.Name == e.get("name").value {
 			return m.PeerURLs
 		}
 	}
-	return nil
+	return urls
 }
 
-// A hostMove is from the peer URLs of one host to those of another.
-type hostMove struct{ from, to []string }
-
-func (h hostMove) move(f found) (string, error) {
-	urls := splitList(f.value)
-	for i, raw := range urls {
-		u, err := url.Parse(raw)
-		if err != nil || u.Host == "" || strings.HasPrefix(u.Scheme, "unix") || isEveryHosts(u.Hostname()) {
-			continue
-		}
-		host := h.hostFor(u.Hostname())
-		_, notAddress := netip.ParseAddr(host)
-		switch listens := strings.HasPrefix(f.canonical(), "listen-"); {
-		case host == "":
-			return "", fault(f.line, "%s has %s, which is neither the former host's nor the new one's: set %s, too", f.label, raw, f.canonical())
-		case listens && notAddress != nil:
-			return "", fault(f.line, "%s needs an address to listen at, and the peer URLs have the name %s: set %s, too", f.label, host, f.canonical())
-		}
-		u.Host = joinPort(host, u.Port())
-		urls[i] = u.String()
+// move returns one URL of setting f for the new host.
+func (h hostMove) move(f found, raw string) string {
+	u := tcpURL(raw)
+	host, port := u.Hostname(), u.Port()
+	if host == "" {
+		return raw
 	}
-	return strings.Join(compact(urls), ","), nil
+	switch i := slices.Index(mapped(h.from, hostOf), host); {
+	case !isRemote(raw) || net.ParseIP(host).IsUnspecified() || slices.Contains(mapped(h.to, hostOf), host):
+	case i >= 0 && h.successor(i).Host != "":
+		host = h.successor(i).Hostname()
+	case !net.ParseIP(host).IsLoopback():
+		h.fail(fault(f.line, "%s has %s, which is neither the former host's nor the new one's: set %s, too", f.label, raw, f.canonical()))
+	}
+	// A peer port that differs from the advertised one belongs to a proxy and is kept.
+	samePort := func(raw string) bool { return tcpURL(raw).Port() == port }
+	if i := slices.IndexFunc(h.from, samePort); f.canonical() == listenPeer && i >= 0 && !slices.ContainsFunc(h.to, samePort) {
+		port = cmp.Or(h.successor(i).Port(), port)
+	}
+	sameScheme := func(raw string) bool { return tcpURL(raw).Scheme == u.Scheme }
+	if f.canonical() == listenPeer && isRemote(raw) && slices.ContainsFunc(h.from, sameScheme) && !slices.ContainsFunc(h.to, sameScheme) {
+		h.fail(fault(f.line, "%s has %s, but the new peer URLs use another scheme: set %s, too", f.label, raw, listenPeer))
+	}
+	return u.Scheme + "://" + net.JoinHostPort(host, port)
 }
 
-func compact(urls []string) []string {
-	var all []string
-	for _, u := range urls {
-		if !slices.Contains(all, u) {
-			all = append(all, u)
-		}
+// successor returns the peer URL that replaces h.from[i].
+func (h hostMove) successor(i int) *url.URL {
+	if len(h.from) != len(h.to) {
+		family := loopbackFor(hostOf(h.from[i]))
+		i = max(0, slices.IndexFunc(h.to, func(raw string) bool { return loopbackFor(hostOf(raw)) == family }))
 	}
-	return all
+	return tcpURL(h.to[i])
 }
 
-// isEveryHosts: loopback and "any" mean the same on every host.
-func isEveryHosts(host string) bool {
-	addr, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && (addr.IsLoopback() || addr.IsUnspecified())
+// openClientPort makes client URLs that are missing or on localhost reachable at host.
+func (h hostMove) openClientPort(host string, values map[string]string) {
+	hasTLS := func(prefix string) bool {
+		return cmp.Or(values[prefix+"cert-file"], h.get(prefix+"cert-file").value) != "" || cmp.Or(values[prefix+"auto-tls"], h.get(prefix+"auto-tls").normal()) == "true"
+	}
+	listen := h.urls[listenClient]
+	if len(listen) == 0 {
+		listen = []string{"http" + only(hasTLS(""), "s") + "://" + net.JoinHostPort(loopbackFor(host), "2379")}
+		listen = append(listenClientURLs(h.urls[advertiseClient]), listen...)[:1]
+	}
+	u := firstURL(append(filter(listen, isRemote), listen...))
+	if u == nil || strings.HasPrefix(u.Scheme, "unix") || values[listenClient] != "" && localOnly(listen) {
+		return
+	}
+	if !isRemote(u.String()) || net.ParseIP(u.Hostname()).IsUnspecified() {
+		u.Host = net.JoinHostPort(host, u.Port())
+	}
+	if values[advertiseClient] == "" && localOnly(h.urls[advertiseClient]) {
+		h.urls[advertiseClient] = []string{u.String()}
+	}
+	// If the advertised scheme differs, a proxy terminates TLS and must not be bypassed.
+	advertised := filter(h.urls[advertiseClient], func(raw string) bool { return isRemote(raw) && tcpURL(raw).Scheme == u.Scheme })
+	if localOnly(listen) && len(advertised) > 0 {
+		h.fail(onlyIf(u.Scheme == "http" && hasTLS("peer-"), fault(h.get(listenClient).line,
+			"serves clients only on localhost and without TLS, although peers use TLS: set %s and %s to URLs that other hosts can reach", listenClient, advertiseClient)))
+		h.urls[listenClient] = slices.Concat(listen, advertised)
+	}
 }
 
-// hostFor is the new host for one that a URL has, "" if it is nobody's.
-func (h hostMove) hostFor(host string) string {
-	if slices.ContainsFunc(h.to, func(u string) bool { return hostOf(u) == host }) {
-		return host
+// tcpURL parses a URL. The result is empty for a Unix socket or an invalid URL.
+func tcpURL(raw string) *url.URL {
+	if u := firstURL([]string{raw}); u != nil && !strings.HasPrefix(u.Scheme, "unix") {
+		return u
 	}
-	i := slices.IndexFunc(h.from, func(u string) bool { return hostOf(u) == host })
-	if i < 0 {
-		return ""
-	}
-	if len(h.from) == len(h.to) {
-		return hostOf(h.to[i])
-	}
-	for _, u := range h.to {
-		if is6(hostOf(u)) == is6(host) {
-			return hostOf(u)
-		}
-	}
-	return hostOf(h.to[0])
+	return &url.URL{}
 }
 
-func is6(host string) bool {
-	addr, err := netip.ParseAddr(host)
-	return err == nil && addr.Unmap().Is6()
+func hostOf(raw string) string { return tcpURL(raw).Hostname() }
+
+// isRemote reports whether a URL has a host other than localhost.
+func isRemote(raw string) bool {
+	return !slices.Contains([]string{"localhost", "127.0.0.1", "::1"}, strings.ToLower(hostOf(raw))) && !strings.HasPrefix(raw, "unix")
 }
 
-func hostOf(raw string) string {
-	u, err := url.Parse(raw)
-	if err != nil {
-		return ""
-	}
-	return u.Hostname()
+func localOnly(urls []string) bool { return !slices.ContainsFunc(urls, isRemote) }
+
+// hasHostName reports whether a URL has a name on which etcd refuses to listen.
+func hasHostName(raw string) bool {
+	host := hostOf(raw)
+	return host != "" && host != "localhost" && net.ParseIP(host) == nil
 }

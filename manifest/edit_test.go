@@ -91,7 +91,7 @@ func TestEditRefusesBadValues(t *testing.T) {
 		})
 	}
 	_, err := Edit("pod", "f", in, nil)
-	assert.EqualError(t, err, `f: form must be StaticPod, ConfigFile or Environment, not "pod"`)
+	assert.EqualError(t, err, `f: form must be StaticPod, ConfigFile, Environment or SystemdUnit, not "pod"`)
 	_, err = Edit(StaticPod, "", []byte(pod("  - {name: etcd, image: 'etcd:3.5.35', command: [etcd]}\n")), map[string]string{"max-learners": "2"})
 	assert.ErrorIs(t, err, ErrUnsupported)
 }

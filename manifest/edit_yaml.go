@@ -1,370 +1,254 @@
 package manifest
 
 import (
-	"encoding/json"
+	"bytes"
+	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 )
 
-// A splice replaces bytes of a file.
-type splice struct {
-	from, to int
-	text     string
-}
+// Encoding a YAML tree again would change its indentation and drop blank lines. So
+// each edit changes both the bytes and the tree, and commit checks that they still
+// agree. Nodes stay valid across edits.
 
-// spliced applies splices, given in any order, that do not overlap.
-func spliced(data []byte, splices []splice) []byte {
-	sorted := slices.Clone(splices)
-	slices.SortStableFunc(sorted, func(a, b splice) int { return a.from - b.from })
-	var out []byte
-	at := 0
-	for _, s := range sorted {
-		out = append(out, data[at:max(at, s.from)]...)
-		out = append(out, s.text...)
-		at = max(at, s.to)
+// maxEdits limits the work, because every edit parses the file again.
+const maxEdits = 1000
+
+// commit applies the pending splices and compares the result with the tree.
+func (d *yamlDoc) commit() {
+	d.flush()
+	docs, err := loadAll(d.data)
+	if d.edits++; d.edits > maxEdits {
+		d.refuse("needs too many changes")
 	}
-	return append(out, data[at:]...)
-}
-
-// A yamlEdit collects changes to single nodes of a document. Each of its
-// methods fails rather than touch a byte that it is not sure of.
-type yamlEdit struct {
-	*yamlDoc
-	splices []splice
-	gone    map[*yaml.Node][]bool // which elements within brackets go
-}
-
-func (e *yamlEdit) splice(from, to int, text string) {
-	e.splices = append(e.splices, splice{from, to, text})
-}
-
-// ancestors are the nodes from the root to a node, itself included; nil if it
-// is not in the document but for an alias.
-func (d *yamlDoc) ancestors(n *yaml.Node) []*yaml.Node {
-	var find func(at *yaml.Node) []*yaml.Node
-	find = func(at *yaml.Node) []*yaml.Node {
-		if at == n {
-			return []*yaml.Node{at}
-		}
-		for _, c := range at.Content {
-			if path := find(c); path != nil {
-				return append(path, at)
-			}
-		}
-		return nil
+	if err != nil || len(docs) == 0 || !adopt(d.root, docs[0]) || d.isJSON && !isJSON(d.data) {
+		d.refuse("cannot be changed without changing other values")
 	}
-	path := find(d.root)
-	slices.Reverse(path)
-	return path
 }
 
-// own fails where a node's bytes are also other nodes'. It reports whether the
-// node stands within brackets.
-func (d *yamlDoc) own(n *yaml.Node, label string) (inFlow bool, err error) {
-	path := d.ancestors(n)
-	if path == nil {
-		return false, fault(n.Line, "%s comes from elsewhere in the file: edit it by hand", label)
+// adopt reports whether two trees are equal, and copies the positions from parsed
+// to n. A zero node stands for newly written text and takes any value.
+func adopt(n, parsed *yaml.Node) bool {
+	if n.Kind == 0 {
+		*n = *parsed
+		return true
 	}
-	for i, a := range path {
-		if a.Anchor != "" && d.used[a] {
-			return false, fault(a.Line, "%s is shared through the anchor &%s: edit it by hand", label, a.Anchor)
-		}
-		if i < len(path)-1 && a.Style&yaml.FlowStyle != 0 {
-			inFlow = true
+	n.Line, n.Column = parsed.Line, parsed.Column
+	return n.Kind == parsed.Kind && n.Value == parsed.Value && n.Tag == parsed.Tag && n.Anchor == parsed.Anchor &&
+		slices.EqualFunc(n.Content, parsed.Content, adopt)
+}
+
+// ancestry returns n, its parent and so on up to root; nil if root does not contain n.
+func ancestry(root, n *yaml.Node) []*yaml.Node {
+	if root == n {
+		return []*yaml.Node{n}
+	}
+	for _, c := range root.Content {
+		if path := ancestry(c, n); path != nil {
+			return append(path, root)
 		}
 	}
-	return inFlow, nil
-}
-
-// setScalar gives a scalar another text, in the quotes it has where that works.
-func (e *yamlEdit) setScalar(n *yaml.Node, text, label string) error {
-	inFlow, err := e.own(n, label)
-	if err != nil {
-		return err
-	}
-	start, end, ok := e.scalarSpan(n)
-	if !ok {
-		return fault(n.Line, "%s spans several lines or is a block: edit it by hand", label)
-	}
-	e.splice(start, end, e.requote(string(e.data[start:end]), text, inFlow))
 	return nil
 }
 
-// requote is a text in the quotes of an old one, in JSON always in quotes.
-func (d *yamlDoc) requote(old, text string, inFlow bool) string {
+// editable reports whether n can be changed, and records the reason otherwise.
+func (d *yamlDoc) editable(n *yaml.Node) bool {
+	path := ancestry(d.root, n)
+	if path == nil {
+		d.refuse("is not a plain value")
+	}
+	for _, a := range path {
+		if d.used[a] {
+			d.refuse("is shared through the anchor &" + a.Anchor)
+		}
+	}
+	return d.err == nil
+}
+
+func isFlow(n *yaml.Node) bool { return n.Style&yaml.FlowStyle != 0 }
+
+// offset returns the start of n, including its tag and anchor.
+func (d *yamlDoc) offset(n *yaml.Node) int {
+	at := d.skip(0, byteOrderMark)
+	for range n.Line - 1 {
+		at = d.nextLine(at)
+	}
+	for range n.Column - 1 {
+		at = d.step(at)
+	}
+	return at
+}
+
+var (
+	tagAndAnchor   = regexp.MustCompile(`^([&!]\S*[ \t]*)*`)
+	quotedScalar   = regexp.MustCompile(`^(?s:"(\\.|[^"\\])*"|'(''|[^'])*')`)
+	closingBracket = regexp.MustCompile(`^([\s,]|#[^\r\n]*)*[\]}]`)
+	restOfLine     = regexp.MustCompile(`^[ \t]*(,?)[ \t]*[#\r\n]`)
+)
+
+// span returns the position of the text of n, without its tag and anchor.
+func (d *yamlDoc) span(n *yaml.Node) (start, end int) {
+	start = d.offset(n)
+	start += len(tagAndAnchor.Find(d.data[start:]))
+	end = start
+	switch {
+	case n.Style&(yaml.SingleQuotedStyle|yaml.DoubleQuotedStyle) != 0:
+		return start, start + len(quotedScalar.Find(d.data[start:]))
+	case n.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0:
+		end = d.lineEnd(start)
+	case len(n.Content) > 0:
+		_, end = d.span(n.Content[len(n.Content)-1])
+	case n.Kind != yaml.ScalarNode:
+		end = d.step(start) // an opening bracket, or the star of an alias
+	}
+	if isFlow(n) {
+		return start, end + len(closingBracket.Find(d.data[end:]))
+	}
+	for word := range strings.FieldsSeq(n.Value) { // folding changes only white space
+		if i := bytes.Index(d.data[end:], []byte(word)); i >= 0 {
+			end += i + len(word)
+		}
+	}
+	return start, end
+}
+
+// replace writes YAML text instead of n.
+func (d *yamlDoc) replace(n *yaml.Node, text string) {
+	if !d.editable(n) {
+		return
+	}
+	start, end := d.span(n)
+	if n.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 {
+		text += string(d.data[d.skip(start, "|>+-123456789"):d.lineEnd(start)]) // keep a comment
+	}
+	d.splice(start, end, only(start == end, " ")+text)
+	*n = yaml.Node{}
+	d.commit()
+}
+
+// setText changes a scalar to a string and keeps its quotes if possible.
+func (d *yamlDoc) setText(n *yaml.Node, text string) {
+	if scalar(n) != text && d.editable(n) {
+		d.replace(n, d.quoteLike(n, text))
+	}
+}
+
+func (d *yamlDoc) quoteLike(n *yaml.Node, text string) string {
 	if d.isJSON {
 		return doubleQuoted(text)
 	}
-	return requoted(old, text, inFlow)
+	return quoted(n.Style, text, slices.ContainsFunc(ancestry(d.root, n), isFlow))
 }
 
-// replaceField writes a key and its value anew.
-func (e *yamlEdit) replaceField(parent *yaml.Node, key, text, label string) error {
-	if _, err := e.own(parent, label); err != nil {
-		return err
+// locate returns the collection that contains n, and the index of n in it. The
+// collection is nil if it cannot be changed.
+func (d *yamlDoc) locate(n *yaml.Node) (*yaml.Node, int) {
+	if path := ancestry(d.root, n); len(path) > 1 && d.editable(path[1]) {
+		return path[1], slices.Index(path[1].Content, n)
 	}
-	k, value := entry(parent, key)
-	if k == nil || e.offset(k) < 0 || e.nodeEnd(value) < 0 {
-		return fault(parent.Line, "%s cannot be edited: edit it by hand", label)
-	}
-	e.splice(e.offset(k), e.nodeEnd(value), text)
-	return nil
+	return nil, 0
 }
 
-// raw is a scalar as it is written; "-" where that is not sure.
-func (d *yamlDoc) raw(n *yaml.Node) string {
-	if start, end, ok := d.scalarSpan(n); ok {
-		return string(d.data[start:end])
+// stride returns the number of nodes per element of a collection.
+func stride(parent *yaml.Node) int {
+	if parent.Kind == yaml.MappingNode {
+		return 2
 	}
-	return "-"
+	return 1
 }
 
-// requoted is a text in the quotes of an old one.
-func requoted(old, text string, inFlow bool) string {
-	switch {
-	case old[0] == '\'' && !strings.ContainsFunc(text, unprintable):
-		return "'" + strings.ReplaceAll(text, "'", "''") + "'"
-	case old[0] != '"' && old[0] != '\'' && plainSafe(text, inFlow):
-		return text
-	}
-	return doubleQuoted(text)
-}
-
-// nodeEnd is where a node's text ends, -1 where that is not sure.
-func (d *yamlDoc) nodeEnd(n *yaml.Node) int {
-	switch {
-	case n.Kind == yaml.AliasNode || n.Kind == yaml.ScalarNode && n.Value != "":
-		if _, end, ok := d.scalarSpan(n); ok {
-			return end
-		}
-		return -1
-	case n.Kind == yaml.ScalarNode:
-		return d.emptyEnd(n)
-	case len(n.Content) == 0:
-		return d.closing(d.skipProperties(max(d.offset(n), 0)) + 1)
-	}
-	end := d.nodeEnd(n.Content[len(n.Content)-1])
-	if end >= 0 && n.Style&yaml.FlowStyle != 0 {
-		return d.closing(end)
-	}
-	return end
-}
-
-// emptyEnd is the end of a scalar without text: quotes, or nothing at all.
-func (d *yamlDoc) emptyEnd(n *yaml.Node) int {
-	if start, end, ok := d.scalarSpan(n); ok && end > start {
-		return end
-	}
-	if n.Style != 0 || n.Anchor != "" {
-		return -1
-	}
-	return d.offset(n)
-}
-
-// closing is behind the bracket that closes a collection whose last element ends
-// at an offset, -1 if there is something else.
-func (d *yamlDoc) closing(at int) int {
-	for at < len(d.data) {
-		switch c := d.data[at]; {
-		case c == ']' || c == '}':
-			return at + 1
-		case c == '#':
-			at = d.lineEnd(at)
-		case strings.IndexByte(" \t\r\n,", c) >= 0:
-			at++
-		default:
-			return -1
-		}
-	}
-	return -1
-}
-
-// leading is the text between the start of a node's line and the node.
-func (d *yamlDoc) leading(n *yaml.Node) string {
-	at := d.offset(n)
-	if at < 0 {
-		return "?"
-	}
-	return string(d.data[d.lineStart(at):at])
-}
-
-// removeLines takes whole lines out, from one offset's to another's.
-func (e *yamlEdit) removeLines(from, to int) {
-	start, end := e.lineStart(from), e.lineEnd(to)
-	if end < len(e.data) {
-		end += breakWidth(e.data[end:])
-	} else if start > 0 {
-		start -= len(e.newline()) // the last line without a break: take the one before
-	}
-	e.splice(start, end, "")
-}
-
-// removeItems takes elements first to last out of a collection; stride is 2 for
-// a mapping's keys with their values.
-func (e *yamlEdit) removeItems(parent *yaml.Node, first, last, stride int, label string) error {
-	if _, err := e.own(parent, label); err != nil {
-		return err
-	}
-	nodes := parent.Content
-	start, end := e.offset(nodes[first]), e.nodeEnd(nodes[last])
-	if start < 0 || end < 0 {
-		return fault(nodes[first].Line, "%s cannot be taken out without touching more: edit it by hand", label)
-	}
-	if parent.Style&yaml.FlowStyle != 0 {
-		e.markGone(parent, first, last)
-		return nil
-	}
-	if !ownLine(e.leading(nodes[first]), stride == 1) {
-		return fault(nodes[first].Line, "%s does not stand on a line of its own: edit it by hand", label)
-	}
-	e.removeLines(start, end)
-	return nil
-}
-
-// markGone notes elements within brackets: which commas go with them depends on
-// which others go.
-func (e *yamlEdit) markGone(parent *yaml.Node, first, last int) {
-	if e.gone == nil {
-		e.gone = map[*yaml.Node][]bool{}
-	}
-	if e.gone[parent] == nil {
-		e.gone[parent] = make([]bool, len(parent.Content))
-	}
-	for i := first; i <= last; i++ {
-		e.gone[parent][i] = true
-	}
-}
-
-// finish is all splices, those of markGone included.
-func (e *yamlEdit) finish() []splice {
-	for parent, gone := range e.gone {
-		for i := 0; i < len(gone); i++ {
-			j := i
-			for j < len(gone) && gone[j] {
-				j++
-			}
-			if j > i {
-				e.removeRun(parent.Content, i, j)
-			}
-			i = j
-		}
-	}
-	e.gone = nil
-	return e.splices
-}
-
-// output is the changed document.
-func (e *yamlEdit) output() ([]byte, error) {
-	out := spliced(e.data, e.finish())
-	if e.isJSON && !json.Valid(out) {
-		return nil, fault(0, "cannot be edited safely: it would be JSON no more")
-	}
-	return out, nil
-}
-
-// removeRun takes elements i to j out: with their lines, and the comments there,
-// if these are theirs alone; else with the comma before or behind them.
-func (e *yamlEdit) removeRun(nodes []*yaml.Node, i, j int) {
-	if e.removeOwnLines(nodes, i, j) {
+// insertAt adds a list item, or a key with its value, at index i of parent.Content.
+func (d *yamlDoc) insertAt(parent *yaml.Node, i int, text string) {
+	if !d.editable(parent) {
 		return
 	}
+	separator := ", "
+	if !isFlow(parent) {
+		leading := d.leading(d.offset(parent.Content[max(i-stride(parent), 0)]))
+		separator = d.newline() + leading
+		text = strings.ReplaceAll(text, "\n", d.newline()+strings.Repeat(" ", len(leading)))
+	}
+	var at int
 	switch {
-	case i > 0:
-		e.splice(e.nodeEnd(nodes[i-1]), e.nodeEnd(nodes[j-1]), "")
-	case j < len(nodes):
-		e.splice(e.offset(nodes[0]), e.offset(nodes[j]), "")
+	case len(parent.Content) == 0:
+		at, _ = d.span(parent)
+		at = d.step(at)
+	case i == 0:
+		at, text = d.offset(parent.Content[0]), text+separator
 	default:
-		e.splice(e.offset(nodes[0]), e.nodeEnd(nodes[j-1]), "")
-	}
-}
-
-func (e *yamlEdit) removeOwnLines(nodes []*yaml.Node, i, j int) bool {
-	first, end := e.offset(nodes[i]), e.nodeEnd(nodes[j-1])
-	if strings.TrimSpace(e.leading(nodes[i])) != "" {
-		return false
-	}
-	rest := strings.TrimLeft(string(e.data[end:e.lineEnd(end)]), " \t")
-	behind, comma := strings.CutPrefix(rest, ",")
-	behind = strings.TrimLeft(behind, " \t")
-	if behind != "" && behind[0] != '#' {
-		return false
-	}
-	if j == len(nodes) && !comma && i > 0 && !e.removeComma(e.nodeEnd(nodes[i-1])) {
-		return false
-	}
-	e.removeLines(first, end)
-	return true
-}
-
-// removeComma takes out the comma behind an element that is the last one now.
-func (e *yamlEdit) removeComma(at int) bool {
-	for at < len(e.data) && (e.data[at] == ' ' || e.data[at] == '\t') {
-		at++
-	}
-	if at >= len(e.data) || e.data[at] != ',' {
-		return false
-	}
-	e.splice(at, at+1, "")
-	return true
-}
-
-// ownLine reports whether an element begins its line.
-func ownLine(leading string, item bool) bool {
-	rest := strings.TrimLeft(leading, " ")
-	if item {
-		return strings.HasPrefix(rest, "-") && strings.TrimLeft(rest[1:], " \t") == ""
-	}
-	return rest == ""
-}
-
-// insertAfter puts an element behind another one of a collection, on a line of
-// its own with the same indent, or behind a comma.
-func (e *yamlEdit) insertAfter(parent, before *yaml.Node, text func(inFlow bool) string, item bool, label string) error {
-	inFlow, err := e.own(parent, label)
-	if err != nil {
-		return err
-	}
-	inFlow = inFlow || parent.Style&yaml.FlowStyle != 0
-	end := e.nodeEnd(before)
-	if end < 0 {
-		return fault(before.Line, "%s has no safe place behind this line: edit it by hand", label)
-	}
-	if inFlow {
-		e.splice(end, end, ", "+text(true))
-		return nil
-	}
-	leading := e.leading(before)
-	if !item {
-		leading = e.leading(keyBefore(parent, before))
-	}
-	if !ownLine(leading, item) {
-		return fault(before.Line, "%s has no line of its own to stand behind: edit it by hand", label)
-	}
-	end = e.lineEnd(end)
-	e.splice(end, end, e.newline()+leading+text(false))
-	return nil
-}
-
-// keyBefore is the key of a mapping's value.
-func keyBefore(parent, value *yaml.Node) *yaml.Node {
-	return parent.Content[slices.Index(parent.Content, value)-1]
-}
-
-// sameBut reports whether two documents are equal, the nodes of skip in the
-// first and what stands in their places apart.
-func sameBut(a, b *yaml.Node, skip map[*yaml.Node]bool) bool {
-	if skip[a] {
-		return true
-	}
-	if a.Kind != b.Kind || a.Value != b.Value || a.Tag != b.Tag || a.Anchor != b.Anchor || len(a.Content) != len(b.Content) {
-		return false
-	}
-	for i := range a.Content {
-		if !sameBut(a.Content[i], b.Content[i], skip) {
-			return false
+		if _, at = d.span(parent.Content[i-1]); !isFlow(parent) {
+			at = d.lineEnd(at)
 		}
+		text = separator + text
 	}
-	return true
+	d.splice(at, at, text)
+	for range stride(parent) {
+		parent.Content = slices.Insert(parent.Content, i, &yaml.Node{})
+	}
+	d.commit()
+}
+
+// delete removes a list item, or a key with its value. A collection that loses its
+// last element becomes [] or {}, because it would otherwise be null.
+func (d *yamlDoc) delete(n *yaml.Node) {
+	parent, i := d.locate(n)
+	if parent == nil {
+		return
+	}
+	j, empty := i+stride(parent), cmp.Or(only(parent.Kind == yaml.MappingNode, "{}"), "[]")
+	isOnly := j-i == len(parent.Content)
+	switch _, end := d.span(parent.Content[j-1]); {
+	case isOnly && (isFlow(parent) || parent == d.root):
+		d.replace(parent, empty)
+		return
+	case isFlow(parent):
+		d.cutFromFlow(parent.Content, i, j)
+	default:
+		d.removeLines(d.offset(n), end)
+	}
+	if parent.Content = slices.Delete(parent.Content, i, j); isOnly {
+		*parent = yaml.Node{}
+	}
+	if d.commit(); isOnly {
+		d.replace(parent, empty)
+	}
+}
+
+// cutFromFlow removes nodes[i:j] and one comma. If the nodes have their own lines,
+// it removes these lines with their comments.
+func (d *yamlDoc) cutFromFlow(nodes []*yaml.Node, i, j int) {
+	start := d.offset(nodes[i])
+	_, end := d.span(nodes[j-1])
+	_, previous := d.span(nodes[max(i-1, 0)])
+	comma, rest := d.skip(previous, " \t"), restOfLine.FindSubmatch(d.data[end:])
+	switch ownLines := rest != nil && strings.TrimSpace(d.leading(start)) == ""; {
+	case ownLines && len(rest[1]) > 0:
+		d.removeLines(start, end)
+	case ownLines && i > 0 && d.has(comma, ","):
+		d.splice(comma, comma+1, "")
+		d.removeLines(start, end)
+	case i > 0:
+		d.splice(previous, end, "")
+	default:
+		d.splice(start, d.offset(nodes[j]), "")
+	}
+}
+
+// setList changes a list with at least one item. Items that stay keep their comments.
+func (d *yamlDoc) setList(list *yaml.Node, words []string) {
+	for i := 0; d.err == nil && i < max(len(words), len(list.Content)); {
+		switch old := mapped(list.Content[i:], scalar); {
+		case i == len(words) || slices.Index(old, words[i]) > 0:
+			d.delete(list.Content[i])
+			continue
+		case len(old) == 0 || slices.Index(words[i:], old[0]) > 0:
+			d.insertAt(list, i, d.quoteLike(list.Content[max(i-1, 0)], words[i]))
+		default:
+			d.setText(list.Content[i], words[i])
+		}
+		i++
+	}
 }

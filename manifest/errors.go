@@ -58,6 +58,13 @@ func (f *Faults) add(field, rule string, args ...any) {
 	*f = append(*f, &FieldError{Field: field, Rule: fmt.Sprintf(rule, args...)})
 }
 
+// addIf adds a fault if a rule is broken.
+func (f *Faults) addIf(broken bool, field, rule string, args ...any) {
+	if broken {
+		f.add(field, rule, args...)
+	}
+}
+
 // addErr is add with something for [errors.Is].
 func (f *Faults) addErr(err error, field, rule string, args ...any) {
 	*f = append(*f, &FieldError{Field: field, Rule: fmt.Sprintf(rule, args...), Err: err})
@@ -106,4 +113,10 @@ func inFile(err error, file string) error {
 		source.File = file
 	}
 	return err
+}
+
+// wrapping sets the error for [errors.Is].
+func (e *SourceError) wrapping(err error) *SourceError {
+	e.Err = err
+	return e
 }

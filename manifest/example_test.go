@@ -82,6 +82,8 @@ spec:
   - name: etcd
     command:
     - etcd
+    - --auto-tls
+    - --peer-auto-tls
     - "--name=cp-9"  # ours
     - --initial-advertise-peer-urls=https://10.0.0.9:2380
     - --initial-cluster=cp-9=https://10.0.0.9:2380
@@ -97,10 +99,15 @@ spec:
 	//   - name: etcd
 	//     command:
 	//     - etcd
+	//     - --auto-tls
+	//     - --peer-auto-tls
 	//     - "--name=cp-2"  # ours
 	//     - --initial-advertise-peer-urls=https://10.0.0.2:2380
 	//     - --initial-cluster=cp-1=https://10.0.0.1:2380,cp-2=https://10.0.0.2:2380
 	//     - --initial-cluster-state=existing
+	//     - --listen-client-urls=https://127.0.0.1:2379,https://10.0.0.2:2379
+	//     - --listen-peer-urls=https://10.0.0.2:2380
+	//     - --advertise-client-urls=https://10.0.0.2:2379
 	// <nil>
 }
 

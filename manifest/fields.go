@@ -1,75 +1,90 @@
 package manifest
 
-import (
-	"strconv"
-	"strings"
-)
+import "strings"
 
-// A field is a setting that has its own place in [Spec]. An identity is one
-// node's alone.
+// A field is a setting that has its own field in [Spec].
 type field struct {
 	name     string // canonical
 	path     string // in Go
-	identity bool
-	get      func(*Spec) string
-	set      func(*Spec, string)
+	identity bool   // the value differs from member to member
+	at       func(*Spec) any
 }
 
-func textField(name, path string, at func(*Spec) *string) field {
-	return field{
-		name: name, path: path,
-		get: func(s *Spec) string { return *at(s) },
-		set: func(s *Spec, v string) { *at(s) = v },
+// get returns "" for false, which is etcd's default for each boolean field.
+func (f field) get(s *Spec) string {
+	switch p := f.at(s).(type) {
+	case *[]string:
+		return strings.Join(*p, ",")
+	case *bool:
+		return only(*p, "true")
+	case *string:
+		return *p
+	}
+	return ""
+}
+
+func (f field) set(s *Spec, value string) {
+	switch p := f.at(s).(type) {
+	case *[]string:
+		*p = splitList(value)
+	case *bool:
+		*p = value == "true"
+	case *string:
+		*p = value
 	}
 }
 
-func urlsField(name, path string, at func(*Spec) *[]string) field {
-	f := textField(name, path, nil)
-	f.get = func(s *Spec) string { return strings.Join(*at(s), ",") }
-	f.set = func(s *Spec, v string) { *at(s) = splitList(v) }
-	f.identity = true
-	return f
+// get returns a setting by its canonical name.
+func (s *Spec) get(name string) string {
+	if f := fieldOf(name); f != nil {
+		return f.get(s)
+	}
+	return s.Settings[name]
 }
 
-// boolField is not set where it is false: that is etcd's default for each.
-func boolField(name, path string, at func(*Spec) *bool) field {
-	f := textField(name, path, nil)
-	f.get = func(s *Spec) string { return only(*at(s), "true") }
-	f.set = func(s *Spec, v string) { *at(s), _ = strconv.ParseBool(v) }
-	return f
+func (s *Spec) set(name, value string) {
+	if f := fieldOf(name); f != nil {
+		f.set(s, value)
+	} else {
+		s.Settings = withEntry(s.Settings, name, value)
+	}
 }
 
-func identity(f field) field {
-	f.identity = true
-	return f
+// withEntry sets a key in a map that may be nil.
+func withEntry[V any](m map[string]V, key string, value V) map[string]V {
+	if m == nil {
+		m = map[string]V{}
+	}
+	m[key] = value
+	return m
 }
 
 // fields lists them in the order in which faults are told.
 var fields = []field{
-	identity(textField("name", "Name", func(s *Spec) *string { return &s.Name })),
-	textField("data-dir", "DataDir", func(s *Spec) *string { return &s.DataDir }),
-	textField("wal-dir", "WALDir", func(s *Spec) *string { return &s.WALDir }),
-	urlsField("initial-advertise-peer-urls", "AdvertisePeerURLs", func(s *Spec) *[]string { return &s.AdvertisePeerURLs }),
-	urlsField("listen-peer-urls", "ListenPeerURLs", func(s *Spec) *[]string { return &s.ListenPeerURLs }),
-	urlsField("advertise-client-urls", "AdvertiseClientURLs", func(s *Spec) *[]string { return &s.AdvertiseClientURLs }),
-	urlsField("listen-client-urls", "ListenClientURLs", func(s *Spec) *[]string { return &s.ListenClientURLs }),
-	urlsField("listen-metrics-urls", "MetricsURLs", func(s *Spec) *[]string { return &s.MetricsURLs }),
-	identity(textField("initial-cluster", "InitialCluster", func(s *Spec) *string { return &s.InitialCluster })),
-	identity(textField("initial-cluster-state", "InitialClusterState", func(s *Spec) *string { return &s.InitialClusterState })),
-	textField("cert-file", "ClientTLS.CertFile", func(s *Spec) *string { return &s.ClientTLS.CertFile }),
-	textField("key-file", "ClientTLS.KeyFile", func(s *Spec) *string { return &s.ClientTLS.KeyFile }),
-	textField("trusted-ca-file", "ClientTLS.TrustedCAFile", func(s *Spec) *string { return &s.ClientTLS.TrustedCAFile }),
-	boolField("client-cert-auth", "ClientTLS.ClientCertAuth", func(s *Spec) *bool { return &s.ClientTLS.ClientCertAuth }),
-	textField("client-cert-file", "ClientTLS.ClientCertFile", func(s *Spec) *string { return &s.ClientTLS.ClientCertFile }),
-	textField("client-key-file", "ClientTLS.ClientKeyFile", func(s *Spec) *string { return &s.ClientTLS.ClientKeyFile }),
-	boolField("auto-tls", "ClientTLS.Auto", func(s *Spec) *bool { return &s.ClientTLS.Auto }),
-	textField("peer-cert-file", "PeerTLS.CertFile", func(s *Spec) *string { return &s.PeerTLS.CertFile }),
-	textField("peer-key-file", "PeerTLS.KeyFile", func(s *Spec) *string { return &s.PeerTLS.KeyFile }),
-	textField("peer-trusted-ca-file", "PeerTLS.TrustedCAFile", func(s *Spec) *string { return &s.PeerTLS.TrustedCAFile }),
-	boolField("peer-client-cert-auth", "PeerTLS.ClientCertAuth", func(s *Spec) *bool { return &s.PeerTLS.ClientCertAuth }),
-	textField("peer-client-cert-file", "PeerTLS.ClientCertFile", func(s *Spec) *string { return &s.PeerTLS.ClientCertFile }),
-	textField("peer-client-key-file", "PeerTLS.ClientKeyFile", func(s *Spec) *string { return &s.PeerTLS.ClientKeyFile }),
-	boolField("peer-auto-tls", "PeerTLS.Auto", func(s *Spec) *bool { return &s.PeerTLS.Auto }),
+	{"name", "Name", true, func(s *Spec) any { return &s.Name }},
+	{"data-dir", "DataDir", false, func(s *Spec) any { return &s.DataDir }},
+	{"wal-dir", "WALDir", false, func(s *Spec) any { return &s.WALDir }},
+	{"initial-advertise-peer-urls", "AdvertisePeerURLs", true, func(s *Spec) any { return &s.AdvertisePeerURLs }},
+	{"listen-peer-urls", "ListenPeerURLs", true, func(s *Spec) any { return &s.ListenPeerURLs }},
+	{"advertise-client-urls", "AdvertiseClientURLs", true, func(s *Spec) any { return &s.AdvertiseClientURLs }},
+	{"listen-client-urls", "ListenClientURLs", true, func(s *Spec) any { return &s.ListenClientURLs }},
+	{"listen-metrics-urls", "MetricsURLs", true, func(s *Spec) any { return &s.MetricsURLs }},
+	{"initial-cluster", "InitialCluster", true, func(s *Spec) any { return &s.InitialCluster }},
+	{"initial-cluster-state", "InitialClusterState", true, func(s *Spec) any { return &s.InitialClusterState }},
+	{"cert-file", "ClientTLS.CertFile", false, func(s *Spec) any { return &s.ClientTLS.CertFile }},
+	{"key-file", "ClientTLS.KeyFile", false, func(s *Spec) any { return &s.ClientTLS.KeyFile }},
+	{"trusted-ca-file", "ClientTLS.TrustedCAFile", false, func(s *Spec) any { return &s.ClientTLS.TrustedCAFile }},
+	{"client-cert-auth", "ClientTLS.ClientCertAuth", false, func(s *Spec) any { return &s.ClientTLS.ClientCertAuth }},
+	{"client-cert-file", "ClientTLS.ClientCertFile", false, func(s *Spec) any { return &s.ClientTLS.ClientCertFile }},
+	{"client-key-file", "ClientTLS.ClientKeyFile", false, func(s *Spec) any { return &s.ClientTLS.ClientKeyFile }},
+	{"auto-tls", "ClientTLS.Auto", false, func(s *Spec) any { return &s.ClientTLS.Auto }},
+	{"peer-cert-file", "PeerTLS.CertFile", false, func(s *Spec) any { return &s.PeerTLS.CertFile }},
+	{"peer-key-file", "PeerTLS.KeyFile", false, func(s *Spec) any { return &s.PeerTLS.KeyFile }},
+	{"peer-trusted-ca-file", "PeerTLS.TrustedCAFile", false, func(s *Spec) any { return &s.PeerTLS.TrustedCAFile }},
+	{"peer-client-cert-auth", "PeerTLS.ClientCertAuth", false, func(s *Spec) any { return &s.PeerTLS.ClientCertAuth }},
+	{"peer-client-cert-file", "PeerTLS.ClientCertFile", false, func(s *Spec) any { return &s.PeerTLS.ClientCertFile }},
+	{"peer-client-key-file", "PeerTLS.ClientKeyFile", false, func(s *Spec) any { return &s.PeerTLS.ClientKeyFile }},
+	{"peer-auto-tls", "PeerTLS.Auto", false, func(s *Spec) any { return &s.PeerTLS.Auto }},
 }
 
 // fieldOf is the field of a setting, nil if it has none.
@@ -88,9 +103,5 @@ func splitList(v string) []string {
 	if v == "" {
 		return nil
 	}
-	parts := strings.Split(v, ",")
-	for i := range parts {
-		parts[i] = strings.TrimSpace(parts[i])
-	}
-	return parts
+	return mapped(strings.Split(v, ","), strings.TrimSpace)
 }

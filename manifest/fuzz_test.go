@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v4"
 
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -24,6 +25,9 @@ func seedFiles(f *testing.F, form Form) {
 		if strings.Contains(head, "form "+string(form)+"\n") {
 			f.Add([]byte(in))
 		}
+	}
+	if form == SystemdUnit {
+		return
 	}
 	for _, s := range goldenSpecs() {
 		s, err := s.For(startCP2)
@@ -76,8 +80,8 @@ func reedit(t *testing.T, form Form, data []byte) {
 		e, err := openEditor(form, out)
 		require.NoError(t, err)
 		got := map[string]string{}
-		for _, f := range e.settings() {
-			got[f.canonical()] = f.value
+		for _, f := range e.settings {
+			got[f.canonical()] = f.normal()
 		}
 		for name, value := range set {
 			require.Equal(t, value, got[name])
@@ -115,6 +119,7 @@ func fuzzForm(f *testing.F, form Form) {
 
 func FuzzStaticPod(f *testing.F)   { fuzzForm(f, StaticPod) }
 func FuzzConfigFile(f *testing.F)  { fuzzForm(f, ConfigFile) }
+func FuzzSystemdUnit(f *testing.F) { fuzzForm(f, SystemdUnit) }
 func FuzzEnvironment(f *testing.F) { fuzzForm(f, Environment) }
 
 func FuzzArgs(f *testing.F) {
@@ -159,21 +164,21 @@ func FuzzYAMLScalar(f *testing.F) {
 		if v != "" && plainText(v) != nil {
 			return
 		}
-		doc, err := parseYAML(yamlMap{{"a", yamlSeq{v, yamlMap{{"k", v}}}}, {"b", "x"}}.bytes())
+		doc, err := loadAll(yamlMap{{"a", yamlSeq{v, yamlMap{{"k", v}}}}, {"b", "x"}}.bytes())
 		require.NoError(t, err)
-		list := items(child(doc.root, "a"))
+		list := items(child(doc[0], "a"))
 		require.Equal(t, v, scalar(list[0]))
 		require.Equal(t, "!!str", list[0].Tag)
 		require.Equal(t, v, scalar(child(list[1], "k")))
 		for _, inFlow := range []bool{false, true} {
-			for _, old := range []string{"x", "'x'", `"x"`} {
-				text := "[" + requoted(old, v, true) + "]\n"
+			for _, old := range []yaml.Style{0, yaml.SingleQuotedStyle, yaml.DoubleQuotedStyle} {
+				text := "[" + quoted(old, v, true) + "]\n"
 				if !inFlow {
-					text = "- " + requoted(old, v, false) + "\n"
+					text = "- " + quoted(old, v, false) + "\n"
 				}
-				doc, err := parseYAML([]byte(text))
+				doc, err := loadAll([]byte(text))
 				require.NoError(t, err, text)
-				require.Equal(t, v, scalar(items(doc.root)[0]), text)
+				require.Equal(t, v, scalar(items(doc[0])[0]), text)
 			}
 		}
 	})
@@ -189,7 +194,7 @@ func FuzzEnvQuoted(f *testing.F) {
 			return
 		}
 		for _, old := range []string{"x", "'x'", `"x"`} {
-			all, err := scanEnv([]byte("A=" + requotedEnv([]byte(old), v) + "\nB=1\n"))
+			all, _, err := parseEnvironment(&buffer{data: []byte("A=" + requotedEnv([]byte(old), v) + "\nB=1\n")})
 			require.NoError(t, err)
 			require.Len(t, all, 2)
 			require.Equal(t, v, all[0].value)

@@ -1,8 +1,8 @@
 package manifest
 
 import (
+	"cmp"
 	"slices"
-	"strings"
 
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -28,6 +28,7 @@ const (
 	Moved      ChangeKind = "moved"      // the same, in another block of the config file
 	Gated      ChangeKind = "gate"       // a flag became a feature gate, or a gate a flag
 	Replaced   ChangeKind = "replaced"   // another value, which the version takes and which means the same
+	Added      ChangeKind = "added"      // the version needs a setting that other versions have by default
 	Dropped    ChangeKind = "dropped"    // gone: the version has no such setting, or it was there twice
 	Probed     ChangeKind = "probe"      // a probe asks another path, or a port
 	Reimaged   ChangeKind = "image"      // the image
@@ -53,7 +54,8 @@ type Change struct {
 // dropped, a probe that it does not answer asks what it does, and everything else
 // stays byte for byte, as with [Edit]. It works in both directions. A setting
 // that is given by two of its names is given once afterwards, if both say the
-// same; if not, that is a fault.
+// same; if not, that is a fault. So is a value that the version cannot express,
+// such as several allowed names before 3.5.15 ([ErrUnsupported]).
 //
 // Settings nobody here knows stay and are listed as [Unknown], without their
 // value, for it may be anything. An empty list means that nothing is to be done
@@ -61,323 +63,162 @@ type Change struct {
 // errors only. Every error is a [*SourceError].
 func Migrate(form Form, file string, data []byte, m Migration) ([]byte, []Change, error) {
 	if !inTables(m.To) {
-		f := fault(0, "must be migrated to an etcd from %s to %s, not %s", oldest, newest, m.To)
-		f.Err = ErrUnknownVersion
-		return nil, nil, inFile(f, file)
+		return nil, nil, inFile(fault(0, "must be migrated to an etcd from %s to %s, not %s", oldest, newest, m.To).wrapping(ErrUnknownVersion), file)
 	}
-	out, changes, err := migrate(form, data, m)
+	e, err := openEditor(form, data)
 	if err != nil {
 		return nil, nil, inFile(err, file)
 	}
-	return out, changes, nil
+	g := &migrator{editor: e, to: m.To, before: e.values()}
+	if err := g.run(m); err != nil {
+		return nil, nil, inFile(err, file)
+	}
+	return g.data, g.changes, nil
 }
 
-func migrate(form Form, data []byte, m Migration) ([]byte, []Change, error) {
-	e, err := openEditor(form, data)
-	if err != nil {
-		return nil, nil, err
-	}
-	g := &migrator{editor: e, to: m.To, gates: gateSet{editor: e}}
-	if err := g.run(); err != nil {
-		return nil, nil, err
-	}
-	if pod, ok := e.(*podEdit); ok {
-		if err := g.pod(pod, m); err != nil {
-			return nil, nil, err
-		}
-	}
-	out, err := e.result()
-	if err != nil {
-		return nil, nil, err
-	}
-	return out, g.changes, nil
-}
-
-// A migrator goes through the settings of one file.
+// A migrator adapts one file to a release.
 type migrator struct {
-	editor
+	*editor
 	to      version.Version
-	gates   gateSet
-	spare   []int  // settings that became gates: one of them makes room for the flag
-	later   []told // what goes in when all that goes is out
+	before  map[string]string // the settings before the migration
 	changes []Change
 }
 
-func (m *migrator) run() error {
-	if err := m.gates.load(); err != nil {
-		return err
+func (m *migrator) run(to Migration) error {
+	m.fail(m.gatesErr)
+	if since36.Has(m.to) && m.fillEmptyBlock() {
+		m.note(Replaced, *m.emptyBlock, peerTLS+": {}", "it "+emptyBlockWhy, false)
 	}
-	if err := m.oldGates(); err != nil {
-		return err
+	for _, f := range filter(m.all, func(f found) bool { return !f.none }) {
+		m.setting(f)
 	}
-	if err := m.all(); err != nil {
-		return err
+	if needsCompactionMode(m.before, m.form, m.to) {
+		m.set(compactionMode, "periodic")
+		as := written(m.all[0], byName[compactionMode][0], "periodic")
+		m.changes = append(m.changes, Change{Kind: Added, Setting: compactionMode, To: as, Why: "etcd " + m.to.String() + " does not use a default for it here"})
 	}
-	m.ignored()
-	if err := m.writeGates(); err != nil {
-		return err
+	for _, u := range m.skipped {
+		m.changes = append(m.changes, Change{Kind: Unknown, Setting: u.What, From: u.What, To: u.What, Why: u.Why})
 	}
-	for _, t := range m.later {
-		if err := m.insert(t.spelling, t.value); err != nil {
-			return err
+	if m.pod != nil {
+		m.image(to)
+		for _, name := range probeNames {
+			m.probe(name)
 		}
 	}
-	return nil
-}
-
-// all goes through the settings that are no gates.
-func (m *migrator) all() error {
-	twice, err := m.givenTwice()
+	after, err := m.result()
 	if err != nil {
 		return err
 	}
-	for i, f := range m.settings() {
-		switch {
-		case f.isGates() || f.none:
-			continue
-		case twice[i]:
-			m.note(Dropped, f, "", "the same is said by another name of it", false)
-			err = m.remove(i)
-		default:
-			err = m.one(i, f)
-		}
-		if err != nil {
-			return err
-		}
+	if faults := releaseFaults(after.values(), m.form, m.to); len(faults) > 0 {
+		return fault(0, "cannot be migrated: %v", faults[0]).wrapping(faults)
 	}
 	return nil
 }
 
-// givenTwice finds settings that are given by two names: one of them goes, which
-// is not the one whose name the version has.
-func (m *migrator) givenTwice() (map[int]bool, error) {
-	goes, first := map[int]bool{}, map[string]int{}
-	all := m.settings()
-	for i, f := range all {
-		j, twice := first[f.canonical()]
-		switch {
-		case f.isGates() || f.rows == nil || f.none:
-			continue
-		case !twice:
-			first[f.canonical()] = i
-			continue
-		case mustNormal(all[j]) != mustNormal(f):
-			return nil, givenTwice(all[j], f, " with another value: say once what etcd is to do")
-		}
-		if to, ok := m.spell(f.canonical(), m.to); ok && (f.name == to.flag || f.name == to.key) {
-			i, first[f.canonical()] = j, i
-		}
-		goes[i] = true
-	}
-	return goes, nil
-}
-
-// ignored tells of keys that etcd ignores.
-func (m *migrator) ignored() {
-	file, ok := m.editor.(*fileEdit)
-	if !ok {
-		return
-	}
-	for _, k := range file.scan.loose {
-		m.changes = append(m.changes, Change{Kind: Unknown, Setting: k.name, From: k.name, To: k.name, Why: looseKey(k.name)})
-	}
-}
-
-// one decides about one setting.
-func (m *migrator) one(i int, f found) error {
-	if f.rows == nil {
-		m.changes = append(m.changes, Change{Kind: Unknown, Setting: f.name, From: f.label, To: f.label, Why: m.unknown(f)})
-		return nil
-	}
-	to, ok := m.spell(f.canonical(), m.to)
+// setting migrates one flag, variable, key or gate.
+func (m *migrator) setting(f found) {
+	name, etcd := f.canonical(), "etcd "+m.to.String()
+	to, supported := m.spell(name, m.to)
+	c, listed := chosen(name, f.value)
 	switch {
-	case !ok:
-		return m.drop(i, f)
+	case f.rows == nil:
+		m.unknown(f)
+	case m.isDuplicate(f, to):
+		m.drop(f, "the same is said by another name of it", false)
+	case !supported && name == "debug" && f.normal() == "true" && len(m.named("log-level")) == 0:
+		m.change(Replaced, f, byName["log-level"][0], "debug", "debug was removed in 3.5.0, log-level says the same")
+	case !supported:
+		m.drop(f, etcd+" has no such "+cmp.Or(only(f.gate, "gate"), "setting here")+": it is "+history(name), m.isLost(f))
+	case listed && !c.in.Has(m.to):
+		if why := etcd + " does not take this value, which is for " + c.in.String(); name == "logger" {
+			m.change(Replaced, f, to, "zap", why)
+		} else {
+			m.drop(f, why, m.isLost(f))
+		}
+	case name == "log-level" && before35.Has(m.to) && f.value != f.normal():
+		m.change(Replaced, f, to, f.normal(), etcd+" needs it in lower case")
+	default:
+		m.respell(f, to)
+	}
+}
+
+// respell gives a supported setting the name that the release uses.
+func (m *migrator) respell(f found, to spelling) {
+	if why := deprecatedIn(to.name, m.to); why != "" {
+		as := written(f, to, f.value)
+		m.changes = append(m.changes, Change{Kind: Deprecated, Setting: to.name, From: as, To: as, Why: "deprecated in etcd " + m.to.String() + ": " + why})
+	}
+	oldBlock, _ := cutBlock(f.name)
+	newBlock, _ := cutBlock(m.nameFor(to))
+	switch value, err := f.parse(); {
+	case f.name == m.nameFor(to):
+	case f.gate:
+		m.change(Gated, f, to, value, "before 3.6.0 there were no gates")
+	case to.gate != "" && err != nil:
+		m.fail(fault(f.line, "%s %v%s", f.label, err, unexpanded(f.value)))
 	case to.gate != "":
-		return m.toGate(i, f, to)
+		m.change(Gated, f, to, value, "since 3.6.0 it is a feature gate")
+	case oldBlock != newBlock:
+		m.change(Moved, f, to, f.value, "etcd "+m.to.String()+" has it under this name")
+	default:
+		m.change(Renamed, f, to, f.value, "etcd "+m.to.String()+" has it under this name")
 	}
-	if c, known := chosen(f.canonical(), f.value); known && !c.in.Has(m.to) {
-		return m.oldValue(i, f, c)
-	}
-	m.deprecated(f, to)
-	if written(f, "") == m.writtenAs(to, f, "") {
-		return nil
-	}
-	m.note(m.renaming(f, to), f, m.writtenAs(to, f, f.value), "etcd "+m.to.String()+" has it under this name", false)
-	return m.rename(i, to, f.value)
 }
 
-func (m *migrator) unknown(f found) string {
-	if f.isVariable() {
-		return "no table here knows it: etcd warns of a variable that it does not know, and goes on"
+// isDuplicate reports whether the file also sets f under another name that is kept.
+// The name of the release is preferred. Different values are an error.
+func (m *migrator) isDuplicate(f found, to spelling) bool {
+	all := filter(m.named(f.canonical()), func(o found) bool { return !o.none })
+	if f.normal() != all[0].normal() {
+		m.fail(givenTwice(all[0], f, " with another value: say once what etcd is to do"))
 	}
-	return "no table here knows it: see whether etcd " + m.to.String() + " does"
+	kept := max(0, slices.IndexFunc(all, func(o found) bool { return o.name == m.nameFor(to) }))
+	return all[kept].name != f.name
 }
 
-func (m *migrator) renaming(f found, to spelling) ChangeKind {
-	from, _ := cutBlock(f.name)
-	into, _ := cutBlock(to.key)
-	if f.isKey() && from != into {
-		return Moved
-	}
-	return Renamed
-}
-
-// oldValue replaces or drops a setting whose value the version does not take.
-func (m *migrator) oldValue(i int, f found, c choice) error {
-	why := "etcd " + m.to.String() + " does not take this value, which is for " + c.in.String()
-	if f.canonical() == "logger" {
-		m.note(Replaced, f, written(f, "zap"), why, false)
-		return m.replace(i, "zap")
-	}
-	m.note(Dropped, f, "", why, m.isLost(f.canonical(), f.value))
-	return m.remove(i)
-}
-
-// drop takes a setting out that the version does not have.
-func (m *migrator) drop(i int, f found) error {
-	if f.canonical() == "debug" && mustNormal(f) == "true" && !m.hasSetting("log-level") {
-		to := byName["log-level"][0]
-		m.note(Replaced, f, m.writtenAs(to, f, "debug"), "debug was removed in 3.5.0, log-level says the same", false)
-		return m.rename(i, to, "debug")
-	}
-	m.note(Dropped, f, "", "etcd "+m.to.String()+" has no such setting here: it is "+history(f.canonical()), m.isLost(f.canonical(), f.value))
-	return m.remove(i)
-}
-
-func (m *migrator) hasSetting(name string) bool {
-	return slices.ContainsFunc(m.settings(), func(f found) bool { return f.canonical() == name })
-}
-
-// toGate moves a flag into --feature-gates.
-func (m *migrator) toGate(i int, f found, to spelling) error {
-	value, err := normalBool(f.value)
-	if err != nil {
-		return fault(f.line, "%s %v%s", f.label, err, unexpanded(f.value))
-	}
-	if gate := m.gates.named(f.canonical()); gate != "" && m.gates.value(gate) != value {
-		return fault(f.line, "%s is %s, but the gate %s is %s: say once what etcd is to do", f.label, value, gate, m.gates.value(gate))
-	}
-	m.note(Gated, f, m.writtenAs(gatesFlag, f, to.gate+"="+value), "since 3.6.0 it is a feature gate", false)
-	m.spare = append(m.spare, i)
-	return m.gates.set(to.gate, value)
-}
-
-// oldGates turns gates the version does not have into what it has.
-func (m *migrator) oldGates() error {
-	if m.gates.at < 0 {
-		return nil
-	}
-	f := m.settings()[m.gates.at]
-	var kept []gateValue
-	for _, g := range m.gates.gates {
-		keep, err := m.oldGate(f, g)
-		if err != nil {
-			return err
-		}
-		if keep {
-			kept = append(kept, g)
-		}
-	}
-	m.gates.changed = len(kept) < len(m.gates.gates)
-	m.gates.gates = kept
-	return nil
-}
-
-// oldGate decides about one gate.
-func (m *migrator) oldGate(f found, g gateValue) (keep bool, err error) {
-	pair := g.name + "=" + g.value
-	rows := byGate[g.name]
-	if rows == nil {
-		return m.unknownGate(f, pair), nil
-	}
-	name := rows[0].name
-	to, ok := m.spell(name, m.to)
+// unknown reports a setting that is not in the table.
+func (m *migrator) unknown(f found) {
+	why := "no table here knows " + cmp.Or(only(f.gate, "this gate"), "it") + ": see whether etcd " + m.to.String() + " does"
 	switch {
-	case ok && to.gate != "":
-		return true, nil
-	case ok:
-		m.noteGate(Gated, f, name, pair, m.writtenAs(to, f, g.value), "before 3.6.0 there were no gates", false)
-		return false, m.asFlag(f, to, g)
+	case !f.knownTo(m.to) && (f.gate || len(m.oldGates) == 0):
+		m.drop(f, "etcd "+m.to.String()+" has no --feature-gates", f.gate)
+	case f.isGates():
+	case f.gate:
+		m.note(Unknown, f, written(f, gatesFlag, f.name+"="+f.value), why, false)
+	default:
+		why = cmp.Or(only(f.isVariable(), "no table here knows it: etcd warns of a variable that it does not know, and goes on"), why)
+		m.changes = append(m.changes, Change{Kind: Unknown, Setting: f.name, From: f.label, To: f.label, Why: why})
 	}
-	m.noteGate(Dropped, f, name, pair, "", "etcd "+m.to.String()+" has no such gate: it is "+history(name), m.isLost(name, g.value))
-	return false, nil
 }
 
-// asFlag has a flag say what the gate said, unless it does already.
-func (m *migrator) asFlag(f found, to spelling, g gateValue) error {
-	for _, o := range m.settings() {
-		if o.canonical() != to.name || o.none {
-			continue
-		}
-		if mustNormal(o) != g.value {
-			return fault(f.line, "gate %s is %s, but %s is %s: say once what etcd is to do", g.name, g.value, o.label, o.value)
-		}
-		return nil
-	}
-	m.later = append(m.later, told{to, g.value})
-	return nil
+func (m *migrator) change(kind ChangeKind, f found, to spelling, value, why string) {
+	m.note(kind, f, written(f, to, value), why, false)
+	m.rename(f, to, value)
 }
 
-// unknownGate stays where there are gates at all.
-func (m *migrator) unknownGate(f found, pair string) (keep bool) {
-	name, _, _ := strings.Cut(pair, "=")
-	if _, gates := spell("set-member-local-addr", m.to); !gates {
-		m.noteGate(Dropped, f, name, pair, "", "etcd "+m.to.String()+" has no --feature-gates", true)
-		return false
-	}
-	m.noteGate(Unknown, f, name, pair, m.writtenAs(gatesFlag, f, pair), "no table here knows this gate: see whether etcd "+m.to.String()+" does", false)
-	return true
-}
-
-// writeGates puts --feature-gates in, in the place of the first setting that
-// became one, or takes it out where none is left.
-func (m *migrator) writeGates() error {
-	spare := m.spare
-	if m.gates.changed && m.gates.at < 0 && len(spare) > 0 {
-		if err := m.rename(spare[0], gatesFlag, m.gates.text()); err != nil {
-			return err
-		}
-		m.gates.changed = false
-		spare = spare[1:]
-	}
-	for _, i := range spare {
-		if err := m.remove(i); err != nil {
-			return err
-		}
-	}
-	if m.gates.changed && len(m.gates.gates) == 0 {
-		return m.remove(m.gates.at)
-	}
-	return m.gates.write()
+func (m *migrator) drop(f found, why string, lost bool) {
+	m.note(Dropped, f, "", why, lost)
+	m.remove(f)
 }
 
 func (m *migrator) note(kind ChangeKind, f found, to, why string, lost bool) {
-	from := written(f, f.value)
-	if f.canonical() == "discovery-password" {
-		from, to = strings.ReplaceAll(from, f.value, "***"), strings.ReplaceAll(to, f.value, "***")
+	from := spelling{name: f.canonical(), flag: f.name, key: f.name, gate: only(f.gate, f.name)}
+	m.changes = append(m.changes, Change{kind, from.name, written(f, from, f.value), to, why, lost})
+}
+
+// written formats a setting for a Change, in the notation of like.
+func written(like found, s spelling, value string) string {
+	switch {
+	case s.gate != "":
+		s, value = gatesFlag, s.gate+"="+value
+	case s.name == "discovery-password":
+		value = "***"
 	}
-	m.changes = append(m.changes, Change{kind, f.canonical(), from, to, why, lost})
-}
-
-func (m *migrator) noteGate(kind ChangeKind, f found, setting, pair, to, why string, lost bool) {
-	m.changes = append(m.changes, Change{kind, setting, m.writtenAs(gatesFlag, f, pair), to, why, lost})
-}
-
-// written is a setting as the file has it, for people.
-func written(f found, value string) string {
-	if key, ok := strings.CutPrefix(f.label, "key "); ok {
-		return key + ": " + value
-	}
-	return f.label + "=" + value
-}
-
-// writtenAs is a setting as it will be.
-func (m *migrator) writtenAs(s spelling, f found, value string) string {
-	if strings.HasPrefix(f.label, "key ") {
+	switch {
+	case like.isKey():
 		return s.key + ": " + value
-	}
-	if strings.HasPrefix(f.label, "ETCD_") {
+	case like.isVariable():
 		return variable(s.flag) + "=" + value
 	}
 	return "--" + s.flag + "=" + value

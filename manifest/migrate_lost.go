@@ -1,7 +1,9 @@
 package manifest
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -22,16 +24,6 @@ var withoutIt = map[string]string{
 	"watch-progress-notify-interval": "10m",
 }
 
-// meansNothing are settings that change nothing for a member that joins a
-// cluster it is told of, whatever their value: they are about finding the first
-// members, or are ignored.
-var meansNothing = map[string]bool{
-	"discovery": true, "discovery-fallback": true, "discovery-proxy": true, "discovery-token": true, "discovery-endpoints": true,
-	"discovery-dial-timeout": true, "discovery-request-timeout": true, "discovery-keepalive-time": true, "discovery-keepalive-timeout": true,
-	"discovery-insecure-transport": true, "discovery-insecure-skip-tls-verify": true, "discovery-cert": true, "discovery-key": true,
-	"discovery-cacert": true, "discovery-user": true, "discovery-password": true, "v2-deprecation": true,
-}
-
 // onlyWith are settings that mean something only where one of these others says
 // what etcd does not do without it.
 var onlyWith = map[string][]string{
@@ -50,78 +42,43 @@ var onlyWith = map[string][]string{
 	"self-signed-cert-validity":         {"auto-tls", "peer-auto-tls"},
 }
 
-// isLost reports whether etcd does something else without a setting.
-func (m *migrator) isLost(name, value string) bool {
-	if meansNothing[name] || value == "" {
+// isLost reports whether etcd behaves differently without f.
+func (m *migrator) isLost(f found) bool {
+	active := func(name string) bool {
+		return m.before[name] != "" && m.before[name] != cmp.Or(withoutIt[name], "false")
+	}
+	switch name := f.canonical(); {
+	case f.value == "" || strings.HasPrefix(name, "discovery"): // a joining member does not use discovery
 		return false
+	case name == "v2-deprecation":
+		return f.value == "write-only-skip-check"
+	case name == "txn-mode-write-with-shared-buffer" && !before35.Has(m.to): // 3.4 has no such buffer
+		return f.normal() != "true"
+	default:
+		return f.normal() != withoutIt[name] && (onlyWith[name] == nil || slices.ContainsFunc(onlyWith[name], active))
 	}
-	if others := onlyWith[name]; len(others) > 0 && !m.anyActs(others) {
-		return false
-	}
-	usual, known := withoutIt[name]
-	if name == "txn-mode-write-with-shared-buffer" {
-		usual, known = "true", m.to.Minor() > 4 // 3.4 has no such buffer
-	}
-	return !known || usual != mustNormal(found{rows: byName[name], value: value})
 }
 
-// anyActs reports whether one of these settings says what etcd does not do
-// without it.
-func (m *migrator) anyActs(names []string) bool {
-	for _, name := range names {
-		usual := orElse(withoutIt[name], "false")
-		if gate := m.gates.named(name); gate != "" && m.gates.value(gate) != usual {
-			return true
-		}
-		for _, f := range m.settings() {
-			if f.canonical() == name && !f.none && mustNormal(f) != usual {
-				return true
-			}
-		}
-	}
-	return false
+// deprecations lists the settings that the servers report as deprecated. The first match counts.
+var deprecations = []struct {
+	in         version.Range
+	why, names string
+}{
+	{before35, "etcd 3.5 has no such setting", "debug log-package-levels"},
+	{version.MustRange("3.5"), "etcd 3.6 has no such setting",
+		"enable-v2 enable-v2v3 proxy proxy-dial-timeout proxy-failure-wait proxy-read-timeout proxy-refresh-interval proxy-write-timeout"},
+	{version.MustRange("3.6"), "etcd 3.7 has no such setting", "discovery discovery-proxy"},
+	{version.MustRange("3.6 to 3.7"), "etcd 3.8 will not have it", "max-snapshots"},
+	{version.MustRange("3.6.13 to 3.6"), "only write-only-skip-check has an effect, which lets a server with v2 data start", "v2-deprecation"},
+	{version.MustRange("3.6 to 3.7"), "its value is ignored, and etcd 3.8 will not have it", "v2-deprecation"},
 }
-
-// A deprecation is a setting that a version takes and a later one does not.
-type deprecation struct {
-	name string
-	in   version.Range
-	why  string
-}
-
-func deprecationsIn(in, why string, names ...string) []deprecation {
-	var all []deprecation
-	for _, name := range names {
-		all = append(all, deprecation{name, version.MustRange(in), why})
-	}
-	return all
-}
-
-// deprecations are what the servers themselves say: deprecatedFlags in etcdmain,
-// and the texts of flags.
-var deprecations = slices.Concat(
-	deprecationsIn("3.4", "etcd 3.5 has no such setting", "debug", "log-package-levels"),
-	deprecationsIn("3.5", "etcd 3.6 has no such setting", "enable-v2", "enable-v2v3", "proxy", "proxy-dial-timeout",
-		"proxy-failure-wait", "proxy-read-timeout", "proxy-refresh-interval", "proxy-write-timeout"),
-	deprecationsIn("3.6", "etcd 3.7 has no such setting", "discovery", "discovery-proxy"),
-	deprecationsIn("3.6 to 3.7", "etcd 3.8 will not have it", "max-snapshots"),
-	deprecationsIn("3.6 to 3.7", "its value is ignored, and etcd 3.8 will not have it", "v2-deprecation"),
-)
 
 // deprecatedIn is why a version warns of a setting, "" if it does not.
 func deprecatedIn(name string, v version.Version) string {
 	for _, d := range deprecations {
-		if d.name == name && d.in.Has(v) {
+		if d.in.Has(v) && slices.Contains(strings.Fields(d.names), name) {
 			return d.why
 		}
 	}
 	return ""
-}
-
-// deprecated tells of a setting that the version warns of.
-func (m *migrator) deprecated(f found, to spelling) {
-	if why := deprecatedIn(f.canonical(), m.to); why != "" {
-		as := m.writtenAs(to, f, f.value)
-		m.changes = append(m.changes, Change{Kind: Deprecated, Setting: f.canonical(), From: as, To: as, Why: "deprecated in etcd " + m.to.String() + ": " + why})
-	}
 }

@@ -3,6 +3,7 @@ package manifest
 import (
 	"math/big"
 	"regexp"
+	"strconv"
 	"strings"
 )
 
@@ -16,34 +17,15 @@ func amount(text string) *big.Rat {
 	if parts == nil {
 		return nil
 	}
-	suffix := parts[2]
-	if len(suffix) > 1 && strings.ContainsAny(suffix[:1], "eE") && suffix[1] != 'i' {
-		n, _ := new(big.Rat).SetString(parts[1] + suffix)
-		return n
-	}
-	n, _ := new(big.Rat).SetString(parts[1])
-	return n.Mul(n, scale(suffix))
-}
-
-func scale(suffix string) *big.Rat {
-	one := new(big.Rat).SetInt64(1)
-	if small := strings.Index("mun", suffix); suffix != "" && small >= 0 {
-		return one.SetFrac(big.NewInt(1), power(1000, small+1))
-	}
-	big1 := strings.Index("kMGTPE", strings.ToUpper(strings.TrimSuffix(suffix, "i")))
-	if suffix == "k" || strings.HasPrefix(suffix, "K") {
-		big1 = 0
-	}
-	if suffix == "" || big1 < 0 {
-		return one
-	}
-	base := int64(1000)
+	suffix, factor := parts[2], int64(1)
 	if strings.HasSuffix(suffix, "i") {
-		base = 1024
+		suffix, factor = "", 1024<<(10*strings.Index("KMGTPE", suffix[:1]))
+	} else if len(suffix) == 1 {
+		suffix = "e" + strconv.Itoa(3*strings.Index("num kMGTPE", suffix)-9)
 	}
-	return one.SetInt(power(base, big1+1))
-}
-
-func power(base int64, n int) *big.Int {
-	return new(big.Int).Exp(big.NewInt(base), big.NewInt(int64(n)), nil)
+	n, ok := new(big.Rat).SetString(parts[1] + suffix)
+	if !ok {
+		return nil
+	}
+	return n.Mul(n, big.NewRat(factor, 1))
 }

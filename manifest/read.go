@@ -1,9 +1,11 @@
 package manifest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -38,189 +40,139 @@ func (u Unplaced) String() string { return fmt.Sprintf("line %d: %s: %s", u.Line
 //
 // Types are those of etcd's own reader and the kubelet's, which speak YAML 1.1.
 // What etcd ignores or only warns of, an unknown key or variable, is unplaced,
-// and its value not shown.
+// and its value not shown. Unplaced also reports faults that [Migrate] or rendering
+// the Spec can fix: a flag that the release of the pod's image lacks, an empty
+// peer-transport-security, and the annotations of a pod saved with "kubectl get".
 func Read(form Form, file string, data []byte) (Reading, error) {
-	var reading Reading
-	var err error
-	switch form {
-	case StaticPod:
-		reading, err = readPod(data)
-	case ConfigFile:
-		reading, err = readConfigFile(data)
-	case Environment:
-		reading, err = readEnvironment(data)
-	default:
-		err = fault(0, "form must be StaticPod, ConfigFile or Environment, not %q", form)
-	}
+	s, err := scan(form, data)
 	if err != nil {
 		return Reading{}, inFile(err, file)
 	}
-	return reading, nil
+	r, err := s.read()
+	return r, inFile(err, file)
 }
 
-// A found is one setting as a file has it.
-type found struct {
-	rows  []spelling // what its name means, newest first; nil if nobody knows it
-	name  string     // of the flag or key, as written; of a variable its flag's
-	label string     // for messages: "--name", "ETCD_NAME"
-	value string
-	line  int
-	none  bool // etcd takes it for not given: an empty variable, a null key
-}
-
-// canonical is the setting's name.
-func (f found) canonical() string {
-	if f.rows == nil {
-		return f.name
-	}
-	return f.rows[0].name
-}
-
-// kind is the type of its value.
-func (f found) kind() valueKind {
-	if f.rows == nil {
-		return text
-	}
-	return f.rows[0].kind
-}
-
-// isGates reports whether this is --feature-gates, which holds many settings.
-func (f found) isGates() bool { return f.name == featureGates }
-
-// place puts what was found into a Spec. The version is that of the etcd which
-// will read it, zero if nobody knows.
-func (r *Reading) place(all []found, v version.Version) error {
-	if err := checkTwice(all); err != nil {
-		return err
-	}
-	all, err := r.settle(all, v)
-	if err != nil {
-		return err
-	}
-	r.Spec.Bare = true
-	for _, f := range all {
-		if err := r.placeOne(f, all); err != nil {
-			return err
+// read converts the settings to a Spec.
+func (s *source) read() (Reading, error) {
+	r := Reading{Spec: Spec{Bare: true}}
+	all := filter(s.settings, func(f found) bool { return r.counts(f, s.version) })
+	gates, err := gatesOf(all)
+	used := map[string]found{}
+	for _, f := range append(all, gates...) {
+		if first, twice := used[f.canonical()]; err == nil && twice && f.rows != nil {
+			f, err = r.choose(first, f, s.version)
 		}
+		err, used[f.canonical()] = cmp.Or(err, f.flaw, r.place(f, s.version)), f
 	}
-	return r.checkCluster(all)
+	r.Unplaced = slices.Concat(r.Unplaced, s.skipped, s.notes)
+	if err = cmp.Or(err, r.checkCluster(used["initial-cluster"])); err == nil && s.complete != nil {
+		err = s.complete(&r)
+	}
+	if err != nil {
+		return Reading{}, err
+	}
+	return r, nil
 }
 
-func (r *Reading) placeOne(f found, all []found) error {
+// counts reports whether f belongs in the Spec. An unknown variable must not become
+// a flag, at which etcd would exit. Its value is not shown: it may be a password.
+func (r *Reading) counts(f found, v version.Version) bool {
 	switch {
-	case f.isGates():
-		return r.placeGates(f, all)
-	case f.rows == nil:
-		return r.placeUnknown(f)
-	case f.value == "" && f.mayBeEmpty():
-		r.unplaced(f.line, f.label, "is empty, which no other form can say")
-		return nil
-	}
-	return r.set(f, f.rows[0], f.value)
-}
-
-// mayBeEmpty: texts and lists; but some flags look at their words and take no
-// empty one.
-func (f found) mayBeEmpty() bool {
-	switch f.canonical() {
-	case "cors", "discovery-fallback", "initial-cluster-state", "proxy", "v2-deprecation":
-		return f.isKey()
-	}
-	switch f.kind() {
-	case text, urls, commas, list, origins:
+	case f.none:
+	case f.isVariable() && !f.isKnown():
+		r.unplaced(f.line, f.label, "is no setting known here: etcd warns of it and goes on")
+	case f.isVariable() && !f.knownTo(v):
+		r.unplaced(f.line, f.label, "etcd %s does not know it: it warns of it and goes on", v)
+	case f.dynamic:
+		r.unplaced(f.line, f.label, "depends on the environment at the start: %s", cmp.Or(f.value, "not a plain value"))
+	default:
 		return true
 	}
 	return false
 }
 
-// set puts one setting into its field or among the others.
-func (r *Reading) set(f found, s spelling, value string) error {
-	if hint := template(value); hint != "" {
-		return fault(f.line, "%s %s", f.label, hint)
-	}
-	normal, err := normalValue(s.name, s.kind, value)
-	if err != nil {
-		return fault(f.line, "%s %v%s", f.label, err, unexpanded(value))
-	}
-	if field := fieldOf(s.name); field != nil {
-		field.set(&r.Spec, normal)
-		return nil
-	}
-	if r.Spec.Settings == nil {
-		r.Spec.Settings = map[string]string{}
-	}
-	r.Spec.Settings[s.name] = normal
-	return nil
-}
-
-// placeUnknown keeps a flag that nobody here knows. What etcd only warns of, a
-// variable, or ignores, a key, must not become a flag, at which it would exit;
-// nor is its value ours to show, for it may be somebody's password.
-func (r *Reading) placeUnknown(f found) error {
+// choose returns which of two names for one setting etcd uses. Only 3.6 accepts
+// both names, and it prefers the experimental one.
+func (r *Reading) choose(first, f found, v version.Version) (found, error) {
 	switch {
-	case f.isVariable():
-		r.unplaced(f.line, f.label, "is no setting known here: etcd warns of it and goes on")
-	case plainText(f.value) == nil && flagName(f.name):
-		r.setUnknown(f.name, f.value)
-	default:
+	case f.gate:
+		return f, fault(f.line, "gate %s is given twice, also as %s in line %d", f.name, first.label, first.line)
+	case !first.knownTo(v) || !f.knownTo(v):
+		return f, givenTwice(first, f, ": etcd "+v.String()+" does not know both and exits")
+	case !v.IsZero() && f.canonical() == "warning-unary-request-duration":
+		return f, givenTwice(first, f, ": etcd exits")
+	case first.normal() == f.normal():
+		return first, nil
+	case v.IsZero() || f.canonical() == "log-outputs":
+		return f, givenTwice(first, f, " with another value, and which one counts depends on etcd's version, and on more")
+	case strings.Contains(f.name, "experimental-"):
+		first, f = f, first
+	}
+	r.unplaced(f.line, f.label, "is overruled by %s in line %d", first.label, first.line)
+	return first, nil
+}
+
+// place stores one setting in the Spec.
+func (r *Reading) place(f found, v version.Version) error {
+	if why := f.refusedBy(v); why != "" {
+		r.unplaced(f.line, f.label, "%s", why)
+	}
+	switch value, err := f.parse(); {
+	case f.isGates():
+	case f.rows == nil && f.gate:
+		r.Spec.Unknown = withEntry(r.Spec.Unknown, featureGates, strings.TrimPrefix(r.Spec.Unknown[featureGates]+","+f.name+"="+f.value, ","))
+	case f.rows == nil && err == nil && flagName(f.name):
+		r.Spec.Unknown = withEntry(r.Spec.Unknown, f.name, f.value)
+	case f.rows == nil:
 		r.unplaced(f.line, f.label, "is no setting known here, and its name or value is not for every form")
+	case f.value == "" && f.mayBeEmpty():
+		r.unplaced(f.line, f.label, "is empty, which no other form can say")
+	case template(f.value) != "":
+		return fault(f.line, "%s %s", f.label, template(f.value))
+	case err != nil:
+		return fault(f.line, "%s %v%s", f.label, err, unexpanded(f.value))
+	default:
+		r.Spec.set(f.canonical(), value)
 	}
 	return nil
 }
 
-func (r *Reading) setUnknown(name, value string) {
-	if r.Spec.Unknown == nil {
-		r.Spec.Unknown = map[string]string{}
+// refusedBy returns why release v exits at f, or "".
+func (f found) refusedBy(v version.Version) string {
+	const rule = "etcd %s, the release of the image, does not support %s and exits: migrate the file or change the image"
+	switch c, ok := chosen(f.canonical(), f.value); {
+	case v.IsZero() || f.gate && !gatesFlag.in.Has(v): // reported for the flag itself
+	case !f.knownTo(v):
+		return only(f.gate || !f.isVariable(), fmt.Sprintf(rule, v, f.name))
+	case ok && !c.in.Has(v):
+		return fmt.Sprintf(rule, v, "the value "+f.value)
 	}
-	if old := r.Spec.Unknown[name]; old != "" {
-		value = old + "," + value
-	}
-	r.Spec.Unknown[name] = value
+	return ""
 }
 
-// placeGates takes --feature-gates apart; given repeatedly, it adds up. A gate
-// beside the flag that it was is refused, as by etcd.
-func (r *Reading) placeGates(f found, all []found) error {
-	gates, err := parseGates(f.value)
-	if err != nil {
-		return fault(f.line, "%s %v", f.label, err)
+// mayBeEmpty reports whether etcd accepts an empty value.
+func (f found) mayBeEmpty() bool {
+	if slices.Contains([]string{"cors", "discovery-fallback", "initial-cluster-state", "proxy", "v2-deprecation"}, f.canonical()) {
+		return f.isKey()
 	}
-	for _, g := range gates {
-		rows := byGate[g.name]
-		if rows == nil {
-			r.setUnknown(featureGates, g.name+"="+g.value)
-			continue
-		}
-		name := rows[0].name
-		if i := slices.IndexFunc(all, func(o found) bool { return o.canonical() == name }); i >= 0 {
-			return fault(f.line, "gate %s is given twice, also as %s in line %d", g.name, all[i].label, all[i].line)
-		}
-		if old, twice := r.Spec.Settings[name]; twice && old != g.value {
-			return fault(f.line, "gate %s is given twice, as %s and as %s", g.name, old, g.value)
-		}
-		if err := r.set(f, rows[0], g.value); err != nil {
-			return err
-		}
-	}
-	return nil
+	return slices.Contains([]valueKind{text, urls, commas, list}, f.row().kind)
 }
 
 // checkCluster refuses an initial cluster that means something else than it says.
-func (r *Reading) checkCluster(all []found) error {
-	i := slices.IndexFunc(all, func(f found) bool { return f.canonical() == "initial-cluster" })
-	if i < 0 || r.Spec.InitialCluster == "" {
+func (r *Reading) checkCluster(f found) error {
+	if r.Spec.InitialCluster == "" {
 		return nil
 	}
 	cluster, err := ParseInitialCluster(r.Spec.InitialCluster)
 	if err != nil {
-		return fault(all[i].line, "%s: %v", all[i].label, err)
+		return fault(f.line, "%s: %v", f.label, err)
 	}
 	if u := sharedURL(cluster); u != "" {
-		return fault(all[i].line, "%s must not have %s twice: etcd exits", all[i].label, u)
+		return fault(f.line, "%s must not have %s twice: etcd exits", f.label, u)
 	}
 	for _, m := range cluster {
 		if m.Name == r.Spec.Name && len(r.Spec.AdvertisePeerURLs) > 0 && len(m.PeerURLs) > len(r.Spec.AdvertisePeerURLs) {
-			return fault(all[i].line, "%s %s", all[i].label, mergedEntry(m, r.Spec.AdvertisePeerURLs))
+			return fault(f.line, "%s %s", f.label, mergedEntry(m, r.Spec.AdvertisePeerURLs))
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ func TestEnvironmentAsSystemdReadsIt(t *testing.T) {
 		`A=caf` + "\u00e9" + ` "` + `é`: `café "é`,
 	} {
 		t.Run(line, func(t *testing.T) {
-			all, err := scanEnv([]byte(line + "\nB=1\n"))
+			all, _, err := parseEnvironment(&buffer{data: []byte(line + "\nB=1\n")})
 			require.NoError(t, err)
 			require.Len(t, all, 2)
 			assert.Equal(t, want, all[0].value)

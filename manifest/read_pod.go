@@ -1,7 +1,9 @@
 package manifest
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
 	"path"
 	"slices"
 	"strconv"
@@ -10,46 +12,56 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-func readPod(data []byte) (Reading, error) {
-	p, err := scanPod(data)
-	if err != nil {
-		return Reading{}, err
+// complete fills Spec.Pod and the version, and reports what rendering the Spec would lose.
+func (p *podScan) complete(r *Reading) error {
+	s := &r.Spec
+	s.Pod = p.fields(strings.Join(s.AdvertiseClientURLs, ","))
+	s.Version = imageVersion(s.Pod.Image)
+	p.placeVolumes(s)
+	versioned := *s
+	if s.Version.IsZero() {
+		versioned.Version = newest // only old patch releases have other probes
 	}
-	var r Reading
-	if err := r.place(p.found(), p.version()); err != nil {
-		return Reading{}, err
-	}
-	for _, f := range p.loose {
-		r.unplaced(f.line, f.label, "depends on the container's environment: %s", orElse(f.value, "not a plain value"))
-	}
-	p.placePod(&r.Spec)
-	p.lost(&r)
-	return r, nil
+	full, _ := versioned.resolve()
+	podDiff{r, followed(p.container), strconv.Itoa(full.probesFor().ready.port)}.compare("", p.root, podTree(&full))
+	slices.SortStableFunc(r.Unplaced, func(a, b Unplaced) int { return a.Line - b.Line })
+	return nil
 }
 
-// placePod fills in Spec.Pod and, from the image's tag, the version.
-func (p *podScan) placePod(s *Spec) {
+// fields returns the fields of a Pod, except the volumes. Defaults are left empty.
+func (p *podScan) fields(clientURLs string) Pod {
 	meta, spec := child(p.root, "metadata"), child(p.root, "spec")
-	s.Pod = Pod{
+	none := func(_, _ string) bool { return false }
+	pod := Pod{
 		Image:           scalar(child(p.container, "image")),
 		ImagePullPolicy: notDefault(p.pullPolicy(), "IfNotPresent"),
-		Name:            notDefault(scalar(child(meta, "name")), podName),
-		Namespace:       notDefault(orElse(scalar(child(meta, "namespace")), "default"), podNamespace),
-		Labels:          stringsOf(child(meta, "labels"), "component", "tier"),
-		Annotations:     stringsOf(child(meta, "annotations"), p.ownAnnotation(s)),
+		Name:            notDefault(nameOf(meta), podName),
+		Namespace:       notDefault(cmp.Or(scalar(child(meta, "namespace")), "default"), podNamespace),
+		Labels:          stringsOf(child(meta, "labels"), func(k, _ string) bool { return k == "component" || k == "tier" }),
+		Annotations:     stringsOf(child(meta, "annotations"), func(k, v string) bool { return isKubeletAnnotation(k) || k == clientURLsKey && v == clientURLs }),
 		PriorityClass:   notDefault(scalar(child(spec, "priorityClassName")), nodeCritical),
-		Requests:        stringsOf(child(child(p.container, "resources"), "requests")),
-		Limits:          stringsOf(child(child(p.container, "resources"), "limits")),
+		Requests:        stringsOf(child(p.container, "resources", "requests"), none),
+		Limits:          stringsOf(child(p.container, "resources", "limits"), none),
 	}
-	s.Version = imageVersion(s.Pod.Image)
-	if p.program > 0 {
-		s.Pod.Program = notDefault(p.words[0].text, "etcd")
+	if p.firstFlag > 0 {
+		pod.Program = notDefault(scalar(commandWords(p.container)[0]), "etcd")
 	}
-	p.placeResources(s)
-	p.placePriority(s, child(spec, "priority"))
-	p.placeEnv(s)
-	p.placeVolumes(s, spec)
-	p.placeStartup(s)
+	if pod.Requests == nil {
+		pod.Requests = map[string]string{}
+	} else if maps.Equal(pod.Requests, Pod{}.requests()) {
+		pod.Requests = nil
+	}
+	if n, err := strconv.Atoi(scalar(child(spec, "priority"))); err == nil && (pod.PriorityClass != "" || n != nodeCriticalNumber) {
+		pod.Priority = &n
+	}
+	for _, item := range filter(items(child(p.container, "env")), isOwnVariable) {
+		pod.Env = append(pod.Env, EnvVar{nameOf(item), scalar(child(item, "value"))})
+	}
+	failures, _ := strconv.Atoi(scalar(child(p.container, "startupProbe", "failureThreshold")))
+	if scalar(child(p.container, "startupProbe", "periodSeconds")) == strconv.Itoa(probePeriod) && failures*probePeriod != defaultStartupSeconds {
+		pod.StartupSeconds = failures * probePeriod
+	}
+	return pod
 }
 
 // pullPolicy is what the pod says or Kubernetes takes: an image that is not
@@ -66,240 +78,113 @@ func (p *podScan) pullPolicy() string {
 	return "IfNotPresent"
 }
 
-// ownAnnotation is the annotation that a Spec makes by itself, if it is that.
-func (p *podScan) ownAnnotation(s *Spec) string {
-	given := scalar(child(child(child(p.root, "metadata"), "annotations"), clientURLsKey))
-	return only(given == strings.Join(s.AdvertiseClientURLs, ","), clientURLsKey)
-}
-
 func notDefault(v, def string) string { return only(v != def, v) }
 
-// stringsOf is a mapping of texts, nil if it is empty. Keys given after it are
-// left out.
-func stringsOf(n *yaml.Node, without ...string) map[string]string {
-	var m map[string]string
-	n = followed(n)
-	for i := 0; n != nil && n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
-		key, value := n.Content[i].Value, followed(n.Content[i+1])
-		if value.Kind != yaml.ScalarNode || slices.Contains(without, key) {
-			continue
+// stringsOf returns the scalars of a mapping that are not omitted, or nil if there are none.
+func stringsOf(n *yaml.Node, omit func(key, value string) bool) (m map[string]string) {
+	for _, e := range entries(n) {
+		if value := followed(e.value); value.Kind == yaml.ScalarNode && !omit(e.key.Value, value.Value) {
+			m = withEntry(m, e.key.Value, value.Value)
 		}
-		if m == nil {
-			m = map[string]string{}
-		}
-		m[key] = value.Value
 	}
 	return m
-}
-
-// placeResources keeps nil for the default and an empty map for none.
-func (p *podScan) placeResources(s *Spec) {
-	switch r := s.Pod.Requests; {
-	case r == nil:
-		s.Pod.Requests = map[string]string{}
-	case len(r) == 2 && r["cpu"] == "100m" && r["memory"] == "100Mi":
-		s.Pod.Requests = nil
-	}
-}
-
-func (p *podScan) placePriority(s *Spec, n *yaml.Node) {
-	number, err := strconv.Atoi(scalar(n))
-	if err == nil && (s.Pod.PriorityClass != "" || number != nodeCriticalNumber) {
-		s.Pod.Priority = &number
-	}
-}
-
-// placeEnv takes the variables that are the pod's own.
-func (p *podScan) placeEnv(s *Spec) {
-	for _, item := range items(child(p.container, "env")) {
-		if isOwnVariable(item) {
-			s.Pod.Env = append(s.Pod.Env, EnvVar{scalar(child(item, "name")), scalar(child(item, "value"))})
-		}
-	}
 }
 
 // isOwnVariable: one with a plain value that etcd is not told anything by.
 func isOwnVariable(item *yaml.Node) bool {
 	value := scalar(child(item, "value"))
-	return scalar(child(item, "name")) != "" && child(item, "valueFrom") == nil && !isSettingVariable(item) &&
+	return nameOf(item) != "" && child(item, "valueFrom") == nil && !isSettingVariable(item) &&
 		(value == "" || plainText(value) == nil)
 }
 
-// placeVolumes takes the mounts of host paths that are not there by default, and
-// of those that are, the ones which the others would do away with.
-func (p *podScan) placeVolumes(s *Spec, spec *yaml.Node) {
-	mounted := p.hostMounts(spec)
-	r, _ := s.resolve()
-	byDefault := r.allVolumes()
-	for _, v := range mounted {
-		if !slices.Contains(byDefault, v) {
-			s.Pod.Volumes = append(s.Pod.Volumes, v)
+// placeVolumes adds the host path mounts that the Spec would not render by itself.
+// It needs two rounds, because an added volume can displace a default one.
+func (p *podScan) placeVolumes(s *Spec) {
+	mounts := p.mounts()
+	for range 2 {
+		rendered := map[Volume]bool{}
+		for _, v := range (&resolved{Spec: *s}).allVolumes() {
+			rendered[v] = true
 		}
-	}
-	r, _ = s.resolve()
-	for _, v := range mounted {
-		if !slices.Contains(r.allVolumes(), v) {
-			s.Pod.Volumes = append(s.Pod.Volumes, v)
-		}
-	}
-}
-
-// hostMounts are the container's mounts of host paths.
-func (p *podScan) hostMounts(spec *yaml.Node) []Volume {
-	host := map[string]*yaml.Node{}
-	for _, v := range items(child(spec, "volumes")) {
-		if source := child(v, "hostPath"); source != nil {
-			host[scalar(child(v, "name"))] = source
-		}
-	}
-	var all []Volume
-	for _, m := range items(child(p.container, "volumeMounts")) {
-		name := scalar(child(m, "name"))
-		if source := host[name]; source != nil {
-			all = append(all, volumeOf(name, source, m))
-		}
-	}
-	return all
-}
-
-func volumeOf(name string, source, mount *yaml.Node) Volume {
-	v := Volume{
-		Name:     name,
-		HostPath: path.Clean(scalar(child(source, "path"))),
-		Type:     notDefault(orElse(scalar(child(source, "type")), UntypedHostPath), defaultHostPath),
-		ReadOnly: isTrue(child(mount, "readOnly")),
-	}
-	v.MountPath = notDefault(path.Clean(scalar(child(mount, "mountPath"))), v.HostPath)
-	return v
-}
-
-// placeStartup takes over how long a start may take.
-func (p *podScan) placeStartup(s *Spec) {
-	probe := child(p.container, "startupProbe")
-	failures, err := strconv.Atoi(scalar(child(probe, "failureThreshold")))
-	period, err2 := strconv.Atoi(scalar(child(probe, "periodSeconds")))
-	if err == nil && err2 == nil && period == probePeriod && failures*period != defaultStartupSeconds {
-		s.Pod.StartupSeconds = failures * period
-	}
-}
-
-// lost notes what rendering the Spec would not write: the difference between the
-// file and the pod that the Spec renders, settings apart.
-func (p *podScan) lost(r *Reading) {
-	s := r.Spec
-	if s.Version.IsZero() {
-		s.Version = newest // its probes are those of every version but old patches
-	}
-	full, _ := s.resolve()
-	p.port = strconv.Itoa(full.probesFor().ready.port)
-	p.compare(r, "", p.root, podTree(&full))
-	for _, doc := range p.more {
-		r.unplaced(doc.Line, "a further document", "is not read by the kubelet, which takes the first")
-	}
-	slices.SortStableFunc(r.Unplaced, func(a, b Unplaced) int { return a.Line - b.Line })
-}
-
-// compare walks the file beside the rendered tree.
-func (p *podScan) compare(r *Reading, where string, n *yaml.Node, tree any) {
-	n = followed(n)
-	switch t := tree.(type) {
-	case yamlMap:
-		p.compareMap(r, where, n, t)
-	case yamlSeq:
-		p.compareSeq(r, where, n, t)
-	default:
-		if t == probePort && scalar(n) == p.port {
-			return // older kubeadm gave the number
-		}
-		if n.Kind != yaml.ScalarNode || !sameScalar(where, n, t) {
-			r.unplaced(n.Line, where, "would be %s", plainValue(t))
-		}
-	}
-}
-
-func (p *podScan) compareMap(r *Reading, where string, n *yaml.Node, t yamlMap) {
-	if n.Kind != yaml.MappingNode {
-		r.unplaced(n.Line, where, "is %s, not a mapping", describe(n))
-		return
-	}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, value := n.Content[i], n.Content[i+1]
-		path := strings.TrimPrefix(where+"."+key.Value, ".")
-		if n == followed(p.container) && slices.Contains([]string{"command", "args", "env"}, key.Value) {
-			p.compareEnv(r, path, value)
-			continue
-		}
-		expected := t.get(key.Value)
-		if expected == nil {
-			if !saysNothing(key.Value, value, 8) {
-				r.unplaced(key.Line, path, "has no place in a Spec")
+		for _, m := range mounts {
+			if m.hostPath != nil && !rendered[m.Volume] {
+				s.Pod.Volumes = append(s.Pod.Volumes, m.Volume)
 			}
-			continue
-		}
-		p.compare(r, path, value, expected)
-	}
-}
-
-// compareEnv finds the variables without a plain value; words are settings.
-func (p *podScan) compareEnv(r *Reading, where string, env *yaml.Node) {
-	for i, item := range items(env) {
-		name := scalar(child(item, "name"))
-		if name != "" && !isSettingVariable(item) && !isOwnVariable(item) {
-			r.unplaced(item.Line, fmt.Sprintf("%s[%d] (%s)", where, i, name), "has no place in a Spec")
 		}
 	}
 }
 
-// compareSeq matches elements by name where they have one.
-func (p *podScan) compareSeq(r *Reading, where string, n *yaml.Node, t yamlSeq) {
-	if n.Kind != yaml.SequenceNode {
-		r.unplaced(n.Line, where, "is %s, not a list", describe(n))
-		return
+// A podDiff reports the parts of a pod that the rendered pod lacks, except settings.
+type podDiff struct {
+	*Reading
+	container *yaml.Node
+	port      string // the number of probePort, which older kubeadm releases wrote instead
+}
+
+const noPlace = "has no place in a Spec"
+
+func (d podDiff) compare(where string, n *yaml.Node, rendered any) {
+	kind, value := typed(n)
+	if strings.HasSuffix(where, ".mountPath") || strings.HasSuffix(where, ".hostPath.path") {
+		value = path.Clean(value)
 	}
-	for i, item := range n.Content {
-		path := fmt.Sprintf("%s[%d]", where, i)
-		expected := matching(item, t, p.container)
-		if expected == nil {
-			r.unplaced(item.Line, path, "has no place in a Spec")
-			continue
-		}
-		p.compare(r, path, item, expected)
+	m, isMap := rendered.(yamlMap)
+	seq, isSeq := rendered.(yamlSeq)
+	_, isText := rendered.(string)
+	switch {
+	case rendered == nil:
+		d.unplaced(n.Line, where, noPlace)
+	case isMap && kind == aMapping:
+		d.compareMap(where, n, m)
+	case isSeq && kind == aList:
+		d.compareSeq(where, n, seq)
+	case isMap || isSeq:
+		d.unplaced(n.Line, where, "is %s, not %s", kind, cmp.Or(only(isMap, "a mapping"), "a list"))
+	case rendered == probePort && value == d.port:
+	case value != fmt.Sprint(rendered) || !isText && kind == aText:
+		d.unplaced(n.Line, where, "would be %v", rendered)
 	}
 }
 
-// matching is the rendered element for one of the file.
-func matching(item *yaml.Node, t yamlSeq, container *yaml.Node) any {
-	for _, candidate := range t {
-		m, ok := candidate.(yamlMap)
-		if !ok {
-			continue
-		}
-		isContainer := m.get("command") != nil
-		if isContainer && item == container {
-			return m
-		}
-		if !isContainer && scalar(child(item, "name")) == m.get("name") &&
-			(m.get("mountPath") == nil || m.get("mountPath") == path.Clean(scalar(child(item, "mountPath")))) {
-			return m
+func (d podDiff) compareMap(where string, n *yaml.Node, m yamlMap) {
+	rendered := m.byKey()
+	for _, e := range entries(n) {
+		key := e.key.Value
+		switch path := strings.TrimPrefix(where+"."+key, "."); {
+		case followed(n) == d.container && (key == "command" || key == "args" || key == "env"):
+			for i, item := range items(e.value) {
+				if nameOf(item) != "" && !isSettingVariable(item) && !isOwnVariable(item) {
+					d.unplaced(item.Line, fmt.Sprintf("%s[%d] (%s)", path, i, nameOf(item)), noPlace)
+				}
+			}
+		case rendered[key] != nil:
+			d.compare(path, e.value, rendered[key])
+		case path == "metadata.annotations":
+			d.compareMap(path, e.value, nil)
+		case isKubeletAnnotation(key):
+			d.unplaced(e.key.Line, path, mirrorWhy)
+		case !saysNothing(key, e.value, 8):
+			d.unplaced(e.key.Line, path, noPlace)
 		}
 	}
-	return nil
 }
 
-// sameScalar compares what the kubelet reads, not how it is written.
-func sameScalar(where string, n *yaml.Node, t any) bool {
-	s := as11(n)
-	switch v := t.(type) {
-	case bool:
-		return s == scalar11{bool11, strconv.FormatBool(v)}
-	case int:
-		return s == scalar11{number11, strconv.Itoa(v)}
-	case string:
-		if isPath := strings.HasSuffix(where, ".mountPath") || strings.HasSuffix(where, ".hostPath.path"); isPath {
-			return path.Clean(s.value) == v
+// compareSeq matches items by name and mount path.
+func (d podDiff) compareSeq(where string, n *yaml.Node, seq yamlSeq) {
+	rendered := map[[2]any]any{}
+	for _, item := range seq {
+		if m, ok := item.(yamlMap); ok && where != "spec.containers" {
+			fields := m.byKey()
+			rendered[[2]any{fields["name"], cmp.Or(fields["mountPath"], any(path.Clean("")))}] = m
 		}
 	}
-	return s.value == plainValue(t)
+	for i, item := range items(n) {
+		match := rendered[[2]any{nameOf(item), path.Clean(scalar(child(item, "mountPath")))}]
+		if followed(item) == d.container {
+			match = seq[0]
+		}
+		d.compare(fmt.Sprintf("%s[%d]", where, i), item, match)
+	}
 }
 
 // kubernetesDefaults are values that a pod has where it does not give them.
@@ -310,31 +195,10 @@ var kubernetesDefaults = map[string]string{
 	"terminationGracePeriodSeconds": "30", "terminationMessagePath": "/dev/termination-log", "terminationMessagePolicy": "File", "tty": "false",
 }
 
-// saysNothing is a value without which the pod would be the same: nothing, as
-// kubeadm's "status: {}", or what Kubernetes takes anyway. It looks so many levels
-// deep: an anchor may hold itself.
+// saysNothing reports whether a value is empty or the default of Kubernetes. The
+// depth is limited because an anchor can contain itself.
 func saysNothing(key string, n *yaml.Node, depth int) bool {
-	n = followed(n)
-	if depth == 0 {
-		return false
-	}
-	if n.Kind == yaml.ScalarNode {
-		s := as11(n)
-		usual, known := kubernetesDefaults[key]
-		return s.kind == null11 || s.value == "" || known && s.value == usual
-	}
-	for i, c := range n.Content {
-		if n.Kind == yaml.SequenceNode || i%2 == 1 && !saysNothing(n.Content[i-1].Value, c, depth-1) {
-			return false
-		}
-	}
-	return true
-}
-
-// plainValue is a scalar of the tree as text.
-func plainValue(v any) string {
-	if s, ok := v.(string); ok {
-		return s
-	}
-	return yamlScalar(v)
+	_, value := typed(n)
+	return depth > 0 && len(items(n)) == 0 && (value == "" || value == kubernetesDefaults[key]) &&
+		!slices.ContainsFunc(entries(n), func(e yamlEntry) bool { return !saysNothing(e.key.Value, e.value, depth-1) })
 }

@@ -102,7 +102,7 @@ func TestReadRefuses(t *testing.T) {
 		"config: two names":              {ConfigFile, "max-wals: 1\ncorrupt-check-time: 1\nexperimental-corrupt-check-time: 2\n", 3, "given twice"},
 		"config: a cluster that melts":   {ConfigFile, "name: a\ninitial-advertise-peer-urls: http://h:1\ninitial-cluster: a=http://g:1,a=http://h:1\n", 3, "merges"},
 		"env: no assignment":             {Environment, "ETCD_NAME=a\nhello\n", 2, "must be NAME=value"},
-		"env: an export":                 {Environment, "export ETCD_NAME=a\n", 1, "name that is none"},
+		"env: an export":                 {Environment, "export ETCD_NAME=a\n", 1, `starts with "export"`},
 		"env: an open quote":             {Environment, "A=1\n\nETCD_NAME=\"a\nETCD_DATA_DIR=/x\n", 3, "quote that does not end"},
 		"env: twice":                     {Environment, "ETCD_NAME=a\nETCD_NAME=a\n", 2, "ETCD_NAME is given twice, first in line 1"},
 		"env: two names":                 {Environment, "ETCD_CORRUPT_CHECK_TIME=1s\nETCD_EXPERIMENTAL_CORRUPT_CHECK_TIME=2s\n", 2, "given twice"},
@@ -283,4 +283,12 @@ func TestReadKeepsTheVersionOfTheImage(t *testing.T) {
 		assert.Equal(t, want, imageVersion(image).String(), image)
 	}
 	assert.Equal(t, version.Version{}, imageVersion(""))
+}
+
+func scanPod(data []byte) (*podScan, error) {
+	s, err := scan(StaticPod, data)
+	if err != nil {
+		return nil, err
+	}
+	return s.pod, nil
 }

@@ -106,6 +106,9 @@ func TestReadUnitRefuses(t *testing.T) {
 		more          map[string]string
 	}{
 		"nothing to start":           {"User=etcd", "one ExecStart, not 0", nil},
+		"a home directory":           {"WorkingDirectory=~\nExecStart=/usr/bin/etcd", "WorkingDirectory=~", nil},
+		"another root":               {"RootDirectory=/r\nExecStart=/usr/bin/etcd", "root directory", nil},
+		"a missing backslash":        {"ExecStart=/usr/bin/etcd\n --name=a", "backslash", nil},
 		"two programs":               {"ExecStart=/usr/bin/etcd\nExecStart=/usr/bin/etcd", "not 2", nil},
 		"two commands":               {"ExecStart=/usr/bin/etcd ; /usr/bin/etcd", "two commands", nil},
 		"another program":            {"ExecStart=/usr/bin/etcdctl", "not etcd", nil},
@@ -137,5 +140,35 @@ func TestReadUnitTellsWhatItCannotPlace(t *testing.T) {
 	require.Len(t, r.Unplaced, 2)
 	for _, u := range r.Unplaced {
 		assert.NotContains(t, u.String(), "hunter2")
+	}
+}
+
+func TestReadUnitResolvesDataDir(t *testing.T) {
+	const start = "ExecStart=/usr/bin/etcd"
+	dropIn := func(dir string) string { return "[Service]\nEnvironment=ETCD_DATA_DIR=" + dir }
+	for name, tc := range map[string]struct {
+		service, want string
+		more          map[string]string
+	}{
+		"relative":                 {"WorkingDirectory=-/w\n" + start + " --data-dir=d", "/w/d", nil},
+		"no working directory":     {start + " --data-dir=d", "/d", nil},
+		"default":                  {"WorkingDirectory=%S/%p\n" + start + " --name=a", "/var/lib/etcd-main/a.etcd", nil},
+		"relative config file":     {"WorkingDirectory=/w\nEnvironmentFile=/e\n" + start, "/w/d", map[string]string{"/e": "ETCD_CONFIG_FILE=c", "/w/c": "data-dir: d"}},
+		"host name":                {"Environment=ETCD_NAME=%H\n" + start + " $DAEMON_ARGS", "/h.etcd", map[string]string{"/etc/hostname": "h\n"}},
+		"overridden specifier":     {"Environment=ETCD_NAME=%H\nEnvironmentFile=-/%p\n" + start, "/a.etcd", map[string]string{"/etcd-main": "ETCD_NAME=a"}},
+		"empty variable":           {"Environment=\"ETCD_PEER_CLIENT_CERT_AUTH=\"\n" + start, "/default.etcd", nil},
+		"unset":                    {"UnsetEnvironment=ETCD_DATA_DIR ETCD_NAME=b\nEnvironment=ETCD_DATA_DIR=/no ETCD_NAME=a\n" + start, "/a.etcd", nil},
+		"prefix drop-in":           {start, "/d", map[string]string{"/etc/systemd/system/etcd-.service.d/a.conf": dropIn("/d")}},
+		"drop-in for all services": {start, "/d", map[string]string{"/etc/systemd/system/service.d/a.conf": dropIn("/d")}},
+		"transient":                {start, "/d", map[string]string{"/run/systemd/transient/etcd-main.service.d/a.conf": dropIn("/d")}},
+		"system.control has priority": {start, "/d", map[string]string{
+			"/etc/systemd/system.control/etcd-main.service.d/a.conf": dropIn("/d"), "/lib/systemd/system/etcd-main.service.d/a.conf": dropIn("/no")}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			const unit = "/lib/systemd/system/etcd-main.service"
+			r, err := ReadUnit(hostFiles(withEntry(tc.more, unit, "[Service]\n"+tc.service)), unit)
+			require.NoError(t, err)
+			assert.Equal(t, tc.want, r.Spec.DataDir)
+		})
 	}
 }

@@ -4,11 +4,17 @@ package manifest
 // reads it, [Edit] and [Migrate] change one that is there.
 type Form string
 
-// The forms. A fourth, the argument list, is no file: [Spec.Args].
+// The forms. For a command line, see [Spec.Args] and [ReadArgs].
 const (
 	StaticPod   Form = "static pod"  // a Kubernetes Pod in YAML (or JSON), started by the kubelet
 	ConfigFile  Form = "config file" // for etcd's --config-file
 	Environment Form = "environment" // ETCD_NAME=value lines, as systemd's EnvironmentFile takes them
+
+	// SystemdUnit is a service file with settings in ExecStart= or Environment=. It can
+	// be read, edited and migrated; [Spec.UnitFile] writes a new unit. Only this one
+	// file is considered, without drop-ins; [ReadUnit] reads the whole service. If the
+	// unit has an EnvironmentFile= or $OPTIONS, changes that could conflict with them fail.
+	SystemdUnit Form = "systemd unit"
 )
 
 // Render is the file that starts etcd as this Spec says: the same Spec, the same

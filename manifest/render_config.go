@@ -6,58 +6,31 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// checkFile refuses what the config file cannot say: etcd ignores unknown keys
-// without a word, so that a setting would be lost.
+// checkFile refuses settings that have no key, because etcd silently ignores unknown keys.
 func (r *resolved) checkFile(faults *Faults) {
-	if r.table.IsZero() {
-		return
-	}
-	if _, ok := spellInFile(validity, r.table); !ok && r.hasSetting(validity) && (r.ClientTLS.Auto || r.PeerTLS.Auto) {
-		faults.addErr(ErrUnsupported, fieldName("auto-tls"), "the config file of etcd %s has no %s, and without it etcd exits: use flags or variables", r.Version, validity)
+	if len(*faults) == 0 {
+		*faults = releaseFaults(r.values, ConfigFile, r.table)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.values)) {
-		if _, ok := spellInFile(name, r.table); !ok {
-			if _, known := spell(name, r.table); known {
-				faults.addErr(ErrUnsupported, fieldName(name), "the config file of etcd %s has no %s: use flags or variables", r.Version, name)
-			}
+		_, hasFlag := spell(name, r.table)
+		if _, hasKey := spellInFile(name, r.table); hasFlag && !hasKey {
+			faults.addErr(ErrUnsupported, fieldName(name), "the config file of etcd %s has no %s: use flags or variables", r.Version, name)
 		}
 	}
-}
-
-// validity is 1 year by default, but none in the config file of 3.5.0.
-const validity = "self-signed-cert-validity"
-
-// hasSetting reports whether the version can be told a setting at all.
-func (r *resolved) hasSetting(name string) bool {
-	_, ok := spell(name, r.table)
-	return ok
 }
 
 // fileTree is the config file, keys sorted. Beside a config file etcd ignores
 // all flags and variables.
 func (r *resolved) fileTree() yamlMap {
 	values := make(map[string]any)
-	for name, value := range r.unknown {
-		if name != featureGates {
-			values[name] = untyped(value)
+	for key, value := range r.spelled(spellInFile, func(s spelling) string { return s.key }) {
+		if values[key] = keyValue(key, value); r.Unknown[key] != "" {
+			values[key] = untyped(value)
 		}
 	}
-	var gates []string
-	for _, t := range r.told(spellInFile) {
-		if t.gate != "" {
-			gates = append(gates, t.gate+"="+t.value)
-			continue
-		}
-		values[t.key] = fileValue(t.kind, t.value)
-	}
-	if all := r.gates(gates); all != "" {
-		values[featureGates] = all
-	}
-	if name := onlyFlagDefault; onByFlag.Has(r.table) && values[name] == nil {
+	if name := onlyFlagDefault; before35.Has(r.table) && values[name] == nil {
 		values[name] = true
 	}
 	return nest(values)
@@ -66,8 +39,6 @@ func (r *resolved) fileTree() yamlMap {
 // onlyFlagDefault is on by default, but for the config file of 3.4, which has to
 // say so.
 const onlyFlagDefault = "enable-grpc-gateway"
-
-var onByFlag = version.MustRange("3.4")
 
 // nest turns keys such as "a.b" into blocks.
 func nest(values map[string]any) yamlMap {

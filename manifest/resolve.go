@@ -11,10 +11,9 @@ import (
 
 // resolved is a Spec with everything decided: what each renderer starts from.
 type resolved struct {
-	Spec                      // with its defaults
-	table   version.Version   // whose names are used
-	values  map[string]string // by canonical name, in normal form
-	unknown map[string]string
+	Spec                     // with its defaults
+	table  version.Version   // whose names are used
+	values map[string]string // by canonical name, in normal form
 }
 
 var (
@@ -26,17 +25,17 @@ var (
 // only if there are none.
 func (s Spec) resolve() (resolved, Faults) {
 	var faults Faults
-	r := resolved{values: map[string]string{}, unknown: maps.Clone(s.Unknown)}
+	r := resolved{values: map[string]string{}}
 	r.table = s.tableVersion(&faults)
 	s = s.overridden(&faults)
 	r.Spec = s.withDefaults()
 	r.takeFields(&faults)
 	r.takeSettings(&faults)
 	r.takeDefaults()
-	r.takeCompaction()
-	if len(faults) == 0 || !r.table.IsZero() {
-		r.checkSupport(&faults)
+	if needsCompactionMode(r.values, ConfigFile, oldest) { // always, so that all forms and releases agree
+		r.values[compactionMode] = "periodic"
 	}
+	r.checkSupport(&faults)
 	r.checkUnknown(&faults)
 	r.check(&faults)
 	return r, faults
@@ -116,16 +115,16 @@ func (r *resolved) takeGates(value string, faults *Faults) {
 		return
 	}
 	for _, g := range gates {
-		rows := byGate[g.name]
+		rows := byGate[g.Name]
 		if rows == nil {
-			faults.add(settingField(featureGates), "knows no gate %s: put it into Unknown", g.name)
+			faults.add(settingField(featureGates), "knows no gate %s: put it into Unknown", g.Name)
 			continue
 		}
 		if _, twice := r.Settings[rows[0].name]; twice {
-			faults.add(settingField(rows[0].name), "is also given as gate %s", g.name)
+			faults.add(settingField(rows[0].name), "is also given as gate %s", g.Name)
 			continue
 		}
-		r.take(settingField(featureGates), rows[0].name, g.value, faults)
+		r.take(settingField(featureGates), rows[0].name, g.Value, faults)
 	}
 }
 
@@ -154,15 +153,6 @@ func (r *resolved) takeDefaults() {
 	}
 }
 
-// takeCompaction says the mode that a retention is in: the config file of 3.4 and
-// 3.5 has no default for it, and etcd exits.
-func (r *resolved) takeCompaction() {
-	_, retains := r.values["auto-compaction-retention"]
-	if _, given := r.values["auto-compaction-mode"]; retains && !given {
-		r.values["auto-compaction-mode"] = "periodic"
-	}
-}
-
 // checkSupport refuses what the version cannot be told.
 func (r *resolved) checkSupport(faults *Faults) {
 	if r.table.IsZero() {
@@ -171,9 +161,6 @@ func (r *resolved) checkSupport(faults *Faults) {
 	for _, name := range slices.Sorted(maps.Keys(r.values)) {
 		if _, ok := spell(name, r.table); !ok {
 			faults.addErr(ErrUnsupported, fieldName(name), "etcd %s has no %s: it is %s", r.Version, name, history(name))
-		}
-		if c, ok := chosen(name, r.values[name]); ok && !c.in.Has(r.table) {
-			faults.addErr(ErrUnsupported, fieldName(name), "must not be %s for etcd %s, but for %s", c.value, r.Version, c.in)
 		}
 	}
 	for _, name := range r.Without {
@@ -185,9 +172,9 @@ func (r *resolved) checkSupport(faults *Faults) {
 
 // checkUnknown keeps the escape for what is really unknown.
 func (r *resolved) checkUnknown(faults *Faults) {
-	for _, name := range slices.Sorted(maps.Keys(r.unknown)) {
+	for _, name := range slices.Sorted(maps.Keys(r.Unknown)) {
 		field := fmt.Sprintf("Unknown[%q]", name)
-		value := r.unknown[name]
+		value := r.Unknown[name]
 		switch {
 		case name == featureGates:
 			r.checkUnknownGates(field, value, faults)
@@ -206,7 +193,7 @@ func (r *resolved) checkUnknown(faults *Faults) {
 }
 
 func (r *resolved) checkUnknownGates(field, value string, faults *Faults) {
-	if _, ok := r.gateSpelling(); !ok && !r.table.IsZero() {
+	if !gatesFlag.in.Has(r.table) && !r.table.IsZero() {
 		faults.addErr(ErrUnsupported, field, "etcd %s has no --feature-gates: they came with 3.6.0", r.Version)
 	}
 	gates, err := parseGates(value)
@@ -214,14 +201,11 @@ func (r *resolved) checkUnknownGates(field, value string, faults *Faults) {
 		faults.add(field, "%v", err)
 	}
 	for _, g := range gates {
-		if rows := byGate[g.name]; rows != nil {
-			faults.add(field, "gate %s is known: use %s", g.name, settingField(rows[0].name))
+		if rows := byGate[g.Name]; rows != nil {
+			faults.add(field, "gate %s is known: use %s", g.Name, settingField(rows[0].name))
 		}
 	}
 }
-
-// gateSpelling is any gate the version takes.
-func (r *resolved) gateSpelling() (spelling, bool) { return spell("set-member-local-addr", r.table) }
 
 // unknownSetting is the rule for a name that is no canonical one.
 func (r *resolved) unknownSetting(name string) string {
@@ -254,32 +238,4 @@ func fieldName(name string) string {
 
 func flagName(name string) bool {
 	return name != "" && strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-") == "" && name[0] != '-'
-}
-
-// gateValue is one gate of --feature-gates.
-type gateValue struct{ name, value string }
-
-// parseGates reads "A=true,B=false" as etcd's pkg/featuregate does, but refuses
-// a gate that is given two values.
-func parseGates(text string) ([]gateValue, error) {
-	var gates []gateValue
-	for _, pair := range strings.Split(text, ",") {
-		if pair == "" {
-			continue
-		}
-		name, value, ok := strings.Cut(pair, "=")
-		name = strings.TrimSpace(name)
-		normal, err := normalBool(strings.TrimSpace(value))
-		if !ok || err != nil || name == "" || plainText(name) != nil {
-			return nil, fmt.Errorf("must be gates as Name=true or Name=false between commas, not %q%s", text, unexpanded(text))
-		}
-		i := slices.IndexFunc(gates, func(g gateValue) bool { return g.name == name })
-		switch {
-		case i < 0:
-			gates = append(gates, gateValue{name, normal})
-		case gates[i].value != normal:
-			return nil, fmt.Errorf("must not have gate %s twice", name)
-		}
-	}
-	return gates, nil
 }

@@ -27,12 +27,18 @@ var nasty = []string{
 	"é", "日本", "a#b", "a;b", "=x", "--flag", "@at", "{\"maxsize\":100}", "~", "a\u00a0b", "2001-01-01",
 }
 
+// fixedValues has values that every release accepts, for settings with their own syntax.
+var fixedValues = map[string]string{
+	"log-outputs": "stdout", "auth-token": "simple", "auto-compaction-retention": "8", "distributed-tracing-sampling-rate": "100",
+	"client-cert-allowed-hostname": "a", "peer-cert-allowed-cn": "b", "enable-log-rotation": "false", "enable-v2": "false",
+}
+
 func randomValue(rnd *rand.Rand, s spelling) string {
 	if allowed := choices[s.name]; allowed != nil {
 		return allowed[0].value
 	}
-	if s.name == "log-outputs" {
-		return "stdout" // 3.4 takes one
+	if value, ok := fixedValues[s.name]; ok {
+		return value
 	}
 	switch s.kind {
 	case number, number32:
@@ -55,6 +61,7 @@ func randomValue(rnd *rand.Rand, s spelling) string {
 var neverRandom = []string{
 	"force-new-cluster", "proxy", "discovery", "discovery-srv", "discovery-endpoints", "logger", "heartbeat-interval",
 	"election-timeout", "tls-min-version", "tls-max-version", "cipher-suites", "enable-lease-checkpoint-persist",
+	"peer-cert-allowed-hostname", "discovery-token", "discovery-proxy",
 }
 
 func randomSpec(rnd *rand.Rand, v version.Version) Spec {
@@ -188,7 +195,7 @@ func TestEveryFormSaysTheSame(t *testing.T) {
 
 // asGiven leaves out what only a config file has to say.
 func asGiven(form Form, v version.Version, s Spec, settings []Setting) []Setting {
-	if _, given := s.Settings[onlyFlagDefault]; given || form != ConfigFile || !onByFlag.Has(v) {
+	if _, given := s.Settings[onlyFlagDefault]; given || form != ConfigFile || !before35.Has(v) {
 		return settings
 	}
 	return slices.DeleteFunc(settings, func(s Setting) bool { return s.Name == onlyFlagDefault })
@@ -217,7 +224,7 @@ func TestRenderedFilesSayNothingTheVersionRefuses(t *testing.T) {
 					gates, err := parseGates(value)
 					require.NoError(t, err)
 					for _, g := range gates {
-						require.True(t, server["gate "+g.name], "%s: %s", name, arg)
+						require.True(t, server["gate "+g.Name], "%s: %s", name, arg)
 					}
 				}
 			}

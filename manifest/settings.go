@@ -82,6 +82,8 @@ const (
 	ever = "3.4+"        // in every version known here
 	v36  = "3.6.0-rc.3+" // when most names lost their "experimental-"
 	exp  = "3.4 to 3.6"  // 3.7 refuses every experimental flag
+
+	nameLists = "3.5.15+" // 3.5.14 has the keys for allowed names too, but refuses a list
 )
 
 // table is everything etcd 3.4 to 3.8.0-alpha.0 can be told on its command line,
@@ -106,7 +108,7 @@ var table = []spelling{
 	was("bootstrap-defrag-threshold-megabytes", "experimental-bootstrap-defrag-threshold-megabytes", number, "3.5 to 3.6"),
 	row("cert-file", text, ever).at(clientTLS + ".cert-file"),
 	row("cipher-suites", list, ever),
-	row("client-cert-allowed-hostname", list, ever).at(clientTLS + ".allowed-hostname").since("3.5.14+"),
+	row("client-cert-allowed-hostname", list, ever).at(clientTLS + ".allowed-hostname").since(nameLists),
 	row("client-cert-auth", boolean, ever).at(clientTLS + ".client-cert-auth"),
 	row("client-cert-file", text, "3.5+").at(clientTLS + ".client-cert-file"), // #12705
 	row("client-crl-file", text, ever).noKey(),
@@ -200,10 +202,10 @@ var table = []spelling{
 	was("memory-mlock", "experimental-memory-mlock", boolean, "3.5 to 3.6"),
 	row("metrics", text, ever),
 	row("name", text, ever),
-	row("next-cluster-version-compatible", boolean, "3.4.31 to 3.4").noKey(), // facts of 3.4.45; its key was never read off
+	row("next-cluster-version-compatible", boolean, "3.4.31 to 3.4"),
 	row("peer-auto-tls", boolean, ever).at(peerTLS + ".auto-tls"),
-	row("peer-cert-allowed-cn", list, ever).at(peerTLS + ".allowed-cn").since("3.5.14+"),
-	row("peer-cert-allowed-hostname", list, ever).at(peerTLS + ".allowed-hostname").since("3.5.14+"),
+	row("peer-cert-allowed-cn", list, ever).at(peerTLS + ".allowed-cn").since(nameLists),
+	row("peer-cert-allowed-hostname", list, ever).at(peerTLS + ".allowed-hostname").since(nameLists),
 	row("peer-cert-file", text, ever).at(peerTLS + ".cert-file"),
 	row("peer-client-cert-auth", boolean, ever).at(peerTLS + ".client-cert-auth"),
 	row("peer-client-cert-file", text, "3.5+").at(peerTLS + ".client-cert-file"),
@@ -241,7 +243,7 @@ var table = []spelling{
 	gate("txn-mode-write-with-shared-buffer", "TxnModeWriteWithSharedBuffer", v36),
 	was("txn-mode-write-with-shared-buffer", "experimental-txn-mode-write-with-shared-buffer", boolean, "3.5 to 3.6"),
 	row("unsafe-no-fsync", boolean, "3.4.10+"), // #11946
-	row("v2-deprecation", text, "3.5+"),        // the value is ignored from 3.6 on
+	row("v2-deprecation", text, "3.5+"),
 	row("wal-dir", text, ever),
 	row("warning-apply-duration", duration, v36),
 	was("warning-apply-duration", "experimental-warning-apply-duration", duration, "3.4.16+, 3.5+, 3.6"), // #12448
@@ -281,7 +283,7 @@ var choices = map[string][]choice{
 	"tls-min-version":       oneOf("TLS1.2", "TLS1.3"),
 	"v2-deprecation": append(oneOf("write-only", "write-only-drop-data", "gone"),
 		is("not-yet", "3.5"),
-		is("write-only-skip-check", "3.5.35+, 3.6.16+, 3.7+")), // the patches it was seen in
+		is("write-only-skip-check", "3.5.32+, 3.6.13+, 3.7+")),
 }
 
 var always = version.MustRange(ever)

@@ -54,7 +54,8 @@ func TestTableIsWhatServersRegister(t *testing.T) {
 				}
 			}
 			for line := range server {
-				if _, known := elsewhere[line]; !known {
+				singleName := name == "3.5.14" && strings.Contains(line, ".allowed-") // see nameLists
+				if _, known := elsewhere[line]; !known && !singleName {
 					assert.True(t, ours[line], "etcd %s has %q, the table not", name, line)
 				}
 			}
@@ -62,5 +63,21 @@ func TestTableIsWhatServersRegister(t *testing.T) {
 				assert.True(t, server[line], "the table gives etcd %s %q, which it does not have", name, line)
 			}
 		})
+	}
+}
+
+func TestSettingsStartWithTheirPatchRelease(t *testing.T) {
+	for _, tc := range []struct{ name, value, before, first string }{
+		{"v2-deprecation", "write-only-skip-check", "3.5.31", "3.5.32"},
+		{"v2-deprecation", "write-only-skip-check", "3.6.12", "3.6.13"},
+		{"peer-cert-allowed-cn", "a,b", "3.5.14", "3.5.15"},
+		{"client-cert-allowed-hostname", "a,b", "3.5.14", "3.5.15"},
+		{"next-cluster-version-compatible", "true", "3.4.30", "3.4.31"},
+	} {
+		s := Spec{Version: version.MustParse(tc.before), Bare: true, Settings: map[string]string{tc.name: tc.value}}
+		assert.ErrorIs(t, s.Validate(), ErrUnsupported, tc)
+		s.Version = version.MustParse(tc.first)
+		_, err := s.Render(ConfigFile)
+		assert.NoError(t, err, tc)
 	}
 }

@@ -207,7 +207,9 @@ func TestFaults(t *testing.T) {
 		"a long election":      {setting("election-timeout", "60000"), `Settings["election-timeout"]`, "at most 50000"},
 		"no time":              {setting("compact-hash-check-time", "0s"), `Settings["compact-hash-check-time"]`, "over 0"},
 		"half a checkpoint":    {setting("enable-lease-checkpoint-persist", "true"), `Settings["enable-lease-checkpoint-persist"]`, "needs enable-lease-checkpoint"},
-		"ciphers for TLS 1.3":  {func(s *Spec) { s.Settings = map[string]string{"tls-min-version": "TLS1.3", "cipher-suites": "X"} }, `Settings["cipher-suites"]`, "Go chooses"},
+		"ciphers for TLS 1.3": {func(s *Spec) {
+			s.Settings = map[string]string{"tls-min-version": "TLS1.3", "cipher-suites": "TLS_AES_128_GCM_SHA256"}
+		}, `Settings["cipher-suites"]`, "only TLS 1.3"},
 		"TLS upside down": {func(s *Spec) {
 			s.Settings = map[string]string{"tls-min-version": "TLS1.3", "tls-max-version": "TLS1.2"}
 		}, `Settings["tls-max-version"]`, "below"},

@@ -1,13 +1,13 @@
 package manifest
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
@@ -25,7 +25,8 @@ import (
 // member's name or peer URLs have changed. A config
 // file or an environment file gets a comment in its first line with the member's
 // ID, so that another member's file is another file; a config file in JSON has no
-// place for it.
+// place for it. The file must set an absolute data-dir. A [SystemdUnit] gets the
+// comment too, and is refused if one of its drop-ins configures etcd.
 func EditStart(form Form, path string, run func(ctx context.Context, restart bool) error) func(context.Context, member.StartSpec) error {
 	if run == nil {
 		run = func(context.Context, bool) error { return nil }
@@ -102,6 +103,14 @@ func editedFor(ctx context.Context, form Form, path string, start member.StartSp
 	if reading.Spec.DataDir == "" {
 		return nil, &SourceError{File: path, Rule: "must say data-dir: etcd would keep its data in the directory it happens to be started in"}
 	}
+	if s := reading.Spec; !filepath.IsAbs(s.DataDir) || !filepath.IsAbs(cmp.Or(s.WALDir, s.DataDir)) {
+		return nil, &SourceError{File: path, Rule: "data-dir and wal-dir must be absolute paths, because etcd's working directory is unknown"}
+	}
+	if form == SystemdUnit {
+		if err := checkDropIns(path); err != nil {
+			return nil, err
+		}
+	}
 	info, err := reading.Spec.dataDir().Inspect(ctx)
 	if err != nil {
 		return nil, err
@@ -116,15 +125,33 @@ func editedFor(ctx context.Context, form Form, path string, start member.StartSp
 	return withID(edited, start.MemberID), nil
 }
 
-// withID has the member's ID in a comment in the first line.
+var overridesEtcd = regexp.MustCompile(`(?m)^\s*(ExecStart|EnvironmentFile|WorkingDirectory)\s*=|^[^#;\n]*\bETCD_`)
+
+// checkDropIns refuses a unit if a drop-in could override the edited settings.
+func checkDropIns(unit string) error {
+	root := os.DirFS("/")
+	abs, err := filepath.Abs(unit)
+	for _, name := range dropIns(root, inRoot(filepath.ToSlash(abs))) {
+		if b := readText(root, name); b.err != nil || overridesEtcd.Match(b.data) {
+			return cmp.Or(b.err, inFile(fault(0, "the drop-in /%s also configures etcd: move its settings into the unit", name), unit))
+		}
+	}
+	return err
+}
+
+// withID writes the member's ID as a comment in the first line, after a byte order mark.
 func withID(data []byte, id cluster.ID) []byte {
-	if bytes.HasPrefix(bytes.TrimSpace(data), []byte("{")) {
+	b := &buffer{data: data}
+	start := b.skip(0, byteOrderMark)
+	if b.has(b.skip(start, whiteSpace), "{") {
 		return data
 	}
-	if first, rest, _ := bytes.Cut(data, []byte("\n")); bytes.HasPrefix(first, []byte("# "+memberKey+": ")) {
-		data = rest
+	if b.has(start, "# "+memberKey+": ") {
+		b.removeLines(start, start)
 	}
-	return append(fmt.Appendf(nil, "# %s: %s\n", memberKey, id), data...)
+	b.splice(start, start, "# "+memberKey+": "+id.String()+b.newline())
+	b.flush()
+	return b.data
 }
 
 // SystemdRun is a run for [EditStart] and [ConfigFileStart] that has systemd start

@@ -1,115 +1,146 @@
 package manifest
 
 import (
-	"errors"
-	"fmt"
+	"bytes"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 )
 
-// A unitWord is one word of a line in a systemd unit.
-type unitWord struct {
-	text    string
-	quoted  bool // some of it was in quotes
-	literal bool // a lone backslash-semicolon, which stands for itself
+// A unitOption is one assignment in the [Service] section of a unit file.
+type unitOption struct {
+	name, value string
+	file        string // "" for the unit itself
+	line        int
+	words       []word // the value of an option that holds a list, before expansion
 }
 
-// withoutSpecifiers undoes %%; any other % stands for what only systemd knows.
-func (w unitWord) withoutSpecifiers() (string, error) {
-	rest := strings.ReplaceAll(w.text, "%%", "")
-	if i := strings.IndexByte(rest, '%'); i >= 0 && i+1 < len(rest) {
-		return "", fmt.Errorf("has %s, which only systemd can look up", rest[i:i+2])
-	}
-	return strings.ReplaceAll(w.text, "%%", "%"), nil
-}
+// padding replaces the comments and line breaks inside a continued line, so that
+// offsets in the joined line match those in the file.
+const padding = "\x00"
 
-// unitWords takes a line apart as systemd does (its extract-word.c): words between
-// space, quotes around a word or a part of it, and C's escapes, in quotes and
-// outside.
-func unitWords(line string) ([]unitWord, error) {
-	var words []unitWord
-	for line = strings.TrimLeft(line, " \t"); line != ""; line = strings.TrimLeft(line, " \t") {
-		if line == `\;` || strings.HasPrefix(line, `\; `) {
-			words, line = append(words, unitWord{text: ";", literal: true}), line[2:]
-			continue
+// parseUnit returns the options of the [Service] section.
+func parseUnit(b *buffer) (options []unitOption, err error) {
+	section, line := "", 1
+	for at := b.skip(0, byteOrderMark); at < len(b.data); {
+		joined, next := joinedLine(b, at)
+		text := strings.TrimSpace(strings.ReplaceAll(joined, padding, ""))
+		name, value, _ := strings.Cut(text, "=")
+		o := unitOption{name: strings.TrimSpace(name), value: strings.TrimSpace(value), line: line}
+		switch {
+		case strings.HasPrefix(text, "["):
+			section, err = text, onlyIf(!strings.HasSuffix(text, "]"), fault(line, "has an invalid section header"))
+		case section != "[Service]":
+		case strings.HasPrefix(text, "-") || strings.HasSuffix(text, ` \`):
+			err = fault(line, "has a broken continuation line: each line except the last must end in a backslash, without space after it")
+		case o.value != "" && slices.Contains([]string{"ExecStart", "Environment", "UnsetEnvironment"}, o.name):
+			o.words, err = optionWords(b, at, joined, line)
+			fallthrough
+		default:
+			options = append(options, o)
 		}
-		w, rest, err := unitWordOf(line)
 		if err != nil {
 			return nil, err
 		}
-		words, line = append(words, w), rest
+		line, at = line+bytes.Count(b.data[at:next], []byte("\n")), next
 	}
-	return words, nil
+	return options, nil
 }
 
-func unitWordOf(line string) (w unitWord, rest string, err error) {
-	var b strings.Builder
-	var quote byte
-	for line != "" {
-		c := line[0]
-		switch {
-		case c == '\\':
-			n, err := unitEscape(line, &b)
-			if err != nil {
-				return w, "", err
+// joinedLine returns the line at an offset with its continuation lines, and the
+// offset of the following line. A comment results in an empty line.
+func joinedLine(b *buffer, at int) (joined string, next int) {
+	var text []byte
+	for more := true; more && at < len(b.data); at = next {
+		line := b.data[at:b.until(at, "\r\n")]
+		next = b.step(at + len(line))
+		if first := b.skip(at, " \t"); b.has(first, "#") || b.has(first, ";") {
+			line, more = nil, text != nil
+		} else if more = (len(line)-len(bytes.TrimRight(line, `\`)))%2 == 1; more {
+			line = append(slices.Clone(line[:len(line)-1]), ' ')
+		}
+		text = append(append(text, line...), strings.Repeat(padding, next-at-len(line))...)
+	}
+	return strings.TrimRight(string(text), padding), next
+}
+
+// optionWords splits the value of a joined line, which starts at offset base in b.
+func optionWords(b *buffer, base int, joined string, line int) ([]word, error) {
+	equals := strings.IndexByte(joined, '=') + 1
+	spans, ok := unitWords(joined[equals:])
+	words, left := make([]word, len(spans)), len(spans)
+	previous, separator := base+equals, " "
+	for i, s := range spans {
+		gapStart, from, to := previous, base+equals+s.from, base+equals+s.to
+		gap := b.data[gapStart:from]
+		if n := bytes.Count(gap, []byte("\n")); n > 0 {
+			line, separator = line+n, ` \`+only(bytes.Contains(gap, []byte("\r")), "\r")+"\n"+b.leading(from)
+		}
+		if bytes.ContainsAny(gap, "#;") {
+			gapStart = from // keep the comment if the word is removed
+		}
+		before := separator
+		words[i], previous = word{text: s.text, line: line}, to
+		words[i].set = func(text string, _ bool) { b.splice(from, to, unitQuoted(text, b.has(from, `"`))) }
+		words[i].append = func(text string) { b.splice(to, to, before+unitQuoted(text, false)) }
+		words[i].remove = func() {
+			b.splice(gapStart, to, "")
+			if left--; left == 0 { // an empty option would reset the earlier ones
+				b.removeLines(base, base+len(joined))
 			}
-			line = line[n:]
-			continue
-		case quote == 0 && (c == '"' || c == '\''):
-			quote, w.quoted = c, true
-		case quote != 0 && c == quote:
-			quote = 0
-		case quote == 0 && (c == ' ' || c == '\t'):
-			w.text = b.String()
-			return w, line, nil
-		default:
-			b.WriteByte(c)
 		}
-		line = line[1:]
 	}
-	if quote != 0 {
-		return w, "", errors.New("has a quote that does not end")
-	}
-	w.text = b.String()
-	return w, "", nil
+	return words, onlyIf(!ok, fault(line, "has a quote that does not end"))
 }
 
-// simpleEscapes are systemd's, of one letter.
-var simpleEscapes = map[byte]byte{
-	'a': '\a', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t', 'v': '\v',
-	'\\': '\\', '"': '"', '\'': '\'', 's': ' ',
+func unitQuoted(text string, always bool) string {
+	if always || strings.ContainsAny(text, whiteSpace+`"'\;#`) {
+		return strconv.Quote(text)
+	}
+	return text
 }
 
-// unitEscape writes what an escape stands for, and returns its length. What is
-// none keeps its backslash.
-func unitEscape(text string, b *strings.Builder) (int, error) {
-	if len(text) < 2 {
-		return 0, errors.New("ends in a backslash")
-	}
-	if c, ok := simpleEscapes[text[1]]; ok {
-		b.WriteByte(c)
-		return 2, nil
-	}
-	for _, e := range []struct {
-		letter          string
-		digits, base, n int
-	}{{`\x`, 2, 16, 8}, {`\u`, 4, 16, 32}, {`\U`, 8, 16, 32}, {`\`, 3, 8, 8}} {
-		at := len(e.letter)
-		if !strings.HasPrefix(text, e.letter) || len(text) < at+e.digits {
-			continue
+// unitWords splits text like systemd: at white space, with quotes around any part
+// of a word and with C escapes. ok is false if a closing quote is missing.
+func unitWords(text string) (words []splice, ok bool) {
+	var quote byte
+	for rest := text; ; {
+		if rest = strings.TrimLeft(rest, whiteSpace+padding); rest == "" {
+			return words, quote == 0
 		}
-		n, err := strconv.ParseUint(text[at:at+e.digits], e.base, e.n)
-		if err != nil || n == 0 {
-			continue
+		from, word := len(text)-len(rest), []byte{}
+		for rest != "" && (quote != 0 || strings.IndexByte(whiteSpace, rest[0]) < 0) {
+			c := rest[0]
+			switch {
+			case c == '\\' && len(rest) > 1:
+				word, rest = appendEscape(word, rest)
+				continue
+			case c == padding[0]:
+			case c == quote:
+				quote = 0
+			case quote == 0 && (c == '"' || c == '\''):
+				quote = c
+			default:
+				word = append(word, c)
+			}
+			rest = rest[1:]
 		}
-		if e.n == 8 {
-			b.WriteByte(byte(n))
-		} else {
-			b.Write(utf8.AppendRune(nil, rune(n)))
-		}
-		return at + e.digits, nil
+		words = append(words, splice{from, len(text) - len(rest), string(word)})
 	}
-	b.WriteByte('\\')
-	return 1, nil
+}
+
+// appendEscape decodes the escape at the start of text. An unknown one is kept.
+func appendEscape(word []byte, text string) (_ []byte, rest string) {
+	if i := strings.IndexByte(`s'";`, text[1]); i >= 0 {
+		return append(word, ` '";`[i]), text[2:]
+	}
+	switch r, multibyte, rest, err := strconv.UnquoteChar(text, 0); {
+	case err != nil || r == 0:
+		return append(word, text[:2]...), text[2:]
+	case multibyte:
+		return utf8.AppendRune(word, r), rest
+	default:
+		return append(word, byte(r)), rest
+	}
 }

@@ -3,9 +3,10 @@ package manifest
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/url"
-	"strconv"
+	"slices"
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/internal/initialcluster"
@@ -20,14 +21,21 @@ func (r *resolved) check(faults *Faults) {
 	r.checkListen("ListenPeerURLs", r.ListenPeerURLs, r.PeerTLS, faults)
 	r.checkListen("ListenClientURLs", r.ListenClientURLs, r.ClientTLS, faults)
 	r.checkListen("MetricsURLs", r.MetricsURLs, r.ClientTLS, faults)
+	r.checkListen(settingField("listen-client-http-urls"), splitList(r.values["listen-client-http-urls"]), r.ClientTLS, faults)
 	r.checkAdvertised("AdvertisePeerURLs", r.AdvertisePeerURLs, faults)
 	r.checkAdvertised("AdvertiseClientURLs", r.AdvertiseClientURLs, faults)
 	checkTLS("ClientTLS", r.ClientTLS, faults)
 	checkTLS("PeerTLS", r.PeerTLS, faults)
-	r.checkCluster(faults)
+	faults.addIf(r.InitialClusterState == "new" && !r.founds, "InitialClusterState",
+		"must be %q: a member that joins and starts as new founds another cluster; For sets it, and Found for a first member", existing)
+	checkCluster(r.InitialCluster, r.Name, r.AdvertisePeerURLs, faults)
 	r.checkNeverForJoiner(faults)
-	r.checkTimes(faults)
-	r.checkPairs(faults)
+	*faults = append(*faults, settingFaults(r.values, "", r.table)...)
+	faults.addIf(!r.Bare && len(r.ListenClientURLs) > 0 && len(r.AdvertiseClientURLs) == 0, "AdvertiseClientURLs", "must be set with ListenClientURLs")
+	faults.addIf(r.WALDir != "" && r.WALDir == r.DataDir, "WALDir", "must not be DataDir")
+	for _, key := range filter(slices.Sorted(maps.Keys(r.Pod.Annotations)), isKubeletAnnotation) {
+		faults.add(fmt.Sprintf("Pod.Annotations[%q]", key), mirrorWhy+": remove it")
+	}
 }
 
 func (r *resolved) checkRequired(faults *Faults) {
@@ -89,29 +97,16 @@ func checkTLS(field string, tls TLS, faults *Faults) {
 	}
 }
 
-// checkCluster wants an initial cluster with our own entry in it, by etcd's own
-// reading, and never one that is new.
-func (r *resolved) checkCluster(faults *Faults) {
-	if r.InitialClusterState == "new" && !r.founds {
-		faults.add("InitialClusterState", "must be %q: a member that joins and starts as new founds another cluster; For sets it, and Found for a first member", existing)
-	}
-	if r.InitialCluster == "" {
+// checkCluster checks that an initial cluster is valid and contains the member.
+func checkCluster(value, name string, peerURLs []string, faults *Faults) {
+	cluster, err := ParseInitialCluster(value)
+	if value == "" || err != nil {
+		faults.addIf(value != "", "InitialCluster", "%v", err)
 		return
 	}
-	cluster, err := ParseInitialCluster(r.InitialCluster)
-	if err != nil {
-		faults.add("InitialCluster", "%v", err)
-		return
-	}
-	if u := sharedURL(cluster); u != "" {
-		faults.add("InitialCluster", "must not have %s twice: etcd exits", u)
-	}
-	if initialcluster.CheckName(r.Name) != nil {
-		return
-	}
-	if rule := ownEntry(cluster, r.Name, r.AdvertisePeerURLs); rule != "" {
-		faults.add("InitialCluster", "%s", rule)
-	}
+	shared, rule := sharedURL(cluster), ownEntry(cluster, name, peerURLs)
+	faults.addIf(shared != "", "InitialCluster", "must not have %s twice: etcd exits", shared)
+	faults.addIf(rule != "" && initialcluster.CheckName(name) == nil, "InitialCluster", "%s", rule)
 }
 
 // checkNeverForJoiner refuses what makes a server anything but a member of the
@@ -127,52 +122,5 @@ func (r *resolved) checkNeverForJoiner(faults *Faults) {
 		if r.values[name] != "" && r.InitialCluster != "" {
 			faults.add(settingField(name), "must not stand beside initial-cluster: etcd refuses two ways to find its peers")
 		}
-	}
-}
-
-// checkTimes is etcd's rule for heartbeat and election, in milliseconds.
-func (r *resolved) checkTimes(faults *Faults) {
-	heartbeat, election := r.number("heartbeat-interval", 100), r.number("election-timeout", 1000)
-	switch {
-	case heartbeat == 0 || election == 0:
-		faults.add(settingField("heartbeat-interval"), "and election-timeout must be over 0")
-	case 5*heartbeat > election:
-		faults.add(settingField("election-timeout"), "must be at least 5 heartbeat-intervals: %d ms is less than 5 times %d ms", election, heartbeat)
-	case election > 50000:
-		faults.add(settingField("election-timeout"), "must be at most 50000 ms, not %d", election)
-	}
-	if v, ok := r.values["compact-hash-check-time"]; ok && (v == "0s" || strings.HasPrefix(v, "-")) {
-		faults.add(settingField("compact-hash-check-time"), "must be over 0")
-	}
-}
-
-// number is a setting's value, or etcd's default.
-func (r *resolved) number(name string, def uint64) uint64 {
-	if n, err := strconv.ParseUint(r.values[name], 10, 32); err == nil {
-		return n
-	}
-	return def
-}
-
-func (r *resolved) checkPairs(faults *Faults) {
-	if r.values["enable-lease-checkpoint-persist"] == "true" && r.values["enable-lease-checkpoint"] != "true" {
-		faults.add(settingField("enable-lease-checkpoint-persist"), "needs enable-lease-checkpoint=true")
-	}
-	if lowest := r.values["tls-min-version"]; lowest == "TLS1.3" {
-		if r.values["tls-max-version"] == "TLS1.2" {
-			faults.add(settingField("tls-max-version"), "must not be below tls-min-version")
-		}
-		if r.values["cipher-suites"] != "" {
-			faults.add(settingField("cipher-suites"), "must not be set where only TLS 1.3 is spoken: Go chooses")
-		}
-	}
-	if !r.Bare && len(r.ListenClientURLs) > 0 && len(r.AdvertiseClientURLs) == 0 {
-		faults.add("AdvertiseClientURLs", "must be set with ListenClientURLs")
-	}
-	if r.table.Minor() == 4 && !r.table.IsZero() && orElse(r.values["logger"], "capnslog") == "capnslog" && strings.Contains(r.values["log-outputs"], ",") {
-		faults.add(settingField("log-outputs"), "must be one only for the logger of 3.4: set logger to zap")
-	}
-	if r.WALDir != "" && r.WALDir == r.DataDir {
-		faults.add("WALDir", "must not be DataDir")
 	}
 }

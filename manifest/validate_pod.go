@@ -184,7 +184,7 @@ func checkEnv(env []EnvVar, faults *Faults) {
 		switch {
 		case !envName.MatchString(e.Name):
 			faults.add(field+".Name", "must be letters, digits and _, not %q", e.Name)
-		case f.rows != nil || f.isGates():
+		case f.isKnown():
 			faults.add(field+".Name", "is a setting of etcd's: use Settings, for a variable beside the same flag makes etcd exit")
 		case e.Name == "ETCD_CONFIG_FILE":
 			faults.add(field+".Name", "makes etcd ignore all its flags")

@@ -1,50 +1,101 @@
 package manifest
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"slices"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
+	"go.etcd.io/etcd/client/pkg/v3/tlsutil"
+
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 )
 
-// normalValue is a value in the one way it is rendered, so that equal settings
-// are equal texts: "5000ms" is "5s", "T" is "true". It accepts what etcd's flags
-// accept; the error is the rule that is broken.
+// normalValue validates a value like etcd and returns it in the form that is
+// rendered, so that equal settings are equal strings: "5000ms" becomes "5s".
 func normalValue(name string, k valueKind, v string) (string, error) {
 	if err := plainText(v); err != nil {
 		return "", err
 	}
-	if _, ok := chosen(name, v); !ok {
-		return "", fmt.Errorf("must be one of %s, not %q", choiceList(name), v)
+	normal, want, err := parseValue(k, v)
+	if name == "log-level" { // the only choice for which etcd ignores case
+		normal = strings.ToLower(v)
 	}
+	switch _, ok := chosen(name, normal); {
+	case !ok:
+		err = fmt.Errorf("must be one of %s, not %q", strings.Join(mapped(choices[name], func(c choice) string { return c.value }), ", "), v)
+	case err != nil && want != "":
+		err = fmt.Errorf("must be %s, not %q", want, v)
+	case err == nil && valueChecks[name] != nil:
+		err = valueChecks[name](normal)
+	}
+	return only(err == nil, normal), err
+}
+
+// parseValue parses a value of a kind. want describes the kind; it is "" if err does.
+func parseValue(k valueKind, v string) (normal, want string, err error) {
 	switch k {
 	case number:
-		return normalNumber(v, 64)
+		n, err := strconv.ParseUint(v, 0, 64)
+		return strconv.FormatUint(n, 10), "a whole number, not negative, of 64 bits", err
 	case number32:
-		return normalNumber(v, 32)
+		n, err := strconv.ParseUint(v, 0, 32)
+		return strconv.FormatUint(n, 10), "a whole number, not negative, of 32 bits", err
 	case signed:
-		return normalSigned(v)
+		n, err := strconv.ParseInt(v, 0, 64)
+		return strconv.FormatInt(n, 10), "a whole number of 64 bits", err
 	case boolean:
-		return normalBool(v)
+		b, err := strconv.ParseBool(v)
+		return strconv.FormatBool(b), "true or false", err
 	case duration:
-		return normalDuration(v)
-	case urls:
-		return normalURLs(v)
-	case origins:
-		if v == "*" {
-			return v, nil
-		}
-		return normalURLs(v)
-	case commas, list:
-		return normalWords(v)
+		d, err := time.ParseDuration(v)
+		return shortDuration(d), "a duration such as 5s", err
+	case urls, origins, commas, list:
+		return strings.Join(splitList(v), ","), "", checkList(splitList(v), k == urls || k == origins && v != "*")
 	}
-	return v, nil
+	return v, "", nil
+}
+
+// valueChecks has the checks that etcd makes only when the server starts.
+var valueChecks = map[string]func(string) error{
+	"auth-token": checkAuthToken,
+	compactionRetention: func(v string) error {
+		_, notNumber := strconv.ParseUint(strings.TrimPrefix(v, "+"), 10, 63)
+		d, err := time.ParseDuration(v)
+		return onlyIf(notNumber != nil && (err != nil || d < 0), fmt.Errorf("must be a whole number of hours or revisions, or a duration such as 168h, not %q", v))
+	},
+	"cipher-suites": func(v string) error {
+		_, err := tlsutil.GetCipherSuites(splitList(v))
+		return onlyIf(err != nil, fmt.Errorf("must have the names that Go's crypto/tls uses: %w", err))
+	},
+}
+
+var signMethod = regexp.MustCompile(`^([EHPR]S(256|384|512)|EdDSA)$`)
+
+func checkAuthToken(v string) error {
+	parts, options := strings.Split(v, ","), map[string]string{}
+	for _, option := range parts[1:] {
+		name, value, _ := strings.Cut(option, "=")
+		if _, twice := options[name]; twice || strings.Count(option, "=") != 1 {
+			return errors.New("must have each token option once, as name=value")
+		}
+		options[name] = value
+	}
+	switch _, err := time.ParseDuration(cmp.Or(options["ttl"], "0")); {
+	case parts[0] != "jwt":
+		return onlyIf(parts[0] != "simple" && parts[0] != "", errors.New("must start with the token type simple or jwt"))
+	case !signMethod.MatchString(options["sign-method"]):
+		return errors.New("needs the token option sign-method, such as RS256")
+	case options["priv-key"] == "" && (options["pub-key"] == "" || options["sign-method"][0] == 'H'):
+		return errors.New("needs the token option priv-key")
+	default:
+		return onlyIf(err != nil, errors.New("needs a duration such as 5m for the token option ttl"))
+	}
 }
 
 // plainText keeps out what one of the forms cannot carry: nothing (an empty
@@ -69,38 +120,6 @@ func unprintable(r rune) bool {
 	return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' || r == '\ufeff' || r == '\ufffe' || r == '\uffff'
 }
 
-func normalNumber(v string, bits int) (string, error) {
-	n, err := strconv.ParseUint(v, 0, bits)
-	if err != nil {
-		return "", fmt.Errorf("must be a whole number, not negative, of %d bits, not %q", bits, v)
-	}
-	return strconv.FormatUint(n, 10), nil
-}
-
-func normalSigned(v string) (string, error) {
-	n, err := strconv.ParseInt(v, 0, 64)
-	if err != nil {
-		return "", fmt.Errorf("must be a whole number of 64 bits, not %q", v)
-	}
-	return strconv.FormatInt(n, 10), nil
-}
-
-func normalBool(v string) (string, error) {
-	b, err := strconv.ParseBool(v)
-	if err != nil {
-		return "", fmt.Errorf("must be true or false, not %q", v)
-	}
-	return strconv.FormatBool(b), nil
-}
-
-func normalDuration(v string) (string, error) {
-	d, err := time.ParseDuration(v)
-	if err != nil {
-		return "", fmt.Errorf("must be a duration such as 5s, not %q", v)
-	}
-	return shortDuration(d), nil
-}
-
 // shortDuration is 5m instead of 5m0s, as people write it.
 func shortDuration(d time.Duration) string {
 	text := d.String()
@@ -113,30 +132,31 @@ func shortDuration(d time.Duration) string {
 	return text
 }
 
-func normalURLs(v string) (string, error) {
-	parts := splitList(v)
-	for i, raw := range parts {
-		if _, err := peerurl.Parse(raw); err != nil {
-			return "", badURL(err)
+func checkList(entries []string, areURLs bool) error {
+	seen := map[string]bool{}
+	for _, entry := range entries {
+		switch _, err := peerurl.Parse(entry); {
+		case areURLs && err != nil:
+			return badURL(err)
+		case entry == "":
+			return errors.New("must not have an empty entry")
+		case seen[entry]:
+			return fmt.Errorf("must not list %s twice", entry)
 		}
-		if slices.Contains(parts[:i], raw) {
-			return "", fmt.Errorf("must not list %s twice", raw)
-		}
+		seen[entry] = true
 	}
-	return strings.Join(parts, ","), nil
+	return nil
 }
 
-func normalWords(v string) (string, error) {
-	parts := splitList(v)
-	for i, word := range parts {
-		if word == "" {
-			return "", fmt.Errorf("must not have an empty entry")
-		}
-		if slices.Contains(parts[:i], word) {
-			return "", fmt.Errorf("must not list %s twice", word)
+// unique returns the entries without repetitions, in their order.
+func unique(entries []string) (all []string) {
+	seen := map[string]bool{}
+	for _, entry := range entries {
+		if !seen[entry] {
+			all, seen[entry] = append(all, entry), true
 		}
 	}
-	return strings.Join(parts, ","), nil
+	return all
 }
 
 // badURL words a peer URL's fault for any URL.
@@ -149,12 +169,4 @@ func badURL(err error) error {
 		return fmt.Errorf("%q %s: %s", bad.URL, bad.Rule, bad.Detail)
 	}
 	return fmt.Errorf("%q %s", bad.URL, bad.Rule)
-}
-
-func choiceList(name string) string {
-	texts := make([]string, len(choices[name]))
-	for i, c := range choices[name] {
-		texts[i] = c.value
-	}
-	return strings.Join(texts, ", ")
 }

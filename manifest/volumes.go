@@ -77,11 +77,11 @@ func (r *resolved) ownName(name string) bool {
 	return slices.ContainsFunc(r.Pod.Volumes, func(v Volume) bool { return v.Name == name })
 }
 
-func innermost(volumes []Volume, p string) *Volume {
-	var best *Volume
-	for i := range volumes {
-		if v := &volumes[i]; below(path.Clean(p), v.at()) && (best == nil || len(v.at()) > len(best.at())) {
-			best = v
+// innermost returns the most deeply nested volume that contains p, or nil.
+func innermost[V interface{ at() string }](volumes []V, p string) (best *V) {
+	for i, v := range volumes {
+		if path.IsAbs(p) && below(path.Clean(p), v.at()) && (best == nil || len(v.at()) > len((*best).at())) {
+			best = &volumes[i]
 		}
 	}
 	return best
@@ -139,6 +139,7 @@ func (r *resolved) volumes() yamlSeq {
 // checkVolumes holds them to Kubernetes' rules: one volume of a name, one mount
 // at a path.
 func checkVolumes(volumes []Volume, faults *Faults) {
+	mounted, sources := map[string]bool{}, map[string]Volume{}
 	for i, v := range volumes {
 		field := fmt.Sprintf("Pod.Volumes[%d]", i)
 		if !dnsLabel.MatchString(v.Name) {
@@ -152,14 +153,10 @@ func checkVolumes(volumes []Volume, faults *Faults) {
 		if !slices.Contains(hostPathTypes, v.Type) {
 			faults.add(field+".Type", "must be one of Kubernetes' hostPath types or UntypedHostPath, not %q", v.Type)
 		}
-		for _, w := range volumes[:i] {
-			switch {
-			case w.at() == v.at():
-				faults.add(field+".MountPath", "must not be another volume's: %s", v.at())
-			case w.Name == v.Name && w.source() != v.source():
-				faults.add(field+".Name", "must not be another volume's: %s", v.Name)
-			}
-		}
+		other, named := sources[v.Name]
+		faults.addIf(mounted[v.at()], field+".MountPath", "must not be another volume's: %s", v.at())
+		faults.addIf(!mounted[v.at()] && named && other != v.source(), field+".Name", "must not be another volume's: %s", v.Name)
+		mounted[v.at()], sources[v.Name] = true, v.source()
 	}
 }
 

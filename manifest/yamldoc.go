@@ -5,331 +5,203 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
 )
 
-// A yamlDoc is a YAML file with what is needed to change single bytes of it: a
-// round trip through the library would reindent it and drop its blank lines.
+// A yamlDoc is the first document of a YAML file. etcd and the kubelet read no other.
 type yamlDoc struct {
-	data  []byte
-	root  *yaml.Node // of the first document: the kubelet and etcd read no other
-	more  []*yaml.Node
-	lines []int               // where each line starts
-	used  map[*yaml.Node]bool // anchored nodes that an alias repeats
-
-	isJSON bool // and stays it
+	*source
+	root   *yaml.Node
+	used   map[*yaml.Node]bool // anchored nodes that an alias refers to
+	isJSON bool
+	edits  int
 }
 
-// parseYAML reads a file. Errors are [*SourceError] and name the line.
-func parseYAML(data []byte) (*yamlDoc, error) {
-	if !utf8.Valid(data) {
-		return nil, fault(0, "is not UTF-8 text")
-	}
-	docs, err := loadAll(data)
+// parseYAML parses the data of s. reader names the program that the file is for.
+func parseYAML(s *source, reader string) (*yamlDoc, error) {
+	docs, err := loadAll(s.data)
 	if err != nil {
-		return nil, yamlFault(data, err)
+		return nil, yamlFault(s, err)
 	}
-	if len(docs) == 0 || len(docs[0].Content) == 0 {
+	if len(docs) == 0 {
 		return nil, fault(0, "has no YAML document")
 	}
-	d := &yamlDoc{isJSON: json.Valid(data), data: data, root: docs[0].Content[0], lines: lineStarts(data), used: map[*yaml.Node]bool{}}
 	for _, doc := range docs[1:] {
-		d.more = append(d.more, doc.Content...)
+		s.notes = append(s.notes, Unplaced{doc.Line, "a further document", "is not read by " + reader + ", which takes the first"})
 	}
-	if err := d.checkTree(d.root); err != nil {
-		return nil, err
-	}
-	return d, nil
+	d := &yamlDoc{source: s, root: docs[0], used: map[*yaml.Node]bool{}, isJSON: isJSON(s.data)}
+	d.checkTree(d.root)
+	return d, d.err
 }
 
-func loadAll(data []byte) ([]*yaml.Node, error) {
+func isJSON(data []byte) bool { return json.Valid(bytes.TrimPrefix(data, []byte(byteOrderMark))) }
+
+// loadAll returns the root node of each document.
+func loadAll(data []byte) (roots []*yaml.Node, err error) {
 	loader, err := yaml.NewLoader(bytes.NewReader(data))
-	if err != nil {
-		return nil, err
+	for err == nil {
+		var doc yaml.Node
+		err = loader.Load(&doc)
+		roots = append(roots, doc.Content...)
 	}
-	var docs []*yaml.Node
-	for {
-		doc := new(yaml.Node)
-		err := loader.Load(doc)
-		if errors.Is(err, io.EOF) {
-			return docs, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		docs = append(docs, doc)
-	}
+	return roots, onlyIf(!errors.Is(err, io.EOF), err)
 }
 
-// yamlFault is the library's error as ours. A template that nobody filled in is
-// rarely YAML.
-func yamlFault(data []byte, err error) error {
-	if at := templates.FindIndex(data); at != nil {
-		return fault(1+bytes.Count(data[:at[0]], []byte("\n")), "%s", template(string(data[at[0]:at[1]])))
+var markdownFence = regexp.MustCompile("(?m)^\ufeff?```")
+
+// yamlFault adds the likely cause to a syntax error.
+func yamlFault(s *source, err error) error {
+	line := func(at []int) int { return 1 + bytes.Count(s.data[:at[0]], []byte("\n")) }
+	if at := templates.FindIndex(s.data); at != nil {
+		return fault(line(at), "%s", template(string(s.data[at[0]:at[1]])))
+	}
+	if at := markdownFence.FindIndex(s.data); at != nil {
+		return fault(line(at), "is not YAML: remove the Markdown code fence (```)")
 	}
 	var load *yaml.LoadError
-	if errors.As(err, &load) {
-		f := fault(load.Mark.Line, "is not YAML: %s", load.Message)
-		if strings.Contains(load.Message, "cannot start any token") {
-			f.Rule += " (a tab must not indent)"
-		}
-		return f
+	if !errors.As(err, &load) {
+		return fault(0, "is not YAML: %v", err)
 	}
-	return fault(0, "is not YAML: %v", err)
+	at := (&yamlDoc{source: s}).offset(&yaml.Node{Line: load.Mark.Line, Column: load.Mark.Column})
+	return fault(load.Mark.Line, "is not YAML: %s%s", load.Message, only(s.has(at, "\t"), " (a tab must not indent)"))
 }
 
-// checkTree refuses a key that comes twice in one mapping, of which readers take
-// the one or the other, and notes which anchors are used.
-func (d *yamlDoc) checkTree(n *yaml.Node) error {
+// checkTree refuses duplicate keys and values without a JSON form, and fills d.used.
+func (d *yamlDoc) checkTree(n *yaml.Node) {
 	if n.Kind == yaml.AliasNode {
 		d.used[n.Alias] = true
-		return nil
 	}
-	if n.Kind == yaml.ScalarNode && as11(n).kind == never11 {
-		return fault(n.Line, "has %q, which becomes no JSON: etcd and the kubelet refuse the file", n.Value)
+	if kind, _ := typed(n); kind == notJSON {
+		d.fail(fault(n.Line, "has %q, which becomes no JSON: etcd and the kubelet refuse the file", n.Value))
 	}
-	if n.Kind == yaml.MappingNode {
-		if err := checkKeys(n); err != nil {
-			return err
-		}
-	}
-	for _, child := range n.Content {
-		if err := d.checkTree(child); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func checkKeys(n *yaml.Node) error {
-	seen := make(map[string]int, len(n.Content)/2)
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		key := n.Content[i]
-		if key.Kind == yaml.MappingNode {
-			return fault(key.Line, "has {{ }}, or another mapping for a key, which no reader takes: if it is a template, render it first")
-		}
-		if key.Kind != yaml.ScalarNode || key.Tag == "!!merge" {
-			continue
-		}
-		if line, twice := seen[key.Value]; twice {
-			return fault(key.Line, "has key %q twice in one mapping, first in line %d", key.Value, line)
-		}
-		seen[key.Value] = key.Line
-	}
-	return nil
-}
-
-// lineStarts counts lines as the library does: its line breaks are those of
-// YAML 1.1, and a byte order mark is no column.
-func lineStarts(data []byte) []int {
-	starts := []int{len(data) - len(bytes.TrimPrefix(data, []byte("\ufeff")))}
-	for i := 0; i < len(data); {
-		width := breakWidth(data[i:])
-		if width == 0 {
-			i++
-			continue
-		}
-		i += width
-		starts = append(starts, i)
-	}
-	return starts
-}
-
-var lineBreaks = []string{"\r\n", "\n", "\r", "\u0085", "\u2028", "\u2029"}
-
-// breakWidth is how many bytes of a line break the text begins with.
-func breakWidth(text []byte) int {
-	if c := text[0]; c != '\r' && c != '\n' && c != 0xc2 && c != 0xe2 {
-		return 0
-	}
-	for _, b := range lineBreaks {
-		if bytes.HasPrefix(text, []byte(b)) {
-			return len(b)
-		}
-	}
-	return 0
-}
-
-// offset is where a node starts, -1 if it cannot be found. Columns count runes.
-func (d *yamlDoc) offset(n *yaml.Node) int {
-	if n.Line < 1 || n.Line > len(d.lines) {
-		return -1
-	}
-	at := d.lines[n.Line-1]
-	for col := 1; col < n.Column; col++ {
-		_, width := utf8.DecodeRune(d.data[at:])
-		if width == 0 {
-			return -1
-		}
-		at += width
-	}
-	return at
-}
-
-// lineEnd is where the line that holds an offset ends, before its break.
-func (d *yamlDoc) lineEnd(at int) int {
-	for at < len(d.data) && breakWidth(d.data[at:]) == 0 {
-		at++
-	}
-	return at
-}
-
-// lineStart is where the line that holds an offset starts.
-func (d *yamlDoc) lineStart(at int) int {
-	start := 0
-	for _, s := range d.lines {
-		if s > at {
-			break
-		}
-		start = s
-	}
-	return start
-}
-
-// newline is the line break that the file uses.
-func (d *yamlDoc) newline() string {
-	if i := bytes.IndexByte(d.data, '\n'); i > 0 && d.data[i-1] == '\r' {
-		return "\r\n"
-	}
-	return "\n"
-}
-
-// scalarSpan is where a scalar's text is, quotes included, tag and anchor not.
-// It is not ok where a scalar spans lines or is a block: such are not edited.
-func (d *yamlDoc) scalarSpan(n *yaml.Node) (start, end int, ok bool) {
-	start = d.offset(n)
-	if start < 0 {
-		return 0, 0, false
-	}
-	if n.Kind == yaml.AliasNode {
-		end = start + len("*"+n.Value)
-		return start, end, end <= len(d.data) && string(d.data[start:end]) == "*"+n.Value
-	}
-	start = d.skipProperties(start)
-	end = scalarEnd(d.data, start, n)
-	return start, end, end > start
-}
-
-// skipProperties steps over a tag and an anchor on the same line.
-func (d *yamlDoc) skipProperties(at int) int {
-	for at < len(d.data) && (d.data[at] == '&' || d.data[at] == '!') {
-		for at < len(d.data) && breakWidth(d.data[at:]) == 0 && d.data[at] != ' ' && d.data[at] != '\t' {
-			at++
-		}
-		for at < len(d.data) && (d.data[at] == ' ' || d.data[at] == '\t') {
-			at++
-		}
-	}
-	return at
-}
-
-// scalarEnd is where the scalar that starts at an offset ends, 0 if unknown.
-func scalarEnd(data []byte, start int, n *yaml.Node) int {
-	if start >= len(data) {
-		return 0
-	}
-	switch {
-	case n.Style&yaml.DoubleQuotedStyle != 0 && data[start] == '"':
-		return quotedEnd(data, start, '\\')
-	case n.Style&yaml.SingleQuotedStyle != 0 && data[start] == '\'':
-		return quotedEnd(data, start, '\'')
-	case n.Style&(yaml.LiteralStyle|yaml.FoldedStyle) != 0 || n.Value == "":
-		return 0
-	case bytes.HasPrefix(data[start:], []byte(n.Value)):
-		return start + len(n.Value)
-	}
-	return 0
-}
-
-// quotedEnd finds the closing quote. In double quotes a backslash escapes; in
-// single quotes a quote does, by standing before another.
-func quotedEnd(data []byte, start int, escape byte) int {
-	quote := data[start]
-	for i := start + 1; i < len(data); i++ {
+	seen := map[string]int{}
+	for i, c := range n.Content {
 		switch {
-		case data[i] == escape && (escape == '\\' || i+1 < len(data) && data[i+1] == quote):
-			i++
-		case data[i] == quote:
-			return i + 1
+		case n.Kind != yaml.MappingNode || i%2 == 1 || c.Tag == "!!merge":
+		case c.Kind == yaml.MappingNode:
+			d.fail(fault(c.Line, "has {{ }}, or another mapping for a key, which no reader takes: if it is a template, render it first"))
+		case seen[c.Value] > 0:
+			d.fail(fault(c.Line, "has key %q twice in one mapping, first in line %d", c.Value, seen[c.Value]))
+		default:
+			seen[c.Value] = c.Line
 		}
+		d.checkTree(c)
 	}
-	return 0
 }
 
-// child is the value of a key, through aliases and merge keys as the readers of
-// these files follow them; nil if there is none.
-func child(n *yaml.Node, key string) *yaml.Node {
-	_, value := entry(n, key)
-	return value
+// A yamlType is the type of a node, worded for messages.
+type yamlType string
+
+const (
+	aText    yamlType = "a text"
+	aBool    yamlType = "true or false"
+	aNumber  yamlType = "a number"
+	aList    yamlType = "a list"
+	aMapping yamlType = "a mapping"
+	nothing  yamlType = "nothing"
+	notJSON  yamlType = "no JSON value" // infinity, binary data, or a value that contradicts its tag
+)
+
+// The booleans of YAML 1.1. The parser implements 1.2, which has fewer.
+var (
+	yamlTrue  = strings.Fields("y Y yes Yes YES true True TRUE on On ON")
+	yamlFalse = strings.Fields("n N no No NO false False FALSE off Off OFF")
+)
+
+// typed returns the type and value of n for etcd and the kubelet. Both convert
+// YAML 1.1 to JSON: "on" is true, 010 is 8, and 1e3 is 1000.
+func typed(n *yaml.Node) (yamlType, string) {
+	switch n = followed(n); {
+	case n == nil:
+		return nothing, ""
+	case n.Kind == yaml.SequenceNode:
+		return aList, ""
+	case n.Kind == yaml.MappingNode:
+		return aMapping, ""
+	case (n.Style == 0 || n.Tag == "!!bool") && (slices.Contains(yamlTrue, n.Value) || slices.Contains(yamlFalse, n.Value)):
+		return aBool, strconv.FormatBool(slices.Contains(yamlTrue, n.Value))
+	case !slices.Contains([]string{"!!int", "!!float", "!!null", "!!bool", "!!binary"}, n.Tag):
+		return aText, n.Value
+	}
+	var value any
+	if n.Tag == "!!binary" || n.Decode(&value) != nil {
+		return notJSON, ""
+	}
+	if value == nil {
+		return nothing, ""
+	}
+	if number, err := json.Marshal(value); err == nil {
+		return aNumber, string(number)
+	}
+	return notJSON, ""
 }
 
-// entry is a mapping's key and value; the key is nil where the value comes from
-// a mapping that was merged in.
-func entry(n *yaml.Node, key string) (keyNode, value *yaml.Node) {
-	return entryWithin(n, key, 10)
+func typeOf(n *yaml.Node) yamlType {
+	kind, _ := typed(n)
+	return kind
 }
 
-// entryWithin follows merges so many levels deep: an anchor may hold itself.
-func entryWithin(n *yaml.Node, key string, depth int) (keyNode, value *yaml.Node) {
-	n = followed(n)
-	if depth == 0 || n == nil || n.Kind != yaml.MappingNode {
-		return nil, nil
-	}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		if k := n.Content[i]; k.Kind == yaml.ScalarNode && k.Value == key {
-			return k, n.Content[i+1]
+// A yamlEntry is a key of a mapping with its value.
+type yamlEntry struct{ key, value *yaml.Node }
+
+// entries returns the entries of a mapping, followed by those that "<<" merges in.
+func entries(n *yaml.Node) (all []yamlEntry) {
+	keys, visited := map[string]bool{}, map[*yaml.Node]bool{}
+	for queue := []*yaml.Node{n}; len(queue) > 0; {
+		var merged []*yaml.Node
+		n := followed(queue[0])
+		for i := 0; n != nil && !visited[n] && n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
+			if key, value := n.Content[i], n.Content[i+1]; key.Tag == "!!merge" {
+				merged = append(append(merged, value), items(value)...)
+			} else if !keys[key.Value] {
+				all, keys[key.Value] = append(all, yamlEntry{key, value}), true
+			}
 		}
+		queue, visited[n] = slices.Insert(queue[1:], 0, merged...), true
 	}
-	for _, source := range mergeSources(n) {
-		if _, value := entryWithin(source, key, depth-1); value != nil {
-			return nil, value
-		}
-	}
-	return nil, nil
+	return all
 }
 
-// mergeSources are the mappings behind "<<" keys, the first winning.
-func mergeSources(n *yaml.Node) []*yaml.Node {
-	var sources []*yaml.Node
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		if n.Content[i].Tag != "!!merge" {
-			continue
-		}
-		source := followed(n.Content[i+1])
-		if source != nil && source.Kind == yaml.SequenceNode {
-			sources = append(sources, source.Content...)
-			continue
-		}
-		sources = append(sources, source)
+// child returns the value at a path of keys, or nil.
+func child(n *yaml.Node, keys ...string) *yaml.Node {
+	if len(keys) == 0 {
+		return n
 	}
-	return sources
+	for _, e := range entries(n) {
+		if e.key.Value == keys[0] {
+			return child(e.value, keys[1:]...)
+		}
+	}
+	return nil
 }
 
-// followed is what an alias stands for, or the node itself.
+// followed resolves an alias.
 func followed(n *yaml.Node) *yaml.Node {
-	for i := 0; n != nil && n.Kind == yaml.AliasNode && i < 10; i++ {
-		n = n.Alias
+	if n != nil && n.Kind == yaml.AliasNode {
+		return n.Alias
 	}
 	return n
 }
 
-// items are a sequence's elements, nil for anything else.
+// items returns the elements of a list, or nil for any other node.
 func items(n *yaml.Node) []*yaml.Node {
-	n = followed(n)
-	if n == nil || n.Kind != yaml.SequenceNode {
+	if typeOf(n) != aList {
 		return nil
 	}
-	return n.Content
+	return followed(n).Content
 }
 
-// scalar is a node's text, "" for anything that is none, in any spelling.
+// scalar returns the text of a scalar as written, or "" for null and any other node.
 func scalar(n *yaml.Node) string {
-	n = followed(n)
-	if n == nil || n.Kind != yaml.ScalarNode || isNull(n) {
+	if typeOf(n) == nothing {
 		return ""
 	}
-	return n.Value
+	return followed(n).Value
 }
+
+func nameOf(n *yaml.Node) string { return scalar(child(n, "name")) }

@@ -3,9 +3,11 @@ package manifest
 import (
 	"fmt"
 	"regexp"
-	"strconv"
+	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"go.yaml.in/yaml/v4"
 )
 
 // A yamlMap is a mapping in the order in which it is written. Values are
@@ -22,138 +24,78 @@ type yamlSeq []any
 
 // with adds a field, unless its value is empty.
 func (m yamlMap) with(key string, value any) yamlMap {
-	if emptyYAML(value) {
+	inner, isMap := value.(yamlMap)
+	seq, isSeq := value.(yamlSeq)
+	if value == "" || value == false || (isMap || isSeq) && len(inner)+len(seq) == 0 {
 		return m
 	}
 	return append(m, yamlField{key, value})
 }
 
-func emptyYAML(value any) bool {
-	switch v := value.(type) {
-	case nil:
-		return true
-	case string:
-		return v == ""
-	case bool:
-		return !v
-	case yamlMap:
-		return len(v) == 0
-	case yamlSeq:
-		return len(v) == 0
-	}
-	return false
-}
-
-// get is the value of a key, nil if there is none.
-func (m yamlMap) get(key string) any {
+func (m yamlMap) byKey() map[string]any {
+	values := make(map[string]any, len(m))
 	for _, f := range m {
-		if f.key == key {
-			return f.value
-		}
+		values[f.key] = f.value
 	}
-	return nil
+	return values
 }
 
-// bytes is the mapping as a YAML document, laid out as Kubernetes' own tools do.
-func (m yamlMap) bytes() []byte {
-	var b strings.Builder
-	writeMap(&b, m, 0)
-	return []byte(b.String())
-}
+func (m yamlMap) bytes() []byte { return []byte(blockText(m) + "\n") }
 
-func writeMap(b *strings.Builder, m yamlMap, depth int) {
-	for i, f := range m {
-		if i > 0 {
-			b.WriteString(strings.Repeat("  ", depth))
-		}
-		b.WriteString(yamlScalar(f.key) + ":")
-		writeBelow(b, f.value, depth)
-	}
-}
-
-// writeBelow writes a value behind its key, or on the lines below.
-func writeBelow(b *strings.Builder, value any, depth int) {
+// blockText formats a value with the layout of the Kubernetes tools.
+func blockText(value any) string {
+	indented := func(v any) string { return strings.ReplaceAll(blockText(v), "\n", "\n  ") }
 	switch v := value.(type) {
-	case yamlMap:
-		b.WriteString("\n" + strings.Repeat("  ", depth+1))
-		writeMap(b, v, depth+1)
 	case yamlSeq:
-		b.WriteString("\n")
-		for _, item := range v {
-			b.WriteString(strings.Repeat("  ", depth) + "-")
-			writeItem(b, item, depth)
-		}
-	default:
-		b.WriteString(" " + yamlScalar(v) + "\n")
-	}
-}
-
-func writeItem(b *strings.Builder, item any, depth int) {
-	if m, ok := item.(yamlMap); ok {
-		b.WriteString(" ")
-		writeMap(b, m, depth+1)
-		return
-	}
-	b.WriteString(" " + yamlScalar(item) + "\n")
-}
-
-func yamlScalar(value any) string {
-	switch v := value.(type) {
-	case int:
-		return strconv.Itoa(v)
-	case bool:
-		return strconv.FormatBool(v)
-	case rawScalar:
-		return string(v)
+		return "- " + strings.Join(mapped(v, indented), "\n- ")
+	case yamlMap:
+		return strings.Join(mapped(v, func(f yamlField) string {
+			switch f.value.(type) {
+			case yamlMap:
+				return blockText(f.key) + ":\n  " + indented(f.value)
+			case yamlSeq:
+				return blockText(f.key) + ":\n" + blockText(f.value)
+			}
+			return blockText(f.key) + ": " + blockText(f.value)
+		}), "\n")
 	case string:
-		if plainSafe(v, false) {
-			return v
-		}
+		return quoted(0, v, false)
+	}
+	return fmt.Sprint(value)
+}
+
+// flowText formats a value on one line, as both YAML and JSON.
+func flowText(value any) string {
+	switch v := value.(type) {
+	case yamlSeq:
+		return "[" + strings.Join(mapped(v, flowText), ", ") + "]"
+	case yamlMap:
+		return "{" + strings.Join(mapped(v, func(f yamlField) string { return flowText(f) }), ", ") + "}"
+	case yamlField:
+		return doubleQuoted(v.key) + ": " + flowText(v.value)
+	case string:
 		return doubleQuoted(v)
 	}
-	panic(fmt.Sprintf("manifest: no YAML for %T", value))
+	return fmt.Sprint(value)
 }
 
-// plainNumberLike are an IPv4 address and a Kubernetes quantity: they begin like
-// numbers, but no YAML takes them for one.
-var plainNumberLike = regexp.MustCompile(`^([0-9]+(\.[0-9]+){3}|[0-9]+(m|Ki|Mi|Gi|Ti))$`)
+// plainString matches words, paths, flags, IPv4 addresses and quantities. Without
+// quotes they are strings in YAML 1.1 and 1.2, except for yamlKeywords.
+var (
+	plainString  = regexp.MustCompile(`^((--[A-Za-z0-9]|[/A-Za-z])[\w./:=@+%()$~,?&-]*|\d+(\.\d+){3}|\d+(m|Ki|Mi|Gi|Ti))$`)
+	yamlKeywords = slices.Concat(yamlTrue, yamlFalse, []string{"null"})
+)
 
-// plainSafe reports whether a text stays itself, and stays a string, without
-// quotes, in YAML 1.1 and 1.2. It errs towards quotes.
-func plainSafe(v string, inFlow bool) bool {
-	if plainNumberLike.MatchString(v) {
-		return true
+// quoted formats a string in a style if that is safe, otherwise in double quotes.
+func quoted(style yaml.Style, text string, inFlow bool) string {
+	switch {
+	case style&yaml.SingleQuotedStyle != 0 && !strings.ContainsFunc(text, unprintable):
+		return "'" + strings.ReplaceAll(text, "'", "''") + "'"
+	case style&yaml.DoubleQuotedStyle != 0, !plainString.MatchString(text), strings.HasSuffix(text, ":"),
+		slices.Contains(yamlKeywords, strings.ToLower(text)), inFlow && strings.ContainsAny(text, ":(),?&"):
+		return doubleQuoted(text)
 	}
-	if v == "" || !startsPlain(v) || strings.HasSuffix(v, ":") {
-		return false
-	}
-	allowed := "./_:=@+-%()$~,?&"
-	if inFlow {
-		allowed = "./_=@+-%$~"
-	}
-	for _, c := range []byte(v) {
-		if !alphanumeric(c) && strings.IndexByte(allowed, c) < 0 {
-			return false
-		}
-	}
-	switch strings.ToLower(v) {
-	case "null", "true", "false", "yes", "no", "on", "off", "y", "n":
-		return false
-	}
-	return true
-}
-
-// startsPlain: a letter, a slash, or the two dashes of a flag. No number, date
-// or other word with a meaning in YAML begins so, but for those of plainSafe.
-func startsPlain(v string) bool {
-	if flag, ok := strings.CutPrefix(v, "--"); ok {
-		return flag != "" && alphanumeric(flag[0])
-	}
-	return v[0] == '/' || alphanumeric(v[0]) && (v[0] < '0' || v[0] > '9')
-}
-
-func alphanumeric(c byte) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
+	return text
 }
 
 // doubleQuoted is a YAML double-quoted scalar, which a JSON string is too.

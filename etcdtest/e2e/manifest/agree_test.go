@@ -37,6 +37,9 @@ func inputs(t *testing.T) []input {
 		in, out, _ := strings.Cut(rest, "-- out --\n")
 		_, form, _ := strings.Cut(head, "form ")
 		form, _, _ = strings.Cut(form, "\n")
+		if manifest.Form(form) == manifest.SystemdUnit {
+			continue // see TestEditedFileWithLocalhostJoins
+		}
 		all = append(all, input{filepath.Base(path), manifest.Form(form), []byte(in)})
 		if !strings.Contains(head, "\nread\n") && !strings.Contains(out, "error: ") {
 			file, _, _ := strings.Cut(out, "\n-- changes --\n")
@@ -187,6 +190,10 @@ func reasonToRefuse(err error) string {
 }
 
 var strict = map[string]string{
+	"hours or revisions":              "etcd exits later; see TestValidateAgreesWithServerStart",
+	"crypto/tls uses":                 "the same",
+	"token type":                      "the same",
+	"token option":                    "the same",
 	"--initial-cluster: ":             "etcd reads it later, and exits then",
 	"must not have an empty entry":    "it names nothing, and nobody means that",
 	"key initial-cluster: ":           "the same",

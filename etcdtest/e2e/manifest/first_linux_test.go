@@ -61,10 +61,10 @@ func aClusterFromOneSpec(t *testing.T, v, form string) {
 	}
 	founder := machines[0]
 	founding := manifest.Founding{Name: founder.Name, PeerURLs: []string{founder.PeerURL}}
-	_, foretold, err := founder.spec.Found(t.Context(), founding)
-	require.NoError(t, err)
 
 	require.NoError(t, founder.spec.FoundOn(kit.Within(t, 5*time.Minute), founding, founder.config))
+	_, foretold, err := founder.spec.Found(t.Context(), founding)
+	require.NoError(t, err)
 	founder.saysExisting()
 	file := founder.modified()
 	require.NoError(t, founder.spec.FoundOn(kit.Within(t, 5*time.Minute), founding, founder.config), "the installer runs again")
@@ -81,7 +81,7 @@ func aClusterFromOneSpec(t *testing.T, v, form string) {
 	}
 	list, err := cli.MemberList(kit.Within(t, 5*time.Minute))
 	require.NoError(t, err)
-	assert.Equal(t, foretold.ClusterID, cluster.ID(list.Header.ClusterId), "etcd makes its IDs as foretold")
+	assert.Equal(t, foretold.ClusterID, cluster.ID(list.Header.ClusterId), "Found returns the ID of the founded cluster")
 	require.Len(t, list.Members, 3)
 	putOnce(t, cli, "before", "the power cut")
 

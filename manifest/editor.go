@@ -1,0 +1,186 @@
+package manifest
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// An editor changes the settings of a source. It presents each feature gate as a
+// separate setting, and verifies the result by reading it again.
+type editor struct {
+	*source
+	all  []found           // the gates and settings before any change
+	want map[string]string // the expected result, by flag or key
+
+	oldGates, gates []found
+	gatesErr        error   // why the gates cannot be changed; nil if they can
+	gated           []found // settings that became gates and must still be removed
+}
+
+func openEditor(form Form, data []byte) (*editor, error) {
+	s, err := scan(form, data)
+	if err != nil {
+		return nil, err
+	}
+	e := &editor{source: s, want: map[string]string{}}
+	for _, f := range s.settings {
+		e.want[f.name] = f.value
+	}
+	e.oldGates, e.gatesErr = gatesOf(s.settings)
+	e.gates, e.all = slices.Clone(e.oldGates), slices.Concat(e.oldGates, s.settings)
+	if s.pod != nil {
+		err = s.pod.refuseMirror()
+	}
+	return e, err
+}
+
+// named returns all occurrences of a setting, by its canonical name.
+func (e *editor) named(name string) []found {
+	return filter(e.all, func(f found) bool { return f.canonical() == name })
+}
+
+// values returns the settings before any change, by canonical name and in normal form.
+func (e *editor) values() map[string]string {
+	values := map[string]string{}
+	for _, f := range filter(e.all, func(f found) bool { return !f.none }) {
+		values[f.canonical()] = f.normal()
+	}
+	return values
+}
+
+// spell returns the spelling of a setting for this form and release v.
+func (e *editor) spell(name string, v version.Version) (spelling, bool) {
+	if e.form == ConfigFile {
+		return spellInFile(name, v)
+	}
+	return spell(name, v)
+}
+
+// nameFor returns the gate, key or flag that this form uses for s.
+func (e *editor) nameFor(s spelling) string {
+	return cmp.Or(s.gate, only(e.form == ConfigFile, s.key), s.flag)
+}
+
+// set changes a setting by its canonical name, or adds it.
+func (e *editor) set(name, value string) {
+	present, rows := e.named(name), byName[name]
+	for _, f := range filter(present, func(f found) bool { return f.normal() != value }) {
+		e.write(f, f.name, value)
+	}
+	switch s, ok := e.spell(name, e.version); {
+	case len(present) > 0:
+	case ok:
+		e.add(s, value)
+	case !e.version.IsZero():
+		e.fail(fault(0, "etcd %s does not support %s", e.version, name).wrapping(ErrUnsupported))
+	case len(rows) != 1:
+		e.fail(fault(0, "%s has no name that every version takes in this file, and it does not tell the version: set it by hand", name))
+	case e.form == ConfigFile && rows[0].key == "":
+		e.fail(fault(0, "the config file has no key for %s: use flags or variables", name).wrapping(ErrUnsupported))
+	default:
+		e.add(rows[0], value)
+	}
+}
+
+// start reports whether no change has failed so far, and makes f the subject of errors.
+func (e *editor) start(f found) bool {
+	e.subject = f
+	return e.err == nil
+}
+
+func (e *editor) write(f found, name, value string) {
+	if f.gate {
+		e.setGate(name, value)
+	} else if e.start(f) {
+		delete(e.want, f.name)
+		e.want[name] = value
+		f.write(name, value)
+	}
+}
+
+func (e *editor) add(s spelling, value string) {
+	if s.gate != "" {
+		e.setGate(s.gate, value)
+	} else if name := e.nameFor(s); e.start(found{label: name}) {
+		e.want[name] = value
+		e.insert(name, value)
+	}
+}
+
+func (e *editor) remove(f found) {
+	if f.gate {
+		e.gates = slices.DeleteFunc(e.gates, func(g found) bool { return g.name == f.name })
+	} else if e.start(f) {
+		delete(e.want, f.name)
+		f.remove()
+	}
+}
+
+// rename gives f another spelling. A flag can become a gate, and a gate a flag.
+func (e *editor) rename(f found, to spelling, value string) {
+	switch {
+	case f.gate:
+		e.remove(f)
+		e.add(to, value)
+	case to.gate != "":
+		e.gated = append(e.gated, f)
+		e.add(to, value)
+	default:
+		e.write(f, e.nameFor(to), value)
+	}
+}
+
+func (e *editor) setGate(name, value string) {
+	e.fail(e.gatesErr)
+	if i := slices.IndexFunc(e.gates, func(g found) bool { return g.name == name }); i >= 0 {
+		e.gates[i].value = value
+	} else {
+		e.gates = append(e.gates, found{name: name, value: value})
+	}
+}
+
+// writeGates writes changed gates to the first --feature-gates, or instead of the
+// first setting that became a gate.
+func (e *editor) writeGates() {
+	pair := func(g found) string { return g.name + "=" + g.value }
+	pairs, places := mapped(e.gates, pair), append(e.named(featureGates), e.gated...)
+	if slices.Equal(pairs, mapped(e.oldGates, pair)) {
+		return
+	}
+	for i, f := range slices.Backward(places) {
+		if i > 0 || len(pairs) == 0 {
+			e.remove(f)
+		} else {
+			e.write(f, featureGates, strings.Join(pairs, ","))
+		}
+	}
+	if len(places) == 0 {
+		e.add(gatesFlag, strings.Join(pairs, ","))
+	}
+}
+
+// fillEmptyBlock changes a null peer-transport-security to {}. It keeps the key,
+// because lines that are uncommented later would otherwise join the block above.
+func (e *editor) fillEmptyBlock() bool {
+	if e.emptyBlock != nil && e.start(*e.emptyBlock) {
+		e.emptyBlock.write(peerTLS, "{}")
+	}
+	return e.emptyBlock != nil
+}
+
+// result returns an editor for the changed file, if that has the intended settings.
+func (e *editor) result() (*editor, error) {
+	if e.writeGates(); e.err != nil {
+		return nil, e.err
+	}
+	e.flush()
+	after, err := openEditor(e.form, e.data)
+	if err != nil {
+		return nil, fault(asSource(err).Line, "cannot be edited safely: the result %s", asSource(err).Rule)
+	}
+	return after, onlyIf(!maps.Equal(e.want, after.want), fault(0, "cannot be edited safely: the result would have other settings than intended"))
+}

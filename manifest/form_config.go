@@ -1,0 +1,181 @@
+package manifest
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v4"
+)
+
+// scanConfig finds the settings of a config file.
+func scanConfig(s *source) error {
+	d, err := parseYAML(s, "etcd")
+	if err != nil {
+		return err
+	}
+	if d.root.Kind != yaml.MappingNode {
+		return fault(d.root.Line, "is not a config file but %s", typeOf(d.root))
+	}
+	s.insert = func(key, value string) { d.insertKey(d.root, key, keyValue(key, value)) }
+	d.scanKeys(d.root, "")
+	return d.err
+}
+
+// blocks contains the keys that hold other keys.
+var blocks = func() map[string]bool {
+	all := map[string]bool{}
+	for key := range byKey {
+		for block, _ := cutBlock(key); block != ""; block, _ = cutBlock(block) {
+			all[block] = true
+		}
+	}
+	return all
+}()
+
+// cutBlock splits a key at its last dot. The block of a top-level key is "".
+func cutBlock(key string) (block, name string) {
+	i := strings.LastIndexByte(key, '.')
+	return key[:max(i, 0)], key[i+1:]
+}
+
+// withoutFlag contains the settings that exist only in the config file.
+var withoutFlag = map[string][]spelling{
+	clientTLS + ".allowed-cn":                   {{kind: list}},
+	clientTLS + ".skip-client-san-verification": {{kind: boolean}},
+}
+
+const emptyBlockWhy = "has no value, so etcd 3.6 and later exit; an empty block must be {}"
+
+func (d *yamlDoc) scanKeys(block *yaml.Node, prefix string) {
+	for _, e := range entries(block) {
+		name := strings.ToLower(prefix + e.key.Value) // etcd ignores the case of keys
+		f := found{rows: byKey[name], name: name, label: "key " + name, line: e.key.Line}
+		f.write = func(key, value string) { d.writeKey(e, f, key, value) }
+		f.remove = func() { d.delete(e.key) }
+		switch kind := typeOf(e.value); {
+		case strings.Contains(e.key.Value, ".") || !f.isKnown() && !blocks[name] && withoutFlag[name] == nil:
+			d.skipped = append(d.skipped, Unplaced{f.line, prefix + e.key.Value, ignoredKey(name)})
+		case withoutFlag[name] != nil:
+			f.rows = withoutFlag[name]
+			d.fail(f.decode(e.value))
+			d.skipped = append(d.skipped, Unplaced{f.line, name, "has no flag in etcd, so a Spec cannot hold it"})
+		case f.isKnown():
+			d.fail(f.decode(e.value))
+			d.settings = append(d.settings, f)
+		case kind == aMapping:
+			d.scanKeys(e.value, name+".")
+		case kind != nothing:
+			d.fail(fault(f.line, "key %s must be a mapping, not %s", name, kind))
+		case name == peerTLS:
+			f.write = func(_, text string) { d.replace(e.value, text) }
+			d.emptyBlock, d.notes = &f, append(d.notes, Unplaced{f.line, name, emptyBlockWhy})
+		}
+	}
+}
+
+// ignoredKey explains a key that etcd ignores. Often it is the name of a flag.
+func ignoredKey(name string) string {
+	_, flag := cutBlock(name)
+	if key := (found{rows: byFlag[flag]}).row().key; key != "" && key != name {
+		return "is no key of etcd's, which ignores it: it has " + key
+	}
+	return "is no key known here: etcd ignores it"
+}
+
+// decode sets f.value to n in the notation of a flag. It enforces etcd's types.
+func (f *found) decode(n *yaml.Node) error {
+	kind, value := typed(n)
+	want := f.row().kind
+	f.value, f.none = value, kind == nothing || value == "" && want != text && len(items(n)) == 0
+	switch {
+	case kind == nothing:
+		return onlyIf(strings.HasPrefix(f.name, "experimental-"), fault(f.line, "%s must have a value: etcd 3.6 panics at an experimental one without", f.label))
+	case want == list:
+		return f.decodeList(n)
+	case kind == aList || kind == aMapping:
+		return f.must(false, "be a single value, not "+string(kind))
+	case want == duration:
+		ns, err := strconv.ParseInt(value, 10, 64)
+		f.value = shortDuration(time.Duration(ns))
+		return f.must(err == nil && kind == aNumber, "be whole nanoseconds in a config file, as 5000000000 for 5s")
+	case want == boolean:
+		return f.must(kind == aBool, "be true or false without quotes")
+	case want.isNumber():
+		return f.must(kind == aNumber, "be a whole number without quotes")
+	}
+	return f.mustBeText(n)
+}
+
+func (f *found) decodeList(n *yaml.Node) error {
+	for _, item := range items(n) {
+		if err := f.mustBeText(item); err != nil {
+			return err
+		}
+		if strings.Contains(scalar(item), ",") {
+			return fault(item.Line, "%s must not have a comma in an entry: a flag cannot express it", f.label)
+		}
+	}
+	f.value = strings.Join(mapped(items(n), scalar), ",")
+	return f.must(typeOf(n) == aList, "be a list, not "+string(typeOf(n)))
+}
+
+func (f *found) must(ok bool, rule string) error {
+	if ok {
+		return nil
+	}
+	return fault(f.line, "%s must %s: etcd exits", f.label, rule)
+}
+
+func (f *found) mustBeText(n *yaml.Node) error {
+	return f.must(typeOf(n) == aText, "have quotes around "+followed(n).Value+", which reads as another type")
+}
+
+func keyValue(key, value string) any { return fileValue(found{rows: byKey[key]}.row().kind, value) }
+
+// writeKey changes the key and the value of e, which was read as f.
+func (d *yamlDoc) writeKey(e yamlEntry, f found, key, value string) {
+	block, name := cutBlock(key)
+	if old, _ := cutBlock(f.name); old != block {
+		d.insert(key, value)
+		d.delete(e.key)
+		return
+	}
+	if key != f.name {
+		d.setText(e.key, name)
+	}
+	switch v := keyValue(key, value); {
+	case value == f.value:
+	case len(e.value.Content) > 0:
+		d.setList(e.value, splitList(value))
+	case v == any(value): // a string
+		d.setText(e.value, value)
+	default:
+		d.replace(e.value, flowText(v))
+	}
+}
+
+// insertKey adds a key such as "a.b" to parent, and creates missing blocks.
+func (d *yamlDoc) insertKey(parent *yaml.Node, key string, value any) {
+	name, rest, nested := strings.Cut(key, ".")
+	for _, e := range entries(parent) {
+		if nested && strings.EqualFold(e.key.Value, name) {
+			if typeOf(e.value) == nothing {
+				d.replace(e.value, "{}")
+			}
+			d.insertKey(followed(e.value), rest, value)
+			return
+		}
+	}
+	var names []string
+	for pair := range slices.Chunk(parent.Content, 2) {
+		names = append(names, pair[0].Value)
+	}
+	entry := nest(map[string]any{key: value})
+	text := blockText(entry)
+	if isFlow(parent) {
+		text = flowText(entry[0])
+	}
+	d.insertAt(parent, 2*(neighbour(names, name)+1), text)
+}

@@ -1,0 +1,161 @@
+package manifest
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+)
+
+// scanEnvironment finds the settings of an environment file.
+func scanEnvironment(s *source) error {
+	all, ends, err := parseEnvironment(s.buffer)
+	if err != nil {
+		return err
+	}
+	s.insert = func(flag, value string) {
+		at, line := len(s.data), variable(flag)+"="+envQuoted(value)
+		if i := neighbour(mapped(all, func(f found) string { return only(f.isVariable(), f.label) }), variable(flag)); i >= 0 {
+			at = s.nextLine(ends[i])
+		}
+		if s.leading(at) == "" {
+			s.splice(at, at, line+s.newline())
+		} else {
+			s.splice(at, at, s.newline()+line)
+		}
+	}
+	return s.addVariables(all)
+}
+
+// notFlags lists the variables of etcd that have no flag.
+var notFlags = []string{"ETCD_UNSUPPORTED_ARCH", "ETCD_VERSION", "ETCD_CLIENT_DEBUG"}
+
+// addVariables separates etcd's settings from other variables.
+func (s *source) addVariables(all []found) error {
+	for _, f := range all {
+		switch {
+		case f.label == "ETCD_CONFIG_FILE" && !f.none:
+			return fault(f.line, "%s makes etcd ignore all variables and flags: read that file instead", f.label)
+		case f.name == "" || f.label == "ETCD_VERSION":
+			s.notes = append(s.notes, Unplaced{f.line, f.label, "is no setting of etcd's"})
+		case slices.Contains(notFlags, f.label):
+			s.notes = append(s.notes, Unplaced{f.line, f.label, "is read by etcd but has no flag, so Render omits it: set it in the service or in Pod.Env"})
+		default:
+			s.settings = append(s.settings, f)
+		}
+	}
+	return nil
+}
+
+// foundVariable returns the setting that a variable stands for.
+func foundVariable(name, value string, line int) found {
+	f := found{label: name, value: value, line: line, none: value == ""}
+	flag := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, "ETCD_"), "_", "-"))
+	if variable(flag) == name {
+		f.name, f.rows = flag, byFlag[flag]
+	}
+	return f
+}
+
+// parseEnvironment parses a file like systemd's EnvironmentFile=. It returns all
+// variables and the offsets at which they end.
+func parseEnvironment(b *buffer) (all []found, ends []int, err error) {
+	if b.has(0, byteOrderMark) {
+		return nil, nil, fault(1, "begins with a byte order mark, which systemd takes for part of the first name")
+	}
+	for line, start, end := 1, 0, 0; b.skip(end, whiteSpace) < len(b.data); {
+		next := b.skip(end, whiteSpace)
+		line += bytes.Count(b.data[start:next], []byte("\n"))
+		start, end = next, b.until(next, "\r\n")
+		if !b.has(start, "#") && !b.has(start, ";") {
+			var f found
+			if f, end, err = parseAssignment(b, start, line); err != nil {
+				return nil, nil, err
+			}
+			all, ends = append(all, f), append(ends, end)
+		} else if b.data[end-1] == '\\' {
+			return nil, nil, fault(line, "has a comment that ends in a backslash, after which some systemd versions ignore the next line")
+		}
+	}
+	return all, ends, checkTwice(all)
+}
+
+func parseAssignment(b *buffer, start, line int) (f found, end int, err error) {
+	equals := b.until(start, "=\r\n")
+	name := strings.TrimRight(string(b.data[start:equals]), " \t")
+	switch words := strings.Fields(name); {
+	case len(words) > 1 && words[0] == "export":
+		return f, 0, fault(line, `starts with "export", so systemd ignores the line: remove that word`)
+	case !b.has(equals, "="):
+		return f, 0, fault(line, "must be NAME=value")
+	case !envName.MatchString(name):
+		return f, 0, fault(line, "has an invalid variable name: %q", name)
+	}
+	from := b.skip(equals+1, " \t")
+	value, end, comment := envValue(b, from)
+	if end < 0 {
+		return f, 0, fault(line, "has a quote that does not end")
+	}
+	f = foundVariable(name, value, line)
+	if comment {
+		f.flaw = fault(line, "%s has a comment behind its value, which systemd takes for a part of it: a comment needs a line of its own", name)
+	}
+	f.remove = func() { b.removeLines(start, end) }
+	f.write = func(flag, newValue string) {
+		b.splice(start, start+len(name), variable(flag))
+		if newValue != value {
+			b.splice(from, end, requotedEnv(b.data[from:end], newValue))
+		}
+	}
+	return f, end, nil
+}
+
+// envValue parses a value: any number of quoted parts, then a plain part in which
+// quotes are ordinary characters. end is -1 if a closing quote is missing.
+func envValue(b *buffer, from int) (value string, end int, comment bool) {
+	var text []byte
+	var quote byte
+	plain, kept := false, 0 // kept is the length of text without trailing blanks
+	for end = from; end < len(b.data) && (quote != 0 || b.data[end] != '\r' && b.data[end] != '\n'); end++ {
+		switch c := b.data[end]; {
+		case quote != 0 && c == quote:
+			quote = 0
+		case c == '\\' && quote != '\'':
+			text = append(text, envUnescape(b.data[end+1:], quote != 0)...)
+			end, plain = min(end+1, len(b.data)-1), quote == 0
+		case quote != 0:
+			text = append(text, c)
+		case !plain && (c == '"' || c == '\''):
+			quote = c
+		case c == ' ' || c == '\t':
+			text = append(text, only(plain, string(c))...)
+			continue
+		default:
+			comment = comment || b.has(end-1, " #") || b.has(end-1, "\t#")
+			text, plain = append(text, c), true
+		}
+		kept = len(text)
+	}
+	if quote != 0 {
+		end = -1
+	}
+	return string(text[:kept]), end, comment
+}
+
+// envUnescape returns the text that a backslash and the first byte of rest stand for.
+func envUnescape(rest []byte, inQuotes bool) string {
+	if len(rest) == 0 || rest[0] == '\n' || rest[0] == '\r' && !inQuotes {
+		return ""
+	}
+	return only(inQuotes && !bytes.ContainsAny(rest[:1], "\"\\`$"), `\`) + string(rest[:1])
+}
+
+// requotedEnv quotes a value like the old one.
+func requotedEnv(old []byte, value string) string {
+	switch {
+	case bytes.HasPrefix(old, []byte(`'`)) && !strings.Contains(value, "'"):
+		return "'" + value + "'"
+	case bytes.HasPrefix(old, []byte(`"`)):
+		return `"` + envEscape.Replace(value) + `"`
+	}
+	return envQuoted(value)
+}

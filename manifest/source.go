@@ -1,0 +1,199 @@
+package manifest
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// A source is a file of any form, reduced to its settings. [Read], [Edit] and
+// [Migrate] work on sources; only the form_*.go files know the syntax of a form.
+type source struct {
+	*buffer
+	form     Form
+	settings []found
+	insert   func(name, value string) // adds a setting by its flag or key
+	version  version.Version          // zero if the file names no known release
+
+	notes   []Unplaced // content that Read reports
+	skipped []Unplaced // content that Read and Migrate report
+
+	complete   func(*Reading) error // reads what the form has besides settings; nil if nothing
+	pod        *podScan             // nil for other forms
+	emptyBlock *found               // a peer-transport-security key without a value; nil if none
+}
+
+const maxFileSize = 16 << 20
+
+// scan finds the settings of a file.
+func scan(form Form, data []byte) (*source, error) {
+	scanner := map[Form]func(*source) error{StaticPod: scanStaticPod, ConfigFile: scanConfig, Environment: scanEnvironment, SystemdUnit: scanUnit}[form]
+	if scanner == nil {
+		return nil, fault(0, "form must be StaticPod, ConfigFile, Environment or SystemdUnit, not %q", form)
+	}
+	if err := checkText(data); err != nil {
+		return nil, err
+	}
+	s := &source{buffer: &buffer{data: data}, form: form}
+	if err := scanner(s); err != nil {
+		return nil, err
+	}
+	return s, checkTwice(s.settings)
+}
+
+func checkText(data []byte) error {
+	switch {
+	case len(data) > maxFileSize:
+		return fault(0, "is larger than %d MiB", maxFileSize>>20)
+	case !utf8.Valid(data) || bytes.IndexByte(data, 0) >= 0:
+		return fault(0, "is not UTF-8 text")
+	}
+	return nil
+}
+
+// get returns a setting by its canonical name, or the zero value if it is not set.
+func (s *source) get(name string) found {
+	if i := slices.IndexFunc(s.settings, func(f found) bool { return f.canonical() == name && !f.none }); i >= 0 {
+		return s.settings[i]
+	}
+	return found{}
+}
+
+// A found is one setting as a file has it.
+type found struct {
+	rows    []spelling // table rows of the name, newest first; nil if unknown
+	name    string     // the flag, key or gate; for a variable, its flag
+	label   string     // for messages: "--name", "ETCD_NAME", "key name"
+	value   string
+	line    int
+	none    bool  // etcd treats it as unset: an empty variable, a null key
+	dynamic bool  // the kubelet or systemd expands the value at the start
+	gate    bool  // one gate inside --feature-gates
+	flaw    error // why the value can be replaced but not read; nil if it can be read
+
+	write  func(name, value string) // changes the setting in its file
+	remove func()
+}
+
+// row returns the newest table row. An unknown setting is a text.
+func (f found) row() spelling {
+	if f.rows == nil {
+		return spelling{name: f.name}
+	}
+	return f.rows[0]
+}
+
+func (f found) canonical() string { return f.row().name }
+func (f found) isGates() bool     { return f.name == featureGates }
+func (f found) isKnown() bool     { return f.rows != nil || f.isGates() }
+func (f found) isVariable() bool  { return strings.HasPrefix(f.label, "ETCD_") }
+func (f found) isKey() bool       { return strings.HasPrefix(f.label, "key ") }
+
+// knownTo reports whether release v accepts this name. It is true if the release
+// or the setting is unknown.
+func (f found) knownTo(v version.Version) bool {
+	if !v.IsZero() && (f.gate || f.isGates()) && !gatesFlag.in.Has(v) {
+		return false
+	}
+	return v.IsZero() || f.rows == nil || slices.ContainsFunc(f.rows, func(s spelling) bool { return s.in.Has(v) })
+}
+
+// parse returns the value in normal form. Like etcd, it ignores white space around
+// URLs, such as the line break that ends a folded YAML scalar.
+func (f found) parse() (string, error) {
+	switch row := f.row(); {
+	case row.kind == urls:
+		f.value = strings.Join(splitList(f.value), ",")
+	case row.name == "initial-cluster":
+		f.value = strings.TrimRight(f.value, whiteSpace)
+	}
+	return normalValue(f.canonical(), f.row().kind, f.value)
+}
+
+// normal returns the value in normal form, or unchanged if it is invalid.
+func (f found) normal() string {
+	normal, _ := f.parse()
+	return cmp.Or(normal, f.value)
+}
+
+// checkTwice refuses a flag beside its variable, as etcd does, and a repeated name,
+// because etcd would silently use the last value. Only --feature-gates may be
+// repeated. Reading.choose handles two names of one setting.
+func checkTwice(all []found) error {
+	byLabel, bySetting := map[string]found{}, map[string]found{}
+	for _, f := range all {
+		if first, ok := byLabel[f.label]; ok && f.label != "--"+featureGates {
+			return fault(f.line, "%s is given twice, first in line %d", f.label, first.line)
+		}
+		if first, ok := bySetting[f.canonical()]; ok && f.isKnown() && first.isVariable() != f.isVariable() {
+			return givenTwice(first, f, "")
+		}
+		byLabel[f.label], bySetting[f.canonical()] = f, f
+	}
+	return nil
+}
+
+func givenTwice(first, f found, why string) error {
+	return fault(f.line, "%s is given twice, first as %s in line %d%s", f.label, first.label, first.line, why)
+}
+
+// gatesFlag is --feature-gates itself.
+var gatesFlag = row(featureGates, text, v36)
+
+// gatesOf returns each gate in the --feature-gates among all as a separate setting.
+func gatesOf(all []found) ([]found, error) {
+	var gates []found
+	seen := map[string]string{}
+	for _, f := range filter(all, found.isGates) {
+		pairs, err := parseGates(f.value)
+		if err != nil {
+			return nil, fault(f.line, "%s %v", f.label, err)
+		}
+		for _, g := range pairs {
+			if old, twice := seen[g.Name]; !twice {
+				gates = append(gates, found{rows: byGate[g.Name], name: g.Name, label: f.label, value: g.Value, line: f.line, gate: true})
+			} else if old != g.Value {
+				return nil, fault(f.line, "gate %s is given twice, as %s and as %s", g.Name, old, g.Value)
+			}
+			seen[g.Name] = g.Value
+		}
+	}
+	return gates, nil
+}
+
+// parseGates parses "A=true,B=false" like etcd, but refuses two values for one gate.
+func parseGates(text string) ([]Setting, error) {
+	var gates []Setting
+	seen := map[string]string{}
+	for _, pair := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
+		name, value, _ := strings.Cut(pair, "=")
+		name = strings.TrimSpace(name)
+		value, err := normalValue("", boolean, strings.TrimSpace(value))
+		switch {
+		case err != nil || plainText(name) != nil:
+			return nil, fmt.Errorf("must be gates as Name=true or Name=false between commas, not %q%s", text, unexpanded(text))
+		case seen[name] == "":
+			gates, seen[name] = append(gates, Setting{name, value}), value
+		case seen[name] != value:
+			return nil, fmt.Errorf("must not have gate %s twice", name)
+		}
+	}
+	return gates, nil
+}
+
+func filter[T any](all []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(v T) bool { return !keep(v) })
+}
+
+func mapped[T, U any](all []T, convert func(T) U) []U {
+	out := make([]U, len(all))
+	for i, v := range all {
+		out[i] = convert(v)
+	}
+	return out
+}
