@@ -164,9 +164,7 @@ func (r *resolved) checkSupport(faults *Faults) {
 		}
 	}
 	for _, name := range r.Without {
-		if byName[name] == nil {
-			faults.add("Without", "%s", r.unknownSetting(name))
-		}
+		faults.addIf(byName[name] == nil, "Without", "%s", r.unknownSetting(name))
 	}
 }
 
@@ -197,9 +195,7 @@ func (r *resolved) checkUnknownGates(field, value string, faults *Faults) {
 		faults.addErr(ErrUnsupported, field, "etcd %s has no --feature-gates: they came with 3.6.0", r.Version)
 	}
 	gates, err := parseGates(value)
-	if err != nil {
-		faults.add(field, "%v", err)
-	}
+	faults.addIf(err != nil, field, "%v", err)
 	for _, g := range gates {
 		if rows := byGate[g.Name]; rows != nil {
 			faults.add(field, "gate %s is known: use %s", g.Name, settingField(rows[0].name))

@@ -85,7 +85,7 @@ func settingFaults(values map[string]string, form Form, v version.Version) Fault
 	refuse(on("enable-lease-checkpoint-persist") && !on("enable-lease-checkpoint"), "enable-lease-checkpoint-persist", "needs enable-lease-checkpoint=true")
 	rate := number("distributed-tracing-sampling-rate", "0")
 	refuse(on("enable-distributed-tracing") && (rate < 0 || rate > 1e6), "distributed-tracing-sampling-rate", "must be from 0 to 1000000")
-	refuse(has("discovery-token") && !has("discovery-endpoints"), "discovery-token", "needs discovery-endpoints")
+	refuse(has("discovery-token") != has("discovery-endpoints"), "discovery-token", "and discovery-endpoints must be set together")
 	refuse(has("discovery-proxy") && slices.ContainsFunc([]string{"discovery-cert", "discovery-key", "discovery-cacert", "discovery-user", "discovery-password"}, has),
 		"discovery-proxy", "must not be combined with the settings of v3 discovery")
 	refuse(on("enable-v2") && cmp.Or(values["v2-deprecation"], "not-yet") != "not-yet", "enable-v2", "needs v2-deprecation=not-yet")
@@ -103,8 +103,10 @@ func settingFaults(values map[string]string, form Form, v version.Version) Fault
 
 func logFaults(values map[string]string) (faults Faults) {
 	outputs, field := splitList(values["log-outputs"]), settingField("log-outputs")
-	for _, output := range []string{"default", "systemd/journal"} {
-		faults.addIf(len(outputs) > 1 && slices.Contains(outputs, output), field, "must not combine %s with other outputs", output)
+	for _, output := range outputs {
+		scheme, _, isURL := strings.Cut(output, "://")
+		faults.addIf(isURL && scheme != "file", field, "must have files, stdout, stderr or systemd/journal, not %s", output)
+		faults.addIf(len(outputs) > 1 && (output == "default" || output == "systemd/journal"), field, "must not combine %s with other outputs", output)
 	}
 	if values["enable-log-rotation"] == "true" {
 		files := len(filter(outputs, func(o string) bool { return o != "default" && o != "stderr" && o != "stdout" }))

@@ -45,9 +45,7 @@ func (r *resolved) checkRequired(faults *Faults) {
 	for _, f := range fields[:9] { // up to the initial cluster
 		_, given := r.values[f.name]
 		optional := f.name == "wal-dir" || f.name == "listen-metrics-urls"
-		if !given && !optional && f.get(&r.Spec) == "" {
-			faults.add(f.path, "must be set%s", only(f.identity, ", here or by the StartSpec given to For"))
-		}
+		faults.addIf(!given && !optional && f.get(&r.Spec) == "", f.path, "must be set%s", only(f.identity, ", here or by the StartSpec given to For"))
 	}
 }
 
@@ -70,9 +68,7 @@ func (r *resolved) checkListen(field string, raw []string, tls TLS, faults *Faul
 		if host := u.Hostname(); host != "localhost" && net.ParseIP(host) == nil {
 			faults.add(at, "must have an address to listen on, not the name %q: set %s, to %s for one", host, field, u.Scheme+"://"+joinPort("0.0.0.0", u.Port()))
 		}
-		if u.Scheme == "https" && tls.CertFile == "" && !tls.Auto {
-			faults.add(at, "is https, which needs a certificate: set CertFile and KeyFile")
-		}
+		faults.addIf(u.Scheme == "https" && tls.CertFile == "" && !tls.Auto, at, "is https, which needs a certificate: set CertFile and KeyFile")
 	}
 }
 
@@ -86,15 +82,9 @@ func (r *resolved) checkAdvertised(field string, raw []string, faults *Faults) {
 }
 
 func checkTLS(field string, tls TLS, faults *Faults) {
-	if (tls.CertFile == "") != (tls.KeyFile == "") {
-		faults.add(field, "must have CertFile and KeyFile, or neither")
-	}
-	if (tls.ClientCertFile == "") != (tls.ClientKeyFile == "") {
-		faults.add(field, "must have ClientCertFile and ClientKeyFile, or neither")
-	}
-	if tls.ClientCertAuth && tls.TrustedCAFile == "" && !tls.Auto {
-		faults.add(field, "must have TrustedCAFile to check client certificates against")
-	}
+	faults.addIf((tls.CertFile == "") != (tls.KeyFile == ""), field, "must have CertFile and KeyFile, or neither")
+	faults.addIf((tls.ClientCertFile == "") != (tls.ClientKeyFile == ""), field, "must have ClientCertFile and ClientKeyFile, or neither")
+	faults.addIf(tls.ClientCertAuth && tls.TrustedCAFile == "" && !tls.Auto, field, "must have TrustedCAFile to check client certificates against")
 }
 
 // checkCluster checks that an initial cluster is valid and contains the member.
@@ -112,9 +102,7 @@ func checkCluster(value, name string, peerURLs []string, faults *Faults) {
 // checkNeverForJoiner refuses what makes a server anything but a member of the
 // cluster it is told of.
 func (r *resolved) checkNeverForJoiner(faults *Faults) {
-	if r.values["force-new-cluster"] == "true" {
-		faults.add(settingField("force-new-cluster"), "must not be set: it makes a cluster of this member alone")
-	}
+	faults.addIf(r.values["force-new-cluster"] == "true", settingField("force-new-cluster"), "must not be set: it makes a cluster of this member alone")
 	if v := r.values["proxy"]; v != "" && v != "off" {
 		faults.add(settingField("proxy"), "must be off: a proxy is no member")
 	}

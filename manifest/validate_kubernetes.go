@@ -31,12 +31,8 @@ func qualifiedName(key string) bool {
 func checkLabels(m map[string]string, faults *Faults) {
 	for _, key := range slices.Sorted(maps.Keys(m)) {
 		field := fmt.Sprintf("Pod.Labels[%q]", key)
-		if !qualifiedName(key) {
-			faults.add(field, "must have a key of letters, digits and -_. (perhaps behind a domain and a slash)")
-		}
-		if m[key] != "" && !labelWord.MatchString(m[key]) {
-			faults.add(field, "must be at most 63 letters, digits and -_., not %q", m[key])
-		}
+		faults.addIf(!qualifiedName(key), field, "must have a key of letters, digits and -_. (perhaps behind a domain and a slash)")
+		faults.addIf(m[key] != "" && !labelWord.MatchString(m[key]), field, "must be at most 63 letters, digits and -_., not %q", m[key])
 	}
 }
 
@@ -98,7 +94,5 @@ func checkNumbers(p Pod, faults *Faults) {
 	if n := p.Priority; n != nil && (*n > math.MaxInt32 || *n < math.MinInt32) {
 		faults.add("Pod.Priority", "must fit into 32 bits, not %d", *n)
 	}
-	if p.StartupSeconds/probePeriod > math.MaxInt32 {
-		faults.add("Pod.StartupSeconds", "must be less than %d years", p.StartupSeconds/365/24/60/60)
-	}
+	faults.addIf(p.StartupSeconds/probePeriod > math.MaxInt32, "Pod.StartupSeconds", "must be less than %d years", p.StartupSeconds/365/24/60/60)
 }

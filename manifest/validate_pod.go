@@ -101,9 +101,7 @@ func imageVersion(image string) version.Version {
 }
 
 func (r *resolved) checkProbes(faults *Faults) {
-	if r.Pod.StartupSeconds < 0 {
-		faults.add("Pod.StartupSeconds", "must not be negative")
-	}
+	faults.addIf(r.Pod.StartupSeconds < 0, "Pod.StartupSeconds", "must not be negative")
 	if len(r.MetricsURLs) == 0 {
 		return
 	}
@@ -127,16 +125,12 @@ func (r *resolved) checkPaths(faults *Faults) {
 			continue
 		}
 		checkAbsolute(f.path, p, faults)
-		if path.Clean(p) == "/" || isFile && path.Dir(p) == "/" {
-			faults.add(f.path, "must not be in the root directory, which would be mounted whole")
-		}
+		faults.addIf(path.Clean(p) == "/" || isFile && path.Dir(p) == "/", f.path, "must not be in the root directory, which would be mounted whole")
 	}
 }
 
 func checkAbsolute(field, p string, faults *Faults) {
-	if !path.IsAbs(p) || p != "/" && path.Clean(p) != strings.TrimSuffix(p, "/") {
-		faults.add(field, "must be an absolute path without . or .., not %q", p)
-	}
+	faults.addIf(!path.IsAbs(p) || p != "/" && path.Clean(p) != strings.TrimSuffix(p, "/"), field, "must be an absolute path without . or .., not %q", p)
 }
 
 func (r *resolved) checkPodFields(faults *Faults) {
@@ -168,9 +162,7 @@ func (r *resolved) checkPodFields(faults *Faults) {
 
 func checkTexts(field string, m map[string]string, faults *Faults) {
 	for _, key := range slices.Sorted(maps.Keys(m)) {
-		if plainText(key) != nil || m[key] != "" && plainText(m[key]) != nil {
-			faults.add(fmt.Sprintf("%s[%q]", field, key), "must be one line of text")
-		}
+		faults.addIf(plainText(key) != nil || m[key] != "" && plainText(m[key]) != nil, fmt.Sprintf("%s[%q]", field, key), "must be one line of text")
 	}
 }
 
@@ -189,8 +181,6 @@ func checkEnv(env []EnvVar, faults *Faults) {
 		case e.Name == "ETCD_CONFIG_FILE":
 			faults.add(field+".Name", "makes etcd ignore all its flags")
 		}
-		if e.Value != "" && plainText(e.Value) != nil {
-			faults.add(field+".Value", "must be one line of text")
-		}
+		faults.addIf(e.Value != "" && plainText(e.Value) != nil, field+".Value", "must be one line of text")
 	}
 }

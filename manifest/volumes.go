@@ -142,17 +142,11 @@ func checkVolumes(volumes []Volume, faults *Faults) {
 	mounted, sources := map[string]bool{}, map[string]Volume{}
 	for i, v := range volumes {
 		field := fmt.Sprintf("Pod.Volumes[%d]", i)
-		if !dnsLabel.MatchString(v.Name) {
-			faults.add(field+".Name", "must be small letters, digits and dashes, not %q", v.Name)
-		}
+		faults.addIf(!dnsLabel.MatchString(v.Name), field+".Name", "must be small letters, digits and dashes, not %q", v.Name)
 		checkAbsolute(field+".HostPath", v.HostPath, faults)
 		checkAbsolute(field+".MountPath", orElse(v.MountPath, v.HostPath), faults)
-		if strings.Contains(v.at(), ":") {
-			faults.add(field+".MountPath", "must not contain a colon: %s", v.at())
-		}
-		if !slices.Contains(hostPathTypes, v.Type) {
-			faults.add(field+".Type", "must be one of Kubernetes' hostPath types or UntypedHostPath, not %q", v.Type)
-		}
+		faults.addIf(strings.Contains(v.at(), ":"), field+".MountPath", "must not contain a colon: %s", v.at())
+		faults.addIf(!slices.Contains(hostPathTypes, v.Type), field+".Type", "must be one of Kubernetes' hostPath types or UntypedHostPath, not %q", v.Type)
 		other, named := sources[v.Name]
 		faults.addIf(mounted[v.at()], field+".MountPath", "must not be another volume's: %s", v.at())
 		faults.addIf(!mounted[v.at()] && named && other != v.source(), field+".Name", "must not be another volume's: %s", v.Name)

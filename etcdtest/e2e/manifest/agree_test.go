@@ -150,6 +150,10 @@ func sameForUs(name, theirs, ours string) bool {
 	switch name {
 	case ".ClusterState", ".FlagsExplicitlySet":
 		return true // always existing; how it was said
+	case ".InitialCluster":
+		return strings.TrimSpace(theirs) == ours // etcd trims the URLs later
+	case ".LogLevel":
+		return strings.EqualFold(theirs, ours)
 	case ".TlsMinVersion":
 		return theirs+ours == "TLS1.2" // none is what Go takes, 1.2
 	case ".SelfSignedCertValidity":

@@ -58,6 +58,7 @@ func TestEtcdsReaderAcceptsWhatValidateAccepts(t *testing.T) {
 func TestValidateAgreesWithServerStart(t *testing.T) {
 	onEachMinor(t, func(t *testing.T, release string) {
 		ports := etcdtest.Start(t, 0)
+		_, tls := etcdtest.Start(t, 1, etcdtest.WithTLS()).Files()
 		for _, flags := range []string{
 			"--auto-compaction-retention=168h --log-level=INFO --auth-token=simple --peer-cert-allowed-cn=a,b",
 			"--auto-compaction-retention=8 --auth-token=jwt,sign-method=HS256,priv-key=key,ttl=5m --cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256",
@@ -78,7 +79,6 @@ func TestValidateAgreesWithServerStart(t *testing.T) {
 				if reading.Spec.PeerTLS.Auto = !strings.Contains(flags, "allowed"); reading.Spec.PeerTLS.Auto {
 					args = append(args, "--peer-auto-tls")
 				} else { // auto-tls discards the allowed names
-					_, tls := etcdtest.Start(t, 0, etcdtest.WithTLS()).Files()
 					args = append(args, "--peer-cert-file="+tls.Cert, "--peer-key-file="+tls.Key)
 				}
 				cmd := exec.Command(etcdtest.Binary(t, release), append(args, "--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer,
