@@ -1,6 +1,7 @@
 package manifest_test
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -119,6 +120,9 @@ func agree(t *testing.T, etcd *ownReader, v theversion.Version, in input) {
 // another one. What etcd says to such names is the tables' test's.
 func isForAnother(in input, v theversion.Version) bool {
 	_, changes, err := manifest.Migrate(in.form, "", in.data, manifest.Migration{To: v, KeepImage: true})
+	if errors.Is(err, manifest.ErrUnsupported) {
+		return true
+	}
 	if err != nil {
 		reading, err := manifest.Read(in.form, "", in.data)
 		return err == nil && !reading.Spec.Version.IsZero() && !reading.Spec.Version.SameMinor(v)
