@@ -73,7 +73,7 @@ func Binary(tb testing.TB, version string) string {
 // main. It may import the standard library and every package the server of
 // that release is made of, by the paths they have there: since 3.5
 // go.etcd.io/etcd/server/v3/…, for 3.4 go.etcd.io/etcd/…, for 3.3
-// github.com/coreos/etcd/… For 3.7.3 it may also import the packages of etcdctl
+// github.com/coreos/etcd/… For 3.7.4 it may also import the packages of etcdctl
 // and etcdutl.
 //
 // It is built once and kept beside the servers of [Binary], under
