@@ -37,8 +37,7 @@ func TestNothingForbiddenIsReached(t *testing.T) {
 }
 
 // What an importer compiles of others, beyond the client and the standard library.
-// Of those that come with manifest, nine are a YAML library's, and one reads the
-// units of systemd (coreos/go-systemd, in the graph through the client already).
+// Of those that come with manifest, nine are a YAML library's.
 func TestAnImporterCompilesLittleMore(t *testing.T) {
 	reach := reaches(t)
 	client := reach["go.etcd.io/etcd/client/v3"]
@@ -49,7 +48,7 @@ func TestAnImporterCompilesLittleMore(t *testing.T) {
 	}{
 		"a program that joins":              {[]string{"version", "cluster", "member", "learner"}, 1},
 		"one that joins, and has the fake":  {[]string{"version", "member", "learner", "cluster/clustertest"}, 1},
-		"one that writes manifests as well": {[]string{"version", "member", "learner", "manifest"}, 12}, // go-systemd reads units
+		"one that writes manifests as well": {[]string{"version", "member", "learner", "manifest"}, 11},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var beyond []string
