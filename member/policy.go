@@ -81,3 +81,11 @@ const (
 //     or absent. [ReplaceIfDead], [EvictStalled], Config.Rejoin, AbortStep and RemoveStep
 //     can depend on them.
 type Memory = decide.Memory
+
+// Order is which half of a replacement comes first.
+type Order = decide.Order
+
+const (
+	AddFirst    = decide.AddFirst    // the old member stays until the new one votes and serves
+	RemoveFirst = decide.RemoveFirst // the old one goes before the new one is added
+)

@@ -2,19 +2,10 @@ package member
 
 import (
 	"context"
-	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
-)
-
-// Order is which half of a replacement comes first.
-type Order = decide.Order
-
-const (
-	AddFirst    = decide.AddFirst    // the old member stays until the new one votes and serves
-	RemoveFirst = decide.RemoveFirst // the old one goes before the new one is added
 )
 
 // Replacement is what a successful Replace leaves behind.
@@ -55,72 +46,37 @@ type Replacement struct {
 // second, and counts as done: an ID that was never there does so, too. What a failed join
 // leaves is undone as Join would; a member that was removed does not come back.
 func (e *Engine) Replace(ctx context.Context, old cluster.ID, peerURL string) (Replacement, error) {
-	r, err := e.replacing(ctx, VerbReplace, old, peerURL)
+	op, err := e.beginReplace(ctx, VerbReplace, old, peerURL)
 	if err != nil {
 		return Replacement{}, err
 	}
-	defer r.close()
-	if err := r.loop(ctx); err != nil {
-		return Replacement{}, r.fail(ctx, err)
+	defer op.close()
+	result, err := op.join(ctx)
+	if err != nil {
+		return Replacement{}, err
 	}
-	return Replacement{Result: r.result, Old: r.oldMember, Order: r.order, Because: r.because}, nil
+	r := op.journal.Replacement
+	return Replacement{Result: result, Old: r.Old, Order: r.Order, Because: r.Because}, nil
 }
 
 // PlanReplace is the [Plan] of a Replace: it looks and decides, and writes nothing. Plan's
 // Order and Because are which half would come first, and why.
 func (e *Engine) PlanReplace(ctx context.Context, old cluster.ID, peerURL string) (Plan, error) {
-	r, err := e.replacing(ctx, VerbPlan, old, peerURL)
+	op, err := e.beginReplace(ctx, VerbPlan, old, peerURL)
 	if err != nil {
 		return Plan{}, err
 	}
-	defer r.close()
-	return r.plan(ctx)
+	defer op.close()
+	return op.plan(ctx)
 }
 
-func (e *Engine) replacing(ctx context.Context, verb Verb, old cluster.ID, peerURL string) (*run, error) {
+func (e *Engine) beginReplace(ctx context.Context, verb Verb, old cluster.ID, peerURL string) (*operation, error) {
 	if old == 0 {
 		return nil, reason.Input("old", "0", "must not be 0")
 	}
-	r, err := e.newRun(ctx, verb, peerURL)
-	if err != nil {
-		return nil, err
+	op, err := e.begin(ctx, verb, peerURL)
+	if err == nil {
+		op.rules, op.goal.Old, op.journal.Replacement.Old.ID = decide.Replacing, old, old
 	}
-	r.oldMember = cluster.Member{ID: old}
-	r.decide = func(c decide.Case) decide.Act {
-		if r.found == 0 && !c.Snapshot.NoQuorum {
-			r.found = len(c.Snapshot.Voters())
-		}
-		c.Found, c.Hindered = r.found, r.hinderedFor(c)
-		return decide.Replacing(c, r.strategy)
-	}
-	return r, nil
-}
-
-// hinderedFor is for how long all looks have found that nothing can begin. A plan has one
-// look, and tells what would come of it.
-func (r *run) hinderedFor(c decide.Case) time.Duration {
-	switch at := c.Snapshot.At; {
-	case !decide.Hindered(c, r.strategy):
-		r.hindered = time.Time{}
-		return 0
-	case r.verb == VerbPlan:
-		return time.Hour
-	case r.hindered.IsZero():
-		r.hindered = at
-		return 0
-	default:
-		return at.Sub(r.hindered)
-	}
-}
-
-// noteOrder takes up, and tells once, which half comes first.
-func (r *run) noteOrder(c decide.Case, act decide.Act) {
-	if old, listed := c.Snapshot.ByID(c.Old); listed {
-		r.oldMember = old.Member
-	}
-	if act.Order == "" || act.Order == r.order || act.Do == decide.DoWait {
-		return
-	}
-	r.order, r.because = act.Order, act.Because
-	r.emit(Event{Kind: Ordering, Member: &r.oldMember, Text: string(act.Order) + ": " + act.Because})
+	return op, err
 }

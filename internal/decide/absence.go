@@ -1,28 +1,32 @@
 package decide
 
 import (
+	"slices"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Absence is what shows that a member is not in the list. One list is none, not even
-// a linearizable one: it can be as it was before, when leadership changes (etcd
-// #20418). An ID that was once listed never comes back, so that what was shown stays
-// true; a list with it ends all of this.
+// Absence is the evidence that a member is absent. One member list is not enough: during a leader
+// change even a linearizable one can be out of date (etcd #20418). A removed ID never comes back,
+// so a proof stays valid.
 type Absence struct {
-	First   time.Time `json:"first,omitzero"` // when a list behind a barrier first lacked it
-	Last    time.Time `json:"last,omitzero"`  // when one last did
-	On      string    `json:"on,omitempty"`   // the connection of the last barrier
-	OnSince time.Time `json:"onSince,omitzero"`
-	Told    bool      `json:"told,omitempty"` // the server said so itself, to the remove of that ID
+	First   time.Time `json:"first,omitzero"`   // when a list after a barrier first lacked the member
+	Last    time.Time `json:"last,omitzero"`    // when such a list last lacked it
+	On      string    `json:"on,omitempty"`     // the connection of the last barrier
+	OnSince time.Time `json:"onSince,omitzero"` // the first barrier on that connection
+	Told    bool      `json:"told,omitempty"`   // a server confirmed the removal of this ID
 }
 
-// apart is how far the two barriers of a proof are from each other.
-const apart = time.Second
+// barrierGap is the time between the two barriers of a proof.
+const barrierGap = time.Second
 
-// Again is the absence after one more list behind a barrier that lacked the member.
+// AtOwnURLs is the key in Journal.Absent for any member with the goal's peer URLs.
+const AtOwnURLs cluster.ID = 0
+
+// Again adds a member list that lacked the member after a barrier on the connection on.
 func (a Absence) Again(at time.Time, on string) Absence {
 	if a.First.IsZero() {
 		a.First = at
@@ -34,70 +38,70 @@ func (a Absence) Again(at time.Time, on string) Absence {
 	return a
 }
 
-// Plain is the absence as it is written down.
+// Plain returns the evidence in the form in which it is stored.
 func (a Absence) Plain() Absence {
 	a.First, a.Last, a.OnSince = a.First.UTC().Round(0), a.Last.UTC().Round(0), a.OnSince.UTC().Round(0)
 	return a
 }
 
-// Kept is an absence that was written down, by a clock that may have gone ahead.
+// Kept returns stored evidence without times in the future.
 func (a Absence) Kept(now time.Time) Absence {
 	a.First, a.Last, a.OnSince = NotAfter(a.First, now), NotAfter(a.Last, now), NotAfter(a.OnSince, now)
 	return a
 }
 
-// Proven reports whether the member is gone, or was never there.
+// Proven reports whether the member is absent.
 func (a Absence) Proven() bool {
-	return a.Told || !a.First.IsZero() && a.Last.Sub(a.First) >= apart
+	return a.Told || !a.First.IsZero() && a.Last.Sub(a.First) >= barrierGap
 }
 
-// ProvenOn reports whether what was sent on that connection, before the barriers, has
-// not happened either, and never will.
+// ProvenOn reports whether an add that was sent earlier on this connection is lost permanently.
 func (a Absence) ProvenOn(on string) bool {
-	return on != "" && a.On == on && !a.OnSince.IsZero() && a.Last.Sub(a.OnSince) >= apart
+	return on != "" && a.On == on && !a.OnSince.IsZero() && a.Last.Sub(a.OnSince) >= barrierGap
 }
 
-// Settled reports whether more barriers would tell no more of an add that was sent on
-// that connection and given up: it was not done and never will be, or its connection is
-// gone, and nothing shows what comes of it.
+// Settled reports whether more barriers are useless for an add that was sent on this connection:
+// the add is lost, or the connection is closed.
 func (a Absence) Settled(on string) bool {
 	return a.ProvenOn(on) || a.Proven() && (on == "" || a.On != on)
 }
 
-// AtOurURLs stands, among the absences, for whatever member has our peer URLs.
-const AtOurURLs cluster.ID = 0
-
-// prove has it proven that a member is not in the list, by one barrier now and one a
-// second later.
-func prove(c Case, id cluster.ID) Act {
+// proveAbsent collects the evidence that a member is absent.
+func proveAbsent(c Case, id cluster.ID) Act {
 	what := "member " + id.String()
-	if id == AtOurURLs {
+	if id == AtOwnURLs {
 		what = "a member with our peer URLs"
 	}
 	why := reason.Of(reason.ErrUndecided, "the one that was read lacks %s, which is to be proven before anything is done", what)
-	if last := c.Absent[id].Last; !last.IsZero() && c.Snapshot.At.Sub(last) < apart {
-		return WaitFor(cluster.Member{}, why)
+	if last := c.Absent[id].Last; !last.IsZero() && c.Snapshot.At.Sub(last) < barrierGap {
+		// A proof needs two barriers that are one second apart.
+		return rule("the last barrier is too recent", WaitFor(noMember, why))
 	}
-	return Act{Do: DoProve, Absent: id, Why: why, Text: why.Error()}
+	// A member list that is read after it is up to date.
+	return rule("a barrier is due", Act{Do: DoProve, Absent: id, Why: why, Text: why.Error()})
 }
 
-// vanished is where a member that this call removes is not in the list any more, and
-// nobody has answered that it is gone.
-func vanished(c Case) (Act, bool) {
-	_, listed := c.Snapshot.ByID(c.Removing)
-	if c.Removing == 0 || listed || c.Snapshot.NoQuorum || c.Absent[c.Removing].Proven() {
-		return Act{}, false
-	}
-	return prove(c, c.Removing), true
+// removeUnconfirmed reports whether only one member list shows the success of the operation's remove.
+func (c Case) removeUnconfirmed() bool {
+	_, listed := c.Snapshot.ByID(c.Remove.ID)
+	return c.Remove.ID != 0 && !listed && !c.Snapshot.NoQuorum && !c.Absent[c.Remove.ID].Proven()
 }
 
-// Known decides whether there is a member with this ID at all.
-func Known(c Case, id cluster.ID) Act {
-	switch m, found := c.Snapshot.ByID(id); {
-	case found, c.Absent[id].Proven():
-		return Act{Do: DoDone, Member: m.Member}
-	case c.Snapshot.NoQuorum:
-		return WaitFor(cluster.Member{}, noQuorum(c, "the list may be stale"))
+// RecordBarrier records a member list that was read after a barrier, and returns the evidence
+// that the member is absent; zero if it is listed.
+func (j *Journal) RecordBarrier(list cluster.List, id cluster.ID, ownURLs []string, now time.Time) Absence {
+	listed := func(id cluster.ID) bool {
+		return slices.ContainsFunc(list.Members, func(m cluster.Member) bool {
+			return m.ID == id || id == AtOwnURLs && peerurl.SameSet(m.PeerURLs, ownURLs)
+		})
 	}
-	return prove(c, id)
+	if listed(id) {
+		delete(j.Absent, id)
+		return Absence{}
+	}
+	if left := j.Cleanup.Leftover.MemberID; left != 0 && left != id && !listed(left) {
+		j.Absent[left] = j.Absent[left].Again(now, list.Conn)
+	}
+	j.Absent[id] = j.Absent[id].Again(now, list.Conn)
+	return j.Absent[id]
 }

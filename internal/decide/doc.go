@@ -1,8 +1,17 @@
-// Package decide says what to do next: from a [Case] (what a look has found, what
-// is wanted, what this call alone can know) to one [Act]. It is pure: there is no
-// clock, no connection and no hook in it, so that the whole safety argument can be
-// read here, and tested to the last cell.
+// Package decide chooses the next action of an operation. It is pure: it reads no clock,
+// opens no connection and calls no hook.
 //
-// [Next] is the decision table of a join, by either of two ways in: [Learning] and
-// [Voting]. [Gate] guards the vote. [Undoing] and [Removal] are the other aims.
+// A [Case] holds everything that a decision depends on: the caller's [Goal], the
+// operation's [Journal] and the facts of one pass. A pass is one round of reading the
+// cluster, deciding and acting. Five functions turn a Case into an [Act]: [Joining],
+// [Replacing], [Undoing], [Removing] and [MovingLeader]. [Guard] then checks the action
+// for known defects of etcd.
+//
+// Each decision is an ordered switch of named rules; the first rule that applies decides.
+// A rule can hand over to another switch. The comment in a rule is its reason, and
+// docs/rules.md is generated from both.
+//
+// "Own" refers to the member that the operation is about. A barrier is a raft entry without
+// effect: a member list that is read after it is up to date. The learner slot is etcd's
+// limit on the number of learners, one by default.
 package decide

@@ -1,7 +1,9 @@
 package decide
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -10,45 +12,36 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Proof is one linearizable read that our member has answered, quickly, in the
-// pass that decides, between two answers of who it is.
+// Proof is one linearizable read through the learner, between two checks of its identity.
 type Proof struct {
 	cluster.ReadAnswer
 	Before, After cluster.Answer
-	Asked         time.Time     // when the read was sent: its age counts from there
-	Took          time.Duration // until its answer
-	Whole         time.Duration // until the answer to the question behind it
+	Asked         time.Time     // when the read was sent
+	Took          time.Duration // until its response
+	Whole         time.Duration // until the response to the second identity check
 }
 
-// Good reports whether a vote that is sent now still rests on the proof. What the
-// learner had applied when it was asked grows old like any other answer.
+// Good reports whether the proof is recent enough for a promotion that is sent now.
 func (p *Proof) Good(now time.Time, within time.Duration) bool {
 	return p != nil && now.Sub(p.Asked) <= within
 }
 
-// Gate decides whether a learner may get a vote now; nil means it may.
+// Gate is the promotion check. It returns nil if the learner may be promoted now.
 //
-// A vote is the point of no return: from then on the member counts against the
-// quorum, and in a cluster of two its silence stops all writes. Etcd's own test
-// asks how much of the log the learner has received, and says yes to one that
-// was killed a second ago, or that has applied nothing yet. So the vote hangs on
-// one linearizable read through the learner itself, answered in this pass: its
-// process runs, it is in contact with the leader now (the read index comes from
-// there), and it has applied all that was committed when it was asked, so that
-// waiting for it costs the cluster no more than ReadWithin.
-//
-// A URL that leads to another member, or to a web server, could answer in its place:
-// such a learner gets its data all the same, by its own dials, and dies unseen. So the
-// server that reads is asked who it is, on the same connection, before and after.
+// A voter counts against the quorum, so its failure can stop all writes. etcd's own check only
+// compares log positions: it accepts a learner that was killed a second ago or has applied
+// nothing. Gate requires a linearizable read through the learner in this pass. That shows that
+// it runs, is connected to the leader, and lags by at most ReadWithin. The quorum must also
+// survive if the new voter fails at once.
 func Gate(c Case, m cluster.Seen) error {
-	if err := caughtUp(c, m); err != nil {
+	if err := checkCaughtUp(c, m); err != nil {
 		return err
 	}
-	return allowed(c, cluster.Foresee(c.Snapshot, cluster.ToPromote, m.Member))
+	return checkMargin(c, cluster.Foresee(c.Snapshot, cluster.ToPromote, m.Member))
 }
 
-// caughtUp is the gate but for the quorum, which a learner that stays one is no matter to.
-func caughtUp(c Case, m cluster.Seen) error {
+// checkCaughtUp is the part of the promotion check that concerns the learner itself.
+func checkCaughtUp(c Case, m cluster.Seen) error {
 	switch {
 	case c.Snapshot.NoQuorum:
 		return noQuorum(c, "no vote can be given")
@@ -58,40 +51,34 @@ func caughtUp(c Case, m cluster.Seen) error {
 		return reason.Of(reason.ErrGone, "%s is not the learner that was added", m.Member)
 	case c.Snapshot.Corrupt() != "":
 		return reason.Of(reason.ErrCorrupt, "%s", c.Snapshot.Corrupt())
-	case cramped(c, m) != nil:
-		return cramped(c, m)
+	case checkQuota(c, m) != nil:
+		return checkQuota(c, m)
 	case c.Way == cluster.WayBroken:
 		return oneWay(m)
-	case gone(m):
+	case clientPortClosed(m):
 		return reason.Of(reason.ErrNotLive, "its client port has answered before: %v", m.Err)
 	}
-	if err := proven(c, m); err != nil {
+	if err := checkProof(c, m); err != nil {
 		return err
 	}
 	switch {
-	case c.Unreached: // and it has just answered
+	case c.Disconnected: // although it has just responded
 		return oneWay(m)
-	case unsized(c):
+	case awaitsQuota(c):
 		return reason.Of(reason.ErrNotLive, "%s has not told its quota yet, and the database holds more than etcd's usual 2 GiB", m.Member)
 	}
 	return nil
 }
 
-// oneWay says whom the others cannot reach.
-func oneWay(m cluster.Seen) error {
-	return reason.Of(reason.ErrOneWay, "the leader cannot dial the peer port of %s, which speaks to it", m.Member)
-}
-
-// gone reports whether a client port that has answered under its own ID refuses now,
-// or answers as another: then the process that answered is not there. Silence is no
-// evidence.
-func gone(m cluster.Seen) bool {
+// clientPortClosed reports whether the process that responded earlier is gone: its client port now
+// refuses connections or belongs to another server. A timeout is no evidence.
+func clientPortClosed(m cluster.Seen) bool {
 	var wrong *cluster.WrongServerError
 	return m.Answered() && (classify.Refused(m.Err) || errors.As(m.Err, &wrong))
 }
 
-// proven holds the read to its terms.
-func proven(c Case, m cluster.Seen) error {
+// checkProof requires a fast read from the right server.
+func checkProof(c Case, m cluster.Seen) error {
 	p, within := c.Proof, c.Policy.ReadWithin
 	switch {
 	case p == nil:
@@ -101,14 +88,14 @@ func proven(c Case, m cluster.Seen) error {
 	case max(p.Took, p.Whole) > within:
 		return &cluster.SlowError{Read: p.Took, Needs: max(p.Took, p.Whole), Within: within}
 	case p.Way == "hook":
-		return nil // the host's own word on that very member
+		return nil // the Alive hook reports on this member only
 	}
-	return bound(p, c.Snapshot.ClusterID, m.ID)
+	return checkIdentity(p, c.Snapshot.ClusterID, m.ID)
 }
 
-// bound holds a proof to the member: on the one connection that the read was answered
-// on, the member was there before and is there after it.
-func bound(p *Proof, clusterID, m cluster.ID) error {
+// checkIdentity requires that the member identified itself before and after the read, on the same
+// connection. If its URL leads to another server, a learner still receives data, but can die unnoticed.
+func checkIdentity(p *Proof, clusterID, m cluster.ID) error {
 	for _, who := range []cluster.Answer{p.Before, p.After} {
 		switch err := who.Err(clusterID, m); {
 		case err != nil:
@@ -122,23 +109,9 @@ func bound(p *Proof, clusterID, m cluster.ID) error {
 	return nil
 }
 
-// Closed is what to do while the gate is closed.
-func Closed(m cluster.Member, why error) Act {
-	switch {
-	case errors.Is(why, reason.ErrQuorumAtRisk): // whoever else answers for a voter
-		return WaitFor(m, why)
-	case errors.Is(why, reason.ErrWrongCluster): // the endpoints are right, what stands at our URLs is not
-		return Refused(m, reason.Advise(why, "stop the server of the other cluster that answers at the member's URLs, or let them lead to its own"))
-	case errors.Is(why, reason.ErrCorrupt), errors.Is(why, reason.ErrQuota):
-		return Refused(m, why)
-	}
-	return WaitFor(m, why)
-}
-
-// allowed lets a new vote pass if the quorum survives its failing at once. From
-// one live voter to two there is no margin in either case, and no other way to
-// three; the read was just proven, so that step is exempt for a learner.
-func allowed(c Case, f cluster.Forecast) error {
+// checkMargin requires that the quorum survives a failure of the new voter. The promotion from one
+// voter to two is exempt, because there is no other way to three.
+func checkMargin(c Case, f cluster.Forecast) error {
 	exempt := f.Change == cluster.ToPromote && f.Voters == 1 && f.Live == 1
 	if f.Safe() || exempt || c.Policy.AcceptNoMargin {
 		return nil
@@ -146,19 +119,32 @@ func allowed(c Case, f cluster.Forecast) error {
 	return atRisk(c, f)
 }
 
-// atRisk names who is missing, or, where nobody is, what else can be done: to bring back
-// and to remove is no advice then. Nor is it where most of those that are missing live.
-func atRisk(c Case, f cluster.Forecast) error {
-	silent := Silent(c)
-	err := beside(c, reason.Of(reason.ErrQuorumAtRisk, "%s%s", f, silent))
-	switch {
-	case f.Unseen:
-		return reason.Advise(err, "the cluster works: let this host reach the voters that are named, each at its client or its peer port")
-	case silent != "":
-	case f.Change == cluster.ToAddVoter:
-		return reason.Advise(err, "join with LearnerJoiner, which gives the vote once the member runs; or set Config.AcceptNoMargin")
-	case f.Change == cluster.ToRemove:
-		return reason.Advise(err, "let another member join first")
+// defaultQuota is etcd's default --quota-backend-bytes. Lower values are rare, so the promotion
+// waits for the learner's quota only if the database is larger.
+const defaultQuota = 2 << 30
+
+// checkQuota returns an error if the database exceeds the learner's quota. The learner's database can
+// be larger than the leader's, because it replays what the others have defragmented. If another
+// member has raised the NOSPACE alarm, the learner makes no difference.
+func checkQuota(c Case, m cluster.Seen) error {
+	leader, _ := c.Snapshot.ByID(c.Snapshot.Leader)
+	quota, holds := cmp.Or(m.Status.Quota, c.Progress.Quota), max(leader.Status.DBSize, m.Status.DBSize)
+	var alarmed bool
+	for _, id := range c.Snapshot.OutOfSpace() {
+		if _, listed := c.Snapshot.ByID(id); listed && id != m.ID { // an alarm outlives its member
+			return nil
+		}
+		alarmed = alarmed || id == m.ID
 	}
-	return err
+	switch {
+	case quota > 0 && quota <= holds:
+		return reason.Of(reason.ErrQuota, "%s has --quota-backend-bytes=%d, and the database %d", m.Member, quota, holds)
+	case alarmed:
+		return reason.Of(reason.ErrQuota, "%s alone has raised the NOSPACE alarm", m.Member)
+	}
+	return nil
+}
+
+func awaitsQuota(c Case) bool {
+	return c.QuotaPending && slices.ContainsFunc(c.Snapshot.Members, func(m cluster.Seen) bool { return m.Status.DBSize >= defaultQuota })
 }

@@ -22,12 +22,15 @@ func guardGhosts(c Case, act Act) Act {
 	switch {
 	case act.Do == DoRemove && subject.Ghost:
 		if err := hazardRefusal(c, ghostHazard(c), describeGhosts(subject)); err != nil {
-			return Refused(act.Member, reason.Advise(err, ghostAdvice(c)))
+			// etcd 3.6 panics when it applies the remove, and again at each start.
+			return rule("removing the ghost would stop the servers", refuse(act.Member, reason.Advise(err, ghostAdvice(c))))
 		}
 	case (act.Do == DoStart || act.Do == DoUpdate) && subject.Ghost:
-		return Refused(act.Member, ghostError(c, describeGhosts(subject)+"; no server can run as this member"))
-	case act.Do == DoAddLearner && blockedByGhosts(c, Learning{}), act.Do == DoAddVoter && blockedByGhosts(c, Voting{}):
-		return Refused(ghosts[0].Member, ghostError(c, describeGhosts(ghosts...)+"; etcd counts ghosts as voters that are down, so the cluster cannot grow"))
+		// Raft has removed it, so no server can run under its ID.
+		return rule("the own entry is a ghost", refuse(act.Member, ghostError(c, describeGhosts(subject)+"; no server can run as this member")))
+	case act.Adds() && blockedByGhosts(c):
+		// etcd counts them as voters that are down.
+		return rule("ghosts block the add", refuse(ghosts[0].Member, ghostError(c, describeGhosts(ghosts...)+"; etcd counts ghosts as voters that are down, so the cluster cannot grow")))
 	case errors.Is(act.Why, reason.ErrHazard), strings.Contains(act.Text, ghostOrigin): // already explained
 	case act.Why != nil && (subject.Ghost || errors.Is(act.Why, reason.ErrQuorumAtRisk)):
 		act.Why = reason.Advise(fmt.Errorf("%w; %s", act.Why, describeGhosts(ghosts...)), ghostAdvice(c))
@@ -37,12 +40,12 @@ func guardGhosts(c Case, act Act) Act {
 }
 
 // blockedByGhosts reports whether the join would be possible only without the ghosts.
-func blockedByGhosts(c Case, s Strategy) bool {
+func blockedByGhosts(c Case) bool {
 	clean := c
 	for _, ghost := range c.Snapshot.Ghosts() {
 		clean = clean.without(ghost)
 	}
-	return blocked(c, s) != nil && blocked(clean, s) == nil
+	return blocked(c) != nil && blocked(clean) == nil
 }
 
 // MayRemoveGhost reports whether the act removes a member that would stop the servers

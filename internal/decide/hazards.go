@@ -41,7 +41,8 @@ func Guard(c Case, act Act, known Conditions) Act {
 		err = checkV2(c, known.V2)
 	}
 	if err != nil {
-		return Refused(act.Member, err)
+		// The release cannot read the data, would panic at a v2 request, or could not start with this member list.
+		return rule("the server would fail because of a known defect", refuse(act.Member, err))
 	}
 	return act
 }
@@ -49,7 +50,7 @@ func Guard(c Case, act Act, known Conditions) Act {
 // NeedsV2 reports whether a join needs Conditions.V2: the joining member is not a
 // running voter yet, and its release is unknown or affected.
 func NeedsV2(c Case) bool {
-	own, _ := c.Ours()
+	own, _ := c.Own()
 	joined := own.Voting() && own.Liveness == cluster.Alive && own.ID != c.Old
 	return !joined && (joinerVersion(c).IsZero() || v2Hazard(c) != nil)
 }
@@ -61,7 +62,7 @@ func NeedsFormat(c Case, act Act) bool { return isRestart(c, act) && !c.Policy.S
 // its address for such a start.
 func isRestart(c Case, act Act) bool {
 	m, _ := c.Snapshot.ByID(act.Member.ID)
-	return (act.Do == DoStart || act.Do == DoUpdate) && m.Liveness != cluster.Alive && (holds(c, act.Member.ID) || m.Started())
+	return (act.Do == DoStart || act.Do == DoUpdate) && m.Liveness != cluster.Alive && (c.HasDataOf(act.Member.ID) || m.Started())
 }
 
 // checkRestart returns an error if the release to start cannot read the member's data or
@@ -148,7 +149,7 @@ func joinerVersion(c Case) version.Version {
 			return v
 		}
 	}
-	own, _ := c.Ours()
+	own, _ := c.Own()
 	if v, err := version.Parse(own.Status.Version); err == nil && own.Learner && own.ID != c.Old {
 		return v
 	}

@@ -12,12 +12,12 @@ import (
 
 // What answers at the URL of an entry to come: who is somebody, and who is worth a word.
 func TestOccupied(t *testing.T) {
-	replies := func(r ...cluster.Reply) Knock { return Knock{URL: "http://d:2380", Replies: r} }
-	failed := func(text string) Knock {
-		return Knock{URL: "http://d:2380", Err: errors.New(text)}
+	replies := func(r ...cluster.Reply) URLCheck { return URLCheck{URL: "http://d:2380", Replies: r} }
+	failed := func(text string) URLCheck {
+		return URLCheck{URL: "http://d:2380", Err: errors.New(text)}
 	}
 	for name, tc := range map[string]struct {
-		knock    Knock
+		knock    URLCheck
 		occupied bool
 		noted    bool
 	}{
@@ -26,7 +26,7 @@ func TestOccupied(t *testing.T) {
 		"no such host":                     {failed("dial tcp: lookup d: no such host"), false, true},
 		"silent":                           {failed("context deadline exceeded"), false, false},
 		"no HTTP":                          {failed("malformed HTTP response"), false, false},
-		"not offered":                      {Knock{Err: cluster.ErrNotOffered}, false, true},
+		"not offered":                      {URLCheck{Err: cluster.ErrNotOffered}, false, true},
 		"an unknown CA of theirs":          {failed("x509: certificate signed by unknown authority"), false, true},
 		"another TLS version":              {failed("remote error: tls: protocol version not supported"), false, true},
 		"a certificate is asked of us":     {failed("remote error: tls: certificate required"), true, false},
@@ -53,7 +53,7 @@ func TestOccupied(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			err := Occupied(tc.knock)
 			assert.Equal(t, tc.occupied, errors.Is(err, reason.ErrURLInUse), "%v", err)
-			assert.Equal(t, tc.noted, Noted(tc.knock) != "", "what is refused is not said to be harmless")
+			assert.Equal(t, tc.noted, urlWarning(tc.knock) != "", "what is refused is not said to be harmless")
 		})
 	}
 }

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"cmp"
 	"maps"
 	"reflect"
 	"slices"
@@ -120,7 +121,7 @@ func (m Memory) VotelessSince(now time.Time) time.Time {
 	if m.Voteless == 0 {
 		return time.Time{}
 	}
-	return now.Add(-m.Grown(m.Voteless, applying, now))
+	return now.Add(-m.Grown(m.Voteless, applyTime, now))
 }
 
 // Since is since when each member has been seen, as of now.
@@ -224,4 +225,66 @@ func NotAfter(t, now time.Time) time.Time {
 		return now
 	}
 	return t
+}
+
+// Delayed replaces an action by a wait if an earlier Step has just attempted it.
+func Delayed(m Memory, act Act, now time.Time) Act {
+	if rest := m.Holds(act, now); rest > 0 {
+		wait := WaitFor(act.Member, cmp.Or(m.Wait.Why.Err(), reason.Of(reason.ErrNotShown, "%s", act.Do)))
+		wait.After = rest
+		// A controller may step at any rate, but requests need pauses.
+		return rule("an earlier Step has just sent the request", wait)
+	}
+	return act
+}
+
+// Memory returns the part of the journal that the next Step needs.
+func (j Journal) Memory(now time.Time) Memory {
+	entry := j.Entry
+	m := Memory{
+		At: now.UTC().Round(0), Ours: entry.ID, Replaced: j.Rejoined, Aborting: j.Cleanup.Removed,
+		Started: j.Started(), Given: entry.Server.InitialCluster, Starts: entry.Server.Starts,
+		Removing: j.Remove.ID, RemovedAt: j.Remove.At.UTC().Round(0), Answered: j.Remove.Outcome == Accepted,
+		SlotLimit: j.Slot.Learners, SlotAt: j.Slot.At.UTC().Round(0),
+	}
+	if entry.Promotion.Succeeded() {
+		m.Voted = entry.ID
+	}
+	if !entry.MismatchSince.IsZero() {
+		m.Voteless = now.Sub(entry.MismatchSince)
+	}
+	for id, absence := range j.Absent {
+		if m.Absent == nil {
+			m.Absent = map[cluster.ID]Absence{}
+		}
+		m.Absent[id] = absence.Plain()
+	}
+	return m
+}
+
+// Restore is the inverse of Memory. An entry that the caller named by ID is kept.
+func (j *Journal) Restore(m Memory, now time.Time) {
+	if j.Entry.Source != FromCaller {
+		j.Entry = Entry{ID: cmp.Or(m.Started, m.Ours), Server: Launch{InitialCluster: m.Given, Starts: m.Starts}}
+		if j.Rejoined = m.Replaced; m.Started != 0 {
+			j.Entry.Server.State = Launched
+		}
+	} else if _, seen := m.Seen[j.Entry.ID]; seen {
+		j.Entry.Source = FromList
+	}
+	j.Entry.MismatchSince = m.VotelessSince(now)
+	if m.Voted != 0 && m.Voted == j.Entry.ID {
+		j.Entry.Promotion = PromotedEarlier
+	}
+	j.Remove = RemoveRequest{ID: m.Removing, At: NotAfter(m.RemovedAt, now), Outcome: Pending}
+	if m.Answered {
+		j.Remove.Outcome = Accepted
+	}
+	j.Slot = SlotLimit{Learners: m.SlotLimit, At: NotAfter(m.SlotAt, now)}
+	if m.Pause.Do == DoAddLearner && m.SlotLimit > 0 { // this Step must act on the refusal, however late it comes
+		j.Slot.At = now
+	}
+	for id, absence := range m.Absent {
+		j.Absent[id] = absence.Kept(now)
+	}
 }

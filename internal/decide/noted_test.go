@@ -39,14 +39,14 @@ func TestWhatIsBelievedOfANote(t *testing.T) {
 		"of another host": {note: add(known(decide.DoAddLearner), func(n *decide.Intent) { n.Name, n.PeerURLs = "other", []string{"http://10.9.9.9:2380"} }),
 			listed: []cluster.Seen{*ours(aLearner, elsewhere)}, told: "the state is of other at http://10.9.9.9:2380, and so of another host"},
 		"and it was started":   {note: add(known(decide.DoStart), func(n *decide.Intent) { n.Started = true }), listed: []cluster.Seen{*ours(aLearner)}, want: decide.Belief{ID: ourID, Started: true}},
-		"and asked to vote":    {note: add(known(decide.DoPromote)), listed: []cluster.Seen{*ours(aLearner)}, want: decide.Belief{ID: ourID, Asked: true}},
+		"and asked to vote":    {note: add(known(decide.DoPromote)), listed: []cluster.Seen{*ours(aLearner)}, want: decide.Belief{ID: ourID, Promoting: true}},
 		"its ID is not listed": {note: add(known(decide.DoStart)), told: "is not in the list: it is not believed"},
 		"another has our URLs": {note: add(func(n *decide.Intent) { known(decide.DoStart)(n); n.MemberID = 8 }), listed: []cluster.Seen{*ours(aLearner)}, told: "member 8 is ours, and it is not in the list"},
 		"it was taken over":    {note: add(known(decide.DoStart), func(n *decide.Intent) { n.Added = false }), listed: []cluster.Seen{*ours(aLearner)}},
 
-		"no answer, and none came":               {note: add(), want: decide.Belief{Unanswered: true}, told: "may still be done"},
+		"no answer, and none came":               {note: add(), want: decide.Belief{AddPending: true}, told: "may still be done"},
 		"no answer, and none came for long":      {note: add(func(n *decide.Intent) { n.At = now.Add(-cluster.UnseenAfter) })},
-		"no answer, in the future":               {note: add(func(n *decide.Intent) { n.At = now.Add(time.Hour) }), want: decide.Belief{Unanswered: true}, told: "may still be done"},
+		"no answer, in the future":               {note: add(func(n *decide.Intent) { n.At = now.Add(time.Hour) }), want: decide.Belief{AddPending: true}, told: "may still be done"},
 		"no answer, and one came":                {note: add(), listed: []cluster.Seen{*ours(aLearner)}, told: "it may be from that, or another's"},
 		"no answer, and one was there":           {note: add(func(n *decide.Intent) { n.Before = append(n.Before, ourID) }), listed: []cluster.Seen{*ours(aLearner)}, told: "it is not from that"},
 		"no answer, of other URLs":               {note: add(func(n *decide.Intent) { n.PeerURLs = []string{"http://10.9.9.9:2380"} }), listed: []cluster.Seen{*ours(aLearner)}},
@@ -56,9 +56,9 @@ func TestWhatIsBelievedOfANote(t *testing.T) {
 			s := snapshot(append(voters(3), tc.listed...)...)
 			s.NoQuorum = tc.lost
 			got := decide.Believe(tc.note, s, ourName, []string{ourURL})
-			assert.Equal(t, tc.told != "", got.Told != "")
-			assert.Contains(t, got.Told, tc.told)
-			got.Told = ""
+			assert.Equal(t, tc.told != "", got.Warning != "")
+			assert.Contains(t, got.Warning, tc.told)
+			got.Warning = ""
 			assert.Equal(t, tc.want, got)
 		})
 	}
@@ -77,21 +77,23 @@ func TestWhatHasStrayedIsTakenOut(t *testing.T) {
 		want   want
 	}{
 		"never started":                   {it: strayed(), want: remove},
-		"started, and there is no data":   {it: strayed(), change: func(c *decide.Case) { c.Noted.Started, c.Data.Kind = true, cluster.DataEmpty }, want: remove},
-		"started, and data is not known":  {it: strayed(), change: func(c *decide.Case) { c.Noted.Started = true }, want: does(decide.DoAddLearner)},
+		"started, and there is no data":   {it: strayed(), change: func(c *decide.Case) { c.Saved.Started, c.Data.Kind = true, cluster.DataEmpty }, want: remove},
+		"started, and data is not known":  {it: strayed(), change: func(c *decide.Case) { c.Saved.Started = true }, want: does(decide.DoAddLearner)},
 		"it answers":                      {it: strayed(func(m *cluster.Seen) { m.Liveness = cluster.Alive }), want: does(decide.DoAddLearner)},
 		"it has run":                      {it: seen(stray, aLearner, silent), want: does(decide.DoAddLearner)},
 		"it votes":                        {it: seen(stray, neverRan), want: does(decide.DoAddLearner)},
 		"it is to be kept":                {it: strayed(), change: func(c *decide.Case) { c.Policy.OnFailure = decide.Keep }, want: does(decide.DoAddLearner)},
-		"by its URL alone it is not ours": {it: strayed(), change: func(c *decide.Case) { c.Noted = decide.Belief{} }, want: does(decide.DoAddLearner)},
+		"by its URL alone it is not ours": {it: strayed(), change: func(c *decide.Case) { c.Saved = decide.Belief{} }, want: does(decide.DoAddLearner)},
 		"the join cannot be":              {it: strayed(alarmed("alarm:CORRUPT")), want: refuses(nil)},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := decide.Case{Snapshot: snapshot(append(voters(3), tc.it)...), Name: ourName, PeerURLs: []string{ourURL}, Policy: filled(decide.Policy{}), Noted: decide.Belief{ID: stray}}
+			c := decide.Case{Snapshot: snapshot(append(voters(3), tc.it)...),
+				Goal:    decide.Goal{Name: ourName, PeerURLs: []string{ourURL}, Policy: filled(decide.Policy{})},
+				Journal: decide.Journal{Saved: decide.Belief{ID: stray}}}
 			if tc.change != nil {
 				tc.change(&c)
 			}
-			act := decide.Next(c, decide.Learning{})
+			act := joining(c, decide.Learning{})
 			assert.NoError(t, tc.want.differs(act))
 			if act.Do == decide.DoRemove {
 				assert.Equal(t, stray, act.Member.ID)

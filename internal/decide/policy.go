@@ -8,20 +8,21 @@ import (
 
 // Policy is what the caller wants, as plain values.
 type Policy struct {
-	ServerVersion  version.Version // of the joiner's server; zero: unknown
-	OnFailure      OnFailure
-	SameName       SameName
-	Slot           Slot
-	EvictAfter     time.Duration
-	AcceptNoMargin bool
-	AcceptHazards  []string
-	UpdateAddress  bool
-	Rejoin         bool
-	OnlyLearner    bool
-	ReadWithin     time.Duration
-	StallTimeout   time.Duration
-	ReturnAt       Moment
-
+	ServerVersion    version.Version // of the joiner's server; zero: unknown
+	OnFailure        OnFailure
+	SameName         SameName
+	Slot             Slot
+	EvictAfter       time.Duration
+	AcceptNoMargin   bool
+	AcceptHazards    []string
+	UpdateAddress    bool
+	Rejoin           bool
+	OnlyLearner      bool
+	ReadWithin       time.Duration
+	StallTimeout     time.Duration
+	ReturnAt         Moment
+	AlsoVoter        bool
+	CanStop          bool // there is a hook that stops the server on this host
 	ArchiveNewerData bool
 }
 

@@ -1,7 +1,11 @@
 package decide
 
 import (
+	"errors"
+	"maps"
+	"net/http"
 	"slices"
+	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
@@ -9,12 +13,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// preflight is what must hold before this cluster gets a new member at all.
+// preflight returns an error if the cluster must not get a new member.
 func preflight(c Case) error {
 	if text := c.Snapshot.Corrupt(); text != "" {
 		return reason.Of(reason.ErrCorrupt, "%s", text)
 	}
-	if err := refusesUs(c.Snapshot); err != nil {
+	if err := checkAccess(c.Snapshot); err != nil {
 		return err
 	}
 	if c.Survey != nil && c.Survey.Downgrading {
@@ -27,9 +31,8 @@ func preflight(c Case) error {
 	return version.Refusal(version.Hazards(servers, c.Policy.ServerVersion), c.Policy.AcceptHazards)
 }
 
-// refusesUs finds a server's answer that no wait heals, where none has told
-// anything else: who may not even ask for a Status may change no membership.
-func refusesUs(s cluster.Snapshot) error {
+// checkAccess returns the servers' error if they all reject even a status request.
+func checkAccess(s cluster.Snapshot) error {
 	for _, m := range s.Members {
 		if m.Answered() || m.Liveness == cluster.Alive {
 			return nil
@@ -43,12 +46,99 @@ func refusesUs(s cluster.Snapshot) error {
 	return nil
 }
 
-// everyCan reports whether all servers but one have an ability. One that did not tell
-// its version does not: it applies what is committed all the same.
-func everyCan(s cluster.Snapshot, but cluster.ID, a version.Ability) bool {
-	lacks := func(m cluster.Seen) bool {
-		v, err := version.Parse(m.Status.Version)
-		return m.ID != but && m.Started() && !m.Ghost && (err != nil || !v.Can(a))
+// Survey holds the results of extra requests that are made until the member has started.
+type Survey struct {
+	Diverged    error         // how the voters' member lists differ; nil if they agree
+	For         time.Duration // how long they have differed
+	Downgrading bool
+	PeerTLS     error // why all peer ports reject this host; nil if one may accept it
+}
+
+func (s *Survey) peerTLSError() error {
+	if s == nil || s.PeerTLS == nil {
+		return nil
 	}
-	return len(s.ServerVersions()) > 0 && !slices.ContainsFunc(s.Members, lacks)
+	return reason.Advise(reason.Because(reason.ErrTLS, s.PeerTLS), "check ClientConfig.PeerTLS: the voters' peer ports refuse it")
+}
+
+// Diverged compares the voters' member lists. They can differ permanently, because 3.5.1 to 3.5.19
+// did not save promotions (etcd #19557), or because of different --max-learners.
+func Diverged(lists map[cluster.ID]cluster.List) error {
+	var first cluster.ID
+	for _, id := range slices.Sorted(maps.Keys(lists)) {
+		if first == 0 {
+			first = id
+		}
+		if want, got := lists[first].String(), lists[id].String(); got != want {
+			return reason.Of(reason.ErrDiverged, "voter %s has %s, voter %s has %s", first, want, id, got)
+		}
+	}
+	return nil
+}
+
+// URLCheck is the result of HTTP requests to a peer URL that should be unused.
+type URLCheck struct {
+	URL     string
+	Replies []cluster.Reply // empty if no HTTP server responds
+	Err     error           // why there is no reply
+}
+
+// Conclusive reports whether repeating the check would add nothing.
+func (k URLCheck) Conclusive() bool {
+	return len(k.Replies) > 0 || errors.Is(k.Err, cluster.ErrNotOffered) || classify.TLSRefused(k.Err)
+}
+
+// NeedsURLChecks reports whether act must be decided again with Case.URLChecks, because it leads to
+// listing the goal's peer URLs.
+//
+// The members dial a new entry at once and trust the response. Status 403 means "you were removed"
+// to them, so a web server or proxy can stop three voters within two seconds. Status 410 or
+// an invalid version stops them immediately.
+func NeedsURLChecks(c Case, act Act) bool {
+	_, listed := c.Snapshot.ByURLs(c.PeerURLs)
+	return !listed && c.URLChecks == nil && (act.Adds() || act.Do == DoRemove || act.Do == DoArchive || act.Do == DoUpdate)
+}
+
+// harmless reports whether a reply comes from a load balancer without a backend.
+func harmless(r cluster.Reply) bool {
+	switch r.Status {
+	case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+		return !r.Etcd()
+	}
+	return false
+}
+
+// Occupied returns an error if a server listens on the checked URL.
+func Occupied(k URLCheck) error {
+	if i := slices.IndexFunc(k.Replies, func(r cluster.Reply) bool { return !harmless(r) }); i >= 0 {
+		return reason.Of(reason.ErrURLInUse, "at %s %s, and the members would dial it and believe what it says", k.URL, k.Replies[i])
+	}
+	if classify.CertificateAsked(k.Err) {
+		return reason.Advise(reason.Because(reason.ErrURLInUse, reason.Because(reason.ErrTLS, k.Err)),
+			"give a certificate that is taken there in ClientConfig.PeerTLS, or stop what answers there")
+	}
+	return nil
+}
+
+func urlsInUse(c Case) error {
+	for _, k := range c.URLChecks {
+		if err := Occupied(k); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ClusterResponds reports whether a server of the cluster replied to a check.
+func ClusterResponds(checks []URLCheck, id cluster.ID) bool {
+	return slices.ContainsFunc(checks, func(k URLCheck) bool {
+		return slices.ContainsFunc(k.Replies, func(r cluster.Reply) bool { return r.Etcd() && r.ClusterID == id.String() })
+	})
+}
+
+// onlyOwnServerResponds reports whether all replies may come from the server on this host's data.
+func onlyOwnServerResponds(c Case) bool {
+	return c.Data.Kind == cluster.DataMember && !slices.ContainsFunc(c.URLChecks, func(k URLCheck) bool {
+		return slices.ContainsFunc(k.Replies, func(r cluster.Reply) bool { return r.ClusterID != c.Snapshot.ClusterID.String() })
+	})
 }

@@ -1,35 +1,128 @@
 package decide
 
 import (
+	"fmt"
+	"time"
+
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Removal decides how a member goes.
-func Removal(c Case, id cluster.ID) Act {
-	if act, open := vanished(c); open {
-		return act
-	}
-	m, found := c.Snapshot.ByID(id)
-	switch {
+// requested is the text of an action that the caller named.
+const requested = "asked to"
+
+// Removing decides the next action to remove the member c.Only.
+func Removing(c Case) Act { return removeMember(c, c.Only) }
+
+// removeMember decides how a member is removed at the caller's request.
+func removeMember(c Case, id cluster.ID) Act {
+	m, listed := c.Snapshot.ByID(id)
+	switch next := successor(c); {
 	case c.Snapshot.NoQuorum:
-		return WaitFor(m.Member, noQuorum(c, "nothing can be removed"))
-	case !found:
-		return Known(c, id)
+		// The member list cannot be changed.
+		return rule("a remove needs a quorum", WaitFor(m.Member, noQuorum(c, "nothing can be removed")))
+	case !listed && !c.Absent[id].Proven():
+		// One member list can be out of date.
+		return rule("the member to remove is not proven absent", proveAbsent(c, id))
+	case !listed:
+		// This is the normal end of a remove.
+		return rule("the member is absent", done(noMember))
 	case m.Learner:
-		return Act{Do: DoRemove, Member: m.Member, Text: askedTo}
+		// The quorum does not depend on it.
+		return rule("the member to remove is a learner", remove(m.Member, requested))
 	case c.Policy.OnlyLearner:
-		return Refused(m.Member, reason.Advise(reason.Of(reason.ErrVoter, "%s", m.Member), "it has got its vote meanwhile: remove it without Config.OnlyLearner if that is meant"))
+		// It may have been promoted since the caller decided.
+		return rule("OnlyLearner protects the voter", refuse(m.Member, reason.Advise(reason.Of(reason.ErrVoter, "%s", m.Member),
+			"it has got its vote meanwhile: remove it without Config.OnlyLearner if that is meant")))
 	case len(c.Snapshot.Voters()) == 1:
-		return Refused(m.Member, reason.Advise(reason.Of(reason.ErrQuorumAtRisk, "%s is the only voter", m.Member),
-			"the last voter is the cluster: join another one first, or stop its server to end it"))
+		// A cluster needs a voter.
+		return rule("the member is the only voter", refuse(m.Member, reason.Advise(reason.Of(reason.ErrQuorumAtRisk, "%s is the only voter", m.Member),
+			"the last voter is the cluster: join another one first, or stop its server to end it")))
+	case c.Snapshot.Leader == id && m.Status.ID != 0 && next.ID != 0 && removeIfSafe(c, m.Member, requested).Do == DoRemove:
+		// An election would block writes. The request must reach the leader itself.
+		return rule("the member to remove is the leader", Act{Do: DoMoveLeader, Member: next.Member, Text: "the leader is to be removed", Chosen: true})
 	}
-	act := RemoveIt(c, m.Member, askedTo)
-	if act.Do != DoRemove || c.Snapshot.Leader != id || m.Status.ID == 0 { // only the leader itself can hand it on
+	// The remaining voters must keep a quorum.
+	return rule("the member to remove is a voter", removeIfSafe(c, m.Member, requested))
+}
+
+// removeIfSafe removes a member if the quorum survives that.
+func removeIfSafe(c Case, m cluster.Member, why string) Act {
+	if f := cluster.Foresee(c.Snapshot, cluster.ToRemove, m); f.Worst < 0 || f.Refused != "" {
+		err := atRisk(c, f)
+		if why != requested {
+			err = fmt.Errorf("%w; it would have to go, for %s", err, why)
+		}
+		// Too few of the remaining voters respond, or etcd would refuse.
+		return rule("the remove would risk the quorum", refuse(m, err))
+	}
+	return remove(m, why)
+}
+
+// removeIfDead decides whether a member that blocks the join is removed although the caller
+// did not name it.
+func removeIfDead(c Case, m cluster.Seen, why error) Act {
+	dead, needs := provenDead(c, m)
+	switch act := removeIfSafe(c, m.Member, why.Error()); {
+	case act.Do == DoRefuse:
 		return act
+	case m.Learner && c.panicsOnLostLog(m):
+		// It can only panic again, so no further proof is needed.
+		return rule("the own learner panics", act)
+	case c.HasDataOf(m.ID) && !c.panicsOnLostLog(m):
+		// It can be started again.
+		return rule("this host has the blocking member's data", refuse(m.Member, reason.Advise(reason.Of(why, "our own data directory is its"),
+			"start it under its own peer URLs, or move its data aside")))
+	case m.Ghost:
+		// Raft has already removed it. Guard checks whether the servers survive the request.
+		return rule("the blocking member is a ghost", remove(m.Member, act.Text+": it is a ghost"))
+	case m.Liveness == cluster.Alive:
+		// Only the caller may remove a running member.
+		return rule("the blocking member responds", refuse(m.Member, stillAlive(why, "it answers")))
+	case dead && m.Started():
+		// Neither this host nor the leader has had a response for 30 seconds.
+		return rule("the blocking member is dead", remove(m.Member, act.Text+": it is dead"))
+	case dead:
+		// It has had enough time to start.
+		return rule("the blocking member never started", remove(m.Member, act.Text+": it does not run"))
+	case m.Silence.Sign != "":
+		// It runs out of this host's reach.
+		return rule("the blocking member shows signs of life", refuse(m.Member, stillAlive(why, "it is not dead: "+m.Silence.Sign)))
 	}
-	if to, ok := successor(c); ok {
-		return Act{Do: DoMoveLeader, Member: to.Member, Text: "the leader is to be removed", Chosen: true}
+	// A missing response alone proves nothing.
+	return rule("the blocking member is not proven dead", proveDead(c, m, why, needs))
+}
+
+// provenDead reports whether m is dead or never ran, and how long it takes to prove that. An
+// entry that never started gets time to boot, unless this host can see that it has no data.
+func provenDead(c Case, m cluster.Seen) (dead bool, needs time.Duration) {
+	switch {
+	case m.Started():
+		return c.Snapshot.Dead(m), cluster.DeadAfter
+	case peerurl.SameSet(m.PeerURLs, c.PeerURLs) && (c.Data.Kind == cluster.DataEmpty || c.hasData() && c.Data.MemberID != m.ID):
+		return c.Snapshot.NotRunning(m, true), cluster.DeadAfter
 	}
-	return act
+	return c.Snapshot.NotRunning(m, false), cluster.UnseenAfter
+}
+
+// proveDead monitors a member that does not respond.
+func proveDead(c Case, m cluster.Seen, why error, needs time.Duration) Act {
+	if m.Silence.Unheard(c.Snapshot.At) {
+		// Only they show whether the leader receives data from the member.
+		return rule("the leader's metrics are unavailable", refuse(m.Member, reason.Advise(reason.Of(why, "it is not known to be dead: %s", m.Silence.Deaf),
+			"let this host read the leader's metrics, at its client URL (ClientConfig.ClientTLS), or let ClientConfig.Alive tell whether it lives")))
+	}
+	wait := &cluster.SilenceError{Why: why, Member: m.Member, For: m.Silence.Unbroken(c.Snapshot.At), Needs: needs}
+	if needs == cluster.UnseenAfter {
+		wait.For = c.Snapshot.At.Sub(m.Since)
+	}
+	if wait.For >= needs { // the entry is old enough, but was monitored too briefly
+		wait.For, wait.Needs = m.Silence.Newest.Sub(m.Silence.Still), cluster.DeadAfter
+	}
+	if m.Started() { // gaps between Steps matter only for a member that has run
+		wait.Apart = c.StepGap
+	}
+	// It may only be restarting.
+	return rule("the member must be monitored for longer", monitor(m.ID, m.Member, wait))
 }

@@ -16,7 +16,9 @@ import (
 
 // replacing is ours, to take the place of the member old of this cluster.
 func replacing(old cluster.ID, members ...cluster.Seen) decide.Case {
-	return decide.Case{Snapshot: snapshot(members...), Name: ourName, PeerURLs: []string{ourURL}, Old: old, Hindered: time.Minute, Policy: filled(decide.Policy{})}
+	return decide.Case{Snapshot: snapshot(members...),
+		Goal:    decide.Goal{Name: ourName, PeerURLs: []string{ourURL}, Old: old, Policy: filled(decide.Policy{})},
+		Journal: decide.Journal{Replacement: decide.Replacement{BlockedSince: now.Add(-time.Minute)}}}
 }
 
 const first = cluster.ID(1) // it leads
@@ -36,11 +38,11 @@ func TestReplacing(t *testing.T) {
 	itsData := func(c *decide.Case) {
 		c.Data = cluster.DataInfo{Kind: cluster.DataMember, ClusterID: clusterID, MemberID: c.Old}
 	}
-	moment := func(c *decide.Case) { c.Hindered = time.Second }
+	moment := func(c *decide.Case) { c.Replacement.BlockedSince = now.Add(-time.Second) }
 	rejoin := func(c *decide.Case) { c.Policy.Rejoin = true }
 	asked := func(c *decide.Case) { c.Absent = map[cluster.ID]decide.Absence{c.Old: shown(time.Second)} }
-	started := func(c *decide.Case) { c.Started = ourID }
-	read := func(c *decide.Case) { c.Started, c.Proof = ourID, proof() }
+	started := func(c *decide.Case) { c.Entry = launched(ourID) }
+	read := func(c *decide.Case) { c.Entry, c.Proof = launched(ourID), proof() }
 	served := func(c *decide.Case) { c.Served = true }
 	noQuorum := func(c *decide.Case) { c.Snapshot.NoQuorum, c.Snapshot.Leader = true, 0 }
 	const old3 = cluster.ID(3)
@@ -86,11 +88,11 @@ func TestReplacing(t *testing.T) {
 		"a learner":                       {old: 4, members: append(voters(3), seen(4, aLearner)), want: remove, order: decide.RemoveFirst},
 		"one that never ran":              {old: 4, members: append(voters(3), seen(4, neverRan)), want: does(decide.DoAddLearner), order: decide.AddFirst},
 
-		"the slot is taken":               {old: old3, members: append(voters(3), seen(7, aLearner)), change: []func(*decide.Case){func(c *decide.Case) { c.SlotLimit = 1 }}, want: waitsFor(reason.ErrSlotTaken), order: decide.AddFirst},
-		"the slot is taken, and one dead": {old: old3, members: append(live(3, 2), seen(7, aLearner)), change: []func(*decide.Case){func(c *decide.Case) { c.SlotLimit = 1 }}, want: waitsFor(reason.ErrSlotTaken)},
+		"the slot is taken":               {old: old3, members: append(voters(3), seen(7, aLearner)), change: []func(*decide.Case){func(c *decide.Case) { c.Slot.Learners = 1 }}, want: waitsFor(reason.ErrSlotTaken), order: decide.AddFirst},
+		"the slot is taken, and one dead": {old: old3, members: append(live(3, 2), seen(7, aLearner)), change: []func(*decide.Case){func(c *decide.Case) { c.Slot.Learners = 1 }}, want: waitsFor(reason.ErrSlotTaken)},
 		"our address is another's":        {old: old3, members: voters(3), change: []func(*decide.Case){func(c *decide.Case) { c.PeerURLs = []string{"http://10.0.0.2:2380"} }}, want: refuses(reason.ErrOtherName), order: decide.AddFirst},
 		"a web server is at our address": {old: old3, members: live(3, 2), change: []func(*decide.Case){func(c *decide.Case) {
-			c.Knocks = []decide.Knock{{URL: ourURL, Replies: []cluster.Reply{{Status: 200}}}}
+			c.URLChecks = []decide.URLCheck{{URL: ourURL, Replies: []cluster.Reply{{Status: 200}}}}
 		}}, want: refuses(reason.ErrURLInUse)},
 
 		"ours is a learner":                    {old: old3, members: append(voters(3), *ours(aLearner)), want: start, order: decide.AddFirst},
@@ -110,15 +112,15 @@ func TestReplacing(t *testing.T) {
 		"no quorum":                       {old: old3, members: live(3, 1), change: []func(*decide.Case){noQuorum}, want: waitsFor(reason.ErrNoQuorum)},
 		"no quorum, in place":             {old: old3, members: live(3, 1), change: []func(*decide.Case){noQuorum, inPlace, itsData}, want: waitsFor(reason.ErrNoQuorum)},
 		"no quorum without our voter":     {old: 2, members: []cluster.Seen{seen(1), *ours(neverRan), seen(2, silent)}, change: []func(*decide.Case){noQuorum}, want: start},
-		"nobody answers, the data is its": {old: old3, change: []func(*decide.Case){itsData, func(c *decide.Case) { c.Blind = reason.ErrUnreachable }}, want: waitsFor(reason.ErrUnreachable)},
-		"nobody answers":                  {old: old3, change: []func(*decide.Case){func(c *decide.Case) { c.Blind = reason.ErrUnreachable }}, want: waitsFor(reason.ErrUnreachable)},
+		"nobody answers, the data is its": {old: old3, change: []func(*decide.Case){itsData, func(c *decide.Case) { c.ReadErr = reason.ErrUnreachable }}, want: waitsFor(reason.ErrUnreachable)},
+		"nobody answers":                  {old: old3, change: []func(*decide.Case){func(c *decide.Case) { c.ReadErr = reason.ErrUnreachable }}, want: waitsFor(reason.ErrUnreachable)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := replacing(tc.old, tc.members...)
 			for _, change := range tc.change {
 				change(&c)
 			}
-			act := decide.Replacing(c, decide.Learning{})
+			act := decide.Replacing(c)
 			require.NoError(t, tc.want.differs(act))
 			assert.Equal(t, tc.order, act.Order)
 			assert.Equal(t, tc.order != "", act.Because != "", "it says why")
@@ -162,7 +164,7 @@ func TestNoReplacementIsWorseThanBefore(t *testing.T) {
 						if inPlace {
 							c.PeerURLs = members[old-1].PeerURLs
 						}
-						act := decide.Replacing(c, decide.Learning{})
+						act := decide.Replacing(c)
 						acts[act.Do]++
 						what := fmt.Sprintf("%s, %d voters, alive %b, old %d, in place %t: %s %s", v, n, lives, old, inPlace, act.Do, act.Text)
 						switch act.Do {

@@ -45,23 +45,23 @@ func TestWhoLeadsNext(t *testing.T) {
 		"nor does one that is silent, or a learner": {others: []cluster.Seen{seen(2, silent), seen(3, aLearner)}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := decide.Case{Snapshot: snapshot(append(tc.others, seen(1))...), Began: tc.began}
-			act := decide.Moving(c, 0, 1)
+			c := decide.Case{Snapshot: snapshot(append(tc.others, seen(1))...), ProcessStarts: tc.began}
+			act := movingLeader(c, 0, 1)
 			if tc.leads == 0 {
 				assert.Equal(t, decide.DoWait, act.Do)
 				return
 			}
 			assert.Equal(t, decide.DoMoveLeader, act.Do)
 			assert.Equal(t, tc.leads, act.Member.ID)
-			assert.Equal(t, tc.began == nil, decide.Chooses(c, act), "they are asked once")
+			assert.Equal(t, tc.began == nil, decide.NeedsProcessStarts(c, act), "they are asked once")
 			if c.Snapshot.Margin() < 1 {
 				return
 			}
-			act = decide.Removal(c, 1)
+			act = removing(c, 1)
 			assert.Equal(t, decide.DoMoveLeader, act.Do, "so it is where the leader is removed")
 			assert.Equal(t, tc.leads, act.Member.ID)
 		})
 	}
 	c := decide.Case{Snapshot: snapshot(voters(3)...)}
-	assert.False(t, decide.Chooses(c, decide.Moving(c, 2, 1)), "nobody is asked for one that the caller has named")
+	assert.False(t, decide.NeedsProcessStarts(c, movingLeader(c, 2, 1)), "nobody is asked for one that the caller has named")
 }

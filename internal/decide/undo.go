@@ -1,85 +1,149 @@
 package decide
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Own is what a call knows of the entry that it is to undo. It is its own by its ID;
-// whatever has its URLs is, only where its add was not answered, or a person asks.
-type Own struct {
-	ID     cluster.ID // 0: whatever learner has our URLs
-	Doubt  bool       // an add was sent that nobody has answered
-	On     string     // the connection that carried it
-	Voting bool       // that was the add of a voter
-	Harms  bool       // it keeps everybody from writing, so that it goes although it has run
-	Asked  bool       // it was asked to vote, and no answer tells what came of that
+// Cleanup is the state of an undo. It outlasts Journal.Entry, which ends with the removal.
+type Cleanup struct {
+	Cause     Cause
+	Member    cluster.ID       // the entry to undo; 0 for any entry with the goal's peer URLs
+	Add       AddRequest       // the add to settle, if it is pending
+	Promotion Promotion        // the entry's promotion when the undo began
+	Server    LaunchState      // the entry's server when the undo began
+	Removed   cluster.ID       // the member that the undo removes; 0 before that
+	Leftover  cluster.DataInfo // data that an interrupted Abort may have left
 }
 
-// Undoing decides what becomes of our entry. The role is the live list's, never
-// a remembered one. A voter stays: to take its vote away is a decision of its own.
-func Undoing(c Case, own Own, policy OnFailure) Act {
-	if act, open := vanished(c); open {
-		return act
+// Cause is the reason for an undo.
+type Cause int
+
+// The causes.
+const (
+	NoUndo        Cause = iota
+	JoinFailed          // Config.OnFailure decides
+	QuotaTooSmall       // the learner blocks all writes, so it is removed even if it has run
+	Aborted             // the caller requested it
+)
+
+// InUndo reports whether the operation is undoing a join.
+func (j Journal) InUndo() bool { return j.Cleanup.Cause != NoUndo }
+
+// CleanupAfter returns what may be undone after a join has failed with err: an entry that this
+// host added, or a pending add. The policy Undo also covers an older entry that this call started.
+func (j Journal) CleanupAfter(err error, policy OnFailure) (u Cleanup, needed bool) {
+	u = Cleanup{Cause: JoinFailed, Add: j.Add, Promotion: j.Entry.Promotion, Server: j.Entry.Server.State}
+	if errors.Is(err, reason.ErrQuota) {
+		u.Cause = QuotaTooSmall
 	}
-	ours, found := own.entry(c)
-	stays := func(why string) Act {
-		return Act{Do: DoDone, Member: ours.Member, Text: fmt.Sprintf("%s %s", ours.Member, why)}
+	if j.Entry.AddedHere() || j.Entry.Origin == Preexisting && j.Started() != 0 && policy == Undo {
+		u.Member, u.Add = j.Entry.ID, AddRequest{}
+	}
+	if u.Member == j.Saved.ID && j.Saved.Started {
+		u.Server = max(u.Server, MaybeLaunched)
+	}
+	return u, u.Member != 0 || u.Add.Outcome == Pending
+}
+
+// After returns the state of the undo after a read of the cluster.
+func (u Cleanup) After(c Case) Cleanup {
+	if u.Cause == Aborted && u.Member == 0 { // Config.State may know a learner at a former address, or a pending add
+		there, listed := c.Snapshot.ByURLs(c.PeerURLs)
+		if m, _ := c.Snapshot.ByID(c.Saved.ID); m.Learner && (!listed || there.ID == m.ID) {
+			u.Member = m.ID
+		}
+		if c.Saved.AddPending {
+			u.Add.Outcome = Pending
+		}
+	}
+	if u.Add.Outcome == Pending && c.Entry.AddedNow() {
+		u.Member, u.Add = c.Entry.ID, AddRequest{}
+	}
+	return u
+}
+
+// Undoing decides whether to remove the entry of a failed or aborted join. It takes the role from
+// the current member list. DoDone with a Member means that the entry is kept; with a Why, that
+// an add may still be applied.
+func Undoing(c Case) Act {
+	u := c.Cleanup
+	own, listed := c.Snapshot.ByID(u.Member)
+	if !listed {
+		own, listed = c.Snapshot.ByURLs(c.PeerURLs)
+	}
+	keep := func(why string) Act {
+		return Act{Do: DoDone, Member: own.Member, Text: fmt.Sprintf("%s %s", own.Member, why)}
 	}
 	switch {
-	case !found:
-		return unseen(c, own)
-	case own.ID != 0 && ours.ID != own.ID:
-		return stays("was not added by this call and stays")
-	case own.ID == 0 && ours.Learner && otherName(c, ours) != nil:
-		return Refused(ours.Member, otherName(c, ours))
-	case !ours.Learner && c.Snapshot.NoQuorum:
-		return stays("is listed as a voter and stays, and the cluster has no quorum: start its server; Remove cannot work before there is one")
-	case !ours.Learner:
-		return stays("is listed as a voter and stays; Join again, or remove it")
-	case own.Asked:
-		return stays("was asked to vote, which is undecided, and stays; Join again, or remove it")
-	case ours.Started() && policy != Undo && !own.Harms && cramped(c, ours) == nil:
-		return stays("has run and stays; Join again, or remove it")
+	case c.removeUnconfirmed():
+		// The server is stopped only after a confirmed remove.
+		return rule("the undo's remove is unconfirmed", proveAbsent(c, c.Remove.ID))
+	case !listed:
+		// It was removed, or never added.
+		return rule("there is no entry to undo", undoUnlisted(c))
+	case u.Member != 0 && own.ID != u.Member:
+		// It belongs to another join.
+		return rule("another entry has the peer URLs", keep("was not added by this call and stays"))
+	case u.Member == 0 && own.Learner && checkName(c, own) != nil:
+		// The caller may have passed the peer URL of another host.
+		return rule("the learner to undo has another name", refuse(own.Member, checkName(c, own)))
+	case u.Cause == Aborted && c.Policy.AlsoVoter && !own.Learner && peerurl.SameSet(own.PeerURLs, c.PeerURLs) && (own.Name == c.Name || !own.Started()):
+		// Config.AlsoVoter allows it, and the name fits.
+		return rule("Abort removes the voter", removeMember(c, own.ID))
+	case !own.Learner && c.Snapshot.NoQuorum:
+		// Only its start can restore the quorum.
+		return rule("the entry to undo is a voter without a quorum", keep("is listed as a voter and stays, and the cluster has no quorum: start its server; Remove cannot work before there is one"))
+	case !own.Learner:
+		// The caller must use Remove for that.
+		return rule("the entry to undo is a voter", keep("is listed as a voter and stays; Join again, or remove it"))
+	case u.Promotion.InFlight():
+		// It may be a voter by the time of the remove.
+		return rule("the promotion may still be applied", keep("was asked to vote, which is undecided, and stays; Join again, or remove it"))
+	case own.Started() && u.Cause == JoinFailed && c.Policy.OnFailure != Undo && checkQuota(c, own) == nil:
+		// The next join can use the data that it has received.
+		return rule("the learner has run", keep("has run and stays; Join again, or remove it"))
 	case c.Snapshot.NoQuorum:
-		return WaitFor(ours.Member, noQuorum(c, "nothing can be removed"))
+		// The member list cannot be changed.
+		return rule("the undo needs a quorum", WaitFor(own.Member, noQuorum(c, "nothing can be removed")))
+	case u.Cause == Aborted:
+		// The caller requested it.
+		return rule("Abort removes the learner", remove(own.Member, requested))
 	}
-	return Act{Do: DoRemove, Member: ours.Member, Text: "the join failed"}
+	// It would hold the learner slot.
+	return rule("the failed join's learner is removed", remove(own.Member, "the join failed"))
 }
 
-// entry is what is undone; where that is gone, who has its place.
-func (o Own) entry(c Case) (cluster.Seen, bool) {
-	if m, found := c.Snapshot.ByID(o.ID); found && o.ID != 0 {
-		return m, true
-	}
-	return c.Snapshot.ByURLs(c.PeerURLs)
-}
-
-// unseen decides where the list has no such entry. That it is not there is one thing;
-// that an add which was given up will not come to be is shown on its own connection
-// alone.
-func unseen(c Case, own Own) Act {
-	shown := c.Absent[own.ID]
-	switch {
+// undoUnlisted decides how an undo ends if the entry is missing from the member list.
+func undoUnlisted(c Case) Act {
+	u := c.Cleanup
+	switch absence, pending := c.Absent[u.Member], u.Add.Outcome == Pending; {
 	case c.Snapshot.NoQuorum:
-		return WaitFor(cluster.Member{}, noQuorum(c, "nothing can be removed"))
-	case !own.Doubt && shown.Proven():
-		return Act{Do: DoDone}
-	case own.Doubt && shown.ProvenOn(own.On):
-		return Act{Do: DoDone, Text: "the add was not done, and will not be: two barriers behind it show that"}
-	case own.Doubt && shown.Settled(own.On):
-		return Act{Do: DoDone, Why: Undecided(own, c.PeerURLs)}
+		// The member list may be out of date.
+		return rule("absence cannot be proven without a quorum", WaitFor(noMember, noQuorum(c, "nothing can be removed")))
+	case !pending && absence.Proven():
+		// This is the normal end of an undo.
+		return rule("the entry to undo is absent", done(noMember))
+	case pending && absence.ProvenOn(u.Add.Conn):
+		// Two barriers have followed it on its own connection.
+		return rule("the pending add is lost", Act{Do: DoDone, Text: "the add was not done, and will not be: two barriers behind it show that"})
+	case pending && absence.Settled(u.Add.Conn):
+		// Its connection is closed, so further barriers prove nothing.
+		return rule("the pending add stays undecided", Act{Do: DoDone, Why: Undecided(c.Goal)})
 	}
-	return prove(c, own.ID)
+	// One member list can be out of date.
+	return rule("the entry to undo is not proven absent", proveAbsent(c, u.Member))
 }
 
-// Undecided is what is told of an add that was given up and may still come to be.
-func Undecided(own Own, urls []string) error {
-	text := fmt.Sprintf("the add of %s was given up and may still be done", reason.Shown(strings.Join(urls, ",")))
-	if own.Voting {
+// Undecided returns the error for an add that etcd may still apply.
+func Undecided(g Goal) error {
+	text := fmt.Sprintf("the add of %s was given up and may still be done", reason.Shown(strings.Join(g.PeerURLs, ",")))
+	if g.AddsVoter() {
 		text += "; a voter that comes to be and never starts may stop the cluster"
 	}
 	return reason.Of(reason.ErrUndecided, "%s", text)

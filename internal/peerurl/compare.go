@@ -61,3 +61,12 @@ func keys(urls []string) map[string]bool {
 	}
 	return set
 }
+
+// Without returns the urls that do not occur in others, in any spelling.
+func Without(urls, others []string) []string {
+	drop := keys(others)
+	return slices.DeleteFunc(slices.Clone(urls), func(u string) bool { return drop[key(u)] })
+}
+
+// Overlap reports whether both lists have a URL in common.
+func Overlap(as, bs []string) bool { return len(Without(as, bs)) < len(as) }

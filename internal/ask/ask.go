@@ -1,0 +1,100 @@
+// Package ask makes the requests that an operation needs in addition to the regular read of
+// the cluster. None of them changes the membership, and each has its own time limit.
+package ask
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// Cluster makes the requests of one operation.
+type Cluster struct {
+	Client cluster.Client
+	Reach  cluster.Reach
+
+	divergence divergence
+}
+
+func (a *Cluster) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, a.Reach.EndpointTimeout)
+}
+
+// all calls f for all items concurrently and returns the results in order.
+func all[T, R any](items []T, f func(T) R) []R {
+	results := make([]R, len(items))
+	var wg sync.WaitGroup
+	for i, item := range items {
+		wg.Go(func() { results[i] = f(item) })
+	}
+	wg.Wait()
+	return results
+}
+
+// MayChange checks that the caller may change the membership. It writes to the raft log.
+func (a *Cluster) MayChange(ctx context.Context, s cluster.Snapshot) error {
+	ctx, cancel := a.limit(ctx)
+	defer cancel()
+	via, _ := s.Via()
+	return a.Client.MayChange(ctx, via)
+}
+
+// Barrier commits a raft entry without effect and returns the member list after it.
+func (a *Cluster) Barrier(ctx context.Context, s cluster.Snapshot, via cluster.Target, within time.Duration) (cluster.List, error) {
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	list, err := a.Client.Barrier(ctx, via)
+	if err == nil && list.ClusterID != s.ClusterID {
+		err = reason.Of(reason.ErrWrongCluster, "a server of cluster %s answered in the place of %s", list.ClusterID, via)
+	}
+	return list, err
+}
+
+// Metrics reads the metrics of a member, and fails if another server responds.
+func (a *Cluster) Metrics(ctx context.Context, t cluster.Target) (cluster.Metrics, error) {
+	ctx, cancel := a.limit(ctx)
+	defer cancel()
+	m, err := a.Client.Metrics(ctx, t)
+	if err == nil && m.ServerID != t.ID {
+		return cluster.Metrics{}, &cluster.WrongServerError{Want: t.ID, Got: m.ServerID, Cluster: t.ClusterID, GotOne: t.ClusterID, URL: t.MetricsURL}
+	}
+	return m, err
+}
+
+// ProcessStarts returns when the connected voters' processes started; zero if a request fails.
+func (a *Cluster) ProcessStarts(ctx context.Context, s cluster.Snapshot) map[cluster.ID]time.Time {
+	voters, starts := s.VotersInContact(), map[cluster.ID]time.Time{}
+	for i, began := range all(voters, func(m cluster.Seen) time.Time {
+		metrics, _ := a.Metrics(ctx, m.Target)
+		return metrics.Began
+	}) {
+		starts[voters[i].ID] = began
+	}
+	return starts
+}
+
+// WhyUnhealthy explains etcd's "unhealthy cluster". The leader must have been connected to the
+// voters for five seconds, and its metrics show the missing connections.
+func (a *Cluster) WhyUnhealthy(ctx context.Context, s cluster.Snapshot) string {
+	leader, _ := s.ByID(s.Leader)
+	metrics, err := a.Metrics(ctx, leader.Target)
+	if err != nil {
+		return "; etcd changed nothing; whom the leader misses is not known, for its metrics cannot be read"
+	}
+	var missing []string
+	for _, v := range s.Voters() {
+		if v.ID != s.Leader && !metrics.Peers[v.ID].Active {
+			missing = append(missing, v.Member.String())
+		}
+	}
+	state := "is connected to every other voter, and not yet for five seconds to each"
+	if len(missing) > 0 {
+		state = "is not connected to " + strings.Join(missing, ", nor to ")
+	}
+	return fmt.Sprintf("; etcd changed nothing: the leader %s %s", leader.ID, state)
+}

@@ -1,0 +1,148 @@
+package ask
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// List reads the linearizable member list.
+func (a *Cluster) List(ctx context.Context, s cluster.Snapshot) (cluster.List, error) {
+	ctx, cancel := a.limit(ctx)
+	defer cancel()
+	via, _ := s.Via()
+	return a.Client.List(ctx, via)
+}
+
+// Find returns the member with this ID.
+func Find(l cluster.List, id cluster.ID) (cluster.Member, bool) {
+	for _, m := range l.Members {
+		if m.ID == id {
+			return m, true
+		}
+	}
+	return cluster.Member{}, false
+}
+
+// Listed returns an error unless all reachable voters list the member. A new server reads the list
+// from one of them, and exits if it is missing there (etcd #14174).
+func (a *Cluster) Listed(ctx context.Context, s cluster.Snapshot, m cluster.Member) error {
+	bounded, cancel := a.limit(ctx)
+	defer cancel()
+	lists, err := a.localLists(bounded, s, m.ID)
+	if err != nil {
+		return reason.Of(reason.ErrNotListed, "not every one in contact can be asked: %v", err)
+	}
+	for _, id := range slices.Sorted(maps.Keys(lists)) {
+		if _, ok := Find(lists[id], m.ID); !ok {
+			return reason.Of(reason.ErrNotListed, "voter %s does not list us yet", id)
+		}
+	}
+	return a.listedByLearners(bounded, s, m.ID)
+}
+
+// listedByLearners checks the learners that a new server would contact before any voter. It tries
+// the peer URLs in sorted order, and a learner that lags knows only its own initial cluster.
+func (a *Cluster) listedByLearners(ctx context.Context, s cluster.Snapshot, id cluster.ID) error {
+	var voters []string
+	for _, v := range s.Witnesses() {
+		voters = append(voters, v.PeerURLs...)
+	}
+	for _, l := range s.Learners() {
+		for _, u := range l.PeerURLs {
+			if l.ID == id || len(voters) == 0 || u > slices.Min(voters) {
+				continue
+			}
+			answer, err := a.Client.Who(ctx, u, s.ClusterID, l.ID)
+			if err != nil {
+				continue // the new server will skip it too
+			}
+			list, err := a.Client.PeerMembers(ctx, l.Target)
+			if _, listed := Find(list, id); answer.Identity != cluster.TheMember || err == nil && !listed {
+				return reason.Of(reason.ErrNotListed, "%s does not list us yet, and our server would ask it first", l.Member)
+			}
+		}
+	}
+	return nil
+}
+
+// Serves returns an error unless the voter serves a linearizable member list and the other voters
+// list it as a voter. If only its peer port is reachable, its local list is checked instead: a
+// server that was founded again or reset lists only itself.
+func (a *Cluster) Serves(ctx context.Context, s cluster.Snapshot, voter cluster.Seen) error {
+	ctx, cancel := a.limit(ctx)
+	defer cancel()
+	var checked cluster.ID
+	if voter.Way != cluster.PeerPort {
+		linearizable := func(ctx context.Context, t cluster.Target) (cluster.List, error) { return a.Client.List(ctx, t) }
+		if _, err := listOf(ctx, linearizable, voter, s.ClusterID); err != nil {
+			return err
+		}
+		checked = voter.ID
+	}
+	lists, err := a.localLists(ctx, s, checked)
+	if own, read := lists[voter.ID]; read && len(own.Members) != len(s.Members) {
+		err = errors.Join(err, reason.Of(reason.ErrDiverged, "%s lists %d members of %d", voter.Member, len(own.Members), len(s.Members)))
+	}
+	for _, id := range slices.Sorted(maps.Keys(lists)) {
+		if m, ok := Find(lists[id], voter.ID); !ok || m.Learner {
+			err = errors.Join(err, reason.Of(reason.ErrNotListed, "voter %s does not list %s as a voter", id, voter.ID))
+		}
+	}
+	return err
+}
+
+// localLists reads the local member list of every reachable voter except one.
+func (a *Cluster) localLists(ctx context.Context, s cluster.Snapshot, but cluster.ID) (map[cluster.ID]cluster.List, error) {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	lists := map[cluster.ID]cluster.List{}
+	var errs []error
+	for _, v := range s.Witnesses() {
+		ask := a.Client.ListAt
+		switch {
+		case v.ID == but, v.Way == cluster.HostsWord: // known only through the Alive hook
+			continue
+		case v.Way == cluster.PeerPort:
+			ask = a.Client.PeerMembers
+		}
+		wg.Go(func() {
+			list, err := listOf(ctx, ask, v, s.ClusterID)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				errs = append(errs, fmt.Errorf("voter %s: %w", v.ID, err))
+				return
+			}
+			lists[v.ID] = list
+		})
+	}
+	wg.Wait()
+	return lists, errors.Join(errs...)
+}
+
+// listOf reads a member list from one voter, and fails if another server responds. A custom client
+// may leave List.By empty.
+func listOf(ctx context.Context, ask func(context.Context, cluster.Target) (cluster.List, error), v cluster.Seen, of cluster.ID) (cluster.List, error) {
+	list, err := ask(ctx, v.Target)
+	if err == nil && (list.ClusterID != of || list.By != v.ID && list.By != 0) {
+		err = &cluster.WrongServerError{Want: v.ID, Got: list.By, Cluster: of, GotOne: list.ClusterID}
+	}
+	return list, err
+}
+
+// StillLearner reports whether m is a learner and a new member list does not show it as a voter.
+func (a *Cluster) StillLearner(ctx context.Context, s cluster.Snapshot, m cluster.Member) (bool, error) {
+	if !m.Learner {
+		return false, nil
+	}
+	list, err := a.List(ctx, s)
+	now, listed := Find(list, m.ID)
+	return err == nil && (!listed || now.Learner), err
+}

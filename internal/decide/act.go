@@ -1,0 +1,88 @@
+package decide
+
+import (
+	"slices"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+// Do is the kind of an action.
+type Do string
+
+// The actions. Package member documents them.
+const (
+	DoRefuse     Do = "refuse"
+	DoProve      Do = "prove absence"
+	DoWait       Do = "wait"
+	DoAddLearner Do = "add learner"
+	DoAddVoter   Do = "add voter"
+	DoRemove     Do = "remove"
+	DoUpdate     Do = "update peer URLs"
+	DoArchive    Do = "archive"
+	DoStart      Do = "start"
+	DoPromote    Do = "promote"
+	DoMoveLeader Do = "move leader"
+	DoDone       Do = "done"
+)
+
+// Act is the next action of an operation.
+type Act struct {
+	Do     Do
+	Member cluster.Member // the member to change, wait for or blame; zero for an add
+	Why    error          // the reason for a refusal or a wait
+	Text   string         // explanation for a person
+	Rules  []string       // the rules that led to the action, outermost first
+
+	Absent   cluster.ID    // DoProve: the member that must be proven absent
+	Suspect  cluster.ID    // DoWait: the member to monitor for signs of life; 0 if none
+	After    time.Duration // DoWait: the shortest useful pause before the next Step
+	PeerURLs []string      // DoUpdate: temporary URLs; nil for the URLs of this host
+	Chosen   bool          // DoMoveLeader: the library chose the new leader
+
+	Order   Order  // the order of a replacement; empty once the old member is removed
+	Because string // the reason for Order
+}
+
+// Adds reports whether the action adds a member.
+func (a Act) Adds() bool { return a.Do == DoAddLearner || a.Do == DoAddVoter }
+
+// Writes reports whether the action changes the membership or the leader.
+func (a Act) Writes() bool {
+	return a.Adds() || a.Do == DoRemove || a.Do == DoUpdate || a.Do == DoPromote || a.Do == DoMoveLeader
+}
+
+// Is reports whether both actions do the same to the same member.
+func (a Act) Is(other Act) bool {
+	return a.Do == other.Do && a.Member.ID == other.Member.ID && slices.Equal(a.PeerURLs, other.PeerURLs)
+}
+
+// rule records that the rule with this name led to act. Names are unique.
+func rule(name string, act Act) Act {
+	act.Rules = append([]string{name}, act.Rules...)
+	return act
+}
+
+// noMember is the subject of an action that concerns no listed member.
+var noMember cluster.Member
+
+// refuse ends the operation with err.
+func refuse(m cluster.Member, err error) Act {
+	return Act{Do: DoRefuse, Member: m, Why: err, Text: err.Error()}
+}
+
+// WaitFor reads the cluster again later. If the wait times out, the operation ends with err.
+func WaitFor(m cluster.Member, err error) Act {
+	return Act{Do: DoWait, Member: m, Why: err, Text: err.Error()}
+}
+
+// monitor is a wait during which the suspect is monitored for signs of life.
+func monitor(suspect cluster.ID, m cluster.Member, err error) Act {
+	act := WaitFor(m, err)
+	act.Suspect = suspect
+	return act
+}
+
+func start(m cluster.Member, why string) Act  { return Act{Do: DoStart, Member: m, Text: why} }
+func remove(m cluster.Member, why string) Act { return Act{Do: DoRemove, Member: m, Text: why} }
+func done(m cluster.Member) Act               { return Act{Do: DoDone, Member: m} }

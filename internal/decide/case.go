@@ -1,0 +1,93 @@
+package decide
+
+import (
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+// Case is everything that a decision depends on.
+type Case struct {
+	Goal
+	Journal
+
+	// The facts of this pass.
+	Observation
+	ReadErr   error // why the cluster could not be read; nil if Snapshot is valid
+	Snapshot  cluster.Snapshot
+	Data      cluster.DataInfo // content of this host's data directory
+	DataIndex uint64           // raft index that Data has applied, if its member is unlisted; 0 if unknown
+
+	// Facts that are read only if they are needed; otherwise nil.
+	Survey        *Survey
+	URLChecks     []URLCheck               // see NeedsURLChecks
+	Responders    Responders               // see URLsToIdentify
+	ProcessStarts map[cluster.ID]time.Time // see NeedsProcessStarts
+}
+
+// Goal is what the caller wants.
+type Goal struct {
+	Name     string     // the member's name; empty if any name fits
+	PeerURLs []string   // the member's peer URLs, as the caller spells them
+	Only     cluster.ID // the member to promote or remove; 0 if PeerURLs identify the member
+	Old      cluster.ID // the member to replace; 0 if this is not a replacement
+	Leader   cluster.ID // the voter to make leader; 0 to choose one
+	Cluster  cluster.ID // the expected cluster; 0 if unknown
+	Strategy Strategy
+	Policy   Policy
+	Mode     Mode
+	StepGap  time.Duration // time since the last Step, if too long to prove a member dead; otherwise 0
+}
+
+// Mode is the way in which the caller drives an operation.
+type Mode int
+
+// The modes.
+const (
+	Blocking          Mode = iota // passes follow each other until the operation ends
+	Planning                      // one decision and no action
+	StepWithMemory                // one pass that continues earlier ones
+	StepWithoutMemory             // the first Step, or one after the Memory was lost
+)
+
+// Stepping reports whether the operation is a single Step.
+func (g Goal) Stepping() bool { return g.Mode == StepWithMemory || g.Mode == StepWithoutMemory }
+
+// Strategy is a join method: [Learning], [Voting] or [Tending].
+type Strategy interface{ isStrategy() }
+
+type (
+	// Learning adds a learner and promotes it after the promotion check.
+	Learning struct{}
+	// Voting adds a voter directly.
+	Voting struct{}
+	// Tending is Learning for a learner that another program added and may have abandoned.
+	Tending struct{}
+)
+
+func (Learning) isStrategy() {}
+func (Voting) isStrategy()   {}
+func (Tending) isStrategy()  {}
+
+// AddsVoter reports whether the member is added as a voter instead of a learner.
+func (g Goal) AddsVoter() bool { return g.Strategy == Voting{} }
+
+// Observation is what one pass has found out about the own member's server.
+type Observation struct {
+	Progress       cluster.Progress
+	InitialCluster string      // the initial cluster that a start would get now
+	RunsHere       bool        // the server responds at this host's URLs, but is listed with others
+	WrongServer    error       // the server that responds instead of the member; nil if there is none
+	Way            cluster.Way // whether the leader can dial the member
+	Disconnected   bool        // the leader's latest metrics show no connection to the member
+
+	// For a learner.
+	Proof        *Proof // nil if the learner responded to no read in this pass
+	TLSErr       error  // why its peer port rejects this host; nil if it does not
+	QuotaPending bool   // it has not reported its quota yet, but still may
+
+	// For a voter.
+	Served       bool          // it served a linearizable member list, and all voters list it
+	ServeErr     error         // why Served is false; nil if that was not checked
+	RoleMismatch time.Duration // how long its metrics have reported it as a learner; 0 if they do not
+}

@@ -1,0 +1,195 @@
+package decide
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// This file builds the longer error texts and hints of the rules.
+
+// noQuorum returns ErrNoQuorum with its consequence and the missing voters.
+func noQuorum(c Case, what string) error {
+	missing := MissingVoters(c)
+	err := withWrongServers(c, reason.Of(reason.ErrNoQuorum, "%s%s", what, missing))
+	if missing == "" {
+		return reason.Advise(err, "every voter answers, and none leads: look at the network between their peer ports, and at their logs and disks")
+	}
+	return err
+}
+
+// atRisk returns ErrQuorumAtRisk with the missing voters and a hint that fits the forecast.
+func atRisk(c Case, f cluster.Forecast) error {
+	missing := MissingVoters(c)
+	err := withWrongServers(c, reason.Of(reason.ErrQuorumAtRisk, "%s%s", f, missing))
+	switch {
+	case f.Unseen:
+		return reason.Advise(err, "the cluster works: let this host reach the voters that are named, each at its client or its peer port")
+	case missing != "":
+	case f.Change == cluster.ToAddVoter:
+		return reason.Advise(err, "join with LearnerJoiner, which gives the vote once the member runs; or set Config.AcceptNoMargin")
+	case f.Change == cluster.ToRemove:
+		return reason.Advise(err, "let another member join first")
+	}
+	return err
+}
+
+// MissingVoters describes the voters that do not contribute to the quorum; "" if there are none.
+func MissingVoters(c Case) string {
+	var missing []string
+	for _, m := range c.Snapshot.Voters() {
+		switch {
+		case c.Snapshot.InContact(m), c.Snapshot.NoQuorum && m.Liveness == cluster.Alive:
+		case m.Ghost:
+			missing = append(missing, m.Member.String()+" is a ghost")
+		case m.Liveness == cluster.Alive:
+			missing = append(missing, m.Member.String()+" answers, and is cut off from its peers")
+		case !m.Started() && len(m.ClientURLs) == 0:
+			missing = append(missing, m.Member.String()+" has not published itself")
+		case errors.As(m.Err, new(*cluster.Unready)):
+			missing = append(missing, m.Member.String()+" runs, and is in no contact with a leader: "+m.Err.Error())
+		case m.Err != nil:
+			missing = append(missing, m.Member.String()+" does not answer: "+m.Err.Error())
+		case len(m.ClientURLs) == 0:
+			missing = append(missing, m.Member.String()+" has no client URL")
+		default:
+			missing = append(missing, m.Member.String()+" does not answer at "+strings.Join(m.ClientURLs, ","))
+		}
+	}
+	if len(missing) == 0 {
+		return ""
+	}
+	return "; " + strings.Join(missing, "; ")
+}
+
+// withWrongServers adds the servers that respond instead of members, so that an operator checks
+// the right host. For voters, MissingVoters already has the text.
+func withWrongServers(c Case, err error) error {
+	for _, m := range c.Snapshot.Strangers() {
+		if m.Learner {
+			err = fmt.Errorf("%w; %w", err, m.Err)
+		} else {
+			err = reason.Within(m.Err, err)
+		}
+	}
+	return err
+}
+
+// waitingForPeers explains why the own server does not respond after a start on its data.
+func waitingForPeers(c Case) error {
+	var others []string
+	var held cluster.Member
+	for _, m := range c.Data.Members {
+		switch {
+		case m.ID == c.Data.MemberID:
+			held = m
+		case !m.Learner:
+			others = append(others, m.String())
+		}
+	}
+	err := fmt.Errorf("%w; our own server was started with its data", c.ReadErr)
+	if len(others) > 0 {
+		err = fmt.Errorf("%w, and needs a quorum with %s", err, strings.Join(others, "; "))
+	}
+	switch {
+	case held.ID != 0 && !held.Learner && len(others) == 0:
+		return reason.Advise(err, "it is the only voter and needs nobody: look at its log")
+	case held.ID != 0 && !peerurl.SameSet(held.PeerURLs, c.PeerURLs):
+		return reason.Advise(fmt.Errorf("%w, who know it at %s", err, strings.Join(held.PeerURLs, " and ")),
+			"start the servers of the others, too; where their addresses have changed as well, give so many hosts their old one that a quorum finds each other")
+	}
+	return reason.Advise(err, "it needs a quorum of the members: start the servers of the others, too")
+}
+
+func oneWay(m cluster.Seen) error {
+	return reason.Of(reason.ErrOneWay, "the leader cannot dial the peer port of %s, which speaks to it", m.Member)
+}
+
+func describeLiveness(m cluster.Seen) string {
+	switch m.Liveness {
+	case cluster.Alive:
+		return "it runs"
+	case cluster.Dead:
+		return "it does not run"
+	}
+	if m.Err == nil { // the first request is still pending
+		return "whether it runs is not known yet"
+	}
+	return "nobody answers there"
+}
+
+// withMissingURLs extends err if the goal has only some of a member's peer URLs.
+func withMissingURLs(c Case, entry cluster.ID, err error) error {
+	for _, m := range c.Snapshot.Members {
+		missing := peerurl.Without(m.PeerURLs, c.PeerURLs)
+		if m.ID != entry && len(missing) > 0 && len(missing) < len(m.PeerURLs) {
+			return reason.Advise(reason.Of(err, "to be %s, name %s as well", m.Member, strings.Join(missing, " and ")), "name all of its peer URLs")
+		}
+	}
+	return err
+}
+
+func addressTakenHint(other cluster.Member) string {
+	if other.Started() {
+		return "if the hosts have new addresses, call Join with Config.UpdateAddress; if this disk is a copy, give the host its own disk"
+	}
+	return "remove that one if it is a leftover, or give this host an address of its own"
+}
+
+// stillAlive explains why a member is kept although the policy allows its removal.
+func stillAlive(why error, evidence string) error {
+	hint := "it lives: remove it by Remove if that is meant"
+	switch {
+	case errors.Is(why, reason.ErrNameTaken):
+		hint = "it lives: choose another name, or remove it by Remove first"
+	case errors.Is(why, reason.ErrDataLost):
+		hint = "it lives, on data of its own: check what Config.DataDir looks at, and whether the peer URL is another host's"
+	case errors.Is(why, reason.ErrVoter):
+		hint = "it is starting, or its URL is another host's: wait until it has published its name, and Join again"
+	}
+	return reason.Advise(reason.Of(why, "%s", evidence), hint)
+}
+
+// safeOrderHint lists what would make a replacement safe.
+func safeOrderHint(c Case) string {
+	var lines []string
+	for _, m := range c.Snapshot.Voters() {
+		switch {
+		case c.Snapshot.InContact(m):
+			continue
+		case m.ID == c.Old && m.Silence.Sign != "":
+			lines = append(lines, "let this host reach "+m.Member.String())
+			continue
+		case m.ID == c.Old:
+			continue
+		}
+		line := "bring " + m.Member.String() + " back"
+		switch f := cluster.Foresee(c.Snapshot, cluster.ToRemove, m.Member); {
+		case f.Unseen:
+			line = "let this host reach " + m.Member.String()
+		case f.Safe() && f.Refused == "":
+			line += ", or remove it if it is dead for good"
+		}
+		lines = append(lines, line)
+	}
+	elsewhere := c
+	elsewhere.Name, elsewhere.PeerURLs, elsewhere.Data, elsewhere.Strategy = "", nil, cluster.DataInfo{}, Learning{}
+	old, _ := c.Snapshot.ByID(c.Old)
+	if inTheWay(c, old) != "" && blocked(elsewhere) == nil {
+		lines = append(lines, "give the new member a name, a peer URL and a data directory of its own, so that it is added before the old one goes")
+	}
+	return strings.Join(lines, "; ")
+}
+
+func slotError(c Case, learners ...cluster.Seen) *cluster.SlotError {
+	err := &cluster.SlotError{}
+	for _, m := range learners {
+		lag, known := c.Snapshot.Lag(m)
+		err.Holders = append(err.Holders, cluster.Holder{Member: m.Member.Shown(), Lag: lag, Lags: known, Seen: c.Snapshot.At.Sub(m.Since)})
+	}
+	return err
+}

@@ -1,0 +1,100 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// Intent is the next action of a join, saved in Config.State before it is taken.
+type Intent struct {
+	Do        Do           `json:"do"`
+	At        time.Time    `json:"at"` // when it was saved
+	Name      string       `json:"name"`
+	PeerURLs  []string     `json:"peerURLs"`
+	ClusterID cluster.ID   `json:"clusterID"`
+	MemberID  cluster.ID   `json:"memberID,omitempty"` // the own entry; 0 if its ID is unknown
+	Added     bool         `json:"added,omitempty"`    // this host added the entry
+	Started   bool         `json:"started,omitempty"`  // its server may have been started
+	Removing  cluster.ID   `json:"removing,omitempty"` // DoRemove: the member to remove
+	Before    []cluster.ID `json:"before,omitempty"`   // adds: the members before the add
+}
+
+// None reports whether the intent is empty.
+func (n Intent) None() bool { return n.Do == "" }
+
+// IntentFor returns what is saved before act.
+func IntentFor(c Case, act Act) Intent {
+	n := Intent{Do: act.Do, Name: c.Name, PeerURLs: c.PeerURLs, ClusterID: c.Snapshot.ClusterID}
+	if act.Adds() {
+		for _, m := range c.Snapshot.Members {
+			n.Before = append(n.Before, m.ID)
+		}
+		slices.Sort(n.Before)
+		return n
+	}
+	n.MemberID, n.Added = c.Entry.ID, c.Entry.AddedHere()
+	n.Started = c.Started() != 0 || act.Do == DoStart || c.Saved.Started
+	if act.Do == DoRemove {
+		n.Removing = act.Member.ID
+	}
+	return n
+}
+
+// Belief is the part of a saved Intent that the member list confirms.
+type Belief struct {
+	ID         cluster.ID // a listed entry that this host added; 0 if there is none
+	Started    bool       // its server may have been started
+	Promoting  bool       // its promotion may have been requested
+	AddPending bool       // an add without a response may still be applied
+	Warning    string     // empty if there is none
+}
+
+// Believe checks a saved intent against the member list.
+//
+// Only the ID that etcd returned for an add proves that this host added an entry. After a lost
+// response, an entry with the same URLs may come from another client. The join continues with
+// such an entry, but never undoes it.
+//
+// A host can change its address or its name. If both differ, the intent came with a copied disk.
+func Believe(n Intent, s cluster.Snapshot, name string, urls []string) (b Belief) {
+	switch {
+	case n.None(), s.NoQuorum:
+		return b
+	case n.ClusterID != s.ClusterID:
+		b.Warning = fmt.Sprintf("the state is of cluster %s, and the endpoints are of %s: it is not believed", n.ClusterID, s.ClusterID)
+		return b
+	case n.Name != name && !peerurl.SameSet(n.PeerURLs, urls):
+		b.Warning = fmt.Sprintf("the state is of %s at %s, and so of another host: it is not believed", reason.Shown(n.Name), reason.Shown(strings.Join(n.PeerURLs, ",")))
+		return b
+	case n.MemberID != 0:
+		return believeID(n, s)
+	case n.Do != DoAddLearner && n.Do != DoAddVoter || !peerurl.SameSet(n.PeerURLs, urls):
+		return b
+	}
+	switch entry, listed := s.ByURLs(urls); {
+	case listed && slices.Contains(n.Before, entry.ID):
+		b.Warning = fmt.Sprintf("%s was there before the add that the state tells of: it is not from that", entry.Member)
+	case listed:
+		b.Warning = fmt.Sprintf("%s came after an add of this host whose answer nobody has: it may be from that, or another's; it is taken over, and not undone", entry.Member)
+	case s.At.Sub(n.At) < cluster.UnseenAfter:
+		b.AddPending = true
+		b.Warning = "an add of this host was sent whose answer nobody has, and may still be done"
+	}
+	return b
+}
+
+func believeID(n Intent, s cluster.Snapshot) (b Belief) {
+	switch _, listed := s.ByID(n.MemberID); {
+	case !listed:
+		b.Warning = fmt.Sprintf("the state says that member %s is ours, and it is not in the list: it is not believed", n.MemberID)
+	case n.Added:
+		b.ID, b.Started, b.Promoting = n.MemberID, n.Started, n.Do == DoPromote
+	}
+	return b
+}

@@ -1,0 +1,250 @@
+package decide
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// Joining decides the next action of a join. It acts on the current member list, so a crash
+// at any point needs no rule of its own.
+func Joining(c Case) Act {
+	own, listed := c.Own()
+	data := c.dataOwner(own.ID)
+	switch other, conflictErr := conflict(c, own); {
+	case data == damagedData:
+		// etcd cannot start on it, and it may be the last copy of some writes.
+		return rule("the data directory is damaged", refuse(noMember, reason.Of(reason.ErrDataDamaged, "%s", c.Data.Reason)))
+	case c.ReadErr != nil:
+		// Only the data directory is known.
+		return rule("no endpoint responds", joinOffline(c))
+	case c.removeUnconfirmed():
+		// One member list can be out of date.
+		return rule("a remove during the join is unconfirmed", proveAbsent(c, c.Remove.ID))
+	case data == foreignData:
+		// Either the endpoints or the directory are wrong.
+		return rule("the data belongs to another cluster", refuse(noMember, reason.Of(reason.ErrForeignData,
+			"it holds member %s of cluster %s, the endpoints are of cluster %s", c.Data.MemberID, c.Data.ClusterID, c.Snapshot.ClusterID)))
+	case data == movedData:
+		// The host has a new address, or a copy of another host's disk.
+		return rule("the data belongs to a member with other peer URLs", joinMoved(c))
+	case conflictErr != nil:
+		// The caller may have passed the peer URL of another host.
+		return rule("the name or a peer URL conflicts with the member list", refuse(other, conflictErr))
+	case c.Snapshot.NoQuorum:
+		// The member list may be out of date, and cannot be changed.
+		return rule("the cluster has no quorum", joinWithoutQuorum(c, own))
+	case !listed && c.Entry.ID != 0 && c.Entry.ID != c.Old && c.Entry.Source != FromData:
+		// Adding it again would override the operator that removed it.
+		return rule("the entry has disappeared", joinDisappeared(c))
+	case !listed:
+		// This is the normal beginning of a join.
+		return rule("the member is not listed", joinUnlisted(c))
+	}
+	// An entry with the own peer URLs is continued, whichever call added it.
+	return rule("the member is listed", joinListed(c, own))
+}
+
+// joinListed decides for a member that has an entry.
+func joinListed(c Case, own cluster.Seen) Act {
+	data, started := c.dataOwner(own.ID), c.Started() == own.ID
+	switch {
+	case c.exited(own):
+		// Waiting for it is pointless.
+		return rule("the server has exited", joinExited(c, own))
+	case !own.Started() && c.namesake(own.ID).ID != 0:
+		// etcd merges two entries of one name in the initial cluster, and panics.
+		return rule("the name is taken before the start", freeName(c, c.namesake(own.ID)))
+	case data == removedData:
+		// etcd would start as the removed member.
+		return rule("the entry is newer than the data", joinWithOldData(c, own))
+	case data == noData && own.Started() && !started:
+		// Under its old ID it would panic with "tocommit is out of range" (etcd #21178).
+		return rule("the member has run, and its data is gone", joinWithLostLog(c, own))
+	case data == ownData && !own.Started() && !own.Learner && !started:
+		// It has run without publishing its name, so it may hold acknowledged writes.
+		return rule("an unnamed voter has data on this host", start(own.Member, "its data shows that it has run"))
+	case own.Learner && c.AddsVoter():
+		// VotingJoiner does not promote.
+		return rule("VotingJoiner finds a learner", refuse(own.Member, reason.Of(reason.ErrOtherWay, "%s is a learner: join with LearnerJoiner", own.Member)))
+	case !started && (own.Learner || !own.Started()):
+		// The Start hook is idempotent, so each call may repeat it.
+		return rule("this call has not started the server", joinUnstarted(c, own))
+	case c.startedWithOldList(own):
+		// The server exits with "member count is unequal" before it writes any data.
+		return rule("the member list changed after the start", start(own.Member, listChanged))
+	case own.Learner:
+		// It must catch up before it is promoted.
+		return rule("the member is a learner", joinAsLearner(c, own))
+	case !own.Started():
+		// A server publishes its name once it has joined.
+		return rule("the new voter has not published its name", awaitServer(c, own))
+	}
+	// The join ends when the voter serves clients.
+	return rule("the member is a voter", joinAsVoter(c, own))
+}
+
+// joinUnstarted decides for a learner or an unused voter entry before this call starts it.
+func joinUnstarted(c Case, own cluster.Seen) Act {
+	switch {
+	case c.AddsVoter():
+		// The entry counts against the quorum until its server runs.
+		return rule("VotingJoiner starts its voter", start(own.Member, "it is in the list and never ran"))
+	case own.Learner && c.Survey.peerTLSError() != nil:
+		// The promotion check could never succeed.
+		return rule("peer ports reject this host before the start", refuse(own.Member, c.Survey.peerTLSError()))
+	case own.Learner:
+		// A learner cannot harm the quorum.
+		return rule("the learner can be started", start(own.Member, "it is in the list as a learner"))
+	case !add(c).Adds():
+		// No member is removed for a join that cannot succeed.
+		return rule("an unused voter entry could not be added again", add(c))
+	case own.Liveness == cluster.Alive:
+		// Its server is starting and will publish its name.
+		return rule("an unnamed voter responds", refuse(own.Member, stillAlive(reason.Of(reason.ErrVoter, "%s", own.Member), "it answers")))
+	}
+	// It counts against the quorum, so it is removed and added again as a learner.
+	return rule("the entry is an unused voter", removeIfDead(c, own,
+		reason.Of(reason.ErrVoter, "%s, a leftover, is to be removed and added as a learner", own.Member)))
+}
+
+// joinAsLearner decides for a learner after its start.
+func joinAsLearner(c Case, own cluster.Seen) Act {
+	check := Gate
+	if c.Policy.ReturnAt == CaughtUp {
+		check = checkCaughtUp
+	}
+	switch err := check(c, own); {
+	case c.TLSErr != nil:
+		// The promotion check can never succeed.
+		return rule("the learner's peer port rejects this host", refuse(own.Member, classify.Because(c.TLSErr)))
+	case c.Strategy == Tending{} && c.Proof == nil && c.WrongServer == nil && abandoned(c, own):
+		// It would hold the learner slot permanently.
+		return rule("a Promoter finds an abandoned learner", evict(c, own, slotError(c, own)))
+	case checkQuota(c, own) != nil:
+		// It would raise the NOSPACE alarm, which blocks all writes.
+		return rule("the learner's quota is too small", refuse(own.Member, checkQuota(c, own)))
+	case c.Way == cluster.WayBroken && c.WrongServer == nil:
+		// It could receive no snapshot.
+		return rule("the leader cannot dial the learner", WaitFor(own.Member, oneWay(own)))
+	case c.WrongServer != nil || c.Proof == nil:
+		// It is booting, catching up or unreachable.
+		return rule("the learner has not responded to a read", awaitServer(c, own))
+	case err != nil:
+		// Gate lists what must hold before a promotion.
+		return rule("the promotion check fails", afterFailedCheck(own.Member, err))
+	case c.Policy.ReturnAt == CaughtUp:
+		// The caller wants a standby.
+		return rule("the learner has caught up and stays a learner", done(own.Member))
+	}
+	// This is the only rule that promotes.
+	return rule("the promotion check passes", Act{Do: DoPromote, Member: own.Member})
+}
+
+// awaitServer waits for a started server that does not respond.
+func awaitServer(c Case, own cluster.Seen) Act {
+	if c.WrongServer != nil {
+		// The member's URLs lead to the wrong place.
+		return rule("another server responds instead", afterFailedCheck(own.Member, c.WrongServer))
+	}
+	// The wait ends after StallTimeout without progress.
+	return rule("the server needs time", WaitFor(own.Member, &cluster.StallError{Progress: c.Progress}))
+}
+
+// afterFailedCheck decides whether a failed check of the own server can pass later.
+func afterFailedCheck(m cluster.Member, why error) Act {
+	switch {
+	case errors.Is(why, reason.ErrWrongCluster) && !errors.Is(why, reason.ErrQuorumAtRisk):
+		// The endpoints are right, but the server at the member's URLs is wrong.
+		return rule("the server belongs to another cluster", refuse(m, reason.Advise(why,
+			"stop the server of the other cluster that answers at the member's URLs, or let them lead to its own")))
+	case errors.Is(why, reason.ErrCorrupt):
+		// An operator must repair the cluster first.
+		return rule("a member is corrupt", refuse(m, why))
+	}
+	// Servers come back and learners catch up.
+	return rule("the check can pass later", WaitFor(m, why))
+}
+
+// applyTime is how long a server may take to apply its promotion after the list shows it.
+const applyTime = time.Second
+
+// joinAsVoter decides for a voter that has run.
+func joinAsVoter(c Case, own cluster.Seen) Act {
+	m, alive, started := own.Member, own.Liveness == cluster.Alive, c.Started() == own.ID
+	notLive := func(format string, args ...any) error {
+		return reason.Within(reason.ErrNotLive, fmt.Errorf(format, args...))
+	}
+	switch {
+	case c.RoleMismatch >= applyTime:
+		// An update of a learner's URLs made it a voter in the list, but not in raft (etcd #21694).
+		return rule("the voter's metrics keep reporting a learner", refuse(m, reason.Of(reason.ErrRoleDisagrees, "%s has no vote: its own etcd_server_is_learner is 1", m)))
+	case c.RoleMismatch > 0:
+		// They can lag behind the member list.
+		return rule("the voter's metrics report a learner", WaitFor(m, notLive("%s has not applied its promotion yet, by its own metrics", m)))
+	case c.Policy.ReturnAt == Promoted && started:
+		// The caller does not wait for the client port.
+		return rule("the caller wants only the promotion", done(m))
+	case alive && own.Status.Learner && own.Status.Behind(c.Snapshot.Index):
+		// This is normal for a few milliseconds.
+		return rule("the voter has not applied its promotion", WaitFor(m, notLive("%s has not applied its promotion yet: it has applied %d of %d", m, own.Status.Applied, c.Snapshot.Index)))
+	case alive && own.Status.Learner:
+		// It has applied the whole log, so its role differs from the list (etcd #21694).
+		return rule("the voter's status reports a learner", WaitFor(m, reason.Of(reason.ErrRoleDisagrees, "%s calls itself a learner", m)))
+	case alive && c.Served:
+		// This is the normal end of a join.
+		return rule("the voter serves", done(m))
+	case errors.Is(c.ServeErr, reason.ErrNotListed), errors.Is(c.ServeErr, reason.ErrDiverged):
+		// The promotion counts once all reachable voters have applied it.
+		return rule("the voters disagree about the new voter", WaitFor(m, c.ServeErr))
+	case own.Way == cluster.PeerPort:
+		// The client port opens later.
+		return rule("only the voter's peer port responds", WaitFor(m, notLive("%s answers on its peer port, and not at its client URLs yet", m)))
+	case alive && !c.Snapshot.InContact(own):
+		// It cannot contribute to the quorum.
+		return rule("the voter is cut off from the leader", WaitFor(m, reason.Advise(notLive("%s answers, and is in no contact with the leader", m),
+			"look at the network between its peer port and the others', both ways")))
+	case alive:
+		// A status response does not show that reads work.
+		return rule("the voter does not serve yet", WaitFor(m, notLive("%s answers, but no linearizable list through it yet", m)))
+	case !started:
+		// This is a normal reboot.
+		return rule("the voter is down", start(m, "it votes, and does not answer"))
+	}
+	// It may be replaying its log.
+	return rule("the started voter does not respond", awaitServer(c, own))
+}
+
+// Unproven reports whether a listed voter might be a learner in raft: this host has not made
+// it a voter, and it was never seen as leader. That state survives upgrades (etcd #21694).
+func Unproven(c Case, m cluster.Seen) bool {
+	madeVoter := c.Entry.Promotion.Succeeded() || c.AddsVoter() && c.Entry.AddedHere()
+	return m.Voting() && !madeVoter && !m.Led
+}
+
+// exited reports whether the current run of the own server has ended. Supervisors keep
+// reporting the previous run for a few seconds, so signs of life take precedence.
+func (c Case) exited(own cluster.Seen) bool {
+	exit := c.Entry.Server.Exit
+	return exit != nil && own.Liveness != cluster.Alive && c.Proof == nil && !(exit.TooEarly() && own.Started())
+}
+
+// The limits for repeated starts of one entry.
+const (
+	maxStarts      = 5             // because the member list has changed
+	MaxEarlyStarts = 2 * maxStarts // because the cluster was not ready
+)
+
+const listChanged = "the member list has changed since it was started"
+
+// startedWithOldList reports whether the member list changed before the started server could
+// compare it with its initial cluster.
+func (c Case) startedWithOldList(own cluster.Seen) bool {
+	server := c.Entry.Server
+	return c.Started() == own.ID && !own.Started() && c.Progress.Phase == cluster.NotStarted &&
+		server.InitialCluster != "" && server.InitialCluster != c.InitialCluster && server.Starts < maxStarts
+}

@@ -1,0 +1,170 @@
+package decide
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// joinUnlisted decides for a member that has no entry.
+func joinUnlisted(c Case) Act {
+	obsolete := reason.Of(reason.ErrRemoved, "it holds member %s, which is not in the list", c.Data.MemberID)
+	switch next, stray := checkAndAdd(c), strayLearner(c); {
+	case c.hasData() && (!c.Policy.Rejoin || NewerData(c) != nil):
+		// This refusal matters more to an operator than any other.
+		return rule("old data must be kept", archive(c, noMember, obsolete))
+	case impossible(next):
+		// Nothing is removed or archived for a join that cannot succeed.
+		return rule("the cluster cannot accept the member", next)
+	case c.namesake(0).ID != 0:
+		// etcd merges two entries of one name in the initial cluster, and panics.
+		return rule("the name is taken", freeName(c, c.namesake(0)))
+	case next.Do == DoRefuse:
+		// There is no dead namesake to remove that would improve the forecast.
+		return rule("the add would risk the quorum", next)
+	case stray.ID != 0:
+		// It never started and would hold the learner slot permanently.
+		return rule("this host left a learner at a former address", removeIfSafe(c, stray, fmt.Sprintf(
+			"an earlier join of this host has added it under %s, and it never ran", reason.Shown(cmp.Or(strings.Join(stray.PeerURLs, ","), "other peer URLs")))))
+	case c.hasData():
+		// A new member needs an empty directory.
+		return rule("old data blocks the add", archive(c, noMember, obsolete))
+	case c.Slot.Learners > 0 && len(c.Snapshot.Learners()) >= c.Slot.Learners:
+		// etcd has refused an add with this number of learners.
+		return rule("the learner slot is taken", awaitSlot(c))
+	case c.Add.Outcome == Pending && !c.Absent[AtOwnURLs].Settled(c.Add.Conn):
+		// etcd silently drops one of two simultaneous changes, but the add may also be late.
+		return rule("an earlier add got no response", proveAbsent(c, AtOwnURLs))
+	default:
+		// All checks have passed.
+		return rule("the member can be added", next)
+	}
+}
+
+// impossible reports whether the result of checkAndAdd rules the join out for now. A risk to
+// the quorum does not, because removing a dead member can end it.
+func impossible(next Act) bool {
+	return next.Do == DoWait || next.Do == DoRefuse && !errors.Is(next.Why, reason.ErrQuorumAtRisk)
+}
+
+// strayLearner returns a learner that this host added according to Config.State and that
+// certainly does not run; zero if there is none.
+func strayLearner(c Case) cluster.Member {
+	m, _ := c.Snapshot.ByID(c.Saved.ID)
+	idle := !c.Saved.Started || c.Data.Kind == cluster.DataEmpty
+	if m.Learner && !m.Started() && m.Liveness != cluster.Alive && idle && c.Policy.OnFailure != Keep {
+		return m.Member
+	}
+	return noMember
+}
+
+const (
+	listsAgreeWithin = 3 * time.Second  // voters normally apply a change within milliseconds
+	shutdownTime     = 30 * time.Second // how long a removed or stopped server may still respond
+)
+
+// checkAndAdd decides whether the cluster can accept a new member at the goal's peer URLs.
+func checkAndAdd(c Case) Act {
+	diverged := c.Survey != nil && c.Survey.Diverged != nil
+	inUse := urlsInUse(c) != nil && !(c.Policy.CanStop && onlyOwnServerResponds(c))
+	switch err := preflight(c); {
+	case errors.Is(err, version.ErrNoVersion):
+		// The compatibility check needs it, and a server may still respond.
+		return rule("the cluster's version is unknown", WaitFor(noMember, err))
+	case err != nil:
+		// It checks for corruption, missing permissions, a downgrade, version skew and hazards.
+		return rule("the preflight check fails", refuse(noMember, err))
+	case diverged && c.Survey.For < listsAgreeWithin:
+		// A voter may still be applying a change.
+		return rule("the voters' member lists differ", WaitFor(noMember, c.Survey.Diverged))
+	case diverged:
+		// The new server could read the wrong list.
+		return rule("the voters' member lists keep differing", refuse(noMember, c.Survey.Diverged))
+	case inUse && min(c.Snapshot.At.Sub(c.Remove.At), c.Snapshot.At.Sub(c.StoppedAt)) < shutdownTime:
+		// This call has just removed or stopped a server.
+		return rule("the server at a peer URL is shutting down", WaitFor(noMember, urlsInUse(c)))
+	case inUse:
+		// The members would dial it, and its responses can stop them.
+		return rule("another server listens on a peer URL", refuse(noMember, urlsInUse(c)))
+	}
+	return add(c)
+}
+
+// add decides how the join method adds the member.
+func add(c Case) Act {
+	if c.AddsVoter() {
+		if err := checkMargin(c, cluster.Foresee(c.Snapshot, cluster.ToAddVoter, noMember)); err != nil {
+			// A voter counts against the quorum before its server runs.
+			return rule("the quorum would depend on the new voter", refuse(noMember, err))
+		}
+		// The quorum survives if it never starts, or the caller accepts the risk.
+		return rule("a voter can be added", Act{Do: DoAddVoter})
+	}
+	switch _, err := version.Guard(c.Snapshot.Versions()); {
+	case errors.Is(err, version.ErrNoVersion):
+		// A server may still report its version.
+		return rule("learner support is unknown", WaitFor(noMember, err))
+	case err != nil:
+		// etcd 3.3 would silently add a voter.
+		return rule("a server does not support learners", refuse(noMember, err))
+	case c.Survey.peerTLSError() != nil:
+		// The promotion check could never succeed.
+		return rule("peer ports reject this host", refuse(noMember, c.Survey.peerTLSError()))
+	}
+	// A learner does not count against the quorum.
+	return rule("a learner can be added", Act{Do: DoAddLearner})
+}
+
+// freeName decides about another member that has the goal's name.
+func freeName(c Case, other cluster.Seen) Act {
+	taken := reason.Of(reason.ErrNameTaken, "%s", other.Member)
+	if c.Policy.SameName != ReplaceIfDead {
+		// Only Config.SameName allows its removal.
+		return rule("the namesake must be kept", refuse(other.Member, taken))
+	}
+	// Config.SameName is ReplaceIfDead.
+	return rule("the namesake may be replaced", removeIfDead(c, other, taken))
+}
+
+// awaitSlot decides while other learners hold the learner slot.
+func awaitSlot(c Case) Act {
+	holders := c.Snapshot.Learners()
+	taken := slotError(c, holders...)
+	if c.Policy.Slot == EvictStalled {
+		taken.EvictAfter = c.Policy.EvictAfter
+	}
+	switch i := slices.IndexFunc(holders, func(m cluster.Seen) bool { return abandoned(c, m) }); {
+	case c.Policy.Slot == SlotFail:
+		// Config.Slot is SlotFail.
+		return rule("the caller does not wait for the slot", refuse(holders[0].Member, taken))
+	case i >= 0:
+		// Config.Slot is EvictStalled, and the learner never started.
+		return rule("an abandoned learner holds the slot", evict(c, holders[i], taken))
+	}
+	// The slot is free once that learner is promoted.
+	return rule("another join holds the slot", WaitFor(holders[0].Member, taken))
+}
+
+// abandoned reports whether the eviction of a learner can begin. Proving that it is down
+// takes cluster.DeadAfter, so that begins before the learner is EvictAfter old.
+func abandoned(c Case, m cluster.Seen) bool {
+	return c.Policy.Slot == EvictStalled && !m.Started() && c.Snapshot.At.Sub(m.Since) >= c.Policy.EvictAfter-cluster.DeadAfter &&
+		removeIfDead(c, m, reason.ErrSlotTaken).Do != DoRefuse
+}
+
+// evict decides when an abandoned learner is removed.
+func evict(c Case, m cluster.Seen, taken error) Act {
+	act := removeIfDead(c, m, taken)
+	if act.Do == DoRemove && c.Snapshot.At.Sub(m.Since) < c.Policy.EvictAfter {
+		// Its host may still be booting.
+		return rule("the learner is younger than EvictAfter", WaitFor(m.Member, taken))
+	}
+	return act
+}

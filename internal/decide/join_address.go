@@ -1,0 +1,233 @@
+package decide
+
+import (
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// joinMoved decides if the data belongs to a member that is listed with other peer URLs.
+func joinMoved(c Case) Act {
+	moved, _ := c.Snapshot.ByID(c.Data.MemberID)
+	m, why := moved.Member, movedError(moved.Member)
+	other, taken := c.Snapshot.ByURLs(c.PeerURLs)
+	dropped := peerurl.Without(m.PeerURLs, c.PeerURLs)
+	update := Act{Do: DoUpdate, Member: m, Text: why.Error()}
+	switch _, conflictErr := conflict(c, moved); {
+	case taken && !exchanging(c):
+		// The disk may be in the wrong host.
+		return rule("the new address belongs to another entry", refuse(other.Member, reason.Advise(reason.Of(why, "and %s has ours", other.Member), addressTakenHint(other.Member))))
+	case len(dropped) > len(peerurl.Without(c.PeerURLs, m.PeerURLs)):
+		// The update would drop a URL, probably by mistake.
+		return rule("the caller omitted a peer URL", refuse(m, reason.Advise(reason.Of(why, "it has %s as well", strings.Join(dropped, " and ")), "name all of its peer URLs")))
+	case !c.Policy.UpdateAddress:
+		// The data may be a copy.
+		return rule("UpdateAddress is not set", refuse(m, why))
+	case !updatable(c, moved):
+		// Before 3.5.31 and 3.6.12, an update makes it a voter in the list, but not in raft (etcd #21694).
+		return rule("the moved learner cannot be updated", refuse(m, reason.Advise(
+			reason.Of(why, "it is a learner, and a server below 3.5.31 or 3.6.12, or of unknown version, would lose its role (etcd #21694)"),
+			"remove it, and join anew under the new address")))
+	case exchanging(c):
+		// etcd rejects a peer URL that another entry has.
+		return rule("this host has another member's former address", joinExchanged(c, moved))
+	case c.Snapshot.NoQuorum:
+		// An update needs a quorum.
+		return rule("the host has moved, and there is no quorum", joinMovedWithoutQuorum(c, moved))
+	case conflictErr != nil:
+		// etcd would reject the update, or the members could not reach the address.
+		return rule("the new address conflicts with the member list", refuse(m, conflictErr))
+	case urlsInUse(c) != nil && !onlyOwnServerResponds(c):
+		// The members would dial it, and its responses can stop them.
+		return rule("another server listens on the new address", refuse(m, urlsInUse(c)))
+	case c.RunsHere || respondsHere(c):
+		// It was started while the cluster was down.
+		return rule("the moved member already runs on this host", update)
+	}
+	// Two servers with one ID would corrupt its log, so the old address must be unused.
+	return rule("the address can be updated", unlessOriginalRuns(c, moved, update))
+}
+
+// unlessOriginalRuns returns next once the moved member has left its listed address.
+func unlessOriginalRuns(c Case, moved cluster.Seen, next Act) Act {
+	switch {
+	case moved.Liveness == cluster.Alive:
+		// This host has a copy of its disk.
+		return rule("the member responds at its old address", refuseCopy(moved.Member, respondsAtOldAddress))
+	case c.Responders.all(peerurl.Without(moved.PeerURLs, c.PeerURLs), cluster.AnotherMember, cluster.AnotherCluster):
+		// The member cannot be running there.
+		return rule("another etcd server has the old address", next)
+	case moved.Silence.Sign != "":
+		// It runs out of this host's reach.
+		return rule("the moved member shows signs of life", refuseCopy(moved.Member, moved.Silence.Sign))
+	case moved.Silence.Unheard(c.Snapshot.At) || !c.Snapshot.Dead(moved):
+		// A missing response alone proves nothing.
+		return rule("the moved member is not proven dead", proveDead(c, moved, movedError(moved.Member), cluster.DeadAfter))
+	}
+	// The leader has received nothing from it for 30 seconds.
+	return rule("the member is dead at its old address", next)
+}
+
+// joinMovedWithoutQuorum decides for a moved member if the cluster has no quorum.
+func joinMovedWithoutQuorum(c Case, moved cluster.Seen) Act {
+	switch {
+	case moved.Liveness == cluster.Alive && c.Started() != moved.ID && !respondsHere(c):
+		// This host has a copy of its disk.
+		return rule("the original runs without a quorum", refuseCopy(moved.Member, respondsAtOldAddress))
+	case c.canRestart(moved):
+		// It dials the other members itself.
+		return rule("the moved member may restore the quorum", startMoved(c, moved.Member, restoresQuorum))
+	case c.Entry.Server.failed():
+		// A quorum would not help it.
+		return rule("the moved server has failed", refuse(moved.Member, c.Entry.Server.Exit))
+	}
+	// Other members must start too.
+	return rule("the moved member waits for a quorum", WaitFor(moved.Member, reason.Advise(
+		noQuorum(c, "an address can be changed only with one; "+movedError(moved.Member).Error()),
+		"bring the voters that are named back, enough of them under their old addresses")))
+}
+
+// joinExchanged decides for a host that has the former address of another member.
+func joinExchanged(c Case, moved cluster.Seen) Act {
+	other, _ := urlHolder(c, moved.ID)
+	taken := reason.Of(movedError(moved.Member), "%s is listed with this host's peer URL", other.Member)
+	switch {
+	case slices.ContainsFunc(c.PeerURLs, func(u string) bool { return c.Responders[u] == cluster.AnotherMember }):
+		// The caller passed the peer URL of another host.
+		return rule("the other member still has the address", refuse(other.Member, reason.Advise(reason.Of(taken, "another member responds there"), "pass the peer URL of this host")))
+	case c.Snapshot.NoQuorum:
+		// The servers are started first, and the addresses corrected afterwards.
+		return rule("addresses are exchanged, and there is no quorum", joinMovedWithoutQuorum(c, moved))
+	case respondsHere(c):
+		// That proves that the other entry is out of date.
+		return rule("the member responds at the exchanged address", releaseURL(c, moved, other, taken))
+	case c.Entry.Server.failed():
+		// The same start would fail again.
+		return rule("the server failed at the exchanged address", refuse(moved.Member, c.Entry.Server.Exit))
+	case c.Started() == moved.ID:
+		// No entry is changed before it responds.
+		return rule("the server is booting at the exchanged address", WaitFor(moved.Member, reason.Advise(
+			reason.Of(taken, "etcd was started and does not respond there yet"), "read etcd's log on this host")))
+	}
+	// Its response will show which member has the address.
+	return rule("the server can start at the exchanged address", unlessOriginalRuns(c, moved,
+		startMoved(c, moved.Member, "its data is intact; its peer URL is updated once it responds")))
+}
+
+// releaseWithin is how long the host of another member gets to release a peer URL itself.
+const releaseWithin = 15 * time.Second
+
+// releaseURL decides how this host's peer URL is taken out of another member's entry.
+func releaseURL(c Case, moved, other cluster.Seen, taken error) Act {
+	free := c.PeerURLs
+	for _, m := range c.Snapshot.Members {
+		if m.ID != moved.ID {
+			free = peerurl.Without(free, m.PeerURLs)
+		}
+	}
+	switch began := other.Silence.Began; {
+	case !updatable(c, other):
+		// The update would break its role (etcd #21694).
+		return rule("a learner with the address cannot be updated", refuse(other.Member, reason.Advise(
+			reason.Of(taken, "the peer URL of a learner cannot be changed safely on etcd before 3.5.31 and 3.6.12"), "remove that learner, then call Join again")))
+	case !peerurl.SameSet(moved.PeerURLs, orPlaceholder(c, moved.ID, free)):
+		// The other host may be waiting for it.
+		return rule("the own former address is released first", park(c, moved, free))
+	case began.IsZero() || c.Snapshot.At.Sub(began) < releaseWithin:
+		// etcd has no conditional update, so two hosts should not update one entry at the same time.
+		return rule("the other host may release the address", monitor(other.ID, moved.Member,
+			reason.Advise(taken, fmt.Sprintf("call Join on the host of that member, or give this call more than %s", releaseWithin))))
+	}
+	// Its host has not updated the entry within 15 seconds.
+	return rule("the address is taken from the other entry", park(c, other, peerurl.Without(other.PeerURLs, c.PeerURLs)))
+}
+
+func movedError(m cluster.Member) error {
+	return reason.Of(reason.ErrAddress, "our data is that of %s", m)
+}
+
+const respondsAtOldAddress = "it answers where it is listed"
+
+// refuseCopy refuses to use the data of a member that runs on another host.
+func refuseCopy(m cluster.Member, evidence string) Act {
+	return refuse(m, reason.Advise(reason.Of(movedError(m), "%s", evidence), "stop that server first; if what is here is a copy of its disk, move it aside"))
+}
+
+// startMoved starts the member with this host's peer URLs instead of the listed ones.
+func startMoved(c Case, m cluster.Member, why string) Act {
+	m.PeerURLs = c.PeerURLs
+	return start(m, why)
+}
+
+// updatable reports whether m keeps its role in an update (etcd #21694). Every server applies
+// the update, so one of unknown version counts as affected.
+func updatable(c Case, m cluster.Seen) bool {
+	affected := func(other cluster.Seen) bool {
+		v, err := version.Parse(other.Status.Version)
+		return other.ID != m.ID && other.Started() && !other.Ghost && (err != nil || !v.Can(version.SafeMemberUpdateOfLearner))
+	}
+	return !m.Learner || len(c.Snapshot.ServerVersions()) > 0 && !slices.ContainsFunc(c.Snapshot.Members, affected)
+}
+
+// respondsHere reports whether the member in the data directory responds at all of this host's URLs.
+func respondsHere(c Case) bool { return c.Responders.all(c.PeerURLs, cluster.TheMember) }
+
+// MayRunHere reports whether a pass must fill in Observation.RunsHere. Until its entry is updated,
+// a moved member may have no leader and respond only on its peer port.
+func MayRunHere(c Case) bool {
+	moved, ok := movedMember(c)
+	return ok && !c.Snapshot.NoQuorum && (moved.Liveness == cluster.Alive || c.Started() == moved.ID)
+}
+
+// Responders holds, by peer URL, whether the server there is the member in the data directory.
+// A URL without a response is missing.
+type Responders map[string]cluster.Identity
+
+func (r Responders) all(urls []string, among ...cluster.Identity) bool {
+	return len(urls) > 0 && !slices.ContainsFunc(urls, func(u string) bool { return !slices.Contains(among, r[u]) })
+}
+
+// URLsToIdentify returns the URLs that Case.Responders must cover.
+func URLsToIdentify(c Case) []string {
+	moved, ok := movedMember(c)
+	_, taken := urlHolder(c, moved.ID)
+	switch {
+	case ok && moved.Silence.Sign != "":
+		return slices.Concat(c.PeerURLs, peerurl.Without(moved.PeerURLs, c.PeerURLs))
+	case ok && taken:
+		return c.PeerURLs
+	}
+	return nil
+}
+
+// park lists m with the URLs in keep only. A member with an unreachable URL still takes part in
+// raft through the connections that it opens itself.
+func park(c Case, m cluster.Seen, keep []string) Act {
+	urls := orPlaceholder(c, m.ID, keep)
+	return Act{Do: DoUpdate, Member: m.Member, PeerURLs: urls,
+		Text: fmt.Sprintf("releasing its former peer URL; it is listed with %s until its host sets the new one", reason.Shown(urls[0]))}
+}
+
+// orPlaceholder returns urls or, because an entry needs a URL, an unused one on this host. It has
+// one of the unassigned ports 4, 6, 8 and so on. A host name that does not resolve would block the
+// start of new members.
+func orPlaceholder(c Case, id cluster.ID, urls []string) []string {
+	u, err := url.Parse(c.PeerURLs[0])
+	if len(urls) > 0 || err != nil {
+		return urls
+	}
+	for port := 4; len(urls) == 0; port += 2 {
+		u.Host = net.JoinHostPort(u.Hostname(), strconv.Itoa(port))
+		urls = peerurl.Without([]string{u.String()}, otherPeerURLs(c.Snapshot, id))
+	}
+	return urls
+}

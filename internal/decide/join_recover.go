@@ -1,0 +1,216 @@
+package decide
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// joinOffline decides if no endpoint responds.
+func joinOffline(c Case) Act {
+	server := c.Entry.Server
+	unstarted := c.hasData() && c.Started() != c.Data.MemberID
+	switch saved := memberInData(c); {
+	case c.hasData() && c.Cluster != 0 && c.Data.ClusterID != c.Cluster:
+		// The caller or an earlier pass has named the cluster.
+		return rule("the data is not of the expected cluster", refuse(noMember, reason.Of(reason.ErrForeignData,
+			"it holds member %s of cluster %s, and %s is meant", c.Data.MemberID, c.Data.ClusterID, c.Cluster)))
+	case unstarted && saved.ID != 0 && !peerurl.SameSet(saved.PeerURLs, c.PeerURLs) && !c.Policy.UpdateAddress:
+		// It may be a copy of a running member. The data's member list can be out of date, so this is only a wait.
+		return rule("the data names other peer URLs", WaitFor(saved, reason.Advise(fmt.Errorf("%w; %w", c.ReadErr, movedError(saved)),
+			"start the others first; or, if this host has moved and nobody runs on its old disk, set Config.UpdateAddress")))
+	case unstarted:
+		// After a power failure all hosts are in this state, and one must start first.
+		return rule("intact data can be started first", start(cluster.Member{ID: c.Data.MemberID, Name: c.Name, PeerURLs: c.PeerURLs}, "its data is intact, and nobody answers"))
+	case server.failed():
+		// A quorum would not help it.
+		return rule("the server failed while offline", refuse(noMember, server.Exit))
+	case server.Exit != nil:
+		// Its member was probably removed, which only a leader can confirm.
+		return rule("the server stopped while offline", WaitFor(noMember, reason.Advise(
+			fmt.Errorf("%w; our own server was started with its data, and has ended: %w", c.ReadErr, server.Exit), server.Exit.Advice())))
+	case c.Started() != 0:
+		// etcd serves clients only once it has a quorum.
+		return rule("the server waits for the other members", WaitFor(noMember, waitingForPeers(c)))
+	}
+	// The cluster may start later than this host.
+	return rule("there is no data to start", WaitFor(noMember, c.ReadErr))
+}
+
+// memberInData returns the data directory's own member as that data lists it; zero if unknown.
+func memberInData(c Case) cluster.Member {
+	for _, m := range c.Data.Members {
+		if m.ID == c.Data.MemberID {
+			return m
+		}
+	}
+	return noMember
+}
+
+// joinWithoutQuorum decides if the cluster has no quorum. Only a start can help then.
+func joinWithoutQuorum(c Case, own cluster.Seen) Act {
+	unused := own.ID != 0 && !own.Started()
+	switch server := c.Entry.Server; {
+	case own.ID != 0 && c.canRestart(own):
+		// A member may restart at any time.
+		return rule("intact data may restore the quorum", start(own.Member, restoresQuorum))
+	case unused && !own.Learner && server.tooEarly():
+		// The quorum may depend on it.
+		return rule("a new voter was started too early", startAgain(c, own))
+	case server.failed():
+		// A quorum would not help it.
+		return rule("the server failed without a quorum", refuse(own.Member, server.Exit))
+	case !unused || c.Started() == own.ID || c.dataOwner(own.ID) == removedData:
+		// Every other action needs a current member list.
+		return rule("this host cannot restore the quorum", WaitFor(own.Member,
+			noQuorum(c, fmt.Sprintf("%d of %d voters answer and know no leader", len(c.Snapshot.LiveVoters()), len(c.Snapshot.Voters())))))
+	case c.namesake(own.ID).ID != 0:
+		// The server would panic, and the other member cannot be removed now.
+		return rule("the name is taken without a quorum", WaitFor(own.Member, reason.Of(reason.ErrNameTaken, "%s", c.namesake(own.ID).Member)))
+	}
+	// A VotingJoiner that dies between add and start leaves a cluster of one in this state.
+	return rule("an unused entry may restore the quorum", start(own.Member, "it never ran, and the cluster has no quorum without it"))
+}
+
+const restoresQuorum = "its data is intact, and the cluster has no quorum without it"
+
+// canRestart reports whether m is down and has intact data that this call has yet to start.
+func (c Case) canRestart(m cluster.Seen) bool {
+	return c.HasDataOf(m.ID) && m.Liveness != cluster.Alive && c.Started() != m.ID
+}
+
+// joinDisappeared decides if the journal has an entry that the member list lacks.
+func joinDisappeared(c Case) Act {
+	gone := cluster.Member{ID: c.Entry.ID}
+	switch m, listed := c.Snapshot.ByID(gone.ID); {
+	case listed:
+		// The caller must decide which URLs are right.
+		return rule("another client changed the peer URLs", refuse(m.Member, reason.Advise(reason.Of(reason.ErrAddress, "it is %s", m.Member),
+			"somebody has changed them meanwhile: Join again under the URLs that are right")))
+	case !c.Absent[gone.ID].Proven():
+		// One member list can be out of date.
+		return rule("the entry is not proven absent", proveAbsent(c, gone.ID))
+	case c.Entry.Source == FromCaller:
+		// The caller passed a wrong ID.
+		return rule("the ID was never listed", refuse(gone, reason.Of(reason.ErrNoMember, "%s", gone.ID)))
+	case c.Entry.Source == FromResponse:
+		// etcd accepted the add, but no member list showed it.
+		return rule("the added entry was never listed", refuse(gone, reason.Of(reason.ErrNotShown, "the add of member %s", gone.ID)))
+	}
+	// The next call may join again.
+	return rule("another client removed the entry", refuse(gone, reason.Of(reason.ErrGone, "member %s is not in the list any more", gone.ID)))
+}
+
+// joinExited decides after the own server has exited.
+func joinExited(c Case, own cluster.Seen) Act {
+	switch {
+	case c.panicsOnLostLog(own) && !c.Rejoined:
+		// Its log lacks entries that it has acknowledged. One call rejoins only once.
+		return rule("the server panics because its log is lost", joinWithLostLog(c, own))
+	case c.startedWithOldList(own):
+		// That explains the exit, even if the supervisor reports no output.
+		return rule("the server exited after the member list changed", start(own.Member, listChanged))
+	case c.Entry.Server.tooEarly():
+		// The cluster was not ready for it.
+		return rule("the server was started too early", startAgain(c, own))
+	}
+	// The same start would fail again.
+	return rule("the exit is final", refuse(own.Member, c.Entry.Server.Exit))
+}
+
+// startAgain repeats a start that came too early.
+func startAgain(c Case, own cluster.Seen) Act {
+	if c.Progress.Elapsed < time.Second<<max(0, c.Entry.Server.Starts-maxStarts) {
+		// The exit may belong to the previous run, so the pause of 1 s doubles from the sixth start on.
+		return rule("the last start is too recent", WaitFor(own.Member, c.Entry.Server.Exit))
+	}
+	// The cluster may be ready now.
+	return rule("the start can be repeated", start(own.Member, "it was started too early"))
+}
+
+// tooEarly reports whether the server exited because the cluster was not ready, and may be retried.
+func (l Launch) tooEarly() bool {
+	return l.Exit != nil && l.Exit.TooEarly() && l.State == Launched && l.Starts < MaxEarlyStarts
+}
+
+// failed reports whether the server exited with an error of its own.
+func (l Launch) failed() bool {
+	return l.Exit != nil && l.Exit.Code != 0 && !l.Exit.Removed() && !l.tooEarly()
+}
+
+// panicsOnLostLog reports whether this call started m, and it exited with "tocommit is out of range".
+func (c Case) panicsOnLostLog(m cluster.Seen) bool {
+	return c.Started() == m.ID && c.Entry.Server.Exit != nil && c.Entry.Server.Exit.LostLog()
+}
+
+// joinWithLostLog decides for a listed member that has lost its log.
+func joinWithLostLog(c Case, own cluster.Seen) Act {
+	sign := "its data directory is empty"
+	if c.panicsOnLostLog(own) {
+		sign = "its server panics without the log that the others remember"
+	}
+	lost := reason.Of(reason.ErrDataLost, "%s has run before, and %s", own.Member, sign)
+	switch next := checkAndAdd(c); {
+	case !c.Policy.Rejoin:
+		// The disk may only be unmounted.
+		return rule("the log is lost, and Rejoin is not set", refuse(own.Member, lost))
+	case impossible(next):
+		// No member is removed for a join that cannot succeed.
+		return rule("the lost member could not be added again", next)
+	case !own.Learner && own.Liveness == cluster.Alive:
+		// Config.DataDir or the peer URL is wrong.
+		return rule("the voter runs on other data", refuse(own.Member, reason.Advise(
+			reason.Of(reason.ErrVoter, "%s answers: the data directory looked at is not its own", own.Member),
+			"check what Config.DataDir looks at, and whether the peer URL is another host's")))
+	}
+	// It can only come back with a new ID.
+	return rule("the lost member must rejoin", removeIfDead(c, own, lost))
+}
+
+// joinWithOldData decides for a listed member if this host has the data of a removed one.
+func joinWithOldData(c Case, own cluster.Seen) Act {
+	var entry fmt.Stringer = own.ID
+	if own.Started() {
+		entry = own.Member
+	}
+	why := reason.Of(reason.ErrRemoved, "it holds member %s, the entry is %s", c.Data.MemberID, entry)
+	if own.Started() && own.Liveness == cluster.Alive && c.Absent[c.Data.MemberID].Proven() {
+		// Config.DataDir or the peer URL is wrong.
+		return rule("the member runs on other data", refuse(own.Member, reason.Of(why, "which answers: the data directory looked at is not its own")))
+	}
+	// The new entry needs an empty directory.
+	return rule("old data blocks the start", archive(c, own.Member, why))
+}
+
+// archive decides whether the data of an unlisted member is archived.
+func archive(c Case, m cluster.Member, why error) Act {
+	switch {
+	case NewerData(c) != nil:
+		// It may hold the last copy of acknowledged writes. Barriers advance the cluster's index, so this comes first.
+		return rule("the data is newer than the cluster's", refuse(m, NewerData(c)))
+	case !c.Absent[c.Data.MemberID].Proven():
+		// One member list can be out of date.
+		return rule("the data's member is not proven absent", proveAbsent(c, c.Data.MemberID))
+	case !c.Policy.Rejoin:
+		// An operator may have removed the member on purpose.
+		return rule("the data is obsolete, and Rejoin is not set", refuse(m, why))
+	}
+	// A removed ID never becomes valid again.
+	return rule("the data can be archived", Act{Do: DoArchive, Member: m, Text: why.Error()})
+}
+
+// NewerData returns an error if the data of an unlisted member has applied more entries than the
+// cluster has committed. A removed member cannot be ahead, so the cluster was founded again,
+// restored or reset, and the directory may hold the last copy of acknowledged writes.
+func NewerData(c Case) error {
+	if c.Policy.ArchiveNewerData || c.Snapshot.Index == 0 || c.DataIndex <= c.Snapshot.Index {
+		return nil
+	}
+	return reason.Advise(reason.Of(reason.ErrForeignData,
+		"the data of member %s is newer than the cluster's (raft index %d, cluster %d), so cluster %s was founded again, restored or reset and may lack acknowledged writes",
+		c.Data.MemberID, c.DataIndex, c.Snapshot.Index, c.Snapshot.ClusterID),
+		"recover the cluster from this data, or set Config.ArchiveNewerData to give up these writes")
+}

@@ -1,0 +1,75 @@
+package decide
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// sameIndex is the largest difference between two raft indexes that counts as equal. The
+// voters respond at different times while clients write.
+const sameIndex = 1000
+
+// MovingLeader decides the next action to make c.Leader, or the best other voter, the leader.
+func MovingLeader(c Case) Act {
+	s := c.Snapshot
+	target, listed := s.ByID(c.Leader)
+	leader, _ := s.ByID(s.Leader)
+	switch lag, lagKnown := s.Lag(target); {
+	case s.NoQuorum || s.Leader == 0:
+		// Only a leader can hand over.
+		return rule("there is no leader", WaitFor(noMember, noQuorum(c, "nobody leads")))
+	case c.Leader == 0 && s.Leader != c.FirstLeader:
+		// The caller accepts any other voter.
+		return rule("the leader has changed", done(leader.Member))
+	case c.Leader == 0 && successor(c).ID == 0:
+		// A voter may reconnect.
+		return rule("no voter can take over", WaitFor(noMember, reason.Of(reason.ErrNotLive, "no other voter is in contact with the leader")))
+	case c.Leader == 0:
+		// The caller named none.
+		return rule("the best voter takes over", Act{Do: DoMoveLeader, Member: successor(c).Member, Text: "it has applied most, and of those it votes longest", Chosen: true})
+	case !listed:
+		// The caller passed a wrong ID.
+		return rule("the new leader is not listed", refuse(cluster.Member{ID: c.Leader}, reason.Of(reason.ErrNoMember, "%s", c.Leader)))
+	case target.Learner:
+		// Only voters can lead.
+		return rule("the new leader is a learner", refuse(target.Member, reason.Input("to", c.Leader.String(), "is a learner: it cannot lead")))
+	case s.Leader == c.Leader:
+		// This is the normal end.
+		return rule("the named voter leads", done(target.Member))
+	case !s.InContact(target):
+		// The transfer would time out.
+		return rule("the new leader is cut off", WaitFor(target.Member, reason.Of(reason.ErrNotLive, "%s is not in contact with the leader: it would lead nobody", target.Member)))
+	case lagKnown && lag > sameIndex:
+		// Raft accepts no writes during a transfer, which lasts until the voter has the whole log.
+		return rule("the new leader lags", WaitFor(target.Member, reason.Of(reason.ErrNotLive,
+			"%s is %d entries behind the leader: nobody could write until it has them", target.Member, lag)))
+	}
+	// It is connected and up to date.
+	return rule("the named voter takes over", Act{Do: DoMoveLeader, Member: target.Member, Text: requested})
+}
+
+// NeedsProcessStarts reports whether act must be decided again with Case.ProcessStarts.
+func NeedsProcessStarts(c Case, act Act) bool {
+	return act.Do == DoMoveLeader && act.Chosen && c.ProcessStarts == nil
+}
+
+// successor returns the best next leader; zero if there is none. Of the connected voters that
+// are up to date, it is the oldest. etcd does not report when a member was promoted, so a voter
+// counts as young if its promotion was observed or its process started recently.
+func successor(c Case) (best cluster.Seen) {
+	able := slices.DeleteFunc(c.Snapshot.VotersInContact(), func(m cluster.Seen) bool { return m.ID == c.Snapshot.Leader })
+	var newest uint64
+	for _, m := range able {
+		newest = max(newest, m.Status.Applied)
+	}
+	for _, m := range able {
+		order := cmp.Or(m.Voted.Compare(best.Voted), c.ProcessStarts[m.ID].Compare(c.ProcessStarts[best.ID]), cmp.Compare(best.Status.Applied, m.Status.Applied))
+		if m.Status.Applied+sameIndex >= newest && (best.ID == 0 || order < 0) {
+			best = m
+		}
+	}
+	return best
+}

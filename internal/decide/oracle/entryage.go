@@ -1,0 +1,36 @@
+package oracle
+
+import (
+	"crypto/sha1"
+	"encoding/binary"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+// EntryAge returns how long ago m was added. etcd derives the ID of an added member from its
+// peer URLs and the current second, so trying each second of the last day finds the time.
+// It returns 0 for older members, founders and members whose URLs were changed.
+//
+// The result includes the difference between two hosts' clocks. It may pace retries, but it
+// must never justify a removal.
+func EntryAge(m cluster.Member, now time.Time) time.Duration {
+	input := []byte(strings.Join(slices.Sorted(slices.Values(m.PeerURLs)), ""))
+	urls := len(input)
+	for age := time.Duration(0); age <= 24*time.Hour; age += time.Second {
+		input = strconv.AppendInt(input[:urls], now.Add(-age).Unix(), 10)
+		if sum := sha1.Sum(input); cluster.ID(binary.BigEndian.Uint64(sum[:])) == m.ID {
+			return age
+		}
+	}
+	return 0
+}
+
+// StartPause returns how long a server gets to come up before a step without memory starts
+// it again. The pause equals the entry's age, so it doubles with each start, up to stall.
+func StartPause(age, stall time.Duration) time.Duration {
+	return max(30*time.Second, stall/fraction, min(age, stall))
+}

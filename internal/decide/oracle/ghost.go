@@ -1,0 +1,136 @@
+package oracle
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// guardGhosts refuses an act that ghost members make harmful or pointless. It also
+// replaces hints that would lead an operator to remove a ghost unprepared.
+func guardGhosts(c Case, act Act) Act {
+	ghosts := c.Snapshot.Ghosts()
+	if len(ghosts) == 0 {
+		return act
+	}
+	subject, _ := c.Snapshot.ByID(act.Member.ID)
+	switch {
+	case act.Do == DoRemove && subject.Ghost:
+		if err := hazardRefusal(c, ghostHazard(c), describeGhosts(subject)); err != nil {
+			return Refused(act.Member, reason.Advise(err, ghostAdvice(c)))
+		}
+	case (act.Do == DoStart || act.Do == DoUpdate) && subject.Ghost:
+		return Refused(act.Member, ghostError(c, describeGhosts(subject)+"; no server can run as this member"))
+	case act.Do == DoAddLearner && blockedByGhosts(c, Learning{}), act.Do == DoAddVoter && blockedByGhosts(c, Voting{}):
+		return Refused(ghosts[0].Member, ghostError(c, describeGhosts(ghosts...)+"; etcd counts ghosts as voters that are down, so the cluster cannot grow"))
+	case errors.Is(act.Why, reason.ErrHazard), strings.Contains(act.Text, ghostOrigin): // already explained
+	case act.Why != nil && (subject.Ghost || errors.Is(act.Why, reason.ErrQuorumAtRisk)):
+		act.Why = reason.Advise(fmt.Errorf("%w; %s", act.Why, describeGhosts(ghosts...)), ghostAdvice(c))
+		act.Text = act.Why.Error()
+	}
+	return act
+}
+
+// blockedByGhosts reports whether the join would be possible only without the ghosts.
+func blockedByGhosts(c Case, s Strategy) bool {
+	clean := c
+	for _, ghost := range c.Snapshot.Ghosts() {
+		clean = clean.without(ghost)
+	}
+	return blocked(c, s) != nil && blocked(clean, s) == nil
+}
+
+// MayRemoveGhost reports whether the act removes a member that would stop the servers
+// if it were an undetected ghost.
+func MayRemoveGhost(c Case, act Act) bool {
+	m, _ := c.Snapshot.ByID(act.Member.ID)
+	return act.Do == DoRemove && !m.Ghost && !m.Answered() && ghostHazard(c) != nil
+}
+
+// AdviseOnGhosts adds the way out to etcd's refusal of a change if there are ghosts.
+func AdviseOnGhosts(c Case, refusal error) error {
+	if len(c.Snapshot.Ghosts()) == 0 {
+		return refusal
+	}
+	return reason.Advise(refusal, ghostAdvice(c))
+}
+
+func ghostHazard(c Case) []version.Finding {
+	return version.Observed(version.GhostRemovalPanic, c.Snapshot.ServerVersions(), version.Version{})
+}
+
+func ghostError(c Case, text string) error {
+	return reason.Advise(reason.Within(reason.ErrHazard, errors.New(text)), ghostAdvice(c))
+}
+
+const ghostOrigin = "(removed under etcd 3.5, listed again since the upgrade)"
+
+func describeGhosts(ghosts ...cluster.Seen) string {
+	if len(ghosts) == 1 {
+		return ghosts[0].Member.String() + " is a ghost " + ghostOrigin
+	}
+	names := make([]string, len(ghosts))
+	for i, m := range ghosts {
+		names[i] = m.Member.String()
+	}
+	return strings.Join(names, ", ") + " are ghosts " + ghostOrigin
+}
+
+// ghostAdvice explains how to remove the ghosts of this cluster safely.
+func ghostAdvice(c Case) string {
+	advice := "remove each ghost by its ID with member.Remove"
+	if found := ghostHazard(c); found != nil {
+		advice = "prepare the servers before a ghost is removed, or they panic: " + found[0].Do + " (Config.AcceptHazards)"
+	}
+	if len(c.Snapshot.Ghosts()) >= len(c.Snapshot.VotersInContact()) {
+		advice += ". Ghosts do not count for the quorum, however many there are. Remove those without a name first; " +
+			"if etcd refuses, run the servers with --strict-reconfig-check=false until all ghosts are removed"
+	}
+	return advice
+}
+
+// unusableList returns an error if no initial cluster can be built from the member list,
+// so that a new member could not start.
+func unusableList(c Case) error {
+	for i, m := range c.Snapshot.Members {
+		if len(m.PeerURLs) == 0 {
+			return reason.Advise(reason.Of(reason.ErrNoList, "%s is listed without peer URLs, so a new member cannot start", m.Member),
+				"make the cluster.Client return the peer URLs of every member")
+		}
+		for _, other := range c.Snapshot.Members[:i] {
+			if url := m.SharedPeerURL(other.Member); url != "" {
+				return duplicateError(c, other, m, url)
+			}
+		}
+	}
+	return nil
+}
+
+func duplicateError(c Case, a, b cluster.Seen, url string) error {
+	cause := "one of them is a ghost: start that host to find out which one"
+	if a.Ghost || b.Ghost {
+		cause = describeGhosts(c.Snapshot.Ghosts()...)
+	}
+	return ghostError(c, fmt.Sprintf("members %s and %s have the same peer URL %s, so a new member cannot start; %s", a.ID, b.ID, reason.Shown(url), cause))
+}
+
+// Startable returns the snapshot with only the members that fit into one initial cluster
+// with own: etcd rejects a peer URL that occurs twice, even at a restart.
+func Startable(s cluster.Snapshot, own cluster.Member) cluster.Snapshot {
+	all := s.Members
+	s.Members = nil
+	for _, m := range all {
+		duplicate := func(other cluster.Seen) bool { return m.SharedPeerURL(other.Member) != "" }
+		unfit := len(m.PeerURLs) == 0 || m.SharedPeerURL(own) != "" ||
+			slices.ContainsFunc(s.Members, duplicate) || m.Ghost && slices.ContainsFunc(all, duplicate)
+		if m.ID == own.ID || !unfit {
+			s.Members = append(s.Members, m)
+		}
+	}
+	return s
+}

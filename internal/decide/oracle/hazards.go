@@ -1,0 +1,167 @@
+package oracle
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// Conditions holds the facts, other than versions, on which hazards depend.
+type Conditions struct {
+	Joining bool               // the operation brings a member in; false for a removal, an undo or a leader change
+	V2      []cluster.Member   // 3.5 servers with --enable-v2; nil if there are none
+	Format  cluster.DataFormat // format of this host's data; zero if unknown or NeedsFormat is false
+}
+
+// Guard returns the act, or a refusal if the act would trigger a known defect of etcd.
+// It applies to the decisions of all operations.
+func Guard(c Case, act Act, known Conditions) Act {
+	act = guardGhosts(c, act)
+	subject, _ := c.Snapshot.ByID(act.Member.ID)
+	var err error
+	switch {
+	case !known.Joining, subject.Ghost:
+	case isRestart(c, act):
+		err = checkRestart(c, act.Member, known)
+	case act.Do == DoStart && !subject.Started():
+		if err = unusableList(c); err == nil && act.Member.Learner {
+			err = checkV2(c, known.V2)
+		}
+	case act.Do == DoAddLearner, act.Do == DoAddVoter, act.Do == DoArchive, act.Do == DoMoveLeader && act.Order == RemoveFirst:
+		err = cmp.Or(unusableList(c), checkV2(c, known.V2))
+	case act.Do == DoRemove && act.Order != AddFirst && c.Only == 0: // the removal prepares an add
+		err = cmp.Or(unusableList(c.without(subject)), checkV2(c, known.V2))
+	case act.Do == DoPromote:
+		err = checkV2(c, known.V2)
+	}
+	if err != nil {
+		return Refused(act.Member, err)
+	}
+	return act
+}
+
+// NeedsV2 reports whether a join needs Conditions.V2: the joining member is not a
+// running voter yet, and its release is unknown or affected.
+func NeedsV2(c Case) bool {
+	own, _ := c.Ours()
+	joined := own.Voting() && own.Liveness == cluster.Alive && own.ID != c.Old
+	return !joined && (joinerVersion(c).IsZero() || v2Hazard(c) != nil)
+}
+
+// NeedsFormat reports whether Guard needs Conditions.Format for this act.
+func NeedsFormat(c Case, act Act) bool { return isRestart(c, act) && !c.Policy.ServerVersion.IsZero() }
+
+// isRestart reports whether the act starts a stopped member on existing data, or changes
+// its address for such a start.
+func isRestart(c Case, act Act) bool {
+	m, _ := c.Snapshot.ByID(act.Member.ID)
+	return (act.Do == DoStart || act.Do == DoUpdate) && m.Liveness != cluster.Alive && (holds(c, act.Member.ID) || m.Started())
+}
+
+// checkRestart returns an error if the release to start cannot read the member's data or
+// is unsafe with the running servers.
+func checkRestart(c Case, m cluster.Member, known Conditions) error {
+	release, servers := c.Policy.ServerVersion, c.Snapshot.ServerVersions()
+	if release.IsZero() {
+		return nil
+	}
+	if err := checkFormat(c, m, known.Format); err != nil {
+		return err
+	}
+	lowest := version.Lowest(servers...)
+	if lowest.IsZero() || release == lowest {
+		return nil
+	}
+	// An older release is normal for the last member of an upgrade and the first of a downgrade.
+	if err := version.Skew(release, servers); err != nil && release.Minor() != lowest.Minor()-1 {
+		return err
+	}
+	// The member may have run this release before. A mere risk must not prolong an outage.
+	if c.Snapshot.NoQuorum {
+		return nil
+	}
+	// A defect that the running servers have already must not prevent an upgrade.
+	added := slices.DeleteFunc(version.Hazards(servers, release), func(f version.Finding) bool { return !f.Together && len(f.Found) > 0 })
+	if err := version.Refusal(added, c.Policy.AcceptHazards); err != nil {
+		return err
+	}
+	return checkV2(c, known.V2)
+}
+
+func checkFormat(c Case, m cluster.Member, format cluster.DataFormat) error {
+	release, oldest := c.Policy.ServerVersion, format.Oldest
+	cause := fmt.Sprintf("etcd %s cannot read the data of %s", release, m)
+	if !oldest.IsZero() && !release.AtLeast(oldest) && !release.SameMinor(oldest) {
+		minor := fmt.Sprintf("%d.%d", oldest.Major(), oldest.Minor())
+		return reason.Advise(reason.Within(reason.ErrSkew, fmt.Errorf("%s, which is in the format of %s", cause, minor)),
+			"start it with etcd "+minor+"; for a downgrade, run etcdctl downgrade enable while all members are up")
+	}
+	var found []version.Finding
+	if format.V2Requests {
+		found = version.Observed(version.V2RequestsInLog, nil, release)
+	}
+	if format.V2Publish {
+		found = append(found, version.Observed(version.PublishInLog, nil, release)...)
+	}
+	return hazardRefusal(c, found, cause)
+}
+
+func checkV2(c Case, enabled []cluster.Member) error {
+	if len(enabled) == 0 {
+		return nil
+	}
+	return hazardRefusal(c, v2Hazard(c), describeV2(enabled))
+}
+
+func v2Hazard(c Case) []version.Finding {
+	return version.Observed(version.V2Enabled, c.Snapshot.ServerVersions(), joinerVersion(c))
+}
+
+func describeV2(enabled []cluster.Member) string {
+	names := make([]string, len(enabled))
+	for i, m := range enabled {
+		names[i] = m.String()
+	}
+	return "--enable-v2 is set on " + strings.Join(names, ", ")
+}
+
+// V2Warning returns the warning for an add whose release is unknown; "" if none is needed.
+func V2Warning(c Case, act Act, known Conditions) string {
+	if len(known.V2) == 0 || !joinerVersion(c).IsZero() || act.Do != DoAddLearner && act.Do != DoAddVoter {
+		return ""
+	}
+	return describeV2(known.V2) + ": a new member of etcd 3.6 or later would panic (hazard " + version.V2Enabled +
+		"). Set Config.ServerVersion to check this before the add"
+}
+
+// joinerVersion returns the release that the joining learner reports, or otherwise the
+// configured one.
+func joinerVersion(c Case) version.Version {
+	if c.Proof != nil {
+		if v, err := version.Parse(c.Proof.Version); err == nil {
+			return v
+		}
+	}
+	own, _ := c.Ours()
+	if v, err := version.Parse(own.Status.Version); err == nil && own.Learner && own.ID != c.Old {
+		return v
+	}
+	return c.Policy.ServerVersion
+}
+
+// hazardRefusal returns an error for the first finding that the caller has not accepted.
+// The text starts with the cause, and the remedy becomes the hint.
+func hazardRefusal(c Case, found []version.Finding, cause string) error {
+	var refused *version.HazardError
+	if !errors.As(version.Refusal(found, c.Policy.AcceptHazards), &refused) {
+		return nil
+	}
+	f := refused.Findings[0]
+	return reason.Advise(reason.Within(refused, fmt.Errorf("%s: %s (hazard %s)", cause, f.What, f.Name)), f.Do)
+}

@@ -1,0 +1,161 @@
+package oracle
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/probe"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// phases are in the order of getting somewhere.
+var phases = []cluster.Phase{cluster.NotStarted, cluster.Unreachable, cluster.OurWay, cluster.NoContact, cluster.Fetching, cluster.PeerCut, cluster.Answering, cluster.CatchingUp, cluster.InSync, cluster.Silent, cluster.Elsewhere}
+
+// Evidence is all that one pass knows of the server being watched.
+type Evidence struct {
+	Now      time.Time
+	Patience time.Duration // how long a request may be pending
+	Snapshot cluster.Snapshot
+	Member   cluster.Seen
+	Read     probe.Answer[cluster.ReadAnswer]
+	Metrics  probe.Answer[cluster.Metrics]
+	Heard    time.Time // since when the leader, which is connected to it, has heard it; zero: it has not
+	Broken   uint64    // snapshots that the leader has sent it, and that did not arrive whole
+}
+
+// Tracker turns one evidence after another into progress, and knows what moved.
+type Tracker struct {
+	began, moved time.Time
+	last         cluster.Progress
+	best         int    // the furthest phase so far: a crash loop goes nowhere
+	index        uint64 // the most it has ever applied
+	size         int64  // the largest its db has been
+	received     uint64
+	firstIndex   uint64
+	answered     bool      // anything has ever answered
+	deaf         time.Time // since when nothing answers us; zero: something does
+}
+
+func NewTracker(now time.Time) *Tracker { return &Tracker{began: now, moved: now} }
+
+// Spare keeps time out of the stall clock in which nobody has observed.
+func (t *Tracker) Spare(d time.Duration) {
+	t.began, t.moved = t.began.Add(d), t.moved.Add(d)
+	if !t.deaf.IsZero() {
+		t.deaf = t.deaf.Add(d)
+	}
+}
+
+// Observe is the stall clock. Movement is: a phase never reached before, more
+// applied or a larger db than ever before, for a crash loop goes the same way
+// again and again; and a snapshot on its way.
+func (t *Tracker) Observe(e Evidence) cluster.Progress {
+	p := t.read(e)
+	rank := slices.Index(phases, p.Phase)
+	if rank > t.best || p.Index > t.index || p.DBSize > t.size || p.Receiving && t.brings(p) {
+		t.moved = e.Now
+	}
+	t.best, t.index, t.size = max(t.best, rank), max(t.index, p.Index), max(t.size, p.DBSize)
+	t.received = max(t.received, e.Metrics.Value.Received)
+	p.Elapsed, p.Still = e.Now.Sub(t.began), e.Now.Sub(t.moved)
+	if t.firstIndex == 0 {
+		t.firstIndex = p.Index
+	} else if s := p.Elapsed.Seconds(); s > 0 && p.Index > t.firstIndex {
+		p.Rate = float64(p.Index-t.firstIndex) / s
+	}
+	t.last = p
+	return p
+}
+
+// brings reports whether a snapshot on its way counts as movement. It moves
+// neither index nor size until it is there (k3s #5070), so what tells is traffic,
+// where that can be read. Traffic without a snapshot may be heartbeats; and one
+// snapshot after another that fails, as where large packets are lost (Talos
+// #13710), brings nothing.
+func (t *Tracker) brings(p cluster.Progress) bool {
+	return p.Failed < 3 && (p.Received > t.received || p.Received == 0)
+}
+
+func (t *Tracker) read(e Evidence) cluster.Progress {
+	p := cluster.Progress{LeaderIndex: e.Snapshot.Index, ReadAt: e.Read.At, Failed: e.Broken}
+	if e.Read.Err != nil {
+		p.ReadError = reason.Shown(e.Read.Err.Error())
+	}
+	if !e.Read.Asked.IsZero() {
+		p.Pending = e.Now.Sub(e.Read.Asked)
+	}
+	if leader, ok := e.Snapshot.ByID(e.Snapshot.Leader); ok {
+		p.LeaderDB = leader.Status.DBSize
+	}
+	if e.Member.Liveness == cluster.Alive && e.Member.Way != cluster.PeerPort {
+		p.Index, p.DBSize, p.Readable = e.Member.Status.Applied, e.Member.Status.DBSize, true
+	}
+	if e.Metrics.Live(e.Patience) {
+		m := e.Metrics.Value
+		p.Index, p.Receiving, p.Readable = max(p.Index, m.Applied), m.Receiving, true
+		p.Received, p.Failed, p.Quota = m.Received, max(p.Failed, m.Failed), m.Quota
+	}
+	switch p.Phase = t.phase(e, p); {
+	case p.Phase.Answers():
+		t.deaf = time.Time{}
+	case t.deaf.IsZero():
+		t.deaf = e.Now
+	}
+	if err := e.Member.Err; (p.Phase == cluster.Silent || p.Phase == cluster.Elsewhere || p.Phase == cluster.Unreachable && p.ReadError == "") && err != nil && !classify.IsDeadline(err) && !errors.Is(err, cluster.ErrUnreachable) {
+		p.PortError = reason.Shown(err.Error()) // it is not silent: somebody else is there, or nobody
+	}
+	return p
+}
+
+func (t *Tracker) phase(e Evidence, p cluster.Progress) cluster.Phase {
+	var unready *cluster.Unready
+	answersNow := e.Member.Liveness == cluster.Alive || e.Metrics.Live(e.Patience) || errors.As(e.Read.Err, &unready)
+	t.answered = t.answered || answersNow || !e.Read.At.IsZero() || e.Member.Started() || classify.TLSRefused(e.Read.Err)
+	unserved := e.Read.Live(e.Patience) && e.Member.Voting() && e.Member.Liveness != cluster.Alive
+	switch {
+	case unserved && e.Member.LeadsElsewhere():
+		return cluster.Elsewhere
+	case unserved:
+		return cluster.Silent
+	case e.Read.Live(e.Patience):
+		return cluster.InSync
+	case answersNow && p.Index > t.last.Index && t.last.Index > 0, p.Receiving, p.Lag() > 0:
+		return cluster.CatchingUp
+	case answersNow && p.Failed > 0:
+		return cluster.Fetching
+	case e.Member.Way == cluster.ClientPort && e.Member.Status.Leader == 0:
+		return cluster.NoContact
+	case errors.As(e.Read.Err, &unready): // it may be for want of a leader, or of what it has still to apply
+		return cluster.Answering
+	case e.Member.Way == cluster.ClientPort && e.Read.Err != nil && !errors.Is(e.Read.Err, cluster.ErrWrongServer) && !errors.Is(e.Read.Err, cluster.ErrWrongCluster):
+		return cluster.PeerCut
+	case answersNow:
+		return cluster.Answering
+	case !t.deaf.IsZero() && e.Heard.After(t.deaf): // what the leader heard before that may have been its last word
+		return cluster.OurWay
+	case t.answered, p.Pending > time.Second:
+		return cluster.Unreachable
+	}
+	return cluster.NotStarted
+}
+
+// Memorise is what a Step keeps of it.
+func (t *Tracker) Memorise(now time.Time, stall time.Duration) Server {
+	return Server{StartedAt: t.began.UTC().Round(0), Still: min(now.Sub(t.moved), stall), Phase: phases[t.best],
+		Index: t.index, DBSize: t.size, Received: t.received}
+}
+
+// Recall takes up what another Step has kept.
+func (t *Tracker) Recall(m Memory, now time.Time, stall time.Duration) {
+	s := m.Server
+	t.began, t.moved, t.received = NotAfter(s.StartedAt, now), now.Add(-m.Grown(s.Still, stall, now)), s.Received
+	t.index, t.size, t.last.Index, t.firstIndex = s.Index, s.DBSize, s.Index, s.Index
+	t.best = max(slices.Index(phases, s.Phase), 0)
+	t.answered = t.best > 0
+}
+
+// Renew has its stall clock begin anew.
+func (t *Tracker) Renew(now time.Time) { t.moved = now }

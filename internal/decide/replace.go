@@ -1,0 +1,272 @@
+package decide
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// Order says which half of a replacement comes first.
+type Order string
+
+// The orders.
+const (
+	AddFirst    Order = "add first"    // the old member is kept until the new one is a voter and serves
+	RemoveFirst Order = "remove first" // the old member is removed before the new one is added
+)
+
+// Replacement is the state of a replacement. It begins without an order, may be blocked for a
+// while, and gets its order with its first action. The member list shows which half is done.
+type Replacement struct {
+	Old          cluster.Member // the old member as last listed
+	Voters       int            // the number of voters at the beginning
+	BlockedSince time.Time      // since when missing voters have blocked it; zero if they do not
+	Order        Order
+	Because      string // the reason for Order
+}
+
+// After returns the state of the replacement after a read of the cluster.
+func (r Replacement) After(c Case) Replacement {
+	if r.Voters == 0 && !c.Snapshot.NoQuorum {
+		r.Voters = len(c.Snapshot.Voters())
+	}
+	old, listed := c.Snapshot.ByID(c.Old)
+	if listed {
+		r.Old = old.Member
+	}
+	if !listed || c.Snapshot.NoQuorum || !replacementBlocked(c, old) {
+		r.BlockedSince = time.Time{}
+	} else if r.BlockedSince.IsZero() {
+		r.BlockedSince = c.Snapshot.At
+	}
+	return r
+}
+
+func replacementBlocked(c Case, old cluster.Seen) bool {
+	if inTheWay(c, old) != "" {
+		return removeMember(c, old.ID).Do == DoRefuse || blocked(c.without(old)) != nil
+	}
+	return blocked(c) != nil
+}
+
+// Replacing decides the next action to replace the member c.Old. No order costs the quorum:
+//
+//   - Adding first passes the promotion check, and removes the old member only after the new one
+//     serves. At any time, at least as many voters run as before.
+//   - Removing a disconnected member first keeps all running voters and cannot raise the quorum.
+//   - A connected member is removed first only if it has the new member's address, name or data
+//     directory, and the rest keeps a quorum. The cluster may tolerate no failure in the meantime.
+func Replacing(c Case) Act {
+	old, listed := c.Snapshot.ByID(c.Old)
+	switch own, _ := c.Own(); {
+	case c.ReadErr != nil && c.HasDataOf(c.Old):
+		// The old member must not be started again.
+		return rule("no endpoint responds, and the data is the old member's", WaitFor(noMember, c.ReadErr))
+	case listed && c.Snapshot.NoQuorum && (own.ID == 0 || own.ID == c.Old):
+		// The member list cannot be changed.
+		return rule("a replacement needs a quorum", WaitFor(noMember, noQuorum(c, "nobody can be replaced")))
+	case c.ReadErr != nil || c.Snapshot.NoQuorum:
+		// Starting the new member may restore the quorum.
+		return rule("the cluster is down during the replacement", Joining(c))
+	case c.removeUnconfirmed():
+		// One member list can be out of date.
+		return rule("a remove during the replacement is unconfirmed", proveAbsent(c, c.Remove.ID))
+	case !listed && !c.Absent[c.Old].Proven():
+		// One member list can be out of date.
+		return rule("the old member is not proven absent", proveAbsent(c, c.Old))
+	case !listed:
+		// Only the join remains.
+		return rule("the old member is absent", Joining(c))
+	case !old.Learner && c.Policy.OnlyLearner:
+		// The refusal must come before the new member is added.
+		return rule("OnlyLearner forbids the replacement", removeMember(c, old.ID))
+	case !old.Learner && c.Policy.ReturnAt == CaughtUp:
+		// The cluster would lose a voter.
+		return rule("a learner would replace a voter", refuse(old.Member, reason.Advise(
+			reason.Of(reason.ErrVoter, "%s, and Config.ReturnAt would leave a learner in its place", old.Member),
+			"leave Config.ReturnAt as it is: CaughtUp is for the place of a learner")))
+	case inTheWay(c, old) != "":
+		// It has the new member's peer URL, name or data directory, or the learner slot.
+		return rule("the old member is in the way", removeFirst(c, old, inTheWay(c, old)))
+	case blocked(c) != nil:
+		// etcd or the promotion check would refuse the new member.
+		return rule("missing voters block the add", replaceBlocked(c, old, blocked(c)))
+	}
+	// This order never reduces the number of running voters.
+	return rule("the new member is added first", addFirst(c, old))
+}
+
+// inTheWay returns why the old member must be removed before the add; "" if it can be kept.
+func inTheWay(c Case, old cluster.Seen) string {
+	switch _, added := c.Own(); {
+	case peerurl.Overlap(old.PeerURLs, c.PeerURLs):
+		return "it has the new one's peer URL"
+	case c.Name != "" && old.Name == c.Name:
+		return "it has the new one's name"
+	case c.HasDataOf(old.ID):
+		return "the new one's data directory is its"
+	case old.Learner && !added:
+		return "it is a learner: nothing counts on it, and it may hold the slot"
+	}
+	return ""
+}
+
+// replaceBlocked decides whether the old member is removed first because voters are missing.
+func replaceBlocked(c Case, old cluster.Seen, why error) Act {
+	switch {
+	case c.Snapshot.InContact(old):
+		// Removing it would weaken the cluster further.
+		return rule("the old member is connected", noSafeOrder(c, fmt.Sprintf(
+			"to add first: %v; to remove first: %s is in contact, and a live voter goes only once another has taken its place", why, old.Member)))
+	case mayUnblock(c):
+		// It may only be restarting.
+		return rule("the old member has just stopped responding", monitor(old.ID, old.Member, why))
+	case old.Silence.Sign != "":
+		// It runs out of this host's reach.
+		return rule("the old member shows signs of life", noSafeOrder(c, fmt.Sprintf("to add first: %v; to remove first: %s lives, for %s", why, old.Member, old.Silence.Sign)))
+	}
+	// The quorum does not depend on it.
+	return rule("the old member is down", removeFirst(c, old, "it is not in contact, and nobody can be added before it is gone"))
+}
+
+// addFirst continues the join, and removes the old member at its end.
+func addFirst(c Case, old cluster.Seen) Act {
+	if c.Policy.ReturnAt == Promoted {
+		c.Policy.ReturnAt = Serving
+	}
+	join, f := Joining(c), cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member)
+	shrinks := c.Saved.ID != join.Member.ID && f.VotersAfter < c.Replacement.Voters && f.MarginAfter < f.Margin
+	switch {
+	case join.Do != DoDone:
+		// The old member is kept until then.
+		return rule("the new member has yet to serve", join.inOrder(AddFirst, "the old member stays until the new one votes and serves"))
+	case shrinks && c.Started() == join.Member.ID:
+		// Another replacement may be in progress.
+		return rule("another voter was removed during the join", awaitMissingVoter(c, old, f))
+	case shrinks:
+		// With a wrong URL or ID, three voters would become two.
+		return rule("the new member was already a voter", refuse(join.Member, reason.Advise(
+			reason.Of(reason.ErrQuorumAtRisk, "%s votes already, and nothing shows that it came for %s: %s", join.Member, old.Member, f),
+			"check the peer URL and the ID of the old member; if it did come in its place, Remove the old one")))
+	}
+	// The old member is no longer needed.
+	return rule("the new member serves", removeMember(c, old.ID).inOrder(AddFirst, "the new member votes and serves"))
+}
+
+// removeFirst removes the old member if the rest keeps a quorum and the join can follow.
+func removeFirst(c Case, old cluster.Seen, why string) Act {
+	removal, after := removeMember(c, old.ID), c.without(old)
+	_, added := after.Own()
+	liveVoter := c.Snapshot.InContact(old) && !old.Learner
+	switch join, f := Joining(after), cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member); {
+	case removal.Do == DoRefuse:
+		// The rest would have no quorum.
+		return rule("the old member cannot be removed first", noSafeOrder(c, fmt.Sprintf("it would have to be removed first, for %s: %v", why, removal.Why)))
+	case blocked(after) != nil:
+		// The cluster would be left with one voter fewer.
+		return rule("missing voters would still block the add", noSafeOrder(c, fmt.Sprintf("%s; and were it removed first, the new one could not take its place: %v", why, blocked(after))))
+	case c.HasDataOf(old.ID) && !c.Policy.Rejoin:
+		// The join would stop at that data.
+		return rule("the old member's data must be kept", refuse(old.Member, reason.Of(reason.ErrRemoved, "it would be once %s is removed to be replaced", old.Member)))
+	case join.Do == DoRefuse || join.Do == DoWait && !added:
+		// No member is removed for a join that cannot succeed.
+		return rule("the join could not follow the remove", join)
+	case liveVoter && f.VotersAfter < c.Replacement.Voters-1:
+		// Running voters are replaced one at a time.
+		return rule("another voter was removed first", awaitMissingVoter(c, old, f))
+	case liveVoter && !added && len(after.Snapshot.Learners()) > 0 && add(after).Do == DoAddLearner:
+		// etcd reveals its limit only by refusing an add, which would be after the remove.
+		return rule("another learner may hold the slot", awaitSlotBeforeRemove(after))
+	}
+	// The join can follow at once.
+	return rule("the old member is removed first", removal.inOrder(RemoveFirst, why))
+}
+
+func awaitMissingVoter(c Case, old cluster.Seen, f cluster.Forecast) Act {
+	return WaitFor(old.Member, reason.Advise(
+		reason.Of(reason.ErrQuorumAtRisk, "there were %d voters when this began, and somebody else has removed one: %s", c.Replacement.Voters, f),
+		"let whoever replaces another member finish first; if there are to be fewer, Remove "+old.Member.String()))
+}
+
+func awaitSlotBeforeRemove(after Case) Act {
+	act := awaitSlot(after)
+	if errors.Is(act.Why, reason.ErrSlotTaken) {
+		act.Why = reason.Advise(act.Why, "finish that learner (learner.Promote) or remove it first; where the servers take more than one (--max-learners), Remove the old member, and Join")
+	}
+	return act
+}
+
+// noSafeOrder decides if neither order is safe now.
+func noSafeOrder(c Case, why string) Act {
+	err := withWrongServers(c, reason.Of(reason.ErrQuorumAtRisk, "no order is safe: %s", why))
+	if hint := safeOrderHint(c); hint != "" {
+		err = reason.Advise(err, hint)
+	}
+	if mayUnblock(c) {
+		// They may only be restarting.
+		return rule("the missing voters may come back", WaitFor(noMember, err))
+	}
+	old, _ := c.Snapshot.ByID(c.Old)
+	// An operator must bring voters back or remove them.
+	return rule("no order is safe", refuse(old.Member, err))
+}
+
+// mayUnblock reports whether the replacement has been blocked too briefly to act on that. No wait
+// is needed if the Alive hook reports all missing voters dead. A plan shows the result of the wait.
+func mayUnblock(c Case) bool {
+	missing := slices.DeleteFunc(c.Snapshot.Voters(), c.Snapshot.InContact)
+	allDead := len(missing) > 0 && !slices.ContainsFunc(missing, func(m cluster.Seen) bool { return m.Liveness != cluster.Dead })
+	since := c.Replacement.BlockedSince
+	return !allDead && (since.IsZero() || c.Mode != Planning && c.Snapshot.At.Sub(since) < cluster.DeadAfter)
+}
+
+// inOrder marks the action as a part of a replacement.
+func (a Act) inOrder(o Order, because string) Act {
+	a.Order, a.Because = o, because
+	if a.Text == requested {
+		a.Text = because
+	}
+	return a
+}
+
+// blocked returns an error if missing voters keep the new member from becoming a voter.
+func blocked(c Case) error {
+	own, added := c.Own()
+	switch act := add(c); {
+	case own.Voting():
+		return nil
+	case added:
+		return checkChange(c, cluster.ToPromote, own.Member)
+	case errors.Is(act.Why, reason.ErrQuorumAtRisk), act.Do == DoAddVoter:
+		return checkChange(c, cluster.ToAddVoter, noMember)
+	case act.Do != DoAddLearner:
+		return nil // Joining reports the cause
+	}
+	if f := cluster.Foresee(c.Snapshot, cluster.ToAddLearner, noMember); f.Refused != "" {
+		return atRisk(c, f)
+	}
+	return checkChange(c, cluster.ToPromote, cluster.Member{Learner: true})
+}
+
+// checkChange returns an error if etcd or checkMargin would refuse a new voter.
+func checkChange(c Case, change cluster.Change, m cluster.Member) error {
+	f := cluster.Foresee(c.Snapshot, change, m)
+	if f.Refused != "" {
+		return atRisk(c, f)
+	}
+	return checkMargin(c, f)
+}
+
+// without returns the case as it will be after the removal of m.
+func (c Case) without(m cluster.Seen) Case {
+	if own, listed := c.Own(); listed && own.ID == m.ID {
+		c.Entry, c.URLChecks = Entry{}, nil // the server at the own URLs will stop
+	}
+	c.Snapshot.Members = slices.DeleteFunc(slices.Clone(c.Snapshot.Members), func(other cluster.Seen) bool { return other.ID == m.ID })
+	return c
+}

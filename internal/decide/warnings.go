@@ -1,0 +1,112 @@
+package decide
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// Warnings returns the findings that an operator should see before the first write. They appear
+// in plans, in events, and with errors that they may explain.
+func Warnings(c Case) (lines []string) {
+	servers := c.Snapshot.ServerVersions()
+	for _, h := range version.Hazards(servers, c.Policy.ServerVersion) {
+		if h.Severity >= version.Warn {
+			lines = append(lines, h.String())
+		}
+	}
+	if ghosts := c.Snapshot.Ghosts(); len(ghosts) > 0 {
+		lines = append(lines, describeGhosts(ghosts...)+"; "+ghostAdvice(c))
+	}
+	for _, k := range c.URLChecks {
+		if text := urlWarning(k); text != "" {
+			lines = append(lines, text)
+		}
+	}
+	if who := c.Snapshot.NoSpace(); who != "" {
+		lines = append(lines, who+" has the NOSPACE alarm: nobody can write until space is made and it is disarmed")
+	}
+	lines = append(lines, addressWarnings(c)...)
+	entry, _ := c.Own()
+	for _, s := range c.Snapshot.Versions().Silent {
+		if s.Member == uint64(entry.ID) {
+			continue // it has not started yet
+		}
+		lines = append(lines, fmt.Sprintf("%s did not tell its version", s))
+	}
+	return lines
+}
+
+// EvenWarning returns the warning for an even number of voters after the join, or "".
+func EvenWarning(c Case, act Act) string {
+	voters := len(c.Snapshot.Voters()) + 1
+	entry, _ := c.Own()
+	if entry.Voting() || act.Do == DoRemove && !act.Member.Learner { // the number stays the same
+		voters--
+	}
+	if voters%2 != 0 || voters == 2 || c.Old != 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d voters will bear no more failures than %d: join one more soon", voters, voters-1)
+}
+
+// urlWarning returns the warning for a URL check that does not forbid the add, or "".
+func urlWarning(k URLCheck) string {
+	switch {
+	case errors.Is(k.Err, cluster.ErrNotOffered):
+		return "what is at " + k.URL + " cannot be asked: something that answers there could end the members"
+	case Occupied(k) != nil:
+		return "" // the refusal explains it
+	case len(k.Replies) > 0:
+		return "at " + k.URL + " " + k.Replies[0].String() + ": taken for a balancer that has nobody behind it yet"
+	case classify.TLSRefused(k.Err):
+		return "what is at " + k.URL + " could not be asked: " + k.Err.Error()
+	case classify.NoHost(k.Err):
+		return "the host of peer URL " + k.URL + " has no address here: the members must know one"
+	}
+	return ""
+}
+
+// addressWarnings compares the goal's peer URLs with those of the members.
+func addressWarnings(c Case) (lines []string) {
+	own, err := reason.PeerURLs(c.PeerURLs)
+	if err != nil {
+		return nil
+	}
+	entry, _ := c.Own()
+	others := otherPeerURLs(c.Snapshot, entry.ID)
+	notes, _ := peerurl.Check(own, others) // conflict reports the errors
+	if len(notes) > 0 {
+		text := notes[0].String()
+		if more := len(notes) - 1; more > 0 {
+			text += fmt.Sprintf(", and so with %d more", more)
+		}
+		lines = append(lines, text)
+	}
+	hosts := map[string]bool{}
+	for _, u := range own {
+		hosts[u.Host()] = true
+	}
+	if len(hosts) > 1 {
+		lines = append(lines, fmt.Sprintf("peer URLs %s have %d hosts: each of them must lead to this one member", strings.Join(c.PeerURLs, ","), len(hosts)))
+	}
+	schemes := map[string]bool{}
+	for _, raw := range others {
+		if u, err := url.Parse(raw); err == nil {
+			schemes[u.Scheme] = true
+		}
+	}
+	for _, u := range own {
+		if len(schemes) > 0 && !schemes[u.Scheme()] || len(schemes) > 1 {
+			return append(lines, fmt.Sprintf("peer URL %s is %s, and the members' are not all: who is refused by TLS on one side only can be voted in and then stop every change", u.Raw(), u.Scheme()))
+		}
+	}
+	return lines
+}

@@ -1,0 +1,87 @@
+package watch
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/ask"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
+	"github.com/etcdjoin/etcdjoin/internal/probe"
+)
+
+// leaderView reads the leader's metrics in the background to see whether it can dial the member.
+// A promotion waits only if that is known to fail.
+type leaderView struct {
+	target atomic.Pointer[cluster.Target]
+	probe  *probe.Probe[cluster.Metrics]
+	pace   *pace.Proportional
+	next   time.Time // earliest time of the next request
+	latest time.Time // time of the latest evaluated response
+	dials  Dials
+
+	way             cluster.Way
+	receivingSince  time.Time // the leader has received data from the member after this time; zero if not
+	failedSnapshots uint64
+}
+
+func newLeaderView(ctx context.Context, wg *sync.WaitGroup, a *ask.Cluster) *leaderView {
+	v := &leaderView{pace: pace.NewProportional(50*time.Millisecond, 5*time.Second)}
+	v.probe = probe.New(ctx, wg, func() {}, nil, func(ctx context.Context) (cluster.Metrics, error) { return a.Metrics(ctx, *v.target.Load()) })
+	return v
+}
+
+// observe evaluates the latest response and makes the next request.
+func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen) cluster.Way {
+	now := time.Now()
+	switch response := v.probe.Heard(); {
+	case response.At.After(v.latest) && response.Value.ServerID == s.Leader:
+		peer := response.Value.Peers[m.ID]
+		v.way, v.receivingSince = v.dials.Way(response.At, s.Leader, peer, m.Since), time.Time{}
+		if v.dials.Hears() {
+			v.receivingSince = v.latest
+		}
+		v.latest, v.failedSnapshots = response.At, peer.Broken
+	case now.Sub(v.latest) > 15*time.Second: // the last response is too old
+		v.way, v.receivingSince = cluster.WayUnproven, time.Time{}
+	}
+	if leader, ok := s.ByID(s.Leader); ok && leader.Status.ID != 0 && leader.ID != m.ID && !now.Before(v.next) {
+		v.target.Store(&leader.Target)
+		v.next = now.Add(v.pace.NextBackOff())
+		v.probe.Ask()
+	}
+	return v.way
+}
+
+// prefetch requests the metrics that the promotion check will need.
+func (v *leaderView) prefetch() {
+	if v.target.Load() != nil {
+		v.probe.Ask()
+	}
+}
+
+// refresh waits briefly for metrics that are newer than since.
+func (v *leaderView) refresh(ctx context.Context, since time.Time, s cluster.Snapshot, within time.Duration) {
+	leader, _ := s.ByID(s.Leader)
+	response := v.probe.Heard()
+	if leader.Status.ID == 0 || since.IsZero() || response.At.After(since) && response.Value.ServerID == s.Leader {
+		return
+	}
+	v.target.Store(&leader.Target)
+	await(ctx, v.probe.Ask(), within)
+}
+
+// FinalWay checks once more at the end of a fast join. The member has just served a request, so a
+// leader without a connection to it cannot dial it.
+func (w *Server) FinalWay(ctx context.Context, s cluster.Snapshot, m cluster.Seen) cluster.Way {
+	v := w.leader
+	if v.way == cluster.WayUnproven {
+		v.refresh(ctx, time.Now(), s, w.readWithin)
+		if v.observe(s, m) == cluster.WayUnproven && v.dials.Unreached() {
+			v.way = cluster.WayBroken
+		}
+	}
+	return v.way
+}

@@ -1,0 +1,112 @@
+package watch
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
+)
+
+// Prove adds the learner's part of the promotion check to o. The read comes last, because its
+// age counts.
+func (w *Server) Prove(ctx context.Context, o *decide.Observation, m cluster.Seen) {
+	w.readQuota(ctx, o, m)
+	t := *w.target.Load()
+	last := w.reader.Heard().Value
+	if last.Way == "" { // no response yet, as in a Step
+		last, _ = w.quickRead(ctx, t)
+	}
+	if last.Way == "peer" {
+		t.PeerURLs = []string{last.URL}
+	}
+	if o.Proof = w.identifiedRead(ctx, last.URL, t); o.Proof == nil {
+		w.reader.Ask()
+	}
+}
+
+// readQuota reads the learner's quota once its client port is open, which may never happen.
+func (w *Server) readQuota(ctx context.Context, o *decide.Observation, m cluster.Seen) {
+	w.quotaSince = cmp.Or(w.quotaSince, time.Now())
+	w.quota = cmp.Or(o.Progress.Quota, m.Status.Quota, w.quota)
+	if w.quota == 0 && m.Liveness == cluster.Alive && m.Way == cluster.ClientPort {
+		ctx, cancel := context.WithTimeout(ctx, w.readWithin)
+		defer cancel()
+		if metrics, err := w.ask.Metrics(ctx, m.Target); err == nil {
+			w.quota = metrics.Quota
+		}
+	}
+	o.Progress.Quota, o.QuotaPending = w.quota, w.quota == 0 && time.Since(w.quotaSince) < PortDelay
+}
+
+// identifiedRead reads between two checks of the server's identity. It returns nil if one fails.
+func (w *Server) identifiedRead(ctx context.Context, url string, t cluster.Target) *decide.Proof {
+	bounded, cancel := context.WithTimeout(ctx, w.ask.Reach.EndpointTimeout)
+	defer cancel()
+	var p decide.Proof
+	var err error
+	if url != "" {
+		if p.Before, err = w.ask.Client.Who(bounded, url, t.ClusterID, t.ID); err != nil && w.ask.Reach.Alive == nil {
+			return nil
+		}
+	}
+	p.Asked = time.Now()
+	if p.ReadAnswer, err = w.timedRead(ctx, t); err != nil {
+		return nil
+	}
+	p.Took = time.Since(p.Asked)
+	if p.Way != "hook" {
+		soon, stop := context.WithTimeout(ctx, w.ask.Reach.EndpointTimeout)
+		defer stop()
+		if p.After, err = w.ask.Client.Who(soon, p.URL, t.ClusterID, t.ID); err != nil {
+			return nil
+		}
+	}
+	p.Whole = time.Since(p.Asked)
+	return &p
+}
+
+// timedRead also waits for a slow response, so that the error can say how slow it was. With an
+// Alive hook it uses the hook instead.
+func (w *Server) timedRead(ctx context.Context, t cluster.Target) (cluster.ReadAnswer, error) {
+	if w.ask.Reach.Alive != nil {
+		return w.quickRead(ctx, t)
+	}
+	bounded, cancel := context.WithTimeout(ctx, w.ask.Reach.EndpointTimeout)
+	defer cancel()
+	return w.ask.Client.Read(bounded, t)
+}
+
+// Responds reports whether the server responds to a read in time.
+func (w *Server) Responds(ctx context.Context, t cluster.Target) bool {
+	_, err := w.quickRead(ctx, t)
+	return err == nil
+}
+
+func (w *Server) quickRead(ctx context.Context, t cluster.Target) (cluster.ReadAnswer, error) {
+	bounded, cancel := context.WithTimeout(ctx, w.readWithin)
+	defer cancel()
+	return w.read(bounded, t)
+}
+
+// read makes a linearizable read through the member, and falls back to the Alive hook.
+func (w *Server) read(ctx context.Context, t cluster.Target) (cluster.ReadAnswer, error) {
+	if w.ask.Reach.Alive == nil {
+		return w.ask.Client.Read(ctx, t)
+	}
+	half, cancel := context.WithTimeout(ctx, pace.Half(ctx)) // leaves time for the hook if packets are dropped
+	answer, err := w.ask.Client.Read(half, t)
+	cancel()
+	if err == nil {
+		return answer, nil
+	}
+	state, hookErr := hook.Call(ctx, func(ctx context.Context) (cluster.Liveness, error) { return w.ask.Reach.Alive(ctx, t.Member) })
+	if hookErr != nil || state != cluster.Alive {
+		return cluster.ReadAnswer{}, errors.Join(err, hookErr)
+	}
+	return cluster.ReadAnswer{Way: "hook"}, nil
+}

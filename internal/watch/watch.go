@@ -1,0 +1,191 @@
+// Package watch follows the joining member's server from its start until it serves: its
+// progress, the read for the promotion check, and the leader's connection to it.
+package watch
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/ask"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
+	"github.com/etcdjoin/etcdjoin/internal/probe"
+)
+
+// PortDelay is how long the client port of a new member may stay closed on an idle cluster. A
+// snapshot can hide the result of its first publish request, which it repeats after 7 s.
+const PortDelay = 7500 * time.Millisecond
+
+// Server watches one server. It keeps a read pending, which returns as soon as the learner has
+// caught up. Stop, Of, CaughtUp and Skip also work on nil.
+type Server struct {
+	ask        *ask.Cluster
+	readWithin time.Duration
+	target     atomic.Pointer[cluster.Target] // gets client URLs when the server publishes them
+	cancel     context.CancelFunc
+	wg         sync.WaitGroup
+
+	reader  *probe.Probe[cluster.ReadAnswer]
+	metrics *probe.Probe[cluster.Metrics] // nil without a MetricsURL
+	leader  *leaderView
+	tracker *Tracker
+
+	index     uint64    // the leader's raft index
+	idleSince time.Time // when that index last changed
+	nudges    int
+	reported  time.Time // of the last progress event
+
+	quota      int64     // as the learner reported it; 0 if unknown
+	quotaSince time.Time // when it was first needed
+}
+
+// New begins to watch a server. It calls wake when the server responds to a read.
+func New(ctx context.Context, a *ask.Cluster, target cluster.Target, readWithin time.Duration, wake func()) *Server {
+	ctx, cancel := context.WithCancel(ctx)
+	now := time.Now()
+	w := &Server{ask: a, readWithin: readWithin, cancel: cancel, tracker: NewTracker(now), idleSince: now}
+	w.target.Store(&target)
+	w.leader = newLeaderView(ctx, &w.wg, a)
+	responded := func() {
+		w.leader.prefetch()
+		wake()
+	}
+	pause := &readPause{Proportional: pace.NewProportional(2*time.Millisecond, time.Second)}
+	w.reader = probe.New(ctx, &w.wg, responded, pause, func(ctx context.Context) (cluster.ReadAnswer, error) {
+		ctx, cancel := context.WithTimeout(ctx, probe.Patience)
+		defer cancel()
+		answer, err := w.read(ctx, *w.target.Load())
+		pause.unready = errors.As(err, new(*cluster.Unready))
+		return answer, err
+	})
+	w.reader.Ask()
+	if target.MetricsURL != "" {
+		w.metrics = probe.New(ctx, &w.wg, func() {}, nil, func(ctx context.Context) (cluster.Metrics, error) { return a.Metrics(ctx, target) })
+	}
+	return w
+}
+
+// readPause paces the pending read. After "leader changed", a starting server needs about 8 ms to
+// open its streams. An earlier read may be lost, and etcd repeats it only after 500 ms.
+type readPause struct {
+	*pace.Proportional
+	unready bool
+}
+
+func (p *readPause) NextBackOff() time.Duration {
+	if p.unready {
+		return max(p.Proportional.NextBackOff(), 8*time.Millisecond)
+	}
+	return p.Proportional.NextBackOff()
+}
+
+// Stop cancels all requests and waits for them.
+func (w *Server) Stop() {
+	if w != nil {
+		w.cancel()
+		w.wg.Wait()
+	}
+}
+
+// Of reports whether w watches this member.
+func (w *Server) Of(id cluster.ID) bool { return w != nil && w.target.Load().ID == id }
+
+// CaughtUp reports whether the pending read has returned recently.
+func (w *Server) CaughtUp() bool {
+	return w != nil && w.reader.Heard().Live(w.ask.Reach.EndpointTimeout)
+}
+
+// Skip excludes a period from the time without progress.
+func (w *Server) Skip(d time.Duration) {
+	if w != nil {
+		w.tracker.Spare(d)
+	}
+}
+
+// AwaitFirstRead gives a server that may be running already the time to respond.
+func (w *Server) AwaitFirstRead(ctx context.Context) { await(ctx, w.reader.Ask(), w.readWithin) }
+
+func await(ctx context.Context, done <-chan struct{}, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	select {
+	case <-ctx.Done():
+	case <-done:
+	}
+}
+
+// Observe adds the latest responses to o and makes the next requests.
+func (w *Server) Observe(ctx context.Context, o *decide.Observation, s cluster.Snapshot, m cluster.Seen) {
+	if m.Learner && s.Fresh {
+		w.leader.refresh(ctx, w.reader.Heard().At, s, w.readWithin)
+	}
+	o.Way = w.leader.observe(s, m)
+	o.Progress, o.Disconnected = w.progress(s, m), w.leader.dials.Unreached()
+	var wrong *cluster.WrongServerError
+	switch err := w.reader.Heard().Err; {
+	case errors.As(err, &wrong):
+		o.WrongServer = wrong
+	case classify.TLSRefused(err) && m.Started() && w.ask.Reach.Alive == nil:
+		o.TLSErr = err
+	}
+}
+
+func (w *Server) progress(s cluster.Snapshot, m cluster.Seen) cluster.Progress {
+	e := Evidence{Now: time.Now(), Patience: w.ask.Reach.EndpointTimeout, Snapshot: s, Member: m, Read: w.reader.Heard(), Heard: w.leader.receivingSince, Broken: w.leader.failedSnapshots}
+	w.target.Store(&m.Target)
+	if w.metrics != nil {
+		e.Metrics = w.metrics.Heard()
+		w.metrics.Ask()
+	}
+	if !e.Read.Live(e.Patience) || m.Voting() {
+		w.reader.Ask()
+	}
+	if s.Index != w.index {
+		w.index, w.idleSince = s.Index, e.Now
+	}
+	return w.tracker.Observe(e)
+}
+
+// ReportDue returns true at most once per second.
+func (w *Server) ReportDue() bool {
+	due := time.Since(w.reported) >= time.Second
+	if due {
+		w.reported = time.Now()
+	}
+	return due
+}
+
+// NudgeDue reports whether to commit a barrier now, and how long the cluster has been idle. On an
+// idle cluster, a new 3.6 or 3.7 server can accept connections and never respond until the next
+// raft entry arrives. The interval grows, because a nudge is a write.
+func (w *Server) NudgeDue(m cluster.Seen, p cluster.Progress) (idle time.Duration, due bool) {
+	idle = PortDelay * time.Duration(1+w.nudges/8)
+	hangs := m.Started() && m.Liveness != cluster.Alive && !w.CaughtUp() && !w.reader.Heard().Asked.IsZero()
+	if !hangs || p.Phase == cluster.CatchingUp || p.Phase == cluster.Fetching || time.Since(w.idleSince) < idle {
+		return 0, false
+	}
+	w.idleSince = time.Now()
+	w.nudges++
+	return idle, true
+}
+
+// Save returns the state for the next Step.
+func (w *Server) Save(now time.Time, stall time.Duration) decide.Server {
+	s := w.tracker.Memorise(now, stall)
+	s.Leader, s.Quiet, s.Nudges = w.index, w.idleSince.UTC().Round(0), w.nudges
+	return s
+}
+
+// Restore continues from the state of an earlier Step.
+func (w *Server) Restore(m decide.Memory, now time.Time, stall time.Duration) {
+	w.tracker.Recall(m, now, stall)
+	w.index, w.idleSince, w.nudges = m.Server.Leader, decide.NotAfter(m.Server.Quiet, now), m.Server.Nudges
+}
+
+// ResetStall restarts the time without progress.
+func (w *Server) ResetStall() { w.tracker.Renew(time.Now()) }

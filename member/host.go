@@ -1,0 +1,138 @@
+package member
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
+)
+
+// host calls the hooks for this host: its data directory, its server and Config.State.
+type host struct {
+	*scope
+	report    *reporter
+	stops     *atomic.Int32 // positive while a stop of the same joiner is in progress
+	lastStart StartSpec     // argument of the last call of Start; zero if there was none
+
+	stored storedState
+	loaded Intent // content of Config.State at the beginning
+	saved  Do     // the action that was saved last
+}
+
+// storedState is what the operation knows about the content of Config.State.
+type storedState int
+
+const (
+	stateUnread storedState = iota
+	stateEmpty
+	stateInUse // it holds an intent or is unreadable
+)
+
+// inspect reads the data directory. Without Config.DataDir its content is unknown.
+func inspect(ctx context.Context, dir DataDir) (cluster.DataInfo, error) {
+	if dir == nil {
+		return cluster.DataInfo{}, nil
+	}
+	return hook.Call(ctx, dir.Inspect)
+}
+
+// readData reads the data directory for a decision. An undo skips that: the disk may be broken.
+func (h *host) readData(ctx context.Context) (cluster.DataInfo, error) {
+	if h.journal.InUndo() {
+		return cluster.DataInfo{}, nil
+	}
+	data, err := inspect(ctx, h.config.DataDir)
+	if err != nil {
+		return cluster.DataInfo{}, hookFailed(err, "the data directory could not be inspected")
+	}
+	if data.Kind == cluster.DataDamaged && h.journal.Started() != 0 { // a new server creates its database before its log
+		return cluster.DataInfo{}, nil
+	}
+	return data, nil
+}
+
+// dataIndex returns the applied index of the data if its member is missing from the member list.
+func (h *host) dataIndex(ctx context.Context, c decide.Case) (uint64, error) {
+	dir, ok := h.config.DataDir.(IndexedDataDir)
+	if _, listed := c.Snapshot.ByID(c.Data.MemberID); !ok || listed || c.Data.Kind != cluster.DataMember {
+		return 0, nil
+	}
+	index, err := hook.Call(ctx, dir.AppliedIndex)
+	if err != nil {
+		return 0, hookFailed(err, "the data directory could not be inspected")
+	}
+	return index, nil
+}
+
+// isDataOf reports whether data belongs to this member. Member IDs can repeat between clusters.
+func (h *host) isDataOf(data cluster.DataInfo, id cluster.ID) bool {
+	return data.Kind == cluster.DataMember && data.MemberID == id && data.ClusterID == h.looker.Last.ClusterID
+}
+
+// loadState reads the intent of an earlier call, once.
+func (h *host) loadState(ctx context.Context, s cluster.Snapshot) {
+	if h.config.State == nil || h.stored != stateUnread || s.NoQuorum {
+		return
+	}
+	intent, err := hook.Call(ctx, h.config.State.Load)
+	switch {
+	case ctx.Err() != nil:
+	case err != nil:
+		h.stored = stateInUse
+		h.report.warn("the state cannot be read, and is not believed: " + err.Error())
+	case intent.None():
+		h.stored = stateEmpty
+	default:
+		h.stored, h.loaded, h.journal.Saved = stateInUse, intent, decide.Believe(intent, s, h.goal.Name, h.goal.PeerURLs)
+		h.report.warn(h.journal.Saved.Warning)
+	}
+}
+
+// needsIntent reports whether act must be saved first. A promotion is saved only once.
+func (h *host) needsIntent(act decide.Act) bool {
+	promoting := h.saved == DoPromote || h.loaded.Do == DoPromote && h.loaded.MemberID == act.Member.ID
+	return h.config.State != nil && act.Writes() && act.Do != DoMoveLeader && (act.Do != DoPromote || !promoting)
+}
+
+// saveState saves an intent. After an error, the action must not be taken.
+func (h *host) saveState(ctx context.Context, intent Intent) error {
+	if h.config.State == nil {
+		return nil
+	}
+	intent.At = time.Now()
+	if err := hook.Do(ctx, func(ctx context.Context) error { return h.config.State.Save(ctx, intent) }); err != nil {
+		return cmp.Or(ctx.Err(), hookFailed(err, "the state could not be saved, and nothing is written without it"))
+	}
+	h.stored, h.saved = stateInUse, intent.Do
+	return nil
+}
+
+// saveAddedID saves the ID of a new entry. If that fails, a later call finds it by its URLs.
+func (h *host) saveAddedID(ctx context.Context, did Do) {
+	entry := h.journal.Entry
+	if !entry.AddedNow() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.ask.Reach.EndpointTimeout)
+	defer cancel()
+	intent := Intent{Do: did, Name: h.goal.Name, PeerURLs: h.goal.PeerURLs, ClusterID: h.looker.Last.ClusterID, MemberID: entry.ID, Added: true}
+	if err := h.saveState(ctx, intent); err != nil {
+		h.report.warn("member " + entry.ID.String() + " was added, and that could not be noted: " + err.Error())
+	}
+}
+
+// clearState marks the join as finished or undone. If that fails, the next call clears it.
+func (h *host) clearState(ctx context.Context) {
+	if h.stored != stateInUse {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.ask.Reach.EndpointTimeout)
+	defer cancel()
+	if err := hook.Do(ctx, func(ctx context.Context) error { return h.config.State.Save(ctx, Intent{}) }); err != nil {
+		h.report.warn("the state could not be cleared, and says that a join is pending: " + err.Error())
+	}
+}

@@ -1,0 +1,161 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/initialcluster"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// foregroundHint names the usual reason why a start hook does not return.
+const foregroundHint = "the Start hook must return while etcd runs: use cmd.Start instead of cmd.Run, " +
+	"and do not wait for a script that keeps etcd in the foreground"
+
+// CallStart calls the Start hook for a program that starts the server itself, for example
+// after [Engine.Add]. As in a join, a server that was started successfully outlives ctx, and
+// the call fails after StartTimeout. Without a Start hook it does nothing.
+func (c Config) CallStart(ctx context.Context, spec StartSpec) error {
+	if err := c.check(); err != nil || c.Start == nil {
+		return err
+	}
+	return c.withDefaults().runStart(ctx, spec, hook.Start{})
+}
+
+func (c Config) runStart(ctx context.Context, spec StartSpec, call hook.Start) error {
+	call.Limit = c.StartTimeout
+	err := call.Run(ctx, func(ctx context.Context) error { return c.Start(ctx, spec) })
+	if errors.Is(err, hook.ErrTimeout) {
+		return reason.Advise(startStillRuns(c.StartTimeout), foregroundHint+"; if the hook is only slow, raise Config.StartTimeout")
+	}
+	return err
+}
+
+func startStillRuns(elapsed time.Duration) error {
+	return reason.Within(reason.ErrHook, fmt.Errorf("Config.Start has not returned after %s", elapsed))
+}
+
+// startBlocked returns why the server of m cannot be started yet, or nil.
+func (h *host) startBlocked(ctx context.Context, c decide.Case, m cluster.Member) error {
+	switch {
+	case h.config.StopMember == nil && h.stops.Load() > 0:
+		running := reason.Within(reason.ErrHook, errors.New("the Stop hook of an earlier call is still running and could stop the new server"))
+		return reason.Advise(running, "make Stop return when its context ends, or use Config.StopMember")
+	case c.HasDataOf(m.ID): // a restart does not read the member list
+		return nil
+	}
+	return h.ask.Listed(ctx, c.Snapshot, m)
+}
+
+// startServer saves the intent, calls the Start hook and begins to watch the server.
+func (h *host) startServer(ctx context.Context, c decide.Case, act decide.Act) error {
+	m := act.Member
+	spec, err := startSpec(c, m)
+	if err == nil && !spec.Restart {
+		err = h.saveState(ctx, decide.IntentFor(c, act))
+	}
+	if err != nil {
+		return err
+	}
+	h.report.reached(StepStart)
+	h.report.emit(Event{Kind: Starting, Member: &m})
+	if err := h.callStart(ctx, c.Snapshot, m, spec); err != nil {
+		return err
+	}
+	h.journal.RecordStart(m.ID, spec.InitialCluster, c.ReadErr == nil, time.Now())
+	h.report.reached(StepCatchUp)
+	h.report.emit(Event{Kind: Started, Member: &m})
+	h.watchServer(m)
+	return nil
+}
+
+// retryStart is the error of a Start hook that saw its server exit because it came too early.
+type retryStart struct{ error }
+
+// callStart calls the Start hook for m and emits events while it blocks. At the time limit
+// it cancels the hook of a learner only: the quorum may need the server of a voter.
+func (h *host) callStart(ctx context.Context, s cluster.Snapshot, m cluster.Member, spec StartSpec) error {
+	if h.config.Start == nil {
+		return nil
+	}
+	launch := &h.journal.Entry.Server
+	launch.State, launch.ExitBefore, launch.CalledAt = max(launch.State, decide.MaybeLaunched), h.callExited(ctx), time.Now()
+	h.lastStart = spec
+	err := h.config.runStart(ctx, spec, hook.Start{
+		Slow: func(elapsed time.Duration) {
+			h.report.emit(waitEvent(m, fmt.Errorf("%w; %s", startStillRuns(elapsed), foregroundHint)))
+		},
+		MayCancel: func() bool {
+			learner, _ := h.ask.StillLearner(ctx, s, m)
+			return learner
+		},
+	})
+	var exit *cluster.ExitError
+	switch {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		h.report.recordResult("start", err)
+		return reason.Advise(fmt.Errorf("%w, while the Start hook was running", ctx.Err()), foregroundHint)
+	case errors.As(err, &exit) && exit.TooEarly() && launch.Starts+1 < decide.MaxEarlyStarts:
+		launch.Starts++
+		return retryStart{err}
+	}
+	return hookFailed(err, "the start hook failed")
+}
+
+// startSpec returns the argument of the Start hook for m.
+func startSpec(c decide.Case, m cluster.Member) (StartSpec, error) {
+	spec := StartSpec{Name: c.Name, MemberID: m.ID, ClusterID: c.Data.ClusterID, PeerURLs: m.PeerURLs, Restart: c.HasDataOf(m.ID)}
+	if c.ReadErr != nil {
+		return spec, nil
+	}
+	s := decide.Startable(c.Snapshot, m)
+	initial, err := initialCluster(s, c.Name, m)
+	spec.ClusterID, spec.InitialCluster, spec.ServerVersion = s.ClusterID, initial.String(), version.Lowest(s.ServerVersions()...)
+	for _, seen := range s.Members {
+		seen.Name = initial.NameOf(seen.PeerURLs)
+		spec.Members = append(spec.Members, seen.Member)
+	}
+	if leader, _ := s.ByID(s.Leader); s.NoSpace() == "" {
+		spec.DBSize = leader.Status.DBSize
+	}
+	return spec, err
+}
+
+// initialCluster builds --initial-cluster for m from the member list.
+func initialCluster(s cluster.Snapshot, name string, m cluster.Member) (initialcluster.Cluster, error) {
+	var others []initialcluster.Entry
+	for _, other := range s.Members {
+		if other.ID != m.ID && !peerurl.Overlap(other.PeerURLs, m.PeerURLs) { // shared after hosts exchanged addresses
+			others = append(others, initialcluster.Entry{Name: other.Name, PeerURLs: other.PeerURLs})
+		}
+	}
+	list, err := initialcluster.Build(initialcluster.Entry{Name: name, PeerURLs: m.PeerURLs}, others)
+	if err != nil {
+		return nil, fmt.Errorf("initial cluster: %w", err)
+	}
+	return list, nil
+}
+
+// checkExit records whether the started server has exited.
+func (h *host) checkExit(ctx context.Context) {
+	if h.journal.Started() != 0 && !h.journal.InUndo() && h.config.Exited != nil {
+		h.journal.Entry.Server.RecordExit(h.callExited(ctx), time.Since(h.journal.StartedAt))
+	}
+}
+
+func (h *host) callExited(ctx context.Context) *cluster.ExitError {
+	if h.config.Exited == nil {
+		return nil
+	}
+	exit, _ := hook.Call(ctx, func(ctx context.Context) (*cluster.ExitError, error) { return h.config.Exited(ctx), nil })
+	return exit
+}

@@ -1,0 +1,177 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/ask"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
+)
+
+// retire stops the server of a removed member and archives its data, which would block the next
+// join. It leaves the server and data of any other member alone. started says that this call
+// started the server. The result continues the sentence "the entry was removed".
+func (h *host) retire(ctx context.Context, id cluster.ID, started bool, why string) (did string, err error) {
+	switch owner, err := h.otherOwner(ctx, id); {
+	case started:
+	case err != nil:
+		return "", hookFailed(err, "member %s is gone; its server was not stopped, for whose the data is could not be read", id)
+	case owner != "":
+		did = "nothing was stopped or moved aside, for the data directory holds " + owner
+		h.report.emit(Event{Kind: Kept, Text: did})
+		return "; " + did, nil
+	}
+	if h.config.Stop != nil {
+		kept, err := h.stopServer(ctx, id)
+		if err != nil {
+			return did, hookFailed(err, "member %s is gone, but its server could not be stopped", id)
+		}
+		if kept != "" {
+			return "; " + kept, nil
+		}
+		h.journal.StoppedAt = time.Now()
+		h.report.emit(Event{Kind: Stopped})
+		did = " and its server stopped"
+	}
+	if h.config.DataDir == nil || started && h.config.Stop == nil {
+		return did, nil
+	}
+	moved, err := h.archive(ctx, id)
+	if err != nil {
+		return did, hookFailed(err, "member %s is gone, but its data could not be moved aside", id)
+	}
+	if moved {
+		h.report.emit(Event{Kind: Archived, Text: why})
+		did += ", its data moved aside"
+	}
+	return did, nil
+}
+
+// otherOwner describes data that is not of the member with this ID; "" if there is none.
+func (h *host) otherOwner(ctx context.Context, id cluster.ID) (string, error) {
+	data, err := inspect(ctx, h.config.DataDir)
+	switch {
+	case err != nil:
+		return "", err
+	case data.Kind == cluster.DataDamaged:
+		return "what cannot be read", nil
+	case data.Kind == cluster.DataMember && !h.isDataOf(data, id):
+		return fmt.Sprintf("member %s of cluster %s", data.MemberID, data.ClusterID), nil
+	}
+	return "", nil
+}
+
+// archive archives the data if it belongs to this member.
+func (h *host) archive(ctx context.Context, id cluster.ID) (moved bool, err error) {
+	data, err := inspect(ctx, h.config.DataDir)
+	if err != nil || !h.isDataOf(data, id) {
+		return false, err
+	}
+	if err := hook.Do(ctx, h.config.DataDir.Archive); err != nil {
+		return false, err
+	}
+	if data, err = inspect(ctx, h.config.DataDir); err == nil && h.isDataOf(data, id) {
+		err = errors.New("the Archive hook returned, and the data is still there")
+	}
+	return true, err
+}
+
+// checkLeftover returns an error if the data that an earlier Abort left is newer than the cluster's.
+func (h *host) checkLeftover(ctx context.Context, c decide.Case) (err error) {
+	c.Data = c.Cleanup.Leftover
+	if c.DataIndex, err = h.dataIndex(ctx, c); err != nil {
+		return err
+	}
+	return decide.NewerData(c)
+}
+
+// stopServer calls the stop hook for a removed member. If another member has
+// replaced it, the hook is skipped or cancelled, and kept explains that.
+func (h *host) stopServer(ctx context.Context, id cluster.ID) (kept string, err error) {
+	h.stops.Add(1) // before the check, so that this joiner starts no server between check and hook
+	defer h.stops.Add(-1)
+	held, listed := h.memberInData(ctx), h.currentMembers(ctx)
+	next, replaced := decide.ReplacedBy(listed.Members, id, held, h.goal.PeerURLs)
+	if !replaced {
+		next, err = h.callStop(ctx, id, listed)
+	}
+	if next.ID == 0 {
+		return "", err
+	}
+	kept = fmt.Sprintf("the server was not stopped, because %s has replaced member %s", next, id)
+	h.report.emit(Event{Kind: Kept, Text: kept})
+	return kept, nil
+}
+
+// callStop calls the stop hook. A plain Stop hook may stop any server, so it is cancelled as
+// soon as a replacement is added to the list; if that interrupts it, callStop returns the new member.
+func (h *host) callStop(ctx context.Context, id cluster.ID, before cluster.List) (cluster.Member, error) {
+	stopping, cancel := context.WithCancelCause(context.WithValue(ctx, stopTargetKey{}, h.stopSpec(id)))
+	defer cancel(nil)
+	if h.config.StopMember != nil {
+		return cluster.Member{}, hook.Do(stopping, h.config.Stop)
+	}
+	done := make(chan error, 1)
+	go func() {
+		done <- hook.Do(stopping, func(ctx context.Context) error {
+			h.stops.Add(1) // a hook that ignores its context outlasts stopServer
+			defer h.stops.Add(-1)
+			return h.config.Stop(ctx)
+		})
+	}()
+	for {
+		select {
+		case err := <-done:
+			return cluster.Member{}, err
+		case <-time.After(shortPause):
+		}
+		next, replaced := decide.ReplacedBy(h.currentMembers(ctx).Members, id, 0, h.goal.PeerURLs)
+		if _, known := ask.Find(before, next.ID); replaced && !known {
+			cancel(hook.ErrReplaced)
+			if <-done == nil {
+				return cluster.Member{}, nil
+			}
+			return next, nil
+		}
+	}
+}
+
+// stopSpec describes the removed member to the stop hook.
+func (h *host) stopSpec(id cluster.ID) StartSpec {
+	if h.lastStart.MemberID == id {
+		return h.lastStart
+	}
+	spec := StartSpec{Name: h.goal.Name, MemberID: id, ClusterID: h.looker.Last.ClusterID, PeerURLs: slices.Clone(h.goal.PeerURLs)}
+	if old := h.journal.Replacement.Old; old.ID == id && old.Started() {
+		spec.Name, spec.PeerURLs = old.Name, slices.Clone(old.PeerURLs)
+	}
+	return spec
+}
+
+// memberInData returns the member of this cluster in the data directory; 0 if that is unknown.
+func (h *host) memberInData(ctx context.Context) cluster.ID {
+	if data, err := inspect(ctx, h.config.DataDir); err == nil && h.isDataOf(data, data.MemberID) {
+		return data.MemberID
+	}
+	return 0
+}
+
+// currentMembers reads the member list again, because hooks and observers can delay a stop
+// for any time. If that fails it returns the last list: after Leave, the only endpoint may be
+// the removed server.
+func (h *host) currentMembers(ctx context.Context) cluster.List {
+	last := h.looker.Last
+	list, err := h.ask.List(ctx, last)
+	if err != nil || list.ClusterID != last.ClusterID {
+		list.Members = nil
+		for _, m := range last.Members {
+			list.Members = append(list.Members, m.Member)
+		}
+	}
+	return list
+}

@@ -1,0 +1,303 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cenkalti/backoff/v4"
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/ask"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/internal/watch"
+)
+
+// operation is one call of Join, Remove or another verb. It makes passes until its rules end it.
+// A pass reads the cluster, decides, and takes one action.
+type operation struct {
+	*scope
+	rules   func(decide.Case) decide.Act
+	read    *reader
+	prepare *preparer
+	write   *writer
+	host    *host
+	wait    *waiter
+	report  *reporter
+	history *history
+}
+
+// history is what a joiner keeps from one operation to the next.
+type history struct {
+	stops atomic.Int32 // positive while a stop is in progress
+
+	mu sync.Mutex
+	// firstSeen gives the age of abandoned learners, which can exceed the time of one call.
+	firstSeen map[cluster.ID]time.Time
+}
+
+// newOperation returns an operation that has made no request yet. The caller must close it.
+func newOperation(ctx context.Context, client cluster.Client, h *history, verb Verb, config Config, goal decide.Goal) *operation {
+	goal.Policy = config.policy()
+	s := &scope{verb: verb, config: config, goal: goal, wake: make(chan struct{}, 1)}
+	s.journal.Absent = map[cluster.ID]decide.Absence{}
+	s.looker = cluster.NewLooker(ctx, client, s.wakeUp)
+	s.looker.Ours, s.looker.MetricsURL, s.looker.Since = goal.PeerURLs, config.MetricsURL, h.load()
+	config.applyDeprecated(s.looker)
+	s.ask = &ask.Cluster{Client: client, Reach: s.looker.Reach}
+
+	op := &operation{scope: s, rules: decide.Joining, history: h}
+	op.report = &reporter{scope: s, step: StepCheck, reported: map[string]bool{}}
+	op.wait = newWaiter(s, op.report)
+	op.host = &host{scope: s, report: op.report, stops: &h.stops}
+	op.read = &reader{scope: s, report: op.report, host: op.host, wait: op.wait, onRemoved: op.afterRemoval}
+	op.prepare = &preparer{scope: s, report: op.report, host: op.host, wait: op.wait}
+	op.write = &writer{scope: s, report: op.report, wait: op.wait}
+	return op
+}
+
+func (op *operation) close() {
+	op.history.store(op.looker.Last)
+	op.server.Stop()
+	op.looker.Close()
+	op.wait.freeze.Stop()
+}
+
+// decision is an action with the facts that led to it.
+type decision struct {
+	facts decide.Case
+	act   decide.Act
+}
+
+// run is the library's one retry loop. It returns the decision that ends the operation.
+func (op *operation) run(ctx context.Context) (decision, error) {
+	for {
+		d, pause, err := op.pass(ctx, op.server.CaughtUp())
+		if err != nil || d.act.Do == DoDone {
+			return d, err
+		}
+		if err := op.wait.sleep(ctx, pause); err != nil {
+			return d, err
+		}
+	}
+}
+
+// pass reads, decides and takes one action. It returns the pause before the next pass, nil for
+// none. An error is final.
+func (op *operation) pass(ctx context.Context, fresh bool) (d decision, pause backoff.BackOff, err error) {
+	defer func() { op.wait.action = "" }()
+	op.prepare.reset()
+	if launch := &op.journal.Entry.Server; launch.Exit != nil && !launch.Exit.TooEarly() {
+		launch.Exit = nil // the supervisor may have restarted the server
+	}
+	for state := readAgain; state == readAgain; fresh = true {
+		next, err := op.readAndDecide(ctx, fresh)
+		if err != nil {
+			pause, err = op.wait.afterFailedRead(ctx, err)
+			return d, pause, err
+		}
+		d = op.adopt(ctx, next)
+		if !d.act.Writes() && d.act.Do != DoArchive {
+			break
+		}
+		if pause, err = op.delay(d.act); pause != nil || err != nil {
+			return d, pause, err
+		}
+		retry := op.wait.current.why != nil && op.write.last.is(d.act, unaccepted)
+		if state, err = op.prepare.run(ctx, d.facts, d.act, retry); state == notNow {
+			return d, op.wait.polling, err
+		}
+	}
+	pause, err = op.execute(ctx, d.facts, d.act)
+	return d, pause, err
+}
+
+// readAndDecide reads the cluster and decides. Before a write or a refusal it reads all voters
+// again, because their status may be one pass old. Some actions need further facts.
+func (op *operation) readAndDecide(ctx context.Context, fresh bool) (decision, error) {
+	c, err := op.read.facts(ctx, fresh)
+	if err != nil {
+		return decision{}, err
+	}
+	act := op.rules(c)
+	if (act.Writes() || act.Do == DoRefuse) && !c.Snapshot.Fresh && !fresh {
+		return op.readAndDecide(ctx, true)
+	}
+	if decide.NeedsURLChecks(c, act) {
+		if c, err = op.read.withURLChecks(ctx, c); err != nil {
+			return decision{}, err
+		}
+		act = op.rules(c)
+	}
+	if decide.NeedsProcessStarts(c, act) {
+		if c.ProcessStarts = op.ask.ProcessStarts(ctx, c.Snapshot); ctx.Err() != nil {
+			return decision{}, ctx.Err()
+		}
+		act = op.rules(c)
+	}
+	if retry, err := op.looker.GhostCheck(); retry && err != nil && decide.MayRemoveGhost(c, act) {
+		return op.readAndDecide(ctx, true)
+	}
+	return decision{c, decide.Guard(c, act, op.read.conditions(ctx, c, act))}, nil
+}
+
+// adopt records and reports a decision.
+func (op *operation) adopt(ctx context.Context, d decision) decision {
+	if op.mayRepeatStart(d.act) {
+		d.act = op.unlessRunning(ctx, d.facts, d.act)
+	}
+	op.report.decided(ctx, d.act)
+	if op.wait.action = d.act.Do; d.act.Do == DoWait {
+		op.wait.action = ""
+	}
+	op.journal.RecordDecision(d.act)
+	if r := op.journal.Replacement; r.Order != d.facts.Replacement.Order {
+		op.report.emit(Event{Kind: Ordering, Member: &r.Old, Text: string(r.Order) + ": " + r.Because})
+	}
+	return d
+}
+
+// mayRepeatStart reports whether act is a start that the previous Step may have made too.
+func (op *operation) mayRepeatStart(act decide.Act) bool {
+	return act.Do == DoStart && op.goal.Mode == decide.StepWithoutMemory && op.config.Start != nil
+}
+
+// unlessRunning replaces a start by a wait if the server responds at its peer URL. Another start
+// could interrupt the transfer of a snapshot.
+func (op *operation) unlessRunning(ctx context.Context, c decide.Case, start decide.Act) decide.Act {
+	s, m := c.Snapshot, start.Member
+	if c.ReadErr != nil || op.ask.Identify(ctx, s, m.ID, c.PeerURLs[0]).Identity != cluster.TheMember {
+		return start
+	}
+	// Without memory the cluster's idle time is unknown, so every Step nudges.
+	if seen, _ := s.ByID(m.ID); m.Started() && seen.Liveness != cluster.Alive && !s.NoQuorum {
+		op.wait.nudge(ctx, s, m, "it does not respond on its client port")
+	}
+	act := decide.WaitFor(m, reason.Within(reason.ErrNotLive, fmt.Errorf("%s is running, but does not respond to reads yet", m)))
+	act.After, act.Rules = watch.PortDelay, start.Rules
+	return act
+}
+
+// delay returns a pause if the previous change must come to rest first.
+func (op *operation) delay(act decide.Act) (backoff.BackOff, error) {
+	if op.write.last.is(act, accepted) {
+		return op.write.awaitEffect(act), nil
+	}
+	if err := op.wait.expired(); op.write.last.is(act, overdue) && errors.Is(err, reason.ErrNotShown) {
+		return nil, err
+	}
+	// etcd derives a member ID from the peer URLs and the current second. Within the same
+	// second, it would generate the removed ID again and refuse it.
+	if rest := time.Until(op.journal.Remove.At.Add(1100 * time.Millisecond)); act.Adds() && rest > 0 {
+		return backoff.NewConstantBackOff(rest), nil
+	}
+	return nil, nil
+}
+
+// execute takes an action, and returns the pause after it.
+func (op *operation) execute(ctx context.Context, c decide.Case, act decide.Act) (backoff.BackOff, error) {
+	switch act.Do {
+	case DoDone:
+		return nil, nil
+	case DoRefuse:
+		return nil, act.Why
+	case DoWait:
+		return op.wait.asDecided(ctx, c, act), nil
+	case DoProve:
+		return op.write.proveAbsence(ctx, c.Snapshot, act)
+	case DoStart:
+		return op.start(ctx, c, act)
+	case DoArchive:
+		return op.archiveData(ctx, c.Data.MemberID, act)
+	case DoAddLearner, DoAddVoter:
+		defer op.host.saveAddedID(ctx, act.Do)
+	case DoPromote:
+		if within := op.config.ReadWithin; !c.Proof.Good(time.Now(), within) {
+			return op.wait.because(act.Member, reason.Of(reason.ErrNotLive, "its proof was older than %s before the vote could be asked for", within), op.wait.watching), nil
+		}
+	}
+	return op.write.send(ctx, c, act)
+}
+
+func (op *operation) start(ctx context.Context, c decide.Case, act decide.Act) (backoff.BackOff, error) {
+	switch blocked := op.host.startBlocked(ctx, c, act.Member); {
+	case ctx.Err() != nil:
+		return nil, ctx.Err()
+	case blocked != nil:
+		return op.wait.because(act.Member, blocked, op.wait.polling), nil
+	}
+	err := op.host.startServer(ctx, c, act)
+	if early := (retryStart{}); errors.As(err, &early) {
+		return op.wait.because(act.Member, early.error, op.wait.afterError), nil
+	}
+	return nil, err
+}
+
+// archiveData stops the server on the data of a removed member, and archives that data.
+func (op *operation) archiveData(ctx context.Context, id cluster.ID, act decide.Act) (backoff.BackOff, error) {
+	started := op.journal.Started() != 0
+	if started && op.config.Stop == nil {
+		return nil, reason.Advise(reason.Of(reason.ErrRemoved, "it holds member %s, and a server was started on it that no Stop hook can end", id),
+			"stop that server, move its data aside, and Join again; or set Config.Stop")
+	}
+	if _, err := op.host.retire(ctx, id, started, act.Text); err != nil {
+		return nil, err
+	}
+	if op.journal.Entry.ID == id {
+		op.forgetEntry()
+	}
+	return op.write.recordAccepted(act), nil
+}
+
+// afterRemoval completes a confirmed remove. The own server is stopped before another one is
+// started; an undo does that at its end.
+func (op *operation) afterRemoval(ctx context.Context, s cluster.Snapshot, id cluster.ID) (err error) {
+	op.report.emit(Event{Kind: Removed, Text: "member " + id.String() + " is gone"})
+	op.write.disarmAlarm(ctx, s, id)
+	if id != op.journal.Entry.ID {
+		return nil
+	}
+	started := op.journal.Started() != 0
+	if op.forgetEntry(); !op.journal.InUndo() {
+		_, err = op.host.retire(ctx, id, started, "its entry was removed")
+	}
+	return err
+}
+
+// finish completes an operation after its last decision. Only joins have a result.
+func (op *operation) finish(ctx context.Context, last decision) (result Result) {
+	if op.joining() {
+		result = op.report.succeed(last.facts, last.act.Member)
+		op.host.clearState(ctx)
+	} else if op.goal.Only != 0 && op.journal.Effect != decide.Changed { // an earlier remove may have left its alarm
+		op.write.disarmAlarm(ctx, last.facts.Snapshot, op.goal.Only)
+	}
+	return result
+}
+
+func (h *history) load() map[cluster.ID]time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return maps.Collect(maps.All(h.firstSeen))
+}
+
+// store keeps the earliest time for each listed member. A removed ID never comes back.
+func (h *history) store(s cluster.Snapshot) {
+	if s.At.IsZero() {
+		return
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	before := h.firstSeen
+	h.firstSeen = map[cluster.ID]time.Time{}
+	for _, m := range s.Members {
+		h.firstSeen[m.ID] = m.Since
+		if first, known := before[m.ID]; known && first.Before(m.Since) {
+			h.firstSeen[m.ID] = first
+		}
+	}
+}

@@ -1,0 +1,301 @@
+package member
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/internal/watch"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// reader collects the facts of a pass, and records in the journal what they show.
+type reader struct {
+	*scope
+	report *reporter
+	host   *host
+	wait   *waiter
+	// onRemoved is called when the member list confirms the operation's remove.
+	onRemoved func(context.Context, cluster.Snapshot, cluster.ID) error
+	memory    Memory // the argument of a Step; otherwise zero
+}
+
+// facts reads the cluster, this host and the own server. If fresh is set, it waits for every
+// voter; otherwise their status may be one pass old.
+func (r *reader) facts(ctx context.Context, fresh bool) (c decide.Case, err error) {
+	s, err := r.snapshot(ctx, fresh)
+	if err != nil {
+		return r.offlineFacts(ctx, err)
+	}
+	r.host.loadState(ctx, s)
+	c = decide.Case{Goal: r.currentGoal(s), Journal: r.journal, Snapshot: s}
+	if err := r.addDetails(ctx, &c); err != nil {
+		return c, err
+	}
+	r.report.recordResult("read", nil)
+	r.report.warnOfWrongServers(s)
+	if removed := r.journal.RecordList(s, r.goal.PeerURLs); removed != 0 {
+		if err := r.onRemoved(ctx, s, removed); err != nil {
+			return c, err
+		}
+		if c.Data, err = r.host.readData(ctx); err != nil { // it may have been archived
+			return c, err
+		}
+	}
+	if own, listed := c.Own(); listed {
+		r.recordEntry(s, own.Member)
+		r.observeServer(ctx, &c, own)
+	} else if !s.NoQuorum {
+		r.recordEntry(s, cluster.Member{})
+	}
+	return r.withJournal(c), nil
+}
+
+func (r *reader) snapshot(ctx context.Context, fresh bool) (cluster.Snapshot, error) {
+	previous, began := r.looker.Last.At, time.Now()
+	s, err := r.looker.Look(ctx, fresh)
+	r.wait.readTime = time.Since(began)
+	if err == nil && slices.ContainsFunc(s.Members, func(m cluster.Seen) bool { return m.Since.After(previous) }) {
+		r.wait.newestMember = cmp.Or(previous, s.At)
+	}
+	return s, err
+}
+
+// offlineFacts returns what this host knows if no endpoint responds, or err if that cannot help.
+func (r *reader) offlineFacts(ctx context.Context, err error) (decide.Case, error) {
+	down := errors.Is(err, reason.ErrUnreachable) || errors.Is(err, reason.ErrNoList) && !r.looker.Coming
+	if !down || r.journal.InUndo() || r.config.DataDir == nil || classify.Of(err) == classify.Fatal || ctx.Err() != nil {
+		return decide.Case{}, err
+	}
+	data, dataErr := r.host.readData(ctx)
+	if dataErr != nil {
+		return decide.Case{}, dataErr
+	}
+	r.report.recordResult("read", err)
+	r.host.checkExit(ctx)
+	return r.withJournal(decide.Case{Goal: r.currentGoal(cluster.Snapshot{}), ReadErr: classify.Advised(err), Data: data}), nil
+}
+
+// currentGoal completes the goal with the cluster ID, and with the name and URLs of a member
+// that the caller named by ID.
+func (r *reader) currentGoal(s cluster.Snapshot) decide.Goal {
+	r.goal.Cluster = cmp.Or(r.ask.Reach.ClusterID, r.looker.Of)
+	if m, listed := s.ByID(r.goal.Only); listed && r.goal.Only != 0 {
+		if r.goal.PeerURLs == nil {
+			r.goal.Name, r.looker.Ours, r.report.peerURL = m.Name, m.PeerURLs, reason.Shown(strings.Join(m.PeerURLs, ","))
+		}
+		r.goal.PeerURLs = m.PeerURLs
+	}
+	return r.goal
+}
+
+// addDetails reads this host and makes the requests that the snapshot calls for. The data directory
+// is read after the member list, because a server writes its log before it is listed as started.
+func (r *reader) addDetails(ctx context.Context, c *decide.Case) (err error) {
+	s := c.Snapshot
+	if c.Data, err = r.host.readData(ctx); err != nil {
+		return err
+	}
+	if c.DataIndex, err = r.host.dataIndex(ctx, *c); err != nil {
+		return err
+	}
+	if c.Policy.UpdateAddress {
+		c.RunsHere = decide.MayRunHere(*c) && r.ask.Responders(ctx, s, c.Data.MemberID, c.PeerURLs[:1])[c.PeerURLs[0]] == cluster.TheMember
+		c.Responders = r.ask.Responders(ctx, s, c.Data.MemberID, decide.URLsToIdentify(*c))
+	}
+	if own, _ := c.Own(); s.Fresh && !s.NoQuorum && (!own.Started() || own.ID == c.Old) {
+		c.Survey = r.ask.Survey(ctx, s)
+	}
+	if r.joining() && decide.NeedsV2(*c) {
+		r.looker.CheckV2(ctx)
+	}
+	r.host.checkExit(ctx)
+	return nil
+}
+
+// slotLimitValid is how long etcd's "too many learners" is trusted; the limit may be raised.
+const slotLimitValid = 25 * time.Second
+
+// withJournal advances a replacement or an undo, and returns c with the current journal.
+func (r *reader) withJournal(c decide.Case) decide.Case {
+	c.Journal = r.journal
+	if c.InUndo() {
+		r.journal.Cleanup = c.Cleanup.After(c)
+	} else if c.Old != 0 {
+		r.journal.Replacement = c.Replacement.After(c)
+	}
+	c.Journal = r.journal
+	valid := slotLimitValid
+	if c.Stepping() { // each attempt changes the Memory, which the caller must store
+		valid = max(valid, r.config.EvictAfter/10)
+	}
+	if time.Since(c.Slot.At) >= valid {
+		c.Slot.Learners = 0
+	}
+	return c
+}
+
+// recordEntry records the own entry, zero if there is none, and reports its changes.
+func (r *reader) recordEntry(s cluster.Snapshot, own cluster.Member) {
+	j := &r.journal
+	if j.FirstMembers == nil && own.ID != 0 {
+		r.report.emit(Event{Kind: Found, Member: &own})
+	} else if j.FirstMembers == nil && len(r.goal.PeerURLs) > 0 {
+		r.report.emit(Event{Kind: Found, Text: "no member has our peer URL"})
+	}
+	if j.RecordEntry(s, own); own.ID == 0 {
+		return
+	}
+	if j.Entry.AddedNow() && j.AddedAt.IsZero() {
+		j.AddedAt = time.Now()
+		r.report.emit(Event{Kind: Added, Member: &own})
+	}
+	if j.Entry.Promotion.InFlight() && !own.Learner && j.PromotedAt.IsZero() {
+		j.PromotedAt = time.Now()
+		r.report.emit(Event{Kind: GotVote, Member: &own})
+	}
+	if !own.Learner && own.ID != r.goal.Old && (j.Effect == decide.Changed || j.Started() != 0) {
+		r.report.reached(StepServe)
+	}
+}
+
+// observeServer fills in c.Observation. The read for the promotion check comes after all events,
+// because Config.Observe can block.
+func (r *reader) observeServer(ctx context.Context, c *decide.Case, own cluster.Seen) {
+	initial, _ := initialCluster(c.Snapshot, c.Name, own.Member) // a start reports the error
+	c.InitialCluster = initial.String()
+	r.ensureWatch(ctx, own)
+	if r.server != nil {
+		r.wait.skipFreeze()
+		r.server.Observe(ctx, &c.Observation, c.Snapshot, own)
+		r.reportWay(own.Member, c.Way)
+		if progress := c.Progress; r.server.ReportDue() {
+			r.report.emit(Event{Kind: Progressed, Member: &own.Member, Progress: &progress, Text: progress.String()})
+		}
+	}
+	if !own.Learner {
+		r.observeVoter(ctx, c, own)
+	} else if r.server != nil && c.Snapshot.Fresh {
+		r.server.Prove(ctx, &c.Observation, own)
+	}
+}
+
+// ensureWatch watches the own server if it was started, and no other.
+func (r *reader) ensureWatch(ctx context.Context, own cluster.Seen) {
+	if r.server.Of(own.ID) {
+		return
+	}
+	r.unwatchServer()
+	switch {
+	case r.journal.InUndo():
+	case r.journal.Started() != 0: // by another program
+		r.resumeWatch(own.Member)
+		r.server.AwaitFirstRead(ctx)
+	case r.goal.Stepping() && own.Learner && r.goal.Only == 0: // perhaps by a Step that left no Memory
+		if r.watchServer(own.Member); !r.server.Responds(ctx, own.Target) {
+			r.unwatchServer()
+			return
+		}
+		r.journal.Entry.Server.State = decide.Launched
+		r.report.reached(StepCatchUp)
+	}
+}
+
+// resumeWatch watches the server of m, and continues from an earlier Step if there was one.
+func (r *reader) resumeWatch(m cluster.Member) {
+	r.watchServer(m)
+	if now := time.Now(); r.memory.Started == m.ID {
+		r.server.Restore(r.memory, now, r.config.StallTimeout)
+		r.wait.watching.Began = decide.NotAfter(r.memory.Server.StartedAt, now)
+	}
+}
+
+func (r *reader) reportWay(m cluster.Member, way cluster.Way) {
+	if way == cluster.WayBroken {
+		r.report.emitOnce(m.ID.String()+" one way", Event{Kind: OneWay, Member: &m, Text: "the leader cannot dial " + strings.Join(m.PeerURLs, ", ")})
+	}
+}
+
+// observeVoter checks whether the own voter serves, and whether it is a voter in raft.
+func (r *reader) observeVoter(ctx context.Context, c *decide.Case, own cluster.Seen) {
+	c.Journal = r.journal
+	alive := own.Liveness == cluster.Alive
+	if alive && !c.Snapshot.NoQuorum {
+		if c.ServeErr = own.Err; !r.clientPortMayOpen(*c, own) {
+			c.ServeErr = r.ask.Serves(ctx, c.Snapshot, own)
+		}
+		c.Served = c.ServeErr == nil
+		r.report.recordResult("serve", c.ServeErr)
+	}
+	if c.Served && r.server != nil {
+		c.Way = r.server.FinalWay(ctx, c.Snapshot, own)
+		r.reportWay(own.Member, c.Way)
+	}
+	ending := c.Served || c.Policy.ReturnAt == Promoted && c.Started() != 0
+	if ending && (alive || own.Target.MetricsURL != "") && decide.Unproven(*c, own) {
+		c.RoleMismatch = r.roleMismatch(ctx, own)
+	}
+}
+
+// clientPortMayOpen reports whether to wait for the client port of a voter that responds only on
+// its peer port. A loopback client URL works only if this is the voter's own host.
+func (r *reader) clientPortMayOpen(c decide.Case, own cluster.Seen) bool {
+	young := r.server != nil && c.Progress.Elapsed < watch.PortDelay
+	if !c.PromotedAt.IsZero() {
+		young = time.Since(c.PromotedAt) < watch.PortDelay
+	}
+	return young && own.Way == cluster.PeerPort && !own.LeadsElsewhere()
+}
+
+// roleMismatch returns how long the voter's metrics have reported a learner; 0 if they do not.
+func (r *reader) roleMismatch(ctx context.Context, own cluster.Seen) time.Duration {
+	since := &r.journal.Entry.MismatchSince
+	switch metrics, err := r.ask.Metrics(ctx, own.Target); {
+	case err != nil && !since.IsZero():
+		return time.Nanosecond // a failed request neither clears nor confirms the finding
+	case err != nil || !metrics.Learner:
+		*since = time.Time{}
+		return 0
+	}
+	*since = cmp.Or(*since, time.Now())
+	return max(time.Since(*since), time.Nanosecond)
+}
+
+// withURLChecks adds c.URLChecks. If a server of this cluster responds, another join may have just
+// added it, so the cluster is read again.
+func (r *reader) withURLChecks(ctx context.Context, c decide.Case) (_ decide.Case, err error) {
+	checks := r.ask.CheckURLs(ctx, c.PeerURLs)
+	if decide.ClusterResponds(checks, c.Snapshot.ClusterID) {
+		c, err = r.facts(ctx, true)
+	}
+	if _, listed := c.Snapshot.ByURLs(c.PeerURLs); !listed {
+		c.URLChecks = checks
+	}
+	return c, cmp.Or(err, ctx.Err())
+}
+
+// conditions reads the facts on which the hazards of an action depend, and warns of missing ones.
+func (r *reader) conditions(ctx context.Context, c decide.Case, act decide.Act) decide.Conditions {
+	known := decide.Conditions{Joining: r.joining(), V2: r.looker.V2Servers()}
+	if dir, can := r.config.DataDir.(cluster.FormatReader); can && decide.NeedsFormat(c, act) {
+		if format, err := hook.Call(ctx, dir.Format); err == nil { // otherwise etcd reports the problem
+			known.Format = format
+		}
+	}
+	if _, err := r.looker.GhostCheck(); err != nil && decide.MayRemoveGhost(c, act) {
+		// A refusal would keep hosts without HTTP access from removing any dead member.
+		r.report.warn(fmt.Sprintf("cannot check whether %s is a ghost (hazard %s): %v. Allow GET /debug/vars on the leader's client URL (ClientConfig.ClientTLS)",
+			act.Member, version.GhostRemovalPanic, err))
+	}
+	r.report.warn(decide.V2Warning(c, act, known))
+	return known
+}

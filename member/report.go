@@ -1,0 +1,219 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// reporter produces the events, the log and the error of an operation.
+type reporter struct {
+	*scope
+	peerURL  string          // as shown to people
+	step     Step            // the furthest step reached
+	subject  cluster.Member  // the member that the last action or wait was about
+	warnings []string        // reported before the first write
+	reported map[string]bool // keys of emitOnce
+
+	lastErr     error  // the last error of a server or hook, while it may explain a failure
+	lastRequest string // the kind of request that returned it
+}
+
+func (r *reporter) emit(e Event) {
+	e.Verb, e.At, e.Step, e.PeerURL, e.Name, e.Text = r.verb, time.Now(), r.step, r.peerURL, r.goal.Name, reason.Shown(e.Text)
+	s := r.looker.Last
+	e.Voters, e.Margin = len(s.Voters()), s.Margin()
+	attrs := []any{"verb", string(e.Verb), "step", string(e.Step), "peerURL", e.PeerURL, "name", e.Name}
+	if e.Member != nil {
+		shown := e.Member.Shown()
+		e.Member = &shown
+		attrs = append(attrs, "member", e.Member.String())
+	}
+	if e.Text != "" {
+		attrs = append(attrs, "text", e.Text)
+	}
+	r.config.Logger.Info("etcdjoin: "+string(e.Kind), attrs...)
+	if r.config.Observe != nil {
+		r.config.Observe(e)
+	}
+}
+
+// emitOnce emits the event unless one with the same key was emitted before.
+func (r *reporter) emitOnce(key string, e Event) {
+	if !r.reported[key] {
+		r.reported[key] = true
+		r.emit(e)
+	}
+}
+
+// warn emits a warning once. An empty text is no warning.
+func (r *reporter) warn(text string) {
+	if text != "" {
+		r.emitOnce(text, Event{Kind: Warned, Text: text})
+	}
+}
+
+// decided logs a decision with its rules.
+func (r *reporter) decided(ctx context.Context, act decide.Act) {
+	r.subject = act.Member
+	if r.config.Logger.Enabled(ctx, slog.LevelDebug) {
+		r.config.Logger.DebugContext(ctx, "etcdjoin: decided", "verb", string(r.verb), "peerURL", r.peerURL, "do", string(act.Do), "rules", strings.Join(act.Rules, ruleSeparator))
+	}
+}
+
+const ruleSeparator = " > "
+
+// reached records the furthest step. A removal has only StepCheck and StepRemove.
+func (r *reporter) reached(s Step) {
+	if s == StepRemove && r.step == StepServe {
+		s = StepRetire
+	}
+	if s = furthest(r.step, s); s != r.step && (!r.verb.leaves() || s == StepRemove) {
+		r.step, r.lastErr = s, nil
+	}
+}
+
+// recordResult keeps the error of a request for [JoinError.Last], until such a request succeeds.
+func (r *reporter) recordResult(request string, err error) {
+	if err != nil || r.lastRequest == request {
+		r.lastErr, r.lastRequest = err, request
+	}
+}
+
+// warnOfWrongServers reports unused endpoints, and servers that respond instead of a member. Such a
+// member counts as down, which may surprise an operator.
+func (r *reporter) warnOfWrongServers(s cluster.Snapshot) {
+	if len(r.goal.PeerURLs) == 0 {
+		return // the member has not been found yet
+	}
+	for _, text := range s.Unused {
+		r.warn(text)
+	}
+	for _, m := range s.Members {
+		if text := misrouted(m); text != "" {
+			r.emitOnce(m.ID.String()+" misrouted", Event{Kind: Warned, Member: &m.Member, Text: text + ": its peer port is asked instead", Err: reason.Discreet(m.Err)})
+		}
+	}
+	for _, m := range s.Strangers() {
+		text := m.Err.Error()
+		r.emitOnce(text, Event{Kind: Warned, Member: &m.Member, Text: text, Err: reason.Discreet(m.Err)})
+	}
+}
+
+// misrouted explains why a member is reachable only on its peer port; "" if its client port works.
+func misrouted(s cluster.Seen) string {
+	if s.Way != cluster.PeerPort {
+		return ""
+	}
+	why := reason.Shown(s.Err.Error())
+	if wrong := (*cluster.WrongServerError)(nil); errors.As(s.Err, &wrong) && wrong.Got != 0 {
+		why = "member " + wrong.Got.String() + " answers there"
+		if wrong.Cluster != wrong.GotOne {
+			why = "a server of cluster " + wrong.GotOne.String() + " answers there"
+		}
+	}
+	return fmt.Sprintf("its client URLs do not lead to it from here (%s)", why)
+}
+
+func waitEvent(m cluster.Member, why error) Event {
+	e := Event{Kind: Waiting, Text: why.Error(), Err: reason.Discreet(why)}
+	if errors.As(why, new(*cluster.SlotError)) {
+		e.Kind = Slotted
+	}
+	if m.ID != 0 {
+		e.Member = &m
+	}
+	return e
+}
+
+// joinError adds the state of the operation to err.
+func (r *reporter) joinError(err error) *JoinError {
+	entry := r.journal.Entry
+	e := &JoinError{
+		Verb: r.verb, PeerURL: r.peerURL, Name: r.goal.Name, MemberID: entry.ID, Old: r.goal.Old, About: r.subject.Shown(),
+		Step: r.step, Changed: r.journal.MayHaveChanged(),
+		Err: reason.Discreet(err), Last: reason.Discreet(r.lastErr), Doubts: shownAll(r.warnings), Hint: reason.Hint(err),
+	}
+	if r.lastErr == context.DeadlineExceeded { //nolint:errorlint // without further text it would look like the caller's deadline
+		e.Last = nil
+	}
+	if e.Last == nil && entry.Server.LastReport != nil && errors.Is(err, reason.ErrStalled) {
+		e.Last = reason.Discreet(entry.Server.LastReport)
+	}
+	if entry.Promotion.InFlight() && r.step == StepPromote && classify.IsDeadline(err) {
+		e.Hint = "the answer to the promotion was lost, and it may vote already: look, and Join again"
+	}
+	return e
+}
+
+// adviseOnDeadline extends the hint of err if the caller's deadline ended the wait for the
+// joining member. A retry with the same deadline would add and remove the member forever.
+func (r *reporter) adviseOnDeadline(ctx context.Context, err error) error {
+	expired := errors.Is(ctx.Err(), context.DeadlineExceeded) && errors.Is(err, context.DeadlineExceeded)
+	if !expired || r.journal.Entry.ID == 0 || r.config.OnFailure == Keep || !oneOf(r.step, StepAdd, StepStart, StepCatchUp) {
+		return err
+	}
+	if errors.Is(err, reason.ErrNoQuorum) || errors.Is(err, reason.ErrQuorumAtRisk) {
+		return err // the other voters are the cause
+	}
+	var hint string
+	switch r.verb {
+	case VerbJoin:
+		hint = "give Join more time, set Keep, or use Step"
+	case VerbReplace:
+		hint = "give Replace more time, or set Keep"
+	default:
+		return err
+	}
+	if specific := reason.Hint(err); specific != reason.Hint(context.DeadlineExceeded) {
+		hint = specific + "; if the server is only slow, " + hint
+	}
+	return reason.Advise(err, hint)
+}
+
+// fail ends the operation with err.
+func (r *reporter) fail(err error) error { return r.failWith(r.joinError(err)) }
+
+func (r *reporter) failWith(e *JoinError) error {
+	failed := Event{Kind: Failed, Text: e.Error(), Err: e}
+	if e.About.ID != 0 {
+		failed.Member = &e.About
+	}
+	r.emit(failed)
+	return e
+}
+
+// succeed returns the result of a join and emits its last event.
+func (r *reporter) succeed(c decide.Case, m cluster.Member) Result {
+	s := c.Snapshot
+	own, _ := s.ByID(m.ID)
+	result := Result{
+		Member: m, Voters: len(s.Voters()), Quorum: s.Quorum(), Margin: s.Margin(), Changed: c.MayHaveChanged(),
+		WayBack: c.Way, Unproven: decide.Unproven(c, own), Added: c.AddedAt, Started: c.StartedAt, Promoted: c.PromotedAt,
+	}
+	if c.Served { // that needs a quorum, even if a voter's status is late
+		result.Serving, result.Margin = time.Now(), max(result.Margin, 0)
+	}
+	affected := func(v version.Version) bool { return !v.Can(version.SafeMemberUpdateOfLearner) }
+	if result.Unproven && slices.ContainsFunc(s.ServerVersions(), affected) {
+		r.emit(Event{Kind: Warned, Member: &m, Text: "nothing proves that it has a vote in raft: where a learner's URLs were updated below 3.5.31 or 3.6.12, list and server say voter all the same (etcd #21694); it is proven once it has led"})
+	}
+	last := Event{Kind: Served, Member: &m}
+	if m.Learner {
+		last.Kind = Ready
+	} else if c.Served && own.Way == cluster.PeerPort {
+		last.Text = "its peer port shows it; that clients are served was not seen, for " + misrouted(own)
+	}
+	r.emit(last)
+	return result
+}
