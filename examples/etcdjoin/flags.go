@@ -1,0 +1,77 @@
+package main
+
+import (
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+)
+
+// flagNames rewrites the library's advice for users of the command.
+var flagNames = strings.NewReplacer(
+	"DialConfig.Endpoints", "--endpoints",
+	"DialConfig.ClientTLS.TrustedCAFile", "--cacert", "DialConfig.PeerTLS.TrustedCAFile", "--peer-cacert",
+	"DialConfig.ClientTLS.CertFile", "--cert", "DialConfig.PeerTLS.CertFile", "--peer-cert",
+	"DialConfig.ClientTLS.KeyFile", "--key", "DialConfig.PeerTLS.KeyFile", "--peer-key",
+	"ClientConfig.ClientTLS", "--cacert/--cert/--key", "ClientConfig.PeerTLS", "--peer-cacert/--peer-cert/--peer-key",
+	"Config.AcceptHazards", "--accept-hazards", "Config.AcceptNoMargin", "--accept-no-margin",
+	"Config.ReadWithin", "--read-within", "Config.Rejoin", "--rejoin", "Config.UpdateAddress", "--update-address",
+)
+
+func (a *app) rootCommand() *cobra.Command {
+	root := &cobra.Command{
+		Use: "etcdjoin",
+		Long: "Change the members of a running etcd cluster without risking its quorum.\n\n" +
+			"MEMBER is a name, an ID or a URL. After an interruption, run the same command again.\n" +
+			"Exit codes: 0 done, 1 an operator must act, 2 wrong use, 75 try again later.",
+		SilenceErrors: true, SilenceUsage: true,
+	}
+	a.globalFlags(root)
+	plan, add, promoter := a.planCommand(), a.addCommand(), a.promoterCommand()
+	status := a.command("status", "Show the members and their problems", 0, a.status)
+	join := a.command("join NAME PEER-URL", "Add a learner, start it and promote it", 2, a.join)
+	promote := a.command("promote MEMBER", "Promote a learner when it has caught up", 1, a.promote)
+	abort := a.command("abort NAME PEER-URL", "Undo a join that has not reached the promotion", 2, a.abort)
+	remove := a.command("remove MEMBER", "Remove a member if the others keep the quorum", 1, a.remove)
+	replace := a.command("replace MEMBER NAME PEER-URL", "Replace a member with a new one", 3, a.replace)
+	root.AddCommand(status, plan, join, add, promote, abort, remove, replace, promoter)
+
+	for _, cmd := range []*cobra.Command{plan, join, abort, replace} {
+		f := cmd.Flags()
+		f.StringVar(&a.host.manifest, "manifest", "", "start etcd by editing the static pod in `FILE`")
+		f.StringVar(&a.host.unit, "unit", "", "start etcd as the systemd unit `NAME`")
+		f.StringVar(&a.host.program, "exec", "", "start etcd by running `PROGRAM`; its flags follow after --")
+		cmd.MarkFlagsMutuallyExclusive("manifest", "unit", "exec")
+	}
+	for _, cmd := range []*cobra.Command{plan, join, replace} {
+		cmd.Flags().BoolVar(&a.config.Rejoin, "rejoin", false, "archive the data of a removed or lost member and join again")
+		cmd.Flags().BoolVar(&a.config.UpdateAddress, "update-address", false, "change the peer URL of a member whose host has moved")
+	}
+	for _, cmd := range []*cobra.Command{plan, join, add, promote, replace, promoter} {
+		cmd.Flags().BoolVar(&a.config.AcceptNoMargin, "accept-no-margin", false, "promote even if a failure of the new voter would cost the quorum")
+		cmd.Flags().DurationVar(&a.config.ReadWithin, "read-within", 250*time.Millisecond, "how far a learner may be behind at its promotion")
+	}
+	for _, cmd := range []*cobra.Command{remove, replace} {
+		cmd.Flags().StringVar(&a.stateDir, "state-dir", "", "`DIR` for the state that a repeated run needs (default ~/.local/state/etcdjoin)")
+	}
+	return root
+}
+
+func (a *app) globalFlags(root *cobra.Command) {
+	f, c := root.PersistentFlags(), &a.connection
+	f.StringSliceVar(&c.Endpoints, "endpoints", nil, "client `URLS` of existing members (ETCDCTL_ENDPOINTS, default "+defaultEndpoint+")")
+	f.StringVar(&c.ClientTLS.TrustedCAFile, "cacert", "", "CA `FILE` for client ports (ETCDCTL_CACERT)")
+	f.StringVar(&c.ClientTLS.CertFile, "cert", "", "certificate `FILE` for client ports (ETCDCTL_CERT)")
+	f.StringVar(&c.ClientTLS.KeyFile, "key", "", "key `FILE` for client ports (ETCDCTL_KEY)")
+	f.StringVar(&c.PeerTLS.TrustedCAFile, "peer-cacert", "", "CA `FILE` for peer ports")
+	f.StringVar(&c.PeerTLS.CertFile, "peer-cert", "", "certificate `FILE` for peer ports")
+	f.StringVar(&c.PeerTLS.KeyFile, "peer-key", "", "key `FILE` for peer ports")
+	f.StringVarP(&c.Username, "user", "u", "", "`NAME` of a user with the root role (ETCDCTL_USER)")
+	f.StringVar(&a.passwordFile, "password-file", "", "`FILE` with the password (default ETCDCTL_PASSWORD, or a prompt)")
+	f.StringVar(&c.Password, "password", "", "")
+	f.Lookup("password").Hidden = true // etcdctl has it; here it is refused with advice
+	f.DurationVar(&a.timeout, "timeout", 0, "give up after this time (default: no limit while there is progress)")
+	f.StringVarP(&a.out.format, "output", "o", "text", "`FORMAT`: text or json")
+	f.BoolVarP(&a.yes, "yes", "y", false, "allow a change that lowers the number of tolerated failures")
+	f.StringSliceVar(&a.config.AcceptHazards, "accept-hazards", nil, "`NAMES` of known etcd bugs to accept")
+}

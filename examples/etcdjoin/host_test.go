@@ -1,0 +1,65 @@
+//go:build unix
+
+package main
+
+import (
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestManifestIsActivatedByJoinAndHiddenByAbort(t *testing.T) {
+	dir := t.TempDir()
+	path := filepath.Join(dir, "etcd.yaml")
+	writeFile(t, dir, ".etcd.yaml.stopped", `# a comment
+apiVersion: v1
+kind: Pod
+spec:
+  containers:
+  - name: etcd
+    command:
+    - etcd
+    - --data-dir=`+dir+"/data\n")
+	withCluster(t, func(t *testing.T, f *fixture) {
+		args := " m4 " + newURL + " --manifest " + path
+		f.expect(0, "plan"+args)
+		assert.NoFileExists(t, path)
+		f.expect(75, "join --timeout 10s"+args)
+		assert.Regexp(t, "(?s)# a comment.*--initial-cluster-state=existing", readFile(t, path))
+		f.expect(0, "abort"+args)
+		assert.NoFileExists(t, path)
+		f.startWhenAdded()
+		f.expect(0, "join"+args)
+		assert.FileExists(t, path)
+	})
+}
+
+// fakeSystemd installs a unit and a systemctl that records its arguments in dir/calls.
+func fakeSystemd(t *testing.T, etcdFlags string) (dir string) {
+	dir = t.TempDir()
+	env := writeFile(t, dir, "etcd.env", "ETCD_DATA_DIR="+dir+"/data\n")
+	unit := writeFile(t, dir, "sample.service", "[Service]\nEnvironmentFile="+env+"\nExecStart=/bin/etcd "+etcdFlags+"\n")
+	writeFile(t, dir, "systemctl", "#!/bin/sh\necho \"$*\" >>'"+dir+"/calls'\necho '"+unit+"'\n")
+	t.Setenv("PATH", dir)
+	return dir
+}
+
+func TestUnitIsStartedByJoinAndStoppedByAbort(t *testing.T) {
+	dir := fakeSystemd(t, "")
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.expect(75, "join --timeout 10s --unit sample m4 "+newURL)
+		assert.Regexp(t, "ETCD_INITIAL_CLUSTER=.*m4="+newURL, readFile(t, dir+"/etcd.env"))
+		f.expect(0, "abort --unit sample m4 "+newURL)
+		assert.Regexp(t, "(?s)restart --no-block sample.*disable --now sample", readFile(t, dir+"/calls"))
+	})
+}
+
+func TestUnitWithIdentityInFlagsIsRefused(t *testing.T) {
+	fakeSystemd(t, "--initial-cluster-state=new")
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.expect(2, "join --unit sample m4 "+newURL)
+		assert.Contains(t, f.stderr.String(), "EnvironmentFile")
+		assert.Empty(t, f.Writes())
+	})
+}

@@ -1,0 +1,155 @@
+// Etcdjoin changes the members of a running etcd cluster from a shell.
+//
+//	etcdjoin --endpoints http://10.0.0.1:2379 join node-2 http://10.0.0.2:2380 --unit etcd
+//
+// The subcommands in commands.go call the library. The other files turn flags into
+// a client (connect.go) and hooks (host.go), and events into output (output.go).
+// README.md is the manual.
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/etcdjoin/etcdjoin"
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+const (
+	exitDone     = 0
+	exitOperator = 1
+	exitUsage    = 2
+	exitRetry    = 75 // EX_TEMPFAIL
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	context.AfterFunc(ctx, stop) // a second signal ends the process immediately
+	os.Exit(run(ctx, os.Args[1:], system{os.Stdin, os.Stdout, os.Stderr, dial}))
+}
+
+// system is what tests replace.
+type system struct {
+	stdin          *os.File
+	stdout, stderr io.Writer
+	dial           func(etcdjoin.DialConfig) (client cluster.Client, closeClient func(), err error)
+}
+
+// app is the state of one invocation.
+type app struct {
+	system
+	out          output
+	connection   etcdjoin.DialConfig
+	passwordFile string
+	host         host
+	timeout      time.Duration
+	yes          bool
+	stateDir     string
+
+	client cluster.Client
+	config member.Config
+}
+
+// An action runs a subcommand with its positional arguments.
+type action func(ctx context.Context, args []string) error
+
+func run(ctx context.Context, args []string, sys system) int {
+	a := &app{system: sys, out: output{stdout: sys.stdout, stderr: sys.stderr}}
+	a.config.Observe, a.config.MayRemove = a.out.event, a.confirmRemoval(math.MaxInt)
+	a.config.OnFailure = member.Keep // the next run continues; abort gives up
+	root := a.rootCommand()
+	root.SetArgs(args)
+	root.SetOut(sys.stdout)
+	root.SetErr(sys.stderr)
+	err := refuseURLPasswords(args)
+	if err == nil {
+		err = root.ExecuteContext(ctx)
+	}
+	if err == nil {
+		return exitDone
+	}
+	exit := exitError{err, exitUsage} // only errors in the command line have no code yet
+	errors.As(err, &exit)
+	a.out.failure(exit)
+	return exit.code
+}
+
+// command returns a subcommand that takes n arguments, connects to the cluster and runs do.
+func (a *app) command(use, short string, n int, do action) *cobra.Command {
+	return &cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
+		if dash := cmd.ArgsLenAtDash(); dash >= 0 && a.host.program != "" {
+			args, a.host.etcdFlags = args[:dash], args[dash:]
+		}
+		switch {
+		case len(args) != n:
+			return usagef("usage: %s", cmd.UseLine())
+		case a.out.format != "text" && a.out.format != "json":
+			return usagef("--output must be text or json")
+		case a.timeout < 0:
+			return usagef("--timeout must not be negative")
+		}
+		if err := a.connectAndRun(cmd.Context(), do, args); err != nil {
+			return exitError{err, exitCode(err)}
+		}
+		return nil
+	}}
+}
+
+func (a *app) connectAndRun(ctx context.Context, do action, args []string) error {
+	config, err := a.dialConfig(ctx)
+	if err != nil {
+		return err
+	}
+	if a.timeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, a.timeout)
+		defer cancel()
+		config.LoginTimeout = min(a.timeout, 10*time.Second)
+	}
+	client, closeClient, err := a.dial(config)
+	if err != nil {
+		return err
+	}
+	defer closeClient()
+	a.client = client
+	return do(ctx, args)
+}
+
+// exitError is an error with its exit code.
+type exitError struct {
+	error
+	code int
+}
+
+func (e exitError) Unwrap() error { return e.error }
+
+func usagef(format string, args ...any) error {
+	return exitError{fmt.Errorf(format, args...), exitUsage}
+}
+
+func exitCode(err error) int {
+	if exit, ok := errors.AsType[exitError](err); ok {
+		return exit.code
+	}
+	switch reason := member.ReasonOf(err); {
+	case reason == "Hook" && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)):
+		return exitRetry
+	case reason == "Hook", reason == "Unknown": // a fault on this host, such as a full disk
+		return exitOperator
+	case reason.Retry() == member.RetryAgain:
+		return exitRetry
+	case reason.Retry() == member.RetryCaller:
+		return exitUsage
+	}
+	return exitOperator
+}

@@ -1,0 +1,144 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/vbauerster/mpb/v8"
+	"github.com/vbauerster/mpb/v8/decor"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// output writes results to stdout, and events and errors to stderr. All JSON goes to stdout.
+type output struct {
+	stdout, stderr io.Writer
+	format         string
+
+	mu       sync.Mutex
+	bars     *mpb.Progress
+	bar      *mpb.Bar         // nil if no bar is shown
+	label    atomic.Value     // the string beside the bar
+	baseline cluster.Progress // the first report of the current snapshot transfer
+	logged   time.Time        // when progress was last written as a line
+}
+
+func (o *output) event(e member.Event) {
+	switch {
+	case o.format == "json":
+		_ = o.json(e) // a write error shows again at the result
+	case e.Kind == member.Progressed:
+		o.progress(*e.Progress)
+	case e.Kind == member.Found, e.Kind == member.Started, e.Kind == member.Failed: // other lines cover them
+	default:
+		if e.Member != nil && (e.Text == "" || e.Kind == member.Removing) {
+			e.Text = e.Member.String()
+		}
+		o.log(line(e.Kind, e.Text))
+	}
+}
+
+func line(kind member.Kind, text string) string {
+	return fmt.Sprintf("%-10s %s\n", kind, flagNames.Replace(text))
+}
+
+// note reports an event of the command itself.
+func (o *output) note(kind member.Kind, text string) {
+	o.event(member.Event{At: time.Now(), Kind: kind, Text: text})
+}
+
+// result returns err if there is one. Otherwise it writes value as JSON, or text.
+func (o *output) result(value any, text string, err error) error {
+	switch {
+	case err != nil:
+		return err
+	case o.format == "json":
+		return o.json(map[string]any{"result": value})
+	}
+	return o.write(o.stdout, text+"\n")
+}
+
+func (o *output) failure(e exitError) {
+	text := flagNames.Replace(strings.TrimPrefix(e.Error(), "etcdjoin: "))
+	if o.format == "json" {
+		reason := member.ReasonOf(e)
+		if reason == "Unknown" && e.code == exitUsage {
+			reason = "BadInput"
+		}
+		_ = o.json(map[string]any{"exitCode": e.code, "error": map[string]any{"reason": reason, "text": text}})
+	}
+	o.log("etcdjoin: " + text + "\n")
+}
+
+func (o *output) json(value any) error {
+	data, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	return o.write(o.stdout, string(data)+"\n")
+}
+
+func (o *output) log(text string) { _ = o.write(o.stderr, text) }
+
+// write replaces the progress bar with text. The next progress report draws a new bar.
+func (o *output) write(w io.Writer, text string) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.bar != nil {
+		o.bar.Abort(true)
+		o.bars.Wait()
+		o.bar = nil
+	}
+	_, err := io.WriteString(w, text)
+	return err
+}
+
+func (o *output) progress(p cluster.Progress) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !o.baseline.Receiving || !p.Receiving || p.Received < o.baseline.Received {
+		o.baseline = p
+	}
+	done, total, label := measure(o.baseline, p)
+	if !isTerminal(o.stderr) {
+		if time.Since(o.logged) >= 10*time.Second {
+			o.logged = time.Now()
+			fmt.Fprint(o.stderr, line("progress", label))
+		}
+		return
+	}
+	o.label.Store(label)
+	if o.bar == nil {
+		o.bars = mpb.New(mpb.WithOutput(o.stderr), mpb.WithWidth(24))
+		o.bar = o.bars.AddBar(0, mpb.AppendDecorators(decor.Any(func(decor.Statistics) string { return fmt.Sprint(o.label.Load()) })))
+	}
+	o.bar.SetTotal(int64(total), false)
+	o.bar.SetCurrent(int64(done))
+}
+
+// measure returns the progress in bytes during a snapshot transfer, otherwise in raft entries.
+func measure(baseline, p cluster.Progress) (done, total uint64, label string) {
+	var speed float64
+	switch {
+	case p.Receiving:
+		done, total = p.Received, max(p.Received, uint64(p.LeaderDB))
+		speed = float64(p.Received-baseline.Received) / max(p.Elapsed-baseline.Elapsed, time.Second).Seconds()
+		label = fmt.Sprintf("%s of %s, %s/s", humanize.IBytes(done), humanize.IBytes(total), humanize.IBytes(uint64(speed)))
+	case p.Index > 0:
+		done, total, speed = p.Index, max(p.Index, p.LeaderIndex), p.Rate
+		label = fmt.Sprintf("%d of %d entries, %.0f/s", done, total, speed)
+	default:
+		return 0, 1, string(p.Phase)
+	}
+	if speed >= 1 {
+		label += fmt.Sprintf(", %s left", time.Duration(float64(total-done)/speed)*time.Second)
+	}
+	return done, total, label
+}

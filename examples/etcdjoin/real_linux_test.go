@@ -1,0 +1,131 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+)
+
+const release = "3.7.4"
+
+// installCommand returns a directory in which the test binary has the name etcdjoin.
+func installCommand(t *testing.T) (dir string) {
+	if os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" {
+		t.Skip("needs ETCDJOIN_ALL_VERSIONS=1")
+	}
+	t.Parallel()
+	self, err := os.Executable()
+	require.NoError(t, err)
+	dir = t.TempDir()
+	require.NoError(t, os.Symlink(self, filepath.Join(dir, "etcdjoin")))
+	return dir
+}
+
+// installEtcd adds an etcd to dir whose processes are killed at the end of the test.
+func installEtcd(t *testing.T, dir string) {
+	pids := writeFile(t, dir, "pids", "")
+	writeFile(t, dir, "etcd", fmt.Sprintf("#!/bin/sh\necho $$ >>'%s'\nexec '%s' \"$@\"\n", pids, etcdtest.Binary(t, release)))
+	dir, err := filepath.EvalSymlinks(dir)
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		for pid := range strings.FieldsSeq(readFile(t, pids)) {
+			assert.Eventually(t, func() bool {
+				cwd, _ := os.Readlink("/proc/" + pid + "/cwd") // differs if the process has ended
+				id, _ := strconv.Atoi(pid)
+				return cwd != dir || syscall.Kill(id, syscall.SIGKILL) != nil
+			}, time.Minute, 10*time.Millisecond)
+		}
+	})
+}
+
+func enableAuth(t *testing.T, c *etcdtest.Cluster, password string) {
+	_, err := c.Client().UserAdd(t.Context(), "root", password)
+	require.NoError(t, err)
+	_, err = c.Client().UserGrantRole(t.Context(), "root", "root")
+	require.NoError(t, err)
+	_, err = c.Client().AuthEnable(t.Context())
+	require.NoError(t, err)
+}
+
+func TestShellScript(t *testing.T) {
+	dir := installCommand(t)
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithTLS())
+	enableAuth(t, c, "s3cret")
+	client, peer := c.Files()
+	for _, name := range []string{"node-2", "node-3", "node-4"} {
+		s := c.NewServer(name)
+		writeFile(t, dir, name+".url", s.PeerURL)
+		writeFile(t, dir, name+".flags", strings.Join(slices.Concat(client.ClientFlags(), peer.PeerFlags(), []string{
+			"--data-dir=" + filepath.Join(dir, name), "--listen-metrics-urls=" + s.MetricsURL,
+			"--listen-peer-urls=" + s.PeerURL, "--initial-advertise-peer-urls=" + s.PeerURL,
+			"--listen-client-urls=" + s.ClientURL, "--advertise-client-urls=" + s.ClientURL,
+		}), "\n"))
+	}
+	installEtcd(t, dir)
+
+	script := exec.Command("bash", "-c", readFile(t, "testdata/grow.sh"))
+	script.Dir = dir
+	script.Env = []string{
+		"PATH=" + dir + ":" + os.Getenv("PATH"), "HOME=" + dir,
+		"ETCDCTL_ENDPOINTS=" + c.Endpoints()[0], "ETCDCTL_USER=root", "ETCDCTL_PASSWORD=s3cret",
+		"ETCDCTL_CACERT=" + client.CA, "ETCDCTL_CERT=" + client.Cert, "ETCDCTL_KEY=" + client.Key,
+		"PEER_CA=" + peer.CA, "PEER_CERT=" + peer.Cert, "PEER_KEY=" + peer.Key,
+	}
+	out, err := script.CombinedOutput()
+	t.Logf("%s", out)
+	require.NoError(t, err)
+	assert.NotContains(t, string(out), "s3cret")
+}
+
+func TestPromoterServesMetricsUntilSIGTERM(t *testing.T) {
+	dir := installCommand(t)
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion(release))
+	cmd := exec.CommandContext(t.Context(), dir+"/etcdjoin", "promoter",
+		"--endpoints", c.Endpoints()[0], "--interval", "200ms", "--metrics-addr", "127.0.0.1:0")
+	stderr, err := cmd.StderrPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	defer func() {
+		cmd.Process.Signal(syscall.SIGTERM)
+		assert.NoError(t, cmd.Wait())
+	}()
+	var url string
+	_, err = fmt.Fscanf(stderr, "metrics %s", &url)
+	require.NoError(t, err)
+	defer http.DefaultClient.CloseIdleConnections()
+	await := func(pattern string) {
+		require.EventuallyWithT(t, func(t *assert.CollectT) {
+			response, err := http.Get(url)
+			require.NoError(t, err)
+			defer response.Body.Close()
+			body, _ := io.ReadAll(response.Body)
+			assert.Regexp(t, "\netcdjoin_"+pattern+"\n", string(body))
+		}, time.Minute, 100*time.Millisecond)
+	}
+
+	await("cluster_tolerated_failures 0")
+	s := c.NewServer("node-2")
+	c.AddLearner(s)
+	await(`learner_age_seconds \d+\.\d+`)
+	require.NoError(t, s.Start(c.InitialCluster(s)))
+	await(`operations_total{operation="promote",reason="",result="success"} 1`)
+	await(`operation_duration_seconds_count{operation="promote",result="success"} 1`)
+	await("learner_age_seconds 0")
+	s.Kill()
+	c.Servers()[0].Kill()
+	await("cluster_tolerated_failures NaN")
+}
