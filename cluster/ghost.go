@@ -53,10 +53,12 @@ func parseRaftMembers(body []byte, leader ID) ([]ID, error) {
 
 // Ghosts returns the members that are in the member list but not in the raft
 // configuration. etcd 3.5 before 3.5.26 can keep the record of a removed member in its
-// database, and later releases list it again. A ghost never votes, but etcd's checks of
-// membership changes count it as a member that is down, and so does [Snapshot.Margin].
+// database, and later releases list it again. On 3.6 a ghost does not count for the quorum,
+// but etcd's checks of membership changes and [Snapshot.Margin] count it as down.
+// etcd 3.7 turns ghosts into ordinary members that are down.
 //
-// Without a [RaftReader], only ghosts with the peer URL of a running member are found.
+// A member with the peer URL of another, running member is always reported as a ghost.
+// Finding the others needs a [RaftReader].
 func (s Snapshot) Ghosts() []Seen { return s.where(func(m Seen) bool { return m.Ghost }) }
 
 // SharedPeerURL returns a peer URL that two different members have in the same spelling,

@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"os"
@@ -41,19 +40,7 @@ func oldestRelease(path string) version.Version {
 
 // storedVersion returns the version under a key; zero if it is missing or unreadable.
 func storedVersion(db io.ReaderAt, bucket, key string) version.Version {
-	meta, err := newestMeta(db)
-	if err != nil {
-		return version.Version{}
-	}
-	buckets, err := leaves(pageAt(db, meta, meta.Root))
-	if err != nil || len(buckets[bucket]) < boltBucketHead {
-		return version.Version{}
-	}
-	page := buckets[bucket][boltBucketHead:]
-	if root := binary.NativeEndian.Uint64(buckets[bucket]); root != 0 {
-		page, err = pageAt(db, meta, root)
-	}
-	values, _ := leaves(page, err)
+	values, _ := smallBucket(db, bucket)
 	v, _ := version.Parse(string(values[key]))
 	return v
 }

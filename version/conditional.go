@@ -3,6 +3,7 @@ package version
 // The names of the hazards that depend on the state of a cluster or a data directory.
 const (
 	GhostRemovalPanic = "ghost-removal-panic"
+	GhostsVote        = "ghosts-vote-in-3.7"
 	V2Enabled         = "v2-enabled"
 	V2RequestsInLog   = "v2-requests-in-log"
 	PublishInLog      = "publish-panic-at-restart"
@@ -39,6 +40,14 @@ var conditional = []Hazard{
 		Do: "(1) one server at a time: restart it " + forceSnapshot + "; (2) restart each server again, with its usual flags; " +
 			"(3) only then remove each ghost by its ID, and accept the hazard " + GhostRemovalPanic + " for that call",
 		Issues: issues(20967, 13196),
+	},
+	{
+		Name: GhostsVote, Severity: Refuse, Together: true,
+		Condition: "the member list has a ghost",
+		Servers:   MustRange("3.6"), Joiner: MustRange("3.7+"),
+		What:   "etcd 3.7 builds its raft configuration from the member list at each start, so ghosts would count for the quorum",
+		Do:     "stay on 3.6 until all ghosts are removed, which needs preparation: see hazard " + GhostRemovalPanic,
+		Issues: issues(20967),
 	},
 	{
 		Name: V2Enabled, Severity: Refuse, Together: true,

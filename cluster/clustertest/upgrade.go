@@ -17,7 +17,8 @@ var (
 // AddGhost lists a member that is not in the raft configuration, as etcd does with the
 // record of a removed member after an upgrade from 3.5. It returns the ID, which it
 // chooses if m has none. Removing the ghost makes every running 3.6 server panic.
-// Unlike real servers, they can be restarted afterwards.
+// Unlike real servers, they can be restarted afterwards. On 3.7 and later, the record
+// becomes an ordinary member that is down.
 func (c *Cluster) AddGhost(m cluster.Member) cluster.ID {
 	c.change(func() {
 		if m.ID == 0 {
@@ -25,7 +26,8 @@ func (c *Cluster) AddGhost(m cluster.Member) cluster.ID {
 			m.ID = c.nextID
 		}
 		c.skip()
-		c.nodes = append(c.nodes, &node{Member: clone(m), ghost: true, added: c.now})
+		inRaft := c.version.Minor() >= 7
+		c.nodes = append(c.nodes, &node{Member: clone(m), ghost: !inRaft, voter: inRaft && !m.Learner, added: c.now})
 		c.remember()
 	})
 	return m.ID

@@ -40,12 +40,13 @@ func guardGhosts(c Case, act Act) Act {
 }
 
 // blockedByGhosts reports whether the join would be possible only without the ghosts.
+// It leaves duplicate peer URLs to unusableList, whose error is more specific.
 func blockedByGhosts(c Case) bool {
 	clean := c
 	for _, ghost := range c.Snapshot.Ghosts() {
 		clean = clean.without(ghost)
 	}
-	return blocked(c) != nil && blocked(clean) == nil
+	return unusableList(c) == nil && blocked(c) != nil && blocked(clean) == nil
 }
 
 // MayRemoveGhost reports whether the act removes a member that would stop the servers
@@ -86,12 +87,13 @@ func describeGhosts(ghosts ...cluster.Seen) string {
 
 // ghostAdvice explains how to remove the ghosts of this cluster safely.
 func ghostAdvice(c Case) string {
-	advice := "remove each ghost by its ID with member.Remove"
-	if found := ghostHazard(c); found != nil {
-		advice = "prepare the servers before a ghost is removed, or they panic: " + found[0].Do + " (Config.AcceptHazards)"
+	found := ghostHazard(c)
+	if found == nil {
+		return "remove each ghost by its ID with member.Remove"
 	}
+	advice := "prepare the servers before a ghost is removed, or they panic: " + found[0].Do + " (Config.AcceptHazards)"
 	if len(c.Snapshot.Ghosts()) >= len(c.Snapshot.VotersInContact()) {
-		advice += ". Ghosts do not count for the quorum, however many there are. Remove those without a name first; " +
+		advice += ". Ghosts do not count for the quorum on 3.6, but do on 3.7: do not upgrade yet. Remove those without a name first; " +
 			"if etcd refuses, run the servers with --strict-reconfig-check=false until all ghosts are removed"
 	}
 	return advice

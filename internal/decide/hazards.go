@@ -31,14 +31,14 @@ func Guard(c Case, act Act, known Conditions) Act {
 		err = checkRestart(c, act.Member, known)
 	case act.Do == DoStart && !subject.Started():
 		if err = unusableList(c); err == nil && act.Member.Learner {
-			err = checkV2(c, known.V2)
+			err = checkRelease(c, known)
 		}
 	case act.Do == DoAddLearner, act.Do == DoAddVoter, act.Do == DoArchive, act.Do == DoMoveLeader && act.Order == RemoveFirst:
-		err = cmp.Or(unusableList(c), checkV2(c, known.V2))
+		err = cmp.Or(unusableList(c), checkRelease(c, known))
 	case act.Do == DoRemove && act.Order != AddFirst && c.Only == 0: // the removal prepares an add
-		err = cmp.Or(unusableList(c.without(subject)), checkV2(c, known.V2))
+		err = cmp.Or(unusableList(c.without(subject)), checkRelease(c, known))
 	case act.Do == DoPromote:
-		err = checkV2(c, known.V2)
+		err = checkRelease(c, known)
 	}
 	if err != nil {
 		// The release cannot read the data, would panic at a v2 request, or could not start with this member list.
@@ -92,7 +92,7 @@ func checkRestart(c Case, m cluster.Member, known Conditions) error {
 	if err := version.Refusal(added, c.Policy.AcceptHazards); err != nil {
 		return err
 	}
-	return checkV2(c, known.V2)
+	return checkRelease(c, known)
 }
 
 func checkFormat(c Case, m cluster.Member, format cluster.DataFormat) error {
@@ -113,11 +113,18 @@ func checkFormat(c Case, m cluster.Member, format cluster.DataFormat) error {
 	return hazardRefusal(c, found, cause)
 }
 
-func checkV2(c Case, enabled []cluster.Member) error {
-	if len(enabled) == 0 {
+// checkRelease returns an error if the cluster's state is unsafe for the joining release.
+func checkRelease(c Case, known Conditions) error {
+	if ghosts := c.Snapshot.Ghosts(); len(ghosts) > 0 {
+		found := version.Observed(version.GhostsVote, c.Snapshot.ServerVersions(), joinerVersion(c))
+		if err := hazardRefusal(c, found, describeGhosts(ghosts...)); err != nil {
+			return reason.Advise(err, "stay on 3.6 until all ghosts are removed; "+ghostAdvice(c))
+		}
+	}
+	if len(known.V2) == 0 {
 		return nil
 	}
-	return hazardRefusal(c, v2Hazard(c), describeV2(enabled))
+	return hazardRefusal(c, v2Hazard(c), describeV2(known.V2))
 }
 
 func v2Hazard(c Case) []version.Finding {

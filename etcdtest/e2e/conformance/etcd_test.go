@@ -22,6 +22,7 @@ import (
 type realWorld struct {
 	*cluster.EtcdClient
 	c        *etcdtest.Cluster
+	release  string
 	version  version.Version
 	machines []*realMachine
 	writers  map[string]*clientv3.Client // by client URL
@@ -47,7 +48,7 @@ func newRealWorld(tb testing.TB, r kit.Release, s shape) *realWorld {
 		opts = append(opts, etcdtest.WithArgs("--election-timeout=5000"))
 	}
 	c := etcdtest.Start(tb, s.voters, opts...)
-	w := &realWorld{EtcdClient: kit.NewClient(c), c: c, version: r.Version(), writers: map[string]*clientv3.Client{}}
+	w := &realWorld{EtcdClient: kit.NewClient(c), c: c, release: r.Name, version: r.Version(), writers: map[string]*clientv3.Client{}}
 	for _, v := range c.Servers() {
 		w.machines = append(w.machines, &realMachine{s: v})
 	}

@@ -23,6 +23,7 @@ import (
 // processes. It is the client that a case asks, too.
 type world interface {
 	cluster.Client
+	upgradedWorld
 	says() version.Version // what the servers call themselves
 	voters() []machine     // those that the cluster began with
 	machine() machine      // another one, that nobody knows

@@ -1,0 +1,86 @@
+package upgrade_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// listed reports whether the hazard table has a hazard for these releases.
+func listed(name, server, joiner string) bool {
+	found := version.Hazards([]version.Version{version.MustParse(server)}, version.MustParse(joiner))
+	return slices.ContainsFunc(found, func(f version.Finding) bool { return f.Name == name })
+}
+
+func TestHazardAuthOffDuringAlarm(t *testing.T) {
+	for _, release := range []string{"3.4.13", "3.5.35", etcd35, etcd36} {
+		t.Run(release, func(t *testing.T) {
+			c := start(t, 1, release)
+			kit.EnableAuth(t, c)
+			root, guest := kit.AsUser(t, c, "root"), kit.AsUser(t, c, "guest")
+			_, err := guest.Delete(soon(t), "key")
+			require.ErrorIs(t, err, rpctypes.ErrPermissionDenied)
+			_, err = pb.NewMaintenanceClient(root.ActiveConnection()).Alarm(soon(t),
+				&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 1, Alarm: pb.AlarmType_NOSPACE})
+			require.NoError(t, err)
+
+			_, err = guest.Delete(soon(t), "key")
+			if listed("auth-off-during-alarm", release, release) {
+				require.NoError(t, err)
+			} else {
+				require.ErrorIs(t, err, rpctypes.ErrPermissionDenied)
+			}
+		})
+	}
+}
+
+func TestHazardTransactionAtCompactedRevision(t *testing.T) {
+	for _, release := range []string{"3.4.13", etcd35, etcd36, etcd37} {
+		t.Run(release, func(t *testing.T) {
+			c := start(t, 2, release)
+			receiver, other := c.ClientFor(c.Servers()[0]), c.ClientFor(c.Servers()[1])
+			kit.TakesWrites(t, c)
+			_, err := receiver.Compact(soon(t), 2)
+			require.NoError(t, err)
+			_, err = receiver.Txn(soon(t)).Then(clientv3.OpGet("old", clientv3.WithRev(1)), clientv3.OpPut("key", "x")).Commit()
+			require.ErrorIs(t, err, rpctypes.ErrCompacted)
+
+			got, err := other.Get(soon(t), "key")
+			require.NoError(t, err)
+			require.Equal(t, listed("transaction-at-compacted-revision", release, release), got.Count == 1)
+		})
+	}
+}
+
+func TestHazardPublishPanic(t *testing.T) {
+	for name, server := range map[string]string{"publish-panic-into-3.5": etcd35, "publish-panic-from-log": etcd36} {
+		for _, joiner := range []string{"3.7.3", etcd37, "3.8.0-alpha.0"} {
+			t.Run(name+"/"+joiner, func(t *testing.T) {
+				c := start(t, 1, etcd35)
+				first := c.Servers()[0]
+				if server == etcd36 {
+					first.Stop()
+					first.UseVersion(server)
+					restart(t, first)
+					awaitStorageVersion(t, first)
+				}
+				s := c.NewServer("new", etcdtest.WithVersion(joiner))
+				c.AddLearner(s)
+				require.NoError(t, s.Start(c.InitialCluster(s)))
+				if listed(name, server, joiner) {
+					requireCrash(t, s, "unmarshal should never fail")
+				} else {
+					require.NoError(t, s.WaitServing(soon(t)))
+				}
+			})
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package upgrade_test
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+func formatOf(t *testing.T, s *etcdtest.Server) cluster.DataFormat {
+	t.Helper()
+	format, err := manifest.DataDir{Dir: s.Dir}.Format(soon(t))
+	require.NoError(t, err)
+	return format
+}
+
+// awaitStorageVersion waits until the database records its format.
+func awaitStorageVersion(t *testing.T, s *etcdtest.Server) {
+	t.Helper()
+	for ctx := soon(t); formatOf(t, s).Oldest.IsZero(); time.Sleep(100 * time.Millisecond) {
+		require.NoError(t, ctx.Err())
+	}
+}
+
+func TestRestartRefusesReleaseThatPanicsOnEntriesOfEtcd35(t *testing.T) {
+	for _, release := range []string{"3.7.3", "3.8.0-alpha.0"} {
+		t.Run(release, func(t *testing.T) {
+			c := start(t, 1, etcd35)
+			s := c.Servers()[0]
+			kit.TakesWrites(t, c)
+			s.Stop()
+			requireHazard(t, join(t, c, s, release, kit.StartsNothing(t)), version.PublishInLog)
+			require.NoError(t, s.Start(""))
+			requireCrash(t, s, "unmarshal should never fail")
+			require.NoError(t, join(t, c, s, etcd37))
+		})
+	}
+}
+
+func TestRestartWithEtcd373NeedsSnapshotOfEtcd36(t *testing.T) {
+	c := start(t, 1, etcd35)
+	s := c.Servers()[0]
+	s.Stop()
+	require.NoError(t, join(t, c, s, etcd36))
+	awaitStorageVersion(t, s)
+	s.Stop()
+	requireHazard(t, join(t, c, s, "3.7.3", kit.StartsNothing(t)), version.PublishInLog)
+
+	s.UseVersion(etcd36)
+	snapshotAndRestart(t, c)
+	s.Stop()
+	require.NoError(t, join(t, c, s, "3.7.3"))
+}
+
+func TestRestartRefusesEtcd36OnV2Request(t *testing.T) {
+	c := start(t, 1, etcd35, etcdtest.WithEnv("ETCD_ENABLE_V2=true"))
+	s := c.Servers()[0]
+	request(t, http.MethodGet, s.ClientURL+"/health")
+	kit.TakesWrites(t, c)
+	s.Stop()
+	requireHazard(t, join(t, c, s, etcd36, kit.StartsNothing(t)), version.V2RequestsInLog)
+	require.NoError(t, s.Start(""))
+	requireCrash(t, s, "detected disallowed v2 WAL")
+
+	s.UseVersion(etcd35)
+	snapshotAndRestart(t, c)
+	s.Stop()
+	require.NoError(t, join(t, c, s, etcd36))
+}
+
+func TestRestartRefusesReleaseOlderThanData(t *testing.T) {
+	c := start(t, 1, etcd37)
+	s := c.Servers()[0]
+	awaitStorageVersion(t, s)
+	s.Stop()
+	kit.Unwritten(t, join(t, c, s, etcd36, kit.StartsNothing(t)), member.ErrSkew)
+	require.NoError(t, s.Start(""))
+	requireCrash(t, s, "is not supported")
+}
+
+func TestRollingUpgradeRefusesOnlySkippedMinorRelease(t *testing.T) {
+	c := start(t, 3, etcd35)
+	for i, s := range c.Servers() {
+		s.Stop()
+		switch i {
+		case 0:
+			kit.TakesWrites(t, c)
+			kit.Unwritten(t, join(t, c, s, etcd37, kit.StartsNothing(t)), member.ErrSkew)
+		case 2: // the last old member reboots before its upgrade
+			require.NoError(t, join(t, c, s, etcd35))
+			s.Stop()
+		}
+		require.NoError(t, join(t, c, s, etcd36))
+	}
+}

@@ -1,0 +1,104 @@
+package upgrade_test
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+const enableV2, disableV2 = "--enable-v2=true", "--enable-v2=false"
+
+func request(t *testing.T, method, url string) {
+	t.Helper()
+	req, err := http.NewRequestWithContext(soon(t), method, url, nil)
+	require.NoError(t, err)
+	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
+	require.NoError(t, err)
+	require.NoError(t, resp.Body.Close())
+	require.Less(t, resp.StatusCode, 300, url)
+}
+
+func TestV2OnOneServerRefusesAddAndRestartOfEtcd36(t *testing.T) {
+	c := start(t, 3, etcd35)
+	restart(t, c.Servers()[0], enableV2)
+	requireHazard(t, join(t, c, c.NewServer("new"), etcd36), version.V2Enabled)
+
+	upgraded := c.Servers()[1]
+	upgraded.Stop()
+	kit.TakesWrites(t, c)
+	requireHazard(t, join(t, c, upgraded, etcd36), version.V2Enabled)
+	require.NoError(t, join(t, c, upgraded, etcd35))
+}
+
+func TestV2RefusesPromotionIfReleaseWasNotDeclared(t *testing.T) {
+	c := start(t, 1, etcd35, etcdtest.WithArgs(enableV2))
+	s := c.NewServer("new")
+	err := join(t, c, s, etcd36, func(cfg *member.Config) { cfg.ServerVersion, cfg.OnFailure = version.Version{}, member.Keep })
+	require.ErrorIs(t, err, member.ErrHazard)
+
+	request(t, http.MethodGet, c.Servers()[0].ClientURL+"/health")
+	requireCrash(t, s, "detected disallowed v2 WAL")
+	kit.TakesWrites(t, c)
+}
+
+func TestV2LeftoversAreExplainedAndCanBeCleared(t *testing.T) {
+	for _, place := range []string{"log", "snapshot"} {
+		t.Run(place, func(t *testing.T) {
+			c := start(t, 1, etcd35, etcdtest.WithArgs(enableV2))
+			first := c.Servers()[0]
+			key := first.ClientURL + "/v2/keys/old"
+			request(t, http.MethodPut, key+"?value=x")
+			restart(t, first, disableV2)
+			if place == "snapshot" {
+				snapshotAndRestart(t, c, disableV2)
+			}
+			var failed *member.JoinError
+			require.ErrorAs(t, join(t, c, c.NewServer("new"), etcd36, func(cfg *member.Config) { cfg.OnFailure = member.Undo }), &failed)
+			require.Contains(t, failed.Doubts[0], "v2-leftovers")
+			require.Contains(t, failed.Hint, "v2-leftovers")
+
+			restart(t, first, enableV2)
+			request(t, http.MethodDelete, key)
+			snapshotAndRestart(t, c, disableV2)
+			s := c.NewServer("new")
+			require.NoError(t, join(t, c, s, etcd36))
+			restart(t, s)
+		})
+	}
+}
+
+// The pod probes and manifest.FoundOn use the metrics URL. Read may use either URL.
+func TestHealthChecksWriteNoV2Request(t *testing.T) {
+	for _, release := range []string{"3.5.0", "3.5.16", etcd35} {
+		t.Run(release, func(t *testing.T) {
+			c := start(t, 1, release, etcdtest.WithArgs(enableV2))
+			s := c.Servers()[0]
+			cli := cluster.NewClient(c.Client(), cluster.ClientConfig{SkipPeer: true})
+			defer cli.Close()
+			target := cluster.Target{Member: cluster.Member{ID: cluster.ID(s.MemberID()), ClientURLs: []string{s.ClientURL}}}
+			for _, target.MetricsURL = range []string{"", s.ClientURL} {
+				_, err := cli.Read(soon(t), target)
+				require.ErrorContains(t, err, "--enable-v2")
+			}
+			target.MetricsURL = s.MetricsURL
+			_, err := cli.Read(soon(t), target)
+			require.NoError(t, err)
+			request(t, http.MethodGet, s.MetricsURL+"/health")
+			request(t, http.MethodGet, s.MetricsURL+"/health?exclude=NOSPACE&exclude=CORRUPT&serializable=true")
+			s.Stop()
+			require.False(t, formatOf(t, s).V2Requests)
+
+			restart(t, s)
+			request(t, http.MethodGet, s.ClientURL+"/health")
+			s.Stop()
+			require.True(t, formatOf(t, s).V2Requests)
+		})
+	}
+}
