@@ -45,6 +45,8 @@ var nasties = []nasty{
 	{"somebody else who changes the membership", "AddRaw Promoted Updated Removed", []string{"TestAnOperatorInTheMiddleEndsInOneClearState"}, ""},
 	{"a list that says voter where raft has a learner, for ever (etcd #21694)", "", []string{"updating", "TestALearnerThatWasUpdatedIsNoVoter"}, ""},
 	{"lists that part for good", "DivergeList", []string{"TestVotersWhoseListsDifferAreFoundOut"}, ""},
+	{"a ghost member", "AddGhost", []string{"removing a ghost", "TestGhostRefusesUpgradeBecauseItVotesOnEtcd37"}, ""},
+	{"a server with the v2 API", "EnableV2", []string{"detecting the v2 API"}, ""},
 	{"alarms", "SetAlarm", []string{"TestAlarmsAreRaisedAndCleared"}, ""},
 	{"a quota that is less than the data", "SetQuota SetDatabase", []string{"TestALearnerWithASmallerQuotaStopsNobody"}, ""},
 	{"a downgrade that is under way", "Downgrading", []string{"TestNobodyJoinsDuringADowngrade"}, ""},
@@ -93,7 +95,7 @@ func TestWhatTheFakeDoesIsSeenOnRealServers(t *testing.T) {
 
 // controls are what a test can do to the fake: what returns nothing does something.
 func controls() map[string]bool {
-	all := map[string]bool{"AddRaw": true}
+	all := map[string]bool{"AddRaw": true, "AddGhost": true}
 	for _, of := range []reflect.Type{reflect.TypeFor[*clustertest.Cluster](), reflect.TypeFor[*clustertest.Host]()} {
 		for i := range of.NumMethod() {
 			if m := of.Method(i); m.Type.NumOut() == 0 {
