@@ -14,11 +14,16 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // ErrJoinPending is why no cluster is founded where a join is under way.
 var ErrJoinPending = errors.New("a join of this host is pending: finish or abort it")
+
+// ErrClusterExists reports that a server of Founding.Known responds, so no cluster is founded.
+var ErrClusterExists = errors.New("a cluster already exists")
 
 // Pending says whether a join of this host was begun and not finished: the
 // statefile.File that its joiner has as Config.State.
@@ -33,6 +38,10 @@ type Founding struct {
 	PeerURLs []string
 	// Pending is asked before a cluster is founded. Nil: nobody knows of a join.
 	Pending Pending
+	// Known is a client whose endpoints are the other hosts of the cluster, if any are known.
+	// They are asked before a cluster is founded, and any response is [ErrClusterExists].
+	// Hosts that are down do not prevent the founding. Nil: no host is asked.
+	Known cluster.Client
 }
 
 // Found is for the one host whose member is to be the first of a cluster, and the
@@ -46,9 +55,14 @@ type Founding struct {
 //   - of another cluster, or damaged: refused, as [member.ErrForeignData] or
 //     [member.ErrDataDamaged].
 //
-// Which cluster that is needs no memory: etcd makes its ID from the first
-// member's peer URLs and from initial-cluster-token. Hosts that may be founded anew
-// at the same address should have a token of their own, or two clusters have one ID.
+// etcd derives the IDs of a new cluster from the peer URLs and initial-cluster-token
+// only. If a reinstalled host founded a cluster with the same IDs, the old members
+// would accept its empty server and lose acknowledged writes. So Found sets a random
+// token, which the start hooks keep in the file. A file without a token keeps etcd's
+// default. A token in Settings is used as it is and must be new for every founding.
+//
+// A founder with a new address or name is recognised by its data. Found does not
+// change the member list: call Join with Config.UpdateAddress for that.
 //
 // The Spec and the StartSpec go to one of the start hooks, that of
 // [Spec.StaticPod] for one. Call both again once the member serves: the file then
@@ -57,31 +71,62 @@ type Founding struct {
 // "new" over a file that says "existing" ([member.ErrDataLost]). [Spec.FoundOn] is
 // all of this in one call.
 func (s Spec) Found(ctx context.Context, f Founding) (Spec, member.StartSpec, error) {
-	start, err := s.founder(f)
-	if err != nil {
-		return Spec{}, member.StartSpec{}, err
-	}
+	return s.found(ctx, f, memberFile{})
+}
+
+func (s Spec) found(ctx context.Context, f Founding, file memberFile) (Spec, member.StartSpec, error) {
 	info, err := s.dataDir().Inspect(ctx)
 	if err != nil {
 		return Spec{}, member.StartSpec{}, err
 	}
+	s.founds = info.Kind == cluster.DataEmpty
+	if s.founds && s.Settings[tokenSetting] == "" {
+		s = s.withToken(randomToken())
+	}
+	start, err := s.founder(f)
 	switch {
-	case info.Kind == cluster.DataEmpty:
-		s.founds = true
-		err = f.nothingPending(ctx)
-	case info.Kind == cluster.DataMember && info.ClusterID == start.ClusterID:
-		start.MemberID, start.Restart = info.MemberID, true // it may have been removed and joined again
-	case info.Kind == cluster.DataMember:
-		err = fmt.Errorf("%w: %s holds member %s of cluster %s, this host founds cluster %s (other peer URLs or another initial-cluster-token?)",
-			member.ErrForeignData, s.dataDir().Dir, info.MemberID, info.ClusterID, start.ClusterID)
-	default:
+	case err != nil:
+	case s.founds:
+		err = errors.Join(f.nothingPending(ctx), f.noKnownMember(ctx))
+	case info.Kind != cluster.DataMember:
 		err = fmt.Errorf("%w: %s: %s", member.ErrDataDamaged, s.dataDir().Dir, info.Reason)
+	case s.owns(f, info, file):
+		start.MemberID, start.ClusterID, start.Restart = info.MemberID, info.ClusterID, true
+	default:
+		err = fmt.Errorf("%w: %s holds member %s of cluster %s, which is not the founder %q. Next: call Join to start that member",
+			member.ErrForeignData, s.dataDir().Dir, info.MemberID, info.ClusterID, f.Name)
 	}
 	if err != nil {
 		return Spec{}, member.StartSpec{}, err
 	}
+	s, start = s.keepingToken(file, start)
 	_, err = s.For(start)
 	return s, start, err
+}
+
+// askKnownWithin is the least time that the known hosts get to respond.
+const askKnownWithin = 5 * time.Second
+
+func (f Founding) noKnownMember(ctx context.Context) error {
+	if f.Known == nil {
+		return nil
+	}
+	bounded, cancel := context.WithTimeout(ctx, max(askKnownWithin, f.Known.Reach().EndpointTimeout))
+	defer cancel()
+	endpoints, err := f.Known.Endpoints(bounded)
+	for _, e := range endpoints {
+		switch {
+		case e.Err == nil:
+			return fmt.Errorf("%w: member %s of cluster %s responds at %s. No cluster was founded. Next: call Join, with Config.Rejoin if this host was a member",
+				ErrClusterExists, e.Status.ID, e.Status.ClusterID, peerurl.Redact(e.URL))
+		case classify.Of(e.Err) == classify.Fatal: // such as a rejected certificate or password
+			err = fmt.Errorf("%s: %w", peerurl.Redact(e.URL), e.Err)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("cannot check whether a cluster exists: %w. No cluster was founded. Next: correct Founding.Known", err)
+	}
+	return ctx.Err()
 }
 
 func (f Founding) nothingPending(ctx context.Context) error {
@@ -103,14 +148,17 @@ func (f Founding) nothingPending(ctx context.Context) error {
 // Where the file changes from "new" to "existing", whoever watches it restarts etcd
 // once. Call it again after any failure, a crash included, and whenever an
 // installer is run again: on a host that was founded it makes sure that etcd runs.
+//
+// Do not call it at every boot: on a reinstalled host it founds a second, empty cluster
+// unless a host of Founding.Known responds. Found once, and call Join from then on.
 func (s Spec) FoundOn(ctx context.Context, f Founding, host func(Spec) member.Config) error {
 	for {
-		founder, start, err := s.Found(ctx, f)
+		founder, start, err := s.found(ctx, f, s.fileOn(host))
 		if err != nil {
 			return err
 		}
 		config := host(founder)
-		if err := config.Start(ctx, start); err != nil {
+		if err := config.CallStart(ctx, start); err != nil {
 			return err
 		}
 		if err := serves(ctx, config); err != nil {
@@ -173,7 +221,7 @@ func (s Spec) founder(f Founding) (member.StartSpec, error) {
 	if err != nil {
 		return member.StartSpec{}, err
 	}
-	memberID, clusterID := foundedIDs(f.PeerURLs, s.Settings["initial-cluster-token"])
+	memberID, clusterID := foundedIDs(f.PeerURLs, s.Settings[tokenSetting])
 	return member.StartSpec{
 		Name: f.Name, PeerURLs: slices.Clone(f.PeerURLs), InitialCluster: all.String(),
 		MemberID: memberID, ClusterID: clusterID, ServerVersion: s.Version,
@@ -193,8 +241,13 @@ func foundedIDs(peerURLs []string, token string) (memberID, clusterID cluster.ID
 	slices.Sort(urls)
 	sum := sha1.Sum([]byte(strings.Join(urls, "") + orElse(token, "etcd-cluster")))
 	memberID = cluster.ID(binary.BigEndian.Uint64(sum[:]))
-	sum = sha1.Sum(sum[:8])
-	return memberID, cluster.ID(binary.BigEndian.Uint64(sum[:]))
+	return memberID, clusterIDOf(memberID)
+}
+
+// clusterIDOf returns the ID of the cluster that this member founded alone.
+func clusterIDOf(founder cluster.ID) cluster.ID {
+	sum := sha1.Sum(binary.BigEndian.AppendUint64(nil, uint64(founder)))
+	return cluster.ID(binary.BigEndian.Uint64(sum[:]))
 }
 
 // refuseAnew keeps a file that says "existing" from saying "new" again: with an

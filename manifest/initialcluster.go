@@ -54,7 +54,12 @@ func initialClusterForRestart(inFile string, start member.StartSpec) string {
 	if old, err := ParseInitialCluster(inFile); err != nil || ownEntry(old, start.Name, start.PeerURLs) == "" {
 		return inFile // a value that does not parse can be a reference to a variable
 	}
-	return cmp.Or(start.InitialCluster, InitialCluster{{Name: start.Name, PeerURLs: start.PeerURLs}}.String())
+	return cmp.Or(start.InitialCluster, onlySelf(start))
+}
+
+// onlySelf returns the initial cluster for a restart while the member list is unknown.
+func onlySelf(start member.StartSpec) string {
+	return InitialCluster{{Name: start.Name, PeerURLs: start.PeerURLs}}.String()
 }
 
 // mergedEntry words what is wrong with our own entry.

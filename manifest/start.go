@@ -1,8 +1,8 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
-	"os"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -18,6 +18,7 @@ func (s Spec) fileFor(ctx context.Context, form Form, path string, start member.
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	s, start = s.keepingToken(readMemberFile(form, path), start)
 	s, err := s.For(s.settled(ctx, form, path, start))
 	if err != nil {
 		return nil, err
@@ -41,13 +42,7 @@ func (s Spec) settled(ctx context.Context, form Form, path string, start member.
 	if err != nil || info.Kind != cluster.DataMember || info.MemberID != start.MemberID {
 		return start
 	}
-	old, err := os.ReadFile(path)
-	if err != nil {
-		return start
-	}
-	if reading, err := Read(form, path, old); err == nil {
-		start.InitialCluster = initialClusterForRestart(reading.Spec.InitialCluster, start)
-	}
+	start.InitialCluster = cmp.Or(initialClusterForRestart(readMemberFile(form, path).initialCluster, start), onlySelf(start))
 	return start
 }
 

@@ -13,8 +13,11 @@ import (
 // and after a power cut that nobody is up from.
 //
 // Choose it where a machine looks after itself, and nobody remembers what has become of it.
-// The state outlives the reboot, in a statefile.File for one; the first machine of all calls
-// manifest's Spec.FoundOn in place of this, with the same state as Pending.
+// The state must survive a reboot, for example in a statefile.File.
+//
+// Every machine calls Boot, including the first. Call manifest's Spec.FoundOn only once, when the
+// operator creates the cluster, with this state as Pending and this client as Known. At boot, an
+// empty disk does not show that the cluster is new: the disk may have been replaced.
 func Boot(ctx context.Context, etcd cluster.Client, name, peerURL string, host member.Config, state member.State) (member.Result, error) {
 	host.State = state
 	host.OnFailure = member.Keep         // the next boot goes on from there

@@ -1,0 +1,101 @@
+package manifest
+
+import (
+	"cmp"
+	"crypto/rand"
+	"maps"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+const (
+	tokenSetting = "initial-cluster-token"
+	// randomTokenPrefix marks the tokens that Found generates. The start hooks keep only these.
+	randomTokenPrefix = "etcdjoin-random-"
+)
+
+func randomToken() string { return randomTokenPrefix + rand.Text() }
+
+func isRandomToken(token string) bool { return strings.HasPrefix(token, randomTokenPrefix) }
+
+// withToken returns a copy of s with this token. An empty one is etcd's default.
+func (s Spec) withToken(token string) Spec {
+	settings := map[string]string{}
+	maps.Copy(settings, s.Settings)
+	if delete(settings, tokenSetting); token != "" {
+		settings[tokenSetting] = token
+	}
+	s.Settings = settings
+	return s
+}
+
+// memberFile describes the file that a start hook wrote earlier. It is zero if there is none.
+type memberFile struct {
+	state, token   string
+	memberID       cluster.ID
+	initialCluster string
+}
+
+var memberIDInFile = regexp.MustCompile(memberKey + `["']?:\s*["']?([0-9a-fA-F]+)`)
+
+func readMemberFile(form Form, path string) memberFile {
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return memberFile{}
+	}
+	reading, err := Read(form, path, data)
+	if err != nil {
+		return memberFile{}
+	}
+	file := memberFile{state: reading.Spec.InitialClusterState, token: reading.Spec.Settings[tokenSetting], initialCluster: reading.Spec.InitialCluster}
+	if match := memberIDInFile.FindSubmatch(data); match != nil {
+		_ = file.memberID.UnmarshalText(match[1]) // an invalid ID is the same as none
+	}
+	return file
+}
+
+// fileOn reads the file of a host that is made by one of the config methods.
+func (s Spec) fileOn(host func(Spec) member.Config) (file memberFile) {
+	s.onFile = func(form Form, path string) { file = readMemberFile(form, path) }
+	host(s)
+	return file
+}
+
+// keepingToken returns s and start with the token of the existing file, unless the caller has set
+// a token. An interrupted founding continues with the same IDs, and later starts leave the file
+// unchanged.
+func (s Spec) keepingToken(file memberFile, start member.StartSpec) (Spec, member.StartSpec) {
+	switch token := s.Settings[tokenSetting]; {
+	case s.founds && isRandomToken(token) && file.state == "new":
+		start.MemberID, start.ClusterID = foundedIDs(start.PeerURLs, file.token)
+		return s.withToken(file.token), start
+	case token == "" && isRandomToken(file.token):
+		return s.withToken(file.token), start
+	}
+	return s, start
+}
+
+// owns reports whether data belongs to the cluster that this host founded.
+func (s Spec) owns(f Founding, data cluster.DataInfo, file memberFile) bool {
+	token := cmp.Or(s.Settings[tokenSetting], file.token)
+	switch _, founded := foundedIDs(f.PeerURLs, token); {
+	case data.ClusterID == founded: // also if the founder was removed and has joined again
+		return true
+	case data.ClusterID != clusterIDOf(data.MemberID): // this member joined its cluster
+		return false
+	case file.memberID != 0:
+		return file.memberID == data.MemberID && file.token == token
+	}
+	for _, m := range data.Members {
+		if m.ID == data.MemberID {
+			return m.Name == f.Name || peerurl.SameSet(m.PeerURLs, f.PeerURLs)
+		}
+	}
+	_, err := os.Stat(s.dataDir().database())
+	return err == nil // a new database lists its member only after about 100 ms
+}

@@ -1,0 +1,88 @@
+package manifest
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+)
+
+func TestFoundKeepsRandomTokenInFile(t *testing.T) {
+	for _, form := range []string{"static pod", "config file", "systemd"} {
+		for _, before := range []string{"random token", "no token"} {
+			t.Run(form+" "+before, func(t *testing.T) {
+				spec := hookSpec(t)
+				founder, start, err := spec.Found(t.Context(), first)
+				require.NoError(t, err)
+				assert.NotContains(t, spec.Settings, tokenSetting)
+				if before == "no token" {
+					founder = founder.withToken("")
+					start.MemberID, start.ClusterID = foundedIDs(first.PeerURLs, "")
+				}
+				h := hooks(t, founder)[form]
+				require.NoError(t, h.start(t.Context(), start))
+				written := read(t, h.path)
+
+				again, next, err := spec.Found(t.Context(), first)
+				require.NoError(t, err)
+				assert.NotEqual(t, start.ClusterID, next.ClusterID)
+				require.NoError(t, sameHook(t, again, h)(t.Context(), next))
+				assert.Equal(t, written, read(t, h.path), "an interrupted founding continues")
+
+				withData(t, spec)
+				require.NoError(t, sameHook(t, spec, h)(t.Context(), foundedHere(start)))
+				assert.Equal(t, memberFile{existing, founder.Settings[tokenSetting], voter.MemberID, start.InitialCluster}, readMemberFile(h.form, h.path))
+			})
+		}
+	}
+}
+
+func TestFoundUsesCallersToken(t *testing.T) {
+	_, start, err := hookSpec(t).withToken("mine").Found(t.Context(), first)
+	require.NoError(t, err)
+	_, want := foundedIDs(first.PeerURLs, "mine")
+	assert.Equal(t, want, start.ClusterID)
+}
+
+func TestFounderRecognisesItsData(t *testing.T) {
+	founded := func(name, url, token string) cluster.DataInfo {
+		m, c := foundedIDs([]string{url}, token)
+		return cluster.DataInfo{MemberID: m, ClusterID: c, Members: []cluster.Member{{ID: m, Name: name, PeerURLs: []string{url}}}}
+	}
+	const elsewhere = "http://10.9.9.9:2380"
+	own, other := founded(first.Name, first.PeerURLs[0], "t"), founded("other", elsewhere, "t")
+	for name, tc := range map[string]struct {
+		data  cluster.DataInfo
+		token string
+		file  memberFile
+		want  bool
+	}{
+		"file unknown":          {own, "", memberFile{}, true},
+		"moved, file unknown":   {founded(first.Name, elsewhere, "t"), "", memberFile{}, true},
+		"moved and renamed":     {other, "", memberFile{token: "t", memberID: other.MemberID}, true},
+		"joined again":          {cluster.DataInfo{ClusterID: own.ClusterID, MemberID: 7}, "", memberFile{token: "t", memberID: 7}, true},
+		"another founder":       {other, "", memberFile{}, false},
+		"an earlier founding":   {own, "", memberFile{token: "u", memberID: 7}, false},
+		"caller's token is new": {own, "u", memberFile{token: "t", memberID: own.MemberID}, false},
+		"a member that joined":  {cluster.DataInfo{ClusterID: 5, MemberID: 7}, "", memberFile{token: "", memberID: 7}, false},
+	} {
+		assert.Equal(t, tc.want, hookSpec(t).withToken(tc.token).owns(first, tc.data, tc.file), name)
+	}
+}
+
+func TestFoundAsksKnownMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(first.PeerURLs[0], "http://b:2380", "http://c:2380")
+		f := first
+		f.Known = fake
+		for i, want := range []error{ErrClusterExists, ErrClusterExists, nil} {
+			fake.Kill(cluster.ID(i + 1))
+			_, _, err := hookSpec(t).Found(t.Context(), f)
+			require.ErrorIs(t, err, want, "%d members are down", i+1)
+		}
+	})
+}
