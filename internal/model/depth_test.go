@@ -57,9 +57,13 @@ func anyFault(t *testing.T, each bool) (schedules []schedule) {
 	r := rand.New(rand.NewPCG(4, 0))
 	for _, start := range keys(starts) {
 		for _, verb := range verbs {
+			if starts[start].moved > 0 && !strings.Contains(verb.name, "join") {
+				continue // the other verbs need the quorum that only a join restores
+			}
 			s := alone(start, verb.name)
 			sites := s.sites(t)
 			switch usual := verb.name == "join" || start == verb.usual(); {
+			case len(sites) == 0: // refused before the first request
 			case !usual && each:
 				sites = []mishap{sites[r.IntN(len(sites))], sites[r.IntN(len(sites))]}
 			case !usual:

@@ -83,6 +83,8 @@ func (st *stage) checkGone(host *clustertest.Host, what string) {
 		st.violated("what is not ours was %s: %+v", what, data)
 	case data.Kind == cluster.DataMember && listed:
 		st.violated("member %s was %s while it was in the list", data.MemberID, what)
+	case data.Kind == cluster.DataMember && data.MemberID == starts[st.start].newer:
+		st.violated("member %s was %s, although its data is newer than the cluster's", data.MemberID, what)
 	}
 }
 
@@ -116,6 +118,9 @@ func (st *stage) checkError(a *actor) {
 		return
 	}
 	if !errors.As(err, &join) {
+		if a.verb.name == "leave" && a.holds(a.id) == "another cluster's" && errors.As(err, new(*member.InputError)) {
+			return
+		}
 		st.violated("an error that is no JoinError: %v", err)
 		return
 	}

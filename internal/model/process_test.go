@@ -317,6 +317,8 @@ func (d dir) Inspect(ctx context.Context) (cluster.DataInfo, error) {
 	return over(ctx, d.process, "inspect", 0, "hook", d.actor.host.Inspect)
 }
 
+func (d dir) AppliedIndex(ctx context.Context) (uint64, error) { return d.actor.host.AppliedIndex(ctx) }
+
 func (d dir) Archive(ctx context.Context) error {
 	return d.hook(ctx, clustertest.OpArchive, func(ctx context.Context) error {
 		d.st.checkGone(d.actor.host, "moved aside")

@@ -75,6 +75,12 @@ func draw(t *rapid.T) schedule {
 			s.urls[i] = 0 // two programs on one host
 		}
 	}
+	if moved := starts[s.start].moved; moved > 0 {
+		s.verbs, s.urls = nil, nil
+		for i := range moved {
+			s.verbs, s.urls = append(s.verbs, pick(t, []string{"join", "join by steps", "add, then join"})), append(s.urls, i)
+		}
+	}
 	if once(t, 3) {
 		s.patience = upTo(t, 300*time.Millisecond)
 	}

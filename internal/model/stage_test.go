@@ -97,7 +97,8 @@ func newStage(s schedule, traced bool) *stage {
 			}
 		}
 		st.voted[m.ID] = !m.Learner
-		if !slices.ContainsFunc(st.actors, func(a *actor) bool { return a.isAbout(m) }) {
+		displaced := starts[s.start].moved > 0 && m.PeerURLs[0] == ours[0] // it may get a placeholder
+		if !displaced && !slices.ContainsFunc(st.actors, func(a *actor) bool { return a.isAbout(m) }) {
 			st.others[m.ID] = m
 		}
 	}

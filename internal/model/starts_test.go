@@ -23,6 +23,9 @@ var starts = map[string]struct {
 	set    func(*clustertest.Cluster)
 	down   bool // it has no quorum before the first of ours has joined
 	person bool // nobody can join before a person has moved our data aside
+	moved  int  // this many hosts have changed addresses; all of them join
+	// newer is the member whose data has writes that the cluster has lost.
+	newer cluster.ID
 	// evicts is the policy that it is there for, see schedule; that of a slot takes a
 	// quarter of an hour.
 	evicts string
@@ -93,9 +96,40 @@ var starts = map[string]struct {
 	"three voters, and our data is damaged": {voters: 3, person: true, set: func(c *clustertest.Cluster) {
 		c.Host(ours[0]).Damage("bad magic")
 	}},
+	"three voters, and this host's voter has a new address": {voters: 3, set: func(c *clustertest.Cluster) {
+		runs(c, cluster.Member{Name: "new0", PeerURLs: []string{foreign}})
+		c.Host(foreign).SwapData(c.Host(ours[0]))
+	}},
+	"one voter, and two with exchanged addresses":    {voters: 1, moved: 2, set: exchanged},
+	"three voters, and two with exchanged addresses": {voters: 3, moved: 2, set: exchanged},
+	"one voter, and one with the former address of a third": {voters: 1, moved: 2, set: func(c *clustertest.Cluster) {
+		runs(c, cluster.Member{Name: "new0", PeerURLs: []string{foreign}})
+		runs(c, cluster.Member{Name: "new1", PeerURLs: ours[:1]})
+		c.Host(ours[0]).SwapData(c.Host(ours[1]))
+		c.Host(foreign).SwapData(c.Host(ours[0]))
+	}},
+	"a cluster founded again or restored with its old token": {voters: 1, newer: 2, person: true, set: func(c *clustertest.Cluster) {
+		c.Put(1_000_000)
+		runs(c, cluster.Member{Name: "new0", PeerURLs: ours[:1]})
+		c.FoundAgain(1)
+	}},
+	"a cluster restored with a new token": {voters: 1, person: true, set: func(c *clustertest.Cluster) {
+		c.Host(ours[0]).SetData(0xbad, 2)
+	}},
+	"three voters, and this host's voter has founded a second cluster": {voters: 3, person: true, set: func(c *clustertest.Cluster) {
+		c.Wipe(runs(c, cluster.Member{Name: "new0", PeerURLs: ours[:1]}))
+		c.Stranger(ours[0])
+	}},
 	"one voter, and ours that never ran": {voters: 1, down: true, set: func(c *clustertest.Cluster) {
 		c.AddRaw(cluster.Member{PeerURLs: ours[:1]})
 	}},
+}
+
+// exchanged adds two voters and stops them, each at the address of the other.
+func exchanged(c *clustertest.Cluster) {
+	runs(c, cluster.Member{Name: "new0", PeerURLs: ours[1:2]})
+	runs(c, cluster.Member{Name: "new1", PeerURLs: ours[:1]})
+	c.Host(ours[0]).SwapData(c.Host(ours[1]))
 }
 
 // runs adds a member that has run for a while.
@@ -111,6 +145,9 @@ func begin(name string) *clustertest.Cluster {
 	c := clustertest.New(first[:s.voters]...)
 	if s.set != nil {
 		s.set(c)
+	}
+	if s.moved > 0 {
+		time.Sleep(10 * time.Second) // the hosts reboot, and a leader without a quorum steps down
 	}
 	return c
 }
