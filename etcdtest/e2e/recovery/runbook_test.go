@@ -1,0 +1,146 @@
+package recovery_test
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// stopAndBackUp loses the quorum and follows steps 2 and 3.
+func (s *site) stopAndBackUp() {
+	together(s.hosts[1:], (*host).stop)
+	survivor := s.hosts[0]
+	assert.Contains(s.t, survivor.run(procedure(s.t, "status")), "RAFT INDEX")
+	survivor.stop()
+	survivor.run(procedure(s.t, "back-up"))
+}
+
+// growFrom follows steps 5 to 7.
+func (s *site) growFrom(rebuilt *host) {
+	others := slices.DeleteFunc(slices.Clone(s.hosts), func(h *host) bool { return h == rebuilt })
+	for _, h := range others {
+		h.run(procedure(s.t, "archive"))
+	}
+	require.NoError(s.t, rebuilt.join())
+	assert.Equal(s.t, 1, strings.Count(rebuilt.run(quoted(s.t, "etcdctl member list")), "started"))
+	for _, h := range others {
+		require.NoError(s.t, h.join())
+	}
+	s.requireHealthy()
+}
+
+func TestRunbookRestoresSnapshot(t *testing.T) {
+	t.Parallel()
+	for i, where := range []string{"founding host", "another host", "reinstalled host"} {
+		t.Run(where, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, toolsRelease, defaultToken, 3)
+			rebuilt := s.hosts[i]
+			old := rebuilt.data().ClusterID
+			rebuilt.saveSnapshot()
+			s.stopAndBackUp()
+			s.hosts[2].reinstall()
+			rebuilt.run(procedure(t, "restore"))
+			require.NotEqual(t, old, rebuilt.data().ClusterID)
+			s.growFrom(rebuilt)
+		})
+	}
+}
+
+func TestRunbookRebuildsFromSurvivor(t *testing.T) {
+	t.Parallel()
+	onEachRelease(t, "force-new-cluster", func(t *testing.T, release string) {
+		s := newSite(t, release, "", 3)
+		s.stopAndBackUp()
+		s.hosts[2].reinstall()
+		local := s.newAddress()
+		s.hosts[0].run(procedure(t, "force-new-cluster"), "LOCAL_CLIENT_URL="+local.ClientURL, "LOCAL_PEER_URL="+local.PeerURL)
+		s.growFrom(s.hosts[0])
+	})
+}
+
+func TestRunbookRestoresQuorumWithCopiedDisk(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 2)
+	lost := s.hosts[1]
+	lost.stop()
+	s.hosts = s.hosts[:1]
+	spare := s.addHost()
+	require.NoError(t, os.CopyFS(spare.dir, os.DirFS(lost.dir)))
+	require.NoError(t, spare.join(updateAddress))
+	s.requireHealthy()
+}
+
+// refusal returns why a new host cannot join now, or nil.
+func (s *site) refusal() (why error) {
+	j, err := learner.NewJoiner(s.client(), "new", member.Config{ServerVersion: s.hosts[0].spec().Version})
+	require.NoError(s.t, err)
+	url := s.newAddress().PeerURL
+	s.retry(func(ctx context.Context) error {
+		plan, err := j.Plan(ctx, url)
+		why = plan.Why
+		return err
+	})
+	return why
+}
+
+func TestRunbookReplacesCorruptMember(t *testing.T) {
+	t.Parallel()
+	onEachRelease(t, "alarm", func(t *testing.T, release string) {
+		s := newSite(t, release, "", 3)
+		good, bad := s.hosts[0], s.hosts[2]
+		id := bad.data().MemberID
+		s.retry(func(ctx context.Context) error {
+			_, err := pb.NewMaintenanceClient(s.dial(good).ActiveConnection()).Alarm(ctx,
+				&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: uint64(id), Alarm: pb.AlarmType_CORRUPT})
+			return err
+		})
+		require.ErrorIs(t, s.refusal(), member.ErrCorrupt)
+		assert.Contains(t, good.run(quoted(t, "etcdctl endpoint hashkv --cluster")), bad.address.ClientURL)
+		good.run(quoted(t, `etcdctl member remove "$ID"`), "ID="+id.String())
+		bad.stop()
+		good.run(quoted(t, "etcdctl alarm disarm"))
+		require.NoError(t, bad.join(rejoin))
+		s.requireHealthy()
+	})
+}
+
+func TestRunbookCancelsDowngrade(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 1)
+	s.retry(func(ctx context.Context) error {
+		_, err := s.dial(s.hosts...).Downgrade(ctx, clientv3.DowngradeEnable, "3.6")
+		return err
+	})
+	require.ErrorIs(t, s.refusal(), member.ErrDowngrading)
+	s.hosts[0].run(quoted(t, "etcdctl downgrade cancel"))
+	require.NoError(t, s.addHost().join())
+	s.requireHealthy()
+}
+
+func TestRunbookRemovesLearnerAndMovesLeader(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 1)
+	founder, cli := s.hosts[0], s.dial(s.hosts...)
+	left, err := cli.MemberAddAsLearner(kit.Within(t, patience), []string{s.newAddress().PeerURL})
+	require.NoError(t, err)
+	founder.run(quoted(t, `etcdctl member remove "$ID"`), "ID="+cluster.ID(left.Member.ID).String())
+	next := s.addHost()
+	require.NoError(t, next.join())
+	id := next.data().MemberID.String()
+	out := founder.run(quoted(t, `etcdctl move-leader "$ID"`), "ID="+id, "ETCDCTL_ENDPOINTS="+founder.address.ClientURL+","+next.address.ClientURL)
+	assert.Contains(t, out, "to "+id)
+	s.requireHealthy()
+}
