@@ -114,7 +114,7 @@ var starts = map[string]struct {
 		c.FoundAgain(1)
 	}},
 	"a cluster restored with a new token": {voters: 1, person: true, set: func(c *clustertest.Cluster) {
-		c.Host(ours[0]).SetData(0xbad, 2)
+		c.Host(ours[0]).SetData(0xbad, 0xbad2)
 	}},
 	"three voters, and this host's voter has founded a second cluster": {voters: 3, person: true, set: func(c *clustertest.Cluster) {
 		c.Wipe(runs(c, cluster.Member{Name: "new0", PeerURLs: ours[:1]}))
