@@ -58,6 +58,8 @@ var nasties = []nasty{
 	{"a web server at a URL, with 200, 403, 404, 410 and more", "Serve", []string{"TestNobodyIsAddedWhereSomebodyAnswers", "TestAWebServerAtAnEntryEndsTheMembers"}, ""},
 	{"another cluster at a URL", "Stranger", []string{"TestAnAddressThatMovesToAnotherCluster", "TestAStrangerAtAnUnstartedEntry"}, ""},
 	{"two histories of one cluster", "Reset", []string{"TestEndpointsOfTwoHistories"}, ""},
+	{"hosts with new or exchanged addresses", "SwapData", []string{"TestHostsWithExchangedAddressesRecover", "TestHostsStartWithNewAddressOrName"}, ""},
+	{"a cluster founded again or restored with its old IDs", "FoundAgain", []string{"TestRejoinKeepsDataNewerThanCluster"}, ""},
 	{"endpoints of which some have no say", "OwnEndpoints", []string{"TestAnEndpointThatIsALearnerHasNoSay"}, ""},
 	{"a call that does not arrive", "Before Hang", []string{"where nobody is to be asked", "TestAFirstLookAtDeadAndHungEndpointsTakesOneTimeout"}, ""},
 	{"a call that is done, and its answer is lost", "After HangAfter", []string{"TestALostAnswerIsFoundOutByLooking", "TestALostAnswerOfARemoveIsFoundOutByLooking"}, ""},
