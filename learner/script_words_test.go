@@ -6,7 +6,6 @@ import (
 	"go/parser"
 	"go/token"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -60,16 +59,15 @@ func reasonNames() (names []string) {
 	return names
 }
 
-// outcomes are what all scripts came to.
+// outcomes returns the recorded results of all scenarios.
 func outcomes(t *testing.T) map[string]string {
 	t.Helper()
-	files, err := filepath.Glob("testdata/*.txt")
-	require.NoError(t, err)
 	all := map[string]string{}
-	for _, file := range files {
-		raw, err := os.ReadFile(file)
-		require.NoError(t, err)
-		_, all[strings.TrimSuffix(filepath.Base(file), ".txt")], _ = strings.Cut(string(raw), "----\n")
+	for _, name := range scenarios(t) {
+		for variant := range strings.SplitSeq(read(t, "testdata/"+name+".txt"), variantSeparator) {
+			_, result, _ := strings.Cut(variant, resultSeparator)
+			all[name] += result
+		}
 	}
 	return all
 }
@@ -112,7 +110,7 @@ func TestEveryEventIsInAScriptAndDocumented(t *testing.T) {
 // to. -update rewrites those lines.
 func TestTheRunbookIsCompleteAndReal(t *testing.T) {
 	const file = "../docs/runbook.md"
-	line := regexp.MustCompile("(?s)(\\[`[^\n]*/testdata/([a-z0-9.-]+)\\.txt\\)[^\n]*\n\n```text\n)(.*?)(```\n)")
+	line := regexp.MustCompile("(?s)(\\[`[^\n]*/testdata/([a-z0-9./-]+)\\.txt\\)[^\n]*\n\n```text\n)(.*?)(```\n)")
 	text, seen := read(t, file), map[string]string{}
 	all, entries := outcomes(t), strings.Split(text, "\n### ")
 	for i, entry := range entries[1:] {

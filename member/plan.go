@@ -81,6 +81,9 @@ func (p Plan) String() string {
 	for _, what := range p.Unasked {
 		text += "\nnot asked: " + what
 	}
+	if len(p.Rules) > 0 {
+		text += "\nrules: " + strings.Join(p.Rules, ruleSeparator)
+	}
 	return text
 }
 
