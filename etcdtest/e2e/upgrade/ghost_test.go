@@ -22,6 +22,7 @@ func ghostOf(id cluster.ID, s *etcdtest.Server) cluster.Member {
 }
 
 func TestGhostIsRemovedOnlyAfterServersArePrepared(t *testing.T) {
+	t.Parallel()
 	for _, release := range []string{"3.6.0", etcd36} {
 		t.Run(release, func(t *testing.T) {
 			c := start(t, 3, "3.5.16", etcdtest.WithTLS(), etcdtest.WithArgs("--snapshot-count=100"))
@@ -51,6 +52,7 @@ func TestGhostIsRemovedOnlyAfterServersArePrepared(t *testing.T) {
 }
 
 func TestMoreGhostsThanMembersCanBeRemoved(t *testing.T) {
+	t.Parallel()
 	for _, named := range []bool{true, false} {
 		t.Run(fmt.Sprint("named=", named), func(t *testing.T) {
 			c := start(t, 1, etcd36)
@@ -99,6 +101,7 @@ func TestGhostRefusesUpgradeBecauseItVotesOnEtcd37(t *testing.T) {
 }
 
 func TestDuplicateOfLiveMemberAllowsRestartAndRefusesAdd(t *testing.T) {
+	t.Parallel()
 	for name, tc := range map[string]struct {
 		release string
 		voters  int

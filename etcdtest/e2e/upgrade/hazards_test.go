@@ -3,6 +3,7 @@ package upgrade_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -21,6 +22,7 @@ func listed(name, server, joiner string) bool {
 }
 
 func TestHazardAuthOffDuringAlarm(t *testing.T) {
+	t.Parallel()
 	for _, release := range []string{"3.4.13", "3.5.35", etcd35, etcd36} {
 		t.Run(release, func(t *testing.T) {
 			c := start(t, 1, release)
@@ -43,6 +45,7 @@ func TestHazardAuthOffDuringAlarm(t *testing.T) {
 }
 
 func TestHazardTransactionAtCompactedRevision(t *testing.T) {
+	t.Parallel()
 	for _, release := range []string{"3.4.13", etcd35, etcd36, etcd37} {
 		t.Run(release, func(t *testing.T) {
 			c := start(t, 2, release)
@@ -61,6 +64,7 @@ func TestHazardTransactionAtCompactedRevision(t *testing.T) {
 }
 
 func TestHazardPublishPanic(t *testing.T) {
+	t.Parallel()
 	for name, server := range map[string]string{"publish-panic-into-3.5": etcd35, "publish-panic-from-log": etcd36} {
 		for _, joiner := range []string{"3.7.3", etcd37, "3.8.0-alpha.0"} {
 			t.Run(name+"/"+joiner, func(t *testing.T) {
@@ -82,5 +86,21 @@ func TestHazardPublishPanic(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A learner rejects entries that arrive before their predecessors. With an intact order,
+// that happens only a few times after it connects.
+func TestHazardRaftMessagesReversed(t *testing.T) {
+	const release = "3.8.0-alpha.0"
+	c := start(t, 1, release, etcdtest.WithFsync())
+	require.True(t, listed("raft-messages-reversed", release, release))
+	s := c.NewServer("new")
+	c.AddLearner(s)
+	require.NoError(t, s.StartArgs(c.InitialCluster(s), "--log-level=debug"))
+	require.NoError(t, s.WaitServing(soon(t)))
+	defer c.WritersEvery(50, 0).Stop()
+	for ctx := soon(t); len(s.LogLines("rejected MsgApp")) < 100; time.Sleep(100 * time.Millisecond) {
+		require.NoError(t, ctx.Err())
 	}
 }

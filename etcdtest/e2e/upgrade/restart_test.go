@@ -31,6 +31,7 @@ func awaitStorageVersion(t *testing.T, s *etcdtest.Server) {
 }
 
 func TestRestartRefusesReleaseThatPanicsOnEntriesOfEtcd35(t *testing.T) {
+	t.Parallel()
 	for _, release := range []string{"3.7.3", "3.8.0-alpha.0"} {
 		t.Run(release, func(t *testing.T) {
 			c := start(t, 1, etcd35)

@@ -49,6 +49,7 @@ func TestV2RefusesPromotionIfReleaseWasNotDeclared(t *testing.T) {
 }
 
 func TestV2LeftoversAreExplainedAndCanBeCleared(t *testing.T) {
+	t.Parallel()
 	for _, place := range []string{"log", "snapshot"} {
 		t.Run(place, func(t *testing.T) {
 			c := start(t, 1, etcd35, etcdtest.WithArgs(enableV2))
@@ -76,6 +77,7 @@ func TestV2LeftoversAreExplainedAndCanBeCleared(t *testing.T) {
 
 // The pod probes and manifest.FoundOn use the metrics URL. Read may use either URL.
 func TestHealthChecksWriteNoV2Request(t *testing.T) {
+	t.Parallel()
 	for _, release := range []string{"3.5.0", "3.5.16", etcd35} {
 		t.Run(release, func(t *testing.T) {
 			c := start(t, 1, release, etcdtest.WithArgs(enableV2))
