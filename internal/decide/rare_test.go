@@ -1,0 +1,125 @@
+package decide_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// beside returns a join into a cluster of three live voters and further members.
+func beside(others ...cluster.Seen) decide.Case {
+	return decide.Case{Snapshot: snapshot(append(voters(3), others...)...),
+		Goal: decide.Goal{Name: ourName, PeerURLs: []string{ourURL}, Strategy: decide.Learning{}, Policy: filled(decide.Policy{})}}
+}
+
+func dataOf(id cluster.ID) cluster.DataInfo {
+	return cluster.DataInfo{Kind: cluster.DataMember, ClusterID: clusterID, MemberID: id}
+}
+
+func aGhost(m *cluster.Seen) { silent(m); m.Ghost = true }
+
+func TestUnconfirmedRemoveIsProvenBeforeNextChange(t *testing.T) {
+	c := beside(*ours(aLearner, neverRan))
+	c.Remove, c.Old = decide.RemoveRequest{ID: 77, Outcome: decide.Pending}, ourID
+	c.Cleanup = decide.Cleanup{Cause: decide.JoinFailed, Member: ourID}
+	for _, act := range []decide.Act{decide.Joining(c), decide.Replacing(c), decide.Undoing(c)} {
+		assert.Equal(t, decide.DoProve, act.Do, act.Rules)
+		assert.EqualValues(t, 77, act.Absent)
+	}
+}
+
+func TestUnnamedVoterThatRespondsIsReportedAsStarting(t *testing.T) {
+	c := beside()
+	c.Snapshot = snapshot(append(live(2, 1), *ours(nameless))...)
+	assert.NoError(t, refuses(reason.ErrVoter).differs(decide.Joining(c)))
+}
+
+func TestJoinWaitsForStoppedServerToReleasePeerURL(t *testing.T) {
+	c := beside()
+	c.URLChecks = []decide.URLCheck{{URL: ourURL, Replies: []cluster.Reply{{Status: 200}}}}
+	c.StoppedAt = now.Add(-time.Second)
+	assert.NoError(t, waitsFor(reason.ErrURLInUse).differs(decide.Joining(c)))
+	c.StoppedAt = now.Add(-time.Minute)
+	assert.NoError(t, refuses(reason.ErrURLInUse).differs(decide.Joining(c)))
+}
+
+func TestLearnerProvenDownIsKeptUntilEvictAfter(t *testing.T) {
+	for age, next := range map[time.Duration]want{time.Hour - time.Second: waitsFor(reason.ErrSlotTaken), time.Hour: does(decide.DoRemove)} {
+		c := beside(seen(4, aLearner, unseen30s, older(age)))
+		c.Policy.Slot, c.Policy.EvictAfter, c.Slot.Learners = decide.EvictStalled, time.Hour, 1
+		assert.NoError(t, next.differs(decide.Joining(c)), age)
+	}
+}
+
+func TestExitWithoutOutputIsRetriedIfMemberListChanged(t *testing.T) {
+	c := beside(*ours(aLearner, neverRan))
+	c.Entry, c.InitialCluster, c.Progress.Phase = launched(ourID), "a,b,c", cluster.NotStarted
+	c.Entry.Server.InitialCluster, c.Entry.Server.Exit = "a,b", &cluster.ExitError{Code: 1}
+	assert.Equal(t, decide.DoStart, decide.Joining(c).Do)
+}
+
+func TestMoveLeaderDoesNotSucceedDuringElection(t *testing.T) {
+	c := beside()
+	c.Snapshot.Leader = 0
+	assert.NoError(t, waitsFor(reason.ErrNoQuorum).differs(movingLeader(c, 0, 1)))
+}
+
+func TestPromoterKeepsUnstartedLearnerWithDataOnThisHost(t *testing.T) {
+	c := beside(*ours(aLearner, unseen30s))
+	c.Strategy, c.Policy.Slot, c.Entry = decide.Tending{}, decide.EvictStalled, launched(ourID)
+	assert.Equal(t, decide.DoRemove, decide.Joining(c).Do)
+	c.Data = dataOf(ourID)
+	assert.Equal(t, decide.DoWait, decide.Joining(c).Do)
+}
+
+func TestGhostWithSameNameNeedsNoProofOfDeath(t *testing.T) {
+	c := beside(seen(4, aGhost, named(ourName)))
+	c.Policy.SameName = decide.ReplaceIfDead
+	assert.Equal(t, decide.DoRemove, decide.Joining(c).Do)
+}
+
+func TestAddIsRefusedIfGhostsOutnumberVoters(t *testing.T) {
+	c := beside(seen(4, aGhost), seen(5, aGhost), seen(6, aGhost), seen(7, aGhost))
+	assert.NoError(t, refuses(reason.ErrHazard).differs(decide.Guard(c, decide.Joining(c), decide.Conditions{Joining: true})))
+}
+
+func TestReplaceKeepsOldVoterIfAnotherWasRemovedDuringJoin(t *testing.T) {
+	c := replacing(2, append(voters(2), *ours())...)
+	c.Entry, c.Served, c.Replacement.Voters = launched(ourID), true, 3
+	assert.NoError(t, waitsFor(reason.ErrQuorumAtRisk).differs(decide.Replacing(c)))
+}
+
+// Member 8 has moved to this host, and member 7 is still listed with this host's address.
+func TestExchangedAddressIsTakenOverStepByStep(t *testing.T) {
+	const oldURL, placeholder = "http://10.0.0.8:2380", "http://10.0.0.9:4"
+	here := decide.Responders{ourURL: cluster.TheMember}
+	for name, tc := range map[string]struct {
+		moved, other []change
+		responders   decide.Responders
+		exit         *cluster.ExitError
+		do           decide.Do
+		member       cluster.ID
+	}{
+		"the other member responds here":     {moved: []change{gone30s}, responders: decide.Responders{ourURL: cluster.AnotherMember}, do: decide.DoRefuse, member: 7},
+		"another server has the old address": {moved: []change{silent, heard}, responders: decide.Responders{oldURL: cluster.AnotherMember}, do: decide.DoStart, member: 8},
+		"the server fails":                   {moved: []change{silent}, exit: &cluster.ExitError{Code: 1}, do: decide.DoRefuse, member: 8},
+		"the other is a learner on 3.5.16":   {moved: []change{runs("3.5.16")}, other: []change{aLearner}, responders: here, do: decide.DoRefuse, member: 7},
+		"the server responds":                {responders: here, do: decide.DoUpdate, member: 8},
+		"the old address is released":        {moved: []change{at(placeholder)}, responders: here, do: decide.DoWait, member: 8},
+		"the other host does not react":      {moved: []change{at(placeholder)}, other: []change{gone30s}, responders: here, do: decide.DoUpdate, member: 7},
+	} {
+		c := beside(seen(8, tc.moved...), seen(7, append(tc.other, at(ourURL))...))
+		c.Data, c.Policy.UpdateAddress, c.Responders = dataOf(8), true, tc.responders
+		if tc.exit != nil {
+			c.Entry, c.Entry.Server.Exit = launched(8), tc.exit
+		}
+		act := decide.Joining(c)
+		assert.Equal(t, tc.do, act.Do, name)
+		assert.Equal(t, tc.member, act.Member.ID, name)
+	}
+}

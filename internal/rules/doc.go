@@ -1,0 +1,7 @@
+// Package rules has only tests. They generate docs/rules.md from the rules of package decide,
+// and check that a test fails for each rule that is switched off.
+//
+// After adding, renaming or explaining a rule, run
+//
+//	go test ./internal/rules -update
+package rules
