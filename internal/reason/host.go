@@ -1,0 +1,13 @@
+package reason
+
+// HostError is a failed check in a MayAdd hook of package manifest. Its text names no hook,
+// because the caller has not written one.
+type HostError struct{ Err error }
+
+func (e *HostError) Error() string { return "etcd cannot be started on this host: " + e.Err.Error() }
+
+// Unwrap returns the cause, and ErrHook as the reason if the cause has none.
+func (e *HostError) Unwrap() []error { return []error{e.Err, ErrHook} }
+
+// Advice returns the hint.
+func (e *HostError) Advice() string { return "correct the named setting or file, then join again" }
