@@ -24,7 +24,8 @@ type DialConfig struct {
 	// ClientTLS is used for client ports and https metrics URLs.
 	ClientTLS TLSFiles
 	// PeerTLS is used for peer ports, on which the learner is checked before its promotion.
-	// The peer certificate of the joining member is the usual choice.
+	// The peer certificate of the joining member is the usual choice. If it is empty or equal to
+	// ClientTLS and the peer ports reject this host, the client ports are used, with a warning.
 	PeerTLS TLSFiles
 	// Username and Password identify a user with the root role. Leave them empty if
 	// authentication is off or the client certificate names the user.
@@ -60,6 +61,9 @@ func Dial(config DialConfig) (*Client, error) {
 	peerTLS, err := config.PeerTLS.load("DialConfig.PeerTLS")
 	if err != nil {
 		return nil, err
+	}
+	if config.PeerTLS == config.ClientTLS {
+		peerTLS = clientTLS // allows the fallback to client ports
 	}
 	etcd, err := clientv3.New(clientv3.Config{
 		Endpoints: config.Endpoints, TLS: clientTLS, Username: config.Username, Password: config.Password,
