@@ -3,21 +3,40 @@ package hosts
 import (
 	"context"
 	"fmt"
+	"net"
+	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A Guard speaks for etcd where machines are made and deleted by a controller that starts
-// no etcd itself, as Cluster API's for control planes.
+// A Guard protects the quorum for a controller that creates and deletes machines, such as
+// Cluster API's control plane controller.
 //
-// Choose it where joins are somebody else's, and machines must not go before their members.
+// Choose it if another program starts etcd and joins the members.
 type Guard struct {
-	Etcd cluster.Client
+	Etcd cluster.Client // see [TunnelConfig]
 }
 
-// MayGrow is nil when the next machine may be made: nobody joins still, and etcd would take
-// one more. It is asked often, and changes nothing.
+// TunnelConfig returns the settings for [cluster.NewClient] if members are reachable only
+// through a tunnel to the client port of their pods, such as a Kubernetes port-forward.
+// Create the etcd client with the same tunnel (grpc.WithContextDialer), and set ClientTLS
+// in the result to the etcd client's TLS configuration.
+func TunnelConfig(tunnel func(ctx context.Context, network, address string) (net.Conn, error)) cluster.ClientConfig {
+	return cluster.ClientConfig{
+		Dialer:   tunnel,
+		SkipPeer: true,
+		Endpoints: func(m cluster.Member) []string {
+			if m.Name == "" { // the member has not started, so its pod is unknown
+				return nil
+			}
+			return []string{"https://etcd-" + m.Name + ":2379"}
+		},
+	}
+}
+
+// MayGrow returns nil if the next machine may be created: all joins have finished, and etcd
+// would accept another member. It only reads the cluster.
 func (g Guard) MayGrow(ctx context.Context) error {
 	seen, err := cluster.Look(ctx, g.Etcd)
 	if err != nil {
@@ -29,25 +48,22 @@ func (g Guard) MayGrow(ctx context.Context) error {
 	return cluster.Foresee(seen, cluster.ToAddLearner, cluster.Member{}).Err()
 }
 
-// Release is called before a machine is deleted, alive or dead: its member goes first. The
-// successor leads, if the machine's member did; without one it is the best of the others.
-// An error keeps the machine.
-func (g Guard) Release(ctx context.Context, name, successor string) error {
-	seen, err := cluster.Look(ctx, g.Etcd)
-	if err != nil {
-		return err
+// MachineStatus is the part of a machine's status that the controller saves for the guard.
+type MachineStatus struct {
+	MemberID cluster.ID    // recorded when the machine joined; see [cluster.Snapshot.ByName]
+	Memory   member.Memory // the progress of the removal
+	Released bool          // the member is removed, so the machine may be deleted
+}
+
+// Release takes one step to remove a machine's member, and returns the time until the next
+// call. It makes at most one change, so it does not block a reconcile. If the member is the
+// leader, the first step transfers leadership. Keep the machine until status.Released is true.
+func (g Guard) Release(ctx context.Context, status *MachineStatus) (requeueAfter time.Duration, err error) {
+	step, err := member.RemoveStep(ctx, g.Etcd, status.MemberID, member.Config{}, status.Memory)
+	status.Memory = step.Memory
+	status.Released = err == nil && step.Did == member.DoDone
+	if err != nil || status.Released {
+		return 0, err
 	}
-	leaves, listed := seen.ByName(name)
-	if !listed {
-		return nil
-	}
-	if err := cluster.Foresee(seen, cluster.ToRemove, leaves.Member).Err(); err != nil {
-		return err
-	}
-	if next, listed := seen.ByName(successor); listed && seen.Leader == leaves.ID {
-		if _, err := member.MoveLeader(ctx, g.Etcd, next.ID, member.Config{}); err != nil {
-			return err
-		}
-	}
-	return member.Remove(ctx, g.Etcd, leaves.ID, member.Config{})
+	return max(step.After, time.Millisecond), nil
 }

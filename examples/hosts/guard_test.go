@@ -13,25 +13,58 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestAGuardKeepsTheQuorum(t *testing.T) {
+// guardedCluster returns three voters and a guard that reaches them by their pod names.
+func guardedCluster() (*clustertest.Cluster, Guard) {
+	fake := clustertest.New(a, b, c)
+	for _, m := range fake.Members() {
+		fake.Route("https://etcd-"+m.Name+":2379", m.ID)
+	}
+	return fake, Guard{Etcd: fake.With(TunnelConfig(nil))}
+}
+
+// reconcileRelease calls Release until the member is released or Release fails.
+func reconcileRelease(t *testing.T, g Guard, id cluster.ID) error {
+	ctx, status := within(t, time.Hour), MachineStatus{MemberID: id}
+	for !status.Released {
+		began := time.Now()
+		after, err := g.Release(ctx, &status)
+		require.Less(t, time.Since(began), 10*time.Second, "virtual time of one reconcile")
+		if err != nil {
+			assert.False(t, status.Released)
+			return err
+		}
+		time.Sleep(after)
+	}
+	return nil
+}
+
+func TestGuardRefusesGrowthDuringJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fake := clustertest.New(a, b, c)
-		g := Guard{Etcd: fake}
-		ctx := within(t, time.Hour)
-		require.NoError(t, g.MayGrow(ctx))
-		joining := fake.AddRaw(cluster.Member{PeerURLs: []string{d}, Learner: true})
-		require.ErrorContains(t, g.MayGrow(ctx), "is still joining")
-		fake.Removed(joining)
+		fake, g := guardedCluster()
+		require.NoError(t, g.MayGrow(t.Context()))
+		fake.AddRaw(cluster.Member{PeerURLs: []string{d}, Learner: true})
+		require.ErrorContains(t, g.MayGrow(t.Context()), "is still joining")
+	})
+}
 
-		require.NoError(t, g.Release(ctx, "m1", "m3"))
-		assert.EqualValues(t, 3, fake.Leader(), "the successor leads")
+func TestGuardReleasesLeaderInSteps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake, g := guardedCluster()
+		require.NoError(t, reconcileRelease(t, g, 1))
 		assert.Equal(t, []string{"m2", "m3"}, voters(fake))
-		require.NoError(t, g.Release(ctx, "m1", "m3"), "again")
+		assert.NotZero(t, fake.Leader())
+		require.NoError(t, reconcileRelease(t, g, 1), "the member is already removed")
+	})
+}
 
+func TestGuardKeepsMemberThatQuorumNeeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake, g := guardedCluster()
 		fake.Kill(2)
 		time.Sleep(time.Minute)
-		require.ErrorIs(t, g.MayGrow(ctx), member.ErrQuorumAtRisk)
-		require.ErrorIs(t, g.Release(ctx, "m3", ""), member.ErrQuorumAtRisk, "it is the last that runs")
-		assert.Len(t, fake.Members(), 2)
+		require.Error(t, g.MayGrow(t.Context()))
+		require.ErrorIs(t, reconcileRelease(t, g, 3), member.ErrQuorumAtRisk)
+		require.NoError(t, reconcileRelease(t, g, 2), "the dead member can be removed")
+		assert.Equal(t, []string{"m1", "m3"}, voters(fake))
 	})
 }
