@@ -1,0 +1,35 @@
+name: quick
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: true
+
+jobs:
+  quick:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the compatibility checks read earlier commits
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+          cache-dependency-path: "**/go.sum"
+      - name: Cache etcd servers and tools
+        uses: actions/cache@v4
+        with:
+          path: ~/.cache/etcdjoin
+          key: quick-${{ hashFiles('etcdtest/servers/**', '.ci/*') }}
+      - name: Allow tests to create network namespaces
+        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - run: bash .ci/run formatting all_modules tidy quickstart readme importers api lint
