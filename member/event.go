@@ -8,18 +8,18 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Kind is what an event tells.
+// Kind is the type of an [Event]. docs/events.md describes each.
 type Kind string
 
 const (
-	Found      Kind = "found"         // the cluster was read, our entry is as Member says
+	Found      Kind = "found"         // the cluster was read; Member is the joiner's entry, if any
 	Waiting    Kind = "waiting"       // nothing can be done now; Text says why
 	Ordering   Kind = "order"         // of a replacement: Text says which half comes first, and why
 	Adding     Kind = "adding"        // an add is sent
-	Added      Kind = "added"         // our entry is in the list
+	Added      Kind = "added"         // the member list shows the new member
 	Removing   Kind = "removing"      // a remove is sent
 	Removed    Kind = "removed"       // an entry is gone from the list
-	Updating   Kind = "updating"      // a change of our peer URLs is sent
+	Updating   Kind = "updating"      // a change of peer URLs is sent
 	Moving     Kind = "moving leader" // leadership is moved away from a member to be removed
 	Disarming  Kind = "disarming"     // the NOSPACE alarm of a member that is gone is ended
 	Stopped    Kind = "stopped"       // the Stop hook returned
@@ -27,37 +27,38 @@ const (
 	Starting   Kind = "starting"      // the Start hook is called
 	Started    Kind = "started"       // the Start hook returned
 	Progressed Kind = "progressed"    // Progress says how far
-	Promoting  Kind = "promoting"     // the gate is open, the vote is asked for
-	GotVote    Kind = "promoted"      // the list says voter
+	Promoting  Kind = "promoting"     // the learner is about to be checked and promoted
+	GotVote    Kind = "promoted"      // the member list shows the member as a voter
 	Served     Kind = "serving"       // the new voter answers clients
 	Ready      Kind = "caught up"     // the learner has all the data, and stays a learner
-	Slotted    Kind = "slot taken"    // Text names the holder
+	Slotted    Kind = "slot taken"    // another learner holds the learner slot; Text names it
 	NoMargin   Kind = "no margin"     // no voter may fail now
 	OneWay     Kind = "one way"       // the others cannot dial the member; Text names its URLs
-	Nudged     Kind = "nudged"        // an entry without state was committed to free a silent port
-	Warned     Kind = "warning"       // Text says of what; the join goes on
+	Nudged     Kind = "nudged"        // an empty log entry was committed, so that the new server begins to serve
+	Warned     Kind = "warning"       // Text is a warning; the operation continues
 	Undone     Kind = "undone"        // what this call did was undone
 	Kept       Kind = "kept"          // the join failed, and its entry stays; Text says why
 	UndoFailed Kind = "undo failed"   // Text says what is left
-	Proving    Kind = "proving"       // a barrier is committed: Text says whose absence it is to show
-	Undecided  Kind = "undecided"     // an add that was given up may still be done; Text says what to look at
+	Proving    Kind = "proving"       // an empty log entry is committed to confirm that a member is absent
+	Undecided  Kind = "undecided"     // an add without a response may still take effect
+	Succeeded  Kind = "succeeded"     // the last event of a successful Add, Abort, Remove, Leave or MoveLeader
 	Failed     Kind = "failed"        // the join ends with Text
 )
 
 // Event is one thing that happened in a join. It holds no secret and is ready
 // for JSON.
 type Event struct {
-	At       time.Time         `json:"at"`
-	Kind     Kind              `json:"kind"`
-	Verb     Verb              `json:"verb"`
-	Step     Step              `json:"step"`
-	PeerURL  string            `json:"peerURL"`
-	Name     string            `json:"name"`
-	Member   *cluster.Member   `json:"member,omitempty"` // whom it concerns
-	Progress *cluster.Progress `json:"progress,omitempty"`
-	Voters   int               `json:"voters,omitempty"`
-	Margin   int               `json:"margin"`
-	Text     string            `json:"text,omitempty"`
+	At       time.Time         `json:"at"`                 // when it happened
+	Kind     Kind              `json:"kind"`               // what happened
+	Verb     Verb              `json:"verb"`               // the operation
+	Step     Step              `json:"step"`               // the furthest stage reached
+	PeerURL  string            `json:"peerURL"`            // the operation's peer URLs, comma-separated
+	Name     string            `json:"name"`               // the joiner's name
+	Member   *cluster.Member   `json:"member,omitempty"`   // the affected member; nil if there is none
+	Progress *cluster.Progress `json:"progress,omitempty"` // the learner's progress; nil for most kinds
+	Voters   int               `json:"voters,omitempty"`   // the number of voters at the last read
+	Margin   int               `json:"margin"`             // how many more voters may fail
+	Text     string            `json:"text,omitempty"`     // details for people
 	// Err is what is waited for, or what the operation ended with; find the reason
 	// with errors.Is or [ReasonOf]. In JSON it is its word, text and hint.
 	Err error `json:"-"`

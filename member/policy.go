@@ -5,64 +5,74 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// InputError is a wrong argument, refused before anything was asked or written:
-// Field names it, Rule is what it breaks.
+// InputError reports an invalid argument, before any request is sent.
+//
+//	Field string // the argument or setting, such as "Config.ReadWithin"
+//	Value string // the rejected value
+//	Rule  string // the rule that it breaks
+//
+//	func (*InputError) Error() string
 type InputError = reason.InputError
 
-// Do is what an act does.
+// Do is a string that names the action of a [Plan], a [StepResult] or an [Intent].
 type Do = decide.Do
 
-// The acts.
+// The actions.
 const (
-	DoRefuse     = decide.DoRefuse
-	DoProve      = decide.DoProve
-	DoWait       = decide.DoWait
-	DoAddLearner = decide.DoAddLearner
-	DoAddVoter   = decide.DoAddVoter
-	DoRemove     = decide.DoRemove
-	DoUpdate     = decide.DoUpdate
-	DoArchive    = decide.DoArchive
-	DoStart      = decide.DoStart
-	DoPromote    = decide.DoPromote
-	DoMoveLeader = decide.DoMoveLeader
-	DoDone       = decide.DoDone
+	DoRefuse     = decide.DoRefuse     // end with an error
+	DoProve      = decide.DoProve      // confirm that a member is absent, by committing an empty log entry
+	DoWait       = decide.DoWait       // change nothing and read the cluster again later
+	DoAddLearner = decide.DoAddLearner // add the member as a learner
+	DoAddVoter   = decide.DoAddVoter   // add the member as a voter
+	DoRemove     = decide.DoRemove     // remove a member
+	DoUpdate     = decide.DoUpdate     // change a member's peer URLs
+	DoArchive    = decide.DoArchive    // archive the data directory
+	DoStart      = decide.DoStart      // call the Start hook
+	DoPromote    = decide.DoPromote    // promote the learner
+	DoMoveLeader = decide.DoMoveLeader // transfer the leadership
+	DoDone       = decide.DoDone       // end with success
 )
 
-// OnFailure is a policy for the entry of a join that failed. No policy removes a voter,
-// an entry whose vote was asked for and is undecided, or one that somebody else added
-// while the call was at it.
+// OnFailure is a string that says what happens to the member after a failed join. No policy
+// removes a voter, a learner with a pending promotion, or a member that another client added
+// during the call.
 type OnFailure = decide.OnFailure
 
 const (
-	UndoUnstarted = decide.UndoUnstarted // remove what this call added and what never published itself
-	Keep          = decide.Keep          // touch nothing; the next Join goes on from it
-	Undo          = decide.Undo          // remove our learner, started or not; also one that was there before, once this call had it started
+	UndoUnstarted = decide.UndoUnstarted // remove the learner if this call added it and its server never ran
+	Keep          = decide.Keep          // keep the member, so that the next Join continues with it
+	Undo          = decide.Undo          // remove the learner if this call added or started it
 )
 
-// SameName is a policy for another entry that has our name.
+// SameName is a string that says what to do if another member has the joiner's name.
 type SameName = decide.SameName
 
 const (
-	Refuse        = decide.Refuse        // refuse, naming it
+	Refuse        = decide.Refuse        // fail with ErrNameTaken
 	ReplaceIfDead = decide.ReplaceIfDead // remove it if it is dead and quorum allows
 )
 
-// Slot is a policy for a learner slot that another member holds.
+// Slot is a string that says what to do if the learner slot is taken: by default, etcd allows
+// one learner at a time.
 type Slot = decide.Slot
 
 const (
 	SlotWait     = decide.SlotWait     // wait, and report the holder
-	SlotFail     = decide.SlotFail     // refuse at once
+	SlotFail     = decide.SlotFail     // fail with ErrSlotTaken
 	EvictStalled = decide.EvictStalled // remove a holder that never ran and is older than Config.EvictAfter
+
+	// EvictDead is like EvictStalled, and also removes a learner that has run, once it is older
+	// than Config.EvictAfter and has been dead for 30 seconds.
+	EvictDead Slot = "evict-dead"
 )
 
-// Moment is a point of a join that Join can return at.
+// Moment is a string that names the stage at which Join returns.
 type Moment = decide.Moment
 
 const (
-	Serving  = decide.Serving  // the new voter answers clients
-	Promoted = decide.Promoted // the member votes; its client port may be silent still
-	CaughtUp = decide.CaughtUp // the learner has all the data, as the gate wants to see it, and stays a learner
+	Serving  = decide.Serving  // the new voter serves clients
+	Promoted = decide.Promoted // the member is a voter, but may not serve clients yet
+	CaughtUp = decide.CaughtUp // the learner has caught up; it is not promoted
 )
 
 // Memory is the state that one Step passes to the next. It is plain data: store it, for
@@ -80,12 +90,24 @@ const (
 //   - Checks that span several Steps never finish, such as the proof that a member is dead
 //     or absent. [ReplaceIfDead], [EvictStalled], Config.Rejoin, AbortStep and RemoveStep
 //     can depend on them.
+//
+// A program may read these fields. The other fields and the methods are for the library.
+//
+//	Cluster  cluster.ID                   // the cluster; a Step fails if another one responds
+//	PeerURLs []string                     // the joiner's URLs; another joiner ignores this Memory
+//	At       time.Time                    // when the Memory last changed
+//	Ours     cluster.ID                   // the joining member; 0 if it is not listed
+//	Started  cluster.ID                   // the member that Start was called for, until it serves
+//	Starts   int                          // how often Start was called for it
+//	Voted    cluster.ID                   // the member that these Steps promoted
+//	Removing cluster.ID                   // the member that these Steps are removing
+//	Seen     map[cluster.ID]time.Duration // how long each learner has been listed
 type Memory = decide.Memory
 
-// Order is which half of a replacement comes first.
+// Order is a string that says whether a replacement adds or removes first.
 type Order = decide.Order
 
 const (
-	AddFirst    = decide.AddFirst    // the old member stays until the new one votes and serves
-	RemoveFirst = decide.RemoveFirst // the old one goes before the new one is added
+	AddFirst    = decide.AddFirst    // the old member is removed after the new voter serves clients
+	RemoveFirst = decide.RemoveFirst // the old member is removed before the new one is added
 )
