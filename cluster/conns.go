@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"sync"
 	"time"
 
@@ -182,7 +183,7 @@ func (e *EtcdClient) call(ctx context.Context, ep string, do func(context.Contex
 // connection: an address that has moved meanwhile would have another cluster changed, and
 // its word taken for ours.
 func (e *EtcdClient) write(ctx context.Context, via Target, do func(context.Context, *grpc.ClientConn) error) error {
-	ep, _, err := e.up(ctx, via)
+	ep, err := e.writeEndpoint(ctx, via)
 	if err != nil {
 		return &WriteError{Err: err}
 	}
@@ -198,6 +199,26 @@ func (e *EtcdClient) write(ctx context.Context, via Target, do func(context.Cont
 		return &WriteError{Err: err}
 	}
 	return err
+}
+
+// writeEndpoint returns a connected endpoint of the target. It skips learners among the caller's
+// endpoints, because they refuse writes and clientv3 would retry on the same connection.
+func (e *EtcdClient) writeEndpoint(ctx context.Context, via Target) (string, error) {
+	eps := e.endpoints(via)
+	for {
+		ep, _, err := e.up(ctx, via, eps)
+		if err != nil || !via.Own() || len(eps) == 1 || !e.isLearner(ctx, ep) {
+			return ep, err
+		}
+		eps = slices.DeleteFunc(eps, func(other string) bool { return other == ep })
+	}
+}
+
+func (e *EtcdClient) isLearner(ctx context.Context, ep string) bool {
+	ctx, cancel := context.WithTimeout(ctx, e.cfg.EndpointTimeout)
+	defer cancel()
+	st, err := e.statusFrom(ctx, ep)
+	return err == nil && st.Learner
 }
 
 // among asks whether the server on a connection is one of the target's cluster. Which
@@ -216,8 +237,7 @@ func (e *EtcdClient) among(ctx context.Context, ep string, conn *grpc.ClientConn
 // up is an endpoint of the target that there is a connection to, and whether there
 // was one before. One where the target itself has answered goes first: another may lead to
 // a balancer before all members, and only the leader hands leadership on.
-func (e *EtcdClient) up(ctx context.Context, via Target) (ep string, before bool, err error) {
-	eps := e.endpoints(via)
+func (e *EtcdClient) up(ctx context.Context, via Target, eps []string) (ep string, before bool, err error) {
 	if len(eps) == 0 {
 		return "", false, reason.Within(reason.ErrUnreachable, fmt.Errorf("no client URL is known of %s", via.Member))
 	}

@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -235,6 +237,9 @@ func sorted(told []Endpoint) (unused, usable []string) {
 			unused = append(unused, fmt.Sprintf("endpoint %s is not used: member %s %s", reason.Shown(e.URL), e.Status.ID, why))
 			continue
 		}
+		if classify.NoClientPort(e.Err) {
+			unused = append(unused, fmt.Sprintf("endpoint %s does not respond like an etcd client port: it may be a web server or a peer port, or have the wrong scheme", reason.Shown(e.URL)))
+		}
 		usable = append(usable, e.URL)
 		counts = counts || e.Err == nil
 	}
@@ -242,6 +247,34 @@ func sorted(told []Endpoint) (unused, usable []string) {
 		usable = nil
 	}
 	return unused, usable
+}
+
+func (e *EtcdClient) configuredEndpoints() []string { return e.endpoints(Target{}) }
+
+// explainOwnEndpoints extends the error of a first read if all endpoints may be the new member's.
+func (l *Looker) explainOwnEndpoints(err error) error {
+	client, ok := l.client.(interface{ configuredEndpoints() []string })
+	if !ok || !classify.Refused(err) {
+		return err
+	}
+	for _, endpoint := range client.configuredEndpoints() {
+		if !onHostOf(l.Ours, endpoint) {
+			return err
+		}
+	}
+	return fmt.Errorf("%w; every endpoint is on this member's host: endpoints are those of the running cluster, not of a new member", err)
+}
+
+// onHostOf reports whether an endpoint leads to the local member with these peer URLs.
+func onHostOf(peerURLs []string, endpoint string) bool {
+	if !strings.Contains(endpoint, "://") {
+		endpoint = "http://" + endpoint
+	}
+	at, err := peerurl.Parse(endpoint)
+	return err == nil && slices.ContainsFunc(peerURLs, func(raw string) bool {
+		own, err := peerurl.Parse(raw)
+		return err == nil && (at.Loopback() || at.Host() == own.Host())
+	})
 }
 
 // pause waits, and reports whether ctx still lives.

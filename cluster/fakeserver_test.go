@@ -45,6 +45,7 @@ type server struct {
 
 	id      uint64
 	version string
+	voter   bool
 	members []*pb.Member
 	fail    func(call string) error // what a call returns in place of its answer
 	hang    func(call string) bool  // whether it hangs until its caller gives up
@@ -228,7 +229,7 @@ func (s *server) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (*pb.M
 
 func (s *server) Status(ctx context.Context, r *pb.StatusRequest) (*pb.StatusResponse, error) {
 	return &pb.StatusResponse{Header: s.header(), Version: s.version, Leader: 1, RaftTerm: 2, RaftIndex: 30, RaftAppliedIndex: 29, DbSize: 20480,
-		IsLearner: true, Errors: []string{"memberID:1 alarm:NOSPACE "}, DowngradeInfo: &pb.DowngradeInfo{Enabled: true}}, s.take(ctx, "status", r)
+		IsLearner: !s.voter, Errors: []string{"memberID:1 alarm:NOSPACE "}, DowngradeInfo: &pb.DowngradeInfo{Enabled: true}}, s.take(ctx, "status", r)
 }
 
 func (s *server) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {

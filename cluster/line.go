@@ -45,8 +45,8 @@ var connections atomic.Uint64
 
 // get asks for a path and reads at most so much of the answer.
 func (l *line) get(ctx context.Context, path string, most int64, header map[string]string) (exchange, error) {
-	var got net.Conn
-	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { got = i.Conn }})
+	var info httptrace.GotConnInfo
+	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { info = i }})
 	req, err := http.NewRequestWithContext(traced, http.MethodGet, strings.TrimSuffix(l.url, "/")+path, nil)
 	if err != nil {
 		return exchange{}, err
@@ -56,14 +56,14 @@ func (l *line) get(ctx context.Context, path string, most int64, header map[stri
 	}
 	resp, err := l.client.Do(req)
 	if err != nil {
-		return exchange{}, classify.Normalise(ctx, err)
+		return exchange{}, requestError(ctx, info, err)
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, most))
 	if err != nil {
 		return exchange{}, classify.Normalise(ctx, err)
 	}
-	switch {
+	switch got := info.Conn; {
 	case got == nil: // a transport of the host's, which does not tell
 		l.conn, l.name, l.proven = nil, "", provenConn{}
 	case got != l.conn:

@@ -43,14 +43,14 @@ var errNoPath = errors.New("the server does not know this path")
 // Read implements [Client]. The first way that exists is taken: the peer port's
 // /downgrade/enabled, which runs the server's linearizable read barrier before
 // it answers (3.5 and later, a learner too, in the silent window too), then /health on
-// the metrics or the client URL. That is for a 3.4 server, which has no such path on
-// its peer port; with any other release a port without it is no peer port.
+// the metrics or the client URL. /health is used if the member has proven its ID but lacks
+// the first path, as etcd 3.4 does, or as described at [PeerAccess].
 func (e *EtcdClient) Read(ctx context.Context, through Target) (ReadAnswer, error) {
 	if !e.cfg.SkipPeer {
 		answer, err := first(ctx, through.PeerURLs, func(ctx context.Context, url string) (ReadAnswer, error) {
 			return e.readPeer(ctx, url, through)
 		})
-		if err != nil || answer.Way != "" {
+		if err != nil && !e.mayBypassPeer(err) || answer.Way != "" {
 			return answer, err
 		}
 	}
@@ -70,17 +70,14 @@ func (e *EtcdClient) fromPeer(ctx context.Context, url string, t Target, path st
 	return l.bound(ctx, t, path, func(ctx context.Context) (Answer, error) { return l.who(ctx, t.ClusterID, t.ID) })
 }
 
-// readPeer has no Way where the member is too old for one.
+// readPeer returns an empty Way if the member's peer port offers no linearizable read.
 func (e *EtcdClient) readPeer(ctx context.Context, url string, t Target) (ReadAnswer, error) {
 	x, who, err := e.fromPeer(ctx, url, t, "/downgrade/enabled")
 	switch {
 	case err != nil:
 		return ReadAnswer{}, err
-	case x.Status == http.StatusNotFound && predatesPeerReads(who.Version):
-		return ReadAnswer{}, nil // whatever its other URLs come to
 	case x.Status == http.StatusNotFound:
-		who.Identity = NoEtcd
-		return ReadAnswer{}, who.Err(t.ClusterID, t.ID)
+		return ReadAnswer{}, nil // whatever its other URLs come to
 	case x.Status != http.StatusOK:
 		return ReadAnswer{}, &Unready{Status: x.Status, Text: x.body}
 	}

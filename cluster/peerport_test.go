@@ -182,23 +182,24 @@ func TestReadByHealth(t *testing.T) {
 		release, id           string // of the peer port, and on the others, where they are not a 3.4 server's of member 9
 		wrong                 bool   // it is somebody else's
 	}{
-		"3.5 has the path: it is no peer port": {peer: none, client: health(200, healthy), release: "3.5.0", wrong: true},
-		"nor with a release nobody knows":      {peer: none, client: health(200, healthy), release: "elephant", wrong: true},
-		"another member's client port":         {peer: none, client: health(200, healthy), id: "7", wrong: true},
-		"another member's metrics port":        {peer: none, client: none, metrics: health(200, healthy), id: "7", wrong: true},
-		"a client port that tells no ID":       {peer: none, client: health(200, healthy), id: "elephant", wrong: true},
-		"3.4: by the client port":              {peer: none, client: health(200, healthy), way: "client"},
-		"3.4: by the metrics port, if known":   {peer: none, client: none, metrics: health(200, healthy), way: "metrics"},
-		"the peer port may not be asked":       {peer: reads, client: health(200, healthy), config: cluster.ClientConfig{SkipPeer: true}, way: "client"},
-		"both may, and the peer port reads":    {peer: reads, client: none, metrics: none, way: "peer"},
-		"3.4 says it is not":                   {peer: none, client: health(503, `{"health":"false"}`), unready: true},
-		"it says so with a 200":                {peer: none, client: health(200, `{"health":"false","reason":"RAFT NO LEADER"}`), unready: true},
-		"it says something else":               {peer: none, client: health(200, "ok"), unready: true},
-		"it says it in another type":           {peer: none, client: health(200, `{"health":true}`), unready: true},
-		"it says nothing":                      {peer: none, client: health(200, ""), unready: true},
-		"no /health either":                    {peer: none, client: none},
-		"no other port is known":               {peer: none},
-		"nothing at all":                       {},
+		"3.5 without the path":                {peer: none, client: health(200, healthy), release: "3.5.0", way: "client"},
+		"4.0 without the path":                {peer: none, client: health(200, healthy), release: "4.0.0", way: "client"},
+		"an unknown release without the path": {peer: none, client: health(200, healthy), release: "elephant", way: "client"},
+		"another member's client port":        {peer: none, client: health(200, healthy), id: "7", wrong: true},
+		"another member's metrics port":       {peer: none, client: none, metrics: health(200, healthy), id: "7", wrong: true},
+		"a client port that tells no ID":      {peer: none, client: health(200, healthy), id: "elephant", wrong: true},
+		"3.4: by the client port":             {peer: none, client: health(200, healthy), way: "client"},
+		"3.4: by the metrics port, if known":  {peer: none, client: none, metrics: health(200, healthy), way: "metrics"},
+		"the peer port may not be asked":      {peer: reads, client: health(200, healthy), config: cluster.ClientConfig{SkipPeer: true}, way: "client"},
+		"both may, and the peer port reads":   {peer: reads, client: none, metrics: none, way: "peer"},
+		"3.4 says it is not":                  {peer: none, client: health(503, `{"health":"false"}`), unready: true},
+		"it says so with a 200":               {peer: none, client: health(200, `{"health":"false","reason":"RAFT NO LEADER"}`), unready: true},
+		"it says something else":              {peer: none, client: health(200, "ok"), unready: true},
+		"it says it in another type":          {peer: none, client: health(200, `{"health":true}`), unready: true},
+		"it says nothing":                     {peer: none, client: health(200, ""), unready: true},
+		"no /health either":                   {peer: none, client: none},
+		"no other port is known":              {peer: none},
+		"nothing at all":                      {},
 	} {
 		t.Run(name, func(t *testing.T) {
 			through := cluster.Target{ClusterID: 0xc1, Member: cluster.Member{ID: 9}}
@@ -299,11 +300,11 @@ func TestReadByTLS(t *testing.T) {
 		config cluster.ClientConfig
 		way    string
 	}{
-		"peer":                   {cluster.ClientConfig{PeerTLS: good}, "peer"},
-		"client":                 {cluster.ClientConfig{SkipPeer: true, ClientTLS: good}, "client"},
-		"peer, by the other one": {cluster.ClientConfig{ClientTLS: good}, ""},
-		"another CA":             {cluster.ClientConfig{PeerTLS: &tls.Config{RootCAs: other.pool(), Certificates: good.Certificates}}, ""},
-		"without a certificate":  {cluster.ClientConfig{PeerTLS: &tls.Config{RootCAs: ca.pool()}}, ""},
+		"peer":                  {cluster.ClientConfig{PeerTLS: good}, "peer"},
+		"client":                {cluster.ClientConfig{SkipPeer: true, ClientTLS: good}, "client"},
+		"no PeerTLS":            {cluster.ClientConfig{ClientTLS: good}, "client"},
+		"another CA":            {cluster.ClientConfig{PeerTLS: &tls.Config{RootCAs: other.pool(), Certificates: good.Certificates}}, ""},
+		"without a certificate": {cluster.ClientConfig{PeerTLS: &tls.Config{RootCAs: ca.pool()}}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			answer, err := clientOf(t, tc.config, deadURL(t)).Read(within(t, time.Minute),

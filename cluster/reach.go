@@ -17,4 +17,6 @@ type Reach struct {
 	// Alive is the host's own word on a member that cannot be dialled. Nil: such a
 	// member is unknown.
 	Alive func(context.Context, Member) (Liveness, error)
+	// Peer says whether reads through a member use its peer port.
+	Peer PeerAccess
 }

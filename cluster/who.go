@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/reason"
-	"github.com/etcdjoin/etcdjoin/version"
 )
 
 // Identity is what an answer proves of the server that gave it.
@@ -204,12 +203,6 @@ func serverID(exposition string) ID {
 		return 0
 	}
 	return id
-}
-
-// predatesPeerReads reports whether a release has no read on its peer port.
-func predatesPeerReads(release string) bool {
-	v, err := version.Parse(release)
-	return err == nil && v.Can(version.Learners) && !v.Can(version.ReadThroughPeer)
 }
 
 // How long an idle connection is kept: longer than any pause between two looks.

@@ -28,7 +28,7 @@ func (a *Cluster) Survey(ctx context.Context, s cluster.Snapshot) *decide.Survey
 	var lists map[cluster.ID]cluster.List
 	var missing error
 	wg.Go(func() { lists, missing = a.localLists(bounded, s, 0) })
-	wg.Go(func() { v.Downgrading, v.PeerTLS = a.tryPeerPorts(bounded, s) })
+	wg.Go(func() { v.Downgrading, v.Ports = a.tryPorts(bounded, s) })
 	wg.Wait()
 	switch v.Diverged = decide.Diverged(lists); {
 	case v.Diverged == nil && missing != nil: // a missing list may differ
@@ -52,38 +52,59 @@ func (a *Cluster) Survey(ctx context.Context, s cluster.Snapshot) *decide.Survey
 	return &v
 }
 
-// tryPeerPorts makes the read of the promotion check through the leader. If all voters reject this
-// host's TLS, the learner will too, unless the Alive hook replaces the read. On etcd 3.5 the
-// response also reveals a downgrade; later releases report that in their status.
-func (a *Cluster) tryPeerPorts(ctx context.Context, s cluster.Snapshot) (downgrading bool, tlsErr error) {
+// tryPorts tries on the voters the ports that the promotion check needs. If all voters reject this
+// host's TLS, the learner will too, unless the Alive hook replaces the read. On etcd 3.5 the peer
+// port also reveals a downgrade; later releases report that in their status.
+func (a *Cluster) tryPorts(ctx context.Context, s cluster.Snapshot) (downgrading bool, ports decide.Ports) {
 	for _, m := range s.Members {
 		downgrading = downgrading || m.Status.Downgrading
 	}
+	if ports.Access = a.Reach.Peer; ports.Access != cluster.PeerSkipped {
+		ports.PeerErr = a.rejectedByAll(s, func(m cluster.Seen) error {
+			answer, err := a.readPeerPort(ctx, m)
+			downgrading = downgrading || err == nil && answer.Downgrading
+			return err
+		})
+	}
+	if ports.BypassPeer() {
+		ports.ClientErr = a.rejectedByAll(s, func(m cluster.Seen) error {
+			_, err := a.Client.Metrics(ctx, m.Target)
+			return err
+		})
+	}
+	return downgrading, ports
+}
+
+// rejectedByAll returns the leader's error if every connected voter rejects this host's TLS.
+func (a *Cluster) rejectedByAll(s cluster.Snapshot, request func(cluster.Seen) error) error {
 	leader, ok := s.ByID(s.Leader)
 	if !ok {
-		return downgrading, nil
+		return nil
 	}
-	answer, err := a.readPeerPort(ctx, leader)
-	if !classify.TLSRefused(err) || a.Reach.Alive != nil {
-		return downgrading || err == nil && answer.Downgrading, nil
+	err := request(leader)
+	if classify.ClosedAfterHandshake(err) { // a server that stops does this only once
+		err = request(leader)
+	}
+	if !classify.PeerRejects(err) || a.Reach.Alive != nil {
+		return nil
 	}
 	for _, m := range s.VotersInContact() {
-		if m.ID == s.Leader {
-			continue
-		}
-		if _, other := a.readPeerPort(ctx, m); !classify.TLSRefused(other) {
-			return downgrading, nil
+		if m.ID != s.Leader && !classify.PeerRejects(request(m)) {
+			return nil
 		}
 	}
-	return downgrading, fmt.Errorf("%s: %w", leader.Target, err)
+	return fmt.Errorf("%s: %w", leader.Target, err)
 }
 
 // readPeerPort reads through a voter's peer port. On etcd 3.4 that would write to the raft log, so
-// the member list is requested instead.
+// the member list is requested instead. The list also shows a rejection that Read would bypass.
 func (a *Cluster) readPeerPort(ctx context.Context, m cluster.Seen) (cluster.ReadAnswer, error) {
-	if v, err := version.Parse(m.Status.Version); err == nil && !v.Can(version.ReadThroughPeer) {
-		_, err := a.Client.PeerMembers(ctx, m.Target)
-		return cluster.ReadAnswer{}, err
+	v, err := version.Parse(m.Status.Version)
+	listOnly := err == nil && !v.Can(version.ReadThroughPeer)
+	if listOnly || a.Reach.Peer == cluster.PeerOptional {
+		if _, err := a.Client.PeerMembers(ctx, m.Target); err != nil || listOnly {
+			return cluster.ReadAnswer{}, err
+		}
 	}
 	return a.Client.Read(ctx, m.Target)
 }

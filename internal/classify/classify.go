@@ -109,6 +109,7 @@ func init() {
 		rpctypes.ErrMemberBadURLs, rpctypes.ErrPermissionDenied, rpctypes.ErrUserEmpty, rpctypes.ErrUserNotFound,
 		rpctypes.ErrAuthFailed, rpctypes.ErrAuthNotEnabled, rpctypes.ErrAuthOldRevision, rpctypes.ErrInvalidAuthToken,
 		rpctypes.ErrNotCapable, rpctypes.ErrGRPCNotSupportedForLearner, rpctypes.ErrTooManyRequests,
+		rpctypes.ErrTimeoutWaitAppliedIndex, // precedes the proposal, unlike the other timeouts
 	} {
 		refusals[text(err)] = true
 	}

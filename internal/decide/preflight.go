@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -51,14 +52,40 @@ type Survey struct {
 	Diverged    error         // how the voters' member lists differ; nil if they agree
 	For         time.Duration // how long they have differed
 	Downgrading bool
-	PeerTLS     error // why all peer ports reject this host; nil if one may accept it
+	Ports       Ports
 }
 
+// Ports describes this host's access to the ports that the promotion check can use.
+type Ports struct {
+	Access     cluster.PeerAccess
+	PeerErr    error  // why all peer ports reject this host; nil if one may accept it
+	ClientErr  error  // the same for HTTP requests to client ports; set only if BypassPeer
+	MetricsURL string // of the joining member
+}
+
+// BypassPeer reports whether the promotion check will use the metrics or client port.
+func (p Ports) BypassPeer() bool {
+	return p.Access == cluster.PeerSkipped || p.Access == cluster.PeerOptional && p.PeerErr != nil
+}
+
+// peerTLSError returns an error if TLS leaves the promotion check no usable port.
 func (s *Survey) peerTLSError() error {
-	if s == nil || s.PeerTLS == nil {
+	if s == nil {
 		return nil
 	}
-	return reason.Advise(reason.Because(reason.ErrTLS, s.PeerTLS), "check ClientConfig.PeerTLS: the voters' peer ports refuse it")
+	refusal := func(err error, hint string) error { return reason.Advise(reason.Because(reason.ErrTLS, err), hint) }
+	switch p := s.Ports; {
+	case p.BypassPeer() && (p.ClientErr == nil || strings.HasPrefix(strings.ToLower(p.MetricsURL), "http://")):
+		return nil
+	case p.Access == cluster.PeerSkipped:
+		return refusal(p.ClientErr, "check ClientConfig.ClientTLS, or set Config.MetricsURL to an http URL: with SkipPeer the learner is checked on its client or metrics port")
+	case classify.ClosedAfterHandshake(p.PeerErr):
+		return refusal(p.PeerErr, "etcd requires the SANs of the ClientConfig.PeerTLS certificate to cover the address that this host connects from (after NAT): "+
+			"add that address, or set ClientConfig.SkipPeer")
+	case p.PeerErr != nil:
+		return refusal(p.PeerErr, "check ClientConfig.PeerTLS: the voters' peer ports refuse it")
+	}
+	return nil
 }
 
 // Diverged compares the voters' member lists. They can differ permanently, because 3.5.1 to 3.5.19

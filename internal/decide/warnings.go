@@ -33,6 +33,13 @@ func Warnings(c Case) (lines []string) {
 	if who := c.Snapshot.NoSpace(); who != "" {
 		lines = append(lines, who+" has the NOSPACE alarm: nobody can write until space is made and it is disarmed")
 	}
+	if s := c.Survey; s != nil && s.Ports.PeerErr != nil && s.peerTLSError() == nil {
+		lines = append(lines, "the peer ports reject this host, so the new member is checked on its client or metrics port. "+
+			"This does not prove that its peer URL leads to it, and misses a downgrade of etcd 3.5: set ClientConfig.PeerTLS to a peer certificate")
+	}
+	if text := NameWarning(c); text != "" {
+		lines = append(lines, text)
+	}
 	lines = append(lines, addressWarnings(c)...)
 	entry, _ := c.Own()
 	for _, s := range c.Snapshot.Versions().Silent {
@@ -42,6 +49,21 @@ func Warnings(c Case) (lines []string) {
 		lines = append(lines, fmt.Sprintf("%s did not tell its version", s))
 	}
 	return lines
+}
+
+// NameWarning returns the warning for a host that restarts its member under the name of another
+// member, or "". etcd accepts the duplicate, and a refusal would keep a voter down.
+func NameWarning(c Case) string {
+	own, listed := c.Own()
+	if !listed || c.Name == "" || !c.HasDataOf(own.ID) {
+		return ""
+	}
+	for _, other := range c.Snapshot.Members {
+		if other.Name == c.Name && other.ID != own.ID && other.ID != c.Old && !other.Ghost {
+			return fmt.Sprintf("member %s on this host is configured with the name %q, which member %s also has: give each member its own name", own.ID, c.Name, other.ID)
+		}
+	}
+	return ""
 }
 
 // EvenWarning returns the warning for an even number of voters after the join, or "".

@@ -195,7 +195,7 @@ func TestWrongPeerTLSIsFoundBeforeTheAdd(t *testing.T) {
 	c := etcdtest.Start(t, 1, etcdtest.WithTLS())
 	noCertificate := c.PeerTLS()
 	noCertificate.Certificates = nil
-	for name, peerTLS := range map[string]*tls.Config{"another CA": c.WrongTLS(), "none": nil, "no certificate": noCertificate} {
+	for name, peerTLS := range map[string]*tls.Config{"another CA": c.WrongTLS(), "empty": {}, "no certificate": noCertificate} {
 		t.Run(name, func(t *testing.T) {
 			// A busy machine may leave a voter's peer port without its two seconds for an answer: then
 			// nothing is known of it, and the learner is added.

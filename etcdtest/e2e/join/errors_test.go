@@ -51,7 +51,7 @@ func TestAPeerPortThatRefusesUsIsNotTakenForAServerThatDoesNotRun(t *testing.T) 
 	c := etcdtest.Start(t, 1, etcdtest.WithTLS())
 	for name, show := range map[string]*tls.Config{
 		"it does not trust our certificate": c.WrongTLS(),
-		"nothing is configured":             nil,
+		"the configuration is empty":        {},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cli := cluster.NewClient(c.Client(), cluster.ClientConfig{ClientTLS: c.ClientTLS(), PeerTLS: show})

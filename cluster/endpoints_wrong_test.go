@@ -1,0 +1,62 @@
+package cluster_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+func TestWebServerAmongEndpointsIsReported(t *testing.T) {
+	for _, status := range []int{http.StatusOK, http.StatusNotFound, http.StatusBadGateway} {
+		_, web := listen(t, map[string]http.HandlerFunc{"*": says(status, "", "hello")})
+		s, err := cluster.Look(within(t, time.Minute), clientOf(t, cluster.ClientConfig{}, web, serve(t, &server{}).url))
+		require.NoError(t, err)
+		assert.Regexp(t, web+" .*web server", strings.Join(s.Unused, "\n"))
+	}
+}
+
+func TestOwnURLAsOnlyEndpointIsExplained(t *testing.T) {
+	dead := deadURL(t)
+	for _, tc := range []struct {
+		endpoint string
+		own      []string
+	}{
+		{dead, []string{dead}},
+		{strings.TrimPrefix(dead, "http://"), []string{deadURL(t)}},
+		{strings.Replace(dead, "127.0.0.1", "localhost", 1), []string{deadURL(t)}},
+		{dead, nil},
+	} {
+		l := cluster.NewLooker(t.Context(), clientOf(t, cluster.ClientConfig{}, tc.endpoint), func() {})
+		l.Ours = tc.own
+		_, err := l.Look(within(t, time.Minute), true)
+		l.Close()
+		require.ErrorIs(t, err, cluster.ErrUnreachable)
+		assert.Equal(t, tc.own != nil, strings.Contains(err.Error(), "running cluster"), err.Error())
+	}
+}
+
+func TestAddWithoutTargetSkipsLearners(t *testing.T) {
+	for _, roles := range []string{"lv", "llv", "lvl"} {
+		voter := serve(t, &server{voter: true})
+		var urls []string
+		for _, role := range roles {
+			s := voter
+			if role == 'l' {
+				s = serve(t, &server{id: 2})
+			}
+			urls = append(urls, s.url)
+		}
+		e, ctx := clientOf(t, cluster.ClientConfig{}, urls...), within(t, time.Minute)
+		_, err := e.Endpoints(ctx) // connects to all of them
+		require.NoError(t, err)
+		_, err = e.Add(ctx, cluster.Target{}, []string{ourURL}, true)
+		require.NoError(t, err)
+		assert.Len(t, voter.got("add"), 1, roles)
+	}
+}

@@ -1,0 +1,71 @@
+package join_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"net"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+func joinWithAccess(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, config cluster.ClientConfig, change ...func(*member.Config)) error {
+	t.Helper()
+	config.EndpointTimeout = 20 * time.Second
+	client := cluster.NewClient(c.Client(), config)
+	defer client.Close()
+	_, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, s, change...)
+	return err
+}
+
+func TestPeerAccessIsCheckedBeforeAdd(t *testing.T) {
+	t.Parallel()
+	c := etcdtest.Start(t, 1, etcdtest.WithTLS())
+	hint := func(config cluster.ClientConfig) string {
+		return kit.Unwritten(t, joinWithAccess(t, c, c.NewServer("new"), config, kit.StartsNothing(t)), cluster.ErrTLS).Hint
+	}
+	for address, newest := range map[string]uint16{"127.0.0.77": tls.VersionTLS13, "127.0.0.78": tls.VersionTLS12, "::1": tls.VersionTLS13} {
+		peer, err := c.IssuePeer(func(x *x509.Certificate) { x.DNSNames, x.IPAddresses = nil, []net.IP{net.ParseIP(address)} }).Config()
+		require.NoError(t, err)
+		peer.MaxVersion = newest
+		require.Contains(t, hint(cluster.ClientConfig{PeerTLS: peer, ClientTLS: c.ClientTLS()}), "SANs", address)
+	}
+	for _, wrong := range []*tls.Config{nil, {}, c.PeerTLS()} {
+		require.Contains(t, hint(cluster.ClientConfig{SkipPeer: true, ClientTLS: wrong}), "ClientTLS")
+	}
+}
+
+func TestPeerAccessIsNotNeededToJoin(t *testing.T) {
+	t.Parallel()
+	for _, way := range []string{"no PeerTLS", "one config for both", "peer CA trusted", "SkipPeer"} {
+		t.Run(way, func(t *testing.T) {
+			if way != "one config for both" {
+				kit.NotInEveryRun(t)
+			}
+			t.Parallel()
+			c := etcdtest.Start(t, 1, etcdtest.WithTLS())
+			s, config := c.NewServer("new"), cluster.ClientConfig{ClientTLS: c.ClientTLS()}
+			switch way {
+			case "one config for both":
+				config.PeerTLS = config.ClientTLS
+			case "peer CA trusted":
+				config.PeerTLS, config.ClientTLS.RootCAs = config.ClientTLS, c.WrongTLS().RootCAs
+			case "SkipPeer":
+				config.SkipPeer = true
+			}
+			warned := false
+			require.NoError(t, joinWithAccess(t, c, s, config, kit.OnEvent(member.Warned, func(e member.Event) {
+				warned = warned || strings.Contains(e.Text, "peer ports reject")
+			})))
+			require.Equal(t, !config.SkipPeer, warned)
+			require.False(t, kit.MemberOf(t, c, s).IsLearner)
+		})
+	}
+}

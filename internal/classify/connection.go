@@ -1,0 +1,47 @@
+package classify
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+)
+
+// ClosedAfterHandshakeError reports a new TLS connection that ended before the first response.
+// A peer port rejects a certificate for another address this way. It is not fatal, because a
+// server that stops and a proxy without a backend do the same.
+type ClosedAfterHandshakeError struct {
+	From net.Addr // the local address, before any NAT
+	Err  error
+}
+
+func (e *ClosedAfterHandshakeError) Error() string {
+	from := "this host"
+	if tcp, ok := e.From.(*net.TCPAddr); ok {
+		from = tcp.IP.String()
+	}
+	return fmt.Sprintf("the server closed the connection from %s after the TLS handshake: %v", from, e.Err)
+}
+
+func (e *ClosedAfterHandshakeError) Unwrap() error { return e.Err }
+
+// ClosedAfterHandshake reports whether err wraps a [ClosedAfterHandshakeError].
+func ClosedAfterHandshake(err error) bool { return errors.As(err, new(*ClosedAfterHandshakeError)) }
+
+// PeerRejects reports whether a peer port failed the TLS handshake or hung up right after it.
+func PeerRejects(err error) bool { return TLSRefused(err) || ClosedAfterHandshake(err) }
+
+// ConnectionClosed reports whether an HTTP request failed because its connection ended.
+func ConnectionClosed(err error) bool {
+	return mentions(err, "EOF", "connection reset", "broken pipe", "server closed idle connection", "use of closed network connection")
+}
+
+// NoClientPort reports whether an endpoint responded in another protocol than etcd's gRPC.
+func NoClientPort(err error) bool {
+	return misdirected(err) || mentions(err, "unexpected HTTP status code", "unexpected content-type", "missing HTTP content-type")
+}
+
+func mentions(err error, phrases ...string) bool {
+	return err != nil && slices.ContainsFunc(phrases, func(p string) bool { return strings.Contains(err.Error(), p) })
+}
