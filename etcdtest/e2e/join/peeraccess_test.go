@@ -50,7 +50,8 @@ func TestPeerAccessIsNotNeededToJoin(t *testing.T) {
 				kit.NotInEveryRun(t)
 			}
 			t.Parallel()
-			c := etcdtest.Start(t, 1, etcdtest.WithTLS())
+			// Embedded servers share their metrics, and with them the member ID.
+			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
 			s, config := c.NewServer("new"), cluster.ClientConfig{ClientTLS: c.ClientTLS()}
 			switch way {
 			case "one config for both":
