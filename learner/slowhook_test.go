@@ -138,3 +138,22 @@ func TestOurMemberGetsAnotherAddressMeanwhile(t *testing.T) {
 		assert.ErrorContains(t, err, "http://elsewhere:2380")
 	})
 }
+
+// The event interrupts the monitoring of the dead member, so its death must be proven again.
+func TestSlowObserverDoesNotPreventRemovalOfDeadMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(a, b, c)
+		fake.Kill(2)
+		events := 0
+		j, err := learner.NewJoiner(fake, "m2", member.Config{Start: fake.Host(d).Start, SameName: member.ReplaceIfDead, Observe: func(e member.Event) {
+			if e.Kind == member.Removing {
+				events++
+				time.Sleep(10 * time.Second)
+			}
+		}})
+		require.NoError(t, err)
+		_, err = j.Join(t.Context(), d)
+		require.NoError(t, err)
+		assert.Equal(t, 1, events)
+	})
+}

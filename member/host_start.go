@@ -115,7 +115,7 @@ func (h *host) callStart(ctx context.Context, s cluster.Snapshot, m cluster.Memb
 func startSpec(c decide.Case, m cluster.Member) (StartSpec, error) {
 	spec := StartSpec{Name: c.Name, MemberID: m.ID, ClusterID: c.Data.ClusterID, PeerURLs: m.PeerURLs, Restart: c.HasDataOf(m.ID)}
 	if c.ReadErr != nil {
-		return spec, nil
+		return spec, nil //nolint:nilerr // a restart needs no member list
 	}
 	s := decide.Startable(c.Snapshot, m)
 	initial, err := initialCluster(s, c.Name, m)

@@ -111,6 +111,9 @@ func (op *operation) pass(ctx context.Context, fresh bool) (d decision, pause ba
 		if state, err = op.prepare.run(ctx, d.facts, d.act, retry); state == notNow {
 			return d, op.wait.polling, err
 		}
+		if op.prepare.stage == announced && d.act.Do != DoPromote && !op.write.last.act.Is(d.act) {
+			op.write.last = attempt{d.act, unaccepted} // a slow event restarts a proof of death, so it is emitted once
+		}
 	}
 	pause, err = op.execute(ctx, d.facts, d.act)
 	return d, pause, err
@@ -208,7 +211,7 @@ func (op *operation) execute(ctx context.Context, c decide.Case, act decide.Act)
 	case DoWait:
 		return op.wait.asDecided(ctx, c, act), nil
 	case DoProve:
-		return op.write.proveAbsence(ctx, c.Snapshot, act)
+		return op.write.commitBarrier(ctx, c.Snapshot, act)
 	case DoStart:
 		return op.start(ctx, c, act)
 	case DoArchive:
