@@ -40,7 +40,8 @@ func Identity(start member.StartSpec) map[string]string {
 //     TLS, it is an error instead. URLs that are in set are used as given.
 //   - A config file gets what some releases need to start: {} for an empty
 //     peer-transport-security, and auto-compaction-mode beside a retention.
-//   - A flag that the release of a pod's image lacks is an error.
+//   - A flag that the release of a pod's image lacks is an error. So are force-new-cluster,
+//     proxy, and discovery together with an initial cluster.
 //
 // Edit also fails if a value is shared through an anchor, if a path would leave the
 // pod's volumes, if the pod was saved with "kubectl get", or if etcd would refuse
@@ -97,6 +98,7 @@ func (e *editor) prepareStart(values map[string]string) {
 	}
 	e.moveHost(values)
 	e.fillEmptyBlock()
+	e.refuseInVariable(func(f found) bool { return f.name == "force-new-cluster" })
 }
 
 // applyRules adds implied settings to values and returns the faults that the edit
@@ -108,5 +110,9 @@ func (e *editor) applyRules(values map[string]string) error {
 	if cmp.Or(values[compactionRetention], values[advertisePeer]) != "" && needsCompactionMode(all, e.form, e.version) {
 		values[compactionMode] = "periodic"
 	}
-	return slices.DeleteFunc(settingFaults(all, e.form, e.version), func(f *FieldError) bool { return slices.Contains(before, f.Error()) }).err()
+	faults := slices.DeleteFunc(settingFaults(all, e.form, e.version), func(f *FieldError) bool { return slices.Contains(before, f.Error()) })
+	if values[advertisePeer] != "" {
+		checkNeverForJoiner(all, all["initial-cluster"], &faults)
+	}
+	return faults.err()
 }

@@ -4,10 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/url"
 	"path"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"go.yaml.in/yaml/v4"
 )
 
@@ -42,24 +46,64 @@ func (p *podScan) follow(values map[string]string) {
 	if urls := values[advertiseClient]; urls != "" {
 		p.update(clientURLsKey, child(p.root, "metadata", "annotations", clientURLsKey), p.get(advertiseClient).value, urls)
 	}
-	before, after := firstURL(splitList(p.get("listen-metrics-urls").value)), firstURL(splitList(values["listen-metrics-urls"]))
-	if before == nil || after == nil {
-		return
-	}
-	from, to := targetAt(before, "/"), targetAt(after, "/")
+	moves := p.listenMoves(values)
 	for _, probe := range probeNames {
-		if get := child(p.container, probe, "httpGet"); scalar(child(get, "host")) == from.host {
-			p.update(probe, child(get, "host"), from.host, to.host)
-			p.update(probe, child(get, "scheme"), from.scheme, to.scheme)
-			p.update(probe, child(get, "port"), from.port, to.port)
-		}
+		p.followProbe(probe, moves)
 	}
+	before, after := firstURL(splitList(p.get("listen-metrics-urls").value)), firstURL(splitList(values["listen-metrics-urls"]))
 	for _, port := range items(child(p.container, "ports")) {
-		if nameOf(port) == probePort {
-			p.update(probePort, child(port, "containerPort"), from.port, to.port)
+		if nameOf(port) == probePort && before != nil && after != nil {
+			p.update(probePort, child(port, "containerPort"), targetAt(before, "/").port, targetAt(after, "/").port)
 		}
 	}
 }
+
+// urlMove is a URL of etcd that an edit replaces.
+type urlMove struct{ from, to *url.URL }
+
+// listenMoves pairs the old and new URLs that a probe may use, metrics URLs first.
+func (p *podScan) listenMoves(values map[string]string) (moves []urlMove) {
+	local := func(u *url.URL) bool { // etcd keeps listening there if only the advertised URL changes
+		parsed, err := peerurl.Parse(u.String())
+		return err == nil && parsed.Loopback()
+	}
+	for _, name := range []string{"listen-metrics-urls", "listen-client-urls", advertiseClient, "listen-peer-urls"} {
+		before, after := splitList(p.get(name).value), splitList(values[name])
+		dropped, added := peerurl.Without(before, after), peerurl.Without(after, before)
+		for i := range min(len(dropped), len(added)) {
+			if from, to := firstURL(dropped[i:]), firstURL(added[i:]); from != nil && to != nil && (name != advertiseClient || !local(from)) {
+				moves = append(moves, urlMove{from, to})
+			}
+		}
+	}
+	return moves
+}
+
+// followProbe changes the addresses in a probe. A probe of the former host would make the kubelet
+// restart this member whenever that host is down.
+func (p *podScan) followProbe(probe string, moves []urlMove) {
+	action := cmp.Or(child(p.container, probe, "httpGet"), child(p.container, probe, "tcpSocket"))
+	port, err := strconv.Atoi(scalar(child(action, "port")))
+	named := err != nil
+	for _, m := range moves {
+		if from, to := targetAt(m.from, "/"), targetAt(m.to, "/"); scalar(child(action, "host")) == from.host && (named || port == from.port) {
+			p.update(probe, child(action, "host"), from.host, to.host)
+			p.update(probe, child(action, "scheme"), from.scheme, to.scheme)
+			p.update(probe, child(action, "port"), from.port, to.port)
+			break
+		}
+	}
+	for _, word := range items(child(p.container, probe, "exec", "command")) {
+		p.update(probe, word, scalar(word), hostAndPort.ReplaceAllStringFunc(scalar(word), func(address string) string {
+			if i := slices.IndexFunc(moves, func(m urlMove) bool { return m.from.Host == address }); i >= 0 {
+				return moves[i].to.Host
+			}
+			return address
+		}))
+	}
+}
+
+var hostAndPort = regexp.MustCompile(`(\[[0-9a-fA-F:]+\]|[\w.-]+):\d+`)
 
 // followPath moves the volume of a directory with it. It refuses a path that leaves
 // all volumes, because the container's own file system is lost at every restart.

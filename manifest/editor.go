@@ -67,6 +67,7 @@ func (e *editor) nameFor(s spelling) string {
 
 // set changes a setting by its canonical name, or adds it.
 func (e *editor) set(name, value string) {
+	e.refuseInVariable(func(f found) bool { return f.canonical() == name })
 	present, rows := e.named(name), byName[name]
 	for _, f := range filter(present, func(f found) bool { return f.normal() != value }) {
 		e.write(f, f.name, value)

@@ -23,7 +23,27 @@ func scanEnvironment(s *source) error {
 			s.splice(at, at, s.newline()+line)
 		}
 	}
+	for _, f := range filter(all, func(f found) bool { return !f.isKnown() }) {
+		s.addFlagsIn(f)
+	}
 	return s.addVariables(all)
+}
+
+// addFlagsIn records the flags in a variable that a unit passes to etcd, as Debian's DAEMON_ARGS.
+func (s *source) addFlagsIn(v found) {
+	for _, word := range strings.Fields(v.value) {
+		flag, _, _ := strings.Cut(strings.TrimLeft(word, "-"), "=")
+		if strings.HasPrefix(word, "-") && byFlag[flag] != nil {
+			s.inVariables = append(s.inVariables, found{rows: byFlag[flag], name: flag, label: v.label, line: v.line})
+		}
+	}
+}
+
+// refuseInVariable fails for each flag inside a variable that would have to change.
+func (s *source) refuseInVariable(mustChange func(found) bool) {
+	for _, f := range filter(s.inVariables, mustChange) {
+		s.fail(fault(f.line, "%s has --%s, which cannot be changed there: remove it, or move it to %s", f.label, f.name, variable(f.name)))
+	}
 }
 
 // notFlags lists the variables of etcd that have no flag.

@@ -86,6 +86,7 @@ type migrator struct {
 
 func (m *migrator) run(to Migration) error {
 	m.fail(m.gatesErr)
+	m.refuseInVariable(func(f found) bool { return !f.knownTo(m.to) })
 	if since36.Has(m.to) && m.fillEmptyBlock() {
 		m.note(Replaced, *m.emptyBlock, peerTLS+": {}", "it "+emptyBlockWhy, false)
 	}

@@ -20,8 +20,9 @@ type source struct {
 	insert   func(name, value string) // adds a setting by its flag or key
 	version  version.Version          // zero if the file names no known release
 
-	notes   []Unplaced // content that Read reports
-	skipped []Unplaced // content that Read and Migrate report
+	inVariables []found    // flags in a variable such as DAEMON_ARGS, which cannot be edited
+	notes       []Unplaced // content that Read reports
+	skipped     []Unplaced // content that Read and Migrate report
 
 	complete   func(*Reading) error // reads what the form has besides settings; nil if nothing
 	pod        *podScan             // nil for other forms

@@ -29,7 +29,7 @@ func (r *resolved) check(faults *Faults) {
 	faults.addIf(r.InitialClusterState == "new" && !r.founds, "InitialClusterState",
 		"must be %q: a member that joins and starts as new founds another cluster; For sets it, and Found for a first member", existing)
 	checkCluster(r.InitialCluster, r.Name, r.AdvertisePeerURLs, faults)
-	r.checkNeverForJoiner(faults)
+	checkNeverForJoiner(r.values, r.InitialCluster, faults)
 	*faults = append(*faults, settingFaults(r.values, "", r.table)...)
 	faults.addIf(!r.Bare && len(r.ListenClientURLs) > 0 && len(r.AdvertiseClientURLs) == 0, "AdvertiseClientURLs", "must be set with ListenClientURLs")
 	faults.addIf(r.WALDir != "" && r.WALDir == r.DataDir, "WALDir", "must not be DataDir")
@@ -99,15 +99,14 @@ func checkCluster(value, name string, peerURLs []string, faults *Faults) {
 	faults.addIf(rule != "" && initialcluster.CheckName(name) == nil, "InitialCluster", "%s", rule)
 }
 
-// checkNeverForJoiner refuses what makes a server anything but a member of the
-// cluster it is told of.
-func (r *resolved) checkNeverForJoiner(faults *Faults) {
-	faults.addIf(r.values["force-new-cluster"] == "true", settingField("force-new-cluster"), "must not be set: it makes a cluster of this member alone")
-	if v := r.values["proxy"]; v != "" && v != "off" {
+// checkNeverForJoiner refuses settings that keep a server from being an ordinary member.
+func checkNeverForJoiner(values map[string]string, initialCluster string, faults *Faults) {
+	faults.addIf(values["force-new-cluster"] == "true", settingField("force-new-cluster"), "must not be set: it makes a cluster of this member alone")
+	if v := values["proxy"]; v != "" && v != "off" {
 		faults.add(settingField("proxy"), "must be off: a proxy is no member")
 	}
 	for _, name := range []string{"discovery", "discovery-srv", "discovery-endpoints"} {
-		if r.values[name] != "" && r.InitialCluster != "" {
+		if values[name] != "" && initialCluster != "" {
 			faults.add(settingField(name), "must not stand beside initial-cluster: etcd refuses two ways to find its peers")
 		}
 	}
