@@ -90,6 +90,8 @@ func (c DialConfig) check() error {
 		return reason.Input("DialConfig.Endpoints", c.shownEndpoints(), "must have at least one URL and no empty entry")
 	case slices.ContainsFunc(c.Endpoints, func(e string) bool { return strings.Contains(e, ",") }):
 		return reason.Input("DialConfig.Endpoints", c.shownEndpoints(), "must have one URL per entry")
+	case slices.ContainsFunc(c.Endpoints, hasUnknownScheme):
+		return reason.Input("DialConfig.Endpoints", c.shownEndpoints(), "must have the scheme http, https, unix or unixs")
 	case (c.Username == "") != (c.Password == ""): // etcd's client would ignore both
 		return reason.Input("DialConfig.Username", c.Username, "and Password must be set together")
 	case c.LoginTimeout < 0:
@@ -114,6 +116,11 @@ func (c DialConfig) dialError(err error) error {
 		why, next = cluster.ErrDenied, "check Username and Password"
 	}
 	return fmt.Errorf("etcdjoin: connect to %s: %w: %w. Cluster not changed. Next: %s", c.shownEndpoints(), why, err, next)
+}
+
+func hasUnknownScheme(endpoint string) bool {
+	scheme, _, found := strings.Cut(endpoint, "://")
+	return found && !slices.Contains([]string{"http", "https", "unix", "unixs"}, strings.ToLower(scheme))
 }
 
 func (c DialConfig) shownEndpoints() string { return reason.Shown(strings.Join(c.Endpoints, ",")) }

@@ -35,6 +35,7 @@ func TestDialRejectsInvalidConfig(t *testing.T) {
 	for want, config := range map[string]etcdjoin.DialConfig{
 		`Endpoints .* at least one URL`:             {},
 		`Endpoints .* no empty entry`:               {Endpoints: []string{urls[0], " "}},
+		`Endpoints .* the scheme`:                   {Endpoints: []string{"htp://127.0.0.1:1"}},
 		`Endpoints .* one URL per entry`:            {Endpoints: []string{urls[0] + "," + urls[0]}},
 		`Username "root" and Password`:              {Endpoints: urls, Username: "root"},
 		`Username "" and Password`:                  {Endpoints: urls, Password: "secret"},

@@ -40,7 +40,7 @@ func (a *app) rootCommand() *cobra.Command {
 		f := cmd.Flags()
 		f.StringVar(&a.host.manifest, "manifest", "", "start etcd by editing the static pod in `FILE`")
 		f.StringVar(&a.host.unit, "unit", "", "start etcd as the systemd unit `NAME`")
-		f.StringVar(&a.host.program, "exec", "", "start etcd by running `PROGRAM`; its flags follow after --")
+		f.StringVar(&a.host.program, "exec", "", "start etcd by running `PROGRAM`; its flags follow after --, and ETCD_* variables are ignored")
 		cmd.MarkFlagsMutuallyExclusive("manifest", "unit", "exec")
 	}
 	for _, cmd := range []*cobra.Command{plan, join, replace} {

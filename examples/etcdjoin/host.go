@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -99,6 +101,8 @@ func processHooks(ctx context.Context, program string, flags []string) (member.C
 		return member.Config{}, err
 	case len(reading.Unplaced) > 0:
 		return member.Config{}, fmt.Errorf("%s %s", reading.Unplaced[0].What, reading.Unplaced[0].Why)
+	case len(spec.Unknown) > 0: // etcd would ignore them in its config file
+		return member.Config{}, fmt.Errorf("unknown etcd flags: %s", slices.Sorted(maps.Keys(spec.Unknown)))
 	case !filepath.IsAbs(spec.DataDir):
 		return member.Config{}, errors.New("--exec needs an absolute data directory: --exec PROGRAM -- --data-dir=/PATH")
 	}
