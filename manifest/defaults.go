@@ -30,7 +30,8 @@ var defaults = []Default{
 	{
 		Name: "initial-corrupt-check", Value: "true",
 		Why: "a member that starts with data that differ from its peers' stops before it serves them " +
-			"(3.5.0 to 3.5.2 could lose applied transactions in a crash, etcd #13766; kubernetes #109074)",
+			"(3.5.0 to 3.5.2 could lose applied transactions in a crash, etcd #13766; kubernetes #109074). " +
+			"Cost: members that boot together wait for each other, about 14 s for three and 22 s for five; Spec.Without turns it off",
 	},
 	{
 		Name: "pre-vote", Value: "true", in: version.MustRange("3.4"),

@@ -48,6 +48,18 @@ func Identity(start member.StartSpec) map[string]string {
 // the new values. The file's name is only used in errors. Every error is a
 // [*SourceError], or [Faults] for a value.
 func Edit(form Form, file string, data []byte, set map[string]string) ([]byte, error) {
+	return editFile(form, file, data, set, openLocalPort)
+}
+
+// localPort says what an edit does with a client port that listens only on localhost.
+type localPort int
+
+const (
+	openLocalPort localPort = iota // for a new member, which other hosts must reach
+	keepLocalPort                  // for a restart, which must not expose the member
+)
+
+func editFile(form Form, file string, data []byte, set map[string]string, port localPort) ([]byte, error) {
 	values, err := editValues(set)
 	if err != nil {
 		return nil, err
@@ -57,7 +69,7 @@ func Edit(form Form, file string, data []byte, set map[string]string) ([]byte, e
 		return nil, inFile(err, file)
 	}
 	if values[advertisePeer] != "" {
-		e.prepareStart(values)
+		e.prepareStart(values, port)
 	}
 	if err := e.applyRules(values); err != nil {
 		return nil, err
@@ -89,14 +101,14 @@ func editValues(set map[string]string) (map[string]string, error) {
 }
 
 // prepareStart fixes or refuses what would keep the member from joining.
-func (e *editor) prepareStart(values map[string]string) {
+func (e *editor) prepareStart(values map[string]string, port localPort) {
 	for _, f := range e.all {
 		f.value = cmp.Or(values[f.canonical()], f.value)
 		if why := f.refusedBy(e.version); why != "" {
 			e.fail(fault(f.line, "%s: %s", f.label, why).wrapping(ErrUnsupported))
 		}
 	}
-	e.moveHost(values)
+	e.moveHost(values, port)
 	e.fillEmptyBlock()
 	e.refuseInVariable(func(f found) bool { return f.name == "force-new-cluster" })
 }

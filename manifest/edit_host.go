@@ -27,7 +27,7 @@ type hostMove struct {
 
 // moveHost adds to values the URLs that must change with the peer URLs. It skips
 // URLs that the caller sets or that are expanded at the start.
-func (e *editor) moveHost(values map[string]string) {
+func (e *editor) moveHost(values map[string]string, port localPort) {
 	h := hostMove{e, e.formerPeerURLs(), splitList(values[advertisePeer]), map[string][]string{}}
 	free := filter(hostURLs, func(name string) bool { return values[name] == "" && !e.get(name).dynamic })
 	for _, name := range hostURLs {
@@ -40,7 +40,7 @@ func (e *editor) moveHost(values map[string]string) {
 	if len(h.urls[listenPeer]) == 0 || localOnly(h.urls[listenPeer]) && !localOnly(h.to) {
 		h.urls[listenPeer] = h.to
 	}
-	if peer := firstURL(filter(h.to, isRemote)); peer != nil && !e.get(listenClient).dynamic && !e.get(advertiseClient).dynamic {
+	if peer := firstURL(filter(h.to, isRemote)); peer != nil && port == openLocalPort && !e.get(listenClient).dynamic && !e.get(advertiseClient).dynamic {
 		h.openClientPort(peer.Hostname(), values)
 	}
 	for _, name := range filter(free, func(name string) bool { return !slices.Equal(h.urls[name], splitList(e.get(name).value)) }) {

@@ -151,22 +151,31 @@ func (f Founding) nothingPending(ctx context.Context) error {
 //
 // Do not call it at every boot: on a reinstalled host it founds a second, empty cluster
 // unless a host of Founding.Known responds. Found once, and call Join from then on.
+// [Spec.EnsureFounded] also reports whether the cluster is new.
 func (s Spec) FoundOn(ctx context.Context, f Founding, host func(Spec) member.Config) error {
+	_, err := s.EnsureFounded(ctx, f, host)
+	return err
+}
+
+// EnsureFounded is [Spec.FoundOn] with a result: true if this call founded the cluster, false
+// if the data directory already held it. After an error, a cluster may exist in either case.
+func (s Spec) EnsureFounded(ctx context.Context, f Founding, host func(Spec) member.Config) (founded bool, err error) {
 	for {
 		founder, start, err := s.found(ctx, f, s.fileOn(host))
 		if err != nil {
-			return err
+			return founded, err
 		}
 		config := host(founder)
 		if err := config.CallStart(ctx, start); err != nil {
-			return err
+			return founded, err
 		}
 		if err := serves(ctx, config); err != nil {
-			return fmt.Errorf("found cluster %s: member %s does not serve: %w", start.ClusterID, start.MemberID, err)
+			return founded, fmt.Errorf("found cluster %s: member %s does not serve: %w", start.ClusterID, start.MemberID, err)
 		}
 		if !founder.founds {
-			return nil
+			return founded, nil
 		}
+		founded = true
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
+	stophook "github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -54,24 +56,41 @@ func (s Spec) ConfigFile(path string, run func(ctx context.Context, restart bool
 	})
 }
 
-// Process is the same where this program starts etcd itself, with
-// --config-file=path, as p. It says how etcd ended, too.
+// Process returns the config for an etcd that this program starts as p, with
+// --config-file=path. It includes the Exited hook.
 //
-// An etcd that an earlier run of this program has left behind and that still runs
-// on the data is taken for started if the file is as it should be; otherwise, and
-// for the stop hook, it is [ErrInUse]: it is not ours to stop.
+// To stop etcd without removing its member, call the config's Stop. On Linux this also stops
+// an etcd that an earlier run of the program started from the same path:
+//
+//	err := spec.Process(path, p).Stop(ctx)
+//
+// Start accepts the running etcd of an earlier run if the file is unchanged. Otherwise it
+// returns [ErrInUse]. So does Stop if the data is still in use afterwards.
 func (s Spec) Process(path string, p *Process) member.Config {
 	run := func(ctx context.Context, restart bool) error {
-		if left := s.leftBehind(p); left != nil {
+		if left := s.leftBehind(path, p); left != nil {
 			return onlyIf(restart, left)
 		}
-		return p.start(ctx, restart, []string{"--config-file=" + path})
+		if restart {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			if err := p.Stop(ctx); err != nil {
+				return err
+			}
+			// No restart is due once etcd is stopped. Record that before the fork, or a crash
+			// after it would make the new server look outdated to every later run.
+			if err := atomicfile.Remove(service{{path: path}}.note()); err != nil {
+				return err
+			}
+		}
+		return p.start(ctx, false, []string{"--config-file=" + path}, markFor(path).variable())
 	}
 	stop := func(ctx context.Context) error {
 		if err := p.Stop(ctx); err != nil {
 			return err
 		}
-		return s.leftBehind(p)
+		return s.stopLeftBehind(ctx, path, p)
 	}
 	config := s.host(ConfigFile, path, member.Config{Start: ConfigFileStart(path, s, run), Stop: guardStop(ConfigFile, path, stop), Exited: p.Exited})
 	return alsoCheck(config, func() error {
@@ -85,10 +104,25 @@ func (s Spec) Process(path string, p *Process) member.Config {
 	})
 }
 
-// leftBehind is an error where a process runs on the data that is not p's.
-func (s Spec) leftBehind(p *Process) error {
+// stopLeftBehind stops the etcd that an earlier run of the program started from path.
+func (s Spec) stopLeftBehind(ctx context.Context, path string, p *Process) error {
+	mark := markFor(path)
+	for _, pid := range mark.processes() {
+		if stophook.Replaced(ctx) {
+			return nil
+		}
+		if err := mark.stop(ctx, pid, orElse(p.StopWithin, defaultStopWithin)); err != nil {
+			return err
+		}
+		pollUntil(ctx, exitWithin, func() bool { return !locked(s.dataDir().database()) })
+	}
+	return s.leftBehind(path, p)
+}
+
+// leftBehind returns an error if another process than p's uses the data or was started from path.
+func (s Spec) leftBehind(path string, p *Process) error {
 	d := s.dataDir()
-	if p.Running() || !locked(d.database()) {
+	if p.Running() || !locked(d.database()) && len(markFor(path).processes()) == 0 {
 		return nil
 	}
 	return fmt.Errorf("%w in %s, which an earlier run has left behind: stop it", ErrInUse, d.Dir)
@@ -111,9 +145,9 @@ func (s Spec) host(form Form, path string, config member.Config) member.Config {
 	config.MetricsURL = s.metricsURL()
 	config.MayAdd = func(_ context.Context, m cluster.Member) error {
 		if err := s.Check(form, m); err != nil {
-			return err
+			return hostError(err)
 		}
-		return writable(path)
+		return hostError(writable(path))
 	}
 	return config
 }
@@ -122,10 +156,12 @@ func (s Spec) host(form Form, path string, config member.Config) member.Config {
 func alsoCheck(config member.Config, check func() error) member.Config {
 	first := config.MayAdd
 	config.MayAdd = func(ctx context.Context, m cluster.Member) error {
-		return errors.Join(first(ctx, m), check())
+		return errors.Join(first(ctx, m), hostError(check()))
 	}
 	return config
 }
+
+func hostError(err error) error { return onlyIf(err != nil, &reason.HostError{Err: err}) }
 
 // Check is all faults of the file that would start etcd as this member, as far as
 // they can be known before it is added: everything but the initial cluster.

@@ -11,12 +11,17 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// InitialCluster is a value of --initial-cluster, each name once. Its String
-// method is the value as etcd takes it.
+// InitialCluster is a value of --initial-cluster: a slice of [InitialMember] with unique
+// names.
+//
+//	func (InitialCluster) NameOf(urls []string) string // "" if no member has these URLs
+//	func (InitialCluster) String() string              // the value for etcd
 type InitialCluster = initialcluster.Cluster
 
-// InitialMember is one member of an [InitialCluster]: a name and the peer URLs
-// under it.
+// InitialMember is one member of an [InitialCluster].
+//
+//	Name     string
+//	PeerURLs []string
 type InitialMember = initialcluster.Entry
 
 // ParseInitialCluster reads a value of --initial-cluster by etcd's own rules

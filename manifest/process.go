@@ -60,7 +60,7 @@ func (p *Process) Start(ctx context.Context, args ...string) error {
 	return p.start(ctx, false, args)
 }
 
-func (p *Process) start(ctx context.Context, restart bool, args []string) error {
+func (p *Process) start(ctx context.Context, restart bool, args []string, env ...string) error {
 	p.change.Lock()
 	defer p.change.Unlock()
 	if err := ctx.Err(); err != nil {
@@ -72,7 +72,7 @@ func (p *Process) start(ctx context.Context, restart bool, args []string) error 
 		}
 		run.stop(ctx, orElse(p.StopWithin, defaultStopWithin))
 	}
-	run, err := p.fork(args)
+	run, err := p.fork(args, env)
 	if err != nil {
 		return fmt.Errorf("start %s: %w", p.Program, err)
 	}
@@ -84,6 +84,8 @@ func (p *Process) start(ctx context.Context, restart bool, args []string) error 
 // whichever is first. It returns when the child is gone; where none runs, at once.
 // A start that is under way is waited for and then stopped. As a stop hook it does
 // nothing once the library has found that another member replaces the removed one.
+//
+// To stop an etcd that an earlier run of the program started, see [Spec.Process].
 func (p *Process) Stop(ctx context.Context) error {
 	p.change.Lock()
 	defer p.change.Unlock()
@@ -153,14 +155,14 @@ func (r *aRun) running() bool {
 	}
 }
 
-func (p *Process) fork(args []string) (*aRun, error) {
+func (p *Process) fork(args, env []string) (*aRun, error) {
 	attributes, err := childAttributes(p.EndWithParent)
 	if err != nil {
 		return nil, err
 	}
 	run := &aRun{args: slices.Clone(args), log: p.Log, done: make(chan struct{})}
 	cmd := exec.Command(p.Program, args...)
-	cmd.Env = append(withoutSettings(os.Environ()), p.Env...)
+	cmd.Env = slices.Concat(withoutSettings(os.Environ()), p.Env, env)
 	cmd.SysProcAttr = attributes
 	if p.Log != "" {
 		log, from, err := openLog(p.Log)

@@ -270,3 +270,35 @@ func TestAProgramTellsItsVersion(t *testing.T) {
 	_, err = says("exit 3")
 	require.ErrorContains(t, err, "exit status 3")
 }
+
+func TestProcessHostAdoptsAndStopsServerOfEarlierRun(t *testing.T) {
+	for name, prelude := range map[string]string{"SIGTERM": "", "SIGKILL": "trap '' TERM; "} {
+		t.Run(name, func(t *testing.T) {
+			spec, dir, earlier := hookSpec(t), t.TempDir(), newShell(t)
+			path := filepath.Join(dir, "etcd.yaml")
+			earlier.Program = filepath.Join(dir, "etcd")
+			require.NoError(t, os.WriteFile(earlier.Program, []byte("#!/bin/sh\n"+prelude+forever), 0o700))
+			require.NoError(t, spec.Process(path, earlier).Start(t.Context(), startOf(twoMembers)))
+			earlier.logged(t, "ready")
+
+			later := &Process{Program: "/does/not/exist", StopWithin: 100 * time.Millisecond}
+			require.NoError(t, spec.Process(touch(t, path+".other"), later).Stop(t.Context()))
+			require.NoError(t, spec.Process(path, later).Start(t.Context(), startOf(twoMembers)))
+			require.True(t, earlier.Running())
+			require.NoError(t, spec.Process(path, later).Stop(t.Context()))
+			earlier.ended(t)
+		})
+	}
+}
+
+// A failed fork leaves the same files as a program that is killed right after the fork.
+func TestProcessHostAcceptsServerAfterCrashAtFork(t *testing.T) {
+	spec := hookSpec(t)
+	config := spec.Process(filepath.Join(t.TempDir(), "etcd.yaml"), &Process{Program: "/does/not/exist"})
+	require.ErrorIs(t, config.Start(t.Context(), startOf(twoMembers)), os.ErrNotExist)
+
+	db := spec.dataDir().database()
+	require.NoError(t, os.MkdirAll(filepath.Dir(db), 0o700))
+	defer lock(t, touch(t, db))()
+	require.NoError(t, config.Start(t.Context(), startOf(twoMembers)))
+}

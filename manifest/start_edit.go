@@ -22,7 +22,7 @@ import (
 // there.
 //
 // Once the member has its data, the initial cluster of the file is kept, unless the
-// member's name or peer URLs have changed. A config
+// member's name or peer URLs have changed, and a client port on localhost stays there. A config
 // file or an environment file gets a comment in its first line with the member's
 // ID, so that another member's file is another file; a config file in JSON has no
 // place for it. The file must set an absolute data-dir. A [SystemdUnit] gets the
@@ -115,10 +115,12 @@ func editedFor(ctx context.Context, form Form, path string, start member.StartSp
 	if err != nil {
 		return nil, err
 	}
+	port := openLocalPort
 	if info.Kind == cluster.DataMember && info.MemberID == start.MemberID {
+		port = keepLocalPort
 		start.InitialCluster = initialClusterForRestart(reading.Spec.InitialCluster, start)
 	}
-	edited, err := Edit(form, path, old, Identity(start))
+	edited, err := editFile(form, path, old, Identity(start), port)
 	if err != nil || form == StaticPod {
 		return edited, err
 	}

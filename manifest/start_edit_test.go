@@ -176,3 +176,21 @@ func withoutLines(text, with string) string {
 	}
 	return kept.String()
 }
+
+func TestEditStartOpensLocalClientPortOnlyForNewMember(t *testing.T) {
+	for _, restart := range []bool{false, true} {
+		spec := hookSpec(t)
+		if restart {
+			withData(t, spec)
+		}
+		for form, content := range keptFiles(spec.DataDir) {
+			if form == ConfigFile {
+				content += "listen-client-urls: http://127.0.0.1:2379\nadvertise-client-urls: http://127.0.0.1:2379\n"
+			}
+			path := filepath.Join(t.TempDir(), "file")
+			require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
+			require.NoError(t, EditStart(form, path, nil)(t.Context(), startOf(twoMembers)))
+			assert.Equal(t, !restart, strings.Contains(read(t, path), "10.0.0.12:2379"), "%s, restart: %t", form, restart)
+		}
+	}
+}

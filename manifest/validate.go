@@ -65,8 +65,10 @@ func (r *resolved) checkListen(field string, raw []string, tls TLS, faults *Faul
 			continue
 		}
 		at := fmt.Sprintf("%s[%d]", field, i)
-		if host := u.Hostname(); host != "localhost" && net.ParseIP(host) == nil {
-			faults.add(at, "must have an address to listen on, not the name %q: set %s, to %s for one", host, field, u.Scheme+"://"+joinPort("0.0.0.0", u.Port()))
+		if host := u.Hostname(); u.Scheme == "" || u.Host == "" {
+			faults.add(at, "must be a URL of the form http://IP:PORT, not %q", text)
+		} else if host != "localhost" && net.ParseIP(host) == nil {
+			faults.add(at, "must have an address to listen on, not the name %q: set %s, to %s for example", host, field, u.Scheme+"://"+joinPort("0.0.0.0", u.Port()))
 		}
 		faults.addIf(u.Scheme == "https" && tls.CertFile == "" && !tls.Auto, at, "is https, which needs a certificate: set CertFile and KeyFile")
 	}

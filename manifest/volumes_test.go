@@ -115,8 +115,8 @@ func TestPeerURLsByNameSayWhatToSet(t *testing.T) {
 	start := startCP2
 	start.PeerURLs, start.InitialCluster = []string{"https://cp-2.example:2380"}, "cp-2=https://cp-2.example:2380"
 	_, err := kubeadmLike("3.7.3").For(start)
-	assert.ErrorContains(t, err, `ListenPeerURLs[0]: must have an address to listen on, not the name "cp-2.example": set ListenPeerURLs, to https://0.0.0.0:2380 for one`)
-	assert.ErrorContains(t, err, "set ListenClientURLs, to https://0.0.0.0:2379 for one")
+	assert.ErrorContains(t, err, `ListenPeerURLs[0]: must have an address to listen on, not the name "cp-2.example": set ListenPeerURLs, to https://0.0.0.0:2380 for example`)
+	assert.ErrorContains(t, err, "set ListenClientURLs, to https://0.0.0.0:2379 for example")
 }
 
 // TestWhatAPodLeavesOutStaysSo: what Kubernetes takes for it, not what we would.

@@ -111,13 +111,6 @@ func processHooks(ctx context.Context, program string, flags []string) (member.C
 	spec.Bare = false // derive missing URLs from the peer URL
 	spec.Version, err = process.Version(ctx)
 	config := spec.Process(base+".yaml", process)
-	start := config.Start
-	config.Start = func(ctx context.Context, s member.StartSpec) error {
-		if err := start(ctx, s); !errors.Is(err, manifest.ErrInUse) {
-			return err
-		}
-		return nil // an earlier run has started the server
-	}
 	config.Stop = process.Stop // the server of an earlier run exits after its removal
 	return config, err
 }

@@ -62,12 +62,16 @@ func aClusterFromOneSpec(t *testing.T, v, form string) {
 	founder := machines[0]
 	founding := manifest.Founding{Name: founder.Name, PeerURLs: []string{founder.PeerURL}}
 
-	require.NoError(t, founder.spec.FoundOn(kit.Within(t, 5*time.Minute), founding, founder.config))
+	isNew, foundErr := founder.spec.EnsureFounded(kit.Within(t, 5*time.Minute), founding, founder.config)
+	require.NoError(t, foundErr)
+	require.True(t, isNew)
 	_, foretold, err := founder.spec.Found(t.Context(), founding)
 	require.NoError(t, err)
 	founder.saysExisting()
 	file := founder.modified()
-	require.NoError(t, founder.spec.FoundOn(kit.Within(t, 5*time.Minute), founding, founder.config), "the installer runs again")
+	isNew, foundErr = founder.spec.EnsureFounded(kit.Within(t, 5*time.Minute), founding, founder.config)
+	require.NoError(t, foundErr)
+	require.False(t, isNew, "the installer runs again")
 	assert.Equal(t, file, founder.modified())
 
 	cli := newClient(t, founder.ClientURL)
