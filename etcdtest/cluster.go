@@ -54,8 +54,11 @@ type Cluster struct {
 //
 // Each test that calls methods of a cluster starts its own. They fail the test that is given
 // here: from a parallel subtest of it, or the function given to f.Fuzz, that is a panic and
-// ends all tests of the package.
+// ends all tests of the package. Start cannot be used in TestMain: it panics if tb is nil.
 func Start(tb testing.TB, n int, opts ...Option) *Cluster {
+	if tb == nil {
+		panic("etcdtest: Start needs the testing.TB of a running test: call it in each test, not in TestMain")
+	}
 	tb.Helper()
 	c := newCluster(tb, n, opts)
 	for i := range n {

@@ -216,3 +216,8 @@ func get(t *testing.T, conf *tls.Config, url string) int {
 	defer resp.Body.Close()
 	return resp.StatusCode
 }
+
+func TestStartWithoutTestExplainsItself(t *testing.T) {
+	defer func() { require.Contains(t, recover(), "not in TestMain") }()
+	etcdtest.Start(nil, 1)
+}
