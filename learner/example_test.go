@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"log"
+	"log/slog"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -21,7 +22,7 @@ func ExampleLearnerJoiner_Join() {
 		fmt.Println("start etcd --name", spec.Name, "--initial-cluster", spec.InitialCluster)
 		return fake.Start(ctx, spec) // write a unit or a manifest in real use
 	}
-	joiner, err := learner.NewJoiner(fake, "cp-2", member.Config{Start: start})
+	joiner, err := learner.NewJoiner(fake, "cp-2", member.Config{Logger: slog.Default(), Start: start})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -42,7 +43,7 @@ func ExampleLearnerJoiner_Join() {
 // To call Join again is always right: it does what is still missing.
 func ExampleLearnerJoiner_Join_again() {
 	fake := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	joiner, err := learner.NewJoiner(fake, "cp-4", member.Config{Start: fake.Start})
+	joiner, err := learner.NewJoiner(fake, "cp-4", member.Config{Logger: slog.Default(), Start: fake.Start})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -59,7 +60,7 @@ func ExampleLearnerJoiner_Join_again() {
 // A plan says what a join would do next, and writes nothing.
 func ExampleLearnerJoiner_plan() {
 	fake := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	joiner, err := learner.NewJoiner(fake, "cp-4", member.Config{})
+	joiner, err := learner.NewJoiner(fake, "cp-4", member.Config{Logger: slog.Default()})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -89,10 +90,10 @@ func ExamplePromote() {
 	id := fake.AddRaw(cluster.Member{PeerURLs: []string{"https://10.0.0.3:2380"}, Learner: true})
 	fake.Restart(id)
 
-	r, err := learner.Promote(context.Background(), fake, id, member.Config{})
+	r, err := learner.Promote(context.Background(), fake, id, member.Config{Logger: slog.Default()})
 	fmt.Println(r.Member.Role(), r.Margin, err)
 
-	_, err = learner.Promote(context.Background(), fake, 0xbad, member.Config{})
+	_, err = learner.Promote(context.Background(), fake, 0xbad, member.Config{Logger: slog.Default()})
 	fmt.Println(errors.Is(err, member.ErrNoMember))
 	// Output:
 	// voter 1 <nil>
@@ -114,7 +115,7 @@ func ExampleFeatureGate() {
 			fmt.Println(err)
 			return
 		}
-		joiner, err := gate.NewJoiner(clustertest.NewInstant("https://10.0.0.1:2380"), "cp-2", member.Config{})
+		joiner, err := gate.NewJoiner(clustertest.NewInstant("https://10.0.0.1:2380"), "cp-2", member.Config{Logger: slog.Default()})
 		fmt.Printf("%s: %T %v\n", gate, joiner, err)
 	}
 	// Output:
@@ -128,7 +129,7 @@ func ExampleLearnerJoiner_Step() {
 	host := fake.Host("http://10.0.0.2:2380")
 	status := []byte("{}") // of the operator's own object
 	for {
-		j, err := learner.NewJoiner(fake, "cp-2", member.Config{Start: host.Start, DataDir: host})
+		j, err := learner.NewJoiner(fake, "cp-2", member.Config{Logger: slog.Default(), Start: host.Start, DataDir: host})
 		if err != nil {
 			log.Fatal(err)
 		}
@@ -161,7 +162,7 @@ func ExamplePromoter() {
 	fake := clustertest.NewInstant("http://10.0.0.1:2380") // cluster.NewClient(c, …) in real use
 	left := fake.AddRaw(cluster.Member{Name: "cp-2", PeerURLs: []string{"http://10.0.0.2:2380"}, Learner: true})
 	fake.Restart(left)
-	p, err := learner.NewPromoter(fake, 10*time.Second, member.Config{Slot: member.EvictStalled})
+	p, err := learner.NewPromoter(fake, 10*time.Second, member.Config{Logger: slog.Default(), Slot: member.EvictStalled})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -12,24 +12,24 @@ import (
 // FeatureName is the feature gate of KEP-3614.
 const FeatureName = "EtcdLearnerMode"
 
-// Stage is how far a host has taken the feature.
+// Stage is the maturity of the feature in the calling program.
 type Stage string
 
 const (
 	Alpha Stage = "alpha" // off, can be switched on
 	Beta  Stage = "beta"  // on, can be switched off
-	GA    Stage = "GA"    // on, for good
+	GA    Stage = "GA"    // always on
 )
 
-// FeatureGate chooses between the learner's way and the old one. It is the only
-// place that does. It is a flag.Value; the zero value is Alpha's.
+// FeatureGate chooses between joining as a learner and adding a voter directly. It implements
+// flag.Value. The zero value is at stage [Alpha].
 type FeatureGate struct {
 	stage Stage
 	set   bool // by somebody; else the stage decides
 	on    bool
 }
 
-// NewFeatureGate is the gate as a host at this stage has it by default.
+// NewFeatureGate returns a gate with the default of the given stage.
 func NewFeatureGate(stage Stage) (*FeatureGate, error) {
 	switch stage {
 	case Alpha, Beta, GA:
@@ -69,11 +69,11 @@ func (g *FeatureGate) Enabled() bool {
 	return g.stage == Beta || g.stage == GA
 }
 
-// String is what Set reads.
+// String returns the setting in the form that Set accepts.
 func (g *FeatureGate) String() string { return fmt.Sprintf("%s=%t", FeatureName, g.Enabled()) }
 
-// NewJoiner makes the joiner that the gate chooses. Off, it is a VotingJoiner
-// that accepts to be without margin: the old way could do no first join else.
+// NewJoiner returns a [LearnerJoiner] if the gate is enabled. Otherwise it returns a
+// [member.VotingJoiner] with AcceptNoMargin, which it needs to add a second member.
 func (g *FeatureGate) NewJoiner(client cluster.Client, name string, config member.Config) (member.Joiner, error) {
 	if g.Enabled() {
 		return orNil(NewJoiner(client, name, config))

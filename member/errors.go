@@ -11,16 +11,15 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Step is how far a join got, over all its passes: it tells whether the cluster
-// may have been changed.
+// Step is the furthest stage that an operation has reached.
 type Step string
 
 const (
 	StepCheck   Step = "check"    // nothing was written
 	StepAdd     Step = "add"      // the member may or may not be in the list
 	StepStart   Step = "start"    // the member is in the list, its server is being started
-	StepCatchUp Step = "catch up" // the server was started, it has no vote yet
-	StepPromote Step = "promote"  // the vote was asked for
+	StepCatchUp Step = "catch up" // the server was started and is still a learner
+	StepPromote Step = "promote"  // the promotion was requested
 	StepServe   Step = "serve"    // a voter is in the list, not yet seen to serve
 	StepRemove  Step = "remove"   // a remove was sent: the member may or may not be in the list
 	StepRetire  Step = "retire"   // of a replacement: the new member votes, the remove of the old one was sent
@@ -39,43 +38,42 @@ func furthest(a, b Step) Step {
 	return StepCheck
 }
 
-// Verb is what was asked for.
+// Verb names the operation in an [Event] or a [JoinError].
 type Verb string
 
 const (
-	VerbJoin    Verb = "join" // by Join or by Step
-	VerbPlan    Verb = "plan"
-	VerbAdd     Verb = "add"
-	VerbAbort   Verb = "abort"
-	VerbPromote Verb = "promote"
-	VerbRemove  Verb = "remove"
-	VerbLeave   Verb = "leave"
-	VerbReplace Verb = "replace"
+	VerbJoin    Verb = "join"    // Join and Step
+	VerbPlan    Verb = "plan"    // Plan
+	VerbAdd     Verb = "add"     // Add
+	VerbAbort   Verb = "abort"   // Abort and AbortStep
+	VerbPromote Verb = "promote" // learner.Promote and PromoteStep
+	VerbRemove  Verb = "remove"  // Remove and RemoveStep
+	VerbLeave   Verb = "leave"   // Leave
+	VerbReplace Verb = "replace" // Replace
 
-	VerbMoveLeader Verb = "move leader"
+	VerbMoveLeader Verb = "move leader" // MoveLeader
 )
 
 // leaves reports whether the verb takes a member out.
 func (v Verb) leaves() bool { return v == VerbRemove || v == VerbLeave || v == VerbAbort }
 
-// JoinError is every error of an operation on a member. errors.Is and errors.As find
-// the reason, the context's error and the server's last one behind it; [ReasonOf] is
-// the reason as a word.
+// JoinError is the error of an operation on a member. It wraps the reason, the context's error
+// and the last error of a server. See [ReasonOf] and [Retryable].
 type JoinError struct {
-	Verb     Verb
-	PeerURL  string
-	Name     string
+	Verb     Verb       // the operation
+	PeerURL  string     // the member's peer URLs, comma-separated
+	Name     string     // the member's name; empty if unknown
 	Step     Step       // the furthest that was reached
-	MemberID cluster.ID // our entry, 0 while there is none
-	Old      cluster.ID // whose place it was to take; 0: nobody's
-	// About is the member that the reason is about: ours, or who is in the way. Zero: nobody
-	// in the list.
+	MemberID cluster.ID // the member's ID; 0 if it is not listed
+	Old      cluster.ID // the member to replace; 0 if this is not a replacement
+	// About is the member that the error is about, such as one that blocks the join; zero if there
+	// is none.
 	About   cluster.Member
-	Changed bool     // a membership write of this call was done, or may be still
+	Changed bool     // this call changed the membership, or a change may still take effect
 	Undone  string   // what was undone, or what could not be; empty: nothing was tried
 	Err     error    // the reason
-	Last    error    // the last real error of a server or a hook beside it, or nil
-	Doubts  []string // what was told before the first write, and may explain it
+	Last    error    // the last error of a server or a hook; nil if there is none
+	Doubts  []string // warnings from before the first write
 	Hint    string   // what a person should do; never empty
 }
 
@@ -85,7 +83,7 @@ func (e *JoinError) hinted() *JoinError {
 	return e
 }
 
-// Error is one line for a person.
+// Error returns the cause, the state of the cluster and the hint on one line.
 func (e *JoinError) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "etcdjoin: %s %s: %s: %s", e.Verb, e.whom(), e.Step, strings.TrimPrefix(fmt.Sprint(e.Err), "etcdjoin: "))
@@ -177,7 +175,7 @@ func (e *JoinError) UnmarshalJSON(raw []byte) error {
 	return nil
 }
 
-// Unwrap yields the reason and the last error beside it.
+// Unwrap returns Err and, if it is set, Last.
 func (e *JoinError) Unwrap() []error {
 	if e.Last == nil {
 		return []error{e.Err}

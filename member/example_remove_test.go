@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/learner"
@@ -15,9 +16,9 @@ import (
 func ExampleRemove() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
 	c.Kill(3)
-	err := member.Remove(context.Background(), c, 2, member.Config{})
+	err := member.Remove(context.Background(), c, 2, member.Config{Logger: slog.Default()})
 	fmt.Println("one that lives:", errors.Is(err, member.ErrQuorumAtRisk))
-	fmt.Println("the dead one:", member.Remove(context.Background(), c, 3, member.Config{}))
+	fmt.Println("the dead one:", member.Remove(context.Background(), c, 3, member.Config{Logger: slog.Default()}))
 	fmt.Println(len(c.Members()), "are left")
 	// Output:
 	// one that lives: true
@@ -30,7 +31,7 @@ func ExampleRemove() {
 func ExampleLeave() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380")
 	host := c.Host("https://10.0.0.2:2380")
-	err := member.Leave(context.Background(), c, 2, member.Config{StopMember: host.StopMember, DataDir: host})
+	err := member.Leave(context.Background(), c, 2, member.Config{Logger: slog.Default(), StopMember: host.StopMember, DataDir: host})
 	fmt.Println(err, len(c.Members()), host.Running())
 	// Output: <nil> 1 false
 }
@@ -40,7 +41,7 @@ func ExampleLeave() {
 func ExampleEngine_Abort() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
 	host := c.Host("https://10.0.0.4:2380")
-	joiner, err := learner.NewJoiner(c, "cp-4", member.Config{Start: host.Start, StopMember: host.StopMember, DataDir: host})
+	joiner, err := learner.NewJoiner(c, "cp-4", member.Config{Logger: slog.Default(), Start: host.Start, StopMember: host.StopMember, DataDir: host})
 	if err != nil {
 		fmt.Println(err)
 		return

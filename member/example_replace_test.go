@@ -3,6 +3,7 @@ package member_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/learner"
@@ -13,7 +14,7 @@ import (
 // which half came first, and why.
 func ExampleEngine_Replace() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	joiner, err := learner.NewJoiner(c, "cp-4", member.Config{Start: c.Start})
+	joiner, err := learner.NewJoiner(c, "cp-4", member.Config{Logger: slog.Default(), Start: c.Start})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -43,7 +44,7 @@ func ExampleEngine_Replace_inPlace() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
 	c.Wipe(3)
 	host := c.Host("https://10.0.0.3:2380")
-	joiner, err := learner.NewJoiner(c, "m3", member.Config{Start: host.Start, DataDir: host})
+	joiner, err := learner.NewJoiner(c, "m3", member.Config{Logger: slog.Default(), Start: host.Start, DataDir: host})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -59,7 +60,7 @@ func ExampleEngine_Replace_inPlace() {
 // Before a host is drained, another voter leads.
 func ExampleMoveLeader() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	leads, err := member.MoveLeader(context.Background(), c, 3, member.Config{}) // 0: to the best
+	leads, err := member.MoveLeader(context.Background(), c, 3, member.Config{Logger: slog.Default()}) // 0: to the best
 	fmt.Println(leads, err)
 	// Output:
 	// voter 3 (m3, https://10.0.0.3:2380) <nil>

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 
@@ -39,9 +40,9 @@ func ExampleState() {
 		return err
 	}
 	tell("at first")
-	_ = join(member.Config{OnFailure: member.Keep, Start: func(context.Context, member.StartSpec) error { return errors.New("the image is not there yet") }})
+	_ = join(member.Config{Logger: slog.Default(), OnFailure: member.Keep, Start: func(context.Context, member.StartSpec) error { return errors.New("the image is not there yet") }})
 	tell("a start that failed")
-	fmt.Println(join(member.Config{Start: c.Start}))
+	fmt.Println(join(member.Config{Logger: slog.Default(), Start: c.Start}))
 	tell("joined")
 	// Output:
 	// at first: pending false, before "", of member 0 (<nil>)

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
@@ -19,7 +20,7 @@ func ExampleVotingJoiner() {
 		clustertest.NewInstant("https://10.0.0.1:2380"), // needs Config.AcceptNoMargin
 		clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380"),
 	} {
-		joiner, err := member.NewVotingJoiner(c, "cp-9", member.Config{Start: c.Start})
+		joiner, err := member.NewVotingJoiner(c, "cp-9", member.Config{Logger: slog.Default(), Start: c.Start})
 		if err != nil {
 			fmt.Println(err)
 			return
@@ -44,7 +45,7 @@ func ExampleConfig_observe() {
 			fmt.Printf("%s: %s\n", e.Kind, e.Member)
 		}
 	}
-	joiner, err := learner.NewJoiner(c, "cp-2", member.Config{Start: c.Start, Observe: observe})
+	joiner, err := learner.NewJoiner(c, "cp-2", member.Config{Logger: slog.Default(), Start: c.Start, Observe: observe})
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -63,7 +64,7 @@ func ExampleConfig_observe() {
 // what a person should do; the reason is found by errors.Is.
 func ExampleJoinError() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	joiner, err := learner.NewJoiner(c, "m2", member.Config{Start: c.Start}) // m2 has this name already
+	joiner, err := learner.NewJoiner(c, "m2", member.Config{Logger: slog.Default(), Start: c.Start}) // m2 has this name already
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -90,7 +91,7 @@ func ExampleJoinError() {
 // A wrong argument is refused before anything is asked, by its name and the rule
 // it breaks.
 func ExampleInputError() {
-	_, err := member.NewVotingJoiner(clustertest.NewInstant("https://10.0.0.1:2380"), "cp=2", member.Config{})
+	_, err := member.NewVotingJoiner(clustertest.NewInstant("https://10.0.0.1:2380"), "cp=2", member.Config{Logger: slog.Default()})
 	var input *member.InputError
 	if errors.As(err, &input) {
 		fmt.Printf("%s %q %s\n", input.Field, input.Value, input.Rule)
@@ -102,7 +103,7 @@ func ExampleInputError() {
 // An installer of two phases, perhaps two processes, adds first and joins later.
 func ExampleEngine_Add() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380")
-	joiner, err := learner.NewJoiner(c, "cp-2", member.Config{})
+	joiner, err := learner.NewJoiner(c, "cp-2", member.Config{Logger: slog.Default()})
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -18,17 +18,17 @@ type Plan struct {
 	Do       Do                `json:"do"`       // the next act; DoRefuse and DoDone end a join
 	Member   cluster.Member    `json:"member"`   // the entry it concerns, zero for an add
 	Text     string            `json:"text"`     // why, for a person
-	Why      error             `json:"-"`        // of DoRefuse and DoWait; find the reason with errors.Is or [ReasonOf]. In JSON its word, text and hint
-	Forecast cluster.Forecast  `json:"forecast"` // of the vote that the join ends with; zero where it has it already
-	Hazards  []version.Finding `json:"hazards"`  // that these versions are known for
-	Snapshot cluster.Snapshot  `json:"snapshot"` // what was found
-	// Doubts are what does not forbid it, and a person should know before.
+	Why      error             `json:"-"`        // the cause of DoRefuse or DoWait; see [ReasonOf]
+	Forecast cluster.Forecast  `json:"forecast"` // the effect of the promotion; zero if the member is a voter
+	Hazards  []version.Finding `json:"hazards"`  // known bugs of the etcd releases involved
+	Snapshot cluster.Snapshot  `json:"snapshot"` // the state of the cluster
+	// Doubts are warnings that do not prevent the action.
 	Doubts []string `json:"doubts,omitempty"`
-	// Unasked is what only a write to the log could tell, so that no plan asks it.
+	// Unasked lists the checks that were skipped because they write to the raft log.
 	Unasked  []string `json:"unasked,omitempty"`
 	Unproven bool     `json:"unproven,omitempty"` // of DoDone: see [Result]
-	// Order is, of a replacement, which half comes first, and Because is why; empty: the
-	// old member is gone.
+	// Order is the order of a replacement, and Because explains it; empty if the old member is
+	// already removed.
 	Order   Order  `json:"order,omitempty"`
 	Because string `json:"because,omitempty"`
 	// Rules names the rules that led to Do, outermost first; docs/rules.md explains them.
@@ -36,13 +36,15 @@ type Plan struct {
 	Rules []string `json:"rules,omitempty"`
 }
 
-// MarshalJSON is the plan for another program.
+// MarshalJSON encodes the plan, including the reason, text and hint of Why. Each hazard has
+// lower-case keys, and the capitalised ones that earlier programs read.
 func (p Plan) MarshalJSON() ([]byte, error) {
 	type plain Plan
 	return json.Marshal(struct {
 		plain
-		Why *reason.Told `json:"why,omitempty"`
-	}{plain(p), reason.Tell(p.Why)})
+		Why     *reason.Told `json:"why,omitempty"`
+		Hazards []hazardJSON `json:"hazards"`
+	}{plain(p), reason.Tell(p.Why), encodeHazards(p.Hazards)})
 }
 
 // UnmarshalJSON reads what MarshalJSON writes; the reason is found as before.
@@ -50,10 +52,11 @@ func (p *Plan) UnmarshalJSON(raw []byte) error {
 	type plain Plan
 	kept := struct {
 		*plain
-		Why *reason.Told `json:"why"`
+		Why     *reason.Told `json:"why"`
+		Hazards []hazardJSON `json:"hazards"`
 	}{plain: (*plain)(p)}
 	err := json.Unmarshal(raw, &kept)
-	p.Why = kept.Why.Err()
+	p.Why, p.Hazards = kept.Why.Err(), decodeHazards(kept.Hazards)
 	return err
 }
 
@@ -87,8 +90,8 @@ func (p Plan) String() string {
 	return text
 }
 
-// Plan looks and decides, and writes nothing. An error says that the cluster
-// could not be looked at; a refusal is no error, but [Plan.Why].
+// Plan reports what Join would do next, without changing anything. It returns an error if the
+// cluster cannot be read. A refusal is reported in the plan's Why.
 func (e *Engine) Plan(ctx context.Context, peerURL string) (Plan, error) {
 	op, err := e.begin(ctx, VerbPlan, peerURL)
 	if err != nil {

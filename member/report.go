@@ -19,6 +19,7 @@ import (
 // reporter produces the events, the log and the error of an operation.
 type reporter struct {
 	*scope
+	began    time.Time       // when the operation was called
 	peerURL  string          // as shown to people
 	step     Step            // the furthest step reached
 	subject  cluster.Member  // the member that the last action or wait was about
@@ -33,16 +34,11 @@ func (r *reporter) emit(e Event) {
 	e.Verb, e.At, e.Step, e.PeerURL, e.Name, e.Text = r.verb, time.Now(), r.step, r.peerURL, r.goal.Name, reason.Shown(e.Text)
 	s := r.looker.Last
 	e.Voters, e.Margin = len(s.Voters()), s.Margin()
-	attrs := []any{"verb", string(e.Verb), "step", string(e.Step), "peerURL", e.PeerURL, "name", e.Name}
 	if e.Member != nil {
 		shown := e.Member.Shown()
 		e.Member = &shown
-		attrs = append(attrs, "member", e.Member.String())
 	}
-	if e.Text != "" {
-		attrs = append(attrs, "text", e.Text)
-	}
-	r.config.Logger.Info("etcdjoin: "+string(e.Kind), attrs...)
+	logEvent(r.config.Logger, e, r.journal.Entry.ID, e.At.Sub(r.began))
 	if r.config.Observe != nil {
 		r.config.Observe(e)
 	}

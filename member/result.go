@@ -6,22 +6,22 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// Result is what a successful Join leaves behind.
+// Result describes the member and the cluster after a successful Join.
 type Result struct {
 	Member  cluster.Member `json:"member"`  // a voter; with CaughtUp a learner
-	Voters  int            `json:"voters"`  // in the cluster now
-	Quorum  int            `json:"quorum"`  // of them must agree
-	Margin  int            `json:"margin"`  // how many of those that answer may fail
+	Voters  int            `json:"voters"`  // the number of voters
+	Quorum  int            `json:"quorum"`  // how many voters a write needs
+	Margin  int            `json:"margin"`  // how many of the responding voters may fail
 	Changed bool           `json:"changed"` // this call wrote to the membership
-	// WayBack says whether the others reach the member by dials of their own, as far as
-	// was seen by the time Join returned; see also the event [OneWay].
+	// WayBack reports whether the leader can connect to the member; see the event [OneWay].
 	WayBack cluster.Way `json:"wayBack,omitempty"`
-	// Unproven says that nothing shows the member's vote but the list and the server's
-	// own word: this call did not give it one, and it was not seen leading. That is so of
-	// every healthy voter that never led; it matters where etcd #21694 may have happened.
+	// Unproven is true if this call neither promoted the member nor saw it as the leader. That is
+	// normal. It matters only if a learner's URLs were updated before etcd 3.5.31 or 3.6.12, which
+	// then list it as a voter by mistake.
 	Unproven bool `json:"unproven,omitempty"`
 
-	// When this call saw it happen; zero if it was so before.
+	// Added, Started, Promoted and Serving are the times at which this call saw each stage; zero
+	// if the stage was reached earlier.
 	Added    time.Time `json:"added,omitzero"`
 	Started  time.Time `json:"started,omitzero"`
 	Promoted time.Time `json:"promoted,omitzero"`

@@ -1,0 +1,54 @@
+package member
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+func TestRetryableAcceptsOnlyKnownTemporaryErrors(t *testing.T) {
+	for _, err := range []error{ErrSlotTaken, &JoinError{Err: cluster.ErrNoQuorum}, reason.Tell(ErrStalled), context.DeadlineExceeded} {
+		assert.True(t, Retryable(err), "%v", err)
+	}
+	for _, err := range []error{nil, exec.ErrNotFound, ErrDataLost, ErrHook, &InputError{}, &reason.Told{Reason: "OfALaterVersion"}} {
+		assert.False(t, Retryable(err), "%v", err)
+	}
+}
+
+func TestLogHasLevelsAndFields(t *testing.T) {
+	for kind, level := range map[Kind]string{Waiting: "INFO", Warned: "WARN", Kept: "WARN", Undecided: "WARN", Failed: "ERROR", UndoFailed: "ERROR"} {
+		var out strings.Builder
+		e := Event{Kind: kind, Err: ErrStalled, Voters: 3, Margin: 1, Progress: &cluster.Progress{Index: 3, LeaderIndex: 10}}
+		logEvent(slog.New(slog.NewTextHandler(&out, nil)), e, 0xab, time.Second)
+		assert.Contains(t, out.String(), "level="+level)
+		assert.Contains(t, out.String(), "memberID=ab reason=Stalled voters=3 margin=1 lag=7 elapsed=1s")
+	}
+}
+
+func TestPlanJSONKeepsHazardRangesAndEarlierKeys(t *testing.T) {
+	for _, hazard := range version.AllHazards() {
+		plan := Plan{Hazards: []version.Finding{{Hazard: hazard, By: version.MustParse("3.6.0")}}}
+		raw, err := json.Marshal(plan)
+		require.NoError(t, err)
+		assert.Contains(t, string(raw), `"name":"`+hazard.Name)
+		assert.Contains(t, string(raw), `"Name":"`+hazard.Name)
+
+		var decoded Plan
+		require.NoError(t, json.Unmarshal(raw, &decoded))
+		assert.Equal(t, plan.Hazards, decoded.Hazards)
+		var earlier struct{ Hazards []version.Finding }
+		require.NoError(t, json.Unmarshal(raw, &earlier))
+		assert.Equal(t, hazard.What, earlier.Hazards[0].What)
+	}
+}
