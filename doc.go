@@ -10,6 +10,7 @@
 //	}
 //	defer client.Close()
 //	_, err = etcdjoin.Join(ctx, client, "node-2", "http://10.0.0.2:2380", member.Config{
+//		Logger: slog.Default(),
 //		Start: func(ctx context.Context, s member.StartSpec) error {
 //			// Start etcd with --initial-cluster-state=existing and return without waiting.
 //			return startEtcd(s.Name, s.PeerURLs, s.InitialCluster)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"log/slog"
 
 	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -16,7 +17,7 @@ func ExampleJoin() {
 	client := clustertest.NewInstant("http://a:2380", "http://b:2380")
 	host := client.Host("http://c:2380")
 
-	result, err := etcdjoin.Join(context.Background(), client, "c", "http://c:2380", member.Config{Start: host.Start})
+	result, err := etcdjoin.Join(context.Background(), client, "c", "http://c:2380", member.Config{Logger: slog.Default(), Start: host.Start})
 	if err != nil {
 		log.Fatal(err)
 	}

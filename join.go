@@ -13,7 +13,7 @@ import (
 //
 // Join is short for [learner.NewJoiner] followed by the joiner's Join. It blocks until the
 // member is a voter and serves clients, ctx ends, or waiting cannot help. [member.ReasonOf]
-// classifies its errors.
+// classifies its errors, and [member.Retryable] reports whether another call can help.
 func Join(ctx context.Context, client cluster.Client, name, peerURL string, config member.Config) (member.Result, error) {
 	if c, ok := client.(*Client); ok && (c == nil || c.EtcdClient == nil) {
 		client = nil // NewJoiner rejects it

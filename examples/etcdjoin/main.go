@@ -146,7 +146,7 @@ func exitCode(err error) int {
 		return exitRetry
 	case reason == "Hook", reason == "Unknown": // a fault on this host, such as a full disk
 		return exitOperator
-	case reason.Retry() == member.RetryAgain:
+	case member.Retryable(err):
 		return exitRetry
 	case reason.Retry() == member.RetryCaller:
 		return exitUsage

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -73,7 +74,7 @@ func (a JoinAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (a JoinAPI) add(ctx context.Context, who Newcomer) (member.StartSpec, error) {
-	j, err := learner.NewJoiner(a.Etcd, who.Name, member.Config{})
+	j, err := learner.NewJoiner(a.Etcd, who.Name, member.Config{Logger: slog.Default()})
 	if err != nil {
 		return member.StartSpec{}, err
 	}

@@ -2,6 +2,7 @@ package hosts
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/learner"
@@ -37,7 +38,8 @@ type MemberStopper interface {
 func (m Manager) Add(ctx context.Context, name, peerURL string, agent Agent) (member.Result, error) {
 	backup := func(ctx context.Context, _ cluster.Member) error { return m.Backup(ctx) }
 	config := member.Config{
-		Start: agent.Start, Stop: agent.Stop, Exited: agent.Exited, DataDir: agent,
+		Logger: slog.Default(),
+		Start:  agent.Start, Stop: agent.Stop, Exited: agent.Exited, DataDir: agent,
 		MayAdd: backup, MayRemove: backup,
 		OnFailure: member.Undo,          // nobody comes back to a machine that failed
 		SameName:  member.ReplaceIfDead, // a new machine may have a dead one's name

@@ -56,7 +56,7 @@ func (r Reconciler) Reconcile(ctx context.Context, o *EtcdMember) time.Duration 
 		return 0
 	case err == nil:
 		return max(did.After, time.Millisecond)
-	case member.ReasonOf(err).Retry() == member.RetryAgain:
+	case member.Retryable(err):
 		return time.Minute
 	}
 	return 0 // a person reads the condition, and changes the object

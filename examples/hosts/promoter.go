@@ -2,6 +2,7 @@ package hosts
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/learner"
@@ -37,7 +38,7 @@ func (s Server) Start(ctx context.Context) error {
 // Tend gives every learner its vote when it is ready, until ctx ends. It may run on all
 // servers at once. A learner that has not run within a quarter of an hour goes.
 func (s Server) Tend(ctx context.Context, tell func(member.Event)) error {
-	p, err := learner.NewPromoter(s.Etcd, 0, member.Config{Slot: member.EvictStalled, Observe: tell})
+	p, err := learner.NewPromoter(s.Etcd, 0, member.Config{Logger: slog.Default(), Slot: member.EvictStalled, Observe: tell})
 	if err != nil {
 		return err
 	}

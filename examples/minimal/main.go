@@ -7,41 +7,34 @@ import (
 	"log"
 	"log/slog"
 	"strings"
-	"time"
 
 	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/manifest"
 )
 
 func main() {
-	endpoints := flag.String("endpoints", "http://127.0.0.1:2379", "client URLs of the cluster, comma-separated")
-	program := flag.String("etcd", "etcd", "the etcd to start")
-	name := flag.String("name", "second", "its name")
-	peerURL := flag.String("peer-url", "http://127.0.0.1:2480", "where it will listen to its peers")
-	clientURL := flag.String("client-url", "http://127.0.0.1:2479", "where it will listen to clients")
+	endpoints := flag.String("endpoints", "http://127.0.0.1:2379", "client URLs of the running cluster")
+	program := flag.String("etcd", "etcd", "path of the etcd program")
+	name := flag.String("name", "second", "name of the new member")
+	peerURL := flag.String("peer-url", "http://127.0.0.1:2480", "peer URL of the new member")
+	clientURL := flag.String("client-url", "http://127.0.0.1:2479", "client URL of the new member")
 	flag.Parse()
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Minute)
-	defer cancel()
 
-	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: strings.Split(*endpoints, ",")})
-	check(err)
+	ctx := context.Background() // Join fails by itself if the new member stalls for five minutes
+	client := must(etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: strings.Split(*endpoints, ",")}))
 	defer client.Close()
-	etcd := &manifest.Process{Program: *program, Log: *name + ".log"} // it outlives this program
-	version, err := etcd.Version(ctx)
-	check(err)
-	host := manifest.Spec{
-		Version: version, DataDir: *name + ".etcd", AdvertiseClientURLs: []string{*clientURL},
-		Without: []string{"listen-metrics-urls"}, // members on one machine cannot share the default port
-	}.Process(*name+".yaml", etcd)
-	host.Logger = slog.Default()
-
-	r, err := etcdjoin.Join(ctx, client, *name, *peerURL, host)
-	check(err) // names the failed step, whether the cluster was changed, and what to do next
-	fmt.Printf("%s votes; %d of %d voters may fail\n", r.Member, r.Margin, r.Voters)
+	etcd := &manifest.Process{Program: *program, Log: *name + ".log"} // outlives this program
+	spec := manifest.Spec{Version: must(etcd.Version(ctx)), DataDir: *name + ".etcd", AdvertiseClientURLs: []string{*clientURL}}
+	spec.Without = []string{"listen-metrics-urls"} // members on one machine cannot share the default port
+	config := spec.Process(*name+".yaml", etcd)
+	config.Logger = slog.Default()
+	r := must(etcdjoin.Join(ctx, client, *name, *peerURL, config))
+	fmt.Printf("%s joined; %d of %d voters may fail\n", r.Member, r.Margin, r.Voters)
 }
 
-func check(err error) {
+func must[T any](value T, err error) T {
 	if err != nil {
 		log.Fatal(err)
 	}
+	return value
 }

@@ -40,6 +40,7 @@ func TestTheProgramInTheReadme(t *testing.T) {
 	here, err := os.ReadFile("main.go")
 	require.NoError(t, err)
 	require.Equal(t, string(here), printed)
+	assert.LessOrEqual(t, strings.Count(printed, "\n"), 40)
 
 	dir := t.TempDir()
 	source, bin := filepath.Join(dir, "main.go"), filepath.Join(dir, "minimal")
@@ -55,7 +56,7 @@ func TestTheProgramInTheReadme(t *testing.T) {
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &stdout, &stderr
 	require.NoError(t, cmd.Run(), "%s", &stderr)
 
-	assert.Regexp(t, `^voter [0-9a-f]+ \(cp-2, http://127\.0\.0\.1:\d+\) votes; 0 of 2 voters may fail\n$`, stdout.String())
+	assert.Regexp(t, `^voter [0-9a-f]+ \(cp-2, http://127\.0\.0\.1:\d+\) joined; 0 of 2 voters may fail\n$`, stdout.String())
 	list, err := c.Client().MemberList(t.Context())
 	require.NoError(t, err)
 	require.Len(t, list.Members, 2)
