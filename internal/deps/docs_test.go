@@ -84,7 +84,7 @@ func TestPagesNameWhatExists(t *testing.T) {
 	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
 	require.NoError(t, err)
 	exported := exportedNames(t, root)
-	link := regexp.MustCompile(`\]\(([^)#:]+)[^):]*\)`)
+	link := regexp.MustCompile(`\]\(([^)#: ]+)[^): ]*\)`)
 	name := regexp.MustCompile("`(\\w+)\\.([A-Z]\\w*)")
 	links, names := 0, 0
 	for _, page := range append(pages, filepath.Join(root, "README.md"), filepath.Join(root, "CONTRIBUTING.md")) {
