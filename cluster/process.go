@@ -1,15 +1,11 @@
 package cluster
 
 import (
-	"cmp"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -27,7 +23,16 @@ type ExitError struct {
 var exitMeanings = map[int]string{
 	0: "it ended by itself, as one does whose member was removed",
 	1: "it refused to start: initial cluster, URLs, version or a stale peer; or its member was removed",
-	2: "a wrong flag, or a panic: data lost under its old entry",
+	2: "a wrong flag, or a panic",
+
+	-1:  "killed by a signal",
+	126: "the program is not executable",
+	127: "the program was not found",
+	134: "SIGABRT",
+	135: "SIGBUS: a truncated database file or a disk error",
+	137: "SIGKILL: out of memory, or killed by its supervisor",
+	139: "SIGSEGV",
+	143: "SIGTERM: stopped by its supervisor or an operator",
 }
 
 func (e *ExitError) Error() string {
@@ -36,7 +41,7 @@ func (e *ExitError) Error() string {
 		text += " (" + m + ")"
 	}
 	if out := lastWords(e.Output); out != "" {
-		text += ": " + out
+		text += ": " + shortenCause(reason.Shown(out))
 	}
 	return text
 }
@@ -103,6 +108,9 @@ func (e *ExitError) Advice() string {
 			return a.hint
 		}
 	}
+	if e.Code == 137 {
+		return "check the server's memory limit, the kernel log, and its startup and liveness probes"
+	}
 	return ""
 }
 
@@ -130,7 +138,7 @@ func (e *ExitError) untold() bool {
 
 // LostLog reports whether it ended because its log lacks what the others have seen there: it
 // is gone, or an old copy.
-func (e *ExitError) LostLog() bool { return strings.Contains(lastWords(e.Output), "tocommit(") }
+func (e *ExitError) LostLog() bool { return strings.Contains(lastRun(e.Output), "tocommit(") }
 
 // Is makes an ended process count as not live.
 func (e *ExitError) Is(target error) bool { return target == reason.ErrNotLive }
@@ -143,40 +151,4 @@ func lastRun(output string) string {
 		}
 	}
 	return output
-}
-
-// lastWords is what the output says of the end: a crash, that the member was removed, or the
-// last error that etcd has logged, which is followed by a page of what was closed after it.
-// Else it is all of it. Where TLS was refused before, that is why: the end says only that
-// nobody could be asked.
-func lastWords(output string) string {
-	said, asked, dialled := strings.TrimSpace(lastRun(output)), "", "" // TLS errors of what it has asked, and of who has dialled it
-	if strings.Contains(said, wasRemoved) {
-		return wasRemoved
-	}
-	for line := range strings.Lines(said) {
-		line = strings.TrimSpace(line)
-		var logged struct{ Msg, Error string }
-		if strings.HasPrefix(line, "panic: ") || strings.HasPrefix(line, "flag provided but not defined") {
-			said = line
-		}
-		if json.Unmarshal([]byte(line), &logged) != nil || logged.Error == "" {
-			continue
-		}
-		refused := classify.TLSRefused(errors.New(logged.Error))
-		switch rejected := strings.HasPrefix(logged.Msg, "rejected connection"); {
-		case rejected && refused:
-			dialled = logged.Error
-		case rejected:
-		case refused:
-			asked = logged.Error
-			fallthrough
-		default:
-			said = logged.Msg + ": " + logged.Error
-		}
-	}
-	if why := cmp.Or(asked, dialled); why != "" && strings.Contains(said, "cluster info") {
-		said += "; before that: " + why
-	}
-	return said
 }
