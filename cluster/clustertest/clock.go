@@ -49,6 +49,9 @@ func (c *Cluster) flush() {
 
 // settle brings the state up to now, through everything due before, in order.
 func (c *Cluster) settle(now time.Time) {
+	if now.Year() < c.now.Year()-1 { // the clock of a bubble starts in 2000
+		panic("clustertest: the cluster was created outside this synctest bubble: call clustertest.New inside synctest.Test")
+	}
 	for {
 		t, ok := c.next()
 		if !ok || t.After(now) {

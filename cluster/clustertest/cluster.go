@@ -111,6 +111,8 @@ type node struct {
 // names m1, m2, m3 …; the client URLs are the same hosts with port 2379. All are
 // started and have been connected for long, the first one leads, and later
 // members get the next IDs.
+//
+// With testing/synctest, call New inside the bubble that uses the cluster; otherwise its methods panic.
 func New(peerURLs ...string) *Cluster {
 	c := &Cluster{
 		Timing:   defaultTiming,
