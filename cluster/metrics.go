@@ -28,6 +28,7 @@ type Peer struct {
 	Disconnected uint64  // how often connections to it were lost
 	Received     uint64  // bytes that came from it
 	Broken       uint64  // snapshots sent to it that did not arrive whole
+	Sending      bool    // a snapshot is being sent to it
 	RoundTrips   float64 // seconds, in all, of the round trips that this member's own dials made
 }
 
@@ -84,6 +85,8 @@ func (m *Metrics) ofPeer(name, labels string, value float64) {
 		m.peer(idIn(labels, "Remote"), func(p *Peer) { p.Met, p.Active = true, p.Active || value > 0 })
 	case "etcd_network_disconnected_peers_total":
 		m.peer(idIn(labels, "Remote"), func(p *Peer) { p.Disconnected += uint64(value) })
+	case "etcd_network_snapshot_send_inflights_total":
+		m.peer(idIn(labels, "To"), func(p *Peer) { p.Sending = value > 0 })
 	case "etcd_network_snapshot_send_failures":
 		m.peer(idIn(labels, "To"), func(p *Peer) { p.Broken += uint64(value) })
 	case "etcd_network_peer_round_trip_time_seconds_sum":

@@ -44,8 +44,12 @@ func (e *SlowError) Advice() string {
 // Advice is what a person should do, where more is known than that nothing moves.
 func (e *StallError) Advice() string {
 	switch {
+	case e.Progress.LagGrowth > 0:
+		return "the member applies entries more slowly than the leader commits them: reduce the write load, or give it a faster disk or network"
+	case e.Progress.Restarts > 1:
+		return "find out what restarts the server: a startup or liveness probe that allows too little time for a snapshot, or its memory limit"
 	case e.Progress.Failed > 0:
-		return "look for a full disk on the joining host first, the usual cause of snapshots that fail; then for large packets that are lost on the way (MTU)"
+		return "look for a full disk on the joining host first, the usual cause of snapshots that fail; then for large packets that are lost on the way (MTU), and for restarts of the server"
 	case e.Progress.Phase == OurWay, e.Progress.Phase == PeerCut:
 		return "only our way to its peer port is cut, its server runs: open that port to this host too, or set ClientConfig.Alive to somebody who reaches it"
 	case e.Progress.Phase == Elsewhere:
@@ -96,6 +100,17 @@ type Progress struct {
 	Pending     time.Duration `json:"pending,omitempty"`      // for how long one has been waiting for its answer
 	PortError   string        `json:"portError,omitempty"`    // what its client port says in place of serving
 	Readable    bool          `json:"-"`                      // any of its numbers could be read
+
+	// SnapshotBytes is how much of the current snapshot has arrived, out of about LeaderDB.
+	// It is included in Received, and is 0 without member.Config.DataDir.
+	SnapshotBytes int64 `json:"snapshotBytes,omitempty"`
+	// SnapshotRate is the speed of that transfer in bytes per second; 0 if unknown.
+	SnapshotRate float64 `json:"snapshotRate,omitempty"`
+	// Restarts counts the observed restarts of the server. It needs member.Config.MetricsURL.
+	Restarts int `json:"restarts,omitempty"`
+	// LagGrowth is how many more entries per second the leader commits than the server applies.
+	// It is 0 unless the server is falling behind.
+	LagGrowth float64 `json:"lagGrowth,omitempty"`
 }
 
 // Lag is how many entries it is behind, 0 where it cannot be read.
@@ -108,7 +123,10 @@ func (p Progress) Lag() uint64 {
 
 // Estimate is how long it will take to catch up at this rate; 0: unknown.
 func (p Progress) Estimate() time.Duration {
-	if p.Rate <= 0 || p.Index == 0 {
+	if p.SnapshotRate > 0 {
+		return time.Duration(float64(max(p.LeaderDB-p.SnapshotBytes, 0)) / p.SnapshotRate * float64(time.Second))
+	}
+	if p.LagGrowth > 0 || p.Rate <= 0 || p.Index == 0 {
 		return 0
 	}
 	return time.Duration(float64(p.Lag()) / p.Rate * float64(time.Second))
@@ -122,6 +140,8 @@ func (p Progress) String() string {
 		text = "nothing was asked of it yet"
 	case p.Phase == NotStarted:
 		text += fmt.Sprintf(" for %s", still)
+	case p.LagGrowth > 0:
+		text += fmt.Sprintf(", but falling behind the leader by %.1f entries per second", p.LagGrowth)
 	case still >= time.Second:
 		text += fmt.Sprintf(", no movement seen for %s", still)
 	}
@@ -136,6 +156,11 @@ func (p Progress) String() string {
 	}
 	if p.Receiving && p.Received > 0 {
 		text += fmt.Sprintf(" (%d bytes received, the leader's database has %d)", p.Received, p.LeaderDB)
+	}
+	if p.Restarts == 1 {
+		text += ", restarted once"
+	} else if p.Restarts > 1 {
+		text += fmt.Sprintf(", restarted %d times", p.Restarts)
 	}
 	if p.Failed > 0 {
 		text += fmt.Sprintf(", snapshots to it that failed: %d", p.Failed)
@@ -163,5 +188,5 @@ func (p Progress) Stalls() bool {
 	case Fetching, InSync, Silent, Elsewhere:
 		return true
 	}
-	return p.Readable || !p.Phase.Answers()
+	return p.Readable || p.Receiving || !p.Phase.Answers()
 }

@@ -53,6 +53,14 @@ type IndexedDataDir interface {
 	AppliedIndex(context.Context) (uint64, error)
 }
 
+// SnapshotDataDir is a [DataDir] that reports the progress of a snapshot transfer, as
+// manifest.DataDir does. etcd's metrics count a snapshot only once it is complete.
+type SnapshotDataDir interface {
+	DataDir
+	// SnapshotBytes returns how much of an incoming snapshot has arrived, or 0 if there is none.
+	SnapshotBytes(context.Context) (int64, error)
+}
+
 type stopTargetKey struct{}
 
 // StopTarget returns the member that a stop hook was called for, given the hook's context.

@@ -32,6 +32,9 @@ type reader struct {
 // facts reads the cluster, this host and the own server. If fresh is set, it waits for every
 // voter; otherwise their status may be one pass old.
 func (r *reader) facts(ctx context.Context, fresh bool) (c decide.Case, err error) {
+	if fresh && r.joining() {
+		r.server.CheckSteady(ctx)
+	}
 	s, err := r.snapshot(ctx, fresh)
 	if err != nil {
 		return r.offlineFacts(ctx, err)
@@ -63,11 +66,27 @@ func (r *reader) facts(ctx context.Context, fresh bool) (c decide.Case, err erro
 func (r *reader) snapshot(ctx context.Context, fresh bool) (cluster.Snapshot, error) {
 	previous, began := r.looker.Last.At, time.Now()
 	s, err := r.looker.Look(ctx, fresh)
+	if r.looker.Of == 0 && errors.Is(err, reason.ErrUnreachable) {
+		err = r.withEndpointErrors(ctx, err)
+	}
 	r.wait.readTime = time.Since(began)
 	if err == nil && slices.ContainsFunc(s.Members, func(m cluster.Seen) bool { return m.Since.After(previous) }) {
 		r.wait.newestMember = cmp.Or(previous, s.At)
 	}
 	return s, err
+}
+
+// withEndpointErrors adds the error of each endpoint that err does not name.
+func (r *reader) withEndpointErrors(ctx context.Context, err error) error {
+	ctx, cancel := context.WithTimeout(ctx, r.ask.Reach.EndpointTimeout/10)
+	defer cancel()
+	endpoints, _ := r.ask.Client.Endpoints(ctx) // a custom client may know none
+	for _, e := range endpoints {
+		if e.Err != nil && !strings.Contains(err.Error(), e.URL) {
+			err = fmt.Errorf("%w; %s: %s", err, reason.Shown(e.URL), strings.TrimPrefix(e.Err.Error(), e.URL+": "))
+		}
+	}
+	return err
 }
 
 // offlineFacts returns what this host knows if no endpoint responds, or err if that cannot help.
@@ -176,7 +195,7 @@ func (r *reader) observeServer(ctx context.Context, c *decide.Case, own cluster.
 	r.ensureWatch(ctx, own)
 	if r.server != nil {
 		r.wait.skipFreeze()
-		r.server.Observe(ctx, &c.Observation, c.Snapshot, own)
+		r.server.Observe(ctx, &c.Observation, c.Snapshot, own, r.snapshotBytes(ctx))
 		r.reportWay(own.Member, c.Way)
 		if progress := c.Progress; r.server.ReportDue() {
 			r.report.emit(Event{Kind: Progressed, Member: &own.Member, Progress: &progress, Text: progress.String()})
@@ -187,6 +206,16 @@ func (r *reader) observeServer(ctx context.Context, c *decide.Case, own cluster.
 	} else if r.server != nil && c.Snapshot.Fresh {
 		r.server.Prove(ctx, &c.Observation, own)
 	}
+}
+
+// snapshotBytes returns how much of an incoming snapshot is in the data directory; 0 if unknown.
+func (r *reader) snapshotBytes(ctx context.Context) int64 {
+	if dir, can := r.config.DataDir.(SnapshotDataDir); can {
+		if size, err := hook.Call(ctx, dir.SnapshotBytes); err == nil {
+			return size
+		}
+	}
+	return 0
 }
 
 // ensureWatch watches the own server if it was started, and no other.

@@ -77,6 +77,9 @@ func (w *waiter) because(m cluster.Member, why error, pause backoff.BackOff) bac
 		current.idleSince = moved
 	}
 	if current.reportDue(now) || w.goal.Stepping() && current.reported == nil { // the next Step may be far away
+		if stall := (*cluster.StallError)(nil); errors.As(why, &stall) {
+			why = reason.Within(reason.ErrNotLive, notStalled{stall})
+		}
 		w.report.emit(waitEvent(m, why))
 	}
 	return pause
@@ -144,6 +147,11 @@ func (w *waiter) asDecided(ctx context.Context, c decide.Case, act decide.Act) b
 		if idle, due := w.server.NudgeDue(own, c.Progress); due {
 			w.nudge(ctx, c.Snapshot, own.Member, "it was silent for "+idle.String()+" on an idle cluster")
 		}
+	}
+	if w.server.Of(act.Member.ID) && c.Progress.Phase == cluster.NotStarted && !w.goal.Stepping() {
+		// The server's first response ends the pause, so frequent passes would only load the voters.
+		pause := max(min(c.Progress.Elapsed, time.Second), w.watching.NextBackOff())
+		return w.because(act.Member, act.Why, backoff.NewConstantBackOff(pause))
 	}
 	if w.server.Of(act.Member.ID) {
 		return w.because(act.Member, act.Why, w.watching)
@@ -231,12 +239,15 @@ func (w *waiter) timeLeft() (left time.Duration, limited bool) {
 	return min(w.limit()-time.Since(w.current.since), 2*w.current.longest-time.Since(w.current.idleSince)), true
 }
 
-// limit returns StallTimeout, or more if the current wait is known to take longer.
+// limit returns StallTimeout, or more if the current wait is known to take longer. Until the
+// first response, ConnectTimeout takes its place.
 func (w *waiter) limit() time.Duration {
 	var needs time.Duration
 	var silence *cluster.SilenceError
 	var stall *cluster.StallError
 	switch why := w.current.why; {
+	case w.config.ConnectTimeout > 0 && w.looker.Of == 0:
+		return w.config.ConnectTimeout
 	case errors.As(why, &silence):
 		needs = silence.Needs + settleTime
 	case errors.As(why, &stall) && stall.Progress.Phase == cluster.Silent:
@@ -276,7 +287,7 @@ func (w *waiter) interrupted(err error) error {
 	return fmt.Errorf("%w, while waiting: %w", err, w.current.why)
 }
 
-// notStalled is a server's progress at the caller's deadline, before StallTimeout has passed.
+// notStalled is a server's progress before StallTimeout has passed.
 type notStalled struct{ *cluster.StallError }
 
 func (m notStalled) Is(target error) bool {

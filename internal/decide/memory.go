@@ -86,6 +86,24 @@ type Server struct {
 	Leader    uint64        `json:"leader,omitempty"` // the leader's index
 	Quiet     time.Time     `json:"quiet,omitzero"`   // since when that has not moved
 	Nudges    int           `json:"nudges,omitempty"`
+	Transfer  Transfer      `json:"transfer,omitzero"`
+	Lag       LagSample     `json:"lag,omitzero"`
+}
+
+// Transfer is the state of the snapshot transfers to a server.
+type Transfer struct {
+	Bytes    int64     `json:"bytes,omitempty"`  // of the current snapshot
+	MovedAt  time.Time `json:"movedAt,omitzero"` // when it last advanced; zero after a failure
+	Failed   uint64    `json:"failed,omitempty"`
+	Restarts int       `json:"restarts,omitempty"`
+	Process  int64     `json:"process,omitempty"` // start of the server's process, in Unix seconds
+}
+
+// LagSample is a server's distance from the leader at one time.
+type LagSample struct {
+	At      time.Time `json:"at,omitzero"`
+	Entries uint64    `json:"entries,omitempty"`
+	Growth  uint64    `json:"growth,omitempty"` // entries per minute since the previous sample
 }
 
 // Of is m if it is of the joiner with these peer URLs, else nothing: what it tells of is
@@ -181,7 +199,7 @@ func (m Memory) Keep(old Memory, stall, evict time.Duration) Memory {
 // facts is m without what changes by itself.
 func (m Memory) facts() Memory {
 	m.At, m.Wait.Age, m.Wait.Idle, m.Wait.Why, m.Voteless = time.Time{}, 0, 0, nil, 0
-	m.Server = Server{StartedAt: m.Server.StartedAt, Phase: m.Server.Phase, Nudges: m.Server.Nudges}
+	m.Server = Server{StartedAt: m.Server.StartedAt, Phase: m.Server.Phase, Nudges: m.Server.Nudges, Transfer: Transfer{Restarts: m.Server.Transfer.Restarts}}
 	m.Seen, m.Silences = nil, nil
 	return m
 }

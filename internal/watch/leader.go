@@ -1,6 +1,7 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -25,6 +26,8 @@ type leaderView struct {
 	way             cluster.Way
 	receivingSince  time.Time // the leader has received data from the member after this time; zero if not
 	failedSnapshots uint64
+	sending         bool      // a snapshot is in transit
+	unreachedSince  time.Time // zero while the leader is connected
 }
 
 func newLeaderView(ctx context.Context, wg *sync.WaitGroup, a *ask.Cluster) *leaderView {
@@ -43,9 +46,14 @@ func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen) cluster.Way {
 		if v.dials.Hears() {
 			v.receivingSince = v.latest
 		}
-		v.latest, v.failedSnapshots = response.At, peer.Broken
+		v.latest, v.failedSnapshots, v.sending = response.At, peer.Broken, peer.Sending
+		if v.unreachedSince = cmp.Or(v.unreachedSince, response.At); !v.dials.Unreached() {
+			v.unreachedSince = time.Time{}
+		} else if !m.Learner && !v.redialOverdue() {
+			v.way = cluster.WayUnproven
+		}
 	case now.Sub(v.latest) > 15*time.Second: // the last response is too old
-		v.way, v.receivingSince = cluster.WayUnproven, time.Time{}
+		v.way, v.receivingSince, v.sending = cluster.WayUnproven, time.Time{}, false
 	}
 	if leader, ok := s.ByID(s.Leader); ok && leader.Status.ID != 0 && leader.ID != m.ID && !now.Before(v.next) {
 		v.target.Store(&leader.Target)
@@ -73,14 +81,28 @@ func (v *leaderView) refresh(ctx context.Context, since time.Time, s cluster.Sna
 	await(ctx, v.probe.Ask(), within)
 }
 
+// redialTime is how long the leader may need to connect to a voter that has restarted or moved.
+const redialTime = time.Second
+
+func (v *leaderView) redialOverdue() bool {
+	return v.dials.Unreached() && v.latest.Sub(v.unreachedSince) >= redialTime
+}
+
 // FinalWay checks once more at the end of a fast join. The member has just served a request, so a
-// leader without a connection to it cannot dial it.
+// leader that stays without a connection to it cannot dial it.
 func (w *Server) FinalWay(ctx context.Context, s cluster.Snapshot, m cluster.Seen) cluster.Way {
+	ctx, cancel := context.WithTimeout(ctx, 2*redialTime+w.readWithin)
+	defer cancel()
 	v := w.leader
-	if v.way == cluster.WayUnproven {
+	for v.way == cluster.WayUnproven && ctx.Err() == nil {
 		v.refresh(ctx, time.Now(), s, w.readWithin)
-		if v.observe(s, m) == cluster.WayUnproven && v.dials.Unreached() {
+		switch v.observe(s, m); {
+		case !v.dials.Unreached():
+			return v.way
+		case v.redialOverdue():
 			v.way = cluster.WayBroken
+		default:
+			await(ctx, nil, redialTime/10)
 		}
 	}
 	return v.way

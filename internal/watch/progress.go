@@ -25,6 +25,8 @@ type Evidence struct {
 	Metrics  probe.Answer[cluster.Metrics]
 	Heard    time.Time // since when the leader, which is connected to it, has heard it; zero: it has not
 	Broken   uint64    // snapshots that the leader has sent it, and that did not arrive whole
+	Sending  bool      // the leader is sending it a snapshot
+	OnDisk   int64     // bytes of an incoming snapshot in its data directory
 }
 
 // Tracker turns one evidence after another into progress, and knows what moved.
@@ -38,6 +40,8 @@ type Tracker struct {
 	firstIndex   uint64
 	answered     bool      // anything has ever answered
 	deaf         time.Time // since when nothing answers us; zero: something does
+	transfer     decide.Transfer
+	lag          decide.LagSample
 }
 
 func NewTracker(now time.Time) *Tracker { return &Tracker{began: now, moved: now} }
@@ -45,23 +49,27 @@ func NewTracker(now time.Time) *Tracker { return &Tracker{began: now, moved: now
 // Spare keeps time out of the stall clock in which nobody has observed.
 func (t *Tracker) Spare(d time.Duration) {
 	t.began, t.moved = t.began.Add(d), t.moved.Add(d)
+	if at := &t.transfer.MovedAt; !at.IsZero() {
+		*at = at.Add(d)
+	}
 	if !t.deaf.IsZero() {
 		t.deaf = t.deaf.Add(d)
 	}
 }
 
-// Observe is the stall clock. Movement is: a phase never reached before, more
-// applied or a larger db than ever before, for a crash loop goes the same way
-// again and again; and a snapshot on its way.
+// Observe returns the progress and the time since it last advanced. Phase, index and size count
+// only above their maximum, because a crash loop repeats them. Index and size do not count while
+// the server falls behind. For snapshots, see observeTransfer.
 func (t *Tracker) Observe(e Evidence) cluster.Progress {
 	p := t.read(e)
 	rank := slices.Index(phases, p.Phase)
-	if rank > t.best || p.Index > t.index || p.DBSize > t.size || p.Receiving && t.brings(p) {
+	t.observeTransfer(e, &p)
+	p.LagGrowth = t.lagGrowth(e.Now, p)
+	if rank > t.best || p.LagGrowth == 0 && (p.Index > t.index || p.DBSize > t.size) {
 		t.moved = e.Now
 	}
 	t.best, t.index, t.size = max(t.best, rank), max(t.index, p.Index), max(t.size, p.DBSize)
-	t.received = max(t.received, e.Metrics.Value.Received)
-	p.Elapsed, p.Still = e.Now.Sub(t.began), e.Now.Sub(t.moved)
+	p.Elapsed, p.Still = e.Now.Sub(t.began), min(e.Now.Sub(t.moved), e.Now.Sub(t.transfer.MovedAt))
 	if t.firstIndex == 0 {
 		t.firstIndex = p.Index
 	} else if s := p.Elapsed.Seconds(); s > 0 && p.Index > t.firstIndex {
@@ -69,15 +77,6 @@ func (t *Tracker) Observe(e Evidence) cluster.Progress {
 	}
 	t.last = p
 	return p
-}
-
-// brings reports whether a snapshot on its way counts as movement. It moves
-// neither index nor size until it is there (k3s #5070), so what tells is traffic,
-// where that can be read. Traffic without a snapshot may be heartbeats; and one
-// snapshot after another that fails, as where large packets are lost (Talos
-// #13710), brings nothing.
-func (t *Tracker) brings(p cluster.Progress) bool {
-	return p.Failed < 3 && (p.Received > t.received || p.Received == 0)
 }
 
 func (t *Tracker) read(e Evidence) cluster.Progress {
@@ -98,6 +97,11 @@ func (t *Tracker) read(e Evidence) cluster.Progress {
 		m := e.Metrics.Value
 		p.Index, p.Receiving, p.Readable = max(p.Index, m.Applied), m.Receiving, true
 		p.Received, p.Failed, p.Quota = m.Received, max(p.Failed, m.Failed), m.Quota
+	}
+	if e.OnDisk > 0 { // etcd's own counter includes a snapshot only once it is complete
+		p.Receiving, p.SnapshotBytes, p.Received = true, e.OnDisk, p.Received+uint64(e.OnDisk)
+	} else if e.Sending && !p.Readable && t.phase(e, p) == cluster.Fetching {
+		p.Receiving = true
 	}
 	switch p.Phase = t.phase(e, p); {
 	case p.Phase.Answers():
@@ -145,8 +149,10 @@ func (t *Tracker) phase(e Evidence, p cluster.Progress) cluster.Phase {
 
 // Memorise is what a Step keeps of it.
 func (t *Tracker) Memorise(now time.Time, stall time.Duration) decide.Server {
+	transfer, lag := t.transfer, t.lag
+	transfer.MovedAt, lag.At = transfer.MovedAt.UTC(), lag.At.UTC()
 	return decide.Server{StartedAt: t.began.UTC().Round(0), Still: min(now.Sub(t.moved), stall), Phase: phases[t.best],
-		Index: t.index, DBSize: t.size, Received: t.received}
+		Index: t.index, DBSize: t.size, Received: t.received, Transfer: transfer, Lag: lag}
 }
 
 // Recall takes up what another Step has kept.
@@ -155,6 +161,8 @@ func (t *Tracker) Recall(m decide.Memory, now time.Time, stall time.Duration) {
 	t.began, t.moved, t.received = decide.NotAfter(s.StartedAt, now), now.Add(-m.Grown(s.Still, stall, now)), s.Received
 	t.index, t.size, t.last.Index, t.firstIndex = s.Index, s.DBSize, s.Index, s.Index
 	t.best = max(slices.Index(phases, s.Phase), 0)
+	t.transfer, t.lag = s.Transfer, s.Lag
+	t.transfer.MovedAt, t.lag.At = decide.NotAfter(s.Transfer.MovedAt, now), decide.NotAfter(s.Lag.At, now)
 	t.answered = t.best > 0
 }
 

@@ -26,6 +26,8 @@ func (w *Server) Prove(ctx context.Context, o *decide.Observation, m cluster.See
 	}
 	if o.Proof = w.identifiedRead(ctx, last.URL, t); o.Proof == nil {
 		w.reader.Ask()
+	} else if slow := w.steady.slowRead; slow > o.Proof.Whole {
+		o.Proof.Took, o.Proof.Whole = slow, slow
 	}
 }
 

@@ -34,6 +34,7 @@ type Server struct {
 	metrics *probe.Probe[cluster.Metrics] // nil without a MetricsURL
 	leader  *leaderView
 	tracker *Tracker
+	steady  steadiness
 
 	index     uint64    // the leader's raft index
 	idleSince time.Time // when that index last changed
@@ -59,7 +60,9 @@ func New(ctx context.Context, a *ask.Cluster, target cluster.Target, readWithin 
 	w.reader = probe.New(ctx, &w.wg, responded, pause, func(ctx context.Context) (cluster.ReadAnswer, error) {
 		ctx, cancel := context.WithTimeout(ctx, probe.Patience)
 		defer cancel()
+		asked := time.Now()
 		answer, err := w.read(ctx, *w.target.Load())
+		w.steady.waited.Add(int64(time.Since(asked)))
 		pause.unready = errors.As(err, new(*cluster.Unready))
 		return answer, err
 	})
@@ -119,13 +122,14 @@ func await(ctx context.Context, done <-chan struct{}, limit time.Duration) {
 	}
 }
 
-// Observe adds the latest responses to o and makes the next requests.
-func (w *Server) Observe(ctx context.Context, o *decide.Observation, s cluster.Snapshot, m cluster.Seen) {
+// Observe adds the latest responses to o and makes the next requests. onDisk is the size of the
+// incoming snapshot; 0 if unknown.
+func (w *Server) Observe(ctx context.Context, o *decide.Observation, s cluster.Snapshot, m cluster.Seen, onDisk int64) {
 	if m.Learner && s.Fresh {
 		w.leader.refresh(ctx, w.reader.Heard().At, s, w.readWithin)
 	}
 	o.Way = w.leader.observe(s, m)
-	o.Progress, o.Disconnected = w.progress(s, m), w.leader.dials.Unreached()
+	o.Progress, o.Disconnected = w.progress(s, m, onDisk), w.leader.dials.Unreached()
 	var wrong *cluster.WrongServerError
 	switch err := w.reader.Heard().Err; {
 	case errors.As(err, &wrong):
@@ -135,8 +139,9 @@ func (w *Server) Observe(ctx context.Context, o *decide.Observation, s cluster.S
 	}
 }
 
-func (w *Server) progress(s cluster.Snapshot, m cluster.Seen) cluster.Progress {
+func (w *Server) progress(s cluster.Snapshot, m cluster.Seen, onDisk int64) cluster.Progress {
 	e := Evidence{Now: time.Now(), Patience: w.ask.Reach.EndpointTimeout, Snapshot: s, Member: m, Read: w.reader.Heard(), Heard: w.leader.receivingSince, Broken: w.leader.failedSnapshots}
+	e.OnDisk, e.Sending = onDisk, w.leader.sending
 	w.target.Store(&m.Target)
 	if w.metrics != nil {
 		e.Metrics = w.metrics.Heard()

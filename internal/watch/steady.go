@@ -1,0 +1,60 @@
+package watch
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+)
+
+// The limits of the period in which all reads through a learner must be fast.
+const (
+	minSteady = 125 * time.Millisecond
+	maxSteady = time.Second
+)
+
+// steadiness is the evidence that a learner responds all the time, and not only between freezes.
+type steadiness struct {
+	waited   atomic.Int64  // nanoseconds that reads were pending since the last successful check
+	slowRead time.Duration // the read that failed the last check; 0 if it passed
+}
+
+// CheckSteady repeats the read through a learner that has kept reads waiting, because it may have
+// been frozen instead of catching up. After a slow read, Prove reports that read until another
+// check passes. Call it before reading the cluster, so that the voters' status stays recent.
+func (w *Server) CheckSteady(ctx context.Context) {
+	if !w.CaughtUp() || !w.target.Load().Learner {
+		return
+	}
+	waited := time.Duration(w.steady.waited.Load())
+	if waited < w.readWithin && w.steady.slowRead == 0 {
+		return
+	}
+	period := min(max(waited/50, minSteady, w.steady.slowRead/4), maxSteady)
+	slow, err := w.findSlowRead(ctx, period)
+	if slow > 0 && err == nil { // one burst of writes can delay a healthy learner too
+		slow, err = w.findSlowRead(ctx, period)
+	}
+	if w.steady.slowRead = slow; slow == 0 && err == nil {
+		w.steady.waited.Store(0)
+	}
+}
+
+// findSlowRead repeats the read for a period, and returns the duration of the first slow one, or 0.
+func (w *Server) findSlowRead(ctx context.Context, period time.Duration) (time.Duration, error) {
+	const interval = minSteady / 2
+	for i := range 1 + period/interval {
+		if i > 0 {
+			await(ctx, nil, interval)
+		}
+		asked := time.Now()
+		_, err := w.timedRead(ctx, *w.target.Load())
+		// The first read only waits for the end of a freeze or backlog.
+		if took := time.Since(asked); took > w.readWithin && (i > 0 || err != nil) {
+			return took, err
+		}
+		if err != nil {
+			return 0, err
+		}
+	}
+	return 0, nil
+}

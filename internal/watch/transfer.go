@@ -1,0 +1,64 @@
+package watch
+
+import (
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+)
+
+const (
+	failureLoop = 3                // this many failed snapshots or restarts suggest that the next attempt fails too
+	lagWindow   = 10 * time.Second // between two samples of the lag
+)
+
+// observeTransfer counts an advancing snapshot as progress, although it changes neither index nor
+// size (k3s #5070). In a failure loop (Talos #13710), that progress is revoked when the transfer
+// fails. The loop therefore ends at a failure, and never during a transfer that may succeed.
+func (t *Tracker) observeTransfer(e Evidence, p *cluster.Progress) {
+	before, current := t.transfer, &t.transfer
+	traffic := p.Received == 0 // without a counter, assume that data arrives
+	if m := e.Metrics.Value; e.Metrics.Live(e.Patience) {
+		traffic = traffic || m.Received != t.received
+		t.received = m.Received
+		t.observeProcess(m.Began)
+	}
+	current.Bytes, current.Failed, p.Restarts = e.OnDisk, p.Failed, current.Restarts
+	switch looping := p.Failed >= failureLoop || p.Restarts >= failureLoop; {
+	case looping && (p.Failed > before.Failed || p.Restarts > before.Restarts):
+		current.MovedAt = time.Time{}
+	case !p.Receiving:
+	case e.OnDisk != before.Bytes, e.OnDisk == 0 && traffic:
+		if current.MovedAt = e.Now; !looping {
+			t.moved = e.Now
+		}
+	}
+	if before.Bytes > 0 && e.OnDisk > before.Bytes && !before.MovedAt.IsZero() && e.Now.After(before.MovedAt) {
+		p.SnapshotRate = float64(e.OnDisk-before.Bytes) / e.Now.Sub(before.MovedAt).Seconds()
+	}
+}
+
+// observeProcess counts restarts. The start time that a process reports can vary by a second.
+func (t *Tracker) observeProcess(began time.Time) {
+	if began.IsZero() {
+		return
+	}
+	if t.transfer.Process != 0 && began.Unix() > t.transfer.Process+1 {
+		t.transfer.Restarts++
+	}
+	t.transfer.Process = began.Unix()
+}
+
+// lagGrowth returns by how many entries per second a server that applies entries falls behind.
+// It returns 0 as soon as the lag shrinks, so that a burst of writes causes no stall.
+func (t *Tracker) lagGrowth(now time.Time, p cluster.Progress) float64 {
+	switch lag, age := p.Lag(), now.Sub(t.lag.At); {
+	case lag == 0 || p.Receiving || p.Phase != cluster.CatchingUp:
+		t.lag = decide.LagSample{}
+	case t.lag.At.IsZero() || lag < t.lag.Entries:
+		t.lag = decide.LagSample{At: now, Entries: lag}
+	case age >= lagWindow && p.Index > t.index:
+		t.lag = decide.LagSample{At: now, Entries: lag, Growth: uint64(float64(lag-t.lag.Entries) / age.Minutes())}
+	}
+	return float64(t.lag.Growth) / time.Minute.Seconds()
+}
