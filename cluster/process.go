@@ -41,7 +41,7 @@ func (e *ExitError) Error() string {
 		text += " (" + m + ")"
 	}
 	if out := lastWords(e.Output); out != "" {
-		text += ": " + shortenCause(reason.Shown(out))
+		text += ": " + shortenCause(out)
 	}
 	return text
 }

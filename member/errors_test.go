@@ -105,7 +105,7 @@ panic: tocommit(9) is out of range
 {"level":"info","msg":"Running: "}
 {"level":"fatal","msg":"discovery failed","error":"address already in use"}`}, "its member was removed): discovery failed: address already in use", []error{member.ErrNotLive}, nil},
 		"a flag is wrong":          {&cluster.ExitError{Code: 2, Output: "flag provided but not defined: -foo\nUsage:\n\n  etcd [flags]"}, "not defined: -foo", []error{member.ErrNotLive}, nil},
-		"the process panicked":     {&cluster.ExitError{Code: 2}, "(a wrong flag, or a panic: data lost under its old entry)", []error{member.ErrNotLive}, nil},
+		"the process panicked":     {&cluster.ExitError{Code: 2}, "(a wrong flag, or a panic)", []error{member.ErrNotLive}, nil},
 		"the process was killed":   {&cluster.ExitError{Code: 137}, "the server process ended with code 137", []error{member.ErrNotLive}, nil},
 		"another member answered":  {&cluster.WrongServerError{Want: 0x1f, Got: 0x2e, Cluster: 0xc1, GotOne: 0xc1}, "member 2e answered in the place of 1f: their URLs lead to one server", []error{cluster.ErrWrongServer}, []error{member.ErrNotLive, cluster.ErrWrongCluster}},
 		"another cluster answered": {&cluster.WrongServerError{Want: 0x1f, Got: 0x2e, Cluster: 0xc1, GotOne: 0xbad}, "a server of cluster bad answered for member 1f of cluster c1", []error{cluster.ErrWrongCluster}, []error{cluster.ErrWrongServer}},
