@@ -46,6 +46,7 @@ func (r *reader) facts(ctx context.Context, fresh bool) (c decide.Case, err erro
 	}
 	r.report.recordResult("read", nil)
 	r.report.warnOfWrongServers(s)
+	r.report.warn(decide.NameWarning(c))
 	if removed := r.journal.RecordList(s, r.goal.PeerURLs); removed != 0 {
 		if err := r.onRemoved(ctx, s, removed); err != nil {
 			return c, err
@@ -133,6 +134,7 @@ func (r *reader) addDetails(ctx context.Context, c *decide.Case) (err error) {
 	}
 	if own, _ := c.Own(); s.Fresh && !s.NoQuorum && (!own.Started() || own.ID == c.Old) {
 		c.Survey = r.ask.Survey(ctx, s)
+		c.Survey.Ports.MetricsURL = r.config.MetricsURL
 	}
 	if r.joining() && decide.NeedsV2(*c) {
 		r.looker.CheckV2(ctx)
