@@ -44,7 +44,7 @@ func TestPeerAccessIsCheckedBeforeAdd(t *testing.T) {
 
 func TestPeerAccessIsNotNeededToJoin(t *testing.T) {
 	t.Parallel()
-	for _, way := range []string{"no PeerTLS", "one config for both", "peer CA trusted", "SkipPeer"} {
+	for _, way := range []string{"no PeerTLS", "one config for both", "peer CA trusted", "SkipPeer", "metrics URL only"} {
 		t.Run(way, func(t *testing.T) {
 			if way != "one config for both" {
 				kit.NotInEveryRun(t)
@@ -53,6 +53,7 @@ func TestPeerAccessIsNotNeededToJoin(t *testing.T) {
 			// Embedded servers share their metrics, and with them the member ID.
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
 			s, config := c.NewServer("new"), cluster.ClientConfig{ClientTLS: c.ClientTLS()}
+			var metricsURL string
 			switch way {
 			case "one config for both":
 				config.PeerTLS = config.ClientTLS
@@ -60,11 +61,13 @@ func TestPeerAccessIsNotNeededToJoin(t *testing.T) {
 				config.PeerTLS, config.ClientTLS.RootCAs = config.ClientTLS, c.WrongTLS().RootCAs
 			case "SkipPeer":
 				config.SkipPeer = true
+			case "metrics URL only":
+				config, metricsURL = cluster.ClientConfig{SkipPeer: true}, s.MetricsURL
 			}
 			warned := false
 			require.NoError(t, joinWithAccess(t, c, s, config, kit.OnEvent(member.Warned, func(e member.Event) {
 				warned = warned || strings.Contains(e.Text, "peer ports reject")
-			})))
+			}), func(cfg *member.Config) { cfg.MetricsURL = metricsURL }))
 			require.Equal(t, !config.SkipPeer, warned)
 			require.False(t, kit.MemberOf(t, c, s).IsLearner)
 		})
