@@ -47,6 +47,9 @@ func newOperation(ctx context.Context, client cluster.Client, h *history, verb V
 	s.journal.Absent = map[cluster.ID]decide.Absence{}
 	s.looker = cluster.NewLooker(ctx, client, s.wakeUp)
 	s.looker.Ours, s.looker.MetricsURL, s.looker.Since = goal.PeerURLs, config.MetricsURL, h.load()
+	if f, ok := goal.Strategy.(decide.Following); ok {
+		s.goal.Strategy, s.looker.Last = f.Tending, f.Seed()
+	}
 	config.applyDeprecated(s.looker)
 	s.ask = &ask.Cluster{Client: client, Reach: s.looker.Reach}
 
@@ -209,6 +212,7 @@ func (op *operation) execute(ctx context.Context, c decide.Case, act decide.Act)
 	case DoRefuse:
 		return nil, act.Why
 	case DoWait:
+		op.warnOfShortDeadline(ctx, act)
 		return op.wait.asDecided(ctx, c, act), nil
 	case DoProve:
 		return op.write.commitBarrier(ctx, c.Snapshot, act)

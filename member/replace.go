@@ -38,6 +38,9 @@ type Replacement struct {
 // It stays until Config.MayAdd has agreed, while another learner may hold the slot, and
 // while another voter is missing that was there when this began.
 //
+// If another voter joins during the call, Replace waits up to 30 seconds to see which member it
+// replaces. If that is old, Replace fails with [ErrNoMember] instead of growing the cluster.
+//
 // The server of an old member elsewhere is not touched: it is for its host to stop it, once
 // Replace has succeeded. To call it again after any failure, a crash included, is right: it
 // finds by looking which half is done. With an even number of voters only Config.State tells

@@ -16,6 +16,9 @@ import (
 func noQuorum(c Case, what string) error {
 	missing := MissingVoters(c)
 	err := withWrongServers(c, reason.Of(reason.ErrNoQuorum, "%s%s", what, missing))
+	if own, _ := c.Own(); own.Voting() && own.Started() && own.Liveness != cluster.Alive && c.Data.Kind == cluster.DataEmpty {
+		return withLostVoter(c, own, err)
+	}
 	if missing == "" {
 		return reason.Advise(err, "every voter answers, and none leads: look at the network between their peer ports, and at their logs and disks")
 	}
@@ -127,6 +130,9 @@ func withMissingURLs(c Case, entry cluster.ID, err error) error {
 	for _, m := range c.Snapshot.Members {
 		missing := peerurl.Without(m.PeerURLs, c.PeerURLs)
 		if m.ID != entry && len(missing) > 0 && len(missing) < len(m.PeerURLs) {
+			if m.Started() && m.Name == c.Name {
+				err = reason.Within(reason.ErrURLTaken, fmt.Errorf("only some of the peer URLs of %q were passed", c.Name))
+			}
 			return reason.Advise(reason.Of(err, "to be %s, name %s as well", m.Member, strings.Join(missing, " and ")), "name all of its peer URLs")
 		}
 	}
@@ -147,7 +153,7 @@ func stillAlive(why error, evidence string) error {
 	case errors.Is(why, reason.ErrNameTaken):
 		hint = "it lives: choose another name, or remove it by Remove first"
 	case errors.Is(why, reason.ErrDataLost):
-		hint = "it lives, on data of its own: check what Config.DataDir looks at, and whether the peer URL is another host's"
+		hint = runsWithoutDataHint
 	case errors.Is(why, reason.ErrVoter):
 		hint = "it is starting, or its URL is another host's: wait until it has published its name, and Join again"
 	}
@@ -192,4 +198,43 @@ func slotError(c Case, learners ...cluster.Seen) *cluster.SlotError {
 		err.Holders = append(err.Holders, cluster.Holder{Member: m.Member.Shown(), Lag: lag, Lags: known, Seen: c.Snapshot.At.Sub(m.Since)})
 	}
 	return err
+}
+
+// slotTaken returns ErrSlotTaken with a hint that fits the policy and the first holder.
+func slotTaken(c Case, holders []cluster.Seen) error {
+	err := slotError(c, holders...)
+	if c.Policy.Slot == EvictStalled || c.Policy.Slot == EvictDead {
+		err.EvictAfter = c.Policy.EvictAfter
+	}
+	const removeIt = "it never started and has no name: remove it by its peer URL with Abort or AbortStep, or start its server and finish its join; "
+	switch {
+	case c.Policy.Slot == EvictDead:
+		return reason.Advise(err, fmt.Sprintf("wait, or remove it; it is evicted once it has been seen for %s and is proven dead", err.EvictAfter))
+	case holders[0].Started():
+		return err
+	case c.Policy.Slot == EvictStalled:
+		return reason.Advise(err, fmt.Sprintf(removeIt+"it is evicted once it has been seen for %s", err.EvictAfter))
+	}
+	return reason.Advise(err, removeIt+"with Config.Slot set to EvictStalled, a join removes such learners")
+}
+
+// withLostVoter adds that one of the missing voters is this host, which cannot bring it back.
+func withLostVoter(c Case, own cluster.Seen, err error) error {
+	err = fmt.Errorf("%w; member %s is this host, and its data is gone", err, own.ID)
+	if len(c.Snapshot.Voters()) > c.Snapshot.Quorum() {
+		return reason.Advise(err, "start the other voters, then join with Config.Rejoin")
+	}
+	return reason.Advise(err, `mount its disk if it still exists; otherwise follow "When the quorum is lost for good" in docs/runbook.md`)
+}
+
+const runsWithoutDataHint = "if its data was deleted while it ran, stop etcd, then join again with Config.Rejoin; otherwise check Config.DataDir and the peer URL"
+
+// movedOfflineHint returns the hint for data with other peer URLs while no endpoint responds.
+func movedOfflineHint(c Case) string {
+	for _, m := range c.Data.Members {
+		if m.ID != c.Data.MemberID && !m.Learner {
+			return "start the others first; or, if this host has moved and nobody runs on its old disk, set Config.UpdateAddress"
+		}
+	}
+	return "it is the only voter: pass its old peer URL, or set Config.UpdateAddress if this host has moved"
 }

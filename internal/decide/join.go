@@ -128,6 +128,10 @@ func joinAsLearner(c Case, own cluster.Seen) Act {
 	case checkQuota(c, own) != nil:
 		// It would raise the NOSPACE alarm, which blocks all writes.
 		return rule("the learner's quota is too small", refuse(own.Member, checkQuota(c, own)))
+	case c.nameOwner(own).ID != 0:
+		// Two hosts of one name were added before either had published it.
+		return rule("the running learner's name is taken", refuse(c.nameOwner(own), reason.Advise(reason.Of(reason.ErrNameTaken, "%s", c.nameOwner(own)),
+			"remove this learner with Abort and join under another name, or remove the other member")))
 	case c.Way == cluster.WayBroken && c.WrongServer == nil:
 		// It could receive no snapshot.
 		return rule("the leader cannot dial the learner", WaitFor(own.Member, oneWay(own)))
@@ -161,7 +165,8 @@ func afterFailedCheck(m cluster.Member, why error) Act {
 	case errors.Is(why, reason.ErrWrongCluster) && !errors.Is(why, reason.ErrQuorumAtRisk):
 		// The endpoints are right, but the server at the member's URLs is wrong.
 		return rule("the server belongs to another cluster", refuse(m, reason.Advise(why,
-			"stop the server of the other cluster that answers at the member's URLs, or let them lead to its own")))
+			"if this server was ever started with initial-cluster-state=new, its old data makes it a cluster of its own: stop it and move that data aside; "+
+				"otherwise stop the server of the other cluster at the member's URLs, or correct them")))
 	case errors.Is(why, reason.ErrCorrupt):
 		// An operator must repair the cluster first.
 		return rule("a member is corrupt", refuse(m, why))

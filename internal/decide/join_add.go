@@ -136,16 +136,13 @@ func freeName(c Case, other cluster.Seen) Act {
 // awaitSlot decides while other learners hold the learner slot.
 func awaitSlot(c Case) Act {
 	holders := c.Snapshot.Learners()
-	taken := slotError(c, holders...)
-	if c.Policy.Slot == EvictStalled {
-		taken.EvictAfter = c.Policy.EvictAfter
-	}
+	taken := slotTaken(c, holders)
 	switch i := slices.IndexFunc(holders, func(m cluster.Seen) bool { return abandoned(c, m) }); {
 	case c.Policy.Slot == SlotFail:
 		// Config.Slot is SlotFail.
 		return rule("the caller does not wait for the slot", refuse(holders[0].Member, taken))
 	case i >= 0:
-		// Config.Slot is EvictStalled, and the learner never started.
+		// Config.Slot allows its removal.
 		return rule("an abandoned learner holds the slot", evict(c, holders[i], taken))
 	}
 	// The slot is free once that learner is promoted.
@@ -155,7 +152,8 @@ func awaitSlot(c Case) Act {
 // abandoned reports whether the eviction of a learner can begin. Proving that it is down
 // takes cluster.DeadAfter, so that begins before the learner is EvictAfter old.
 func abandoned(c Case, m cluster.Seen) bool {
-	return c.Policy.Slot == EvictStalled && !m.Started() && c.Snapshot.At.Sub(m.Since) >= c.Policy.EvictAfter-cluster.DeadAfter &&
+	allowed := c.Policy.Slot == EvictDead || c.Policy.Slot == EvictStalled && !m.Started()
+	return allowed && c.Snapshot.At.Sub(m.Since) >= c.Policy.EvictAfter-cluster.DeadAfter &&
 		removeIfDead(c, m, reason.ErrSlotTaken).Do != DoRefuse
 }
 

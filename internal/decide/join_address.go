@@ -29,6 +29,10 @@ func joinMoved(c Case) Act {
 	case len(dropped) > len(peerurl.Without(c.PeerURLs, m.PeerURLs)):
 		// The update would drop a URL, probably by mistake.
 		return rule("the caller omitted a peer URL", refuse(m, reason.Advise(reason.Of(why, "it has %s as well", strings.Join(dropped, " and ")), "name all of its peer URLs")))
+	case !c.Policy.UpdateAddress && moved.Liveness == cluster.Alive:
+		// The caller may be using one joiner for several members.
+		return rule("the data belongs to a running member", refuse(m, reason.Advise(why,
+			"use one joiner, name and data directory per member; set Config.UpdateAddress only to move this running member to the new peer URL")))
 	case !c.Policy.UpdateAddress:
 		// The data may be a copy.
 		return rule("UpdateAddress is not set", refuse(m, why))

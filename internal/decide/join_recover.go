@@ -21,7 +21,7 @@ func joinOffline(c Case) Act {
 	case unstarted && saved.ID != 0 && !peerurl.SameSet(saved.PeerURLs, c.PeerURLs) && !c.Policy.UpdateAddress:
 		// It may be a copy of a running member. The data's member list can be out of date, so this is only a wait.
 		return rule("the data names other peer URLs", WaitFor(saved, reason.Advise(fmt.Errorf("%w; %w", c.ReadErr, movedError(saved)),
-			"start the others first; or, if this host has moved and nobody runs on its old disk, set Config.UpdateAddress")))
+			movedOfflineHint(c))))
 	case unstarted:
 		// After a power failure all hosts are in this state, and one must start first.
 		return rule("intact data can be started first", start(cluster.Member{ID: c.Data.MemberID, Name: c.Name, PeerURLs: c.PeerURLs}, "its data is intact, and nobody answers"))
@@ -96,9 +96,10 @@ func joinDisappeared(c Case) Act {
 	case c.Entry.Source == FromCaller:
 		// The caller passed a wrong ID.
 		return rule("the ID was never listed", refuse(gone, reason.Of(reason.ErrNoMember, "%s", gone.ID)))
-	case c.Entry.Source == FromResponse:
-		// etcd accepted the add, but no member list showed it.
-		return rule("the added entry was never listed", refuse(gone, reason.Of(reason.ErrNotShown, "the add of member %s", gone.ID)))
+	case c.Entry.Source == FromResponse && !c.Absent[gone.ID].Told:
+		// etcd accepted the add, but no member list showed it, and no server confirms a removal.
+		return rule("the added entry was never listed", refuse(gone, reason.Advise(reason.Of(reason.ErrNotShown, "the add of member %s", gone.ID),
+			"another client has probably removed it at once: find that client, then join again")))
 	}
 	// The next call may join again.
 	return rule("another client removed the entry", refuse(gone, reason.Of(reason.ErrGone, "member %s is not in the list any more", gone.ID)))
@@ -153,6 +154,9 @@ func joinWithLostLog(c Case, own cluster.Seen) Act {
 		sign = "its server panics without the log that the others remember"
 	}
 	lost := reason.Of(reason.ErrDataLost, "%s has run before, and %s", own.Member, sign)
+	if own.Liveness == cluster.Alive {
+		lost = reason.Advise(lost, runsWithoutDataHint)
+	}
 	switch next := checkAndAdd(c); {
 	case !c.Policy.Rejoin:
 		// The disk may only be unmounted.
@@ -163,8 +167,8 @@ func joinWithLostLog(c Case, own cluster.Seen) Act {
 	case !own.Learner && own.Liveness == cluster.Alive:
 		// Config.DataDir or the peer URL is wrong.
 		return rule("the voter runs on other data", refuse(own.Member, reason.Advise(
-			reason.Of(reason.ErrVoter, "%s answers: the data directory looked at is not its own", own.Member),
-			"check what Config.DataDir looks at, and whether the peer URL is another host's")))
+			reason.Of(reason.ErrVoter, "%s responds, but the data directory is empty", own.Member),
+			runsWithoutDataHint)))
 	}
 	// It can only come back with a new ID.
 	return rule("the lost member must rejoin", removeIfDead(c, own, lost))

@@ -2,6 +2,7 @@ package decide
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -24,9 +25,13 @@ func MovingLeader(c Case) Act {
 	case c.Leader == 0 && s.Leader != c.FirstLeader:
 		// The caller accepts any other voter.
 		return rule("the leader has changed", done(leader.Member))
+	case c.Leader == 0 && len(s.Voters()) == 1:
+		// Waiting cannot help.
+		return rule("the leader is the only voter", refuse(leader.Member, reason.Advise(
+			reason.Within(reason.ErrNotLive, fmt.Errorf("%s is the only voter", leader.Member)), "add another voter first")))
 	case c.Leader == 0 && successor(c).ID == 0:
 		// A voter may reconnect.
-		return rule("no voter can take over", WaitFor(noMember, reason.Of(reason.ErrNotLive, "no other voter is in contact with the leader")))
+		return rule("no voter can take over", WaitFor(noMember, cannotLead("no other voter is in contact with the leader")))
 	case c.Leader == 0:
 		// The caller named none.
 		return rule("the best voter takes over", Act{Do: DoMoveLeader, Member: successor(c).Member, Text: "it has applied most, and of those it votes longest", Chosen: true})
@@ -41,14 +46,19 @@ func MovingLeader(c Case) Act {
 		return rule("the named voter leads", done(target.Member))
 	case !s.InContact(target):
 		// The transfer would time out.
-		return rule("the new leader is cut off", WaitFor(target.Member, reason.Of(reason.ErrNotLive, "%s is not in contact with the leader: it would lead nobody", target.Member)))
+		return rule("the new leader is cut off", WaitFor(target.Member, cannotLead("%s is not in contact with the leader: it would lead nobody", target.Member)))
 	case lagKnown && lag > sameIndex:
 		// Raft accepts no writes during a transfer, which lasts until the voter has the whole log.
-		return rule("the new leader lags", WaitFor(target.Member, reason.Of(reason.ErrNotLive,
+		return rule("the new leader lags", WaitFor(target.Member, cannotLead(
 			"%s is %d entries behind the leader: nobody could write until it has them", target.Member, lag)))
 	}
 	// It is connected and up to date.
 	return rule("the named voter takes over", Act{Do: DoMoveLeader, Member: target.Member, Text: requested})
+}
+
+// cannotLead returns ErrNotLive with a hint about voters instead of a joining host.
+func cannotLead(format string, args ...any) error {
+	return reason.Advise(reason.Of(reason.ErrNotLive, format, args...), "check the logs of the other voters and their connections to the leader")
 }
 
 // NeedsProcessStarts reports whether act must be decided again with Case.ProcessStarts.

@@ -52,6 +52,7 @@ const (
 	SlotWait     Slot = ""              // wait, and report the holder
 	SlotFail     Slot = "fail"          // refuse at once
 	EvictStalled Slot = "evict-stalled" // remove a holder that never ran and is older than EvictAfter
+	EvictDead    Slot = "evict-dead"    // also remove a holder of that age that has run and is proven dead
 )
 
 // Moment is a point of a join that Join can return at.

@@ -81,7 +81,7 @@ func Replacing(c Case) Act {
 		return rule("the old member is not proven absent", proveAbsent(c, c.Old))
 	case !listed:
 		// Only the join remains.
-		return rule("the old member is absent", Joining(c))
+		return rule("the old member is absent", unlessReplaced(c, Joining(c)))
 	case !old.Learner && c.Policy.OnlyLearner:
 		// The refusal must come before the new member is added.
 		return rule("OnlyLearner forbids the replacement", removeMember(c, old.ID))
@@ -98,7 +98,37 @@ func Replacing(c Case) Act {
 		return rule("missing voters block the add", replaceBlocked(c, old, blocked(c)))
 	}
 	// This order never reduces the number of running voters.
-	return rule("the new member is added first", addFirst(c, old))
+	return rule("the new member is added first", unlessReplaced(c, addFirst(c, old)))
+}
+
+// handoverTime is how long another replacement gets to remove its old member after its promotion.
+const handoverTime = 30 * time.Second
+
+// unlessReplaced returns next unless it would add a voter although another new voter has taken
+// the old member's place.
+func unlessReplaced(c Case, next Act) Act {
+	r := c.Replacement
+	others := slices.DeleteFunc(c.Snapshot.Voters(), func(m cluster.Seen) bool { return m.ID == c.Old })
+	wasVoter := len(r.Old.PeerURLs) > 0 && !r.Old.Learner
+	if !wasVoter || len(others) < r.Voters || !next.Adds() && next.Do != DoPromote {
+		return next
+	}
+	recent := func(m cluster.Seen) bool {
+		return min(c.Snapshot.At.Sub(m.Voted), c.Snapshot.At.Sub(m.Since)) < handoverTime
+	}
+	why := reason.Advise(reason.Within(reason.ErrNoMember, fmt.Errorf(
+		"another host seems to have replaced %s: the cluster has %d voters without it", r.Old, len(others))),
+		"replace each member from one host only; call Join if the cluster should grow")
+	switch _, listed := c.Snapshot.ByID(c.Old); {
+	case r.Order == RemoveFirst && r.Voters%2 == 0: // the count probably lacks a voter that was being replaced too
+	case slices.ContainsFunc(others, recent):
+		// The next remove shows which member it replaces.
+		return rule("another voter has just joined", WaitFor(r.Old, why))
+	case !listed:
+		// Three voters would become four.
+		return rule("another host has replaced the old member", refuse(r.Old, why))
+	}
+	return next
 }
 
 // inTheWay returns why the old member must be removed before the add; "" if it can be kept.

@@ -36,13 +36,13 @@ const (
 func (j Journal) InUndo() bool { return j.Cleanup.Cause != NoUndo }
 
 // CleanupAfter returns what may be undone after a join has failed with err: an entry that this
-// host added, or a pending add. The policy Undo also covers an older entry that this call started.
+// host added, or a pending add. The policy Undo also covers an older entry that this call tried to start.
 func (j Journal) CleanupAfter(err error, policy OnFailure) (u Cleanup, needed bool) {
 	u = Cleanup{Cause: JoinFailed, Add: j.Add, Promotion: j.Entry.Promotion, Server: j.Entry.Server.State}
 	if errors.Is(err, reason.ErrQuota) {
 		u.Cause = QuotaTooSmall
 	}
-	if j.Entry.AddedHere() || j.Entry.Origin == Preexisting && j.Started() != 0 && policy == Undo {
+	if j.Entry.AddedHere() || j.Entry.Origin == Preexisting && j.Entry.Server.State != NotLaunched && policy == Undo {
 		u.Member, u.Add = j.Entry.ID, AddRequest{}
 	}
 	if u.Member == j.Saved.ID && j.Saved.Started {
