@@ -23,7 +23,7 @@ func TestWhoLeadsNext(t *testing.T) {
 		began  map[cluster.ID]time.Time
 		leads  cluster.ID // 0: nobody
 	}{
-		"nobody else":                   {},
+		"the other voter is down":       {others: []cluster.Seen{seen(2, silent)}},
 		"the one that has applied most": {others: []cluster.Seen{seen(2, applied(100)), seen(3, applied(5000))}, leads: 3},
 		"a few entries are no matter, for one that joined a second ago": {
 			others: []cluster.Seen{seen(2, applied(4900)), seen(3, applied(5000))},
