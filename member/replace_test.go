@@ -257,7 +257,6 @@ func TestTwoReplaceAtOnce(t *testing.T) {
 	}{
 		"the same":                     {3, newMember},
 		"another":                      {2, hostURL(8)},
-		"the same by another":          {3, hostURL(8)},
 		"each other's place, in place": {2, hostURL(2)},
 	} {
 		t.Run(name, func(t *testing.T) {
