@@ -7,7 +7,10 @@ import (
 	"os"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/wal"
+	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -43,4 +46,19 @@ func storedVersion(db io.ReaderAt, bucket, key string) version.Version {
 	values, _ := smallBucket(db, bucket)
 	v, _ := version.Parse(string(values[key]))
 	return v
+}
+
+// checkRelease returns an error if the release to start cannot read the founder's existing data.
+func checkRelease(ctx context.Context, config member.Config, start member.StartSpec) error {
+	dir, ok := config.DataDir.(cluster.FormatReader)
+	if !ok || config.ServerVersion.IsZero() {
+		return nil
+	}
+	format, _ := dir.Format(ctx) // an unknown format passes, and etcd reports any problem
+	goal := decide.Goal{Policy: decide.Policy{ServerVersion: config.ServerVersion, AcceptHazards: config.AcceptHazards}}
+	founder := cluster.Member{ID: start.MemberID, Name: start.Name, PeerURLs: start.PeerURLs}
+	if err := decide.CheckFormat(decide.Case{Goal: goal}, founder, format); err != nil {
+		return fmt.Errorf("%w. etcd was not started. Next: %s", err, reason.Hint(err))
+	}
+	return nil
 }

@@ -166,6 +166,9 @@ func (s Spec) EnsureFounded(ctx context.Context, f Founding, host func(Spec) mem
 			return founded, err
 		}
 		config := host(founder)
+		if err := checkRelease(ctx, config, start); err != nil {
+			return founded, err
+		}
 		if err := config.CallStart(ctx, start); err != nil {
 			return founded, err
 		}

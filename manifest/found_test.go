@@ -14,6 +14,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 var first = Founding{Name: "cp-1", PeerURLs: []string{"http://10.0.0.11:2380"}}
@@ -214,4 +215,21 @@ func TestFoundOn(t *testing.T) {
 		return s.StaticPod(filepath.Join(t.TempDir(), "etcd.yaml"))
 	})
 	require.ErrorContains(t, err, "MetricsURLs")
+}
+
+type dataOfFormat struct {
+	member.DataDir
+	format cluster.DataFormat
+}
+
+func (d dataOfFormat) Format(context.Context) (cluster.DataFormat, error) { return d.format, nil }
+
+func TestFoundOnRefusesReleaseThatCannotReadData(t *testing.T) {
+	for want, format := range map[error]cluster.DataFormat{member.ErrHazard: {V2Publish: true}, member.ErrSkew: {Oldest: version.MustParse("3.8.0")}} {
+		err := hookSpec(t).FoundOn(t.Context(), first, func(s Spec) member.Config {
+			return member.Config{ServerVersion: version.MustParse("3.7.3"), DataDir: dataOfFormat{s.dataDir(), format},
+				Start: func(context.Context, member.StartSpec) error { return errors.New("started") }}
+		})
+		assert.ErrorIs(t, err, want)
+	}
 }

@@ -92,7 +92,7 @@ func (s Spec) Process(path string, p *Process) member.Config {
 		}
 		return s.stopLeftBehind(ctx, path, p)
 	}
-	config := s.host(ConfigFile, path, member.Config{Start: ConfigFileStart(path, s, run), Stop: guardStop(ConfigFile, path, stop), Exited: p.Exited})
+	config := s.host(ConfigFile, path, member.Config{Start: s.unlessInUse(path, p, ConfigFileStart(path, s, run)), Stop: guardStop(ConfigFile, path, stop), Exited: p.Exited})
 	return alsoCheck(config, func() error {
 		if _, err := exec.LookPath(p.Program); err != nil {
 			return err
@@ -102,6 +102,23 @@ func (s Spec) Process(path string, p *Process) member.Config {
 		}
 		return writable(p.Log)
 	})
+}
+
+// unlessInUse refuses a start before it changes the file of a server that an earlier run started.
+// Otherwise a restart would stay due, even after the caller has returned to the old settings.
+func (s Spec) unlessInUse(path string, p *Process, start func(context.Context, member.StartSpec) error) func(context.Context, member.StartSpec) error {
+	return func(ctx context.Context, spec member.StartSpec) error {
+		if left := s.leftBehind(path, p); left != nil {
+			data, err := s.fileFor(ctx, ConfigFile, path, spec)
+			if err != nil {
+				return err
+			}
+			if same, err := (ownFile{path, data, fileMode}).there(); !same {
+				return errors.Join(left, err)
+			}
+		}
+		return start(ctx, spec)
+	}
 }
 
 // stopLeftBehind stops the etcd that an earlier run of the program started from path.

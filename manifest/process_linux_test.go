@@ -238,6 +238,9 @@ func TestProcessHostFindsOneLeftBehind(t *testing.T) {
 	require.NoError(t, config.Stop(t.Context()))
 
 	release = lock(t, db)
+	changed := spec
+	changed.DataDir += "/"
+	require.ErrorIs(t, changed.Process(path, p).Start(t.Context(), startOf(twoMembers)), ErrInUse)
 	require.NoError(t, config.Start(t.Context(), startOf(twoMembers)), "the file says the same")
 	assert.False(t, p.Running())
 	require.ErrorIs(t, config.Stop(t.Context()), ErrInUse)

@@ -72,7 +72,7 @@ func checkRestart(c Case, m cluster.Member, known Conditions) error {
 	if release.IsZero() {
 		return nil
 	}
-	if err := checkFormat(c, m, known.Format); err != nil {
+	if err := CheckFormat(c, m, known.Format); err != nil {
 		return err
 	}
 	lowest := version.Lowest(servers...)
@@ -95,7 +95,8 @@ func checkRestart(c Case, m cluster.Member, known Conditions) error {
 	return checkRelease(c, known)
 }
 
-func checkFormat(c Case, m cluster.Member, format cluster.DataFormat) error {
+// CheckFormat returns an error if the release to start cannot read data of this format.
+func CheckFormat(c Case, m cluster.Member, format cluster.DataFormat) error {
 	release, oldest := c.Policy.ServerVersion, format.Oldest
 	cause := fmt.Sprintf("etcd %s cannot read the data of %s", release, m)
 	if !oldest.IsZero() && !release.AtLeast(oldest) && !release.SameMinor(oldest) {
