@@ -10,16 +10,19 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/manifest"
 )
 
 func TestMain(m *testing.M) {
@@ -62,6 +65,12 @@ func TestTheProgramInTheReadme(t *testing.T) {
 	require.Len(t, list.Members, 2)
 	for _, m := range list.Members {
 		assert.False(t, m.IsLearner)
+	}
+
+	if runtime.GOOS == "linux" { // the server has outlived the program, and a later run can stop it
+		spec, later := manifest.Spec{DataDir: filepath.Join(dir, "cp-2.etcd")}, &manifest.Process{StopWithin: time.Second}
+		require.ErrorIs(t, spec.Process(filepath.Join(dir, "other.yaml"), later).Stop(t.Context()), manifest.ErrInUse)
+		require.NoError(t, spec.Process(filepath.Join(dir, "cp-2.yaml"), later).Stop(t.Context()))
 	}
 }
 
