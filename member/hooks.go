@@ -12,28 +12,26 @@ import (
 // StartSpec is everything a start hook needs to start an etcd server as one
 // member of a running cluster. The initial cluster state is always "existing".
 type StartSpec struct {
-	Name      string     `json:"name"`     // etcd's --name
-	MemberID  cluster.ID `json:"memberID"` // the entry this process will be; an idempotent start is keyed by it
-	ClusterID cluster.ID `json:"clusterID"`
-	// Restart says that the data directory holds this very member: etcd reads no
-	// initial cluster then.
+	Name      string     `json:"name"`      // etcd's --name
+	MemberID  cluster.ID `json:"memberID"`  // the ID that the server will have
+	ClusterID cluster.ID `json:"clusterID"` // the ID of the cluster
+	// Restart is true if the data directory holds this member. etcd then ignores the initial
+	// cluster.
 	Restart bool `json:"restart,omitempty"`
-	// PeerURLs are the strings of the list: etcd wants its
-	// --initial-advertise-peer-urls equal to them, and an adopted entry may be spelled
-	// otherwise than the caller does.
+	// PeerURLs is the value of --initial-advertise-peer-urls. It has the spelling of the member
+	// list, which etcd requires and which can differ from the caller's.
 	PeerURLs []string `json:"peerURLs"`
-	// InitialCluster is the value of --initial-cluster: every member with all
-	// its peer URLs, rebuilt from the live list right before this start. Empty where
-	// only our own intact data is known, because nobody answered.
+	// InitialCluster is the value of --initial-cluster, built from the current member list. It is
+	// empty for a restart while no endpoint responds.
 	InitialCluster string `json:"initialCluster"`
-	// Members are the same as values, each by its name there: that of one that has not
-	// published itself yet is made up.
+	// Members are the members of InitialCluster. Those that have not started have a placeholder
+	// name.
 	Members []cluster.Member `json:"members,omitempty"`
 	// ServerVersion is the lowest version among the servers that answered.
 	ServerVersion version.Version `json:"serverVersion,omitzero"`
-	// DBSize is what the leader's database holds, in bytes; 0: not known, or the cluster is
-	// full by itself. A member whose --quota-backend-bytes is less would raise the NOSPACE
-	// alarm, and nobody could write.
+	// DBSize is the size of the leader's database in bytes; 0 if it is unknown or the cluster is
+	// already full. A smaller --quota-backend-bytes would raise the NOSPACE alarm and block all
+	// writes.
 	DBSize int64 `json:"dbSize,omitempty"`
 }
 
