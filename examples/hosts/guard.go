@@ -3,6 +3,7 @@ package hosts
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net"
 	"time"
 
@@ -55,15 +56,38 @@ type MachineStatus struct {
 	Released bool          // the member is removed, so the machine may be deleted
 }
 
-// Release takes one step to remove a machine's member, and returns the time until the next
+// ReleaseStep takes one step to remove a machine's member, and returns the time until the next
 // call. It makes at most one change, so it does not block a reconcile. If the member is the
 // leader, the first step transfers leadership. Keep the machine until status.Released is true.
-func (g Guard) Release(ctx context.Context, status *MachineStatus) (requeueAfter time.Duration, err error) {
-	step, err := member.RemoveStep(ctx, g.Etcd, status.MemberID, member.Config{}, status.Memory)
+func (g Guard) ReleaseStep(ctx context.Context, status *MachineStatus) (requeueAfter time.Duration, err error) {
+	step, err := member.RemoveStep(ctx, g.Etcd, status.MemberID, member.Config{Logger: slog.Default()}, status.Memory)
 	status.Memory = step.Memory
 	status.Released = err == nil && step.Did == member.DoDone
 	if err != nil || status.Released {
 		return 0, err
 	}
 	return max(step.After, time.Millisecond), nil
+}
+
+// Release is the blocking alternative to ReleaseStep, for use outside a reconcile. If the
+// member is the leader and successor names a member, that member becomes the leader.
+// Keep the machine if Release fails.
+func (g Guard) Release(ctx context.Context, name, successor string) error {
+	seen, err := cluster.Look(ctx, g.Etcd)
+	if err != nil {
+		return err
+	}
+	leaves, listed := seen.ByName(name)
+	if !listed {
+		return nil
+	}
+	if err := cluster.Foresee(seen, cluster.ToRemove, leaves.Member).Err(); err != nil {
+		return err
+	}
+	if next, listed := seen.ByName(successor); listed && seen.Leader == leaves.ID {
+		if _, err := member.MoveLeader(ctx, g.Etcd, next.ID, member.Config{Logger: slog.Default()}); err != nil {
+			return err
+		}
+	}
+	return member.Remove(ctx, g.Etcd, leaves.ID, member.Config{Logger: slog.Default()})
 }

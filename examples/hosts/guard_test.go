@@ -22,12 +22,12 @@ func guardedCluster() (*clustertest.Cluster, Guard) {
 	return fake, Guard{Etcd: fake.With(TunnelConfig(nil))}
 }
 
-// reconcileRelease calls Release until the member is released or Release fails.
+// reconcileRelease calls ReleaseStep until the member is released or ReleaseStep fails.
 func reconcileRelease(t *testing.T, g Guard, id cluster.ID) error {
 	ctx, status := within(t, time.Hour), MachineStatus{MemberID: id}
 	for !status.Released {
 		began := time.Now()
-		after, err := g.Release(ctx, &status)
+		after, err := g.ReleaseStep(ctx, &status)
 		require.Less(t, time.Since(began), 10*time.Second, "virtual time of one reconcile")
 		if err != nil {
 			assert.False(t, status.Released)
@@ -66,5 +66,16 @@ func TestGuardKeepsMemberThatQuorumNeeds(t *testing.T) {
 		require.ErrorIs(t, reconcileRelease(t, g, 3), member.ErrQuorumAtRisk)
 		require.NoError(t, reconcileRelease(t, g, 2), "the dead member can be removed")
 		assert.Equal(t, []string{"m1", "m3"}, voters(fake))
+	})
+}
+
+func TestGuardReleaseTransfersLeadershipToSuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake, g := guardedCluster()
+		for range 2 {
+			require.NoError(t, g.Release(within(t, time.Hour), "m1", "m3"))
+			assert.EqualValues(t, 3, fake.Leader())
+			assert.Equal(t, []string{"m2", "m3"}, voters(fake))
+		}
 	})
 }
