@@ -1,12 +1,11 @@
-// Package kubeadm shows that kubeadm works on this library. Its package
-// cmd/kubeadm/app/util/etcd, which is all that it knows of a cluster, is replaced by
-// testdata/etcd.go; the rest is kubeadm's own, from the module cache.
+// Package kubeadm tests kubeadm with this library as its etcd client.
 //
-// The tests play themselves in a binary that is built on the replacement: kubeadm's own
-// tests of the packages concerned, held to a table, and its phases on real servers, from
-// one member to three. What they show of time is for contrast, and asserted nowhere.
+// The adapter testdata/etcd.go replaces the type Client in cmd/kubeadm/app/util/etcd.
+// All other code is kubeadm's own, from the module cache. The test binary rebuilds itself
+// with the adapter, then runs kubeadm's unit tests and, on real servers, its join, reset
+// and upgrade phases. Durations are reported but not asserted.
 //
-// To see what kubeadm does as it is, before the same on the replacement:
+// To run unchanged kubeadm first and print a comparison (-update writes it to README.md):
 //
 //	ETCDJOIN_KUBEADM=both go -C bench test -count=1 -v ./kubeadm
 package kubeadm

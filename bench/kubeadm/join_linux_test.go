@@ -3,6 +3,7 @@ package kubeadm
 import (
 	"context"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -12,69 +13,116 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	phase "k8s.io/kubernetes/cmd/kubeadm/app/phases/etcd"
 )
 
-// expect asserts on us alone: of kubeadm as it is, it shows whether it is so.
+// expect asserts a condition for the library. For unchanged kubeadm it only logs the result.
 func expect(t *testing.T, holds bool, what string) {
 	t.Helper()
 	t.Logf("%s: %t", what, holds)
 	assert.True(t, holds || original, what)
 }
 
-// From one member to three by kubeadm's own phases. Then the leader is reset, under writes
-// to another member.
-func TestThreeMembersAndTheLeaderLeaves(t *testing.T) {
+func TestResetOfLeaderTransfersLeadership(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t)
-	for range 2 {
-		n, began := c.node(), time.Now()
-		require.NoError(t, n.join())
-		t.Logf("%s joined in %s", n.name, time.Since(began).Round(time.Millisecond))
-	}
-	first, second := c.nodes[0], c.nodes[1]
-	require.NoError(t, second.join(), "again, as after a failure later in kubeadm join")
+	c := newCluster(t, options{})
+	second, began := c.node(), time.Now()
+	require.NoError(t, second.join())
+	singleJoin.recordDuration(time.Since(began))
+	require.NoError(t, c.node().join())
+	require.NoError(t, second.join(), "repeated, as after a failure in a later phase")
 	require.Equal(t, "cp-1 voter, cp-2 voter, cp-3 voter", second.members())
 
-	leader, err := first.client.Status(t.Context(), first.url())
+	leader, follower := c.leaderAndFollower()
+	writes := write(follower.client)
+	err := leader.reset()
+	time.Sleep(3 * time.Second) // long enough to include an election
+	leaderReset.recordDuration(writes.stop())
 	require.NoError(t, err)
-	require.Equal(t, leader.Header.MemberId, leader.Leader, "who is reset leads")
-	writes := write(second.client)
-	began := time.Now()
-	require.NoError(t, first.reset())
-	t.Logf("the leader's reset took %s", time.Since(began).Round(time.Millisecond))
-	time.Sleep(3 * time.Second) // an election would be over
-	t.Logf("the longest time without a write: %s", writes.stop().Round(time.Millisecond))
-	assert.Equal(t, "cp-2 voter, cp-3 voter", second.members())
-	log, err := os.ReadFile(first.log())
+	assert.NotContains(t, follower.members(), leader.name)
+	assert.Equal(t, 2, strings.Count(follower.members(), "voter"))
+	log, err := os.ReadFile(leader.log())
 	require.NoError(t, err)
-	expect(t, strings.Contains(string(log), "leadership transfer finished"), "the leader hands over before it leaves")
+	expect(t, strings.Contains(string(log), "leadership transfer finished"), "leadership is transferred before the removal")
 }
 
-// proofAge is how old the proof that a learner lives may be when its vote is asked for.
+func TestJoinAndResetWorkWithSeparatePeerCA(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, options{separatePeerCA: true})
+	first, second := c.nodes[0], c.node()
+	require.NoError(t, second.join())
+	require.Equal(t, "cp-1 voter, cp-2 voter", second.members())
+	require.NoError(t, second.reset())
+	require.Equal(t, "cp-1 voter", first.members())
+}
+
+func TestWrongCertificatesFailWithKubeadmErrorText(t *testing.T) {
+	if original {
+		t.Skip("unchanged kubeadm retries for two minutes")
+	}
+	t.Parallel()
+	c := newCluster(t, options{separatePeerCA: true})
+	err := phase.CheckLocalEtcdClusterStatus(c.api, filepath.Join(c.dir, "peer-pki"))
+	require.ErrorContains(t, err, "error syncing endpoints with etcd")
+}
+
+func TestConcurrentJoinsFormClusterThatToleratesOneFailure(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, options{})
+	joiners, began := []*node{c.node(), c.node()}, time.Now()
+	var joins sync.WaitGroup
+	for _, n := range joiners {
+		n.restarts.Store(true) // etcd exits if it reads an outdated member list from a peer
+		joins.Go(func() { assert.NoError(t, n.join()) })
+	}
+	joins.Wait()
+	require.Equal(t, "cp-1 voter, cp-2 voter, cp-3 voter", c.nodes[0].members())
+	concurrentJoins.recordDuration(time.Since(began))
+
+	leader, follower := c.leaderAndFollower()
+	follower.restarts.Store(false)
+	follower.kill()
+	began = time.Now()
+	require.NoError(t, phase.CheckLocalEtcdClusterStatus(c.api, leader.cfg.CertificatesDir))
+	healthCheck.recordDuration(time.Since(began))
+}
+
+func (c *cluster) leaderAndFollower() (leader, follower *node) {
+	require.Eventually(c.t, func() bool {
+		for i, n := range c.nodes {
+			if status, err := n.client.Status(c.t.Context(), n.url()); err == nil && status.Leader == status.Header.MemberId {
+				leader, follower = n, c.nodes[(i+1)%len(c.nodes)]
+			}
+		}
+		return leader != nil
+	}, time.Minute, 50*time.Millisecond, "waiting for a leader")
+	return leader, follower
+}
+
+// proofAge is the maximum age of the learner's last response when it is promoted.
 const proofAge = 250 * time.Millisecond
 
-// A joiner that dies when its name is in the list and it has all data gets no vote, and the
-// one voter serves on: with a dead second one it would stand still. When the kubelet starts
-// it again, the same kubeadm join finishes.
-func TestADeadJoinerGetsNoVote(t *testing.T) {
+// The joiner dies after it has caught up. As a second voter it would stop the cluster.
+// After the kubelet restarts it, the same join must finish.
+func TestDeadJoinerIsNotPromoted(t *testing.T) {
 	t.Parallel()
 	for range 10 {
-		if dies(t) {
+		if killJoiner(t) {
 			return
 		}
 	}
-	t.Fatal("the vote was on its way each time that the joiner died")
+	t.Fatal("in every attempt, the promotion began before the joiner was killed")
 }
 
-// dies reports whether the joiner died before the proof could be taken that its vote
-// hangs on: only then that vote says anything.
-func dies(t *testing.T) (counts bool) {
-	c := newCluster(t)
+// killJoiner makes one attempt. It is conclusive only if the joiner died before the check
+// that precedes the promotion.
+func killJoiner(t *testing.T) (conclusive bool) {
+	c := newCluster(t, options{})
 	first, joiner := c.nodes[0], c.node()
 	ended := make(chan error, 1)
 	go func() { ended <- joiner.join() }()
 	for !strings.Contains(first.members(), joiner.name) || joiner.applied() < first.applied() {
-		if len(ended) > 0 { // it was quicker than we look
+		if len(ended) > 0 { // the join finished first
 			require.NoError(t, <-ended)
 			return false
 		}
@@ -84,25 +132,28 @@ func dies(t *testing.T) (counts bool) {
 	joiner.kill()
 	early := strings.Contains(first.members(), joiner.name+" voter")
 	time.Sleep(2 * time.Second)
-	voted := strings.Contains(first.members(), joiner.name+" voter")
-	for _, asked := range told.with(joiner.ip, "etcdjoin: promoting") {
-		early = early || asked.at.Before(died.Add(proofAge))
+	promoted := strings.Contains(first.members(), joiner.name+" voter")
+	for _, line := range logged.with(joiner.ip, "etcdjoin: promoting") {
+		early = early || line.at.Before(died.Add(proofAge))
 	}
 	if !early {
-		expect(t, !voted, "a dead joiner gets no vote")
+		expect(t, !promoted, "a dead joiner stays a learner")
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		_, err := first.client.Put(ctx, "k", "v")
-		expect(t, err == nil, "the cluster takes writes")
+		expect(t, err == nil, "the cluster accepts writes")
+		role := map[bool]string{true: "promoted", false: "not promoted"}[promoted]
+		writes := map[bool]string{true: "writes continue", false: "writes stop"}[err == nil]
+		deadJoiner.record(role + ", " + writes)
 	}
-	t.Logf("the joiner died before a proof could be taken: %t", !early)
+	t.Logf("the joiner died before the check: %t", !early)
 	joiner.restarts.Store(true)
 	require.NoError(t, <-ended)
 	assert.Equal(t, "cp-1 voter, cp-2 voter", first.members())
 	return !early
 }
 
-// members are those of the list as this node holds it: "cp-1 voter, cp-2 learner".
+// members returns this node's member list, such as "cp-1 voter, cp-2 learner".
 func (n *node) members() string {
 	ctx, cancel := context.WithTimeout(n.t.Context(), 10*time.Second)
 	defer cancel()
@@ -120,12 +171,12 @@ func (n *node) members() string {
 	return strings.Join(all, ", ")
 }
 
-// writer writes all the time, a new try each quarter of a second: etcd drops a write that
-// comes in the middle of a change of leader, and lets its client wait for seven seconds.
+// writer writes continuously. It retries after 250 ms, because etcd drops a write during a
+// leader change and lets the client wait for seven seconds.
 type writer struct {
 	end   chan struct{}
 	ended sync.WaitGroup
-	stall time.Duration // the longest time from one write that was done to the next
+	stall time.Duration // the longest time between two successful writes
 }
 
 func write(c *clientv3.Client) *writer {
@@ -149,7 +200,7 @@ func write(c *clientv3.Client) *writer {
 	return w
 }
 
-// stop is the longest time without a write.
+// stop ends the writes and returns the longest stall.
 func (w *writer) stop() time.Duration {
 	close(w.end)
 	w.ended.Wait()

@@ -1,6 +1,7 @@
 package kubeadm
 
 import (
+	"flag"
 	"log"
 	"log/slog"
 	"os"
@@ -14,30 +15,42 @@ import (
 	"k8s.io/klog/v2"
 )
 
-// original says that this binary has kubeadm's own package, and shows what that does.
+const (
+	modeVariable = "ETCDJOIN_KUBEADM"
+	patchedMode  = "patched" // set by execPatched
+)
+
+var update = flag.Bool("update", false, "write the comparison to README.md")
+
+// original is true while the tests run on unchanged kubeadm.
 var original bool
 
-// TestMain plays the tests in a binary that is built on our package.
 func TestMain(m *testing.M) {
-	klog.SetSlogLogger(slog.New(slog.NewTextHandler(&told, &slog.HandlerOptions{Level: slog.LevelDebug})))
-	switch os.Getenv(onWhich) {
-	case ours:
-		os.Remove(os.Args[0]) // nobody else starts it
+	klog.SetSlogLogger(slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug})))
+	switch os.Getenv(modeVariable) {
+	case patchedMode:
+		os.Remove(os.Args[0]) // the temporary binary of execPatched
 		os.Remove(filepath.Dir(os.Args[0]))
 	case "both":
 		original = true
-		log.Print("kubeadm as it is:")
+		log.Print("unchanged kubeadm:")
 		m.Run()
-		log.Print("the same on this library:")
+		log.Print("kubeadm with etcdjoin:")
 		fallthrough
 	default:
-		log.Fatal(becomeOurs())
+		log.Fatal(execPatched())
 	}
-	goleak.VerifyTestMain(m)
+	goleak.VerifyTestMain(m, goleak.Cleanup(func(code int) {
+		*update = *update && code == 0
+		if err := reportComparison(); err != nil {
+			log.Fatal(err)
+		}
+		os.Exit(code)
+	}))
 }
 
-// told is what the joins of this process have logged.
-var told lines
+// logged holds the log of kubeadm and the library.
+var logged lines
 
 type lines struct {
 	mu  sync.Mutex
@@ -56,7 +69,7 @@ func (l *lines) Write(text []byte) (int, error) {
 	return len(text), nil
 }
 
-// with are the lines that have all of the words.
+// with returns the lines that contain all of the words.
 func (l *lines) with(words ...string) (found []line) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

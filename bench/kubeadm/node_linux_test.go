@@ -2,6 +2,7 @@ package kubeadm
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -32,47 +33,56 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// cluster is up to three control plane nodes on one machine, each with a loopback address
-// of its own, for kubeadm knows one port. Its API is a fake that has the etcd pods.
+// cluster has up to three control plane nodes. Each has its own loopback address, because
+// kubeadm uses fixed ports. The Kubernetes API is a fake that lists the etcd pods.
 type cluster struct {
-	t     *testing.T
-	dir   string
-	etcd  string // the server's binary
-	ips   []string
-	api   *fake.Clientset
-	nodes []*node
+	t        *testing.T
+	dir      string
+	options  options
+	binaries map[string]string // by etcd release
+	ips      []string
+	api      *fake.Clientset
+	nodes    []*node
 }
 
-// node is a machine with a stand-in for the kubelet, which runs etcd as the manifest says.
+// node is a machine with a simulated kubelet.
 type node struct {
 	*cluster
 	name, ip string
 	cfg      *kubeadmapi.InitConfiguration
-	client   *clientv3.Client // of its own etcd alone
-	restarts atomic.Bool      // the kubelet starts again what has ended
+	client   *clientv3.Client // connects only to this node
+	restarts atomic.Bool      // whether the kubelet restarts a server that has exited
 	server   atomic.Pointer[server]
 }
 
 type server struct {
 	*exec.Cmd
-	ended chan struct{}
+	release string
+	ended   chan struct{}
 }
 
-// newCluster is a cluster of one, as kubeadm init makes it.
-func newCluster(t *testing.T) *cluster {
-	c := &cluster{t: t, dir: t.TempDir(), etcd: etcdtest.Binary(t, "3.7.4"), api: fake.NewClientset()}
+type options struct {
+	release        string // of etcd; the default is etcdRelease
+	separatePeerCA bool   // the peer ports reject kubeadm's client certificate
+}
+
+// newCluster starts a cluster with one member, as kubeadm init does.
+func newCluster(t *testing.T, o options) *cluster {
+	o.release = cmp.Or(o.release, etcdRelease)
+	c := &cluster{t: t, dir: t.TempDir(), options: o, api: fake.NewClientset()}
+	c.binaries = map[string]string{o.release: etcdtest.Binary(t, o.release), etcdRelease: etcdtest.Binary(t, etcdRelease)}
 	net := fmt.Sprintf("127.%d.%d.", 64+rand.IntN(128), rand.IntN(256))
 	c.ips = []string{net + "1", net + "2", net + "3"}
 	first := c.node()
 	require.NoError(t, phase.CreateLocalEtcdStaticPodManifestFile(first.manifests(), "", first.name, &first.cfg.ClusterConfiguration, &first.cfg.LocalAPIEndpoint, false))
-	for i := range 300 { // a learner has something to catch up with
+	for i := range 300 { // data for a learner to catch up on
 		_, err := first.client.Put(t.Context(), fmt.Sprint("k", i), strings.Repeat("v", 1000))
 		require.NoError(t, err)
 	}
 	return c
 }
 
-// node is the next machine. All have the same certificates, which are good for each.
+// node adds a machine. All machines share the same certificates.
 func (c *cluster) node() *node {
 	i := len(c.nodes)
 	n := &node{cluster: c, name: fmt.Sprintf("cp-%d", i+1), ip: c.ips[i]}
@@ -85,12 +95,16 @@ func (c *cluster) node() *node {
 	cfg.Etcd.Local = &kubeadmapi.LocalEtcd{
 		DataDir: filepath.Join(c.dir, n.name, "data"), ServerCertSANs: c.ips, PeerCertSANs: c.ips,
 		ExtraArgs: []kubeadmapi.Arg{
-			{Name: "listen-client-urls", Value: n.url()}, // not 127.0.0.1 too, which all nodes share here
+			{Name: "listen-client-urls", Value: n.url()}, // omits 127.0.0.1, which all nodes share
 			{Name: "listen-metrics-urls", Value: "http://" + n.ip + ":2381"},
 		},
 	}
+	cfg.Etcd.Local.ImageTag = c.options.release
+	if c.options.separatePeerCA {
+		n.useSeparatePeerCA()
+	}
 	if i == 0 {
-		certify(c.t, cfg)
+		createCertificates(c.t, cfg)
 	}
 	require.NoError(c.t, os.MkdirAll(n.manifests(), 0o755))
 	n.client = n.dial()
@@ -103,13 +117,27 @@ func (c *cluster) node() *node {
 		kubelet.Wait()
 		_ = n.client.Close()
 		if c.t.Failed() {
-			n.tell()
+			n.printLogs()
 		}
 	})
 	return n
 }
 
-func certify(t *testing.T, cfg *kubeadmapi.InitConfiguration) {
+// useSeparatePeerCA sets extraArgs to peer certificates of a second CA, which the first node creates.
+func (n *node) useSeparatePeerCA() {
+	peers := n.cfg.DeepCopy()
+	peers.CertificatesDir = filepath.Join(n.dir, "peer-pki")
+	if len(n.nodes) == 0 {
+		createCertificates(n.t, peers)
+	}
+	for flag, file := range map[string]string{
+		"peer-trusted-ca-file": constants.EtcdCACertName, "peer-cert-file": constants.EtcdPeerCertName, "peer-key-file": constants.EtcdPeerKeyName,
+	} {
+		n.cfg.Etcd.Local.ExtraArgs = append(n.cfg.Etcd.Local.ExtraArgs, kubeadmapi.Arg{Name: flag, Value: filepath.Join(peers.CertificatesDir, file)})
+	}
+}
+
+func createCertificates(t *testing.T, cfg *kubeadmapi.InitConfiguration) {
 	ca := certs.KubeadmCertEtcdCA()
 	require.NoError(t, certs.CreateCACertAndKeyFiles(ca, cfg))
 	for _, cert := range []*certs.KubeadmCert{certs.KubeadmCertEtcdServer(), certs.KubeadmCertEtcdPeer(), certs.KubeadmCertEtcdHealthcheck()} {
@@ -132,43 +160,48 @@ func (n *node) manifest() string  { return filepath.Join(n.manifests(), "etcd.ya
 func (n *node) log() string       { return filepath.Join(n.dir, n.name, "etcd.log") }
 func (n *node) url() string       { return "https://" + n.ip + ":2379" }
 
-// tell shows what the joins at this node and its server have said.
-func (n *node) tell() {
-	for _, line := range told.with(n.ip) {
+// printLogs prints the log of this node's joins and the end of its server's log.
+func (n *node) printLogs() {
+	for _, line := range logged.with(n.ip) {
 		n.t.Log(strings.TrimSpace(line.text))
 	}
 	log, _ := os.ReadFile(n.log())
 	n.t.Logf("the end of %s's log:\n%s", n.name, log[max(0, len(log)-3000):])
 }
 
-// kubelet starts what the manifest says, kills it when that is gone, and shows the pod to
-// the API.
+// kubelet runs etcd from the manifest and creates the pod in the API. It restarts etcd if the
+// image changes, and kills it if the manifest is removed.
 func (n *node) kubelet(ctx context.Context) {
-	runtime.LockOSThread() // for good: the kernel kills the server when the thread that started it ends
+	runtime.LockOSThread() // the kernel kills the server when the thread that started it ends
 	pod := staticpodutil.FakeStaticPod{NodeName: n.name, Component: constants.Etcd,
 		Annotations: map[string]string{constants.EtcdAdvertiseClientUrlsAnnotationKey: n.url()}}
 	for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
 		manifest, err := staticpodutil.ReadStaticPodFromDisk(n.manifest())
-		switch s := n.server.Load(); {
-		case err != nil:
+		if err != nil {
 			n.kill()
+			continue
+		}
+		container := manifest.Spec.Containers[0]
+		_, release, _ := strings.Cut(container.Image, ":")
+		switch s := n.server.Load(); {
 		case s == nil:
 			_ = pod.Create(n.api)
-			n.run(manifest.Spec.Containers[0].Command)
-		case n.restarts.Load() && s.over():
-			n.run(manifest.Spec.Containers[0].Command)
+			n.run(release, container.Command)
+		case s.release != release, n.restarts.Load() && s.exited():
+			n.kill()
+			n.run(release, container.Command)
 		}
 	}
 	n.kill()
 }
 
-func (n *node) run(command []string) {
+func (n *node) run(release string, command []string) {
 	log, err := os.OpenFile(n.log(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
 		panic(err)
 	}
 	defer log.Close()
-	s := &server{exec.Command(n.etcd, command[1:]...), make(chan struct{})}
+	s := &server{exec.Command(n.binaries[release], command[1:]...), release, make(chan struct{})}
 	s.Env = []string{"PATH=" + os.Getenv("PATH")}
 	s.Stdout, s.Stderr, s.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := s.Start(); err != nil {
@@ -178,7 +211,7 @@ func (n *node) run(command []string) {
 	n.server.Store(s)
 }
 
-func (s *server) over() bool {
+func (s *server) exited() bool {
 	select {
 	case <-s.ended:
 		return true
@@ -187,7 +220,7 @@ func (s *server) over() bool {
 	}
 }
 
-// kill is kill -9 of the server, if there is one, and returns when it is gone.
+// kill sends SIGKILL to the server, if any, and waits for its exit.
 func (n *node) kill() {
 	if s := n.server.Load(); s != nil {
 		_ = s.Process.Kill()
@@ -195,7 +228,7 @@ func (n *node) kill() {
 	}
 }
 
-// applied is the index up to which the server has applied the log, 0 while it does not tell.
+// applied returns the server's applied index, or 0 if its metrics are unavailable.
 func (n *node) applied() (index float64) {
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Get("http://" + n.ip + ":2381/metrics")
@@ -209,12 +242,12 @@ func (n *node) applied() (index float64) {
 	return index
 }
 
-// join is what kubeadm join --control-plane does for etcd.
+// join runs the etcd phase of kubeadm join --control-plane.
 func (n *node) join() error {
 	return phase.CreateStackedEtcdStaticPodManifestFile(n.api, n.manifests(), "", n.name, &n.cfg.ClusterConfiguration, &n.cfg.LocalAPIEndpoint, false, n.cfg.CertificatesDir)
 }
 
-// reset is what kubeadm reset does for etcd.
+// reset runs the etcd phase of kubeadm reset.
 func (n *node) reset() error {
 	if err := phase.RemoveStackedEtcdMemberFromCluster(n.api, n.cfg); err != nil {
 		return err

@@ -1,0 +1,113 @@
+package kubeadm
+
+import (
+	"bytes"
+	"embed"
+	"encoding/json"
+	"go/ast"
+	"go/format"
+	"go/parser"
+	"go/token"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// adapter holds the files that are added to kubeadm's etcd package.
+//
+//go:embed testdata/*.go
+var adapter embed.FS
+
+// replaced lists the declarations that are deleted from kubeadm's etcd package. A type is
+// deleted with its methods. The listed tests depend on private parts of the deleted client.
+var replaced = map[string][]string{
+	"etcd.go": {"Client", "Member", "New", "etcdClient", "etcdMemberStatus"},
+	"etcd_test.go": {
+		"fakeEtcdClient", "fakeEtcdClientWithStatusResponse", "memberListResult", "memberPromoteResult",
+		"TestClient_GetMemberID", "TestListMembers", "TestGetMemberStatus", "TestEvaluateClusterStatus", "TestMemberPromote",
+	},
+}
+
+// writeOverlay writes the patched files of the package in pkgDir to dir, and returns the
+// file for the go command's -overlay flag.
+func writeOverlay(dir, pkgDir string) (string, error) {
+	overlay := map[string]string{}
+	for name, declarations := range replaced {
+		kept, err := withoutDeclarations(filepath.Join(pkgDir, name), declarations)
+		if err != nil {
+			return "", err
+		}
+		added, err := adapter.ReadFile("testdata/" + name)
+		if err != nil {
+			return "", err
+		}
+		for file, text := range map[string][]byte{name: kept, "adapter_" + name: added} {
+			overlay[filepath.Join(pkgDir, file)] = filepath.Join(dir, file)
+			if err := os.WriteFile(filepath.Join(dir, file), text, 0o644); err != nil {
+				return "", err
+			}
+		}
+	}
+	text, err := json.Marshal(map[string]any{"Replace": overlay})
+	if err != nil {
+		return "", err
+	}
+	file := filepath.Join(dir, "overlay.json")
+	return file, os.WriteFile(file, text, 0o644)
+}
+
+// withoutDeclarations returns a Go file without the named functions and types.
+func withoutDeclarations(filename string, names []string) ([]byte, error) {
+	positions := token.NewFileSet()
+	file, err := parser.ParseFile(positions, filename, nil, parser.SkipObjectResolution)
+	if err != nil {
+		return nil, err
+	}
+	file.Decls = slices.DeleteFunc(file.Decls, func(d ast.Decl) bool { return slices.Contains(names, declaredName(d)) })
+	blankUnusedImports(file)
+	var text bytes.Buffer
+	err = format.Node(&text, positions, file)
+	return text.Bytes(), err
+}
+
+// declaredName returns the name of a function or type, or the receiver type of a method.
+func declaredName(node ast.Node) string {
+	switch n := node.(type) {
+	case *ast.FuncDecl:
+		if n.Recv != nil {
+			return declaredName(n.Recv.List[0].Type)
+		}
+		return n.Name.Name
+	case *ast.GenDecl:
+		if len(n.Specs) == 1 {
+			return declaredName(n.Specs[0])
+		}
+	case *ast.TypeSpec:
+		return n.Name.Name
+	case *ast.StarExpr:
+		return declaredName(n.X)
+	case *ast.Ident:
+		return n.Name
+	}
+	return ""
+}
+
+func blankUnusedImports(file *ast.File) {
+	used := map[string]bool{}
+	for node := range ast.Preorder(file) {
+		if selector, ok := node.(*ast.SelectorExpr); ok {
+			used[declaredName(selector.X)] = true
+		}
+	}
+	for _, spec := range file.Imports {
+		name := path.Base(strings.TrimSuffix(strings.Trim(spec.Path.Value, `"`), "/v2"))
+		if spec.Name != nil {
+			name = spec.Name.Name
+		}
+		if !used[name] {
+			spec.Name = ast.NewIdent("_")
+		}
+	}
+}
