@@ -12,8 +12,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// One round of the smallest scenario, with all that is made of it.
-func TestTheProgramMeasuresEachWay(t *testing.T) {
+// Runs one round of the smallest scenario.
+func TestRunWritesFiguresForEachMethod(t *testing.T) {
 	dir := t.TempDir()
 	readme, asJSON := filepath.Join(dir, "README.md"), filepath.Join(dir, "figures.json")
 	require.NoError(t, os.WriteFile(readme, []byte("before\n"+fromHere+"\nold\n"+toHere+"\nafter\n"), 0o600))
@@ -26,12 +26,12 @@ func TestTheProgramMeasuresEachWay(t *testing.T) {
 	written, err := os.ReadFile(readme)
 	require.NoError(t, err)
 	t.Logf("%s", written)
-	assert.Regexp(t, `(?s)^before\n.*\| empty cluster: from the add to the vote, ms( \| [0-9.]+){5} \|  \|\n.*after\n$`, string(written))
+	assert.Regexp(t, `(?s)^before\n.*\| empty cluster: from add to promotion, ms( \| [0-9.]+){5} \|  \|\n.*after\n$`, string(written))
 	assert.NotContains(t, string(written), "old\n"+toHere)
 }
 
-// A write that was not answered yet when the next one was is no smaller stall for it.
-func TestAStallLastsUntilTheAcknowledgement(t *testing.T) {
+// A stall is measured per writer, and a failed write does not end it.
+func TestStallLastsUntilNextAcknowledgement(t *testing.T) {
 	writes := []etcdtest.Write{
 		{Key: "w/0/0", Begin: 0, End: 10}, {Key: "w/1/0", Begin: 0, End: 10},
 		{Key: "w/0/1", Begin: 10, End: 500, Err: io.EOF}, {Key: "w/1/1", Begin: 10, End: 20},

@@ -11,13 +11,13 @@ import (
 
 const (
 	endpointTimeout = 2 * time.Second // the library's default
-	firstLook       = "first look, in endpoint timeouts"
+	firstLook       = "first read, in endpoint timeouts"
 )
 
-// playDead has one live endpoint behind one that refuses, one that accepts and says
-// nothing, and one whose packets disappear: among those of the caller's client, and
-// among those that the leader publishes.
-func playDead(b *bench) {
+// runDead lists one live endpoint after three faulty ones: one refuses connections, one
+// hangs, and one drops packets. It does so for the caller's endpoints and for the leader's
+// advertised URLs.
+func runDead(b *bench) {
 	refusing, hung, hole := etcdtest.NewLink(b, ""), etcdtest.NewLink(b, ""), etcdtest.NewLink(b, "")
 	refusing.Refuse()
 	hung.Freeze()

@@ -10,20 +10,20 @@ import (
 
 const (
 	joiners   = 4
-	allVoting = "until all vote"
+	allVoting = "until all are voters"
 )
 
-// playFour starts all joiners at the same moment. Etcd has room for one learner, and
-// wants everybody connected for five seconds before the next one.
-func playFour(b *bench) {
+// runFour starts four joins at once. etcd allows one learner at a time, and accepts the next
+// one only after all voters have been connected for five seconds.
+func runFour(b *bench) {
 	for range b.rounds(1, 3) {
-		for _, w := range []way{ours, kubeadm, safe} {
+		for _, w := range []method{ours, kubeadm, safe} {
 			b.apart(func(b *bench) { b.joinFour("four joiners at once", w) })
 		}
 	}
 }
 
-func (b *bench) joinFour(scenario string, w way) {
+func (b *bench) joinFour(scenario string, w method) {
 	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Minute)
 	defer cancel()
 	c := b.start(1)

@@ -2,10 +2,10 @@ package main
 
 import "strings"
 
-// A goal is what a figure of ours is to reach, nearly always beside another way of the
-// same run.
+// A goal is a limit for one of the library's figures, usually relative to another method in
+// the same run.
 type goal struct {
-	scenario string // a part of its name
+	scenario string // a substring of the scenario's name
 	what     string
 	text     string
 	unit     string
@@ -13,9 +13,9 @@ type goal struct {
 }
 
 var goals = []goal{
-	{emptyCluster, voteTime, "median against the raw oracle's", "×", compared(raw, sample.median, 1.3)},
-	{emptyCluster, voteTime, "p90 against the raw oracle's", "×", compared(raw, sample.p90, 2)},
-	{"MiB", voteTime, "against the safe oracle, median of the pairs", "×", paired(safe, 1.10)},
+	{emptyCluster, promotionTime, "median against the raw oracle's", "×", compared(raw, sample.median, 1.3)},
+	{emptyCluster, promotionTime, "p90 against the raw oracle's", "×", compared(raw, sample.p90, 2)},
+	{"MiB", promotionTime, "against the safe oracle, median of the pairs", "×", paired(safe, 1.10)},
 	{"", serveTime, "median", "×", own(sample.median, 1.02)},
 	{"", longestStall, "100 ms, or twice as long as without a join", "ms", stallAllowed},
 	{"", failedWrites, "none", "", own(sample.most, 0)},
@@ -37,8 +37,8 @@ func own(of func(sample) float64, limit float64) func(*figure) (float64, float64
 	}
 }
 
-// compared compares one number of each sample.
-func compared(other way, of func(sample) float64, limit float64) func(*figure) (float64, float64, bool) {
+// compared divides a statistic of the library's sample by that of another method.
+func compared(other method, of func(sample) float64, limit float64) func(*figure) (float64, float64, bool) {
 	return func(f *figure) (float64, float64, bool) {
 		s, o := f.Samples[ours.name], f.Samples[other.name]
 		if len(s) == 0 || len(o) == 0 {
@@ -49,7 +49,7 @@ func compared(other way, of func(sample) float64, limit float64) func(*figure) (
 }
 
 // paired compares round by round.
-func paired(other way, limit float64) func(*figure) (float64, float64, bool) {
+func paired(other method, limit float64) func(*figure) (float64, float64, bool) {
 	return func(f *figure) (float64, float64, bool) {
 		ratios := f.Samples[ours.name].against(f.Samples[other.name])
 		if len(ratios) == 0 {
@@ -67,7 +67,7 @@ func stallAllowed(f *figure) (float64, float64, bool) {
 	return s.most(), max(100, 2*without.most()), true
 }
 
-// A verdict is a goal beside what was measured.
+// A verdict is a goal with its measured value.
 type verdict struct {
 	Scenario string  `json:"scenario"`
 	What     string  `json:"what"`
@@ -78,7 +78,7 @@ type verdict struct {
 	Reached  bool    `json:"reached"`
 }
 
-// judge holds what was measured to the goals.
+// judge compares the figures with the goals.
 func (r *report) judge() {
 	for _, g := range goals {
 		for _, f := range r.Figures {

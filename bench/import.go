@@ -13,12 +13,12 @@ const (
 	binarySize       = "size of the binary"
 )
 
-// importers are the same program with etcd's client alone and with a joiner as well.
+// importers are two versions of a program: with only etcd's client, and with this library.
 var importers = []struct {
-	way    way
+	method method
 	source string
 }{
-	{way{name: none.name}, `package main
+	{method{name: none.name}, `package main
 
 import clientv3 "go.etcd.io/etcd/client/v3"
 
@@ -50,9 +50,9 @@ func main() {
 `},
 }
 
-// playImport builds them in the library's own module, with the versions it asks for.
-// They are there for the go command alone.
-func playImport(b *bench) {
+// runImport builds the importers in the library's module, so that its dependency versions
+// apply. Their sources exist only in an overlay.
+func runImport(b *bench) {
 	dir := b.TempDir()
 	root, err := filepath.Abs("..")
 	b.must(err)
@@ -66,8 +66,8 @@ func playImport(b *bench) {
 		b.goCommand(root, "build", "-overlay", overlay, "-trimpath", "-ldflags=-s -w", "-o", binary, "./importer")
 		built, err := os.Stat(binary)
 		b.must(err)
-		b.report.add("a program that imports it", importedPackages, "", p.way, float64(strings.Count(packages, "\n")))
-		b.report.add("a program that imports it", binarySize, "MiB", p.way, float64(built.Size())/(1<<20))
+		b.report.add("a program that imports it", importedPackages, "", p.method, float64(strings.Count(packages, "\n")))
+		b.report.add("a program that imports it", binarySize, "MiB", p.method, float64(built.Size())/(1<<20))
 	}
 }
 
@@ -83,5 +83,5 @@ func (b *bench) goCommand(dir string, args ...string) string {
 	return string(said)
 }
 
-// outsideOfWorkspaces is what an importer sees of the library.
+// outsideOfWorkspaces turns workspaces off, as they are for a program that imports the library.
 func outsideOfWorkspaces() []string { return append(os.Environ(), "GOWORK=off") }

@@ -15,39 +15,39 @@ const emptyCluster = "empty cluster"
 
 func ofSize(mib int) string { return fmt.Sprintf("%d MiB", mib) }
 
-// What is measured of a join.
+// The figures of a join.
 const (
-	voteTime  = "from the add to the vote"
-	callTime  = "from the call to the vote"
-	serveTime = "from the add to serving, against an open port and a vote"
+	promotionTime = "from add to promotion"
+	callTime      = "from call to promotion"
+	serveTime     = "from add to serving, relative to the earliest possible time"
 
 	failedJoins = "joins that failed"
 )
 
-// A snapshot is what a joiner is sent once the leader's log begins later than its own.
+// snapshotIndex is a raft index at which the leader has compacted its log, so a joiner needs a snapshot.
 const snapshotIndex = 12_000
 
-// start is a cluster as users have it: real processes that sync to the disk.
+// start starts real etcd processes with fsync enabled, as in production.
 func (b *bench) start(n int, opts ...etcdtest.Option) *etcdtest.Cluster {
 	return etcdtest.Start(b, n, append(opts, etcdtest.WithVersion(b.etcd), etcdtest.WithFsync())...)
 }
 
-// startToReuse lets a member be removed right after it was promoted, and the next one
-// be added: by default etcd wants everybody connected for five seconds. One voter
-// that takes a learner in does not ask for that anyway.
+// startToReuse starts a cluster that accepts a removal or an add right after a promotion.
+// By default, etcd requires five seconds of connection to all voters. That rule has no effect
+// on the measured join, which starts with one voter.
 func (b *bench) startToReuse(n int, opts ...etcdtest.Option) *etcdtest.Cluster {
 	return b.start(n, append(opts, etcdtest.WithArgs("--strict-reconfig-check=false"))...)
 }
 
-// playEmpty has a cluster for each join: that is quicker than to take the joiner out.
-// The old way takes nine seconds, in which nobody can write: two rounds show it.
-func playEmpty(b *bench) {
-	ways := []way{ours, kubeadm, safe, raw, old}
+// runEmpty starts a new cluster for each join, which is faster than removing the joiner.
+// A direct voter blocks writes for nine seconds, so that method gets only two rounds.
+func runEmpty(b *bench) {
+	methods := []method{ours, kubeadm, safe, raw, old}
 	for round := range b.rounds(9, 30) {
 		if round == 2 {
-			ways = ways[:len(ways)-1]
+			methods = methods[:len(methods)-1]
 		}
-		for _, w := range ways {
+		for _, w := range methods {
 			b.apart(func(b *bench) {
 				c := b.start(1)
 				b.join(emptyCluster, w, c, c.NewServer("joiner"))
@@ -56,14 +56,14 @@ func playEmpty(b *bench) {
 	}
 }
 
-func playData(b *bench) {
+func runData(b *bench) {
 	for i, mib := range b.sizes {
 		b.apart(func(b *bench) {
 			c := b.startToReuse(1)
 			c.PutMiB(mib)
 			c.PutIndex(snapshotIndex)
 			for range b.rounds(3, max(5-2*i, 2)) {
-				for _, w := range []way{ours, kubeadm, safe, raw} {
+				for _, w := range []method{ours, kubeadm, safe, raw} {
 					b.joinAndLeave(ofSize(mib), w, c)
 				}
 			}
@@ -71,15 +71,15 @@ func playData(b *bench) {
 	}
 }
 
-// playLink throttles both ends: a learner dials the leader as well.
-func playLink(b *bench) {
+// runLink throttles both directions, because a learner also connects to the leader.
+func runLink(b *bench) {
 	c := b.startToReuse(1, etcdtest.WithLinks())
 	c.PutMiB(64)
 	c.PutIndex(snapshotIndex)
 	const rate = 2 << 20
 	c.Servers()[0].Link().Throttle(rate)
 	for range b.rounds(1, 2) {
-		for _, w := range []way{ours, kubeadm, safe, raw} {
+		for _, w := range []method{ours, kubeadm, safe, raw} {
 			s := c.NewServer("joiner")
 			s.Link().Throttle(rate)
 			b.join("64 MiB at 2 MiB/s", w, c, s)
@@ -88,15 +88,15 @@ func playLink(b *bench) {
 	}
 }
 
-// joinAndLeave leaves the cluster as it was.
-func (b *bench) joinAndLeave(scenario string, w way, c *etcdtest.Cluster) {
+// joinAndLeave measures a join and then removes the new member.
+func (b *bench) joinAndLeave(scenario string, w method, c *etcdtest.Cluster) {
 	s := c.NewServer("joiner")
 	b.join(scenario, w, c, s)
 	b.leave(c, s)
 }
 
-// join measures one join. Where another way than ours fails, that is a figure too.
-func (b *bench) join(scenario string, w way, c *etcdtest.Cluster, s *etcdtest.Server) {
+// join measures one join. Failures of the other methods are counted as a figure.
+func (b *bench) join(scenario string, w method, c *etcdtest.Cluster, s *etcdtest.Server) {
 	ctx, cancel := context.WithTimeout(b.Context(), 10*time.Minute)
 	defer cancel()
 	m, err := w.join(ctx, c, s)
@@ -105,11 +105,11 @@ func (b *bench) join(scenario string, w way, c *etcdtest.Cluster, s *etcdtest.Se
 		b.lost(scenario, w, err)
 		return
 	case !m.promoted.IsZero():
-		b.report.add(scenario, voteTime, "ms", w, ms(m.promoted.Sub(m.added)))
+		b.report.add(scenario, promotionTime, "ms", w, ms(m.promoted.Sub(m.added)))
 		b.report.add(scenario, callTime, "ms", w, ms(m.promoted.Sub(m.called)))
 	}
 	if !m.serving.IsZero() {
-		could := m.opened // with little data the port is open before the vote, and nobody serves as a voter before that
+		could := m.opened // the earliest time to serve as a voter: the port is open and the member is promoted
 		if m.promoted.After(could) {
 			could = m.promoted
 		}
@@ -117,8 +117,8 @@ func (b *bench) join(scenario string, w way, c *etcdtest.Cluster, s *etcdtest.Se
 	}
 }
 
-// lost counts a join that failed. Ours may not.
-func (b *bench) lost(scenario string, w way, err error) {
+// lost counts a failed join. A failure of this library ends the scenario.
+func (b *bench) lost(scenario string, w method, err error) {
 	if w.name == ours.name || b.Context().Err() != nil {
 		b.Fatalf("%s, %s: %w", scenario, w.name, err)
 	}
@@ -126,11 +126,11 @@ func (b *bench) lost(scenario string, w way, err error) {
 	b.report.Lost = append(b.report.Lost, fmt.Sprintf("%s, %s: %v", scenario, w.name, err))
 }
 
-// leave takes a member out, and its server away.
+// leave removes a member and its server.
 func (b *bench) leave(c *etcdtest.Cluster, s *etcdtest.Server) {
 	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Minute)
 	defer cancel()
-	for b.removed(ctx, c.Client(), s.PeerURL) != nil { // a voter that catches up still may keep the leader waiting
+	for b.removed(ctx, c.Client(), s.PeerURL) != nil { // a voter that is still catching up can delay the removal
 		if ctx.Err() != nil {
 			b.Fatalf("the joiner could not be removed again: %w", context.Cause(ctx))
 		}
@@ -138,7 +138,7 @@ func (b *bench) leave(c *etcdtest.Cluster, s *etcdtest.Server) {
 	}
 	s.Kill()
 	s.Wipe()
-	for ctx.Err() == nil && !takesWrites(ctx, c.Client()) { // there may be no leader yet, and the next way is not to be blamed for it
+	for ctx.Err() == nil && !takesWrites(ctx, c.Client()) { // an election must finish before the next measurement
 	}
 }
 

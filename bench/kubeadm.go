@@ -16,15 +16,15 @@ import (
 )
 
 func init() {
-	timeout := metav1.Duration{Duration: 2 * time.Minute} // kubeadm's own
+	timeout := metav1.Duration{Duration: 2 * time.Minute} // kubeadm's default
 	kubeadmapi.SetActiveTimeouts(&kubeadmapi.Timeouts{EtcdAPICall: &timeout, KubernetesAPICall: &timeout})
 	klog.LogToStderr(false)
 	klog.SetOutput(io.Discard)
-	_ = os.Setenv("ETCD_CLIENT_DEBUG", "panic") // its etcd client tells of each try, and takes no logger
+	_ = os.Setenv("ETCD_CLIENT_DEBUG", "panic") // kubeadm's etcd client would log every retry
 }
 
-// joinKubeadm is what kubeadm's phase "control-plane-join etcd" does, by its own
-// package. It knows no context.
+// joinKubeadm calls kubeadm's etcd package as the phase "control-plane-join etcd" does.
+// That package cannot be cancelled.
 func joinKubeadm(_ context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
 	m := moments{called: time.Now()}
 	cli, err := kubeadmetcd.New(c.Endpoints(), "", "", "")

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// machine says in a few words what the figures were taken on.
+// machine returns a short description of the hardware and the Go version.
 func machine() string {
 	words := []string{fmt.Sprintf("%d cores", runtime.NumCPU())}
 	if model := found("/proc/cpuinfo", `model name\s*: (.*)`); model != "" {
@@ -21,7 +21,7 @@ func machine() string {
 	return strings.Join(append(words, runtime.GOOS+"/"+runtime.GOARCH, runtime.Version()), ", ")
 }
 
-// load is the load average of the last minute, or what is known of it.
+// load returns the one-minute load average, if it is available.
 func load() string {
 	if l := found("/proc/loadavg", `^(\S+)`); l != "" {
 		return l
@@ -29,7 +29,7 @@ func load() string {
 	return "unknown"
 }
 
-// found is a part of a file that only Linux has.
+// found extracts a value from a file that exists only on Linux.
 func found(file, pattern string) string {
 	raw, err := os.ReadFile(file)
 	if err != nil {

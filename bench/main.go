@@ -1,14 +1,13 @@
-// Command bench measures joins on real servers, by the library and by others in
-// turn: kubeadm's own package, two oracles that know when to ask, the old way, and
-// no join at all. What counts is the ratios within one run.
+// Command bench measures joins on real servers. It compares this library with kubeadm and
+// the other methods in README.md. Compare only figures from the same run.
 //
 //	go run . -short                              # five minutes on two idle cores
 //	go run .                                     # everything, half an hour
 //	go run . -markdown README.md -plot plots     # renews the table and the plots of the README
 //
-// It is a module of its own, outside the workspace: kubeadm's requirements would
-// change the versions of everybody else. Its tests hold our static pod to the type
-// that the kubelet decodes it into, and to what kubeadm itself renders.
+// The module is outside the workspace, because kubeadm would raise the dependency versions
+// of the other modules. Its tests check the library's static pod against the kubelet's
+// validation and against kubeadm's pod.
 package main
 
 import (

@@ -16,16 +16,16 @@ const (
 	memoryEach     = "memory of each"
 	goroutinesEach = "goroutines of each"
 
-	apart = 5 * time.Millisecond // a thousand first looks in one moment are a test of the machine
+	apart = 5 * time.Millisecond // starting all joins at once would overload the machine
 )
 
-func playMany(b *bench) {
+func runMany(b *bench) {
 	for _, n := range []int{100, 1000} {
 		b.apart(func(b *bench) { b.joinMany(n) })
 	}
 }
 
-// joinMany has n joins wait for the one slot, which a learner holds that never starts.
+// joinMany measures n joins that wait for the learner slot, which an unstarted learner holds.
 func (b *bench) joinMany(n int) {
 	c := b.start(1)
 	c.AddLearner(c.NewServer("holder"))
@@ -43,14 +43,14 @@ func (b *bench) joinMany(n int) {
 		b.must(err)
 		all.Go(func() {
 			_, err := j.Join(ctx, fmt.Sprintf("http://127.1.%d.%d:2380", i/256, i%256))
-			waiting <- err // they end with ctx, when nobody listens any more
+			waiting <- err // the joins end with ctx, after the measurement
 		})
 		time.Sleep(apart)
 	}
 	for range n {
 		b.must(<-waiting)
 	}
-	time.Sleep(2 * time.Second) // until the last one was refused, and waits
+	time.Sleep(2 * time.Second) // until etcd has refused the last add
 	heapNow, goroutinesNow := footprint()
 	scenario := fmt.Sprintf("%d joins that wait", n)
 	b.report.add(scenario, memoryEach, "KiB", ours, float64(heapNow-heap)/1024/float64(n))
@@ -67,7 +67,7 @@ func once(kind member.Kind, do func()) func(member.Event) {
 	}
 }
 
-// footprint is what heap and stacks take, and how many goroutines there are.
+// footprint returns the size of heap and stacks, and the number of goroutines.
 func footprint() (bytes, goroutines int) {
 	runtime.GC()
 	var m runtime.MemStats

@@ -6,14 +6,14 @@ import (
 	"strings"
 )
 
-// The tables stand between these marks.
+// The markers around the generated tables.
 const (
 	fromHere = "<!-- figures: written by go run . -markdown -->"
 	toHere   = "<!-- end of figures -->"
 )
 
-// columns are the ways in the order of the table.
-var columns = []way{ours, kubeadm, safe, raw, old, none}
+// columns lists the methods in table order.
+var columns = []method{ours, kubeadm, safe, raw, old, none}
 
 func (r *report) markdown() string {
 	var t strings.Builder
@@ -31,7 +31,7 @@ func (r *report) markdown() string {
 		}
 		t.WriteString("\n")
 	}
-	t.WriteString("\nMedian, then p90 and the range where there were several rounds.\n\n")
+	t.WriteString("\nCells with several rounds show the **median**, the 90th percentile and the range.\n\n")
 	t.WriteString("| goal | measured | limit | |\n|---|--:|--:|---|\n")
 	for _, g := range r.Goals {
 		fmt.Fprintf(&t, "| %s: %s (%s) | %s | %s | %s |\n", g.Scenario, g.What, g.Text,
@@ -47,7 +47,7 @@ func (f *figure) title() string {
 	return fmt.Sprintf("%s: %s, %s", f.Scenario, f.What, f.Unit)
 }
 
-func (f *figure) cell(w way) string {
+func (f *figure) cell(w method) string {
 	s := f.Samples[w.name]
 	switch len(s) {
 	case 0:
@@ -58,7 +58,7 @@ func (f *figure) cell(w way) string {
 	return fmt.Sprintf("**%s** %s, %s–%s", number(s.median(), ""), number(s.p90(), ""), number(s.least(), ""), number(s.most(), ""))
 }
 
-// number has as many digits as mean something.
+// number formats v, with two decimals if it is a fraction below 100.
 func number(v float64, unit string) string {
 	digits := 0
 	if v != float64(int(v)) && v < 100 {
@@ -67,7 +67,7 @@ func number(v float64, unit string) string {
 	return strings.TrimSpace(fmt.Sprintf("%.*f %s", digits, v, unit))
 }
 
-// into puts the tables between the marks of a file.
+// into replaces the text between the markers of a file with the tables.
 func (r *report) into(file string) error {
 	raw, err := os.ReadFile(file)
 	if err != nil {
@@ -76,7 +76,7 @@ func (r *report) into(file string) error {
 	before, rest, found := strings.Cut(string(raw), fromHere)
 	_, after, ended := strings.Cut(rest, toHere)
 	if !found || !ended {
-		return fmt.Errorf("%s has no lines %q and %q for the tables to stand between", file, fromHere, toHere)
+		return fmt.Errorf("%s must contain the lines %q and %q", file, fromHere, toHere)
 	}
 	return os.WriteFile(file, []byte(before+fromHere+"\n\n"+r.markdown()+"\n"+toHere+after), 0o644)
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// options are what a run is asked for.
+// options holds the command-line flags.
 type options struct {
 	etcd      string
 	short     bool
@@ -29,7 +29,7 @@ func parse(args []string) (options, error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.StringVar(&o.etcd, "etcd", "3.7.4", "release of the servers, one that etcdtest knows")
 	f.BoolVar(&o.short, "short", false, "the main scenarios with few rounds: five minutes on two idle cores")
-	f.IntVar(&o.runs, "runs", 0, "rounds of each scenario; 0: what suits it")
+	f.IntVar(&o.runs, "runs", 0, "rounds of each scenario; 0 uses the scenario's default")
 	f.StringVar(&sizes, "sizes", "", "MiB of data to join with, such as 64,512 (default 64, and in a full run 512 and 2048)")
 	f.StringVar(&names, "scenario", "", "only these, such as empty,writes: "+strings.Join(all.names(), ", "))
 	f.StringVar(&o.json, "json", "", "write everything that was measured to this `file`")
@@ -57,7 +57,7 @@ func numbers(list string) ([]int, error) {
 		}
 		n, err := strconv.Atoi(s)
 		if err != nil || n <= 0 {
-			return nil, fmt.Errorf("-sizes: %q is no number of MiB", s)
+			return nil, fmt.Errorf("-sizes: %q must be a positive number of MiB", s)
 		}
 		ns = append(ns, n)
 	}
@@ -71,7 +71,7 @@ func pick[T any](short bool, few, many T) T {
 	return many
 }
 
-// rounds are how often a scenario is played.
+// rounds returns the number of repetitions of a scenario.
 func (o options) rounds(short, full int) int {
 	if o.runs > 0 {
 		return o.runs
@@ -79,15 +79,15 @@ func (o options) rounds(short, full int) int {
 	return pick(o.short, short, full)
 }
 
-// run plays the scenarios one after the other, and writes what was asked for. One
-// that fails is told of at the end, and keeps no other from its turn.
+// run runs the scenarios in order and writes the requested files. It continues after a
+// failed scenario and returns the errors at the end.
 func (o options) run(ctx context.Context, out io.Writer) error {
 	r := &report{Machine: machine(), Etcd: o.etcd, Began: time.Now(), LoadBefore: load()}
 	var errs []error
 	for _, s := range o.scenarios {
 		began := time.Now()
 		fmt.Fprintf(out, "%s: %s … ", s.name, s.about)
-		err := during(ctx, func(on *session) { s.play(&bench{options: o, session: on, report: r}) })
+		err := during(ctx, func(on *session) { s.run(&bench{options: o, session: on, report: r}) })
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", s.name, err))
 			fmt.Fprint(out, "failed, ")
@@ -106,11 +106,11 @@ func (o options) run(ctx context.Context, out io.Writer) error {
 	return errors.Join(append(errs, r.write(o))...)
 }
 
-// A scenario is one thing that joins are measured at.
+// A scenario is a situation in which joins are measured.
 type scenario struct {
 	name, about string
 	full        bool // left out of a short run
-	play        func(*bench)
+	run         func(*bench)
 }
 
 type scenarios []scenario
@@ -123,7 +123,7 @@ func (ss scenarios) names() []string {
 	return names
 }
 
-// chosen are those that are named, or else those that suit the run.
+// chosen returns the named scenarios, or the default ones if the list is empty.
 func (ss scenarios) chosen(names string, short bool) ([]scenario, error) {
 	if names == "" {
 		return slices.DeleteFunc(slices.Clone(ss), func(s scenario) bool { return short && s.full }), nil
@@ -132,21 +132,21 @@ func (ss scenarios) chosen(names string, short bool) ([]scenario, error) {
 	for name := range strings.SplitSeq(names, ",") {
 		i := slices.Index(ss.names(), name)
 		if i < 0 {
-			return nil, fmt.Errorf("-scenario: no %q, only %s", name, strings.Join(ss.names(), ", "))
+			return nil, fmt.Errorf("-scenario: unknown scenario %q; choose from %s", name, strings.Join(ss.names(), ", "))
 		}
 		chosen = append(chosen, ss[i])
 	}
 	return chosen, nil
 }
 
-// bench is one scenario under way.
+// bench is the state of a running scenario.
 type bench struct {
 	options
 	*session
 	report *report
 }
 
-// apart plays a part whose servers end with it.
+// apart runs part of a scenario and then stops the servers of that part.
 func (b *bench) apart(do func(*bench)) {
 	b.must(during(b.Context(), func(s *session) { do(&bench{options: b.options, session: s, report: b.report}) }))
 }

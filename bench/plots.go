@@ -12,34 +12,34 @@ import (
 	"gonum.org/v1/plot/vg"
 )
 
-// line is what one way comes to in a plot.
+// line holds the plotted points of one method.
 type line struct {
-	way    string
+	method string
 	points plotter.XYs
 }
 
-// draw draws what there are figures for.
+// draw writes the plots for the scenarios that have run.
 func (r *report) draw(folder string) error {
 	if err := os.MkdirAll(folder, 0o755); err != nil {
 		return err
 	}
 	return errors.Join(
 		drawn(filepath.Join(folder, "join-time.png"), r.bySize(),
-			"From the add to the vote", "MiB in the database", "seconds", func(p *plot.Plot) { p.Legend.Left = true }),
+			"From add to promotion", "MiB in the database", "seconds", func(p *plot.Plot) { p.Legend.Left = true }),
 		drawn(filepath.Join(folder, "write-latency.png"), r.aroundJoin(),
 			"Writes around a join, 1.6 million keys", "seconds since the join was called", "slowest write of each 0.1 s, ms", func(p *plot.Plot) {
 				p.Y.Scale, p.Y.Tick.Marker = plot.LogScale{}, plot.LogTicks{Prec: -1}
 			}))
 }
 
-// bySize is the median time to the vote for each size of the database.
+// bySize returns the median time to promotion for each database size.
 func (r *report) bySize() []line {
 	var lines []line
-	for _, w := range []way{ours, kubeadm, safe, raw} {
-		l := line{way: w.name}
+	for _, w := range []method{ours, kubeadm, safe, raw} {
+		l := line{method: w.name}
 		for _, f := range r.Figures {
 			mib, sized := f.size()
-			if s := f.Samples[w.name]; sized && f.What == voteTime && len(s) > 0 {
+			if s := f.Samples[w.name]; sized && f.What == promotionTime && len(s) > 0 {
 				l.points = append(l.points, plotter.XY{X: mib, Y: s.median() / 1000})
 			}
 		}
@@ -48,7 +48,7 @@ func (r *report) bySize() []line {
 	return lines
 }
 
-// size is how much data the joiner received, where that was the point.
+// size returns the database size of a scenario that belongs in the plot by size.
 func (f *figure) size() (mib float64, sized bool) {
 	if f.Scenario == emptyCluster {
 		return 0, true
@@ -57,15 +57,15 @@ func (f *figure) size() (mib float64, sized bool) {
 	return mib, err == nil && f.Scenario == ofSize(int(mib))
 }
 
-// aroundJoin is the first round of each way.
+// aroundJoin returns the write latencies in the first round of each method.
 func (r *report) aroundJoin() []line {
 	var lines []line
-	for _, w := range []way{none, ours, kubeadm, old} {
+	for _, w := range []method{none, ours, kubeadm, old} {
 		for _, t := range r.Traces {
 			if t.Way != w.name || t.Scenario != smallKeys {
 				continue
 			}
-			l := line{way: w.name}
+			l := line{method: w.name}
 			for _, at := range t.Writes {
 				l.points = append(l.points, plotter.XY{X: at.Second, Y: max(at.Ms, 0.1)})
 			}
@@ -93,11 +93,11 @@ func drawn(file string, lines []line, title, x, y string, change func(*plot.Plot
 		}
 		drawing.Color, drawing.Width = plotutil.Color(i), vg.Points(1.5)
 		p.Add(drawing)
-		p.Legend.Add(l.way, drawing)
+		p.Legend.Add(l.method, drawing)
 		empty = false
 	}
 	if empty {
-		return nil // the scenario was not played
+		return nil // the scenario was skipped
 	}
 	return p.Save(20*vg.Centimeter, 11*vg.Centimeter, file)
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// report is all that a run has measured, as -json writes it.
+// report holds the results of a run in the format of -json.
 type report struct {
 	Machine    string        `json:"machine"`
 	Etcd       string        `json:"etcd"`
@@ -18,26 +18,26 @@ type report struct {
 	Figures    []*figure     `json:"figures"`
 	Goals      []verdict     `json:"goals"`
 	Traces     []trace       `json:"traces"`
-	Lost       []string      `json:"lost,omitempty"` // joins by other ways that failed, and why
+	Lost       []string      `json:"lost,omitempty"` // the errors of failed joins by other methods
 }
 
-// A figure is one thing measured in one scenario, for each way that was taken.
+// A figure is one quantity in one scenario, with a sample for each method.
 type figure struct {
 	Scenario string            `json:"scenario"`
 	What     string            `json:"what"`
 	Unit     string            `json:"unit,omitempty"`
-	Samples  map[string]sample `json:"samples"`          // by way
-	Ratios   map[string]sample `json:"ratios,omitempty"` // ours against each other way, pair by pair
+	Samples  map[string]sample `json:"samples"`          // by method
+	Ratios   map[string]sample `json:"ratios,omitempty"` // the library's value divided by each other method's, per round
 }
 
-// A trace is how long writes took around one join.
+// A trace holds the write latencies around one join.
 type trace struct {
 	Scenario string    `json:"scenario"`
 	Way      string    `json:"way"`
 	Writes   []Latency `json:"writes"`
 }
 
-func (r *report) add(scenario, what, unit string, w way, value float64) {
+func (r *report) add(scenario, what, unit string, w method, value float64) {
 	f := r.find(scenario, what)
 	if f == nil {
 		f = &figure{Scenario: scenario, What: what, Unit: unit, Samples: map[string]sample{}}
@@ -46,11 +46,11 @@ func (r *report) add(scenario, what, unit string, w way, value float64) {
 	f.Samples[w.name] = append(f.Samples[w.name], value)
 }
 
-func (r *report) trace(scenario string, w way, writes []Latency) {
+func (r *report) trace(scenario string, w method, writes []Latency) {
 	r.Traces = append(r.Traces, trace{scenario, w.name, writes})
 }
 
-// find is the figure, nil if it was not measured.
+// find returns a figure, or nil if it was not measured.
 func (r *report) find(scenario, what string) *figure {
 	for _, f := range r.Figures {
 		if f.Scenario == scenario && f.What == what {
@@ -60,7 +60,7 @@ func (r *report) find(scenario, what string) *figure {
 	return nil
 }
 
-// write writes the files that were asked for.
+// write writes the requested output files.
 func (r *report) write(o options) error {
 	var errs []error
 	if o.json != "" {

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// A session is what etcdtest asks of a test, for a program: servers end with it,
-// and what is fatal ends it. The methods that etcdtest does not call are missing.
+// A session lets a program use etcdtest outside a test. Its servers stop when it ends.
+// It implements only the methods of testing.TB that etcdtest calls.
 type session struct {
 	testing.TB
 	ctx    context.Context
@@ -23,12 +23,12 @@ type session struct {
 	cleanups []func()
 }
 
-// during runs do as a test is run, and returns what went wrong in it.
+// during runs do in a new session and returns the session's errors.
 func during(ctx context.Context, do func(*session)) error {
 	s := &session{}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	ended := make(chan struct{})
-	go func() { // of its own, for Fatal ends it
+	go func() { // Fatal exits this goroutine
 		defer close(ended)
 		defer s.clean()
 		do(s)
@@ -37,8 +37,8 @@ func during(ctx context.Context, do func(*session)) error {
 	return errors.Join(s.errs...)
 }
 
-// clean undoes the last thing first. Each has a goroutine, so that what is fatal
-// in one keeps none from its turn.
+// clean runs the cleanups in reverse order. Each gets its own goroutine, so that the
+// remaining ones still run after a Fatal.
 func (s *session) clean() {
 	s.cancel(nil)
 	for _, f := range slices.Backward(s.cleanups) {
@@ -51,7 +51,7 @@ func (s *session) clean() {
 func (s *session) Helper()                  {}
 func (s *session) Name() string             { return "bench" }
 func (s *session) Context() context.Context { return s.ctx }
-func (s *session) Logf(string, ...any)      {} // the ends of the servers' logs
+func (s *session) Logf(string, ...any)      {} // discards the server logs
 
 func (s *session) Cleanup(f func()) {
 	s.mu.Lock()
@@ -69,7 +69,7 @@ func (s *session) Errorf(format string, args ...any) { s.failed(fmt.Errorf(forma
 
 func (s *session) Fatalf(format string, args ...any) { s.Fatal(fmt.Errorf(format, args...)) }
 
-// Fatal ends the caller, and by the context everything else of the session.
+// Fatal exits the calling goroutine and cancels the session's context.
 func (s *session) Fatal(args ...any) {
 	err := errors.New(fmt.Sprint(args...))
 	s.failed(err)
@@ -83,7 +83,7 @@ func (s *session) failed(err error) {
 	s.errs = append(s.errs, err)
 }
 
-// must ends the session with an error.
+// must ends the session if err is not nil.
 func (s *session) must(err error) {
 	if err != nil {
 		s.Fatal(err)

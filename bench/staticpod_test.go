@@ -1,6 +1,7 @@
 package main
 
 import (
+	_ "embed"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -8,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -27,20 +29,22 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// kubeadmVersion is the release whose pods are compared: the newest etcd it
-// knows decides our version.
-const kubeadmVersion = "v1.37.2"
+//go:embed go.mod
+var goMod string
 
-// differences are the only fields in which our pod is not kubeadm's, with the
-// reason. A field that is the same again is a failure too.
+// kubeadmVersion is the Kubernetes release in go.mod. It selects the etcd image.
+var kubeadmVersion = regexp.MustCompile(`k8s\.io/kubernetes (v\S+)`).FindStringSubmatch(goMod)[1]
+
+// differences lists the fields in which the library's pod differs from kubeadm's, with the
+// reason. The test also fails if a listed field is equal.
 var differences = map[string]string{
 	"spec.containers[0].startupProbe.httpGet.path": "kubeadm asks /readyz, which a learner fails since etcd 3.5.19: " +
 		"it restarts a learner that has not caught up after four minutes",
 	"spec.containers[0].startupProbe.failureThreshold": "a start may take 30 minutes instead of 4: opening and checking a large database",
-	"spec.containers[0].volumeMounts[1].readOnly":      "etcd writes no certificates: a read-write mount lets it",
+	"spec.containers[0].volumeMounts[1].readOnly":      "etcd only needs to read its certificates",
 }
 
-// node is one case: the same input for kubeadm and for us.
+// node is the input of one test case, for both kubeadm and the library.
 type node struct {
 	address string
 	extra   []kubeadmapi.Arg
@@ -77,8 +81,8 @@ func kubeadmPod(n node) v1.Pod {
 	return kubeadmetcd.GetEtcdPodSpec(cfg, &kubeadmapi.APIEndpoint{AdvertiseAddress: n.address}, "cp-2", n.cluster())
 }
 
-// ourPod is what an installer writes that was kubeadm.
-func ourPod(t *testing.T, n node, image string) []byte {
+// libraryPod renders the pod with the library, using kubeadm's settings.
+func libraryPod(t *testing.T, n node, image string) []byte {
 	t.Helper()
 	data, err := specFor(t, n, image).Render(manifest.StaticPod)
 	require.NoError(t, err)
@@ -150,12 +154,12 @@ var nodes = map[string]node{
 	},
 }
 
-func TestStaticPodIsKubeadms(t *testing.T) {
+func TestStaticPodFieldsMatchKubeadm(t *testing.T) {
 	for name, n := range nodes {
 		t.Run(name, func(t *testing.T) {
 			theirs := kubeadmPod(n)
 			var ours v1.Pod
-			data := ourPod(t, n, theirs.Spec.Containers[0].Image)
+			data := libraryPod(t, n, theirs.Spec.Containers[0].Image)
 			require.NoError(t, asKubelet(data))
 			require.NoError(t, yaml.UnmarshalStrict(data, &ours))
 			a, b := flat(t, patched(t, n, theirs)), flat(t, ours)
@@ -176,7 +180,7 @@ func TestStaticPodIsKubeadms(t *testing.T) {
 	}
 }
 
-// patchDir has the patches as files.
+// patchDir writes the patches to a directory.
 func (n node) patchDir(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -188,7 +192,7 @@ func (n node) patchDir(t *testing.T) string {
 	return dir
 }
 
-// patched is kubeadm's pod after its --patches; ours has had them by podpatch.
+// patched applies --patches to kubeadm's pod. The library's pod gets them through podpatch.
 func patched(t *testing.T, n node, pod v1.Pod) v1.Pod {
 	t.Helper()
 	if len(n.patches) == 0 {
@@ -200,13 +204,12 @@ func patched(t *testing.T, n node, pod v1.Pod) v1.Pod {
 	return *out
 }
 
-// TestStaticPodIsLaidOutLikeKubeadms: beside the listed fields not one line of
-// the file differs from kubeadm's own.
-func TestStaticPodIsLaidOutLikeKubeadms(t *testing.T) {
+// Except for the listed differences, the files must be equal line by line.
+func TestStaticPodLayoutMatchesKubeadm(t *testing.T) {
 	theirs := kubeadmPod(nodes["IPv4"])
 	file, err := yaml.Marshal(theirs)
 	require.NoError(t, err)
-	got := strings.Split(string(ourPod(t, nodes["IPv4"], theirs.Spec.Containers[0].Image)), "\n")
+	got := strings.Split(string(libraryPod(t, nodes["IPv4"], theirs.Spec.Containers[0].Image)), "\n")
 	var want []string
 	for _, line := range strings.Split(string(file), "\n") {
 		switch line {
@@ -226,19 +229,17 @@ func TestStaticPodIsLaidOutLikeKubeadms(t *testing.T) {
 	assert.Equal(t, want, got)
 }
 
-// TestEveryVersionDecodes: the pods of all etcd versions are what the kubelet
-// takes, to the last field.
-func TestEveryVersionDecodes(t *testing.T) {
+// Every field must be known to the kubelet's pod type.
+func TestStaticPodDecodesForEveryEtcdVersion(t *testing.T) {
 	for _, v := range []string{"3.4.13", "3.5.0", "3.5.5", "3.5.35", "3.6.16", "3.7.3", "3.8.0-alpha.0"} {
 		var pod v1.Pod
-		require.NoError(t, yaml.UnmarshalStrict(ourPod(t, nodes["IPv4"], "registry.k8s.io/etcd:"+v), &pod), v)
+		require.NoError(t, yaml.UnmarshalStrict(libraryPod(t, nodes["IPv4"], "registry.k8s.io/etcd:"+v), &pod), v)
 		assert.NotNil(t, pod.Spec.Containers[0].StartupProbe, v)
 	}
 }
 
-// flat is every leaf of a pod by its path; a flag's is its name. The order of
-// flags is no field: kubeadm puts extra ones behind the others, we sort them all,
-// and etcd does not care. Without extra ones even the order is the same.
+// flat returns the leaf values of a pod by path. Flags are keyed by name, because their order
+// is irrelevant to etcd: kubeadm appends extra flags, and the library sorts all flags.
 func flat(t *testing.T, pod v1.Pod) map[string]any {
 	t.Helper()
 	data, err := json.Marshal(pod)

@@ -2,16 +2,16 @@ package main
 
 import "slices"
 
-// A sample is one thing measured again and again, in the order of the rounds.
+// A sample holds one value per round.
 type sample []float64
 
-// quantile is the smallest value that a part of the sample does not exceed.
+// quantile returns the smallest value that is at least as large as the given share of the sample.
 func (s sample) quantile(part float64) float64 {
 	sorted := slices.Sorted(slices.Values(s))
 	return sorted[min(int(part*float64(len(s))), len(s)-1)]
 }
 
-// median is between the two in the middle where there is none.
+// median returns the middle value, or the mean of the two middle values.
 func (s sample) median() float64 {
 	sorted := slices.Sorted(slices.Values(s))
 	return (sorted[(len(s)-1)/2] + sorted[len(s)/2]) / 2
@@ -19,8 +19,7 @@ func (s sample) median() float64 {
 
 func (s sample) p90() float64 { return s.quantile(0.9) }
 
-// against are the ratios pair by pair: what loaded the machine in one round, loaded
-// both.
+// against returns the ratios per round, so that both values had a similar machine load.
 func (s sample) against(other sample) sample {
 	var ratios sample
 	for i := range min(len(s), len(other)) {

@@ -21,8 +21,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// asKubelet is what the kubelet does with a static pod's file before it starts
-// it (pkg/kubelet/config/common.go): decode, default, validate.
+// asKubelet decodes, defaults and validates a static pod as the kubelet does
+// (pkg/kubelet/config/common.go).
 func asKubelet(data []byte) error {
 	json, err := utilyaml.ToJSON(data)
 	if err != nil {
@@ -49,7 +49,7 @@ func asKubelet(data []byte) error {
 	return nil
 }
 
-func TestRenderedPodsAreWhatTheKubeletTakes(t *testing.T) {
+func TestRenderedPodsPassKubeletValidation(t *testing.T) {
 	files, err := filepath.Glob("../manifest/testdata/render/*.pod.yaml")
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
@@ -60,10 +60,9 @@ func TestRenderedPodsAreWhatTheKubeletTakes(t *testing.T) {
 	}
 }
 
-// TestPodsReadRenderToWhatTheKubeletTakes: what the kubelet refuses to decode is
-// refused by us, and what we read of a file renders to a pod that it takes,
-// or does not render.
-func TestPodsReadRenderToWhatTheKubeletTakes(t *testing.T) {
+// The library must reject a file that the kubelet cannot decode. Any other file must render
+// to a valid pod or result in an error.
+func TestParsedPodsPassKubeletValidationAfterRendering(t *testing.T) {
 	files, err := filepath.Glob("../manifest/testdata/files/pod-*.txt")
 	require.NoError(t, err)
 	rendered := 0
@@ -100,9 +99,9 @@ func orElse(v, otherwise string) string {
 	return v
 }
 
-// TestOddPodsAreRefusedAsByTheKubelet: each of these pods is a fault of the Spec
-// exactly if the kubelet refuses it; those that we refuse beyond that say why.
-func TestOddPodsAreRefusedAsByTheKubelet(t *testing.T) {
+// The library must reject each pod that the kubelet rejects. Cases in which the library is
+// stricter give a reason.
+func TestSpecRejectsPodsThatKubeletRejects(t *testing.T) {
 	long := strings.Repeat("a", 64)
 	priority := func(n int) func(*manifest.Pod) {
 		return func(p *manifest.Pod) { p.PriorityClass, p.Priority = "high", &n }

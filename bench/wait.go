@@ -9,14 +9,17 @@ import (
 
 const (
 	leaderCalls     = "calls to the leader"
-	leaderProposals = "proposals, the vote aside"
+	leaderProposals = "proposals other than the promotion"
 )
 
-// playWait has a test of the library play the wait on the cluster in memory: virtual
-// time is for tests alone.
-func playWait(b *bench) {
-	said := b.goCommand("..", "test", "-count=1", "-json", "-run", "^TestACatchUpOfTenMinutesIsCheapForTheLeader$", "./learner")
-	for line := range strings.Lines(said) {
+// runWait gets its figures from a test on the in-memory cluster, because virtual time is
+// available only in tests.
+func runWait(b *bench) {
+	events := b.goCommand("..", "test", "-count=1", "-json", "-run", "^TestACatchUpOfTenMinutesIsCheapForTheLeader$", "./learner")
+	if !strings.Contains(events, `"Action":"attr"`) {
+		b.Fatalf("the test in ./learner reported no figures; check its name in wait.go")
+	}
+	for line := range strings.Lines(events) {
 		var e struct{ Action, Test, Key, Value string }
 		if json.Unmarshal([]byte(line), &e) != nil || e.Action != "attr" {
 			continue

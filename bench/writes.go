@@ -9,7 +9,7 @@ import (
 
 const (
 	writers = 2
-	before  = 3 * time.Second // of the join, with writes
+	before  = 3 * time.Second // how long the writers run before the join
 	after   = 10 * time.Second
 
 	smallKeys    = "1.6 million small keys"
@@ -17,13 +17,13 @@ const (
 	failedWrites = "writes that failed"
 )
 
-func playWrites(b *bench) {
+func runWrites(b *bench) {
 	c := b.startToReuse(1)
 	c.PutSmall(1_600_000)
 	b.underWrites(smallKeys, c, 3)
 }
 
-func playThree(b *bench) {
+func runThree(b *bench) {
 	c := b.startToReuse(3)
 	c.PutMiB(64)
 	c.PutIndex(snapshotIndex)
@@ -32,15 +32,15 @@ func playThree(b *bench) {
 
 func (b *bench) underWrites(scenario string, c *etcdtest.Cluster, rounds int) {
 	for range b.rounds(1, rounds) {
-		for _, w := range []way{none, ours, kubeadm, old} {
+		for _, w := range []method{none, ours, kubeadm, old} {
 			b.joinUnderWrites(scenario, w, c)
 		}
 	}
 }
 
-// joinUnderWrites measures what writers feel of a join. What is unanswered in the end is
-// waited for: it is what stalls most.
-func (b *bench) joinUnderWrites(scenario string, w way, c *etcdtest.Cluster) {
+// joinUnderWrites measures the effect of a join on writers. It waits for pending writes at
+// the end, because they may have the longest stalls.
+func (b *bench) joinUnderWrites(scenario string, w method, c *etcdtest.Cluster) {
 	s := c.NewServer("joiner")
 	load := c.Writers(writers)
 	time.Sleep(before)
@@ -54,10 +54,10 @@ func (b *bench) joinUnderWrites(scenario string, w way, c *etcdtest.Cluster) {
 	b.leave(c, s)
 }
 
-// stalled is the longest that any writer went without an acknowledgement, and how many
-// writes failed, from some moment on.
+// stalled returns the longest time between two acknowledgements of one writer, and the number
+// of failed writes, after a given time.
 func stalled(writes []etcdtest.Write, from time.Duration) (longest time.Duration, failed int) {
-	last := map[string]time.Duration{} // acknowledgement, by writer
+	last := map[string]time.Duration{} // the last acknowledgement of each writer
 	for _, w := range writes {
 		writer := path.Dir(w.Key)
 		if w.End >= from {

@@ -13,30 +13,29 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A way takes a server into a cluster and returns when it votes.
-type way struct {
+// A method joins a server to a cluster and returns when the server is a voter.
+type method struct {
 	name string
 	join func(context.Context, *etcdtest.Cluster, *etcdtest.Server) (moments, error)
 }
 
-// moments of a join. Those that a way does not tell are zero.
+// moments holds the times of a join's steps; zero if the method does not report the step.
 type moments struct {
 	called, added, promoted time.Time
-	opened                  time.Time // the client port answered somebody who asks all the time
+	opened                  time.Time // the client port first responded to polling
 	serving                 time.Time // the join was done
 }
 
-// The ways are measured in turn, round after round. The oracles know when to ask,
-// which costs a request each millisecond: the raw one asks the leader for the vote,
-// as etcd grants it to a learner that is behind or dead; the safe one asks the
-// learner first for the read that our gate wants.
+// The methods alternate in each round. The oracles poll every millisecond to find the earliest
+// possible promotion. The raw oracle only requests it, which etcd also grants for a dead or
+// lagging learner. The safe oracle first requires a linearizable read from the learner.
 var (
-	ours    = way{"ours", joinOurs}
-	kubeadm = way{"kubeadm", joinKubeadm}
-	safe    = way{"safe oracle", joinSafe}
-	raw     = way{"raw oracle", joinRaw}
-	old     = way{"old way", joinOld}
-	none    = way{"no join", joinNone}
+	ours    = method{"etcdjoin", joinOurs}
+	kubeadm = method{"kubeadm", joinKubeadm}
+	safe    = method{"safe oracle", joinSafe}
+	raw     = method{"raw oracle", joinRaw}
+	old     = method{"direct voter", joinAsVoter}
+	none    = method{"no join", joinNone}
 )
 
 func joinOurs(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
@@ -63,9 +62,9 @@ func joinOurs(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (mom
 	return m, ctx.Err()
 }
 
-// opens tells when the client port first answers.
+// opens reports the time of the client port's first response.
 func opens(ctx context.Context, s *etcdtest.Server, at chan<- time.Time) {
-	_ = s.WaitServing(ctx) // the join fails as well, and says why
+	_ = s.WaitServing(ctx) // the join reports the same failure
 	at <- time.Now()
 }
 
@@ -78,8 +77,8 @@ func joinSafe(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (mom
 	return joinOracle(ctx, c, s, func() bool { return reads(ctx, s) })
 }
 
-// turn is whose add it is: an oracle never sends one that etcd drops because another
-// change of the membership is not applied yet, which nobody is told of.
+// turn serialises the oracles' adds, because etcd silently drops a membership change while
+// another one is pending.
 var turn sync.Mutex
 
 func joinOracle(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, ready func() bool) (moments, error) {
@@ -87,7 +86,7 @@ func joinOracle(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, re
 	defer turn.Unlock()
 	m := moments{called: time.Now()}
 	var id uint64
-	err := eachMillisecond(ctx, func() bool { // members may not be connected for long enough
+	err := eachMillisecond(ctx, func() bool { // etcd refuses until the voters have been connected for five seconds
 		added, err := c.Client().MemberAddAsLearner(ctx, []string{s.PeerURL})
 		if err == nil {
 			id = added.Member.ID
@@ -97,7 +96,7 @@ func joinOracle(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, re
 	m.added = time.Now()
 	if err == nil {
 		err = eachMillisecond(ctx, func() bool {
-			if !s.Running() { // or not any more: the voter that it asked first did not know it yet
+			if !s.Running() { // it exits if it reads an outdated member list from a voter
 				_ = s.Start(c.InitialCluster(s))
 			}
 			return ready()
@@ -139,9 +138,8 @@ func eachMillisecond(ctx context.Context, done func() bool) error {
 	return nil
 }
 
-// joinOld is how everybody did it before there were learners: a voter at once,
-// which is to run soon.
-func joinOld(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
+// joinAsVoter adds the member directly as a voter and then starts it.
+func joinAsVoter(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
 	m := moments{called: time.Now()}
 	c.AddVoter(s)
 	m.added = time.Now()
@@ -150,7 +148,7 @@ func joinOld(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (mome
 	return m, err
 }
 
-// joinNone takes the time of a quick join, for what would have been without one.
+// joinNone only waits as long as a fast join takes. It provides the baseline.
 func joinNone(context.Context, *etcdtest.Cluster, *etcdtest.Server) (moments, error) {
 	time.Sleep(time.Second)
 	return moments{}, nil
