@@ -30,20 +30,20 @@ func (r Reply) String() string {
 	who := "a web server"
 	switch {
 	case r.ClusterID != "" && r.Version != "":
-		who = fmt.Sprintf("an etcd %s of cluster %s", r.Version, r.ClusterID)
+		who = fmt.Sprintf("etcd %s of cluster %s", r.Version, r.ClusterID)
 	case r.ClusterID != "":
-		who = "an etcd of cluster " + r.ClusterID
+		who = "etcd of cluster " + r.ClusterID
 	case r.Version != "":
-		who = fmt.Sprintf("an etcd %q", r.Version)
+		who = fmt.Sprintf("etcd %q", r.Version)
 	case r.Server != "":
 		who = fmt.Sprintf("a web server (%q)", r.Server)
 	}
-	return fmt.Sprintf("%s answers %d %s", who, r.Status, http.StatusText(r.Status))
+	return fmt.Sprintf("%s returns %d %s", who, r.Status, http.StatusText(r.Status))
 }
 
 // ErrNotOffered is the error of a [Client]'s method that it cannot offer: what it
 // would tell is unknown then, never false.
-var ErrNotOffered = errors.New("this client cannot tell")
+var ErrNotOffered = errors.New("not supported by this client")
 
 // Ask implements [Client]. The requests are those by which the members would meet
 // the server: the one for a stream, and a message. They carry a cluster ID that no

@@ -56,8 +56,8 @@ func (t *track) told(err error) error {
 }
 
 var (
-	errNoBarrier = errors.New("the server says that it has revoked a lease that nobody was granted: that shows no commit")
-	errTornApart = errors.New("the connection was lost between a barrier and the list behind it")
+	errNoBarrier = errors.New("the server revoked a lease that does not exist, so the barrier proves no commit")
+	errTornApart = errors.New("the connection was lost between the barrier and the member list request")
 )
 
 // Barrier implements [Client]. The lease's ID is random and positive; that it does

@@ -239,7 +239,7 @@ func (e *EtcdClient) among(ctx context.Context, ep string, conn *grpc.ClientConn
 // a balancer before all members, and only the leader hands leadership on.
 func (e *EtcdClient) up(ctx context.Context, via Target, eps []string) (ep string, before bool, err error) {
 	if len(eps) == 0 {
-		return "", false, reason.Within(reason.ErrUnreachable, fmt.Errorf("no client URL is known of %s", via.Member))
+		return "", false, reason.Within(reason.ErrUnreachable, fmt.Errorf("%s has no known client URL", via.Member))
 	}
 	for _, one := range eps {
 		switch by, is := e.conns.isUp(one); {
@@ -308,7 +308,7 @@ func first[E, T any](ctx context.Context, all []E, ask func(context.Context, E) 
 	}
 	switch len(all) {
 	case 0:
-		return zero, reason.Within(reason.ErrUnreachable, errors.New("no URL to ask is known"))
+		return zero, reason.Within(reason.ErrUnreachable, errors.New("the server has no known URL"))
 	case 1:
 		return named(ctx, all[0])
 	}
@@ -388,4 +388,4 @@ func itself[T any](ctx context.Context, at Target, urls []string, by func(T) ID,
 // anothers carries another member's answer past the URLs that are still asked.
 type anothers[T any] struct{ answer T }
 
-func (*anothers[T]) Error() string { return "another member answered" }
+func (*anothers[T]) Error() string { return "another member responded" }

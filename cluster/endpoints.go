@@ -59,9 +59,9 @@ func (e Endpoint) standing() string {
 	case e.Status.Learner || self.Learner:
 		return "is a learner"
 	case !listed:
-		return "is not in its own list: it was removed"
+		return "was removed from the cluster"
 	case e.Status.Leader == 0:
-		return "knows no leader: it is cut off from its peers, or just starting"
+		return "has no leader: it is starting or cut off from its peers"
 	}
 	return ""
 }
@@ -144,10 +144,10 @@ func (e *EndpointsError) Error() string {
 			texts = append(texts, told.shows()+" at "+strings.Join(urls, " and "))
 		}
 	}
-	what := "the endpoints are not of one cluster: "
+	what := "the endpoints disagree: "
 	switch {
 	case e.Want != 0:
-		what = "the endpoints are not of cluster " + e.Want.String() + ": "
+		what = "expected " + e.Want.String() + ": "
 	case e.oneLeader():
 		what = ""
 	}
@@ -168,14 +168,14 @@ func (e *EndpointsError) Is(target error) bool { return target == e.why }
 func (e *EndpointsError) Advice() string {
 	switch {
 	case errors.Is(e.why, reason.ErrWrongCluster):
-		return "give the endpoints of one cluster"
+		return "correct the endpoints"
 	case e.oneLeader():
 		return "" // what the table says
 	}
 	return whichShallLive
 }
 
-const whichShallLive = "find out which of them is the cluster that shall live, stop the others, and give its endpoints alone"
+const whichShallLive = "choose the cluster to keep, stop the others, and use only its endpoints"
 
 // census asks all endpoints of the caller, in the background, and calls differ where they
 // are not of one cluster. The function that it returns waits for what they told, or how

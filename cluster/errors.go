@@ -32,7 +32,7 @@ type Unready struct {
 }
 
 func (e *Unready) Error() string {
-	return fmt.Sprintf("the server runs but cannot read yet (%d %s)", e.Status, strings.TrimSpace(e.Text))
+	return fmt.Sprintf("etcd cannot serve reads yet (%d %s)", e.Status, strings.TrimSpace(e.Text))
 }
 
 // WrongServerError says that somebody else answered in a member's place: its URLs
@@ -52,17 +52,17 @@ func (e *WrongServerError) Error() string {
 	}
 	switch {
 	case e.Who == NoEtcd:
-		text := fmt.Sprintf("what answers%s in the place of member %s is not its etcd server, or not the port that was meant", at, e.Want)
+		text := fmt.Sprintf("the server%s is not member %s", at, e.Want)
 		if e.Said != "" {
 			text += ": " + e.Said
 		}
 		return text
 	case e.Cluster != e.GotOne:
-		return fmt.Sprintf("a server of cluster %s answered%s for member %s of cluster %s", e.GotOne, at, e.Want, e.Cluster)
+		return fmt.Sprintf("cluster %s responds%s instead of member %s of cluster %s", e.GotOne, at, e.Want, e.Cluster)
 	case e.Got == 0:
-		return fmt.Sprintf("another member answered%s in the place of %s", at, e.Want)
+		return fmt.Sprintf("another member responds%s instead of member %s", at, e.Want)
 	}
-	return fmt.Sprintf("member %s answered%s in the place of %s: their URLs lead to one server", e.Got, at, e.Want)
+	return fmt.Sprintf("member %s responds%s instead of member %s", e.Got, at, e.Want)
 }
 
 // Is finds the reasons.

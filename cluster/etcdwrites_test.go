@@ -171,7 +171,7 @@ func (p pair) got(call string) []string { return append(p[0].got(call), p[1].got
 func TestAVoteIsSentOnAConnectionThatIsUp(t *testing.T) {
 	s := serve(t, &server{})
 	e := clientOf(t, cluster.ClientConfig{}, deadURL(t))
-	require.ErrorContains(t, e.Promote(within(t, time.Minute), s.target(), 9), "the vote was not asked for")
+	require.ErrorContains(t, e.Promote(within(t, time.Minute), s.target(), 9), "the promotion was not sent")
 	assert.Empty(t, s.got("promote"))
 	require.NoError(t, e.Promote(within(t, time.Minute), s.target(), 9), "it was made for the next time")
 	assert.Equal(t, []string{"promote"}, s.got("promote"))

@@ -53,28 +53,24 @@ func (f Forecast) Err() error {
 
 // String explains the forecast in one line.
 func (f Forecast) String() string {
-	makes := fmt.Sprintf("leaves %d voters", f.Voters)
-	if f.VotersAfter != f.Voters {
-		makes = fmt.Sprintf("makes %d voters of %d", f.VotersAfter, f.Voters)
-	}
-	contact := "in contact now"
+	contact := "connected now"
 	if f.Unseen {
-		contact = "voters that answer this host"
+		contact = "reachable from this host"
 	}
-	text := fmt.Sprintf("to %s %s, with a quorum of %d; %s: %d; ", f.Change, makes, f.QuorumAfter, contact, f.Live)
+	text := fmt.Sprintf("%s (voters: %d -> %d, quorum: %d, %s: %d): ", f.Change, f.Voters, f.VotersAfter, f.QuorumAfter, contact, f.Live)
 	switch {
 	case f.Unseen:
-		text += "the cluster has a quorum, and what this would do to it cannot be seen from here"
+		text += "the cluster has a quorum, but this host cannot verify that the change is safe"
 	case f.Margin < 0:
-		text += "the quorum is lost already"
+		text += "the quorum is already lost"
 	case f.Worst < 0 && f.Change == ToRemove:
-		text += "the rest would have no quorum"
+		text += "the remaining voters would have no quorum"
 	case f.Worst < 0:
-		text += "if the new one fails too, the quorum is lost"
+		text += "the quorum is lost if the new voter fails"
 	case f.VotersAfter > f.Voters:
-		text += fmt.Sprintf("if the new one fails, %d more may", f.Worst)
+		text += fmt.Sprintf("tolerates the failure of the new voter and %d more", f.Worst)
 	default:
-		text += fmt.Sprintf("%d may fail", f.Worst)
+		text += fmt.Sprintf("tolerated failures: %d", f.Worst)
 	}
 	if f.Refused != "" {
 		text += "; etcd will refuse: " + f.Refused
@@ -121,14 +117,14 @@ func serverRefuses(s Snapshot, change Change, m Member) (why string, removeFirst
 	switch change {
 	case ToAddVoter:
 		if started < quorum(n+1) && !(n == 1 && started == 1) {
-			return fmt.Sprintf("%d started voters are fewer than %d, the quorum after it", started, quorum(n+1)), false
+			return fmt.Sprintf("started voters: %d, required: %d", started, quorum(n+1)), false
 		}
 		return disconnected(s, n, live)
 	case ToAddLearner:
 		return disconnected(s, n, live)
 	case ToPromote:
 		if started+1 < quorum(n+1) {
-			return fmt.Sprintf("%d started voters and the learner are fewer than %d, the quorum after it", started, quorum(n+1)), false
+			return fmt.Sprintf("started voters: %d plus the learner, required: %d", started, quorum(n+1)), false
 		}
 	case ToRemove:
 		return removeRefused(s, m, n, live, started), false
@@ -146,11 +142,11 @@ func disconnected(s Snapshot, n, live int) (why string, removeFirst bool) {
 	if live >= need || live < quorum(n) && !s.NoQuorum { // whom it is connected to cannot be seen from here
 		return "", false
 	}
-	why = fmt.Sprintf("%d of %d voters are connected, it wants %d for 5 s", live, n, need)
+	why = fmt.Sprintf("%d of %d voters are connected, etcd requires %d", live, n, need)
 	if live < quorum(n) {
 		return why, false // nothing can be removed either
 	}
-	return why + "; remove a dead one first", true
+	return why + "; start or remove the others first", true
 }
 
 func removeRefused(s Snapshot, m Member, n, live, started int) string {
@@ -162,10 +158,10 @@ func removeRefused(s Snapshot, m Member, n, live, started int) string {
 		started--
 	}
 	if started < quorum(n-1) {
-		return fmt.Sprintf("%d started voters would remain, fewer than %d, their quorum", started, quorum(n-1))
+		return fmt.Sprintf("started voters left: %d, required: %d", started, quorum(n-1))
 	}
 	if s.InContact(seen) && live-1 < quorum(n-1) {
-		return fmt.Sprintf("%d connected voters would remain, fewer than %d, their quorum", live-1, quorum(n-1))
+		return fmt.Sprintf("connected voters left: %d, required: %d", live-1, quorum(n-1))
 	}
 	return ""
 }

@@ -70,14 +70,14 @@ func (l *Looker) listen(ctx context.Context, s *Snapshot) {
 func (l *Looker) word(ctx context.Context, s Snapshot) (Metrics, error) {
 	leader, ok := s.ByID(s.Leader)
 	if !ok || s.NoQuorum || leader.Liveness != Alive || leader.Status.ID == 0 {
-		return Metrics{}, errors.New("the leader does not answer us on its client port")
+		return Metrics{}, errors.New("the leader's client port is unreachable")
 	}
 	m, err := l.client.Metrics(ctx, leader.Target)
 	if err == nil && m.ServerID != leader.ID {
 		err = &WrongServerError{Want: leader.ID, Got: m.ServerID, Cluster: s.ClusterID, GotOne: s.ClusterID}
 	}
 	if err != nil {
-		return Metrics{}, fmt.Errorf("the metrics of the leader %s cannot be read: %w", leader.ID, err)
+		return Metrics{}, fmt.Errorf("cannot read the metrics of leader %s: %w", leader.ID, err)
 	}
 	return m, nil
 }
@@ -87,14 +87,14 @@ func (l *Looker) word(ctx context.Context, s Snapshot) (Metrics, error) {
 // called gone.
 func (l *Looker) sign(ctx context.Context, m Seen) string {
 	if m.Liveness == Alive {
-		return "it answers"
+		return "it responds"
 	}
 	list, err := l.client.PeerMembers(ctx, m.Target)
 	switch {
 	case err == nil:
-		return fmt.Sprintf("its peer port answers, of cluster %s", list.ClusterID)
+		return fmt.Sprintf("its peer port responds (cluster %s)", list.ClusterID)
 	case answered(err):
-		return fmt.Sprintf("its peer port answers: %v", err)
+		return fmt.Sprintf("its peer port responds: %v", err)
 	}
 	return ""
 }

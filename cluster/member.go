@@ -126,7 +126,7 @@ func (l List) strange(of ID, url string) error {
 	if of == 0 || l.ClusterID == of {
 		return nil
 	}
-	return reason.Of(reason.ErrWrongCluster, "a server of cluster %s answers at %s, and %s is meant", l.ClusterID, reason.Shown(url), of)
+	return reason.Of(reason.ErrWrongCluster, "cluster %s responds at %s, expected %s", l.ClusterID, reason.Shown(url), of)
 }
 
 // Status is what one server says of itself.

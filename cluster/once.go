@@ -63,7 +63,7 @@ func await(ctx context.Context, client Client, missing func(Snapshot) error) (Sn
 		select {
 		case <-ctx.Done():
 			timer.Stop()
-			return Snapshot{}, fmt.Errorf("%w, last: %w", ctx.Err(), err)
+			return Snapshot{}, fmt.Errorf("%w; last error: %w", ctx.Err(), err)
 		case <-timer.C:
 		}
 	}

@@ -53,7 +53,7 @@ func TestALookTellsWhoIsNotWell(t *testing.T) {
 		ill := ailing()
 		require.Len(t, ill, 2)
 		assert.ErrorContains(t, ill[0], "m2, http://b:2380) is not in contact with a leader")
-		assert.ErrorContains(t, ill[1], "m3, http://c:2380) does not answer: ")
+		assert.ErrorContains(t, ill[1], "m3, http://c:2380) does not respond: ")
 		fake.HealPeer(2)
 		fake.Restart(3)
 		fake.SetAlarm(1, "NOSPACE")
@@ -74,7 +74,7 @@ func TestAwaitHealthWaitsForAQuorumThatIsWell(t *testing.T) {
 		defer cancel()
 		_, err := cluster.AwaitHealth(bounded, fake)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.ErrorContains(t, err, "m3, http://c:2380) does not answer")
+		require.ErrorContains(t, err, "m3, http://c:2380) does not respond")
 
 		time.AfterFunc(time.Minute, func() { fake.Restart(3) })
 		s, err := cluster.AwaitHealth(t.Context(), fake)

@@ -332,9 +332,9 @@ func TestPeerMembers(t *testing.T) {
 		"the member's":                 {its, says(200, "c1", list), nil, ""},
 		"another member's":             {peer(412, "to field mismatch", "3.6.16", "c1"), says(200, "c1", list), cluster.ErrWrongServer, ""},
 		"another cluster's":            {peer(412, "cluster ID mismatch", "3.6.16", "bad"), says(200, "bad", list), cluster.ErrWrongCluster, ""},
-		"one that lacks the member":    {its, says(200, "c1", `[{"id":1}]`), nil, "does not tell whether it is member 9"},
-		"no JSON":                      {its, says(200, "c1", "<html>"), nil, "does not tell whether it is member 9"},
-		"an error":                     {its, says(500, "c1", "boom"), nil, "does not tell whether it is member 9"},
+		"one that lacks the member":    {its, says(200, "c1", `[{"id":1}]`), nil, "does not confirm that it is member 9"},
+		"no JSON":                      {its, says(200, "c1", "<html>"), nil, "does not confirm that it is member 9"},
+		"an error":                     {its, says(500, "c1", "boom"), nil, "does not confirm that it is member 9"},
 		"a web server's":               {says(200, "", list), says(200, "", list), cluster.ErrWrongServer, ""},
 		"a web server's that has none": {nil, nil, cluster.ErrWrongServer, ""},
 	} {

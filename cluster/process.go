@@ -21,8 +21,8 @@ type ExitError struct {
 // exitMeanings are etcd's exit codes as a joiner meets them (3.3 to 3.8-alpha, run). That a
 // member was removed is for the leader to say.
 var exitMeanings = map[int]string{
-	0: "it ended by itself, as one does whose member was removed",
-	1: "it refused to start: initial cluster, URLs, version or a stale peer; or its member was removed",
+	0: "its member may have been removed",
+	1: "wrong initial cluster, URLs or version, or a removed member",
 	2: "a wrong flag, or a panic",
 
 	-1:  "killed by a signal",
@@ -36,11 +36,13 @@ var exitMeanings = map[int]string{
 }
 
 func (e *ExitError) Error() string {
-	text := fmt.Sprintf("the server process ended with code %d", e.Code)
-	if m := exitMeanings[e.Code]; m != "" {
+	text := fmt.Sprintf("etcd exited with code %d", e.Code)
+	out := lastWords(e.Output)
+	explained := out != "" && e.Code >= 0 && e.Code <= 2 // etcd's own message is more exact than its exit code
+	if m := exitMeanings[e.Code]; m != "" && !explained {
 		text += " (" + m + ")"
 	}
-	if out := lastWords(e.Output); out != "" {
+	if out != "" {
 		text += ": " + shortenCause(out)
 	}
 	return text
@@ -48,21 +50,21 @@ func (e *ExitError) Error() string {
 
 // exitAdvice is what to do about what etcd says last.
 var exitAdvice = []struct{ words, hint string }{
-	{"incompatible with current running cluster", "start the same minor version as the cluster, or one above it, and tell it in Config.ServerVersion"},
+	{"incompatible with current running cluster", "match the cluster's version (Config.ServerVersion)"},
 	{"detected disallowed v2 WAL", v2Leftovers},
 	{"non-metadata legacy v2 request", v2Leftovers},
 	{"disallowed custom content in v2store", v2Leftovers},
 	{"unmarshal should never fail", "this release cannot read log entries of etcd 3.5: start the member with 3.6, or with 3.7.4 or a later 3.7"},
 	{"invalid downgrade", "the data is from a newer minor release: start the member with that release"},
-	{unequal, "the member list changed while it started, or the member that it asked was behind: Join again"},
-	{"couldn't find local name", "the server was started with another initial cluster or name than StartSpec has: use both as they are"},
-	{"has already been bootstrapped", "the server was started with initial-cluster-state new, or beside old data: StartSpec is for \"existing\" and an empty directory"},
-	{"no space left on device", "make space on the joining host"},
-	{"address already in use", "another process has its port: stop that, or give it another"},
-	{"flag provided but not defined", "the server is of another version than its flags are for: render them for that one"},
-	{"permission denied", "let the server's user write its data directory and read its files"},
-	{wasRemoved, "by all signs its member was removed: give endpoints of the others, who can tell; its data must be moved aside to join as a new one, which Config.Rejoin does"},
-	{`/members\": EOF`, "a member ended its connection: where they speak TLS, check the host names and addresses in its peer certificate; else Join again"},
+	{unequal, "call Join again: etcd started with an outdated member list"},
+	{"couldn't find local name", "start etcd with the name and initial cluster from StartSpec"},
+	{"has already been bootstrapped", "start etcd with --initial-cluster-state=existing and an empty data directory"},
+	{"no space left on device", "free disk space on the joining host"},
+	{"address already in use", "stop the process that uses the port, or choose another port"},
+	{"flag provided but not defined", "render the flags for the installed etcd version"},
+	{"permission denied", "let etcd's user write its data directory and read its files"},
+	{wasRemoved, "pass the endpoints of other members and set Config.Rejoin to join as a new member"},
+	{`/members\": EOF`, "with TLS, check the host names and addresses in its peer certificate; otherwise call Join again"},
 }
 
 const v2Leftovers = "the cluster has data of the v2 API, which etcd 3.6 and later cannot read: use 3.5 for this member, " +
@@ -81,11 +83,11 @@ var misfits = []string{"is not compatible; too ", "than the minimal cluster vers
 // refusedAdvice is the same about the TLS error that a server has ended for. One somewhere
 // in its log may be anybody's.
 var refusedAdvice = []struct{ words, hint string }{
-	{"tls: expired certificate", "its peer certificate has run out, or is not valid yet: check its dates, and the clocks of both hosts"},
-	{"unknown certificate authority", "the members do not know the CA of its peer certificate: give it one of theirs"},
-	{"tls: bad certificate", "the members refuse its peer certificate: check the host names and addresses in it, and that it is for servers and clients"},
-	{"tls:", "check the certificates that the server was started with"},
-	{"x509:", "check the certificates that the server was started with"},
+	{"tls: expired certificate", "check the dates of its peer certificate and both clocks"},
+	{"unknown certificate authority", "use a peer certificate from a CA that the members trust"},
+	{"tls: bad certificate", "check the host names and addresses in its peer certificate, and that it allows server and client usage"},
+	{"tls:", "check the certificates of the new server"},
+	{"x509:", "check the certificates of the new server"},
 }
 
 // Advice is what a person should do, where the output tells.
@@ -99,9 +101,9 @@ func (e *ExitError) Advice() string {
 	output := lastRun(e.Output)
 	switch {
 	case e.untold() && strings.Contains(output, undecided):
-		return "the cluster has just been founded and has not decided on its version: Join again in a few seconds"
+		return "call Join again in a few seconds, when the new cluster has set its version"
 	case e.untold():
-		return "no member told it the cluster's version: see that the joining host can ask their peer URLs for /version, and Join again"
+		return "let the joining host reach /version at the members' peer URLs, then call Join again"
 	}
 	for _, a := range exitAdvice {
 		if strings.Contains(output, a.words) {

@@ -28,7 +28,7 @@ type SlowError struct {
 }
 
 func (e *SlowError) Error() string {
-	return fmt.Sprintf("%v: a linearizable read takes %s, the whole proof %s, and Config.ReadWithin is %s",
+	return fmt.Sprintf("%v: a read takes %s, the whole check %s, limit %s",
 		reason.ErrTooSlow, e.Read.Round(time.Millisecond), e.Needs.Round(time.Millisecond), e.Within)
 }
 
@@ -37,7 +37,7 @@ func (e *SlowError) Is(target error) bool { return target == reason.ErrTooSlow }
 
 // Advice names the figure, with a fifth to spare.
 func (e *SlowError) Advice() string {
-	return fmt.Sprintf("set Config.ReadWithin above %s, such as %s, if every write may wait as long for the new voter; or make the link and the joiner's disk quicker",
+	return fmt.Sprintf("set Config.ReadWithin above %s, such as %s, if writes may take that long; or use a faster network or disk",
 		e.Needs.Round(time.Millisecond), (e.Needs + e.Needs/5).Round(10*time.Millisecond))
 }
 
@@ -49,14 +49,16 @@ func (e *StallError) Advice() string {
 	case e.Progress.Restarts > 1:
 		return "find out what restarts the server: a startup or liveness probe that allows too little time for a snapshot, or its memory limit"
 	case e.Progress.Failed > 0:
-		return "look for a full disk on the joining host first, the usual cause of snapshots that fail; then for large packets that are lost on the way (MTU), and for restarts of the server"
+		return "check the joining host for a full disk, then the MTU, then etcd restarts"
 	case e.Progress.Phase == OurWay, e.Progress.Phase == PeerCut:
-		return "only our way to its peer port is cut, its server runs: open that port to this host too, or set ClientConfig.Alive to somebody who reaches it"
+		return "open its peer port to this host, or set ClientConfig.Alive"
+	case e.Progress.Phase == NotStarted:
+		return cmp.Or(classify.Advice(e.Progress.ReadError), "check the Start hook and etcd's log")
 	case e.Progress.Phase == Elsewhere:
-		return "let its client URLs lead to its own server: look at addresses, DNS and proxies"
+		return "check its client URLs, DNS and proxies"
 	case e.Progress.Phase == Silent:
 		return cmp.Or(classify.Advice(e.Progress.PortError),
-			"it votes, and nobody answers at its client port: look at its --listen-client-urls, at the firewall there, and at its log")
+			"check its --listen-client-urls and firewall")
 	}
 	return classify.Advice(e.Progress.ReadError)
 }
@@ -137,25 +139,25 @@ func (p Progress) String() string {
 	text := string(p.Phase)
 	switch still := p.Still.Round(time.Millisecond); {
 	case p.Phase == "":
-		text = "nothing was asked of it yet"
+		text = "not checked yet"
 	case p.Phase == NotStarted:
 		text += fmt.Sprintf(" for %s", still)
 	case p.LagGrowth > 0:
 		text += fmt.Sprintf(", but falling behind the leader by %.1f entries per second", p.LagGrowth)
 	case still >= time.Second:
-		text += fmt.Sprintf(", no movement seen for %s", still)
+		text += fmt.Sprintf(", no progress for %s", still)
 	}
 	if p.Index > 0 {
 		text += fmt.Sprintf(", applied %d of %d", p.Index, p.LeaderIndex)
 	}
 	if p.DBSize > 0 {
-		text += fmt.Sprintf(", %d of %d bytes", p.DBSize, p.LeaderDB)
+		text += fmt.Sprintf(", %s of %s", reason.Size(p.DBSize), reason.Size(p.LeaderDB))
 	}
 	if p.Receiving {
-		text += ", a snapshot is on its way"
+		text += ", receiving a snapshot"
 	}
 	if p.Receiving && p.Received > 0 {
-		text += fmt.Sprintf(" (%d bytes received, the leader's database has %d)", p.Received, p.LeaderDB)
+		text += fmt.Sprintf(" (%s of about %s)", reason.Size(p.Received), reason.Size(p.LeaderDB))
 	}
 	if p.Restarts == 1 {
 		text += ", restarted once"
@@ -163,19 +165,19 @@ func (p Progress) String() string {
 		text += fmt.Sprintf(", restarted %d times", p.Restarts)
 	}
 	if p.Failed > 0 {
-		text += fmt.Sprintf(", snapshots to it that failed: %d", p.Failed)
+		text += fmt.Sprintf(", failed snapshot transfers: %d", p.Failed)
 	}
 	if !p.ReadAt.IsZero() {
-		text += fmt.Sprintf(", last read through it answered %s ago", time.Since(p.ReadAt).Round(time.Millisecond))
+		text += fmt.Sprintf(", last good read %s ago", time.Since(p.ReadAt).Round(time.Millisecond))
 	}
 	if p.Pending > time.Second {
-		text += fmt.Sprintf(", a read through it has been pending for %s", p.Pending.Round(time.Millisecond))
+		text += fmt.Sprintf(", read pending for %s", p.Pending.Round(time.Millisecond))
 	}
 	if p.ReadError != "" {
-		text += ", the newest read failed: " + p.ReadError
+		text += ", " + p.ReadError
 	}
 	if p.PortError != "" {
-		text += ", at its client port: " + p.PortError
+		text += ", client port: " + p.PortError
 	}
 	return text
 }

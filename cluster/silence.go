@@ -68,7 +68,7 @@ func (s Silence) hear(l listening) Silence {
 	gap := l.At.Sub(s.Newest)
 	s.Sign = l.Sign
 	if s.Sign == "" && known && l.Bytes != s.Bytes {
-		s.Sign = fmt.Sprintf("the leader %s has heard from it within %s", l.Leader, gap.Round(time.Millisecond))
+		s.Sign = fmt.Sprintf("leader %s received its traffic within %s", l.Leader, gap.Round(time.Millisecond))
 	}
 	s.Newest, s.Leader, s.Term, s.Bytes = l.At, l.Leader, l.Term, l.Bytes
 	switch {
@@ -161,9 +161,9 @@ type SilenceError struct {
 }
 
 func (e *SilenceError) Error() string {
-	text := fmt.Sprintf("%v: it has been silent for %s, and %s are a proof", e.Why, e.For.Round(time.Millisecond), e.Needs)
+	text := fmt.Sprintf("%v: no response for %s (dead after %s)", e.Why, e.For.Round(time.Millisecond), e.Needs)
 	if e.Apart > 0 {
-		text += fmt.Sprintf(", of looks that are %s apart at most; these come %s apart", LongestGap, e.Apart.Round(time.Second))
+		text += fmt.Sprintf(", if checked at least every %s (now every %s)", LongestGap, e.Apart.Round(time.Second))
 	}
 	return text
 }
@@ -171,9 +171,9 @@ func (e *SilenceError) Error() string {
 // Advice goes before the hint of what waits for the proof.
 func (e *SilenceError) Advice() string {
 	if e.Apart == 0 {
-		return fmt.Sprintf("give it more time: %s of silence are the proof that it does not run, and then this goes on by itself", e.Needs)
+		return fmt.Sprintf("allow more than %s", e.Needs)
 	}
-	return "come back as soon as StepResult.After says, or let ClientConfig.Alive tell whether it lives"
+	return "call Step again within StepResult.After, or set ClientConfig.Alive"
 }
 
 func (e *SilenceError) Unwrap() error { return e.Why }

@@ -39,7 +39,7 @@ func (e *SlotError) Advice() string {
 	if e.EvictAfter == 0 {
 		return ""
 	}
-	return fmt.Sprintf("finish it (learner.Promote), or remove it; one that never ran is removed once it has been seen for %s, and one that has run never", e.EvictAfter)
+	return fmt.Sprintf("call learner.Promote, or remove it; it is evicted after %s only if it never ran", e.EvictAfter)
 }
 
 // Is finds ErrSlotTaken.

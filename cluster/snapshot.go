@@ -17,14 +17,14 @@ import (
 // dialled; else another voter that can; else whoever the caller's client reaches.
 func (s Snapshot) Via() (Target, string) {
 	if m, ok := s.ByID(s.Leader); ok && m.Liveness == Alive && m.Status.ID != 0 {
-		return m.Target, "the leader " + m.ID.String()
+		return m.Target, "leader " + m.ID.String()
 	}
 	for _, m := range s.Witnesses() {
 		if m.Status.ID != 0 {
-			return m.Target, fmt.Sprintf("voter %s, for the leader %s cannot be dialled", m.ID, s.Leader)
+			return m.Target, fmt.Sprintf("voter %s (leader %s is unreachable)", m.ID, s.Leader)
 		}
 	}
-	return s.own(), "the caller's endpoints, for no voter can be dialled"
+	return s.own(), "the caller's endpoints (no voter is reachable directly)"
 }
 
 // Seen is a member with everything a look knows of it, and how old that is.
@@ -142,7 +142,7 @@ func (s Snapshot) Ailing() []error {
 		case m.Ghost:
 			all = append(all, fmt.Errorf("%s is a ghost: see hazard %s before removing it", m, version.GhostRemovalPanic))
 		case m.Liveness != Alive:
-			all = append(all, fmt.Errorf("%s does not answer: %w", m, cmp.Or(m.Err, ErrUnreachable)))
+			all = append(all, fmt.Errorf("%s does not respond: %w", m, cmp.Or(m.Err, ErrUnreachable)))
 		case !s.InContact(m):
 			all = append(all, fmt.Errorf("%s is not in contact with a leader", m))
 		case len(m.Status.Errors) > 0:

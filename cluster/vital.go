@@ -94,7 +94,7 @@ func (l *Looker) vital(ctx context.Context, t Target, cluster ID, turn time.Dura
 }
 
 // errMute is what a client port comes to that was silent until the peer port had answered.
-var errMute = reason.Within(context.DeadlineExceeded, errors.New("nobody answers there"))
+var errMute = reason.Within(context.DeadlineExceeded, errors.New("no response"))
 
 // besides is what both ports came to. A peer port that is as silent, or has no such read,
 // adds nothing, unless it is the only one that could be meant for us.

@@ -52,13 +52,13 @@ func (a Answer) Err(clusterID, m ID) error {
 	case AnotherCluster:
 		return &WrongServerError{Want: m, Got: a.By, Cluster: clusterID, GotOne: a.clusterID(), URL: reason.Shown(a.URL), Who: a.Identity}
 	case WasRemoved:
-		return reason.Of(reason.ErrGone, "the server at %s says that member %s was removed", a.URL, m)
+		return reason.Of(reason.ErrGone, "the server at %s reports that member %s was removed", a.URL, m)
 	}
 	return fmt.Errorf("the server at %s %w %s: %s %q", a.URL, errUntold, m, a.Reply, a.Text)
 }
 
 // errUntold is an answer that proves nothing but that somebody gave it.
-var errUntold = errors.New("does not tell whether it is member")
+var errUntold = errors.New("does not confirm that it is member")
 
 // Who implements [Client].
 func (e *EtcdClient) Who(ctx context.Context, url string, clusterID, m ID) (Answer, error) {
@@ -118,7 +118,7 @@ func (l *line) who(ctx context.Context, clusterID, m ID) (Answer, error) {
 // torn is where each answer comes on a connection of its own, as through some proxies:
 // somebody is there, and nothing tells who.
 func (l *line) torn(m ID) error {
-	return fmt.Errorf("the server at %s %w %s: each connection ends with one answer", l.url, errUntold, m)
+	return fmt.Errorf("the server at %s %w %s: it closes the connection after each response", l.url, errUntold, m)
 }
 
 func (l *line) question(ctx context.Context, clusterID, m ID) (Answer, error) {

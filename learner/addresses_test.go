@@ -141,7 +141,7 @@ func TestNewerDataIsArchivedOnlyOnRequest(t *testing.T) {
 		}
 		require.ErrorIs(t, j.Abort(t.Context(), url), member.ErrForeignData)
 		assert.Empty(t, fake.Writes())
-		assert.Same(t, fake.Host(url), fake.HostOf(2), "the data is still there")
+		assert.Same(t, fake.Host(url), fake.HostOf(2), "left the data in place")
 
 		r, err := joinerOnHost(t, fake, "m2", url, member.Config{Rejoin: true, ArchiveNewerData: true}).Join(t.Context(), url)
 		require.NoError(t, err)

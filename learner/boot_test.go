@@ -219,7 +219,7 @@ func TestAServerThatEndsWhileNobodyAnswersIsNotWaitedFor(t *testing.T) {
 						return &cluster.ExitError{Code: 1, Output: "listen tcp 10.0.0.1:2380: bind: address already in use"}
 					}
 				})
-				require.ErrorContains(t, err, "another process has its port")
+				require.ErrorContains(t, err, "stop the process that uses the port")
 				assert.Less(t, time.Since(began), 10*time.Second)
 			})
 		})

@@ -121,7 +121,7 @@ func TestAnArchiveThatDoesNothingEndsTheJoin(t *testing.T) {
 		host.SetData(clustertest.ClusterID, 77)
 		_, err := join(inTime(t, 10*time.Minute), fake, d, "new", func(c *member.Config) { c.DataDir = keepsAll{host} })
 		require.ErrorIs(t, err, member.ErrHook)
-		assert.ErrorContains(t, err, "the data is still there")
+		assert.ErrorContains(t, err, "left the data in place")
 		assert.Empty(t, fake.Writes())
 	})
 }
@@ -232,7 +232,7 @@ func TestASilentClientPortIsNotWaitedForForEver(t *testing.T) {
 		began := time.Now()
 		_, err := join(inTime(t, time.Hour), fake, d, "new", func(c *member.Config) { c.StallTimeout = time.Minute })
 		require.ErrorIs(t, err, member.ErrStalled)
-		assert.ErrorContains(t, err, "look at its --listen-client-urls")
+		assert.ErrorContains(t, err, "check its --listen-client-urls")
 		assert.Less(t, time.Since(began), 2*time.Minute)
 		m, _ := fake.Member(4)
 		assert.False(t, m.Learner, "it keeps its vote")

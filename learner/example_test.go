@@ -78,7 +78,7 @@ func ExampleLearnerJoiner_plan() {
 	fmt.Println("written:", len(fake.Writes()))
 	// Output:
 	// next: add learner
-	// to promote makes 4 voters of 3, with a quorum of 3; in contact now: 3; if the new one fails, 0 more may
+	// promote (voters: 3 -> 4, quorum: 3, connected now: 3): tolerates the failure of the new voter and 0 more
 	// refuse true <nil>
 	// written: 0
 }

@@ -71,7 +71,7 @@ func TestAnOldExitReportIsToldWhileTheNewServerBoots(t *testing.T) {
 				})
 				if tc.boot == 0 {
 					require.ErrorIs(t, err, member.ErrStalled)
-					assert.ErrorContains(t, err, "last error: the server process ended with code 1")
+					assert.ErrorContains(t, err, "last error: etcd exited with code 1")
 					return
 				}
 				require.NoError(t, err)

@@ -212,7 +212,7 @@ func TestAnothersListIsNotTheVoters(t *testing.T) {
 		j, err := learner.NewJoiner(misled{fake}, "new", member.Config{Start: host.Start, StallTimeout: 20 * time.Second})
 		require.NoError(t, err)
 		_, err = j.Join(t.Context(), d)
-		require.ErrorContains(t, err, "another member answered at "+a+" in the place of 3")
+		require.ErrorContains(t, err, "another member responds at "+a+" instead of member 3")
 		assert.Zero(t, fake.Count(clustertest.OpStart))
 		assert.Len(t, fake.Members(), 3, "the add is undone")
 	})
@@ -257,7 +257,7 @@ func TestPlansAndWaitingStepsProposeNothing(t *testing.T) {
 						require.NoError(t, err)
 						if p.Do == member.DoProve {
 							assert.ErrorIs(t, p.Why, member.ErrUndecided)
-							assert.Contains(t, p.String(), "which is to be proven before anything is done")
+							assert.Contains(t, p.String(), "membership unconfirmed: verifying that")
 						}
 					}
 				}

@@ -25,7 +25,7 @@ func TestAnUndoEndsInTime(t *testing.T) {
 			})
 			var failed *member.JoinError
 			require.ErrorAs(t, err, &failed)
-			assert.Contains(t, failed.Undone, "could not undo")
+			assert.Contains(t, failed.Undone, "undo failed")
 			if limit == 0 {
 				limit = 30 * time.Second
 			}

@@ -3,7 +3,6 @@ package member
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -83,28 +82,6 @@ func (e *JoinError) hinted() *JoinError {
 	return e
 }
 
-// Error returns the cause, the state of the cluster and the hint on one line.
-func (e *JoinError) Error() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "etcdjoin: %s %s: %s: %s", e.Verb, e.whom(), e.Step, strings.TrimPrefix(fmt.Sprint(e.Err), "etcdjoin: "))
-	if e.Last != nil && !errors.Is(e.Err, e.Last) {
-		fmt.Fprintf(&b, "; last error: %v", e.Last)
-	}
-	switch {
-	case e.Undone != "":
-		fmt.Fprintf(&b, "; %s", e.Undone)
-	case !e.Changed:
-		b.WriteString("; the cluster was not changed")
-	}
-	if e.explained() {
-		fmt.Fprintf(&b, "; told before: %s", strings.Join(briefly(e.Doubts), "; "))
-	}
-	if e.Hint != "" {
-		fmt.Fprintf(&b, " (%s)", e.Hint)
-	}
-	return reason.Shown(b.String())
-}
-
 // briefly are doubts beside an error: of a hazard its name, for what it is was told then.
 func briefly(doubts []string) []string {
 	var brief []string
@@ -121,24 +98,6 @@ func briefly(doubts []string) []string {
 func (e *JoinError) explained() bool {
 	may := []error{reason.ErrNotLive, reason.ErrStalled, reason.ErrUnhealthy, reason.ErrOneWay, reason.ErrTLS, reason.ErrNotDone}
 	return len(e.Doubts) > 0 && slices.ContainsFunc(may, func(why error) bool { return errors.Is(e.Err, why) })
-}
-
-// whom is the member as far as it is known: URL, name, ID.
-func (e *JoinError) whom() string {
-	var parts []string
-	if e.PeerURL != "" {
-		parts = append(parts, e.PeerURL)
-	}
-	if e.Name != "" {
-		parts = append(parts, "("+e.Name+")")
-	}
-	if e.MemberID != 0 {
-		parts = append(parts, "member "+e.MemberID.String())
-	}
-	if e.Old != 0 {
-		parts = append(parts, "in the place of member "+e.Old.String())
-	}
-	return strings.Join(parts, " ")
 }
 
 // joinErrorJSON is a JoinError as it is kept.

@@ -33,17 +33,17 @@ func TestJoinErrorInWords(t *testing.T) {
 		change func(*member.JoinError)
 		want   string
 	}{
-		"nothing was written":   {func(*member.JoinError) {}, "etcdjoin: join http://10.0.0.9:2380 (new): check: no quorum; the cluster was not changed"},
-		"a hint":                {func(e *member.JoinError) { e.Hint = "bring back enough voters" }, "etcdjoin: join http://10.0.0.9:2380 (new): check: no quorum; the cluster was not changed (bring back enough voters)"},
-		"something was written": {func(e *member.JoinError) { e.Step, e.Changed = member.StepAdd, true }, "etcdjoin: join http://10.0.0.9:2380 (new): add: no quorum"},
+		"nothing was written":   {func(*member.JoinError) {}, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. Cluster not changed"},
+		"a hint":                {func(e *member.JoinError) { e.Hint = "bring back enough voters" }, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. Cluster not changed. Next: bring back enough voters"},
+		"something was written": {func(e *member.JoinError) { e.Step, e.Changed = member.StepAdd, true }, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. Stopped at step \"add\""},
 		"the member is known, in hex": {func(e *member.JoinError) {
 			e.Step, e.Changed, e.MemberID = member.StepPromote, true, 0x8e9e05c52164694d
-		}, "etcdjoin: join http://10.0.0.9:2380 (new) member 8e9e05c52164694d: promote: no quorum"},
-		"it was undone":                  {func(e *member.JoinError) { e.Changed, e.Undone = true, "the entry was removed" }, "etcdjoin: join http://10.0.0.9:2380 (new): check: no quorum; the entry was removed"},
-		"a server said something beside": {func(e *member.JoinError) { e.Last = rpctypes.ErrUnhealthy }, "etcdjoin: join http://10.0.0.9:2380 (new): check: no quorum; last error: etcdserver: unhealthy cluster; the cluster was not changed"},
+		}, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. Stopped at step \"promote\" (member 8e9e05c52164694d)"},
+		"it was undone":                  {func(e *member.JoinError) { e.Changed, e.Undone = true, "the entry was removed" }, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. The entry was removed"},
+		"a server said something beside": {func(e *member.JoinError) { e.Last = rpctypes.ErrUnhealthy }, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum; last error: etcdserver: unhealthy cluster. Cluster not changed"},
 		"a server said just that": {func(e *member.JoinError) {
 			e.Err, e.Last = fmt.Errorf("asked 1: %w", rpctypes.ErrUnhealthy), rpctypes.ErrUnhealthy
-		}, "etcdjoin: join http://10.0.0.9:2380 (new): check: asked 1: etcdserver: unhealthy cluster; the cluster was not changed"},
+		}, "etcdjoin: join http://10.0.0.9:2380 (new): asked 1: etcdserver: unhealthy cluster. Cluster not changed"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := base
@@ -85,31 +85,31 @@ func TestTypedErrors(t *testing.T) {
 		not  []error
 	}{
 		"nothing answers":          {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.NotStarted, Still: time.Minute}}, "not started for 1m0s", []error{member.ErrStalled, member.ErrNotLive}, nil},
-		"it answered, and no more": {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.Unreachable, Still: time.Minute}}, "not reachable, no movement seen for 1m0s", []error{member.ErrStalled, member.ErrNotLive}, nil},
-		"it catches up":            {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.CatchingUp, Still: time.Minute, Index: 5, LeaderIndex: 9}}, "catching up, no movement seen for 1m0s, applied 5 of 9", []error{member.ErrStalled}, []error{member.ErrNotLive}},
+		"it answered, and no more": {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.Unreachable, Still: time.Minute}}, "not reachable, no progress for 1m0s", []error{member.ErrStalled, member.ErrNotLive}, nil},
+		"it catches up":            {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.CatchingUp, Still: time.Minute, Index: 5, LeaderIndex: 9}}, "catching up, no progress for 1m0s, applied 5 of 9", []error{member.ErrStalled}, []error{member.ErrNotLive}},
 		"it hears no leader":       {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.NoContact}}, "no contact with the leader", []error{member.ErrStalled}, []error{member.ErrNotLive}},
-		"one holds the slot":       {&cluster.SlotError{Holders: []cluster.Holder{holder}}, "another learner holds the slot: learner 7 (m7, http://10.0.0.7:2380), seen for 1m30s, 12 entries behind", []error{member.ErrSlotTaken}, []error{member.ErrNotLive}},
+		"one holds the slot":       {&cluster.SlotError{Holders: []cluster.Holder{holder}}, "another learner is still joining: learner 7 (m7, http://10.0.0.7:2380), seen for 1m30s, 12 entries behind", []error{member.ErrSlotTaken}, []error{member.ErrNotLive}},
 		"one of two never ran":     {&cluster.SlotError{Holders: []cluster.Holder{holder, unnamed}}, "12 entries behind: learner 8 (no name yet, http://10.0.0.8:2380), seen for 1s", []error{member.ErrSlotTaken}, nil},
-		"the process was removed":  {&cluster.ExitError{}, "the server process ended with code 0 (it ended by itself, as one does whose member was removed)", []error{member.ErrNotLive}, []error{member.ErrStalled}},
-		"the process refused":      {&cluster.ExitError{Code: 1, Output: "\nmember count is unequal\n"}, "code 1 (it refused to start: initial cluster, URLs, version or a stale peer; or its member was removed): member count is unequal", []error{member.ErrNotLive}, nil},
+		"the process was removed":  {&cluster.ExitError{}, "etcd exited with code 0 (its member may have been removed)", []error{member.ErrNotLive}, []error{member.ErrStalled}},
+		"the process refused":      {&cluster.ExitError{Code: 1, Output: "\nmember count is unequal\n"}, "code 1: member count is unequal", []error{member.ErrNotLive}, nil},
 		"the process said a lot": {&cluster.ExitError{Code: 1, Output: `{"level":"info","msg":"kvstore restored"}
 			{"level":"fatal","msg":"discovery failed","error":"listen tcp 10.0.0.1:2381: bind: address already in use"}
-			{"level":"info","msg":"closed etcd server"}`}, "its member was removed): discovery failed: listen tcp 10.0.0.1:2381: bind: address already in use", []error{member.ErrNotLive}, nil},
+			{"level":"info","msg":"closed etcd server"}`}, "code 1: discovery failed: listen tcp 10.0.0.1:2381: bind: address already in use", []error{member.ErrNotLive}, nil},
 		"nobody lets it in": {&cluster.ExitError{Code: 1, Output: `{"level":"warn","msg":"failed to get cluster response","error":"Get \"https://10.0.0.1:2380/members\": remote error: tls: expired certificate"}
 			{"level":"warn","msg":"rejected connection on peer endpoint","error":"remote error: tls: bad certificate"}
 			{"level":"fatal","msg":"discovery failed","error":"cannot fetch cluster info from peer urls"}`}, "discovery failed: cannot fetch cluster info from peer urls; before that: Get \"https://10.0.0.1:2380/members\": remote error: tls: expired certificate", []error{member.ErrNotLive}, nil},
 		"it was removed, and all else fails": {&cluster.ExitError{Code: 1, Output: `{"level":"warn","msg":"server error","error":"the member has been permanently removed from the cluster"}
-			{"level":"error","msg":"setting up serving from embedded etcd failed.","error":"server is stopping"}`}, "its member was removed): the member has been permanently removed from the cluster", []error{member.ErrNotLive}, nil},
+			{"level":"error","msg":"setting up serving from embedded etcd failed.","error":"server is stopping"}`}, "code 1: the member has been permanently removed from the cluster", []error{member.ErrNotLive}, nil},
 		"the run before it panicked": {&cluster.ExitError{Code: 1, Output: `{"level":"info","msg":"Running: "}
 panic: tocommit(9) is out of range
 {"level":"info","msg":"Running: "}
-{"level":"fatal","msg":"discovery failed","error":"address already in use"}`}, "its member was removed): discovery failed: address already in use", []error{member.ErrNotLive}, nil},
+{"level":"fatal","msg":"discovery failed","error":"address already in use"}`}, "code 1: discovery failed: address already in use", []error{member.ErrNotLive}, nil},
 		"a flag is wrong":          {&cluster.ExitError{Code: 2, Output: "flag provided but not defined: -foo\nUsage:\n\n  etcd [flags]"}, "not defined: -foo", []error{member.ErrNotLive}, nil},
 		"the process panicked":     {&cluster.ExitError{Code: 2}, "(a wrong flag, or a panic)", []error{member.ErrNotLive}, nil},
-		"the process was killed":   {&cluster.ExitError{Code: 137}, "the server process ended with code 137", []error{member.ErrNotLive}, nil},
-		"another member answered":  {&cluster.WrongServerError{Want: 0x1f, Got: 0x2e, Cluster: 0xc1, GotOne: 0xc1}, "member 2e answered in the place of 1f: their URLs lead to one server", []error{cluster.ErrWrongServer}, []error{member.ErrNotLive, cluster.ErrWrongCluster}},
-		"another cluster answered": {&cluster.WrongServerError{Want: 0x1f, Got: 0x2e, Cluster: 0xc1, GotOne: 0xbad}, "a server of cluster bad answered for member 1f of cluster c1", []error{cluster.ErrWrongCluster}, []error{cluster.ErrWrongServer}},
-		"it runs and cannot read":  {&cluster.Unready{Status: 503, Text: "{\"health\":\"false\"}\n"}, `the server runs but cannot read yet (503 {"health":"false"})`, nil, []error{member.ErrNotLive}},
+		"the process was killed":   {&cluster.ExitError{Code: 137}, "etcd exited with code 137", []error{member.ErrNotLive}, nil},
+		"another member answered":  {&cluster.WrongServerError{Want: 0x1f, Got: 0x2e, Cluster: 0xc1, GotOne: 0xc1}, "member 2e responds instead of member 1f", []error{cluster.ErrWrongServer}, []error{member.ErrNotLive, cluster.ErrWrongCluster}},
+		"another cluster answered": {&cluster.WrongServerError{Want: 0x1f, Got: 0x2e, Cluster: 0xc1, GotOne: 0xbad}, "cluster bad responds instead of member 1f of cluster c1", []error{cluster.ErrWrongCluster}, []error{cluster.ErrWrongServer}},
+		"it runs and cannot read":  {&cluster.Unready{Status: 503, Text: "{\"health\":\"false\"}\n"}, `etcd cannot serve reads yet (503 {"health":"false"})`, nil, []error{member.ErrNotLive}},
 		"a wrong argument":         {&member.InputError{Field: "Config.ReadWithin", Value: "-1s", Rule: "must not be negative"}, `etcdjoin: Config.ReadWithin "-1s" must not be negative`, nil, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -201,16 +201,16 @@ func TestAnExitHasTheHintForItsCause(t *testing.T) {
 	for output, want := range map[string]string{
 		line("discovery failed", "incompatible with current running cluster"):                                                                      "Config.ServerVersion",
 		line("discovery failed", "error validating peerURLs: member count is unequal"):                                                             "Join again",
-		line("discovery failed", `couldn't find local name "new" in the initial cluster`):                                                          "use both as they are",
-		line("discovery failed", "member 7 has already been bootstrapped"):                                                                         "empty directory",
-		line("discovery failed", "listen tcp 10.0.0.1:2380: bind: address already in use"):                                                         "another process has its port",
-		line("failed to save", "write wal: no space left on device") + "panic: failed to save":                                                     "make space",
-		line("discovery failed", "open /var/lib/etcd: permission denied"):                                                                          "let the server's user",
-		"flag provided but not defined: -foo\nUsage:":                                                                                              "another version",
-		line("asking", "Get: remote error: tls: unknown certificate authority") + line("discovery failed", "cannot fetch cluster info"):            "the CA of its peer certificate",
+		line("discovery failed", `couldn't find local name "new" in the initial cluster`):                                                          "initial cluster from StartSpec",
+		line("discovery failed", "member 7 has already been bootstrapped"):                                                                         "empty data directory",
+		line("discovery failed", "listen tcp 10.0.0.1:2380: bind: address already in use"):                                                         "stop the process that uses the port",
+		line("failed to save", "write wal: no space left on device") + "panic: failed to save":                                                     "free disk space",
+		line("discovery failed", "open /var/lib/etcd: permission denied"):                                                                          "let etcd's user",
+		"flag provided but not defined: -foo\nUsage:":                                                                                              "installed etcd version",
+		line("asking", "Get: remote error: tls: unknown certificate authority") + line("discovery failed", "cannot fetch cluster info"):            "a CA that the members trust",
 		line("failed to get cluster response", `Get "https://10.0.0.1:2380/members": EOF`) + line("discovery failed", "cannot fetch cluster info"): "host names and addresses",
-		stray + line("failed to save", "write wal: no space left on device"):                                                                       "make space",
-		stray + "panic: runtime error": "look at the server's log",
+		stray + line("failed to save", "write wal: no space left on device"):                                                                       "free disk space",
+		stray + "panic: runtime error": "check the member's etcd log",
 	} {
 		assert.Contains(t, reason.Hint(&cluster.ExitError{Code: 1, Output: output}), want, output)
 	}

@@ -33,7 +33,7 @@ func ExampleEngine_Replace() {
 	fmt.Printf("%s, in the place of %s\n", r.Member, r.Old)
 	fmt.Printf("%d voters; stop the server of %s now\n", r.Voters, r.Old.Name)
 	// Output:
-	// add first: the old member stays until the new one votes and serves
+	// add first: the old member is kept until the new voter serves clients
 	// voter 4 (cp-4, https://10.0.0.4:2380), in the place of voter 3 (m3, https://10.0.0.3:2380)
 	// 3 voters; stop the server of m3 now
 }
@@ -53,7 +53,7 @@ func ExampleEngine_Replace_inPlace() {
 	fmt.Printf("%s: %s (%v)\n", r.Order, r.Because, err)
 	fmt.Println(r.Member)
 	// Output:
-	// remove first: it has the new one's peer URL (<nil>)
+	// remove first: it has the new member's peer URL (<nil>)
 	// voter 4 (m3, https://10.0.0.3:2380)
 }
 

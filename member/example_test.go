@@ -81,10 +81,10 @@ func ExampleJoinError() {
 	}
 	fmt.Println(errors.Is(err, member.ErrNameTaken))
 	// Output:
-	// reason: another member has this name: voter 2 (m2, https://10.0.0.2:2380)
+	// reason: name in use: voter 2 (m2, https://10.0.0.2:2380)
 	// step: check
 	// changed: false
-	// hint: choose another name, remove the old member, or set Config.SameName to ReplaceIfDead
+	// hint: choose another name, or set Config.SameName to ReplaceIfDead
 	// true
 }
 

@@ -47,7 +47,7 @@ func (h *host) readData(ctx context.Context) (cluster.DataInfo, error) {
 	}
 	data, err := inspect(ctx, h.config.DataDir)
 	if err != nil {
-		return cluster.DataInfo{}, hookFailed(err, "the data directory could not be inspected")
+		return cluster.DataInfo{}, hookFailed(err, "cannot inspect the data directory")
 	}
 	if data.Kind == cluster.DataDamaged && h.journal.Started() != 0 { // a new server creates its database before its log
 		return cluster.DataInfo{}, nil
@@ -63,7 +63,7 @@ func (h *host) dataIndex(ctx context.Context, c decide.Case) (uint64, error) {
 	}
 	index, err := hook.Call(ctx, dir.AppliedIndex)
 	if err != nil {
-		return 0, hookFailed(err, "the data directory could not be inspected")
+		return 0, hookFailed(err, "cannot inspect the data directory")
 	}
 	return index, nil
 }
@@ -83,7 +83,7 @@ func (h *host) loadState(ctx context.Context, s cluster.Snapshot) {
 	case ctx.Err() != nil:
 	case err != nil:
 		h.stored = stateInUse
-		h.report.warn("the state cannot be read, and is not believed: " + err.Error())
+		h.report.warn("ignoring the saved state, which cannot be read: " + err.Error())
 	case intent.None():
 		h.stored = stateEmpty
 	default:
@@ -105,7 +105,7 @@ func (h *host) saveState(ctx context.Context, intent Intent) error {
 	}
 	intent.At = time.Now()
 	if err := hook.Do(ctx, func(ctx context.Context) error { return h.config.State.Save(ctx, intent) }); err != nil {
-		return cmp.Or(ctx.Err(), hookFailed(err, "the state could not be saved, and nothing is written without it"))
+		return cmp.Or(ctx.Err(), hookFailed(err, "cannot save the state before the change"))
 	}
 	h.stored, h.saved = stateInUse, intent.Do
 	return nil
@@ -121,7 +121,7 @@ func (h *host) saveAddedID(ctx context.Context, did Do) {
 	defer cancel()
 	intent := Intent{Do: did, Name: h.goal.Name, PeerURLs: h.goal.PeerURLs, ClusterID: h.looker.Last.ClusterID, MemberID: entry.ID, Added: true}
 	if err := h.saveState(ctx, intent); err != nil {
-		h.report.warn("member " + entry.ID.String() + " was added, and that could not be noted: " + err.Error())
+		h.report.warn("member " + entry.ID.String() + " was added, but saving the state failed: " + err.Error())
 	}
 }
 
@@ -133,6 +133,6 @@ func (h *host) clearState(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.ask.Reach.EndpointTimeout)
 	defer cancel()
 	if err := hook.Do(ctx, func(ctx context.Context) error { return h.config.State.Save(ctx, Intent{}) }); err != nil {
-		h.report.warn("the state could not be cleared, and says that a join is pending: " + err.Error())
+		h.report.warn("cannot clear the saved state, which still shows a pending join: " + err.Error())
 	}
 }

@@ -108,7 +108,7 @@ func (h *host) callStart(ctx context.Context, s cluster.Snapshot, m cluster.Memb
 		launch.Starts++
 		return retryStart{err}
 	}
-	return hookFailed(err, "the start hook failed")
+	return hookFailed(err, "the Start hook failed")
 }
 
 // startSpec returns the argument of the Start hook for m.

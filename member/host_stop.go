@@ -20,34 +20,34 @@ func (h *host) retire(ctx context.Context, id cluster.ID, started bool, why stri
 	switch owner, err := h.otherOwner(ctx, id); {
 	case started:
 	case err != nil:
-		return "", hookFailed(err, "member %s is gone; its server was not stopped, for whose the data is could not be read", id)
+		return "", hookFailed(err, "member %s was removed, but its server was not stopped: cannot inspect the data directory", id)
 	case owner != "":
-		did = "nothing was stopped or moved aside, for the data directory holds " + owner
+		did = "server and data were left unchanged, because the data directory holds " + owner
 		h.report.emit(Event{Kind: Kept, Text: did})
 		return "; " + did, nil
 	}
 	if h.config.Stop != nil {
 		kept, err := h.stopServer(ctx, id)
 		if err != nil {
-			return did, hookFailed(err, "member %s is gone, but its server could not be stopped", id)
+			return did, hookFailed(err, "member %s was removed, but its server could not be stopped", id)
 		}
 		if kept != "" {
 			return "; " + kept, nil
 		}
 		h.journal.StoppedAt = time.Now()
 		h.report.emit(Event{Kind: Stopped})
-		did = " and its server stopped"
+		did = ", etcd stopped"
 	}
 	if h.config.DataDir == nil || started && h.config.Stop == nil {
 		return did, nil
 	}
 	moved, err := h.archive(ctx, id)
 	if err != nil {
-		return did, hookFailed(err, "member %s is gone, but its data could not be moved aside", id)
+		return did, hookFailed(err, "member %s was removed, but its data could not be archived", id)
 	}
 	if moved {
 		h.report.emit(Event{Kind: Archived, Text: why})
-		did += ", its data moved aside"
+		did += ", data archived"
 	}
 	return did, nil
 }
@@ -59,7 +59,7 @@ func (h *host) otherOwner(ctx context.Context, id cluster.ID) (string, error) {
 	case err != nil:
 		return "", err
 	case data.Kind == cluster.DataDamaged:
-		return "what cannot be read", nil
+		return "unreadable data", nil
 	case data.Kind == cluster.DataMember && !h.isDataOf(data, id):
 		return fmt.Sprintf("member %s of cluster %s", data.MemberID, data.ClusterID), nil
 	}
@@ -76,7 +76,7 @@ func (h *host) archive(ctx context.Context, id cluster.ID) (moved bool, err erro
 		return false, err
 	}
 	if data, err = inspect(ctx, h.config.DataDir); err == nil && h.isDataOf(data, id) {
-		err = errors.New("the Archive hook returned, and the data is still there")
+		err = errors.New("the Archive hook left the data in place")
 	}
 	return true, err
 }

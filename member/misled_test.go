@@ -79,7 +79,7 @@ func TestNobodyGoesForOneWhoWasThere(t *testing.T) {
 		fake := clusterOf(3)
 		_, err := replacer(t, fake, "m3", hostURL(3)).Replace(t.Context(), 2, hostURL(3))
 		require.ErrorIs(t, err, member.ErrQuorumAtRisk)
-		assert.ErrorContains(t, err, "votes already, and nothing shows that it came for voter 2")
+		assert.ErrorContains(t, err, "is already a voter and may be unrelated to voter 2")
 		assert.Empty(t, fake.Writes())
 
 		fake.Kill(2)
@@ -252,7 +252,7 @@ func TestMemoryOfAnotherClusterIsToBeForgotten(t *testing.T) {
 			require.ErrorIs(t, err, cluster.ErrWrongCluster)
 			var failed *member.JoinError
 			require.ErrorAs(t, err, &failed)
-			assert.Contains(t, failed.Hint, "forget the Memory")
+			assert.Contains(t, failed.Hint, "discard the Memory")
 			memory = s.Memory
 		}
 		assert.Empty(t, fake.Writes())

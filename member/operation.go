@@ -224,7 +224,7 @@ func (op *operation) execute(ctx context.Context, c decide.Case, act decide.Act)
 		defer op.host.saveAddedID(ctx, act.Do)
 	case DoPromote:
 		if within := op.config.ReadWithin; !c.Proof.Good(time.Now(), within) {
-			return op.wait.because(act.Member, reason.Of(reason.ErrNotLive, "its proof was older than %s before the vote could be asked for", within), op.wait.watching), nil
+			return op.wait.because(act.Member, reason.Of(reason.ErrNotLive, "the promotion check expired after %s, before the request was sent", within), op.wait.watching), nil
 		}
 	}
 	return op.write.send(ctx, c, act)
@@ -248,8 +248,8 @@ func (op *operation) start(ctx context.Context, c decide.Case, act decide.Act) (
 func (op *operation) archiveData(ctx context.Context, id cluster.ID, act decide.Act) (backoff.BackOff, error) {
 	started := op.journal.Started() != 0
 	if started && op.config.Stop == nil {
-		return nil, reason.Advise(reason.Of(reason.ErrRemoved, "it holds member %s, and a server was started on it that no Stop hook can end", id),
-			"stop that server, move its data aside, and Join again; or set Config.Stop")
+		return nil, reason.Advise(reason.Of(reason.ErrRemoved, "etcd was started as member %s, and there is no Stop hook", id),
+			"stop etcd and move its data aside, or set Config.Stop")
 	}
 	if _, err := op.host.retire(ctx, id, started, act.Text); err != nil {
 		return nil, err
@@ -263,7 +263,7 @@ func (op *operation) archiveData(ctx context.Context, id cluster.ID, act decide.
 // afterRemoval completes a confirmed remove. The own server is stopped before another one is
 // started; an undo does that at its end.
 func (op *operation) afterRemoval(ctx context.Context, s cluster.Snapshot, id cluster.ID) (err error) {
-	op.report.emit(Event{Kind: Removed, Text: "member " + id.String() + " is gone"})
+	op.report.emit(Event{Kind: Removed, Text: "member " + id.String() + " is no longer listed"})
 	op.write.disarmAlarm(ctx, s, id)
 	if id != op.journal.Entry.ID {
 		return nil

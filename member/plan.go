@@ -82,7 +82,7 @@ func (p Plan) String() string {
 		text += "\nnote: " + reason.Shown(line)
 	}
 	for _, what := range p.Unasked {
-		text += "\nnot asked: " + what
+		text += "\nnot checked: " + what
 	}
 	if len(p.Rules) > 0 {
 		text += "\nrules: " + strings.Join(p.Rules, ruleSeparator)

@@ -171,7 +171,7 @@ func (r *reader) recordEntry(s cluster.Snapshot, own cluster.Member) {
 	if j.FirstMembers == nil && own.ID != 0 {
 		r.report.emit(Event{Kind: Found, Member: &own})
 	} else if j.FirstMembers == nil && len(r.goal.PeerURLs) > 0 {
-		r.report.emit(Event{Kind: Found, Text: "no member has our peer URL"})
+		r.report.emit(Event{Kind: Found, Text: "this peer URL is not a member yet"})
 	}
 	if j.RecordEntry(s, own); own.ID == 0 {
 		return
@@ -252,7 +252,7 @@ func (r *reader) resumeWatch(m cluster.Member) {
 
 func (r *reader) reportWay(m cluster.Member, way cluster.Way) {
 	if way == cluster.WayBroken {
-		r.report.emitOnce(m.ID.String()+" one way", Event{Kind: OneWay, Member: &m, Text: "the leader cannot dial " + strings.Join(m.PeerURLs, ", ")})
+		r.report.emitOnce(m.ID.String()+" one way", Event{Kind: OneWay, Member: &m, Text: "the leader cannot connect to " + strings.Join(m.PeerURLs, ", ")})
 	}
 }
 

@@ -30,7 +30,25 @@ type reporter struct {
 	lastRequest string // the kind of request that returned it
 }
 
+// defaultTexts describe the events that have no details of their own.
+var defaultTexts = map[Kind]string{
+	Found:     "it is in the member list",
+	Adding:    "sending the request",
+	Added:     "it is in the member list",
+	Starting:  "etcd can start now",
+	Started:   "waiting for etcd to respond",
+	Stopped:   "the Stop hook returned",
+	Promoting: "it has caught up",
+	GotVote:   "it counts for the quorum",
+	Served:    "the join is complete",
+	Succeeded: "the call is complete",
+	Ready:     "it remains a learner",
+}
+
 func (r *reporter) emit(e Event) {
+	if e.Text == "" {
+		e.Text = defaultTexts[e.Kind]
+	}
 	e.Verb, e.At, e.Step, e.PeerURL, e.Name, e.Text = r.verb, time.Now(), r.step, r.peerURL, r.goal.Name, reason.Shown(e.Text)
 	s := r.looker.Last
 	e.Voters, e.Margin = len(s.Voters()), s.Margin()
@@ -97,7 +115,7 @@ func (r *reporter) warnOfWrongServers(s cluster.Snapshot) {
 	}
 	for _, m := range s.Members {
 		if text := misrouted(m); text != "" {
-			r.emitOnce(m.ID.String()+" misrouted", Event{Kind: Warned, Member: &m.Member, Text: text + ": its peer port is asked instead", Err: reason.Discreet(m.Err)})
+			r.emitOnce(m.ID.String()+" misrouted", Event{Kind: Warned, Member: &m.Member, Text: text + "; using its peer port instead", Err: reason.Discreet(m.Err)})
 		}
 	}
 	for _, m := range s.Strangers() {
@@ -113,12 +131,12 @@ func misrouted(s cluster.Seen) string {
 	}
 	why := reason.Shown(s.Err.Error())
 	if wrong := (*cluster.WrongServerError)(nil); errors.As(s.Err, &wrong) && wrong.Got != 0 {
-		why = "member " + wrong.Got.String() + " answers there"
+		why = "member " + wrong.Got.String() + " responds there"
 		if wrong.Cluster != wrong.GotOne {
-			why = "a server of cluster " + wrong.GotOne.String() + " answers there"
+			why = "a server of cluster " + wrong.GotOne.String() + " responds there"
 		}
 	}
-	return fmt.Sprintf("its client URLs do not lead to it from here (%s)", why)
+	return fmt.Sprintf("this host cannot reach it at its client URLs (%s)", why)
 }
 
 func waitEvent(m cluster.Member, why error) Event {
@@ -147,7 +165,7 @@ func (r *reporter) joinError(err error) *JoinError {
 		e.Last = reason.Discreet(entry.Server.LastReport)
 	}
 	if entry.Promotion.InFlight() && r.step == StepPromote && classify.IsDeadline(err) {
-		e.Hint = "the answer to the promotion was lost, and it may vote already: look, and Join again"
+		e.Hint = "call Join again to see if it was promoted"
 	}
 	return e
 }
@@ -172,7 +190,7 @@ func (r *reporter) adviseOnDeadline(ctx context.Context, err error) error {
 		return err
 	}
 	if specific := reason.Hint(err); specific != reason.Hint(context.DeadlineExceeded) {
-		hint = specific + "; if the server is only slow, " + hint
+		hint = specific + ", or " + hint
 	}
 	return reason.Advise(err, hint)
 }
@@ -202,13 +220,13 @@ func (r *reporter) succeed(c decide.Case, m cluster.Member) Result {
 	}
 	affected := func(v version.Version) bool { return !v.Can(version.SafeMemberUpdateOfLearner) }
 	if result.Unproven && slices.ContainsFunc(s.ServerVersions(), affected) {
-		r.emit(Event{Kind: Warned, Member: &m, Text: "nothing proves that it has a vote in raft: where a learner's URLs were updated below 3.5.31 or 3.6.12, list and server say voter all the same (etcd #21694); it is proven once it has led"})
+		r.emit(Event{Kind: Warned, Member: &m, Text: "cannot verify that it is a voter in raft until it has been the leader: before etcd 3.5.31 and 3.6.12, a learner with updated URLs is wrongly listed as a voter"})
 	}
 	last := Event{Kind: Served, Member: &m}
 	if m.Learner {
 		last.Kind = Ready
 	} else if c.Served && own.Way == cluster.PeerPort {
-		last.Text = "its peer port shows it; that clients are served was not seen, for " + misrouted(own)
+		last.Text = "verified only on its peer port, because " + misrouted(own)
 	}
 	r.emit(last)
 	return result

@@ -125,7 +125,7 @@ func TestWithoutTheAnswerNobodyKnowsWhoseItIs(t *testing.T) {
 		told  string
 		stops int
 	}{
-		"add 1 after":    {true, "it may be from that, or another's; it is taken over, and not undone", 0},
+		"add 1 after":    {true, "or from another client; the join uses it, and keeps it on failure", 0},
 		"save 2 after":   {false, "", 1}, // the hook has failed, and may have started something
 		"start 1 before": {false, "", 1}, // the same
 	} {
@@ -200,9 +200,9 @@ func TestAStateThatIsNotSoIsTold(t *testing.T) {
 		fail error
 		told string
 	}{
-		"of another cluster": {note: note(func(n *member.Intent) { n.ClusterID = 0xbad }), told: "the state is of cluster bad"},
-		"of one removed":     {note: note(func(n *member.Intent) { n.MemberID = 77 }), told: "member 4d is ours, and it is not in the list"},
-		"damaged":            {fail: errors.New("the state file is damaged"), told: "the state cannot be read, and is not believed: the state file is damaged"},
+		"of another cluster": {note: note(func(n *member.Intent) { n.ClusterID = 0xbad }), told: "saved state: it belongs to cluster bad"},
+		"of one removed":     {note: note(func(n *member.Intent) { n.MemberID = 77 }), told: "member 4d is not in the member list"},
+		"damaged":            {fail: errors.New("the state file is damaged"), told: "ignoring the saved state, which cannot be read: the state file is damaged"},
 		"of a voter":         {note: note(func(*member.Intent) {})}, // member 3 is no learner: nothing is done to it
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -270,7 +270,7 @@ func TestNothingIsWrittenThatCannotBeNoted(t *testing.T) {
 		require.NoError(t, err)
 		_, err = j.Join(t.Context(), newMember)
 		require.NoError(t, err, "it votes, whatever becomes of the note")
-		assert.Contains(t, fmt.Sprint(lines), "the state could not be cleared")
+		assert.Contains(t, fmt.Sprint(lines), "cannot clear the saved state")
 	})
 }
 
@@ -321,7 +321,7 @@ func TestALearnerThatWasAskedToVoteStays(t *testing.T) {
 		fake, state := clusterOf(3), &member.MemoryState{}
 		require.True(t, dies(t.Context(), fake, state, "promote 1 before", newMember))
 		_, err := process(t.Context(), fake, state, &doom{}, newMember, failing, func(c *member.Config) { c.OnFailure = member.Undo })
-		require.ErrorContains(t, err, "was asked to vote, which is undecided, and stays")
+		require.ErrorContains(t, err, "was kept: it may already be a voter")
 		_, listed := ours(fake)
 		assert.True(t, listed)
 		assert.True(t, pending(t, state))

@@ -145,7 +145,7 @@ func (w *waiter) asDecided(ctx context.Context, c decide.Case, act decide.Act) b
 	}
 	if own, _ := c.Own(); w.server.Of(own.ID) && !c.Snapshot.NoQuorum {
 		if idle, due := w.server.NudgeDue(own, c.Progress); due {
-			w.nudge(ctx, c.Snapshot, own.Member, "it was silent for "+idle.String()+" on an idle cluster")
+			w.nudge(ctx, c.Snapshot, own.Member, "it did not respond for "+idle.String()+" on an idle cluster")
 		}
 	}
 	if w.server.Of(act.Member.ID) && c.Progress.Phase == cluster.NotStarted && !w.goal.Stepping() {
@@ -276,15 +276,28 @@ func (w *waiter) skipFreeze() {
 // interrupted adds the current action or wait to the error of the caller's context.
 func (w *waiter) interrupted(err error) error {
 	if w.action != "" {
-		return fmt.Errorf("%w, while it was at: %s", err, w.action)
+		return reason.WithText(err, fmt.Sprintf("%s during %q", contextEnd(err), w.action))
 	}
 	switch why := w.current.why.(type) { //nolint:errorlint // it is stored unwrapped
 	case nil:
 		return err
 	case *cluster.StallError:
-		return fmt.Errorf("%w, while waiting: %w", err, notStalled{why})
+		return gaveUp(err, notStalled{why})
 	}
-	return fmt.Errorf("%w, while waiting: %w", err, w.current.why)
+	return gaveUp(err, w.current.why)
+}
+
+// gaveUp joins the error of the caller's context and the cause of the wait. The text starts with the cause.
+func gaveUp(ctxErr, cause error) error {
+	text := strings.TrimSuffix(cause.Error(), ": "+ctxErr.Error())
+	return reason.WithText(errors.Join(ctxErr, cause), text+"; "+contextEnd(ctxErr))
+}
+
+func contextEnd(err error) string {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return "timed out"
+	}
+	return "canceled"
 }
 
 // notStalled is a server's progress before StallTimeout has passed.

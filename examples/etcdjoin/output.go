@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -38,11 +39,17 @@ func (o *output) event(e member.Event) {
 		o.progress(*e.Progress)
 	case e.Kind == member.Found, e.Kind == member.Started, e.Kind == member.Failed: // other lines cover them
 	default:
-		if e.Member != nil && (e.Text == "" || e.Kind == member.Removing) {
+		if e.Member != nil && memberSuffices(e) {
 			e.Text = e.Member.String()
 		}
 		o.log(line(e.Kind, e.Text))
 	}
+}
+
+// memberSuffices reports whether the event's line shows the member instead of the text.
+func memberSuffices(e member.Event) bool {
+	kinds := []member.Kind{member.Adding, member.Added, member.Starting, member.Promoting, member.GotVote, member.Ready, member.Removing, member.Succeeded}
+	return e.Text == "" || slices.Contains(kinds, e.Kind)
 }
 
 func line(kind member.Kind, text string) string {

@@ -90,10 +90,7 @@ func (v *view) observe(e member.Event) {
 func (v *view) waits(e member.Event) {
 	learner := e.Member != nil && e.Member.Learner && e.Kind == member.Waiting
 	text := fmt.Sprintf("%s: %s: %s", e.Name, e.Kind, e.Text)
-	switch {
-	case strings.Contains(e.Text, "unhealthy cluster"):
-		text += " (it adds nobody until its voters have been connected for 5 s)"
-	case v.votes:
+	if v.votes && member.ReasonOf(e.Err) != "Unhealthy" {
 		text = e.Name + ": waiting: for its client port, which etcd opens up to 7 s after a start with much data"
 	}
 	if text == v.waited || learner {

@@ -4,7 +4,6 @@ package ask
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -50,7 +49,7 @@ func (a *Cluster) Barrier(ctx context.Context, s cluster.Snapshot, via cluster.T
 	defer cancel()
 	list, err := a.Client.Barrier(ctx, via)
 	if err == nil && list.ClusterID != s.ClusterID {
-		err = reason.Of(reason.ErrWrongCluster, "a server of cluster %s answered in the place of %s", list.ClusterID, via)
+		err = reason.Of(reason.ErrWrongCluster, "a server of cluster %s responded instead of %s", list.ClusterID, via)
 	}
 	return list, err
 }
@@ -84,7 +83,7 @@ func (a *Cluster) WhyUnhealthy(ctx context.Context, s cluster.Snapshot) string {
 	leader, _ := s.ByID(s.Leader)
 	metrics, err := a.Metrics(ctx, leader.Target)
 	if err != nil {
-		return "; etcd changed nothing; whom the leader misses is not known, for its metrics cannot be read"
+		return "etcd reports an unhealthy cluster, which is normal for 5 seconds after a membership change; the leader's metrics are unavailable"
 	}
 	var missing []string
 	for _, v := range s.Voters() {
@@ -92,9 +91,8 @@ func (a *Cluster) WhyUnhealthy(ctx context.Context, s cluster.Snapshot) string {
 			missing = append(missing, v.Member.String())
 		}
 	}
-	state := "is connected to every other voter, and not yet for five seconds to each"
-	if len(missing) > 0 {
-		state = "is not connected to " + strings.Join(missing, ", nor to ")
+	if len(missing) == 0 {
+		return "etcd accepts the change once the voters have been connected for 5 seconds"
 	}
-	return fmt.Sprintf("; etcd changed nothing: the leader %s %s", leader.ID, state)
+	return "the leader is not connected to " + strings.Join(missing, " and ") + ", so etcd reports an unhealthy cluster"
 }

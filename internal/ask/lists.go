@@ -37,11 +37,11 @@ func (a *Cluster) Listed(ctx context.Context, s cluster.Snapshot, m cluster.Memb
 	defer cancel()
 	lists, err := a.localLists(bounded, s, m.ID)
 	if err != nil {
-		return reason.Of(reason.ErrNotListed, "not every one in contact can be asked: %v", err)
+		return reason.Of(reason.ErrNotListed, "cannot read the list of every connected voter: %v", err)
 	}
 	for _, id := range slices.Sorted(maps.Keys(lists)) {
 		if _, ok := Find(lists[id], m.ID); !ok {
-			return reason.Of(reason.ErrNotListed, "voter %s does not list us yet", id)
+			return reason.Of(reason.ErrNotListed, "voter %s does not list the new member yet", id)
 		}
 	}
 	return a.listedByLearners(bounded, s, m.ID)
@@ -65,7 +65,7 @@ func (a *Cluster) listedByLearners(ctx context.Context, s cluster.Snapshot, id c
 			}
 			list, err := a.Client.PeerMembers(ctx, l.Target)
 			if _, listed := Find(list, id); answer.Identity != cluster.TheMember || err == nil && !listed {
-				return reason.Of(reason.ErrNotListed, "%s does not list us yet, and our server would ask it first", l.Member)
+				return reason.Of(reason.ErrNotListed, "%s does not list the new member yet, and the new server would contact it first", l.Member)
 			}
 		}
 	}

@@ -32,7 +32,7 @@ func (a *Cluster) Survey(ctx context.Context, s cluster.Snapshot) *decide.Survey
 	wg.Wait()
 	switch v.Diverged = decide.Diverged(lists); {
 	case v.Diverged == nil && missing != nil: // a missing list may differ
-		v.Diverged = reason.Of(reason.ErrNoList, "not every voter in contact can be asked for its own: %v", missing)
+		v.Diverged = reason.Of(reason.ErrNoList, "a connected voter did not return its list: %v", missing)
 		return &v
 	case v.Diverged == nil:
 		a.divergence = divergence{}

@@ -22,36 +22,36 @@ func Advised(err error) error {
 }
 
 // knobs are where our own side of TLS is set.
-const knobs = " (ClientConfig.PeerTLS for peer ports, the clientv3 client's TLS for endpoints)"
+const knobs = " (in the client, or ClientConfig.PeerTLS)"
 
 // causes are what servers, TLS libraries and gRPC say, and what a person should do about it.
 var causes = []struct{ words, hint string }{
-	{"expired or is not yet valid", "check the dates of the server's certificate, and the clocks of both hosts"},
-	{"certificate is valid for", "the certificate is for another host name or address: issue it for the one that is dialled, or dial the one it is for"},
-	{"doesn't contain any IP SANs", "the certificate has no IP address: issue it for the address that is dialled, or dial its host name"},
-	{"unknown authority", "the certificate is of another CA: check the one that was given" + knobs},
-	{"unknown certificate authority", "the server does not know the CA of our certificate: give one that it trusts" + knobs},
-	{"tls: expired certificate", "our certificate has run out, or is not valid yet by the server's clock: renew it, and check the clocks of both hosts" + knobs},
-	{"certificate required", "the server asks for a client certificate: give one" + knobs},
-	{"bad certificate", "the server refuses our certificate: check its CA, its dates and its client usage" + knobs},
-	{"rpc not supported for learner", "an endpoint that is a learner tells no list: give those of voters"},
-	{text(rpctypes.ErrMemberNotEnoughStarted), "start the members that have never run, or remove them: etcd counts them as missing"},
-	{text(rpctypes.ErrUserEmpty), "auth is on: give the clientv3 client a user name and a password"},
-	{text(rpctypes.ErrUserNotFound), "check the clientv3 client's user name"},
-	{text(rpctypes.ErrAuthFailed), "check the clientv3 client's user name and password"},
-	{text(rpctypes.ErrAuthNotEnabled), "auth is off: give the clientv3 client no user name"},
-	{"first record does not look like a TLS handshake", "the server speaks plain HTTP there: give the URL with http"},
-	{"server gave HTTP response to HTTPS client", "the server speaks plain HTTP there: give the URL with http"},
-	{ErrSpeaksTLS.Error(), "give the URL with https, and the TLS settings of the clientv3 client"},
-	{ErrSpeaksPlain.Error(), "give the URL with http"},
-	{"no such host", "a host name does not resolve on this host: mend its DNS, or give addresses"},
+	{"expired or is not yet valid", "check the dates of the server's certificate and both clocks"},
+	{"certificate is valid for", "issue the certificate for this address, or use an address that it lists"},
+	{"doesn't contain any IP SANs", "add the IP address to the certificate, or use its host name"},
+	{"unknown authority", "set the server's CA" + knobs},
+	{"unknown certificate authority", "use a certificate from a CA that the server trusts" + knobs},
+	{"tls: expired certificate", "renew the client certificate, or correct the clocks" + knobs},
+	{"certificate required", "configure a client certificate" + knobs},
+	{"bad certificate", "check the client certificate's CA, dates and key usage" + knobs},
+	{"rpc not supported for learner", "use the endpoints of voters"},
+	{text(rpctypes.ErrMemberNotEnoughStarted), "start or remove the members that have never run"},
+	{text(rpctypes.ErrUserEmpty), "set the client's user name and password"},
+	{text(rpctypes.ErrUserNotFound), "check the client's user name"},
+	{text(rpctypes.ErrAuthFailed), "check the client's user name and password"},
+	{text(rpctypes.ErrAuthNotEnabled), "unset the client's user name, because auth is off"},
+	{"first record does not look like a TLS handshake", "use an http URL: the server does not use TLS"},
+	{"server gave HTTP response to HTTPS client", "use an http URL: the server does not use TLS"},
+	{ErrSpeaksTLS.Error(), "use an https URL and configure the client's TLS"},
+	{ErrSpeaksPlain.Error(), "use an http URL"},
+	{"no such host", "fix DNS on this host, or use IP addresses"},
 	{"network is unreachable", noRoute},
 	{"cannot assign requested address", noRoute},
 	{"no route to host", noRoute},
-	{"frame too large", "that is a peer port, or a web server: endpoints are client URLs (port 2379, not 2380)"},
+	{"frame too large", "use port 2379, not 2380: this is a peer or web port"},
 }
 
-const noRoute = "this host has no way there: look at its routes, and whether it has IPv6 if the address is in brackets"
+const noRoute = "check this host's routes, and its IPv6 support for an IPv6 address"
 
 // Advice is that hint; empty: the words tell nothing.
 func Advice(text string) string {
@@ -109,8 +109,8 @@ func misdirected(err error) bool {
 
 // An endpoint given with http where a server speaks TLS, and the other way round.
 var (
-	ErrSpeaksTLS   = errors.New("the server speaks TLS there")
-	ErrSpeaksPlain = errors.New("the server speaks plain HTTP there")
+	ErrSpeaksTLS   = errors.New("the server uses TLS")
+	ErrSpeaksPlain = errors.New("the server uses plain HTTP")
 )
 
 // NoHandshake finds a connection that ended in the middle of a handshake.

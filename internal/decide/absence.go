@@ -70,9 +70,9 @@ func (a Absence) Settled(on string) bool {
 func proveAbsent(c Case, id cluster.ID) Act {
 	what := "member " + id.String()
 	if id == AtOwnURLs {
-		what = "a member with our peer URLs"
+		what = "this peer URL"
 	}
-	why := reason.Of(reason.ErrUndecided, "the one that was read lacks %s, which is to be proven before anything is done", what)
+	why := reason.Of(reason.ErrUndecided, "verifying that %s is not in the member list", what)
 	if last := c.Absent[id].Last; !last.IsZero() && c.Snapshot.At.Sub(last) < barrierGap {
 		// A proof needs two barriers that are one second apart.
 		return rule("the last barrier is too recent", WaitFor(noMember, why))

@@ -20,7 +20,7 @@ func noQuorum(c Case, what string) error {
 		return withLostVoter(c, own, err)
 	}
 	if missing == "" {
-		return reason.Advise(err, "every voter answers, and none leads: look at the network between their peer ports, and at their logs and disks")
+		return reason.Advise(err, "check the network between the voters, and their logs")
 	}
 	return err
 }
@@ -31,12 +31,12 @@ func atRisk(c Case, f cluster.Forecast) error {
 	err := withWrongServers(c, reason.Of(reason.ErrQuorumAtRisk, "%s%s", f, missing))
 	switch {
 	case f.Unseen:
-		return reason.Advise(err, "the cluster works: let this host reach the voters that are named, each at its client or its peer port")
+		return reason.Advise(err, "let this host reach the client or peer port of these voters")
 	case missing != "":
 	case f.Change == cluster.ToAddVoter:
-		return reason.Advise(err, "join with LearnerJoiner, which gives the vote once the member runs; or set Config.AcceptNoMargin")
+		return reason.Advise(err, "use LearnerJoiner, or set Config.AcceptNoMargin")
 	case f.Change == cluster.ToRemove:
-		return reason.Advise(err, "let another member join first")
+		return reason.Advise(err, "add another member first")
 	}
 	return err
 }
@@ -50,17 +50,17 @@ func MissingVoters(c Case) string {
 		case m.Ghost:
 			missing = append(missing, m.Member.String()+" is a ghost")
 		case m.Liveness == cluster.Alive:
-			missing = append(missing, m.Member.String()+" answers, and is cut off from its peers")
+			missing = append(missing, m.Member.String()+" is cut off from its peers")
 		case !m.Started() && len(m.ClientURLs) == 0:
-			missing = append(missing, m.Member.String()+" has not published itself")
+			missing = append(missing, m.Member.String()+" has not started")
 		case errors.As(m.Err, new(*cluster.Unready)):
-			missing = append(missing, m.Member.String()+" runs, and is in no contact with a leader: "+m.Err.Error())
+			missing = append(missing, m.Member.String()+" is running without a leader: "+m.Err.Error())
 		case m.Err != nil:
-			missing = append(missing, m.Member.String()+" does not answer: "+m.Err.Error())
+			missing = append(missing, m.Member.String()+" does not respond: "+m.Err.Error())
 		case len(m.ClientURLs) == 0:
 			missing = append(missing, m.Member.String()+" has no client URL")
 		default:
-			missing = append(missing, m.Member.String()+" does not answer at "+strings.Join(m.ClientURLs, ","))
+			missing = append(missing, m.Member.String()+" does not respond at "+strings.Join(m.ClientURLs, ","))
 		}
 	}
 	if len(missing) == 0 {
@@ -94,35 +94,35 @@ func waitingForPeers(c Case) error {
 			others = append(others, m.String())
 		}
 	}
-	err := fmt.Errorf("%w; our own server was started with its data", c.ReadErr)
+	err := fmt.Errorf("%w; etcd was started on its data", c.ReadErr)
 	if len(others) > 0 {
 		err = fmt.Errorf("%w, and needs a quorum with %s", err, strings.Join(others, "; "))
 	}
 	switch {
 	case held.ID != 0 && !held.Learner && len(others) == 0:
-		return reason.Advise(err, "it is the only voter and needs nobody: look at its log")
+		return reason.Advise(err, "read the log of this only voter")
 	case held.ID != 0 && !peerurl.SameSet(held.PeerURLs, c.PeerURLs):
-		return reason.Advise(fmt.Errorf("%w, who know it at %s", err, strings.Join(held.PeerURLs, " and ")),
-			"start the servers of the others, too; where their addresses have changed as well, give so many hosts their old one that a quorum finds each other")
+		return reason.Advise(fmt.Errorf("%w, which list it at %s", err, strings.Join(held.PeerURLs, " and ")),
+			"start the other members; if they have moved too, restore the old addresses of a majority")
 	}
-	return reason.Advise(err, "it needs a quorum of the members: start the servers of the others, too")
+	return reason.Advise(err, "start the other members")
 }
 
 func oneWay(m cluster.Seen) error {
-	return reason.Of(reason.ErrOneWay, "the leader cannot dial the peer port of %s, which speaks to it", m.Member)
+	return reason.Of(reason.ErrOneWay, "the leader cannot connect to the peer port of %s", m.Member)
 }
 
 func describeLiveness(m cluster.Seen) string {
 	switch m.Liveness {
 	case cluster.Alive:
-		return "it runs"
+		return "running"
 	case cluster.Dead:
-		return "it does not run"
+		return "not running"
 	}
 	if m.Err == nil { // the first request is still pending
-		return "whether it runs is not known yet"
+		return "state unknown"
 	}
-	return "nobody answers there"
+	return "no response"
 }
 
 // withMissingURLs extends err if the goal has only some of a member's peer URLs.
@@ -131,9 +131,9 @@ func withMissingURLs(c Case, entry cluster.ID, err error) error {
 		missing := peerurl.Without(m.PeerURLs, c.PeerURLs)
 		if m.ID != entry && len(missing) > 0 && len(missing) < len(m.PeerURLs) {
 			if m.Started() && m.Name == c.Name {
-				err = reason.Within(reason.ErrURLTaken, fmt.Errorf("only some of the peer URLs of %q were passed", c.Name))
+				err = reason.Within(reason.ErrURLTaken, fmt.Errorf("incomplete peer URLs for %q", c.Name))
 			}
-			return reason.Advise(reason.Of(err, "to be %s, name %s as well", m.Member, strings.Join(missing, " and ")), "name all of its peer URLs")
+			return reason.Advise(reason.Of(err, "%s also has %s", m.Member, strings.Join(missing, " and ")), "pass all of its peer URLs")
 		}
 	}
 	return err
@@ -143,19 +143,19 @@ func addressTakenHint(other cluster.Member) string {
 	if other.Started() {
 		return "if the hosts have new addresses, call Join with Config.UpdateAddress; if this disk is a copy, give the host its own disk"
 	}
-	return "remove that one if it is a leftover, or give this host an address of its own"
+	return "remove that entry if it is unused, or use another peer URL"
 }
 
 // stillAlive explains why a member is kept although the policy allows its removal.
 func stillAlive(why error, evidence string) error {
-	hint := "it lives: remove it by Remove if that is meant"
+	hint := "call Remove if you want to remove a live member"
 	switch {
 	case errors.Is(why, reason.ErrNameTaken):
-		hint = "it lives: choose another name, or remove it by Remove first"
+		hint = "choose another name"
 	case errors.Is(why, reason.ErrDataLost):
 		hint = runsWithoutDataHint
 	case errors.Is(why, reason.ErrVoter):
-		hint = "it is starting, or its URL is another host's: wait until it has published its name, and Join again"
+		hint = "check the peer URL, or retry when that member has started"
 	}
 	return reason.Advise(reason.Of(why, "%s", evidence), hint)
 }
@@ -178,7 +178,7 @@ func safeOrderHint(c Case) string {
 		case f.Unseen:
 			line = "let this host reach " + m.Member.String()
 		case f.Safe() && f.Refused == "":
-			line += ", or remove it if it is dead for good"
+			line += ", or remove it if it is lost permanently"
 		}
 		lines = append(lines, line)
 	}
@@ -186,7 +186,7 @@ func safeOrderHint(c Case) string {
 	elsewhere.Name, elsewhere.PeerURLs, elsewhere.Data, elsewhere.Strategy = "", nil, cluster.DataInfo{}, Learning{}
 	old, _ := c.Snapshot.ByID(c.Old)
 	if inTheWay(c, old) != "" && blocked(elsewhere) == nil {
-		lines = append(lines, "give the new member a name, a peer URL and a data directory of its own, so that it is added before the old one goes")
+		lines = append(lines, "give the new member its own name, peer URL and data directory, so that it can be added first")
 	}
 	return strings.Join(lines, "; ")
 }
@@ -206,7 +206,7 @@ func slotTaken(c Case, holders []cluster.Seen) error {
 	if c.Policy.Slot == EvictStalled || c.Policy.Slot == EvictDead {
 		err.EvictAfter = c.Policy.EvictAfter
 	}
-	const removeIt = "it never started and has no name: remove it by its peer URL with Abort or AbortStep, or start its server and finish its join; "
+	const removeIt = "start its server, or call Abort or AbortStep with its peer URL; "
 	switch {
 	case c.Policy.Slot == EvictDead:
 		return reason.Advise(err, fmt.Sprintf("wait, or remove it; it is evicted once it has been seen for %s and is proven dead", err.EvictAfter))
@@ -233,7 +233,7 @@ const runsWithoutDataHint = "if its data was deleted while it ran, stop etcd, th
 func movedOfflineHint(c Case) string {
 	for _, m := range c.Data.Members {
 		if m.ID != c.Data.MemberID && !m.Learner {
-			return "start the others first; or, if this host has moved and nobody runs on its old disk, set Config.UpdateAddress"
+			return "start the other members; if this host has moved and its disk is not a copy, set Config.UpdateAddress"
 		}
 	}
 	return "it is the only voter: pass its old peer URL, or set Config.UpdateAddress if this host has moved"

@@ -144,23 +144,23 @@ func TestForecastOfStartedMembersAndRemoves(t *testing.T) {
 		refused string
 	}{
 		"add a voter to one":                                 {voters(1), cluster.ToAddVoter, 0, ""},
-		"add a voter beside one that never ran":              {of(voters(1), *ours(neverRan)), cluster.ToAddVoter, 0, "1 started voters are fewer than 2"},
+		"add a voter beside one that never ran":              {of(voters(1), *ours(neverRan)), cluster.ToAddVoter, 0, "started voters: 1, required: 2"},
 		"add a learner beside one that never ran":            {of(voters(1), *ours(neverRan)), cluster.ToAddLearner, 0, "1 of 2 voters are connected"},
-		"add a voter to three, one never ran":                {of(voters(2), *ours(neverRan)), cluster.ToAddVoter, 0, "2 started voters are fewer than 3"},
+		"add a voter to three, one never ran":                {of(voters(2), *ours(neverRan)), cluster.ToAddVoter, 0, "started voters: 2, required: 3"},
 		"add a voter to three, one is dead but has a name":   {of(voters(2), seen(3, dead)), cluster.ToAddVoter, 0, "2 of 3 voters are connected"},
 		"promote beside one":                                 {of(voters(1), *ours(aLearner)), cluster.ToPromote, ourID, ""},
 		"promote one that has not published itself":          {of(voters(1), *ours(aLearner, neverRan)), cluster.ToPromote, ourID, ""},
 		"promote beside a dead one: etcd does not look":      {of(voters(2), seen(3, dead), *ours(aLearner)), cluster.ToPromote, ourID, ""},
-		"promote beside two that never ran":                  {of(voters(1), seen(2, neverRan), seen(3, neverRan), *ours(aLearner)), cluster.ToPromote, ourID, "1 started voters and the learner are fewer than 3"},
+		"promote beside two that never ran":                  {of(voters(1), seen(2, neverRan), seen(3, neverRan), *ours(aLearner)), cluster.ToPromote, ourID, "started voters: 1 plus the learner, required: 3"},
 		"remove a learner":                                   {of(live(3, 1), *ours(aLearner)), cluster.ToRemove, ourID, ""},
 		"remove one of three":                                {voters(3), cluster.ToRemove, 3, ""},
 		"remove one of two":                                  {voters(2), cluster.ToRemove, 2, ""},
 		"remove the dead one of three":                       {of(voters(2), seen(3, dead)), cluster.ToRemove, 3, ""},
-		"remove a live one of three, another is dead":        {of(voters(2), seen(3, dead)), cluster.ToRemove, 1, "1 connected voters would remain, fewer than 2"},
-		"remove the last":                                    {voters(1), cluster.ToRemove, 1, "0 started voters would remain, fewer than 1"},
+		"remove a live one of three, another is dead":        {of(voters(2), seen(3, dead)), cluster.ToRemove, 1, "connected voters left: 1, required: 2"},
+		"remove the last":                                    {voters(1), cluster.ToRemove, 1, "started voters left: 0, required: 1"},
 		"remove one of two that never ran":                   {of(voters(1), *ours(neverRan)), cluster.ToRemove, ourID, ""},
-		"remove one that ran, of two of which one never did": {of(voters(1), *ours(neverRan)), cluster.ToRemove, 1, "0 started voters would remain, fewer than 1"},
-		"remove one that ran, of three of which two did":     {of(voters(2), *ours(neverRan)), cluster.ToRemove, 1, "1 started voters would remain, fewer than 2"},
+		"remove one that ran, of two of which one never did": {of(voters(1), *ours(neverRan)), cluster.ToRemove, 1, "started voters left: 0, required: 1"},
+		"remove one that ran, of three of which two did":     {of(voters(2), *ours(neverRan)), cluster.ToRemove, 1, "started voters left: 1, required: 2"},
 		"remove who is not there":                            {voters(3), cluster.ToRemove, 77, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -186,13 +186,13 @@ func TestForecastInWords(t *testing.T) {
 		change  cluster.Change
 		want    string
 	}{
-		"a learner":                {voters(3), cluster.ToAddLearner, "to add a learner leaves 3 voters, with a quorum of 2; in contact now: 3; 1 may fail"},
-		"the second voter":         {voters(1), cluster.ToAddVoter, "to add a voter makes 2 voters of 1, with a quorum of 2; in contact now: 1; if the new one fails too, the quorum is lost"},
-		"the third":                {voters(2), cluster.ToPromote, "to promote makes 3 voters of 2, with a quorum of 2; in contact now: 2; if the new one fails, 0 more may"},
-		"one of three, one silent": {live(3, 2), cluster.ToRemove, "to remove makes 2 voters of 3, with a quorum of 2; in contact now: 2; the rest would have no quorum; etcd will refuse: 1 connected voters would remain, fewer than 2, their quorum"},
-		"three, one silent":        {live(3, 2), cluster.ToAddLearner, "to add a learner leaves 3 voters, with a quorum of 2; in contact now: 2; 0 may fail; etcd will refuse: 2 of 3 voters are connected, it wants 3 for 5 s; remove a dead one first"},
+		"a learner":                {voters(3), cluster.ToAddLearner, "add a learner (voters: 3 -> 3, quorum: 2, connected now: 3): tolerated failures: 1"},
+		"the second voter":         {voters(1), cluster.ToAddVoter, "add a voter (voters: 1 -> 2, quorum: 2, connected now: 1): the quorum is lost if the new voter fails"},
+		"the third":                {voters(2), cluster.ToPromote, "promote (voters: 2 -> 3, quorum: 2, connected now: 2): tolerates the failure of the new voter and 0 more"},
+		"one of three, one silent": {live(3, 2), cluster.ToRemove, "remove (voters: 3 -> 2, quorum: 2, connected now: 2): the remaining voters would have no quorum; etcd will refuse: connected voters left: 1, required: 2"},
+		"three, one silent":        {live(3, 2), cluster.ToAddLearner, "add a learner (voters: 3 -> 3, quorum: 2, connected now: 2): tolerated failures: 0; etcd will refuse: 2 of 3 voters are connected, etcd requires 3; start or remove the others first"},
 		"one of three answers us, and a linearizable list was answered": {live(3, 1), cluster.ToAddLearner,
-			"to add a learner leaves 3 voters, with a quorum of 2; voters that answer this host: 1; the cluster has a quorum, and what this would do to it cannot be seen from here"},
+			"add a learner (voters: 3 -> 3, quorum: 2, reachable from this host: 1): the cluster has a quorum, but this host cannot verify that the change is safe"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			assert.Equal(t, tc.want, cluster.Foresee(snapshot(tc.members...), tc.change, tc.members[0].Member).String())

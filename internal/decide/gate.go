@@ -44,9 +44,9 @@ func Gate(c Case, m cluster.Seen) error {
 func checkCaughtUp(c Case, m cluster.Seen) error {
 	switch {
 	case c.Snapshot.NoQuorum:
-		return noQuorum(c, "no vote can be given")
+		return noQuorum(c, "cannot promote")
 	case !c.Snapshot.Fresh:
-		return reason.Of(reason.ErrNotLive, "the voters were not all asked in this pass")
+		return reason.Of(reason.ErrNotLive, "the status of some voters is outdated")
 	case !m.Learner || !peerurl.SameSet(m.PeerURLs, c.PeerURLs):
 		return reason.Of(reason.ErrGone, "%s is not the learner that was added", m.Member)
 	case c.Snapshot.Corrupt() != "":
@@ -56,7 +56,7 @@ func checkCaughtUp(c Case, m cluster.Seen) error {
 	case c.Way == cluster.WayBroken:
 		return oneWay(m)
 	case clientPortClosed(m):
-		return reason.Of(reason.ErrNotLive, "its client port has answered before: %v", m.Err)
+		return reason.Of(reason.ErrNotLive, "its client port stopped responding: %v", m.Err)
 	}
 	if err := checkProof(c, m); err != nil {
 		return err
@@ -65,7 +65,7 @@ func checkCaughtUp(c Case, m cluster.Seen) error {
 	case c.Disconnected: // although it has just responded
 		return oneWay(m)
 	case awaitsQuota(c):
-		return reason.Of(reason.ErrNotLive, "%s has not told its quota yet, and the database holds more than etcd's usual 2 GiB", m.Member)
+		return reason.Of(reason.ErrNotLive, "the quota of %s is not known yet, and the database exceeds the default of 2 GiB", m.Member)
 	}
 	return nil
 }
@@ -82,9 +82,9 @@ func checkProof(c Case, m cluster.Seen) error {
 	p, within := c.Proof, c.Policy.ReadWithin
 	switch {
 	case p == nil:
-		return reason.Of(reason.ErrNotLive, "no linearizable read through it was answered within %s in this pass", within)
+		return reason.Of(reason.ErrNotLive, "no linearizable read succeeded within %s", within)
 	case p.ClusterID != 0 && p.ClusterID != c.Snapshot.ClusterID:
-		return reason.Of(reason.ErrWrongCluster, "a server of cluster %s answered for it", p.ClusterID)
+		return reason.Of(reason.ErrWrongCluster, "a server of cluster %s responded", p.ClusterID)
 	case max(p.Took, p.Whole) > within:
 		return &cluster.SlowError{Read: p.Took, Needs: max(p.Took, p.Whole), Within: within}
 	case p.Way == "hook":
@@ -101,9 +101,9 @@ func checkIdentity(p *Proof, clusterID, m cluster.ID) error {
 		case err != nil:
 			return err
 		case who.URL != p.URL || who.Conn != p.Conn:
-			return reason.Of(reason.ErrNotLive, "who it is was told on another connection than the read was answered on")
+			return reason.Of(reason.ErrNotLive, "the identity check and the read used different connections")
 		case (who.Way == "peer") != (p.Way == "peer"):
-			return reason.Of(reason.ErrNotLive, "the read was answered by another port than was asked who it is")
+			return reason.Of(reason.ErrNotLive, "the identity check and the read used different ports")
 		}
 	}
 	return nil
@@ -138,9 +138,9 @@ func checkQuota(c Case, m cluster.Seen) error {
 	}
 	switch {
 	case quota > 0 && quota <= holds:
-		return reason.Of(reason.ErrQuota, "%s has --quota-backend-bytes=%d, and the database %d", m.Member, quota, holds)
+		return reason.Of(reason.ErrQuota, "%s allows %s, the database has %s", m.Member, reason.Size(quota), reason.Size(holds))
 	case alarmed:
-		return reason.Of(reason.ErrQuota, "%s alone has raised the NOSPACE alarm", m.Member)
+		return reason.Of(reason.ErrQuota, "%s raised NOSPACE", m.Member)
 	}
 	return nil
 }

@@ -67,10 +67,10 @@ func Believe(n Intent, s cluster.Snapshot, name string, urls []string) (b Belief
 	case n.None(), s.NoQuorum:
 		return b
 	case n.ClusterID != s.ClusterID:
-		b.Warning = fmt.Sprintf("the state is of cluster %s, and the endpoints are of %s: it is not believed", n.ClusterID, s.ClusterID)
+		b.Warning = fmt.Sprintf("ignoring the saved state: it belongs to cluster %s, the endpoints to cluster %s", n.ClusterID, s.ClusterID)
 		return b
 	case n.Name != name && !peerurl.SameSet(n.PeerURLs, urls):
-		b.Warning = fmt.Sprintf("the state is of %s at %s, and so of another host: it is not believed", reason.Shown(n.Name), reason.Shown(strings.Join(n.PeerURLs, ",")))
+		b.Warning = fmt.Sprintf("ignoring the saved state: it belongs to another host (%s at %s)", reason.Shown(n.Name), reason.Shown(strings.Join(n.PeerURLs, ",")))
 		return b
 	case n.MemberID != 0:
 		return believeID(n, s)
@@ -79,12 +79,12 @@ func Believe(n Intent, s cluster.Snapshot, name string, urls []string) (b Belief
 	}
 	switch entry, listed := s.ByURLs(urls); {
 	case listed && slices.Contains(n.Before, entry.ID):
-		b.Warning = fmt.Sprintf("%s was there before the add that the state tells of: it is not from that", entry.Member)
+		b.Warning = fmt.Sprintf("%s is older than the add in the saved state, so this host did not add it", entry.Member)
 	case listed:
-		b.Warning = fmt.Sprintf("%s came after an add of this host whose answer nobody has: it may be from that, or another's; it is taken over, and not undone", entry.Member)
+		b.Warning = fmt.Sprintf("%s may come from an unconfirmed add of this host or from another client; the join uses it, and keeps it on failure", entry.Member)
 	case s.At.Sub(n.At) < cluster.UnseenAfter:
 		b.AddPending = true
-		b.Warning = "an add of this host was sent whose answer nobody has, and may still be done"
+		b.Warning = "an earlier add from this host got no response; etcd may still apply it"
 	}
 	return b
 }
@@ -92,7 +92,7 @@ func Believe(n Intent, s cluster.Snapshot, name string, urls []string) (b Belief
 func believeID(n Intent, s cluster.Snapshot) (b Belief) {
 	switch _, listed := s.ByID(n.MemberID); {
 	case !listed:
-		b.Warning = fmt.Sprintf("the state says that member %s is ours, and it is not in the list: it is not believed", n.MemberID)
+		b.Warning = fmt.Sprintf("ignoring the saved state: its member %s is not in the member list", n.MemberID)
 	case n.Added:
 		b.ID, b.Started, b.Promoting = n.MemberID, n.Started, n.Do == DoPromote
 	}

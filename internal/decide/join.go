@@ -28,7 +28,7 @@ func Joining(c Case) Act {
 	case data == foreignData:
 		// Either the endpoints or the directory are wrong.
 		return rule("the data belongs to another cluster", refuse(noMember, reason.Of(reason.ErrForeignData,
-			"it holds member %s of cluster %s, the endpoints are of cluster %s", c.Data.MemberID, c.Data.ClusterID, c.Snapshot.ClusterID)))
+			"found member %s of cluster %s, expected cluster %s", c.Data.MemberID, c.Data.ClusterID, c.Snapshot.ClusterID)))
 	case data == movedData:
 		// The host has a new address, or a copy of another host's disk.
 		return rule("the data belongs to a member with other peer URLs", joinMoved(c))
@@ -70,7 +70,7 @@ func joinListed(c Case, own cluster.Seen) Act {
 		return rule("an unnamed voter has data on this host", start(own.Member, "its data shows that it has run"))
 	case own.Learner && c.AddsVoter():
 		// VotingJoiner does not promote.
-		return rule("VotingJoiner finds a learner", refuse(own.Member, reason.Of(reason.ErrOtherWay, "%s is a learner: join with LearnerJoiner", own.Member)))
+		return rule("VotingJoiner finds a learner", refuse(own.Member, reason.Of(reason.ErrOtherWay, "%s needs LearnerJoiner", own.Member)))
 	case !started && (own.Learner || !own.Started()):
 		// The Start hook is idempotent, so each call may repeat it.
 		return rule("this call has not started the server", joinUnstarted(c, own))
@@ -93,23 +93,23 @@ func joinUnstarted(c Case, own cluster.Seen) Act {
 	switch {
 	case c.AddsVoter():
 		// The entry counts against the quorum until its server runs.
-		return rule("VotingJoiner starts its voter", start(own.Member, "it is in the list and never ran"))
+		return rule("VotingJoiner starts its voter", start(own.Member, "it is listed and has never run"))
 	case own.Learner && c.Survey.peerTLSError() != nil:
 		// The promotion check could never succeed.
 		return rule("peer ports reject this host before the start", refuse(own.Member, c.Survey.peerTLSError()))
 	case own.Learner:
 		// A learner cannot harm the quorum.
-		return rule("the learner can be started", start(own.Member, "it is in the list as a learner"))
+		return rule("the learner can be started", start(own.Member, "it is listed as a learner"))
 	case !add(c).Adds():
 		// No member is removed for a join that cannot succeed.
 		return rule("an unused voter entry could not be added again", add(c))
 	case own.Liveness == cluster.Alive:
 		// Its server is starting and will publish its name.
-		return rule("an unnamed voter responds", refuse(own.Member, stillAlive(reason.Of(reason.ErrVoter, "%s", own.Member), "it answers")))
+		return rule("an unnamed voter responds", refuse(own.Member, stillAlive(reason.Of(reason.ErrVoter, "%s", own.Member), "it responds")))
 	}
 	// It counts against the quorum, so it is removed and added again as a learner.
 	return rule("the entry is an unused voter", removeIfDead(c, own,
-		reason.Of(reason.ErrVoter, "%s, a leftover, is to be removed and added as a learner", own.Member)))
+		reason.Of(reason.ErrVoter, "%s never started and must be added again as a learner", own.Member)))
 }
 
 // joinAsLearner decides for a learner after its start.
@@ -165,8 +165,7 @@ func afterFailedCheck(m cluster.Member, why error) Act {
 	case errors.Is(why, reason.ErrWrongCluster) && !errors.Is(why, reason.ErrQuorumAtRisk):
 		// The endpoints are right, but the server at the member's URLs is wrong.
 		return rule("the server belongs to another cluster", refuse(m, reason.Advise(why,
-			"if this server was ever started with initial-cluster-state=new, its old data makes it a cluster of its own: stop it and move that data aside; "+
-				"otherwise stop the server of the other cluster at the member's URLs, or correct them")))
+			"correct the URLs, or stop that server; if it ever ran with initial-cluster-state=new, move its data aside")))
 	case errors.Is(why, reason.ErrCorrupt):
 		// An operator must repair the cluster first.
 		return rule("a member is corrupt", refuse(m, why))
@@ -187,19 +186,19 @@ func joinAsVoter(c Case, own cluster.Seen) Act {
 	switch {
 	case c.RoleMismatch >= applyTime:
 		// An update of a learner's URLs made it a voter in the list, but not in raft (etcd #21694).
-		return rule("the voter's metrics keep reporting a learner", refuse(m, reason.Of(reason.ErrRoleDisagrees, "%s has no vote: its own etcd_server_is_learner is 1", m)))
+		return rule("the voter's metrics keep reporting a learner", refuse(m, reason.Of(reason.ErrRoleDisagrees, "%s reports etcd_server_is_learner=1", m)))
 	case c.RoleMismatch > 0:
 		// They can lag behind the member list.
-		return rule("the voter's metrics report a learner", WaitFor(m, notLive("%s has not applied its promotion yet, by its own metrics", m)))
+		return rule("the voter's metrics report a learner", WaitFor(m, notLive("the metrics of %s do not show its promotion yet", m)))
 	case c.Policy.ReturnAt == Promoted && started:
 		// The caller does not wait for the client port.
 		return rule("the caller wants only the promotion", done(m))
 	case alive && own.Status.Learner && own.Status.Behind(c.Snapshot.Index):
 		// This is normal for a few milliseconds.
-		return rule("the voter has not applied its promotion", WaitFor(m, notLive("%s has not applied its promotion yet: it has applied %d of %d", m, own.Status.Applied, c.Snapshot.Index)))
+		return rule("the voter has not applied its promotion", WaitFor(m, notLive("%s has not applied its promotion yet (index %d of %d)", m, own.Status.Applied, c.Snapshot.Index)))
 	case alive && own.Status.Learner:
 		// It has applied the whole log, so its role differs from the list (etcd #21694).
-		return rule("the voter's status reports a learner", WaitFor(m, reason.Of(reason.ErrRoleDisagrees, "%s calls itself a learner", m)))
+		return rule("the voter's status reports a learner", WaitFor(m, reason.Of(reason.ErrRoleDisagrees, "%s reports that it is a learner", m)))
 	case alive && c.Served:
 		// This is the normal end of a join.
 		return rule("the voter serves", done(m))
@@ -208,17 +207,17 @@ func joinAsVoter(c Case, own cluster.Seen) Act {
 		return rule("the voters disagree about the new voter", WaitFor(m, c.ServeErr))
 	case own.Way == cluster.PeerPort:
 		// The client port opens later.
-		return rule("only the voter's peer port responds", WaitFor(m, notLive("%s answers on its peer port, and not at its client URLs yet", m)))
+		return rule("only the voter's peer port responds", WaitFor(m, notLive("%s responds only on its peer port", m)))
 	case alive && !c.Snapshot.InContact(own):
 		// It cannot contribute to the quorum.
-		return rule("the voter is cut off from the leader", WaitFor(m, reason.Advise(notLive("%s answers, and is in no contact with the leader", m),
-			"look at the network between its peer port and the others', both ways")))
+		return rule("the voter is cut off from the leader", WaitFor(m, reason.Advise(notLive("%s is cut off from the leader", m),
+			"check the peer network in both directions")))
 	case alive:
 		// A status response does not show that reads work.
-		return rule("the voter does not serve yet", WaitFor(m, notLive("%s answers, but no linearizable list through it yet", m)))
+		return rule("the voter does not serve yet", WaitFor(m, notLive("%s does not serve linearizable requests yet", m)))
 	case !started:
 		// This is a normal reboot.
-		return rule("the voter is down", start(m, "it votes, and does not answer"))
+		return rule("the voter is down", start(m, "the voter does not respond"))
 	}
 	// It may be replaying its log.
 	return rule("the started voter does not respond", awaitServer(c, own))

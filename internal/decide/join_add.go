@@ -15,7 +15,7 @@ import (
 
 // joinUnlisted decides for a member that has no entry.
 func joinUnlisted(c Case) Act {
-	obsolete := reason.Of(reason.ErrRemoved, "it holds member %s, which is not in the list", c.Data.MemberID)
+	obsolete := reason.Of(reason.ErrRemoved, "member %s is no longer listed", c.Data.MemberID)
 	switch next, stray := checkAndAdd(c), strayLearner(c); {
 	case c.hasData() && (!c.Policy.Rejoin || NewerData(c) != nil):
 		// This refusal matters more to an operator than any other.
@@ -32,7 +32,7 @@ func joinUnlisted(c Case) Act {
 	case stray.ID != 0:
 		// It never started and would hold the learner slot permanently.
 		return rule("this host left a learner at a former address", removeIfSafe(c, stray, fmt.Sprintf(
-			"an earlier join of this host has added it under %s, and it never ran", reason.Shown(cmp.Or(strings.Join(stray.PeerURLs, ","), "other peer URLs")))))
+			"an earlier join from this host added it with %s, and it never ran", reason.Shown(cmp.Or(strings.Join(stray.PeerURLs, ","), "other peer URLs")))))
 	case c.hasData():
 		// A new member needs an empty directory.
 		return rule("old data blocks the add", archive(c, noMember, obsolete))

@@ -25,10 +25,10 @@ func joinMoved(c Case) Act {
 	switch _, conflictErr := conflict(c, moved); {
 	case taken && !exchanging(c):
 		// The disk may be in the wrong host.
-		return rule("the new address belongs to another entry", refuse(other.Member, reason.Advise(reason.Of(why, "and %s has ours", other.Member), addressTakenHint(other.Member))))
+		return rule("the new address belongs to another entry", refuse(other.Member, reason.Advise(reason.Of(why, "%s has the new URL", other.Member), addressTakenHint(other.Member))))
 	case len(dropped) > len(peerurl.Without(c.PeerURLs, m.PeerURLs)):
 		// The update would drop a URL, probably by mistake.
-		return rule("the caller omitted a peer URL", refuse(m, reason.Advise(reason.Of(why, "it has %s as well", strings.Join(dropped, " and ")), "name all of its peer URLs")))
+		return rule("the caller omitted a peer URL", refuse(m, reason.Advise(reason.Of(why, "it also has %s", strings.Join(dropped, " and ")), "pass all of its peer URLs")))
 	case !c.Policy.UpdateAddress && moved.Liveness == cluster.Alive:
 		// The caller may be using one joiner for several members.
 		return rule("the data belongs to a running member", refuse(m, reason.Advise(why,
@@ -39,8 +39,8 @@ func joinMoved(c Case) Act {
 	case !updatable(c, moved):
 		// Before 3.5.31 and 3.6.12, an update makes it a voter in the list, but not in raft (etcd #21694).
 		return rule("the moved learner cannot be updated", refuse(m, reason.Advise(
-			reason.Of(why, "it is a learner, and a server below 3.5.31 or 3.6.12, or of unknown version, would lose its role (etcd #21694)"),
-			"remove it, and join anew under the new address")))
+			reason.Of(why, "the peer URL of a learner can be changed safely only if all servers report etcd 3.5.31, 3.6.12 or later"),
+			"remove the learner, then join with the new URL")))
 	case exchanging(c):
 		// etcd rejects a peer URL that another entry has.
 		return rule("this host has another member's former address", joinExchanged(c, moved))
@@ -96,8 +96,8 @@ func joinMovedWithoutQuorum(c Case, moved cluster.Seen) Act {
 	}
 	// Other members must start too.
 	return rule("the moved member waits for a quorum", WaitFor(moved.Member, reason.Advise(
-		noQuorum(c, "an address can be changed only with one; "+movedError(moved.Member).Error()),
-		"bring the voters that are named back, enough of them under their old addresses")))
+		noQuorum(c, "cannot update the peer URL; "+movedError(moved.Member).Error()),
+		"start a majority of the voters at their old addresses")))
 }
 
 // joinExchanged decides for a host that has the former address of another member.
@@ -156,14 +156,14 @@ func releaseURL(c Case, moved, other cluster.Seen, taken error) Act {
 }
 
 func movedError(m cluster.Member) error {
-	return reason.Of(reason.ErrAddress, "our data is that of %s", m)
+	return reason.Of(reason.ErrAddress, "the data belongs to %s", m)
 }
 
-const respondsAtOldAddress = "it answers where it is listed"
+const respondsAtOldAddress = "it still responds there"
 
 // refuseCopy refuses to use the data of a member that runs on another host.
 func refuseCopy(m cluster.Member, evidence string) Act {
-	return refuse(m, reason.Advise(reason.Of(movedError(m), "%s", evidence), "stop that server first; if what is here is a copy of its disk, move it aside"))
+	return refuse(m, reason.Advise(reason.Of(movedError(m), "%s", evidence), "stop it, or move this copy of its data aside"))
 }
 
 // startMoved starts the member with this host's peer URLs instead of the listed ones.

@@ -17,21 +17,21 @@ func joinOffline(c Case) Act {
 	case c.hasData() && c.Cluster != 0 && c.Data.ClusterID != c.Cluster:
 		// The caller or an earlier pass has named the cluster.
 		return rule("the data is not of the expected cluster", refuse(noMember, reason.Of(reason.ErrForeignData,
-			"it holds member %s of cluster %s, and %s is meant", c.Data.MemberID, c.Data.ClusterID, c.Cluster)))
+			"found member %s of cluster %s, expected cluster %s", c.Data.MemberID, c.Data.ClusterID, c.Cluster)))
 	case unstarted && saved.ID != 0 && !peerurl.SameSet(saved.PeerURLs, c.PeerURLs) && !c.Policy.UpdateAddress:
 		// It may be a copy of a running member. The data's member list can be out of date, so this is only a wait.
 		return rule("the data names other peer URLs", WaitFor(saved, reason.Advise(fmt.Errorf("%w; %w", c.ReadErr, movedError(saved)),
 			movedOfflineHint(c))))
 	case unstarted:
 		// After a power failure all hosts are in this state, and one must start first.
-		return rule("intact data can be started first", start(cluster.Member{ID: c.Data.MemberID, Name: c.Name, PeerURLs: c.PeerURLs}, "its data is intact, and nobody answers"))
+		return rule("intact data can be started first", start(cluster.Member{ID: c.Data.MemberID, Name: c.Name, PeerURLs: c.PeerURLs}, "its data is intact, and no endpoint responds"))
 	case server.failed():
 		// A quorum would not help it.
 		return rule("the server failed while offline", refuse(noMember, server.Exit))
 	case server.Exit != nil:
 		// Its member was probably removed, which only a leader can confirm.
 		return rule("the server stopped while offline", WaitFor(noMember, reason.Advise(
-			fmt.Errorf("%w; our own server was started with its data, and has ended: %w", c.ReadErr, server.Exit), server.Exit.Advice())))
+			fmt.Errorf("%w; after a start on its data, %w", c.ReadErr, server.Exit), server.Exit.Advice())))
 	case c.Started() != 0:
 		// etcd serves clients only once it has a quorum.
 		return rule("the server waits for the other members", WaitFor(noMember, waitingForPeers(c)))
@@ -66,7 +66,7 @@ func joinWithoutQuorum(c Case, own cluster.Seen) Act {
 	case !unused || c.Started() == own.ID || c.dataOwner(own.ID) == removedData:
 		// Every other action needs a current member list.
 		return rule("this host cannot restore the quorum", WaitFor(own.Member,
-			noQuorum(c, fmt.Sprintf("%d of %d voters answer and know no leader", len(c.Snapshot.LiveVoters()), len(c.Snapshot.Voters())))))
+			noQuorum(c, fmt.Sprintf("%d of %d voters respond, without a leader", len(c.Snapshot.LiveVoters()), len(c.Snapshot.Voters())))))
 	case c.namesake(own.ID).ID != 0:
 		// The server would panic, and the other member cannot be removed now.
 		return rule("the name is taken without a quorum", WaitFor(own.Member, reason.Of(reason.ErrNameTaken, "%s", c.namesake(own.ID).Member)))
@@ -88,8 +88,8 @@ func joinDisappeared(c Case) Act {
 	switch m, listed := c.Snapshot.ByID(gone.ID); {
 	case listed:
 		// The caller must decide which URLs are right.
-		return rule("another client changed the peer URLs", refuse(m.Member, reason.Advise(reason.Of(reason.ErrAddress, "it is %s", m.Member),
-			"somebody has changed them meanwhile: Join again under the URLs that are right")))
+		return rule("another client changed the peer URLs", refuse(m.Member, reason.Advise(reason.Of(reason.ErrAddress, "another client updated %s", m.Member),
+			"call Join with the correct URLs")))
 	case !c.Absent[gone.ID].Proven():
 		// One member list can be out of date.
 		return rule("the entry is not proven absent", proveAbsent(c, gone.ID))
@@ -102,7 +102,7 @@ func joinDisappeared(c Case) Act {
 			"another client has probably removed it at once: find that client, then join again")))
 	}
 	// The next call may join again.
-	return rule("another client removed the entry", refuse(gone, reason.Of(reason.ErrGone, "member %s is not in the list any more", gone.ID)))
+	return rule("another client removed the entry", refuse(gone, reason.Of(reason.ErrGone, "member %s is no longer listed", gone.ID)))
 }
 
 // joinExited decides after the own server has exited.
@@ -151,9 +151,9 @@ func (c Case) panicsOnLostLog(m cluster.Seen) bool {
 func joinWithLostLog(c Case, own cluster.Seen) Act {
 	sign := "its data directory is empty"
 	if c.panicsOnLostLog(own) {
-		sign = "its server panics without the log that the others remember"
+		sign = "etcd panics on its outdated log"
 	}
-	lost := reason.Of(reason.ErrDataLost, "%s has run before, and %s", own.Member, sign)
+	lost := reason.Of(reason.ErrDataLost, "%s has run, but %s", own.Member, sign)
 	if own.Liveness == cluster.Alive {
 		lost = reason.Advise(lost, runsWithoutDataHint)
 	}
@@ -180,10 +180,10 @@ func joinWithOldData(c Case, own cluster.Seen) Act {
 	if own.Started() {
 		entry = own.Member
 	}
-	why := reason.Of(reason.ErrRemoved, "it holds member %s, the entry is %s", c.Data.MemberID, entry)
+	why := reason.Of(reason.ErrRemoved, "found member %s, expected %s", c.Data.MemberID, entry)
 	if own.Started() && own.Liveness == cluster.Alive && c.Absent[c.Data.MemberID].Proven() {
 		// Config.DataDir or the peer URL is wrong.
-		return rule("the member runs on other data", refuse(own.Member, reason.Of(why, "which answers: the data directory looked at is not its own")))
+		return rule("the member runs on other data", refuse(own.Member, reason.Of(why, "it is running on another data directory")))
 	}
 	// The new entry needs an empty directory.
 	return rule("old data blocks the start", archive(c, own.Member, why))

@@ -21,7 +21,7 @@ func MovingLeader(c Case) Act {
 	switch lag, lagKnown := s.Lag(target); {
 	case s.NoQuorum || s.Leader == 0:
 		// Only a leader can hand over.
-		return rule("there is no leader", WaitFor(noMember, noQuorum(c, "nobody leads")))
+		return rule("there is no leader", WaitFor(noMember, noQuorum(c, "the cluster has no leader")))
 	case c.Leader == 0 && s.Leader != c.FirstLeader:
 		// The caller accepts any other voter.
 		return rule("the leader has changed", done(leader.Member))
@@ -34,23 +34,23 @@ func MovingLeader(c Case) Act {
 		return rule("no voter can take over", WaitFor(noMember, cannotLead("no other voter is in contact with the leader")))
 	case c.Leader == 0:
 		// The caller named none.
-		return rule("the best voter takes over", Act{Do: DoMoveLeader, Member: successor(c).Member, Text: "it has applied most, and of those it votes longest", Chosen: true})
+		return rule("the best voter takes over", Act{Do: DoMoveLeader, Member: successor(c).Member, Text: "it is the longest-serving of the most up-to-date voters", Chosen: true})
 	case !listed:
 		// The caller passed a wrong ID.
 		return rule("the new leader is not listed", refuse(cluster.Member{ID: c.Leader}, reason.Of(reason.ErrNoMember, "%s", c.Leader)))
 	case target.Learner:
 		// Only voters can lead.
-		return rule("the new leader is a learner", refuse(target.Member, reason.Input("to", c.Leader.String(), "is a learner: it cannot lead")))
+		return rule("the new leader is a learner", refuse(target.Member, reason.Input("to", c.Leader.String(), "is a learner and cannot become the leader")))
 	case s.Leader == c.Leader:
 		// This is the normal end.
 		return rule("the named voter leads", done(target.Member))
 	case !s.InContact(target):
 		// The transfer would time out.
-		return rule("the new leader is cut off", WaitFor(target.Member, cannotLead("%s is not in contact with the leader: it would lead nobody", target.Member)))
+		return rule("the new leader is cut off", WaitFor(target.Member, cannotLead("%s is cut off from the leader", target.Member)))
 	case lagKnown && lag > sameIndex:
 		// Raft accepts no writes during a transfer, which lasts until the voter has the whole log.
 		return rule("the new leader lags", WaitFor(target.Member, cannotLead(
-			"%s is %d entries behind the leader: nobody could write until it has them", target.Member, lag)))
+			"%s is %d entries behind the leader, so the transfer would block writes", target.Member, lag)))
 	}
 	// It is connected and up to date.
 	return rule("the named voter takes over", Act{Do: DoMoveLeader, Member: target.Member, Text: requested})

@@ -23,7 +23,7 @@ func preflight(c Case) error {
 		return err
 	}
 	if c.Survey != nil && c.Survey.Downgrading {
-		return reason.Of(reason.ErrDowngrading, "a server of the same version would not be let in")
+		return reason.Of(reason.ErrDowngrading, "a server of the current version could not start")
 	}
 	servers := c.Snapshot.ServerVersions()
 	if err := version.Skew(c.Policy.ServerVersion, servers); err != nil {
@@ -83,7 +83,7 @@ func (s *Survey) peerTLSError() error {
 		return refusal(p.PeerErr, "etcd requires the SANs of the ClientConfig.PeerTLS certificate to cover the address that this host connects from (after NAT): "+
 			"add that address, or set ClientConfig.SkipPeer")
 	case p.PeerErr != nil:
-		return refusal(p.PeerErr, "check ClientConfig.PeerTLS: the voters' peer ports refuse it")
+		return refusal(p.PeerErr, "correct ClientConfig.PeerTLS")
 	}
 	return nil
 }
@@ -138,11 +138,11 @@ func harmless(r cluster.Reply) bool {
 // Occupied returns an error if a server listens on the checked URL.
 func Occupied(k URLCheck) error {
 	if i := slices.IndexFunc(k.Replies, func(r cluster.Reply) bool { return !harmless(r) }); i >= 0 {
-		return reason.Of(reason.ErrURLInUse, "at %s %s, and the members would dial it and believe what it says", k.URL, k.Replies[i])
+		return reason.Of(reason.ErrURLInUse, "at %s, %s", k.URL, k.Replies[i])
 	}
 	if classify.CertificateAsked(k.Err) {
 		return reason.Advise(reason.Because(reason.ErrURLInUse, reason.Because(reason.ErrTLS, k.Err)),
-			"give a certificate that is taken there in ClientConfig.PeerTLS, or stop what answers there")
+			"stop that server, or correct ClientConfig.PeerTLS")
 	}
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 
 func TestMovedOnlyVoterIsNotToldToStartOthers(t *testing.T) {
 	members := []cluster.Member{{ID: 1, PeerURLs: []string{"http://old:2380"}}, {ID: 2, Learner: true}, {ID: 3, Learner: true}, {ID: 4}}
-	for i, want := range []string{"only voter", "only voter", "only voter", "others"} {
+	for i, want := range []string{"only voter", "only voter", "only voter", "other members"} {
 		c := decide.Case{ReadErr: reason.ErrUnreachable, Data: cluster.DataInfo{Kind: cluster.DataMember, MemberID: 1, Members: members[:i+1]}}
 		c.PeerURLs = []string{"http://new:2380"}
 		assert.Contains(t, reason.Hint(decide.Joining(c).Why), want)

@@ -10,7 +10,7 @@ import (
 )
 
 // requested is the text of an action that the caller named.
-const requested = "asked to"
+const requested = "requested by the caller"
 
 // Removing decides the next action to remove the member c.Only.
 func Removing(c Case) Act { return removeMember(c, c.Only) }
@@ -21,7 +21,7 @@ func removeMember(c Case, id cluster.ID) Act {
 	switch next := successor(c); {
 	case c.Snapshot.NoQuorum:
 		// The member list cannot be changed.
-		return rule("a remove needs a quorum", WaitFor(m.Member, noQuorum(c, "nothing can be removed")))
+		return rule("a remove needs a quorum", WaitFor(m.Member, noQuorum(c, "cannot remove a member")))
 	case !listed && !c.Absent[id].Proven():
 		// One member list can be out of date.
 		return rule("the member to remove is not proven absent", proveAbsent(c, id))
@@ -34,14 +34,14 @@ func removeMember(c Case, id cluster.ID) Act {
 	case c.Policy.OnlyLearner:
 		// It may have been promoted since the caller decided.
 		return rule("OnlyLearner protects the voter", refuse(m.Member, reason.Advise(reason.Of(reason.ErrVoter, "%s", m.Member),
-			"it has got its vote meanwhile: remove it without Config.OnlyLearner if that is meant")))
+			"unset Config.OnlyLearner to remove a voter")))
 	case len(c.Snapshot.Voters()) == 1:
 		// A cluster needs a voter.
 		return rule("the member is the only voter", refuse(m.Member, reason.Advise(reason.Of(reason.ErrQuorumAtRisk, "%s is the only voter", m.Member),
-			"the last voter is the cluster: join another one first, or stop its server to end it")))
+			"add another member first, or stop etcd to shut the cluster down")))
 	case c.Snapshot.Leader == id && m.Status.ID != 0 && next.ID != 0 && removeIfSafe(c, m.Member, requested).Do == DoRemove:
 		// An election would block writes. The request must reach the leader itself.
-		return rule("the member to remove is the leader", Act{Do: DoMoveLeader, Member: next.Member, Text: "the leader is to be removed", Chosen: true})
+		return rule("the member to remove is the leader", Act{Do: DoMoveLeader, Member: next.Member, Text: "the leader is about to be removed", Chosen: true})
 	}
 	// The remaining voters must keep a quorum.
 	return rule("the member to remove is a voter", removeIfSafe(c, m.Member, requested))
@@ -52,7 +52,7 @@ func removeIfSafe(c Case, m cluster.Member, why string) Act {
 	if f := cluster.Foresee(c.Snapshot, cluster.ToRemove, m); f.Worst < 0 || f.Refused != "" {
 		err := atRisk(c, f)
 		if why != requested {
-			err = fmt.Errorf("%w; it would have to go, for %s", err, why)
+			err = fmt.Errorf("%w; reason for the removal: %s", err, why)
 		}
 		// Too few of the remaining voters respond, or etcd would refuse.
 		return rule("the remove would risk the quorum", refuse(m, err))
@@ -72,23 +72,23 @@ func removeIfDead(c Case, m cluster.Seen, why error) Act {
 		return rule("the own learner panics", act)
 	case c.HasDataOf(m.ID) && !c.panicsOnLostLog(m):
 		// It can be started again.
-		return rule("this host has the blocking member's data", refuse(m.Member, reason.Advise(reason.Of(why, "our own data directory is its"),
-			"start it under its own peer URLs, or move its data aside")))
+		return rule("this host has the blocking member's data", refuse(m.Member, reason.Advise(reason.Of(why, "this host has its data"),
+			"use its peer URLs, or move its data aside")))
 	case m.Ghost:
 		// Raft has already removed it. Guard checks whether the servers survive the request.
 		return rule("the blocking member is a ghost", remove(m.Member, act.Text+": it is a ghost"))
 	case m.Liveness == cluster.Alive:
 		// Only the caller may remove a running member.
-		return rule("the blocking member responds", refuse(m.Member, stillAlive(why, "it answers")))
+		return rule("the blocking member responds", refuse(m.Member, stillAlive(why, "it responds")))
 	case dead && m.Started():
 		// Neither this host nor the leader has had a response for 30 seconds.
 		return rule("the blocking member is dead", remove(m.Member, act.Text+": it is dead"))
 	case dead:
 		// It has had enough time to start.
-		return rule("the blocking member never started", remove(m.Member, act.Text+": it does not run"))
+		return rule("the blocking member never started", remove(m.Member, act.Text+": it is not running"))
 	case m.Silence.Sign != "":
 		// It runs out of this host's reach.
-		return rule("the blocking member shows signs of life", refuse(m.Member, stillAlive(why, "it is not dead: "+m.Silence.Sign)))
+		return rule("the blocking member shows signs of life", refuse(m.Member, stillAlive(why, "it is alive: "+m.Silence.Sign)))
 	}
 	// A missing response alone proves nothing.
 	return rule("the blocking member is not proven dead", proveDead(c, m, why, needs))
@@ -110,8 +110,8 @@ func provenDead(c Case, m cluster.Seen) (dead bool, needs time.Duration) {
 func proveDead(c Case, m cluster.Seen, why error, needs time.Duration) Act {
 	if m.Silence.Unheard(c.Snapshot.At) {
 		// Only they show whether the leader receives data from the member.
-		return rule("the leader's metrics are unavailable", refuse(m.Member, reason.Advise(reason.Of(why, "it is not known to be dead: %s", m.Silence.Deaf),
-			"let this host read the leader's metrics, at its client URL (ClientConfig.ClientTLS), or let ClientConfig.Alive tell whether it lives")))
+		return rule("the leader's metrics are unavailable", refuse(m.Member, reason.Advise(reason.Of(why, "it may be alive: %s", m.Silence.Deaf),
+			"allow access to the leader's /metrics (ClientConfig.ClientTLS), or set ClientConfig.Alive")))
 	}
 	wait := &cluster.SilenceError{Why: why, Member: m.Member, For: m.Silence.Unbroken(c.Snapshot.At), Needs: needs}
 	if needs == cluster.UnseenAfter {

@@ -69,7 +69,7 @@ func Replacing(c Case) Act {
 		return rule("no endpoint responds, and the data is the old member's", WaitFor(noMember, c.ReadErr))
 	case listed && c.Snapshot.NoQuorum && (own.ID == 0 || own.ID == c.Old):
 		// The member list cannot be changed.
-		return rule("a replacement needs a quorum", WaitFor(noMember, noQuorum(c, "nobody can be replaced")))
+		return rule("a replacement needs a quorum", WaitFor(noMember, noQuorum(c, "cannot replace a member")))
 	case c.ReadErr != nil || c.Snapshot.NoQuorum:
 		// Starting the new member may restore the quorum.
 		return rule("the cluster is down during the replacement", Joining(c))
@@ -88,8 +88,8 @@ func Replacing(c Case) Act {
 	case !old.Learner && c.Policy.ReturnAt == CaughtUp:
 		// The cluster would lose a voter.
 		return rule("a learner would replace a voter", refuse(old.Member, reason.Advise(
-			reason.Of(reason.ErrVoter, "%s, and Config.ReturnAt would leave a learner in its place", old.Member),
-			"leave Config.ReturnAt as it is: CaughtUp is for the place of a learner")))
+			reason.Of(reason.ErrVoter, "Config.ReturnAt would replace %s with a learner", old.Member),
+			"unset Config.ReturnAt")))
 	case inTheWay(c, old) != "":
 		// It has the new member's peer URL, name or data directory, or the learner slot.
 		return rule("the old member is in the way", removeFirst(c, old, inTheWay(c, old)))
@@ -135,13 +135,13 @@ func unlessReplaced(c Case, next Act) Act {
 func inTheWay(c Case, old cluster.Seen) string {
 	switch _, added := c.Own(); {
 	case peerurl.Overlap(old.PeerURLs, c.PeerURLs):
-		return "it has the new one's peer URL"
+		return "it has the new member's peer URL"
 	case c.Name != "" && old.Name == c.Name:
-		return "it has the new one's name"
+		return "it has the new member's name"
 	case c.HasDataOf(old.ID):
-		return "the new one's data directory is its"
+		return "it uses the new member's data directory"
 	case old.Learner && !added:
-		return "it is a learner: nothing counts on it, and it may hold the slot"
+		return "it is a learner and may occupy the learner slot"
 	}
 	return ""
 }
@@ -152,16 +152,16 @@ func replaceBlocked(c Case, old cluster.Seen, why error) Act {
 	case c.Snapshot.InContact(old):
 		// Removing it would weaken the cluster further.
 		return rule("the old member is connected", noSafeOrder(c, fmt.Sprintf(
-			"to add first: %v; to remove first: %s is in contact, and a live voter goes only once another has taken its place", why, old.Member)))
+			"cannot add first (%v); cannot remove first, because %s is a healthy voter", why, old.Member)))
 	case mayUnblock(c):
 		// It may only be restarting.
 		return rule("the old member has just stopped responding", monitor(old.ID, old.Member, why))
 	case old.Silence.Sign != "":
 		// It runs out of this host's reach.
-		return rule("the old member shows signs of life", noSafeOrder(c, fmt.Sprintf("to add first: %v; to remove first: %s lives, for %s", why, old.Member, old.Silence.Sign)))
+		return rule("the old member shows signs of life", noSafeOrder(c, fmt.Sprintf("cannot add first (%v); cannot remove first, because %s is alive: %s", why, old.Member, old.Silence.Sign)))
 	}
 	// The quorum does not depend on it.
-	return rule("the old member is down", removeFirst(c, old, "it is not in contact, and nobody can be added before it is gone"))
+	return rule("the old member is down", removeFirst(c, old, "it is disconnected, so etcd accepts no new member"))
 }
 
 // addFirst continues the join, and removes the old member at its end.
@@ -174,18 +174,18 @@ func addFirst(c Case, old cluster.Seen) Act {
 	switch {
 	case join.Do != DoDone:
 		// The old member is kept until then.
-		return rule("the new member has yet to serve", join.inOrder(AddFirst, "the old member stays until the new one votes and serves"))
+		return rule("the new member has yet to serve", join.inOrder(AddFirst, "the old member is kept until the new voter serves clients"))
 	case shrinks && c.Started() == join.Member.ID:
 		// Another replacement may be in progress.
 		return rule("another voter was removed during the join", awaitMissingVoter(c, old, f))
 	case shrinks:
 		// With a wrong URL or ID, three voters would become two.
 		return rule("the new member was already a voter", refuse(join.Member, reason.Advise(
-			reason.Of(reason.ErrQuorumAtRisk, "%s votes already, and nothing shows that it came for %s: %s", join.Member, old.Member, f),
-			"check the peer URL and the ID of the old member; if it did come in its place, Remove the old one")))
+			reason.Of(reason.ErrQuorumAtRisk, "%s is already a voter and may be unrelated to %s: %s", join.Member, old.Member, f),
+			"check the peer URL and the old member's ID; if both are correct, call Remove")))
 	}
 	// The old member is no longer needed.
-	return rule("the new member serves", removeMember(c, old.ID).inOrder(AddFirst, "the new member votes and serves"))
+	return rule("the new member serves", removeMember(c, old.ID).inOrder(AddFirst, "the new voter serves clients"))
 }
 
 // removeFirst removes the old member if the rest keeps a quorum and the join can follow.
@@ -196,13 +196,13 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 	switch join, f := Joining(after), cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member); {
 	case removal.Do == DoRefuse:
 		// The rest would have no quorum.
-		return rule("the old member cannot be removed first", noSafeOrder(c, fmt.Sprintf("it would have to be removed first, for %s: %v", why, removal.Why)))
+		return rule("the old member cannot be removed first", noSafeOrder(c, fmt.Sprintf("the old member must be removed first, because %s: %v", why, removal.Why)))
 	case blocked(after) != nil:
 		// The cluster would be left with one voter fewer.
-		return rule("missing voters would still block the add", noSafeOrder(c, fmt.Sprintf("%s; and were it removed first, the new one could not take its place: %v", why, blocked(after))))
+		return rule("missing voters would still block the add", noSafeOrder(c, fmt.Sprintf("%s; the add would still fail after the removal: %v", why, blocked(after))))
 	case c.HasDataOf(old.ID) && !c.Policy.Rejoin:
 		// The join would stop at that data.
-		return rule("the old member's data must be kept", refuse(old.Member, reason.Of(reason.ErrRemoved, "it would be once %s is removed to be replaced", old.Member)))
+		return rule("the old member's data must be kept", refuse(old.Member, reason.Of(reason.ErrRemoved, "the replacement would make the data of %s obsolete", old.Member)))
 	case join.Do == DoRefuse || join.Do == DoWait && !added:
 		// No member is removed for a join that cannot succeed.
 		return rule("the join could not follow the remove", join)
@@ -219,14 +219,14 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 
 func awaitMissingVoter(c Case, old cluster.Seen, f cluster.Forecast) Act {
 	return WaitFor(old.Member, reason.Advise(
-		reason.Of(reason.ErrQuorumAtRisk, "there were %d voters when this began, and somebody else has removed one: %s", c.Replacement.Voters, f),
-		"let whoever replaces another member finish first; if there are to be fewer, Remove "+old.Member.String()))
+		reason.Of(reason.ErrQuorumAtRisk, "another client removed one of the %d voters in the meantime: %s", c.Replacement.Voters, f),
+		"wait for the other replacement; to shrink the cluster, Remove "+old.Member.String()))
 }
 
 func awaitSlotBeforeRemove(after Case) Act {
 	act := awaitSlot(after)
 	if errors.Is(act.Why, reason.ErrSlotTaken) {
-		act.Why = reason.Advise(act.Why, "finish that learner (learner.Promote) or remove it first; where the servers take more than one (--max-learners), Remove the old member, and Join")
+		act.Why = reason.Advise(act.Why, "promote that learner (learner.Promote) or remove it; if --max-learners allows more, call Remove and then Join")
 	}
 	return act
 }

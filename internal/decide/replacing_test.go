@@ -63,7 +63,7 @@ func TestReplacing(t *testing.T) {
 		"the dead one of five":                        {old: 5, members: live(5, 4), want: does(decide.DoAddLearner), order: decide.AddFirst},
 		"the dead one of five, before 3.6.11":         {old: 5, members: ofRelease("3.6.0", live(5, 4)), want: remove, order: decide.RemoveFirst},
 		"one of two dead ones of five":                {old: 5, members: live(5, 3), want: remove, order: decide.RemoveFirst},
-		"one of two dead ones of five, before 3.6.11": {old: 5, members: ofRelease("3.6.0", live(5, 3)), want: refuses(reason.ErrQuorumAtRisk), hint: "bring voter 4 (m4, http://10.0.0.4:2380) back, or remove it if it is dead for good"},
+		"one of two dead ones of five, before 3.6.11": {old: 5, members: ofRelease("3.6.0", live(5, 3)), want: refuses(reason.ErrQuorumAtRisk), hint: "bring voter 4 (m4, http://10.0.0.4:2380) back, or remove it if it is lost permanently"},
 		"a live one of three, beside a dead one":      {old: 2, members: live(3, 2), want: refuses(reason.ErrQuorumAtRisk), hint: "bring voter 3 (m3, http://10.0.0.3:2380) back, or remove it"},
 		"a live one of five, beside two dead":         {old: 2, members: live(5, 3), want: refuses(reason.ErrQuorumAtRisk), hint: "bring voter 4"},
 		"a live one of five, beside a dead one":       {old: 2, members: live(5, 4), want: does(decide.DoAddLearner), order: decide.AddFirst},
@@ -79,7 +79,7 @@ func TestReplacing(t *testing.T) {
 		"in place, it leads":              {old: first, members: voters(3), change: []func(*decide.Case){inPlace}, want: does(decide.DoMoveLeader), order: decide.RemoveFirst},
 		"in place, it is dead, of three":  {old: old3, members: live(3, 2), change: []func(*decide.Case){inPlace}, want: remove, order: decide.RemoveFirst},
 		"in place, beside a dead one":     {old: 2, members: live(3, 2), change: []func(*decide.Case){inPlace}, want: refuses(reason.ErrQuorumAtRisk), hint: "bring voter 3"},
-		"in place, the only one":          {old: first, members: voters(1), change: []func(*decide.Case){inPlace}, want: refuses(reason.ErrQuorumAtRisk), hint: "a peer URL and a data directory of its own"},
+		"in place, the only one":          {old: first, members: voters(1), change: []func(*decide.Case){inPlace}, want: refuses(reason.ErrQuorumAtRisk), hint: "its own name, peer URL and data directory"},
 		"in place, of two":                {old: 2, members: voters(2), change: []func(*decide.Case){inPlace}, want: remove, order: decide.RemoveFirst},
 		"in place, its data is there":     {old: old3, members: live(3, 2), change: []func(*decide.Case){inPlace, itsData}, want: refuses(reason.ErrRemoved)},
 		"in place, its data may be moved": {old: old3, members: live(3, 2), change: []func(*decide.Case){inPlace, itsData, rejoin}, want: remove, order: decide.RemoveFirst},
@@ -181,7 +181,7 @@ func TestNoReplacementIsWorseThanBefore(t *testing.T) {
 							require.Empty(t, cluster.Foresee(c.Snapshot, cluster.ToAddLearner, cluster.Member{}).Refused, what)
 						case decide.DoRefuse:
 							require.ErrorIs(t, act.Why, reason.ErrQuorumAtRisk, what)
-							require.False(t, strings.Contains(reason.Hint(act.Why), "that are named") && n > 1, "it names what would be safe: %s", what)
+							require.False(t, strings.Contains(reason.Hint(act.Why), "the missing voters") && n > 1, "it names what would be safe: %s", what)
 						case decide.DoWait:
 							require.True(t, c.Snapshot.NoQuorum, what)
 						default:

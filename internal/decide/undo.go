@@ -89,7 +89,7 @@ func Undoing(c Case) Act {
 		return rule("there is no entry to undo", undoUnlisted(c))
 	case u.Member != 0 && own.ID != u.Member:
 		// It belongs to another join.
-		return rule("another entry has the peer URLs", keep("was not added by this call and stays"))
+		return rule("another entry has the peer URLs", keep("was kept: this call did not add it"))
 	case u.Member == 0 && own.Learner && checkName(c, own) != nil:
 		// The caller may have passed the peer URL of another host.
 		return rule("the learner to undo has another name", refuse(own.Member, checkName(c, own)))
@@ -98,19 +98,19 @@ func Undoing(c Case) Act {
 		return rule("Abort removes the voter", removeMember(c, own.ID))
 	case !own.Learner && c.Snapshot.NoQuorum:
 		// Only its start can restore the quorum.
-		return rule("the entry to undo is a voter without a quorum", keep("is listed as a voter and stays, and the cluster has no quorum: start its server; Remove cannot work before there is one"))
+		return rule("the entry to undo is a voter without a quorum", keep("was kept: start its server to restore the quorum, which Remove needs too"))
 	case !own.Learner:
 		// The caller must use Remove for that.
-		return rule("the entry to undo is a voter", keep("is listed as a voter and stays; Join again, or remove it"))
+		return rule("the entry to undo is a voter", keep("was kept"))
 	case u.Promotion.InFlight():
 		// It may be a voter by the time of the remove.
-		return rule("the promotion may still be applied", keep("was asked to vote, which is undecided, and stays; Join again, or remove it"))
+		return rule("the promotion may still be applied", keep("was kept: it may already be a voter"))
 	case own.Started() && u.Cause == JoinFailed && c.Policy.OnFailure != Undo && checkQuota(c, own) == nil:
 		// The next join can use the data that it has received.
-		return rule("the learner has run", keep("has run and stays; Join again, or remove it"))
+		return rule("the learner has run", keep("has run and was kept"))
 	case c.Snapshot.NoQuorum:
 		// The member list cannot be changed.
-		return rule("the undo needs a quorum", WaitFor(own.Member, noQuorum(c, "nothing can be removed")))
+		return rule("the undo needs a quorum", WaitFor(own.Member, noQuorum(c, "cannot remove a member")))
 	case u.Cause == Aborted:
 		// The caller requested it.
 		return rule("Abort removes the learner", remove(own.Member, requested))
@@ -125,13 +125,13 @@ func undoUnlisted(c Case) Act {
 	switch absence, pending := c.Absent[u.Member], u.Add.Outcome == Pending; {
 	case c.Snapshot.NoQuorum:
 		// The member list may be out of date.
-		return rule("absence cannot be proven without a quorum", WaitFor(noMember, noQuorum(c, "nothing can be removed")))
+		return rule("absence cannot be proven without a quorum", WaitFor(noMember, noQuorum(c, "cannot remove a member")))
 	case !pending && absence.Proven():
 		// This is the normal end of an undo.
 		return rule("the entry to undo is absent", done(noMember))
 	case pending && absence.ProvenOn(u.Add.Conn):
 		// Two barriers have followed it on its own connection.
-		return rule("the pending add is lost", Act{Do: DoDone, Text: "the add was not done, and will not be: two barriers behind it show that"})
+		return rule("the pending add is lost", Act{Do: DoDone, Text: "the add was not applied, and can no longer be"})
 	case pending && absence.Settled(u.Add.Conn):
 		// Its connection is closed, so further barriers prove nothing.
 		return rule("the pending add stays undecided", Act{Do: DoDone, Why: Undecided(c.Goal)})
@@ -142,9 +142,9 @@ func undoUnlisted(c Case) Act {
 
 // Undecided returns the error for an add that etcd may still apply.
 func Undecided(g Goal) error {
-	text := fmt.Sprintf("the add of %s was given up and may still be done", reason.Shown(strings.Join(g.PeerURLs, ",")))
+	text := fmt.Sprintf("etcd may still add %s", reason.Shown(strings.Join(g.PeerURLs, ",")))
 	if g.AddsVoter() {
-		text += "; a voter that comes to be and never starts may stop the cluster"
+		text += "; a voter that never starts can cost the quorum"
 	}
 	return reason.Of(reason.ErrUndecided, "%s", text)
 }

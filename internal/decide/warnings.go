@@ -31,7 +31,7 @@ func Warnings(c Case) (lines []string) {
 		}
 	}
 	if who := c.Snapshot.NoSpace(); who != "" {
-		lines = append(lines, who+" has the NOSPACE alarm: nobody can write until space is made and it is disarmed")
+		lines = append(lines, who+" has the NOSPACE alarm: etcd rejects writes until you free space and disarm it")
 	}
 	if s := c.Survey; s != nil && s.Ports.PeerErr != nil && s.peerTLSError() == nil {
 		lines = append(lines, "the peer ports reject this host, so the new member is checked on its client or metrics port. "+
@@ -46,7 +46,7 @@ func Warnings(c Case) (lines []string) {
 		if s.Member == uint64(entry.ID) {
 			continue // it has not started yet
 		}
-		lines = append(lines, fmt.Sprintf("%s did not tell its version", s))
+		lines = append(lines, fmt.Sprintf("%s did not report its version", s))
 	}
 	return lines
 }
@@ -76,22 +76,26 @@ func EvenWarning(c Case, act Act) string {
 	if voters%2 != 0 || voters == 2 || c.Old != 0 {
 		return ""
 	}
-	return fmt.Sprintf("%d voters will bear no more failures than %d: join one more soon", voters, voters-1)
+	failures := "1 failure"
+	if n := (voters - 1) / 2; n != 1 {
+		failures = fmt.Sprintf("%d failures", n)
+	}
+	return fmt.Sprintf("a cluster of %d voters tolerates %s, the same as %d voters; add one more member", voters, failures, voters-1)
 }
 
 // urlWarning returns the warning for a URL check that does not forbid the add, or "".
 func urlWarning(k URLCheck) string {
 	switch {
 	case errors.Is(k.Err, cluster.ErrNotOffered):
-		return "what is at " + k.URL + " cannot be asked: something that answers there could end the members"
+		return "cannot check whether " + k.URL + " is in use: another server there could make the members shut down"
 	case Occupied(k) != nil:
 		return "" // the refusal explains it
 	case len(k.Replies) > 0:
-		return "at " + k.URL + " " + k.Replies[0].String() + ": taken for a balancer that has nobody behind it yet"
+		return "at " + k.URL + " " + k.Replies[0].String() + ": assuming a load balancer without a backend"
 	case classify.TLSRefused(k.Err):
-		return "what is at " + k.URL + " could not be asked: " + k.Err.Error()
+		return "cannot check whether " + k.URL + " is in use: " + k.Err.Error()
 	case classify.NoHost(k.Err):
-		return "the host of peer URL " + k.URL + " has no address here: the members must know one"
+		return "the host of peer URL " + k.URL + " does not resolve here: the members must be able to resolve it"
 	}
 	return ""
 }
@@ -108,7 +112,7 @@ func addressWarnings(c Case) (lines []string) {
 	if len(notes) > 0 {
 		text := notes[0].String()
 		if more := len(notes) - 1; more > 0 {
-			text += fmt.Sprintf(", and so with %d more", more)
+			text += fmt.Sprintf("; the same applies to %d more", more)
 		}
 		lines = append(lines, text)
 	}
@@ -117,7 +121,7 @@ func addressWarnings(c Case) (lines []string) {
 		hosts[u.Host()] = true
 	}
 	if len(hosts) > 1 {
-		lines = append(lines, fmt.Sprintf("peer URLs %s have %d hosts: each of them must lead to this one member", strings.Join(c.PeerURLs, ","), len(hosts)))
+		lines = append(lines, fmt.Sprintf("peer URLs %s have %d hosts: all must lead to this member", strings.Join(c.PeerURLs, ","), len(hosts)))
 	}
 	schemes := map[string]bool{}
 	for _, raw := range others {
@@ -127,7 +131,7 @@ func addressWarnings(c Case) (lines []string) {
 	}
 	for _, u := range own {
 		if len(schemes) > 0 && !schemes[u.Scheme()] || len(schemes) > 1 {
-			return append(lines, fmt.Sprintf("peer URL %s is %s, and the members' are not all: who is refused by TLS on one side only can be voted in and then stop every change", u.Raw(), u.Scheme()))
+			return append(lines, fmt.Sprintf("peer URL %s uses %s, unlike some members: if members cannot connect in both directions, etcd refuses later membership changes", u.Raw(), u.Scheme()))
 		}
 	}
 	return lines

@@ -29,7 +29,7 @@ func Call[T any](ctx context.Context, f func(context.Context) (T, error)) (T, er
 	}
 	done := make(chan answer, 1)
 	go func() {
-		a := answer{none, errors.New("it ended its goroutine")}
+		a := answer{none, errors.New("it called runtime.Goexit")}
 		defer func() {
 			if v := recover(); v != nil {
 				a.err = fmt.Errorf("it panicked at %s: %v", origin(), v)

@@ -20,7 +20,7 @@ func (e *InputError) Error() string {
 }
 
 // badInput is what is told of it.
-var badInput = Row{nil, "BadInput", Caller, "correct the argument that is named"}
+var badInput = Row{nil, "BadInput", Caller, "correct the value"}
 
 func Input(field, value, rule string) error {
 	return &InputError{Field: field, Value: value, Rule: rule}
@@ -34,7 +34,7 @@ func PeerURLs(urls []string) ([]peerurl.URL, error) {
 	}
 	for _, u := range parsed {
 		if u.Unix() {
-			return nil, Input("peerURL", u.Raw(), "is a socket of one machine: no read through the member could be asked there, which its vote hangs on")
+			return nil, Input("peerURL", u.Raw(), "is a unix socket, which is not supported")
 		}
 	}
 	return parsed, nil

@@ -84,7 +84,7 @@ func TestAnErrorThatWasKeptIsTheSameReason(t *testing.T) {
 	err := reason.Advise(reason.Of(reason.ErrURLTaken, "http://u:secret@b:2380"), "choose another")
 	raw, fault := json.Marshal(reason.Tell(err))
 	require.NoError(t, fault)
-	assert.JSONEq(t, `{"reason":"URLTaken","text":"another member has this peer URL: http://xxxxx@b:2380","hint":"choose another"}`, string(raw))
+	assert.JSONEq(t, `{"reason":"URLTaken","text":"peer URL taken: http://xxxxx@b:2380","hint":"choose another"}`, string(raw))
 	back := new(reason.Told)
 	require.NoError(t, json.Unmarshal(raw, back))
 	assert.ErrorIs(t, back, reason.ErrURLTaken)

@@ -47,139 +47,139 @@ var (
 	ErrUnsupported = adopt(version.ErrLearnerUnsupported, "Unsupported", Person,
 		"upgrade every member to etcd 3.4 or later, or use VotingJoiner")
 	ErrSkew = adopt(version.ErrSkew, "Skew", Caller,
-		"start the same minor version as the cluster, or one above it")
+		"use the cluster's minor version, or the next one")
 	ErrHazard = adopt(version.ErrHazard, "Hazard", Person,
-		"upgrade as the hazard says, or name it in Config.AcceptHazards")
+		"upgrade etcd, or list the hazard in Config.AcceptHazards")
 	ErrNoVersion = adopt(version.ErrNoVersion, "NoVersion", Again,
 		"check that this host reaches the members' client URLs")
 
 	ErrUndecided = declare("Undecided", Again,
-		"it is undecided whether the member is in the list",
-		"look at the leader's member list for our peer URLs; Join again takes up what is there, Abort removes it")
+		"membership unconfirmed",
+		"call Join to continue, or Abort")
 	ErrNoQuorum = declare("NoQuorum", Again,
 		"no quorum",
-		"bring the voters that are named back; nothing can be changed before")
+		"bring the missing voters back")
 	ErrUnreachable = declare("Unreachable", Again,
-		"no endpoint answers",
-		"check the endpoints and the network to them")
+		"no endpoint responds",
+		"check endpoints and network")
 	ErrNoList = declare("NoList", Again,
-		"the member list cannot be read",
-		"servers answer, and do not tell who is a member: look at the leader's log, disk and network")
+		"cannot read the member list",
+		"check the leader's log, disk and network")
 	ErrWrongCluster = declare("WrongCluster", Caller,
-		"another cluster answered",
-		"check the endpoints")
+		"wrong cluster",
+		"correct the endpoints")
 	ErrWrongServer = declare("WrongServer", Person,
-		"another server answers in the place of the member",
-		"let its URLs lead to its own server: look at addresses, DNS and proxies")
+		"wrong server",
+		"check the URL, DNS and proxies")
 	ErrTLS = declare("TLS", Person,
 		"TLS refused",
-		"check the CA, the certificates, their dates and host names")
+		"check the CA and the certificates' dates and host names")
 	ErrDenied = declare("Denied", Person,
 		"permission denied",
-		"membership needs the root role")
+		"use a user with the root role")
 	ErrDiverged = declare("Diverged", Person,
 		"the voters' member lists differ",
-		"compare each voter's own list; see etcd #19557 and #20793 before anything is changed")
+		"compare the member list of each voter before any change")
 	ErrNameTaken = declare("NameTaken", Person,
-		"another member has this name",
-		"choose another name, remove the old member, or set Config.SameName to ReplaceIfDead")
+		"name in use",
+		"choose another name, or set Config.SameName to ReplaceIfDead")
 	ErrOtherName = declare("OtherName", Person,
-		"our member has another name",
-		"use that name, or remove the member first")
+		"name mismatch",
+		"pass this host's own peer URL and name")
 	ErrBadURL = declare("BadURL", Caller,
-		"the server refuses the peer URL",
-		"check the address that was given, and the server's version")
+		"peer URL rejected",
+		"check the URL and the etcd version")
 	ErrURLTaken = declare("URLTaken", Caller,
-		"another member has this peer URL",
-		"check the address that was given")
+		"peer URL taken",
+		"correct the URL")
 	ErrURLInUse = declare("URLInUse", Person,
-		"something answers at the peer URL already",
-		"stop what answers there, or give the address of the server to come; behind a proxy, let it answer 503 until there is one")
+		"peer URL in use",
+		"free or correct the URL (an idle proxy must return 503)")
 	ErrVoter = declare("Voter", Person,
-		"the member votes",
-		"remove it by Remove if that is meant")
+		"member is a voter",
+		"call Remove if you want to remove a voter")
 	ErrOtherWay = declare("OtherWay", Caller,
-		"this member was added by the other strategy",
-		"join with the strategy named, or remove the entry first")
+		"added by another join method",
+		"use that joiner, or remove the member first")
 	ErrDataLost = declare("DataLost", Person,
-		"the data of a started member is lost",
-		"never start it under its old entry; remove the member, or set Config.Rejoin")
+		"data lost",
+		"remove the member before you start it, or set Config.Rejoin")
 	ErrDataDamaged = declare("DataDamaged", Person,
-		"the data directory is damaged",
-		"look at the directory; move it aside to join as a new member")
+		"damaged data directory",
+		"inspect it; move it aside to join as a new member")
 	ErrForeignData = declare("ForeignData", Person,
-		"the data directory belongs to another cluster",
-		"check the directory and the endpoints; move the data aside to join as a new member")
+		"data of another cluster",
+		"check the endpoints, or move the data aside")
 	ErrRemoved = declare("Removed", Person,
-		"the data directory belongs to a removed member",
-		"move the data aside, or set Config.Rejoin to have that done")
+		"data of a removed member",
+		"move the data aside, or set Config.Rejoin")
 	ErrAddress = declare("Address", Person,
-		"our member is listed under other peer URLs",
-		"start it under its old URLs, or set Config.UpdateAddress")
+		"peer URL changed",
+		"use the listed URL, or set Config.UpdateAddress")
 	ErrDowngrading = declare("Downgrading", Again,
-		"a downgrade of the cluster is under way",
-		"finish or cancel the downgrade first: a member of this version could not start")
+		"downgrade in progress",
+		"finish or cancel the downgrade")
 	ErrQuorumAtRisk = declare("QuorumAtRisk", Again,
 		"quorum at risk",
-		"let this host reach the members that are named, or bring them back; remove only those that are dead for good")
+		"make the missing voters reachable, or remove those that are lost permanently")
 	ErrSlotTaken = declare("SlotTaken", Again,
-		"another learner holds the slot",
-		"finish it (learner.Promote), remove it, or set Config.Slot to EvictStalled; its age counts from when this joiner first saw it")
+		"another learner is still joining",
+		"wait, call learner.Promote, remove it, or set Config.Slot to EvictStalled")
 	ErrNotLive = declare("NotLive", Again, // before Stalled, which a server that does not answer is as well
-		"not live",
-		"look at the server's log on the joining host, and at the network between")
+		"member not ready",
+		"check the member's etcd log and network")
 	ErrStalled = declare("Stalled", Again,
-		"no movement",
-		"look at the joiner's disk and network")
+		"no progress",
+		"check the member's disk and network")
 	ErrTooSlow = declare("TooSlow", Person,
-		"no read through the learner is quick enough for its vote",
-		"set Config.ReadWithin above the figure that is named, or make the link and the joiner's disk quicker")
+		"learner too slow for promotion",
+		"raise Config.ReadWithin, or use a faster network or disk")
 	ErrOneWay = declare("OneWay", Person,
-		"the others cannot reach the member",
-		"open its peer port to every other member, and check that they trust its peer certificate; where that is so by now, restart its etcd")
+		"one-way connection",
+		"open its peer port to all members and check its peer certificate; if both are correct, restart its etcd")
 	ErrCorrupt = declare("Corrupt", Person,
 		"CORRUPT alarm",
 		"repair the corrupt member before any membership change")
 	ErrQuota = declare("Quota", Person,
-		"its quota is less than the database holds",
-		"give it more --quota-backend-bytes, at least what the voters have, and join again")
+		"quota too small",
+		"raise its --quota-backend-bytes")
 	ErrGone = declare("Gone", Again,
-		"the member was removed by somebody else",
-		"ask who removed it; its old data must be moved aside first, which Config.Rejoin does: then Join again adds it anew")
+		"removed by another client",
+		"if it was removed by mistake, set Config.Rejoin")
 	ErrNoMember = declare("NoMember", Caller,
 		"no member has this ID",
-		"take the ID from the member list, where it is hexadecimal; or the endpoints are of another cluster")
+		"check the endpoints and the ID (hexadecimal)")
 	ErrRoleDisagrees = declare("RoleDisagrees", Person,
-		"the list and the server disagree about the role",
-		"etcd #21694: remove the member and join again")
+		"role mismatch",
+		"remove the member and join again")
 )
 
 // What is found where there is no reason of our own.
 var (
 	ErrClosed = declare("Closed", Caller,
 		"the client is closed",
-		"make a new client; close it only after the last operation has returned")
+		"create a new client, and close it after the last call")
 	ErrUnhealthy = declare("Unhealthy", Again,
-		"etcd calls the cluster unhealthy",
-		"etcd wants the leader to have been connected to the voters for five seconds: bring those that are named back, restart the etcd of one that runs all the same, or remove first those that are dead")
+		"etcd reports an unhealthy cluster",
+		"start or restart disconnected voters, or remove those that are lost permanently")
 	ErrNotDone = declare("NotDone", Again,
-		"no server has done the write",
-		"read what the server says; look at the leader's log, disk and network, and call it again")
+		"the request failed on every attempt",
+		"check the leader's log, disk and network")
 	ErrNotListed = declare("NotListed", Again,
-		"not every voter lists the new member yet",
-		"it passes when that voter has caught up; one that stays behind is cut off from its peers")
+		"change not applied everywhere",
+		"retry; if it persists, check that member's network")
 	ErrEndpoint = declare("Endpoint", Caller,
-		"an endpoint is no etcd client port",
-		"give client URLs (port 2379, not 2380), with the scheme that the servers speak")
+		"not an etcd client port",
+		"use client URLs (port 2379, not 2380) with the right scheme")
 	ErrNotShown = declare("NotShown", Again,
-		"a write was answered with success and the list does not show it",
-		"compare each voter's own list; call it again once they agree")
+		"confirmed change is not in the member list",
+		"retry when the voters' member lists agree")
 	ErrHook = declare("Hook", Caller,
-		"a hook of the caller failed",
-		"look at what the hook says; call it again once that can succeed")
+		"a hook returned an error",
+		"fix the hook's error and retry")
 	errDeadline = adopt(context.DeadlineExceeded, "DeadlineExceeded", Again,
-		"call it again: it takes up what is there; give it more time")
+		"retry with more time")
 	errCanceled = adopt(context.Canceled, "Canceled", Again,
-		"call it again: it takes up what is there")
-	unknown = Row{nil, "Unknown", Again, "look at the last error; to call again is always right"}
+		"call again to continue")
+	unknown = Row{nil, "Unknown", Again, "check the error; it is safe to retry"}
 )

@@ -204,13 +204,13 @@ func TestProgressInWords(t *testing.T) {
 		progress cluster.Progress
 		want     string
 	}{
-		"nothing answers":      {cluster.Progress{Phase: cluster.NotStarted, Still: time.Minute, ReadError: "connection refused"}, "not started for 1m0s, the newest read failed: connection refused"},
-		"it catches up":        {cluster.Progress{Phase: cluster.CatchingUp, Still: time.Millisecond, Index: 50, LeaderIndex: 100, DBSize: 10, LeaderDB: 20, Receiving: true}, "catching up, applied 50 of 100, 10 of 20 bytes, a snapshot is on its way"},
-		"a read is pending":    {cluster.Progress{Phase: cluster.Unreachable, Still: time.Second, Pending: 3 * time.Second}, "not reachable, no movement seen for 1s, a read through it has been pending for 3s"},
+		"nothing answers":      {cluster.Progress{Phase: cluster.NotStarted, Still: time.Minute, ReadError: "connection refused"}, "not started for 1m0s, connection refused"},
+		"it catches up":        {cluster.Progress{Phase: cluster.CatchingUp, Still: time.Millisecond, Index: 50, LeaderIndex: 100, DBSize: 10, LeaderDB: 20, Receiving: true}, "catching up, applied 50 of 100, 10 B of 20 B, receiving a snapshot"},
+		"a read is pending":    {cluster.Progress{Phase: cluster.Unreachable, Still: time.Second, Pending: 3 * time.Second}, "not reachable, no progress for 1s, read pending for 3s"},
 		"a read was just sent": {cluster.Progress{Phase: cluster.InSync, Pending: time.Millisecond}, "in sync"},
 	} {
 		t.Run(name, func(t *testing.T) { assert.Equal(t, tc.want, tc.progress.String()) })
 	}
 	p := cluster.Progress{Phase: cluster.Unreachable, ReadAt: time.Now().Add(-time.Minute)}
-	assert.Contains(t, p.String(), "last read through it answered 1m0")
+	assert.Contains(t, p.String(), "last good read 1m0")
 }

@@ -73,7 +73,7 @@ func TestAVoterThatNobodyCanDialIsNotDead(t *testing.T) {
 				_, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, s, kit.StartsNothing(t),
 					func(cfg *member.Config) { cfg.SameName = member.ReplaceIfDead })
 				kit.Unwritten(t, err, member.ErrNameTaken)
-				assert.ErrorContains(t, err, "has heard from it")
+				assert.ErrorContains(t, err, "received its traffic")
 
 				_, err = kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, victim, kit.StartsNothing(t),
 					func(cfg *member.Config) { cfg.Rejoin, cfg.DataDir = true, manifest.DataDir{Dir: t.TempDir()} })

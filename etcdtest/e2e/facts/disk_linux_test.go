@@ -39,7 +39,7 @@ func TestAJoinerWhoseDiskIsFullIsToldSo(t *testing.T) {
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, func(cfg *member.Config) { cfg.StallTimeout = 15 * time.Second })
 			require.ErrorIs(t, err, member.ErrStalled)
 			assert.NotErrorIs(t, err, member.ErrOneWay)
-			assert.ErrorContains(t, err, "snapshots to it that failed: ")
+			assert.ErrorContains(t, err, "failed snapshot transfers: ")
 			assert.ErrorContains(t, err, "full disk")
 		})
 	}

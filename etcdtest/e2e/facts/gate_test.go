@@ -66,7 +66,7 @@ func TestALearnerThatDiedAfterItCaughtUpGetsNoVote(t *testing.T) {
 			var stall *cluster.StallError
 			require.ErrorAs(t, err, &stall)
 			assert.False(t, stall.Progress.ReadAt.IsZero(), "the last evidence is missing")
-			assert.Contains(t, err.Error(), "last read through it answered")
+			assert.Contains(t, err.Error(), "last good read")
 			m := kit.MemberOf(t, c, s)
 			assert.True(t, m.IsLearner, "it got a vote")
 			kit.TakesWrites(t, c)

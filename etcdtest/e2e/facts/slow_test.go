@@ -78,7 +78,7 @@ func TestWhereOnlyOurWayToItsPeerPortIsCutThatIsSaid(t *testing.T) {
 	err := join(3 * time.Second)
 	require.ErrorIs(t, err, member.ErrStalled)
 	assert.Contains(t, err.Error(), "answers, but not on its peer port")
-	assert.Contains(t, err.Error(), "only our way to its peer port is cut")
+	assert.Contains(t, err.Error(), "open its peer port to this host")
 	assert.NotContains(t, err.Error(), "no contact")
 	shut.Store(false)
 	require.NoError(t, join(0))

@@ -38,7 +38,7 @@ func outcome(err error) string {
 	switch {
 	case err == nil:
 		return done
-	case errors.As(err, &join) && strings.Contains(join.Undone, "was removed"):
+	case errors.As(err, &join) && strings.Contains(join.Undone, "entry was removed"):
 		came = undone
 	case errors.As(err, &join) && !join.Changed:
 		came = refused

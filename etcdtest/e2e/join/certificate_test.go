@@ -30,7 +30,7 @@ func TestAJoinerWhosePeerCertificateIsWrongIsToldSo(t *testing.T) {
 		}, "tls: bad certificate|cannot fetch cluster info", "host names and addresses"}, // it may end before anybody has dialled it
 		"run out":          {func(x *x509.Certificate) { x.NotAfter = time.Now().Add(-time.Minute) }, "tls: expired certificate", "clocks"},
 		"not valid yet":    {func(x *x509.Certificate) { x.NotBefore = time.Now().Add(time.Hour) }, "tls: expired certificate", "clocks"},
-		"for servers only": {func(x *x509.Certificate) { x.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }, "tls: bad certificate", "for servers and clients"},
+		"for servers only": {func(x *x509.Certificate) { x.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }, "tls: bad certificate", "server and client usage"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, bad := c.NewServer("joiner"), c.IssuePeer(tc.spoil)

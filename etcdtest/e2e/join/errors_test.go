@@ -185,7 +185,7 @@ func TestWithoutAQuorumNothingIsWritten(t *testing.T) {
 }
 
 // unhealthy holds etcd's "unhealthy cluster" to naming the voter that is missing, by the
-// leader's own metrics, and since when. A busy machine may leave the last try unanswered: the
+// leader's own metrics. A busy machine may leave the last try unanswered: the
 // reason stays.
 func unhealthy(t *testing.T, c *etcdtest.Cluster, dead *etcdtest.Server) {
 	t.Helper()
@@ -194,6 +194,6 @@ func unhealthy(t *testing.T, c *etcdtest.Cluster, dead *etcdtest.Server) {
 	_, e := kit.JoinLearner(t, ctx, c, c.NewServer("joiner"), kit.StartsNothing(t), tells)
 	require.ErrorIs(t, e, cluster.ErrUnhealthy)
 	assert.Equal(t, before, kit.Entries(t, c.Client()))
-	assert.Regexp(t, `etcd changed nothing: the leader [0-9a-f]+ is not connected to voter [0-9a-f]+ \(`+dead.Name+`, [^)]*\), for [0-9.]+m?s at least`, e.Error())
-	assert.Contains(t, e.Error(), "remove first those that are dead")
+	assert.Regexp(t, `request to leader [0-9a-f]+: the leader is not connected to voter [0-9a-f]+ \(`+dead.Name+`, [^)]*\), so etcd reports an unhealthy cluster`, e.Error())
+	assert.Contains(t, e.Error(), "remove those that are lost permanently")
 }

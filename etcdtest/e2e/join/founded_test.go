@@ -156,6 +156,6 @@ func TestALearnerThatIsBehindIsNotAskedForTheList(t *testing.T) {
 	require.NoError(t, err)
 	// On a busy machine it may not have answered us, and then our server: that is started again.
 	assert.True(t, slices.ContainsFunc(heard.Events, func(e member.Event) bool {
-		return e.Kind == member.Waiting && strings.Contains(e.Text, "would ask it first")
+		return e.Kind == member.Waiting && strings.Contains(e.Text, "would contact it first")
 	}), heard.Kinds())
 }

@@ -37,7 +37,7 @@ func TestMembersThatAllAdvertise127001(t *testing.T) {
 				assert.Equal(t, i+2, result.Voters)
 				assert.Equal(t, result.Voters-result.Quorum, result.Margin, "all of them answer")
 				assert.False(t, result.Serving.IsZero())
-				assert.Contains(t, r.Events[len(r.Events)-1].Text, "its peer port shows it")
+				assert.Contains(t, r.Events[len(r.Events)-1].Text, "verified only on its peer port")
 			}
 			last.Kill()
 			s, err := cluster.Look(kit.Within(t, time.Minute), client)

@@ -53,7 +53,7 @@ func removedData(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 	require.NoError(t, s.Start(""))
 	ends(t, s, 0, 1)
 	e := refuses(t, c, s, member.ErrRemoved)
-	assert.Contains(t, e.Error(), "which is not in the list")
+	assert.Contains(t, e.Error(), "is no longer listed")
 }
 
 // ends waits for a server to end by itself, with one of these codes.

@@ -67,7 +67,7 @@ func TestOneOfThreeIsDead(t *testing.T) {
 		_, err = j.Join(kit.Within(t, 20*time.Second), s.PeerURL)
 		require.Error(t, err)
 		assert.ErrorContains(t, err, dead.Name)
-		assert.ErrorContains(t, err, "the cluster was not changed")
+		assert.ErrorContains(t, err, "Cluster not changed")
 		kit.TakesWrites(t, c)
 		remove(t, c, dead)
 		r, err := j.Join(kit.Within(t, 2*time.Minute), s.PeerURL)
@@ -93,7 +93,7 @@ func TestAHostReinstalledUnderAnotherName(t *testing.T) {
 			j := joiner(t, c, "renamed", cfg)
 			p, err := j.Plan(kit.Within(t, 20*time.Second), old.PeerURL)
 			require.NoError(t, err, name)
-			assert.NotContains(t, p.Forecast.String(), "to 4", "it votes already: %s", name)
+			assert.NotContains(t, p.Forecast.String(), "-> 4", "it votes already: %s", name)
 			_, err = j.Join(kit.Within(t, 20*time.Second), old.PeerURL)
 			require.Error(t, err, name)
 			assert.NotContains(t, err.Error(), "runs under", "it does not run: %s", name)
@@ -163,7 +163,7 @@ func TestAWipedVoterFoundedAClusterOfItsOwn(t *testing.T) {
 				if what == "no directory" || name != "the two" {
 					assert.ErrorIs(t, err, cluster.ErrWrongCluster, "%s, %s", name, what)
 				}
-				assert.NotContains(t, err.Error(), "last read through it answered", "another cluster answered that")
+				assert.NotContains(t, err.Error(), "last good read", "another cluster answered that")
 			}
 		}
 		s.Stop()
@@ -201,7 +201,7 @@ func TestAStrangerAtAnUnstartedEntry(t *testing.T) {
 					if data != nil {
 						assert.ErrorIs(t, err, member.ErrForeignData)
 					}
-					assert.NotContains(t, err.Error(), "check the endpoints", "those are right")
+					assert.NotContains(t, err.Error(), "correct the endpoints", "those are right")
 				}
 				kit.TakesWrites(t, c)
 			})

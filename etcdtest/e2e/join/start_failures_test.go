@@ -52,12 +52,12 @@ func TestAStartThatFailsIsToldApartAndUndone(t *testing.T) {
 			assert.ErrorIs(t, e, broken)
 			assert.NotErrorIs(t, e, member.ErrNotLive)
 			assert.Equal(t, member.StepStart, e.Step)
-			assert.Contains(t, e.Error(), "the start hook failed")
+			assert.Contains(t, e.Error(), "the Start hook failed")
 		}},
 		{"the hook starts nothing", func(*etcdtest.Server, string) error { return nil }, true, silent, phaseIs(cluster.NotStarted)},
-		{"the process dies at once", killed, true, 0, exitedWith(137, "the server process ended with code 137")},
+		{"the process dies at once", killed, true, 0, exitedWith(137, "etcd exited with code 137")},
 		{"it refuses to start", func(s *etcdtest.Server, _ string) error { return s.Start("elsewhere=http://127.0.0.1:1") }, true, 0,
-			exitedWith(1, "it refused to start")},
+			exitedWith(1, "code 1: discovery failed: couldn't find local name")},
 		{"a wrong flag", wrongFlag, true, 0, exitedWith(2, "-no-such-flag")},
 		{"it dies and nobody tells", killed, false, silent, phaseIs(cluster.NotStarted)},
 		{"its port stays silent", func(s *etcdtest.Server, _ string) error {

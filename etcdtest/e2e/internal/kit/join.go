@@ -284,7 +284,7 @@ func Unwritten(t *testing.T, err, why error) *member.JoinError {
 	require.ErrorAs(t, err, &e)
 	t.Log(e)
 	assert.False(t, e.Changed, "it says that the cluster may have been changed")
-	assert.Contains(t, e.Error(), "the cluster was not changed")
+	assert.Contains(t, e.Error(), "Cluster not changed")
 	return e
 }
 

@@ -1,0 +1,22 @@
+package reason
+
+import (
+	"errors"
+	"fmt"
+)
+
+// WithText replaces the text of err. Its reason and its hint stay the same.
+func WithText(err error, text string) error { return &within{errors.New(text), []error{err}} }
+
+// Size formats a number of bytes in the largest binary unit that fits, up to GiB.
+func Size[N int64 | uint64](bytes N) string {
+	switch n := float64(bytes); {
+	case n >= 1<<30:
+		return fmt.Sprintf("%.2f GiB", n/(1<<30))
+	case n >= 1<<20:
+		return fmt.Sprintf("%.1f MiB", n/(1<<20))
+	case n >= 1<<10:
+		return fmt.Sprintf("%.1f KiB", n/(1<<10))
+	}
+	return fmt.Sprintf("%d B", bytes)
+}
