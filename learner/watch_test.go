@@ -90,7 +90,7 @@ func TestRestartsDuringSnapshotsAreReported(t *testing.T) {
 }
 
 func TestLearnerStallsOnlyIfItFallsBehind(t *testing.T) {
-	forDurations(t, time.Millisecond, []int{200, 500, 900, 2300}, func(t *testing.T, j *watchedJoin, d time.Duration) {
+	forDurations(t, time.Millisecond, []int{200, 500, 900, 1500, 2000, 2300, 3000}, func(t *testing.T, j *watchedJoin, d time.Duration) {
 		j.Put(10000)
 		j.ApplyRate(4, 100)
 		err := j.run(t, func() { time.Sleep(d); j.Put(100) })

@@ -14,7 +14,7 @@ const (
 
 // steadiness is the evidence that a learner responds all the time, and not only between freezes.
 type steadiness struct {
-	waited   atomic.Int64  // nanoseconds that reads were pending since the last successful check
+	waited   atomic.Int64  // nanoseconds that reads were pending since the last completed check
 	slowRead time.Duration // the read that failed the last check; 0 if it passed
 }
 
@@ -34,7 +34,9 @@ func (w *Server) CheckSteady(ctx context.Context) {
 	if slow > 0 && err == nil { // one burst of writes can delay a healthy learner too
 		slow, err = w.findSlowRead(ctx, period)
 	}
-	if w.steady.slowRead = slow; slow == 0 && err == nil {
+	// From now on the measured delay sets the period. After a long catch-up it would otherwise stay
+	// at maxSteady, and never fit between two regular bursts of writes.
+	if w.steady.slowRead = slow; err == nil {
 		w.steady.waited.Store(0)
 	}
 }
