@@ -101,3 +101,18 @@ func shortenCause(text string) string {
 	}
 	return string(runes[:half-1]) + "…" + string(runes[len(runes)-half:])
 }
+
+// cause returns the output that explains the exit. Errors that a server survived do not explain
+// a signal from outside, and etcd logs some during every healthy start.
+func (e *ExitError) cause() string {
+	if killed := e.Code == -1 || e.Code == 137 || e.Code == 143; !killed || e.Removed() {
+		return lastWords(e.Output)
+	}
+	var rest strings.Builder
+	for text := range strings.Lines(e.Output) {
+		if _, rank := parseLogLine(strings.TrimSpace(text)); rank != errorLine {
+			rest.WriteString(text)
+		}
+	}
+	return lastWords(rest.String())
+}

@@ -20,6 +20,8 @@ func TestExitErrorShowsOnlyTheCause(t *testing.T) {
 		"cannot listen":    {Code: 1, Output: "12:00 I | embed: noise\n12:00 C | etcdmain: cannot listen\n"},
 		"out of memory":    {Code: 137, Output: strings.Repeat(routineLog, 200)[5:]},
 		"SIGTERM":          {Code: 143, Output: routineLog},
+		"SIGKILL":          {Code: 137, Output: `{"level":"warn","msg":"noise","error":"missing term information"}`},
+		"OOMKilled":        {Code: 137, Output: "12:00 E | rafthttp: noise\nOOMKilled"},
 		"the end":          {Code: 2, Output: "panic: " + strings.Repeat("ä", 9000) + "the end"},
 	} {
 		assert.Contains(t, exit.Error(), want)

@@ -37,7 +37,7 @@ var exitMeanings = map[int]string{
 
 func (e *ExitError) Error() string {
 	text := fmt.Sprintf("etcd exited with code %d", e.Code)
-	out := lastWords(e.Output)
+	out := e.cause()
 	explained := out != "" && e.Code >= 0 && e.Code <= 2 // etcd's own message is more exact than its exit code
 	if m := exitMeanings[e.Code]; m != "" && !explained {
 		text += " (" + m + ")"
