@@ -98,9 +98,12 @@ func (t *Tracker) read(e Evidence) cluster.Progress {
 		p.Index, p.Receiving, p.Readable = max(p.Index, m.Applied), m.Receiving, true
 		p.Received, p.Failed, p.Quota = m.Received, max(p.Failed, m.Failed), m.Quota
 	}
-	if e.OnDisk > 0 { // etcd's own counter includes a snapshot only once it is complete
+	switch {
+	case e.OnDisk > 0: // etcd's own counter includes a snapshot only once it is complete
 		p.Receiving, p.SnapshotBytes, p.Received = true, e.OnDisk, p.Received+uint64(e.OnDisk)
-	} else if e.Sending && !p.Readable && t.phase(e, p) == cluster.Fetching {
+	case p.Receiving && t.last.SnapshotBytes > 0 && p.Failed == t.last.Failed:
+		p.Received = max(p.Received, t.last.Received) // the file is complete, and the metrics are one pass old
+	case e.Sending && !p.Readable && t.phase(e, p) == cluster.Fetching:
 		p.Receiving = true
 	}
 	switch p.Phase = t.phase(e, p); {

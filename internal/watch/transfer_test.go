@@ -44,3 +44,12 @@ func TestSnapshotFileGivesSpeedAndRemainingTime(t *testing.T) {
 	assert.Equal(t, 8*time.Second, p.Estimate())
 	assert.Equal(t, 5*time.Second, tracker.Observe(Evidence{Now: began.Add(6 * time.Second), OnDisk: 200}).Still)
 }
+
+func TestReceivedBytesDoNotDropWhenTheSnapshotIsComplete(t *testing.T) {
+	tracker := NewTracker(began)
+	e := Evidence{Now: began, Patience: time.Minute, OnDisk: 900}
+	e.Metrics.At, e.Metrics.Value = began, cluster.Metrics{Receiving: true, Received: 10}
+	tracker.Observe(e)
+	e.OnDisk = 0
+	assert.EqualValues(t, 910, tracker.Observe(e).Received)
+}
