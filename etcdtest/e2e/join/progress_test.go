@@ -2,6 +2,7 @@ package join_test
 
 import (
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -167,5 +168,26 @@ func TestRestartLoopStallsAndTheNextJoinSucceeds(t *testing.T) {
 
 		_, err = kit.JoinLearner(t, kit.Within(t, 3*time.Minute), c, s, kit.OnDisk(s), limits)
 		require.NoError(t, err)
+	})
+}
+
+func TestJoinSucceedsWhileTheLeaderDefragments(t *testing.T) {
+	onDefaultReleases(t, func(t *testing.T, release string) {
+		c := etcdtest.Start(t, 1, etcdtest.WithVersion(release))
+		c.PutMiB(24)
+		s, leader, ctx := c.NewServer("new"), c.Leader(), kit.Within(t, 2*time.Minute)
+		client := c.ClientFor(leader)
+		var wg sync.WaitGroup
+		defragment := func(member.Event) {
+			wg.Go(func() {
+				_, err := client.Defragment(ctx, leader.ClientURL)
+				assert.NoError(t, err)
+			})
+		}
+		_, err := kit.JoinLearner(t, ctx, c, s, kit.OnDisk(s),
+			kit.OnEvent(member.Adding, defragment), kit.OnEvent(member.Started, defragment), kit.OnEvent(member.Promoting, defragment))
+		wg.Wait()
+		require.NoError(t, err)
+		kit.TakesWrites(t, c)
 	})
 }
