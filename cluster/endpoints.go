@@ -262,7 +262,7 @@ func (l *Looker) explainOwnEndpoints(err error) error {
 			return err
 		}
 	}
-	return fmt.Errorf("%w; every endpoint is on this member's host: endpoints are those of the running cluster, not of a new member", err)
+	return fmt.Errorf("%w; every endpoint is on this member's host. Check the port; endpoints are those of the running cluster, not of a new member", err)
 }
 
 // onHostOf reports whether an endpoint leads to the local member with these peer URLs.
@@ -273,7 +273,7 @@ func onHostOf(peerURLs []string, endpoint string) bool {
 	at, err := peerurl.Parse(endpoint)
 	return err == nil && slices.ContainsFunc(peerURLs, func(raw string) bool {
 		own, err := peerurl.Parse(raw)
-		return err == nil && (at.Loopback() || at.Host() == own.Host())
+		return err == nil && (at.Host() == "localhost" || at.Loopback() && !own.Loopback() || at.Host() == own.Host())
 	})
 }
 

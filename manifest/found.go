@@ -16,6 +16,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -170,7 +171,7 @@ func (s Spec) EnsureFounded(ctx context.Context, f Founding, host func(Spec) mem
 			return founded, err
 		}
 		if err := config.CallStart(ctx, start); err != nil {
-			return founded, err
+			return founded, reason.Within(reason.ErrHook, err)
 		}
 		if err := serves(ctx, config); err != nil {
 			return founded, fmt.Errorf("found cluster %s: member %s does not serve: %w", start.ClusterID, start.MemberID, err)

@@ -114,6 +114,7 @@ func (l link) List(ctx context.Context, from ...cluster.Target) (cluster.List, e
 	list, err := over(ctx, l.process, clustertest.OpList, at, "", func(ctx context.Context) (cluster.List, error) { return l.st.cluster.List(ctx, from...) })
 	if err == nil {
 		l.looked.Store(true)
+		l.lastList.Store(&shown{list, time.Now()})
 	}
 	return list, err
 }

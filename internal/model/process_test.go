@@ -24,6 +24,8 @@ type process struct {
 	tries  atomic.Bool // a write was to be sent
 	cancel context.CancelFunc
 
+	lastList atomic.Pointer[shown] // the latest linearizable member list
+
 	second time.Time // when the present second began, and the lists that were asked for in it
 	lists  int
 
@@ -224,7 +226,7 @@ func (p *process) keeps(id cluster.ID) string {
 		return "it is another's, and lives"
 	case !own && a.st.evicts == "":
 		return "it is another's"
-	case own && !m.Learner && intact && !panicked:
+	case own && !m.Learner && intact && !panicked && !p.justSawLearner(id):
 		return "it votes, and has its data"
 	case own && m.Learner && (intact && host.Running() || !m.Started() && !panicked) && !strings.HasPrefix(a.verb.name, "abort") && !p.mine[id] && !unanswered && a.st.policy != member.Undo:
 		return "it is not this call's own"
@@ -328,3 +330,11 @@ func (d dir) Archive(ctx context.Context) error {
 
 // told is what an error says, for a violation.
 func told(err error) string { return strings.ReplaceAll(err.Error(), "\n", " ") }
+
+// justSawLearner reports whether a list that arrived within the last millisecond showed a learner.
+// etcd has no remove that depends on the role, so another client's promotion can still come first.
+func (p *process) justSawLearner(id cluster.ID) bool {
+	last := p.lastList.Load()
+	return last != nil && time.Since(last.at) <= time.Millisecond &&
+		slices.ContainsFunc(last.Members, func(m cluster.Member) bool { return m.ID == id && m.Learner })
+}
