@@ -12,14 +12,14 @@ func (s Snapshot) Corrupt() string { return s.named(s.alarmed("CORRUPT")) }
 // NoSpace names the members with the NOSPACE alarm; empty: there are none.
 func (s Snapshot) NoSpace() string { return s.named(s.OutOfSpace()) }
 
-// OutOfSpace are the members with the NOSPACE alarm, which outlives its member.
+// OutOfSpace returns the IDs with a NOSPACE alarm. The alarm remains after its member is removed.
 func (s Snapshot) OutOfSpace() []ID { return s.alarmed("NOSPACE") }
 
-// alarmed are the members that have this alarm; 0 is one that nobody can read the ID of.
+// alarmed returns the members that have this alarm. An unparsable ID is returned as 0.
 func (s Snapshot) alarmed(alarm string) (who []ID) {
-	for _, m := range s.Members { // each tells of the alarms of all
+	for _, m := range s.Members { // each server reports the alarms of all members
 		for _, told := range m.Status.Errors {
-			var id uint64 // in decimal, as in no list
+			var id uint64 // alarms print the ID in decimal
 			_, _ = fmt.Sscanf(told, "memberID:%d", &id)
 			if strings.Contains(told, alarm) && !slices.Contains(who, ID(id)) {
 				who = append(who, ID(id))

@@ -14,18 +14,18 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 )
 
-// Reply is what a web server has told of itself in one exchange.
+// Reply holds the parts of an HTTP response that identify the server.
 type Reply struct {
 	Status    int    // HTTP
-	Version   string // X-Server-Version: only an etcd peer port has it, or what stands before one
-	ClusterID string // X-Etcd-Cluster-ID, the same
+	Version   string // X-Server-Version; sent only by an etcd peer port or its proxy
+	ClusterID string // X-Etcd-Cluster-ID; sent only by an etcd peer port or its proxy
 	Server    string // Server: the name of a web server or proxy
 }
 
 // Etcd reports whether an etcd server is behind the reply.
 func (r Reply) Etcd() bool { return r.Version != "" || r.ClusterID != "" }
 
-// String names who replied, for a person.
+// String describes the server and its HTTP status.
 func (r Reply) String() string {
 	who := "a web server"
 	switch {
@@ -41,14 +41,13 @@ func (r Reply) String() string {
 	return fmt.Sprintf("%s returns %d %s", who, r.Status, http.StatusText(r.Status))
 }
 
-// ErrNotOffered is the error of a [Client]'s method that it cannot offer: what it
-// would tell is unknown then, never false.
+// ErrNotOffered is returned by a [Client] method that the client does not support. Callers must
+// treat the result as unknown.
 var ErrNotOffered = errors.New("not supported by this client")
 
-// Ask implements [Client]. The requests are those by which the members would meet
-// the server: the one for a stream, and a message. They carry a cluster ID that no
-// cluster has, so that a real etcd stops at 412, before they have any effect; it
-// warns of each in its log.
+// Ask implements [Client]. It sends the two requests that members send to a peer: a stream request
+// and a raft message. Both carry an invalid cluster ID, so etcd rejects them with 412. Their only
+// effect is a warning in its log.
 func (e *EtcdClient) Ask(ctx context.Context, peerURL string) ([]Reply, error) {
 	if e.cfg.SkipPeer {
 		return nil, ErrNotOffered
@@ -70,9 +69,9 @@ func (e *EtcdClient) Ask(ctx context.Context, peerURL string) ([]Reply, error) {
 	return nil, classify.Each(errs...)
 }
 
-// eachAddress are clients that go to one address each, where the URL's host is a name
-// with several: nobody knows which of them a member will dial. A host that dials for us,
-// and a name that leads nowhere, leave it with one.
+// eachAddress returns one HTTP client per IP address of the URL's host, because a member may dial
+// any of them. It returns a single client if a custom Dialer or Transport is set, or if the lookup
+// fails.
 func (e *EtcdClient) eachAddress(ctx context.Context, peerURL string) []*http.Client {
 	u, err := url.Parse(peerURL)
 	if err != nil || e.cfg.Dialer != nil || e.cfg.Transport != nil {

@@ -13,9 +13,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// A name has several addresses: whoever is at any of them is found, for nobody knows
-// which one a member will dial.
-func TestAskGoesToEachAddressOfAName(t *testing.T) {
+// A member may dial any address of a host name, so Ask must find a server at any of them.
+func TestAskProbesEveryAddressOfHostname(t *testing.T) {
 	for name, first := range map[string]func(t *testing.T, l net.Listener){
 		"nobody at the first":     func(_ *testing.T, l net.Listener) { _ = l.Close() },
 		"silence at the first":    func(t *testing.T, l net.Listener) { t.Cleanup(func() { _ = l.Close() }) },

@@ -15,7 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 )
 
-// web serves as a stranger at a peer URL.
+// web starts an HTTP server and returns its URL.
 func web(t *testing.T, h http.HandlerFunc) string {
 	t.Helper()
 	s := httptest.NewServer(h)
@@ -23,9 +23,9 @@ func web(t *testing.T, h http.HandlerFunc) string {
 	return s.URL
 }
 
-// An etcd stops at the cluster ID, before the request has any effect; one reply is
-// enough, for each is a warning in its log.
-func TestAskMeetsAnEtcdWithoutEffect(t *testing.T) {
+// etcd rejects the cluster ID before the request has an effect, and logs a warning for each
+// request.
+func TestAskSendsOneHarmlessRequestToEtcd(t *testing.T) {
 	var got []*http.Request
 	url := web(t, func(w http.ResponseWriter, r *http.Request) {
 		got = append(got, r)
@@ -42,9 +42,8 @@ func TestAskMeetsAnEtcdWithoutEffect(t *testing.T) {
 	assert.Empty(t, got[0].Header.Get("X-PeerURLs"), "it would be dialled")
 }
 
-// Where the stream is answered by anybody but an etcd, the message is tried as well:
-// servers tell GET from POST. No redirect is followed, and no body waited for.
-func TestAskTriesBothRequests(t *testing.T) {
+// Web servers may treat GET and POST differently. Ask must ignore redirects and response bodies.
+func TestAskSendsGETAndPOSTToNonEtcdServer(t *testing.T) {
 	elsewhere := web(t, func(http.ResponseWriter, *http.Request) { t.Error("the redirect was followed") })
 	for name, tc := range map[string]struct {
 		get, post http.HandlerFunc
@@ -95,9 +94,8 @@ func with(code int) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }
 }
 
-// Who speaks no HTTP is nobody; that an own certificate is asked for can be told from
-// all other ways to fail a handshake.
-func TestAskOfNobody(t *testing.T) {
+// The error for a missing client certificate must be distinguishable from other handshake failures.
+func TestAskFailsWithoutHTTPResponse(t *testing.T) {
 	asks := func(min uint16) string {
 		s := httptest.NewUnstartedServer(with(200))
 		s.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MinVersion: min, MaxVersion: min}
@@ -138,7 +136,7 @@ func TestAskOfNobody(t *testing.T) {
 	}
 }
 
-// banner is a URL that leads to something that speaks first, and no HTTP.
+// banner returns the URL of a server that sends an SSH banner.
 func banner(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -157,8 +155,7 @@ func banner(t *testing.T) string {
 	return "http://" + l.Addr().String()
 }
 
-// A host that may not ask peer ports cannot tell, which is not the same as nobody.
-func TestAskWhereThePeerPortMayNotBeAsked(t *testing.T) {
+func TestAskReturnsErrNotOfferedWithSkipPeer(t *testing.T) {
 	_, err := clientOf(t, cluster.ClientConfig{SkipPeer: true}, deadURL(t)).Ask(t.Context(), deadURL(t))
 	assert.ErrorIs(t, err, cluster.ErrNotOffered)
 }

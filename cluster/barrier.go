@@ -13,13 +13,15 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// WriteError is the error of a write, with what is known of its way. One that was
-// sent, and not answered by the server itself, may still be done: of 32 adds that
-// were given up, 17 came after two barriers on other connections, and none of 8 after
-// two on its own.
+// WriteError is the error of a write. It records whether the request was sent, and on which
+// connection.
+//
+// A write that was sent but got no response may still be applied later. Only a barrier on the same
+// connection is ordered after it: in a measurement, 17 of 32 abandoned adds were applied after two
+// barriers on other connections, and 0 of 8 after two barriers on the same connection.
 type WriteError struct {
 	Sent bool   // false: it never left this host
-	Conn string // the connection that it was sent on, as [List]'s
+	Conn string // connection that carried the request; comparable with List.Conn
 	Err  error
 }
 
@@ -36,8 +38,9 @@ func (t *track) options() []grpc.CallOption {
 	return []grpc.CallOption{grpc.Peer(&t.peer), grpc.OnFinish(func(error) { t.attempts.Add(1) })}
 }
 
-// conn names the connection by both its addresses, if it was one: clientv3's interceptor
-// repeats even a write where the server's answer is a deadline of its own.
+// conn identifies the connection by its local and remote address. It returns "" if the call had
+// several attempts: clientv3's interceptor retries even a write if the server responds with a
+// deadline error.
 func (t *track) conn() string {
 	if t.peer.Addr == nil || t.peer.LocalAddr == nil || t.attempts.Load() > 1 {
 		return ""
@@ -45,8 +48,8 @@ func (t *track) conn() string {
 	return t.peer.LocalAddr.String() + ">" + t.peer.Addr.String()
 }
 
-// told is the error of the call with its way. Without a stream there is no peer, and
-// nothing was sent.
+// told wraps err in a WriteError. gRPC sets the peer when it opens a stream, so a missing peer
+// means that the request was not sent.
 func (t *track) told(err error) error {
 	var known *WriteError
 	if err == nil || errors.As(err, &known) {
@@ -60,9 +63,8 @@ var (
 	errTornApart = errors.New("the connection was lost between the barrier and the member list request")
 )
 
-// Barrier implements [Client]. The lease's ID is random and positive; that it does
-// not exist is the expected answer, and comes after the entry was applied. Any other
-// shows no commit.
+// Barrier implements [Client] by revoking a random positive lease ID. The server responds "lease
+// not found" after it has applied the entry. Only this response proves a commit.
 func (e *EtcdClient) Barrier(ctx context.Context, via Target) (List, error) {
 	var l List
 	err := e.write(ctx, via, func(ctx context.Context, conn *grpc.ClientConn) error {
@@ -74,7 +76,7 @@ func (e *EtcdClient) Barrier(ctx context.Context, via Target) (List, error) {
 		case !errors.Is(rpctypes.Error(err), rpctypes.ErrLeaseNotFound):
 			return err
 		}
-		// What the server has committed behind it, it has applied: a list of 3.4 needs no fence here.
+		// The server has just applied the barrier, so its list is current even on etcd 3.4.
 		if l, err = askList(ctx, conn, true, list.options()...); err != nil {
 			return err
 		}

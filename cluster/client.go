@@ -4,64 +4,60 @@ import (
 	"context"
 )
 
-// Client is all that the library asks of an etcd cluster, in its own types.
-// [NewClient] makes one of a *clientv3.Client; package clustertest has an
-// in-memory one; a host that reaches its members by proxies brings its own.
+// Client is the interface through which the library accesses an etcd cluster. [NewClient] creates
+// one from a *clientv3.Client, and package clustertest has an in-memory one. A program that reaches
+// its members through proxies can implement its own.
 //
-// Every method obeys its context, asks nobody but the targets it is given, and
-// returns errors that compare with the client-side values of etcd's rpctypes.
-// A write that returns an error may still have been applied. It is sent to a server of
-// the target's cluster, or to nobody: a [*WriteError] says that it was not sent, and a
-// [*WrongServerError] in it whose server answered.
+// Every method must respect its context, contact only the given targets, and return errors that
+// match the client-side values of etcd's rpctypes. A write that returns an error may still have
+// been applied. A write must be sent only to a server of the target's cluster. If another cluster
+// responds, the method returns a [*WriteError] with Sent false that wraps a [*WrongServerError].
 //
-// A client should also implement [RaftReader] and [V2Reader]. Without them, some hazards
-// of clusters that have run etcd 3.5 are not detected.
+// A client should also implement [RaftReader] and [V2Reader]. They are needed to detect some
+// hazards of clusters that have run etcd 3.5.
 type Client interface {
-	// Reach tells how the members are reached; it asks nobody.
+	// Reach returns the client's connection settings. It sends no request.
 	Reach() Reach
-	// Endpoints asks each endpoint of the caller's own client by itself, all at once,
-	// who it is and which list it holds. It waits for all, as long as ctx allows.
+	// Endpoints queries all configured endpoints in parallel, each for its status and its local
+	// member list. It waits until all have responded or ctx ends.
 	Endpoints(ctx context.Context) ([]Endpoint, error)
-	// List is the linearizable member list, answered by the first of the
-	// targets that can. Without a quorum it fails.
+	// List returns the linearizable member list from the first target that provides it. It needs a
+	// quorum.
 	List(ctx context.Context, from ...Target) (List, error)
-	// ListAt is the list as that one server holds it, perhaps stale. It needs
-	// no quorum.
+	// ListAt returns one server's local member list, which may be stale. It needs no quorum.
 	ListAt(ctx context.Context, at Target) (List, error)
-	// Status is the server's word on itself. An answer of another member is
-	// returned as it is: the caller compares Status.ID.
+	// Status returns the server's status. A response from another member is returned unchanged, so
+	// the caller must check Status.ID.
 	Status(ctx context.Context, at Target) (Status, error)
-	// Who asks what answers at a URL, and whether it is member m of that cluster. It
-	// is asked before and after what it is to bind, and never in a poll: each
-	// question is a warning in that server's log. An error: nobody answered.
+	// Who checks whether the server at url is member m of the given cluster. Call it before and
+	// after a request to verify the origin of the response. Do not poll it: each call causes a
+	// warning in the server's log. An error means that no server responded.
 	Who(ctx context.Context, url string, clusterID, m ID) (Answer, error)
-	// Read asks one linearizable read through the member. It may wait for the
-	// answer as long as ctx allows. Only the member's own answer counts, and it must
-	// have been asked who it is, once for each connection; a [*WrongServerError] says
-	// who answered in its place. An error that is an [*Unready] says that the
-	// member's process itself answered, but could not read.
+	// Read performs one linearizable read on the member and may wait until ctx ends. It must verify
+	// the server's identity once per connection, and return a [*WrongServerError] if another server
+	// responds. An [*Unready] error means that the member responded but could not read.
 	Read(ctx context.Context, through Target) (ReadAnswer, error)
-	// PeerMembers is the list that the member's peer port shows; no quorum, no
-	// auth. Before it has data, it is the member's own initial cluster. Only the
-	// member's own answer counts, as for Read.
+	// PeerMembers returns the member list from the member's peer port. It works without quorum or
+	// authentication. Until the member has data, the list is its initial cluster. The server's
+	// identity is verified as for Read.
 	PeerMembers(ctx context.Context, at Target) (List, error)
-	// Ask asks who is at a peer URL that nobody should be at yet, with requests that
-	// have no effect on an etcd server. An error: nobody there speaks HTTP.
+	// Ask probes a peer URL that should still be unused, with requests that are harmless to an etcd
+	// server. An error means that there was no HTTP response.
 	Ask(ctx context.Context, peerURL string) ([]Reply, error)
-	// Metrics reads what the member exports, on its metrics URL where that is
-	// known, else on its client URL.
+	// Metrics reads the member's metrics from its metrics URL if that is known, otherwise from its
+	// client URL.
 	Metrics(ctx context.Context, at Target) (Metrics, error)
-	// MayChange reports whether the caller may change the membership, by asking
-	// for something that needs the same right and changes nothing. With auth off
-	// everybody may.
+	// MayChange returns nil if the caller is permitted to change the membership. It sends a
+	// read-only request that needs the same permission. If authentication is disabled, every caller
+	// is permitted.
 	MayChange(ctx context.Context, via Target) error
 
-	// Add adds a member under the given peer URLs, unchanged, and returns its entry.
-	// Its error may be a [*WriteError], which tells what became of a write that was
-	// given up.
+	// Add adds a member with exactly the given peer URLs and returns its entry. The error may be a
+	// [*WriteError], which reports whether the request was sent.
 	Add(ctx context.Context, via Target, peerURLs []string, learner bool) (Member, error)
-	// Promote makes a learner a voter. Only the leader can say why it refuses. It is
-	// sent at once or not at all: what allows it holds for a moment only.
+	// Promote makes a learner a voter. Only the leader reports the reason for a refusal. Promote
+	// must send the request immediately or fail, because the preceding check of the learner is
+	// valid only briefly.
 	Promote(ctx context.Context, via Target, id ID) error
 	// Remove removes a member.
 	Remove(ctx context.Context, via Target, id ID) error
@@ -70,12 +66,11 @@ type Client interface {
 	Update(ctx context.Context, via Target, id ID, peerURLs []string) error
 	// MoveLeader hands leadership from the leader to another voter.
 	MoveLeader(ctx context.Context, leader Target, to ID) error
-	// Disarm ends the NOSPACE alarm of one member, which outlives it: until that is done
-	// nobody can write. A member that is still full raises it again at the next write.
+	// Disarm clears one member's NOSPACE alarm, which blocks writes even after the member is
+	// removed. A member that is still full raises the alarm again at the next write.
 	Disarm(ctx context.Context, via Target, id ID) error
-	// Barrier commits one entry that keeps no state, and returns the list that the
-	// same server holds behind it, and the one connection that carried both. It revokes
-	// a random lease that does not exist, which passes a full quota too; with auth on it
-	// needs a user, and no role.
+	// Barrier commits one log entry that changes no state, then reads the member list on the same
+	// connection (List.Conn). The entry revokes a random, nonexistent lease, which also works if
+	// the quota is exhausted. With authentication enabled, it needs a user but no role.
 	Barrier(ctx context.Context, via Target) (List, error)
 }

@@ -17,9 +17,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// The caller's client is never changed, and neither it nor the adapter keeps
-// anything open once one of them is closed.
-func TestClosing(t *testing.T) {
+// The endpoints of the caller's client must also stay unchanged.
+func TestClosingEitherClientReleasesConnections(t *testing.T) {
 	for name, end := range map[string]func(*clientv3.Client, *cluster.EtcdClient){
 		"the adapter, then the client": func(c *clientv3.Client, e *cluster.EtcdClient) { e.Close(); e.Close(); _ = c.Close() },
 		"the caller's client":          func(c *clientv3.Client, _ *cluster.EtcdClient) { _ = c.Close() },
@@ -48,9 +47,8 @@ func TestClosing(t *testing.T) {
 	}
 }
 
-// Closing in the middle of calls ends them, and races with nothing. None is tried again and
-// again, as clientv3 does with what a closed connection cancels.
-func TestClosingWhileCallsAreUnderWay(t *testing.T) {
+// By default, clientv3 retries calls that a closed connection has cancelled.
+func TestCloseEndsPendingCallsWithoutRetries(t *testing.T) {
 	s := serve(t, &server{hang: func(string) bool { return true }})
 	var tries atomic.Int64
 	count := func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
@@ -79,9 +77,8 @@ func TestClosingWhileCallsAreUnderWay(t *testing.T) {
 	}
 }
 
-// A controller has one clientv3.Client for years, and makes a client of ours for each join:
-// what was closed is not kept by the other.
-func TestWhatIsClosedIsNotKeptByTheCallersClient(t *testing.T) {
+// A controller keeps one clientv3.Client for years and creates an EtcdClient for each join.
+func TestClosedClientIsGarbageCollected(t *testing.T) {
 	c := etcd(t, clientv3.Config{Endpoints: []string{deadURL(t)}})
 	var made []weak.Pointer[cluster.EtcdClient]
 	for range 50 {

@@ -23,7 +23,7 @@ import (
 // every call at once until then.
 type conns struct {
 	dial   func(endpoint string) (*grpc.ClientConn, error)
-	life   context.Context // ends when they are closed
+	life   context.Context // cancelled by close
 	end    context.CancelFunc
 	mu     sync.Mutex
 	open   map[string]*link
@@ -34,14 +34,14 @@ type link struct {
 	ready   chan struct{} // closed when conn and err are set
 	conn    *grpc.ClientConn
 	err     error
-	version string // of the server, once it told
-	by      ID     // which member that was
+	version string // server's version; empty until its first status response
+	by      ID     // member ID in the last status response
 	users   int    // calls under way
 	dropped bool   // no new call takes it; its last user closes it
 }
 
-// get returns the connection to an endpoint, dialling it once for all who wait:
-// a caller's client with a blocking dial option would block here.
+// get returns the connection to an endpoint. Concurrent callers share one dial. It runs in a
+// goroutine, because the caller's client may have a blocking dial option.
 func (c *conns) get(ctx context.Context, ep string) (*link, error) {
 	c.mu.Lock()
 	if c.closed {
@@ -71,9 +71,9 @@ func (c *conns) get(ctx context.Context, ep string) (*link, error) {
 	}
 }
 
-// release ends one use of a connection. A dropped one is closed by its last user:
-// what a closed connection cancels, clientv3's interceptor repeats a hundred times,
-// so that all others would learn of a refused dial after two seconds and a half.
+// release ends one use of a connection. The last user closes a dropped connection. Closing it
+// earlier would cancel the other calls, and clientv3's interceptor would retry each 100 times,
+// which delays their errors by 2.5 seconds.
 func (c *conns) release(l *link) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -95,14 +95,13 @@ func (c *conns) connect(ep string, l *link) {
 	}
 }
 
-// drop forgets a connection that cannot be had. One that is still connecting
-// stays, whatever ended the call: others may wait for it, and to close it would
-// fail them too.
+// drop removes a failed connection from the pool. It keeps one that is still connecting, because
+// other calls may be waiting for it.
 func (c *conns) drop(ctx context.Context, ep string, l *link) {
 	conn := l.conn
 	if conn.GetState() == connectivity.Connecting {
-		// gRPC fails the calls first and changes the state after: without this
-		// moment the next call would get this one's error once more.
+		// gRPC fails the calls before it changes the state. Wait briefly, otherwise the next call
+		// would get the same error.
 		moment, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
 		conn.WaitForStateChange(moment, connectivity.Connecting)
 		cancel()
@@ -127,7 +126,7 @@ func (c *conns) versionOf(ep string) string {
 	return ""
 }
 
-// told notes what the server at an endpoint has said of itself.
+// told records the version and member ID of the server at an endpoint.
 func (c *conns) told(ep string, st *pb.StatusResponse) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -153,8 +152,8 @@ func (c *conns) close() {
 	}
 }
 
-// do makes a call that ends when the connections are closed, too: what a closed one
-// cancels, clientv3's interceptor repeats, for two seconds and a half.
+// do runs call with a context that is also cancelled by close. Otherwise clientv3's interceptor
+// would retry on the closed connection for 2.5 seconds.
 func (c *conns) do(ctx context.Context, l *link, call func(context.Context, *grpc.ClientConn) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -174,14 +173,12 @@ func (e *EtcdClient) call(ctx context.Context, ep string, do func(context.Contex
 	return e.mistaken(ctx, ep, classify.Normalise(ctx, err))
 }
 
-// write sends one write, once, to the first of the target's endpoints that a
-// connection is up to. Where there is none all are tried together: dead ones cost one
-// EndpointTimeout, not the whole deadline (P-E5), and a write that was sent is never
-// sent elsewhere.
+// write sends a write once, to a connected endpoint of the target. If there is no connection, it
+// dials all endpoints in parallel, so dead ones cost one EndpointTimeout instead of the whole
+// deadline. A write that was sent is never repeated on another endpoint.
 //
-// It is sent only where a server of the target's cluster has just answered on that
-// connection: an address that has moved meanwhile would have another cluster changed, and
-// its word taken for ours.
+// It first checks the cluster ID on the same connection, because the address may now belong to
+// another cluster.
 func (e *EtcdClient) write(ctx context.Context, via Target, do func(context.Context, *grpc.ClientConn) error) error {
 	ep, err := e.writeEndpoint(ctx, via)
 	if err != nil {
@@ -221,8 +218,8 @@ func (e *EtcdClient) isLearner(ctx context.Context, ep string) bool {
 	return err == nil && st.Learner
 }
 
-// among asks whether the server on a connection is one of the target's cluster. Which
-// member of it answers is all the same for a write.
+// among checks that the server on conn belongs to the target's cluster. Any member can accept a
+// write.
 func (e *EtcdClient) among(ctx context.Context, ep string, conn *grpc.ClientConn, via Target) error {
 	if via.ClusterID == 0 {
 		return nil
@@ -234,9 +231,9 @@ func (e *EtcdClient) among(ctx context.Context, ep string, conn *grpc.ClientConn
 	return err
 }
 
-// up is an endpoint of the target that there is a connection to, and whether there
-// was one before. One where the target itself has answered goes first: another may lead to
-// a balancer before all members, and only the leader hands leadership on.
+// up returns a connected endpoint of the target, and whether the connection already existed. It
+// prefers one at which the target itself has responded: the others may be load balancers, and
+// MoveLeader must reach the leader.
 func (e *EtcdClient) up(ctx context.Context, via Target, eps []string) (ep string, before bool, err error) {
 	if len(eps) == 0 {
 		return "", false, reason.Within(reason.ErrUnreachable, fmt.Errorf("%s has no known client URL", via.Member))
@@ -256,7 +253,7 @@ func (e *EtcdClient) up(ctx context.Context, via Target, eps []string) (ep strin
 	return ep, false, err
 }
 
-// isUp reports whether a call to this endpoint could be sent at once, and who was there.
+// isUp returns the member that last responded at ep, and whether the connection is ready.
 func (c *conns) isUp(ep string) (by ID, up bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -272,7 +269,7 @@ func (c *conns) isUp(ep string) (by ID, up bool) {
 	}
 }
 
-// connected waits until there is a connection, or there is none to be had.
+// connected waits up to EndpointTimeout until the connection is ready or has failed.
 func (e *EtcdClient) connected(ctx context.Context, ep string) error {
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.EndpointTimeout)
 	defer cancel()
@@ -295,8 +292,8 @@ func (e *EtcdClient) connected(ctx context.Context, ep string) error {
 	})
 }
 
-// first asks everybody at once and returns the first success, or all the errors,
-// each with whom it came from.
+// first calls ask for all elements in parallel. It returns the first success, or all errors, each
+// prefixed with its element.
 func first[E, T any](ctx context.Context, all []E, ask func(context.Context, E) (T, error)) (T, error) {
 	var zero T
 	named := func(ctx context.Context, e E) (T, error) {
@@ -315,9 +312,9 @@ func first[E, T any](ctx context.Context, all []E, ask func(context.Context, E) 
 	return race(ctx, all, named)
 }
 
-// race ends with the first success, or once each has failed. Until then whoever has failed
-// for the moment is asked again: a server that was not up yet would else wait until another
-// of its URLs, where packets are dropped, is given up.
+// race returns at the first success, or when every URL has failed once. URLs with a temporary error
+// are retried in the meantime. Otherwise a server that is just starting would have to wait for the
+// timeout of its other URLs.
 func race[E, T any](ctx context.Context, all []E, ask func(context.Context, E) (T, error)) (T, error) {
 	type result struct {
 		of  int
@@ -326,7 +323,7 @@ func race[E, T any](ctx context.Context, all []E, ask func(context.Context, E) (
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	results := make(chan result, len(all)) // no one is asked twice at a time
+	results := make(chan result, len(all)) // at most one request per element is in flight
 	try := func(i int) {
 		v, err := ask(ctx, all[i])
 		results <- result{i, v, err}
@@ -344,7 +341,7 @@ func race[E, T any](ctx context.Context, all []E, ask func(context.Context, E) (
 		case errs[r.of] == nil:
 			silent--
 		case ctx.Err() != nil:
-			continue // cut off: what it came to before tells more
+			continue // cancelled; the earlier error is more useful
 		}
 		errs[r.of] = r.err
 		if passing(r.err) {
@@ -360,16 +357,15 @@ func race[E, T any](ctx context.Context, all []E, ask func(context.Context, E) (
 	return zero, classify.Each(errs...)
 }
 
-// passing reports whether a failure may be over in a moment: there was no connection, it was
-// lost, or the server cannot read yet. Any other answer stands, and costs its server no second.
+// passing reports whether err is temporary: a failed or lost connection, or a server that cannot
+// read yet. Only these errors are retried.
 func passing(err error) bool {
 	lost := errors.As(err, new(*url.Error)) || classify.Refused(err) // by HTTP, by gRPC
 	return (lost || errors.As(err, new(*Unready))) && classify.Of(err) != classify.Fatal
 }
 
-// itself asks at all of a member's URLs at once. One of them may lead to another member, as
-// a balancer before them all does: that one's answer counts only where the member itself
-// gives none.
+// itself queries all URLs of a member in parallel and prefers the member's own response. A URL may
+// lead to another member, for example through a load balancer. Such a response is only a fallback.
 func itself[T any](ctx context.Context, at Target, urls []string, by func(T) ID, ask func(context.Context, string) (T, error)) (T, error) {
 	v, err := first(ctx, urls, func(ctx context.Context, url string) (T, error) {
 		v, err := ask(ctx, url)
@@ -385,7 +381,8 @@ func itself[T any](ctx context.Context, at Target, urls []string, by func(T) ID,
 	return v, err
 }
 
-// anothers carries another member's answer past the URLs that are still asked.
+// anothers wraps another member's response in an error, so that first keeps waiting for the
+// remaining URLs.
 type anothers[T any] struct{ answer T }
 
 func (*anothers[T]) Error() string { return "another member responded" }

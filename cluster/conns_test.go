@@ -30,9 +30,8 @@ func notYet(url string) func(ctx context.Context, address string) (net.Conn, err
 	}
 }
 
-// A server that was not up yet when it was asked is asked again, and not only once another
-// of its URLs is given up, where packets are dropped.
-func TestASilentURLHoldsUpNoOther(t *testing.T) {
+// The server is still starting, and its other URL drops packets.
+func TestRefusedURLIsRetriedWhileAnotherHangs(t *testing.T) {
 	reads, peerURL := listen(t, map[string]http.HandlerFunc{readPath: says(200, "c1", "false")})
 	reads.peer = "3.6.16"
 	exports, plainURL := listen(t, nil)
@@ -78,8 +77,7 @@ func TestASilentURLHoldsUpNoOther(t *testing.T) {
 	}
 }
 
-// What a server has said stands, for as long as another is silent.
-func TestAServerThatAnswersIsAskedOnce(t *testing.T) {
+func TestServerErrorIsNotRetriedWhileAnotherURLHangs(t *testing.T) {
 	s := serve(t, &server{fail: func(string) error { return rpctypes.ErrGRPCNoLeader }})
 	e := clientOf(t, cluster.ClientConfig{}, s.url, hungURL(t))
 	var err error
@@ -94,9 +92,7 @@ func TestAServerThatAnswersIsAskedOnce(t *testing.T) {
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
-// A member of 3.4 says at one of its peer URLs that it has no such read, and is read through
-// by its client port, whatever the others come to.
-func TestASilentPeerURLOfAnOldMember(t *testing.T) {
+func TestReadOnEtcd34UsesClientPortDespiteHungPeerURL(t *testing.T) {
 	old, peerURL := listen(t, nil)
 	old.peer = "3.4.13"
 	client, clientURL := listen(t, map[string]http.HandlerFunc{healthPath: says(200, "", healthy)})

@@ -4,20 +4,20 @@ package cluster
 type DataKind string
 
 const (
-	DataUnknown DataKind = ""        // nobody looked, or there is no hook
+	DataUnknown DataKind = ""        // not inspected, for example because the hook is unset
 	DataEmpty   DataKind = "empty"   // no WAL: a start begins as a new member
-	DataMember  DataKind = "member"  // a member's; the IDs say whose
+	DataMember  DataKind = "member"  // data of the member that the IDs in DataInfo identify
 	DataDamaged DataKind = "damaged" // something is there that cannot be read
 )
 
-// DataInfo is what one look into the joiner's data directory found.
+// DataInfo describes the contents of the joining member's data directory.
 type DataInfo struct {
 	Kind      DataKind
 	ClusterID ID // of DataMember
 	MemberID  ID // of DataMember
 	Snapshot  bool
 	Reason    string // of DataDamaged
-	// Members are those that the data of DataMember lists, without their client URLs, and the
-	// newest change perhaps not among them; nil: not known.
+	// Members is the member list stored in the data, for DataMember; nil if unknown. It lacks
+	// client URLs and may lack the latest change.
 	Members []Member
 }

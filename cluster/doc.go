@@ -1,13 +1,11 @@
-// Package cluster says what there is: an etcd cluster as its members, read into one
-// [Snapshot], each fact with who gave it and when.
+// Package cluster reads the state of an etcd cluster. [Look] queries the member list and the status
+// of each member and returns them as one [Snapshot].
 //
-// An answer counts only for who gave it, for what it was asked about, and for the
-// moment it came. That something did not answer, or was not in one list, is no
-// fact. Everything that decides, in the packages above, decides on these facts and
-// on nothing else.
+// A snapshot records which server sent each response, and when. A missing response does not prove
+// that a member is down, and a single server's member list may be stale. The other packages of this
+// module base all their decisions on these facts.
 //
-// [Client] is all that is asked of a cluster, in types of our own; [NewClient] makes
-// one of a *clientv3.Client, which is never changed. [Foresee] computes what a
-// change of the membership would do to the quorum. Package clustertest has a whole
-// cluster in memory.
+// [Client] is the interface to a cluster. [NewClient] creates one from a *clientv3.Client, which it
+// leaves unchanged. [Foresee] computes a forecast: the effect of a membership change on the quorum.
+// Package clustertest provides an in-memory cluster.
 package cluster

@@ -14,12 +14,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Endpoint is what one endpoint of the caller's own client has told.
+// Endpoint is the response from one endpoint of the caller's client.
 type Endpoint struct {
 	URL    string
 	Status Status
-	List   List  // as it holds it itself; a learner shows none
-	Err    error // it did not answer, and nothing above counts
+	List   List  // server's local member list; empty for a learner
+	Err    error // error of the request; if set, Status and List are invalid
 }
 
 // Endpoints implements [Client].
@@ -46,8 +46,7 @@ func (e *EtcdClient) endpoint(ctx context.Context, url string) Endpoint {
 	return Endpoint{URL: url, Status: st, List: list}
 }
 
-// standing is why an endpoint is not used; empty: it is in contact with a leader, and
-// what it says of the cluster counts.
+// standing returns why the endpoint is unusable, or "" if it is a listed voter that knows a leader.
 func (e Endpoint) standing() string {
 	self, listed := Member{}, false
 	for _, m := range e.List.Members {
@@ -74,12 +73,15 @@ func (e Endpoint) shows() string {
 	return fmt.Sprintf("cluster %s led by %s with %s", e.Status.ClusterID, e.Status.Leader, e.List.String())
 }
 
-// oneCluster holds what the endpoints have told to being of one cluster: those that
-// answer have one cluster ID, and those in contact with a leader the same leader and
-// the same list. Two leaders may be a change under way; if they stay, they are two
-// histories of one cluster, as after a reset of one member with --force-new-cluster
-// while the others ran on. Who is cut off, learns or was removed has no say, and the list
-// of one that has not applied yet what was committed when they first differed has none.
+// oneCluster checks that the endpoints belong to one cluster. All that respond must have the same
+// cluster ID. Those in contact with a leader must also report the same leader and member list.
+//
+// Two leaders may be an election in progress. If they persist, the cluster has split into two
+// histories, for example by --force-new-cluster on one member while the others kept running.
+//
+// For partitioned servers, learners and removed members, only the cluster ID is compared. A
+// server's list is ignored until it has applied committed, the index at which the endpoints first
+// differed.
 func oneCluster(told []Endpoint, want ID, committed uint64) error {
 	var all, counts []Endpoint
 	for _, e := range told {
@@ -110,7 +112,7 @@ func oneCluster(told []Endpoint, want ID, committed uint64) error {
 	return nil
 }
 
-// shownBy are endpoints with what they told, as anybody may see it.
+// shownBy returns a copy of the endpoints with credentials removed from all URLs.
 func shownBy(told []Endpoint) []Endpoint {
 	shown := slices.Clone(told)
 	for i, e := range shown {
@@ -123,10 +125,9 @@ func shownBy(told []Endpoint) []Endpoint {
 	return shown
 }
 
-// EndpointsError says that the caller's endpoints do not show one cluster, and which
-// shows what. It is [ErrWrongCluster] where they have several cluster IDs, or another
-// than ClientConfig.ClusterID; [ErrDiverged] where they have one, and several leaders or
-// lists.
+// EndpointsError reports that the caller's endpoints disagree about the cluster. It matches
+// [ErrWrongCluster] if their cluster IDs differ from each other or from ClientConfig.ClusterID. It
+// matches [ErrDiverged] if only their leaders or member lists differ.
 type EndpointsError struct {
 	Endpoints []Endpoint
 	Want      ID // of ClientConfig.ClusterID; 0: it was not given
@@ -154,32 +155,32 @@ func (e *EndpointsError) Error() string {
 	return fmt.Sprintf("%s: %s%s", e.why, what, strings.Join(texts, "; "))
 }
 
-// oneLeader tells lists that differ in one history from two histories.
+// oneLeader reports whether the endpoints agree on the leader and differ only in their member
+// lists.
 func (e *EndpointsError) oneLeader() bool {
 	return errors.Is(e.why, reason.ErrDiverged) && !slices.ContainsFunc(e.Endpoints, func(told Endpoint) bool {
 		return told.Status.Leader != e.Endpoints[0].Status.Leader
 	})
 }
 
-// Is finds the reason.
+// Is matches [ErrWrongCluster] or [ErrDiverged].
 func (e *EndpointsError) Is(target error) bool { return target == e.why }
 
-// Advice is what a person should do.
+// Advice returns the next step for the operator.
 func (e *EndpointsError) Advice() string {
 	switch {
 	case errors.Is(e.why, reason.ErrWrongCluster):
 		return "correct the endpoints"
 	case e.oneLeader():
-		return "" // what the table says
+		return "" // use the default hint of the reason
 	}
 	return whichShallLive
 }
 
 const whichShallLive = "choose the cluster to keep, stop the others, and use only its endpoints"
 
-// census asks all endpoints of the caller, in the background, and calls differ where they
-// are not of one cluster. The function that it returns waits for what they told, or how
-// they differ.
+// census compares the caller's endpoints in the background and calls differ if they disagree. The
+// returned function waits for the result.
 func (l *Looker) census(ctx context.Context, differ func()) func() ([]Endpoint, error) {
 	var told []Endpoint
 	var err error
@@ -196,16 +197,16 @@ func (l *Looker) census(ctx context.Context, differ func()) func() ([]Endpoint, 
 	}
 }
 
-// agree asks until the endpoints agree, or have not for an EndpointTimeout.
+// agree polls the endpoints until they agree, or until they have disagreed for one EndpointTimeout.
 func (l *Looker) agree(ctx context.Context) ([]Endpoint, error) {
 	var since time.Time  // when they first differed
-	var committed uint64 // by then
+	var committed uint64 // highest commit index at that time
 	for {
 		bounded, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout)
 		told, fault := l.client.Endpoints(bounded)
 		cancel()
 		if fault != nil || ctx.Err() != nil {
-			return nil, ctx.Err() // a client of a host's own need not know any
+			return nil, ctx.Err() // a custom Client may not support Endpoints
 		}
 		err := oneCluster(told, l.Reach.ClusterID, committed)
 		switch {
@@ -227,9 +228,9 @@ func (l *Looker) agree(ctx context.Context) ([]Endpoint, error) {
 
 const graceStep = 93 * time.Millisecond
 
-// sorted says which endpoints are not used, in words, and which may be: all others,
-// those that have not answered too. Nil is all: while none is in contact with a leader,
-// the one that will be first is not known.
+// sorted returns a message for each unusable endpoint, and the URLs of the others, including
+// unreachable ones. If no endpoint is in contact with a leader, usable is nil, which means all: any
+// of them may recover first.
 func sorted(told []Endpoint) (unused, usable []string) {
 	counts := false
 	for _, e := range told {
@@ -277,7 +278,7 @@ func onHostOf(peerURLs []string, endpoint string) bool {
 	})
 }
 
-// pause waits, and reports whether ctx still lives.
+// pause waits for d. It returns false if ctx ends first.
 func pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

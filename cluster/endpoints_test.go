@@ -11,9 +11,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// Each endpoint speaks for itself, and one that hangs costs the others nothing but the
-// time that was given.
-func TestEndpointsAreAskedOneByOne(t *testing.T) {
+// A hung endpoint must not affect the results of the others.
+func TestEndpointsReturnsOneResultPerEndpoint(t *testing.T) {
 	one := serve(t, &server{id: 1})
 	two := serve(t, &server{id: 2, version: "3.5.35", members: []*pb.Member{{ID: 2, Name: "m2"}, {ID: 3, Name: "m3"}}})
 	learner := serve(t, &server{id: 3, fail: func(call string) error {

@@ -7,8 +7,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// The facts about a cluster that end an operation, or keep it waiting; find them
-// with errors.Is.
+// Errors for cluster states that end or delay an operation. Test for them with errors.Is.
 var (
 	ErrNoQuorum     = reason.ErrNoQuorum
 	ErrUnreachable  = reason.ErrUnreachable
@@ -28,21 +27,21 @@ var (
 // restoring or applying what it received.
 type Unready struct {
 	Status int    // HTTP
-	Text   string // the server's words
+	Text   string // response body
 }
 
 func (e *Unready) Error() string {
 	return fmt.Sprintf("etcd cannot serve reads yet (%d %s)", e.Status, strings.TrimSpace(e.Text))
 }
 
-// WrongServerError says that somebody else answered in a member's place: its URLs
-// lead elsewhere. It is [ErrWrongServer], and of another cluster [ErrWrongCluster].
+// WrongServerError reports that a member's URL leads to another server. It matches
+// [ErrWrongCluster] if that server belongs to another cluster, otherwise [ErrWrongServer].
 type WrongServerError struct {
-	Want, Got       ID // Got is 0 where it is not told
-	Cluster, GotOne ID // cluster IDs; GotOne is 0 where it cannot be read
+	Want, Got       ID // member IDs; Got is 0 if unknown
+	Cluster, GotOne ID // expected and actual cluster ID; GotOne is 0 if unreadable
 	URL             string
 	Who             Identity
-	Said            string // what it answered, where it is no etcd; empty: it is not known
+	Said            string // response of a server other than etcd; empty if unknown
 }
 
 func (e *WrongServerError) Error() string {
@@ -65,7 +64,7 @@ func (e *WrongServerError) Error() string {
 	return fmt.Sprintf("member %s responds%s instead of member %s", e.Got, at, e.Want)
 }
 
-// Is finds the reasons.
+// Is matches [ErrWrongServer] or [ErrWrongCluster].
 func (e *WrongServerError) Is(target error) bool {
 	return target == reason.ErrWrongServer && e.Cluster == e.GotOne || target == reason.ErrWrongCluster && e.Cluster != e.GotOne
 }

@@ -32,7 +32,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 // own is the zero target: the caller's own endpoints.
 var own cluster.Target
 
-func TestList(t *testing.T) {
+func TestListIsLinearizableAndListAtIsSerializable(t *testing.T) {
 	s := serve(t, &server{id: 0x1f, members: []*pb.Member{
 		{ID: 0x1f, Name: "m1", PeerURLs: []string{firstURL}, ClientURLs: []string{"http://10.0.0.1:2379"}},
 		{ID: 2, PeerURLs: []string{ourURL, "http://b9:2380"}, IsLearner: true}}})
@@ -56,7 +56,7 @@ func TestList(t *testing.T) {
 
 // Before 3.5 no list is linearizable: a linearizable read comes first, through
 // the same server.
-func TestListBefore35HasABarrier(t *testing.T) {
+func TestListBefore35StartsWithLinearizableRead(t *testing.T) {
 	for version, want := range map[string][]string{
 		"3.3.27": {"status", "range", "list"},
 		"3.4.45": {"status", "range", "list"},
@@ -96,9 +96,8 @@ func TestListBefore35HasABarrier(t *testing.T) {
 	})
 }
 
-// Dead and hung endpoints cost one timeout together, and nothing where one
-// answers.
-func TestDeadAndHungEndpoints(t *testing.T) {
+// If one endpoint responds, the others cause no delay.
+func TestDeadAndHungEndpointsCostOneTimeoutInTotal(t *testing.T) {
 	bad := []string{deadURL(t), hungURL(t), hungURL(t), deadURL(t), hungURL(t)}
 	for name, ask := range map[string]func(*cluster.EtcdClient, context.Context, cluster.Target) error{
 		"list": func(e *cluster.EtcdClient, ctx context.Context, at cluster.Target) error {
@@ -145,9 +144,7 @@ func TestDeadAndHungEndpoints(t *testing.T) {
 	})
 }
 
-// A quiet cluster is asked once per pass: by the endpoint that answered last,
-// as long as it does.
-func TestTheEndpointThatAnsweredIsAskedAgain(t *testing.T) {
+func TestListPrefersEndpointThatRespondedLast(t *testing.T) {
 	var hung sync.Map
 	servers := map[string]*server{}
 	var urls []string
@@ -208,7 +205,7 @@ func TestTheEndpointThatAnsweredIsAskedAgain(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestStatus(t *testing.T) {
+func TestStatusConvertsResponseAndNeedsNoLeader(t *testing.T) {
 	s := serve(t, &server{id: 0x1f})
 	st, err := clientOf(t, cluster.ClientConfig{}, s.url).Status(within(t, time.Minute), s.target())
 	require.NoError(t, err)
@@ -217,9 +214,8 @@ func TestStatus(t *testing.T) {
 	assert.False(t, s.last(t).requireLeader, "a server without a leader must answer")
 }
 
-// Another member's answer is returned as it is, where the member itself gives none: the
-// caller compares.
-func TestAnotherMemberAnswers(t *testing.T) {
+// Another member's response is returned only as a fallback. The caller checks the ID.
+func TestReadsPreferResponseOfTargetMember(t *testing.T) {
 	one, two := serve(t, &server{id: 1}), serve(t, &server{id: 2})
 	for name, tc := range map[string]struct {
 		endpoints []string
@@ -241,7 +237,7 @@ func TestAnotherMemberAnswers(t *testing.T) {
 			held, err := e.ListAt(within(t, time.Minute), two)
 			require.NoError(t, err)
 			assert.Equal(t, tc.want, held.By)
-			for range 3 { // whoever answered last is asked first
+			for range 3 { // later calls start with the endpoint that responded last
 				list, err := e.List(within(t, time.Minute), two)
 				require.NoError(t, err)
 				assert.Equal(t, tc.want, list.By)
@@ -250,9 +246,8 @@ func TestAnotherMemberAnswers(t *testing.T) {
 	}
 }
 
-// A 3.4 server knows no linearizable list; whatever keeps it from telling its version,
-// its own list does not pass for one.
-func TestTheFenceIsNeverDropped(t *testing.T) {
+// etcd 3.4 has no linearizable member list, and a server of unknown version may be 3.4.
+func TestListStartsWithLinearizableReadIfVersionIsUnknown(t *testing.T) {
 	for name, tc := range map[string]struct {
 		version string
 		status  error
@@ -296,7 +291,7 @@ func TestTheFenceIsNeverDropped(t *testing.T) {
 	})
 }
 
-func TestMayChange(t *testing.T) {
+func TestMayChangeReturnsPermissionErrors(t *testing.T) {
 	for name, tc := range map[string]struct{ answer, want error }{
 		"auth is off, or we are root": {nil, nil},
 		"we are not root":             {rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrPermissionDenied},
@@ -309,9 +304,7 @@ func TestMayChange(t *testing.T) {
 	}
 }
 
-// What comes from the wire compares with the client's values, and the context's
-// own error is found beside it.
-func TestErrorsOfTheAdapter(t *testing.T) {
+func TestClientErrorsMatchRPCTypesAndContextErrors(t *testing.T) {
 	for name, tc := range map[string]struct{ wire, want error }{
 		"a learner lags":        {rpctypes.ErrGRPCLearnerNotReady, rpctypes.ErrMemberLearnerNotReady},
 		"it is no learner":      {rpctypes.ErrGRPCMemberNotLearner, rpctypes.ErrMemberNotLearner},
@@ -336,7 +329,7 @@ func TestErrorsOfTheAdapter(t *testing.T) {
 
 // A server that comes up is reached by the next call: gRPC alone would wait a
 // second and more before it tries again.
-func TestAServerThatComesBack(t *testing.T) {
+func TestNextCallReachesRestartedServer(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
@@ -355,7 +348,7 @@ func TestAServerThatComesBack(t *testing.T) {
 }
 
 // The caller may change its client's endpoints at any time, to none too.
-func TestTheCallersEndpointsChange(t *testing.T) {
+func TestListFollowsChangedEndpointsOfCallersClient(t *testing.T) {
 	one, two := serve(t, &server{id: 1}), serve(t, &server{id: 2})
 	c := etcd(t, clientv3.Config{Endpoints: []string{one.url}})
 	e := cluster.NewClient(c, cluster.ClientConfig{})
@@ -374,10 +367,10 @@ func TestTheCallersEndpointsChange(t *testing.T) {
 	require.ErrorIs(t, err, cluster.ErrUnreachable)
 }
 
-func TestTLS(t *testing.T) {
+func TestJoinFailsFastWithErrTLSOnWrongCertificates(t *testing.T) {
 	ca, other := newAuthority(t), newAuthority(t)
 	for name, tc := range map[string]struct {
-		clients *authority // whose certificates the server wants
+		clients *authority // CA of the required client certificates
 		config  *tls.Config
 		want    error
 	}{
@@ -403,7 +396,7 @@ func TestTLS(t *testing.T) {
 				assert.NoError(t, p.Snapshot.Members[0].Err)
 				return
 			}
-			if tc.clients == nil { // else the server may hang up before it has said why
+			if tc.clients == nil { // otherwise the connection may close before the TLS alert arrives
 				require.ErrorIs(t, err, tc.want)
 			}
 			require.Error(t, err)
@@ -419,7 +412,6 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// Many may use one client.
 func TestTheAdapterIsSafeForConcurrentUse(t *testing.T) {
 	one, two := serve(t, &server{id: 1}), serve(t, &server{id: 2, version: "3.4.45"})
 	e := clientOf(t, cluster.ClientConfig{}, one.url, two.url, deadURL(t))

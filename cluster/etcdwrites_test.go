@@ -16,7 +16,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// writes are all writes of the client, by what the server gets.
+// writes holds the client's write methods, keyed by the request that the server receives.
 var writes = map[string]func(e *cluster.EtcdClient, ctx context.Context, via cluster.Target) error{
 	"add": func(e *cluster.EtcdClient, ctx context.Context, via cluster.Target) error {
 		_, err := e.Add(ctx, via, []string{"HTTP://10.0.0.9:02380", "http://b9:2380"}, true)
@@ -41,8 +41,7 @@ var writes = map[string]func(e *cluster.EtcdClient, ctx context.Context, via clu
 	},
 }
 
-// promote asks for a vote after a look, which leaves a connection: without one no
-// vote is asked for.
+// promote opens a connection first, because Promote needs an existing one.
 func promote(e *cluster.EtcdClient, ctx context.Context, via cluster.Target) error {
 	err := e.MayChange(ctx, via)
 	if err != nil {
@@ -51,7 +50,7 @@ func promote(e *cluster.EtcdClient, ctx context.Context, via cluster.Target) err
 	return e.Promote(ctx, via, 9)
 }
 
-func TestWritesSayWhatTheyAreTold(t *testing.T) {
+func TestWritesSendArgumentsUnchanged(t *testing.T) {
 	for call, write := range writes {
 		t.Run(call, func(t *testing.T) {
 			s := serve(t, &server{fail: func(call string) error {
@@ -84,8 +83,7 @@ func TestWritesSayWhatTheyAreTold(t *testing.T) {
 	})
 }
 
-// An address that has moved to another cluster gets no write, and is named: its answer
-// would be taken for ours.
+// The target's address now belongs to another cluster. The error must name that cluster.
 func TestNoWriteGoesToAnotherCluster(t *testing.T) {
 	for call, write := range writes {
 		t.Run(call, func(t *testing.T) {
@@ -103,8 +101,7 @@ func TestNoWriteGoesToAnotherCluster(t *testing.T) {
 	}
 }
 
-// A write goes to one endpoint that a connection can be made to, and once it was
-// sent to nobody else, whatever comes of it.
+// A write that was sent must not be repeated on another endpoint, whatever its result.
 func TestAWriteIsSentOnce(t *testing.T) {
 	refusals := map[string]error{
 		"unhealthy":            rpctypes.ErrGRPCUnhealthy,
@@ -167,8 +164,8 @@ func (p pair) target() cluster.Target {
 
 func (p pair) got(call string) []string { return append(p[0].got(call), p[1].got(call)...) }
 
-// What a vote hangs on was proven a moment ago: it does not wait for a dial.
-func TestAVoteIsSentOnAConnectionThatIsUp(t *testing.T) {
+// The check of the learner could expire during a dial.
+func TestPromoteRequiresExistingConnection(t *testing.T) {
 	s := serve(t, &server{})
 	e := clientOf(t, cluster.ClientConfig{}, deadURL(t))
 	require.ErrorContains(t, e.Promote(within(t, time.Minute), s.target(), 9), "the promotion was not sent")
@@ -201,9 +198,8 @@ func TestAWriteSkipsDeadEndpoints(t *testing.T) {
 	require.ErrorContains(t, err, "1f")
 }
 
-// A barrier revokes a lease that is not there: that answer alone shows a commit. What it
-// returns is the list of the same server, and the connection both went on.
-func TestBarrier(t *testing.T) {
+// Only "lease not found" proves a commit. The list must be read on the same connection.
+func TestBarrierReturnsListOnlyAfterLeaseNotFound(t *testing.T) {
 	for name, tc := range map[string]struct{ answer, want error }{
 		"no such lease":           {rpctypes.ErrGRPCLeaseNotFound, nil},
 		"somebody had that lease": {nil, errAny},
@@ -258,9 +254,8 @@ var errAny = errors.New("any error")
 
 func lastOf(calls []string, n int) []string { return calls[max(0, len(calls)-n):] }
 
-// What is known of an add that was not answered: on which connection it went, or that
-// it never left this host. A barrier tells whether it went on the same one.
-func TestTheWayOfAnAdd(t *testing.T) {
+// The connection in the error must be comparable with that of a barrier.
+func TestFailedAddReportsWhetherAndWhereItWasSent(t *testing.T) {
 	answer := make(chan error, 1)
 	underWay, giveUp := context.WithCancel(t.Context())
 	s := serve(t, &server{fail: func(call string) error {
@@ -282,7 +277,7 @@ func TestTheWayOfAnAdd(t *testing.T) {
 	assert.True(t, wayOf(t, err).Sent)
 	on := wayOf(t, err).Conn
 	assert.Equal(t, before.Conn, on)
-	answer <- nil // it is read all the same
+	answer <- nil // the server still processes the request
 
 	after, err := e.Barrier(within(t, time.Minute), s.target())
 	require.NoError(t, err)
@@ -312,9 +307,8 @@ func wayOf(t *testing.T, err error) *cluster.WriteError {
 	return w
 }
 
-// Where a balancer before all members is published beside a member's own URL, a write goes
-// where the member itself has answered: only the leader hands leadership on.
-func TestAWriteGoesToTheMemberItself(t *testing.T) {
+// The member also advertises a load balancer, but MoveLeader must reach the leader itself.
+func TestWritePrefersMembersOwnURLToLoadBalancer(t *testing.T) {
 	balancer, leader := serve(t, &server{id: 1}), serve(t, &server{id: 2})
 	e := clientOf(t, cluster.ClientConfig{}, leader.url)
 	for _, urls := range [][]string{{balancer.url, leader.url}, {leader.url, balancer.url}} {

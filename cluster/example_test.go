@@ -16,11 +16,11 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// May this machine be deleted? A look and a forecast tell, and write nothing.
+// Look and Foresee check whether a machine can be deleted safely. Both are read-only.
 func ExampleForesee() {
 	fake := clustertest.New("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
 	fake.Kill(3)
-	seen, err := cluster.Look(context.Background(), fake) // Await waits until somebody answers
+	seen, err := cluster.Look(context.Background(), fake) // use Await to wait until a server responds
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -36,8 +36,8 @@ func ExampleForesee() {
 	// m3 may go: true
 }
 
-// A host that reaches the members by a tunnel says where it begins, and knows better than
-// any dial which machine is gone.
+// Endpoints routes the requests through a tunnel. Alive reports a machine that the program knows to
+// be gone.
 func ExampleClientConfig() {
 	config := cluster.ClientConfig{
 		Endpoints: func(m cluster.Member) []string { return []string{"http://" + m.Name + ".tunnel:2379"} },
@@ -96,8 +96,8 @@ func ExampleNewClient_tls() {
 	// Output: [voter 1 (m1, https://10.0.0.1:2380)] <nil>
 }
 
-// kubeadm makes the files of kubeadm's layout, of one certificate for all, and the peer port
-// of a member that asks for it.
+// kubeadm creates kubeadm's certificate files, all with the same certificate, and starts a peer
+// port that requires a client certificate.
 func kubeadm() (pki, peerURL string, end func()) {
 	pki, err := os.MkdirTemp("", "pki")
 	must(err)
@@ -113,7 +113,7 @@ func kubeadm() (pki, peerURL string, end func()) {
 	peer := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Etcd-Cluster-ID", "c1")
 		w.Header().Set("X-Server-Version", "3.6.16")
-		if r.URL.Path != "/members" { // whether it is member 1: only that one does not find it among its peers
+		if r.URL.Path != "/members" { // the response of member 1 to the identity check
 			http.Error(w, "error sender not found", http.StatusNotFound)
 			return
 		}

@@ -26,7 +26,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// What the servers of these tests are.
+// IDs, URLs and names of the test servers.
 const (
 	clusterID = cluster.ID(0xc1)
 	firstURL  = "http://10.0.0.1:2380"
@@ -34,8 +34,7 @@ const (
 	ourName   = "new"
 )
 
-// server is as much of an etcd server's gRPC port as the adapter talks to. Its
-// fields may be set before it is asked.
+// server fakes the gRPC services that EtcdClient uses. Set its fields before the first request.
 type server struct {
 	pb.UnimplementedClusterServer
 	pb.UnimplementedMaintenanceServer
@@ -93,7 +92,7 @@ func serveOn(t *testing.T, l net.Listener, s *server, opts ...grpc.ServerOption)
 	return s
 }
 
-// deadURL is a URL that nobody listens on.
+// deadURL returns a URL that refuses connections.
 func deadURL(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -102,8 +101,7 @@ func deadURL(t *testing.T) string {
 	return "http://" + l.Addr().String()
 }
 
-// hungURL is a URL that accepts connections and never says a word, as a stopped
-// process does.
+// hungURL returns a URL that accepts connections but never responds, like a paused process.
 func hungURL(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -112,8 +110,8 @@ func hungURL(t *testing.T) string {
 	return "http://" + l.Addr().String()
 }
 
-// clientOf is the adapter over a client with these endpoints. It gives them as long as a
-// busy machine may need.
+// clientOf returns an EtcdClient for the endpoints, with a default timeout long enough for a busy
+// machine.
 func clientOf(t *testing.T, config cluster.ClientConfig, endpoints ...string) *cluster.EtcdClient {
 	t.Helper()
 	config.EndpointTimeout = cmp.Or(config.EndpointTimeout, time.Minute)
@@ -124,7 +122,7 @@ func clientOf(t *testing.T, config cluster.ClientConfig, endpoints ...string) *c
 
 func etcd(t *testing.T, config clientv3.Config) *clientv3.Client {
 	t.Helper()
-	t.Setenv("ETCD_CLIENT_DEBUG", "fatal") // its warnings are what is tested here
+	t.Setenv("ETCD_CLIENT_DEBUG", "fatal") // these tests cause client warnings on purpose
 	c, err := clientv3.New(config)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close() })
@@ -163,7 +161,7 @@ func (s *server) last(t *testing.T) request {
 	return s.calls[len(s.calls)-1]
 }
 
-// newest is what the last of these calls was asked.
+// newest returns the last request of this kind.
 func (s *server) newest(t *testing.T, call string) any {
 	t.Helper()
 	s.mu.Lock()
@@ -177,7 +175,7 @@ func (s *server) newest(t *testing.T, call string) any {
 	return nil
 }
 
-// take notes a call and goes wrong where it is told to.
+// take records a call and applies hang and fail.
 func (s *server) take(ctx context.Context, call string, message any) error {
 	md, _ := metadata.FromIncomingContext(ctx)
 	s.mu.Lock()
@@ -280,8 +278,8 @@ func (a authority) issue(t *testing.T) tls.Certificate {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
-// serveTLS starts a server that shows a certificate of a, and wants one of
-// clients where that is not nil.
+// serveTLS starts a server with a certificate from a. If clients is set, it requires a client
+// certificate from that CA.
 func serveTLS(t *testing.T, s *server, a authority, clients *authority) *server {
 	t.Helper()
 	config := &tls.Config{Certificates: []tls.Certificate{a.issue(t)}}

@@ -20,8 +20,8 @@ const (
 	ToRemove     Change = "remove"
 )
 
-// Forecast is what a change would do to the quorum, and what the server that is
-// Asked would say.
+// Forecast describes the effect of a membership change on the quorum, and whether etcd will refuse
+// it.
 type Forecast struct {
 	Change      Change `json:"change"`
 	Voters      int    `json:"voters"`
@@ -30,8 +30,8 @@ type Forecast struct {
 	QuorumAfter int    `json:"quorumAfter"`
 	Live        int    `json:"live"`
 	LiveAfter   int    `json:"liveAfter"`             // with the new member counted as voting and failing
-	Margin      int    `json:"margin"`                // how many more may fail; negative: fewer than the quorum are live, or answer us
-	Unseen      bool   `json:"unseen,omitempty"`      // there is a quorum, for a linearizable list was answered, and fewer voters than that answer us
+	Margin      int    `json:"margin"`                // further failures tolerated; negative if fewer voters than the quorum are live or reachable
+	Unseen      bool   `json:"unseen,omitempty"`      // the cluster has a quorum, but this host reaches fewer voters than that
 	MarginAfter int    `json:"marginAfter"`           // with the new member alive
 	Worst       int    `json:"worst"`                 // the margin after, with the new member failing; negative: quorum lost
 	Refused     string `json:"refused,omitempty"`     // why the server will refuse, empty if it will not
@@ -42,8 +42,7 @@ type Forecast struct {
 // counted as voting and failing.
 func (f Forecast) Safe() bool { return f.Worst >= 0 }
 
-// Err is why the change should not be made: the quorum might not survive it, or etcd will
-// refuse it. Nil: nothing speaks against it.
+// Err returns an error if the change could lose the quorum or if etcd will refuse it.
 func (f Forecast) Err() error {
 	if f.Safe() && f.Refused == "" {
 		return nil
@@ -78,9 +77,9 @@ func (f Forecast) String() string {
 	return text
 }
 
-// Foresee computes what a change of one member would do. Who is alive is who
-// answered the look and knows a leader; a member that only we cannot reach counts as
-// failed, which errs towards refusing. For [ToRemove] and [ToPromote], m is the member concerned.
+// Foresee computes the effect of changing one member. A voter counts as live if it responded and
+// knows the leader. To be safe, a voter that is unreachable only from this host counts as failed.
+// For [ToRemove] and [ToPromote], m is the affected member.
 func Foresee(s Snapshot, change Change, m Member) Forecast {
 	n, live := len(s.Voters()), len(s.VotersInContact())
 	subject, _ := s.ByID(m.ID)
@@ -107,10 +106,9 @@ func Foresee(s Snapshot, change Change, m Member) Forecast {
 	return f
 }
 
-// serverRefuses applies etcd's own rules with strict-reconfig-check on, its
-// default, by the version of the server that will be asked (E§1.3, §2.2, §2.3).
-// They judge by who is connected to that server; that who answers us is
-// connected to it is the best guess there is.
+// serverRefuses predicts etcd's --strict-reconfig-check (on by default) for the version of the
+// server that will receive the request. etcd counts the voters connected to that server. The voters
+// that respond to this host are the best available estimate.
 func serverRefuses(s Snapshot, change Change, m Member) (why string, removeFirst bool) {
 	n, live := len(s.Voters()), len(s.VotersInContact())
 	started := len(s.where(func(v Seen) bool { return !v.Learner && v.Started() }))
@@ -132,14 +130,14 @@ func serverRefuses(s Snapshot, change Change, m Member) (why string, removeFirst
 	return "", false
 }
 
-// disconnected is the 5 s rule of an add: all voters up to 3.5.29 and 3.6.10,
-// from then on as many as the quorum with one more.
+// disconnected predicts etcd's check that voters have been connected for 5 seconds before an add.
+// Up to 3.5.29 and 3.6.10 it requires all voters, later only the quorum of n+1 voters.
 func disconnected(s Snapshot, n, live int) (why string, removeFirst bool) {
 	need := n
 	if s.leaderVersion().Can(version.QuorumAddCheck) {
 		need = min(n, quorum(n+1))
 	}
-	if live >= need || live < quorum(n) && !s.NoQuorum { // whom it is connected to cannot be seen from here
+	if live >= need || live < quorum(n) && !s.NoQuorum { // enough voters, or this host reaches too few to judge
 		return "", false
 	}
 	why = fmt.Sprintf("%d of %d voters are connected, etcd requires %d", live, n, need)

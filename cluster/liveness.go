@@ -6,14 +6,14 @@ type Liveness string
 const (
 	Unknown Liveness = ""      // we cannot reach it; that alone never justifies a remove
 	Alive   Liveness = "alive" // it answered, under its own ID
-	Dead    Liveness = "dead"  // somebody who would know says that it does not run
+	Dead    Liveness = "dead"  // a reliable source reports that it is stopped
 )
 
-// Port is where a member was seen to live.
+// Port is the source of the evidence that a member is alive.
 type Port string
 
 const (
 	ClientPort Port = "client" // its Status, under its own ID
 	PeerPort   Port = "peer"   // a linearizable read through it
-	HostsWord  Port = "hook"   // the host says so
+	HostsWord  Port = "hook"   // the ClientConfig.Alive hook
 )

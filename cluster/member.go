@@ -18,8 +18,8 @@ type Member struct {
 	Learner    bool     `json:"learner,omitempty"` // in the list, without a vote
 }
 
-// Started reports whether a server has ever run as this entry: it publishes its
-// name when it does. It says nothing of now, nor that any data has arrived.
+// Started reports whether a server has ever published its name for this entry. That server may have
+// stopped since, or may still lack all data.
 func (m Member) Started() bool { return m.Name != "" }
 
 // Role is "learner" or "voter".
@@ -30,8 +30,8 @@ func (m Member) Role() string {
 	return "voter"
 }
 
-// String names the member for a person: role, ID, name and peer URLs, as far as they
-// are known. One without a name need not have stood still: it may wait to publish it.
+// String returns the role, ID, name and peer URLs, as far as they are known. A member without a
+// name may already be running and waiting to publish it.
 func (m Member) String() string {
 	name, id := m.Name, " "+m.ID.String()
 	switch {
@@ -46,8 +46,8 @@ func (m Member) String() string {
 	return fmt.Sprintf("%s%s (%s, %s)", m.Role(), id, name, reason.Shown(strings.Join(m.PeerURLs, ",")))
 }
 
-// Shown is m as anybody may see it: without the users and passwords of its URLs, which
-// another tool may have listed.
+// Shown returns m with user names and passwords removed from its URLs. Another tool may have added
+// such URLs.
 func (m Member) Shown() Member {
 	m.PeerURLs, m.ClientURLs = shownAll(m.PeerURLs), shownAll(m.ClientURLs)
 	return m
@@ -61,14 +61,14 @@ func shownAll(urls []string) []string {
 	return shown
 }
 
-// Target is a member and where it is to be dialled. The zero Target stands for the
-// endpoints of the caller's own client, one with nothing but ClientURLs for some of them.
+// Target is a member with the URLs to dial for it. The zero Target means all endpoints of the
+// caller's client. A Target with only ClientURLs means a subset of them.
 type Target struct {
 	Member
-	ClusterID  ID     // that it is a member of; 0: not known, then of any
-	MetricsURL string // of --listen-metrics-urls, where it is known
-	// Known are endpoints of the caller's that have answered as this member: it is
-	// dialled there, for its own client URLs are those of its machine alone.
+	ClusterID  ID     // expected cluster ID; 0 accepts any
+	MetricsURL string // one of --listen-metrics-urls; empty if unknown
+	// Known holds the caller's endpoints at which this member has responded. It is set if the
+	// advertised client URLs work only on the member's own machine, and is dialled instead of them.
 	Known []string
 	// Endpoints are the client URLs to dial if Known is empty.
 	//
@@ -76,7 +76,7 @@ type Target struct {
 	Endpoints []string
 }
 
-// Dialled are the client URLs where t is to be dialled.
+// Dialled returns the client URLs to dial for t.
 func (t Target) Dialled() []string {
 	if len(t.Known) > 0 {
 		return t.Known
@@ -90,7 +90,7 @@ func (t Target) Dialled() []string {
 // Own reports whether t stands for the endpoints of the caller's own client.
 func (t Target) Own() bool { return t.ID == 0 }
 
-// String names whom a request went to.
+// String names the target for messages.
 func (t Target) String() string {
 	if t.Own() {
 		return "the caller's endpoints"
@@ -103,14 +103,14 @@ type List struct {
 	ClusterID ID
 	By        ID // the server that answered
 	Members   []Member
-	// Conn is the connection that carried a [Client]'s Barrier: a server reads what comes
-	// on one in order. Empty: nobody knows.
+	// Conn identifies the connection that carried a [Client.Barrier]; empty if unknown. A server
+	// reads the requests of one connection in order.
 	Conn string
 }
 
 func (l List) by() ID { return l.By }
 
-// String is the list in the order of the IDs: two that say the same read the same.
+// String returns the members sorted by ID, so equal lists give equal strings.
 func (l List) String() string {
 	members := slices.Clone(l.Members)
 	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
@@ -121,7 +121,8 @@ func (l List) String() string {
 	return "[" + strings.Join(texts, "; ") + "]"
 }
 
-// strange is the error that a list is another cluster's; of 0 is any.
+// strange returns an error if the list's cluster ID differs from of. If of is 0, any cluster is
+// accepted.
 func (l List) strange(of ID, url string) error {
 	if of == 0 || l.ClusterID == of {
 		return nil
@@ -129,9 +130,9 @@ func (l List) strange(of ID, url string) error {
 	return reason.Of(reason.ErrWrongCluster, "cluster %s responds at %s, expected %s", l.ClusterID, reason.Shown(url), of)
 }
 
-// Status is what one server says of itself.
+// Status is one server's status response.
 type Status struct {
-	ID          ID       `json:"id"` // the server that answered, by its own word
+	ID          ID       `json:"id"` // member ID in the response
 	ClusterID   ID       `json:"clusterID"`
 	Version     string   `json:"version"`
 	Leader      ID       `json:"leader,omitempty"` // 0: it knows none
@@ -139,24 +140,24 @@ type Status struct {
 	Index       uint64   `json:"index"`           // committed, as far as it knows
 	Applied     uint64   `json:"applied"`         // 0 below 3.4
 	DBSize      int64    `json:"dbSize"`          // bytes
-	Quota       int64    `json:"quota,omitempty"` // --quota-backend-bytes, 3.6 and later; 0: it does not tell
+	Quota       int64    `json:"quota,omitempty"` // --quota-backend-bytes, 3.6 and later; 0 if not reported
 	Learner     bool     `json:"learner,omitempty"`
 	Errors      []string `json:"errors,omitempty"`      // alarms, "no leader"
 	Downgrading bool     `json:"downgrading,omitempty"` // 3.6 and later
 }
 
-// Behind reports whether the server has yet to apply what was committed then: its list is
-// of before.
+// Behind reports whether the server's applied index is below committed, so that its member list may
+// be stale.
 func (s Status) Behind(committed uint64) bool { return s.Applied != 0 && s.Applied < committed }
 
 // ReadAnswer is one linearizable read that a member has answered: its process
 // runs, it is in contact with the leader, and it has applied all that was
 // committed when it was asked.
 type ReadAnswer struct {
-	ClusterID   ID     // 0 where the way it was asked does not tell
+	ClusterID   ID     // 0 if the response has no cluster ID
 	Way         string // "peer", "metrics", "client" or "hook"
 	URL         string // where it was asked; empty for a hook
-	Conn        string // as [Answer]'s
+	Conn        string // connection of the response; comparable with Answer.Conn
 	Version     string // the server's; "peer" only
 	Downgrading bool   // a downgrade of the cluster is under way; "peer" only
 }

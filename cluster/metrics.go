@@ -7,29 +7,29 @@ import (
 	"time"
 )
 
-// Metrics is what a member exports, before it serves too. It counts only for the
-// member that ServerID names.
+// Metrics holds selected metrics of a member, which exports them even before it serves clients.
+// Check ServerID before using them.
 type Metrics struct {
-	ServerID  ID          // whose they are; 0: they do not tell
-	Learner   bool        // raft has it as a learner. False proves nothing: so it is after a snapshot, too
+	ServerID  ID          // member that exported the metrics; 0 if not reported
+	Learner   bool        // the member is a learner in raft; may wrongly be false after a snapshot
 	Applied   uint64      // etcd_server_proposals_applied_total; the snapshot's index counts
 	Received  uint64      // bytes of peer traffic received, heartbeats too
 	Receiving bool        // a snapshot is arriving or being applied
-	Quota     int64       // --quota-backend-bytes, negative for none; 0: it does not tell
+	Quota     int64       // --quota-backend-bytes; negative if unlimited, 0 if not reported
 	Failed    uint64      // snapshots that did not arrive whole
-	Peers     map[ID]Peer // what it tells of each peer it has met
-	Began     time.Time   // when its process started, by its host's clock; zero: it does not tell
+	Peers     map[ID]Peer // metrics about each peer that it has had contact with
+	Began     time.Time   // process start time by the member's clock; zero if not reported
 }
 
 // Peer is what a member exports of another one.
 type Peer struct {
-	Met          bool    // there has ever been a connection: without it Active is no answer
-	Active       bool    // there is one, by whoever dialled
+	Met          bool    // a connection has existed; Active is valid only if this is true
+	Active       bool    // a connection exists, opened by either side
 	Disconnected uint64  // how often connections to it were lost
 	Received     uint64  // bytes that came from it
 	Broken       uint64  // snapshots sent to it that did not arrive whole
 	Sending      bool    // a snapshot is being sent to it
-	RoundTrips   float64 // seconds, in all, of the round trips that this member's own dials made
+	RoundTrips   float64 // total round-trip time in seconds, on connections that the exporting member opened
 }
 
 // Metrics implements [Client].
@@ -94,8 +94,8 @@ func (m *Metrics) ofPeer(name, labels string, value float64) {
 	}
 }
 
-// peer changes what is known of a peer; connections that are not made yet have the
-// peer 0, which is nobody.
+// peer updates the metrics of a peer. It ignores ID 0, which etcd uses for connections that are not
+// established yet.
 func (m *Metrics) peer(id ID, change func(*Peer)) {
 	if id == 0 {
 		return

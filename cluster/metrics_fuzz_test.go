@@ -6,8 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// What a port answers is text from outside: whatever it is, it is read or passed
-// over.
+// Metrics are untrusted input: each line must be parsed or skipped.
 func FuzzParseMetrics(f *testing.F) {
 	f.Add("# HELP x\netcd_server_proposals_applied_total 1.2e+06\n")
 	f.Add("etcd_network_active_peers{Local=\"9\",Remote=\"2\"} 1\n")

@@ -11,7 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-func TestMetrics(t *testing.T) {
+func TestMetricsParsesKnownSamplesAndSkipsOthers(t *testing.T) {
 	const one, two = cluster.ID(0x8e9e05c52164694d), cluster.ID(2)
 	for name, tc := range map[string]struct {
 		body string

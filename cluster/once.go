@@ -10,12 +10,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/pace"
 )
 
-// Look reads the cluster once: the member list, and what each member says of itself.
-// Every endpoint has one EndpointTimeout, all together. It writes nothing and proposes
-// nothing. A snapshot with NoQuorum is no error: it is what there is. An error has its reason:
-// [ErrUnreachable], [ErrTLS], [ErrDenied], [ErrWrongCluster], [ErrDiverged].
+// Look reads the cluster once: the member list and each member's status. Endpoints are queried in
+// parallel with one EndpointTimeout. Look writes nothing to the raft log. A lost quorum is reported
+// in Snapshot.NoQuorum instead of an error. Errors match [ErrUnreachable], [ErrTLS], [ErrDenied],
+// [ErrWrongCluster] or [ErrDiverged].
 //
-// On it, [Foresee] computes what a change would do.
+// Pass the snapshot to [Foresee] to compute the effect of a change.
 func Look(ctx context.Context, client Client) (Snapshot, error) {
 	l := NewLooker(ctx, client, func() {})
 	defer l.Close()
@@ -26,15 +26,16 @@ func Look(ctx context.Context, client Client) (Snapshot, error) {
 	return s, err
 }
 
-// Await is [Look], again until somebody answers: for a host that comes up beside its
-// cluster. It ends with ctx, whose error then has the last one of a server beside it,
-// or at once where no wait helps: refused TLS, no permission, another cluster, two histories of one.
+// Await repeats [Look] until a server responds. Use it on a host that boots together with its
+// cluster. If ctx ends, the error wraps both the context's error and the last read error. Permanent
+// errors are returned immediately: rejected TLS, missing permission, a wrong cluster or a diverged
+// one.
 func Await(ctx context.Context, client Client) (Snapshot, error) {
 	return await(ctx, client, func(Snapshot) error { return nil })
 }
 
-// AwaitHealth is [Await], again until a quorum of the voters is well: for an installer
-// between two of its steps. Its error says who is not, as [Snapshot.Ailing] does.
+// AwaitHealth is like [Await], but waits until a quorum of voters is healthy, for example between
+// two steps of an installer. Its error lists the unhealthy voters, as [Snapshot.Ailing] does.
 func AwaitHealth(ctx context.Context, client Client) (Snapshot, error) {
 	return await(ctx, client, func(s Snapshot) error {
 		if ailing := s.Ailing(); len(s.Voters())-len(ailing) < s.Quorum() {

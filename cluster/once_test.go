@@ -15,7 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-func TestALook(t *testing.T) {
+func TestLookReportsLiveVotersWithoutWriting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 		fake.Kill(3)
@@ -34,9 +34,8 @@ func TestALook(t *testing.T) {
 	})
 }
 
-// What a health check shows: who is down, cut off or has an alarm. Learners are no
-// matter of the quorum's.
-func TestALookTellsWhoIsNotWell(t *testing.T) {
+// Learners are omitted, because they do not affect the quorum.
+func TestAilingListsDeadPartitionedAndAlarmedVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380", "http://d:2380", "http://e:2380")
 		fake.AddRaw(cluster.Member{PeerURLs: []string{"http://f:2380"}, ClientURLs: []string{"http://f:2379"}, Learner: true})
@@ -64,7 +63,7 @@ func TestALookTellsWhoIsNotWell(t *testing.T) {
 	})
 }
 
-func TestAwaitHealthWaitsForAQuorumThatIsWell(t *testing.T) {
+func TestAwaitHealthWaitsForHealthyQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 		fake.Kill(2)
@@ -83,7 +82,7 @@ func TestAwaitHealthWaitsForAQuorumThatIsWell(t *testing.T) {
 	})
 }
 
-func TestALookWithoutAQuorumIsNoError(t *testing.T) {
+func TestLookSucceedsWithoutQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 		fake.Kill(2)
@@ -96,7 +95,7 @@ func TestALookWithoutAQuorumIsNoError(t *testing.T) {
 	})
 }
 
-func TestAwaitWaitsUntilSomebodyAnswers(t *testing.T) {
+func TestAwaitWaitsUntilServerResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New("http://a:2380")
 		fake.Kill(1)
@@ -118,8 +117,8 @@ func TestAwaitWaitsUntilSomebodyAnswers(t *testing.T) {
 	})
 }
 
-// An error of a look has its reason, and where no wait helps none is made.
-func TestALookThatFailsSaysWhy(t *testing.T) {
+// Permanent errors must be returned immediately.
+func TestLookAndAwaitReturnTypedErrors(t *testing.T) {
 	for name, tc := range map[string]struct {
 		set   func(*clustertest.Cluster)
 		why   error

@@ -9,8 +9,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Which endpoints must agree, and in what.
-func TestOneCluster(t *testing.T) {
+func TestEndpointsMustAgreeOnClusterIDLeaderAndList(t *testing.T) {
 	list := func(ids ...ID) List {
 		var l List
 		for _, id := range ids {

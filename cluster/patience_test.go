@@ -2,6 +2,6 @@ package cluster
 
 import "time"
 
-// Patience is for a call in which something hangs: it takes all the time that it has, so it
-// gets little at first, and more where a busy machine has not come far enough.
+// Patience lists increasing timeouts for calls that hang until their deadline. Tests start with the
+// shortest, and retry with the next if the machine was too busy.
 var Patience = []time.Duration{200 * time.Millisecond, 2 * time.Second, 20 * time.Second}

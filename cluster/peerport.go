@@ -37,7 +37,7 @@ func newHTTP(cfg ClientConfig, tlsConfig *tls.Config) *http.Client {
 	}
 }
 
-// errNoPath says that the server does not have what was asked for.
+// errNoPath reports that the server does not serve the requested path.
 var errNoPath = errors.New("the server does not know this path")
 
 // Read implements [Client]. The first way that exists is taken: the peer port's
@@ -63,7 +63,7 @@ func (e *EtcdClient) Read(ctx context.Context, through Target) (ReadAnswer, erro
 	})
 }
 
-// fromPeer is what the member itself answers on its peer port.
+// fromPeer requests path from the member's peer port and verifies the server's identity.
 func (e *EtcdClient) fromPeer(ctx context.Context, url string, t Target, path string) (exchange, Answer, error) {
 	l := e.peerLines.take(url)
 	defer e.peerLines.give(l)
@@ -77,7 +77,7 @@ func (e *EtcdClient) readPeer(ctx context.Context, url string, t Target) (ReadAn
 	case err != nil:
 		return ReadAnswer{}, err
 	case x.Status == http.StatusNotFound:
-		return ReadAnswer{}, nil // whatever its other URLs come to
+		return ReadAnswer{}, nil // no need to wait for its other URLs
 	case x.Status != http.StatusOK:
 		return ReadAnswer{}, &Unready{Status: x.Status, Text: x.body}
 	}
@@ -88,8 +88,8 @@ func (e *EtcdClient) readPeer(ctx context.Context, url string, t Target) (ReadAn
 
 const healthPath = "/health?exclude=NOSPACE"
 
-// readHealth asks the linearizable /health. NOSPACE does not make a member
-// unfit to vote; the servers below 3.4.16 that do not know exclude ignore it.
+// readHealth requests the linearizable /health. It excludes NOSPACE, because a member with that
+// alarm can still vote. Servers before 3.4.16 ignore the parameter.
 func (e *EtcdClient) readHealth(ctx context.Context, way, url string, t Target) (ReadAnswer, error) {
 	l := e.plainLines.take(url)
 	defer e.plainLines.give(l)

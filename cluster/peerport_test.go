@@ -22,15 +22,15 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// port is an HTTP port of a server: what it answers by path, and what was asked.
+// port is a fake HTTP port that records its requests.
 type port struct {
 	answers map[string]http.HandlerFunc // else 404
-	peer    string                      // the release of a server whose peer port it is, as member 9 of cluster c1
-	id      string                      // that its metrics tell
+	peer    string                      // if set, act as the peer port of member 9 of cluster c1 with this release
+	id      string                      // server ID in the metrics
 	server  *httptest.Server
 	mu      sync.Mutex
 	asked   []string
-	whom    map[string]int // how often each connection was asked whose it is
+	whom    map[string]int // number of identity checks per connection
 }
 
 func (p *port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -49,7 +49,7 @@ func (p *port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	http.NotFound(w, r)
 }
 
-// whose answers the question whose port it is.
+// whose responds to the requests of the identity check.
 func (p *port) whose(w http.ResponseWriter, r *http.Request) bool {
 	w.Header().Set("X-Etcd-Cluster-ID", "c1")
 	w.Header().Set("X-Server-Version", p.peer)
@@ -77,13 +77,13 @@ func (p *port) note(r *http.Request) {
 		p.whom = map[string]int{}
 	}
 	p.asked = append(p.asked, r.URL.RequestURI())
-	p.whom[r.RemoteAddr] += 0 // it is there
+	p.whom[r.RemoteAddr] += 0 // record the connection
 	if r.URL.Path == questions[0] {
 		p.whom[r.RemoteAddr]++
 	}
 }
 
-// questions are the paths of the question.
+// questions are the paths that the identity check requests.
 var questions = []string{"/raft/stream/message/9", "/members"}
 
 func (p *port) got() []string {
@@ -100,7 +100,7 @@ func listen(t *testing.T, answers map[string]http.HandlerFunc) (*port, string) {
 	return p, p.server.URL
 }
 
-// says answers with a status, a clusterID ID and a body.
+// says returns a handler that responds with this status, cluster ID and body.
 func says(status int, clusterID, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		if clusterID != "" {
@@ -117,7 +117,7 @@ const (
 	healthy    = `{"health":"true","reason":""}`
 )
 
-func TestReadThroughThePeerPort(t *testing.T) {
+func TestReadInterpretsPeerPortResponses(t *testing.T) {
 	redirect := func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/elsewhere", http.StatusFound) }
 	for name, tc := range map[string]struct {
 		answer  http.HandlerFunc
@@ -158,7 +158,7 @@ func TestReadThroughThePeerPort(t *testing.T) {
 				assert.Equal(t, tc.want, got)
 			}
 			asked := p.got()
-			for len(asked) > 2*len(questions) { // a connection that is late is one more to ask
+			for len(asked) > 2*len(questions) { // each new connection repeats the identity check
 				asked = asked[len(questions):]
 			}
 			assert.Equal(t, append(slices.Clone(questions), readPath), asked, "one request of one who has told its ID, and no other way where this one exists")
@@ -166,9 +166,8 @@ func TestReadThroughThePeerPort(t *testing.T) {
 	}
 }
 
-// Where the peer port has no such read, as on 3.4, or may not be asked, the
-// linearizable /health is the next best.
-func TestReadByHealth(t *testing.T) {
+// The fallback applies to etcd 3.4 and with SkipPeer.
+func TestReadFallsBackToHealthEndpoint(t *testing.T) {
 	none := map[string]http.HandlerFunc{}
 	health := func(status int, body string) map[string]http.HandlerFunc {
 		return map[string]http.HandlerFunc{healthPath: says(status, "", body)}
@@ -179,8 +178,8 @@ func TestReadByHealth(t *testing.T) {
 		config                cluster.ClientConfig
 		way                   string // empty: an error
 		unready               bool
-		release, id           string // of the peer port, and on the others, where they are not a 3.4 server's of member 9
-		wrong                 bool   // it is somebody else's
+		release, id           string // release of the peer port and ID in the metrics; default: 3.4.13 and 9
+		wrong                 bool   // expect ErrWrongServer
 	}{
 		"3.5 without the path":                {peer: none, client: health(200, healthy), release: "3.5.0", way: "client"},
 		"4.0 without the path":                {peer: none, client: health(200, healthy), release: "4.0.0", way: "client"},
@@ -248,9 +247,8 @@ func isUnready(err error) bool {
 	return errors.As(err, &unready)
 }
 
-// A read may be pending as long as its caller wishes, a dead port fails at once,
-// and neither says that the process answered.
-func TestReadsThatAreNotAnswered(t *testing.T) {
+// A hung read lasts until the deadline. A closed port fails immediately.
+func TestReadDistinguishesMissingResponseFromUnready(t *testing.T) {
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
 	reads, slow := listen(t, map[string]http.HandlerFunc{readPath: func(_ http.ResponseWriter, r *http.Request) {
@@ -288,7 +286,7 @@ func TestReadsThatAreNotAnswered(t *testing.T) {
 	})
 }
 
-func TestReadByTLS(t *testing.T) {
+func TestReadUsesTLSConfigOfEachPort(t *testing.T) {
 	ca, other := newAuthority(t), newAuthority(t)
 	s := httptest.NewUnstartedServer(&port{peer: "3.6.16", id: "9", answers: map[string]http.HandlerFunc{readPath: says(200, "c1", "false"), healthPath: says(200, "", healthy)}})
 	s.TLS = &tls.Config{Certificates: []tls.Certificate{ca.issue(t)}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.pool()}
@@ -320,7 +318,7 @@ func TestReadByTLS(t *testing.T) {
 	}
 }
 
-func TestPeerMembers(t *testing.T) {
+func TestPeerMembersAcceptsListOnlyFromTargetMember(t *testing.T) {
 	const list = `[{"id":10276657743932975437,"peerURLs":["http://10.0.0.1:2380"],"name":"m1","clientURLs":["http://10.0.0.1:2379"]},
 		{"id":9,"peerURLs":["http://10.0.0.9:2380"],"name":"","isLearner":true}]`
 	its := peer(404, "error sender not found\n", "3.6.16", "c1")

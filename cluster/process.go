@@ -12,14 +12,14 @@ import (
 // ExitError says how a server process ended.
 type ExitError struct {
 	Code   int
-	Output string // the last of what it logged: some 16 KiB reach back to why
-	// Ended is when, by the clock of who asks; whole seconds will do. Zero: not known. It tells
-	// the end of this run from that of one before.
+	Output string // end of the server's log; about 16 KiB is enough to include the cause
+	// Ended is the time of the exit by the caller's clock; zero if unknown. Whole seconds are
+	// sufficient. It distinguishes this run's exit from that of an earlier run.
 	Ended time.Time
 }
 
-// exitMeanings are etcd's exit codes as a joiner meets them (3.3 to 3.8-alpha, run). That a
-// member was removed is for the leader to say.
+// exitMeanings explains the exit codes of a joining server, as observed on 3.3 to 3.8-alpha. Only
+// the leader can confirm that a member was removed.
 var exitMeanings = map[int]string{
 	0: "its member may have been removed",
 	1: "wrong initial cluster, URLs or version, or a removed member",
@@ -48,7 +48,7 @@ func (e *ExitError) Error() string {
 	return text
 }
 
-// exitAdvice is what to do about what etcd says last.
+// exitAdvice maps etcd's log messages to hints.
 var exitAdvice = []struct{ words, hint string }{
 	{"incompatible with current running cluster", "match the cluster's version (Config.ServerVersion)"},
 	{"detected disallowed v2 WAL", v2Leftovers},
@@ -70,18 +70,19 @@ var exitAdvice = []struct{ words, hint string }{
 const v2Leftovers = "the cluster has data of the v2 API, which etcd 3.6 and later cannot read: use 3.5 for this member, " +
 	"or follow the steps of hazard v2-leftovers (docs/hazards.md) and join again with an empty data directory"
 
-// wasRemoved is what a server says whose member was removed, before it ends and all else fails.
+// wasRemoved is logged by the server of a removed member before it exits. Later errors are only
+// consequences.
 const wasRemoved = "the member has been permanently removed from the cluster"
 
-// undecided is what a server tells for its cluster's version until the first leader has set it.
+// undecided is the cluster version that servers report until the first leader has set it.
 const undecided = "not_decided"
 
-// misfits is what is said of a version that does not fit, since 3.4 and before. Whose version
-// was not told is passed over.
+// misfits are the log messages for an incompatible version, since 3.4 and before it. etcd skips
+// peers that did not report a version.
 var misfits = []string{"is not compatible; too ", "than the minimal cluster version", "than the maximum cluster version"}
 
-// refusedAdvice is the same about the TLS error that a server has ended for. One somewhere
-// in its log may be anybody's.
+// refusedAdvice maps TLS errors to hints. It applies only to the error that caused the exit,
+// because any client can cause other TLS errors in the log.
 var refusedAdvice = []struct{ words, hint string }{
 	{"tls: expired certificate", "check the dates of its peer certificate and both clocks"},
 	{"unknown certificate authority", "use a peer certificate from a CA that the members trust"},
@@ -90,7 +91,7 @@ var refusedAdvice = []struct{ words, hint string }{
 	{"x509:", "check the certificates of the new server"},
 }
 
-// Advice is what a person should do, where the output tells.
+// Advice returns the next step for the operator, or "" if the output shows no known cause.
 func (e *ExitError) Advice() string {
 	said := lastWords(e.Output)
 	for _, a := range refusedAdvice {
@@ -116,21 +117,21 @@ func (e *ExitError) Advice() string {
 	return ""
 }
 
-// Removed reports whether it ended because its member was removed, by its own word.
+// Removed reports whether the server logged that its member was removed.
 func (e *ExitError) Removed() bool { return strings.Contains(lastRun(e.Output), wasRemoved) }
 
-// TooEarly reports whether it ended, with nothing written, for what passes by itself: nobody
-// could tell it the cluster's version, or the member that it asked for the list was behind.
+// TooEarly reports whether the server exited for a temporary reason, before it wrote any data: it
+// could not get the cluster version, or a peer sent it a stale member list.
 func (e *ExitError) TooEarly() bool {
 	return e.untold() || strings.Contains(lastRun(e.Output), unequal)
 }
 
-// unequal is what it says where the list that it got is not the one it was started with.
+// unequal is logged if a peer's member list differs in length from --initial-cluster.
 const unequal = "member count is unequal"
 
-// untold reports whether nobody could tell it the cluster's version. A young cluster has none
-// yet: the first leader decides on it at once or, on a busy machine, four seconds later, and
-// takes members before (3.4.13, seen).
+// untold reports whether the server failed to get the cluster version from its peers. A new cluster
+// accepts members before it has a version. On a busy machine, the first leader sets it four seconds
+// late (seen on 3.4.13).
 func (e *ExitError) untold() bool {
 	run := lastRun(e.Output)
 	says := func(words string) bool { return strings.Contains(run, words) }
@@ -138,11 +139,11 @@ func (e *ExitError) untold() bool {
 		(says(undecided) || says("failed to get version") || says("cannot get the version"))
 }
 
-// LostLog reports whether it ended because its log lacks what the others have seen there: it
-// is gone, or an old copy.
+// LostLog reports whether the server exited because its raft log lacks entries that it had
+// acknowledged. The log was lost or replaced by an old copy.
 func (e *ExitError) LostLog() bool { return strings.Contains(lastRun(e.Output), "tocommit(") }
 
-// Is makes an ended process count as not live.
+// Is matches member.ErrNotLive.
 func (e *ExitError) Is(target error) bool { return target == reason.ErrNotLive }
 
 // lastRun is the output of the last run in a log that may hold several.

@@ -8,7 +8,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-func TestWhatPassesByItself(t *testing.T) {
+func TestTooEarlyRecognisesTemporaryStartFailures(t *testing.T) {
 	const (
 		incompatible = `{"level":"fatal","msg":"discovery failed","error":"incompatible with current running cluster"}`
 		young        = `{"level":"warn","msg":"failed to parse cluster version of remote member","remote-member-cluster-version":"not_decided"}`

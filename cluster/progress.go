@@ -9,22 +9,21 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// StallError says what a server that showed no movement was doing last.
+// StallError reports the last state of a server that stopped making progress.
 type StallError struct{ Progress Progress }
 
 func (e *StallError) Error() string { return e.Progress.String() }
 
-// Is finds ErrStalled, and ErrNotLive where the process did not answer.
+// Is matches ErrStalled, and also ErrNotLive if the process did not respond.
 func (e *StallError) Is(target error) bool {
 	return target == reason.ErrStalled || target == reason.ErrNotLive && !e.Progress.Phase.Answers()
 }
 
-// SlowError says that no read through a learner is quick enough for its vote, and what
-// would be.
+// SlowError reports that linearizable reads on a learner are too slow for its promotion.
 type SlowError struct {
 	Read   time.Duration // what one linearizable read took
-	Needs  time.Duration // with the question behind it, which binds it to the learner
-	Within time.Duration // what there is
+	Needs  time.Duration // duration of the read plus the identity check after it
+	Within time.Duration // the limit, Config.ReadWithin
 }
 
 func (e *SlowError) Error() string {
@@ -32,16 +31,16 @@ func (e *SlowError) Error() string {
 		reason.ErrTooSlow, e.Read.Round(time.Millisecond), e.Needs.Round(time.Millisecond), e.Within)
 }
 
-// Is finds ErrTooSlow.
+// Is matches ErrTooSlow.
 func (e *SlowError) Is(target error) bool { return target == reason.ErrTooSlow }
 
-// Advice names the figure, with a fifth to spare.
+// Advice suggests a Config.ReadWithin that is 20% above the measured time.
 func (e *SlowError) Advice() string {
 	return fmt.Sprintf("set Config.ReadWithin above %s, such as %s, if writes may take that long; or use a faster network or disk",
 		e.Needs.Round(time.Millisecond), (e.Needs + e.Needs/5).Round(10*time.Millisecond))
 }
 
-// Advice is what a person should do, where more is known than that nothing moves.
+// Advice returns the next step for the operator, or "" if the cause is unknown.
 func (e *StallError) Advice() string {
 	switch {
 	case e.Progress.LagGrowth > 0:
@@ -69,12 +68,12 @@ type Phase string
 const (
 	NotStarted  Phase = "not started"                       // nothing has ever answered on its peer port
 	Unreachable Phase = "not reachable"                     // it has run before, or something accepts and stays silent
-	OurWay      Phase = "heard by the leader, not by us"    // nothing of it answers us
-	NoContact   Phase = "no contact with the leader"        // it says so itself
+	OurWay      Phase = "heard by the leader, not by us"    // all its ports are unreachable from this host
+	NoContact   Phase = "no contact with the leader"        // reported by the server itself
 	Fetching    Phase = "its snapshots do not arrive"       // those that were sent to it have failed
-	Answering   Phase = "answers, nothing read yet"         // it answers, and no read through it has an answer yet
-	PeerCut     Phase = "answers, but not on its peer port" // to us; it knows a leader
-	CatchingUp  Phase = "catching up"                       // it applies
+	Answering   Phase = "answers, nothing read yet"         // it responds; the first read is still pending
+	PeerCut     Phase = "answers, but not on its peer port" // it knows a leader, but its peer port is unreachable from this host
+	CatchingUp  Phase = "catching up"                       // it is applying entries
 	InSync      Phase = "in sync"                           // it answered a linearizable read
 	Silent      Phase = "votes, its client port is silent"
 	Elsewhere   Phase = "votes, another server answers at its client URLs"
@@ -86,22 +85,22 @@ func (p Phase) Answers() bool { return p != NotStarted && p != Unreachable && p 
 // Progress is how far a started server has come.
 type Progress struct {
 	Phase       Phase         `json:"phase"`
-	Index       uint64        `json:"index,omitempty"` // it has applied; 0: cannot be read
+	Index       uint64        `json:"index,omitempty"` // applied index; 0 if unknown
 	LeaderIndex uint64        `json:"leaderIndex"`     // committed
 	DBSize      int64         `json:"dbSize,omitempty"`
 	LeaderDB    int64         `json:"leaderDBSize,omitempty"` // bytes
-	Quota       int64         `json:"quota,omitempty"`        // its --quota-backend-bytes; 0: it does not tell
+	Quota       int64         `json:"quota,omitempty"`        // its --quota-backend-bytes; 0 if not reported
 	Receiving   bool          `json:"receiving,omitempty"`    // a snapshot is on its way
 	Received    uint64        `json:"received,omitempty"`     // bytes from its peers, heartbeats too
 	Failed      uint64        `json:"failed,omitempty"`       // snapshots to it that did not arrive whole
 	Rate        float64       `json:"rate,omitempty"`         // entries per second, over the wait so far
 	Elapsed     time.Duration `json:"elapsed"`                // since its start
-	Still       time.Duration `json:"still"`                  // since anything moved
+	Still       time.Duration `json:"still"`                  // time since the last progress
 	ReadError   string        `json:"readError,omitempty"`    // why the newest linearizable read through it failed
 	ReadAt      time.Time     `json:"readAt,omitzero"`        // when one last succeeded; zero: never
 	Pending     time.Duration `json:"pending,omitempty"`      // for how long one has been waiting for its answer
-	PortError   string        `json:"portError,omitempty"`    // what its client port says in place of serving
-	Readable    bool          `json:"-"`                      // any of its numbers could be read
+	PortError   string        `json:"portError,omitempty"`    // error from its client port
+	Readable    bool          `json:"-"`                      // at least one progress counter could be read
 
 	// SnapshotBytes is how much of the current snapshot has arrived, out of about LeaderDB.
 	// It is included in Received, and is 0 without member.Config.DataDir.
@@ -115,7 +114,7 @@ type Progress struct {
 	LagGrowth float64 `json:"lagGrowth,omitempty"`
 }
 
-// Lag is how many entries it is behind, 0 where it cannot be read.
+// Lag returns how many entries the server is behind the leader, or 0 if unknown.
 func (p Progress) Lag() uint64 {
 	if p.Index == 0 {
 		return 0
@@ -182,9 +181,9 @@ func (p Progress) String() string {
 	return text
 }
 
-// Stalls reports whether to stand still would be a stall. While the process
-// answers and none of its numbers can be read, there is none, only the caller's
-// deadline: unless it has all the data, for then nothing unseen can be on its way.
+// Stalls reports whether a lack of visible progress counts as a stall. A server that responds but
+// has unreadable counters may still be receiving data, so only the caller's deadline limits the
+// wait. This exception ends when the server has all data or its snapshots fail.
 func (p Progress) Stalls() bool {
 	switch p.Phase {
 	case Fetching, InSync, Silent, Elsewhere:

@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// endpointTimeout is what zero means.
+// endpointTimeout is the default of EndpointTimeout.
 const endpointTimeout = 2 * time.Second
 
-// Reach is what a [Client] knows of how its members are reached, beyond asking them.
+// Reach holds the connection settings of a [Client].
 type Reach struct {
 	// EndpointTimeout bounds one read of one endpoint. Zero: 2 s.
 	EndpointTimeout time.Duration
-	// ClusterID is the cluster that is meant; 0: whichever answers.
+	// ClusterID is the expected cluster ID; 0 accepts any.
 	ClusterID ID
-	// Alive is the host's own word on a member that cannot be dialled. Nil: such a
-	// member is unknown.
+	// Alive reports the liveness of an unreachable member, see [ClientConfig]. If nil, that
+	// liveness is Unknown.
 	Alive func(context.Context, Member) (Liveness, error)
 	// Peer says whether reads through a member use its peer port.
 	Peer PeerAccess

@@ -14,9 +14,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/hook"
 )
 
-// mistaken is err, and says so where an endpoint was given with the wrong scheme. All
-// that gRPC sees of that is a connection that ends, as that of a server which stops does;
-// so what listens there is asked in the other way.
+// mistaken adds an explanation to err if the endpoint has the wrong scheme. gRPC reports only a
+// closed connection, as it does for a stopping server, so the port is probed with the other scheme.
 func (e *EtcdClient) mistaken(ctx context.Context, ep string, err error) error {
 	u, parseErr := url.Parse(ep)
 	switch {
@@ -38,7 +37,7 @@ func (e *EtcdClient) speaksPlain(ctx context.Context, address string) bool {
 	return err == nil
 }
 
-// speaksTLS reports whether what listens there answers a handshake, be it by an alert.
+// speaksTLS reports whether the server responds to a TLS handshake, even if only with an alert.
 func (e *EtcdClient) speaksTLS(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, min(e.cfg.EndpointTimeout, time.Second))
 	defer cancel()
@@ -48,7 +47,7 @@ func (e *EtcdClient) speaksTLS(ctx context.Context, address string) bool {
 	}
 	conn, err := hook.Call(ctx, func(ctx context.Context) (net.Conn, error) {
 		conn, err := dial(ctx, "tcp", address)
-		if err == nil && ctx.Err() != nil { // a host's own may be deaf to that, and nobody waits any more
+		if err == nil && ctx.Err() != nil { // a custom Dialer ignored the context, and the caller has returned
 			conn.Close()
 			return nil, ctx.Err()
 		}

@@ -6,54 +6,54 @@ import (
 )
 
 const (
-	// DeadAfter is how long a member must have been silent to be called dead, or not
-	// running: two dozen times what a heartbeat's answer takes, even where
-	// --heartbeat-interval is a second.
+	// DeadAfter is how long a member must be silent to count as dead or stopped. It covers about
+	// two dozen heartbeat responses even if --heartbeat-interval is 1 second.
 	DeadAfter = 30 * time.Second
-	// UnseenAfter is how long a member must be listed without a sign of life, where
-	// its own host's directory is not ours to look into. It may be on its way: an
-	// image is pulled, a machine boots.
+	// UnseenAfter is how long a listed member must show no sign of life if its data directory is
+	// unavailable for inspection. Its host may still be booting or pulling an image.
 	UnseenAfter = 15 * time.Minute
-	// LongestGap is how far apart two looks may be for one unbroken silence.
+	// LongestGap is the longest interval between two reads within one continuous silence.
 	LongestGap = 5 * time.Second
-	// fewestLooks is how often a member that never ran must have been looked for.
+	// fewestLooks is the minimum number of observations of a member that never ran.
 	fewestLooks = 3
 )
 
-// Silence is what is held against a member that does not answer us, kept from one look
-// to the next. That it does not answer us is nothing: a firewall on our way does that.
-// What counts is the leader's word, and of that one thing alone, the bytes that came
-// from the member. A voter that lives answers each heartbeat; one that nobody can dial
-// does so over connections of its own, while every other voter calls it disconnected
-// and every write needs its vote (etcd_network_active_peers was 0 for 36 s, and a
-// write that waited for that member took 7 ms). A follower hears little of another
-// follower, so its byte counts say nothing; nor does a metric that cannot be read.
+// Silence accumulates, over several reads, the evidence that a member is down.
+//
+// An unreachable member may just be behind a firewall. So the only evidence is the number of bytes
+// that the leader has received from it: a live voter responds to every heartbeat.
+//
+// Other metrics are unreliable. A voter that accepts no connections still takes part in raft over
+// those that it opens, while its peers report it as disconnected. (Measured:
+// etcd_network_active_peers was 0 for 36 s, and a write that needed that member took 7 ms.)
+// Followers exchange too little data for their counters to be useful. Unreadable metrics prove
+// nothing.
 type Silence struct {
-	Began  time.Time `json:"began,omitzero"`  // the first look
-	Since  time.Time `json:"since,omitzero"`  // of an unbroken silence, looks at most five seconds apart; zero: there is none
-	Still  time.Time `json:"still,omitzero"`  // since when that leader has received nothing, however far apart the looks
-	Newest time.Time `json:"newest,omitzero"` // the last look that could listen
-	Looks  int       `json:"looks,omitempty"` // in Still
+	Began  time.Time `json:"began,omitzero"`  // time of the first observation
+	Since  time.Time `json:"since,omitzero"`  // start of the silence with observations at most LongestGap apart; zero if none
+	Still  time.Time `json:"still,omitzero"`  // start of the silence, regardless of gaps between observations
+	Newest time.Time `json:"newest,omitzero"` // time of the last successful observation
+	Looks  int       `json:"looks,omitempty"` // number of observations since Still
 	Leader ID        `json:"leader,omitempty"`
 	Term   uint64    `json:"term,omitempty"`
-	Bytes  uint64    `json:"bytes,omitempty"` // that this leader has received from the member
-	Sign   string    `json:"sign,omitempty"`  // what the newest look has heard of the member; empty: nothing
-	Deaf   string    `json:"deaf,omitempty"`  // why the newest look could not listen; empty: it could
+	Bytes  uint64    `json:"bytes,omitempty"` // bytes that Leader has received from the member
+	Sign   string    `json:"sign,omitempty"`  // sign of life in the last observation; empty if none
+	Deaf   string    `json:"deaf,omitempty"`  // why the leader's metrics were unreadable in the last observation; otherwise empty
 }
 
-// listening is what one look has heard of a silent member.
+// listening is one observation of a suspected member.
 type listening struct {
 	At     time.Time
-	Leader ID     // who commits: a linearizable list was answered in this look
-	Term   uint64 // of its leadership: with another, its counts begin anew
-	Bytes  uint64 // that it has received from the member in all; without a series none
-	Sign   string // that the member, or anybody in its place, has answered; empty: nobody
-	Deaf   string // why the leader's word cannot be had; empty: it can
+	Leader ID     // current leader, confirmed by a linearizable list in this read
+	Term   uint64 // leader's term; byte counts are compared only within one term
+	Bytes  uint64 // total bytes received from the member; 0 if the metric is missing
+	Sign   string // description of any response at the member's URLs; empty if none
+	Deaf   string // why the leader's metrics are unreadable; otherwise empty
 }
 
-// hear is the silence after one more look. Any answer, and any byte that the leader has
-// received, ends it; so does another leader, whose count tells nothing of before. A look
-// that could not listen ends nothing, but those around it must be near enough.
+// hear returns s updated with one observation. Any response or received byte ends the silence. A
+// leader change restarts it, because the counters are not comparable. A failed observation is
+// skipped, so it widens the gap between the successful ones.
 func (s Silence) hear(l listening) Silence {
 	if s.Began.IsZero() || l.At.Before(s.Newest) { // a clock that went back
 		s = Silence{Began: l.At}
@@ -84,8 +84,8 @@ func (s Silence) hear(l listening) Silence {
 	return s
 }
 
-// Unbroken is for how long the silence has lasted at a moment, looks at most five
-// seconds apart.
+// Unbroken returns how long the member has been continuously silent, with observations at most
+// [LongestGap] apart. It returns 0 if the last one is older than that.
 func (s Silence) Unbroken(at time.Time) time.Duration {
 	if s.Since.IsZero() || at.Sub(s.Newest) > LongestGap {
 		return 0
@@ -93,13 +93,12 @@ func (s Silence) Unbroken(at time.Time) time.Duration {
 	return s.Newest.Sub(s.Since)
 }
 
-// Unheard reports whether nothing can be learned: half a minute of looks has not once
-// had the leader's word.
+// Unheard reports whether the leader's metrics have been unreadable for [DeadAfter].
 func (s Silence) Unheard(at time.Time) bool {
 	return s.Deaf != "" && at.Sub(s.Began) >= DeadAfter && (s.Newest.IsZero() || at.Sub(s.Newest) >= DeadAfter)
 }
 
-// Plain is the silence as it is written down.
+// Plain returns s for storage: its times are in UTC and have no monotonic clock reading.
 func (s Silence) Plain() Silence {
 	for _, t := range []*time.Time{&s.Began, &s.Since, &s.Still, &s.Newest} {
 		*t = t.UTC().Round(0)
@@ -107,9 +106,9 @@ func (s Silence) Plain() Silence {
 	return s
 }
 
-// Kept is a silence that was written down at one moment, and is taken up now, by a clock
-// that may have jumped between. No more than most counts as having passed, and after a
-// gap, or where the clock went back, it is unbroken no more.
+// Kept adjusts a Silence that was saved at time at and is loaded at time now. The clock may have
+// jumped, so the elapsed time is capped at most. The continuous silence restarts if the gap exceeds
+// [LongestGap] or the clock went back.
 func (s Silence) Kept(at, now time.Time, most time.Duration) Silence {
 	gap := now.Sub(at)
 	shift := now.Add(-min(max(gap, 0), most)).Sub(at)
@@ -124,9 +123,9 @@ func (s Silence) Kept(at, now time.Time, most time.Duration) Silence {
 	return s
 }
 
-// Dead reports whether m is known to be dead: the host says so, or for half a minute
-// without a break one and the same leader has committed without a byte from it, and
-// nobody has answered in its place. A leader is not dead.
+// Dead reports whether m is known to be dead. Either the Alive hook reports that, or m has been
+// continuously silent for [DeadAfter] while the same leader had a quorum. Any response at m's URLs
+// ends the silence. Silence never proves the leader dead.
 func (s Snapshot) Dead(m Seen) bool {
 	if m.Liveness != Unknown {
 		return m.Liveness == Dead
@@ -135,10 +134,10 @@ func (s Snapshot) Dead(m Seen) bool {
 	return !s.NoQuorum && q.Leader == s.Leader && q.Leader != m.ID && q.Unbroken(s.At) >= DeadAfter
 }
 
-// NotRunning reports whether m, which has never published itself, is known not to run
-// either. An empty name alone says little: a publish waits behind the snapshot on a slow
-// link. With hostSeen its own host's directory was looked into and does not hold its
-// data; else it must have been unseen for much longer.
+// NotRunning reports whether the unstarted member m is known to have no running server. An empty
+// name is weak evidence: on a slow link, publishing it waits for the snapshot. Set hostSeen if m's
+// data directory was inspected and lacks its data. Otherwise m must also have been listed for
+// [UnseenAfter].
 func (s Snapshot) NotRunning(m Seen, hostSeen bool) bool {
 	if m.Liveness != Unknown {
 		return m.Liveness == Dead
@@ -149,14 +148,14 @@ func (s Snapshot) NotRunning(m Seen, hostSeen bool) bool {
 	return still && (hostSeen || s.At.Sub(m.Since) >= UnseenAfter && q.Looks >= fewestLooks)
 }
 
-// SilenceError is a wait for the proof that a member is dead, or does not run.
+// SilenceError reports that an operation is waiting until a member has been silent long enough to
+// count as dead or stopped.
 type SilenceError struct {
-	Why    error // what waits for it
+	Why    error // reason for the wait
 	Member Member
 	For    time.Duration // the silence so far
-	Needs  time.Duration // in all
-	// Apart is how far apart the looks of an operator's Steps come, where that is too
-	// far for a proof; else 0.
+	Needs  time.Duration // required duration of the silence
+	// Apart is the interval between the caller's Step calls if it exceeds LongestGap, otherwise 0.
 	Apart time.Duration
 }
 
@@ -168,7 +167,7 @@ func (e *SilenceError) Error() string {
 	return text
 }
 
-// Advice goes before the hint of what waits for the proof.
+// Advice returns the next step for the operator. It takes precedence over the hint of Why.
 func (e *SilenceError) Advice() string {
 	if e.Apart == 0 {
 		return fmt.Sprintf("allow more than %s", e.Needs)

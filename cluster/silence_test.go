@@ -11,7 +11,7 @@ import (
 
 var noon = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-// hears is one look of a story: when, and what it heard.
+// hears returns one observation at the given time after noon.
 func hears(after time.Duration, changes ...func(*listening)) listening {
 	l := listening{At: noon.Add(after), Leader: 1, Term: 2, Bytes: 700}
 	for _, change := range changes {
@@ -21,14 +21,14 @@ func hears(after time.Duration, changes ...func(*listening)) listening {
 }
 
 func moved(l *listening)     { l.Bytes++ }
-func unseries(l *listening)  { l.Bytes = 0 } // a leader that never heard of it
+func unseries(l *listening)  { l.Bytes = 0 } // the leader has no metric for the member
 func answering(l *listening) { l.Sign = "its peer port answers" }
 func unheard(l *listening)   { l.Deaf, l.Bytes = "connection refused", 0 }
 func led(by ID, term uint64) func(*listening) {
 	return func(l *listening) { l.Leader, l.Term = by, term }
 }
 
-// every is looks at an interval, for so long.
+// every returns observations at a fixed interval.
 func every(interval, from, to time.Duration, changes ...func(*listening)) (ls []listening) {
 	for at := from; at <= to; at += interval {
 		ls = append(ls, hears(at, changes...))
@@ -36,11 +36,11 @@ func every(interval, from, to time.Duration, changes ...func(*listening)) (ls []
 	return ls
 }
 
-func TestSilenceIsAProofOnlyUnbroken(t *testing.T) {
+func TestDeadRequiresContinuousSilence(t *testing.T) {
 	const s = time.Second
 	for name, tc := range map[string]struct {
 		looks      [][]listening
-		dead, idle bool // as a member that has run, and as one that never did, an hour old
+		dead, idle bool // expected Dead if started, and NotRunning if unstarted and listed for an hour
 	}{
 		"half a minute":                     {[][]listening{every(s, 0, 30*s)}, true, true},
 		"a second less":                     {[][]listening{every(s, 0, 29*s)}, false, false},
@@ -85,9 +85,8 @@ func TestSilenceIsAProofOnlyUnbroken(t *testing.T) {
 	}
 }
 
-// Whatever is heard: a member of which anything was heard within the last half minute is
-// never called dead, nor one that nobody could hear.
-func TestNobodyIsDeadWhoWasHeard(t *testing.T) {
+// The observations are random, and include leader changes and unreadable metrics.
+func TestMemberIsNotDeadWithin30SecondsOfSignOfLife(t *testing.T) {
 	dead := 0
 	for seed := range uint64(3_000) {
 		g := rand.New(rand.NewPCG(seed, 0))
@@ -119,7 +118,7 @@ func TestNobodyIsDeadWhoWasHeard(t *testing.T) {
 	assert.Greater(t, dead, 1_000, "the generator hardly ever leads to a death")
 }
 
-func TestTheHostsWordCountsMost(t *testing.T) {
+func TestKnownLivenessOverridesSilence(t *testing.T) {
 	s := Snapshot{At: noon, Leader: 1}
 	m := Seen{Member: Member{ID: 9, Name: "m9"}, Liveness: Dead}
 	assert.True(t, s.Dead(m))

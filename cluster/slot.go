@@ -8,18 +8,19 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Holder is a learner that holds the slot.
+// Holder is a learner that occupies the learner slot. By default, etcd allows one learner at a
+// time.
 type Holder struct {
 	Member
-	Lag  uint64        // entries behind the leader, where Known
+	Lag  uint64        // entries behind the leader; valid only if Lags is true
 	Seen time.Duration // for how long this call has seen it
 	Lags bool          // whether Lag is known
 }
 
-// SlotError names who holds the learner slot.
+// SlotError lists the learners that occupy the learner slot.
 type SlotError struct {
 	Holders    []Holder
-	EvictAfter time.Duration // the age at which one that never ran goes; 0: nobody goes
+	EvictAfter time.Duration // age at which an unstarted learner is removed; 0 disables that
 }
 
 func (e *SlotError) Error() string {
@@ -34,7 +35,7 @@ func (e *SlotError) Error() string {
 	return b.String()
 }
 
-// Advice is for whoever has set what the hint of the reason would have set.
+// Advice replaces the default hint if EvictAfter is set, because that hint suggests setting it.
 func (e *SlotError) Advice() string {
 	if e.EvictAfter == 0 {
 		return ""
@@ -42,5 +43,5 @@ func (e *SlotError) Advice() string {
 	return fmt.Sprintf("call learner.Promote, or remove it; it is evicted after %s only if it never ran", e.EvictAfter)
 }
 
-// Is finds ErrSlotTaken.
+// Is matches ErrSlotTaken.
 func (e *SlotError) Is(target error) bool { return target == reason.ErrSlotTaken }

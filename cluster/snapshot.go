@@ -13,8 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Via is where a write is to be sent, and who that is in words: the leader, if it can be
-// dialled; else another voter that can; else whoever the caller's client reaches.
+// Via returns the target for a write and a description of it. It prefers the leader, then another
+// reachable voter, then the caller's endpoints.
 func (s Snapshot) Via() (Target, string) {
 	if m, ok := s.ByID(s.Leader); ok && m.Liveness == Alive && m.Status.ID != 0 {
 		return m.Target, "leader " + m.ID.String()
@@ -27,23 +27,23 @@ func (s Snapshot) Via() (Target, string) {
 	return s.own(), "the caller's endpoints (no voter is reachable directly)"
 }
 
-// Seen is a member with everything a look knows of it, and how old that is.
+// Seen is a member with its observed state.
 type Seen struct {
 	Member
 	Target   Target    `json:"-"` // where it is dialled
 	Liveness Liveness  `json:"liveness"`
-	Way      Port      `json:"way,omitempty"`    // by which it was seen to live
-	Status   Status    `json:"status,omitzero"`  // the last answer under its own ID; zero if there is none; by its peer port the Version alone
+	Way      Port      `json:"way,omitempty"`    // source of Liveness
+	Status   Status    `json:"status,omitzero"`  // last status with this member's ID; zero if none; only Version if read from the peer port
 	At       time.Time `json:"at,omitzero"`      // when that answer came; zero if it never answered
-	Err      error     `json:"-"`                // of the last request to its client port, if that failed; in JSON its word, text and hint
-	Since    time.Time `json:"since,omitzero"`   // when this look's series first saw the entry
-	Silence  Silence   `json:"silence,omitzero"` // what is held against it, where that was asked for
-	Led      bool      `json:"led,omitempty"`    // this look's series has seen it leading: it votes
-	Voted    time.Time `json:"voted,omitzero"`   // when this look's series saw it become a voter; zero: it was one when first looked at
+	Err      error     `json:"-"`                // error of the last request to its client port; in JSON: reason, text and hint
+	Since    time.Time `json:"since,omitzero"`   // when the Looker first saw the entry
+	Silence  Silence   `json:"silence,omitzero"` // set only after [Looker.Suspect]
+	Led      bool      `json:"led,omitempty"`    // the Looker has seen it as leader, which proves that it is a voter
+	Voted    time.Time `json:"voted,omitzero"`   // when the Looker saw it become a voter; zero if it was one at the first read
 	Ghost    bool      `json:"ghost,omitempty"`  // listed, but not in the raft configuration; see [Snapshot.Ghosts]
 }
 
-// MarshalJSON is the member for another program.
+// MarshalJSON encodes s, including Err.
 func (s Seen) MarshalJSON() ([]byte, error) {
 	type plain Seen
 	return json.Marshal(struct {
@@ -52,7 +52,8 @@ func (s Seen) MarshalJSON() ([]byte, error) {
 	}{plain(s), reason.Tell(s.Err)})
 }
 
-// UnmarshalJSON reads what MarshalJSON writes; the reason is found as before.
+// UnmarshalJSON reads what MarshalJSON writes. The decoded Err still matches its reason with
+// errors.Is.
 func (s *Seen) UnmarshalJSON(raw []byte) error {
 	type plain Seen
 	kept := struct {
@@ -67,30 +68,28 @@ func (s *Seen) UnmarshalJSON(raw []byte) error {
 // Voting reports whether the entry exists and votes.
 func (s Seen) Voting() bool { return s.ID != 0 && !s.Learner }
 
-// Answered reports whether the member has ever answered this series of looks.
+// Answered reports whether the member's client port has ever responded to this Looker.
 func (s Seen) Answered() bool { return !s.At.IsZero() }
 
-// Snapshot is the cluster as one look has found it. All functions that decide
-// are pure functions of it.
+// Snapshot is the result of one read of the cluster. All decisions are pure functions of it.
 type Snapshot struct {
 	At        time.Time `json:"at"`
 	ClusterID ID        `json:"clusterID"`
 	Members   []Seen    `json:"members"`          // in the list's order
-	Leader    ID        `json:"leader,omitempty"` // by the newest word of the voters; 0: none known
+	Leader    ID        `json:"leader,omitempty"` // as reported by the voter with the highest term; 0 if unknown
 	Index     uint64    `json:"index"`            // the leader's committed index, else the highest among voters
-	// Unused are the caller's endpoints whose word does not count, and why, in words.
+	// Unused has one message, with the reason, for each of the caller's endpoints that is ignored.
 	Unused []string `json:"unused,omitempty"`
-	usable []string // the others of them; nil: all
-	// NoQuorum says that only a serializable list could be read, and that no
-	// voter that answers knows a leader. Nothing but the start of an entry that
-	// never ran can be right then.
+	usable []string // the remaining endpoints; nil means all
+	// NoQuorum is true if only a serializable list could be read and no responding voter knows a
+	// leader. The only useful action then is to start an unstarted member.
 	NoQuorum bool `json:"noQuorum,omitempty"`
-	// Fresh says that every voter was asked for this look and had EndpointTimeout
-	// to answer; without it all but the leader's facts may be a pass old.
+	// Fresh is true if every voter was queried for this snapshot and had EndpointTimeout to
+	// respond. Otherwise the data of all members except the leader may be one read old.
 	Fresh bool `json:"-"`
 }
 
-// Shown is s as anybody may see it, like [Member.Shown].
+// Shown returns s with credentials removed from all URLs, like [Member.Shown].
 func (s Snapshot) Shown() Snapshot {
 	s.Members = slices.Clone(s.Members)
 	for i, m := range s.Members {
@@ -112,29 +111,28 @@ func (s Snapshot) LiveVoters() []Seen {
 	return s.where(func(m Seen) bool { return !m.Learner && m.Liveness == Alive })
 }
 
-// Strangers are the members in whose place somebody else answered, with a
-// [*WrongServerError] as Err, and that no other way has shown to live.
+// Strangers returns the members that are not known to be alive and have URLs that lead to another
+// server. Their Err is a [*WrongServerError].
 func (s Snapshot) Strangers() []Seen {
 	return s.where(func(m Seen) bool { return m.Liveness != Alive && m.LeadsElsewhere() })
 }
 
-// InContact reports whether m answers and is of use to the quorum: one that is cut
-// off from its peers answers us, too, and knows no leader, or one of before. The word
-// of the Alive hook counts for both.
+// InContact reports whether m responds and follows the current leader. A partitioned member still
+// responds, but reports an old leader or none. A positive result of the Alive hook satisfies both
+// conditions.
 func (s Snapshot) InContact(m Seen) bool {
 	return m.Liveness == Alive && (m.Status.ID == 0 || m.Status.Leader == s.Leader && s.Leader != 0)
 }
 
-// VotersInContact are the voters that the quorum can count on. Who is cut off is not
-// among them: it is asked for no list, for its own is of before; it is not made leader;
-// and what it does not know yet makes no success a failure.
+// VotersInContact returns the voters that contribute to the quorum. It excludes partitioned voters.
+// Their state is stale, so they are unsuitable as a source of the member list, as a new leader, and
+// for verifying a change.
 func (s Snapshot) VotersInContact() []Seen {
 	return s.where(func(m Seen) bool { return !m.Learner && s.InContact(m) })
 }
 
-// Ailing is one error for each voter that the quorum cannot count on, or that reports an
-// alarm: what a health check has to show. The cluster serves as long as the others are a
-// quorum.
+// Ailing returns one error for each voter that is out of contact or reports an alarm. Use it for
+// health checks. The cluster serves as long as the other voters form a quorum.
 func (s Snapshot) Ailing() []error {
 	var all []error
 	for _, m := range s.Voters() {
@@ -152,8 +150,7 @@ func (s Snapshot) Ailing() []error {
 	return all
 }
 
-// ClientURLs are where the voters serve, as they advertise it: the endpoints for a
-// client of the caller's own.
+// ClientURLs returns the voters' advertised client URLs, for use as a client's endpoints.
 func (s Snapshot) ClientURLs() []string {
 	var urls []string
 	for _, m := range s.Voters() {
@@ -167,8 +164,8 @@ func (s Snapshot) own() Target {
 	return Target{Member: Member{ClientURLs: s.usable}, ClusterID: s.ClusterID}
 }
 
-// Witnesses are the voters whose word on the cluster counts: those in contact with the
-// leader, or while none is known whoever answers.
+// Witnesses returns the voters with a trusted view of the cluster: those in contact with the leader
+// or, if the leader is unknown, all that respond.
 func (s Snapshot) Witnesses() []Seen {
 	if s.Leader == 0 {
 		return s.LiveVoters()
@@ -201,7 +198,7 @@ func (s Snapshot) ByID(id ID) (Seen, bool) {
 	return s.find(func(m Seen) bool { return m.ID == id })
 }
 
-// ByURLs finds the member whose set of peer URLs is this one, in any spelling.
+// ByURLs finds the member with exactly this set of peer URLs, in any spelling.
 func (s Snapshot) ByURLs(urls []string) (Seen, bool) {
 	same := peerurl.SameSetAs(urls)
 	return s.find(func(m Seen) bool { return same(m.PeerURLs) })
@@ -215,12 +212,13 @@ func (s Snapshot) ByName(name string) (Seen, bool) {
 // Quorum is how many voters must agree.
 func (s Snapshot) Quorum() int { return quorum(len(s.Voters())) }
 
-// Margin is how many more of the live voters may fail before the quorum is lost; negative if
-// it is lost already, or, without NoQuorum, if fewer than that answer us. One that does not
-// know the leader has failed.
+// Margin returns how many more voter failures the cluster tolerates. A voter that does not know the
+// leader counts as failed. The result is negative if the quorum is lost, or if this host reaches
+// too few voters; NoQuorum distinguishes the two.
 func (s Snapshot) Margin() int { return len(s.VotersInContact()) - s.Quorum() }
 
-// Versions are the versions of all members that answered, and who did not.
+// Versions returns the versions of the members that responded, and lists the started members that
+// did not.
 func (s Snapshot) Versions() version.Seen {
 	var seen version.Seen
 	for _, m := range s.Members {
@@ -259,7 +257,7 @@ func (s Snapshot) leaderVersion() version.Version {
 	return version.Lowest(s.ServerVersions()...)
 }
 
-// Lag is how many entries a member is behind the leader, where that is known.
+// Lag returns how many entries m is behind the leader, and whether that is known.
 func (s Snapshot) Lag(m Seen) (uint64, bool) {
 	if !m.Answered() || m.Status.Applied == 0 {
 		return 0, false

@@ -14,8 +14,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// A host that reaches its members by a tunnel dials an address that exists nowhere.
-func TestMembersAreReachedByATunnel(t *testing.T) {
+// The member's host name is reachable only through the tunnel.
+func TestPeerRequestsUseCustomDialerOrTransport(t *testing.T) {
 	member, _ := listen(t, map[string]http.HandlerFunc{readPath: says(http.StatusOK, "c1", "false")})
 	member.peer = "3.6.16"
 	var dialled atomic.Int64
@@ -38,7 +38,7 @@ func TestMembersAreReachedByATunnel(t *testing.T) {
 			l, err := e.PeerMembers(within(t, time.Minute), target)
 			require.NoError(t, err)
 			assert.EqualValues(t, 0xc1, l.ClusterID)
-			r, err := e.Read(within(t, time.Minute), target) // what a vote hangs on
+			r, err := e.Read(within(t, time.Minute), target) // the read that precedes a promotion
 			require.NoError(t, err)
 			assert.Equal(t, "peer", r.Way)
 			assert.Greater(t, dialled.Load(), before)
@@ -46,16 +46,15 @@ func TestMembersAreReachedByATunnel(t *testing.T) {
 	}
 }
 
-// opaque is a host's own way, which knows nothing of httptrace.
+// opaque is a custom transport without httptrace support.
 type opaque struct{ http.RoundTripper }
 
 func (o opaque) RoundTrip(r *http.Request) (*http.Response, error) {
 	return o.RoundTripper.RoundTrip(r.Clone(context.Background()))
 }
 
-// A dialer that is deaf to its context holds no call, also where it is asked whether what
-// ends each connection speaks TLS.
-func TestADeafDialerHoldsNobody(t *testing.T) {
+// The server closes every connection, so the client uses the Dialer to probe for TLS.
+func TestCallReturnsIfDialerIgnoresContext(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer l.Close()

@@ -1,13 +1,12 @@
 package cluster
 
-// Way says whether the others reach a member by dials of their own. A vote does not
-// need it: the member's own dials carry entries one way and answers the other. But
-// without it no snapshot reaches the member, and every later change of the cluster is
-// refused as "unhealthy".
+// Way describes whether the other members can open connections to a member. The member can vote
+// even if only its outgoing connections work. But it then receives no snapshots, and etcd refuses
+// later membership changes as "unhealthy".
 type Way string
 
 const (
-	WayUnproven Way = ""       // neither was seen
-	WayProven   Way = "proven" // the leader has dialled it
-	WayBroken   Way = "broken" // the leader was seen failing to
+	WayUnproven Way = ""       // unknown
+	WayProven   Way = "proven" // the leader has connected to the member
+	WayBroken   Way = "broken" // the leader has failed to connect to the member
 )

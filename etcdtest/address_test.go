@@ -44,7 +44,7 @@ func host(t *testing.T, raw string) string {
 	return u.Hostname()
 }
 
-func TestServersListenWhereTheyAreTold(t *testing.T) {
+func TestWithHostSetsAddressOfAllURLs(t *testing.T) {
 	t.Parallel()
 	for _, at := range []string{"::1", "127.0.0.2", "localhost"} {
 		t.Run(at, func(t *testing.T) {
@@ -73,7 +73,7 @@ func TestServersListenWhereTheyAreTold(t *testing.T) {
 	}
 }
 
-func TestTheListSaysOtherURLsThanTheServersOwn(t *testing.T) {
+func TestURLOptionsChangeURLsInMemberList(t *testing.T) {
 	t.Parallel()
 	ofEach(t, func(t *testing.T, version string) {
 		dead := etcdtest.NewLink(t, "")
@@ -89,7 +89,7 @@ func TestTheListSaysOtherURLsThanTheServersOwn(t *testing.T) {
 		assert.ElementsMatch(t, two.PeerURLs(), listed(t, cluster, two).PeerURLs)
 		assert.Len(t, two.PeerURLs(), 2)
 
-		var silent []string // its own, made when it is asked for
+		var silent []string // the extra peer URL, created on first use
 		node := cluster.NewServer("node-3", etcdtest.WithPeerURLs(func(own string) []string {
 			l := etcdtest.NewLink(t, "")
 			l.Drop()
@@ -103,7 +103,7 @@ func TestTheListSaysOtherURLsThanTheServersOwn(t *testing.T) {
 	})
 }
 
-func TestSchemesAreEachServersOwn(t *testing.T) {
+func TestWithSchemesAppliesPerServer(t *testing.T) {
 	t.Parallel()
 	ofEach(t, func(t *testing.T, version string) {
 		cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithSchemes("http", "https"))
@@ -111,7 +111,7 @@ func TestSchemesAreEachServersOwn(t *testing.T) {
 		answers(t, nil, voter.ClientURL+"/version")
 		answers(t, cluster.PeerTLS(), voter.PeerURL+"/version")
 
-		// A joiner of plain peers does not know the voters' authority.
+		// A joiner without peer TLS does not trust the voters' CA.
 		plain := cluster.NewServer("node-2", etcdtest.WithSchemes("https", "http"))
 		assert.True(t, strings.HasPrefix(plain.PeerURL, "http://"))
 		assert.True(t, strings.HasPrefix(plain.ClientURL, "https://"))
@@ -121,7 +121,7 @@ func TestSchemesAreEachServersOwn(t *testing.T) {
 	})
 }
 
-func TestPlainVotersAndAJoinerOfTLS(t *testing.T) {
+func TestTLSLearnerCatchesUpFromPlainVoter(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.37"))
 	assert.Nil(t, cluster.PeerTLS())

@@ -13,24 +13,23 @@ import (
 )
 
 const (
-	// largestFill is the quota that is still filled in a few seconds.
+	// largestFill is the largest quota that can be filled in a few seconds.
 	largestFill = 256 << 20
 	fillBytes   = 512 << 10
-	page        = 4 << 10 // by which a database grows
+	page        = 4 << 10 // the unit by which a database grows
 )
 
-// RaiseAlarm makes the cluster raise this alarm for s, pb.AlarmType_NOSPACE or
-// pb.AlarmType_CORRUPT, without there being a reason: the request a server
-// makes that has found one. It is in force when RaiseAlarm returns: with the
-// first writes are refused, with the second reads too, and membership changes
-// with neither. See [Cluster.ClearAlarms].
+// RaiseAlarm raises pb.AlarmType_NOSPACE or pb.AlarmType_CORRUPT for s, with the request that a
+// server sends when it detects such a problem. The alarm is active when RaiseAlarm returns. NOSPACE
+// blocks writes, and CORRUPT also blocks reads. Membership changes remain possible. See
+// [Cluster.ClearAlarms].
 func (c *Cluster) RaiseAlarm(s *Server, alarm pb.AlarmType) {
 	c.tb.Helper()
 	c.alarm(&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: s.MemberID(), Alarm: alarm})
 }
 
-// ClearAlarms ends all alarms. One of a full database is raised again by the
-// next write, unless there is room by then.
+// ClearAlarms disarms all alarms. If the database is still full, the next write raises NOSPACE
+// again.
 func (c *Cluster) ClearAlarms() {
 	c.tb.Helper()
 	for _, a := range c.Alarms() {
@@ -38,20 +37,20 @@ func (c *Cluster) ClearAlarms() {
 	}
 }
 
-// Alarms are the alarms in force, and which members they are for.
+// Alarms returns the active alarms with their member IDs.
 func (c *Cluster) Alarms() []*pb.AlarmMember {
 	c.tb.Helper()
 	return c.alarm(&pb.AlarmRequest{Action: pb.AlarmRequest_GET}).Alarms
 }
 
-// FillQuota writes until etcd refuses it with NOSPACE, which is then in force.
-// The quota, or that of one voter, must be at most 256 MiB, see [WithQuota].
+// FillQuota writes until etcd raises the NOSPACE alarm. At least one voter must have a quota of 256
+// MiB or less; see [WithQuota].
 func (c *Cluster) FillQuota() {
 	c.tb.Helper()
 	if quota := c.leastQuota(); quota > largestFill {
 		c.tb.Fatalf("etcdtest: a quota of %d MiB takes long to fill: start the cluster with WithQuota", quota>>20)
 	}
-	for size := fillBytes; ; size /= 16 { // where a large value has no room any more a small one may
+	for size := fillBytes; ; size /= 16 { // a small value may still fit after a large one was refused
 		value := strings.Repeat("x", size)
 		err := c.puts(0, 1, 2*largestFill/size, func(i int) clientv3.Op {
 			return clientv3.OpPut(fmt.Sprintf("etcdtest/fill/%d/%d", size, i), value)
@@ -66,7 +65,7 @@ func (c *Cluster) FillQuota() {
 	}
 }
 
-// leastQuota is that of the server whose database is full first, which is enough for an alarm.
+// leastQuota returns the smallest quota of all servers. One full database is enough for an alarm.
 func (c *Cluster) leastQuota() int64 {
 	least := c.set.server.quota
 	for _, s := range c.awake() {
@@ -75,7 +74,7 @@ func (c *Cluster) leastQuota() int64 {
 	return least
 }
 
-// alarm makes a request which the client has no call for.
+// alarm sends a raw alarm request, because clientv3 cannot raise alarms.
 func (c *Cluster) alarm(req *pb.AlarmRequest) (resp *pb.AlarmResponse) {
 	c.tb.Helper()
 	c.askLeader("alarm", nil, func(ctx context.Context, cli *clientv3.Client) (err error) {

@@ -47,7 +47,7 @@ func TestAlarmsAreRaisedAndCleared(t *testing.T) {
 	})
 }
 
-func TestAQuotaIsFilled(t *testing.T) {
+func TestFillQuotaRaisesNoSpaceAlarm(t *testing.T) {
 	t.Parallel()
 	ofEach(t, func(t *testing.T, version string) {
 		cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.ForVoter(1, etcdtest.WithQuota(4<<20)))

@@ -52,11 +52,11 @@ func Versions() []string {
 	return versions
 }
 
-// Binary is the path of an etcd server of this release. The first call of a
-// machine builds it with the go command, which may take a minute and asks the
-// module proxy, for Go 1.26 too unless GOTOOLCHAIN is local; every later one, of
-// any process, finds it in the user's cache directory, under etcdjoin/servers. It
-// fails the test if the release is unknown (see [Versions]) or the build fails.
+// Binary returns the path of an etcd server of this release. The first call on a machine builds it
+// with the go command, which may take a minute. The build downloads modules from the module proxy,
+// and also Go 1.26 unless GOTOOLCHAIN is local. Later calls from any process find the binary in the
+// user's cache directory, under etcdjoin/servers. Binary fails the test if the release is unknown
+// (see [Versions]) or the build fails.
 func Binary(tb testing.TB, version string) string {
 	tb.Helper()
 	bin, err := build(tb.Context(), version)
@@ -66,19 +66,17 @@ func Binary(tb testing.TB, version string) string {
 	return bin
 }
 
-// Program builds a program of the test's own in the module of an etcd release,
-// and returns the path of its binary: what is asked of etcd's packages of one
-// release, such as how its configuration is read, does not depend on the
-// release the test itself is linked with. The source is one file of package
-// main. It may import the standard library and every package the server of
-// that release is made of, by the paths they have there: since 3.5
-// go.etcd.io/etcd/server/v3/…, for 3.4 go.etcd.io/etcd/…, for 3.3
-// github.com/coreos/etcd/… For 3.7.4 it may also import the packages of etcdctl
-// and etcdutl.
+// Program builds source in the module of an etcd release and returns the path of the binary. Use it
+// to run code of that release, such as its configuration reader, independently of the release that
+// the test is linked with.
 //
-// It is built once and kept beside the servers of [Binary], under
-// etcdjoin/programs. It fails the test where Binary would, and if the source
-// does not compile.
+// The source is one file of package main. It may import the standard library and every package that
+// the release's server uses: go.etcd.io/etcd/server/v3/… since 3.5, go.etcd.io/etcd/… for 3.4,
+// github.com/coreos/etcd/… for 3.3. For 3.7.4 it may also import the packages of etcdctl and
+// etcdutl.
+//
+// The program is built once and cached next to the servers of [Binary], under etcdjoin/programs.
+// Program fails the test in the same cases as Binary, and if the source does not compile.
 func Program(tb testing.TB, version, source string) string {
 	tb.Helper()
 	bin, err := recipe{version: version, source: source}.build(tb.Context())
@@ -93,8 +91,8 @@ func build(ctx context.Context, version string) (string, error) {
 	return recipe{version: version}.build(ctx)
 }
 
-// A recipe is what a binary is built from: the module of a release, and the
-// source of a program if it is not to be the server.
+// A recipe describes a binary: an etcd release and the source of a program. An empty source means
+// the etcd server.
 type recipe struct {
 	version, source string
 }
@@ -111,8 +109,8 @@ func (r recipe) build(ctx context.Context) (string, error) {
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
 		return "", noCache(err)
 	}
-	// One build at a time on a machine: each uses all of it, and several at once
-	// would all take as long as the last.
+	// Run one build at a time per machine. Each build uses all cores, so parallel builds would all
+	// finish late.
 	unlock, err := lock(ctx, filepath.Join(filepath.Dir(filepath.Dir(dir)), "build.lock"))
 	if err != nil {
 		return "", err
@@ -153,7 +151,7 @@ func (r recipe) cacheDir() (string, error) {
 		fmt.Fprintln(sum, f, len(data))
 		sum.Write(data)
 	}
-	if musl, _ := filepath.Glob("/lib/ld-musl-*"); len(musl) > 0 { // the other libc's loader is not there
+	if musl, _ := filepath.Glob("/lib/ld-musl-*"); len(musl) > 0 { // a binary that is linked with another libc cannot run here
 		fmt.Fprintln(sum, "musl")
 	}
 	root, err := cacheRoot()
@@ -167,9 +165,8 @@ func (r recipe) cacheDir() (string, error) {
 	return filepath.Join(root, "etcdjoin", kind, r.version+"-"+hex.EncodeToString(sum.Sum(nil))[:12]), nil
 }
 
-// home and its caches are those that this process began with. A test may give itself another
-// HOME: no server is there yet, and to build one would leave a module cache that the test
-// cannot remove.
+// Remember HOME and the cache directory from the start of the process. A test may set another HOME.
+// A build there would leave a module cache that the test cannot remove.
 var home, homesCaches, errHome = atHome()
 
 func atHome() (home, caches string, err error) {
@@ -188,8 +185,7 @@ func noCache(err error) error {
 	return fmt.Errorf("etcdtest: servers are built into the user's cache directory, which HOME or XDG_CACHE_HOME names: %w", err)
 }
 
-// read is the content of one of the release's templates, the program's source
-// in place of the server's.
+// read returns a template file of the release. For a program, r.source replaces main.go.
 func (r recipe) read(template string) ([]byte, error) {
 	if r.source != "" && path.Base(template) == "main.go.tmpl" {
 		return []byte(r.source), nil
@@ -197,10 +193,9 @@ func (r recipe) read(template string) ([]byte, error) {
 	return templates.ReadFile(template)
 }
 
-// buildInto builds beside dir and renames when all is there, so that dir is
-// complete or absent.
+// buildInto builds in a temporary folder and renames it, so that dir is either complete or absent.
 func (r recipe) buildInto(ctx context.Context, dir string) error {
-	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(dir), ".build-*")); len(left) > 0 { // by who died at it: the lock is ours
+	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(dir), ".build-*")); len(left) > 0 { // left by killed builds, because this process holds the lock
 		for _, l := range left {
 			_ = os.RemoveAll(l)
 		}
@@ -214,13 +209,14 @@ func (r recipe) buildInto(ctx context.Context, dir string) error {
 	if err := r.write(src); err != nil {
 		return err
 	}
-	// With the go command's own defaults, no -trimpath and no CGO_ENABLED: so the standard
-	// library and whatever else the tests themselves are made of is compiled once.
+	// Keep the go command's defaults for -trimpath and CGO_ENABLED, so that the build reuses the
+	// packages that were compiled for the tests.
 	cmd := exec.CommandContext(ctx, "go", "build", "-o", filepath.Join(out, r.name()), ".")
 	cmd.Dir = src
-	// No stamp: the cache may lie in a repository that git refuses to read for this user.
+	// Disable VCS stamping: the cache may be inside a repository that git refuses to read for this
+	// user.
 	cmd.Env = append(os.Environ(), "GO111MODULE=on", "GOWORK=off", "GOFLAGS=-mod=readonly -buildvcs=false",
-		"GOOS="+runtime.GOOS, "GOARCH="+runtime.GOARCH, "GOTMPDIR="+tmp) // half a GB, and /tmp may be in memory
+		"GOOS="+runtime.GOOS, "GOARCH="+runtime.GOARCH, "GOTMPDIR="+tmp) // the build needs 500 MB, and /tmp may be in memory
 	if home != "" {
 		cmd.Env = append(cmd.Env, "HOME="+home)
 	}
@@ -228,8 +224,7 @@ func (r recipe) buildInto(ctx context.Context, dir string) error {
 	dieWithParent(cmd.SysProcAttr)
 	runtime.LockOSThread() // see process.live
 	defer runtime.UnlockOSThread()
-	// The go command passes a kill on to nobody: without a bound, Wait would
-	// wait for its compilers' output.
+	// The compilers survive a kill of the go command. WaitDelay limits the wait for their output.
 	cmd.WaitDelay = 10 * time.Second
 	if said, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w\n%s", errors.Join(err, context.Cause(ctx)), said)
@@ -240,13 +235,13 @@ func (r recipe) buildInto(ctx context.Context, dir string) error {
 	return errors.Join(os.RemoveAll(dir), os.Rename(out, dir))
 }
 
-// hasBinary reports whether there is one. An empty one is what a power cut has left.
+// hasBinary reports whether bin exists and has content. A power failure can leave an empty file.
 func hasBinary(bin string) bool {
 	info, err := os.Stat(bin)
 	return err == nil && info.Size() > 0
 }
 
-// flush has a file written to its disk, so that a power cut leaves no half of it behind its name.
+// flush syncs a file to disk, so that it is complete after a power failure.
 func flush(path string) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -278,7 +273,7 @@ func lock(ctx context.Context, path string) (unlock func(), err error) {
 		return nil, noCache(err)
 	}
 	for {
-		// Not the blocking call: it would not end with ctx.
+		// A blocking Flock would ignore ctx.
 		err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 		if err == nil {
 			return func() { f.Close() }, nil

@@ -11,11 +11,11 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// reports is what a release calls itself, where that is not its own name.
+// reports lists the releases that report a version other than their name.
 var reports = map[string]string{"3.8.0-alpha.0": "3.7.0-beta.0"}
 
-// everyRun are the releases of a plain run, embedded among them: each further one
-// costs a fresh machine most of a minute.
+// everyRun lists the releases of a default test run; "" is the embedded server. Each release takes
+// almost a minute to build.
 var everyRun = []string{"", "3.5.37", process}
 
 // needs skips a test of servers that a plain run does not build.
@@ -26,9 +26,8 @@ func needs(t *testing.T, version string) {
 	}
 }
 
-// On a machine that has built none of them and is told to play all, this takes
-// minutes: let CI run it alone and first, with -timeout 30m.
-func TestEveryVersionServesAndSaysItsName(t *testing.T) {
+// Building all releases takes minutes. CI should run this test first and alone, with -timeout 30m.
+func TestEveryVersionServesAndReportsItsVersion(t *testing.T) {
 	t.Parallel()
 	for _, version := range etcdtest.Versions() {
 		t.Run(version, func(t *testing.T) {

@@ -18,15 +18,14 @@ import (
 	"time"
 )
 
-// TLSFiles are paths of PEM files: an authority, and a certificate of that
-// authority with its key, good for a client and for a server on ::1, localhost
-// and 127.0.0.1 to 127.0.0.9.
+// TLSFiles holds the paths of PEM files: a CA, and a certificate of that CA with its key. The
+// certificate is valid for clients, and for servers on ::1, localhost and 127.0.0.1 to 127.0.0.9.
 type TLSFiles struct {
 	CA, Cert, Key string
 }
 
-// Files are the paths of the PEM files that client ports and peer ports use,
-// two different authorities. Both are zero as long as no server speaks TLS.
+// Files returns the PEM files for client ports and for peer ports, which have separate CAs. Both
+// are zero until a server uses TLS.
 func (c *Cluster) Files() (client, peer TLSFiles) {
 	certs := c.certs()
 	if certs == nil {
@@ -35,8 +34,8 @@ func (c *Cluster) Files() (client, peer TLSFiles) {
 	return certs.client.files, certs.peer.files
 }
 
-// ClientTLS is what a client of the cluster needs: the authority to trust and
-// a certificate to show. It is nil as long as no server speaks TLS. The caller owns it.
+// ClientTLS returns a TLS configuration for client ports, with the CA and a client certificate. It
+// is nil until a server uses TLS. The caller may modify it.
 func (c *Cluster) ClientTLS() *tls.Config {
 	if certs := c.certs(); certs != nil {
 		return certs.client.config()
@@ -44,7 +43,7 @@ func (c *Cluster) ClientTLS() *tls.Config {
 	return nil
 }
 
-// PeerTLS is the same for peer ports. A client port refuses its certificate.
+// PeerTLS is like [Cluster.ClientTLS] for peer ports. Client ports reject its certificate.
 func (c *Cluster) PeerTLS() *tls.Config {
 	if certs := c.certs(); certs != nil {
 		return certs.peer.config()
@@ -52,8 +51,8 @@ func (c *Cluster) PeerTLS() *tls.Config {
 	return nil
 }
 
-// WrongTLS trusts the cluster's client and peer ports but shows a certificate
-// of a stranger's authority, which both refuse. It is nil without [WithTLS].
+// WrongTLS returns a configuration that trusts the cluster's CAs but presents a certificate of an
+// unknown CA. Client and peer ports reject it. It is nil without [WithTLS].
 func (c *Cluster) WrongTLS() *tls.Config {
 	certs := c.certs()
 	if certs == nil {
@@ -65,16 +64,14 @@ func (c *Cluster) WrongTLS() *tls.Config {
 	return &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{certs.stranger.pair}}
 }
 
-// IssueClient makes a certificate of the clients' authority that differs from
-// the one that all use as change says: it is valid later, was valid before, is
-// of another host or for another use. It needs [WithTLS], or fails the test.
+// IssueClient issues a certificate of the client CA. change modifies the default template, for
+// example its validity, hosts or key usage. IssueClient fails the test without [WithTLS].
 func (c *Cluster) IssueClient(change func(*x509.Certificate)) TLSFiles {
 	c.tb.Helper()
 	return c.issue(func(all *certs) *authority { return all.client }, change)
 }
 
-// IssuePeer is the same of the peers' authority, for [TLSFiles.PeerFlags]
-// perhaps.
+// IssuePeer is like [Cluster.IssueClient] for the peer CA. See also [TLSFiles.PeerFlags].
 func (c *Cluster) IssuePeer(change func(*x509.Certificate)) TLSFiles {
 	c.tb.Helper()
 	return c.issue(func(all *certs) *authority { return all.peer }, change)
@@ -95,8 +92,7 @@ func (c *Cluster) issue(of func(*certs) *authority, change func(*x509.Certificat
 	return files
 }
 
-// Config is what a client needs that trusts the authority and shows the
-// certificate.
+// Config returns a client configuration that trusts the CA and presents the certificate.
 func (f TLSFiles) Config() (*tls.Config, error) {
 	pair, err := tls.LoadX509KeyPair(f.Cert, f.Key)
 	if err != nil {
@@ -113,21 +109,21 @@ func (f TLSFiles) Config() (*tls.Config, error) {
 	return &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{pair}}, nil
 }
 
-// PeerFlags are the flags of a server, for [Server.StartArgs] or [WithArgs],
-// that has these files for its peer port and its dials to others.
+// PeerFlags returns the flags that make a server use these files for incoming and outgoing peer
+// connections. Pass them to [Server.StartArgs] or [WithArgs].
 func (f TLSFiles) PeerFlags() []string { return tlsFlags("peer-", f) }
 
-// ClientFlags are the same for its client port.
+// ClientFlags is like [TLSFiles.PeerFlags] for the client port.
 func (f TLSFiles) ClientFlags() []string { return tlsFlags("", f) }
 
-// certs are those of the cluster, nil as long as no server needs any.
+// certs returns the cluster's certificates, or nil until a server uses TLS.
 func (c *Cluster) certs() *certs {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.issued
 }
 
-// needCerts issues them when the first server comes that speaks TLS.
+// needCerts returns the cluster's certificates and issues them on the first call.
 func (c *Cluster) needCerts() (*certs, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -173,7 +169,7 @@ func loopbacks() []net.IP {
 	return ips
 }
 
-// certified says whether the certificates are good for a server at this host.
+// certified reports whether the certificates are valid for host.
 func certified(host string) bool {
 	return host == "localhost" || slices.ContainsFunc(loopbacks(), net.ParseIP(host).Equal)
 }
@@ -184,12 +180,12 @@ func (a *authority) config() *tls.Config {
 	return &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{a.pair}}
 }
 
-// server is a configuration for a server that asks clients for nothing.
+// server returns a server configuration that requests no client certificate.
 func (a *authority) server() *tls.Config {
 	return &tls.Config{Certificates: []tls.Certificate{a.pair}}
 }
 
-// newAuthority makes an authority and the one certificate that all use.
+// newAuthority creates a CA and its default certificate.
 func newAuthority(dir, name string) (*authority, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
@@ -206,7 +202,7 @@ func newAuthority(dir, name string) (*authority, error) {
 	if a.ca, err = x509.ParseCertificate(der); err != nil {
 		return nil, err
 	}
-	// Once: a server that starts while more are issued would find it half written.
+	// Write the CA file only once. A starting server could read it while it is being rewritten.
 	if err := writePEM(a.caFile(), "CERTIFICATE", der); err != nil {
 		return nil, err
 	}

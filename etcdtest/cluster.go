@@ -21,25 +21,24 @@ import (
 // startWithin is how long a fresh cluster may take until it takes writes.
 const startWithin = 3 * time.Minute
 
-// A Cluster is a running etcd cluster that ends with its test. Its methods may
-// be called from any goroutine. Those that return no error fail the test that
-// started the cluster, by FailNow, see [Start].
+// A Cluster is a running etcd cluster that ends with its test. Its methods may be called from any
+// goroutine. Methods without an error result report failures with FailNow on the test that started
+// the cluster; see [Start].
 //
-// What asks the cluster something or changes it goes to whoever leads, a joiner perhaps.
-// [Cluster.Servers], [Cluster.Endpoints], [Cluster.Client] and [Cluster.Writers] are about
-// the voters that [Start] started, removed or not: where members are replaced
-// [Cluster.ClientFor] and [Cluster.WritersTo] take those that are there.
+// Requests go to the current leader, which may be a joiner. [Cluster.Servers], [Cluster.Endpoints],
+// [Cluster.Client] and [Cluster.Writers] always use the voters that [Start] started, even after
+// their removal. If the test replaces members, use [Cluster.ClientFor] and [Cluster.WritersTo].
 type Cluster struct {
 	tb     testing.TB
 	set    settings
 	dir    string
 	token  string
 	voters []*Server
-	ctx    context.Context // ends with the cluster; the test's own ends before its cleanups
+	ctx    context.Context // ends with the cluster; tb.Context already ends before the cleanups
 	cancel context.CancelFunc
 
 	mu      sync.Mutex
-	over    bool      // nothing may begin any more
+	over    bool      // the cluster is closed
 	issued  *certs    // nil as long as no server needs any
 	servers []*Server // voters and joiners
 	client  *clientv3.Client
@@ -91,8 +90,8 @@ func Start(tb testing.TB, n int, opts ...Option) *Cluster {
 
 func newCluster(tb testing.TB, n int, opts []Option) *Cluster {
 	tb.Helper()
-	// Two clusters that had the same ports one after the other would have the
-	// same cluster ID and member IDs too, but for the token.
+	// The random token gives new cluster and member IDs to a cluster that reuses the ports of an
+	// earlier one.
 	c := &Cluster{tb: tb, dir: folder(tb), token: rand.Text(), set: settings{server: defaults()}}
 	for _, o := range opts {
 		if o == nil {
@@ -108,9 +107,9 @@ func newCluster(tb testing.TB, n int, opts []Option) *Cluster {
 	return c
 }
 
-// NewServer makes a server that can join the cluster: it has its ports and an
-// empty data directory, does not run, and is not in the member list. It is like
-// the voters where opts do not say otherwise. Names may be given twice.
+// NewServer creates a server with reserved ports and an empty data directory. The test adds it to
+// the member list and starts it. The server inherits the voters' options unless opts override them.
+// Several servers may have the same name.
 func (c *Cluster) NewServer(name string, opts ...ServerOption) *Server {
 	c.tb.Helper()
 	set, err := c.set.server.with(opts)
@@ -124,15 +123,15 @@ func (c *Cluster) NewServer(name string, opts ...ServerOption) *Server {
 	return s
 }
 
-// Servers are the voters [Start] started, in order, whatever has become of
-// them. Joiners are not among them.
+// Servers returns the voters that [Start] started, in order, even if they were stopped or removed.
+// Joiners are not included.
 func (c *Cluster) Servers() []*Server { return append([]*Server{}, c.voters...) }
 
 // Endpoints are the client URLs of [Cluster.Servers].
 func (c *Cluster) Endpoints() []string { return clientURLs(c.voters) }
 
-// Client is a client of [Cluster.Servers], the same at each call. It logs nothing and
-// is closed with the cluster.
+// Client returns the shared client for [Cluster.Servers]. It logs nothing and is closed with the
+// cluster.
 func (c *Cluster) Client() *clientv3.Client {
 	c.tb.Helper()
 	c.mu.Lock()
@@ -150,16 +149,15 @@ func (c *Cluster) Client() *clientv3.Client {
 	return c.client
 }
 
-// ClientFor is a client of just these servers, a new one at each call. It logs
-// nothing and is closed with the cluster; the caller may close it before.
+// ClientFor returns a new client for these servers. It logs nothing and is closed with the cluster;
+// the caller may close it earlier.
 func (c *Cluster) ClientFor(servers ...*Server) *clientv3.Client {
 	c.tb.Helper()
 	return c.ClientAt(clientURLs(servers)...)
 }
 
-// ClientAt is a client of these URLs, such as those of a [Link] before a client
-// port, a new one at each call. It logs nothing and is closed with the cluster;
-// the caller may close it before.
+// ClientAt is like [Cluster.ClientFor] but takes URLs, for example of a [Link] in front of a client
+// port.
 func (c *Cluster) ClientAt(urls ...string) *clientv3.Client {
 	c.tb.Helper()
 	cli, err := c.dialURLs(urls)
@@ -199,16 +197,16 @@ func (c *Cluster) dialURLs(urls []string, opts ...grpc.DialOption) (*clientv3.Cl
 
 func isPlain(url string) bool { return !strings.HasPrefix(url, "https://") }
 
-// eachByItsScheme has a client speak TLS to these URLs and to no other: etcd's own client
-// speaks to all as to its first.
+// eachByItsScheme makes a client use TLS only for the URLs in secure. By default, clientv3 uses the
+// scheme of its first endpoint for all endpoints.
 func eachByItsScheme(secure []string, conf *tls.Config) []grpc.DialOption {
 	if conf = conf.Clone(); conf == nil {
-		conf = &tls.Config{} // they are not the cluster's
+		conf = &tls.Config{} // the URLs are outside this cluster
 	}
 	conf.NextProtos = []string{"h2"}
 	plain, over := net.Dialer{}, tls.Dialer{Config: conf}
 	return []grpc.DialOption{
-		grpc.WithTransportCredentials(insecure.NewCredentials()), // the dialer has its own
+		grpc.WithTransportCredentials(insecure.NewCredentials()), // the dialer handles TLS
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			if slices.Contains(secure, "https://"+addr) {
 				return over.DialContext(ctx, "tcp", addr)
@@ -228,8 +226,8 @@ func (c *Cluster) waitForWrites(ctx context.Context) error {
 	})
 }
 
-// waitServing waits for all voters at once: one that has given up may be why the others
-// cannot serve, and says so long before they are late.
+// waitServing waits for all voters in parallel. If one exits, its error is returned immediately,
+// because it may be the reason why the others cannot serve.
 func (c *Cluster) waitServing(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -247,9 +245,8 @@ func (c *Cluster) waitServing(ctx context.Context) error {
 	return first
 }
 
-// close ends everything and returns when no process of ours is left. If the
-// test failed it shows the servers' logs first, before our own end of them
-// fills the lines.
+// close stops all clients and servers and waits for them. If the test failed, it shows the logs
+// first, before shutdown messages fill them.
 func (c *Cluster) close() {
 	c.cancel()
 	c.mu.Lock()
@@ -285,7 +282,7 @@ func initialCluster(servers []*Server) string {
 	return strings.Join(entries, ",")
 }
 
-// entry is a member's part of an initial cluster, which has it once for each URL.
+// entry returns a member's part of --initial-cluster: one name=URL pair per URL.
 func entry(name string, urls []string) string {
 	parts := make([]string, len(urls))
 	for i, u := range urls {

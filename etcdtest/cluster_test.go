@@ -47,7 +47,7 @@ func TestAFreshClusterTakesWrites(t *testing.T) {
 	}
 }
 
-func TestTLSWantsTheRightCertificateOnEachPort(t *testing.T) {
+func TestTLSPortsRequireCertificateOfTheirCA(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithTLS())
 	s := cluster.Servers()[0]
@@ -75,7 +75,7 @@ func TestAClientWithAWrongCertificateGetsNoAnswer(t *testing.T) {
 	assert.Error(t, err)
 }
 
-func TestFilesHoldWhatTheConfigurationsDo(t *testing.T) {
+func TestFilesReturnsValidClientAndPeerCertificates(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithTLS())
 	client, peer := cluster.Files()
@@ -115,11 +115,11 @@ func TestClientIsTheSameAtEachCall(t *testing.T) {
 	t.Cleanup(func() { assert.NotZero(t, cluster.Leader().MemberID(), "it still serves the test's own cleanups") })
 }
 
-// What a test does to one voter of three holds nothing up that goes through the others.
-func TestAClusterIsUsedWithoutOneOfItsVoters(t *testing.T) {
+// Cluster methods must work while one of three voters is paused or partitioned.
+func TestClusterMethodsWorkWithOneVoterUnavailable(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 3, etcdtest.WithVersion(process), etcdtest.WithLinks(), etcdtest.WithQuota(1<<20),
-		etcdtest.ForVoter(1, etcdtest.WithSchemes("https", "http"))) // spoken to in another way than the rest
+		etcdtest.ForVoter(1, etcdtest.WithSchemes("https", "http"))) // the other voters use plain HTTP
 	first := cluster.Servers()[0]
 	first.Pause()
 	joiner := cluster.NewServer("joiner")
@@ -130,7 +130,7 @@ func TestAClusterIsUsedWithoutOneOfItsVoters(t *testing.T) {
 
 	leader := cluster.Leader()
 	for _, s := range cluster.Servers() {
-		s.Link().Freeze(etcdtest.OnlyFrom(leader)) // cut links are dialled all the time
+		s.Link().Freeze(etcdtest.OnlyFrom(leader)) // Freeze, because etcd redials a cut link constantly
 	}
 	leader.Link().Freeze()
 	cluster.PutIndex(200)
@@ -138,7 +138,7 @@ func TestAClusterIsUsedWithoutOneOfItsVoters(t *testing.T) {
 	cluster.FillQuota()
 }
 
-func TestTheLeaderIsFoundAgainAfterItsEnd(t *testing.T) {
+func TestLeaderReturnsNewLeaderAfterKill(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 3)
 	first := cluster.Leader()
@@ -163,8 +163,8 @@ func TestWrongArgumentsAreRefused(t *testing.T) {
 	}
 }
 
-// The first voter cannot serve without the second, and is not to blame.
-func TestAVoterThatGivesUpIsWhyAClusterDoesNotServe(t *testing.T) {
+// The first voter cannot serve either, but only because the second has exited.
+func TestStartFailureNamesVoterThatExited(t *testing.T) {
 	t.Parallel()
 	said := fatal(func(tb testing.TB) {
 		etcdtest.Start(tb, 2, etcdtest.WithVersion("3.7.4"), etcdtest.ForVoter(2, etcdtest.WithArgs("--no-such-flag")))
@@ -173,8 +173,8 @@ func TestAVoterThatGivesUpIsWhyAClusterDoesNotServe(t *testing.T) {
 	assert.Contains(t, said, "no-such-flag")
 }
 
-// It would end the test process, and not just itself.
-func TestNoEmbeddedServerReadsWhatItPanicsOn(t *testing.T) {
+// The panic would end the whole test process.
+func TestEmbeddedServerRefusesLogOfTooOldRelease(t *testing.T) {
 	t.Parallel()
 	if strings.HasPrefix(version.Version, "3.6.") {
 		t.Skip("the embedded one, of 3.6, reads the log of 3.5")
@@ -195,9 +195,8 @@ func TestNoEmbeddedServerReadsWhatItPanicsOn(t *testing.T) {
 	}
 }
 
-// get is the status code of an answer, 0 if there was none.
-// answers waits until a server does: etcd gives a request on a peer port five seconds to
-// come, and a busy machine may need more.
+// answers waits until url returns status 200. It retries because etcd allows five seconds for a
+// request on a peer port, and a busy machine may need more.
 func answers(t *testing.T, conf *tls.Config, url string) {
 	t.Helper()
 	assert.Eventually(t, func() bool { return get(t, conf, url) == http.StatusOK }, late, soon, url)

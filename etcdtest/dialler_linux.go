@@ -14,8 +14,8 @@ import (
 
 const canTellDiallers = true
 
-// dialled says whether the far end of a connection that came then, on this machine,
-// is a socket of the process pid.
+// dialled reports whether the local process pid opened conn. came is the time when conn was
+// accepted.
 func dialled(pid int, conn *net.TCPConn, came time.Time) bool {
 	if conn == nil {
 		return false
@@ -26,20 +26,21 @@ func dialled(pid int, conn *net.TCPConn, came time.Time) bool {
 	return inode != "" && holdsSocket(pid, inode)
 }
 
-// sockets are the kernel's tables of all connections. To read them takes milliseconds, and
-// a server that is cut off dials forty times a second: so all who ask share one reading.
+// sockets caches the kernel's connection tables. Reading them takes milliseconds, and a partitioned
+// server dials 40 times per second.
 var sockets kernelTables
 
 type kernelTables struct {
 	mu   sync.Mutex
-	read time.Time // when that was begun
+	read time.Time // when the last read began
 	text string
 }
 
-// seldom is how long a reading is the newest at least.
+// seldom is the minimum interval between two reads.
 const seldom = 50 * time.Millisecond
 
-// inode is that of the socket bound to local and connected with remote since then, or "".
+// inode returns the inode of the socket from local to remote, or "". It uses tables that were read
+// after since.
 func (k *kernelTables) inode(local, remote netip.AddrPort, since time.Time) string {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -59,14 +60,14 @@ func (k *kernelTables) inode(local, remote netip.AddrPort, since time.Time) stri
 	return ""
 }
 
-// mapped is an address as a socket for both families has it.
+// mapped returns the 16-byte form of a, which dual-stack sockets use.
 func mapped(a netip.Addr) []byte {
 	raw := a.As16()
 	return raw[:]
 }
 
-// inKernel is the kernel's way to write an end of a connection: words of the address
-// in the machine's byte order, and the port, in hex.
+// inKernel formats an address as in /proc/net/tcp: 32-bit words in native byte order, then the
+// port, all in hex.
 func inKernel(end netip.AddrPort, family func(netip.Addr) []byte) string {
 	var text strings.Builder
 	for raw := family(end.Addr().Unmap()); len(raw) >= 4; raw = raw[4:] {

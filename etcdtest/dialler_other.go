@@ -9,5 +9,5 @@ import (
 
 const canTellDiallers = false
 
-// dialled is never asked: [OnlyFrom] fails the test before.
+// dialled is never called, because [OnlyFrom] fails the test on this system.
 func dialled(int, *net.TCPConn, time.Time) bool { return false }

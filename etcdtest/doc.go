@@ -1,5 +1,5 @@
-// Package etcdtest gives a test a real etcd: a cluster that serves, servers
-// that can still join it, and the faults to try on both.
+// Package etcdtest gives a test a real etcd: a running cluster, servers that can join it, and
+// faults to inject into both.
 //
 //	func TestInstallerAddsTheSecondNode(t *testing.T) {
 //		cluster := etcdtest.Start(t, 1)        // serves and takes writes when Start returns
@@ -14,8 +14,8 @@
 //		}
 //	}
 //
-// Everything ends with the test: servers, clients, directories, ports. Cleanups
-// registered after [Start] run before, and may still use the cluster.
+// Servers, clients, directories and ports are released when the test ends. Cleanups registered
+// after [Start] run earlier and may still use the cluster.
 //
 // # Which etcd
 //
@@ -30,65 +30,52 @@
 //
 //	import _ "github.com/etcdjoin/etcdjoin/etcdtest/embedded"
 //
-// What cannot be had embedded: other versions, [Server.Pause], a true SIGKILL,
-// an exit code, metrics of one server alone (they are the process's), and an
-// etcd that panics without taking the test process with it. A member whose
-// directory was wiped panics, so tests of that want processes.
+// Only processes support other versions, [Server.Pause], a real SIGKILL, exit codes and separate
+// metrics per server. A panic in an embedded server ends the test process. A member panics after
+// its directory was wiped, so use processes to test that.
 //
 // # Faults
 //
-//   - a server: [Server.Stop], [Server.Kill], [Server.Pause], [Server.Wipe],
-//     another's data with [Server.CopyData], wrong flags for one start with [Server.StartArgs], another release with
-//     [Server.UseVersion];
-//   - the network between servers: [WithLinks] puts a [Link] before each peer
-//     port, which resets, refuses, drops, freezes, throttles or swallows answers,
-//     in one direction, of raft alone ([OnlyRaft]) or of what one server dials
-//     ([OnlyFrom]); [NewLink] puts one before any other port, such as a client
-//     port whose calls are to be held on their way;
-//   - who else answers at an address: [Link.Serve] is a web server,
-//     [Link.LeadTo] another member or another cluster, [Link.Speak] no HTTP at all;
-//   - a database that is full or said to be corrupt: [WithQuota] and
-//     [Cluster.FillQuota], [Cluster.RaiseAlarm];
-//   - addresses: [WithHost], [WithSchemes], and what the member list says of them,
-//     right or wrong: [WithPeerURLs], [WithClientURLs]; [ForVoter] gives one voter
-//     other options than the rest;
-//   - certificates: [WithTLS], and [Cluster.WrongTLS] for a stranger's, and
-//     [Cluster.IssuePeer] and [Cluster.IssueClient] for those that do not fit;
-//   - history and load: [Cluster.PutIndex], [Cluster.PutSmall] and [Cluster.PutMiB]
-//     make a joiner's way long, [Cluster.Writers] write throughout and then prove
-//     that no acknowledged write was lost.
+//   - Servers: [Server.Stop], [Server.Kill], [Server.Pause], [Server.Wipe], [Server.CopyData],
+//     wrong flags with [Server.StartArgs], another release with [Server.UseVersion].
+//   - Network: [WithLinks] puts a [Link] in front of each peer port. It can reset, refuse,
+//     freeze or throttle connections and drop packets or responses. [OnlyRaft] and [OnlyFrom]
+//     select connections. [NewLink] creates a link for any other port, such as a client port.
+//   - A wrong server at an address: a web server ([Link.Serve]), another member or cluster
+//     ([Link.LeadTo]), or a plain TCP server ([Link.Speak]).
+//   - Full databases and alarms: [WithQuota], [Cluster.FillQuota], [Cluster.RaiseAlarm].
+//   - Addresses: [WithHost], [WithSchemes], and advertised URLs with [WithPeerURLs] and
+//     [WithClientURLs]. [ForVoter] sets options for a single voter.
+//   - Certificates: [WithTLS], an unknown CA with [Cluster.WrongTLS], and invalid
+//     certificates with [Cluster.IssuePeer] and [Cluster.IssueClient].
+//   - Data and load: [Cluster.PutIndex], [Cluster.PutSmall] and [Cluster.PutMiB] make a joiner
+//     take longer to catch up. [Cluster.Writers] write continuously and then check that no
+//     acknowledged write was lost.
 //
-// What came of it is seen from outside: [Server.Exited] and [Server.ExitCode],
-// [Server.WaitLog] and [Server.LogLines], [Server.Metric]. [Program] asks the
-// packages of one release.
+// Observe the results with [Server.Exited], [Server.ExitCode], [Server.WaitLog], [Server.LogLines]
+// and [Server.Metric]. [Program] builds your code with the packages of a specific release.
 //
 // # Settings
 //
-// Heartbeat and election timeout are etcd's own (100 ms and 1 s): what a test
-// learns of timing holds outside; [WithElectionTimeout] is for one that must not meet an
-// election because its machine is busy. The quota is 8 GiB ([WithQuota]). Data is not fsynced
-// unless [WithFsync] asks for it; this spares most of the time and loses
-// nothing when a process is killed, only when the machine is. (3.4 is always
-// fsynced: there a kill loses what is not.) A server that is a process computes on one core,
-// which takes a tenth less of the machine; with GOMAXPROCS in the environment, or by
-// [WithEnv], on as many as that says.
+// Heartbeat interval and election timeout have etcd's defaults (100 ms and 1 s), so timing is
+// realistic. Use [WithElectionTimeout] to avoid elections on a busy machine. The quota is 8 GiB
+// ([WithQuota]). Data is synced to disk only with [WithFsync]. This saves most of the time, and a
+// killed process still keeps its data. (etcd 3.4 always syncs, because a kill would lose its
+// unsynced data.) A server process uses one core, which saves about 10 % of CPU time. To change
+// that, set GOMAXPROCS in the environment or with [WithEnv].
 //
-// Fresh voters refuse to add a member until they have been connected with each
-// other for five seconds, which is etcd's rule and not lifted here:
-// [Cluster.AddLearner] waits it out.
+// etcd refuses to add a member until the voters have been connected for five seconds.
+// [Cluster.AddLearner] waits for that.
 //
-// A failed test shows the last lines of the log of the server concerned: those that
-// gave up by themselves, or else the one started last. [Prepare], in a TestMain,
-// builds servers while the tests that need none run.
+// A failed test shows the last log lines of the servers that exited with an error, or otherwise of
+// the server started last. Call [Prepare] in TestMain to build servers while other tests run.
 //
-// Goroutines end with their cluster, but for connections between embedded servers, which
-// etcd gives up to five seconds: a goleak.VerifyTestMain that comes right after a cluster
-// of several finds them. Processes leave none.
+// Goroutines end with their cluster. The exception is connections between embedded servers, which
+// can stay open for up to five seconds, so goleak.VerifyTestMain may report them.
 //
-// Each server takes some 130 MB of the test's temporary directory, for etcd allocates its log
-// before it writes it. Where nobody has set TMPDIR and that is small, or in memory, it is
-// /var/tmp.
+// Each server needs about 130 MB in the test's temporary directory, because etcd preallocates its
+// WAL. If TMPDIR is unset and the default directory is small, /var/tmp is used.
 //
-// The package is for Linux and, without the guarantee that no server outlives
-// a killed test process, for macOS and the BSDs.
+// The package supports Linux, macOS and the BSDs. Only Linux guarantees that the servers exit if
+// the test process is killed.
 package etcdtest

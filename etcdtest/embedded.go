@@ -9,7 +9,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest/internal/inprocess"
 )
 
-// embedded is a run inside this process.
+// embedded is one run of a server inside this process.
 type embedded struct{ inprocess.Server }
 
 // startEmbedded starts the server with the settings that [Server.flags] gives to a process.

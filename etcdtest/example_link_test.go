@@ -12,10 +12,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// A web server at the address that a node is going to have, as a load balancer
-// is that forbids what it does not know.
+// A web server responds at the future address of a node, like a load balancer that rejects unknown
+// requests with 403.
 func ExampleLink_Serve() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	address := etcdtest.NewLink(t, "")
 	visits := address.Serve(etcdtest.Answer{
@@ -36,9 +36,9 @@ func ExampleLink_Serve() {
 	// 1 asked for its members, 0 sent it raft
 }
 
-// The peer URL of a node leads to a voter: an address given twice.
+// By mistake, the peer URL of a new node leads to an existing voter.
 func ExampleLink_LeadTo() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithLinks())
 	node := cluster.NewServer("node-2")
@@ -54,18 +54,17 @@ func ExampleLink_LeadTo() {
 	// Output: 200 from a node that does not run: true
 }
 
-// A call that its client has given up is still on its way, and takes effect
-// when nobody expects it any more.
+// A delayed request takes effect after its client has timed out.
 func ExampleLink_Freeze() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1)
 	link := etcdtest.NewLink(t, cluster.Leader().ClientURL)
 	client := cluster.ClientAt(link.URL())
-	_, _ = client.Get(t.Context(), "k") // the connection stands
+	_, _ = client.Get(t.Context(), "k") // opens the connection
 
 	link.Freeze()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // it has left by then
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // long enough to send the request
 	defer cancel()
 	_, err := client.MemberAddAsLearner(ctx, []string{"http://127.0.0.1:1"})
 	fmt.Println("given up:", errors.Is(err, context.DeadlineExceeded))
@@ -90,10 +89,9 @@ func count(ctx context.Context, client *clientv3.Client) int {
 	return len(list.Members)
 }
 
-// The voters are reached by the joiner, and do not reach it: a firewall that
-// is open one way.
+// A one-way firewall: the joiner can connect to the voters, but they cannot connect to the joiner.
 func ExampleWithLinks() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithLinks())
 	node := cluster.NewServer("node-2")
@@ -107,11 +105,10 @@ func ExampleWithLinks() {
 	// Output: it gets its data all the same: true
 }
 
-// One direction between two of three servers, and that of raft alone: the
-// first is not told of entries by the second any more, which still reaches
-// everything else of it, as does the third.
+// Cut only the raft connections from the second server to the first. Other requests of the second
+// server, and all connections of the third, still pass.
 func ExampleOnlyFrom() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 3, etcdtest.WithLinks(), etcdtest.WithVersion(process))
 	first, second := cluster.Servers()[0], cluster.Servers()[1]

@@ -9,9 +9,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// Who leads, by the servers' own metrics.
+// Read from a server's metrics whether it is the leader.
 func ExampleServer_Metric() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	leads, ok := cluster.Servers()[0].Metric("etcd_server_is_leader")
@@ -19,12 +19,12 @@ func ExampleServer_Metric() {
 	// Output: 1 true
 }
 
-// A server that gives up says why.
+// Wait for the log line that explains why a server exits.
 func ExampleServer_WaitLog() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
-	node := cluster.NewServer("node-2") // nobody has added it
+	node := cluster.NewServer("node-2") // not in the member list
 	if err := node.Start(cluster.InitialCluster(node) + "," + node.Name + "=" + node.PeerURL); err != nil {
 		fmt.Println(err)
 		return
@@ -35,10 +35,9 @@ func ExampleServer_WaitLog() {
 	// Output: <nil> 1
 }
 
-// Two servers with the data of one, each a cluster of its own: two histories
-// under one cluster ID.
+// A server and a copy of it run as separate clusters with the same cluster ID.
 func ExampleServer_CopyData() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	voter := cluster.Servers()[0]
@@ -59,7 +58,7 @@ func ExampleServer_CopyData() {
 
 // A joiner whose peer certificate is not valid yet: its host's clock is behind.
 func ExampleCluster_IssuePeer() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithTLS(), etcdtest.WithVersion("3.7.4"))
 	early := cluster.IssuePeer(func(leaf *x509.Certificate) { leaf.NotBefore = time.Now().Add(time.Hour) })
@@ -74,9 +73,9 @@ func ExampleCluster_IssuePeer() {
 	// Output: <nil>
 }
 
-// How another release reads a configuration is asked of its own packages.
+// Read a configuration default from the packages of a specific etcd release.
 func ExampleProgram() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	bin := etcdtest.Program(t, "3.7.4", `package main
 

@@ -13,7 +13,7 @@ import (
 
 // A voter with IPv6, and a joiner without.
 func ExampleWithHost() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithHost("::1"))
 	node := cluster.NewServer("node-2", etcdtest.WithHost("127.0.0.1"))
@@ -21,12 +21,12 @@ func ExampleWithHost() {
 	fmt.Println(strings.HasPrefix(node.PeerURL, "http://127.0.0.1:"))
 }
 
-// Every voter publishes a client URL first at which nobody listens.
+// Every voter advertises an unreachable client URL before its real one.
 func ExampleWithClientURLs() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	dead := etcdtest.NewLink(t, "")
-	dead.Refuse() // or Drop: one that says nothing
+	dead.Refuse() // or Drop, for a URL that hangs
 	cluster := etcdtest.Start(t, 1, etcdtest.WithClientURLs(func(own string) []string {
 		return []string{dead.URL(), own}
 	}))
@@ -39,9 +39,9 @@ func ExampleWithClientURLs() {
 	// Output: 2 client URLs in the list
 }
 
-// One of three voters is in the list by another spelling of its address.
+// One of three voters advertises localhost instead of 127.0.0.1.
 func ExampleForVoter() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 3, etcdtest.ForVoter(2,
 		etcdtest.WithPeerURLs(func(own string) []string {
@@ -56,9 +56,9 @@ func ExampleForVoter() {
 	// voter-3 false
 }
 
-// The voters speak plain HTTP, and a joiner comes that does not.
+// The voters use plain HTTP, and the joiner uses TLS on its peer port.
 func ExampleWithSchemes() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1)
 	node := cluster.NewServer("node-2", etcdtest.WithSchemes("http", "https"))
@@ -67,9 +67,9 @@ func ExampleWithSchemes() {
 	// Output: https
 }
 
-// A cluster whose data is said to be corrupt.
+// Raise and clear a CORRUPT alarm.
 func ExampleCluster_RaiseAlarm() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1)
 	cluster.RaiseAlarm(cluster.Servers()[0], pb.AlarmType_CORRUPT)
@@ -86,7 +86,7 @@ func ExampleCluster_RaiseAlarm() {
 
 // A cluster whose database is full.
 func ExampleWithQuota() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithQuota(4<<20))
 	cluster.FillQuota()
@@ -95,10 +95,9 @@ func ExampleWithQuota() {
 	// Output: true NOSPACE
 }
 
-// A server gets no proxy of the environment the tests run in; this one gets
-// its own.
+// Servers do not inherit the test's proxy variables. WithEnv sets them explicitly.
 func ExampleWithEnv() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"),
 		etcdtest.WithEnv("HTTPS_PROXY=http://127.0.0.1:1", "NO_PROXY="))

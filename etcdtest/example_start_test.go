@@ -11,7 +11,7 @@ import (
 
 // A node joins a cluster by hand, as a learner that is then promoted.
 func ExampleStart() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1)
 	node := cluster.NewServer("node-2")
@@ -29,10 +29,10 @@ func ExampleStart() {
 	// Output: members: 2
 }
 
-// A server stands still: it accepts and does not answer. Then it is killed,
-// loses its disk and comes back as if it had never been there.
+// A paused server accepts connections but does not respond. It is then killed, wiped and started
+// with empty data.
 func ExampleServer_Pause() {
-	t := newT() // in a test it is the test's own
+	t := newT() // in a test, use its *testing.T
 	defer t.end()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	voter := cluster.Servers()[0]

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// exampleT is what the examples have for the *testing.T of a test.
+// exampleT replaces *testing.T in the examples.
 type exampleT struct {
 	testing.TB
 	ctx    context.Context
@@ -16,7 +16,7 @@ type exampleT struct {
 	dirs   []string
 }
 
-// newT stands for the *testing.T of your test, which ends by itself.
+// newT returns a substitute for *testing.T. Unlike a real test, it needs a call of end.
 func newT() *exampleT {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &exampleT{ctx: ctx, cancel: cancel}

@@ -8,8 +8,8 @@ import (
 // quotaBytes is the largest quota etcd suggests.
 const quotaBytes = 8 << 30
 
-// bcryptCost is the least there is: a password of a test guards nothing, and etcd
-// hashes it while everybody waits.
+// bcryptCost is the minimum cost. Test passwords need no protection, and hashing blocks other
+// requests.
 const bcryptCost = 4
 
 // flags are the arguments of a server process, in names all releases know.
@@ -28,7 +28,7 @@ func (s *Server) flags(how start) []string {
 		"--quota-backend-bytes=" + strconv.FormatInt(s.set.quota, 10),
 		"--election-timeout=" + strconv.FormatInt(s.set.election.Milliseconds(), 10),
 	}
-	// With this flag 3.4 keeps its log in a buffer of its own, which a kill loses.
+	// With this flag, etcd 3.4 buffers its WAL in memory and loses it when killed.
 	if !s.set.fsync && minor(s.set.release()) >= 5 {
 		args = append(args, "--unsafe-no-fsync")
 	}

@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-// plenty is more than the servers of two packages of tests have at once: etcd takes 130 MB
-// for its log alone.
+// plenty is enough disk space for the servers of two test packages. Each server needs 130 MB for
+// its WAL.
 const plenty = 12 << 30
 
-// folder is where a cluster has its data. On many systems /tmp is in memory, and small: if
-// nobody has chosen that, and there is more room in the one that is on a disk, it is there.
+// folder creates the directory for a cluster's data. /tmp is often small and in memory, so it uses
+// /var/tmp if TMPDIR is unset, /tmp is small and /var/tmp has more space.
 func folder(tb testing.TB) string {
 	tb.Helper()
 	const disk = "/var/tmp"

@@ -2,7 +2,7 @@ package etcdtest
 
 import "syscall"
 
-// free is the room in a folder, in bytes: 0 if there is no such folder.
+// free returns the available bytes in dir, or 0 if dir does not exist.
 func free(dir string) uint64 {
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(dir, &fs); err != nil {

@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// smallEnv makes the test process the one whose /tmp is small.
+// smallEnv marks the child process, which mounts a small /tmp.
 const smallEnv = "ETCDTEST_SMALL"
 
-func TestServersHaveRoomWhereTmpIsSmall(t *testing.T) {
+func TestServersUseVarTmpIfTmpIsSmall(t *testing.T) {
 	t.Parallel()
 	if os.Getenv(smallEnv) != "" {
 		if err := syscall.Mount("tmpfs", "/tmp", "tmpfs", 0, "size=100m"); err != nil { // etcd's log does not fit
@@ -26,7 +26,7 @@ func TestServersHaveRoomWhereTmpIsSmall(t *testing.T) {
 	if err := syscall.Access("/var/tmp", 2); err != nil || free("/var/tmp") < 1<<30 {
 		t.Skipf("/var/tmp has no room: %v", err)
 	}
-	if bin := Binary(t, "3.7.4"); strings.HasPrefix(bin, "/tmp/") { // and would be hidden
+	if bin := Binary(t, "3.7.4"); strings.HasPrefix(bin, "/tmp/") { // the mount would hide the binary
 		t.Skipf("the servers are in /tmp themselves: %s", bin)
 	}
 	child := exec.Command(os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")

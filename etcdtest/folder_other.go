@@ -2,5 +2,5 @@
 
 package etcdtest
 
-// free is not asked for: every folder is as good as another.
+// free returns 0 on this system, so the default temporary directory is always used.
 func free(string) uint64 { return 0 }

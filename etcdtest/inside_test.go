@@ -55,14 +55,14 @@ func TestAnUnknownVersionNamesTheKnownOnes(t *testing.T) {
 	}
 }
 
-func TestWhereServersAreKeptIsSaidWhereTheyCannotBe(t *testing.T) {
+func TestBuildErrorNamesCacheVariableIfCacheIsUnusable(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", os.DevNull)
 	_, err := build(t.Context(), "3.7.4")
 	assert.ErrorContains(t, err, "XDG_CACHE_HOME names")
 }
 
 // An installer's test gives itself a HOME of its own.
-func TestServersAreFoundFromAnotherHome(t *testing.T) {
+func TestBuildKeepsCacheAfterHomeChanges(t *testing.T) {
 	before, err := build(t.Context(), "3.7.4")
 	require.NoError(t, err)
 	t.Setenv("HOME", t.TempDir())
@@ -71,20 +71,20 @@ func TestServersAreFoundFromAnotherHome(t *testing.T) {
 	assert.Equal(t, before, after)
 }
 
-func TestAProgramThatDoesNotCompileSaysWhere(t *testing.T) {
+func TestProgramCompileErrorNamesLine(t *testing.T) {
 	_, err := recipe{version: "3.7.4", source: "package main\n\nfunc main() { return 1 }\n"}.build(t.Context())
 	require.ErrorContains(t, err, "build program of etcd 3.7.4")
 	assert.ErrorContains(t, err, "main.go:3")
 }
 
-func TestManyBuildersBuildOnceAndLeaveNothingElse(t *testing.T) {
+func TestConcurrentBuildsShareBinaryAndRemoveTemporaryFiles(t *testing.T) {
 	kept, err := exec.Command("go", "env", "GOCACHE").Output()
 	require.NoError(t, err)
 	goCache := strings.TrimSpace(string(kept))
 	home := t.TempDir()
 	t.Setenv("XDG_CACHE_HOME", home)
-	t.Setenv("GOCACHE", goCache)                                     // it would move along
-	require.NoError(t, os.Mkdir(filepath.Join(home, ".git"), 0o755)) // a home under git, which git cannot read
+	t.Setenv("GOCACHE", goCache)                                     // the default depends on XDG_CACHE_HOME
+	require.NoError(t, os.Mkdir(filepath.Join(home, ".git"), 0o755)) // an invalid git repository around the cache
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -121,7 +121,7 @@ func TestManyBuildersBuildOnceAndLeaveNothingElse(t *testing.T) {
 	}
 }
 
-func TestTheTailIsBounded(t *testing.T) {
+func TestLogTailLimitsItsSize(t *testing.T) {
 	var log tail
 	var wg sync.WaitGroup
 	for w := range 4 {
@@ -140,7 +140,7 @@ func TestTheTailIsBounded(t *testing.T) {
 	assert.Equal(t, 100, strings.Count(log.lastLines(100), "\n")+1)
 }
 
-func TestReservedPortsAreOursAlone(t *testing.T) {
+func TestPortsCannotBeReservedTwice(t *testing.T) {
 	held := map[int]bool{}
 	for range 50 {
 		p, err := reservePorts("127.0.0.1")
@@ -158,8 +158,8 @@ func TestReservedPortsAreOursAlone(t *testing.T) {
 	}
 }
 
-// A child that is being started has a copy of whatever listens.
-func TestAPortIsFreeAtOnceWhileProcessesStart(t *testing.T) {
+// Between fork and exec, a child process holds copies of all listening sockets.
+func TestUnlistenFreesPortWhileProcessesStart(t *testing.T) {
 	p, err := reservePorts("127.0.0.1")
 	require.NoError(t, err)
 	defer p.release()
@@ -181,12 +181,12 @@ func TestAPortIsFreeAtOnceWhileProcessesStart(t *testing.T) {
 
 		lis, err = net.Listen("tcp", p.addr(0))
 		require.NoError(t, err)
-		require.NoError(t, lis.Close()) // by etcd
+		require.NoError(t, lis.Close()) // as etcd closes it
 		awaitFree(p.addr(0))
 	}
 }
 
-func TestABlockWithAForeignPortIsPassedOver(t *testing.T) {
+func TestPortBlockIsSkippedIfOnePortIsInUse(t *testing.T) {
 	p, err := reservePorts("127.0.0.1")
 	require.NoError(t, err)
 	lis, err := net.Listen("tcp", p.addr(2))
@@ -197,7 +197,7 @@ func TestABlockWithAForeignPortIsPassedOver(t *testing.T) {
 	assert.Error(t, err)
 }
 
-func TestAReportCountsByWriter(t *testing.T) {
+func TestWriteReportMeasuresStallPerWriter(t *testing.T) {
 	failed := errors.New("no answer")
 	var r WriteReport
 	r.add([]Write{
@@ -212,7 +212,7 @@ func TestAReportCountsByWriter(t *testing.T) {
 	assert.Equal(t, WriteReport{Acknowledged: 3, Failed: 2, LongestStall: 4 * time.Second}, r)
 }
 
-func TestRaftIsToldByTheFirstRequest(t *testing.T) {
+func TestRaftConnectionIsDetectedFromFirstRequest(t *testing.T) {
 	for head, want := range map[string]struct{ raft, known bool }{
 		"":                            {false, false},
 		"GET /ra":                     {false, false},
@@ -230,12 +230,12 @@ func TestRaftIsToldByTheFirstRequest(t *testing.T) {
 	}
 }
 
-func TestPausesOfWhatWasHeldAreKeptUpToASecond(t *testing.T) {
+func TestHeldChunksKeepTheirGapsUpToOneSecond(t *testing.T) {
 	var p pauses
 	at := func(ms int) time.Time { return time.UnixMilli(int64(ms)) }
 	assert.Zero(t, p.before(at(0)), "nothing was held")
 	assert.Zero(t, p.before(at(50)))
-	p.thaw(at(5000)) // the one of 50 was held
+	p.thaw(at(5000)) // the chunk read at 50 ms was held
 	assert.Equal(t, 300*time.Millisecond, p.before(at(350)))
 	assert.Equal(t, 700*time.Millisecond, p.before(at(4000)), "a second in all")
 	assert.Zero(t, p.before(at(4900)))
@@ -244,7 +244,7 @@ func TestPausesOfWhatWasHeldAreKeptUpToASecond(t *testing.T) {
 	assert.Equal(t, 500*time.Millisecond, p.before(at(6500)), "held again")
 }
 
-func TestSettingsThatCannotHoldAreRefused(t *testing.T) {
+func TestInvalidServerOptionsAreRejected(t *testing.T) {
 	for name, opts := range map[string][]ServerOption{
 		"flags for an embedded server":     {WithArgs("--x")},
 		"variables for an embedded server": {WithEnv("X=1")},
@@ -279,8 +279,8 @@ func TestSettingsThatCannotHoldAreRefused(t *testing.T) {
 	assert.ErrorContains(t, err, "embedded")
 }
 
-func TestServersGetNoProxyOfTheTestsEnvironment(t *testing.T) {
-	Binary(t, "3.7.4") // a fresh machine fetches and builds it, by the proxies that it really has
+func TestServersDoNotInheritProxyVariables(t *testing.T) {
+	Binary(t, "3.7.4") // build first, with the machine's real proxy settings
 	for _, name := range []string{"HTTP_PROXY", "https_proxy", "NO_PROXY", "ALL_PROXY", "ETCD_NAME"} {
 		t.Setenv(name, "of-the-test")
 	}
@@ -327,7 +327,7 @@ func TestNoProcessOutlivesAKilledTest(t *testing.T) {
 	if os.Getenv(orphanEnv) != "" {
 		s := Start(t, 1, WithVersion("3.7.4")).Servers()[0]
 		fmt.Printf("pid %d\n", s.run.(*process).cmd.Process.Pid)
-		time.Sleep(time.Minute) // killed before
+		time.Sleep(time.Minute) // the parent test kills this process earlier
 		return
 	}
 	bin := Binary(t, "3.7.4")
@@ -349,14 +349,14 @@ func TestNoProcessOutlivesAKilledTest(t *testing.T) {
 	require.Eventually(t, func() bool { return !runs(pid, bin) }, time.Minute, 20*time.Millisecond)
 }
 
-// runs says whether pid is a live process of this binary: who reaps an orphan,
-// and when, is not ours to say.
+// runs reports whether pid is a live process of this binary. A zombie counts as ended, because it
+// may be reaped much later.
 func runs(pid int, bin string) bool {
 	exe, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
 	return err == nil && exe == bin
 }
 
-func TestWhatAnElectionTookIsAskedForAgain(t *testing.T) {
+func TestRequestIsRetriedAfterLostResponse(t *testing.T) {
 	wait, done := rpctypes.ErrUnhealthy, rpctypes.ErrPeerURLExist
 	for name, tc := range map[string]struct {
 		said  []error
@@ -385,7 +385,7 @@ func TestWhatAnElectionTookIsAskedForAgain(t *testing.T) {
 	}
 }
 
-func TestTheLastRefusalIsToldAndNotTheSilenceAfterIt(t *testing.T) {
+func TestRetryTimeoutIncludesLastRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tries := 0
 		err := insist(t.Context(), rpctypes.ErrUnhealthy, func(ctx context.Context) error {
@@ -401,7 +401,7 @@ func TestTheLastRefusalIsToldAndNotTheSilenceAfterIt(t *testing.T) {
 	})
 }
 
-func TestALeaderThatTheTestRunsItselfIsAskedThroughTheOthers(t *testing.T) {
+func TestRequestsUseFollowerIfLeaderIsUnmanaged(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)
 	leader := c.Leader()
@@ -410,7 +410,7 @@ func TestALeaderThatTheTestRunsItselfIsAskedThroughTheOthers(t *testing.T) {
 	c.PutSmall(1)
 }
 
-func TestAPanicOfEtcdsOwnSaysWhy(t *testing.T) {
+func TestPanicMessageIncludesLoggedCause(t *testing.T) {
 	const told = `{"level":"panic","caller":"etcdserver/bootstrap.go:679","msg":"failed to create WAL","error":"no space left on device","stacktrace":"…"}` + "\n"
 	assert.Equal(t, "panic: failed to create WAL: no space left on device", lastWords(told+"panic: failed to create WAL\n\ngoroutine 1 [running]:\n"))
 	assert.Equal(t, "panic: another", lastWords(told+"panic: another\n"))

@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-func TestALearnerJoinsByHand(t *testing.T) {
+func TestLearnerCanBeAddedStartedAndPromoted(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		version string
@@ -53,7 +53,7 @@ func TestALearnerJoinsByHand(t *testing.T) {
 	}
 }
 
-func TestAClusterIsUsedAfterItsFirstVoterIsReplaced(t *testing.T) {
+func TestClusterMethodsWorkAfterFirstVoterIsReplaced(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1)
 	first, s := cluster.Servers()[0], cluster.NewServer("joiner")
@@ -62,7 +62,7 @@ func TestAClusterIsUsedAfterItsFirstVoterIsReplaced(t *testing.T) {
 	cluster.Promote(id)
 	old, cli := first.MemberID(), cluster.ClientFor(s)
 	require.Eventually(t, func() bool {
-		_, err := cli.MemberRemove(t.Context(), old) // by the one that stays: a leader that removes itself may owe the answer
+		_, err := cli.MemberRemove(t.Context(), old) // use the remaining voter: a leader that removes itself may exit before it responds
 		return err == nil || errors.Is(err, rpctypes.ErrMemberNotFound)
 	}, late, soon, "voters must have been connected for five seconds")
 
@@ -73,7 +73,7 @@ func TestAClusterIsUsedAfterItsFirstVoterIsReplaced(t *testing.T) {
 	assert.Empty(t, cluster.Alarms())
 }
 
-func TestAJoinerOfAnotherVersion(t *testing.T) {
+func TestJoinerCanRunNewerVersionThanCluster(t *testing.T) {
 	t.Parallel()
 	needs(t, "3.6.17")
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.37"))
@@ -87,10 +87,10 @@ func TestAJoinerOfAnotherVersion(t *testing.T) {
 	assert.Equal(t, "3.6.17", status.Version)
 }
 
-// A voter in the list that never started takes the quorum of a cluster of one,
-// and starting it gives it back: this is what joining as a learner is for.
-func TestAVoterJoinsByHandTheOldWay(t *testing.T) {
-	t.Parallel() // ten seconds: the joiner asks for what takes a quorum, and waits 7 s for it
+// A single-voter cluster loses its quorum from the add until the new voter runs. Joining as a
+// learner avoids this.
+func TestDirectlyAddedVoterRestoresQuorumWhenStarted(t *testing.T) {
+	t.Parallel() // takes 10 s: the joiner waits 7 s for a request that needs a quorum
 	cluster := etcdtest.Start(t, 1)
 	s := cluster.NewServer("joiner")
 	cluster.AddVoter(s)
@@ -99,16 +99,15 @@ func TestAVoterJoinsByHandTheOldWay(t *testing.T) {
 	takesWrites(t, cluster.Client())
 }
 
-// Etcd never takes a member back that lost its data; it panics, which is why
-// tests of that want processes.
-func TestAWipedLearnerCannotComeBack(t *testing.T) {
+// A member that lost its data panics, so this test needs server processes.
+func TestWipedLearnerPanicsOnRestart(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(process))
 	s := cluster.NewServer("joiner")
 	cluster.AddLearner(s)
 	require.NoError(t, s.Start(cluster.InitialCluster(s)))
 	require.NoError(t, s.WaitServing(t.Context()))
-	require.Eventually(t, func() bool { return reads(t, s) }, late, soon) // the leader knows what it had
+	require.Eventually(t, func() bool { return reads(t, s) }, late, soon) // the leader now knows the learner's log position
 	s.Kill()
 	s.Wipe()
 	require.NoError(t, s.Start(""))
@@ -117,8 +116,8 @@ func TestAWipedLearnerCannotComeBack(t *testing.T) {
 	assert.ErrorContains(t, s.Err(), "panic: tocommit")
 }
 
-// A machine that is busy with other things may stop a server for longer than this.
-func TestAStoppedServerIsWaitedForWithTheList(t *testing.T) {
+// A busy machine can pause a server for several seconds.
+func TestInitialClusterWaitsForPausedServer(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(process))
 	voter := cluster.Servers()[0]

@@ -14,8 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Leader is the server of the cluster that leads it, a joiner perhaps. It
-// waits until there is one.
+// Leader waits until the cluster has a leader and returns it. The leader may be a joiner.
 func (c *Cluster) Leader() *Server {
 	c.tb.Helper()
 	ctx, cancel := context.WithTimeout(c.ctx, memberWithin)
@@ -31,10 +30,10 @@ func (c *Cluster) Leader() *Server {
 	return leader
 }
 
-// A request is asked of one server, with a client of it alone.
+// A request is called with a client that is connected to a single server.
 type request func(context.Context, *clientv3.Client) error
 
-// leads is nil for a leader.
+// leads returns nil if s is the leader.
 func (s *Server) leads(ctx context.Context) error {
 	self, leader, err := s.follows(ctx)
 	if err == nil && self != leader {
@@ -43,7 +42,7 @@ func (s *Server) leads(ctx context.Context) error {
 	return err
 }
 
-// isLed is nil for whoever has a leader.
+// isLed returns nil if s has a leader.
 func (s *Server) isLed(ctx context.Context) error {
 	_, leader, err := s.follows(ctx)
 	if err == nil && leader == 0 {
@@ -52,8 +51,8 @@ func (s *Server) isLed(ctx context.Context) error {
 	return err
 }
 
-// follows is the server's own ID and its leader's. An embedded one is not asked for its
-// Status: one that was just removed panics, and would end the test process.
+// follows returns the IDs of the server and of its leader. It avoids Status on embedded servers,
+// because Status panics on a member that was just removed, which would end the test process.
 func (s *Server) follows(ctx context.Context) (self, leader uint64, err error) {
 	if r, ok := s.present().(embedded); ok {
 		return r.Leader()
@@ -70,9 +69,8 @@ func (s *Server) follows(ctx context.Context) (self, leader uint64, err error) {
 
 var errNobody = errors.New("no server answers as it should")
 
-// first asks one server after the other, voters before joiners, and returns the first
-// that answers without an error. Each has a quarter of the time left, so that a silent one
-// costs no other its time.
+// first calls ask for each server, voters before joiners, and returns the first that succeeds. Each
+// gets a quarter of the remaining time, so that a hanging server leaves time for the others.
 func (c *Cluster) first(ctx context.Context, ask func(*Server, context.Context) error) (*Server, error) {
 	errs := []error{errNobody}
 	for _, s := range c.awake() {
@@ -106,8 +104,9 @@ func (s *Server) ask(ctx context.Context, ask request) error {
 	return ask(ctx, cli)
 }
 
-// atLeader asks whoever leads at each try: any other server may be cut off. Where none of
-// ours does for longer than an election takes, it is one that the test runs without us.
+// atLeader sends each attempt to the current leader, because other servers may be partitioned. If
+// it finds no leader for longer than an election takes, it uses a follower: the test may have
+// started the leader outside this package.
 func (c *Cluster) atLeader(ask request) func(context.Context) error {
 	began := time.Now()
 	return func(ctx context.Context) error {
@@ -122,7 +121,7 @@ func (c *Cluster) atLeader(ask request) func(context.Context) error {
 	}
 }
 
-// askLeader fails the test by any answer that [insist] does not take for a success.
+// askLeader sends a request to the leader and fails the test if [insist] returns an error.
 func (c *Cluster) askLeader(what string, wait error, ask request, done ...error) {
 	c.tb.Helper()
 	if err := insist(c.ctx, wait, c.atLeader(ask), done...); err != nil {
@@ -130,9 +129,9 @@ func (c *Cluster) askLeader(what string, wait error, ask request, done ...error)
 	}
 }
 
-// insist tries until etcd answers, and with something else than wait. After an answer that
-// was lost, those of done say that what was asked had been done. No try is given up before
-// etcd itself would: an added voter may have taken the quorum that a second one needs.
+// insist retries until etcd responds with something other than the error wait. After a lost
+// response, the errors in done mean that the earlier attempt succeeded. Each attempt may take
+// longer than etcd's own timeout, because adding a voter can break the quorum that a retry needs.
 func insist(ctx context.Context, wait error, try func(context.Context) error, done ...error) error {
 	ctx, cancel := context.WithTimeout(ctx, memberWithin)
 	defer cancel()
@@ -155,15 +154,15 @@ func insist(ctx context.Context, wait error, try func(context.Context) error, do
 	return cmp.Or(err, answer)
 }
 
-// unanswered reports whether err leaves open what became of a request: there was no
-// leader, it lost its lead or was removed meanwhile, or it was silent.
+// unanswered reports whether err leaves the result of a request unknown: the leader was missing,
+// changed, was removed or timed out.
 func unanswered(err error) bool {
 	var said rpctypes.EtcdError
 	return errors.As(err, &said) && said.Code() == codes.Unavailable || status.Code(err) == codes.Unavailable ||
 		status.Convert(err).Message() == "raft: stopped" || silent(err)
 }
 
-// silent reports whether err is that nothing was heard in time.
+// silent reports whether err is a timeout.
 func silent(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || status.Code(err) == codes.DeadlineExceeded
 }

@@ -11,42 +11,37 @@ import (
 	"time"
 )
 
-// A Link is what listens at a port in the place of a server: a TCP proxy with
-// faults to switch on and off, which can also lead elsewhere. It carries the
-// connections that others make to the port, so a link before a peer port
-// stands between its server and those that dial it: cutting it cuts one
-// direction, and what the server itself dials goes on.
+// A Link is a TCP proxy in front of a server's port, with faults that a test can switch on and off.
+// It carries only incoming connections. So cutting the link of a peer port cuts one direction, and
+// the server's outgoing connections continue.
 //
-// A link has two settings, each with controls that replace one another. One is
-// its fault: [Link.Cut], [Link.Refuse], [Link.Drop], [Link.Freeze] and
-// [Link.SwallowResponses], of which some can be held to raft alone or to those
-// that one server dials, see [Which]; [Link.Throttle] combines with them. The
-// other is where it leads: its own server, [Link.LeadTo] another one,
-// [Link.Serve] a web server, [Link.Speak] something else. Each holds for
-// present connections as well as for new ones; what was passed on before it may
-// still arrive. [Link.Heal] takes all of it back.
+// A link has one fault and one target at a time. The faults are [Link.Cut], [Link.Refuse],
+// [Link.Drop], [Link.Freeze] and [Link.SwallowResponses]. Some can be limited to raft or to
+// connections from certain servers; see [Which]. [Link.Throttle] can be combined with any fault.
+// The target is the link's own server, another server ([Link.LeadTo]), a web server ([Link.Serve])
+// or a plain TCP server ([Link.Speak]). Changes apply to open and new connections, but bytes that
+// were already forwarded may still arrive. [Link.Heal] undoes all changes.
 //
-// It is our own because no proxy we know tells etcd's raft traffic from other
-// requests to the same port, which [OnlyRaft] needs; the rest is small beside
-// that.
+// The package has its own proxy because [OnlyRaft] must distinguish raft traffic from other
+// requests to the same port.
 type Link struct {
 	tb     testing.TB
 	addr   string
-	own    string      // where it leads when healed: "host:port", or "" for nowhere
-	cert   *tls.Config // of the web server at a port that speaks TLS
+	own    string      // the default target as "host:port"; "" if there is none
+	cert   *tls.Config // used by Serve if the port has TLS
 	scheme string
 	ports  *ports // reserved for this link alone
 
 	mu      sync.Mutex
 	door    door
 	target  string
-	stand   closer // what target is, where that is ours
+	stand   closer // the server at target, if the link started it
 	fault   fault
 	rate    int           // bytes per second each way, 0 without limit
-	delay   time.Duration // each way, of each byte
+	delay   time.Duration // latency in each direction
 	free    [2]time.Time  // per direction, when the line is next free
 	conns   map[*linkConn]struct{}
-	changed chan struct{} // closed and replaced at every control
+	changed chan struct{} // closed and replaced whenever a setting changes
 	ctx     context.Context
 	end     context.CancelFunc
 	wg      sync.WaitGroup
@@ -54,14 +49,12 @@ type Link struct {
 
 type closer interface{ Close() error }
 
-// NewLink puts a link before target, a URL or "host:port", and closes it with
-// the test. Others reach it by [Link.URL] or [Link.Addr]. With the target "" it
-// leads nowhere and resets what connects to it: an address for [Link.Refuse],
-// [Link.Serve], [Link.LeadTo] and [Link.Speak].
+// NewLink creates a link in front of target, a URL or "host:port", and closes it when the test
+// ends. Connect to it at [Link.URL] or [Link.Addr]. If target is "", the link resets all
+// connections; use that with [Link.Refuse], [Link.Serve], [Link.LeadTo] or [Link.Speak].
 //
-// A link before a client port holds a client's calls on their way: after
-// [Link.Freeze] the server gets them when [Link.Heal] lets them go, on the same
-// TCP connection, whether the client still waits for them or not.
+// A link in front of a client port can delay requests. [Link.Freeze] holds them, and [Link.Heal]
+// delivers them on the same TCP connection, even if the client has stopped waiting.
 func NewLink(tb testing.TB, target string) *Link {
 	tb.Helper()
 	p, err := reservePorts("127.0.0.1")
@@ -78,14 +71,14 @@ func NewLink(tb testing.TB, target string) *Link {
 	return l
 }
 
-// splitURL takes "host:port" for a plain one.
+// splitURL returns the scheme and host of target. The default scheme is http.
 func splitURL(target string) (scheme, host string) {
 	if !strings.Contains(target, "://") {
 		return "http", target
 	}
 	u, err := url.Parse(target)
 	if err != nil {
-		return "http", target // it cannot be dialled, which the connection shows
+		return "http", target // the error appears when the link dials the target
 	}
 	return u.Scheme, u.Host
 }
@@ -102,12 +95,11 @@ func (l *Link) open() error {
 // Addr is the link's own "host:port".
 func (l *Link) Addr() string { return l.addr }
 
-// URL is where others reach the link, with the scheme of what it was put before.
+// URL returns the link's URL, with the scheme of its original target.
 func (l *Link) URL() string { return l.scheme + "://" + l.addr }
 
-// Cut resets every connection and each new one, as a host does whose program
-// is gone in the middle. For a port where nothing listens see [Link.Refuse],
-// for a network that drops packets [Link.Drop].
+// Cut resets all open and new connections, as if the server had crashed. See [Link.Refuse] for a
+// closed port and [Link.Drop] for a network that drops packets.
 func (l *Link) Cut(which ...Which) { l.control(cut, which) }
 
 // CutRaft is [Link.Cut] with [OnlyRaft].
@@ -116,26 +108,21 @@ func (l *Link) CutRaft() { l.Cut(OnlyRaft()) }
 // Refuse resets every connection and refuses new ones: nothing listens there.
 func (l *Link) Refuse() { l.control(refuse, nil) }
 
-// Drop lets every packet disappear, as a firewall does that drops: connections
-// stay open and nothing moves on them, and a new one is not even accepted, so
-// that whoever dials waits until its own patience ends. After [Link.Heal] the
-// bytes held back arrive.
+// Drop acts like a firewall that drops packets. Open connections stall, and connection attempts
+// hang until they time out. After [Link.Heal], the held bytes arrive.
 func (l *Link) Drop() { l.control(drop, nil) }
 
-// Freeze holds every byte back, in both directions: connections stay open and
-// new ones are accepted, but nothing moves, as with a stopped process. Nothing
-// is lost: after [Link.Heal] the bytes arrive, on the same connections and with
-// the pauses they were sent with (a second's worth), so that a call that was
-// given up is done before its cancellation is known.
+// Freeze holds all bytes in both directions, as if the process were paused. Connections stay open
+// and new ones are accepted. After [Link.Heal], all bytes arrive on the same connections with their
+// original gaps, up to one second in total. So the server executes a cancelled request before it
+// sees the cancellation.
 func (l *Link) Freeze(which ...Which) { l.control(freeze, which) }
 
-// SwallowResponses lets requests reach the server and drops its answers, so
-// that what was asked is done and nobody learns of it. After [Link.Heal] the
-// connections that missed something are reset.
+// SwallowResponses forwards requests and discards the responses, so that a request takes effect
+// without the client knowing. [Link.Heal] resets the connections that lost bytes.
 func (l *Link) SwallowResponses(which ...Which) { l.control(swallow, which) }
 
-// Throttle lets this many bytes pass a second in each direction, shared by all
-// connections; 0 lifts the limit.
+// Throttle limits the bandwidth in each direction, shared by all connections. 0 removes the limit.
 func (l *Link) Throttle(bytesPerSecond int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -144,8 +131,8 @@ func (l *Link) Throttle(bytesPerSecond int) {
 	l.announce()
 }
 
-// Delay keeps each byte for this long, in each direction: a line over which an answer
-// takes twice that. It combines with the faults, as [Link.Throttle] does; 0 lifts it.
+// Delay adds the latency d in each direction, so a round trip takes twice d. It can be combined
+// with any fault. 0 removes the delay.
 func (l *Link) Delay(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -153,7 +140,7 @@ func (l *Link) Delay(d time.Duration) {
 	l.announce()
 }
 
-// delayed waits until what c had read then may go on, or c must end.
+// delayed waits until the delay of bytes read at the given time has passed, or c must be closed.
 func (l *Link) delayed(c *linkConn, at time.Time) {
 	for {
 		l.mu.Lock()
@@ -169,8 +156,8 @@ func (l *Link) delayed(c *linkConn, at time.Time) {
 	}
 }
 
-// line is how many bytes of a connection are on their way one way at once: a buffer's
-// worth, and what comes during the delay, or a late line would be a slow one too.
+// line returns how many bytes may be in transit per connection and direction: one chunk plus what
+// arrives during the delay. Otherwise a delay would also limit the bandwidth.
 func (l *Link) line() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -180,8 +167,7 @@ func (l *Link) line() int {
 	return min(longLine, chunkBytes+int(l.delay.Seconds()*float64(l.rate)))
 }
 
-// Heal ends every fault, the throttle and the delay too, and leads to the link's own server
-// again.
+// Heal removes the fault, the throttle and the delay, and restores the original target.
 func (l *Link) Heal() {
 	l.tb.Helper()
 	l.Throttle(0)
@@ -240,7 +226,7 @@ func (l *Link) close() {
 	}
 }
 
-// accept carries what connects at lis until that is closed.
+// accept serves the connections of lis until lis is closed.
 func (l *Link) accept(lis net.Listener) {
 	for {
 		conn, err := lis.Accept()

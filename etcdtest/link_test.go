@@ -22,7 +22,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// echo is a server of lines, behind a link.
+// echo starts an echo server behind a link.
 func echo(t *testing.T) *etcdtest.Link {
 	t.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
@@ -47,7 +47,7 @@ type lineConn struct {
 	t *testing.T
 	net.Conn
 	in    *bufio.Reader
-	heard string // of the line that is not complete
+	heard string // the incomplete line read so far
 }
 
 func dial(t *testing.T, l *etcdtest.Link) *lineConn {
@@ -58,8 +58,7 @@ func dial(t *testing.T, l *etcdtest.Link) *lineConn {
 	return &lineConn{t: t, Conn: conn, in: bufio.NewReader(conn)}
 }
 
-// dialAndRead is the error of a new connection that nothing is sent on; a reset
-// may come before the dial has returned.
+// dialAndRead connects, reads and returns the first error. A reset can already fail the dial.
 func dialAndRead(l *etcdtest.Link) error {
 	conn, err := net.Dial("tcp", l.Addr())
 	if err != nil {
@@ -95,11 +94,11 @@ func (c *lineConn) hear(line string, d time.Duration) error {
 }
 
 const (
-	soon = 50 * time.Millisecond // long enough for a byte to cross a link that lets it
-	late = time.Minute           // on a busy machine too
+	soon = 50 * time.Millisecond // long enough for a byte to cross a healthy link
+	late = time.Minute           // long enough even on a busy machine
 )
 
-func TestALinkCarriesBothWays(t *testing.T) {
+func TestALinkForwardsInBothDirections(t *testing.T) {
 	t.Parallel()
 	l := echo(t)
 	a, b := dial(t, l), dial(t, l)
@@ -113,7 +112,7 @@ func TestALinkCarriesBothWays(t *testing.T) {
 	assert.ErrorIs(t, err, io.EOF, "an orderly end passes")
 }
 
-func TestACutLinkResets(t *testing.T) {
+func TestCutLinkResetsConnections(t *testing.T) {
 	t.Parallel()
 	l := echo(t)
 	c := dial(t, l)
@@ -125,8 +124,7 @@ func TestACutLinkResets(t *testing.T) {
 	assert.NoError(t, dial(t, l).say("x", late))
 }
 
-// A line that is full when it is cut comes to its end all the same.
-func TestAFullLinkThatIsCutEnds(t *testing.T) {
+func TestLinkWithFullBuffersCanBeClosed(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*etcdtest.Link){
 		"cut": func(l *etcdtest.Link) { l.Cut() }, "cut, then healed": func(l *etcdtest.Link) { l.Cut(); l.Heal() }, "left as it is": func(*etcdtest.Link) {},
@@ -145,7 +143,7 @@ func TestAFullLinkThatIsCutEnds(t *testing.T) {
 	}
 }
 
-func TestAFrozenLinkHoldsAndLosesNothing(t *testing.T) {
+func TestFrozenLinkDeliversHeldBytesAfterHeal(t *testing.T) {
 	t.Parallel()
 	l := echo(t)
 	old := dial(t, l)
@@ -174,7 +172,7 @@ func TestAThrottledLinkIsSlow(t *testing.T) {
 	assert.NoError(t, c.hear("y", late), "what waits for a slow line does not wait on")
 }
 
-func TestADelayedLinkIsLate(t *testing.T) {
+func TestLinkDelayAddsLatencyAndKeepsBandwidth(t *testing.T) {
 	t.Parallel()
 	l := echo(t)
 	c := dial(t, l)
@@ -189,7 +187,7 @@ func TestADelayedLinkIsLate(t *testing.T) {
 	require.NoError(t, c.say("at once", late))
 }
 
-func TestALinkEndsAtOnceWhateverItWaitsFor(t *testing.T) {
+func TestALinkClosesPromptlyDuringDelayOrDial(t *testing.T) {
 	t.Parallel()
 	silent := etcdtest.NewLink(t, "")
 	silent.Drop()
@@ -203,7 +201,7 @@ func TestALinkEndsAtOnceWhateverItWaitsFor(t *testing.T) {
 	assert.Less(t, time.Since(began), 25*time.Second, "a dial alone may take 30")
 }
 
-func TestSwallowedAnswersWereRequestsDone(t *testing.T) {
+func TestSwallowResponsesStillDeliversRequests(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int32
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { asked.Add(1) }))
@@ -227,7 +225,7 @@ func TestSwallowedAnswersWereRequestsDone(t *testing.T) {
 	assert.NoError(t, ask(t.Context()))
 }
 
-// unanswered holds a request to being done, and to having no answer a while later.
+// unanswered checks that a request takes effect but gets no response.
 func unanswered(t *testing.T, ask func(context.Context) error, done func() bool) {
 	t.Helper()
 	ctx, giveUp := context.WithCancel(t.Context())
@@ -240,7 +238,7 @@ func unanswered(t *testing.T, ask func(context.Context) error, done func() bool)
 	require.ErrorIs(t, <-answer, context.Canceled)
 }
 
-func TestALostAnswerWasAWriteDone(t *testing.T) {
+func TestPutTakesEffectIfResponseIsSwallowed(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1)
 	l := etcdtest.NewLink(t, strings.TrimPrefix(cluster.Endpoints()[0], "http://"))
@@ -264,7 +262,7 @@ func TestALostAnswerWasAWriteDone(t *testing.T) {
 	assert.NoError(t, err)
 }
 
-func TestALinkToNothingIsReset(t *testing.T) {
+func TestALinkToClosedPortResetsConnections(t *testing.T) {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, lis.Close())
@@ -297,7 +295,7 @@ func reads(t *testing.T, s *etcdtest.Server) bool {
 	return resp.StatusCode == http.StatusOK
 }
 
-func TestALearnerCutOffFromRaftStillAnswersButReadsNothing(t *testing.T) {
+func TestCutRaftBlocksLearnerReadsButKeepsPeerHTTP(t *testing.T) {
 	t.Parallel()
 	cluster, s := joined(t)
 	voter := cluster.Servers()[0]
@@ -316,7 +314,7 @@ func TestALearnerCutOffFromRaftStillAnswersButReadsNothing(t *testing.T) {
 	assert.Eventually(t, func() bool { return reads(t, s) }, late, soon)
 }
 
-func TestACutPeerLinkTakesAVoterOut(t *testing.T) {
+func TestCutPeerLinksBlockWritesUntilHealed(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 3, etcdtest.WithLinks(), etcdtest.WithVersion(process))
 	leader := cluster.Leader()
@@ -334,7 +332,7 @@ func TestACutPeerLinkTakesAVoterOut(t *testing.T) {
 	takesWrites(t, cluster.Client())
 }
 
-// takesWrites waits until a write is done: the first may meet an election.
+// takesWrites retries a write until it succeeds, because an election may be in progress.
 func takesWrites(t *testing.T, cli *clientv3.Client) {
 	t.Helper()
 	assert.Eventually(t, func() bool {
@@ -345,7 +343,7 @@ func takesWrites(t *testing.T, cli *clientv3.Client) {
 	}, late, soon, "it takes no writes")
 }
 
-func TestAThrottledLearnerIsLate(t *testing.T) {
+func TestThrottleDelaysLearnerCatchUp(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithLinks())
 	cluster.PutMiB(4)

@@ -10,29 +10,29 @@ import (
 )
 
 const (
-	requests  = 0 // from whoever dialled to the server
+	requests  = 0 // from the client to the server
 	responses = 1
 )
 
 const (
-	// linkBuffer bounds what lies in kernel buffers on the way through: with
-	// the usual megabytes a sender would think a slow line fast.
+	// linkBuffer limits the kernel's socket buffers. The default of several megabytes would hide a
+	// throttle from the sender.
 	linkBuffer = 64 << 10
 	chunkBytes = 16 << 10
-	longLine   = 4 << 20 // what is on its way at most where there is a delay
+	longLine   = 4 << 20 // the maximum number of bytes in transit on a delayed link
 	dialWithin = 30 * time.Second
 )
 
 // linkConn is one connection through a link, a socket on either side.
 type linkConn struct {
-	sides [2]*net.TCPConn // by the direction whose bytes are read from it
+	sides [2]*net.TCPConn // indexed by the direction that reads from the socket
 	came  time.Time
 
 	// guarded by the link's lock
-	meant   bool // comes from where the present fault is held to
-	known   bool // it is known whether it …
-	raft    bool // … carries raft
-	damaged bool // bytes of it were dropped
+	meant   bool // matches the OnlyFrom filter of the current fault
+	known   bool // the field raft is valid
+	raft    bool // carries raft traffic
+	damaged bool // some bytes were discarded
 }
 
 // serve carries one connection to its end.
@@ -59,8 +59,7 @@ func (l *Link) serve(from *net.TCPConn) {
 	wg.Wait()
 }
 
-// enter makes c one of the link's connections and says where it goes, or
-// resets it.
+// enter registers c and returns its target. If the link rejects c, enter resets it.
 func (l *Link) enter(c *linkConn) (target string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -91,7 +90,7 @@ func (l *Link) leave(c *linkConn) {
 	delete(l.conns, c)
 	for _, conn := range c.sides {
 		if conn != nil {
-			_ = conn.Close() // orderly: the last bytes may still be on their way
+			_ = conn.Close() // no reset, because the last bytes may still be in transit
 		}
 	}
 }
@@ -105,15 +104,14 @@ func (l *Link) carry(c *linkConn, way int) {
 	defer wg.Wait()
 	err := l.pump(c, way, dst, q)
 	if errors.Is(err, io.EOF) {
-		_ = dst.CloseWrite() // the other way may go on
+		_ = dst.CloseWrite() // the other direction stays open
 		return
 	}
 	c.reset()
 	q.drain()
 }
 
-// pump passes on what q is filled with and returns why it stopped, io.EOF at
-// an orderly end.
+// pump forwards the chunks of q to dst. It returns io.EOF if the sender closed normally.
 func (l *Link) pump(c *linkConn, way int, dst *net.TCPConn, q *queue) error {
 	var head []byte
 	var p pauses
@@ -128,7 +126,7 @@ func (l *Link) pump(c *linkConn, way int, dst *net.TCPConn, q *queue) error {
 		time.Sleep(p.before(next.at))
 		l.delayed(c, next.at)
 		held, ok := l.deliver(c, way, dst, next.data)
-		q.passed(len(next.data)) // refused or not, it needs no room any more
+		q.passed(len(next.data)) // free the space even if the delivery failed
 		if !ok {
 			return errCondemned
 		}
@@ -140,8 +138,8 @@ func (l *Link) pump(c *linkConn, way int, dst *net.TCPConn, q *queue) error {
 
 var errCondemned = errors.New("the link ended the connection")
 
-// classify looks at the connection's first bytes until they tell whether it
-// carries raft. It returns those so far, nil once it is known.
+// classify collects the first bytes of c until they show whether it carries raft. It returns the
+// collected bytes, or nil once that is known.
 func (l *Link) classify(c *linkConn, head, more []byte) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -155,9 +153,8 @@ func (l *Link) classify(c *linkConn, head, more []byte) []byte {
 	return head
 }
 
-// carriesRaft judges the first bytes of a connection, if they suffice. Etcd's
-// transports for raft have connections of their own, so the first request
-// stands for all.
+// carriesRaft reports whether head begins a raft request; known is false if head is too short. The
+// first request is enough, because etcd uses separate connections for raft.
 func carriesRaft(head []byte) (raft, known bool) {
 	known = true
 	for _, start := range []string{"GET /raft", "POST /raft"} {
@@ -171,8 +168,8 @@ func carriesRaft(head []byte) (raft, known bool) {
 	return false, known
 }
 
-// deliver passes data on at the link's pace, or drops it if the link swallows.
-// It reports whether it was held meanwhile, and whether the connection may go on.
+// deliver forwards data at the link's rate, or discards it for SwallowResponses. It reports whether
+// the data was held and whether the connection may continue.
 func (l *Link) deliver(c *linkConn, way int, dst *net.TCPConn, data []byte) (held, ok bool) {
 	for len(data) > 0 {
 		a := l.admit(c, way, len(data))
@@ -190,11 +187,11 @@ func (l *Link) deliver(c *linkConn, way int, dst *net.TCPConn, data []byte) (hel
 	return held, true
 }
 
-// An admission is what may be done with the first n bytes.
+// An admission is the decision about the next n bytes.
 type admission struct {
 	n        int
 	drop, ok bool
-	held     bool // they stood still before
+	held     bool // Freeze or Drop has delayed the bytes
 }
 
 // admit waits until some of n bytes may pass.
@@ -226,8 +223,8 @@ func (l *Link) admit(c *linkConn, way, n int) admission {
 	}
 }
 
-// pace is how long the line is busy still; if it is free, n bytes at most, cut
-// down to a fiftieth of a second's worth, take it. The caller holds the lock.
+// pace returns how long the throttle blocks this direction. If the direction is free, pace limits n
+// to the bytes of 20 ms and reserves the time for them. The caller holds the lock.
 func (l *Link) pace(way int, n *int) time.Duration {
 	if l.rate <= 0 {
 		return 0
@@ -241,7 +238,7 @@ func (l *Link) pace(way int, n *int) time.Duration {
 	return 0
 }
 
-// pause waits for a change of the link, and no longer than d unless frozen.
+// pause waits until the link changes. Unless frozen is set, it waits at most d.
 func pause(changed <-chan struct{}, d time.Duration, frozen bool) {
 	if frozen {
 		<-changed
@@ -253,8 +250,7 @@ func pause(changed <-chan struct{}, d time.Duration, frozen bool) {
 	}
 }
 
-// reset ends both sides with a reset, as a vanished peer would, and not with
-// the orderly end that says all was sent.
+// reset closes both sockets with a TCP reset. A normal close would suggest that all data was sent.
 func (c *linkConn) reset() {
 	for _, conn := range c.sides {
 		if conn != nil {

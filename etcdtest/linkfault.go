@@ -11,36 +11,32 @@ const (
 	swallow
 )
 
-// A Which holds a fault of a [Link] to a part of its connections; all others
-// pass. Several together hold it to those that every one of them names.
+// A Which limits a fault of a [Link] to some of its connections. If several are given, a connection
+// must match all of them.
 type Which func(*fault)
 
-// OnlyRaft are the connections that carry raft, those whose first request is
-// for a path under /raft. A server cut off so is cut off from those that send
-// it entries, while its peer port still answers /version, /members and
-// /downgrade/enabled. Both sides of a pair dial, and either may carry the
-// entries one way, so cutting a server off altogether takes its own link and
-// those of the others. It fails the test with TLS, where no path can be seen.
+// OnlyRaft selects raft connections, which begin with a request for a path under /raft. The peer
+// port still serves /version, /members and /downgrade/enabled. Two servers dial each other, and
+// either connection can carry entries. So to isolate a server, cut its own link and the links of
+// the others. OnlyRaft fails the test with TLS, which hides the path.
 func OnlyRaft() Which { return func(f *fault) { f.raft = true } }
 
-// OnlyFrom are the connections that one of these servers dialled: with it a
-// single direction between two servers is cut, and the others still reach the
-// one behind the link. It fails the test for embedded servers, whose
-// connections nobody can tell apart, and on other systems than Linux, where
-// the kernel does not say whose a connection is.
+// OnlyFrom selects the connections that one of these servers opened. Use it to cut one direction
+// between two servers. It looks up the process that owns a connection, so it fails the test for
+// embedded servers and on systems other than Linux.
 func OnlyFrom(servers ...*Server) Which {
 	return func(f *fault) { f.held, f.from = true, append(f.from, servers...) }
 }
 
-// A fault is what a link does to its connections, and to which.
+// A fault is a mode with the filters that select the affected connections.
 type fault struct {
 	mode mode
-	raft bool      // to those that carry raft alone
-	held bool      // to those from these servers alone
-	from []*Server // … that dialled them
+	raft bool      // OnlyRaft is set
+	held bool      // OnlyFrom is set
+	from []*Server // the servers of OnlyFrom
 }
 
-// impossible is why the fault cannot be told apart from others on this link.
+// impossible returns why l cannot apply the filters of f, or "".
 func (f fault) impossible(l *Link) string {
 	if f.raft && l.scheme == "https" {
 		return "OnlyRaft reads the path of requests, which TLS hides"
@@ -56,8 +52,8 @@ func (f fault) impossible(l *Link) string {
 	return ""
 }
 
-// means says whether c comes from where the fault is held to. What it carries
-// shows later.
+// means reports whether c matches the OnlyFrom filter. OnlyRaft is checked later, when data
+// arrives.
 func (f fault) means(c *linkConn) bool {
 	if !f.held {
 		return true
@@ -70,7 +66,7 @@ func (f fault) means(c *linkConn) bool {
 	return false
 }
 
-// strikes is what the link does to c now. The caller holds the link's lock.
+// strikes returns the mode that currently applies to c. The caller holds the link's lock.
 func (l *Link) strikes(c *linkConn) mode {
 	if !c.meant || l.fault.raft && !c.raft {
 		return pass
@@ -78,8 +74,8 @@ func (l *Link) strikes(c *linkConn) mode {
 	return l.fault.mode
 }
 
-// condemns says whether c must not go on. One that missed bytes goes on only
-// for as long as it misses more. The caller holds the lock.
+// condemns reports whether c must be reset. A connection that lost bytes stays open only while
+// SwallowResponses applies to it. The caller holds the lock.
 func (l *Link) condemns(c *linkConn) bool {
 	switch l.strikes(c) {
 	case cut, refuse:
@@ -91,7 +87,7 @@ func (l *Link) condemns(c *linkConn) bool {
 	}
 }
 
-// holds says whether bytes of c stand still now. The caller holds the lock.
+// holds reports whether Freeze or Drop applies to c. The caller holds the lock.
 func (l *Link) holds(c *linkConn) bool {
 	m := l.strikes(c)
 	return m == freeze || m == drop

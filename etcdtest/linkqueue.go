@@ -6,22 +6,21 @@ import (
 	"time"
 )
 
-// A chunk is what one read found, and when.
+// A chunk is the data and the time of one read.
 type chunk struct {
 	data []byte
 	at   time.Time
 }
 
-// A queue is what has been read of one direction of a connection and is not
-// passed on yet. It never holds more than the line does: with more a sender
-// would think a slow one fast.
+// A queue buffers one direction of a connection. Its size is limited, because a large buffer would
+// hide a throttle from the sender.
 type queue struct {
-	line   func() int // how many bytes that is now
+	line   func() int // returns the current capacity in bytes
 	mu     sync.Mutex
 	moved  sync.Cond
 	chunks []chunk
 	bytes  int
-	err    error // why nothing more comes
+	err    error // the error that ended the reading
 }
 
 func newQueue(line func() int) *queue {
@@ -42,7 +41,7 @@ func (q *queue) fill(src io.Reader) {
 	}
 }
 
-// room waits until there is some.
+// room waits for free space and returns the size of the next read.
 func (q *queue) room() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -80,7 +79,7 @@ func (q *queue) take() (chunk, error) {
 	return first, nil
 }
 
-// passed makes room for n bytes that are gone.
+// passed frees n bytes of the capacity.
 func (q *queue) passed(n int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -88,7 +87,7 @@ func (q *queue) passed(n int) {
 	q.moved.Broadcast()
 }
 
-// drain takes what still comes, so that whoever fills comes to the end.
+// drain discards the remaining chunks, so that fill can return.
 func (q *queue) drain() {
 	for {
 		c, err := q.take()
@@ -99,10 +98,9 @@ func (q *queue) drain() {
 	}
 }
 
-// pauses are those between chunks that were held. They are kept when the chunks
-// go on, so that a call is done before its cancellation, which was sent a while
-// later, is known; but not all of them, or a stream of heartbeats would be late
-// for as long as it was held.
+// pauses replays the gaps between held chunks, so that the server executes a request before its
+// cancellation arrives. The total is limited to pausesKept. Otherwise a stream of heartbeats would
+// stay late by the whole time it was held.
 type pauses struct {
 	last, thawed time.Time
 	left         time.Duration
@@ -110,10 +108,10 @@ type pauses struct {
 
 const pausesKept = time.Second
 
-// thaw says that chunks read before now were held.
+// thaw marks the chunks read before now as held.
 func (p *pauses) thaw(now time.Time) { p.thawed, p.left = now, pausesKept }
 
-// before is how long to wait before a chunk that was read then.
+// before returns how long to wait before forwarding a chunk that was read at the given time.
 func (p *pauses) before(at time.Time) time.Duration {
 	gap := at.Sub(p.last)
 	p.last = at

@@ -14,9 +14,8 @@ import (
 // shownLines is how much of a server's log a failed test shows.
 const shownLines = 40
 
-// showLogs shows a failed test the end of the logs that matter: those of the
-// servers that gave up by themselves, or else that of the one started last, which
-// is the joiner wherever there is one. The whole of a log is [Server.Log]'s.
+// showLogs prints the last log lines of the servers that exited with an error. If there are none,
+// it uses the server started last, usually the joiner. [Server.Log] returns more.
 func (c *Cluster) showLogs(servers []*Server) {
 	c.tb.Helper()
 	if len(servers) == 0 {
@@ -45,14 +44,14 @@ func concerned(servers []*Server) []*Server {
 	return []*Server{slices.MaxFunc(servers, func(a, b *Server) int { return a.lastStart().Compare(b.lastStart()) })}
 }
 
-// gaveUp says whether the server ended by an error, and not by what tests do to it.
+// gaveUp reports whether the server exited with an error other than SIGKILL or SIGTERM.
 func (s *Server) gaveUp() bool {
 	code, err := s.ending()
 	return err != nil && code != 128+int(syscall.SIGKILL) && code != 128+int(syscall.SIGTERM)
 }
 
-// complaint is how a server process says why it gives up: a panic, a flag it does not take,
-// or the error of a line in JSON, as they are since 3.5.
+// complaint matches the reason for an exit: a panic, an invalid flag, or the error field of a JSON
+// log line (since 3.5).
 var complaint = regexp.MustCompile(`(?m)^(panic: .*|flag .*|invalid value .*)|"error":("(?:[^"\\]|\\.)*")`)
 
 // lastWords is the last complaint in a log, or "".
@@ -61,9 +60,9 @@ func lastWords(log string) string {
 	if len(all) == 0 {
 		return ""
 	}
-	said := strings.Join(all[len(all)-1][1:], "") // one of them
+	said := strings.Join(all[len(all)-1][1:], "") // only one group matches
 	if what, panicked := strings.CutPrefix(said, "panic: "); panicked {
-		// Etcd's own panics have no more than the message of the line before, which says why.
+		// etcd panics with only the message of its last log line. That line also has the cause.
 		for _, line := range linesWith(log, `"level":"panic"`) {
 			if strings.Contains(line, `"msg":`+strconv.Quote(what)+`,`) && complaint.MatchString(line) {
 				return said + ": " + lastWords(line)
@@ -93,9 +92,8 @@ func (s *Server) LastLines(n int) string { return s.log.lastLines(n) }
 // LogLines are the lines of [Server.Log] that contain text, in order.
 func (s *Server) LogLines(text string) []string { return linesWith(s.Log(), text) }
 
-// WaitLog waits until the server has logged a line that contains text since its last
-// start, perhaps before the call, and returns the first. It returns an error, with the last
-// lines, if ctx ends before, or if the server does.
+// WaitLog waits for a log line that contains text and returns the first one since the server's last
+// start. If ctx ends or the server exits first, it returns an error with the last log lines.
 func (s *Server) WaitLog(ctx context.Context, text string) (string, error) {
 	ctx, cancel := s.untilItEnds(ctx)
 	defer cancel(nil)

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// failing is a test that has failed, as far as it is asked.
+// failing is a testing.TB that claims to have failed and records its log.
 type failing struct {
 	testing.TB
 	logged []string
@@ -38,15 +38,15 @@ func TestAFailedTestShowsTheLogsOfTheServerConcernedOnly(t *testing.T) {
 	for name, tc := range map[string]struct {
 		do     func(*Cluster, *Server)
 		shows  string
-		leaves string // out
+		leaves string // the servers with omitted logs
 	}{
 		"the one that gave up": {func(c *Cluster, s *Server) {
 			require.NoError(c.tb, s.StartArgs(c.InitialCluster(s), "--no-such-flag"))
 			<-s.Exited()
 			killed := c.NewServer("killed")
-			c.AddLearner(killed) // or it gives up as well
+			c.AddLearner(killed) // otherwise it also exits with an error
 			require.NoError(c.tb, killed.Start(c.InitialCluster(killed)))
-			killed.Kill() // by the test, and after it
+			killed.Kill() // started last, but killed by the test
 		}, "joiner", "voter-1, killed"},
 		"the one that runs": {func(*Cluster, *Server) {}, "voter-1", ""},
 		"the joiner": {func(c *Cluster, s *Server) {

@@ -15,14 +15,14 @@ import (
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
-		_ = f.Value.Set("12") // they wait for servers far more than they compute
+		_ = f.Value.Set("12") // the tests mostly wait for servers
 	}
-	debug.SetGCPercent(400) // the heaps are small, and to collect them took a sixth of the time
+	debug.SetGCPercent(400) // the heaps are small, and garbage collection took a sixth of the time
 	goleak.VerifyTestMain(patient{m, etcdtest.Prepare(everyRun[1:]...)})
 }
 
-// patient gives what is left behind time to go: a connection whose other end has just
-// gone takes a moment to notice.
+// patient waits for goroutines to end before the leak check. A connection takes a moment to notice
+// that its peer has closed.
 type patient struct {
 	*testing.M
 	stop func()

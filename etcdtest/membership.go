@@ -12,22 +12,20 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// memberWithin bounds a raw membership change. The longest thing it waits for is that
-// voters have been connected for five seconds, which on a busy machine begin anew now and then.
+// memberWithin limits a membership change. etcd requires that the voters have been connected for
+// five seconds, and on a busy machine this period can restart several times.
 const memberWithin = 2 * time.Minute
 
-// AddLearner adds s to the member list as a learner, as etcdctl would and
-// without any of the care a joiner should take, and returns its member ID. It
-// waits while voters refuse because they have not been connected for five
-// seconds yet, and asks again where an election took the answer; any other error
-// fails the test. It does not start s.
+// AddLearner adds s to the member list as a learner and returns its member ID. Like etcdctl, it
+// makes no safety checks. It waits until the voters have been connected for five seconds, and
+// retries if an election loses the response. Any other error fails the test. It does not start s.
 func (c *Cluster) AddLearner(s *Server) uint64 {
 	c.tb.Helper()
 	return c.add("learner", s, (*clientv3.Client).MemberAddAsLearner)
 }
 
-// AddVoter is the same for a voter: the old way, which counts s in the quorum
-// before it runs.
+// AddVoter is like [Cluster.AddLearner] but adds a voter, which counts towards the quorum before it
+// runs.
 func (c *Cluster) AddVoter(s *Server) uint64 {
 	c.tb.Helper()
 	return c.add("voter", s, (*clientv3.Client).MemberAdd)
@@ -48,8 +46,8 @@ func (c *Cluster) add(what string, s *Server, add func(*clientv3.Client, context
 	return id
 }
 
-// Promote makes the learner with this ID a voter as soon as etcd allows it, and asks
-// again where an election took the answer; any other error fails the test.
+// Promote promotes the learner as soon as etcd allows it. It retries if an election loses the
+// response. Any other error fails the test.
 func (c *Cluster) Promote(id uint64) {
 	c.tb.Helper()
 	c.askLeader(fmt.Sprintf("promote %x", id), rpctypes.ErrMemberLearnerNotReady, func(ctx context.Context, cli *clientv3.Client) error {
@@ -58,11 +56,9 @@ func (c *Cluster) Promote(id uint64) {
 	}, rpctypes.ErrMemberNotLearner)
 }
 
-// InitialCluster is what to start s with now: every member of the list as the
-// cluster has it, and s under its own name. A member that has not started has
-// no name in the list and gets one from its ID; etcd compares only URLs. It
-// works without a quorum too, which a voter that was added and does not run yet
-// may have taken; the list is then what one voter knows.
+// InitialCluster returns the value of --initial-cluster for s, built from the current member list.
+// Other unstarted members get a name derived from their ID; etcd compares only URLs. Without a
+// quorum, for example after [Cluster.AddVoter], it uses the local list of one voter.
 func (c *Cluster) InitialCluster(s *Server) string {
 	c.tb.Helper()
 	list, err := c.members()
@@ -106,7 +102,7 @@ func (s *Server) isAt(urls []string) bool {
 	return slices.ContainsFunc(urls, func(u string) bool { return slices.Contains(own, u) })
 }
 
-// members is the list with the word of a quorum, or without it where that does not come.
+// members returns a linearizable member list, or a serializable one if that fails.
 func (c *Cluster) members() (list []*pb.Member, err error) {
 	ctx, cancel := context.WithTimeout(c.ctx, memberWithin)
 	defer cancel()

@@ -10,10 +10,9 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// Metric is the value of one of the server's metrics, a counter or a gauge, the
-// sum of those series that have all of these labels, given as pairs of name and
-// value; ok is false if there is none, as of a histogram, or if the server does not answer. An
-// embedded server shows the metrics of all in this process.
+// Metric returns the sum of all series of a counter or gauge that have the given labels, passed as
+// pairs of name and value. ok is false if no series matches, the metric is a histogram, or the
+// request fails. Embedded servers share the metrics of the test process.
 //
 //	active, ok := leader.Metric("etcd_network_active_peers", "Remote", fmt.Sprintf("%x", id))
 func (s *Server) Metric(name string, labels ...string) (value float64, ok bool) {
@@ -34,8 +33,8 @@ func (s *Server) Metric(name string, labels ...string) (value float64, ok bool) 
 	return value, ok
 }
 
-// direct is not the default client, whose transport a test may have replaced. No connection may
-// outlive the server it is with.
+// direct has its own transport, because a test may replace the default one. Keep-alives are off, so
+// that no connection outlives its server.
 var direct = http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
 func (s *Server) metrics() (families map[string]*dto.MetricFamily, err error) {

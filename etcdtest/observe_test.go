@@ -45,7 +45,7 @@ func TestMetricsAreReadByNameAndLabels(t *testing.T) {
 	}
 }
 
-func TestWhatAServerLogsIsWaitedForAndFound(t *testing.T) {
+func TestWaitLogFindsLinesSinceLastStart(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(process))
 	s := cluster.Servers()[0]
@@ -83,18 +83,17 @@ func TestWhatAServerLogsIsWaitedForAndFound(t *testing.T) {
 	assert.ErrorContains(t, err, s.LastLines(1))
 }
 
-// A copy of a member's data, forced to a cluster of its own: one cluster ID and
-// two histories.
-func TestACopyOfAMembersDataServesAsIt(t *testing.T) {
+// The copy starts with --force-new-cluster.
+func TestCopyDataKeepsClusterIDAndKeys(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(process))
-	for _, key := range []string{"k", "next"} { // with the next entry the disk knows that the first is committed
+	for _, key := range []string{"k", "next"} { // the commit index of an entry is saved with the next entry
 		_, err := cluster.Client().Put(t.Context(), key, "before")
 		require.NoError(t, err)
 	}
 	voter := cluster.Servers()[0]
 	fork := cluster.NewServer(voter.Name)
-	fork.CopyData(voter) // which stands still for it, and goes on
+	fork.CopyData(voter) // pauses the voter during the copy
 	require.NoError(t, fork.StartArgs(fork.Name+"="+fork.PeerURL, "--force-new-cluster"))
 	require.NoError(t, fork.WaitServing(t.Context()))
 
@@ -106,14 +105,14 @@ func TestACopyOfAMembersDataServesAsIt(t *testing.T) {
 	require.Len(t, two.Kvs, 1)
 }
 
-func TestTheDataOfAnEmbeddedServerIsCopiedOnceItIsDown(t *testing.T) {
+func TestCopyDataRejectsRunningEmbeddedServer(t *testing.T) {
 	assert.Contains(t, fatal(func(tb testing.TB) {
 		cluster := etcdtest.Start(tb, 1)
 		cluster.NewServer("clone").CopyData(cluster.Servers()[0])
 	}), "stop it before")
 }
 
-func TestCertificatesThatDoNotFit(t *testing.T) {
+func TestServerRejectsCertificatesWithWrongDatesOrAddress(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithTLS(), etcdtest.WithVersion(process))
 	s := cluster.Servers()[0]
@@ -140,10 +139,10 @@ func TestCertificatesThatDoNotFit(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, authority.ModTime(), now.ModTime(), "a server may be reading it")
 	require.NoError(t, node.StartArgs(cluster.InitialCluster(node), elsewhere.PeerFlags()...))
-	_, err = s.WaitLog(t.Context(), "192.0.2.1") // the voter says whose it is
+	_, err = s.WaitLog(t.Context(), "192.0.2.1") // the voter logs the certificate's address
 	assert.NoError(t, err)
 }
 
-func TestWithoutTLSNothingIsIssued(t *testing.T) {
+func TestIssuePeerFailsWithoutTLS(t *testing.T) {
 	assert.Contains(t, fatal(func(tb testing.TB) { etcdtest.Start(tb, 1).IssuePeer(func(*x509.Certificate) {}) }), "no authorities")
 }

@@ -14,9 +14,8 @@ import (
 // An Option is a setting of a cluster, given to [Start].
 type Option interface{ applyCluster(*settings) }
 
-// A ServerOption is a setting of a single server. Given to [Start] it holds for
-// all voters, and joiners inherit it; given to [Cluster.NewServer] it holds for
-// that joiner.
+// A ServerOption is a setting of a single server. Passed to [Start], it applies to all voters, and
+// joiners inherit it. Passed to [Cluster.NewServer], it applies to that joiner.
 type ServerOption interface {
 	Option
 	applyServer(*serverSettings)
@@ -29,10 +28,9 @@ func WithVersion(version string) ServerOption {
 	return serverOption(func(s *serverSettings) { s.version = version })
 }
 
-// WithArgs gives a server process further flags, such as "--max-learners=2",
-// after our own: of a flag given twice, etcd takes the last. Joiners inherit
-// them only if they are of the same version. An embedded server has no flags,
-// so there it fails the test.
+// WithArgs adds flags, such as "--max-learners=2", to a server process. They come last, so they
+// override the flags that this package sets. Joiners inherit them only if they run the same
+// version. For an embedded server, the option fails the test.
 func WithArgs(args ...string) ServerOption {
 	return serverOption(func(s *serverSettings) { s.args = append(s.args, args...) })
 }
@@ -61,63 +59,58 @@ func WithFsync() ServerOption {
 // WithTLS is [WithSchemes] with "https" for both.
 func WithTLS() ServerOption { return WithSchemes("https", "https") }
 
-// WithSchemes says how the server's client and peer ports are spoken to, "http"
-// or "https". One of https demands a certificate of the cluster's own
-// authorities, of which there is one for clients and one for peers. See
-// [Cluster.ClientTLS], [Cluster.PeerTLS], [Cluster.WrongTLS] and
-// [Cluster.Files]. The metrics port stays plain HTTP. A server of plain peers
-// knows no authority, so it cannot dial others whose peers are not.
+// WithSchemes sets the schemes of the client and peer ports to "http" or "https". An https port
+// requires a certificate of the cluster's client CA or peer CA. See [Cluster.ClientTLS],
+// [Cluster.PeerTLS], [Cluster.WrongTLS] and [Cluster.Files]. The metrics port always uses HTTP. A
+// server with an http peer port lacks the peer CA, so it cannot connect to https peers.
 func WithSchemes(client, peer string) ServerOption {
 	return serverOption(func(s *serverSettings) { s.clientScheme, s.peerScheme = client, peer })
 }
 
-// WithHost makes the server listen at this address and say so in its URLs: an
-// IP of this machine's loopback such as "::1" or, on Linux, "127.0.0.2", or
-// "localhost". It is 127.0.0.1 without. Certificates are good for ::1,
-// localhost and 127.0.0.1 to 127.0.0.9.
+// WithHost sets the loopback address that the server listens on and advertises, such as "::1",
+// "localhost" or, on Linux, "127.0.0.2". The default is 127.0.0.1. The certificates are valid for
+// ::1, localhost and 127.0.0.1 to 127.0.0.9.
 func WithHost(host string) ServerOption {
 	return serverOption(func(s *serverSettings) { s.host = host })
 }
 
-// WithClientURLs says which client URLs the server publishes in the member
-// list, and in which order, given its own: a dead one first perhaps, such as
-// the [Link.URL] of a link that refuses or drops. It listens at its own, and
-// clients of [Cluster.Client] know that one alone. The function is called once for each
-// server, when its URLs are first asked for or published.
+// WithClientURLs sets the client URLs that the server advertises, in order. publish receives the
+// real URL and can, for example, put the [Link.URL] of a broken link before it. The server and
+// [Cluster.Client] still use only the real URL. publish is called once per server, when the URLs
+// are first needed.
 func WithClientURLs(publish func(own string) []string) ServerOption {
 	return serverOption(func(s *serverSettings) { s.clientURLs = publish })
 }
 
-// WithPeerURLs is the same for the peer URLs that the server advertises, which
-// are those in the list and in the initial cluster: another spelling of its own
-// perhaps, or one more. It listens behind its own.
+// WithPeerURLs is like [WithClientURLs] for the peer URLs in the member list and the initial
+// cluster. Use it for another spelling of the real URL or for an additional URL. The listen address
+// stays the same.
 func WithPeerURLs(advertise func(own string) []string) ServerOption {
 	return serverOption(func(s *serverSettings) { s.peerURLs = advertise })
 }
 
-// WithQuota is how large the server's database may grow, in bytes, before it
-// raises NOSPACE; 8 GiB without. [Cluster.FillQuota] fills a small one.
+// WithQuota sets the database size in bytes at which the server raises NOSPACE. The default is 8
+// GiB. [Cluster.FillQuota] fills a small quota.
 func WithQuota(bytes int64) ServerOption {
 	return serverOption(func(s *serverSettings) { s.quota = bytes })
 }
 
-// WithElectionTimeout is for how long voters miss their leader before they elect another:
-// a second without. On a busy machine a leader may stand still for longer, and a test in which
-// nobody may fail for that gives it more. Etcd's own limit of an answer grows by twice as much.
+// WithElectionTimeout sets the election timeout. The default is one second. Raise it if an election
+// on a busy machine would fail the test. etcd's request timeout grows by twice the increase.
 func WithElectionTimeout(d time.Duration) ServerOption {
 	return serverOption(func(s *serverSettings) { s.election = d })
 }
 
-// WithEnv gives a server process further variables, "NAME=value". Of the test's
-// own environment it gets all but etcd's and those that name a proxy: where the
-// test runs must not decide what a server dials. An embedded server has the
-// test's environment, so there it fails the test; Go uses no proxy for loopback.
+// WithEnv adds environment variables, as "NAME=value", to a server process. The process also
+// inherits the test's environment except for etcd and proxy variables, so that it behaves the same
+// on every machine. For an embedded server, the option fails the test. Such a server shares the
+// test's environment; Go uses no proxy for loopback addresses.
 func WithEnv(vars ...string) ServerOption {
 	return serverOption(func(s *serverSettings) { s.env = append(s.env, vars...) })
 }
 
-// ForVoter holds options for one voter alone, counted from 1 as their names
-// are. What it says is not inherited by joiners.
+// ForVoter applies options only to voter n, counted from 1 as in the voters' names. Joiners do not
+// inherit them.
 func ForVoter(n int, opts ...ServerOption) Option {
 	return clusterOption(func(s *settings) {
 		if s.voters == nil {
@@ -127,11 +120,10 @@ func ForVoter(n int, opts ...ServerOption) Option {
 	})
 }
 
-// WithLinks puts a [Link] before each server's peer port: PeerURL leads to the
-// link, and [Server.Link] controls it. A link carries the connections others
-// make to its server, so cutting a server off altogether takes the links of
-// both sides. It is there while the server is down too, and resets connections
-// then where the port alone would refuse them.
+// WithLinks puts a [Link] in front of each server's peer port. PeerURL then points to the link, and
+// [Server.Link] returns it. A link carries only incoming connections, so to isolate a server, cut
+// the links on both sides. While a server is down, its link resets connections instead of refusing
+// them.
 func WithLinks() Option { return clusterOption(func(s *settings) { s.links = true }) }
 
 type settings struct {
@@ -148,7 +140,7 @@ type serverSettings struct {
 
 	host                     string
 	clientScheme, peerScheme string
-	clientURLs, peerURLs     func(own string) []string // nil: its own
+	clientURLs, peerURLs     func(own string) []string // nil advertises the real URL
 	quota                    int64
 	election                 time.Duration
 	env                      []string
@@ -184,7 +176,7 @@ func (f serverOption) applyServer(s *serverSettings) { f(s) }
 
 func (s serverSettings) embedded() bool { return s.version == "" && inprocess.Start != nil }
 
-// smallestQuota is what a fresh database has twice over: with less no write ever succeeds.
+// smallestQuota is twice the size of an empty database. With a smaller quota, all writes fail.
 const smallestQuota = 128 << 10
 
 // check refuses a setting that would silently have no effect, or end in a panic.
@@ -215,8 +207,8 @@ func (s serverSettings) check() error {
 
 func isScheme(s string) bool { return s == "http" || s == "https" }
 
-// binary is what a process of these settings runs, built if need be now: a
-// start, perhaps inside of a hook that must be quick, finds it ready.
+// binary returns the path of the server binary and builds it if necessary. Building early keeps the
+// start fast, which may run in a hook with a time limit.
 func (s serverSettings) binary(ctx context.Context) (string, error) {
 	if s.embedded() {
 		return "", nil
@@ -224,9 +216,8 @@ func (s serverSettings) binary(ctx context.Context) (string, error) {
 	return build(ctx, s.release())
 }
 
-// with is what a server gets whose own options are opts, in a cluster with
-// these settings: flags, variables and configuration are passed on to a server
-// of the same version only, because another one may not know them.
+// with returns the cluster's settings s with a server's own options applied. Flags, variables and
+// configuration are inherited only by the same version, because another version may not know them.
 func (s serverSettings) with(opts []ServerOption) (serverSettings, error) {
 	own := s
 	own.args, own.changes, own.env = nil, nil, nil

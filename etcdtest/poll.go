@@ -9,18 +9,18 @@ import (
 const (
 	pollEvery  = 20 * time.Millisecond
 	pollWithin = 2 * time.Second
-	// answerWithin bounds what is asked for once: a busy machine answers late.
+	// answerWithin limits a request that is sent only once. It allows for a busy machine.
 	answerWithin = time.Minute
 )
 
-// poll tries until a try succeeds or ctx ends. The error then names the last refusal as
-// well: silence after it says less.
+// poll retries until try succeeds or ctx ends. The error then includes the last refusal, which is
+// more useful than a later timeout.
 func poll(ctx context.Context, try func(context.Context) error) error {
 	return pollFrom(ctx, pollWithin, try)
 }
 
-// pollFrom gives the first try this time of its own, and each further one as long as all
-// before it, for a machine on which everything takes longer.
+// pollFrom is like poll with the given timeout for the first attempt. Later timeouts grow with the
+// elapsed time, to allow for slow machines.
 func pollFrom(ctx context.Context, first time.Duration, try func(context.Context) error) error {
 	var last error
 	for began := time.Now(); ; {
@@ -34,7 +34,7 @@ func pollFrom(ctx context.Context, first time.Duration, try func(context.Context
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%w, last: %w", context.Cause(ctx), last)
-		case <-time.After(max(pollEvery, time.Since(began)/20)): // a try is not cheap
+		case <-time.After(max(pollEvery, time.Since(began)/20)): // back off, because attempts are expensive
 		}
 	}
 }

@@ -10,16 +10,12 @@ import (
 	"time"
 )
 
-// Ports come in blocks from below the range in which the kernel picks ports
-// for outgoing connections (32768 and up on Linux): a server's port is often
-// closed for a while, and nobody's dial may take it meanwhile.
+// Ports are reserved in blocks below the kernel's ephemeral range (32768 and up on Linux).
+// Otherwise an outgoing connection could take the port of a stopped server.
 //
-// A block is ours for as long as we listen on its first port, the guard, which
-// nothing else uses. The kernel decides between two tests, be they of one
-// process, of two, or of two users, and frees the block when its owner dies;
-// a lock file would do neither across users and containers. The other ports of
-// the block are then tried once, in case a program outside of this scheme has
-// one of them.
+// A test owns a block while it listens on the first port, the guard. Unlike a lock file, this works
+// across users and containers, and the kernel frees the block when its owner dies. The other ports
+// of the block are checked once, in case an unrelated program uses them.
 const (
 	firstPort   = 12000
 	portBlock   = 8
@@ -69,23 +65,23 @@ func tryPorts(host string, base int) (*ports, error) {
 // addr is the i-th address of the block.
 func (p *ports) addr(i int) string { return net.JoinHostPort(p.host, strconv.Itoa(p.first+i)) }
 
-// release gives the block back. Nothing may listen on it any more.
+// release frees the block. All listeners on its ports must be closed first.
 func (p *ports) release() { _ = unlisten(p.guard) }
 
-// unlisten closes a listener so that its port is free when it returns. To close it
-// is not enough while a server is started anywhere in this process: the child holds
-// a copy of all our sockets until its exec is through, and goes on listening.
+// unlisten closes a listener and frees its port immediately. Close alone is not enough while a
+// child process is starting, because the child holds copies of all sockets until its exec
+// completes.
 func unlisten(l net.Listener) error {
 	if raw, err := l.(*net.TCPListener).SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {
-			_ = syscall.Shutdown(int(fd), syscall.SHUT_RD) // for all copies; only Linux knows it for listeners
+			_ = syscall.Shutdown(int(fd), syscall.SHUT_RD) // affects all copies; only Linux supports it for listeners
 		})
 	}
 	return l.Close()
 }
 
-// awaitFree waits until a port of ours is free whose listener another has closed, as an
-// embedded etcd does: there the copy of a starting child goes on listening for a moment.
+// awaitFree waits until addr is free after a plain Close, as in an embedded etcd. A starting child
+// process can keep the port open for a moment.
 func awaitFree(addr string) {
 	for deadline := time.Now().Add(freeWithin); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		if lis, err := net.Listen("tcp", addr); err == nil {

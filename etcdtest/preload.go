@@ -16,9 +16,9 @@ const (
 	bigValue   = 16 << 10
 )
 
-// PutIndex makes small writes until the raft index is at least index. Above
-// about 5000 a joiner takes a snapshot instead of the log, with releases that
-// keep no more: 3.6 and later, and older ones after 100,000 entries.
+// PutIndex makes small writes until the raft index is at least index. A joiner receives a snapshot
+// instead of the log above about 5000 entries with etcd 3.6 and later, and above 100,000 with older
+// releases.
 func (c *Cluster) PutIndex(index uint64) {
 	c.tb.Helper()
 	var now uint64
@@ -67,12 +67,12 @@ func (c *Cluster) preload(what string, n int, write func(i int) clientv3.Op) {
 		wg.Go(func() { errs[w] = c.puts(w, preloaders, n, write) })
 	}
 	wg.Wait()
-	if err := cmp.Or(errs...); err != nil { // they wait for the same
+	if err := cmp.Or(errs...); err != nil { // one error is enough, because all workers use the same cluster
 		c.tb.Fatalf("etcdtest: %s: %v", what, err)
 	}
 }
 
-// puts makes every step-th write from i to n, again where the answer was lost.
+// puts makes the writes i, i+step, … below n. It repeats a write if the response is lost.
 func (c *Cluster) puts(i, step, n int, write func(i int) clientv3.Op) (err error) {
 	for i < n && err == nil {
 		err = insist(c.ctx, nil, c.atLeader(func(ctx context.Context, cli *clientv3.Client) error {
@@ -83,7 +83,7 @@ func (c *Cluster) puts(i, step, n int, write func(i int) clientv3.Op) (err error
 				}
 			}
 			if i > first {
-				return nil // some were done: the time begins anew for the rest
+				return nil // after progress, restart the timeout for the remaining writes
 			}
 			return err
 		}))

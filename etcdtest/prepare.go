@@ -8,10 +8,9 @@ import (
 	"sync"
 )
 
-// Prepare builds the servers of these releases in the background, for a TestMain:
-// a machine that has none of them builds while the tests that need none run, and
-// says so on standard error. Tests that need one wait for it, and it is they that
-// fail if it cannot be built. The returned function ends what is still being built.
+// Prepare builds the servers of these releases in the background and reports each build on standard
+// error. Call it in TestMain, so that other tests run during the build. Tests that need a server
+// wait for it, and fail if it cannot be built. stop cancels unfinished builds.
 //
 //	func TestMain(m *testing.M) {
 //		stop := etcdtest.Prepare("3.7.4")

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestWhatIsBeingPreparedCanBeEnded(t *testing.T) {
+func TestPrepareStopCancelsBuildAndCleansUp(t *testing.T) {
 	cache := t.TempDir()
 	t.Setenv("XDG_CACHE_HOME", cache) // so that nothing is built yet
 	assert.False(t, built("3.7.4"))

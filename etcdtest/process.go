@@ -12,12 +12,12 @@ import (
 	"time"
 )
 
-// process is a run as a process of its own.
+// process is one run of a server as a child process.
 type process struct {
 	cmd    *exec.Cmd
 	done   chan struct{}
 	paused atomic.Bool
-	why    string // it gave up, as far as it said; set before done is closed
+	why    string // the exit reason from the log; set before done is closed
 }
 
 func startProcess(bin string, args, env []string, log *tail) (*process, error) {
@@ -31,9 +31,8 @@ func startProcess(bin string, args, env []string, log *tail) (*process, error) {
 	return p, <-started
 }
 
-// live keeps its thread for as long as the process runs: the kernel's "signal me when
-// my parent dies" watches the thread that forked, and the runtime ends threads as it
-// likes, which would take a server down in the middle of a test.
+// live runs the process from a locked thread. The kernel sends Pdeathsig when the forking thread
+// ends, and the Go runtime could otherwise end that thread during a test.
 func (p *process) live(started chan<- error, log *tail) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
@@ -43,23 +42,22 @@ func (p *process) live(started chan<- error, log *tail) {
 	if err != nil {
 		return
 	}
-	_ = p.cmd.Wait()                       // result reads the state it leaves
-	if p.cmd.ProcessState.ExitCode() > 0 { // it gave up, and no signal ended it
+	_ = p.cmd.Wait()                       // result reads ProcessState
+	if p.cmd.ProcessState.ExitCode() > 0 { // it exited with an error, not by a signal
 		p.why = lastWords(log.ofRun())
 	}
 }
 
-// serverEnv is our environment without etcd's own variables and those that name
-// a proxy: neither a user's ETCD_NAME nor a company's HTTP_PROXY must reach a
-// test.
+// serverEnv returns the test's environment without etcd and proxy variables, such as ETCD_NAME and
+// HTTP_PROXY.
 func serverEnv() []string {
-	env := []string{"GOMAXPROCS=1"} // ours counts, where there is one
+	env := []string{"GOMAXPROCS=1"} // a value in the test's environment overrides this
 	for _, kv := range os.Environ() {
 		if !strings.HasPrefix(kv, "ETCD_") && !namesProxy(kv) {
 			env = append(env, kv)
 		}
 	}
-	// Old releases refuse to run on any other machine unless told so.
+	// Old releases need this variable on architectures other than amd64.
 	if runtime.GOARCH != "amd64" {
 		env = append(env, "ETCD_UNSUPPORTED_ARCH="+runtime.GOARCH)
 	}
@@ -81,7 +79,7 @@ func (p *process) stop() {
 func (p *process) kill()                  { _ = p.cmd.Process.Kill() }
 func (p *process) ended() <-chan struct{} { return p.done }
 
-// signal returns when a signal to stop has been followed.
+// signal sends sig. For SIGSTOP, it waits until the process has stopped.
 func (p *process) signal(sig syscall.Signal) error {
 	err := p.cmd.Process.Signal(sig)
 	p.paused.Store(sig == syscall.SIGSTOP)

@@ -33,7 +33,7 @@ func main() {
 }
 `
 
-func TestAProgramAsksAReleasesOwnPackages(t *testing.T) {
+func TestProgramBuildsWithPackagesOfRelease(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	good, bad := filepath.Join(dir, "good.yaml"), filepath.Join(dir, "bad.yaml")

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/backoff"
 )
 
-// stopWithin is how long a server may take to end when asked politely.
+// stopWithin limits a clean shutdown.
 const stopWithin = 2 * time.Minute
 
 // A Server is one etcd server of a test, a voter or one that may join. It keeps
@@ -33,7 +33,7 @@ type Server struct {
 	MetricsURL    string // always plain HTTP: /metrics, /health and, from 3.4.29 and 3.5.11 on, /livez and /readyz
 	Dir           string // the data directory; etcd makes it
 
-	peerURLs, clientURLs func() []string // as published, the same at each call
+	peerURLs, clientURLs func() []string // return the advertised URLs, computed once
 
 	c     *Cluster
 	ports *ports
@@ -42,11 +42,11 @@ type Server struct {
 
 	mu      sync.Mutex
 	set     serverSettings
-	bin     string // of a process
+	bin     string // the path of the binary; empty if embedded
 	last    start
 	run     run       // the present or last one, nil before the first start
-	started time.Time // when it last was
-	over    bool      // the test is: nothing may start any more
+	started time.Time // the time of the last start
+	over    bool      // the test has ended, so starts are refused
 }
 
 // A run is one life of a server, from its start to its end.
@@ -100,7 +100,7 @@ func (c *Cluster) newServer(name string, set serverSettings) (*Server, error) {
 	return s, s.link.open()
 }
 
-// enlist has the cluster end the server, which is too late once its test is over.
+// enlist registers s for the cluster's cleanup. It fails if the test has ended.
 func (c *Cluster) enlist(s *Server) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -120,8 +120,8 @@ func (s *Server) PeerURLs() []string { return slices.Clone(s.peerURLs()) }
 // unless [WithClientURLs] says otherwise.
 func (s *Server) ClientURLs() []string { return slices.Clone(s.clientURLs()) }
 
-// published asks choose once, when the answer is needed: it may make a link for it, or
-// know it only then.
+// published calls choose once, on first use, because choose may create a link or depend on values
+// that are set later.
 func published(choose func(string) []string, own string) func() []string {
 	return sync.OnceValue(func() []string {
 		if choose == nil {
@@ -137,19 +137,18 @@ func (s *Server) settings() serverSettings {
 	return s.set
 }
 
-// Start starts the server as a member of a running cluster, with initialCluster
-// as etcd's --initial-cluster and the state "existing". With "" it starts with
-// what the last start had, which is how to restart one that was stopped.
+// Start starts the server with initialCluster as --initial-cluster and the state "existing". Pass
+// "" to restart a stopped server with the values of its last start.
 //
-// It returns as soon as the server is under way: a server that then gives up
-// shows it by [Server.Exited], [Server.ExitCode] and [Server.Err]. While the
-// server runs Start does nothing, so a start hook may call it at will.
+// Start does not wait until the server is ready. [Server.Exited], [Server.ExitCode] and
+// [Server.Err] report a later exit. If the server is running, Start does nothing, so a start hook
+// may call it repeatedly.
 func (s *Server) Start(initialCluster string) error {
 	return s.StartArgs(initialCluster)
 }
 
-// StartArgs is [Server.Start] with further flags for this one start, right or
-// wrong ones. An embedded server has no flags, so there they are an error.
+// StartArgs is like [Server.Start] with additional flags for this start only. The flags may be
+// invalid on purpose. For an embedded server, any flag is an error.
 func (s *Server) StartArgs(initialCluster string, args ...string) error {
 	return s.start(start{initial: initialCluster, state: "existing", args: args})
 }
@@ -181,7 +180,7 @@ func (s *Server) start(how start) error {
 	return nil
 }
 
-// impossible is why a start would end in a panic, of etcd or of ours.
+// impossible returns an error if the start would cause a panic in etcd or in this package.
 func (s *Server) impossible(how start) error {
 	if len(s.peerURLs()) == 0 || len(s.clientURLs()) == 0 {
 		return errors.New("WithPeerURLs or WithClientURLs gives it no URL")
@@ -205,11 +204,10 @@ func (s *Server) launch(how start) (run, error) {
 	return startProcess(s.bin, slices.Concat(s.flags(how), configured, how.args), s.set.env, &s.log)
 }
 
-// Stop ends the server as SIGTERM does, or closes an embedded one, and returns
-// when it is gone; a leader hands over first, and etcd gives its clients' open
-// streams seven seconds. A paused process is resumed for
-// it. If two minutes do not do, it is killed and the test fails. A server
-// that does not run is left alone.
+// Stop sends SIGTERM, or closes an embedded server, and waits for the exit. A leader first
+// transfers leadership, and etcd waits up to seven seconds for open client streams. A paused
+// process is resumed first. After two minutes, Stop kills the server and fails the test. It does
+// nothing if the server is already stopped.
 func (s *Server) Stop() {
 	s.c.tb.Helper()
 	r := s.present()
@@ -226,10 +224,9 @@ func (s *Server) Stop() {
 	}
 }
 
-// Kill ends the server by SIGKILL and returns when it is gone. The closest
-// thing for an embedded server, and what is done there, is to close the clients'
-// connections and stop raft without handing over leadership, then to close it. A server that does not run is
-// left alone.
+// Kill sends SIGKILL and waits for the exit. For an embedded server, it closes the client
+// connections, stops raft without a leadership transfer and closes the server. It does nothing if
+// the server is already stopped.
 func (s *Server) Kill() {
 	if r := s.present(); running(r) {
 		r.kill()
@@ -244,7 +241,7 @@ func (s *Server) Pause() {
 	s.signal(syscall.SIGSTOP)
 }
 
-// Resume continues a paused process. It fails the test where [Server.Pause] would.
+// Resume continues a paused process. It fails the test in the same cases as [Server.Pause].
 func (s *Server) Resume() {
 	s.c.tb.Helper()
 	s.signal(syscall.SIGCONT)
@@ -261,8 +258,8 @@ func (s *Server) signal(sig syscall.Signal) {
 	}
 }
 
-// Wipe removes the data directory of a server that does not run, as a lost
-// disk would; of a running one it fails the test.
+// Wipe removes the data directory, to simulate a lost disk. It fails the test if the server is
+// running.
 func (s *Server) Wipe() {
 	s.c.tb.Helper()
 	s.mu.Lock()
@@ -275,9 +272,9 @@ func (s *Server) Wipe() {
 	}
 }
 
-// CopyData gives a server that does not run the data directory of another, as
-// a cloned machine or a restored backup would. Of a process that runs it is what a crash
-// at this moment would leave: it stands still meanwhile. An embedded server must not run.
+// CopyData replaces the data directory of the stopped server s with a copy from another server,
+// like a cloned machine or a restored backup. If from is a running process, it is paused during the
+// copy, and the result looks like data after a crash. If from is embedded, it must be stopped.
 func (s *Server) CopyData(from *Server) {
 	s.c.tb.Helper()
 	if from.Running() && from.pid() == 0 {
@@ -296,20 +293,21 @@ func (s *Server) CopyData(from *Server) {
 	}
 }
 
-// hold pauses a process that runs, unless it is paused already, and returns what resumes it.
+// hold pauses a running process and returns a function that resumes it. A process that is already
+// paused stays paused.
 func (s *Server) hold() (letGo func()) {
 	p, ok := s.present().(*process)
 	if !ok || !s.awake() {
 		return func() {}
 	}
-	_ = p.signal(syscall.SIGSTOP)                   // it may have ended meanwhile,
-	return func() { _ = p.signal(syscall.SIGCONT) } // which is as good
+	_ = p.signal(syscall.SIGSTOP) // an error means that the process has exited, which is fine
+	return func() { _ = p.signal(syscall.SIGCONT) }
 }
 
-// UseVersion makes the next start one of another release, as an upgrade would,
-// or of the default with "". Flags, variables and configuration given before are
-// dropped, since another release may not know them. It fails the test as [Binary] does, and
-// where an embedded server would panic on the log of the former release.
+// UseVersion sets the release for the next start, as in an upgrade; "" selects the default. It
+// drops earlier flags, variables and configuration, because the new release may not know them. It
+// fails the test in the same cases as [Binary], and if an embedded server would panic on the log of
+// the former release.
 func (s *Server) UseVersion(version string) {
 	s.c.tb.Helper()
 	next := serverSettings{version: version}
@@ -333,8 +331,8 @@ func (s *Server) awake() bool {
 	return running(r) && !(ok && p.paused.Load())
 }
 
-// Exited is closed while the server does not run. Each start has a channel of
-// its own.
+// Exited returns a channel that is closed when the server is not running. Each start has a new
+// channel.
 func (s *Server) Exited() <-chan struct{} {
 	if r := s.present(); r != nil {
 		return r.ended()
@@ -342,18 +340,17 @@ func (s *Server) Exited() <-chan struct{} {
 	return closed
 }
 
-// ExitCode is how the last run ended: the process's exit code, or 128 and the
-// signal that ended it, as shells count. An embedded server has 0 where a
-// process would have been stopped well, else 1. It is -1 for a server that runs
-// or was never started.
+// ExitCode returns the exit code of the last run, or 128 plus the number of the signal that ended
+// it. For an embedded server, it is 0 after a normal shutdown and 1 otherwise. It is -1 if the
+// server is running or was never started.
 func (s *Server) ExitCode() int {
 	code, _ := s.ending()
 	return code
 }
 
-// Err is the error the last run ended with: an exit code but 0, with what the process
-// said of it (since 3.5), or what an embedded server's start reported. It is nil for a
-// server that runs, was never started, or ended well.
+// Err returns the error of the last run: a non-zero exit code with the reason from the log (since
+// 3.5), or the start error of an embedded server. It is nil if the server is running, was never
+// started, or exited normally.
 func (s *Server) Err() error {
 	_, err := s.ending()
 	return err
@@ -367,7 +364,8 @@ func (s *Server) ending() (int, error) {
 	return r.result()
 }
 
-// untilItEnds is a context that ends with the server too, and says why that did.
+// untilItEnds returns a context that is cancelled when the server exits, with the exit reason as
+// its cause.
 func (s *Server) untilItEnds(ctx context.Context) (context.Context, context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
@@ -410,7 +408,7 @@ func (s *Server) WaitServing(ctx context.Context) error {
 	return nil
 }
 
-// absence says why a server that does not run does not.
+// absence returns why the server is not running.
 func (s *Server) absence() error {
 	if err := s.Err(); err != nil {
 		return fmt.Errorf("it has ended: %w", err)
@@ -418,9 +416,9 @@ func (s *Server) absence() error {
 	return errors.New("it does not run")
 }
 
-// dial makes a client of this server that tries again fast: gRPC waits a
-// second after the first refused connection, longer than most starts take. Without a
-// MinConnectTimeout a connection would have no longer than that pause to stand.
+// dial returns a client for this server that reconnects quickly. gRPC's default backoff of one
+// second is longer than most starts take. MinConnectTimeout is needed because the short backoff
+// would otherwise also be the connect timeout.
 func (s *Server) dial() (*clientv3.Client, error) {
 	return s.c.dialURLs([]string{s.ClientURL}, grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: pollEvery, Multiplier: 1, MaxDelay: pollEvery},
@@ -454,7 +452,7 @@ func (s *Server) describe() string {
 	return "etcd " + s.set.release()
 }
 
-// close ends the server for good and frees its ports.
+// close kills the server, prevents further starts and frees its ports.
 func (s *Server) close() {
 	s.mu.Lock()
 	s.over = true

@@ -78,7 +78,7 @@ func TestAPausedProcessAcceptsAndDoesNotAnswer(t *testing.T) {
 	assert.False(t, s.Running())
 }
 
-func TestAWrongFlagEndsTheStartAndTheNextIsWithoutIt(t *testing.T) {
+func TestInvalidStartArgsFailOnlyThatStart(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(process))
 	s := cluster.Servers()[0]
@@ -100,7 +100,7 @@ func TestAnEmbeddedServerTakesNoFlags(t *testing.T) {
 	assert.ErrorContains(t, cluster.NewServer("joiner").StartArgs("joiner=http://127.0.0.1:1", "--flag"), "no flags")
 }
 
-func TestAServerThatWasNeverStarted(t *testing.T) {
+func TestServerMethodsAreSafeBeforeFirstStart(t *testing.T) {
 	t.Parallel()
 	s := etcdtest.Start(t, 1).NewServer("joiner")
 	assert.False(t, s.Running())
@@ -113,9 +113,9 @@ func TestAServerThatWasNeverStarted(t *testing.T) {
 	assert.ErrorContains(t, s.Start(""), "never started")
 }
 
-// Etcd's own start of a joiner blocks while it asks the others, and its Close
-// while the joiner has no leader; neither may block a test.
-func TestAnEmbeddedJoinerThatCannotJoinStartsAndEndsAtOnce(t *testing.T) {
+// etcd's start blocks while a joiner contacts its peers, and Close blocks while it has no leader.
+// Server must return promptly in both cases.
+func TestEmbeddedStartAndStopReturnIfJoinIsImpossible(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1)
 	s := cluster.NewServer("joiner")
@@ -133,7 +133,7 @@ func TestAnEmbeddedJoinerThatCannotJoinStartsAndEndsAtOnce(t *testing.T) {
 	assert.False(t, s.Running())
 }
 
-func TestAServerComesBackAsAnotherVersion(t *testing.T) {
+func TestUseVersionChangesReleaseOfNextStart(t *testing.T) {
 	t.Parallel()
 	needs(t, "3.6.17")
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.6.17"))
@@ -148,7 +148,7 @@ func TestAServerComesBackAsAnotherVersion(t *testing.T) {
 	answers(t, nil, s.MetricsURL+"/livez")
 }
 
-func TestAnOpenWatchDoesNotHoldAKillUp(t *testing.T) {
+func TestKillDoesNotWaitForOpenWatch(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithElectionTimeout(5*time.Second))
 	s := cluster.Servers()[0]
@@ -161,8 +161,8 @@ func TestAnOpenWatchDoesNotHoldAKillUp(t *testing.T) {
 	assert.Less(t, time.Since(began), 14*time.Second, "etcd's own close takes 15 with this timeout")
 }
 
-// On a busy machine each answer takes a while, and so does it until a connection stands.
-func TestAServerThatAnswersLateIsFoundToServe(t *testing.T) {
+// The delay simulates a busy machine.
+func TestWaitServingSucceedsOnSlowConnection(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1)
 	s := cluster.Servers()[0]

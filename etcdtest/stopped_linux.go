@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// stopped says whether every thread of a process has stopped: a signal is on its way
-// for a while, on a busy machine long enough to answer a request.
+// stopped reports whether all threads of the process have stopped. On a busy machine, a server can
+// still respond to a request after SIGSTOP was sent.
 func stopped(pid int) bool {
 	stats, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	if err != nil || len(stats) == 0 {
@@ -19,7 +19,7 @@ func stopped(pid int) bool {
 		if err != nil {
 			continue // the thread has ended
 		}
-		// pid (name, which may hold anything) state …
+		// The format is "pid (name) state …", and the name may contain any character.
 		_, state, _ := bytes.Cut(stat[bytes.LastIndexByte(stat, ')'):], []byte(" "))
 		if len(state) == 0 || !bytes.ContainsRune([]byte("TtZ"), rune(state[0])) { // t: stopped, and traced
 			return false

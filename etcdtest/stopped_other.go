@@ -2,5 +2,5 @@
 
 package etcdtest
 
-// stopped cannot be told here.
+// stopped always returns true, because the check needs Linux.
 func stopped(int) bool { return true }

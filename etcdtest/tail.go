@@ -15,7 +15,7 @@ type tail struct {
 	mu   sync.Mutex
 	data []byte
 	run  int           // where in data the present run begins, or the last one
-	grew chan struct{} // closed at the next write, nil if nobody waits
+	grew chan struct{} // closed at the next write; nil without waiters
 }
 
 // Write implements [io.Writer].
@@ -45,14 +45,14 @@ func (t *tail) String() string {
 	return string(t.data[max(0, len(t.data)-tailBytes):])
 }
 
-// begin says that a run begins.
+// begin marks the start of a new run in the log.
 func (t *tail) begin() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.run = len(t.data)
 }
 
-// ofRun is everything still kept of the present run, or the last one.
+// ofRun returns the retained log since the last start.
 func (t *tail) ofRun() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -76,7 +76,7 @@ func linesWith(log, text string) []string {
 	return lines
 }
 
-// more is closed when something is written from now on.
+// more returns a channel that is closed at the next write.
 func (t *tail) more() <-chan struct{} {
 	t.mu.Lock()
 	defer t.mu.Unlock()

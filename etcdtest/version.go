@@ -29,8 +29,8 @@ func defaultRelease(known []string, client string) (release string) {
 	return release
 }
 
-// reads refuses the log of a release that is older by more than one: etcd panics on it, and
-// an embedded one ends the test process.
+// reads returns an error if s is embedded and the other release is more than one minor version
+// older. etcd panics on such a log, which would end the test process.
 func (s serverSettings) reads(of serverSettings) error {
 	if s.embedded() && !of.embedded() && minor(of.version)+1 < minor(version.Version) {
 		return fmt.Errorf("an embedded server, of %s, panics on the log of etcd %s: use WithVersion", version.Version, of.version)

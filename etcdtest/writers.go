@@ -29,26 +29,26 @@ type Writers struct {
 	prefix string
 	began  time.Time
 	pause  time.Duration
-	ctx    context.Context // ends with the test, after which no answer matters
+	ctx    context.Context // cancelled when the test ends
 	stop   chan struct{}
 	once   sync.Once
 	wg     sync.WaitGroup
-	done   [][]Write // by writer; written by it alone until it ends
+	done   [][]Write // one slice per writer, owned by that writer until it ends
 }
 
-// A Write is one write of one of the [Writers], as it looked from outside. One
-// with an error may have been done all the same.
+// A Write is one write of the [Writers], as the client saw it. A write with an error may still have
+// been applied.
 type Write struct {
 	Key        string
 	Begin, End time.Duration // since the writers started
 	Err        error
 }
 
-// A WriteReport sums up what became of the writes.
+// A WriteReport summarises the results of the writes.
 type WriteReport struct {
 	Acknowledged int
-	Failed       int // answered with an error; such a write may be there or not
-	Lost         int // acknowledged and not there
+	Failed       int // returned an error; may still have been applied
+	Lost         int // acknowledged but missing
 	// LongestStall is the longest time any one writer went without an
 	// acknowledgement, from its start to its last write.
 	LongestStall time.Duration
@@ -68,15 +68,15 @@ func (c *Cluster) Writers(n int) *Writers {
 	return c.WritersEvery(n, 0)
 }
 
-// WritersEvery is the same with a pause after each write, for a load that
-// leaves the machine to others.
+// WritersEvery is like [Cluster.Writers] with a pause after each write, to reduce the load on the
+// machine.
 func (c *Cluster) WritersEvery(n int, pause time.Duration) *Writers {
 	c.tb.Helper()
 	return c.WritersTo(n, pause, c.voters...)
 }
 
-// WritersTo is the same with clients of these servers, for a cluster whose members
-// are replaced meanwhile: those that do not run yet may be among them.
+// WritersTo is like [Cluster.WritersEvery] but writes to the given servers, which may be started
+// later. Use it if the test replaces members.
 func (c *Cluster) WritersTo(n int, pause time.Duration, servers ...*Server) *Writers {
 	c.tb.Helper()
 	if n < 0 {
@@ -160,9 +160,8 @@ func (w *Writers) History() []Write {
 	return all
 }
 
-// Check stops the writers, reads back what they wrote, linearizably and through
-// the voters, and reports. The error says that reading failed, or how many
-// acknowledged writes are lost; the report holds as far as it got.
+// Check stops the writers and reads their keys back with linearizable reads. It returns an error if
+// the read fails or acknowledged writes are lost. The report then has the counts known so far.
 func (w *Writers) Check(ctx context.Context) (WriteReport, error) {
 	w.Stop()
 	var r WriteReport

@@ -31,7 +31,7 @@ func TestWritersLoseNothingWhenALeaderIsKilled(t *testing.T) {
 	assert.Len(t, writers.History(), report.Acknowledged+report.Failed)
 }
 
-func TestALostWriteIsFound(t *testing.T) {
+func TestCheckDetectsLostWrite(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1)
 	writers := cluster.WritersEvery(2, 5*time.Millisecond)
@@ -48,7 +48,7 @@ func TestALostWriteIsFound(t *testing.T) {
 	assert.Equal(t, len(history), report.Acknowledged)
 }
 
-func TestPreload(t *testing.T) {
+func TestPreloadWritesRequestedAmounts(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1)
 	cli := cluster.Client()
@@ -66,5 +66,5 @@ func TestPreload(t *testing.T) {
 	status, err := cli.Status(t.Context(), cluster.Endpoints()[0])
 	require.NoError(t, err)
 	assert.GreaterOrEqual(t, status.RaftIndex, uint64(3000))
-	cluster.PutIndex(10) // is there already
+	cluster.PutIndex(10) // the index is already higher
 }

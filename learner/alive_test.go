@@ -15,8 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// inTheWay is each thing that would have a member gone, or take its address, with the
-// joiner that wants it: it returns the member.
+// inTheWay are situations in which a joiner wants to remove a member or take its address. Each
+// returns that member and the joiner's settings.
 var inTheWay = map[string]func(*testing.T, *clustertest.Cluster) (victim cluster.ID, name, url string, cfg member.Config){
 	"it has our name": func(*testing.T, *clustertest.Cluster) (cluster.ID, string, string, member.Config) {
 		return 2, "m2", "http://d:2380", member.Config{SameName: member.ReplaceIfDead}
@@ -40,7 +40,7 @@ var inTheWay = map[string]func(*testing.T, *clustertest.Cluster) (victim cluster
 	},
 }
 
-// unpublished runs a server as member 4, whose name and URLs the list lacks.
+// unpublished runs a server as member 4, which the member list shows as unstarted.
 func unpublished(c *clustertest.Cluster, learner bool) cluster.ID {
 	c.AddRaw(cluster.Member{Name: "m4", PeerURLs: []string{"http://d:2380"}, Learner: learner})
 	c.Restart(4)
@@ -50,7 +50,7 @@ func unpublished(c *clustertest.Cluster, learner bool) cluster.ID {
 	return 4
 }
 
-// alive are the ways in which a member lives and does not answer us.
+// alive are the ways in which a running member can be unreachable for this host.
 var alive = map[string]func(context.Context, *clustertest.Cluster, cluster.ID){
 	"behind our firewall": func(_ context.Context, c *clustertest.Cluster, id cluster.ID) { c.Hide(id, true) },
 	"behind everybody's firewall": func(_ context.Context, c *clustertest.Cluster, id cluster.ID) {
@@ -85,7 +85,7 @@ var alive = map[string]func(context.Context, *clustertest.Cluster, cluster.ID){
 	},
 }
 
-// pausedFor reports whether so long has passed before ctx ended.
+// pausedFor waits for d. It returns false if ctx ends first.
 func pausedFor(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
@@ -95,9 +95,7 @@ func pausedFor(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// Whatever wants a member gone, and however it hides: one that lives is never removed,
-// and its address is given to nobody.
-func TestNobodyAliveIsRemoved(t *testing.T) {
+func TestJoinKeepsEntryAndAddressOfUnreachableLiveMember(t *testing.T) {
 	t.Parallel()
 	take := sampled(t, 8)
 	for _, why := range sorted(inTheWay) {

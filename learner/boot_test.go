@@ -16,9 +16,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// After a power cut every host calls Join at boot, all servers down, and nobody is
-// there to be asked. They come up by themselves, in any order.
-func TestAfterAPowerCutAllComeUp(t *testing.T) {
+// Every host calls Join at boot, while all servers are down.
+func TestJoinRestartsAllMembersAfterPowerCut(t *testing.T) {
 	urls := []string{a, b, c, d, "http://10.0.0.5:2380"}
 	for _, size := range []int{1, 2, 3, 5} {
 		for name, apart := range map[string]time.Duration{"at once": 0, "one after the other": 10 * time.Second} {
@@ -59,9 +58,7 @@ func boot(ctx context.Context, fake *clustertest.Cluster, url, name string) erro
 	return err
 }
 
-// What is started says that it is a restart, and has no initial cluster where none
-// can be had.
-func TestARestartSaysSo(t *testing.T) {
+func TestRestartWithoutEndpointsHasEmptyInitialCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a)
 		fake.Kill(1)
@@ -79,9 +76,7 @@ func TestARestartSaysSo(t *testing.T) {
 	})
 }
 
-// Nobody answers, and there is nothing of ours to start: an empty disk, or one that cannot
-// be read, which no answer would mend.
-func TestWithoutIntactDataNothingIsStartedBlindly(t *testing.T) {
+func TestJoinWithoutEndpointsStartsOnlyIntactData(t *testing.T) {
 	for name, tc := range map[string]struct {
 		spoil func(*clustertest.Host)
 		why   error
@@ -104,9 +99,9 @@ func TestWithoutIntactDataNothingIsStartedBlindly(t *testing.T) {
 	}
 }
 
-// An installer may come up by another way than Join: by steps, by its two halves, or the
-// old way. All say that it is a restart, the first half of a member that runs included.
-func TestAfterAPowerCutAllComeUpInEachWay(t *testing.T) {
+// The hosts use Step, Add followed by Join, or VotingJoiner. Each must set Restart, including an
+// Add for a running member.
+func TestEveryJoinMethodRestartsMembersAfterPowerCut(t *testing.T) {
 	urls := []string{a, b, c}
 	for how, comeUp := range map[string]func(context.Context, *clustertest.Cluster, string, string, member.Config) error{
 		"by steps": func(ctx context.Context, fake *clustertest.Cluster, name, url string, config member.Config) error {
@@ -166,10 +161,9 @@ func TestAfterAPowerCutAllComeUpInEachWay(t *testing.T) {
 	}
 }
 
-// Nobody answers, and the data that is started for that is of a member that was removed, or
-// of another cluster. Once somebody answers, that comes to what it would have come to at
-// first, in the same call.
-func TestWhatWasStartedBlindlyIsJudgedOnceSomebodyAnswers(t *testing.T) {
+// While all endpoints are down, Join starts data of a removed member or another cluster. When they
+// respond, the same call must reach the usual result for such data.
+func TestJoinChecksStartedDataOnceClusterResponds(t *testing.T) {
 	for name, tc := range map[string]struct {
 		of     cluster.ID
 		rejoin bool
@@ -203,8 +197,7 @@ func TestWhatWasStartedBlindlyIsJudgedOnceSomebodyAnswers(t *testing.T) {
 	}
 }
 
-// A server that ends for a reason of its own ends the join also while nobody answers.
-func TestAServerThatEndsWhileNobodyAnswersIsNotWaitedFor(t *testing.T) {
+func TestServerExitEndsJoinWhileClusterIsDown(t *testing.T) {
 	for name, dead := range map[string]int{"nobody answers": 3, "there is no quorum": 2} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

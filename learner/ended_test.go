@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// The caller's context ends between the look and the write that it led to.
+// The context ends between the cluster read and the write.
 func TestNothingIsSentOnceTheContextHasEnded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
@@ -30,9 +30,9 @@ func TestNothingIsSentOnceTheContextHasEnded(t *testing.T) {
 	})
 }
 
-// Whatever call of a later try it is that the context's end cuts off, etcd's refusal stays
-// the reason, with whom the leader misses.
-func TestTheReasonOutlivesATryThatIsCutOff(t *testing.T) {
+// The context ends during a retry. The error must still contain etcd's refusal and name the
+// disconnected voter.
+func TestCancelledRetryKeepsEarlierReason(t *testing.T) {
 	ops := []clustertest.Op{clustertest.OpList, clustertest.OpStatus, clustertest.OpMetrics, clustertest.OpAdd}
 	for _, op := range ops {
 		t.Run(string(op), func(t *testing.T) {

@@ -40,7 +40,7 @@ func ExampleLearnerJoiner_Join() {
 	// member 2 votes; 2 of 2 must agree, 0 may fail
 }
 
-// To call Join again is always right: it does what is still missing.
+// Join is safe to call again: it does only the remaining work.
 func ExampleLearnerJoiner_Join_again() {
 	fake := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
 	joiner, err := learner.NewJoiner(fake, "cp-4", member.Config{Logger: slog.Default(), Start: fake.Start})
@@ -73,7 +73,7 @@ func ExampleLearnerJoiner_plan() {
 	fmt.Println("next:", plan.Do)
 	fmt.Println(plan.Forecast)
 
-	plan, err = joiner.Plan(context.Background(), "https://10.0.0.3:2380") // somebody else's
+	plan, err = joiner.Plan(context.Background(), "https://10.0.0.3:2380") // another member's URL
 	fmt.Println(plan.Do, errors.Is(plan.Why, member.ErrOtherName), err)
 	fmt.Println("written:", len(fake.Writes()))
 	// Output:
@@ -83,8 +83,7 @@ func ExampleLearnerJoiner_plan() {
 	// written: 0
 }
 
-// Somebody has added and started a learner, and left: it is given its vote by
-// its ID, from anywhere.
+// Another program has added and started a learner. Any host can promote it by its ID.
 func ExamplePromote() {
 	fake := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380")
 	id := fake.AddRaw(cluster.Member{PeerURLs: []string{"https://10.0.0.3:2380"}, Learner: true})
@@ -100,10 +99,9 @@ func ExamplePromote() {
 	// true
 }
 
-// A host that takes the learner's way step by step has its users choose by a
-// feature gate.
+// A program that introduces learner joins gradually lets its users choose with a feature gate.
 func ExampleFeatureGate() {
-	gate, err := learner.NewFeatureGate(learner.Alpha) // off, unless somebody asks for it
+	gate, err := learner.NewFeatureGate(learner.Alpha) // off by default
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -157,7 +155,7 @@ func ExampleLearnerJoiner_Step() {
 	// done
 }
 
-// A program on a voter finishes what a joiner has left.
+// A program on a voter finishes an interrupted join.
 func ExamplePromoter() {
 	fake := clustertest.NewInstant("http://10.0.0.1:2380") // cluster.NewClient(c, …) in real use
 	left := fake.AddRaw(cluster.Member{Name: "cp-2", PeerURLs: []string{"http://10.0.0.2:2380"}, Learner: true})

@@ -15,9 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A supervisor that goes on telling of the old process, as a container's last state does, has
-// neither our member replaced nor the join ended.
-func TestAStaleExitReportIsNotOfTheNewServer(t *testing.T) {
+// The supervisor keeps reporting the exit of the old process, as a container's last state does.
+func TestJoinIgnoresStaleExitReport(t *testing.T) {
 	for name, kind := range map[string]string{
 		"a crash of a lost log": "panic: tocommit(13) is out of range [lastIndex(0)]",
 		"a port that was taken": "listen tcp 10.0.0.1:2380: bind: address already in use",
@@ -36,13 +35,13 @@ func TestAStaleExitReportIsNotOfTheNewServer(t *testing.T) {
 	}
 }
 
-// Nor has one whose words have a time in them, however long the new server takes to boot, and
-// though the state cannot be read once.
-func TestAnOldExitReportIsToldWhileTheNewServerBoots(t *testing.T) {
+// The old report contains a timestamp. The new server boots slowly, or the report is unreadable
+// once.
+func TestJoinIgnoresOldExitReportWhileServerBoots(t *testing.T) {
 	for name, tc := range map[string]struct {
 		words  string
 		boot   time.Duration // 0: nothing is started
-		unread int           // which call tells nothing
+		unread int           // number of the Exited call that returns nil
 	}{
 		"a port that was taken":  {`"error":"address already in use"}`, 20 * time.Second, 0},
 		"a crash of a lost log":  {"}\npanic: tocommit(13) is out of range [lastIndex(0)]", 20 * time.Second, 0},
@@ -81,12 +80,11 @@ func TestAnOldExitReportIsToldWhileTheNewServerBoots(t *testing.T) {
 	}
 }
 
-// Who reads a state every five seconds tells the end of a run before only after the start. When
-// that was says whose it is.
-func TestAnEndFromBeforeTheStartIsToldAfterIt(t *testing.T) {
+// A supervisor that polls every five seconds can report an earlier run's exit after the new start.
+func TestExitTimeDistinguishesEarlierRunFromCurrentRun(t *testing.T) {
 	for name, tc := range map[string]struct {
 		ended time.Duration // after the start
-		whole bool          // seconds are told
+		whole bool          // the time is reported in whole seconds
 		ours  bool
 	}{
 		"a moment before":           {-100 * time.Millisecond, false, false},

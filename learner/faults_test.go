@@ -20,8 +20,7 @@ const (
 	a, b, c, d = "http://10.0.0.1:2380", "http://10.0.0.2:2380", "http://10.0.0.3:2380", "http://10.0.0.4:2380"
 )
 
-// join joins the server on host by the learner's way, as the process of an
-// installer would: each call is a new process.
+// join joins the host at peerURL as a learner. Each call acts as a new installer process.
 func join(ctx context.Context, fake *clustertest.Cluster, peerURL, name string, change ...func(*member.Config)) (member.Result, error) {
 	host := fake.Host(peerURL)
 	config := member.Config{Start: host.Start, Stop: host.Stop, DataDir: host, Rejoin: true}
@@ -64,8 +63,8 @@ func sorted[T any](m map[string]T) []string {
 	return names
 }
 
-// schedulesToPlay is how many schedules a run plays, and whether that is all: a plain one
-// has a part.
+// schedulesToPlay returns the number of schedules to run, and whether this is a full run. The
+// default is a sample.
 func schedulesToPlay(t *testing.T) (n int, all bool) {
 	t.Helper()
 	const name, plain = "ETCDJOIN_SCHEDULES", 120

@@ -14,7 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestTheGateChoosesTheStrategyAtEachStage(t *testing.T) {
+func TestFeatureGateChoosesJoinerByStageAndSetting(t *testing.T) {
 	for name, tc := range map[string]struct {
 		stage   learner.Stage
 		set     string
@@ -55,12 +55,12 @@ func TestTheGateChoosesTheStrategyAtEachStage(t *testing.T) {
 	}
 }
 
-func TestAStageThatDoesNotExist(t *testing.T) {
+func TestFeatureGateRejectsUnknownStage(t *testing.T) {
 	_, err := learner.NewFeatureGate("gamma")
 	require.ErrorContains(t, err, "stage")
 }
 
-func TestTheGateIsAFlag(t *testing.T) {
+func TestFeatureGateWorksAsFlagValue(t *testing.T) {
 	gate, err := learner.NewFeatureGate(learner.Alpha)
 	require.NoError(t, err)
 	flags := flag.NewFlagSet("installer", flag.ContinueOnError)
@@ -70,8 +70,7 @@ func TestTheGateIsAFlag(t *testing.T) {
 	assert.Equal(t, "EtcdLearnerMode=true", gate.String())
 }
 
-// A list that is wrong anywhere changes nothing, whatever stands before the fault.
-func TestTheGateIsSetWhollyOrNotAtAll(t *testing.T) {
+func TestFeatureGateIsUnchangedByPartlyInvalidList(t *testing.T) {
 	for _, stage := range []learner.Stage{learner.Alpha, learner.Beta, learner.GA} {
 		for _, set := range []string{"EtcdLearnerMode=%t,EtcdLearnerMode=oops", "EtcdLearnerMode=%t,EtcdLearnerMode", "Other=x, EtcdLearnerMode=%t ,EtcdLearnerMode="} {
 			gate, err := learner.NewFeatureGate(stage)
@@ -83,8 +82,7 @@ func TestTheGateIsSetWhollyOrNotAtAll(t *testing.T) {
 	}
 }
 
-// Whoever compares with nil finds no joiner beside an error.
-func TestTheGateReturnsNoNilInsideAnInterface(t *testing.T) {
+func TestFeatureGateReturnsUntypedNilJoinerOnError(t *testing.T) {
 	for _, stage := range []learner.Stage{learner.Alpha, learner.GA} {
 		gate, err := learner.NewFeatureGate(stage)
 		require.NoError(t, err)

@@ -22,7 +22,7 @@ import (
 
 const fifth = "http://10.0.0.5:2380"
 
-// calls are all verbs of the library, on a cluster of three with the learner 4 at d.
+// calls are all operations of the library, on a cluster of three with learner 4 at d.
 var calls = map[string]func(context.Context, *clustertest.Cluster, *learner.LearnerJoiner, member.Config) error{
 	"join": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
 		return verbs["join"](ctx, j, fifth)
@@ -63,9 +63,8 @@ var calls = map[string]func(context.Context, *clustertest.Cluster, *learner.Lear
 	},
 }
 
-// Whatever any call of a client answers, and whatever is asked for: what it ends with has a
-// reason of the table and a hint, and both are there when it is read back.
-func TestNoErrorEndsWithoutAReasonAndAHint(t *testing.T) {
+// Reason and hint must also survive a JSON round trip.
+func TestEveryErrorHasReasonAndHint(t *testing.T) {
 	t.Parallel()
 	ops := []clustertest.Op{clustertest.OpList, clustertest.OpListAt, clustertest.OpStatus, clustertest.OpWho, clustertest.OpRead, clustertest.OpEndpoints,
 		clustertest.OpAsk, clustertest.OpMetrics, clustertest.OpMayChange, clustertest.OpAdd, clustertest.OpPromote, clustertest.OpRemove, clustertest.OpMoveLeader, clustertest.OpBarrier}
@@ -73,7 +72,7 @@ func TestNoErrorEndsWithoutAReasonAndAHint(t *testing.T) {
 	take := sampled(t, 3)
 	for _, answer := range slices.Sorted(maps.Keys(errs)) {
 		for _, op := range ops {
-			name := names[n%len(names)] // each answer meets each verb, and each call does
+			name := names[n%len(names)] // combines every error and every call with every operation
 			n++
 			if !take() {
 				continue
@@ -104,7 +103,7 @@ func withAnswer(t *testing.T, call func(context.Context, *clustertest.Cluster, *
 	return call(ctx, fake, j, config)
 }
 
-// told holds an error to what a person and a program are told by it.
+// told checks the reason and the hint of err.
 func told(t *testing.T, err error, what string, args ...any) {
 	t.Helper()
 	say := append([]any{what + ": %v"}, append(args, err)...)
@@ -126,8 +125,7 @@ func told(t *testing.T, err error, what string, args ...any) {
 	}
 }
 
-// What a program keeps of a plan or a step is the same when it is read back.
-func TestAPlanAndAStepAreReadBackWithTheirReason(t *testing.T) {
+func TestPlanAndStepKeepReasonThroughJSON(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		j, err := learner.NewJoiner(fake, "m2", member.Config{})

@@ -22,7 +22,7 @@ type stepper struct {
 	fake   *clustertest.Cluster
 	config member.Config
 	kept   []byte
-	name   string // empty: new
+	name   string // "new" if empty
 }
 
 func (s *stepper) step(t *testing.T) (member.StepResult, error) {
@@ -40,7 +40,7 @@ func (s *stepper) step(t *testing.T) (member.StepResult, error) {
 	return r, err
 }
 
-// steps steps for as long as that, or until it ends.
+// steps calls step until the join ends or the time is over.
 func (s *stepper) steps(t *testing.T, for_ time.Duration) (r member.StepResult, err error) {
 	t.Helper()
 	for until := time.Now().Add(for_); time.Now().Before(until); time.Sleep(max(r.After, 5*time.Millisecond)) {
@@ -51,16 +51,15 @@ func (s *stepper) steps(t *testing.T, for_ time.Duration) (r member.StepResult, 
 	return r, nil
 }
 
-// orphaned is a cluster whose slot a learner holds that never ran.
+// orphaned returns a cluster in which an unstarted learner holds the learner slot.
 func orphaned() *clustertest.Cluster {
 	fake := clustertest.New(a, b, c)
 	fake.AddRaw(cluster.Member{ID: 77, PeerURLs: []string{"http://10.0.0.7:2380"}, Learner: true})
 	return fake
 }
 
-// The second bubble begins at the first one's start again: for what was kept, the wall
-// clock has jumped back by ten minutes. Nothing is older for it, and nothing younger.
-func TestMemoryOutlivesAJumpBack(t *testing.T) {
+// The second bubble restarts virtual time, so the clock jumps back by ten minutes.
+func TestMemoryKeepsAgesAfterBackwardClockJump(t *testing.T) {
 	evicting := member.Config{Slot: member.EvictStalled}
 	var kept []byte
 	synctest.Test(t, func(t *testing.T) {
@@ -85,8 +84,7 @@ func TestMemoryOutlivesAJumpBack(t *testing.T) {
 	})
 }
 
-// An operator that reaches nobody for a while forgets nobody's age.
-func TestMemoryOutlivesALookThatFails(t *testing.T) {
+func TestMemoryKeepsAgesWhileClusterIsUnreachable(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fake := orphaned()
@@ -104,8 +102,7 @@ func TestMemoryOutlivesALookThatFails(t *testing.T) {
 	})
 }
 
-// A clock that jumps ahead makes no learner older than a tenth of its time.
-func TestMemoryOutlivesAJumpAhead(t *testing.T) {
+func TestForwardClockJumpAgesLearnerByAtMostOneTenth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := orphaned()
 		s := &stepper{fake: fake, config: member.Config{Slot: member.EvictStalled}}
@@ -114,7 +111,7 @@ func TestMemoryOutlivesAJumpAhead(t *testing.T) {
 			require.NoError(t, err)
 			var memory member.Memory
 			require.NoError(t, json.Unmarshal(s.kept, &memory))
-			memory.At = memory.At.AddDate(-1, 0, 0) // it was a year ago, by the clock of now
+			memory.At = memory.At.AddDate(-1, 0, 0) // the clock jumps ahead by a year
 			for id, silence := range memory.Silences {
 				silence.Newest, silence.Since, silence.Still = silence.Newest.AddDate(-1, 0, 0), silence.Since.AddDate(-1, 0, 0), silence.Still.AddDate(-1, 0, 0)
 				memory.Silences[id] = silence
@@ -127,9 +124,7 @@ func TestMemoryOutlivesAJumpAhead(t *testing.T) {
 	})
 }
 
-// A wait changes the object ten times, however often it is looked at, and ends as Join's
-// does.
-func TestAWaitIsWrittenTenTimes(t *testing.T) {
+func TestMemoryChangesAboutTenTimesPerWait(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
@@ -147,15 +142,14 @@ func TestAWaitIsWrittenTenTimes(t *testing.T) {
 				require.ErrorIs(t, err, cluster.ErrNoQuorum)
 				break
 			}
-			time.Sleep(100 * time.Millisecond) // whatever After says
+			time.Sleep(100 * time.Millisecond) // ignores After
 		}
 		assert.LessOrEqual(t, written, 12)
 		assert.InDelta(t, 5*time.Minute, time.Since(began), float64(30*time.Second))
 	})
 }
 
-// What ends a join by steps is told once. The next step begins anew.
-func TestThatItIsGoneIsToldOnce(t *testing.T) {
+func TestStepReturnsErrGoneOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		host := fake.Host(d)
@@ -176,8 +170,7 @@ func TestThatItIsGoneIsToldOnce(t *testing.T) {
 	})
 }
 
-// An operator that does not wait for as long as it is told to.
-func TestARefusedActIsNotRepeatedWithoutAPause(t *testing.T) {
+func TestStepDelaysRefusedRequestIfCallerIgnoresAfter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.FaultAll(clustertest.OpAdd, clustertest.Fault{Before: cluster.ErrUnhealthy})
@@ -192,9 +185,9 @@ func TestARefusedActIsNotRepeatedWithoutAPause(t *testing.T) {
 	})
 }
 
-// etcd takes nobody within five seconds of the last one's vote, which is what an operator
-// that grows a cluster meets each time. That is waited out, and not ten times as long.
-func TestStepsWaitOutTheFiveSecondsOfEtcd(t *testing.T) {
+// etcd refuses an add for five seconds after a promotion, so an operator meets this whenever it
+// grows a cluster.
+func TestStepsContinueSoonAfterFiveSecondRule(t *testing.T) {
 	for range 20 { // pauses are jittered
 		synctest.Test(t, func(t *testing.T) {
 			fake := clustertest.New(a, b, c)
@@ -209,10 +202,9 @@ func TestStepsWaitOutTheFiveSecondsOfEtcd(t *testing.T) {
 	}
 }
 
-// Another learner holds the slot. An operator's object says so for all of the time, and changes
-// ten times in a quarter of an hour, however short its waits may be; the slot is taken soon
-// after it is free.
-func TestAWaitForTheSlotIsWrittenTenTimes(t *testing.T) {
+// Every Step must report the occupied slot. The memory changes about ten times in 15 minutes, even
+// with a short StallTimeout. The join continues soon after the slot is free.
+func TestMemoryChangesRarelyWhileWaitingForLearnerSlot(t *testing.T) {
 	t.Parallel()
 	for _, config := range []member.Config{{}, {StallTimeout: 10 * time.Second}, {Slot: member.EvictStalled}} {
 		synctest.Test(t, func(t *testing.T) {

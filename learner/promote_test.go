@@ -15,7 +15,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A learner is given its vote by its ID, whatever becomes of it meanwhile.
 func TestPromoteByID(t *testing.T) {
 	const patience = 3 * time.Minute
 	for name, tc := range map[string]struct {
@@ -24,7 +23,7 @@ func TestPromoteByID(t *testing.T) {
 		now    func(c *clustertest.Cluster, id cluster.ID) // before the call
 		config member.Config
 		want   error
-		within time.Duration // that it takes, at most
+		within time.Duration // maximum duration
 	}{
 		"it runs":                               {voters: []string{a, b, c}, now: restart, within: time.Second},
 		"it runs, beside one voter":             {voters: []string{a}, now: restart, within: time.Second},

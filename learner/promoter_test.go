@@ -30,8 +30,7 @@ func promoting(t *testing.T, client cluster.Client, every time.Duration, config 
 	return p, func() { cancel(); wg.Wait() }
 }
 
-// What a learner's state comes to, within a time, and what is reported of it.
-func TestAPromoterTendsLearners(t *testing.T) {
+func TestPromoterPromotesEvictsOrReportsLearnerByState(t *testing.T) {
 	t.Parallel()
 	evicting := member.Config{Slot: member.EvictStalled}
 	for name, tc := range map[string]struct {
@@ -101,8 +100,7 @@ func TestAPromoterTendsLearners(t *testing.T) {
 	}
 }
 
-// What is said of one learner is not said again each ten seconds.
-func TestAPromoterSaysAThingOnce(t *testing.T) {
+func TestPromoterSuppressesRepeatedEvents(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
@@ -116,7 +114,7 @@ func TestAPromoterSaysAThingOnce(t *testing.T) {
 	})
 }
 
-// Promoters that start together, as after an upgrade, do not go on looking together.
+// Promoters that start together, as after an upgrade, must spread their requests.
 func TestAPromotersPausesAreJittered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
@@ -134,8 +132,7 @@ func TestAPromotersPausesAreJittered(t *testing.T) {
 	})
 }
 
-// Two learners are ready at once: one vote a round, each through the gate.
-func TestAPromoterWritesOnceARound(t *testing.T) {
+func TestPromoterPromotesOneLearnerPerRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		for i, url := range []string{d, "http://10.0.0.5:2380"} {
@@ -157,9 +154,8 @@ func TestAPromoterWritesOnceARound(t *testing.T) {
 	})
 }
 
-// Two Promoters and four joiners, from one voter to five. One joining program dies right
-// after its server was started; its learner is finished all the same.
-func TestTwoPromotersAndFourJoiners(t *testing.T) {
+// The cluster grows from one voter to five. One joiner crashes right after starting its server.
+func TestTwoPromotersAndFourJoinersFinishAllJoins(t *testing.T) {
 	t.Parallel()
 	for seed := range 6 {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -202,8 +198,7 @@ func TestTwoPromotersAndFourJoiners(t *testing.T) {
 	}
 }
 
-// Whatever goes wrong with a call of a round, the next rounds come to the same end.
-func TestAnyFaultInARoundIsSurvived(t *testing.T) {
+func TestPromoterPromotesDespiteAnySingleFault(t *testing.T) {
 	t.Parallel()
 	take := sampled(t, 8)
 	for _, op := range []clustertest.Op{clustertest.OpList, clustertest.OpStatus, clustertest.OpRead, clustertest.OpWho, clustertest.OpPromote} {
@@ -229,8 +224,8 @@ func TestAnyFaultInARoundIsSurvived(t *testing.T) {
 	}
 }
 
-// The same of what it removes: it is gone in the end, or stays where it came to life.
-func TestAnyFaultOfAnEvictionIsSurvived(t *testing.T) {
+// The learner must be removed in the end, unless it starts in the meantime.
+func TestPromoterEvictsDespiteAnySingleFault(t *testing.T) {
 	const comesToLife = "it comes to life"
 	take := sampled(t, 3)
 	for _, kind := range append(sorted(faults), comesToLife) {
@@ -258,7 +253,7 @@ func TestAnyFaultOfAnEvictionIsSurvived(t *testing.T) {
 	}
 }
 
-func TestAPromoterIsCheckedFirst(t *testing.T) {
+func TestNewPromoterRejectsInvalidArguments(t *testing.T) {
 	for _, tc := range []struct {
 		client cluster.Client
 		every  time.Duration

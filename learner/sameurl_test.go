@@ -15,7 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// overtaken is a client at whose first question of who is at a URL something happens.
+// overtaken is a client that calls by at the first check of a peer URL.
 type overtaken struct {
 	cluster.Client
 	once sync.Once
@@ -27,8 +27,8 @@ func (o *overtaken) Ask(ctx context.Context, url string) ([]cluster.Reply, error
 	return o.Client.Ask(ctx, url)
 }
 
-// Two joins of one URL, and the other is through between our look and our question.
-func TestAJoinOvertakenByAnotherOfItsURLFindsItsMember(t *testing.T) {
+// The other join finishes between this join's cluster read and its URL check.
+func TestJoinAdoptsMemberOfConcurrentJoinWithSameURL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New("http://a:2380")
 		host := c.Host("http://b:2380")

@@ -21,8 +21,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// world are the commands that make the cluster what it is, or let something
-// happen to it.
+// world holds the commands that set up or disturb the cluster; acts holds those that call the
+// library.
 var world, acts map[string]func(*script, []string)
 
 func init() {
@@ -69,7 +69,7 @@ func init() {
 		"snapshots":    func(s *script, _ []string) { s.cluster.SnapshotJoin(true) },                               // joiners get a snapshot
 		"supervised":   func(s *script, _ []string) { s.cluster.Supervised(true) },                                 // a failed start is no error of the hook
 		"no-peer-read": func(s *script, _ []string) { s.cluster.NoPeerRead(true) },                                 //
-		"forgets":      func(s *script, _ []string) { s.cluster.DropUncommitted(true) },                            // what lost its quorum never happens
+		"forgets":      func(s *script, _ []string) { s.cluster.DropUncommitted(true) },                            // uncommitted writes are dropped when the quorum is lost
 		"timing":       (*script).timing,                                                                           // boot|catch-up|commit|election|notice|restore <duration>
 		"fault":        (*script).fault,                                                                            // <call> <nth>|all <kind> [error]
 		"deny":         func(s *script, a []string) { s.cluster.Deny(clustertest.Op(a[0]), s.named(a[1])) },        // <call> <error>
@@ -83,7 +83,7 @@ func init() {
 	}
 	acts = map[string]func(*script, []string){
 		"join":         func(s *script, a []string) { s.join(a, false) },  // <name> <peerURL> [knob=value]...
-		"join-voter":   func(s *script, a []string) { s.join(a, true) },   // the same, the old way
+		"join-voter":   func(s *script, a []string) { s.join(a, true) },   // as join, with VotingJoiner
 		"plan":         func(s *script, a []string) { s.plan(a, false) },  //
 		"plan-voter":   func(s *script, a []string) { s.plan(a, true) },   //
 		"steps":        (*script).steps,                                   // Step until it is done: as join, and [memory=lost] [every=<duration>]
@@ -101,7 +101,7 @@ func init() {
 	}
 }
 
-// knobs are those of a join: of member.Config, and of the process itself.
+// knobs are the settings of a join: those of member.Config and of the process.
 var knobs = map[string]func(*process, string){
 	"within":           func(p *process, v string) { p.within = p.s.duration(v) },
 	"empties":          func(p *process, _ string) { p.empties = true },
@@ -155,7 +155,7 @@ var knobs = map[string]func(*process, string){
 	"may-remove":  func(p *process, v string) { p.config.MayRemove = refusing(v) },
 }
 
-// shown is a data directory that is not what it seems.
+// shown is a data directory that reports a false kind.
 type shown struct {
 	member.DataDir
 	kind cluster.DataKind
@@ -165,7 +165,7 @@ func (d shown) Inspect(context.Context) (cluster.DataInfo, error) {
 	return cluster.DataInfo{Kind: d.kind}, nil
 }
 
-// breaks is a data directory whose disk fails once something was started on it.
+// breaks is a data directory that fails after a server was started on it.
 type breaks struct {
 	member.DataDir
 	p *process
@@ -213,7 +213,7 @@ var errs = map[string]error{
 	"x509":           errors.New("transport: authentication handshake failed: x509: certificate signed by unknown authority"),
 }
 
-// reasons are the errors that an operation ends for, by the names they are exported as.
+// reasons maps exported error names to the errors.
 var reasons = exportedReasons()
 
 func exportedReasons() map[string]error {
@@ -227,8 +227,7 @@ func exportedReasons() map[string]error {
 	return names
 }
 
-// clusterAt is the cluster whose server answers at a member's URLs, where it is not
-// the one that answers.
+// clusterAt returns a foreign cluster ID if the member was usurped, and otherwise answers.
 func (s *script) clusterAt(answers, id cluster.ID) cluster.ID {
 	if _, usurped := s.usurped.Load(id); usurped {
 		return 0xbad
@@ -283,7 +282,7 @@ func (s *script) entry(a []string) cluster.Member {
 	return m
 }
 
-// web lets something that is no etcd server answer at a URL; "nobody" ends that.
+// web starts or stops a web server at a URL.
 func (s *script) web(a []string) {
 	var w clustertest.Web
 	switch a[1] {
@@ -362,8 +361,8 @@ func (s *script) fault(a []string) {
 		"before":        {Before: why},
 		"after":         {After: why},
 		"hang":          {Hang: true},
-		"lost":          {HangAfter: true}, // the answer
-		"idle":          {Idle: true},      // answered with success, and not done
+		"lost":          {HangAfter: true}, // the response is lost
+		"idle":          {Idle: true},      // reports success without any effect
 		"stale":         {Stale: true},
 		"twice":         {Duplicate: true},
 		"killed-before": {OnCall: func() { s.process.die() }, Hang: true},
@@ -387,13 +386,13 @@ func (s *script) fault(a []string) {
 	s.cluster.Fault(clustertest.Op(a[0]), s.number(a, 1), f)
 }
 
-// at has a command done when an event comes; its kind is written with dashes.
+// at schedules a command for an event. The event's kind is written with dashes.
 func (s *script) at(a []string) {
 	kind := strings.ReplaceAll(a[0], "-", " ")
 	s.then[kind] = append(s.then[kind], strings.Join(a[1:], " "))
 }
 
-// alive is a hook that knows of one member: "3:dead".
+// alive returns an Alive hook for one member: "3:dead".
 func (s *script) alive(v string) func(context.Context, cluster.Member) (cluster.Liveness, error) {
 	who, word, _ := strings.Cut(v, ":")
 	id := s.id([]string{who}, 0)
@@ -405,7 +404,7 @@ func (s *script) alive(v string) func(context.Context, cluster.Member) (cluster.
 	}
 }
 
-// endpoints is a hook that knows where one member is really dialled: "3:http://…".
+// endpoints returns an Endpoints hook for one member: "3:http://…".
 func (s *script) endpoints(v string) func(cluster.Member) []string {
 	who, url, _ := strings.Cut(v, ":")
 	id := s.id([]string{who}, 0)
@@ -417,7 +416,7 @@ func (s *script) endpoints(v string) func(cluster.Member) []string {
 	}
 }
 
-// members tells who is in the list, and whether the cluster came through it.
+// members prints the member list, a quorum loss, and promotions of dead members.
 func (s *script) members(ids bool) {
 	var lines []string
 	for _, m := range s.cluster.Members() {

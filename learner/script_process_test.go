@@ -28,10 +28,10 @@ type process struct {
 	cancel    context.CancelFunc
 	dead      atomic.Bool
 	within    time.Duration
-	empties   bool                  // its directory before it starts another member there
+	empties   bool                  // wipes its directory before starting another member
 	forgets   bool                  // an operator that loses its memory
-	every     time.Duration         // an operator comes back no sooner
-	far       time.Duration         // from the cluster
+	every     time.Duration         // minimum interval between Steps
+	far       time.Duration         // latency to the cluster
 	initial   map[cluster.ID]string // what each member was started with
 	did       map[clustertest.Op]int
 	heard     map[member.Kind]int
@@ -61,7 +61,7 @@ func (p *process) client() cluster.Client {
 	return wire{p.s.cluster.With(p.reach), p.far, &p.dead, newAlike(), p.s.clusterAt, func(op clustertest.Op, err error) { _ = p.done(op, err) }}
 }
 
-// done counts what has had an effect.
+// done counts successful calls.
 func (p *process) done(op clustertest.Op, err error) error {
 	if err == nil {
 		p.did[op]++
@@ -116,7 +116,7 @@ func (p *process) observe(e member.Event) {
 	delete(p.s.then, string(e.Kind))
 }
 
-// spec is what a start was given.
+// spec formats the initial cluster of a start call.
 func (p *process) spec(c clustertest.Call) string {
 	if c.Op != clustertest.OpStart || p == nil {
 		return ""
@@ -124,7 +124,7 @@ func (p *process) spec(c clustertest.Call) string {
 	return " with " + p.initial[c.ID]
 }
 
-// kindOf is the event that tells of each call that changes something.
+// kindOf maps each modifying call to the event that reports it.
 var kindOf = map[clustertest.Op]member.Kind{
 	clustertest.OpAdd: member.Adding, clustertest.OpRemove: member.Removing, clustertest.OpPromote: member.Promoting,
 	clustertest.OpUpdate: member.Updating, clustertest.OpMoveLeader: member.Moving, clustertest.OpDisarm: member.Disarming,
@@ -132,8 +132,7 @@ var kindOf = map[clustertest.Op]member.Kind{
 	clustertest.OpBarrier: member.Proving,
 }
 
-// end tells how the process ended. Its events alone must tell of everything that
-// it did.
+// end prints the result of the process, and checks that its events report every change.
 func (p *process) end(result string, err error) {
 	p.cancel()
 	p.s.writes()
@@ -159,7 +158,7 @@ func (p *process) end(result string, err error) {
 	}
 }
 
-// particulars are what a program finds in an error.
+// particulars formats the machine-readable parts of an error.
 func particulars(err error) string {
 	var names []string
 	for name, reason := range reasons {

@@ -18,15 +18,15 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// Secrets as they come into a join: in URLs that somebody gave us or listed, and in
-// what servers and dialers say.
+// Secrets can appear in the caller's URLs, in the member list, and in errors of servers and
+// dialers.
 const (
 	secretUser  = "joe-the-admin"
-	secretPass  = "hunter2/%41#" // with what a URL does not allow
+	secretPass  = "hunter2/%41#" // has characters that are invalid in a URL
 	secretToken = "eyJhbGciOiJ.c2VjcmV0.token"
 )
 
-// overheard is everything that a join lets out.
+// overheard collects all output of a join.
 type overheard struct{ bytes.Buffer }
 
 func (o *overheard) config(c member.Config) member.Config {
@@ -57,7 +57,7 @@ func (o *overheard) holdsNoSecret(t *testing.T) {
 	}
 }
 
-// verbs are all that can be asked of a joiner.
+// verbs are the operations of a joiner.
 var verbs = map[string]func(context.Context, *learner.LearnerJoiner, string) error{
 	"join": func(ctx context.Context, j *learner.LearnerJoiner, url string) error {
 		_, err := j.Join(ctx, url)
@@ -81,7 +81,7 @@ var verbs = map[string]func(context.Context, *learner.LearnerJoiner, string) err
 	"abort": func(ctx context.Context, j *learner.LearnerJoiner, url string) error { return j.Abort(ctx, url) },
 }
 
-func TestAPasswordInAURLIsRefusedAndNotRepeated(t *testing.T) {
+func TestPasswordInPeerURLIsRejectedAndRedacted(t *testing.T) {
 	for name, url := range map[string]string{
 		"a user and a password": "http://" + secretUser + ":hunter2@d:2380",
 		"a user":                "http://" + secretUser + "@d:2380",
@@ -106,7 +106,7 @@ func TestAPasswordInAURLIsRefusedAndNotRepeated(t *testing.T) {
 	}
 }
 
-func TestAPasswordInAMetricsURLIsRefusedAndNotRepeated(t *testing.T) {
+func TestPasswordInMetricsURLIsRejectedAndRedacted(t *testing.T) {
 	for _, url := range []string{
 		"http://" + secretUser + ":hunter2@d:2381", "http://" + secretUser + ":" + secretPass + "@d:2381", "http://d:2381/?token=" + secretToken,
 	} {
@@ -118,9 +118,8 @@ func TestAPasswordInAMetricsURLIsRefusedAndNotRepeated(t *testing.T) {
 	}
 }
 
-// Somebody else's tool has listed members with passwords in their URLs, and dialers
-// quote the URLs that they fail at.
-func TestSecretsInTheListAreNotRepeated(t *testing.T) {
+// Another tool has added members with passwords in their URLs, and dial errors quote those URLs.
+func TestSecretsInMemberListAreRedacted(t *testing.T) {
 	secret := "http://" + secretUser + ":hunter2@"
 	for name, prepare := range map[string]func(*clustertest.Cluster){
 		"of a learner that holds the slot": func(c *clustertest.Cluster) {

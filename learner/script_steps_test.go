@@ -34,8 +34,8 @@ func (s *script) stepsOf(a []string) {
 	})
 }
 
-// step steps until it is done, each time as a new process that has its memory from an
-// object's status, as JSON. It tells how often that was written.
+// step calls once until it is done, each time in a new process that loads its memory from JSON. It
+// prints how often the memory changed.
 func (s *script) step(begin func() *process, once func(*process, member.Memory) (member.StepResult, error)) {
 	kept, last, written := []byte("{}"), "", 0
 	for range 5000 {

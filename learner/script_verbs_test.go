@@ -38,7 +38,7 @@ func (s *script) abort(a []string) {
 	p.end("nothing is left of it", p.joiner(false).Abort(p.ctx, p.url))
 }
 
-// byID begins a process about a member that is known by its ID.
+// byID begins a process for an operation that takes a member ID.
 func (s *script) byID(a []string) (*process, cluster.ID) {
 	id := s.id(a, 0)
 	return s.begin(append([]string{"", ""}, a[1:]...)), id
@@ -62,7 +62,6 @@ func (s *script) leave(a []string, too bool) {
 	p.end("it is gone", err)
 }
 
-// replace puts a new server in the place of a member.
 func (s *script) replace(a []string) {
 	old := s.id(a, 0)
 	p := s.begin(a[1:])
@@ -77,8 +76,8 @@ func (s *script) planReplace(a []string) {
 	p.end(strings.ReplaceAll(plan.String(), "\n", "\n             "), err)
 }
 
-// together lets several processes join at once. Who is first is nobody's business:
-// only what came of it is told, without IDs and times.
+// together runs several joins concurrently. Their order is arbitrary, so it prints only the
+// results, without IDs and times.
 func (s *script) together(a []string) {
 	var wg sync.WaitGroup
 	var mu sync.Mutex

@@ -12,17 +12,16 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// wire is the way from one process to the cluster. Each call takes a time of its
-// own, by who makes it, what it is and whom it goes to, so that no two things ever
-// happen at the same virtual moment and a run can be repeated to the letter. A
-// process that was killed reaches nobody any more, in its undo neither.
+// wire connects one process to the cluster. Each call has its own latency, derived from caller,
+// operation and target. Virtual times are thus unique, and runs are exactly repeatable. All calls
+// of a killed process fail, including those of its undo.
 type wire struct {
 	next  cluster.Client
-	far   time.Duration // what each call of this process takes longer
+	far   time.Duration // extra latency of each call
 	dead  *atomic.Bool
 	alike *alike
-	other func(answers, at cluster.ID) cluster.ID // the cluster whose server answers at a member's URLs
-	wrote func(clustertest.Op, error)             // hears of every write
+	other func(answers, at cluster.ID) cluster.ID // returns the cluster ID seen at a member's URLs
+	wrote func(clustertest.Op, error)             // called for every write
 }
 
 var errKilled = errors.New("the process was killed")
@@ -49,7 +48,7 @@ func over[T any](ctx context.Context, w wire, op clustertest.Op, at cluster.ID, 
 	return v, err
 }
 
-// travel is the way there, or back.
+// travel waits for the latency of one direction.
 func travel(ctx context.Context, way time.Duration) {
 	select {
 	case <-ctx.Done():
@@ -57,8 +56,8 @@ func travel(ctx context.Context, way time.Duration) {
 	}
 }
 
-// alike counts the calls under way of each kind: two of them may be answered at one
-// moment, as two reads through a learner are that has caught up.
+// alike counts the pending calls of each kind. Two could otherwise return at the same time, such as
+// two reads from a learner that has just caught up.
 type alike struct {
 	mu    sync.Mutex
 	calls map[string]int
@@ -66,7 +65,7 @@ type alike struct {
 
 func newAlike() *alike { return &alike{calls: map[string]int{}} }
 
-// begin is how much longer one more call takes than those like it.
+// begin registers a call and returns its extra delay.
 func (a *alike) begin(op clustertest.Op, at cluster.ID) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -81,10 +80,9 @@ func (a *alike) end(op clustertest.Op, at cluster.ID) {
 	a.calls[string(op)+at.String()]--
 }
 
-// Reach is that of the client it stands before.
 func (w wire) Reach() cluster.Reach { return w.next.Reach() }
 
-// write is over for a call that changes something.
+// write wraps over for modifying calls.
 func (w wire) write(ctx context.Context, op clustertest.Op, at cluster.ID, call func() error) error {
 	_, err := over(ctx, w, op, at, func() (struct{}, error) { return struct{}{}, call() })
 	w.wrote(op, err)
@@ -135,14 +133,14 @@ func (w wire) Ask(ctx context.Context, peerURL string) ([]cluster.Reply, error) 
 	if w.dead.Load() {
 		return nil, errKilled
 	}
-	return w.next.Ask(ctx, peerURL) // it goes to our own host, which is near
+	return w.next.Ask(ctx, peerURL) // a local request has no latency
 }
 
 func (w wire) Endpoints(ctx context.Context) ([]cluster.Endpoint, error) {
 	if w.dead.Load() {
 		return nil, errKilled
 	}
-	told, err := w.next.Endpoints(ctx) // beside a look, and within its time
+	told, err := w.next.Endpoints(ctx) // runs concurrently with a cluster read
 	for i, e := range told {
 		if e.Err == nil {
 			told[i].Status.ClusterID = w.other(e.Status.ClusterID, e.Status.ID)

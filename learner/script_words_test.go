@@ -17,11 +17,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What is written in words about what the scripts show: this file is behind
-// script_test.go, so that -update takes its lines from what it has just rewritten.
+// These tests compare the docs with the scenario results. This file must sort after script_test.go,
+// so that -update uses the renewed results.
 
-// declared are the names in a file that begin so, of variables or constants, with
-// their values where those are strings.
+// declared returns the variables and constants in file that have the prefix, with their string
+// values.
 func declared(t *testing.T, file, prefix string) map[string]string {
 	t.Helper()
 	parsed, err := parser.ParseFile(token.NewFileSet(), file, nil, 0)
@@ -48,7 +48,7 @@ func declared(t *testing.T, file, prefix string) map[string]string {
 	return names
 }
 
-// reasonNames are the names of all reasons of our own.
+// reasonNames returns the names of the library's own reasons.
 func reasonNames() (names []string) {
 	for name := range reasons {
 		if strings.HasPrefix(name, "Err") {
@@ -106,9 +106,8 @@ func TestEveryEventIsInAScriptAndDocumented(t *testing.T) {
 	}
 }
 
-// The runbook has an entry for each reason, and each shows a line that a script came
-// to. -update rewrites those lines.
-func TestTheRunbookIsCompleteAndReal(t *testing.T) {
+// Each example line comes from a scenario. -update rewrites those lines.
+func TestRunbookShowsRecordedErrorForEveryReason(t *testing.T) {
 	const file = "../docs/runbook.md"
 	line := regexp.MustCompile("(?s)(\\[`[^\n]*/testdata/([a-z0-9./-]+)\\.txt\\)[^\n]*\n\n```text\n)(.*?)(```\n)")
 	text, seen := read(t, file), map[string]string{}
@@ -134,8 +133,7 @@ func TestTheRunbookIsCompleteAndReal(t *testing.T) {
 	assert.Equal(t, rewritten, text, "a line of the runbook is not real")
 }
 
-// The runbook begins with the table of reasons, as it stands in code.
-func TestTheRunbookBeginsWithTheTable(t *testing.T) {
+func TestRunbookTableMatchesReasonTable(t *testing.T) {
 	const file = "../docs/runbook.md"
 	var table strings.Builder
 	table.WriteString("| word | retry | meaning | what to do |\n|---|---|---|---|\n")
@@ -153,7 +151,7 @@ func TestTheRunbookBeginsWithTheTable(t *testing.T) {
 	assert.Equal(t, rewritten, text)
 }
 
-// errorIn is the first error for a reason that an outcome has, as it reads.
+// errorIn returns the text of the first error in outcome that has the heading's reason.
 func errorIn(outcome, heading string) string {
 	name := regexp.MustCompile("^`\\*?([^`]+)`").FindStringSubmatch(heading)
 	if name == nil {

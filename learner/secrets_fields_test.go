@@ -18,8 +18,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// secretsIn are the fields of v, and of all that it leads to, that show the password: what
-// a program reads one by one, or a library for logs does.
+// secretsIn returns the fields reachable from v that contain the password. Programs and logging
+// libraries can read them directly.
 func secretsIn(v reflect.Value, path string) (found []string) {
 	if !v.IsValid() || strings.Count(path, ".") > 12 {
 		return nil
@@ -56,9 +56,9 @@ func secretsIn(v reflect.Value, path string) (found []string) {
 	return found
 }
 
-// Another tool has listed a member with a password in its URLs. No field of any event,
-// error or plan has it, and neither has their JSON.
-func TestNoFieldShowsAPasswordOfTheList(t *testing.T) {
+// Another tool has added a member with a password in its URLs. The test checks events, errors,
+// plans and their JSON.
+func TestPasswordInMemberListIsRedactedInAllFields(t *testing.T) {
 	const secret = "http://joe:hunter2@x:"
 	listed := cluster.Member{ID: 7, PeerURLs: []string{secret + "2380"}, ClientURLs: []string{secret + "2379"}}
 	for name, set := range map[string]func(*clustertest.Cluster){

@@ -16,9 +16,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A person may be behind a hook, and take its time. What was decided before that is decided
-// anew: the dead may live again by then, and the living be dead.
-func TestNothingIsDoneOnWhatWasSoBeforeAHook(t *testing.T) {
+// A hook may wait for a person's approval. Members can stop or recover in the meantime.
+func TestDecisionIsRepeatedAfterSlowHook(t *testing.T) {
 	joins := func(by func(cluster.Client, string, member.Config) (member.Joiner, error), name string) func(context.Context, *clustertest.Cluster, member.Config) error {
 		return func(ctx context.Context, fake *clustertest.Cluster, config member.Config) error {
 			config.Start = fake.Host(d).Start
@@ -74,9 +73,8 @@ func returns(id cluster.ID) func(*clustertest.Cluster) {
 	return func(fake *clustertest.Cluster) { fake.Restart(id) }
 }
 
-// Whoever stays dead goes once the hook agrees: it is asked once, and however long it takes,
-// what was proven before is not to be proven again.
-func TestASlowHookIsAskedOnce(t *testing.T) {
+// The proof that the member is dead must stay valid during the hook.
+func TestSlowMayRemoveIsCalledOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.Kill(2)
@@ -98,9 +96,7 @@ func TestASlowHookIsAskedOnce(t *testing.T) {
 	})
 }
 
-// A hook that is quick or slow before the first refusal of etcd takes nothing from the wait
-// that follows.
-func TestAHookLeavesTheWaitItsTime(t *testing.T) {
+func TestHookDurationDoesNotCountAsWaiting(t *testing.T) {
 	for _, took := range []time.Duration{0, time.Second, time.Hour} {
 		t.Run(took.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -119,9 +115,8 @@ func TestAHookLeavesTheWaitItsTime(t *testing.T) {
 	}
 }
 
-// Somebody gives our member another address while it joins, and no data directory tells
-// that it is ours: the ID does.
-func TestOurMemberGetsAnotherAddressMeanwhile(t *testing.T) {
+// Without a DataDir, only the ID identifies the joining member.
+func TestJoinFailsIfAnotherClientChangesItsPeerURL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		moves := func(e member.Event) {

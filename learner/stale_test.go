@@ -19,14 +19,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// staleReader answers lists as they were before a member was added: the first ones,
-// for as long as it is stale. A barrier shows the truth, for that is what it is for.
+// staleReader omits a member from its first member lists. Barriers return the true list.
 type staleReader struct {
 	*clustertest.Cluster
 	without cluster.ID
 	mu      sync.Mutex
-	first   int  // so many lists
-	own     bool // those of one server as well
+	first   int  // number of stale lists
+	own     bool // per-server lists are stale too
 }
 
 func (s *staleReader) trim(l cluster.List) cluster.List {
@@ -61,10 +60,9 @@ func fourth(t *testing.T, isLearner bool) (*clustertest.Cluster, *clustertest.Ho
 	return c, c.Host("http://d:2380")
 }
 
-// However many lists are from before our member was added (etcd #20418), and whatever
-// the policy is: nothing is stopped, moved aside or removed for that, and no end is
-// called "removed". An installer wipes the disk on that word.
-func TestNoStaleListStopsArchivesOrEndsAnything(t *testing.T) {
+// The lists are from before the add (etcd #20418). A false ErrRemoved is harmful too, because an
+// installer may then wipe the disk.
+func TestJoinKeepsMemberMissingFromStaleLists(t *testing.T) {
 	for _, isLearner := range []bool{false, true} {
 		for _, rejoin := range []bool{true, false} {
 			for _, own := range []bool{false, true} {
@@ -100,9 +98,8 @@ func unharmed(t *testing.T, c *clustertest.Cluster, host *clustertest.Host) {
 	}
 }
 
-// The same for each other word that says "it is gone": Remove and Leave of a member
-// that a stale list lacks do what they are asked for; Promote and Abort end nothing.
-func TestNoStaleListIsTakenForAnEndByAnyVerb(t *testing.T) {
+// Remove and Leave must still remove the member. Promote and Abort must not treat it as removed.
+func TestOperationsDoNotMistakeStaleListForRemoval(t *testing.T) {
 	for _, first := range []int{1, 2, 4, 9} {
 		for name, verb := range map[string]func(ctx context.Context, c cluster.Client, config member.Config) error{
 			"remove": func(ctx context.Context, c cluster.Client, config member.Config) error {
@@ -160,7 +157,7 @@ func TestNoStaleListIsTakenForAnEndByAnyVerb(t *testing.T) {
 // stepThrough steps until it is done.
 func stepThrough(ctx context.Context, c cluster.Client, name, url string, config member.Config) error {
 	var memory member.Memory
-	var why error // the last step has waited
+	var why error // reason for the last Step's wait
 	for range 1000 {
 		j, err := learner.NewJoiner(c, name, config)
 		if err != nil {
@@ -179,8 +176,7 @@ func stepThrough(ctx context.Context, c cluster.Client, name, url string, config
 	return errors.New("it steps for ever")
 }
 
-// A barrier that another cluster's server answers proves nothing.
-func TestABarrierInAnotherClusterIsNone(t *testing.T) {
+func TestBarrierFromAnotherClusterIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 		host := c.Host("http://d:2380")
@@ -202,9 +198,8 @@ func (e elsewhere) Barrier(ctx context.Context, via cluster.Target) (cluster.Lis
 	return b, err
 }
 
-// The list on a peer port is a voter's own word only if that voter shows it: one that does
-// not list us yet would have our server end, whatever another says in its place.
-func TestAnothersListIsNotTheVoters(t *testing.T) {
+// The new server would exit if a voter does not list it yet, so each voter must respond itself.
+func TestJoinRejectsPeerMemberListFromWrongVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		allLocal(fake)
@@ -218,7 +213,7 @@ func TestAnothersListIsNotTheVoters(t *testing.T) {
 	})
 }
 
-// misled is sent to the first member's port where it asks for the third one's list.
+// misled sends requests for member 3's list to member 1.
 type misled struct{ *clustertest.Cluster }
 
 func (m misled) PeerMembers(ctx context.Context, at cluster.Target) (cluster.List, error) {
@@ -228,7 +223,6 @@ func (m misled) PeerMembers(ctx context.Context, at cluster.Target) (cluster.Lis
 	return m.Cluster.PeerMembers(ctx, at)
 }
 
-// A plan proposes nothing, whatever there is; nor does a Step that only waits.
 func TestPlansAndWaitingStepsProposeNothing(t *testing.T) {
 	for name, set := range map[string]func(*clustertest.Cluster, *clustertest.Host){
 		"a new member":     func(*clustertest.Cluster, *clustertest.Host) {},

@@ -14,8 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// An operator steps until it is done, each time with a joiner of its own and the
-// memory it has kept as JSON, or has lost.
+// Each Step uses a new joiner. The memory is stored as JSON, or lost.
 func TestStepsFromManyProcessesMakeOneJoin(t *testing.T) {
 	for name, keeps := range map[string]bool{"memory kept": true, "memory lost": false} {
 		t.Run(name, func(t *testing.T) {
@@ -49,12 +48,12 @@ func TestStepsFromManyProcessesMakeOneJoin(t *testing.T) {
 	}
 }
 
-func TestStepSaysWhenNothingMoves(t *testing.T) {
+func TestStepFailsIfServerNeverStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := clustertest.New(a)
 		var memory member.Memory
 		for range 500 {
-			j, err := learner.NewJoiner(cluster, "new", member.Config{StallTimeout: time.Minute}) // nobody starts it
+			j, err := learner.NewJoiner(cluster, "new", member.Config{StallTimeout: time.Minute}) // no Start hook
 			require.NoError(t, err)
 			s, err := j.Step(t.Context(), d, memory)
 			if err != nil {

@@ -16,15 +16,14 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// stepVerb is something that is done by steps: what stands before, one step of it, and
-// what must stand after.
+// stepVerb is a stepwise operation with its setup and its final check.
 type stepVerb struct {
 	before func(*clustertest.Cluster)
 	step   func(context.Context, *clustertest.Cluster, member.Memory) (member.StepResult, error)
 	after  func(t *testing.T, fake *clustertest.Cluster)
 }
 
-// theLearner is who is promoted, removed, aborted.
+// theLearner is the member to promote, remove or abort.
 const theLearner = cluster.ID(44)
 
 func aLearnerRuns(fake *clustertest.Cluster) {
@@ -108,9 +107,8 @@ var stepVerbs = map[string]stepVerb{
 	},
 }
 
-// Each call of each step goes wrong in each way, with the memory kept, and with that of
-// the first steps lost. An error ends no more than one step, and the operator comes back.
-func TestAnyFaultAtAnyStepIsSurvived(t *testing.T) {
+// The memory is kept, or lost during the first steps. After an error, the operator steps again.
+func TestStepsFinishDespiteAnySingleFault(t *testing.T) {
 	t.Parallel()
 	take := sampled(t, 16)
 	for name, verb := range stepVerbs {
@@ -127,7 +125,7 @@ func TestAnyFaultAtAnyStepIsSurvived(t *testing.T) {
 								verb.before(fake)
 								fake.Fault(op, fake.Count(op)+nth, fault(func() {}))
 								verb.until(t, fake, forgets)
-								time.Sleep(15 * time.Second) // what was late arrives
+								time.Sleep(15 * time.Second) // lets delayed requests arrive
 								fake.ClearFaults()
 								verb.until(t, fake, forgets)
 								verb.after(t, fake)
@@ -148,7 +146,7 @@ func (v stepVerb) until(t *testing.T, fake *clustertest.Cluster, forgets bool) {
 	require.NoError(t, v.steps(t.Context(), fake, forgets))
 }
 
-// steps steps until it is done, each step with a patience of its own.
+// steps runs the operation to its end, with a timeout for each step.
 func (v stepVerb) steps(ctx context.Context, fake *clustertest.Cluster, forgets bool) error {
 	var memory member.Memory
 	var last error

@@ -13,8 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// Whatever is waited for, no Step waits for it: an operator has one worker for many objects.
-func TestNoStepWaitsInside(t *testing.T) {
+// An operator has one worker for many objects.
+func TestStepReturnsInsteadOfWaiting(t *testing.T) {
 	hung := func(op clustertest.Op) func(*clustertest.Cluster) {
 		return func(fake *clustertest.Cluster) { fake.FaultAll(op, clustertest.Fault{Hang: true}) }
 	}
@@ -60,8 +60,7 @@ func TestNoStepWaitsInside(t *testing.T) {
 	}
 }
 
-// Where a silent port has to be nudged, that is all that the Step does, and it is told.
-func TestANudgeIsTheOneActOfItsStep(t *testing.T) {
+func TestStepReportsNudgeAndMakesNoOtherChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.Lag(4, 3)

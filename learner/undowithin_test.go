@@ -12,9 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// How long an undo may take beyond the caller's context is the caller's to say, and
-// what was not undone by then is in the error.
-func TestAnUndoEndsInTime(t *testing.T) {
+func TestUndoStopsAtUndoWithinAndReportsFailure(t *testing.T) {
 	for _, limit := range []time.Duration{0, 3 * time.Second, 2 * time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			fake := clustertest.New(a, b, c)

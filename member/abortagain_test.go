@@ -18,7 +18,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// aborts are the two forms of an Abort; by steps every memory is lost.
+// aborts are Abort, and AbortStep with lost memory.
 var aborts = map[string]func(context.Context, *learner.LearnerJoiner) error{
 	"in one call": func(ctx context.Context, j *learner.LearnerJoiner) error { return j.Abort(ctx, newMember) },
 	"by steps": func(ctx context.Context, j *learner.LearnerJoiner) error {
@@ -29,14 +29,14 @@ var aborts = map[string]func(context.Context, *learner.LearnerJoiner) error{
 				return err
 			}
 			if memory = r.Memory; r.Did == member.DoRemove {
-				memory = member.Memory{} // that it was removed is what matters
+				memory = member.Memory{} // forgets the removal
 			}
 			time.Sleep(r.After)
 		}
 	},
 }
 
-// aLearnerOfOurs runs, and has its data on its machine.
+// aLearnerOfOurs returns a cluster with a running learner, and the learner's host.
 func aLearnerOfOurs() (*clustertest.Cluster, *clustertest.Host) {
 	fake := clusterOf(3)
 	fake.AddRaw(cluster.Member{ID: 44, Name: "new", PeerURLs: []string{newMember}, Learner: true})
@@ -45,9 +45,9 @@ func aLearnerOfOurs() (*clustertest.Cluster, *clustertest.Host) {
 	return fake, fake.Host(newMember)
 }
 
-// An Abort ends between the entry and the server: its process dies, or the hook fails. The
-// next one finds no entry, and by the data directory what is left of it.
-func TestAnAbortGoesOnWhereTheLastOneEnded(t *testing.T) {
+// A crash or hook error interrupts Abort after the removal. The next Abort identifies the server by
+// its data directory.
+func TestAbortFinishesInterruptedAbort(t *testing.T) {
 	for form, abort := range aborts {
 		for _, point := range []string{"remove 1 after", "stop 1 before", "stop 1 after"} {
 			t.Run(form+", killed at "+point, func(t *testing.T) {
@@ -99,9 +99,9 @@ func nothingIsLeft(t *testing.T, fake *clustertest.Cluster, host *clustertest.Ho
 	assert.Equal(t, cluster.DataEmpty, data.Kind, "its data is moved aside")
 }
 
-// Where there is nothing to abort, a server is touched only if its data shows that its
-// member is gone: the URL, the endpoints or the directory may be a mistake.
-func TestAnAbortOfNothingTouchesNobody(t *testing.T) {
+// A server may be stopped only if its data belongs to a removed member, because the URL, endpoints
+// or directory may be wrong.
+func TestAbortWithoutEntryKeepsUnrelatedServerAndData(t *testing.T) {
 	for form, abort := range aborts {
 		for name, set := range map[string]func(*clustertest.Host){
 			"a member elsewhere":      func(h *clustertest.Host) { h.SetData(clustertest.ClusterID, 3) },
@@ -125,9 +125,9 @@ func TestAnAbortOfNothingTouchesNobody(t *testing.T) {
 	}
 }
 
-// The same of a Leave: the next one finds no member, and by the data directory that it ran
-// here. Without one it stops nothing, and says so.
-func TestALeaveGoesOnWhereTheLastOneEnded(t *testing.T) {
+// After the removal, only DataDir shows that the member ran here. Without it, Leave returns
+// ErrNoMember.
+func TestLeaveFinishesInterruptedLeave(t *testing.T) {
 	for _, point := range []string{"move-leader 1 after", "remove 1 before", "remove 1 after", "stop 1 before", "stop 1 after"} {
 		for _, seen := range []bool{true, false} {
 			t.Run(fmt.Sprintf("killed at %s, its data can be seen %t", point, seen), func(t *testing.T) {

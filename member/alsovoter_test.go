@@ -14,13 +14,11 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// With AlsoVoter an Abort is the way back of a join however far it got, and again; and no
-// way to end a cluster.
-func TestAbortTakesOutAVoterWhereThatIsMeant(t *testing.T) {
+func TestAbortWithAlsoVoterRemovesOwnVoterIfQuorumRemains(t *testing.T) {
 	urls := []string{"http://a:2380", "http://b:2380", "http://c:2380"}
 	for name, tc := range map[string]struct {
 		size, dead int
-		name       string // m1, where it is empty
+		name       string // "m1" if empty
 		refused    error
 	}{
 		"the leader of three":           {size: 3},

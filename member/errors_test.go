@@ -27,7 +27,7 @@ const (
 
 var now = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-func TestJoinErrorInWords(t *testing.T) {
+func TestJoinErrorText(t *testing.T) {
 	base := member.JoinError{Verb: member.VerbJoin, PeerURL: ourURL, Name: ourName, Step: member.StepCheck, Err: cluster.ErrNoQuorum}
 	for name, tc := range map[string]struct {
 		change func(*member.JoinError)
@@ -54,8 +54,7 @@ func TestJoinErrorInWords(t *testing.T) {
 	}
 }
 
-// The reason, the context's error and the server's last one are all found.
-func TestWhatIsFoundBehindAJoinError(t *testing.T) {
+func TestJoinErrorWrapsReasonContextErrorAndLastError(t *testing.T) {
 	stall := &cluster.StallError{Progress: cluster.Progress{Phase: cluster.CatchingUp}}
 	var e error = &member.JoinError{Err: fmt.Errorf("%w, while waiting: %w", context.DeadlineExceeded, stall), Last: fmt.Errorf("asked 1: %w", rpctypes.ErrMemberLearnerNotReady)}
 	e = fmt.Errorf("install: %w", e)
@@ -126,7 +125,7 @@ panic: tocommit(9) is out of range
 }
 
 // An ID prints as etcd prints it: in hex, without a prefix or leading zeros.
-func TestID(t *testing.T) {
+func TestIDIsFormattedAsHex(t *testing.T) {
 	for id, want := range map[cluster.ID]string{0: "0", 1: "1", 0x8e9e05c52164694d: "8e9e05c52164694d", 0x0e: "e", math.MaxUint64: "ffffffffffffffff"} {
 		assert.Equal(t, want, id.String())
 		assert.Equal(t, want, fmt.Sprint(id))
@@ -153,8 +152,7 @@ func TestID(t *testing.T) {
 	}
 }
 
-// Events are ready for JSON: IDs in hex, and back again without a loss.
-func TestEventsAsJSON(t *testing.T) {
+func TestEventsSurviveJSONRoundTrip(t *testing.T) {
 	progress := cluster.Progress{Phase: cluster.CatchingUp, Index: 5, LeaderIndex: 9, DBSize: 1, LeaderDB: 2, Rate: 1.5, Elapsed: time.Second, Still: time.Millisecond}
 	m := cluster.Member{ID: 0x8e9e05c52164694d, Name: "m2", PeerURLs: []string{ourURL}, Learner: true}
 	for name, tc := range map[string]struct {
@@ -180,7 +178,7 @@ func TestEventsAsJSON(t *testing.T) {
 	assert.Contains(t, string(status), `"leader":"2e"`)
 }
 
-func TestMembersInWords(t *testing.T) {
+func TestMemberAndTargetText(t *testing.T) {
 	for want, m := range map[string]cluster.Member{
 		"voter 1f (m1, http://a:2380)":                   {ID: 0x1f, Name: "m1", PeerURLs: []string{"http://a:2380"}},
 		"learner 2 (no name yet, http://a:1,http://b:1)": {ID: 2, PeerURLs: []string{"http://a:1", "http://b:1"}, Learner: true},
@@ -192,7 +190,7 @@ func TestMembersInWords(t *testing.T) {
 	assert.Equal(t, "member 1f", cluster.Target{Member: cluster.Member{ID: 0x1f}}.String())
 }
 
-// What etcd says last is what a person should act on, whatever stands in its log beside that.
+// The hint follows etcd's final error and ignores unrelated log lines.
 func TestAnExitHasTheHintForItsCause(t *testing.T) {
 	line := func(msg, err string) string {
 		return fmt.Sprintf("{\"level\":\"fatal\",\"msg\":%q,\"error\":%q}\n", msg, err)

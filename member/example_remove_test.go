@@ -11,8 +11,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A member is taken out from anywhere, alive or dead; its server is the caller's to stop.
-// Where the others would have no quorum, it stays.
+// Any host can remove a live or dead member; the caller then stops its server. Remove refuses if
+// the other voters would lose the quorum.
 func ExampleRemove() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
 	c.Kill(3)
@@ -26,8 +26,8 @@ func ExampleRemove() {
 	// 2 are left
 }
 
-// A member leaves, and then its server is stopped: the other way round the last step from
-// two members to one could never be made.
+// Leave removes the member and then stops its server. In the opposite order, a cluster of two would
+// lose its quorum.
 func ExampleLeave() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380")
 	host := c.Host("https://10.0.0.2:2380")
@@ -36,8 +36,7 @@ func ExampleLeave() {
 	// Output: <nil> 1 false
 }
 
-// A join is given up after its first half. Once the member votes, Abort refuses: to take a
-// vote away is a decision of its own.
+// Abort cancels a join after Add. It refuses once the member is a voter: use Remove for that.
 func ExampleEngine_Abort() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
 	host := c.Host("https://10.0.0.4:2380")

@@ -10,8 +10,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A machine takes the place of another. The plan says before, and the result after,
-// which half came first, and why.
+// One machine replaces another. The plan and the result report whether the add or the removal comes
+// first, and why.
 func ExampleEngine_Replace() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
 	joiner, err := learner.NewJoiner(c, "cp-4", member.Config{Logger: slog.Default(), Start: c.Start})
@@ -38,8 +38,7 @@ func ExampleEngine_Replace() {
 	// 3 voters; stop the server of m3 now
 }
 
-// A machine was renewed, and its etcd is to come back under the same URL: the entry of
-// the lost one goes first.
+// A reinstalled machine joins with its former URL, so its old member is removed first.
 func ExampleEngine_Replace_inPlace() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
 	c.Wipe(3)
@@ -57,7 +56,7 @@ func ExampleEngine_Replace_inPlace() {
 	// voter 4 (m3, https://10.0.0.3:2380)
 }
 
-// Before a host is drained, another voter leads.
+// Transfer leadership before you drain the leader's host.
 func ExampleMoveLeader() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
 	leads, err := member.MoveLeader(context.Background(), c, 3, member.Config{Logger: slog.Default()}) // 0: to the best

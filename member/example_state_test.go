@@ -14,8 +14,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member/statefile"
 )
 
-// A join notes what it is about to do. Whatever ends it, the next process of the host
-// knows that a join is pending, and which entry is its own.
+// A join saves its next action. After a crash, the next process knows that a join is pending and
+// which member entry is its own.
 func ExampleState() {
 	dir, err := os.MkdirTemp("", "state") // a directory that outlives a reboot, in real use
 	if err != nil {
@@ -26,7 +26,7 @@ func ExampleState() {
 	state := statefile.File{Path: filepath.Join(dir, "join.json")}
 	c := clustertest.NewInstant("https://10.0.0.1:2380")
 	tell := func(when string) {
-		pending, err := state.Pending(context.Background()) // manifest's Found asks this, too
+		pending, err := state.Pending(context.Background()) // Found in package manifest also checks this
 		note, _ := state.Load(context.Background())
 		fmt.Printf("%s: pending %t, before %q, of member %s (%v)\n", when, pending, note.Do, note.MemberID, err)
 	}

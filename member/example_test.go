@@ -13,8 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// The old way counts the new member against the quorum before anybody has seen
-// it live, and refuses where its failure would cost the quorum.
+// A directly added voter counts towards the quorum before it has started. VotingJoiner refuses if a
+// failed start would cost the quorum.
 func ExampleVotingJoiner() {
 	for _, c := range []*clustertest.Cluster{ // cluster.NewClient(c, …) in real use
 		clustertest.NewInstant("https://10.0.0.1:2380"), // needs Config.AcceptNoMargin
@@ -33,7 +33,7 @@ func ExampleVotingJoiner() {
 	// 4 voters, at risk: false
 }
 
-// Every event is ready for JSON; a program shows what it likes of them.
+// Events can be encoded as JSON. A program chooses which ones to show.
 func ExampleConfig_observe() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380")
 	observe := func(e member.Event) {
@@ -88,8 +88,7 @@ func ExampleJoinError() {
 	// true
 }
 
-// A wrong argument is refused before anything is asked, by its name and the rule
-// it breaks.
+// An invalid argument is rejected before any request. The error names the argument and the rule.
 func ExampleInputError() {
 	_, err := member.NewVotingJoiner(clustertest.NewInstant("https://10.0.0.1:2380"), "cp=2", member.Config{Logger: slog.Default()})
 	var input *member.InputError

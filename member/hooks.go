@@ -35,8 +35,8 @@ type StartSpec struct {
 	DBSize int64 `json:"dbSize,omitempty"`
 }
 
-// DataDir looks into the joiner's data directory and moves it aside. Archive
-// must never delete: the data may be the last copy of something.
+// DataDir inspects and archives the joiner's data directory. Archive must move the data and never
+// delete it, because it may be the last copy.
 type DataDir interface {
 	Inspect(context.Context) (cluster.DataInfo, error)
 	Archive(context.Context) error

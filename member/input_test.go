@@ -21,7 +21,7 @@ import (
 
 const firstURL = "http://10.0.0.1:2380"
 
-// refusedInput holds an error to naming the field and the rule.
+// refusedInput checks that err names the field and the rule.
 func refusedInput(t *testing.T, err error, field, rule string) {
 	t.Helper()
 	var input *member.InputError
@@ -33,8 +33,7 @@ func refusedInput(t *testing.T, err error, field, rule string) {
 	assert.Equal(t, 1, strings.Count(err.Error(), field+" "), "said twice: %v", err)
 }
 
-// Every constructor refuses every wrong argument, before any call.
-func TestBadArguments(t *testing.T) {
+func TestConstructorsRejectInvalidArgumentsBeforeAnyRequest(t *testing.T) {
 	for name, tc := range map[string]struct {
 		name   string
 		config member.Config
@@ -85,7 +84,7 @@ func TestBadArguments(t *testing.T) {
 	}
 }
 
-func TestNoClient(t *testing.T) {
+func TestNilClientIsRejected(t *testing.T) {
 	for name, c := range map[string]cluster.Client{
 		"nil":                  nil,
 		"a nil *EtcdClient":    (*cluster.EtcdClient)(nil),
@@ -107,7 +106,7 @@ func TestNoClient(t *testing.T) {
 	cluster.NewClient(nil, cluster.ClientConfig{}).Close() // and does not panic
 }
 
-func TestNoID(t *testing.T) {
+func TestZeroMemberIDIsRejected(t *testing.T) {
 	c := clustertest.New(firstURL)
 	_, err := learner.Promote(t.Context(), c, 0, member.Config{})
 	refusedInput(t, err, "id", "must not be 0")
@@ -116,8 +115,7 @@ func TestNoID(t *testing.T) {
 	assert.Empty(t, c.Calls())
 }
 
-// Every way into a joiner refuses every bad peer URL, before any call.
-func TestBadPeerURLs(t *testing.T) {
+func TestInvalidPeerURLsAreRejectedBeforeAnyRequest(t *testing.T) {
 	for name, tc := range map[string]struct{ url, rule string }{
 		"no URL":                   {"", "must not be empty"},
 		"only a comma":             {",", "must not be empty"},
@@ -181,8 +179,7 @@ func joiners(t *testing.T, c cluster.Client, config member.Config) map[string]*m
 	return map[string]*member.Engine{"learner": l.Engine, "voting": v.Engine}
 }
 
-// What only the other members' URLs can tell is refused before any write.
-func TestPeerURLsThatDoNotFitTheOthers(t *testing.T) {
+func TestConflictingPeerURLsAreRejectedBeforeAnyWrite(t *testing.T) {
 	for name, tc := range map[string]struct {
 		url  string
 		want error // nil: an InputError
@@ -216,8 +213,7 @@ func TestPeerURLsThatDoNotFitTheOthers(t *testing.T) {
 	}
 }
 
-// Nobody is asked anything once the caller has given up.
-func TestContextsThatHaveEnded(t *testing.T) {
+func TestOperationsSendNoRequestWithEndedContext(t *testing.T) {
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
 	late, cancelLate := context.WithDeadline(t.Context(), time.Now().Add(-time.Second))
@@ -235,9 +231,8 @@ func TestContextsThatHaveEnded(t *testing.T) {
 	}
 }
 
-// Hooks may be missing, each of them: what they would tell is unknown then.
-// Rejoin without a DataDir allows what never comes to pass.
-func TestHooksThatAreMissing(t *testing.T) {
+// Rejoin is valid without a DataDir.
+func TestAllHooksAreOptional(t *testing.T) {
 	for name, config := range map[string]member.Config{
 		"all of them":                {},
 		"DataDir, and may rejoin":    {Rejoin: true},
@@ -253,7 +248,7 @@ func TestHooksThatAreMissing(t *testing.T) {
 					j := all[way]
 					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 					defer cancel()
-					_, err := j.Join(ctx, ourURL) // nobody starts it
+					_, err := j.Join(ctx, ourURL) // no Start hook
 					require.ErrorIs(t, err, context.DeadlineExceeded, way)
 					require.ErrorIs(t, err, member.ErrNotLive, way)
 					if err := j.Abort(t.Context(), ourURL); way == "voting" {
@@ -267,9 +262,7 @@ func TestHooksThatAreMissing(t *testing.T) {
 	}
 }
 
-// A list may have space around its URLs, as etcd's flag may. What is sent,
-// written and started is without it, and otherwise as it was given.
-func TestSpaceAroundPeerURLs(t *testing.T) {
+func TestPeerURLsAreTrimmedButKeepTheirSpelling(t *testing.T) {
 	for name, url := range map[string]string{
 		"none":         "http://10.0.0.9:02380,http://b9:2380",
 		"after commas": "http://10.0.0.9:02380, http://b9:2380",
@@ -299,9 +292,8 @@ func TestSpaceAroundPeerURLs(t *testing.T) {
 	}
 }
 
-// A host that puts the initial cluster together itself has every member by the name that it
-// must have there, our own and those that have not published one among them.
-func TestAStartHasTheMembersByTheirNames(t *testing.T) {
+// Some hosts build the initial cluster from Members, so unstarted members need their names too.
+func TestStartSpecMembersMatchInitialCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New(firstURL, "http://b1:2380,http://b2:2380")
 		c.AddRaw(cluster.Member{PeerURLs: []string{"http://c:2380"}, Learner: true})
@@ -321,9 +313,7 @@ func TestAStartHasTheMembersByTheirNames(t *testing.T) {
 	})
 }
 
-// A member that somebody else listed under a URL that no joiner may have can be
-// removed all the same.
-func TestRemoveAMemberWhoseURLNobodyCanRead(t *testing.T) {
+func TestRemoveAcceptsMemberWithInvalidPeerURL(t *testing.T) {
 	for name, urls := range map[string][]string{"unreadable": {"::bad::"}, "a path": {"http://10.0.0.8:2380/x"}, "none": nil} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -337,8 +327,8 @@ func TestRemoveAMemberWhoseURLNobodyCanRead(t *testing.T) {
 	}
 }
 
-// Whatever the arguments: no panic, nothing asked where they are refused, nothing
-// written where they cannot be, and else a voter under the URLs that were given.
+// Invalid arguments must fail before any request, and conflicting ones before any write. All others
+// must result in a voter with the given URLs.
 func FuzzJoin(f *testing.F) {
 	f.Add("new", ourURL)
 	f.Add("new", "https://[fd00::9]:2380,https://etcd-9.example:2380")
@@ -356,7 +346,7 @@ func FuzzJoin(f *testing.F) {
 
 func fuzzed(t *testing.T, name, url string) {
 	c := clustertest.New(firstURL)
-	// Two servers of one host have one client URL in this cluster: none could be seen to serve.
+	// In the fake, servers on one host share a client URL, so Serving could not be observed.
 	j, err := learner.NewJoiner(c, name, member.Config{Start: c.Start, ReturnAt: member.Promoted})
 	if err != nil {
 		var input *member.InputError
@@ -389,8 +379,7 @@ func fuzzed(t *testing.T, name, url string) {
 	assert.True(t, peerurl.SameSet(given, r.Member.PeerURLs), "etcd lists %v", r.Member.PeerURLs)
 }
 
-// The old way has no learner that could stay one.
-func TestTheOldWayHasNoStandby(t *testing.T) {
+func TestVotingJoinerRejectsReturnAtCaughtUp(t *testing.T) {
 	_, err := member.NewVotingJoiner(clustertest.New("http://10.0.0.1:2380"), "new", member.Config{ReturnAt: member.CaughtUp})
 	var input *member.InputError
 	require.ErrorAs(t, err, &input)

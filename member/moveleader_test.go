@@ -57,8 +57,7 @@ func TestMoveLeader(t *testing.T) {
 	})
 }
 
-// One that is far behind leads once it has caught up, and is not asked to before.
-func TestLeadershipWaitsForWhoIsBehind(t *testing.T) {
+func TestMoveLeaderWaitsUntilTargetHasCaughtUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		fake.Put(10_000)
@@ -74,9 +73,7 @@ func TestLeadershipWaitsForWhoIsBehind(t *testing.T) {
 	})
 }
 
-// Of two that have applied as much, the one leads that runs for long, not the one that
-// came a second ago; in a call that was asked to choose, and where the leader leaves.
-func TestANewcomerDoesNotLead(t *testing.T) {
+func TestMoveLeaderAvoidsRecentlyStartedVoter(t *testing.T) {
 	for name, move := range map[string]func(context.Context, *clustertest.Cluster) error{
 		"to the best": func(ctx context.Context, fake *clustertest.Cluster) error {
 			_, err := member.MoveLeader(ctx, fake, 0, member.Config{})
@@ -91,7 +88,7 @@ func TestANewcomerDoesNotLead(t *testing.T) {
 				fake := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 				fake.Kill(2)
 				fake.Restart(2)
-				time.Sleep(6 * time.Second) // in etcd's eyes it is healthy
+				time.Sleep(6 * time.Second) // until etcd considers the voter healthy
 				require.NoError(t, move(t.Context(), fake))
 				assert.Equal(t, cluster.ID(3), fake.Leader())
 			})
@@ -99,8 +96,7 @@ func TestANewcomerDoesNotLead(t *testing.T) {
 	}
 }
 
-// The answer is lost, and it is found out by looking.
-func TestMoveLeaderWithALostAnswer(t *testing.T) {
+func TestMoveLeaderSucceedsIfResponseIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 		fake.Fault(clustertest.OpMoveLeader, 1, clustertest.Fault{HangAfter: true})
@@ -111,9 +107,8 @@ func TestMoveLeaderWithALostAnswer(t *testing.T) {
 	})
 }
 
-// Each way in which a call of a move can go wrong: it ends with a leader all the same, and
-// a process that dies leaves it to the next.
-func TestAnyFaultInAMoveIsSurvived(t *testing.T) {
+// After a crash, a second call finishes the transfer.
+func TestMoveLeaderFinishesDespiteAnySingleFault(t *testing.T) {
 	ops := []clustertest.Op{clustertest.OpMoveLeader, clustertest.OpMayChange, clustertest.OpList, clustertest.OpStatus, clustertest.OpMetrics}
 	for _, op := range ops {
 		for kind, fault := range replaceFaults {
@@ -140,8 +135,7 @@ func TestAnyFaultInAMoveIsSurvived(t *testing.T) {
 	}
 }
 
-// Two move at once, each to its own: both end, and one of the two leads.
-func TestTwoMovesAtOnce(t *testing.T) {
+func TestConcurrentMoveLeaderCallsBothSucceed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		errs := make(chan error, 2)

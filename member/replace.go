@@ -8,11 +8,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Replacement is what a successful Replace leaves behind.
+// Replacement is the result of a successful Replace.
 type Replacement struct {
 	Result                // of the new member's join
-	Old    cluster.Member `json:"old"` // as this call last saw it; only its ID where it was gone before
-	// Order is which half came first, and Because why. Empty: the old one was gone before.
+	Old    cluster.Member `json:"old"` // last seen state; only the ID if it was already removed
+	// Order says whether the add or the removal came first, and Because gives the reason. Both are
+	// empty if the old member was already removed.
 	Order   Order  `json:"order,omitempty"`
 	Because string `json:"because,omitempty"`
 }
@@ -62,8 +63,8 @@ func (e *Engine) Replace(ctx context.Context, old cluster.ID, peerURL string) (R
 	return Replacement{Result: result, Old: r.Old, Order: r.Order, Because: r.Because}, nil
 }
 
-// PlanReplace is the [Plan] of a Replace: it looks and decides, and writes nothing. Plan's
-// Order and Because are which half would come first, and why.
+// PlanReplace returns the [Plan] of a Replace without changing anything. Plan.Order says whether
+// the add or the removal would come first, and Plan.Because gives the reason.
 func (e *Engine) PlanReplace(ctx context.Context, old cluster.ID, peerURL string) (Plan, error) {
 	op, err := e.beginReplace(ctx, VerbPlan, old, peerURL)
 	if err != nil {

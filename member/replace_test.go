@@ -24,7 +24,7 @@ import (
 
 func hostURL(i int) string { return fmt.Sprintf("http://10.0.0.%d:2380", i) }
 
-// newMember is the URL of the machine that comes.
+// newMember is the peer URL of the joining host.
 var newMember = hostURL(9)
 
 func clusterOf(n int) *clustertest.Cluster {
@@ -35,7 +35,7 @@ func clusterOf(n int) *clustertest.Cluster {
 	return clustertest.New(urls...)
 }
 
-// replacer is the joiner of a machine, as a new process makes it.
+// replacer returns a new joiner for the host at url.
 func replacer(t *testing.T, fake *clustertest.Cluster, name, url string, change ...func(*member.Config)) *learner.LearnerJoiner {
 	t.Helper()
 	host := fake.Host(url)
@@ -48,10 +48,9 @@ func replacer(t *testing.T, fake *clustertest.Cluster, name, url string, change 
 	return j
 }
 
-// Clusters of one, three and five voters, of which none, one or two are dead: a live
-// member is replaced, and a dead one, elsewhere and in place. It works or is refused, and
-// the cluster is never worse off.
-func TestReplaceOnAnyCluster(t *testing.T) {
+// The clusters have one, three or five voters, and up to two are dead. A live or dead member is
+// replaced, on another host or in place.
+func TestReplaceSucceedsOrRefusesWithoutHarmingCluster(t *testing.T) {
 	worked, refused := 0, 0
 	for _, v := range []string{"3.5.16", "3.7.3"} { // before etcd's quorum check of an add, and since
 		for _, n := range []int{1, 3, 5} {
@@ -139,7 +138,7 @@ var replaceFaults = map[string]func(cancel func()) clustertest.Fault{
 	"killed after":  func(cancel func()) clustertest.Fault { return clustertest.Fault{OnDone: cancel, HangAfter: true} },
 }
 
-// scenes are the replacements whose every call goes wrong in every way.
+// scenes are the replacements into which faults are injected.
 var scenes = map[string]struct {
 	voters int
 	old    cluster.ID
@@ -153,8 +152,8 @@ var scenes = map[string]struct {
 	"in place, it runs":             {voters: 3, old: 2, url: hostURL(2)},
 }
 
-// playsAll reports whether this run plays every fault at every call: a plain one has the
-// first of each write, each hook and each list, in every way.
+// playsAll reports whether to inject every fault at every call. By default, only the first call of
+// each write, hook and list gets the faults.
 func playsAll(t *testing.T) bool {
 	t.Helper()
 	const name, many = "ETCDJOIN_SCHEDULES", 1000
@@ -217,7 +216,7 @@ func TestReplaceIsResumedFromAnyPoint(t *testing.T) {
 							}
 							sound(t, fake)
 							fake.ClearFaults()
-							time.Sleep(15 * time.Second) // what was late arrives
+							time.Sleep(15 * time.Second) // lets delayed requests arrive
 							again, cancelAgain := context.WithTimeout(t.Context(), 10*time.Minute)
 							defer cancelAgain()
 							r, err := replace(again, t, fake)
@@ -249,8 +248,8 @@ func sound(t *testing.T, fake *clustertest.Cluster) {
 	assert.LessOrEqual(t, ours, 1)
 }
 
-// Two controllers replace at once: the same member by the same one, or two by two.
-func TestTwoReplaceAtOnce(t *testing.T) {
+// Two controllers replace the same member, or different members.
+func TestConcurrentReplacesKeepClusterSafe(t *testing.T) {
 	for name, other := range map[string]struct {
 		old cluster.ID
 		url string
@@ -289,8 +288,7 @@ func TestTwoReplaceAtOnce(t *testing.T) {
 	}
 }
 
-// What a replacement tells, and what its plan tells before, writing nothing.
-func TestReplaceSaysWhichComesFirstAndWhy(t *testing.T) {
+func TestReplaceAndPlanReportOrderWithReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		var order []string
@@ -324,9 +322,9 @@ func TestReplaceSaysWhichComesFirstAndWhy(t *testing.T) {
 	})
 }
 
-// The promise in place: what runs there is stopped once its entry is gone, and its data
-// moved aside; without Rejoin, data that is there refuses all of it.
-func TestReplaceInPlaceMovesTheDataAside(t *testing.T) {
+// The old server is stopped after its removal. Without Rejoin, its data makes Replace fail before
+// any write.
+func TestReplaceInPlaceArchivesOldData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		_, err := replacer(t, fake, "new", hostURL(2)).Replace(t.Context(), 2, hostURL(2))
@@ -347,8 +345,7 @@ func TestReplaceInPlaceMovesTheDataAside(t *testing.T) {
 	})
 }
 
-// The new member dies for good before it votes: the old one is still there, untouched.
-func TestReplaceKeepsTheOldWhereTheNewFails(t *testing.T) {
+func TestReplaceKeepsOldMemberIfNewOneFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		_, err := replacer(t, fake, "new", newMember, func(c *member.Config) {
@@ -361,9 +358,8 @@ func TestReplaceKeepsTheOldWhereTheNewFails(t *testing.T) {
 	})
 }
 
-// The process of a replacement is killed at every point, with a State and without. The next
-// one finds out by looking which half is done.
-func TestAKilledReplacementIsFinishedByTheNext(t *testing.T) {
+// The process is killed at every point, with and without a State.
+func TestReplaceResumesAfterCrash(t *testing.T) {
 	for name, s := range scenes {
 		for _, withState := range []bool{false, true} {
 			state := func() *member.MemoryState {
@@ -395,7 +391,7 @@ func TestAKilledReplacementIsFinishedByTheNext(t *testing.T) {
 				for _, point := range d.seen {
 					var nth int
 					_, _ = fmt.Sscan(strings.Fields(point)[1], &nth)
-					if !strings.HasPrefix(point, "list") && nth <= 3 { // how often etcd refuses hangs on pauses that are drawn
+					if !strings.HasPrefix(point, "list") && nth <= 3 { // the number of etcd's refusals depends on random pauses
 						points = append(points, point)
 					}
 				}
@@ -426,9 +422,8 @@ func TestAKilledReplacementIsFinishedByTheNext(t *testing.T) {
 	}
 }
 
-// Somebody dies while the new member catches up: the old one, whose place is then free
-// first, or another, so that nothing may be done any more.
-func TestSomebodyDiesDuringAReplacement(t *testing.T) {
+// If the old member dies, it is removed first. If another voter dies, Replace must stop.
+func TestReplaceHandlesMemberFailureDuringCatchUp(t *testing.T) {
 	for name, tc := range map[string]struct {
 		dies cluster.ID
 		why  error
@@ -467,8 +462,7 @@ func TestSomebodyDiesDuringAReplacement(t *testing.T) {
 	}
 }
 
-// The old way replaces as well, by its own rules.
-func TestReplaceByTheOldWay(t *testing.T) {
+func TestVotingJoinerReplacesUnlessQuorumIsAtRisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		host := fake.Host(newMember)

@@ -28,7 +28,7 @@ func process(ctx context.Context, fake *clustertest.Cluster, state *member.Memor
 	return r, err
 }
 
-// dies plays such a process up to a point, and reports whether it came there.
+// dies runs a join that is killed at a point, and reports whether it reached that point.
 func dies(ctx context.Context, fake *clustertest.Cluster, state *member.MemoryState, at, url string) bool {
 	d := &doom{at: at}
 	_, _ = process(ctx, fake, state, d, url)
@@ -47,11 +47,9 @@ func failing(c *member.Config) {
 	c.Start = func(context.Context, member.StartSpec) error { return errors.New("no such image") }
 }
 
-// A process dies at every point of its join, and another one goes on with its State. What
-// was noted never claims more than what is so, and an entry whose add was answered is
-// known by its ID from then on. A next join that fails takes that one out, and leaves one
-// of which nobody knows whose it is.
-func TestAJoinDiesAtAnyPointAndItsStateTellsWhatIsOurs(t *testing.T) {
+// The saved state must always be true, and holds the member ID once the add has returned. If the
+// next join fails, it removes that member, but keeps an entry of unknown origin.
+func TestStateIdentifiesOwnEntryAfterCrashAtAnyPoint(t *testing.T) {
 	var points []string
 	synctest.Test(t, func(t *testing.T) {
 		fake, state, d := clusterOf(3), &member.MemoryState{}, &doom{}
@@ -99,7 +97,7 @@ func diesAt(t *testing.T, point string, then func(*member.Config)) {
 		require.NoError(t, err)
 		assert.False(t, after.Learner)
 		assert.False(t, pending(t, state))
-	case err == nil: // it had its vote, and ran
+	case err == nil: // already promoted and running
 		assert.False(t, after.Learner)
 	case listed && known && !entry.Started():
 		assert.False(t, still, "it was ours by its ID, and is undone")
@@ -117,9 +115,8 @@ func diesAt(t *testing.T, point string, then func(*member.Config)) {
 	assert.Len(t, fake.LiveVoters(), 3+map[bool]int{true: 1}[still && !after.Learner])
 }
 
-// Between the add and its answer no ID is known. What came after is taken over, told of,
-// and never undone; with the answer noted it is ours.
-func TestWithoutTheAnswerNobodyKnowsWhoseItIs(t *testing.T) {
+// After a crash before the ID was saved, the next join adopts the entry with a warning.
+func TestFailedJoinUndoesEarlierAddOnlyIfIDWasSaved(t *testing.T) {
 	for point, tc := range map[string]struct {
 		stays bool
 		told  string
@@ -154,7 +151,7 @@ func ours(fake *clustertest.Cluster) (cluster.Member, bool) {
 	return cluster.Member{}, false
 }
 
-// told are the warnings of a join.
+// told collects the warnings of a join in lines.
 func told(lines *[]string) func(*member.Config) {
 	return func(c *member.Config) {
 		c.Observe = func(e member.Event) {
@@ -165,10 +162,9 @@ func told(lines *[]string) func(*member.Config) {
 	}
 }
 
-// The address of a host changes between the add and the start. With a State the next join
-// knows the learner under the old address for its own, and takes it out; without one, it
-// waits for a slot that nobody will free.
-func TestALearnerUnderAFormerAddressIsOurs(t *testing.T) {
+// The host's address changes between the add and the start. Without a State, the old learner blocks
+// the learner slot permanently.
+func TestJoinWithStateRemovesOwnLearnerAtFormerAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, state := clusterOf(3), &member.MemoryState{}
 		require.True(t, dies(t.Context(), fake, state, "save 3 before", hostURL(8)))
@@ -187,9 +183,8 @@ func TestALearnerUnderAFormerAddressIsOurs(t *testing.T) {
 	})
 }
 
-// What is noted of another cluster, cannot be read, or is not so, is told, not believed,
-// and gone once the join has succeeded.
-func TestAStateThatIsNotSoIsTold(t *testing.T) {
+// The state is of another cluster, unreadable or wrong. A successful join clears it.
+func TestJoinReportsAndIgnoresInvalidState(t *testing.T) {
 	note := func(change func(*member.Intent)) member.Intent {
 		n := member.Intent{Do: member.DoAddLearner, At: time.Now(), Name: "new", PeerURLs: []string{newMember}, ClusterID: clustertest.ClusterID, MemberID: 3, Added: true}
 		change(&n)
@@ -252,7 +247,7 @@ func (b *broken) Save(ctx context.Context, n member.Intent) error {
 	return b.MemoryState.Save(ctx, n)
 }
 
-func TestNothingIsWrittenThatCannotBeNoted(t *testing.T) {
+func TestJoinFailsBeforeAnyWriteIfStateCannotBeSaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		state := &broken{save: errors.New("no space left on device")}
@@ -274,8 +269,7 @@ func TestNothingIsWrittenThatCannotBeNoted(t *testing.T) {
 	})
 }
 
-// A plan reads the State, and writes none.
-func TestAPlanLeavesTheStateAlone(t *testing.T) {
+func TestPlanDoesNotSaveState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, state := clusterOf(1), &member.MemoryState{}
 		j, err := learner.NewJoiner(fake, "new", member.Config{Start: fake.Start, State: state})
@@ -286,8 +280,8 @@ func TestAPlanLeavesTheStateAlone(t *testing.T) {
 	})
 }
 
-// Abort ends what is pending: the entry, or an add that may still come.
-func TestAbortEndsWhatIsPending(t *testing.T) {
+// The pending join has an entry, or an add that may still be applied.
+func TestAbortClearsPendingJoin(t *testing.T) {
 	abort := func(t *testing.T, fake *clustertest.Cluster, state *member.MemoryState) error {
 		j, err := learner.NewJoiner(fake, "new", member.Config{State: state})
 		require.NoError(t, err)
@@ -315,8 +309,7 @@ func TestAbortEndsWhatIsPending(t *testing.T) {
 	})
 }
 
-// A learner that an earlier process may have asked to vote is undone by nobody.
-func TestALearnerThatWasAskedToVoteStays(t *testing.T) {
+func TestUndoKeepsLearnerWithUndecidedPromotion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, state := clusterOf(3), &member.MemoryState{}
 		require.True(t, dies(t.Context(), fake, state, "promote 1 before", newMember))
@@ -328,8 +321,7 @@ func TestALearnerThatWasAskedToVoteStays(t *testing.T) {
 	})
 }
 
-// What is pending after each half of a join in two phases, and over the Steps of another.
-func TestAJoinInPartsIsPendingUntilItsEnd(t *testing.T) {
+func TestStateStaysPendingAcrossAddAndStepsUntilJoinEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, state := clusterOf(3), &member.MemoryState{}
 		j, err := learner.NewJoiner(fake, "new", member.Config{State: state, Start: fake.Host(newMember).Start})

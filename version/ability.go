@@ -2,31 +2,29 @@ package version
 
 import "fmt"
 
-// Ability is something some etcd releases can do, or do, and others not.
+// Ability is a feature or behaviour that only some etcd releases have.
 type Ability int
 
-// What a joiner must know of a server. The range of each is in the table below,
-// with its source.
+// The abilities that matter for a join. [Ability.Range] returns the releases that have each.
 const (
 	// Learners: members without a vote, and promoting them.
 	Learners Ability = iota
-	// LinearizableMemberList: the member list can be read through a quorum.
-	// Before, the server ignores the request's field and answers what it has; a
-	// linearizable read and the list, both from one server, stand in for it.
+	// LinearizableMemberList: the member list can be read through a quorum. Older servers ignore
+	// the request's field and return their local list. The workaround is a linearizable read
+	// followed by a list request to the same server.
 	LinearizableMemberList
 	// ReadThroughPeer: GET <peer URL>/downgrade/enabled waits for a linearizable
 	// read, on a learner too, and while its client port is still silent. Before,
 	// the path is not there.
 	ReadThroughPeer
-	// QuorumAddCheck: an add asks that a quorum of the cluster to be, n+1 voters,
-	// has been connected for five seconds. Before, it asks that of all voters.
+	// QuorumAddCheck: an add requires that a quorum of n+1 voters has been connected for five
+	// seconds. Older releases require all voters.
 	QuorumAddCheck
-	// SafeMemberUpdateOfLearner: a member update leaves a learner a learner.
-	// Before, it takes the mark off: a voter in the list, a learner in raft, and
-	// it can never be promoted.
+	// SafeMemberUpdateOfLearner: a member update keeps the learner flag. Older releases clear it:
+	// the member is listed as a voter, remains a learner in raft, and can never be promoted.
 	SafeMemberUpdateOfLearner
-	// PromoteChecksStarted: a member that raft has never heard from is not
-	// promoted. Before, a learner just added counts as caught up.
+	// PromoteChecksStarted: a promotion requires that raft has had contact with the member. Older
+	// releases count a newly added learner as caught up.
 	PromoteChecksStarted
 	// PromoteWaitsForApplied: a promote first waits, a second at most, until the
 	// server has applied what it knows to be committed, and may answer "waiting
@@ -35,9 +33,9 @@ const (
 	// PromotesLoneVoter: one voter alone can promote a learner. Before, the count
 	// of started members was wrong and the promote is refused.
 	PromotesLoneVoter
-	// ForwardsPromoteWithAuth: a follower hands the caller's token on with a
-	// promote. Before, it is asked for seven seconds and times out. An identity
-	// from a client certificate is never handed on.
+	// ForwardsPromoteWithAuth: a follower forwards the caller's token with a promotion. Older
+	// releases retry for seven seconds and time out. An identity from a client certificate is never
+	// forwarded.
 	ForwardsPromoteWithAuth
 	// ChangesBackToBack: a membership change is answered only when raft takes the
 	// next one. Before, a change sent at once after another may be dropped, and
@@ -54,8 +52,8 @@ const (
 	HealthExclude
 	// HealthSerializable: /health takes serializable=true, which needs no quorum.
 	HealthSerializable
-	// DowngradeInfo: Status tells of a downgrade in progress, during which no
-	// server should join, and of the server's quota.
+	// DowngradeInfo: Status reports the server's quota and whether a downgrade is in progress. No
+	// server should join during a downgrade.
 	DowngradeInfo
 	// SnapshotFromLearner: a learner streams its database. Before, it refuses.
 	SnapshotFromLearner
@@ -64,18 +62,18 @@ const (
 	// CountsLearnersAtStart: a server does not start while the cluster has more
 	// learners than its own limit.
 	CountsLearnersAtStart
-	// SilentAfterSnapshot, a behaviour: a server that joined by snapshot does not
-	// answer on its client port for seven seconds, for its own publish request
-	// was in the snapshot and has to time out; on an idle cluster perhaps for ever.
+	// SilentAfterSnapshot, a behaviour: after a join by snapshot, the client port does not respond
+	// for seven seconds, because the server's publish request was in the snapshot and must time
+	// out. On an idle cluster, this can last forever.
 	SilentAfterSnapshot
 	// MembersInV3Store, a behaviour: the member list is what the v3 store holds;
 	// records an older release left wrong there become visible.
 	MembersInV3Store
 )
 
-// abilities has the releases with each ability, in the order of the constants.
-// 3.7.0-beta.0 is named where its source has the fix: a server built from the
-// module of 3.8.0-alpha.0 calls itself so.
+// abilities lists the releases with each ability, in the order of the constants. 3.7.0-beta.0 is
+// included if its source has the fix, because a server built from the 3.8.0-alpha.0 module reports
+// that version.
 var abilities = [...]struct {
 	name string
 	in   Range
@@ -103,7 +101,7 @@ var abilities = [...]struct {
 	MembersInV3Store:          {"members in the v3 store", MustRange("3.6+")},                              // #20967
 }
 
-// Can reports whether a release has an ability. An unknown version can nothing.
+// Can reports whether a release has an ability. It returns false for an unknown version.
 func (v Version) Can(a Ability) bool { return a.Range().Has(v) }
 
 // Range is the releases that have the ability.

@@ -6,15 +6,13 @@ import (
 	"strings"
 )
 
-// ErrLearnerUnsupported is what every [*UnsupportedError] is. The words are
-// KEP-3614's.
+// ErrLearnerUnsupported matches every [*UnsupportedError]. Its text is from KEP-3614.
 var ErrLearnerUnsupported = errors.New("etcd learner mode is not supported by this etcd version")
 
-// ErrNoVersion says that no server's version is known, so that nothing can be
-// decided.
+// ErrNoVersion reports that the versions of all servers are unknown.
 var ErrNoVersion = errors.New("no etcd server told its version")
 
-// Server is one member of a cluster as a look has read it.
+// Server is a member with the version that it reported.
 type Server struct {
 	Member   uint64 // its ID
 	Name     string // empty while the member has not been started
@@ -33,18 +31,18 @@ func (s Server) String() string {
 	return text
 }
 
-// Seen is what one look has read of the members' versions.
+// Seen holds the members' versions from one read of the cluster.
 type Seen struct {
 	Answered []Server
 	Silent   []Server // asked, but did not answer
 }
 
-// Passed is what [Guard] knows once it lets a cluster pass.
+// Passed is the result of a successful [Guard].
 type Passed struct {
 	Versions []Version // of the servers that answered, in their order
 	Lowest   Version   // of these
-	// Unknown are the servers that did not answer. The caller should warn of
-	// each: a server that is too old would take a learner for a voter.
+	// Unknown lists the servers that did not respond. The caller should warn about each, because a
+	// server that is too old would treat a learner as a voter.
 	Unknown []Server
 }
 
@@ -62,17 +60,14 @@ func (e *UnsupportedError) Error() string {
 // Is makes errors.Is(err, ErrLearnerUnsupported) true.
 func (e *UnsupportedError) Is(target error) bool { return target == ErrLearnerUnsupported }
 
-// Guard lets a cluster pass if every server that answered knows learners, and
-// at least one answered. Its errors are an [*UnsupportedError] for servers
-// before 3.4.0, a [*ParseError] for a version nobody can read, [ErrNoVersion] if
-// nobody answered.
+// Guard checks that at least one server responded and that all responding servers support learners.
+// It returns an [*UnsupportedError] for servers before 3.4.0, a [*ParseError] for an invalid
+// version, and [ErrNoVersion] if no server responded.
 //
-// It must come before the first write. An etcd 3.3 server ignores the request's
-// learner field and adds a voter (measured on 3.3.27: a one-member cluster loses
-// its quorum on the spot), and a 3.3 member anywhere in the cluster panics when
-// the change reaches it, so one such member refuses them all. So does a
-// pre-release of 3.4.0: it was never a supported server, and here a wrong guess
-// costs the quorum.
+// Call it before the first write. etcd 3.3 ignores the request's learner field and adds a voter
+// (measured on 3.3.27: a one-member cluster immediately loses its quorum). Any 3.3 member panics
+// when the change reaches it, so one such member fails the check. Pre-releases of 3.4.0 fail too:
+// they were never supported, and a wrong guess would cost the quorum.
 func Guard(seen Seen) (Passed, error) {
 	passed := Passed{Unknown: seen.Silent}
 	var old []Server

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestGuardPasses(t *testing.T) {
+func TestGuardAcceptsReleasesWithLearners(t *testing.T) {
 	for name, tc := range map[string]struct {
 		versions []string
 		lowest   string
@@ -32,7 +32,7 @@ func TestGuardPasses(t *testing.T) {
 	}
 }
 
-func TestGuardRefuses(t *testing.T) {
+func TestGuardRefusesReleasesWithoutLearners(t *testing.T) {
 	for name, versions := range map[string][]string{
 		"before learners":           {"3.3.27"},
 		"long before":               {"2.3.8"},
@@ -53,7 +53,7 @@ func TestGuardRefuses(t *testing.T) {
 	}
 }
 
-func TestUnsupportedErrorSaysWhoAndWhat(t *testing.T) {
+func TestUnsupportedErrorNamesMembersAndVersions(t *testing.T) {
 	_, err := Guard(Seen{Answered: []Server{
 		{Member: 0x8e9e05c52164694d, Name: "cp-1", Endpoint: "https://10.0.0.1:2379", Version: "3.3.27"},
 		{Member: 2, Endpoint: "https://10.0.0.2:2379", Version: "3.5.16"},
@@ -72,7 +72,7 @@ func TestGuardWithoutAnAnswerIsAnError(t *testing.T) {
 	assert.ErrorContains(t, err, "no answer from member 1 at http://a:1, member ab")
 }
 
-func TestGuardRefusesWhatItCannotRead(t *testing.T) {
+func TestGuardRefusesUnparsableVersion(t *testing.T) {
 	for name, text := range map[string]string{"empty": "", "not decided": "not_decided", "a branch": "3.5", "a word": "unknown"} {
 		t.Run(name, func(t *testing.T) {
 			_, err := Guard(Seen{Answered: servers("3.5.16", text)})

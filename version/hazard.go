@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// ErrHazard is what every [*HazardError] is.
+// ErrHazard matches every [*HazardError].
 var ErrHazard = errors.New("known hazard of these etcd versions")
 
 // Severity is what a joiner should do about a hazard.
@@ -17,11 +17,11 @@ const (
 	// Note: the library avoids or reports the problem, or the problem is rare and most
 	// branches have no fix. Notes appear in a plan and cause no warning.
 	Note Severity = iota
-	// Warn: the join is safe, but something else, a crash or an upgrade or an
-	// operator's command, can set the bug off. Somebody should be told.
+	// Warn: the join is safe, but a crash, an upgrade or an operator's command can trigger the bug.
+	// The operator should be warned.
 	Warn
-	// Refuse: the join itself can lose data or quorum. It needs somebody to accept
-	// the hazard by name.
+	// Refuse: the join itself can lose data or quorum. It proceeds only if the caller accepts the
+	// hazard by name.
 	Refuse
 )
 
@@ -44,7 +44,7 @@ type Hazard struct {
 	Severity Severity
 	Servers  Range // releases of the cluster's servers it is about
 	Joiner   Range // releases of the joiner it is about
-	Together bool  // only a server in Servers with a joiner in Joiner; else either is enough
+	Together bool  // Servers and Joiner must both match; otherwise one is enough
 	What     string
 	Do       string
 	Issues   []string // URLs
@@ -53,11 +53,11 @@ type Hazard struct {
 	Condition string `json:",omitempty"`
 }
 
-// Finding is a hazard that two sides of a join are in.
+// Finding is a hazard that affects the versions in a join.
 type Finding struct {
 	Hazard
-	Found []Version // the servers' versions that are in it, each once, rising
-	By    Version   // the joiner's version if that is in it
+	Found []Version // affected server versions, unique and ascending
+	By    Version   // joiner's version if it is affected
 }
 
 // String is the finding on one line, for a log.
@@ -72,9 +72,8 @@ func (f Finding) String() string {
 	return fmt.Sprintf("%s (%s): %s; %s [%s]", f.Name, strings.Join(who, ", "), f.What, f.Do, strings.Join(f.Issues, " "))
 }
 
-// Hazards finds what is known to go wrong when a joiner joins servers of these
-// versions, the worst first. Versions that are not known are in no hazard: of a
-// joiner that is not, only what the servers have is found.
+// Hazards returns the known problems of a join with these versions, the most severe first. Unknown
+// versions are ignored: with a zero joiner, only the servers' hazards are returned.
 func Hazards(servers []Version, joiner Version) []Finding {
 	var found []Finding
 	for _, h := range hazards {
@@ -86,7 +85,7 @@ func Hazards(servers []Version, joiner Version) []Finding {
 	return found
 }
 
-// AllHazards is the whole table, for documents and for who must accept by name.
+// AllHazards returns every known hazard, for documentation and for looking up names.
 func AllHazards() []Hazard { return slices.Concat(hazards, conditional) }
 
 func (h Hazard) find(servers []Version, joiner Version) (Finding, bool) {
@@ -121,8 +120,8 @@ func (e *HazardError) Error() string {
 // Is makes errors.Is(err, ErrHazard) true.
 func (e *HazardError) Is(target error) bool { return target == ErrHazard }
 
-// Refusal is a [*HazardError] of the findings that forbid a join and whose names
-// are not among the accepted; nil if there is none.
+// Refusal returns a [*HazardError] with the findings of severity Refuse, except those named in
+// accepted. It returns nil if none remain.
 func Refusal(findings []Finding, accepted []string) error {
 	var refused []Finding
 	for _, f := range findings {
@@ -136,8 +135,8 @@ func Refusal(findings []Finding, accepted []string) error {
 	return &HazardError{refused}
 }
 
-// CheckAccepted finds a name that no hazard has: a misspelt one would accept
-// nothing, and be noticed at the join that needed it.
+// CheckAccepted returns an error for an unknown hazard name. Otherwise a typo would be noticed only
+// when a join is refused.
 func CheckAccepted(names []string) error {
 	for _, name := range names {
 		if !slices.ContainsFunc(AllHazards(), func(h Hazard) bool { return h.Name == name }) {

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestHazardTable(t *testing.T) {
+func TestHazardEntriesAreCompleteAndUnique(t *testing.T) {
 	kebab := regexp.MustCompile(`^[a-z0-9.]+(-[a-z0-9.]+)*$`)
 	seen := map[string]bool{}
 	for _, h := range AllHazards() {
@@ -32,7 +32,7 @@ func TestHazardTable(t *testing.T) {
 	}
 }
 
-// refusals and warnings are what the table says of a join.
+// findings returns the names of a join's hazards with severity Refuse and Warn.
 func findings(servers, joiner string) (refuse, warn []string) {
 	var j Version
 	if joiner != "" {
@@ -112,8 +112,7 @@ func TestHazardsToWarnOf(t *testing.T) {
 	}
 }
 
-// The two tables tell some facts twice, once as what a release can do and once
-// as what goes wrong without; they must not drift apart.
+// Some facts appear both as an ability and as a hazard. Their ranges must match.
 func TestHazardsAgreeWithAbilities(t *testing.T) {
 	for name, tc := range map[string]struct {
 		ability Ability
@@ -170,7 +169,7 @@ func TestFindingsComeWorstFirst(t *testing.T) {
 	assert.Contains(t, found[0].String(), "https://github.com/etcd-io/etcd/issues/19557")
 }
 
-func TestRefusal(t *testing.T) {
+func TestRefusalOmitsAcceptedHazardsAndWarnings(t *testing.T) {
 	found := Hazards(versions("3.5.0"), MustParse("3.6.16"))
 	err := Refusal(found, nil)
 	require.ErrorIs(t, err, ErrHazard)
@@ -189,7 +188,7 @@ func TestRefusal(t *testing.T) {
 	require.NoError(t, Refusal(nil, nil))
 }
 
-func TestCheckAccepted(t *testing.T) {
+func TestCheckAcceptedRejectsUnknownName(t *testing.T) {
 	require.NoError(t, CheckAccepted(nil))
 	require.ErrorContains(t, CheckAccepted([]string{"inconsistent-index", "zombies"}), `"zombies"`)
 }

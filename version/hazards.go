@@ -2,8 +2,7 @@ package version
 
 import "fmt"
 
-// issues are pages of etcd's tracker; it leads from an issue's number to a pull
-// request's by itself.
+// issues returns the URLs of etcd issues. GitHub redirects them if the number is a pull request.
 func issues(numbers ...int) []string {
 	urls := make([]string, len(numbers))
 	for i, n := range numbers {
@@ -23,17 +22,15 @@ var (
 	defragmentsWithoutSync = MustRange("3.4, 3.5 to 3.5.36, 3.6+")
 )
 
-// hazards is what is known to go wrong around a join, from etcd's change logs,
-// its tracker, its source and runs of real servers up to 3.5.37, 3.6.17, 3.7.4
-// and 3.8.0-alpha.0. docs/hazards.md says which entries are reproduced by tests.
+// hazards lists the known problems around a join. The sources are etcd's change logs, issues and
+// code, and runs of real servers up to 3.5.37, 3.6.17, 3.7.4 and 3.8.0-alpha.0. docs/hazards.md
+// says which entries are reproduced by tests.
 //
-// A range that begins with a branch, as "3.5 to 3.5.25" does, has its
-// pre-releases too.
+// A range that begins with a branch, such as "3.5 to 3.5.25", includes its pre-releases.
 //
-// Not here is what hangs on the client library instead of the servers: clients
-// that put learners among their endpoints (before 3.4.20 and 3.5.3) or do not go
-// on to another when a learner refuses (before 3.4.32 and 3.5.14). Servers older
-// than learners are [Guard]'s, versions too far apart [Skew]'s too.
+// Bugs of the client library are omitted: adding learners to the endpoints (before 3.4.20 and
+// 3.5.3), and not trying another endpoint when a learner refuses (before 3.4.32 and 3.5.14).
+// [Guard] handles servers without learner support, and [Skew] versions that are too far apart.
 var hazards = []Hazard{
 	// The join itself can lose data or quorum.
 	{
@@ -73,7 +70,7 @@ var hazards = []Hazard{
 		Issues: changeLog("3.6"),
 	},
 
-	// Something else can set these off.
+	// Events other than the join can trigger these.
 	{
 		Name: "promotion-not-saved", Severity: Warn,
 		Servers: MustRange("3.5.1 to 3.5.19"), Joiner: MustRange("3.5.1 to 3.5.19"),
@@ -242,7 +239,7 @@ var hazards = []Hazard{
 		Issues: changeLog("3.5"),
 	},
 
-	// The joiner keeps clear of these by itself, or notices.
+	// The library avoids or detects these.
 	{
 		Name: "unstarted-learner-promotable", Severity: Note,
 		Servers: MustRange("3.4 to 3.4.23, 3.5 to 3.5.6"),

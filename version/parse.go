@@ -7,8 +7,7 @@ import (
 	"github.com/coreos/go-semver/semver"
 )
 
-// ParseError says which part of a text kept it from being a version, and by
-// which rule.
+// ParseError reports which part of a version string is invalid, and which rule it breaks.
 type ParseError struct {
 	Text  string
 	Field string // "version", "major", "minor", "patch", "pre-release" or "build metadata"
@@ -75,8 +74,8 @@ func split(text string) (numbers string, pre, meta *string) {
 	return numbers, pre, meta
 }
 
-// check holds the three numbers to semver's rules, which go-semver does not:
-// it takes signs and leading zeros.
+// check validates the three numbers by semver's rules, because go-semver accepts signs and leading
+// zeros.
 func check(text, numbers string) error {
 	switch text {
 	case "":

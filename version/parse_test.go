@@ -35,7 +35,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsInvalidVersions(t *testing.T) {
 	for name, tc := range map[string]struct{ text, field string }{
 		"nothing":                   {"", "version must not be empty"},
 		"not decided":               {"not_decided", "version must be known"},
@@ -91,7 +91,7 @@ func TestCompare(t *testing.T) {
 	assert.Equal(t, -1, Version{}.Compare(MustParse("0.0.1")), "unknown comes first")
 }
 
-func TestVersionIsAValue(t *testing.T) {
+func TestVersionIsComparableAndZeroMeansUnknown(t *testing.T) {
 	v := MustParse("v3.5.16")
 	assert.True(t, v == MustParse("3.5.16"))
 	assert.False(t, v == MustParse("3.5.16+git"), "== tells texts apart")
@@ -117,7 +117,7 @@ func TestLowest(t *testing.T) {
 	assert.True(t, Lowest(Version{}).IsZero())
 }
 
-func TestText(t *testing.T) {
+func TestVersionEncodesAsJSONString(t *testing.T) {
 	type doc struct {
 		V Version `json:"v"`
 		W Version `json:"w,omitzero"`

@@ -20,8 +20,8 @@ type Range struct {
 	spans []span
 }
 
-// span is from a version to another, both included, within branches first to
-// last. A zero version leaves its end to the branch, a zero last is open.
+// span is an inclusive range of versions within the branches first to last. If from or to is zero,
+// only the branch limits that end. A zero last means no upper limit.
 type span struct {
 	from, to    Version
 	first, last branch

@@ -72,7 +72,7 @@ func TestEmptyRange(t *testing.T) {
 	assert.False(t, Range{}.Has(MustParse("3.5.0")))
 }
 
-func TestParseRangeRefuses(t *testing.T) {
+func TestParseRangeRejectsInvalidRanges(t *testing.T) {
 	for name, text := range map[string]string{
 		"nothing":           "",
 		"empty entry":       "3.4+, ",

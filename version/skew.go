@@ -5,7 +5,7 @@ import (
 	"fmt"
 )
 
-// ErrSkew is what every [*SkewError] is.
+// ErrSkew matches every [*SkewError].
 var ErrSkew = errors.New("this etcd version cannot join a cluster of that version")
 
 // SkewError has the two versions that do not go together.
@@ -22,17 +22,17 @@ func (e *SkewError) Error() string {
 // Is makes errors.Is(err, ErrSkew) true.
 func (e *SkewError) Is(target error) bool { return target == ErrSkew }
 
-// Skew holds a joiner to the versions of the cluster, of which the lowest counts:
-// it decides the cluster's version. The joiner's minor version must be the same,
-// or one above as during an upgrade; patch levels and pre-releases do not matter.
+// Skew checks the joiner's version against the lowest member version, which determines the cluster
+// version. The joiner's minor version must be the same, or one higher as during an upgrade. Patch
+// levels and pre-releases do not matter.
 //
-// Below, etcd itself refuses to start ("incompatible with current running
-// cluster", exit 1). More than one above, its own gate lets it in, and it
-// panics: run with 3.7 into 3.5. One door stays shut here that etcd opens, 3.4.32
-// with --next-cluster-version-compatible into 3.5, for it is a way back, no join.
+// An older etcd refuses to start ("incompatible with current running cluster", exit code 1). One
+// that is two or more minor versions newer passes etcd's check and then panics (tested with 3.7
+// joining 3.5). etcd lets 3.4.32 with --next-cluster-version-compatible join 3.5, but Skew refuses
+// that, because the flag is meant for downgrades.
 //
-// An unknown joiner falls under no rule. A known joiner and a cluster nobody
-// knows is [ErrNoVersion], other failures are a [*SkewError].
+// Skew returns nil if the joiner's version is unknown, [ErrNoVersion] if only the cluster's is
+// unknown, and a [*SkewError] for a mismatch.
 func Skew(joiner Version, cluster []Version) error {
 	if joiner.IsZero() {
 		return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSkew(t *testing.T) {
+func TestSkewAllowsSameOrNextMinorVersion(t *testing.T) {
 	for name, tc := range map[string]struct {
 		joiner  string
 		cluster []string
@@ -48,7 +48,7 @@ func TestSkew(t *testing.T) {
 	}
 }
 
-func TestSkewAndTheUnknown(t *testing.T) {
+func TestSkewAcceptsUnknownJoinerButRejectsUnknownCluster(t *testing.T) {
 	require.NoError(t, Skew(Version{}, parseAll([]string{"3.5.0"})), "an unknown joiner falls under no rule")
 	require.NoError(t, Skew(Version{}, nil))
 	require.NoError(t, Skew(MustParse("3.6.0"), []Version{{}, MustParse("3.6.0")}), "who is silent does not count")

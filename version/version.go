@@ -1,30 +1,28 @@
-// Package version knows what an etcd release can do. It is pure data and
-// functions: nothing here talks to a server. Other packages of this module name
-// no version numbers, but for manifest's table of settings, written in [Range].
+// Package version describes the abilities and known bugs of etcd releases. It never contacts a
+// server. All version numbers of this module are here, except for manifest's table of settings,
+// which uses [Range].
 //
-//   - [Version] is a release; [Parse] reads what a server says of itself.
-//   - [Guard] decides, over everything one look has read, whether the cluster
-//     knows learners at all. It comes before the first write: etcd 3.3 takes
-//     "add as learner" for "add a voter".
-//   - [Version.Can] answers what a release can do: each [Ability] has the range
-//     of releases that have it. Fixes are backported, so a range names a first
-//     patch for each branch, as in "3.4.29+, 3.5.11+, 3.6+"; see [Range].
-//   - [Hazards] lists what is known to go wrong when a server of one version
-//     joins servers of others: which releases, what happens, what to do.
-//     [Refusal] turns the findings nobody accepted into an error.
-//   - [Skew] is the rule which server may join which cluster.
+//   - [Version] is a release; [Parse] reads the version that a server reports.
+//   - [Guard] checks that the cluster supports learners. Call it before the first
+//     write: etcd 3.3 adds a voter when asked to add a learner.
+//   - [Version.Can] reports whether a release has an [Ability]. Fixes are
+//     backported, so a [Range] names the first patch of each branch, as in
+//     "3.4.29+, 3.5.11+, 3.6+".
+//   - [Hazards] lists the hazards of a join: known problems of its versions, each
+//     with its effect and remedy. [Refusal] turns the severe ones into an error,
+//     unless the caller has accepted them.
+//   - [Skew] checks whether a server's version may join a cluster.
 //
-// The zero [Version] means "not known". It can nothing, is in no range and
-// falls under no rule; whoever must not act on the unknown asks [Version.IsZero].
+// The zero [Version] means unknown. It matches no ability, range or rule. Use [Version.IsZero] if
+// an unknown version must stop an action.
 package version
 
 import (
 	"github.com/coreos/go-semver/semver"
 )
 
-// Version is an etcd release. It is comparable: == tells equal texts, build
-// metadata included, where [Version.Compare] tells precedence. The zero value
-// is a version nobody knows.
+// Version is an etcd release. The == operator compares all parts, including build metadata;
+// [Version.Compare] compares precedence. The zero value means unknown.
 type Version struct{ v semver.Version }
 
 // IsZero reports whether the version is not known.
@@ -53,7 +51,7 @@ func (v Version) SameMinor(w Version) bool {
 	return !v.IsZero() && !w.IsZero() && v.branch() == w.branch()
 }
 
-// String is the version as etcd prints it, without a "v"; "unknown" if it is.
+// String returns the version as etcd prints it, without a "v", or "unknown" for the zero value.
 func (v Version) String() string {
 	if v.IsZero() {
 		return "unknown"

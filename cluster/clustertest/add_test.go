@@ -14,7 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// prepare is what happened to a cluster before a call.
+// prepare sets up a cluster before a call.
 type prepare = func(*testing.T, *clustertest.Cluster)
 
 func kill(ids ...cluster.ID) prepare {
@@ -39,7 +39,7 @@ func both(fs ...prepare) prepare {
 	}
 }
 
-func TestAddRefuses(t *testing.T) {
+func TestAddAppliesEtcdChecks(t *testing.T) {
 	const learner, voter = true, false
 	for name, tc := range map[string]struct {
 		voters  int
@@ -112,8 +112,8 @@ func TestAddRefuses(t *testing.T) {
 	}
 }
 
-// E§0.12: the ID is a hash of the URLs and the second.
-func TestTheSameURLWithinOneSecond(t *testing.T) {
+// etcd derives a member ID from the peer URLs and the current second.
+func TestAddOfSameURLWithinOneSecondReusesID(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Minute)
 		id := add(t, c, "http://b:2380", true)
@@ -133,7 +133,7 @@ func TestTheSameURLWithinOneSecond(t *testing.T) {
 	})
 }
 
-func TestLearnerLimit(t *testing.T) {
+func TestAddRefusesLearnerAboveLimit(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		c.SetLearnerLimit(2)
 		add(t, c, "http://b:2380", true)
@@ -143,8 +143,7 @@ func TestLearnerLimit(t *testing.T) {
 	})
 }
 
-// E§0.11: a 3.3 server does not know learners.
-func TestAnOldServerAddsAVoter(t *testing.T) {
+func TestAddLearnerOnEtcd33AddsVoter(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		c.SetVersion(0, "3.3.27")
 		m, err := c.Add(within(t, time.Minute), at(c, 1), []string{"http://b:2380"}, true)
@@ -155,8 +154,8 @@ func TestAnOldServerAddsAVoter(t *testing.T) {
 	})
 }
 
-// E§0.1: of two changes at once, raft drops one, and nobody is told.
-func TestAChangeBesideAnotherIsDropped(t *testing.T) {
+// Raft drops the second change without a response.
+func TestConcurrentMembershipChangeIsDropped(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		go func() {
 			_, err := c.Add(within(t, time.Second), at(c, 1), []string{"http://b:2380"}, true)
@@ -171,7 +170,7 @@ func TestAChangeBesideAnotherIsDropped(t *testing.T) {
 }
 
 // #15528: below 3.6 a change right after another may be dropped too.
-func TestAChangeRightAfterAnother(t *testing.T) {
+func TestBackToBackChangeIsDroppedBefore36(t *testing.T) {
 	for version, dropped := range map[string]bool{"3.4.45": true, "3.5.35": true, "3.6.0": false} {
 		bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 			c.SetVersion(0, version)

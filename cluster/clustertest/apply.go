@@ -8,8 +8,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// What each committed change of the member list does, and why it may be refused
-// even then (E§1.3).
+// This file applies committed membership changes. etcd validates a change again when it applies it,
+// so even a committed change can be refused.
 
 func (c *Cluster) applyAdd(m cluster.Member) error {
 	switch {
@@ -83,7 +83,8 @@ func (c *Cluster) applyRemove(id cluster.ID) error {
 	return nil
 }
 
-// tell lets a removed server learn of it: now, or when it is back.
+// tell makes a removed server exit if it is running and connected. It is called again when the
+// server reconnects.
 func (c *Cluster) tell(p *process) {
 	if p.up() && !c.knob(p.id).cut {
 		c.expel(p)

@@ -12,19 +12,20 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// bootstrap is what a server does before it opens its ports. One with an empty
-// data directory asks the other members who they are (E§2.4).
+// bootstrap is a server's startup before it opens its ports. With an empty data directory, etcd
+// first fetches the member list from a peer.
 type bootstrap struct {
 	c       *Cluster
 	h       *Host
 	spec    member.StartSpec
-	resumes bool             // there is data: nobody is asked
+	resumes bool             // data exists, so no peer is contacted
 	initial []cluster.Member // the server's own initial cluster, with IDs; nil until a peer has answered
 	ends    time.Time        // when the peers have been asked
-	gate    time.Time        // until when it waits for a peer's word on downgrades; zero: not yet
+	gate    time.Time        // end of the wait for the peers' downgrade status; zero until that wait starts
 }
 
-// check is what shows at once: the flags, and the list of a peer that answers.
+// check returns the errors that occur immediately: invalid flags, or a mismatch with a responding
+// peer's list.
 func (b *bootstrap) check() *cluster.ExitError {
 	entries, err := parseInitial(b.spec.InitialCluster)
 	if err != nil {
@@ -67,7 +68,7 @@ func (b *bootstrap) reaches(p *process) bool {
 	return p.up() && !b.c.knob(p.id).cut && !b.c.knob(b.spec.MemberID).cut
 }
 
-// match holds the initial cluster against the list of a peer.
+// match compares the initial cluster with a peer's member list.
 func (b *bootstrap) match() *cluster.ExitError {
 	_, list := b.askPeers()
 	if list == nil {
@@ -110,9 +111,8 @@ func (b *bootstrap) step() bool {
 	return true
 }
 
-// gated reports whether the server waits for a peer's word on whether a downgrade
-// is under way: a linearizable read, which without a quorum takes seven seconds
-// of each peer that runs.
+// gated reports whether the server is still waiting for a peer's downgrade status. That is a
+// linearizable read. Without a quorum, it takes seven seconds per running peer.
 func (b *bootstrap) gated() bool {
 	c := b.c
 	if !c.hostVersion(b.h).Can(version.ReadThroughPeer) {
@@ -140,7 +140,7 @@ func fatal(format string, args ...any) *cluster.ExitError {
 	return &cluster.ExitError{Code: 1, Output: fmt.Sprintf(format, args...)}
 }
 
-// checkVersion is the gate by versions, and the count of learners.
+// checkVersion runs etcd's startup checks of the version and the number of learners.
 func (c *Cluster) checkVersion(h *Host, list []cluster.Member) *cluster.ExitError {
 	joiner, fake := c.hostVersion(h), c.clusterVersion()
 	if c.undecided {

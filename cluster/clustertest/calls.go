@@ -46,7 +46,7 @@ func (o Op) changesList() bool {
 // Call is one call that was made.
 type Call struct {
 	Op      Op
-	At      cluster.ID // whom it was sent to, 0: the caller's own endpoints
+	At      cluster.ID // target member; 0 for the caller's endpoints
 	ID      cluster.ID // the member it is about
 	URLs    []string
 	Name    string // of a start
@@ -133,7 +133,7 @@ func (c *Cluster) Count(op Op) int {
 	return len(c.recorded(func(call Call) bool { return call.Op == op }))
 }
 
-// ResetCalls forgets the calls so far, and begins to count them anew for Fault.
+// ResetCalls clears the recorded calls and the counters that Fault uses.
 func (c *Cluster) ResetCalls() {
 	c.with(func() {
 		c.records = nil
@@ -141,5 +141,5 @@ func (c *Cluster) ResetCalls() {
 	})
 }
 
-// none is the answer of a call that has none.
+// none is the result type of calls that return only an error.
 type none = struct{}

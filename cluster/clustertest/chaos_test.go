@@ -17,8 +17,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// Whatever is done to a cluster, in any order, it stays one: the log grows, the
-// list has no doubles, and once its servers run again it has a leader and serves.
+// Under random operations, the commit index must not decrease and member IDs must stay unique. When
+// the servers run again, the cluster must elect a leader and serve.
 func TestChaos(t *testing.T) {
 	for seed := range schedules(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
@@ -41,7 +41,7 @@ func TestChaos(t *testing.T) {
 	}
 }
 
-// schedules is how many a run plays.
+// schedules returns the number of random schedules to run.
 func schedules(t *testing.T) uint64 {
 	t.Helper()
 	const name, plain = "ETCDJOIN_SCHEDULES", 50
@@ -54,7 +54,7 @@ func schedules(t *testing.T) uint64 {
 	return n
 }
 
-// chaos does one thing.
+// chaos performs one random operation.
 func chaos(t *testing.T, c *clustertest.Cluster, r *rand.Rand) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(1+r.IntN(3000))*time.Millisecond)
 	defer cancel()
@@ -103,7 +103,8 @@ func chaos(t *testing.T, c *clustertest.Cluster, r *rand.Rand) {
 	things[r.IntN(len(things))]()
 }
 
-// recovered lets everybody run again, those that have lost their data as others.
+// recovered removes learners and members without data, repairs the others, and checks that the
+// cluster serves.
 func recovered(t *testing.T, c *clustertest.Cluster) {
 	for _, m := range c.Members() {
 		h := c.HostOf(m.ID)

@@ -7,16 +7,16 @@ import (
 	"time"
 )
 
-// event is something that happens at a moment to come.
+// event is a scheduled action.
 type event struct {
 	at time.Time
 	do func() // nil: a wake-up only
 }
 
-// at has do happen at t.
+// at schedules do for time t.
 func (c *Cluster) at(t time.Time, do func()) { c.events = append(c.events, event{t, do}) }
 
-// after has do happen once d has passed.
+// after schedules do to run after d.
 func (c *Cluster) after(d time.Duration, do func()) { c.at(c.now.Add(d), do) }
 
 // with runs f on the present state, and lets the state react to what f did.
@@ -28,7 +28,7 @@ func (c *Cluster) with(f func()) {
 	c.flush()
 }
 
-// change is with, for what changes the state.
+// change calls with and marks the state as changed.
 func (c *Cluster) change(f func()) {
 	c.with(func() {
 		f()
@@ -36,7 +36,7 @@ func (c *Cluster) change(f func()) {
 	})
 }
 
-// flush lets the state react to changes and wakes whoever waits for one.
+// flush processes state changes and wakes the waiting calls.
 func (c *Cluster) flush() {
 	if !c.dirty {
 		return
@@ -101,7 +101,7 @@ func (c *Cluster) next() (time.Time, bool) {
 	return w.t, w.set
 }
 
-// advance lets what flows flow until t.
+// advance moves the clock to t and replicates entries for the elapsed time.
 func (c *Cluster) advance(t time.Time) {
 	dt := t.Sub(c.now)
 	if dt <= 0 {
@@ -113,7 +113,7 @@ func (c *Cluster) advance(t time.Time) {
 	}
 }
 
-// react lets the state come to rest after a change.
+// react runs state transitions until the state is stable.
 func (c *Cluster) react() {
 	for c.bootAll() || c.flowAll() || c.lead() || c.commitNext() || c.publishAll() || c.serveAll() {
 	}
@@ -133,7 +133,7 @@ func (w *wait) until(t time.Time) {
 	}
 }
 
-// in is until, a number of seconds from now.
+// in calls until with the time that is seconds after now.
 func (w *wait) in(now time.Time, seconds float64) {
 	if math.IsInf(seconds, 1) || seconds > math.MaxInt64/float64(time.Second)/2 {
 		return
@@ -199,10 +199,9 @@ func (w *wait) sleep(ctx context.Context, changed <-chan struct{}) {
 
 type apart struct{}
 
-// Apart lets every wait of the calls under the context that it returns go on a little
-// later than its cause, by what later says. Many calls can wait for one thing, and then
-// nothing but the scheduler says which goes on first; where each goes on at a moment of
-// its own, a test under testing/synctest plays twice alike.
+// Apart returns a context in which each waiting call sleeps for later() after it wakes up.
+// Otherwise the scheduler decides the order of calls that wait for the same event. Distinct delays
+// make a test under testing/synctest reproducible.
 func Apart(ctx context.Context, later func() time.Duration) context.Context {
 	return context.WithValue(ctx, apart{}, later)
 }

@@ -80,7 +80,7 @@ var _ cluster.Client = (*Cluster)(nil)
 
 // options are the settings of the cluster as a whole.
 type options struct {
-	version         version.Version // of servers that nobody gave another
+	version         version.Version // default for all servers
 	limit           int             // --max-learners
 	database        int64           // bytes of every database, beside what the log adds
 	lenient         bool            // --strict-reconfig-check=false
@@ -89,7 +89,7 @@ type options struct {
 	snapshotJoin    bool
 	dropUncommitted bool
 	downgrading     bool
-	undecided       bool     // on the cluster's version
+	undecided       bool     // the cluster version is not set yet
 	own             []string // endpoints of the caller's own client; nil: the voters'
 	routes          map[string]cluster.ID
 	webs            map[string]Web // by address
@@ -158,7 +158,7 @@ func (c *Cluster) found(urls []string) {
 	c.run(n)
 }
 
-// run has a server run as n that has all data and serves.
+// run starts a server for n that is caught up and serving.
 func (c *Cluster) run(n *node) {
 	h := c.host(n.PeerURLs)
 	h.data = &data{id: n.ID, cluster: ClusterID, name: n.Name, progress: progress{log: c.last, applied: c.commit, bytes: entryBytes * c.last}}
@@ -186,7 +186,7 @@ func (c *Cluster) Member(id cluster.ID) (cluster.Member, bool) {
 	return cluster.Member{}, false
 }
 
-// ViewOf is the member list as that member's server holds it, nil where none runs.
+// ViewOf returns the local member list of a member's server, or nil if it is not running.
 func (c *Cluster) ViewOf(id cluster.ID) []cluster.Member {
 	var view []cluster.Member
 	c.with(func() {

@@ -14,7 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-func TestNew(t *testing.T) {
+func TestNewCreatesHealthyVoters(t *testing.T) {
 	c := clustertest.New("https://10.0.0.1:2380", "https://[fd00::1]:2380,https://b:2390")
 	assert.Equal(t, []cluster.Member{
 		{ID: 1, Name: "m1", PeerURLs: []string{"https://10.0.0.1:2380"}, ClientURLs: []string{"https://10.0.0.1:2379"}},
@@ -33,7 +33,7 @@ func TestNew(t *testing.T) {
 	}, st)
 }
 
-func TestJoinAsALearner(t *testing.T) {
+func TestLearnerCanBeAddedStartedAndPromoted(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Minute)
 		id := add(t, c, "http://b:2380", true)
@@ -79,12 +79,12 @@ func TestJoinAsALearner(t *testing.T) {
 	})
 }
 
-func TestManyJoinOneAfterTheOther(t *testing.T) {
+func TestSequentialJoinsKeepQuorum(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		for id := cluster.ID(2); id <= 7; id++ {
 			require.Equal(t, id, aLearner(t, c, url(id)))
 			require.NoError(t, c.Promote(within(t, time.Second), leader(c), id))
-			time.Sleep(6 * time.Second) // the rule of the five seconds
+			time.Sleep(6 * time.Second) // an add needs voters that have been connected for 5 seconds
 		}
 		assert.Len(t, c.LiveVoters(), 7)
 		assert.False(t, c.QuorumLost())
@@ -116,7 +116,7 @@ func TestConcurrentUse(t *testing.T) {
 	assert.Len(t, c.Writes(), 16)
 }
 
-func TestAMemberMoves(t *testing.T) {
+func TestUpdatedMemberRespondsAtNewPeerURL(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		c.Updated(2, "http://moved:2380")
 		m, _ := c.Member(2)

@@ -8,8 +8,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// What a test does to servers and to the cluster. Most of it may be said of a
-// member that does not exist yet: the next IDs are known.
+// This file has the methods with which a test controls the cluster. Most also accept the ID of a
+// future member, because IDs are sequential.
 
 // Kill ends a member's server; data and entry stay.
 func (c *Cluster) Kill(id cluster.ID) {
@@ -20,9 +20,8 @@ func (c *Cluster) Kill(id cluster.ID) {
 	})
 }
 
-// Restart runs a server on the member's data again. A member that has no data
-// gets it all at once, and a name: so an entry of AddRaw becomes one that runs and
-// serves.
+// Restart starts a server on the member's data. A member without data immediately gets all data and
+// a name, so an entry from AddRaw becomes a serving member.
 func (c *Cluster) Restart(id cluster.ID) {
 	c.change(func() {
 		h, n := c.hostOf(id), c.node(id)
@@ -89,7 +88,7 @@ func (c *Cluster) HealPeer(id cluster.ID) {
 	})
 }
 
-// back lets p's link go down or come up, and p learn what it has missed.
+// back updates p's peer link, and makes p exit if it was removed in the meantime.
 func (c *Cluster) back(p *process) {
 	c.relink(p)
 	if c.removed[p.id] {
@@ -105,13 +104,13 @@ func (c *Cluster) forgetLeader(id cluster.ID) {
 	}
 }
 
-// Silent lets a member's client port accept connections and answer nothing, or
-// ends that. Its peer port answers.
+// Silent sets whether a member's client port accepts connections without responding. Its peer port
+// keeps working.
 func (c *Cluster) Silent(id cluster.ID, silent bool) {
 	c.change(func() { c.knob(id).silent = silent })
 }
 
-// Wipe loses a member's data directory, and the server that ran on it.
+// Wipe stops a member's server and deletes its data directory.
 func (c *Cluster) Wipe(id cluster.ID) {
 	c.change(func() {
 		if h := c.hostOf(id); h != nil {
@@ -147,8 +146,8 @@ func (c *Cluster) LagApply(id cluster.ID, entries int) {
 	})
 }
 
-// ReceiveRate is how many entries a second a member receives; 0 is at once, but
-// for Timing.CatchUp.
+// ReceiveRate sets how many entries per second a member receives. 0 means unlimited, except for
+// Timing.CatchUp.
 func (c *Cluster) ReceiveRate(id cluster.ID, perSecond float64) {
 	c.change(func() { c.knob(id).receiveRate = perSecond })
 }
@@ -159,14 +158,13 @@ func (c *Cluster) ApplyRate(id cluster.ID, perSecond float64) {
 	c.change(func() { c.knob(id).applyRate = perSecond })
 }
 
-// BreakSnapshots lets the next n snapshots that a member receives break off before
-// they are whole; below 0 all of them.
+// BreakSnapshots makes the next n snapshot transfers to a member fail. If n is negative, all fail.
 func (c *Cluster) BreakSnapshots(id cluster.ID, n int) {
 	c.change(func() { c.knob(id).breaks = max(n, -1) })
 }
 
-// SetVersion says which etcd a member's server is, and every one after it. ID 0
-// is all members without a version of their own, and all to come.
+// SetVersion sets a member's etcd version, also for later restarts. ID 0 sets the default for all
+// current and future members.
 func (c *Cluster) SetVersion(id cluster.ID, v string) {
 	parsed := version.MustParse(v)
 	c.change(func() {
@@ -187,8 +185,8 @@ func (c *Cluster) SetLeader(id cluster.ID) {
 	})
 }
 
-// SetDatabase is how many bytes every database has beside what the log adds to it; a new one
-// has 20 KiB. The fake takes no time for them.
+// SetDatabase sets the base size of every database; log entries add to it. The default is 20 KiB.
+// The size does not affect timing.
 func (c *Cluster) SetDatabase(bytes int64) { c.change(func() { c.database = bytes }) }
 
 // SetLearnerLimit is --max-learners of every server; 1 by default.
@@ -202,8 +200,8 @@ func (c *Cluster) SetName(id cluster.ID, name string) {
 	c.edit(id, func(n *node) { n.Name = name })
 }
 
-// SetClientURLs changes what a member advertises, now and when it publishes
-// again. Its server listens where it did, and here too if nobody else does.
+// SetClientURLs sets the client URLs that a member advertises, also after restarts. Its server
+// keeps its old addresses, and also listens on the new ones if they are free.
 func (c *Cluster) SetClientURLs(id cluster.ID, urls ...string) {
 	c.edit(id, func(n *node) { n.ClientURLs = slices.Clone(urls) })
 	c.change(func() { c.knob(id).clientURLs = slices.Clone(urls) })
@@ -218,9 +216,8 @@ func (c *Cluster) edit(id cluster.ID, f func(*node)) {
 	})
 }
 
-// AddRaw puts any entry into the list as if it had been committed, whatever the
-// rules say, and returns its ID: the entry's own, or the next if that is 0. No
-// server runs as it; Restart changes that.
+// AddRaw inserts an entry into the member list, bypassing etcd's checks, and returns its ID. If
+// m.ID is 0, the next ID is used. Call Restart to start a server for it.
 func (c *Cluster) AddRaw(m cluster.Member) cluster.ID {
 	m = clone(m)
 	c.change(func() {
@@ -237,7 +234,7 @@ func (c *Cluster) AddRaw(m cluster.Member) cluster.ID {
 	return m.ID
 }
 
-// Promoted lets somebody else have promoted a member, whatever the rules say.
+// Promoted simulates a promotion by another client, bypassing etcd's checks.
 func (c *Cluster) Promoted(id cluster.ID) {
 	c.change(func() {
 		if n := c.node(id); n != nil {
@@ -247,8 +244,8 @@ func (c *Cluster) Promoted(id cluster.ID) {
 	})
 }
 
-// Updated lets somebody else have given a member other peer URLs, whatever the rules say.
-// Its server listens there too from then on.
+// Updated simulates a change of peer URLs by another client, bypassing etcd's checks. The member's
+// server then also listens on the new URLs.
 func (c *Cluster) Updated(id cluster.ID, peerURLs ...string) {
 	c.change(func() {
 		n, h := c.node(id), c.hostOf(id)
@@ -263,7 +260,7 @@ func (c *Cluster) Updated(id cluster.ID, peerURLs ...string) {
 	})
 }
 
-// Removed lets somebody else have removed a member, whatever the rules say.
+// Removed simulates a removal by another client, bypassing etcd's checks.
 func (c *Cluster) Removed(id cluster.ID) {
 	c.change(func() {
 		c.skip()
@@ -271,7 +268,7 @@ func (c *Cluster) Removed(id cluster.ID) {
 	})
 }
 
-// skip commits one entry at once, quorum or not, before those on their way.
+// skip commits one entry immediately, ahead of pending proposals and even without a quorum.
 func (c *Cluster) skip() {
 	c.commit++
 	c.last++
@@ -295,7 +292,7 @@ func (c *Cluster) DivergeList(id cluster.ID, list []cluster.Member) {
 	})
 }
 
-// alarm is one that every server shows.
+// alarm is an active alarm. Every server reports it.
 type alarm struct {
 	id   cluster.ID
 	kind string
@@ -324,8 +321,8 @@ func (c *Cluster) disarm(id cluster.ID, kind string) {
 	c.alarms = slices.DeleteFunc(c.alarms, func(a alarm) bool { return a.id == id && (kind == "" || a.kind == kind) })
 }
 
-// Undecided says whether the cluster has not decided on its version yet: it takes members, and
-// none of them starts.
+// Undecided sets whether the cluster version is still undecided. In that state, members can be
+// added but fail to start.
 func (c *Cluster) Undecided(on bool) { c.change(func() { c.undecided = on }) }
 
 // Downgrading says whether a downgrade of the cluster is under way.
@@ -336,21 +333,18 @@ func (c *Cluster) Downgrading(on bool) { c.change(func() { c.downgrading = on })
 // it stays so until anything more is committed.
 func (c *Cluster) SnapshotJoin(on bool) { c.change(func() { c.snapshotJoin = on }) }
 
-// Supervised says that somebody else than the start hook runs the servers: a
-// failed start is no error of Start then, only Exited tells of it.
+// Supervised simulates a supervisor that runs the servers. Start then returns nil for a failed
+// start, and only Exited reports it.
 func (c *Cluster) Supervised(on bool) { c.change(func() { c.supervised = on }) }
 
-// NoPeerRead lets reads take another way than the peer port, as a client does
-// that may not ask it.
+// NoPeerRead makes reads avoid the peer port, like ClientConfig.SkipPeer.
 func (c *Cluster) NoPeerRead(on bool) { c.change(func() { c.noPeerRead = on }) }
 
-// DropUncommitted says that entries which were not committed when the quorum was
-// lost do not survive the next election. By default they do, so that a write that
-// timed out may take effect later.
+// DropUncommitted sets whether an election discards uncommitted entries. By default they survive,
+// so a write that timed out may take effect later.
 func (c *Cluster) DropUncommitted(on bool) { c.change(func() { c.dropUncommitted = on }) }
 
-// Put lets clients have written n entries, as far as there is a leader to take
-// them.
+// Put simulates n client writes. It has no effect unless there is a working leader.
 func (c *Cluster) Put(n int) {
 	c.change(func() {
 		if c.leads() {
@@ -359,7 +353,7 @@ func (c *Cluster) Put(n int) {
 	})
 }
 
-// Route lets a URL lead to a member's server, whoever listens there; ID 0 ends that.
+// Route directs a URL to a member's server, overriding any other listener. ID 0 removes the route.
 func (c *Cluster) Route(url string, id cluster.ID) {
 	c.change(func() {
 		c.routes[where(url)] = id
@@ -369,6 +363,6 @@ func (c *Cluster) Route(url string, id cluster.ID) {
 	})
 }
 
-// OwnEndpoints are those of the caller's own client, which the zero Target stands
-// for; none are the voters'.
+// OwnEndpoints sets the endpoints of the caller's client, which the zero Target uses. The default
+// is the voters' client URLs.
 func (c *Cluster) OwnEndpoints(urls ...string) { c.change(func() { c.own = urls }) }

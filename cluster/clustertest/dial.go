@@ -33,8 +33,7 @@ func clientURLs(peerURLs []string) []string {
 
 func split(urls []string) []string { return strings.Split(strings.Join(urls, ","), ",") }
 
-// where is the address of a URL, for finding out who listens there. Each call of each
-// client asks for some, so those that were read are kept.
+// where returns the host and port of a URL. Results are cached, because every call needs them.
 func where(raw string) string {
 	if address, ok := addresses.Load(raw); ok {
 		return address.(string)
@@ -57,8 +56,8 @@ func whereAll(urls []string) []string {
 	return addrs
 }
 
-// onClientURL is the server that answers on a client URL: whom the test routed it
-// to, else who listens there, else the first that advertises it.
+// onClientURL returns the server at a client URL. It tries the routes, then the listen addresses,
+// then the advertised URLs.
 func (c *Cluster) onClientURL(url string) *process {
 	addr := where(url)
 	if id, ok := c.routes[addr]; ok {
@@ -88,8 +87,8 @@ func (c *Cluster) listening(there func(*process) bool) *process {
 	return nil
 }
 
-// onMetricsURL is the server behind a metrics URL. Every host has one, on any
-// port; where the host says nothing, it is taken for the target's own.
+// onMetricsURL returns the server at t's metrics URL. Unless it is routed elsewhere, any such URL
+// leads to t's own server.
 func (c *Cluster) onMetricsURL(t cluster.Target) *process {
 	if id, ok := c.routes[where(t.MetricsURL)]; ok {
 		return c.openProc(id)
@@ -105,7 +104,7 @@ func (c *Cluster) openProc(id cluster.ID) *process {
 	return nil
 }
 
-// refused is the error of an address that nobody listens on.
+// refused returns a "connection refused" error for url.
 func refused(url string) error {
 	return fmt.Errorf("dial tcp %s: connect: %w", where(url), syscall.ECONNREFUSED)
 }
@@ -151,8 +150,7 @@ func (c *Cluster) serves(p *process) bool {
 	return p.serving && p.up() && !c.knob(p.id).silent
 }
 
-// first asks whoever is behind the URLs, all at once: the first success is the
-// answer; a failure counts only once there is nobody left to wait for.
+// first queries all URLs and returns the first success. It fails only after all have failed.
 func first[T any](urls []string, ask func(url string) (T, error)) (T, error) {
 	var zero T
 	if len(urls) == 0 {
@@ -183,7 +181,7 @@ func first[T any](urls []string, ask func(url string) (T, error)) (T, error) {
 	return zero, errors.Join(errs...)
 }
 
-// own is the answer of one member: another's counts only where that one itself gives none.
+// own wraps answer, so that first uses another member's response only as a fallback.
 func own[T any](at cluster.Target, answer func(*process) (T, error)) func(*process) (T, error) {
 	return func(p *process) (T, error) {
 		v, err := answer(p)
@@ -194,7 +192,7 @@ func own[T any](at cluster.Target, answer func(*process) (T, error)) func(*proce
 	}
 }
 
-// anothers carries another member's answer past the URLs that are asked after it.
+// anothers wraps another member's response in an error, so that first tries the remaining URLs.
 type anothers[T any] struct{ answer T }
 
 func (*anothers[T]) Error() string { return "another member answered" }

@@ -10,8 +10,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A cluster answers as etcd does: here the only voter's second is added the old
-// way, and the quorum is gone until it runs.
+// The cluster behaves like etcd. Here a second voter is added directly, and the quorum is lost
+// until it runs.
 func Example() {
 	ctx := context.Background()
 	fake := clustertest.New("http://a:2380")
@@ -30,8 +30,8 @@ func Example() {
 	// add http://b:2380
 }
 
-// An installer is tried against what happens in the field: here the answer to its add is
-// lost. Under testing/synctest the minutes of such a test cost nothing.
+// This example tests an installer against a lost response to its add. Under testing/synctest, the
+// waits of such a test take no real time.
 func Example_installer() {
 	fake := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 	host := fake.Host("http://d:2380")

@@ -7,8 +7,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// Fault is what goes wrong with one call. What is zero goes well; several things
-// may go wrong at once.
+// Fault describes how one call fails. The zero value is no fault. Fields can be combined.
 type Fault struct {
 	// At restricts the fault to calls sent to this member; 0: to any.
 	At cluster.ID
@@ -43,7 +42,7 @@ type Fault struct {
 	HangAfter bool
 }
 
-// faults are the faults to come.
+// faults holds the scheduled faults.
 type faults struct {
 	count  map[Op]int
 	nth    map[Op]map[int]Fault
@@ -129,8 +128,8 @@ func (c *Cluster) returned(r *record, err error) {
 	})
 }
 
-// do makes one call: it records it, and lets a fault have its way. begin makes
-// the state machine that answers it; a call that is sent twice has two.
+// do records and runs one call, with its fault injected. begin creates the state machine that
+// responds; it runs twice for a duplicated call.
 func do[T any](c *Cluster, ctx context.Context, call Call, begin func(*record, Fault) asking[T]) (T, error) {
 	r, f := c.record(call)
 	v, err := faulty(ctx, f, func() (T, error) {
@@ -143,7 +142,7 @@ func do[T any](c *Cluster, ctx context.Context, call Call, begin func(*record, F
 	return v, err
 }
 
-// faulty makes a call go wrong on its way there and back.
+// faulty injects f before and after call.
 func faulty[T any](ctx context.Context, f Fault, call func() (T, error)) (v T, err error) {
 	if f.OnCall != nil {
 		f.OnCall()
@@ -172,7 +171,7 @@ func faulty[T any](ctx context.Context, f Fault, call func() (T, error)) (v T, e
 	return answer, err
 }
 
-// send awaits the answer; a late request reaches the server by itself.
+// send waits for the response. A late request reaches the server even if ctx has ended.
 func send[T any](ctx context.Context, c *Cluster, f Fault, ask asking[T]) (T, error) {
 	if f.Late <= 0 {
 		return await(ctx, c, ask)

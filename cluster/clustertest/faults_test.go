@@ -16,7 +16,7 @@ import (
 
 var errInjected = errors.New("injected")
 
-func TestFaults(t *testing.T) {
+func TestFaultControlsErrorDelayAndEffectOfCall(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fault clustertest.Fault
 		want  error
@@ -67,14 +67,14 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-func TestFaultsAreCounted(t *testing.T) {
+func TestFaultsHitCallsByNumberAndQueueOrder(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		var failed []int
 		list := func(i int) {
 			if _, err := c.List(t.Context(), cluster.Target{}); err != nil {
 				failed = append(failed, i)
 			}
-			_, _ = c.Status(t.Context(), at(c, 1)) // of another count
+			_, _ = c.Status(t.Context(), at(c, 1)) // counted separately
 		}
 		fault := clustertest.Fault{Before: errInjected}
 		c.Fault(clustertest.OpList, 2, fault)
@@ -107,7 +107,7 @@ func TestFaultsAreCounted(t *testing.T) {
 	})
 }
 
-func TestACrashDuringACall(t *testing.T) {
+func TestFaultHooksRunBeforeAndAfterEffect(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		for name, tc := range map[string]struct {
 			fault func(cancel func()) clustertest.Fault
@@ -132,7 +132,7 @@ func TestACrashDuringACall(t *testing.T) {
 	})
 }
 
-func TestStaleAnswers(t *testing.T) {
+func TestStaleFaultReturnsPreviousState(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Hour)
 		stale := clustertest.Fault{Stale: true}
@@ -160,7 +160,7 @@ func TestStaleAnswers(t *testing.T) {
 	})
 }
 
-func TestCallsAsText(t *testing.T) {
+func TestCallStringShowsArgumentsAndError(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Minute)
 		id := aLearner(t, c, url(3))
@@ -194,13 +194,12 @@ func TestCallsAsText(t *testing.T) {
 	})
 }
 
-// Whatever is denied before it reaches a server is no write.
 func TestWritesAreThoseThatReachedTheCluster(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Second)
 		c.Deny(clustertest.OpAdd, rpctypes.ErrPermissionDenied)
 		_, _ = c.Add(ctx, at(c, 1), []string{url(2)}, true)
-		_ = c.Remove(ctx, at(c, 2), 1) // nobody listens there
+		_ = c.Remove(ctx, at(c, 2), 1) // connection refused
 		assert.Empty(t, c.Writes())
 		assert.Len(t, c.Calls(), 2)
 	})

@@ -30,8 +30,7 @@ func bubble(t *testing.T, voters int, test func(t *testing.T, c *clustertest.Clu
 	})
 }
 
-// at is where a client dials a member; one without client URLs is dialled where it
-// would serve.
+// at returns the target for a member, with default URLs if it has none.
 func at(c *clustertest.Cluster, id cluster.ID) cluster.Target {
 	m, _ := c.Member(id)
 	t := cluster.Target{Member: m}
@@ -123,7 +122,7 @@ func serving(t *testing.T, c *clustertest.Cluster, id cluster.ID) {
 	}
 }
 
-// took runs f and tells how long it took.
+// took returns the duration of f.
 func took(f func()) time.Duration {
 	began := time.Now()
 	f()
@@ -146,7 +145,7 @@ func ids(list []cluster.Member) []cluster.ID {
 	return out
 }
 
-// barrier commits one, and leaves what it shows alone.
+// barrier calls Barrier and discards the list.
 func barrier(c *clustertest.Cluster, ctx context.Context, via cluster.Target) error {
 	_, err := c.Barrier(ctx, via)
 	return err

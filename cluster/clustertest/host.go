@@ -10,9 +10,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Host is a machine of the cluster, with a data directory and perhaps a running
-// server; its peer URLs tell it from others. Its methods fit the hooks of
-// [member.Config]: Start, StopMember or Stop, Exited, and the Host itself is its DataDir.
+// Host is a machine with a data directory and at most one server, identified by its peer URLs. Its
+// methods Start, StopMember, Stop and Exited fit the hooks of [member.Config], and the Host itself
+// is a DataDir.
 type Host struct {
 	c                      *Cluster
 	urls                   []string
@@ -50,7 +50,7 @@ func (c *Cluster) Host(peerURLs ...string) *Host {
 	return h
 }
 
-// HostOf is the machine of a member, nil if nobody knows one.
+// HostOf returns the machine of a member, or nil if it is unknown.
 func (c *Cluster) HostOf(id cluster.ID) *Host {
 	var h *Host
 	c.with(func() { h = c.hostOf(id) })
@@ -113,7 +113,7 @@ func (h *Host) StopMember(ctx context.Context, spec member.StartSpec) error {
 	return err
 }
 
-// end lets the server be gone, and nothing said of its exit.
+// end stops the server and clears its exit status.
 func (h *Host) end() {
 	h.proc, h.exit = nil, nil
 	h.c.dirty = true
@@ -154,7 +154,7 @@ func (h *Host) Inspect(ctx context.Context) (cluster.DataInfo, error) {
 		case h.data != nil:
 			info = cluster.DataInfo{Kind: cluster.DataMember, ClusterID: h.data.cluster, MemberID: h.data.id, Snapshot: h.data.snapshot}
 			if h.data.cluster == ClusterID {
-				info.Members = h.c.list() // a real one has what it was when its server ended
+				info.Members = h.c.list() // real data has the list from when its server stopped
 			}
 		}
 	})
@@ -172,7 +172,7 @@ func (h *Host) Archive(ctx context.Context) error {
 	return err
 }
 
-// Wipe loses the data directory, and with it the server that ran on it.
+// Wipe stops the server and deletes the data directory.
 func (h *Host) Wipe() { h.c.change(h.wipe) }
 
 func (h *Host) wipe() {
@@ -188,8 +188,7 @@ func (h *Host) Damage(reason string) {
 	})
 }
 
-// SetData lets the data directory be that of a member of a cluster, this one's or
-// another's.
+// SetData replaces the data directory with one that has the given cluster and member ID.
 func (h *Host) SetData(fake, id cluster.ID) {
 	h.c.change(func() {
 		h.wipe()

@@ -6,26 +6,26 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// OneWay puts a member behind a firewall that lets nobody in, or ends that. It dials the
-// others and takes part in raft over its own connections, a vote included; but no
-// snapshot reaches it, the others call it disconnected, and count it so.
+// OneWay sets whether a firewall blocks connections from the peers to a member. The member still
+// replicates and votes over its outgoing connections. But it receives no snapshots, and its peers
+// count it as disconnected.
 func (c *Cluster) OneWay(id cluster.ID, on bool) {
 	c.change(func() { c.knob(id).oneWay = on })
 }
 
-// Hide lets a member's ports refuse the caller, the peer port too, or ends that. The
-// members reach it as before.
+// Hide sets whether a member's ports, including the peer port, refuse the caller's connections. The
+// other members still reach it.
 func (c *Cluster) Hide(id cluster.ID, on bool) {
 	c.change(func() { c.knob(id).hidden = on })
 }
 
 const (
-	ownDial    = 100 * time.Millisecond // for so long a member's own dial makes the others call it connected
+	ownDial    = 100 * time.Millisecond // how long peers count a OneWay member as connected after it dials
 	firstProbe = 3500 * time.Millisecond
-	peerBytes  = 5000 // a second, of the answers to heartbeats
+	peerBytes  = 5000 // bytes per second of heartbeat responses
 )
 
-// peerView is what a server counts of another one. It begins anew with the process.
+// peerView holds a server's metrics about one peer. A restart resets them.
 type peerView struct {
 	met, active bool
 	lost        uint64
@@ -44,7 +44,7 @@ func (p *process) view(id cluster.ID) *peerView {
 	return v
 }
 
-// talk lets the leader and a follower hear of each other for some seconds.
+// talk counts the heartbeat traffic between the leader and p for the given time.
 func (c *Cluster) talk(p *process, seconds float64) {
 	if p.id != c.leader && seconds > 0 {
 		c.leading.view(p.id).bytes += peerBytes * seconds
@@ -52,7 +52,7 @@ func (c *Cluster) talk(p *process, seconds float64) {
 	}
 }
 
-// meetAll lets servers notice whom they are connected to.
+// meetAll updates every server's connection metrics.
 func (c *Cluster) meetAll() {
 	for _, p := range c.servers() {
 		for _, n := range c.nodes {
@@ -73,7 +73,7 @@ func (c *Cluster) meetAll() {
 // unreached reports whether the others' own dials to a member fail.
 func (c *Cluster) unreached(id cluster.ID) bool { return c.knob(id).oneWay }
 
-// countsOf is what p exports of the others.
+// countsOf returns p's metrics about its peers.
 func (c *Cluster) countsOf(p *process) map[cluster.ID]cluster.Peer {
 	c.meetAll()
 	var peers map[cluster.ID]cluster.Peer

@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-func TestPromote(t *testing.T) {
+func TestPromoteAppliesEtcdChecks(t *testing.T) {
 	const l = 4 // the learner of a cluster of three
 	for name, tc := range map[string]struct {
 		version string
@@ -92,8 +92,8 @@ func TestPromote(t *testing.T) {
 	}
 }
 
-// E§3.3: 3.4.0 to 3.4.3 count the started members wrongly.
-func TestPromoteBesideOneVoter(t *testing.T) {
+// etcd 3.4.0 to 3.4.3 count the started members wrongly (etcd #11640).
+func TestPromoteWithSingleVoterFailsOnEarlyEtcd34(t *testing.T) {
 	for version, want := range map[string]error{"3.4.3": rpctypes.ErrMemberNotEnoughStarted, "3.4.4": nil, "3.6.16": nil} {
 		bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 			c.SetVersion(0, version)
@@ -103,16 +103,15 @@ func TestPromoteBesideOneVoter(t *testing.T) {
 	}
 }
 
-func TestPromoteUnstarted(t *testing.T) {
+func TestPromoteRefusesUnstartedLearner(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		id := add(t, c, "http://b:2380", true)
 		assert.ErrorIs(t, c.Promote(within(t, time.Second), at(c, 1), id), rpctypes.ErrMemberLearnerNotReady)
 	})
 }
 
-// etcd #21694: an update makes a learner a voter in the list, and no more than
-// that.
-func TestUpdateOfALearner(t *testing.T) {
+// etcd #21694: after an update, a learner is listed as a voter but remains a learner in raft.
+func TestUpdateClearsLearnerFlagOnAffectedReleases(t *testing.T) {
 	for version, keeps := range map[string]bool{"3.4.45": false, "3.5.30": false, "3.5.31": true, "3.6.11": false, "3.6.12": true, "3.7.0": true} {
 		bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 			c.SetVersion(0, version)
@@ -132,7 +131,7 @@ func TestUpdateOfALearner(t *testing.T) {
 	}
 }
 
-func TestUpdateRefuses(t *testing.T) {
+func TestUpdateFailsForUnknownMemberTakenURLOrLostQuorum(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Minute)
 		assert.ErrorIs(t, c.Update(ctx, at(c, 1), 9, []string{"http://x:2380"}), rpctypes.ErrMemberNotFound)
@@ -143,7 +142,7 @@ func TestUpdateRefuses(t *testing.T) {
 	})
 }
 
-func TestWitness(t *testing.T) {
+func TestUnsafePromotionsAreRecorded(t *testing.T) {
 	for name, tc := range map[string]struct {
 		before func(c *clustertest.Cluster)
 		want   []string

@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-func TestWithoutQuorum(t *testing.T) {
+func TestOnlyLocalReadsSucceedWithoutQuorum(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		c.Kill(2)
 		assert.True(t, c.HasQuorum())
@@ -64,9 +64,8 @@ func TestWithoutQuorum(t *testing.T) {
 	})
 }
 
-// A list that was asked for while the leader did not know of its loss waits for
-// etcd's own seven seconds.
-func TestAListPendingWithoutQuorum(t *testing.T) {
+// The request arrives before the leader notices that it has lost the quorum.
+func TestListWithoutQuorumTimesOutAfterSevenSeconds(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		c.Kill(2)
 		c.Kill(3)
@@ -77,10 +76,9 @@ func TestAListPendingWithoutQuorum(t *testing.T) {
 	})
 }
 
-// The old way's worst case: a second voter that does not run takes the quorum of
-// the first, and its start gives it back, once it has waited for a word on
-// downgrades that nobody can give.
-func TestASecondVoterThatDoesNotRun(t *testing.T) {
+// This is the worst case of adding a voter directly. The start is slow, because the request for the
+// downgrade status must time out first.
+func TestAddingSecondVoterLosesQuorumUntilItStarts(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		id := add(t, c, "http://b:2380", false)
 		assert.False(t, c.HasQuorum())
@@ -102,7 +100,7 @@ func TestASecondVoterThatDoesNotRun(t *testing.T) {
 	})
 }
 
-func TestAWriteWithoutQuorumMayComeLater(t *testing.T) {
+func TestWriteWithoutQuorumMayBeAppliedLater(t *testing.T) {
 	for name, drop := range map[string]bool{"kept": false, "dropped": true} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
@@ -124,7 +122,7 @@ func TestAWriteWithoutQuorumMayComeLater(t *testing.T) {
 	}
 }
 
-func TestTheLeaderDies(t *testing.T) {
+func TestKilledLeaderIsReplacedAfterElectionTimeout(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		c.Kill(1)
 		st, err := c.Status(within(t, time.Second), at(c, 2))
@@ -157,7 +155,7 @@ func TestTheLeaderDies(t *testing.T) {
 }
 
 // A leader that is killed and comes back at once does not lead.
-func TestALeaderThatRestarts(t *testing.T) {
+func TestLeaderRestartCausesElection(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		c.Kill(1)
 		c.Restart(1)
@@ -170,7 +168,7 @@ func TestALeaderThatRestarts(t *testing.T) {
 	})
 }
 
-func TestACutVoter(t *testing.T) {
+func TestPartitionedVoterLosesLeaderAndServesStaleList(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		c.CutPeer(3)
 		assert.True(t, c.HasQuorum())
@@ -197,7 +195,7 @@ func TestACutVoter(t *testing.T) {
 	})
 }
 
-func TestACutLeader(t *testing.T) {
+func TestPartitionedLeaderLosesItsProposal(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		c.CutPeer(1)
 		_, err := c.Add(within(t, 500*time.Millisecond), at(c, 1), []string{url(4)}, true)
@@ -210,9 +208,8 @@ func TestACutLeader(t *testing.T) {
 	})
 }
 
-// A learner never campaigns, so it never drops its leader: everything that it says
-// of itself stays green.
-func TestACutLearner(t *testing.T) {
+// A learner never campaigns, so it keeps reporting its last leader.
+func TestPartitionedLearnerReportsHealthyStatusButFailsReads(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		id := aLearner(t, c, "http://b:2380")
 		serving(t, c, id)
@@ -236,7 +233,7 @@ func TestACutLearner(t *testing.T) {
 	})
 }
 
-func TestALoneVoterIsNotCutOffFromItself(t *testing.T) {
+func TestSingleVoterKeepsQuorumWhenPartitioned(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		c.CutPeer(1)
 		time.Sleep(time.Minute)

@@ -13,15 +13,15 @@ import (
 // their own (client traffic, dropped changes) are only counted.
 type raft struct {
 	term      uint64
-	leader    cluster.ID // as all who are in contact see it
-	leading   *process   // the leader's; one that starts anew no longer leads
+	leader    cluster.ID // as seen by all connected members
+	leading   *process   // leader's process; a restart ends its leadership
 	last      float64    // of the leader's log
 	commit    float64
 	termStart float64   // the first entry of this term; nothing is read before its commit
 	confIndex float64   // the last membership change proposed
 	confDone  time.Time // when the last one was applied
 	props     []*proposal
-	electAt   time.Time // when the loss of the leader or of quorum shows; zero: nothing is lost
+	electAt   time.Time // when a lost leader or quorum is detected; otherwise zero
 }
 
 // proposal is an entry that does something when it is committed.
@@ -30,7 +30,7 @@ type proposal struct {
 	ready time.Time // not committed before
 	conf  bool      // a membership change
 	apply func() error
-	lost  bool // dropped by raft: nobody is ever told
+	lost  bool // dropped by raft without a response
 	done  bool // committed and applied
 	err   error
 	from  *record // the call behind it
@@ -42,8 +42,8 @@ func (c *Cluster) propose(p *proposal) {
 	c.last++
 	p.index, p.ready = c.last, c.now.Add(c.Timing.Commit)
 	if p.conf && c.changing() {
-		// Raft has one membership change at a time: another becomes an empty
-		// entry, and its caller is never told (E§1.4).
+		// Raft allows one pending membership change. It replaces a second one with an empty entry,
+		// and that request gets no response.
 		p.lost = true
 		return
 	}
@@ -54,8 +54,7 @@ func (c *Cluster) propose(p *proposal) {
 	c.after(c.Timing.Commit, nil)
 }
 
-// changing reports whether the leader has a membership change not yet applied, or
-// one that raft does not know to be applied.
+// changing reports whether raft still considers a membership change pending on the leader.
 func (c *Cluster) changing() bool {
 	leader := c.proc(c.leader)
 	if leader == nil || c.confIndex > leader.host.data.applied+tiny {
@@ -64,7 +63,7 @@ func (c *Cluster) changing() bool {
 	return !c.can(leader, version.ChangesBackToBack) && c.now.Before(c.confDone.Add(c.Timing.Advance))
 }
 
-// raftMoments tells when raft does something by itself.
+// raftMoments adds the time of the next election to w.
 func (c *Cluster) raftMoments(w *wait) {
 	if !c.electAt.IsZero() {
 		w.until(c.electAt)
@@ -84,8 +83,8 @@ func (c *Cluster) voters() []*node {
 
 func quorumOf(n int) int { return n/2 + 1 }
 
-// live reports whether a voter's process takes part in raft now. A cut voter
-// reaches nobody, which is enough only where it is the only one.
+// live reports whether a voter takes part in raft. A partitioned voter does so only if it is the
+// only voter.
 func (c *Cluster) live(n *node) bool {
 	p := c.proc(n.ID)
 	return n.voter && p.up() && !p.alone && !c.now.Before(p.hears) && (!c.knob(n.ID).cut || len(c.voters()) == 1)
@@ -129,8 +128,7 @@ func (c *Cluster) lead() bool {
 	return true
 }
 
-// patience is how long it takes until the loss of the leader, or a leader's loss
-// of quorum, shows.
+// patience returns the time needed to detect a lost leader or quorum.
 func (c *Cluster) patience() time.Duration {
 	if c.leaderLives() {
 		return c.Timing.StepDown
@@ -242,7 +240,7 @@ func (c *Cluster) received() float64 {
 	return acks[len(acks)-quorumOf(len(acks))]
 }
 
-// LiveVoters are the voters whose servers run and reach the others.
+// LiveVoters returns the voters that are running and connected to the others.
 func (c *Cluster) LiveVoters() []cluster.Member {
 	var live []cluster.Member
 	c.with(func() {

@@ -24,7 +24,7 @@ func (c *Cluster) List(ctx context.Context, from ...cluster.Target) (cluster.Lis
 	if len(from) > 0 {
 		call.At, of = from[0].ID, from[0].ClusterID
 	}
-	var one cluster.Target // whose own answer is wanted; zero: anybody's
+	var one cluster.Target // preferred responder; zero for any
 	if len(from) == 1 {
 		one = from[0]
 	}
@@ -54,7 +54,7 @@ func (c *Cluster) listThrough(p *process, barriers map[*process]*barrier, w *wai
 		b = c.newBarrier(p)
 		barriers[p] = b
 		if !c.can(p, version.LinearizableMemberList) && c.corrupt() {
-			return cluster.List{}, rpctypes.ErrCorrupt // of the read that stands in
+			return cluster.List{}, rpctypes.ErrCorrupt // from the key read that precedes the list before 3.5
 		}
 	}
 	if err := b.pass(w); err != nil {
@@ -63,7 +63,8 @@ func (c *Cluster) listThrough(p *process, barriers map[*process]*barrier, w *wai
 	return c.listOf(p), nil
 }
 
-// intercept is what every call that requires a leader meets first (E§1.2).
+// intercept models etcd's gRPC interceptor: learners and servers without a leader reject calls that
+// require a leader.
 func (c *Cluster) intercept(p *process) error {
 	switch {
 	case c.isLearner(p):
@@ -114,7 +115,7 @@ func (c *Cluster) ListAt(ctx context.Context, at cluster.Target) (cluster.List, 
 	})
 }
 
-// strange is the error that a server is of another cluster than the one that is asked.
+// strange returns an error if p belongs to a cluster other than of.
 func strange(p *process, of cluster.ID) error {
 	if of == 0 || p.host.data.cluster == of {
 		return nil
@@ -244,12 +245,13 @@ func (o *reading) healthAt(way, url string, w *wait, p *process) (cluster.ReadAn
 // errNoPath says that a web server has no such path.
 var errNoPath = errors.New("clustertest: not found")
 
-// peer is /downgrade/enabled on a peer port; it has no Way where the member has no such path, as 3.4.
+// peer models /downgrade/enabled on a peer port. The result has an empty Way on 3.4, which lacks
+// that path.
 func (o *reading) peer(url string, w *wait) (cluster.ReadAnswer, error) {
 	c := o.c
 	p, err := c.behindPeerURL(url, o.through)
 	switch {
-	case err != nil && o.barriers[p] == nil: // else it was asked before it began to read
+	case err != nil && o.barriers[p] == nil: // a read in progress has already passed the identity check
 		return cluster.ReadAnswer{}, err
 	case !c.can(p, version.ReadThroughPeer):
 		return cluster.ReadAnswer{}, nil
@@ -295,7 +297,7 @@ func (o *reading) pass(p *process, w *wait) error {
 	}
 	err := b.pass(w)
 	if errors.Is(err, rpctypes.ErrTimeout) {
-		err = context.DeadlineExceeded // the handler's own comes first
+		err = context.DeadlineExceeded // the HTTP handler's deadline expires first
 	}
 	return err
 }
@@ -324,8 +326,8 @@ func (c *Cluster) newBarrier(p *process) *barrier {
 	return &barrier{c: c, p: p, asked: c.now, limit: requestTimeout, leaders: p.leaders}
 }
 
-// pass is nil once all that was committed is applied. A new leader before the
-// index is known ends the read, and so do seven seconds.
+// pass returns nil once the read index is applied. It fails if the leader changes before the index
+// is known, or after b.limit.
 func (b *barrier) pass(w *wait) error {
 	c, p := b.c, b.p
 	if p.alone {

@@ -17,7 +17,7 @@ import (
 
 const learnerRefusal = "etcdserver: rpc not supported for learner"
 
-func TestWhatALearnerRefuses(t *testing.T) {
+func TestLearnerRefusesListsAndWrites(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Minute)
 		id := aLearner(t, c, "http://b:2380")
@@ -40,7 +40,7 @@ func TestWhatALearnerRefuses(t *testing.T) {
 	})
 }
 
-func TestWhoAnswers(t *testing.T) {
+func TestListUsesFirstRespondingServer(t *testing.T) {
 	for name, tc := range map[string]struct {
 		before func(c *clustertest.Cluster)
 		want   cluster.ID
@@ -75,7 +75,7 @@ func TestWhoAnswers(t *testing.T) {
 	}
 }
 
-func TestAPendingCallAnswersWhenItCan(t *testing.T) {
+func TestPendingCallReturnsWhenServerResumes(t *testing.T) {
 	for name, tc := range map[string]struct{ stop, goOn func(c *clustertest.Cluster) }{
 		"resumed":          {func(c *clustertest.Cluster) { c.Pause(1) }, func(c *clustertest.Cluster) { c.Resume(1) }},
 		"no longer silent": {func(c *clustertest.Cluster) { c.Silent(1, true) }, func(c *clustertest.Cluster) { c.Silent(1, false) }},
@@ -97,7 +97,7 @@ func TestAPendingCallAnswersWhenItCan(t *testing.T) {
 	}
 }
 
-func TestAServerThatDiesDuringACall(t *testing.T) {
+func TestCallFailsWithEOFIfServerDies(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, c *clustertest.Cluster) {
 		c.Timing.Commit = time.Second
 		go func() {
@@ -110,8 +110,8 @@ func TestAServerThatDiesDuringACall(t *testing.T) {
 	})
 }
 
-// k0s members all advertise one address: whoever listens there answers for all.
-func TestClientURLsThatLeadToOneServer(t *testing.T) {
+// k0s members all advertise the same address.
+func TestSharedClientURLReachesOneServer(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		for id := cluster.ID(1); id <= 3; id++ {
 			c.SetClientURLs(id, "http://127.0.0.1:2379")
@@ -136,7 +136,7 @@ func TestClientURLsThatLeadToOneServer(t *testing.T) {
 	})
 }
 
-func TestURLsThatLeadNowhere(t *testing.T) {
+func TestCallsFailForDeadOrMissingURLs(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Second)
 		id := c.AddRaw(cluster.Member{Name: "x", PeerURLs: []string{"http://x:2380"}, ClientURLs: []string{"http://y:2379"}, Learner: true})
@@ -154,7 +154,7 @@ func TestURLsThatLeadNowhere(t *testing.T) {
 	})
 }
 
-func TestReadTakesTheWayThatExists(t *testing.T) {
+func TestReadChoosesPortByVersionAndSettings(t *testing.T) {
 	for name, tc := range map[string]struct {
 		version string
 		metrics string
@@ -193,7 +193,7 @@ func TestReadTakesTheWayThatExists(t *testing.T) {
 	}
 }
 
-func TestHealthSaysWhy(t *testing.T) {
+func TestHealthReadReportsFailureReason(t *testing.T) {
 	for name, tc := range map[string]struct {
 		version string
 		before  func(c *clustertest.Cluster)
@@ -227,8 +227,7 @@ func TestHealthSaysWhy(t *testing.T) {
 	}
 }
 
-// A read is answered when all that was committed when it was asked is applied, not
-// before and not after.
+// Entries that are committed after the read has started must not delay it.
 func TestReadWaitsForWhatWasCommitted(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		id := aLearner(t, c, "http://b:2380")
@@ -251,7 +250,7 @@ func TestReadWaitsForWhatWasCommitted(t *testing.T) {
 	})
 }
 
-func TestReadThroughAMemberThatIsNotThere(t *testing.T) {
+func TestReadFailsOnStoppedOrKilledMember(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		id := aLearner(t, c, "http://b:2380")
 		c.Pause(id)
@@ -265,7 +264,7 @@ func TestReadThroughAMemberThatIsNotThere(t *testing.T) {
 	})
 }
 
-func TestAlarmsAndDowngrades(t *testing.T) {
+func TestStatusReportsAlarmsAndDowngrade(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Minute)
 		c.SetAlarm(1, "NOSPACE")
@@ -294,7 +293,7 @@ func TestAlarmsAndDowngrades(t *testing.T) {
 	})
 }
 
-func TestDivergedList(t *testing.T) {
+func TestDivergeListAffectsOneServer(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		own := c.Members()[:2]
 		c.DivergeList(3, own)
@@ -311,7 +310,7 @@ func TestDivergedList(t *testing.T) {
 	})
 }
 
-func TestMetrics(t *testing.T) {
+func TestMetricsReportPeerConnections(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Minute)
 		m, err := c.Metrics(ctx, at(c, 1))

@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-func TestRemove(t *testing.T) {
+func TestRemoveAppliesEtcdChecks(t *testing.T) {
 	for name, tc := range map[string]struct {
 		voters int
 		before prepare
@@ -76,7 +76,7 @@ func TestARemovedServerExits(t *testing.T) {
 	})
 }
 
-func TestARemovedServerLearnsOfItWhenItIsBack(t *testing.T) {
+func TestRemovedServerExitsAfterReconnecting(t *testing.T) {
 	for name, away := range map[string]struct{ go_, back func(*clustertest.Cluster) }{
 		"paused": {func(c *clustertest.Cluster) { c.Pause(3) }, func(c *clustertest.Cluster) { c.Resume(3) }},
 		"cut":    {func(c *clustertest.Cluster) { c.CutPeer(3) }, func(c *clustertest.Cluster) { c.HealPeer(3) }},
@@ -98,7 +98,7 @@ func TestARemovedServerLearnsOfItWhenItIsBack(t *testing.T) {
 	}
 }
 
-func TestRemovingTheLeader(t *testing.T) {
+func TestRemovingLeaderElectsAnother(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		require.NoError(t, c.Remove(within(t, time.Second), at(c, 1), 1))
 		time.Sleep(1100 * time.Millisecond)
@@ -108,7 +108,7 @@ func TestRemovingTheLeader(t *testing.T) {
 	})
 }
 
-func TestMoveLeader(t *testing.T) {
+func TestMoveLeaderRequiresLeaderAndLiveVoter(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Minute)
 		unstarted(true)(t, c)

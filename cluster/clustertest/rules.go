@@ -7,7 +7,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// The checks that the receiving server makes before it proposes anything (E§2).
+// This file has the checks that the receiving etcd server makes before it proposes a membership
+// change.
 
 // readyPercent is the part of the leader's log that a learner must have received.
 const readyPercent = 0.9
@@ -33,8 +34,7 @@ func started(list []cluster.Member) int {
 	return n
 }
 
-// mayAdd is the server's check of an add; of URLs that it cannot read there are
-// none left.
+// mayAdd is the server's check of an add. urls is empty if any URL was invalid.
 func (c *Cluster) mayAdd(r *process, urls []string, learner bool) error {
 	voters := votersIn(c.viewOf(r))
 	switch {
@@ -50,15 +50,14 @@ func (c *Cluster) mayAdd(r *process, urls []string, learner bool) error {
 	return nil
 }
 
-// enoughForAdd asks for a started quorum of the cluster to be. One started voter
-// may always have a second.
+// enoughForAdd reports whether the started voters form a quorum after the add. A single started
+// voter may always add a second.
 func enoughForAdd(voters []cluster.Member) bool {
 	n := started(voters)
 	return n >= quorumOf(len(voters)+1) || len(voters) == 1 && n == 1
 }
 
-// healthyForAdd is the rule of the five seconds: which voters the receiving
-// server must have been connected to.
+// healthyForAdd reports whether r has been connected to enough voters for five seconds.
 func (c *Cluster) healthyForAdd(r *process, voters []cluster.Member) bool {
 	if c.can(r, version.QuorumAddCheck) {
 		return len(voters) == 1 || c.connectedVoters(r, voters) >= quorumOf(len(voters)+1)

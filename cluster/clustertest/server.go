@@ -15,21 +15,21 @@ type process struct {
 	name    string     // its --name
 	started time.Time  // of this process
 	boot    *bootstrap // nil once its ports are open
-	hears   time.Time  // when it gets in contact
+	hears   time.Time  // time of its first contact with the peers
 	paused  bool
 	doomed  bool             // it is about to crash, and does nothing any more
 	leaving bool             // it is about to exit, and answers still
 	initial []cluster.Member // its own initial cluster, shown before it has data
 
 	linked time.Time // since when the others are connected to it
-	unlink time.Time // since when they no longer are; zero: they are
+	unlink time.Time // when its peer link went down; zero while it is up
 
 	leader  cluster.ID // as it knows; a learner never drops it
-	leaders int        // how often it has heard of a new one
+	leaders int        // number of leader changes it has seen
 
-	peers map[cluster.ID]*peerView // what it counts of the others
+	peers map[cluster.ID]*peerView // metrics about its peers
 
-	goal      float64 // what its catching up began with
+	goal      float64 // leader's last index when this process started
 	snap      *snapshot
 	failed    uint64    // snapshots that broke off
 	restored  float64   // the index of the snapshot it has restored, 0 if none
@@ -59,7 +59,7 @@ func (c *Cluster) proc(id cluster.ID) *process {
 	return nil
 }
 
-// servers are the running servers whose ports are open.
+// servers returns the running servers with open ports.
 func (c *Cluster) servers() []*process {
 	var ps []*process
 	for _, h := range c.hosts {
@@ -160,8 +160,8 @@ func (c *Cluster) serveAll() bool {
 	return opened
 }
 
-// mayServe reports whether p opens its client port: it has applied its own
-// publish (E§2.4).
+// mayServe reports whether p opens its client port. etcd does so after it has applied its own
+// publish request.
 func (c *Cluster) mayServe(p *process) bool {
 	d := p.host.data
 	if !p.up() || !p.published || d.applied < p.pubIndex-tiny || c.now.Before(p.started.Add(c.Timing.Serve)) {
@@ -170,13 +170,14 @@ func (c *Cluster) mayServe(p *process) bool {
 	if p.restored == 0 || !c.can(p, version.SilentAfterSnapshot) {
 		return true
 	}
-	// Its publish was in the snapshot and has to time out first; and with an
-	// applied index that only entries set, it is refused until there is one.
+	// The publish request was part of the snapshot, so it must time out first. Only log entries
+	// update the applied index, so after a large snapshot the retry is refused until a new entry
+	// arrives.
 	gap := p.restored > appliedGap && d.applied <= p.restored+tiny
 	return !gap && !c.now.Before(p.started.Add(silentWindow))
 }
 
-// doom lets p exit by itself, in a moment.
+// doom schedules p's exit after exitDelay.
 func (c *Cluster) doom(p *process, code int, format string, args ...any) {
 	if p.doomed || p.leaving {
 		return

@@ -11,8 +11,8 @@ type snapshot struct {
 	bytes float64
 	got   float64
 	until time.Time // when it is restored; zero while it arrives
-	after time.Time // not cut before: the one before it broke off
-	mute  time.Time // since when nothing arrives; zero: it does
+	after time.Time // earliest retry after a failed transfer
+	mute  time.Time // when the transfer stalled; zero while data arrives
 }
 
 const (
@@ -30,15 +30,15 @@ func (p *process) snapState() snapshot {
 // arriving reports whether some of the snapshot is there, and not all.
 func (s *snapshot) arriving() bool { return s != nil && s.index > 0 && s.until.IsZero() }
 
-// cutAfter is when a joiner's snapshot is cut, at the latest: by then its publish
-// is committed, if it can be, and is contained (E§2.5).
+// cutAfter returns the latest time after a joiner's start at which its snapshot is taken. Its
+// publish request is normally committed by then, and so is part of the snapshot.
 func (c *Cluster) cutAfter() time.Duration { return c.Timing.Publish + 2*c.Timing.Commit }
 
 // receiveSnapshot lets a snapshot arrive.
 func (c *Cluster) receiveSnapshot(p *process, seconds float64) {
 	s, d := p.snap, p.host.data
 	switch {
-	case c.unreached(p.id): // its sender dials
+	case c.unreached(p.id): // a snapshot needs a connection from the leader
 	case s.index == 0 && c.mayCut(p):
 		s.index, s.bytes = c.commit, entryBytes*c.commit
 	case s.arriving():
@@ -66,8 +66,8 @@ func (c *Cluster) arrived(p *process) {
 	p.snap.until = c.now.Add(c.restoreTime(p))
 }
 
-// brokenOff reports whether the snapshot has broken off: at once where its sender
-// is gone, and after a while where nothing arrives any more.
+// brokenOff reports whether the transfer has failed: immediately if the sender has stopped,
+// otherwise after readTimeout without data.
 func (c *Cluster) brokenOff(p *process) bool {
 	s := p.snap
 	switch {
@@ -116,7 +116,7 @@ func (c *Cluster) restoreTime(p *process) time.Duration {
 	return c.Timing.Restore
 }
 
-// snapshotMoments tells when the snapshot has arrived, or is restored.
+// snapshotMoments adds to w when the snapshot will be received or restored.
 func (c *Cluster) snapshotMoments(p *process, w *wait) {
 	switch s := p.snap; {
 	case s.arriving():

@@ -16,11 +16,10 @@ func (c *Cluster) Start(ctx context.Context, spec member.StartSpec) error {
 	return c.Host(spec.PeerURLs...).Start(ctx, spec)
 }
 
-// Start fits [member.Config]: it starts a server as the spec's member. Like a
-// real one it asks a peer for the member list, and ends if its initial cluster
-// does not fit: that is the error, a [*member.ExitError], where it shows at once;
-// Exited says it in any case. Start is idempotent. With data in its directory the
-// server goes on as whoever the data says.
+// Start fits [member.Config]: it starts a server as the spec's member. Like etcd, the server
+// fetches a peer's member list and exits if its initial cluster does not match. Start returns an
+// immediate exit as a [*cluster.ExitError]; Exited reports every exit. Start is idempotent. If the
+// directory has data, the server uses the member ID in that data.
 func (h *Host) Start(ctx context.Context, spec member.StartSpec) error {
 	call := Call{Op: OpStart, ID: spec.MemberID, URLs: slices.Clone(spec.PeerURLs), Name: spec.Name}
 	_, err := do(h.c, ctx, call, func(r *record, _ Fault) asking[none] {
@@ -90,7 +89,7 @@ func (c *Cluster) opened(p *process) {
 	c.relink(p)
 	switch {
 	case p.host.data.cluster != ClusterID:
-		p.hears = c.now.Add(1 << 60) // among members of a cluster that is not there
+		p.hears = c.now.Add(1 << 60) // the peers of its own cluster are unreachable
 	case c.removed[p.id]:
 		c.tell(p)
 	case c.tooNew(p.host):
@@ -103,8 +102,8 @@ func (c *Cluster) expel(p *process) {
 	c.doom(p, 0, "the member has been permanently removed from the cluster")
 }
 
-// tooNew reports the one pair that passes the version gate and cannot read the
-// older entries (E§4.5).
+// tooNew reports whether h's release passes etcd's version check but panics on the publish entries
+// of 3.5, as 3.7.0 to 3.7.3 do.
 func (c *Cluster) tooNew(h *Host) bool {
 	joiner, fake := c.hostVersion(h), c.clusterVersion()
 	return !fake.IsZero() && version.Observed(version.PublishInLog, nil, joiner) != nil && !fake.AtLeast(version.MustParse("3.6.0-alpha.0"))

@@ -16,7 +16,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestAStartThatIsRefused(t *testing.T) {
+func TestStartAppliesEtcdBootstrapChecks(t *testing.T) {
 	for name, tc := range map[string]struct {
 		before func(t *testing.T, c *clustertest.Cluster)
 		spec   func(s *member.StartSpec)
@@ -85,7 +85,7 @@ func TestAStartThatIsRefused(t *testing.T) {
 	}
 }
 
-func TestAStartThatAPausedPeerHoldsUp(t *testing.T) {
+func TestPausedPeerDelaysStart(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		id := add(t, c, url(4), true)
 		c.Pause(1)
@@ -104,7 +104,7 @@ func TestAStartThatAPausedPeerHoldsUp(t *testing.T) {
 	})
 }
 
-func TestAnIdempotentStart(t *testing.T) {
+func TestStartIsIdempotent(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		id := add(t, c, "http://b:2380", true)
 		h := c.Host("http://b:2380")
@@ -116,7 +116,7 @@ func TestAnIdempotentStart(t *testing.T) {
 		_, err := c.Read(within(t, time.Second), at(c, id))
 		assert.NoError(t, err, "it was not restarted")
 
-		// Another ID over old data: the data decides.
+		// A server that starts on old data uses the old member ID.
 		require.NoError(t, c.Remove(within(t, time.Second), at(c, 1), id))
 		time.Sleep(2 * time.Second)
 		again := add(t, c, "http://b:2380", true)
@@ -129,7 +129,7 @@ func TestAnIdempotentStart(t *testing.T) {
 	})
 }
 
-func TestHooks(t *testing.T) {
+func TestHostHooksStopInspectAndArchive(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := t.Context()
 		h := c.Host("http://b:2380")
@@ -157,12 +157,12 @@ func TestHooks(t *testing.T) {
 	})
 }
 
-// E§0.13: who has lost the data cannot come back under the same ID.
+// A member that has lost its data cannot restart with the same ID.
 func TestAWipedMemberPanics(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		id := aLearner(t, c, "http://b:2380")
 		h := c.HostOf(id)
-		for range 3 { // in a loop
+		for range 3 { // it panics at every start
 			c.Wipe(id)
 			require.NoError(t, h.Start(t.Context(), spec(c, id, "m2")))
 			time.Sleep(55 * time.Millisecond)
@@ -178,8 +178,8 @@ func TestAWipedMemberPanics(t *testing.T) {
 	})
 }
 
-// E§4.5: one pair of versions passes the gate and dies of what it reads.
-func TestA37JoinsA35Cluster(t *testing.T) {
+// etcd 3.7.3 passes the version check, but cannot read the publish entries of 3.5.
+func TestEtcd37PanicsWhenJoining35Cluster(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		c.SetVersion(1, "3.5.35")
 		h := c.Host("http://b:2380")
@@ -191,8 +191,7 @@ func TestA37JoinsA35Cluster(t *testing.T) {
 	})
 }
 
-// What the peer port shows before there is data is the server's own flag.
-func TestPeerMembersBeforeData(t *testing.T) {
+func TestPeerMembersShowsInitialClusterUntilDataArrives(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		c.Timing.CatchUp = time.Second
 		c.Put(100)
@@ -209,7 +208,7 @@ func TestPeerMembersBeforeData(t *testing.T) {
 	})
 }
 
-func TestServing(t *testing.T) {
+func TestClientPortDelayDependsOnVersionAndSnapshot(t *testing.T) {
 	const m = time.Millisecond
 	for name, tc := range map[string]struct {
 		version  string
@@ -269,7 +268,7 @@ func TestServing(t *testing.T) {
 
 // While a snapshot is restored the leader takes the member for caught up, and
 // nothing is applied.
-func TestASnapshotBeingRestored(t *testing.T) {
+func TestReadFailsUntilSnapshotIsRestored(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		c.SnapshotJoin(true)
 		c.Put(10_000)
@@ -303,7 +302,7 @@ func TestASnapshotBeingRestored(t *testing.T) {
 	})
 }
 
-func TestSnapshotsThatBreakOff(t *testing.T) {
+func TestFailedSnapshotsAreCountedAndRetried(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		c.SnapshotJoin(true)
 		c.Put(1000)
@@ -318,7 +317,7 @@ func TestSnapshotsThatBreakOff(t *testing.T) {
 		assert.Equal(t, uint64(2), m.Failed)
 		assert.Greater(t, m.Received, uint64(300_000))
 
-		// So does what a cut link holds up for too long.
+		// A transfer also fails if the link is cut for too long.
 		c.Wipe(id)
 		require.NoError(t, c.Remove(within(t, time.Second), at(c, 1), id))
 		time.Sleep(2 * time.Second)
@@ -340,7 +339,7 @@ func TestSnapshotsThatBreakOff(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, uint64(1), m.Failed)
 
-		// Or all of them, for ever.
+		// With a negative count, every transfer fails.
 		c.BreakSnapshots(4, -1)
 		c.Timing.CatchUp = 0
 		require.NoError(t, c.Remove(within(t, time.Second), at(c, 1), id))
@@ -357,7 +356,7 @@ func TestSnapshotsThatBreakOff(t *testing.T) {
 	})
 }
 
-func TestRestart(t *testing.T) {
+func TestRestartRunsKilledAndRawMembers(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		id := aLearner(t, c, "http://b:2380")
 		c.Kill(id)
@@ -375,8 +374,7 @@ func TestRestart(t *testing.T) {
 	})
 }
 
-// A server of another cluster's data runs, and reaches nobody.
-func TestForeignData(t *testing.T) {
+func TestServerWithOtherClustersDataRunsButNeverJoins(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		id := add(t, c, "http://b:2380", true)
 		h := c.Host("http://b:2380")

@@ -27,8 +27,8 @@ type Timing struct {
 	Election time.Duration
 	// StepDown is the time in which a leader notices that it has lost quorum.
 	StepDown time.Duration
-	// Notice is the time after which the others no longer count a paused or cut
-	// server as connected. Zero: never; half a minute was not enough on real ones.
+	// Notice is the time until peers count a paused or partitioned server as disconnected. Zero
+	// means never. Real servers still counted it as connected after 30 seconds.
 	Notice time.Duration
 }
 

@@ -6,14 +6,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// With is the cluster as a client with this configuration reaches it: its
-// Endpoints, its Alive hook and its EndpointTimeout count, as they do for
-// [cluster.NewClient]. TLS is not played.
+// With returns a client for the cluster that uses Endpoints, Alive and EndpointTimeout of config,
+// as [cluster.NewClient] does. TLS is not simulated.
 func (c *Cluster) With(config cluster.ClientConfig) cluster.Client {
 	return dialled{Cluster: c, config: config}
 }
 
-// Reach implements [cluster.Client]: all of it is as zero means.
+// Reach implements [cluster.Client]. It returns the zero value, so all defaults apply.
 func (c *Cluster) Reach() cluster.Reach { return cluster.Reach{} }
 
 type dialled struct {

@@ -19,10 +19,10 @@ type write struct {
 	c    *Cluster
 	r    *record
 	via  cluster.Target
-	p    *process // who received it
+	p    *process // receiving server
 	prop *proposal
 	sent time.Time
-	// limit is the server's own patience; 0: none, as with membership changes.
+	// limit is the server's timeout; 0 for none, as with membership changes.
 	limit time.Duration
 	// check refuses the request (nothing is proposed), or waits, or says what is to
 	// be proposed.
@@ -58,8 +58,8 @@ func (o *write) step(w *wait) (none, error) {
 	return none{}, o.answer(w)
 }
 
-// bound refuses a write that another cluster would get, as the real client does. A
-// promote is sent at once, and no cluster but ours has the member.
+// bound refuses a write to another cluster, as the real client does. A promotion skips that check,
+// and fails because the other cluster lacks the member.
 func (o *write) bound(p *process) error {
 	switch id := p.host.data.cluster; {
 	case o.via.ClusterID == 0 || o.via.ClusterID == id:
@@ -71,8 +71,8 @@ func (o *write) bound(p *process) error {
 	}
 }
 
-// submit hands the proposal to the leader. If that cannot be reached the proposal
-// is lost, and nobody is told.
+// submit forwards the proposal to the leader. If the leader is unreachable, the proposal is
+// silently lost.
 func (o *write) submit(prop *proposal) {
 	o.prop, prop.from, o.sent = prop, o.r, o.c.now
 	if !o.c.contact(o.p) {
@@ -142,7 +142,7 @@ func (c *Cluster) writeOn(ctx context.Context, call Call, via cluster.Target, on
 	return err
 }
 
-// Add implements [cluster.Client]. A 3.3 server takes a learner for a voter.
+// Add implements [cluster.Client]. A 3.3 server adds a voter even if learner is true.
 func (c *Cluster) Add(ctx context.Context, via cluster.Target, peerURLs []string, learner bool) (cluster.Member, error) {
 	urls := readURLs(peerURLs)
 	var added cluster.Member
@@ -211,8 +211,8 @@ func (o *promotion) may(p *process, w *wait) error {
 	return o.forward(p, w)
 }
 
-// forward asks the leader. Most of its reasons are hidden behind a timeout: the
-// server goes on asking (E§1.6).
+// forward sends the promotion to the leader. An etcd follower retries after most refusals, so the
+// client sees only a timeout.
 func (o *promotion) forward(p *process, w *wait) error {
 	if o.c.contact(p) {
 		err := o.c.mayPromote(o.c.proc(o.c.leader), o.id)
@@ -278,7 +278,7 @@ func (c *Cluster) Barrier(ctx context.Context, via cluster.Target) (cluster.List
 	})
 }
 
-// MayChange implements [cluster.Client]. Everybody may, until Deny says otherwise.
+// MayChange implements [cluster.Client]. Use Deny to simulate a missing permission.
 func (c *Cluster) MayChange(ctx context.Context, via cluster.Target) error {
 	return c.entry(ctx, Call{Op: OpMayChange, At: via.ID}, via, func() error { return nil })
 }
@@ -359,8 +359,8 @@ func (c *Cluster) moveTo(to cluster.ID) error {
 	return nil
 }
 
-// mint is the ID of a new member: etcd hashes the URLs and the second, so that
-// the same URLs within one second are the same ID (E§0.12).
+// mint returns the ID of a new member. etcd hashes the peer URLs and the current second, so the
+// same URLs get the same ID within one second.
 func (c *Cluster) mint(urls []string) cluster.ID {
 	key := fmt.Sprint(urls, c.now.Unix())
 	if id, ok := c.minted[key]; ok {

@@ -94,7 +94,7 @@ func (r *server) live(cfg *embed.Config, awaitFree func(string)) error {
 	}
 }
 
-// learnOfAPIs has etcd tell us of its gRPC servers when it makes them.
+// learnOfAPIs records etcd's gRPC servers when etcd creates them.
 func (r *server) learnOfAPIs(cfg *embed.Config) {
 	then := cfg.ServiceRegister
 	cfg.ServiceRegister = func(api *grpc.Server) {
@@ -114,14 +114,14 @@ func (r *server) Leader() (self, leader uint64, err error) {
 		return 0, 0, errors.New("it is starting")
 	}
 	s := r.etcd.Server
-	if s.Cluster().Member(s.MemberID()) == nil { // it may believe still that it leads
+	if s.Cluster().Member(s.MemberID()) == nil { // a removed member may still report itself as the leader
 		return 0, 0, errors.New("it is no member")
 	}
 	return uint64(s.MemberID()), s.Lead(), nil
 }
 
-// abandonClients closes their connections. Etcd's Close waits for seven seconds
-// that open streams, such as watches, end by themselves.
+// abandonClients closes all client connections. Otherwise etcd's Close waits seven seconds for open
+// streams such as watches.
 func (r *server) abandonClients() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -130,8 +130,8 @@ func (r *server) abandonClients() {
 	}
 }
 
-// closeEtcd closes what may not have begun to serve: Close alone waits for the
-// client ports to do so, which a joiner without a leader never does.
+// closeEtcd closes a server even before it is ready. Close alone waits until the client ports
+// serve, and so blocks forever if a joiner has no leader.
 func closeEtcd(etcd *embed.Etcd) {
 	if !isReady(etcd) {
 		etcd.Server.HardStop()
@@ -196,10 +196,11 @@ func config(s inprocess.Settings) (*embed.Config, error) {
 	return cfg, nil
 }
 
-// fatal is what etcd would exit or panic for.
+// fatal is an error that etcd logged at the level fatal or panic.
 type fatal struct{ error }
 
-// OnWrite panics with what etcd has logged: an exit would end the test process without a word.
+// OnWrite panics with the logged message. The default, os.Exit, would end the test process
+// silently.
 func (fatal) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field) {
 	said := zapcore.NewMapObjectEncoder()
 	for _, f := range fields {

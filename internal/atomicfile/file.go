@@ -1,5 +1,4 @@
-// Package atomicfile puts a file on disk whole or not at all, and only where it is ours
-// to write.
+// Package atomicfile writes files atomically. It replaces only regular files of the current user.
 package atomicfile
 
 import (
@@ -11,28 +10,26 @@ import (
 	"syscall"
 )
 
-// What is refused; each is inside an [fs.PathError] with the path.
+// Reasons for refusing a path. Each is wrapped in an [fs.PathError].
 var (
 	ErrLink         = errors.New("refused: it is a symbolic link")
 	ErrNotRegular   = errors.New("refused: it is not a regular file")
 	ErrForeignOwner = errors.New("refused: it belongs to another user")
 )
 
-// Mode is that of files that say where keys are, or what a host is about to do.
+// Mode is the mode for files that contain key paths or the saved state of a join.
 const Mode fs.FileMode = 0o600
 
-// Write makes data the content of the file at path, with that mode, and reports whether
-// it had to write: content that is there already is not written again.
+// Write stores data at path with the given mode, and reports whether the file changed. An identical
+// file is left as it is.
 //
-// Whatever ends the process or the machine, the old file or the new one is at path,
-// whole: data goes to a file beside it whose name begins with a dot, and only once that
-// is on disk it takes the name. After success the new name is on disk, too. A killed call
-// leaves such a dot-file behind and nothing else.
+// After a crash of the process or machine, path holds the complete old or new file. Write syncs a
+// temporary dot-file in the same directory, renames it and syncs the directory. A killed call can
+// leave that dot-file behind.
 //
-// It never writes through a symbolic link at path, and replaces only a regular file that
-// belongs to the user it runs as; the directory must exist. Every error is an
-// [fs.PathError] and leaves the old file untouched, unless changed is true: then only that
-// the new name is on disk could not be made sure of.
+// Write refuses a symbolic link at path, and replaces only a regular file of the current user. The
+// directory must exist. Every error is an [fs.PathError]. If changed is false, the old file is
+// untouched; otherwise only the sync of the directory failed.
 func Write(path string, data []byte, mode fs.FileMode) (changed bool, err error) {
 	f := file{path, data, mode}
 	same, err := f.there()
@@ -44,26 +41,23 @@ func Write(path string, data []byte, mode fs.FileMode) (changed bool, err error)
 			return false, withPath("write", path, err)
 		}
 	}
-	// Also if nothing was written: it may be what an earlier call, killed before
-	// it got here, has left.
+	// Sync even if the file is unchanged: an earlier call may have been killed before this point.
 	return !same, SyncDir(filepath.Dir(path))
 }
 
-// file is what is to be at a path.
+// file is the desired state of a path.
 type file struct {
 	path string
 	data []byte
 	mode fs.FileMode
 }
 
-// There reports whether the file is as Write would leave it. The error is the reason not
-// to write.
+// There reports whether the file already has this content and mode. It returns an error if Write
+// would refuse the path.
 func There(path string, data []byte, mode fs.FileMode) (bool, error) {
 	return file{path, data, mode}.there()
 }
 
-// there reports whether the file is as Write would leave it; a mode that is too
-// wide counts as other content. The error is the reason not to write.
 func (f file) there() (bool, error) {
 	info, err := Look(f.path)
 	if err != nil || info == nil {
@@ -76,8 +70,7 @@ func (f file) there() (bool, error) {
 	return bytes.Equal(old, f.data), err
 }
 
-// Remove removes what Write has written, durably. A file that is
-// missing has been removed before.
+// Remove durably removes a file written by Write. It succeeds if the file is missing.
 func Remove(path string) error {
 	info, err := Look(path)
 	if err != nil || info == nil {
@@ -89,8 +82,8 @@ func Remove(path string) error {
 	return SyncDir(filepath.Dir(path))
 }
 
-// Look is what is at path, nil if nothing is. The error is the reason not to
-// touch it.
+// Look returns the file info of path, or nil if the file is missing. After an error, the caller
+// must leave the path alone.
 func Look(path string) (fs.FileInfo, error) {
 	info, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -115,8 +108,8 @@ func refuseInfo(info fs.FileInfo) error {
 	}
 }
 
-// SyncDir puts the names in dir on disk. Some file systems have no such thing
-// for directories and say EINVAL; there is nothing more to do on them.
+// SyncDir flushes the entries of dir to disk. It ignores EINVAL, which file systems return if they
+// cannot sync directories.
 func SyncDir(dir string) error {
 	f, err := os.Open(dir)
 	if err != nil {
@@ -129,7 +122,7 @@ func SyncDir(dir string) error {
 	return nil
 }
 
-// withPath is err as an error of path, whichever file it happened to.
+// withPath attributes err to path, even if it occurred on the temporary file.
 func withPath(op, path string, err error) error {
 	var inner *fs.PathError
 	if errors.As(err, &inner) {

@@ -11,9 +11,8 @@ import (
 	"github.com/google/renameio/v2"
 )
 
-// replace puts the file in place of what is at its path in one step.
-// renameio names its temporary file .NAME and a number, and syncs it before the
-// rename.
+// replace replaces the file atomically. renameio names its temporary file .NAME plus a number, and
+// syncs it before the rename.
 func replace(f file) error {
 	pending, err := renameio.NewPendingFile(f.path,
 		renameio.WithTempDir(filepath.Dir(f.path)), renameio.WithStaticPermissions(f.mode))

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 )
 
-// replace cannot be one step here.
+// replace fails because Windows has no atomic replacement.
 func replace(file) error {
 	return fmt.Errorf("no file can be replaced in one step on Windows: %w", errors.ErrUnsupported)
 }

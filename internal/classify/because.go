@@ -8,12 +8,12 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// Because is a fatal answer with its reason, and with the hint that fits its cause.
+// Because wraps a fatal error with its reason and the hint for its cause.
 func Because(err error) error {
 	return Advised(reason.Because(Reason(err), err))
 }
 
-// Advised gives an error the hint that fits its cause, where its words tell.
+// Advised adds a hint to err if its text matches a known cause.
 func Advised(err error) error {
 	if hint := Advice(err.Error()); hint != "" {
 		return reason.Advise(err, hint)
@@ -21,10 +21,10 @@ func Advised(err error) error {
 	return err
 }
 
-// knobs are where our own side of TLS is set.
+// knobs names the TLS settings of this host, for hints.
 const knobs = " (in the client, or ClientConfig.PeerTLS)"
 
-// causes are what servers, TLS libraries and gRPC say, and what a person should do about it.
+// causes maps error texts of servers, TLS libraries and gRPC to hints.
 var causes = []struct{ words, hint string }{
 	{"expired or is not yet valid", "check the dates of the server's certificate and both clocks"},
 	{"certificate is valid for", "issue the certificate for this address, or use an address that it lists"},
@@ -53,7 +53,7 @@ var causes = []struct{ words, hint string }{
 
 const noRoute = "check this host's routes, and its IPv6 support for an IPv6 address"
 
-// Advice is that hint; empty: the words tell nothing.
+// Advice returns the hint for an error text, or "" if the cause is unknown.
 func Advice(text string) string {
 	for _, c := range causes {
 		if strings.Contains(text, c.words) {
@@ -63,8 +63,8 @@ func Advice(text string) string {
 	return ""
 }
 
-// Unseen is the error of a look that has failed, with its reason and the hint that fits, and
-// whether no further look can help.
+// Unseen adds a reason and a hint to the error of a failed cluster read, and reports whether the
+// error is permanent.
 func Unseen(err error) (told error, final bool) {
 	switch {
 	case errors.Is(err, reason.ErrWrongCluster), errors.Is(err, reason.ErrDiverged), errors.Is(err, reason.ErrHook):
@@ -75,8 +75,8 @@ func Unseen(err error) (told error, final bool) {
 	return Advised(Unread(err)), false
 }
 
-// Unread is the error of a list that cannot be had, with its reason: nobody answers, or
-// whoever does has not told it.
+// Unread adds a reason to the error of a member list request: ErrNoList if an etcd server
+// responded, otherwise ErrUnreachable.
 func Unread(err error) error {
 	switch {
 	case errors.Is(err, reason.ErrUnreachable), errors.Is(err, reason.ErrNoList):
@@ -87,7 +87,7 @@ func Unread(err error) error {
 	return reason.Because(reason.ErrUnreachable, err)
 }
 
-// answered reports whether there are words of an etcd server in err.
+// answered reports whether err contains a known etcd server error.
 func answered(err error) bool {
 	found := false
 	walk(err, func(e error) {
@@ -97,8 +97,8 @@ func answered(err error) bool {
 	return found
 }
 
-// misdirected finds an endpoint that is no client port of etcd: gRPC flattens what it
-// met there into text.
+// misdirected reports whether the endpoint has the wrong scheme or is not an etcd client port. It
+// matches text because gRPC drops the error's type.
 func misdirected(err error) bool {
 	if err == nil {
 		return false
@@ -107,19 +107,19 @@ func misdirected(err error) bool {
 	return errors.Is(err, ErrSpeaksTLS) || errors.Is(err, ErrSpeaksPlain) || strings.Contains(text, "frame too large") || strings.Contains(text, "first record does not look like a TLS handshake")
 }
 
-// An endpoint given with http where a server speaks TLS, and the other way round.
+// Errors for an endpoint with the wrong scheme.
 var (
 	ErrSpeaksTLS   = errors.New("the server uses TLS")
 	ErrSpeaksPlain = errors.New("the server uses plain HTTP")
 )
 
-// NoHandshake finds a connection that ended in the middle of a handshake.
+// NoHandshake reports whether the connection closed during the TLS handshake.
 func NoHandshake(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "authentication handshake failed: EOF")
 }
 
-// NoPreface finds a connection that ended before the server has said anything, as gRPC
-// words it: while it waited for that, or was writing still.
+// NoPreface reports whether the connection closed before the server sent its HTTP/2 preface. gRPC
+// notices this either while reading or while writing.
 func NoPreface(err error) bool {
 	return err != nil && (strings.Contains(err.Error(), "error reading server preface") || strings.Contains(err.Error(), "write: broken pipe"))
 }

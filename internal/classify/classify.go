@@ -10,18 +10,18 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// Class is what an error of a server means for the join. It never says that a
-// write did not happen: after any write the list is read again.
+// Class says how to react to a server's error. A write may have been applied whatever the class, so
+// the member list is read again after every write.
 type Class string
 
 const (
-	LookAgain Class = "look again" // the list decides what this answer meant
-	Retry     Class = "retry"      // can heal by itself
+	LookAgain Class = "look again" // the member list shows the outcome
+	Retry     Class = "retry"      // temporary
 	SlotFull  Class = "wait for slot"
-	Fatal     Class = "fatal" // no wait heals it
+	Fatal     Class = "fatal" // permanent
 )
 
-// meaning is what an answer means, and the releases that give it.
+// meaning holds the class of an error and the releases that return it.
 type meaning struct {
 	class Class
 	by    string // a version.Range
@@ -34,14 +34,14 @@ type meaning struct {
 // Unavailable up to 3.5 and FailedPrecondition from 3.6), and one text is the
 // prefix of another ("can only promote a learner member").
 var classes = map[string]meaning{
-	text(rpctypes.ErrPeerURLExist):     {LookAgain, "3.3+"}, // our own add may have landed
-	text(rpctypes.ErrMemberExist):      {LookAgain, "3.3+"}, // the same, within one second
+	text(rpctypes.ErrPeerURLExist):     {LookAgain, "3.3+"}, // this host's earlier add may have succeeded
+	text(rpctypes.ErrMemberExist):      {LookAgain, "3.3+"}, // like ErrPeerURLExist, within the same second
 	text(rpctypes.ErrMemberNotFound):   {LookAgain, "3.3+"}, // gone; on add: removed within this second
-	text(rpctypes.ErrMemberNotLearner): {LookAgain, "3.4+"}, // somebody promoted it; or etcd #21694
+	text(rpctypes.ErrMemberNotLearner): {LookAgain, "3.4+"}, // already promoted; or etcd #21694
 
-	text(rpctypes.ErrMemberLearnerNotReady):      {Retry, "3.4+"}, // also said of a voter that lags
+	text(rpctypes.ErrMemberLearnerNotReady):      {Retry, "3.4+"}, // also returned for a voter that lags
 	text(rpctypes.ErrUnhealthy):                  {Retry, "3.3+"}, // connected for less than 5 s, or a voter is down
-	text(rpctypes.ErrMemberNotEnoughStarted):     {Retry, "3.3+"}, // heals when another join goes on
+	text(rpctypes.ErrMemberNotEnoughStarted):     {Retry, "3.3+"}, // ends when another join continues
 	text(rpctypes.ErrNoLeader):                   {Retry, "3.3+"},
 	text(rpctypes.ErrNotLeader):                  {Retry, "3.3+"},
 	text(rpctypes.ErrLeaderChanged):              {Retry, "3.3+"},
@@ -51,7 +51,7 @@ var classes = map[string]meaning{
 	text(rpctypes.ErrTimeoutDueToConnectionLost): {Retry, "3.3+"},
 	text(rpctypes.ErrTimeoutWaitAppliedIndex):    {Retry, "3.4.24+, 3.5.7+, 3.6+"},
 	text(rpctypes.ErrNotCapable):                 {Retry, "3.3+"}, // the cluster version is not decided yet
-	text(rpctypes.ErrGRPCNotSupportedForLearner): {Retry, "3.4+"}, // asked a learner: the next look knows it
+	text(rpctypes.ErrGRPCNotSupportedForLearner): {Retry, "3.4+"}, // sent to a learner; the next cluster read shows its role
 	text(rpctypes.ErrTooManyRequests):            {Retry, "3.3+"},
 	text(rpctypes.ErrBadLeaderTransferee):        {Retry, "3.4+"},
 	text(rpctypes.ErrAuthOldRevision):            {Retry, "3.3+"}, // auth changed under the token
@@ -68,12 +68,11 @@ var classes = map[string]meaning{
 	text(rpctypes.ErrCorrupt):          {Fatal, "3.3+"},
 }
 
-// text is what an error of etcd says, without the code in front.
+// text returns the message of an etcd error without the gRPC code.
 func text(err error) string { return rpctypes.ErrorDesc(err) }
 
-// Of looks up what err, or anything it wraps, means. What etcd did not say
-// (a refused connection, a broken stream, a deadline) can heal; refused TLS can
-// not, and the caller's own reasons can not.
+// Of returns the class of err or of an error that it wraps. Network errors and deadlines are
+// temporary. TLS rejections, wrong endpoints and a closed client are fatal.
 func Of(err error) Class {
 	err = counts(err)
 	c, known := Retry, false
@@ -91,9 +90,8 @@ func Of(err error) Class {
 	return Retry
 }
 
-// Decided reports whether a write that was answered with err was refused for good:
-// nothing of it is on its way any more. Whatever etcd refuses before it proposes
-// anything, or when it applies it, is; an answer that only gives up is not.
+// Decided reports whether err rules out that the write is still applied later. This holds if etcd
+// rejected the write before proposing it or while applying it. A timeout leaves the outcome open.
 func Decided(err error) bool {
 	decided := false
 	walk(err, func(e error) { decided = decided || refusals[text(e)] })
@@ -131,8 +129,8 @@ func walk(err error, visit func(error)) {
 	}
 }
 
-// TLSRefused finds a TLS failure by words: gRPC flattens the handshake's error
-// into text, so there is no type left to look for.
+// TLSRefused reports a permanent TLS failure. It matches text because gRPC drops the type of
+// handshake errors.
 func TLSRefused(err error) bool {
 	err = counts(err)
 	found := false
@@ -141,26 +139,25 @@ func TLSRefused(err error) bool {
 			found = found || strings.Contains(e.Error(), words)
 		}
 	})
-	// A server that stops in the middle of a handshake, or one too slow for it,
-	// fails it too; that can heal.
+	// The handshake also fails if the server stops or is too slow, but that is temporary.
 	return found && !strings.Contains(err.Error(), "EOF") &&
 		!strings.Contains(err.Error(), "connection reset") && !IsDeadline(err) &&
 		!strings.Contains(err.Error(), context.DeadlineExceeded.Error())
 }
 
-// CertificateAsked reports whether the other side has refused our certificate, or that
-// we have none. The alerts are told apart by words, as crypto/tls gives them.
+// CertificateAsked reports whether the server rejected a bad or missing client certificate. It
+// matches the alert texts of crypto/tls.
 func CertificateAsked(err error) bool {
 	found := false
 	walk(err, func(e error) {
 		_, alert, ok := strings.Cut(e.Error(), "remote error: tls: ")
 		found = found || ok && (strings.Contains(alert, "certificate") || strings.Contains(alert, "access denied") ||
-			strings.HasPrefix(alert, "handshake failure")) // TLS 1.2 says no more to who has none
+			strings.HasPrefix(alert, "handshake failure")) // the alert of TLS 1.2 for a missing certificate
 	})
 	return found
 }
 
-// Refused finds a connection that was refused, by words: gRPC keeps no type.
+// Refused reports a refused connection. It matches text because gRPC drops the type.
 func Refused(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "connection refused")
 }
@@ -172,8 +169,8 @@ func IsDeadline(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
-// Reason names the reason behind a server's answer; nil where it has none, or heals by
-// looking again.
+// Reason returns the reason for a server's error. It returns nil if the error has none, or only
+// requires reading the cluster again.
 func Reason(err error) error {
 	err = counts(err)
 	switch {
@@ -189,7 +186,7 @@ func Reason(err error) error {
 		return reason.ErrCorrupt
 	case errors.Is(err, rpctypes.ErrUnhealthy), errors.Is(err, rpctypes.ErrMemberNotEnoughStarted):
 		return reason.ErrUnhealthy
-	case Of(err) == SlotFull: // by one that no look has shown yet
+	case Of(err) == SlotFull: // held by a learner that has not been seen yet
 		return reason.ErrSlotTaken
 	case Of(err) == Fatal:
 		return reason.ErrDenied

@@ -23,8 +23,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// answers is the classes table once more, by what etcd says on the wire: each
-// text with the code of its constant, and what it means.
+// answers lists etcd's errors as they arrive on the wire, with their expected classes.
 var answers = map[string]struct {
 	client error // as clientv3 and the adapter return it; nil: it has no value of its own
 	wire   error // as it comes from a server
@@ -59,7 +58,7 @@ var answers = map[string]struct {
 	"wrong password":                  {rpctypes.ErrAuthFailed, rpctypes.ErrGRPCAuthFailed, Fatal},
 	"auth is not on":                  {rpctypes.ErrAuthNotEnabled, rpctypes.ErrGRPCAuthNotEnabled, Fatal},
 	"corrupt":                         {rpctypes.ErrCorrupt, rpctypes.ErrGRPCCorrupt, Fatal},
-	"a lease that is not there":       {rpctypes.ErrLeaseNotFound, rpctypes.ErrGRPCLeaseNotFound, Retry}, // not ours to know
+	"a lease that is not there":       {rpctypes.ErrLeaseNotFound, rpctypes.ErrGRPCLeaseNotFound, Retry}, // unrelated to membership
 	"request cancelled":               {nil, rpctypes.ErrGRPCCanceled, Retry},
 	"the server's deadline":           {nil, rpctypes.ErrGRPCDeadlineExceeded, Retry},
 	"a text that no release has":      {nil, status.Error(codes.PermissionDenied, "etcdserver: something new"), Retry},
@@ -68,9 +67,7 @@ var answers = map[string]struct {
 	"a text that only begins like it": {nil, status.Error(codes.FailedPrecondition, "etcdserver: too many learner members in cluster, really"), Retry},
 }
 
-// However an answer comes, it means the same: as the client's value, from the
-// wire, with another code, as bare text, wrapped, or joined with others.
-func TestClassify(t *testing.T) {
+func TestClassIsIndependentOfCodeAndWrapping(t *testing.T) {
 	for name, tc := range answers {
 		t.Run(name, func(t *testing.T) {
 			words := text(tc.wire)
@@ -112,10 +109,9 @@ func TestEveryClassIsTested(t *testing.T) {
 	}
 }
 
-// "can only promote a learner member" is how "can only promote a learner member
-// which is in sync with leader" begins: one is "somebody promoted it", the other
-// "wait".
-func TestOneAnswerIsThePrefixOfAnother(t *testing.T) {
+// "can only promote a learner member" (already promoted) is a prefix of "can only promote a learner
+// member which is in sync with leader" (retry).
+func TestClassifyDistinguishesErrorsWithSamePrefix(t *testing.T) {
 	require.True(t, strings.HasPrefix(rpctypes.ErrMemberLearnerNotReady.Error(), rpctypes.ErrMemberNotLearner.Error()))
 	require.NotErrorIs(t, rpctypes.ErrMemberLearnerNotReady, rpctypes.ErrMemberNotLearner)
 	for _, wrap := range []string{"%w", "x: %w", "%w: x"} {
@@ -124,8 +120,7 @@ func TestOneAnswerIsThePrefixOfAnother(t *testing.T) {
 	}
 }
 
-// What etcd did not say: refused TLS is for good, all else can heal.
-func TestClassifyWhatEtcdDidNotSay(t *testing.T) {
+func TestTLSRejectionIsFatalAndNetworkErrorsAreTemporary(t *testing.T) {
 	const handshake = `connection error: desc = "transport: authentication handshake failed: `
 	for name, tc := range map[string]struct {
 		err  error
@@ -159,7 +154,7 @@ func TestClassifyWhatEtcdDidNotSay(t *testing.T) {
 	}
 }
 
-func TestAnswersHaveAReason(t *testing.T) {
+func TestServerErrorsMapToReasons(t *testing.T) {
 	for name, tc := range map[string]struct{ err, want error }{
 		"permission":    {rpctypes.ErrPermissionDenied, reason.ErrDenied},
 		"no user":       {rpctypes.ErrUserEmpty, reason.ErrDenied},
@@ -176,10 +171,9 @@ func TestAnswersHaveAReason(t *testing.T) {
 	}
 }
 
-// Codes differ between releases and between the wire and the client, so only one
-// file may know etcd's wire errors, and none may compare codes. The fake speaks
-// as a server does.
-func TestNobodyElseClassifies(t *testing.T) {
+// Codes differ between releases and between the wire and the client, so comparing them is
+// forbidden. The fake is exempt because it imitates a server.
+func TestOnlyClassifyUsesEtcdWireErrors(t *testing.T) {
 	root := filepath.Join("..", "..")
 	seen := 0
 	require.NoError(t, filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -227,8 +221,7 @@ func wireErrors(t *testing.T, path string) (uses []string) {
 	return uses
 }
 
-// Each cause has a hint of its own, in the words that servers and libraries use.
-func TestTheHintFitsTheCause(t *testing.T) {
+func TestAdviceReturnsHintForErrorText(t *testing.T) {
 	for words, want := range map[string]string{
 		"x509: certificate has expired or is not yet valid: current time 2026-12-17T07:00:00Z is after 2026-12-01T00:00:00Z": "clocks",
 		"x509: certificate is valid for a.example, not b.example":                                                            "for this address",
@@ -253,9 +246,7 @@ func TestTheHintFitsTheCause(t *testing.T) {
 	}
 }
 
-// One bad certificate says nothing of servers that restart: what several have said can heal
-// if one of them can.
-func TestOneBadCertificateBesideServersThatRestartIsNotFinal(t *testing.T) {
+func TestJoinedErrorsAreFatalOnlyIfAllAreFatal(t *testing.T) {
 	refused, distrusted := errors.New("dial tcp 10.0.0.1:2379: connect: connection refused"), x509.UnknownAuthorityError{}
 	for name, tc := range map[string]struct {
 		said []error
@@ -277,9 +268,7 @@ func TestOneBadCertificateBesideServersThatRestartIsNotFinal(t *testing.T) {
 	}
 }
 
-// A connection that ends at once is seen while we wait for the server's first word, or while
-// we write ours: who is quicker decides.
-func TestAConnectionThatEndsAtOnce(t *testing.T) {
+func TestNoPrefaceDetectsCloseDuringReadOrWrite(t *testing.T) {
 	for text, want := range map[string]bool{
 		"connection error: desc = \"error reading server preface: EOF\"":          true,
 		"write tcp 127.0.0.1:41426->127.0.0.1:2379: write: broken pipe":           true,

@@ -1,2 +1,2 @@
-// Package classify says what an answer of etcd means. It is the only place that does.
+// Package classify interprets etcd's errors. It is the only place that does.
 package classify

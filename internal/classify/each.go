@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// Each joins what several servers said to one question. It is as hopeless as the most
-// hopeful of them: one bad certificate says nothing of a server that restarts.
+// Each joins the errors of several servers for one request. The result is fatal only if all of them
+// are: one server may have a bad certificate while another is only restarting.
 func Each(errs ...error) error {
 	switch len(errs) {
 	case 0:
@@ -29,7 +29,7 @@ func (e each) Error() string {
 
 func (e each) Unwrap() []error { return e }
 
-// hopeful is the answer that counts: one that can heal, else the first.
+// hopeful returns the first temporary error, or the first error if all are fatal.
 func (e each) hopeful() error {
 	for _, err := range e {
 		if Of(err) != Fatal {
@@ -39,7 +39,7 @@ func (e each) hopeful() error {
 	return e[0]
 }
 
-// counts is the part of err that its meaning depends on.
+// counts returns the part of err that determines its class.
 func counts(err error) error {
 	var several each
 	if errors.As(err, &several) {

@@ -9,14 +9,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// The margin, for every size of a cluster and every number of voters that
-// answer: now, with a new voter alive, with a new voter failing, and without one
-// that is silent and one that is live.
+// The table has the tolerated failures for each number of voters and live voters: now, with a live
+// or failed new voter, and after removing an unreachable or live voter.
 func TestForecastOfTheQuorum(t *testing.T) {
 	type row struct {
 		quorum, margin            int
 		added, addedWorst         int
-		removedSilent, removedOne int // the margin then; of a silent voter, and of a live one
+		removedSilent, removedOne int // tolerated failures after removing an unreachable or a live voter
 	}
 	for name, want := range map[string]row{
 		"1 of 1": {1, 0, 0, -1, 0, -1},
@@ -71,14 +70,14 @@ func sizes(t *testing.T, name string) (n, answer int) {
 	return n, answer
 }
 
-// Etcd refuses an add unless it is connected: to all voters before 3.5.30 and
-// 3.6.11, since then to as many as the quorum with one more.
+// Before 3.5.30 and 3.6.11, an add requires connections to all voters. Since then, the quorum of
+// the enlarged cluster is enough.
 func TestForecastOfTheConnectionsAnAddNeeds(t *testing.T) {
 	const old, young = "3.6.10", "3.6.11"
 	for name, tc := range map[string]struct {
 		n, answer            int
 		refusedOld, refused  bool
-		removeFirst, already bool // where it is refused, is a dead one to be removed first? already: by the newer rule too
+		removeFirst, already bool // a dead voter must be removed first; already: also under the newer rule
 	}{
 		"1 of 1": {n: 1, answer: 1},
 		"2 of 2": {n: 2, answer: 2},
@@ -111,8 +110,7 @@ func TestForecastOfTheConnectionsAnAddNeeds(t *testing.T) {
 	}
 }
 
-// The rule of whom is asked counts, and where the leader is not known the lowest.
-func TestForecastGoesByTheServerThatIsAsked(t *testing.T) {
+func TestForecastUsesLeaderVersionOrElseLowestVersion(t *testing.T) {
 	members := live(4, 3)
 	members[0].Status.Version, members[1].Status.Version = "3.6.16", "3.6.10"
 	for name, tc := range map[string]struct {
@@ -134,7 +132,7 @@ func TestForecastGoesByTheServerThatIsAsked(t *testing.T) {
 	}
 }
 
-// Etcd counts as started who has a name, alive or not.
+// etcd counts every member with a name as started, even if it is down.
 func TestForecastOfStartedMembersAndRemoves(t *testing.T) {
 	of := func(members []cluster.Seen, more ...cluster.Seen) []cluster.Seen { return append(members, more...) }
 	for name, tc := range map[string]struct {
@@ -180,7 +178,7 @@ func TestForecastOfStartedMembersAndRemoves(t *testing.T) {
 	}
 }
 
-func TestForecastInWords(t *testing.T) {
+func TestForecastText(t *testing.T) {
 	for name, tc := range map[string]struct {
 		members []cluster.Seen
 		change  cluster.Change
@@ -200,9 +198,9 @@ func TestForecastInWords(t *testing.T) {
 	}
 }
 
-// To err towards refusing: a member that only we cannot reach counts as failed,
-// and so does one whose place another server answers in.
-func TestForecastCountsWhoAnswered(t *testing.T) {
+// To be safe, a member counts as failed if this host cannot reach it or another server responds at
+// its URL.
+func TestForecastCountsOnlyRespondingVotersAsLive(t *testing.T) {
 	s := snapshot(seen(1), seen(2, silent), seen(3, fails(&cluster.WrongServerError{Want: 3, Got: 1})))
 	s.Members[2].Liveness = cluster.Unknown
 	assert.Equal(t, 1, cluster.Foresee(s, cluster.ToPromote, cluster.Member{}).Live)

@@ -12,79 +12,79 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Memory is the state that one Step passes to the next. It is plain data that can move
-// between processes and hosts. The comment of member.Memory describes a Step without it.
+// Memory is the state that one Step passes to the next. It is plain data that can move between
+// processes and hosts. The comment of member.Memory describes a Step without it.
 //
-// What an act or an end hangs on is an age, as of the moment At by the wall clock of
-// whoever wrote it. A Step adds the time that has passed, but never less than nothing
-// nor more than a tenth of what that wait may take: a clock that jumps, or an operator
-// that was away, makes nothing old. A Step that has nothing to say returns the Memory
-// that it got, so that a wait changes the object ten times, however often it is looked
-// at. What is a plain moment only puts something off.
+// Times that trigger an action or a timeout are stored as ages, measured at At on the writer's wall
+// clock. A Step adds the elapsed time, clamped between 0 and a tenth of the wait's limit. This
+// bounds the effect of a clock jump or a paused operator. Absolute timestamps only delay actions.
+//
+// A Step returns its Memory unchanged unless something has happened. A wait therefore updates the
+// stored object ten times, at any rate of Steps.
 type Memory struct {
-	// Cluster is what all of this is about: another one's answers end the Step, and each
-	// after it until this is forgotten.
+	// Cluster is the expected cluster. If another one responds, every Step fails until the Memory
+	// is discarded.
 	Cluster cluster.ID `json:"cluster,omitempty"`
-	// PeerURLs are whose join this is about: another joiner begins anew.
+	// PeerURLs identify the joiner. Other joiners ignore this Memory.
 	PeerURLs []string  `json:"peerURLs,omitempty"`
 	At       time.Time `json:"at,omitzero"` // when this was written
 	Wait     Wait      `json:"wait,omitzero"`
-	// Pause holds an act back that has just been asked for.
+	// Pause delays the repetition of a recent request.
 	Pause Pause `json:"pause,omitzero"`
 
-	Ours     cluster.ID    `json:"ours,omitempty"`     // our entry, as last seen
+	Ours     cluster.ID    `json:"ours,omitempty"`     // the joining member, as last seen
 	Started  cluster.ID    `json:"started,omitempty"`  // the entry Start was called for, until its server has served
-	Given    string        `json:"given,omitempty"`    // the initial cluster that start got
-	Starts   int           `json:"starts,omitempty"`   // how often it was called
-	Replaced bool          `json:"replaced,omitempty"` // an entry of ours was removed because its log was lost
-	Server   Server        `json:"server,omitzero"`    // how far that one's server has come
-	Voted    cluster.ID    `json:"voted,omitempty"`    // the entry this joiner gave a vote
-	Voteless time.Duration `json:"voteless,omitempty"` // for how long its own raft has called our voter a learner
+	Given    string        `json:"given,omitempty"`    // the initial cluster passed to Start
+	Starts   int           `json:"starts,omitempty"`   // number of Start calls
+	Replaced bool          `json:"replaced,omitempty"` // this host's earlier entry was removed because its log was lost
+	Server   Server        `json:"server,omitzero"`    // progress of the started server
+	Voted    cluster.ID    `json:"voted,omitempty"`    // the member that this joiner promoted
+	Voteless time.Duration `json:"voteless,omitempty"` // how long the new voter has reported itself as a learner
 
-	Removing  cluster.ID             `json:"removing,omitempty"`  // whom this joiner removes
-	RemovedAt time.Time              `json:"removedAt,omitzero"`  // when it last did
-	Answered  bool                   `json:"answered,omitempty"`  // a server said that this is done
-	Aborting  cluster.ID             `json:"aborting,omitempty"`  // the same, of an AbortStep
-	Absent    map[cluster.ID]Absence `json:"absent,omitempty"`    // whose absence was shown, at least once
-	SlotLimit int                    `json:"slotLimit,omitempty"` // learners there were at etcd's last "too many"
-	SlotAt    time.Time              `json:"slotAt,omitzero"`     // when that was
+	Removing  cluster.ID             `json:"removing,omitempty"`  // the member that this joiner is removing
+	RemovedAt time.Time              `json:"removedAt,omitzero"`  // time of the last remove request
+	Answered  bool                   `json:"answered,omitempty"`  // a server confirmed the removal
+	Aborting  cluster.ID             `json:"aborting,omitempty"`  // the member that an AbortStep is removing
+	Absent    map[cluster.ID]Absence `json:"absent,omitempty"`    // members found absent at least once
+	SlotLimit int                    `json:"slotLimit,omitempty"` // number of learners at etcd's last "too many learners" error
+	SlotAt    time.Time              `json:"slotAt,omitzero"`     // time of that error
 
-	// Seen is for how long each learner, and each member that never ran, has been seen.
+	// Seen holds how long each learner and each unstarted member has been observed.
 	Seen map[cluster.ID]time.Duration `json:"seen,omitempty"`
-	// Silences are what is held against members that somebody would have removed.
+	// Silences hold the evidence that candidates for removal are down.
 	Silences map[cluster.ID]cluster.Silence `json:"silences,omitempty"`
 }
 
-// Wait is what is waited for.
+// Wait describes the current wait.
 type Wait struct {
-	Kind  string        `json:"kind,omitempty"`  // tells one wait from another
-	Age   time.Duration `json:"age,omitempty"`   // for how long
-	Limit time.Duration `json:"limit,omitempty"` // that it may take
-	Idle  time.Duration `json:"idle,omitempty"`  // for how long nothing was done and nothing moved, whatever was waited for
-	Most  time.Duration `json:"most,omitempty"`  // that any of that could take
+	Kind  string        `json:"kind,omitempty"`  // distinguishes waits
+	Age   time.Duration `json:"age,omitempty"`   // duration so far
+	Limit time.Duration `json:"limit,omitempty"` // limit for Age
+	Idle  time.Duration `json:"idle,omitempty"`  // time without action or progress, across waits
+	Most  time.Duration `json:"most,omitempty"`  // longest limit of the waits counted in Idle
 	Why   *reason.Told  `json:"why,omitempty"`
 }
 
-// Pause is how long the last act is not asked for again.
+// Pause is the delay before the last action may be repeated.
 type Pause struct {
 	Do       Do            `json:"do,omitempty"`
 	Member   cluster.ID    `json:"member,omitempty"`
 	From     time.Time     `json:"from,omitzero"`
 	For      time.Duration `json:"for,omitempty"`
-	Tries    int           `json:"tries,omitempty"`    // how often it was asked for
-	Answered bool          `json:"answered,omitempty"` // with success
+	Tries    int           `json:"tries,omitempty"`    // number of attempts
+	Answered bool          `json:"answered,omitempty"` // the request succeeded
 }
 
-// Server is how far a server that was started has come.
+// Server is the progress of a started server.
 type Server struct {
 	StartedAt time.Time     `json:"startedAt,omitzero"`
-	Still     time.Duration `json:"still,omitempty"` // for how long nothing has moved
-	Phase     cluster.Phase `json:"phase,omitempty"` // the furthest
+	Still     time.Duration `json:"still,omitempty"` // time without progress
+	Phase     cluster.Phase `json:"phase,omitempty"` // furthest phase reached
 	Index     uint64        `json:"index,omitempty"`
 	DBSize    int64         `json:"dbSize,omitempty"`
 	Received  uint64        `json:"received,omitempty"`
 	Leader    uint64        `json:"leader,omitempty"` // the leader's index
-	Quiet     time.Time     `json:"quiet,omitzero"`   // since when that has not moved
+	Quiet     time.Time     `json:"quiet,omitzero"`   // last change of the leader's index
 	Nudges    int           `json:"nudges,omitempty"`
 	Transfer  Transfer      `json:"transfer,omitzero"`
 	Lag       LagSample     `json:"lag,omitzero"`
@@ -106,8 +106,8 @@ type LagSample struct {
 	Growth  uint64    `json:"growth,omitempty"` // entries per minute since the previous sample
 }
 
-// Of is m if it is of the joiner with these peer URLs, else nothing: what it tells of is
-// another's, whose entry would be ended or undone for ours.
+// Of returns m unless it belongs to a joiner with other peer URLs. Then it returns an empty Memory,
+// so that the other joiner's entry is not mistaken for this host's.
 func (m Memory) Of(urls []string) Memory {
 	if len(m.PeerURLs) > 0 && !peerurl.SameSet(m.PeerURLs, urls) {
 		return Memory{}
@@ -115,13 +115,14 @@ func (m Memory) Of(urls []string) Memory {
 	return m
 }
 
-// fraction is the part of a wait that a Step counts at most, and that is worth writing.
+// fraction divides the limit of a wait. One such part is the most that a Step adds, and the least
+// that is worth storing.
 const fraction = 10
 
-// listened is the most that a Step adds to a silence.
+// listened is the most that a Step adds to the time a member has been unresponsive.
 const listened = cluster.DeadAfter / fraction
 
-// Grown is an age in m as of now, of a wait that may take so long.
+// Grown advances a stored age to now, by at most a tenth of limit.
 func (m Memory) Grown(age, limit time.Duration, now time.Time) time.Duration {
 	if m.At.IsZero() || age >= limit {
 		return age
@@ -129,12 +130,13 @@ func (m Memory) Grown(age, limit time.Duration, now time.Time) time.Duration {
 	return min(age+m.passed(now, limit/fraction), limit)
 }
 
-// passed is the time since m was written, as far as it is believed.
+// passed returns the time since m was written, clamped between 0 and most.
 func (m Memory) passed(now time.Time, most time.Duration) time.Duration {
 	return min(max(now.Sub(m.At), 0), most)
 }
 
-// VotelessSince is since when our voter's own raft has called it a learner; zero: it has not.
+// VotelessSince returns since when the new voter has reported itself as a learner, or the zero
+// time.
 func (m Memory) VotelessSince(now time.Time) time.Time {
 	if m.Voteless == 0 {
 		return time.Time{}
@@ -142,7 +144,7 @@ func (m Memory) VotelessSince(now time.Time) time.Time {
 	return now.Add(-m.Grown(m.Voteless, applyTime, now))
 }
 
-// Since is since when each member has been seen, as of now.
+// Since returns when each member was first seen, derived from the stored ages.
 func (m Memory) Since(evict time.Duration, now time.Time) map[cluster.ID]time.Time {
 	since := map[cluster.ID]time.Time{}
 	for id, age := range m.Seen {
@@ -151,7 +153,7 @@ func (m Memory) Since(evict time.Duration, now time.Time) map[cluster.ID]time.Ti
 	return since
 }
 
-// Held are the silences as of now. One is unbroken only if the next look follows soon.
+// Held advances the silences to now. A silence stays continuous only if Steps are close together.
 func (m Memory) Held(now time.Time) map[cluster.ID]cluster.Silence {
 	if m.Silences == nil {
 		return nil
@@ -163,8 +165,8 @@ func (m Memory) Held(now time.Time) map[cluster.ID]cluster.Silence {
 	return held
 }
 
-// Apart is how far apart the Steps come, where that is too far for the proof that
-// a member is dead; else 0.
+// Apart returns the gap between Steps if it is too long to prove that a member is dead, and 0
+// otherwise.
 func (m Memory) Apart(now time.Time) time.Duration {
 	if apart := now.Sub(m.At); len(m.Silences) > 0 && apart > cluster.LongestGap {
 		return apart
@@ -172,8 +174,8 @@ func (m Memory) Apart(now time.Time) time.Duration {
 	return 0
 }
 
-// Holds is how much longer an act is put off, 0: not at all. A pause that would begin
-// only later was written by a clock that went ahead: it is over.
+// Holds returns the remaining delay for act, or 0. A pause that begins in the future was written by
+// a fast clock and counts as expired.
 func (m Memory) Holds(act Act, now time.Time) time.Duration {
 	p := m.Pause
 	if p.Do == "" || p.Do != act.Do || p.Member != act.Member.ID || now.Before(p.From) {
@@ -182,8 +184,8 @@ func (m Memory) Holds(act Act, now time.Time) time.Duration {
 	return max(p.For-now.Sub(p.From), 0)
 }
 
-// Keep is what is to be kept of m, which a Step knows now, and old, which it was given:
-// old as it is, unless something has happened since or a tenth of a wait is over.
+// Keep chooses the Memory that a Step returns: the current m if something has happened or a tenth
+// of a wait has passed, otherwise old.
 func (m Memory) Keep(old Memory, stall, evict time.Duration) Memory {
 	passed := m.At.Sub(old.At)
 	switch {
@@ -196,7 +198,7 @@ func (m Memory) Keep(old Memory, stall, evict time.Duration) Memory {
 	return m
 }
 
-// facts is m without what changes by itself.
+// facts returns m without the fields that change continuously.
 func (m Memory) facts() Memory {
 	m.At, m.Wait.Age, m.Wait.Idle, m.Wait.Why, m.Voteless = time.Time{}, 0, 0, nil, 0
 	m.Server = Server{StartedAt: m.Server.StartedAt, Phase: m.Server.Phase, Nudges: m.Server.Nudges, Transfer: Transfer{Restarts: m.Server.Transfer.Restarts}}
@@ -204,7 +206,7 @@ func (m Memory) facts() Memory {
 	return m
 }
 
-// filled reports whether an age has changed by a tenth of what it may be.
+// filled reports whether an age has changed by at least a tenth of limit.
 func filled(now, before, limit time.Duration) bool {
 	return now != before && (now-before).Abs() >= limit/fraction
 }
@@ -218,9 +220,8 @@ func (m Memory) aged(old Memory, evict time.Duration) bool {
 	return false
 }
 
-// listened reports whether the silences are to be written. The gap between two looks
-// that are kept must stay below what an unbroken silence may have, at any pace of the
-// looks between.
+// listened reports whether the silences must be stored. At any rate of Steps, the gap between two
+// stored observations must stay below cluster.LongestGap.
 func (m Memory) listened(old Memory, passed time.Duration) bool {
 	if !slices.Equal(slices.Sorted(maps.Keys(m.Silences)), slices.Sorted(maps.Keys(old.Silences))) {
 		return true
@@ -237,7 +238,7 @@ func (m Memory) listened(old Memory, passed time.Duration) bool {
 	return false
 }
 
-// NotAfter is a moment that was written down, by a clock that may have gone ahead.
+// NotAfter limits a stored time to now, because the writer's clock may have been ahead.
 func NotAfter(t, now time.Time) time.Time {
 	if t.After(now) {
 		return now

@@ -12,9 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 )
 
-// Whatever the wall clock does between two Steps, an age grows by nothing less than
-// nothing and nothing more than a tenth of what it may be.
-func TestAnAgeGrowsByATenthAtMost(t *testing.T) {
+func TestStoredAgeGrowsByAtMostOneTenthOfLimit(t *testing.T) {
 	for _, limit := range []time.Duration{time.Second, 30 * time.Second, 5 * time.Minute, time.Hour} {
 		for _, age := range []time.Duration{0, 1, limit / 3, limit - 1, limit} {
 			for _, jump := range []time.Duration{-9000 * time.Hour, -1, 0, 1, limit / 20, limit / 10, limit/10 + 1, limit, 9000 * time.Hour} {
@@ -26,15 +24,14 @@ func TestAnAgeGrowsByATenthAtMost(t *testing.T) {
 	assert.Equal(t, time.Minute, decide.Memory{}.Grown(time.Minute, time.Hour, now), "nobody knows when that was")
 }
 
-// A memory is written when something happened, or a tenth of a wait is over.
-func TestAMemoryIsKeptAsItIs(t *testing.T) {
+func TestMemoryChangesOnlyAfterEventOrTenthOfWait(t *testing.T) {
 	const stall, evict = 5 * time.Minute, 15 * time.Minute
 	old := decide.Memory{At: now, Ours: 9, Started: 9, Wait: decide.Wait{Kind: "x", Age: time.Minute, Limit: stall},
 		Server: decide.Server{StartedAt: now, Still: time.Minute, Phase: cluster.NotStarted, Index: 7},
 		Seen:   map[cluster.ID]time.Duration{9: time.Minute}, Silences: map[cluster.ID]cluster.Silence{4: {Since: now, Newest: now}}}
 	for name, tc := range map[string]struct {
 		change func(*decide.Memory)
-		want   bool // it is written
+		want   bool // the memory changes
 	}{
 		"a moment passed":                  {func(m *decide.Memory) { grow(m, time.Second) }, false},
 		"a tenth of the stall passed":      {func(m *decide.Memory) { grow(m, stall/10) }, true},
@@ -93,7 +90,7 @@ func copied(t *testing.T, m decide.Memory) (c decide.Memory) {
 	return c
 }
 
-func TestWhatIsHeldBackAndHowLong(t *testing.T) {
+func TestMemoryDelaysRepeatedAction(t *testing.T) {
 	m := decide.Memory{Pause: decide.Pause{Do: decide.DoPromote, Member: 9, From: now, For: time.Minute}}
 	promote := decide.Act{Do: decide.DoPromote, Member: cluster.Member{ID: 9}}
 	assert.Equal(t, 20*time.Second, m.Holds(promote, now.Add(40*time.Second)))
@@ -103,12 +100,11 @@ func TestWhatIsHeldBackAndHowLong(t *testing.T) {
 	assert.Zero(t, m.Holds(decide.Act{Do: decide.DoRemove, Member: cluster.Member{ID: 9}}, now))
 }
 
-// A silence that is taken up by another host counts no more than it can answer for.
-func TestAKeptSilence(t *testing.T) {
+func TestRestoredSilenceLimitsUnobservedTime(t *testing.T) {
 	s := cluster.Silence{Began: now.Add(-time.Minute), Since: now.Add(-20 * time.Second), Still: now.Add(-50 * time.Second), Newest: now}
 	for name, tc := range map[string]struct {
 		later           time.Duration
-		unbroken, still time.Duration // as of then
+		unbroken, still time.Duration // expected durations after the restore
 	}{
 		"at once":                    {0, 20 * time.Second, 50 * time.Second},
 		"two seconds later":          {2 * time.Second, 22 * time.Second, 52 * time.Second},

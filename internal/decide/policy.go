@@ -6,7 +6,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Policy is what the caller wants, as plain values.
+// Policy holds the caller's settings as plain values.
 type Policy struct {
 	ServerVersion    version.Version // of the joiner's server; zero: unknown
 	OnFailure        OnFailure
@@ -26,22 +26,21 @@ type Policy struct {
 	ArchiveNewerData bool
 }
 
-// OnFailure is a policy for the entry of a join that failed. No policy removes a voter,
-// an entry whose vote was asked for and is undecided, or one that somebody else added
-// while the call was at it.
+// OnFailure is the policy for the member entry of a failed join. Every policy keeps voters, entries
+// with an undecided promotion, and entries that another client added during the call.
 type OnFailure string
 
 const (
-	UndoUnstarted OnFailure = ""     // remove what this call added and what never published itself; and a learner that keeps all from writing (ErrQuota)
-	Keep          OnFailure = "keep" // touch nothing; the next Join goes on from it
-	Undo          OnFailure = "undo" // remove our learner, started or not; also one that was there before, once this call had it started
+	UndoUnstarted OnFailure = ""     // remove an entry that this call added if it never started; also a learner that blocks writes (ErrQuota)
+	Keep          OnFailure = "keep" // keep the entry; the next Join continues with it
+	Undo          OnFailure = "undo" // remove the learner even if it has started; also an earlier entry that this call started
 )
 
-// SameName is a policy for another entry that has our name.
+// SameName is the policy for another member that has the joiner's name.
 type SameName string
 
 const (
-	Refuse        SameName = ""                // refuse, naming it
+	Refuse        SameName = ""                // fail with an error that names the member
 	ReplaceIfDead SameName = "replace-if-dead" // remove it if it is dead and quorum allows
 )
 
@@ -60,8 +59,8 @@ type Moment string
 
 const (
 	Serving  Moment = ""         // the new voter answers clients
-	Promoted Moment = "promoted" // the member votes; its client port may be silent still
-	// CaughtUp is before the vote: the learner has all the data, as the gate wants to see
-	// it, and stays a learner.
+	Promoted Moment = "promoted" // the member is a voter, but may not serve clients yet
+	// CaughtUp is before the promotion: the learner has enough data to be promoted, but stays a
+	// learner.
 	CaughtUp Moment = "caught up"
 )

@@ -14,17 +14,16 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// replacing is ours, to take the place of the member old of this cluster.
+// replacing returns a case in which the joiner replaces the member old.
 func replacing(old cluster.ID, members ...cluster.Seen) decide.Case {
 	return decide.Case{Snapshot: snapshot(members...),
 		Goal:    decide.Goal{Name: ourName, PeerURLs: []string{ourURL}, Old: old, Policy: filled(decide.Policy{})},
 		Journal: decide.Journal{Replacement: decide.Replacement{BlockedSince: now.Add(-time.Minute)}}}
 }
 
-const first = cluster.ID(1) // it leads
+const first = cluster.ID(1) // the leader
 
-// The table of a replacement: who lives, what is in the way, and what is done already.
-func TestReplacing(t *testing.T) {
+func TestReplacingChoosesNextActionFromClusterState(t *testing.T) {
 	ofRelease := func(v string, members []cluster.Seen) []cluster.Seen {
 		for i := range members {
 			if members[i].Status.ID != 0 {
@@ -134,10 +133,9 @@ func TestReplacing(t *testing.T) {
 	}
 }
 
-// Whoever lives, whatever version, whatever is in the way: what is removed leaves a
-// quorum, and unless it is in the way, at least as much margin as before; and what is
-// added can be promoted.
-func TestNoReplacementIsWorseThanBefore(t *testing.T) {
+// A removal must keep the quorum. It may reduce the tolerated failures only if the old member
+// conflicts with the new one. An added member must be promotable.
+func TestReplacingKeepsQuorumAndFailureTolerance(t *testing.T) {
 	acts := map[decide.Do]int{}
 	for _, v := range []string{"3.5.16", "3.5.35", "3.6.16"} {
 		for n := 1; n <= 5; n++ {

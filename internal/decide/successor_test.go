@@ -14,14 +14,12 @@ func applied(index uint64) change         { return func(m *cluster.Seen) { m.Sta
 func votedSince(age time.Duration) change { return func(m *cluster.Seen) { m.Voted = now.Add(-age) } }
 func knowsLeader(id cluster.ID) change    { return func(m *cluster.Seen) { m.Status.Leader = id } }
 
-// Who leads next where nobody is named: whoever is in contact, has applied most, and
-// votes longest.
-func TestWhoLeadsNext(t *testing.T) {
+func TestNextLeaderIsOldestConnectedUpToDateVoter(t *testing.T) {
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }
 	for name, tc := range map[string]struct {
 		others []cluster.Seen
 		began  map[cluster.ID]time.Time
-		leads  cluster.ID // 0: nobody
+		leads  cluster.ID // 0 if there is no candidate
 	}{
 		"the other voter is down":       {others: []cluster.Seen{seen(2, silent)}},
 		"the one that has applied most": {others: []cluster.Seen{seen(2, applied(100)), seen(3, applied(5000))}, leads: 3},

@@ -1,4 +1,4 @@
-// Package deps holds the library to what its importers have to compile.
+// Package deps checks the dependencies that importers of the library must compile.
 package deps
 
 import (
@@ -16,14 +16,14 @@ import (
 
 const ours = "github.com/etcdjoin/etcdjoin/"
 
-// forbidden are a server and its parts, what belongs in tests (the fake too is
-// for programs), and what only the nested modules need.
+// forbidden are etcd's server packages, test packages (programs may import the fake too), and the
+// dependencies of the nested modules.
 var forbidden = []string{
 	"go.etcd.io/etcd/server", "go.etcd.io/etcd/pkg", "go.etcd.io/etcd/tests", "go.etcd.io/raft", "go.etcd.io/bbolt",
 	"testing", "github.com/stretchr/testify", ours + "etcdtest", "k8s.io",
 }
 
-func TestNothingForbiddenIsReached(t *testing.T) {
+func TestPublicPackagesHaveNoForbiddenDependencies(t *testing.T) {
 	reach := reaches(t)
 	for _, pkg := range []string{"", "version", "cluster", "member", "learner", "manifest", "cluster/clustertest"} {
 		reached := reach[strings.TrimSuffix(ours+pkg, "/")]
@@ -36,9 +36,9 @@ func TestNothingForbiddenIsReached(t *testing.T) {
 	}
 }
 
-// What an importer compiles of others, beyond the client and the standard library.
-// Of those that come with manifest, nine are a YAML library's.
-func TestAnImporterCompilesLittleMore(t *testing.T) {
+// The limits exclude the etcd client and the standard library. Nine of manifest's dependencies
+// belong to a YAML library.
+func TestExtraDependenciesStayWithinLimits(t *testing.T) {
 	reach := reaches(t)
 	client := reach["go.etcd.io/etcd/client/v3"]
 	require.Greater(t, len(client), 50)
@@ -71,7 +71,7 @@ func standard(path string) bool {
 	return !strings.Contains(first, ".")
 }
 
-// reaches is what each package of the module, and the client, depends on.
+// reaches returns the dependencies of each package of the module, and of the etcd client.
 func reaches(t *testing.T) map[string][]string {
 	t.Helper()
 	out := ask(t, filepath.Join("..", ".."), nil, "list", "-f", `{{.ImportPath}}:{{join .Deps " "}}`, "./...", "go.etcd.io/etcd/client/v3")
@@ -83,7 +83,8 @@ func reaches(t *testing.T) map[string][]string {
 	return deps
 }
 
-// ask is what the go command says of a module as an importer has it: without the workspace.
+// ask runs the go command in module without the workspace, as an importer would, and returns its
+// output.
 func ask(t *testing.T, module string, env []string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", args...)

@@ -16,7 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// repository is where all modules are. Whoever fetches this one has it alone.
+// repository returns the repository root. It skips the test in a downloaded module, which lacks the
+// nested modules.
 func repository(t *testing.T) string {
 	t.Helper()
 	root := filepath.Join("..", "..")
@@ -26,7 +27,6 @@ func repository(t *testing.T) string {
 	return root
 }
 
-// The page that people decide by names its evidence: each test that it names exists.
 func TestTheSafetyPageNamesTestsThatExist(t *testing.T) {
 	root := repository(t)
 	defined := map[string]bool{}
@@ -50,15 +50,14 @@ func TestTheSafetyPageNamesTestsThatExist(t *testing.T) {
 	}
 }
 
-// A newcomer reads all of the README, or none.
 func TestTheReadmeIsShort(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
 	require.NoError(t, err)
 	assert.LessOrEqual(t, strings.Count(string(text), "\n"), 150)
 }
 
-// An example is copied from the documentation as it stands there, and compiles.
-func TestExamplesAreWhole(t *testing.T) {
+// An example must compile when it is copied from the documentation.
+func TestExamplesAreSelfContained(t *testing.T) {
 	files, err := filepath.Glob("../../*/example*_test.go")
 	require.NoError(t, err)
 	more, err := filepath.Glob("../../cluster/clustertest/example*_test.go")
@@ -66,7 +65,7 @@ func TestExamplesAreWhole(t *testing.T) {
 	shown := 0
 	for _, name := range append(files, more...) {
 		if strings.Contains(name, "/etcdtest/") {
-			continue // there each stands in a test, and has the test's own t
+			continue // these examples need a testing.T
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments)
 		require.NoError(t, err)
@@ -78,8 +77,7 @@ func TestExamplesAreWhole(t *testing.T) {
 	assert.Greater(t, shown, 30)
 }
 
-// What a page links to is there, and what it names of the library is exported.
-func TestPagesNameWhatExists(t *testing.T) {
+func TestDocsLinkToExistingFilesAndExportedNames(t *testing.T) {
 	root := repository(t)
 	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
 	require.NoError(t, err)
@@ -96,7 +94,7 @@ func TestPagesNameWhatExists(t *testing.T) {
 			links++
 		}
 		for _, m := range name.FindAllSubmatch(text, -1) {
-			if of := exported[string(m[1])]; of != nil { // else it is somebody else's
+			if of := exported[string(m[1])]; of != nil { // skips names of other libraries
 				assert.True(t, of[string(m[2])], "%s names %s.%s, which there is not", page, m[1], m[2])
 				names++
 			}
@@ -106,8 +104,7 @@ func TestPagesNameWhatExists(t *testing.T) {
 	assert.Greater(t, names, 30)
 }
 
-// exportedNames are what may stand behind a dot: after each package of the library what it
-// exports, after each type its fields and methods.
+// exportedNames maps each package to its exported names, and each type to its fields and methods.
 func exportedNames(t *testing.T, root string) map[string]map[string]bool {
 	t.Helper()
 	names := map[string]map[string]bool{}

@@ -14,9 +14,8 @@ import (
 
 var looksForLeaks = regexp.MustCompile(`(?s)\nfunc TestMain\(.*(goleak\.VerifyTestMain\(|kit\.Main\(m\))`)
 
-// Every package that has tests ends them by looking for goroutines that are left, in
-// every module of the workspace and in those outside.
-func TestEveryPackageLooksForLeaks(t *testing.T) {
+// This includes the modules outside the workspace.
+func TestEveryTestPackageChecksForGoroutineLeaks(t *testing.T) {
 	tested, looks := map[string]bool{}, map[string]bool{}
 	require.NoError(t, filepath.WalkDir(repository(t), func(path string, d fs.DirEntry, err error) error {
 		switch {

@@ -17,9 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// All else runs on Linux, where nothing reads what is there for other systems. To check
-// types takes seconds; to compile, minutes.
-func TestOtherSystemsAreServed(t *testing.T) {
+// All other tests run on Linux and skip the files for other systems. Type checking takes seconds;
+// compiling would take minutes.
+func TestCodeTypeChecksForWindowsAndDarwin(t *testing.T) {
 	if os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" {
 		t.Skip("played only with ETCDJOIN_ALL_VERSIONS=1 in the environment, as .ci/run has it")
 	}

@@ -1,5 +1,5 @@
-// Package hook calls what the caller gave us, so that it can neither be called too
-// late nor hold us.
+// Package hook calls the caller's hooks. It skips them after their context has ended, and limits
+// how long they can block.
 package hook
 
 import (
@@ -11,13 +11,12 @@ import (
 	"time"
 )
 
-// grace is how long a hook that obeys its context may take to say so.
+// grace is how long a hook may take to return after its context has ended.
 const grace = 250 * time.Millisecond
 
-// Call calls f, unless ctx has ended, and waits for it no longer than ctx lives: a hook
-// that is deaf to its context goes on by itself, and its answer is lost. One that panics,
-// or ends its goroutine as a test's FailNow does, has failed: the caller could not recover
-// from that here, and what was begun is still to be undone.
+// Call calls f unless ctx has ended. If f ignores the end of ctx, Call leaves it running and
+// discards its result. A panic or runtime.Goexit (as in a test's FailNow) becomes an error, because
+// the caller cannot recover on this goroutine and the operation must still be undone.
 func Call[T any](ctx context.Context, f func(context.Context) (T, error)) (T, error) {
 	type answer struct {
 		v   T
@@ -53,7 +52,7 @@ func Call[T any](ctx context.Context, f func(context.Context) (T, error)) (T, er
 	}
 }
 
-// origin is where the panic that is being recovered from came from.
+// origin returns the file and line of the panic that is being recovered.
 func origin() string {
 	callers := make([]uintptr, 16)
 	frames := runtime.CallersFrames(callers[:runtime.Callers(3, callers)]) // from the panic on
@@ -65,7 +64,7 @@ func origin() string {
 	}
 }
 
-// Do is Call for a hook that answers with an error alone.
+// Do is Call for a hook that returns only an error.
 func Do(ctx context.Context, f func(context.Context) error) error {
 	_, err := Call(ctx, func(ctx context.Context) (struct{}, error) { return struct{}{}, f(ctx) })
 	return err

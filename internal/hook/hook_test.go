@@ -14,7 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/hook"
 )
 
-func TestAHookIsNotCalledTooLate(t *testing.T) {
+func TestDoSkipsHookAfterContextEnded(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	called := false
@@ -23,7 +23,7 @@ func TestAHookIsNotCalledTooLate(t *testing.T) {
 	assert.False(t, called)
 }
 
-func TestADeafHookHoldsNobody(t *testing.T) {
+func TestCallReturnsAtDeadlineIfHookIgnoresContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -35,7 +35,7 @@ func TestADeafHookHoldsNobody(t *testing.T) {
 	})
 }
 
-func TestAHookThatObeysHasTheLastWord(t *testing.T) {
+func TestCallReturnsResultOfHookThatEndsWithContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -46,9 +46,7 @@ func TestAHookThatObeysHasTheLastWord(t *testing.T) {
 	})
 }
 
-// A hook that does not return has failed like one that says so: nobody waits for it, and
-// the process lives.
-func TestAHookThatPanicsHasFailed(t *testing.T) {
+func TestCallConvertsPanicAndGoexitToError(t *testing.T) {
 	_, err := hook.Call(t.Context(), func(context.Context) (int, error) { panic("no such file") })
 	assert.ErrorContains(t, err, "no such file")
 	assert.ErrorContains(t, err, "hook_test.go")

@@ -9,18 +9,15 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 )
 
-// Build is the value for a server that starts as own, beside all other members
-// of the live list. The result has exactly one entry for each, with all its
-// URLs, as they are listed. The order of others does not matter: the same members
-// give the same text.
+// Build returns the initial cluster for a server that starts as own; others are the rest of the
+// member list. Each member gets one entry with all its URLs, spelled as listed. The result is
+// independent of the order of others.
 //
-// Own keeps its name, whoever else has it. A name that another member has
-// already, that is missing, as before its first start, or that etcd could not
-// read back, is replaced by a placeholder.
+// own always keeps its name. Another member gets a placeholder if its name is a duplicate, empty
+// (before its first start) or unparsable for etcd.
 //
-// Refused with a [*Error] is what etcd would not start with: a name that
-// [CheckName] refuses for own, a member without peer URLs, a URL it does not
-// accept, one URL for two members.
+// Build returns a [*Error] for input that etcd would reject: a name of own that fails [CheckName],
+// a member without peer URLs, an invalid URL, or one URL for two members.
 func Build(own Entry, others []Entry) (Cluster, error) {
 	if err := CheckName(own.Name); err != nil {
 		return nil, err
@@ -40,8 +37,8 @@ func Build(own Entry, others []Entry) (Cluster, error) {
 	return c, nil
 }
 
-// urlsOf are a member's URLs in order, each once. One that a member before had is
-// refused. Like etcd's own test for it, this compares what net/url prints.
+// urlsOf returns a member's sorted, unique URLs, and rejects a URL of an earlier member. Like
+// etcd's own check, it compares the output of net/url.
 func urlsOf(e Entry, owned map[string]bool) ([]string, error) {
 	if len(e.PeerURLs) == 0 {
 		return nil, &Error{Field: "peer URLs", Value: e.Name, Rule: "must not be missing: a member without any cannot be listed"}
@@ -64,8 +61,8 @@ func urlsOf(e Entry, owned map[string]bool) ([]string, error) {
 	return urls, nil
 }
 
-// readBack is a URL as etcd prints it. It refuses one that etcd would not accept,
-// or not read back from the value as it is.
+// readBack returns a URL as etcd prints it. It fails if etcd would reject the URL or parse it
+// differently.
 func readBack(raw string) (string, error) {
 	if raw != strings.TrimSpace(raw) || strings.Contains(raw, ",") {
 		return "", &Error{Field: "peer URLs", Value: raw, Rule: "must not have a comma or space around it"}
@@ -77,11 +74,11 @@ func readBack(raw string) (string, error) {
 	return u.String(), nil
 }
 
-// nameAll gives every entry a name of its own. The first is ours and keeps its.
+// nameAll gives every entry a unique name. The first entry is the joiner and keeps its name.
 func nameAll(c Cluster) {
 	taken := map[string]bool{}
 	for _, e := range c {
-		taken[e.Name] = true // a placeholder is nobody's name, kept or not
+		taken[e.Name] = true // placeholders must differ from all original names
 	}
 	used := map[string]bool{c[0].Name: true}
 	for i := 1; i < len(c); i++ {

@@ -1,15 +1,13 @@
-// Package initialcluster reads and writes the value of etcd's --initial-cluster:
-// pairs of a member's name and one of its peer URLs, as in
+// Package initialcluster reads and writes the value of etcd's --initial-cluster: pairs of a
+// member's name and one of its peer URLs, as in
 //
 //	cp-1=https://10.0.0.1:2380,cp-2=https://10.0.0.2:2380
 //
-// A joiner needs it to list every member with all its peer URLs, itself under
-// the name it is started with, for etcd compares count and URLs with the live
-// member list and exits if they differ (server/etcdserver/bootstrap.go, "member
-// count is unequal", "no match found for existing member"). Names of the others
-// are not compared, but they are the keys of a map, so that two members of one
-// name, or without any, melt into one (etcd issue 5244). [Build] gives each of
-// those a name of its own.
+// The value must list every member with all its peer URLs, and the joiner under the name it is
+// started with. etcd compares the count and the URLs with the member list and exits if they differ
+// (server/etcdserver/bootstrap.go, "member count is unequal", "no match found for existing
+// member"). The other names are only map keys, so members with the same or an empty name are merged
+// (etcd issue 5244). [Build] gives them unique names.
 package initialcluster
 
 import (
@@ -40,7 +38,7 @@ func (c Cluster) String() string {
 	return strings.Join(pairs, ",")
 }
 
-// NameOf is the name that has these URLs, "" if none has.
+// NameOf returns the name of the entry that has the first of urls, or "".
 func (c Cluster) NameOf(urls []string) string {
 	for _, e := range c {
 		if len(urls) > 0 && slices.Contains(e.PeerURLs, urls[0]) {
@@ -59,13 +57,12 @@ type Error struct {
 
 func (e *Error) Error() string { return fmt.Sprintf("%s %q %s", e.Field, e.Value, e.Rule) }
 
-// Parse reads a value by etcd's own rules (client/pkg/v3/types.NewURLsMap, the
-// same in 3.4 to 3.7), though it keeps the order: empty pairs are passed over, a
-// name that comes again adds a URL, "=" ends the name, and each URL is one that
-// types.NewURLs accepts. An empty name is one too. Every error is a [*Error].
+// Parse reads a value by etcd's rules (client/pkg/v3/types.NewURLsMap, the same in 3.4 to 3.7), but
+// keeps the order. Empty pairs are skipped, a repeated name adds a URL, "=" ends the name, and
+// types.NewURLs must accept each URL. An empty name is valid. Every error is a [*Error].
 func Parse(value string) (Cluster, error) {
 	var c Cluster
-	at := map[string]int{} // where a name is in c
+	at := map[string]int{} // index of each name in c
 	for _, pair := range strings.Split(value, ",") {
 		if pair == "" {
 			continue

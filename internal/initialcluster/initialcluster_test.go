@@ -176,7 +176,7 @@ func TestBuildRefuses(t *testing.T) {
 	}
 }
 
-// checkBuild holds what Build made to its promise, with etcd's own parser.
+// checkBuild verifies a result of Build with etcd's own parser.
 func checkBuild(t *testing.T, own Entry, others []Entry, c Cluster) {
 	t.Helper()
 	parsed, err := Parse(c.String())
@@ -222,8 +222,8 @@ func urlSet(t *testing.T, raw []string) string {
 	return strings.Join(slices.Compact(urls.StringSlice()), ",")
 }
 
-// Random lists: few names, so that many collide, hosts that never do.
-func TestBuildKeepsItsPromise(t *testing.T) {
+// Names often collide; hosts are unique.
+func TestBuildIsValidForRandomMemberLists(t *testing.T) {
 	names := []string{"", "", "a", "b", "c", "unnamed-10.0.0.1-2380", "unnamed-10.0.0.1-2380-2", "8e9e05c52164694d", "x=y", "x,y", " a", "default"}
 	forms := []string{"http://10.0.0.%d:2380", "https://[fd00::%x]:2380", "http://host-%d:2380", "unix://sock%d:1", "HTTPS://Host%d.example.com.:02380"}
 	rnd := rand.New(rand.NewPCG(1, 2))

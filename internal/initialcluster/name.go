@@ -7,10 +7,9 @@ import (
 	"unicode/utf8"
 )
 
-// CheckName holds a member's name to what --initial-cluster can say: a comma ends
-// a pair and "=" a name there. Space at its ends and control characters are
-// refused too, for flags, environment files and manifests lose or break on them.
-// The error is a [*Error].
+// CheckName checks that a member name can be used in --initial-cluster, which splits at "," and
+// "=". It also rejects surrounding space and control characters, because flags, environment files
+// and manifests mishandle them. The error is a [*Error].
 func CheckName(name string) error {
 	rule := ""
 	switch {
@@ -28,10 +27,9 @@ func CheckName(name string) error {
 	return &Error{Field: "name", Value: name, Rule: rule}
 }
 
-// placeholder is a name for a member that has none it could be listed under. It
-// is taken from the member's first URL, so that it is the same whenever the
-// value is built and a reader knows who is meant, and numbered if that is taken.
-// It is no hexadecimal number, so it cannot be mistaken for a member ID.
+// placeholder returns a name for a member that lacks a usable one. It is derived from the first
+// URL, so that it is stable and recognisable, and numbered if it is taken. The prefix distinguishes
+// it from a member ID.
 func placeholder(e Entry, taken map[string]bool) string {
 	_, rest, _ := strings.Cut(e.PeerURLs[0], "://")
 	base := "unnamed-" + strings.Map(plain, rest)

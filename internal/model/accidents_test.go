@@ -12,22 +12,22 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// scene is where an accident happens.
+// scene holds the cluster and the members that an accident can affect.
 type scene struct {
 	*clustertest.Cluster
 	st                    *stage
 	leader, another, ours cluster.ID
-	url                   string // of ours
+	url                   string // the joiner's peer URL
 }
 
-// accident happens to machines, or is what somebody else does. What has an end is over
-// after twenty seconds.
+// accident is a machine failure or a change by another client. If it has an end, that comes after
+// 20 seconds.
 type accident struct {
 	begin, end func(s scene)
-	ours       bool // it happens to our server
+	ours       bool // affects the joiner's server
 	other      bool // it needs another voter than the leader
-	lasts      bool // a machine is down until somebody does something about it
-	harmless   bool // to whoever does not believe it
+	lasts      bool // a machine stays down until it is repaired
+	harmless   bool // does not excuse a violation that follows it
 }
 
 var accidents = map[string]accident{
@@ -83,24 +83,24 @@ var accidents = map[string]accident{
 		end:   func(s scene) { s.Serve(s.url, clustertest.Web{}) }},
 }
 
-// squatter is an accident of its own: until it is over, to add our entry would end the
-// members. It is there from the beginning: what comes between the question and the add,
-// nobody could see.
+// squatter is a special accident: while it lasts, adding the joiner would make the members exit. It
+// is present from the start, because a server that appears between the check and the add is
+// undetectable.
 const squatter = "a web server that says 403 is at our URL first"
 
-// lasting is how long an accident lasts that has an end.
+// lasting is the duration of a temporary accident.
 const lasting = 20*time.Second + 313*time.Nanosecond
 
 func (st *stage) squat(d time.Duration) {
-	if _, listed := st.at(ours[0]); listed { // it would be the end already
+	if _, listed := st.at(ours[0]); listed { // the members would exit immediately
 		return
 	}
 	st.cluster.Serve(ours[0], clustertest.Web{Status: http.StatusForbidden})
 	time.AfterFunc(d, func() { st.cluster.Serve(ours[0], clustertest.Web{}) })
 }
 
-// happen lets an accident happen, unless a machine is down already: what more than
-// a quorum of machines does is nobody's fault but theirs.
+// happen starts an accident unless a machine is already down. The library is not responsible for a
+// quorum lost to several failures.
 func (st *stage) happen(what string) {
 	st.mu.Lock()
 	s := scene{Cluster: st.cluster, st: st, leader: st.cluster.Leader(), url: ours[0]}
@@ -138,7 +138,7 @@ func (st *stage) happen(what string) {
 	}
 }
 
-// needs reports whether the others have no quorum without this member.
+// needs reports whether the quorum depends on this member.
 func (st *stage) needs(id cluster.ID) bool {
 	voters, others := 0, 0
 	for _, m := range st.cluster.Members() {
@@ -164,11 +164,11 @@ func (st *stage) intact(id cluster.ID) bool {
 	return data.Kind == cluster.DataMember && data.MemberID == id
 }
 
-// operatorAdds adds a learner as somebody else would, unless its URL is taken.
+// operatorAdds adds a learner as another client would, unless its URL is taken.
 func (st *stage) operatorAdds(url string) {
 	deadly := url == ours[0] && st.hasMishap(squatter)
 	data, _ := st.cluster.Host(url).Inspect(context.Background())
-	_, member := st.cluster.Member(data.MemberID) // whose address has changed
+	_, member := st.cluster.Member(data.MemberID) // a member with a changed address
 	full := slices.ContainsFunc(st.cluster.Members(), func(m cluster.Member) bool { return m.Learner })
 	if _, taken := st.at(url); !taken && !full && !deadly && !member && st.cluster.HasQuorum() {
 		id := st.cluster.AddRaw(cluster.Member{PeerURLs: []string{url}, Learner: true})
@@ -181,7 +181,7 @@ func (st *stage) operatorAdds(url string) {
 // another is the URL of a voter that an operator adds.
 const another = "http://10.0.0.78:2380"
 
-// operatorAddsVoter adds one that runs at once, and stays.
+// operatorAddsVoter adds a permanent voter and starts it immediately.
 func (st *stage) operatorAddsVoter() {
 	if _, taken := st.at(another); taken || !st.cluster.HasQuorum() {
 		return
@@ -197,19 +197,19 @@ func (st *stage) operatorAddsVoter() {
 	}
 }
 
-// operatorPromotes gives a learner that runs its vote, without asking for more.
+// operatorPromotes promotes a running learner without further checks.
 func (st *stage) operatorPromotes(id cluster.ID) {
 	if m, _ := st.cluster.Member(id); m.Learner && m.Started() && st.cluster.HostOf(id).Running() {
 		st.operates(id, func() { st.cluster.Promoted(id) })
 	}
 }
 
-// operatorMoves gives a voter another address, as one does whose machine has moved.
+// operatorMoves changes a voter's peer URL, as after a move of its machine.
 func (st *stage) operatorMoves(id cluster.ID) {
 	st.operates(id, func() { st.cluster.Updated(id, fmt.Sprintf("http://10.0.3.%d:2380", id)) })
 }
 
-// operates lets somebody change an entry, which is then as it should be.
+// operates applies an operator's change and records the result as the expected state.
 func (st *stage) operates(id cluster.ID, change func()) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -228,14 +228,14 @@ func (st *stage) operatorRemoves(url string) {
 	}
 }
 
-// usurp lets another's server answer at all URLs of our member; 0 ends that.
+// usurp routes all URLs of the joining member to the member by; 0 restores them.
 func (st *stage) usurp(id, by cluster.ID) {
 	st.deceive(id, by != 0)
 	st.cluster.Route(ours[0], by)
 	st.cluster.Route(strings.Replace(ours[0], ":2380", ":2379", 1), by)
 }
 
-// deceive lets another answer what is asked through a member, but for who it is.
+// deceive makes another server respond to a member's requests, except for identity checks.
 func (st *stage) deceive(id cluster.ID, on bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()

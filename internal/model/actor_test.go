@@ -9,24 +9,24 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// actor is somebody who wants one thing, in as many lives as that takes.
+// actor runs one operation, in a new process after each crash.
 type actor struct {
 	st     *stage
 	index  int
 	verb   verb
-	url    string     // its own, where it joins or aborts
+	url    string     // peer URL for a join or abort
 	name   string     // of its server
-	id     cluster.ID // whom its verb is about; 0: whoever has its URL
-	old    cluster.ID // whose place its server is to take; 0: nobody's
+	id     cluster.ID // the target member; 0 selects it by url
+	old    cluster.ID // the member to replace; 0 if none
 	host   *clustertest.Host
-	former []cluster.ID // the entries that were its host's when all began
+	former []cluster.ID // the host's entries at the start
 	lives  int
 	calls  map[string]int
-	err    error    // of its last life
-	by     *process // that it came from; nil: that one was killed
+	err    error    // result of the last process
+	by     *process // the process that returned err; nil if it was killed
 }
 
-// isAbout reports whether the member is this actor's matter. All learners are a promoter's.
+// isAbout reports whether the actor may change m. A promoter may change any learner.
 func (a *actor) isAbout(m cluster.Member) bool {
 	return a.id == m.ID || a.old == m.ID || a.st.cluster.HostOf(m.ID) == a.host || a.verb.name == "promoter" && m.Learner
 }
@@ -34,7 +34,7 @@ func (a *actor) isAbout(m cluster.Member) bool {
 // mostLives is how often an actor's process may be killed before it gives up.
 const mostLives = 3
 
-// act lets the actor do its thing: again, as long as its process is killed.
+// act runs the operation, and repeats it if the process is killed.
 func (a *actor) act(ctx context.Context) {
 	for range mostLives {
 		var p *process
@@ -48,7 +48,7 @@ func (a *actor) act(ctx context.Context) {
 	}
 }
 
-// live is one life of the actor. A process that is killed is not waited for.
+// live runs the operation in one process. It does not wait for a killed process.
 func (a *actor) live(ctx context.Context) (*process, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.st.patience)
 	p := &process{st: a.st, actor: a, lane: fmt.Sprintf("%d.%d %s", a.index, a.lives, a.verb.name), cancel: cancel,

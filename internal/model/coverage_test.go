@@ -15,13 +15,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// What the decision table tells apart: our entry, and what our data directory holds.
+// The dimensions of the decision table: the joiner's entry and its data directory.
 var (
 	entries = []string{"no entry", "a learner that never ran", "a voter that never ran", "a learner", "a learner, stopped", "a voter", "a voter, stopped"}
 	datas   = []string{"empty", "its own", "a removed member's", "another member's", "another cluster's", "damaged"}
 )
 
-// cell is the cell of the decision table that a join is in, by what is so when it acts.
+// cell returns the decision table cell for the true current state of the join.
 func (a *actor) cell() string {
 	entry := entries[0]
 	m, listed := a.st.at(a.url)
@@ -40,7 +40,7 @@ func (a *actor) cell() string {
 	return entry + "; data: " + a.holds(m.ID)
 }
 
-// holds is what the actor's data directory holds beside the entry with this ID.
+// holds classifies the actor's data directory relative to the member id.
 func (a *actor) holds(id cluster.ID) string {
 	data, _ := a.host.Inspect(context.Background())
 	_, listed := a.st.cluster.Member(data.MemberID)
@@ -59,7 +59,7 @@ func (a *actor) holds(id cluster.ID) string {
 	return "a removed member's"
 }
 
-// elsewhere is what random schedules do not reach, or hardly, each with the test that does.
+// elsewhere lists cases that random schedules rarely reach, with the tests that cover them.
 var elsewhere = []struct {
 	what       *regexp.Regexp
 	file, test string
@@ -68,7 +68,7 @@ var elsewhere = []struct {
 		"learner/script_words_test.go", "TestEveryReasonIsInAScript"},
 	{regexp.MustCompile(`^reason: (OtherName|URLTaken|Removed|WrongCluster|RoleDisagrees|NotShown|TooSlow)$`), // other input, or rare
 		"learner/script_words_test.go", "TestEveryReasonIsInAScript"},
-	{regexp.MustCompile(`^reason: Canceled$`), // who is killed hears of nothing
+	{regexp.MustCompile(`^reason: Canceled$`), // a killed process reports nothing
 		"learner/ended_test.go", "TestNothingIsSentOnceTheContextHasEnded"},
 	{regexp.MustCompile(`^cell: a learner that never ran; data: (another member's|damaged)$`),
 		"internal/decide/decide_test.go", "TestEveryCellOfTheDecisionTable"},
@@ -78,7 +78,7 @@ var elsewhere = []struct {
 		"internal/decide/decide_test.go", "TestEveryCellOfTheDecisionTable"},
 }
 
-// reachable is all that there is to be reached.
+// reachable returns all coverage targets.
 func reachable() (all []string) {
 	for _, name := range keys(faults) {
 		all = append(all, "fault: "+name)
@@ -105,7 +105,7 @@ func reachable() (all []string) {
 	return all
 }
 
-// checkReached prints how often everything was reached, and fails for what never was.
+// checkReached prints the count of each coverage target, and fails for those never reached.
 func checkReached(t *testing.T, reached map[string]int) {
 	t.Helper()
 	for _, what := range reachable() {
@@ -120,8 +120,7 @@ func checkReached(t *testing.T, reached map[string]int) {
 	}
 }
 
-// The tests that are named exist.
-func TestWhatIsReachedElsewhereIsTested(t *testing.T) {
+func TestCoverageExceptionsNameExistingTests(t *testing.T) {
 	for _, e := range elsewhere {
 		raw, err := os.ReadFile("../../" + e.file)
 		require.NoError(t, err)

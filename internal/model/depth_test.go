@@ -11,8 +11,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// sites are the calls of a schedule in which nothing goes wrong, each with each fault that
-// it can meet: of an operation that an actor calls often the first ones.
+// sites runs s without faults and returns each call with each applicable fault. For frequent
+// operations it includes only the first calls.
 func (s schedule) sites(t *testing.T) (all []mishap) {
 	t.Helper()
 	r := s.play(t, false)
@@ -31,8 +31,7 @@ func (s schedule) sites(t *testing.T) (all []mishap) {
 	return all
 }
 
-// playSome plays all of the schedules, or, where not all is played, some, the same at each
-// run.
+// playSome runs all schedules in a full run, and otherwise a repeatable sample.
 func (all *total) playSome(t *testing.T, schedules []schedule) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(4, uint64(len(schedules))))
@@ -44,9 +43,9 @@ func (all *total) playSome(t *testing.T, schedules []schedule) {
 	t.Logf("of %d possible ones", possible)
 }
 
-// Every verb from every start, with something that goes wrong at some call; a join from every
-// start, and every verb from where it has most to do, at each call: with each fault where
-// all is played, else a quarter of the calls, with one that is drawn.
+// Every verb runs from every start with a fault at some call. A join from any start, and every verb
+// from its usual start, get each fault at each call in a full run. Otherwise a quarter of the calls
+// get one random fault.
 func TestAnyFaultAtAnyCallIsSurvived(t *testing.T) {
 	all := newTotal(t)
 	all.playEach(t, anyFault(t, all.n >= whole))

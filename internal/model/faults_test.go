@@ -27,15 +27,15 @@ var faults = map[string]func(*process) clustertest.Fault{
 	"impostor":      nil, // see process.taken
 }
 
-// longest is how late a call can come.
+// longest is the maximum delay of a call.
 const longest = 150 * time.Second
 
 // hooks are the calls that go to the caller and not to a cluster.
 var hooks = []clustertest.Op{clustertest.OpStart, clustertest.OpStop, clustertest.OpArchive, "inspect", "may-promote"}
 
-// meets reports whether a call can meet a fault that is no other one's twin there: what
-// has no effect has none before its answer is lost, and none that is late or done twice;
-// and nobody can answer in the place of a write, of the caller's own endpoints or of a hook.
+// meets reports whether a fault applies to op and differs there from the other faults. Faults that
+// delay or repeat an effect are redundant for reads. Impostors do not apply to writes, the caller's
+// endpoints or hooks.
 func meets(op clustertest.Op, fault string) bool {
 	switch op {
 	case clustertest.OpListAt, clustertest.OpStatus, clustertest.OpRead, clustertest.OpPeerMembers, clustertest.OpMetrics:

@@ -12,14 +12,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// check holds the cluster to what must be so at any moment.
+// check verifies the invariants that must hold at all times.
 func (st *stage) check() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	members := st.cluster.Members()
-	// Who dies between the gate's read and the vote that is asked for at once, or
-	// after that, cannot be saved by anybody. An observer who dawdles makes that longer, up to
-	// ReadWithin.
+	// A crash after the read of the promotion check is undetectable. A slow observer widens this
+	// window, up to ReadWithin.
 	atOnce := 50*time.Millisecond + min(st.dawdle, 250*time.Millisecond)
 	bad, taken := st.cluster.VotesGivenToDead(), st.cluster.QuorumTaken()
 	if just := st.sinceAccident(clustertest.OpPromote, clustertest.OpRemove) <= atOnce; !just {
@@ -45,8 +44,8 @@ func (st *stage) check() {
 	}
 }
 
-// sinceAccident is how long before the last such write was sent the last accident
-// happened; negative: after that.
+// sinceAccident returns the time from the last accident to the last write among ops. It is negative
+// if the accident came later.
 func (st *stage) sinceAccident(ops ...clustertest.Op) time.Duration {
 	var asked time.Time
 	for _, w := range st.cluster.Writes() {
@@ -57,9 +56,8 @@ func (st *stage) sinceAccident(ops ...clustertest.Op) time.Duration {
 	return asked.Sub(st.accident)
 }
 
-// checkMargin looks at each vote when it is first seen: the quorum must survive if
-// the new voter fails at once, but for the second voter of all. A look may be as old
-// as one EndpointTimeout.
+// checkMargin checks each new voter once: the quorum must survive its immediate failure, unless it
+// is the second voter. The library's data may be one EndpointTimeout old.
 func (st *stage) checkMargin(members []cluster.Member) {
 	voters := len(slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Learner }))
 	for _, m := range members {
@@ -74,7 +72,7 @@ func (st *stage) checkMargin(members []cluster.Member) {
 	}
 }
 
-// checkGone holds a stop, or a move of data, to this: nobody is stopped who is in the list.
+// checkGone checks that a stop or archive affects only a removed member.
 func (st *stage) checkGone(host *clustertest.Host, what string) {
 	data, _ := host.Inspect(context.Background())
 	_, listed := st.cluster.Member(data.MemberID)
@@ -88,8 +86,8 @@ func (st *stage) checkGone(host *clustertest.Host, what string) {
 	}
 }
 
-// checkStart holds a start to this: all voters that the leader reaches list the member,
-// or did when they were asked. Who has it removed in between, nobody can see.
+// checkStart checks that all voters connected to the leader list the member, or did at the last
+// request. A removal since then is undetectable.
 func (st *stage) checkStart(_ context.Context, p *process, spec member.StartSpec) {
 	if spec.Restart {
 		return
@@ -111,7 +109,7 @@ func (st *stage) sinceLast() time.Duration {
 	return min(time.Since(st.accident), time.Since(st.healed))
 }
 
-// checkError holds what a process was told to what is so.
+// checkError compares the actor's error with the true state.
 func (st *stage) checkError(a *actor) {
 	err, join := a.err, (*member.JoinError)(nil)
 	if err == nil {
@@ -142,9 +140,8 @@ func (st *stage) checkError(a *actor) {
 	}
 }
 
-// checkLeft holds what is left of a verb that failed against its error, once what was
-// late has come: whether the cluster was changed, and that an entry which never ran is
-// undone, or told of.
+// checkLeft compares the effects of a failed verb with its error, after delayed requests have
+// arrived. Changed must be correct, and an unstarted entry must be removed or reported.
 func (st *stage) checkLeft(a *actor) {
 	join := (*member.JoinError)(nil)
 	if a.by == nil || !errors.As(a.err, &join) {
@@ -170,7 +167,7 @@ func (p *process) sentAddsAlone() bool {
 	return !slices.ContainsFunc(p.sent, func(w write) bool { return w.op != clustertest.OpAdd })
 }
 
-// applied are the writes of the process that had an effect, whatever it was told.
+// applied returns the writes of the process that took effect, regardless of their responses.
 func (p *process) applied() []clustertest.Call {
 	return slices.DeleteFunc(p.st.cluster.Writes(), func(c clustertest.Call) bool {
 		return !c.Applied || !slices.ContainsFunc(p.sent, func(w write) bool { return w.op == c.Op && w.at.Equal(c.When) })

@@ -13,32 +13,29 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// link is the way of one process to the cluster. Each call leaves, arrives and comes
-// back at a moment of its own, by the seed, by who calls what of whom, and for which
-// time: so no two things happen at the same virtual moment, and nothing depends on
-// which goroutine the scheduler runs first. A process that was killed reaches nobody
-// any more, in its undo neither.
+// link connects one process to the cluster. Each request and response gets its own virtual time,
+// derived from the seed, the call and the current time. Runs are thus independent of the goroutine
+// scheduler. All calls of a killed process fail, including those of its undo.
 type link struct{ *process }
 
 var _ cluster.Client = link{}
 
-// slots is how many moments there are between which a call can choose, a nanosecond
-// apart: so many that two calls under way hardly ever choose the same, and a millisecond,
-// so that a network is quick.
+// slots is the number of possible delays, one nanosecond apart. Collisions are rare, and the
+// latency is at most about a millisecond.
 const slots = 1 << 20
 
-// errKilled is what the calls of a process come to that was killed.
+// errKilled is returned by the calls of a killed process.
 var errKilled = errors.New("the process was killed")
 
-// later is how long it is from now to the next moment that is that lane's own.
+// later returns the delay until the lane's next time slot.
 func (p *process) later(lane string) time.Duration {
 	now := time.Now().UnixNano()
 	slot := int64(drawn(p.st.seed^uint64(now), p.lane, lane) % slots)
 	return time.Duration((slot-now%slots+slots)%slots + 1)
 }
 
-// travel is the way there, or back. Who is called off does not go on at all, and who ran
-// out of time comes back at a moment of its own like everybody else.
+// travel waits for the latency of one direction. A cancelled call stops immediately; a call that
+// timed out still returns in its own time slot.
 func (p *process) travel(ctx context.Context, lane string) {
 	timer := time.NewTimer(p.later(lane))
 	defer timer.Stop()
@@ -51,8 +48,8 @@ func (p *process) travel(ctx context.Context, lane string) {
 	}
 }
 
-// ended is how the context has ended, nil if it has not. Where a call is called off at the very
-// moment of its deadline, only the scheduler says which came first: that is the deadline here.
+// ended returns the context's error. If cancellation and deadline coincide, it prefers the
+// deadline, so that the result is independent of the scheduler.
 func ended(ctx context.Context) error {
 	deadline, ok := ctx.Deadline()
 	if ctx.Err() != nil && ok && !time.Now().Before(deadline) {
@@ -64,7 +61,7 @@ func ended(ctx context.Context) error {
 // over makes one call over the link.
 func over[T any](ctx context.Context, p *process, op clustertest.Op, at cluster.ID, about string, call func(context.Context) (T, error)) (v T, err error) {
 	lane := fmt.Sprintf("%s %s %s", op, at, about)
-	twin := fmt.Sprint(ctx) // tells apart what one process asks twice at once
+	twin := fmt.Sprint(ctx) // distinguishes identical concurrent calls
 	switch p.travel(ctx, lane+twin); {
 	case p.dead.Load():
 		return v, errKilled
@@ -91,7 +88,7 @@ func over[T any](ctx context.Context, p *process, op clustertest.Op, at cluster.
 // moment is a time as traces show it.
 func moment(t time.Time) string { return t.Format("04:05.000000000") }
 
-// write is over for a call that is to change the member list.
+// write wraps over for membership changes.
 func (l link) write(ctx context.Context, op clustertest.Op, at, id cluster.ID, about string, call func(context.Context) error) error {
 	l.tries.Store(true)
 	_, err := over(ctx, l.process, op, at, about, func(ctx context.Context) (struct{}, error) {
@@ -103,7 +100,6 @@ func (l link) write(ctx context.Context, op clustertest.Op, at, id cluster.ID, a
 	return err
 }
 
-// Reach is that of the cluster.
 func (l link) Reach() cluster.Reach { return l.st.cluster.Reach() }
 
 func (l link) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
@@ -151,7 +147,7 @@ func (l link) Read(ctx context.Context, through cluster.Target) (cluster.ReadAns
 		asked, truly := time.Now(), l.taken(through)
 		answer, err := l.st.cluster.Read(ctx, truly)
 		if err == nil {
-			answer.URL = through.PeerURLs[0] // where it was asked
+			answer.URL = through.PeerURLs[0] // the requested URL
 			l.reads(through.ID, read{asked, truly.ID})
 		}
 		return answer, err

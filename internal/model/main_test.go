@@ -13,11 +13,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/pace"
 )
 
-// The jitter of pauses is drawn from the virtual moment they begin at, and so from the
-// seed that gave each call its moment.
+// The jitter of a pause is derived from its virtual start time, and thus from the seed.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400)                                                                     // there is much garbage, and little that stays
-	for name, value := range map[string]string{"rapid.seed": "1", "rapid.nofailfile": "true"} { // the command line may say else
+	for name, value := range map[string]string{"rapid.seed": "1", "rapid.nofailfile": "true"} { // the command line can override these
 		if err := flag.Set(name, value); err != nil {
 			panic(err)
 		}
@@ -26,7 +25,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// drawn is a number that follows from what it is drawn for.
+// drawn returns a pseudo-random number determined by its arguments.
 func drawn(from uint64, also ...string) uint32 {
 	h := fnv.New32a()
 	_, _ = h.Write(binary.LittleEndian.AppendUint64(nil, from*0x9e3779b97f4a7c15))
@@ -36,7 +35,7 @@ func drawn(from uint64, also ...string) uint32 {
 	return mix(h.Sum32())
 }
 
-// mix spreads what FNV leaves close together.
+// mix improves the distribution of an FNV hash.
 func mix(x uint32) uint32 {
 	x ^= x >> 16
 	x *= 0x7feb352d

@@ -13,20 +13,20 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// process is one life of the program that calls the library. When it is killed its hooks
-// and all that it knew are lost; the next life of its actor begins anew.
+// process is one run of the program that calls the library. A kill discards its hooks and its
+// state.
 type process struct {
 	st     *stage
 	actor  *actor
-	lane   string // its name in traces, and in what is drawn
+	lane   string // name for traces and random numbers
 	dead   atomic.Bool
 	looked atomic.Bool // a list was answered since the last add
-	tries  atomic.Bool // a write was to be sent
+	tries  atomic.Bool // a write was attempted
 	cancel context.CancelFunc
 
 	lastList atomic.Pointer[shown] // the latest linearizable member list
 
-	second time.Time // when the present second began, and the lists that were asked for in it
+	second time.Time // start of the second in which list requests are counted
 	lists  int
 
 	mu         sync.Mutex
@@ -39,20 +39,20 @@ type process struct {
 	impostures map[clustertest.Op]bool
 }
 
-// read is one that was answered.
+// read is a successful read.
 type read struct {
 	asked time.Time
-	by    cluster.ID // in truth
+	by    cluster.ID // the member that really responded
 }
 
-// shown is the last list that a member gave of its own.
+// shown is the last local member list that a member returned.
 type shown struct {
 	cluster.List
 	at time.Time
 }
 
-// absence is what a process has heard that can prove that a member is not in the list: two
-// barriers a second apart, or a server's word.
+// absence is a process's evidence of a removal: two barriers a second apart, or a server's
+// confirmation.
 type absence struct {
 	first, last time.Time // of the barriers
 	told        bool
@@ -70,14 +70,14 @@ func (p *process) hearsOfAbsence(word bool) {
 	p.absence.last, p.absence.told = now, p.absence.told || word
 }
 
-// write is one that was sent.
+// write is a sent write request.
 type write struct {
 	op clustertest.Op
 	id cluster.ID
 	at time.Time
 }
 
-// begin is where one call of the library ends and another begins: errors tell of one.
+// begin resets the recorded writes, because an error describes only one library call.
 func (p *process) begin() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -85,11 +85,11 @@ func (p *process) begin() {
 	p.tries.Store(false)
 }
 
-// mostLists is how many lists a process may ask for within a second. A wait looks every 5 ms
-// at first, and then ever more rarely; whoever answers wakes it.
+// mostLists limits a process's list requests per second. A wait polls every 5 ms at first and then
+// slows down; a response can wake it early.
 const mostLists = 200
 
-// spins reports whether the process looks and looks without a pause.
+// spins reports whether the process polls without pauses.
 func (p *process) spins(op clustertest.Op) bool {
 	if op != clustertest.OpList {
 		return false
@@ -110,14 +110,14 @@ func (p *process) repeats(op clustertest.Op, id cluster.ID) bool {
 		!slices.ContainsFunc(p.sent[n-before:], func(w write) bool { return w.op != op || w.id != id })
 }
 
-// die ends the process, whatever it is at.
+// die kills the process.
 func (p *process) die() {
 	p.dead.Store(true)
 	p.cancel()
 }
 
-// taken is where a call truly goes: to another member's server, where that is a fault of
-// the call, or has the member's URLs for a while.
+// taken returns the real target of a call, which a fault or accident may redirect to another
+// member.
 func (p *process) taken(t cluster.Target) cluster.Target {
 	p.mu.Lock()
 	imposture := len(p.impostures) > 0
@@ -164,7 +164,7 @@ func (p *process) adds(id cluster.ID) {
 	p.mine[id] = true
 }
 
-// sends holds a write to what must be so when it leaves.
+// sends checks the invariants for an outgoing write.
 func (p *process) sends(op clustertest.Op, id cluster.ID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -186,8 +186,7 @@ func (p *process) sends(op clustertest.Op, id cluster.ID) {
 	}
 }
 
-// votes holds a vote to its proof: a read that was truly the member's own, not long ago,
-// and nothing between.
+// votes checks that a promotion directly follows a recent read from the member itself.
 func (p *process) votes(id cluster.ID) {
 	const way = 4 * slots // there and back
 	r, proven := p.last[id]
@@ -203,7 +202,7 @@ func (p *process) votes(id cluster.ID) {
 	}
 }
 
-// keeps is why an entry must not be removed by this process; empty: it may.
+// keeps returns why this process must keep the entry, or "" if it may remove it.
 func (p *process) keeps(id cluster.ID) string {
 	a := p.actor
 	m, listed := p.st.cluster.Member(id)
@@ -216,7 +215,7 @@ func (p *process) keeps(id cluster.ID) string {
 	host := p.st.cluster.HostOf(id)
 	data, _ := host.Inspect(context.Background())
 	intact := data.Kind == cluster.DataMember && data.MemberID == id
-	panicked := host.Exited(context.Background()) != nil // its log is lost, and it can only do so again
+	panicked := host.Exited(context.Background()) != nil // its log is lost, so every restart panics
 	own := slices.Contains(m.PeerURLs, a.url)
 	unanswered := slices.ContainsFunc(p.sent, func(w write) bool { return w.op == clustertest.OpAdd }) && len(p.mine) == 0
 	switch {
@@ -234,8 +233,8 @@ func (p *process) keeps(id cluster.ID) string {
 	return ""
 }
 
-// displaces is why the old member must not go yet; empty: it may. One that lives stays
-// until the new one has its vote, unless it is in the way.
+// displaces returns why the old member must still be kept, or "". A live member is kept until the
+// new one is promoted, unless they share a name or URL.
 func (a *actor) displaces(old cluster.Member) string {
 	live := slices.ContainsFunc(a.st.cluster.LiveVoters(), func(m cluster.Member) bool { return m.ID == old.ID })
 	inTheWay := slices.Contains(old.PeerURLs, a.url) || old.Name == a.name
@@ -245,8 +244,7 @@ func (a *actor) displaces(old cluster.Member) string {
 	return ""
 }
 
-// hook calls what the process gives the library, if it lives. None is called with a context
-// that has ended: it could only fail, or do what nobody waits for.
+// hook calls f if the process is alive. Calling a hook with an ended context is a violation.
 func (p *process) hook(ctx context.Context, op clustertest.Op, f func(context.Context) error) error {
 	if ctx.Err() != nil && !p.dead.Load() {
 		p.st.violated("%s calls %s with a context that has ended", p.lane, op)
@@ -260,7 +258,6 @@ func (p *process) hook(ctx context.Context, op clustertest.Op, f func(context.Co
 	return err
 }
 
-// config is what the process gives the library.
 func (p *process) config() member.Config {
 	host := p.actor.host
 	c := member.Config{
@@ -299,8 +296,8 @@ func (p *process) config() member.Config {
 	return c
 }
 
-// observe hears the events. One that says that a vote is to be asked for may take its
-// time: then it must not be. Who was killed says nothing any more.
+// observe handles the events of a live process. It may delay a Promoting event, to test that an
+// outdated check does not lead to a promotion.
 func (p *process) observe(e member.Event) {
 	if p.dead.Load() {
 		return
@@ -328,7 +325,7 @@ func (d dir) Archive(ctx context.Context) error {
 	})
 }
 
-// told is what an error says, for a violation.
+// told returns the error's text on one line.
 func told(err error) string { return strings.ReplaceAll(err.Error(), "\n", " ") }
 
 // justSawLearner reports whether a list that arrived within the last millisecond showed a learner.

@@ -17,7 +17,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// total is what many schedules came to.
+// total accumulates the results of many schedules.
 type total struct {
 	n     int // how many to play of each kind
 	began time.Time
@@ -28,8 +28,8 @@ type total struct {
 	reached          map[string]int
 }
 
-// schedulesVar says how many random schedules to play. A plain run plays a part, and whole
-// is what CI plays: then faults are played at every call, too.
+// schedulesVar sets the number of random schedules. plain is the default. CI uses whole, which also
+// injects faults at every call.
 const (
 	schedulesVar = "ETCDJOIN_SCHEDULES"
 	plain, whole = 40, 3000
@@ -71,7 +71,7 @@ func (all *total) log(t *testing.T) {
 	t.Logf("%d schedules, %d calls, %s", all.schedules, all.calls, time.Since(all.began).Round(time.Millisecond))
 }
 
-// play plays one schedule. One that fails is told with its trace.
+// play runs one schedule and reports a failure with its trace.
 func (all *total) play(t *testing.T, s schedule) {
 	t.Helper()
 	if wrong := all.wrong(t, s); wrong != "" {
@@ -79,7 +79,7 @@ func (all *total) play(t *testing.T, s schedule) {
 	}
 }
 
-// wrong is what must not be and was, with its trace; empty if all was right.
+// wrong runs s and returns its violations with the trace, or "".
 func (all *total) wrong(t *testing.T, s schedule) string {
 	t.Helper()
 	r := s.play(t, false)
@@ -91,7 +91,7 @@ func (all *total) wrong(t *testing.T, s schedule) string {
 	return fmt.Sprintf("%s: %s\n%q\n%s", violation, s, r.wrong, strings.Join(s.play(t, true).lines, "\n"))
 }
 
-// violation is what begins the message of a schedule that failed.
+// violation is the prefix of a failed schedule's message.
 const violation = "what must be so was not"
 
 func (all *total) add(r result) {
@@ -104,8 +104,8 @@ func (all *total) add(r result) {
 	}
 }
 
-// The seeds are the same at each run, unless -rapid.seed says another. A schedule is drawn
-// before its bubble, and told as failed behind it: so rapid can make smaller what fails.
+// The seeds are fixed unless -rapid.seed is set. Schedules are generated and reported outside their
+// bubble, so that rapid can shrink failures.
 func TestRandomSchedulesAreSurvived(t *testing.T) {
 	all := newTotal(t)
 	require.NoError(t, flag.Set("rapid.checks", strconv.Itoa(all.n)))
@@ -118,7 +118,7 @@ func TestRandomSchedulesAreSurvived(t *testing.T) {
 				rapid.Check(t, func(rt *rapid.T) {
 					s := schedules.Draw(rt, "schedule")
 					if at++; !failed && (at%workers != worker || all.failed.Load()) {
-						return // another plays it, or has found something
+						return // another worker runs it, or has found a failure
 					}
 					if wrong := all.wrong(t, s); wrong != "" {
 						failed = true
@@ -135,8 +135,7 @@ func TestRandomSchedulesAreSurvived(t *testing.T) {
 	}
 }
 
-// A seed plays twice alike, line by line: so a failure can be looked into.
-func TestASeedPlaysTwiceAlike(t *testing.T) {
+func TestSameSeedProducesSameTrace(t *testing.T) {
 	for seed := range min(newTotal(t).n/8, 50) {
 		s := schedules.Example(seed)
 		one, two := s.play(t, true), s.play(t, true)

@@ -14,27 +14,26 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// schedule is one story, drawn before it is played.
+// schedule is one generated test case.
 type schedule struct {
 	seed       uint64
 	start      string
 	verbs      []string // of each actor
-	urls       []int    // which of ours each actor's is
+	urls       []int    // each actor's index into ours
 	mishaps    []mishap
 	patience   time.Duration // how long each call may take
 	policy     decide.OnFailure
-	evicts     string        // who may be removed for the joiner: of its "name", of the "slot"
-	deliberate time.Duration // how long the hook takes that allows a vote
-	dawdle     time.Duration // how long it takes to hear that a vote is to be asked for
+	evicts     string        // the conflict that allows an eviction: "name" or "slot"
+	deliberate time.Duration // duration of the MayPromote hook
+	dawdle     time.Duration // duration of Observe for a Promoting event
 }
 
-// mishap is one thing that goes wrong: with the nth call that an actor makes of an
-// operation, or, some time after all began, with a machine.
+// mishap is a fault at an actor's nth call of op, or an accident at a given time.
 type mishap struct {
 	actor int
 	op    clustertest.Op
 	nth   int
-	after time.Duration // of an accident, that has no op
+	after time.Duration // start time of an accident; op is then empty
 	what  string
 }
 
@@ -50,19 +49,18 @@ func (s schedule) String() string {
 		s.seed, s.start, strings.Join(s.verbs, " and "), s.urls, s.patience, s.policy, s.evicts, s.deliberate, s.dawdle, s.mishaps)
 }
 
-// alone is a schedule of one actor with nothing that goes wrong.
+// alone returns a schedule with one actor and no mishaps.
 func alone(start, verb string) schedule {
 	return schedule{seed: 1, start: start, verbs: []string{verb}, urls: []int{0}, patience: 3 * time.Minute}
 }
 
-// schedules are drawn by draw.
 var schedules = rapid.Custom(draw)
 
-// draw draws a schedule. Each has a part of the faults and calls only: who always meets
-// everything never gets far.
+// draw generates a schedule. Each uses a subset of the faults and calls, because with all of them
+// operations rarely reach their later stages.
 func draw(t *rapid.T) schedule {
 	s := schedule{seed: rapid.Uint64().Draw(t, ""), start: pick(t, keys(starts)), patience: 3 * time.Minute}
-	if once(t, 2) { // many begin where everybody does
+	if once(t, 2) { // favours the common starts
 		s.start = pick(t, []string{"one voter", "three voters", "three voters", "five voters"})
 	}
 	for i := range 1 + below(t, 3) {
@@ -113,21 +111,21 @@ func draw(t *rapid.T) schedule {
 	return s.possible()
 }
 
-// soon is some moment of the first seconds. Much happens in the first tenth of one, and so
-// it is as likely as the rest.
+// soon returns a random time in the first seconds. It favours the first 100 ms, in which much
+// happens.
 func soon(t *rapid.T) time.Duration {
 	return time.Duration(math.Exp(evenly(t)*math.Log(1000)) * float64(5*time.Millisecond))
 }
 
-// possible leaves out what nobody could survive: a vote, or a removal, that is on its way
-// for twelve seconds may find that servers died meanwhile.
+// possible removes combinations that the library cannot survive: servers may die while a promotion
+// or removal is delayed by twelve seconds.
 func (s schedule) possible() schedule {
 	late := slices.ContainsFunc(s.mishaps, func(m mishap) bool {
 		return (m.op == clustertest.OpPromote || m.op == clustertest.OpRemove) && (strings.Contains(m.what, "late") || m.what == "slow")
 	})
 	s.mishaps = slices.DeleteFunc(s.mishaps, func(m mishap) bool { return late && m.op == "" })
-	// Nor one who is at our URL, where both questions to him are lost: a host that is not
-	// up is as silent.
+	// A server at the joiner's URL is also undetectable if both checks are lost: it looks like a
+	// host that is down.
 	lost := 0
 	if !s.hasMishap("at our URL") {
 		return s
@@ -143,15 +141,14 @@ func (s schedule) possible() schedule {
 
 func pick[T any](t *rapid.T, from []T) T { return rapid.SampledFrom(from).Draw(t, "") }
 
-// once is true once in n times. What it is asked for is left out where that makes a failing
-// schedule smaller.
+// once returns true once in n times. It shrinks towards false.
 func once(t *rapid.T, n int) bool { return below(t, n) == n-1 }
 
 func below(t *rapid.T, n int) int { return rapid.IntRange(0, n-1).Draw(t, "") }
 
 func upTo(t *rapid.T, d time.Duration) time.Duration { return time.Duration(evenly(t) * float64(d)) }
 
-// evenly is a number from 0 to 1, each as likely as the other: rapid's own like small ones.
+// evenly returns a uniform number from 0 to 1. rapid's own generators favour small values.
 func evenly(t *rapid.T) (x float64) {
 	for range 16 {
 		if x /= 2; rapid.Bool().Draw(t, "") {
@@ -161,7 +158,7 @@ func evenly(t *rapid.T) (x float64) {
 	return x
 }
 
-// part is some of them, at least one.
+// part returns a random non-empty subset.
 func part[T any](t *rapid.T, all []T) []T {
 	some := slices.DeleteFunc(slices.Clone(all), func(T) bool { return once(t, 2) })
 	if len(some) == 0 {

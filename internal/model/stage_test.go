@@ -17,7 +17,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// stage is a schedule while it is played.
+// stage is the state of a running schedule.
 type stage struct {
 	schedule
 	cluster *clustertest.Cluster
@@ -26,31 +26,31 @@ type stage struct {
 	traced  bool
 
 	mu       sync.Mutex
-	calm     bool      // nothing goes wrong any more
-	over     bool      // no accident begins any more
-	down     bool      // some machine is
-	accident time.Time // when the last one began
-	healed   time.Time // when the last one was over
+	calm     bool      // faults are disabled
+	over     bool      // new accidents are disabled
+	down     bool      // a machine is down
+	accident time.Time // start of the last accident
+	healed   time.Time // end of the last accident
 	usurper  map[cluster.ID]bool
-	bad      int // votes given to the dead, when last seen
-	taken    int // changes that took the quorum, when last seen
+	bad      int // promotions of dead members, at the last check
+	taken    int // changes that cost the quorum, at the last check
 	voted    map[cluster.ID]bool
-	others   map[cluster.ID]cluster.Member // those that no actor is about
+	others   map[cluster.ID]cluster.Member // members that the actors must leave alone
 	theirs   map[cluster.ID]bool           // learners that an operator has added
 	result
 }
 
-// result is what came of a schedule.
+// result is the outcome of a schedule.
 type result struct {
 	wrong   []string
 	calls   int
 	reached map[string]int
-	called  []map[string]int // by each actor, while things went wrong
-	lines   []string         // the trace, where one was asked for
+	called  []map[string]int // calls of each actor while faults were enabled
+	lines   []string         // the trace, if requested
 }
 
-// play plays a schedule, mends everything, and lets everybody call again. A violation
-// must not end the bubble, or nobody would learn which schedule it was.
+// play runs a schedule, repairs all failures and repeats every operation. Violations are only
+// recorded, so that the caller can report the schedule.
 func (s schedule) play(t *testing.T, traced bool) (r result) {
 	synctest.Test(t, func(t *testing.T) {
 		st := newStage(s, traced)
@@ -106,7 +106,7 @@ func newStage(s schedule, traced bool) *stage {
 	return st
 }
 
-// act lets everybody act at once, with all that goes wrong.
+// act runs all actors concurrently, with the mishaps.
 func (st *stage) act(ctx context.Context) {
 	for _, m := range st.mishaps {
 		switch {
@@ -126,8 +126,8 @@ func (st *stage) act(ctx context.Context) {
 	all.Wait()
 }
 
-// mend ends all that goes wrong, and waits for what is late, and what was down. Data that
-// is not ours it takes a person to move aside.
+// mend ends all failures, and waits for delayed requests and stopped machines. It archives foreign
+// data, as an operator would have to.
 func (st *stage) mend() {
 	st.mu.Lock()
 	st.calm, st.over = true, true
@@ -151,7 +151,7 @@ func (st *stage) mend() {
 		}
 		_, other := st.others[m.ID]
 		switch {
-		case other && !m.Learner, st.cluster.HostOf(m.ID) == st.cluster.Host(another): // which ends if the list changes while it starts
+		case other && !m.Learner, st.cluster.HostOf(m.ID) == st.cluster.Host(another): // its server exits if the list changes during its start
 			st.cluster.Restart(m.ID)
 		case other, m.Learner && !st.joined(m) && !st.cluster.HostOf(m.ID).Running(): // it would hold the slot for ever
 			delete(st.others, m.ID)
@@ -165,7 +165,7 @@ func (st *stage) mend() {
 	time.Sleep(10 * time.Second)
 }
 
-// joined reports whether anybody joins the member.
+// joined reports whether an actor joins as m.
 func (st *stage) joined(m cluster.Member) bool {
 	return slices.ContainsFunc(st.actors, func(a *actor) bool { return a.url == m.PeerURLs[0] && a.verb.joins() })
 }
@@ -173,10 +173,9 @@ func (st *stage) joined(m cluster.Member) bool {
 // squatted is where an operator takes the slot; ours0 is the name of the first joiner's server.
 const squatted, ours0 = "http://10.0.0.77:2380", "new0"
 
-// again lets everybody call again until all have what they want. Who does so while
-// others do can be told to do so once more: a server that was just being started can
-// find that the list has changed. What two actors want may not go together, so that in
-// the end each has a turn alone.
+// again repeats the operations until all have succeeded. Concurrent ones may need a retry, because
+// the list can change while a server starts. Their goals may also conflict, so each finally runs
+// alone.
 func (st *stage) again(ctx context.Context) {
 	for range 2 {
 		var all sync.WaitGroup
@@ -197,7 +196,7 @@ func (st *stage) again(ctx context.Context) {
 	}
 }
 
-// once is nil if a call brings the actor where it wants to be.
+// once runs the actor's operation and returns nil if it reached its goal.
 func (st *stage) once(ctx context.Context, a *actor) error {
 	_, err := a.live(ctx)
 	if a.verb.settled(a, err) || starts[st.start].down && !st.cluster.HasQuorum() {
@@ -208,8 +207,7 @@ func (st *stage) once(ctx context.Context, a *actor) error {
 
 var errUnsettled = errors.New("it says that it is done")
 
-// calling counts a call through cluster.Client, and lets the mishap of any come, if it
-// has one.
+// calling counts a cluster.Client call, and injects the mishap scheduled for op.
 func (st *stage) calling(p *process, op clustertest.Op) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -238,7 +236,7 @@ func (st *stage) calling(p *process, op clustertest.Op) {
 	}
 }
 
-// count notes that something was reached. The stage is locked, or not yet played.
+// count records a coverage target. Once the stage runs, the caller must hold its lock.
 func (st *stage) count(what string) { st.reached[what]++ }
 
 func (st *stage) trace(format string, args ...any) {
@@ -292,7 +290,7 @@ func (st *stage) reachedBy(p *process, e member.Event) {
 	}
 }
 
-// hasMishap reports whether something of this name is to go wrong.
+// hasMishap reports whether the name of a mishap contains part.
 func (s schedule) hasMishap(part string) bool {
 	return slices.ContainsFunc(s.mishaps, func(m mishap) bool { return strings.Contains(m.what, part) })
 }

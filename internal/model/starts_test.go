@@ -8,26 +8,25 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// Where the members that are there first listen, and then the actors' own.
+// The peer URLs of the initial members and of the actors.
 var (
 	first = []string{"http://10.0.0.1:2380", "http://10.0.0.2:2380", "http://10.0.0.3:2380", "http://10.0.0.4:2380", "http://10.0.0.5:2380"}
 	ours  = []string{"http://10.0.1.1:2380", "http://10.0.1.2:2380", "http://10.0.1.3:2380"}
 )
 
-// foreign is where somebody else's server listens that is no voter yet.
+// foreign is the peer URL of another client's joining server.
 const foreign = "http://10.0.2.1:2380"
 
-// starts are what the actors find.
+// starts are the initial cluster states.
 var starts = map[string]struct {
 	voters int
 	set    func(*clustertest.Cluster)
-	down   bool // it has no quorum before the first of ours has joined
-	person bool // nobody can join before a person has moved our data aside
+	down   bool // no quorum until the first actor has joined
+	person bool // an operator must archive the joiner's data first
 	moved  int  // this many hosts have changed addresses; all of them join
-	// newer is the member whose data has writes that the cluster has lost.
+	// newer is the member that has writes which the cluster has lost.
 	newer cluster.ID
-	// evicts is the policy that it is there for, see schedule; that of a slot takes a
-	// quarter of an hour.
+	// evicts is the eviction policy to test; see schedule. Eviction from the slot takes 15 minutes.
 	evicts string
 }{
 	"one voter":    {voters: 1},

@@ -16,17 +16,17 @@ import (
 // verb is one call of the library.
 type verb struct {
 	name string
-	// about is whom it is about, by ID; nil: it is about the actor's own URL.
+	// about returns the target member. It is nil if the verb uses the actor's URL.
 	about func(*clustertest.Cluster) cluster.ID
 	call  func(context.Context, *process) error
-	// settled reports whether all is as the verb leaves it, err being what it returned.
+	// settled reports whether the verb reached its final state, given its result err.
 	settled func(a *actor, err error) bool
 }
 
-// replaces says of a verb that whom it is about gives way to a server at the actor's URL.
+// replaces is the verb that replaces its target with a server at the actor's URL.
 const replaces = "replace"
 
-// verbs are what actors can do. A verb is added by a line.
+// verbs are the operations of actors.
 var verbs = []verb{
 	{"join", nil, join, votes},
 	{"join by steps", nil, joining(func(ctx context.Context, p *process, j *learner.LearnerJoiner, m member.Memory) (member.StepResult, error) {
@@ -63,7 +63,7 @@ var verbs = []verb{
 	}), aborted},
 }
 
-// joins reports whether the verb has a server started.
+// joins reports whether the verb starts a server.
 func (v verb) joins() bool { return strings.Contains(v.name, "join") || v.name == replaces }
 
 func verbNamed(name string) verb {
@@ -104,11 +104,10 @@ func replace(ctx context.Context, p *process) error {
 	return err
 }
 
-// step is one step of a verb, by what those before it have left to remember.
+// step runs one step of a verb with the previous step's memory.
 type step func(context.Context, *process, member.Memory) (member.StepResult, error)
 
-// stepping goes on until a step says that it is done, as an operator does that keeps what
-// it is to remember, and comes ever more seldom.
+// stepping calls next until it is done, like an operator that stores the memory and backs off.
 func stepping(next step) func(context.Context, *process) error {
 	return func(ctx context.Context, p *process) error {
 		var memory member.Memory
@@ -129,7 +128,7 @@ func stepping(next step) func(context.Context, *process) error {
 	}
 }
 
-// joining is stepping with a joiner that is made anew for each step.
+// joining is stepping with a new joiner for each step.
 func joining(next func(context.Context, *process, *learner.LearnerJoiner, member.Memory) (member.StepResult, error)) func(context.Context, *process) error {
 	return stepping(func(ctx context.Context, p *process, m member.Memory) (member.StepResult, error) {
 		j, err := learner.NewJoiner(link{p}, p.actor.name, p.config())
@@ -140,7 +139,7 @@ func joining(next func(context.Context, *process, *learner.LearnerJoiner, member
 	})
 }
 
-// tending is for how long a promoter lives, if nobody kills it.
+// tending is how long a promoter runs unless it is killed.
 const tending = 40 * time.Second
 
 func tend(ctx context.Context, p *process) error {
@@ -156,13 +155,13 @@ func tend(ctx context.Context, p *process) error {
 	return nil
 }
 
-// tended is where promoters leave a cluster: no learner runs that has no vote.
+// tended reports whether all running learners have been promoted.
 func tended(a *actor, _ error) bool {
 	return !slices.ContainsFunc(a.st.cluster.Members(), func(m cluster.Member) bool { return m.Learner && a.st.cluster.HostOf(m.ID).Running() })
 }
 
-// votes is where a join ends: its server runs as the entry that votes, and no other entry
-// of its host is left.
+// votes reports whether a join is complete: the server runs as a voter, and the host's former
+// entries are removed.
 func votes(a *actor, err error) bool {
 	m, listed := a.st.at(a.url)
 	data, _ := a.host.Inspect(context.Background())
@@ -173,9 +172,9 @@ func votes(a *actor, err error) bool {
 	return err == nil && listed && !m.Learner && m.Started() && a.host.Running() && data.MemberID == m.ID && !left
 }
 
-// replaced is where a replacement ends. One that was broken off when the new member had its
-// vote is told of where the cluster has grown since: nothing shows any more for whom that
-// one came, and a person removes the old one.
+// replaced reports whether a replacement is complete. It accepts ErrQuorumAtRisk after the
+// promotion: if the cluster has grown since an interruption, the new voter cannot be identified as
+// the replacement. An operator must then remove the old member.
 func replaced(a *actor, err error) bool {
 	if _, listed := a.st.cluster.Member(a.old); listed {
 		return errors.Is(err, member.ErrQuorumAtRisk) && votes(a, nil)
@@ -183,15 +182,16 @@ func replaced(a *actor, err error) bool {
 	return votes(a, err)
 }
 
-// promoted is where a promotion ends: nobody can help a server that does not run.
+// promoted reports whether a promotion is complete, or impossible because the member is down or
+// removed.
 func promoted(a *actor, err error) bool {
 	m, listed := a.st.cluster.Member(a.id)
 	there := listed && a.st.cluster.HostOf(a.id).Running()
 	return err == nil && listed && !m.Learner || isGone(err) && !listed || listed && !there
 }
 
-// gone is where a removal ends. The last voter stays, and who was gone already cannot
-// leave, nor whoever has its place.
+// gone reports whether a removal is complete. It accepts a refusal for the last voter, and errors
+// for a member that was already removed or replaced.
 func gone(a *actor, err error) bool {
 	_, listed := a.st.cluster.Member(a.id)
 	last := len(a.st.cluster.LiveVoters()) == 1
@@ -199,8 +199,7 @@ func gone(a *actor, err error) bool {
 	return !listed && (err == nil || isGone(err) || errors.As(err, &another)) || listed && last && errors.Is(err, member.ErrQuorumAtRisk)
 }
 
-// isGone reports whether a call has ended because there is no such member, any more or
-// at all.
+// isGone reports whether err means that the member is removed or unknown.
 func isGone(err error) bool {
 	return errors.Is(err, member.ErrGone) || errors.Is(err, member.ErrNoMember)
 }
@@ -212,7 +211,7 @@ func aborted(a *actor, err error) bool {
 
 func nobody(*clustertest.Cluster) cluster.ID { return 0 }
 
-// aLearner is one that was there first, or the one that the next add will make.
+// aLearner returns the ID of an existing learner, or the ID that the next add will assign.
 func aLearner(c *clustertest.Cluster) cluster.ID {
 	next := cluster.ID(0)
 	for _, m := range c.Members() {
@@ -224,7 +223,7 @@ func aLearner(c *clustertest.Cluster) cluster.ID {
 	return next + 1
 }
 
-// aVoter is the last one that was there first.
+// aVoter returns the last of the initial voters.
 func aVoter(c *clustertest.Cluster) (id cluster.ID) {
 	for _, m := range c.Members() {
 		if !m.Learner {

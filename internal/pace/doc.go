@@ -1,2 +1,2 @@
-// Package pace paces what is repeated: what went wrong, and what takes its time.
+// Package pace provides the pauses for retries and polling.
 package pace

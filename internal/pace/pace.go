@@ -8,35 +8,33 @@ import (
 	"github.com/cenkalti/backoff/v4"
 )
 
-// Jitter is where the randomness of pauses comes from, in [0, 1). A test that is to be
-// played twice alike sets it; backoff's own source cannot be reached.
+// Jitter returns the random numbers for pauses, in [0, 1). Reproducible tests replace it; package
+// backoff does not expose its own source.
 var Jitter = rand.Float64
 
-// Faults paces what went wrong; it never gives up by itself.
+// Faults returns an exponential backoff for retries, with no time limit.
 func Faults() backoff.BackOff {
 	return jittered{backoff.NewExponentialBackOff(
 		backoff.WithInitialInterval(100*time.Millisecond), backoff.WithMaxInterval(3*time.Second),
 		backoff.WithRandomizationFactor(0), backoff.WithMaxElapsedTime(0))}
 }
 
-// spread is how far a pause may be from what it would be, as a part of that.
+// spread is the maximum jitter, as a fraction of the pause.
 const spread = 0.4
 
-// jittered spreads pauses, so that those who were refused together do not come back
-// together.
+// jittered randomises pauses, so that clients that were refused together retry at different times.
 type jittered struct{ *backoff.ExponentialBackOff }
 
 func (j jittered) NextBackOff() time.Duration { return Spread(j.ExponentialBackOff.NextBackOff()) }
 
-// Spread is a pause that is a little shorter or longer than this.
+// Spread returns pause with random jitter.
 func Spread(pause time.Duration) time.Duration {
 	d := float64(pause)
 	return time.Duration(d*(1-spread) + Jitter()*(2*spread*d+1))
 }
 
-// Proportional is the pause while all is well and something takes its time: a
-// tenth of what was waited already. So nothing overshoots by more than that, and
-// a wait of ten minutes costs the leader some hundred looks.
+// Proportional is a polling interval of a tenth of the time waited so far. A wait thus overshoots
+// by at most 10 %, and ten minutes cost the leader only hundreds of requests.
 type Proportional struct {
 	Began          time.Time
 	least, longest time.Duration
@@ -54,7 +52,7 @@ func (p *Proportional) NextBackOff() time.Duration {
 
 func (p *Proportional) Reset() { p.Began = time.Now() }
 
-// Half is half of the time that ctx has left; a second where it has no end.
+// Half returns half of the time that ctx has left, or one second if it has no deadline.
 func Half(ctx context.Context) time.Duration {
 	deadline, ok := ctx.Deadline()
 	if !ok {

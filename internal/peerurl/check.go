@@ -1,27 +1,25 @@
 package peerurl
 
-// Note is something about a joiner's URL that is allowed, but worth saying.
+// Note is a warning about a valid URL of the joiner.
 type Note struct {
 	Own   string // the joiner's URL
-	Other string // a member's
-	Text  string // what is worth saying of the two
+	Other string // the other member's URL
+	Text  string // how the two URLs relate
 }
 
 func (n Note) String() string { return "peer URL " + n.Own + ": " + n.Text + " " + n.Other }
 
-// Check holds a joiner's own URLs to the rules that need the other members'
-// URLs beside them:
+// Check validates the joiner's URLs against those of the other members. It rejects:
 //
-//   - an unspecified address is refused: the others dial what is listed;
-//   - a loopback address or unix socket is refused where a member is not on one,
-//     for that member could never reach the joiner;
-//   - another member's host and port is refused, in any spelling and scheme: two
-//     servers cannot listen there, and one would answer for the other.
+//   - an unspecified address, because the other members dial the listed URL;
+//   - a loopback address or unix socket if a member has a network address, because that
+//     member could not reach the joiner;
+//   - another member's host and port, in any spelling and scheme, because one server would
+//     respond for both members.
 //
-// Noted are another member's host with another port, and a member that only its
-// own machine can reach. Names are not resolved; localhost counts as 127.0.0.1
-// and ::1. Members' URLs that cannot be read, which another tool may have
-// listed, are passed over. An error is an [*Error].
+// It returns notes for another member's host with a different port, and for a member that only its
+// own machine can reach. Names are not resolved; localhost counts as 127.0.0.1 and ::1. Unparsable
+// URLs, which another tool may have listed, are skipped. An error is an [*Error].
 func Check(own []URL, others []string) ([]Note, error) {
 	members := readable(others)
 	var notes []Note
@@ -88,7 +86,7 @@ func sameHost(a, b URL) bool {
 	return a.Unix() == b.Unix() && (a.host == b.host || a.isLocalhost(b) || b.isLocalhost(a))
 }
 
-// isLocalhost reports whether a is the name and b an address it stands for.
+// isLocalhost reports whether u is localhost and b is one of its addresses.
 func (u URL) isLocalhost(b URL) bool {
 	return u.host == "localhost" && (b.host == "127.0.0.1" || b.host == "::1")
 }

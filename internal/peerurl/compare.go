@@ -23,19 +23,18 @@ func HostPort(raw string) (string, error) {
 	return u.HostPort(), nil
 }
 
-// Same reports whether two URLs are one, however they are spelled. What cannot
-// be read as a URL is the same as itself only. Names are not resolved.
+// Same reports whether two URLs have the same normal form. Invalid URLs are compared as strings.
+// Names are not resolved.
 func Same(a, b string) bool { return key(a) == key(b) }
 
-// SameSet reports whether two lists have the same URLs, in any order and
-// spelling, and however often.
+// SameSet reports whether two lists have the same URLs, ignoring order, spelling and duplicates.
 func SameSet(as, bs []string) bool { return SameSetAs(as)(bs) }
 
-// SameSetAs is SameSet for one list that is held to many.
+// SameSetAs returns a function that compares lists with as, like SameSet.
 func SameSetAs(as []string) func(bs []string) bool {
 	var left map[string]bool
 	return func(bs []string) bool {
-		if slices.Equal(as, bs) { // as they mostly are
+		if slices.Equal(as, bs) { // the common case
 			return true
 		}
 		if left == nil {
@@ -45,8 +44,8 @@ func SameSetAs(as []string) func(bs []string) bool {
 	}
 }
 
-// key is a URL's normal form, or the text itself where it has none. No text is
-// the normal form of another: a normal form reads as itself.
+// key returns a URL's normal form, or raw if it is invalid. The two cannot collide, because every
+// normal form is a valid URL.
 func key(raw string) string {
 	if normal, err := Normalize(raw); err == nil {
 		return normal

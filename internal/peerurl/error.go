@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Rule is what a peer URL must keep to. It reads on from "peer URL".
+// Rule is a requirement for peer URLs. Its text continues a sentence that begins with "peer URL".
 type Rule string
 
 // The rules, those of [Parse] first, then [ParseList]'s and [Check]'s.
@@ -33,7 +33,7 @@ const (
 type Error struct {
 	URL    string // without a user's name and password
 	Rule   Rule
-	Detail string // more about it, perhaps empty
+	Detail string // optional
 }
 
 func (e *Error) Error() string {
@@ -44,8 +44,7 @@ func (e *Error) Error() string {
 	return text
 }
 
-// refuse names the URL and the rule. What is wrong with a URL that may hold a
-// password may be a part of that.
+// refuse returns an error with the redacted URL. It drops detail if that could quote a password.
 func refuse(raw string, rule Rule, detail string) *Error {
 	if strings.Contains(raw, "@") {
 		detail = ""
@@ -68,8 +67,8 @@ func syntax(raw string, err error) *Error {
 	return refuse(raw, RuleSyntax, err.Error())
 }
 
-// Redact hides what stands before an "@" of a URL, or of what should be one, and
-// what stands behind a "?" or "#": a password, or a token.
+// Redact hides passwords and tokens: the text before "@" and after "?" or "#". It also works on
+// invalid URLs.
 func Redact(raw string) string {
 	if at := strings.LastIndexByte(raw, '@'); at >= 0 {
 		start := 0

@@ -25,9 +25,8 @@ func normalHost(hostport string) (host, fault string) {
 	return normalName(host)
 }
 
-// normalIPv6 writes an address one way only, and an IPv4 address that was mapped
-// into IPv6 as what it is: both reach the same socket. A zone keeps its case, for
-// it names an interface.
+// normalIPv6 returns the canonical form of an address. An IPv4-mapped address becomes IPv4, because
+// both reach the same socket. A zone keeps its case, because it names an interface.
 func normalIPv6(inner string) (host, fault string) {
 	addr, err := netip.ParseAddr(inner)
 	if err != nil || addr.Is4() {
@@ -36,11 +35,9 @@ func normalIPv6(inner string) (host, fault string) {
 	return addr.Unmap().String(), ""
 }
 
-// normalName is a host name in lower case without the dot that ends it. Names
-// are held to what Go's resolver looks up at all: ASCII letters, digits, dashes
-// and underscores. A name whose last label is a number is refused: some
-// resolvers take 127.1, 0x7f000001 or 010.0.0.1 for addresses, and not all for
-// the same.
+// normalName returns a host name in lower case without a trailing dot. Like Go's resolver, it
+// allows only ASCII letters, digits, dashes and underscores. It rejects a numeric last label,
+// because resolvers disagree on the meaning of 127.1, 0x7f000001 or 010.0.0.1.
 func normalName(host string) (name, fault string) {
 	name = strings.ToLower(strings.TrimSuffix(host, "."))
 	if name == "" {
@@ -83,8 +80,8 @@ func normalPort(port string) (normal, fault string) {
 	return strconv.FormatUint(n, 10), ""
 }
 
-// Unspecified reports whether the host means "all addresses of this machine",
-// which nobody can dial.
+// Unspecified reports whether the host means "all addresses of this machine". Other members cannot
+// dial it.
 func (u URL) Unspecified() bool {
 	addr, ok := u.addr()
 	return ok && addr.IsUnspecified()

@@ -1,15 +1,13 @@
 // Package peerurl is the one place that compares peer URLs.
 //
-// etcd compares the strings in its member list byte by byte, so that one server
-// can be listed under two spellings, and it wants the string a server is started
-// with to be the one that was added. So a URL has two forms here: [URL.Raw], the
-// caller's, which alone is sent, written and started; and the normal one,
-// [URL.String], which is only compared.
+// etcd compares URLs byte by byte. One server can thus be listed under two spellings, and a server
+// must start with exactly the string that was added. A URL therefore has two forms here. [URL.Raw]
+// is the caller's spelling, used for requests, files and flags. [URL.String] is the normal form,
+// used only for comparison.
 //
-// [Parse] accepts what etcd's own types.NewURLs accepts (client/pkg/v3/types, the
-// same in 3.4 to 3.7: http, https, unix, unixs; a host and a port; no path), less
-// what no server can listen on or be dialled at. [Check] holds a joiner's own
-// URLs to the rules that need the other members' beside them.
+// [Parse] accepts the same URLs as etcd's types.NewURLs (client/pkg/v3/types, the same in 3.4 to
+// 3.7: http, https, unix, unixs; a host and a port; no path), except those that are unusable for
+// listening or dialling. [Check] validates the joiner's URLs against those of the other members.
 package peerurl
 
 import (
@@ -24,7 +22,7 @@ type URL struct {
 	raw    string
 	normal string
 	scheme string
-	host   string // normal, without brackets; of unix sockets host and path
+	host   string // normal form without brackets; host and path for unix sockets
 	port   string // without leading zeros; empty for unix sockets
 }
 
@@ -96,7 +94,7 @@ func (u URL) HostPort() string {
 // String is the normal form, for comparison only.
 func (u URL) String() string { return u.normal }
 
-// parseURL holds a text to the rules that are the same for all schemes.
+// parseURL checks the rules that apply to all schemes.
 func parseURL(raw string) (*url.URL, error) {
 	switch {
 	case raw == "":

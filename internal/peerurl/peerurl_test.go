@@ -123,7 +123,7 @@ func TestParseRefuses(t *testing.T) {
 	}
 }
 
-// Newer releases of Go refuse these in net/url, under older ones we do.
+// net/url rejects these in newer Go releases; Parse must reject them in older ones too.
 func TestParseRefusesBadAddresses(t *testing.T) {
 	for name, raw := range map[string]string{
 		"IPv4 in brackets":      "http://[10.0.0.1]:2380",
@@ -196,7 +196,7 @@ func TestHostPort(t *testing.T) {
 	assert.Error(t, err)
 }
 
-func TestParts(t *testing.T) {
+func TestURLReturnsNormalSchemeAndHost(t *testing.T) {
 	u, err := Parse("HTTPS://A:01")
 	require.NoError(t, err)
 	assert.Equal(t, "https", u.Scheme())

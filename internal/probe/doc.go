@@ -1,2 +1,3 @@
-// Package probe repeats one request to one server, so that whoever does not need the answer now never waits for it.
+// Package probe repeats one request to one server in the background, so that callers can use the
+// last response without waiting.
 package probe

@@ -11,32 +11,30 @@ import (
 // Patience bounds one pending request of a probe.
 const Patience = 20 * time.Second
 
-// Probe repeats one request to one server for as long as its context lives, one
-// at a time, each time it is asked to. Whoever needs the answer waits for the
-// next one; whoever does not reads the last one and its age. So a dead or hung
-// server costs nobody a wait, and a request that is pending on a silent port
-// answers the moment the port opens.
+// Probe sends one request to one server on demand, one at a time, until its context ends. A caller
+// can wait for the next response, or read the last one and its age. So a dead or hung server does
+// not block callers, and a pending request completes as soon as the port opens.
 type Probe[T any] struct {
 	request func(context.Context) (T, error)
-	changed func()          // called when a failure turns into an answer
-	eager   backoff.BackOff // repeats a failed request unasked; nil: not
+	changed func()          // called on a success after a failure
+	eager   backoff.BackOff // pauses for automatic retries; nil disables them
 
-	kick chan struct{} // holds at most one: "once more"
+	kick chan struct{} // triggers the next request; capacity 1
 	mu   sync.Mutex
 	last Answer[T]
 	done chan struct{} // closed when the request under way, or the next one, ends
 }
 
-// Answer is the last that a probe has heard.
+// Answer is the latest result of a probe.
 type Answer[T any] struct {
 	Value   T         // of the last success
 	At      time.Time // of the last success; zero: never
 	Err     error     // of the last request; nil if it succeeded
-	Asked   time.Time // when the request under way was sent; zero: none is
+	Asked   time.Time // when the pending request was sent; zero if idle
 	Refused int       // requests that have failed since the last success
 }
 
-// New starts a probe; it ends with ctx, and wg knows when.
+// New starts a probe that runs until ctx ends. wg tracks its goroutine.
 func New[T any](ctx context.Context, wg *sync.WaitGroup, changed func(), eager backoff.BackOff, request func(context.Context) (T, error)) *Probe[T] {
 	p := &Probe[T]{request: request, changed: changed, eager: eager, kick: make(chan struct{}, 1), done: make(chan struct{})}
 	wg.Go(func() { p.run(ctx) })
@@ -56,8 +54,8 @@ func (p *Probe[T]) run(ctx context.Context) {
 	}
 }
 
-// once makes one request. One that was pending for long is repeated at once: it
-// waits for a port to open or for data to arrive, and costs nobody anything.
+// once makes one request. A request that failed after a long wait is repeated immediately, because
+// waiting for a port to open or for data to arrive is cheap.
 func (p *Probe[T]) once(ctx context.Context) (again bool) {
 	asked := p.send()
 	v, err := p.request(ctx)
@@ -71,7 +69,7 @@ func (p *Probe[T]) once(ctx context.Context) (again bool) {
 	return err != nil && time.Since(asked) > time.Second
 }
 
-// send notes that a request is under way. It answers whoever has asked until now.
+// send marks a request as pending. That request serves all earlier calls of Ask.
 func (p *Probe[T]) send() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -83,7 +81,7 @@ func (p *Probe[T]) send() time.Time {
 	return p.last.Asked
 }
 
-// pause waits, and reports whether ctx still lives.
+// pause waits for d. It returns false if ctx ends first.
 func pause(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -112,8 +110,8 @@ func (p *Probe[T]) hear(v T, err error) {
 	}
 }
 
-// Ask sends the request, unless one is under way, and returns what is closed
-// when the next one ends.
+// Ask sends the request unless one is pending. The returned channel is closed when that request
+// ends.
 func (p *Probe[T]) Ask() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -15,8 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/probe"
 )
 
-// Two who ask before a request is sent are answered by it: the server is not asked twice.
-func TestARequestAnswersWhoeverAskedBeforeIt(t *testing.T) {
+func TestOneRequestServesAllEarlierAskCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup

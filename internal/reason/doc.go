@@ -1,2 +1,3 @@
-// Package reason holds every reason that an operation can end or wait for, and what a person is told of it.
+// Package reason defines the reasons for which an operation fails or waits, with their texts and
+// hints.
 package reason

@@ -8,18 +8,18 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 )
 
-// InputError is a wrong argument, refused before anything was asked or written.
+// InputError reports an invalid argument. It is returned before anything is changed.
 type InputError struct {
-	Field string // the argument or knob
+	Field string // the argument or setting
 	Value string
-	Rule  string // what it breaks
+	Rule  string // the violated rule
 }
 
 func (e *InputError) Error() string {
 	return fmt.Sprintf("etcdjoin: %s %q %s", e.Field, e.Value, e.Rule)
 }
 
-// badInput is what is told of it.
+// badInput is the row for an InputError.
 var badInput = Row{nil, "BadInput", Caller, "correct the value"}
 
 func Input(field, value, rule string) error {
@@ -40,14 +40,14 @@ func PeerURLs(urls []string) ([]peerurl.URL, error) {
 	return parsed, nil
 }
 
-// InputOf names the URL and the rule it breaks.
+// InputOf converts a peerurl.Error into an InputError.
 func InputOf(err error) error {
 	var broken *peerurl.Error
 	if !errors.As(err, &broken) {
 		return err
 	}
 	rule := string(broken.Rule)
-	if broken.Rule == peerurl.RuleScheme { // the socket of one machine has a refusal of its own
+	if broken.Rule == peerurl.RuleScheme { // PeerURLs rejects unix sockets, so do not suggest them
 		rule = "scheme must be http or https"
 	}
 	if broken.Detail != "" {

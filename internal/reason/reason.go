@@ -5,13 +5,12 @@ import (
 	"strings"
 )
 
-// Of wraps one of the reasons with its particulars.
+// Of wraps a reason with formatted details.
 func Of(why error, format string, args ...any) error {
 	return fmt.Errorf("%w: %s", why, fmt.Sprintf(format, args...))
 }
 
-// Because wraps one of the reasons and the error that shows it, whose words are enough
-// where they have the reason's.
+// Because wraps a reason and its cause. It omits the reason's text if err already contains it.
 func Because(why, err error) error {
 	if strings.Contains(err.Error(), why.Error()) {
 		return &within{err, []error{why, err}}
@@ -19,11 +18,10 @@ func Because(why, err error) error {
 	return fmt.Errorf("%w: %w", why, err)
 }
 
-// Within is err, whose words are enough, as one for that reason. A reason that err has
-// itself goes before it.
+// Within attaches a reason to err and keeps the text of err. A reason inside err takes precedence.
 func Within(why, err error) error { return &within{err, []error{err, why}} }
 
-// within is an error with the words of one, and more behind it: what counts first.
+// within has the text of one error and wraps several, in order of precedence.
 type within struct {
 	error
 	all []error

@@ -13,8 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Each reason has words of its own, and says what to do and who can.
-func TestTheTableIsComplete(t *testing.T) {
+func TestEveryReasonIsUniqueAndHasRetryAndHint(t *testing.T) {
 	words, texts := map[reason.Word]bool{}, map[string]bool{}
 	require.Greater(t, len(reason.All()), 25)
 	for _, row := range reason.All() {
@@ -46,7 +45,7 @@ func TestEachReasonIsFoundHoweverItIsWrapped(t *testing.T) {
 	}
 }
 
-func TestWhichReasonCounts(t *testing.T) {
+func TestWordOfPrefersOutermostReasonOverContextError(t *testing.T) {
 	for name, tc := range map[string]struct {
 		err  error
 		want reason.Word
@@ -65,22 +64,21 @@ func TestWhichReasonCounts(t *testing.T) {
 	assert.NotEmpty(t, reason.Hint(errors.New("EOF")), "no error ends without a hint")
 }
 
-// One reason may have several causes, each with a hint of its own.
-// A program that asks before it looks for an error begins no loop.
-func TestNoErrorIsNotWorthARetry(t *testing.T) {
+// A program that checks Retry before it checks the error must not loop.
+func TestNilErrorHasEmptyRetryAndHint(t *testing.T) {
 	assert.Empty(t, reason.WordOf(nil).Retry())
 	assert.Empty(t, reason.WordOf(nil).Hint())
 	assert.Equal(t, reason.Again, reason.WordOf(errors.New("EOF")).Retry())
 }
 
-func TestAnAdviceGoesBeforeTheTable(t *testing.T) {
+func TestAdviseOverridesDefaultHint(t *testing.T) {
 	err := fmt.Errorf("join: %w", reason.Advise(reason.Of(reason.ErrTLS, "x509"), "set ClientConfig.PeerTLS"))
 	assert.Equal(t, "set ClientConfig.PeerTLS", reason.Hint(err))
 	assert.ErrorIs(t, err, reason.ErrTLS)
 	assert.Equal(t, "join: TLS refused: x509", err.Error())
 }
 
-func TestAnErrorThatWasKeptIsTheSameReason(t *testing.T) {
+func TestErrorKeepsReasonAndHintThroughJSON(t *testing.T) {
 	err := reason.Advise(reason.Of(reason.ErrURLTaken, "http://u:secret@b:2380"), "choose another")
 	raw, fault := json.Marshal(reason.Tell(err))
 	require.NoError(t, fault)
@@ -95,8 +93,7 @@ func TestAnErrorThatWasKeptIsTheSameReason(t *testing.T) {
 	assert.NoError(t, reason.Tell(nil).Err())
 }
 
-// What gRPC and HTTP put around the cause says nothing to a person.
-func TestTheCauseIsShownWithoutItsFrames(t *testing.T) {
+func TestShownStripsGRPCAndHTTPBoilerplate(t *testing.T) {
 	for text, want := range map[string]string{
 		`http://a:2379: rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp a:2379: connect: connection refused"`: `http://a:2379: dial tcp a:2379: connect: connection refused`,
 		`http://a:2380: Get "http://a:2380/raft/stream/message/8a7ec5": dial tcp a:2380: connect: connection refused`:                                                 `http://a:2380: dial tcp a:2380: connect: connection refused`,

@@ -6,20 +6,19 @@ import (
 	"strings"
 )
 
-// userInfo is who a URL names before its host.
+// userInfo matches the user and password of a URL.
 var userInfo = regexp.MustCompile(`//[^\s"]*@`)
 
-// dialled and framed are what gRPC and HTTP put around what went wrong: how they asked,
-// and a URL that is named already.
+// dialled and framed match the boilerplate that gRPC and HTTP put around the cause of an error.
 var (
 	dialled = regexp.MustCompile(`connection error: desc = "((?:[^"\\]|\\.)*)"`)
 	framed  = regexp.MustCompile(`rpc error: code = \w+ desc = |transport: Error while dialing: |(?:Get|Post) "[^"]*": `)
 )
 
-// Shown is a text as anybody may see it: on one line, without the users and passwords of
-// URLs, which servers list and dialers quote, and without the frames of gRPC and HTTP.
+// Shown prepares a text for display on one line. It hides the credentials in URLs, which can come
+// from member lists and dial errors, and strips the boilerplate of gRPC and HTTP.
 func Shown(text string) string {
-	if strings.Contains(text, " ") { // every frame has one, and a URL has none
+	if strings.Contains(text, " ") { // skips plain URLs: all boilerplate contains a space
 		text = framed.ReplaceAllString(dialled.ReplaceAllString(text, "$1"), "")
 	}
 	text = strings.ReplaceAll(text, "\n", "; ")
@@ -29,7 +28,7 @@ func Shown(text string) string {
 	return userInfo.ReplaceAllString(text, "//xxxxx@")
 }
 
-// Discreet is err with a text that anybody may see; nil for nil.
+// Discreet wraps err so that its text passes through [Shown]. It returns nil for nil.
 func Discreet(err error) error {
 	if err == nil {
 		return nil
@@ -42,7 +41,7 @@ type discreet struct{ err error }
 func (d *discreet) Error() string { return Shown(d.err.Error()) }
 func (d *discreet) Unwrap() error { return d.err }
 
-// Is finds what another discreet error stands for.
+// Is compares the wrapped errors if target is also a discreet error.
 func (d *discreet) Is(target error) bool {
 	other, ok := target.(*discreet) //nolint:errorlint // the wrapping itself
 	return ok && errors.Is(d.err, other.err)

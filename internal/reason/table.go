@@ -7,17 +7,17 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Retry says who can end a reason.
+// Retry says what is needed to resolve a reason.
 type Retry string
 
 const (
-	Again  Retry = "again"  // it can heal by itself: worth an automatic retry
-	Person Retry = "person" // a person must mend something, or set a policy
+	Again  Retry = "again"  // may be temporary: retry automatically
+	Person Retry = "person" // an operator must fix something or set a policy
 	Caller Retry = "caller" // the calling program's own mistake
 )
 
-// Row is one reason that an operation can end or wait for, with all that is told
-// of it. The runbook has an entry for each, and is checked against these.
+// Row describes one reason for which an operation fails or waits. A test checks that the runbook
+// has an entry for each.
 type Row struct {
 	Err   error // what errors.Is finds
 	Word  Word  // for machines; never changes
@@ -25,15 +25,15 @@ type Row struct {
 	Hint  string // what a person should do
 }
 
-// table is every reason there is.
+// table holds all reasons.
 var table []Row
 
-// declare makes a reason: its text, and what is told of it.
+// declare registers a reason with a new sentinel error.
 func declare(word Word, retry Retry, text, hint string) error {
 	return adopt(errors.New(text), word, retry, hint)
 }
 
-// adopt makes a reason of an error that stands elsewhere.
+// adopt registers an existing error as a reason.
 func adopt(err error, word Word, retry Retry, hint string) error {
 	table = append(table, Row{err, word, retry, hint})
 	return err
@@ -125,7 +125,7 @@ var (
 	ErrSlotTaken = declare("SlotTaken", Again,
 		"another learner is still joining",
 		"wait, call learner.Promote, remove it, or set Config.Slot to EvictStalled")
-	ErrNotLive = declare("NotLive", Again, // before Stalled, which a server that does not answer is as well
+	ErrNotLive = declare("NotLive", Again, // before Stalled, which also matches an unresponsive server
 		"member not ready",
 		"check the member's etcd log and network")
 	ErrStalled = declare("Stalled", Again,
@@ -154,7 +154,7 @@ var (
 		"remove the member and join again")
 )
 
-// What is found where there is no reason of our own.
+// Reasons that apply if there is no more specific one.
 var (
 	ErrClosed = declare("Closed", Caller,
 		"the client is closed",

@@ -8,10 +8,10 @@ import (
 // Word is a reason as a stable word: for conditions, metric labels and exit codes.
 type Word string
 
-// Retry says who can end this reason; it is empty where there is none.
+// Retry returns what is needed to resolve this reason. It is empty for the empty Word.
 func (w Word) Retry() Retry { return w.row().Retry }
 
-// Hint is what a person should do where nothing more is known.
+// Hint returns the default advice for this reason.
 func (w Word) Hint() string { return w.row().Hint }
 
 func (w Word) row() Row {
@@ -27,9 +27,8 @@ func (w Word) row() Row {
 	return unknown
 }
 
-// WordOf is the reason of an error, empty for nil. The outermost counts: it is what
-// was decided, those behind it are how that was found. The end of a context is the
-// reason only where there is no other.
+// WordOf returns the reason of err, or "" for nil. The outermost reason wins, because the inner
+// ones are only its causes. A context error counts only if there is no other reason.
 func WordOf(err error) Word {
 	if err == nil {
 		return ""
@@ -37,8 +36,8 @@ func WordOf(err error) Word {
 	return find(err).Word
 }
 
-// Hint is what a person should do about an error: what the error itself advises, else
-// what the table says of its reason. It is empty for nil alone.
+// Hint returns the error's own advice, or else the default advice for its reason. It is empty only
+// for nil.
 func Hint(err error) string {
 	if err == nil {
 		return ""
@@ -74,10 +73,10 @@ func find(err error) Row {
 	return found
 }
 
-// ended reports whether the row is a context's end.
+// ended reports whether the row stands for a context error.
 func (r Row) ended() bool { return r.Err != nil && (r.Err == errDeadline || r.Err == errCanceled) } //nolint:errorlint // the rows themselves
 
-// rowOf is the row of this very error, whatever it wraps.
+// rowOf returns the row of err itself, without unwrapping it.
 func rowOf(err error) (Row, bool) {
 	switch e := err.(type) { //nolint:errorlint // the chain is walked outside
 	case *InputError:
@@ -94,7 +93,7 @@ func rowOf(err error) (Row, bool) {
 	return Row{}, false
 }
 
-// walk visits err and all that it wraps, outermost first, until visit is content.
+// walk visits err and all that it wraps, outermost first, until visit returns true.
 func walk(err error, visit func(error) bool) bool {
 	if err == nil {
 		return false

@@ -6,37 +6,37 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// firstProof is how long after the add the leader's prober may be believed: it asks
-// every few seconds.
+// firstProof is the delay after the add until the leader's prober, which runs every few seconds, is
+// trusted.
 const firstProof = 5 * time.Second
 
-// Dials is what the leaders' metrics have told of their dials to one member.
+// Dials tracks the leader's connection to one member, from the leader's metrics.
 type Dials struct {
 	leader    cluster.ID
 	told      bool
 	unreached bool
 	hears     bool
-	bytes     uint64 // received from it
+	bytes     uint64 // received from the member
 }
 
-// Unreached reports whether the leader had no connection to the member when last asked.
-// The member may have died since; one that has just answered is out of its reach, or has
-// come up a moment ago.
+// Unreached reports whether the leader was disconnected from the member in the last sample. The
+// member may be down. If it has just responded, it is unreachable for the leader or has only just
+// started.
 func (d *Dials) Unreached() bool { return d.unreached }
 
-// Hears reports whether the leader was connected to the member when last asked, and had
-// heard from it since the time before: it lives, whoever else cannot reach it.
+// Hears reports whether, in the last sample, the leader was connected to the member and had
+// received new data from it. The member is then alive, even if this host cannot reach it.
 func (d *Dials) Hears() bool { return d.hears }
 
-// Way takes up one answer of the leader. Seen broken is: twice in a row the leader had
-// no connection to the member, and between the two it has heard from it: the member
-// speaks, by dials of its own. One that only lost its connection may be dead. Being
-// connected proves nothing, for the member's own dial makes the leader say so, for up
-// to nine seconds where its port only hangs; a round trip of the leader's own prober does.
+// Way records one sample of the leader's metrics and returns whether the leader can dial the
+// member. The way is broken if two consecutive samples show the member as disconnected although it
+// sent data between them. A member that is only disconnected may be dead.
 //
-// A snapshot that fails has the leader call the member disconnected as well, whatever it
-// failed for, a full disk say. So where one has failed, that counts only if the prober has
-// never got an answer.
+// Only a round trip of the leader's prober proves that the way works. The member's own dial also
+// makes the leader report a connection, for up to nine seconds if the member's port hangs.
+//
+// Any failed snapshot, for example on a full disk, also marks the member as disconnected. After
+// one, the way counts as broken only if the prober has never had a response.
 func (d *Dials) Way(now time.Time, leader cluster.ID, p cluster.Peer, added time.Time) cluster.Way {
 	unreached := p.Met && !p.Active
 	spoke := d.told && d.leader == leader && p.Received > d.bytes

@@ -9,7 +9,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-func TestTheWayBack(t *testing.T) {
+func TestDialsReportsWhetherLeaderReachesMember(t *testing.T) {
 	noon := time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 	type told struct {
 		when   time.Duration

@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// phases are in the order of getting somewhere.
+// phases are ordered from least to most progress.
 var phases = []cluster.Phase{cluster.NotStarted, cluster.Unreachable, cluster.OurWay, cluster.NoContact, cluster.Fetching, cluster.PeerCut, cluster.Answering, cluster.CatchingUp, cluster.InSync, cluster.Silent, cluster.Elsewhere}
 
 // Evidence is all that one pass knows of the server being watched.
@@ -23,30 +23,30 @@ type Evidence struct {
 	Member   cluster.Seen
 	Read     probe.Answer[cluster.ReadAnswer]
 	Metrics  probe.Answer[cluster.Metrics]
-	Heard    time.Time // since when the leader, which is connected to it, has heard it; zero: it has not
-	Broken   uint64    // snapshots that the leader has sent it, and that did not arrive whole
+	Heard    time.Time // since when the connected leader has received data from the member; zero if it has not
+	Broken   uint64    // failed snapshot transfers from the leader to the member
 	Sending  bool      // the leader is sending it a snapshot
 	OnDisk   int64     // bytes of an incoming snapshot in its data directory
 }
 
-// Tracker turns one evidence after another into progress, and knows what moved.
+// Tracker derives a server's progress from successive Evidence.
 type Tracker struct {
 	began, moved time.Time
 	last         cluster.Progress
-	best         int    // the furthest phase so far: a crash loop goes nowhere
-	index        uint64 // the most it has ever applied
-	size         int64  // the largest its db has been
+	best         int    // furthest phase so far, so that a crash loop is not progress
+	index        uint64 // highest applied index so far
+	size         int64  // largest database size so far
 	received     uint64
 	firstIndex   uint64
-	answered     bool      // anything has ever answered
-	deaf         time.Time // since when nothing answers us; zero: something does
+	answered     bool      // the server has responded at least once
+	deaf         time.Time // since when the server has been unresponsive; zero if it responds
 	transfer     decide.Transfer
 	lag          decide.LagSample
 }
 
 func NewTracker(now time.Time) *Tracker { return &Tracker{began: now, moved: now} }
 
-// Spare keeps time out of the stall clock in which nobody has observed.
+// Spare excludes d, a period without observations, from the stall time.
 func (t *Tracker) Spare(d time.Duration) {
 	t.began, t.moved = t.began.Add(d), t.moved.Add(d)
 	if at := &t.transfer.MovedAt; !at.IsZero() {
@@ -113,7 +113,7 @@ func (t *Tracker) read(e Evidence) cluster.Progress {
 		t.deaf = e.Now
 	}
 	if err := e.Member.Err; (p.Phase == cluster.Silent || p.Phase == cluster.Elsewhere || p.Phase == cluster.Unreachable && p.ReadError == "") && err != nil && !classify.IsDeadline(err) && !errors.Is(err, cluster.ErrUnreachable) {
-		p.PortError = reason.Shown(err.Error()) // it is not silent: somebody else is there, or nobody
+		p.PortError = reason.Shown(err.Error()) // a specific error, such as a wrong server on the port
 	}
 	return p
 }
@@ -136,13 +136,13 @@ func (t *Tracker) phase(e Evidence, p cluster.Progress) cluster.Phase {
 		return cluster.Fetching
 	case e.Member.Way == cluster.ClientPort && e.Member.Status.Leader == 0:
 		return cluster.NoContact
-	case errors.As(e.Read.Err, &unready): // it may be for want of a leader, or of what it has still to apply
+	case errors.As(e.Read.Err, &unready): // it may lack a leader, or still be applying entries
 		return cluster.Answering
 	case e.Member.Way == cluster.ClientPort && e.Read.Err != nil && !errors.Is(e.Read.Err, cluster.ErrWrongServer) && !errors.Is(e.Read.Err, cluster.ErrWrongCluster):
 		return cluster.PeerCut
 	case answersNow:
 		return cluster.Answering
-	case !t.deaf.IsZero() && e.Heard.After(t.deaf): // what the leader heard before that may have been its last word
+	case !t.deaf.IsZero() && e.Heard.After(t.deaf): // earlier data may be from just before the server died
 		return cluster.OurWay
 	case t.answered, p.Pending > time.Second:
 		return cluster.Unreachable
@@ -150,7 +150,7 @@ func (t *Tracker) phase(e Evidence, p cluster.Progress) cluster.Phase {
 	return cluster.NotStarted
 }
 
-// Memorise is what a Step keeps of it.
+// Memorise returns the state that the next Step needs.
 func (t *Tracker) Memorise(now time.Time, stall time.Duration) decide.Server {
 	transfer, lag := t.transfer, t.lag
 	transfer.MovedAt, lag.At = transfer.MovedAt.UTC(), lag.At.UTC()
@@ -158,7 +158,7 @@ func (t *Tracker) Memorise(now time.Time, stall time.Duration) decide.Server {
 		Index: t.index, DBSize: t.size, Received: t.received, Transfer: transfer, Lag: lag}
 }
 
-// Recall takes up what another Step has kept.
+// Recall restores the state saved by an earlier Step.
 func (t *Tracker) Recall(m decide.Memory, now time.Time, stall time.Duration) {
 	s := m.Server
 	t.began, t.moved, t.received = decide.NotAfter(s.StartedAt, now), now.Add(-m.Grown(s.Still, stall, now)), s.Received
@@ -169,5 +169,5 @@ func (t *Tracker) Recall(m decide.Memory, now time.Time, stall time.Duration) {
 	t.answered = t.best > 0
 }
 
-// Renew has its stall clock begin anew.
+// Renew resets the stall time.
 func (t *Tracker) Renew(now time.Time) { t.moved = now }

@@ -16,21 +16,21 @@ const stallAfter = 5 * time.Minute
 
 // sight is what one pass sees of a server.
 type sight struct {
-	index, applied uint64 // the leader's, and its own
+	index, applied uint64 // the leader's index and the server's applied index
 	size           int64
 	received       uint64
 	failed         uint64
 	receiving      bool
-	status         bool // it answers on its client port
-	metrics        bool // and on its metrics URL
-	named          bool // it has published itself
-	reads          bool // a read through it was answered
-	pending        bool // one is waiting
-	votes          bool // it has its vote
+	status         bool // the client port responds
+	metrics        bool // the metrics URL responds
+	named          bool // listed as started
+	reads          bool // a read succeeded
+	pending        bool // a read is pending
+	votes          bool // listed as a voter
 	astray         bool // another server answers at its client URLs
 	err            error
 	broken         uint64 // snapshots to it that failed
-	heard          bool   // the leader has heard it since the moment before
+	heard          bool   // the leader has received new data from the server
 	leader         cluster.ID
 	asked          bool // its Status came from its client port
 }
@@ -67,7 +67,7 @@ func (s sight) evidence(now time.Time) Evidence {
 	return e
 }
 
-// watched is a server that is looked at once a minute for ten minutes.
+// watchedFor10 returns the progress after ten observations, one per minute.
 func watchedFor10(at func(minute int) sight) cluster.Progress {
 	t := NewTracker(began)
 	var p cluster.Progress
@@ -77,7 +77,7 @@ func watchedFor10(at func(minute int) sight) cluster.Progress {
 	return p
 }
 
-func TestTheStallClock(t *testing.T) {
+func TestStallTimeResetsOnlyOnProgress(t *testing.T) {
 	unready := &cluster.Unready{Status: 500, Text: "no leader"}
 	died := errors.New("connection refused")
 	for name, tc := range map[string]struct {
@@ -85,7 +85,7 @@ func TestTheStallClock(t *testing.T) {
 		still   time.Duration
 		stalled bool
 	}{
-		// What moves.
+		// Progress.
 		"it applies":                             {func(m int) sight { return sight{index: 1e6, applied: 1000 * uint64(m), status: true} }, 0, false},
 		"it applies, as its metrics say":         {func(m int) sight { return sight{index: 1e6, applied: 1000 * uint64(m), metrics: true} }, 0, false},
 		"its db grows":                           {func(m int) sight { return sight{index: 1e6, applied: 1, size: int64(m) << 20, status: true} }, 0, false},
@@ -101,7 +101,7 @@ func TestTheStallClock(t *testing.T) {
 			return sight{status: true, index: 9, applied: map[bool]uint64{true: 2, false: 1}[m >= 5]}
 		}, 5 * time.Minute, true},
 
-		// What does not.
+		// No progress.
 		"nothing has ever answered":             {func(int) sight { return sight{err: died} }, 10 * time.Minute, true},
 		"it answered, and then no more":         {func(m int) sight { return sight{status: m == 1} }, 9 * time.Minute, true},
 		"it has applied, and stands":            {func(int) sight { return sight{status: true, index: 100, applied: 50} }, 9 * time.Minute, true},
@@ -122,7 +122,7 @@ func TestTheStallClock(t *testing.T) {
 		"a crash loop that answers for a moment": {func(m int) sight { return sight{err: map[bool]error{true: unready, false: died}[m%2 == 1]} }, 9 * time.Minute, true},
 		"a crash loop that reads for a moment":   {func(m int) sight { return sight{reads: m%2 == 1, status: m%2 == 1} }, 9 * time.Minute, true},
 
-		// What nobody can tell.
+		// Progress cannot be observed.
 		"it answers that it cannot read, no more": {func(int) sight { return sight{err: unready, named: true} }, 9 * time.Minute, false},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -134,7 +134,7 @@ func TestTheStallClock(t *testing.T) {
 	}
 }
 
-func TestPhases(t *testing.T) {
+func TestTrackerDerivesPhaseFromEvidence(t *testing.T) {
 	unready := &cluster.Unready{Status: 503, Text: `{"health":"false"}`}
 	died := errors.New("connection refused")
 	handshake := errors.New("tls: failed to verify certificate: x509: certificate signed by unknown authority")
@@ -183,7 +183,8 @@ func TestRateAndEstimate(t *testing.T) {
 		lag      uint64
 		estimate time.Duration
 	}{
-		// The first number it shows is where the rate begins: a snapshot's index came at once.
+		// The rate starts at the first reported index, because a snapshot raises the index in one
+		// jump.
 		"a steady pace":           {func(m int) uint64 { return 600 * uint64(m) }, 9, 4000, 444 * time.Second},
 		"it stands":               {func(int) uint64 { return 5000 }, 0, 5000, 0},
 		"it cannot be read":       {func(int) uint64 { return 0 }, 0, 0, 0},
@@ -199,7 +200,7 @@ func TestRateAndEstimate(t *testing.T) {
 	}
 }
 
-func TestProgressInWords(t *testing.T) {
+func TestProgressText(t *testing.T) {
 	for name, tc := range map[string]struct {
 		progress cluster.Progress
 		want     string

@@ -1,5 +1,5 @@
-// Package statefile keeps a joiner's [member.State] in a file. It stands apart so that
-// only who wants it compiles a file writer.
+// Package statefile stores a joiner's [member.State] in a file. It is a separate package so that
+// the file writer is compiled only into programs that need it.
 package statefile
 
 import (
@@ -16,28 +16,28 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// ErrDamaged is why a file is not believed: it does not hold what Save has written.
+// ErrDamaged reports file content that Save cannot have written.
 var ErrDamaged = errors.New("the state file is damaged")
 
-// File is a [member.State] in the file at Path, of mode 0600. The directory must exist,
-// and should outlive a reboot; it is no place within etcd's data directory, which is moved
-// aside. Whatever ends the process or the machine, the file holds the last note or the one
-// before it, whole. A file that is missing is a join that was not begun.
+// File is a [member.State] stored at Path with mode 0600. The directory must exist and should
+// survive a reboot. Choose one outside etcd's data directory, which may be archived. After a crash
+// of the process or machine, the file holds the complete last or previous state. A missing file
+// means that no join is pending.
 //
-// On Windows, where no file can be replaced in one step, Save is refused.
+// Save fails on Windows, because files cannot be replaced atomically there.
 //
-// It also tells package manifest's Found whether a join is pending.
+// Found in package manifest can use a File to check for a pending join.
 type File struct {
 	Path string
 }
 
 var _ member.State = File{}
 
-// largest bounds what is read: a note is a few hundred bytes.
+// largest limits the bytes read. A valid file has a few hundred.
 const largest = 1 << 20
 
-// Load implements [member.State]. An error that is [ErrDamaged] says that there is a file,
-// and that nothing in it is to be believed.
+// Load implements [member.State]. It returns [ErrDamaged] if the file exists but its content is
+// invalid.
 func (f File) Load(ctx context.Context) (member.Intent, error) {
 	if err := ctx.Err(); err != nil {
 		return member.Intent{}, err
@@ -64,7 +64,7 @@ func (f File) Load(ctx context.Context) (member.Intent, error) {
 	return n, nil
 }
 
-// parse takes only what Save can have written, so that half a note is none.
+// parse accepts only what Save can have written, so it rejects a partial file.
 func parse(raw []byte) (member.Intent, error) {
 	var n member.Intent
 	d := json.NewDecoder(bytes.NewReader(raw))
@@ -97,8 +97,7 @@ func (f File) Save(ctx context.Context, n member.Intent) error {
 	return err
 }
 
-// Pending reports whether a join was begun and not finished. A file that cannot be read is
-// an error, and no "no".
+// Pending reports whether a join is unfinished. It returns an error if the file is unreadable.
 func (f File) Pending(ctx context.Context) (bool, error) {
 	n, err := f.Load(ctx)
 	return !n.None(), err

@@ -38,9 +38,8 @@ func TestFileKeepsWhatWasSavedLast(t *testing.T) {
 	assert.Len(t, entries, 1, "nothing is left beside it")
 }
 
-// Every beginning of a note, a note with something behind it, and other files: none is
-// believed, and a founder is told so by an error. To save or to clear mends it.
-func TestWhatIsNoNoteIsNotBelieved(t *testing.T) {
+// The file is truncated, has trailing data or has another format. Saving or clearing repairs it.
+func TestLoadAndPendingRejectDamagedFile(t *testing.T) {
 	ctx, f := t.Context(), File{filepath.Join(t.TempDir(), "join.json")}
 	require.NoError(t, f.Save(ctx, note))
 	whole, err := os.ReadFile(f.Path)
@@ -70,7 +69,7 @@ func TestWhatIsNoNoteIsNotBelieved(t *testing.T) {
 	assert.False(t, pending)
 }
 
-func TestFileRefusesWhatIsNotItsOwn(t *testing.T) {
+func TestFileRejectsSymlinkMissingDirectoryAndEndedContext(t *testing.T) {
 	dir := t.TempDir()
 	other := filepath.Join(dir, "other")
 	require.NoError(t, os.WriteFile(other, []byte("precious"), 0o600))
@@ -92,8 +91,7 @@ func TestFileRefusesWhatIsNotItsOwn(t *testing.T) {
 	require.ErrorIs(t, File{other}.Save(ended, note), context.Canceled)
 }
 
-// No second cluster is founded on a host whose join is pending, or whose note cannot be read.
-func TestNothingIsFoundedWhileAJoinIsPending(t *testing.T) {
+func TestFoundFailsIfStateIsPendingOrDamaged(t *testing.T) {
 	f := File{filepath.Join(t.TempDir(), "join.json")}
 	spec := manifest.Spec{DataDir: t.TempDir()}
 	founding := manifest.Founding{Name: "cp-1", PeerURLs: []string{"http://10.0.0.1:2380"}, Pending: f}

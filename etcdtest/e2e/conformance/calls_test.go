@@ -6,10 +6,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// calls are what is asked of one target, by their names.
+// calls maps names to requests for one target.
 type calls map[string]func(context.Context) error
 
-// asks are all of them.
+// asks returns all read and write requests for t.
 func (s *stage) asks(t cluster.Target, about cluster.Member) calls {
 	all := s.changes(t, about)
 	all["list"] = func(ctx context.Context) error { _, err := s.List(ctx, t); return err }
@@ -21,8 +21,7 @@ func (s *stage) asks(t cluster.Target, about cluster.Member) calls {
 	return all
 }
 
-// changes are those that require a leader and no quorum to be refused; about is
-// the member that some of them are about.
+// changes returns the requests that need a leader. Some of them refer to the member about.
 func (s *stage) changes(t cluster.Target, about cluster.Member) calls {
 	return calls{
 		"add learner": func(ctx context.Context) error { _, err := s.Add(ctx, t, about.PeerURLs, true); return err },

@@ -13,10 +13,10 @@ import (
 // shape is the cluster that a case begins with.
 type shape struct {
 	voters   int
-	learners int  // --max-learners; 0: as etcd has it
+	learners int  // --max-learners; 0 for etcd's default
 	links    bool // the peer links can be cut
 	lenient  bool // --strict-reconfig-check=false
-	steady   bool // who is not scheduled for a moment does not lose its leadership
+	steady   bool // a long election timeout keeps the leader on a busy machine
 }
 
 func (s shape) String() string {
@@ -33,7 +33,7 @@ func (s shape) String() string {
 	return text
 }
 
-// chapter is the cases that share a cluster, where the servers are real.
+// A chapter is a group of cases that share one real cluster.
 type chapter struct {
 	shape
 	cases []conformance
@@ -47,16 +47,15 @@ var chapters = []chapter{
 	{shape{voters: 5, steady: true}, fiveCases},
 }
 
-// conformance is one case. It leaves the cluster as it was, or says that it does
-// not.
+// conformance is one test case. It must restore the cluster or set spoils.
 type conformance struct {
 	name   string
 	play   func(*stage)
 	spoils bool
-	needs  []version.Ability // of the servers
+	needs  []version.Ability // the abilities that the servers must have
 }
 
-// each runs the chapters with the cases that the release can play.
+// eachChapter runs each chapter with the cases that the release supports.
 func eachChapter(t *testing.T, r kit.Release, run func(*testing.T, chapter)) {
 	for _, c := range chapters {
 		playable := slices.DeleteFunc(slices.Clone(c.cases), func(one conformance) bool { return !canAll(r, one.needs) })
@@ -70,7 +69,7 @@ func canAll(r kit.Release, needs []version.Ability) bool {
 	return !slices.ContainsFunc(needs, func(a version.Ability) bool { return !r.Version().Can(a) })
 }
 
-func TestConformanceOfTheFake(t *testing.T) {
+func TestFakeClusterPassesConformanceCases(t *testing.T) {
 	for _, r := range kit.Releases {
 		t.Run(r.Name, func(t *testing.T) {
 			eachChapter(t, r, func(t *testing.T, c chapter) {
@@ -84,14 +83,14 @@ func TestConformanceOfTheFake(t *testing.T) {
 	}
 }
 
-func TestConformanceOfEtcd(t *testing.T) {
+func TestRealEtcdPassesConformanceCases(t *testing.T) {
 	for _, r := range kit.Releases {
 		t.Run(r.Name, func(t *testing.T) {
 			t.Parallel()
 			kit.NewestAlone(t, r.Name)
 			eachChapter(t, r, func(t *testing.T, c chapter) {
 				t.Parallel()
-				if c.voters > 1 { // they cost the most
+				if c.voters > 1 { // these clusters are the most expensive
 					kit.NotInEveryRun(t)
 				}
 				playOnEtcd(t, r, c)
@@ -100,8 +99,7 @@ func TestConformanceOfEtcd(t *testing.T) {
 	}
 }
 
-// playOnEtcd plays a chapter: who spoils a cluster gets one of its own, the others share
-// one.
+// playOnEtcd runs a chapter. Cases with spoils get their own cluster, and the others share one.
 func playOnEtcd(t *testing.T, r kit.Release, c chapter) {
 	var sharing []conformance
 	for _, one := range c.cases {
@@ -120,10 +118,10 @@ func playOnEtcd(t *testing.T, r kit.Release, c chapter) {
 	})
 }
 
-// playInTurn plays on one cluster, and on another after a case that failed.
+// playInTurn runs the cases in sequence on one cluster, and replaces it after a failure.
 func playInTurn(t *testing.T, r kit.Release, on shape, cases []conformance) {
 	var shared *realWorld
-	on.steady = true // an election that they need spoils the cluster
+	on.steady = true // cases that need an election have their own cluster
 	for _, one := range cases {
 		if shared == nil {
 			shared = newRealWorld(t, r, on)

@@ -31,8 +31,7 @@ type realWorld struct {
 func newRealWorld(tb testing.TB, r kit.Release, s shape) *realWorld {
 	opts := []etcdtest.Option{etcdtest.WithVersion(r.Name)}
 	if !r.Version().Can(version.LinearizableMemberList) {
-		// Without it 3.4 writes its log when 8 KiB have come together, so that a kill
-		// loses some.
+		// Without fsync, etcd 3.4 buffers up to 8 KiB of its WAL, which a kill loses.
 		opts = append(opts, etcdtest.WithFsync())
 	}
 	if s.learners > 0 {
@@ -92,15 +91,14 @@ func (w *realWorld) put(leader cluster.Target, n int) error {
 
 func (w *realWorld) snapshots() { w.c.PutIndex(snapshotIndex) }
 
-// cut works where there is one voter: the others' links are cut too, and with
-// them what joiners have among each other.
+// cut cuts raft on all links, also between joiners, so it only suits clusters with one voter.
 func (w *realWorld) cut(machine) {
 	for _, m := range w.machines {
 		m.s.Link().CutRaft()
 	}
 }
 
-// shut lets through what is no raft, so that the caller still asks it.
+// shut cuts only incoming raft connections, so the test can still query the peer port.
 func (w *realWorld) shut(m machine) { m.(*realMachine).s.Link().CutRaft() }
 
 func (w *realWorld) mend(machine) {
@@ -109,7 +107,7 @@ func (w *realWorld) mend(machine) {
 	}
 }
 
-// end ends all servers, so that they take no time from those that come after.
+// end kills all servers to free the machine for later cases.
 func (w *realWorld) end() {
 	w.Close()
 	var wg sync.WaitGroup
@@ -124,8 +122,8 @@ type realMachine struct {
 	s *etcdtest.Server
 }
 
-// panickedAtStatus reports whether a real server's log shows that it was asked for its
-// Status just as it was removed, and panicked over that (etcd PR #22205): chance.
+// panickedAtStatus reports whether a real server panicked because a Status request coincided with
+// its removal (etcd PR #22205).
 func panickedAtStatus(m machine) bool {
 	real, ok := m.(*realMachine)
 	return ok && strings.Contains(real.s.Log(), "IsLocalMemberLearner") && strings.Contains(real.s.Log(), "maintenanceServer).Status")
@@ -149,7 +147,7 @@ func (m *realMachine) resume() { m.s.Resume() }
 
 func (m *realMachine) exit() (int, bool) { return m.s.ExitCode(), !m.s.Running() }
 
-// pause waits until the signal has reached all threads: until nothing answers.
+// pause pauses the server and waits until it has stopped responding.
 func (m *realMachine) pause() {
 	m.s.Pause()
 	cli := http.Client{Timeout: 300 * time.Millisecond}

@@ -68,7 +68,7 @@ func (w *fakeWorld) mend(m machine) {
 	w.OneWay(m.(*fakeMachine).spec.MemberID, false)
 }
 
-// fakeMachine is one host of it.
+// fakeMachine is one host of a fakeWorld.
 type fakeMachine struct {
 	*clustertest.Host
 	w      *fakeWorld

@@ -74,8 +74,8 @@ func aLearnersLife(s *stage) {
 		return err == nil && metrics.Peers[e.ID].Active
 	})
 	s.gone(m, e)
-	// Whether it still counts as connected says nothing: a server may note a connection
-	// after it has let the member go, and then does so for ever (seen on 3.6.16).
+	// Active is not checked: a server can record a connection after the removal and then report it
+	// permanently (seen on 3.6.16).
 	metrics, err = s.Metrics(s.soon(), leader)
 	require.NoError(s, err)
 	assert.True(s, metrics.Peers[e.ID].Met, "who is removed is not forgotten")
@@ -130,7 +130,7 @@ func aPausedLearner(s *stage) {
 	s.refuses(rpctypes.ErrNotLeader, s.MoveLeader(s.soon(), leader, e.ID))
 }
 
-// aKilledLearner is why a promote needs more than etcd's own test.
+// aKilledLearner shows that etcd promotes a dead learner, so the library needs its own check.
 func aKilledLearner(s *stage) {
 	m := s.machine()
 	leader := s.leader()
@@ -155,7 +155,7 @@ func aKilledLearner(s *stage) {
 	assert.Equal(s, l.Members, s.list(), "with its server the quorum is back, and nothing was done")
 }
 
-// isLost holds a server to what it says once it knows that there is no quorum.
+// isLost checks the responses of a server that has noticed the loss of the quorum.
 func (s *stage) isLost(t cluster.Target, about cluster.Member) {
 	s.Helper()
 	var st cluster.Status
@@ -177,7 +177,7 @@ func (s *stage) isLost(t cluster.Target, about cluster.Member) {
 	s.unreadable(pending["read"])
 }
 
-// unreadable is that no read came through: 3.4 says so, others wait.
+// unreadable checks that a read failed: with an error on 3.4, with a timeout on later releases.
 func (s *stage) unreadable(err error) {
 	s.Helper()
 	if s.can(version.ReadThroughPeer) {
@@ -191,8 +191,8 @@ func (s *stage) unreadable(err error) {
 // snapshotIndex is more than what 3.6 and later keep of their log.
 const snapshotIndex = 6000
 
-// aLearnerThatReceivesASnapshot may be silent on its client port, although it has
-// caught up and can be promoted.
+// aLearnerThatReceivesASnapshot shows that the client port may hang although the learner has caught
+// up and can be promoted.
 func aLearnerThatReceivesASnapshot(s *stage) {
 	s.snapshots()
 	m := s.machine()

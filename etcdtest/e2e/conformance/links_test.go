@@ -21,13 +21,14 @@ var (
 	}
 )
 
-// aLearnerThatIsCutOff is why only a read through it tells that it is in contact.
+// aLearnerThatIsCutOff shows that only a linearizable read proves a learner's contact with the
+// leader.
 func aLearnerThatIsCutOff(s *stage) {
 	m := s.machine()
 	leader := s.leader()
 	e := s.joined(m)
 	s.cut(m)
-	_, err := s.Read(kit.Within(s.T, 3*time.Second), behind(m, e)) // 3.4 takes one
+	_, err := s.Read(kit.Within(s.T, 3*time.Second), behind(m, e)) // etcd 3.4 needs one second
 	s.unreadable(err)
 	st, err := s.Status(s.soon(), at(e))
 	require.NoError(s, err)
@@ -41,8 +42,9 @@ func aLearnerThatIsCutOff(s *stage) {
 	s.gone(m, e)
 }
 
-// aMemberThatNobodyCanDial is why only the bytes that the leader receives tell who is
-// dead: all call it disconnected, and it reads, writes and votes.
+// aMemberThatNobodyCanDial shows that a member with blocked incoming connections is reported as
+// disconnected, yet reads, writes and votes. Only the bytes that the leader receives show that it
+// is alive.
 func aMemberThatNobodyCanDial(s *stage) {
 	m := s.machine()
 	leader := s.leader()
@@ -58,7 +60,7 @@ func aMemberThatNobodyCanDial(s *stage) {
 		return metrics.Peers[e.ID]
 	}
 	before := told()
-	s.writes() // needs its vote
+	s.writes() // the quorum needs the new voter
 	s.untilTrue("the leader hears it", func(context.Context) bool { return told().Received > before.Received })
 	assert.False(s, told().Active)
 	_, err := s.add(s.machine().peerURL())
@@ -84,8 +86,8 @@ func asManyLearnersAsAreAllowed(s *stage) {
 	s.gone(b, second)
 }
 
-// withoutTheStrictCheck is what the check is for: a voter that has just got its vote has
-// not been connected for long enough, and nobody asks.
+// withoutTheStrictCheck shows that with --strict-reconfig-check=false, etcd accepts an add
+// immediately after a promotion.
 func withoutTheStrictCheck(s *stage) {
 	m := s.machine()
 	voter := s.joined(m)

@@ -19,18 +19,18 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// A world is a cluster and its machines: the fake one under virtual time, or
-// processes. It is the client that a case asks, too.
+// A world is a cluster with its machines and its client. It is either the fake under virtual time
+// or real processes.
 type world interface {
 	cluster.Client
 	upgradedWorld
-	says() version.Version // what the servers call themselves
-	voters() []machine     // those that the cluster began with
-	machine() machine      // another one, that nobody knows
+	says() version.Version // the version that the servers report
+	voters() []machine     // the initial voters
+	machine() machine      // a new machine outside the cluster
 	put(leader cluster.Target, n int) error
-	snapshots()   // those who join from now on receive one
-	cut(machine)  // from all others, on the peer port; in a world with links
-	shut(machine) // for the dials of all others, on the peer port; it dials them
+	snapshots()   // makes later joiners receive a snapshot
+	cut(machine)  // blocks its peer traffic in both directions; needs links
+	shut(machine) // blocks only its incoming peer connections
 	mend(machine) // ends cut and shut
 }
 
@@ -49,24 +49,24 @@ type machine interface {
 }
 
 const (
-	enough  = 20 * time.Second // for a call that is answered
-	scarce  = time.Second      // for one that is not
-	each    = 2 * time.Second  // for one that is made again and again, at first
+	enough  = 20 * time.Second // for a request that should get a response
+	scarce  = time.Second      // for a request that should time out
+	each    = 2 * time.Second  // for the first attempts of a retried request
 	patient = 2 * time.Minute  // until a state is reached
 	often   = 20 * time.Millisecond
 	healthy = 5 * time.Second // etcd's HealthInterval
 )
 
-// refusedWords are how a shut port shows: gRPC keeps only the text.
+// refusedWords identifies a closed port. gRPC keeps only the text of the error.
 const refusedWords = "connection refused"
 
-// stage is where a case is played.
+// stage combines the test and the cluster of one case.
 type stage struct {
 	*testing.T
 	world
 }
 
-// barrier commits one, and leaves what it shows alone.
+// barrier commits a barrier and returns only the error.
 func (s *stage) barrier(ctx context.Context, via cluster.Target) error {
 	_, err := s.Barrier(ctx, via)
 	return err
@@ -100,12 +100,13 @@ func (s *stage) untilTrue(what string, try func(context.Context) bool) {
 	})
 }
 
-// soon is the context of a call that is answered, briefly of one that is not.
+// soon returns the context for a request that should get a response. Use briefly if it should time
+// out.
 func (s *stage) soon() context.Context { return kit.Within(s.T, enough) }
 
 func (s *stage) briefly() context.Context { return kit.Within(s.T, scarce) }
 
-// at is where an entry's server is by its own word, behind where it is by ours.
+// at returns a target with the URLs in the member list. behind uses the machine's real URLs.
 func at(e cluster.Member) cluster.Target { return cluster.Target{Member: e} }
 
 func behind(m machine, e cluster.Member) cluster.Target {
@@ -115,7 +116,7 @@ func behind(m machine, e cluster.Member) cluster.Target {
 
 var own cluster.Target // the endpoints of the caller's client
 
-// list is the member list, and entry the one of a machine in it.
+// list returns the member list and retries on errors.
 func (s *stage) list() []cluster.Member {
 	s.Helper()
 	var l cluster.List
@@ -150,7 +151,7 @@ func byID(list []cluster.Member, id cluster.ID) (cluster.Member, bool) {
 	return list[i], true
 }
 
-// leader waits for the voter that leads; followers are the others.
+// leader waits for a leader and returns it.
 func (s *stage) leader() cluster.Target {
 	s.Helper()
 	var leader cluster.Target
@@ -172,7 +173,7 @@ func (s *stage) leader() cluster.Target {
 	return leader
 }
 
-// cast are the founding voters by what they do now.
+// cast returns the current leader and the other initial voters.
 func (s *stage) cast() (leader cluster.Target, followers []cluster.Target) {
 	s.Helper()
 	leader = s.leader()
@@ -195,15 +196,15 @@ func (s *stage) host(t cluster.Target) machine {
 	return nil
 }
 
-// breathe lets raft be ready for another change: a server below 3.6 answers
-// before, and drops what comes at once (etcd #15528).
+// breathe waits until raft accepts another membership change. Before 3.6, etcd responds too early
+// and drops a change that follows immediately (etcd #15528).
 func (s *stage) breathe() {
 	if !s.can(version.ChangesBackToBack) {
 		time.Sleep(150 * time.Millisecond)
 	}
 }
 
-// The changes go to the leader, but where a case is about something else.
+// These helpers send membership changes to the leader.
 
 func (s *stage) add(urls ...string) (cluster.Member, error) { return s.addAs(true, urls...) }
 
@@ -233,8 +234,7 @@ func (s *stage) update(id cluster.ID, urls ...string) error {
 	return s.Update(s.soon(), s.leader(), id, urls)
 }
 
-// added is a new learner, or voter, as soon as the servers have been connected for
-// long enough.
+// added adds a learner or voter, and retries until the servers have been connected for long enough.
 func (s *stage) added(learner bool, m machine) cluster.Member {
 	s.Helper()
 	var e cluster.Member
@@ -260,7 +260,7 @@ func (s *stage) settled() {
 func (s *stage) runs(m machine, e cluster.Member) {
 	s.Helper()
 	var l cluster.List
-	s.untilTrue("who is asked lists "+e.ID.String(), func(ctx context.Context) bool { // it may be behind who made the change
+	s.untilTrue("who is asked lists "+e.ID.String(), func(ctx context.Context) bool { // this server may be behind the leader
 		var err error
 		l, err = s.ListAt(ctx, own)
 		return err == nil && slices.ContainsFunc(l.Members, func(m cluster.Member) bool { return m.ID == e.ID })
@@ -284,7 +284,7 @@ func (s *stage) runs(m machine, e cluster.Member) {
 	}))
 }
 
-// caughtUp waits until the machine reads, serving until its client port answers.
+// caughtUp waits until a linearizable read through m succeeds.
 func (s *stage) caughtUp(m machine, e cluster.Member) {
 	s.Helper()
 	t := behind(m, e)
@@ -303,7 +303,7 @@ func (s *stage) serving(m machine, e cluster.Member) {
 	})
 }
 
-// joined is a new learner that has caught up and serves, as it is in the list.
+// joined adds and starts a learner, waits until it serves, and returns its member entry.
 func (s *stage) joined(m machine) cluster.Member {
 	s.Helper()
 	e := s.learner(m)
@@ -320,7 +320,7 @@ func (s *stage) gone(m machine, e cluster.Member) {
 	m.kill()
 }
 
-// writes lets clients write so much that who misses it is not ready for a vote.
+// writes writes so many entries that etcd refuses to promote a learner that misses them.
 func (s *stage) writes() {
 	s.Helper()
 	leader := s.leader()
@@ -339,8 +339,8 @@ func (s *stage) exits(m machine) (code int) {
 	return code
 }
 
-// leads moves leadership to another voter. One that has not yet applied the last
-// change of the membership ignores the request, and the call is not answered.
+// leads transfers leadership and retries. A voter ignores the transfer until it has applied the
+// last membership change, and the request then times out.
 func (s *stage) leads(leader, to cluster.Target) {
 	s.Helper()
 	s.until("leadership has moved", func(ctx context.Context) error {
@@ -357,7 +357,7 @@ func (s *stage) leads(leader, to cluster.Target) {
 	assert.Equal(s, to.ID, s.leader().ID)
 }
 
-// closed waits until nobody listens where the member did.
+// closed waits until the member's client port refuses connections.
 func (s *stage) closed(e cluster.Member) {
 	s.Helper()
 	s.untilTrue("the port is shut", func(ctx context.Context) bool {
@@ -366,27 +366,27 @@ func (s *stage) closed(e cluster.Member) {
 	})
 }
 
-// What a call came to. The words are etcd's, and compared by identity.
+// These helpers check the result of a request. etcd's errors are compared with errors.Is.
 
 func (s *stage) refuses(want, got error, what ...any) {
 	s.Helper()
 	assert.ErrorIs(s, got, want, what...)
 }
 
-// unanswered is that nothing came back in time.
+// unanswered checks that err is a timeout.
 func (s *stage) unanswered(err error, what ...any) {
 	s.Helper()
 	assert.ErrorIs(s, err, context.DeadlineExceeded, what...)
 }
 
-// unreachable is that nobody listens.
+// unreachable checks that the connection was refused.
 func (s *stage) unreachable(err error, what ...any) {
 	s.Helper()
 	assert.ErrorContains(s, err, refusedWords, what...)
 }
 
-// stalled is that there is no quorum: no answer, or the word that none is to
-// come. A server's own end of a request may come a moment before ours.
+// stalled checks that err fits a missing quorum: a timeout or ErrNoLeader. The server's timeout can
+// expire just before the client's.
 func (s *stage) stalled(err error, what ...any) {
 	s.Helper()
 	require.Error(s, err, what...)
@@ -401,5 +401,5 @@ func (s *stage) stalled(err error, what ...any) {
 	assert.ErrorContains(s, err, context.DeadlineExceeded.Error(), what...)
 }
 
-// errForLearner is a learner's refusal, as a client has it.
+// errForLearner is the client-side error for a request that learners reject.
 var errForLearner = rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner)

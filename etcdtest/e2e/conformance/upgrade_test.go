@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// upgradedWorld is the part of a world that etcd 3.5 leaves behind.
+// upgradedWorld creates and reads the state that remains after an upgrade from etcd 3.5.
 type upgradedWorld interface {
 	cluster.RaftReader
 	cluster.V2Reader

@@ -1,5 +1,3 @@
-// Package dead_test asks real servers who is dead, who votes, and whom the others can
-// dial, where most that can be asked lies.
 package facts_test
 
 import (
@@ -17,7 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// unreachable is a client that reaches one member on none of its client URLs.
+// unreachable returns a client that cannot reach the client URLs of member id.
 func unreachable(t *testing.T, c *etcdtest.Cluster, id cluster.ID) cluster.Client {
 	nobody := kit.DeadURL(c)
 	return cluster.NewClient(c.Client(), cluster.ClientConfig{Endpoints: func(m cluster.Member) []string {
@@ -28,7 +26,7 @@ func unreachable(t *testing.T, c *etcdtest.Cluster, id cluster.ID) cluster.Clien
 	}})
 }
 
-// cast are the leader and two followers of three voters.
+// cast returns the leader and the two followers.
 func cast(c *etcdtest.Cluster) (leader, one, other *etcdtest.Server) {
 	leader = c.Leader()
 	for _, s := range c.Servers() {
@@ -43,10 +41,9 @@ func cast(c *etcdtest.Cluster) (leader, one, other *etcdtest.Server) {
 	return leader, one, other
 }
 
-// A voter behind a firewall that lets nobody in: nobody reaches it, neither we nor the
-// other voters, all of which call it disconnected. Every write may need its vote. No way
-// of joining in its place removes it, nor takes its address from it.
-func TestAVoterThatNobodyCanDialIsNotDead(t *testing.T) {
+// A firewall blocks a voter's incoming connections. The other voters report it as disconnected, but
+// the quorum may still need it. A join must keep this voter and its address.
+func TestJoinKeepsVoterWithBlockedIncomingConnections(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.7.4", "3.5.37", "3.4.13", "3.6.17"} {
 		for how, shut := range map[string]func(*etcdtest.Link){
@@ -92,8 +89,8 @@ func TestAVoterThatNobodyCanDialIsNotDead(t *testing.T) {
 	}
 }
 
-// Stopped, and going on before half a minute is over: it was never dead.
-func TestAVoterThatStoodStillIsNotDead(t *testing.T) {
+// The voter resumes before the 30 seconds after which it would count as dead.
+func TestReplaceIfDeadKeepsBrieflySuspendedVoter(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	_, victim, _ := cast(c)
@@ -104,9 +101,9 @@ func TestAVoterThatStoodStillIsNotDead(t *testing.T) {
 	kit.Unwritten(t, err, member.ErrNameTaken)
 }
 
-// A leftover of the old way that never ran goes after half a minute, if its own empty
-// directory shows it; and not where it runs after all, its name not listed yet.
-func TestALeftoverGoesOnlyIfItDoesNotRun(t *testing.T) {
+// A voter was added directly but never started. Its empty data directory proves that, so Join
+// removes the entry after 30 seconds.
+func TestJoinReplacesUnstartedVoterAfter30Seconds(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.37"))

@@ -14,20 +14,19 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// calm is the longest that a write may stand still while a learner is let in, beside
-// three times what it stood still on the same machine with nobody joining: promoted at
-// the first moment that etcd allows, a million keys made it 3 to 6 seconds.
+// calm is the write stall allowed during a join, in addition to three times the stall without a
+// join. With a million keys, a promotion as early as etcd allows stalled writes for 3 to 6 seconds.
 const calm = time.Second
 
-// Small keys are received long before they are applied. Etcd's own test counts what
-// was received.
-func TestALearnerThatHasNotAppliedItsDataStallsNobody(t *testing.T) {
+// A learner receives small keys long before it applies them. etcd's own check counts only what was
+// received.
+func TestJoinWithMillionKeysDoesNotStallWrites(t *testing.T) {
 	kit.NotInEveryRun(t)
 	during := func(c *etcdtest.Cluster, do func()) *etcdtest.Writers {
 		w := c.WritersEvery(2, 2*time.Millisecond)
-		time.Sleep(time.Second) // of writes before
+		time.Sleep(time.Second) // writes before do
 		do()
-		time.Sleep(time.Second) // and after
+		time.Sleep(time.Second) // writes after do
 		return w
 	}
 	loaded := func(t *testing.T) *etcdtest.Cluster {
@@ -59,7 +58,7 @@ func TestALearnerThatHasNotAppliedItsDataStallsNobody(t *testing.T) {
 	})
 }
 
-func TestAJoinerBySnapshotVotesBeforeItServes(t *testing.T) {
+func TestSnapshotJoinerIsPromotedBeforeItServes(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	for name, tc := range map[string]struct {
@@ -77,7 +76,7 @@ func TestAJoinerBySnapshotVotesBeforeItServes(t *testing.T) {
 			flags, index := kit.BySnapshot(tc.version)
 			c := etcdtest.Start(t, 1, append(tc.opts, etcdtest.WithVersion(tc.version), flags, kit.Calm)...)
 			c.PutIndex(index)
-			s := c.NewServer("second", etcdtest.WithElectionTimeout(time.Second)) // as long as its port may be silent
+			s := c.NewServer("second", etcdtest.WithElectionTimeout(time.Second)) // determines how long its client port may hang
 			if tc.load {
 				w := c.WritersEvery(2, 20*time.Millisecond)
 				defer kit.CheckWrites(t, w)
@@ -92,9 +91,9 @@ func TestAJoinerBySnapshotVotesBeforeItServes(t *testing.T) {
 	}
 }
 
-// Where the peer port may not be asked, nothing but the client port is left, and
-// on an idle cluster that may stay silent for ever.
-func TestTheNudgeFreesASilentPort(t *testing.T) {
+// With SkipPeer, only the client port is available. After a snapshot on an idle cluster, that port
+// may hang indefinitely.
+func TestSnapshotJoinWithSkipPeerSucceedsOnIdleCluster(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
@@ -119,9 +118,9 @@ func TestTheNudgeFreesASilentPort(t *testing.T) {
 	}
 }
 
-// A snapshot on its way moves neither index nor size, and the name is in the list
-// before any of it: the link is slow, but it always moves.
-func TestASlowSnapshotIsNoStallAndANameIsNotCaughtUp(t *testing.T) {
+// Index and database size stay constant during a snapshot transfer, and the learner's name is
+// listed before its data arrives. The link is slow but makes progress.
+func TestJoinWaitsForSlowSnapshotBeforePromotion(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c, s := slowLink(t)
@@ -141,7 +140,7 @@ func TestASlowSnapshotIsNoStallAndANameIsNotCaughtUp(t *testing.T) {
 	assert.Greater(t, r.Promoted.Sub(r.Started), 7*time.Second, "8 MiB at 1 MiB/s: it cannot have been caught up")
 }
 
-func TestASnapshotThatStopsIsAStallWithNumbers(t *testing.T) {
+func TestFrozenSnapshotReturnsStallErrorWithProgress(t *testing.T) {
 	t.Parallel()
 	c, s := slowLink(t)
 	_, err := kit.JoinLearner(t, kit.Within(t, 3*time.Minute), c, s, func(cfg *member.Config) {
@@ -166,7 +165,7 @@ func TestASnapshotThatStopsIsAStallWithNumbers(t *testing.T) {
 
 func slowLink(t *testing.T) (*etcdtest.Cluster, *etcdtest.Server) {
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks(),
-		etcdtest.WithArgs("--snapshot-count=200", "--snapshot-catchup-entries=100")) // the log does not reach back
+		etcdtest.WithArgs("--snapshot-count=200", "--snapshot-catchup-entries=100")) // forces a snapshot
 	c.PutMiB(8)
 	s := c.NewServer("slow")
 	c.Servers()[0].Link().Throttle(1 << 20)

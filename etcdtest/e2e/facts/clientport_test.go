@@ -15,9 +15,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// Of three healthy voters we reach one by its client port, as through a firewall or a
-// balancer, and all by their peer ports: the quorum is there, and the join goes on.
-func TestVotersWhoseClientPortsAreClosedToUsCount(t *testing.T) {
+// Only one of three client ports is reachable, as behind a firewall or load balancer. The peer
+// ports show that the cluster has a quorum.
+func TestJoinCountsVotersReachableOnlyByPeerPort(t *testing.T) {
 	t.Parallel()
 	closed := etcdtest.WithClientURLs(func(string) []string {
 		l := etcdtest.NewLink(t, "")
@@ -31,9 +31,9 @@ func TestVotersWhoseClientPortsAreClosedToUsCount(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// The certificate of the joiner's client port has run out: it votes, and the hint is about
-// certificates, not about firewalls.
-func TestAJoinerWhoseClientCertificateHasRunOut(t *testing.T) {
+// The joiner is promoted, but the certificate of its client port has expired. The hint must mention
+// certificates instead of firewalls.
+func TestJoinHintsAtExpiredClientPortCertificate(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())

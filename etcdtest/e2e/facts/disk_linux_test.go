@@ -14,10 +14,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// The joiner's disk is too small for the snapshot. The leader calls it disconnected after
-// each that fails, and it is not: what is said is that snapshots fail, and to look for a
-// full disk.
-func TestAJoinerWhoseDiskIsFullIsToldSo(t *testing.T) {
+// The joiner's disk is too small for the snapshot. After each failed transfer, the leader wrongly
+// reports the joiner as disconnected. The error must mention failed snapshots and a full disk.
+func TestJoinHintsAtFullDiskIfSnapshotsFail(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.5.37", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
@@ -26,8 +25,8 @@ func TestAJoinerWhoseDiskIsFullIsToldSo(t *testing.T) {
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithArgs("--snapshot-count=100"))
 			s := c.NewServer("new")
 			require.NoError(t, os.MkdirAll(s.Dir, 0o700))
-			// Twice 64 MiB are for the log, whose next file is made beforehand. With less the
-			// server may die before it listens.
+			// etcd preallocates two WAL files of 64 MiB. With less space, it may exit before it
+			// listens.
 			if err := syscall.Mount("tmpfs", s.Dir, "tmpfs", 0, "size=160m"); err != nil {
 				t.Skipf("a small disk takes the right to mount one: %v", err)
 			}

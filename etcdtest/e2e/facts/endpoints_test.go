@@ -24,8 +24,7 @@ func through(t *testing.T, urls ...string) *cluster.EtcdClient {
 	return client
 }
 
-// refusedWhole checks that no verb does anything through these endpoints, and that each
-// of them is named.
+// refusedWhole checks that every operation is refused and that the errors name all urls.
 func refusedWhole(t *testing.T, client cluster.Client, why error, id cluster.ID, urls ...string) {
 	t.Helper()
 	stopped := false
@@ -49,9 +48,9 @@ func refusedWhole(t *testing.T, client cluster.Client, why error, id cluster.ID,
 	assert.False(t, stopped)
 }
 
-// A voter's data was wiped, and its static start founded a cluster of its own at its old
-// address (rancher/k3k#836, kubespray#13329, etcd#19307): the endpoints are of two.
-func TestEndpointsOfTwoClusters(t *testing.T) {
+// A wiped voter restarted with its static configuration and founded a new cluster at its old
+// address (rancher/k3k#836, kubespray#13329, etcd#19307).
+func TestOperationsRefuseEndpointsOfTwoClusters(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.37"))
 	one, two, split := c.Servers()[0], c.Servers()[1], c.Servers()[2]
@@ -80,7 +79,7 @@ func TestEndpointsOfTwoClusters(t *testing.T) {
 
 // One member was reset with --force-new-cluster while the others were only stopped
 // (rancher/rke2#2857, k3s-io/k3s#11992, etcd#8169): one cluster ID, two histories.
-func TestEndpointsOfTwoHistories(t *testing.T) {
+func TestOperationsRefuseClusterSplitByForceNewCluster(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.37"), etcdtest.WithLinks())
@@ -108,7 +107,8 @@ func TestEndpointsOfTwoHistories(t *testing.T) {
 				refusedWhole(t, through(t, urls...), cluster.ErrDiverged, id, urls...)
 			})
 		}
-		// Where it is none of the endpoints, it is a voter that answers, and follows itself alone.
+		// If the reset member is missing from the endpoints, it is detected because it reports
+		// itself as the leader.
 		for name, url := range map[string]string{"itself": one.PeerURL, "another": "http://127.0.0.1:1"} {
 			t.Run("none of them, joins "+name, func(t *testing.T) {
 				t.Parallel()
@@ -124,8 +124,8 @@ func TestEndpointsOfTwoHistories(t *testing.T) {
 	assert.Len(t, kit.Entries(t, c.ClientFor(two)), 3)
 }
 
-// A learner refuses the list, and is told of; the others do for all that follows.
-func TestAnEndpointThatIsALearnerHasNoSay(t *testing.T) {
+// A learner rejects MemberList, so the other endpoints are used.
+func TestLearnerEndpointIsSkippedAndReported(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("learner")

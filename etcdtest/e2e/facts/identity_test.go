@@ -17,10 +17,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A VIP that moved, a wrong DNS record, a proxy: the learner has caught up and dies, and
-// somebody else answers at its peer URL. Etcd gives it its vote, and the one voter has no
-// quorum of two.
-func TestADeadLearnerInWhosePlaceAnotherAnswersGetsNoVote(t *testing.T) {
+// The learner catches up and dies. Another server then responds at its peer URL, as with a moved
+// virtual IP, a wrong DNS record or a proxy. etcd would allow the promotion, and the cluster would
+// lose its quorum.
+func TestDeadLearnerIsNotPromotedIfAnotherServerHasItsURL(t *testing.T) {
 	t.Parallel()
 	says := func(status int, header ...string) func(*testing.T, *etcdtest.Cluster, *etcdtest.Link) {
 		return func(_ *testing.T, _ *etcdtest.Cluster, l *etcdtest.Link) {
@@ -68,9 +68,9 @@ func TestADeadLearnerInWhosePlaceAnotherAnswersGetsNoVote(t *testing.T) {
 	}
 }
 
-// The question is answered by the member alone, whatever it is doing: before it has any
-// data, while a snapshot arrives and is applied, and behind the others.
-func TestAMemberTellsWhoItIsWhateverItIsDoing(t *testing.T) {
+// The identity check needs only the member itself. It works before the member has data, during a
+// snapshot, and while the member is behind.
+func TestIdentityCheckWorksInEveryJoinPhase(t *testing.T) {
 	t.Parallel()
 	for _, version := range kit.Played(t) {
 		t.Run(version, func(t *testing.T) {
@@ -117,7 +117,8 @@ func tellsWhoItIs(t *testing.T, version string, options ...etcdtest.Option) {
 	assert.NotContains(t, told, cluster.AnotherMember)
 	assert.NotContains(t, told, cluster.AnotherCluster)
 
-	// Etcd gives a request on a peer port five seconds to come: a busy machine may need more.
+	// Retry: etcd allows five seconds for a request on a peer port, and a busy machine may need
+	// more.
 	answer := func(url string, m cluster.ID) cluster.Identity {
 		is := ask(url, m)
 		for is == "nobody" && ctx.Err() == nil {
@@ -144,9 +145,9 @@ func tellsWhoItIs(t *testing.T, version string, options ...etcdtest.Option) {
 	assert.Equal(t, cluster.TheMember, answer(s.PeerURL, id), "it does not know yet that it was removed")
 }
 
-// The leader advertises two URLs that lead nowhere before its good one: the vote takes no
-// dial, and the whole join one EndpointTimeout at most.
-func TestALeaderWithDeadURLsFirst(t *testing.T) {
+// The leader's first two client URLs hang. The promotion must reuse the open connection, and the
+// join may take at most one EndpointTimeout.
+func TestHangingLeaderURLsDoNotDelayPromotion(t *testing.T) {
 	t.Parallel()
 	hung1, hung2 := etcdtest.NewLink(t, ""), etcdtest.NewLink(t, "")
 	hung1.Freeze()

@@ -1,6 +1,5 @@
-// Package facts_test shows what counts as a fact, and what does not: who answers, who is
-// dead, who is gone, who has the data and may vote, and who else may stand where a member
-// of the cluster, or the one to come, is meant.
+// Package facts_test checks the library's conclusions on real servers: which server responds at a
+// URL, whether a member is dead or removed, and whether a learner is ready for promotion.
 package facts_test
 
 import (

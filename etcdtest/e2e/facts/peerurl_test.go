@@ -34,7 +34,7 @@ func web(t *testing.T, status int, header ...string) string {
 	return at.URL()
 }
 
-// asksForCertificates is a server that talks to nobody without a certificate.
+// asksForCertificates starts a server that requires a client certificate and returns its URL.
 func asksForCertificates(t *testing.T) string {
 	t.Helper()
 	s := httptest.NewUnstartedServer(http.NotFoundHandler())
@@ -44,7 +44,7 @@ func asksForCertificates(t *testing.T) string {
 	return s.URL
 }
 
-// planFor is what a joiner with this peer URL would do.
+// planFor returns the plan for a joiner with this peer URL.
 func planFor(t *testing.T, client cluster.Client, url string) member.Plan {
 	t.Helper()
 	j, err := learner.NewJoiner(client, "new", member.Config{})
@@ -69,7 +69,7 @@ func fork(t *testing.T, c *etcdtest.Cluster, of *etcdtest.Server) string {
 	return s.PeerURL
 }
 
-func TestNobodyIsAddedWhereSomebodyAnswers(t *testing.T) {
+func TestAddIsRefusedIfPeerURLIsInUse(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	foreign := etcdtest.Start(t, 1)
@@ -124,9 +124,9 @@ func TestNobodyIsAddedWhereSomebodyAnswers(t *testing.T) {
 	kit.TakesWrites(t, c)
 }
 
-// What the refusal is for: an entry whose URL leads to a web server that says 403 ends
-// the members of a real cluster, one after the other.
-func TestAWebServerAtAnEntryEndsTheMembers(t *testing.T) {
+// This is the reason for ErrURLInUse: if an entry's peer URL returns 403, the other members exit
+// one by one.
+func TestEtcdExitsIfListedPeerURLReturns403(t *testing.T) {
 	t.Parallel()
 	for _, v := range []string{"3.7.4", "3.5.37"} {
 		t.Run(v, func(t *testing.T) {
@@ -136,7 +136,7 @@ func TestAWebServerAtAnEntryEndsTheMembers(t *testing.T) {
 			at := etcdtest.NewLink(t, "")
 			_, err := c.Client().MemberAddAsLearner(kit.Within(t, time.Minute), []string{at.URL()})
 			require.NoError(t, err)
-			at.Serve(etcdtest.Answer{Status: http.StatusForbidden}) // now, or the voter may end before it has answered
+			at.Serve(etcdtest.Answer{Status: http.StatusForbidden}) // only now, otherwise the voter may exit before it responds to the add
 			select {
 			case <-c.Servers()[0].Exited():
 				assert.Zero(t, c.Servers()[0].ExitCode())
@@ -148,9 +148,8 @@ func TestAWebServerAtAnEntryEndsTheMembers(t *testing.T) {
 	}
 }
 
-// A real server stops at what is asked before it has any effect: it goes on among its
-// peers, and knows nobody new.
-func TestARealServerIsAskedWithoutEffect(t *testing.T) {
+// etcd rejects the probe early. The server must keep running and must not register a new peer.
+func TestPeerURLProbeHasNoEffectOnEtcd(t *testing.T) {
 	t.Parallel()
 	for _, v := range []string{"3.4.13", "3.5.16", "3.5.37", "3.6.0", "3.6.17", "3.7.4"} {
 		t.Run(v, func(t *testing.T) {
@@ -188,8 +187,8 @@ func TestARealServerIsAskedWithoutEffect(t *testing.T) {
 	}
 }
 
-// PeerTLS is tried on the voters, before there is a learner that could never be read
-// through; and where peers demand a certificate that we do not have, the same is said.
+// PeerTLS is tested against the voters first, because with wrong settings the learner could never
+// pass the promotion check. A missing certificate gives the same error.
 func TestWrongPeerTLSIsFoundBeforeTheAdd(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithTLS())
@@ -197,8 +196,8 @@ func TestWrongPeerTLSIsFoundBeforeTheAdd(t *testing.T) {
 	noCertificate.Certificates = nil
 	for name, peerTLS := range map[string]*tls.Config{"another CA": c.WrongTLS(), "empty": {}, "no certificate": noCertificate} {
 		t.Run(name, func(t *testing.T) {
-			// A busy machine may leave a voter's peer port without its two seconds for an answer: then
-			// nothing is known of it, and the learner is added.
+			// On a busy machine, the default timeout of two seconds could expire. The check would
+			// then be inconclusive, and the learner would be added.
 			client := cluster.NewClient(c.Client(), cluster.ClientConfig{PeerTLS: peerTLS, ClientTLS: c.ClientTLS(), EndpointTimeout: 20 * time.Second})
 			t.Cleanup(client.Close)
 			s := c.NewServer("new")
@@ -210,9 +209,9 @@ func TestWrongPeerTLSIsFoundBeforeTheAdd(t *testing.T) {
 	}
 }
 
-// Packets from us to one of the joiner's two peer URLs are dropped, and its server comes up only
-// after the other one has refused us: that one is asked again, and the learner does not stall.
-func TestASilentPeerURLDoesNotHoldUpAJoin(t *testing.T) {
+// One of the joiner's two peer URLs drops the client's packets. The other refuses the first
+// connection, because the server starts late. The client must retry that URL.
+func TestJoinSucceedsIfOnePeerURLHangs(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	other := etcdtest.NewLink(t, "")
@@ -233,7 +232,7 @@ func TestASilentPeerURLDoesNotHoldUpAJoin(t *testing.T) {
 	}})
 	t.Cleanup(client.Close)
 	cfg := kit.Config(t, s)
-	cfg.StallTimeout = 15 * time.Second // one question may wait for longer
+	cfg.StallTimeout = 15 * time.Second // shorter than a single request may hang
 	cfg.Start = func(_ context.Context, spec member.StartSpec) error { initial.Store(&spec.InitialCluster); return nil }
 	j, err := learner.NewJoiner(client, s.Name, cfg)
 	require.NoError(t, err)

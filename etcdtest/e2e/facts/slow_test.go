@@ -17,17 +17,17 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// far is a connection whose requests take a while to get there.
+// far is a connection with high latency.
 type far struct{ net.Conn }
 
 func (f far) Write(b []byte) (int, error) {
-	time.Sleep(150 * time.Millisecond) // the way itself
+	time.Sleep(150 * time.Millisecond)
 	return f.Conn.Write(b)
 }
 
-// A learner that is a long way off never proves itself within ReadWithin as it is where
-// nobody sets it. The error says what it needs, and with that it gets its vote.
-func TestAWayThatIsTooLongForReadWithinIsNamedWithWhatItNeeds(t *testing.T) {
+// Reads from a distant learner exceed the default ReadWithin. The error names the required value,
+// and with it the learner is promoted.
+func TestErrTooSlowNamesRequiredReadWithin(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("far")
@@ -36,7 +36,7 @@ func TestAWayThatIsTooLongForReadWithinIsNamedWithWhatItNeeds(t *testing.T) {
 		return far{conn}, err
 	}})
 	t.Cleanup(client.Close)
-	within, stall := time.Duration(0), 3*time.Second // the first is the default
+	within, stall := time.Duration(0), 3*time.Second // 0 selects the default ReadWithin
 	join := func() error {
 		_, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, s, kit.Unhurried(t, c, s), func(cfg *member.Config) {
 			cfg.ReadWithin, cfg.StallTimeout = within, stall
@@ -56,9 +56,9 @@ func TestAWayThatIsTooLongForReadWithinIsNamedWithWhatItNeeds(t *testing.T) {
 	assert.False(t, kit.MemberOf(t, c, s).IsLearner)
 }
 
-// A firewall stands between us and the learner's peer port; its client port and all that
-// is between it and the cluster is open. That is said, and nothing of its contact.
-func TestWhereOnlyOurWayToItsPeerPortIsCutThatIsSaid(t *testing.T) {
+// A firewall blocks only the connection from this host to the learner's peer port. The error must
+// not claim that the learner has lost contact with the cluster.
+func TestJoinReportsPeerPortBlockedOnlyFromThisHost(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("behind")

@@ -15,9 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A voter that this call gave no vote, and that has not led, is unproven; once it has
-// led, it is not.
-func TestAVoterIsProvenByLeading(t *testing.T) {
+// The voter was not promoted by this call, so only leadership proves that raft counts it.
+func TestPlanReportsVoterAsUnprovenUntilItLeads(t *testing.T) {
 	t.Parallel()
 	for _, version := range kit.EveryRun {
 		t.Run(version, func(t *testing.T) {
@@ -41,9 +40,9 @@ func TestAVoterIsProvenByLeading(t *testing.T) {
 	}
 }
 
-// Somebody updates a learner's URLs (etcd #21694). The list and the server itself say
-// voter from then on, also when all servers were upgraded; raft does not count it.
-func TestALearnerThatWasUpdatedIsNoVoter(t *testing.T) {
+// After MemberUpdate on a learner, the member list and the server report it as a voter, even after
+// an upgrade. Raft still treats it as a learner (etcd #21694).
+func TestJoinDetectsRoleMismatchAfterLearnerUpdate(t *testing.T) {
 	t.Parallel()
 	for old, next := range map[string]string{"3.5.16": "", "3.6.0": "3.6.17", "3.4.13": ""} {
 		t.Run(old, func(t *testing.T) {
@@ -73,7 +72,7 @@ func TestALearnerThatWasUpdatedIsNoVoter(t *testing.T) {
 				require.ErrorIs(t, err, member.ErrRoleDisagrees)
 			}
 			s.Kill()
-			kit.TakesWrites(t, c) // a voter of two would be missed
+			kit.TakesWrites(t, c) // this would fail if s were a real voter
 		})
 	}
 }

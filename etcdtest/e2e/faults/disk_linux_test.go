@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// diskBytes is what a server's own disk has: its log takes two files of 64 MiB.
+// diskBytes is the size of a server's file system. The WAL needs two files of 64 MiB.
 const diskBytes = "size=256m"
 
 func init() {
@@ -20,7 +20,7 @@ func init() {
 	kinds = append(kinds, kind{name: "its disk is full", do: fillDisk, undo: emptyDisk})
 }
 
-// mounted gives a server a small file system of its own, where the test may mount one.
+// mounted gives a server its own small file system, if the test has permission to mount one.
 func mounted(t *testing.T, s *etcdtest.Server) {
 	t.Helper()
 	require.NoError(t, os.MkdirAll(s.Dir, 0o700))
@@ -31,7 +31,7 @@ func mounted(t *testing.T, s *etcdtest.Server) {
 	t.Cleanup(func() { _ = syscall.Unmount(s.Dir, syscall.MNT_DETACH) })
 }
 
-// fillDisk leaves no room on a disk of the server's own.
+// fillDisk fills the server's own file system, if it has one.
 func fillDisk(_ *episode, s *etcdtest.Server) {
 	var fs syscall.Statfs_t
 	if err := syscall.Statfs(s.Dir, &fs); err != nil || fs.Type != tmpfsMagic {

@@ -1,4 +1,4 @@
-// Package faults_test lets things go wrong on real servers: processes are killed, answers
-// lost, links cut one way, leaders go, members are replaced; and all of it at random under
-// the load of clients whose history must be linearizable.
+// Package faults_test injects faults into real clusters: killed processes, lost responses, one-way
+// links, removed leaders and replaced members. It also combines them at random under client load
+// and checks that the history is linearizable.
 package faults_test

@@ -14,10 +14,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// A whole host stands still for longer than StallTimeout in the middle of its join, as a
-// virtual machine does that is moved, and goes on. The joining process is a moment ahead of
-// its server, and must not take the time of both for the server's silence.
-func TestAHostThatStoodStillGoesOnWithItsJoin(t *testing.T) {
+// The whole host is suspended for longer than StallTimeout, as in a VM migration. The joining
+// process resumes just before its server and must not count the pause as a stall.
+func TestJoinContinuesAfterHostWasSuspended(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("second")

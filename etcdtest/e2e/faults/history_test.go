@@ -22,18 +22,18 @@ import (
 
 const (
 	clients = 8
-	// within is how long a client waits for one answer. What it then does not know stays
-	// open in the history, as something that may be done at any later time.
+	// within is the request timeout. A write that times out stays open in the history and may take
+	// effect at any later time.
 	within = 3 * time.Second
-	// epoch is for how long keys are used: few operations of one key are open at the end
-	// of an outage, or no checker would get through them.
+	// epoch is how long a key is used. Changing keys limits the open operations per key after an
+	// outage, so that the checker can finish.
 	epoch = 2 * time.Second
-	// patience bounds the check of a key; one that it does not finish is a failure.
+	// patience limits the check of one key. A timeout fails the test.
 	patience = 2 * time.Minute
 )
 
-// load is clients that write and read all along, and what they saw. They speak to etcd
-// without its own client, which repeats a write on its own account.
+// load runs clients that read and write continuously, and records their history. They use gRPC
+// directly, because clientv3 retries writes.
 type load struct {
 	began   time.Time
 	stop    chan struct{}
@@ -41,18 +41,18 @@ type load struct {
 	mu      sync.Mutex
 	history []porcupine.Operation
 	keys    map[string]bool
-	acks    []time.Duration // when anybody's write was acknowledged, from began
+	acks    []time.Duration // the times of acknowledged writes, relative to began
 	open    int
 }
 
-// access is one operation of one key: a write of a value of its own, or a read.
+// access is one operation on a key: a read, or a write of a unique value.
 type access struct {
 	key   string
 	write bool
 	value string
 }
 
-// registers is a history's model: each key is a register, by itself.
+// registers models each key as an independent register.
 var registers = porcupine.Model{
 	Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
 		byKey := map[string][]porcupine.Operation{}
@@ -126,8 +126,8 @@ func (l *load) client(i int, stubs []pb.KVClient) {
 	}
 }
 
-// do does one operation and notes it. A read without an answer says nothing; a write
-// without one may be done until the end of time.
+// do runs and records one operation. A failed read is ignored. A write without a response may take
+// effect at any later time.
 func (l *load) do(stub pb.KVClient, client int, op access, within time.Duration) (answered bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), within)
 	defer cancel()
@@ -164,8 +164,8 @@ func send(ctx context.Context, stub pb.KVClient, op access) (string, error) {
 	return string(resp.Kvs[0].Value), nil
 }
 
-// outage is the longest time without an acknowledged write, in a stretch of the run. One
-// that has not ended counts.
+// outage returns the longest time without an acknowledged write in the interval, including a gap at
+// its end.
 func (l *load) outage(from, to time.Time) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -179,12 +179,11 @@ func (l *load) outage(from, to time.Time) time.Duration {
 	return longest
 }
 
-// counted is what the clients of an episode came to.
+// counted holds the client statistics of an episode.
 type counted struct{ writes, open, lost int }
 
-// check stops the clients, reads every key once more, so that nothing acknowledged may be
-// missing, and finds the history linearizable, key by key. One that is not has lost
-// something, or found it again.
+// check stops the clients, reads every key again to detect lost writes, and checks that the history
+// of each key is linearizable.
 func (l *load) check(t *testing.T, from *etcdtest.Server) (c counted) {
 	t.Helper()
 	l.end()
@@ -204,9 +203,7 @@ func (l *load) check(t *testing.T, from *etcdtest.Server) (c counted) {
 	return c
 }
 
-// A history that is not linearizable is found, and so is one in which an acknowledged
-// write is missing at the end: the check of the runs can fail.
-func TestTheCheckOfHistoriesCanFail(t *testing.T) {
+func TestHistoryCheckDetectsLostAndStaleValues(t *testing.T) {
 	t.Parallel()
 	op := func(call, back int64, write bool, value string) porcupine.Operation {
 		in, out := access{"k", write, value}, ""

@@ -18,7 +18,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member/statefile"
 )
 
-func TestAnotherProcessGoesOnWhereAKilledOneStopped(t *testing.T) {
+func TestAnotherProcessResumesKilledJoin(t *testing.T) {
 	t.Parallel()
 	for _, diesAt := range []member.Kind{member.Adding, member.Added, member.Starting, member.Started, member.Promoting, member.GotVote} {
 		t.Run("killed when "+string(diesAt), func(t *testing.T) {
@@ -45,10 +45,10 @@ func TestAnotherProcessGoesOnWhereAKilledOneStopped(t *testing.T) {
 	}
 }
 
-// A process is killed, and the next one's join fails before the server runs. The State tells
-// that the entry is this host's own, so that it is undone; one that may have been asked to
-// vote stays. The join after that succeeds, and nothing is pending then.
-func TestAKilledProcessLeavesWordOfWhatIsItsOwn(t *testing.T) {
+// A joining process is killed, and the next join fails in its start hook. The saved state shows
+// that this host added the entry, so the entry is removed, unless a promotion may have been sent. A
+// third join succeeds and leaves nothing pending.
+func TestSavedStateAllowsUndoAfterJoinWasKilled(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		for diesAt, undone := range map[member.Kind]bool{member.Starting: true, member.Promoting: false} {
@@ -85,7 +85,7 @@ func TestAKilledProcessLeavesWordOfWhatIsItsOwn(t *testing.T) {
 	}
 }
 
-func TestAVoterThatNeverRanIsStartedWhereItsAddStoppedTheCluster(t *testing.T) {
+func TestJoinStartsUnstartedVoterToRestoreQuorum(t *testing.T) {
 	t.Parallel()
 	for name, join := range map[string]func(*testing.T, *etcdtest.Cluster, *etcdtest.Server) (member.Result, error){
 		"by the learner's way": func(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) (member.Result, error) {

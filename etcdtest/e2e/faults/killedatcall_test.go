@@ -22,7 +22,7 @@ import (
 // "add 1 before" or "list 2 after".
 const childDiesAtCall = "ETCDJOIN_E2E_DIES_AT_CALL"
 
-// mortal is a client whose process dies before or after one of its calls.
+// mortal is a client that kills its process before or after a chosen call.
 type mortal struct {
 	cluster.Client
 	dies string
@@ -30,8 +30,8 @@ type mortal struct {
 	n    map[string]int
 }
 
-// die counts the call and ends the process where it was told to; what it returns
-// is to be called when the call has returned.
+// die counts the call and kills the process if it matches m.dies. Call the returned function after
+// the call.
 func (m *mortal) die(op string) func() {
 	m.mu.Lock()
 	m.n[op]++
@@ -97,9 +97,8 @@ func (m *mortal) Disarm(ctx context.Context, via cluster.Target, id cluster.ID) 
 	return m.Client.Disarm(ctx, via, id)
 }
 
-// The calls are taken from a recorded join. Each of them (the first four of a
-// kind) is the last thing that a process does, or never does, and the next
-// process finds its way.
+// The test records the calls of one join. It then kills a joining process before and after each
+// call (the first four of each kind), and checks that the next join succeeds.
 func TestAJoinKilledAtAnyOfItsCallsConverges(t *testing.T) {
 	t.Parallel()
 	good := etcdtest.Start(t, 1)

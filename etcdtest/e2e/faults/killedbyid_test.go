@@ -17,7 +17,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// doings are the calls about one member, by its ID.
+// doings lists the operations that take a member ID.
 var doings = map[string]func(context.Context, cluster.Client, cluster.ID, member.Config) error{
 	"promote": func(ctx context.Context, c cluster.Client, id cluster.ID, config member.Config) error {
 		_, err := learner.Promote(ctx, c, id, config)
@@ -51,10 +51,9 @@ func byStep(step func(context.Context, cluster.Client, cluster.ID, member.Config
 	}
 }
 
-// Whoever promotes, removes or moves the leader is killed before or after the write, and
-// another process does the same again: on a cluster that grows by one, loses a member that is
-// dead, changes its leader and loses that one too.
-func TestAnotherProcessDoesTheSameByID(t *testing.T) {
+// A process is killed before or after its write, and another process repeats the operation. The
+// sequence is: promote a learner, remove a dead member, move the leader, remove the leader.
+func TestAnotherProcessCompletesKilledOperationByID(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
@@ -91,9 +90,9 @@ func TestAnotherProcessDoesTheSameByID(t *testing.T) {
 	}
 }
 
-// An Abort finds a learner that runs, and one that is dead. Its hook fails once, and the next
-// one finds by the data alone what is to be stopped and moved aside.
-func TestAnAbortIsFinishedByTheNext(t *testing.T) {
+// The Stop hook of the first Abort fails after the learner was removed. The second Abort must see
+// from the data directory that it has to stop the server and archive the data.
+func TestSecondAbortCompletesAfterStopHookFailed(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {

@@ -11,17 +11,17 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// kind is something that goes wrong with a server, and how that ends.
+// kind is a server fault, with the functions that start and end it.
 type kind struct {
 	name     string
 	do, undo strike
-	leader   bool          // it strikes the leader
-	before   bool          // it is so before the join begins …
-	refuses  error         // … which refuses, for that
-	within   time.Duration // ReadWithin, where the default is too short for what the link has become
+	leader   bool          // the fault affects the leader
+	before   bool          // the fault starts before the join
+	refuses  error         // the error with which the join must refuse
+	within   time.Duration // ReadWithin, if the default is too short during the fault
 }
 
-// strike is what is done to one server of an episode.
+// A strike starts or ends a fault on one server.
 type strike func(*episode, *etcdtest.Server)
 
 var kinds = []kind{
@@ -41,7 +41,7 @@ var kinds = []kind{
 	{name: "another member is there", do: ledAstray, undo: healed, before: true, refuses: member.ErrURLInUse},
 }
 
-// ownDisk gives a server a disk that can be filled, where there is a way.
+// ownDisk gives a server a disk that can be filled, if the system supports it.
 var ownDisk = func(*testing.T, *etcdtest.Server) {}
 
 func nothing(*episode, *etcdtest.Server) {}
@@ -81,7 +81,7 @@ func healed(e *episode, s *etcdtest.Server) {
 	backAgain(e, s)
 }
 
-// cutOff ends what others dial to it, and what it dials itself.
+// cutOff blocks the incoming and outgoing peer connections of s.
 func cutOff(e *episode, s *etcdtest.Server) {
 	for _, m := range e.all {
 		if m != s {

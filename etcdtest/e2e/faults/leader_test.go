@@ -15,9 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// theLeaderGoes is what becomes of writes while the leader of a new cluster of three goes, and
-// what those that failed were told. The writers' clients have the endpoints of all three, or
-// of those that stay.
+// theLeaderGoes starts three voters, calls goes for the leader under load, and reports on the
+// writes. The writers use the followers, and also the leader if all is set.
 func theLeaderGoes(t *testing.T, version string, all bool, goes func(context.Context, cluster.Client, cluster.ID) error) etcdtest.WriteReport {
 	t.Helper()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
@@ -49,16 +48,14 @@ func removes(ctx context.Context, client cluster.Client, leader cluster.ID) erro
 	return member.Remove(ctx, client, leader, member.Config{})
 }
 
-// A leader is removed while clients write. Nothing that was acknowledged is lost. Of those
-// whose clients ask the members that stay, no more than three times the writes fail that
-// one move of leadership alone fails, in a control beside it; what fails by chance is none to
-// all four of the writers' in either, so that the bound has two a round to spare, and where
-// that is not enough more rounds tell chance from the rule.
+// Clients of the remaining members may see at most three times as many failed writes as during a
+// plain leadership transfer. In either case, up to four writes fail by chance. So the limit allows
+// two more per round, and the test adds rounds if the limit is exceeded.
 //
-// Whoever asks the removed server as well fails once more, each client: it stands for a
-// second after its removal, takes requests and can answer none (stopWithDelay in etcd's
-// server.go). That is told, and is nothing that a remove could spare them.
-func TestTheLeaderIsRemovedUnderLoad(t *testing.T) {
+// Each client that also uses the removed server sees one more failure: that server accepts requests
+// for another second but cannot complete them (stopWithDelay in etcd's server.go). Remove cannot
+// prevent this, so the test only logs it.
+func TestRemovingLeaderUnderLoadFailsFewWritesAndLosesNone(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
@@ -83,9 +80,9 @@ func TestTheLeaderIsRemovedUnderLoad(t *testing.T) {
 	}
 }
 
-// Of two that have applied as much, the one is made leader whose process has run longer:
-// a voter that has just been started is taken for a newcomer. One that is dead leads nobody.
-func TestWhoHasJustStartedIsNotMadeLeader(t *testing.T) {
+// Of two voters with the same applied index, MoveLeader prefers the one with the longer uptime. It
+// skips dead voters.
+func TestMoveLeaderAvoidsRestartedAndDeadVoters(t *testing.T) {
 	t.Parallel()
 	for _, r := range kit.Releases {
 		if !kit.Plays(r.Name) {
@@ -95,7 +92,7 @@ func TestWhoHasJustStartedIsNotMadeLeader(t *testing.T) {
 			t.Parallel()
 			kit.NewestAlone(t, r.Name)
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(r.Name), kit.Calm)
-			client := cluster.NewClient(c.Client(), cluster.ClientConfig{EndpointTimeout: 20 * time.Second}) // who is late tells all the same
+			client := cluster.NewClient(c.Client(), cluster.ClientConfig{EndpointTimeout: 20 * time.Second}) // allows for slow responses
 			var others []*etcdtest.Server
 			leader := c.Leader()
 			for _, s := range c.Servers() {
@@ -104,7 +101,7 @@ func TestWhoHasJustStartedIsNotMadeLeader(t *testing.T) {
 				}
 			}
 			young, old := others[0], others[1]
-			if idOf(young) > idOf(old) { // the list's order would do it
+			if idOf(young) > idOf(old) { // otherwise the order of the list would give the right result
 				young, old = old, young
 			}
 			young.Kill()

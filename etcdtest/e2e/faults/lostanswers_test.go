@@ -15,8 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// The request arrives, is done, and its answer never comes back.
-func TestALostAnswerIsFoundOutByLooking(t *testing.T) {
+// The server executes the request, but the response is lost.
+func TestJoinSucceedsAfterLostResponse(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		when member.Kind
@@ -63,7 +63,7 @@ func TestALostAnswerIsFoundOutByLooking(t *testing.T) {
 	}
 }
 
-func TestALostAnswerOfARemoveIsFoundOutByLooking(t *testing.T) {
+func TestRemoveSucceedsAfterLostResponse(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	voter, s := c.Servers()[0], c.NewServer("second")

@@ -29,10 +29,10 @@ const (
 	childPeerURL   = "ETCDJOIN_E2E_PEER_URL"
 	childName      = "ETCDJOIN_E2E_NAME"
 	childDiesAt    = "ETCDJOIN_E2E_DIES_AT" // a member.Kind
-	childState     = "ETCDJOIN_E2E_STATE"   // the file of its State; none: it has none
-	childOld       = "ETCDJOIN_E2E_OLD"     // the ID of whom it is about; none: its own
-	childStall     = "ETCDJOIN_E2E_STALL"   // its StallTimeout; none: the default
-	childDoes      = "ETCDJOIN_E2E_DOES"    // one of doings; none: it replaces whom it is about, or joins
+	childState     = "ETCDJOIN_E2E_STATE"   // the state file; optional
+	childOld       = "ETCDJOIN_E2E_OLD"     // the ID of the member to operate on; unset for a join
+	childStall     = "ETCDJOIN_E2E_STALL"   // StallTimeout; optional
+	childDoes      = "ETCDJOIN_E2E_DOES"    // a key of doings; if unset, the child replaces childOld or joins
 )
 
 func TestMain(m *testing.M) {
@@ -46,8 +46,8 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// child joins or replaces as told, asks its parent to start the server, and kills itself at
-// the moment it was told to die at.
+// child runs the operation set in its environment and kills itself at the configured point. The
+// parent process starts the server for it.
 func child() error {
 	c, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(os.Getenv(childEndpoints), ","), Logger: zap.NewNop()})
 	if err != nil {
@@ -93,8 +93,8 @@ func child() error {
 	return err
 }
 
-// runChild runs a joining process until it ends, starting s when it asks. It dies
-// where the variable says; heard gets the lines that it prints.
+// runChild runs a joining process until it exits, and starts s on its request. dies is the
+// environment variable that sets when it kills itself. heard receives its output lines.
 func runChild(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, dies string, heard func(line string), env ...string) error {
 	t.Helper()
 	self, err := os.Executable()

@@ -17,15 +17,14 @@ import (
 // oneWay is a link that is open in one direction.
 type oneWay struct {
 	shut func(voter, joiner *etcdtest.Server)
-	late bool // only once the joiner runs: it could not start else
-	// told is that a joiner is told of it: the leader sees it at once, so that it is a
-	// refusal, or, behind a vote that was quicker, a way that is broken or, where the
-	// leader is slow to say so, unproven. What hangs it sees only after seconds, and a
-	// vote does not wait for the proof.
+	late bool // block only after the start, which would otherwise fail
+	// told is set if the leader notices the fault immediately. The join then fails or, if the
+	// promotion came first, reports WayBack as broken or unproven. The leader notices hanging dials
+	// only after seconds, and the promotion does not wait for that.
 	told bool
-	// never is that nobody reaches the joiner, which gets no vote.
+	// never is set if the joiner is completely unreachable and must stay a learner.
 	never bool
-	// backwards is that it is the joiner who cannot dial: the leader's dials do.
+	// backwards is set if the joiner's dials fail and the leader's dials succeed.
 	backwards bool
 }
 
@@ -42,10 +41,9 @@ var oneWays = map[string]oneWay{
 	}},
 }
 
-// A firewall is open one way. Nobody is told that there is a way back where there is none:
-// what the leader sees failing gets no vote, what it does not see is unproven. Its end is
-// all it takes.
-func TestALinkThatIsOpenOneWay(t *testing.T) {
+// If the leader sees its dials fail, the learner is not promoted. If the failure stays unnoticed,
+// WayBack is unproven. The join succeeds once the firewall is open.
+func TestJoinNeverReportsBlockedLeaderDialsAsWorking(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	for _, v := range kit.Played(t) {
@@ -89,8 +87,8 @@ func (w oneWay) play(t *testing.T, version etcdtest.ServerOption) {
 	assert.Equal(t, 2, joinsOnceOpen(t, c, s).Voters)
 }
 
-// joinsOnceOpen joins where the way is open by now, and does what the hint says where the
-// leader calls the member disconnected all the same.
+// joinsOnceOpen joins s after the firewall has opened. If the leader still reports s as
+// disconnected, it restarts s, as the hint advises.
 func joinsOnceOpen(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) member.Result {
 	join := func() (member.Result, error) {
 		return kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, func(cfg *member.Config) {
@@ -115,14 +113,14 @@ func restart(t *testing.T, s *etcdtest.Server) {
 	require.NoError(t, s.Start(""))
 }
 
-// letsAnotherIn is that etcd takes changes, where need be once the newcomer is restarted.
+// letsAnotherIn checks that etcd accepts another add, if necessary after a restart of newcomer.
 func letsAnotherIn(t *testing.T, c *etcdtest.Cluster, newcomer *etcdtest.Server) {
 	another := c.NewServer("another").PeerURLs()
 	add := func() bool {
 		_, err := c.Client().MemberAddAsLearner(kit.Within(t, time.Minute), another)
 		return err == nil
 	}
-	for range 10 { // it wants its voters to have been connected for five seconds
+	for range 10 { // the voters must have been connected for five seconds
 		if add() {
 			return
 		}
@@ -132,12 +130,11 @@ func letsAnotherIn(t *testing.T, c *etcdtest.Cluster, newcomer *etcdtest.Server)
 	require.Eventually(t, add, time.Minute, time.Second, "etcd refuses every change")
 }
 
-// A firewall that drops packets opens one to two seconds after the member was added. A
-// message of the leader that was on its way fails when all connections stand, and the
-// leader calls the member disconnected until they break. Where that shows before the vote,
-// there is none; where it shows after it, etcd refuses every change until the member is
-// restarted, as the hints say.
-func TestAFirewallThatOpensAMomentLate(t *testing.T) {
+// A firewall drops packets until one to two seconds after the add. An earlier message of the leader
+// then fails after all connections are established, and the leader reports the member as
+// disconnected until they break. Before the promotion, this blocks the promotion. After it, etcd
+// refuses every membership change until the member is restarted, as the hints say.
+func TestJoinRecoversIfFirewallOpensShortlyAfterAdd(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	for _, v := range kit.Played(t) {
@@ -150,7 +147,7 @@ func TestAFirewallThatOpensAMomentLate(t *testing.T) {
 				c.AddLearner(s)
 				time.AfterFunc(late, s.Link().Heal)
 				require.NoError(t, s.Start(c.InitialCluster(s)))
-				time.Sleep(late + 100*time.Millisecond) // until then it is one that nobody can dial
+				time.Sleep(late + 100*time.Millisecond) // waits until the firewall is open
 				joinsOnceOpen(t, c, s)
 				letsAnotherIn(t, c, s)
 			})
@@ -158,7 +155,7 @@ func TestAFirewallThatOpensAMomentLate(t *testing.T) {
 	}
 }
 
-// told is that a join never says that the others reach its member.
+// told checks that the join returned ErrOneWay or a WayBack other than WayProven.
 func told(t *testing.T, r member.Result, err error) {
 	t.Helper()
 	if err != nil {
@@ -168,8 +165,8 @@ func told(t *testing.T, r member.Result, err error) {
 	assert.NotEqual(t, cluster.WayProven, r.WayBack)
 }
 
-// shown holds what the leader exports to what the library takes it for: no dial of its
-// own has ever come through, though the joiner's may make it call it connected.
+// shown checks the library's assumption about the leader's metrics: they show no successful
+// outgoing dial, although the joiner's own dials may make it appear connected.
 func (w oneWay) shown(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 	m := kit.MemberOf(t, c, s)
 	if m == nil {
@@ -191,9 +188,9 @@ func (w oneWay) shown(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 	}
 }
 
-// TLS on one side only: the joiner reaches plain voters, which do not trust it, so that
-// their dials end in a handshake.
-func TestAJoinerOfTLSAmongPlainVoters(t *testing.T) {
+// The joiner can connect to the plain voters. They do not trust its certificate, so their dials
+// fail in the TLS handshake.
+func TestTLSJoinerIsNotReportedReachableByPlainVoters(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	for _, v := range kit.Played(t) {

@@ -20,12 +20,12 @@ func clientOf(c *etcdtest.Cluster, servers ...*etcdtest.Server) *cluster.EtcdCli
 	return cluster.NewClient(c.ClientFor(servers...), cluster.ClientConfig{})
 }
 
-// replace puts s in the place of a member, known by its ID.
+// replace replaces the member old with s.
 func replace(t *testing.T, client cluster.Client, old cluster.ID, s *etcdtest.Server) (member.Replacement, error) {
 	t.Helper()
 	cfg := kit.Config(t, s)
-	cfg.Stop = func(context.Context) error { // in place: what is there is gone with its member
-		if s.Running() { // it learns that it was removed, and ends by itself
+	cfg.Stop = func(context.Context) error { // for a replacement in place: deletes the old member's data
+		if s.Running() { // a removed server may already have exited
 			s.Kill()
 		}
 		s.Wipe()
@@ -38,9 +38,9 @@ func replace(t *testing.T, client cluster.Client, old cluster.ID, s *etcdtest.Se
 
 func idOf(s *etcdtest.Server) cluster.ID { return cluster.ID(s.MemberID()) }
 
-// One cluster of three: its leader gives way to a new machine, a machine is renewed in
-// place, and one that runs is. Three vote after each.
-func TestReplaces(t *testing.T) {
+// The test replaces the leader with a new machine, then a wiped member in place, then a running
+// member in place.
+func TestReplaceChoosesOrderAndKeepsThreeVoters(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.5.16", "3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
@@ -87,8 +87,7 @@ func follower(c *etcdtest.Cluster, leader *etcdtest.Server) *etcdtest.Server {
 	return c.Servers()[1]
 }
 
-// One of three is dead, and another machine takes its place.
-func TestReplacesADeadMember(t *testing.T) {
+func TestReplaceRemovesDeadMemberFirst(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	for _, version := range []string{"3.5.16", "3.5.37", "3.6.17", "3.7.4"} {
@@ -109,8 +108,8 @@ func TestReplacesADeadMember(t *testing.T) {
 	}
 }
 
-// A live member beside a dead one of three: nothing is written.
-func TestReplaceIsRefusedWhereNoOrderIsSafe(t *testing.T) {
+// One of three voters is dead, and the caller tries to replace a live one.
+func TestReplaceRefusesLiveVoterWhileAnotherIsDead(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
@@ -129,7 +128,7 @@ func TestReplaceIsRefusedWhereNoOrderIsSafe(t *testing.T) {
 	}
 }
 
-// The only voter is replaced, and the replacing process is killed: another one goes on.
+// The process that replaces the only voter is killed.
 func TestAnotherProcessFinishesAReplacement(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
@@ -161,7 +160,7 @@ func TestAnotherProcessFinishesAReplacement(t *testing.T) {
 	}
 }
 
-// Three members of 3.5 are replaced by three of 3.6, one after the other, in load.
+// Under load, all three members are replaced one by one with the next minor version.
 func TestARollingReplacementLosesNoWrite(t *testing.T) {
 	t.Parallel()
 	for from, to := range map[string]string{"3.5.37": "3.6.17", "3.6.17": "3.7.4"} {
@@ -181,7 +180,7 @@ func TestARollingReplacementLosesNoWrite(t *testing.T) {
 				require.NoError(t, err)
 				assert.Equal(t, member.AddFirst, r.Order)
 				assert.Equal(t, 3, r.Voters)
-				all[i].Stop() // it has ended by itself, perhaps
+				all[i].Stop() // it may already have exited
 			}
 			w.Stop()
 			report, err := w.Check(kit.Within(t, time.Minute))

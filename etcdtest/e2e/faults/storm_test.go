@@ -24,10 +24,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// stormSeed plays one episode alone: that of a seed which has failed.
+// stormSeed names the environment variable that repeats the episode of one seed.
 const stormSeed = "ETCDJOIN_FAULTS_SEED"
 
-// mixture is who is in a cluster, and what joins it.
+// mixture lists the releases of the voters and of the joiner.
 type mixture struct {
 	voters []string
 	joiner string
@@ -47,10 +47,9 @@ var mixtures = []mixture{
 	{[]string{"3.6.17", "3.6.17", "3.7.4"}, "3.7.4"},
 }
 
-// Clusters of all kinds, under the load of eight clients, and in each a join, then a
-// remove or a replacement, while something goes wrong with somebody. Whatever comes of
-// the first try, the second one succeeds; the clients' history is linearizable; and no
-// outage is much longer than what the same fault costs without a join.
+// Each episode runs a join and then a removal or replacement, with a random fault and eight
+// clients. The first attempt may fail, but the second must succeed. The clients' history must be
+// linearizable, and outages may be only a little longer than with the fault alone.
 func TestStorm(t *testing.T) {
 	long := kit.FaultsFor(t)
 	end := time.Now().Add(long)
@@ -61,7 +60,7 @@ func TestStorm(t *testing.T) {
 		return
 	}
 	var played []*episode
-	for seed := uint64(time.Now().Unix()); time.Now().Before(end) && !t.Failed(); seed++ { // those of a run follow one another
+	for seed := uint64(time.Now().Unix()); time.Now().Before(end) && !t.Failed(); seed++ { // a run uses consecutive seeds
 		e := newEpisode(seed)
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { e.play(t) })
 		played = append(played, e)
@@ -77,11 +76,11 @@ type episode struct {
 	r       *rand.Rand
 	mix     mixture
 	c       *etcdtest.Cluster
-	cli     *clientv3.Client // of all that ever are members
+	cli     *clientv3.Client // has the endpoints of all servers
 	load    *load
-	all     []*etcdtest.Server // whoever is a member at any time
+	all     []*etcdtest.Server // all past, current and future members
 	members []*etcdtest.Server // those that should be voters now
-	hold    time.Duration      // for how long a learner is kept from its vote
+	hold    time.Duration      // how long the promotion is delayed
 	within  time.Duration      // ReadWithin
 	policy  member.OnFailure
 	state   member.State
@@ -124,7 +123,7 @@ func (e *episode) play(t *testing.T) {
 	e.settles(t)
 
 	f = kinds[e.r.IntN(len(kinds))]
-	if f.before { // a stranger at the URL of nobody is no fault of a remove
+	if f.before { // a wrong server at the joiner's URL does not affect a removal
 		f = kinds[0]
 	}
 	control = e.control(t, f)
@@ -136,8 +135,8 @@ func (e *episode) play(t *testing.T) {
 		})
 		e.left(t, gone)
 	} else {
-		// The voters are even in number now, where only a State tells the second try that
-		// spare came for who is gone, if the first one ended between the vote and the remove.
+		// The number of voters is now even. If the first attempt ends between promotion and
+		// removal, the second needs a State to know that spare replaces the old member.
 		e.state = &member.MemoryState{}
 		e.verb(t, "replace", f, spare, control, func(ctx context.Context) error {
 			_, err := e.joiner(t, spare).Replace(ctx, id, spare.PeerURL)
@@ -171,7 +170,7 @@ func (e *episode) join(t *testing.T, ctx context.Context, s *etcdtest.Server) er
 	return err
 }
 
-// entry is the server's in the member list, nil if there is none.
+// entry returns the member entry of s, or nil.
 func (e *episode) entry(t *testing.T, s *etcdtest.Server) *etcdserverpb.Member {
 	t.Helper()
 	list, err := e.cli.MemberList(kit.Within(t, time.Minute))
@@ -186,7 +185,7 @@ func (e *episode) entry(t *testing.T, s *etcdtest.Server) *etcdserverpb.Member {
 
 func (e *episode) client() cluster.Client { return cluster.NewClient(e.cli, cluster.ClientConfig{}) }
 
-// takesWrites waits until it does: a voter that was struck may be on its way back.
+// takesWrites waits until a write succeeds. A voter may still be recovering from a fault.
 func (e *episode) takesWrites(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -221,7 +220,7 @@ func (e *episode) left(t *testing.T, gone *etcdtest.Server) {
 	}
 }
 
-// settles checks that the members are those that they should be, and vote.
+// settles checks that the list has exactly the expected members, all as voters.
 func (e *episode) settles(t *testing.T) {
 	t.Helper()
 	list, err := e.cli.MemberList(kit.Within(t, time.Minute))
@@ -235,7 +234,7 @@ func (e *episode) settles(t *testing.T) {
 	e.takesWrites(t)
 }
 
-// control is how long writes stand still for a fault of a voter while nobody joins.
+// control measures the write outage that the fault causes without a membership change.
 func (e *episode) control(t *testing.T, f kind) time.Duration {
 	t.Helper()
 	upon := e.pick(t, f, e.members[e.r.IntN(len(e.members))])
@@ -247,7 +246,7 @@ func (e *episode) control(t *testing.T, f kind) time.Duration {
 	return e.load.outage(from, time.Now())
 }
 
-// pick is whom a fault strikes: the leader, or whoever is concerned.
+// pick returns the target of the fault: the leader if f requires it, otherwise concerned.
 func (e *episode) pick(t *testing.T, f kind, concerned *etcdtest.Server) *etcdtest.Server {
 	t.Helper()
 	if f.leader {
@@ -268,8 +267,8 @@ func (e *episode) suffers(f kind, upon *etcdtest.Server, lasts time.Duration) {
 	f.undo(e, upon)
 }
 
-// verb does something to the membership while somebody suffers, perhaps by a program that
-// gives up; and then once more in peace.
+// verb runs a membership operation during a fault, sometimes with a short deadline. It then repeats
+// the operation without the fault.
 func (e *episode) verb(t *testing.T, name string, f kind, concerned *etcdtest.Server, control time.Duration, do func(context.Context) error) {
 	t.Helper()
 	after, lasts, gives := e.upTo(400*time.Millisecond), e.lasts(), 40*time.Second
@@ -309,7 +308,7 @@ func (e *episode) verb(t *testing.T, name string, f kind, concerned *etcdtest.Se
 	assert.LessOrEqual(t, one.outage, 3*control+5*time.Second, "writes stood still for longer than the fault explains")
 }
 
-// again tries until it succeeds: a server that was struck may take a while to come back.
+// again retries do on temporary errors, because a server may still be recovering.
 func (e *episode) again(t *testing.T, do func(context.Context) error) (err error) {
 	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -11,7 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// trial is one verb of an episode, and what its first try came to.
+// trial is one operation of an episode, with the result of its first attempt.
 type trial struct {
 	verb, fault, upon string
 	after, lasts      time.Duration
@@ -24,12 +24,12 @@ func (v trial) String() string {
 	return fmt.Sprintf("%s, %s %s: %s; writes stood still for %s, without a join for %s", v.verb, v.upon, v.fault, v.came, ms(v.outage), ms(v.control))
 }
 
-// What a first try can come to.
+// The possible results of a first attempt.
 const (
 	done    = "done"
-	undone  = "undone"  // it failed, and took back what it had done
+	undone  = "undone"  // failed and reverted its changes
 	refused = "refused" // nothing was written
-	ended   = "ended"   // it failed, and the next try goes on from there
+	ended   = "ended"   // failed; the next attempt continues from there
 )
 
 func outcome(err error) string {
@@ -46,7 +46,7 @@ func outcome(err error) string {
 	return came + ": " + string(member.ReasonOf(err))
 }
 
-// lines are all episodes, a line for each verb.
+// lines returns a table with one row per operation.
 func lines(played []*episode) string {
 	return tabbed("seed\tcluster\tverb\tfault\tof\tafter\tfor\tpolicy\tcame of it\toutage\twithout a join", func(row func(...any)) {
 		for _, e := range played {
@@ -59,10 +59,10 @@ func lines(played []*episode) string {
 
 func ms(d time.Duration) time.Duration { return d.Round(time.Millisecond) }
 
-// summary is what a whole run came to, by what went wrong.
+// summary holds the results of a run, grouped by fault.
 type summary struct {
 	faults   []string
-	verbs    map[string]int // of each fault, and of each fault and what came of it
+	verbs    map[string]int // operation counts per fault, and per fault and result
 	episodes int
 	joins    int
 	counted

@@ -65,7 +65,7 @@ func (u user) versionOf(module string) string {
 	return u.run("go", "list", "-m", "-f", "{{.Version}}", module)
 }
 
-func TestAStrangerFetchesTheModules(t *testing.T) {
+func TestExternalModuleGetsEtcdtestWithoutImportingEtcdServer(t *testing.T) {
 	u := newInstaller(t, "v3.6.0")
 	u.run("go", "mod", "tidy")
 	assert.NotContains(t, u.run("go", "list", "-deps", "-test", "./..."), etcdServer)
@@ -117,7 +117,7 @@ func TestReadmeCommandsBuildReadmeProgram(t *testing.T) {
 	assert.Contains(t, u.run("sh", "-c", "./join -help 2>&1"), "-peer-url")
 }
 
-func TestNoModuleReplacesAnything(t *testing.T) {
+func TestInstallableModulesHaveNoReplaceDirective(t *testing.T) {
 	require.NoError(t, filepath.WalkDir(repo, func(path string, d os.DirEntry, err error) error {
 		if err != nil || d.Name() != "go.mod" {
 			return err

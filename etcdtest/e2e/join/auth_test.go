@@ -40,8 +40,7 @@ func jwtFlag(t *testing.T, ttl string) string {
 	return "--auth-token=jwt,pub-key=" + pub + ",priv-key=" + private + ",sign-method=RS256,ttl=" + ttl
 }
 
-// A join that takes longer than a token lives gets itself new ones.
-func TestARootUsersJoinOutlivesItsTokens(t *testing.T) {
+func TestJoinRenewsExpiredAuthTokens(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	for name, tc := range map[string]struct{ version, flag string }{
@@ -63,14 +62,14 @@ func TestARootUsersJoinOutlivesItsTokens(t *testing.T) {
 	}
 }
 
-// With client certificates the common name is the user. The library asks the
-// leader itself: a promotion that a follower forwards has no certificate any more.
-func TestACertificatesCommonNameJoins(t *testing.T) {
+// With client certificates, the common name is the user. The library must send the promotion to the
+// leader, because a forwarded request loses the certificate.
+func TestJoinAuthenticatesByCertificateCommonName(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS(), kit.Calm)
 	kit.EnableAuth(t, c)
-	const name = "etcdtest client" // what the cluster's client certificate says
+	const name = "etcdtest client" // the common name of the client certificate
 	admin := kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints(), TLS: c.ClientTLS(), Username: "root", Password: "secret of root"})
 	ctx := kit.Within(t, time.Minute)
 
@@ -78,12 +77,12 @@ func TestACertificatesCommonNameJoins(t *testing.T) {
 		cluster.ClientConfig{PeerTLS: c.PeerTLS(), ClientTLS: c.ClientTLS()})
 	s := c.NewServer("fourth")
 	_, err := kit.JoinBy(t, ctx, kit.TheLearnersWay, certified, s, kit.StartsNothing(t))
-	kit.Unwritten(t, err, cluster.ErrDenied) // nobody of that name is known
+	kit.Unwritten(t, err, cluster.ErrDenied) // the user does not exist
 
 	_, err = admin.UserAddWithOptions(ctx, name, "", &clientv3.UserAddOptions{NoPassword: true})
 	require.NoError(t, err)
 	_, err = kit.JoinBy(t, ctx, kit.TheLearnersWay, certified, s, kit.StartsNothing(t))
-	kit.Unwritten(t, err, cluster.ErrDenied) // known, and not root
+	kit.Unwritten(t, err, cluster.ErrDenied) // the user lacks the root role
 
 	_, err = admin.UserGrantRole(ctx, name, "root")
 	require.NoError(t, err)
@@ -92,12 +91,12 @@ func TestACertificatesCommonNameJoins(t *testing.T) {
 	assert.Equal(t, 4, r.Voters)
 }
 
-// The certificate for peer ports is rotated while a join waits, and the old one has run
-// out when a connection is made anew: it is asked for again.
-func TestACertificateThatIsRotatedDuringAJoinIsTakenUp(t *testing.T) {
+// The peer certificate expires while the join waits. A new connection must load the new
+// certificate.
+func TestJoinUsesRotatedPeerCertificate(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
-	const lives = 5 * time.Second // from when it is asked for
+	const lives = 5 * time.Second // counted from each GetClientCertificate call
 	var ends atomic.Pointer[time.Time]
 	peer := c.PeerTLS()
 	peer.Certificates = nil
@@ -116,7 +115,7 @@ func TestACertificateThatIsRotatedDuringAJoinIsTakenUp(t *testing.T) {
 		cfg.MayPromote = func(context.Context, cluster.Member) error {
 			once.Do(func() {
 				<-time.After(time.Until(*ends.Load()) + time.Second)
-				s.Kill() // and with it all connections
+				s.Kill() // closes all connections
 				assert.NoError(t, s.Start(""))
 			})
 			return nil
@@ -126,10 +125,10 @@ func TestACertificateThatIsRotatedDuringAJoinIsTakenUp(t *testing.T) {
 	assert.Equal(t, 2, r.Voters)
 }
 
-// With a user and a password clientv3 asks for a token when it is made, and has none without a
-// quorum. After a power cut a client without them is enough to have our own data started; the
-// join that follows has a quorum to ask.
-func TestAfterAPowerCutAClientWithoutAUserStartsOurData(t *testing.T) {
+// With a user name, clientv3.New requests a token, which needs a quorum. So after a power failure,
+// a join without credentials starts the local server first. A join with credentials can then
+// follow.
+func TestJoinWithoutCredentialsRestartsServerAfterPowerCut(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	kit.EnableAuth(t, c)

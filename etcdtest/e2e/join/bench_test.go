@@ -15,13 +15,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// moments of one join, counted from its add.
+// moments holds the times of one join, measured from the add.
 type moments struct{ promoted, serving, opened time.Duration }
 
-// BenchmarkJoin joins and removes one member again and again, in turn by the
-// library and by two oracles that know when to ask: the raw one asks the leader
-// to promote every millisecond, the safe one asks the gate's read every
-// millisecond and then promotes. What counts is the ratios.
+// BenchmarkJoin compares the library with two baselines that poll every millisecond. "raw" retries
+// the promotion. "safe" retries the read of the promotion check and then promotes. Only the ratios
+// are meaningful.
 func BenchmarkJoin(b *testing.B) {
 	for name, mib := range map[string]int{"empty": 0, "64MiB": 64} {
 		b.Run(name, func(b *testing.B) {
@@ -70,8 +69,7 @@ func median(ms []moments, of func(moments) time.Duration) time.Duration {
 	return ds[len(ds)/2]
 }
 
-// opens tells when the server's client port first answers, asked every
-// millisecond by somebody else.
+// opens polls the server's client port and sends the time of its first response.
 func opens(ctx context.Context, s *etcdtest.Server) <-chan time.Time {
 	at := make(chan time.Time, 1)
 	go func() {
@@ -139,7 +137,7 @@ func oracle(b *testing.B, c *etcdtest.Cluster, s *etcdtest.Server, ready func(co
 	return m
 }
 
-// removeAgain takes the joiner out, so that the next one finds one voter.
+// removeAgain removes the joiner, so that the next join starts with one voter.
 func removeAgain(b *testing.B, c *etcdtest.Cluster, s *etcdtest.Server) {
 	ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
 	defer cancel()

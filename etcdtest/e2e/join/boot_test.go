@@ -21,11 +21,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// The power fails and comes back: every host has its data and calls Join at boot, and
-// nobody is there to be asked. They come up by themselves, and nothing is lost; so do hosts
-// whose members all advertise 127.0.0.1, each of which reaches the client port of its own
-// server alone.
-func TestAfterAPowerCutAllHostsComeUpByThemselves(t *testing.T) {
+// After a power failure, every host calls Join while all servers are down. The cluster must recover
+// with its data. This also applies if all members advertise 127.0.0.1, so that each host reaches
+// only its own client port.
+func TestJoinRestartsAllHostsAfterPowerCut(t *testing.T) {
 	t.Parallel()
 	for version, reach := range map[string]func(*testing.T, *etcdtest.Cluster, *etcdtest.Server) cluster.Client{
 		"3.5.37": fromItsHost,
@@ -69,10 +68,9 @@ func TestAfterAPowerCutAllHostsComeUpByThemselves(t *testing.T) {
 	}
 }
 
-// Two of three hosts went away and come back under new addresses, while the third ran on
-// alone. No address can be changed without a quorum, and there is none without them: their
-// servers are started first, and dial the one whose address is unchanged.
-func TestHostsUnderNewAddressesBringTheQuorumBack(t *testing.T) {
+// Two of three hosts restart with new addresses. Updating an address needs a quorum, so their
+// servers are started first and connect to the unchanged third member.
+func TestJoinRestoresQuorumAfterTwoHostsChangeAddress(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	kit.TakesWrites(t, c)
@@ -100,10 +98,11 @@ func TestHostsUnderNewAddressesBringTheQuorumBack(t *testing.T) {
 	}
 }
 
-// everyHosts is what all members advertise: on each host it is that host's own server.
+// everyHosts is the client URL that all members advertise. On each host, it leads to the local
+// server.
 const everyHosts = "http://127.0.0.1:1"
 
-// fromItsHost is the cluster as the host of one server reaches it.
+// fromItsHost returns a client that behaves as if it ran on the host of s.
 func fromItsHost(t *testing.T, _ *etcdtest.Cluster, s *etcdtest.Server) cluster.Client {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		if "http://"+address == everyHosts {

@@ -18,10 +18,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// byID are the releases on which members are promoted, removed and tended by their IDs.
+// byID lists the releases for the tests in this file.
 var byID = []string{"3.5.37", "3.6.17", "3.7.4"}
 
-// inTurn plays the newest release in every run, and the others with the switch.
+// inTurn runs play on the newest release, and on the others if kit.AllVersions is set.
 func inTurn(t *testing.T, play func(*testing.T, string)) {
 	for _, version := range byID {
 		t.Run(version, func(t *testing.T) {
@@ -34,8 +34,8 @@ func inTurn(t *testing.T, play func(*testing.T, string)) {
 	}
 }
 
-// stepping steps until it is done, with the memory kept as JSON, and returns how that
-// ended and how often the memory was written.
+// stepping calls step until it is done or fails, and stores the memory as JSON between calls. It
+// returns the last result and how often the memory changed.
 func stepping(t *testing.T, ctx context.Context, step func(context.Context, member.Memory) (member.StepResult, error)) (last member.StepResult, written int, err error) {
 	t.Helper()
 	kept := []byte("{}")
@@ -58,9 +58,8 @@ func stepping(t *testing.T, ctx context.Context, step func(context.Context, memb
 	return last, written, fmt.Errorf("%w, while it waits for: %w", ctx.Err(), last.Why)
 }
 
-// Somebody adds and starts a learner; another promotes it, and a third removes the
-// leader, each by an ID and by steps. A learner that was killed gets no vote.
-func TestStepsByID(t *testing.T) {
+// The learner is added and started outside the library. It must not be promoted while it is down.
+func TestStepsPromoteLearnerAndRemoveLeaderByID(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	inTurn(t, func(t *testing.T, version string) {
@@ -88,7 +87,7 @@ func TestStepsByID(t *testing.T) {
 		require.ErrorIs(t, tended[0].Why, member.ErrNotLive)
 		require.True(t, kit.MemberOf(t, c, s).IsLearner)
 		require.NoError(t, s.Start(""))
-		stall = 0 // the default: it may take its time to come up
+		stall = 0 // the default, because the start may be slow
 		r, written, err := stepping(t, ctx, promote)
 		require.NoError(t, err)
 		t.Logf("promoted, and the memory written %d times", written)
@@ -108,13 +107,12 @@ func TestStepsByID(t *testing.T) {
 		w.Stop()
 		report, err := w.Check(kit.Within(t, time.Minute))
 		require.NoError(t, err)
-		t.Logf("writes: %+v", report) // some may fail where they meet the change of leaders
+		t.Logf("writes: %+v", report) // some writes may fail during the leader change
 		assert.Zero(t, report.Lost)
 	})
 }
 
-// A join by steps is given up by steps: the entry goes, then the server, then its data.
-func TestAbortBySteps(t *testing.T) {
+func TestAbortStepRemovesEntryAndStopsServer(t *testing.T) {
 	t.Parallel()
 	inTurn(t, func(t *testing.T, version string) {
 		c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
@@ -140,10 +138,9 @@ func TestAbortBySteps(t *testing.T) {
 	})
 }
 
-// Two Promoters look after joins. A joining program dies right after its server was
-// started, its etcd does not: its learner gets its vote all the same, and nobody is
-// removed.
-func TestPromotersFinishWhatJoinersLeave(t *testing.T) {
+// Two Promoters run. One joining program dies just after it has started its server. Its learner
+// must still be promoted, and all members must be kept.
+func TestPromotersPromoteLearnerOfAbandonedJoin(t *testing.T) {
 	t.Parallel()
 	inTurn(t, func(t *testing.T, version string) {
 		joiners := 2
@@ -188,9 +185,8 @@ func TestPromotersFinishWhatJoinersLeave(t *testing.T) {
 	})
 }
 
-// An operator steps on after its join, with the memory of the steps before: a member whose
-// server is gone is started, and one whose disk is lost is replaced.
-func TestStepsBringAMemberBack(t *testing.T) {
+// An operator keeps calling Step after the join, with the same memory.
+func TestStepRestartsKilledMemberAndReplacesWipedMember(t *testing.T) {
 	t.Parallel()
 	for _, version := range byID {
 		t.Run(version, func(t *testing.T) {

@@ -16,9 +16,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// The joiner's own peer certificate is wrong (k3s #8446, etcd #15740, cluster-api #4304):
-// its server says so in the middle of its log, and the join says it, too.
-func TestAJoinerWhosePeerCertificateIsWrongIsToldSo(t *testing.T) {
+// etcd reports an invalid peer certificate only in the middle of its log (k3s #8446, etcd #15740,
+// cluster-api #4304). The join error must include that reason.
+func TestJoinErrorExplainsInvalidPeerCertificate(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
 	for name, tc := range map[string]struct {
@@ -27,7 +27,7 @@ func TestAJoinerWhosePeerCertificateIsWrongIsToldSo(t *testing.T) {
 	}{
 		"another host's": {func(x *x509.Certificate) {
 			x.IPAddresses, x.DNSNames = []net.IP{net.IPv4(192, 0, 2, 9)}, []string{"another.example"}
-		}, "tls: bad certificate|cannot fetch cluster info", "host names and addresses"}, // it may end before anybody has dialled it
+		}, "tls: bad certificate|cannot fetch cluster info", "host names and addresses"}, // the server may exit before a voter dials it
 		"run out":          {func(x *x509.Certificate) { x.NotAfter = time.Now().Add(-time.Minute) }, "tls: expired certificate", "clocks"},
 		"not valid yet":    {func(x *x509.Certificate) { x.NotBefore = time.Now().Add(time.Hour) }, "tls: expired certificate", "clocks"},
 		"for servers only": {func(x *x509.Certificate) { x.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }, "tls: bad certificate", "server and client usage"},
@@ -54,8 +54,8 @@ func TestAJoinerWhosePeerCertificateIsWrongIsToldSo(t *testing.T) {
 	}
 }
 
-// exitedWithAll tells all that the server has logged, as a supervisor does that keeps some
-// pages of it: why nobody let it in stands before the stack of its end.
+// exitedWithAll returns an Exited hook that reports the whole log, because the TLS error comes
+// before the final stack trace.
 func exitedWithAll(s *etcdtest.Server) func(context.Context) *cluster.ExitError {
 	return func(context.Context) *cluster.ExitError {
 		if code := s.ExitCode(); code >= 0 {

@@ -30,7 +30,7 @@ func joinAll(t *testing.T, ctx context.Context, c *etcdtest.Cluster, servers []*
 	return errs
 }
 
-func TestManyJoinersAtOnceNeedNoOrderAndNoSleeps(t *testing.T) {
+func TestConcurrentJoinsSucceedWithoutCoordination(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	for _, tc := range []struct{ from, to int }{{1, 3}, {1, 5}, {3, 7}} {
@@ -55,7 +55,7 @@ func TestManyJoinersAtOnceNeedNoOrderAndNoSleeps(t *testing.T) {
 	}
 }
 
-func TestTwoJoinersOfOneURLMakeOneMember(t *testing.T) {
+func TestConcurrentJoinsWithSameURLAddOneMember(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1)
 	s := c.NewServer("second")
@@ -68,7 +68,7 @@ func TestTwoJoinersOfOneURLMakeOneMember(t *testing.T) {
 	kit.TakesWrites(t, c)
 }
 
-func TestOfTwoJoinersOfOneNameOneIsRefused(t *testing.T) {
+func TestOneOfTwoConcurrentJoinsWithSameNameIsRefused(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	servers := []*etcdtest.Server{c.NewServer("same"), c.NewServer("same")}
@@ -84,7 +84,7 @@ func TestOfTwoJoinersOfOneNameOneIsRefused(t *testing.T) {
 	kit.TakesWrites(t, c)
 }
 
-func TestAnOperatorInTheMiddleEndsInOneClearState(t *testing.T) {
+func TestJoinHandlesOperatorChangesToItsLearner(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		when member.Kind
@@ -110,7 +110,7 @@ func TestAnOperatorInTheMiddleEndsInOneClearState(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 			s := c.NewServer("second")
-			var operator sync.WaitGroup // the vote waits for it
+			var operator sync.WaitGroup // the promotion waits for the operator
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnEvent(tc.when, func(member.Event) {
 				operator.Go(func() { tc.do(t, c, s) })
 			}), func(cfg *member.Config) {
@@ -126,7 +126,7 @@ func TestAnOperatorInTheMiddleEndsInOneClearState(t *testing.T) {
 	}
 }
 
-func TestALeaderThatDiesBetweenAddAndPromoteStopsNoJoin(t *testing.T) {
+func TestJoinSucceedsIfLeaderDiesBeforePromotion(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("fourth")
@@ -139,8 +139,8 @@ func TestALeaderThatDiesBetweenAddAndPromoteStopsNoJoin(t *testing.T) {
 	kit.TakesWrites(t, c)
 }
 
-// Without margin the vote is refused for as long as the killed voter is away.
-func TestALearnerGetsItsVoteOnceADeadVoterIsBack(t *testing.T) {
+// While one voter is down, the promotion would leave a cluster that tolerates no further failure.
+func TestPromotionWaitsUntilDeadVoterRestarts(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))

@@ -45,8 +45,8 @@ func TestRefusedTLSEndsAJoinAtOnce(t *testing.T) {
 	}
 }
 
-// A server whose peer port refuses us runs all the same, and no wait changes that.
-func TestAPeerPortThatRefusesUsIsNotTakenForAServerThatDoesNotRun(t *testing.T) {
+// A TLS rejection shows that the server is running. Waiting cannot fix it.
+func TestJoinReturnsErrTLSIfPeerPortRejectsHandshake(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithTLS())
 	for name, show := range map[string]*tls.Config{
@@ -67,11 +67,11 @@ func TestAPeerPortThatRefusesUsIsNotTakenForAServerThatDoesNotRun(t *testing.T) 
 	}
 }
 
-func TestWithAuthOnOnlyRootJoins(t *testing.T) {
+func TestJoinWithAuthRequiresRootRole(t *testing.T) {
 	t.Parallel()
 	flags, index := kit.BySnapshot("3.7.4")
 	c := etcdtest.Start(t, 1, kit.Outside, flags)
-	c.PutIndex(index) // the joiner takes a snapshot, so that it has no token issued before
+	c.PutIndex(index) // the joiner gets a snapshot, so it does not know earlier tokens
 	kit.EnableAuth(t, c)
 	root := kit.AsUser(t, c, "root")
 	list := func() []string { return kit.Entries(t, root) }
@@ -101,7 +101,7 @@ func TestWithAuthOnOnlyRootJoins(t *testing.T) {
 	})
 }
 
-func TestAnExpiredContextAsksNothing(t *testing.T) {
+func TestJoinWithExpiredContextOpensNoConnection(t *testing.T) {
 	t.Parallel()
 	url, accepted := kit.HungURL(t)
 	c := etcdtest.Start(t, 1)
@@ -115,8 +115,8 @@ func TestAnExpiredContextAsksNothing(t *testing.T) {
 	assert.Zero(t, accepted.Load(), "it was dialled")
 }
 
-// What can heal is waited for, until the context ends or nothing has moved for
-// StallTimeout; the reason is in the error either way.
+// healable checks that join waits on a temporary error until the context ends or StallTimeout
+// expires. The error must include the reason in both cases.
 func healable(t *testing.T, why error, list func() []string, join func(context.Context, ...func(*member.Config)) error) {
 	t.Helper()
 	for name, stall := range map[string]time.Duration{"the context ends": 0, "nothing moves": 2 * time.Second} {
@@ -137,7 +137,7 @@ func healable(t *testing.T, why error, list func() []string, join func(context.C
 	}
 }
 
-func TestUnreachableEndpointsAreAnErrorOfTheirOwn(t *testing.T) {
+func TestJoinReturnsErrUnreachableForDeadOrHungEndpoints(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1)
 	hung, _ := kit.HungURL(t)
@@ -152,7 +152,7 @@ func TestUnreachableEndpointsAreAnErrorOfTheirOwn(t *testing.T) {
 	}
 }
 
-func TestWithoutAQuorumNothingIsWritten(t *testing.T) {
+func TestJoinWithoutQuorumLeavesClusterUnchanged(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	c.Servers()[1].Kill()
@@ -175,7 +175,7 @@ func TestWithoutAQuorumNothingIsWritten(t *testing.T) {
 			})
 		})
 	}
-	// Once it is back, so is everything else.
+	// The join succeeds once the quorum is restored.
 	require.NoError(t, c.Servers()[1].Start(""))
 	require.NoError(t, c.Servers()[2].Start(""))
 	kit.TakesWrites(t, c)

@@ -20,8 +20,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// young has a voter say that its cluster has no version yet, as it does only now and then,
-// until its link is healed.
+// young makes a voter report an undecided cluster version until its link is healed. A real server
+// does this only occasionally.
 func young(t *testing.T, voter *etcdtest.Server, version string) {
 	itself, err := url.Parse(voter.ListenPeerURL)
 	require.NoError(t, err)
@@ -36,10 +36,10 @@ func young(t *testing.T, voter *etcdtest.Server, version string) {
 	}))
 }
 
-// A first member on a busy machine takes others before its cluster has a version, for up to
-// four seconds, and a server that starts then ends. It is started again, whatever happens to
-// the voter meanwhile and however the host tells of it.
-func TestAClusterFoundedAMomentAgoIsWaitedFor(t *testing.T) {
+// On a busy machine, a new cluster accepts adds for up to four seconds before it has a cluster
+// version. A server that starts in this period exits. Join must restart it, even if the voter
+// restarts, and however the host reports the exit.
+func TestJoinRestartsServerUntilClusterVersionIsDecided(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		way  kit.Way
@@ -54,7 +54,7 @@ func TestAClusterFoundedAMomentAgoIsWaitedFor(t *testing.T) {
 		}},
 	} {
 		for _, v := range kit.Played(t) {
-			if name != "as it is" && v != "3.7.4" { // the host is no matter of the release
+			if name != "as it is" && v != "3.7.4" { // the host's behaviour is independent of the release
 				continue
 			}
 			t.Run(name+"/"+v, func(t *testing.T) {
@@ -85,7 +85,7 @@ func TestAClusterFoundedAMomentAgoIsWaitedFor(t *testing.T) {
 	}
 }
 
-// restartsTheVoter has it away for two seconds once the joiner has ended.
+// restartsTheVoter stops the voter for two seconds after the joiner's first exit.
 func restartsTheVoter(voter, _ *etcdtest.Server) func(*member.Config) {
 	return func(cfg *member.Config) {
 		exited, once := cfg.Exited, sync.Once{}
@@ -102,7 +102,7 @@ func restartsTheVoter(voter, _ *etcdtest.Server) func(*member.Config) {
 	}
 }
 
-// tellsOnce is a host that hands each end on as it comes.
+// tellsOnce makes the Exited hook report each exit only once.
 func tellsOnce(cfg *member.Config) {
 	exited, told := cfg.Exited, ""
 	cfg.Exited = func(ctx context.Context) *cluster.ExitError {
@@ -115,7 +115,7 @@ func tellsOnce(cfg *member.Config) {
 	}
 }
 
-// waitsItself is a host whose start hook returns when its server serves, or has ended.
+// waitsItself makes the start hook block until the server serves or exits.
 func waitsItself(_, joiner *etcdtest.Server) func(*member.Config) {
 	return func(cfg *member.Config) {
 		cfg.Exited = nil
@@ -131,15 +131,15 @@ func waitsItself(_, joiner *etcdtest.Server) func(*member.Config) {
 	}
 }
 
-// A server asks the peer URLs for the list in their order, a learner's too: one that is still
-// catching up does not know of the newcomer, whose server would end.
-func TestALearnerThatIsBehindIsNotAskedForTheList(t *testing.T) {
+// A starting server requests the member list from the peer URLs in order, including learners. If it
+// gets an outdated list from a lagging learner, it exits.
+func TestJoinDelaysStartWhileAnotherLearnerHasOutdatedList(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks(), etcdtest.WithArgs("--max-learners=2"))
 	c.PutMiB(12)
 	slow := c.NewServer("slow")
-	for slow.PeerURL > c.Servers()[0].PeerURL { // it is to be asked first
+	for slow.PeerURL > c.Servers()[0].PeerURL { // its URL must sort first
 		slow = c.NewServer("slow")
 	}
 	c.AddLearner(slow)
@@ -154,7 +154,7 @@ func TestALearnerThatIsBehindIsNotAskedForTheList(t *testing.T) {
 	heard := &kit.Recorder{}
 	_, err := kit.JoinLearner(t, kit.Within(t, 3*time.Minute), c, s, kit.OnDisk(s), func(cfg *member.Config) { cfg.Observe = heard.Observe })
 	require.NoError(t, err)
-	// On a busy machine it may not have answered us, and then our server: that is started again.
+	// On a busy machine, the learner may respond only to the new server, which is then restarted.
 	assert.True(t, slices.ContainsFunc(heard.Events, func(e member.Event) bool {
 		return e.Kind == member.Waiting && strings.Contains(e.Text, "would contact it first")
 	}), heard.Kinds())

@@ -18,12 +18,11 @@ import (
 
 func rejoin(c *member.Config) { c.Rejoin = true }
 
-// The states a join may find, made on real servers, and what becomes of them.
-func TestHalfDoneStatesOnRealServers(t *testing.T) {
+func TestJoinResumesOrRefusesEachHalfDoneState(t *testing.T) {
 	t.Parallel()
 	type scene struct {
 		c *etcdtest.Cluster
-		s *etcdtest.Server // ours
+		s *etcdtest.Server // the joiner
 	}
 	joined := func(t *testing.T, w scene) uint64 {
 		_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), w.c, w.s, kit.OnDisk(w.s))
@@ -32,11 +31,11 @@ func TestHalfDoneStatesOnRealServers(t *testing.T) {
 	}
 	for name, tc := range map[string]struct {
 		voters int
-		before func(*testing.T, scene) uint64 // makes the state; the ID that must be gone, if any
+		before func(*testing.T, scene) uint64 // creates the state; returns the ID that must be removed, or 0
 		policy func(*member.Config)
-		err    error // instead of a join
+		err    error // the expected error
 		total  int   // members at the end
-		long   bool  // it takes the proof of a death, or a cluster that has settled
+		long   bool  // slow: waits until a member counts as dead or the cluster accepts changes
 	}{
 		"a voter that never ran becomes a learner": {long: true, voters: 3, total: 4,
 			before: func(t *testing.T, w scene) uint64 { return w.c.AddVoter(w.s) }},
@@ -59,7 +58,7 @@ func TestHalfDoneStatesOnRealServers(t *testing.T) {
 		"a voter that stopped is started again": {long: true, voters: 3, total: 4,
 			before: func(t *testing.T, w scene) uint64 { joined(t, w); w.s.Kill(); return 0 }},
 		"our learner runs under another name": {voters: 1, total: 2, err: member.ErrOtherName,
-			policy: func(c *member.Config) { c.DataDir = nil }, // which would prove that it is ours
+			policy: func(c *member.Config) { c.DataDir = nil }, // DataDir would prove that the entry belongs to this host
 			before: func(t *testing.T, w scene) uint64 {
 				w.c.AddLearner(w.s)
 				w.s.Name = "else"
@@ -92,12 +91,12 @@ func TestHalfDoneStatesOnRealServers(t *testing.T) {
 			c := etcdtest.Start(t, tc.voters, etcdtest.WithVersion("3.7.4"))
 			w := scene{c, c.NewServer("ours")}
 			gone := tc.before(t, w)
-			time.Sleep(1100 * time.Millisecond) // an ID is a hash of the second too
+			time.Sleep(1100 * time.Millisecond) // within one second, etcd would generate the same ID
 			policy := tc.policy
 			if policy == nil {
 				policy = func(*member.Config) {}
 			}
-			r, err := kit.JoinLearner(t, kit.Within(t, 3*time.Minute), c, w.s, kit.OnDisk(w.s), policy) // half a minute proves a death
+			r, err := kit.JoinLearner(t, kit.Within(t, 3*time.Minute), c, w.s, kit.OnDisk(w.s), policy) // a member counts as dead after 30 seconds
 			require.ErrorIs(t, err, tc.err)
 			list, lerr := c.Client().MemberList(kit.Within(t, time.Minute))
 			require.NoError(t, lerr)
@@ -126,14 +125,14 @@ func removedWithData(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, id u
 	s.Kill()
 }
 
-// A supervisor restarts a learner on a disk that is emptied each time. Its list of
-// members on the peer port looks right for ever.
+// A supervisor restarts a learner with an empty disk each time. The member list on its peer port
+// always looks correct.
 func TestALearnerThatPanicsOverItsLostLogIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("ours")
 	old := wipedLearner(t, c, s)
-	// Nobody looks into the directory: only the process tells.
+	// Without DataDir, only the process's exit shows the data loss.
 	blind := func(cfg *member.Config) { kit.OnDisk(s)(cfg); cfg.DataDir = nil }
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, blind)
 	require.ErrorIs(t, err, member.ErrDataLost)
@@ -147,7 +146,7 @@ func TestALearnerThatPanicsOverItsLostLogIsReplaced(t *testing.T) {
 	kit.TakesWrites(t, c)
 }
 
-func TestADeadMemberOfOurNameIsReplacedWhereThatIsAllowed(t *testing.T) {
+func TestReplaceIfDeadReplacesDeadMemberWithSameName(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
@@ -155,7 +154,7 @@ func TestADeadMemberOfOurNameIsReplacedWhereThatIsAllowed(t *testing.T) {
 	require.Equal(t, old.Name, s.Name)
 	replace := func(cfg *member.Config) { cfg.SameName = member.ReplaceIfDead }
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, replace)
-	kit.Unwritten(t, err, member.ErrNameTaken) // it lives
+	kit.Unwritten(t, err, member.ErrNameTaken) // the old member is alive
 
 	old.Kill()
 	r, err := kit.JoinLearner(t, kit.Within(t, 3*time.Minute), c, s, replace)
@@ -166,7 +165,7 @@ func TestADeadMemberOfOurNameIsReplacedWhereThatIsAllowed(t *testing.T) {
 	kit.TakesWrites(t, c)
 }
 
-func TestAMemberWhoseAddressChangedKeepsItsData(t *testing.T) {
+func TestUpdateAddressKeepsIDAndDataOfMovedMember(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))

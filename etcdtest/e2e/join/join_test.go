@@ -19,7 +19,7 @@ func TestGrowsFromOneToThreeUnderLoad(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			if name == "plain" { // the quickstart grows so
+			if name == "plain" { // the quickstart covers this case
 				kit.NotInEveryRun(t)
 			}
 			c := etcdtest.Start(t, 1, append(opts, kit.Calm)...)

@@ -22,9 +22,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// No verb leaves a goroutine, a connection, a file or a process: all of them in turn,
-// those that fail too, through one client that the caller closes.
-func TestNoVerbLeavesAnythingBehind(t *testing.T) {
+// All operations, including failing ones, run through one client, which the caller then closes.
+func TestOperationsLeakNoGoroutinesOrFiles(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	if !alone(t) {
@@ -77,7 +76,7 @@ func TestNoVerbLeavesAnythingBehind(t *testing.T) {
 	require.NoError(t, member.Remove(ctx, client, 0x4711, member.Config{}))
 
 	require.NoError(t, cli.Close()) // ends the library's client too
-	second.Kill()                   // the test kit watches what runs
+	second.Kill()                   // etcdtest has goroutines for running servers
 	third.Kill()
 	for end := time.Now().Add(time.Minute); err == nil && goleak.Find(others) != nil && time.Now().Before(end); {
 	}
@@ -86,8 +85,8 @@ func TestNoVerbLeavesAnythingBehind(t *testing.T) {
 	assert.True(t, c.Servers()[0].Running())
 }
 
-// alone has a test played in a process of its own, beside all others: goleak sees the
-// goroutines of a whole process. It reports whether this is that one.
+// alone reruns the test in a child process, because goleak sees all goroutines of a process. It
+// reports whether this process is the child.
 func alone(t *testing.T) bool {
 	t.Helper()
 	const inside = "ETCDJOIN_TEST_ALONE"
@@ -106,7 +105,7 @@ func stops(s *etcdtest.Server) func(context.Context) error {
 	return func(context.Context) error { s.Stop(); return nil }
 }
 
-// openFiles is how many files and connections this process has. Only Linux tells.
+// openFiles returns the number of open files and connections on Linux, and 0 elsewhere.
 func openFiles(t *testing.T) int {
 	t.Helper()
 	if runtime.GOOS != "linux" {

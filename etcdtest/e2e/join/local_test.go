@@ -13,10 +13,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// Every member advertises one client URL, that of its own machine, as k0s members do:
-// from here all of them lead to the first one's server. One becomes five with no setting,
-// and one that is dead is not taken for alive.
-func TestMembersThatAllAdvertise127001(t *testing.T) {
+// As in k0s, all members advertise the same local client URL, which here leads to the first server.
+// The cluster must grow to five with default settings, and a dead member must be detected.
+func TestJoinWorksIfAllMembersAdvertiseLoopbackClientURL(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	for _, version := range kit.EveryRun {

@@ -16,12 +16,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// What old data comes to, by release. The server of a removed member ends by itself with
-// code 0; one that is started on its data with 0 or, where its client port was not open
-// yet, with 1. Neither proves that it was removed, so Join asks the leader. Data of
-// another cluster and damaged data are refused as what they are. None of it is started,
-// and nothing is written.
-func TestWhatOldDataComesTo(t *testing.T) {
+// A removed member exits with code 0. After a restart on its data, it exits with 0, or with 1 if
+// its client port was still closed. The exit code does not prove the removal, so Join asks the
+// leader. Each refusal must come before any start or write.
+func TestJoinRefusesRemovedForeignAndDamagedData(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	for _, version := range []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4", "3.8.0-alpha.0"} {
@@ -33,7 +31,7 @@ func TestWhatOldDataComesTo(t *testing.T) {
 			require.NoError(t, err)
 			removedData(t, c, s)
 
-			// Its data on the host of another cluster's joiner.
+			// Copy the data to a joiner of another cluster.
 			other := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 			foreign := other.NewServer("foreign")
 			foreign.CopyData(s)
@@ -64,15 +62,14 @@ func ends(t *testing.T, s *etcdtest.Server, codes ...int) {
 	case <-time.After(time.Minute):
 		t.Fatal("the removed member's server runs on")
 	}
-	if strings.Contains(s.Log(), "panic:") { // where it is asked for its Status just then (etcd PR #22205)
+	if strings.Contains(s.Log(), "panic:") { // a Status request coincided with the removal (etcd PR #22205)
 		return
 	}
 	assert.Contains(t, codes, s.ExitCode(), s.LastLines(3))
 	assert.Contains(t, s.Log(), "the member has been permanently removed from the cluster")
 }
 
-// refuses holds a join on old data to its reason, and to having started and written
-// nothing.
+// refuses checks that a join fails with why before any start or write.
 func refuses(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, why error) *member.JoinError {
 	t.Helper()
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnDisk(s), kit.StartsNothing(t))

@@ -18,7 +18,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-func TestVersionsThatDoNotGoTogetherAreRefusedBeforeAnyWrite(t *testing.T) {
+func TestPlanRefusesIncompatibleVersions(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.37"))
 	for name, tc := range map[string]struct {
@@ -40,9 +40,9 @@ func TestVersionsThatDoNotGoTogetherAreRefusedBeforeAnyWrite(t *testing.T) {
 	}
 }
 
-func TestAHazardIsRefusedUnlessItIsNamed(t *testing.T) {
+func TestPlanRefusesHazardUnlessAccepted(t *testing.T) {
 	t.Parallel()
-	kit.Needs(t, "3.5.16") // its members are not where 3.6 looks for them
+	kit.Needs(t, "3.5.16") // it does not save members in the store that 3.6 reads
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.16"))
 	require.ErrorIs(t, planOf(t, c, "3.6.17").Why, member.ErrHazard)
 	p := planOf(t, c, "3.6.17", "unsaved-members-into-3.6")
@@ -50,7 +50,7 @@ func TestAHazardIsRefusedUnlessItIsNamed(t *testing.T) {
 	assert.NotEmpty(t, p.Hazards)
 }
 
-// planOf is what would be done for a server of this version.
+// planOf returns the plan for a joiner of this version.
 func planOf(t *testing.T, c *etcdtest.Cluster, joiner string, accepted ...string) member.Plan {
 	t.Helper()
 	j, err := learner.NewJoiner(kit.NewClient(c), "new", member.Config{ServerVersion: version.MustParse(joiner), AcceptHazards: accepted})
@@ -60,7 +60,7 @@ func planOf(t *testing.T, c *etcdtest.Cluster, joiner string, accepted ...string
 	return p
 }
 
-func TestNobodyJoinsDuringADowngrade(t *testing.T) {
+func TestJoinIsRefusedDuringDowngrade(t *testing.T) {
 	t.Parallel()
 	for from, to := range map[string]string{"3.5.37": "3.4.0", "3.6.17": "3.5.0", "3.7.4": "3.6.0"} {
 		t.Run(from, func(t *testing.T) {
@@ -72,8 +72,8 @@ func TestNobodyJoinsDuringADowngrade(t *testing.T) {
 				_, err := c.Client().Downgrade(ctx, clientv3.DowngradeEnable, to)
 				return err
 			}
-			// The first tries come before the cluster version is decided, and the
-			// answer to the one that counts may be lost.
+			// Retry: the cluster version may still be undecided, and the successful response may be
+			// lost.
 			err := enable()
 			for err != nil && !errors.Is(err, rpctypes.ErrDowngradeInProcess) {
 				time.Sleep(200 * time.Millisecond)
@@ -88,9 +88,9 @@ func TestNobodyJoinsDuringADowngrade(t *testing.T) {
 	}
 }
 
-// Each server applies its own --max-learners to every change, so that with
-// different values the lists part for good.
-func TestVotersWhoseListsDifferAreFoundOut(t *testing.T) {
+// Each server applies its own --max-learners to every change, so different values make the member
+// lists diverge permanently.
+func TestJoinRefusesVotersWithDifferentMemberLists(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), kit.Calm)
@@ -100,7 +100,7 @@ func TestVotersWhoseListsDifferAreFoundOut(t *testing.T) {
 	c.AddLearner(c.NewServer("one"))
 	theirs, two := c.ClientFor(second), c.NewServer("two").PeerURL
 	require.Eventually(t, func() bool {
-		_, _ = theirs.MemberAddAsLearner(kit.Within(t, 5*time.Second), []string{two}) // one voter takes it
+		_, _ = theirs.MemberAddAsLearner(kit.Within(t, 5*time.Second), []string{two}) // only one voter applies it
 		return len(kit.Entries(t, theirs, clientv3.WithSerializable())) == 4
 	}, time.Minute, 50*time.Millisecond)
 
@@ -108,10 +108,9 @@ func TestVotersWhoseListsDifferAreFoundOut(t *testing.T) {
 	kit.Unwritten(t, err, cluster.ErrDiverged)
 }
 
-// A holder of the slot that never ran is evicted when it is a quarter of an hour old, and
-// not before the leader has heard nothing of it for half a minute. The quarter of an hour
-// is what the memory of the steps says.
-func TestAHolderOfTheSlotIsEvictedOnlyWithProof(t *testing.T) {
+// An unstarted learner is evicted when it is 15 minutes old and the leader has received nothing
+// from it for 30 seconds. The test simulates the age in Memory.
+func TestEvictStalledWaitsUntilLearnerCountsAsDead(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))

@@ -29,8 +29,8 @@ func cramped(c *etcdtest.Cluster, name string) *etcdtest.Server {
 	return c.NewServer(name, etcdtest.WithQuota(smallQuota))
 }
 
-// served has the start hook return once the server serves: nobody waits for the quota of so
-// small a database.
+// served makes the start hook wait until the server serves. With such a small database, Join would
+// not wait to read the quota.
 func served(s *etcdtest.Server) func(*member.Config) {
 	return func(cfg *member.Config) {
 		start := cfg.Start
@@ -40,20 +40,20 @@ func served(s *etcdtest.Server) func(*member.Config) {
 	}
 }
 
-// takesAllWrites: the first write that a cramped member applies is still done.
+// takesAllWrites makes several writes, because the first write beyond a member's quota still
+// succeeds.
 func takesAllWrites(t *testing.T, c *etcdtest.Cluster) {
 	t.Helper()
 	for range 5 {
 		kit.TakesWrites(t, c)
-		time.Sleep(50 * time.Millisecond) // an alarm is raised behind the write
+		time.Sleep(50 * time.Millisecond) // the alarm follows the write asynchronously
 	}
 	assert.Empty(t, c.Alarms())
 }
 
-// A server that applies a write beyond its own quota raises the NOSPACE alarm, learner or not,
-// and the whole cluster takes no write any more: until the alarm is disarmed, and the learner
-// gone that would raise it again.
-func TestALearnerWithASmallerQuotaStopsNobody(t *testing.T) {
+// Even a learner raises NOSPACE when it exceeds its own quota. The whole cluster then rejects
+// writes until the learner is removed and the alarm is disarmed.
+func TestJoinWithTooSmallQuotaFailsAndLeavesClusterWritable(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	for _, v := range kit.Played(t) {
@@ -67,14 +67,14 @@ func TestALearnerWithASmallerQuotaStopsNobody(t *testing.T) {
 			require.ErrorIs(t, err, member.ErrQuota)
 			takesAllWrites(t, c)
 
-			// Here it was quicker: it has raised the alarm before we knew of its quota.
+			// The learner raises the alarm before Join reads its quota.
 			s = cramped(c, "late")
 			_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnDisk(s), untilItsAlarm(c))
 			require.ErrorIs(t, err, member.ErrQuota)
 			assert.Len(t, kit.Entries(t, c.Client()), 1)
 			takesAllWrites(t, c)
 
-			// And here the caller gives up meanwhile.
+			// The caller cancels after the alarm was raised.
 			ctx, cancel := context.WithCancel(kit.Within(t, time.Minute))
 			s = cramped(c, "given-up")
 			_, err = kit.JoinLearner(t, ctx, c, s, kit.OnDisk(s), untilItsAlarm(c), func(cfg *member.Config) {
@@ -104,8 +104,8 @@ func untilItsAlarm(c *etcdtest.Cluster) func(*member.Config) {
 	}
 }
 
-// A quota is known and held to the right size, whatever hides the one or the other.
-func TestASmallerQuotaIsFoundOutBehindWhateverHidesIt(t *testing.T) {
+// In each case, the joiner's quota or the relevant database size is hard to read.
+func TestJoinDetectsTooSmallQuotaWithIncompleteInformation(t *testing.T) {
 	t.Parallel()
 	hidden := etcdtest.WithClientURLs(func(string) []string {
 		l := etcdtest.NewLink(t, "")
@@ -116,7 +116,7 @@ func TestASmallerQuotaIsFoundOutBehindWhateverHidesIt(t *testing.T) {
 		voters  int
 		options []etcdtest.Option
 		prepare func(*testing.T, *etcdtest.Cluster)
-		through func(*etcdtest.Cluster) *clientv3.Client // nil: as always
+		through func(*etcdtest.Cluster) *clientv3.Client // nil for the default client
 		change  func(*etcdtest.Cluster) func(*member.Config)
 	}{
 		"its own database alone is larger": {1, nil, emptied, nil, nil},
@@ -156,7 +156,7 @@ func TestASmallerQuotaIsFoundOutBehindWhateverHidesIt(t *testing.T) {
 			}
 			_, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, s, changes...)
 			require.ErrorIs(t, err, member.ErrQuota)
-			c.ClearAlarms() // of whom was there before
+			c.ClearAlarms() // the alarm of the earlier member
 			takesAllWrites(t, c)
 		})
 	}
@@ -164,8 +164,8 @@ func TestASmallerQuotaIsFoundOutBehindWhateverHidesIt(t *testing.T) {
 
 func putMore(_ *testing.T, c *etcdtest.Cluster) { c.PutMiB(moreMiB) }
 
-// emptied is a cluster that holds little, and whose log holds all that it held. From a hundred
-// entries on the leader would send its database instead of them.
+// emptied leaves the cluster with a small database and a log that still has all deleted data. With
+// 100 or more entries, the leader would send a snapshot instead.
 func emptied(t *testing.T, c *etcdtest.Cluster) {
 	ctx := kit.Within(t, time.Minute)
 	for i := range moreMiB {
@@ -190,8 +190,8 @@ func alarmed(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) cluster.ID {
 	return cluster.ID(id)
 }
 
-// Where the process that removed a member died before it disarmed the alarm, the next call does it.
-func TestAnAlarmIsDisarmedByTheNextRemoveToo(t *testing.T) {
+// The first call removes the member but ends before it disarms the alarm.
+func TestRepeatedRemoveDisarmsAlarmOfRemovedMember(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
@@ -204,7 +204,7 @@ func TestAnAlarmIsDisarmedByTheNextRemoveToo(t *testing.T) {
 }
 
 // Up to 3.5 a corrupt cluster takes writes once the last NOSPACE alarm is disarmed.
-func TestTheGuardOfACorruptClusterStays(t *testing.T) {
+func TestRemoveKeepsWritesBlockedDuringCorruptAlarm(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.37"), kit.Calm)

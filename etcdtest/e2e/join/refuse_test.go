@@ -20,7 +20,7 @@ func acceptNoMargin(c *member.Config) { c.AcceptNoMargin = true }
 
 const kepWords = "etcd learner mode is not supported by this etcd version"
 
-func TestAClusterOf33TakesNoLearnerAndStillGrowsTheOldWay(t *testing.T) {
+func TestJoinOnEtcd33RefusesLearnersButAddsVoters(t *testing.T) {
 	t.Parallel()
 	kit.Needs(t, "3.3.27", "3.4.13")
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.3.27"))
@@ -47,7 +47,7 @@ func TestAClusterOf33TakesNoLearnerAndStillGrowsTheOldWay(t *testing.T) {
 		return err
 	})
 	for i, s := range []*etcdtest.Server{second, c.NewServer("third")} {
-		change := []func(*member.Config){acceptNoMargin}[:1-i] // two to three needs no leave
+		change := []func(*member.Config){acceptNoMargin}[:1-i] // only the second voter needs AcceptNoMargin
 		r, err := kit.JoinVoter(t, kit.Within(t, time.Minute), c, s, change...)
 		require.NoError(t, err)
 		assert.Equal(t, i+2, r.Voters)
@@ -55,7 +55,7 @@ func TestAClusterOf33TakesNoLearnerAndStillGrowsTheOldWay(t *testing.T) {
 	}
 	refusesLearner(t, "voter-1", "second", "third")
 
-	// Upgraded one by one, the cluster is refused until the last 3.3 is gone.
+	// During a rolling upgrade, learners are refused while any member runs 3.3.
 	for _, s := range []*etcdtest.Server{c.Servers()[0], second} {
 		s.Stop()
 		s.UseVersion("3.4.13")
@@ -65,7 +65,7 @@ func TestAClusterOf33TakesNoLearnerAndStillGrowsTheOldWay(t *testing.T) {
 	refusesLearner(t, "third")
 }
 
-func TestAStartedVoterWhoseDataIsGoneIsNotStarted(t *testing.T) {
+func TestJoinRefusesToRestartVoterWithLostData(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3)
 	lost := c.Servers()[1]
@@ -92,13 +92,13 @@ func TestAStartedVoterWhoseDataIsGoneIsNotStarted(t *testing.T) {
 	}
 }
 
-func TestAnIdentityThatIsSomebodyElsesIsRefused(t *testing.T) {
+func TestJoinRefusesNameURLOrDataOfAnotherMember(t *testing.T) {
 	t.Parallel()
 	c, other := etcdtest.Start(t, 1), etcdtest.Start(t, 1)
 	voter := c.Servers()[0]
 	id := cluster.ID(kit.MemberOf(t, c, voter).ID).String()
 	for name, tc := range map[string]struct {
-		name, peerURL string // zero: a free one
+		name, peerURL string // empty for an unused value
 		dataDir       string
 		why           error
 		says          string

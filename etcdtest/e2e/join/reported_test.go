@@ -1,7 +1,5 @@
-// Package reported_test plays on real servers what people have reported of joins, to
-// etcd and to those who install it: dead members, reinstalled hosts, machines that are
-// taken away again, wiped members that founded clusters of their own. The fake plays the
-// same in scripts, at each run.
+// These tests reproduce on real servers the join failures that users reported to etcd and its
+// installers. Scripts cover the same cases on the fake cluster in every run.
 package join_test
 
 import (
@@ -21,7 +19,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// each plays a report on both releases of every run.
+// each runs play for each release in kit.EveryRun.
 func each(t *testing.T, play func(t *testing.T, version etcdtest.ServerOption)) {
 	t.Helper()
 	kit.NotInEveryRun(t)
@@ -53,13 +51,13 @@ func remove(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 	require.NoError(t, member.Remove(kit.Within(t, time.Minute), client, cluster.ID(m.ID), member.Config{}))
 }
 
-// k3s #10462: one of three is dead for good, and a fourth shall join.
-func TestOneOfThreeIsDead(t *testing.T) {
+// k3s #10462: one of three voters is permanently dead, and a fourth tries to join.
+func TestJoinNamesDeadVoterAndSucceedsAfterItsRemoval(t *testing.T) {
 	each(t, func(t *testing.T, version etcdtest.ServerOption) {
 		c := etcdtest.Start(t, 3, version)
 		dead, s := c.Servers()[2], c.NewServer("fourth")
 		dead.Kill()
-		kit.TakesWrites(t, c) // it may have led
+		kit.TakesWrites(t, c) // waits for a possible election
 		j := joiner(t, c, s.Name, member.Config{Start: kit.StartHook(s)})
 		p, err := j.Plan(kit.Within(t, 20*time.Second), s.PeerURL)
 		require.NoError(t, err)
@@ -76,14 +74,14 @@ func TestOneOfThreeIsDead(t *testing.T) {
 	})
 }
 
-// rke2 #5080: a host was installed anew, got another name, and kept its address.
-func TestAHostReinstalledUnderAnotherName(t *testing.T) {
+// rke2 #5080: a host was reinstalled with a new name and the same address.
+func TestReinstalledHostWithNewNameJoinsAfterOldEntryIsRemoved(t *testing.T) {
 	each(t, func(t *testing.T, version etcdtest.ServerOption) {
 		c := etcdtest.Start(t, 3, version)
 		old := c.Servers()[2]
 		old.Kill()
 		old.Wipe()
-		kit.TakesWrites(t, c) // it may have led
+		kit.TakesWrites(t, c) // waits for a possible election
 		dir := manifest.DataDir{Dir: old.Dir}
 		for name, cfg := range map[string]member.Config{
 			"as it is":              {DataDir: dir},
@@ -108,9 +106,8 @@ func TestAHostReinstalledUnderAnotherName(t *testing.T) {
 	})
 }
 
-// cluster-api #11772: one member grows to two, and the second machine is taken away in the
-// middle, with the installer that ran on it.
-func TestAMachineIsTakenAwayInTheMiddle(t *testing.T) {
+// cluster-api #11772: the second machine is deleted during its join, together with its installer.
+func TestAbortRemovesDeletedJoinerOrReportsLostQuorum(t *testing.T) {
 	t.Parallel()
 	for _, at := range []member.Kind{member.Added, member.Started, member.Promoting, member.GotVote} {
 		t.Run(string(at), func(t *testing.T) {
@@ -137,9 +134,9 @@ func TestAMachineIsTakenAwayInTheMiddle(t *testing.T) {
 	}
 }
 
-// k3k #836, kubespray #13329, etcd #19307: a voter's data was wiped, and its static start
-// founded a cluster of its own at its old address.
-func TestAWipedVoterFoundedAClusterOfItsOwn(t *testing.T) {
+// k3k #836, kubespray #13329, etcd #19307: a wiped voter restarted with its static configuration
+// and founded a new cluster at its old address.
+func TestJoinRefusesWipedVoterThatFoundedNewCluster(t *testing.T) {
 	each(t, func(t *testing.T, version etcdtest.ServerOption) {
 		c := etcdtest.Start(t, 3, version)
 		s := c.Servers()[2]
@@ -176,9 +173,8 @@ func TestAWipedVoterFoundedAClusterOfItsOwn(t *testing.T) {
 	})
 }
 
-// etcd #15787: an entry that never started, and at its address a server with a cluster of
-// its own.
-func TestAStrangerAtAnUnstartedEntry(t *testing.T) {
+// etcd #15787: a server of another cluster runs at the address of an unstarted member.
+func TestJoinFailsIfAnotherClusterRunsAtUnstartedMemberURL(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"learner", "voter"} {
 		t.Run(kind, func(t *testing.T) {
@@ -210,7 +206,7 @@ func TestAStrangerAtAnUnstartedEntry(t *testing.T) {
 }
 
 // k0s #7371, #8141, k3s #8359: members leave in the wrong order.
-func TestLeavingInTheWrongOrder(t *testing.T) {
+func TestRemoveFailsIfQuorumIsLostOrVoterIsLast(t *testing.T) {
 	each(t, func(t *testing.T, version etcdtest.ServerOption) {
 		c := etcdtest.Start(t, 2, version)
 		gone := c.Servers()[1]
@@ -243,10 +239,10 @@ func TestLeavingInTheWrongOrder(t *testing.T) {
 	})
 }
 
-// etcd-druid #600, and what comes of it: the first of three has a plain peer port, the
-// others have TLS. The second is told that nobody dials it, and so is the third, which it
-// keeps out.
-func TestPlainAndTLSPeersTogether(t *testing.T) {
+// etcd-druid #600: the first member has a plain peer port, and the joiners use TLS. The first
+// cannot dial the second. Either the second join fails, or the third fails and names the second
+// member.
+func TestJoinFailsWithMixedPlainAndTLSPeers(t *testing.T) {
 	each(t, func(t *testing.T, version etcdtest.ServerOption) {
 		c := etcdtest.Start(t, 1, version)
 		second := c.NewServer("second", etcdtest.WithSchemes("http", "https"))

@@ -13,9 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
 
-// An endpoint with http for a server that speaks TLS, and the other way round, is said at
-// once, as bad input; so is one that is a peer port.
-func TestAnEndpointOfTheWrongSchemeIsSaidAtOnce(t *testing.T) {
+func TestJoinRejectsEndpointWithWrongSchemeOrPeerPort(t *testing.T) {
 	t.Parallel()
 	plain, secure := etcdtest.Start(t, 1), etcdtest.Start(t, 1, etcdtest.WithTLS())
 	for name, tc := range map[string]struct {

@@ -15,7 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// holdSlot adds a learner as somebody else would, and starts it if wanted.
+// holdSlot occupies the learner slot with another host's learner, and optionally starts it.
 func holdSlot(t *testing.T, c *etcdtest.Cluster, started bool) (*etcdtest.Server, cluster.ID) {
 	t.Helper()
 	s := c.NewServer("holder", kit.Outside)
@@ -27,7 +27,7 @@ func holdSlot(t *testing.T, c *etcdtest.Cluster, started bool) (*etcdtest.Server
 	return s, cluster.ID(id)
 }
 
-func TestALearnerInTheSlotIsAwaitedReportedAndLeftAlone(t *testing.T) {
+func TestJoinReportsAndKeepsLearnerThatOccupiesSlot(t *testing.T) {
 	t.Parallel()
 	for name, started := range map[string]bool{"never started": false, "started": true} {
 		t.Run(name, func(t *testing.T) {
@@ -59,7 +59,7 @@ func TestALearnerInTheSlotIsAwaitedReportedAndLeftAlone(t *testing.T) {
 				leftAlone(t, err)
 			})
 			t.Run("the context ends", func(t *testing.T) {
-				ctx, tells := kit.UntilTold(t, member.ErrSlotTaken, 3*time.Second) // which is no stall
+				ctx, tells := kit.UntilTold(t, member.ErrSlotTaken, 3*time.Second) // this wait does not count towards StallTimeout
 				_, err := kit.JoinLearner(t, ctx, c, s, kit.StartsNothing(t), tells, func(c *member.Config) { c.StallTimeout = time.Second })
 				e := leftAlone(t, err)
 				assert.ErrorIs(t, e, context.Canceled)

@@ -16,8 +16,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// exitedHook tells how the server's process ended, and the end of its log: of a
-// wrong flag etcd says so before it prints its usage.
+// exitedHook returns an Exited hook with the exit code and the end of the log. etcd reports an
+// invalid flag before its usage text.
 func exitedHook(s *etcdtest.Server) func(context.Context) *cluster.ExitError {
 	return func(context.Context) *cluster.ExitError {
 		if code := s.ExitCode(); code >= 0 {
@@ -28,14 +28,14 @@ func exitedHook(s *etcdtest.Server) func(context.Context) *cluster.ExitError {
 	}
 }
 
-func TestAStartThatFailsIsToldApartAndUndone(t *testing.T) {
+func TestJoinReportsCauseOfFailedStartAndRemovesEntry(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	const silent = 3 * time.Second
 	broken := errors.New("no disk left for the manifest")
 	nowhere, _ := kit.HungURL(t)
 	killed := func(s *etcdtest.Server, initial string) error {
-		defer s.Kill() // who waits for the voters' list has not come far, however late that is
+		defer s.Kill() // the server hangs in its member list request, so even a late kill is early enough
 		return s.Start(strings.Replace(initial, c.Servers()[0].PeerURL, nowhere, 1))
 	}
 	wrongFlag := func(s *etcdtest.Server, initial string) error {
@@ -44,7 +44,7 @@ func TestAStartThatFailsIsToldApartAndUndone(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		start func(s *etcdtest.Server, initial string) error
-		tells bool // the host tells how the process ended
+		tells bool // Config.Exited is set
 		stall time.Duration
 		check func(*testing.T, *member.JoinError)
 	}{
@@ -69,12 +69,12 @@ func TestAStartThatFailsIsToldApartAndUndone(t *testing.T) {
 			before := kit.Entries(t, c.Client())
 			s := c.NewServer("failing")
 			defer func() {
-				if m := kit.MemberOf(t, c, s); m != nil { // or all that follow wait for the slot
+				if m := kit.MemberOf(t, c, s); m != nil { // otherwise the later cases wait for the learner slot
 					kit.Remove(t, c, cluster.ID(m.ID))
 				}
 			}()
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, func(cfg *member.Config) {
-				cfg.StallTimeout = tc.stall // zero: its end is told, whenever that comes
+				cfg.StallTimeout = tc.stall // 0 if the Exited hook ends the wait
 				cfg.Start = func(_ context.Context, spec member.StartSpec) error { return tc.start(s, spec.InitialCluster) }
 				if tc.tells {
 					cfg.Exited = exitedHook(s)

@@ -13,13 +13,11 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// minors are a release of each minor version, the last one of its own where there is a
-// choice.
+// minors lists the newest available release of each minor version.
 var minors = []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4", "3.8.0-alpha.0"}
 
-// Each release joins a cluster of each other: it votes in the end and goes on running, or
-// is refused before anything is written. Nothing is left behind that crashes again and
-// again.
+// The joiner must either become a running voter or be refused before any write. It must never end
+// in a crash loop.
 func TestEachReleaseJoinsEachClusterOrIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, cluster := range minors {
@@ -52,7 +50,7 @@ func TestEachReleaseJoinsEachClusterOrIsRefused(t *testing.T) {
 	}
 }
 
-// saysOf is what a release calls itself.
+// saysOf returns the version that a release reports.
 func saysOf(t *testing.T, release string) version.Version {
 	t.Helper()
 	for _, r := range kit.Releases {

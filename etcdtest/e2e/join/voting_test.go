@@ -17,7 +17,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestTheOldWayAddsAVoterOnlyWhereItsFailureCostsNoQuorum(t *testing.T) {
+func TestVotingJoinerAddsOnlyIfQuorumSurvivesFailedStart(t *testing.T) {
 	t.Parallel()
 	t.Run("three, one of them dead", func(t *testing.T) {
 		t.Parallel()
@@ -54,13 +54,13 @@ func TestTheOldWayAddsAVoterOnlyWhereItsFailureCostsNoQuorum(t *testing.T) {
 	})
 }
 
-func TestTheFeatureGatePicksTheWayAtEachStage(t *testing.T) {
+func TestFeatureGateSelectsJoinMethodAtEachStage(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		stage   learner.Stage
 		set     string
 		learner bool
-		joins   bool // in earnest
+		joins   bool // run Join in addition to Plan
 	}{
 		{learner.Alpha, "", false, true},
 		{learner.Alpha, "EtcdLearnerMode=true", true, false},
@@ -98,9 +98,8 @@ func TestTheFeatureGatePicksTheWayAtEachStage(t *testing.T) {
 	}
 }
 
-// One server answers at the client URL of all. Who of them lives is told by their peer
-// ports, and the one that is dead is not taken for alive.
-func TestOfThreeVotersOfOneClientURLTheDeadOneIsNotTakenForAlive(t *testing.T) {
+// All voters advertise the client URL of one server, so only the peer ports show which are alive.
+func TestDeadVoterIsDetectedIfVotersShareClientURL(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))

@@ -24,8 +24,8 @@ type input struct {
 	data []byte
 }
 
-// inputs are all files of the goldens, from before an edit and after it. The
-// goldens seed the fuzz tests, too.
+// inputs returns the files in the golden tests, before and after each edit. They also seed the fuzz
+// tests.
 func inputs(t *testing.T) []input {
 	t.Helper()
 	var all []input
@@ -62,9 +62,9 @@ func inputs(t *testing.T) []input {
 	return all
 }
 
-// TestWeReadWhatEtcdReads gives every input to etcd's own reader, and what we
-// read of it, rendered anew, too: both must be refused, or be the same etcd.
-func TestWeReadWhatEtcdReads(t *testing.T) {
+// etcd's own reader gets each input twice: unchanged, and after Read and Render. It must reject
+// both or produce the same configuration.
+func TestReadAndRenderPreserveEtcdConfiguration(t *testing.T) {
 	for _, release := range releases(t) {
 		t.Run(release, func(t *testing.T) {
 			etcd := newOwnReader(t, release)
@@ -116,8 +116,8 @@ func agree(t *testing.T, etcd *ownReader, v theversion.Version, in input) {
 	}
 }
 
-// isForAnother: a file with names that this version does not have is for
-// another one. What etcd says to such names is the tables' test's.
+// isForAnother reports whether the input is written for a version other than v. The tests of the
+// settings tables cover such names.
 func isForAnother(in input, v theversion.Version) bool {
 	_, changes, err := manifest.Migrate(in.form, "", in.data, manifest.Migration{To: v, KeepImage: true})
 	if errors.Is(err, manifest.ErrUnsupported) {
@@ -132,8 +132,8 @@ func isForAnother(in input, v theversion.Version) bool {
 	})
 }
 
-// renderedAs is how etcd would be started from what was read; a pod by its flags
-// alone, for many of the inputs have no image.
+// renderedAs returns the arguments and environment that start etcd from spec. For a pod, it renders
+// only the flags, because many inputs have no image.
 func renderedAs(t *testing.T, form manifest.Form, spec manifest.Spec) (question, error) {
 	if form == manifest.StaticPod {
 		args, err := spec.Args()
@@ -146,26 +146,27 @@ func renderedAs(t *testing.T, form manifest.Form, spec manifest.Spec) (question,
 	return asEtcd(t, form, data)
 }
 
-// saidUnplaced: what is unplaced or unknown may be what etcd refuses.
+// saidUnplaced reports whether r has unplaced or unknown settings, which may explain a refusal by
+// etcd.
 func saidUnplaced(r manifest.Reading) bool { return len(r.Unplaced) > 0 || len(r.Spec.Unknown) > 0 }
 
-// sameForUs are fields in which etcd is the same, though they are not.
+// sameForUs reports whether two different values of a field have the same effect.
 func sameForUs(name, theirs, ours string) bool {
 	switch name {
 	case ".ClusterState", ".FlagsExplicitlySet":
-		return true // always existing; how it was said
+		return true // the state is always "existing"; the set flags depend on the form
 	case ".InitialCluster":
 		return strings.TrimSpace(theirs) == ours // etcd trims the URLs later
 	case ".LogLevel":
 		return strings.EqualFold(theirs, ours)
 	case ".TlsMinVersion":
-		return theirs+ours == "TLS1.2" // none is what Go takes, 1.2
+		return theirs+ours == "TLS1.2" // Go's default is TLS 1.2
 	case ".SelfSignedCertValidity":
-		return theirs+ours == "1" // a file for 3.5.0 cannot say it, and is refused where it matters
+		return theirs+ours == "1" // a file for 3.5.0 cannot set it, and is refused if it is needed
 	case ".EnableGRPCGateway":
-		return theirs+ours == "true" // off by default in a file for 3.4, and a file does not tell that it is one
+		return theirs+ours == "true" // off by default in a 3.4 file, and a file does not show its version
 	case ".AutoCompactionMode":
-		return theirs+ours == "periodic" // 3.4 and 3.5 have no default in a file: of no use without a retention
+		return theirs+ours == "periodic" // files for 3.4 and 3.5 lack the default, which matters only with a retention
 	case ".AutoCompactionRetention":
 		return theirs+ours == "0" // off
 	}
@@ -184,7 +185,7 @@ func differ(theirs, ours map[string]string, reading manifest.Reading) []string {
 	return all
 }
 
-// reasonToRefuse is why we refuse what etcd takes, "" if there is no reason.
+// reasonToRefuse returns why package manifest is deliberately stricter than etcd for err, or "".
 func reasonToRefuse(err error) string {
 	if err == nil {
 		return ""
@@ -220,7 +221,7 @@ var strict = map[string]string{
 	"comment behind its value":        "systemd takes it for text, a shell does not",
 }
 
-// asEtcd is how etcd is started from a file: by the kubelet, a shell or itself.
+// asEtcd returns the arguments and environment that etcd gets when it is started from this file.
 func asEtcd(t *testing.T, form manifest.Form, data []byte) (question, error) {
 	t.Helper()
 	switch form {

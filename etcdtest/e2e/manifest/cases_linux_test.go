@@ -19,10 +19,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// TestCasesStartARealServer migrates every golden input to each release, reads
-// it, and starts a server of that release from what it renders to, in the same
-// form. Inputs that tell the same settings start one server.
-func TestCasesStartARealServer(t *testing.T) {
+// Each golden input is migrated to each release, read, and rendered in the same form. Inputs with
+// equal settings are tested once.
+func TestMigratedGoldenInputsStartRealServer(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(release, func(t *testing.T) {
@@ -45,8 +44,8 @@ func TestCasesStartARealServer(t *testing.T) {
 	}
 }
 
-// settingsFor is what an input tells a release, apart from all that is a host's:
-// directories, addresses, certificates.
+// settingsFor returns the input's settings for a release, without host-specific ones such as
+// directories, addresses and certificates.
 func settingsFor(in input, v version.Version) (manifest.Spec, bool) {
 	out, _, err := manifest.Migrate(in.form, "", in.data, manifest.Migration{To: v, KeepImage: true})
 	if err != nil {
@@ -60,7 +59,7 @@ func settingsFor(in input, v version.Version) (manifest.Spec, bool) {
 	for _, hosts := range []string{"log-outputs", "peer-cert-allowed-hostname", "peer-cert-allowed-cn", "cipher-suites", "enable-distributed-tracing"} {
 		delete(spec.Settings, hosts)
 	}
-	if v.Minor() == 4 { // a server of 3.4 that a new Go has built panics at its own path for pprof
+	if v.Minor() == 4 { // etcd 3.4, built with a recent Go, panics on its pprof path
 		delete(spec.Settings, "debug")
 		delete(spec.Settings, "enable-pprof")
 	}
@@ -68,8 +67,7 @@ func settingsFor(in input, v version.Version) (manifest.Spec, bool) {
 	return spec, err == nil
 }
 
-// serves starts a server that founds a cluster of its own: the rendered file
-// says that it joins one, which is another test's.
+// serves starts a server from spec as a new single-member cluster. Another test covers joining.
 func serves(t *testing.T, bin string, server *etcdtest.Server, form manifest.Form, spec manifest.Spec) {
 	dir := t.TempDir()
 	spec.Name, spec.DataDir = "a", filepath.Join(dir, "data")

@@ -22,8 +22,7 @@ import (
 	theversion "github.com/etcdjoin/etcdjoin/version"
 )
 
-// What manifest.DataDir says of directories that real servers wrote, and what
-// those servers do with directories that it judges.
+// These tests compare the results of manifest.DataDir with the behaviour of real servers.
 
 var dataDirVersions = []string{"3.4.13", "3.5.16", "3.5.37", "3.6.17", "3.7.4", "3.8.0-alpha.0"}
 
@@ -45,7 +44,7 @@ func startSynced(t *testing.T, version string, opts ...etcdtest.Option) *etcdtes
 	return etcdtest.Start(t, 1, append(opts, etcdtest.WithVersion(version), etcdtest.WithFsync())...)
 }
 
-func TestDataDirHoldsWhatTheServerReports(t *testing.T) {
+func TestInspectReturnsIDsThatServerReports(t *testing.T) {
 	t.Parallel()
 	t.Run("3.3.27", func(t *testing.T) {
 		t.Parallel()
@@ -79,9 +78,9 @@ func holdsWhatTheServerReports(t *testing.T, version string) {
 	assert.Equal(t, want, inspect(t, voter.Dir), "restarted")
 }
 
-// The second segment says the same, so a log whose first one was purged does,
-// and a snapshot is seen.
-func TestDataDirWithAPurgedLog(t *testing.T) {
+// The second WAL segment has the same IDs as the purged first one. Inspect must also find the
+// snapshot.
+func TestInspectWorksAfterFirstWALSegmentIsPurged(t *testing.T) {
 	t.Parallel()
 	kit.NotInEveryRun(t)
 	eachDataDirVersion(t, func(t *testing.T, version string) {
@@ -99,9 +98,9 @@ func TestDataDirWithAPurgedLog(t *testing.T) {
 	})
 }
 
-// A joiner that may not start yet, one killed at any moment of its first start,
-// and the member it becomes: never anything else.
-func TestDataDirOfAJoiner(t *testing.T) {
+// The joiner is refused, then killed at increasing times during its first start, and finally
+// serves.
+func TestInspectNeverReportsInterruptedJoinerAsDamaged(t *testing.T) {
 	t.Parallel()
 	eachDataDirVersion(t, func(t *testing.T, version string) {
 		fake := startSynced(t, version)
@@ -116,7 +115,7 @@ func TestDataDirOfAJoiner(t *testing.T) {
 			assert.Equal(t, cluster.DataInfo{Kind: cluster.DataEmpty}, inspect(t, joiner.Dir), "after a refused start")
 		}
 
-		// etcd makes nothing of an empty directory for the log either.
+		// etcd also ignores an empty WAL directory.
 		require.NoError(t, os.Mkdir(filepath.Join(joiner.Dir, "member/wal"), 0o700))
 		assert.Equal(t, cluster.DataInfo{Kind: cluster.DataEmpty}, inspect(t, joiner.Dir), "an empty member/wal")
 
@@ -138,9 +137,7 @@ func TestDataDirOfAJoiner(t *testing.T) {
 	})
 }
 
-// An archived member leaves a directory from which etcd starts as a new one,
-// wherever the log was.
-func TestDataDirArchive(t *testing.T) {
+func TestArchiveLetsServerStartAsNewMember(t *testing.T) {
 	t.Parallel()
 	eachDataDirVersion(t, func(t *testing.T, version string) {
 		fake := startSynced(t, version)
@@ -167,10 +164,9 @@ func TestDataDirArchive(t *testing.T) {
 	})
 }
 
-// Data without its log is not empty. This is why: etcd starts over it as a new
-// member of the cluster and serves what it finds, another cluster's key (3.4 and
-// 3.5), or never serves at all.
-func TestDataWithoutItsLog(t *testing.T) {
+// Such a directory must not count as empty. etcd would start on it as a new member and either serve
+// another cluster's keys (3.4 and 3.5) or never serve.
+func TestInspectReportsDatabaseWithoutWALAsDamaged(t *testing.T) {
 	t.Parallel()
 	eachDataDirVersion(t, func(t *testing.T, version string) {
 		other := startSynced(t, version)
@@ -196,9 +192,8 @@ func TestDataWithoutItsLog(t *testing.T) {
 	})
 }
 
-// A member that was removed comes back by one Join with the ready hooks: its data
-// is archived, and etcd restarted from a file of its new ID.
-func TestRemovedMemberJoinsAgainByTheReadyHooks(t *testing.T) {
+// One Join archives the old data and restarts etcd from a file for the new member ID.
+func TestRemovedMemberRejoinsWithManifestHooks(t *testing.T) {
 	t.Parallel()
 	eachDataDirVersion(t, func(t *testing.T, version string) {
 		fake := startSynced(t, version)
@@ -270,11 +265,11 @@ func info(t *testing.T, dir manifest.DataDir) cluster.DataInfo {
 	t.Helper()
 	got, err := dir.Inspect(t.Context())
 	require.NoError(t, err)
-	got.Members = nil // while a server runs they may be behind
+	got.Members = nil // the list on disk may be outdated while the server runs
 	return got
 }
 
-// listed are the members by the client's word, as a data directory lists them.
+// listed returns the member list without client URLs, as Inspect reports it.
 func listed(t *testing.T, c *etcdtest.Cluster) []cluster.Member {
 	t.Helper()
 	list, err := kit.NewClient(c).List(kit.Within(t, 5*time.Minute), cluster.Target{})
@@ -285,7 +280,7 @@ func listed(t *testing.T, c *etcdtest.Cluster) []cluster.Member {
 	return list.Members
 }
 
-// reportedBy is what the cluster's client says of the server that answers it.
+// reportedBy returns the IDs in the Status of the first voter.
 func reportedBy(t *testing.T, fake *etcdtest.Cluster) cluster.DataInfo {
 	t.Helper()
 	resp, err := fake.Client().Status(t.Context(), fake.Endpoints()[0])
@@ -341,8 +336,8 @@ func put(t *testing.T, client *clientv3.Client, key, value string, times int) {
 	}
 }
 
-// zeroTail is a copy of a data directory whose log ends in zeros in the middle
-// of its last record, as after a crash of the machine.
+// zeroTail copies a data directory and zeroes the end of the last WAL record, as a machine crash
+// can.
 func zeroTail(t *testing.T, dir string) string {
 	t.Helper()
 	to := t.TempDir()

@@ -11,9 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// TestEveryFormIsTheSameToEtcd: what one Spec renders to is one configuration to
-// etcd, told as arguments, by variables or in a file.
-func TestEveryFormIsTheSameToEtcd(t *testing.T) {
+func TestFlagsEnvironmentAndFileGiveSameEtcdConfiguration(t *testing.T) {
 	for _, release := range releases(t) {
 		t.Run(release, func(t *testing.T) {
 			kit.NewestAlone(t, release)

@@ -24,8 +24,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A form is one way to start etcd: the start hook, which asks the host to run
-// etcd where nothing else does, and what the files that it wrote then run.
+// A form is one way to start etcd. hook writes the files and triggers the start. boot returns the
+// command that those files describe.
 type form struct {
 	name  string
 	hook  func(*host) func(context.Context, member.StartSpec) error
@@ -40,7 +40,7 @@ var forms = []form{
 	{"arguments", argumentsHook, bootArguments, nil},
 }
 
-// editedPod is a pod that people keep: a join edits it.
+// editedPod is an existing pod manifest that the join edits.
 var editedPod = form{"edited pod", editedPodHook, bootPod, nil}
 
 func staticPodHook(h *host) func(context.Context, member.StartSpec) error {
@@ -51,7 +51,7 @@ func editedPodHook(h *host) func(context.Context, member.StartSpec) error {
 	return h.kubelet(manifest.EditStart(manifest.StaticPod, h.file, nil))
 }
 
-// kubelet is a hook with the kubelet's part: to run what a new file says.
+// kubelet wraps hook and, like the kubelet, restarts etcd if the file has changed.
 func (h *host) kubelet(hook func(context.Context, member.StartSpec) error) func(context.Context, member.StartSpec) error {
 	return func(ctx context.Context, start member.StartSpec) error {
 		before, _ := os.ReadFile(h.file) // missing at first
@@ -74,7 +74,7 @@ func bootConfigFile(h *host) (*exec.Cmd, error) {
 	return exec.Command(h.spec.Unit.Program, "--config-file="+h.file), nil
 }
 
-// argumentsHook is for who has a supervisor of his own: here, of a list in a file.
+// argumentsHook simulates a custom supervisor that reads etcd's arguments from a file.
 func argumentsHook(h *host) func(context.Context, member.StartSpec) error {
 	return func(_ context.Context, start member.StartSpec) error {
 		spec, err := h.spec.For(start)
@@ -98,7 +98,7 @@ func bootArguments(h *host) (*exec.Cmd, error) {
 	return exec.Command(h.spec.Unit.Program, strings.Split(string(args), "\x00")...), err
 }
 
-// needsAUnit skips a test where the cache is at a path that no unit can name.
+// needsAUnit skips the test if the path of program is invalid in a systemd unit.
 func needsAUnit(t *testing.T, program string) {
 	t.Helper()
 	if !inAUnit(program) {
@@ -106,7 +106,7 @@ func needsAUnit(t *testing.T, program string) {
 	}
 }
 
-// systemd is asked by the hook, and then the host runs what the unit says.
+// systemdHook simulates systemctl by running the unit's command on the host.
 func systemdHook(h *host) func(context.Context, member.StartSpec) error {
 	needsAUnit(h.t, h.spec.Unit.Program)
 	return manifest.SystemdStart(h.file, h.spec, func(_ context.Context, name string, args ...string) error {
@@ -143,8 +143,8 @@ func readUnit(path string) (map[string]string, error) {
 	return unit, err
 }
 
-// unitIsRight: etcd has told systemd that it serves, which Type=notify waits
-// for, and systemd finds nothing to say about the unit.
+// unitIsRight checks that etcd sent the notification that Type=notify waits for, and that
+// systemd-analyze accepts the unit.
 func unitIsRight(h *host) {
 	h.t.Helper()
 	buf := make([]byte, 100)
@@ -210,9 +210,8 @@ func readPod(path string) (aPod, container, error) {
 	return pod, pod.Spec.Containers[0], nil
 }
 
-// bootPod runs the container's command line on the host, by the etcd that the
-// image would have. Every volume must be where it is on the host, and on the
-// way the missing ones are made, as the kubelet makes them.
+// bootPod returns the container's command for the host, with the etcd release of the image. Each
+// volume must be mounted at its host path. Like the kubelet, it creates missing directories.
 func bootPod(h *host) (*exec.Cmd, error) {
 	pod, c, err := readPod(h.file)
 	if err != nil {
@@ -287,8 +286,7 @@ func getOK(url string) error {
 	return nil
 }
 
-// newNotify is a socket that a service may notify, an abstract one: the path of
-// a file might be too long.
+// newNotify opens a socket for sd_notify. It is abstract, because a file path might be too long.
 func newNotify(t *testing.T) *net.UnixConn {
 	t.Helper()
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: "@etcdjoin-" + rand.Text(), Net: "unixgram"})

@@ -28,8 +28,8 @@ import (
 	theversion "github.com/etcdjoin/etcdjoin/version"
 )
 
-// quota is a setting that every form must bring to the server: what a config
-// file says by a wrong name is lost without a word.
+// The quota shows whether settings reach the server. etcd silently ignores misspelled keys in a
+// config file.
 const (
 	quota       = "1073741824"
 	quotaMetric = "etcd_server_quota_backend_bytes 1.073741824e+09\n"
@@ -47,7 +47,7 @@ type host struct {
 	file    string                                        // the pod, the config, the unit
 	hook    func(context.Context, member.StartSpec) error // of the form
 	start   member.StartSpec                              // the last one
-	notify  *net.UnixConn                                 // what systemd hears
+	notify  *net.UnixConn                                 // receives sd_notify messages
 	process *process                                      // the last one
 }
 
@@ -89,7 +89,7 @@ func tlsOf(c *etcdtest.Cluster) (client, peer manifest.TLS) {
 	return files(clientFiles), files(peerFiles)
 }
 
-// join makes the host a member with a vote, by the form's hook.
+// join joins the host with the start hook of its form.
 func (h *host) join() (member.Result, error) {
 	h.t.Helper()
 	j, err := learner.NewJoiner(kit.NewClient(h.cluster), h.Name, member.Config{
@@ -108,7 +108,7 @@ func (h *host) join() (member.Result, error) {
 	return j.Join(kit.Within(h.t, 5*time.Minute), h.PeerURL)
 }
 
-// servesAs waits until the host's etcd serves, as this voter and as told.
+// servesAs waits until the host's etcd serves, and checks its ID, role and settings.
 func (h *host) servesAs(id cluster.ID) {
 	h.t.Helper()
 	require.Eventually(h.t, func() bool { return getOK(h.MetricsURL+"/health") == nil }, 2*time.Minute, 20*time.Millisecond, "%s is not healthy", h.MetricsURL)
@@ -183,7 +183,7 @@ func (h *host) read() string {
 	return string(text)
 }
 
-// run has etcd run from the files, a new one if restart is set.
+// run starts etcd from the files. A running server is restarted only if restart is set.
 func (h *host) run(restart bool) error {
 	if h.process.running() {
 		if !restart {
@@ -205,7 +205,7 @@ func (h *host) stop() {
 	h.process.stop()
 }
 
-// ended waits for a server that gives up.
+// ended waits until the server exits.
 func (h *host) ended() *cluster.ExitError {
 	h.t.Helper()
 	select {
@@ -216,7 +216,7 @@ func (h *host) ended() *cluster.ExitError {
 	return h.process.exit()
 }
 
-// end leaves nothing running, and shows what it said if the test has failed.
+// end kills the server and shows its log if the test has failed.
 func (h *host) end() {
 	if h.process == nil {
 		return
@@ -235,7 +235,7 @@ type process struct {
 	done chan struct{}
 }
 
-// startProcess starts cmd with nothing in its environment but what it brings.
+// startProcess starts cmd without inheriting the test's environment.
 func startProcess(t *testing.T, cmd *exec.Cmd) (*process, error) {
 	log, err := os.CreateTemp(t.TempDir(), "log")
 	if err != nil {
@@ -253,7 +253,7 @@ func startProcess(t *testing.T, cmd *exec.Cmd) (*process, error) {
 	}
 	go func() {
 		defer close(p.done)
-		_ = cmd.Wait() // exit reads the state it leaves
+		_ = cmd.Wait() // exit reads ProcessState
 	}()
 	return p, nil
 }

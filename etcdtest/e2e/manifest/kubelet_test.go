@@ -23,11 +23,11 @@ type startedPod struct {
 	}
 }
 
-// asKubelet is the command line and the variables of a pod's etcd, as the
-// kubelet's own YAML reader has them, $(NAME) expanded.
+// asKubelet returns the arguments and environment of a pod's etcd. It uses the kubelet's YAML
+// reader and expands $(NAME).
 func asKubelet(data []byte) (question, error) {
 	var pod startedPod
-	plain, err := yaml.YAMLToJSON(data) // without a target: the kubelet makes no texts of numbers
+	plain, err := yaml.YAMLToJSON(data) // without a target type, so numbers stay numbers, as in the kubelet
 	if err == nil {
 		err = json.Unmarshal(plain, &pod)
 	}
@@ -73,9 +73,8 @@ func expanded(text string, env map[string]string) string {
 	})
 }
 
-// asSystemd is an environment file's variables: ours reads it by systemd's rules,
-// which the golden of package manifest and a real systemd in CI hold it to; here
-// the shell reads what both take alike.
+// asSystemd returns the variables of an environment file. It handles only the syntax that systemd
+// and a shell share. The golden tests of package manifest and a real systemd in CI cover the rest.
 func asSystemd(t *testing.T, data []byte) []string {
 	t.Helper()
 	var env []string

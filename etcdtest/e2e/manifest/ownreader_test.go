@@ -15,10 +15,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// An ownReader asks the configuration code of one etcd release.
+// An ownReader runs the configuration reader of one etcd release.
 type ownReader struct {
 	t       *testing.T
-	logs    string // a directory for what it logs into
+	logs    string // a directory for etcd's log files
 	bin     string
 	cmd     *exec.Cmd
 	in      io.WriteCloser
@@ -41,16 +41,16 @@ func newOwnReader(t *testing.T, release string) *ownReader {
 	return r
 }
 
-// A question is how etcd would be started.
+// A question holds the arguments and environment for etcd.
 type question struct{ Args, Env []string }
 
-// An answer is what etcd makes of it: why it exits, or its configuration.
+// An answer holds etcd's error message or the parsed configuration.
 type answer struct {
 	refused string
 	config  map[string]string
 }
 
-// ask starts a process where there is none: etcd ends it where it exits.
+// ask sends q to the reader process. It starts one if needed, because etcd exits on invalid input.
 func (r *ownReader) ask(q question) answer {
 	r.t.Helper()
 	if r.cmd == nil {
@@ -87,7 +87,7 @@ func (r *ownReader) start() {
 	r.t.Cleanup(func() { _ = out.Close() })
 }
 
-// ended is what an exited etcd has said, its usage apart.
+// ended returns the error output of the exited reader, without the usage text.
 func (r *ownReader) ended() string {
 	_ = r.cmd.Wait()
 	r.cmd = nil

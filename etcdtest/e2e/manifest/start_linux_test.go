@@ -17,10 +17,7 @@ import (
 	theversion "github.com/etcdjoin/etcdjoin/version"
 )
 
-// A real server of each version starts from what package manifest wrote for it,
-// in every form, joins through the ready start hook, and comes back from the
-// same files.
-func TestManifestStartsAMember(t *testing.T) {
+func TestMemberJoinsAndRestartsFromEveryManifestForm(t *testing.T) {
 	t.Parallel()
 	for _, r := range kit.Releases {
 		for ports, opts := range map[string][]etcdtest.Option{"plain": nil, "TLS": {etcdtest.WithTLS()}} {
@@ -42,8 +39,8 @@ func TestManifestStartsAMember(t *testing.T) {
 	}
 }
 
-// inEveryRun is each form once, in turn for the newest patch of an old way to name
-// things and of the new one.
+// inEveryRun selects the cases of a default run: each form once, alternating between 3.5 (old flag
+// names) and 3.7.
 func inEveryRun(r kit.Release, ports string, form int) bool {
 	return r.Name == "3.5.37" && ports == "TLS" && form%2 == 0 || r.Name == "3.7.4" && ports == "plain" && form%2 == 1
 }
@@ -66,7 +63,8 @@ func joinsAndComesBack(h *host) {
 	require.NoError(t, h.run(false), "the machine is started again")
 	h.servesAs(result.Member.ID)
 	assert.Equal(t, files, h.files())
-	// A default that has three names in these versions; etcd checks from the second start on.
+	// This default has three names across the versions. etcd runs the check only from the second
+	// start on.
 	assert.True(t, strings.Contains(h.process.output(), "initial corruption checking"), "a default did not arrive")
 	list, err := h.cluster.Client().MemberList(kit.Within(t, 5*time.Minute))
 	require.NoError(t, err)
@@ -129,8 +127,7 @@ spec:
     name: etcd-certs
 `
 
-// A static pod for 3.5, migrated and then edited for its join, starts 3.7.
-// Nothing less does.
+// Changing only the image fails. The pod needs Migrate and the edit by the join.
 func TestManifestMigratedFrom35Starts37(t *testing.T) {
 	t.Parallel()
 	r := kit.Releases[slices.IndexFunc(kit.Releases, func(r kit.Release) bool { return r.Name == "3.7.4" })]

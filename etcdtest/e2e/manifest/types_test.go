@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/manifest"
 )
 
-// releases are those of a plain run and, with the switch, all.
+// releases returns the default releases, or all if kit.AllVersions is set.
 func releases(t *testing.T) []string {
 	t.Helper()
 	var names []string
@@ -28,8 +28,7 @@ func releases(t *testing.T) []string {
 	return names
 }
 
-// spellings are scalars, and what is none, as YAML 1.1 has them: each is given
-// to each key.
+// spellings lists YAML 1.1 scalars and collections. Each is tried for every key.
 var spellings = []string{
 	`1`, `"1"`, `'1'`, `-1`, `+1`, `0x10`, `010`, `0o10`, `0b1`, `1_000`, `1e3`, `1.0`, `1.5`, `.5`, `1.`, `.inf`, `.NaN`, `18446744073709551615`,
 	`9223372036854775808`, `1e30`, `12:30`, `2001-01-01`, `true`, `True`, `TRUE`, `tRUE`, `"true"`, `yes`, `y`, `Y`, `on`, `Off`, `no`, `N`, ``, `~`, `null`, `Null`,
@@ -37,8 +36,7 @@ var spellings = []string{
 	"|-\n  x", ">-\n  1", `http://127.0.0.1:1`,
 }
 
-// TestTypesAreThoseOfEtcdsReader gives each key of the config file each spelling.
-func TestTypesAreThoseOfEtcdsReader(t *testing.T) {
+func TestReadAcceptsSameYAMLTypesAsEtcd(t *testing.T) {
 	for _, release := range releases(t) {
 		t.Run(release, func(t *testing.T) {
 			kit.NewestAlone(t, release)
@@ -59,7 +57,7 @@ func TestTypesAreThoseOfEtcdsReader(t *testing.T) {
 					if theirs.refused == "" && reasonToRefuse(err) == "" {
 						assert.NoError(t, err, doc)
 					}
-					// etcd's other refusals are of values: [manifest.Spec] has those.
+					// etcd's other errors concern values, which [manifest.Spec] checks.
 					if strings.Contains(theirs.refused, "JSON") || strings.Contains(theirs.refused, "panic") {
 						assert.Error(t, err, "etcd: %s\n%s", theirs.refused, doc)
 					}
@@ -69,9 +67,8 @@ func TestTypesAreThoseOfEtcdsReader(t *testing.T) {
 	}
 }
 
-// otherIn34 are numbers that the library of 3.4 takes for texts: a file does not
-// tell whose it is, and all later ones take them for numbers. (And 3.4 panics at
-// an empty log-level.)
+// otherIn34 lists numbers that only the YAML library of etcd 3.4 reads as strings. A file does not
+// show its version, so Read follows the later releases. etcd 3.4 also panics on an empty log-level.
 var otherIn34 = map[string]bool{"1.": true, "1e3": true, "1e30": true}
 
 // under is a document in which a key of a block, "a.b", has a value.
@@ -87,12 +84,11 @@ func under(key, value string) string {
 	return b.String() + " " + strings.ReplaceAll(value, "\n", indent) + "\n"
 }
 
-// told are values of flags: each is given to each.
+// told lists the values that are tried for every flag.
 var told = []string{"", "-1", "010", "1.5", "4294967296", "yes", "5s", "a", "*", "http://127.0.0.1:1", "a,,b"}
 
-// TestFlagsAreThoseOfEtcdsReader gives each flag each value, and an empty
-// variable, too.
-func TestFlagsAreThoseOfEtcdsReader(t *testing.T) {
+// Each flag is also tried as an empty environment variable.
+func TestReadArgsAcceptsSameFlagValuesAsEtcd(t *testing.T) {
 	for _, release := range releases(t) {
 		t.Run(release, func(t *testing.T) {
 			kit.NewestAlone(t, release)
@@ -121,7 +117,7 @@ func TestFlagsAreThoseOfEtcdsReader(t *testing.T) {
 	}
 }
 
-// registered are the keys or flags of a release, as the tables' test has them.
+// registered returns the keys or flags of a release from manifest/testdata/servers.
 func registered(t *testing.T, release, kind string) []string {
 	t.Helper()
 	list, err := os.ReadFile("../../../manifest/testdata/servers/" + release + ".txt")

@@ -33,7 +33,7 @@ func onEachMinor(t *testing.T, test func(t *testing.T, release string)) {
 	}
 }
 
-// Every setting gets good and bad values of every type. TestFlagsAreThoseOfEtcdsReader
+// Every setting gets good and bad values of every type. TestReadArgsAcceptsSameFlagValuesAsEtcd
 // checks the other direction.
 func TestEtcdsReaderAcceptsWhatValidateAccepts(t *testing.T) {
 	values := append([]string{"0", "1", "60000", "true", "false", "-5s", "7d", "INFO", "TLS1.3", "a,b", "default,stderr", "{", "http://a.invalid:1"}, told...)

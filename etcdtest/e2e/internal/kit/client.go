@@ -17,8 +17,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// HungURL is where connections are accepted and nothing is ever said; it counts
-// them.
+// HungURL returns a URL that accepts connections and never responds, and a counter of those
+// connections.
 func HungURL(t *testing.T) (url string, accepted *atomic.Int64) {
 	t.Helper()
 	return HungAt(t, "http://127.0.0.1:0")
@@ -43,10 +43,10 @@ func HungAt(t *testing.T, url string) (string, *atomic.Int64) {
 	return "http://" + l.Addr().String(), accepted
 }
 
-// DeadURL is where nothing listens: the ports of a server that never runs.
+// DeadURL returns a URL with a reserved, closed port.
 func DeadURL(c *etcdtest.Cluster) string { return c.NewServer("never").ClientURL }
 
-// Dial makes a client of its own.
+// Dial returns a new client that is closed when the test ends.
 func Dial(t *testing.T, cfg clientv3.Config) *clientv3.Client {
 	t.Helper()
 	cfg.Logger = zap.NewNop()
@@ -56,8 +56,8 @@ func Dial(t *testing.T, cfg clientv3.Config) *clientv3.Client {
 	return cli
 }
 
-// AtCall does something once, right before a call of this name leaves: what the client
-// asks before it, it has been told.
+// AtCall calls do once, just before the first gRPC request for method is sent. Earlier requests are
+// unaffected.
 func AtCall(method string, do func()) grpc.DialOption {
 	var once sync.Once
 	return grpc.WithChainUnaryInterceptor(func(ctx context.Context, called string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {

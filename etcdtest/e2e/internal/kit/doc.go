@@ -1,3 +1,3 @@
-// Package kit is what the packages of this module share: how a real server is joined,
-// what is then asked of the cluster, and which releases a run plays.
+// Package kit has the shared code of the end-to-end tests: joining real servers, checking the
+// cluster, and selecting the etcd releases to test.
 package kit

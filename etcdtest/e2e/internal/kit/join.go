@@ -27,13 +27,13 @@ func NewClient(c *etcdtest.Cluster) *cluster.EtcdClient {
 	return cluster.NewClient(c.Client(), cluster.ClientConfig{PeerTLS: c.PeerTLS(), ClientTLS: c.ClientTLS()})
 }
 
-// StartHook starts s as the library says.
+// StartHook returns a start hook for s.
 func StartHook(s *etcdtest.Server) func(context.Context, member.StartSpec) error {
 	return func(_ context.Context, spec member.StartSpec) error { return s.Start(spec.InitialCluster) }
 }
 
-// Config is the least a test needs: a start hook, events in the test's log, and the time that
-// a read may take on a busy machine, which would else never let a learner vote.
+// Config returns a minimal configuration: a start hook, event logging, and a ReadWithin that allows
+// promotions on a busy machine.
 func Config(t *testing.T, s *etcdtest.Server) member.Config {
 	return member.Config{Start: StartHook(s), Observe: LogEvents(t), ReadWithin: 2 * time.Second}
 }
@@ -52,8 +52,8 @@ func OnDisk(s *etcdtest.Server) func(*member.Config) {
 	}
 }
 
-// LogEvents keeps the events and shows them at the end of the test, so that what a
-// failed one says first is why it failed.
+// LogEvents collects events and logs them when the test ends, so that a failure message comes
+// first.
 func LogEvents(t *testing.T) func(member.Event) {
 	begin := time.Now()
 	var mu sync.Mutex
@@ -70,7 +70,7 @@ func LogEvents(t *testing.T) func(member.Event) {
 	}
 }
 
-// JoinLearner joins s by the learner's way, with the config changed as wanted.
+// JoinLearner joins s as a learner. The change functions modify the default [Config].
 func JoinLearner(t *testing.T, ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, change ...func(*member.Config)) (member.Result, error) {
 	t.Helper()
 	cfg := Config(t, s)
@@ -82,8 +82,8 @@ func JoinLearner(t *testing.T, ctx context.Context, c *etcdtest.Cluster, s *etcd
 	return j.Join(ctx, s.PeerURL)
 }
 
-// Within bounds a test's call. A minute or more is for what ends by itself long before, but on
-// a busy machine: that has three times as long.
+// Within returns a context with the timeout d. A timeout of a minute or more is only a safety
+// limit, and is tripled for busy machines.
 func Within(t *testing.T, d time.Duration) context.Context {
 	if d >= time.Minute {
 		d *= 3
@@ -115,7 +115,7 @@ func (r *Recorder) Kinds() string {
 	return strings.Join(kinds, ", ")
 }
 
-// CheckWrites stops the writers: none of their writes failed, none is lost.
+// CheckWrites stops the writers and checks that all writes succeeded and are stored.
 func CheckWrites(t *testing.T, w *etcdtest.Writers) etcdtest.WriteReport {
 	t.Helper()
 	w.Stop()
@@ -141,9 +141,8 @@ func MemberOf(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) *etcdserver
 	return nil
 }
 
-// ReadsThrough waits for a linearizable read through the member. The leader has heard by then
-// which entries it has, and misses them if they are lost; on a busy machine it may not
-// have for a while.
+// ReadsThrough waits until a linearizable read through s succeeds. After that, the leader knows the
+// member's log position, so a later data loss is noticed. On a busy machine, this can take a while.
 func ReadsThrough(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 	t.Helper()
 	client := NewClient(c)
@@ -162,12 +161,12 @@ func ReadsThrough(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 	}
 }
 
-// Calm are voters that do not miss their leader for a second on a busy machine: for tests in
-// which an election is a failure, or another leader is.
+// Calm sets a long election timeout, for tests that would fail if a busy machine caused an
+// election.
 var Calm = etcdtest.WithElectionTimeout(5 * time.Second)
 
-// Unhurried is for a join with a short StallTimeout, which is then for what the test is about:
-// the start hook returns once the learner reads.
+// Unhurried makes the start hook wait until the learner serves reads, so that a slow start does not
+// use up a short StallTimeout.
 func Unhurried(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) func(*member.Config) {
 	return func(cfg *member.Config) {
 		start := cfg.Start
@@ -181,8 +180,8 @@ func Unhurried(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) func(*memb
 	}
 }
 
-// UntilTold is a context that ends so long after a join has told that it waits for this reason,
-// whenever that comes, and what has the join's config tell.
+// UntilTold returns a context and a config change. When the join reports that it waits because of
+// why, the context is cancelled with the given delay.
 func UntilTold(t *testing.T, why error, after time.Duration) (context.Context, func(*member.Config)) {
 	ctx, end := context.WithCancel(Within(t, 2*time.Minute))
 	return ctx, func(c *member.Config) {
@@ -205,13 +204,13 @@ func put(ctx context.Context, cli *clientv3.Client) error {
 	return err
 }
 
-// TakesWrites checks that a write is done within a minute. The first may meet an election.
+// TakesWrites checks that a write succeeds. It retries, because an election may be in progress.
 func TakesWrites(t *testing.T, c *etcdtest.Cluster) {
 	t.Helper()
 	TakesWritesFrom(t, c.Client())
 }
 
-// TakesWritesFrom is the same for a client of other members than the first voters.
+// TakesWritesFrom is like [TakesWrites] with the given client.
 func TakesWritesFrom(t *testing.T, cli *clientv3.Client) {
 	t.Helper()
 	ctx := Within(t, time.Minute)
@@ -223,7 +222,7 @@ func TakesWritesFrom(t *testing.T, cli *clientv3.Client) {
 	require.NoError(t, err, "the cluster takes no writes")
 }
 
-// Way makes the joiner of one of the two ways into a cluster.
+// A Way creates the joiner for one join method: as a learner or directly as a voter.
 type Way func(cluster.Client, string, member.Config) (member.Joiner, error)
 
 func TheLearnersWay(c cluster.Client, name string, cfg member.Config) (member.Joiner, error) {
@@ -234,7 +233,7 @@ func TheOldWay(c cluster.Client, name string, cfg member.Config) (member.Joiner,
 	return member.NewVotingJoiner(c, name, cfg)
 }
 
-// JoinBy joins s one way or the other, through any client.
+// JoinBy joins s with the given method and client.
 func JoinBy(t *testing.T, ctx context.Context, by Way, client cluster.Client, s *etcdtest.Server, change ...func(*member.Config)) (member.Result, error) {
 	t.Helper()
 	cfg := Config(t, s)
@@ -251,7 +250,7 @@ func JoinVoter(t *testing.T, ctx context.Context, c *etcdtest.Cluster, s *etcdte
 	return JoinBy(t, ctx, TheOldWay, NewClient(c), s, change...)
 }
 
-// Entries is the member list in words, as this client has it.
+// Entries returns the member list as sorted strings.
 func Entries(t *testing.T, cli *clientv3.Client, opts ...clientv3.OpOption) []string {
 	t.Helper()
 	list, err := cli.MemberList(Within(t, time.Minute), opts...)
@@ -264,8 +263,8 @@ func Entries(t *testing.T, cli *clientv3.Client, opts ...clientv3.OpOption) []st
 	return out
 }
 
-// Refused checks that a join ended for this reason, long before the two minutes
-// it had, and that nothing was written or started for it.
+// Refused checks that join fails with why long before its deadline and leaves the member list
+// unchanged.
 func Refused(t *testing.T, list func() []string, why error, join func(context.Context) error) *member.JoinError {
 	t.Helper()
 	before, begin := list(), time.Now()
@@ -276,7 +275,7 @@ func Refused(t *testing.T, list func() []string, why error, join func(context.Co
 	return e
 }
 
-// Unwritten checks that a join ended for this reason and says that it wrote nothing.
+// Unwritten checks that err matches why and reports an unchanged cluster.
 func Unwritten(t *testing.T, err, why error) *member.JoinError {
 	t.Helper()
 	require.ErrorIs(t, err, why)

@@ -48,7 +48,7 @@ func OnEvent(kind member.Kind, do func(member.Event)) func(*member.Config) {
 	}
 }
 
-// Hold lets a learner wait so long for its vote, once it could have it.
+// Hold delays the promotion by d after the learner is ready.
 func Hold(d time.Duration) func(*member.Config) {
 	return func(c *member.Config) {
 		var once sync.Once

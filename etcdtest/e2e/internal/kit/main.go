@@ -18,14 +18,14 @@ import (
 // than they compute.
 const parallel = "16"
 
-// Main is the TestMain of every package here: the servers of a plain run are built
-// while the tests that need none run, and no goroutine is left behind.
+// Main is the shared TestMain. It builds the default servers in the background, runs the tests and
+// checks for leaked goroutines.
 func Main(m *testing.M) {
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
 		_ = f.Value.Set(parallel)
 	}
-	// The heaps are small, the servers' too, and to collect them took a sixth of the time.
+	// The heaps of tests and servers are small, and garbage collection took a sixth of the time.
 	debug.SetGCPercent(400)
 	_ = os.Setenv("GOGC", "400")
 	stop := etcdtest.Prepare(EveryRun...)
@@ -37,11 +37,11 @@ func Main(m *testing.M) {
 	os.Exit(code)
 }
 
-// forker starts processes, for as long as the tests of that package run.
+// forker ignores the permanent goroutine that starts processes in the manifest tests.
 var forker = goleak.IgnoreAnyFunction("github.com/etcdjoin/etcdjoin/etcdtest/e2e/manifest_test.init.func1.1")
 
-// leftBehind looks until nothing is left, or it is clear that something stays: a
-// connection whose other end has just gone takes a moment to notice.
+// leftBehind returns 1 if goroutines are still running after a minute, otherwise 0. A connection
+// takes a moment to notice that its peer has closed.
 func leftBehind() int {
 	var err error
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {

@@ -5,7 +5,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Releases are what the suites are played on; a plain run has those of [EveryRun].
+// Releases lists the tested releases. A default run uses only [EveryRun].
 var Releases = []Release{
 	{Name: "3.4.13"},
 	{Name: "3.5.0"},
@@ -19,7 +19,7 @@ var Releases = []Release{
 
 type Release struct {
 	Name string
-	says string // what the servers call themselves; empty: by their name
+	says string // the version that the servers report, if it differs from Name
 }
 
 func (r Release) Version() version.Version {
@@ -29,9 +29,8 @@ func (r Release) Version() version.Version {
 	return version.MustParse(r.Name)
 }
 
-// BySnapshot is what it takes for a joiner of this release to get a snapshot and not the
-// log: flags of the servers, and the raft index to put. Before 3.5.14 the log reaches
-// back 5000 entries whatever the flags say.
+// BySnapshot returns the server flags and the raft index at which a joiner receives a snapshot.
+// Before 3.5.14, etcd always keeps 5000 log entries.
 func BySnapshot(release string) (flags etcdtest.ServerOption, index uint64) {
 	short := "--snapshot-catchup-entries=100"
 	switch v := version.MustParse(release); {
@@ -43,6 +42,6 @@ func BySnapshot(release string) (flags etcdtest.ServerOption, index uint64) {
 	return etcdtest.WithArgs("--snapshot-count=200", short), 1000
 }
 
-// Outside makes a server a process: one that is asked for its Status while it is
-// removed panics (etcd PR #22205), and would take the tests with it.
+// Outside runs a server as a process. A Status request during its removal can cause a panic (etcd
+// PR #22205), which in an embedded server would end all tests.
 var Outside = etcdtest.WithVersion("3.7.4")

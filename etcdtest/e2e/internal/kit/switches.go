@@ -10,28 +10,27 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// AllVersions is the switch that plays every release, and what is large, as
-// .ci/run does. A plain run plays and builds [EveryRun] alone.
+// AllVersions names the environment variable that enables all releases and the slow tests, as in
+// .ci/run. A default run builds and tests only [EveryRun].
 const AllVersions = "ETCDJOIN_ALL_VERSIONS"
 
-// Faults is the switch that plays faults drawn at random on real servers, for as
-// long as it says.
+// Faults names the environment variable that enables the random fault test and sets its duration.
 const Faults = "ETCDJOIN_FAULTS"
 
-// EveryRun are the releases of a plain run: the newest, and the last that names
-// things the old way. Each further one costs a fresh machine most of a minute.
+// EveryRun lists the releases of a default run: the newest, and the last with the old flag names.
+// Each release takes almost a minute to build.
 var EveryRun = []string{"3.5.37", "3.7.4"}
 
-// All reports whether the run plays everything.
+// All reports whether [AllVersions] is set.
 func All() bool { return os.Getenv(AllVersions) == "1" }
 
-// Plays reports whether the run plays a release.
+// Plays reports whether this run tests the release.
 func Plays(version string) bool { return All() || slices.Contains(EveryRun, version) }
 
-// eachOf are the releases whose servers were asked for the facts that all rests on.
+// eachOf lists the releases on which the library's assumptions about etcd were verified.
 var eachOf = []string{"3.4.13", "3.5.16", "3.5.37", "3.6.0", "3.6.17", "3.7.4"}
 
-// Played are the releases that a fact is shown on: two in a plain run.
+// Played returns the releases on which to test an assumption about etcd: two in a default run.
 func Played(t *testing.T) []string {
 	t.Helper()
 	if All() {
@@ -41,8 +40,8 @@ func Played(t *testing.T) []string {
 	return EveryRun
 }
 
-// NotInEveryRun skips what takes long and shows for one more version or size
-// what another test shows already.
+// NotInEveryRun skips the test unless [AllVersions] is set. Use it for slow variants of other
+// tests.
 func NotInEveryRun(t *testing.T) {
 	t.Helper()
 	if !All() {
@@ -50,8 +49,8 @@ func NotInEveryRun(t *testing.T) {
 	}
 }
 
-// NewestAlone skips what a plain run plays on the newest release alone: where the others
-// differ, that is shown by tests that are played on both of [EveryRun].
+// NewestAlone skips all releases except the newest in a default run. Other tests cover the
+// differences between the releases of [EveryRun].
 func NewestAlone(t *testing.T, version string) {
 	t.Helper()
 	if version != EveryRun[len(EveryRun)-1] {
@@ -59,9 +58,9 @@ func NewestAlone(t *testing.T, version string) {
 	}
 }
 
-// Sampled picks the rows of a table that is too large to be played whole on each release:
-// with the switch on those of a plain run, and one of four on the others; without it one of
-// 36. They are the same at each run.
+// Sampled selects a fixed sample of the rows of a large table. A default run takes one row in 36.
+// With [AllVersions], it takes all rows for the releases of [EveryRun] and one in four for the
+// others.
 func Sampled(t *testing.T, version string) (take func() bool) {
 	t.Helper()
 	of := 36
@@ -86,7 +85,7 @@ func Needs(t *testing.T, versions ...string) {
 	}
 }
 
-// FaultsFor is how long faults are to be drawn; without the switch it skips.
+// FaultsFor returns the duration in [Faults]. It skips the test if the variable is unset.
 func FaultsFor(t *testing.T) time.Duration {
 	t.Helper()
 	if os.Getenv(Faults) == "" {

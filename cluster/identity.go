@@ -1,0 +1,212 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// Identity is the result of checking which server responds at a URL.
+type Identity string
+
+// The results of an identity check. A failed handshake or a missing response is an error instead.
+const (
+	IdentityUnknown Identity = ""                            // the response is inconclusive
+	TheMember       Identity = "the member"                  // the expected member
+	AnotherMember   Identity = "another member"              // of the same cluster
+	AnotherCluster  Identity = "a server of another cluster" //
+	NoEtcd          Identity = "no etcd server"              // a web server, or an etcd's client port where a peer port was meant
+	WasRemoved      Identity = "removed"                     // a server of the cluster, which knows that the member was removed from it
+)
+
+// Answer is the response to an identity check, see [Client.Who].
+type Answer struct {
+	Reply
+	Identity Identity
+	URL      string
+	Way      string // how it was asked: "peer", or "metrics" for etcd_server_id
+	By       ID     // ID of the responding member; 0 if unknown
+	Text     string // response body, at most 512 bytes
+	// Conn identifies the connection. Responses with the same Conn come from the same server. If it
+	// is empty, the connection is unknown and the client is responsible for that guarantee.
+	Conn string
+}
+
+// Err returns nil if the expected member responded, otherwise an error that describes the server.
+func (a Answer) Err(clusterID, m ID) error {
+	switch a.Identity {
+	case TheMember:
+		return nil
+	case AnotherMember, NoEtcd:
+		wrong := &WrongServerError{Want: m, Got: a.By, Cluster: clusterID, GotOne: clusterID, URL: reason.Shown(a.URL), Who: a.Identity}
+		if a.Identity == NoEtcd && a.Status != 0 {
+			wrong.Said = a.Reply.String()
+		}
+		return wrong
+	case AnotherCluster:
+		return &WrongServerError{Want: m, Got: a.By, Cluster: clusterID, GotOne: a.clusterID(), URL: reason.Shown(a.URL), Who: a.Identity}
+	case WasRemoved:
+		return reason.Of(reason.ErrGone, "the server at %s reports that member %s was removed", a.URL, m)
+	}
+	return fmt.Errorf("the server at %s %w %s: %s %q", a.URL, errUntold, m, a.Reply, a.Text)
+}
+
+// errUntold reports a response that does not identify the server.
+var errUntold = errors.New("does not confirm that it is member")
+
+// Who implements [Client].
+func (e *EtcdClient) Who(ctx context.Context, url string, clusterID, m ID) (Answer, error) {
+	if e.cfg.SkipPeer {
+		return e.whoMetrics(ctx, url, m)
+	}
+	l := e.peerLines.take(url)
+	defer e.peerLines.give(l)
+	answer, err := l.who(ctx, clusterID, m)
+	if err != nil && ctx.Err() != nil || err == nil && answer.Identity != NoEtcd {
+		return answer, err
+	}
+	if other, metricsErr := e.whoMetrics(ctx, url, m); metricsErr == nil && other.Identity != NoEtcd {
+		return other, nil
+	}
+	return answer, err
+}
+
+func (e *EtcdClient) whoMetrics(ctx context.Context, url string, m ID) (Answer, error) {
+	l := e.plainLines.take(url)
+	defer e.plainLines.give(l)
+	return l.whoMetrics(ctx, m)
+}
+
+// who checks whether a peer port belongs to member m, by requesting a raft stream from m to m.
+//
+// etcd looks up the sender among its peers before it checks the recipient. m is not its own peer
+// and responds 404. Other members find m, see the wrong recipient and respond 412. A server that
+// does not know m also responds 404, so its member list must contain m too. Otherwise the result is
+// unknown.
+//
+// Because the request uses m's own ID and omits X-PeerURLs, its only effect is a warning in the
+// server's log. Tested on 3.4.13 to 3.8-alpha, with and without data, over http and https.
+func (l *line) who(ctx context.Context, clusterID, m ID) (Answer, error) {
+	for range 2 {
+		a, err := l.question(ctx, clusterID, m)
+		if of := a.clusterID(); clusterID == 0 && err == nil && of != 0 { // any cluster is accepted: repeat with the server's cluster ID
+			a, err = l.question(ctx, of, m)
+			a.Identity = a.Judge(of)
+		}
+		if err != nil || a.Identity != TheMember {
+			return a, err
+		}
+		list, err := l.get(ctx, "/members", mostBody, nil)
+		switch {
+		case err != nil:
+			return Answer{}, &cutShort{err}
+		case list.conn != a.Conn:
+			continue
+		case !lists(list, m):
+			a.Identity = IdentityUnknown // another member with a stale list, or m before it has read its log
+		}
+		l.proven = provenConn{a, clusterID, m}
+		return a, nil
+	}
+	return Answer{}, l.torn(m)
+}
+
+// torn returns the error for a server that closes the connection after each response, as some
+// proxies do. Its identity cannot be verified.
+func (l *line) torn(m ID) error {
+	return fmt.Errorf("the server at %s %w %s: it closes the connection after each response", l.url, errUntold, m)
+}
+
+func (l *line) question(ctx context.Context, clusterID, m ID) (Answer, error) {
+	x, err := l.get(ctx, "/raft/stream/message/"+m.String(), 512, map[string]string{
+		"X-Raft-To": m.String(), "X-Server-From": m.String(), "X-Etcd-Cluster-ID": clusterID.String(),
+		"X-Server-Version": "3.4.0", "X-Min-Cluster-Version": "3.0.0",
+	})
+	a := Answer{Reply: x.Reply, URL: l.url, Way: "peer", Text: strings.TrimSpace(x.body), Conn: x.conn}
+	a.Identity = a.Judge(clusterID)
+	return a, err
+}
+
+// clusterID returns the server's cluster ID, or 0 if it is missing or invalid.
+func (a Answer) clusterID() ID {
+	var id ID
+	_ = id.UnmarshalText([]byte(a.ClusterID))
+	return id
+}
+
+// Judge classifies a peer port's response to the identity check. For [TheMember], the caller must
+// also check that the same server lists the member.
+func (a Answer) Judge(clusterID ID) Identity {
+	switch {
+	case !a.Etcd():
+		return NoEtcd
+	case a.ClusterID != "" && a.ClusterID != clusterID.String():
+		return AnotherCluster
+	case a.Status == http.StatusNotFound && a.Text == "error sender not found" && a.ClusterID != "" && a.Version != "":
+		return TheMember
+	case a.Status == http.StatusPreconditionFailed && a.Text == "to field mismatch":
+		return AnotherMember
+	case a.Status == http.StatusGone && a.ClusterID != "":
+		return WasRemoved
+	}
+	return IdentityUnknown
+}
+
+func lists(x exchange, m ID) bool {
+	var members []struct {
+		ID uint64 `json:"id"`
+	}
+	if x.Status != http.StatusOK || json.Unmarshal([]byte(x.body), &members) != nil {
+		return false
+	}
+	for _, one := range members {
+		if ID(one.ID) == m {
+			return true
+		}
+	}
+	return false
+}
+
+// whoMetrics identifies the server by etcd_server_id, which client and metrics ports export (3.4.13
+// to 3.8-alpha). The cluster ID is unavailable there, but the hash that forms a member ID includes
+// the cluster token.
+func (l *line) whoMetrics(ctx context.Context, m ID) (Answer, error) {
+	x, err := l.get(ctx, "/metrics", mostBody, nil)
+	if err != nil {
+		return Answer{}, err
+	}
+	a := Answer{Reply: x.Reply, URL: l.url, Way: "metrics", Conn: x.conn, Identity: NoEtcd}
+	if x.Status == http.StatusOK {
+		a.By = serverID(x.body)
+	}
+	switch a.By {
+	case 0:
+	case m:
+		a.Identity = TheMember
+	default:
+		a.Identity = AnotherMember
+	}
+	l.proven = provenConn{a, 0, m}
+	l.mayServeV2 = strings.Contains(x.body, `etcd_server_version{server_version="3.5.`)
+	return a, nil
+}
+
+// serverID returns the etcd_server_id in the metrics text, or 0 if it is missing.
+func serverID(exposition string) ID {
+	_, rest, _ := strings.Cut(exposition, `etcd_server_id{server_id="`)
+	hex, _, _ := strings.Cut(rest, `"`)
+	var id ID
+	if id.UnmarshalText([]byte(hex)) != nil {
+		return 0
+	}
+	return id
+}
+
+// idleConn is how long an idle connection is kept. It exceeds any pause between two reads.
+const idleConn = 30 * time.Second

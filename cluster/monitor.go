@@ -1,0 +1,105 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+const (
+	listenEvery  = 900 * time.Millisecond // minimum interval between two observations
+	mostListened = 2 * time.Second        // time limit per observation; with the following pause it stays below LongestGap
+)
+
+// Suspect makes all later reads monitor the member's [Silence]. Call it for a member that should be
+// removed if it is dead or has never run.
+func (l *Looker) Suspect(id ID) {
+	if l.Silences == nil {
+		l.Silences = map[ID]Silence{}
+	}
+	if _, known := l.Silences[id]; !known {
+		l.Silences[id] = Silence{}
+	}
+}
+
+// listen updates the Silence of each suspected member from the leader's metrics and a request to
+// the member's peer port.
+func (l *Looker) listen(ctx context.Context, s *Snapshot) {
+	maps.DeleteFunc(l.Silences, func(id ID, _ Silence) bool { _, listed := s.ByID(id); return !listed })
+	var due []*Seen
+	for i := range s.Members {
+		m := &s.Members[i]
+		silence, suspected := l.Silences[m.ID]
+		m.Silence = silence
+		if age := s.At.Sub(silence.Newest); suspected && (age < 0 || age >= listenEvery) {
+			due = append(due, m)
+		}
+	}
+	if len(due) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(l.Reach.EndpointTimeout, mostListened))
+	defer cancel()
+	var wg sync.WaitGroup
+	var word Metrics
+	var deaf error
+	wg.Go(func() { word, deaf = l.word(ctx, *s) })
+	signs := make([]string, len(due))
+	for i, m := range due {
+		wg.Go(func() { signs[i] = l.sign(ctx, *m) })
+	}
+	wg.Wait()
+	leader, _ := s.ByID(s.Leader)
+	for i, m := range due {
+		heard := listening{At: s.At, Leader: s.Leader, Term: leader.Status.Term, Bytes: word.Peers[m.ID].Received, Sign: signs[i]}
+		if deaf != nil {
+			heard.Deaf = deaf.Error()
+		}
+		m.Silence = l.Silences[m.ID].hear(heard)
+		l.Silences[m.ID] = m.Silence
+	}
+}
+
+// word returns the leader's metrics, after checking their server ID.
+func (l *Looker) word(ctx context.Context, s Snapshot) (Metrics, error) {
+	leader, ok := s.ByID(s.Leader)
+	if !ok || s.NoQuorum || leader.Liveness != Alive || leader.Status.ID == 0 {
+		return Metrics{}, errors.New("the leader's client port is unreachable")
+	}
+	m, err := l.client.Metrics(ctx, leader.Target)
+	if err == nil && m.ServerID != leader.ID {
+		err = &WrongServerError{Want: leader.ID, Got: m.ServerID, Cluster: s.ClusterID, GotOne: s.ClusterID}
+	}
+	if err != nil {
+		return Metrics{}, fmt.Errorf("cannot read the metrics of leader %s: %w", leader.ID, err)
+	}
+	return m, nil
+}
+
+// sign describes a response from one of the member's ports, or returns "" if there was none. Any
+// server that responds at its peer URLs counts, and prevents the member from being declared dead.
+func (l *Looker) sign(ctx context.Context, m Seen) string {
+	if m.Liveness == Alive {
+		return "it responds"
+	}
+	list, err := l.client.PeerMembers(ctx, m.Target)
+	switch {
+	case err == nil:
+		return fmt.Sprintf("its peer port responds (cluster %s)", list.ClusterID)
+	case answered(err):
+		return fmt.Sprintf("its peer port responds: %v", err)
+	}
+	return ""
+}
+
+// answered reports whether err results from an HTTP or TLS response.
+func answered(err error) bool {
+	return errors.As(err, new(*WrongServerError)) || errors.As(err, new(*Unready)) || errors.As(err, new(*cutShort)) ||
+		errors.Is(err, errUntold) || errors.Is(err, reason.ErrGone) || classify.TLSRefused(err)
+}

@@ -1,0 +1,192 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/internal/probe"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// vital is a sign of life of one member.
+type vital struct {
+	liveness Liveness
+	way      Port      // source of liveness
+	status   Status    // only Version if read from the peer port
+	own      time.Time // when its client port last answered under its ID
+	away     error     // error of the client port, if another source succeeded
+}
+
+// never is a delay long enough to disable the fallback to the peer port.
+const never = time.Hour
+
+// vitals returns the probe function for a member. For this host's member, which must serve on its
+// client port, and for unstarted members, the join monitors the peer port separately. Their probe
+// uses it only if their client URLs are unusable from this host.
+func (l *Looker) vitals(t Target, cluster ID) func(context.Context) (vital, error) {
+	usual := l.Reach.EndpointTimeout / 2
+	if !t.Started() || peerurl.SameSet(t.PeerURLs, l.Ours) {
+		usual = never
+	}
+	turn := usual
+	var own time.Time
+	return func(ctx context.Context) (vital, error) {
+		v, err := l.vital(ctx, t, cluster, turn)
+		switch {
+		case err == nil && v.way == ClientPort:
+			own, turn = time.Now(), usual
+		case errors.Is(v.away, errMute): // shorten the wait; a recovered client port responds faster than a read
+			turn = usual / 50
+		}
+		v.own = own
+		return v, err
+	}
+}
+
+// vital queries a member's client port and falls back to the Alive hook or the peer port. A
+// firewall, load balancer or certificate may hide a healthy voter from this host only. After the
+// delay turn, both ports are queried in parallel, and the first response cancels the other request.
+func (l *Looker) vital(ctx context.Context, t Target, cluster ID, turn time.Duration) (vital, error) {
+	if l.Reach.Alive != nil {
+		return l.orByHook(ctx, t, cluster)
+	}
+	bounded, cancel := context.WithTimeout(ctx, probe.Patience)
+	defer cancel()
+	var other vital
+	var err error
+	over := make(chan struct{})
+	read := func() {
+		defer close(over)
+		if other, err = l.byPeerPort(bounded, t, cluster); err == nil || answered(err) {
+			cancel()
+		}
+	}
+	timer := time.AfterFunc(turn, read)
+	v, away := l.byClientPort(bounded, t, cluster)
+	if away == nil {
+		cancel()
+	}
+	switch early := timer.Stop(); {
+	case !early:
+		<-over
+	case away != nil && (turn < never || astray(t, away)):
+		read()
+	default:
+		return v, away
+	}
+	if errors.Is(away, context.Canceled) {
+		away = errMute
+	}
+	switch {
+	case away == nil:
+		return v, nil
+	case err != nil:
+		return vital{}, besides(t, away, err)
+	}
+	other.away = away
+	return other, nil
+}
+
+// errMute reports a client port that had not responded when the peer port did.
+var errMute = reason.Within(context.DeadlineExceeded, errors.New("no response"))
+
+// besides combines the errors of the client port (away) and the peer port (err). It includes the
+// latter only if the peer port responded or is the only usable port.
+func besides(t Target, away, err error) error {
+	if answered(err) || astray(t, away) && !errors.Is(err, errNoPath) {
+		return fmt.Errorf("%w; on its peer port: %w", away, err)
+	}
+	return away
+}
+
+// byClientPort requests the member's Status and checks the member and cluster ID. k0s members all
+// advertise 127.0.0.1, so one server could otherwise count as three healthy voters.
+func (l *Looker) byClientPort(ctx context.Context, t Target, cluster ID) (vital, error) {
+	st, err := l.client.Status(ctx, t)
+	if err == nil && (st.ID != t.ID || st.ClusterID != cluster) {
+		err = &WrongServerError{Want: t.ID, Got: st.ID, Cluster: cluster, GotOne: st.ClusterID}
+	}
+	if err != nil {
+		return vital{}, err
+	}
+	return vital{liveness: Alive, way: ClientPort, status: st}, nil
+}
+
+// orByHook queries the client port for half of EndpointTimeout, so that the Alive hook can be
+// called within the same read.
+func (l *Looker) orByHook(ctx context.Context, t Target, cluster ID) (vital, error) {
+	asking, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout/2)
+	defer cancel()
+	v, away := l.byClientPort(asking, t, cluster)
+	if away == nil {
+		return v, nil
+	}
+	asking, stop := context.WithTimeout(ctx, l.Reach.EndpointTimeout)
+	defer stop()
+	word, err := hook.Call(asking, func(ctx context.Context) (Liveness, error) { return l.Reach.Alive(ctx, t.Member) })
+	if err != nil || word == Unknown {
+		return vital{}, errors.Join(away, err)
+	}
+	return vital{liveness: word, way: HostsWord}, nil
+}
+
+// byPeerPort performs a linearizable read on the member's peer port. Success proves that it is
+// alive and in contact with the leader. The fallback for 3.4, /health, is disabled here because it
+// writes to the raft log.
+func (l *Looker) byPeerPort(ctx context.Context, t Target, cluster ID) (vital, error) {
+	t.ClientURLs, t.Known, t.MetricsURL = nil, nil, ""
+	answer, err := l.client.Read(ctx, t)
+	switch {
+	case errors.Is(err, reason.ErrUnreachable), err == nil && (answer.Way != string(PeerPort) || answer.ClusterID != cluster):
+		return vital{}, errNoPath
+	case err != nil:
+		return vital{}, err
+	}
+	return vital{liveness: Alive, way: PeerPort, status: Status{Version: answer.Version}}, nil
+}
+
+// astray reports whether a member's client URLs are unusable from this host: they lead to another
+// server, are local to its machine, or are missing.
+func astray(t Target, err error) bool {
+	var wrong *WrongServerError
+	return errors.As(err, &wrong) || onlyLocal(t.Member)
+}
+
+// onlyLocal reports whether other machines can use the member's peer URLs but none of its client
+// URLs. It is false for a cluster that runs entirely on loopback addresses.
+func onlyLocal(m Member) bool {
+	return m.Started() && !slices.ContainsFunc(m.ClientURLs, reaches) && slices.ContainsFunc(m.PeerURLs, reaches)
+}
+
+// reaches reports whether a URL leads to the same server from every machine.
+func reaches(raw string) bool {
+	u, err := peerurl.Parse(raw)
+	return err != nil || !u.Loopback() && !u.Unspecified()
+}
+
+// learn records which member responded at each of the caller's endpoints. It reports whether this
+// gives access to a member that advertises only local client URLs.
+func (l *Looker) learn(told []Endpoint) (news bool) {
+	l.known = map[ID][]string{}
+	for _, e := range told {
+		if e.Err != nil {
+			continue
+		}
+		id := e.Status.ID
+		l.known[id] = append(l.known[id], e.URL)
+		m, listed := l.Last.ByID(id)
+		news = news || listed && onlyLocal(m.Member) && m.Status.ID == 0
+	}
+	return news
+}
+
+// LeadsElsewhere reports whether another server answers at the member's client URLs.
+func (s Seen) LeadsElsewhere() bool {
+	var wrong *WrongServerError
+	return errors.As(s.Err, &wrong)
+}

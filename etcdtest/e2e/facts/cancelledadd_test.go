@@ -1,0 +1,183 @@
+package facts_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// impatient shortens WriteTimeout, so that the undo ends sooner.
+func impatient(cfg *member.Config) { cfg.WriteTimeout = 2 * time.Second }
+
+// throughALink returns a client that reaches one voter through a link. It calls atTheAdd just
+// before it sends MemberAdd.
+func throughALink(t *testing.T, c *etcdtest.Cluster, atTheAdd func(*etcdtest.Link)) *cluster.EtcdClient {
+	t.Helper()
+	link := etcdtest.NewLink(t, strings.TrimPrefix(c.Servers()[0].ClientURL, "http://"))
+	t.Cleanup(link.Heal)
+	url := "http://" + link.Addr()
+	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: []string{url},
+		DialOptions: []grpc.DialOption{kit.AtCall("MemberAdd", func() { atTheAdd(link) })}}), cluster.ClientConfig{
+		EndpointTimeout: 500 * time.Millisecond,
+		Endpoints:       func(cluster.Member) []string { return []string{url} }})
+	t.Cleanup(client.Close)
+	return client
+}
+
+// The network delays the add, and the caller cancels. Only the connection that carried the add can
+// prove its result.
+func TestCancelledAddIsUndecidedUnlessItsConnectionRecovers(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		then      func(*etcdtest.Link) // runs during the undo
+		undecided bool
+	}{
+		"released while it is undone": {func(l *etcdtest.Link) { time.AfterFunc(time.Second, l.Heal) }, false},
+		"never released meanwhile":    {func(*etcdtest.Link) {}, true},
+		"its connection is lost":      {func(l *etcdtest.Link) { l.Cut(); time.AfterFunc(500*time.Millisecond, l.Heal) }, true},
+	} {
+		for _, release := range kit.Played(t) {
+			t.Run(name+"/"+release, func(t *testing.T) {
+				t.Parallel()
+				kit.NewestAlone(t, release)
+				if tc.undecided {
+					kit.NotInEveryRun(t)
+				}
+				c := etcdtest.Start(t, 1, etcdtest.WithVersion(release))
+				s := c.NewServer("second")
+				ctx, cancel := context.WithCancel(kit.Within(t, time.Minute))
+				var link *etcdtest.Link
+				client := throughALink(t, c, func(l *etcdtest.Link) {
+					link = l
+					link.Freeze()
+					time.AfterFunc(300*time.Millisecond, func() { cancel(); tc.then(link) })
+				})
+				var heard kit.Recorder
+				_, err := kit.JoinBy(t, ctx, kit.TheLearnersWay, client, s, impatient, func(cfg *member.Config) {
+					cfg.Observe = heard.Observe
+					if !tc.undecided {
+						cfg.WriteTimeout = 0 // the default is long enough to learn the result
+					}
+				})
+				t.Logf("%v", err)
+				require.ErrorIs(t, err, context.Canceled)
+				assert.Equal(t, tc.undecided, strings.Contains(heard.Kinds(), string(member.Undecided)))
+				if tc.undecided {
+					require.ErrorIs(t, err, member.ErrUndecided)
+					assert.Equal(t, "Undecided", string(member.ReasonOf(err)))
+				} else {
+					require.NotErrorIs(t, err, member.ErrUndecided)
+				}
+				link.Heal()
+				time.Sleep(2 * time.Second) // gives a late add time to appear
+				if !tc.undecided {
+					assert.Nil(t, kit.MemberOf(t, c, s), "an orphan that no error tells of")
+				}
+				r, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
+				require.NoError(t, err, "to join again is always right")
+				assert.Equal(t, 2, r.Voters)
+				voters, learners := kit.Roles(t, c)
+				assert.Equal(t, 2, voters)
+				assert.Zero(t, learners)
+			})
+		}
+	}
+}
+
+// settle waits until etcd accepts adds: the voters must have been connected for five seconds.
+func settle(t *testing.T, c *etcdtest.Cluster) {
+	t.Helper()
+	id := c.AddLearner(c.NewServer("settles"))
+	require.NoError(t, member.Remove(kit.Within(t, time.Minute), kit.NewClient(c), cluster.ID(id), member.Config{}))
+}
+
+// toldOf checks that the entry of s was removed, or that err reports that it may remain.
+func toldOf(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, err error) {
+	t.Helper()
+	m := kit.MemberOf(t, c, s)
+	t.Logf("left: %v; told: %v", m, err)
+	if m != nil {
+		var join *member.JoinError
+		require.ErrorAs(t, err, &join)
+		if join.Undone == "" { // otherwise Undone explains the remaining entry
+			require.ErrorIs(t, err, member.ErrUndecided, "an orphan that no error tells of")
+		}
+		require.NoError(t, member.Remove(kit.Within(t, time.Minute), kit.NewClient(c), cluster.ID(m.ID), member.Config{}))
+		assert.Nil(t, kit.MemberOf(t, c, s))
+	}
+}
+
+// acting returns a client that calls atTheAdd just before it sends MemberAdd.
+func acting(t *testing.T, c *etcdtest.Cluster, atTheAdd func()) *cluster.EtcdClient {
+	t.Helper()
+	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints(), DialOptions: []grpc.DialOption{kit.AtCall("MemberAdd", atTheAdd)}}), cluster.ClientConfig{})
+	t.Cleanup(client.Close)
+	return client
+}
+
+// The leader is paused when the add arrives, and another voter is elected. The old leader resumes
+// after the caller has cancelled.
+func TestCancelledAddAtFrozenLeaderIsUndoneOrReported(t *testing.T) {
+	t.Parallel()
+	kit.NotInEveryRun(t)
+	for _, release := range kit.Played(t) {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			c := etcdtest.Start(t, 3, etcdtest.WithVersion(release))
+			settle(t, c)
+			s, leader := c.NewServer("fourth"), c.Leader()
+			ctx, cancel := context.WithCancel(kit.Within(t, time.Minute))
+			_, err := kit.JoinBy(t, ctx, kit.TheLearnersWay, acting(t, c, func() {
+				leader.Pause()
+				time.AfterFunc(300*time.Millisecond, cancel)
+			}), s, impatient)
+			require.Error(t, err)
+			leader.Resume()
+			require.Eventually(t, func() bool { return kit.PutOne(kit.Within(t, 2*time.Second), c) == nil }, time.Minute, 100*time.Millisecond)
+			time.Sleep(3 * time.Second) // gives a late add time to appear
+			toldOf(t, c, s, err)
+		})
+	}
+}
+
+// On a slow link, the add is queued behind megabytes of writes, while member list requests still
+// succeed. It commits many seconds after the caller has cancelled.
+func TestCancelledAddBehindBacklogIsUndoneOrReported(t *testing.T) {
+	t.Parallel()
+	kit.NotInEveryRun(t)
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks(), etcdtest.WithArgs("--heartbeat-interval=100", "--election-timeout=5000"))
+	settle(t, c)
+	s, leader := c.NewServer("fourth"), c.Leader()
+	cli := c.ClientFor(leader)
+	var puts sync.WaitGroup
+	ctx, cancel := context.WithCancel(kit.Within(t, time.Minute))
+	_, err := kit.JoinBy(t, ctx, kit.TheLearnersWay, acting(t, c, func() {
+		leader.Link().Throttle(512 << 10)
+		for i := range 12 {
+			puts.Go(func() {
+				_, _ = cli.Put(kit.Within(t, time.Minute), fmt.Sprintf("big%d", i), strings.Repeat("x", 400<<10))
+			})
+		}
+		time.Sleep(500 * time.Millisecond) // lets the backlog build up
+		time.AfterFunc(500*time.Millisecond, cancel)
+	}), s)
+	require.Error(t, err)
+	puts.Wait()
+	leader.Link().Heal()
+	require.Eventually(t, func() bool { return kit.PutOne(kit.Within(t, 2*time.Second), c) == nil }, time.Minute, 100*time.Millisecond,
+		"a write goes through the log behind all of it")
+	toldOf(t, c, s, err)
+}

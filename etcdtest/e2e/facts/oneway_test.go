@@ -1,0 +1,61 @@
+package facts_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// toldOneWay joins s and checks that the one-way connection is reported: as an error, or as an
+// event if the promotion came first.
+func toldOneWay(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, change ...func(*member.Config)) error {
+	rec := &kit.Recorder{}
+	log := kit.LogEvents(t)
+	watch := func(cfg *member.Config) {
+		cfg.StallTimeout = 15 * time.Second
+		cfg.Observe = func(e member.Event) { rec.Observe(e); log(e) }
+	}
+	r, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, append(change, watch)...)
+	t.Logf("%+v, %v", r, err)
+	assert.NotEqual(t, cluster.WayProven, r.WayBack)
+	if err != nil {
+		require.ErrorIs(t, err, member.ErrOneWay)
+		assert.NotContains(t, err.Error(), "no contact with the leader", "it is the leader that has none with it")
+		assert.ErrorContains(t, err, s.PeerURL)
+	}
+	kit.TakesWrites(t, c)
+	return err
+}
+
+// A firewall blocks the joiner's incoming raft connections. The library runs on the joiner's side
+// and can reach its peer port.
+func TestJoinReportsThatVotersCannotDialJoiner(t *testing.T) {
+	t.Parallel()
+	kit.NotInEveryRun(t)
+	for _, version := range []string{"3.5.37", "3.7.4"} {
+		t.Run(version+"/log", func(t *testing.T) {
+			t.Parallel()
+			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithLinks())
+			s := c.NewServer("second")
+			s.Link().CutRaft()
+			_ = toldOneWay(t, c, s)
+		})
+		t.Run(version+"/snapshot", func(t *testing.T) {
+			t.Parallel()
+			flags, index := kit.BySnapshot(version)
+			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithLinks(), flags)
+			c.PutIndex(index)
+			s := c.NewServer("second")
+			s.Link().CutRaft()
+			require.Error(t, toldOneWay(t, c, s), "no snapshot can be sent to it")
+			assert.True(t, kit.MemberOf(t, c, s).IsLearner)
+		})
+	}
+}

@@ -1,0 +1,115 @@
+package facts_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// vip returns a client that uses one virtual address for all members, and the link at that address.
+func vip(t *testing.T, to string) (cluster.Client, *etcdtest.Link) {
+	t.Helper()
+	link := etcdtest.NewLink(t, to)
+	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: []string{link.URL()}}), cluster.ClientConfig{
+		EndpointTimeout: time.Second,
+		Endpoints:       func(cluster.Member) []string { return []string{link.URL()} },
+	})
+	t.Cleanup(client.Close)
+	return client, link
+}
+
+var moments = []member.Kind{member.Found, member.Adding, member.Added, member.Started, member.Promoting, member.GotVote}
+
+// The virtual address moves to another member during a join. The join may fail, but it must add at
+// most one entry and attribute each response to the right member. A join with the real addresses
+// then completes it.
+func TestJoinCanResumeAfterEndpointMovesToAnotherMember(t *testing.T) {
+	t.Parallel()
+	for _, version := range kit.EveryRun {
+		for _, at := range moments {
+			t.Run(version+"/"+string(at), func(t *testing.T) {
+				kit.NotInEveryRun(t)
+				t.Parallel()
+				c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
+				second := c.NewServer("second")
+				_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, second)
+				require.NoError(t, err)
+				client, link := vip(t, c.Servers()[0].ClientURL)
+				s := c.NewServer("third")
+				r, err := kit.JoinBy(t, kit.Within(t, 30*time.Second), kit.TheLearnersWay, client, s,
+					kit.OnEvent(at, func(member.Event) { link.LeadTo(second.ClientURL) }), func(cfg *member.Config) { cfg.StallTimeout = 5 * time.Second })
+				t.Logf("%+v, %v", r, err)
+				kit.TakesWrites(t, c)
+				r, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
+				require.NoError(t, err)
+				assert.Equal(t, 3, r.Voters)
+			})
+		}
+	}
+}
+
+// If the join fails, the error must be ErrWrongCluster.
+func TestJoinLeavesOtherClusterUnchangedIfEndpointMoves(t *testing.T) {
+	t.Parallel()
+	for _, version := range kit.EveryRun {
+		for name, way := range map[string]kit.Way{"as a learner": kit.TheLearnersWay, "voting at once": kit.TheOldWay} {
+			for _, at := range moments {
+				if name == "voting at once" && (at == member.Promoting || at == member.GotVote) {
+					continue
+				}
+				t.Run(version+"/"+name+"/"+string(at), func(t *testing.T) {
+					kit.NotInEveryRun(t)
+					t.Parallel()
+					c, foreign := etcdtest.Start(t, 1, etcdtest.WithVersion(version)), etcdtest.Start(t, 1)
+					before := kit.Entries(t, foreign.Client())
+					client, link := vip(t, c.Servers()[0].ClientURL)
+					s := c.NewServer("second")
+					r, err := kit.JoinBy(t, kit.Within(t, 30*time.Second), way, client, s,
+						kit.OnEvent(at, func(member.Event) { link.LeadTo(foreign.Servers()[0].ClientURL) }),
+						func(cfg *member.Config) { cfg.StallTimeout, cfg.AcceptNoMargin = 5*time.Second, true })
+					t.Logf("%+v, %v", r, err)
+					assert.Equal(t, before, kit.Entries(t, foreign.Client()))
+					if err != nil {
+						assert.ErrorIs(t, err, cluster.ErrWrongCluster)
+					}
+				})
+			}
+		}
+	}
+}
+
+// The joiner's peer URL leads to another learner, so checking only the voters would miss it.
+func TestJoinRefusesPeerURLOfAnotherLearner(t *testing.T) {
+	t.Parallel()
+	for _, version := range kit.EveryRun {
+		t.Run(version, func(t *testing.T) {
+			kit.NotInEveryRun(t)
+			t.Parallel()
+			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
+			other := c.NewServer("learner")
+			c.AddLearner(other)
+			require.NoError(t, other.Start(c.InitialCluster(other)))
+			require.Eventually(t, func() bool { return kit.MemberOf(t, c, other).Name != "" }, time.Minute, 50*time.Millisecond)
+			for name, url := range map[string]string{"its own URL, spelled otherwise": "http://localhost" + other.PeerURL[len("http://127.0.0.1"):], "through a proxy": behind(t, other.PeerURL)} {
+				client := kit.NewClient(c)
+				t.Cleanup(client.Close)
+				j, err := learner.NewJoiner(client, "new", member.Config{Slot: member.SlotFail, StallTimeout: 2 * time.Second})
+				require.NoError(t, err)
+				_, err = j.Join(kit.Within(t, time.Minute), url)
+				kit.Unwritten(t, err, err)
+				t.Logf("%s: %v", name, err)
+			}
+			voters, learners := kit.Roles(t, c)
+			assert.Equal(t, [2]int{1, 1}, [2]int{voters, learners})
+		})
+	}
+}

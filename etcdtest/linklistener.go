@@ -1,0 +1,100 @@
+package etcdtest
+
+import (
+	"errors"
+	"net"
+	"syscall"
+	"time"
+)
+
+// A door is the link's listener. Its state decides what happens to new connections.
+type door struct {
+	state   doorState
+	lis     net.Listener
+	fillers []net.Conn
+}
+
+type doorState int
+
+const (
+	shut      doorState = iota // connections are refused
+	accepting                  // connections are accepted
+	full                       // the accept queue is full, so connection attempts hang
+)
+
+func (m mode) door() doorState {
+	switch m {
+	case refuse:
+		return shut
+	case drop:
+		return full
+	default:
+		return accepting
+	}
+}
+
+// over reports whether the link was closed.
+func (l *Link) over() bool { return l.ctx.Err() != nil }
+
+// turn changes the state of the listener. The port is reserved, so it can always be reopened. The
+// caller holds the lock.
+func (l *Link) turn(to doorState) error {
+	if l.over() || l.door.state == to {
+		return nil
+	}
+	l.door.close()
+	if to == shut {
+		return nil
+	}
+	lis, err := net.Listen("tcp", l.addr)
+	if err != nil {
+		return err
+	}
+	l.door = door{state: to, lis: lis}
+	if to == full {
+		return l.door.fill()
+	}
+	l.wg.Go(func() { l.accept(lis) })
+	return nil
+}
+
+func (d *door) close() {
+	if d.lis != nil {
+		_ = unlisten(d.lis)
+	}
+	for _, conn := range d.fillers {
+		_ = conn.Close()
+	}
+	*d = door{}
+}
+
+// fill fills the kernel's accept queue, so that the kernel ignores further SYN packets.
+func (d *door) fill() error {
+	if err := shorten(d.lis.(*net.TCPListener)); err != nil {
+		return err
+	}
+	for range fillersAtMost {
+		conn, _ := net.DialTimeout("tcp", d.lis.Addr().String(), fillWithin)
+		if conn == nil { // the queue is full
+			return nil
+		}
+		d.fillers = append(d.fillers, conn)
+	}
+	return errors.New("the kernel accepts more connections than it was told to keep waiting, so they cannot be dropped here")
+}
+
+const (
+	fillersAtMost = 64
+	fillWithin    = 100 * time.Millisecond
+)
+
+// shorten minimises the accept queue by calling listen again with a backlog of 0.
+func shorten(lis *net.TCPListener) error {
+	raw, err := lis.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var listenErr error
+	err = raw.Control(func(fd uintptr) { listenErr = syscall.Listen(int(fd), 0) })
+	return errors.Join(err, listenErr)
+}

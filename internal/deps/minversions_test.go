@@ -1,0 +1,47 @@
+package deps
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// The root go.mod sets the minimum versions for importers. They must match the README and the etcd
+// client's own requirements. go work sync raises them to the versions of the other modules, and
+// only this test notices.
+func TestRootModuleRequiresMinimumSupportedVersions(t *testing.T) {
+	const client = "go.etcd.io/etcd/client/v3"
+	root := filepath.Join("..", "..")
+	page, err := os.ReadFile(filepath.Join(root, "README.md"))
+	require.NoError(t, err)
+	floors := regexp.MustCompile(`needs Go (\S+) and etcd's\s+client (\S+) or later`).FindStringSubmatch(string(page))
+	require.NotNil(t, floors, "the README names none")
+
+	required := requirements(t, root)
+	own := required[strings.TrimSuffix(ours, "/")]
+	assert.Equal(t, floors[1]+".0", own["go"])
+	require.Equal(t, "v"+floors[2], own[client])
+	for _, path := range []string{"go.etcd.io/etcd/api/v3", "go.etcd.io/etcd/client/pkg/v3", "google.golang.org/grpc", "google.golang.org/protobuf"} {
+		assert.Equal(t, required[client+"@"+own[client]][path], own[path], path)
+	}
+}
+
+// requirements returns the required versions of each module in the root's module graph.
+func requirements(t *testing.T, root string) map[string]map[string]string {
+	t.Helper()
+	required := map[string]map[string]string{}
+	for line := range strings.Lines(ask(t, root, nil, "mod", "graph")) {
+		of, what, _ := strings.Cut(strings.TrimSpace(line), " ")
+		path, version, _ := strings.Cut(what, "@")
+		if required[of] == nil {
+			required[of] = map[string]string{}
+		}
+		required[of][path] = version
+	}
+	return required
+}

@@ -1,0 +1,185 @@
+package learner_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// The cluster repeatedly loses its quorum, so the reason for waiting alternates.
+func TestAlternatingWaitReasonsEmitFewEvents(t *testing.T) {
+	for _, turn := range []time.Duration{300 * time.Millisecond, 1500 * time.Millisecond, 4 * time.Second} {
+		t.Run(turn.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fake := clustertest.New(a, b, c)
+				ctx := inTime(t, 40*time.Second)
+				var comesAndGoes sync.WaitGroup
+				defer comesAndGoes.Wait()
+				comesAndGoes.Go(func() {
+					for up := true; ctx.Err() == nil; up = !up {
+						for id := cluster.ID(2); id <= 3; id++ {
+							if up {
+								fake.Kill(id)
+							} else {
+								fake.Restart(id)
+							}
+						}
+						time.Sleep(turn)
+					}
+				})
+				began, told, first := time.Now(), []string(nil), 0
+				_, err := join(ctx, fake, d, "new", func(c *member.Config) {
+					c.Observe = func(e member.Event) {
+						if e.Kind == member.Waiting || e.Kind == member.Adding {
+							told = append(told, fmt.Sprintf("%s %s", e.Kind, e.Text))
+							if time.Since(began) <= 20*time.Second {
+								first++
+							}
+						}
+					}
+				})
+				require.Error(t, err)
+				assert.NotEmpty(t, told)
+				assert.LessOrEqual(t, first, 6, "%q", told)
+			})
+		})
+	}
+}
+
+// Operators show Why in a condition. Right after the promotion it must not suggest a removal.
+func TestStepReportsLaggingNewVoterAsRetryable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(a, b, c)
+		weAreALearner(fake)
+		fake.Lag(4, 3) // the learner applies its promotion late
+		fake.Promoted(4)
+		j, err := learner.NewJoiner(fake, "new", member.Config{Start: fake.Host(d).Start})
+		require.NoError(t, err)
+		step, err := j.Step(t.Context(), d, member.Memory{})
+		require.NoError(t, err)
+		require.Error(t, step.Why)
+		assert.NotErrorIs(t, step.Why, member.ErrRoleDisagrees)
+		assert.Equal(t, member.RetryAgain, member.ReasonOf(step.Why).Retry(), "%v", step.Why)
+	})
+}
+
+func TestJoinResultsSurviveJSONRoundTrip(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(a, b, c)
+		host := fake.Host(d)
+		var spec member.StartSpec
+		j, err := learner.NewJoiner(fake, "new", member.Config{Start: host.Start})
+		require.NoError(t, err)
+		spec, err = j.Add(t.Context(), d)
+		require.NoError(t, err)
+		again(t, spec)
+		result, err := j.Join(t.Context(), d)
+		require.NoError(t, err)
+		again(t, result)
+
+		other, err := learner.NewJoiner(fake, "m2", member.Config{})
+		require.NoError(t, err)
+		plan, err := other.Plan(t.Context(), fifth)
+		require.NoError(t, err)
+		assert.Equal(t, cluster.ID(2), plan.Member.ID, "who has the name")
+		_, err = other.Join(t.Context(), fifth)
+		var refused *member.JoinError
+		require.ErrorAs(t, err, &refused)
+		assert.Equal(t, cluster.ID(2), refused.About.ID)
+		back := again(t, refused)
+		assert.Equal(t, refused.About, back.About)
+		assert.Equal(t, refused.Error(), back.Error())
+
+		fake.Kill(3)
+		time.Sleep(10 * time.Second)
+		s, err := cluster.Look(t.Context(), fake)
+		require.NoError(t, err)
+		dead, _ := again(t, s).ByID(3)
+		require.Error(t, dead.Err)
+		assert.ErrorContains(t, dead.Err, "connection refused")
+		assert.ErrorIs(t, again(t, cluster.Seen{Err: fmt.Errorf("x: %w", cluster.ErrTLS)}).Err, cluster.ErrTLS)
+	})
+}
+
+// again returns v after a JSON round trip, and checks that it encodes the same.
+func again[T any](t *testing.T, v T) T {
+	t.Helper()
+	raw, err := json.Marshal(v)
+	require.NoError(t, err)
+	var back T
+	require.NoError(t, json.Unmarshal(raw, &back))
+	once, err := json.Marshal(back)
+	require.NoError(t, err)
+	assert.JSONEq(t, string(raw), string(once))
+	return back
+}
+
+func TestJoinErrorOmitsResolvedEarlierError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(a, b, c)
+		fake.FaultAll(clustertest.OpList, clustertest.Fault{Before: errs["timeout"]})
+		time.AfterFunc(5*time.Second, fake.ClearFaults)
+		_, err := join(inTime(t, time.Minute), fake, d, "m2")
+		require.ErrorIs(t, err, member.ErrNameTaken)
+		assert.NotErrorIs(t, err, errs["timeout"])
+		var join *member.JoinError
+		require.True(t, errors.As(err, &join))
+		assert.NoError(t, join.Last)
+	})
+}
+
+// Several short calls must evict an unstarted learner as soon as one long call would.
+func TestJoinerKeepsAgeOfSlotHolderAcrossCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := orphaned()
+		j, err := learner.NewJoiner(fake, "new", member.Config{Slot: member.EvictStalled, Start: fake.Host(d).Start})
+		require.NoError(t, err)
+		began := time.Now()
+		for calls := 1; ; calls++ {
+			_, err = j.Join(inTime(t, 4*time.Minute), d)
+			if err == nil {
+				assert.Greater(t, calls, 3)
+				break
+			}
+			require.ErrorIs(t, err, member.ErrSlotTaken)
+			var slot *cluster.SlotError
+			require.ErrorAs(t, err, &slot)
+			assert.InDelta(t, time.Since(began), slot.Holders[0].Seen, float64(5*time.Second))
+			time.Sleep(30 * time.Second)
+		}
+		assert.InDelta(t, 15*time.Minute, time.Since(began), float64(2*time.Minute))
+	})
+}
+
+func TestAJoinThatIsCancelledWhilePromotingDoesNotSayNotStarted(t *testing.T) {
+	for name, fault := range map[string]clustertest.Fault{"no answer": {Hang: true}, "an answer": {}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fake := clustertest.New(a, b, c)
+				fake.Timing.Boot = 5 * time.Second // the join first waits with "not started"
+				ctx, giveUp := context.WithCancel(t.Context())
+				fault.OnCall = func() { giveUp() }
+				fake.FaultAll(clustertest.OpPromote, fault)
+				_, err := join(ctx, fake, d, "new")
+				require.ErrorIs(t, err, context.Canceled)
+				assert.NotContains(t, err.Error(), "not started")
+				var join *member.JoinError
+				require.ErrorAs(t, err, &join)
+				assert.Contains(t, []member.Step{member.StepPromote, member.StepServe}, join.Step)
+			})
+		})
+	}
+}

@@ -1,0 +1,157 @@
+package member_test
+
+import (
+	"context"
+	"fmt"
+	"runtime"
+	"sync"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// doom simulates a SIGKILL at one point: before or after a write, a save of the state or a hook.
+type doom struct {
+	at    string
+	mu    sync.Mutex
+	count map[string]int
+	seen  []string // every point that was passed
+	dead  bool
+	kill  func()
+}
+
+// pass counts a call. Call the returned function after that call.
+func (d *doom) pass(what string) func() {
+	d.mu.Lock()
+	if d.count == nil {
+		d.count = map[string]int{}
+	}
+	d.count[what]++
+	point := fmt.Sprintf("%s %d", what, d.count[what])
+	d.mu.Unlock()
+	d.reach(point + " before")
+	return func() { d.reach(point + " after") }
+}
+
+// reach ends the calling goroutine if this is the crash point or the process is already dead.
+func (d *doom) reach(point string) {
+	d.mu.Lock()
+	d.seen = append(d.seen, point)
+	d.dead = d.dead || d.at == point
+	dead := d.dead
+	d.mu.Unlock()
+	if dead {
+		d.kill()
+		runtime.Goexit()
+	}
+}
+
+// doomed is a client with crash points.
+type doomed struct {
+	cluster.Client
+	*doom
+}
+
+func (d doomed) Add(ctx context.Context, via cluster.Target, urls []string, learner bool) (cluster.Member, error) {
+	after := d.pass("add")
+	m, err := d.Client.Add(ctx, via, urls, learner)
+	after()
+	return m, err
+}
+
+func (d doomed) MoveLeader(ctx context.Context, leader cluster.Target, to cluster.ID) error {
+	after := d.pass("move-leader")
+	err := d.Client.MoveLeader(ctx, leader, to)
+	after()
+	return err
+}
+
+func (d doomed) Disarm(ctx context.Context, via cluster.Target, id cluster.ID) error {
+	defer d.pass("disarm")()
+	return d.Client.Disarm(ctx, via, id)
+}
+
+func (d doomed) Barrier(ctx context.Context, via cluster.Target) (cluster.List, error) {
+	defer d.pass("barrier")()
+	return d.Client.Barrier(ctx, via)
+}
+
+func (d doomed) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
+	defer d.pass("list")()
+	return d.Client.List(ctx, from...)
+}
+
+func (d doomed) Promote(ctx context.Context, via cluster.Target, id cluster.ID) error {
+	after := d.pass("promote")
+	err := d.Client.Promote(ctx, via, id)
+	after()
+	return err
+}
+
+func (d doomed) Remove(ctx context.Context, via cluster.Target, id cluster.ID) error {
+	after := d.pass("remove")
+	err := d.Client.Remove(ctx, via, id)
+	after()
+	return err
+}
+
+// noted is a State with crash points. Saved data survives the crash.
+type noted struct {
+	*member.MemoryState
+	*doom
+}
+
+func (n noted) Save(ctx context.Context, i member.Intent) error {
+	after := n.pass("save")
+	err := n.MemoryState.Save(ctx, i)
+	after()
+	return err
+}
+
+// hook adds crash points to f.
+func (d *doom) hook(what string, f func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		after := d.pass(what)
+		err := f(ctx)
+		after()
+		return err
+	}
+}
+
+// joiner returns a joiner with crash points for the host at url.
+func (d *doom) joiner(fake *clustertest.Cluster, state member.State, url string, change ...func(*member.Config)) (*learner.LearnerJoiner, error) {
+	host := fake.Host(url)
+	config := member.Config{DataDir: host, StallTimeout: time.Minute, Stop: d.hook("stop", host.Stop)}
+	config.Start = func(ctx context.Context, spec member.StartSpec) error {
+		return d.hook("start", func(ctx context.Context) error { return host.Start(ctx, spec) })(ctx)
+	}
+	if kept, ok := state.(*member.MemoryState); ok && kept != nil {
+		config.State = noted{kept, d}
+	}
+	for _, f := range change {
+		f(&config)
+	}
+	return learner.NewJoiner(doomed{fake, d}, "new", config)
+}
+
+// plays runs f as the process, and reports whether it was killed.
+func (d *doom) plays(ctx context.Context, f func(context.Context)) (died bool) {
+	ctx, d.kill = context.WithCancel(ctx)
+	defer d.kill()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		f(ctx)
+	}()
+	<-done
+	return d.died()
+}
+
+func (d *doom) died() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.dead
+}

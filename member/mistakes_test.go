@@ -1,0 +1,322 @@
+package member_test
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// These tests pass mistaken arguments or another host's state. Other members must stay unharmed.
+
+// standby adds a permanent learner, which occupies the learner slot.
+func standby(t *testing.T, fake *clustertest.Cluster, name, url string) cluster.ID {
+	t.Helper()
+	r, err := replacer(t, fake, name, url, func(c *member.Config) { c.ReturnAt = member.CaughtUp }).Join(t.Context(), url)
+	require.NoError(t, err)
+	return r.Member.ID
+}
+
+func TestReplaceInPlaceKeepsVoterUntilLearnerSlotIsFree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		holder := standby(t, fake, "standby", newMember)
+		replace := func(ctx context.Context) (member.Replacement, error) {
+			return replacer(t, fake, "new", hostURL(2), func(c *member.Config) { c.Rejoin = true }).Replace(ctx, 2, hostURL(2))
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		defer cancel()
+		_, err := replace(ctx)
+		require.ErrorIs(t, err, member.ErrSlotTaken)
+		var failed *member.JoinError
+		require.ErrorAs(t, err, &failed)
+		assert.False(t, failed.Changed)
+		assert.Contains(t, failed.Hint, "--max-learners")
+		assert.Len(t, fake.LiveVoters(), 3)
+		assert.Zero(t, fake.Count(clustertest.OpStop))
+
+		time.AfterFunc(time.Minute, func() { fake.Removed(holder) })
+		r, err := replace(t.Context())
+		require.NoError(t, err)
+		assert.Equal(t, 3, r.Voters)
+	})
+}
+
+func TestReplaceCallsMayAddBeforeRemovingOldMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		var asked []cluster.Member
+		_, err := replacer(t, fake, "new", hostURL(2), func(c *member.Config) {
+			c.Rejoin = true
+			c.MayAdd = func(_ context.Context, m cluster.Member) error {
+				asked = append(asked, m)
+				return errors.New("not today")
+			}
+		}).Replace(t.Context(), 2, hostURL(2))
+		require.ErrorContains(t, err, "not today")
+		assert.Equal(t, []cluster.Member{{Name: "new", PeerURLs: []string{hostURL(2)}, Learner: true}}, asked)
+		assert.Len(t, fake.LiveVoters(), 3)
+		assert.Empty(t, fake.Writes())
+	})
+}
+
+func TestReplaceRefusesPeerURLOfExistingVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		_, err := replacer(t, fake, "m3", hostURL(3)).Replace(t.Context(), 2, hostURL(3))
+		require.ErrorIs(t, err, member.ErrQuorumAtRisk)
+		assert.ErrorContains(t, err, "is already a voter and may be unrelated to voter 2")
+		assert.Empty(t, fake.Writes())
+
+		fake.Kill(2)
+		time.Sleep(10 * time.Second)
+		r, err := replacer(t, fake, "m3", hostURL(3)).Replace(t.Context(), 2, hostURL(3))
+		require.NoError(t, err, "to take out a dead one costs nothing")
+		assert.Equal(t, 2, r.Voters)
+	})
+}
+
+// With two voters, only the State shows that the new voter is the replacement.
+func TestResumingReplaceInClusterOfTwoRequiresState(t *testing.T) {
+	for name, state := range map[string]*member.MemoryState{"with a State": {}, "without": nil} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fake, d := clusterOf(2), &doom{at: "remove 1 before"}
+				replace := func(d *doom) (err error) {
+					d.plays(t.Context(), func(ctx context.Context) {
+						j, _ := d.joiner(fake, state, newMember)
+						_, err = j.Replace(ctx, 2, newMember)
+					})
+					return err
+				}
+				_ = replace(d)
+				require.True(t, d.died())
+				require.Len(t, fake.LiveVoters(), 3)
+				err := replace(&doom{})
+				if state == nil {
+					require.ErrorIs(t, err, member.ErrQuorumAtRisk)
+					assert.Len(t, fake.LiveVoters(), 3)
+					return
+				}
+				require.NoError(t, err)
+				assert.Len(t, fake.LiveVoters(), 2)
+			})
+		})
+	}
+}
+
+// A disk was copied during a join. The host with the copy must leave the original's entry alone.
+func TestStateOfAnotherHostIsIgnored(t *testing.T) {
+	for name, do := range map[string]func(context.Context, *learner.LearnerJoiner) error{
+		"join": func(ctx context.Context, j *learner.LearnerJoiner) error {
+			_, err := j.Join(ctx, hostURL(8))
+			return err
+		},
+		"abort": func(ctx context.Context, j *learner.LearnerJoiner) error { return j.Abort(ctx, hostURL(8)) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fake, state, copied := clusterOf(3), &member.MemoryState{}, &member.MemoryState{}
+				fake.SetLearnerLimit(2)
+				_, err := replacer(t, fake, "new", newMember, func(c *member.Config) {
+					c.State = state
+					start := c.Start
+					c.Start = func(ctx context.Context, spec member.StartSpec) error { // a slow image pull
+						n, err := state.Load(ctx)
+						require.NoError(t, err)
+						require.NoError(t, copied.Save(ctx, n))
+						require.NoError(t, do(ctx, replacer(t, fake, "other", hostURL(8), func(c *member.Config) { c.State = copied })))
+						_, listed := fake.Member(spec.MemberID)
+						assert.True(t, listed)
+						return start(ctx, spec)
+					}
+				}).Join(t.Context(), newMember)
+				if name == "join" { // the other join has outdated spec
+					_, err = replacer(t, fake, "new", newMember, func(c *member.Config) { c.State = state }).Join(t.Context(), newMember)
+				}
+				require.NoError(t, err)
+				assert.False(t, pending(t, state))
+				assert.False(t, pending(t, copied))
+			})
+		})
+	}
+}
+
+func TestStepsIgnoreMemoryOfAnotherJoiner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		fake.SetLearnerLimit(2)
+		one, other := newMember, hostURL(8)
+		steps := func(step func(member.Memory) (member.StepResult, error), memory member.Memory, until member.Do) member.Memory {
+			for range 100 {
+				s, err := step(memory)
+				require.NoError(t, err)
+				memory = s.Memory
+				if s.Did == until {
+					return memory
+				}
+				time.Sleep(s.After)
+			}
+			t.Fatal("it does not come to: ", until)
+			return memory
+		}
+		join := func(name, url string) func(member.Memory) (member.StepResult, error) {
+			return func(m member.Memory) (member.StepResult, error) {
+				return replacer(t, fake, name, url, func(c *member.Config) { c.ReturnAt = member.CaughtUp }).Step(t.Context(), url, m)
+			}
+		}
+		ofOne := steps(join("one", one), member.Memory{}, member.DoStart)
+		steps(join("other", other), ofOne, member.DoDone)
+		steps(join("one", one), ofOne, member.DoDone)
+		require.Len(t, fake.Members(), 5)
+
+		abort := func(name, url string) func(member.Memory) (member.StepResult, error) {
+			return func(m member.Memory) (member.StepResult, error) {
+				return replacer(t, fake, name, url).AbortStep(t.Context(), url, m)
+			}
+		}
+		ofOne.Aborting = ofOne.Started
+		steps(abort("other", other), ofOne, member.DoDone)
+		assert.True(t, fake.Host(one).Running())
+		assert.False(t, fake.Host(other).Running())
+		_, listed := fake.Member(ofOne.Started)
+		assert.True(t, listed)
+		assert.Len(t, fake.Members(), 4)
+	})
+}
+
+func TestLeaveRejectsIDOfAnotherHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		host := fake.HostOf(3)
+		err := member.Leave(t.Context(), fake, 2, member.Config{Stop: host.Stop, DataDir: host})
+		require.ErrorAs(t, err, new(*member.InputError))
+		assert.Len(t, fake.LiveVoters(), 3)
+		assert.True(t, host.Running())
+	})
+}
+
+func TestReplaceVoterRejectsLearnerOnlyOptions(t *testing.T) {
+	for name, change := range map[string]func(*member.Config){
+		"to a learner":     func(c *member.Config) { c.ReturnAt = member.CaughtUp },
+		"only of learners": func(c *member.Config) { c.OnlyLearner = true },
+	} {
+		for _, url := range []string{newMember, hostURL(2)} {
+			t.Run(name+" "+url, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					fake := clusterOf(3)
+					rejoin := func(c *member.Config) { c.Rejoin = true }
+					_, err := replacer(t, fake, "new", url, rejoin, change).Replace(t.Context(), 2, url)
+					require.ErrorIs(t, err, member.ErrVoter)
+					assert.Empty(t, fake.Writes())
+
+					holder := standby(t, fake, "standby", hostURL(8))
+					_, err = replacer(t, fake, "new", newMember, rejoin, change).Replace(t.Context(), holder, newMember)
+					require.NoError(t, err)
+					_, listed := fake.Member(holder)
+					assert.False(t, listed)
+					assert.Len(t, fake.Members(), 4)
+				})
+			})
+		}
+	}
+}
+
+// The cluster was recreated, or the endpoints are wrong.
+func TestStepRejectsMemoryOfAnotherCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		memory := member.Memory{Cluster: 0xbad}
+		for range 3 {
+			s, err := replacer(t, fake, "new", newMember).Step(t.Context(), newMember, memory)
+			require.ErrorIs(t, err, cluster.ErrWrongCluster)
+			var failed *member.JoinError
+			require.ErrorAs(t, err, &failed)
+			assert.Contains(t, failed.Hint, "discard the Memory")
+			memory = s.Memory
+		}
+		assert.Empty(t, fake.Writes())
+	})
+}
+
+// Step and AbortStep alternate randomly, each with any earlier memory. Other members must stay
+// untouched, and a final series of Steps must finish the join.
+func TestStepsConvergeFromOutdatedMemory(t *testing.T) {
+	for seed := range uint64(40) {
+		synctest.Test(t, func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(seed, 0))
+			fake, kept := clusterOf(3), []member.Memory{{}}
+			step := func(do func(*learner.LearnerJoiner, context.Context, string, member.Memory) (member.StepResult, error), m member.Memory) member.StepResult {
+				s, _ := do(replacer(t, fake, "new", newMember, func(c *member.Config) { c.Rejoin = true }), t.Context(), newMember, m)
+				return s
+			}
+			join, abort := (*learner.LearnerJoiner).Step, (*learner.LearnerJoiner).AbortStep
+			for range 25 {
+				do := join
+				if rng.IntN(3) == 0 {
+					do = abort
+				}
+				kept = append(kept, step(do, kept[rng.IntN(len(kept))]).Memory)
+				time.Sleep(time.Duration(rng.IntN(3000)) * time.Millisecond)
+			}
+			last := member.StepResult{Memory: kept[rng.IntN(len(kept))]}
+			for range 300 {
+				if last = step(join, last.Memory); last.Did == member.DoDone {
+					break
+				}
+				time.Sleep(max(last.After, 100*time.Millisecond))
+			}
+			assert.Equal(t, member.DoDone, last.Did, "seed %d: %v", seed, last.Why)
+			assert.Len(t, fake.LiveVoters(), 4)
+			assert.False(t, fake.QuorumLost())
+			assert.Empty(t, fake.VotesGivenToDead())
+		})
+	}
+}
+
+func TestConcurrentReplaceWithSameNewMemberRemovesOneVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake, errs := clusterOf(3), make(chan error)
+		for _, old := range []cluster.ID{2, 3} {
+			go func() {
+				_, err := replacer(t, fake, "new", newMember).Replace(t.Context(), old, newMember)
+				errs <- err
+			}()
+		}
+		require.ErrorIs(t, errors.Join(<-errs, <-errs), member.ErrQuorumAtRisk)
+		assert.Len(t, fake.LiveVoters(), 3)
+	})
+}
+
+func TestConcurrentReplaceInPlaceRemovesOneVoterAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake, errs, fewest := clusterOf(3), make(chan error), 3
+		for i := 1; i <= 3; i++ {
+			go func() {
+				_, err := replacer(t, fake, "new"+hostURL(i)[len("http://10.0.0."):][:1], hostURL(i), func(c *member.Config) { c.Rejoin = true }).Replace(t.Context(), cluster.ID(i), hostURL(i))
+				errs <- err
+			}()
+		}
+		for done := 0; done < 3; {
+			select {
+			case err := <-errs:
+				require.NoError(t, err)
+				done++
+			case <-time.After(time.Millisecond):
+				fewest = min(fewest, len(fake.LiveVoters()))
+			}
+		}
+		assert.Equal(t, 2, fewest)
+		assert.Len(t, fake.LiveVoters(), 3)
+	})
+}
