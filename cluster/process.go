@@ -42,7 +42,7 @@ func (e *ExitError) Error() string {
 	if m := exitMeanings[e.Code]; m != "" && !explained {
 		text += " (" + m + ")"
 	}
-	if killed := e.Code == -1 || e.Code == 137 || e.Code == 143; out != "" && !killed { // the log does not explain a kill
+	if out != "" {
 		text += ": " + shortenCause(out)
 	}
 	return text

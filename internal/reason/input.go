@@ -20,7 +20,7 @@ func (e *InputError) Error() string {
 }
 
 // badInput is the row for an InputError.
-var badInput = Row{nil, "BadInput", Caller, "correct the value"}
+var badInput = Row{nil, "BadInput", Caller, "correct it"}
 
 func Input(field, value, rule string) error {
 	return &InputError{Field: field, Value: value, Rule: rule}

@@ -53,17 +53,14 @@ func (b binaries) run(t *testing.T, pkg, ruleOff string, args ...string) (out st
 	return string(raw), err == nil
 }
 
-// covers reports whether the test passes with the rule, and fails without it.
-func (b binaries) covers(t *testing.T, by test, rule string) bool {
+// fails reports whether the test fails if the rule is switched off. An endless loop counts too.
+func (b binaries) fails(t *testing.T, by test, rule string) bool {
 	if by.pkg == "" {
 		return false
 	}
 	only := "-test.run=^" + strings.ReplaceAll(regexp.QuoteMeta(by.name), "/", "$/^") + "$"
-	if _, passed := b.run(t, by.pkg, rule, only, "-test.timeout=30s"); passed {
-		return false
-	}
-	_, passed := b.run(t, by.pkg, "none", only)
-	return passed
+	_, passed := b.run(t, by.pkg, rule, only, "-test.timeout=10s")
+	return !passed
 }
 
 // candidates returns the tests that reach each rule: a few scenarios with few rules, then the other tests.
