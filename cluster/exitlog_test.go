@@ -19,7 +19,6 @@ func TestExitErrorShowsOnlyTheCause(t *testing.T) {
 		"cannot allocate":  {Code: 2, Output: routineLog + "fatal error: cannot allocate memory\nnoise"},
 		"cannot listen":    {Code: 1, Output: "12:00 I | embed: noise\n12:00 C | etcdmain: cannot listen\n"},
 		"out of memory":    {Code: 137, Output: strings.Repeat(routineLog, 200)[5:]},
-		"SIGKILL":          {Code: 137, Output: `{"level":"error","msg":"noise"}`},
 		"SIGTERM":          {Code: 143, Output: routineLog},
 		"SIGKILL":          {Code: 137, Output: `{"level":"warn","msg":"noise","error":"missing term information"}`},
 		"OOMKilled":        {Code: 137, Output: "12:00 E | rafthttp: noise\nOOMKilled"},
