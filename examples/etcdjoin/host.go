@@ -64,8 +64,7 @@ func systemdHooks(ctx context.Context, name string) (member.Config, error) {
 	if path == "" || err == nil && identity(spec) != identity(unit.Spec) {
 		err = fmt.Errorf("%s must take etcd's name, data directory and initial settings from one EnvironmentFile", unitFile)
 	}
-	config.Start = manifest.EditStart(manifest.Environment, path, manifest.SystemdRun(name, nil))
-	config.Stop = manifest.SystemdStop(unitFile, nil)
+	config.Start, config.Stop = manifest.EditStart(manifest.Environment, path, manifest.SystemdRun(name, nil)), manifest.SystemdStop(unitFile, nil)
 	return config, err
 }
 
@@ -110,7 +109,5 @@ func processHooks(ctx context.Context, program string, flags []string) (member.C
 	process := &manifest.Process{Program: program, Log: base + ".log"}
 	spec.Bare = false // derive missing URLs from the peer URL
 	spec.Version, err = process.Version(ctx)
-	config := spec.Process(base+".yaml", process)
-	config.Stop = process.Stop // the server of an earlier run exits after its removal
-	return config, err
+	return spec.Process(base+".yaml", process), err
 }
