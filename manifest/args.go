@@ -8,8 +8,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Args is what follows the program on etcd's command line: one --flag=value for
-// each setting, sorted by flag.
+// Args returns etcd's command-line arguments: one --flag=value for each setting, sorted by flag.
 func (s Spec) Args() ([]string, error) {
 	r, faults := s.resolve()
 	if err := faults.err(); err != nil {

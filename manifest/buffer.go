@@ -52,12 +52,12 @@ func (b *buffer) refuse(why string) {
 	b.fail(fault(b.subject.line, "%s %s: edit it by hand", b.subject.label, why))
 }
 
-// skip returns the first offset from at whose character is not in chars.
+// skip returns the offset of the first character from at that is not in chars.
 func (b *buffer) skip(at int, chars string) int {
 	return len(b.data) - len(bytes.TrimLeft(b.data[at:], chars))
 }
 
-// until returns the first offset from at whose character is in chars, or the end.
+// until returns the offset of the first character from at that is in chars, or the end.
 func (b *buffer) until(at int, chars string) int {
 	if i := bytes.IndexAny(b.data[at:], chars); i >= 0 {
 		return at + i

@@ -14,43 +14,38 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// DataDir is where one etcd server keeps its data, as [member.Config] wants it:
-// it says whose the data is and moves it aside. It reads what etcd 3.3 to 3.8
-// write, without etcd's server packages, and needs no running server.
+// DataDir is the data directory of one etcd server, for [member.Config]. It identifies the member
+// that owns the data, and can archive the data. It reads the files of etcd 3.3 to 3.8 directly,
+// without etcd's server packages or a running server.
 type DataDir struct {
 	// Dir is the server's --data-dir. A symbolic link here is followed.
 	Dir string
 
-	// WALDir is the server's --wal-dir; empty means that etcd chooses, which is
-	// member/wal in Dir.
+	// WALDir is the server's --wal-dir. Empty means etcd's default, member/wal in Dir.
 	WALDir string
 
-	// Release is for how long Archive waits for a server that still runs on the
-	// data to end: the kubelet, for one, stops a pod some time after its
-	// manifest is gone. Zero means one minute.
+	// Release is how long Archive waits for a server that still uses the data to exit. For example,
+	// the kubelet stops a pod some time after its manifest is removed. Zero means one minute.
 	Release time.Duration
 }
 
 var _ member.DataDir = DataDir{}
 
-// Inspect says what the directory holds. It changes nothing and may be called
-// while the server runs.
+// Inspect reports what the directory contains. It only reads, and may be called while the server
+// runs.
 //
-//   - [member.DataEmpty]: no write-ahead log and no data; etcd starts here as a
-//     new member. A missing directory is empty, and so is one with the blank
-//     database that a refused start leaves.
-//   - [member.DataMember]: a log; the IDs are those that its first records name.
-//     Entries behind them are not checked. Members are read from the database, which may
-//     be a tenth of a second behind the log.
-//   - [member.DataDamaged]: something that is neither, or that cannot be read.
-//     Reason names the file and what is wrong with it.
+//   - [cluster.DataEmpty]: etcd would start here as a new member. This includes a missing
+//     directory, and one with only the blank database that a refused start leaves.
+//   - [cluster.DataMember]: there is a write-ahead log. The IDs come from its first records;
+//     later entries are not checked. Members come from the database, which may be 100 ms
+//     behind the log.
+//   - [cluster.DataDamaged]: anything else, including unreadable files. Reason names the
+//     file and the problem.
 //
-// Data without a log is damaged, not empty: etcd does not look at it before it
-// starts as a new member over it, and then serves it as if it were the
-// cluster's (seen on 3.5: another cluster's keys).
+// Data without a log counts as damaged. etcd would start on it as a new member and serve it as the
+// cluster's data (seen on 3.5 with another cluster's keys).
 //
-// The error is for a call that could not look at all: ctx has ended, or Dir is
-// not set.
+// Inspect returns an error only if ctx has ended or Dir is empty.
 func (d DataDir) Inspect(ctx context.Context) (cluster.DataInfo, error) {
 	if err := ctx.Err(); err != nil {
 		return cluster.DataInfo{}, err
@@ -72,7 +67,7 @@ func (d DataDir) look() cluster.DataInfo {
 	}
 }
 
-// whose is the answer where there is a log.
+// Inspects a directory that has a write-ahead log.
 func (d DataDir) whose() cluster.DataInfo {
 	id, err := wal.Identify(d.walDir())
 	if err != nil {
@@ -91,7 +86,7 @@ func (d DataDir) whose() cluster.DataInfo {
 	}
 }
 
-// withoutLog is the answer where there is no log.
+// withoutLog inspects a directory that has no write-ahead log.
 func (d DataDir) withoutLog() cluster.DataInfo {
 	switch used, err := usedDatabase(d.database()); {
 	case err != nil:
@@ -118,7 +113,7 @@ func damaged(err error) cluster.DataInfo {
 	return cluster.DataInfo{Kind: cluster.DataDamaged, Reason: err.Error()}
 }
 
-// hasSnapshot reports whether dir holds a snapshot of raft's.
+// hasSnapshot reports whether dir contains a raft snapshot.
 func hasSnapshot(dir string) (bool, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

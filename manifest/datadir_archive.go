@@ -15,28 +15,24 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 )
 
-// ErrInUse is what [DataDir.Archive] returns when a process still runs on the
-// data.
+// ErrInUse is returned by [DataDir.Archive] if a process still uses the data.
 var ErrInUse = errors.New("an etcd process still uses the data")
 
-// Archive moves the data aside, so that etcd starts here as a new member. It
-// never deletes or overwrites, and what it moves stays on its own file system.
-// An empty directory (see [DataDir.Inspect]) is left as it is.
+// Archive renames the data, so that etcd starts here as a new member. It never deletes or
+// overwrites files, and the data stays on its file system. An empty directory (see
+// [DataDir.Inspect]) is left unchanged.
 //
-// The archive of Dir/member is Dir/member-archived-TIME: a rename within Dir is
-// one step, needs no room, and works where Dir is a mounted volume or a
-// symbolic link, which could not be renamed themselves; Dir keeps its owner and
-// mode. etcd ignores other names in there. A WALDir outside is archived beside
-// itself, as WALDir-archived-TIME: what lies inside one, a starting etcd
-// deletes.
+// Dir/member becomes Dir/member-archived-TIME, which etcd ignores. A rename within Dir is atomic,
+// needs no space, and also works if Dir is a mount point or a symbolic link. Dir keeps its owner
+// and mode. A separate WALDir becomes WALDir-archived-TIME, because a starting etcd would delete an
+// archive inside it.
 //
-// After an error, or a crash, everything is either where it was or archived,
-// and the next call does what is missing: the log, which alone tells whose the
-// data is, moves last. Where a server still runs on the data, Archive waits for
-// it to end, for Release at most, and then returns [ErrInUse]; stop the server
-// first. A member directory or WALDir that is a symbolic link is refused before
-// anything is moved. A WALDir that is a mount point cannot be archived; etcd
-// could not make it anew either.
+// After an error or a crash, each directory is either unchanged or archived, and the next call
+// completes the work. The log moves last, because only the log identifies the member.
+//
+// Stop the server first. If it still runs, Archive waits up to Release and then returns [ErrInUse].
+// If the member directory or WALDir is a symbolic link, Archive fails before moving anything. It
+// also fails if WALDir is a mount point, which etcd could not recreate either.
 func (d DataDir) Archive(ctx context.Context) error {
 	info, err := d.Inspect(ctx)
 	if err != nil || info.Kind == cluster.DataEmpty {
@@ -109,7 +105,7 @@ func moveAside(path, stamp string) error {
 	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
-// freeName is name, or name with the first number that nothing is called.
+// freeName returns name if it is unused, otherwise name with the first unused numeric suffix.
 func freeName(name string) (string, error) {
 	free := name
 	for n := 2; ; n++ {
@@ -124,8 +120,7 @@ func freeName(name string) (string, error) {
 	}
 }
 
-// awaitRelease returns once no process holds the database. etcd keeps it locked
-// from its first moment to its end.
+// awaitRelease waits until the database is unlocked. etcd holds the lock for as long as it runs.
 func (d DataDir) awaitRelease(ctx context.Context) error {
 	release := d.Release
 	if release == 0 {

@@ -34,7 +34,7 @@ func kind(t *testing.T, d DataDir) cluster.DataKind {
 	return info.Kind
 }
 
-func TestArchiveMovesTheMemberAside(t *testing.T) {
+func TestArchiveRenamesMemberDirectory(t *testing.T) {
 	log := fixture(t, "used-3.5.16.wal.gz")
 	dir := plant(t, map[string][]byte{someWAL: log, database: []byte("db"), "other": []byte("kept")})
 	d := DataDir{Dir: dir}
@@ -51,7 +51,7 @@ func TestArchiveMovesTheMemberAside(t *testing.T) {
 	assert.Equal(t, want, unstamped(t, dir))
 }
 
-func TestArchiveLeavesAnEmptyDirectory(t *testing.T) {
+func TestArchiveSkipsEmptyDirectory(t *testing.T) {
 	for name, files := range map[string]map[string][]byte{
 		"nothing":         nil,
 		"a refused start": {database: fixture(t, "refused-3.5.16.db.gz")},
@@ -66,14 +66,14 @@ func TestArchiveLeavesAnEmptyDirectory(t *testing.T) {
 	require.NoError(t, DataDir{Dir: filepath.Join(t.TempDir(), "none")}.Archive(t.Context()))
 }
 
-func TestArchiveTakesWhatIsDamaged(t *testing.T) {
+func TestArchiveMovesDamagedData(t *testing.T) {
 	d := DataDir{Dir: plant(t, map[string][]byte{database: fixture(t, "used-3.5.16.db.gz")})}
 	require.Equal(t, cluster.DataDamaged, kind(t, d))
 	require.NoError(t, d.Archive(t.Context()))
 	assert.Equal(t, cluster.DataEmpty, kind(t, d))
 }
 
-// Two archives within a second are two archives.
+// Archives made within one second have the same timestamp.
 func TestArchiveNeverOverwrites(t *testing.T) {
 	d := DataDir{Dir: t.TempDir()}
 	for _, content := range []string{"1", "2", "3"} {
@@ -88,13 +88,13 @@ func TestArchiveNeverOverwrites(t *testing.T) {
 	assert.ElementsMatch(t, []string{"1", "2", "3"}, contents)
 }
 
-func TestFreeName(t *testing.T) {
+func TestFreeNameNumbersExistingNames(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "x")
 	for _, want := range []string{name, name + "-2", name + "-3"} {
 		got, err := freeName(name)
 		require.NoError(t, err)
 		assert.Equal(t, want, got)
-		link(t, "nowhere", got) // a dangling link is a name, too
+		link(t, "nowhere", got) // a dangling link also occupies the name
 	}
 }
 
@@ -108,7 +108,7 @@ func separate(t *testing.T) (d DataDir, root string) {
 	return DataDir{Dir: filepath.Join(root, "data"), WALDir: filepath.Join(root, "log/wal")}, root
 }
 
-func TestArchiveTakesASeparateLog(t *testing.T) {
+func TestArchiveMovesSeparateWALDir(t *testing.T) {
 	d, root := separate(t)
 	before := tree(t, root)
 	require.NoError(t, d.Archive(t.Context()))
@@ -120,9 +120,8 @@ func TestArchiveTakesASeparateLog(t *testing.T) {
 	assert.Equal(t, cluster.DataEmpty, kind(t, d))
 }
 
-// Stopped between the two renames, the log still says whose the data was, and
-// the next call moves it.
-func TestArchiveStoppedHalfWay(t *testing.T) {
+// After a crash between the two renames, the log still identifies the member.
+func TestArchiveResumesAfterCrash(t *testing.T) {
 	d, root := separate(t)
 	require.NoError(t, moveAside(d.parts()[0], "20260102T150405Z"))
 	info, err := d.Inspect(t.Context())
@@ -134,7 +133,7 @@ func TestArchiveStoppedHalfWay(t *testing.T) {
 	assert.Len(t, unstamped(t, root), 3)
 }
 
-func TestALogInsideTheMemberMovesWithIt(t *testing.T) {
+func TestWALDirInsideMemberDirectoryIsArchivedWithIt(t *testing.T) {
 	for walDir, want := range map[string]int{
 		"":                      1,
 		"/etcd/member/wal":      1,
@@ -147,9 +146,7 @@ func TestALogInsideTheMemberMovesWithIt(t *testing.T) {
 	}
 }
 
-// Links are refused before anything is moved; that to the whole directory is
-// followed.
-func TestArchiveAndLinks(t *testing.T) {
+func TestArchiveRefusesSymlinkedWALDirButFollowsSymlinkedDataDir(t *testing.T) {
 	d, root := separate(t)
 	real := filepath.Join(root, "real")
 	require.NoError(t, os.Rename(d.WALDir, real))
@@ -168,7 +165,7 @@ func TestArchiveAndLinks(t *testing.T) {
 	assert.DirExists(t, filepath.Join(root, "data"))
 }
 
-func TestArchiveCannotMove(t *testing.T) {
+func TestArchiveFailsForRegularFileOrCancelledContext(t *testing.T) {
 	file := touch(t, filepath.Join(t.TempDir(), "file"))
 	err := DataDir{Dir: file}.Archive(t.Context())
 	require.ErrorContains(t, err, "archive data directory "+file)
@@ -178,7 +175,7 @@ func TestArchiveCannotMove(t *testing.T) {
 	require.ErrorIs(t, DataDir{Dir: file}.Archive(ended), context.Canceled)
 }
 
-func TestWithin(t *testing.T) {
+func TestWithinComparesWholePathElements(t *testing.T) {
 	assert.True(t, within("/a/b", "/a"))
 	assert.True(t, within("/a/..b", "/a"))
 	assert.False(t, within("/ab", "/a"))

@@ -10,9 +10,8 @@ import (
 	"os"
 )
 
-// What a bbolt file begins with: two pages with a meta each, of which the newer
-// whole one counts, and somewhere the page with the names of the buckets. All
-// numbers are in the byte order of the machine.
+// These types describe a bbolt file. It starts with two meta pages, and the newest valid one points
+// to the page with the bucket names. Numbers use the machine's byte order.
 type (
 	boltMeta struct {
 		Magic, Version, PageSize, Flags           uint32
@@ -38,10 +37,9 @@ const (
 	boltSummed   = 56       // bytes of a boltMeta that its checksum covers
 )
 
-// usedDatabase reports whether the database at path ever belonged to a running
-// server. A start that was refused leaves a database with no bucket (3.4) or
-// with an empty bucket "meta" (3.5 and later); a server that got further makes
-// about ten. A database that is missing or has no byte yet was not used.
+// usedDatabase reports whether a running server has used the database at path. A refused start
+// leaves a database with no bucket (3.4) or with an empty bucket "meta" (3.5 and later); a running
+// server creates about ten. A missing or empty file counts as unused.
 func usedDatabase(path string) (bool, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -95,8 +93,8 @@ func firstKey(r io.ReaderAt, at int64) (string, error) {
 	return string(key), err
 }
 
-// newestMeta finds the meta that counts. The second one lies at the size of a
-// page, which only a meta tells: so all sizes are tried, as bbolt does.
+// newestMeta returns the newest valid meta page. The offset of the second one is the page size,
+// which is stored only in the meta pages. So it tries all sizes, as bbolt does.
 func newestMeta(r io.ReaderAt) (boltMeta, error) {
 	newest, err := metaAt(r, 0)
 	for size := int64(1 << 10); size <= boltMaxPage; size <<= 1 {

@@ -43,7 +43,7 @@ func summed(tb testing.TB, m boltMeta) boltMeta {
 	return m
 }
 
-func TestBuckets(t *testing.T) {
+func TestHasBucketsIgnoresMetaBucket(t *testing.T) {
 	leaf := func(count uint16) boltPage { return boltPage{ID: 2, Flags: boltLeafPage, Count: count} }
 	for name, tc := range map[string]struct {
 		root   boltPage
@@ -64,12 +64,11 @@ func TestBuckets(t *testing.T) {
 	}
 }
 
-// The other meta counts where one was not finished.
-func TestDatabaseWithATornMeta(t *testing.T) {
+func TestHasBucketsUsesOtherMetaPageIfOneIsTorn(t *testing.T) {
 	for name, want := range map[string]bool{"used-3.5.16.db.gz": true, "refused-3.5.16.db.gz": false} {
 		for _, torn := range []int{0, 4096} {
 			b := fixture(t, name)
-			binary.NativeEndian.PutUint64(b[torn+64:], 1<<40) // its transaction
+			binary.NativeEndian.PutUint64(b[torn+64:], 1<<40) // the transaction ID
 			got, err := hasBuckets(bytes.NewReader(b))
 			require.NoError(t, err)
 			assert.Equal(t, want, got, "%s, torn at %d", name, torn)
@@ -77,7 +76,7 @@ func TestDatabaseWithATornMeta(t *testing.T) {
 	}
 }
 
-func TestNotADatabase(t *testing.T) {
+func TestHasBucketsRejectsInvalidDatabase(t *testing.T) {
 	good := boltFile(t, boltPage{ID: 2, Flags: boltLeafPage, Count: 1}, "meta")
 	moved := boltFile(t, boltPage{ID: 7, Flags: boltLeafPage, Count: 1}, "meta")
 	for name, tc := range map[string]struct {
@@ -98,7 +97,7 @@ func TestNotADatabase(t *testing.T) {
 	}
 }
 
-// FuzzDatabase: whatever a file holds, reading it ends.
+// FuzzDatabase checks that reading terminates for any file content.
 func FuzzDatabase(f *testing.F) {
 	f.Add(boltFile(f, boltPage{ID: 2, Flags: boltLeafPage, Count: 1}, "meta"))
 	f.Add(boltFile(f, boltPage{ID: 2, Flags: boltLeafPage, Count: 9}, "alarm"))

@@ -13,7 +13,7 @@ import (
 )
 
 // A pod's data directory often is a volume, which cannot be renamed.
-func TestArchiveOnAVolume(t *testing.T) {
+func TestArchiveWorksIfDataDirIsMountPoint(t *testing.T) {
 	d := DataDir{Dir: tmpfs(t)}
 	withData(t, Spec{DataDir: d.Dir})
 	require.NoError(t, d.Archive(t.Context()))
@@ -21,9 +21,8 @@ func TestArchiveOnAVolume(t *testing.T) {
 	assert.Len(t, unstamped(t, d.Dir), 1)
 }
 
-// A log that is a volume itself cannot be moved, nor can etcd make it anew; it
-// goes on saying whose it is.
-func TestArchiveOfALogThatIsAVolume(t *testing.T) {
+// A mount point cannot be renamed. The log stays and still identifies its member.
+func TestArchiveFailsIfWALDirIsMountPoint(t *testing.T) {
 	d := DataDir{Dir: t.TempDir(), WALDir: tmpfs(t)}
 	log := fixture(t, "used-3.5.16.wal.gz")
 	require.NoError(t, os.WriteFile(filepath.Join(d.WALDir, filepath.Base(someWAL)), log, 0o600))

@@ -2,5 +2,5 @@
 
 package manifest
 
-// locked cannot tell here whether a process uses the database.
+// locked always returns false, because this system has no flock.
 func locked(string) bool { return false }

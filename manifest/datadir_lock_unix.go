@@ -8,9 +8,8 @@ import (
 	"syscall"
 )
 
-// locked reports whether another process has the database at path locked, as
-// bbolt does it. A file that cannot be opened is locked by nobody we could
-// wait for.
+// locked reports whether another process holds bbolt's lock on the database at path. A file that
+// cannot be opened counts as unlocked.
 func locked(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// listedMembers are the members that the database at path lists; nil where that cannot be
-// told, as while a server writes it.
+// listedMembers returns the members stored in the database at path; nil if they are unreadable, for
+// example while a server writes the file.
 func listedMembers(path string) []cluster.Member {
 	f, err := os.Open(path)
 	if err != nil {
@@ -28,7 +28,7 @@ func listedMembers(path string) []cluster.Member {
 	return members
 }
 
-// membersIn reads the bucket "members": since 3.3 each is a value of it, as JSON.
+// membersIn reads the bucket "members", which has one JSON value per member since 3.3.
 func membersIn(r io.ReaderAt) ([]cluster.Member, error) {
 	entries, err := smallBucket(r, "members")
 	var members []cluster.Member
@@ -55,7 +55,7 @@ func smallBucket(r io.ReaderAt, name string) (map[string][]byte, error) {
 	if err != nil || len(buckets[name]) < boltBucketHead {
 		return nil, err
 	}
-	page, err := buckets[name][boltBucketHead:], error(nil) // a small one is kept in its own value
+	page, err := buckets[name][boltBucketHead:], error(nil) // a small bucket is stored inline
 	if root := binary.NativeEndian.Uint64(buckets[name]); root != 0 {
 		page, err = pageAt(r, meta, root)
 	}
@@ -64,8 +64,8 @@ func smallBucket(r io.ReaderAt, name string) (map[string][]byte, error) {
 
 const (
 	boltLeafSize   = 16      // bytes of a boltLeaf
-	boltBucketHead = 16      // bytes of a bucket's value: the page that it begins on, and a sequence
-	boltMost       = 1 << 20 // bytes of one page with all that overflows from it
+	boltBucketHead = 16      // bytes of a bucket header: root page and sequence
+	boltMost       = 1 << 20 // maximum bytes of a page, including its overflow pages
 )
 
 func pageAt(r io.ReaderAt, meta boltMeta, id uint64) ([]byte, error) {
@@ -82,8 +82,8 @@ func pageAt(r io.ReaderAt, meta boltMeta, id uint64) ([]byte, error) {
 	return page, readAt(r, at, page)
 }
 
-// leaves are the keys and values of a bucket that has one page, as one of some twenty
-// members has.
+// leaves returns the keys and values of a bucket with one page. That is enough for about 20
+// members.
 func leaves(page []byte, err error) (map[string][]byte, error) {
 	r := bytes.NewReader(page)
 	var head boltPage

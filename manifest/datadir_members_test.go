@@ -7,8 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// A file that is broken anywhere is one of unknown members, and nothing worse.
-func TestMembersInABrokenDatabase(t *testing.T) {
+func TestReadingCorruptDatabaseDoesNotPanic(t *testing.T) {
 	whole := fixture(t, "used-3.5.16.db.gz")
 	for at := 0; at < len(whole); at += 11 {
 		whole[at] ^= 0xff

@@ -15,23 +15,22 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// The fixtures are the beginnings of files that etcd 3.5.16 wrote: a voter's
-// log and database, and the database that a refused start left. What the
-// servers of other versions write is looked at in etcdtest/e2e.
+// The fixtures are the beginnings of files from etcd 3.5.16: a voter's log and database, and the
+// database left by a refused start. etcdtest/e2e covers other versions.
 var (
 	someWAL  = "member/wal/0000000000000000-0000000000000000.wal"
 	database = "member/snap/db"
 	voter    = cluster.DataInfo{Kind: cluster.DataMember, ClusterID: 0xb4ce6e602f8448d7, MemberID: 0x52aebec6caecf5dc}
 )
 
-// whole is what is known of that voter where its database is there as well.
+// whole returns the expected DataInfo if both the voter's log and its database exist.
 func whole() cluster.DataInfo {
 	w := voter
 	w.Members = []cluster.Member{{ID: voter.MemberID, Name: "b", PeerURLs: []string{"http://127.0.0.1:41004"}}}
 	return w
 }
 
-func TestInspect(t *testing.T) {
+func TestInspectRecognisesEmptyAndMemberDirectories(t *testing.T) {
 	snapshot := whole()
 	snapshot.Snapshot = true
 	empty := cluster.DataInfo{Kind: cluster.DataEmpty}
@@ -94,7 +93,7 @@ func TestInspectNamesTheDamage(t *testing.T) {
 	}
 }
 
-func TestInspectASeparateLog(t *testing.T) {
+func TestInspectNeedsWALDirToFindSeparateLog(t *testing.T) {
 	used, log := fixture(t, "used-3.5.16.db.gz"), fixture(t, "used-3.5.16.wal.gz")
 	dir, walDir := plant(t, map[string][]byte{database: used}), plant(t, map[string][]byte{filepath.Base(someWAL): log})
 
@@ -116,7 +115,7 @@ func TestInspectFollowsALinkToTheDirectory(t *testing.T) {
 	assert.Equal(t, voter, got)
 }
 
-func TestInspectCannotLook(t *testing.T) {
+func TestInspectFailsForUnsetDirOrCancelledContext(t *testing.T) {
 	_, err := DataDir{}.Inspect(t.Context())
 	require.ErrorContains(t, err, "DataDir.Dir is not set")
 
@@ -126,7 +125,7 @@ func TestInspectCannotLook(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-func TestInspectWithoutPermission(t *testing.T) {
+func TestInspectReportsUnreadableDirectoryAsDamaged(t *testing.T) {
 	if os.Geteuid() == 0 {
 		t.Skip("root may read everything; run as another user to see this")
 	}

@@ -13,17 +13,16 @@ const (
 	defaultDataDir = "/var/lib/etcd"
 )
 
-// A Default is a setting that a [Spec] makes where nobody else does, with the
-// reason. It is left out of versions that do not have it.
+// A Default is a value that a [Spec] uses unless the caller sets another one, with the reason. It
+// is omitted for versions that lack the setting.
 type Default struct {
 	Name, Value, Why string
 
-	in version.Range // where it is made; zero is wherever there is the setting
+	in version.Range // the versions it applies to; zero means all that have the setting
 }
 
-// Defaults lists what a Spec sets by itself: beside these the data directory,
-// URLs and client-cert-auth, which the fields of [Spec] and [TLS] tell.
-// Spec.Without and Spec.Bare switch them off.
+// Defaults lists the default settings of a Spec. Spec.Without and Spec.Bare disable them. For the
+// defaults of the data directory, URLs and client-cert-auth, see the fields of [Spec] and [TLS].
 func Defaults() []Default { return slices.Clone(defaults) }
 
 var defaults = []Default{
@@ -79,7 +78,7 @@ func (s Spec) withURLs() Spec {
 	return s
 }
 
-// clientURLs is port 2379 where the first peer URL points, as kubeadm has it.
+// clientURLs returns port 2379 on the host of the first peer URL, like kubeadm.
 func clientURLs(peers []string, tls TLS) []string {
 	u := firstURL(peers)
 	if u == nil {
@@ -92,8 +91,7 @@ func clientURLs(peers []string, tls TLS) []string {
 	return []string{scheme + "://" + joinPort(u.Hostname(), "2379")}
 }
 
-// listenClientURLs is the advertised URLs and loopback, where tools on the node
-// look for etcd.
+// listenClientURLs returns the advertised URLs plus a loopback URL for local tools.
 func listenClientURLs(advertised []string) []string {
 	u := firstURL(advertised)
 	if u == nil {
@@ -106,8 +104,8 @@ func listenClientURLs(advertised []string) []string {
 	return append([]string{loopback}, advertised...)
 }
 
-// metricsURLs is port 2381 on loopback: plain, because probes bring no client
-// certificate, and not seen from outside.
+// metricsURLs returns port 2381 on the loopback address, which keeps it local. It uses http because
+// probes have no client certificate.
 func metricsURLs(advertised []string) []string {
 	u := firstURL(advertised)
 	if u == nil {
@@ -116,8 +114,8 @@ func metricsURLs(advertised []string) []string {
 	return []string{"http://" + joinPort(loopbackFor(u.Hostname()), "2381")}
 }
 
-// loopbackFor is the loopback address of a host's family: a node with IPv6 only
-// has no 127.0.0.1 to speak of.
+// loopbackFor returns the loopback address in the IP family of host. An IPv6-only node may lack
+// 127.0.0.1.
 func loopbackFor(host string) string {
 	if addr, err := netip.ParseAddr(host); err == nil && addr.Unmap().Is6() {
 		return "::1"
@@ -132,7 +130,7 @@ func joinPort(host, port string) string {
 	return host + ":" + port
 }
 
-// firstURL is nil where there is no URL with host and port.
+// firstURL parses the first URL. It returns nil unless that URL has a host and a port.
 func firstURL(raw []string) *url.URL {
 	if len(raw) == 0 {
 		return nil

@@ -1,61 +1,56 @@
-// Package manifest is everything an etcd member is started from: one [Spec], and
-// from it any file or command line that starts the same etcd, for the version it
-// will run.
+// Package manifest generates the configuration that starts an etcd member: a static pod, a config
+// file, an environment file with a systemd unit, or command-line flags. All are rendered from one
+// [Spec] and match the chosen etcd version.
 //
-// An installer says once what is its own, the [Spec]: version, directories, TLS
-// files, image, settings. A join says the rest, the [member.StartSpec]: name, peer
-// URLs, initial cluster. [Spec.For] puts them together, and then
+// The installer provides the [Spec]: version, directories, TLS files, image and settings. A join
+// provides the [member.StartSpec]: name, peer URLs and initial cluster. [Spec.For] combines them.
 //
-//   - [Spec.Render] writes a static pod, a config file or an environment file (to
-//     go with [Spec.UnitFile]), [Spec.Args] a command line. The same Spec gives
-//     the same bytes, and all of them say the same;
-//   - [Read] reads such files back, whoever wrote them, as etcd and the kubelet
-//     read them (both speak YAML 1.1), and says what it could not place;
-//   - [Edit] changes settings of a file that is there and keeps the rest byte for
-//     byte; [Identity] is what a start changes;
-//   - [Migrate] rewrites a file for another version of etcd, up or down, and says
-//     what and why.
+//   - [Spec.Render] returns a static pod, a config file or an environment file (for
+//     [Spec.UnitFile]); [Spec.Args] returns a command line. The output is deterministic,
+//     and all forms have the same settings.
+//   - [Read] parses such files from any source, like etcd and the kubelet (YAML 1.1). It
+//     reports content that a Spec cannot hold.
+//   - [Edit] changes settings in an existing file and keeps the rest byte for byte.
+//     [Identity] returns the settings to change for a start.
+//   - [Migrate] rewrites a file for a newer or older etcd version and explains each change.
 //
 // Read, Edit and Migrate also accept a [SystemdUnit] with flags in ExecStart=.
 //
-// The tests ask the originals: etcd's own reader of each minor, a real server,
-// Kubernetes' validation, kubeadm. Where we refuse more than they do there is a
-// reason, listed with the test.
+// The tests compare this package with etcd's parser of each minor release, a real server,
+// Kubernetes' validation and kubeadm. They list the reason for each case in which this package is
+// stricter.
 //
 // # Versions
 //
-// etcd exits at a flag it does not know, and ignores a key of its config file that
-// it does not know; names changed in 3.5, 3.6 and 3.7, and flags came with patches.
-// One table (settings.go) holds them all, from 3.4.0 to 3.8.0-alpha.0. A setting
-// has one name here, the canonical one: its newest flag's without "experimental-".
-// What the version refuses is never written: a setting it does not have is an
-// error that names both, and so is a version nobody here knows, unless
-// Spec.TreatAs says which known one it is like.
+// etcd exits on an unknown flag and ignores an unknown key in its config file. Names changed in
+// 3.5, 3.6 and 3.7, and patch releases added flags. The table in settings.go covers 3.4.0 to
+// 3.8.0-alpha.0. This package identifies a setting by its canonical name: the name of its newest
+// flag without "experimental-". A setting that the version lacks is an error that names both. An
+// unknown version is also an error, unless Spec.TreatAs names a known version to use instead.
 //
 // # Static pods
 //
-// They are as kubeadm's users know them, but a learner may take hours: startup and
-// liveness ask /livez, which does not depend on being a voter, where kubeadm's
-// startup probe asks /readyz and restarts a learner after four minutes. Readiness
-// asks /readyz, which fails until the member votes.
+// The pods follow kubeadm's, but allow a learner to catch up for hours. The startup and liveness
+// probes use /livez, which a learner passes. kubeadm's startup probe uses /readyz and restarts a
+// learner after four minutes. The readiness probe uses /readyz, which fails until the member is
+// promoted.
 //
-// What a Spec has no field for goes in by Pod.Patch; module manifest/podpatch takes
-// kubeadm's --patches.
+// Use Pod.Patch for pod fields that a Spec lacks. Module manifest/podpatch reads kubeadm's
+// --patches.
 //
 // # A host
 //
-// [Spec.StaticPod], [Spec.Systemd], [Spec.ConfigFile] and [Spec.Process] are a whole
-// member.Config each: start, stop, data directory, version, metrics URL, and a check
-// of the Spec before the member is added. They are made of the start hooks, which
-// can be had alone; [EditStart] changes a file that people keep instead of writing
-// it anew, and [Process] is an etcd that this program starts itself. [DataDir] says
-// whose data a directory holds, and moves it aside; [WriteFile] replaces a file as a
-// whole; [ReadUnit] reads a systemd service.
+// [Spec.StaticPod], [Spec.Systemd], [Spec.ConfigFile] and [Spec.Process] each return a complete
+// member.Config: start and stop hooks, data directory, version, metrics URL, and a check of the
+// Spec before the member is added. The hooks are also available separately. [EditStart] edits a
+// hand-maintained file instead of replacing it. [Process] runs etcd as a child process. [DataDir]
+// identifies and archives a member's data. [WriteFile] replaces a file atomically. [ReadUnit] reads
+// a systemd service.
 //
 // # The first member
 //
-// An initial-cluster-state other than "existing" is written by one way only,
-// [Spec.Found] and [Spec.FoundOn]: a member that joins and starts as new founds a
-// cluster of its own, and its data must be wiped. Even the founder's file says
-// "existing" once it serves, so that a lost disk cannot make a second cluster.
+// Only [Spec.Found] and [Spec.FoundOn] set initial-cluster-state to "new". A joining member that
+// starts with "new" creates a separate cluster, and its data must be wiped. The first member's file
+// also changes to "existing" once it serves clients, so that a lost disk cannot create a second
+// cluster.
 package manifest

@@ -9,10 +9,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// Identity is what one start decides, by canonical name, as [Edit] takes it:
-// name, initial-advertise-peer-urls, initial-cluster, and the state "existing". An
-// initial cluster that nobody could tell, at the restart of a member that needs none, is
-// left as it is. Edit moves the other URLs of a file to the host of these peer URLs.
+// Identity returns the settings of one start for [Edit]: name, initial-advertise-peer-urls,
+// initial-cluster, and the state "existing". It omits an empty initial cluster, which can occur
+// when a member restarts with its data. Edit moves the file's other URLs to the host of these peer
+// URLs.
 func Identity(start member.StartSpec) map[string]string {
 	settings := map[string]string{
 		"name":                        start.Name,

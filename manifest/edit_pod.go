@@ -115,7 +115,7 @@ func (p *podScan) followPath(mounts []mount, name string, values map[string]stri
 	}
 	former := cmp.Or(p.get(name).value, only(name == "wal-dir", p.get("data-dir").value))
 	switch m := innermost(mounts, former); {
-	case m == nil && (former != "" || len(mounts) == 0): // the old path was in no volume either
+	case m == nil && (former != "" || len(mounts) == 0): // the old path was also outside all volumes
 	case m != nil && isDir && p.movable(*m, name, values):
 		for _, n := range []*yaml.Node{m.mountPath, m.hostPath} {
 			p.update("the volume of "+m.at(), n, scalar(n), path.Clean(now))

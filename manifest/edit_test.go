@@ -14,9 +14,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// TestEditTouchesNothingElse edits rendered files between which comments and odd
-// lines were strewn: every line but those of the settings stays, in order.
-func TestEditTouchesNothingElse(t *testing.T) {
+// The inputs are rendered files with random comments and blank lines.
+func TestEditPreservesUnrelatedLines(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(5, 6))
 	for range 150 {
 		v := version.MustParse(everyVersion[rnd.IntN(len(everyVersion))])
@@ -41,7 +40,7 @@ func TestEditTouchesNothingElse(t *testing.T) {
 	}
 }
 
-// strewn puts comments and blank lines between lines, and behind some.
+// strewn inserts random comments and blank lines.
 func strewn(rnd *rand.Rand, form Form, file string) string {
 	var b strings.Builder
 	for i, line := range strings.Split(strings.TrimSuffix(file, "\n"), "\n") {
@@ -56,7 +55,7 @@ func strewn(rnd *rand.Rand, form Form, file string) string {
 	return b.String()
 }
 
-// others are the lines that nothing stands on which is one node's.
+// others returns the lines that contain no member-specific setting.
 func others(file string) []string {
 	return slices.DeleteFunc(strings.Split(file, "\n"), func(line string) bool {
 		line = strings.ToLower(strings.NewReplacer("_", "-", `"`, "", "'", "").Replace(line))
@@ -96,9 +95,7 @@ func TestEditRefusesBadValues(t *testing.T) {
 	assert.ErrorIs(t, err, ErrUnsupported)
 }
 
-// TestMigrateRendered: migrating what was rendered for one version gives what is
-// rendered for the other, as far as both have the settings.
-func TestMigrateRendered(t *testing.T) {
+func TestMigrateKeepsSettingsThatTargetVersionSupports(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(7, 8))
 	for range 150 {
 		from := version.MustParse(everyVersion[rnd.IntN(len(everyVersion))])
@@ -128,7 +125,7 @@ func TestMigrateRendered(t *testing.T) {
 	}
 }
 
-// expectedAfter is what is left of a Spec's settings in another version.
+// expectedAfter returns the settings of s that remain after a migration.
 func expectedAfter(t *testing.T, s Spec, form Form, to version.Version) []Setting {
 	t.Helper()
 	m := settingsMap(t, s)
@@ -148,7 +145,7 @@ func expectedAfter(t *testing.T, s Spec, form Form, to version.Version) []Settin
 	return left
 }
 
-func TestMigrateRefuses(t *testing.T) {
+func TestMigrateRejectsUnknownVersionAndInvalidPod(t *testing.T) {
 	for _, v := range []string{"3.3.27", "3.8.0", "4.0.0"} {
 		_, _, err := Migrate(StaticPod, "f", []byte(etcdPod("--name=a")), Migration{To: version.MustParse(v)})
 		require.ErrorIs(t, err, ErrUnknownVersion)

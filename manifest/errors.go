@@ -7,16 +7,16 @@ import (
 	"strings"
 )
 
-// What is wrong with a setting or a version; find them with [errors.Is].
+// Errors for settings and versions. Check them with [errors.Is].
 var (
-	// ErrUnsupported: the etcd that will run cannot be told this setting, or not
-	// in this form.
+	// ErrUnsupported reports that the etcd version does not support a setting, either at all or in
+	// this form.
 	ErrUnsupported = errors.New("not supported by this etcd version")
-	// ErrUnknownVersion: no table here knows this etcd version. [Spec.TreatAs]
-	// says which known one to take instead.
+	// ErrUnknownVersion reports an etcd version that this package does not know. [Spec.TreatAs]
+	// selects a known version to use instead.
 	ErrUnknownVersion = errors.New("unknown etcd version")
-	// ErrShell: the container starts etcd through a shell, whose words only the
-	// shell can split.
+	// ErrShell reports that etcd is started through a shell, so its flags cannot be parsed
+	// reliably.
 	ErrShell = errors.New("etcd is started through a shell")
 )
 
@@ -25,15 +25,15 @@ var (
 type FieldError struct {
 	Field string // "ListenPeerURLs[0]", `Settings["max-learners"]`
 	Rule  string
-	Err   error // what there is for errors.Is, or nil
+	Err   error // the cause for errors.Is; may be nil
 }
 
 func (e *FieldError) Error() string { return e.Field + ": " + e.Rule }
 
-// Unwrap is e.Err.
+// Unwrap returns e.Err.
 func (e *FieldError) Unwrap() error { return e.Err }
 
-// Faults are all faults of a [Spec] at once, in the order of its fields.
+// Faults lists all validation errors of a [Spec], in the order of its fields.
 type Faults []*FieldError
 
 func (f Faults) Error() string {
@@ -65,7 +65,7 @@ func (f *Faults) addIf(broken bool, field, rule string, args ...any) {
 	}
 }
 
-// addErr is add with something for [errors.Is].
+// addErr is like add, and records err for [errors.Is].
 func (f *Faults) addErr(err error, field, rule string, args ...any) {
 	*f = append(*f, &FieldError{Field: field, Rule: fmt.Sprintf(rule, args...), Err: err})
 }
@@ -78,13 +78,13 @@ func (f Faults) err() error {
 	return f
 }
 
-// A SourceError is the fault that keeps a file from being read or edited: the
-// file if its name was given, the line where it is known, the rule.
+// A SourceError reports why a file cannot be read or edited. It has the broken rule and, if known,
+// the file name and line.
 type SourceError struct {
 	File string
 	Line int // from 1; 0 if the fault has no line
 	Rule string
-	Err  error // what there is for errors.Is, or nil
+	Err  error // the cause for errors.Is; may be nil
 }
 
 func (e *SourceError) Error() string {
@@ -98,7 +98,7 @@ func (e *SourceError) Error() string {
 	return where + ": " + e.Rule
 }
 
-// Unwrap is e.Err.
+// Unwrap returns e.Err.
 func (e *SourceError) Unwrap() error { return e.Err }
 
 // fault is a SourceError without its file, which the entry points fill in.

@@ -16,14 +16,14 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// template is what is the same on every host of an installer.
+// template holds the settings that all hosts share.
 var template = manifest.Spec{
 	Version: version.MustParse("3.7.3"),
 	Pod:     manifest.Pod{Image: "registry.k8s.io/etcd:3.7.3-0"},
 }
 
-// The kubelet starts etcd from a static pod. What is wrong with the Spec ends the
-// join before anything was added.
+// The kubelet starts etcd from a static pod. An invalid Spec ends the join before the member is
+// added.
 func ExampleSpec_StaticPod() {
 	c := clustertest.New("https://10.0.0.1:2380") // cluster.NewClient(cli, …) in real use
 	spec := template
@@ -50,7 +50,7 @@ func ExampleSpec_Systemd() {
 	spec.DataDir = filepath.Join(dir, "data")
 	spec.Unit.EnvironmentFile = filepath.Join(dir, "etcd.env")
 	config := spec.Systemd(filepath.Join(dir, "etcd.service"), func(_ context.Context, name string, args ...string) error {
-		fmt.Println(name, strings.Join(args, " ")) // nil instead of this func runs it
+		fmt.Println(name, strings.Join(args, " ")) // pass nil instead of this function to run the command
 		return nil
 	})
 	if err := config.Start(context.Background(), start2); err != nil {
@@ -69,7 +69,7 @@ var start2 = member.StartSpec{
 	InitialCluster: "cp-1=http://10.0.0.1:2380,cp-2=http://10.0.0.2:2380",
 }
 
-// A supervisor of the installer's own starts etcd with --config-file.
+// The installer's own supervisor starts etcd with --config-file.
 func ExampleSpec_ConfigFile() {
 	dir, err := os.MkdirTemp("", "")
 	if err != nil {
@@ -99,15 +99,15 @@ func ExampleSpec_Process() {
 	etcd := &manifest.Process{Program: "/usr/local/bin/etcd", Log: "/var/log/etcd.log"}
 	config := template.Process("/etc/etcd/etcd.conf.yaml", etcd)
 	fmt.Println(config.ServerVersion, config.MetricsURL, config.Exited(context.Background()))
-	// … join with it; and when this program's user says so:
+	// Join with config here. Later, stop etcd:
 	fmt.Println(etcd.Stop(context.Background()))
 	// Output:
 	// 3.7.3 http://127.0.0.1:2381 <nil>
 	// <nil>
 }
 
-// The first member, by hand: Found says what to start, a hook writes it. FoundOn
-// does all of it, until the member serves and its file says existing.
+// Found returns the configuration of the first member, and a start hook writes it. FoundOn does
+// both, waits until the member serves, and changes the file to "existing".
 func ExampleSpec_Found() {
 	dir, err := os.MkdirTemp("", "")
 	if err != nil {
@@ -140,7 +140,7 @@ func ExampleSpec_Found() {
 	// <nil>
 }
 
-// What a directory holds decides what may be started on it. Nothing is ever deleted.
+// Inspect classifies a data directory. Archive renames the data and never deletes it.
 func ExampleDataDir() {
 	dir, err := os.MkdirTemp("", "")
 	if err != nil {
@@ -148,7 +148,7 @@ func ExampleDataDir() {
 		return
 	}
 	defer os.RemoveAll(dir)                                   //nolint:errcheck // a temporary directory
-	data := manifest.DataDir{Dir: filepath.Join(dir, "etcd")} // every Spec's config has its own
+	data := manifest.DataDir{Dir: filepath.Join(dir, "etcd")} // the config methods of Spec set this for you
 	look := func() {
 		info, err := data.Inspect(context.Background())
 		fmt.Println(info.Kind, err)
@@ -186,7 +186,7 @@ User=etcd
 	// Output: cp-1 /var/lib/etcd map[quota-backend-bytes:8589934592] etcd <nil>
 }
 
-// A pod that people keep is changed in what the start decides, and in nothing else.
+// EditStart changes only the member-specific settings of a hand-maintained file.
 func ExampleEditStart() {
 	dir, err := os.MkdirTemp("", "")
 	if err != nil {

@@ -59,7 +59,7 @@ func withEntry[V any](m map[string]V, key string, value V) map[string]V {
 	return m
 }
 
-// fields lists them in the order in which faults are told.
+// fields is in the order in which faults are reported.
 var fields = []field{
 	{"name", "Name", true, func(s *Spec) any { return &s.Name }},
 	{"data-dir", "DataDir", false, func(s *Spec) any { return &s.DataDir }},
@@ -97,8 +97,7 @@ func fieldOf(name string) *field {
 	return nil
 }
 
-// splitList is a comma-separated value as a list; etcd's flags drop space
-// around URLs.
+// splitList splits a comma-separated value and trims spaces, as etcd does for URLs.
 func splitList(v string) []string {
 	if v == "" {
 		return nil

@@ -6,35 +6,32 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 )
 
-// What [WriteFile] refuses; each is inside an [fs.PathError] with the path.
+// Errors for paths that [WriteFile] refuses. Each is wrapped in an [fs.PathError].
 var (
 	ErrLink         = atomicfile.ErrLink
 	ErrNotRegular   = atomicfile.ErrNotRegular
 	ErrForeignOwner = atomicfile.ErrForeignOwner
 )
 
-// fileMode is the mode of files that WriteFile writes: they say where keys are.
+// fileMode is the mode that WriteFile uses. It is private because the files contain paths of keys.
 const fileMode = atomicfile.Mode
 
-// WriteFile makes data the content of the file at path, with mode 0600, and
-// reports whether it had to write. Content that is there already is not written
-// again, so nobody who watches the file restarts anything.
+// WriteFile atomically replaces the file at path with data, with mode 0600, and reports whether the
+// file changed. An identical file is left untouched, so that watchers do not restart etcd.
 //
-// Whatever ends the process or the machine, the old file or the new one is at
-// path, whole: data goes to a file beside it whose name begins with a dot (the
-// kubelet ignores those), and only once that is on disk it takes the name. After
-// success the new name is on disk, too. A killed call leaves such a dot-file
-// behind and nothing else; it may be removed.
+// After a crash of the process or the machine, path has either the complete old or the complete new
+// content. WriteFile writes a temporary file in the same directory, syncs it, renames it and syncs
+// the directory. The temporary name starts with a dot, so the kubelet ignores it. A crash can leave
+// that file behind; it is safe to delete.
 //
-// It never writes through a symbolic link at path, and replaces only a regular
-// file that belongs to the user it runs as; the directory must exist. Every
-// error is an [fs.PathError] and leaves the old file untouched, unless changed is
-// true: then only that the new name is on disk could not be made sure of.
+// WriteFile refuses a symbolic link at path and replaces only a regular file owned by the current
+// user. The directory must exist. Every error is an [fs.PathError] and leaves the old file
+// untouched, unless changed is true: then only the sync of the directory failed.
 func WriteFile(path string, data []byte) (changed bool, err error) {
 	return atomicfile.Write(path, data, fileMode)
 }
 
-// An ownFile is what is to be at a path.
+// An ownFile is the intended content and mode of a file.
 type ownFile struct {
 	path string
 	data []byte

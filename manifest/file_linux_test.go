@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestFullFileSystem(t *testing.T) {
+func TestWriteFileKeepsOldFileIfDiskIsFull(t *testing.T) {
 	path := filepath.Join(tmpfs(t), "etcd.yaml")
 	touch(t, path)
 	changed, err := WriteFile(path, make([]byte, 1<<20))
@@ -22,7 +22,7 @@ func TestFullFileSystem(t *testing.T) {
 	assert.Equal(t, map[string]string{".": "d---------", "etcd.yaml": "old"}, tree(t, filepath.Dir(path)))
 }
 
-func TestReadOnlyFileSystem(t *testing.T) {
+func TestWriteFileOnReadOnlyFileSystemFailsOnlyForChanges(t *testing.T) {
 	dir := tmpfs(t)
 	path := touch(t, filepath.Join(dir, "etcd.yaml"))
 	require.NoError(t, syscall.Mount("tmpfs", dir, "tmpfs", syscall.MS_REMOUNT|syscall.MS_RDONLY, ""))
@@ -42,7 +42,7 @@ func tmpfs(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64k"); err != nil {
-		t.Skipf("mounting a file system is not permitted here: %v; TestFileSizeLimit fails a write without one", err)
+		t.Skipf("mounting a file system is not permitted here: %v; TestWriteFileKeepsOldFileAfterPartialWrite fails a write without one", err)
 	}
 	t.Cleanup(func() { assert.NoError(t, syscall.Unmount(dir, 0)) })
 	return dir
@@ -50,9 +50,9 @@ func tmpfs(t *testing.T) string {
 
 const limitEnv = "ETCDJOIN_TEST_LIMIT"
 
-// A write that fails in the middle, which needs no privilege: in a child,
-// because the limit is the process's.
-func TestFileSizeLimit(t *testing.T) {
+// A file size limit makes a write fail halfway and needs no privileges. It applies to the whole
+// process, so the test uses a child.
+func TestWriteFileKeepsOldFileAfterPartialWrite(t *testing.T) {
 	path := touch(t, filepath.Join(t.TempDir(), "etcd.yaml"))
 	child := exec.Command(os.Args[0], "-test.run=^TestFileSizeLimitChild$")
 	child.Env = append(os.Environ(), limitEnv+"="+path)
@@ -61,7 +61,7 @@ func TestFileSizeLimit(t *testing.T) {
 	assert.Equal(t, map[string]string{".": "d---------", "etcd.yaml": "old"}, tree(t, filepath.Dir(path)))
 }
 
-// TestFileSizeLimitChild is the process that TestFileSizeLimit starts.
+// TestFileSizeLimitChild is the process that TestWriteFileKeepsOldFileAfterPartialWrite starts.
 func TestFileSizeLimitChild(t *testing.T) {
 	path := os.Getenv(limitEnv)
 	if path == "" {
@@ -78,7 +78,7 @@ func TestFileSizeLimitChild(t *testing.T) {
 	assert.False(t, changed)
 }
 
-func TestForeignOwner(t *testing.T) {
+func TestWriteFileRefusesFileOfAnotherUser(t *testing.T) {
 	path := touch(t, filepath.Join(t.TempDir(), "etcd.yaml"))
 	if err := os.Chown(path, os.Geteuid()+1, -1); err != nil {
 		t.Skipf("giving a file away is not permitted here: %v", err)

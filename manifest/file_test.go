@@ -32,7 +32,7 @@ func TestWriteFileSaysWhetherItWrote(t *testing.T) {
 	assert.Equal(t, []string{"etcd.yaml"}, names(t, filepath.Dir(path)))
 }
 
-// What watches the file must not see it move while nothing changes.
+// Rewriting an identical file would trigger programs that watch it.
 func TestUnchangedFileIsNotTouched(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	_, err := WriteFile(path, []byte("same"))
@@ -47,7 +47,7 @@ func TestUnchangedFileIsNotTouched(t *testing.T) {
 	assert.Equal(t, before.ModTime(), after.ModTime())
 }
 
-func TestTooWideAModeIsNarrowed(t *testing.T) {
+func TestWriteFileRestrictsPermissions(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etcd.env")
 	require.NoError(t, os.WriteFile(path, []byte("same"), 0o600))
 	require.NoError(t, os.Chmod(path, 0o644))
@@ -57,7 +57,7 @@ func TestTooWideAModeIsNarrowed(t *testing.T) {
 	assert.Equal(t, fileMode, mode(t, path))
 }
 
-func TestWriteFileRefuses(t *testing.T) {
+func TestWriteFileRefusesSymlinkDirectoryAndMissingParent(t *testing.T) {
 	for name, tc := range map[string]struct {
 		make func(t *testing.T, path string)
 		want error
@@ -82,7 +82,7 @@ func TestWriteFileRefuses(t *testing.T) {
 	}
 }
 
-func TestRemoveFile(t *testing.T) {
+func TestRemoveFileIgnoresMissingFileAndRefusesSymlink(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	require.NoError(t, atomicfile.Remove(path), "nothing to remove")
 	touch(t, path)
@@ -93,7 +93,6 @@ func TestRemoveFile(t *testing.T) {
 	assert.FileExists(t, path)
 }
 
-// Killed at any moment, the old file or the new one is there, whole.
 func TestKilledWriterLeavesAWholeFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	seen := map[string]int{}

@@ -71,9 +71,8 @@ func (p *podScan) refuseMirror() error {
 	return nil
 }
 
-// etcdContainer is the container that runs an etcd server: by its program, or,
-// where none does, by its name, by the shell that starts etcd in it, or by etcd's
-// settings among its variables.
+// etcdContainer finds the container that runs the etcd server. It tries, in this order: the
+// program, the container's name, a wrapper that starts etcd, and etcd's environment variables.
 func etcdContainer(root *yaml.Node) (*yaml.Node, error) {
 	containers := child(child(root, "spec"), "containers")
 	all := items(containers)
@@ -95,7 +94,7 @@ func etcdContainer(root *yaml.Node) (*yaml.Node, error) {
 
 func isNamedEtcd(container *yaml.Node) bool { return nameOf(container) == podName }
 
-// wrapsEtcd: a shell, or a program that starts another, with etcd in its words.
+// wrapsEtcd reports whether the container starts etcd through a shell or another wrapper.
 func wrapsEtcd(container *yaml.Node) bool {
 	words := commandWords(container)
 	return len(words) > 1 && isWrapper(scalar(words[0])) && slices.ContainsFunc(words[1:], func(n *yaml.Node) bool {
@@ -103,15 +102,14 @@ func wrapsEtcd(container *yaml.Node) bool {
 	})
 }
 
-// etcdWord is etcd as a program of its own in a script: not etcdctl, nor a
-// directory of that name.
+// etcdWord matches the program etcd in a script. It excludes etcdctl and directories named etcd.
 var etcdWord = regexp.MustCompile(`(^|[\s;&|/])etcd($|[\s;&|])`)
 
 func hasSettings(container *yaml.Node) bool {
 	return len(commandWords(container)) == 0 && slices.ContainsFunc(items(child(container, "env")), isSettingVariable)
 }
 
-// isWrapper reports whether a program starts another one that its words name.
+// isWrapper reports whether program runs another program given in its arguments.
 func isWrapper(program string) bool {
 	return slices.Contains(wrappers, path.Base(program))
 }
@@ -121,7 +119,8 @@ var wrappers = []string{
 	"chroot", "su-exec", "gosu", "tini", "dumb-init", "catatonit", "exec", "flock", "kube-log-runner", "go-runner", "systemd-cat",
 }
 
-// runsEtcd: etcd's other programs, its proxy and gateway, are no servers.
+// runsEtcd reports whether the container's command is an etcd server. The gateway and the gRPC
+// proxy do not count.
 func runsEtcd(container *yaml.Node) bool {
 	words := commandWords(container)
 	if len(words) == 0 || path.Base(scalar(words[0])) != "etcd" {

@@ -20,14 +20,14 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// ErrJoinPending is why no cluster is founded where a join is under way.
+// ErrJoinPending reports that this host has an unfinished join, so no cluster is founded.
 var ErrJoinPending = errors.New("a join of this host is pending: finish or abort it")
 
 // ErrClusterExists reports that a server of Founding.Known responds, so no cluster is founded.
 var ErrClusterExists = errors.New("a cluster already exists")
 
-// Pending says whether a join of this host was begun and not finished: the
-// statefile.File that its joiner has as Config.State.
+// Pending reports whether this host has an unfinished join. Use the statefile.File that is the
+// joiner's Config.State.
 type Pending interface {
 	Pending(context.Context) (bool, error)
 }
@@ -37,7 +37,7 @@ type Founding struct {
 	// Name and PeerURLs are the member's. Required.
 	Name     string
 	PeerURLs []string
-	// Pending is asked before a cluster is founded. Nil: nobody knows of a join.
+	// Pending is checked before a cluster is founded. Nil skips the check.
 	Pending Pending
 	// Known is a client whose endpoints are the other hosts of the cluster, if any are known.
 	// They are asked before a cluster is founded, and any response is [ErrClusterExists].
@@ -45,32 +45,30 @@ type Founding struct {
 	Known cluster.Client
 }
 
-// Found is for the one host whose member is to be the first of a cluster, and the
-// only way to an initial-cluster-state of "new". Which of them it is depends on the
-// data directory:
+// Found returns the configuration for the first member of a cluster. It is the only way to set
+// initial-cluster-state to "new". The result depends on the data directory:
 //
-//   - empty, and no join is pending: the Spec says "new", and etcd founds the
-//     cluster when it is started;
-//   - of the cluster that this host founded: "existing", and etcd starts with its
-//     data. So an installer may be run again;
-//   - of another cluster, or damaged: refused, as [member.ErrForeignData] or
+//   - Empty, and no join is pending: the state is "new", and etcd founds the cluster when
+//     it starts.
+//   - Data of the cluster that this host founded: the state is "existing", and etcd
+//     restarts with its data. So an installer can be run again.
+//   - Data of another cluster, or damaged data: the error is [member.ErrForeignData] or
 //     [member.ErrDataDamaged].
 //
-// etcd derives the IDs of a new cluster from the peer URLs and initial-cluster-token
-// only. If a reinstalled host founded a cluster with the same IDs, the old members
-// would accept its empty server and lose acknowledged writes. So Found sets a random
-// token, which the start hooks keep in the file. A file without a token keeps etcd's
-// default. A token in Settings is used as it is and must be new for every founding.
+// etcd derives the IDs of a new cluster from the peer URLs and initial-cluster-token only. If a
+// reinstalled host founded a cluster with the same IDs, the old members would accept its empty
+// server and lose acknowledged writes. So Found sets a random token, which the start hooks keep in
+// the file. A file without a token keeps etcd's default. A token in Settings is used as it is and
+// must be new for every founding.
 //
-// A founder with a new address or name is recognised by its data. Found does not
-// change the member list: call Join with Config.UpdateAddress for that.
+// A founder with a new address or name is recognised by its data. Found does not change the member
+// list: call Join with Config.UpdateAddress for that.
 //
-// The Spec and the StartSpec go to one of the start hooks, that of
-// [Spec.StaticPod] for one. Call both again once the member serves: the file then
-// says "existing", and if the disk is wiped later, etcd that is started from it
-// founds nothing, but refuses to start. Nor does Found then: a hook never writes
-// "new" over a file that says "existing" ([member.ErrDataLost]). [Spec.FoundOn] is
-// all of this in one call.
+// Pass the Spec and the StartSpec to a start hook, such as that of [Spec.StaticPod]. Once the
+// member serves clients, call Found and the hook again to change the file to "existing". If the
+// disk is wiped later, etcd then refuses to start instead of founding a second cluster. The hooks
+// also refuse to change the file back to "new" ([member.ErrDataLost]). [Spec.FoundOn] does all of
+// this in one call.
 func (s Spec) Found(ctx context.Context, f Founding) (Spec, member.StartSpec, error) {
 	return s.found(ctx, f, memberFile{})
 }
@@ -141,17 +139,18 @@ func (f Founding) nothingPending(ctx context.Context) error {
 	return err
 }
 
-// FoundOn founds the cluster and returns once its member serves and its file says
-// "existing". The host is one of the config methods: func(s Spec) member.Config {
-// return s.StaticPod(path) }. That the member serves is asked at the config's
-// MetricsURL.
+// FoundOn founds the cluster. It returns once the member serves clients, which it checks at the
+// config's MetricsURL, and the member's file has the state "existing". host calls one of the config
+// methods:
 //
-// Where the file changes from "new" to "existing", whoever watches it restarts etcd
-// once. Call it again after any failure, a crash included, and whenever an
-// installer is run again: on a host that was founded it makes sure that etcd runs.
+//	func(s Spec) member.Config { return s.StaticPod(path) }
 //
-// Do not call it at every boot: on a reinstalled host it founds a second, empty cluster
-// unless a host of Founding.Known responds. Found once, and call Join from then on.
+// The change from "new" to "existing" restarts etcd once. Call FoundOn again after any failure or
+// crash, and whenever the installer is run again. If the cluster is already founded, it ensures
+// that etcd runs.
+//
+// Do not call it at every boot: on a reinstalled host it founds a second, empty cluster unless a
+// host of Founding.Known responds. Found once, and call Join from then on.
 // [Spec.EnsureFounded] also reports whether the cluster is new.
 func (s Spec) FoundOn(ctx context.Context, f Founding, host func(Spec) member.Config) error {
 	_, err := s.EnsureFounded(ctx, f, host)
@@ -183,8 +182,8 @@ func (s Spec) EnsureFounded(ctx context.Context, f Founding, host func(Spec) mem
 	}
 }
 
-// serves waits until a linearizable read works, which also means that all that a
-// restart needs is on disk, and asks the directory too: another etcd might answer.
+// serves waits until a linearizable read succeeds; the data for a restart is then on disk. It also
+// checks the data directory, because the response could come from another etcd.
 func serves(ctx context.Context, config member.Config) error {
 	if config.MetricsURL == "" {
 		return errors.New("nobody can say whether it does: set MetricsURLs, or use Found")
@@ -227,7 +226,7 @@ func healthy(ctx context.Context, client *http.Client, url string) error {
 	return errors.Join(err, resp.Body.Close())
 }
 
-// founder is the start of the first member.
+// founder returns the StartSpec of the first member.
 func (s Spec) founder(f Founding) (member.StartSpec, error) {
 	own := InitialMember{Name: f.Name, PeerURLs: f.PeerURLs}
 	all, err := BuildInitialCluster(own, nil)
@@ -241,9 +240,9 @@ func (s Spec) founder(f Founding) (member.StartSpec, error) {
 	}, nil
 }
 
-// foundedIDs are the IDs that etcd gives to a first member and its cluster
-// (3.4 to 3.8, server/etcdserver/api/membership: NewMember and genID): the
-// beginning of a SHA-1 of the sorted peer URLs and the token, and of the member ID.
+// foundedIDs computes the IDs of a first member and its cluster like etcd 3.4 to 3.8
+// (server/etcdserver/api/membership: NewMember and genID). The member ID is a truncated SHA-1 of
+// the sorted peer URLs and the token. The cluster ID is a truncated SHA-1 of the member ID.
 func foundedIDs(peerURLs []string, token string) (memberID, clusterID cluster.ID) {
 	urls := slices.Clone(peerURLs)
 	for i, raw := range urls {
@@ -263,8 +262,8 @@ func clusterIDOf(founder cluster.ID) cluster.ID {
 	return cluster.ID(binary.BigEndian.Uint64(sum[:]))
 }
 
-// refuseAnew keeps a file that says "existing" from saying "new" again: with an
-// empty directory, its host has lost the data of a member.
+// refuseAnew refuses to change a file from "existing" back to "new". Such a file with an empty data
+// directory means that the member has lost its data.
 func (s Spec) refuseAnew(form Form, path string) error {
 	if !s.founds {
 		return nil
@@ -284,7 +283,7 @@ func (s Spec) refuseAnew(form Form, path string) error {
 		"to found another cluster, remove that file", member.ErrDataLost, path, s.dataDir().Dir)
 }
 
-// state is what etcd is told of the cluster it starts in.
+// state returns the value of initial-cluster-state.
 func (s Spec) state() string {
 	if s.founds {
 		return "new"

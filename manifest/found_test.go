@@ -19,8 +19,8 @@ import (
 
 var first = Founding{Name: "cp-1", PeerURLs: []string{"http://10.0.0.11:2380"}}
 
-// A single etcd without any settings has had these IDs for ten years.
-func TestFoundedIDs(t *testing.T) {
+// The expected IDs are those of a single etcd with default settings.
+func TestFoundedIDsMatchEtcd(t *testing.T) {
 	m, c := foundedIDs([]string{"http://localhost:2380"}, "")
 	assert.Equal(t, cluster.ID(0x8e9e05c52164694d), m)
 	assert.Equal(t, cluster.ID(0xcdf818194e3a8c32), c)
@@ -41,7 +41,7 @@ type pending struct {
 
 func (p pending) Pending(context.Context) (bool, error) { return p.answer, p.err }
 
-// withWAL gives the spec's directory the log of a member of that cluster.
+// withWAL writes the fixture's log to the data directory and checks that it is recognised.
 func withWAL(t *testing.T, spec Spec) {
 	t.Helper()
 	withData(t, spec)
@@ -50,7 +50,7 @@ func withWAL(t *testing.T, spec Spec) {
 	require.Equal(t, cluster.DataMember, info.Kind)
 }
 
-func TestFoundByTheDirectory(t *testing.T) {
+func TestFoundSetsStateNewOnlyForEmptyDataDir(t *testing.T) {
 	spec := hookSpec(t)
 	founder, start, err := spec.Found(t.Context(), first)
 	require.NoError(t, err)
@@ -84,7 +84,7 @@ func TestFoundByTheDirectory(t *testing.T) {
 	require.ErrorIs(t, err, member.ErrDataDamaged)
 }
 
-func TestFoundAsksForAJoin(t *testing.T) {
+func TestFoundRefusesWhileJoinIsPending(t *testing.T) {
 	unknown := errors.New("no answer")
 	for _, tc := range []struct {
 		pending Pending
@@ -101,7 +101,7 @@ func TestFoundAsksForAJoin(t *testing.T) {
 	}
 }
 
-func TestFoundRefusesWhatCannotBe(t *testing.T) {
+func TestFoundRejectsInvalidInput(t *testing.T) {
 	for name, f := range map[string]Founding{
 		"no name": {PeerURLs: first.PeerURLs},
 		"no URL":  {Name: "cp-1"},
@@ -116,15 +116,14 @@ func TestFoundRefusesWhatCannotBe(t *testing.T) {
 	require.ErrorAs(t, err, &faults)
 }
 
-// foundedHere is what the data directory of the founder holds: the test's fixture
-// is of a cluster whose peer URL nobody knows, so its IDs take the founder's place.
+// foundedHere returns start as a restart with the IDs of the fixture. They cannot be computed,
+// because the fixture's founding peer URL is unknown.
 func foundedHere(start member.StartSpec) member.StartSpec {
 	start.MemberID, start.ClusterID, start.Restart = voter.MemberID, voter.ClusterID, true
 	return start
 }
 
-// Every point at which the founding may be cut off, in every form that is a file.
-func TestFoundIsCutOff(t *testing.T) {
+func TestFoundResumesAfterInterruption(t *testing.T) {
 	for _, form := range []string{"static pod", "config file", "systemd"} {
 		t.Run(form, func(t *testing.T) {
 			spec := hookSpec(t)
@@ -140,18 +139,18 @@ func TestFoundIsCutOff(t *testing.T) {
 			assert.Equal(t, "new", state())
 			written := read(t, h.path)
 
-			// Before etcd has written anything: the same again.
+			// Before etcd has written data, a retry leaves the file unchanged.
 			require.NoError(t, h.start(t.Context(), start))
 			assert.Equal(t, written, read(t, h.path))
 
-			// After it has: the file becomes a member's.
+			// After etcd has written data, the state becomes "existing".
 			withData(t, spec)
 			after := sameHook(t, spec, h)
 			require.NoError(t, after(t.Context(), foundedHere(start)))
 			assert.Equal(t, existing, state())
 			require.NoError(t, after(t.Context(), foundedHere(start)), "once more")
 
-			// The disk is wiped: nothing is founded again.
+			// After the disk is wiped, a second founding is refused.
 			require.NoError(t, os.RemoveAll(filepath.Join(spec.DataDir, "member")))
 			again, start, err := spec.Found(t.Context(), first)
 			require.NoError(t, err)
@@ -173,8 +172,8 @@ func sameHook(t *testing.T, spec Spec, h hook) func(context.Context, member.Star
 	return SystemdStart(filepath.Join(t.TempDir(), "etcd.service"), spec, (&systemctl{}).run)
 }
 
-// FoundOn waits for the member, and not for another etcd that answers.
-func TestFoundOn(t *testing.T) {
+// A healthy response is not enough, because it could come from another etcd.
+func TestFoundOnWaitsForHealthyServerWithData(t *testing.T) {
 	spec := hookSpec(t)
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	var asked int
@@ -182,7 +181,7 @@ func TestFoundOn(t *testing.T) {
 		switch asked++; asked {
 		case 1:
 			w.WriteHeader(http.StatusServiceUnavailable)
-		case 3: // and the directory was empty at the second
+		case 3: // the second response was healthy, but the directory was empty
 			withData(t, spec)
 		}
 	}))

@@ -74,7 +74,7 @@ func TestFounderRecognisesItsData(t *testing.T) {
 	}
 }
 
-func TestFoundAsksKnownMembers(t *testing.T) {
+func TestFoundRefusesIfKnownMemberResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(first.PeerURLs[0], "http://b:2380", "http://c:2380")
 		f := first

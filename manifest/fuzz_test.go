@@ -38,8 +38,7 @@ func seedFiles(f *testing.F, form Form) {
 	}
 }
 
-// reread: what can be read and is valid renders, in each form, to what reads the
-// same.
+// reread checks that a valid Reading keeps its settings when it is rendered and read in each form.
 func reread(t *testing.T, r Reading) {
 	t.Helper()
 	s := r.Spec
@@ -67,8 +66,7 @@ func reread(t *testing.T, r Reading) {
 	}
 }
 
-// reedit: what can be edited reads as it was set, and editing it again changes
-// nothing; what can be migrated needs no second migration.
+// reedit checks that Edit sets the requested values, and that Edit and Migrate are idempotent.
 func reedit(t *testing.T, form Form, data []byte) {
 	t.Helper()
 	set := Identity(startCP2)
@@ -155,7 +153,7 @@ func FuzzInitialCluster(f *testing.F) {
 	})
 }
 
-// FuzzYAMLScalar: what we write without a library is what every reader reads.
+// FuzzYAMLScalar checks that the YAML parser reads each rendered string unchanged.
 func FuzzYAMLScalar(f *testing.F) {
 	for _, v := range nasty {
 		f.Add(v)
@@ -184,7 +182,7 @@ func FuzzYAMLScalar(f *testing.F) {
 	})
 }
 
-// FuzzEnvQuoted: what we quote, systemd's rules give back.
+// FuzzEnvQuoted checks that a quoted value is unchanged after parsing by systemd's rules.
 func FuzzEnvQuoted(f *testing.F) {
 	for _, v := range nasty {
 		f.Add(v)

@@ -20,7 +20,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-// checkGolden holds a text to a file, which -update writes.
+// checkGolden compares got with a golden file, or writes the file with -update.
 func checkGolden(t *testing.T, file, got string) {
 	t.Helper()
 	if *update {
@@ -33,7 +33,7 @@ func checkGolden(t *testing.T, file, got string) {
 	assert.Equal(t, string(want), got)
 }
 
-// kubeadmLike is what kubeadm would be asked for.
+// kubeadmLike returns a Spec with kubeadm's image and certificate paths.
 func kubeadmLike(v string) Spec {
 	return Spec{
 		Version: version.MustParse(v),
@@ -55,7 +55,7 @@ var startCP2 = member.StartSpec{
 	InitialCluster: "cp-1=https://10.0.0.1:2380,cp-2=https://10.0.0.2:2380",
 }
 
-// goldenSpecs are the cases whose rendered files are kept.
+// goldenSpecs returns the Specs that have golden files.
 func goldenSpecs() map[string]Spec {
 	specs := map[string]Spec{}
 	for _, v := range []string{"3.4.13", "3.5.0", "3.5.5", "3.5.35", "3.6.16", "3.7.3", "3.8.0-alpha.0"} {
@@ -123,10 +123,10 @@ func TestUnitGolden(t *testing.T) {
 	}
 }
 
-// A script is one file under testdata/files: lines "form F", then "read",
-// "set NAME VALUE" for an edit, or "migrate VERSION [IMAGE|keep]"; a line "-- in --"
-// and the file. Behind "-- out --" is what comes of it, which -update writes.
-func TestFilesGolden(t *testing.T) {
+// Each file in testdata/files is a script. It starts with "form F", then "read", "set NAME VALUE"
+// or "migrate VERSION [IMAGE|keep]". The input follows "-- in --". The expected output follows "--
+// out --"; -update writes it.
+func TestReadEditAndMigrateMatchGoldenFiles(t *testing.T) {
 	files, err := filepath.Glob("testdata/files/*.txt")
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
@@ -224,7 +224,7 @@ func scriptMigrate(form Form, in, rest string) string {
 	return b.String()
 }
 
-// sourceError is the error as the type that every file's error is.
+// sourceError requires err to be a *SourceError and returns it.
 func sourceError(t *testing.T, err error) *SourceError {
 	t.Helper()
 	var source *SourceError

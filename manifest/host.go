@@ -15,14 +15,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// StaticPod is the config of a joiner on a host where the kubelet starts etcd, from
-// the static pod at path: what [StaticPodStart] and [StaticPodStop] do, the data
-// directory, the version, and the metrics URL that the Spec makes.
+// StaticPod returns a joiner's config for an etcd that the kubelet starts from the static pod at
+// path. It sets the hooks [StaticPodStart] and [StaticPodStop], the data directory, the version and
+// the metrics URL.
 //
-// The whole Spec is checked before the member is added (see [Spec.Check]), by
-// MayAdd; who has a MayAdd of his own calls the one that is there from his. All
-// other knobs are the caller's to set, as in [Spec.Systemd], [Spec.ConfigFile] and
-// [Spec.Process].
+// Its MayAdd hook checks the Spec before the member is added (see [Spec.Check]). If you replace
+// MayAdd, call the original from your hook. Set all other fields as needed. The same applies to
+// [Spec.Systemd], [Spec.ConfigFile] and [Spec.Process].
 //
 // When the library calls Stop, only the removed member is stopped; see [member.StopTarget].
 func (s Spec) StaticPod(path string) member.Config {
@@ -32,8 +31,8 @@ func (s Spec) StaticPod(path string) member.Config {
 	})
 }
 
-// Systemd is the same where systemd starts etcd: by [SystemdStart] and
-// [SystemdStop]. A nil run is [Exec].
+// Systemd is like [Spec.StaticPod] for an etcd that systemd starts. It uses [SystemdStart] and
+// [SystemdStop]. A nil run means [Exec].
 func (s Spec) Systemd(unitFile string, run Runner) member.Config {
 	config := s.host(Environment, orElse(s.Unit.EnvironmentFile, defaultEnvironmentFile), member.Config{
 		Start: SystemdStart(unitFile, s, run),
@@ -47,8 +46,8 @@ func (s Spec) Systemd(unitFile string, run Runner) member.Config {
 	})
 }
 
-// ConfigFile is the same where a supervisor of the caller's starts etcd with
-// --config-file=path: by [ConfigFileStart], with the caller's run and stop.
+// ConfigFile is like [Spec.StaticPod] for an etcd that your supervisor starts with
+// --config-file=path. It uses [ConfigFileStart] with run, and stop as the stop hook.
 func (s Spec) ConfigFile(path string, run func(ctx context.Context, restart bool) error, stop func(context.Context) error) member.Config {
 	return s.host(ConfigFile, path, member.Config{
 		Start: ConfigFileStart(path, s, run),
@@ -152,7 +151,7 @@ func onlyIf(ok bool, err error) error {
 	return nil
 }
 
-// host adds to a config what the Spec knows.
+// host adds the data directory, version, metrics URL and MayAdd check to config.
 func (s Spec) host(form Form, path string, config member.Config) member.Config {
 	if s.onFile != nil {
 		s.onFile(form, path)
@@ -169,7 +168,7 @@ func (s Spec) host(form Form, path string, config member.Config) member.Config {
 	return config
 }
 
-// alsoCheck is the config with one more check before the add.
+// alsoCheck adds check to the MayAdd hook of config.
 func alsoCheck(config member.Config, check func() error) member.Config {
 	first := config.MayAdd
 	config.MayAdd = func(ctx context.Context, m cluster.Member) error {
@@ -180,8 +179,8 @@ func alsoCheck(config member.Config, check func() error) member.Config {
 
 func hostError(err error) error { return onlyIf(err != nil, &reason.HostError{Err: err}) }
 
-// Check is all faults of the file that would start etcd as this member, as far as
-// they can be known before it is added: everything but the initial cluster.
+// Check returns all faults of the file that would start etcd as member m. It skips the initial
+// cluster, which is known only after the member is added.
 func (s Spec) Check(form Form, m cluster.Member) error {
 	all, err := BuildInitialCluster(InitialMember{Name: m.Name, PeerURLs: m.PeerURLs}, nil)
 	if err != nil {
@@ -196,7 +195,7 @@ func (s Spec) Check(form Form, m cluster.Member) error {
 	return err
 }
 
-// writable reports what keeps a file from being written, as far as a look tells.
+// writable checks that path may be replaced and that its directory exists.
 func writable(path string) error {
 	if _, err := atomicfile.Look(path); err != nil {
 		return err
@@ -205,8 +204,8 @@ func writable(path string) error {
 	return err
 }
 
-// metricsURL is where this host asks the etcd that the Spec starts, "" if nowhere.
-// A Spec that does not know its own address yet has that of IPv4.
+// metricsURL returns the local URL of etcd's metrics; "" if there is none. It assumes IPv4 if the
+// member's address is still unknown.
 func (s Spec) metricsURL() string {
 	urls := s.withDefaults().MetricsURLs
 	if len(urls) == 0 && !s.Bare && len(s.AdvertisePeerURLs)+len(s.AdvertiseClientURLs) == 0 {

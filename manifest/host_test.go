@@ -27,7 +27,7 @@ func hosts(t *testing.T, spec Spec) map[string]member.Config {
 
 var joiner = cluster.Member{Name: "cp-2", PeerURLs: []string{"http://10.0.0.12:2380"}}
 
-func TestHostKnowsWhatTheSpecKnows(t *testing.T) {
+func TestHostConfigTakesDataDirVersionAndMetricsURLFromSpec(t *testing.T) {
 	spec := hookSpec(t)
 	for name, config := range hosts(t, spec) {
 		t.Run(name, func(t *testing.T) {
@@ -43,7 +43,7 @@ func TestHostKnowsWhatTheSpecKnows(t *testing.T) {
 	}
 }
 
-func TestHostMetricsURL(t *testing.T) {
+func TestHostMetricsURLFollowsSpecURLs(t *testing.T) {
 	for want, change := range map[string]func(*Spec){
 		"http://127.0.0.1:2381": func(*Spec) {},
 		"http://[::1]:2381":     func(s *Spec) { s.AdvertisePeerURLs = []string{"https://[fd00::7]:2380"} },
@@ -58,8 +58,7 @@ func TestHostMetricsURL(t *testing.T) {
 	assert.Empty(t, Spec{Bare: true}.metricsURL())
 }
 
-// What is wrong with a Spec is found before the member is added, whatever it is.
-func TestHostChecksBeforeTheAdd(t *testing.T) {
+func TestHostMayAddRejectsInvalidSpecOrPath(t *testing.T) {
 	for name, change := range map[string]func(*Spec){
 		"a setting of another version": func(s *Spec) { s.Settings = map[string]string{"enable-v2": "true"} },
 		"TLS without a certificate":    func(s *Spec) { s.ListenPeerURLs = []string{"https://10.0.0.12:2380"} },

@@ -24,21 +24,20 @@ type InitialCluster = initialcluster.Cluster
 //	PeerURLs []string
 type InitialMember = initialcluster.Entry
 
-// ParseInitialCluster reads a value of --initial-cluster by etcd's own rules
-// (types.NewURLsMap, the same in 3.4 to 3.7): a name that comes again adds a URL
-// to the same member, so that two members of one name melt into one.
+// ParseInitialCluster parses a value of --initial-cluster like etcd (types.NewURLsMap, the same in
+// 3.4 to 3.7). A repeated name adds a URL to the same member, so two members with the same name are
+// merged.
 func ParseInitialCluster(value string) (InitialCluster, error) { return initialcluster.Parse(value) }
 
-// BuildInitialCluster is the value for a server that starts as own beside the
-// others of the live member list: every member once, with all its peer URLs and
-// a name of its own. Members without a name, or with one that is taken, get a
-// placeholder: etcd does not compare the names of others.
+// BuildInitialCluster returns --initial-cluster for the member own; others is the rest of the
+// current member list. Each member appears once, with all its peer URLs and a unique name. Empty
+// and duplicate names get a placeholder, because etcd does not compare the names of other members.
 func BuildInitialCluster(own InitialMember, others []InitialMember) (InitialCluster, error) {
 	return initialcluster.Build(own, others)
 }
 
-// ownEntry is the rule that an initial cluster breaks for the member that starts
-// with it, "" if none. Without URLs only the name is looked for.
+// ownEntry describes what is wrong with the starting member's entry in cluster; "" if it is valid.
+// If urls is empty, it checks only the name.
 func ownEntry(cluster InitialCluster, name string, urls []string) string {
 	i := slices.IndexFunc(cluster, func(m InitialMember) bool { return m.Name == name })
 	switch {
@@ -67,7 +66,7 @@ func onlySelf(start member.StartSpec) string {
 	return InitialCluster{{Name: start.Name, PeerURLs: start.PeerURLs}}.String()
 }
 
-// mergedEntry words what is wrong with our own entry.
+// mergedEntry describes the mismatch between a member's entry and its advertised URLs.
 func mergedEntry(own InitialMember, urls []string) string {
 	listed, advertised := strings.Join(own.PeerURLs, " and "), strings.Join(urls, " and ")
 	if len(own.PeerURLs) > len(urls) {

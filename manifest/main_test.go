@@ -11,7 +11,7 @@ import (
 
 func TestMain(m *testing.M) {
 	var faults Faults
-	if checkUnitWord("TMPDIR", os.TempDir()+os.Getenv("GOTMPDIR"), false, &faults); len(faults) > 0 { // no unit could name the tests' files
+	if checkUnitWord("TMPDIR", os.TempDir()+os.Getenv("GOTMPDIR"), false, &faults); len(faults) > 0 { // systemd units could not refer to files in this directory
 		_ = errors.Join(os.Setenv("TMPDIR", "/tmp"), os.Unsetenv("GOTMPDIR"))
 	}
 	debug.SetGCPercent(400) // the heap is small, and to collect it took a third of the time

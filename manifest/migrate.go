@@ -7,60 +7,56 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Migration is where [Migrate] goes.
+// Migration is the target of [Migrate].
 type Migration struct {
 	// To is the etcd that will run, from 3.4.0 to 3.8.0-alpha.0. Required.
 	To version.Version
-	// Image replaces a static pod's image. A tag that is a version must agree with
-	// To. It may be empty where the pod has that image already, or with KeepImage.
+	// Image replaces a static pod's image. A version tag must match To. Image may be empty if the
+	// pod's image already matches To, or with KeepImage.
 	Image string
-	// KeepImage leaves a static pod's image as it is, whatever etcd it is: the
-	// say-so of who changes it elsewhere, before the pod is started.
+	// KeepImage leaves a static pod's image unchanged and skips its version check. Set it if you
+	// change the image by other means before the pod starts.
 	KeepImage bool
 }
 
 // A ChangeKind is what [Migrate] did with a setting.
 type ChangeKind string
 
-// The kinds. The last two change nothing: they are for a person to look at.
+// The kinds of changes. Unknown and Deprecated are only notices for a person to review.
 const (
-	Renamed    ChangeKind = "renamed"    // the same setting and value, by the version's name
-	Moved      ChangeKind = "moved"      // the same, in another block of the config file
+	Renamed    ChangeKind = "renamed"    // the target version uses another name
+	Moved      ChangeKind = "moved"      // moved to another block of the config file
 	Gated      ChangeKind = "gate"       // a flag became a feature gate, or a gate a flag
-	Replaced   ChangeKind = "replaced"   // another value, which the version takes and which means the same
+	Replaced   ChangeKind = "replaced"   // replaced by an equivalent value that the version accepts
 	Added      ChangeKind = "added"      // the version needs a setting that other versions have by default
-	Dropped    ChangeKind = "dropped"    // gone: the version has no such setting, or it was there twice
-	Probed     ChangeKind = "probe"      // a probe asks another path, or a port
-	Reimaged   ChangeKind = "image"      // the image
-	Unknown    ChangeKind = "unknown"    // no table here knows it, and it is left as it is
-	Deprecated ChangeKind = "deprecated" // the version takes it, and a later one will not
+	Dropped    ChangeKind = "dropped"    // removed, because it is unsupported or a duplicate
+	Probed     ChangeKind = "probe"      // a probe uses another path, or a TCP port
+	Reimaged   ChangeKind = "image"      // the image was replaced
+	Unknown    ChangeKind = "unknown"    // unknown to this package and left unchanged
+	Deprecated ChangeKind = "deprecated" // accepted by this version, but removed in a later one
 )
 
-// A Change is one setting that [Migrate] changed, or has something to say of,
-// and why.
+// A Change describes one setting that [Migrate] changed or reports, and why.
 type Change struct {
 	Kind    ChangeKind
 	Setting string // canonical
 	From    string // as it was in the file, "--experimental-initial-corrupt-check=true"
 	To      string // as it is now, "" if it is gone
 	Why     string
-	// Lost says that etcd will behave differently: the setting is gone, and its
-	// value was not what etcd does without it.
+	// Lost reports that etcd will behave differently, because the dropped setting had a non-default
+	// value.
 	Lost bool
 }
 
-// Migrate rewrites a file for another version of etcd: former names become those
-// the version takes, gates become flags or flags gates, what it does not have is
-// dropped, a probe that it does not answer asks what it does, and everything else
-// stays byte for byte, as with [Edit]. It works in both directions. A setting
-// that is given by two of its names is given once afterwards, if both say the
-// same; if not, that is a fault. So is a value that the version cannot express,
-// such as several allowed names before 3.5.15 ([ErrUnsupported]).
+// Migrate rewrites a file for a newer or older etcd version. It renames settings, converts between
+// flags and feature gates, drops unsupported settings and adapts the probes. Everything else stays
+// byte for byte, as with [Edit]. A setting given under two names is merged if the values are equal;
+// otherwise it is an error. So is a value that the version cannot express, such as several allowed
+// names before 3.5.15 ([ErrUnsupported]).
 //
-// Settings nobody here knows stay and are listed as [Unknown], without their
-// value, for it may be anything. An empty list means that nothing is to be done
-// and nothing to be said: the file is returned as it is. The file's name is for
-// errors only. Every error is a [*SourceError].
+// Unknown settings are kept and listed as [Unknown]. Their values are omitted from the list,
+// because they may be secret. If the list is empty, the file is unchanged. The file's name is only
+// used in errors. Every error is a [*SourceError].
 func Migrate(form Form, file string, data []byte, m Migration) ([]byte, []Change, error) {
 	if !inTables(m.To) {
 		return nil, nil, inFile(fault(0, "must be migrated to an etcd from %s to %s, not %s", oldest, newest, m.To).wrapping(ErrUnknownVersion), file)

@@ -8,9 +8,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// withoutIt is what etcd does where a setting that some version does not have is
-// not there. Read off the servers' defaults; a setting that is not listed is lost
-// whatever it was.
+// withoutIt holds etcd's defaults for settings that some versions lack. Dropping a setting that is
+// missing here counts as a loss for any value.
 var withoutIt = map[string]string{
 	"auth-token-ttl": "300", "backend-bbolt-freelist-type": "map", "bootstrap-defrag-threshold-megabytes": "0", "compact-hash-check-enabled": "false",
 	"compact-hash-check-time": "1m", "compaction-sleep-interval": "10ms", "corrupt-check-time": "0s", "debug": "false",
@@ -24,8 +23,8 @@ var withoutIt = map[string]string{
 	"watch-progress-notify-interval": "10m",
 }
 
-// onlyWith are settings that mean something only where one of these others says
-// what etcd does not do without it.
+// onlyWith maps a setting to the settings that enable it. It has an effect only if one of them has
+// a non-default value.
 var onlyWith = map[string][]string{
 	"compact-hash-check-time":           {"compact-hash-check-enabled"},
 	"distributed-tracing-address":       {"enable-distributed-tracing"},
@@ -73,7 +72,7 @@ var deprecations = []struct {
 	{version.MustRange("3.6 to 3.7"), "its value is ignored, and etcd 3.8 will not have it", "v2-deprecation"},
 }
 
-// deprecatedIn is why a version warns of a setting, "" if it does not.
+// deprecatedIn explains why a setting is deprecated in v; "" if it is not.
 func deprecatedIn(name string, v version.Version) string {
 	for _, d := range deprecations {
 		if d.in.Has(v) && slices.Contains(strings.Fields(d.names), name) {

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// patched is the pod after the installer's own changes, which must not make it
-// another member, or an etcd that does not start.
+// patched applies Pod.Patch. It fails if the patch changes the member's identity or would prevent
+// etcd from starting.
 func (r *resolved) patched(pod []byte) ([]byte, error) {
 	if r.Pod.Patch == nil {
 		return pod, nil

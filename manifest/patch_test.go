@@ -9,12 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// replacing is a patch that puts one text in the place of another.
+// replacing returns a patch that replaces the first occurrence of old.
 func replacing(old, new string) func([]byte) ([]byte, error) {
 	return func(pod []byte) ([]byte, error) { return []byte(strings.Replace(string(pod), old, new, 1)), nil }
 }
 
-func TestPatch(t *testing.T) {
+func TestPatchAppliesOnlyToStaticPod(t *testing.T) {
 	for name, patch := range map[string]func([]byte) ([]byte, error){
 		"a field of the pod":    replacing("  hostNetwork: true\n", "  hostNetwork: true\n  dnsPolicy: ClusterFirstWithHostNet\n"),
 		"a setting":             replacing("--snapshot-count=10000", "--snapshot-count=20000"),
@@ -42,8 +42,7 @@ func TestPatch(t *testing.T) {
 	}
 }
 
-// A patch, whoever wrote it, cannot make the pod another member.
-func TestPatchRefused(t *testing.T) {
+func TestRenderRejectsPatchThatChangesIdentityOrBreaksPod(t *testing.T) {
 	broken := errors.New("no such path")
 	for name, tc := range map[string]struct {
 		patch func([]byte) ([]byte, error)
@@ -69,7 +68,7 @@ func TestPatchRefused(t *testing.T) {
 			_, err = spec.Render(StaticPod)
 			require.ErrorContains(t, err, tc.says)
 			require.ErrorContains(t, err, "Pod.Patch")
-			if name != "another cluster" { // which is not known before
+			if name != "another cluster" { // the initial cluster is unknown before the add
 				require.Error(t, spec.StaticPod("/tmp/etcd.yaml").MayAdd(t.Context(), joiner), "and before the add")
 			}
 		})

@@ -15,28 +15,27 @@ const (
 	probeTimeout          = 15
 )
 
-// probes are what the kubelet asks. Liveness and startup never depend on the
-// cluster or on being a voter (kubeadm #2567, #3039): a learner that catches up
-// for hours, or a member without quorum, is not restarted. kubeadm's startup
-// probe asks /readyz, which a learner fails since 3.5.19, and restarts it after
-// about four minutes. Readiness asks /readyz, which keeps a learner out of
-// service until it votes.
+// probes holds the kubelet's probes. Liveness and startup depend only on the local process (kubeadm
+// #2567, #3039). So a learner that catches up for hours, or a member without quorum, keeps running.
+// kubeadm's startup probe uses /readyz, which a learner fails since 3.5.19, and restarts it after
+// about four minutes. Readiness uses /readyz, which keeps a learner out of service until it is
+// promoted.
 type probes struct {
 	live, ready target
 	startup     int // seconds until a container that is not live is restarted
 }
 
-// target is where a probe asks: a path by http or https, or whether a port is
-// open. Without a port there is no probe.
+// target is the endpoint of a probe: an HTTP(S) path, or a TCP port if path is empty. Port 0
+// disables the probe.
 type target struct {
 	host, scheme, path string
 	port               int
 }
 
-// probesFor follows the first metrics URL. Where no path there is decided by
-// this process alone, liveness asks whether the peer port is open, which needs
-// no client certificate. Probes never use a client port: with --enable-v2, /health
-// there writes a log entry at which etcd 3.6 panics.
+// probesFor returns probes for the first metrics URL. If all health paths there depend on the
+// cluster, liveness checks that the peer port is open, which needs no client certificate. Probes
+// never use a client port: with --enable-v2, /health there writes a log entry at which etcd 3.6
+// panics.
 func (r *resolved) probesFor() probes {
 	p := probes{startup: orElse(r.Pod.StartupSeconds, defaultStartupSeconds)}
 	if u := firstURL(r.MetricsURLs); u != nil && !r.table.IsZero() {
@@ -52,7 +51,7 @@ func (r *resolved) probesFor() probes {
 	return p
 }
 
-// targetAt is a path at a URL, or its port if there is no path.
+// targetAt returns an HTTP target for path at u, or a TCP target if path is empty.
 func targetAt(u *url.URL, path string) target {
 	port, _ := strconv.Atoi(u.Port())
 	t := target{host: u.Hostname(), port: port, path: path}
@@ -68,7 +67,7 @@ func targetAt(u *url.URL, path string) target {
 	return t
 }
 
-// livePath is what a process answers that is well, whatever its cluster does.
+// livePath returns the health path that depends only on the local process; "" if v has none.
 func livePath(v version.Version) string {
 	switch {
 	case v.Can(version.LivezReadyz):
@@ -79,8 +78,8 @@ func livePath(v version.Version) string {
 	return ""
 }
 
-// readyPath is what a member answers that serves. Below 3.5.19 a learner that
-// has caught up passes it too.
+// readyPath returns the path that checks whether a member serves clients. Before 3.5.19, a learner
+// that has caught up also passes it.
 func readyPath(v version.Version) string {
 	switch {
 	case v.Can(version.LivezReadyz):

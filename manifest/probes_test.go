@@ -12,19 +12,18 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// kubeletProbe is a probe as the kubelet runs it: one failure more than allowed
-// in a row restarts the container (pkg/kubelet/prober, worker.go).
+// kubeletProbe models a kubelet probe: failureThreshold consecutive failures restart the container
+// (pkg/kubelet/prober, worker.go).
 type kubeletProbe struct {
 	path                                     string // "" is TCP
 	delay, period, timeout, failureThreshold int
 }
 
-// etcdAt is what a path answers so many seconds after the container started.
+// etcdAt reports whether a probe of path succeeds at the given second after the container's start.
 type etcdAt func(path string, second int) bool
 
-// kubelet runs a container's probes for so many seconds and counts restarts. As
-// the kubelet does, it asks nothing but the startup probe until that succeeded
-// once, and starts over after a restart.
+// kubelet simulates the probes for the given time and counts restarts. After each start, it runs
+// only the startup probe until that succeeds.
 func kubelet(startup, liveness kubeletProbe, answers etcdAt, seconds int) (restarts int) {
 	began, started := 0, false
 	failures := map[string]int{}
@@ -70,9 +69,9 @@ func probeOf(n *yaml.Node) kubeletProbe {
 	}
 }
 
-// learner is an etcd that opens its ports after so many seconds and stays a
-// learner: /readyz fails on it from 3.5.19 on. A linearizable /health hangs while
-// it catches up; the serializable one and /livez answer.
+// learner models a permanent learner that opens its ports at second opens. /readyz fails since
+// 3.5.19, and a linearizable /health hangs while it catches up. The serializable /health and /livez
+// succeed.
 func learner(opens int) etcdAt {
 	return func(path string, second int) bool {
 		switch path {
@@ -83,11 +82,11 @@ func learner(opens int) etcdAt {
 	}
 }
 
-// kubeadmProbes are kubeadm's since 1.31 (util/staticpod, 4 minutes by default).
+// These are kubeadm's probes since 1.31 (util/staticpod, 4 minutes by default).
 var kubeadmStartup = kubeletProbe{path: "/readyz", delay: 10, period: 10, timeout: 15, failureThreshold: 24}
 var kubeadmLiveness = kubeletProbe{path: "/livez", delay: 10, period: 10, timeout: 15, failureThreshold: 8}
 
-func TestALearnerIsNotRestarted(t *testing.T) {
+func TestProbesDoNotRestartLearner(t *testing.T) {
 	const hour = 3600
 	for _, v := range everyVersion {
 		s := kubeadmLike(v)
@@ -104,9 +103,7 @@ func TestALearnerIsNotRestarted(t *testing.T) {
 	assert.Equal(t, 14, kubelet(kubeadmStartup, kubeadmLiveness, learner(2), hour), "kubeadm's numbers restart it every four minutes")
 }
 
-// TestADeadProcessIsRestarted: patience with a learner is not patience with a
-// process that hangs after it has started.
-func TestADeadProcessIsRestarted(t *testing.T) {
+func TestLivenessProbeRestartsHungProcess(t *testing.T) {
 	s := kubeadmLike("3.7.3")
 	s, err := s.For(startCP2)
 	require.NoError(t, err)
@@ -117,7 +114,7 @@ func TestADeadProcessIsRestarted(t *testing.T) {
 	assert.Positive(t, kubelet(startup, liveness, hangs, 900))
 }
 
-func TestStartupSeconds(t *testing.T) {
+func TestStartupSecondsSetsStartupProbeThreshold(t *testing.T) {
 	s := kubeadmLike("3.7.3")
 	s.Pod.StartupSeconds = 95
 	s, err := s.For(startCP2)
@@ -137,7 +134,7 @@ func TestStartupSeconds(t *testing.T) {
 	}
 }
 
-func TestProbesByVersion(t *testing.T) {
+func TestProbePathsDependOnEtcdVersion(t *testing.T) {
 	for v, want := range map[string][2]string{
 		"3.4.13":        {"", "/health"},
 		"3.4.16":        {"", "/health?exclude=NOSPACE"},

@@ -20,29 +20,26 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// A Process is an etcd that this program starts itself, as a child: no kubelet, no
-// systemd. It is one child at most. Methods may be called from any goroutine; the
-// fields must not change after the first call.
+// A Process runs etcd as a child of this program, at most one child at a time. Its methods are safe
+// for concurrent use; the fields must not change after the first call.
 //
-// The child lives until [Process.Stop], or until it ends by itself. The context of
-// the call that started it is only that call's, a signal from the terminal does
-// not reach it, and it outlives this program, unless EndWithParent. It is not
-// started again when it ends: [Process.Exited] says how it did.
+// The child runs until [Process.Stop] or until it exits by itself. It is independent of the context
+// of Start and of signals from the terminal. It outlives this program unless EndWithParent is set.
+// It is not restarted automatically; [Process.Exited] reports how it exited.
 type Process struct {
 	// Program is etcd's path, looked up as [exec.Command] does. Required.
 	Program string
-	// Log is the file that the child's output is added to, with mode 0600. Empty:
-	// the output is lost, and with it the reason why etcd gave up.
+	// Log is the file to which the child's output is appended, with mode 0600. If empty, the output
+	// is discarded, including the reason for an exit.
 	Log string
-	// Env is added to the environment of this program, from which etcd's settings
-	// are taken out: beside a flag of the same name each makes etcd exit.
+	// Env is added to the environment that the child inherits. Inherited etcd settings are removed,
+	// because etcd exits if a setting is both a flag and a variable.
 	Env []string
-	// StopWithin is for how long Stop waits between SIGTERM and SIGKILL. A leader
-	// hands over meanwhile, and etcd gives open streams seven seconds. Zero means
-	// 30 seconds.
+	// StopWithin is how long Stop waits between SIGTERM and SIGKILL. In this time, etcd transfers
+	// the leadership and waits up to seven seconds for open streams. Zero means 30 seconds.
 	StopWithin time.Duration
-	// EndWithParent has the kernel kill the child when this program ends, however
-	// it ends (Linux only; elsewhere Start refuses it).
+	// EndWithParent makes the kernel kill the child when this program exits or crashes. It works
+	// only on Linux; on other systems, Start fails.
 	EndWithParent bool
 
 	change sync.Mutex           // held while a child is started or stopped
@@ -51,11 +48,11 @@ type Process struct {
 
 const defaultStopWithin = 30 * time.Second
 
-// Start has Program run with these arguments. While it runs with them nothing is
-// done; with others it is stopped first, as by [Process.Stop]. A child that has
-// ended is started anew.
+// Start runs Program with args. It does nothing if the child already runs with these arguments. A
+// child with other arguments is stopped first, as by [Process.Stop]. A child that has exited is
+// started again.
 //
-// It returns once the child is under way: one that gives up shows it by Exited.
+// Start returns as soon as the process exists. Exited reports a later failure.
 func (p *Process) Start(ctx context.Context, args ...string) error {
 	return p.start(ctx, false, args)
 }
@@ -80,10 +77,10 @@ func (p *Process) start(ctx context.Context, restart bool, args []string, env ..
 	return nil
 }
 
-// Stop ends the child: SIGTERM, then SIGKILL after StopWithin or when ctx ends,
-// whichever is first. It returns when the child is gone; where none runs, at once.
-// A start that is under way is waited for and then stopped. As a stop hook it does
-// nothing once the library has found that another member replaces the removed one.
+// Stop sends SIGTERM to the child, then SIGKILL after StopWithin or when ctx ends. It returns when
+// the child has exited, or immediately if none runs. It waits for a concurrent Start and then stops
+// that child. As a stop hook it does nothing once the library has found that another member
+// replaces the removed one.
 //
 // To stop an etcd that an earlier run of the program started, see [Spec.Process].
 func (p *Process) Stop(ctx context.Context) error {
@@ -99,9 +96,9 @@ func (p *Process) Stop(ctx context.Context) error {
 	return nil
 }
 
-// Exited is how the child ended by itself, with the last of what it logged: the
-// hook of [member.Config]. It is nil while it runs, and where it was stopped or
-// never started.
+// Exited returns the exit code and last output of a child that exited by itself. It returns nil if
+// the child is running, was stopped or was never started. Use it as the Exited hook of
+// [member.Config].
 func (p *Process) Exited(context.Context) *cluster.ExitError {
 	run := p.child.Load()
 	if run == nil || run.running() {
@@ -113,8 +110,8 @@ func (p *Process) Exited(context.Context) *cluster.ExitError {
 // Running reports whether the child runs.
 func (p *Process) Running() bool { return p.child.Load().running() }
 
-// Version is Program's own word on its release, for [Spec].Version where it is not the
-// caller who has brought this etcd.
+// Version runs Program with --version and returns the result. Use it for [Spec].Version if the
+// installed release is unknown.
 func (p *Process) Version(ctx context.Context) (version.Version, error) {
 	cmd := exec.CommandContext(ctx, p.Program, "--version")
 	cmd.Env = append(withoutSettings(os.Environ()), p.Env...)
@@ -131,7 +128,7 @@ func (p *Process) Version(ctx context.Context) (version.Version, error) {
 	return v, nil
 }
 
-// aRun is one life of the child.
+// aRun is one execution of the child.
 type aRun struct {
 	args    []string
 	process *os.Process
@@ -142,7 +139,7 @@ type aRun struct {
 	ended   time.Time
 }
 
-// running is false for a run that there is none of.
+// running reports whether the process is running. r may be nil.
 func (r *aRun) running() bool {
 	if r == nil {
 		return false
@@ -175,9 +172,9 @@ func (p *Process) fork(args, env []string) (*aRun, error) {
 	return run, run.begin(cmd)
 }
 
-// begin forks and waits on one thread: the kernel's "kill it when its parent
-// ends" watches the thread that forked, and the runtime ends threads as it likes.
-// Waiting is what leaves no zombie, whoever asks or does not ask for the child.
+// begin starts the child and waits for it on one locked thread. The kernel sends the parent-death
+// signal when the forking thread ends, and the Go runtime may end other threads at any time.
+// Waiting also prevents a zombie.
 func (r *aRun) begin(cmd *exec.Cmd) error {
 	started := make(chan error, 1)
 	go func() {
@@ -190,7 +187,7 @@ func (r *aRun) begin(cmd *exec.Cmd) error {
 			return
 		}
 		defer close(r.done)
-		_ = cmd.Wait() // the code says it
+		_ = cmd.Wait() // the exit code is recorded below
 		r.code, r.ended = exitCode(cmd.ProcessState), time.Now()
 	}()
 	return <-started
@@ -200,7 +197,7 @@ func (r *aRun) begin(cmd *exec.Cmd) error {
 func (r *aRun) stop(ctx context.Context, within time.Duration) {
 	patience := time.NewTimer(within)
 	defer patience.Stop()
-	terminate(r.process) // one that has ended meanwhile is done at once
+	terminate(r.process) // harmless if the process has already exited
 	select {
 	case <-r.done:
 		return
@@ -214,7 +211,7 @@ func (r *aRun) stop(ctx context.Context, within time.Duration) {
 // lastOutput is how much of the log goes into an ExitError.
 const lastOutput = 16 << 10
 
-// output is the last of what the run has logged.
+// output returns the end of this run's log.
 func (r *aRun) output() string {
 	if r.log == "" {
 		return ""
@@ -226,7 +223,7 @@ func (r *aRun) output() string {
 	defer f.Close() //nolint:errcheck // it was only read
 	from := r.from
 	if info, err := f.Stat(); err == nil {
-		if from > info.Size() { // rotated by somebody
+		if from > info.Size() { // the log was rotated
 			from = 0
 		}
 		from = max(from, info.Size()-lastOutput)
@@ -238,8 +235,8 @@ func (r *aRun) output() string {
 	return strings.TrimSpace(string(text))
 }
 
-// openLog opens the log to add to it, and says where the next line will be. Logs
-// name paths of keys and addresses: others need not read them.
+// openLog opens the log for appending and returns its size. The file is private, because logs
+// contain addresses and paths of keys.
 func openLog(path string) (*os.File, int64, error) {
 	if _, err := atomicfile.Look(path); err != nil {
 		return nil, 0, err

@@ -33,7 +33,7 @@ func (p *Process) script(t *testing.T, script string) {
 	require.NoError(t, p.Start(t.Context(), "-c", script))
 }
 
-// logged waits until the child has said something.
+// logged waits until the child's log contains text.
 func (p *Process) logged(t *testing.T, text string) {
 	t.Helper()
 	require.Eventually(t, func() bool { return strings.Contains(read(t, p.Log), text) }, time.Minute, time.Millisecond)
@@ -68,7 +68,7 @@ func TestProcessOutlivesTheContextOfItsStart(t *testing.T) {
 	assert.False(t, p.Running())
 }
 
-func TestProcessStartsOnce(t *testing.T) {
+func TestProcessStartKeepsChildWithSameArguments(t *testing.T) {
 	p := newShell(t)
 	p.script(t, forever)
 	first := p.child.Load()
@@ -83,7 +83,7 @@ func TestProcessStartsOnce(t *testing.T) {
 	assert.False(t, second.running(), "a restart is one")
 }
 
-func TestProcessSaysHowItEnded(t *testing.T) {
+func TestProcessExitedReportsCodeAndOutput(t *testing.T) {
 	p := newShell(t)
 	require.NoError(t, os.WriteFile(p.Log, []byte("of yesterday\n"), 0o644))
 	for _, tc := range []struct {
@@ -116,8 +116,7 @@ func TestProcessSaysHowItEnded(t *testing.T) {
 	assert.Nil(t, p.Exited(t.Context()))
 }
 
-// A child that does not hear SIGTERM, or that is paused, ends all the same.
-func TestProcessStopsWhatDoesNotListen(t *testing.T) {
+func TestProcessStopEndsChildThatIgnoresSIGTERMOrIsSuspended(t *testing.T) {
 	p := newShell(t)
 	p.StopWithin = time.Millisecond
 	p.script(t, "trap '' TERM; "+forever)
@@ -139,7 +138,7 @@ func TestProcessStopsWhatDoesNotListen(t *testing.T) {
 	require.NoError(t, patient.Stop(t.Context()))
 }
 
-func TestProcessOfManyCallers(t *testing.T) {
+func TestProcessIsSafeForConcurrentUse(t *testing.T) {
 	p := newShell(t)
 	p.StopWithin = time.Millisecond
 	var all sync.WaitGroup
@@ -157,7 +156,7 @@ func TestProcessOfManyCallers(t *testing.T) {
 	require.NoError(t, p.Stop(t.Context()))
 }
 
-func TestProcessThatCannotStart(t *testing.T) {
+func TestProcessStartFailsForMissingProgramOrSymlinkedLog(t *testing.T) {
 	p := newShell(t)
 	p.Program = filepath.Join(t.TempDir(), "no-etcd")
 	require.ErrorContains(t, p.Start(t.Context()), "no-etcd")
@@ -168,11 +167,10 @@ func TestProcessThatCannotStart(t *testing.T) {
 	require.ErrorIs(t, linked.Start(t.Context()), ErrLink)
 }
 
-// parentOf, in the environment, makes a run of this test a parent that ends.
+// parentOf is the environment variable that makes the test start a child and exit.
 const parentOf = "MANIFEST_TEST_PARENT_OF"
 
-// A child outlives its parent, unless that wants it otherwise.
-func TestProcessAndItsParent(t *testing.T) {
+func TestProcessOutlivesParentUnlessEndWithParent(t *testing.T) {
 	if log := os.Getenv(parentOf); log != "" {
 		p := &Process{Program: "/bin/sh", Log: log, EndWithParent: strings.HasSuffix(log, "end")}
 		p.script(t, "echo $$; exec sleep 1000")
@@ -181,7 +179,7 @@ func TestProcessAndItsParent(t *testing.T) {
 	}
 	for _, name := range []string{"end", "outlive"} {
 		log := filepath.Join(t.TempDir(), name)
-		parent := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestProcessAndItsParent$")
+		parent := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestProcessOutlivesParentUnlessEndWithParent$")
 		parent.Env = append(os.Environ(), parentOf+"="+log)
 		out, err := parent.CombinedOutput()
 		require.NoError(t, err, "%s", out)
@@ -196,15 +194,14 @@ func TestProcessAndItsParent(t *testing.T) {
 	}
 }
 
-// alive is false for a zombie that nobody has waited for yet.
+// alive reports whether the process runs. A zombie counts as dead.
 func alive(pid int) bool {
 	stat, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "stat"))
 	_, state, _ := strings.Cut(string(stat), ") ")
 	return err == nil && !strings.HasPrefix(state, "Z")
 }
 
-// A variable of the parent's would be a setting of etcd's.
-func TestProcessEnvironment(t *testing.T) {
+func TestProcessDropsInheritedEtcdSettings(t *testing.T) {
 	t.Setenv("ETCD_NAME", "the-parents")
 	t.Setenv("ETCD_UNSUPPORTED_ARCH", "arm64")
 	p := newShell(t)
@@ -217,9 +214,9 @@ func TestProcessEnvironment(t *testing.T) {
 	assert.Contains(t, env, "ETCD_QUOTA=ours")
 }
 
-// An etcd that an earlier run has left behind is no reason to start a second one on
-// its data, nor ours to stop; if its file is as it should be, it is what was asked for.
-func TestProcessHostFindsOneLeftBehind(t *testing.T) {
+// An etcd from an earlier run still uses the data. The hooks leave it running, and Start accepts it
+// only if the file is up to date.
+func TestProcessHooksDetectEtcdFromEarlierRun(t *testing.T) {
 	spec := hookSpec(t)
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	p := &Process{Program: "/bin/false"}
@@ -257,7 +254,7 @@ func lock(t *testing.T, path string) (release func()) {
 	return func() { assert.NoError(t, f.Close()) }
 }
 
-func TestAProgramTellsItsVersion(t *testing.T) {
+func TestProcessVersionParsesProgramOutput(t *testing.T) {
 	p := &Process{Program: filepath.Join(t.TempDir(), "etcd")}
 	says := func(script string) (string, error) {
 		require.NoError(t, os.WriteFile(p.Program, []byte("#!/bin/sh\n"+script), 0o700))

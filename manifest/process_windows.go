@@ -13,7 +13,7 @@ func childAttributes(endWithParent bool) (*syscall.SysProcAttr, error) {
 	return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}, nil
 }
 
-// terminate ends a process: there is no gentler way here.
+// terminate kills the process, because Windows has no SIGTERM.
 func terminate(p *os.Process) { _ = p.Kill() }
 
 func exitCode(state *os.ProcessState) int { return state.ExitCode() }

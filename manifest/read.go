@@ -10,10 +10,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// A Reading is what a file says: a Spec that renders to the same settings, and
-// what the Spec has no place for. The Spec is Bare, has a Version only if the
-// file tells one (a static pod's image), and its initial-cluster-state may be
-// "new", which [Spec.For] replaces.
+// A Reading is a parsed file: a Spec that renders to the same settings, and the content that a Spec
+// cannot hold. The Spec is Bare. Its Version is set only from a static pod's image tag. Its
+// initial-cluster-state may be "new", which [Spec.For] replaces.
 type Reading struct {
 	Spec     Spec
 	Unplaced []Unplaced
@@ -28,21 +27,24 @@ type Unplaced struct {
 
 func (u Unplaced) String() string { return fmt.Sprintf("line %d: %s: %s", u.Line, u.What, u.Why) }
 
-// Read reads a file in a form. The file's name is for errors only and may be
-// empty. Every error is a [*SourceError] that names the file, the line where
-// there is one, and the rule: the first fault, for behind it the rest is guessed.
+// Read parses a file of the given form. The file's name is only used in errors and may be empty.
+// Every error is a [*SourceError]. Read reports only the first fault, because the rest of the file
+// is then unreliable.
 //
-// Refused is what etcd itself would refuse, or the kubelet, and what would not
-// mean what it says: a setting given twice (by two of its names only if their
-// values differ and nobody knows which counts); a value of the wrong type; an
-// initial-cluster in which etcd would merge this member with another; a template;
-// for pods, two etcd containers, none, neither command nor variables, a shell.
+// Read rejects files that etcd or the kubelet would reject or misinterpret:
 //
-// Types are those of etcd's own reader and the kubelet's, which speak YAML 1.1.
-// What etcd ignores or only warns of, an unknown key or variable, is unplaced,
-// and its value not shown. Unplaced also reports faults that [Migrate] or rendering
-// the Spec can fix: a flag that the release of the pod's image lacks, an empty
-// peer-transport-security, and the annotations of a pod saved with "kubectl get".
+//   - a repeated setting, or two names of one setting with different values and unknown
+//     precedence;
+//   - a value of the wrong type;
+//   - an initial-cluster in which etcd would merge this member with another;
+//   - an unrendered template;
+//   - a pod without exactly one etcd container;
+//   - a container that lacks both a command and variables, or that starts a shell.
+//
+// Types follow YAML 1.1, as in etcd and the kubelet. Unknown keys and variables, which etcd ignores
+// or only warns about, are listed in Unplaced without their values. Unplaced also reports faults
+// that [Migrate] or rendering the Spec can fix: a flag that the release of the pod's image lacks,
+// an empty peer-transport-security, and the annotations of a pod saved with "kubectl get".
 func Read(form Form, file string, data []byte) (Reading, error) {
 	s, err := scan(form, data)
 	if err != nil {
@@ -158,7 +160,8 @@ func (f found) mayBeEmpty() bool {
 	return slices.Contains([]valueKind{text, urls, commas, list}, f.row().kind)
 }
 
-// checkCluster refuses an initial cluster that means something else than it says.
+// checkCluster rejects an initial cluster that is invalid, repeats a URL, or merges this member
+// with another.
 func (r *Reading) checkCluster(f found) error {
 	if r.Spec.InitialCluster == "" {
 		return nil

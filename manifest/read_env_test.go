@@ -7,9 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestEnvironmentAsSystemdReadsIt has what systemd 252 itself makes of each line
-// (its environment-d generator, which shares the parser).
-func TestEnvironmentAsSystemdReadsIt(t *testing.T) {
+// The expected values come from systemd 252's environment-d generator, which uses the same parser.
+func TestParseEnvironmentMatchesSystemd(t *testing.T) {
 	for line, want := range map[string]string{
 		`A = a`:                         `a`,
 		`A="/var/\"etcd\" \n"'x y'`:     `/var/"etcd" \nx y`,

@@ -64,8 +64,8 @@ func (p *podScan) fields(clientURLs string) Pod {
 	return pod
 }
 
-// pullPolicy is what the pod says or Kubernetes takes: an image that is not
-// pinned is pulled at each start.
+// pullPolicy returns the container's imagePullPolicy, or Kubernetes' default: an unpinned image is
+// pulled at each start.
 func (p *podScan) pullPolicy() string {
 	if said := scalar(child(p.container, "imagePullPolicy")); said != "" {
 		return said
@@ -80,7 +80,7 @@ func (p *podScan) pullPolicy() string {
 
 func notDefault(v, def string) string { return only(v != def, v) }
 
-// stringsOf returns the scalars of a mapping that are not omitted, or nil if there are none.
+// stringsOf returns the scalars of a mapping, except those that omit selects; nil if none remain.
 func stringsOf(n *yaml.Node, omit func(key, value string) bool) (m map[string]string) {
 	for _, e := range entries(n) {
 		if value := followed(e.value); value.Kind == yaml.ScalarNode && !omit(e.key.Value, value.Value) {
@@ -90,7 +90,8 @@ func stringsOf(n *yaml.Node, omit func(key, value string) bool) (m map[string]st
 	return m
 }
 
-// isOwnVariable: one with a plain value that etcd is not told anything by.
+// isOwnVariable reports whether a variable belongs in Pod.Env: it has a plain value and is not an
+// etcd setting.
 func isOwnVariable(item *yaml.Node) bool {
 	value := scalar(child(item, "value"))
 	return nameOf(item) != "" && child(item, "valueFrom") == nil && !isSettingVariable(item) &&
@@ -187,7 +188,7 @@ func (d podDiff) compareSeq(where string, n *yaml.Node, seq yamlSeq) {
 	}
 }
 
-// kubernetesDefaults are values that a pod has where it does not give them.
+// kubernetesDefaults holds the values that Kubernetes uses for omitted pod fields.
 var kubernetesDefaults = map[string]string{
 	"dnsPolicy": "ClusterFirst", "enableServiceLinks": "true", "hostIPC": "false", "hostPID": "false", "initialDelaySeconds": "0",
 	"preemptionPolicy": "PreemptLowerPriority", "privileged": "false", "protocol": "TCP", "readOnly": "false", "recursiveReadOnly": "Disabled",

@@ -23,13 +23,13 @@ func etcdPod(flags ...string) string {
 	return pod("  - name: etcd\n    command:\n    - etcd\n    - " + strings.Join(flags, "\n    - ") + "\n")
 }
 
-func TestReadRefuses(t *testing.T) {
+func TestReadRejectsInvalidFileWithLineAndRule(t *testing.T) {
 	const second = "  - {name: b, command: [/usr/bin/etcd]}\n"
 	for name, tc := range map[string]struct {
 		form Form
 		in   string
 		line int
-		rule string // a part of it
+		rule string // a substring of the expected rule
 	}{
 		"no form":                        {"", "", 0, "form must be"},
 		"empty pod":                      {StaticPod, "", 0, "no YAML document"},
@@ -123,7 +123,7 @@ func TestReadRefuses(t *testing.T) {
 			if tc.line > 0 {
 				assert.True(t, strings.HasPrefix(err.Error(), fmt.Sprintf("etcd.file:%d: ", tc.line)), err)
 			}
-			if tc.form != "" { // nor may it be changed
+			if tc.form != "" { // Edit must also reject the file
 				_, err = Edit(tc.form, "", []byte(tc.in), map[string]string{"max-txn-ops": "1"})
 				if !editable[name] {
 					require.Error(t, err)
@@ -133,7 +133,8 @@ func TestReadRefuses(t *testing.T) {
 	}
 }
 
-// editable are faults of a value: an edit is the way to mend it.
+// editable lists the cases with an invalid value. Edit accepts these files, so that it can fix
+// them.
 var editable = map[string]bool{
 	"a bad number": true, "a bad duration": true, "a bad switch": true, "a bad URL": true, "a bad gate": true, "no initial cluster": true,
 	"an origin that is no URL": true, "a number below zero": true, "too many streams": true, "env: a template": true,
@@ -142,13 +143,13 @@ var editable = map[string]bool{
 	"an initial cluster that melts": true, "a URL of two members": true, "a flag and its gate": true, "a gate twice": true, "config: a cluster that melts": true,
 }
 
-func TestReadShellIsFound(t *testing.T) {
+func TestReadReturnsErrShellForShellCommand(t *testing.T) {
 	_, err := Read(StaticPod, "", []byte(pod("  - name: etcd\n    command: [sh, -c, etcd]\n")))
 	require.ErrorIs(t, err, ErrShell)
 	assert.True(t, strings.HasPrefix(err.Error(), "input:6: "), err)
 }
 
-func TestReadArgs(t *testing.T) {
+func TestReadArgsParsesGoFlagSyntax(t *testing.T) {
 	r, err := ReadArgs([]string{"--name", "a", "-client-cert-auth", "--initial-cluster=a=http://10.0.0.1:2380", "--new=1", "--newer", "2", "--switch", "--x"})
 	require.NoError(t, err)
 	assert.Equal(t, "a", r.Spec.Name)
@@ -158,7 +159,7 @@ func TestReadArgs(t *testing.T) {
 	assert.ErrorContains(t, err, `input:2: "start" is no flag`)
 }
 
-func TestLayoutsOfYAML(t *testing.T) {
+func TestEditPreservesYAMLLayout(t *testing.T) {
 	flags := []string{"--name=a", "--initial-cluster=a=http://10.0.0.1:2380"}
 	plain := etcdPod(flags...)
 	set := map[string]string{"name": "b", "initial-cluster": "b=http://10.0.0.1:2380", "initial-cluster-state": existing}
@@ -187,7 +188,7 @@ func TestLayoutsOfYAML(t *testing.T) {
 	}
 }
 
-func TestEditBehindWideLetters(t *testing.T) {
+func TestEditHandlesMultibyteCharacters(t *testing.T) {
 	in := pod("  - {é日本: '日\u2009本', name: etcd, command: [etcd, --name=a, --data-dir=/é]}\n")
 	out, err := Edit(StaticPod, "", []byte(in), map[string]string{"name": "日本", "data-dir": "/d", "initial-cluster-state": existing})
 	require.NoError(t, err)
@@ -195,9 +196,9 @@ func TestEditBehindWideLetters(t *testing.T) {
 	assert.Equal(t, want, string(out))
 }
 
-// TestBigFiles: ten megabytes of text take a second or so, and two of YAML nodes.
-// The time grows with the size, whatever the file is full of.
-func TestBigFiles(t *testing.T) {
+// 10 MB of text or 2 MB of YAML nodes take about one second. The time should be proportional to the
+// size for any content.
+func TestReadAndEditHandleLargeFiles(t *testing.T) {
 	size := 1 << 20
 	if os.Getenv("ETCDJOIN_ALL_VERSIONS") == "1" {
 		size *= 10
@@ -246,7 +247,7 @@ func numbered(format string, n int) string {
 	return b.String()
 }
 
-// laughs are anchors that double, thirty times.
+// laughs returns 30 YAML anchors, each twice the size of the previous one when expanded.
 func laughs(first, next string) string {
 	var b strings.Builder
 	b.WriteString("x0: &x0 " + first + "\n")
@@ -256,7 +257,7 @@ func laughs(first, next string) string {
 	return b.String()
 }
 
-func TestReadOfAnchorsThatHoldThemselves(t *testing.T) {
+func TestReadTerminatesOnRecursiveAnchors(t *testing.T) {
 	for name, in := range map[string]string{
 		"a mapping":  "apiVersion: v1\nkind: Pod\nspec: &a\n  containers: *a\n",
 		"a merge":    "&a {apiVersion: v1, kind: Pod, <<: *a}\n",
@@ -271,7 +272,7 @@ func TestReadOfAnchorsThatHoldThemselves(t *testing.T) {
 	}
 }
 
-func TestReadKeepsTheVersionOfTheImage(t *testing.T) {
+func TestImageVersionParsesTag(t *testing.T) {
 	for image, want := range map[string]string{
 		"registry.k8s.io/etcd:3.5.16-0":         "3.5.16+0",
 		"quay.io/coreos/etcd:v3.6.1":            "3.6.1",

@@ -29,8 +29,7 @@ func readService(t *testing.T, service string, more map[string]string) (Reading,
 	return ReadUnit(hostFiles(files), unitPath)
 }
 
-// What the Spec writes reads back.
-func TestReadUnitOfOurs(t *testing.T) {
+func TestReadUnitRestoresRenderedSpec(t *testing.T) {
 	spec := hookSpec(t)
 	spec.Unit.User, spec.Unit.Group = "etcd", "etcd"
 	spec, err := spec.For(startOf(twoMembers))
@@ -51,7 +50,7 @@ func TestReadUnitOfOurs(t *testing.T) {
 	assert.Equal(t, want, got)
 }
 
-func TestReadUnit(t *testing.T) {
+func TestReadUnitFollowsSystemdSyntaxAndPrecedence(t *testing.T) {
 	for name, tc := range map[string]struct {
 		service string
 		more    map[string]string
@@ -100,7 +99,7 @@ func TestReadUnit(t *testing.T) {
 	}
 }
 
-func TestReadUnitRefuses(t *testing.T) {
+func TestReadUnitRejectsInvalidOrUnresolvableUnit(t *testing.T) {
 	for name, tc := range map[string]struct {
 		service, says string
 		more          map[string]string
@@ -134,7 +133,7 @@ func TestReadUnitRefuses(t *testing.T) {
 	require.ErrorIs(t, err, fs.ErrNotExist)
 }
 
-func TestReadUnitTellsWhatItCannotPlace(t *testing.T) {
+func TestReadUnitReportsUnknownVariablesWithoutValues(t *testing.T) {
 	r, err := readService(t, "Environment=GOMAXPROCS=4 ETCD_SECRET=hunter2\nExecStart=/usr/bin/etcd --name=a", nil)
 	require.NoError(t, err)
 	require.Len(t, r.Unplaced, 2)

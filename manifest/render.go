@@ -1,7 +1,7 @@
 package manifest
 
-// A Form is a file that etcd is started from. [Spec.Render] writes it, [Read]
-// reads it, [Edit] and [Migrate] change one that is there.
+// A Form is a type of file that configures etcd. [Spec.Render] generates such a file, [Read] parses
+// it, and [Edit] and [Migrate] change it.
 type Form string
 
 // The forms. For a command line, see [Spec.Args] and [ReadArgs].
@@ -17,9 +17,9 @@ const (
 	SystemdUnit Form = "systemd unit"
 )
 
-// Render is the file that starts etcd as this Spec says: the same Spec, the same
-// bytes. Every form tells etcd the same, or there is an error: a setting that
-// the version cannot be told in this form is one, naming both.
+// Render returns the file that starts etcd with this Spec. The output is deterministic, and every
+// form has the same settings. If the version does not support a setting in this form, the error
+// names the setting and the version.
 func (s Spec) Render(form Form) ([]byte, error) {
 	r, faults := s.resolve()
 	switch form {

@@ -36,8 +36,8 @@ func (r *resolved) fileTree() yamlMap {
 	return nest(values)
 }
 
-// onlyFlagDefault is on by default, but for the config file of 3.4, which has to
-// say so.
+// onlyFlagDefault is enabled by default, except in the config file of 3.4, which must set it
+// explicitly.
 const onlyFlagDefault = "enable-grpc-gateway"
 
 // nest turns keys such as "a.b" into blocks.
@@ -61,7 +61,7 @@ func nest(values map[string]any) yamlMap {
 	return m
 }
 
-// fileValue is a value in the type its key has: embed.Config's and configJSON's.
+// fileValue converts a value to the type that its key has in etcd's embed.Config or configJSON.
 func fileValue(k valueKind, value string) any {
 	switch k {
 	case number, number32, signed:
@@ -84,8 +84,8 @@ func fileValue(k valueKind, value string) any {
 // rawScalar is written as it is: a number of any size.
 type rawScalar string
 
-// untyped is the value of a key nobody here knows: a number or truth value where
-// it reads as one, else a string.
+// untyped converts the value of an unknown key to a number or boolean if possible, otherwise to a
+// string.
 func untyped(value string) any {
 	if n, err := strconv.ParseInt(value, 10, 64); err == nil && strconv.FormatInt(n, 10) == value {
 		return rawScalar(value)

@@ -8,8 +8,8 @@ import (
 
 const environmentHeader = "# etcd's settings. Read by systemd (EnvironmentFile=).\n"
 
-// environment is one line for each setting, sorted. Unknown variables only make
-// etcd warn, but a variable beside the same flag makes it exit.
+// environment returns one line per setting, sorted. etcd only warns about unknown variables, but
+// exits if a setting is both a variable and a flag.
 func (r *resolved) environment() []byte {
 	flags := r.flags()
 	lines := make([]string, 0, len(flags))
@@ -20,10 +20,8 @@ func (r *resolved) environment() []byte {
 	return []byte(environmentHeader + strings.Join(lines, ""))
 }
 
-// envQuoted is a value as systemd reads it (systemd.exec, EnvironmentFile=): in
-// double quotes a backslash stands before what would end or change the text.
-// Nothing is expanded there. Plain values need no quotes, so that other readers
-// of such files take them too.
+// envQuoted quotes and escapes a value for systemd's EnvironmentFile= (see systemd.exec), which
+// does not expand variables. Plain values stay unquoted, so that other programs can read them too.
 func envQuoted(value string) string {
 	if strings.Trim(value, envPlain) == "" {
 		return value

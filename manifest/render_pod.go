@@ -17,10 +17,9 @@ const (
 	certsVolume        = "etcd-certs"
 )
 
-// podTree is the static pod as kubeadm users know it (kubeadm 1.37,
-// cmd/kubeadm/app/phases/etcd), field for field and in its order, but for
-// probes that let a learner catch up and certificates that are mounted
-// read-only.
+// podTree returns a static pod with the fields and order of kubeadm 1.37
+// (cmd/kubeadm/app/phases/etcd). It differs in two ways: the probes let a learner catch up, and
+// certificates are mounted read-only.
 func podTree(r *resolved) yamlMap {
 	return yamlMap{
 		{"apiVersion", "v1"},
@@ -38,7 +37,7 @@ func (r *resolved) podMetadata() yamlMap {
 		with("namespace", orElse(r.Pod.Namespace, podNamespace))
 }
 
-// podAnnotations: kubeadm finds the etcd endpoints of a cluster by this one.
+// podAnnotations includes the client URLs, which kubeadm uses to find the etcd endpoints.
 func (r *resolved) podAnnotations() map[string]string {
 	all := map[string]string{}
 	if urls := strings.Join(r.AdvertiseClientURLs, ","); urls != "" {
@@ -67,8 +66,8 @@ func (r *resolved) podSpec() yamlMap {
 		with("volumes", r.volumes())
 }
 
-// priority is the number of the class, which the kubelet goes by: no admission
-// looks a static pod's class up.
+// priority returns the numeric priority. The kubelet needs it, because admission does not resolve
+// the priority class of a static pod.
 func (p Pod) priority() *int {
 	if p.Priority == nil && orElse(p.PriorityClass, nodeCritical) == nodeCritical {
 		number := nodeCriticalNumber
@@ -116,7 +115,7 @@ func (p Pod) resources() yamlMap {
 	return yamlMap{}.with("limits", stringMap(p.Limits)).with("requests", stringMap(p.requests()))
 }
 
-// requests are kubeadm's by default, but none above its limit.
+// requests returns p.Requests, or kubeadm's defaults capped at the limits.
 func (p Pod) requests() map[string]string {
 	if p.Requests != nil {
 		return p.Requests

@@ -10,16 +10,14 @@ const (
 	defaultEnvironmentFile = "/etc/etcd/etcd.env"
 )
 
-// UnitFile is the systemd unit that starts etcd with the settings that
-// [Spec.Render] wrote as [Environment]. The bytes depend on Spec.Unit only.
+// UnitFile returns the systemd unit that starts etcd with the [Environment] file from
+// [Spec.Render]. The result depends only on Spec.Unit.
 //
-//   - Type=notify: etcd says when it serves, which a learner does late. So the
-//     start has no time limit (systemd's 90 s would stop a learner that restores
-//     a large snapshot), and whoever starts it should not wait: systemctl start
-//     --no-block.
-//   - Restart=on-failure: a member that was removed exits with status 0 and must
-//     stay down; there is no start limit, because a joiner may exit until its
-//     peers know of it.
+//   - Type=notify: etcd notifies systemd when it serves clients, which can take long for a
+//     learner. So the start has no time limit; systemd's 90 s would stop a learner that
+//     restores a large snapshot. Start the unit with systemctl start --no-block.
+//   - Restart=on-failure: a removed member exits with status 0 and must stay down. Restarts
+//     are unlimited, because a joiner may exit until its peers know about it.
 func (s Spec) UnitFile() ([]byte, error) {
 	var faults Faults
 	u := s.Unit
@@ -70,8 +68,8 @@ func (u Unit) text() string {
 	return strings.Join(lines, "\n")
 }
 
-// checkUnitWord keeps to words that systemd takes as they are: no spaces,
-// quotes, % or $.
+// checkUnitWord allows only characters that systemd reads literally. This excludes spaces, quotes,
+// % and $.
 func checkUnitWord(field, word string, isPath bool, faults *Faults) {
 	switch {
 	case strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_./:@+-") != "":

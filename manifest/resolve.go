@@ -9,10 +9,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// resolved is a Spec with everything decided: what each renderer starts from.
+// resolved is a Spec with all defaults applied. It is the input of every renderer.
 type resolved struct {
 	Spec                     // with its defaults
-	table  version.Version   // whose names are used
+	table  version.Version   // the version that determines the setting names
 	values map[string]string // by canonical name, in normal form
 }
 
@@ -21,8 +21,7 @@ var (
 	newest = version.MustParse("3.8.0-alpha.0")
 )
 
-// resolve decides everything and collects all faults. What it returns is of use
-// only if there are none.
+// resolve applies the defaults and collects all faults. The result is valid only if there are none.
 func (s Spec) resolve() (resolved, Faults) {
 	var faults Faults
 	r := resolved{values: map[string]string{}}
@@ -41,7 +40,8 @@ func (s Spec) resolve() (resolved, Faults) {
 	return r, faults
 }
 
-// tableVersion is the version whose names are used.
+// tableVersion returns the version that determines the setting names: TreatAs if set, otherwise
+// Version.
 func (s Spec) tableVersion(faults *Faults) version.Version {
 	v, field := s.Version, "Version"
 	if !s.TreatAs.IsZero() {
@@ -61,7 +61,7 @@ func (s Spec) tableVersion(faults *Faults) version.Version {
 	return v
 }
 
-// overridden moves identity settings into their fields, where that is allowed.
+// overridden moves identity settings into their fields if OverrideIdentity allows it.
 func (s Spec) overridden(faults *Faults) Spec {
 	rest := maps.Clone(s.Settings)
 	for _, f := range fields {
@@ -107,7 +107,7 @@ func (r *resolved) takeSettings(faults *Faults) {
 	}
 }
 
-// takeGates takes "A=true,B=false" apart into the settings that the gates are.
+// takeGates splits "A=true,B=false" into one setting per feature gate.
 func (r *resolved) takeGates(value string, faults *Faults) {
 	gates, err := parseGates(value)
 	if err != nil {
@@ -137,7 +137,7 @@ func (r *resolved) take(field, name, value string, faults *Faults) {
 	r.values[name] = normal
 }
 
-// takeDefaults adds what nobody set, where the version has it.
+// takeDefaults adds the defaults for unset settings that the version supports.
 func (r *resolved) takeDefaults() {
 	if r.Bare {
 		return
@@ -153,7 +153,7 @@ func (r *resolved) takeDefaults() {
 	}
 }
 
-// checkSupport refuses what the version cannot be told.
+// checkSupport rejects settings that the version lacks.
 func (r *resolved) checkSupport(faults *Faults) {
 	if r.table.IsZero() {
 		return
@@ -168,7 +168,7 @@ func (r *resolved) checkSupport(faults *Faults) {
 	}
 }
 
-// checkUnknown keeps the escape for what is really unknown.
+// checkUnknown rejects known settings and invalid flags in Spec.Unknown.
 func (r *resolved) checkUnknown(faults *Faults) {
 	for _, name := range slices.Sorted(maps.Keys(r.Unknown)) {
 		field := fmt.Sprintf("Unknown[%q]", name)
@@ -203,7 +203,7 @@ func (r *resolved) checkUnknownGates(field, value string, faults *Faults) {
 	}
 }
 
-// unknownSetting is the rule for a name that is no canonical one.
+// unknownSetting returns the error text for a name that is not canonical.
 func (r *resolved) unknownSetting(name string) string {
 	if rows := byFlag[name]; rows != nil {
 		return "is a former name: use " + rows[0].name
@@ -224,7 +224,7 @@ func canonical(flag string) string {
 
 func settingField(name string) string { return fmt.Sprintf("Settings[%q]", name) }
 
-// fieldName is where a setting is said in a Spec.
+// fieldName returns the Spec field that holds a setting, for error texts.
 func fieldName(name string) string {
 	if f := fieldOf(name); f != nil {
 		return f.path

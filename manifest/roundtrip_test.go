@@ -20,7 +20,7 @@ var everyVersion = []string{
 	"3.4.0", "3.4.13", "3.4.45", "3.5.0", "3.5.5", "3.5.10", "3.5.16", "3.5.35", "3.6.0", "3.6.16", "3.7.3", "3.8.0-alpha.0",
 }
 
-// nasty are texts that each form must carry through.
+// nasty lists strings that are hard to quote. Each form must preserve them.
 var nasty = []string{
 	"plain", "with space", `"quoted"`, `it's`, `back\slash`, "$HOME", "$(POD_IP)", "$$", "`cmd`", "%n", "#no comment", "a: b",
 	"- item", "{a: b}", "[x]", "*alias", "&anchor", "!tag", "| block", "null", "yes", "on", "1e3", "0x10", "007", "1.5", "12:30:45",
@@ -134,7 +134,7 @@ func randomStart(rnd *rand.Rand) member.StartSpec {
 	return member.StartSpec{Name: name, PeerURLs: own, InitialCluster: cluster.String()}
 }
 
-// readArgs is [Read] for the form that is no file.
+// rereadAll renders s as arguments and in each form, and reads the results back.
 func rereadAll(t *testing.T, s Spec) map[string]Reading {
 	t.Helper()
 	readings := map[string]Reading{}
@@ -158,7 +158,7 @@ func rereadAll(t *testing.T, s Spec) map[string]Reading {
 	return readings
 }
 
-func TestEveryFormSaysTheSame(t *testing.T) {
+func TestRenderThenReadPreservesSettingsInEveryForm(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	files := 0
 	for _, name := range everyVersion {
@@ -172,7 +172,7 @@ func TestEveryFormSaysTheSame(t *testing.T) {
 				files++
 				unknown := s.Unknown
 				if form == string(ConfigFile) || form == string(Environment) {
-					// There etcd only ignores what it does not know, or warns of it.
+					// In these forms, etcd ignores unknown settings or only warns about them.
 					assert.Len(t, r.Unplaced, len(s.Unknown), form)
 					unknown = nil
 				} else {
@@ -193,7 +193,7 @@ func TestEveryFormSaysTheSame(t *testing.T) {
 	t.Logf("%d files read back", files)
 }
 
-// asGiven leaves out what only a config file has to say.
+// asGiven removes the default that Render adds only to the config file of 3.4.
 func asGiven(form Form, v version.Version, s Spec, settings []Setting) []Setting {
 	if _, given := s.Settings[onlyFlagDefault]; given || form != ConfigFile || !before35.Has(v) {
 		return settings
@@ -201,13 +201,13 @@ func asGiven(form Form, v version.Version, s Spec, settings []Setting) []Setting
 	return slices.DeleteFunc(settings, func(s Setting) bool { return s.Name == onlyFlagDefault })
 }
 
-func TestRenderedFilesSayNothingTheVersionRefuses(t *testing.T) {
+func TestArgsUseOnlyFlagsThatVersionSupports(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	for _, name := range everyVersion {
 		v := version.MustParse(name)
 		file := "testdata/servers/" + name + ".txt"
 		if name == "3.4.0" || name == "3.4.45" || name == "3.5.5" {
-			continue // no list was taken from these
+			continue // testdata/servers has no file for these versions
 		}
 		server := registered(t, file)
 		for range 25 {

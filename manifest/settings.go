@@ -25,16 +25,16 @@ const (
 
 func (k valueKind) isNumber() bool { return k == number || k == number32 || k == signed }
 
-// A spelling is one way etcd can be told a setting. A setting with several was
-// renamed; the newest spelling comes first.
+// A spelling is one name under which etcd accepts a setting. A renamed setting has several, newest
+// first.
 type spelling struct {
 	name  string // canonical: the newest flag's name without "experimental-"
 	flag  string // without dashes; for a gate "feature-gates"
-	gate  string // the feature gate that holds it, where there is no flag
+	gate  string // the feature gate; "" for an ordinary flag
 	kind  valueKind
 	in    version.Range // the etcd versions that take it; all others refuse to start
-	key   string        // where the config file has it, "a.b" in block a; "" is nowhere
-	keyIn version.Range // the etcd versions whose config file has it
+	key   string        // the config file key, "a.b" for b in block a; "" if none
+	keyIn version.Range // the etcd versions that support the key
 }
 
 func row(name string, k valueKind, in string) spelling {
@@ -42,7 +42,7 @@ func row(name string, k valueKind, in string) spelling {
 	return spelling{name: name, flag: name, kind: k, in: r, key: name, keyIn: r}
 }
 
-// was is a former flag of the same setting.
+// was returns the row for a former flag of a setting.
 func was(name, flag string, k valueKind, in string) spelling {
 	s := row(name, k, in)
 	s.flag, s.key = flag, flag
@@ -56,19 +56,19 @@ func gate(name, gate, in string) spelling {
 	return s
 }
 
-// at moves a spelling to another place of the config file.
+// at sets the config file key.
 func (s spelling) at(key string) spelling {
 	s.key = key
 	return s
 }
 
-// since narrows the versions whose config file has it.
+// since restricts the versions that support the config file key.
 func (s spelling) since(in string) spelling {
 	s.keyIn = version.MustRange(in)
 	return s
 }
 
-// noKey is for what the config file cannot say.
+// noKey marks a setting that the config file does not support.
 func (s spelling) noKey() spelling {
 	s.key, s.keyIn = "", version.Range{}
 	return s
@@ -86,12 +86,10 @@ const (
 	nameLists = "3.5.15+" // 3.5.14 has the keys for allowed names too, but refuses a list
 )
 
-// table is everything etcd 3.4 to 3.8.0-alpha.0 can be told on its command line,
-// and by which name. Read off the flags and the configuration keys that the
-// servers register (etcdmain/config.go, embed/config.go, features) at 3.4.13,
-// 3.5.0, .8, .10, .11, .13 to .16, .21, .35, 3.6.0, .16, 3.7.3 and 3.8.0-alpha.0;
-// patch levels of 3.4 after .13 from its change log. A test holds it to lists
-// taken from those servers.
+// table lists all flags of etcd 3.4 to 3.8.0-alpha.0. It is based on the flags and config keys in
+// etcd's sources (etcdmain/config.go, embed/config.go, features) at 3.4.13, 3.5.0, .8, .10, .11,
+// .13 to .16, .21, .35, 3.6.0, .16, 3.7.3 and 3.8.0-alpha.0, and on the change log for later 3.4
+// releases. A test compares it with the lists in testdata/servers.
 var table = []spelling{
 	row("advertise-client-urls", urls, ever),
 	row("auth-token", text, ever),
@@ -288,8 +286,8 @@ var choices = map[string][]choice{
 
 var always = version.MustRange(ever)
 
-// chosen is the choice that a value is; ok says whether there is one, or the
-// setting takes any.
+// chosen looks up value among the choices of a setting. ok is true if it is listed or the setting
+// accepts any value.
 func chosen(name, value string) (c choice, ok bool) {
 	if choices[name] == nil {
 		return choice{value, always}, true
@@ -302,8 +300,8 @@ func chosen(name, value string) (c choice, ok bool) {
 	return choice{}, false
 }
 
-// notSettings are flags that say how etcd is told, not what: with a config file
-// all else is ignored, with a version flag nothing starts.
+// notSettings lists flags that are not settings. With --config-file, etcd ignores all other flags;
+// with the others, it prints a text and exits.
 var notSettings = []string{"config-file", "help", "version"}
 
 var (

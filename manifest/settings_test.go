@@ -13,8 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// registered is what a server of one version registers, read off its sources:
-// lines "flag NAME", "key PATH" (of the config file), "gate NAME".
+// registered reads a list extracted from the sources of one etcd version. Its lines are "flag
+// NAME", "key PATH" (config file) and "gate NAME".
 func registered(t *testing.T, file string) map[string]bool {
 	t.Helper()
 	f, err := os.Open(file)
@@ -27,13 +27,13 @@ func registered(t *testing.T, file string) map[string]bool {
 	return lines
 }
 
-// elsewhere are keys that no flag has, or only under another key.
+// elsewhere lists config file keys that have no matching flag.
 var elsewhere = map[string]string{
 	"key client-transport-security.allowed-cn":                   "only peers are checked by name: no flag",
 	"key client-transport-security.skip-client-san-verification": "no flag for the client port",
 }
 
-func TestTableIsWhatServersRegister(t *testing.T) {
+func TestSettingsTableMatchesEtcdSources(t *testing.T) {
 	files, err := filepath.Glob("testdata/servers/*.txt")
 	require.NoError(t, err)
 	require.NotEmpty(t, files)

@@ -10,18 +10,17 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Spec is one etcd member as its installer knows it: what is the same on every
-// start. [Spec.For] adds what one join decides; everything else here renders it.
+// Spec holds the settings of an etcd member that are the same on every start. [Spec.For] adds the
+// values from a join, and the other methods render the result.
 //
-// The zero value of each field means what its comment says. Every method
-// validates the whole Spec first and returns all faults at once, as [Faults].
+// Each field documents its zero value. Every method validates the whole Spec first and returns all
+// faults at once, as [Faults].
 type Spec struct {
 	// Version is the etcd that will run. It decides names, feature gates and
 	// probes. Required: from 3.4.0 to 3.8.0-alpha.0.
 	Version version.Version
-	// TreatAs, if set, is the known version whose names and probes are used: the
-	// say-so for a Version that is newer than any known one, which is refused
-	// otherwise.
+	// TreatAs, if set, is the known version that determines names and probes. It is required if
+	// Version is newer than all known versions.
 	TreatAs version.Version
 
 	// Name is --name, unique in the cluster. Zero takes it from the StartSpec.
@@ -47,37 +46,33 @@ type Spec struct {
 	// port 2381 of the loopback address of the client URL's family, by http.
 	MetricsURLs []string
 
-	// InitialCluster and InitialClusterState are what one start decides; readers
-	// fill them in and [Spec.For] replaces them. The state is never "new" in
-	// anything rendered here, but for the Spec that [Spec.Found] returns.
+	// InitialCluster and InitialClusterState belong to one start. [Read] fills them in, and
+	// [Spec.For] replaces them. Only a Spec from [Spec.Found] can be rendered with the state "new".
 	InitialCluster      string
 	InitialClusterState string
 
 	// ClientTLS and PeerTLS are the files of the two ports. Zero means no TLS.
 	ClientTLS, PeerTLS TLS
 
-	// Settings has all other settings of etcd by canonical name: the newest
-	// flag's, without "experimental-". A feature gate that was a flag once has
-	// that flag's name; [SettingNames] lists them. A setting with a field of its
-	// own is refused here.
+	// Settings holds all other etcd settings by canonical name: the name of the newest flag without
+	// "experimental-". A feature gate that replaced a flag has that flag's name. [SettingNames]
+	// lists the names. Settings that have their own field are rejected here.
 	Settings map[string]string
-	// OverrideIdentity lets Settings replace name, URLs, initial-cluster and
-	// initial-cluster-state. Without it they are refused: settings are shared by
-	// all nodes, and these are one node's (kubeadm#2036, #1468, #1359).
+	// OverrideIdentity lets Settings replace the name, URLs, initial-cluster and
+	// initial-cluster-state. By default this is rejected, because Settings is shared by all nodes
+	// and these values differ per node (kubeadm#2036, #1468, #1359).
 	OverrideIdentity bool
-	// Unknown has flags that no table here knows, by their exact name. They are
-	// passed through in every form; "feature-gates" takes further gates as
-	// "A=true,B=false".
+	// Unknown holds flags that this package does not know, by their exact name. They are passed
+	// through in every form; "feature-gates" takes further gates as "A=true,B=false".
 	Unknown map[string]string
 
-	// Bare leaves out what nobody said: [Defaults], and all that is derived
-	// otherwise (URLs, data directory, client-cert-auth). Only the state
-	// "existing" is always there. Readers set it.
+	// Bare renders only explicit settings and the state "existing". It omits [Defaults] and derived
+	// values (URLs, data directory, client-cert-auth). [Read] sets it.
 	Bare bool
 	// Without names the [Defaults] that are left out.
 	Without []string
 
-	// Pod and Unit are what only a static pod or a systemd unit needs.
+	// Pod applies only to a static pod, and Unit only to a systemd unit.
 	Pod  Pod
 	Unit Unit
 
@@ -89,18 +84,18 @@ type Spec struct {
 // TLS is the files of one port. CertFile and KeyFile go together.
 type TLS struct {
 	CertFile, KeyFile string
-	// TrustedCAFile makes the server ask for client certificates: etcd does so
-	// whether ClientCertAuth is set or not, so that is set with it by default.
+	// TrustedCAFile makes etcd require client certificates, regardless of ClientCertAuth. So by
+	// default it also sets ClientCertAuth.
 	TrustedCAFile  string
 	ClientCertAuth bool
-	// ClientCertFile and ClientKeyFile are used where the server is a client
-	// itself; 3.5 and later. Zero uses CertFile and KeyFile.
+	// ClientCertFile and ClientKeyFile are used for the server's outgoing connections, since 3.5.
+	// Zero uses CertFile and KeyFile.
 	ClientCertFile, ClientKeyFile string
 	// Auto makes etcd sign its own certificate.
 	Auto bool
 }
 
-// Pod is what a static pod has beside the command.
+// Pod holds the fields of a static pod other than etcd's flags.
 type Pod struct {
 	// Image is required. A tag that is a version must agree with Spec.Version.
 	Image string
@@ -113,32 +108,29 @@ type Pod struct {
 	// Labels and Annotations are added to those that kubeadm looks for:
 	// component=etcd, tier=control-plane and the advertised client URLs.
 	Labels, Annotations map[string]string
-	// PriorityClass is system-node-critical if empty, and Priority then
-	// 2000001000; with another class nil renders no number.
+	// PriorityClass defaults to system-node-critical, with Priority 2000001000. With another class,
+	// a nil Priority is omitted.
 	PriorityClass string
 	Priority      *int
 	// Requests and Limits are resource quantities. A nil Requests means cpu 100m
 	// and memory 100Mi; an empty one means none.
 	Requests, Limits map[string]string
-	// Volumes are mounted beside etcd-data and etcd-certs, or instead of the one
-	// whose name they have.
+	// Volumes are mounted in addition to etcd-data and etcd-certs. A volume with one of these names
+	// replaces the default one.
 	Volumes []Volume
 	// Env is passed to the container. Variables that etcd reads are refused.
 	Env []EnvVar
-	// StartupSeconds is how long the container may take until it is live before
-	// the kubelet restarts it: the startup probe asks every 10 seconds and may fail
-	// StartupSeconds/10 times, rounded up. A process is live before it has received
-	// its data from others, so a learner's way does not count; what does is its own:
-	// to read what it has on disk and to check it against its peers. Allow for the
-	// size of the database, at what the disk reads in a second, three times, and a
-	// minute. Zero means 1800, 30 minutes: enough for 8 GiB at 15 MiB a second.
+	// StartupSeconds is how long the container may take to become live before the kubelet restarts
+	// it. The startup probe runs every 10 seconds and may fail StartupSeconds/10 times, rounded up.
+	// The time must cover reading the local data and checking it against the peers; a learner is
+	// already live while it catches up. Allow three times the time to read the database from disk,
+	// plus one minute. Zero means 1800 (30 minutes), enough for 8 GiB at 15 MiB/s.
 	StartupSeconds int
-	// Patch changes the rendered pod in whatever the fields above have no place for:
-	// a security context, tolerations, a sidecar. It gets YAML and returns YAML or
-	// JSON, the same for the same. What it returns is read and checked: name, URLs,
-	// initial cluster and directories must stay (see OverrideIdentity), and etcd must
-	// take its flags. Module manifest/podpatch has one for kubeadm's patches. Nil
-	// changes nothing.
+	// Patch, if set, changes the rendered pod, for example to add a security context, tolerations
+	// or a sidecar. It receives YAML, returns YAML or JSON, and must be deterministic. The result
+	// is checked: the name, URLs, initial cluster and directories must be unchanged (see
+	// OverrideIdentity), and etcd must accept the flags. Module manifest/podpatch supports
+	// kubeadm's patches.
 	Patch func(pod []byte) ([]byte, error)
 }
 
@@ -154,21 +146,19 @@ type Volume struct {
 // EnvVar is a variable of the pod's environment.
 type EnvVar struct{ Name, Value string }
 
-// Unit is what a systemd unit has beside the settings.
+// Unit holds the fields of a systemd unit other than etcd's settings.
 type Unit struct {
 	// Program is etcd's absolute path, /usr/local/bin/etcd if empty.
 	Program string
-	// EnvironmentFile is where the unit finds what [Spec.Render] wrote as
-	// [Environment], /etc/etcd/etcd.env if empty.
+	// EnvironmentFile is the path of the rendered [Environment] file, /etc/etcd/etcd.env if empty.
 	EnvironmentFile string
 	// User and Group run etcd; empty is root.
 	User, Group string
 }
 
-// For is the Spec of one start: name, peer URLs, initial cluster and the state
-// "existing" from the StartSpec ("new" for a Spec that [Spec.Found] returned). The
-// error has all faults of the result, and each place where Spec and StartSpec
-// contradict each other.
+// For returns s with the name, peer URLs and initial cluster from start. The state is "existing",
+// or "new" for a Spec from [Spec.Found]. The error lists all faults of the result and all conflicts
+// between s and start.
 func (s Spec) For(start member.StartSpec) (Spec, error) {
 	var faults Faults
 	if s.Name != "" && s.Name != start.Name {
@@ -188,32 +178,32 @@ func (s Spec) For(start member.StartSpec) (Spec, error) {
 	return s, append(faults, more...).err()
 }
 
-// checkQuota refuses a quota that a joining member would exceed at once: it would raise the
-// NOSPACE alarm, and nobody in the cluster could write.
+// checkQuota rejects a quota that a joining member would exceed immediately. Its NOSPACE alarm
+// would block writes in the whole cluster.
 func (r resolved) checkQuota(db int64, faults *Faults) {
 	quota, err := strconv.ParseInt(cmp.Or(r.values["quota-backend-bytes"], "0"), 0, 64)
-	quota = cmp.Or(quota, 2<<30) // etcd's own; a negative one is none
+	quota = cmp.Or(quota, 2<<30) // etcd's default; a negative value disables the quota
 	if err == nil && quota > 0 && quota <= db {
 		faults.add(`Settings["quota-backend-bytes"]`, "must be what the voters have: %d is less than the database holds, %d", quota, db)
 	}
 }
 
-// sameStrings compares lists whose order means nothing.
+// sameStrings reports whether two lists are equal, ignoring order.
 func sameStrings(a, b []string) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// Validate is all faults of the Spec in one error, as [Faults], or nil.
+// Validate returns all faults of the Spec as [Faults], or nil.
 func (s Spec) Validate() error {
 	_, faults := s.resolve()
 	return faults.err()
 }
 
-// Setting is one thing etcd is told, by canonical name.
+// Setting is an etcd setting with its canonical name.
 type Setting struct{ Name, Value string }
 
-// Resolved is everything etcd will be told, defaults included, sorted by name.
-// Two Specs with equal results start the same etcd.
+// Resolved returns all settings, including defaults, sorted by name. Two Specs with equal results
+// start the same etcd.
 func (s Spec) Resolved() ([]Setting, error) {
 	r, faults := s.resolve()
 	if err := faults.err(); err != nil {

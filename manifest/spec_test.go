@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// minimal is the least an installer has to say.
+// minimal returns a Spec with only the required field.
 func minimal(v string) Spec { return Spec{Version: version.MustParse(v)} }
 
 var startPlain = member.StartSpec{
@@ -33,7 +33,7 @@ func settingsMap(t *testing.T, s Spec) map[string]string {
 	return m
 }
 
-func TestDefaults(t *testing.T) {
+func TestMinimalSpecGetsDefaults(t *testing.T) {
 	s, err := minimal("3.7.3").For(startPlain)
 	require.NoError(t, err)
 	assert.Equal(t, map[string]string{
@@ -85,7 +85,7 @@ func TestEveryDefaultIsASettingWithAReason(t *testing.T) {
 	}
 }
 
-func TestIPv6(t *testing.T) {
+func TestIPv6PeerURLSelectsIPv6Loopback(t *testing.T) {
 	s, err := minimal("3.6.16").For(member.StartSpec{
 		Name: "a", PeerURLs: []string{"http://[2001:db8::1]:2380"}, InitialCluster: "a=http://[2001:db8::1]:2380",
 	})
@@ -95,7 +95,7 @@ func TestIPv6(t *testing.T) {
 	assert.Equal(t, "http://[::1]:2381", m["listen-metrics-urls"])
 }
 
-func TestForTakesTheStart(t *testing.T) {
+func TestForAppliesStartSpecAndRejectsConflicts(t *testing.T) {
 	s := minimal("3.6.16")
 	s.Name, s.AdvertisePeerURLs = "cp-2", startPlain.PeerURLs
 	s.InitialCluster, s.InitialClusterState = "stale=http://10.0.0.9:2380", "new" // as read from an old file
@@ -110,9 +110,8 @@ func TestForTakesTheStart(t *testing.T) {
 	assert.ErrorContains(t, err, "AdvertisePeerURLs: must be the member's")
 }
 
-// A member that joins with less than the database holds would keep everybody from writing;
-// one that restarts has been let in.
-func TestAJoiningMemberNeedsRoomForTheDatabase(t *testing.T) {
+// A joining member with too small a quota would block all writes. A restarting member is exempt.
+func TestForRejectsQuotaBelowDatabaseSize(t *testing.T) {
 	for name, tc := range map[string]struct {
 		quota   string
 		db      int64
@@ -143,8 +142,7 @@ func TestAJoiningMemberNeedsRoomForTheDatabase(t *testing.T) {
 	}
 }
 
-// TestFaults: one field wrong, one fault, and it names the field.
-func TestFaults(t *testing.T) {
+func TestValidateNamesInvalidField(t *testing.T) {
 	setting := func(name, value string) func(*Spec) {
 		return func(s *Spec) { s.Settings = map[string]string{name: value} }
 	}
@@ -252,7 +250,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-func TestAllFaultsComeAtOnce(t *testing.T) {
+func TestValidateReturnsAllFaults(t *testing.T) {
 	s := Spec{Name: "a,b", Settings: map[string]string{"max-wals": "x", "no-such": "1"}, PeerTLS: TLS{KeyFile: "/k"}}
 	err := s.Validate()
 	var faults Faults
@@ -268,7 +266,7 @@ func TestAllFaultsComeAtOnce(t *testing.T) {
 	assert.Equal(t, len(faults)-1, strings.Count(err.Error(), "; "))
 }
 
-func TestFaultsAreFound(t *testing.T) {
+func TestValidateReturnsTypedErrors(t *testing.T) {
 	s, err := minimal("3.5.35").For(startPlain)
 	require.NoError(t, err)
 	s.Settings = map[string]string{"max-learners": "2"}
@@ -278,7 +276,7 @@ func TestFaultsAreFound(t *testing.T) {
 	require.False(t, errors.Is(s.Validate(), ErrUnsupported))
 }
 
-func TestTreatAs(t *testing.T) {
+func TestTreatAsAllowsUnknownVersion(t *testing.T) {
 	s := minimal("3.9.0")
 	s.TreatAs = version.MustParse("3.7.3")
 	s.Settings = map[string]string{"corrupt-check-time": "1m"}
@@ -290,7 +288,7 @@ func TestTreatAs(t *testing.T) {
 	assert.Contains(t, args, "--feature-gates=InitialCorruptCheck=true")
 }
 
-func TestOverrideIdentity(t *testing.T) {
+func TestOverrideIdentityLetsSettingsReplaceURLs(t *testing.T) {
 	s, err := minimal("3.7.3").For(startPlain)
 	require.NoError(t, err)
 	s.OverrideIdentity = true
@@ -302,7 +300,7 @@ func TestOverrideIdentity(t *testing.T) {
 	assert.Equal(t, before, s.Settings, "the caller's map stays as it is")
 }
 
-func TestConfigFileCannotSayEverything(t *testing.T) {
+func TestRenderConfigFileRejectsFlagOnlySetting(t *testing.T) {
 	s, err := minimal("3.7.3").For(startPlain)
 	require.NoError(t, err)
 	s.Settings = map[string]string{"raft-read-timeout": "10s"}
@@ -313,7 +311,7 @@ func TestConfigFileCannotSayEverything(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestPodFaults(t *testing.T) {
+func TestRenderStaticPodNamesInvalidField(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change func(*Spec)
 		field  string
@@ -358,7 +356,7 @@ func TestPodFaults(t *testing.T) {
 	}
 }
 
-func TestUnitFaults(t *testing.T) {
+func TestUnitFileNamesInvalidField(t *testing.T) {
 	for field, u := range map[string]Unit{
 		"Unit.Program":         {Program: "etcd"},
 		"Unit.EnvironmentFile": {EnvironmentFile: "/etc/a b"},
@@ -370,7 +368,7 @@ func TestUnitFaults(t *testing.T) {
 	}
 }
 
-func TestSettingNames(t *testing.T) {
+func TestSettingNamesListsOnlyCanonicalNames(t *testing.T) {
 	names := SettingNames()
 	assert.Contains(t, names, "max-learners")
 	assert.Contains(t, names, "initial-corrupt-check")
@@ -380,7 +378,7 @@ func TestSettingNames(t *testing.T) {
 	}
 }
 
-func TestInitialCluster(t *testing.T) {
+func TestBuildInitialClusterSeparatesMembersWithSameName(t *testing.T) {
 	c, err := BuildInitialCluster(
 		InitialMember{Name: "b", PeerURLs: []string{"http://10.0.0.2:2380", "http://10.1.0.2:2380"}},
 		[]InitialMember{{Name: "b", PeerURLs: []string{"http://10.0.0.1:2380"}}},

@@ -8,9 +8,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// memberKey is the annotation, or the word in a comment, that carries the ID of
-// the member a file was written for. So another member's file is another file,
-// and what watches files restarts etcd for it, if all else is the same.
+// memberKey labels the member ID in a file, as an annotation or in a comment. A new member ID thus
+// changes the file and restarts etcd, even if all settings are the same.
 const memberKey = "etcdjoin/member-id"
 
 // fileFor is the file that starts etcd as this member, with its ID in it.
@@ -34,9 +33,9 @@ func (s Spec) fileFor(ctx context.Context, form Form, path string, start member.
 	return append([]byte("# "+memberKey+": "+start.MemberID.String()+"\n"), data...), err
 }
 
-// settled is start with the initial cluster that the file at path has, once the
-// member has its data: etcd reads the initial cluster only before that, and a
-// later one, with whoever has joined since, is no reason to restart it.
+// settled returns start with the initial cluster from the file at path, if the member already has
+// data. etcd then ignores the initial cluster, so later membership changes should not cause a
+// restart.
 func (s Spec) settled(ctx context.Context, form Form, path string, start member.StartSpec) member.StartSpec {
 	info, err := s.dataDir().Inspect(ctx)
 	if err != nil || info.Kind != cluster.DataMember || info.MemberID != start.MemberID {

@@ -73,7 +73,7 @@ func stoppedName(path string) string {
 	return filepath.Join(dir, "."+name+".stopped")
 }
 
-// putBack undoes EditStop, unless somebody has put another file there.
+// putBack undoes EditStop, unless a new file exists at path.
 func putBack(path string) error {
 	info, err := atomicfile.Look(path)
 	if err != nil || info != nil {
@@ -85,12 +85,12 @@ func putBack(path string) error {
 	}
 	err = os.Rename(stopped, path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // the read that follows says what is missing
+		return nil // the following read reports the missing file
 	}
 	return err
 }
 
-// editedFor is the file at path for one start.
+// editedFor returns the content of the file at path, edited for start.
 func editedFor(ctx context.Context, form Form, path string, start member.StartSpec) ([]byte, error) {
 	old, err := os.ReadFile(path)
 	if err != nil {
@@ -156,8 +156,8 @@ func withID(data []byte, id cluster.ID) []byte {
 	return b.data
 }
 
-// SystemdRun is a run for [EditStart] and [ConfigFileStart] that has systemd start
-// a unit that is there, by its name, without waiting for etcd. A nil run is [Exec].
+// SystemdRun returns a run function for [EditStart] and [ConfigFileStart]. It starts the existing
+// systemd unit with the given name, without waiting for etcd. A nil run means [Exec].
 func SystemdRun(unit string, run Runner) func(ctx context.Context, restart bool) error {
 	return func(ctx context.Context, restart bool) error {
 		return run.systemctl(ctx, startCommands(unit, restart))

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// keptFiles are files that people keep, for the member of startOf as it was before.
+// keptFiles returns hand-maintained files with outdated settings for the member of startOf.
 func keptFiles(dir string) map[Form]string {
 	return map[Form]string{
 		StaticPod: `apiVersion: v1
@@ -50,7 +50,7 @@ ETCD_INITIAL_CLUSTER_STATE=new
 	}
 }
 
-func TestEditStartKeepsTheFile(t *testing.T) {
+func TestEditStartKeepsCommentsAndRestartsOnlyAfterChange(t *testing.T) {
 	spec := hookSpec(t)
 	for form, content := range keptFiles(spec.DataDir) {
 		t.Run(string(form), func(t *testing.T) {
@@ -91,7 +91,7 @@ func TestEditStartKeepsTheFile(t *testing.T) {
 	}
 }
 
-func TestEditStartInJSON(t *testing.T) {
+func TestEditStartAddsNoCommentToJSON(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(t.TempDir(), "etcd.json")
 	require.NoError(t, os.WriteFile(path, []byte(`{"name": "cp-2", "data-dir": "`+dir+`",
@@ -102,7 +102,7 @@ func TestEditStartInJSON(t *testing.T) {
 	assert.Contains(t, read(t, path), twoMembers)
 }
 
-func TestEditStartNeedsAFile(t *testing.T) {
+func TestEditStartRejectsMissingOrInvalidFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	require.ErrorIs(t, EditStart(StaticPod, path, nil)(t.Context(), startOf(twoMembers)), fs.ErrNotExist)
 
@@ -114,8 +114,7 @@ func TestEditStartNeedsAFile(t *testing.T) {
 	sourceError(t, EditStart(ConfigFile, path, nil)(t.Context(), startOf(twoMembers)))
 }
 
-// A pod that is stopped keeps what people wrote into its file.
-func TestEditStop(t *testing.T) {
+func TestEditStopHidesFileUntilNextStart(t *testing.T) {
 	spec := hookSpec(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "etcd.yaml")
@@ -135,7 +134,7 @@ func TestEditStop(t *testing.T) {
 	assert.Contains(t, read(t, path), "another's", "whoever wrote a new file meant it")
 }
 
-func TestSystemdRun(t *testing.T) {
+func TestSystemdRunStartsOrRestartsUnit(t *testing.T) {
 	fake := &systemctl{}
 	run := SystemdRun("etcd.service", fake.run)
 	require.NoError(t, run(t.Context(), true))
@@ -143,9 +142,9 @@ func TestSystemdRun(t *testing.T) {
 	assert.Equal(t, append(fromNewFiles[:len(fromNewFiles):len(fromNewFiles)], fromTheSame...), fake.asked())
 }
 
-// After a power cut nobody tells the initial cluster, and the member's data needs none. A
-// file that has one keeps it, and one from which somebody has taken it gets no empty one.
-func TestEditStartWithoutAnInitialCluster(t *testing.T) {
+// After a power failure, the member list is unavailable and the member restarts from its data. The
+// file's initial-cluster must stay as it is, whether present or absent.
+func TestEditStartKeepsInitialClusterIfMemberListIsUnknown(t *testing.T) {
 	spec := hookSpec(t)
 	withData(t, spec)
 	for form, content := range keptFiles(spec.DataDir) {

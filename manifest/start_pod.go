@@ -8,15 +8,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// StaticPodStart is a start hook for [member.Config]: it writes the static pod
-// of spec to path, a file in the directory that the kubelet watches, and leaves
-// the rest to the kubelet.
+// StaticPodStart returns a start hook for [member.Config] that writes the static pod of spec to
+// path. path must be in the directory that the kubelet watches.
 //
-// The file is spec's: what was changed in it by hand is written over (see [Edit]
-// for files that people keep). A file that says the same already is not written,
-// so that the kubelet restarts nothing; it does for another member, whose ID
-// stands in an annotation. The initial cluster of a member that has its data is
-// not renewed.
+// The hook overwrites manual changes; see [EditStart] for hand-maintained files. It leaves an
+// identical file untouched, so that the pod keeps running. The member ID is in an annotation, so a
+// new ID restarts the pod. Once the member has data, the file keeps its initial cluster, unless the
+// member's name or peer URLs have changed.
 func StaticPodStart(path string, spec Spec) func(context.Context, member.StartSpec) error {
 	return func(ctx context.Context, start member.StartSpec) error {
 		data, err := spec.fileFor(ctx, StaticPod, path, start)

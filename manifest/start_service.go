@@ -8,18 +8,16 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// ConfigFileStart is a start hook for [member.Config]: it writes spec as etcd's
-// config file to path and then calls run, which has etcd started with
-// --config-file=path. etcd must be able to read a file that belongs to the
-// caller and has mode 0600.
+// ConfigFileStart returns a start hook for [member.Config]. The hook writes spec as a config file
+// to path and calls run, which must start etcd with --config-file=path. etcd must be able to read a
+// file that the caller owns, with mode 0600.
 //
-// With restart, the file is new, or another member's: an etcd that runs must be
-// restarted. Without, etcd need only run. An error of run ends the hook, and
-// restart comes again until run has succeeded, over crashes too: a file beside
-// path, .NAME.restart, remembers it.
+// If restart is true, the file has changed and run must restart a running etcd. Otherwise run only
+// has to ensure that etcd runs. The hook returns an error from run. restart stays true until run
+// succeeds, even across crashes: the file .NAME.restart beside path records it.
 //
-// What is said of the file in [StaticPodStart] holds here, too. Its stop hook is
-// whatever stops what run has started.
+// The file is updated as described for [StaticPodStart]. As the stop hook, use your own function
+// that stops etcd.
 func ConfigFileStart(path string, spec Spec, run func(ctx context.Context, restart bool) error) func(context.Context, member.StartSpec) error {
 	return func(ctx context.Context, start member.StartSpec) error {
 		data, err := spec.fileFor(ctx, ConfigFile, path, start)
@@ -33,8 +31,8 @@ func ConfigFileStart(path string, spec Spec, run func(ctx context.Context, resta
 // A service is the files that a process is started from.
 type service []ownFile
 
-// start writes the files and calls run. That a restart is due is on disk before
-// the first file changes, so that it is not forgotten by a crash in between.
+// start writes the files and calls run. It records a pending restart on disk before changing any
+// file, so that the restart survives a crash.
 func (s service) start(ctx context.Context, run func(ctx context.Context, restart bool) error) error {
 	restart, err := s.noteRestart()
 	if err != nil {
@@ -61,7 +59,7 @@ func (s service) write(ctx context.Context) error {
 	})
 }
 
-// noteRestart reports whether a restart is due, and has it on disk if so.
+// noteRestart reports whether a restart is needed, and records that on disk.
 func (s service) noteRestart() (bool, error) {
 	for _, f := range s {
 		there, err := f.there()
@@ -77,7 +75,7 @@ func (s service) noteRestart() (bool, error) {
 	return noted != nil, err
 }
 
-// note is the path of the file that says that a restart is due.
+// note returns the path of the marker file for a pending restart.
 func (s service) note() string {
 	dir, name := filepath.Split(s[0].path)
 	return filepath.Join(dir, "."+name+".restart")

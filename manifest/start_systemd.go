@@ -13,11 +13,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// unitMode is what systemd expects: it warns about units that not all may read.
+// unitMode is world-readable, because systemd warns otherwise.
 const unitMode = 0o644
 
-// A Runner runs a command to its end. The error says what the command did, with
-// its output.
+// A Runner runs a command and waits for it. An error describes the failure and includes the output.
 type Runner func(ctx context.Context, name string, args ...string) error
 
 // Exec is the [Runner] that starts processes.
@@ -29,15 +28,13 @@ func Exec(ctx context.Context, name string, args ...string) error {
 	return nil
 }
 
-// SystemdStart is a start hook for [member.Config]: it writes spec's environment
-// file, to Unit.EnvironmentFile, and its unit, to unitFile in a directory that
-// systemd reads, has systemd take note of it, enables the unit and starts it. It
-// does not wait for etcd: a learner reports late that it serves. A nil run is
-// [Exec].
+// SystemdStart returns a start hook for [member.Config]. The hook writes spec's environment file to
+// Unit.EnvironmentFile and its unit to unitFile, which must be in a directory that systemd reads.
+// Then it reloads systemd, and enables and starts the unit. It does not wait for etcd, because a
+// learner can take long to become ready. A nil run means [Exec].
 //
-// A running etcd is restarted where a file had to be written, and for another
-// member, whose ID stands in a comment, if all else is the same. A crash in
-// between is made good by the next call, as by [ConfigFileStart].
+// A running etcd is restarted if a file has changed. This includes a new member ID, which is stored
+// in a comment. After a crash, the next call performs a pending restart, like [ConfigFileStart].
 func SystemdStart(unitFile string, spec Spec, run Runner) func(context.Context, member.StartSpec) error {
 	return func(ctx context.Context, start member.StartSpec) error {
 		files, err := spec.systemdFiles(ctx, unitFile, start)

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// systemctl keeps what it was asked, and fails the call that comes after so many
-// good ones, if that is not zero.
+// systemctl is a fake that records its calls. If err is set, good is the number of calls that
+// succeed first.
 type systemctl struct {
 	calls []string
 	good  int
@@ -40,7 +40,7 @@ var (
 	stopped      = []string{"systemctl disable --now etcd.service"}
 )
 
-func TestSystemd(t *testing.T) {
+func TestSystemdHooksStartRestartAndStopUnit(t *testing.T) {
 	spec, fake := hookSpec(t), &systemctl{}
 	unit := filepath.Join(t.TempDir(), "etcd.service")
 	start, stop := SystemdStart(unit, spec, fake.run), SystemdStop(unit, fake.run)
@@ -66,8 +66,7 @@ func TestSystemd(t *testing.T) {
 	assert.FileExists(t, unit)
 }
 
-// Wherever systemctl fails, the next start asks for all of it again.
-func TestSystemdFails(t *testing.T) {
+func TestSystemdStartRepeatsAllCommandsAfterFailure(t *testing.T) {
 	for good := range fromNewFiles {
 		fake := &systemctl{good: good, err: errors.New("no bus")}
 		start := SystemdStart(filepath.Join(t.TempDir(), "etcd.service"), hookSpec(t), fake.run)
@@ -80,7 +79,7 @@ func TestSystemdFails(t *testing.T) {
 	}
 }
 
-func TestSystemdNamesAWrongUnit(t *testing.T) {
+func TestSystemdStartRejectsInvalidUnitBeforeWriting(t *testing.T) {
 	spec := hookSpec(t)
 	spec.Unit.User = "two words"
 	unit := filepath.Join(t.TempDir(), "etcd.service")
@@ -90,7 +89,7 @@ func TestSystemdNamesAWrongUnit(t *testing.T) {
 	assert.NoFileExists(t, spec.Unit.EnvironmentFile)
 }
 
-func TestExec(t *testing.T) {
+func TestExecErrorIncludesCommandAndOutput(t *testing.T) {
 	require.NoError(t, Exec(t.Context(), "true"))
 	err := Exec(t.Context(), "sh", "-c", "echo no such unit >&2; exit 5")
 	require.EqualError(t, err, "sh -c echo no such unit >&2; exit 5: exit status 5: no such unit")

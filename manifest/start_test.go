@@ -14,7 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// The hooks fit where they belong.
+// Compile-time check that the hooks have the types of member.Config.
 var _ = member.Config{
 	Start:   StaticPodStart("/etc/kubernetes/manifests/etcd.yaml", Spec{}),
 	Stop:    StaticPodStop("/etc/kubernetes/manifests/etcd.yaml"),
@@ -37,7 +37,7 @@ func hookSpec(t *testing.T) Spec {
 	}
 }
 
-// startOf starts the member whose log is among the fixtures.
+// startOf returns the StartSpec of the member in the log fixture.
 func startOf(initialCluster string) member.StartSpec {
 	return member.StartSpec{
 		Name:           "cp-2",
@@ -74,7 +74,7 @@ func hooks(t *testing.T, spec Spec) map[string]hook {
 	}
 }
 
-func TestStartWritesWhatTheMemberNeeds(t *testing.T) {
+func TestStartHooksWriteMemberIdentity(t *testing.T) {
 	spec := hookSpec(t)
 	for name, h := range hooks(t, spec) {
 		t.Run(name, func(t *testing.T) {
@@ -92,9 +92,9 @@ func TestStartWritesWhatTheMemberNeeds(t *testing.T) {
 	assert.Equal(t, map[string]string{"mine": "kept"}, spec.Pod.Annotations, "the caller's map is the caller's")
 }
 
-// Until the member has data, etcd reads the initial cluster at each start, and
-// an outdated one is refused. Afterwards it is no reason for a restart.
-func TestStartAgain(t *testing.T) {
+// Until the member has data, etcd reads the initial cluster at each start and rejects an outdated
+// one. Afterwards, a changed initial cluster must not cause a restart.
+func TestStartHooksRewriteFileOnlyIfRestartIsNeeded(t *testing.T) {
 	spec := hookSpec(t)
 	all := hooks(t, spec)
 	again := func(start member.StartSpec) map[string]bool {
@@ -123,9 +123,7 @@ func TestStartAgain(t *testing.T) {
 	assert.Equal(t, each, again(other), "whose data is still the former member's")
 }
 
-// Once the member has its data, the cluster of the file stays, but not what is
-// wrong with the file.
-func TestStartRepairsTheFile(t *testing.T) {
+func TestStartHooksRepairDamagedFile(t *testing.T) {
 	spec := hookSpec(t)
 	withData(t, spec)
 	for name, h := range hooks(t, spec) {
@@ -173,7 +171,7 @@ func TestStartNeverWritesThroughALink(t *testing.T) {
 	}
 }
 
-func TestStaticPodStop(t *testing.T) {
+func TestStaticPodStopRemovesFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	require.NoError(t, StaticPodStart(path, hookSpec(t))(t.Context(), startOf(twoMembers)))
 	stop := StaticPodStop(path)
@@ -182,7 +180,7 @@ func TestStaticPodStop(t *testing.T) {
 	require.NoError(t, stop(t.Context()), "once more")
 }
 
-// restart comes until run has succeeded, whatever happened in between.
+// restart stays true until run has succeeded.
 func TestConfigFileStartRemembersARestart(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etcd.conf.yaml")
 	var asked []bool
@@ -214,8 +212,8 @@ func TestConfigFileStartRemembersARestart(t *testing.T) {
 	assert.Equal(t, []string{"etcd.conf.yaml"}, names(t, filepath.Dir(path)))
 }
 
-// A crash right after the note or after any file leaves the restart due.
-func TestAServiceStoppedHalfWay(t *testing.T) {
+// The crash happens after writing the restart marker, or after any of the files.
+func TestPendingRestartSurvivesCrash(t *testing.T) {
 	for written := range 3 {
 		dir := t.TempDir()
 		s := service{

@@ -5,11 +5,10 @@ import (
 	"strings"
 )
 
-// templates are what is left in a file that a program should have filled in.
+// templates matches the placeholders of an unrendered template.
 var templates = regexp.MustCompile(`\{\{.*?\}\}|\{%.*?%\}|<%.*?%>`)
 
-// template is the rule that a text of an unrendered template breaks, "" if it is
-// none.
+// template returns an error text if text contains a template placeholder, otherwise "".
 func template(text string) string {
 	if found := templates.FindString(text); found != "" {
 		return "has " + found + " in it, which a template's program should have filled in: render the template first"
@@ -17,8 +16,8 @@ func template(text string) string {
 	return ""
 }
 
-// unexpanded explains a value at fault that a shell, or another program, should
-// have filled in.
+// unexpanded returns a hint for an invalid value that contains an unexpanded variable, otherwise
+// "".
 func unexpanded(value string) string {
 	switch {
 	case strings.Contains(value, "$("):

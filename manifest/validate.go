@@ -13,8 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 )
 
-// check holds the settings to the rules that need more than one of them, most
-// of them embed.Config.Validate's: etcd would exit.
+// check applies the rules that involve several settings. Most come from embed.Config.Validate and
+// would make etcd exit.
 func (r *resolved) check(faults *Faults) {
 	r.checkRequired(faults)
 	r.checkName(faults)
@@ -49,7 +49,7 @@ func (r *resolved) checkRequired(faults *Faults) {
 	}
 }
 
-// checkName keeps to what --initial-cluster can carry.
+// checkName rejects a name that is invalid in --initial-cluster.
 func (r *resolved) checkName(faults *Faults) {
 	var bad *initialcluster.Error
 	if errors.As(initialcluster.CheckName(r.Name), &bad) && plainText(r.Name) == nil {
@@ -57,7 +57,7 @@ func (r *resolved) checkName(faults *Faults) {
 	}
 }
 
-// checkListen wants addresses: a server does not listen on a name.
+// checkListen requires an IP address or localhost in listen URLs, and a certificate for https.
 func (r *resolved) checkListen(field string, raw []string, tls TLS, faults *Faults) {
 	for i, text := range raw {
 		u, err := url.Parse(text)
@@ -74,7 +74,7 @@ func (r *resolved) checkListen(field string, raw []string, tls TLS, faults *Faul
 	}
 }
 
-// checkAdvertised wants URLs that others can dial.
+// checkAdvertised rejects unspecified addresses such as 0.0.0.0, which other hosts cannot dial.
 func (r *resolved) checkAdvertised(field string, raw []string, faults *Faults) {
 	for i, text := range raw {
 		if u, err := peerurl.Parse(text); err == nil && u.Unspecified() {

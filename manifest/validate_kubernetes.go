@@ -9,17 +9,16 @@ import (
 	"strings"
 )
 
-// What Kubernetes' own validation holds a pod to (pkg/apis/core/validation): the
-// kubelet drops a static pod that fails it, and says so in its log only. The
-// tests of module bench ask that code itself.
+// This file repeats Kubernetes' pod validation (pkg/apis/core/validation). The kubelet drops an
+// invalid static pod and reports that only in its log. The tests of module bench compare these
+// rules with the original code.
 
 var (
 	// labelWord is a label's value, and the name in a label's or annotation's key.
 	labelWord = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?$`)
 )
 
-// qualifiedName reports whether a key is a name, perhaps behind a DNS name and a
-// slash.
+// qualifiedName reports whether key is a valid name, with an optional DNS prefix and slash.
 func qualifiedName(key string) bool {
 	prefix, name, ok := strings.Cut(key, "/")
 	if !ok {
@@ -45,8 +44,7 @@ func checkAnnotations(m map[string]string, faults *Faults) {
 	}
 }
 
-// checkResources wants quantities, of resources that containers have, and no
-// request above its limit.
+// checkResources requires valid resource names and quantities, and requests within their limits.
 func checkResources(p Pod, faults *Faults) {
 	checkQuantities("Pod.Requests", p.Requests, faults)
 	checkQuantities("Pod.Limits", p.Limits, faults)
@@ -84,12 +82,12 @@ func isResource(name string) bool {
 	return name == "cpu" || name == "memory" || name == "ephemeral-storage" || strings.HasPrefix(name, "hugepages-") && labelWord.MatchString(name) || isCounted(name) && qualifiedName(name)
 }
 
-// isCounted: whole ones of them are given to one container.
+// isCounted reports whether a resource is assigned to one container in whole units.
 func isCounted(name string) bool {
 	return strings.HasPrefix(name, "hugepages-") || strings.Contains(name, "/")
 }
 
-// checkNumbers wants what fits into the 32 bits that Kubernetes has for them.
+// checkNumbers rejects values that overflow Kubernetes' 32-bit fields.
 func checkNumbers(p Pod, faults *Faults) {
 	if n := p.Priority; n != nil && (*n > math.MaxInt32 || *n < math.MinInt32) {
 		faults.add("Pod.Priority", "must fit into 32 bits, not %d", *n)

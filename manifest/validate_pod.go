@@ -18,7 +18,7 @@ var (
 	envName      = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 )
 
-// checkPod holds what only the static pod has to its rules.
+// checkPod applies the rules that are specific to a static pod.
 func (r *resolved) checkPod(faults *Faults) {
 	r.checkImage(faults)
 	r.checkProbes(faults)
@@ -29,10 +29,9 @@ func (r *resolved) checkPod(faults *Faults) {
 	checkEnv(r.Pod.Env, faults)
 }
 
-// checkImage wants the image to be the version that is rendered for, to the
-// patch, or one that is told everything in the same words: patches bring flags,
-// at which those before them exit. A tag that is no version decides nothing
-// (kubeadm took such a tag for an old etcd).
+// checkImage requires the image tag to match Version, or a patch release with the same flags and
+// probes. Patch releases add flags, and older releases exit on them. A tag that is not a version is
+// accepted (kubeadm mistook such tags for an old etcd).
 func (r *resolved) checkImage(faults *Faults) {
 	if r.Pod.Image == "" {
 		faults.add("Pod.Image", "must be set")
@@ -47,25 +46,25 @@ func (r *resolved) checkImage(faults *Faults) {
 	}
 }
 
-// toldAlike reports whether two versions are one patch, or are told everything
-// in the same words and probed alike.
+// toldAlike reports whether two versions are the same patch release, or have the same minor
+// version, flags and probes.
 func toldAlike(a, b version.Version) bool {
 	return samePatch(a, b) || inTables(a) && inTables(b) && a.SameMinor(b) && firstDifference(a, b) == ""
 }
 
-// samePatch compares numbers and the pre-release's beginning: an image's tag has
-// a revision of its own behind them, as 3.8.0-alpha.0-0.
+// samePatch reports whether a is release b. It allows a revision suffix from an image tag, as in
+// 3.8.0-alpha.0-0.
 func samePatch(a, b version.Version) bool {
 	return a.SameMinor(b) && a.Patch() == b.Patch() && (a.Compare(b) == 0 || strings.HasPrefix(a.String(), b.String()+"-"))
 }
 
-// inTables reports whether a version is one of those whose names are known here.
+// inTables reports whether the settings table covers v.
 func inTables(v version.Version) bool {
 	return !v.IsZero() && v.Compare(oldest) >= 0 && v.Compare(newest) <= 0
 }
 
-// firstDifference is what one of two versions of a branch has and the other has
-// not, as a part of a message; "" if there is nothing.
+// firstDifference describes a difference in flags or probes between two patch releases, for an
+// error text; "" if there is none.
 func firstDifference(a, b version.Version) string {
 	if !inTables(a) || !inTables(b) || !a.SameMinor(b) {
 		return ""
@@ -113,7 +112,7 @@ func (r *resolved) checkProbes(faults *Faults) {
 	}
 }
 
-// checkPaths wants paths that mean the same on the host and in the container.
+// checkPaths requires paths that mean the same on the host and in the container.
 func (r *resolved) checkPaths(faults *Faults) {
 	for _, f := range fields {
 		isFile := strings.HasSuffix(f.name, "-file")
@@ -166,9 +165,8 @@ func checkTexts(field string, m map[string]string, faults *Faults) {
 	}
 }
 
-// checkEnv keeps etcd's settings out of the environment: beside the same flag a
-// variable makes etcd exit. Others may have etcd's prefix, as
-// ETCD_UNSUPPORTED_ARCH, which no flag has.
+// checkEnv rejects etcd settings in the environment, because etcd exits if a setting is both a flag
+// and a variable. It allows ETCD_ variables that have no flag, such as ETCD_UNSUPPORTED_ARCH.
 func checkEnv(env []EnvVar, faults *Faults) {
 	for i, e := range env {
 		field := fmt.Sprintf("Pod.Env[%d]", i)

@@ -98,8 +98,8 @@ func checkAuthToken(v string) error {
 	}
 }
 
-// plainText keeps out what one of the forms cannot carry: nothing (an empty
-// variable is none for etcd), and characters that end a line.
+// plainText rejects values that some form cannot represent, such as line breaks. This includes the
+// empty string, because etcd treats an empty variable as unset.
 func plainText(v string) error {
 	switch {
 	case v == "":
@@ -120,7 +120,7 @@ func unprintable(r rune) bool {
 	return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' || r == '\ufeff' || r == '\ufffe' || r == '\uffff'
 }
 
-// shortDuration is 5m instead of 5m0s, as people write it.
+// shortDuration formats d without trailing zero units: 5m instead of 5m0s.
 func shortDuration(d time.Duration) string {
 	text := d.String()
 	if strings.HasSuffix(text, "m0s") {
@@ -159,7 +159,7 @@ func unique(entries []string) (all []string) {
 	return all
 }
 
-// badURL words a peer URL's fault for any URL.
+// badURL rewords a peer URL error so that it fits any kind of URL.
 func badURL(err error) error {
 	var bad *peerurl.Error
 	if !errors.As(err, &bad) {

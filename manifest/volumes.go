@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// UntypedHostPath as a [Volume]'s Type leaves the type out of the pod: the
-// kubelet then looks at nothing before it mounts.
+// UntypedHostPath as a [Volume]'s Type omits the type from the pod. The kubelet then mounts the
+// path without checking it.
 const UntypedHostPath = "Untyped"
 
 const defaultHostPath = "DirectoryOrCreate"
@@ -18,7 +18,7 @@ var hostPathTypes = []string{
 	"", UntypedHostPath, defaultHostPath, "Directory", "FileOrCreate", "File", "Socket", "CharDevice", "BlockDevice",
 }
 
-// at is where the container has it. A slash at the end means nothing there.
+// at returns the cleaned mount path in the container.
 func (v Volume) at() string { return path.Clean(orElse(v.MountPath, v.HostPath)) }
 
 // source is the pod's volume, which several mounts may share.
@@ -26,8 +26,8 @@ func (v Volume) source() Volume {
 	return Volume{Name: v.Name, HostPath: path.Clean(v.HostPath), Type: orElse(v.Type, defaultHostPath)}
 }
 
-// allVolumes are the directories that etcd's settings name, unless a volume of
-// the Spec's own has them, and then those.
+// allVolumes returns default volumes for the data and certificate directories that Pod.Volumes does
+// not cover, followed by Pod.Volumes.
 func (r *resolved) allVolumes() []Volume {
 	var all []Volume
 	for _, v := range r.dataVolumes() {
@@ -57,7 +57,7 @@ func certsName(number int) string {
 	return certsVolume + "-" + strconv.Itoa(number)
 }
 
-// dataVolumes are what etcd writes into.
+// dataVolumes returns the volumes for DataDir and a separate WALDir.
 func (r *resolved) dataVolumes() []Volume {
 	var all []Volume
 	if r.DataDir != "" {
@@ -69,8 +69,7 @@ func (r *resolved) dataVolumes() []Volume {
 	return all
 }
 
-// ownMount is the volume of the Spec's own that a path of the container is in:
-// the innermost. nil is none.
+// ownMount returns the innermost volume of Pod.Volumes that contains the container path p, or nil.
 func (r *resolved) ownMount(p string) *Volume { return innermost(r.Pod.Volumes, p) }
 
 func (r *resolved) ownName(name string) bool {
@@ -104,7 +103,7 @@ func (r *resolved) certDirs() []string {
 	})
 }
 
-// below reports whether a path of the container is another or inside it.
+// below reports whether p is dir or inside it.
 func below(p, dir string) bool {
 	return dir != "" && (p == dir || strings.HasPrefix(p, strings.TrimSuffix(dir, "/")+"/"))
 }
@@ -136,8 +135,7 @@ func (r *resolved) volumes() yamlSeq {
 	return seq
 }
 
-// checkVolumes holds them to Kubernetes' rules: one volume of a name, one mount
-// at a path.
+// checkVolumes applies Kubernetes' rules, including one volume per name and one mount per path.
 func checkVolumes(volumes []Volume, faults *Faults) {
 	mounted, sources := map[string]bool{}, map[string]Volume{}
 	for i, v := range volumes {
@@ -154,8 +152,8 @@ func checkVolumes(volumes []Volume, faults *Faults) {
 	}
 }
 
-// checkDataKept wants what etcd writes on the host: in the container's own layer
-// it would be gone at the next start.
+// checkDataKept requires a writable volume for etcd's data. The container's own file system is lost
+// at every restart.
 func (r *resolved) checkDataKept(faults *Faults) {
 	for _, dir := range []struct{ field, path string }{{"DataDir", r.DataDir}, {"WALDir", r.WALDir}} {
 		if dir.path == "" || !path.IsAbs(dir.path) {

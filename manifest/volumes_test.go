@@ -19,7 +19,7 @@ func podWith(t *testing.T, change func(*Spec)) (Spec, error) {
 	return s, err
 }
 
-func TestVolumesByDefaultGiveWay(t *testing.T) {
+func TestCustomVolumesOverrideDefaultVolumes(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change func(*Spec)
 		want   []string // mount path and volume of each
@@ -55,7 +55,7 @@ func own(name, at string) func(*Spec) {
 	}
 }
 
-func TestDataIsNeverInTheContainersLayer(t *testing.T) {
+func TestRenderRequiresWritableVolumeForData(t *testing.T) {
 	_, err := podWith(t, own("etcd-data", "/else"))
 	assert.ErrorContains(t, err, "DataDir: is in no volume")
 	_, err = podWith(t, func(s *Spec) {
@@ -69,8 +69,8 @@ func TestDataIsNeverInTheContainersLayer(t *testing.T) {
 	assert.ErrorContains(t, err, "DataDir: is in volume disk, which is mounted read-only")
 }
 
-// TestImageIsTheVersion: to the patch, or to the same words.
-func TestImageIsTheVersion(t *testing.T) {
+// Another patch release is accepted if it has the same flags and probes.
+func TestRenderRequiresImageTagToMatchVersion(t *testing.T) {
 	for image, want := range map[string]string{
 		"etcd:3.7.3":                     "",
 		"etcd:v3.7.3-0":                  "",
@@ -89,16 +89,16 @@ func TestImageIsTheVersion(t *testing.T) {
 		assert.ErrorContains(t, err, want, image)
 	}
 	for pair, alike := range map[[2]string]bool{
-		{"3.5.0", "3.5.35"}:  false, // flags came with patches
+		{"3.5.0", "3.5.35"}:  false, // patch releases added flags
 		{"3.5.20", "3.5.21"}: true,
-		{"3.5.10", "3.5.11"}: false, // so did /livez
+		{"3.5.10", "3.5.11"}: false, // 3.5.11 added /livez
 		{"3.4.13", "3.4.45"}: false,
 	} {
 		assert.Equal(t, alike, toldAlike(version.MustParse(pair[0]), version.MustParse(pair[1])), pair)
 	}
 }
 
-func TestWarnings(t *testing.T) {
+func TestWarningsReportIgnoredAndDeprecatedSettings(t *testing.T) {
 	s := kubeadmLike("3.6.16")
 	s.PeerTLS.Auto = true
 	s.Settings = map[string]string{"max-snapshots": "3"}
@@ -111,7 +111,7 @@ func TestWarnings(t *testing.T) {
 	assert.Empty(t, kubeadmLike("3.7.3").Warnings())
 }
 
-func TestPeerURLsByNameSayWhatToSet(t *testing.T) {
+func TestForRequiresListenURLsIfPeerURLIsHostname(t *testing.T) {
 	start := startCP2
 	start.PeerURLs, start.InitialCluster = []string{"https://cp-2.example:2380"}, "cp-2=https://cp-2.example:2380"
 	_, err := kubeadmLike("3.7.3").For(start)
@@ -119,8 +119,7 @@ func TestPeerURLsByNameSayWhatToSet(t *testing.T) {
 	assert.ErrorContains(t, err, "set ListenClientURLs, to https://0.0.0.0:2379 for example")
 }
 
-// TestWhatAPodLeavesOutStaysSo: what Kubernetes takes for it, not what we would.
-func TestWhatAPodLeavesOutStaysSo(t *testing.T) {
+func TestReadKeepsKubernetesDefaultsForOmittedPodFields(t *testing.T) {
 	r, err := Read(StaticPod, "", []byte(pod("  - name: etcd\n    image: etcd\n    command: [etcd, --data-dir=/d]\n"+
 		"    volumeMounts: [{name: data, mountPath: /d/}]\n  volumes: [{name: data, hostPath: {path: /mnt/}}]\n")))
 	require.NoError(t, err)

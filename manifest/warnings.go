@@ -5,9 +5,8 @@ import (
 	"slices"
 )
 
-// Warnings are what etcd takes and warns of when it starts, in the order of the
-// fields: a certificate of its own that it does not make because there is one,
-// and settings that a later version will not have. They are no faults.
+// Warnings returns the settings that etcd accepts but warns about, in the order of the fields:
+// TLS.Auto together with a CertFile, and deprecated settings. The Spec is still valid.
 func (s Spec) Warnings() Faults {
 	var warnings Faults
 	r, _ := s.resolve()

@@ -10,9 +10,8 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// A yamlMap is a mapping in the order in which it is written. Values are
-// yamlMap, yamlSeq, string, rawScalar, int or bool. We write YAML ourselves: the bytes then
-// change only when we change them, not with a library.
+// A yamlMap is an ordered mapping. Values are yamlMap, yamlSeq, string, rawScalar, int or bool.
+// This package formats YAML itself, so that a library update cannot change the output.
 type yamlMap []yamlField
 
 type yamlField struct {

@@ -8,22 +8,22 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// Boot is called whenever the machine comes up, as Talos does, and returns when its member
-// votes and serves: for the first time, after a reboot, with a new address or an empty disk,
-// and after a power cut that nobody is up from.
+// Boot is called at every boot of the machine, as in Talos. It returns when the member is a voter
+// and serves clients. It handles the first join, a reboot, a new address, an empty disk, and a
+// power failure of all machines.
 //
-// Choose it where a machine looks after itself, and nobody remembers what has become of it.
-// The state must survive a reboot, for example in a statefile.File.
+// Choose it if each machine manages its own membership. The state must survive a reboot, for
+// example in a statefile.File.
 //
 // Every machine calls Boot, including the first. Call manifest's Spec.FoundOn only once, when the
 // operator creates the cluster, with this state as Pending and this client as Known. At boot, an
 // empty disk does not show that the cluster is new: the disk may have been replaced.
 func Boot(ctx context.Context, etcd cluster.Client, name, peerURL string, host member.Config, state member.State) (member.Result, error) {
 	host.State = state
-	host.OnFailure = member.Keep         // the next boot goes on from there
-	host.Rejoin = true                   // its disk was wiped, or its member removed
-	host.UpdateAddress = true            // it got another address
-	host.SameName = member.ReplaceIfDead // it was renewed, and kept its name
+	host.OnFailure = member.Keep         // the next boot continues the join
+	host.Rejoin = true                   // if the disk was wiped or the member was removed
+	host.UpdateAddress = true            // if the machine has a new address
+	host.SameName = member.ReplaceIfDead // if the machine replaces one with the same name
 	j, err := learner.NewJoiner(etcd, name, host)
 	if err != nil {
 		return member.Result{}, err

@@ -12,8 +12,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// Two machines join, all lose their power, and one its disk; each boots and boots again.
-func TestMachinesComeUpByThemselves(t *testing.T) {
+// Two machines join. Then all machines lose power, and later one loses its disk.
+func TestBootRecoversFromPowerFailureAndWipedDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a)
 		machines := []struct {

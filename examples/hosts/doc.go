@@ -1,16 +1,16 @@
-// Package hosts has a joiner in each shape that programs have which run etcd. Each file
-// stands alone, and begins with when to choose it:
+// Package hosts shows how different kinds of programs join etcd members. Each file is independent
+// and starts by explaining when to choose it:
 //
-//   - onecall.go: a manager brings a machine in with one call, and waits;
-//   - boot.go: a machine joins at every boot, whatever has become of it meanwhile;
-//   - twophase.go: one process adds and writes files, another one finishes;
-//   - promoter.go: the joiner does not wait, voters finish what it has begun;
-//   - joinapi.go: nobody but a controller may speak to etcd, and members advertise 127.0.0.1;
-//   - operator.go: a reconcile loop, whose memory is an object's status;
-//   - guard.go: machines come and go by somebody else's hand, and the quorum is looked after;
-//   - sidecar.go: a member takes the place of another;
-//   - standby.go: a learner has the data and waits for its moment.
+//   - onecall.go: a manager adds a machine with one blocking call;
+//   - boot.go: a machine calls Join at every boot, in any state;
+//   - twophase.go: one process adds the member and writes files, another one finishes the join;
+//   - promoter.go: the joiner returns early, and the voters' hosts promote its learner;
+//   - joinapi.go: only a controller has access to etcd, and members advertise 127.0.0.1;
+//   - operator.go: a reconcile loop keeps its state in an object's status;
+//   - guard.go: another system creates and deletes machines, and a guard protects the quorum;
+//   - sidecar.go: a new member replaces an old one;
+//   - standby.go: a learner keeps a copy of the data until it is needed as a voter.
 //
-// What etcd is started by is a [member.Config] in each of them: package manifest has one
-// for a kubelet, for systemd, for a supervisor and for a child process.
+// The hooks of a [member.Config] start etcd. Package manifest provides them for a kubelet, systemd,
+// a supervisor and a child process.
 package hosts

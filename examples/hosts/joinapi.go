@@ -14,21 +14,22 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A JoinAPI is what a controller offers to those that want to join, as k0s does: they have
-// neither certificates nor a way to etcd's client ports, for all members advertise 127.0.0.1.
-// The controller's client knows its own member alone; of the others the peer ports tell.
+// A JoinAPI is a controller's HTTP API for joining machines, as in k0s. These machines lack
+// certificates, and etcd's client ports are unreachable for them because all members advertise
+// 127.0.0.1. The controller's client reaches only the local member; it checks the other members
+// through their peer ports.
 //
-// Choose it where a joiner gets no access to etcd. Beside it a [learner.Promoter] gives the
-// votes.
+// Choose it if a joiner has no access to etcd. Also run a [learner.Promoter] to promote the
+// learners.
 type JoinAPI struct {
 	Etcd cluster.Client
 }
 
-// A Newcomer is who wants to join.
+// A Newcomer is a machine that wants to join.
 type Newcomer struct{ Name, PeerURL string }
 
-// Ask asks the controller at a URL for what to start etcd with: on the newcomer's machine,
-// which then starts it. To ask again is always right.
+// Ask requests etcd's start settings from the controller at url. It runs on the joining machine,
+// which then starts etcd. It is safe to repeat.
 func (n Newcomer) Ask(ctx context.Context, url string) (start member.StartSpec, err error) {
 	body, err := json.Marshal(n)
 	if err != nil {
@@ -38,7 +39,7 @@ func (n Newcomer) Ask(ctx context.Context, url string) (start member.StartSpec, 
 	if err != nil {
 		return start, err
 	}
-	answer, err := http.DefaultClient.Do(request) // the host's own, with its token
+	answer, err := http.DefaultClient.Do(request) // in real use, the host's client with its token
 	if err != nil {
 		return start, err
 	}
@@ -50,15 +51,15 @@ func (n Newcomer) Ask(ctx context.Context, url string) (start member.StartSpec, 
 	return start, json.NewDecoder(answer.Body).Decode(&start)
 }
 
-// statuses tell a joiner whether it is worth asking again.
+// statuses maps errors to HTTP status codes, so that a joiner knows whether to retry.
 var statuses = map[member.Retry]int{
 	member.RetryAgain:  http.StatusServiceUnavailable,
 	member.RetryPerson: http.StatusConflict,
 	member.RetryCaller: http.StatusBadRequest,
 }
 
-// ServeHTTP adds the newcomer as a learner, and answers with what its server is to be
-// started with. While another one holds the slot it waits for as long as the caller does.
+// ServeHTTP adds the newcomer as a learner and responds with the start settings for its server. If
+// another learner holds the learner slot, it waits until the slot is free or the request ends.
 func (a JoinAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var who Newcomer
 	if err := json.NewDecoder(r.Body).Decode(&who); err != nil {
@@ -70,7 +71,7 @@ func (a JoinAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, err.Error(), statuses[member.ReasonOf(err).Retry()])
 		return
 	}
-	_ = json.NewEncoder(w).Encode(start) // who is gone asks again, and gets the same
+	_ = json.NewEncoder(w).Encode(start) // a disconnected client retries and gets the same response
 }
 
 func (a JoinAPI) add(ctx context.Context, who Newcomer) (member.StartSpec, error) {

@@ -19,8 +19,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// Every member says 127.0.0.1 for where it serves clients, and that is the first one's port.
-func TestAnAPITakesNewcomersIn(t *testing.T) {
+// Every member advertises 127.0.0.1 as its client URL, which leads to the first member.
+func TestJoinAPIAddsMembersThatAdvertiseLoopback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a)
 		local := func(id cluster.ID) { fake.SetClientURLs(id, "http://127.0.0.1:2379") }

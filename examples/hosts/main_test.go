@@ -23,19 +23,19 @@ const (
 	e = "http://e:2380"
 )
 
-// machine is what manifest has for a real host.
+// machine returns the hooks of a fake host. For a real host, package manifest provides them.
 func machine(h *clustertest.Host) member.Config {
 	return member.Config{Start: h.Start, StopMember: h.StopMember, Exited: h.Exited, DataDir: h}
 }
 
-// within bounds a call generously; in virtual time that costs nothing.
+// within returns a context with a timeout. Long timeouts are cheap in virtual time.
 func within(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
 }
 
-// voters are the names of those that vote.
+// voters returns the names of the voters.
 func voters(fake *clustertest.Cluster) []string {
 	var names []string
 	for _, m := range fake.Members() {

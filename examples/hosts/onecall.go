@@ -9,17 +9,17 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A Manager brings machines into the cluster from elsewhere, as etcd-manager does: it asks
-// an agent on each for what is to be done there.
+// A Manager adds remote machines to the cluster, as etcd-manager does. An agent on each machine
+// performs the local steps.
 //
-// Choose one call where your program may wait and can reach the new machine. All else here
-// is for those that cannot.
+// Choose it if your program can block and can reach the new machine. Otherwise see the other files
+// of this package.
 type Manager struct {
 	Etcd   cluster.Client
-	Backup func(context.Context) error // before the membership changes
+	Backup func(context.Context) error // called before each membership change
 }
 
-// An Agent does on its machine what a manager asks for. Each call may come again.
+// An Agent executes a Manager's requests on its machine. Each call must be safe to repeat.
 type Agent interface {
 	Start(context.Context, member.StartSpec) error
 	Stop(context.Context) error
@@ -33,16 +33,16 @@ type MemberStopper interface {
 	StopMember(context.Context, member.StartSpec) error
 }
 
-// Add returns when the machine's member votes and serves. After an error what was begun is
-// undone, on the machine too, or the error says what is left.
+// Add returns when the machine's member is a voter and serves clients. After an error, it undoes
+// its changes in the cluster and on the machine. The error reports anything that remains.
 func (m Manager) Add(ctx context.Context, name, peerURL string, agent Agent) (member.Result, error) {
 	backup := func(ctx context.Context, _ cluster.Member) error { return m.Backup(ctx) }
 	config := member.Config{
 		Logger: slog.Default(),
 		Start:  agent.Start, Stop: agent.Stop, Exited: agent.Exited, DataDir: agent,
 		MayAdd: backup, MayRemove: backup,
-		OnFailure: member.Undo,          // nobody comes back to a machine that failed
-		SameName:  member.ReplaceIfDead, // a new machine may have a dead one's name
+		OnFailure: member.Undo,          // the manager does not retry a failed machine
+		SameName:  member.ReplaceIfDead, // a new machine may reuse a dead member's name
 	}
 	if stopper, ok := agent.(MemberStopper); ok {
 		config.StopMember = stopper.StopMember

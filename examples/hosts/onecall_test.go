@@ -14,7 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestAManagerAddsAMachineOrLeavesNothing(t *testing.T) {
+func TestManagerAddsMachineAndUndoesFailedJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		backups := 0
@@ -32,7 +32,7 @@ func TestAManagerAddsAMachineOrLeavesNothing(t *testing.T) {
 	})
 }
 
-// failing is an agent whose machine can start nothing.
+// failing is an agent with a Start method that always fails.
 type failing struct{ *clustertest.Host }
 
 func (failing) Start(context.Context, member.StartSpec) error { return errors.New("no such image") }

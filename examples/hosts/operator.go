@@ -24,16 +24,16 @@ type Status struct {
 	Ready  Condition
 }
 
-// A Condition is Kubernetes'.
+// A Condition is a simplified Kubernetes status condition.
 type Condition struct {
 	Status          bool
 	Reason, Message string
 }
 
-// A Reconciler is an operator's, as etcd-operator has one: it is called for an object again
-// and again, by whichever process leads now, and must never wait.
+// A Reconciler is the reconcile loop of an operator such as etcd-operator. The leading operator
+// process calls it repeatedly for each object, and it must never block.
 //
-// Choose steps where something comes back in any case.
+// Choose Step if your program already has such a loop.
 type Reconciler struct {
 	Etcd cluster.Client
 	// Pod returns the hooks for the member's pod. Start labels the pod with the member ID.
@@ -42,14 +42,14 @@ type Reconciler struct {
 	Pod func(EtcdMember) member.Config
 }
 
-// Reconcile does at most one thing, and says when to come back; 0: when the object changes.
-// The caller then saves the status if it has changed, and takes its finalizer off a deleted
-// object that is Ready.
+// Reconcile makes at most one change and returns the delay until the next call; 0 means when the
+// object changes. The caller then saves the status if it has changed, and removes its finalizer
+// from a deleted object that is Ready.
 func (r Reconciler) Reconcile(ctx context.Context, o *EtcdMember) time.Duration {
 	did, err := r.step(ctx, *o)
 	o.Status.Memory = did.Memory
 	if now := ready(did, err); now.Reason != o.Status.Ready.Reason || now.Status != o.Status.Ready.Status {
-		o.Status.Ready = now // a message that only counts on is not worth a write
+		o.Status.Ready = now // a changed message alone is not worth a write
 	}
 	switch {
 	case o.Status.Ready.Status:
@@ -59,12 +59,12 @@ func (r Reconciler) Reconcile(ctx context.Context, o *EtcdMember) time.Duration 
 	case member.Retryable(err):
 		return time.Minute
 	}
-	return 0 // a person reads the condition, and changes the object
+	return 0 // a person must read the condition and change the object
 }
 
 func (r Reconciler) step(ctx context.Context, o EtcdMember) (member.StepResult, error) {
 	pod := r.Pod(o)
-	pod.AlsoVoter = true // whoever deletes the object means the member, however far it got
+	pod.AlsoVoter = true // deleting the object also removes a promoted member
 	j, err := learner.NewJoiner(r.Etcd, o.Name, pod)
 	switch {
 	case err != nil:
@@ -75,7 +75,7 @@ func (r Reconciler) step(ctx context.Context, o EtcdMember) (member.StepResult, 
 	return j.Step(ctx, o.PeerURL, o.Status.Memory)
 }
 
-// ready is what a person sees, and a program that waits for the object.
+// ready converts the result of a step to the object's Ready condition.
 func ready(did member.StepResult, err error) Condition {
 	c := Condition{Status: err == nil && did.Did == member.DoDone, Reason: "AsExpected"}
 	if why := cmp.Or(err, did.Why); why != nil {

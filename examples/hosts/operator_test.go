@@ -15,9 +15,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// until reconciles an object as a controller does, which keeps nothing but the object, until
-// it is ready or a person must come. It returns the reasons that were shown on the way, and
-// how often the object was written.
+// until reconciles an object until it is ready or needs manual action. Like a controller, it keeps
+// only the object between calls. It returns the condition's reasons in order, and the number of
+// writes to the object.
 func until(t *testing.T, r Reconciler, o *EtcdMember) (reasons []string, writes int) {
 	var saved []byte
 	for deadline := time.Now().Add(time.Hour); time.Now().Before(deadline); {
@@ -41,7 +41,7 @@ func until(t *testing.T, r Reconciler, o *EtcdMember) (reasons []string, writes 
 	return nil, 0
 }
 
-func TestAnOperatorJoinsAndRemoves(t *testing.T) {
+func TestReconcilerJoinsRestartsAndRemovesMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		r := Reconciler{Etcd: fake, Pod: func(o EtcdMember) member.Config { return machine(fake.Host(o.PeerURL)) }}
@@ -55,7 +55,7 @@ func TestAnOperatorJoinsAndRemoves(t *testing.T) {
 		assert.True(t, o.Status.Ready.Status)
 		assert.Equal(t, []string{"m1", "m2", "m3", "m5"}, voters(fake))
 
-		fake.Kill(fake.Members()[3].ID) // its node was drained, and the pod with it
+		fake.Kill(fake.Members()[3].ID) // a node drain evicts the pod
 		until(t, r, o)
 		assert.True(t, o.Status.Ready.Status)
 		assert.True(t, fake.Host(d).Running())

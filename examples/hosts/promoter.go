@@ -9,11 +9,11 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A Server is a program with etcd inside, as k3s is: it must go on while its member catches
-// up, and those that vote already give the others their votes.
+// A Server is a program that embeds etcd, like k3s. It must continue while its member catches up,
+// so the servers that are already voters promote the learners.
 //
-// Choose it where joiners cannot wait, or die before they are done, and long-lived programs
-// run beside the voters.
+// Choose it if joiners cannot wait or may exit early, and long-lived programs run beside the
+// voters.
 type Server struct {
 	Etcd    cluster.Client
 	Name    string
@@ -21,8 +21,8 @@ type Server struct {
 	Host    member.Config
 }
 
-// Start has the member's server started, and returns while it is a learner still. It is
-// called at each start of the program: what is there already is not added again.
+// Start adds the member, starts its server and returns before the promotion. Call it at each start
+// of the program; it reuses an existing member.
 func (s Server) Start(ctx context.Context) error {
 	j, err := learner.NewJoiner(s.Etcd, s.Name, s.Host)
 	if err != nil {
@@ -35,8 +35,8 @@ func (s Server) Start(ctx context.Context) error {
 	return s.Host.CallStart(ctx, start)
 }
 
-// Tend gives every learner its vote when it is ready, until ctx ends. It may run on all
-// servers at once. A learner that has not run within a quarter of an hour goes.
+// Tend promotes each learner when it is ready, until ctx ends. It may run on all servers at once.
+// It removes a learner that has not started within 15 minutes.
 func (s Server) Tend(ctx context.Context, tell func(member.Event)) error {
 	p, err := learner.NewPromoter(s.Etcd, 0, member.Config{Logger: slog.Default(), Slot: member.EvictStalled, Observe: tell})
 	if err != nil {

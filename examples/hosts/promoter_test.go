@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// Four servers start and none waits; every one that runs tends the others.
+// Four servers start without waiting for their promotion. Each of them runs a Promoter.
 func TestServersPromoteEachOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a)

@@ -15,11 +15,11 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// enough is for how long a member may take to join, on a busy machine too.
+// enough is the timeout for a join. It allows for a busy machine.
 const enough = 5 * time.Minute
 
-// oneVoter is a real cluster, a server that may join it, and what starts that. The shapes
-// that hang most on what etcd itself does are tried on it.
+// oneVoter starts a real cluster with one voter. It returns a client, a server that can join, and
+// the hooks for that server. The examples that depend most on etcd's behaviour use it.
 func oneVoter(t *testing.T, options ...etcdtest.ServerOption) (cluster.Client, *etcdtest.Server, member.Config) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
@@ -41,7 +41,7 @@ func oneVoter(t *testing.T, options ...etcdtest.ServerOption) (cluster.Client, *
 	}
 }
 
-// votesByAPromoter waits until somebody else has given the server's member its vote.
+// votesByAPromoter runs a Promoter until the member of s is promoted and serves clients.
 func votesByAPromoter(t *testing.T, client cluster.Client, s *etcdtest.Server) {
 	t.Helper()
 	ctx, stop := context.WithCancel(within(t, enough))
@@ -53,7 +53,7 @@ func votesByAPromoter(t *testing.T, client cluster.Client, s *etcdtest.Server) {
 	require.ErrorIs(t, Server{Etcd: client}.Tend(ctx, promoted), context.Canceled, "the time is over")
 }
 
-func TestTwoPhasesForReal(t *testing.T) {
+func TestTwoPhasesJoinsAndResetsOnRealEtcd(t *testing.T) {
 	client, s, host := oneVoter(t)
 	p := TwoPhases{Etcd: client, Name: s.Name, PeerURL: s.PeerURL, Host: host}
 	ctx := within(t, enough)
@@ -65,15 +65,15 @@ func TestTwoPhasesForReal(t *testing.T) {
 	assert.False(t, s.Running())
 }
 
-func TestAServerThatDoesNotWaitForReal(t *testing.T) {
+func TestPromoterFinishesServerStartOnRealEtcd(t *testing.T) {
 	client, s, host := oneVoter(t)
 	server := Server{Etcd: client, Name: s.Name, PeerURL: s.PeerURL, Host: host}
 	require.NoError(t, server.Start(within(t, enough)))
 	votesByAPromoter(t, client, s)
 }
 
-// Both members advertise the first one's client URL, as those that all say 127.0.0.1 do.
-func TestAJoinAPIForReal(t *testing.T) {
+// Both members advertise the first member's client URL, as if all advertised 127.0.0.1.
+func TestJoinAPIAddsMemberOnRealEtcd(t *testing.T) {
 	var first string
 	client, s, host := oneVoter(t, etcdtest.WithClientURLs(func(string) []string { return []string{first} }))
 	seen, err := cluster.Look(t.Context(), client)
@@ -90,7 +90,7 @@ func TestAJoinAPIForReal(t *testing.T) {
 	require.ErrorContains(t, err, "400 Bad Request")
 }
 
-func TestAnOperatorForReal(t *testing.T) {
+func TestReconcilerJoinsAndRemovesMemberOnRealEtcd(t *testing.T) {
 	client, s, host := oneVoter(t)
 	r := Reconciler{Etcd: client, Pod: func(EtcdMember) member.Config { return host }}
 	o := &EtcdMember{Name: s.Name, PeerURL: s.PeerURL}

@@ -8,23 +8,23 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A Sidecar runs beside etcd, in one pod with it, as Gardener's does: etcd's container starts
-// from a file on a volume that both see.
+// A Sidecar runs in the same pod as etcd, as in Gardener. etcd's container starts from a file on a
+// shared volume.
 //
-// Choose Replace where a member takes the place of another: a machine is renewed, a volume is
-// lost, a pod moves to another zone. Two calls, a join and a remove, would need to know in
-// which order, and how far the last process got.
+// Choose Replace if a new member replaces an old one: after a machine is exchanged, a volume is
+// lost, or a pod moves to another zone. With separate calls to join and remove, you would have to
+// choose their order and track the progress across restarts.
 type Sidecar struct {
 	Etcd    cluster.Client
 	Name    string
 	PeerURL string
-	Host    member.Config // manifest's Spec.ConfigFile, with a run that tells the other container
+	Host    member.Config // manifest's Spec.ConfigFile, with a run function that notifies etcd's container
 }
 
-// Run is called at each start of the pod. The one whose place it takes is named in the pod's
-// annotations, which stay as they are: once that is gone, there is nothing left to do.
+// Run is called at each start of the pod. old is the member to replace, taken from the pod's
+// annotations. The annotation can stay: Run is safe to repeat after the replacement.
 func (s Sidecar) Run(ctx context.Context, old cluster.ID) (member.Replacement, error) {
-	s.Host.Rejoin = true // the volume may hold what the old one had
+	s.Host.Rejoin = true // the volume may contain the old member's data
 	j, err := learner.NewJoiner(s.Etcd, s.Name, s.Host)
 	if err != nil {
 		return member.Replacement{}, err

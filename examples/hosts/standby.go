@@ -8,13 +8,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A Standby is a machine whose member has all the data and no vote, until its moment comes.
-// It costs the quorum nothing, and takes over in the time that a vote takes, however much
-// data there is.
+// A Standby is a machine that runs a learner with a full copy of the data. It does not affect the
+// quorum. Taking over needs only a promotion, so it is fast for any database size.
 //
-// Choose it where the way to a new machine is long: across regions, or with a large database.
-// It holds the learner slot, so that nobody else joins meanwhile. Where a [learner.Promoter]
-// runs, its MayPromote refuses the standby, or it would have its vote at once.
+// Choose it if a new member would take long to catch up: across regions, or with a large database.
+// The standby holds the learner slot, which blocks other joins. If a [learner.Promoter] runs, its
+// MayPromote must refuse the standby; otherwise it is promoted immediately.
 type Standby struct {
 	Etcd    cluster.Client
 	Name    string
@@ -32,7 +31,7 @@ func (s Standby) Ready(ctx context.Context) (member.Result, error) {
 	return j.Join(ctx, s.PeerURL)
 }
 
-// TakeOver is the moment: the standby votes in the place of a member that is lost.
+// TakeOver replaces the lost member by the standby, which becomes a voter.
 func (s Standby) TakeOver(ctx context.Context, lost cluster.ID) (member.Replacement, error) {
 	j, err := learner.NewJoiner(s.Etcd, s.Name, s.Host)
 	if err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-func TestAStandbyTakesOver(t *testing.T) {
+func TestStandbyStaysLearnerUntilItReplacesLostVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		s := Standby{Etcd: fake, Name: "m4", PeerURL: d, Host: machine(fake.Host(d))}

@@ -8,16 +8,16 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// TwoPhases is an installer whose phases are processes of their own, as kubeadm's are: each
-// is called by hand or by a script, and again after it has failed.
+// TwoPhases is an installer that runs each phase as a separate process, like kubeadm. A person or a
+// script calls each phase, and repeats it after a failure.
 //
-// Choose it where whoever adds the member is gone before its server can run: a person goes
-// through the phases, or an image is built now and booted later.
+// Choose it if the process that adds the member exits before etcd can start: for example if the
+// phases are run by hand, or an image is built now and booted later.
 type TwoPhases struct {
 	Etcd    cluster.Client
 	Name    string
 	PeerURL string
-	Host    member.Config // manifest's Spec.StaticPod, for one
+	Host    member.Config // for example manifest's Spec.StaticPod
 }
 
 func (p TwoPhases) joiner() (*learner.LearnerJoiner, error) {
@@ -33,7 +33,7 @@ func (p TwoPhases) DryRun(ctx context.Context) (member.Plan, error) {
 	return j.Plan(ctx, p.PeerURL)
 }
 
-// Prepare adds the member and writes what its server is started from.
+// Prepare adds the member and writes the configuration of its server.
 func (p TwoPhases) Prepare(ctx context.Context) error {
 	j, err := p.joiner()
 	if err != nil {
@@ -46,7 +46,7 @@ func (p TwoPhases) Prepare(ctx context.Context) error {
 	return p.Host.CallStart(ctx, start)
 }
 
-// Finish gives the member its vote once it has the data, and returns when it serves.
+// Finish promotes the member once it has caught up, and returns when it serves clients.
 func (p TwoPhases) Finish(ctx context.Context) (member.Result, error) {
 	j, err := p.joiner()
 	if err != nil {
@@ -55,8 +55,7 @@ func (p TwoPhases) Finish(ctx context.Context) (member.Result, error) {
 	return j.Join(ctx, p.PeerURL)
 }
 
-// Reset takes the member out, however far it got, and then stops its server and moves its
-// data aside.
+// Reset removes the member, even if it is a voter. Then it stops the server and archives its data.
 func (p TwoPhases) Reset(ctx context.Context) error {
 	p.Host.AlsoVoter = true
 	j, err := p.joiner()

@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestTwoPhases(t *testing.T) {
+func TestTwoPhasesCanRepeatEachPhase(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a)
 		host := fake.Host(b)
@@ -28,7 +28,7 @@ func TestTwoPhases(t *testing.T) {
 			require.NoError(t, p.Prepare(ctx))
 			assert.Equal(t, []string{"m1"}, voters(fake))
 		}
-		time.Sleep(10 * time.Minute) // nobody is in a hurry
+		time.Sleep(10 * time.Minute) // a long pause between the phases
 		for range 2 {
 			r, err := p.Finish(ctx)
 			require.NoError(t, err)

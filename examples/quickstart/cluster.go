@@ -22,15 +22,15 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// shownErrors is how many of the errors that servers logged are shown.
+// shownErrors limits the number of server log lines shown after a failure.
 const shownErrors = 10
 
-// A cluster is some etcd servers inside this process.
+// servers is a cluster of etcd servers embedded in this process.
 type servers struct {
-	dir     string // has a data directory for each, and the log
+	dir     string // contains the data directories and the log
 	log     *zap.Logger
 	logFile *os.File
-	nodes   []*node // those that joined or tried to, in order
+	nodes   []*node // in order of creation, including failed joins
 }
 
 // startCluster starts a cluster of one member and waits until it serves.
@@ -52,9 +52,8 @@ func startCluster(ctx context.Context, dir string, stderr io.Writer) (*servers, 
 	return c, nil
 }
 
-// quietLog keeps the errors of etcd, which is talkative, in a file. What etcd
-// calls fatal it ends the process after; that goes to stderr, for the file is
-// left behind then and nobody would look there.
+// quietLog returns a logger that writes etcd's errors to a file. Fatal errors also go to stderr,
+// because they end the process before it can print the file.
 func quietLog(file *os.File, stderr io.Writer) *zap.Logger {
 	enc := zapcore.NewJSONEncoder(zap.NewProductionEncoderConfig())
 	return zap.New(zapcore.NewTee(
@@ -63,7 +62,7 @@ func quietLog(file *os.File, stderr io.Writer) *zap.Logger {
 	))
 }
 
-// errors are the last that the servers have logged.
+// errors returns the last errors that the servers have logged.
 func (c *servers) errors() string {
 	log, err := os.ReadFile(c.logFile.Name())
 	if err != nil {
@@ -78,7 +77,7 @@ func (c *servers) dial(clientURL string) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: []string{clientURL}, Logger: zap.NewNop()})
 }
 
-// close ends all servers at once.
+// close stops all servers in parallel.
 func (c *servers) close() {
 	var wg sync.WaitGroup
 	for _, n := range c.nodes {
@@ -88,18 +87,18 @@ func (c *servers) close() {
 	c.logFile.Close()
 }
 
-// A node is the place of one server: its name, its URLs, its directory. Its
-// methods Start, StopMember and Exited are the hooks of a join.
+// A node holds the name, URLs and directory of one server. Its methods Start, StopMember and Exited
+// are the hooks of a join.
 type node struct {
 	name, peerURL, clientURL string
 	cluster                  *servers
 
 	mu     sync.Mutex
 	server *server    // nil before the first start
-	id     cluster.ID // that it was started as
+	id     cluster.ID // the member ID of the last start
 }
 
-// newNode makes the next node. It does not run, and the cluster does not know it.
+// newNode creates the next node. The caller adds it to the cluster and starts it.
 func (c *servers) newNode(ctx context.Context) (*node, error) {
 	ports, err := freePorts(ctx, 2)
 	if err != nil {
@@ -115,9 +114,9 @@ func (c *servers) newNode(ctx context.Context) (*node, error) {
 	return n, nil
 }
 
-// Start starts the server as the member that the library has added. A call for
-// the member that runs does nothing; another member gets a directory of its own,
-// for no member can run on the data of another.
+// Start starts the server as the member that the library has added, unless that member is already
+// running. Each member ID gets its own directory, because a member cannot use another member's
+// data.
 func (n *node) Start(_ context.Context, spec member.StartSpec) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -158,7 +157,7 @@ func (n *node) running() *server {
 	return n.server
 }
 
-// config says to the embedded server what flags say to an etcd process.
+// config returns the configuration of the embedded server, the equivalent of etcd's flags.
 func (n *node) config(initialCluster, state string) *embed.Config {
 	cfg := embed.NewConfig()
 	cfg.Name, cfg.Dir = n.name, n.dataDir()
@@ -167,24 +166,24 @@ func (n *node) config(initialCluster, state string) *embed.Config {
 	cfg.InitialCluster, cfg.ClusterState = initialCluster, state
 	cfg.ZapLoggerBuilder = embed.NewZapLoggerBuilder(n.cluster.log)
 	cfg.QuotaBackendBytes = 8 << 30
-	// Only the loss of this machine could lose what is not synced, and all data
-	// goes with the program anyway. A real member syncs.
+	// The demo's data is temporary, so it need not survive a crash of the machine. A real member
+	// must sync.
 	cfg.UnsafeNoFsync = true
 	return cfg
 }
 
-// dataDir is one for each member that the node has ever been.
+// dataDir returns the data directory for the node's current member ID.
 func (n *node) dataDir() string { return filepath.Join(n.cluster.dir, n.name+"-"+n.id.String()) }
 
 func urls(raw string) []url.URL {
 	u, err := url.Parse(raw)
 	if err != nil {
-		panic(err) // we made it ourselves
+		panic(err) // newNode builds only valid URLs
 	}
 	return []url.URL{*u}
 }
 
-// index is what the server has applied, 0 before it runs.
+// index returns the server's applied index; 0 if it is not running.
 func (n *node) index() uint64 {
 	if etcd := n.running().listening(); etcd != nil {
 		return etcd.Server.AppliedIndex()
@@ -192,24 +191,23 @@ func (n *node) index() uint64 {
 	return 0
 }
 
-// dbBytes is how much of the database is on the node's disk: while a snapshot
-// arrives it is in a file of its own beside an empty one.
+// dbBytes returns the size of the largest file in the node's snap directory. An incoming snapshot
+// is a separate file beside the empty database.
 func (n *node) dbBytes() int64 {
 	n.mu.Lock()
 	files, _ := filepath.Glob(filepath.Join(n.dataDir(), "member", "snap", "*"))
 	n.mu.Unlock()
 	var most int64
 	for _, f := range files {
-		if info, err := os.Stat(f); err == nil { // else it was renamed meanwhile
+		if info, err := os.Stat(f); err == nil { // etcd may have renamed the file
 			most = max(most, info.Size())
 		}
 	}
 	return most
 }
 
-// freePorts finds n free ports below the range in which the kernel picks ports
-// for outgoing connections, for a port is closed between the search and the
-// server's start, and nobody's dial may take it meanwhile.
+// freePorts finds n free ports below the kernel's range for outgoing connections. Otherwise an
+// outgoing connection could take a port before the server starts.
 func freePorts(ctx context.Context, n int) ([]int, error) {
 	var ports []int
 	var listen net.ListenConfig
@@ -222,7 +220,7 @@ func freePorts(ctx context.Context, n int) ([]int, error) {
 		if err != nil {
 			continue
 		}
-		defer l.Close() // only after all are found: each is found once
+		defer l.Close() // stays open until the end, so that the ports differ
 		ports = append(ports, port)
 	}
 	return ports, nil

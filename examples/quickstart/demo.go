@@ -16,21 +16,21 @@ import (
 
 const (
 	startWithin = time.Minute
-	// finishWithin bounds the check and the table. A member that just got its
-	// vote may take 7 s until it serves.
+	// finishWithin is the timeout for the final check and the table. A newly promoted member may
+	// take 7 s until it serves clients.
 	finishWithin = 2 * time.Minute
 )
 
 // demo is one run, from the first member's start on.
 type demo struct {
 	cluster *servers
-	client  *clientv3.Client // of the first member
+	client  *clientv3.Client // connected to the first member
 	writers *writers
 	screen  *screen
 	stderr  io.Writer
 }
 
-// demonstrate runs it all and returns the exit code.
+// demonstrate runs the demo and returns the exit code.
 func demonstrate(ctx context.Context, o options, dir string, stdout, stderr io.Writer) int {
 	d, err := begin(ctx, dir, stdout, stderr)
 	if err != nil {
@@ -41,8 +41,8 @@ func demonstrate(ctx context.Context, o options, dir string, stdout, stderr io.W
 	return d.finish(ctx, d.grow(ctx, o))
 }
 
-// begin starts the first member. No interrupt ends that: it takes a moment, and
-// all that follows can then count on a cluster.
+// begin starts the first member. It ignores interrupts, because it is quick and all later steps
+// need a cluster.
 func begin(ctx context.Context, dir string, stdout, stderr io.Writer) (*demo, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startWithin)
 	defer cancel()
@@ -88,8 +88,8 @@ func (d *demo) grow(ctx context.Context, o options) error {
 	return nil
 }
 
-// confirm has an interrupt shown at once, for the undo may take a moment. What it
-// returns ends that, and no such line comes after.
+// confirm prints a message immediately after an interrupt, because undoing the join may take a
+// moment. Calling end disables the message, or waits until it has been printed.
 func (d *demo) confirm(ctx context.Context) (end func()) {
 	said := make(chan struct{})
 	unregister := context.AfterFunc(ctx, func() {
@@ -103,9 +103,9 @@ func (d *demo) confirm(ctx context.Context) (end func()) {
 	}
 }
 
-// join is how the library is used: a client of the running cluster, a joiner
-// with the hooks that start and stop the new server, and one call. Undo has it
-// remove its learner again if the join fails, even one that was started.
+// join shows how to use the library: create a client of the running cluster, create a joiner with
+// hooks that start and stop the new server, and call Join. With member.Undo, a failed join removes
+// its learner, even if the learner has started.
 func (d *demo) join(ctx context.Context, n *node) (member.Result, error) {
 	client := cluster.NewClient(d.client, cluster.ClientConfig{})
 	defer client.Close()
@@ -166,7 +166,7 @@ func (d *demo) finish(ctx context.Context, grown error) int {
 	return code
 }
 
-// failed tells what went wrong and what the servers have logged of it.
+// failed prints err and the servers' last errors, and returns the exit code.
 func (d *demo) failed(err error) int {
 	fmt.Fprintf(d.stderr, "quickstart: %v\n", err)
 	if log := d.cluster.errors(); log != "" {

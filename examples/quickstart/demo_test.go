@@ -35,7 +35,7 @@ func TestAJoinThatFailsIsUndoneAndExplained(t *testing.T) {
 	assert.Regexp(t, lastLine, out.String())
 }
 
-func TestTable(t *testing.T) {
+func TestTableShowsUnreachableVoterAndReportsRemainingLearner(t *testing.T) {
 	voter := func(id cluster.ID, name string, index uint64, answers bool) seat {
 		return seat{Member: cluster.Member{ID: id, Name: name, PeerURLs: []string{"http://" + name}}, index: index, answers: answers}
 	}

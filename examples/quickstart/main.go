@@ -1,26 +1,24 @@
-// Quickstart runs the library's main job on this machine: it starts an etcd
-// cluster of one member, joins more to it as learners while clients write all
-// the time, and then reads back, through every member, all that was
-// acknowledged.
+// Quickstart demonstrates the library on this machine. It starts an etcd cluster of one member and
+// joins more members as learners, while clients write continuously. Then it reads back all
+// acknowledged writes through every member.
 //
 //	go run ./examples/quickstart [-size MiB] [-voters N]
 //
-// It shows each join as it happens, with a bar where the output is a terminal,
-// then a table of the members, and last the line
+// It shows each join as it happens, with a progress bar if the output is a terminal. Then it prints
+// a table of the members and the line
 //
 //	writes: N acknowledged, 0 lost
 //
-// Ctrl-C undoes the join in flight and leaves the members that are in; a second
-// Ctrl-C ends at once. All data is in a temporary directory that goes with the
-// program, and the servers listen on the loopback interface only.
+// Ctrl-C undoes the current join and keeps the voters; a second Ctrl-C exits immediately. All data
+// is in a temporary directory that is deleted on exit. The servers listen only on the loopback
+// interface.
 //
-// The exit code is 0 if every member joined and no write is lost, 1 if not, 2
-// for wrong flags, and 130 if an interrupt ended the joining and no write is
-// lost. (The go command itself answers 1 for all of them but 0.)
+// The exit code is 0 on success, 1 if a join failed or a write was lost, 2 for invalid flags, and
+// 130 after an interrupt if no write was lost. (go run exits with 1 for every code except 0.)
 //
-// Read join in demo.go for how the library is used. The servers, which an
-// installer would start by other means, are in cluster.go and server.go, the
-// writers and the check in writers.go, what is shown in show.go and table.go.
+// See join in demo.go for how to use the library. cluster.go and server.go run the servers, which
+// an installer would start by other means. writers.go writes and checks the data; show.go and
+// table.go print the output.
 package main
 
 import (
@@ -39,7 +37,7 @@ const (
 	exitDone        = 0
 	exitFailed      = 1
 	exitUsage       = 2
-	exitInterrupted = 130 // as a shell counts a SIGINT
+	exitInterrupted = 130 // the shell convention for SIGINT
 )
 
 const (
@@ -53,7 +51,7 @@ const (
 
 func main() { os.Exit(run(context.Background(), os.Args[1:], os.Stdout, os.Stderr)) }
 
-// run is the program but for its process: the end of ctx is the first Ctrl-C.
+// run runs the program and returns the exit code. Cancelling ctx acts like the first Ctrl-C.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	o, err := parse(args, stderr)
 	switch {
@@ -77,14 +75,14 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	return demonstrate(ctx, o, dir, stdout, stderr)
 }
 
-// options are what the flags say.
+// options holds the values of the flags.
 type options struct {
-	voters int // to end with
-	mib    int // to preload
+	voters int // final number of voters
+	mib    int // MiB to write before the joins
 }
 
-// parse reads the flags. The flag package reports what it refuses by itself, so
-// an error of parse is what it says in one line.
+// parse parses the flags. It suppresses the flag package's own output, so that an error is printed
+// as one line.
 func parse(args []string, stderr io.Writer) (options, error) {
 	var o options
 	flags := flag.NewFlagSet("quickstart", flag.ContinueOnError)
@@ -110,7 +108,7 @@ func usage(flags *flag.FlagSet, w io.Writer) {
 	flags.PrintDefaults()
 }
 
-// check names the flag and the rule it breaks.
+// check returns an error for the first flag that is out of range.
 func (o options) check() error {
 	switch {
 	case o.voters < 1:

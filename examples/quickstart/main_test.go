@@ -21,12 +21,12 @@ import (
 	"go.uber.org/goleak"
 )
 
-// asProgram has this test binary be the program, for the tests that send it
-// signals or give it a terminal.
+// asProgram is the environment variable that makes the test binary run main. Tests with signals or
+// a terminal use it.
 const asProgram = "QUICKSTART_AS_PROGRAM"
 
-// heldAt has it wait behind the line with this text until a signal has come: else it could
-// be further by the time that the test has read the line and sent one.
+// heldAt is an environment variable. After printing its value, the program waits for a signal.
+// Otherwise the program could continue before the test has sent the signal.
 const heldAt = "QUICKSTART_HELD_AT"
 
 func TestMain(m *testing.M) {
@@ -39,8 +39,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(patient{m})
 }
 
-// patient gives connections between embedded servers the five seconds that etcd leaves
-// them after its end.
+// patient delays the leak check, because connections between embedded servers remain for five
+// seconds after etcd has stopped.
 type patient struct{ *testing.M }
 
 func (p patient) Run() int {
@@ -67,10 +67,10 @@ func (h held) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// enough is for how long a run may take, on a busy machine too.
+// enough is the timeout for one run. It allows for a busy machine.
 const enough = 5 * time.Minute
 
-// program is this binary as the program, with a temporary directory of its own.
+// program returns a command that runs main in a child process, and its temporary directory.
 func program(t *testing.T, args ...string) (cmd *exec.Cmd, tmp string) {
 	ctx, cancel := context.WithTimeout(t.Context(), enough)
 	t.Cleanup(cancel)
@@ -102,7 +102,7 @@ func runFor(t *testing.T, watch func(text string, interrupt func()), args ...str
 
 func nothing(string, func()) {}
 
-// assertEmpty is that the program left nothing in its temporary directory.
+// assertEmpty checks that the program cleaned up its temporary directory.
 func assertEmpty(t *testing.T, tmp string) {
 	t.Helper()
 	left, err := os.ReadDir(tmp)
@@ -121,8 +121,8 @@ func (w watched) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// interruptAt is a Ctrl-C as soon as a line about member-2 has the text. Events
-// are shown on the joining goroutine, so the join has not gone on by then.
+// interruptAt simulates Ctrl-C when a line about member-2 contains text. The joining goroutine
+// prints the events, so the interrupt arrives before the next step.
 func interruptAt(text string) func(string, func()) {
 	return func(line string, interrupt func()) {
 		if strings.Contains(line, "member-2: "+text) {
@@ -133,10 +133,10 @@ func interruptAt(text string) func(string, func()) {
 
 var lastLine = regexp.MustCompile(`\nwrites: [1-9]\d* acknowledged, 0 lost\n$`)
 
-// row is a voter in the table: ID, name, role, peer URL, raft index, margin.
+// row matches a voter in the table: ID, name, role, peer URL, raft index, tolerated failures.
 var row = regexp.MustCompile(`(?m)^[0-9a-f]+ +(member-\d) +voter +http://127\.0\.0\.1:\d+ +\d+ +(\d)$`)
 
-// voters are the names in the table and the margin, which is the same for all.
+// voters returns the voters' names and the number of tolerated failures from the table.
 func (o outcome) voters(t *testing.T) (names, margin string) {
 	t.Helper()
 	assert.NotContains(t, o.out, "learner http")
@@ -220,7 +220,7 @@ func TestInterruptedJoinIsUndone(t *testing.T) {
 	}
 }
 
-func TestInterruptedBeforeTheAddAddsNobody(t *testing.T) {
+func TestInterruptBeforeAddLeavesMembersUnchanged(t *testing.T) {
 	o := runFor(t, interruptAt("found"))
 	assert.Equal(t, exitInterrupted, o.code)
 	assert.NotContains(t, o.out, "member-2: added")
@@ -229,7 +229,7 @@ func TestInterruptedBeforeTheAddAddsNobody(t *testing.T) {
 	assert.Equal(t, "member-1", names)
 }
 
-func TestInterruptedPreload(t *testing.T) {
+func TestInterruptDuringPreloadSkipsJoins(t *testing.T) {
 	o := runFor(t, func(line string, interrupt func()) {
 		if strings.Contains(line, "preloading") {
 			interrupt()
@@ -241,8 +241,7 @@ func TestInterruptedPreload(t *testing.T) {
 	assert.Equal(t, "member-1", names)
 }
 
-// A vote is never taken back: the new voter stays, and the cluster is whole.
-func TestInterruptedAfterTheVoteKeepsTheVoter(t *testing.T) {
+func TestInterruptAfterPromotionKeepsVoter(t *testing.T) {
 	o := runFor(t, interruptAt("promoted"))
 	assert.Equal(t, exitInterrupted, o.code)
 	assert.Contains(t, o.out, "member-2: kept: voter ")
@@ -252,7 +251,7 @@ func TestInterruptedAfterTheVoteKeepsTheVoter(t *testing.T) {
 	assert.Equal(t, "0", margin)
 }
 
-func TestOneSignalUndoes(t *testing.T) {
+func TestFirstSignalUndoesJoin(t *testing.T) {
 	t.Parallel()
 	cmd, tmp := program(t, "-size=16")
 	out, wait := signalAt(t, cmd, "member-2: added", os.Interrupt)
@@ -265,11 +264,11 @@ func TestOneSignalUndoes(t *testing.T) {
 	assertEmpty(t, tmp)
 }
 
-func TestTwoSignalsEndAtOnce(t *testing.T) {
+func TestSecondSignalExitsImmediately(t *testing.T) {
 	t.Parallel()
 	cmd, tmp := program(t, "-size=16")
-	// Two different ones, for the kernel may make one of two that are the same; and both at one
-	// moment, or on a busy machine it has ended in good order before the second.
+	// Send two different signals, because the kernel may merge identical ones. Pause the process so
+	// that they arrive together; otherwise it could exit normally before the second.
 	out, wait := signalAt(t, cmd, "member-1: preloading", syscall.SIGSTOP, os.Interrupt, syscall.SIGTERM, syscall.SIGCONT)
 	began := time.Now()
 	assert.Equal(t, exitInterrupted, wait())
@@ -301,7 +300,7 @@ func signalAt(t *testing.T, cmd *exec.Cmd, text string, signals ...os.Signal) (o
 		for lines.Scan() {
 			all.WriteString(lines.Text() + "\n")
 		}
-		_ = cmd.Wait() // the exit code says it
+		_ = cmd.Wait() // the caller checks the exit code
 		t.Logf("exit code %d\n%s", cmd.ProcessState.ExitCode(), all.String())
 		return cmd.ProcessState.ExitCode()
 	}

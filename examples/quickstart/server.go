@@ -19,8 +19,8 @@ type server struct {
 	err     error // set before done is closed
 }
 
-// launch returns at once: a joiner first asks the others for the member list,
-// ten seconds for each that hangs.
+// launch starts etcd in the background. A joining server first requests the member list from its
+// peers, which takes ten seconds for each peer that hangs.
 func launch(cfg *embed.Config) *server {
 	s := &server{serving: make(chan struct{}), quit: make(chan struct{}), done: make(chan struct{})}
 	go func() {
@@ -38,14 +38,14 @@ func (s *server) run(cfg *embed.Config) error {
 	s.etcd.Store(etcd)
 	err = s.await(etcd)
 	s.etcd.Store(nil)
-	// Close alone would hand over leadership and wait for a client port that is
-	// silent still. Here nobody is left who minds.
+	// Close alone would transfer the leadership and wait for a client port that may not be serving
+	// yet. The demo can skip both.
 	etcd.Server.HardStop()
 	etcd.Close()
 	return err
 }
 
-// await returns when the server ends or is to end.
+// await returns when the server exits or stop is called.
 func (s *server) await(etcd *embed.Etcd) error {
 	ready := etcd.Server.ReadyNotify()
 	for {
@@ -75,7 +75,7 @@ func (s *server) ready(ctx context.Context) error {
 	}
 }
 
-// listening is the server while it runs, else nil.
+// listening returns the embedded etcd; nil if it is not running.
 func (s *server) listening() *embed.Etcd {
 	if s == nil {
 		return nil
@@ -92,7 +92,7 @@ func (s *server) ended() bool {
 	}
 }
 
-// stop ends the server and returns when it is gone.
+// stop stops the server and waits until it has exited.
 func (s *server) stop() {
 	if s != nil {
 		s.once.Do(func() { close(s.quit) })

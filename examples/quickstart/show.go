@@ -15,15 +15,15 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A screen shows what happens, a line each, and on a terminal a bar below them
-// while a member catches up.
+// A screen prints one line per event. On a terminal, it also shows a progress bar while a member
+// catches up.
 type screen struct {
 	terminal bool
 	began    time.Time
 
 	mu  sync.Mutex
 	out io.Writer
-	bar *mpb.Progress // nil: there is none
+	bar *mpb.Progress // nil if no bar is shown
 }
 
 func newScreen(out io.Writer) *screen {
@@ -36,7 +36,7 @@ func (s *screen) say(format string, args ...any) {
 	s.print("%6.2fs  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// print prints as it is, above the bar if there is one.
+// print prints text without a timestamp, above the bar if there is one.
 func (s *screen) print(format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -46,7 +46,7 @@ func (s *screen) print(format string, args ...any) {
 			return
 		}
 	}
-	_, _ = io.WriteString(s.out, text) // nowhere is left to say it
+	_, _ = io.WriteString(s.out, text) // an output error cannot be reported
 }
 
 // A view shows one join.
@@ -54,22 +54,20 @@ type view struct {
 	*screen
 	joiner, leader *node
 	bar            *mpb.Bar
-	wait           *time.Timer // nil, or shows a wait unless it ends before
-	waited         string      // what was waited for last
+	wait           *time.Timer // prints the current wait after a delay; nil before the first wait
+	waited         string      // the text of the last wait
 	votes          bool
 }
 
-// worthTelling is how long a wait must last to be shown. Most are over before
-// anybody could read of them.
+// worthTelling is how long a wait must last to be shown. Most waits are too short to read about.
 const worthTelling = 300 * time.Millisecond
 
 func (s *screen) newView(joiner, leader *node) *view {
 	return &view{screen: s, joiner: joiner, leader: leader}
 }
 
-// observe shows an event of the join, but for those that announce what the next
-// one reports, the error, which Join returns too, and a warning that is true of
-// every cluster on one machine.
+// observe shows an event of the join. It skips events that only announce a step, the error that
+// Join also returns, and the warning that members share a host.
 func (v *view) observe(e member.Event) {
 	if e.Kind == member.Warned && strings.Contains(e.Text, "the same host") {
 		return
@@ -85,8 +83,8 @@ func (v *view) observe(e member.Event) {
 	}
 }
 
-// waits shows once what is repeated all the time, such as that etcd refuses to
-// add. While the learner catches up its progress says more.
+// waits shows a repeated wait only once, for example while etcd refuses the add. While the learner
+// catches up, its progress is shown instead.
 func (v *view) waits(e member.Event) {
 	learner := e.Member != nil && e.Member.Learner && e.Kind == member.Waiting
 	text := fmt.Sprintf("%s: %s: %s", e.Name, e.Kind, e.Text)
@@ -133,8 +131,7 @@ func (v *view) happened(e member.Event) {
 	}
 }
 
-// undone tells what was left of a join that ended early: a vote is never taken
-// back.
+// undone shows what remains of a failed or interrupted join. A promoted member is always kept.
 func (v *view) undone(e member.Event) {
 	what := "undone"
 	if v.votes {
@@ -143,8 +140,8 @@ func (v *view) undone(e member.Event) {
 	v.say("%s: %s: %s", e.Name, what, e.Text)
 }
 
-// progressed is a line where there is no terminal, and ends with the vote. On one it
-// is the bar, again if the vote was asked for and has not come yet.
+// progressed shows the learner's progress until the promotion: as a bar on a terminal, otherwise as
+// a line. The bar reappears if a requested promotion is delayed.
 func (v *view) progressed(e member.Event) {
 	switch {
 	case v.votes:
@@ -170,7 +167,7 @@ func (v *view) follow() {
 	v.swap(progress)
 }
 
-// fill has the bar drawn to where the joiner is, so that nothing has to push it.
+// fill makes the bar read the joiner's position each time it is drawn.
 func (v *view) fill(base mpb.BarFiller) mpb.BarFiller {
 	return mpb.BarFillerFunc(func(w io.Writer, st decor.Statistics) error {
 		st.Total, st.Current = 1000, v.position().permille()
@@ -200,15 +197,14 @@ func (s *screen) swap(progress *mpb.Progress) *mpb.Progress {
 	return old
 }
 
-// position is how far the joiner is. An installer that is not in one process
-// with the server gives the joiner its MetricsURL and finds the index in the
-// events; of embedded servers the metrics are the whole process's.
+// position reads the joiner's progress directly from the servers, because embedded servers share
+// the metrics of their process. An installer that runs etcd as a separate process sets
+// Config.MetricsURL and gets the index from the events.
 func (v *view) position() position {
 	return position{index: v.joiner.index(), leader: v.leader.index(), bytes: v.joiner.dbBytes(), of: v.leader.dbBytes()}
 }
 
-// position is how far a joiner is, in raft's entries and in what it has
-// received of the leader's database.
+// position is a joiner's progress, in raft entries and in received bytes of the leader's database.
 type position struct {
 	index, leader uint64
 	bytes, of     int64
@@ -216,8 +212,7 @@ type position struct {
 
 func (p position) lag() uint64 { return p.leader - min(p.leader, p.index) }
 
-// String tells the bytes for as long as nothing is applied: then a snapshot is
-// on its way.
+// String includes the bytes while the applied index is 0, which is during the snapshot transfer.
 func (p position) String() string {
 	text := fmt.Sprintf("index %d of %d, lag %d", p.index, p.leader, p.lag())
 	if p.index == 0 && p.of >= 1<<20 {
@@ -226,7 +221,7 @@ func (p position) String() string {
 	return text
 }
 
-// permille is the further of the two.
+// permille returns the progress from 0 to 1000, by entries or by bytes, whichever is higher.
 func (p position) permille() int64 {
 	if p.leader == 0 || p.of == 0 {
 		return 0

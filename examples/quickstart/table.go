@@ -21,18 +21,17 @@ const (
 	answerWithin = 2 * time.Second
 )
 
-// table is the cluster's members, each with what it says of itself.
+// table lists the cluster's members with their status.
 type table []seat
 
 // seat is one member of the list.
 type seat struct {
 	cluster.Member
-	index   uint64 // raft's, as far as the member knows
+	index   uint64 // the raft index that the member reports
 	answers bool
 }
 
-// look reads the members, and again until every voter answers or it has been
-// long enough.
+// look reads the members repeatedly, until every voter responds or settleWithin has passed.
 func look(ctx context.Context, c *clientv3.Client) (table, error) {
 	client := cluster.NewClient(c, cluster.ClientConfig{})
 	defer client.Close()
@@ -89,7 +88,7 @@ func (t table) voters() []seat {
 	return voters
 }
 
-// silent are the voters that do not answer.
+// silent returns the voters that do not respond.
 func (t table) silent() []seat {
 	var silent []seat
 	for _, s := range t.voters() {
@@ -100,7 +99,7 @@ func (t table) silent() []seat {
 	return silent
 }
 
-// check is that the program leaves voters only, whatever has become of a join.
+// check returns an error if a join has left a learner behind.
 func (t table) check() error {
 	for _, s := range t {
 		if s.Learner {
@@ -112,10 +111,10 @@ func (t table) check() error {
 
 func (t table) quorum() int { return len(t.voters())/2 + 1 }
 
-// margin is how many of the voters that answer may fail before writes stop.
+// margin returns how many more voters can fail before the quorum is lost.
 func (t table) margin() int { return len(t.voters()) - len(t.silent()) - t.quorum() }
 
-// String is the table, and a line that says what the margin means.
+// String formats the table and a line that explains the quorum margin.
 func (t table) String() string {
 	var b strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
@@ -135,8 +134,7 @@ func (s seat) indexText() string {
 	return fmt.Sprint(s.index)
 }
 
-// marginText is the cluster's margin, which every voter is a part of and no
-// learner is.
+// marginText returns the cluster's tolerated failures for a voter, and "-" for a learner.
 func (t table) marginText(s seat) string {
 	if s.Learner {
 		return "-"

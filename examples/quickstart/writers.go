@@ -15,9 +15,8 @@ import (
 
 const (
 	writerCount = 8
-	// writePause keeps the raft index below 5000 for the first seconds: a joiner
-	// of a cluster that is further takes a snapshot, and etcd 3.6 and 3.7 then
-	// open its client port only after 7 s.
+	// writePause keeps the raft index below 5000 for the first seconds. Above that, a joiner
+	// receives a snapshot, and etcd 3.6 and 3.7 then open its client port only after 7 s.
 	writePause = 20 * time.Millisecond
 	// writeWithin is longer than etcd's own limit of 7 s, so that a write that
 	// stalls and is then done counts as a slow one.
@@ -36,10 +35,10 @@ type writers struct {
 	each []writer
 }
 
-// writer is what became of one writer's writes; its own until it ends.
+// writer holds the results of one writing goroutine. Read it only after that goroutine has ended.
 type writer struct {
 	acknowledged []string // keys
-	failed       int      // answered with an error: there or not, nobody knows
+	failed       int      // writes that returned an error; they may have been applied
 	slowest      time.Duration
 }
 
@@ -71,8 +70,8 @@ func (w *writers) write(i int) {
 	}
 }
 
-// put makes one write. Its context is its own: an interrupt must not leave a
-// write behind of which nobody knows whether it was done.
+// put writes one key. It uses its own context, because an interrupt would leave the outcome of the
+// write unknown.
 func (w *writer) put(kv clientv3.KV, key string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), writeWithin)
 	defer cancel()
@@ -93,7 +92,7 @@ func (w *writers) stop() {
 	w.wg.Wait()
 }
 
-// report is what became of all writes.
+// report summarises the results of all writes.
 type report struct {
 	acknowledged, failed, lost int
 	slowest                    time.Duration
@@ -104,7 +103,7 @@ func (r report) String() string {
 	return fmt.Sprintf("writes: %d acknowledged, %d lost", r.acknowledged, r.lost)
 }
 
-// pace is what the joins meant to the clients.
+// pace describes the effect of the joins on clients: the slowest write and the number of errors.
 func (r report) pace() string {
 	return fmt.Sprintf("the slowest write took %d ms, %d were answered with an error", r.slowest.Milliseconds(), r.failed)
 }
@@ -143,7 +142,7 @@ func (w *writers) summary() report {
 	return r
 }
 
-// missing notes what was acknowledged and is not there, or not as it was written.
+// missing adds to lost each acknowledged key that is absent or has a wrong value.
 func (w *writers) missing(found map[string]string, lost map[string]bool) {
 	for _, one := range w.each {
 		for _, key := range one.acknowledged {
@@ -185,7 +184,7 @@ func preload(ctx context.Context, kv clientv3.KV, mib int) error {
 	group.SetLimit(writerCount)
 	for i := range mib << 20 / size {
 		group.Go(func() error {
-			if err := ctx.Err(); err != nil { // another one failed, or an interrupt
+			if err := ctx.Err(); err != nil { // another write failed, or the user interrupted
 				return err
 			}
 			value := make([]byte, size)

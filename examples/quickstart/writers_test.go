@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestMissing(t *testing.T) {
+func TestMissingFindsAbsentAndChangedKeys(t *testing.T) {
 	w := newWriters(nil)
 	w.each[0].acknowledged = []string{"a", "b"}
 	w.each[7].acknowledged = []string{"c"}

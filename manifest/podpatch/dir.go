@@ -9,15 +9,14 @@ import (
 	"regexp"
 )
 
-// fileName is kubeadm's rule: the target, whatever but a dot and a plus, perhaps a
-// plus and the type, and in the end .yaml or .json.
+// fileName matches kubeadm's patch file names: the target, an optional suffix, an optional +type,
+// and .yaml or .json.
 var fileName = regexp.MustCompile(`^etcd[^.+\n]*(\+(strategic|merge|json)?)?.*\.(yaml|json)$`)
 
-// Dir reads the patches for etcd in a directory of kubeadm's --patches: files named
-// etcd[SUFFIX][+strategic|+merge|+json].yaml or .json, strategic if they do not say,
-// in the order of their names, several documents in one or not. Files for other
-// targets and of other names are left alone, and so are empty ones. Files in
-// directories below count too, as they do for kubeadm. Every error names the file.
+// Dir reads the patches for etcd from a directory in the format of kubeadm's --patches. It reads
+// the files named etcd[SUFFIX][+strategic|+merge|+json].yaml or .json, sorted by name. The default
+// type is strategic, and a file may contain several documents. Other files and empty files are
+// skipped. Like kubeadm, Dir includes subdirectories. Every error names the file.
 func Dir(dir string) (Patches, error) {
 	if info, err := os.Lstat(dir); err != nil {
 		return nil, err
@@ -41,7 +40,7 @@ func Dir(dir string) (Patches, error) {
 	return all, err
 }
 
-// fromFile is the patch in a file, one without data where it is none for etcd.
+// fromFile reads the patch at path. It returns an empty Patch if the name does not match fileName.
 func fromFile(path string) (Patch, error) {
 	parts := fileName.FindStringSubmatch(filepath.Base(path))
 	if parts == nil {

@@ -1,10 +1,9 @@
-// Package podpatch changes a static pod by patches, as kubeadm's --patches does: for
-// all that a [manifest.Spec] has no field for.
+// Package podpatch patches a static pod like kubeadm's --patches. Use it for pod fields that a
+// [manifest.Spec] lacks.
 //
 //	patch, err := podpatch.Dir("/etc/kubernetes/patches")
 //	spec.Pod.Patch = patch.Apply
 //
-// [manifest.Spec.Render] applies it and checks what comes out: a patch cannot make
-// the pod another member. It is a module of its own, because it takes Kubernetes'
-// packages, which nobody else who joins an etcd member needs.
+// [manifest.Spec.Render] applies the patches and checks that the member's identity is unchanged.
+// This is a separate module, so that only its users depend on the Kubernetes packages.
 package podpatch

@@ -14,7 +14,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// A Type is how a patch is written.
+// A Type is the format of a patch.
 type Type string
 
 // The types, by kubeadm's names.
@@ -28,15 +28,15 @@ const (
 type Patch struct {
 	Type Type
 	Data []byte
-	// Name is for errors: a file's, say.
+	// Name identifies the patch in errors, for example by its file name.
 	Name string
 }
 
 // Patches are applied one after the other.
 type Patches []Patch
 
-// Apply is the pod, in YAML or JSON, with all patches applied, in YAML. It fits
-// manifest.Pod's Patch. A document that is empty changes nothing.
+// Apply applies all patches to a pod in YAML or JSON and returns YAML. Assign it to
+// manifest.Pod.Patch. Empty patch documents are skipped.
 func (p Patches) Apply(pod []byte) ([]byte, error) {
 	doc, err := yaml.YAMLToJSON(pod)
 	if err != nil {
@@ -50,7 +50,7 @@ func (p Patches) Apply(pod []byte) ([]byte, error) {
 	return yaml.JSONToYAML(doc)
 }
 
-// apply takes a patch of several documents one by one.
+// apply applies the documents of the patch in order.
 func (p Patch) apply(doc []byte) ([]byte, error) {
 	docs, err := p.documents()
 	for _, change := range docs {

@@ -44,8 +44,7 @@ func render(t *testing.T, patches podpatch.Patches) (v1.Pod, error) {
 	return pod, err
 }
 
-// All that a Spec does not list, by the three ways to say it.
-func TestPatchesOfEveryType(t *testing.T) {
+func TestApplySupportsEveryPatchType(t *testing.T) {
 	pod, err := render(t, podpatch.Patches{
 		{Type: podpatch.Strategic, Data: []byte(`
 metadata:
@@ -87,7 +86,7 @@ spec:
 	}
 }
 
-func TestPatchesThatCannotBeApplied(t *testing.T) {
+func TestRenderRejectsInvalidPatches(t *testing.T) {
 	for name, tc := range map[string]struct {
 		patch podpatch.Patch
 		says  string
@@ -124,7 +123,7 @@ func write(t *testing.T, files ...string) string {
 	return dir
 }
 
-func TestDir(t *testing.T) {
+func TestDirReadsOnlyEtcdPatchFiles(t *testing.T) {
 	for _, name := range []string{"etcd.yaml", "etcd0.yaml", "etcd-mine+merge.yaml", "etcd+strategic.json", "etcd1+json.json", "etcd+json.yaml", "etcd.v1.yaml", "below/etcd.yaml"} {
 		patches, err := podpatch.Dir(write(t, name))
 		require.NoError(t, err)
@@ -144,7 +143,7 @@ func TestDir(t *testing.T) {
 	assert.Empty(t, none)
 }
 
-func TestDirRefuses(t *testing.T) {
+func TestDirRejectsInvalidPathOrPatchFile(t *testing.T) {
 	_, err := podpatch.Dir(write(t, "etcd+mine.yaml"))
 	require.ErrorContains(t, err, "etcd+mine.yaml")
 	_, err = podpatch.Dir(filepath.Join(t.TempDir(), "none"))
@@ -157,8 +156,7 @@ func TestDirRefuses(t *testing.T) {
 	require.ErrorContains(t, err, "etcd.yaml")
 }
 
-// Patches are applied in the order of their names: the last one counts.
-func TestDirIsInOrder(t *testing.T) {
+func TestDirSortsPatchesByFileName(t *testing.T) {
 	dir := t.TempDir()
 	for name, policy := range map[string]string{"etcd1.yaml": "Default", "etcd2.yaml": "ClusterFirstWithHostNet", "etcd0.yaml": "None"} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte("spec: {dnsPolicy: "+policy+"}"), 0o644))

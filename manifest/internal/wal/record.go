@@ -16,8 +16,8 @@ const (
 	crcType      = 4
 )
 
-// maxRecord bounds the records read here. A checksum record has some ten bytes,
-// metadata some twenty.
+// maxRecord limits the size of the first records. A checksum record has about 10 bytes, metadata
+// about 20.
 const maxRecord = 4 << 10
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -34,8 +34,7 @@ var (
 	errEmpty     = errors.New("no record at all: the file is empty or zeroed")
 )
 
-// readIdentity reads the two records that begin a segment: the checksum with
-// which its chain goes on, then the metadata.
+// readIdentity reads the first two records of a segment: the running checksum and the metadata.
 func readIdentity(r io.Reader) (Identity, error) {
 	head, err := readRecord(r)
 	if err != nil {
@@ -60,9 +59,8 @@ func readIdentity(r io.Reader) (Identity, error) {
 	return parseMetadata(meta.data)
 }
 
-// readRecord reads one frame: eight bytes of length, the record, and the zeros
-// that fill it up to a multiple of eight. A length of zero is where nothing was
-// written yet: etcd allocates segments ahead.
+// readRecord reads one frame: an 8-byte length, the record, and padding to a multiple of 8 bytes. A
+// length of zero marks unused space, because etcd preallocates segments.
 func readRecord(r io.Reader) (record, error) {
 	var header [8]byte
 	if _, err := io.ReadFull(r, header[:]); err != nil {
@@ -82,7 +80,7 @@ func readRecord(r io.Reader) (record, error) {
 	return parseRecord(frame[:size])
 }
 
-// shortRead says what the end of a file means: atEnd where nothing was left.
+// shortRead maps io.EOF to atEnd, and a partial read to errTruncated.
 func shortRead(err, atEnd error) error {
 	switch {
 	case errors.Is(err, io.EOF):
@@ -94,9 +92,8 @@ func shortRead(err, atEnd error) error {
 	}
 }
 
-// frameSize splits a frame's length field. The lower 56 bits are the record's
-// size; where the highest bit is set, the lowest three of the upper byte are
-// the padding (logs older than padding have none).
+// frameSize splits a frame's length field. The lower 56 bits are the record's size. If the highest
+// bit is set, the lowest three bits of the top byte are the padding. Old logs have no padding.
 func frameSize(field uint64) (size, padding uint64) {
 	size = field &^ (0xff << 56)
 	if field>>63 == 1 {
@@ -120,8 +117,7 @@ func parseRecord(b []byte) (record, error) {
 	return rec, err
 }
 
-// parseMetadata reads etcd's etcdserverpb.Metadata. Neither ID is ever zero:
-// etcd uses zero for "none".
+// parseMetadata parses etcdserverpb.Metadata. It rejects a zero ID, which etcd uses for "unset".
 func parseMetadata(b []byte) (Identity, error) {
 	var id Identity
 	err := eachField(b, func(num protowire.Number, v uint64, _ []byte) {
@@ -138,8 +134,7 @@ func parseMetadata(b []byte) (Identity, error) {
 	return id, err
 }
 
-// eachField gives f the fields of a protobuf message that holds numbers and
-// bytes only, and skips others.
+// eachField calls f for each varint or bytes field of a protobuf message, and skips other fields.
 func eachField(b []byte, f func(num protowire.Number, v uint64, data []byte)) error {
 	for len(b) > 0 {
 		num, typ, n := protowire.ConsumeTag(b)

@@ -1,11 +1,9 @@
-// Package wal reads whose an etcd write-ahead log is, without etcd's server
-// packages.
+// Package wal reads the member and cluster ID from an etcd write-ahead log and finds v2 entries in
+// it, without etcd's server packages.
 //
-// A log is a directory of segments named SEQ-INDEX.wal. Every segment, also one
-// whose predecessors have been purged, begins with a checksum record that
-// carries on the chain and a metadata record that names the member and its
-// cluster. This is so from etcd 3.3 to 3.8-alpha, and it is all that is read
-// here: whether the entries behind are whole is for the server to find out.
+// A log is a directory of segments named SEQ-INDEX.wal. From etcd 3.3 to 3.8-alpha, every segment
+// starts with a running checksum and a metadata record with both IDs, even after older segments
+// were purged. [Identify] reads only these two records; the server verifies the later entries.
 package wal
 
 import (
@@ -17,22 +15,21 @@ import (
 	"strings"
 )
 
-// Identity is whose a log is, as its first segment says.
+// Identity holds the IDs from the first segment of a log.
 type Identity struct {
 	ClusterID uint64
 	MemberID  uint64
 }
 
-// Exist reports whether dir holds a log, by etcd's own rule: any name that ends
-// in .wal. Without one etcd starts as a new member, with one it never does. A
-// directory that is missing holds none.
+// Exist reports whether dir contains a log by etcd's rule: any file name that ends in .wal. This
+// decides whether etcd restarts or starts as a new member. A missing directory counts as empty.
 func Exist(dir string) (bool, error) {
 	names, err := walNames(dir)
 	return len(names) > 0, err
 }
 
-// Identify reads whose the log in dir is. The error says what is wrong with it
-// and with which file; there must be a log, see [Exist].
+// Identify returns the IDs from the log in dir, which must exist (see [Exist]). An error names the
+// file and the problem.
 func Identify(dir string) (Identity, error) {
 	names, err := walNames(dir)
 	if err != nil {
@@ -58,7 +55,7 @@ func identifyFile(path string) (Identity, error) {
 	return readIdentity(f)
 }
 
-// walNames lists what etcd counts as part of a log, in the order of its names.
+// walNames returns the sorted names of the .wal files in dir.
 func walNames(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -50,7 +50,7 @@ func metadata(id Identity) []byte {
 
 var whose = Identity{ClusterID: 0xcdf818194e3a8c32, MemberID: 0x8e9e05c52164694d}
 
-// segment is a whole first segment; one that goes on a chain begins with its sum.
+// segment returns a complete segment. sum is the running checksum of earlier segments, or 0.
 func segment(sum uint32) []byte {
 	l := &log{sum: sum}
 	l.add(crcType, nil).add(metadataType, metadata(whose))
@@ -74,7 +74,7 @@ func TestIdentityIsInTheFirstRecords(t *testing.T) {
 	}
 }
 
-func TestDamageIsNamed(t *testing.T) {
+func TestReadIdentityDescribesDamage(t *testing.T) {
 	whole, head := segment(0), (&log{}).add(crcType, nil).Bytes()
 	flipped := bytes.Clone(whole)
 	flipped[len(head)+20] ^= 1
@@ -108,7 +108,7 @@ func TestDamageIsNamed(t *testing.T) {
 }
 
 // Logs from before padding was introduced carry only a length.
-func TestUnpaddedFrame(t *testing.T) {
+func TestFrameSizeHandlesPaddedAndUnpaddedFrames(t *testing.T) {
 	size, padding := frameSize(10)
 	assert.Equal(t, []uint64{10, 0}, []uint64{size, padding})
 	size, padding = frameSize(0x86<<56 | 10)
@@ -117,7 +117,7 @@ func TestUnpaddedFrame(t *testing.T) {
 
 // The fixture is the beginning of a segment that etcd 3.5.16 wrote; the IDs
 // are those that the server reported.
-func TestRealLog(t *testing.T) {
+func TestIdentifyReadsLogOfRealEtcd(t *testing.T) {
 	f, err := os.Open("testdata/3.5.16.wal.gz")
 	require.NoError(t, err)
 	defer f.Close()
@@ -133,7 +133,7 @@ func TestRealLog(t *testing.T) {
 	assert.Equal(t, Identity{ClusterID: 0xb4ce6e602f8448d7, MemberID: 0x52aebec6caecf5dc}, got)
 }
 
-func TestTheOldestSegmentCounts(t *testing.T) {
+func TestIdentifyReadsOnlyOldestSegment(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "000000000000000a-0000000000001f00.wal", segment(7))
 	write(t, dir, "000000000000000b-0000000000002f00.wal", []byte("the damage of a later segment is the server's to find"))
@@ -144,7 +144,7 @@ func TestTheOldestSegmentCounts(t *testing.T) {
 	assert.Equal(t, whose, got)
 }
 
-func TestExistByEtcdsRule(t *testing.T) {
+func TestExistAcceptsAnyFileWithWALSuffix(t *testing.T) {
 	for name, tc := range map[string]struct {
 		files []string
 		want  bool
@@ -167,7 +167,7 @@ func TestExistByEtcdsRule(t *testing.T) {
 	}
 }
 
-func TestNoDirectoryIsNoLog(t *testing.T) {
+func TestExistIsFalseForMissingDirectory(t *testing.T) {
 	got, err := Exist(filepath.Join(t.TempDir(), "none"))
 	require.NoError(t, err)
 	assert.False(t, got)
@@ -184,7 +184,7 @@ func TestIdentifyNamesTheFile(t *testing.T) {
 	require.ErrorContains(t, err, "0000000000000000-0000000000000000.wal: no record at all")
 }
 
-func TestNotADirectory(t *testing.T) {
+func TestExistAndIdentifyFailIfPathIsFile(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "file", nil)
 	_, err := Exist(filepath.Join(dir, "file"))
@@ -198,8 +198,8 @@ func write(t *testing.T, dir, name string, b []byte) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, name), b, 0o600))
 }
 
-// FuzzIdentity: whatever a file holds, reading it ends in an identity that a
-// log of ours can carry, or in an error.
+// FuzzIdentity checks that any input results in an error or in an identity that survives encoding
+// and decoding.
 func FuzzIdentity(f *testing.F) {
 	f.Add(segment(0))
 	f.Add(segment(0xffffffff))
@@ -216,8 +216,8 @@ func FuzzIdentity(f *testing.F) {
 	})
 }
 
-// FuzzTruncation: a log cut anywhere before its metadata ends is damaged, cut
-// anywhere behind it is whose it was.
+// FuzzTruncation checks that a truncated log can be identified exactly if its metadata record is
+// complete.
 func FuzzTruncation(f *testing.F) {
 	f.Add(uint64(1), uint64(2), uint32(0), uint16(9))
 	f.Fuzz(func(t *testing.T, cluster, member uint64, sum uint32, cut uint16) {
