@@ -79,7 +79,7 @@ func (e *editor) set(name, value string) {
 	case !e.version.IsZero():
 		e.fail(fault(0, "etcd %s does not support %s", e.version, name).wrapping(ErrUnsupported))
 	case len(rows) != 1:
-		e.fail(fault(0, "%s has no name that every version takes in this file, and it does not tell the version: set it by hand", name))
+		e.fail(fault(0, "%s has no name that every version takes in this file, and the file names no version: set it by hand", name))
 	case e.form == ConfigFile && rows[0].key == "":
 		e.fail(fault(0, "the config file has no key for %s: use flags or variables", name).wrapping(ErrUnsupported))
 	default:

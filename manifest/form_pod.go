@@ -141,7 +141,7 @@ func isSettingVariable(item *yaml.Node) bool {
 // checkProgram refuses any program except etcd.
 func checkProgram(program word, place string) error {
 	if isWrapper(program.text) {
-		return fault(program.line, "starts etcd through %s: only that can tell its words apart; name etcd itself as the command", program.text).wrapping(ErrShell)
+		return fault(program.line, "starts etcd through %s: its arguments cannot be parsed; name etcd itself as the command", program.text).wrapping(ErrShell)
 	}
 	return onlyIf(path.Base(program.text) != "etcd", fault(program.line, "%s starts %s, not etcd%s", place, program.text, unexpanded(program.text)))
 }

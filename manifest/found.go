@@ -186,7 +186,7 @@ func (s Spec) EnsureFounded(ctx context.Context, f Founding, host func(Spec) mem
 // checks the data directory, because the response could come from another etcd.
 func serves(ctx context.Context, config member.Config) error {
 	if config.MetricsURL == "" {
-		return errors.New("nobody can say whether it does: set MetricsURLs, or use Found")
+		return errors.New("there is no URL to check: set MetricsURLs, or use Found")
 	}
 	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	again := time.NewTicker(100 * time.Millisecond)

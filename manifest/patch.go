@@ -25,7 +25,7 @@ func (r *resolved) patched(pod []byte) ([]byte, error) {
 func (r *resolved) checkPatched(pod []byte, faults *Faults) {
 	reading, err := Read(StaticPod, "", pod)
 	if err != nil {
-		faults.addErr(err, "Pod.Patch", "makes a pod that nobody can start: %s", asSource(err).Rule)
+		faults.addErr(err, "Pod.Patch", "makes a pod that cannot start: %s", asSource(err).Rule)
 		return
 	}
 	s := reading.Spec

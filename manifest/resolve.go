@@ -49,7 +49,7 @@ func (s Spec) tableVersion(faults *Faults) version.Version {
 	}
 	switch {
 	case s.Version.IsZero():
-		faults.add("Version", "must be set: it decides how etcd is told things")
+		faults.add("Version", "must be set: flags differ between releases")
 		return version.Version{}
 	case v.Compare(oldest) < 0:
 		faults.addErr(ErrUnknownVersion, field, "must be %s or newer, not %s", oldest, v)
@@ -179,7 +179,7 @@ func (r *resolved) checkUnknown(faults *Faults) {
 		case byFlag[name] != nil || byName[name] != nil:
 			faults.add(field, "is known: use %s", fieldName(canonical(name)))
 		case slices.Contains(notSettings, name):
-			faults.add(field, "is no setting: it decides how etcd is told its settings")
+			faults.add(field, "is no setting: it selects the source of the settings")
 		case !flagName(name):
 			faults.add(field, "must be a flag's name: small letters, digits and dashes")
 		default:

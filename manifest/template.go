@@ -23,7 +23,7 @@ func unexpanded(value string) string {
 	case strings.Contains(value, "$("):
 		return ": $( ) is for the kubelet to fill in, from the container's plain variables"
 	case strings.Contains(value, "$"):
-		return ": nobody fills in the $ here"
+		return ": no shell expands the $ here"
 	}
 	return ""
 }

@@ -10,7 +10,7 @@ import (
 var ErrLearnerUnsupported = errors.New("etcd learner mode is not supported by this etcd version")
 
 // ErrNoVersion reports that the versions of all servers are unknown.
-var ErrNoVersion = errors.New("no etcd server told its version")
+var ErrNoVersion = errors.New("no etcd server reported its version")
 
 // Server is a member with the version that it reported.
 type Server struct {

@@ -336,7 +336,7 @@ var hazards = []Hazard{
 		Name: "force-new-cluster-keeps-learners", Severity: Note,
 		Servers: MustRange("3.4, 3.5 to 3.5.24, 3.6 to 3.6.5"),
 		What:    "a cluster rescued with --force-new-cluster keeps its learners, of which one holds the slot; before 3.4.14 the rescue panics",
-		Do:      "remove a learner that nobody runs",
+		Do:      "remove a learner that does not run",
 		Issues:  issues(20893, 12285),
 	},
 }

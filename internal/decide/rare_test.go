@@ -123,3 +123,11 @@ func TestExchangedAddressIsTakenOverStepByStep(t *testing.T) {
 		assert.Equal(t, tc.member, act.Member.ID, name)
 	}
 }
+
+func TestReplaceWaitsWhileNewVoterMayBeReplacingSameMember(t *testing.T) {
+	for age, next := range map[time.Duration]want{time.Second: waitsFor(reason.ErrQuorumAtRisk), time.Minute: does(decide.DoAddLearner)} {
+		c := replacing(3, append(voters(3), seen(4, older(age)))...)
+		c.Replacement.Old, c.Replacement.Voters = seen(3).Member, 3
+		assert.NoError(t, next.differs(decide.Replacing(c)), age)
+	}
+}
