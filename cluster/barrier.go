@@ -48,9 +48,9 @@ func (t *track) conn() string {
 	return t.peer.LocalAddr.String() + ">" + t.peer.Addr.String()
 }
 
-// told wraps err in a WriteError. gRPC sets the peer when it opens a stream, so a missing peer
+// wrapError wraps err in a WriteError. gRPC sets the peer when it opens a stream, so a missing peer
 // means that the request was not sent.
-func (t *track) told(err error) error {
+func (t *track) wrapError(err error) error {
 	var known *WriteError
 	if err == nil || errors.As(err, &known) {
 		return err

@@ -126,8 +126,8 @@ func (c *conns) versionOf(ep string) string {
 	return ""
 }
 
-// told records the version and member ID of the server at an endpoint.
-func (c *conns) told(ep string, st *pb.StatusResponse) {
+// recordStatus records the version and member ID of the server at an endpoint.
+func (c *conns) recordStatus(ep string, st *pb.StatusResponse) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l, ok := c.open[ep]; ok {
@@ -170,7 +170,7 @@ func (e *EtcdClient) call(ctx context.Context, ep string, do func(context.Contex
 			e.conns.drop(ctx, ep, l)
 		}
 	}
-	return e.mistaken(ctx, ep, classify.Normalise(ctx, err))
+	return e.explainScheme(ctx, ep, classify.Normalise(ctx, err))
 }
 
 // write sends a write once, to a connected endpoint of the target. If there is no connection, it
@@ -186,7 +186,7 @@ func (e *EtcdClient) write(ctx context.Context, via Target, do func(context.Cont
 	}
 	sent := false
 	err = e.call(clientv3.WithRequireLeader(ctx), ep, func(ctx context.Context, conn *grpc.ClientConn) error {
-		if err := e.among(ctx, ep, conn, via); err != nil {
+		if err := e.checkSameCluster(ctx, ep, conn, via); err != nil {
 			return err
 		}
 		sent = true
@@ -218,9 +218,9 @@ func (e *EtcdClient) isLearner(ctx context.Context, ep string) bool {
 	return err == nil && st.Learner
 }
 
-// among checks that the server on conn belongs to the target's cluster. Any member can accept a
-// write.
-func (e *EtcdClient) among(ctx context.Context, ep string, conn *grpc.ClientConn, via Target) error {
+// checkSameCluster checks that the server on conn belongs to the target's cluster. Any member can
+// accept a write.
+func (e *EtcdClient) checkSameCluster(ctx context.Context, ep string, conn *grpc.ClientConn, via Target) error {
 	if via.ClusterID == 0 {
 		return nil
 	}
@@ -344,7 +344,7 @@ func race[E, T any](ctx context.Context, all []E, ask func(context.Context, E) (
 			continue // cancelled; the earlier error is more useful
 		}
 		errs[r.of] = r.err
-		if passing(r.err) {
+		if isTemporary(r.err) {
 			d := pauses.NextBackOff()
 			go func() {
 				if pause(ctx, d) {
@@ -357,32 +357,33 @@ func race[E, T any](ctx context.Context, all []E, ask func(context.Context, E) (
 	return zero, classify.Each(errs...)
 }
 
-// passing reports whether err is temporary: a failed or lost connection, or a server that cannot
-// read yet. Only these errors are retried.
-func passing(err error) bool {
+// isTemporary reports whether err is temporary: a failed or lost connection, or a server that
+// cannot read yet. Only these errors are retried.
+func isTemporary(err error) bool {
 	lost := errors.As(err, new(*url.Error)) || classify.Refused(err) // by HTTP, by gRPC
 	return (lost || errors.As(err, new(*Unready))) && classify.Of(err) != classify.Fatal
 }
 
-// itself queries all URLs of a member in parallel and prefers the member's own response. A URL may
-// lead to another member, for example through a load balancer. Such a response is only a fallback.
-func itself[T any](ctx context.Context, at Target, urls []string, by func(T) ID, ask func(context.Context, string) (T, error)) (T, error) {
+// queryMember queries all URLs of a member in parallel and prefers the member's own response. A
+// URL may lead to another member, for example through a load balancer. Such a response is only a
+// fallback.
+func queryMember[T any](ctx context.Context, at Target, urls []string, by func(T) ID, ask func(context.Context, string) (T, error)) (T, error) {
 	v, err := first(ctx, urls, func(ctx context.Context, url string) (T, error) {
 		v, err := ask(ctx, url)
 		if err == nil && !at.Own() && by(v) != at.ID {
-			err = &anothers[T]{v}
+			err = &otherResponse[T]{v}
 		}
 		return v, err
 	})
-	var other *anothers[T]
+	var other *otherResponse[T]
 	if errors.As(err, &other) {
 		return other.answer, nil
 	}
 	return v, err
 }
 
-// anothers wraps another member's response in an error, so that first keeps waiting for the
+// otherResponse wraps another member's response in an error, so that first keeps waiting for the
 // remaining URLs.
-type anothers[T any] struct{ answer T }
+type otherResponse[T any] struct{ answer T }
 
-func (*anothers[T]) Error() string { return "another member responded" }
+func (*otherResponse[T]) Error() string { return "another member responded" }

@@ -46,8 +46,9 @@ func (e *EtcdClient) endpoint(ctx context.Context, url string) Endpoint {
 	return Endpoint{URL: url, Status: st, List: list}
 }
 
-// standing returns why the endpoint is unusable, or "" if it is a listed voter that knows a leader.
-func (e Endpoint) standing() string {
+// whyUnusable returns why the endpoint is unusable, or "" if it is a listed voter that knows a
+// leader.
+func (e Endpoint) whyUnusable() string {
 	self, listed := Member{}, false
 	for _, m := range e.List.Members {
 		if m.ID == e.Status.ID {
@@ -66,10 +67,10 @@ func (e Endpoint) standing() string {
 }
 
 // String names the endpoint with what it shows.
-func (e Endpoint) String() string { return reason.Shown(e.URL) + " shows " + e.shows() }
+func (e Endpoint) String() string { return reason.Shown(e.URL) + " shows " + e.describeView() }
 
-// shows is the cluster and the list that the endpoint shows.
-func (e Endpoint) shows() string {
+// describeView is the cluster and the list that the endpoint shows.
+func (e Endpoint) describeView() string {
 	return fmt.Sprintf("cluster %s led by %s with %s", e.Status.ClusterID, e.Status.Leader, e.List.String())
 }
 
@@ -87,7 +88,7 @@ func oneCluster(told []Endpoint, want ID, committed uint64) error {
 	for _, e := range told {
 		switch {
 		case e.Err != nil:
-		case e.standing() == "":
+		case e.whyUnusable() == "":
 			counts = append(counts, e)
 			fallthrough
 		default:
@@ -138,11 +139,11 @@ func (e *EndpointsError) Error() string {
 	var texts []string
 	at := map[string][]string{} // those that show the same are named together
 	for _, told := range e.Endpoints {
-		at[told.shows()] = append(at[told.shows()], reason.Shown(told.URL))
+		at[told.describeView()] = append(at[told.describeView()], reason.Shown(told.URL))
 	}
 	for _, told := range e.Endpoints {
-		if urls := at[told.shows()]; urls[0] == reason.Shown(told.URL) {
-			texts = append(texts, told.shows()+" at "+strings.Join(urls, " and "))
+		if urls := at[told.describeView()]; urls[0] == reason.Shown(told.URL) {
+			texts = append(texts, told.describeView()+" at "+strings.Join(urls, " and "))
 		}
 	}
 	what := "the endpoints disagree: "
@@ -179,9 +180,9 @@ func (e *EndpointsError) Advice() string {
 
 const whichShallLive = "choose the cluster to keep, stop the others, and use only its endpoints"
 
-// census compares the caller's endpoints in the background and calls differ if they disagree. The
-// returned function waits for the result.
-func (l *Looker) census(ctx context.Context, differ func()) func() ([]Endpoint, error) {
+// compareEndpoints compares the caller's endpoints in the background and calls differ if they
+// disagree. The returned function waits for the result.
+func (l *Looker) compareEndpoints(ctx context.Context, differ func()) func() ([]Endpoint, error) {
 	var told []Endpoint
 	var err error
 	done := make(chan struct{})
@@ -234,7 +235,7 @@ const graceStep = 93 * time.Millisecond
 func sorted(told []Endpoint) (unused, usable []string) {
 	counts := false
 	for _, e := range told {
-		if why := e.standing(); e.Err == nil && why != "" {
+		if why := e.whyUnusable(); e.Err == nil && why != "" {
 			unused = append(unused, fmt.Sprintf("endpoint %s is not used: member %s %s", reason.Shown(e.URL), e.Status.ID, why))
 			continue
 		}

@@ -22,9 +22,8 @@ var (
 	ErrUnhealthy    = reason.ErrUnhealthy
 )
 
-// Unready is the error of [Client.Read] when the member's process itself
-// answered, but could not read: it has no contact with the leader, or is still
-// restoring or applying what it received.
+// Unready is the error of [Client.Read] if the member responded but could not serve the read. It
+// has no contact with the leader, or is still restoring or applying data.
 type Unready struct {
 	Status int    // HTTP
 	Text   string // response body

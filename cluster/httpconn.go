@@ -98,7 +98,7 @@ func (l *line) bound(ctx context.Context, t Target, path string, ask func(contex
 			return x, who, err
 		}
 	}
-	return exchange{}, Answer{}, l.torn(t.ID)
+	return exchange{}, Answer{}, l.noKeepAliveError(t.ID)
 }
 
 // cutShort wraps the error of a request that directly followed a successful one. It shows that a
@@ -130,7 +130,7 @@ func (p *lines) take(url string) *line {
 	return &line{url: url, client: p.make()}
 }
 
-func (p *lines) give(l *line) {
+func (p *lines) putBack(l *line) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.shut || len(p.free[l.url]) == mostFree {

@@ -63,27 +63,28 @@ var errUntold = errors.New("does not confirm that it is member")
 // Who implements [Client].
 func (e *EtcdClient) Who(ctx context.Context, url string, clusterID, m ID) (Answer, error) {
 	if e.cfg.SkipPeer {
-		return e.whoMetrics(ctx, url, m)
+		return e.checkMetricsID(ctx, url, m)
 	}
 	l := e.peerLines.take(url)
-	defer e.peerLines.give(l)
-	answer, err := l.who(ctx, clusterID, m)
+	defer e.peerLines.putBack(l)
+	answer, err := l.checkPeerID(ctx, clusterID, m)
 	if err != nil && ctx.Err() != nil || err == nil && answer.Identity != NoEtcd {
 		return answer, err
 	}
-	if other, metricsErr := e.whoMetrics(ctx, url, m); metricsErr == nil && other.Identity != NoEtcd {
+	if other, metricsErr := e.checkMetricsID(ctx, url, m); metricsErr == nil && other.Identity != NoEtcd {
 		return other, nil
 	}
 	return answer, err
 }
 
-func (e *EtcdClient) whoMetrics(ctx context.Context, url string, m ID) (Answer, error) {
+func (e *EtcdClient) checkMetricsID(ctx context.Context, url string, m ID) (Answer, error) {
 	l := e.plainLines.take(url)
-	defer e.plainLines.give(l)
-	return l.whoMetrics(ctx, m)
+	defer e.plainLines.putBack(l)
+	return l.checkMetricsID(ctx, m)
 }
 
-// who checks whether a peer port belongs to member m, by requesting a raft stream from m to m.
+// checkPeerID checks whether a peer port belongs to member m, by requesting a raft stream from m
+// to m.
 //
 // etcd looks up the sender among its peers before it checks the recipient. m is not its own peer
 // and responds 404. Other members find m, see the wrong recipient and respond 412. A server that
@@ -92,11 +93,11 @@ func (e *EtcdClient) whoMetrics(ctx context.Context, url string, m ID) (Answer, 
 //
 // Because the request uses m's own ID and omits X-PeerURLs, its only effect is a warning in the
 // server's log. Tested on 3.4.13 to 3.8-alpha, with and without data, over http and https.
-func (l *line) who(ctx context.Context, clusterID, m ID) (Answer, error) {
+func (l *line) checkPeerID(ctx context.Context, clusterID, m ID) (Answer, error) {
 	for range 2 {
-		a, err := l.question(ctx, clusterID, m)
+		a, err := l.requestIdentity(ctx, clusterID, m)
 		if of := a.clusterID(); clusterID == 0 && err == nil && of != 0 { // any cluster is accepted: repeat with the server's cluster ID
-			a, err = l.question(ctx, of, m)
+			a, err = l.requestIdentity(ctx, of, m)
 			a.Identity = a.Judge(of)
 		}
 		if err != nil || a.Identity != TheMember {
@@ -114,16 +115,16 @@ func (l *line) who(ctx context.Context, clusterID, m ID) (Answer, error) {
 		l.proven = provenConn{a, clusterID, m}
 		return a, nil
 	}
-	return Answer{}, l.torn(m)
+	return Answer{}, l.noKeepAliveError(m)
 }
 
-// torn returns the error for a server that closes the connection after each response, as some
-// proxies do. Its identity cannot be verified.
-func (l *line) torn(m ID) error {
+// noKeepAliveError returns the error for a server that closes the connection after each response,
+// as some proxies do. Its identity cannot be verified.
+func (l *line) noKeepAliveError(m ID) error {
 	return fmt.Errorf("the server at %s %w %s: it closes the connection after each response", l.url, errUntold, m)
 }
 
-func (l *line) question(ctx context.Context, clusterID, m ID) (Answer, error) {
+func (l *line) requestIdentity(ctx context.Context, clusterID, m ID) (Answer, error) {
 	x, err := l.get(ctx, "/raft/stream/message/"+m.String(), 512, map[string]string{
 		"X-Raft-To": m.String(), "X-Server-From": m.String(), "X-Etcd-Cluster-ID": clusterID.String(),
 		"X-Server-Version": "3.4.0", "X-Min-Cluster-Version": "3.0.0",
@@ -173,10 +174,10 @@ func lists(x exchange, m ID) bool {
 	return false
 }
 
-// whoMetrics identifies the server by etcd_server_id, which client and metrics ports export (3.4.13
-// to 3.8-alpha). The cluster ID is unavailable there, but the hash that forms a member ID includes
-// the cluster token.
-func (l *line) whoMetrics(ctx context.Context, m ID) (Answer, error) {
+// checkMetricsID identifies the server by etcd_server_id, which client and metrics ports export
+// (3.4.13 to 3.8-alpha). The cluster ID is unavailable there, but the hash that forms a member ID
+// includes the cluster token.
+func (l *line) checkMetricsID(ctx context.Context, m ID) (Answer, error) {
 	x, err := l.get(ctx, "/metrics", mostBody, nil)
 	if err != nil {
 		return Answer{}, err

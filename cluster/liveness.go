@@ -1,11 +1,11 @@
 package cluster
 
-// Liveness is what is known of a member's process now.
+// Liveness is the known state of a member's process.
 type Liveness string
 
 const (
-	Unknown Liveness = ""      // we cannot reach it; that alone never justifies a remove
-	Alive   Liveness = "alive" // it answered, under its own ID
+	Unknown Liveness = ""      // unreachable from this host; that alone never justifies a removal
+	Alive   Liveness = "alive" // it responded with its own ID
 	Dead    Liveness = "dead"  // a reliable source reports that it is stopped
 )
 

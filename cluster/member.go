@@ -98,7 +98,7 @@ func (t Target) String() string {
 	return "member " + t.ID.String()
 }
 
-// List is a member list as one server answered it.
+// List is the member list that one server reported.
 type List struct {
 	ClusterID ID
 	By        ID // the server that answered
@@ -121,9 +121,9 @@ func (l List) String() string {
 	return "[" + strings.Join(texts, "; ") + "]"
 }
 
-// strange returns an error if the list's cluster ID differs from of. If of is 0, any cluster is
-// accepted.
-func (l List) strange(of ID, url string) error {
+// checkClusterID returns an error if the list's cluster ID differs from of. If of is 0, any
+// cluster is accepted.
+func (l List) checkClusterID(of ID, url string) error {
 	if of == 0 || l.ClusterID == of {
 		return nil
 	}
@@ -150,13 +150,12 @@ type Status struct {
 // be stale.
 func (s Status) Behind(committed uint64) bool { return s.Applied != 0 && s.Applied < committed }
 
-// ReadAnswer is one linearizable read that a member has answered: its process
-// runs, it is in contact with the leader, and it has applied all that was
-// committed when it was asked.
+// ReadAnswer describes a linearizable read that a member has served. It proves that the member
+// runs, is in contact with the leader, and has applied everything committed before the request.
 type ReadAnswer struct {
 	ClusterID   ID     // 0 if the response has no cluster ID
 	Way         string // "peer", "metrics", "client" or "hook"
-	URL         string // where it was asked; empty for a hook
+	URL         string // the URL that was queried; empty for a hook
 	Conn        string // connection of the response; comparable with Answer.Conn
 	Version     string // the server's; "peer" only
 	Downgrading bool   // a downgrade of the cluster is under way; "peer" only

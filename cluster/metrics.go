@@ -21,7 +21,7 @@ type Metrics struct {
 	Began     time.Time   // process start time by the member's clock; zero if not reported
 }
 
-// Peer is what a member exports of another one.
+// Peer holds a member's metrics about one of its peers.
 type Peer struct {
 	Met          bool    // a connection has existed; Active is valid only if this is true
 	Active       bool    // a connection exists, opened by either side
@@ -38,7 +38,7 @@ func (e *EtcdClient) Metrics(ctx context.Context, at Target) (Metrics, error) {
 	if at.MetricsURL != "" {
 		from = []string{at.MetricsURL}
 	}
-	return itself(ctx, at, from, func(m Metrics) ID { return m.ServerID }, func(ctx context.Context, url string) (Metrics, error) {
+	return queryMember(ctx, at, from, func(m Metrics) ID { return m.ServerID }, func(ctx context.Context, url string) (Metrics, error) {
 		body, err := get(ctx, e.plain, url, "/metrics")
 		return parseMetrics(string(body)), err
 	})

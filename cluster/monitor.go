@@ -49,10 +49,10 @@ func (l *Looker) listen(ctx context.Context, s *Snapshot) {
 	var wg sync.WaitGroup
 	var word Metrics
 	var deaf error
-	wg.Go(func() { word, deaf = l.word(ctx, *s) })
+	wg.Go(func() { word, deaf = l.leaderMetrics(ctx, *s) })
 	signs := make([]string, len(due))
 	for i, m := range due {
-		wg.Go(func() { signs[i] = l.sign(ctx, *m) })
+		wg.Go(func() { signs[i] = l.signOfLife(ctx, *m) })
 	}
 	wg.Wait()
 	leader, _ := s.ByID(s.Leader)
@@ -61,13 +61,13 @@ func (l *Looker) listen(ctx context.Context, s *Snapshot) {
 		if deaf != nil {
 			heard.Deaf = deaf.Error()
 		}
-		m.Silence = l.Silences[m.ID].hear(heard)
+		m.Silence = l.Silences[m.ID].withObservation(heard)
 		l.Silences[m.ID] = m.Silence
 	}
 }
 
-// word returns the leader's metrics, after checking their server ID.
-func (l *Looker) word(ctx context.Context, s Snapshot) (Metrics, error) {
+// leaderMetrics returns the leader's metrics, after checking their server ID.
+func (l *Looker) leaderMetrics(ctx context.Context, s Snapshot) (Metrics, error) {
 	leader, ok := s.ByID(s.Leader)
 	if !ok || s.NoQuorum || leader.Liveness != Alive || leader.Status.ID == 0 {
 		return Metrics{}, errors.New("the leader's client port is unreachable")
@@ -82,9 +82,10 @@ func (l *Looker) word(ctx context.Context, s Snapshot) (Metrics, error) {
 	return m, nil
 }
 
-// sign describes a response from one of the member's ports, or returns "" if there was none. Any
-// server that responds at its peer URLs counts, and prevents the member from being declared dead.
-func (l *Looker) sign(ctx context.Context, m Seen) string {
+// signOfLife describes a response from one of the member's ports, or returns "" if there was
+// none. Any server that responds at its peer URLs counts, and prevents the member from being
+// declared dead.
+func (l *Looker) signOfLife(ctx context.Context, m Seen) string {
 	if m.Liveness == Alive {
 		return "it responds"
 	}

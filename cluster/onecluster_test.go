@@ -32,10 +32,10 @@ func TestEndpointsMustAgreeOnClusterIDLeaderAndList(t *testing.T) {
 	renamed := list(1, 2, 3)
 	renamed.Members[2].Learner = true
 	for name, tc := range map[string]struct {
-		told   []Endpoint
-		want   ID
-		err    error
-		unused int
+		endpoints []Endpoint
+		want      ID
+		err       error
+		unused    int
 	}{
 		"nobody":                        {nil, 0, nil, 0},
 		"one":                           {[]Endpoint{voter(1, 1, 1, list(1))}, 0, nil, 0},
@@ -58,15 +58,15 @@ func TestEndpointsMustAgreeOnClusterIDLeaderAndList(t *testing.T) {
 		"none in contact":               {[]Endpoint{voter(1, 1, 0, list(1, 2))}, 0, nil, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := oneCluster(tc.told, tc.want, 10)
+			err := oneCluster(tc.endpoints, tc.want, 10)
 			assert.ErrorIs(t, err, tc.err)
 			assert.Equal(t, tc.err == nil, err == nil)
-			unused, usable := sorted(tc.told)
+			unused, usable := sorted(tc.endpoints)
 			assert.Len(t, unused, tc.unused)
-			if tc.err == nil && len(tc.told) > tc.unused {
-				assert.Len(t, usable, len(tc.told)-tc.unused)
+			if tc.err == nil && len(tc.endpoints) > tc.unused {
+				assert.Len(t, usable, len(tc.endpoints)-tc.unused)
 			}
-			for _, e := range tc.told {
+			for _, e := range tc.endpoints {
 				if tc.err != nil && e.Err == nil {
 					assert.ErrorContains(t, err, e.URL, "each endpoint is named")
 				}

@@ -40,11 +40,10 @@ func newHTTP(cfg ClientConfig, tlsConfig *tls.Config) *http.Client {
 // errNoPath reports that the server does not serve the requested path.
 var errNoPath = errors.New("the server does not know this path")
 
-// Read implements [Client]. The first way that exists is taken: the peer port's
-// /downgrade/enabled, which runs the server's linearizable read barrier before
-// it answers (3.5 and later, a learner too, in the silent window too), then /health on
-// the metrics or the client URL. /health is used if the member has proven its ID but lacks
-// the first path, as etcd 3.4 does, or as described at [PeerAccess].
+// Read implements [Client]. It prefers /downgrade/enabled on the peer port, which makes a
+// linearizable read before it responds. Since 3.5 that also works on a learner, and before the
+// client port responds. It falls back to /health on the metrics or client URL if the member has
+// proven its ID but lacks the first path, as etcd 3.4 does, or as described at [PeerAccess].
 func (e *EtcdClient) Read(ctx context.Context, through Target) (ReadAnswer, error) {
 	if !e.cfg.SkipPeer {
 		answer, err := first(ctx, through.PeerURLs, func(ctx context.Context, url string) (ReadAnswer, error) {
@@ -66,8 +65,8 @@ func (e *EtcdClient) Read(ctx context.Context, through Target) (ReadAnswer, erro
 // fromPeer requests path from the member's peer port and verifies the server's identity.
 func (e *EtcdClient) fromPeer(ctx context.Context, url string, t Target, path string) (exchange, Answer, error) {
 	l := e.peerLines.take(url)
-	defer e.peerLines.give(l)
-	return l.bound(ctx, t, path, func(ctx context.Context) (Answer, error) { return l.who(ctx, t.ClusterID, t.ID) })
+	defer e.peerLines.putBack(l)
+	return l.bound(ctx, t, path, func(ctx context.Context) (Answer, error) { return l.checkPeerID(ctx, t.ClusterID, t.ID) })
 }
 
 // readPeer returns an empty Way if the member's peer port offers no linearizable read.
@@ -92,8 +91,8 @@ const healthPath = "/health?exclude=NOSPACE"
 // alarm can still vote. Servers before 3.4.16 ignore the parameter.
 func (e *EtcdClient) readHealth(ctx context.Context, way, url string, t Target) (ReadAnswer, error) {
 	l := e.plainLines.take(url)
-	defer e.plainLines.give(l)
-	x, _, err := l.bound(ctx, t, healthPath, func(ctx context.Context) (Answer, error) { return l.whoMetrics(ctx, t.ID) })
+	defer e.plainLines.putBack(l)
+	x, _, err := l.bound(ctx, t, healthPath, func(ctx context.Context) (Answer, error) { return l.checkMetricsID(ctx, t.ID) })
 	switch {
 	case err != nil:
 		return ReadAnswer{}, err

@@ -13,8 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// vital is a sign of life of one member.
-type vital struct {
+// lifeCheck is a sign of life of one member.
+type lifeCheck struct {
 	liveness Liveness
 	way      Port      // source of liveness
 	status   Status    // only Version if read from the peer port
@@ -25,22 +25,22 @@ type vital struct {
 // never is a delay long enough to disable the fallback to the peer port.
 const never = time.Hour
 
-// vitals returns the probe function for a member. For this host's member, which must serve on its
-// client port, and for unstarted members, the join monitors the peer port separately. Their probe
-// uses it only if their client URLs are unusable from this host.
-func (l *Looker) vitals(t Target, cluster ID) func(context.Context) (vital, error) {
+// lifeProbe returns the probe function for a member. For this host's member, which must serve on
+// its client port, and for unstarted members, the join monitors the peer port separately. Their
+// probe uses it only if their client URLs are unusable from this host.
+func (l *Looker) lifeProbe(t Target, cluster ID) func(context.Context) (lifeCheck, error) {
 	usual := l.Reach.EndpointTimeout / 2
 	if !t.Started() || peerurl.SameSet(t.PeerURLs, l.Ours) {
 		usual = never
 	}
 	turn := usual
 	var own time.Time
-	return func(ctx context.Context) (vital, error) {
-		v, err := l.vital(ctx, t, cluster, turn)
+	return func(ctx context.Context) (lifeCheck, error) {
+		v, err := l.lifeCheck(ctx, t, cluster, turn)
 		switch {
 		case err == nil && v.way == ClientPort:
 			own, turn = time.Now(), usual
-		case errors.Is(v.away, errMute): // shorten the wait; a recovered client port responds faster than a read
+		case errors.Is(v.away, errNoResponse): // shorten the wait; a recovered client port responds faster than a read
 			turn = usual / 50
 		}
 		v.own = own
@@ -48,16 +48,16 @@ func (l *Looker) vitals(t Target, cluster ID) func(context.Context) (vital, erro
 	}
 }
 
-// vital queries a member's client port and falls back to the Alive hook or the peer port. A
+// lifeCheck queries a member's client port and falls back to the Alive hook or the peer port. A
 // firewall, load balancer or certificate may hide a healthy voter from this host only. After the
 // delay turn, both ports are queried in parallel, and the first response cancels the other request.
-func (l *Looker) vital(ctx context.Context, t Target, cluster ID, turn time.Duration) (vital, error) {
+func (l *Looker) lifeCheck(ctx context.Context, t Target, cluster ID, turn time.Duration) (lifeCheck, error) {
 	if l.Reach.Alive != nil {
 		return l.orByHook(ctx, t, cluster)
 	}
 	bounded, cancel := context.WithTimeout(ctx, probe.Patience)
 	defer cancel()
-	var other vital
+	var other lifeCheck
 	var err error
 	over := make(chan struct{})
 	read := func() {
@@ -74,31 +74,31 @@ func (l *Looker) vital(ctx context.Context, t Target, cluster ID, turn time.Dura
 	switch early := timer.Stop(); {
 	case !early:
 		<-over
-	case away != nil && (turn < never || astray(t, away)):
+	case away != nil && (turn < never || misrouted(t, away)):
 		read()
 	default:
 		return v, away
 	}
 	if errors.Is(away, context.Canceled) {
-		away = errMute
+		away = errNoResponse
 	}
 	switch {
 	case away == nil:
 		return v, nil
 	case err != nil:
-		return vital{}, besides(t, away, err)
+		return lifeCheck{}, joinPortErrors(t, away, err)
 	}
 	other.away = away
 	return other, nil
 }
 
-// errMute reports a client port that had not responded when the peer port did.
-var errMute = reason.Within(context.DeadlineExceeded, errors.New("no response"))
+// errNoResponse reports a client port that had not responded when the peer port did.
+var errNoResponse = reason.Within(context.DeadlineExceeded, errors.New("no response"))
 
-// besides combines the errors of the client port (away) and the peer port (err). It includes the
-// latter only if the peer port responded or is the only usable port.
-func besides(t Target, away, err error) error {
-	if answered(err) || astray(t, away) && !errors.Is(err, errNoPath) {
+// joinPortErrors combines the errors of the client port (away) and the peer port (err). It
+// includes the latter only if the peer port responded or is the only usable port.
+func joinPortErrors(t Target, away, err error) error {
+	if answered(err) || misrouted(t, away) && !errors.Is(err, errNoPath) {
 		return fmt.Errorf("%w; on its peer port: %w", away, err)
 	}
 	return away
@@ -106,20 +106,20 @@ func besides(t Target, away, err error) error {
 
 // byClientPort requests the member's Status and checks the member and cluster ID. k0s members all
 // advertise 127.0.0.1, so one server could otherwise count as three healthy voters.
-func (l *Looker) byClientPort(ctx context.Context, t Target, cluster ID) (vital, error) {
+func (l *Looker) byClientPort(ctx context.Context, t Target, cluster ID) (lifeCheck, error) {
 	st, err := l.client.Status(ctx, t)
 	if err == nil && (st.ID != t.ID || st.ClusterID != cluster) {
 		err = &WrongServerError{Want: t.ID, Got: st.ID, Cluster: cluster, GotOne: st.ClusterID}
 	}
 	if err != nil {
-		return vital{}, err
+		return lifeCheck{}, err
 	}
-	return vital{liveness: Alive, way: ClientPort, status: st}, nil
+	return lifeCheck{liveness: Alive, way: ClientPort, status: st}, nil
 }
 
 // orByHook queries the client port for half of EndpointTimeout, so that the Alive hook can be
 // called within the same read.
-func (l *Looker) orByHook(ctx context.Context, t Target, cluster ID) (vital, error) {
+func (l *Looker) orByHook(ctx context.Context, t Target, cluster ID) (lifeCheck, error) {
 	asking, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout/2)
 	defer cancel()
 	v, away := l.byClientPort(asking, t, cluster)
@@ -130,29 +130,29 @@ func (l *Looker) orByHook(ctx context.Context, t Target, cluster ID) (vital, err
 	defer stop()
 	word, err := hook.Call(asking, func(ctx context.Context) (Liveness, error) { return l.Reach.Alive(ctx, t.Member) })
 	if err != nil || word == Unknown {
-		return vital{}, errors.Join(away, err)
+		return lifeCheck{}, errors.Join(away, err)
 	}
-	return vital{liveness: word, way: HostsWord}, nil
+	return lifeCheck{liveness: word, way: HostsWord}, nil
 }
 
 // byPeerPort performs a linearizable read on the member's peer port. Success proves that it is
 // alive and in contact with the leader. The fallback for 3.4, /health, is disabled here because it
 // writes to the raft log.
-func (l *Looker) byPeerPort(ctx context.Context, t Target, cluster ID) (vital, error) {
+func (l *Looker) byPeerPort(ctx context.Context, t Target, cluster ID) (lifeCheck, error) {
 	t.ClientURLs, t.Known, t.MetricsURL = nil, nil, ""
 	answer, err := l.client.Read(ctx, t)
 	switch {
 	case errors.Is(err, reason.ErrUnreachable), err == nil && (answer.Way != string(PeerPort) || answer.ClusterID != cluster):
-		return vital{}, errNoPath
+		return lifeCheck{}, errNoPath
 	case err != nil:
-		return vital{}, err
+		return lifeCheck{}, err
 	}
-	return vital{liveness: Alive, way: PeerPort, status: Status{Version: answer.Version}}, nil
+	return lifeCheck{liveness: Alive, way: PeerPort, status: Status{Version: answer.Version}}, nil
 }
 
-// astray reports whether a member's client URLs are unusable from this host: they lead to another
-// server, are local to its machine, or are missing.
-func astray(t Target, err error) bool {
+// misrouted reports whether a member's client URLs are unusable from this host: they lead to
+// another server, are local to its machine, or are missing.
+func misrouted(t Target, err error) bool {
 	var wrong *WrongServerError
 	return errors.As(err, &wrong) || onlyLocal(t.Member)
 }

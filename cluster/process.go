@@ -56,7 +56,7 @@ var exitAdvice = []struct{ words, hint string }{
 	{"disallowed custom content in v2store", v2Leftovers},
 	{"unmarshal should never fail", "this release cannot read log entries of etcd 3.5: start the member with 3.6, or with 3.7.4 or a later 3.7"},
 	{"invalid downgrade", "the data is from a newer minor release: start the member with that release"},
-	{unequal, "call Join again: etcd started with an outdated member list"},
+	{countMismatchLog, "call Join again: etcd started with an outdated member list"},
 	{"couldn't find local name", "start etcd with the name and initial cluster from StartSpec"},
 	{"has already been bootstrapped", "start etcd with --initial-cluster-state=existing and an empty data directory"},
 	{"no space left on device", "free disk space on the joining host"},
@@ -77,9 +77,9 @@ const wasRemoved = "the member has been permanently removed from the cluster"
 // undecided is the cluster version that servers report until the first leader has set it.
 const undecided = "not_decided"
 
-// misfits are the log messages for an incompatible version, since 3.4 and before it. etcd skips
-// peers that did not report a version.
-var misfits = []string{"is not compatible; too ", "than the minimal cluster version", "than the maximum cluster version"}
+// versionMismatchLogs are the log messages for an incompatible version, since 3.4 and before it.
+// etcd skips peers that did not report a version.
+var versionMismatchLogs = []string{"is not compatible; too ", "than the minimal cluster version", "than the maximum cluster version"}
 
 // refusedAdvice maps TLS errors to hints. It applies only to the error that caused the exit,
 // because any client can cause other TLS errors in the log.
@@ -101,9 +101,9 @@ func (e *ExitError) Advice() string {
 	}
 	output := lastRun(e.Output)
 	switch {
-	case e.untold() && strings.Contains(output, undecided):
+	case e.lacksClusterVersion() && strings.Contains(output, undecided):
 		return "call Join again in a few seconds, when the new cluster has set its version"
-	case e.untold():
+	case e.lacksClusterVersion():
 		return "let the joining host reach /version at the members' peer URLs, then call Join again"
 	}
 	for _, a := range exitAdvice {
@@ -123,19 +123,19 @@ func (e *ExitError) Removed() bool { return strings.Contains(lastRun(e.Output), 
 // TooEarly reports whether the server exited for a temporary reason, before it wrote any data: it
 // could not get the cluster version, or a peer sent it a stale member list.
 func (e *ExitError) TooEarly() bool {
-	return e.untold() || strings.Contains(lastRun(e.Output), unequal)
+	return e.lacksClusterVersion() || strings.Contains(lastRun(e.Output), countMismatchLog)
 }
 
-// unequal is logged if a peer's member list differs in length from --initial-cluster.
-const unequal = "member count is unequal"
+// countMismatchLog is logged if a peer's member list differs in length from --initial-cluster.
+const countMismatchLog = "member count is unequal"
 
-// untold reports whether the server failed to get the cluster version from its peers. A new cluster
-// accepts members before it has a version. On a busy machine, the first leader sets it four seconds
-// late (seen on 3.4.13).
-func (e *ExitError) untold() bool {
+// lacksClusterVersion reports whether the server failed to get the cluster version from its
+// peers. A new cluster accepts members before it has a version. On a busy machine, the first
+// leader sets it four seconds late (seen on 3.4.13).
+func (e *ExitError) lacksClusterVersion() bool {
 	run := lastRun(e.Output)
 	says := func(words string) bool { return strings.Contains(run, words) }
-	return says("incompatible with current running cluster") && !slices.ContainsFunc(misfits, says) &&
+	return says("incompatible with current running cluster") && !slices.ContainsFunc(versionMismatchLogs, says) &&
 		(says(undecided) || says("failed to get version") || says("cannot get the version"))
 }
 

@@ -62,7 +62,7 @@ func (e *StallError) Advice() string {
 	return classify.Advice(e.Progress.ReadError)
 }
 
-// Phase is what a started server was seen doing.
+// Phase is the observed state of a started server.
 type Phase string
 
 const (

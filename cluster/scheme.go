@@ -14,9 +14,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/hook"
 )
 
-// mistaken adds an explanation to err if the endpoint has the wrong scheme. gRPC reports only a
-// closed connection, as it does for a stopping server, so the port is probed with the other scheme.
-func (e *EtcdClient) mistaken(ctx context.Context, ep string, err error) error {
+// explainScheme adds an explanation to err if the endpoint has the wrong scheme. gRPC reports
+// only a closed connection, as it does for a stopping server, so the port is probed with the
+// other scheme.
+func (e *EtcdClient) explainScheme(ctx context.Context, ep string, err error) error {
 	u, parseErr := url.Parse(ep)
 	switch {
 	case err == nil || parseErr != nil:
@@ -28,8 +29,7 @@ func (e *EtcdClient) mistaken(ctx context.Context, ep string, err error) error {
 	return err
 }
 
-// speaksPlain reports whether what listens there answers without TLS. A TLS server
-// answers 400.
+// speaksPlain reports whether the server responds without TLS. A TLS server returns status 400.
 func (e *EtcdClient) speaksPlain(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, min(e.cfg.EndpointTimeout, time.Second))
 	defer cancel()

@@ -51,10 +51,10 @@ type listening struct {
 	Deaf   string // why the leader's metrics are unreadable; otherwise empty
 }
 
-// hear returns s updated with one observation. Any response or received byte ends the silence. A
-// leader change restarts it, because the counters are not comparable. A failed observation is
-// skipped, so it widens the gap between the successful ones.
-func (s Silence) hear(l listening) Silence {
+// withObservation returns s updated with one observation. Any response or received byte ends the
+// silence. A leader change restarts it, because the counters are not comparable. A failed
+// observation is skipped, so it widens the gap between the successful ones.
+func (s Silence) withObservation(l listening) Silence {
 	if s.Began.IsZero() || l.At.Before(s.Newest) { // a clock that went back
 		s = Silence{Began: l.At}
 	}

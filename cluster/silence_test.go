@@ -72,7 +72,7 @@ func TestDeadRequiresContinuousSilence(t *testing.T) {
 			var last listening
 			for _, looks := range tc.looks {
 				for _, last = range looks {
-					q = q.hear(last)
+					q = q.withObservation(last)
 				}
 			}
 			s := Snapshot{At: last.At, Leader: last.Leader}
@@ -107,7 +107,7 @@ func TestMemberIsNotDeadWithin30SecondsOfSignOfLife(t *testing.T) {
 				l.Leader = 2
 			}
 			l.Bytes = bytes
-			q = q.hear(l)
+			q = q.withObservation(l)
 			s := Snapshot{At: at, Leader: l.Leader}
 			if s.Dead(Seen{Member: Member{ID: 9, Name: "m9"}, Silence: q}) {
 				dead++
@@ -124,7 +124,7 @@ func TestKnownLivenessOverridesSilence(t *testing.T) {
 	assert.True(t, s.Dead(m))
 	var q Silence
 	for _, l := range every(time.Second, 0, 40*time.Second) {
-		q = q.hear(l)
+		q = q.withObservation(l)
 	}
 	s.At = q.Newest
 	m.Liveness, m.Silence = Alive, q

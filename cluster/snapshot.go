@@ -106,7 +106,7 @@ func (s Snapshot) Voters() []Seen { return s.where(func(m Seen) bool { return !m
 // Learners are the members without a vote.
 func (s Snapshot) Learners() []Seen { return s.where(func(m Seen) bool { return m.Learner }) }
 
-// LiveVoters are the voters that answered under their own ID.
+// LiveVoters returns the voters that responded with their own ID.
 func (s Snapshot) LiveVoters() []Seen {
 	return s.where(func(m Seen) bool { return !m.Learner && m.Liveness == Alive })
 }
@@ -236,7 +236,7 @@ func (s Snapshot) Versions() version.Seen {
 	return seen
 }
 
-// ServerVersions are the readable versions of the members that answered.
+// ServerVersions returns the valid versions that the members reported.
 func (s Snapshot) ServerVersions() []version.Version {
 	var out []version.Version
 	for _, m := range s.Members {

@@ -134,8 +134,8 @@ func (r recipe) name() string {
 	return "program"
 }
 
-// cacheDir is where the binary is kept. Its name changes with everything that
-// may change the binary.
+// cacheDir returns the directory of the cached binary. Its name depends on every input of the
+// build.
 func (r recipe) cacheDir() (string, error) {
 	files, err := fs.Glob(templates, path.Join("servers", r.version, "*.tmpl"))
 	if err != nil || len(files) == 0 || strings.ContainsAny(r.version, `/*?[\`) {
@@ -266,7 +266,7 @@ func (r recipe) write(dir string) error {
 	return nil
 }
 
-// lock takes the lock file at path, which the kernel frees if we die.
+// lock locks the file at path. The kernel releases the lock when this process exits.
 func lock(ctx context.Context, path string) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o644) // another user may have made it
 	if err != nil {

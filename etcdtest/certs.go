@@ -61,7 +61,7 @@ func (c *Cluster) WrongTLS() *tls.Config {
 	pool := x509.NewCertPool()
 	pool.AddCert(certs.client.ca)
 	pool.AddCert(certs.peer.ca)
-	return &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{certs.stranger.pair}}
+	return &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{certs.untrustedCA.pair}}
 }
 
 // IssueClient issues a certificate of the client CA. change modifies the default template, for
@@ -138,7 +138,7 @@ func (c *Cluster) needCerts() (*certs, error) {
 // certs are the authorities of one cluster, each with the one certificate it
 // has issued.
 type certs struct {
-	client, peer, stranger *authority
+	client, peer, untrustedCA *authority
 }
 
 type authority struct {
@@ -151,7 +151,7 @@ type authority struct {
 
 func newCerts(dir string) (*certs, error) {
 	var c certs
-	for name, into := range map[string]**authority{"client": &c.client, "peer": &c.peer, "stranger": &c.stranger} {
+	for name, into := range map[string]**authority{"client": &c.client, "peer": &c.peer, "stranger": &c.untrustedCA} {
 		a, err := newAuthority(filepath.Join(dir, name), name)
 		if err != nil {
 			return nil, fmt.Errorf("etcdtest: certificates: %w", err)

@@ -36,8 +36,8 @@ type kernelTables struct {
 	text string
 }
 
-// seldom is the minimum interval between two reads.
-const seldom = 50 * time.Millisecond
+// minReadInterval is the minimum interval between two reads.
+const minReadInterval = 50 * time.Millisecond
 
 // inode returns the inode of the socket from local to remote, or "". It uses tables that were read
 // after since.
@@ -45,7 +45,7 @@ func (k *kernelTables) inode(local, remote netip.AddrPort, since time.Time) stri
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if !k.read.After(since) {
-		time.Sleep(time.Until(k.read.Add(seldom)))
+		time.Sleep(time.Until(k.read.Add(minReadInterval)))
 		k.read = time.Now()
 		four, _ := os.ReadFile("/proc/net/tcp")
 		six, _ := os.ReadFile("/proc/net/tcp6")

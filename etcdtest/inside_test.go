@@ -370,11 +370,11 @@ func TestRequestIsRetriedAfterLostResponse(t *testing.T) {
 		"the leader was removed":              {[]error{status.Error(codes.Unknown, "raft: stopped"), done}, false},
 		"the server was silent":               {[]error{context.DeadlineExceeded, done}, false},
 		"it was there before":                 {[]error{wait, done}, true},
-		"it was there before an election":     {[]error{errNobody, done}, true},
+		"it was there before an election":     {[]error{errNoServer, done}, true},
 		"refused, which no election explains": {[]error{rpctypes.ErrLeaderChanged, rpctypes.ErrTooManyLearners}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := insist(t.Context(), wait, func(context.Context) error {
+			err := retryWhile(t.Context(), wait, func(context.Context) error {
 				err := tc.said[0]
 				tc.said = tc.said[1:]
 				return err
@@ -388,7 +388,7 @@ func TestRequestIsRetriedAfterLostResponse(t *testing.T) {
 func TestRetryTimeoutIncludesLastRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tries := 0
-		err := insist(t.Context(), rpctypes.ErrUnhealthy, func(ctx context.Context) error {
+		err := retryWhile(t.Context(), rpctypes.ErrUnhealthy, func(ctx context.Context) error {
 			if tries++; tries < 3 {
 				return rpctypes.ErrUnhealthy
 			}

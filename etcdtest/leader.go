@@ -67,12 +67,12 @@ func (s *Server) follows(ctx context.Context) (self, leader uint64, err error) {
 	return self, leader, err
 }
 
-var errNobody = errors.New("no server answers as it should")
+var errNoServer = errors.New("no server answers as it should")
 
 // first calls ask for each server, voters before joiners, and returns the first that succeeds. Each
 // gets a quarter of the remaining time, so that a hanging server leaves time for the others.
 func (c *Cluster) first(ctx context.Context, ask func(*Server, context.Context) error) (*Server, error) {
-	errs := []error{errNobody}
+	errs := []error{errNoServer}
 	for _, s := range c.awake() {
 		end, _ := ctx.Deadline()
 		err := within(ctx, time.Until(end)/4, func(ctx context.Context) error { return ask(s, ctx) })
@@ -121,18 +121,18 @@ func (c *Cluster) atLeader(ask request) func(context.Context) error {
 	}
 }
 
-// askLeader sends a request to the leader and fails the test if [insist] returns an error.
+// askLeader sends a request to the leader and fails the test if [retryWhile] returns an error.
 func (c *Cluster) askLeader(what string, wait error, ask request, done ...error) {
 	c.tb.Helper()
-	if err := insist(c.ctx, wait, c.atLeader(ask), done...); err != nil {
+	if err := retryWhile(c.ctx, wait, c.atLeader(ask), done...); err != nil {
 		c.tb.Fatalf("etcdtest: %s: %v", what, err)
 	}
 }
 
-// insist retries until etcd responds with something other than the error wait. After a lost
+// retryWhile retries until etcd responds with something other than the error wait. After a lost
 // response, the errors in done mean that the earlier attempt succeeded. Each attempt may take
 // longer than etcd's own timeout, because adding a voter can break the quorum that a retry needs.
-func insist(ctx context.Context, wait error, try func(context.Context) error, done ...error) error {
+func retryWhile(ctx context.Context, wait error, try func(context.Context) error, done ...error) error {
 	ctx, cancel := context.WithTimeout(ctx, memberWithin)
 	defer cancel()
 	var answer error
@@ -143,7 +143,7 @@ func insist(ctx context.Context, wait error, try func(context.Context) error, do
 		switch {
 		case lost && slices.ContainsFunc(done, is):
 			answer = nil
-		case is(errNobody), is(wait):
+		case is(errNoServer), is(wait):
 			return answer
 		case unanswered(answer):
 			lost = true

@@ -32,19 +32,19 @@ type Link struct {
 	scheme string
 	ports  *ports // reserved for this link alone
 
-	mu      sync.Mutex
-	door    door
-	target  string
-	stand   closer // the server at target, if the link started it
-	fault   fault
-	rate    int           // bytes per second each way, 0 without limit
-	delay   time.Duration // latency in each direction
-	free    [2]time.Time  // per direction, when the line is next free
-	conns   map[*linkConn]struct{}
-	changed chan struct{} // closed and replaced whenever a setting changes
-	ctx     context.Context
-	end     context.CancelFunc
-	wg      sync.WaitGroup
+	mu       sync.Mutex
+	listener linkListener
+	target   string
+	standIn  closer // the server at target, if the link started it
+	fault    fault
+	rate     int           // bytes per second each way, 0 without limit
+	delay    time.Duration // latency in each direction
+	free     [2]time.Time  // per direction, when the line is next free
+	conns    map[*linkConn]struct{}
+	changed  chan struct{} // closed and replaced whenever a setting changes
+	ctx      context.Context
+	end      context.CancelFunc
+	wg       sync.WaitGroup
 }
 
 type closer interface{ Close() error }
@@ -89,7 +89,7 @@ func (l *Link) open() error {
 	defer l.mu.Unlock()
 	l.ctx, l.end = context.WithCancel(context.Background())
 	l.conns, l.changed, l.target = map[*linkConn]struct{}{}, make(chan struct{}), l.own
-	return l.turn(accepting)
+	return l.setListenerState(accepting)
 }
 
 // Addr is the link's own "host:port".
@@ -145,7 +145,7 @@ func (l *Link) delayed(c *linkConn, at time.Time) {
 	for {
 		l.mu.Lock()
 		wait, changed := time.Until(at.Add(l.delay)), l.changed
-		if l.condemns(c) {
+		if l.mustReset(c) {
 			wait = 0
 		}
 		l.mu.Unlock()
@@ -196,12 +196,12 @@ func (l *Link) control(m mode, which []Which) {
 	defer l.mu.Unlock()
 	l.fault = f
 	for c := range l.conns {
-		c.meant = f.means(c)
-		if l.condemns(c) {
+		c.matchesFilter = f.matchesSource(c)
+		if l.mustReset(c) {
 			c.reset()
 		}
 	}
-	if err := l.turn(m.door()); err != nil {
+	if err := l.setListenerState(m.listenerState()); err != nil {
 		l.tb.Errorf("etcdtest: link at %s: %v", l.addr, err)
 	}
 	l.announce()

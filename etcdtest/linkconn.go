@@ -25,19 +25,19 @@ const (
 
 // linkConn is one connection through a link, a socket on either side.
 type linkConn struct {
-	sides [2]*net.TCPConn // indexed by the direction that reads from the socket
-	came  time.Time
+	sides      [2]*net.TCPConn // indexed by the direction that reads from the socket
+	acceptedAt time.Time
 
 	// guarded by the link's lock
-	meant   bool // matches the OnlyFrom filter of the current fault
-	known   bool // the field raft is valid
-	raft    bool // carries raft traffic
-	damaged bool // some bytes were discarded
+	matchesFilter bool // matches the OnlyFrom filter of the current fault
+	known         bool // the field raft is valid
+	raft          bool // carries raft traffic
+	damaged       bool // some bytes were discarded
 }
 
 // serve carries one connection to its end.
 func (l *Link) serve(from *net.TCPConn) {
-	c := &linkConn{came: time.Now()}
+	c := &linkConn{acceptedAt: time.Now()}
 	c.sides[requests] = from
 	shrink(from)
 	target, ok := l.enter(c)
@@ -63,8 +63,8 @@ func (l *Link) serve(from *net.TCPConn) {
 func (l *Link) enter(c *linkConn) (target string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c.meant = l.fault.means(c)
-	if l.over() || l.target == "" || l.condemns(c) {
+	c.matchesFilter = l.fault.matchesSource(c)
+	if l.over() || l.target == "" || l.mustReset(c) {
 		c.reset()
 		return "", false
 	}
@@ -77,7 +77,7 @@ func (l *Link) connect(c *linkConn, target string, to *net.TCPConn) bool {
 	defer l.mu.Unlock()
 	shrink(to)
 	c.sides[responses] = to
-	if l.over() || l.target != target || l.condemns(c) {
+	if l.over() || l.target != target || l.mustReset(c) {
 		c.reset()
 		return false
 	}
@@ -200,11 +200,11 @@ func (l *Link) admit(c *linkConn, way, n int) admission {
 	for {
 		l.mu.Lock()
 		changed := l.changed
-		if l.condemns(c) {
+		if l.mustReset(c) {
 			l.mu.Unlock()
 			return admission{held: held}
 		}
-		if l.strikes(c) == swallow && way == responses {
+		if l.modeFor(c) == swallow && way == responses {
 			c.damaged = true
 			l.mu.Unlock()
 			return admission{n: n, drop: true, ok: true, held: held}

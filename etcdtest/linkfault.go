@@ -52,32 +52,32 @@ func (f fault) impossible(l *Link) string {
 	return ""
 }
 
-// means reports whether c matches the OnlyFrom filter. OnlyRaft is checked later, when data
+// matchesSource reports whether c matches the OnlyFrom filter. OnlyRaft is checked later, when data
 // arrives.
-func (f fault) means(c *linkConn) bool {
+func (f fault) matchesSource(c *linkConn) bool {
 	if !f.held {
 		return true
 	}
 	for _, s := range f.from {
-		if pid := s.pid(); pid != 0 && dialled(pid, c.sides[requests], c.came) {
+		if pid := s.pid(); pid != 0 && dialled(pid, c.sides[requests], c.acceptedAt) {
 			return true
 		}
 	}
 	return false
 }
 
-// strikes returns the mode that currently applies to c. The caller holds the link's lock.
-func (l *Link) strikes(c *linkConn) mode {
-	if !c.meant || l.fault.raft && !c.raft {
+// modeFor returns the mode that currently applies to c. The caller holds the link's lock.
+func (l *Link) modeFor(c *linkConn) mode {
+	if !c.matchesFilter || l.fault.raft && !c.raft {
 		return pass
 	}
 	return l.fault.mode
 }
 
-// condemns reports whether c must be reset. A connection that lost bytes stays open only while
+// mustReset reports whether c must be reset. A connection that lost bytes stays open only while
 // SwallowResponses applies to it. The caller holds the lock.
-func (l *Link) condemns(c *linkConn) bool {
-	switch l.strikes(c) {
+func (l *Link) mustReset(c *linkConn) bool {
+	switch l.modeFor(c) {
 	case cut, refuse:
 		return true
 	case swallow:
@@ -89,6 +89,6 @@ func (l *Link) condemns(c *linkConn) bool {
 
 // holds reports whether Freeze or Drop applies to c. The caller holds the lock.
 func (l *Link) holds(c *linkConn) bool {
-	m := l.strikes(c)
+	m := l.modeFor(c)
 	return m == freeze || m == drop
 }

@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// A door is the link's listener. Its state decides what happens to new connections.
-type door struct {
-	state   doorState
+// A linkListener is the link's listener. Its state decides what happens to new connections.
+type linkListener struct {
+	state   listenerState
 	lis     net.Listener
 	fillers []net.Conn
 }
 
-type doorState int
+type listenerState int
 
 const (
-	shut      doorState = iota // connections are refused
-	accepting                  // connections are accepted
-	full                       // the accept queue is full, so connection attempts hang
+	shut      listenerState = iota // connections are refused
+	accepting                      // connections are accepted
+	full                           // the accept queue is full, so connection attempts hang
 )
 
-func (m mode) door() doorState {
+func (m mode) listenerState() listenerState {
 	switch m {
 	case refuse:
 		return shut
@@ -36,13 +36,13 @@ func (m mode) door() doorState {
 // over reports whether the link was closed.
 func (l *Link) over() bool { return l.ctx.Err() != nil }
 
-// turn changes the state of the listener. The port is reserved, so it can always be reopened. The
-// caller holds the lock.
-func (l *Link) turn(to doorState) error {
-	if l.over() || l.door.state == to {
+// setListenerState changes the state of the listener. The port is reserved, so it can always be
+// reopened. The caller holds the lock.
+func (l *Link) setListenerState(to listenerState) error {
+	if l.over() || l.listener.state == to {
 		return nil
 	}
-	l.door.close()
+	l.listener.close()
 	if to == shut {
 		return nil
 	}
@@ -50,26 +50,26 @@ func (l *Link) turn(to doorState) error {
 	if err != nil {
 		return err
 	}
-	l.door = door{state: to, lis: lis}
+	l.listener = linkListener{state: to, lis: lis}
 	if to == full {
-		return l.door.fill()
+		return l.listener.fill()
 	}
 	l.wg.Go(func() { l.accept(lis) })
 	return nil
 }
 
-func (d *door) close() {
+func (d *linkListener) close() {
 	if d.lis != nil {
 		_ = unlisten(d.lis)
 	}
 	for _, conn := range d.fillers {
 		_ = conn.Close()
 	}
-	*d = door{}
+	*d = linkListener{}
 }
 
 // fill fills the kernel's accept queue, so that the kernel ignores further SYN packets.
-func (d *door) fill() error {
+func (d *linkListener) fill() error {
 	if err := shorten(d.lis.(*net.TCPListener)); err != nil {
 		return err
 	}

@@ -89,10 +89,10 @@ func (l *Link) lead(target string, stand closer) {
 	if target == l.target && stand == nil {
 		return
 	}
-	if l.stand != nil {
-		_ = l.stand.Close()
+	if l.standIn != nil {
+		_ = l.standIn.Close()
 	}
-	l.target, l.stand = target, stand
+	l.target, l.standIn = target, stand
 	for c := range l.conns {
 		c.reset()
 	}

@@ -50,13 +50,13 @@ func (s *Server) gaveUp() bool {
 	return err != nil && code != 128+int(syscall.SIGKILL) && code != 128+int(syscall.SIGTERM)
 }
 
-// complaint matches the reason for an exit: a panic, an invalid flag, or the error field of a JSON
-// log line (since 3.5).
-var complaint = regexp.MustCompile(`(?m)^(panic: .*|flag .*|invalid value .*)|"error":("(?:[^"\\]|\\.)*")`)
+// exitReasonPattern matches the reason for an exit: a panic, an invalid flag, or the error field
+// of a JSON log line (since 3.5).
+var exitReasonPattern = regexp.MustCompile(`(?m)^(panic: .*|flag .*|invalid value .*)|"error":("(?:[^"\\]|\\.)*")`)
 
 // lastWords is the last complaint in a log, or "".
 func lastWords(log string) string {
-	all := complaint.FindAllStringSubmatch(log, -1)
+	all := exitReasonPattern.FindAllStringSubmatch(log, -1)
 	if len(all) == 0 {
 		return ""
 	}
@@ -64,7 +64,7 @@ func lastWords(log string) string {
 	if what, panicked := strings.CutPrefix(said, "panic: "); panicked {
 		// etcd panics with only the message of its last log line. That line also has the cause.
 		for _, line := range linesWith(log, `"level":"panic"`) {
-			if strings.Contains(line, `"msg":`+strconv.Quote(what)+`,`) && complaint.MatchString(line) {
+			if strings.Contains(line, `"msg":`+strconv.Quote(what)+`,`) && exitReasonPattern.MatchString(line) {
 				return said + ": " + lastWords(line)
 			}
 		}

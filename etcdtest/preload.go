@@ -75,7 +75,7 @@ func (c *Cluster) preload(what string, n int, write func(i int) clientv3.Op) {
 // puts makes the writes i, i+step, … below n. It repeats a write if the response is lost.
 func (c *Cluster) puts(i, step, n int, write func(i int) clientv3.Op) (err error) {
 	for i < n && err == nil {
-		err = insist(c.ctx, nil, c.atLeader(func(ctx context.Context, cli *clientv3.Client) error {
+		err = retryWhile(c.ctx, nil, c.atLeader(func(ctx context.Context, cli *clientv3.Client) error {
 			first, err := i, error(nil)
 			for i < n && err == nil {
 				if _, err = cli.Do(ctx, write(i)); err == nil {

@@ -69,8 +69,8 @@ func namesProxy(kv string) bool {
 	return strings.HasSuffix(strings.ToUpper(name), "_PROXY")
 }
 
-// stop continues a paused process first, which could not end otherwise. An
-// error means that the process has ended meanwhile.
+// stop resumes a paused process first, so that it can exit. An error means that the process has
+// already exited.
 func (p *process) stop() {
 	_ = p.cmd.Process.Signal(syscall.SIGCONT)
 	_ = p.cmd.Process.Signal(syscall.SIGTERM)

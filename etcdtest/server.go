@@ -27,8 +27,8 @@ type Server struct {
 	Name      string
 	PeerURL   string // where others reach it; leads to the link if there is one
 	ClientURL string
-	// ListenPeerURL is where etcd itself listens for peers: behind the link if
-	// there is one, else PeerURL.
+	// ListenPeerURL is the URL at which etcd listens for peers: behind the link if there is one,
+	// otherwise PeerURL.
 	ListenPeerURL string
 	MetricsURL    string // always plain HTTP: /metrics, /health and, from 3.4.29 and 3.5.11 on, /livez and /readyz
 	Dir           string // the data directory; etcd makes it
@@ -58,7 +58,7 @@ type run interface {
 	result() (exitCode int, err error) // once it ended
 }
 
-// start is what a run was started with.
+// start holds the arguments of one run.
 type start struct {
 	initial string
 	state   string   // "new" or "existing"
@@ -80,7 +80,7 @@ func (c *Cluster) newServer(name string, set serverSettings) (*Server, error) {
 	s.MetricsURL = "http://" + p.addr(2)
 	s.ListenPeerURL = s.PeerURL
 	s.peerURLs, s.clientURLs = published(set.peerURLs, s.PeerURL), published(set.clientURLs, s.ClientURL)
-	if err := c.enlist(s); err != nil {
+	if err := c.registerServer(s); err != nil {
 		p.release()
 		return nil, err
 	}
@@ -100,8 +100,8 @@ func (c *Cluster) newServer(name string, set serverSettings) (*Server, error) {
 	return s, s.link.open()
 }
 
-// enlist registers s for the cluster's cleanup. It fails if the test has ended.
-func (c *Cluster) enlist(s *Server) error {
+// registerServer registers s for the cluster's cleanup. It fails if the test has ended.
+func (c *Cluster) registerServer(s *Server) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.over {
@@ -112,12 +112,11 @@ func (c *Cluster) enlist(s *Server) error {
 	return nil
 }
 
-// PeerURLs are what to add to the member list: PeerURL, unless [WithPeerURLs]
-// says otherwise.
+// PeerURLs returns the URLs to add to the member list: those of [WithPeerURLs], or PeerURL.
 func (s *Server) PeerURLs() []string { return slices.Clone(s.peerURLs()) }
 
-// ClientURLs are what the server publishes in the member list: ClientURL,
-// unless [WithClientURLs] says otherwise.
+// ClientURLs returns the URLs that the server publishes in the member list: those of
+// [WithClientURLs], or ClientURL.
 func (s *Server) ClientURLs() []string { return slices.Clone(s.clientURLs()) }
 
 // published calls choose once, on first use, because choose may create a link or depend on values
@@ -371,7 +370,7 @@ func (s *Server) untilItEnds(ctx context.Context) (context.Context, context.Canc
 	go func() {
 		select {
 		case <-s.Exited():
-			cancel(s.absence())
+			cancel(s.whyNotRunning())
 		case <-ctx.Done():
 		}
 	}()
@@ -388,8 +387,8 @@ func (s *Server) Link() *Link {
 	return s.link
 }
 
-// WaitServing waits until the server's client port answers. It returns an error
-// if ctx ends before, or if the server does.
+// WaitServing waits until the server's client port responds. It returns an error if ctx ends or
+// the server exits first.
 func (s *Server) WaitServing(ctx context.Context) error {
 	ctx, cancel := s.untilItEnds(ctx)
 	defer cancel(nil)
@@ -408,8 +407,8 @@ func (s *Server) WaitServing(ctx context.Context) error {
 	return nil
 }
 
-// absence returns why the server is not running.
-func (s *Server) absence() error {
+// whyNotRunning returns why the server is not running.
+func (s *Server) whyNotRunning() error {
 	if err := s.Err(); err != nil {
 		return fmt.Errorf("it has ended: %w", err)
 	}

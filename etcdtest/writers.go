@@ -60,9 +60,8 @@ func (r WriteReport) String() string {
 		r.Acknowledged, r.Failed, r.Lost, r.LongestStall.Round(time.Millisecond))
 }
 
-// Writers starts n clients that write as fast as they are answered, to the
-// voters the cluster was started with, until [Writers.Stop] or the end of the
-// test.
+// Writers starts n clients that write continuously to the cluster's initial voters, until
+// [Writers.Stop] or the end of the test.
 func (c *Cluster) Writers(n int) *Writers {
 	c.tb.Helper()
 	return c.WritersEvery(n, 0)

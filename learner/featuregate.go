@@ -25,7 +25,7 @@ const (
 // flag.Value. The zero value is at stage [Alpha].
 type FeatureGate struct {
 	stage Stage
-	set   bool // by somebody; else the stage decides
+	set   bool // Set has chosen a value; otherwise the stage decides
 	on    bool
 }
 
@@ -38,9 +38,8 @@ func NewFeatureGate(stage Stage) (*FeatureGate, error) {
 	return nil, &member.InputError{Field: "stage", Value: string(stage), Rule: "must be alpha, beta or GA"}
 }
 
-// Set reads "EtcdLearnerMode=true" or "=false", alone or in a comma-separated
-// list of which other features are ignored. Switching it off is refused at GA.
-// It is whole or not at all: after an error the gate is as it was.
+// Set parses "EtcdLearnerMode=true" or "=false", alone or in a comma-separated list. It ignores
+// other features, and rejects "false" at GA. After an error the gate is unchanged.
 func (g *FeatureGate) Set(value string) error {
 	next := *g
 	for pair := range strings.SplitSeq(value, ",") {

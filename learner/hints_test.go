@@ -82,7 +82,7 @@ func TestEveryErrorHasReasonAndHint(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { err = withAnswer(t, calls[name], op, errs[answer]) })
 			if err != nil {
 				failed++
-				told(t, err, "%s, where %s is answered %q", name, op, answer)
+				assertHint(t, err, "%s, where %s is answered %q", name, op, answer)
 			}
 		}
 	}
@@ -103,8 +103,8 @@ func withAnswer(t *testing.T, call func(context.Context, *clustertest.Cluster, *
 	return call(ctx, fake, j, config)
 }
 
-// told checks the reason and the hint of err.
-func told(t *testing.T, err error, what string, args ...any) {
+// assertHint checks the reason and the hint of err.
+func assertHint(t *testing.T, err error, what string, args ...any) {
 	t.Helper()
 	say := append([]any{what + ": %v"}, append(args, err)...)
 	var join *member.JoinError

@@ -110,7 +110,7 @@ func (p *process) observe(e member.Event) {
 	p.last = e
 	p.s.event(e)
 	for _, line := range p.s.then[string(e.Kind)] {
-		p.s.tell("  meanwhile %s", line)
+		p.s.printTimed("  meanwhile %s", line)
 		p.s.do(line)
 	}
 	delete(p.s.then, string(e.Kind))
@@ -138,14 +138,14 @@ func (p *process) end(result string, err error) {
 	p.s.writes()
 	switch {
 	case p.dead.Load():
-		p.s.tell("= killed")
+		p.s.printTimed("= killed")
 		return
 	case err != nil && p.last.Kind == member.Failed && p.last.Text == err.Error():
-		p.s.tell("= %s", particulars(err))
+		p.s.printTimed("= %s", errorFields(err))
 	case err != nil:
-		p.s.tell("= %s: %v", particulars(err), err)
+		p.s.printTimed("= %s: %v", errorFields(err), err)
 	default:
-		p.s.tell("= %s", result)
+		p.s.printTimed("= %s", result)
 	}
 	for _, op := range slices.Sorted(maps.Keys(p.did)) {
 		told := p.heard[kindOf[op]]
@@ -158,8 +158,8 @@ func (p *process) end(result string, err error) {
 	}
 }
 
-// particulars formats the machine-readable parts of an error.
-func particulars(err error) string {
+// errorFields formats the machine-readable parts of an error.
+func errorFields(err error) string {
 	var names []string
 	for name, reason := range reasons {
 		if errors.Is(err, reason) {

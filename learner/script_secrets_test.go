@@ -26,10 +26,10 @@ const (
 	secretToken = "eyJhbGciOiJ.c2VjcmV0.token"
 )
 
-// overheard collects all output of a join.
-type overheard struct{ bytes.Buffer }
+// capturedOutput collects all output of a join.
+type capturedOutput struct{ bytes.Buffer }
 
-func (o *overheard) config(c member.Config) member.Config {
+func (o *capturedOutput) config(c member.Config) member.Config {
 	c.Logger = slog.New(slog.NewJSONHandler(&o.Buffer, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	c.Observe = func(e member.Event) {
 		raw, err := json.Marshal(e)
@@ -41,7 +41,7 @@ func (o *overheard) config(c member.Config) member.Config {
 	return c
 }
 
-func (o *overheard) err(err error) {
+func (o *capturedOutput) err(err error) {
 	if err == nil {
 		return
 	}
@@ -49,7 +49,7 @@ func (o *overheard) err(err error) {
 	fmt.Fprintf(o, "%v %+v %q %s\n", err, err, err.Error(), raw)
 }
 
-func (o *overheard) holdsNoSecret(t *testing.T) {
+func (o *capturedOutput) holdsNoSecret(t *testing.T) {
 	t.Helper()
 	assert.NotEmpty(t, o.String())
 	for _, secret := range []string{secretUser, "hunter2", secretToken} {
@@ -92,7 +92,7 @@ func TestPasswordInPeerURLIsRejectedAndRedacted(t *testing.T) {
 	} {
 		for verb, do := range verbs {
 			t.Run(name+"/"+verb, func(t *testing.T) {
-				var heard overheard
+				var heard capturedOutput
 				fake := clustertest.New(a, b, c)
 				j, err := learner.NewJoiner(fake, "new", heard.config(member.Config{}))
 				assert.NoError(t, err)
@@ -112,7 +112,7 @@ func TestPasswordInMetricsURLIsRejectedAndRedacted(t *testing.T) {
 	} {
 		_, err := learner.NewJoiner(clustertest.New(a), "new", member.Config{MetricsURL: url})
 		assert.Error(t, err)
-		var heard overheard
+		var heard capturedOutput
 		heard.err(err)
 		heard.holdsNoSecret(t)
 	}
@@ -139,7 +139,7 @@ func TestSecretsInMemberListAreRedacted(t *testing.T) {
 	} {
 		for verb, do := range verbs {
 			t.Run(name+"/"+verb, func(t *testing.T) {
-				var heard overheard
+				var heard capturedOutput
 				synctest.Test(t, func(t *testing.T) {
 					fake := clustertest.New(a, b, c)
 					prepare(fake)

@@ -54,7 +54,7 @@ func (s *script) step(begin func() *process, once func(*process, member.Memory) 
 			if r.Member.ID == 0 {
 				about = "our entry"
 			}
-			s.tell("did %s: %s", r.Did, cmp.Or(r.Text, about))
+			s.printTimed("did %s: %s", r.Did, cmp.Or(r.Text, about))
 			last = did
 		}
 		now, fault := json.Marshal(r.Memory)
@@ -67,7 +67,7 @@ func (s *script) step(begin func() *process, once func(*process, member.Memory) 
 		}
 		if err != nil || r.Did == member.DoDone {
 			p.did = nil
-			s.tell("memory written %d times", written)
+			s.printTimed("memory written %d times", written)
 			if r.Result.Member.ID == 0 {
 				p.end("it is gone", err)
 			} else {
@@ -77,5 +77,5 @@ func (s *script) step(begin func() *process, once func(*process, member.Memory) 
 		}
 		time.Sleep(max(r.After, p.every))
 	}
-	s.tell("= it steps for ever")
+	s.printTimed("= it steps for ever")
 }

@@ -93,7 +93,7 @@ func (s *script) together(a []string) {
 			p.cancel()
 			end := "= " + who + " votes"
 			if err != nil {
-				end = "= " + who + ": " + particulars(err)
+				end = "= " + who + ": " + errorFields(err)
 			}
 			mu.Lock()
 			defer mu.Unlock()

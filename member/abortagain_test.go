@@ -54,7 +54,7 @@ func TestAbortFinishesInterruptedAbort(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					fake, host := aLearnerOfOurs()
 					var err error
-					for _, d := range []*doom{{at: point}, {}} {
+					for _, d := range []*crashPoint{{at: point}, {}} {
 						died := d.plays(t.Context(), func(ctx context.Context) {
 							var j *learner.LearnerJoiner
 							if j, err = d.joiner(fake, nil, newMember); err == nil {
@@ -135,12 +135,12 @@ func TestLeaveFinishesInterruptedLeave(t *testing.T) {
 					fake := clusterOf(3)
 					host := fake.HostOf(1)
 					var err error
-					for _, d := range []*doom{{at: point}, {}} {
+					for _, d := range []*crashPoint{{at: point}, {}} {
 						config := member.Config{Stop: d.hook("stop", host.Stop)}
 						if seen {
 							config.DataDir = host
 						}
-						died := d.plays(t.Context(), func(ctx context.Context) { err = member.Leave(ctx, doomed{fake, d}, 1, config) })
+						died := d.plays(t.Context(), func(ctx context.Context) { err = member.Leave(ctx, crashingClient{fake, d}, 1, config) })
 						require.Equal(t, d.at != "", died)
 					}
 					assert.Len(t, fake.Members(), 2)

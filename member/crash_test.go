@@ -13,8 +13,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// doom simulates a SIGKILL at one point: before or after a write, a save of the state or a hook.
-type doom struct {
+// crashPoint simulates a SIGKILL at one point: before or after a write, a save of the state or a
+// hook.
+type crashPoint struct {
 	at    string
 	mu    sync.Mutex
 	count map[string]int
@@ -24,7 +25,7 @@ type doom struct {
 }
 
 // pass counts a call. Call the returned function after that call.
-func (d *doom) pass(what string) func() {
+func (d *crashPoint) pass(what string) func() {
 	d.mu.Lock()
 	if d.count == nil {
 		d.count = map[string]int{}
@@ -37,7 +38,7 @@ func (d *doom) pass(what string) func() {
 }
 
 // reach ends the calling goroutine if this is the crash point or the process is already dead.
-func (d *doom) reach(point string) {
+func (d *crashPoint) reach(point string) {
 	d.mu.Lock()
 	d.seen = append(d.seen, point)
 	d.dead = d.dead || d.at == point
@@ -49,49 +50,49 @@ func (d *doom) reach(point string) {
 	}
 }
 
-// doomed is a client with crash points.
-type doomed struct {
+// crashingClient is a client with crash points.
+type crashingClient struct {
 	cluster.Client
-	*doom
+	*crashPoint
 }
 
-func (d doomed) Add(ctx context.Context, via cluster.Target, urls []string, learner bool) (cluster.Member, error) {
+func (d crashingClient) Add(ctx context.Context, via cluster.Target, urls []string, learner bool) (cluster.Member, error) {
 	after := d.pass("add")
 	m, err := d.Client.Add(ctx, via, urls, learner)
 	after()
 	return m, err
 }
 
-func (d doomed) MoveLeader(ctx context.Context, leader cluster.Target, to cluster.ID) error {
+func (d crashingClient) MoveLeader(ctx context.Context, leader cluster.Target, to cluster.ID) error {
 	after := d.pass("move-leader")
 	err := d.Client.MoveLeader(ctx, leader, to)
 	after()
 	return err
 }
 
-func (d doomed) Disarm(ctx context.Context, via cluster.Target, id cluster.ID) error {
+func (d crashingClient) Disarm(ctx context.Context, via cluster.Target, id cluster.ID) error {
 	defer d.pass("disarm")()
 	return d.Client.Disarm(ctx, via, id)
 }
 
-func (d doomed) Barrier(ctx context.Context, via cluster.Target) (cluster.List, error) {
+func (d crashingClient) Barrier(ctx context.Context, via cluster.Target) (cluster.List, error) {
 	defer d.pass("barrier")()
 	return d.Client.Barrier(ctx, via)
 }
 
-func (d doomed) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
+func (d crashingClient) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
 	defer d.pass("list")()
 	return d.Client.List(ctx, from...)
 }
 
-func (d doomed) Promote(ctx context.Context, via cluster.Target, id cluster.ID) error {
+func (d crashingClient) Promote(ctx context.Context, via cluster.Target, id cluster.ID) error {
 	after := d.pass("promote")
 	err := d.Client.Promote(ctx, via, id)
 	after()
 	return err
 }
 
-func (d doomed) Remove(ctx context.Context, via cluster.Target, id cluster.ID) error {
+func (d crashingClient) Remove(ctx context.Context, via cluster.Target, id cluster.ID) error {
 	after := d.pass("remove")
 	err := d.Client.Remove(ctx, via, id)
 	after()
@@ -101,7 +102,7 @@ func (d doomed) Remove(ctx context.Context, via cluster.Target, id cluster.ID) e
 // noted is a State with crash points. Saved data survives the crash.
 type noted struct {
 	*member.MemoryState
-	*doom
+	*crashPoint
 }
 
 func (n noted) Save(ctx context.Context, i member.Intent) error {
@@ -112,7 +113,7 @@ func (n noted) Save(ctx context.Context, i member.Intent) error {
 }
 
 // hook adds crash points to f.
-func (d *doom) hook(what string, f func(context.Context) error) func(context.Context) error {
+func (d *crashPoint) hook(what string, f func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		after := d.pass(what)
 		err := f(ctx)
@@ -122,7 +123,7 @@ func (d *doom) hook(what string, f func(context.Context) error) func(context.Con
 }
 
 // joiner returns a joiner with crash points for the host at url.
-func (d *doom) joiner(fake *clustertest.Cluster, state member.State, url string, change ...func(*member.Config)) (*learner.LearnerJoiner, error) {
+func (d *crashPoint) joiner(fake *clustertest.Cluster, state member.State, url string, change ...func(*member.Config)) (*learner.LearnerJoiner, error) {
 	host := fake.Host(url)
 	config := member.Config{DataDir: host, StallTimeout: time.Minute, Stop: d.hook("stop", host.Stop)}
 	config.Start = func(ctx context.Context, spec member.StartSpec) error {
@@ -134,11 +135,11 @@ func (d *doom) joiner(fake *clustertest.Cluster, state member.State, url string,
 	for _, f := range change {
 		f(&config)
 	}
-	return learner.NewJoiner(doomed{fake, d}, "new", config)
+	return learner.NewJoiner(crashingClient{fake, d}, "new", config)
 }
 
 // plays runs f as the process, and reports whether it was killed.
-func (d *doom) plays(ctx context.Context, f func(context.Context)) (died bool) {
+func (d *crashPoint) plays(ctx context.Context, f func(context.Context)) (died bool) {
 	ctx, d.kill = context.WithCancel(ctx)
 	defer d.kill()
 	done := make(chan struct{})
@@ -150,7 +151,7 @@ func (d *doom) plays(ctx context.Context, f func(context.Context)) (died bool) {
 	return d.died()
 }
 
-func (d *doom) died() bool {
+func (d *crashPoint) died() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.dead

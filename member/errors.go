@@ -21,13 +21,13 @@ const (
 	StepPromote Step = "promote"  // the promotion was requested
 	StepServe   Step = "serve"    // a voter is in the list, not yet seen to serve
 	StepRemove  Step = "remove"   // a remove was sent: the member may or may not be in the list
-	StepRetire  Step = "retire"   // of a replacement: the new member votes, the remove of the old one was sent
+	StepRetire  Step = "retire"   // in a replacement: the new member is a voter, and the old one's removal was requested
 )
 
 var steps = []Step{StepCheck, StepRemove, StepAdd, StepStart, StepCatchUp, StepPromote, StepServe, StepRetire}
 
-// furthest is the later of two steps: a list that times out after an add must
-// not claim that nothing was changed.
+// furthest returns the later of two steps. An error after an add must not report StepCheck, which
+// means that nothing was changed.
 func furthest(a, b Step) Step {
 	for i := len(steps) - 1; i >= 0; i-- {
 		if steps[i] == a || steps[i] == b {
@@ -53,8 +53,8 @@ const (
 	VerbMoveLeader Verb = "move leader" // MoveLeader
 )
 
-// leaves reports whether the verb takes a member out.
-func (v Verb) leaves() bool { return v == VerbRemove || v == VerbLeave || v == VerbAbort }
+// removesMember reports whether the operation removes its member.
+func (v Verb) removesMember() bool { return v == VerbRemove || v == VerbLeave || v == VerbAbort }
 
 // JoinError is the error of an operation on a member. It wraps the reason, the context's error
 // and the last error of a server. See [ReasonOf] and [Retryable].
@@ -76,14 +76,15 @@ type JoinError struct {
 	Hint    string   // what a person should do; never empty
 }
 
-// hinted fills in the hint.
-func (e *JoinError) hinted() *JoinError {
+// withHint fills in the hint.
+func (e *JoinError) withHint() *JoinError {
 	e.Hint = reason.Hint(e.Err)
 	return e
 }
 
-// briefly are doubts beside an error: of a hazard its name, for what it is was told then.
-func briefly(doubts []string) []string {
+// shortenWarnings shortens each hazard warning to its name. An event has already reported the
+// details.
+func shortenWarnings(doubts []string) []string {
 	var brief []string
 	for _, d := range doubts {
 		if name, _, ok := strings.Cut(d, "): "); ok && strings.HasSuffix(d, "]") {
@@ -94,13 +95,13 @@ func briefly(doubts []string) []string {
 	return brief
 }
 
-// explained reports whether the doubts that were told may be the cause.
-func (e *JoinError) explained() bool {
+// warningsRelevant reports whether the earlier warnings may explain the error.
+func (e *JoinError) warningsRelevant() bool {
 	may := []error{reason.ErrNotLive, reason.ErrStalled, reason.ErrUnhealthy, reason.ErrOneWay, reason.ErrTLS, reason.ErrNotDone}
 	return len(e.Doubts) > 0 && slices.ContainsFunc(may, func(why error) bool { return errors.Is(e.Err, why) })
 }
 
-// joinErrorJSON is a JoinError as it is kept.
+// joinErrorJSON is the JSON form of a JoinError.
 type joinErrorJSON struct {
 	Verb     Verb           `json:"verb"`
 	PeerURL  string         `json:"peerURL,omitempty"`
@@ -117,14 +118,14 @@ type joinErrorJSON struct {
 	Hint     string         `json:"hint,omitempty"`
 }
 
-// MarshalJSON keeps the error with its reason, text and hint; it shows no password.
+// MarshalJSON encodes the error with its reason, text and hint. Passwords are hidden.
 func (e *JoinError) MarshalJSON() ([]byte, error) {
 	return json.Marshal(joinErrorJSON{e.Verb, reason.Shown(e.PeerURL), e.Name, e.Step, e.MemberID, e.Old, e.About.Shown(), e.Changed,
 		reason.Shown(e.Undone), reason.Tell(e.Err), reason.Tell(e.Last), shownAll(e.Doubts), e.Hint})
 }
 
-// UnmarshalJSON reads what MarshalJSON writes: errors.Is and [ReasonOf] find the reason
-// as before.
+// UnmarshalJSON decodes the output of MarshalJSON. errors.Is and [ReasonOf] still find the
+// reason.
 func (e *JoinError) UnmarshalJSON(raw []byte) error {
 	var k joinErrorJSON
 	if err := json.Unmarshal(raw, &k); err != nil {

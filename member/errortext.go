@@ -16,8 +16,8 @@ func (e *JoinError) Error() string {
 	if e.Last != nil && !errors.Is(e.Err, e.Last) {
 		text += "; last error: " + e.Last.Error()
 	}
-	if e.explained() {
-		text += "; earlier warning: " + strings.Join(briefly(e.Doubts), "; ")
+	if e.warningsRelevant() {
+		text += "; earlier warning: " + strings.Join(shortenWarnings(e.Doubts), "; ")
 	}
 	text += ". " + e.clusterState()
 	if e.Hint != "" {

@@ -14,22 +14,22 @@ type Kind string
 const (
 	Found      Kind = "found"         // the cluster was read; Member is the joiner's entry, if any
 	Waiting    Kind = "waiting"       // nothing can be done now; Text says why
-	Ordering   Kind = "order"         // of a replacement: Text says which half comes first, and why
+	Ordering   Kind = "order"         // Text says whether a replacement adds or removes first, and why
 	Adding     Kind = "adding"        // an add is sent
 	Added      Kind = "added"         // the member list shows the new member
 	Removing   Kind = "removing"      // a remove is sent
-	Removed    Kind = "removed"       // an entry is gone from the list
+	Removed    Kind = "removed"       // the member is no longer in the list
 	Updating   Kind = "updating"      // a change of peer URLs is sent
 	Moving     Kind = "moving leader" // leadership is moved away from a member to be removed
-	Disarming  Kind = "disarming"     // the NOSPACE alarm of a member that is gone is ended
+	Disarming  Kind = "disarming"     // the NOSPACE alarm of a removed member is being disarmed
 	Stopped    Kind = "stopped"       // the Stop hook returned
-	Archived   Kind = "archived"      // the data directory was moved aside
+	Archived   Kind = "archived"      // the data directory was archived
 	Starting   Kind = "starting"      // the Start hook is called
 	Started    Kind = "started"       // the Start hook returned
-	Progressed Kind = "progressed"    // Progress says how far
+	Progressed Kind = "progressed"    // the learner is catching up; see Progress
 	Promoting  Kind = "promoting"     // the learner is about to be checked and promoted
 	GotVote    Kind = "promoted"      // the member list shows the member as a voter
-	Served     Kind = "serving"       // the new voter answers clients
+	Served     Kind = "serving"       // the new voter serves clients
 	Ready      Kind = "caught up"     // the learner has all the data, and stays a learner
 	Slotted    Kind = "slot taken"    // another learner holds the learner slot; Text names it
 	NoMargin   Kind = "no margin"     // no voter may fail now
@@ -45,8 +45,8 @@ const (
 	Failed     Kind = "failed"        // the join ends with Text
 )
 
-// Event is one thing that happened in a join. It holds no secret and is ready
-// for JSON.
+// Event reports one thing that happened in an operation. It contains no secrets and can be
+// encoded as JSON.
 type Event struct {
 	At       time.Time         `json:"at"`                 // when it happened
 	Kind     Kind              `json:"kind"`               // what happened
@@ -59,12 +59,12 @@ type Event struct {
 	Voters   int               `json:"voters,omitempty"`   // the number of voters at the last read
 	Margin   int               `json:"margin"`             // how many more voters may fail
 	Text     string            `json:"text,omitempty"`     // details for people
-	// Err is what is waited for, or what the operation ended with; find the reason
-	// with errors.Is or [ReasonOf]. In JSON it is its word, text and hint.
+	// Err is the reason for a wait, or the final error. Inspect it with errors.Is or [ReasonOf]. In
+	// JSON it has a reason word, a text and a hint.
 	Err error `json:"-"`
 }
 
-// MarshalJSON is the event for a log or a stream.
+// MarshalJSON encodes the event including Err.
 func (e Event) MarshalJSON() ([]byte, error) {
 	type plain Event
 	return json.Marshal(struct {
@@ -73,7 +73,7 @@ func (e Event) MarshalJSON() ([]byte, error) {
 	}{plain(e), reason.Tell(e.Err)})
 }
 
-// UnmarshalJSON reads what MarshalJSON writes; the reason is found as before.
+// UnmarshalJSON decodes the output of MarshalJSON. errors.Is still finds the reason in Err.
 func (e *Event) UnmarshalJSON(raw []byte) error {
 	type plain Event
 	var kept struct {

@@ -91,8 +91,8 @@ func TestResumingReplaceInClusterOfTwoRequiresState(t *testing.T) {
 	for name, state := range map[string]*member.MemoryState{"with a State": {}, "without": nil} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				fake, d := clusterOf(2), &doom{at: "remove 1 before"}
-				replace := func(d *doom) (err error) {
+				fake, d := clusterOf(2), &crashPoint{at: "remove 1 before"}
+				replace := func(d *crashPoint) (err error) {
 					d.plays(t.Context(), func(ctx context.Context) {
 						j, _ := d.joiner(fake, state, newMember)
 						_, err = j.Replace(ctx, 2, newMember)
@@ -102,7 +102,7 @@ func TestResumingReplaceInClusterOfTwoRequiresState(t *testing.T) {
 				_ = replace(d)
 				require.True(t, d.died())
 				require.Len(t, fake.LiveVoters(), 3)
-				err := replace(&doom{})
+				err := replace(&crashPoint{})
 				if state == nil {
 					require.ErrorIs(t, err, member.ErrQuorumAtRisk)
 					assert.Len(t, fake.LiveVoters(), 3)

@@ -13,11 +13,11 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Plan is what a joiner would do next, and why. Making one writes nothing.
+// Plan describes what a joiner would do next, and why. Planning changes nothing.
 type Plan struct {
-	Do       Do                `json:"do"`       // the next act; DoRefuse and DoDone end a join
-	Member   cluster.Member    `json:"member"`   // the entry it concerns, zero for an add
-	Text     string            `json:"text"`     // why, for a person
+	Do       Do                `json:"do"`       // the next action; DoRefuse and DoDone end a join
+	Member   cluster.Member    `json:"member"`   // the affected member; zero for an add
+	Text     string            `json:"text"`     // human-readable explanation
 	Why      error             `json:"-"`        // the cause of DoRefuse or DoWait; see [ReasonOf]
 	Forecast cluster.Forecast  `json:"forecast"` // the effect of the promotion; zero if the member is a voter
 	Hazards  []version.Finding `json:"hazards"`  // known bugs of the etcd releases involved
@@ -26,7 +26,7 @@ type Plan struct {
 	Doubts []string `json:"doubts,omitempty"`
 	// Unasked lists the checks that were skipped because they write to the raft log.
 	Unasked  []string `json:"unasked,omitempty"`
-	Unproven bool     `json:"unproven,omitempty"` // of DoDone: see [Result]
+	Unproven bool     `json:"unproven,omitempty"` // only with DoDone; see [Result]
 	// Order is the order of a replacement, and Because explains it; empty if the old member is
 	// already removed.
 	Order   Order  `json:"order,omitempty"`
@@ -47,7 +47,7 @@ func (p Plan) MarshalJSON() ([]byte, error) {
 	}{plain(p), reason.Tell(p.Why), encodeHazards(p.Hazards)})
 }
 
-// UnmarshalJSON reads what MarshalJSON writes; the reason is found as before.
+// UnmarshalJSON decodes the output of MarshalJSON. errors.Is still finds the reason in Why.
 func (p *Plan) UnmarshalJSON(raw []byte) error {
 	type plain Plan
 	kept := struct {
@@ -115,8 +115,8 @@ func (op *operation) plan(ctx context.Context) (Plan, error) {
 		return Plan{}, op.report.joinError(c.ReadErr)
 	}
 	p := Plan{Order: act.Order, Because: reason.Shown(act.Because), Do: act.Do, Member: act.Member.Shown(), Text: reason.Shown(act.Text), Why: reason.Discreet(act.Why), Snapshot: c.Snapshot.Shown(),
-		Forecast: foreseen(c, act), Rules: act.Rules,
-		Hazards: version.Hazards(c.Snapshot.ServerVersions(), c.Policy.ServerVersion), Doubts: doubtsBeside(c, act)}
+		Forecast: promotionForecast(c, act), Rules: act.Rules,
+		Hazards: version.Hazards(c.Snapshot.ServerVersions(), c.Policy.ServerVersion), Doubts: extraWarnings(c, act)}
 	if f := cluster.Foresee(c.Snapshot, cluster.ToAddLearner, cluster.Member{}); act.Do == decide.DoAddLearner && f.Refused != "" {
 		p.Doubts = append(p.Doubts, "etcd would refuse the add now: "+f.Refused)
 	}
@@ -130,14 +130,14 @@ func (op *operation) plan(ctx context.Context) (Plan, error) {
 	return p, nil
 }
 
-// doubtsBeside are those that the act does not tell already.
-func doubtsBeside(c decide.Case, act decide.Act) []string {
+// extraWarnings returns the warnings that are missing from the text of act.
+func extraWarnings(c decide.Case, act decide.Act) []string {
 	return slices.DeleteFunc(append(decide.Warnings(c), decide.EvenWarning(c, act)), func(line string) bool { return strings.Contains(act.Text, line) })
 }
 
-// foreseen is the forecast of the vote that the join ends with: none where our member has
-// one, and keeps it.
-func foreseen(c decide.Case, act decide.Act) cluster.Forecast {
+// promotionForecast returns the effect of the promotion on the quorum; zero if the member is a
+// voter and remains one.
+func promotionForecast(c decide.Case, act decide.Act) cluster.Forecast {
 	if ours, found := c.Own(); found && ours.Voting() && act.Do != decide.DoRemove {
 		return cluster.Forecast{}
 	}

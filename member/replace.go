@@ -18,37 +18,42 @@ type Replacement struct {
 	Because string `json:"because,omitempty"`
 }
 
-// Replace puts the joiner's server, which will listen on peerURL, in the place of the
-// member with the ID old: the new one joins as by Join, and the old one is removed, its
-// leadership moved away first. It says which of the two came first, and why, in its result
-// and in the event [Ordering]; [Engine.PlanReplace] says it before.
+// Replace joins the server that will listen on peerURL, like Join, and removes the member with
+// the ID old. If old is the leader, the leadership is transferred first. The result and the event
+// [Ordering] report the order and its reason; [Engine.PlanReplace] reports them in advance.
 //
-// The old member stays until the new one votes and serves, wherever that can be. It goes
-// first where it is in the way: it has the same peer URLs (a replacement in place), the
-// same name, or its data is in our directory; where it is a learner; and where it is
-// silent, and etcd or the gate would let nobody in before it is gone (one dead of three is
-// always such a case). Nobody is removed first unless the rest keeps its quorum and the
-// join can go on afterwards. Where no order is safe it is refused with [ErrQuorumAtRisk],
-// nothing is written, and the hint names what would be safe.
+// Normally old is removed after the new voter serves clients. It is removed first if:
 //
-// In place, the disk of old may be lost, or its machine renewed, or it may run still: once
-// its entry is gone, Config.Stop is called, and data that is old's is moved aside by
-// Config.DataDir, which Config.Rejoin must allow: without that, data of old that is there
-// is a refusal, before anything is written. A voter that runs is taken out as well, where
-// the rest keeps its quorum: with three voters none may fail then until the new one votes.
-// It stays until Config.MayAdd has agreed, while another learner may hold the slot, and
-// while another voter is missing that was there when this began.
+//   - it has the same peer URLs (a replacement in place) or the same name;
+//   - its data is in this host's data directory;
+//   - it is a learner; or
+//   - it is down and blocks the add or the promotion, as one dead voter of three always does.
+//
+// Removing first requires that the remaining voters keep the quorum and that the join can
+// continue afterwards. If neither order is safe, Replace changes nothing and returns
+// [ErrQuorumAtRisk] with a hint that names a safe alternative.
+//
+// In a replacement in place, old may have lost its disk or may still be running. After the
+// removal, Replace calls the stop hook and archives the data of old through Config.DataDir. If
+// such data exists, Config.Rejoin is required; otherwise Replace refuses before the first write.
+//
+// A running voter can be removed first, too. A cluster of three then tolerates no failure until
+// the new member is promoted. That removal needs the approval of Config.MayAdd. It waits while
+// another learner may hold the learner slot, and while another voter that was present at the
+// beginning is missing.
 //
 // If another voter joins during the call, Replace waits up to 30 seconds to see which member it
 // replaces. If that is old, Replace fails with [ErrNoMember] instead of growing the cluster.
 //
-// The server of an old member elsewhere is not touched: it is for its host to stop it, once
-// Replace has succeeded. To call it again after any failure, a crash included, is right: it
-// finds by looking which half is done. With an even number of voters only Config.State tells
-// a new member that came in old's place from one that was there: without it a live voter is
-// not removed then, and the error says so. That old is not in the list is proven, which takes a
-// second, and counts as done: an ID that was never there does so, too. What a failed join
-// leaves is undone as Join would; a member that was removed does not come back.
+// If old runs on another host, stop its server there after Replace has succeeded.
+//
+// Replace can be called again after any failure or crash, and then does only what is missing.
+// With an even number of voters, it needs Config.State to distinguish the replacement of old from
+// a member that existed before. Without State, it then refuses to remove a running voter.
+//
+// If old is absent from the member list, Replace confirms that, which takes a second, and treats
+// the removal as done. This includes an ID that never existed. A failed join is undone as in
+// Join, but a removed member is never restored.
 func (e *Engine) Replace(ctx context.Context, old cluster.ID, peerURL string) (Replacement, error) {
 	op, err := e.beginReplace(ctx, VerbReplace, old, peerURL)
 	if err != nil {

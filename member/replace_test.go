@@ -368,7 +368,7 @@ func TestReplaceResumesAfterCrash(t *testing.T) {
 				}
 				return &member.MemoryState{}
 			}
-			replace := func(ctx context.Context, t *testing.T, fake *clustertest.Cluster, kept *member.MemoryState, d *doom) (r member.Replacement, err error) {
+			replace := func(ctx context.Context, t *testing.T, fake *clustertest.Cluster, kept *member.MemoryState, d *crashPoint) (r member.Replacement, err error) {
 				d.plays(ctx, func(ctx context.Context) {
 					j, _ := d.joiner(fake, kept, s.url, func(c *member.Config) { c.Rejoin = true })
 					r, err = j.Replace(ctx, s.old, s.url)
@@ -385,7 +385,7 @@ func TestReplaceResumesAfterCrash(t *testing.T) {
 			}
 			var points []string
 			synctest.Test(t, func(t *testing.T) {
-				d := &doom{}
+				d := &crashPoint{}
 				_, err := replace(t.Context(), t, begin(), state(), d)
 				require.NoError(t, err)
 				for _, point := range d.seen {
@@ -402,11 +402,11 @@ func TestReplaceResumesAfterCrash(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
 						fake, kept := begin(), state()
 						live := len(fake.LiveVoters())
-						d := &doom{at: point}
+						d := &crashPoint{at: point}
 						_, _ = replace(t.Context(), t, fake, kept, d)
 						require.True(t, d.died())
 						sound(t, fake)
-						r, err := replace(t.Context(), t, fake, kept, &doom{})
+						r, err := replace(t.Context(), t, fake, kept, &crashPoint{})
 						require.NoError(t, err)
 						sound(t, fake)
 						assert.Equal(t, s.voters, r.Voters)

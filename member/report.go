@@ -92,7 +92,7 @@ func (r *reporter) reached(s Step) {
 	if s == StepRemove && r.step == StepServe {
 		s = StepRetire
 	}
-	if s = furthest(r.step, s); s != r.step && (!r.verb.leaves() || s == StepRemove) {
+	if s = furthest(r.step, s); s != r.step && (!r.verb.removesMember() || s == StepRemove) {
 		r.step, r.lastErr = s, nil
 	}
 }

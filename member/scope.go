@@ -47,7 +47,7 @@ func (s *scope) forgetEntry() {
 
 // joining reports whether the operation works towards starting or promoting a member.
 func (s *scope) joining() bool {
-	return !s.journal.InUndo() && !s.verb.leaves() && s.verb != VerbMoveLeader
+	return !s.journal.InUndo() && !s.verb.removesMember() && s.verb != VerbMoveLeader
 }
 
 // newMember describes the member to add.

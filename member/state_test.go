@@ -18,7 +18,7 @@ import (
 )
 
 // process joins as one process of a host does, with a State that outlives it.
-func process(ctx context.Context, fake *clustertest.Cluster, state *member.MemoryState, d *doom, url string, change ...func(*member.Config)) (r member.Result, err error) {
+func process(ctx context.Context, fake *clustertest.Cluster, state *member.MemoryState, d *crashPoint, url string, change ...func(*member.Config)) (r member.Result, err error) {
 	d.plays(ctx, func(ctx context.Context) {
 		var j *learner.LearnerJoiner
 		if j, err = d.joiner(fake, state, url, change...); err == nil {
@@ -30,7 +30,7 @@ func process(ctx context.Context, fake *clustertest.Cluster, state *member.Memor
 
 // dies runs a join that is killed at a point, and reports whether it reached that point.
 func dies(ctx context.Context, fake *clustertest.Cluster, state *member.MemoryState, at, url string) bool {
-	d := &doom{at: at}
+	d := &crashPoint{at: at}
 	_, _ = process(ctx, fake, state, d, url)
 	return d.died()
 }
@@ -52,7 +52,7 @@ func failing(c *member.Config) {
 func TestStateIdentifiesOwnEntryAfterCrashAtAnyPoint(t *testing.T) {
 	var points []string
 	synctest.Test(t, func(t *testing.T) {
-		fake, state, d := clusterOf(3), &member.MemoryState{}, &doom{}
+		fake, state, d := clusterOf(3), &member.MemoryState{}, &crashPoint{}
 		_, err := process(t.Context(), fake, state, d, newMember)
 		require.NoError(t, err)
 		assert.False(t, pending(t, state), "it is done")
@@ -85,7 +85,7 @@ func diesAt(t *testing.T, point string, then func(*member.Config)) {
 		assert.True(t, note.Added)
 	}
 
-	second := &doom{}
+	second := &crashPoint{}
 	change := []func(*member.Config){}
 	if then != nil {
 		change = append(change, then)
@@ -118,9 +118,9 @@ func diesAt(t *testing.T, point string, then func(*member.Config)) {
 // After a crash before the ID was saved, the next join adopts the entry with a warning.
 func TestFailedJoinUndoesEarlierAddOnlyIfIDWasSaved(t *testing.T) {
 	for point, tc := range map[string]struct {
-		stays bool
-		told  string
-		stops int
+		stays   bool
+		warning string
+		stops   int
 	}{
 		"add 1 after":    {true, "or from another client; the join uses it, and keeps it on failure", 0},
 		"save 2 after":   {false, "", 1}, // the hook has failed, and may have started something
@@ -131,11 +131,11 @@ func TestFailedJoinUndoesEarlierAddOnlyIfIDWasSaved(t *testing.T) {
 				fake, state := clusterOf(3), &member.MemoryState{}
 				require.True(t, dies(t.Context(), fake, state, point, newMember))
 				var lines []string
-				_, err := process(t.Context(), fake, state, &doom{}, newMember, failing, told(&lines))
+				_, err := process(t.Context(), fake, state, &crashPoint{}, newMember, failing, collectWarnings(&lines))
 				require.ErrorContains(t, err, "no such image")
 				_, listed := ours(fake)
 				assert.Equal(t, tc.stays, listed)
-				assert.Contains(t, fmt.Sprint(lines), tc.told)
+				assert.Contains(t, fmt.Sprint(lines), tc.warning)
 				assert.Equal(t, tc.stops, fake.Count(clustertest.OpStop))
 			})
 		})
@@ -151,8 +151,8 @@ func ours(fake *clustertest.Cluster) (cluster.Member, bool) {
 	return cluster.Member{}, false
 }
 
-// told collects the warnings of a join in lines.
-func told(lines *[]string) func(*member.Config) {
+// collectWarnings collects the warnings of a join in lines.
+func collectWarnings(lines *[]string) func(*member.Config) {
 	return func(c *member.Config) {
 		c.Observe = func(e member.Event) {
 			if e.Kind == member.Warned {
@@ -172,10 +172,10 @@ func TestJoinWithStateRemovesOwnLearnerAtFormerAddress(t *testing.T) {
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_, err := process(ctx, fake, &member.MemoryState{}, &doom{}, newMember)
+		_, err := process(ctx, fake, &member.MemoryState{}, &crashPoint{}, newMember)
 		require.ErrorIs(t, err, member.ErrSlotTaken, "without the State")
 
-		r, err := process(t.Context(), fake, state, &doom{}, newMember)
+		r, err := process(t.Context(), fake, state, &crashPoint{}, newMember)
 		require.NoError(t, err)
 		assert.Equal(t, 4, r.Voters)
 		assert.Len(t, fake.Members(), 4)
@@ -191,13 +191,13 @@ func TestJoinReportsAndIgnoresInvalidState(t *testing.T) {
 		return n
 	}
 	for name, tc := range map[string]struct {
-		note member.Intent
-		fail error
-		told string
+		note    member.Intent
+		fail    error
+		warning string
 	}{
-		"of another cluster": {note: note(func(n *member.Intent) { n.ClusterID = 0xbad }), told: "saved state: it belongs to cluster bad"},
-		"of one removed":     {note: note(func(n *member.Intent) { n.MemberID = 77 }), told: "member 4d is not in the member list"},
-		"damaged":            {fail: errors.New("the state file is damaged"), told: "ignoring the saved state, which cannot be read: the state file is damaged"},
+		"of another cluster": {note: note(func(n *member.Intent) { n.ClusterID = 0xbad }), warning: "saved state: it belongs to cluster bad"},
+		"of one removed":     {note: note(func(n *member.Intent) { n.MemberID = 77 }), warning: "member 4d is not in the member list"},
+		"damaged":            {fail: errors.New("the state file is damaged"), warning: "ignoring the saved state, which cannot be read: the state file is damaged"},
 		"of a voter":         {note: note(func(*member.Intent) {})}, // member 3 is no learner: nothing is done to it
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -207,14 +207,14 @@ func TestJoinReportsAndIgnoresInvalidState(t *testing.T) {
 				var lines []string
 				host := fake.Host(newMember)
 				config := member.Config{Start: host.Start, State: state}
-				told(&lines)(&config)
+				collectWarnings(&lines)(&config)
 				j, err := learner.NewJoiner(fake, "new", config)
 				require.NoError(t, err)
 				r, err := j.Join(t.Context(), newMember)
 				require.NoError(t, err)
 				assert.Equal(t, 4, r.Voters)
-				if tc.told != "" {
-					assert.Contains(t, fmt.Sprint(lines), tc.told)
+				if tc.warning != "" {
+					assert.Contains(t, fmt.Sprint(lines), tc.warning)
 				}
 				n, err := state.MemoryState.Load(t.Context())
 				require.NoError(t, err)
@@ -260,7 +260,7 @@ func TestJoinFailsBeforeAnyWriteIfStateCannotBeSaved(t *testing.T) {
 
 		var lines []string
 		config := member.Config{Start: fake.Host(newMember).Start, State: &broken{clear: errors.New("read-only file system")}}
-		told(&lines)(&config)
+		collectWarnings(&lines)(&config)
 		j, err = learner.NewJoiner(fake, "new", config)
 		require.NoError(t, err)
 		_, err = j.Join(t.Context(), newMember)
@@ -313,7 +313,7 @@ func TestUndoKeepsLearnerWithUndecidedPromotion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, state := clusterOf(3), &member.MemoryState{}
 		require.True(t, dies(t.Context(), fake, state, "promote 1 before", newMember))
-		_, err := process(t.Context(), fake, state, &doom{}, newMember, failing, func(c *member.Config) { c.OnFailure = member.Undo })
+		_, err := process(t.Context(), fake, state, &crashPoint{}, newMember, failing, func(c *member.Config) { c.OnFailure = member.Undo })
 		require.ErrorContains(t, err, "was kept: it may already be a voter")
 		_, listed := ours(fake)
 		assert.True(t, listed)

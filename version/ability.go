@@ -112,7 +112,7 @@ func (a Ability) Range() Range {
 	return abilities[a].in
 }
 
-// String is what the ability is, in a few words.
+// String returns a short description of the ability.
 func (a Ability) String() string {
 	if a < 0 || int(a) >= len(abilities) {
 		return fmt.Sprintf("ability %d", int(a))

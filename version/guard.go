@@ -16,8 +16,8 @@ var ErrNoVersion = errors.New("no etcd server reported its version")
 type Server struct {
 	Member   uint64 // its ID
 	Name     string // empty while the member has not been started
-	Endpoint string // where it was asked
-	Version  string // what it says it runs; empty if it did not answer
+	Endpoint string // the URL that was queried
+	Version  string // the reported version; empty if it did not respond
 }
 
 func (s Server) String() string {
@@ -34,7 +34,7 @@ func (s Server) String() string {
 // Seen holds the members' versions from one read of the cluster.
 type Seen struct {
 	Answered []Server
-	Silent   []Server // asked, but did not answer
+	Silent   []Server // the servers that did not respond
 }
 
 // Passed is the result of a successful [Guard].
@@ -88,13 +88,13 @@ func Guard(seen Seen) (Passed, error) {
 	case unreadable != nil:
 		return Passed{}, unreadable
 	case len(passed.Versions) == 0:
-		return Passed{}, nobody(seen.Silent)
+		return Passed{}, noVersionError(seen.Silent)
 	}
 	passed.Lowest = Lowest(passed.Versions...)
 	return passed, nil
 }
 
-func nobody(silent []Server) error {
+func noVersionError(silent []Server) error {
 	if len(silent) == 0 {
 		return fmt.Errorf("%w: there was none to ask", ErrNoVersion)
 	}

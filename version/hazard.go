@@ -10,7 +10,7 @@ import (
 // ErrHazard matches every [*HazardError].
 var ErrHazard = errors.New("known hazard of these etcd versions")
 
-// Severity is what a joiner should do about a hazard.
+// Severity says how a joiner should treat a hazard.
 type Severity int
 
 const (
@@ -60,7 +60,7 @@ type Finding struct {
 	By    Version   // joiner's version if it is affected
 }
 
-// String is the finding on one line, for a log.
+// String formats the finding as one line.
 func (f Finding) String() string {
 	var who []string
 	for _, v := range f.Found {

@@ -25,7 +25,7 @@ func (c *Cluster) applyAdd(m cluster.Member) error {
 	n := &node{Member: clone(m), voter: !m.Learner, added: c.now}
 	c.nodes = append(c.nodes, n)
 	c.remember()
-	c.meet(n)
+	c.dialEntry(n)
 	return nil
 }
 
@@ -78,16 +78,16 @@ func (c *Cluster) applyRemove(id cluster.ID) error {
 	c.removed[id] = true
 	c.remember()
 	if told != nil {
-		c.tell(told)
+		c.exitIfConnected(told)
 	}
 	return nil
 }
 
-// tell makes a removed server exit if it is running and connected. It is called again when the
-// server reconnects.
-func (c *Cluster) tell(p *process) {
+// exitIfConnected makes a removed server exit if it is running and connected. It is called again
+// when the server reconnects.
+func (c *Cluster) exitIfConnected(p *process) {
 	if p.up() && !c.knob(p.id).cut {
-		c.expel(p)
+		c.notifyRemoved(p)
 	}
 }
 
@@ -104,6 +104,6 @@ func (c *Cluster) applyUpdate(id cluster.ID, urls []string, keepsLearner bool) e
 		n.Learner = false // in the list; not in raft (etcd #21694)
 	}
 	c.remember()
-	c.meet(n)
+	c.dialEntry(n)
 	return nil
 }

@@ -48,8 +48,8 @@ func (b *bootstrap) check() *cluster.ExitError {
 	return b.match()
 }
 
-// askPeers asks the others in the order of their URLs; the first answer wins, and
-// it is that server's own list, perhaps a stale one.
+// askPeers requests the member list from the peers, in the order of their URLs. It uses the first
+// response, which may be stale.
 func (b *bootstrap) askPeers() (hung time.Duration, list []cluster.Member) {
 	entries, _ := parseInitial(b.spec.InitialCluster)
 	for _, u := range peersOf(entries, b.spec.Name) {
@@ -58,7 +58,7 @@ func (b *bootstrap) askPeers() (hung time.Duration, list []cluster.Member) {
 		case b.reaches(p):
 			return hung, b.c.viewOf(p)
 		default:
-			hung += peerPatience
+			hung += peerTimeout
 		}
 	}
 	return hung, nil

@@ -108,8 +108,8 @@ func (c *Cluster) Calls() []Call {
 	return c.recorded(func(Call) bool { return true })
 }
 
-// Writes are the calls to change the member list that have reached the cluster,
-// refused ones and those with lost answers too.
+// Writes returns the membership requests that reached the cluster, even if they were refused or
+// their response was lost.
 func (c *Cluster) Writes() []Call {
 	return c.recorded(func(call Call) bool { return call.Op.changesList() && call.Reached })
 }

@@ -141,15 +141,15 @@ func (w *wait) in(now time.Time, seconds float64) {
 	w.until(now.Add(time.Duration(math.Ceil(seconds*float64(time.Second))) + 1))
 }
 
-// errWait says that there is no answer yet.
+// errWait means that the response is not ready yet.
 var errWait = errors.New("clustertest: no answer yet")
 
-// asking tries, on the present state, to answer a call. It returns errWait until
-// it can, and says through its argument when to try again at the latest.
-type asking[T any] func(*wait) (T, error)
+// responder tries to respond to a call in the current state. Until it can, it returns errWait and
+// sets the time of the next attempt in its argument.
+type responder[T any] func(*wait) (T, error)
 
-// await asks until there is an answer or ctx ends.
-func await[T any](ctx context.Context, c *Cluster, ask asking[T]) (T, error) {
+// await retries until there is a response or ctx ends.
+func await[T any](ctx context.Context, c *Cluster, ask responder[T]) (T, error) {
 	for {
 		var zero T
 		if ctx.Err() != nil {
@@ -163,9 +163,9 @@ func await[T any](ctx context.Context, c *Cluster, ask asking[T]) (T, error) {
 	}
 }
 
-// attempt asks once. If there is no answer yet, the function that it returns
-// waits until there may be one.
-func attempt[T any](c *Cluster, ask asking[T]) (T, func(context.Context), error) {
+// attempt tries once. If the response is not ready, it returns a function that waits for the next
+// attempt.
+func attempt[T any](c *Cluster, ask responder[T]) (T, func(context.Context), error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.settle(time.Now())

@@ -1,31 +1,25 @@
-// Package clustertest is an in-memory etcd cluster that implements
-// [cluster.Client], for unit tests of whatever joins members: an installer, an
-// operator, a program of one's own.
+// Package clustertest is an in-memory etcd cluster that implements [cluster.Client], for unit
+// tests of installers, operators and other programs that add members.
 //
 //	cluster := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 //	host := cluster.Host("http://d:2380")
 //	joiner, err := learner.NewJoiner(cluster, "m4", member.Config{Start: host.Start, StopMember: host.StopMember})
 //
-// It is a cluster, not a mock. It keeps a raft log with an index, the members
-// with their roles and names, what each server has received and applied, and who
-// leads; and it answers, refuses, waits and loses quorum as etcd does, with
-// etcd's error values, by the version each server runs. A test says what happens
-// to the machines ([Cluster.Kill], [Cluster.Pause], [Cluster.CutPeer],
-// [Cluster.Lag], [Host.Wipe], …) or to single calls ([Cluster.Fault]), and then
-// asks what was done ([Cluster.Calls], [Cluster.Writes]) and whether the cluster
-// came through it ([Cluster.HasQuorum], [Cluster.QuorumLost],
-// [Cluster.VotesGivenToDead]).
+// It simulates the raft log, the member list, the leader, and each server's received and applied
+// index. It responds, refuses, waits and loses its quorum like the etcd release of each server,
+// with etcd's error values. A test injects faults into machines ([Cluster.Kill], [Cluster.Pause],
+// [Cluster.CutPeer], [Cluster.Lag], [Host.Wipe], …) or single calls ([Cluster.Fault]). Then it
+// checks the requests ([Cluster.Calls], [Cluster.Writes]) and the cluster's health
+// ([Cluster.HasQuorum], [Cluster.QuorumLost], [Cluster.VotesGivenToDead]).
 //
-// Time is time.Now. Nothing runs in the background: the state is brought up to
-// the present whenever it is asked for, and a waiting call waits on a timer, its
-// context or another call. So the cluster works under testing/synctest, where a
-// seven-second timeout costs nothing; make it inside the bubble that uses it. All
-// methods may be called concurrently.
+// The cluster uses time.Now and has no background goroutines. Each call advances the state to the
+// current time, and blocks only on a timer, its context or another call. So timeouts take no real
+// time under testing/synctest; create the cluster inside the bubble that uses it. All methods may
+// be called concurrently.
 //
-// What it does not have: keys and values (entries are only counted), partitions
-// other than members cut off one by one, limits and rules that differ from server
-// to server, and auth but for [Cluster.Deny]. The conformance suite of module
-// etcdtest holds it to real servers; where the two differ this one is wrong.
+// Its limits: entries are only counted and have no keys or values, partitions cut off single
+// members, all servers share the same limits and rules, and auth is limited to [Cluster.Deny].
+// The conformance suite in etcdtest compares it with real servers; any difference is a bug here.
 package clustertest
 
 import (
@@ -61,19 +55,19 @@ type Cluster struct {
 	events  []event
 
 	raft
-	nodes   []*node // the member list as committed
-	removed map[cluster.ID]bool
-	minted  map[string]cluster.ID // which ID a set of URLs got in which second
-	nextID  cluster.ID
-	history []view
-	hosts   []*Host
-	knobs   map[cluster.ID]*knobs
+	nodes     []*node // the member list as committed
+	removed   map[cluster.ID]bool
+	issuedIDs map[string]cluster.ID // which ID a set of URLs got in which second
+	nextID    cluster.ID
+	history   []view
+	hosts     []*Host
+	knobs     map[cluster.ID]*knobs
 
 	options
 	journal
 	faults
 	carriers
-	witness
+	violationLog
 }
 
 var _ cluster.Client = (*Cluster)(nil)
@@ -115,16 +109,16 @@ type node struct {
 // With testing/synctest, call New inside the bubble that uses the cluster; otherwise its methods panic.
 func New(peerURLs ...string) *Cluster {
 	c := &Cluster{
-		Timing:   defaultTiming,
-		changed:  make(chan struct{}),
-		now:      time.Now(),
-		raft:     raft{term: 2, last: startIndex, commit: startIndex},
-		removed:  map[cluster.ID]bool{},
-		minted:   map[string]cluster.ID{},
-		knobs:    map[cluster.ID]*knobs{},
-		options:  options{version: version.MustParse(defaultVersion), limit: 1, database: emptyDB, routes: map[string]cluster.ID{}, webs: map[string]Web{}},
-		faults:   newFaults(),
-		carriers: carriers{carried: map[*process]int{}, held: map[string]time.Time{}},
+		Timing:    defaultTiming,
+		changed:   make(chan struct{}),
+		now:       time.Now(),
+		raft:      raft{term: 2, last: startIndex, commit: startIndex},
+		removed:   map[cluster.ID]bool{},
+		issuedIDs: map[string]cluster.ID{},
+		knobs:     map[cluster.ID]*knobs{},
+		options:   options{version: version.MustParse(defaultVersion), limit: 1, database: emptyDB, routes: map[string]cluster.ID{}, webs: map[string]Web{}},
+		faults:    newFaults(),
+		carriers:  carriers{carried: map[*process]int{}, held: map[string]time.Time{}},
 	}
 	for _, urls := range peerURLs {
 		c.found(strings.Split(urls, ","))

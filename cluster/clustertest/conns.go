@@ -66,7 +66,7 @@ func (w *way) goesWrong(f Fault) {
 	})
 }
 
-func (w *way) told(err error) error {
+func (w *way) wrapError(err error) error {
 	var known *cluster.WriteError
 	if errors.As(err, &known) {
 		return err

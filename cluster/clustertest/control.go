@@ -31,13 +31,13 @@ func (c *Cluster) Restart(id cluster.ID) {
 			h.resume("")
 		case n != nil:
 			c.run(n)
-			c.introduce(n)
+			c.setPublished(n)
 		}
 	})
 }
 
-// introduce fills in what a running member has published.
-func (c *Cluster) introduce(n *node) {
+// setPublished fills in what a running member has published.
+func (c *Cluster) setPublished(n *node) {
 	if n.Name == "" {
 		n.Name = "m" + n.ID.String()
 	}
@@ -49,8 +49,7 @@ func (c *Cluster) introduce(n *node) {
 	c.remember()
 }
 
-// Pause stops a member's server as SIGSTOP does: its ports accept connections,
-// and nothing answers.
+// Pause freezes a member's server like SIGSTOP: its ports accept connections but never respond.
 func (c *Cluster) Pause(id cluster.ID) { c.setPaused(id, true) }
 
 // Resume ends Pause.
@@ -60,20 +59,20 @@ func (c *Cluster) setPaused(id cluster.ID, paused bool) {
 	c.change(func() {
 		if p := c.proc(id); p != nil {
 			p.paused = paused
-			c.back(p)
+			c.restoreLink(p)
 		}
 	})
 }
 
-// CutPeer cuts the link between a member and all others. Its client port answers
-// still; what it knows stays as it was. A voter finds itself without a leader
-// after an election timeout; a learner never does.
+// CutPeer cuts the link between a member and all others. Its client port still responds, with
+// stale data. A voter notices the loss of its leader after an election timeout; a learner never
+// does.
 func (c *Cluster) CutPeer(id cluster.ID) {
 	c.change(func() {
 		c.knob(id).cut = true
 		c.after(c.Timing.Election, func() { c.forgetLeader(id) })
 		if p := c.proc(id); p != nil {
-			c.back(p)
+			c.restoreLink(p)
 		}
 	})
 }
@@ -83,16 +82,16 @@ func (c *Cluster) HealPeer(id cluster.ID) {
 	c.change(func() {
 		c.knob(id).cut = false
 		if p := c.proc(id); p != nil {
-			c.back(p)
+			c.restoreLink(p)
 		}
 	})
 }
 
-// back updates p's peer link, and makes p exit if it was removed in the meantime.
-func (c *Cluster) back(p *process) {
+// restoreLink updates p's peer link, and makes p exit if it was removed in the meantime.
+func (c *Cluster) restoreLink(p *process) {
 	c.relink(p)
 	if c.removed[p.id] {
-		c.tell(p)
+		c.exitIfConnected(p)
 	}
 }
 
@@ -229,7 +228,7 @@ func (c *Cluster) AddRaw(m cluster.Member) cluster.ID {
 		n := &node{Member: m, voter: !m.Learner, added: c.now}
 		c.nodes = append(c.nodes, n)
 		c.remember()
-		c.meet(n)
+		c.dialEntry(n)
 	})
 	return m.ID
 }
@@ -256,7 +255,7 @@ func (c *Cluster) Updated(id cluster.ID, peerURLs ...string) {
 		n.PeerURLs = slices.Clone(peerURLs)
 		h.peerAddrs = append(h.peerAddrs, whereAll(peerURLs)...)
 		c.remember()
-		c.meet(n)
+		c.dialEntry(n)
 	})
 }
 
@@ -328,9 +327,9 @@ func (c *Cluster) Undecided(on bool) { c.change(func() { c.undecided = on }) }
 // Downgrading says whether a downgrade of the cluster is under way.
 func (c *Cluster) Downgrading(on bool) { c.change(func() { c.downgrading = on }) }
 
-// SnapshotJoin lets new members receive a snapshot in place of the log. From 3.6
-// on their client port is then silent for seven seconds; with an index above 5000
-// it stays so until anything more is committed.
+// SnapshotJoin makes new members receive a snapshot instead of the log. Since 3.6, their client
+// port is then unresponsive for seven seconds. If the index is above 5000, that lasts until the
+// next commit.
 func (c *Cluster) SnapshotJoin(on bool) { c.change(func() { c.snapshotJoin = on }) }
 
 // Supervised simulates a supervisor that runs the servers. Start then returns nil for a failed
@@ -356,9 +355,9 @@ func (c *Cluster) Put(n int) {
 // Route directs a URL to a member's server, overriding any other listener. ID 0 removes the route.
 func (c *Cluster) Route(url string, id cluster.ID) {
 	c.change(func() {
-		c.routes[where(url)] = id
+		c.routes[hostPortOf(url)] = id
 		if id == 0 {
-			delete(c.routes, where(url))
+			delete(c.routes, hostPortOf(url))
 		}
 	})
 }

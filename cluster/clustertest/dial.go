@@ -16,7 +16,7 @@ import (
 
 const clientPort = "2379"
 
-// clientURLs are where a server with these peer URLs serves clients.
+// clientURLs returns the client URLs of a server with these peer URLs.
 func clientURLs(peerURLs []string) []string {
 	var urls []string
 	for _, raw := range peerURLs {
@@ -33,8 +33,8 @@ func clientURLs(peerURLs []string) []string {
 
 func split(urls []string) []string { return strings.Split(strings.Join(urls, ","), ",") }
 
-// where returns the host and port of a URL. Results are cached, because every call needs them.
-func where(raw string) string {
+// hostPortOf returns the host and port of a URL. Results are cached, because every call needs them.
+func hostPortOf(raw string) string {
 	if address, ok := addresses.Load(raw); ok {
 		return address.(string)
 	}
@@ -51,7 +51,7 @@ var addresses sync.Map // by URL
 func whereAll(urls []string) []string {
 	var addrs []string
 	for _, u := range urls {
-		addrs = append(addrs, where(u))
+		addrs = append(addrs, hostPortOf(u))
 	}
 	return addrs
 }
@@ -59,7 +59,7 @@ func whereAll(urls []string) []string {
 // onClientURL returns the server at a client URL. It tries the routes, then the listen addresses,
 // then the advertised URLs.
 func (c *Cluster) onClientURL(url string) *process {
-	addr := where(url)
+	addr := hostPortOf(url)
 	if id, ok := c.routes[addr]; ok {
 		return c.openProc(id)
 	}
@@ -69,9 +69,9 @@ func (c *Cluster) onClientURL(url string) *process {
 	return c.listening(func(p *process) bool { return slices.Contains(whereAll(c.knob(p.id).clientURLs), addr) })
 }
 
-// onPeerURL is the server that answers on a peer URL.
+// onPeerURL returns the server that responds at a peer URL.
 func (c *Cluster) onPeerURL(url string) *process {
-	addr := where(url)
+	addr := hostPortOf(url)
 	if id, ok := c.routes[addr]; ok {
 		return c.openProc(id)
 	}
@@ -90,7 +90,7 @@ func (c *Cluster) listening(there func(*process) bool) *process {
 // onMetricsURL returns the server at t's metrics URL. Unless it is routed elsewhere, any such URL
 // leads to t's own server.
 func (c *Cluster) onMetricsURL(t cluster.Target) *process {
-	if id, ok := c.routes[where(t.MetricsURL)]; ok {
+	if id, ok := c.routes[hostPortOf(t.MetricsURL)]; ok {
 		return c.openProc(id)
 	}
 	return c.openProc(t.ID)
@@ -106,7 +106,7 @@ func (c *Cluster) openProc(id cluster.ID) *process {
 
 // refused returns a "connection refused" error for url.
 func refused(url string) error {
-	return fmt.Errorf("dial tcp %s: connect: %w", where(url), syscall.ECONNREFUSED)
+	return fmt.Errorf("dial tcp %s: connect: %w", hostPortOf(url), syscall.ECONNREFUSED)
 }
 
 var (
@@ -114,7 +114,7 @@ var (
 	errBroken = errors.New("error reading from server: EOF") // the server ended during the call
 )
 
-// endpoints are where the targets are dialled, each once, in order.
+// endpoints returns the URLs of the targets, in order and without duplicates.
 func (c *Cluster) endpoints(targets ...cluster.Target) []string {
 	var eps []string
 	for _, t := range targets {
@@ -169,7 +169,7 @@ func first[T any](urls []string, ask func(url string) (T, error)) (T, error) {
 			errs = append(errs, fmt.Errorf("%s: %w", u, err))
 		}
 	}
-	var other *anothers[T]
+	var other *otherResponse[T]
 	switch err := errors.Join(errs...); {
 	case waiting:
 		return zero, errWait
@@ -186,18 +186,19 @@ func own[T any](at cluster.Target, answer func(*process) (T, error)) func(*proce
 	return func(p *process) (T, error) {
 		v, err := answer(p)
 		if err == nil && !at.Own() && p.id != at.ID {
-			err = &anothers[T]{v}
+			err = &otherResponse[T]{v}
 		}
 		return v, err
 	}
 }
 
-// anothers wraps another member's response in an error, so that first tries the remaining URLs.
-type anothers[T any] struct{ answer T }
+// otherResponse wraps another member's response in an error, so that first tries the remaining
+// URLs.
+type otherResponse[T any] struct{ answer T }
 
-func (*anothers[T]) Error() string { return "another member answered" }
+func (*otherResponse[T]) Error() string { return "another member answered" }
 
-// onClient asks the server behind each client URL, once its port answers.
+// onClient queries the server behind each client URL, once its port responds.
 func onClient[T any](c *Cluster, urls []string, ask func(*process) (T, error)) (T, error) {
 	return first(urls, func(u string) (T, error) {
 		if err := c.grpc(u); err != nil {
@@ -208,7 +209,7 @@ func onClient[T any](c *Cluster, urls []string, ask func(*process) (T, error)) (
 	})
 }
 
-// onPort asks the server behind a client URL, once it answers.
+// onPort queries the server behind a client URL, once it responds.
 func onPort[T any](c *Cluster, u string, ask func(*process) (T, error)) (T, error) {
 	var zero T
 	p := c.onClientURL(u)

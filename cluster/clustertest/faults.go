@@ -20,7 +20,7 @@ type Fault struct {
 	Before error
 	// Hang loses the call: it has no effect, and hangs until its context ends.
 	Hang bool
-	// Idle answers with success and an empty answer at once; the call has no effect.
+	// Idle returns an empty, successful response at once; the call has no effect.
 	Idle bool
 	// Late lets the request reach the server this much later, even if the caller
 	// has given up by then.
@@ -28,17 +28,15 @@ type Fault struct {
 	// Reconnect loses the connection that carries a late request: what is sent after it
 	// arrives before it.
 	Reconnect bool
-	// Duplicate sends the call twice, as clientv3 may; the second answer counts.
+	// Duplicate sends the call twice, as clientv3 may, and returns the second response.
 	Duplicate bool
-	// Stale answers a list, a status or a read as it was before the last change of
-	// the member list.
+	// Stale makes a list, a status or a read return the state before the last membership change.
 	Stale bool
 	// OnDone runs when the call has had its effect, before it returns.
 	OnDone func()
 	// After is returned although the call has had its effect.
 	After error
-	// HangAfter loses the answer: the call has its effect, and hangs until its
-	// context ends.
+	// HangAfter drops the response: the call takes effect, and hangs until its context ends.
 	HangAfter bool
 }
 
@@ -130,7 +128,7 @@ func (c *Cluster) returned(r *record, err error) {
 
 // do records and runs one call, with its fault injected. begin creates the state machine that
 // responds; it runs twice for a duplicated call.
-func do[T any](c *Cluster, ctx context.Context, call Call, begin func(*record, Fault) asking[T]) (T, error) {
+func do[T any](c *Cluster, ctx context.Context, call Call, begin func(*record, Fault) responder[T]) (T, error) {
 	r, f := c.record(call)
 	v, err := faulty(ctx, f, func() (T, error) {
 		if f.Duplicate {
@@ -172,7 +170,7 @@ func faulty[T any](ctx context.Context, f Fault, call func() (T, error)) (v T, e
 }
 
 // send waits for the response. A late request reaches the server even if ctx has ended.
-func send[T any](ctx context.Context, c *Cluster, f Fault, ask asking[T]) (T, error) {
+func send[T any](ctx context.Context, c *Cluster, f Fault, ask responder[T]) (T, error) {
 	if f.Late <= 0 {
 		return await(ctx, c, ask)
 	}

@@ -102,7 +102,7 @@ func (h *Host) Stop(ctx context.Context) error {
 // StopMember fits [member.Config]: it stops the server, unless that runs as another member
 // than spec.MemberID. A zero MemberID matches every server.
 func (h *Host) StopMember(ctx context.Context, spec member.StartSpec) error {
-	_, err := do(h.c, ctx, Call{Op: OpStop, ID: h.member()}, func(*record, Fault) asking[none] {
+	_, err := do(h.c, ctx, Call{Op: OpStop, ID: h.member()}, func(*record, Fault) responder[none] {
 		return func(*wait) (none, error) {
 			if spec.MemberID == 0 || h.proc == nil || h.proc.id == spec.MemberID {
 				h.end()
@@ -163,7 +163,7 @@ func (h *Host) Inspect(ctx context.Context) (cluster.DataInfo, error) {
 
 // Archive implements [member.DataDir]: the directory is empty afterwards.
 func (h *Host) Archive(ctx context.Context) error {
-	_, err := do(h.c, ctx, Call{Op: OpArchive, ID: h.member()}, func(*record, Fault) asking[none] {
+	_, err := do(h.c, ctx, Call{Op: OpArchive, ID: h.member()}, func(*record, Fault) responder[none] {
 		return func(*wait) (none, error) {
 			h.wipe()
 			return none{}, nil

@@ -12,7 +12,7 @@ import (
 
 // Who implements [cluster.Client].
 func (c *Cluster) Who(ctx context.Context, url string, clusterID, m cluster.ID) (cluster.Answer, error) {
-	return do(c, ctx, Call{Op: OpWho, At: m, URLs: []string{url}}, func(r *record, _ Fault) asking[cluster.Answer] {
+	return do(c, ctx, Call{Op: OpWho, At: m, URLs: []string{url}}, func(r *record, _ Fault) responder[cluster.Answer] {
 		return func(*wait) (cluster.Answer, error) {
 			if w, there, _ := c.web(url); there {
 				return c.webAnswer(w, url, clusterID)
@@ -115,8 +115,8 @@ func (c *Cluster) behindPeerURL(url string, t cluster.Target) (*process, error) 
 // conn names the connections to a process.
 func (p *process) conn() string { return fmt.Sprintf("%s since %d", p.host.urls, p.started.UnixNano()) }
 
-// stranger returns an error if p is not the target of the read.
-func (o *reading) stranger(p *process, url string) error {
+// checkTarget returns an error if p is not the target of the read.
+func (o *reading) checkTarget(p *process, url string) error {
 	a := cluster.Answer{URL: url, Way: "metrics", By: p.id, Identity: cluster.TheMember}
 	if p.id != o.through.ID {
 		a.Identity = cluster.AnotherMember

@@ -44,8 +44,8 @@ func (p *process) view(id cluster.ID) *peerView {
 	return v
 }
 
-// talk counts the heartbeat traffic between the leader and p for the given time.
-func (c *Cluster) talk(p *process, seconds float64) {
+// countHeartbeats counts the heartbeat traffic between the leader and p for the given time.
+func (c *Cluster) countHeartbeats(p *process, seconds float64) {
 	if p.id != c.leader && seconds > 0 {
 		c.leading.view(p.id).bytes += peerBytes * seconds
 		p.view(c.leader).bytes += peerBytes * seconds

@@ -7,9 +7,8 @@ import (
 	"strings"
 )
 
-// readURLs is what a server makes of the peer URLs of an add (etcd's
-// types.NewURLs): each in a normal spelling, and all of them sorted. It is nil if
-// one of them is refused.
+// readURLs normalises and sorts the peer URLs of an add, like etcd's types.NewURLs. It returns
+// nil if one of them is invalid.
 func readURLs(raw []string) []string {
 	var urls []string
 	for _, r := range raw {

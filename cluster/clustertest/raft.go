@@ -220,7 +220,7 @@ func (c *Cluster) commitNext() bool {
 }
 
 func (c *Cluster) applyProposal(p *proposal) {
-	c.weigh(p)
+	c.applyAndCheckQuorum(p)
 	p.done = true
 	if p.conf {
 		c.confDone = c.now

@@ -28,12 +28,12 @@ func (c *Cluster) List(ctx context.Context, from ...cluster.Target) (cluster.Lis
 	if len(from) == 1 {
 		one = from[0]
 	}
-	return do(c, ctx, call, func(r *record, f Fault) asking[cluster.List] {
+	return do(c, ctx, call, func(r *record, f Fault) responder[cluster.List] {
 		barriers := map[*process]*barrier{}
 		return func(w *wait) (cluster.List, error) {
 			return onClient(c, c.endpoints(from...), own(one, func(p *process) (cluster.List, error) {
 				r.Reached = true
-				if err := strange(p, of); err != nil {
+				if err := checkClusterID(p, of); err != nil {
 					return cluster.List{}, err
 				}
 				if f.Stale {
@@ -99,7 +99,7 @@ func (c *Cluster) staleList(p *process) cluster.List {
 
 // ListAt implements [cluster.Client].
 func (c *Cluster) ListAt(ctx context.Context, at cluster.Target) (cluster.List, error) {
-	return do(c, ctx, Call{Op: OpListAt, At: at.ID}, func(r *record, f Fault) asking[cluster.List] {
+	return do(c, ctx, Call{Op: OpListAt, At: at.ID}, func(r *record, f Fault) responder[cluster.List] {
 		return func(*wait) (cluster.List, error) {
 			return onClient(c, c.endpoints(at), own(at, func(p *process) (cluster.List, error) {
 				r.Reached = true
@@ -109,14 +109,14 @@ func (c *Cluster) ListAt(ctx context.Context, at cluster.Target) (cluster.List, 
 				case f.Stale:
 					return c.staleList(p), nil
 				}
-				return c.listOf(p), strange(p, at.ClusterID)
+				return c.listOf(p), checkClusterID(p, at.ClusterID)
 			}))
 		}
 	})
 }
 
-// strange returns an error if p belongs to a cluster other than of.
-func strange(p *process, of cluster.ID) error {
+// checkClusterID returns an error if p belongs to a cluster other than of.
+func checkClusterID(p *process, of cluster.ID) error {
 	if of == 0 || p.host.data.cluster == of {
 		return nil
 	}
@@ -125,7 +125,7 @@ func strange(p *process, of cluster.ID) error {
 
 // Status implements [cluster.Client].
 func (c *Cluster) Status(ctx context.Context, at cluster.Target) (cluster.Status, error) {
-	return do(c, ctx, Call{Op: OpStatus, At: at.ID}, func(r *record, f Fault) asking[cluster.Status] {
+	return do(c, ctx, Call{Op: OpStatus, At: at.ID}, func(r *record, f Fault) responder[cluster.Status] {
 		return func(*wait) (cluster.Status, error) {
 			return onClient(c, c.endpoints(at), own(at, func(p *process) (cluster.Status, error) {
 				r.Reached = true
@@ -186,7 +186,7 @@ func (c *Cluster) statusErrors(p *process) []string {
 // Read implements [cluster.Client].
 func (c *Cluster) Read(ctx context.Context, through cluster.Target) (cluster.ReadAnswer, error) {
 	call := Call{Op: OpRead, At: through.ID}
-	return do(c, ctx, call, func(r *record, f Fault) asking[cluster.ReadAnswer] {
+	return do(c, ctx, call, func(r *record, f Fault) responder[cluster.ReadAnswer] {
 		o := &reading{c: c, r: r, through: through, stale: f.Stale, barriers: map[*process]*barrier{}}
 		return o.step
 	})
@@ -215,7 +215,7 @@ func (o *reading) step(w *wait) (cluster.ReadAnswer, error) {
 	}
 	return first(c.endpoints(t), func(u string) (cluster.ReadAnswer, error) {
 		p := c.onClientURL(u)
-		if p != nil && !c.serves(p) && c.webs[where(u)] == (Web{}) {
+		if p != nil && !c.serves(p) && c.webs[hostPortOf(u)] == (Web{}) {
 			return cluster.ReadAnswer{}, errWait
 		}
 		return o.healthAt("client", u, w, p)
@@ -236,7 +236,7 @@ func (o *reading) healthAt(way, url string, w *wait, p *process) (cluster.ReadAn
 	if !p.up() {
 		return cluster.ReadAnswer{}, errWait
 	}
-	if err := o.stranger(p, url); err != nil {
+	if err := o.checkTarget(p, url); err != nil {
 		return cluster.ReadAnswer{}, err
 	}
 	return cluster.ReadAnswer{Way: way, URL: url, Conn: p.conn()}, o.health(p, w)
@@ -351,7 +351,7 @@ func (b *barrier) pass(w *wait) error {
 
 // PeerMembers implements [cluster.Client].
 func (c *Cluster) PeerMembers(ctx context.Context, at cluster.Target) (cluster.List, error) {
-	return do(c, ctx, Call{Op: OpPeerMembers, At: at.ID}, func(r *record, f Fault) asking[cluster.List] {
+	return do(c, ctx, Call{Op: OpPeerMembers, At: at.ID}, func(r *record, f Fault) responder[cluster.List] {
 		return func(*wait) (cluster.List, error) {
 			return first(at.PeerURLs, func(u string) (cluster.List, error) {
 				p, err := c.behindPeerURL(u, at)
@@ -370,7 +370,7 @@ func (c *Cluster) PeerMembers(ctx context.Context, at cluster.Target) (cluster.L
 
 // Metrics implements [cluster.Client].
 func (c *Cluster) Metrics(ctx context.Context, at cluster.Target) (cluster.Metrics, error) {
-	return do(c, ctx, Call{Op: OpMetrics, At: at.ID}, func(r *record, _ Fault) asking[cluster.Metrics] {
+	return do(c, ctx, Call{Op: OpMetrics, At: at.ID}, func(r *record, _ Fault) responder[cluster.Metrics] {
 		return func(*wait) (cluster.Metrics, error) {
 			answer := func(p *process) (cluster.Metrics, error) {
 				r.Reached = true

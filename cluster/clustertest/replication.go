@@ -37,8 +37,8 @@ func (c *Cluster) flow(p *process, seconds float64) bool {
 	was, wasSnap := d.progress, p.snapState()
 	moved := false
 	if c.contact(p) {
-		c.talk(p, seconds)
-		if moved = c.hear(p); !p.doomed {
+		c.countHeartbeats(p, seconds)
+		if moved = c.hear(p); !p.crashing {
 			c.receive(p, seconds)
 			c.acknowledge(p)
 		}
@@ -57,8 +57,8 @@ func (c *Cluster) flow(p *process, seconds float64) bool {
 // hear updates p's leader, or makes p panic if it has lost its log. It reports whether p changed.
 func (c *Cluster) hear(p *process) bool {
 	n := c.node(p.id)
-	if n.match > 0 && p.log() == 0 && !p.doomed {
-		c.doom(p, 2, "panic: tocommit(%d) is out of range [lastIndex(0)]. Was the raft log corrupted, truncated, or lost?", int(n.match))
+	if n.match > 0 && p.log() == 0 && !p.crashing {
+		c.scheduleExit(p, 2, "panic: tocommit(%d) is out of range [lastIndex(0)]. Was the raft log corrupted, truncated, or lost?", int(n.match))
 		return true
 	}
 	if p.leader == c.leader {

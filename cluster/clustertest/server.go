@@ -10,16 +10,16 @@ import (
 
 // process is a running etcd server.
 type process struct {
-	host    *Host
-	id      cluster.ID
-	name    string     // its --name
-	started time.Time  // of this process
-	boot    *bootstrap // nil once its ports are open
-	hears   time.Time  // time of its first contact with the peers
-	paused  bool
-	doomed  bool             // it is about to crash, and does nothing any more
-	leaving bool             // it is about to exit, and answers still
-	initial []cluster.Member // its own initial cluster, shown before it has data
+	host     *Host
+	id       cluster.ID
+	name     string     // its --name
+	started  time.Time  // of this process
+	boot     *bootstrap // nil once its ports are open
+	hears    time.Time  // time of its first contact with the peers
+	paused   bool
+	crashing bool             // it is about to crash, and does nothing any more
+	leaving  bool             // it is about to exit, and answers still
+	initial  []cluster.Member // its own initial cluster, shown before it has data
 
 	linked time.Time // since when the others are connected to it
 	unlink time.Time // when its peer link went down; zero while it is up
@@ -41,7 +41,7 @@ type process struct {
 }
 
 // up reports whether the process is there and does anything at all.
-func (p *process) up() bool { return p.open() && !p.paused && !p.doomed }
+func (p *process) up() bool { return p.open() && !p.paused && !p.crashing }
 
 // open reports whether the process listens: it may be paused.
 func (p *process) open() bool { return p != nil && p.boot == nil }
@@ -70,8 +70,8 @@ func (c *Cluster) servers() []*process {
 	return ps
 }
 
-// knobs are what a test has set for one member; they outlive its processes, and
-// may be set before there is a member.
+// knobs holds a test's settings for one member. They survive restarts, and may be set before the
+// member exists.
 type knobs struct {
 	cut         bool
 	silent      bool
@@ -97,7 +97,7 @@ func (c *Cluster) knob(id cluster.ID) *knobs {
 	return k
 }
 
-// versionOf is what p's server runs.
+// versionOf returns the etcd release of p's server.
 func (c *Cluster) versionOf(p *process) version.Version {
 	if v := c.knob(p.id).version; !v.IsZero() {
 		return v
@@ -177,12 +177,12 @@ func (c *Cluster) mayServe(p *process) bool {
 	return !gap && !c.now.Before(p.started.Add(silentWindow))
 }
 
-// doom schedules p's exit after exitDelay.
-func (c *Cluster) doom(p *process, code int, format string, args ...any) {
-	if p.doomed || p.leaving {
+// scheduleExit schedules p's exit after exitDelay.
+func (c *Cluster) scheduleExit(p *process, code int, format string, args ...any) {
+	if p.crashing || p.leaving {
 		return
 	}
-	p.doomed, p.leaving = code != 0, code == 0
+	p.crashing, p.leaving = code != 0, code == 0
 	exit := &cluster.ExitError{Code: code, Output: fmt.Sprintf(format, args...)}
 	c.after(exitDelay, func() {
 		if p.host.proc == p {

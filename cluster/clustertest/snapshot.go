@@ -7,12 +7,12 @@ import (
 
 // snapshot is one that a joiner receives in place of the log.
 type snapshot struct {
-	index float64 // its last entry; 0 until it is cut
-	bytes float64
-	got   float64
-	until time.Time // when it is restored; zero while it arrives
-	after time.Time // earliest retry after a failed transfer
-	mute  time.Time // when the transfer stalled; zero while data arrives
+	index     float64 // its last entry; 0 until it is cut
+	bytes     float64
+	got       float64
+	until     time.Time // when it is restored; zero while it arrives
+	after     time.Time // earliest retry after a failed transfer
+	stalledAt time.Time // when the transfer stalled; zero while data arrives
 }
 
 const (
@@ -74,14 +74,14 @@ func (c *Cluster) brokenOff(p *process) bool {
 	case !p.up():
 		return false
 	case c.contact(p):
-		s.mute = time.Time{}
+		s.stalledAt = time.Time{}
 		return false
-	case s.mute.IsZero():
-		s.mute = c.now
+	case s.stalledAt.IsZero():
+		s.stalledAt = c.now
 		c.after(readTimeout, nil)
 	}
 	sender := c.leading.open() && c.proc(c.leading.id) == c.leading
-	return !sender || !c.now.Before(s.mute.Add(readTimeout))
+	return !sender || !c.now.Before(s.stalledAt.Add(readTimeout))
 }
 
 // breakOff loses what has arrived of a snapshot; another will be sent.

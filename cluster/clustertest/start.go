@@ -22,7 +22,7 @@ func (c *Cluster) Start(ctx context.Context, spec member.StartSpec) error {
 // directory has data, the server uses the member ID in that data.
 func (h *Host) Start(ctx context.Context, spec member.StartSpec) error {
 	call := Call{Op: OpStart, ID: spec.MemberID, URLs: slices.Clone(spec.PeerURLs), Name: spec.Name}
-	_, err := do(h.c, ctx, call, func(r *record, _ Fault) asking[none] {
+	_, err := do(h.c, ctx, call, func(r *record, _ Fault) responder[none] {
 		return func(*wait) (none, error) {
 			r.Reached = true
 			if exit := h.start(spec); exit != nil && !h.c.supervised {
@@ -91,15 +91,15 @@ func (c *Cluster) opened(p *process) {
 	case p.host.data.cluster != ClusterID:
 		p.hears = c.now.Add(1 << 60) // the peers of its own cluster are unreachable
 	case c.removed[p.id]:
-		c.tell(p)
+		c.exitIfConnected(p)
 	case c.tooNew(p.host):
-		c.doom(p, 2, "panic: unmarshal should never fail")
+		c.scheduleExit(p, 2, "panic: unmarshal should never fail")
 	}
 }
 
-// expel lets a server learn that its member was removed.
-func (c *Cluster) expel(p *process) {
-	c.doom(p, 0, "the member has been permanently removed from the cluster")
+// notifyRemoved lets a server learn that its member was removed.
+func (c *Cluster) notifyRemoved(p *process) {
+	c.scheduleExit(p, 0, "the member has been permanently removed from the cluster")
 }
 
 // tooNew reports whether h's release passes etcd's version check but panics on the publish entries

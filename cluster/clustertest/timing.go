@@ -2,8 +2,7 @@ package clustertest
 
 import "time"
 
-// Timing is how long things take in a [Cluster]. Zero means at once, but for
-// Notice.
+// Timing holds the simulated delays of a [Cluster]. Zero means no delay, except for Notice.
 type Timing struct {
 	// Boot is the time from a server's start to its peer port. A new member's
 	// start takes longer where a peer hangs or the cluster has no quorum.
@@ -52,7 +51,7 @@ const (
 	appliedTimeout = time.Second                          // a promote's wait for the server's own backlog
 	healthInterval = 5 * time.Second                      // how long a peer must have been connected for a change
 	readTimeout    = 5 * time.Second                      // of a connection between peers, where something is awaited
-	peerPatience   = 10 * time.Second                     // of a starting server with a peer that does not answer
+	peerTimeout    = 10 * time.Second                     // of a starting server with a peer that does not answer
 	contactDelay   = 10 * time.Millisecond                // from a server's peer port to its first contact
 	exitDelay      = 50 * time.Millisecond                // from learning of its removal, or a panic's cause, to the exit
 	silentWindow   = requestTimeout + 50*time.Millisecond // of a joiner by snapshot

@@ -37,7 +37,7 @@ func (c *Cluster) AddGhost(m cluster.Member) cluster.ID {
 func (c *Cluster) panicAtGhostRemoval() {
 	for _, p := range c.servers() {
 		if version.Observed(version.GhostRemovalPanic, []version.Version{c.versionOf(p)}, version.Version{}) != nil {
-			c.doom(p, 2, "panic: failed to delete member from store")
+			c.scheduleExit(p, 2, "panic: failed to delete member from store")
 		}
 	}
 }
@@ -69,7 +69,7 @@ func (c *Cluster) ServesV2(ctx context.Context, at cluster.Target) (bool, error)
 
 // query records a request to a member's client port and responds to it.
 func query[T any](c *Cluster, ctx context.Context, op Op, at cluster.Target, respond func(*process) (T, error)) (T, error) {
-	return do(c, ctx, Call{Op: op, At: at.ID}, func(r *record, _ Fault) asking[T] {
+	return do(c, ctx, Call{Op: op, At: at.ID}, func(r *record, _ Fault) responder[T] {
 		return func(*wait) (T, error) {
 			return onClient(c, c.endpoints(at), func(p *process) (T, error) {
 				r.Reached = true

@@ -10,8 +10,8 @@ import (
 // nearEnough is the largest lag at a promotion that still counts as safe.
 const nearEnough = 250 * time.Millisecond
 
-// witness records safety violations.
-type witness struct {
+// violationLog records safety violations.
+type violationLog struct {
 	lost     bool
 	bad      []string
 	outvoted []string
@@ -48,8 +48,8 @@ func (c *Cluster) judge(n *node) {
 	}
 }
 
-// weigh applies a proposal and records whether it cost the quorum.
-func (c *Cluster) weigh(p *proposal) {
+// applyAndCheckQuorum applies a proposal and records whether it cost the quorum.
+func (c *Cluster) applyAndCheckQuorum(p *proposal) {
 	had := c.hasQuorum()
 	p.err = p.apply()
 	if had && !c.hasQuorum() && p.from != nil {

@@ -134,7 +134,7 @@ func (c *Cluster) write(ctx context.Context, call Call, via cluster.Target, chec
 }
 
 func (c *Cluster) writeOn(ctx context.Context, call Call, via cluster.Target, on *way, check func(*process, *wait) (*proposal, error)) error {
-	_, err := do(c, ctx, call, func(r *record, f Fault) asking[none] {
+	_, err := do(c, ctx, call, func(r *record, f Fault) responder[none] {
 		on.goesWrong(f)
 		o := &write{c: c, r: r, via: via, check: check}
 		return o.step
@@ -153,7 +153,7 @@ func (c *Cluster) Add(ctx context.Context, via cluster.Target, peerURLs []string
 		if err := c.mayAdd(p, urls, role); err != nil {
 			return nil, err
 		}
-		id := c.mint(urls)
+		id := c.newMemberID(urls)
 		return &proposal{conf: true, apply: func() error {
 			m := cluster.Member{ID: id, PeerURLs: urls, Learner: role}
 			err := c.applyAdd(m)
@@ -164,14 +164,14 @@ func (c *Cluster) Add(ctx context.Context, via cluster.Target, peerURLs []string
 		}}, nil
 	})
 	if err != nil {
-		return cluster.Member{}, on.told(err)
+		return cluster.Member{}, on.wrapError(err)
 	}
 	return added, nil
 }
 
 // Promote implements [cluster.Client].
 func (c *Cluster) Promote(ctx context.Context, via cluster.Target, id cluster.ID) error {
-	_, err := do(c, ctx, Call{Op: OpPromote, At: via.ID, ID: id}, func(r *record, _ Fault) asking[none] {
+	_, err := do(c, ctx, Call{Op: OpPromote, At: via.ID, ID: id}, func(r *record, _ Fault) responder[none] {
 		o := &promotion{c: c, id: id}
 		return (&write{c: c, r: r, via: via, check: o.check}).step
 	})
@@ -252,7 +252,7 @@ func (c *Cluster) Update(ctx context.Context, via cluster.Target, id cluster.ID,
 // Barrier implements [cluster.Client]. It waits behind what is still on its way on the
 // connection that carries it.
 func (c *Cluster) Barrier(ctx context.Context, via cluster.Target) (cluster.List, error) {
-	return do(c, ctx, Call{Op: OpBarrier, At: via.ID}, func(r *record, _ Fault) asking[cluster.List] {
+	return do(c, ctx, Call{Op: OpBarrier, At: via.ID}, func(r *record, _ Fault) responder[cluster.List] {
 		o := &write{c: c, r: r, via: via, limit: requestTimeout}
 		o.check = func(*process, *wait) (*proposal, error) {
 			return &proposal{apply: func() error {
@@ -286,7 +286,7 @@ func (c *Cluster) MayChange(ctx context.Context, via cluster.Target) error {
 // entry makes one write that leaves the list alone. The server gives it seven
 // seconds.
 func (c *Cluster) entry(ctx context.Context, call Call, via cluster.Target, apply func() error) error {
-	_, err := do(c, ctx, call, func(r *record, _ Fault) asking[none] {
+	_, err := do(c, ctx, call, func(r *record, _ Fault) responder[none] {
 		o := &write{c: c, r: r, via: via, limit: requestTimeout}
 		o.check = func(*process, *wait) (*proposal, error) { return &proposal{apply: apply}, nil }
 		return o.step
@@ -296,7 +296,7 @@ func (c *Cluster) entry(ctx context.Context, call Call, via cluster.Target, appl
 
 // MoveLeader implements [cluster.Client].
 func (c *Cluster) MoveLeader(ctx context.Context, leader cluster.Target, to cluster.ID) error {
-	_, err := do(c, ctx, Call{Op: OpMoveLeader, At: leader.ID, ID: to}, func(r *record, _ Fault) asking[none] {
+	_, err := do(c, ctx, Call{Op: OpMoveLeader, At: leader.ID, ID: to}, func(r *record, _ Fault) responder[none] {
 		var p *process
 		return func(*wait) (none, error) {
 			var err error
@@ -317,7 +317,7 @@ func (c *Cluster) MoveLeader(ctx context.Context, leader cluster.Target, to clus
 
 // Disarm implements [cluster.Client].
 func (c *Cluster) Disarm(ctx context.Context, via cluster.Target, id cluster.ID) error {
-	_, err := do(c, ctx, Call{Op: OpDisarm, At: via.ID, ID: id}, func(r *record, _ Fault) asking[none] {
+	_, err := do(c, ctx, Call{Op: OpDisarm, At: via.ID, ID: id}, func(r *record, _ Fault) responder[none] {
 		return func(*wait) (none, error) {
 			p, err := c.connect(via)
 			if err == nil {
@@ -359,14 +359,14 @@ func (c *Cluster) moveTo(to cluster.ID) error {
 	return nil
 }
 
-// mint returns the ID of a new member. etcd hashes the peer URLs and the current second, so the
-// same URLs get the same ID within one second.
-func (c *Cluster) mint(urls []string) cluster.ID {
+// newMemberID returns the ID of a new member. etcd hashes the peer URLs and the current second,
+// so the same URLs get the same ID within one second.
+func (c *Cluster) newMemberID(urls []string) cluster.ID {
 	key := fmt.Sprint(urls, c.now.Unix())
-	if id, ok := c.minted[key]; ok {
+	if id, ok := c.issuedIDs[key]; ok {
 		return id
 	}
 	c.nextID++
-	c.minted[key] = c.nextID
+	c.issuedIDs[key] = c.nextID
 	return c.nextID
 }

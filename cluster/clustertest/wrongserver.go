@@ -12,8 +12,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Web is what answers at a URL in the place of an etcd server: a web server, a proxy,
-// or something that speaks no HTTP at all.
+// Web describes a server that responds at a URL instead of etcd: a web server, a proxy, or a
+// server of another protocol.
 type Web struct {
 	Status    int    // HTTP, of every answer
 	Version   string // X-Server-Version
@@ -24,7 +24,7 @@ type Web struct {
 
 // Values for Web.Err: requests that fail without an HTTP response.
 var (
-	Garbage = errors.New( //nolint:staticcheck // what is served, not an error of ours
+	Garbage = errors.New( //nolint:staticcheck // this simulates a response
 		`net/http: HTTP/1.x transport connection broken: malformed HTTP response "SSH-2.0-OpenSSH_9.6"`)
 	AsksCertificate = errors.New("remote error: tls: certificate required") //nolint:staticcheck // see above
 )
@@ -34,18 +34,18 @@ var (
 // exit as real servers do.
 func (c *Cluster) Serve(url string, w Web) {
 	c.change(func() {
-		delete(c.webs, where(url))
+		delete(c.webs, hostPortOf(url))
 		if w != (Web{}) {
-			c.webs[where(url)] = w
+			c.webs[hostPortOf(url)] = w
 		}
 		for _, n := range c.nodes {
-			c.meet(n)
+			c.dialEntry(n)
 		}
 	})
 }
 
-// Stranger runs a server of another cluster on the host with these peer URLs. It
-// answers there, and on the client URLs beside them, as the only member of that cluster.
+// Stranger runs the only member of another cluster on the host with these peer URLs. It responds
+// at these URLs and at the matching client URLs.
 func (c *Cluster) Stranger(peerURLs string) {
 	c.change(func() {
 		h := c.host(split([]string{peerURLs}))
@@ -80,7 +80,7 @@ func (p *process) self() []cluster.Member {
 // web returns the web server at url, whether there is one, and the error that an HTTP request to it
 // gets.
 func (c *Cluster) web(url string) (w Web, there bool, err error) {
-	w, there = c.webs[where(url)]
+	w, there = c.webs[hostPortOf(url)]
 	switch {
 	case !there || w.Err != nil || w.Status == http.StatusOK:
 		err = w.Err
@@ -92,7 +92,7 @@ func (c *Cluster) web(url string) (w Web, there bool, err error) {
 	return w, there, err
 }
 
-// health is its answer to /health.
+// health returns the response to /health.
 func (w Web) health(err error) error {
 	if err == nil && !strings.Contains(w.Body, `"health":"true"`) {
 		err = &cluster.Unready{Status: w.Status, Text: w.Body}
@@ -102,7 +102,7 @@ func (w Web) health(err error) error {
 
 // grpc returns the error of a gRPC call to the web server at url, or nil if there is no web server.
 func (c *Cluster) grpc(url string) error {
-	w, ok := c.webs[where(url)]
+	w, ok := c.webs[hostPortOf(url)]
 	switch {
 	case !ok:
 		return nil
@@ -114,12 +114,12 @@ func (c *Cluster) grpc(url string) error {
 
 // Ask implements [cluster.Client].
 func (c *Cluster) Ask(ctx context.Context, peerURL string) ([]cluster.Reply, error) {
-	return do(c, ctx, Call{Op: OpAsk, URLs: []string{peerURL}}, func(r *record, _ Fault) asking[[]cluster.Reply] {
+	return do(c, ctx, Call{Op: OpAsk, URLs: []string{peerURL}}, func(r *record, _ Fault) responder[[]cluster.Reply] {
 		return func(*wait) ([]cluster.Reply, error) {
 			if c.noPeerRead {
 				return nil, cluster.ErrNotOffered
 			}
-			if w, ok := c.webs[where(peerURL)]; ok {
+			if w, ok := c.webs[hostPortOf(peerURL)]; ok {
 				return []cluster.Reply{{Status: w.Status, Version: w.Version, ClusterID: w.ClusterID}}[:min(1, w.Status)], w.Err
 			}
 			p := c.onPeerURL(peerURL)
@@ -142,40 +142,40 @@ const (
 	endedByStream  = 30 * time.Millisecond
 )
 
-// meet lets the members dial an entry's URLs.
-func (c *Cluster) meet(n *node) {
+// dialEntry lets the members dial an entry's URLs.
+func (c *Cluster) dialEntry(n *node) {
 	for _, u := range n.PeerURLs {
-		if w, ok := c.webs[where(u)]; ok {
-			c.believe(n.ID, u, w)
+		if w, ok := c.webs[hostPortOf(u)]; ok {
+			c.exitOnRejection(n.ID, u, w)
 		}
 	}
 }
 
-// believe stops members as etcd's rafthttp does. They consider themselves removed after a 403 to a
-// message, or after a 410 with a version header to a stream request. An unparsable version causes a
-// panic. Each new leader is affected in turn.
-func (c *Cluster) believe(id cluster.ID, url string, w Web) {
+// exitOnRejection stops members as etcd's rafthttp does. They consider themselves removed after a
+// 403 to a message, or after a 410 with a version header to a stream request. An unparsable
+// version causes a panic. Each new leader is affected in turn.
+func (c *Cluster) exitOnRejection(id cluster.ID, url string, w Web) {
 	_, err := version.Parse(w.Version)
 	switch {
 	case w.Version != "" && (err != nil || strings.Count(w.Version, ".") != 2):
-		c.end(id, url, w, endedByStream, func(p *process) { c.doom(p, 2, "panic: %s is not in dotted-tri format", w.Version) })
+		c.end(id, url, w, endedByStream, func(p *process) { c.scheduleExit(p, 2, "panic: %s is not in dotted-tri format", w.Version) })
 	case w.Version != "" && w.Status == http.StatusGone:
 		c.after(endedByStream, func() {
 			for _, n := range c.nodes {
 				if p := c.proc(n.ID); p.up() {
-					c.expel(p)
+					c.notifyRemoved(p)
 				}
 			}
 		})
 	case w.Status == http.StatusForbidden:
-		c.end(id, url, w, endedByMessage, c.expel)
+		c.end(id, url, w, endedByMessage, c.notifyRemoved)
 	}
 }
 
 // end stops each successive leader, as long as the member is listed and w responds at its URL.
 func (c *Cluster) end(id cluster.ID, url string, w Web, in time.Duration, how func(*process)) {
 	c.after(in, func() {
-		if c.node(id) == nil || c.webs[where(url)] != w || !c.hasQuorum() {
+		if c.node(id) == nil || c.webs[hostPortOf(url)] != w || !c.hasQuorum() {
 			return
 		}
 		if p := c.proc(c.leader); p.up() {
@@ -188,7 +188,7 @@ func (c *Cluster) end(id cluster.ID, url string, w Web, in time.Duration, how fu
 // Endpoints implements [cluster.Client].
 func (c *Cluster) Endpoints(ctx context.Context) ([]cluster.Endpoint, error) {
 	var told []cluster.Endpoint
-	_, err := do(c, ctx, Call{Op: OpEndpoints}, func(r *record, f Fault) asking[none] {
+	_, err := do(c, ctx, Call{Op: OpEndpoints}, func(r *record, f Fault) responder[none] {
 		heard := map[string]cluster.Endpoint{}
 		return func(*wait) (none, error) {
 			told = nil
@@ -210,7 +210,7 @@ func (c *Cluster) Endpoints(ctx context.Context) ([]cluster.Endpoint, error) {
 		}
 	})
 	if ctx.Err() != nil {
-		return told, nil //nolint:nilerr // who has not answered by then has not
+		return told, nil //nolint:nilerr // a timeout counts as no response
 	}
 	return told, err
 }

@@ -32,7 +32,7 @@ const Mode fs.FileMode = 0o600
 // untouched; otherwise only the sync of the directory failed.
 func Write(path string, data []byte, mode fs.FileMode) (changed bool, err error) {
 	f := file{path, data, mode}
-	same, err := f.there()
+	same, err := f.upToDate()
 	if err != nil {
 		return false, err
 	}
@@ -55,10 +55,10 @@ type file struct {
 // There reports whether the file already has this content and mode. It returns an error if Write
 // would refuse the path.
 func There(path string, data []byte, mode fs.FileMode) (bool, error) {
-	return file{path, data, mode}.there()
+	return file{path, data, mode}.upToDate()
 }
 
-func (f file) there() (bool, error) {
+func (f file) upToDate() (bool, error) {
 	info, err := Look(f.path)
 	if err != nil || info == nil {
 		return false, err
@@ -101,7 +101,7 @@ func refuseInfo(info fs.FileInfo) error {
 		return ErrLink
 	case !info.Mode().IsRegular():
 		return ErrNotRegular
-	case !ours(info):
+	case !ownedByUser(info):
 		return ErrForeignOwner
 	default:
 		return nil

@@ -26,8 +26,8 @@ func replace(f file) error {
 	return pending.CloseAtomicallyReplace()
 }
 
-// ours reports whether the file belongs to the user that this process runs as.
-func ours(info fs.FileInfo) bool {
+// ownedByUser reports whether the file belongs to the user that this process runs as.
+func ownedByUser(info fs.FileInfo) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	return ok && int(stat.Uid) == os.Geteuid()
 }

@@ -11,4 +11,4 @@ func replace(file) error {
 	return fmt.Errorf("no file can be replaced in one step on Windows: %w", errors.ErrUnsupported)
 }
 
-func ours(fs.FileInfo) bool { return true }
+func ownedByUser(fs.FileInfo) bool { return true }

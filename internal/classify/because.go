@@ -21,19 +21,19 @@ func Advised(err error) error {
 	return err
 }
 
-// knobs names the TLS settings of this host, for hints.
-const knobs = " (in the client, or ClientConfig.PeerTLS)"
+// tlsSettingsHint names the TLS settings of this host, for hints.
+const tlsSettingsHint = " (in the client, or ClientConfig.PeerTLS)"
 
 // causes maps error texts of servers, TLS libraries and gRPC to hints.
 var causes = []struct{ words, hint string }{
 	{"expired or is not yet valid", "check the dates of the server's certificate and both clocks"},
 	{"certificate is valid for", "issue the certificate for this address, or use an address that it lists"},
 	{"doesn't contain any IP SANs", "add the IP address to the certificate, or use its host name"},
-	{"unknown authority", "set the server's CA" + knobs},
-	{"unknown certificate authority", "use a certificate from a CA that the server trusts" + knobs},
-	{"tls: expired certificate", "renew the client certificate, or correct the clocks" + knobs},
-	{"certificate required", "configure a client certificate" + knobs},
-	{"bad certificate", "check the client certificate's CA, dates and key usage" + knobs},
+	{"unknown authority", "set the server's CA" + tlsSettingsHint},
+	{"unknown certificate authority", "use a certificate from a CA that the server trusts" + tlsSettingsHint},
+	{"tls: expired certificate", "renew the client certificate, or correct the clocks" + tlsSettingsHint},
+	{"certificate required", "configure a client certificate" + tlsSettingsHint},
+	{"bad certificate", "check the client certificate's CA, dates and key usage" + tlsSettingsHint},
 	{"rpc not supported for learner", "use the endpoints of voters"},
 	{text(rpctypes.ErrMemberNotEnoughStarted), "start or remove the members that have never run"},
 	{text(rpctypes.ErrUserEmpty), "set the client's user name and password"},

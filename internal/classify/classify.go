@@ -74,7 +74,7 @@ func text(err error) string { return rpctypes.ErrorDesc(err) }
 // Of returns the class of err or of an error that it wraps. Network errors and deadlines are
 // temporary. TLS rejections, wrong endpoints and a closed client are fatal.
 func Of(err error) Class {
-	err = counts(err)
+	err = decisiveError(err)
 	c, known := Retry, false
 	walk(err, func(e error) {
 		if m, ok := classes[text(e)]; ok && !known {
@@ -132,7 +132,7 @@ func walk(err error, visit func(error)) {
 // TLSRefused reports a permanent TLS failure. It matches text because gRPC drops the type of
 // handshake errors.
 func TLSRefused(err error) bool {
-	err = counts(err)
+	err = decisiveError(err)
 	found := false
 	walk(err, func(e error) {
 		for _, words := range []string{"authentication handshake failed", "x509:", "remote error: tls:"} {
@@ -172,7 +172,7 @@ func IsDeadline(err error) bool {
 // Reason returns the reason for a server's error. It returns nil if the error has none, or only
 // requires reading the cluster again.
 func Reason(err error) error {
-	err = counts(err)
+	err = decisiveError(err)
 	switch {
 	case errors.Is(err, reason.ErrClosed):
 		return reason.ErrClosed

@@ -29,8 +29,8 @@ func (e each) Error() string {
 
 func (e each) Unwrap() []error { return e }
 
-// hopeful returns the first temporary error, or the first error if all are fatal.
-func (e each) hopeful() error {
+// firstTemporary returns the first temporary error, or the first error if all are fatal.
+func (e each) firstTemporary() error {
 	for _, err := range e {
 		if Of(err) != Fatal {
 			return err
@@ -39,11 +39,11 @@ func (e each) hopeful() error {
 	return e[0]
 }
 
-// counts returns the part of err that determines its class.
-func counts(err error) error {
+// decisiveError returns the part of err that determines its class.
+func decisiveError(err error) error {
 	var several each
 	if errors.As(err, &several) {
-		return several.hopeful()
+		return several.firstTemporary()
 	}
 	return err
 }

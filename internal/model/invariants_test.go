@@ -131,7 +131,7 @@ func (st *stage) checkError(a *actor) {
 		}
 	}
 	if isGone(err) && !a.by.absence.proven() {
-		st.violated("it says that a member is not there, and has not proven it: %v", told(err))
+		st.violated("it says that a member is not there, and has not proven it: %v", oneLine(err))
 	}
 	data, _ := a.host.Inspect(context.Background())
 	_, listed := st.cluster.Member(data.MemberID)
@@ -151,15 +151,15 @@ func (st *stage) checkLeft(a *actor) {
 	m, listed := st.at(a.url)
 	switch {
 	case len(applied) > 0 && (!join.Changed || join.Step == member.StepCheck):
-		st.violated("%s: %v was done, and it says that nothing was changed: %v", a.by.lane, applied, told(a.err))
+		st.violated("%s: %v was done, and it says that nothing was changed: %v", a.by.lane, applied, oneLine(a.err))
 	case join.Changed && !a.by.tries.Load():
-		st.violated("%s: nothing was sent, and it says that the cluster was changed: %v", a.by.lane, told(a.err))
+		st.violated("%s: nothing was sent, and it says that the cluster was changed: %v", a.by.lane, oneLine(a.err))
 	case join.Changed && len(applied) == 0 && a.by.sentAddsAlone() && !listed && join.MemberID == 0 && !errors.Is(join, member.ErrUndecided):
-		st.violated("%s: no add was done, none is undecided, and it says that the cluster was changed: %v", a.by.lane, told(a.err))
+		st.violated("%s: no add was done, none is undecided, and it says that the cluster was changed: %v", a.by.lane, oneLine(a.err))
 	}
 	added := slices.ContainsFunc(applied, func(c clustertest.Call) bool { return c.Op == clustertest.OpAdd })
 	if a.lives == 1 && added && listed && !st.theirs[m.ID] && !m.Started() && join.Undone == "" && st.policy != member.Keep && !errors.Is(join, member.ErrUndecided) {
-		st.violated("%s is left, and no word of it: %v", m, told(a.err))
+		st.violated("%s is left, and no word of it: %v", m, oneLine(a.err))
 	}
 }
 

@@ -136,7 +136,7 @@ func (l link) Who(ctx context.Context, url string, clusterID, m cluster.ID) (clu
 	return over(ctx, l.process, clustertest.OpWho, m, url, func(ctx context.Context) (cluster.Answer, error) {
 		answer, err := l.st.cluster.Who(ctx, url, clusterID, m)
 		if err == nil && answer.Identity == cluster.WasRemoved {
-			l.hearsOfAbsence(true)
+			l.recordAbsence(true)
 		}
 		return answer, err
 	})
@@ -185,7 +185,7 @@ func (l link) Barrier(ctx context.Context, via cluster.Target) (cluster.List, er
 	return over(ctx, l.process, clustertest.OpBarrier, via.ID, "", func(ctx context.Context) (cluster.List, error) {
 		behind, err := l.st.cluster.Barrier(ctx, via)
 		if err == nil {
-			l.hearsOfAbsence(false)
+			l.recordAbsence(false)
 		}
 		return behind, err
 	})
@@ -210,7 +210,7 @@ func (l link) Remove(ctx context.Context, via cluster.Target, id cluster.ID) err
 	return l.write(ctx, clustertest.OpRemove, via.ID, id, id.String(), func(ctx context.Context) error {
 		err := l.st.cluster.Remove(ctx, via, id)
 		if err == nil || errors.Is(err, rpctypes.ErrMemberNotFound) {
-			l.hearsOfAbsence(true)
+			l.recordAbsence(true)
 		}
 		return err
 	})

@@ -55,19 +55,19 @@ type shown struct {
 // confirmation.
 type absence struct {
 	first, last time.Time // of the barriers
-	told        bool
+	confirmed   bool
 }
 
-func (a absence) proven() bool { return a.told || a.last.Sub(a.first) >= time.Second }
+func (a absence) proven() bool { return a.confirmed || a.last.Sub(a.first) >= time.Second }
 
-func (p *process) hearsOfAbsence(word bool) {
+func (p *process) recordAbsence(word bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
 	if p.absence.first.IsZero() {
 		p.absence.first = now
 	}
-	p.absence.last, p.absence.told = now, p.absence.told || word
+	p.absence.last, p.absence.confirmed = now, p.absence.confirmed || word
 }
 
 // write is a sent write request.
@@ -325,8 +325,8 @@ func (d dir) Archive(ctx context.Context) error {
 	})
 }
 
-// told returns the error's text on one line.
-func told(err error) string { return strings.ReplaceAll(err.Error(), "\n", " ") }
+// oneLine returns the error's text on one line.
+func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", " ") }
 
 // justSawLearner reports whether a list that arrived within the last millisecond showed a learner.
 // etcd has no remove that depends on the role, so another client's promotion can still come first.

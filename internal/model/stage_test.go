@@ -55,7 +55,7 @@ func (s schedule) play(t *testing.T, traced bool) (r result) {
 	synctest.Test(t, func(t *testing.T) {
 		st := newStage(s, traced)
 		st.act(t.Context())
-		st.mend()
+		st.endFaults()
 		st.check()
 		for _, a := range st.actors {
 			st.checkLeft(a)
@@ -126,9 +126,9 @@ func (st *stage) act(ctx context.Context) {
 	all.Wait()
 }
 
-// mend ends all failures, and waits for delayed requests and stopped machines. It archives foreign
-// data, as an operator would have to.
-func (st *stage) mend() {
+// endFaults ends all failures, and waits for delayed requests and stopped machines. It archives
+// foreign data, as an operator would have to.
+func (st *stage) endFaults() {
 	st.mu.Lock()
 	st.calm, st.over = true, true
 	st.patience, st.dawdle = 5*time.Minute, 0

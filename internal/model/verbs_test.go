@@ -40,7 +40,7 @@ var verbs = []verb{
 	{"promote by steps", aLearner, stepping(func(ctx context.Context, p *process, m member.Memory) (member.StepResult, error) {
 		return learner.PromoteStep(ctx, link{p}, p.actor.id, p.config(), m)
 	}), promoted},
-	{"promoter", nobody, tend, tended},
+	{"promoter", noMember, tend, tended},
 	{"remove", aVoter, func(ctx context.Context, p *process) error {
 		return member.Remove(ctx, link{p}, p.actor.id, p.config())
 	}, gone},
@@ -209,7 +209,7 @@ func aborted(a *actor, err error) bool {
 	return err == nil && !listed || errors.Is(err, member.ErrVoter) && listed && !m.Learner
 }
 
-func nobody(*clustertest.Cluster) cluster.ID { return 0 }
+func noMember(*clustertest.Cluster) cluster.ID { return 0 }
 
 // aLearner returns the ID of an existing learner, or the ID that the next add will assign.
 func aLearner(c *clustertest.Cluster) cluster.ID {

@@ -62,7 +62,7 @@ func (p *Probe[T]) once(ctx context.Context) (again bool) {
 	if ctx.Err() != nil {
 		return false
 	}
-	p.hear(v, err)
+	p.recordResult(v, err)
 	if err != nil && p.eager != nil {
 		return pause(ctx, p.eager.NextBackOff())
 	}
@@ -93,7 +93,7 @@ func pause(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-func (p *Probe[T]) hear(v T, err error) {
+func (p *Probe[T]) recordResult(v T, err error) {
 	p.mu.Lock()
 	news := err == nil && (p.last.Err != nil || p.last.At.IsZero())
 	p.last.Err, p.last.Asked = err, time.Time{}

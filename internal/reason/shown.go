@@ -33,16 +33,16 @@ func Discreet(err error) error {
 	if err == nil {
 		return nil
 	}
-	return &discreet{err}
+	return &redactedError{err}
 }
 
-type discreet struct{ err error }
+type redactedError struct{ err error }
 
-func (d *discreet) Error() string { return Shown(d.err.Error()) }
-func (d *discreet) Unwrap() error { return d.err }
+func (d *redactedError) Error() string { return Shown(d.err.Error()) }
+func (d *redactedError) Unwrap() error { return d.err }
 
 // Is compares the wrapped errors if target is also a discreet error.
-func (d *discreet) Is(target error) bool {
-	other, ok := target.(*discreet) //nolint:errorlint // the wrapping itself
+func (d *redactedError) Is(target error) bool {
+	other, ok := target.(*redactedError) //nolint:errorlint // the wrapping itself
 	return ok && errors.Is(d.err, other.err)
 }

@@ -111,12 +111,12 @@ func walk(err error, visit func(error) bool) bool {
 }
 
 // Advise gives an error a hint of its own: one reason may have several causes.
-func Advise(err error, hint string) error { return &advised{err, hint} }
+func Advise(err error, hint string) error { return &hintedError{err, hint} }
 
-type advised struct {
+type hintedError struct {
 	error
 	hint string
 }
 
-func (a *advised) Unwrap() error  { return a.error }
-func (a *advised) Advice() string { return a.hint }
+func (a *hintedError) Unwrap() error  { return a.error }
+func (a *hintedError) Advice() string { return a.hint }

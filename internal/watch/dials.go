@@ -13,7 +13,7 @@ const firstProof = 5 * time.Second
 // Dials tracks the leader's connection to one member, from the leader's metrics.
 type Dials struct {
 	leader    cluster.ID
-	told      bool
+	sampled   bool
 	unreached bool
 	hears     bool
 	bytes     uint64 // received from the member
@@ -39,7 +39,7 @@ func (d *Dials) Hears() bool { return d.hears }
 // one, the way counts as broken only if the prober has never had a response.
 func (d *Dials) Way(now time.Time, leader cluster.ID, p cluster.Peer, added time.Time) cluster.Way {
 	unreached := p.Met && !p.Active
-	spoke := d.told && d.leader == leader && p.Received > d.bytes
+	spoke := d.sampled && d.leader == leader && p.Received > d.bytes
 	broken := spoke && d.unreached && unreached
 	if p.Broken > 0 && (p.RoundTrips > 0 || now.Sub(added) < 2*firstProof) {
 		broken = false

@@ -24,8 +24,8 @@ func TestDialsReportsWhetherLeaderReachesMember(t *testing.T) {
 		return cluster.Peer{Met: true, Disconnected: 9, Broken: 9, Received: bytes, RoundTrips: rtt}
 	}
 	for name, tc := range map[string]struct {
-		told []told
-		want cluster.Way
+		samples []told
+		want    cluster.Way
 	}{
 		"nothing is known of it yet":                {[]told{{0, 1, cluster.Peer{}}, {1, 1, cluster.Peer{Received: 9}}}, cluster.WayUnproven},
 		"connected, by whoever dialled":             {[]told{{0, 1, up(1, 0)}, {9 * time.Second, 1, up(2, 0)}}, cluster.WayUnproven},
@@ -46,7 +46,7 @@ func TestDialsReportsWhetherLeaderReachesMember(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var d Dials
 			var way cluster.Way
-			for _, told := range tc.told {
+			for _, told := range tc.samples {
 				way = d.Way(noon.Add(told.when), told.leader, told.peer, noon)
 			}
 			assert.Equal(t, tc.want, way)

@@ -39,7 +39,7 @@ type Tracker struct {
 	received     uint64
 	firstIndex   uint64
 	answered     bool      // the server has responded at least once
-	deaf         time.Time // since when the server has been unresponsive; zero if it responds
+	failingSince time.Time // since when the server has been unresponsive; zero if it responds
 	transfer     decide.Transfer
 	lag          decide.LagSample
 }
@@ -52,8 +52,8 @@ func (t *Tracker) Spare(d time.Duration) {
 	if at := &t.transfer.MovedAt; !at.IsZero() {
 		*at = at.Add(d)
 	}
-	if !t.deaf.IsZero() {
-		t.deaf = t.deaf.Add(d)
+	if !t.failingSince.IsZero() {
+		t.failingSince = t.failingSince.Add(d)
 	}
 }
 
@@ -108,9 +108,9 @@ func (t *Tracker) read(e Evidence) cluster.Progress {
 	}
 	switch p.Phase = t.phase(e, p); {
 	case p.Phase.Answers():
-		t.deaf = time.Time{}
-	case t.deaf.IsZero():
-		t.deaf = e.Now
+		t.failingSince = time.Time{}
+	case t.failingSince.IsZero():
+		t.failingSince = e.Now
 	}
 	if err := e.Member.Err; (p.Phase == cluster.Silent || p.Phase == cluster.Elsewhere || p.Phase == cluster.Unreachable && p.ReadError == "") && err != nil && !classify.IsDeadline(err) && !errors.Is(err, cluster.ErrUnreachable) {
 		p.PortError = reason.Shown(err.Error()) // a specific error, such as a wrong server on the port
@@ -142,7 +142,7 @@ func (t *Tracker) phase(e Evidence, p cluster.Progress) cluster.Phase {
 		return cluster.PeerCut
 	case answersNow:
 		return cluster.Answering
-	case !t.deaf.IsZero() && e.Heard.After(t.deaf): // earlier data may be from just before the server died
+	case !t.failingSince.IsZero() && e.Heard.After(t.failingSince): // earlier data may be from just before the server died
 		return cluster.OurWay
 	case t.answered, p.Pending > time.Second:
 		return cluster.Unreachable

@@ -54,7 +54,7 @@ func newRealWorld(tb testing.TB, r kit.Release, s shape) *realWorld {
 	return w
 }
 
-func (w *realWorld) says() version.Version { return w.version }
+func (w *realWorld) reportedVersion() version.Version { return w.version }
 
 func (w *realWorld) voters() []machine {
 	var founders []machine
@@ -101,7 +101,7 @@ func (w *realWorld) cut(machine) {
 // shut cuts only incoming raft connections, so the test can still query the peer port.
 func (w *realWorld) shut(m machine) { m.(*realMachine).s.Link().CutRaft() }
 
-func (w *realWorld) mend(machine) {
+func (w *realWorld) repair(machine) {
 	for _, m := range w.machines {
 		m.s.Link().Heal()
 	}

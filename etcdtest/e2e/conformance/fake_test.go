@@ -39,7 +39,7 @@ func newFakeWorld(r kit.Release, s shape) *fakeWorld {
 
 func peerURL(number int) string { return fmt.Sprintf("http://10.0.0.%d:2380", number) }
 
-func (w *fakeWorld) says() version.Version { return w.version }
+func (w *fakeWorld) reportedVersion() version.Version { return w.version }
 
 func (w *fakeWorld) voters() []machine { return w.founders }
 
@@ -63,7 +63,7 @@ func (w *fakeWorld) cut(m machine) { w.CutPeer(m.(*fakeMachine).spec.MemberID) }
 
 func (w *fakeWorld) shut(m machine) { w.OneWay(m.(*fakeMachine).spec.MemberID, true) }
 
-func (w *fakeWorld) mend(m machine) {
+func (w *fakeWorld) repair(m machine) {
 	w.HealPeer(m.(*fakeMachine).spec.MemberID)
 	w.OneWay(m.(*fakeMachine).spec.MemberID, false)
 }

@@ -14,15 +14,15 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// nasty is a real-world fault that the fake cluster can simulate.
-type nasty struct {
+// simulatedFault is a real-world fault that the fake cluster can simulate.
+type simulatedFault struct {
 	what     string
 	controls string   // the clustertest methods and Fault fields that cause it
 	shown    []string // the cases and tests that show it on real servers
 	seen     string   // other evidence, if a test cannot trigger it on real servers
 }
 
-var nasties = []nasty{
+var simulatedFaults = []simulatedFault{
 	{"servers that end, one by one or all at once, and come back with their data", "Kill Restart",
 		[]string{"a killed learner gets its vote", "no quorum", "TestJoinRestartsAllHostsAfterPowerCut"}, ""},
 	{"a process that stands still", "Pause Resume", []string{"a paused learner gets its vote once it has caught up"}, ""},
@@ -72,16 +72,16 @@ var nasties = []nasty{
 		"no process has a clock of its own that a test may set: TestForwardClockJumpAgesLearnerByAtMostOneTenth lets the moments jump that are kept from one step to the next"},
 }
 
-// plumbing lists the controls that only attach faults to calls.
-const plumbing = "Fault FaultNext FaultAll ClearFaults ResetCalls At OnCall OnDone"
+// faultControls lists the controls that only attach faults to calls.
+const faultControls = "Fault FaultNext FaultAll ClearFaults ResetCalls At OnCall OnDone"
 
 // Each fault of the fake cluster needs a test on real servers or other stated evidence.
 func TestEverySimulatedFaultHasEvidenceFromRealServers(t *testing.T) {
 	known, listed := played(t), map[string]bool{}
-	for _, control := range strings.Fields(plumbing) {
+	for _, control := range strings.Fields(faultControls) {
 		listed[control] = true
 	}
-	for _, n := range nasties {
+	for _, n := range simulatedFaults {
 		assert.True(t, len(n.shown) > 0 || n.seen != "", "%s: on what does it rest?", n.what)
 		for _, by := range n.shown {
 			assert.True(t, known[by], "%s: there is no %q", n.what, by)

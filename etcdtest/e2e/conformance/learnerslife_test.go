@@ -34,7 +34,7 @@ func aLearnersLife(s *stage) {
 	assert.NotZero(s, st.Applied)
 	assert.NotZero(s, st.DBSize)
 	assert.Equal(s, cluster.Status{
-		ID: e.ID, ClusterID: s.clusterID(), Version: s.says().String(), Leader: leader.ID, Learner: true,
+		ID: e.ID, ClusterID: s.clusterID(), Version: s.reportedVersion().String(), Leader: leader.ID, Learner: true,
 		Term: st.Term, Index: st.Index, Applied: st.Applied, DBSize: st.DBSize, Quota: st.Quota,
 	}, st)
 	s.untilTrue("it follows", func(ctx context.Context) bool {
@@ -119,12 +119,12 @@ func aPausedLearner(s *stage) {
 	assert.Equal(s, e.ID, l.By)
 	assert.Len(s, l.Members, 2)
 
-	s.breathe()
+	s.awaitNextChange()
 	s.refuses(rpctypes.ErrMemberNotLearner, s.Promote(s.soon(), at(e), e.ID), "through the follower")
-	s.breathe()
-	s.refuses(rpctypes.ErrMemberNotFound, s.Promote(s.soon(), at(e), stranger), "through the follower")
+	s.awaitNextChange()
+	s.refuses(rpctypes.ErrMemberNotFound, s.Promote(s.soon(), at(e), unknownID), "through the follower")
 	s.refuses(rpctypes.ErrNotLeader, s.MoveLeader(s.soon(), at(e), e.ID))
-	s.refuses(rpctypes.ErrBadLeaderTransferee, s.MoveLeader(s.soon(), leader, stranger))
+	s.refuses(rpctypes.ErrBadLeaderTransferee, s.MoveLeader(s.soon(), leader, unknownID))
 	require.NoError(s, s.MoveLeader(s.soon(), leader, leader.ID), "to whom leads")
 	s.leads(leader, at(e))
 	s.refuses(rpctypes.ErrNotLeader, s.MoveLeader(s.soon(), leader, e.ID))

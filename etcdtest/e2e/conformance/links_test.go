@@ -37,7 +37,7 @@ func aLearnerThatIsCutOff(s *stage) {
 	assert.True(s, st.Learner)
 	s.writes()
 	s.refuses(rpctypes.ErrMemberLearnerNotReady, s.promote(e.ID))
-	s.mend(m)
+	s.repair(m)
 	s.caughtUp(m, e)
 	s.gone(m, e)
 }
@@ -65,7 +65,7 @@ func aMemberThatNobodyCanDial(s *stage) {
 	assert.False(s, told().Active)
 	_, err := s.add(s.machine().peerURL())
 	s.refuses(rpctypes.ErrUnhealthy, err, "every later change fails, which is why it is told")
-	s.mend(m)
+	s.repair(m)
 	s.untilTrue("it is connected again", func(context.Context) bool { return told().Active })
 	s.settled()
 	s.gone(m, e)

@@ -55,9 +55,9 @@ func whatALoneVoterAnswers(s *stage) {
 	assert.NotZero(s, st.Applied)
 	assert.LessOrEqual(s, st.Applied, st.Index)
 	assert.NotZero(s, st.DBSize)
-	assert.Equal(s, s.says().Can(version.DowngradeInfo), st.Quota != 0)
+	assert.Equal(s, s.reportedVersion().Can(version.DowngradeInfo), st.Quota != 0)
 	assert.Equal(s, cluster.Status{
-		ID: e.ID, ClusterID: l.ClusterID, Version: s.says().String(), Leader: e.ID,
+		ID: e.ID, ClusterID: l.ClusterID, Version: s.reportedVersion().String(), Leader: e.ID,
 		Term: st.Term, Index: st.Index, Applied: st.Applied, DBSize: st.DBSize, Quota: st.Quota,
 	}, st)
 
@@ -77,7 +77,7 @@ func whatALoneVoterAnswers(s *stage) {
 	// address is unreachable.
 	replies, err := s.Ask(s.soon(), m.peerURL())
 	require.NoError(s, err)
-	assert.Equal(s, []cluster.Reply{{Status: 412, Version: s.says().String(), ClusterID: l.ClusterID.String()}}, replies)
+	assert.Equal(s, []cluster.Reply{{Status: 412, Version: s.reportedVersion().String(), ClusterID: l.ClusterID.String()}}, replies)
 	_, err = s.Ask(s.soon(), s.machine().peerURL())
 	s.unreachable(err, "ask")
 	told, err := s.Endpoints(s.soon())
@@ -277,7 +277,7 @@ func blank(e cluster.Member) cluster.Member {
 func withinOneSecond(s *stage) {
 	leader := s.leader()
 	add := func(m machine) (cluster.Member, error) {
-		s.breathe()
+		s.awaitNextChange()
 		return s.Add(s.soon(), leader, []string{m.peerURL()}, true)
 	}
 	s.inOneSecond(func() func() {
@@ -294,7 +294,7 @@ func withinOneSecond(s *stage) {
 		m := s.machine()
 		e, err := add(m)
 		require.NoError(s, err)
-		s.breathe()
+		s.awaitNextChange()
 		require.NoError(s, s.Remove(s.soon(), leader, e.ID))
 		_, err = add(m)
 		return func() {
@@ -330,14 +330,14 @@ func (s *stage) inOneSecond(do func() (check func())) {
 	s.Skip("this machine is too slow for several changes within a second")
 }
 
-const stranger cluster.ID = 0xabcdef
+const unknownID cluster.ID = 0xabcdef
 
 func removing(s *stage) {
 	m := s.machine()
 	e := s.learner(m)
 	require.NoError(s, s.remove(e.ID))
 	s.refuses(rpctypes.ErrMemberNotFound, s.remove(e.ID), "twice")
-	s.refuses(rpctypes.ErrMemberNotFound, s.remove(stranger), "unknown")
+	s.refuses(rpctypes.ErrMemberNotFound, s.remove(unknownID), "unknown")
 	s.refuses(rpctypes.ErrMemberNotEnoughStarted, s.remove(s.leader().ID), "the last one")
 }
 
@@ -347,7 +347,7 @@ func promotingWhatIsNotThere(s *stage) {
 	s.refuses(rpctypes.ErrMemberLearnerNotReady, s.promote(e.ID), "never started")
 	require.NoError(s, s.remove(e.ID))
 	s.refuses(rpctypes.ErrMemberNotFound, s.promote(e.ID), "removed")
-	s.refuses(rpctypes.ErrMemberNotFound, s.promote(stranger), "unknown")
+	s.refuses(rpctypes.ErrMemberNotFound, s.promote(unknownID), "unknown")
 	s.refuses(rpctypes.ErrMemberNotLearner, s.promote(s.leader().ID), "a voter")
 }
 
@@ -356,7 +356,7 @@ func updating(s *stage) {
 	v := s.entry(voter)
 	require.NoError(s, s.update(v.ID, voter.peerURL()), "to what it is")
 	assert.Equal(s, v, s.entry(voter))
-	s.refuses(rpctypes.ErrMemberNotFound, s.update(stranger, m.peerURL()))
+	s.refuses(rpctypes.ErrMemberNotFound, s.update(unknownID, m.peerURL()))
 
 	e := s.learner(m)
 	s.refuses(rpctypes.ErrPeerURLExist, s.update(e.ID, voter.peerURL()))

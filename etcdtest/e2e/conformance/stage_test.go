@@ -24,14 +24,14 @@ import (
 type world interface {
 	cluster.Client
 	upgradedWorld
-	says() version.Version // the version that the servers report
-	voters() []machine     // the initial voters
-	machine() machine      // a new machine outside the cluster
+	reportedVersion() version.Version // the version that the servers report
+	voters() []machine                // the initial voters
+	machine() machine                 // a new machine outside the cluster
 	put(leader cluster.Target, n int) error
-	snapshots()   // makes later joiners receive a snapshot
-	cut(machine)  // blocks its peer traffic in both directions; needs links
-	shut(machine) // blocks only its incoming peer connections
-	mend(machine) // ends cut and shut
+	snapshots()     // makes later joiners receive a snapshot
+	cut(machine)    // blocks its peer traffic in both directions; needs links
+	shut(machine)   // blocks only its incoming peer connections
+	repair(machine) // ends cut and shut
 }
 
 // A machine has its URLs and a disk, and runs one server at a time.
@@ -72,7 +72,7 @@ func (s *stage) barrier(ctx context.Context, via cluster.Target) error {
 	return err
 }
 
-func (s *stage) can(a version.Ability) bool { return s.says().Can(a) }
+func (s *stage) can(a version.Ability) bool { return s.reportedVersion().Can(a) }
 
 // until tries again until there is no error; the last one fails the case.
 func (s *stage) until(what string, try func(context.Context) error) {
@@ -173,8 +173,8 @@ func (s *stage) leader() cluster.Target {
 	return leader
 }
 
-// cast returns the current leader and the other initial voters.
-func (s *stage) cast() (leader cluster.Target, followers []cluster.Target) {
+// leaderAndFollowers returns the current leader and the other initial voters.
+func (s *stage) leaderAndFollowers() (leader cluster.Target, followers []cluster.Target) {
 	s.Helper()
 	leader = s.leader()
 	for _, m := range s.voters() {
@@ -196,9 +196,9 @@ func (s *stage) host(t cluster.Target) machine {
 	return nil
 }
 
-// breathe waits until raft accepts another membership change. Before 3.6, etcd responds too early
-// and drops a change that follows immediately (etcd #15528).
-func (s *stage) breathe() {
+// awaitNextChange waits until raft accepts another membership change. Before 3.6, etcd responds
+// too early and drops a change that follows immediately (etcd #15528).
+func (s *stage) awaitNextChange() {
 	if !s.can(version.ChangesBackToBack) {
 		time.Sleep(150 * time.Millisecond)
 	}
@@ -212,25 +212,25 @@ func (s *stage) addVoter(urls ...string) (cluster.Member, error) { return s.addA
 
 func (s *stage) addAs(learner bool, urls ...string) (cluster.Member, error) {
 	s.Helper()
-	s.breathe()
+	s.awaitNextChange()
 	return s.Add(s.soon(), s.leader(), urls, learner)
 }
 
 func (s *stage) promote(id cluster.ID) error {
 	s.Helper()
-	s.breathe()
+	s.awaitNextChange()
 	return s.Promote(s.soon(), s.leader(), id)
 }
 
 func (s *stage) remove(id cluster.ID) error {
 	s.Helper()
-	s.breathe()
+	s.awaitNextChange()
 	return s.Remove(s.soon(), s.leader(), id)
 }
 
 func (s *stage) update(id cluster.ID, urls ...string) error {
 	s.Helper()
-	s.breathe()
+	s.awaitNextChange()
 	return s.Update(s.soon(), s.leader(), id, urls)
 }
 

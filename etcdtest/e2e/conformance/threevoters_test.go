@@ -42,7 +42,7 @@ func whatEachOfThreeAnswers(s *stage) {
 		require.NoError(s, err)
 		assert.Equal(s, e.ID, st.ID)
 		assert.Equal(s, leader.ID, st.Leader)
-		assert.Equal(s, s.says().String(), st.Version)
+		assert.Equal(s, s.reportedVersion().String(), st.Version)
 		assert.Empty(s, st.Errors)
 		list, err := s.List(s.soon(), at(e))
 		require.NoError(s, err)
@@ -102,10 +102,10 @@ func anotherMemberAnswers(s *stage) {
 }
 
 func throughAFollower(s *stage) {
-	leader, followers := s.cast()
+	leader, followers := s.leaderAndFollowers()
 	via, m := followers[0], s.machine()
 	s.settled()
-	s.breathe()
+	s.awaitNextChange()
 	e, err := s.Add(s.soon(), via, []string{m.peerURL()}, true)
 	require.NoError(s, err)
 	l, err := s.ListAt(s.soon(), via)
@@ -120,20 +120,20 @@ func throughAFollower(s *stage) {
 	s.refuses(rpctypes.ErrMemberLearnerNotReady, s.Promote(s.soon(), via, e.ID))
 	m.resume()
 	s.caughtUp(m, e)
-	s.refuses(rpctypes.ErrMemberNotFound, s.Promote(s.soon(), via, stranger))
-	s.breathe()
-	s.refuses(rpctypes.ErrMemberNotFound, s.Update(s.soon(), via, stranger, []string{m.peerURL()}))
-	s.breathe()
-	s.refuses(rpctypes.ErrMemberNotFound, s.Remove(s.soon(), via, stranger))
+	s.refuses(rpctypes.ErrMemberNotFound, s.Promote(s.soon(), via, unknownID))
+	s.awaitNextChange()
+	s.refuses(rpctypes.ErrMemberNotFound, s.Update(s.soon(), via, unknownID, []string{m.peerURL()}))
+	s.awaitNextChange()
+	s.refuses(rpctypes.ErrMemberNotFound, s.Remove(s.soon(), via, unknownID))
 	s.refuses(rpctypes.ErrBadLeaderTransferee, s.MoveLeader(s.soon(), leader, e.ID), "a learner")
 	s.refuses(rpctypes.ErrNotLeader, s.MoveLeader(s.soon(), via, via.ID))
-	s.breathe()
+	s.awaitNextChange()
 	require.NoError(s, s.Promote(s.soon(), via, e.ID))
-	s.breathe()
+	s.awaitNextChange()
 	s.refuses(rpctypes.ErrMemberNotLearner, s.Promote(s.soon(), via, e.ID), "again")
 
 	s.leads(leader, via)
-	s.breathe()
+	s.awaitNextChange()
 	require.NoError(s, s.Remove(s.soon(), leader, e.ID), "through whom led before")
 	assert.Zero(s, s.exits(m), "exit code")
 }
@@ -198,7 +198,7 @@ func twoChangesAtOnce(s *stage) {
 // aChangeWhileTheQuorumSleeps shows that a change that timed out may still be applied later. Only
 // the member list shows the result.
 func aChangeWhileTheQuorumSleeps(s *stage) {
-	leader, followers := s.cast()
+	leader, followers := s.leaderAndFollowers()
 	for _, f := range followers {
 		s.host(f).pause()
 	}
@@ -226,7 +226,7 @@ func aChangeWhileTheQuorumSleeps(s *stage) {
 }
 
 func oneOfFiveIsDead(s *stage) {
-	leader, followers := s.cast()
+	leader, followers := s.leaderAndFollowers()
 	s.settled()
 	dead := followers[0]
 	s.host(dead).kill()
@@ -269,7 +269,7 @@ func (s *stage) disconnected(of, from cluster.Target) {
 }
 
 func aVoterThatLags(s *stage) {
-	_, followers := s.cast()
+	_, followers := s.leaderAndFollowers()
 	behind := s.host(followers[0])
 	behind.pause()
 	s.writes()
@@ -283,7 +283,7 @@ func aVoterThatLags(s *stage) {
 }
 
 func aVoterThatIsDead(s *stage) {
-	leader, followers := s.cast()
+	leader, followers := s.leaderAndFollowers()
 	dead, other := followers[0], followers[1]
 	s.settled()
 	s.host(dead).kill()
@@ -316,7 +316,7 @@ func aVoterThatIsDead(s *stage) {
 }
 
 func noQuorum(s *stage) {
-	leader, followers := s.cast()
+	leader, followers := s.leaderAndFollowers()
 	before := s.list()
 	for _, f := range followers {
 		s.host(f).kill()
@@ -340,7 +340,7 @@ func noQuorum(s *stage) {
 }
 
 func removingVoters(s *stage) {
-	leader, followers := s.cast()
+	leader, followers := s.leaderAndFollowers()
 	dead, last := followers[0], followers[1]
 	s.host(dead).kill()
 	s.disconnected(leader, dead)

@@ -50,11 +50,11 @@ func removingAGhost(s *stage) {
 	require.Len(s, s.list(), 2)
 	ids, err := s.RaftMembers(s.soon(), leader)
 	require.NoError(s, err)
-	require.Equal(s, s.says().Minor() >= 7, slices.Contains(ids, ghost.ID), "the ghost is in the raft configuration")
+	require.Equal(s, s.reportedVersion().Minor() >= 7, slices.Contains(ids, ghost.ID), "the ghost is in the raft configuration")
 
 	s.until("the leader is reachable", func(ctx context.Context) error { return s.barrier(ctx, leader) })
 	err = s.Remove(s.soon(), leader, ghost.ID)
-	if version.Observed(version.GhostRemovalPanic, []version.Version{s.says()}, version.Version{}) != nil {
+	if version.Observed(version.GhostRemovalPanic, []version.Version{s.reportedVersion()}, version.Version{}) != nil {
 		require.Equal(s, 2, s.exits(s.voters()[0]))
 		return
 	}

@@ -104,8 +104,9 @@ func settle(t *testing.T, c *etcdtest.Cluster) {
 	require.NoError(t, member.Remove(kit.Within(t, time.Minute), kit.NewClient(c), cluster.ID(id), member.Config{}))
 }
 
-// toldOf checks that the entry of s was removed, or that err reports that it may remain.
-func toldOf(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, err error) {
+// assertRemovedOrReported checks that the entry of s was removed, or that err reports that it may
+// remain.
+func assertRemovedOrReported(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, err error) {
 	t.Helper()
 	m := kit.MemberOf(t, c, s)
 	t.Logf("left: %v; told: %v", m, err)
@@ -148,7 +149,7 @@ func TestCancelledAddAtFrozenLeaderIsUndoneOrReported(t *testing.T) {
 			leader.Resume()
 			require.Eventually(t, func() bool { return kit.PutOne(kit.Within(t, 2*time.Second), c) == nil }, time.Minute, 100*time.Millisecond)
 			time.Sleep(3 * time.Second) // gives a late add time to appear
-			toldOf(t, c, s, err)
+			assertRemovedOrReported(t, c, s, err)
 		})
 	}
 }
@@ -179,5 +180,5 @@ func TestCancelledAddBehindBacklogIsUndoneOrReported(t *testing.T) {
 	leader.Link().Heal()
 	require.Eventually(t, func() bool { return kit.PutOne(kit.Within(t, 2*time.Second), c) == nil }, time.Minute, 100*time.Millisecond,
 		"a write goes through the log behind all of it")
-	toldOf(t, c, s, err)
+	assertRemovedOrReported(t, c, s, err)
 }

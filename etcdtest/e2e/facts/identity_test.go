@@ -76,17 +76,17 @@ func TestIdentityCheckWorksInEveryJoinPhase(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.NewestAlone(t, version)
-			tellsWhoItIs(t, version)
+			assertIdentifiesItself(t, version)
 		})
 		t.Run(version+" with TLS", func(t *testing.T) {
 			t.Parallel()
 			kit.NotInEveryRun(t)
-			tellsWhoItIs(t, version, etcdtest.WithTLS())
+			assertIdentifiesItself(t, version, etcdtest.WithTLS())
 		})
 	}
 }
 
-func tellsWhoItIs(t *testing.T, version string, options ...etcdtest.Option) {
+func assertIdentifiesItself(t *testing.T, version string, options ...etcdtest.Option) {
 	flags, index := kit.BySnapshot(version)
 	c := etcdtest.Start(t, 1, append(options, etcdtest.WithVersion(version), flags, etcdtest.WithLinks())...)
 	c.PutIndex(index)

@@ -13,9 +13,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// toldOneWay joins s and checks that the one-way connection is reported: as an error, or as an
+// expectOneWay joins s and checks that the one-way connection is reported: as an error, or as an
 // event if the promotion came first.
-func toldOneWay(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, change ...func(*member.Config)) error {
+func expectOneWay(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, change ...func(*member.Config)) error {
 	rec := &kit.Recorder{}
 	log := kit.LogEvents(t)
 	watch := func(cfg *member.Config) {
@@ -45,7 +45,7 @@ func TestJoinReportsThatVotersCannotDialJoiner(t *testing.T) {
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithLinks())
 			s := c.NewServer("second")
 			s.Link().CutRaft()
-			_ = toldOneWay(t, c, s)
+			_ = expectOneWay(t, c, s)
 		})
 		t.Run(version+"/snapshot", func(t *testing.T) {
 			t.Parallel()
@@ -54,7 +54,7 @@ func TestJoinReportsThatVotersCannotDialJoiner(t *testing.T) {
 			c.PutIndex(index)
 			s := c.NewServer("second")
 			s.Link().CutRaft()
-			require.Error(t, toldOneWay(t, c, s), "no snapshot can be sent to it")
+			require.Error(t, expectOneWay(t, c, s), "no snapshot can be sent to it")
 			assert.True(t, kit.MemberOf(t, c, s).IsLearner)
 		})
 	}

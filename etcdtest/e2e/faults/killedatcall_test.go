@@ -22,8 +22,8 @@ import (
 // "add 1 before" or "list 2 after".
 const childDiesAtCall = "ETCDJOIN_E2E_DIES_AT_CALL"
 
-// mortal is a client that kills its process before or after a chosen call.
-type mortal struct {
+// crashingClient is a client that kills its process before or after a chosen call.
+type crashingClient struct {
 	cluster.Client
 	dies string
 	mu   sync.Mutex
@@ -32,7 +32,7 @@ type mortal struct {
 
 // die counts the call and kills the process if it matches m.dies. Call the returned function after
 // the call.
-func (m *mortal) die(op string) func() {
+func (m *crashingClient) die(op string) func() {
 	m.mu.Lock()
 	m.n[op]++
 	call := fmt.Sprintf("%s %d", op, m.n[op])
@@ -47,52 +47,52 @@ func (m *mortal) die(op string) func() {
 	return func() { end("after") }
 }
 
-func (m *mortal) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
+func (m *crashingClient) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
 	defer m.die("list")()
 	return m.Client.List(ctx, from...)
 }
 
-func (m *mortal) ListAt(ctx context.Context, at cluster.Target) (cluster.List, error) {
+func (m *crashingClient) ListAt(ctx context.Context, at cluster.Target) (cluster.List, error) {
 	defer m.die("list-at")()
 	return m.Client.ListAt(ctx, at)
 }
 
-func (m *mortal) Status(ctx context.Context, at cluster.Target) (cluster.Status, error) {
+func (m *crashingClient) Status(ctx context.Context, at cluster.Target) (cluster.Status, error) {
 	defer m.die("status")()
 	return m.Client.Status(ctx, at)
 }
 
-func (m *mortal) Read(ctx context.Context, through cluster.Target) (cluster.ReadAnswer, error) {
+func (m *crashingClient) Read(ctx context.Context, through cluster.Target) (cluster.ReadAnswer, error) {
 	defer m.die("read")()
 	return m.Client.Read(ctx, through)
 }
 
-func (m *mortal) MayChange(ctx context.Context, via cluster.Target) error {
+func (m *crashingClient) MayChange(ctx context.Context, via cluster.Target) error {
 	defer m.die("may-change")()
 	return m.Client.MayChange(ctx, via)
 }
 
-func (m *mortal) Add(ctx context.Context, via cluster.Target, urls []string, learner bool) (cluster.Member, error) {
+func (m *crashingClient) Add(ctx context.Context, via cluster.Target, urls []string, learner bool) (cluster.Member, error) {
 	defer m.die("add")()
 	return m.Client.Add(ctx, via, urls, learner)
 }
 
-func (m *mortal) Promote(ctx context.Context, via cluster.Target, id cluster.ID) error {
+func (m *crashingClient) Promote(ctx context.Context, via cluster.Target, id cluster.ID) error {
 	defer m.die("promote")()
 	return m.Client.Promote(ctx, via, id)
 }
 
-func (m *mortal) Remove(ctx context.Context, via cluster.Target, id cluster.ID) error {
+func (m *crashingClient) Remove(ctx context.Context, via cluster.Target, id cluster.ID) error {
 	defer m.die("remove")()
 	return m.Client.Remove(ctx, via, id)
 }
 
-func (m *mortal) MoveLeader(ctx context.Context, leader cluster.Target, to cluster.ID) error {
+func (m *crashingClient) MoveLeader(ctx context.Context, leader cluster.Target, to cluster.ID) error {
 	defer m.die("move-leader")()
 	return m.Client.MoveLeader(ctx, leader, to)
 }
 
-func (m *mortal) Disarm(ctx context.Context, via cluster.Target, id cluster.ID) error {
+func (m *crashingClient) Disarm(ctx context.Context, via cluster.Target, id cluster.ID) error {
 	defer m.die("disarm")()
 	return m.Client.Disarm(ctx, via, id)
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// doings lists the operations that take a member ID.
-var doings = map[string]func(context.Context, cluster.Client, cluster.ID, member.Config) error{
+// operationsByID lists the operations that take a member ID.
+var operationsByID = map[string]func(context.Context, cluster.Client, cluster.ID, member.Config) error{
 	"promote": func(ctx context.Context, c cluster.Client, id cluster.ID, config member.Config) error {
 		_, err := learner.Promote(ctx, c, id, config)
 		return err
@@ -66,7 +66,7 @@ func TestAnotherProcessCompletesKilledOperationByID(t *testing.T) {
 				id := idOf(about)
 				err := runChild(t, c, about, childDiesAtCall+"="+at, func(string) {}, childOld+"="+id.String(), childDoes+"="+does)
 				require.ErrorContains(t, err, "killed", "%s, at %s", does, at)
-				require.NoError(t, doings[again](kit.Within(t, time.Minute), client, id, member.Config{}), "%s again", again)
+				require.NoError(t, operationsByID[again](kit.Within(t, time.Minute), client, id, member.Config{}), "%s again", again)
 			}
 			fourth := c.NewServer("fourth")
 			c.AddLearner(fourth)

@@ -36,9 +36,9 @@ var kinds = []kind{
 	{name: "the leader's raft is cut", do: link((*etcdtest.Link).CutRaft), undo: healed, leader: true},
 	{name: "cut off both ways", do: cutOff, undo: healed},
 	{name: "a line of 200 kbit/s and 200 ms", do: link(slow), undo: healed, within: 2 * time.Second},
-	{name: "its URL leads to another member", do: ledAstray, undo: healed},
+	{name: "its URL leads to another member", do: misroute, undo: healed},
 	{name: "a web server says 403 there", do: link(forbids), undo: healed, before: true, refuses: member.ErrURLInUse},
-	{name: "another member is there", do: ledAstray, undo: healed, before: true, refuses: member.ErrURLInUse},
+	{name: "another member is there", do: misroute, undo: healed, before: true, refuses: member.ErrURLInUse},
 }
 
 // ownDisk gives a server a disk that can be filled, if the system supports it.
@@ -91,7 +91,7 @@ func cutOff(e *episode, s *etcdtest.Server) {
 	s.Link().Refuse()
 }
 
-func ledAstray(e *episode, s *etcdtest.Server) {
+func misroute(e *episode, s *etcdtest.Server) {
 	for _, m := range e.members {
 		if m != s && m.Running() {
 			s.Link().LeadTo(m.PeerURL)

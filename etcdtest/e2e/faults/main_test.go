@@ -54,7 +54,7 @@ func child() error {
 		return err
 	}
 	answers := bufio.NewScanner(os.Stdin)
-	client := &mortal{Client: cluster.NewClient(c, cluster.ClientConfig{}), dies: os.Getenv(childDiesAtCall), n: map[string]int{}}
+	client := &crashingClient{Client: cluster.NewClient(c, cluster.ClientConfig{}), dies: os.Getenv(childDiesAtCall), n: map[string]int{}}
 	var state member.State
 	if path := os.Getenv(childState); path != "" {
 		state = statefile.File{Path: path}
@@ -86,7 +86,7 @@ func child() error {
 	if err := about.UnmarshalText([]byte(os.Getenv(childOld))); err != nil {
 		return err
 	}
-	if does, byID := doings[os.Getenv(childDoes)]; byID {
+	if does, byID := operationsByID[os.Getenv(childDoes)]; byID {
 		return does(context.Background(), client, about, config)
 	}
 	_, err = j.Replace(context.Background(), about, url)

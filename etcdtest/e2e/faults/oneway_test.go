@@ -18,10 +18,10 @@ import (
 type oneWay struct {
 	shut func(voter, joiner *etcdtest.Server)
 	late bool // block only after the start, which would otherwise fail
-	// told is set if the leader notices the fault immediately. The join then fails or, if the
+	// detected is set if the leader notices the fault immediately. The join then fails or, if the
 	// promotion came first, reports WayBack as broken or unproven. The leader notices hanging dials
 	// only after seconds, and the promotion does not wait for that.
-	told bool
+	detected bool
 	// never is set if the joiner is completely unreachable and must stay a learner.
 	never bool
 	// backwards is set if the joiner's dials fail and the leader's dials succeed.
@@ -29,7 +29,7 @@ type oneWay struct {
 }
 
 var oneWays = map[string]oneWay{
-	"the voter's dials are reset":   {told: true, shut: func(voter, joiner *etcdtest.Server) { joiner.Link().Cut(etcdtest.OnlyFrom(voter)) }},
+	"the voter's dials are reset":   {detected: true, shut: func(voter, joiner *etcdtest.Server) { joiner.Link().Cut(etcdtest.OnlyFrom(voter)) }},
 	"the voter's dials hang":        {shut: func(voter, joiner *etcdtest.Server) { joiner.Link().Freeze(etcdtest.OnlyFrom(voter)) }},
 	"everybody's dials are refused": {never: true, shut: func(_, joiner *etcdtest.Server) { joiner.Link().Refuse() }},
 	"everybody's dials are dropped": {never: true, shut: func(_, joiner *etcdtest.Server) { joiner.Link().Drop() }},
@@ -72,8 +72,8 @@ func (w oneWay) play(t *testing.T, version etcdtest.ServerOption) {
 	w.shown(t, c, s)
 	kit.TakesWrites(t, c)
 	assert.False(t, w.never && err == nil, "it got its vote")
-	if w.told {
-		told(t, r, err)
+	if w.detected {
+		assertOneWay(t, r, err)
 	}
 	if !w.backwards {
 		assert.NotEqual(t, cluster.WayProven, r.WayBack)
@@ -155,8 +155,8 @@ func TestJoinRecoversIfFirewallOpensShortlyAfterAdd(t *testing.T) {
 	}
 }
 
-// told checks that the join returned ErrOneWay or a WayBack other than WayProven.
-func told(t *testing.T, r member.Result, err error) {
+// assertOneWay checks that the join returned ErrOneWay or a WayBack other than WayProven.
+func assertOneWay(t *testing.T, r member.Result, err error) {
 	t.Helper()
 	if err != nil {
 		require.ErrorIs(t, err, member.ErrOneWay)
@@ -179,7 +179,7 @@ func (w oneWay) shown(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 	t.Logf("the leader's metrics: %+v", p)
 	switch {
 	case w.backwards:
-	case w.told:
+	case w.detected:
 		assert.False(t, p.Active)
 		assert.Positive(t, p.Received, "it speaks, by its own dials")
 		fallthrough
@@ -202,7 +202,7 @@ func TestTLSJoinerIsNotReportedReachableByPlainVoters(t *testing.T) {
 				cfg.StallTimeout, cfg.AcceptHazards = 10*time.Second, []string{"promotion-not-saved"}
 			})
 			t.Logf("way back %q, %v", r.WayBack, err)
-			told(t, r, err)
+			assertOneWay(t, r, err)
 			kit.TakesWrites(t, c)
 		})
 	}

@@ -240,7 +240,7 @@ func (e *episode) control(t *testing.T, f kind) time.Duration {
 	upon := e.pick(t, f, e.members[e.r.IntN(len(e.members))])
 	from := time.Now()
 	if !f.before {
-		e.suffers(f, upon, e.lasts())
+		e.injectFault(f, upon, e.lasts())
 		e.takesWrites(t)
 	}
 	return e.load.outage(from, time.Now())
@@ -261,7 +261,7 @@ func (e *episode) lasts() time.Duration {
 
 func (e *episode) upTo(d time.Duration) time.Duration { return time.Duration(e.r.Int64N(int64(d))) }
 
-func (e *episode) suffers(f kind, upon *etcdtest.Server, lasts time.Duration) {
+func (e *episode) injectFault(f kind, upon *etcdtest.Server, lasts time.Duration) {
 	f.do(e, upon)
 	time.Sleep(lasts)
 	f.undo(e, upon)
@@ -293,7 +293,7 @@ func (e *episode) verb(t *testing.T, name string, f kind, concerned *etcdtest.Se
 	} else {
 		go func() { first <- do(ctx) }()
 		time.Sleep(after)
-		e.suffers(f, upon, lasts)
+		e.injectFault(f, upon, lasts)
 	}
 	err := <-first
 	if f.before {

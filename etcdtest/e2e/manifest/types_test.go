@@ -84,8 +84,8 @@ func under(key, value string) string {
 	return b.String() + " " + strings.ReplaceAll(value, "\n", indent) + "\n"
 }
 
-// told lists the values that are tried for every flag.
-var told = []string{"", "-1", "010", "1.5", "4294967296", "yes", "5s", "a", "*", "http://127.0.0.1:1", "a,,b"}
+// trialValues lists the values that are tried for every flag.
+var trialValues = []string{"", "-1", "010", "1.5", "4294967296", "yes", "5s", "a", "*", "http://127.0.0.1:1", "a,,b"}
 
 // Each flag is also tried as an empty environment variable.
 func TestReadArgsAcceptsSameFlagValuesAsEtcd(t *testing.T) {
@@ -98,7 +98,7 @@ func TestReadArgsAcceptsSameFlagValuesAsEtcd(t *testing.T) {
 				assert.Empty(t, etcd.ask(question{Env: []string{variable}}).refused, variable)
 				_, err := manifest.Read(manifest.Environment, "", []byte(variable+"\n"))
 				assert.NoError(t, err)
-				for _, value := range told {
+				for _, value := range trialValues {
 					if !take() {
 						continue
 					}

@@ -36,7 +36,7 @@ func onEachMinor(t *testing.T, test func(t *testing.T, release string)) {
 // Every setting gets good and bad values of every type. TestReadArgsAcceptsSameFlagValuesAsEtcd
 // checks the other direction.
 func TestEtcdsReaderAcceptsWhatValidateAccepts(t *testing.T) {
-	values := append([]string{"0", "1", "60000", "true", "false", "-5s", "7d", "INFO", "TLS1.3", "a,b", "default,stderr", "{", "http://a.invalid:1"}, told...)
+	values := append([]string{"0", "1", "60000", "true", "false", "-5s", "7d", "INFO", "TLS1.3", "a,b", "default,stderr", "{", "http://a.invalid:1"}, trialValues...)
 	onEachMinor(t, func(t *testing.T, release string) {
 		etcd, accepted := newOwnReader(t, release), 0
 		for _, name := range manifest.SettingNames() {
