@@ -95,7 +95,7 @@ func with(code int) http.HandlerFunc {
 }
 
 // The error for a missing client certificate must be distinguishable from other handshake failures.
-func TestAskFailsWithoutHTTPResponse(t *testing.T) {
+func TestAskDistinguishesMissingClientCertFromOtherFailures(t *testing.T) {
 	asks := func(min uint16) string {
 		s := httptest.NewUnstartedServer(with(200))
 		s.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MinVersion: min, MaxVersion: min}

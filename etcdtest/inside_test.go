@@ -230,7 +230,7 @@ func TestRaftConnectionIsDetectedFromFirstRequest(t *testing.T) {
 	}
 }
 
-func TestHeldChunksKeepTheirGapsUpToOneSecond(t *testing.T) {
+func TestThawedLinkReplaysAtMostOneSecondOfPauses(t *testing.T) {
 	var p pauses
 	at := func(ms int) time.Time { return time.UnixMilli(int64(ms)) }
 	assert.Zero(t, p.before(at(0)), "nothing was held")

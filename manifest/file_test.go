@@ -117,7 +117,7 @@ var contents = []string{string(bytes.Repeat([]byte("a"), 300<<10)), string(bytes
 
 func killWriter(t *testing.T, path string, after time.Duration) {
 	t.Helper()
-	child := exec.Command(os.Args[0], "-test.run=^TestWriterChild$", "-test.v")
+	child := exec.Command(os.Args[0], "-test.run=^TestChildProcessWritesUntilKilled$", "-test.v")
 	child.Env = append(os.Environ(), writerEnv+"="+path)
 	out, err := child.StdoutPipe()
 	require.NoError(t, err)
@@ -129,8 +129,8 @@ func killWriter(t *testing.T, path string, after time.Duration) {
 	require.EqualError(t, child.Wait(), "signal: killed")
 }
 
-// TestWriterChild is the process that TestKilledWriterLeavesAWholeFile kills.
-func TestWriterChild(t *testing.T) {
+// TestChildProcessWritesUntilKilled is the process that TestKilledWriterLeavesAWholeFile kills.
+func TestChildProcessWritesUntilKilled(t *testing.T) {
 	path := os.Getenv(writerEnv)
 	if path == "" {
 		return

@@ -55,10 +55,10 @@ func TestRenderRejectsPatchThatChangesIdentityOrBreaksPod(t *testing.T) {
 		"another directory":   {replacing("--data-dir=", "--data-dir=/other"), "changes data-dir"},
 		"a flag of old":       {replacing("--snapshot-count=10000", "--enable-v2=true"), "enable-v2"},
 		"force-new-cluster":   {replacing("--snapshot-count=10000", "--force-new-cluster=true"), "force-new-cluster"},
-		"no etcd":             {replacing("    - etcd\n", "    - sleep\n"), "nobody can start"},
-		"a shell":             {replacing("    - etcd\n", "    - sh\n    - -c\n    - etcd\n"), "nobody can start"},
+		"no etcd":             {replacing("    - etcd\n", "    - sleep\n"), "cannot start"},
+		"a shell":             {replacing("    - etcd\n", "    - sh\n    - -c\n    - etcd\n"), "cannot start"},
 		"an image of another": {replacing("registry.k8s.io/etcd:3.7.3", "registry.k8s.io/etcd:3.5.35"), "3.5.35"},
-		"no YAML":             {replacing("kind: Pod", "kind: [Pod"), "nobody can start"},
+		"no YAML":             {replacing("kind: Pod", "kind: [Pod"), "cannot start"},
 		"a patch that fails":  {func([]byte) ([]byte, error) { return nil, broken }, "no such path"},
 	} {
 		t.Run(name, func(t *testing.T) {

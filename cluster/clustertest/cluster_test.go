@@ -45,7 +45,7 @@ func TestLearnerCanBeAddedStartedAndPromoted(t *testing.T) {
 		require.ErrorIs(t, err, syscall.ECONNREFUSED, "its ports are not open yet")
 		time.Sleep(55 * time.Millisecond)
 		_, err = c.Read(ctx, at(c, id))
-		assert.EqualError(t, err, "http://b:2380: the server runs but cannot read yet (500 failed linearized read: etcdserver: leader changed)",
+		assert.EqualError(t, err, "http://b:2380: etcd cannot serve reads yet (500 failed linearized read: etcdserver: leader changed)",
 			"its first contact ends what was asked before")
 		answer, err := c.Read(ctx, at(c, id))
 		require.NoError(t, err)
@@ -72,7 +72,7 @@ func TestLearnerCanBeAddedStartedAndPromoted(t *testing.T) {
 		assert.Equal(t, []string{
 			"add-learner http://b:2380", "start 2",
 			"read 2: http://b:2380: dial tcp b:2380: connect: connection refused",
-			"read 2: http://b:2380: the server runs but cannot read yet (500 failed linearized read: etcdserver: leader changed)",
+			"read 2: http://b:2380: etcd cannot serve reads yet (500 failed linearized read: etcdserver: leader changed)",
 			"read 2", "promote 2", "status 2", "list",
 		}, lines(c.Calls()))
 		assert.Equal(t, []string{"add-learner http://b:2380", "promote 2"}, lines(c.Writes()))

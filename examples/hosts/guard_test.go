@@ -47,7 +47,7 @@ func TestGuardRefusesGrowthDuringJoin(t *testing.T) {
 	})
 }
 
-func TestGuardReleasesLeaderInSteps(t *testing.T) {
+func TestReleaseStepRemovesLeaderWithoutBlocking(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, g := guardedCluster()
 		require.NoError(t, reconcileRelease(t, g, 1))

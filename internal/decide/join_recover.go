@@ -128,7 +128,7 @@ func startAgain(c Case, own cluster.Seen) Act {
 		// The exit may belong to the previous run, so the pause of 1 s doubles from the sixth start on.
 		return rule("the last start is too recent", WaitFor(own.Member, c.Entry.Server.Exit))
 	}
-	// The cluster may be ready now.
+	// The server exited because the cluster was not ready, and the pause has passed.
 	return rule("the start can be repeated", start(own.Member, "it was started too early"))
 }
 

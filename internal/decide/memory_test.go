@@ -100,7 +100,7 @@ func TestMemoryDelaysRepeatedAction(t *testing.T) {
 	assert.Zero(t, m.Holds(decide.Act{Do: decide.DoRemove, Member: cluster.Member{ID: 9}}, now))
 }
 
-func TestRestoredSilenceLimitsUnobservedTime(t *testing.T) {
+func TestMemberSilenceCapsTimeBetweenSaveAndLoad(t *testing.T) {
 	s := cluster.Silence{Began: now.Add(-time.Minute), Since: now.Add(-20 * time.Second), Still: now.Add(-50 * time.Second), Newest: now}
 	for name, tc := range map[string]struct {
 		later           time.Duration

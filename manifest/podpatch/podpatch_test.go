@@ -97,7 +97,7 @@ func TestRenderRejectsInvalidPatches(t *testing.T) {
 		"no type":        {podpatch.Patch{Data: []byte("spec: {}")}, "must be strategic, merge or json"},
 		"another member": {podpatch.Patch{Type: podpatch.JSON, Data: []byte(`[{"op": "add", "path": "/spec/containers/0/command/-", "value": "--name=cp-1"}]`)}, "Pod.Patch"},
 		"a founding":     {podpatch.Patch{Type: podpatch.Strategic, Data: []byte("spec: {containers: [{name: etcd, command: [etcd, --name=cp-2, --data-dir=/var/lib/etcd, --initial-cluster-state=new]}]}")}, "Pod.Patch"},
-		"no etcd at all": {podpatch.Patch{Type: podpatch.Merge, Data: []byte("spec: {containers: []}")}, "nobody can start"},
+		"no etcd at all": {podpatch.Patch{Type: podpatch.Merge, Data: []byte("spec: {containers: []}")}, "cannot start"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tc.patch.Name = "p"
