@@ -53,7 +53,7 @@ func TestPromoterReportsEachOutageOnce(t *testing.T) {
 			require.NoError(t, err)
 		}
 		require.Len(t, events, outages)
-		assert.ErrorIs(t, events[0].Err, member.ErrUnreachable)
+		assert.ErrorIs(t, events[0].Err, cluster.ErrUnreachable)
 	})
 }
 

@@ -128,7 +128,7 @@ func TestConnectTimeoutLimitsTheFirstResponse(t *testing.T) {
 		j.OwnEndpoints("http://x:2379", "http://y:2379")
 		j.config.ConnectTimeout = d
 		began := time.Now()
-		require.ErrorIs(t, j.run(t), member.ErrUnreachable)
+		require.ErrorIs(t, j.run(t), cluster.ErrUnreachable)
 		assert.WithinDuration(t, began.Add(d), time.Now(), time.Second)
 		waits := j.events["waiting"]
 		require.Greater(t, len(waits), int(d/(40*time.Second)))
@@ -157,5 +157,26 @@ func TestSlowStartCostsEachServerFewCalls(t *testing.T) {
 		for k, n := range received {
 			assert.LessOrEqual(t, n, 25, k)
 		}
+	})
+}
+
+func TestStepsSeeProgressOfSlowSnapshot(t *testing.T) {
+	forDurations(t, time.Second, []int{2, 7, 30}, func(t *testing.T, j *watchedJoin, interval time.Duration) {
+		j.SnapshotJoin(true)
+		j.Put(40000)
+		j.config.Start = func(ctx context.Context, s member.StartSpec) error {
+			j.ReceiveRate(s.MemberID, 100)
+			return j.Start(ctx, s)
+		}
+		joiner, err := learner.NewJoiner(j.Cluster, "new", j.config)
+		require.NoError(t, err)
+		began := time.Now()
+		for step := (member.StepResult{}); step.Did != member.DoDone; time.Sleep(interval) {
+			step, err = joiner.Step(t.Context(), "http://d:2380", step.Memory)
+			require.NoError(t, err)
+			require.NotErrorIs(t, step.Why, member.ErrStalled)
+			require.Less(t, time.Since(began), time.Hour)
+		}
+		assert.Greater(t, time.Since(began), 5*j.config.StallTimeout)
 	})
 }

@@ -61,14 +61,14 @@ func (d DataDir) look() cluster.DataInfo {
 	case err != nil:
 		return damaged(err)
 	case found:
-		return d.whose()
+		return d.inspectLog()
 	default:
 		return d.withoutLog()
 	}
 }
 
-// Inspects a directory that has a write-ahead log.
-func (d DataDir) whose() cluster.DataInfo {
+// inspectLog inspects a directory that has a write-ahead log.
+func (d DataDir) inspectLog() cluster.DataInfo {
 	id, err := wal.Identify(d.walDir())
 	if err != nil {
 		return damaged(err)

@@ -37,7 +37,8 @@ type Founding struct {
 	// Name and PeerURLs are the member's. Required.
 	Name     string
 	PeerURLs []string
-	// Pending is checked before a cluster is founded. Nil skips the check.
+	// Pending reports an unfinished join of this host. Founding then fails with [ErrJoinPending].
+	// Nil skips the check.
 	Pending Pending
 	// Known is a client whose endpoints are the other hosts of the cluster, if any are known.
 	// They are asked before a cluster is founded, and any response is [ErrClusterExists].
@@ -262,9 +263,9 @@ func clusterIDOf(founder cluster.ID) cluster.ID {
 	return cluster.ID(binary.BigEndian.Uint64(sum[:]))
 }
 
-// refuseAnew refuses to change a file from "existing" back to "new". Such a file with an empty data
+// refuseSecondFounding refuses to change a file from "existing" back to "new". Such a file with an empty data
 // directory means that the member has lost its data.
-func (s Spec) refuseAnew(form Form, path string) error {
+func (s Spec) refuseSecondFounding(form Form, path string) error {
 	if !s.founds {
 		return nil
 	}

@@ -16,9 +16,9 @@ func (m *migrator) image(to Migration) {
 	switch is := imageVersion(cmp.Or(to.Image, old)); {
 	case to.KeepImage:
 		m.fail(onlyIf(to.Image != "", fault(line, "cannot have its image kept and replaced: the migration needs Image or KeepImage")))
-	case to.Image == "" && (is.IsZero() || !toldAlike(is, m.to)):
+	case to.Image == "" && (is.IsZero() || !sameRendering(is, m.to)):
 		m.fail(fault(line, "has image %q, which would start with the settings of etcd %s: the migration needs an Image, or KeepImage", old, m.to))
-	case !is.IsZero() && !toldAlike(is, m.to):
+	case !is.IsZero() && !sameRendering(is, m.to):
 		m.fail(fault(line, "cannot have image %s for etcd %s%s", to.Image, m.to, firstDifference(is, m.to)))
 	case n == nil:
 		m.fail(fault(line, "has no image to change"))

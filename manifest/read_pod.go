@@ -164,7 +164,7 @@ func (d podDiff) compareMap(where string, n *yaml.Node, m yamlMap) {
 			d.compareMap(path, e.value, nil)
 		case isKubeletAnnotation(key):
 			d.unplaced(e.key.Line, path, mirrorWhy)
-		case !saysNothing(key, e.value, 8):
+		case !isEmptyOrDefault(key, e.value, 8):
 			d.unplaced(e.key.Line, path, noPlace)
 		}
 	}
@@ -196,10 +196,10 @@ var kubernetesDefaults = map[string]string{
 	"terminationGracePeriodSeconds": "30", "terminationMessagePath": "/dev/termination-log", "terminationMessagePolicy": "File", "tty": "false",
 }
 
-// saysNothing reports whether a value is empty or the default of Kubernetes. The
+// isEmptyOrDefault reports whether a value is empty or the default of Kubernetes. The
 // depth is limited because an anchor can contain itself.
-func saysNothing(key string, n *yaml.Node, depth int) bool {
+func isEmptyOrDefault(key string, n *yaml.Node, depth int) bool {
 	_, value := typed(n)
 	return depth > 0 && len(items(n)) == 0 && (value == "" || value == kubernetesDefaults[key]) &&
-		!slices.ContainsFunc(entries(n), func(e yamlEntry) bool { return !saysNothing(e.key.Value, e.value, depth-1) })
+		!slices.ContainsFunc(entries(n), func(e yamlEntry) bool { return !isEmptyOrDefault(e.key.Value, e.value, depth-1) })
 }

@@ -22,7 +22,7 @@ func (s Spec) fileFor(ctx context.Context, form Form, path string, start member.
 	if err != nil {
 		return nil, err
 	}
-	if err := s.refuseAnew(form, path); err != nil {
+	if err := s.refuseSecondFounding(form, path); err != nil {
 		return nil, err
 	}
 	if form == StaticPod {

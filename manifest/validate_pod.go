@@ -41,14 +41,14 @@ func (r *resolved) checkImage(faults *Faults) {
 		faults.add("Pod.Image", "%v", err)
 	}
 	v := imageVersion(r.Pod.Image)
-	if !v.IsZero() && !r.Version.IsZero() && !toldAlike(v, r.Version) {
+	if !v.IsZero() && !r.Version.IsZero() && !sameRendering(v, r.Version) {
 		faults.add("Pod.Image", "is etcd %s by its tag, but Version is %s%s", v, r.Version, firstDifference(v, r.Version))
 	}
 }
 
-// toldAlike reports whether two versions are the same patch release, or have the same minor
+// sameRendering reports whether two versions are the same patch release, or have the same minor
 // version, flags and probes.
-func toldAlike(a, b version.Version) bool {
+func sameRendering(a, b version.Version) bool {
 	return samePatch(a, b) || inTables(a) && inTables(b) && a.SameMinor(b) && firstDifference(a, b) == ""
 }
 

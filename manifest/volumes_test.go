@@ -94,7 +94,7 @@ func TestRenderRequiresImageTagToMatchVersion(t *testing.T) {
 		{"3.5.10", "3.5.11"}: false, // 3.5.11 added /livez
 		{"3.4.13", "3.4.45"}: false,
 	} {
-		assert.Equal(t, alike, toldAlike(version.MustParse(pair[0]), version.MustParse(pair[1])), pair)
+		assert.Equal(t, alike, sameRendering(version.MustParse(pair[0]), version.MustParse(pair[1])), pair)
 	}
 }
 

@@ -52,3 +52,8 @@ func TestPlanJSONKeepsHazardRangesAndEarlierKeys(t *testing.T) {
 		assert.Equal(t, hazard.What, earlier.Hazards[0].What)
 	}
 }
+
+func TestPendingAddDoesNotMakeRefusedReplacementRetryable(t *testing.T) {
+	assert.False(t, Retryable(reason.Because(ErrUndecided, ErrNoMember)))
+	assert.True(t, Retryable(reason.Because(ErrUndecided, ErrNotLive)))
+}

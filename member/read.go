@@ -196,6 +196,9 @@ func (r *reader) observeServer(ctx context.Context, c *decide.Case, own cluster.
 	c.InitialCluster = initial.String()
 	r.ensureWatch(ctx, own)
 	if r.server != nil {
+		if c.Stepping() {
+			r.server.AwaitMetrics(ctx)
+		}
 		r.wait.skipFreeze()
 		r.server.Observe(ctx, &c.Observation, c.Snapshot, own, r.snapshotBytes(ctx))
 		r.reportWay(own.Member, c.Way)

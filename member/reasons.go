@@ -1,6 +1,7 @@
 package member
 
 import (
+	"errors"
 	"slices"
 
 	"github.com/etcdjoin/etcdjoin/internal/reason"
@@ -72,5 +73,8 @@ func ReasonOf(err error) Reason { return reason.WordOf(err) }
 // loop must check its own context, and should pause between calls.
 func Retryable(err error) bool {
 	word := ReasonOf(err)
+	if errors.Is(err, ErrNoMember) { // even with a pending add: the retry of a Replace would grow the cluster
+		return false
+	}
 	return slices.ContainsFunc(reason.All(), func(row reason.Row) bool { return row.Word == word && row.Retry == RetryAgain })
 }

@@ -43,7 +43,9 @@ type Replacement struct {
 // beginning is missing.
 //
 // If another voter joins during the call, Replace waits up to 30 seconds to see which member it
-// replaces. If that is old, Replace fails with [ErrNoMember] instead of growing the cluster.
+// replaces. If that is old, Replace fails with [ErrNoMember] instead of growing the cluster. A
+// replacement in place skips this check. It relies on the number of voters at the beginning of the
+// call, so run one replacement at a time, and no other join during it.
 //
 // If old runs on another host, stop its server there after Replace has succeeded.
 //

@@ -77,10 +77,7 @@ func (w *waiter) because(m cluster.Member, why error, pause backoff.BackOff) bac
 		current.idleSince = moved
 	}
 	if current.reportDue(now) || w.goal.Stepping() && current.reported == nil { // the next Step may be far away
-		if stall := (*cluster.StallError)(nil); errors.As(why, &stall) {
-			why = reason.Within(reason.ErrNotLive, notStalled{stall})
-		}
-		w.report.emit(waitEvent(m, why))
+		w.report.emit(waitEvent(m, beforeStall(why)))
 	}
 	return pause
 }
@@ -298,6 +295,14 @@ func contextEnd(err error) string {
 		return "timed out"
 	}
 	return "canceled"
+}
+
+// beforeStall returns the reason for a wait that still has time left.
+func beforeStall(why error) error {
+	if stall := (*cluster.StallError)(nil); errors.As(why, &stall) {
+		return reason.Within(reason.ErrNotLive, notStalled{stall})
+	}
+	return why
 }
 
 // notStalled is a server's progress before StallTimeout has passed.

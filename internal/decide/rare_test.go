@@ -131,3 +131,10 @@ func TestReplaceWaitsWhileNewVoterMayBeReplacingSameMember(t *testing.T) {
 		assert.NoError(t, next.differs(decide.Replacing(c)), age)
 	}
 }
+
+func TestReplaceInPlaceContinuesAfterUnrelatedJoin(t *testing.T) {
+	c := replacing(3, seen(1), seen(2), seen(4))
+	c.Replacement = decide.Replacement{Old: seen(3, at(ourURL)).Member, Voters: 3, Order: decide.RemoveFirst}
+	c.Absent = map[cluster.ID]decide.Absence{3: {Told: true}}
+	assert.Equal(t, decide.DoAddLearner, decide.Replacing(c).Do)
+}

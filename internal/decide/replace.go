@@ -110,7 +110,8 @@ func unlessReplaced(c Case, next Act) Act {
 	r := c.Replacement
 	others := slices.DeleteFunc(c.Snapshot.Voters(), func(m cluster.Seen) bool { return m.ID == c.Old })
 	wasVoter := len(r.Old.PeerURLs) > 0 && !r.Old.Learner
-	if !wasVoter || len(others) < r.Voters || !next.Adds() && next.Do != DoPromote {
+	inPlace := peerurl.Overlap(r.Old.PeerURLs, c.PeerURLs) // only this host can replace it in place
+	if !wasVoter || inPlace || len(others) < r.Voters || !next.Adds() && next.Do != DoPromote {
 		return next
 	}
 	recent := func(m cluster.Seen) bool {

@@ -145,7 +145,7 @@ var (
 		"raise its --quota-backend-bytes")
 	ErrGone = declare("Gone", Again,
 		"removed by another client",
-		"if it was removed by mistake, set Config.Rejoin")
+		"if removed by mistake, retry with Config.Rejoin")
 	ErrNoMember = declare("NoMember", Caller,
 		"no member has this ID",
 		"check the endpoints and the ID (hexadecimal)")

@@ -113,6 +113,13 @@ func (w *Server) Skip(d time.Duration) {
 // AwaitFirstRead gives a server that may be running already the time to respond.
 func (w *Server) AwaitFirstRead(ctx context.Context) { await(ctx, w.reader.Ask(), w.readWithin) }
 
+// AwaitMetrics reads the server's metrics now. A Step ends before a background request returns.
+func (w *Server) AwaitMetrics(ctx context.Context) {
+	if w.metrics != nil && !w.CaughtUp() {
+		await(ctx, w.metrics.Ask(), w.ask.Reach.EndpointTimeout)
+	}
+}
+
 func await(ctx context.Context, done <-chan struct{}, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
