@@ -37,7 +37,7 @@ linters:
       - path: _test\.go
         text: shadow      # the names of a case are its own
         linters: [govet]
-      - path: (^|/)(link|linkconn|linkdoor|linkto|ports|process)\.go$
+      - path: (^|/)(link|linkconn|linklistener|linktarget|ports|process)\.go$
         linters: [noctx]  # a test's servers and links end with the test, not with a call
       - path: (.+)\.go
         text: 'shadow: declaration of "(err|ctx|cancel|s|c|t|want)" shadows'
