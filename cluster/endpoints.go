@@ -126,6 +126,17 @@ func shownBy(told []Endpoint) []Endpoint {
 	return shown
 }
 
+// sameCluster returns an error if the member list came from another cluster than the responses of
+// the endpoints. That happens if one URL alternates between servers of two clusters.
+func sameCluster(endpoints []Endpoint, listed ID) error {
+	for _, e := range endpoints {
+		if e.Err == nil && e.whyUnusable() == "" && e.Status.ClusterID != listed {
+			return reason.Of(reason.ErrWrongCluster, "%s belongs to cluster %s, but the member list came from cluster %s", reason.Shown(e.URL), e.Status.ClusterID, listed)
+		}
+	}
+	return nil
+}
+
 // EndpointsError reports that the caller's endpoints disagree about the cluster. It matches
 // [ErrWrongCluster] if their cluster IDs differ from each other or from ClientConfig.ClusterID. It
 // matches [ErrDiverged] if only their leaders or member lists differ.

@@ -21,7 +21,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// impostor is a wrong server at a URL. An error that it causes must contain named.
+// impostor is a wrong server at a URL. An error that it causes must match named.
 type impostor struct {
 	comes, leaves func(fake *clustertest.Cluster, url string)
 	named         string
@@ -48,7 +48,7 @@ func servesWeb(w clustertest.Web, named string) impostor {
 
 var impostors = func() map[string]impostor {
 	all := map[string]impostor{
-		"another member":             leadsTo(3, "member"),
+		"another member":             leadsTo(3, "member|etcd [0-9.]+ of cluster c1"),
 		"another cluster":            leadsTo(clustertest.StrangerID, "bad"),
 		"garbage":                    servesWeb(clustertest.Web{Err: clustertest.Garbage}, "malformed"),
 		"who asks for a certificate": servesWeb(clustertest.Web{Err: clustertest.AsksCertificate}, "certificate"),
@@ -270,7 +270,7 @@ func (m masquerade) play(t *testing.T) {
 	m.checkMembers(t, fake, err)
 	byEtcd := errors.Is(err, member.ErrHook) // a joining server does not report the source of its member list
 	if !came.IsZero() && m.stays && err != nil && !byEtcd && !m.endsBy(err) && (!m.at.ours || !m.at.kills || m.at.url == d) {
-		assert.ErrorContains(t, err, m.named, "it does not tell who answered")
+		assert.Regexp(t, m.named, err.Error(), "the error must name the wrong server")
 	}
 }
 
@@ -388,4 +388,29 @@ func TestJoinEndsIfLoadBalancerIncludesPartitionedVoter(t *testing.T) {
 			})
 		})
 	}
+}
+
+// reroutedAfterCheck reports the endpoints as they were before one of them was rerouted.
+type reroutedAfterCheck struct {
+	cluster.Client
+	endpoints []cluster.Endpoint
+}
+
+func (r reroutedAfterCheck) Endpoints(context.Context) ([]cluster.Endpoint, error) {
+	return r.endpoints, nil
+}
+
+func TestJoinRefusesFirstMemberListOfAnotherCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(a, b, c)
+		fake.Stranger(strangerURL)
+		endpoints, err := fake.Endpoints(t.Context())
+		require.NoError(t, err)
+		fake.Route(endpoints[0].URL, clustertest.StrangerID)
+		j, err := learner.NewJoiner(reroutedAfterCheck{fake, endpoints}, "new", member.Config{})
+		require.NoError(t, err)
+		_, err = j.Join(t.Context(), d)
+		assert.ErrorIs(t, err, cluster.ErrWrongCluster)
+		assert.Zero(t, fake.Count(clustertest.OpAdd))
+	})
 }

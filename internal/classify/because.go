@@ -49,6 +49,7 @@ var causes = []struct{ words, hint string }{
 	{"cannot assign requested address", noRoute},
 	{"no route to host", noRoute},
 	{"frame too large", "use port 2379, not 2380: this is a peer or web port"},
+	{"looked like an HTTP/1.1 header", "use port 2379, not 2380: this is a peer or web port"},
 }
 
 const noRoute = "check this host's routes, and its IPv6 support for an IPv6 address"
@@ -104,7 +105,7 @@ func misdirected(err error) bool {
 		return false
 	}
 	text := err.Error()
-	return errors.Is(err, ErrSpeaksTLS) || errors.Is(err, ErrSpeaksPlain) || strings.Contains(text, "frame too large") || strings.Contains(text, "first record does not look like a TLS handshake")
+	return errors.Is(err, ErrSpeaksTLS) || errors.Is(err, ErrSpeaksPlain) || mentions(err, "frame too large", "looked like an HTTP/1.1 header") || strings.Contains(text, "first record does not look like a TLS handshake")
 }
 
 // Errors for an endpoint with the wrong scheme.

@@ -125,7 +125,7 @@ func unlessReplaced(c Case, next Act) Act {
 	case slices.ContainsFunc(others, recent):
 		// The next remove shows which member it replaces.
 		return rule("another voter has just joined", WaitFor(r.Old, reason.Advise(
-reason.Within(reason.ErrQuorumAtRisk, fmt.Errorf("another voter has just joined and may be replacing %s", r.Old)), "call Replace again in 30 seconds")))
+			reason.Within(reason.ErrQuorumAtRisk, fmt.Errorf("another voter has just joined and may be replacing %s", r.Old)), "call Replace again in 30 seconds")))
 	case !listed:
 		// Three voters would become four.
 		return rule("another host has replaced the old member", refuse(r.Old, why))

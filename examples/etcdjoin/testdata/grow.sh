@@ -23,7 +23,6 @@ for step in adding progress promoting; do
 	kill -KILL $! || true
 	wait $! || true
 done
-touch .node-2.etcdjoin.yaml.restart # left by a kill immediately after the start of etcd
 "${join[@]}"
 
 # A join in two phases: the shell starts etcd.
