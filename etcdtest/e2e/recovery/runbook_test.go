@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -109,6 +110,7 @@ func TestRunbookReplacesCorruptMember(t *testing.T) {
 		})
 		require.ErrorIs(t, s.refusal(), member.ErrCorrupt)
 		assert.Contains(t, good.run(quoted(t, "etcdctl endpoint hashkv --cluster")), bad.address.ClientURL)
+		time.Sleep(6 * time.Second) // etcd removes a live voter only after the others have been connected for 5 s
 		good.run(quoted(t, `etcdctl member remove "$ID"`), "ID="+id.String())
 		bad.stop()
 		good.run(quoted(t, "etcdctl alarm disarm"))
