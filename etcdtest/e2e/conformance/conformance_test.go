@@ -87,11 +87,11 @@ func TestRealEtcdPassesConformanceCases(t *testing.T) {
 	for _, r := range kit.Releases {
 		t.Run(r.Name, func(t *testing.T) {
 			t.Parallel()
-			kit.NewestAlone(t, r.Name)
+			kit.SkipOlderInDefaultRun(t, r.Name)
 			eachChapter(t, r, func(t *testing.T, c chapter) {
 				t.Parallel()
 				if c.voters > 1 { // these clusters are the most expensive
-					kit.NotInEveryRun(t)
+					kit.SkipUnlessAllVersions(t)
 				}
 				playOnEtcd(t, r, c)
 			})

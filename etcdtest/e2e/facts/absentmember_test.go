@@ -35,11 +35,11 @@ func index(t *testing.T, c *etcdtest.Cluster) uint64 {
 // use one connection. Plan and a waiting Step write nothing.
 func TestOnlyBarrierWritesToRaftLog(t *testing.T) {
 	t.Parallel()
-	for _, release := range kit.Played(t) {
+	for _, release := range kit.ReleasesToTest(t) {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(release))
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 			client := kit.NewClient(c)
 			t.Cleanup(client.Close)
 			voter := kit.MemberOf(t, c, c.Servers()[0])
@@ -86,7 +86,7 @@ func TestOnlyBarrierWritesToRaftLog(t *testing.T) {
 // its data is archived.
 func TestBarrierWithAuthNeedsUserButNoRole(t *testing.T) {
 	t.Parallel()
-	for _, release := range kit.Played(t) {
+	for _, release := range kit.ReleasesToTest(t) {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(release))
@@ -114,7 +114,7 @@ func TestBarrierWithAuthNeedsUserButNoRole(t *testing.T) {
 				cfg.Rejoin, cfg.DataDir = true, manifest.DataDir{Dir: s.Dir}
 				cfg.Stop = func(context.Context) error { assert.Fail(t, "stopped"); return nil }
 			}
-			_, err = kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, guest, s, untouched)
+			_, err = kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, guest, s, untouched)
 			require.ErrorIs(t, err, cluster.ErrDenied)
 			data, err := manifest.DataDir{Dir: s.Dir}.Inspect(t.Context())
 			require.NoError(t, err)

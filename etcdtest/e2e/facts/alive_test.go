@@ -52,11 +52,11 @@ func TestJoinKeepsVoterWithBlockedIncomingConnections(t *testing.T) {
 		} {
 			t.Run(version+"/"+how, func(t *testing.T) {
 				t.Parallel()
-				kit.Needs(t, version)
+				kit.SkipUnlessBuilt(t, version)
 				if version != "3.7.4" || how != "refused" {
-					kit.NotInEveryRun(t)
+					kit.SkipUnlessAllVersions(t)
 				}
-				c := etcdtest.Start(t, 3, etcdtest.WithVersion(version), etcdtest.WithLinks(), kit.Calm)
+				c := etcdtest.Start(t, 3, etcdtest.WithVersion(version), etcdtest.WithLinks(), kit.LongElectionTimeout)
 				leader, victim, third := cast(c)
 				id := cluster.ID(victim.MemberID())
 				shut(victim.Link())
@@ -67,19 +67,19 @@ func TestJoinKeepsVoterWithBlockedIncomingConnections(t *testing.T) {
 				client := unreachable(t, c, id)
 
 				s := c.NewServer(victim.Name)
-				_, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, s, kit.StartsNothing(t),
+				_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, kit.ForbidStart(t),
 					func(cfg *member.Config) { cfg.SameName = member.ReplaceIfDead })
-				kit.Unwritten(t, err, member.ErrNameTaken)
+				kit.RequireUnchangedError(t, err, member.ErrNameTaken)
 				assert.ErrorContains(t, err, "received its traffic")
 
-				_, err = kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, victim, kit.StartsNothing(t),
+				_, err = kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, victim, kit.ForbidStart(t),
 					func(cfg *member.Config) { cfg.Rejoin, cfg.DataDir = true, manifest.DataDir{Dir: t.TempDir()} })
-				kit.Unwritten(t, err, member.ErrDataLost)
+				kit.RequireUnchangedError(t, err, member.ErrDataLost)
 
 				s.CopyData(victim)
-				_, err = kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, s, kit.StartsNothing(t),
+				_, err = kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, kit.ForbidStart(t),
 					func(cfg *member.Config) { cfg.UpdateAddress, cfg.DataDir = true, manifest.DataDir{Dir: s.Dir} })
-				kit.Unwritten(t, err, member.ErrAddress)
+				kit.RequireUnchangedError(t, err, member.ErrAddress)
 
 				third.Pause()
 				_, err = c.ClientFor(leader).Put(kit.Within(t, time.Minute), "e2e", "a write that needs its vote")
@@ -96,16 +96,16 @@ func TestReplaceIfDeadKeepsBrieflySuspendedVoter(t *testing.T) {
 	_, victim, _ := cast(c)
 	victim.Pause()
 	time.AfterFunc(12*time.Second, victim.Resume)
-	_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, c.NewServer(victim.Name), kit.StartsNothing(t),
+	_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, c.NewServer(victim.Name), kit.ForbidStart(t),
 		func(cfg *member.Config) { cfg.SameName = member.ReplaceIfDead })
-	kit.Unwritten(t, err, member.ErrNameTaken)
+	kit.RequireUnchangedError(t, err, member.ErrNameTaken)
 }
 
 // A voter was added directly but never started. Its empty data directory proves that, so Join
 // removes the entry after 30 seconds.
 func TestJoinReplacesUnstartedVoterAfter30Seconds(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.37"))
 	s := c.NewServer("leftover")
 	id := c.AddVoter(s)

@@ -30,7 +30,7 @@ func throughALink(t *testing.T, c *etcdtest.Cluster, atTheAdd func(*etcdtest.Lin
 	t.Cleanup(link.Heal)
 	url := "http://" + link.Addr()
 	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: []string{url},
-		DialOptions: []grpc.DialOption{kit.AtCall("MemberAdd", func() { atTheAdd(link) })}}), cluster.ClientConfig{
+		DialOptions: []grpc.DialOption{kit.BeforeFirstCall("MemberAdd", func() { atTheAdd(link) })}}), cluster.ClientConfig{
 		EndpointTimeout: 500 * time.Millisecond,
 		Endpoints:       func(cluster.Member) []string { return []string{url} }})
 	t.Cleanup(client.Close)
@@ -49,12 +49,12 @@ func TestCancelledAddIsUndecidedUnlessItsConnectionRecovers(t *testing.T) {
 		"never released meanwhile":    {func(*etcdtest.Link) {}, true},
 		"its connection is lost":      {func(l *etcdtest.Link) { l.Cut(); time.AfterFunc(500*time.Millisecond, l.Heal) }, true},
 	} {
-		for _, release := range kit.Played(t) {
+		for _, release := range kit.ReleasesToTest(t) {
 			t.Run(name+"/"+release, func(t *testing.T) {
 				t.Parallel()
-				kit.NewestAlone(t, release)
+				kit.SkipOlderInDefaultRun(t, release)
 				if tc.undecided {
-					kit.NotInEveryRun(t)
+					kit.SkipUnlessAllVersions(t)
 				}
 				c := etcdtest.Start(t, 1, etcdtest.WithVersion(release))
 				s := c.NewServer("second")
@@ -66,7 +66,7 @@ func TestCancelledAddIsUndecidedUnlessItsConnectionRecovers(t *testing.T) {
 					time.AfterFunc(300*time.Millisecond, func() { cancel(); tc.then(link) })
 				})
 				var heard kit.Recorder
-				_, err := kit.JoinBy(t, ctx, kit.TheLearnersWay, client, s, impatient, func(cfg *member.Config) {
+				_, err := kit.JoinWith(t, ctx, kit.AsLearner, client, s, impatient, func(cfg *member.Config) {
 					cfg.Observe = heard.Observe
 					if !tc.undecided {
 						cfg.WriteTimeout = 0 // the default is long enough to learn the result
@@ -89,7 +89,7 @@ func TestCancelledAddIsUndecidedUnlessItsConnectionRecovers(t *testing.T) {
 				r, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
 				require.NoError(t, err, "to join again is always right")
 				assert.Equal(t, 2, r.Voters)
-				voters, learners := kit.Roles(t, c)
+				voters, learners := kit.CountRoles(t, c)
 				assert.Equal(t, 2, voters)
 				assert.Zero(t, learners)
 			})
@@ -124,7 +124,7 @@ func assertRemovedOrReported(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Serv
 // acting returns a client that calls atTheAdd just before it sends MemberAdd.
 func acting(t *testing.T, c *etcdtest.Cluster, atTheAdd func()) *cluster.EtcdClient {
 	t.Helper()
-	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints(), DialOptions: []grpc.DialOption{kit.AtCall("MemberAdd", atTheAdd)}}), cluster.ClientConfig{})
+	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints(), DialOptions: []grpc.DialOption{kit.BeforeFirstCall("MemberAdd", atTheAdd)}}), cluster.ClientConfig{})
 	t.Cleanup(client.Close)
 	return client
 }
@@ -133,15 +133,15 @@ func acting(t *testing.T, c *etcdtest.Cluster, atTheAdd func()) *cluster.EtcdCli
 // after the caller has cancelled.
 func TestCancelledAddAtFrozenLeaderIsUndoneOrReported(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
-	for _, release := range kit.Played(t) {
+	kit.SkipUnlessAllVersions(t)
+	for _, release := range kit.ReleasesToTest(t) {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(release))
 			settle(t, c)
 			s, leader := c.NewServer("fourth"), c.Leader()
 			ctx, cancel := context.WithCancel(kit.Within(t, time.Minute))
-			_, err := kit.JoinBy(t, ctx, kit.TheLearnersWay, acting(t, c, func() {
+			_, err := kit.JoinWith(t, ctx, kit.AsLearner, acting(t, c, func() {
 				leader.Pause()
 				time.AfterFunc(300*time.Millisecond, cancel)
 			}), s, impatient)
@@ -158,14 +158,14 @@ func TestCancelledAddAtFrozenLeaderIsUndoneOrReported(t *testing.T) {
 // succeed. It commits many seconds after the caller has cancelled.
 func TestCancelledAddBehindBacklogIsUndoneOrReported(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks(), etcdtest.WithArgs("--heartbeat-interval=100", "--election-timeout=5000"))
 	settle(t, c)
 	s, leader := c.NewServer("fourth"), c.Leader()
 	cli := c.ClientFor(leader)
 	var puts sync.WaitGroup
 	ctx, cancel := context.WithCancel(kit.Within(t, time.Minute))
-	_, err := kit.JoinBy(t, ctx, kit.TheLearnersWay, acting(t, c, func() {
+	_, err := kit.JoinWith(t, ctx, kit.AsLearner, acting(t, c, func() {
 		leader.Link().Throttle(512 << 10)
 		for i := range 12 {
 			puts.Go(func() {

@@ -21,7 +21,7 @@ const calm = time.Second
 // A learner receives small keys long before it applies them. etcd's own check counts only what was
 // received.
 func TestJoinWithMillionKeysDoesNotStallWrites(t *testing.T) {
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	during := func(c *etcdtest.Cluster, do func()) *etcdtest.Writers {
 		w := c.WritersEvery(2, 2*time.Millisecond)
 		time.Sleep(time.Second) // writes before do
@@ -60,7 +60,7 @@ func TestJoinWithMillionKeysDoesNotStallWrites(t *testing.T) {
 
 func TestSnapshotJoinerIsPromotedBeforeItServes(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	for name, tc := range map[string]struct {
 		version string
 		load    bool
@@ -73,8 +73,8 @@ func TestSnapshotJoinerIsPromotedBeforeItServes(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			flags, index := kit.BySnapshot(tc.version)
-			c := etcdtest.Start(t, 1, append(tc.opts, etcdtest.WithVersion(tc.version), flags, kit.Calm)...)
+			flags, index := kit.SnapshotSettings(tc.version)
+			c := etcdtest.Start(t, 1, append(tc.opts, etcdtest.WithVersion(tc.version), flags, kit.LongElectionTimeout)...)
 			c.PutIndex(index)
 			s := c.NewServer("second", etcdtest.WithElectionTimeout(time.Second)) // determines how long its client port may hang
 			if tc.load {
@@ -98,8 +98,8 @@ func TestSnapshotJoinWithSkipPeerSucceedsOnIdleCluster(t *testing.T) {
 	for _, version := range []string{"3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			kit.Needs(t, version)
-			flags, index := kit.BySnapshot(version)
+			kit.SkipUnlessBuilt(t, version)
+			flags, index := kit.SnapshotSettings(version)
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version), flags)
 			c.PutIndex(index)
 			s := c.NewServer("second")
@@ -122,7 +122,7 @@ func TestSnapshotJoinWithSkipPeerSucceedsOnIdleCluster(t *testing.T) {
 // listed before its data arrives. The link is slow but makes progress.
 func TestJoinWaitsForSlowSnapshotBeforePromotion(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	c, s := slowLink(t)
 	named := false
 	r, err := kit.JoinLearner(t, kit.Within(t, 3*time.Minute), c, s, func(cfg *member.Config) {
@@ -160,7 +160,7 @@ func TestFrozenSnapshotReturnsStallErrorWithProgress(t *testing.T) {
 	assert.NotZero(t, stall.Progress.LeaderIndex)
 	assert.GreaterOrEqual(t, stall.Progress.Still, 6*time.Second)
 	assert.Nil(t, kit.MemberOf(t, c, s), "it was not undone")
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }
 
 func slowLink(t *testing.T) (*etcdtest.Cluster, *etcdtest.Server) {

@@ -27,7 +27,7 @@ func TestJoinCountsVotersReachableOnlyByPeerPort(t *testing.T) {
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.ForVoter(1, closed), etcdtest.ForVoter(2, closed))
 	client := cluster.NewClient(c.ClientFor(c.Servers()[2]), cluster.ClientConfig{})
 	t.Cleanup(client.Close)
-	_, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, c.NewServer("fourth"))
+	_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, c.NewServer("fourth"))
 	require.NoError(t, err)
 }
 
@@ -35,7 +35,7 @@ func TestJoinCountsVotersReachableOnlyByPeerPort(t *testing.T) {
 // certificates instead of firewalls.
 func TestJoinHintsAtExpiredClientPortCertificate(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
 	s := c.NewServer("joiner")
 	old := c.IssueClient(func(x *x509.Certificate) { x.NotAfter = time.Now().Add(-time.Minute) })

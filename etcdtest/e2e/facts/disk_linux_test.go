@@ -21,7 +21,7 @@ func TestJoinHintsAtFullDiskIfSnapshotsFail(t *testing.T) {
 	for _, version := range []string{"3.5.37", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			kit.NotInEveryRun(t)
+			kit.SkipUnlessAllVersions(t)
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithArgs("--snapshot-count=100"))
 			s := c.NewServer("new")
 			require.NoError(t, os.MkdirAll(s.Dir, 0o700))

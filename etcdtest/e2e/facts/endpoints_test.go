@@ -59,7 +59,7 @@ func TestOperationsRefuseEndpointsOfTwoClusters(t *testing.T) {
 	split.Wipe()
 	require.NoError(t, split.StartArgs(split.Name+"="+split.PeerURL, "--initial-cluster-state=new", "--initial-cluster-token=another"))
 	require.NoError(t, split.WaitServing(kit.Within(t, time.Minute)))
-	before := kit.Entries(t, c.ClientFor(one, two))
+	before := kit.MemberStrings(t, c.ClientFor(one, two))
 	for name, urls := range map[string][]string{
 		"the split one first": {split.ClientURL, one.ClientURL, two.ClientURL},
 		"the split one last":  {one.ClientURL, two.ClientURL, split.ClientURL},
@@ -74,14 +74,14 @@ func TestOperationsRefuseEndpointsOfTwoClusters(t *testing.T) {
 		t.Cleanup(client.Close)
 		refusedWhole(t, client, cluster.ErrWrongCluster, id)
 	})
-	assert.Equal(t, before, kit.Entries(t, c.ClientFor(one, two)))
+	assert.Equal(t, before, kit.MemberStrings(t, c.ClientFor(one, two)))
 }
 
 // One member was reset with --force-new-cluster while the others were only stopped
 // (rancher/rke2#2857, k3s-io/k3s#11992, etcd#8169): one cluster ID, two histories.
 func TestOperationsRefuseClusterSplitByForceNewCluster(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.37"), etcdtest.WithLinks())
 	one, two, three := c.Servers()[0], c.Servers()[1], c.Servers()[2]
 	id := cluster.ID(kit.MemberOf(t, c, three).ID)
@@ -115,13 +115,13 @@ func TestOperationsRefuseClusterSplitByForceNewCluster(t *testing.T) {
 				j, err := learner.NewJoiner(through(t, two.ClientURL, three.ClientURL), one.Name, member.Config{})
 				require.NoError(t, err)
 				_, err = j.Join(kit.Within(t, time.Minute), url)
-				kit.Unwritten(t, err, cluster.ErrDiverged)
+				kit.RequireUnchangedError(t, err, cluster.ErrDiverged)
 				assert.ErrorContains(t, err, one.Name)
 			})
 		}
 	})
-	assert.Len(t, kit.Entries(t, c.ClientFor(one)), 1)
-	assert.Len(t, kit.Entries(t, c.ClientFor(two)), 3)
+	assert.Len(t, kit.MemberStrings(t, c.ClientFor(one)), 1)
+	assert.Len(t, kit.MemberStrings(t, c.ClientFor(two)), 3)
 }
 
 // A learner rejects MemberList, so the other endpoints are used.

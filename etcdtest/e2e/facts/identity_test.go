@@ -52,7 +52,7 @@ func TestDeadLearnerIsNotPromotedIfAnotherServerHasItsURL(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if !slices.Contains([]string{"the voter, 3.7", "a web server with etcd's version"}, name) {
-				kit.NotInEveryRun(t)
+				kit.SkipUnlessAllVersions(t)
 			}
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(tc.version), etcdtest.WithLinks())
 			c.PutIndex(500)
@@ -63,7 +63,7 @@ func TestDeadLearnerIsNotPromotedIfAnotherServerHasItsURL(t *testing.T) {
 			}), func(c *member.Config) { c.StallTimeout, c.OnFailure = 4*time.Second, member.Keep })
 			require.ErrorIs(t, err, tc.why)
 			assert.True(t, kit.MemberOf(t, c, s).IsLearner, "it got a vote")
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 		})
 	}
 }
@@ -72,22 +72,22 @@ func TestDeadLearnerIsNotPromotedIfAnotherServerHasItsURL(t *testing.T) {
 // snapshot, and while the member is behind.
 func TestIdentityCheckWorksInEveryJoinPhase(t *testing.T) {
 	t.Parallel()
-	for _, version := range kit.Played(t) {
+	for _, version := range kit.ReleasesToTest(t) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			kit.NewestAlone(t, version)
+			kit.SkipOlderInDefaultRun(t, version)
 			assertIdentifiesItself(t, version)
 		})
 		t.Run(version+" with TLS", func(t *testing.T) {
 			t.Parallel()
-			kit.NotInEveryRun(t)
+			kit.SkipUnlessAllVersions(t)
 			assertIdentifiesItself(t, version, etcdtest.WithTLS())
 		})
 	}
 }
 
 func assertIdentifiesItself(t *testing.T, version string, options ...etcdtest.Option) {
-	flags, index := kit.BySnapshot(version)
+	flags, index := kit.SnapshotSettings(version)
 	c := etcdtest.Start(t, 1, append(options, etcdtest.WithVersion(version), flags, etcdtest.WithLinks())...)
 	c.PutIndex(index)
 	voter, s := c.Servers()[0], c.NewServer("learner")
@@ -159,7 +159,7 @@ func TestHangingLeaderURLsDoNotDelayPromotion(t *testing.T) {
 		Endpoints:       func(m cluster.Member) []string { return append([]string{hung1.URL(), hung2.URL()}, m.ClientURLs...) },
 	})
 	t.Cleanup(client.Close)
-	r, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, c.NewServer("second"))
+	r, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, c.NewServer("second"))
 	require.NoError(t, err)
 	took := r.Promoted.Sub(r.Added)
 	t.Logf("added to promoted: %s", took)

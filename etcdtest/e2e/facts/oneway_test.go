@@ -30,7 +30,7 @@ func expectOneWay(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, change 
 		assert.NotContains(t, err.Error(), "no contact with the leader", "it is the leader that has none with it")
 		assert.ErrorContains(t, err, s.PeerURL)
 	}
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 	return err
 }
 
@@ -38,7 +38,7 @@ func expectOneWay(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, change 
 // and can reach its peer port.
 func TestJoinReportsThatVotersCannotDialJoiner(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	for _, version := range []string{"3.5.37", "3.7.4"} {
 		t.Run(version+"/log", func(t *testing.T) {
 			t.Parallel()
@@ -49,7 +49,7 @@ func TestJoinReportsThatVotersCannotDialJoiner(t *testing.T) {
 		})
 		t.Run(version+"/snapshot", func(t *testing.T) {
 			t.Parallel()
-			flags, index := kit.BySnapshot(version)
+			flags, index := kit.SnapshotSettings(version)
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithLinks(), flags)
 			c.PutIndex(index)
 			s := c.NewServer("second")

@@ -73,7 +73,7 @@ func TestAddIsRefusedIfPeerURLIsInUse(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	foreign := etcdtest.Start(t, 1)
-	before := kit.Entries(t, c.Client())
+	before := kit.MemberStrings(t, c.Client())
 	voter := c.Servers()[1]
 	config := cluster.ClientConfig{EndpointTimeout: 20 * time.Second, PeerTLS: &tls.Config{InsecureSkipVerify: true}} //nolint:gosec // strangers have certificates of their own
 	client := cluster.NewClient(c.Client(), config)
@@ -107,9 +107,9 @@ func TestAddIsRefusedIfPeerURLIsInUse(t *testing.T) {
 		})
 	}
 	forbidden := web(t, 403)
-	for way, by := range map[string]kit.Way{"learner": kit.TheLearnersWay, "voter": kit.TheOldWay} {
+	for way, by := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
 		t.Run("a join the "+way+"'s way", func(t *testing.T) {
-			kit.Refused(t, func() []string { return kit.Entries(t, c.Client()) }, member.ErrURLInUse, func(ctx context.Context) error {
+			kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, c.Client()) }, member.ErrURLInUse, func(ctx context.Context) error {
 				j, err := by(kit.NewClient(c), "new", member.Config{})
 				require.NoError(t, err)
 				_, err = j.Join(ctx, forbidden)
@@ -117,11 +117,11 @@ func TestAddIsRefusedIfPeerURLIsInUse(t *testing.T) {
 			})
 		})
 	}
-	assert.Equal(t, before, kit.Entries(t, c.Client()))
+	assert.Equal(t, before, kit.MemberStrings(t, c.Client()))
 	for _, s := range c.Servers() {
 		assert.True(t, s.Running(), "%s ended", s.Name)
 	}
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }
 
 // This is the reason for ErrURLInUse: if an entry's peer URL returns 403, the other members exit
@@ -131,7 +131,7 @@ func TestEtcdExitsIfListedPeerURLReturns403(t *testing.T) {
 	for _, v := range []string{"3.7.4", "3.5.37"} {
 		t.Run(v, func(t *testing.T) {
 			t.Parallel()
-			kit.NewestAlone(t, v)
+			kit.SkipOlderInDefaultRun(t, v)
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(v))
 			at := etcdtest.NewLink(t, "")
 			_, err := c.Client().MemberAddAsLearner(kit.Within(t, time.Minute), []string{at.URL()})
@@ -154,8 +154,8 @@ func TestPeerURLProbeHasNoEffectOnEtcd(t *testing.T) {
 	for _, v := range []string{"3.4.13", "3.5.16", "3.5.37", "3.6.0", "3.6.17", "3.7.4"} {
 		t.Run(v, func(t *testing.T) {
 			t.Parallel()
-			kit.Needs(t, v)
-			c := etcdtest.Start(t, 3, etcdtest.WithVersion(v), kit.Calm)
+			kit.SkipUnlessBuilt(t, v)
+			c := etcdtest.Start(t, 3, etcdtest.WithVersion(v), kit.LongElectionTimeout)
 			w := c.WritersEvery(2, 20*time.Millisecond)
 			client := kit.NewClient(c)
 			t.Cleanup(client.Close)
@@ -201,8 +201,8 @@ func TestWrongPeerTLSIsFoundBeforeTheAdd(t *testing.T) {
 			client := cluster.NewClient(c.Client(), cluster.ClientConfig{PeerTLS: peerTLS, ClientTLS: c.ClientTLS(), EndpointTimeout: 20 * time.Second})
 			t.Cleanup(client.Close)
 			s := c.NewServer("new")
-			kit.Refused(t, func() []string { return kit.Entries(t, c.Client()) }, cluster.ErrTLS, func(ctx context.Context) error {
-				_, err := kit.JoinBy(t, ctx, kit.TheLearnersWay, client, s, kit.StartsNothing(t))
+			kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, c.Client()) }, cluster.ErrTLS, func(ctx context.Context) error {
+				_, err := kit.JoinWith(t, ctx, kit.AsLearner, client, s, kit.ForbidStart(t))
 				return err
 			})
 		})

@@ -20,7 +20,7 @@ import (
 func whenInSync(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, do func()) func(*member.Config) {
 	return func(cfg *member.Config) {
 		var once sync.Once
-		kit.Unhurried(t, c, s)(cfg)
+		kit.StartWaitsForRead(t, c, s)(cfg)
 		cfg.StallTimeout = 6 * time.Second
 		cfg.MayPromote = func(context.Context, cluster.Member) error {
 			once.Do(do)
@@ -37,7 +37,7 @@ func TestLearnerKilledAtPromotingEventIsNotPromoted(t *testing.T) {
 	dies := kit.OnEvent(member.Promoting, func(member.Event) { s.Kill() })
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, dies, func(cfg *member.Config) { cfg.StallTimeout = 3 * time.Second })
 	require.ErrorIs(t, err, member.ErrNotLive)
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }
 
 func TestLearnerThatDiesAfterCatchUpIsNotPromoted(t *testing.T) {
@@ -53,7 +53,7 @@ func TestLearnerThatDiesAfterCatchUpIsNotPromoted(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if tc.voters > 1 {
-				kit.NotInEveryRun(t)
+				kit.SkipUnlessAllVersions(t)
 			}
 			c := etcdtest.Start(t, tc.voters, etcdtest.WithVersion("3.7.4"))
 			c.PutIndex(500) // etcd requires 90 % of the log, so one missing entry must be negligible
@@ -68,7 +68,7 @@ func TestLearnerThatDiesAfterCatchUpIsNotPromoted(t *testing.T) {
 			assert.Contains(t, err.Error(), "last good read")
 			m := kit.MemberOf(t, c, s)
 			assert.True(t, m.IsLearner, "it got a vote")
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 
 			_, err = c.ClientFor(c.Leader()).MemberPromote(kit.Within(t, 10*time.Second), m.ID)
 			t.Logf("for contrast: asked without the gate, etcd gives the dead learner its vote: %t (%v)", err == nil, err)
@@ -88,14 +88,14 @@ func TestOnFailureDecidesWhetherDeadLearnerIsRemoved(t *testing.T) {
 		t.Run("policy "+string(policy), func(t *testing.T) {
 			t.Parallel()
 			if !stays {
-				kit.NotInEveryRun(t)
+				kit.SkipUnlessAllVersions(t)
 			}
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 			s := c.NewServer("dead")
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, whenInSync(t, c, s, s.Kill), func(c *member.Config) { c.OnFailure = policy })
 			require.ErrorIs(t, err, member.ErrNotLive)
 			assert.Equal(t, stays, kit.MemberOf(t, c, s) != nil)
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 			var join *member.JoinError
 			require.ErrorAs(t, err, &join)
 			assert.NotEmpty(t, join.Undone)
@@ -136,7 +136,7 @@ func TestPartitionedLearnerIsPromotedOnlyAfterReconnect(t *testing.T) {
 	s.Link().Heal()
 	require.NoError(t, <-joined)
 	assert.False(t, kit.MemberOf(t, c, s).IsLearner)
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }
 
 func TestJoinAgainAfterSuccessWritesNothing(t *testing.T) {

@@ -38,7 +38,7 @@ func TestErrTooSlowNamesRequiredReadWithin(t *testing.T) {
 	t.Cleanup(client.Close)
 	within, stall := time.Duration(0), 3*time.Second // 0 selects the default ReadWithin
 	join := func() error {
-		_, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, s, kit.Unhurried(t, c, s), func(cfg *member.Config) {
+		_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, kit.StartWaitsForRead(t, c, s), func(cfg *member.Config) {
 			cfg.ReadWithin, cfg.StallTimeout = within, stall
 		})
 		return err
@@ -72,7 +72,7 @@ func TestJoinReportsPeerPortBlockedOnlyFromThisHost(t *testing.T) {
 	}})
 	t.Cleanup(client.Close)
 	join := func(stall time.Duration) error {
-		_, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, s, kit.Unhurried(t, c, s), func(cfg *member.Config) { cfg.StallTimeout = stall })
+		_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, kit.StartWaitsForRead(t, c, s), func(cfg *member.Config) { cfg.StallTimeout = stall })
 		return err
 	}
 	err := join(3 * time.Second)

@@ -34,10 +34,10 @@ var moments = []member.Kind{member.Found, member.Adding, member.Added, member.St
 // then completes it.
 func TestJoinCanResumeAfterEndpointMovesToAnotherMember(t *testing.T) {
 	t.Parallel()
-	for _, version := range kit.EveryRun {
+	for _, version := range kit.DefaultReleases {
 		for _, at := range moments {
 			t.Run(version+"/"+string(at), func(t *testing.T) {
-				kit.NotInEveryRun(t)
+				kit.SkipUnlessAllVersions(t)
 				t.Parallel()
 				c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 				second := c.NewServer("second")
@@ -45,10 +45,10 @@ func TestJoinCanResumeAfterEndpointMovesToAnotherMember(t *testing.T) {
 				require.NoError(t, err)
 				client, link := vip(t, c.Servers()[0].ClientURL)
 				s := c.NewServer("third")
-				r, err := kit.JoinBy(t, kit.Within(t, 30*time.Second), kit.TheLearnersWay, client, s,
+				r, err := kit.JoinWith(t, kit.Within(t, 30*time.Second), kit.AsLearner, client, s,
 					kit.OnEvent(at, func(member.Event) { link.LeadTo(second.ClientURL) }), func(cfg *member.Config) { cfg.StallTimeout = 5 * time.Second })
 				t.Logf("%+v, %v", r, err)
-				kit.TakesWrites(t, c)
+				kit.RequireWritable(t, c)
 				r, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
 				require.NoError(t, err)
 				assert.Equal(t, 3, r.Voters)
@@ -60,24 +60,24 @@ func TestJoinCanResumeAfterEndpointMovesToAnotherMember(t *testing.T) {
 // If the join fails, the error must be ErrWrongCluster.
 func TestJoinLeavesOtherClusterUnchangedIfEndpointMoves(t *testing.T) {
 	t.Parallel()
-	for _, version := range kit.EveryRun {
-		for name, way := range map[string]kit.Way{"as a learner": kit.TheLearnersWay, "voting at once": kit.TheOldWay} {
+	for _, version := range kit.DefaultReleases {
+		for name, way := range map[string]kit.JoinMethod{"as a learner": kit.AsLearner, "voting at once": kit.AsVoter} {
 			for _, at := range moments {
 				if name == "voting at once" && (at == member.Promoting || at == member.GotVote) {
 					continue
 				}
 				t.Run(version+"/"+name+"/"+string(at), func(t *testing.T) {
-					kit.NotInEveryRun(t)
+					kit.SkipUnlessAllVersions(t)
 					t.Parallel()
 					c, foreign := etcdtest.Start(t, 1, etcdtest.WithVersion(version)), etcdtest.Start(t, 1)
-					before := kit.Entries(t, foreign.Client())
+					before := kit.MemberStrings(t, foreign.Client())
 					client, link := vip(t, c.Servers()[0].ClientURL)
 					s := c.NewServer("second")
-					r, err := kit.JoinBy(t, kit.Within(t, 30*time.Second), way, client, s,
+					r, err := kit.JoinWith(t, kit.Within(t, 30*time.Second), way, client, s,
 						kit.OnEvent(at, func(member.Event) { link.LeadTo(foreign.Servers()[0].ClientURL) }),
 						func(cfg *member.Config) { cfg.StallTimeout, cfg.AcceptNoMargin = 5*time.Second, true })
 					t.Logf("%+v, %v", r, err)
-					assert.Equal(t, before, kit.Entries(t, foreign.Client()))
+					assert.Equal(t, before, kit.MemberStrings(t, foreign.Client()))
 					if err != nil {
 						assert.ErrorIs(t, err, cluster.ErrWrongCluster)
 					}
@@ -90,9 +90,9 @@ func TestJoinLeavesOtherClusterUnchangedIfEndpointMoves(t *testing.T) {
 // The joiner's peer URL leads to another learner, so checking only the voters would miss it.
 func TestJoinRefusesPeerURLOfAnotherLearner(t *testing.T) {
 	t.Parallel()
-	for _, version := range kit.EveryRun {
+	for _, version := range kit.DefaultReleases {
 		t.Run(version, func(t *testing.T) {
-			kit.NotInEveryRun(t)
+			kit.SkipUnlessAllVersions(t)
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 			other := c.NewServer("learner")
@@ -105,10 +105,10 @@ func TestJoinRefusesPeerURLOfAnotherLearner(t *testing.T) {
 				j, err := learner.NewJoiner(client, "new", member.Config{Slot: member.SlotFail, StallTimeout: 2 * time.Second})
 				require.NoError(t, err)
 				_, err = j.Join(kit.Within(t, time.Minute), url)
-				kit.Unwritten(t, err, err)
+				kit.RequireUnchangedError(t, err, err)
 				t.Logf("%s: %v", name, err)
 			}
-			voters, learners := kit.Roles(t, c)
+			voters, learners := kit.CountRoles(t, c)
 			assert.Equal(t, [2]int{1, 1}, [2]int{voters, learners})
 		})
 	}

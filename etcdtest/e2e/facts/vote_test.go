@@ -18,10 +18,10 @@ import (
 // The voter was not promoted by this call, so only leadership proves that raft counts it.
 func TestPlanReportsVoterAsUnprovenUntilItLeads(t *testing.T) {
 	t.Parallel()
-	for _, version := range kit.EveryRun {
+	for _, version := range kit.DefaultReleases {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			c := etcdtest.Start(t, 3, etcdtest.WithVersion(version), kit.Calm)
+			c := etcdtest.Start(t, 3, etcdtest.WithVersion(version), kit.LongElectionTimeout)
 			_, s, _ := cast(c)
 			plan := func() member.Plan {
 				j, err := learner.NewJoiner(kit.NewClient(c), s.Name, member.Config{})
@@ -47,7 +47,7 @@ func TestJoinDetectsRoleMismatchAfterLearnerUpdate(t *testing.T) {
 	for old, next := range map[string]string{"3.5.16": "", "3.6.0": "3.6.17", "3.4.13": ""} {
 		t.Run(old, func(t *testing.T) {
 			t.Parallel()
-			kit.Needs(t, old, "3.6.17")
+			kit.SkipUnlessBuilt(t, old, "3.6.17")
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(old))
 			s := c.NewServer("second")
 			updated := false
@@ -68,11 +68,11 @@ func TestJoinDetectsRoleMismatchAfterLearnerUpdate(t *testing.T) {
 					require.NoError(t, server.Start(""))
 				}
 				require.NoError(t, s.WaitServing(kit.Within(t, time.Minute)))
-				_, err = kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, kit.StartsNothing(t))
+				_, err = kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, kit.ForbidStart(t))
 				require.ErrorIs(t, err, member.ErrRoleDisagrees)
 			}
 			s.Kill()
-			kit.TakesWrites(t, c) // this would fail if s were a real voter
+			kit.RequireWritable(t, c) // this would fail if s were a real voter
 		})
 	}
 }

@@ -24,7 +24,7 @@ func TestAnotherProcessResumesKilledJoin(t *testing.T) {
 		t.Run("killed when "+string(diesAt), func(t *testing.T) {
 			t.Parallel()
 			if !slices.Contains([]member.Kind{member.Added, member.Started, member.Promoting}, diesAt) {
-				kit.NotInEveryRun(t)
+				kit.SkipUnlessAllVersions(t)
 			}
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 			s := c.NewServer("second")
@@ -40,7 +40,7 @@ func TestAnotherProcessResumesKilledJoin(t *testing.T) {
 			require.NoError(t, err)
 			assert.Len(t, list.Members, 2, "there is more than one entry of ours")
 			assert.False(t, kit.MemberOf(t, c, s).IsLearner)
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 		})
 	}
 }
@@ -54,7 +54,7 @@ func TestSavedStateAllowsUndoAfterJoinWasKilled(t *testing.T) {
 		for diesAt, undone := range map[member.Kind]bool{member.Starting: true, member.Promoting: false} {
 			t.Run(version+", killed when "+string(diesAt), func(t *testing.T) {
 				t.Parallel()
-				kit.NewestAlone(t, version)
+				kit.SkipOlderInDefaultRun(t, version)
 				c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 				s := c.NewServer("second")
 				state := statefile.File{Path: filepath.Join(t.TempDir(), "join.json")}
@@ -100,7 +100,7 @@ func TestJoinStartsUnstartedVoterToRestoreQuorum(t *testing.T) {
 		for _, version := range []string{"3.5.37", "3.7.4"} {
 			t.Run(name+" on "+version, func(t *testing.T) {
 				t.Parallel()
-				kit.NewestAlone(t, version)
+				kit.SkipOlderInDefaultRun(t, version)
 				c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 				s := c.NewServer("second")
 				c.AddVoter(s)
@@ -110,7 +110,7 @@ func TestJoinStartsUnstartedVoterToRestoreQuorum(t *testing.T) {
 				require.NoError(t, err)
 				assert.Equal(t, 2, r.Voters)
 				assert.False(t, r.Changed, "the entry was there: nothing had to be written")
-				kit.TakesWrites(t, c)
+				kit.RequireWritable(t, c)
 			})
 		}
 	}

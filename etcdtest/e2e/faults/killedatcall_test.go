@@ -113,7 +113,7 @@ func TestAJoinKilledAtAnyOfItsCallsConverges(t *testing.T) {
 			t.Run(call+" "+when, func(t *testing.T) {
 				t.Parallel()
 				if call != "add 1" && call != "promote 1" {
-					kit.NotInEveryRun(t)
+					kit.SkipUnlessAllVersions(t)
 				}
 				c := etcdtest.Start(t, 1)
 				s := c.NewServer("second")
@@ -124,10 +124,10 @@ func TestAJoinKilledAtAnyOfItsCallsConverges(t *testing.T) {
 				r, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
 				require.NoError(t, err)
 				assert.Equal(t, 2, r.Voters)
-				voters, learners := kit.Roles(t, c)
+				voters, learners := kit.CountRoles(t, c)
 				assert.Equal(t, 2, voters, "not exactly one member is ours")
 				assert.Zero(t, learners)
-				kit.TakesWrites(t, c)
+				kit.RequireWritable(t, c)
 			})
 		}
 	}

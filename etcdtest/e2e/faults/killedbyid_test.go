@@ -58,7 +58,7 @@ func TestAnotherProcessCompletesKilledOperationByID(t *testing.T) {
 	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			kit.NotInEveryRun(t)
+			kit.SkipUnlessAllVersions(t)
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
 			client := kit.NewClient(c)
 			killed := func(does string, about *etcdtest.Server, at, again string) {
@@ -73,7 +73,7 @@ func TestAnotherProcessCompletesKilledOperationByID(t *testing.T) {
 			require.NoError(t, fourth.Start(c.InitialCluster(fourth)))
 			require.NoError(t, fourth.WaitServing(kit.Within(t, time.Minute)))
 			killed("promote", fourth, "promote 1 after", "promote by steps")
-			voters, learners := kit.Roles(t, c)
+			voters, learners := kit.CountRoles(t, c)
 			assert.Equal(t, [2]int{4, 0}, [2]int{voters, learners})
 
 			dead := follower(c, c.Leader())
@@ -85,7 +85,7 @@ func TestAnotherProcessCompletesKilledOperationByID(t *testing.T) {
 			assert.Equal(t, fourth, c.Leader())
 			killed("remove", fourth, "move-leader 1 after", "remove by steps")
 			assert.Nil(t, kit.MemberOf(t, c, fourth))
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 		})
 	}
 }
@@ -97,7 +97,7 @@ func TestSecondAbortCompletesAfterStopHookFailed(t *testing.T) {
 	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			kit.NotInEveryRun(t)
+			kit.SkipUnlessAllVersions(t)
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 			for _, dead := range []bool{false, true} {
 				s, stops := c.NewServer(fmt.Sprint("dead-", dead)), 0
@@ -124,7 +124,7 @@ func TestSecondAbortCompletesAfterStopHookFailed(t *testing.T) {
 				require.NoError(t, err)
 				assert.Equal(t, cluster.DataEmpty, data.Kind)
 			}
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 		})
 	}
 }

@@ -60,7 +60,7 @@ func TestRemovingLeaderUnderLoadFailsFewWritesAndLosesNone(t *testing.T) {
 	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			kit.NotInEveryRun(t)
+			kit.SkipUnlessAllVersions(t)
 			const least, most = 3, 9
 			rounds := 0
 			var moved, removed, everywhere etcdtest.WriteReport
@@ -85,13 +85,13 @@ func TestRemovingLeaderUnderLoadFailsFewWritesAndLosesNone(t *testing.T) {
 func TestMoveLeaderAvoidsRestartedAndDeadVoters(t *testing.T) {
 	t.Parallel()
 	for _, r := range kit.Releases {
-		if !kit.Plays(r.Name) {
+		if !kit.ReleaseEnabled(r.Name) {
 			continue
 		}
 		t.Run(r.Name, func(t *testing.T) {
 			t.Parallel()
-			kit.NewestAlone(t, r.Name)
-			c := etcdtest.Start(t, 3, etcdtest.WithVersion(r.Name), kit.Calm)
+			kit.SkipOlderInDefaultRun(t, r.Name)
+			c := etcdtest.Start(t, 3, etcdtest.WithVersion(r.Name), kit.LongElectionTimeout)
 			client := cluster.NewClient(c.Client(), cluster.ClientConfig{EndpointTimeout: 20 * time.Second}) // allows for slow responses
 			var others []*etcdtest.Server
 			leader := c.Leader()

@@ -31,7 +31,7 @@ func TestJoinSucceedsAfterLostResponse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if tc.call == "" {
-				kit.NotInEveryRun(t)
+				kit.SkipUnlessAllVersions(t)
 			}
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 			voter := c.Servers()[0]
@@ -41,9 +41,9 @@ func TestJoinSucceedsAfterLostResponse(t *testing.T) {
 				link.SwallowResponses()
 				time.AfterFunc(3*time.Second, link.Heal)
 			}
-			cli := kit.Dial(t, clientv3.Config{Endpoints: []string{through}, DialOptions: []grpc.DialOption{kit.AtCall(tc.call, swallow)}})
+			cli := kit.Dial(t, clientv3.Config{Endpoints: []string{through}, DialOptions: []grpc.DialOption{kit.BeforeFirstCall(tc.call, swallow)}})
 			s := c.NewServer("second")
-			r, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, cluster.NewClient(cli, cluster.ClientConfig{
+			r, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, cluster.NewClient(cli, cluster.ClientConfig{
 				EndpointTimeout: 500 * time.Millisecond,
 				Endpoints: func(m cluster.Member) []string {
 					if m.ID == cluster.ID(kit.MemberOf(t, c, voter).ID) {
@@ -55,10 +55,10 @@ func TestJoinSucceedsAfterLostResponse(t *testing.T) {
 				func(cfg *member.Config) { cfg.WriteTimeout = time.Second })
 			require.NoError(t, err)
 			assert.Equal(t, 2, r.Voters)
-			voters, learners := kit.Roles(t, c)
+			voters, learners := kit.CountRoles(t, c)
 			assert.Equal(t, 2, voters)
 			assert.Zero(t, learners)
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 		})
 	}
 }
@@ -69,7 +69,7 @@ func TestRemoveSucceedsAfterLostResponse(t *testing.T) {
 	voter, s := c.Servers()[0], c.NewServer("second")
 	link := etcdtest.NewLink(t, voter.ClientURL)
 	through := link.URL()
-	cli := kit.Dial(t, clientv3.Config{Endpoints: []string{through}, DialOptions: []grpc.DialOption{kit.AtCall("MemberRemove", func() {
+	cli := kit.Dial(t, clientv3.Config{Endpoints: []string{through}, DialOptions: []grpc.DialOption{kit.BeforeFirstCall("MemberRemove", func() {
 		link.SwallowResponses()
 		time.AfterFunc(3*time.Second, link.Heal)
 	})}})

@@ -45,8 +45,8 @@ var oneWays = map[string]oneWay{
 // WayBack is unproven. The join succeeds once the firewall is open.
 func TestJoinNeverReportsBlockedLeaderDialsAsWorking(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
-	for _, v := range kit.Played(t) {
+	kit.SkipUnlessAllVersions(t)
+	for _, v := range kit.ReleasesToTest(t) {
 		for name, way := range oneWays {
 			t.Run(v+", "+name, func(t *testing.T) {
 				t.Parallel()
@@ -70,7 +70,7 @@ func (w oneWay) play(t *testing.T, version etcdtest.ServerOption) {
 	})
 	t.Logf("way back %q, %v", r.WayBack, err)
 	w.shown(t, c, s)
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 	assert.False(t, w.never && err == nil, "it got its vote")
 	if w.detected {
 		assertOneWay(t, r, err)
@@ -79,7 +79,7 @@ func (w oneWay) play(t *testing.T, version etcdtest.ServerOption) {
 		assert.NotEqual(t, cluster.WayProven, r.WayBack)
 	}
 	if err != nil {
-		voters, _ := kit.Roles(t, c)
+		voters, _ := kit.CountRoles(t, c)
 		assert.Equal(t, 1, voters, "it got a vote")
 	}
 	s.Link().Heal()
@@ -136,8 +136,8 @@ func letsAnotherIn(t *testing.T, c *etcdtest.Cluster, newcomer *etcdtest.Server)
 // refuses every membership change until the member is restarted, as the hints say.
 func TestJoinRecoversIfFirewallOpensShortlyAfterAdd(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
-	for _, v := range kit.Played(t) {
+	kit.SkipUnlessAllVersions(t)
+	for _, v := range kit.ReleasesToTest(t) {
 		for late := 1200 * time.Millisecond; late < 2*time.Second; late += 400 * time.Millisecond {
 			t.Run(v+" "+late.String(), func(t *testing.T) {
 				t.Parallel()
@@ -192,8 +192,8 @@ func (w oneWay) shown(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 // fail in the TLS handshake.
 func TestTLSJoinerIsNotReportedReachableByPlainVoters(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
-	for _, v := range kit.Played(t) {
+	kit.SkipUnlessAllVersions(t)
+	for _, v := range kit.ReleasesToTest(t) {
 		t.Run(v, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(v))
@@ -203,7 +203,7 @@ func TestTLSJoinerIsNotReportedReachableByPlainVoters(t *testing.T) {
 			})
 			t.Logf("way back %q, %v", r.WayBack, err)
 			assertOneWay(t, r, err)
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 		})
 	}
 }

@@ -45,7 +45,7 @@ func TestReplaceChoosesOrderAndKeepsThreeVoters(t *testing.T) {
 	for _, version := range []string{"3.5.16", "3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			kit.NewestAlone(t, version)
+			kit.SkipOlderInDefaultRun(t, version)
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
 			fourth := c.NewServer("fourth")
 			client := clientOf(c, append(c.Servers(), fourth)...)
@@ -74,7 +74,7 @@ func TestReplaceChoosesOrderAndKeepsThreeVoters(t *testing.T) {
 			assert.Equal(t, member.RemoveFirst, was.Order)
 			assert.Equal(t, 3, was.Voters)
 
-			kit.TakesWritesFrom(t, c.ClientFor(fourth, renewed))
+			kit.RequireWritableWith(t, c.ClientFor(fourth, renewed))
 		})
 	}
 }
@@ -89,7 +89,7 @@ func follower(c *etcdtest.Cluster, leader *etcdtest.Server) *etcdtest.Server {
 
 func TestReplaceRemovesDeadMemberFirst(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	for _, version := range []string{"3.5.16", "3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
@@ -103,7 +103,7 @@ func TestReplaceRemovesDeadMemberFirst(t *testing.T) {
 			assert.Equal(t, member.RemoveFirst, was.Order, "with one dead of three, etcd lets nobody in before")
 			assert.Equal(t, 3, was.Voters)
 			assert.Equal(t, 1, was.Margin)
-			kit.TakesWritesFrom(t, c.ClientFor(fourth, c.Leader()))
+			kit.RequireWritableWith(t, c.ClientFor(fourth, c.Leader()))
 		})
 	}
 }
@@ -114,16 +114,16 @@ func TestReplaceRefusesLiveVoterWhileAnotherIsDead(t *testing.T) {
 	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			kit.NotInEveryRun(t)
+			kit.SkipUnlessAllVersions(t)
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
 			dead, lives := c.Servers()[0], c.Servers()[1]
 			old := idOf(lives)
 			dead.Kill()
-			before := kit.Entries(t, c.Client())
+			before := kit.MemberStrings(t, c.Client())
 			_, err := replace(t, kit.NewClient(c), old, c.NewServer("fourth"))
-			e := kit.Unwritten(t, err, member.ErrQuorumAtRisk)
+			e := kit.RequireUnchangedError(t, err, member.ErrQuorumAtRisk)
 			assert.Contains(t, e.Hint, "bring voter ")
-			assert.Equal(t, before, kit.Entries(t, c.Client()))
+			assert.Equal(t, before, kit.MemberStrings(t, c.Client()))
 		})
 	}
 }
@@ -139,7 +139,7 @@ func TestAnotherProcessFinishesAReplacement(t *testing.T) {
 				case version != "3.7.4" && i > 3:
 					t.Skip("played on 3.7.4 alone: the releases differ in none of it")
 				case version != "3.7.4" || i > 0:
-					kit.NotInEveryRun(t)
+					kit.SkipUnlessAllVersions(t)
 				}
 				c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 				old, s := idOf(c.Servers()[0]), c.NewServer("second")
@@ -166,7 +166,7 @@ func TestARollingReplacementLosesNoWrite(t *testing.T) {
 	for from, to := range map[string]string{"3.5.37": "3.6.17", "3.6.17": "3.7.4"} {
 		t.Run(from+" to "+to, func(t *testing.T) {
 			t.Parallel()
-			kit.Needs(t, from, to)
+			kit.SkipUnlessBuilt(t, from, to)
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(from))
 			all := c.Servers()
 			for _, name := range []string{"fourth", "fifth", "sixth"} {

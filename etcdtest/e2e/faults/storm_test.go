@@ -51,7 +51,7 @@ var mixtures = []mixture{
 // clients. The first attempt may fail, but the second must succeed. The clients' history must be
 // linearizable, and outages may be only a little longer than with the fault alone.
 func TestStorm(t *testing.T) {
-	long := kit.FaultsFor(t)
+	long := kit.FaultDuration(t)
 	end := time.Now().Add(long)
 	if alone := os.Getenv(stormSeed); alone != "" {
 		seed, err := strconv.ParseUint(alone, 10, 64)
@@ -92,7 +92,7 @@ func newEpisode(seed uint64) *episode {
 	r := rand.New(rand.NewPCG(seed, 7))
 	var playable []mixture
 	for _, m := range mixtures {
-		if kit.Plays(m.joiner) && kit.Plays(m.voters[0]) && kit.Plays(m.voters[len(m.voters)-1]) {
+		if kit.ReleaseEnabled(m.joiner) && kit.ReleaseEnabled(m.voters[0]) && kit.ReleaseEnabled(m.voters[len(m.voters)-1]) {
 			playable = append(playable, m)
 		}
 	}
@@ -154,7 +154,7 @@ func (e *episode) config(t *testing.T, s *etcdtest.Server) member.Config {
 	cfg := kit.Config(t, s)
 	cfg.OnFailure, cfg.ReadWithin, cfg.Rejoin, cfg.State = e.policy, e.within, true, e.state
 	kit.OnDisk(s)(&cfg)
-	kit.Hold(e.hold)(&cfg)
+	kit.DelayPromotion(e.hold)(&cfg)
 	return cfg
 }
 

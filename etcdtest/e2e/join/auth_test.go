@@ -42,7 +42,7 @@ func jwtFlag(t *testing.T, ttl string) string {
 
 func TestJoinRenewsExpiredAuthTokens(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	for name, tc := range map[string]struct{ version, flag string }{
 		"simple tokens, 3.7": {"3.7.4", "--auth-token-ttl=2"},
 		"JWT, 3.7":           {"3.7.4", jwtFlag(t, "2s")},
@@ -50,12 +50,12 @@ func TestJoinRenewsExpiredAuthTokens(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			kit.NewestAlone(t, tc.version)
+			kit.SkipOlderInDefaultRun(t, tc.version)
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(tc.version), etcdtest.WithArgs(tc.flag))
 			kit.EnableAuth(t, c)
 			root := kit.AsUser(t, c, "root")
-			r, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, cluster.NewClient(root, cluster.ClientConfig{}), c.NewServer("second"),
-				kit.Hold(6*time.Second))
+			r, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, cluster.NewClient(root, cluster.ClientConfig{}), c.NewServer("second"),
+				kit.DelayPromotion(6*time.Second))
 			require.NoError(t, err)
 			assert.Equal(t, 2, r.Voters)
 		})
@@ -66,8 +66,8 @@ func TestJoinRenewsExpiredAuthTokens(t *testing.T) {
 // leader, because a forwarded request loses the certificate.
 func TestJoinAuthenticatesByCertificateCommonName(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS(), kit.Calm)
+	kit.SkipUnlessAllVersions(t)
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS(), kit.LongElectionTimeout)
 	kit.EnableAuth(t, c)
 	const name = "etcdtest client" // the common name of the client certificate
 	admin := kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints(), TLS: c.ClientTLS(), Username: "root", Password: "secret of root"})
@@ -76,17 +76,17 @@ func TestJoinAuthenticatesByCertificateCommonName(t *testing.T) {
 	certified := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints(), TLS: c.ClientTLS()}),
 		cluster.ClientConfig{PeerTLS: c.PeerTLS(), ClientTLS: c.ClientTLS()})
 	s := c.NewServer("fourth")
-	_, err := kit.JoinBy(t, ctx, kit.TheLearnersWay, certified, s, kit.StartsNothing(t))
-	kit.Unwritten(t, err, cluster.ErrDenied) // the user does not exist
+	_, err := kit.JoinWith(t, ctx, kit.AsLearner, certified, s, kit.ForbidStart(t))
+	kit.RequireUnchangedError(t, err, cluster.ErrDenied) // the user does not exist
 
 	_, err = admin.UserAddWithOptions(ctx, name, "", &clientv3.UserAddOptions{NoPassword: true})
 	require.NoError(t, err)
-	_, err = kit.JoinBy(t, ctx, kit.TheLearnersWay, certified, s, kit.StartsNothing(t))
-	kit.Unwritten(t, err, cluster.ErrDenied) // the user lacks the root role
+	_, err = kit.JoinWith(t, ctx, kit.AsLearner, certified, s, kit.ForbidStart(t))
+	kit.RequireUnchangedError(t, err, cluster.ErrDenied) // the user lacks the root role
 
 	_, err = admin.UserGrantRole(ctx, name, "root")
 	require.NoError(t, err)
-	r, err := kit.JoinBy(t, ctx, kit.TheLearnersWay, certified, s)
+	r, err := kit.JoinWith(t, ctx, kit.AsLearner, certified, s)
 	require.NoError(t, err)
 	assert.Equal(t, 4, r.Voters)
 }
@@ -111,7 +111,7 @@ func TestJoinUsesRotatedPeerCertificate(t *testing.T) {
 	t.Cleanup(client.Close)
 	s := c.NewServer("second")
 	var once sync.Once
-	r, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, s, func(cfg *member.Config) {
+	r, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, func(cfg *member.Config) {
 		cfg.MayPromote = func(context.Context, cluster.Member) error {
 			once.Do(func() {
 				<-time.After(time.Until(*ends.Load()) + time.Second)
@@ -138,7 +138,7 @@ func TestJoinWithoutCredentialsRestartsServerAfterPowerCut(t *testing.T) {
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 
 	join := func(cli *clientv3.Client) error {
-		_, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, cluster.NewClient(cli, cluster.ClientConfig{}), s, kit.OnDisk(s))
+		_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, cluster.NewClient(cli, cluster.ClientConfig{}), s, kit.OnDisk(s))
 		return err
 	}
 	require.ErrorIs(t, join(kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints()})), cluster.ErrDenied)

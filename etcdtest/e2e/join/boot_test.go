@@ -37,7 +37,7 @@ func TestJoinRestartsAllHostsAfterPowerCut(t *testing.T) {
 				options = append(options, etcdtest.WithClientURLs(func(string) []string { return []string{everyHosts} }))
 			}
 			c := etcdtest.Start(t, 3, options...)
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 			for _, s := range c.Servers() {
 				s.Kill()
 			}
@@ -60,8 +60,8 @@ func TestJoinRestartsAllHostsAfterPowerCut(t *testing.T) {
 				})
 			}
 			wg.Wait()
-			kit.TakesWrites(t, c)
-			voters, learners := kit.Roles(t, c)
+			kit.RequireWritable(t, c)
+			voters, learners := kit.CountRoles(t, c)
 			assert.Equal(t, 3, voters)
 			assert.Zero(t, learners)
 		})
@@ -73,7 +73,7 @@ func TestJoinRestartsAllHostsAfterPowerCut(t *testing.T) {
 func TestJoinRestoresQuorumAfterTwoHostsChangeAddress(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 	stays, endpoints := c.Servers()[0], []string{c.Servers()[0].ClientURL}
 	var moved []*etcdtest.Server
 	for _, s := range c.Servers()[1:] {
@@ -86,12 +86,12 @@ func TestJoinRestoresQuorumAfterTwoHostsChangeAddress(t *testing.T) {
 	var wg sync.WaitGroup
 	for _, s := range moved {
 		wg.Go(func() {
-			_, err := kit.JoinBy(t, kit.Within(t, 2*time.Minute), kit.TheLearnersWay, client, s, kit.OnDisk(s), func(cfg *member.Config) { cfg.UpdateAddress = true })
+			_, err := kit.JoinWith(t, kit.Within(t, 2*time.Minute), kit.AsLearner, client, s, kit.OnDisk(s), func(cfg *member.Config) { cfg.UpdateAddress = true })
 			assert.NoError(t, err)
 		})
 	}
 	wg.Wait()
-	list := kit.Entries(t, kit.Dial(t, clientv3.Config{Endpoints: []string{stays.ClientURL}}))
+	list := kit.MemberStrings(t, kit.Dial(t, clientv3.Config{Endpoints: []string{stays.ClientURL}}))
 	assert.Len(t, list, 3)
 	for _, s := range moved {
 		assert.Contains(t, strings.Join(list, " "), s.PeerURL)

@@ -27,7 +27,7 @@ func inTurn(t *testing.T, play func(*testing.T, string)) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			if version != byID[len(byID)-1] {
-				kit.NotInEveryRun(t)
+				kit.SkipUnlessAllVersions(t)
 			}
 			play(t, version)
 		})
@@ -61,7 +61,7 @@ func stepping(t *testing.T, ctx context.Context, step func(context.Context, memb
 // The learner is added and started outside the library. It must not be promoted while it is down.
 func TestStepsPromoteLearnerAndRemoveLeaderByID(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	inTurn(t, func(t *testing.T, version string) {
 		c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
 		w := c.WritersEvery(2, 100*time.Millisecond)
@@ -134,7 +134,7 @@ func TestAbortStepRemovesEntryAndStopsServer(t *testing.T) {
 		t.Log(r.Text)
 		assert.Nil(t, kit.MemberOf(t, c, s))
 		assert.False(t, s.Running())
-		kit.TakesWrites(t, c)
+		kit.RequireWritable(t, c)
 	})
 }
 
@@ -147,7 +147,7 @@ func TestPromotersPromoteLearnerOfAbandonedJoin(t *testing.T) {
 		if kit.All() {
 			joiners = 4
 		}
-		c := etcdtest.Start(t, 1, etcdtest.WithVersion(version), kit.Calm)
+		c := etcdtest.Start(t, 1, etcdtest.WithVersion(version), kit.LongElectionTimeout)
 		w := c.WritersEvery(2, 100*time.Millisecond)
 		ctx, stop := context.WithCancel(t.Context())
 		var promoters sync.WaitGroup
@@ -175,11 +175,11 @@ func TestPromotersPromoteLearnerOfAbandonedJoin(t *testing.T) {
 			})
 		}
 		joins.Wait()
-		assert.Eventually(t, func() bool { voters, _ := kit.Roles(t, c); return voters == joiners+1 },
+		assert.Eventually(t, func() bool { voters, _ := kit.CountRoles(t, c); return voters == joiners+1 },
 			time.Minute, 100*time.Millisecond, "the learner of the dead program gets no vote")
 		stop()
 		promoters.Wait()
-		_, learners := kit.Roles(t, c)
+		_, learners := kit.CountRoles(t, c)
 		assert.Zero(t, learners)
 		kit.CheckWrites(t, w)
 	})
@@ -191,7 +191,7 @@ func TestStepRestartsKilledMemberAndReplacesWipedMember(t *testing.T) {
 	for _, version := range byID {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			kit.NotInEveryRun(t)
+			kit.SkipUnlessAllVersions(t)
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
 			s, ctx := c.NewServer("fourth"), kit.Within(t, 3*time.Minute)
 			cfg := kit.Config(t, s)
@@ -221,7 +221,7 @@ func TestStepRestartsKilledMemberAndReplacesWipedMember(t *testing.T) {
 			s.Kill()
 			s.Wipe()
 			assert.NotEqual(t, first.Member.ID, steps().Member.ID)
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 		})
 	}
 }

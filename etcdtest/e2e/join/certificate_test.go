@@ -36,7 +36,7 @@ func TestJoinErrorExplainsInvalidPeerCertificate(t *testing.T) {
 			s, bad := c.NewServer("joiner"), c.IssuePeer(tc.spoil)
 			client := kit.NewClient(c)
 			t.Cleanup(client.Close)
-			_, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, s, func(cfg *member.Config) {
+			_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, func(cfg *member.Config) {
 				cfg.OnFailure, cfg.Exited = member.Undo, exitedWithAll(s)
 				cfg.Start = func(_ context.Context, spec member.StartSpec) error {
 					return s.StartArgs(spec.InitialCluster, "--peer-cert-file="+bad.Cert, "--peer-key-file="+bad.Key)

@@ -32,11 +32,11 @@ func joinAll(t *testing.T, ctx context.Context, c *etcdtest.Cluster, servers []*
 
 func TestConcurrentJoinsSucceedWithoutCoordination(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	for _, tc := range []struct{ from, to int }{{1, 3}, {1, 5}, {3, 7}} {
 		t.Run(fmt.Sprintf("%d to %d", tc.from, tc.to), func(t *testing.T) {
 			t.Parallel()
-			c := etcdtest.Start(t, tc.from, etcdtest.WithVersion("3.7.4"), kit.Calm)
+			c := etcdtest.Start(t, tc.from, etcdtest.WithVersion("3.7.4"), kit.LongElectionTimeout)
 			w := c.WritersEvery(2, 100*time.Millisecond)
 			var joiners []*etcdtest.Server
 			for i := tc.from; i < tc.to; i++ {
@@ -47,7 +47,7 @@ func TestConcurrentJoinsSucceedWithoutCoordination(t *testing.T) {
 				assert.NoError(t, err, joiners[i].Name)
 			}
 			t.Logf("%d joiners at once took %s", len(joiners), time.Since(began))
-			voters, learners := kit.Roles(t, c)
+			voters, learners := kit.CountRoles(t, c)
 			assert.Equal(t, tc.to, voters)
 			assert.Zero(t, learners)
 			kit.CheckWrites(t, w)
@@ -62,10 +62,10 @@ func TestConcurrentJoinsWithSameURLAddOneMember(t *testing.T) {
 	for _, err := range joinAll(t, kit.Within(t, time.Minute), c, []*etcdtest.Server{s, s}) {
 		assert.NoError(t, err)
 	}
-	voters, learners := kit.Roles(t, c)
+	voters, learners := kit.CountRoles(t, c)
 	assert.Equal(t, 2, voters)
 	assert.Zero(t, learners)
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }
 
 func TestOneOfTwoConcurrentJoinsWithSameNameIsRefused(t *testing.T) {
@@ -78,10 +78,10 @@ func TestOneOfTwoConcurrentJoinsWithSameNameIsRefused(t *testing.T) {
 	}
 	require.NoError(t, errs[0])
 	require.ErrorIs(t, errs[1], member.ErrNameTaken)
-	voters, learners := kit.Roles(t, c)
+	voters, learners := kit.CountRoles(t, c)
 	assert.Equal(t, 2, voters)
 	assert.Zero(t, learners)
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }
 
 func TestJoinHandlesOperatorChangesToItsLearner(t *testing.T) {
@@ -121,7 +121,7 @@ func TestJoinHandlesOperatorChangesToItsLearner(t *testing.T) {
 			if tc.err == nil {
 				assert.False(t, kit.MemberOf(t, c, s).IsLearner)
 			}
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 		})
 	}
 }
@@ -131,18 +131,18 @@ func TestJoinSucceedsIfLeaderDiesBeforePromotion(t *testing.T) {
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("fourth")
 	r, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s,
-		kit.Hold(2*time.Second), func(c *member.Config) { c.AcceptNoMargin = true },
+		kit.DelayPromotion(2*time.Second), func(c *member.Config) { c.AcceptNoMargin = true },
 		kit.OnEvent(member.Started, func(member.Event) { c.Leader().Kill() }))
 	require.NoError(t, err)
 	assert.Equal(t, 4, r.Voters)
 	assert.Equal(t, 0, r.Margin, "three of four answer")
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }
 
 // While one voter is down, the promotion would leave a cluster that tolerates no further failure.
 func TestPromotionWaitsUntilDeadVoterRestarts(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("fourth")
 	dead := c.Servers()[2]
@@ -150,7 +150,7 @@ func TestPromotionWaitsUntilDeadVoterRestarts(t *testing.T) {
 	var once sync.Once
 	r, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, func(cfg *member.Config) {
 		log := cfg.Observe
-		kit.Hold(time.Second)(cfg)
+		kit.DelayPromotion(time.Second)(cfg)
 		cfg.Observe = func(e member.Event) {
 			log(e)
 			if e.Kind == member.Started {

@@ -20,7 +20,7 @@ import (
 
 func TestDialWithTLSFilesAndPasswordJoins(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, kit.Outside, etcdtest.WithTLS())
+	c := etcdtest.Start(t, 1, kit.AsProcess, etcdtest.WithTLS())
 	kit.EnableAuth(t, c)
 	clientFiles, peerFiles := c.Files()
 	config := etcdjoin.DialConfig{

@@ -31,10 +31,10 @@ func TestRefusedTLSEndsAJoinAtOnce(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cli := kit.Dial(t, clientv3.Config{Endpoints: secured.Endpoints(), TLS: show})
 			s := secured.NewServer("joiner")
-			for way, by := range map[string]kit.Way{"learner": kit.TheLearnersWay, "voter": kit.TheOldWay} {
+			for way, by := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
 				t.Run(way, func(t *testing.T) {
-					e := kit.Refused(t, func() []string { return kit.Entries(t, secured.Client()) }, cluster.ErrTLS, func(ctx context.Context) error {
-						_, err := kit.JoinBy(t, ctx, by, cluster.NewClient(cli, cluster.ClientConfig{}), s, kit.StartsNothing(t), acceptNoMargin)
+					e := kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, secured.Client()) }, cluster.ErrTLS, func(ctx context.Context) error {
+						_, err := kit.JoinWith(t, ctx, by, cluster.NewClient(cli, cluster.ClientConfig{}), s, kit.ForbidStart(t), acceptNoMargin)
 						return err
 					})
 					assert.NotErrorIs(t, e, cluster.ErrDenied)
@@ -55,35 +55,35 @@ func TestJoinReturnsErrTLSIfPeerPortRejectsHandshake(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cli := cluster.NewClient(c.Client(), cluster.ClientConfig{ClientTLS: c.ClientTLS(), PeerTLS: show})
-			s := c.NewServer("second", kit.Outside)
+			s := c.NewServer("second", kit.AsProcess)
 			begin := time.Now()
-			_, err := kit.JoinBy(t, kit.Within(t, 2*time.Minute), kit.TheLearnersWay, cli, s, func(c *member.Config) { c.OnFailure = member.Undo })
+			_, err := kit.JoinWith(t, kit.Within(t, 2*time.Minute), kit.AsLearner, cli, s, func(c *member.Config) { c.OnFailure = member.Undo })
 			t.Log(err)
 			require.ErrorIs(t, err, cluster.ErrTLS)
 			assert.Less(t, time.Since(begin), time.Minute)
 			assert.NotContains(t, err.Error(), "not started")
-			assert.Len(t, kit.Entries(t, c.Client()), 1)
+			assert.Len(t, kit.MemberStrings(t, c.Client()), 1)
 		})
 	}
 }
 
 func TestJoinWithAuthRequiresRootRole(t *testing.T) {
 	t.Parallel()
-	flags, index := kit.BySnapshot("3.7.4")
-	c := etcdtest.Start(t, 1, kit.Outside, flags)
+	flags, index := kit.SnapshotSettings("3.7.4")
+	c := etcdtest.Start(t, 1, kit.AsProcess, flags)
 	c.PutIndex(index) // the joiner gets a snapshot, so it does not know earlier tokens
 	kit.EnableAuth(t, c)
 	root := kit.AsUser(t, c, "root")
-	list := func() []string { return kit.Entries(t, root) }
+	list := func() []string { return kit.MemberStrings(t, root) }
 	for name, cli := range map[string]*clientv3.Client{
 		"a user without the root role": kit.AsUser(t, c, "guest"),
 		"nobody":                       kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints()}),
 	} {
 		t.Run(name, func(t *testing.T) {
-			for way, by := range map[string]kit.Way{"learner": kit.TheLearnersWay, "voter": kit.TheOldWay} {
+			for way, by := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
 				t.Run(way, func(t *testing.T) {
-					e := kit.Refused(t, list, cluster.ErrDenied, func(ctx context.Context) error {
-						_, err := kit.JoinBy(t, ctx, by, cluster.NewClient(cli, cluster.ClientConfig{}), c.NewServer("joiner"), kit.StartsNothing(t), acceptNoMargin)
+					e := kit.RequireRefused(t, list, cluster.ErrDenied, func(ctx context.Context) error {
+						_, err := kit.JoinWith(t, ctx, by, cluster.NewClient(cli, cluster.ClientConfig{}), c.NewServer("joiner"), kit.ForbidStart(t), acceptNoMargin)
 						return err
 					})
 					assert.NotErrorIs(t, e, cluster.ErrTLS)
@@ -93,7 +93,7 @@ func TestJoinWithAuthRequiresRootRole(t *testing.T) {
 		})
 	}
 	t.Run("root", func(t *testing.T) {
-		r, err := kit.JoinBy(t, kit.Within(t, 2*time.Minute), kit.TheLearnersWay, cluster.NewClient(root, cluster.ClientConfig{}), c.NewServer("second"))
+		r, err := kit.JoinWith(t, kit.Within(t, 2*time.Minute), kit.AsLearner, cluster.NewClient(root, cluster.ClientConfig{}), c.NewServer("second"))
 		require.NoError(t, err)
 		assert.Equal(t, 2, r.Voters)
 		_, err = root.Put(kit.Within(t, time.Minute), "e2e", "by root")
@@ -109,9 +109,9 @@ func TestJoinWithExpiredContextOpensNoConnection(t *testing.T) {
 	expired, cancel := context.WithTimeout(t.Context(), -time.Second)
 	defer cancel()
 	begin := time.Now()
-	_, err := kit.JoinBy(t, expired, kit.TheLearnersWay, cluster.NewClient(cli, cluster.ClientConfig{}), c.NewServer("late"), kit.StartsNothing(t))
+	_, err := kit.JoinWith(t, expired, kit.AsLearner, cluster.NewClient(cli, cluster.ClientConfig{}), c.NewServer("late"), kit.ForbidStart(t))
 	assert.Less(t, time.Since(begin), time.Minute)
-	kit.Unwritten(t, err, context.DeadlineExceeded)
+	kit.RequireUnchangedError(t, err, context.DeadlineExceeded)
 	assert.Zero(t, accepted.Load(), "it was dialled")
 }
 
@@ -125,11 +125,11 @@ func healable(t *testing.T, why error, list func() []string, join func(context.C
 			before, begin := list(), time.Now()
 			ctx, tells := kit.Within(t, 2*time.Minute), func(*member.Config) {}
 			if stall == 0 {
-				ctx, tells = kit.UntilTold(t, why, 0)
+				ctx, tells = kit.CancelWhenWaiting(t, why, 0)
 			}
-			err := join(ctx, kit.StartsNothing(t), tells, func(c *member.Config) { c.StallTimeout = stall })
+			err := join(ctx, kit.ForbidStart(t), tells, func(c *member.Config) { c.StallTimeout = stall })
 			t.Logf("after %v", time.Since(begin))
-			e := kit.Unwritten(t, err, why)
+			e := kit.RequireUnchangedError(t, err, why)
 			assert.Equal(t, stall == 0, errors.Is(e, context.Canceled))
 			assert.NotEmpty(t, e.Hint)
 			assert.Equal(t, before, list(), "the member list was changed")
@@ -144,8 +144,8 @@ func TestJoinReturnsErrUnreachableForDeadOrHungEndpoints(t *testing.T) {
 	for name, url := range map[string]string{"dead": kit.DeadURL(c), "hung": hung} {
 		t.Run(name, func(t *testing.T) {
 			cli := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: []string{url}}), cluster.ClientConfig{})
-			healable(t, cluster.ErrUnreachable, func() []string { return kit.Entries(t, c.Client()) }, func(ctx context.Context, change ...func(*member.Config)) error {
-				_, err := kit.JoinBy(t, ctx, kit.TheLearnersWay, cli, c.NewServer("joiner"), change...)
+			healable(t, cluster.ErrUnreachable, func() []string { return kit.MemberStrings(t, c.Client()) }, func(ctx context.Context, change ...func(*member.Config)) error {
+				_, err := kit.JoinWith(t, ctx, kit.AsLearner, cli, c.NewServer("joiner"), change...)
 				return err
 			})
 		})
@@ -163,14 +163,14 @@ func TestJoinWithoutQuorumLeavesClusterUnchanged(t *testing.T) {
 		st, err := last.Status(kit.Within(t, 5*time.Second), c.Endpoints()[0])
 		return err == nil && st.Leader == 0
 	}, time.Minute, 50*time.Millisecond, "the last voter still has a leader")
-	list := func() []string { return kit.Entries(t, last, clientv3.WithSerializable()) }
-	for way, by := range map[string]kit.Way{"learner": kit.TheLearnersWay, "voter": kit.TheOldWay} {
+	list := func() []string { return kit.MemberStrings(t, last, clientv3.WithSerializable()) }
+	for way, by := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
 		t.Run(way, func(t *testing.T) {
 			if way != "learner" {
-				kit.NotInEveryRun(t)
+				kit.SkipUnlessAllVersions(t)
 			}
 			healable(t, cluster.ErrNoQuorum, list, func(ctx context.Context, change ...func(*member.Config)) error {
-				_, err := kit.JoinBy(t, ctx, by, kit.NewClient(c), c.NewServer("joiner"), append(change, acceptNoMargin)...)
+				_, err := kit.JoinWith(t, ctx, by, kit.NewClient(c), c.NewServer("joiner"), append(change, acceptNoMargin)...)
 				return err
 			})
 		})
@@ -178,7 +178,7 @@ func TestJoinWithoutQuorumLeavesClusterUnchanged(t *testing.T) {
 	// The join succeeds once the quorum is restored.
 	require.NoError(t, c.Servers()[1].Start(""))
 	require.NoError(t, c.Servers()[2].Start(""))
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 	r, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, c.NewServer("fourth"))
 	require.NoError(t, err)
 	assert.Equal(t, 4, r.Voters)
@@ -189,11 +189,11 @@ func TestJoinWithoutQuorumLeavesClusterUnchanged(t *testing.T) {
 // reason stays.
 func unhealthy(t *testing.T, c *etcdtest.Cluster, dead *etcdtest.Server) {
 	t.Helper()
-	before := kit.Entries(t, c.Client())
-	ctx, tells := kit.UntilTold(t, cluster.ErrUnhealthy, 4*time.Second)
-	_, e := kit.JoinLearner(t, ctx, c, c.NewServer("joiner"), kit.StartsNothing(t), tells)
+	before := kit.MemberStrings(t, c.Client())
+	ctx, tells := kit.CancelWhenWaiting(t, cluster.ErrUnhealthy, 4*time.Second)
+	_, e := kit.JoinLearner(t, ctx, c, c.NewServer("joiner"), kit.ForbidStart(t), tells)
 	require.ErrorIs(t, e, cluster.ErrUnhealthy)
-	assert.Equal(t, before, kit.Entries(t, c.Client()))
+	assert.Equal(t, before, kit.MemberStrings(t, c.Client()))
 	assert.Regexp(t, `request to leader [0-9a-f]+: the leader is not connected to voter [0-9a-f]+ \(`+dead.Name+`, [^)]*\), so etcd reports an unhealthy cluster`, e.Error())
 	assert.Contains(t, e.Error(), "remove those that are lost permanently")
 }

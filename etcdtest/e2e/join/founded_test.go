@@ -42,32 +42,32 @@ func young(t *testing.T, voter *etcdtest.Server, version string) {
 func TestJoinRestartsServerUntilClusterVersionIsDecided(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		way  kit.Way
+		way  kit.JoinMethod
 		host func(voter, joiner *etcdtest.Server) func(*member.Config)
 	}{
-		"as it is":                    {kit.TheLearnersWay, func(_, _ *etcdtest.Server) func(*member.Config) { return func(*member.Config) {} }},
-		"the voter restarts":          {kit.TheLearnersWay, restartsTheVoter},
-		"an end is told once":         {kit.TheLearnersWay, func(_, _ *etcdtest.Server) func(*member.Config) { return tellsOnce }},
-		"the start hook waits itself": {kit.TheLearnersWay, waitsItself},
-		"the quorum needs who is early": {kit.TheOldWay, func(_, _ *etcdtest.Server) func(*member.Config) {
+		"as it is":                    {kit.AsLearner, func(_, _ *etcdtest.Server) func(*member.Config) { return func(*member.Config) {} }},
+		"the voter restarts":          {kit.AsLearner, restartsTheVoter},
+		"an end is told once":         {kit.AsLearner, func(_, _ *etcdtest.Server) func(*member.Config) { return tellsOnce }},
+		"the start hook waits itself": {kit.AsLearner, waitsItself},
+		"the quorum needs who is early": {kit.AsVoter, func(_, _ *etcdtest.Server) func(*member.Config) {
 			return func(cfg *member.Config) { cfg.AcceptNoMargin = true }
 		}},
 	} {
-		for _, v := range kit.Played(t) {
+		for _, v := range kit.ReleasesToTest(t) {
 			if name != "as it is" && v != "3.7.4" { // the host's behaviour is independent of the release
 				continue
 			}
 			t.Run(name+"/"+v, func(t *testing.T) {
 				t.Parallel()
-				kit.NewestAlone(t, v)
+				kit.SkipOlderInDefaultRun(t, v)
 				if name != "as it is" {
-					kit.NotInEveryRun(t)
+					kit.SkipUnlessAllVersions(t)
 				}
 				c := etcdtest.Start(t, 1, etcdtest.WithVersion(v), etcdtest.WithLinks())
 				voter, s := c.Servers()[0], c.NewServer("second")
 				young(t, voter, v)
 				starts := 0
-				r, err := kit.JoinBy(t, kit.Within(t, time.Minute), tc.way, kit.NewClient(c), s, kit.OnDisk(s), tc.host(voter, s), func(cfg *member.Config) {
+				r, err := kit.JoinWith(t, kit.Within(t, time.Minute), tc.way, kit.NewClient(c), s, kit.OnDisk(s), tc.host(voter, s), func(cfg *member.Config) {
 					start := cfg.Start
 					cfg.Start = func(ctx context.Context, spec member.StartSpec) error {
 						if starts++; starts == 3 {
@@ -79,7 +79,7 @@ func TestJoinRestartsServerUntilClusterVersionIsDecided(t *testing.T) {
 				require.NoError(t, err)
 				assert.Equal(t, 2, r.Voters)
 				assert.GreaterOrEqual(t, starts, 3)
-				kit.TakesWrites(t, c)
+				kit.RequireWritable(t, c)
 			})
 		}
 	}
@@ -135,7 +135,7 @@ func waitsItself(_, joiner *etcdtest.Server) func(*member.Config) {
 // gets an outdated list from a lagging learner, it exits.
 func TestJoinDelaysStartWhileAnotherLearnerHasOutdatedList(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks(), etcdtest.WithArgs("--max-learners=2"))
 	c.PutMiB(12)
 	slow := c.NewServer("slow")

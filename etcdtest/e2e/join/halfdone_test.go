@@ -86,7 +86,7 @@ func TestJoinResumesOrRefusesEachHalfDoneState(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if tc.long {
-				kit.NotInEveryRun(t)
+				kit.SkipUnlessAllVersions(t)
 			}
 			c := etcdtest.Start(t, tc.voters, etcdtest.WithVersion("3.7.4"))
 			w := scene{c, c.NewServer("ours")}
@@ -105,7 +105,7 @@ func TestJoinResumesOrRefusesEachHalfDoneState(t *testing.T) {
 				assert.Equal(t, tc.total, r.Voters)
 				assert.NotEqual(t, cluster.ID(gone), r.Member.ID, "an old entry came back")
 			}
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 		})
 	}
 }
@@ -114,7 +114,7 @@ func wipedLearner(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) uint64 
 	id := c.AddLearner(s)
 	require.NoError(t, s.Start(c.InitialCluster(s)))
 	require.NoError(t, s.WaitServing(kit.Within(t, time.Minute)))
-	kit.ReadsThrough(t, c, s)
+	kit.WaitForRead(t, c, s)
 	s.Kill()
 	s.Wipe()
 	return id
@@ -143,18 +143,18 @@ func TestALearnerThatPanicsOverItsLostLogIsReplaced(t *testing.T) {
 	})
 	require.NoError(t, err)
 	assert.NotEqual(t, cluster.ID(old), r.Member.ID)
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }
 
 func TestReplaceIfDeadReplacesDeadMemberWithSameName(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	old, s := c.Servers()[2], c.NewServer("voter-3")
 	require.Equal(t, old.Name, s.Name)
 	replace := func(cfg *member.Config) { cfg.SameName = member.ReplaceIfDead }
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, replace)
-	kit.Unwritten(t, err, member.ErrNameTaken) // the old member is alive
+	kit.RequireUnchangedError(t, err, member.ErrNameTaken) // the old member is alive
 
 	old.Kill()
 	r, err := kit.JoinLearner(t, kit.Within(t, 3*time.Minute), c, s, replace)
@@ -162,12 +162,12 @@ func TestReplaceIfDeadReplacesDeadMemberWithSameName(t *testing.T) {
 	assert.Equal(t, 3, r.Voters)
 	assert.Equal(t, 1, r.Margin)
 	assert.Nil(t, kit.MemberOf(t, c, old))
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }
 
 func TestUpdateAddressKeepsIDAndDataOfMovedMember(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("ours")
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
@@ -178,10 +178,10 @@ func TestUpdateAddressKeepsIDAndDataOfMovedMember(t *testing.T) {
 	moved := c.NewServer("ours")
 	moved.Dir = s.Dir
 	_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, moved, kit.OnDisk(moved))
-	kit.Unwritten(t, err, member.ErrAddress)
+	kit.RequireUnchangedError(t, err, member.ErrAddress)
 	r, err := kit.JoinLearner(t, kit.Within(t, 3*time.Minute), c, moved, kit.OnDisk(moved), func(cfg *member.Config) { cfg.UpdateAddress = true })
 	require.NoError(t, err)
 	assert.Equal(t, cluster.ID(id), r.Member.ID)
 	assert.Equal(t, 4, r.Voters)
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }

@@ -30,7 +30,7 @@ type hookHost struct {
 }
 
 func newHookHost(t *testing.T, release string) hookHost {
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion(release))
 	return hookHost{t, c, c.NewServer("second"), etcdtest.Binary(t, release)}
@@ -77,8 +77,8 @@ func (h hookHost) ready() bool {
 
 func (h hookHost) requireTwoLiveVoters() {
 	time.Sleep(time.Second) // a kill takes effect asynchronously
-	kit.TakesWrites(h.t, h.c)
-	voters, _ := kit.Roles(h.t, h.c)
+	kit.RequireWritable(h.t, h.c)
+	voters, _ := kit.CountRoles(h.t, h.c)
 	require.Equal(h.t, 2, voters)
 }
 
@@ -111,7 +111,7 @@ func TestForegroundStartFailsAtStartTimeout(t *testing.T) {
 			}})
 			require.ErrorIs(t, err, member.ErrHook)
 			require.ErrorContains(t, err, "use cmd.Start instead of cmd.Run")
-			kit.TakesWrites(t, h.c)
+			kit.RequireWritable(t, h.c)
 		})
 	}
 }
@@ -181,7 +181,7 @@ func TestStepsWithoutMemoryStartSlowServerOnce(t *testing.T) {
 // Each Step has a new joiner, so only the member ID can show the age of the entry.
 func TestStepWithoutMemoryReadsAgeFromMemberID(t *testing.T) {
 	t.Parallel()
-	for _, release := range kit.Played(t) {
+	for _, release := range kit.ReleasesToTest(t) {
 		t.Run(release, func(t *testing.T) {
 			h := newHookHost(t, release)
 			ctx := kit.Within(t, time.Minute)

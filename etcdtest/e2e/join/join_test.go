@@ -20,9 +20,9 @@ func TestGrowsFromOneToThreeUnderLoad(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if name == "plain" { // the quickstart covers this case
-				kit.NotInEveryRun(t)
+				kit.SkipUnlessAllVersions(t)
 			}
-			c := etcdtest.Start(t, 1, append(opts, kit.Calm)...)
+			c := etcdtest.Start(t, 1, append(opts, kit.LongElectionTimeout)...)
 			writers := c.WritersEvery(4, 50*time.Millisecond)
 			for i, name := range []string{"second", "third"} {
 				s := c.NewServer(name)

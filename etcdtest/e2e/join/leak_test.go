@@ -25,13 +25,13 @@ import (
 // All operations, including failing ones, run through one client, which the caller then closes.
 func TestOperationsLeakNoGoroutinesOrFiles(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	if !alone(t) {
 		return
 	}
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	second, third, dead := c.NewServer("second"), c.NewServer("third"), c.NewServer("dead")
-	kit.TakesWrites(t, c) // the test's own client is connected
+	kit.RequireWritable(t, c) // the test's own client is connected
 	others, files := goleak.IgnoreCurrent(), openFiles(t)
 
 	cli, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints(), Logger: zap.NewNop()})

@@ -17,8 +17,8 @@ import (
 // The cluster must grow to five with default settings, and a dead member must be detected.
 func TestJoinWorksIfAllMembersAdvertiseLoopbackClientURL(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
-	for _, version := range kit.EveryRun {
+	kit.SkipUnlessAllVersions(t)
+	for _, version := range kit.DefaultReleases {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
@@ -30,7 +30,7 @@ func TestJoinWorksIfAllMembersAdvertiseLoopbackClientURL(t *testing.T) {
 			for i, name := range []string{"c2", "c3", "c4", "c5"} {
 				var r kit.Recorder
 				last = c.NewServer(name, advertise)
-				result, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, last,
+				result, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, last,
 					func(cfg *member.Config) { cfg.Observe = r.Observe })
 				require.NoError(t, err)
 				assert.Equal(t, i+2, result.Voters)

@@ -46,13 +46,13 @@ func TestJoinHandlesMemberListedWithoutPeerURLs(t *testing.T) {
 
 	// Another host's learner or a voter: no initial cluster can be built.
 	for _, id := range []cluster.ID{added.MemberID, cluster.ID(c.Servers()[0].MemberID())} {
-		_, err = kit.JoinBy(t, ctx, kit.TheLearnersWay, omitsPeerURLs{client, id}, s)
-		kit.Unwritten(t, err, cluster.ErrNoList)
+		_, err = kit.JoinWith(t, ctx, kit.AsLearner, omitsPeerURLs{client, id}, s)
+		kit.RequireUnchangedError(t, err, cluster.ErrNoList)
 	}
 
 	// The learner in this host's saved state is replaced.
-	_, err = kit.JoinBy(t, ctx, kit.TheLearnersWay, omitsPeerURLs{client, added.MemberID}, s, kit.OnDisk(s), func(cfg *member.Config) { cfg.State = state })
+	_, err = kit.JoinWith(t, ctx, kit.AsLearner, omitsPeerURLs{client, added.MemberID}, s, kit.OnDisk(s), func(cfg *member.Config) { cfg.State = state })
 	require.NoError(t, err)
-	voters, learners := kit.Roles(t, c)
+	voters, learners := kit.CountRoles(t, c)
 	require.Equal(t, [2]int{2, 0}, [2]int{voters, learners})
 }

@@ -21,7 +21,7 @@ import (
 // leader. Each refusal must come before any start or write.
 func TestJoinRefusesRemovedForeignAndDamagedData(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	for _, version := range []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4", "3.8.0-alpha.0"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
@@ -72,8 +72,8 @@ func ends(t *testing.T, s *etcdtest.Server, codes ...int) {
 // refuses checks that a join fails with why before any start or write.
 func refuses(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, why error) *member.JoinError {
 	t.Helper()
-	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnDisk(s), kit.StartsNothing(t))
-	return kit.Unwritten(t, err, why)
+	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnDisk(s), kit.ForbidStart(t))
+	return kit.RequireUnchangedError(t, err, why)
 }
 
 // damage overwrites the head of the log.

@@ -21,7 +21,7 @@ func joinWithAccess(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, confi
 	config.EndpointTimeout = 20 * time.Second
 	client := cluster.NewClient(c.Client(), config)
 	defer client.Close()
-	_, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, s, change...)
+	_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, change...)
 	return err
 }
 
@@ -29,7 +29,7 @@ func TestPeerAccessIsCheckedBeforeAdd(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithTLS())
 	hint := func(config cluster.ClientConfig) string {
-		return kit.Unwritten(t, joinWithAccess(t, c, c.NewServer("new"), config, kit.StartsNothing(t)), cluster.ErrTLS).Hint
+		return kit.RequireUnchangedError(t, joinWithAccess(t, c, c.NewServer("new"), config, kit.ForbidStart(t)), cluster.ErrTLS).Hint
 	}
 	for address, newest := range map[string]uint16{"127.0.0.77": tls.VersionTLS13, "127.0.0.78": tls.VersionTLS12, "::1": tls.VersionTLS13} {
 		peer, err := c.IssuePeer(func(x *x509.Certificate) { x.DNSNames, x.IPAddresses = nil, []net.IP{net.ParseIP(address)} }).Config()
@@ -47,7 +47,7 @@ func TestPeerAccessIsNotNeededToJoin(t *testing.T) {
 	for _, way := range []string{"no PeerTLS", "one config for both", "peer CA trusted", "SkipPeer", "metrics URL only"} {
 		t.Run(way, func(t *testing.T) {
 			if way != "one config for both" {
-				kit.NotInEveryRun(t)
+				kit.SkipUnlessAllVersions(t)
 			}
 			t.Parallel()
 			// Embedded servers share their metrics, and with them the member ID.

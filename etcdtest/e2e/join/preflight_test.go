@@ -42,7 +42,7 @@ func TestPlanRefusesIncompatibleVersions(t *testing.T) {
 
 func TestPlanRefusesHazardUnlessAccepted(t *testing.T) {
 	t.Parallel()
-	kit.Needs(t, "3.5.16") // it does not save members in the store that 3.6 reads
+	kit.SkipUnlessBuilt(t, "3.5.16") // it does not save members in the store that 3.6 reads
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.16"))
 	require.ErrorIs(t, planOf(t, c, "3.6.17").Why, member.ErrHazard)
 	p := planOf(t, c, "3.6.17", "unsaved-members-into-3.6")
@@ -65,7 +65,7 @@ func TestJoinIsRefusedDuringDowngrade(t *testing.T) {
 	for from, to := range map[string]string{"3.5.37": "3.4.0", "3.6.17": "3.5.0", "3.7.4": "3.6.0"} {
 		t.Run(from, func(t *testing.T) {
 			t.Parallel()
-			kit.Needs(t, from)
+			kit.SkipUnlessBuilt(t, from)
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(from))
 			ctx := kit.Within(t, time.Minute)
 			enable := func() error {
@@ -81,8 +81,8 @@ func TestJoinIsRefusedDuringDowngrade(t *testing.T) {
 				err = enable()
 			}
 			s := c.NewServer("second")
-			_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.StartsNothing(t))
-			kit.Unwritten(t, err, member.ErrDowngrading)
+			_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.ForbidStart(t))
+			kit.RequireUnchangedError(t, err, member.ErrDowngrading)
 			assert.Nil(t, kit.MemberOf(t, c, s))
 		})
 	}
@@ -92,8 +92,8 @@ func TestJoinIsRefusedDuringDowngrade(t *testing.T) {
 // lists diverge permanently.
 func TestJoinRefusesVotersWithDifferentMemberLists(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), kit.Calm)
+	kit.SkipUnlessAllVersions(t)
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), kit.LongElectionTimeout)
 	second := c.NewServer("second", etcdtest.WithArgs("--max-learners=2"))
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, second)
 	require.NoError(t, err)
@@ -101,18 +101,18 @@ func TestJoinRefusesVotersWithDifferentMemberLists(t *testing.T) {
 	theirs, two := c.ClientFor(second), c.NewServer("two").PeerURL
 	require.Eventually(t, func() bool {
 		_, _ = theirs.MemberAddAsLearner(kit.Within(t, 5*time.Second), []string{two}) // only one voter applies it
-		return len(kit.Entries(t, theirs, clientv3.WithSerializable())) == 4
+		return len(kit.MemberStrings(t, theirs, clientv3.WithSerializable())) == 4
 	}, time.Minute, 50*time.Millisecond)
 
-	_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, c.NewServer("new"), kit.StartsNothing(t))
-	kit.Unwritten(t, err, cluster.ErrDiverged)
+	_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, c.NewServer("new"), kit.ForbidStart(t))
+	kit.RequireUnchangedError(t, err, cluster.ErrDiverged)
 }
 
 // An unstarted learner is evicted when it is 15 minutes old and the leader has received nothing
 // from it for 30 seconds. The test simulates the age in Memory.
 func TestEvictStalledWaitsUntilLearnerCountsAsDead(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	holder, s := c.NewServer("holder"), c.NewServer("second")
 	id := cluster.ID(c.AddLearner(holder))

@@ -17,8 +17,8 @@ import (
 
 func onDefaultReleases(t *testing.T, test func(t *testing.T, release string)) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
-	for _, release := range kit.EveryRun {
+	kit.SkipUnlessAllVersions(t)
+	for _, release := range kit.DefaultReleases {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			test(t, release)
@@ -35,7 +35,7 @@ func onEachEvent(observe func(member.Event)) func(*member.Config) {
 
 // slowSnapshot returns a cluster and a new server whose snapshot takes at least 14 seconds.
 func slowSnapshot(t *testing.T, release string) (*etcdtest.Cluster, *etcdtest.Server) {
-	flags, index := kit.BySnapshot(release)
+	flags, index := kit.SnapshotSettings(release)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithLinks(), flags)
 	c.PutMiB(24)
 	c.PutIndex(index)
@@ -129,7 +129,7 @@ func TestJoinCausesTheLogLinesInTheRunbook(t *testing.T) {
 		}
 
 		other := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithArgs("--initial-cluster-token=other"))
-		_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), other, s, kit.StartsNothing(t))
+		_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), other, s, kit.ForbidStart(t))
 		require.Error(t, err)
 		line, err := s.WaitLog(kit.Within(t, 10*time.Second), "request cluster ID mismatch")
 		require.NoError(t, err)
@@ -188,6 +188,6 @@ func TestJoinSucceedsWhileTheLeaderDefragments(t *testing.T) {
 			kit.OnEvent(member.Adding, defragment), kit.OnEvent(member.Started, defragment), kit.OnEvent(member.Promoting, defragment))
 		wg.Wait()
 		require.NoError(t, err)
-		kit.TakesWrites(t, c)
+		kit.RequireWritable(t, c)
 	})
 }

@@ -20,8 +20,8 @@ import (
 // archived first.
 func TestClusterIsRebuiltFromSurvivorAfterQuorumLoss(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
-	for _, version := range kit.EveryRun {
+	kit.SkipUnlessAllVersions(t)
+	for _, version := range kit.DefaultReleases {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
@@ -40,9 +40,9 @@ func TestClusterIsRebuiltFromSurvivorAfterQuorumLoss(t *testing.T) {
 			kept.Kill()
 			client := cluster.NewClient(cli, cluster.ClientConfig{})
 			t.Cleanup(client.Close)
-			ctx, tells := kit.UntilTold(t, cluster.ErrNoQuorum, 0)
-			_, err := kit.JoinBy(t, ctx, kit.TheLearnersWay, client, c.NewServer("fourth"), kit.StartsNothing(t), tells)
-			e := kit.Unwritten(t, err, cluster.ErrNoQuorum)
+			ctx, tells := kit.CancelWhenWaiting(t, cluster.ErrNoQuorum, 0)
+			_, err := kit.JoinWith(t, ctx, kit.AsLearner, client, c.NewServer("fourth"), kit.ForbidStart(t), tells)
+			e := kit.RequireUnchangedError(t, err, cluster.ErrNoQuorum)
 			assert.Contains(t, e.Error(), wiped.Name)
 			assert.Contains(t, e.Error(), kept.Name)
 
@@ -52,10 +52,10 @@ func TestClusterIsRebuiltFromSurvivorAfterQuorumLoss(t *testing.T) {
 			survivor.Stop()
 			require.NoError(t, survivor.Start("")) // without --force-new-cluster
 			require.NoError(t, survivor.WaitServing(kit.Within(t, time.Minute)))
-			assert.Len(t, kit.Entries(t, cli), 1, "no member of the old list is left")
+			assert.Len(t, kit.MemberStrings(t, cli), 1, "no member of the old list is left")
 
 			for i, s := range []*etcdtest.Server{wiped, kept} {
-				r, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, s, func(cfg *member.Config) {
+				r, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, func(cfg *member.Config) {
 					cfg.DataDir, cfg.Rejoin = manifest.DataDir{Dir: s.Dir}, true
 				})
 				require.NoError(t, err, s.Name)

@@ -45,7 +45,7 @@ func served(s *etcdtest.Server) func(*member.Config) {
 func takesAllWrites(t *testing.T, c *etcdtest.Cluster) {
 	t.Helper()
 	for range 5 {
-		kit.TakesWrites(t, c)
+		kit.RequireWritable(t, c)
 		time.Sleep(50 * time.Millisecond) // the alarm follows the write asynchronously
 	}
 	assert.Empty(t, c.Alarms())
@@ -55,8 +55,8 @@ func takesAllWrites(t *testing.T, c *etcdtest.Cluster) {
 // writes until the learner is removed and the alarm is disarmed.
 func TestJoinWithTooSmallQuotaFailsAndLeavesClusterWritable(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
-	for _, v := range kit.Played(t) {
+	kit.SkipUnlessAllVersions(t)
+	for _, v := range kit.ReleasesToTest(t) {
 		t.Run(v, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(v))
@@ -71,7 +71,7 @@ func TestJoinWithTooSmallQuotaFailsAndLeavesClusterWritable(t *testing.T) {
 			s = cramped(c, "late")
 			_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnDisk(s), untilItsAlarm(c))
 			require.ErrorIs(t, err, member.ErrQuota)
-			assert.Len(t, kit.Entries(t, c.Client()), 1)
+			assert.Len(t, kit.MemberStrings(t, c.Client()), 1)
 			takesAllWrites(t, c)
 
 			// The caller cancels after the alarm was raised.
@@ -124,7 +124,7 @@ func TestJoinDetectsTooSmallQuotaWithIncompleteInformation(t *testing.T) {
 		"a metrics port that is closed": {1, nil, putMore, nil, func(c *etcdtest.Cluster) func(*member.Config) {
 			return func(cfg *member.Config) { cfg.MetricsURL = kit.DeadURL(c) }
 		}},
-		"the leader's client port is closed to us": {3, []etcdtest.Option{kit.Calm, etcdtest.ForVoter(1, hidden), etcdtest.ForVoter(2, hidden)}, func(t *testing.T, c *etcdtest.Cluster) {
+		"the leader's client port is closed to us": {3, []etcdtest.Option{kit.LongElectionTimeout, etcdtest.ForVoter(1, hidden), etcdtest.ForVoter(2, hidden)}, func(t *testing.T, c *etcdtest.Cluster) {
 			if open := c.Servers()[2]; c.Leader() == open {
 				_, err := c.ClientFor(open).MoveLeader(t.Context(), c.Servers()[0].MemberID())
 				require.NoError(t, err)
@@ -140,7 +140,7 @@ func TestJoinDetectsTooSmallQuotaWithIncompleteInformation(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			kit.NotInEveryRun(t)
+			kit.SkipUnlessAllVersions(t)
 			c := etcdtest.Start(t, tc.voters, append(tc.options, etcdtest.WithVersion("3.7.4"))...)
 			tc.prepare(t, c)
 			through := c.Client()
@@ -154,7 +154,7 @@ func TestJoinDetectsTooSmallQuotaWithIncompleteInformation(t *testing.T) {
 			if tc.change != nil {
 				changes = append(changes, tc.change(c))
 			}
-			_, err := kit.JoinBy(t, kit.Within(t, time.Minute), kit.TheLearnersWay, client, s, changes...)
+			_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, changes...)
 			require.ErrorIs(t, err, member.ErrQuota)
 			c.ClearAlarms() // the alarm of the earlier member
 			takesAllWrites(t, c)
@@ -193,7 +193,7 @@ func alarmed(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) cluster.ID {
 // The first call removes the member but ends before it disarms the alarm.
 func TestRepeatedRemoveDisarmsAlarmOfRemovedMember(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	c.PutMiB(moreMiB)
 	id, client := alarmed(t, c, cramped(c, "cramped")), kit.NewClient(c)
@@ -206,8 +206,8 @@ func TestRepeatedRemoveDisarmsAlarmOfRemovedMember(t *testing.T) {
 // Up to 3.5 a corrupt cluster takes writes once the last NOSPACE alarm is disarmed.
 func TestRemoveKeepsWritesBlockedDuringCorruptAlarm(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.37"), kit.Calm)
+	kit.SkipUnlessAllVersions(t)
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.5.37"), kit.LongElectionTimeout)
 	leaver := c.Servers()[0]
 	if leaver == c.Leader() {
 		leaver = c.Servers()[1]

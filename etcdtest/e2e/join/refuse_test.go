@@ -22,14 +22,14 @@ const kepWords = "etcd learner mode is not supported by this etcd version"
 
 func TestJoinOnEtcd33RefusesLearnersButAddsVoters(t *testing.T) {
 	t.Parallel()
-	kit.Needs(t, "3.3.27", "3.4.13")
+	kit.SkipUnlessBuilt(t, "3.3.27", "3.4.13")
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.3.27"))
-	list := func() []string { return kit.Entries(t, c.Client()) }
+	list := func() []string { return kit.MemberStrings(t, c.Client()) }
 	refusesLearner := func(t *testing.T, names ...string) {
 		t.Helper()
 		s := c.NewServer("learner")
-		e := kit.Refused(t, list, member.ErrUnsupported, func(ctx context.Context) error {
-			_, err := kit.JoinLearner(t, ctx, c, s, kit.StartsNothing(t))
+		e := kit.RequireRefused(t, list, member.ErrUnsupported, func(ctx context.Context) error {
+			_, err := kit.JoinLearner(t, ctx, c, s, kit.ForbidStart(t))
 			return err
 		})
 		assert.Contains(t, e.Error(), kepWords)
@@ -37,13 +37,13 @@ func TestJoinOnEtcd33RefusesLearnersButAddsVoters(t *testing.T) {
 		for _, name := range names {
 			assert.Contains(t, e.Error(), name)
 		}
-		kit.TakesWrites(t, c)
+		kit.RequireWritable(t, c)
 	}
 	refusesLearner(t, "voter-1", c.Endpoints()[0])
 
 	second := c.NewServer("second")
-	kit.Refused(t, list, member.ErrQuorumAtRisk, func(ctx context.Context) error {
-		_, err := kit.JoinVoter(t, ctx, c, second, kit.StartsNothing(t))
+	kit.RequireRefused(t, list, member.ErrQuorumAtRisk, func(ctx context.Context) error {
+		_, err := kit.JoinVoter(t, ctx, c, second, kit.ForbidStart(t))
 		return err
 	})
 	for i, s := range []*etcdtest.Server{second, c.NewServer("third")} {
@@ -75,10 +75,10 @@ func TestJoinRefusesToRestartVoterWithLostData(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			end()
-			for way, by := range map[string]kit.Way{"learner": kit.TheLearnersWay, "voter": kit.TheOldWay} {
+			for way, by := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
 				t.Run(way, func(t *testing.T) {
-					e := kit.Refused(t, func() []string { return kit.Entries(t, c.Client()) }, member.ErrDataLost, func(ctx context.Context) error {
-						_, err := kit.JoinBy(t, ctx, by, kit.NewClient(c), lost, kit.StartsNothing(t), func(c *member.Config) {
+					e := kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, c.Client()) }, member.ErrDataLost, func(ctx context.Context) error {
+						_, err := kit.JoinWith(t, ctx, by, kit.NewClient(c), lost, kit.ForbidStart(t), func(c *member.Config) {
 							c.DataDir = manifest.DataDir{Dir: t.TempDir()}
 						})
 						return err
@@ -87,7 +87,7 @@ func TestJoinRefusesToRestartVoterWithLostData(t *testing.T) {
 					assert.NotEmpty(t, e.Hint)
 				})
 			}
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 		})
 	}
 }
@@ -119,8 +119,8 @@ func TestJoinRefusesNameURLOrDataOfAnotherMember(t *testing.T) {
 			if tc.peerURL != "" {
 				s.PeerURL = tc.peerURL
 			}
-			e := kit.Refused(t, func() []string { return kit.Entries(t, c.Client()) }, tc.why, func(ctx context.Context) error {
-				_, err := kit.JoinLearner(t, ctx, c, s, kit.StartsNothing(t), func(cfg *member.Config) {
+			e := kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, c.Client()) }, tc.why, func(ctx context.Context) error {
+				_, err := kit.JoinLearner(t, ctx, c, s, kit.ForbidStart(t), func(cfg *member.Config) {
 					if tc.dataDir != "" {
 						cfg.DataDir = manifest.DataDir{Dir: tc.dataDir}
 					}

@@ -19,12 +19,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// each runs play for each release in kit.EveryRun.
+// each runs play for each release in kit.DefaultReleases.
 func each(t *testing.T, play func(t *testing.T, version etcdtest.ServerOption)) {
 	t.Helper()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
-	for _, v := range kit.EveryRun {
+	for _, v := range kit.DefaultReleases {
 		t.Run(v, func(t *testing.T) {
 			t.Parallel()
 			play(t, etcdtest.WithVersion(v))
@@ -57,7 +57,7 @@ func TestJoinNamesDeadVoterAndSucceedsAfterItsRemoval(t *testing.T) {
 		c := etcdtest.Start(t, 3, version)
 		dead, s := c.Servers()[2], c.NewServer("fourth")
 		dead.Kill()
-		kit.TakesWrites(t, c) // waits for a possible election
+		kit.RequireWritable(t, c) // waits for a possible election
 		j := joiner(t, c, s.Name, member.Config{Start: kit.StartHook(s)})
 		p, err := j.Plan(kit.Within(t, 20*time.Second), s.PeerURL)
 		require.NoError(t, err)
@@ -66,7 +66,7 @@ func TestJoinNamesDeadVoterAndSucceedsAfterItsRemoval(t *testing.T) {
 		require.Error(t, err)
 		assert.ErrorContains(t, err, dead.Name)
 		assert.ErrorContains(t, err, "Cluster not changed")
-		kit.TakesWrites(t, c)
+		kit.RequireWritable(t, c)
 		remove(t, c, dead)
 		r, err := j.Join(kit.Within(t, 2*time.Minute), s.PeerURL)
 		require.NoError(t, err)
@@ -81,7 +81,7 @@ func TestReinstalledHostWithNewNameJoinsAfterOldEntryIsRemoved(t *testing.T) {
 		old := c.Servers()[2]
 		old.Kill()
 		old.Wipe()
-		kit.TakesWrites(t, c) // waits for a possible election
+		kit.RequireWritable(t, c) // waits for a possible election
 		dir := manifest.DataDir{Dir: old.Dir}
 		for name, cfg := range map[string]member.Config{
 			"as it is":              {DataDir: dir},
@@ -128,7 +128,7 @@ func TestAbortRemovesDeletedJoinerOrReportsLostQuorum(t *testing.T) {
 					assert.ErrorContains(t, err, "quorum", "that there is none, and that no remove works now")
 					return
 				}
-				kit.TakesWrites(t, c)
+				kit.RequireWritable(t, c)
 			})
 		})
 	}
@@ -167,7 +167,7 @@ func TestJoinRefusesWipedVoterThatFoundedNewCluster(t *testing.T) {
 		require.NoError(t, os.Rename(s.Dir, s.Dir+".aside"))
 		client := cluster.NewClient(two, cluster.ClientConfig{})
 		t.Cleanup(client.Close)
-		r, err := kit.JoinBy(t, kit.Within(t, 2*time.Minute), kit.TheLearnersWay, client, s, func(cfg *member.Config) { cfg.DataDir, cfg.Rejoin = dir, true })
+		r, err := kit.JoinWith(t, kit.Within(t, 2*time.Minute), kit.AsLearner, client, s, func(cfg *member.Config) { cfg.DataDir, cfg.Rejoin = dir, true })
 		require.NoError(t, err)
 		assert.Equal(t, 3, r.Voters)
 	})
@@ -199,7 +199,7 @@ func TestJoinFailsIfAnotherClusterRunsAtUnstartedMemberURL(t *testing.T) {
 					}
 					assert.NotContains(t, err.Error(), "correct the endpoints", "those are right")
 				}
-				kit.TakesWrites(t, c)
+				kit.RequireWritable(t, c)
 			})
 		})
 	}
@@ -257,6 +257,6 @@ func TestJoinFailsWithMixedPlainAndTLSPeers(t *testing.T) {
 			assert.ErrorContains(t, err, "second")
 		}
 		require.Error(t, err)
-		kit.TakesWrites(t, c)
+		kit.RequireWritable(t, c)
 	})
 }

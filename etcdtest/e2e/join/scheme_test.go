@@ -29,8 +29,8 @@ func TestJoinRejectsEndpointWithWrongSchemeOrPeerPort(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			client := cluster.NewClient(kit.Dial(t, tc.cfg), cluster.ClientConfig{})
 			t.Cleanup(client.Close)
-			e := kit.Refused(t, func() []string { return kit.Entries(t, tc.c.Client()) }, cluster.ErrEndpoint, func(ctx context.Context) error {
-				_, err := kit.JoinBy(t, ctx, kit.TheLearnersWay, client, tc.c.NewServer("joiner"), kit.StartsNothing(t))
+			e := kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, tc.c.Client()) }, cluster.ErrEndpoint, func(ctx context.Context) error {
+				_, err := kit.JoinWith(t, ctx, kit.AsLearner, client, tc.c.NewServer("joiner"), kit.ForbidStart(t))
 				return err
 			})
 			assert.Contains(t, e.Hint, tc.hint)

@@ -18,7 +18,7 @@ import (
 // holdSlot occupies the learner slot with another host's learner, and optionally starts it.
 func holdSlot(t *testing.T, c *etcdtest.Cluster, started bool) (*etcdtest.Server, cluster.ID) {
 	t.Helper()
-	s := c.NewServer("holder", kit.Outside)
+	s := c.NewServer("holder", kit.AsProcess)
 	id := c.AddLearner(s)
 	if started {
 		require.NoError(t, s.Start(c.InitialCluster(s)))
@@ -34,11 +34,11 @@ func TestJoinReportsAndKeepsLearnerThatOccupiesSlot(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1)
 			holder, id := holdSlot(t, c, started)
-			before := kit.Entries(t, c.Client())
+			before := kit.MemberStrings(t, c.Client())
 			s := c.NewServer("waiting")
 			leftAlone := func(t *testing.T, err error) *member.JoinError {
 				t.Helper()
-				e := kit.Unwritten(t, err, member.ErrSlotTaken)
+				e := kit.RequireUnchangedError(t, err, member.ErrSlotTaken)
 				var slot *cluster.SlotError
 				require.ErrorAs(t, err, &slot)
 				require.Len(t, slot.Holders, 1)
@@ -47,20 +47,20 @@ func TestJoinReportsAndKeepsLearnerThatOccupiesSlot(t *testing.T) {
 				assert.Equal(t, started, slot.Holders[0].Started())
 				assert.Contains(t, e.Error(), id.String())
 				assert.NotEmpty(t, e.Hint)
-				assert.Equal(t, before, kit.Entries(t, c.Client()))
+				assert.Equal(t, before, kit.MemberStrings(t, c.Client()))
 				assert.Equal(t, started, holder.Running())
 				return e
 			}
 
 			t.Run("the policy says fail", func(t *testing.T) {
 				begin := time.Now()
-				_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, kit.StartsNothing(t), func(c *member.Config) { c.Slot = member.SlotFail })
+				_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, kit.ForbidStart(t), func(c *member.Config) { c.Slot = member.SlotFail })
 				assert.Less(t, time.Since(begin), time.Minute)
 				leftAlone(t, err)
 			})
 			t.Run("the context ends", func(t *testing.T) {
-				ctx, tells := kit.UntilTold(t, member.ErrSlotTaken, 3*time.Second) // this wait does not count towards StallTimeout
-				_, err := kit.JoinLearner(t, ctx, c, s, kit.StartsNothing(t), tells, func(c *member.Config) { c.StallTimeout = time.Second })
+				ctx, tells := kit.CancelWhenWaiting(t, member.ErrSlotTaken, 3*time.Second) // this wait does not count towards StallTimeout
+				_, err := kit.JoinLearner(t, ctx, c, s, kit.ForbidStart(t), tells, func(c *member.Config) { c.StallTimeout = time.Second })
 				e := leftAlone(t, err)
 				assert.ErrorIs(t, e, context.Canceled)
 				var slot *cluster.SlotError

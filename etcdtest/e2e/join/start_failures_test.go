@@ -66,7 +66,7 @@ func TestJoinReportsCauseOfFailedStartAndRemovesEntry(t *testing.T) {
 		}, false, silent, phaseIs(cluster.Unreachable)},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			before := kit.Entries(t, c.Client())
+			before := kit.MemberStrings(t, c.Client())
 			s := c.NewServer("failing")
 			defer func() {
 				if m := kit.MemberOf(t, c, s); m != nil { // otherwise the later cases wait for the learner slot
@@ -87,14 +87,14 @@ func TestJoinReportsCauseOfFailedStartAndRemovesEntry(t *testing.T) {
 			assert.True(t, e.Changed)
 			assert.NotZero(t, e.MemberID)
 			assert.Contains(t, e.Undone, "the entry was removed")
-			assert.Equal(t, before, kit.Entries(t, c.Client()), "the entry is still there")
-			kit.TakesWrites(t, c)
+			assert.Equal(t, before, kit.MemberStrings(t, c.Client()), "the entry is still there")
+			kit.RequireWritable(t, c)
 		})
 	}
 	good := c.NewServer("good")
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, good)
 	require.NoError(t, err)
-	assert.Len(t, kit.Entries(t, c.Client()), 2)
+	assert.Len(t, kit.MemberStrings(t, c.Client()), 2)
 }
 
 func exitedWith(code int, says string) func(*testing.T, *member.JoinError) {
@@ -139,7 +139,7 @@ func TestAnEntryKeptAfterAFailedStartIsAdoptedByTheNextJoin(t *testing.T) {
 	require.Equal(t, e.MemberID.String(), cluster.ID(kit.MemberOf(t, c, s).ID).String())
 	assert.Empty(t, e.Undone)
 	assert.False(t, strings.Contains(e.Error(), "not changed"))
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 
 	r, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, func(cfg *member.Config) {
 		cfg.MayAdd = func(context.Context, cluster.Member) error { return errors.New("it was there already") }
@@ -148,5 +148,5 @@ func TestAnEntryKeptAfterAFailedStartIsAdoptedByTheNextJoin(t *testing.T) {
 	assert.Equal(t, e.MemberID, r.Member.ID)
 	assert.True(t, r.Added.IsZero())
 	assert.False(t, r.Promoted.IsZero())
-	assert.Len(t, kit.Entries(t, c.Client()), 2)
+	assert.Len(t, kit.MemberStrings(t, c.Client()), 2)
 }

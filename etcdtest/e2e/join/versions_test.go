@@ -24,15 +24,15 @@ func TestEachReleaseJoinsEachClusterOrIsRefused(t *testing.T) {
 		for _, joiner := range minors {
 			t.Run(joiner+" into "+cluster, func(t *testing.T) {
 				t.Parallel()
-				kit.Needs(t, cluster, joiner)
+				kit.SkipUnlessBuilt(t, cluster, joiner)
 				c := etcdtest.Start(t, 1, etcdtest.WithVersion(cluster))
 				s := c.NewServer("joiner", etcdtest.WithVersion(joiner))
 				runs := func(cfg *member.Config) { cfg.ServerVersion = saysOf(t, joiner) }
-				before := kit.Entries(t, c.Client())
+				before := kit.MemberStrings(t, c.Client())
 				_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, runs)
 				if steps := saysOf(t, joiner).Minor() - saysOf(t, cluster).Minor(); steps < 0 || steps > 1 {
-					kit.Unwritten(t, err, member.ErrSkew)
-					assert.Equal(t, before, kit.Entries(t, c.Client()))
+					kit.RequireUnchangedError(t, err, member.ErrSkew)
+					assert.Equal(t, before, kit.MemberStrings(t, c.Client()))
 					assert.False(t, s.Running())
 					return
 				}
@@ -42,9 +42,9 @@ func TestEachReleaseJoinsEachClusterOrIsRefused(t *testing.T) {
 					t.Error("it ended by itself")
 				case <-time.After(2 * time.Second):
 				}
-				voters, learners := kit.Roles(t, c)
+				voters, learners := kit.CountRoles(t, c)
 				assert.Equal(t, []int{2, 0}, []int{voters, learners})
-				kit.TakesWrites(t, c)
+				kit.RequireWritable(t, c)
 			})
 		}
 	}

@@ -23,12 +23,12 @@ func TestVotingJoinerAddsOnlyIfQuorumSurvivesFailedStart(t *testing.T) {
 		t.Parallel()
 		c := etcdtest.Start(t, 3)
 		c.Servers()[1].Kill()
-		e := kit.Refused(t, func() []string { return kit.Entries(t, c.Client()) }, member.ErrQuorumAtRisk, func(ctx context.Context) error {
-			_, err := kit.JoinVoter(t, ctx, c, c.NewServer("fifth"), kit.StartsNothing(t))
+		e := kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, c.Client()) }, member.ErrQuorumAtRisk, func(ctx context.Context) error {
+			_, err := kit.JoinVoter(t, ctx, c, c.NewServer("fifth"), kit.ForbidStart(t))
 			return err
 		})
 		assert.NotEmpty(t, e.Hint)
-		kit.TakesWrites(t, c)
+		kit.RequireWritable(t, c)
 	})
 	t.Run("three, all of them alive", func(t *testing.T) {
 		t.Parallel()
@@ -41,16 +41,16 @@ func TestVotingJoinerAddsOnlyIfQuorumSurvivesFailedStart(t *testing.T) {
 		assert.True(t, r.Promoted.IsZero(), "it never was a learner")
 		assert.NotContains(t, events.Kinds(), string(member.Promoting))
 		assert.False(t, kit.MemberOf(t, c, fourth).IsLearner)
-		kit.TakesWrites(t, c)
+		kit.RequireWritable(t, c)
 	})
 	t.Run("one", func(t *testing.T) {
 		t.Parallel()
 		c := etcdtest.Start(t, 1)
-		kit.Refused(t, func() []string { return kit.Entries(t, c.Client()) }, member.ErrQuorumAtRisk, func(ctx context.Context) error {
-			_, err := kit.JoinVoter(t, ctx, c, c.NewServer("second"), kit.StartsNothing(t))
+		kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, c.Client()) }, member.ErrQuorumAtRisk, func(ctx context.Context) error {
+			_, err := kit.JoinVoter(t, ctx, c, c.NewServer("second"), kit.ForbidStart(t))
 			return err
 		})
-		kit.TakesWrites(t, c)
+		kit.RequireWritable(t, c)
 	})
 }
 
@@ -93,7 +93,7 @@ func TestFeatureGateSelectsJoinMethodAtEachStage(t *testing.T) {
 			assert.Equal(t, tc.learner, !r.Promoted.IsZero())
 			assert.Equal(t, tc.learner, strings.Contains(events.Kinds(), string(member.Promoting)))
 			assert.False(t, kit.MemberOf(t, c, s).IsLearner)
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 		})
 	}
 }
@@ -101,7 +101,7 @@ func TestFeatureGateSelectsJoinMethodAtEachStage(t *testing.T) {
 // All voters advertise the client URL of one server, so only the peer ports show which are alive.
 func TestDeadVoterIsDetectedIfVotersShareClientURL(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	one := c.Servers()[0].ClientURL
 	for _, s := range c.Servers()[1:] {
@@ -113,7 +113,7 @@ func TestDeadVoterIsDetectedIfVotersShareClientURL(t *testing.T) {
 	s := c.NewServer("fourth")
 	c.AddLearner(s)
 	c.Servers()[2].Kill()
-	list := func() []string { return kit.Entries(t, c.Client()) }
+	list := func() []string { return kit.MemberStrings(t, c.Client()) }
 
 	j, err := learner.NewJoiner(kit.NewClient(c), "fourth", member.Config{})
 	require.NoError(t, err)
@@ -135,16 +135,16 @@ func TestDeadVoterIsDetectedIfVotersShareClientURL(t *testing.T) {
 	}
 	assert.Equal(t, 2, wrong, "who answers in whose place is not told")
 
-	kit.Refused(t, list, member.ErrQuorumAtRisk, func(ctx context.Context) error {
-		_, err := kit.JoinVoter(t, ctx, c, c.NewServer("fifth"), kit.StartsNothing(t))
+	kit.RequireRefused(t, list, member.ErrQuorumAtRisk, func(ctx context.Context) error {
+		_, err := kit.JoinVoter(t, ctx, c, c.NewServer("fifth"), kit.ForbidStart(t))
 		return err
 	})
 
-	_, err = kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, kit.Unhurried(t, c, s), func(c *member.Config) { c.StallTimeout = 3 * time.Second })
+	_, err = kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, kit.StartWaitsForRead(t, c, s), func(c *member.Config) { c.StallTimeout = 3 * time.Second })
 	t.Log(err)
 	require.ErrorIs(t, err, member.ErrQuorumAtRisk)
 	assert.True(t, kit.MemberOf(t, c, s).IsLearner, "it got a vote")
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }
 
 func allAdvertise(t *testing.T, c *etcdtest.Cluster, url string) bool {

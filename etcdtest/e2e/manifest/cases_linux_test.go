@@ -26,10 +26,10 @@ func TestMigratedGoldenInputsStartRealServer(t *testing.T) {
 	for _, release := range []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
-			kit.Needs(t, release)
+			kit.SkipUnlessBuilt(t, release)
 			bin := etcdtest.Binary(t, release)
 			ports := etcdtest.Start(t, 0)
-			started, take := map[string]bool{}, kit.Sampled(t, release)
+			started, take := map[string]bool{}, kit.RowSampler(t, release)
 			for _, in := range inputs(t) {
 				spec, ok := settingsFor(in, version.MustParse(release))
 				if said := fmt.Sprint(in.form, spec.Settings); ok && !started[said] {

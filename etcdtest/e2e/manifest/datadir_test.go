@@ -30,7 +30,7 @@ func eachDataDirVersion(t *testing.T, test func(t *testing.T, version string)) {
 	for _, version := range dataDirVersions {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			kit.NewestAlone(t, version)
+			kit.SkipOlderInDefaultRun(t, version)
 			etcdtest.Binary(t, version)
 			test(t, version)
 		})
@@ -48,7 +48,7 @@ func TestInspectReturnsIDsThatServerReports(t *testing.T) {
 	t.Parallel()
 	t.Run("3.3.27", func(t *testing.T) {
 		t.Parallel()
-		kit.Needs(t, "3.3.27")
+		kit.SkipUnlessBuilt(t, "3.3.27")
 		holdsWhatTheServerReports(t, "3.3.27")
 	})
 	eachDataDirVersion(t, holdsWhatTheServerReports)
@@ -82,7 +82,7 @@ func holdsWhatTheServerReports(t *testing.T, version string) {
 // snapshot.
 func TestInspectWorksAfterFirstWALSegmentIsPurged(t *testing.T) {
 	t.Parallel()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	eachDataDirVersion(t, func(t *testing.T, version string) {
 		fake := startSynced(t, version, etcdtest.WithArgs("--snapshot-count=20"))
 		put(t, fake.Client(), "large", strings.Repeat("x", 1<<20), 70)

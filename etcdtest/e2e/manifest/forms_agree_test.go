@@ -14,7 +14,7 @@ import (
 func TestFlagsEnvironmentAndFileGiveSameEtcdConfiguration(t *testing.T) {
 	for _, release := range releases(t) {
 		t.Run(release, func(t *testing.T) {
-			kit.NewestAlone(t, release)
+			kit.SkipOlderInDefaultRun(t, release)
 			etcd := newOwnReader(t, release)
 			for _, in := range inputs(t) {
 				spec, ok := settingsFor(in, version.MustParse(release))

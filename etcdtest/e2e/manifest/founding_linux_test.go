@@ -33,7 +33,7 @@ func TestOneSpecFoundsGrowsAndRestartsCluster(t *testing.T) {
 			t.Run(v+" "+form, func(t *testing.T) {
 				t.Parallel()
 				if v != "3.7.4" || form != "static pod" {
-					kit.NotInEveryRun(t)
+					kit.SkipUnlessAllVersions(t)
 				}
 				aClusterFromOneSpec(t, v, form)
 			})

@@ -27,7 +27,7 @@ func TestMemberJoinsAndRestartsFromEveryManifestForm(t *testing.T) {
 					t.Run(f.name, func(t *testing.T) {
 						t.Parallel()
 						if !inEveryRun(r, ports, i) {
-							kit.NotInEveryRun(t)
+							kit.SkipUnlessAllVersions(t)
 						}
 						etcdtest.Binary(t, r.Name)
 						fake := etcdtest.Start(t, 1, append(opts, etcdtest.WithVersion(r.Name))...)
@@ -70,7 +70,7 @@ func joinsAndComesBack(h *host) {
 	require.NoError(t, err)
 	assert.Len(t, list.Members, 2)
 	assert.False(t, kit.MemberOf(t, h.cluster, h.Server).IsLearner)
-	kit.TakesWrites(t, h.cluster)
+	kit.RequireWritable(t, h.cluster)
 }
 
 // podFor35 is a static pod as an installer of the time of 3.5 left it.

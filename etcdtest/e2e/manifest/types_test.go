@@ -18,7 +18,7 @@ func releases(t *testing.T) []string {
 	t.Helper()
 	var names []string
 	for _, r := range kit.Releases {
-		if kit.Plays(r.Name) {
+		if kit.ReleaseEnabled(r.Name) {
 			names = append(names, r.Name)
 		}
 	}
@@ -39,9 +39,9 @@ var spellings = []string{
 func TestReadAcceptsSameYAMLTypesAsEtcd(t *testing.T) {
 	for _, release := range releases(t) {
 		t.Run(release, func(t *testing.T) {
-			kit.NewestAlone(t, release)
+			kit.SkipOlderInDefaultRun(t, release)
 			etcd := newOwnReader(t, release)
-			path, take := filepath.Join(t.TempDir(), "etcd.yaml"), kit.Sampled(t, release)
+			path, take := filepath.Join(t.TempDir(), "etcd.yaml"), kit.RowSampler(t, release)
 			for _, key := range registered(t, release, "key") {
 				for _, value := range spellings {
 					if !take() {
@@ -91,8 +91,8 @@ var trialValues = []string{"", "-1", "010", "1.5", "4294967296", "yes", "5s", "a
 func TestReadArgsAcceptsSameFlagValuesAsEtcd(t *testing.T) {
 	for _, release := range releases(t) {
 		t.Run(release, func(t *testing.T) {
-			kit.NewestAlone(t, release)
-			etcd, take := newOwnReader(t, release), kit.Sampled(t, release)
+			kit.SkipOlderInDefaultRun(t, release)
+			etcd, take := newOwnReader(t, release), kit.RowSampler(t, release)
 			for _, flag := range registered(t, release, "flag") {
 				variable := "ETCD_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_")) + "="
 				assert.Empty(t, etcd.ask(question{Env: []string{variable}}).refused, variable)

@@ -23,7 +23,7 @@ import (
 // onEachMinor runs a test on the newest releases of 3.5, 3.6 and 3.7.
 func onEachMinor(t *testing.T, test func(t *testing.T, release string)) {
 	t.Helper()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	for _, release := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(release, func(t *testing.T) {

@@ -31,7 +31,7 @@ const (
 )
 
 // toolsRelease is the release of etcdctl and etcdutl.
-var toolsRelease = kit.EveryRun[len(kit.EveryRun)-1]
+var toolsRelease = kit.DefaultReleases[len(kit.DefaultReleases)-1]
 
 // site is the hosts of one cluster.
 type site struct {
@@ -53,7 +53,7 @@ type host struct {
 // newSite founds a cluster, joins the other hosts and writes keys.
 func newSite(t *testing.T, release, token string, hosts int) *site {
 	t.Helper()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	s := &site{t: t, release: release, token: token, ports: etcdtest.Start(t, 0)}
 	require.NoError(t, s.addHost().found(nil))
 	for range hosts - 1 {
@@ -66,7 +66,7 @@ func newSite(t *testing.T, release, token string, hosts int) *site {
 // onEachRelease runs a parallel subtest for each default release.
 func onEachRelease(t *testing.T, name string, test func(t *testing.T, release string)) {
 	t.Helper()
-	for _, release := range kit.EveryRun {
+	for _, release := range kit.DefaultReleases {
 		t.Run(release+" "+name, func(t *testing.T) {
 			t.Parallel()
 			test(t, release)
@@ -180,7 +180,7 @@ func (s *site) write(n int, hosts ...*host) {
 		})
 	}
 	s.requireKeys(hosts...)
-	kit.TakesWritesFrom(s.t, cli) // a member stores its commit index only with the next entry
+	kit.RequireWritableWith(s.t, cli) // a member stores its commit index only with the next entry
 	s.requireKeys(hosts...)
 }
 

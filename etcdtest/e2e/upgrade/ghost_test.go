@@ -66,7 +66,7 @@ func TestMoreGhostsThanMembersCanBeRemoved(t *testing.T) {
 			}
 			kit.RestartWithGhosts(t, c, etcd36, ghosts...)
 			s := c.NewServer("new")
-			refusal := kit.Unwritten(t, join(t, c, s, etcd36), member.ErrHazard)
+			refusal := kit.RequireUnchangedError(t, join(t, c, s, etcd36), member.ErrHazard)
 			require.Contains(t, refusal.Hint, "--strict-reconfig-check=false")
 
 			requireHazard(t, member.Remove(soon(t), client(t, c), 1, member.Config{}), version.GhostRemovalPanic)
@@ -91,13 +91,13 @@ func TestGhostRefusesUpgradeBecauseItVotesOnEtcd37(t *testing.T) {
 	kit.RestartWithGhosts(t, c, etcd36, ghost)
 	requireHazard(t, join(t, c, c.NewServer("new"), etcd37), version.GhostsVote)
 	c.Servers()[2].Stop()
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 	requireHazard(t, join(t, c, c.Servers()[2], etcd37), version.GhostsVote)
 
 	kit.RestartWithGhosts(t, c, etcd37)
 	require.NotEmpty(t, c.Servers()[0].LogLines("switched to configuration voters=(1 "))
 	require.NoError(t, member.Remove(soon(t), client(t, c), ghost.ID, member.Config{}))
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }
 
 func TestDuplicateOfLiveMemberAllowsRestartAndRefusesAdd(t *testing.T) {
@@ -119,13 +119,13 @@ func TestDuplicateOfLiveMemberAllowsRestartAndRefusesAdd(t *testing.T) {
 
 			s := c.NewServer("new")
 			err := join(t, c, s, tc.release)
-			kit.Unwritten(t, err, member.ErrHazard)
+			kit.RequireUnchangedError(t, err, member.ErrHazard)
 			require.ErrorContains(t, err, "the same peer URL "+ghost.PeerURLs[0])
 			t.Log(err)
 			for _, voter := range c.Servers()[:2] {
 				voter.Stop()
 				if tc.voters > 2 {
-					kit.TakesWrites(t, c)
+					kit.RequireWritable(t, c)
 				}
 				require.NoError(t, join(t, c, voter, tc.release))
 			}

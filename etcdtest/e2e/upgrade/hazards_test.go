@@ -50,7 +50,7 @@ func TestHazardTransactionAtCompactedRevision(t *testing.T) {
 		t.Run(release, func(t *testing.T) {
 			c := start(t, 2, release)
 			receiver, other := c.ClientFor(c.Servers()[0]), c.ClientFor(c.Servers()[1])
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 			_, err := receiver.Compact(soon(t), 2)
 			require.NoError(t, err)
 			_, err = receiver.Txn(soon(t)).Then(clientv3.OpGet("old", clientv3.WithRev(1)), clientv3.OpPut("key", "x")).Commit()

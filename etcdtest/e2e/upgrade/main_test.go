@@ -22,7 +22,7 @@ const etcd35, etcd36, etcd37 = "3.5.37", "3.6.17", "3.7.4"
 // start marks the test as parallel and slow, and starts a cluster.
 func start(t *testing.T, voters int, release string, opts ...etcdtest.Option) *etcdtest.Cluster {
 	t.Helper()
-	kit.NotInEveryRun(t)
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	return etcdtest.Start(t, voters, append(opts, etcdtest.WithVersion(release))...)
 }
@@ -40,7 +40,7 @@ func join(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, release string,
 	t.Helper()
 	s.UseVersion(release)
 	declare := func(cfg *member.Config) { cfg.ServerVersion = version.MustParse(release) }
-	_, err := kit.JoinBy(t, soon(t), kit.TheLearnersWay, client(t, c), s, append([]func(*member.Config){kit.OnDisk(s), declare}, change...)...)
+	_, err := kit.JoinWith(t, soon(t), kit.AsLearner, client(t, c), s, append([]func(*member.Config){kit.OnDisk(s), declare}, change...)...)
 	return err
 }
 
@@ -57,7 +57,7 @@ func snapshotAndRestart(t *testing.T, c *etcdtest.Cluster, args ...string) {
 	for _, s := range c.Servers() {
 		restart(t, s, append([]string{"--snapshot-count=1"}, args...)...)
 		for range 3 {
-			kit.TakesWritesFrom(t, c.ClientFor(s))
+			kit.RequireWritableWith(t, c.ClientFor(s))
 		}
 		_, err := s.WaitLog(soon(t), "saved snapshot")
 		require.NoError(t, err)
@@ -65,13 +65,13 @@ func snapshotAndRestart(t *testing.T, c *etcdtest.Cluster, args ...string) {
 	for _, s := range c.Servers() {
 		restart(t, s, args...)
 	}
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }
 
 // requireHazard checks for a refusal that names the hazard and has changed nothing.
 func requireHazard(t *testing.T, err error, name string) {
 	t.Helper()
-	kit.Unwritten(t, err, member.ErrHazard)
+	kit.RequireUnchangedError(t, err, member.ErrHazard)
 	t.Log(err)
 	var hazard *version.HazardError
 	require.ErrorAs(t, err, &hazard)

@@ -36,9 +36,9 @@ func TestRestartRefusesReleaseThatPanicsOnEntriesOfEtcd35(t *testing.T) {
 		t.Run(release, func(t *testing.T) {
 			c := start(t, 1, etcd35)
 			s := c.Servers()[0]
-			kit.TakesWrites(t, c)
+			kit.RequireWritable(t, c)
 			s.Stop()
-			requireHazard(t, join(t, c, s, release, kit.StartsNothing(t)), version.PublishInLog)
+			requireHazard(t, join(t, c, s, release, kit.ForbidStart(t)), version.PublishInLog)
 			require.NoError(t, s.Start(""))
 			requireCrash(t, s, "unmarshal should never fail")
 			require.NoError(t, join(t, c, s, etcd37))
@@ -53,7 +53,7 @@ func TestRestartWithEtcd373NeedsSnapshotOfEtcd36(t *testing.T) {
 	require.NoError(t, join(t, c, s, etcd36))
 	awaitStorageVersion(t, s)
 	s.Stop()
-	requireHazard(t, join(t, c, s, "3.7.3", kit.StartsNothing(t)), version.PublishInLog)
+	requireHazard(t, join(t, c, s, "3.7.3", kit.ForbidStart(t)), version.PublishInLog)
 
 	s.UseVersion(etcd36)
 	snapshotAndRestart(t, c)
@@ -65,9 +65,9 @@ func TestRestartRefusesEtcd36OnV2Request(t *testing.T) {
 	c := start(t, 1, etcd35, etcdtest.WithEnv("ETCD_ENABLE_V2=true"))
 	s := c.Servers()[0]
 	request(t, http.MethodGet, s.ClientURL+"/health")
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 	s.Stop()
-	requireHazard(t, join(t, c, s, etcd36, kit.StartsNothing(t)), version.V2RequestsInLog)
+	requireHazard(t, join(t, c, s, etcd36, kit.ForbidStart(t)), version.V2RequestsInLog)
 	require.NoError(t, s.Start(""))
 	requireCrash(t, s, "detected disallowed v2 WAL")
 
@@ -82,7 +82,7 @@ func TestRestartRefusesReleaseOlderThanData(t *testing.T) {
 	s := c.Servers()[0]
 	awaitStorageVersion(t, s)
 	s.Stop()
-	kit.Unwritten(t, join(t, c, s, etcd36, kit.StartsNothing(t)), member.ErrSkew)
+	kit.RequireUnchangedError(t, join(t, c, s, etcd36, kit.ForbidStart(t)), member.ErrSkew)
 	require.NoError(t, s.Start(""))
 	requireCrash(t, s, "is not supported")
 }
@@ -93,8 +93,8 @@ func TestRollingUpgradeRefusesOnlySkippedMinorRelease(t *testing.T) {
 		s.Stop()
 		switch i {
 		case 0:
-			kit.TakesWrites(t, c)
-			kit.Unwritten(t, join(t, c, s, etcd37, kit.StartsNothing(t)), member.ErrSkew)
+			kit.RequireWritable(t, c)
+			kit.RequireUnchangedError(t, join(t, c, s, etcd37, kit.ForbidStart(t)), member.ErrSkew)
 		case 2: // the last old member reboots before its upgrade
 			require.NoError(t, join(t, c, s, etcd35))
 			s.Stop()

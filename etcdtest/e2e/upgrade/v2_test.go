@@ -32,7 +32,7 @@ func TestV2OnOneServerRefusesAddAndRestartOfEtcd36(t *testing.T) {
 
 	upgraded := c.Servers()[1]
 	upgraded.Stop()
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 	requireHazard(t, join(t, c, upgraded, etcd36), version.V2Enabled)
 	require.NoError(t, join(t, c, upgraded, etcd35))
 }
@@ -45,7 +45,7 @@ func TestV2RefusesPromotionIfReleaseWasNotDeclared(t *testing.T) {
 
 	request(t, http.MethodGet, c.Servers()[0].ClientURL+"/health")
 	requireCrash(t, s, "detected disallowed v2 WAL")
-	kit.TakesWrites(t, c)
+	kit.RequireWritable(t, c)
 }
 
 func TestV2LeftoversAreExplainedAndCanBeCleared(t *testing.T) {

@@ -56,9 +56,9 @@ func Dial(t *testing.T, cfg clientv3.Config) *clientv3.Client {
 	return cli
 }
 
-// AtCall calls do once, just before the first gRPC request for method is sent. Earlier requests are
+// BeforeFirstCall calls do once, just before the first gRPC request for method is sent. Earlier requests are
 // unaffected.
-func AtCall(method string, do func()) grpc.DialOption {
+func BeforeFirstCall(method string, do func()) grpc.DialOption {
 	var once sync.Once
 	return grpc.WithChainUnaryInterceptor(func(ctx context.Context, called string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 		if strings.HasSuffix(called, "/"+method) {
@@ -68,7 +68,7 @@ func AtCall(method string, do func()) grpc.DialOption {
 	})
 }
 
-// EnableAuth makes root and a user without any role, and turns auth on.
+// EnableAuth creates the users root and guest and enables authentication. guest has no role.
 func EnableAuth(t *testing.T, c *etcdtest.Cluster) {
 	t.Helper()
 	cli, ctx := c.Client(), Within(t, time.Minute)

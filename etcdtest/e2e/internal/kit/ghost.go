@@ -28,7 +28,7 @@ func RestartWithGhosts(t *testing.T, c *etcdtest.Cluster, release string, ghosts
 	for _, s := range c.Servers() {
 		require.NoError(t, s.WaitServing(Within(t, time.Minute)))
 	}
-	TakesWrites(t, c)
+	RequireWritable(t, c)
 }
 
 func writeMembers(t *testing.T, s *etcdtest.Server, members []cluster.Member) {

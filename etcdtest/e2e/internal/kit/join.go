@@ -22,7 +22,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// NewClient is the library's client of the cluster's voters.
+// NewClient returns a library client that is connected to the cluster's voters.
 func NewClient(c *etcdtest.Cluster) *cluster.EtcdClient {
 	return cluster.NewClient(c.Client(), cluster.ClientConfig{PeerTLS: c.PeerTLS(), ClientTLS: c.ClientTLS()})
 }
@@ -38,7 +38,7 @@ func Config(t *testing.T, s *etcdtest.Server) member.Config {
 	return member.Config{Start: StartHook(s), Observe: LogEvents(t), ReadWithin: 2 * time.Second}
 }
 
-// OnDisk plugs the server's real data directory and process into the config.
+// OnDisk sets DataDir, Stop and Exited to use the data directory and the process of s.
 func OnDisk(s *etcdtest.Server) func(*member.Config) {
 	return func(c *member.Config) {
 		c.DataDir = manifest.DataDir{Dir: s.Dir}
@@ -128,7 +128,7 @@ func CheckWrites(t *testing.T, w *etcdtest.Writers) etcdtest.WriteReport {
 	return report
 }
 
-// MemberOf is the entry with the server's peer URL, nil if there is none.
+// MemberOf returns the member with the peer URL of s, or nil if there is none.
 func MemberOf(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) *etcdserverpb.Member {
 	t.Helper()
 	list, err := c.Client().MemberList(Within(t, time.Minute))
@@ -141,9 +141,9 @@ func MemberOf(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) *etcdserver
 	return nil
 }
 
-// ReadsThrough waits until a linearizable read through s succeeds. After that, the leader knows the
+// WaitForRead waits until a linearizable read through s succeeds. After that, the leader knows the
 // member's log position, so a later data loss is noticed. On a busy machine, this can take a while.
-func ReadsThrough(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
+func WaitForRead(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 	t.Helper()
 	client := NewClient(c)
 	defer client.Close()
@@ -152,44 +152,44 @@ func ReadsThrough(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 	require.NoError(t, err)
 	for _, m := range list.Members {
 		if slices.Contains(m.PeerURLs, s.PeerURL) {
-			at := cluster.Target{ClusterID: list.ClusterID, Member: m, MetricsURL: s.MetricsURL}
+			target := cluster.Target{ClusterID: list.ClusterID, Member: m, MetricsURL: s.MetricsURL}
 			require.Eventually(t, func() bool {
-				_, err := client.Read(ctx, at)
+				_, err := client.Read(ctx, target)
 				return err == nil
 			}, time.Minute, 10*time.Millisecond, "no linearizable read through %s", s.Name)
 		}
 	}
 }
 
-// Calm sets a long election timeout, for tests that would fail if a busy machine caused an
+// LongElectionTimeout sets a long election timeout, for tests that would fail if a busy machine caused an
 // election.
-var Calm = etcdtest.WithElectionTimeout(5 * time.Second)
+var LongElectionTimeout = etcdtest.WithElectionTimeout(5 * time.Second)
 
-// Unhurried makes the start hook wait until the learner serves reads, so that a slow start does not
+// StartWaitsForRead makes the start hook wait until the learner serves reads, so that a slow start does not
 // use up a short StallTimeout.
-func Unhurried(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) func(*member.Config) {
+func StartWaitsForRead(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) func(*member.Config) {
 	return func(cfg *member.Config) {
 		start := cfg.Start
 		cfg.Start = func(ctx context.Context, spec member.StartSpec) error {
 			if err := start(ctx, spec); err != nil {
 				return err
 			}
-			ReadsThrough(t, c, s)
+			WaitForRead(t, c, s)
 			return nil
 		}
 	}
 }
 
-// UntilTold returns a context and a config change. When the join reports that it waits because of
-// why, the context is cancelled with the given delay.
-func UntilTold(t *testing.T, why error, after time.Duration) (context.Context, func(*member.Config)) {
-	ctx, end := context.WithCancel(Within(t, 2*time.Minute))
+// CancelWhenWaiting returns a context and a config change. When the join reports that it waits because of
+// reason, the context is cancelled with the given delay.
+func CancelWhenWaiting(t *testing.T, reason error, delay time.Duration) (context.Context, func(*member.Config)) {
+	ctx, cancel := context.WithCancel(Within(t, 2*time.Minute))
 	return ctx, func(c *member.Config) {
 		log := c.Observe
 		c.Observe = func(e member.Event) {
 			log(e)
-			if (e.Kind == member.Waiting || e.Kind == member.Slotted) && errors.Is(e.Err, why) {
-				time.AfterFunc(after, end)
+			if (e.Kind == member.Waiting || e.Kind == member.Slotted) && errors.Is(e.Err, reason) {
+				time.AfterFunc(delay, cancel)
 			}
 		}
 	}
@@ -204,14 +204,14 @@ func put(ctx context.Context, cli *clientv3.Client) error {
 	return err
 }
 
-// TakesWrites checks that a write succeeds. It retries, because an election may be in progress.
-func TakesWrites(t *testing.T, c *etcdtest.Cluster) {
+// RequireWritable checks that a write succeeds. It retries, because an election may be in progress.
+func RequireWritable(t *testing.T, c *etcdtest.Cluster) {
 	t.Helper()
-	TakesWritesFrom(t, c.Client())
+	RequireWritableWith(t, c.Client())
 }
 
-// TakesWritesFrom is like [TakesWrites] with the given client.
-func TakesWritesFrom(t *testing.T, cli *clientv3.Client) {
+// RequireWritableWith is like [RequireWritable] with the given client.
+func RequireWritableWith(t *testing.T, cli *clientv3.Client) {
 	t.Helper()
 	ctx := Within(t, time.Minute)
 	err := put(ctx, cli)
@@ -219,39 +219,39 @@ func TakesWritesFrom(t *testing.T, cli *clientv3.Client) {
 		time.Sleep(100 * time.Millisecond)
 		err = put(ctx, cli)
 	}
-	require.NoError(t, err, "the cluster takes no writes")
+	require.NoError(t, err, "the cluster does not accept writes")
 }
 
-// A Way creates the joiner for one join method: as a learner or directly as a voter.
-type Way func(cluster.Client, string, member.Config) (member.Joiner, error)
+// A JoinMethod creates the joiner for one join method: as a learner or directly as a voter.
+type JoinMethod func(cluster.Client, string, member.Config) (member.Joiner, error)
 
-func TheLearnersWay(c cluster.Client, name string, cfg member.Config) (member.Joiner, error) {
+func AsLearner(c cluster.Client, name string, cfg member.Config) (member.Joiner, error) {
 	return learner.NewJoiner(c, name, cfg)
 }
 
-func TheOldWay(c cluster.Client, name string, cfg member.Config) (member.Joiner, error) {
+func AsVoter(c cluster.Client, name string, cfg member.Config) (member.Joiner, error) {
 	return member.NewVotingJoiner(c, name, cfg)
 }
 
-// JoinBy joins s with the given method and client.
-func JoinBy(t *testing.T, ctx context.Context, by Way, client cluster.Client, s *etcdtest.Server, change ...func(*member.Config)) (member.Result, error) {
+// JoinWith joins s with the given method and client.
+func JoinWith(t *testing.T, ctx context.Context, method JoinMethod, client cluster.Client, s *etcdtest.Server, change ...func(*member.Config)) (member.Result, error) {
 	t.Helper()
 	cfg := Config(t, s)
 	for _, f := range change {
 		f(&cfg)
 	}
-	j, err := by(client, s.Name, cfg)
+	j, err := method(client, s.Name, cfg)
 	require.NoError(t, err)
 	return j.Join(ctx, s.PeerURL)
 }
 
 func JoinVoter(t *testing.T, ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, change ...func(*member.Config)) (member.Result, error) {
 	t.Helper()
-	return JoinBy(t, ctx, TheOldWay, NewClient(c), s, change...)
+	return JoinWith(t, ctx, AsVoter, NewClient(c), s, change...)
 }
 
-// Entries returns the member list as sorted strings.
-func Entries(t *testing.T, cli *clientv3.Client, opts ...clientv3.OpOption) []string {
+// MemberStrings returns the member list as sorted strings.
+func MemberStrings(t *testing.T, cli *clientv3.Client, opts ...clientv3.OpOption) []string {
 	t.Helper()
 	list, err := cli.MemberList(Within(t, time.Minute), opts...)
 	require.NoError(t, err)
@@ -263,32 +263,32 @@ func Entries(t *testing.T, cli *clientv3.Client, opts ...clientv3.OpOption) []st
 	return out
 }
 
-// Refused checks that join fails with why long before its deadline and leaves the member list
+// RequireRefused checks that join fails with reason long before its deadline and leaves the member list
 // unchanged.
-func Refused(t *testing.T, list func() []string, why error, join func(context.Context) error) *member.JoinError {
+func RequireRefused(t *testing.T, list func() []string, reason error, join func(context.Context) error) *member.JoinError {
 	t.Helper()
 	before, begin := list(), time.Now()
 	err := join(Within(t, 2*time.Minute))
-	assert.Less(t, time.Since(begin), time.Minute, "no wait heals it, so there was nothing to wait for")
-	e := Unwritten(t, err, why)
+	assert.Less(t, time.Since(begin), time.Minute, "the join must fail without waiting, because the error is permanent")
+	e := RequireUnchangedError(t, err, reason)
 	assert.Equal(t, before, list(), "the member list was changed")
 	return e
 }
 
-// Unwritten checks that err matches why and reports an unchanged cluster.
-func Unwritten(t *testing.T, err, why error) *member.JoinError {
+// RequireUnchangedError checks that err matches reason and reports an unchanged cluster.
+func RequireUnchangedError(t *testing.T, err, reason error) *member.JoinError {
 	t.Helper()
-	require.ErrorIs(t, err, why)
+	require.ErrorIs(t, err, reason)
 	var e *member.JoinError
 	require.ErrorAs(t, err, &e)
 	t.Log(e)
-	assert.False(t, e.Changed, "it says that the cluster may have been changed")
+	assert.False(t, e.Changed, "the error reports that the cluster may have been changed")
 	assert.Contains(t, e.Error(), "Cluster not changed")
 	return e
 }
 
-// StartsNothing fails the test if a server is to be started.
-func StartsNothing(t *testing.T) func(*member.Config) {
+// ForbidStart fails the test if the start hook is called.
+func ForbidStart(t *testing.T) func(*member.Config) {
 	return func(c *member.Config) {
 		c.Start = func(context.Context, member.StartSpec) error {
 			t.Error("the start hook was called")

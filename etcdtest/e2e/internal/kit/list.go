@@ -13,14 +13,14 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func Remove(t *testing.T, fake *etcdtest.Cluster, id cluster.ID) {
+func Remove(t *testing.T, c *etcdtest.Cluster, id cluster.ID) {
 	t.Helper()
-	_, err := fake.Client().MemberRemove(t.Context(), uint64(id))
+	_, err := c.Client().MemberRemove(t.Context(), uint64(id))
 	require.NoError(t, err)
 }
 
-// Roles counts the voters and learners in the list.
-func Roles(t *testing.T, c *etcdtest.Cluster) (voters, learners int) {
+// CountRoles counts the voters and learners in the list.
+func CountRoles(t *testing.T, c *etcdtest.Cluster) (voters, learners int) {
 	t.Helper()
 	list, err := c.Client().MemberList(Within(t, time.Minute))
 	require.NoError(t, err)
@@ -48,8 +48,8 @@ func OnEvent(kind member.Kind, do func(member.Event)) func(*member.Config) {
 	}
 }
 
-// Hold delays the promotion by d after the learner is ready.
-func Hold(d time.Duration) func(*member.Config) {
+// DelayPromotion delays the promotion by d after the learner is ready.
+func DelayPromotion(d time.Duration) func(*member.Config) {
 	return func(c *member.Config) {
 		var once sync.Once
 		c.MayPromote = func(ctx context.Context, _ cluster.Member) error {

@@ -28,27 +28,27 @@ func Main(m *testing.M) {
 	// The heaps of tests and servers are small, and garbage collection took a sixth of the time.
 	debug.SetGCPercent(400)
 	_ = os.Setenv("GOGC", "400")
-	stop := etcdtest.Prepare(EveryRun...)
+	stop := etcdtest.Prepare(DefaultReleases...)
 	code := m.Run()
 	stop()
 	if code == 0 {
-		code = leftBehind()
+		code = checkGoroutineLeaks()
 	}
 	os.Exit(code)
 }
 
-// forker ignores the permanent goroutine that starts processes in the manifest tests.
-var forker = goleak.IgnoreAnyFunction("github.com/etcdjoin/etcdjoin/etcdtest/e2e/manifest_test.init.func1.1")
+// ignoreProcessStarter ignores the permanent goroutine that starts processes in the manifest tests.
+var ignoreProcessStarter = goleak.IgnoreAnyFunction("github.com/etcdjoin/etcdjoin/etcdtest/e2e/manifest_test.init.func1.1")
 
-// leftBehind returns 1 if goroutines are still running after a minute, otherwise 0. A connection
+// checkGoroutineLeaks returns 1 if goroutines are still running after a minute, otherwise 0. A connection
 // takes a moment to notice that its peer has closed.
-func leftBehind() int {
+func checkGoroutineLeaks() int {
 	var err error
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
-		if err = goleak.Find(forker); err == nil {
+		if err = goleak.Find(ignoreProcessStarter); err == nil {
 			return 0
 		}
 	}
-	fmt.Fprintln(os.Stderr, "left behind by the tests:", err)
+	fmt.Fprintln(os.Stderr, "the tests leaked goroutines:", err)
 	return 1
 }

@@ -5,7 +5,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Releases lists the tested releases. A default run uses only [EveryRun].
+// Releases lists the tested releases. A default run uses only [DefaultReleases].
 var Releases = []Release{
 	{Name: "3.4.13"},
 	{Name: "3.5.0"},
@@ -14,24 +14,24 @@ var Releases = []Release{
 	{Name: "3.6.0"},
 	{Name: "3.6.17"},
 	{Name: "3.7.4"},
-	{Name: "3.8.0-alpha.0", says: "3.7.0-beta.0"},
+	{Name: "3.8.0-alpha.0", reported: "3.7.0-beta.0"},
 }
 
 type Release struct {
-	Name string
-	says string // the version that the servers report, if it differs from Name
+	Name     string
+	reported string // the version that the servers report, if it differs from Name
 }
 
 func (r Release) Version() version.Version {
-	if r.says != "" {
-		return version.MustParse(r.says)
+	if r.reported != "" {
+		return version.MustParse(r.reported)
 	}
 	return version.MustParse(r.Name)
 }
 
-// BySnapshot returns the server flags and the raft index at which a joiner receives a snapshot.
+// SnapshotSettings returns the server flags and the raft index at which a joiner receives a snapshot.
 // Before 3.5.14, etcd always keeps 5000 log entries.
-func BySnapshot(release string) (flags etcdtest.ServerOption, index uint64) {
+func SnapshotSettings(release string) (flags etcdtest.ServerOption, index uint64) {
 	short := "--snapshot-catchup-entries=100"
 	switch v := version.MustParse(release); {
 	case !v.AtLeast(version.MustParse("3.5.14")):
@@ -42,6 +42,6 @@ func BySnapshot(release string) (flags etcdtest.ServerOption, index uint64) {
 	return etcdtest.WithArgs("--snapshot-count=200", short), 1000
 }
 
-// Outside runs a server as a process. A Status request during its removal can cause a panic (etcd
+// AsProcess runs a server as a process. A Status request during its removal can cause a panic (etcd
 // PR #22205), which in an embedded server would end all tests.
-var Outside = etcdtest.WithVersion("3.7.4")
+var AsProcess = etcdtest.WithVersion("3.7.4")
