@@ -27,84 +27,84 @@ var world, acts map[string]func(*script, []string)
 
 func init() {
 	world = map[string]func(*script, []string){
-		"voters":       func(s *script, a []string) { s.cluster = clustertest.New(a...) },                          // <peerURL>...
-		"version":      func(s *script, a []string) { s.cluster.SetVersion(s.id(a, 1), a[0]) },                     // <version> [id]
-		"host-version": func(s *script, a []string) { s.cluster.Host(a[0]).SetVersion(a[1]) },                      // <url> <version>
-		"database":     func(s *script, a []string) { s.cluster.SetDatabase(int64(s.number(a, 0))) },               // <bytes>
-		"quota":        func(s *script, a []string) { s.cluster.Host(a[0]).SetQuota(int64(s.number(a, 1))) },       // <url> <bytes>
-		"kill":         func(s *script, a []string) { s.cluster.Kill(s.id(a, 0)) },                                 // <id>
-		"restart":      func(s *script, a []string) { s.cluster.Restart(s.id(a, 0)) },                              // <id>
-		"pause":        func(s *script, a []string) { s.cluster.Pause(s.id(a, 0)) },                                // <id>
-		"resume":       func(s *script, a []string) { s.cluster.Resume(s.id(a, 0)) },                               // <id>
-		"cut":          func(s *script, a []string) { s.cluster.CutPeer(s.id(a, 0)) },                              // <id>
-		"heal":         func(s *script, a []string) { s.cluster.HealPeer(s.id(a, 0)) },                             // <id>
-		"one-way":      func(s *script, a []string) { s.cluster.OneWay(s.id(a, 0), len(a) < 2) },                   // <id> [off]
-		"hide":         func(s *script, a []string) { s.cluster.Hide(s.id(a, 0), len(a) < 2) },                     // <id> [off]
-		"wipe":         func(s *script, a []string) { s.cluster.Wipe(s.id(a, 0)) },                                 // <id>
-		"lead":         func(s *script, a []string) { s.cluster.SetLeader(s.id(a, 0)) },                            // <id>
-		"silent":       func(s *script, a []string) { s.cluster.Silent(s.id(a, 0), len(a) < 2) },                   // <id> [off]
-		"lag":          func(s *script, a []string) { s.cluster.Lag(s.id(a, 0), s.number(a, 1)) },                  // <id> <entries>
-		"lag-apply":    func(s *script, a []string) { s.cluster.LagApply(s.id(a, 0), s.number(a, 1)) },             // <id> <entries>
-		"receives":     func(s *script, a []string) { s.cluster.ReceiveRate(s.id(a, 0), float64(s.number(a, 1))) }, // <id> <per second>
-		"applies":      func(s *script, a []string) { s.cluster.ApplyRate(s.id(a, 0), float64(s.number(a, 1))) },   // <id> <per second>
-		"breaks":       func(s *script, a []string) { s.cluster.BreakSnapshots(s.id(a, 0), s.number(a, 1)) },       // <id> <snapshots>|-1
-		"put":          func(s *script, a []string) { s.cluster.Put(s.number(a, 0)) },                              // <entries>
-		"limit":        func(s *script, a []string) { s.cluster.SetLearnerLimit(s.number(a, 0)) },                  // <learners>
-		"lenient":      func(s *script, _ []string) { s.cluster.SetStrict(false) },                                 // --strict-reconfig-check=false
-		"alarm":        func(s *script, a []string) { s.cluster.SetAlarm(s.id(a, 0), a[1]) },                       // <id> NOSPACE|CORRUPT
-		"name":         func(s *script, a []string) { s.cluster.SetName(s.id(a, 0), strings.Join(a[1:], " ")) },    // <id> [name]
-		"client-urls":  func(s *script, a []string) { s.cluster.SetClientURLs(s.id(a, 0), a[1:]...) },              // <id> [url]...
-		"own":          func(s *script, a []string) { s.cluster.OwnEndpoints(a...) },                               // <url>...: the caller's endpoints
-		"route":        func(s *script, a []string) { s.cluster.Route(a[0], s.id(a, 1)) },                          // <url> <id>
-		"usurp":        func(s *script, a []string) { s.usurped.Store(s.id(a, 0), true) },                          // <id>: another cluster's server answers in its place
-		"web":          (*script).web,                                                                              // <url> <status>|garbage|asks-certificate [version=<text>] [cluster=<id>] [body=<text>]
-		"stranger":     func(s *script, a []string) { s.cluster.Stranger(a[0]) },                                   // <url>: a server of another cluster
-		"reset":        func(s *script, a []string) { s.cluster.Reset(s.id(a, 0)) },                                // <id>: it goes on alone, under the same cluster ID
-		"raw":          func(s *script, a []string) { s.cluster.AddRaw(s.entry(a)) },                               // [id=] [name=] peer=<url>,… [client=<url>,…] [learner]
-		"operator":     (*script).operator,                                                                         // promotes|removes <id>, or updates <id> <url>
-		"diverge":      (*script).diverge,                                                                          // <id> [without <id>]
-		"data":         (*script).data,                                                                             // <url> empty|damaged|foreign|member <id>
-		"downgrade":    func(s *script, _ []string) { s.cluster.Downgrading(true) },                                //
-		"undecided":    func(s *script, a []string) { s.cluster.Undecided(len(a) < 1) },                            // [off]: the cluster has no version yet
-		"snapshots":    func(s *script, _ []string) { s.cluster.SnapshotJoin(true) },                               // joiners get a snapshot
-		"supervised":   func(s *script, _ []string) { s.cluster.Supervised(true) },                                 // a failed start is no error of the hook
-		"no-peer-read": func(s *script, _ []string) { s.cluster.NoPeerRead(true) },                                 //
-		"forgets":      func(s *script, _ []string) { s.cluster.DropUncommitted(true) },                            // uncommitted writes are dropped when the quorum is lost
-		"timing":       (*script).timing,                                                                           // boot|catch-up|commit|election|notice|restore <duration>
-		"fault":        (*script).fault,                                                                            // <call> <nth>|all <kind> [error]
-		"deny":         func(s *script, a []string) { s.cluster.Deny(clustertest.Op(a[0]), s.named(a[1])) },        // <call> <error>
-		"mend":         func(s *script, _ []string) { s.cluster.ClearFaults() },                                    // end all faults
-		"die":          func(s *script, _ []string) { s.process.die() },                                            // kill the joining process
-		"sleep":        func(s *script, a []string) { time.Sleep(s.duration(a[0])) },                               // <duration>
-		"at":           (*script).at,                                                                               // <event-kind> <command>
+		"voters":             func(s *script, a []string) { s.cluster = clustertest.New(a...) },                          // <peerURL>...
+		"version":            func(s *script, a []string) { s.cluster.SetVersion(s.id(a, 1), a[0]) },                     // <version> [id]
+		"host-version":       func(s *script, a []string) { s.cluster.Host(a[0]).SetVersion(a[1]) },                      // <url> <version>
+		"database":           func(s *script, a []string) { s.cluster.SetDatabase(int64(s.number(a, 0))) },               // <bytes>
+		"quota":              func(s *script, a []string) { s.cluster.Host(a[0]).SetQuota(int64(s.number(a, 1))) },       // <url> <bytes>
+		"kill":               func(s *script, a []string) { s.cluster.Kill(s.id(a, 0)) },                                 // <id>
+		"restart":            func(s *script, a []string) { s.cluster.Restart(s.id(a, 0)) },                              // <id>
+		"pause":              func(s *script, a []string) { s.cluster.Pause(s.id(a, 0)) },                                // <id>
+		"resume":             func(s *script, a []string) { s.cluster.Resume(s.id(a, 0)) },                               // <id>
+		"cut":                func(s *script, a []string) { s.cluster.CutPeer(s.id(a, 0)) },                              // <id>
+		"heal":               func(s *script, a []string) { s.cluster.HealPeer(s.id(a, 0)) },                             // <id>
+		"one-way":            func(s *script, a []string) { s.cluster.OneWay(s.id(a, 0), len(a) < 2) },                   // <id> [off]
+		"block-from-caller":  func(s *script, a []string) { s.cluster.Hide(s.id(a, 0), len(a) < 2) },                     // <id> [off]
+		"wipe":               func(s *script, a []string) { s.cluster.Wipe(s.id(a, 0)) },                                 // <id>
+		"set-leader":         func(s *script, a []string) { s.cluster.SetLeader(s.id(a, 0)) },                            // <id>
+		"hang-client-port":   func(s *script, a []string) { s.cluster.Silent(s.id(a, 0), len(a) < 2) },                   // <id> [off]
+		"lag":                func(s *script, a []string) { s.cluster.Lag(s.id(a, 0), s.number(a, 1)) },                  // <id> <entries>
+		"lag-apply":          func(s *script, a []string) { s.cluster.LagApply(s.id(a, 0), s.number(a, 1)) },             // <id> <entries>
+		"receive-rate":       func(s *script, a []string) { s.cluster.ReceiveRate(s.id(a, 0), float64(s.number(a, 1))) }, // <id> <per second>
+		"apply-rate":         func(s *script, a []string) { s.cluster.ApplyRate(s.id(a, 0), float64(s.number(a, 1))) },   // <id> <per second>
+		"fail-snapshots":     func(s *script, a []string) { s.cluster.BreakSnapshots(s.id(a, 0), s.number(a, 1)) },       // <id> <snapshots>|-1
+		"put":                func(s *script, a []string) { s.cluster.Put(s.number(a, 0)) },                              // <entries>
+		"learner-limit":      func(s *script, a []string) { s.cluster.SetLearnerLimit(s.number(a, 0)) },                  // <learners>
+		"no-strict-reconfig": func(s *script, _ []string) { s.cluster.SetStrict(false) },                                 // --strict-reconfig-check=false
+		"alarm":              func(s *script, a []string) { s.cluster.SetAlarm(s.id(a, 0), a[1]) },                       // <id> NOSPACE|CORRUPT
+		"name":               func(s *script, a []string) { s.cluster.SetName(s.id(a, 0), strings.Join(a[1:], " ")) },    // <id> [name]
+		"client-urls":        func(s *script, a []string) { s.cluster.SetClientURLs(s.id(a, 0), a[1:]...) },              // <id> [url]...
+		"caller-endpoints":   func(s *script, a []string) { s.cluster.OwnEndpoints(a...) },                               // <url>...: the caller's endpoints
+		"route":              func(s *script, a []string) { s.cluster.Route(a[0], s.id(a, 1)) },                          // <url> <id>
+		"wrong-cluster-id":   func(s *script, a []string) { s.usurped.Store(s.id(a, 0), true) },                          // <id>: another cluster's server answers in its place
+		"web":                (*script).web,                                                                              // <url> <status>|garbage|asks-certificate [version=<text>] [cluster=<id>] [body=<text>]
+		"other-cluster":      func(s *script, a []string) { s.cluster.Stranger(a[0]) },                                   // <url>: a server of another cluster
+		"force-new-cluster":  func(s *script, a []string) { s.cluster.Reset(s.id(a, 0)) },                                // <id>: it goes on alone, under the same cluster ID
+		"add-entry":          func(s *script, a []string) { s.cluster.AddRaw(s.entry(a)) },                               // [id=] [name=] peer=<url>,… [client=<url>,…] [learner]
+		"operator":           (*script).operator,                                                                         // promotes|removes <id>, or updates <id> <url>
+		"diverge":            (*script).diverge,                                                                          // <id> [without <id>]
+		"data":               (*script).data,                                                                             // <url> empty|damaged|foreign|member <id>
+		"downgrade":          func(s *script, _ []string) { s.cluster.Downgrading(true) },                                //
+		"no-cluster-version": func(s *script, a []string) { s.cluster.Undecided(len(a) < 1) },                            // [off]: the cluster has no version yet
+		"snapshots":          func(s *script, _ []string) { s.cluster.SnapshotJoin(true) },                               // joiners get a snapshot
+		"supervised":         func(s *script, _ []string) { s.cluster.Supervised(true) },                                 // a failed start is no error of the hook
+		"no-peer-read":       func(s *script, _ []string) { s.cluster.NoPeerRead(true) },                                 //
+		"drop-uncommitted":   func(s *script, _ []string) { s.cluster.DropUncommitted(true) },                            // uncommitted writes are dropped when the quorum is lost
+		"timing":             (*script).timing,                                                                           // boot|catch-up|commit|election|notice|restore <duration>
+		"fault":              (*script).fault,                                                                            // <call> <nth>|all <kind> [error]
+		"deny":               func(s *script, a []string) { s.cluster.Deny(clustertest.Op(a[0]), s.named(a[1])) },        // <call> <error>
+		"clear-faults":       func(s *script, _ []string) { s.cluster.ClearFaults() },                                    // end all faults
+		"kill-caller":        func(s *script, _ []string) { s.process.die() },                                            // kill the joining process
+		"sleep":              func(s *script, a []string) { time.Sleep(s.duration(a[0])) },                               // <duration>
+		"at":                 (*script).at,                                                                               // <event-kind> <command>
 		"after": func(s *script, a []string) {
 			time.AfterFunc(s.duration(a[0]), func() { s.do(strings.Join(a[1:], " ")) })
 		}, // <duration> <command>
 	}
 	acts = map[string]func(*script, []string){
-		"join":         func(s *script, a []string) { s.join(a, false) },  // <name> <peerURL> [knob=value]...
-		"join-voter":   func(s *script, a []string) { s.join(a, true) },   // as join, with VotingJoiner
-		"plan":         func(s *script, a []string) { s.plan(a, false) },  //
-		"plan-voter":   func(s *script, a []string) { s.plan(a, true) },   //
-		"steps":        (*script).steps,                                   // Step until it is done: as join, and [memory=lost] [every=<duration>]
-		"steps-of":     (*script).stepsOf,                                 // promote|remove <id>, the same by ID
-		"steps-away":   (*script).stepsAway,                               // AbortStep until it is done
-		"add":          (*script).add,                                     //
-		"abort":        (*script).abort,                                   //
-		"promote":      (*script).promote,                                 // <id> [knob=value]...
-		"remove":       func(s *script, a []string) { s.leave(a, false) }, // <id> [knob=value]...
-		"leave":        func(s *script, a []string) { s.leave(a, true) },  // <id> [knob=value]...
-		"replace":      (*script).replace,                                 // <id> <name> <peerURL> [knob=value]...
-		"plan-replace": (*script).planReplace,                             // the same
-		"together":     (*script).together,                                // <name>@<peerURL>... [knob=value]...
-		"members":      func(s *script, _ []string) { s.members(true) },   //
+		"join":              func(s *script, a []string) { s.join(a, false) },  // <name> <peerURL> [knob=value]...
+		"join-voter":        func(s *script, a []string) { s.join(a, true) },   // as join, with VotingJoiner
+		"plan":              func(s *script, a []string) { s.plan(a, false) },  //
+		"plan-voter":        func(s *script, a []string) { s.plan(a, true) },   //
+		"steps":             (*script).steps,                                   // Step until it is done: as join, and [memory=lost] [every=<duration>]
+		"steps-by-id":       (*script).stepsOf,                                 // promote|remove <id>, the same by ID
+		"abort-steps":       (*script).stepsAway,                               // AbortStep until it is done
+		"add":               (*script).add,                                     //
+		"abort":             (*script).abort,                                   //
+		"promote":           (*script).promote,                                 // <id> [knob=value]...
+		"remove":            func(s *script, a []string) { s.leave(a, false) }, // <id> [knob=value]...
+		"leave":             func(s *script, a []string) { s.leave(a, true) },  // <id> [knob=value]...
+		"replace":           (*script).replace,                                 // <id> <name> <peerURL> [knob=value]...
+		"plan-replace":      (*script).planReplace,                             // the same
+		"join-concurrently": (*script).together,                                // <name>@<peerURL>... [knob=value]...
+		"members":           func(s *script, _ []string) { s.members(true) },   //
 	}
 }
 
 // knobs are the settings of a join: those of member.Config and of the process.
 var knobs = map[string]func(*process, string){
 	"within":           func(p *process, v string) { p.within = p.s.duration(v) },
-	"empties":          func(p *process, _ string) { p.empties = true },
+	"wipe-on-new-id":   func(p *process, _ string) { p.empties = true },
 	"no-start":         func(p *process, _ string) { p.config.Start = nil },
 	"no-stop":          func(p *process, _ string) { p.config.Stop = nil },
 	"data":             func(p *process, v string) { p.config.DataDir = shown{p.s.cluster.Host(p.url), cluster.DataKind(v)} },
@@ -133,14 +133,14 @@ var knobs = map[string]func(*process, string){
 	"alive":            func(p *process, v string) { p.reach.Alive = p.s.alive(v) },
 	"endpoints":        func(p *process, v string) { p.reach.Endpoints = p.s.endpoints(v) },
 	"may-add":          func(p *process, v string) { p.config.MayAdd = refusing(v) },
-	"may-add-meanwhile": func(p *process, v string) { // a command, with _ for spaces
+	"during-may-add": func(p *process, v string) { // a command, with _ for spaces
 		p.config.MayAdd = func(context.Context, cluster.Member) error {
 			p.s.do(strings.ReplaceAll(v, "_", " "))
 			time.Sleep(time.Minute)
 			return nil
 		}
 	},
-	"may-promote-meanwhile": func(p *process, v string) { // commands, with _ for spaces and + between them, once
+	"during-may-promote": func(p *process, v string) { // commands, with _ for spaces and + between them, once
 		var once sync.Once
 		p.config.MayPromote = func(context.Context, cluster.Member) error {
 			once.Do(func() {
@@ -292,7 +292,7 @@ func (s *script) web(a []string) {
 		w.Err = clustertest.AsksCertificate
 	case "distrusted":
 		w.Err = errs["x509"]
-	case "nobody":
+	case "off":
 	default:
 		w.Status = s.number(a, 1)
 	}
@@ -354,7 +354,7 @@ func (s *script) timing(a []string) {
 // fault lets the nth call of an operation, or all, go wrong.
 func (s *script) fault(a []string) {
 	why := errs["reset"]
-	if len(a) > 3 && a[2] != "late" && a[2] != "elsewhere" && a[2] != "slow" {
+	if len(a) > 3 && a[2] != "late" && a[2] != "late-on-lost-connection" && a[2] != "slow" {
 		why = s.named(a[3])
 	}
 	fault := map[string]clustertest.Fault{
@@ -362,7 +362,7 @@ func (s *script) fault(a []string) {
 		"after":         {After: why},
 		"hang":          {Hang: true},
 		"lost":          {HangAfter: true}, // the response is lost
-		"idle":          {Idle: true},      // reports success without any effect
+		"no-effect":     {Idle: true},      // reports success without any effect
 		"stale":         {Stale: true},
 		"twice":         {Duplicate: true},
 		"killed-before": {OnCall: func() { s.process.die() }, Hang: true},
@@ -372,7 +372,7 @@ func (s *script) fault(a []string) {
 	switch {
 	case a[2] == "late":
 		f = clustertest.Fault{Late: s.duration(a[3])}
-	case a[2] == "elsewhere": // late, on a connection that is lost
+	case a[2] == "late-on-lost-connection": // late, on a connection that is lost
 		f = clustertest.Fault{Late: s.duration(a[3]), Reconnect: true}
 	case a[2] == "slow":
 		f = clustertest.Fault{Slow: s.duration(a[3])}
