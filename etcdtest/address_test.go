@@ -15,8 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// listed is the server's entry in the member list.
-func listed(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) *pb.Member {
+// memberEntry returns the server's entry in the member list.
+func memberEntry(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) *pb.Member {
 	t.Helper()
 	id := s.MemberID()
 	list, err := c.Client().MemberList(t.Context())
@@ -29,8 +29,8 @@ func listed(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) *pb.Member {
 	return nil
 }
 
-// joins adds the server as a learner and waits until it serves.
-func joins(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
+// joinAsLearner adds the server as a learner and waits until it serves.
+func joinAsLearner(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 	t.Helper()
 	c.AddLearner(s)
 	require.NoError(t, s.Start(c.InitialCluster(s)))
@@ -57,17 +57,17 @@ func TestWithHostSetsAddressOfAllURLs(t *testing.T) {
 			if at == "127.0.0.2" && runtime.GOOS != "linux" {
 				t.Skip("only Linux has all of 127.0.0.0/8")
 			}
-			ofEach(t, func(t *testing.T, version string) {
+			forEachRelease(t, func(t *testing.T, version string) {
 				cluster := etcdtest.Start(t, 1, etcdtest.WithHost(at), etcdtest.WithTLS(), etcdtest.WithLinks(), etcdtest.WithVersion(version))
 				other := cluster.NewServer("node-2", etcdtest.WithHost("127.0.0.1"))
-				joins(t, cluster, other)
+				joinAsLearner(t, cluster, other)
 				voter := cluster.Servers()[0]
 				for _, u := range []string{voter.PeerURL, voter.ListenPeerURL, voter.ClientURL, voter.MetricsURL} {
 					assert.Equal(t, at, host(t, u))
 				}
-				assert.Equal(t, []string{voter.ClientURL}, listed(t, cluster, voter).ClientURLs)
+				assert.Equal(t, []string{voter.ClientURL}, memberEntry(t, cluster, voter).ClientURLs)
 				assert.Equal(t, "127.0.0.1", host(t, other.PeerURL))
-				answers(t, nil, voter.MetricsURL+"/health")
+				assertHTTPOK(t, nil, voter.MetricsURL+"/health")
 			})
 		})
 	}
@@ -75,7 +75,7 @@ func TestWithHostSetsAddressOfAllURLs(t *testing.T) {
 
 func TestURLOptionsChangeURLsInMemberList(t *testing.T) {
 	t.Parallel()
-	ofEach(t, func(t *testing.T, version string) {
+	forEachRelease(t, func(t *testing.T, version string) {
 		dead := etcdtest.NewLink(t, "")
 		dead.Refuse()
 		cluster := etcdtest.Start(t, 2, etcdtest.WithVersion(version),
@@ -84,32 +84,32 @@ func TestURLOptionsChangeURLsInMemberList(t *testing.T) {
 				return []string{strings.Replace(own, "127.0.0.1", "localhost", 1), own}
 			})))
 		one, two := cluster.Servers()[0], cluster.Servers()[1]
-		assert.ElementsMatch(t, []string{dead.URL(), one.ClientURL}, listed(t, cluster, one).ClientURLs)
-		assert.Equal(t, []string{one.PeerURL}, listed(t, cluster, one).PeerURLs)
-		assert.ElementsMatch(t, two.PeerURLs(), listed(t, cluster, two).PeerURLs)
+		assert.ElementsMatch(t, []string{dead.URL(), one.ClientURL}, memberEntry(t, cluster, one).ClientURLs)
+		assert.Equal(t, []string{one.PeerURL}, memberEntry(t, cluster, one).PeerURLs)
+		assert.ElementsMatch(t, two.PeerURLs(), memberEntry(t, cluster, two).PeerURLs)
 		assert.Len(t, two.PeerURLs(), 2)
 
-		var silent []string // the extra peer URL, created on first use
+		var unreachable []string // the extra peer URL, created on first use
 		node := cluster.NewServer("node-3", etcdtest.WithPeerURLs(func(own string) []string {
 			l := etcdtest.NewLink(t, "")
 			l.Drop()
-			silent = append(silent, l.URL())
+			unreachable = append(unreachable, l.URL())
 			return []string{own, l.URL()}
 		}))
-		joins(t, cluster, node)
-		require.Len(t, silent, 1)
-		assert.ElementsMatch(t, []string{node.PeerURL, silent[0]}, listed(t, cluster, node).PeerURLs)
-		assert.Equal(t, []string{dead.URL(), node.ClientURL}, node.ClientURLs(), "inherited")
+		joinAsLearner(t, cluster, node)
+		require.Len(t, unreachable, 1)
+		assert.ElementsMatch(t, []string{node.PeerURL, unreachable[0]}, memberEntry(t, cluster, node).PeerURLs)
+		assert.Equal(t, []string{dead.URL(), node.ClientURL}, node.ClientURLs(), "the joiner must inherit WithClientURLs")
 	})
 }
 
 func TestWithSchemesAppliesPerServer(t *testing.T) {
 	t.Parallel()
-	ofEach(t, func(t *testing.T, version string) {
+	forEachRelease(t, func(t *testing.T, version string) {
 		cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithSchemes("http", "https"))
 		voter := cluster.Servers()[0]
-		answers(t, nil, voter.ClientURL+"/version")
-		answers(t, cluster.PeerTLS(), voter.PeerURL+"/version")
+		assertHTTPOK(t, nil, voter.ClientURL+"/version")
+		assertHTTPOK(t, cluster.PeerTLS(), voter.PeerURL+"/version")
 
 		// A joiner without peer TLS does not trust the voters' CA.
 		plain := cluster.NewServer("node-2", etcdtest.WithSchemes("https", "http"))
@@ -117,7 +117,7 @@ func TestWithSchemesAppliesPerServer(t *testing.T) {
 		assert.True(t, strings.HasPrefix(plain.ClientURL, "https://"))
 		cluster.AddLearner(plain)
 		require.NoError(t, plain.Start(cluster.InitialCluster(plain)))
-		ended(t, plain)
+		waitForExit(t, plain)
 	})
 }
 
@@ -126,7 +126,7 @@ func TestTLSLearnerCatchesUpFromPlainVoter(t *testing.T) {
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.37"))
 	assert.Nil(t, cluster.PeerTLS())
 	node := cluster.NewServer("node-2", etcdtest.WithTLS())
-	joins(t, cluster, node) // it dials the voter, which cannot dial it
-	answers(t, cluster.PeerTLS(), node.PeerURL+"/version")
-	assert.Zero(t, get(t, &tls.Config{}, node.PeerURL+"/version"))
+	joinAsLearner(t, cluster, node) // the learner can connect to the voter, but not the reverse
+	assertHTTPOK(t, cluster.PeerTLS(), node.PeerURL+"/version")
+	assert.Zero(t, httpStatus(t, &tls.Config{}, node.PeerURL+"/version"))
 }

@@ -48,7 +48,7 @@ func (c *Cluster) Alarms() []*pb.AlarmMember {
 func (c *Cluster) FillQuota() {
 	c.tb.Helper()
 	if quota := c.leastQuota(); quota > largestFill {
-		c.tb.Fatalf("etcdtest: a quota of %d MiB takes long to fill: start the cluster with WithQuota", quota>>20)
+		c.tb.Fatalf("etcdtest: a quota of %d MiB takes too long to fill: start the cluster with WithQuota", quota>>20)
 	}
 	for size := fillBytes; ; size /= 16 { // a small value may still fit after a large one was refused
 		value := strings.Repeat("x", size)
@@ -56,7 +56,7 @@ func (c *Cluster) FillQuota() {
 			return clientv3.OpPut(fmt.Sprintf("etcdtest/fill/%d/%d", size, i), value)
 		})
 		if !errors.Is(err, rpctypes.ErrNoSpace) {
-			c.tb.Fatalf("etcdtest: fill the quota: %v", cmp.Or(err, errors.New("the server that has it is cut off")))
+			c.tb.Fatalf("etcdtest: fill the quota: %v", cmp.Or(err, errors.New("no NOSPACE alarm was raised; the server with the smallest quota may be unreachable")))
 		}
 		if size < page {
 			return
@@ -68,7 +68,7 @@ func (c *Cluster) FillQuota() {
 // leastQuota returns the smallest quota of all servers. One full database is enough for an alarm.
 func (c *Cluster) leastQuota() int64 {
 	least := c.set.server.quota
-	for _, s := range c.awake() {
+	for _, s := range c.awakeServers() {
 		least = min(least, s.settings().quota)
 	}
 	return least
@@ -77,7 +77,7 @@ func (c *Cluster) leastQuota() int64 {
 // alarm sends a raw alarm request, because clientv3 cannot raise alarms.
 func (c *Cluster) alarm(req *pb.AlarmRequest) (resp *pb.AlarmResponse) {
 	c.tb.Helper()
-	c.askLeader("alarm", nil, func(ctx context.Context, cli *clientv3.Client) (err error) {
+	c.sendToLeader("alarm", nil, func(ctx context.Context, cli *clientv3.Client) (err error) {
 		resp, err = clientv3.RetryMaintenanceClient(cli, cli.ActiveConnection()).Alarm(ctx, req)
 		return err
 	})

@@ -11,8 +11,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// ofEach runs f with embedded servers, 3.5 and 3.7.
-func ofEach(t *testing.T, f func(t *testing.T, version string)) {
+// forEachRelease runs f with embedded servers, 3.5 and 3.7.
+func forEachRelease(t *testing.T, f func(t *testing.T, version string)) {
 	t.Helper()
 	for name, version := range map[string]string{"embedded": "", "3.5": "3.5.37", "3.7": "3.7.4"} {
 		t.Run(name, func(t *testing.T) {
@@ -24,7 +24,7 @@ func ofEach(t *testing.T, f func(t *testing.T, version string)) {
 
 func TestAlarmsAreRaisedAndCleared(t *testing.T) {
 	t.Parallel()
-	ofEach(t, func(t *testing.T, version string) {
+	forEachRelease(t, func(t *testing.T, version string) {
 		cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 		voter, client := cluster.Servers()[0], cluster.Client()
 		assert.Empty(t, cluster.Alarms())
@@ -34,14 +34,14 @@ func TestAlarmsAreRaisedAndCleared(t *testing.T) {
 		require.ErrorIs(t, err, rpctypes.ErrNoSpace)
 		cluster.ClearAlarms()
 		_, err = client.Put(t.Context(), "k", "v")
-		require.NoError(t, err, "there is room")
+		require.NoError(t, err, "writes must succeed after the alarm is cleared")
 
 		cluster.RaiseAlarm(voter, pb.AlarmType_CORRUPT)
 		_, err = client.Put(t.Context(), "k", "v")
 		require.ErrorIs(t, err, rpctypes.ErrCorrupt)
 		require.Len(t, cluster.Alarms(), 1)
 		assert.Equal(t, voter.MemberID(), cluster.Alarms()[0].MemberID)
-		assert.NotZero(t, cluster.AddLearner(cluster.NewServer("node-2")), "the list may change")
+		assert.NotZero(t, cluster.AddLearner(cluster.NewServer("node-2")), "membership changes must work during an alarm")
 		cluster.ClearAlarms()
 		assert.Empty(t, cluster.Alarms())
 	})
@@ -49,17 +49,17 @@ func TestAlarmsAreRaisedAndCleared(t *testing.T) {
 
 func TestFillQuotaRaisesNoSpaceAlarm(t *testing.T) {
 	t.Parallel()
-	ofEach(t, func(t *testing.T, version string) {
+	forEachRelease(t, func(t *testing.T, version string) {
 		cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.ForVoter(1, etcdtest.WithQuota(4<<20)))
 		cluster.FillQuota()
 		require.Len(t, cluster.Alarms(), 1)
 		assert.Equal(t, pb.AlarmType_NOSPACE, cluster.Alarms()[0].Alarm)
 		cluster.ClearAlarms()
 		_, err := cluster.Client().Put(t.Context(), "k", "v")
-		assert.ErrorIs(t, err, rpctypes.ErrNoSpace, "it is still full")
+		assert.ErrorIs(t, err, rpctypes.ErrNoSpace, "the database must still be full")
 	})
 }
 
 func TestAQuotaTooLargeToFillIsRefused(t *testing.T) {
-	assert.Contains(t, fatal(func(tb testing.TB) { etcdtest.Start(tb, 1).FillQuota() }), "WithQuota")
+	assert.Contains(t, fatalMessage(func(tb testing.TB) { etcdtest.Start(tb, 1).FillQuota() }), "WithQuota")
 }

@@ -22,14 +22,14 @@ import (
 
 // templates hold one Go module per release. A real go.mod would make each
 // folder a module of its own, which can be neither embedded nor shipped with
-// this one, so the files carry another ending until they are written out.
+// this one, so the files have the suffix .tmpl until they are built.
 //
 //go:embed servers/*/*.tmpl
 var templates embed.FS
 
-// buildWithin is how long one build may take, the download of modules included, on a
+// buildTimeout is how long one build may take, the download of modules included, on a
 // machine that is busy with other things.
-const buildWithin = 20 * time.Minute
+const buildTimeout = 20 * time.Minute
 
 // superseded lists the releases that a later patch has replaced in [Versions]. Their
 // templates are kept because tests in other modules name them.
@@ -107,7 +107,7 @@ func (r recipe) build(ctx context.Context) (string, error) {
 		return bin, nil
 	}
 	if err := os.MkdirAll(filepath.Dir(dir), 0o755); err != nil {
-		return "", noCache(err)
+		return "", cacheError(err)
 	}
 	// Run one build at a time per machine. Each build uses all cores, so parallel builds would all
 	// finish late.
@@ -119,7 +119,7 @@ func (r recipe) build(ctx context.Context) (string, error) {
 	if hasBinary(bin) { // another process was faster
 		return bin, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, buildWithin)
+	ctx, cancel := context.WithTimeout(ctx, buildTimeout)
 	defer cancel()
 	if err := r.buildInto(ctx, dir); err != nil {
 		return "", fmt.Errorf("etcdtest: build %s of etcd %s: %w", r.name(), r.version, err)
@@ -139,7 +139,7 @@ func (r recipe) name() string {
 func (r recipe) cacheDir() (string, error) {
 	files, err := fs.Glob(templates, path.Join("servers", r.version, "*.tmpl"))
 	if err != nil || len(files) == 0 || strings.ContainsAny(r.version, `/*?[\`) {
-		return "", fmt.Errorf("etcdtest: no etcd %q here, only %s", r.version, strings.Join(Versions(), ", "))
+		return "", fmt.Errorf("etcdtest: unknown etcd release %q; use one of %s", r.version, strings.Join(Versions(), ", "))
 	}
 	sum := sha256.New()
 	fmt.Fprintln(sum, runtime.Version(), runtime.GOOS, runtime.GOARCH)
@@ -156,7 +156,7 @@ func (r recipe) cacheDir() (string, error) {
 	}
 	root, err := cacheRoot()
 	if err != nil {
-		return "", noCache(err)
+		return "", cacheError(err)
 	}
 	kind := "servers"
 	if r.source != "" {
@@ -167,9 +167,9 @@ func (r recipe) cacheDir() (string, error) {
 
 // Remember HOME and the cache directory from the start of the process. A test may set another HOME.
 // A build there would leave a module cache that the test cannot remove.
-var home, homesCaches, errHome = atHome()
+var home, homeCacheDir, errHome = readHome()
 
-func atHome() (home, caches string, err error) {
+func readHome() (home, caches string, err error) {
 	caches, err = os.UserCacheDir()
 	return os.Getenv("HOME"), caches, err
 }
@@ -178,11 +178,11 @@ func cacheRoot() (string, error) {
 	if os.Getenv("XDG_CACHE_HOME") != "" || errHome != nil {
 		return os.UserCacheDir()
 	}
-	return homesCaches, nil
+	return homeCacheDir, nil
 }
 
-func noCache(err error) error {
-	return fmt.Errorf("etcdtest: servers are built into the user's cache directory, which HOME or XDG_CACHE_HOME names: %w", err)
+func cacheError(err error) error {
+	return fmt.Errorf("etcdtest: cannot use the cache directory for server binaries (set HOME or XDG_CACHE_HOME to a writable directory): %w", err)
 }
 
 // read returns a template file of the release. For a program, r.source replaces main.go.
@@ -222,12 +222,12 @@ func (r recipe) buildInto(ctx context.Context, dir string) error {
 	}
 	cmd.SysProcAttr = &syscall.SysProcAttr{}
 	dieWithParent(cmd.SysProcAttr)
-	runtime.LockOSThread() // see process.live
+	runtime.LockOSThread() // see process.runAndWait
 	defer runtime.UnlockOSThread()
 	// The compilers survive a kill of the go command. WaitDelay limits the wait for their output.
 	cmd.WaitDelay = 10 * time.Second
-	if said, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%w\n%s", errors.Join(err, context.Cause(ctx)), said)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w\n%s", errors.Join(err, context.Cause(ctx)), output)
 	}
 	if err := flush(filepath.Join(out, r.name())); err != nil {
 		return err
@@ -270,7 +270,7 @@ func (r recipe) write(dir string) error {
 func lock(ctx context.Context, path string) (unlock func(), err error) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o644) // another user may have made it
 	if err != nil {
-		return nil, noCache(err)
+		return nil, cacheError(err)
 	}
 	for {
 		// A blocking Flock would ignore ctx.

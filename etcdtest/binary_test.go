@@ -11,18 +11,18 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// reports lists the releases that report a version other than their name.
-var reports = map[string]string{"3.8.0-alpha.0": "3.7.0-beta.0"}
+// reportedVersions lists the releases that report a version other than their name.
+var reportedVersions = map[string]string{"3.8.0-alpha.0": "3.7.0-beta.0"}
 
-// everyRun lists the releases of a default test run; "" is the embedded server. Each release takes
-// almost a minute to build.
-var everyRun = []string{"", "3.5.37", process}
+// defaultReleases lists the releases of a default test run; "" is the embedded server.
+// Each release takes almost a minute to build.
+var defaultReleases = []string{"", "3.5.37", processRelease}
 
-// needs skips a test of servers that a plain run does not build.
-func needs(t *testing.T, version string) {
+// skipUnlessEnabled skips the test unless the release is in defaultReleases or all releases are enabled.
+func skipUnlessEnabled(t *testing.T, version string) {
 	t.Helper()
-	if !slices.Contains(everyRun, version) && os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" {
-		t.Skipf("etcd %s is built only with ETCDJOIN_ALL_VERSIONS=1 in the environment, as .ci/run has it", version)
+	if !slices.Contains(defaultReleases, version) && os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" {
+		t.Skipf("set ETCDJOIN_ALL_VERSIONS=1 to test with etcd %s", version)
 	}
 }
 
@@ -32,12 +32,12 @@ func TestEveryVersionServesAndReportsItsVersion(t *testing.T) {
 	for _, version := range etcdtest.Versions() {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			needs(t, version)
+			skipUnlessEnabled(t, version)
 			cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithTLS())
 			status, err := cluster.Client().Status(t.Context(), cluster.Endpoints()[0])
 			require.NoError(t, err)
 			want := version
-			if r, ok := reports[version]; ok {
+			if r, ok := reportedVersions[version]; ok {
 				want = r
 			}
 			assert.Equal(t, want, status.Version)

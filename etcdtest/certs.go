@@ -81,7 +81,7 @@ func (c *Cluster) issue(of func(*certs) *authority, change func(*x509.Certificat
 	c.tb.Helper()
 	all := c.certs()
 	if all == nil {
-		c.tb.Fatal("etcdtest: no server of the cluster speaks TLS, so it has no authorities")
+		c.tb.Fatal("etcdtest: cannot issue a certificate because the cluster has no CA: use WithTLS")
 	}
 	leaf := leafTemplate("changed")
 	change(leaf)
@@ -135,8 +135,7 @@ func (c *Cluster) needCerts() (*certs, error) {
 	return c.issued, err
 }
 
-// certs are the authorities of one cluster, each with the one certificate it
-// has issued.
+// certs holds the CAs of a cluster, each with its default certificate.
 type certs struct {
 	client, peer, untrustedCA *authority
 }
@@ -151,7 +150,7 @@ type authority struct {
 
 func newCerts(dir string) (*certs, error) {
 	var c certs
-	for name, into := range map[string]**authority{"client": &c.client, "peer": &c.peer, "stranger": &c.untrustedCA} {
+	for name, into := range map[string]**authority{"client": &c.client, "peer": &c.peer, "untrusted": &c.untrustedCA} {
 		a, err := newAuthority(filepath.Join(dir, name), name)
 		if err != nil {
 			return nil, fmt.Errorf("etcdtest: certificates: %w", err)

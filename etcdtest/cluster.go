@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// startWithin is how long a fresh cluster may take until it takes writes.
-const startWithin = 3 * time.Minute
+// startTimeout limits the time until a new cluster accepts writes.
+const startTimeout = 3 * time.Minute
 
 // A Cluster is a running etcd cluster that ends with its test. Its methods may be called from any
 // goroutine. Methods without an error result report failures with FailNow on the test that started
@@ -37,23 +37,23 @@ type Cluster struct {
 	ctx    context.Context // ends with the cluster; tb.Context already ends before the cleanups
 	cancel context.CancelFunc
 
-	mu      sync.Mutex
-	over    bool      // the cluster is closed
-	issued  *certs    // nil as long as no server needs any
-	servers []*Server // voters and joiners
-	client  *clientv3.Client
-	clients []*clientv3.Client
+	mu       sync.Mutex
+	isClosed bool
+	issued   *certs    // nil as long as no server needs any
+	servers  []*Server // voters and joiners
+	client   *clientv3.Client
+	clients  []*clientv3.Client
 }
 
 // Start starts a fresh cluster of n voters and returns when all of them serve
-// and a write has succeeded. It fails the test if that takes over three minutes, the
-// building of a binary not counted. With none it starts nothing, and
-// [Cluster.NewServer] has ports and directories for servers that the test starts itself:
-// the first by [Server.StartArgs] with "--initial-cluster-state=new".
+// and a write has succeeded. It fails the test if that takes over three minutes, not
+// counting the build of a binary. If n is 0, it starts nothing. The test can then create
+// servers with [Cluster.NewServer], and start the first one with [Server.StartArgs] and
+// "--initial-cluster-state=new".
 //
-// Each test that calls methods of a cluster starts its own. They fail the test that is given
-// here: from a parallel subtest of it, or the function given to f.Fuzz, that is a panic and
-// ends all tests of the package. Start cannot be used in TestMain: it panics if tb is nil.
+// Each test should start its own cluster, because the cluster's methods report failures to tb.
+// A failure in a parallel subtest of tb or in a fuzz function causes a panic, which ends all
+// tests of the package. Start cannot be used in TestMain: it panics if tb is nil.
 func Start(tb testing.TB, n int, opts ...Option) *Cluster {
 	if tb == nil {
 		panic("etcdtest: Start needs the testing.TB of a running test: call it in each test, not in TestMain")
@@ -80,10 +80,10 @@ func Start(tb testing.TB, n int, opts ...Option) *Cluster {
 			tb.Fatal(err)
 		}
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, startWithin)
+	ctx, cancel := context.WithTimeout(c.ctx, startTimeout)
 	defer cancel()
 	if err := c.waitForWrites(ctx); err != nil {
-		tb.Fatalf("etcdtest: the cluster of %d does not serve: %v", n, err)
+		tb.Fatalf("etcdtest: the cluster of %d voters did not become ready: %v", n, err)
 	}
 	return c
 }
@@ -127,7 +127,7 @@ func (c *Cluster) NewServer(name string, opts ...ServerOption) *Server {
 // Joiners are not included.
 func (c *Cluster) Servers() []*Server { return append([]*Server{}, c.voters...) }
 
-// Endpoints are the client URLs of [Cluster.Servers].
+// Endpoints returns the client URLs of [Cluster.Servers].
 func (c *Cluster) Endpoints() []string { return clientURLs(c.voters) }
 
 // Client returns the shared client for [Cluster.Servers]. It logs nothing and is closed with the
@@ -166,9 +166,9 @@ func (c *Cluster) ClientAt(urls ...string) *clientv3.Client {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.over {
+	if c.isClosed {
 		cli.Close()
-		c.tb.Fatal("etcdtest: new client: the test of its cluster is over")
+		c.tb.Fatal("etcdtest: new client: the test that started the cluster has ended")
 	}
 	c.clients = append(c.clients, cli)
 	return cli
@@ -180,7 +180,7 @@ func (c *Cluster) dialURLs(urls []string, opts ...grpc.DialOption) (*clientv3.Cl
 	if secure := slices.DeleteFunc(slices.Clone(urls), isPlain); len(secure) > 0 {
 		conf = c.ClientTLS()
 		if len(secure) < len(urls) {
-			opts = append(opts, eachByItsScheme(secure, conf)...)
+			opts = append(opts, perEndpointTLS(secure, conf)...)
 		}
 	}
 	cli, err := clientv3.New(clientv3.Config{
@@ -197,19 +197,19 @@ func (c *Cluster) dialURLs(urls []string, opts ...grpc.DialOption) (*clientv3.Cl
 
 func isPlain(url string) bool { return !strings.HasPrefix(url, "https://") }
 
-// eachByItsScheme makes a client use TLS only for the URLs in secure. By default, clientv3 uses the
+// perEndpointTLS makes a client use TLS only for the URLs in secure. By default, clientv3 uses the
 // scheme of its first endpoint for all endpoints.
-func eachByItsScheme(secure []string, conf *tls.Config) []grpc.DialOption {
+func perEndpointTLS(secure []string, conf *tls.Config) []grpc.DialOption {
 	if conf = conf.Clone(); conf == nil {
 		conf = &tls.Config{} // the URLs are outside this cluster
 	}
 	conf.NextProtos = []string{"h2"}
-	plain, over := net.Dialer{}, tls.Dialer{Config: conf}
+	plain, encrypted := net.Dialer{}, tls.Dialer{Config: conf}
 	return []grpc.DialOption{
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // the dialer handles TLS
 		grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
 			if slices.Contains(secure, "https://"+addr) {
-				return over.DialContext(ctx, "tcp", addr)
+				return encrypted.DialContext(ctx, "tcp", addr)
 			}
 			return plain.DialContext(ctx, "tcp", addr)
 		}),
@@ -250,7 +250,7 @@ func (c *Cluster) waitServing(ctx context.Context) error {
 func (c *Cluster) close() {
 	c.cancel()
 	c.mu.Lock()
-	c.over = true
+	c.isClosed = true
 	servers, clients := c.servers, c.clients
 	c.mu.Unlock()
 	if c.tb.Failed() {

@@ -19,16 +19,16 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// process is the version for tests of processes.
-const process = "3.7.4"
+// processRelease is the release for tests that need a server process.
+const processRelease = "3.7.4"
 
 func TestAFreshClusterTakesWrites(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]etcdtest.Option{
 		"embedded":      nil,
 		"embedded, TLS": {etcdtest.WithTLS()},
-		"process":       {etcdtest.WithVersion(process)},
-		"process, TLS":  {etcdtest.WithVersion(process), etcdtest.WithTLS()},
+		"process":       {etcdtest.WithVersion(processRelease)},
+		"process, TLS":  {etcdtest.WithVersion(processRelease), etcdtest.WithTLS()},
 	} {
 		for _, n := range []int{1, 3} {
 			t.Run(fmt.Sprintf("%s, %d", name, n), func(t *testing.T) {
@@ -39,8 +39,8 @@ func TestAFreshClusterTakesWrites(t *testing.T) {
 				require.NoError(t, err)
 				assert.Len(t, list.Members, n)
 				for _, s := range cluster.Servers() {
-					takesWrites(t, cluster.ClientFor(s))
-					answers(t, nil, s.MetricsURL+"/health")
+					assertWritable(t, cluster.ClientFor(s))
+					assertHTTPOK(t, nil, s.MetricsURL+"/health")
 				}
 			})
 		}
@@ -51,16 +51,16 @@ func TestTLSPortsRequireCertificateOfTheirCA(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithTLS())
 	s := cluster.Servers()[0]
-	answers(t, cluster.ClientTLS(), s.ClientURL+"/version")
-	answers(t, cluster.PeerTLS(), s.PeerURL+"/version")
+	assertHTTPOK(t, cluster.ClientTLS(), s.ClientURL+"/version")
+	assertHTTPOK(t, cluster.PeerTLS(), s.PeerURL+"/version")
 	for name, conf := range map[string]*tls.Config{
-		"a stranger's": cluster.WrongTLS(),
-		"none":         {RootCAs: cluster.WrongTLS().RootCAs},
+		"certificate of an unknown CA": cluster.WrongTLS(),
+		"no certificate":               {RootCAs: cluster.WrongTLS().RootCAs},
 	} {
-		assert.Zero(t, get(t, conf, s.ClientURL+"/version"), "client port, %s", name)
-		assert.Zero(t, get(t, conf, s.PeerURL+"/version"), "peer port, %s", name)
+		assert.Zero(t, httpStatus(t, conf, s.ClientURL+"/version"), "client port, %s", name)
+		assert.Zero(t, httpStatus(t, conf, s.PeerURL+"/version"), "peer port, %s", name)
 	}
-	assert.Zero(t, get(t, cluster.PeerTLS(), s.ClientURL+"/version"), "the peers' on the client port")
+	assert.Zero(t, httpStatus(t, cluster.PeerTLS(), s.ClientURL+"/version"), "the client port must reject the peer certificate")
 }
 
 func TestAClientWithAWrongCertificateGetsNoAnswer(t *testing.T) {
@@ -92,9 +92,9 @@ func TestSettingsReachTheServer(t *testing.T) {
 	const quota = 3 << 20
 	for name, opts := range map[string][]etcdtest.Option{
 		"embedded":            {etcdtest.WithConfig(func(c *embed.Config) { c.QuotaBackendBytes = quota })},
-		"process":             {etcdtest.WithArgs(fmt.Sprintf("--quota-backend-bytes=%d", quota)), etcdtest.WithVersion(process)},
+		"process":             {etcdtest.WithArgs(fmt.Sprintf("--quota-backend-bytes=%d", quota)), etcdtest.WithVersion(processRelease)},
 		"embedded, WithQuota": {etcdtest.WithQuota(quota)},
-		"process, WithQuota":  {etcdtest.WithQuota(quota), etcdtest.WithVersion(process)},
+		"process, WithQuota":  {etcdtest.WithQuota(quota), etcdtest.WithVersion(processRelease)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -112,13 +112,15 @@ func TestClientIsTheSameAtEachCall(t *testing.T) {
 	cluster := etcdtest.Start(t, 1)
 	assert.Same(t, cluster.Client(), cluster.Client())
 	assert.NotSame(t, cluster.Client(), cluster.ClientFor(cluster.Servers()...))
-	t.Cleanup(func() { assert.NotZero(t, cluster.Leader().MemberID(), "it still serves the test's own cleanups") })
+	t.Cleanup(func() {
+		assert.NotZero(t, cluster.Leader().MemberID(), "the cluster must still run during the test's cleanups")
+	})
 }
 
 // Cluster methods must work while one of three voters is paused or partitioned.
 func TestClusterMethodsWorkWithOneVoterUnavailable(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 3, etcdtest.WithVersion(process), etcdtest.WithLinks(), etcdtest.WithQuota(1<<20),
+	cluster := etcdtest.Start(t, 3, etcdtest.WithVersion(processRelease), etcdtest.WithLinks(), etcdtest.WithQuota(1<<20),
 		etcdtest.ForVoter(1, etcdtest.WithSchemes("https", "http"))) // the other voters use plain HTTP
 	first := cluster.Servers()[0]
 	first.Pause()
@@ -148,36 +150,36 @@ func TestLeaderReturnsNewLeaderAfterKill(t *testing.T) {
 
 func TestWrongArgumentsAreRefused(t *testing.T) {
 	t.Parallel()
-	nowhere := func(string) []string { return nil }
+	noURLs := func(string) []string { return nil }
 	for _, tc := range []struct {
-		said string
-		do   func(testing.TB)
+		message string
+		do      func(testing.TB)
 	}{
 		{"-1 voters", func(tb testing.TB) { etcdtest.Start(tb, -1) }},
 		{"-1 writers", func(tb testing.TB) { etcdtest.Start(tb, 0).Writers(-1) }},
 		{"option is nil", func(tb testing.TB) { etcdtest.Start(tb, 1, nil) }},
-		{"gives it no URL", func(tb testing.TB) { etcdtest.Start(tb, 1, etcdtest.WithPeerURLs(nowhere)) }},
-		{"gives it no URL", func(tb testing.TB) { etcdtest.Start(tb, 1, etcdtest.WithClientURLs(nowhere)) }},
+		{"returned no URL", func(tb testing.TB) { etcdtest.Start(tb, 1, etcdtest.WithPeerURLs(noURLs)) }},
+		{"returned no URL", func(tb testing.TB) { etcdtest.Start(tb, 1, etcdtest.WithClientURLs(noURLs)) }},
 	} {
-		assert.Contains(t, fatal(tc.do), tc.said)
+		assert.Contains(t, fatalMessage(tc.do), tc.message)
 	}
 }
 
 // The first voter cannot serve either, but only because the second has exited.
 func TestStartFailureNamesVoterThatExited(t *testing.T) {
 	t.Parallel()
-	said := fatal(func(tb testing.TB) {
+	message := fatalMessage(func(tb testing.TB) {
 		etcdtest.Start(tb, 2, etcdtest.WithVersion("3.7.4"), etcdtest.ForVoter(2, etcdtest.WithArgs("--no-such-flag")))
 	})
-	assert.Contains(t, said, "voter-2 does not serve")
-	assert.Contains(t, said, "no-such-flag")
+	assert.Contains(t, message, "voter-2 does not serve")
+	assert.Contains(t, message, "no-such-flag")
 }
 
-// The panic would end the whole test process.
+// etcd panics on such a log, which would end the whole test process.
 func TestEmbeddedServerRefusesLogOfTooOldRelease(t *testing.T) {
 	t.Parallel()
 	if strings.HasPrefix(version.Version, "3.6.") {
-		t.Skip("the embedded one, of 3.6, reads the log of 3.5")
+		t.Skip("the embedded server is etcd 3.6, which can read the log of 3.5")
 	}
 	old := etcdtest.WithVersion("3.5.37")
 	cluster := etcdtest.Start(t, 1, old)
@@ -191,21 +193,21 @@ func TestEmbeddedServerRefusesLogOfTooOldRelease(t *testing.T) {
 			cluster.NewServer("clone").CopyData(cluster.NewServer("node", old))
 		},
 	} {
-		assert.Contains(t, fatal(f), "use WithVersion")
+		assert.Contains(t, fatalMessage(f), "use WithVersion")
 	}
 }
 
-// answers waits until url returns status 200. It retries because etcd allows five seconds for a
+// assertHTTPOK waits until url returns status 200. It retries because etcd allows five seconds for a
 // request on a peer port, and a busy machine may need more.
-func answers(t *testing.T, conf *tls.Config, url string) {
+func assertHTTPOK(t *testing.T, conf *tls.Config, url string) {
 	t.Helper()
-	assert.Eventually(t, func() bool { return get(t, conf, url) == http.StatusOK }, late, soon, url)
+	assert.Eventually(t, func() bool { return httpStatus(t, conf, url) == http.StatusOK }, longWait, shortWait, url)
 }
 
-func get(t *testing.T, conf *tls.Config, url string) int {
+func httpStatus(t *testing.T, conf *tls.Config, url string) int {
 	t.Helper()
 	client := http.Client{
-		Timeout:   late,
+		Timeout:   longWait,
 		Transport: &http.Transport{TLSClientConfig: conf, DisableKeepAlives: true},
 	}
 	resp, err := client.Get(url)
@@ -216,7 +218,7 @@ func get(t *testing.T, conf *tls.Config, url string) int {
 	return resp.StatusCode
 }
 
-func TestStartWithoutTestExplainsItself(t *testing.T) {
+func TestStartPanicsWithAdviceIfTBIsNil(t *testing.T) {
 	defer func() { require.Contains(t, recover(), "not in TestMain") }()
 	etcdtest.Start(nil, 1)
 }

@@ -22,7 +22,7 @@ func TestConfigFlagsTranslatesAssignments(t *testing.T) {
 	assert.ElementsMatch(t, []string{"--max-learners=3", "--strict-reconfig-check=false", "--backend-batch-interval=1s", "--wal-dir=/data/one"}, flags)
 }
 
-func TestConfigFlagsNamesImportForOtherChanges(t *testing.T) {
+func TestConfigFlagsRejectsChangesThatNeedEmbeddedServer(t *testing.T) {
 	for want, change := range map[string]func(*embed.Config){
 		"ElectionMs":  func(c *embed.Config) { c.ElectionMs /= 2 },
 		"PeerAutoTLS": func(c *embed.Config) { c.PeerAutoTLS = true },

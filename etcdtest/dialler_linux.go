@@ -12,17 +12,17 @@ import (
 	"time"
 )
 
-const canTellDiallers = true
+const canIdentifyDialler = true
 
-// dialled reports whether the local process pid opened conn. came is the time when conn was
+// dialled reports whether the local process pid opened conn. acceptedAt is the time when conn was
 // accepted.
-func dialled(pid int, conn *net.TCPConn, came time.Time) bool {
+func dialled(pid int, conn *net.TCPConn, acceptedAt time.Time) bool {
 	if conn == nil {
 		return false
 	}
 	far := conn.RemoteAddr().(*net.TCPAddr).AddrPort()
 	near := conn.LocalAddr().(*net.TCPAddr).AddrPort()
-	inode := sockets.inode(far, near, came)
+	inode := sockets.inode(far, near, acceptedAt)
 	return inode != "" && holdsSocket(pid, inode)
 }
 
@@ -52,7 +52,7 @@ func (k *kernelTables) inode(local, remote netip.AddrPort, since time.Time) stri
 		k.text = string(four) + string(six)
 	}
 	for _, family := range []func(netip.Addr) []byte{netip.Addr.AsSlice, mapped} {
-		_, rest, found := strings.Cut(k.text, inKernel(local, family)+" "+inKernel(remote, family)+" ")
+		_, rest, found := strings.Cut(k.text, procNetAddress(local, family)+" "+procNetAddress(remote, family)+" ")
 		if f := strings.Fields(rest[:min(len(rest), 200)]); found && len(f) > 6 {
 			return f[6]
 		}
@@ -66,9 +66,9 @@ func mapped(a netip.Addr) []byte {
 	return raw[:]
 }
 
-// inKernel formats an address as in /proc/net/tcp: 32-bit words in native byte order, then the
+// procNetAddress formats an address as in /proc/net/tcp: 32-bit words in native byte order, then the
 // port, all in hex.
-func inKernel(end netip.AddrPort, family func(netip.Addr) []byte) string {
+func procNetAddress(end netip.AddrPort, family func(netip.Addr) []byte) string {
 	var text strings.Builder
 	for raw := family(end.Addr().Unmap()); len(raw) >= 4; raw = raw[4:] {
 		fmt.Fprintf(&text, "%08X", binary.NativeEndian.Uint32(raw))
@@ -76,7 +76,7 @@ func inKernel(end netip.AddrPort, family func(netip.Addr) []byte) string {
 	return fmt.Sprintf("%s:%04X", text.String(), end.Port())
 }
 
-// holdsSocket says whether the process has this socket open.
+// holdsSocket reports whether the process has this socket open.
 func holdsSocket(pid int, inode string) bool {
 	fds, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", pid))
 	for _, fd := range fds {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-const canTellDiallers = false
+const canIdentifyDialler = false
 
 // dialled is never called, because [OnlyFrom] fails the test on this system.
 func dialled(int, *net.TCPConn, time.Time) bool { return false }

@@ -45,7 +45,7 @@ func (r embedded) kill()                  { r.Kill() }
 func (r embedded) ended() <-chan struct{} { return r.Done() }
 
 func (r embedded) signal(syscall.Signal) error {
-	return errors.New("an embedded server is no process of its own: use WithVersion")
+	return errors.New("an embedded server cannot receive signals: use WithVersion")
 }
 
 func (r embedded) result() (int, error) {

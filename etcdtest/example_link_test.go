@@ -30,10 +30,10 @@ func ExampleLink_Serve() {
 	}
 	resp.Body.Close()
 	fmt.Println(resp.StatusCode, resp.Header.Get("Server"))
-	fmt.Println(visits.Count("/members"), "asked for its members,", visits.Count("/raft"), "sent it raft")
+	fmt.Println(visits.Count("/members"), "request for /members,", visits.Count("/raft"), "for /raft")
 	// Output:
 	// 403 nginx
-	// 1 asked for its members, 0 sent it raft
+	// 1 request for /members, 0 for /raft
 }
 
 // By mistake, the peer URL of a new node leads to an existing voter.
@@ -67,21 +67,21 @@ func ExampleLink_Freeze() {
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // long enough to send the request
 	defer cancel()
 	_, err := client.MemberAddAsLearner(ctx, []string{"http://127.0.0.1:1"})
-	fmt.Println("given up:", errors.Is(err, context.DeadlineExceeded))
-	fmt.Println("members:", count(t.Context(), cluster.Client()))
+	fmt.Println("timed out:", errors.Is(err, context.DeadlineExceeded))
+	fmt.Println("members:", memberCount(t.Context(), cluster.Client()))
 
 	link.Heal()
-	for count(t.Context(), cluster.Client()) == 1 {
+	for memberCount(t.Context(), cluster.Client()) == 1 {
 		time.Sleep(10 * time.Millisecond)
 	}
-	fmt.Println("members, later:", count(t.Context(), cluster.Client()))
+	fmt.Println("members, later:", memberCount(t.Context(), cluster.Client()))
 	// Output:
-	// given up: true
+	// timed out: true
 	// members: 1
 	// members, later: 2
 }
 
-func count(ctx context.Context, client *clientv3.Client) int {
+func memberCount(ctx context.Context, client *clientv3.Client) int {
 	list, err := client.MemberList(ctx)
 	if err != nil {
 		return -1
@@ -101,8 +101,8 @@ func ExampleWithLinks() {
 		fmt.Println(err)
 		return
 	}
-	fmt.Println("it gets its data all the same:", node.WaitServing(t.Context()) == nil)
-	// Output: it gets its data all the same: true
+	fmt.Println("the learner still catches up:", node.WaitServing(t.Context()) == nil)
+	// Output: the learner still catches up: true
 }
 
 // Cut only the raft connections from the second server to the first. Other requests of the second
@@ -110,7 +110,7 @@ func ExampleWithLinks() {
 func ExampleOnlyFrom() {
 	t := newT() // in a test, use its *testing.T
 	defer t.end()
-	cluster := etcdtest.Start(t, 3, etcdtest.WithLinks(), etcdtest.WithVersion(process))
+	cluster := etcdtest.Start(t, 3, etcdtest.WithLinks(), etcdtest.WithVersion(processRelease))
 	first, second := cluster.Servers()[0], cluster.Servers()[1]
 	first.Link().Cut(etcdtest.OnlyFrom(second), etcdtest.OnlyRaft())
 }

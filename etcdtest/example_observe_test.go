@@ -87,8 +87,8 @@ import (
 
 func main() { fmt.Println(embed.NewConfig().ElectionMs) }
 `)
-	said, err := exec.CommandContext(t.Context(), bin).Output()
-	fmt.Print(string(said), err)
+	output, err := exec.CommandContext(t.Context(), bin).Output()
+	fmt.Print(string(output), err)
 	// Output:
 	// 1000
 	// <nil>

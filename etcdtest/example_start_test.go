@@ -25,7 +25,7 @@ func ExampleStart() {
 		return
 	}
 	cluster.Promote(id)
-	fmt.Println("members:", count(t.Context(), cluster.Client()))
+	fmt.Println("members:", memberCount(t.Context(), cluster.Client()))
 	// Output: members: 2
 }
 

@@ -18,13 +18,13 @@ func folder(tb testing.TB) string {
 	if os.Getenv("TMPDIR") != "" || room > enoughSpace || free(disk) <= room {
 		return tb.TempDir()
 	}
-	dir, err := os.MkdirTemp(disk, "etcdtest") //nolint:usetesting // that one is in the other
+	dir, err := os.MkdirTemp(disk, "etcdtest") //nolint:usetesting // tb.TempDir would use the small default directory
 	if err != nil {
 		return tb.TempDir()
 	}
 	tb.Cleanup(func() {
 		if err := os.RemoveAll(dir); err != nil {
-			tb.Errorf("etcdtest: what the servers have left: %v", err)
+			tb.Errorf("etcdtest: remove the data directories: %v", err)
 		}
 	})
 	return dir

@@ -17,17 +17,17 @@ const smallEnv = "ETCDTEST_SMALL"
 func TestServersUseVarTmpIfTmpIsSmall(t *testing.T) {
 	t.Parallel()
 	if os.Getenv(smallEnv) != "" {
-		if err := syscall.Mount("tmpfs", "/tmp", "tmpfs", 0, "size=100m"); err != nil { // etcd's log does not fit
+		if err := syscall.Mount("tmpfs", "/tmp", "tmpfs", 0, "size=100m"); err != nil { // too small for etcd's WAL
 			t.Skip(err)
 		}
 		assert.True(t, strings.HasPrefix(Start(t, 1, WithVersion("3.7.4")).Servers()[0].Dir, "/var/tmp/"))
 		return
 	}
 	if err := syscall.Access("/var/tmp", 2); err != nil || free("/var/tmp") < 1<<30 {
-		t.Skipf("/var/tmp has no room: %v", err)
+		t.Skipf("/var/tmp is not writable or has less than 1 GiB free: %v", err)
 	}
 	if bin := Binary(t, "3.7.4"); strings.HasPrefix(bin, "/tmp/") { // the mount would hide the binary
-		t.Skipf("the servers are in /tmp themselves: %s", bin)
+		t.Skipf("the server binary is in /tmp: %s", bin)
 	}
 	child := exec.Command(os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
 	child.Env = append(os.Environ(), smallEnv+"=1", "TMPDIR=")
@@ -38,7 +38,7 @@ func TestServersUseVarTmpIfTmpIsSmall(t *testing.T) {
 	}
 	out, err := child.CombinedOutput()
 	if _, ended := err.(*exec.ExitError); err != nil && !ended || strings.Contains(string(out), "--- SKIP") {
-		t.Skipf("no mount of its own can be made here: %v\n%s", err, out)
+		t.Skipf("cannot create a private mount on this machine: %v\n%s", err, out)
 	}
 	require.NoError(t, err, "%s", out)
 }

@@ -20,15 +20,15 @@ func TestLearnerCanBeAddedStartedAndPromoted(t *testing.T) {
 	}{
 		"embedded":       {},
 		"embedded, TLS":  {opts: []etcdtest.Option{etcdtest.WithTLS()}},
-		"process":        {version: process},
-		"process, TLS":   {version: process, opts: []etcdtest.Option{etcdtest.WithTLS()}},
+		"process":        {version: processRelease},
+		"process, TLS":   {version: processRelease, opts: []etcdtest.Option{etcdtest.WithTLS()}},
 		"links, TLS":     {opts: []etcdtest.Option{etcdtest.WithLinks(), etcdtest.WithTLS()}},
 		"3.4":            {version: "3.4.13"},
-		"links, process": {version: process, opts: []etcdtest.Option{etcdtest.WithLinks()}},
+		"links, process": {version: processRelease, opts: []etcdtest.Option{etcdtest.WithLinks()}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			needs(t, tc.version)
+			skipUnlessEnabled(t, tc.version)
 			cluster := etcdtest.Start(t, 1, append(tc.opts, etcdtest.WithVersion(tc.version))...)
 			s := cluster.NewServer("joiner")
 			id := cluster.AddLearner(s)
@@ -38,12 +38,12 @@ func TestLearnerCanBeAddedStartedAndPromoted(t *testing.T) {
 			require.NoError(t, s.WaitServing(t.Context()))
 			cluster.Promote(id)
 
-			joined := cluster.ClientFor(s)
-			require.Eventually(t, func() bool { // it learns of its promotion a moment later
-				_, err := joined.MemberList(t.Context())
+			startWithLearner := cluster.ClientFor(s)
+			require.Eventually(t, func() bool { // the new voter applies its promotion a moment later
+				_, err := startWithLearner.MemberList(t.Context())
 				return err == nil
-			}, late, 10*time.Millisecond, "the member list through the new voter")
-			list, err := joined.MemberList(t.Context())
+			}, longWait, 10*time.Millisecond, "the new voter must serve the member list")
+			list, err := startWithLearner.MemberList(t.Context())
 			require.NoError(t, err)
 			require.Len(t, list.Members, 2)
 			for _, m := range list.Members {
@@ -64,7 +64,7 @@ func TestClusterMethodsWorkAfterFirstVoterIsReplaced(t *testing.T) {
 	require.Eventually(t, func() bool {
 		_, err := cli.MemberRemove(t.Context(), old) // use the remaining voter: a leader that removes itself may exit before it responds
 		return err == nil || errors.Is(err, rpctypes.ErrMemberNotFound)
-	}, late, soon, "voters must have been connected for five seconds")
+	}, longWait, shortWait, "voters must have been connected for five seconds")
 
 	cluster.PutSmall(100)
 	assert.Equal(t, id, s.MemberID())
@@ -75,7 +75,7 @@ func TestClusterMethodsWorkAfterFirstVoterIsReplaced(t *testing.T) {
 
 func TestJoinerCanRunNewerVersionThanCluster(t *testing.T) {
 	t.Parallel()
-	needs(t, "3.6.17")
+	skipUnlessEnabled(t, "3.6.17")
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.37"))
 	s := cluster.NewServer("newer", etcdtest.WithVersion("3.6.17"))
 	id := cluster.AddLearner(s)
@@ -96,22 +96,22 @@ func TestDirectlyAddedVoterRestoresQuorumWhenStarted(t *testing.T) {
 	cluster.AddVoter(s)
 	require.NoError(t, s.Start(cluster.InitialCluster(s)))
 	require.NoError(t, s.WaitServing(t.Context()))
-	takesWrites(t, cluster.Client())
+	assertWritable(t, cluster.Client())
 }
 
 // A member that lost its data panics, so this test needs server processes.
 func TestWipedLearnerPanicsOnRestart(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(process))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(processRelease))
 	s := cluster.NewServer("joiner")
 	cluster.AddLearner(s)
 	require.NoError(t, s.Start(cluster.InitialCluster(s)))
 	require.NoError(t, s.WaitServing(t.Context()))
-	require.Eventually(t, func() bool { return reads(t, s) }, late, soon) // the leader now knows the learner's log position
+	require.Eventually(t, func() bool { return canRead(t, s) }, longWait, shortWait) // the leader now knows the learner's log position
 	s.Kill()
 	s.Wipe()
 	require.NoError(t, s.Start(""))
-	ended(t, s)
+	waitForExit(t, s)
 	assert.Equal(t, 2, s.ExitCode())
 	assert.ErrorContains(t, s.Err(), "panic: tocommit")
 }
@@ -119,7 +119,7 @@ func TestWipedLearnerPanicsOnRestart(t *testing.T) {
 // A busy machine can pause a server for several seconds.
 func TestInitialClusterWaitsForPausedServer(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(process))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(processRelease))
 	voter := cluster.Servers()[0]
 	voter.Pause()
 	time.AfterFunc(5*time.Second, voter.Resume)

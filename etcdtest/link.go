@@ -32,19 +32,19 @@ type Link struct {
 	scheme string
 	ports  *ports // reserved for this link alone
 
-	mu       sync.Mutex
-	listener linkListener
-	target   string
-	standIn  closer // the server at target, if the link started it
-	fault    fault
-	rate     int           // bytes per second each way, 0 without limit
-	delay    time.Duration // latency in each direction
-	free     [2]time.Time  // per direction, when the line is next free
-	conns    map[*linkConn]struct{}
-	changed  chan struct{} // closed and replaced whenever a setting changes
-	ctx      context.Context
-	end      context.CancelFunc
-	wg       sync.WaitGroup
+	mu           sync.Mutex
+	listener     linkListener
+	target       string
+	targetServer closer // the server at target, if the link started it
+	fault        fault
+	rate         int           // bytes per second each way, 0 without limit
+	delay        time.Duration // latency in each direction
+	free         [2]time.Time  // per direction, when the throttle allows the next bytes
+	conns        map[*linkConn]struct{}
+	changed      chan struct{} // closed and replaced whenever a setting changes
+	ctx          context.Context
+	end          context.CancelFunc
+	wg           sync.WaitGroup
 }
 
 type closer interface{ Close() error }
@@ -92,7 +92,7 @@ func (l *Link) open() error {
 	return l.setListenerState(accepting)
 }
 
-// Addr is the link's own "host:port".
+// Addr returns the link's own "host:port".
 func (l *Link) Addr() string { return l.addr }
 
 // URL returns the link's URL, with the scheme of its original target.
@@ -100,27 +100,27 @@ func (l *Link) URL() string { return l.scheme + "://" + l.addr }
 
 // Cut resets all open and new connections, as if the server had crashed. See [Link.Refuse] for a
 // closed port and [Link.Drop] for a network that drops packets.
-func (l *Link) Cut(which ...Which) { l.control(cut, which) }
+func (l *Link) Cut(which ...Which) { l.setFault(cut, which) }
 
 // CutRaft is [Link.Cut] with [OnlyRaft].
 func (l *Link) CutRaft() { l.Cut(OnlyRaft()) }
 
-// Refuse resets every connection and refuses new ones: nothing listens there.
-func (l *Link) Refuse() { l.control(refuse, nil) }
+// Refuse resets every connection and refuses new ones, like a closed port.
+func (l *Link) Refuse() { l.setFault(refuse, nil) }
 
 // Drop acts like a firewall that drops packets. Open connections stall, and connection attempts
 // hang until they time out. After [Link.Heal], the held bytes arrive.
-func (l *Link) Drop() { l.control(drop, nil) }
+func (l *Link) Drop() { l.setFault(drop, nil) }
 
 // Freeze holds all bytes in both directions, as if the process were paused. Connections stay open
 // and new ones are accepted. After [Link.Heal], all bytes arrive on the same connections with their
 // original gaps, up to one second in total. So the server executes a cancelled request before it
 // sees the cancellation.
-func (l *Link) Freeze(which ...Which) { l.control(freeze, which) }
+func (l *Link) Freeze(which ...Which) { l.setFault(freeze, which) }
 
 // SwallowResponses forwards requests and discards the responses, so that a request takes effect
 // without the client knowing. [Link.Heal] resets the connections that lost bytes.
-func (l *Link) SwallowResponses(which ...Which) { l.control(swallow, which) }
+func (l *Link) SwallowResponses(which ...Which) { l.setFault(swallow, which) }
 
 // Throttle limits the bandwidth in each direction, shared by all connections. 0 removes the limit.
 func (l *Link) Throttle(bytesPerSecond int) {
@@ -128,7 +128,7 @@ func (l *Link) Throttle(bytesPerSecond int) {
 	defer l.mu.Unlock()
 	l.rate = bytesPerSecond
 	l.free = [2]time.Time{}
-	l.announce()
+	l.notifyChange()
 }
 
 // Delay adds the latency d in each direction, so a round trip takes twice d. It can be combined
@@ -137,7 +137,7 @@ func (l *Link) Delay(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.delay = d
-	l.announce()
+	l.notifyChange()
 }
 
 // delayed waits until the delay of bytes read at the given time has passed, or c must be closed.
@@ -156,15 +156,15 @@ func (l *Link) delayed(c *linkConn, at time.Time) {
 	}
 }
 
-// line returns how many bytes may be in transit per connection and direction: one chunk plus what
+// capacity returns how many bytes may be in transit per connection and direction: one chunk plus what
 // arrives during the delay. Otherwise a delay would also limit the bandwidth.
-func (l *Link) line() int {
+func (l *Link) capacity() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.delay > 0 && l.rate == 0 {
-		return longLine
+		return maxInTransit
 	}
-	return min(longLine, chunkBytes+int(l.delay.Seconds()*float64(l.rate)))
+	return min(maxInTransit, chunkBytes+int(l.delay.Seconds()*float64(l.rate)))
 }
 
 // Heal removes the fault, the throttle and the delay, and restores the original target.
@@ -172,24 +172,24 @@ func (l *Link) Heal() {
 	l.tb.Helper()
 	l.Throttle(0)
 	l.Delay(0)
-	l.lead(l.own, nil)
-	l.control(pass, nil)
+	l.setTarget(l.own, nil)
+	l.setFault(pass, nil)
 }
 
-// Connections is how many connections the link carries now.
+// Connections returns the number of open connections through the link.
 func (l *Link) Connections() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.conns)
 }
 
-func (l *Link) control(m mode, which []Which) {
+func (l *Link) setFault(m mode, which []Which) {
 	l.tb.Helper()
 	f := fault{mode: m}
 	for _, w := range which {
 		w(&f)
 	}
-	if why := f.impossible(l); why != "" {
+	if why := f.filterProblem(l); why != "" {
 		l.tb.Fatalf("etcdtest: %s", why)
 	}
 	l.mu.Lock()
@@ -204,19 +204,19 @@ func (l *Link) control(m mode, which []Which) {
 	if err := l.setListenerState(m.listenerState()); err != nil {
 		l.tb.Errorf("etcdtest: link at %s: %v", l.addr, err)
 	}
-	l.announce()
+	l.notifyChange()
 }
 
-// announce wakes all that wait for a change. The caller holds the lock.
-func (l *Link) announce() {
+// notifyChange wakes all goroutines that wait for a change. The caller holds the lock.
+func (l *Link) notifyChange() {
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
 
 // close ends the link and all its connections.
 func (l *Link) close() {
-	l.control(refuse, nil)
-	l.lead("", nil)
+	l.setFault(refuse, nil)
+	l.setTarget("", nil)
 	l.mu.Lock()
 	l.end()
 	l.mu.Unlock()

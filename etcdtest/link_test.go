@@ -46,8 +46,8 @@ func echo(t *testing.T) *etcdtest.Link {
 type lineConn struct {
 	t *testing.T
 	net.Conn
-	in    *bufio.Reader
-	heard string // the incomplete line read so far
+	in      *bufio.Reader
+	partial string // the incomplete line read so far
 }
 
 func dial(t *testing.T, l *etcdtest.Link) *lineConn {
@@ -69,59 +69,59 @@ func dialAndRead(l *etcdtest.Link) error {
 	return err
 }
 
-// say sends a line and returns the error of reading it back within d.
-func (c *lineConn) say(line string, d time.Duration) error {
+// roundTrip sends a line and returns the error of reading it back within d.
+func (c *lineConn) roundTrip(line string, d time.Duration) error {
 	c.t.Helper()
 	if _, err := io.WriteString(c, line+"\n"); err != nil {
 		return err
 	}
-	return c.hear(line, d)
+	return c.expectLine(line, d)
 }
 
-func (c *lineConn) hear(line string, d time.Duration) error {
+func (c *lineConn) expectLine(line string, d time.Duration) error {
 	c.t.Helper()
 	if err := c.SetReadDeadline(time.Now().Add(d)); err != nil {
 		return err // a reset closed it
 	}
 	part, err := c.in.ReadString('\n')
-	c.heard += part
+	c.partial += part
 	if err != nil {
 		return err
 	}
-	assert.Equal(c.t, line+"\n", c.heard)
-	c.heard = ""
+	assert.Equal(c.t, line+"\n", c.partial)
+	c.partial = ""
 	return nil
 }
 
 const (
-	soon = 50 * time.Millisecond // long enough for a byte to cross a healthy link
-	late = time.Minute           // long enough even on a busy machine
+	shortWait = 50 * time.Millisecond // long enough for a byte to cross a healthy link
+	longWait  = time.Minute           // long enough even on a busy machine
 )
 
 func TestALinkForwardsInBothDirections(t *testing.T) {
 	t.Parallel()
 	l := echo(t)
 	a, b := dial(t, l), dial(t, l)
-	assert.NoError(t, a.say("x", late))
-	assert.NoError(t, b.say("GET", late), "the beginning of a request is no request yet")
+	assert.NoError(t, a.roundTrip("x", longWait))
+	assert.NoError(t, b.roundTrip("GET", longWait), "an incomplete HTTP request must be forwarded")
 	assert.Equal(t, 2, l.Connections())
 	long := strings.Repeat("0123456789", 100_000)
-	assert.NoError(t, a.say(long, late))
+	assert.NoError(t, a.roundTrip(long, longWait))
 	require.NoError(t, a.Conn.(*net.TCPConn).CloseWrite())
 	_, err := a.in.ReadByte()
-	assert.ErrorIs(t, err, io.EOF, "an orderly end passes")
+	assert.ErrorIs(t, err, io.EOF, "a normal close must be forwarded as EOF")
 }
 
 func TestCutLinkResetsConnections(t *testing.T) {
 	t.Parallel()
 	l := echo(t)
 	c := dial(t, l)
-	require.NoError(t, c.say("x", late))
+	require.NoError(t, c.roundTrip("x", longWait))
 	l.Cut()
-	assert.Error(t, c.say("y", late))
+	assert.Error(t, c.roundTrip("y", longWait))
 	assert.ErrorIs(t, dialAndRead(l), syscall.ECONNRESET)
 	l.Heal()
-	assert.NoError(t, dial(t, l).say("x", late))
+	assert.NoError(t, dial(t, l).roundTrip("x", longWait))
 }
 
 func TestLinkWithFullBuffersCanBeClosed(t *testing.T) {
@@ -137,7 +137,7 @@ func TestLinkWithFullBuffersCanBeClosed(t *testing.T) {
 			l.Throttle(64 << 10)
 			_ = c.SetWriteDeadline(time.Now().Add(time.Second))
 			_, err = c.Write(make([]byte, 64<<20))
-			require.ErrorIs(t, err, os.ErrDeadlineExceeded, "it is full")
+			require.ErrorIs(t, err, os.ErrDeadlineExceeded, "the write must block because the buffers are full")
 			end(l)
 		})
 	}
@@ -147,14 +147,14 @@ func TestFrozenLinkDeliversHeldBytesAfterHeal(t *testing.T) {
 	t.Parallel()
 	l := echo(t)
 	old := dial(t, l)
-	require.NoError(t, old.say("x", late))
+	require.NoError(t, old.roundTrip("x", longWait))
 	l.Freeze()
 	fresh := dial(t, l)
-	assert.Error(t, old.say("held", soon))
-	assert.Error(t, fresh.say("held", soon))
+	assert.Error(t, old.roundTrip("held", shortWait))
+	assert.Error(t, fresh.roundTrip("held", shortWait))
 	l.Heal()
-	assert.NoError(t, old.hear("held", late))
-	assert.NoError(t, fresh.hear("held", late))
+	assert.NoError(t, old.expectLine("held", longWait))
+	assert.NoError(t, fresh.expectLine("held", longWait))
 }
 
 func TestAThrottledLinkIsSlow(t *testing.T) {
@@ -163,13 +163,13 @@ func TestAThrottledLinkIsSlow(t *testing.T) {
 	c := dial(t, l)
 	l.Throttle(64 << 10)
 	began := time.Now()
-	require.NoError(t, c.say(strings.Repeat("x", 32<<10), late))
-	assert.Greater(t, time.Since(began), 300*time.Millisecond, "half a second's worth")
+	require.NoError(t, c.roundTrip(strings.Repeat("x", 32<<10), longWait))
+	assert.Greater(t, time.Since(began), 300*time.Millisecond, "32 KiB at 64 KiB/s should take about 500 ms")
 
 	l.Throttle(1)
-	assert.Error(t, c.say("y", soon))
+	assert.Error(t, c.roundTrip("y", shortWait))
 	l.Heal()
-	assert.NoError(t, c.hear("y", late), "what waits for a slow line does not wait on")
+	assert.NoError(t, c.expectLine("y", longWait), "Heal must release the throttled bytes")
 }
 
 func TestLinkDelayAddsLatencyAndKeepsBandwidth(t *testing.T) {
@@ -179,37 +179,37 @@ func TestLinkDelayAddsLatencyAndKeepsBandwidth(t *testing.T) {
 	l.Delay(150 * time.Millisecond)
 	for range 2 {
 		began := time.Now()
-		require.NoError(t, c.say("there and back", late))
+		require.NoError(t, c.roundTrip("there and back", longWait))
 		assert.Greater(t, time.Since(began), 300*time.Millisecond)
 	}
-	assert.NoError(t, c.say(strings.Repeat("x", 4<<20), late), "it is late, not slow")
+	assert.NoError(t, c.roundTrip(strings.Repeat("x", 4<<20), longWait), "a delay must not limit the bandwidth")
 	l.Heal()
-	require.NoError(t, c.say("at once", late))
+	require.NoError(t, c.roundTrip("at once", longWait))
 }
 
 func TestALinkClosesPromptlyDuringDelayOrDial(t *testing.T) {
 	t.Parallel()
-	silent := etcdtest.NewLink(t, "")
-	silent.Drop()
+	unreachable := etcdtest.NewLink(t, "")
+	unreachable.Drop()
 	began := time.Now()
 	t.Run("links", func(t *testing.T) {
 		l := echo(t)
-		l.Delay(late)
-		require.Error(t, dial(t, l).say("there and back", soon))
-		require.Error(t, dial(t, etcdtest.NewLink(t, silent.Addr())).say("nobody is there", soon))
+		l.Delay(longWait)
+		require.Error(t, dial(t, l).roundTrip("there and back", shortWait))
+		require.Error(t, dial(t, etcdtest.NewLink(t, unreachable.Addr())).roundTrip("unreachable target", shortWait))
 	})
-	assert.Less(t, time.Since(began), 25*time.Second, "a dial alone may take 30")
+	assert.Less(t, time.Since(began), 25*time.Second, "closing must not wait for the dial timeout of 30 s")
 }
 
 func TestSwallowResponsesStillDeliversRequests(t *testing.T) {
 	t.Parallel()
-	var asked atomic.Int32
-	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { asked.Add(1) }))
+	var requests atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { requests.Add(1) }))
 	defer server.Close()
 	l := etcdtest.NewLink(t, strings.TrimPrefix(server.URL, "http://"))
 	url := "http://" + l.Addr()
 	client := &http.Client{Transport: &http.Transport{}}
-	ask := func(ctx context.Context) error {
+	send := func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 		require.NoError(t, err)
 		resp, err := client.Do(req)
@@ -218,22 +218,22 @@ func TestSwallowResponsesStillDeliversRequests(t *testing.T) {
 		}
 		return err
 	}
-	require.NoError(t, ask(t.Context()))
+	require.NoError(t, send(t.Context()))
 	l.SwallowResponses()
-	unanswered(t, ask, func() bool { return asked.Load() == 2 })
+	requireAppliedWithoutResponse(t, send, func() bool { return requests.Load() == 2 })
 	l.Heal()
-	assert.NoError(t, ask(t.Context()))
+	assert.NoError(t, send(t.Context()))
 }
 
-// unanswered checks that a request takes effect but gets no response.
-func unanswered(t *testing.T, ask func(context.Context) error, done func() bool) {
+// requireAppliedWithoutResponse checks that a request takes effect but gets no response.
+func requireAppliedWithoutResponse(t *testing.T, send func(context.Context) error, done func() bool) {
 	t.Helper()
 	ctx, giveUp := context.WithCancel(t.Context())
 	defer giveUp()
 	answer := make(chan error, 1)
-	go func() { answer <- ask(ctx) }()
-	require.Eventually(t, done, late, soon, "it was never done")
-	time.Sleep(10 * soon)
+	go func() { answer <- send(ctx) }()
+	require.Eventually(t, done, longWait, shortWait, "the request did not take effect")
+	time.Sleep(10 * shortWait)
 	giveUp()
 	require.ErrorIs(t, <-answer, context.Canceled)
 }
@@ -249,7 +249,7 @@ func TestPutTakesEffectIfResponseIsSwallowed(t *testing.T) {
 	require.NoError(t, err)
 
 	l.SwallowResponses()
-	unanswered(t, func(ctx context.Context) error {
+	requireAppliedWithoutResponse(t, func(ctx context.Context) error {
 		_, err := cli.Put(ctx, "lost", "v")
 		return err
 	}, func() bool {
@@ -269,8 +269,8 @@ func TestALinkToClosedPortResetsConnections(t *testing.T) {
 	assert.ErrorIs(t, dialAndRead(etcdtest.NewLink(t, lis.Addr().String())), syscall.ECONNRESET)
 }
 
-// joined is a cluster of one and a learner that serves, each behind its link.
-func joined(t *testing.T, opts ...etcdtest.Option) (*etcdtest.Cluster, *etcdtest.Server) {
+// startWithLearner starts one voter and one learner, each behind a link.
+func startWithLearner(t *testing.T, opts ...etcdtest.Option) (*etcdtest.Cluster, *etcdtest.Server) {
 	t.Helper()
 	cluster := etcdtest.Start(t, 1, append(opts, etcdtest.WithLinks())...)
 	s := cluster.NewServer("joiner")
@@ -280,8 +280,8 @@ func joined(t *testing.T, opts ...etcdtest.Option) (*etcdtest.Cluster, *etcdtest
 	return cluster, s
 }
 
-// reads says whether a linearizable read through the server's peer port works.
-func reads(t *testing.T, s *etcdtest.Server) bool {
+// canRead reports whether a linearizable read through the server's peer port works.
+func canRead(t *testing.T, s *etcdtest.Server) bool {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
@@ -297,26 +297,26 @@ func reads(t *testing.T, s *etcdtest.Server) bool {
 
 func TestCutRaftBlocksLearnerReadsButKeepsPeerHTTP(t *testing.T) {
 	t.Parallel()
-	cluster, s := joined(t)
+	cluster, s := startWithLearner(t)
 	voter := cluster.Servers()[0]
-	require.Eventually(t, func() bool { return reads(t, s) }, late, soon)
+	require.Eventually(t, func() bool { return canRead(t, s) }, longWait, shortWait)
 
 	s.Link().CutRaft()
 	voter.Link().CutRaft()
-	answers(t, nil, s.PeerURL+"/version")
-	answers(t, nil, s.PeerURL+"/members")
-	assert.False(t, reads(t, s))
+	assertHTTPOK(t, nil, s.PeerURL+"/version")
+	assertHTTPOK(t, nil, s.PeerURL+"/members")
+	assert.False(t, canRead(t, s))
 	_, err := cluster.Client().Put(t.Context(), "k", "v")
-	assert.NoError(t, err, "the voter does not need it")
+	assert.NoError(t, err, "the voter must accept writes without the learner")
 
 	s.Link().Heal()
 	voter.Link().Heal()
-	assert.Eventually(t, func() bool { return reads(t, s) }, late, soon)
+	assert.Eventually(t, func() bool { return canRead(t, s) }, longWait, shortWait)
 }
 
 func TestCutPeerLinksBlockWritesUntilHealed(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 3, etcdtest.WithLinks(), etcdtest.WithVersion(process))
+	cluster := etcdtest.Start(t, 3, etcdtest.WithLinks(), etcdtest.WithVersion(processRelease))
 	leader := cluster.Leader()
 	for _, s := range cluster.Servers() {
 		s.Link().Cut()
@@ -329,18 +329,18 @@ func TestCutPeerLinksBlockWritesUntilHealed(t *testing.T) {
 		s.Link().Heal()
 	}
 	cluster.Leader()
-	takesWrites(t, cluster.Client())
+	assertWritable(t, cluster.Client())
 }
 
-// takesWrites retries a write until it succeeds, because an election may be in progress.
-func takesWrites(t *testing.T, cli *clientv3.Client) {
+// assertWritable retries a write until it succeeds, because an election may be in progress.
+func assertWritable(t *testing.T, cli *clientv3.Client) {
 	t.Helper()
 	assert.Eventually(t, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		_, err := cli.Put(ctx, "k", "v")
 		return err == nil
-	}, late, soon, "it takes no writes")
+	}, longWait, shortWait, "the cluster does not accept writes")
 }
 
 func TestThrottleDelaysLearnerCatchUp(t *testing.T) {
@@ -354,8 +354,8 @@ func TestThrottleDelaysLearnerCatchUp(t *testing.T) {
 	s.Link().Throttle(64 << 10)
 	cluster.Servers()[0].Link().Throttle(64 << 10)
 	require.NoError(t, s.Start(cluster.InitialCluster(s)))
-	assert.Never(t, func() bool { return reads(t, s) }, 3*time.Second, 100*time.Millisecond)
+	assert.Never(t, func() bool { return canRead(t, s) }, 3*time.Second, 100*time.Millisecond)
 	s.Link().Heal()
 	cluster.Servers()[0].Link().Heal()
-	assert.Eventually(t, func() bool { return reads(t, s) }, late, soon)
+	assert.Eventually(t, func() bool { return canRead(t, s) }, longWait, shortWait)
 }

@@ -17,10 +17,10 @@ const (
 const (
 	// linkBuffer limits the kernel's socket buffers. The default of several megabytes would hide a
 	// throttle from the sender.
-	linkBuffer = 64 << 10
-	chunkBytes = 16 << 10
-	longLine   = 4 << 20 // the maximum number of bytes in transit on a delayed link
-	dialWithin = 30 * time.Second
+	linkBuffer   = 64 << 10
+	chunkBytes   = 16 << 10
+	maxInTransit = 4 << 20 // the maximum number of bytes in transit on a delayed link
+	dialTimeout  = 30 * time.Second
 )
 
 // linkConn is one connection through a link, a socket on either side.
@@ -35,17 +35,17 @@ type linkConn struct {
 	damaged       bool // some bytes were discarded
 }
 
-// serve carries one connection to its end.
+// serve forwards one connection until it is closed.
 func (l *Link) serve(from *net.TCPConn) {
 	c := &linkConn{acceptedAt: time.Now()}
 	c.sides[requests] = from
-	shrink(from)
-	target, ok := l.enter(c)
+	limitBuffers(from)
+	target, ok := l.register(c)
 	if !ok {
 		return
 	}
-	defer l.leave(c)
-	to, err := (&net.Dialer{Timeout: dialWithin}).DialContext(l.ctx, "tcp", target)
+	defer l.unregister(c)
+	to, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(l.ctx, "tcp", target)
 	if err != nil {
 		c.reset()
 		return
@@ -54,17 +54,17 @@ func (l *Link) serve(from *net.TCPConn) {
 		return
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { l.carry(c, requests) })
-	wg.Go(func() { l.carry(c, responses) })
+	wg.Go(func() { l.forward(c, requests) })
+	wg.Go(func() { l.forward(c, responses) })
 	wg.Wait()
 }
 
-// enter registers c and returns its target. If the link rejects c, enter resets it.
-func (l *Link) enter(c *linkConn) (target string, ok bool) {
+// register registers c and returns its target. If the link rejects c, enter resets it.
+func (l *Link) register(c *linkConn) (target string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c.matchesFilter = l.fault.matchesSource(c)
-	if l.over() || l.target == "" || l.mustReset(c) {
+	if l.isClosed() || l.target == "" || l.mustReset(c) {
 		c.reset()
 		return "", false
 	}
@@ -75,16 +75,16 @@ func (l *Link) enter(c *linkConn) (target string, ok bool) {
 func (l *Link) connect(c *linkConn, target string, to *net.TCPConn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	shrink(to)
+	limitBuffers(to)
 	c.sides[responses] = to
-	if l.over() || l.target != target || l.mustReset(c) {
+	if l.isClosed() || l.target != target || l.mustReset(c) {
 		c.reset()
 		return false
 	}
 	return true
 }
 
-func (l *Link) leave(c *linkConn) {
+func (l *Link) unregister(c *linkConn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	delete(l.conns, c)
@@ -95,14 +95,14 @@ func (l *Link) leave(c *linkConn) {
 	}
 }
 
-// carry moves bytes one way until either side ends or the link forbids it.
-func (l *Link) carry(c *linkConn, way int) {
-	src, dst := c.sides[way], c.sides[1-way]
-	q := newQueue(l.line)
+// forward copies bytes in one direction until either side closes or the link resets c.
+func (l *Link) forward(c *linkConn, direction int) {
+	src, dst := c.sides[direction], c.sides[1-direction]
+	q := newQueue(l.capacity)
 	var wg sync.WaitGroup
 	wg.Go(func() { q.fill(src) })
 	defer wg.Wait()
-	err := l.pump(c, way, dst, q)
+	err := l.pump(c, direction, dst, q)
 	if errors.Is(err, io.EOF) {
 		_ = dst.CloseWrite() // the other direction stays open
 		return
@@ -112,7 +112,7 @@ func (l *Link) carry(c *linkConn, way int) {
 }
 
 // pump forwards the chunks of q to dst. It returns io.EOF if the sender closed normally.
-func (l *Link) pump(c *linkConn, way int, dst *net.TCPConn, q *queue) error {
+func (l *Link) pump(c *linkConn, direction int, dst *net.TCPConn, q *queue) error {
 	var head []byte
 	var p pauses
 	for {
@@ -120,15 +120,15 @@ func (l *Link) pump(c *linkConn, way int, dst *net.TCPConn, q *queue) error {
 		if err != nil {
 			return err
 		}
-		if way == requests {
+		if direction == requests {
 			head = l.classify(c, head, next.data)
 		}
 		time.Sleep(p.before(next.at))
 		l.delayed(c, next.at)
-		held, ok := l.deliver(c, way, dst, next.data)
+		held, ok := l.deliver(c, direction, dst, next.data)
 		q.passed(len(next.data)) // free the space even if the delivery failed
 		if !ok {
-			return errCondemned
+			return errResetByLink
 		}
 		if held {
 			p.thaw(time.Now())
@@ -136,7 +136,7 @@ func (l *Link) pump(c *linkConn, way int, dst *net.TCPConn, q *queue) error {
 	}
 }
 
-var errCondemned = errors.New("the link ended the connection")
+var errResetByLink = errors.New("the link ended the connection")
 
 // classify collects the first bytes of c until they show whether it carries raft. It returns the
 // collected bytes, or nil once that is known.
@@ -170,9 +170,9 @@ func carriesRaft(head []byte) (raft, known bool) {
 
 // deliver forwards data at the link's rate, or discards it for SwallowResponses. It reports whether
 // the data was held and whether the connection may continue.
-func (l *Link) deliver(c *linkConn, way int, dst *net.TCPConn, data []byte) (held, ok bool) {
+func (l *Link) deliver(c *linkConn, direction int, dst *net.TCPConn, data []byte) (held, ok bool) {
 	for len(data) > 0 {
-		a := l.admit(c, way, len(data))
+		a := l.admit(c, direction, len(data))
 		held = held || a.held
 		if !a.ok {
 			return held, false
@@ -195,7 +195,7 @@ type admission struct {
 }
 
 // admit waits until some of n bytes may pass.
-func (l *Link) admit(c *linkConn, way, n int) admission {
+func (l *Link) admit(c *linkConn, direction, n int) admission {
 	held := false
 	for {
 		l.mu.Lock()
@@ -204,7 +204,7 @@ func (l *Link) admit(c *linkConn, way, n int) admission {
 			l.mu.Unlock()
 			return admission{held: held}
 		}
-		if l.modeFor(c) == swallow && way == responses {
+		if l.modeFor(c) == swallow && direction == responses {
 			c.damaged = true
 			l.mu.Unlock()
 			return admission{n: n, drop: true, ok: true, held: held}
@@ -212,7 +212,7 @@ func (l *Link) admit(c *linkConn, way, n int) admission {
 		frozen := l.holds(c)
 		wait := time.Duration(0)
 		if !frozen {
-			wait = l.pace(way, &n)
+			wait = l.pace(direction, &n)
 		}
 		l.mu.Unlock()
 		if wait == 0 && !frozen {
@@ -225,16 +225,16 @@ func (l *Link) admit(c *linkConn, way, n int) admission {
 
 // pace returns how long the throttle blocks this direction. If the direction is free, pace limits n
 // to the bytes of 20 ms and reserves the time for them. The caller holds the lock.
-func (l *Link) pace(way int, n *int) time.Duration {
+func (l *Link) pace(direction int, n *int) time.Duration {
 	if l.rate <= 0 {
 		return 0
 	}
 	now := time.Now()
-	if wait := l.free[way].Sub(now); wait > 0 {
+	if wait := l.free[direction].Sub(now); wait > 0 {
 		return wait
 	}
 	*n = min(*n, max(1, l.rate/50))
-	l.free[way] = now.Add(time.Duration(*n) * time.Second / time.Duration(l.rate))
+	l.free[direction] = now.Add(time.Duration(*n) * time.Second / time.Duration(l.rate))
 	return 0
 }
 
@@ -260,7 +260,7 @@ func (c *linkConn) reset() {
 	}
 }
 
-func shrink(conn *net.TCPConn) {
+func limitBuffers(conn *net.TCPConn) {
 	_ = conn.SetReadBuffer(linkBuffer)
 	_ = conn.SetWriteBuffer(linkBuffer)
 }

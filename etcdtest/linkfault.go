@@ -25,28 +25,28 @@ func OnlyRaft() Which { return func(f *fault) { f.raft = true } }
 // between two servers. It looks up the process that owns a connection, so it fails the test for
 // embedded servers and on systems other than Linux.
 func OnlyFrom(servers ...*Server) Which {
-	return func(f *fault) { f.held, f.from = true, append(f.from, servers...) }
+	return func(f *fault) { f.bySource, f.from = true, append(f.from, servers...) }
 }
 
 // A fault is a mode with the filters that select the affected connections.
 type fault struct {
-	mode mode
-	raft bool      // OnlyRaft is set
-	held bool      // OnlyFrom is set
-	from []*Server // the servers of OnlyFrom
+	mode     mode
+	raft     bool      // OnlyRaft is set
+	bySource bool      // OnlyFrom is set
+	from     []*Server // the servers of OnlyFrom
 }
 
-// impossible returns why l cannot apply the filters of f, or "".
-func (f fault) impossible(l *Link) string {
+// filterProblem returns why l cannot apply the filters of f, or "".
+func (f fault) filterProblem(l *Link) string {
 	if f.raft && l.scheme == "https" {
 		return "OnlyRaft reads the path of requests, which TLS hides"
 	}
 	for _, s := range f.from {
-		if !canTellDiallers {
-			return "OnlyFrom needs Linux, whose kernel says whose a connection is"
+		if !canIdentifyDialler {
+			return "OnlyFrom needs Linux to find the process that opened a connection"
 		}
 		if s.embedded() {
-			return "OnlyFrom tells processes apart, and " + s.Name + " is embedded: use WithVersion"
+			return "OnlyFrom needs a server process, but " + s.Name + " is embedded: use WithVersion"
 		}
 	}
 	return ""
@@ -55,7 +55,7 @@ func (f fault) impossible(l *Link) string {
 // matchesSource reports whether c matches the OnlyFrom filter. OnlyRaft is checked later, when data
 // arrives.
 func (f fault) matchesSource(c *linkConn) bool {
-	if !f.held {
+	if !f.bySource {
 		return true
 	}
 	for _, s := range f.from {

@@ -17,7 +17,7 @@ type linkListener struct {
 type listenerState int
 
 const (
-	shut      listenerState = iota // connections are refused
+	refusing  listenerState = iota // connections are refused
 	accepting                      // connections are accepted
 	full                           // the accept queue is full, so connection attempts hang
 )
@@ -25,7 +25,7 @@ const (
 func (m mode) listenerState() listenerState {
 	switch m {
 	case refuse:
-		return shut
+		return refusing
 	case drop:
 		return full
 	default:
@@ -33,17 +33,17 @@ func (m mode) listenerState() listenerState {
 	}
 }
 
-// over reports whether the link was closed.
-func (l *Link) over() bool { return l.ctx.Err() != nil }
+// isClosed reports whether the link was closed.
+func (l *Link) isClosed() bool { return l.ctx.Err() != nil }
 
 // setListenerState changes the state of the listener. The port is reserved, so it can always be
 // reopened. The caller holds the lock.
 func (l *Link) setListenerState(to listenerState) error {
-	if l.over() || l.listener.state == to {
+	if l.isClosed() || l.listener.state == to {
 		return nil
 	}
 	l.listener.close()
-	if to == shut {
+	if to == refusing {
 		return nil
 	}
 	lis, err := net.Listen("tcp", l.addr)
@@ -70,26 +70,26 @@ func (d *linkListener) close() {
 
 // fill fills the kernel's accept queue, so that the kernel ignores further SYN packets.
 func (d *linkListener) fill() error {
-	if err := shorten(d.lis.(*net.TCPListener)); err != nil {
+	if err := minimiseBacklog(d.lis.(*net.TCPListener)); err != nil {
 		return err
 	}
-	for range fillersAtMost {
-		conn, _ := net.DialTimeout("tcp", d.lis.Addr().String(), fillWithin)
+	for range maxFillers {
+		conn, _ := net.DialTimeout("tcp", d.lis.Addr().String(), fillTimeout)
 		if conn == nil { // the queue is full
 			return nil
 		}
 		d.fillers = append(d.fillers, conn)
 	}
-	return errors.New("the kernel accepts more connections than it was told to keep waiting, so they cannot be dropped here")
+	return errors.New("cannot drop connections on this system, because the kernel ignores the listen backlog")
 }
 
 const (
-	fillersAtMost = 64
-	fillWithin    = 100 * time.Millisecond
+	maxFillers  = 64
+	fillTimeout = 100 * time.Millisecond
 )
 
-// shorten minimises the accept queue by calling listen again with a backlog of 0.
-func shorten(lis *net.TCPListener) error {
+// minimiseBacklog minimises the accept queue by calling listen again with a backlog of 0.
+func minimiseBacklog(lis *net.TCPListener) error {
 	raw, err := lis.SyscallConn()
 	if err != nil {
 		return err

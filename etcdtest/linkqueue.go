@@ -15,16 +15,16 @@ type chunk struct {
 // A queue buffers one direction of a connection. Its size is limited, because a large buffer would
 // hide a throttle from the sender.
 type queue struct {
-	line   func() int // returns the current capacity in bytes
-	mu     sync.Mutex
-	moved  sync.Cond
-	chunks []chunk
-	bytes  int
-	err    error // the error that ended the reading
+	capacity func() int // returns the current capacity in bytes
+	mu       sync.Mutex
+	moved    sync.Cond
+	chunks   []chunk
+	bytes    int
+	err      error // the error that ended the reading
 }
 
-func newQueue(line func() int) *queue {
-	q := &queue{line: line}
+func newQueue(capacity func() int) *queue {
+	q := &queue{capacity: capacity}
 	q.moved.L = &q.mu
 	return q
 }
@@ -46,7 +46,7 @@ func (q *queue) room() int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for {
-		if free := q.line() - q.bytes; free > 0 {
+		if free := q.capacity() - q.bytes; free > 0 {
 			return min(free, chunkBytes)
 		}
 		q.moved.Wait()

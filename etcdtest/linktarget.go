@@ -15,7 +15,7 @@ import (
 // target needs its own certificate.
 func (l *Link) LeadTo(target string) {
 	_, host := splitURL(target)
-	l.lead(host, nil)
+	l.setTarget(host, nil)
 }
 
 // Serve redirects the link to a web server and returns the record of its requests. [Answer] is a
@@ -25,19 +25,19 @@ func (l *Link) LeadTo(target string) {
 func (l *Link) Serve(handler http.Handler) *Visits {
 	l.tb.Helper()
 	if l.scheme == "https" && l.cert == nil {
-		l.tb.Fatalf("etcdtest: the link at %s has no certificate to serve with: use ServeTLS, with Cluster.PeerTLS or ClientTLS perhaps", l.URL())
+		l.tb.Fatalf("etcdtest: the link at %s has no server certificate: use ServeTLS, for example with Cluster.PeerTLS or ClientTLS", l.URL())
 	}
 	return l.ServeTLS(handler, l.cert)
 }
 
-// ServeTLS is [Link.Serve] with a TLS configuration of the caller's, such as
+// ServeTLS is like [Link.Serve] with the given TLS configuration, such as
 // [Cluster.PeerTLS] or [Cluster.WrongTLS], or nil for plain HTTP.
 func (l *Link) ServeTLS(handler http.Handler, conf *tls.Config) *Visits {
 	l.tb.Helper()
-	lis := l.behind()
-	visits := &Visits{then: handler}
+	lis := l.listenAsTarget()
+	visits := &Visits{next: handler}
 	srv := &http.Server{Handler: visits, ErrorLog: log.New(io.Discard, "", 0)}
-	l.lead(lis.Addr().String(), srv)
+	l.setTarget(lis.Addr().String(), srv)
 	if conf != nil {
 		lis = tls.NewListener(lis, conf)
 	}
@@ -49,8 +49,8 @@ func (l *Link) ServeTLS(handler http.Handler, conf *tls.Config) *Visits {
 // closes it.
 func (l *Link) Speak(greeting string) {
 	l.tb.Helper()
-	lis := l.behind()
-	l.lead(lis.Addr().String(), lis)
+	lis := l.listenAsTarget()
+	l.setTarget(lis.Addr().String(), lis)
 	l.wg.Go(func() {
 		for {
 			conn, err := lis.Accept()
@@ -71,8 +71,8 @@ func greet(conn *net.TCPConn, greeting string) {
 	_, _ = io.Copy(io.Discard, conn)
 }
 
-// behind opens a local listener as a target for the link.
-func (l *Link) behind() net.Listener {
+// listenAsTarget opens a local listener as a target for the link.
+func (l *Link) listenAsTarget() net.Listener {
 	l.tb.Helper()
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -81,22 +81,22 @@ func (l *Link) behind() net.Listener {
 	return lis
 }
 
-// lead changes the target and resets the open connections. stand, if set, is the server at target;
+// setTarget changes the target and resets the open connections. server, if set, is the server at target;
 // it is closed at the next change.
-func (l *Link) lead(target string, stand closer) {
+func (l *Link) setTarget(target string, server closer) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if target == l.target && stand == nil {
+	if target == l.target && server == nil {
 		return
 	}
-	if l.standIn != nil {
-		_ = l.standIn.Close()
+	if l.targetServer != nil {
+		_ = l.targetServer.Close()
 	}
-	l.target, l.standIn = target, stand
+	l.target, l.targetServer = target, server
 	for c := range l.conns {
 		c.reset()
 	}
-	l.announce()
+	l.notifyChange()
 }
 
 // An Answer is an HTTP handler with a fixed response. It can imitate a proxy that rejects unknown
@@ -119,9 +119,9 @@ func (a Answer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.WriteString(w, a.Body)
 }
 
-// Visits are the requests that a web server of [Link.Serve] has been sent.
+// Visits are the requests that a web server of [Link.Serve] has received.
 type Visits struct {
-	then http.Handler
+	next http.Handler
 	mu   sync.Mutex
 	all  []Visit
 }
@@ -137,7 +137,7 @@ func (v *Visits) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	v.mu.Lock()
 	v.all = append(v.all, Visit{Method: r.Method, Path: r.URL.Path, Header: r.Header.Clone()})
 	v.mu.Unlock()
-	v.then.ServeHTTP(w, r)
+	v.next.ServeHTTP(w, r)
 }
 
 // All returns the requests so far, in order.

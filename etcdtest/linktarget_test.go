@@ -21,26 +21,26 @@ func TestALinkThatRefusesDoesNotListen(t *testing.T) {
 	t.Parallel()
 	l := echo(t)
 	c := dial(t, l)
-	require.NoError(t, c.say("x", late))
+	require.NoError(t, c.roundTrip("x", longWait))
 	l.Refuse()
-	assert.Error(t, c.say("y", late))
+	assert.Error(t, c.roundTrip("y", longWait))
 	_, err := net.Dial("tcp", l.Addr())
 	assert.ErrorIs(t, err, syscall.ECONNREFUSED)
 	l.Heal()
-	assert.NoError(t, dial(t, l).say("z", late))
+	assert.NoError(t, dial(t, l).roundTrip("z", longWait))
 }
 
 func TestALinkThatDropsHangsUntilHealed(t *testing.T) {
 	t.Parallel()
 	l := echo(t)
 	c := dial(t, l)
-	require.NoError(t, c.say("x", late))
+	require.NoError(t, c.roundTrip("x", longWait))
 	l.Drop()
-	_, err := net.DialTimeout("tcp", l.Addr(), soon)
+	_, err := net.DialTimeout("tcp", l.Addr(), shortWait)
 	var netErr net.Error
 	require.ErrorAs(t, err, &netErr)
-	assert.True(t, netErr.Timeout(), "not even accepted: %v", err)
-	assert.Error(t, c.say("y", soon))
+	assert.True(t, netErr.Timeout(), "the dial must time out: %v", err)
+	assert.Error(t, c.roundTrip("y", shortWait))
 
 	dialled := make(chan error, 1) // this dial starts during Drop and must succeed after Heal
 	go func() {
@@ -50,16 +50,16 @@ func TestALinkThatDropsHangsUntilHealed(t *testing.T) {
 		}
 		dialled <- err
 	}()
-	time.Sleep(soon) // lets the first SYN be dropped; the test also passes if this is too short
+	time.Sleep(shortWait) // lets the first SYN be dropped; the test also passes if this is too short
 	l.Heal()
-	assert.NoError(t, c.hear("y", late))
+	assert.NoError(t, c.expectLine("y", longWait))
 	assert.NoError(t, <-dialled)
 }
 
 func TestALinkCanBeRedirectedToOtherTargets(t *testing.T) {
 	t.Parallel()
 	l := etcdtest.NewLink(t, "")
-	assert.ErrorIs(t, dialAndRead(l), syscall.ECONNRESET, "nowhere")
+	assert.ErrorIs(t, dialAndRead(l), syscall.ECONNRESET, "a link without a target must reset connections")
 
 	visits := l.Serve(etcdtest.Answer{Status: http.StatusTeapot, Header: http.Header{"x-what": {"pot"}}, Body: "short"})
 	resp, err := http.Post(l.URL()+"/raft", "text/plain", strings.NewReader("body"))
@@ -82,15 +82,15 @@ func TestALinkCanBeRedirectedToOtherTargets(t *testing.T) {
 		defer conn.Close()
 		_, err = io.WriteString(conn, "GET / HTTP/1.1\r\n\r\n")
 		require.NoError(t, err)
-		said, err := io.ReadAll(conn)
+		output, err := io.ReadAll(conn)
 		require.NoError(t, err)
-		assert.Equal(t, "SSH-2.0-x\r\n", string(said))
+		assert.Equal(t, "SSH-2.0-x\r\n", string(output))
 	}
 
 	l.LeadTo(echo(t).URL())
-	assert.NoError(t, dial(t, l).say("x", late))
+	assert.NoError(t, dial(t, l).roundTrip("x", longWait))
 	l.Heal()
-	assert.ErrorIs(t, dialAndRead(l), syscall.ECONNRESET, "nowhere again")
+	assert.ErrorIs(t, dialAndRead(l), syscall.ECONNRESET, "Heal must remove the target")
 }
 
 func TestServeUsesPeerCertificateOnTLSPort(t *testing.T) {
@@ -99,10 +99,10 @@ func TestServeUsesPeerCertificateOnTLSPort(t *testing.T) {
 	node := cluster.NewServer("node-2")
 	none := &tls.Config{RootCAs: cluster.PeerTLS().RootCAs}
 	node.Link().Serve(etcdtest.Answer{Status: http.StatusForbidden})
-	assert.Equal(t, http.StatusForbidden, get(t, none, node.PeerURL), "trusted, and asks for no certificate")
+	assert.Equal(t, http.StatusForbidden, httpStatus(t, none, node.PeerURL), "the server must be trusted and require no client certificate")
 	node.Link().ServeTLS(etcdtest.Answer{Status: http.StatusForbidden}, cluster.WrongTLS())
-	assert.Zero(t, get(t, none, node.PeerURL), "not trusted")
-	assert.Contains(t, fatal(func(tb testing.TB) {
+	assert.Zero(t, httpStatus(t, none, node.PeerURL), "the client must reject the certificate of an unknown CA")
+	assert.Contains(t, fatalMessage(func(tb testing.TB) {
 		etcdtest.NewLink(tb, node.PeerURL).Serve(etcdtest.Answer{}) // it would be plain HTTP
 	}), "use ServeTLS")
 }
@@ -118,7 +118,7 @@ func TestVoterExitsIfLearnerURLReturns403(t *testing.T) {
 			cluster.AddLearner(node) // add first, otherwise the voter may exit before it responds
 			visits := node.Link().Serve(etcdtest.Answer{Status: http.StatusForbidden})
 			voter := cluster.Servers()[0]
-			ended(t, voter)
+			waitForExit(t, voter)
 			assert.Zero(t, voter.ExitCode())
 			assert.NotZero(t, visits.Count("/raft"))
 		})
@@ -168,9 +168,9 @@ func TestOnlyFromCutsOneDirection(t *testing.T) {
 			cluster.AddLearner(node)
 			voter.Link().Cut(etcdtest.OnlyFrom(node))
 			require.NoError(t, node.Start(cluster.InitialCluster(node)))
-			ended(t, node) // it cannot ask the voter for the members
+			waitForExit(t, node) // the learner cannot get the member list from the voter
 			assert.Equal(t, 1, node.ExitCode())
-			answers(t, cluster.PeerTLS(), voter.PeerURL+"/members")
+			assertHTTPOK(t, cluster.PeerTLS(), voter.PeerURL+"/members")
 
 			voter.Link().Heal()
 			require.NoError(t, node.Start(""))
@@ -184,17 +184,17 @@ func TestLearnerStillReadsIfRaftIsCutInOneDirection(t *testing.T) {
 	for _, version := range []string{"3.5.37", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			cluster, node := joined(t, etcdtest.WithVersion(version))
+			cluster, node := startWithLearner(t, etcdtest.WithVersion(version))
 			voter := cluster.Servers()[0]
-			require.Eventually(t, func() bool { return reads(t, node) }, late, soon)
+			require.Eventually(t, func() bool { return canRead(t, node) }, longWait, shortWait)
 
 			// Either connection can carry the entries, so reads fail only when both directions are
 			// cut.
 			voter.Link().Cut(etcdtest.OnlyFrom(node), etcdtest.OnlyRaft())
-			assert.Eventually(t, func() bool { return reads(t, node) }, late, soon)
+			assert.Eventually(t, func() bool { return canRead(t, node) }, longWait, shortWait)
 			node.Link().Cut(etcdtest.OnlyFrom(voter), etcdtest.OnlyRaft())
-			answers(t, nil, node.PeerURL+"/members")
-			assert.False(t, reads(t, node))
+			assertHTTPOK(t, nil, node.PeerURL+"/members")
+			assert.False(t, canRead(t, node))
 		})
 	}
 }
@@ -203,15 +203,15 @@ func TestCutRejectsFiltersThatLinkCannotApply(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithLinks())
 	link, s := cluster.Servers()[0].Link(), cluster.Servers()[0]
-	assert.Contains(t, fatal(func(tb testing.TB) { etcdtest.NewLink(tb, link.URL()).Cut(etcdtest.OnlyFrom(s)) }), "embedded")
-	assert.Contains(t, fatal(func(tb testing.TB) { etcdtest.NewLink(tb, "https://127.0.0.1:1").Freeze(etcdtest.OnlyRaft()) }), "TLS hides")
+	assert.Contains(t, fatalMessage(func(tb testing.TB) { etcdtest.NewLink(tb, link.URL()).Cut(etcdtest.OnlyFrom(s)) }), "embedded")
+	assert.Contains(t, fatalMessage(func(tb testing.TB) { etcdtest.NewLink(tb, "https://127.0.0.1:1").Freeze(etcdtest.OnlyRaft()) }), "TLS hides")
 }
 
-// fatal runs f and returns the message with which it fails the test.
-func fatal(f func(testing.TB)) (said string) {
+// fatalMessage runs f and returns the message with which it fails the test.
+func fatalMessage(f func(testing.TB)) (output string) {
 	t := newT()
 	defer t.end()
-	defer func() { said, _ = recover().(string) }()
+	defer func() { output, _ = recover().(string) }()
 	f(t)
 	return ""
 }
@@ -234,13 +234,13 @@ func TestFrozenRequestArrivesOnSameConnectionAfterHeal(t *testing.T) {
 	}()
 	select {
 	case err := <-answered:
-		require.Fail(t, "it was not held", "%v", err)
+		require.Fail(t, "the request passed the frozen link", "%v", err)
 	case <-time.After(3 * time.Second): // long enough to send the request
 	}
-	assert.Equal(t, 1, count(t.Context(), cluster.Client()))
+	assert.Equal(t, 1, memberCount(t.Context(), cluster.Client()))
 	assert.Equal(t, 1, link.Connections())
 	link.Heal()
 	require.NoError(t, <-answered)
-	assert.Equal(t, 2, count(t.Context(), client))
+	assert.Equal(t, 2, memberCount(t.Context(), client))
 	assert.Equal(t, 1, link.Connections())
 }

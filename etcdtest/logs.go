@@ -21,7 +21,7 @@ func (c *Cluster) showLogs(servers []*Server) {
 	if len(servers) == 0 {
 		return
 	}
-	shown := concerned(servers)
+	shown := relevantServers(servers)
 	var others []string
 	for _, s := range servers {
 		switch {
@@ -37,16 +37,16 @@ func (c *Cluster) showLogs(servers []*Server) {
 	}
 }
 
-func concerned(servers []*Server) []*Server {
-	if gaveUp := slices.DeleteFunc(slices.Clone(servers), func(s *Server) bool { return !s.gaveUp() }); len(gaveUp) > 0 {
-		return gaveUp
+func relevantServers(servers []*Server) []*Server {
+	if failed := slices.DeleteFunc(slices.Clone(servers), func(s *Server) bool { return !s.failed() }); len(failed) > 0 {
+		return failed
 	}
 	return []*Server{slices.MaxFunc(servers, func(a, b *Server) int { return a.lastStart().Compare(b.lastStart()) })}
 }
 
-// gaveUp reports whether the server exited with an error other than SIGKILL or SIGTERM.
-func (s *Server) gaveUp() bool {
-	code, err := s.ending()
+// failed reports whether the server exited with an error other than SIGKILL or SIGTERM.
+func (s *Server) failed() bool {
+	code, err := s.exitStatus()
 	return err != nil && code != 128+int(syscall.SIGKILL) && code != 128+int(syscall.SIGTERM)
 }
 
@@ -54,56 +54,56 @@ func (s *Server) gaveUp() bool {
 // of a JSON log line (since 3.5).
 var exitReasonPattern = regexp.MustCompile(`(?m)^(panic: .*|flag .*|invalid value .*)|"error":("(?:[^"\\]|\\.)*")`)
 
-// lastWords is the last complaint in a log, or "".
-func lastWords(log string) string {
+// exitReason returns the last error or panic message in a log, or "".
+func exitReason(log string) string {
 	all := exitReasonPattern.FindAllStringSubmatch(log, -1)
 	if len(all) == 0 {
 		return ""
 	}
-	said := strings.Join(all[len(all)-1][1:], "") // only one group matches
-	if what, panicked := strings.CutPrefix(said, "panic: "); panicked {
+	message := strings.Join(all[len(all)-1][1:], "") // only one group matches
+	if what, panicked := strings.CutPrefix(message, "panic: "); panicked {
 		// etcd panics with only the message of its last log line. That line also has the cause.
 		for _, line := range linesWith(log, `"level":"panic"`) {
 			if strings.Contains(line, `"msg":`+strconv.Quote(what)+`,`) && exitReasonPattern.MatchString(line) {
-				return said + ": " + lastWords(line)
+				return message + ": " + exitReason(line)
 			}
 		}
 	}
-	if plain, err := strconv.Unquote(said); err == nil {
+	if plain, err := strconv.Unquote(message); err == nil {
 		return plain
 	}
-	return said
+	return message
 }
 
-// lastStart is when the server was started last, zero if it never was.
+// lastStart returns the time of the last start, or zero before the first start.
 func (s *Server) lastStart() time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.started
 }
 
-// Log is the end of what the server has logged over all its starts, 256 KiB at
-// most: JSON lines, or plain ones by 3.3 and 3.4.
+// Log returns the last 256 KiB of the server's log, across all its starts. The lines
+// are JSON, except with etcd 3.3 and 3.4.
 func (s *Server) Log() string { return s.log.String() }
 
-// LastLines is the end of the log, n lines at most.
+// LastLines returns up to n lines from the end of the log.
 func (s *Server) LastLines(n int) string { return s.log.lastLines(n) }
 
-// LogLines are the lines of [Server.Log] that contain text, in order.
+// LogLines returns the lines of [Server.Log] that contain text, in order.
 func (s *Server) LogLines(text string) []string { return linesWith(s.Log(), text) }
 
 // WaitLog waits for a log line that contains text and returns the first one since the server's last
 // start. If ctx ends or the server exits first, it returns an error with the last log lines.
 func (s *Server) WaitLog(ctx context.Context, text string) (string, error) {
-	ctx, cancel := s.untilItEnds(ctx)
+	ctx, cancel := s.contextUntilExit(ctx)
 	defer cancel(nil)
 	for {
-		more, over := s.log.more(), ctx.Err() != nil
-		if lines := linesWith(s.log.ofRun(), text); len(lines) > 0 {
+		more, done := s.log.more(), ctx.Err() != nil
+		if lines := linesWith(s.log.sinceStart(), text); len(lines) > 0 {
 			return lines[0], nil
 		}
-		if over {
-			return "", fmt.Errorf("etcdtest: %s has not logged %q: %w; its last lines:\n%s", s.Name, text, context.Cause(ctx), s.LastLines(wordsShown))
+		if done {
+			return "", fmt.Errorf("etcdtest: %s has not logged %q: %w; its last lines:\n%s", s.Name, text, context.Cause(ctx), s.LastLines(linesInError))
 		}
 		select {
 		case <-more:
@@ -112,4 +112,4 @@ func (s *Server) WaitLog(ctx context.Context, text string) (string, error) {
 	}
 }
 
-const wordsShown = 5
+const linesInError = 5

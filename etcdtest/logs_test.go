@@ -34,13 +34,13 @@ func TestAFailedTestShowsTheLogs(t *testing.T) {
 	}
 }
 
-func TestAFailedTestShowsTheLogsOfTheServerConcernedOnly(t *testing.T) {
+func TestFailedTestShowsOnlyLogOfRelevantServer(t *testing.T) {
 	for name, tc := range map[string]struct {
-		do     func(*Cluster, *Server)
-		shows  string
-		leaves string // the servers with omitted logs
+		do      func(*Cluster, *Server)
+		shows   string
+		omitted string // the servers with omitted logs
 	}{
-		"the one that gave up": {func(c *Cluster, s *Server) {
+		"server that exited with an error": {func(c *Cluster, s *Server) {
 			require.NoError(c.tb, s.StartArgs(c.InitialCluster(s), "--no-such-flag"))
 			<-s.Exited()
 			killed := c.NewServer("killed")
@@ -48,8 +48,8 @@ func TestAFailedTestShowsTheLogsOfTheServerConcernedOnly(t *testing.T) {
 			require.NoError(c.tb, killed.Start(c.InitialCluster(killed)))
 			killed.Kill() // started last, but killed by the test
 		}, "joiner", "voter-1, killed"},
-		"the one that runs": {func(*Cluster, *Server) {}, "voter-1", ""},
-		"the joiner": {func(c *Cluster, s *Server) {
+		"only server that was started": {func(*Cluster, *Server) {}, "voter-1", ""},
+		"server that was started last": {func(c *Cluster, s *Server) {
 			c.AddLearner(s)
 			require.NoError(c.tb, s.Start(c.InitialCluster(s)))
 			require.NoError(c.tb, s.WaitServing(c.tb.Context()))
@@ -63,8 +63,8 @@ func TestAFailedTestShowsTheLogsOfTheServerConcernedOnly(t *testing.T) {
 		})
 		require.NotEmpty(t, f.logged)
 		assert.Contains(t, f.logged[0], "lines of "+tc.shows)
-		if tc.leaves != "" {
-			assert.Equal(t, "etcdtest: not shown: the logs of "+tc.leaves, f.logged[len(f.logged)-1])
+		if tc.omitted != "" {
+			assert.Equal(t, "etcdtest: not shown: the logs of "+tc.omitted, f.logged[len(f.logged)-1])
 		}
 		assert.LessOrEqual(t, len(f.logged), 2)
 	}

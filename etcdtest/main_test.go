@@ -18,17 +18,17 @@ func TestMain(m *testing.M) {
 		_ = f.Value.Set("12") // the tests mostly wait for servers
 	}
 	debug.SetGCPercent(400) // the heaps are small, and garbage collection took a sixth of the time
-	goleak.VerifyTestMain(patient{m, etcdtest.Prepare(everyRun[1:]...)})
+	goleak.VerifyTestMain(waitingMain{m, etcdtest.Prepare(defaultReleases[1:]...)})
 }
 
-// patient waits for goroutines to end before the leak check. A connection takes a moment to notice
+// waitingMain waits for goroutines to end before the leak check. A connection takes a moment to notice
 // that its peer has closed.
-type patient struct {
+type waitingMain struct {
 	*testing.M
 	stop func()
 }
 
-func (p patient) Run() int {
+func (p waitingMain) Run() int {
 	code := p.M.Run()
 	p.stop()
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline) && goleak.Find() != nil; {

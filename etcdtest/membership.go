@@ -12,9 +12,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// memberWithin limits a membership change. etcd requires that the voters have been connected for
+// membershipTimeout limits a membership change. etcd requires that the voters have been connected for
 // five seconds, and on a busy machine this period can restart several times.
-const memberWithin = 2 * time.Minute
+const membershipTimeout = 2 * time.Minute
 
 // AddLearner adds s to the member list as a learner and returns its member ID. Like etcdctl, it
 // makes no safety checks. It waits until the voters have been connected for five seconds, and
@@ -33,7 +33,7 @@ func (c *Cluster) AddVoter(s *Server) uint64 {
 
 func (c *Cluster) add(what string, s *Server, add func(*clientv3.Client, context.Context, []string) (*clientv3.MemberAddResponse, error)) (id uint64) {
 	c.tb.Helper()
-	c.askLeader("add "+what+" "+s.Name, rpctypes.ErrUnhealthy, func(ctx context.Context, cli *clientv3.Client) error {
+	c.sendToLeader("add "+what+" "+s.Name, rpctypes.ErrUnhealthy, func(ctx context.Context, cli *clientv3.Client) error {
 		resp, err := add(cli, ctx, s.PeerURLs())
 		if err == nil {
 			id = resp.Member.ID
@@ -50,7 +50,7 @@ func (c *Cluster) add(what string, s *Server, add func(*clientv3.Client, context
 // response. Any other error fails the test.
 func (c *Cluster) Promote(id uint64) {
 	c.tb.Helper()
-	c.askLeader(fmt.Sprintf("promote %x", id), rpctypes.ErrMemberLearnerNotReady, func(ctx context.Context, cli *clientv3.Client) error {
+	c.sendToLeader(fmt.Sprintf("promote %x", id), rpctypes.ErrMemberLearnerNotReady, func(ctx context.Context, cli *clientv3.Client) error {
 		_, err := cli.MemberPromote(ctx, id)
 		return err
 	}, rpctypes.ErrMemberNotLearner)
@@ -79,7 +79,7 @@ func (c *Cluster) InitialCluster(s *Server) string {
 	return strings.Join(entries, ",")
 }
 
-// MemberID is the ID of the server's entry in the member list. It fails the
+// MemberID returns the ID of the server's entry in the member list. It fails the
 // test if there is none.
 func (s *Server) MemberID() uint64 {
 	s.c.tb.Helper()
@@ -96,7 +96,7 @@ func (s *Server) MemberID() uint64 {
 	return 0
 }
 
-// isAt says whether one of these peer URLs is the server's.
+// isAt reports whether one of these peer URLs is the server's.
 func (s *Server) isAt(urls []string) bool {
 	own := s.PeerURLs()
 	return slices.ContainsFunc(urls, func(u string) bool { return slices.Contains(own, u) })
@@ -104,7 +104,7 @@ func (s *Server) isAt(urls []string) bool {
 
 // members returns a linearizable member list, or a serializable one if that fails.
 func (c *Cluster) members() (list []*pb.Member, err error) {
-	ctx, cancel := context.WithTimeout(c.ctx, memberWithin)
+	ctx, cancel := context.WithTimeout(c.ctx, membershipTimeout)
 	defer cancel()
 	var opts []clientv3.OpOption
 	read := func(ctx context.Context, cli *clientv3.Client) error {
@@ -114,13 +114,13 @@ func (c *Cluster) members() (list []*pb.Member, err error) {
 		}
 		return err
 	}
-	err = within(ctx, pollWithin, func(ctx context.Context) error { return poll(ctx, c.atLeader(read)) })
+	err = withTimeout(ctx, attemptTimeout, func(ctx context.Context) error { return poll(ctx, c.atLeader(read)) })
 	if err == nil {
 		return list, nil
 	}
 	opts = append(opts, clientv3.WithSerializable())
 	return list, poll(ctx, func(ctx context.Context) error {
-		_, err := c.first(ctx, func(s *Server, ctx context.Context) error { return s.ask(ctx, read) })
+		_, err := c.firstServer(ctx, func(s *Server, ctx context.Context) error { return s.send(ctx, read) })
 		return err
 	})
 }

@@ -18,7 +18,7 @@ import (
 func (s *Server) Metric(name string, labels ...string) (value float64, ok bool) {
 	s.c.tb.Helper()
 	if len(labels)%2 != 0 {
-		s.c.tb.Fatalf("etcdtest: metric %s: labels come in pairs: %q", name, labels)
+		s.c.tb.Fatalf("etcdtest: metric %s: labels must be pairs of name and value: %q", name, labels)
 	}
 	families, err := s.metrics()
 	if err != nil {
@@ -38,7 +38,7 @@ func (s *Server) Metric(name string, labels ...string) (value float64, ok bool) 
 var direct = http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
 func (s *Server) metrics() (families map[string]*dto.MetricFamily, err error) {
-	err = within(s.c.ctx, answerWithin, func(ctx context.Context) error {
+	err = withTimeout(s.c.ctx, responseTimeout, func(ctx context.Context) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.MetricsURL+"/metrics", nil)
 		if err != nil {
 			return err

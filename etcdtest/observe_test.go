@@ -23,17 +23,17 @@ func TestMetricsAreReadByNameAndLabels(t *testing.T) {
 			t.Parallel()
 			cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 			voter, node := cluster.Servers()[0], cluster.NewServer("node-2")
-			joins(t, cluster, node)
+			joinAsLearner(t, cluster, node)
 			id, own := fmt.Sprintf("%x", node.MemberID()), fmt.Sprintf("%x", voter.MemberID())
 			require.Eventually(t, func() bool {
 				active, ok := voter.Metric("etcd_network_active_peers", "Remote", id)
 				return ok && active == 1
-			}, late, soon)
+			}, longWait, shortWait)
 			leads, ok := voter.Metric("etcd_server_is_leader")
 			assert.True(t, ok)
 			assert.EqualValues(t, 1, leads)
 			_, ok = voter.Metric("etcd_network_active_peers", "Remote", own)
-			assert.False(t, ok, "of itself it counts nothing")
+			assert.False(t, ok, "a server must not be its own peer")
 			_, ok = voter.Metric("etcd_disk_wal_fsync_duration_seconds")
 			assert.False(t, ok, "a histogram has no value")
 			_, ok = voter.Metric("etcd_no_such_metric")
@@ -47,7 +47,7 @@ func TestMetricsAreReadByNameAndLabels(t *testing.T) {
 
 func TestWaitLogFindsLinesSinceLastStart(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(process))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(processRelease))
 	s := cluster.Servers()[0]
 	line, err := s.WaitLog(t.Context(), "ready to serve client requests")
 	require.NoError(t, err)
@@ -62,31 +62,31 @@ func TestWaitLogFindsLinesSinceLastStart(t *testing.T) {
 	require.NoError(t, <-found)
 	assert.Equal(t, 143, s.ExitCode())
 	assert.NotContains(t, s.LastLines(1), "\n")
-	assert.Empty(t, s.LogLines("what etcd never says"))
+	assert.Empty(t, s.LogLines("text that is never logged"))
 
 	require.NoError(t, s.Start(""))
 	again, err := s.WaitLog(t.Context(), "ready to serve client requests")
 	require.NoError(t, err)
-	assert.Equal(t, []string{line, again}, s.LogLines("ready to serve client requests"), "a line of before its start does not count")
+	assert.Equal(t, []string{line, again}, s.LogLines("ready to serve client requests"), "WaitLog must ignore lines from before the last start")
 
-	ctx, cancel := context.WithTimeout(t.Context(), soon)
+	ctx, cancel := context.WithTimeout(t.Context(), shortWait)
 	defer cancel()
-	_, err = s.WaitLog(ctx, "what etcd never says")
-	assert.ErrorContains(t, err, "what etcd never says")
+	_, err = s.WaitLog(ctx, "text that is never logged")
+	assert.ErrorContains(t, err, "text that is never logged")
 	assert.ErrorIs(t, err, context.DeadlineExceeded)
 
 	s.Kill()
-	ctx, cancel = context.WithTimeout(t.Context(), late)
+	ctx, cancel = context.WithTimeout(t.Context(), longWait)
 	defer cancel()
-	_, err = s.WaitLog(ctx, "what etcd never says")
-	assert.ErrorContains(t, err, "it has ended")
+	_, err = s.WaitLog(ctx, "text that is never logged")
+	assert.ErrorContains(t, err, "the server has exited")
 	assert.ErrorContains(t, err, s.LastLines(1))
 }
 
 // The copy starts with --force-new-cluster.
 func TestCopyDataKeepsClusterIDAndKeys(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(process))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(processRelease))
 	for _, key := range []string{"k", "next"} { // the commit index of an entry is saved with the next entry
 		_, err := cluster.Client().Put(t.Context(), key, "before")
 		require.NoError(t, err)
@@ -106,15 +106,15 @@ func TestCopyDataKeepsClusterIDAndKeys(t *testing.T) {
 }
 
 func TestCopyDataRejectsRunningEmbeddedServer(t *testing.T) {
-	assert.Contains(t, fatal(func(tb testing.TB) {
+	assert.Contains(t, fatalMessage(func(tb testing.TB) {
 		cluster := etcdtest.Start(tb, 1)
 		cluster.NewServer("clone").CopyData(cluster.Servers()[0])
-	}), "stop it before")
+	}), "stop it first")
 }
 
 func TestServerRejectsCertificatesWithWrongDatesOrAddress(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithTLS(), etcdtest.WithVersion(process))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithTLS(), etcdtest.WithVersion(processRelease))
 	s := cluster.Servers()[0]
 	for name, tc := range map[string]struct {
 		change func(*x509.Certificate)
@@ -126,7 +126,7 @@ func TestServerRejectsCertificatesWithWrongDatesOrAddress(t *testing.T) {
 	} {
 		conf, err := cluster.IssueClient(tc.change).Config()
 		require.NoError(t, err)
-		assert.Equal(t, tc.status, get(t, conf, s.ClientURL+"/version"), name)
+		assert.Equal(t, tc.status, httpStatus(t, conf, s.ClientURL+"/version"), name)
 	}
 
 	node := cluster.NewServer("node-2")
@@ -137,12 +137,12 @@ func TestServerRejectsCertificatesWithWrongDatesOrAddress(t *testing.T) {
 	elsewhere := cluster.IssuePeer(func(x *x509.Certificate) { x.IPAddresses = []net.IP{net.IPv4(192, 0, 2, 1)} })
 	now, err := os.Stat(peer.CA)
 	require.NoError(t, err)
-	assert.Equal(t, authority.ModTime(), now.ModTime(), "a server may be reading it")
+	assert.Equal(t, authority.ModTime(), now.ModTime(), "the CA file must not be rewritten, because a server may be reading it")
 	require.NoError(t, node.StartArgs(cluster.InitialCluster(node), elsewhere.PeerFlags()...))
 	_, err = s.WaitLog(t.Context(), "192.0.2.1") // the voter logs the certificate's address
 	assert.NoError(t, err)
 }
 
 func TestIssuePeerFailsWithoutTLS(t *testing.T) {
-	assert.Contains(t, fatal(func(tb testing.TB) { etcdtest.Start(tb, 1).IssuePeer(func(*x509.Certificate) {}) }), "no authorities")
+	assert.Contains(t, fatalMessage(func(tb testing.TB) { etcdtest.Start(tb, 1).IssuePeer(func(*x509.Certificate) {}) }), "has no CA")
 }

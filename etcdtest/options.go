@@ -49,14 +49,14 @@ func WithConfig[Config any](change func(*Config)) ServerOption {
 }
 
 // WithFsync makes servers sync their writes to the disk, as etcd does outside
-// of tests. Killing a process loses nothing without it, because what was
-// written stays in the kernel's page cache; it is for tests that measure.
+// of tests. Use it for performance measurements. A killed process keeps its data
+// even without this option, because the data stays in the kernel's page cache.
 // Servers of 3.3 and 3.4 always sync.
 func WithFsync() ServerOption {
 	return serverOption(func(s *serverSettings) { s.fsync = true })
 }
 
-// WithTLS is [WithSchemes] with "https" for both.
+// WithTLS is [WithSchemes] with "https" for the client and peer ports.
 func WithTLS() ServerOption { return WithSchemes("https", "https") }
 
 // WithSchemes sets the schemes of the client and peer ports to "http" or "https". An https port
@@ -136,7 +136,7 @@ type serverSettings struct {
 	version string // "" for the default server
 	fsync   bool
 	args    []string
-	changes []any // of WithConfig
+	changes []any // the functions passed to WithConfig
 
 	host                     string
 	clientScheme, peerScheme string
@@ -146,10 +146,10 @@ type serverSettings struct {
 	env                      []string
 }
 
-// check refuses what would silently have no effect in a cluster of n voters.
+// check rejects options that would silently have no effect in a cluster of n voters.
 func (s settings) check(n int) error {
 	if n < 0 {
-		return fmt.Errorf("etcdtest: Start: a cluster of %d voters", n)
+		return fmt.Errorf("etcdtest: cannot start %d voters: the number must not be negative", n)
 	}
 	for i := range s.voters {
 		if i < 1 || i > n {
@@ -183,17 +183,17 @@ const smallestQuota = 128 << 10
 func (s serverSettings) check() error {
 	switch {
 	case s.quota < smallestQuota:
-		return fmt.Errorf("etcdtest: WithQuota(%d): it is in bytes, and %d at least", s.quota, smallestQuota)
+		return fmt.Errorf("etcdtest: WithQuota(%d): the quota must be at least %d bytes", s.quota, smallestQuota)
 	case s.embedded() && len(s.args) > 0:
 		return errors.New("etcdtest: WithArgs is for processes, and this server is embedded: use WithConfig, or WithVersion")
 	case s.embedded() && len(s.env) > 0:
 		return errors.New("etcdtest: WithEnv is for processes, and this server is embedded: use WithVersion")
 	case !isScheme(s.clientScheme) || !isScheme(s.peerScheme):
-		return fmt.Errorf("etcdtest: WithSchemes(%q, %q): they are http or https", s.clientScheme, s.peerScheme)
+		return fmt.Errorf("etcdtest: WithSchemes(%q, %q): each scheme must be http or https", s.clientScheme, s.peerScheme)
 	case s.host != "localhost" && net.ParseIP(s.host) == nil:
-		return fmt.Errorf("etcdtest: WithHost(%q): etcd listens at an IP or at localhost", s.host)
+		return fmt.Errorf("etcdtest: WithHost(%q): the host must be an IP address or localhost", s.host)
 	case (s.clientScheme == "https" || s.peerScheme == "https") && !certified(s.host):
-		return fmt.Errorf("etcdtest: WithHost(%q): with TLS it is ::1, localhost or one of 127.0.0.1 to 127.0.0.9, which the certificates are good for", s.host)
+		return fmt.Errorf("etcdtest: WithHost(%q): the TLS certificates are valid only for ::1, localhost and 127.0.0.1 to 127.0.0.9", s.host)
 	case s.version != "" && len(s.changes) > 0:
 		return errors.New("etcdtest: WithConfig is for embedded servers, and this one is a process: use WithArgs")
 	}

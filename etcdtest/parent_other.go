@@ -4,6 +4,6 @@ package etcdtest
 
 import "syscall"
 
-// dieWithParent does nothing: only Linux can do it. A test process that is
-// killed leaves its servers behind here.
+// dieWithParent does nothing, because it needs Linux. On this system, servers keep
+// running if the test process is killed.
 func dieWithParent(*syscall.SysProcAttr) {}

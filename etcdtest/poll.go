@@ -7,16 +7,16 @@ import (
 )
 
 const (
-	pollEvery  = 20 * time.Millisecond
-	pollWithin = 2 * time.Second
-	// answerWithin limits a request that is sent only once. It allows for a busy machine.
-	answerWithin = time.Minute
+	pollEvery      = 20 * time.Millisecond
+	attemptTimeout = 2 * time.Second
+	// responseTimeout limits a request that is sent only once. It allows for a busy machine.
+	responseTimeout = time.Minute
 )
 
 // poll retries until try succeeds or ctx ends. The error then includes the last refusal, which is
 // more useful than a later timeout.
 func poll(ctx context.Context, try func(context.Context) error) error {
-	return pollFrom(ctx, pollWithin, try)
+	return pollFrom(ctx, attemptTimeout, try)
 }
 
 // pollFrom is like poll with the given timeout for the first attempt. Later timeouts grow with the
@@ -24,22 +24,22 @@ func poll(ctx context.Context, try func(context.Context) error) error {
 func pollFrom(ctx context.Context, first time.Duration, try func(context.Context) error) error {
 	var last error
 	for began := time.Now(); ; {
-		err := within(ctx, max(first, time.Since(began)), try)
+		err := withTimeout(ctx, max(first, time.Since(began)), try)
 		if err == nil {
 			return nil
 		}
-		if last == nil || !silent(err) {
+		if last == nil || !isTimeout(err) {
 			last = err
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%w, last: %w", context.Cause(ctx), last)
+			return fmt.Errorf("%w, last error: %w", context.Cause(ctx), last)
 		case <-time.After(max(pollEvery, time.Since(began)/20)): // back off, because attempts are expensive
 		}
 	}
 }
 
-func within(ctx context.Context, d time.Duration, do func(context.Context) error) error {
+func withTimeout(ctx context.Context, d time.Duration, do func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 	return do(ctx)

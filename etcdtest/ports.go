@@ -83,7 +83,7 @@ func unlisten(l net.Listener) error {
 // awaitFree waits until addr is free after a plain Close, as in an embedded etcd. A starting child
 // process can keep the port open for a moment.
 func awaitFree(addr string) {
-	for deadline := time.Now().Add(freeWithin); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(portFreeTimeout); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
 		if lis, err := net.Listen("tcp", addr); err == nil {
 			_ = unlisten(lis)
 			return
@@ -91,4 +91,4 @@ func awaitFree(addr string) {
 	}
 }
 
-const freeWithin = 5 * time.Second
+const portFreeTimeout = 5 * time.Second

@@ -12,7 +12,7 @@ import (
 
 const (
 	preloaders = 8
-	txnKeys    = 128 // the most operations etcd takes in one transaction
+	txnKeys    = 128 // etcd's limit of operations per transaction
 	bigValue   = 16 << 10
 )
 
@@ -22,7 +22,7 @@ const (
 func (c *Cluster) PutIndex(index uint64) {
 	c.tb.Helper()
 	var now uint64
-	c.askLeader("read the raft index", nil, func(ctx context.Context, cli *clientv3.Client) error {
+	c.sendToLeader("read the raft index", nil, func(ctx context.Context, cli *clientv3.Client) error {
 		status, err := cli.Status(ctx, cli.Endpoints()[0])
 		if err == nil {
 			now = status.RaftIndex
@@ -34,8 +34,8 @@ func (c *Cluster) PutIndex(index uint64) {
 	})
 }
 
-// PutSmall writes this many keys of a byte each, rounded up to whole
-// transactions: little data that takes a joiner long to apply.
+// PutSmall writes this many keys with one-byte values, rounded up to a multiple
+// of 128. The data is small, but a joiner needs a long time to apply it.
 func (c *Cluster) PutSmall(keys int) {
 	c.tb.Helper()
 	c.preload("put small keys", (keys+txnKeys-1)/txnKeys, func(i int) clientv3.Op {
@@ -47,8 +47,8 @@ func (c *Cluster) PutSmall(keys int) {
 	})
 }
 
-// PutMiB writes this many MiB in values of 16 KiB: much data that takes a
-// joiner long to receive. The values do not compress.
+// PutMiB writes this many MiB in values of 16 KiB, so that a joiner needs a long
+// time to receive the data. The values cannot be compressed.
 func (c *Cluster) PutMiB(mib int) {
 	c.tb.Helper()
 	c.preload("put big values", mib<<20/bigValue, func(i int) clientv3.Op {

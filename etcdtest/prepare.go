@@ -33,7 +33,7 @@ func Prepare(versions ...string) (stop func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-// built says whether the server is in the cache already.
+// built reports whether the server is in the cache already.
 func built(version string) bool {
 	r := recipe{version: version}
 	dir, err := r.cacheDir()

@@ -27,13 +27,13 @@ func startProcess(bin string, args, env []string, log *tail) (*process, error) {
 	p.cmd.SysProcAttr = &syscall.SysProcAttr{}
 	dieWithParent(p.cmd.SysProcAttr)
 	started := make(chan error)
-	go p.live(started, log)
+	go p.runAndWait(started, log)
 	return p, <-started
 }
 
-// live runs the process from a locked thread. The kernel sends Pdeathsig when the forking thread
+// runAndWait runs the process from a locked thread. The kernel sends Pdeathsig when the forking thread
 // ends, and the Go runtime could otherwise end that thread during a test.
-func (p *process) live(started chan<- error, log *tail) {
+func (p *process) runAndWait(started chan<- error, log *tail) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	defer close(p.done)
@@ -44,7 +44,7 @@ func (p *process) live(started chan<- error, log *tail) {
 	}
 	_ = p.cmd.Wait()                       // result reads ProcessState
 	if p.cmd.ProcessState.ExitCode() > 0 { // it exited with an error, not by a signal
-		p.why = lastWords(log.ofRun())
+		p.why = exitReason(log.sinceStart())
 	}
 }
 
@@ -53,7 +53,7 @@ func (p *process) live(started chan<- error, log *tail) {
 func serverEnv() []string {
 	env := []string{"GOMAXPROCS=1"} // a value in the test's environment overrides this
 	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(kv, "ETCD_") && !namesProxy(kv) {
+		if !strings.HasPrefix(kv, "ETCD_") && !isProxyVariable(kv) {
 			env = append(env, kv)
 		}
 	}
@@ -64,7 +64,7 @@ func serverEnv() []string {
 	return env
 }
 
-func namesProxy(kv string) bool {
+func isProxyVariable(kv string) bool {
 	name, _, _ := strings.Cut(kv, "=")
 	return strings.HasSuffix(strings.ToUpper(name), "_PROXY")
 }
@@ -92,7 +92,7 @@ func (p *process) signal(sig syscall.Signal) error {
 func (p *process) result() (int, error) {
 	state := p.cmd.ProcessState
 	if state == nil {
-		return -1, errors.New("etcd has ended, and something else in this process has waited for it")
+		return -1, errors.New("etcd has exited with an unknown status, because other code in this process collected it")
 	}
 	code := state.ExitCode()
 	if w, ok := state.Sys().(syscall.WaitStatus); ok && w.Signaled() {

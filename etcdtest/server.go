@@ -17,21 +17,21 @@ import (
 	"google.golang.org/grpc/backoff"
 )
 
-// stopWithin limits a clean shutdown.
-const stopWithin = 2 * time.Minute
+// stopTimeout limits a clean shutdown.
+const stopTimeout = 2 * time.Minute
 
 // A Server is one etcd server of a test, a voter or one that may join. It keeps
 // its URLs and its data directory over any number of starts. Methods may be
 // called from any goroutine; those that return no error fail the test.
 type Server struct {
 	Name      string
-	PeerURL   string // where others reach it; leads to the link if there is one
+	PeerURL   string // the URL that peers connect to; the link's URL if there is a link
 	ClientURL string
 	// ListenPeerURL is the URL at which etcd listens for peers: behind the link if there is one,
 	// otherwise PeerURL.
 	ListenPeerURL string
 	MetricsURL    string // always plain HTTP: /metrics, /health and, from 3.4.29 and 3.5.11 on, /livez and /readyz
-	Dir           string // the data directory; etcd makes it
+	Dir           string // the data directory; etcd creates it
 
 	peerURLs, clientURLs func() []string // return the advertised URLs, computed once
 
@@ -40,22 +40,22 @@ type Server struct {
 	link  *Link
 	log   tail
 
-	mu      sync.Mutex
-	set     serverSettings
-	bin     string // the path of the binary; empty if embedded
-	last    start
-	run     run       // the present or last one, nil before the first start
-	started time.Time // the time of the last start
-	over    bool      // the test has ended, so starts are refused
+	mu       sync.Mutex
+	set      serverSettings
+	bin      string // the path of the binary; empty if embedded
+	last     start
+	run      run       // the current or last run; nil before the first start
+	started  time.Time // the time of the last start
+	isClosed bool      // the test has ended, so starts are refused
 }
 
-// A run is one life of a server, from its start to its end.
+// A run is one execution of a server, from its start to its exit.
 type run interface {
-	stop() // asks for a clean end and does not wait
-	kill() // ends it as abruptly as can be and does not wait
+	stop() // begins a clean shutdown and does not wait
+	kill() // begins an immediate shutdown and does not wait
 	signal(syscall.Signal) error
 	ended() <-chan struct{}
-	result() (exitCode int, err error) // once it ended
+	result() (exitCode int, err error) // valid after the run has ended
 }
 
 // start holds the arguments of one run.
@@ -104,8 +104,8 @@ func (c *Cluster) newServer(name string, set serverSettings) (*Server, error) {
 func (c *Cluster) registerServer(s *Server) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.over {
-		return fmt.Errorf("etcdtest: new server %s: the test of its cluster is over", s.Name)
+	if c.isClosed {
+		return fmt.Errorf("etcdtest: new server %s: the test that started the cluster has ended", s.Name)
 	}
 	s.Dir = filepath.Join(c.dir, fmt.Sprintf("server-%d", len(c.servers)+1))
 	c.servers = append(c.servers, s)
@@ -153,14 +153,14 @@ func (s *Server) StartArgs(initialCluster string, args ...string) error {
 }
 
 func (s *Server) start(how start) error {
-	if err := s.impossible(how); err != nil {
+	if err := s.checkStart(how); err != nil {
 		return fmt.Errorf("etcdtest: start %s: %w", s.Name, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
-	case s.over:
-		return fmt.Errorf("etcdtest: start %s: its test is over", s.Name)
+	case s.isClosed:
+		return fmt.Errorf("etcdtest: start %s: the test that started the cluster has ended", s.Name)
 	case running(s.run):
 		return nil
 	}
@@ -168,7 +168,7 @@ func (s *Server) start(how start) error {
 		how.initial, how.state = s.last.initial, s.last.state
 	}
 	if how.initial == "" {
-		return fmt.Errorf("etcdtest: %s was never started, so there is nothing to start it with again", s.Name)
+		return fmt.Errorf("etcdtest: %s was never started, so Start needs an initial cluster", s.Name)
 	}
 	s.log.begin()
 	r, err := s.launch(how)
@@ -179,13 +179,13 @@ func (s *Server) start(how start) error {
 	return nil
 }
 
-// impossible returns an error if the start would cause a panic in etcd or in this package.
-func (s *Server) impossible(how start) error {
+// checkStart returns an error if the start would cause a panic in etcd or in this package.
+func (s *Server) checkStart(how start) error {
 	if len(s.peerURLs()) == 0 || len(s.clientURLs()) == 0 {
-		return errors.New("WithPeerURLs or WithClientURLs gives it no URL")
+		return errors.New("WithPeerURLs or WithClientURLs returned no URL")
 	}
 	for _, other := range s.c.all() {
-		if err := s.settings().reads(other.settings()); err != nil && (how.state == "new" || other.Running()) {
+		if err := s.settings().checkCanReadLog(other.settings()); err != nil && (how.state == "new" || other.Running()) {
 			return fmt.Errorf("with %s: %w", other.Name, err)
 		}
 	}
@@ -209,17 +209,17 @@ func (s *Server) launch(how start) (run, error) {
 // nothing if the server is already stopped.
 func (s *Server) Stop() {
 	s.c.tb.Helper()
-	r := s.present()
+	r := s.currentRun()
 	if !running(r) {
 		return
 	}
 	r.stop()
 	select {
 	case <-r.ended():
-	case <-time.After(stopWithin):
+	case <-time.After(stopTimeout):
 		r.kill()
 		<-r.ended()
-		s.c.tb.Errorf("etcdtest: %s did not stop within %v", s.Name, stopWithin)
+		s.c.tb.Errorf("etcdtest: %s did not stop within %v", s.Name, stopTimeout)
 	}
 }
 
@@ -227,14 +227,14 @@ func (s *Server) Stop() {
 // connections, stops raft without a leadership transfer and closes the server. It does nothing if
 // the server is already stopped.
 func (s *Server) Kill() {
-	if r := s.present(); running(r) {
+	if r := s.currentRun(); running(r) {
 		r.kill()
 		<-r.ended()
 	}
 }
 
-// Pause stops the process by SIGSTOP: its ports still accept connections and
-// answer nothing. It fails the test if the server is embedded or does not run.
+// Pause stops the process with SIGSTOP. Its ports still accept connections but do not
+// respond. Pause fails the test if the server is embedded or not running.
 func (s *Server) Pause() {
 	s.c.tb.Helper()
 	s.signal(syscall.SIGSTOP)
@@ -248,9 +248,9 @@ func (s *Server) Resume() {
 
 func (s *Server) signal(sig syscall.Signal) {
 	s.c.tb.Helper()
-	r := s.present()
+	r := s.currentRun()
 	if !running(r) {
-		s.c.tb.Fatalf("etcdtest: %v: %s does not run", sig, s.Name)
+		s.c.tb.Fatalf("etcdtest: cannot send signal %q: %s is not running", sig, s.Name)
 	}
 	if err := r.signal(sig); err != nil {
 		s.c.tb.Fatalf("etcdtest: %v to %s: %v", sig, s.Name, err)
@@ -264,7 +264,7 @@ func (s *Server) Wipe() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if running(s.run) {
-		s.c.tb.Fatalf("etcdtest: wipe %s: it runs", s.Name)
+		s.c.tb.Fatalf("etcdtest: wipe %s: the server is running: stop it first", s.Name)
 	}
 	if err := os.RemoveAll(s.Dir); err != nil {
 		s.c.tb.Fatalf("etcdtest: wipe %s: %v", s.Name, err)
@@ -277,13 +277,13 @@ func (s *Server) Wipe() {
 func (s *Server) CopyData(from *Server) {
 	s.c.tb.Helper()
 	if from.Running() && from.pid() == 0 {
-		s.c.tb.Fatalf("etcdtest: copy the data of %s: it is embedded and runs: stop it before, or use WithVersion", from.Name)
+		s.c.tb.Fatalf("etcdtest: copy the data of %s: the embedded server is running: stop it first, or use WithVersion", from.Name)
 	}
-	if err := s.settings().reads(from.settings()); err != nil {
+	if err := s.settings().checkCanReadLog(from.settings()); err != nil {
 		s.c.tb.Fatalf("etcdtest: copy the data of %s: %v", from.Name, err)
 	}
 	s.Wipe()
-	defer from.hold()()
+	defer from.pauseIfRunning()()
 	if err := os.CopyFS(s.Dir, os.DirFS(from.Dir)); err != nil {
 		s.c.tb.Fatalf("etcdtest: copy the data of %s: %v", from.Name, err)
 	}
@@ -292,10 +292,10 @@ func (s *Server) CopyData(from *Server) {
 	}
 }
 
-// hold pauses a running process and returns a function that resumes it. A process that is already
-// paused stays paused.
-func (s *Server) hold() (letGo func()) {
-	p, ok := s.present().(*process)
+// pauseIfRunning pauses a running process and returns a function that resumes it.
+// A process that is already paused stays paused.
+func (s *Server) pauseIfRunning() (resume func()) {
+	p, ok := s.currentRun().(*process)
 	if !ok || !s.awake() {
 		return func() {}
 	}
@@ -311,7 +311,7 @@ func (s *Server) UseVersion(version string) {
 	s.c.tb.Helper()
 	next := serverSettings{version: version}
 	bin, err := next.binary(s.c.ctx)
-	if err = cmp.Or(err, next.reads(s.settings())); err != nil {
+	if err = cmp.Or(err, next.checkCanReadLog(s.settings())); err != nil {
 		s.c.tb.Fatal(err)
 	}
 	s.mu.Lock()
@@ -320,12 +320,12 @@ func (s *Server) UseVersion(version string) {
 	s.set.args, s.set.changes, s.set.env = nil, nil, nil
 }
 
-// Running says whether the server was started and has not ended.
-func (s *Server) Running() bool { return running(s.present()) }
+// Running reports whether the server was started and has not ended.
+func (s *Server) Running() bool { return running(s.currentRun()) }
 
-// awake says whether the server runs and is not paused.
+// awake reports whether the server runs and is not paused.
 func (s *Server) awake() bool {
-	r := s.present()
+	r := s.currentRun()
 	p, ok := r.(*process)
 	return running(r) && !(ok && p.paused.Load())
 }
@@ -333,7 +333,7 @@ func (s *Server) awake() bool {
 // Exited returns a channel that is closed when the server is not running. Each start has a new
 // channel.
 func (s *Server) Exited() <-chan struct{} {
-	if r := s.present(); r != nil {
+	if r := s.currentRun(); r != nil {
 		return r.ended()
 	}
 	return closed
@@ -343,7 +343,7 @@ func (s *Server) Exited() <-chan struct{} {
 // it. For an embedded server, it is 0 after a normal shutdown and 1 otherwise. It is -1 if the
 // server is running or was never started.
 func (s *Server) ExitCode() int {
-	code, _ := s.ending()
+	code, _ := s.exitStatus()
 	return code
 }
 
@@ -351,21 +351,21 @@ func (s *Server) ExitCode() int {
 // 3.5), or the start error of an embedded server. It is nil if the server is running, was never
 // started, or exited normally.
 func (s *Server) Err() error {
-	_, err := s.ending()
+	_, err := s.exitStatus()
 	return err
 }
 
-func (s *Server) ending() (int, error) {
-	r := s.present()
+func (s *Server) exitStatus() (int, error) {
+	r := s.currentRun()
 	if r == nil || running(r) {
 		return -1, nil
 	}
 	return r.result()
 }
 
-// untilItEnds returns a context that is cancelled when the server exits, with the exit reason as
+// contextUntilExit returns a context that is cancelled when the server exits, with the exit reason as
 // its cause.
-func (s *Server) untilItEnds(ctx context.Context) (context.Context, context.CancelCauseFunc) {
+func (s *Server) contextUntilExit(ctx context.Context) (context.Context, context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	go func() {
 		select {
@@ -377,8 +377,8 @@ func (s *Server) untilItEnds(ctx context.Context) (context.Context, context.Canc
 	return ctx, cancel
 }
 
-// Link is the link before the server's peer port. It fails the test if the
-// cluster is without [WithLinks].
+// Link returns the link in front of the server's peer port. It fails the test if the
+// cluster was started without [WithLinks].
 func (s *Server) Link() *Link {
 	s.c.tb.Helper()
 	if s.link == nil {
@@ -390,7 +390,7 @@ func (s *Server) Link() *Link {
 // WaitServing waits until the server's client port responds. It returns an error if ctx ends or
 // the server exits first.
 func (s *Server) WaitServing(ctx context.Context) error {
-	ctx, cancel := s.untilItEnds(ctx)
+	ctx, cancel := s.contextUntilExit(ctx)
 	defer cancel(nil)
 	cli, err := s.dial()
 	if err != nil {
@@ -410,9 +410,9 @@ func (s *Server) WaitServing(ctx context.Context) error {
 // whyNotRunning returns why the server is not running.
 func (s *Server) whyNotRunning() error {
 	if err := s.Err(); err != nil {
-		return fmt.Errorf("it has ended: %w", err)
+		return fmt.Errorf("the server has exited: %w", err)
 	}
-	return errors.New("it does not run")
+	return errors.New("the server is not running")
 }
 
 // dial returns a client for this server that reconnects quickly. gRPC's default backoff of one
@@ -421,22 +421,22 @@ func (s *Server) whyNotRunning() error {
 func (s *Server) dial() (*clientv3.Client, error) {
 	return s.c.dialURLs([]string{s.ClientURL}, grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff:           backoff.Config{BaseDelay: pollEvery, Multiplier: 1, MaxDelay: pollEvery},
-		MinConnectTimeout: answerWithin,
+		MinConnectTimeout: responseTimeout,
 	}))
 }
 
-// embedded says whether the server's next start is one in this process.
+// embedded reports whether the server's next run is inside this process.
 func (s *Server) embedded() bool { return s.settings().embedded() }
 
-// pid is the process that runs now, 0 if there is none.
+// pid returns the ID of the running server process, or 0 if there is none.
 func (s *Server) pid() int {
-	if p, ok := s.present().(*process); ok && running(p) {
+	if p, ok := s.currentRun().(*process); ok && running(p) {
 		return p.cmd.Process.Pid
 	}
 	return 0
 }
 
-func (s *Server) present() run {
+func (s *Server) currentRun() run {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.run
@@ -454,7 +454,7 @@ func (s *Server) describe() string {
 // close kills the server, prevents further starts and frees its ports.
 func (s *Server) close() {
 	s.mu.Lock()
-	s.over = true
+	s.isClosed = true
 	s.mu.Unlock()
 	s.Kill()
 	if s.link != nil {

@@ -11,12 +11,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// ended waits for a server's end, and fails the test if it does not come.
-func ended(t *testing.T, s *etcdtest.Server) {
+// waitForExit waits until the server exits, and fails the test after a timeout.
+func waitForExit(t *testing.T, s *etcdtest.Server) {
 	t.Helper()
 	select {
 	case <-s.Exited():
-	case <-time.After(2 * late):
+	case <-time.After(2 * longWait):
 		t.Fatalf("%s still runs", s.Name)
 	}
 }
@@ -30,8 +30,8 @@ func TestAServerStopsAndStartsAgainWithItsData(t *testing.T) {
 	}{
 		"embedded, stopped": {nil, (*etcdtest.Server).Stop, 0},
 		"embedded, killed":  {nil, (*etcdtest.Server).Kill, 0},
-		"process, stopped":  {[]etcdtest.Option{etcdtest.WithVersion(process)}, (*etcdtest.Server).Stop, 143},
-		"process, killed":   {[]etcdtest.Option{etcdtest.WithVersion(process)}, (*etcdtest.Server).Kill, 137},
+		"process, stopped":  {[]etcdtest.Option{etcdtest.WithVersion(processRelease)}, (*etcdtest.Server).Stop, 143},
+		"process, killed":   {[]etcdtest.Option{etcdtest.WithVersion(processRelease)}, (*etcdtest.Server).Kill, 137},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -45,8 +45,8 @@ func TestAServerStopsAndStartsAgainWithItsData(t *testing.T) {
 			tc.end(s)
 			assert.False(t, s.Running())
 			assert.Equal(t, tc.code, s.ExitCode())
-			assert.Zero(t, get(t, nil, s.MetricsURL+"/health"))
-			tc.end(s) // again: nothing happens
+			assert.Zero(t, httpStatus(t, nil, s.MetricsURL+"/health"))
+			tc.end(s) // a second call does nothing
 
 			require.NoError(t, s.Start(""))
 			require.NoError(t, s.WaitServing(t.Context()))
@@ -60,7 +60,7 @@ func TestAServerStopsAndStartsAgainWithItsData(t *testing.T) {
 
 func TestAPausedProcessAcceptsAndDoesNotAnswer(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(process))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(processRelease))
 	s := cluster.Servers()[0]
 	s.Pause()
 	ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
@@ -80,11 +80,11 @@ func TestAPausedProcessAcceptsAndDoesNotAnswer(t *testing.T) {
 
 func TestInvalidStartArgsFailOnlyThatStart(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(process))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(processRelease))
 	s := cluster.Servers()[0]
 	s.Stop()
 	require.NoError(t, s.StartArgs("", "--no-such-flag"))
-	ended(t, s)
+	waitForExit(t, s)
 	assert.Equal(t, 2, s.ExitCode())
 	assert.ErrorContains(t, s.Err(), "exit status 2: flag provided but not defined: -no-such-flag")
 	assert.Contains(t, s.Log(), "no-such-flag")
@@ -119,8 +119,8 @@ func TestEmbeddedStartAndStopReturnIfJoinIsImpossible(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1)
 	s := cluster.NewServer("joiner")
-	require.NoError(t, s.Start(cluster.InitialCluster(s)+",joiner="+s.PeerURL), "it was never added")
-	ended(t, s)
+	require.NoError(t, s.Start(cluster.InitialCluster(s)+",joiner="+s.PeerURL), "Start must succeed even if the member was never added")
+	waitForExit(t, s)
 	assert.ErrorContains(t, s.Err(), "member count is unequal")
 	assert.Equal(t, 1, s.ExitCode())
 
@@ -135,17 +135,17 @@ func TestEmbeddedStartAndStopReturnIfJoinIsImpossible(t *testing.T) {
 
 func TestUseVersionChangesReleaseOfNextStart(t *testing.T) {
 	t.Parallel()
-	needs(t, "3.6.17")
+	skipUnlessEnabled(t, "3.6.17")
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.6.17"))
 	s := cluster.Servers()[0]
 	s.Stop()
-	s.UseVersion(process)
+	s.UseVersion(processRelease)
 	require.NoError(t, s.Start(""))
 	require.NoError(t, s.WaitServing(t.Context()))
 	status, err := cluster.Client().Status(t.Context(), s.ClientURL)
 	require.NoError(t, err)
-	assert.Equal(t, process, status.Version)
-	answers(t, nil, s.MetricsURL+"/livez")
+	assert.Equal(t, processRelease, status.Version)
+	assertHTTPOK(t, nil, s.MetricsURL+"/livez")
 }
 
 func TestKillDoesNotWaitForOpenWatch(t *testing.T) {
@@ -158,7 +158,7 @@ func TestKillDoesNotWaitForOpenWatch(t *testing.T) {
 	<-watch
 	began := time.Now()
 	s.Kill()
-	assert.Less(t, time.Since(began), 14*time.Second, "etcd's own close takes 15 with this timeout")
+	assert.Less(t, time.Since(began), 14*time.Second, "Kill must not wait for a clean shutdown, which takes 15 s here")
 }
 
 // The delay simulates a busy machine.
@@ -169,7 +169,7 @@ func TestWaitServingSucceedsOnSlowConnection(t *testing.T) {
 	link := etcdtest.NewLink(t, s.ClientURL)
 	link.Delay(30 * time.Millisecond)
 	s.ClientURL = link.URL()
-	ctx, cancel := context.WithTimeout(t.Context(), late)
+	ctx, cancel := context.WithTimeout(t.Context(), longWait)
 	defer cancel()
 	require.NoError(t, s.WaitServing(ctx))
 	assert.Equal(t, s, cluster.Leader())

@@ -14,7 +14,7 @@ const tailBytes = 256 << 10
 type tail struct {
 	mu   sync.Mutex
 	data []byte
-	run  int           // where in data the present run begins, or the last one
+	run  int           // the offset in data of the last start
 	grew chan struct{} // closed at the next write; nil without waiters
 }
 
@@ -38,7 +38,7 @@ func (t *tail) Write(p []byte) (int, error) {
 // Sync implements zapcore.WriteSyncer.
 func (t *tail) Sync() error { return nil }
 
-// String is everything still kept.
+// String returns the retained log.
 func (t *tail) String() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -52,20 +52,20 @@ func (t *tail) begin() {
 	t.run = len(t.data)
 }
 
-// ofRun returns the retained log since the last start.
-func (t *tail) ofRun() string {
+// sinceStart returns the retained log since the last start.
+func (t *tail) sinceStart() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return string(t.data[max(t.run, len(t.data)-tailBytes):])
 }
 
-// lastLines is the end of the log, n lines at most.
+// lastLines returns up to n lines from the end of the log.
 func (t *tail) lastLines(n int) string {
 	lines := strings.Split(strings.TrimSuffix(t.String(), "\n"), "\n")
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
 
-// linesWith are the lines of a log that contain text.
+// linesWith returns the lines of a log that contain text.
 func linesWith(log, text string) []string {
 	var lines []string
 	for line := range strings.Lines(log) {

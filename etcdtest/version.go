@@ -29,16 +29,16 @@ func defaultRelease(known []string, client string) (release string) {
 	return release
 }
 
-// reads returns an error if s is embedded and the other release is more than one minor version
+// checkCanReadLog returns an error if s is embedded and the other release is more than one minor version
 // older. etcd panics on such a log, which would end the test process.
-func (s serverSettings) reads(of serverSettings) error {
+func (s serverSettings) checkCanReadLog(of serverSettings) error {
 	if s.embedded() && !of.embedded() && minor(of.version)+1 < minor(version.Version) {
-		return fmt.Errorf("an embedded server, of %s, panics on the log of etcd %s: use WithVersion", version.Version, of.version)
+		return fmt.Errorf("the embedded etcd %s panics on the log of etcd %s: use WithVersion", version.Version, of.version)
 	}
 	return nil
 }
 
-// minor is the 6 of "3.6.17"; the major version has always been 3.
+// minor returns the minor version, such as 6 for "3.6.17".
 func minor(version string) int {
 	if n := numbers(version); len(n) > 1 {
 		return n[1]
@@ -46,7 +46,7 @@ func minor(version string) int {
 	return 0
 }
 
-// compareVersions orders releases; a pre-release stands before its release.
+// compareVersions orders releases; a pre-release sorts before its release.
 func compareVersions(a, b string) int {
 	an, ap, _ := strings.Cut(a, "-")
 	bn, bp, _ := strings.Cut(b, "-")

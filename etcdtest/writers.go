@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// writeWithin bounds one write. It is longer than etcd's own limit of 7 s, so
-	// that a write that stalls and is then done counts as a stall.
-	writeWithin = 10 * time.Second
+	// writeTimeout bounds one write. It is longer than etcd's own limit of 7 s, so
+	// that a write that stalls and then succeeds counts as a stall.
+	writeTimeout = 10 * time.Second
 	// failurePause keeps writers from spinning while nothing can be reached.
 	failurePause = 10 * time.Millisecond
-	// readPage is how many keys one read of the check asks for.
+	// readPage is the number of keys that Check reads per request.
 	readPage = 10_000
 )
 
@@ -54,7 +54,7 @@ type WriteReport struct {
 	LongestStall time.Duration
 }
 
-// String is the report in one line.
+// String formats the report as one line.
 func (r WriteReport) String() string {
 	return fmt.Sprintf("%d writes acknowledged, %d failed, %d lost, longest stall %v",
 		r.Acknowledged, r.Failed, r.Lost, r.LongestStall.Round(time.Millisecond))
@@ -79,9 +79,9 @@ func (c *Cluster) WritersEvery(n int, pause time.Duration) *Writers {
 func (c *Cluster) WritersTo(n int, pause time.Duration, servers ...*Server) *Writers {
 	c.tb.Helper()
 	if n < 0 {
-		c.tb.Fatalf("etcdtest: %d writers", n)
+		c.tb.Fatalf("etcdtest: cannot start %d writers: the number must not be negative", n)
 	}
-	// Not the test's own context, which ends before its cleanups.
+	// The test's context would already end before the cleanups.
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &Writers{
 		c: c, to: servers, ctx: ctx, prefix: "etcdtest/writers/" + rand.Text() + "/",
@@ -115,7 +115,7 @@ func (w *Writers) write(i int, cli *clientv3.Client) {
 }
 
 func (w *Writers) put(cli *clientv3.Client, key string) Write {
-	ctx, cancel := context.WithTimeout(w.ctx, writeWithin)
+	ctx, cancel := context.WithTimeout(w.ctx, writeTimeout)
 	defer cancel()
 	op := Write{Key: key, Begin: time.Since(w.began)}
 	_, op.Err = cli.Put(ctx, key, "v")
@@ -125,7 +125,7 @@ func (w *Writers) put(cli *clientv3.Client, key string) Write {
 
 func (w *Writers) key(writer, n int) string { return fmt.Sprintf("%s%03d/%d", w.prefix, writer, n) }
 
-// stopped waits for d and says whether the writers are to end.
+// stopped waits for d and reports whether the writers must stop.
 func (w *Writers) stopped(d time.Duration) bool {
 	if d == 0 {
 		select {
@@ -150,7 +150,7 @@ func (w *Writers) Stop() {
 	w.wg.Wait()
 }
 
-// History is every write of all writers, in the order of their begin. It stops
+// History returns the writes of all writers, sorted by start time. It stops
 // the writers.
 func (w *Writers) History() []Write {
 	w.Stop()
@@ -197,7 +197,7 @@ func (r *WriteReport) add(ops []Write) {
 	}
 }
 
-// found is every key of the writers that the cluster has.
+// found returns the writers' keys that exist in the cluster.
 func (w *Writers) found(ctx context.Context) (map[string]struct{}, error) {
 	found := map[string]struct{}{}
 	cli := w.c.ClientFor(w.to...)

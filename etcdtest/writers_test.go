@@ -13,9 +13,9 @@ import (
 
 func TestWritersLoseNothingWhenALeaderIsKilled(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 3, etcdtest.WithVersion(process))
+	cluster := etcdtest.Start(t, 3, etcdtest.WithVersion(processRelease))
 	writers := cluster.WritersEvery(4, time.Millisecond)
-	time.Sleep(200 * time.Millisecond) // writes before, during and after
+	time.Sleep(200 * time.Millisecond) // lets some writes finish before the kill
 	killed := cluster.Leader()
 	killed.Kill()
 	cluster.Leader()
@@ -27,7 +27,7 @@ func TestWritersLoseNothingWhenALeaderIsKilled(t *testing.T) {
 	t.Log(report)
 	assert.Positive(t, report.Acknowledged)
 	assert.Zero(t, report.Lost)
-	assert.Greater(t, report.LongestStall, 100*time.Millisecond, "an election takes longer")
+	assert.Greater(t, report.LongestStall, 100*time.Millisecond, "writes must stall during the election")
 	assert.Len(t, writers.History(), report.Acknowledged+report.Failed)
 }
 
@@ -55,7 +55,7 @@ func TestPreloadWritesRequestedAmounts(t *testing.T) {
 	cluster.PutSmall(1000)
 	resp, err := cli.Get(t.Context(), "etcdtest/small/", clientv3.WithPrefix(), clientv3.WithCountOnly())
 	require.NoError(t, err)
-	assert.EqualValues(t, 1024, resp.Count, "whole transactions")
+	assert.EqualValues(t, 1024, resp.Count, "the number of keys must be rounded up to whole transactions")
 
 	cluster.PutMiB(1)
 	resp, err = cli.Get(t.Context(), "etcdtest/big/", clientv3.WithPrefix(), clientv3.WithCountOnly())

@@ -37,8 +37,8 @@ type server struct {
 	err  error // set before done is closed
 
 	mu   sync.Mutex
-	apis []*grpc.Server // of the client ports, once they serve
-	etcd *embed.Etcd    // once it has started
+	apis []*grpc.Server // the gRPC servers of the client ports; empty until they serve
+	etcd *embed.Etcd    // nil until etcd has started
 }
 
 // start does not wait for the server, because a joining etcd first requests the member list,
@@ -49,7 +49,7 @@ func start(s inprocess.Settings) (inprocess.Server, error) {
 		return nil, err
 	}
 	r := &server{quit: make(chan struct{}), done: make(chan struct{})}
-	r.learnOfAPIs(cfg)
+	r.recordGRPCServers(cfg)
 	go func() {
 		defer close(r.done)
 		defer func() {
@@ -61,12 +61,12 @@ func start(s inprocess.Settings) (inprocess.Server, error) {
 				panic(p)
 			}
 		}()
-		r.err = r.live(cfg, s.AwaitFree)
+		r.err = r.run(cfg, s.AwaitFree)
 	}()
 	return r, nil
 }
 
-func (r *server) live(cfg *embed.Config, awaitFree func(string)) error {
+func (r *server) run(cfg *embed.Config, awaitFree func(string)) error {
 	defer func() {
 		for _, u := range slices.Concat(cfg.ListenPeerUrls, cfg.ListenClientUrls, cfg.ListenMetricsUrls) {
 			awaitFree(u.Host)
@@ -83,7 +83,7 @@ func (r *server) live(cfg *embed.Config, awaitFree func(string)) error {
 	select {
 	case <-r.quit:
 		if r.hard {
-			r.abandonClients()
+			r.closeClients()
 			etcd.Server.HardStop()
 		}
 		return nil
@@ -94,15 +94,15 @@ func (r *server) live(cfg *embed.Config, awaitFree func(string)) error {
 	}
 }
 
-// learnOfAPIs records etcd's gRPC servers when etcd creates them.
-func (r *server) learnOfAPIs(cfg *embed.Config) {
-	then := cfg.ServiceRegister
+// recordGRPCServers records etcd's gRPC servers when etcd creates them.
+func (r *server) recordGRPCServers(cfg *embed.Config) {
+	next := cfg.ServiceRegister
 	cfg.ServiceRegister = func(api *grpc.Server) {
 		r.mu.Lock()
 		r.apis = append(r.apis, api)
 		r.mu.Unlock()
-		if then != nil {
-			then(api)
+		if next != nil {
+			next(api)
 		}
 	}
 }
@@ -111,18 +111,18 @@ func (r *server) Leader() (self, leader uint64, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.etcd == nil {
-		return 0, 0, errors.New("it is starting")
+		return 0, 0, errors.New("the server is still starting")
 	}
 	s := r.etcd.Server
 	if s.Cluster().Member(s.MemberID()) == nil { // a removed member may still report itself as the leader
-		return 0, 0, errors.New("it is no member")
+		return 0, 0, errors.New("the server is not in the member list")
 	}
 	return uint64(s.MemberID()), s.Lead(), nil
 }
 
-// abandonClients closes all client connections. Otherwise etcd's Close waits seven seconds for open
+// closeClients closes all client connections. Otherwise etcd's Close waits seven seconds for open
 // streams such as watches.
-func (r *server) abandonClients() {
+func (r *server) closeClients() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, api := range r.apis {
@@ -202,18 +202,18 @@ type fatal struct{ error }
 // OnWrite panics with the logged message. The default, os.Exit, would end the test process
 // silently.
 func (fatal) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field) {
-	said := zapcore.NewMapObjectEncoder()
+	encoder := zapcore.NewMapObjectEncoder()
 	for _, f := range fields {
-		f.AddTo(said)
+		f.AddTo(encoder)
 	}
 	text := "etcd: " + entry.Message
-	if why, told := said.Fields["error"]; told {
-		text += fmt.Sprint(": ", why)
+	if cause, ok := encoder.Fields["error"]; ok {
+		text += fmt.Sprint(": ", cause)
 	}
 	panic(fatal{errors.New(text)})
 }
 
-// zapLogger writes what an etcd process would write.
+// zapLogger returns a logger with the format of an etcd process.
 func zapLogger(w io.Writer) *zap.Logger {
 	enc := zap.NewProductionEncoderConfig()
 	enc.EncodeTime = zapcore.ISO8601TimeEncoder

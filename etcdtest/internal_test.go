@@ -45,7 +45,7 @@ func TestVersionsAreOrdered(t *testing.T) {
 	assert.Equal(t, 8, minor("3.8.0-alpha.0"))
 }
 
-func TestAnUnknownVersionNamesTheKnownOnes(t *testing.T) {
+func TestBuildErrorForUnknownVersionListsKnownVersions(t *testing.T) {
 	for _, version := range []string{"3.6.99", "", "*", "3.6.*", "../servers/3.6.17"} {
 		_, err := build(t.Context(), version)
 		require.Error(t, err, version)
@@ -58,10 +58,10 @@ func TestAnUnknownVersionNamesTheKnownOnes(t *testing.T) {
 func TestBuildErrorNamesCacheVariableIfCacheIsUnusable(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", os.DevNull)
 	_, err := build(t.Context(), "3.7.4")
-	assert.ErrorContains(t, err, "XDG_CACHE_HOME names")
+	assert.ErrorContains(t, err, "set HOME or XDG_CACHE_HOME")
 }
 
-// An installer's test gives itself a HOME of its own.
+// Tests of installers often set HOME to a temporary directory.
 func TestBuildKeepsCacheAfterHomeChanges(t *testing.T) {
 	before, err := build(t.Context(), "3.7.4")
 	require.NoError(t, err)
@@ -95,8 +95,8 @@ func TestConcurrentBuildsShareBinaryAndRemoveTemporaryFiles(t *testing.T) {
 	dir, err := small.cacheDir()
 	require.NoError(t, err)
 	require.NoError(t, os.MkdirAll(dir, 0o755))
-	require.NoError(t, os.Mkdir(filepath.Join(filepath.Dir(dir), ".build-of-the-dead"), 0o755))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, small.name()), nil, 0o755)) // what a power cut leaves
+	require.NoError(t, os.Mkdir(filepath.Join(filepath.Dir(dir), ".build-interrupted"), 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, small.name()), nil, 0o755)) // an empty binary, as after a power failure
 
 	var paths [4]string
 	var errs [4]error
@@ -106,9 +106,9 @@ func TestConcurrentBuildsShareBinaryAndRemoveTemporaryFiles(t *testing.T) {
 	}
 	wg.Wait()
 	require.NoError(t, errors.Join(errs[:]...))
-	said, err := exec.Command(paths[0]).CombinedOutput()
+	output, err := exec.Command(paths[0]).CombinedOutput()
 	require.NoError(t, err)
-	assert.Equal(t, "built\n", string(said))
+	assert.Equal(t, "built\n", string(output))
 	left, err := os.ReadDir(filepath.Dir(dir))
 	require.NoError(t, err)
 	var names []string
@@ -151,10 +151,10 @@ func TestPortsCannotBeReservedTwice(t *testing.T) {
 			held[p.first+i] = true
 		}
 		lis, err := net.Listen("tcp", p.addr(0))
-		require.NoError(t, err, "free to listen on")
+		require.NoError(t, err, "the owner must be able to listen on a reserved port")
 		lis.Close()
 		_, err = tryPorts(p.host, p.first-1)
-		assert.Error(t, err, "taken")
+		assert.Error(t, err, "a reserved block must not be reserved again")
 	}
 }
 
@@ -237,34 +237,34 @@ func TestThawedLinkReplaysAtMostOneSecondOfPauses(t *testing.T) {
 	assert.Zero(t, p.before(at(50)))
 	p.thaw(at(5000)) // the chunk read at 50 ms was held
 	assert.Equal(t, 300*time.Millisecond, p.before(at(350)))
-	assert.Equal(t, 700*time.Millisecond, p.before(at(4000)), "a second in all")
+	assert.Equal(t, 700*time.Millisecond, p.before(at(4000)), "the pauses must add up to one second")
 	assert.Zero(t, p.before(at(4900)))
-	assert.Zero(t, p.before(at(6000)), "was not held")
+	assert.Zero(t, p.before(at(6000)), "a chunk read after the thaw needs no pause")
 	p.thaw(at(7000))
-	assert.Equal(t, 500*time.Millisecond, p.before(at(6500)), "held again")
+	assert.Equal(t, 500*time.Millisecond, p.before(at(6500)), "a second thaw must replay pauses again")
 }
 
 func TestInvalidServerOptionsAreRejected(t *testing.T) {
 	for name, opts := range map[string][]ServerOption{
 		"flags for an embedded server":     {WithArgs("--x")},
 		"variables for an embedded server": {WithEnv("X=1")},
-		"a scheme etcd has not":            {WithSchemes("https", "unix")},
+		"an unsupported scheme":            {WithSchemes("https", "unix")},
 		"no scheme":                        {WithSchemes("", "http")},
 		"a host that is a name":            {WithHost("node-1.example")},
 		"a host with brackets":             {WithHost("[::1]")},
 		"a host without a certificate":     {WithTLS(), WithHost("127.0.1.1")},
 		"configuration for a process":      {WithVersion("3.7.4"), WithConfig(func(*embed.Config) {})},
-		"configuration by nobody":          {WithConfig[embed.Config](nil)},
+		"nil function for WithConfig":      {WithConfig[embed.Config](nil)},
 		"configuration of another type":    {WithConfig(func(*int) {})},
 		"a quota in MiB":                   {WithQuota(64)},
-		"no option":                        {nil},
+		"nil option":                       {nil},
 	} {
 		_, err := defaults().with(opts)
 		assert.Error(t, err, name)
 	}
 	assert.NoError(t, settings{server: defaults(), voters: map[int][]ServerOption{1: nil}}.check(1))
-	for _, nobody := range []int{0, 2} {
-		assert.ErrorContains(t, settings{server: defaults(), voters: map[int][]ServerOption{nobody: nil}}.check(1), "ForVoter")
+	for _, invalid := range []int{0, 2} {
+		assert.ErrorContains(t, settings{server: defaults(), voters: map[int][]ServerOption{invalid: nil}}.check(1), "ForVoter")
 	}
 	process := defaults()
 	process.version, process.args, process.fsync = "3.6.17", []string{"--max-learners=2"}, true
@@ -289,7 +289,7 @@ func TestServersDoNotInheritProxyVariables(t *testing.T) {
 	env := strings.Join(serverEnv(), "\n")
 	assert.NotContains(t, env, "of-the-test")
 	assert.Contains(t, env, "PROXY_OF_ANOTHER_KIND=kept")
-	assert.Regexp(t, `(?s)^GOMAXPROCS=1\n.*GOMAXPROCS=3`, env, "of two the last counts")
+	assert.Regexp(t, `(?s)^GOMAXPROCS=1\n.*GOMAXPROCS=3`, env, "the test's value must come last, so that it overrides the default")
 
 	s := Start(t, 1, WithVersion("3.7.4"), WithEnv("HTTP_PROXY=http://127.0.0.1:1", "X=1")).Servers()[0]
 	assert.Equal(t, []string{"HTTP_PROXY=http://127.0.0.1:1", "X=1"}, s.run.(*process).cmd.Env[len(s.run.(*process).cmd.Env)-2:])
@@ -314,10 +314,10 @@ func TestNoProcessOutlivesItsTest(t *testing.T) {
 	for i, pid := range pids {
 		assert.ErrorIs(t, syscall.Kill(pid, 0), syscall.ESRCH)
 		assert.NoDirExists(t, servers[i].Dir)
-		assert.ErrorContains(t, servers[i].Start(""), "its test is over")
+		assert.ErrorContains(t, servers[i].Start(""), "the test that started the cluster has ended")
 	}
 	_, err := c.newServer("late", c.set.server)
-	assert.ErrorContains(t, err, "is over")
+	assert.ErrorContains(t, err, "the test that started the cluster has ended")
 }
 
 // orphanEnv makes the test process the parent that TestNoProcessOutlivesAKilledTest kills.
@@ -343,15 +343,15 @@ func TestNoProcessOutlivesAKilledTest(t *testing.T) {
 			require.NoError(t, err)
 		}
 	}
-	require.NotZero(t, pid, "the child said no pid")
+	require.NotZero(t, pid, "the child printed no PID")
 	require.NoError(t, parent.Process.Kill())
 	_ = parent.Wait()
-	require.Eventually(t, func() bool { return !runs(pid, bin) }, time.Minute, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return !isRunning(pid, bin) }, time.Minute, 20*time.Millisecond)
 }
 
-// runs reports whether pid is a live process of this binary. A zombie counts as ended, because it
+// isRunning reports whether pid is a live process of this binary. A zombie counts as ended, because it
 // may be reaped much later.
-func runs(pid int, bin string) bool {
+func isRunning(pid int, bin string) bool {
 	exe, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
 	return err == nil && exe == bin
 }
@@ -359,28 +359,28 @@ func runs(pid int, bin string) bool {
 func TestRequestIsRetriedAfterLostResponse(t *testing.T) {
 	wait, done := rpctypes.ErrUnhealthy, rpctypes.ErrPeerURLExist
 	for name, tc := range map[string]struct {
-		said  []error
-		fails bool
+		responses []error
+		fails     bool
 	}{
-		"done at once":                        {[]error{nil}, false},
-		"refused for a while":                 {[]error{wait, wait, nil}, false},
-		"it was not done":                     {[]error{rpctypes.ErrLeaderChanged, wait, nil}, false},
-		"it was done, and the answer lost":    {[]error{wait, rpctypes.ErrTimeoutDueToLeaderFail, done}, false},
-		"the connection was lost":             {[]error{status.Error(codes.Unavailable, "EOF"), done}, false},
-		"the leader was removed":              {[]error{status.Error(codes.Unknown, "raft: stopped"), done}, false},
-		"the server was silent":               {[]error{context.DeadlineExceeded, done}, false},
-		"it was there before":                 {[]error{wait, done}, true},
-		"it was there before an election":     {[]error{errNoServer, done}, true},
-		"refused, which no election explains": {[]error{rpctypes.ErrLeaderChanged, rpctypes.ErrTooManyLearners}, true},
+		"first attempt succeeds":            {[]error{nil}, false},
+		"refused for a while":               {[]error{wait, wait, nil}, false},
+		"response lost, change not applied": {[]error{rpctypes.ErrLeaderChanged, wait, nil}, false},
+		"response lost, change applied":     {[]error{wait, rpctypes.ErrTimeoutDueToLeaderFail, done}, false},
+		"the connection was lost":           {[]error{status.Error(codes.Unavailable, "EOF"), done}, false},
+		"the leader was removed":            {[]error{status.Error(codes.Unknown, "raft: stopped"), done}, false},
+		"the request timed out":             {[]error{context.DeadlineExceeded, done}, false},
+		"member already existed":            {[]error{wait, done}, true},
+		"member existed before an election": {[]error{errNoServer, done}, true},
+		"permanent error after an election": {[]error{rpctypes.ErrLeaderChanged, rpctypes.ErrTooManyLearners}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := retryWhile(t.Context(), wait, func(context.Context) error {
-				err := tc.said[0]
-				tc.said = tc.said[1:]
+				err := tc.responses[0]
+				tc.responses = tc.responses[1:]
 				return err
 			}, done)
 			assert.Equal(t, tc.fails, err != nil, err)
-			assert.Empty(t, tc.said)
+			assert.Empty(t, tc.responses)
 		})
 	}
 }
@@ -397,11 +397,11 @@ func TestRetryTimeoutIncludesLastRefusal(t *testing.T) {
 		})
 		assert.ErrorIs(t, err, context.DeadlineExceeded)
 		assert.ErrorIs(t, err, rpctypes.ErrUnhealthy)
-		assert.Greater(t, tries, 3, "the silent one had not all the time")
+		assert.Greater(t, tries, 3, "a hanging attempt must not use up the whole timeout")
 	})
 }
 
-func TestRequestsUseFollowerIfLeaderIsUnmanaged(t *testing.T) {
+func TestRequestsUseFollowerIfLeaderWasStartedOutsidePackage(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)
 	leader := c.Leader()
@@ -411,7 +411,7 @@ func TestRequestsUseFollowerIfLeaderIsUnmanaged(t *testing.T) {
 }
 
 func TestPanicMessageIncludesLoggedCause(t *testing.T) {
-	const told = `{"level":"panic","caller":"etcdserver/bootstrap.go:679","msg":"failed to create WAL","error":"no space left on device","stacktrace":"…"}` + "\n"
-	assert.Equal(t, "panic: failed to create WAL: no space left on device", lastWords(told+"panic: failed to create WAL\n\ngoroutine 1 [running]:\n"))
-	assert.Equal(t, "panic: another", lastWords(told+"panic: another\n"))
+	const logLine = `{"level":"panic","caller":"etcdserver/bootstrap.go:679","msg":"failed to create WAL","error":"no space left on device","stacktrace":"…"}` + "\n"
+	assert.Equal(t, "panic: failed to create WAL: no space left on device", exitReason(logLine+"panic: failed to create WAL\n\ngoroutine 1 [running]:\n"))
+	assert.Equal(t, "panic: another", exitReason(logLine+"panic: another\n"))
 }
