@@ -1,19 +1,19 @@
-# Each linter is here for a reason; none is here for taste.
+# The comments give the reason for each linter and exclusion.
 version: "2"
 
 linters:
   default: none
   enable:
-    - errcheck        # an error that nobody looks at is how a join is misreported
+    - errcheck        # an ignored error can make a join report the wrong result
     - errorlint       # errors are wrapped everywhere: == and type assertions miss them
-    - govet           # what the compiler's authors found worth a warning
+    - govet           # Go's standard checks
     - staticcheck     # real bugs, dead branches, deprecated calls
-    - unused          # what no path reaches any more is deleted, not kept
+    - unused          # dead code must be deleted
     - ineffassign     # a value computed and dropped is often a forgotten check
     - bodyclose       # a leaked response body is a leaked connection to a peer port
     - noctx           # every blocking call takes a context
-    - funlen          # no function needs scrolling
-    - nilerr          # returning nil where err is not nil hides an outcome
+    - funlen          # a function should fit on one screen
+    - nilerr          # returning nil after an error hides the failure
     - usetesting      # tests take their context and directories from testing
     - misspell
   settings:
@@ -25,23 +25,23 @@ linters:
     staticcheck:
       checks: ["all", "-ST1000", "-ST1020", "-ST1021", "-ST1022", "-QF*"]
   exclusions:
-    presets: [std-error-handling]  # Close, Flush, Fprint: nothing is to be done about them
+    presets: [std-error-handling]  # Close, Flush, Fprint: their errors cannot be handled
     rules:
       - path: _test\.go
         linters:
           - funlen        # a table may be long
-          - errcheck      # a test may close and forget
+          - errcheck      # tests may ignore cleanup errors
           - noctx         # a fake server of a test needs no deadline
           - bodyclose
-          - errorlint     # a test means this very type, and prints what it got
+          - errorlint     # tests check exact error types
       - path: _test\.go
-        text: shadow      # the names of a case are its own
+        text: shadow      # subtests may reuse variable names
         linters: [govet]
       - path: (^|/)(link|linkconn|linklistener|linktarget|ports|process)\.go$
         linters: [noctx]  # a test's servers and links end with the test, not with a call
       - path: (.+)\.go
         text: 'shadow: declaration of "(err|ctx|cancel|s|c|t|want)" shadows'
-        linters: [govet]  # the idiom of an error, a bounded context or a case per block
+        linters: [govet]  # these names are commonly declared again in inner blocks
 
 issues:
   max-issues-per-linter: 0

@@ -7,15 +7,15 @@ type Ability int
 
 // The abilities that matter for a join. [Ability.Range] returns the releases that have each.
 const (
-	// Learners: members without a vote, and promoting them.
+	// Learners: non-voting members can be added and promoted.
 	Learners Ability = iota
 	// LinearizableMemberList: the member list can be read through a quorum. Older servers ignore
 	// the request's field and return their local list. The workaround is a linearizable read
 	// followed by a list request to the same server.
 	LinearizableMemberList
 	// ReadThroughPeer: GET <peer URL>/downgrade/enabled waits for a linearizable
-	// read, on a learner too, and while its client port is still silent. Before,
-	// the path is not there.
+	// read. This also works on a learner, even before its client port responds. Older
+	// releases lack this path.
 	ReadThroughPeer
 	// QuorumAddCheck: an add requires that a quorum of n+1 voters has been connected for five
 	// seconds. Older releases require all voters.
@@ -26,27 +26,27 @@ const (
 	// PromoteChecksStarted: a promotion requires that raft has had contact with the member. Older
 	// releases count a newly added learner as caught up.
 	PromoteChecksStarted
-	// PromoteWaitsForApplied: a promote first waits, a second at most, until the
-	// server has applied what it knows to be committed, and may answer "waiting
+	// PromoteWaitsForApplied: before a promotion, the server waits up to one second
+	// until it has applied all committed entries. It may respond with "waiting
 	// for the applied index took too long".
 	PromoteWaitsForApplied
-	// PromotesLoneVoter: one voter alone can promote a learner. Before, the count
-	// of started members was wrong and the promote is refused.
+	// PromotesLoneVoter: a cluster with one voter can promote a learner. Older releases
+	// miscount the started members and refuse the promotion.
 	PromotesLoneVoter
 	// ForwardsPromoteWithAuth: a follower forwards the caller's token with a promotion. Older
 	// releases retry for seven seconds and time out. An identity from a client certificate is never
 	// forwarded.
 	ForwardsPromoteWithAuth
-	// ChangesBackToBack: a membership change is answered only when raft takes the
-	// next one. Before, a change sent at once after another may be dropped, and
-	// its call hangs to its deadline.
+	// ChangesBackToBack: etcd responds to a membership change only when raft can accept the
+	// next one. Older releases may drop a change that directly follows another, and the request
+	// then hangs until its deadline.
 	ChangesBackToBack
 	// IgnoresForeignMessages: raft messages for another member ID are dropped, so
-	// that a former incarnation on the same URL does no harm.
+	// that a new member can safely reuse the peer URL of a removed member.
 	IgnoresForeignMessages
-	// LivezReadyz: /livez and /readyz are there.
+	// LivezReadyz: /livez and /readyz exist.
 	LivezReadyz
-	// ReadyzExcludesLearner: /readyz fails on a learner until it votes.
+	// ReadyzExcludesLearner: /readyz fails on a learner until it is promoted.
 	ReadyzExcludesLearner
 	// HealthExclude: /health takes exclude=NOSPACE.
 	HealthExclude
@@ -55,9 +55,9 @@ const (
 	// DowngradeInfo: Status reports the server's quota and whether a downgrade is in progress. No
 	// server should join during a downgrade.
 	DowngradeInfo
-	// SnapshotFromLearner: a learner streams its database. Before, it refuses.
+	// SnapshotFromLearner: a learner serves snapshot requests. Older releases refuse them.
 	SnapshotFromLearner
-	// MaxLearnersFlag: --max-learners is there. Before, the limit is one.
+	// MaxLearnersFlag: --max-learners exists. Older releases allow one learner.
 	MaxLearnersFlag
 	// CountsLearnersAtStart: a server does not start while the cluster has more
 	// learners than its own limit.
@@ -66,8 +66,8 @@ const (
 	// for seven seconds, because the server's publish request was in the snapshot and must time
 	// out. On an idle cluster, this can last forever.
 	SilentAfterSnapshot
-	// MembersInV3Store, a behaviour: the member list is what the v3 store holds;
-	// records an older release left wrong there become visible.
+	// MembersInV3Store, a behaviour: the member list is read from the v3 store, so wrong
+	// records that an older release left there become visible.
 	MembersInV3Store
 )
 
@@ -104,7 +104,7 @@ var abilities = [...]struct {
 // Can reports whether a release has an ability. It returns false for an unknown version.
 func (v Version) Can(a Ability) bool { return a.Range().Has(v) }
 
-// Range is the releases that have the ability.
+// Range returns the releases that have the ability.
 func (a Ability) Range() Range {
 	if a < 0 || int(a) >= len(abilities) {
 		return Range{}

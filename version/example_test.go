@@ -15,7 +15,7 @@ func ExampleGuard() {
 	fmt.Println(err)
 	// Output:
 	// true
-	// etcd learner mode is not supported by this etcd version: member 8e9e05c52164694d (cp-1) at https://10.0.0.1:2379 runs 3.3.27; learners came with 3.4.0
+	// etcd learner mode is not supported by this etcd version: member 8e9e05c52164694d (cp-1) at https://10.0.0.1:2379 runs 3.3.27; learners need 3.4.0 or later
 }
 
 func ExampleVersion_Can() {

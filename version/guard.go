@@ -14,7 +14,7 @@ var ErrNoVersion = errors.New("no etcd server reported its version")
 
 // Server is a member with the version that it reported.
 type Server struct {
-	Member   uint64 // its ID
+	Member   uint64 // the member ID
 	Name     string // empty while the member has not been started
 	Endpoint string // the URL that was queried
 	Version  string // the reported version; empty if it did not respond
@@ -39,14 +39,14 @@ type Seen struct {
 
 // Passed is the result of a successful [Guard].
 type Passed struct {
-	Versions []Version // of the servers that answered, in their order
-	Lowest   Version   // of these
+	Versions []Version // the versions of Seen.Answered, in the same order
+	Lowest   Version   // the lowest of Versions
 	// Unknown lists the servers that did not respond. The caller should warn about each, because a
 	// server that is too old would treat a learner as a voter.
 	Unknown []Server
 }
 
-// UnsupportedError names the servers that do not know learners.
+// UnsupportedError names the servers that do not support learners.
 type UnsupportedError struct{ Servers []Server }
 
 func (e *UnsupportedError) Error() string {
@@ -54,7 +54,7 @@ func (e *UnsupportedError) Error() string {
 	for i, s := range e.Servers {
 		runs[i] = fmt.Sprintf("%s runs %s", s, s.Version)
 	}
-	return fmt.Sprintf("%v: %s; learners came with 3.4.0", ErrLearnerUnsupported, strings.Join(runs, ", "))
+	return fmt.Sprintf("%v: %s; learners need 3.4.0 or later", ErrLearnerUnsupported, strings.Join(runs, ", "))
 }
 
 // Is makes errors.Is(err, ErrLearnerUnsupported) true.
@@ -94,13 +94,13 @@ func Guard(seen Seen) (Passed, error) {
 	return passed, nil
 }
 
-func noVersionError(silent []Server) error {
-	if len(silent) == 0 {
-		return fmt.Errorf("%w: there was none to ask", ErrNoVersion)
+func noVersionError(unresponsive []Server) error {
+	if len(unresponsive) == 0 {
+		return fmt.Errorf("%w: the list of servers is empty", ErrNoVersion)
 	}
-	asked := make([]string, len(silent))
-	for i, s := range silent {
-		asked[i] = s.String()
+	names := make([]string, len(unresponsive))
+	for i, s := range unresponsive {
+		names[i] = s.String()
 	}
-	return fmt.Errorf("%w: no answer from %s", ErrNoVersion, strings.Join(asked, ", "))
+	return fmt.Errorf("%w: no response from %s", ErrNoVersion, strings.Join(names, ", "))
 }

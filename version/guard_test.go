@@ -13,10 +13,10 @@ func TestGuardAcceptsReleasesWithLearners(t *testing.T) {
 		versions []string
 		lowest   string
 	}{
-		"the first with learners": {[]string{"3.4.0"}, "3.4.0"},
-		"all alike":               {[]string{"3.5.16", "3.5.16", "3.5.16"}, "3.5.16"},
-		"in an upgrade":           {[]string{"3.6.1", "3.5.35"}, "3.5.35"},
-		"yet to come":             {[]string{"3.8.0-alpha.0"}, "3.8.0-alpha.0"},
+		"first release with learners": {[]string{"3.4.0"}, "3.4.0"},
+		"same version on all servers": {[]string{"3.5.16", "3.5.16", "3.5.16"}, "3.5.16"},
+		"during an upgrade":           {[]string{"3.6.1", "3.5.35"}, "3.5.35"},
+		"future release":              {[]string{"3.8.0-alpha.0"}, "3.8.0-alpha.0"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			silent := []Server{{Member: 9, Endpoint: "http://c:2379"}}
@@ -34,12 +34,12 @@ func TestGuardAcceptsReleasesWithLearners(t *testing.T) {
 
 func TestGuardRefusesReleasesWithoutLearners(t *testing.T) {
 	for name, versions := range map[string][]string{
-		"before learners":           {"3.3.27"},
-		"long before":               {"2.3.8"},
-		"one of three, the first":   {"3.3.27", "3.5.16", "3.5.16"},
-		"one of three, the last":    {"3.5.16", "3.5.16", "3.3.27"},
-		"a release candidate":       {"3.4.0-rc.4"},
-		"beside one nobody can say": {"not_decided", "3.3.27"},
+		"etcd 3.3":                              {"3.3.27"},
+		"etcd 2.3":                              {"2.3.8"},
+		"first of three servers is too old":     {"3.3.27", "3.5.16", "3.5.16"},
+		"last of three servers is too old":      {"3.5.16", "3.5.16", "3.3.27"},
+		"a release candidate":                   {"3.4.0-rc.4"},
+		"another server has an invalid version": {"not_decided", "3.3.27"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			passed, err := Guard(Seen{Answered: servers(versions...)})
@@ -48,7 +48,7 @@ func TestGuardRefusesReleasesWithoutLearners(t *testing.T) {
 			var old *UnsupportedError
 			require.ErrorAs(t, err, &old)
 			assert.Len(t, old.Servers, 1)
-			assert.Zero(t, passed, "nothing to go on with")
+			assert.Zero(t, passed, "the result must be empty after an error")
 		})
 	}
 }
@@ -60,16 +60,16 @@ func TestUnsupportedErrorNamesMembersAndVersions(t *testing.T) {
 		{Member: 3, Version: "3.3.26"},
 	}})
 	assert.EqualError(t, err, "etcd learner mode is not supported by this etcd version: "+
-		"member 8e9e05c52164694d (cp-1) at https://10.0.0.1:2379 runs 3.3.27, member 3 runs 3.3.26; learners came with 3.4.0")
+		"member 8e9e05c52164694d (cp-1) at https://10.0.0.1:2379 runs 3.3.27, member 3 runs 3.3.26; learners need 3.4.0 or later")
 }
 
-func TestGuardWithoutAnAnswerIsAnError(t *testing.T) {
+func TestGuardFailsIfNoServerResponded(t *testing.T) {
 	_, err := Guard(Seen{})
 	require.ErrorIs(t, err, ErrNoVersion)
 
 	_, err = Guard(Seen{Silent: []Server{{Member: 1, Endpoint: "http://a:1"}, {Member: 0xab}}})
 	require.ErrorIs(t, err, ErrNoVersion)
-	assert.ErrorContains(t, err, "no answer from member 1 at http://a:1, member ab")
+	assert.ErrorContains(t, err, "no response from member 1 at http://a:1, member ab")
 }
 
 func TestGuardRefusesUnparsableVersion(t *testing.T) {

@@ -25,7 +25,7 @@ const (
 	Refuse
 )
 
-// String is "note", "warn" or "refuse".
+// String returns "note", "warn" or "refuse".
 func (s Severity) String() string {
 	switch s {
 	case Note:
@@ -38,15 +38,15 @@ func (s Severity) String() string {
 	return fmt.Sprintf("severity %d", int(s))
 }
 
-// Hazard is something that is known to go wrong with some releases.
+// Hazard is a known defect of some etcd releases.
 type Hazard struct {
-	Name     string // by which a caller accepts it, in kebab-case
+	Name     string // in kebab-case; callers use it to accept the hazard
 	Severity Severity
-	Servers  Range // releases of the cluster's servers it is about
-	Joiner   Range // releases of the joiner it is about
-	Together bool  // Servers and Joiner must both match; otherwise one is enough
-	What     string
-	Do       string
+	Servers  Range    // affected releases of the existing servers
+	Joiner   Range    // affected releases of the joining server
+	Together bool     // Servers and Joiner must both match; otherwise one is enough
+	What     string   // the problem
+	Do       string   // the remedy
 	Issues   []string // URLs
 	// Condition is what must also be true of the cluster or the data; empty if the
 	// versions are sufficient. [Hazards] omits hazards with a condition, see [Observed].
@@ -62,14 +62,14 @@ type Finding struct {
 
 // String formats the finding as one line.
 func (f Finding) String() string {
-	var who []string
+	var affected []string
 	for _, v := range f.Found {
-		who = append(who, "server "+v.String())
+		affected = append(affected, "server "+v.String())
 	}
 	if !f.By.IsZero() {
-		who = append(who, "joiner "+f.By.String())
+		affected = append(affected, "joiner "+f.By.String())
 	}
-	return fmt.Sprintf("%s (%s): %s; %s [%s]", f.Name, strings.Join(who, ", "), f.What, f.Do, strings.Join(f.Issues, " "))
+	return fmt.Sprintf("%s (%s): %s; %s [%s]", f.Name, strings.Join(affected, ", "), f.What, f.Do, strings.Join(f.Issues, " "))
 }
 
 // Hazards returns the known problems of a join with these versions, the most severe first. Unknown

@@ -16,13 +16,13 @@ func TestHazardEntriesAreCompleteAndUnique(t *testing.T) {
 	for _, h := range AllHazards() {
 		t.Run(h.Name, func(t *testing.T) {
 			assert.Regexp(t, kebab, h.Name)
-			assert.False(t, seen[h.Name], "a name accepts one hazard only")
+			assert.False(t, seen[h.Name], "hazard names must be unique")
 			seen[h.Name] = true
 			assert.NotEmpty(t, h.What)
 			assert.NotEmpty(t, h.Do)
-			assert.NotContains(t, h.What+h.Do, "\n", "a log line must stay one")
-			assert.False(t, h.Servers.IsZero() && h.Joiner.IsZero(), "it must be about somebody")
-			assert.False(t, h.Together && (h.Servers.IsZero() || h.Joiner.IsZero()), "together takes two")
+			assert.NotContains(t, h.What+h.Do, "\n", "the text must be a single line")
+			assert.False(t, h.Servers.IsZero() && h.Joiner.IsZero(), "Servers or Joiner must be set")
+			assert.False(t, h.Together && (h.Servers.IsZero() || h.Joiner.IsZero()), "Together requires both Servers and Joiner")
 			require.NotEmpty(t, h.Issues)
 			for _, url := range h.Issues {
 				assert.True(t, strings.HasPrefix(url, "https://"), url)
@@ -54,29 +54,29 @@ func TestHazardsThatForbidAJoin(t *testing.T) {
 		servers, joiner string
 		want            []string
 	}{
-		"3.6 into 3.5 before .26":             {"3.5.25 3.5.25", "3.6.16", []string{"unsaved-members-into-3.6"}},
-		"3.6 into 3.5 since .26":              {"3.5.26 3.5.35", "3.6.16", nil},
-		"3.6 where one is old":                {"3.5.35 3.5.25 3.6.16", "3.6.16", []string{"unsaved-members-into-3.6"}},
-		"3.5 into 3.5 before .26":             {"3.5.16 3.5.16", "3.5.35", nil},
-		"unknown into 3.5 before .26":         {"3.5.16", "", nil},
-		"a cluster of 3.5.0":                  {"3.5.0", "3.5.35", []string{"inconsistent-index"}},
-		"a joiner of 3.5.2":                   {"3.5.35", "3.5.2", []string{"inconsistent-index"}},
-		"one member of 3.5.1, unknown joiner": {"3.5.1 3.5.3", "", []string{"inconsistent-index"}},
-		"3.5.3 is mended":                     {"3.5.3", "3.5.3", nil},
-		"a beta of 3.5":                       {"3.5.0-beta.4", "3.5.35", []string{"inconsistent-index"}},
-		"auth, a joiner of 3.5.5":             {"3.5.4", "3.5.5", []string{"auth-lost-by-snapshot"}},
-		"auth, a server of 3.5.5":             {"3.5.5", "3.5.6", nil},
-		"auth, a joiner of 3.4.21":            {"3.4.45", "3.4.21", []string{"auth-lost-by-snapshot"}},
-		"auth, a joiner of 3.4.19":            {"3.4.45", "3.4.19", nil},
-		"3.7 into 3.5":                        {"3.5.35", "3.7.3", []string{"publish-panic-into-3.5"}},
-		"3.7 into an old 3.5":                 {"3.5.16", "3.7.3", []string{"unsaved-members-into-3.6", "publish-panic-into-3.5"}},
-		"3.7 into 3.6":                        {"3.6.16", "3.7.3", nil},
-		"3.6 into 3.4":                        {"3.4.45", "3.6.16", []string{"no-members-from-3.4"}},
-		"3.5 into 3.4":                        {"3.4.45", "3.5.35", nil},
-		"3.4.13 into itself":                  {"3.4.13", "3.4.13", nil},
-		"3.5.16 into itself":                  {"3.5.16", "3.5.16", nil},
-		"3.6.0 into itself":                   {"3.6.0", "3.6.0", nil},
-		"nobody":                              {"", "", nil},
+		"3.6 into 3.5 before .26":                    {"3.5.25 3.5.25", "3.6.16", []string{"unsaved-members-into-3.6"}},
+		"3.6 into 3.5 since .26":                     {"3.5.26 3.5.35", "3.6.16", nil},
+		"3.6 into a cluster with one old 3.5 server": {"3.5.35 3.5.25 3.6.16", "3.6.16", []string{"unsaved-members-into-3.6"}},
+		"3.5 into 3.5 before .26":                    {"3.5.16 3.5.16", "3.5.35", nil},
+		"unknown into 3.5 before .26":                {"3.5.16", "", nil},
+		"a cluster of 3.5.0":                         {"3.5.0", "3.5.35", []string{"inconsistent-index"}},
+		"a joiner of 3.5.2":                          {"3.5.35", "3.5.2", []string{"inconsistent-index"}},
+		"one member of 3.5.1, unknown joiner":        {"3.5.1 3.5.3", "", []string{"inconsistent-index"}},
+		"3.5.3 has the fix":                          {"3.5.3", "3.5.3", nil},
+		"a beta of 3.5":                              {"3.5.0-beta.4", "3.5.35", []string{"inconsistent-index"}},
+		"auth, a joiner of 3.5.5":                    {"3.5.4", "3.5.5", []string{"auth-lost-by-snapshot"}},
+		"auth, a server of 3.5.5":                    {"3.5.5", "3.5.6", nil},
+		"auth, a joiner of 3.4.21":                   {"3.4.45", "3.4.21", []string{"auth-lost-by-snapshot"}},
+		"auth, a joiner of 3.4.19":                   {"3.4.45", "3.4.19", nil},
+		"3.7 into 3.5":                               {"3.5.35", "3.7.3", []string{"publish-panic-into-3.5"}},
+		"3.7 into an old 3.5":                        {"3.5.16", "3.7.3", []string{"unsaved-members-into-3.6", "publish-panic-into-3.5"}},
+		"3.7 into 3.6":                               {"3.6.16", "3.7.3", nil},
+		"3.6 into 3.4":                               {"3.4.45", "3.6.16", []string{"no-members-from-3.4"}},
+		"3.5 into 3.4":                               {"3.4.45", "3.5.35", nil},
+		"3.4.13 into 3.4.13":                         {"3.4.13", "3.4.13", nil},
+		"3.5.16 into 3.5.16":                         {"3.5.16", "3.5.16", nil},
+		"3.6.0 into 3.6.0":                           {"3.6.0", "3.6.0", nil},
+		"no versions":                                {"", "", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			refuse, _ := findings(tc.servers, tc.joiner)
@@ -85,7 +85,7 @@ func TestHazardsThatForbidAJoin(t *testing.T) {
 	}
 }
 
-func TestHazardsToWarnOf(t *testing.T) {
+func TestHazardsWarnsAboutAffectedVersions(t *testing.T) {
 	for name, tc := range map[string]struct {
 		servers, joiner string
 		want            []string
@@ -98,7 +98,7 @@ func TestHazardsToWarnOf(t *testing.T) {
 		"3.6 to 3.7":            {"3.6.16", "3.7.3", []string{"no-repair-in-3.7", "publish-panic-from-log"}},
 		"the last of 3.4":       {"3.4.45", "3.4.45", []string{"snapshot-not-durable", "auth-off-during-alarm"}},
 		"an unknown joiner":     {"3.5.37", "", nil},
-		"an old snapshot":       {"3.5.19", "3.5.23", []string{"promotion-not-saved", "unsaved-members-by-snapshot", "zombie-members", "stale-reads", "snapshot-not-durable", "auth-off-during-alarm"}},
+		"3.5.23 into 3.5.19":    {"3.5.19", "3.5.23", []string{"promotion-not-saved", "unsaved-members-by-snapshot", "zombie-members", "stale-reads", "snapshot-not-durable", "auth-off-during-alarm"}},
 		"3.6.0":                 {"3.6.0", "3.6.16", []string{"repair-fails-at-start", "promote-panic", "stale-reads"}},
 		"lone voter":            {"3.4.3", "", []string{"lone-voter-cannot-promote", "lone-member-loses-writes", "stale-reads", "auth-off-during-alarm", "compaction-crash"}},
 		"a joiner of 3.5.7":     {"3.5.37", "3.5.7", []string{"promotion-not-saved", "zombie-members", "partial-transaction", "defragment-during-snapshot", "stale-reads", "snapshot-not-durable", "foreign-messages", "ipv6-spelling", "auth-off-during-alarm", "compaction-crash"}},
@@ -115,9 +115,9 @@ func TestHazardsToWarnOf(t *testing.T) {
 // Some facts appear both as an ability and as a hazard. Their ranges must match.
 func TestHazardsAgreeWithAbilities(t *testing.T) {
 	for name, tc := range map[string]struct {
-		ability Ability
-		side    func(Hazard) Range
-		when    bool // the hazard is there with the ability, not without
+		ability     Ability
+		side        func(Hazard) Range
+		withAbility bool // the hazard affects the releases that have the ability
 	}{
 		"update-unlearns":              {SafeMemberUpdateOfLearner, serversOf, false},
 		"unstarted-learner-promotable": {PromoteChecksStarted, serversOf, false},
@@ -135,7 +135,7 @@ func TestHazardsAgreeWithAbilities(t *testing.T) {
 			for minor := 4; minor <= 8; minor++ {
 				for patch := range 50 {
 					v := MustParse(fmt.Sprintf("3.%d.%d", minor, patch))
-					assert.Equal(t, v.Can(tc.ability) == tc.when, r.Has(v), v.String())
+					assert.Equal(t, v.Can(tc.ability) == tc.withAbility, r.Has(v), v.String())
 				}
 			}
 		})
@@ -155,7 +155,7 @@ func hazardNamed(t *testing.T, name string) Hazard {
 	return Hazard{}
 }
 
-func TestFindingsComeWorstFirst(t *testing.T) {
+func TestHazardsReturnsMostSevereFirst(t *testing.T) {
 	found := Hazards(versions("3.5.1 3.5.0 3.5.1 3.5.16"), MustParse("3.6.0"))
 	last := Refuse
 	for _, f := range found {
@@ -163,7 +163,7 @@ func TestFindingsComeWorstFirst(t *testing.T) {
 		last = f.Severity
 	}
 	require.NotEmpty(t, found)
-	assert.Equal(t, versions("3.5.0 3.5.1 3.5.16"), found[0].Found, "each once, rising")
+	assert.Equal(t, versions("3.5.0 3.5.1 3.5.16"), found[0].Found, "versions must be unique and ascending")
 	assert.Equal(t, MustParse("3.6.0"), found[0].By)
 	assert.Contains(t, found[0].String(), "unsaved-members-into-3.6 (server 3.5.0, server 3.5.1, server 3.5.16, joiner 3.6.0): ")
 	assert.Contains(t, found[0].String(), "https://github.com/etcd-io/etcd/issues/19557")
@@ -184,7 +184,7 @@ func TestRefusalOmitsAcceptedHazardsAndWarnings(t *testing.T) {
 	assert.Len(t, hazard.Findings, 1, "one name accepts one hazard")
 
 	require.NoError(t, Refusal(found, []string{"inconsistent-index", "unsaved-members-into-3.6"}))
-	require.NoError(t, Refusal(Hazards(versions("3.5.16"), MustParse("3.5.16")), nil), "warnings do not forbid")
+	require.NoError(t, Refusal(Hazards(versions("3.5.16"), MustParse("3.5.16")), nil), "warnings must not cause a refusal")
 	require.NoError(t, Refusal(nil, nil))
 }
 

@@ -18,27 +18,27 @@ func (e *ParseError) Error() string {
 	return fmt.Sprintf("etcd version %q: %s %s", e.Text, e.Field, e.Rule)
 }
 
-// Parse reads a version as etcd prints it: three numbers, perhaps with a "v" in
-// front and a pre-release or build metadata behind. Every error is a
+// Parse reads a version as etcd prints it: three numbers, with an optional "v"
+// prefix, pre-release and build metadata. Every error is a
 // [*ParseError].
 //
 //   - "3.5" is refused: what a release can do depends on its patch number.
-//   - A cluster version that is "not_decided", or empty, is refused: it is not
-//     known, and unknown must be said, not guessed.
-//   - A bare number behind a dash is no pre-release but the revision of a
+//   - A cluster version that is "not_decided", or empty, is refused, because
+//     the version is unknown.
+//   - A plain number after a dash is treated as the revision of a
 //     container image, as Kubernetes tags them: "3.5.24-0" is 3.5.24, printed
-//     "3.5.24+0". No etcd pre-release was ever called so.
+//     "3.5.24+0". No etcd pre-release has such a name.
 //   - Any other suffix, "-rc.1" or a vendor's, is a pre-release and comes before
-//     the release, which errs towards fewer abilities.
+//     the release, so it may be assumed to have fewer abilities than it has.
 func Parse(text string) (Version, error) {
 	numbers, pre, meta := split(strings.TrimPrefix(text, "v"))
-	if err := check(text, numbers); err != nil {
+	if err := checkNumbers(text, numbers); err != nil {
 		return Version{}, err
 	}
 	switch {
-	case !identifiers(pre):
+	case !validSuffix(pre):
 		return Version{}, &ParseError{text, "pre-release", identifierRule}
-	case !identifiers(meta):
+	case !validSuffix(meta):
 		return Version{}, &ParseError{text, "build metadata", identifierRule}
 	}
 	v, err := semver.NewVersion(strings.TrimPrefix(text, "v"))
@@ -46,7 +46,7 @@ func Parse(text string) (Version, error) {
 		return Version{}, &ParseError{text, "version", "must be numbers that fit 64 bits: " + err.Error()}
 	}
 	if v.Major == 0 && v.Minor == 0 && v.Patch == 0 {
-		return Version{}, &ParseError{text, "version", "0.0.0 is no release"}
+		return Version{}, &ParseError{text, "version", "0.0.0 is not a release"}
 	}
 	return Version{imageRevision(*v)}, nil
 }
@@ -60,8 +60,7 @@ func MustParse(text string) Version {
 	return v
 }
 
-// split cuts a text into its numbers and what follows "-" and "+"; nil says
-// that the sign is not there.
+// split returns the numbers and the suffixes after "-" and "+". A missing suffix is nil.
 func split(text string) (numbers string, pre, meta *string) {
 	rest, m, hasMeta := strings.Cut(text, "+")
 	numbers, p, hasPre := strings.Cut(rest, "-")
@@ -74,9 +73,9 @@ func split(text string) (numbers string, pre, meta *string) {
 	return numbers, pre, meta
 }
 
-// check validates the three numbers by semver's rules, because go-semver accepts signs and leading
-// zeros.
-func check(text, numbers string) error {
+// checkNumbers validates the three numbers by semver's rules, because go-semver accepts signs
+// and leading zeros.
+func checkNumbers(text, numbers string) error {
 	switch text {
 	case "":
 		return &ParseError{text, "version", "must not be empty"}
@@ -100,9 +99,9 @@ func check(text, numbers string) error {
 
 const identifierRule = "must be letters, digits and dashes between dots"
 
-// identifiers reports whether a suffix, if it is there, is semver's list of
-// identifiers between dots.
-func identifiers(suffix *string) bool {
+// validSuffix reports whether suffix is nil or a list of semver identifiers,
+// separated by dots.
+func validSuffix(suffix *string) bool {
 	if suffix == nil {
 		return true
 	}

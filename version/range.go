@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// Range is a set of releases, written the way change logs speak of them:
+// Range is a set of releases, in a notation similar to that of change logs:
 //
-//	3.4.29+, 3.5.11+, 3.6+   from a patch on in each branch; the last goes on for ever
+//	3.4.29+, 3.5.11+, 3.6+   these patches and later ones, and all branches after the last
 //	3.5.1 to 3.5.19          both ends included
 //	3.5.4                    this release only
 //	3.4                      the whole branch
 //
-// An entry with "+" that is not the last holds in its own branch only. "3.6+"
+// An entry with "+" that is not the last applies only to its own branch. "3.6+"
 // begins with the first pre-release of 3.6, "3.6.0+" with the release. The zero
 // Range is empty.
 type Range struct {
@@ -27,7 +27,7 @@ type span struct {
 	first, last branch
 }
 
-// ParseRange reads a range. Its error names the entry at fault.
+// ParseRange reads a range. Its error names the invalid entry.
 func ParseRange(text string) (Range, error) {
 	entries := strings.Split(text, ",")
 	r := Range{text: text, spans: make([]span, len(entries))}
@@ -66,7 +66,7 @@ func (r Range) Has(v Version) bool {
 // IsZero reports whether the range is empty.
 func (r Range) IsZero() bool { return len(r.spans) == 0 }
 
-// String is the range as it was written.
+// String returns the range as it was written.
 func (r Range) String() string { return r.text }
 
 func (s span) has(v Version) bool {

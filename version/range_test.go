@@ -27,7 +27,7 @@ func TestRange(t *testing.T) {
 			[]string{"3.6.0-rc.3", "3.6.0-rc.10", "3.6.0", "3.7.0"},
 			[]string{"3.5.35", "3.6.0-rc.2", "3.6.0-alpha.0"},
 		},
-		"from to": {
+		"both ends given": {
 			"3.5.1 to 3.5.19",
 			[]string{"3.5.1", "3.5.9", "3.5.19", "3.5.19+git"},
 			[]string{"3.5.0", "3.5.20", "3.4.5", "3.6.5"},
@@ -37,7 +37,7 @@ func TestRange(t *testing.T) {
 			[]string{"3.4.30", "3.4.45", "3.5.0", "3.5.35", "3.6.1"},
 			[]string{"3.4.29", "3.6.2"},
 		},
-		"from a branch's first pre-release to": {
+		"from the start of a branch to a patch": {
 			"3.6 to 3.6.3",
 			[]string{"3.6.0-alpha.0", "3.6.0", "3.6.3"},
 			[]string{"3.5.35", "3.6.4"},
@@ -74,7 +74,7 @@ func TestEmptyRange(t *testing.T) {
 
 func TestParseRangeRejectsInvalidRanges(t *testing.T) {
 	for name, text := range map[string]string{
-		"nothing":           "",
+		"empty":             "",
 		"empty entry":       "3.4+, ",
 		"one number":        "3+",
 		"a word":            "all",

@@ -8,10 +8,10 @@ import (
 // ErrSkew matches every [*SkewError].
 var ErrSkew = errors.New("this etcd version cannot join a cluster of that version")
 
-// SkewError has the two versions that do not go together.
+// SkewError reports that the joiner's version is incompatible with the cluster's.
 type SkewError struct {
 	Joiner  Version
-	Cluster Version // the lowest of the cluster's
+	Cluster Version // the lowest version of all members
 }
 
 func (e *SkewError) Error() string {

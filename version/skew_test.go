@@ -15,22 +15,22 @@ func TestSkewAllowsSameOrNextMinorVersion(t *testing.T) {
 		cluster []string
 		refused bool
 	}{
-		"the same":                    {"3.5.16", []string{"3.5.16"}, false},
-		"an older patch":              {"3.5.16", []string{"3.5.35"}, false},
-		"one above":                   {"3.6.16", []string{"3.5.35"}, false},
-		"one above, 3.4":              {"3.5.35", []string{"3.4.45"}, false},
-		"one above, an alpha":         {"3.8.0-alpha.0", []string{"3.7.3"}, false},
-		"a beta into its release":     {"3.7.0-beta.0", []string{"3.7.3"}, false},
-		"old in an upgrade":           {"3.5.35", []string{"3.6.1", "3.5.35"}, false},
-		"new in an upgrade":           {"3.6.1", []string{"3.6.1", "3.5.35"}, false},
-		"one below":                   {"3.5.35", []string{"3.6.16"}, true},
-		"one below, all upgraded":     {"3.6.16", []string{"3.7.0", "3.7.3"}, true},
-		"two above":                   {"3.7.3", []string{"3.5.35"}, true},
-		"two above the lowest":        {"3.7.3", []string{"3.6.16", "3.5.35"}, true},
-		"two above, 3.6 into 3.4":     {"3.6.16", []string{"3.4.45"}, true},
-		"before learners":             {"3.3.27", []string{"3.4.45"}, true},
-		"another major":               {"4.0.0", []string{"3.7.3"}, true},
-		"another major, minor beside": {"4.7.0", []string{"3.7.3"}, true},
+		"same version":                  {"3.5.16", []string{"3.5.16"}, false},
+		"an older patch":                {"3.5.16", []string{"3.5.35"}, false},
+		"one minor version newer":       {"3.6.16", []string{"3.5.35"}, false},
+		"3.5 into 3.4":                  {"3.5.35", []string{"3.4.45"}, false},
+		"alpha of the next minor":       {"3.8.0-alpha.0", []string{"3.7.3"}, false},
+		"a beta into its release":       {"3.7.0-beta.0", []string{"3.7.3"}, false},
+		"old version during an upgrade": {"3.5.35", []string{"3.6.1", "3.5.35"}, false},
+		"new version during an upgrade": {"3.6.1", []string{"3.6.1", "3.5.35"}, false},
+		"one minor version older":       {"3.5.35", []string{"3.6.16"}, true},
+		"old version after an upgrade":  {"3.6.16", []string{"3.7.0", "3.7.3"}, true},
+		"two minor versions newer":      {"3.7.3", []string{"3.5.35"}, true},
+		"3.7 into mixed 3.5 and 3.6":    {"3.7.3", []string{"3.6.16", "3.5.35"}, true},
+		"3.6 into 3.4":                  {"3.6.16", []string{"3.4.45"}, true},
+		"etcd 3.3":                      {"3.3.27", []string{"3.4.45"}, true},
+		"another major":                 {"4.0.0", []string{"3.7.3"}, true},
+		"another major, same minor":     {"4.7.0", []string{"3.7.3"}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := Skew(MustParse(tc.joiner), parseAll(tc.cluster))
@@ -49,9 +49,9 @@ func TestSkewAllowsSameOrNextMinorVersion(t *testing.T) {
 }
 
 func TestSkewAcceptsUnknownJoinerButRejectsUnknownCluster(t *testing.T) {
-	require.NoError(t, Skew(Version{}, parseAll([]string{"3.5.0"})), "an unknown joiner falls under no rule")
+	require.NoError(t, Skew(Version{}, parseAll([]string{"3.5.0"})), "an unknown joiner version must be accepted")
 	require.NoError(t, Skew(Version{}, nil))
-	require.NoError(t, Skew(MustParse("3.6.0"), []Version{{}, MustParse("3.6.0")}), "who is silent does not count")
+	require.NoError(t, Skew(MustParse("3.6.0"), []Version{{}, MustParse("3.6.0")}), "servers with an unknown version must be ignored")
 	require.ErrorIs(t, Skew(MustParse("3.6.0"), nil), ErrNoVersion)
 	require.ErrorIs(t, Skew(MustParse("3.6.0"), []Version{{}}), ErrNoVersion)
 }

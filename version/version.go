@@ -28,16 +28,16 @@ type Version struct{ v semver.Version }
 // IsZero reports whether the version is not known.
 func (v Version) IsZero() bool { return v == Version{} }
 
-// Major is the first number: 3 of 3.5.16.
+// Major returns the first number: 3 of 3.5.16.
 func (v Version) Major() int { return int(v.v.Major) }
 
-// Minor is the second number: 5 of 3.5.16.
+// Minor returns the second number: 5 of 3.5.16.
 func (v Version) Minor() int { return int(v.v.Minor) }
 
-// Patch is the third number: 16 of 3.5.16.
+// Patch returns the third number: 16 of 3.5.16.
 func (v Version) Patch() int { return int(v.v.Patch) }
 
-// Compare is -1 if v comes before w, 1 if after, else 0. A pre-release comes
+// Compare returns -1 if v is older than w, 1 if it is newer, otherwise 0. A pre-release comes
 // before its release, build metadata does not count, and an unknown version
 // comes before all others.
 func (v Version) Compare(w Version) int { return v.v.Compare(w.v) }
@@ -59,7 +59,7 @@ func (v Version) String() string {
 	return v.v.String()
 }
 
-// MarshalText is the version's text, empty if it is not known.
+// MarshalText returns the version's text, empty if it is not known.
 func (v Version) MarshalText() ([]byte, error) {
 	if v.IsZero() {
 		return nil, nil
@@ -81,8 +81,8 @@ func (v *Version) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// Lowest is the lowest of the known versions, unknown if none is known. The
-// lowest server sets the version of a cluster.
+// Lowest returns the lowest known version, or the zero Version if none is known. The
+// server with the lowest version determines the cluster version.
 func Lowest(vs ...Version) Version {
 	var low Version
 	for _, v := range vs {

@@ -19,7 +19,7 @@ func replace(f file) error {
 	if err != nil {
 		return err
 	}
-	defer pending.Cleanup() //nolint:errcheck // nothing to do about a temporary file that stays
+	defer pending.Cleanup() //nolint:errcheck // a remaining temporary file is harmless
 	if _, err := pending.Write(f.data); err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 
 // replace fails because Windows has no atomic replacement.
 func replace(file) error {
-	return fmt.Errorf("no file can be replaced in one step on Windows: %w", errors.ErrUnsupported)
+	return fmt.Errorf("files cannot be replaced atomically on Windows: %w", errors.ErrUnsupported)
 }
 
 func ownedByUser(fs.FileInfo) bool { return true }

@@ -14,23 +14,23 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const ours = "github.com/etcdjoin/etcdjoin/"
+const modulePrefix = "github.com/etcdjoin/etcdjoin/"
 
 // forbidden are etcd's server packages, test packages (programs may import the fake too), and the
 // dependencies of the nested modules.
 var forbidden = []string{
 	"go.etcd.io/etcd/server", "go.etcd.io/etcd/pkg", "go.etcd.io/etcd/tests", "go.etcd.io/raft", "go.etcd.io/bbolt",
-	"testing", "github.com/stretchr/testify", ours + "etcdtest", "k8s.io",
+	"testing", "github.com/stretchr/testify", modulePrefix + "etcdtest", "k8s.io",
 }
 
 func TestPublicPackagesHaveNoForbiddenDependencies(t *testing.T) {
-	reach := reaches(t)
+	depsOf := dependencies(t)
 	for _, pkg := range []string{"", "version", "cluster", "member", "learner", "manifest", "cluster/clustertest"} {
-		reached := reach[strings.TrimSuffix(ours+pkg, "/")]
+		reached := depsOf[strings.TrimSuffix(modulePrefix+pkg, "/")]
 		require.Greater(t, len(reached), 10, pkg)
 		for _, path := range reached {
 			for _, f := range forbidden {
-				assert.False(t, path == f || strings.HasPrefix(path, f+"/"), "%s reaches %s", pkg, path)
+				assert.False(t, path == f || strings.HasPrefix(path, f+"/"), "%s depends on %s", pkg, path)
 			}
 		}
 	}
@@ -39,29 +39,29 @@ func TestPublicPackagesHaveNoForbiddenDependencies(t *testing.T) {
 // The limits exclude the etcd client and the standard library. Nine of manifest's dependencies
 // belong to a YAML library.
 func TestExtraDependenciesStayWithinLimits(t *testing.T) {
-	reach := reaches(t)
-	client := reach["go.etcd.io/etcd/client/v3"]
+	depsOf := dependencies(t)
+	client := depsOf["go.etcd.io/etcd/client/v3"]
 	require.Greater(t, len(client), 50)
 	for name, tc := range map[string]struct {
 		packages []string
-		most     int
+		limit    int
 	}{
-		"a program that joins":              {[]string{"version", "cluster", "member", "learner"}, 1},
-		"one that joins, and has the fake":  {[]string{"version", "member", "learner", "cluster/clustertest"}, 1},
-		"one that writes manifests as well": {[]string{"version", "member", "learner", "manifest"}, 11},
+		"a program that joins":                 {[]string{"version", "cluster", "member", "learner"}, 1},
+		"a program that also uses clustertest": {[]string{"version", "member", "learner", "cluster/clustertest"}, 1},
+		"a program that also uses manifest":    {[]string{"version", "member", "learner", "manifest"}, 11},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var beyond []string
+			var extra []string
 			for _, pkg := range tc.packages {
-				for _, path := range append(reach[ours+pkg], ours+pkg) {
-					if !standard(path) && !strings.HasPrefix(path, ours) && !slices.Contains(client, path) && path != "go.etcd.io/etcd/client/v3" && !slices.Contains(beyond, path) {
-						beyond = append(beyond, path)
+				for _, path := range append(depsOf[modulePrefix+pkg], modulePrefix+pkg) {
+					if !standard(path) && !strings.HasPrefix(path, modulePrefix) && !slices.Contains(client, path) && path != "go.etcd.io/etcd/client/v3" && !slices.Contains(extra, path) {
+						extra = append(extra, path)
 					}
 				}
 			}
-			slices.Sort(beyond)
-			t.Logf("%d packages beyond the client's:\n\t%s", len(beyond), strings.Join(beyond, "\n\t"))
-			assert.LessOrEqual(t, len(beyond), tc.most, "a new one needs a reason")
+			slices.Sort(extra)
+			t.Logf("%d packages beyond the client's:\n\t%s", len(extra), strings.Join(extra, "\n\t"))
+			assert.LessOrEqual(t, len(extra), tc.limit, "too many dependencies: remove the new one, or justify a higher limit")
 		})
 	}
 }
@@ -71,10 +71,10 @@ func standard(path string) bool {
 	return !strings.Contains(first, ".")
 }
 
-// reaches returns the dependencies of each package of the module, and of the etcd client.
-func reaches(t *testing.T) map[string][]string {
+// dependencies returns the dependencies of each package of the module, and of the etcd client.
+func dependencies(t *testing.T) map[string][]string {
 	t.Helper()
-	out := ask(t, filepath.Join("..", ".."), nil, "list", "-f", `{{.ImportPath}}:{{join .Deps " "}}`, "./...", "go.etcd.io/etcd/client/v3")
+	out := runGo(t, filepath.Join("..", ".."), nil, "list", "-f", `{{.ImportPath}}:{{join .Deps " "}}`, "./...", "go.etcd.io/etcd/client/v3")
 	deps := map[string][]string{}
 	for line := range strings.Lines(out) {
 		path, list, _ := strings.Cut(line, ":")
@@ -83,9 +83,9 @@ func reaches(t *testing.T) map[string][]string {
 	return deps
 }
 
-// ask runs the go command in module without the workspace, as an importer would, and returns its
+// runGo runs the go command in module without the workspace, as an importer would, and returns its
 // output.
-func ask(t *testing.T, module string, env []string, args ...string) string {
+func runGo(t *testing.T, module string, env []string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", args...)
 	cmd.Dir, cmd.Env = module, append(append(os.Environ(), "GOWORK=off"), env...)

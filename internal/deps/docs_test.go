@@ -70,7 +70,7 @@ func TestExamplesAreSelfContained(t *testing.T) {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments)
 		require.NoError(t, err)
 		for _, example := range doc.Examples(file) {
-			assert.NotNil(t, example.Play, "%s: Example%s needs what is not in its file", name, example.Name)
+			assert.NotNil(t, example.Play, "%s: Example%s uses declarations from outside the example", name, example.Name)
 			shown++
 		}
 	}
@@ -95,7 +95,7 @@ func TestDocsLinkToExistingFilesAndExportedNames(t *testing.T) {
 		}
 		for _, m := range name.FindAllSubmatch(text, -1) {
 			if of := exported[string(m[1])]; of != nil { // skips names of other libraries
-				assert.True(t, of[string(m[2])], "%s names %s.%s, which there is not", page, m[1], m[2])
+				assert.True(t, of[string(m[2])], "%s names %s.%s, which does not exist", page, m[1], m[2])
 				names++
 			}
 		}
@@ -142,7 +142,7 @@ func exportedNames(t *testing.T, root string) map[string]map[string]bool {
 	return names
 }
 
-// receiver is the type that a method is of, or the package of a function.
+// receiver returns the receiver type of a method, or pkg for a function.
 func receiver(f *ast.FuncDecl, pkg string) string {
 	if f.Recv == nil {
 		return pkg

@@ -12,11 +12,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var looksForLeaks = regexp.MustCompile(`(?s)\nfunc TestMain\(.*(goleak\.VerifyTestMain\(|kit\.Main\(m\))`)
+var leakCheckPattern = regexp.MustCompile(`(?s)\nfunc TestMain\(.*(goleak\.VerifyTestMain\(|kit\.Main\(m\))`)
 
 // This includes the modules outside the workspace.
 func TestEveryTestPackageChecksForGoroutineLeaks(t *testing.T) {
-	tested, looks := map[string]bool{}, map[string]bool{}
+	tested, checksLeaks := map[string]bool{}, map[string]bool{}
 	require.NoError(t, filepath.WalkDir(repository(t), func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
@@ -28,11 +28,11 @@ func TestEveryTestPackageChecksForGoroutineLeaks(t *testing.T) {
 		}
 		text, err := os.ReadFile(path)
 		dir := filepath.Dir(path)
-		tested[dir], looks[dir] = true, looks[dir] || looksForLeaks.Match(text)
+		tested[dir], checksLeaks[dir] = true, checksLeaks[dir] || leakCheckPattern.Match(text)
 		return err
 	}))
 	assert.Greater(t, len(tested), 20)
 	for dir := range tested {
-		assert.True(t, looks[dir], "%s has tests, and no TestMain with goleak", dir)
+		assert.True(t, checksLeaks[dir], "%s has tests, and no TestMain with goleak", dir)
 	}
 }

@@ -19,13 +19,13 @@ func TestRootModuleRequiresMinimumSupportedVersions(t *testing.T) {
 	root := filepath.Join("..", "..")
 	page, err := os.ReadFile(filepath.Join(root, "README.md"))
 	require.NoError(t, err)
-	floors := regexp.MustCompile(`needs Go (\S+) and etcd's\s+client (\S+) or later`).FindStringSubmatch(string(page))
-	require.NotNil(t, floors, "the README names none")
+	minimums := regexp.MustCompile(`needs Go (\S+) and etcd's\s+client (\S+) or later`).FindStringSubmatch(string(page))
+	require.NotNil(t, minimums, "the README must name the minimum versions of Go and the etcd client")
 
 	required := requirements(t, root)
-	own := required[strings.TrimSuffix(ours, "/")]
-	assert.Equal(t, floors[1]+".0", own["go"])
-	require.Equal(t, "v"+floors[2], own[client])
+	own := required[strings.TrimSuffix(modulePrefix, "/")]
+	assert.Equal(t, minimums[1]+".0", own["go"])
+	require.Equal(t, "v"+minimums[2], own[client])
 	for _, path := range []string{"go.etcd.io/etcd/api/v3", "go.etcd.io/etcd/client/pkg/v3", "google.golang.org/grpc", "google.golang.org/protobuf"} {
 		assert.Equal(t, required[client+"@"+own[client]][path], own[path], path)
 	}
@@ -35,7 +35,7 @@ func TestRootModuleRequiresMinimumSupportedVersions(t *testing.T) {
 func requirements(t *testing.T, root string) map[string]map[string]string {
 	t.Helper()
 	required := map[string]map[string]string{}
-	for line := range strings.Lines(ask(t, root, nil, "mod", "graph")) {
+	for line := range strings.Lines(runGo(t, root, nil, "mod", "graph")) {
 		of, what, _ := strings.Cut(strings.TrimSpace(line), " ")
 		path, version, _ := strings.Cut(what, "@")
 		if required[of] == nil {

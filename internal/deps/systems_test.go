@@ -21,10 +21,10 @@ import (
 // compiling would take minutes.
 func TestCodeTypeChecksForWindowsAndDarwin(t *testing.T) {
 	if os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" {
-		t.Skip("played only with ETCDJOIN_ALL_VERSIONS=1 in the environment, as .ci/run has it")
+		t.Skip("set ETCDJOIN_ALL_VERSIONS=1 to run this test")
 	}
 	for _, tc := range []struct{ module, system, arch string }{
-		{"", "windows", "386"}, // with the int of 32 bits
+		{"", "windows", "386"}, // int has 32 bits
 		{"", "darwin", "arm64"},
 		{"etcdtest", "darwin", "arm64"},
 	} {
@@ -34,8 +34,8 @@ func TestCodeTypeChecksForWindowsAndDarwin(t *testing.T) {
 	}
 }
 
-// imported are the packages that have been checked, in the order of go list: each after
-// all that it imports.
+// imported holds the packages checked so far. go list prints each package after its
+// dependencies.
 type imported map[string]*types.Package
 
 func (done imported) Import(path string) (*types.Package, error) {
@@ -43,14 +43,14 @@ func (done imported) Import(path string) (*types.Package, error) {
 		return types.Unsafe, nil
 	}
 	if done[path] == nil {
-		return nil, errors.New("not listed before")
+		return nil, errors.New("go list did not print this package before its importer")
 	}
 	return done[path], nil
 }
 
 func checkTypes(t *testing.T, module, system, arch string) {
 	t.Helper()
-	out := ask(t, module, []string{"CGO_ENABLED=0", "GOOS=" + system, "GOARCH=" + arch},
+	out := runGo(t, module, []string{"CGO_ENABLED=0", "GOOS=" + system, "GOARCH=" + arch},
 		"list", "-deps", "-json=ImportPath,Dir,GoFiles,DepOnly", "./...")
 	done, own := imported{}, 0
 	for list := json.NewDecoder(strings.NewReader(out)); ; {
@@ -68,8 +68,8 @@ func checkTypes(t *testing.T, module, system, arch string) {
 			assert.True(t, p.DepOnly, "%v", err)
 		}}
 		files := token.NewFileSet()
-		checked, _ := config.Check(p.ImportPath, files, parsed(t, files, p.Dir, p.GoFiles), nil)
-		done[strings.TrimPrefix(p.ImportPath, "vendor/")] = checked // of the standard library
+		checked, _ := config.Check(p.ImportPath, files, parseFiles(t, files, p.Dir, p.GoFiles), nil)
+		done[strings.TrimPrefix(p.ImportPath, "vendor/")] = checked // the standard library vendors some packages
 		if !p.DepOnly {
 			own++
 		}
@@ -77,7 +77,7 @@ func checkTypes(t *testing.T, module, system, arch string) {
 	assert.NotZero(t, own)
 }
 
-func parsed(t *testing.T, set *token.FileSet, dir string, names []string) (files []*ast.File) {
+func parseFiles(t *testing.T, set *token.FileSet, dir string, names []string) (files []*ast.File) {
 	t.Helper()
 	for _, name := range names {
 		file, err := parser.ParseFile(set, filepath.Join(dir, name), nil, parser.SkipObjectResolution)

@@ -18,7 +18,7 @@ const grace = 250 * time.Millisecond
 // discards its result. A panic or runtime.Goexit (as in a test's FailNow) becomes an error, because
 // the caller cannot recover on this goroutine and the operation must still be undone.
 func Call[T any](ctx context.Context, f func(context.Context) (T, error)) (T, error) {
-	type answer struct {
+	type result struct {
 		v   T
 		err error
 	}
@@ -26,12 +26,12 @@ func Call[T any](ctx context.Context, f func(context.Context) (T, error)) (T, er
 	if err := ctx.Err(); err != nil {
 		return none, err
 	}
-	done := make(chan answer, 1)
+	done := make(chan result, 1)
 	go func() {
-		a := answer{none, errors.New("it called runtime.Goexit")}
+		a := result{none, errors.New("it called runtime.Goexit")}
 		defer func() {
 			if v := recover(); v != nil {
-				a.err = fmt.Errorf("it panicked at %s: %v", origin(), v)
+				a.err = fmt.Errorf("it panicked at %s: %v", panicLocation(), v)
 			}
 			done <- a
 		}()
@@ -52,10 +52,10 @@ func Call[T any](ctx context.Context, f func(context.Context) (T, error)) (T, er
 	}
 }
 
-// origin returns the file and line of the panic that is being recovered.
-func origin() string {
+// panicLocation returns the file and line of the panic that is being recovered.
+func panicLocation() string {
 	callers := make([]uintptr, 16)
-	frames := runtime.CallersFrames(callers[:runtime.Callers(3, callers)]) // from the panic on
+	frames := runtime.CallersFrames(callers[:runtime.Callers(3, callers)]) // skips the frames of the recovery
 	for {
 		frame, more := frames.Next()
 		if !strings.HasPrefix(frame.Function, "runtime.") || !more {

@@ -39,7 +39,7 @@ func TestCallReturnsResultOfHookThatEndsWithContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		own := errors.New("half of it was written")
+		own := errors.New("error from the hook")
 		v, err := hook.Call(ctx, func(ctx context.Context) (int, error) { <-ctx.Done(); return 7, own })
 		require.ErrorIs(t, err, own)
 		assert.Equal(t, 7, v)

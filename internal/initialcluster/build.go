@@ -41,35 +41,35 @@ func Build(own Entry, others []Entry) (Cluster, error) {
 // etcd's own check, it compares the output of net/url.
 func urlsOf(e Entry, owned map[string]bool) ([]string, error) {
 	if len(e.PeerURLs) == 0 {
-		return nil, &Error{Field: "peer URLs", Value: e.Name, Rule: "must not be missing: a member without any cannot be listed"}
+		return nil, &Error{Field: "peer URLs", Value: e.Name, Rule: "must not be missing: every member needs at least one"}
 	}
 	var urls []string
-	mine := map[string]bool{}
+	seen := map[string]bool{}
 	for _, raw := range slices.Sorted(slices.Values(e.PeerURLs)) {
-		printed, err := readBack(raw)
+		printed, err := printedByEtcd(raw)
 		switch {
 		case err != nil:
 			return nil, err
 		case owned[printed]:
-			return nil, &Error{Field: "peer URLs", Value: raw, Rule: "must not be two members'"}
-		case !mine[printed]:
-			mine[printed] = true
+			return nil, &Error{Field: "peer URLs", Value: raw, Rule: "must not belong to two members"}
+		case !seen[printed]:
+			seen[printed] = true
 			urls = append(urls, raw)
 		}
 	}
-	maps.Copy(owned, mine)
+	maps.Copy(owned, seen)
 	return urls, nil
 }
 
-// readBack returns a URL as etcd prints it. It fails if etcd would reject the URL or parse it
+// printedByEtcd returns a URL as etcd prints it. It fails if etcd would reject the URL or parse it
 // differently.
-func readBack(raw string) (string, error) {
+func printedByEtcd(raw string) (string, error) {
 	if raw != strings.TrimSpace(raw) || strings.Contains(raw, ",") {
 		return "", &Error{Field: "peer URLs", Value: raw, Rule: "must not have a comma or space around it"}
 	}
 	u, err := types.NewURLs([]string{raw})
 	if err != nil {
-		return "", &Error{Field: "peer URLs", Value: raw, Rule: "must be what etcd accepts: " + err.Error()}
+		return "", &Error{Field: "peer URLs", Value: raw, Rule: "must be valid for etcd: " + err.Error()}
 	}
 	return u.String(), nil
 }

@@ -18,16 +18,16 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 )
 
-// Entry is one member of the value: a name and the URLs under it.
+// Entry is a member's name with its peer URLs.
 type Entry struct {
 	Name     string
 	PeerURLs []string
 }
 
-// Cluster is a value of --initial-cluster, each name once.
+// Cluster is a value of --initial-cluster. Its names are unique.
 type Cluster []Entry
 
-// String is the value as etcd takes it.
+// String returns the value in the format of --initial-cluster.
 func (c Cluster) String() string {
 	var pairs []string
 	for _, e := range c {

@@ -19,19 +19,19 @@ func TestParse(t *testing.T) {
 		value string
 		want  Cluster
 	}{
-		"nothing":                     {"", nil},
+		"empty":                       {"", nil},
 		"one member":                  {"a=http://a:1", Cluster{entry("a", "http://a:1")}},
-		"several, in their order":     {"b=http://b:1,a=http://a:1", Cluster{entry("b", "http://b:1"), entry("a", "http://a:1")}},
-		"a name that comes again":     {"a=http://a:1,b=http://b:1,a=http://a:2", Cluster{entry("a", "http://a:1", "http://a:2"), entry("b", "http://b:1")}},
+		"order of members is kept":    {"b=http://b:1,a=http://a:1", Cluster{entry("b", "http://b:1"), entry("a", "http://a:1")}},
+		"repeated name":               {"a=http://a:1,b=http://b:1,a=http://a:2", Cluster{entry("a", "http://a:1", "http://a:2"), entry("b", "http://b:1")}},
 		"no name":                     {"=http://a:1", Cluster{entry("", "http://a:1")}},
-		"two without a name melt":     {"=http://a:1,=http://b:1", Cluster{entry("", "http://a:1", "http://b:1")}},
+		"unnamed members are merged":  {"=http://a:1,=http://b:1", Cluster{entry("", "http://a:1", "http://b:1")}},
 		"empty pairs":                 {",a=http://a:1,,", Cluster{entry("a", "http://a:1")}},
 		"space before the URL":        {"a= http://a:1", Cluster{entry("a", "http://a:1")}},
 		"space is part of the name":   {"a=http://a:1, b=http://b:1", Cluster{entry("a", "http://a:1"), entry(" b", "http://b:1")}},
 		"an equals sign in the URL":   {"a=unix://a/b=c", Cluster{entry("a", "unix://a/b=c")}},
 		"IPv6":                        {"a=https://[fd00::1]:2380", Cluster{entry("a", "https://[fd00::1]:2380")}},
 		"an unspecified address":      {"a=http://0.0.0.0:1", Cluster{entry("a", "http://0.0.0.0:1")}},
-		"the same URL for two":        {"a=http://a:1,b=http://a:1", Cluster{entry("a", "http://a:1"), entry("b", "http://a:1")}},
+		"two members with one URL":    {"a=http://a:1,b=http://a:1", Cluster{entry("a", "http://a:1"), entry("b", "http://a:1")}},
 		"the same URL twice":          {"a=http://a:1,a=http://a:1", Cluster{entry("a", "http://a:1", "http://a:1")}},
 		"names differ by case":        {"a=http://a:1,A=http://b:1", Cluster{entry("a", "http://a:1"), entry("A", "http://b:1")}},
 		"the spelling is not changed": {"a=HTTP://A.:01", Cluster{entry("a", "HTTP://A.:01")}},
@@ -71,17 +71,17 @@ func TestParseRefuses(t *testing.T) {
 // agreesWithEtcd compares Parse with etcd's own parser.
 func agreesWithEtcd(t *testing.T, value string) {
 	t.Helper()
-	theirs, theirErr := types.NewURLsMap(value)
-	ours, ourErr := Parse(value)
-	require.Equal(t, theirErr == nil, ourErr == nil, "etcd: %v, ours: %v", theirErr, ourErr)
-	if ourErr != nil {
+	etcdResult, etcdErr := types.NewURLsMap(value)
+	result, parseErr := Parse(value)
+	require.Equal(t, etcdErr == nil, parseErr == nil, "etcd: %v, Parse: %v", etcdErr, parseErr)
+	if parseErr != nil {
 		return
 	}
-	require.Len(t, ours, len(theirs))
-	for _, e := range ours {
+	require.Len(t, result, len(etcdResult))
+	for _, e := range result {
 		urls, err := types.NewURLs(e.PeerURLs)
 		require.NoError(t, err)
-		require.Equal(t, theirs[e.Name].StringSlice(), urls.StringSlice(), "member %q", e.Name)
+		require.Equal(t, etcdResult[e.Name].StringSlice(), urls.StringSlice(), "member %q", e.Name)
 	}
 }
 
@@ -90,16 +90,16 @@ func TestCheckName(t *testing.T) {
 		assert.NoError(t, CheckName(good), good)
 	}
 	for name, bad := range map[string]string{
-		"empty":         "",
-		"equals sign":   "a=b",
-		"comma":         "a,b",
-		"space before":  " a",
-		"space behind":  "a ",
-		"only space":    " ",
-		"line break":    "a\nb",
-		"at the end":    "a\n",
-		"null":          "a\x00b",
-		"no valid text": "a\xff",
+		"empty":               "",
+		"equals sign":         "a=b",
+		"comma":               "a,b",
+		"space before":        " a",
+		"space behind":        "a ",
+		"only space":          " ",
+		"line break":          "a\nb",
+		"trailing line break": "a\n",
+		"null":                "a\x00b",
+		"invalid UTF-8":       "a\xff",
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := CheckName(bad)
@@ -117,17 +117,17 @@ func TestBuild(t *testing.T) {
 		others []Entry
 		want   string
 	}{
-		"alone":                           {entry("a", "http://a:1"), nil, "a=http://a:1"},
+		"no other members":                {entry("a", "http://a:1"), nil, "a=http://a:1"},
 		"sorted":                          {entry("b", "http://b:1"), []Entry{entry("c", "http://c:1"), entry("a", "http://a:1")}, "a=http://a:1,b=http://b:1,c=http://c:1"},
 		"every URL of every member":       {entry("b", "http://b:2", "http://b:1"), []Entry{entry("a", "http://a:1", "http://a:2")}, "a=http://a:1,a=http://a:2,b=http://b:1,b=http://b:2"},
 		"not started yet":                 {entry("b", "http://b:1"), []Entry{entry("", "http://10.0.0.3:2380")}, "b=http://b:1,unnamed-10.0.0.3-2380=http://10.0.0.3:2380"},
 		"two not started yet":             {entry("b", "http://b:1"), []Entry{entry("", "http://d:1"), entry("", "http://c:1")}, "b=http://b:1,unnamed-c-1=http://c:1,unnamed-d-1=http://d:1"},
-		"another has our name":            {entry("b", "http://b:1"), []Entry{entry("b", "http://a:1")}, "b=http://b:1,unnamed-a-1=http://a:1"},
+		"a member has the joiner's name":  {entry("b", "http://b:1"), []Entry{entry("b", "http://a:1")}, "b=http://b:1,unnamed-a-1=http://a:1"},
 		"two others share a name":         {entry("b", "http://b:1"), []Entry{entry("n", "http://y:1"), entry("n", "http://x:1")}, "b=http://b:1,n=http://x:1,unnamed-y-1=http://y:1"},
-		"one named like a placeholder":    {entry("b", "http://b:1"), []Entry{entry("unnamed-c-1", "http://d:1"), entry("", "http://c:1")}, "b=http://b:1,unnamed-c-1=http://d:1,unnamed-c-1-2=http://c:1"},
-		"we are named like a placeholder": {entry("unnamed-c-1", "http://b:1"), []Entry{entry("", "http://c:1")}, "unnamed-c-1=http://b:1,unnamed-c-1-2=http://c:1"},
+		"member named like a placeholder": {entry("b", "http://b:1"), []Entry{entry("unnamed-c-1", "http://d:1"), entry("", "http://c:1")}, "b=http://b:1,unnamed-c-1=http://d:1,unnamed-c-1-2=http://c:1"},
+		"joiner named like a placeholder": {entry("unnamed-c-1", "http://b:1"), []Entry{entry("", "http://c:1")}, "unnamed-c-1=http://b:1,unnamed-c-1-2=http://c:1"},
 		"one URL, two schemes":            {entry("b", "http://b:1"), []Entry{entry("", "http://c:1"), entry("", "https://c:1")}, "b=http://b:1,unnamed-c-1=http://c:1,unnamed-c-1-2=https://c:1"},
-		"one named like a member ID":      {entry("b", "http://b:1"), []Entry{entry("8e9e05c52164694d", "http://a:1"), entry("", "http://c:1")}, "8e9e05c52164694d=http://a:1,b=http://b:1,unnamed-c-1=http://c:1"},
+		"member named like a member ID":   {entry("b", "http://b:1"), []Entry{entry("8e9e05c52164694d", "http://a:1"), entry("", "http://c:1")}, "8e9e05c52164694d=http://a:1,b=http://b:1,unnamed-c-1=http://c:1"},
 		"a name etcd cannot read":         {entry("b", "http://b:1"), []Entry{entry("x=y", "http://a:1"), entry("x,y", "http://c:1")}, "b=http://b:1,unnamed-a-1=http://a:1,unnamed-c-1=http://c:1"},
 		"a name with space around it":     {entry("b", "http://b:1"), []Entry{entry(" x", "http://a:1")}, "b=http://b:1,unnamed-a-1=http://a:1"},
 		"a URL listed twice":              {entry("b", "http://b:1", "http://b:1"), []Entry{entry("a", "HTTP://a:1", "http://a:1")}, "a=HTTP://a:1,b=http://b:1"},
@@ -140,7 +140,7 @@ func TestBuild(t *testing.T) {
 			c, err := Build(tc.own, tc.others)
 			require.NoError(t, err)
 			assert.Equal(t, tc.want, c.String())
-			assert.Equal(t, before, fmt.Sprint(tc.own, tc.others), "the caller's lists stay as they are")
+			assert.Equal(t, before, fmt.Sprint(tc.own, tc.others), "Build must not modify its arguments")
 			checkBuild(t, tc.own, tc.others, c)
 		})
 	}
@@ -153,18 +153,18 @@ func TestBuildRefuses(t *testing.T) {
 		others []Entry
 		field  string
 	}{
-		"no name of ours":         {entry("", "http://b:1"), nil, "name"},
-		"a bad name of ours":      {entry("x=y", "http://b:1"), nil, "name"},
-		"no URL of ours":          {entry("b"), nil, "peer URLs"},
-		"no URL of another":       {good, []Entry{entry("a")}, "peer URLs"},
-		"an empty URL":            {good, []Entry{entry("a", "")}, "peer URLs"},
-		"a URL etcd refuses":      {good, []Entry{entry("a", "http://a")}, "peer URLs"},
-		"a list for a URL":        {good, []Entry{entry("a", "unix://a,unix://c")}, "peer URLs"},
-		"space around a URL":      {good, []Entry{entry("a", "http://a:1 ")}, "peer URLs"},
-		"our URL is another's":    {good, []Entry{entry("a", "http://b:1")}, "peer URLs"},
-		"two others share a URL":  {good, []Entry{entry("a", "http://a:1"), entry("c", "http://c:1", "http://a:1")}, "peer URLs"},
-		"as etcd would print it":  {good, []Entry{entry("a", "HTTP://b:1")}, "peer URLs"},
-		"a whole entry came over": {good, []Entry{good}, "peer URLs"},
+		"joiner without a name":           {entry("", "http://b:1"), nil, "name"},
+		"joiner with an invalid name":     {entry("x=y", "http://b:1"), nil, "name"},
+		"joiner without a URL":            {entry("b"), nil, "peer URLs"},
+		"other member without a URL":      {good, []Entry{entry("a")}, "peer URLs"},
+		"an empty URL":                    {good, []Entry{entry("a", "")}, "peer URLs"},
+		"a URL etcd refuses":              {good, []Entry{entry("a", "http://a")}, "peer URLs"},
+		"comma in a URL":                  {good, []Entry{entry("a", "unix://a,unix://c")}, "peer URLs"},
+		"space around a URL":              {good, []Entry{entry("a", "http://a:1 ")}, "peer URLs"},
+		"a member has the joiner's URL":   {good, []Entry{entry("a", "http://b:1")}, "peer URLs"},
+		"two others share a URL":          {good, []Entry{entry("a", "http://a:1"), entry("c", "http://c:1", "http://a:1")}, "peer URLs"},
+		"same URL in another spelling":    {good, []Entry{entry("a", "HTTP://b:1")}, "peer URLs"},
+		"joiner is also among the others": {good, []Entry{good}, "peer URLs"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, err := Build(tc.own, tc.others)
@@ -181,34 +181,34 @@ func checkBuild(t *testing.T, own Entry, others []Entry, c Cluster) {
 	t.Helper()
 	parsed, err := Parse(c.String())
 	require.NoError(t, err)
-	require.Equal(t, c, parsed, "what is written reads back")
+	require.Equal(t, c, parsed, "Parse must return the cluster that was printed")
 
-	theirs, err := types.NewURLsMap(c.String())
+	etcdResult, err := types.NewURLsMap(c.String())
 	require.NoError(t, err)
-	require.Len(t, theirs, len(others)+1, "one entry for each member")
+	require.Len(t, etcdResult, len(others)+1, "one entry for each member")
 	for _, e := range append([]Entry{own}, others...) {
 		want := urlSet(t, e.PeerURLs)
 		found := 0
-		for name, urls := range theirs {
+		for name, urls := range etcdResult {
 			if urls.String() != want {
 				continue
 			}
 			found++
 			require.NoError(t, CheckName(name))
 			if fmt.Sprint(e) == fmt.Sprint(own) {
-				require.Equal(t, own.Name, name, "our entry carries our name")
+				require.Equal(t, own.Name, name, "the joiner must keep its name")
 			}
 		}
-		require.Equal(t, 1, found, "the URLs of %v, once", e)
+		require.Equal(t, 1, found, "the URLs of %v must appear exactly once", e)
 	}
 	real := map[string]bool{own.Name: true}
 	for _, e := range others {
 		real[e.Name] = true
 	}
-	for name, urls := range theirs {
+	for name, urls := range etcdResult {
 		for _, e := range others {
 			if strings.HasPrefix(name, "unnamed-") && name != e.Name && urlSet(t, e.PeerURLs) == urls.String() {
-				require.False(t, real[name], "placeholder %q is somebody's name", name)
+				require.False(t, real[name], "placeholder %q is the name of a real member", name)
 			}
 		}
 	}
@@ -252,7 +252,7 @@ func TestBuildIsValidForRandomMemberLists(t *testing.T) {
 		rnd.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 		again, err := Build(own, others)
 		require.NoError(t, err)
-		require.Equal(t, c.String(), again.String(), "the order of the list must not show")
+		require.Equal(t, c.String(), again.String(), "the result must not depend on the order of the members")
 	}
 }
 

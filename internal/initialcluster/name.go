@@ -32,7 +32,7 @@ func CheckName(name string) error {
 // it from a member ID.
 func placeholder(e Entry, taken map[string]bool) string {
 	_, rest, _ := strings.Cut(e.PeerURLs[0], "://")
-	base := "unnamed-" + strings.Map(plain, rest)
+	base := "unnamed-" + strings.Map(nameRune, rest)
 	name := base
 	for n := 2; taken[name]; n++ {
 		name = base + "-" + strconv.Itoa(n)
@@ -40,8 +40,8 @@ func placeholder(e Entry, taken map[string]bool) string {
 	return name
 }
 
-// plain keeps what a host and port are made of and turns the rest into dashes.
-func plain(r rune) rune {
+// nameRune keeps letters, digits and dots, and replaces other characters with a dash.
+func nameRune(r rune) rune {
 	if r == '.' || r >= '0' && r <= '9' || r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' {
 		return r
 	}

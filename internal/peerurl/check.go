@@ -21,7 +21,7 @@ func (n Note) String() string { return "peer URL " + n.Own + ": " + n.Text + " "
 // own machine can reach. Names are not resolved; localhost counts as 127.0.0.1 and ::1. Unparsable
 // URLs, which another tool may have listed, are skipped. An error is an [*Error].
 func Check(own []URL, others []string) ([]Note, error) {
-	members := readable(others)
+	members := parseValid(others)
 	var notes []Note
 	for _, u := range own {
 		if err := checkReach(u, members); err != nil {
@@ -35,7 +35,7 @@ func Check(own []URL, others []string) ([]Note, error) {
 	return notes, nil
 }
 
-func readable(raw []string) []URL {
+func parseValid(raw []string) []URL {
 	urls := make([]URL, 0, len(raw))
 	for _, text := range raw {
 		if u, err := Parse(text); err == nil {

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Normalize is the normal form of a URL, for comparison only.
+// Normalize returns the normal form of a URL, for comparison only.
 func Normalize(raw string) (string, error) {
 	u, err := Parse(raw)
 	if err != nil {
@@ -14,7 +14,7 @@ func Normalize(raw string) (string, error) {
 	return u.String(), nil
 }
 
-// HostPort is the normal host and port of a URL.
+// HostPort returns the normal host and port of a URL.
 func HostPort(raw string) (string, error) {
 	u, err := Parse(raw)
 	if err != nil {

@@ -14,7 +14,7 @@ type Rule string
 const (
 	RuleEmpty       Rule = "must not be empty"
 	RuleSpace       Rule = "must not have space around it"
-	RuleComma       Rule = "must not contain a comma, which would end it in etcd's flags"
+	RuleComma       Rule = "must not contain a comma, which separates URLs in etcd's flags"
 	RuleSyntax      Rule = "must be a URL"
 	RuleScheme      Rule = "scheme must be http, https, unix or unixs"
 	RuleUser        Rule = "must not name a user"
@@ -24,7 +24,7 @@ const (
 	RuleQuery       Rule = "must not have a query"
 	RuleFragment    Rule = "must not have a fragment"
 	RuleTwice       Rule = "must not be listed twice"
-	RuleUnspecified Rule = "host must be one address, for the others dial it"
+	RuleUnspecified Rule = "host must be a specific address, because the other members connect to it"
 	RuleTaken       Rule = "must not be another member's host and port"
 	RuleLoopback    Rule = "must be reachable by members on other machines"
 )
@@ -52,8 +52,8 @@ func refuse(raw string, rule Rule, detail string) *Error {
 	return &Error{URL: Redact(raw), Rule: rule, Detail: detail}
 }
 
-// syntax is net/url's error without the URL, which may hold a password.
-func syntax(raw string, err error) *Error {
+// syntaxError returns net/url's error without the URL, which may hold a password.
+func syntaxError(raw string, err error) *Error {
 	var inner *url.Error
 	if errors.As(err, &inner) {
 		err = inner.Err

@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// normalHost takes the host from "host:port" and brings it to its normal form.
-// The second result is what is wrong with it.
+// normalHost returns the normal form of the host in "host:port". If the host is invalid,
+// fault describes the problem.
 func normalHost(hostport string) (host, fault string) {
 	host = hostport
 	if i := strings.LastIndexByte(hostport, ':'); i > strings.LastIndexByte(hostport, ']') {
@@ -30,7 +30,7 @@ func normalHost(hostport string) (host, fault string) {
 func normalIPv6(inner string) (host, fault string) {
 	addr, err := netip.ParseAddr(inner)
 	if err != nil || addr.Is4() {
-		return "", "what stands in brackets must be an IPv6 address"
+		return "", "the text in brackets must be an IPv6 address"
 	}
 	return addr.Unmap().String(), ""
 }
@@ -68,7 +68,7 @@ func isNumber(label string) bool {
 	return ok && strings.Trim(hex, "0123456789abcdef") == ""
 }
 
-// normalPort is a port's number without leading zeros.
+// normalPort returns a port's number without leading zeros.
 func normalPort(port string) (normal, fault string) {
 	if port == "" {
 		return "", "it is missing"
@@ -88,7 +88,7 @@ func (u URL) Unspecified() bool {
 }
 
 // Loopback reports whether only processes of the same machine can reach the URL:
-// a loopback address, the name localhost or one below it, a unix socket.
+// a loopback address, the name localhost or a subdomain of it, or a unix socket.
 func (u URL) Loopback() bool {
 	if addr, ok := u.addr(); ok {
 		return addr.IsLoopback()

@@ -41,8 +41,8 @@ func Parse(raw string) (URL, error) {
 	return URL{}, refuse(raw, RuleScheme, u.Scheme)
 }
 
-// ParseList reads a comma-separated list as etcd's own flags take it: space
-// around a URL is dropped, a URL must not come twice.
+// ParseList reads a comma-separated list, as in etcd's flags. It ignores space
+// around a URL and rejects duplicates.
 func ParseList(list string) ([]URL, error) {
 	parts := strings.Split(list, ",")
 	urls := make([]URL, len(parts))
@@ -61,7 +61,7 @@ func ParseList(list string) ([]URL, error) {
 	return urls, nil
 }
 
-// Strings are the raw forms, to be sent and written.
+// Strings returns the URLs as they were given, for use in requests and files.
 func Strings(urls []URL) []string {
 	raw := make([]string, len(urls))
 	for i, u := range urls {
@@ -70,7 +70,7 @@ func Strings(urls []URL) []string {
 	return raw
 }
 
-// Raw is the URL as it was given.
+// Raw returns the URL as it was given.
 func (u URL) Raw() string { return u.raw }
 
 // Scheme is http, https, unix or unixs.
@@ -79,11 +79,11 @@ func (u URL) Scheme() string { return u.scheme }
 // Unix reports whether the URL is a socket in the file system.
 func (u URL) Unix() bool { return u.scheme == "unix" || u.scheme == "unixs" }
 
-// Host is the normal form of the host: a name in lower case without its trailing
-// dot, or an address without brackets. Of a unix socket it is host and path.
+// Host returns the normal form of the host: a name in lower case without its trailing
+// dot, or an address without brackets. For a unix socket, it returns host and path.
 func (u URL) Host() string { return u.host }
 
-// HostPort is the normal host and port, ready to be dialled.
+// HostPort returns the normal host and port, ready to be dialled.
 func (u URL) HostPort() string {
 	if u.Unix() {
 		return u.host
@@ -91,7 +91,7 @@ func (u URL) HostPort() string {
 	return net.JoinHostPort(u.host, u.port)
 }
 
-// String is the normal form, for comparison only.
+// String returns the normal form, for comparison only.
 func (u URL) String() string { return u.normal }
 
 // parseURL checks the rules that apply to all schemes.
@@ -111,7 +111,7 @@ func parseURL(raw string) (*url.URL, error) {
 	u, err := url.Parse(raw)
 	switch {
 	case err != nil:
-		return nil, syntax(raw, err)
+		return nil, syntaxError(raw, err)
 	case u.User != nil:
 		return nil, refuse(raw, RuleUser, "")
 	}

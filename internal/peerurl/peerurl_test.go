@@ -11,32 +11,32 @@ import (
 
 func TestNormalize(t *testing.T) {
 	for name, tc := range map[string]struct{ raw, want string }{
-		"IPv4":                            {"http://10.0.0.1:2380", "http://10.0.0.1:2380"},
-		"scheme in capitals":              {"HTTPS://10.0.0.1:2380", "https://10.0.0.1:2380"},
-		"port with leading zeros":         {"http://10.0.0.1:02380", "http://10.0.0.1:2380"},
-		"IPv6":                            {"http://[2001:db8::1]:2380", "http://[2001:db8::1]:2380"},
-		"IPv6 in capitals":                {"http://[2001:DB8::A]:2380", "http://[2001:db8::a]:2380"},
-		"IPv6 written out":                {"http://[2001:0db8:0000:0000:0000:0000:0000:0001]:2380", "http://[2001:db8::1]:2380"},
-		"IPv6 with another run of zeros":  {"http://[2001:db8:0:0:1:0:0:1]:2380", "http://[2001:db8::1:0:0:1]:2380"},
-		"IPv6 with an IPv4 tail":          {"http://[64:ff9b::10.0.0.1]:2380", "http://[64:ff9b::a00:1]:2380"},
-		"IPv4 mapped into IPv6":           {"http://[::ffff:10.0.0.1]:2380", "http://10.0.0.1:2380"},
-		"IPv4 mapped into IPv6, in hex":   {"http://[::FFFF:a00:1]:2380", "http://10.0.0.1:2380"},
-		"IPv6 loopback written out":       {"http://[0:0:0:0:0:0:0:1]:2380", "http://[::1]:2380"},
-		"IPv6 with a zone":                {"http://[FE80::1%25eth0]:2380", "http://[fe80::1%25eth0]:2380"},
-		"a zone keeps its case":           {"http://[fe80::1%25Ethernet]:2380", "http://[fe80::1%25Ethernet]:2380"},
-		"host name":                       {"https://etcd-1.example.com:2380", "https://etcd-1.example.com:2380"},
-		"host name in capitals":           {"https://ETCD-1.Example.com:2380", "https://etcd-1.example.com:2380"},
-		"host name with a trailing dot":   {"https://etcd-1.example.com.:2380", "https://etcd-1.example.com:2380"},
-		"host name with an underscore":    {"http://etcd_1:2380", "http://etcd_1:2380"},
-		"host name that begins with one":  {"http://1.etcd:2380", "http://1.etcd:2380"},
-		"host name in percent encoding":   {"http://%61:2380", ""},
-		"host name that looks like hex":   {"http://8e9e05c52164694d:2380", "http://8e9e05c52164694d:2380"},
-		"punycode":                        {"http://xn--bcher-kva.example:2380", "http://xn--bcher-kva.example:2380"},
-		"unix socket":                     {"unix://localhost:m0", ""},
-		"unix socket in the working dir":  {"unix://m0:2380", "unix://m0:2380"},
-		"unix socket with a path":         {"unixs:///run/etcd/Peer.sock", "unixs:///run/etcd/Peer.sock"},
-		"unix scheme in capitals":         {"UNIX://M0:2380", "unix://M0:2380"},
-		"unspecified, as somebody's else": {"http://0.0.0.0:2380", "http://0.0.0.0:2380"},
+		"IPv4":                           {"http://10.0.0.1:2380", "http://10.0.0.1:2380"},
+		"scheme in capitals":             {"HTTPS://10.0.0.1:2380", "https://10.0.0.1:2380"},
+		"port with leading zeros":        {"http://10.0.0.1:02380", "http://10.0.0.1:2380"},
+		"IPv6":                           {"http://[2001:db8::1]:2380", "http://[2001:db8::1]:2380"},
+		"IPv6 in capitals":               {"http://[2001:DB8::A]:2380", "http://[2001:db8::a]:2380"},
+		"IPv6 written out":               {"http://[2001:0db8:0000:0000:0000:0000:0000:0001]:2380", "http://[2001:db8::1]:2380"},
+		"IPv6 with another run of zeros": {"http://[2001:db8:0:0:1:0:0:1]:2380", "http://[2001:db8::1:0:0:1]:2380"},
+		"IPv6 with an IPv4 tail":         {"http://[64:ff9b::10.0.0.1]:2380", "http://[64:ff9b::a00:1]:2380"},
+		"IPv4 mapped into IPv6":          {"http://[::ffff:10.0.0.1]:2380", "http://10.0.0.1:2380"},
+		"IPv4 mapped into IPv6, in hex":  {"http://[::FFFF:a00:1]:2380", "http://10.0.0.1:2380"},
+		"IPv6 loopback written out":      {"http://[0:0:0:0:0:0:0:1]:2380", "http://[::1]:2380"},
+		"IPv6 with a zone":               {"http://[FE80::1%25eth0]:2380", "http://[fe80::1%25eth0]:2380"},
+		"a zone keeps its case":          {"http://[fe80::1%25Ethernet]:2380", "http://[fe80::1%25Ethernet]:2380"},
+		"host name":                      {"https://etcd-1.example.com:2380", "https://etcd-1.example.com:2380"},
+		"host name in capitals":          {"https://ETCD-1.Example.com:2380", "https://etcd-1.example.com:2380"},
+		"host name with a trailing dot":  {"https://etcd-1.example.com.:2380", "https://etcd-1.example.com:2380"},
+		"host name with an underscore":   {"http://etcd_1:2380", "http://etcd_1:2380"},
+		"host name with a leading digit": {"http://1.etcd:2380", "http://1.etcd:2380"},
+		"host name in percent encoding":  {"http://%61:2380", ""},
+		"host name that looks like hex":  {"http://8e9e05c52164694d:2380", "http://8e9e05c52164694d:2380"},
+		"punycode":                       {"http://xn--bcher-kva.example:2380", "http://xn--bcher-kva.example:2380"},
+		"unix socket":                    {"unix://localhost:m0", ""},
+		"unix socket in the working dir": {"unix://m0:2380", "unix://m0:2380"},
+		"unix socket with a path":        {"unixs:///run/etcd/Peer.sock", "unixs:///run/etcd/Peer.sock"},
+		"unix scheme in capitals":        {"UNIX://M0:2380", "unix://M0:2380"},
+		"unspecified address":            {"http://0.0.0.0:2380", "http://0.0.0.0:2380"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := Normalize(tc.raw)
@@ -48,11 +48,11 @@ func TestNormalize(t *testing.T) {
 			assert.Equal(t, tc.want, got)
 			again, err := Normalize(got)
 			require.NoError(t, err)
-			assert.Equal(t, got, again, "the normal form must be its own")
+			assert.Equal(t, got, again, "Normalize must be idempotent")
 			u, err := Parse(tc.raw)
 			require.NoError(t, err)
 			assert.Equal(t, tc.raw, u.Raw(), "the caller's string must not change")
-			assert.True(t, etcdAccepts(tc.raw), "what we accept etcd must accept")
+			assert.True(t, etcdAccepts(tc.raw), "etcd must accept every URL that Parse accepts")
 		})
 	}
 }
@@ -62,7 +62,7 @@ func TestParseRefuses(t *testing.T) {
 		raw  string
 		rule Rule
 	}{
-		"nothing":                        {"", RuleEmpty},
+		"empty":                          {"", RuleEmpty},
 		"space around it":                {" http://a:2380", RuleSpace},
 		"line break":                     {"http://a:2380\n", RuleSpace},
 		"space within":                   {"http://a b:2380", RuleSyntax},
@@ -108,9 +108,9 @@ func TestParseRefuses(t *testing.T) {
 		"unix socket without a name":     {"unix://", RuleHost},
 		"unix socket of slashes":         {"unix:///", RuleHost},
 		"unix socket without the slash":  {"unix:m0", RuleHost},
-		"percent in the scheme's place":  {"%68ttp://a:2380", RuleSyntax},
+		"percent encoding in the scheme": {"%68ttp://a:2380", RuleSyntax},
 		"null byte":                      {"http://a\x00:2380", RuleSyntax},
-		"backslash, as some shells make": {`http:\\a:2380`, RuleHost},
+		"backslashes":                    {`http:\\a:2380`, RuleHost},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := Parse(tc.raw)
@@ -156,13 +156,13 @@ func TestErrorsHidePasswords(t *testing.T) {
 func TestParseList(t *testing.T) {
 	urls, err := ParseList("https://B:2380, https://10.0.0.1:02380")
 	require.NoError(t, err)
-	assert.Equal(t, []string{"https://B:2380", "https://10.0.0.1:02380"}, Strings(urls), "order and spelling are the caller's")
+	assert.Equal(t, []string{"https://B:2380", "https://10.0.0.1:02380"}, Strings(urls), "order and spelling must be kept")
 
 	for name, tc := range map[string]struct {
 		list string
 		rule Rule
 	}{
-		"nothing":                   {"", RuleEmpty},
+		"empty":                     {"", RuleEmpty},
 		"comma at the end":          {"http://a:1,", RuleEmpty},
 		"two commas":                {"http://a:1,,http://b:1", RuleEmpty},
 		"one is bad":                {"http://a:1,http://b", RulePort},
@@ -223,7 +223,7 @@ func FuzzParse(f *testing.F) {
 			require.ErrorAs(t, err, &refused)
 			return
 		}
-		require.True(t, etcdAccepts(raw), "we accept %q, etcd does not", raw)
+		require.True(t, etcdAccepts(raw), "Parse accepts %q, but etcd rejects it", raw)
 		require.Equal(t, raw, u.Raw())
 		again, err := Parse(u.String())
 		require.NoError(t, err, "normal form of %q", raw)
