@@ -20,8 +20,8 @@ import (
 // The endpoints of the caller's client must also stay unchanged.
 func TestClosingEitherClientReleasesConnections(t *testing.T) {
 	for name, end := range map[string]func(*clientv3.Client, *cluster.EtcdClient){
-		"the adapter, then the client": func(c *clientv3.Client, e *cluster.EtcdClient) { e.Close(); e.Close(); _ = c.Close() },
-		"the caller's client":          func(c *clientv3.Client, _ *cluster.EtcdClient) { _ = c.Close() },
+		"close EtcdClient, then clientv3.Client": func(c *clientv3.Client, e *cluster.EtcdClient) { e.Close(); e.Close(); _ = c.Close() },
+		"close only clientv3.Client":             func(c *clientv3.Client, _ *cluster.EtcdClient) { _ = c.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, hung, dead := serve(t, &server{}), hungURL(t), deadURL(t)
@@ -30,16 +30,16 @@ func TestClosingEitherClientReleasesConnections(t *testing.T) {
 			c := etcd(t, clientv3.Config{Endpoints: []string{dead, s.url, hung}})
 			e := cluster.NewClient(c, cluster.ClientConfig{})
 			for range 3 {
-				_, err := e.List(within(t, time.Minute), own)
+				_, err := e.List(within(t, time.Minute), callerEndpoints)
 				require.NoError(t, err)
 				require.NoError(t, e.Promote(within(t, time.Minute), s.target(), 9))
 			}
 			assert.Equal(t, []string{dead, s.url, hung}, c.Endpoints())
 			end(c, e)
 			require.Eventually(t, func() bool {
-				_, err := e.List(within(t, time.Minute), own)
+				_, err := e.List(within(t, time.Minute), callerEndpoints)
 				return err != nil
-			}, time.Minute, 10*time.Millisecond, "it lists still")
+			}, time.Minute, 10*time.Millisecond, "List must fail after Close")
 			require.Error(t, e.Promote(within(t, time.Minute), s.target(), 9))
 			assert.Eventually(t, func() bool { return runtime.NumGoroutine() <= before+1 }, time.Minute, 20*time.Millisecond,
 				"goroutines are left: %d, before %d", runtime.NumGoroutine(), before)
@@ -60,7 +60,7 @@ func TestCloseEndsPendingCallsWithoutRetries(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 20 {
 		wg.Go(func() {
-			_, err := e.List(within(t, 5*time.Minute), own)
+			_, err := e.List(within(t, 5*time.Minute), callerEndpoints)
 			assert.Error(t, err)
 		})
 		wg.Go(func() { assert.Error(t, e.Remove(within(t, 5*time.Minute), s.target(), 9)) })
@@ -71,9 +71,9 @@ func TestCloseEndsPendingCallsWithoutRetries(t *testing.T) {
 	go func() { wg.Wait(); close(ended) }()
 	select {
 	case <-ended:
-		assert.Less(t, tries.Load(), int64(500), "of 40 calls, the lists at three endpoints")
+		assert.Less(t, tries.Load(), int64(500), "too many attempts for 20 removals and 20 lists on three endpoints")
 	case <-time.After(time.Minute):
-		t.Fatal("calls outlive the client")
+		t.Fatal("calls are still pending a minute after Close")
 	}
 }
 
@@ -95,6 +95,6 @@ func TestClosedClientIsGarbageCollected(t *testing.T) {
 		}
 		return n
 	}
-	assert.Eventually(t, func() bool { return kept() <= 1 }, time.Minute, 10*time.Millisecond, "of %d", len(made))
+	assert.Eventually(t, func() bool { return kept() <= 1 }, time.Minute, 10*time.Millisecond, "at most 1 of %d closed clients may stay in memory", len(made))
 	runtime.KeepAlive(c)
 }

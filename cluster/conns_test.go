@@ -19,8 +19,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// notYet dials, but refuses the first connection to a URL: its server is about to come up.
-func notYet(url string) func(ctx context.Context, address string) (net.Conn, error) {
+// refuseOnce returns a dialer that refuses the first connection to url, like a server that is
+// starting.
+func refuseOnce(url string) func(ctx context.Context, address string) (net.Conn, error) {
 	var up atomic.Bool
 	return func(ctx context.Context, address string) (net.Conn, error) {
 		if strings.HasSuffix(url, address) && !up.Swap(true) {
@@ -32,47 +33,47 @@ func notYet(url string) func(ctx context.Context, address string) (net.Conn, err
 
 // The server is still starting, and its other URL drops packets.
 func TestRefusedURLIsRetriedWhileAnotherHangs(t *testing.T) {
-	reads, peerURL := listen(t, map[string]http.HandlerFunc{readPath: says(200, "c1", "false")})
-	reads.peer = "3.6.16"
-	exports, plainURL := listen(t, nil)
-	exports.id = "9"
+	peerPort, peerURL := listen(t, map[string]http.HandlerFunc{readPath: respond(200, "c1", "false")})
+	peerPort.peer = "3.6.16"
+	metricsPort, plainURL := listen(t, nil)
+	metricsPort.id = "9"
 	s := serve(t, &server{id: 9})
 	for name, tc := range map[string]struct {
-		url string
-		ask func(context.Context, *cluster.EtcdClient, cluster.Target) error
+		url  string
+		call func(context.Context, *cluster.EtcdClient, cluster.Target) error
 	}{
-		"a read by the peer port": {peerURL, func(ctx context.Context, e *cluster.EtcdClient, at cluster.Target) error {
+		"Read": {peerURL, func(ctx context.Context, e *cluster.EtcdClient, at cluster.Target) error {
 			_, err := e.Read(ctx, at)
 			return err
 		}},
-		"a list by the peer port": {peerURL, func(ctx context.Context, e *cluster.EtcdClient, at cluster.Target) error {
+		"PeerMembers": {peerURL, func(ctx context.Context, e *cluster.EtcdClient, at cluster.Target) error {
 			_, err := e.PeerMembers(ctx, at)
 			return err
 		}},
-		"metrics": {plainURL, func(ctx context.Context, e *cluster.EtcdClient, at cluster.Target) error {
+		"Metrics": {plainURL, func(ctx context.Context, e *cluster.EtcdClient, at cluster.Target) error {
 			_, err := e.Metrics(ctx, at)
 			return err
 		}},
-		"status": {s.url, func(ctx context.Context, e *cluster.EtcdClient, at cluster.Target) error {
+		"Status": {s.url, func(ctx context.Context, e *cluster.EtcdClient, at cluster.Target) error {
 			_, err := e.Status(ctx, at)
 			return err
 		}},
-		"a list": {s.url, func(ctx context.Context, e *cluster.EtcdClient, at cluster.Target) error {
+		"List": {s.url, func(ctx context.Context, e *cluster.EtcdClient, at cluster.Target) error {
 			_, err := e.List(ctx, at)
 			return err
 		}},
-		"a write": {s.url, func(ctx context.Context, e *cluster.EtcdClient, at cluster.Target) error {
+		"Remove": {s.url, func(ctx context.Context, e *cluster.EtcdClient, at cluster.Target) error {
 			return e.Remove(ctx, at, 7)
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dial := notYet(tc.url)
+			dial := refuseOnce(tc.url)
 			e := cluster.NewClient(
 				etcd(t, clientv3.Config{Endpoints: []string{deadURL(t)}, DialOptions: []grpc.DialOption{grpc.WithContextDialer(dial)}}),
 				cluster.ClientConfig{EndpointTimeout: time.Minute, Dialer: func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }})
 			t.Cleanup(e.Close)
 			urls := []string{hungURL(t), tc.url}
-			require.NoError(t, tc.ask(within(t, 30*time.Second), e, cluster.Target{Member: cluster.Member{ID: 9, PeerURLs: urls, ClientURLs: urls}}))
+			require.NoError(t, tc.call(within(t, 30*time.Second), e, cluster.Target{Member: cluster.Member{ID: 9, PeerURLs: urls, ClientURLs: urls}}))
 		})
 	}
 }
@@ -83,7 +84,7 @@ func TestServerErrorIsNotRetriedWhileAnotherURLHangs(t *testing.T) {
 	var err error
 	for _, d := range cluster.Patience {
 		before := len(s.got("list-at"))
-		if _, err = e.ListAt(within(t, d), own); len(s.got("list-at")) > before {
+		if _, err = e.ListAt(within(t, d), callerEndpoints); len(s.got("list-at")) > before {
 			assert.Len(t, s.got("list-at"), before+1)
 			break
 		}
@@ -95,7 +96,7 @@ func TestServerErrorIsNotRetriedWhileAnotherURLHangs(t *testing.T) {
 func TestReadOnEtcd34UsesClientPortDespiteHungPeerURL(t *testing.T) {
 	old, peerURL := listen(t, nil)
 	old.peer = "3.4.13"
-	client, clientURL := listen(t, map[string]http.HandlerFunc{healthPath: says(200, "", healthy)})
+	client, clientURL := listen(t, map[string]http.HandlerFunc{healthPath: respond(200, "", healthy)})
 	client.id = "9"
 	answer, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).Read(within(t, 30*time.Second), cluster.Target{ClusterID: 0xc1,
 		Member: cluster.Member{ID: 9, PeerURLs: []string{peerURL, hungURL(t)}, ClientURLs: []string{clientURL}}})

@@ -23,24 +23,24 @@ func TestEndpointsReturnsOneResultPerEndpoint(t *testing.T) {
 	}})
 	dead, hung := deadURL(t), hungURL(t)
 	e := clientOf(t, cluster.ClientConfig{}, one.url, dead, two.url, hung, learner.url)
-	var told []cluster.Endpoint
+	var results []cluster.Endpoint
 	for _, d := range cluster.Patience {
 		var err error
-		told, err = e.Endpoints(within(t, d))
+		results, err = e.Endpoints(within(t, d))
 		require.NoError(t, err)
-		if len(told[0].List.Members) > 0 && len(told[2].List.Members) > 0 && told[4].Err == nil {
+		if len(results[0].List.Members) > 0 && len(results[2].List.Members) > 0 && results[4].Err == nil {
 			break
 		}
 	}
-	require.Len(t, told, 5)
+	require.Len(t, results, 5)
 	for i, want := range []struct {
 		url     string
 		id      cluster.ID
 		members int
 	}{{one.url, 1, 1}, {dead, 0, 0}, {two.url, 2, 2}, {hung, 0, 0}, {learner.url, 3, 0}} {
-		assert.Equal(t, want.url, told[i].URL)
-		assert.Equal(t, want.id, told[i].Status.ID)
-		assert.Len(t, told[i].List.Members, want.members)
-		assert.Equal(t, want.id == 0, told[i].Err != nil, "%v", told[i].Err)
+		assert.Equal(t, want.url, results[i].URL)
+		assert.Equal(t, want.id, results[i].Status.ID)
+		assert.Len(t, results[i].List.Members, want.members)
+		assert.Equal(t, want.id == 0, results[i].Err != nil, "%v", results[i].Err)
 	}
 }

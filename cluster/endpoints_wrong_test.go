@@ -14,18 +14,18 @@ import (
 
 func TestWebServerAmongEndpointsIsReported(t *testing.T) {
 	for _, status := range []int{http.StatusOK, http.StatusNotFound, http.StatusBadGateway} {
-		_, web := listen(t, map[string]http.HandlerFunc{"*": says(status, "", "hello")})
+		_, web := listen(t, map[string]http.HandlerFunc{"*": respond(status, "", "hello")})
 		s, err := cluster.Look(within(t, time.Minute), clientOf(t, cluster.ClientConfig{}, web, serve(t, &server{}).url))
 		require.NoError(t, err)
 		assert.Regexp(t, web+" .*web server", strings.Join(s.Unused, "\n"))
 	}
 }
 
-func TestOwnURLAsOnlyEndpointIsExplained(t *testing.T) {
+func TestErrorExplainsThatOnlyEndpointIsTheJoiningHost(t *testing.T) {
 	dead := deadURL(t)
 	for _, tc := range []struct {
-		endpoint string
-		own      []string
+		endpoint   string
+		joinerURLs []string
 	}{
 		{dead, []string{dead}},
 		{strings.TrimPrefix(dead, "http://"), []string{deadURL(t)}},
@@ -33,11 +33,11 @@ func TestOwnURLAsOnlyEndpointIsExplained(t *testing.T) {
 		{dead, nil},
 	} {
 		l := cluster.NewLooker(t.Context(), clientOf(t, cluster.ClientConfig{}, tc.endpoint), func() {})
-		l.Ours = tc.own
+		l.Ours = tc.joinerURLs
 		_, err := l.Look(within(t, time.Minute), true)
 		l.Close()
 		require.ErrorIs(t, err, cluster.ErrUnreachable)
-		assert.Equal(t, tc.own != nil, strings.Contains(err.Error(), "running cluster"), err.Error())
+		assert.Equal(t, tc.joinerURLs != nil, strings.Contains(err.Error(), "running cluster"), err.Error())
 	}
 }
 
@@ -55,7 +55,7 @@ func TestAddWithoutTargetSkipsLearners(t *testing.T) {
 		e, ctx := clientOf(t, cluster.ClientConfig{}, urls...), within(t, time.Minute)
 		_, err := e.Endpoints(ctx) // connects to all of them
 		require.NoError(t, err)
-		_, err = e.Add(ctx, cluster.Target{}, []string{ourURL}, true)
+		_, err = e.Add(ctx, cluster.Target{}, []string{joinerURL}, true)
 		require.NoError(t, err)
 		assert.Len(t, voter.got("add"), 1, roles)
 	}

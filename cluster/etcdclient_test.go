@@ -29,32 +29,32 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// own is the zero target: the caller's own endpoints.
-var own cluster.Target
+// callerEndpoints is the zero Target, which selects the endpoints of the caller's client.
+var callerEndpoints cluster.Target
 
 func TestListIsLinearizableAndListAtIsSerializable(t *testing.T) {
 	s := serve(t, &server{id: 0x1f, members: []*pb.Member{
 		{ID: 0x1f, Name: "m1", PeerURLs: []string{firstURL}, ClientURLs: []string{"http://10.0.0.1:2379"}},
-		{ID: 2, PeerURLs: []string{ourURL, "http://b9:2380"}, IsLearner: true}}})
+		{ID: 2, PeerURLs: []string{joinerURL, "http://b9:2380"}, IsLearner: true}}})
 	e := clientOf(t, cluster.ClientConfig{}, s.url)
 	want := cluster.List{ClusterID: clusterID, By: 0x1f, Members: []cluster.Member{
 		{ID: 0x1f, Name: "m1", PeerURLs: []string{firstURL}, ClientURLs: []string{"http://10.0.0.1:2379"}},
-		{ID: 2, PeerURLs: []string{ourURL, "http://b9:2380"}, Learner: true}}}
+		{ID: 2, PeerURLs: []string{joinerURL, "http://b9:2380"}, Learner: true}}}
 
-	l, err := e.List(within(t, time.Minute), own)
+	l, err := e.List(within(t, time.Minute), callerEndpoints)
 	require.NoError(t, err)
 	assert.Equal(t, want, l)
-	assert.True(t, s.last(t).requireLeader, "without a leader it fails at once, and does not hang")
+	assert.True(t, s.last(t).requireLeader, "List must require a leader, so that it fails fast if there is none")
 	assert.True(t, s.last(t).message.(*pb.MemberListRequest).Linearizable)
 
 	l, err = e.ListAt(within(t, time.Minute), s.target())
 	require.NoError(t, err)
 	assert.Equal(t, want, l)
-	assert.False(t, s.last(t).requireLeader, "it must answer without a leader")
+	assert.False(t, s.last(t).requireLeader, "ListAt must work without a leader")
 	assert.False(t, s.last(t).message.(*pb.MemberListRequest).Linearizable)
 }
 
-// Before 3.5 no list is linearizable: a linearizable read comes first, through
+// Before 3.5, etcd has no linearizable member list. The client first makes a linearizable read on
 // the same server.
 func TestListBefore35StartsWithLinearizableRead(t *testing.T) {
 	for version, want := range map[string][]string{
@@ -66,32 +66,32 @@ func TestListBefore35StartsWithLinearizableRead(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			s := serve(t, &server{version: version})
 			e := clientOf(t, cluster.ClientConfig{}, s.url)
-			_, err := e.List(within(t, time.Minute), own)
+			_, err := e.List(within(t, time.Minute), callerEndpoints)
 			require.NoError(t, err)
 			assert.Equal(t, want, s.got())
-			_, err = e.List(within(t, time.Minute), own)
+			_, err = e.List(within(t, time.Minute), callerEndpoints)
 			require.NoError(t, err)
-			assert.Equal(t, append(want, want[1:]...), s.got(), "the version is asked once")
-			_, err = e.ListAt(within(t, time.Minute), own)
+			assert.Equal(t, append(want, want[1:]...), s.got(), "the version must be requested only once")
+			_, err = e.ListAt(within(t, time.Minute), callerEndpoints)
 			require.NoError(t, err)
-			assert.Equal(t, "list-at", s.last(t).call, "a server's own list needs no barrier")
+			assert.Equal(t, "list-at", s.last(t).call, "ListAt must request the server's local list")
 			assert.NotContains(t, s.got()[len(want)*2-1:], "range")
 		})
 	}
-	t.Run("the read is linearizable, and its failure the list's", func(t *testing.T) {
+	t.Run("List fails if the linearizable read times out", func(t *testing.T) {
 		s := serve(t, &server{version: "3.4.45", fail: func(call string) error {
 			return map[string]error{"range": rpctypes.ErrGRPCTimeout}[call]
 		}})
-		_, err := clientOf(t, cluster.ClientConfig{}, s.url).List(within(t, time.Minute), own)
+		_, err := clientOf(t, cluster.ClientConfig{}, s.url).List(within(t, time.Minute), callerEndpoints)
 		require.ErrorIs(t, err, rpctypes.ErrTimeout)
 		assert.False(t, s.last(t).message.(*pb.RangeRequest).Serializable)
 		assert.Empty(t, s.got("list"))
 	})
-	t.Run("who may not ask for the version gets the list", func(t *testing.T) {
+	t.Run("List succeeds if Status is denied", func(t *testing.T) {
 		s := serve(t, &server{fail: func(call string) error {
 			return map[string]error{"status": rpctypes.ErrGRPCPermissionDenied}[call]
 		}})
-		_, err := clientOf(t, cluster.ClientConfig{}, s.url).List(within(t, time.Minute), own)
+		_, err := clientOf(t, cluster.ClientConfig{}, s.url).List(within(t, time.Minute), callerEndpoints)
 		require.NoError(t, err)
 	})
 }
@@ -99,7 +99,7 @@ func TestListBefore35StartsWithLinearizableRead(t *testing.T) {
 // If one endpoint responds, the others cause no delay.
 func TestDeadAndHungEndpointsCostOneTimeoutInTotal(t *testing.T) {
 	bad := []string{deadURL(t), hungURL(t), hungURL(t), deadURL(t), hungURL(t)}
-	for name, ask := range map[string]func(*cluster.EtcdClient, context.Context, cluster.Target) error{
+	for name, call := range map[string]func(*cluster.EtcdClient, context.Context, cluster.Target) error{
 		"list": func(e *cluster.EtcdClient, ctx context.Context, at cluster.Target) error {
 			_, err := e.List(ctx, at)
 			return err
@@ -116,23 +116,23 @@ func TestDeadAndHungEndpointsCostOneTimeoutInTotal(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := serve(t, &server{})
 			e := clientOf(t, cluster.ClientConfig{}, append(bad, s.url)...)
-			asked := time.Now()
-			require.NoError(t, ask(e, within(t, time.Minute), own))
-			assert.Less(t, time.Since(asked), 30*time.Second, "a dead one makes a live one wait")
+			start := time.Now()
+			require.NoError(t, call(e, within(t, time.Minute), callerEndpoints))
+			assert.Less(t, time.Since(start), 30*time.Second, "dead endpoints must not delay the call")
 
 			e = clientOf(t, cluster.ClientConfig{}, bad...)
 			var err error
 			for _, d := range cluster.Patience {
-				asked = time.Now()
-				err = ask(e, within(t, d), own)
+				start = time.Now()
+				err = call(e, within(t, d), callerEndpoints)
 				require.ErrorIs(t, err, context.DeadlineExceeded)
-				assert.Less(t, time.Since(asked), d+30*time.Second, "one timeout, not one each")
+				assert.Less(t, time.Since(start), d+30*time.Second, "all endpoints must share one timeout")
 				if strings.Contains(err.Error(), "connection refused") {
 					break
 				}
 			}
 			for _, url := range bad {
-				assert.Contains(t, err.Error(), url, "each is named")
+				assert.Contains(t, err.Error(), url, "the error must name every endpoint")
 			}
 			require.ErrorContains(t, err, "connection refused")
 		})
@@ -161,7 +161,7 @@ func TestListPrefersEndpointThatRespondedLast(t *testing.T) {
 		for _, s := range servers {
 			before[s] = len(s.got("list"))
 		}
-		_, err := e.List(within(t, time.Minute), own)
+		_, err := e.List(within(t, time.Minute), callerEndpoints)
 		require.NoError(t, err)
 		for _, s := range servers {
 			if len(s.got("list")) > before[s] {
@@ -171,7 +171,7 @@ func TestListPrefersEndpointThatRespondedLast(t *testing.T) {
 		return by
 	}
 	list()
-	time.Sleep(100 * time.Millisecond) // the others' answers arrive
+	time.Sleep(100 * time.Millisecond) // wait for the responses of the other servers
 	good := list()
 	total := func() (n int) {
 		for _, s := range servers {
@@ -183,14 +183,14 @@ func TestListPrefersEndpointThatRespondedLast(t *testing.T) {
 	for range 10 {
 		require.Same(t, good, list())
 	}
-	assert.Equal(t, before+10, total(), "nobody else was asked")
+	assert.Equal(t, before+10, total(), "only the preferred endpoint may get requests")
 
 	hung.Store(good, true)
 	var err error
 	for _, d := range cluster.Patience {
-		asked := time.Now()
-		_, err = e.List(within(t, d), own)
-		assert.GreaterOrEqual(t, time.Since(asked), d*2/5, "it has half of the time")
+		start := time.Now()
+		_, err = e.List(within(t, d), callerEndpoints)
+		assert.GreaterOrEqual(t, time.Since(start), d*2/5, "the preferred endpoint must get about half of the timeout")
 		if err == nil {
 			break
 		}
@@ -211,7 +211,7 @@ func TestStatusConvertsResponseAndNeedsNoLeader(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, cluster.Status{ID: 0x1f, ClusterID: clusterID, Version: "3.6.16", Leader: 1, Term: 2, Index: 30, Applied: 29, DBSize: 20480, Learner: true,
 		Errors: []string{"memberID:1 alarm:NOSPACE "}, Downgrading: true}, st)
-	assert.False(t, s.last(t).requireLeader, "a server without a leader must answer")
+	assert.False(t, s.last(t).requireLeader, "Status must work without a leader")
 }
 
 // Another member's response is returned only as a fallback. The caller checks the ID.
@@ -221,12 +221,12 @@ func TestReadsPreferResponseOfTargetMember(t *testing.T) {
 		endpoints []string
 		want      cluster.ID
 	}{
-		"its own endpoint":                  {[]string{two.url}, 2},
-		"only another's":                    {[]string{one.url}, 1},
-		"another's, and a dead one":         {[]string{deadURL(t), one.url}, 1},
-		"another's, and its own":            {[]string{one.url, two.url}, 2},
-		"its own, and another's":            {[]string{two.url, one.url}, 2},
-		"its own, another's and a dead one": {[]string{deadURL(t), one.url, two.url}, 2},
+		"URL of target only":                  {[]string{two.url}, 2},
+		"URL of other member only":            {[]string{one.url}, 1},
+		"dead URL, then other member":         {[]string{deadURL(t), one.url}, 1},
+		"other member, then target":           {[]string{one.url, two.url}, 2},
+		"target, then other member":           {[]string{two.url, one.url}, 2},
+		"dead URL, other member, then target": {[]string{deadURL(t), one.url, two.url}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			e := clientOf(t, cluster.ClientConfig{}, one.url)
@@ -249,18 +249,18 @@ func TestReadsPreferResponseOfTargetMember(t *testing.T) {
 // etcd 3.4 has no linearizable member list, and a server of unknown version may be 3.4.
 func TestListStartsWithLinearizableReadIfVersionIsUnknown(t *testing.T) {
 	for name, tc := range map[string]struct {
-		version string
-		status  error
-		fenced  bool
+		version  string
+		status   error
+		wantRead bool
 	}{
-		"3.4":                               {"3.4.45", nil, true},
-		"3.4, whose status is busy":         {"3.4.45", rpctypes.ErrGRPCRequestTooManyRequests, true},
-		"3.4, whose status is not allowed":  {"3.4.45", rpctypes.ErrGRPCPermissionDenied, true},
-		"3.4, whose status has no leader":   {"3.4.45", rpctypes.ErrGRPCNoLeader, true},
-		"a version that nobody can read":    {"main", nil, true},
-		"3.6":                               {"3.6.16", nil, false},
-		"3.6, whose status does not answer": {"3.6.16", rpctypes.ErrGRPCTimeout, true},
-		"3.5":                               {"3.5.35", nil, false},
+		"3.4":                              {"3.4.45", nil, true},
+		"3.4, Status is rate limited":      {"3.4.45", rpctypes.ErrGRPCRequestTooManyRequests, true},
+		"3.4, Status is denied":            {"3.4.45", rpctypes.ErrGRPCPermissionDenied, true},
+		"3.4, Status fails with no leader": {"3.4.45", rpctypes.ErrGRPCNoLeader, true},
+		"unparsable version":               {"main", nil, true},
+		"3.6":                              {"3.6.16", nil, false},
+		"3.6, Status times out":            {"3.6.16", rpctypes.ErrGRPCTimeout, true},
+		"3.5":                              {"3.5.35", nil, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := serve(t, &server{version: tc.version, fail: func(call string) error {
@@ -275,13 +275,13 @@ func TestListStartsWithLinearizableReadIfVersionIsUnknown(t *testing.T) {
 				require.NoError(t, err)
 			}
 			want := 0
-			if tc.fenced {
+			if tc.wantRead {
 				want = 2
 			}
 			assert.Len(t, s.got("range"), want)
 		})
 	}
-	t.Run("a fence that fails is no list", func(t *testing.T) {
+	t.Run("List fails if the linearizable read finds no leader", func(t *testing.T) {
 		s := serve(t, &server{version: "3.4.45", fail: func(call string) error {
 			return map[string]error{"range": rpctypes.ErrGRPCNoLeader}[call]
 		}})
@@ -293,9 +293,9 @@ func TestListStartsWithLinearizableReadIfVersionIsUnknown(t *testing.T) {
 
 func TestMayChangeReturnsPermissionErrors(t *testing.T) {
 	for name, tc := range map[string]struct{ answer, want error }{
-		"auth is off, or we are root": {nil, nil},
-		"we are not root":             {rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrPermissionDenied},
-		"we are nobody":               {rpctypes.ErrGRPCUserEmpty, rpctypes.ErrUserEmpty},
+		"auth is off, or user is root": {nil, nil},
+		"user is not root":             {rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrPermissionDenied},
+		"no user name":                 {rpctypes.ErrGRPCUserEmpty, rpctypes.ErrUserEmpty},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := serve(t, &server{fail: func(string) error { return tc.answer }})
@@ -306,10 +306,10 @@ func TestMayChangeReturnsPermissionErrors(t *testing.T) {
 
 func TestClientErrorsMatchRPCTypesAndContextErrors(t *testing.T) {
 	for name, tc := range map[string]struct{ wire, want error }{
-		"a learner lags":        {rpctypes.ErrGRPCLearnerNotReady, rpctypes.ErrMemberLearnerNotReady},
-		"it is no learner":      {rpctypes.ErrGRPCMemberNotLearner, rpctypes.ErrMemberNotLearner},
-		"an unusual code":       {status.Error(codes.Unknown, rpctypes.ErrMemberNotEnoughStarted.Error()), rpctypes.ErrMemberNotEnoughStarted},
-		"3.5 refuses a learner": {status.Error(codes.Unavailable, "etcdserver: rpc not supported for learner"), rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner)},
+		"a learner lags":                    {rpctypes.ErrGRPCLearnerNotReady, rpctypes.ErrMemberLearnerNotReady},
+		"member is not a learner":           {rpctypes.ErrGRPCMemberNotLearner, rpctypes.ErrMemberNotLearner},
+		"etcd error with gRPC code Unknown": {status.Error(codes.Unknown, rpctypes.ErrMemberNotEnoughStarted.Error()), rpctypes.ErrMemberNotEnoughStarted},
+		"3.5 learner refuses the request":   {status.Error(codes.Unavailable, "etcdserver: rpc not supported for learner"), rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := serve(t, &server{fail: func(string) error { return tc.wire }})
@@ -327,41 +327,40 @@ func TestClientErrorsMatchRPCTypesAndContextErrors(t *testing.T) {
 	})
 }
 
-// A server that comes up is reached by the next call: gRPC alone would wait a
-// second and more before it tries again.
+// By default, gRPC waits at least a second before it reconnects.
 func TestNextCallReachesRestartedServer(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
 	e := clientOf(t, cluster.ClientConfig{}, "http://"+l.Addr().String())
 	for range 5 {
-		_, err = e.List(within(t, time.Minute), own)
+		_, err = e.List(within(t, time.Minute), callerEndpoints)
 		require.Error(t, err)
 	}
 	l, err = net.Listen("tcp", l.Addr().String())
 	require.NoError(t, err)
 	serveOn(t, l, &server{})
-	asked := time.Now()
-	_, err = e.List(within(t, time.Minute), own)
+	start := time.Now()
+	_, err = e.List(within(t, time.Minute), callerEndpoints)
 	require.NoError(t, err)
-	assert.Less(t, time.Since(asked), 30*time.Second)
+	assert.Less(t, time.Since(start), 30*time.Second)
 }
 
-// The caller may change its client's endpoints at any time, to none too.
+// The caller may change or clear the endpoints of its client at any time.
 func TestListFollowsChangedEndpointsOfCallersClient(t *testing.T) {
 	one, two := serve(t, &server{id: 1}), serve(t, &server{id: 2})
 	c := etcd(t, clientv3.Config{Endpoints: []string{one.url}})
 	e := cluster.NewClient(c, cluster.ClientConfig{})
 	t.Cleanup(e.Close)
-	l, err := e.List(within(t, time.Minute), own)
+	l, err := e.List(within(t, time.Minute), callerEndpoints)
 	require.NoError(t, err)
 	assert.Equal(t, cluster.ID(1), l.By)
 	c.SetEndpoints(two.url)
-	l, err = e.List(within(t, time.Minute), own)
+	l, err = e.List(within(t, time.Minute), callerEndpoints)
 	require.NoError(t, err)
 	assert.Equal(t, cluster.ID(2), l.By)
 	c.SetEndpoints()
-	_, err = e.List(within(t, time.Minute), own)
+	_, err = e.List(within(t, time.Minute), callerEndpoints)
 	require.ErrorIs(t, err, cluster.ErrUnreachable)
 	_, err = e.Status(within(t, time.Minute), serve(t, &server{id: 3}).target())
 	require.ErrorIs(t, err, cluster.ErrUnreachable)
@@ -374,22 +373,22 @@ func TestJoinFailsFastWithErrTLSOnWrongCertificates(t *testing.T) {
 		config  *tls.Config
 		want    error
 	}{
-		"the right CA":                 {nil, &tls.Config{RootCAs: ca.pool()}, nil},
-		"another CA":                   {nil, &tls.Config{RootCAs: other.pool()}, cluster.ErrTLS},
-		"no CA":                        {nil, &tls.Config{}, cluster.ErrTLS},
-		"a certificate that is wanted": {&ca, &tls.Config{RootCAs: ca.pool(), Certificates: []tls.Certificate{ca.issue(t)}}, nil},
-		"a certificate is missing":     {&ca, &tls.Config{RootCAs: ca.pool()}, cluster.ErrTLS},
-		"a certificate of another CA":  {&ca, &tls.Config{RootCAs: ca.pool(), Certificates: []tls.Certificate{other.issue(t)}}, cluster.ErrTLS},
+		"the right CA":                     {nil, &tls.Config{RootCAs: ca.pool()}, nil},
+		"another CA":                       {nil, &tls.Config{RootCAs: other.pool()}, cluster.ErrTLS},
+		"no CA":                            {nil, &tls.Config{}, cluster.ErrTLS},
+		"valid client certificate":         {&ca, &tls.Config{RootCAs: ca.pool(), Certificates: []tls.Certificate{ca.issue(t)}}, nil},
+		"missing client certificate":       {&ca, &tls.Config{RootCAs: ca.pool()}, cluster.ErrTLS},
+		"client certificate of another CA": {&ca, &tls.Config{RootCAs: ca.pool(), Certificates: []tls.Certificate{other.issue(t)}}, cluster.ErrTLS},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := serveTLS(t, &server{}, ca, tc.clients)
 			s.members[0].ClientURLs = []string{s.url}
 			e := cluster.NewClient(etcd(t, clientv3.Config{Endpoints: []string{s.url}, TLS: tc.config}), cluster.ClientConfig{})
 			t.Cleanup(e.Close)
-			j, err := learner.NewJoiner(e, ourName, member.Config{})
+			j, err := learner.NewJoiner(e, joinerName, member.Config{})
 			require.NoError(t, err)
-			asked := time.Now()
-			p, err := j.Plan(within(t, time.Minute), ourURL)
+			start := time.Now()
+			p, err := j.Plan(within(t, time.Minute), joinerURL)
 			if tc.want == nil {
 				require.NoError(t, err)
 				require.Len(t, p.Snapshot.Members, 1)
@@ -400,9 +399,9 @@ func TestJoinFailsFastWithErrTLSOnWrongCertificates(t *testing.T) {
 				require.ErrorIs(t, err, tc.want)
 			}
 			require.Error(t, err)
-			_, err = j.Join(within(t, time.Minute), ourURL)
+			_, err = j.Join(within(t, time.Minute), joinerURL)
 			require.ErrorIs(t, err, tc.want)
-			assert.Less(t, time.Since(asked), 30*time.Second, "no wait heals it")
+			assert.Less(t, time.Since(start), 30*time.Second, "Join must not keep retrying after a TLS error")
 			var join *member.JoinError
 			require.ErrorAs(t, err, &join)
 			assert.NotEmpty(t, join.Hint)
@@ -412,7 +411,7 @@ func TestJoinFailsFastWithErrTLSOnWrongCertificates(t *testing.T) {
 	}
 }
 
-func TestTheAdapterIsSafeForConcurrentUse(t *testing.T) {
+func TestEtcdClientIsSafeForConcurrentUse(t *testing.T) {
 	one, two := serve(t, &server{id: 1}), serve(t, &server{id: 2, version: "3.4.45"})
 	e := clientOf(t, cluster.ClientConfig{}, one.url, two.url, deadURL(t))
 	var wg sync.WaitGroup
@@ -421,7 +420,7 @@ func TestTheAdapterIsSafeForConcurrentUse(t *testing.T) {
 			var err error
 			switch i % 4 {
 			case 0:
-				_, err = e.List(within(t, time.Minute), own)
+				_, err = e.List(within(t, time.Minute), callerEndpoints)
 			case 1:
 				_, err = e.Status(within(t, time.Minute), two.target())
 			case 2:

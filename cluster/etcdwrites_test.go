@@ -61,7 +61,7 @@ func TestWritesSendArgumentsUnchanged(t *testing.T) {
 			assert.True(t, s.last(t).requireLeader)
 			switch m := s.newest(t, call).(type) {
 			case *pb.MemberAddRequest:
-				assert.Equal(t, []string{"HTTP://10.0.0.9:02380", "http://b9:2380"}, m.PeerURLs, "unchanged")
+				assert.Equal(t, []string{"HTTP://10.0.0.9:02380", "http://b9:2380"}, m.PeerURLs, "the peer URLs must be sent unchanged")
 				assert.True(t, m.IsLearner)
 			case *pb.MemberPromoteRequest:
 				assert.Equal(t, uint64(9), m.ID)
@@ -75,11 +75,11 @@ func TestWritesSendArgumentsUnchanged(t *testing.T) {
 			}
 		})
 	}
-	t.Run("add returns the entry", func(t *testing.T) {
+	t.Run("Add returns the new member", func(t *testing.T) {
 		s := serve(t, &server{})
-		m, err := clientOf(t, cluster.ClientConfig{}, s.url).Add(within(t, time.Minute), s.target(), []string{ourURL}, false)
+		m, err := clientOf(t, cluster.ClientConfig{}, s.url).Add(within(t, time.Minute), s.target(), []string{joinerURL}, false)
 		require.NoError(t, err)
-		assert.Equal(t, cluster.Member{ID: 9, PeerURLs: []string{ourURL}}, m)
+		assert.Equal(t, cluster.Member{ID: 9, PeerURLs: []string{joinerURL}}, m)
 	})
 }
 
@@ -94,7 +94,7 @@ func TestNoWriteGoesToAnotherCluster(t *testing.T) {
 			require.ErrorIs(t, err, cluster.ErrWrongCluster)
 			assert.ErrorContains(t, err, "c1")
 			assert.Empty(t, s.got(call))
-			assert.False(t, wayOf(t, err).Sent)
+			assert.False(t, asWriteError(t, err).Sent)
 			assert.Error(t, write(clientOf(t, cluster.ClientConfig{}, deadURL(t)), within(t, time.Minute),
 				cluster.Target{Member: cluster.Member{ID: 1, ClientURLs: []string{deadURL(t)}}, ClusterID: 0xc1}))
 		})
@@ -104,17 +104,17 @@ func TestNoWriteGoesToAnotherCluster(t *testing.T) {
 // A write that was sent must not be repeated on another endpoint, whatever its result.
 func TestAWriteIsSentOnce(t *testing.T) {
 	refusals := map[string]error{
-		"unhealthy":            rpctypes.ErrGRPCUnhealthy,
-		"timed out":            rpctypes.ErrGRPCTimeout,
-		"no leader":            rpctypes.ErrGRPCNoLeader,
-		"permission denied":    rpctypes.ErrGRPCPermissionDenied,
-		"a learner was asked":  rpctypes.ErrGRPCNotSupportedForLearner,
-		"unavailable, somehow": status.Error(codes.Unavailable, "etcdserver: who knows"),
+		"unhealthy":                           rpctypes.ErrGRPCUnhealthy,
+		"timed out":                           rpctypes.ErrGRPCTimeout,
+		"no leader":                           rpctypes.ErrGRPCNoLeader,
+		"permission denied":                   rpctypes.ErrGRPCPermissionDenied,
+		"server is a learner":                 rpctypes.ErrGRPCNotSupportedForLearner,
+		"unknown error with code Unavailable": status.Error(codes.Unavailable, "etcdserver: unknown error"),
 	}
 	for call, write := range writes {
 		for why, refusal := range refusals {
 			t.Run(call+"/"+why, func(t *testing.T) {
-				both := twice(t, func() *server {
+				both := servePair(t, func() *server {
 					return &server{fail: func(got string) error { return map[string]error{call: refusal}[got] }}
 				})
 				err := write(clientOf(t, cluster.ClientConfig{}, deadURL(t)), within(t, time.Minute), both.target())
@@ -122,19 +122,19 @@ func TestAWriteIsSentOnce(t *testing.T) {
 				assert.Equal(t, []string{call}, both.got(call))
 			})
 		}
-		t.Run(call+"/no answer", func(t *testing.T) {
-			both := twice(t, func() *server { return &server{hang: func(got string) bool { return got == call }} })
+		t.Run(call+"/no response", func(t *testing.T) {
+			both := servePair(t, func() *server { return &server{hang: func(got string) bool { return got == call }} })
 			for _, d := range cluster.Patience {
 				err := write(clientOf(t, cluster.ClientConfig{}, deadURL(t)), within(t, d), both.target())
 				require.ErrorIs(t, err, context.DeadlineExceeded)
-				if len(both.got(call)) > 0 { // a busy machine may not get so far at first
+				if len(both.got(call)) > 0 { // conn a busy machine, a short timeout can expire before the request is sent
 					break
 				}
 			}
 			assert.Equal(t, []string{call}, both.got(call))
 		})
-		t.Run(call+"/the server ends", func(t *testing.T) {
-			both := twice(t, func() *server {
+		t.Run(call+"/server stops during the call", func(t *testing.T) {
+			both := servePair(t, func() *server {
 				s := &server{}
 				s.hang = func(got string) bool {
 					if got == call {
@@ -150,10 +150,10 @@ func TestAWriteIsSentOnce(t *testing.T) {
 	}
 }
 
-// pair is a server that listens at two URLs, and what it got on either.
+// pair simulates one member with two client URLs.
 type pair [2]*server
 
-func twice(t *testing.T, make func() *server) pair {
+func servePair(t *testing.T, make func() *server) pair {
 	t.Helper()
 	return pair{serve(t, make()), serve(t, make())}
 }
@@ -164,13 +164,13 @@ func (p pair) target() cluster.Target {
 
 func (p pair) got(call string) []string { return append(p[0].got(call), p[1].got(call)...) }
 
-// The check of the learner could expire during a dial.
+// The learner is checked just before its promotion. A slow dial would make that result outdated.
 func TestPromoteRequiresExistingConnection(t *testing.T) {
 	s := serve(t, &server{})
 	e := clientOf(t, cluster.ClientConfig{}, deadURL(t))
 	require.ErrorContains(t, e.Promote(within(t, time.Minute), s.target(), 9), "the promotion was not sent")
 	assert.Empty(t, s.got("promote"))
-	require.NoError(t, e.Promote(within(t, time.Minute), s.target(), 9), "it was made for the next time")
+	require.NoError(t, e.Promote(within(t, time.Minute), s.target(), 9), "the first call must have opened a connection")
 	assert.Equal(t, []string{"promote"}, s.got("promote"))
 }
 
@@ -179,10 +179,10 @@ func TestAWriteSkipsDeadEndpoints(t *testing.T) {
 	for name, bad := range map[string][]string{"dead": {deadURL(t)}, "hung": {hungURL(t)}, "both": {deadURL(t), hungURL(t)}} {
 		t.Run(name, func(t *testing.T) {
 			s := serve(t, &server{})
-			asked := time.Now()
+			start := time.Now()
 			via := cluster.Target{Member: cluster.Member{ID: 1, ClientURLs: append(bad, s.url)}}
 			require.NoError(t, promote(clientOf(t, cluster.ClientConfig{}, deadURL(t)), within(t, time.Minute), via))
-			assert.Less(t, time.Since(asked), 30*time.Second, "it is not waited for who hangs")
+			assert.Less(t, time.Since(start), 30*time.Second, "a hung endpoint must not delay the write")
 			assert.Equal(t, []string{"promote"}, s.got("promote"))
 
 			via.ClientURLs = bad
@@ -198,16 +198,17 @@ func TestAWriteSkipsDeadEndpoints(t *testing.T) {
 	require.ErrorContains(t, err, "1f")
 }
 
-// Only "lease not found" proves a commit. The list must be read on the same connection.
+// Barrier revokes a random lease ID. Only "lease not found" proves that this request was committed.
+// The list must then be read on the same connection.
 func TestBarrierReturnsListOnlyAfterLeaseNotFound(t *testing.T) {
 	for name, tc := range map[string]struct{ answer, want error }{
-		"no such lease":           {rpctypes.ErrGRPCLeaseNotFound, nil},
-		"somebody had that lease": {nil, errAny},
-		"no leader":               {rpctypes.ErrGRPCNoLeader, rpctypes.ErrNoLeader},
-		"permission denied":       {rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrPermissionDenied},
-		"nobody asks":             {rpctypes.ErrGRPCUserEmpty, rpctypes.ErrUserEmpty},
-		"too many requests":       {rpctypes.ErrGRPCRequestTooManyRequests, rpctypes.ErrTooManyRequests},
-		"another text":            {status.Error(codes.NotFound, "nothing here"), errAny},
+		"no such lease":                  {rpctypes.ErrGRPCLeaseNotFound, nil},
+		"lease existed":                  {nil, errAny},
+		"no leader":                      {rpctypes.ErrGRPCNoLeader, rpctypes.ErrNoLeader},
+		"permission denied":              {rpctypes.ErrGRPCPermissionDenied, rpctypes.ErrPermissionDenied},
+		"no user name":                   {rpctypes.ErrGRPCUserEmpty, rpctypes.ErrUserEmpty},
+		"too many requests":              {rpctypes.ErrGRPCRequestTooManyRequests, rpctypes.ErrTooManyRequests},
+		"other error with code NotFound": {status.Error(codes.NotFound, "nothing here"), errAny},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := serve(t, &server{fail: func(call string) error {
@@ -218,7 +219,7 @@ func TestBarrierReturnsListOnlyAfterLeaseNotFound(t *testing.T) {
 			}})
 			e := clientOf(t, cluster.ClientConfig{}, s.url)
 			ids := map[int64]bool{}
-			carriers := map[string]bool{}
+			conns := map[string]bool{}
 			for range 20 {
 				b, err := e.Barrier(within(t, time.Minute), s.target())
 				switch {
@@ -227,24 +228,24 @@ func TestBarrierReturnsListOnlyAfterLeaseNotFound(t *testing.T) {
 					assert.Equal(t, clusterID, b.ClusterID)
 					assert.Equal(t, cluster.ID(s.id), b.By)
 					assert.Len(t, b.Members, 1)
-					carriers[b.Conn] = true
-					assert.Equal(t, []string{"revoke", "list"}, lastOf(s.got("revoke", "list"), 2), "the list is read behind it")
+					conns[b.Conn] = true
+					assert.Equal(t, []string{"revoke", "list"}, lastOf(s.got("revoke", "list"), 2), "the list must be read after the revoke")
 				case tc.want == errAny:
 					require.Error(t, err)
 				default:
 					require.ErrorIs(t, err, tc.want)
 				}
 				if tc.want != nil {
-					assert.NotContains(t, s.got("list"), "list", "no list without a barrier")
+					assert.NotContains(t, s.got("list"), "list", "the list must not be read after a failed barrier")
 				}
 				id := s.newest(t, "revoke").(*pb.LeaseRevokeRequest).ID
 				require.Positive(t, id)
 				ids[id] = true
 			}
-			assert.Len(t, ids, 20, "a new one each time")
+			assert.Len(t, ids, 20, "each barrier must use a new lease ID")
 			if tc.want == nil {
-				assert.Len(t, carriers, 1, "one connection carried them all")
-				assert.False(t, carriers[""])
+				assert.Len(t, conns, 1, "all barriers must use the same connection")
+				assert.False(t, conns[""])
 			}
 		})
 	}
@@ -254,16 +255,16 @@ var errAny = errors.New("any error")
 
 func lastOf(calls []string, n int) []string { return calls[max(0, len(calls)-n):] }
 
-// The connection in the error must be comparable with that of a barrier.
+// Add and Barrier must report the same name for the same connection, because callers compare them.
 func TestFailedAddReportsWhetherAndWhereItWasSent(t *testing.T) {
 	answer := make(chan error, 1)
-	underWay, giveUp := context.WithCancel(t.Context())
+	addCtx, cancelAdd := context.WithCancel(t.Context())
 	s := serve(t, &server{fail: func(call string) error {
 		switch call {
 		case "revoke":
 			return rpctypes.ErrGRPCLeaseNotFound
 		case "add":
-			giveUp()
+			cancelAdd()
 			return <-answer
 		}
 		return nil
@@ -272,35 +273,35 @@ func TestFailedAddReportsWhetherAndWhereItWasSent(t *testing.T) {
 	before, err := e.Barrier(within(t, time.Minute), s.target())
 	require.NoError(t, err)
 
-	_, err = e.Add(underWay, s.target(), []string{ourURL}, true)
+	_, err = e.Add(addCtx, s.target(), []string{joinerURL}, true)
 	require.ErrorIs(t, err, context.Canceled)
-	assert.True(t, wayOf(t, err).Sent)
-	on := wayOf(t, err).Conn
-	assert.Equal(t, before.Conn, on)
+	assert.True(t, asWriteError(t, err).Sent)
+	conn := asWriteError(t, err).Conn
+	assert.Equal(t, before.Conn, conn)
 	answer <- nil // the server still processes the request
 
 	after, err := e.Barrier(within(t, time.Minute), s.target())
 	require.NoError(t, err)
-	assert.Equal(t, on, after.Conn)
+	assert.Equal(t, conn, after.Conn)
 	elsewhere, err := clientOf(t, cluster.ClientConfig{}, s.url).Barrier(within(t, time.Minute), s.target())
 	require.NoError(t, err)
-	assert.NotEqual(t, on, elsewhere.Conn, "another connection to the same server")
+	assert.NotEqual(t, conn, elsewhere.Conn, "a second connection to the server must have another name")
 
 	answer <- rpctypes.ErrGRPCUnhealthy
-	_, err = e.Add(within(t, time.Minute), s.target(), []string{ourURL}, true)
-	require.ErrorIs(t, err, rpctypes.ErrUnhealthy, "the server's words are found behind it")
+	_, err = e.Add(within(t, time.Minute), s.target(), []string{joinerURL}, true)
+	require.ErrorIs(t, err, rpctypes.ErrUnhealthy, "the error must wrap etcd's error")
 
-	nobody := cluster.Target{Member: cluster.Member{ID: 1, ClientURLs: []string{deadURL(t)}}}
-	_, err = e.Add(within(t, time.Minute), nobody, []string{ourURL}, true)
+	dead := cluster.Target{Member: cluster.Member{ID: 1, ClientURLs: []string{deadURL(t)}}}
+	_, err = e.Add(within(t, time.Minute), dead, []string{joinerURL}, true)
 	require.Error(t, err)
-	assert.False(t, wayOf(t, err).Sent, "there was nobody to send it to")
+	assert.False(t, asWriteError(t, err).Sent, "a refused connection must count as not sent")
 	hung := cluster.Target{Member: cluster.Member{ID: 1, ClientURLs: []string{hungURL(t)}}}
-	_, err = e.Add(within(t, 200*time.Millisecond), hung, []string{ourURL}, true)
+	_, err = e.Add(within(t, 200*time.Millisecond), hung, []string{joinerURL}, true)
 	require.Error(t, err)
-	assert.False(t, wayOf(t, err).Sent, "no connection came to be")
+	assert.False(t, asWriteError(t, err).Sent, "a dial timeout must count as not sent")
 }
 
-func wayOf(t *testing.T, err error) *cluster.WriteError {
+func asWriteError(t *testing.T, err error) *cluster.WriteError {
 	t.Helper()
 	var w *cluster.WriteError
 	require.ErrorAs(t, err, &w)

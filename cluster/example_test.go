@@ -25,15 +25,15 @@ func ExampleForesee() {
 		fmt.Println(err)
 		return
 	}
-	fmt.Printf("%d of %d voters answer, %d more may fail\n", len(seen.LiveVoters()), len(seen.Voters()), seen.Margin())
+	fmt.Printf("%d of %d voters respond, %d more may fail\n", len(seen.LiveVoters()), len(seen.Voters()), seen.Margin())
 	for _, m := range seen.Voters() {
-		fmt.Println(m.Name, "may go:", cluster.Foresee(seen, cluster.ToRemove, m.Member).Err() == nil)
+		fmt.Println(m.Name, "can be removed:", cluster.Foresee(seen, cluster.ToRemove, m.Member).Err() == nil)
 	}
 	// Output:
-	// 2 of 3 voters answer, 0 more may fail
-	// m1 may go: false
-	// m2 may go: false
-	// m3 may go: true
+	// 2 of 3 voters respond, 0 more may fail
+	// m1 can be removed: false
+	// m2 can be removed: false
+	// m3 can be removed: true
 }
 
 // Endpoints routes the requests through a tunnel. Alive reports a machine that the program knows to
@@ -64,8 +64,9 @@ func ExampleClientConfig() {
 	// <nil>
 }
 
-// The caller's client shows its certificate to client ports, PeerTLS is for peer ports. Both
-// are read from files that may be rotated meanwhile; here they are kubeadm's.
+// Client ports use the TLS settings of the clientv3.Client, and peer ports use PeerTLS. This
+// example reads both from kubeadm's certificate files, which may be rotated while the client is in
+// use.
 func ExampleNewClient_tls() {
 	pki, peerURL, end := kubeadm() // /etc/kubernetes/pki
 	defer end()

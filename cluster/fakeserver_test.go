@@ -28,10 +28,10 @@ import (
 
 // IDs, URLs and names of the test servers.
 const (
-	clusterID = cluster.ID(0xc1)
-	firstURL  = "http://10.0.0.1:2380"
-	ourURL    = "http://10.0.0.9:2380"
-	ourName   = "new"
+	clusterID  = cluster.ID(0xc1)
+	firstURL   = "http://10.0.0.1:2380"
+	joinerURL  = "http://10.0.0.9:2380"
+	joinerName = "new"
 )
 
 // server fakes the gRPC services that EtcdClient uses. Set its fields before the first request.
@@ -46,8 +46,8 @@ type server struct {
 	version string
 	voter   bool
 	members []*pb.Member
-	fail    func(call string) error // what a call returns in place of its answer
-	hang    func(call string) bool  // whether it hangs until its caller gives up
+	fail    func(call string) error // returns the error for a call; nil for success
+	hang    func(call string) bool  // reports whether a call hangs until its context ends
 
 	mu    sync.Mutex
 	calls []request
@@ -171,12 +171,12 @@ func (s *server) newest(t *testing.T, call string) any {
 			return s.calls[i].message
 		}
 	}
-	t.Fatalf("no %s", call)
+	t.Fatalf("the server received no %s request", call)
 	return nil
 }
 
-// take records a call and applies hang and fail.
-func (s *server) take(ctx context.Context, call string, message any) error {
+// handle records a call and applies hang and fail.
+func (s *server) handle(ctx context.Context, call string, message any) error {
 	md, _ := metadata.FromIncomingContext(ctx)
 	s.mu.Lock()
 	s.calls = append(s.calls, request{call, message, contains(md[rpctypes.MetadataRequireLeaderKey], rpctypes.MetadataHasLeader)})
@@ -201,45 +201,45 @@ func (s *server) MemberList(ctx context.Context, r *pb.MemberListRequest) (*pb.M
 	if !r.Linearizable {
 		call = "list-at"
 	}
-	return &pb.MemberListResponse{Header: s.header(), Members: s.members}, s.take(ctx, call, r)
+	return &pb.MemberListResponse{Header: s.header(), Members: s.members}, s.handle(ctx, call, r)
 }
 
 func (s *server) MemberAdd(ctx context.Context, r *pb.MemberAddRequest) (*pb.MemberAddResponse, error) {
 	m := &pb.Member{ID: 9, PeerURLs: r.PeerURLs, IsLearner: r.IsLearner}
-	return &pb.MemberAddResponse{Header: s.header(), Member: m}, s.take(ctx, "add", r)
+	return &pb.MemberAddResponse{Header: s.header(), Member: m}, s.handle(ctx, "add", r)
 }
 
 func (s *server) MemberPromote(ctx context.Context, r *pb.MemberPromoteRequest) (*pb.MemberPromoteResponse, error) {
-	return &pb.MemberPromoteResponse{Header: s.header()}, s.take(ctx, "promote", r)
+	return &pb.MemberPromoteResponse{Header: s.header()}, s.handle(ctx, "promote", r)
 }
 
 func (s *server) MemberRemove(ctx context.Context, r *pb.MemberRemoveRequest) (*pb.MemberRemoveResponse, error) {
-	return &pb.MemberRemoveResponse{Header: s.header()}, s.take(ctx, "remove", r)
+	return &pb.MemberRemoveResponse{Header: s.header()}, s.handle(ctx, "remove", r)
 }
 
 func (s *server) MemberUpdate(ctx context.Context, r *pb.MemberUpdateRequest) (*pb.MemberUpdateResponse, error) {
-	return &pb.MemberUpdateResponse{Header: s.header()}, s.take(ctx, "update", r)
+	return &pb.MemberUpdateResponse{Header: s.header()}, s.handle(ctx, "update", r)
 }
 
 func (s *server) MoveLeader(ctx context.Context, r *pb.MoveLeaderRequest) (*pb.MoveLeaderResponse, error) {
-	return &pb.MoveLeaderResponse{Header: s.header()}, s.take(ctx, "move-leader", r)
+	return &pb.MoveLeaderResponse{Header: s.header()}, s.handle(ctx, "move-leader", r)
 }
 
 func (s *server) Status(ctx context.Context, r *pb.StatusRequest) (*pb.StatusResponse, error) {
 	return &pb.StatusResponse{Header: s.header(), Version: s.version, Leader: 1, RaftTerm: 2, RaftIndex: 30, RaftAppliedIndex: 29, DbSize: 20480,
-		IsLearner: !s.voter, Errors: []string{"memberID:1 alarm:NOSPACE "}, DowngradeInfo: &pb.DowngradeInfo{Enabled: true}}, s.take(ctx, "status", r)
+		IsLearner: !s.voter, Errors: []string{"memberID:1 alarm:NOSPACE "}, DowngradeInfo: &pb.DowngradeInfo{Enabled: true}}, s.handle(ctx, "status", r)
 }
 
 func (s *server) Range(ctx context.Context, r *pb.RangeRequest) (*pb.RangeResponse, error) {
-	return &pb.RangeResponse{Header: s.header()}, s.take(ctx, "range", r)
+	return &pb.RangeResponse{Header: s.header()}, s.handle(ctx, "range", r)
 }
 
 func (s *server) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb.LeaseRevokeResponse, error) {
-	return &pb.LeaseRevokeResponse{Header: s.header()}, s.take(ctx, "revoke", r)
+	return &pb.LeaseRevokeResponse{Header: s.header()}, s.handle(ctx, "revoke", r)
 }
 
 func (s *server) UserList(ctx context.Context, r *pb.AuthUserListRequest) (*pb.AuthUserListResponse, error) {
-	return &pb.AuthUserListResponse{Header: s.header()}, s.take(ctx, "user-list", r)
+	return &pb.AuthUserListResponse{Header: s.header()}, s.handle(ctx, "user-list", r)
 }
 
 // authority makes certificates for 127.0.0.1.

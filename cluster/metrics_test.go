@@ -17,7 +17,7 @@ func TestMetricsParsesKnownSamplesAndSkipsOthers(t *testing.T) {
 		body string
 		want cluster.Metrics
 	}{
-		"a voter among others": {`# HELP etcd_server_id Server or member ID in hexadecimal format. 1 for the ID.
+		"voter with two peers": {`# HELP etcd_server_id Server or member ID in hexadecimal format. 1 for the ID.
 # TYPE etcd_server_id gauge
 etcd_server_id{server_id="9"} 1
 etcd_server_is_learner 0
@@ -39,21 +39,21 @@ etcd_network_peer_round_trip_time_seconds_sum{To="2"} 0
 			two: {Met: true, Received: 25, Disconnected: 3},
 		}}},
 		"a learner":            {"etcd_server_id{server_id=\"8e9e05c52164694d\"} 1\netcd_server_is_learner 1\n", cluster.Metrics{ServerID: one, Learner: true}},
-		"a snapshot arrives":   {"etcd_network_snapshot_receive_inflights_total{From=\"2\"} 1\n", cluster.Metrics{Receiving: true}},
-		"it is being applied":  {"etcd_server_snapshot_apply_in_progress_total 1\n", cluster.Metrics{Receiving: true}},
-		"snapshots that broke": {"etcd_network_snapshot_receive_failures{From=\"1\"} 2\netcd_network_snapshot_receive_failures{From=\"2\"} 1\n", cluster.Metrics{Failed: 3}},
-		"its process":          {"process_start_time_seconds 1.76434567812e+09\n", cluster.Metrics{Began: time.UnixMilli(1764345678120)}},
-		"heard but not met":    {"etcd_network_peer_received_bytes_total{From=\"2\"} 7\n", cluster.Metrics{Received: 7, Peers: map[cluster.ID]cluster.Peer{two: {Received: 7}}}},
-		"a former connection": {"etcd_network_active_peers{Local=\"9\",Remote=\"2\"} 1\netcd_network_active_peers{Local=\"8\",Remote=\"2\"} 0\n",
+		"receiving a snapshot": {"etcd_network_snapshot_receive_inflights_total{From=\"2\"} 1\n", cluster.Metrics{Receiving: true}},
+		"applying a snapshot":  {"etcd_server_snapshot_apply_in_progress_total 1\n", cluster.Metrics{Receiving: true}},
+		"failed snapshots":     {"etcd_network_snapshot_receive_failures{From=\"1\"} 2\netcd_network_snapshot_receive_failures{From=\"2\"} 1\n", cluster.Metrics{Failed: 3}},
+		"process start time":   {"process_start_time_seconds 1.76434567812e+09\n", cluster.Metrics{Began: time.UnixMilli(1764345678120)}},
+		"peer with bytes only": {"etcd_network_peer_received_bytes_total{From=\"2\"} 7\n", cluster.Metrics{Received: 7, Peers: map[cluster.ID]cluster.Peer{two: {Received: 7}}}},
+		"stale sample of an earlier member ID": {"etcd_network_active_peers{Local=\"9\",Remote=\"2\"} 1\netcd_network_active_peers{Local=\"8\",Remote=\"2\"} 0\n",
 			cluster.Metrics{Peers: map[cluster.ID]cluster.Peer{two: {Met: true, Active: true}}}},
-		"labels with spaces":   {"etcd_network_peer_received_bytes_total{From=\"a b\"} 7\n", cluster.Metrics{Received: 7}},
-		"numbers nobody reads": {"etcd_server_proposals_applied_total x\netcd_server_proposals_applied_total\n\n{} 1\n", cluster.Metrics{}},
-		"nothing of etcd's":    {"go_goroutines 7\n", cluster.Metrics{}},
-		"a page":               {"<html><body>etcd_server_id</body></html>", cluster.Metrics{}},
-		"nothing":              {"", cluster.Metrics{}},
+		"labels with spaces": {"etcd_network_peer_received_bytes_total{From=\"a b\"} 7\n", cluster.Metrics{Received: 7}},
+		"unparsable samples": {"etcd_server_proposals_applied_total x\netcd_server_proposals_applied_total\n\n{} 1\n", cluster.Metrics{}},
+		"no etcd metrics":    {"go_goroutines 7\n", cluster.Metrics{}},
+		"HTML page":          {"<html><body>etcd_server_id</body></html>", cluster.Metrics{}},
+		"empty body":         {"", cluster.Metrics{}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, url := listen(t, map[string]http.HandlerFunc{"/metrics": says(200, "", tc.body)})
+			_, url := listen(t, map[string]http.HandlerFunc{"/metrics": respond(200, "", tc.body)})
 			e := clientOf(t, cluster.ClientConfig{}, deadURL(t))
 			for way, at := range map[string]cluster.Target{
 				"metrics URL":  {Member: cluster.Member{ID: 9, ClientURLs: []string{deadURL(t)}}, MetricsURL: url},
@@ -66,7 +66,7 @@ etcd_network_peer_round_trip_time_seconds_sum{To="2"} 0
 			}
 		})
 	}
-	t.Run("none to ask", func(t *testing.T) {
+	t.Run("member has no URL", func(t *testing.T) {
 		_, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).Metrics(within(t, 10*time.Second), cluster.Target{Member: cluster.Member{ID: 9}})
 		require.ErrorIs(t, err, cluster.ErrUnreachable)
 	})

@@ -14,7 +14,7 @@ import (
 
 // This includes responses from an unidentified server.
 func TestAnyResponseAtPeerURLCountsAsSignOfLife(t *testing.T) {
-	itself := func(w http.ResponseWriter, r *http.Request) {
+	respondAsMember := func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Etcd-Cluster-ID", "c1")
 		w.Header().Set("X-Server-Version", "3.6.16")
 		if r.URL.Path == "/members" {
@@ -23,26 +23,26 @@ func TestAnyResponseAtPeerURLCountsAsSignOfLife(t *testing.T) {
 		}
 		http.Error(w, "error sender not found", http.StatusNotFound)
 	}
-	for name, answer := range map[string]http.HandlerFunc{
-		"itself": itself,
-		"itself, behind a proxy that ends each connection": func(w http.ResponseWriter, r *http.Request) {
+	for name, handler := range map[string]http.HandlerFunc{
+		"member responds": respondAsMember,
+		"member behind a proxy that closes each connection": func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Connection", "close")
-			itself(w, r)
+			respondAsMember(w, r)
 		},
-		"itself, and then it stands still": func(w http.ResponseWriter, r *http.Request) {
+		"member responds once, then hangs": func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/members" {
 				<-r.Context().Done()
 			}
-			itself(w, r)
+			respondAsMember(w, r)
 		},
-		"a web server":             func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
-		"a proxy without a server": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) },
-		"nobody":                   nil,
+		"a web server":                   func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) },
+		"a proxy without a backend":      func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) },
+		"closed port is no sign of life": nil,
 	} {
 		t.Run(name, func(t *testing.T) {
-			server := httptest.NewServer(answer)
+			server := httptest.NewServer(handler)
 			defer server.Close()
-			if answer == nil {
+			if handler == nil {
 				server.Close()
 			}
 			c, err := clientv3.New(clientv3.Config{Endpoints: []string{"127.0.0.1:1"}})
@@ -55,11 +55,11 @@ func TestAnyResponseAtPeerURLCountsAsSignOfLife(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), d)
 				sign = l.signOfLife(ctx, Seen{Target: Target{Member: Member{ID: 9, PeerURLs: []string{server.URL}}, ClusterID: 0xc1}})
 				cancel()
-				if sign != "" || answer == nil {
+				if sign != "" || handler == nil {
 					break
 				}
 			}
-			assert.Equal(t, answer != nil, sign != "", sign)
+			assert.Equal(t, handler != nil, sign != "", sign)
 		})
 	}
 }

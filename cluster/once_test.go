@@ -27,9 +27,9 @@ func TestLookReportsLiveVotersWithoutWriting(t *testing.T) {
 		assert.EqualValues(t, 1, s.Leader)
 		assert.Equal(t, 0, s.Margin())
 		third, _ := s.ByID(3)
-		assert.True(t, cluster.Foresee(s, cluster.ToRemove, third.Member).Safe(), "the dead one may go")
+		assert.True(t, cluster.Foresee(s, cluster.ToRemove, third.Member).Safe(), "removing the dead voter must be safe")
 		second, _ := s.ByID(2)
-		assert.False(t, cluster.Foresee(s, cluster.ToRemove, second.Member).Safe(), "the live one may not")
+		assert.False(t, cluster.Foresee(s, cluster.ToRemove, second.Member).Safe(), "removing a live voter must be unsafe")
 		assert.Empty(t, fake.Writes())
 	})
 }
@@ -49,17 +49,17 @@ func TestAilingListsDeadPartitionedAndAlarmedVoters(t *testing.T) {
 		fake.Kill(3)
 		fake.CutPeer(2)
 		time.Sleep(10 * time.Second)
-		ill := ailing()
-		require.Len(t, ill, 2)
-		assert.ErrorContains(t, ill[0], "m2, http://b:2380) is not in contact with a leader")
-		assert.ErrorContains(t, ill[1], "m3, http://c:2380) does not respond: ")
+		problems := ailing()
+		require.Len(t, problems, 2)
+		assert.ErrorContains(t, problems[0], "m2, http://b:2380) is not in contact with a leader")
+		assert.ErrorContains(t, problems[1], "m3, http://c:2380) does not respond: ")
 		fake.HealPeer(2)
 		fake.Restart(3)
 		fake.SetAlarm(1, "NOSPACE")
 		time.Sleep(10 * time.Second)
-		ill = ailing()
-		require.Len(t, ill, 5, "an alarm is the whole cluster's")
-		assert.ErrorContains(t, ill[0], "NOSPACE")
+		problems = ailing()
+		require.Len(t, problems, 5, "every voter must report the alarm")
+		assert.ErrorContains(t, problems[0], "NOSPACE")
 	})
 }
 
@@ -78,7 +78,7 @@ func TestAwaitHealthWaitsForHealthyQuorum(t *testing.T) {
 		time.AfterFunc(time.Minute, func() { fake.Restart(3) })
 		s, err := cluster.AwaitHealth(t.Context(), fake)
 		require.NoError(t, err)
-		assert.Len(t, s.Ailing(), 1, "one may be ill")
+		assert.Len(t, s.Ailing(), 1, "AwaitHealth must tolerate one unhealthy voter of three")
 	})
 }
 
@@ -120,9 +120,9 @@ func TestAwaitWaitsUntilServerResponds(t *testing.T) {
 // Permanent errors must be returned immediately.
 func TestLookAndAwaitReturnTypedErrors(t *testing.T) {
 	for name, tc := range map[string]struct {
-		set   func(*clustertest.Cluster)
-		why   error
-		heals bool
+		set       func(*clustertest.Cluster)
+		want      error
+		temporary bool
 	}{
 		"no permission": {func(fake *clustertest.Cluster) { fake.Deny(clustertest.OpList, rpctypes.ErrPermissionDenied) }, cluster.ErrDenied, false},
 		"another CA": {func(fake *clustertest.Cluster) {
@@ -132,17 +132,17 @@ func TestLookAndAwaitReturnTypedErrors(t *testing.T) {
 			fake.Stranger("http://x:2380")
 			fake.OwnEndpoints("http://a:2379", "http://x:2379")
 		}, cluster.ErrWrongCluster, false},
-		"nobody": {func(fake *clustertest.Cluster) { fake.Kill(1) }, cluster.ErrUnreachable, true},
+		"no server responds": {func(fake *clustertest.Cluster) { fake.Kill(1) }, cluster.ErrUnreachable, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake := clustertest.New("http://a:2380")
 				tc.set(fake)
-				for _, look := range []func(context.Context, cluster.Client) (cluster.Snapshot, error){cluster.Look, cluster.Await, cluster.AwaitHealth} {
+				for _, read := range []func(context.Context, cluster.Client) (cluster.Snapshot, error){cluster.Look, cluster.Await, cluster.AwaitHealth} {
 					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-					_, err := look(ctx, fake)
-					assert.ErrorIs(t, err, tc.why)
-					assert.True(t, ctx.Err() == nil || tc.heals, "it was waited for")
+					_, err := read(ctx, fake)
+					assert.ErrorIs(t, err, tc.want)
+					assert.True(t, ctx.Err() == nil || tc.temporary, "a permanent error must be returned before the deadline")
 					cancel()
 				}
 			})

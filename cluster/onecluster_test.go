@@ -17,45 +17,45 @@ func TestEndpointsMustAgreeOnClusterIDLeaderAndList(t *testing.T) {
 		}
 		return l
 	}
-	voter := func(id, of, leader ID, l List) Endpoint {
-		return Endpoint{URL: "http://" + id.String() + ":2379", Status: Status{ID: id, ClusterID: of, Leader: leader}, List: l}
+	voter := func(id, clusterID, leader ID, l List) Endpoint {
+		return Endpoint{URL: "http://" + id.String() + ":2379", Status: Status{ID: id, ClusterID: clusterID, Leader: leader}, List: l}
 	}
 	learner := voter(4, 1, 1, List{})
 	learner.Status.Learner = true
 	foreignLearner := voter(4, 2, 1, List{})
 	foreignLearner.Status.Learner = true
-	late := func(e Endpoint) Endpoint {
-		e.Status.Applied = 9 // of the 10 that were committed
+	lagging := func(e Endpoint) Endpoint {
+		e.Status.Applied = 9 // the commit index is 10
 		return e
 	}
 	dead := Endpoint{URL: "http://9:2379", Err: errors.New("refused")}
-	renamed := list(1, 2, 3)
-	renamed.Members[2].Learner = true
+	withLearner := list(1, 2, 3)
+	withLearner.Members[2].Learner = true
 	for name, tc := range map[string]struct {
 		endpoints []Endpoint
 		want      ID
 		err       error
 		unused    int
 	}{
-		"nobody":                        {nil, 0, nil, 0},
-		"one":                           {[]Endpoint{voter(1, 1, 1, list(1))}, 0, nil, 0},
-		"three":                         {[]Endpoint{voter(1, 1, 1, list(1, 2, 3)), voter(2, 1, 1, list(3, 2, 1)), voter(3, 1, 1, list(1, 2, 3))}, 0, nil, 0},
-		"and a dead one":                {[]Endpoint{dead, voter(1, 1, 1, list(1))}, 0, nil, 0},
-		"the one that is meant":         {[]Endpoint{voter(1, 1, 1, list(1))}, 1, nil, 0},
-		"another than is meant":         {[]Endpoint{voter(1, 1, 1, list(1))}, 2, reason.ErrWrongCluster, 0},
-		"two clusters":                  {[]Endpoint{voter(1, 1, 1, list(1)), voter(2, 2, 2, list(2))}, 0, reason.ErrWrongCluster, 0},
-		"two, one of them cut off":      {[]Endpoint{voter(1, 1, 1, list(1)), voter(2, 2, 0, list(2, 3))}, 0, reason.ErrWrongCluster, 1},
-		"two, one of them a learner":    {[]Endpoint{voter(1, 1, 1, list(1)), foreignLearner}, 0, reason.ErrWrongCluster, 1},
-		"two leaders":                   {[]Endpoint{voter(1, 1, 1, list(1, 2)), voter(2, 1, 2, list(1, 2))}, 0, reason.ErrDiverged, 0},
-		"two lists":                     {[]Endpoint{voter(1, 1, 1, list(1, 2)), voter(2, 1, 1, list(1, 2, 3))}, 0, reason.ErrDiverged, 0},
-		"two roles":                     {[]Endpoint{voter(1, 1, 1, list(1, 2, 3)), voter(2, 1, 1, renamed)}, 0, reason.ErrDiverged, 0},
-		"an old list of who is cut off": {[]Endpoint{voter(1, 1, 1, list(1, 2)), voter(2, 1, 0, list(2, 3))}, 0, nil, 1},
-		"a list of who was removed":     {[]Endpoint{voter(1, 1, 1, list(1, 2)), voter(3, 1, 2, list(1, 2))}, 0, nil, 1},
-		"an old list of who catches up": {[]Endpoint{voter(1, 1, 1, list(1, 2)), late(voter(2, 1, 1, list(2, 3)))}, 0, nil, 0},
-		"two leaders, one catches up":   {[]Endpoint{voter(1, 1, 1, list(1, 2)), late(voter(2, 1, 2, list(2, 3)))}, 0, reason.ErrDiverged, 0},
-		"two clusters, one catches up":  {[]Endpoint{voter(1, 1, 1, list(1, 2)), late(voter(2, 2, 1, list(2, 3)))}, 0, reason.ErrWrongCluster, 0},
-		"a learner":                     {[]Endpoint{voter(1, 1, 1, list(1, 2)), learner}, 0, nil, 1},
-		"none in contact":               {[]Endpoint{voter(1, 1, 0, list(1, 2))}, 0, nil, 1},
+		"no endpoints":                    {nil, 0, nil, 0},
+		"one voter":                       {[]Endpoint{voter(1, 1, 1, list(1))}, 0, nil, 0},
+		"three voters":                    {[]Endpoint{voter(1, 1, 1, list(1, 2, 3)), voter(2, 1, 1, list(3, 2, 1)), voter(3, 1, 1, list(1, 2, 3))}, 0, nil, 0},
+		"one voter, one dead endpoint":    {[]Endpoint{dead, voter(1, 1, 1, list(1))}, 0, nil, 0},
+		"expected cluster ID":             {[]Endpoint{voter(1, 1, 1, list(1))}, 1, nil, 0},
+		"unexpected cluster ID":           {[]Endpoint{voter(1, 1, 1, list(1))}, 2, reason.ErrWrongCluster, 0},
+		"two clusters":                    {[]Endpoint{voter(1, 1, 1, list(1)), voter(2, 2, 2, list(2))}, 0, reason.ErrWrongCluster, 0},
+		"other cluster has no leader":     {[]Endpoint{voter(1, 1, 1, list(1)), voter(2, 2, 0, list(2, 3))}, 0, reason.ErrWrongCluster, 1},
+		"learner of another cluster":      {[]Endpoint{voter(1, 1, 1, list(1)), foreignLearner}, 0, reason.ErrWrongCluster, 1},
+		"two leaders":                     {[]Endpoint{voter(1, 1, 1, list(1, 2)), voter(2, 1, 2, list(1, 2))}, 0, reason.ErrDiverged, 0},
+		"lists differ in members":         {[]Endpoint{voter(1, 1, 1, list(1, 2)), voter(2, 1, 1, list(1, 2, 3))}, 0, reason.ErrDiverged, 0},
+		"lists differ in a role":          {[]Endpoint{voter(1, 1, 1, list(1, 2, 3)), voter(2, 1, 1, withLearner)}, 0, reason.ErrDiverged, 0},
+		"stale list of partitioned voter": {[]Endpoint{voter(1, 1, 1, list(1, 2)), voter(2, 1, 0, list(2, 3))}, 0, nil, 1},
+		"list of removed member":          {[]Endpoint{voter(1, 1, 1, list(1, 2)), voter(3, 1, 2, list(1, 2))}, 0, nil, 1},
+		"stale list of lagging voter":     {[]Endpoint{voter(1, 1, 1, list(1, 2)), lagging(voter(2, 1, 1, list(2, 3)))}, 0, nil, 0},
+		"two leaders, one voter lags":     {[]Endpoint{voter(1, 1, 1, list(1, 2)), lagging(voter(2, 1, 2, list(2, 3)))}, 0, reason.ErrDiverged, 0},
+		"two clusters, one voter lags":    {[]Endpoint{voter(1, 1, 1, list(1, 2)), lagging(voter(2, 2, 1, list(2, 3)))}, 0, reason.ErrWrongCluster, 0},
+		"a learner":                       {[]Endpoint{voter(1, 1, 1, list(1, 2)), learner}, 0, nil, 1},
+		"no endpoint has a leader":        {[]Endpoint{voter(1, 1, 0, list(1, 2))}, 0, nil, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			err := oneCluster(tc.endpoints, tc.want, 10)
@@ -68,7 +68,7 @@ func TestEndpointsMustAgreeOnClusterIDLeaderAndList(t *testing.T) {
 			}
 			for _, e := range tc.endpoints {
 				if tc.err != nil && e.Err == nil {
-					assert.ErrorContains(t, err, e.URL, "each endpoint is named")
+					assert.ErrorContains(t, err, e.URL, "the error must name every endpoint")
 				}
 			}
 		})

@@ -24,23 +24,23 @@ import (
 
 // port is a fake HTTP port that records its requests.
 type port struct {
-	answers map[string]http.HandlerFunc // else 404
-	peer    string                      // if set, act as the peer port of member 9 of cluster c1 with this release
-	id      string                      // server ID in the metrics
-	server  *httptest.Server
-	mu      sync.Mutex
-	asked   []string
-	whom    map[string]int // number of identity checks per connection
+	handlers       map[string]http.HandlerFunc // by path; unknown paths return 404
+	peer           string                      // if set, act as the peer port of member 9 of cluster c1 with this release
+	id             string                      // server ID in the metrics
+	server         *httptest.Server
+	mu             sync.Mutex
+	requests       []string
+	identityChecks map[string]int // number of identity checks per connection
 }
 
 func (p *port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	p.note(r)
-	if answer := p.answers[r.URL.Path]; answer != nil {
+	p.record(r)
+	if answer := p.handlers[r.URL.Path]; answer != nil {
 		answer(w, r)
 		return
 	}
 	switch {
-	case p.peer != "" && p.whose(w, r):
+	case p.peer != "" && p.serveIdentity(w, r):
 		return
 	case p.id != "" && r.URL.Path == "/metrics":
 		fmt.Fprintf(w, "# TYPE etcd_server_id gauge\netcd_server_id{server_id=%q} 1\n", p.id)
@@ -49,8 +49,8 @@ func (p *port) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	http.NotFound(w, r)
 }
 
-// whose responds to the requests of the identity check.
-func (p *port) whose(w http.ResponseWriter, r *http.Request) bool {
+// serveIdentity responds to the requests of the identity check.
+func (p *port) serveIdentity(w http.ResponseWriter, r *http.Request) bool {
 	w.Header().Set("X-Etcd-Cluster-ID", "c1")
 	w.Header().Set("X-Server-Version", p.peer)
 	switch {
@@ -70,38 +70,38 @@ func (p *port) whose(w http.ResponseWriter, r *http.Request) bool {
 	return true
 }
 
-func (p *port) note(r *http.Request) {
+func (p *port) record(r *http.Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.whom == nil {
-		p.whom = map[string]int{}
+	if p.identityChecks == nil {
+		p.identityChecks = map[string]int{}
 	}
-	p.asked = append(p.asked, r.URL.RequestURI())
-	p.whom[r.RemoteAddr] += 0 // record the connection
-	if r.URL.Path == questions[0] {
-		p.whom[r.RemoteAddr]++
+	p.requests = append(p.requests, r.URL.RequestURI())
+	p.identityChecks[r.RemoteAddr] += 0 // record the connection
+	if r.URL.Path == identityPaths[0] {
+		p.identityChecks[r.RemoteAddr]++
 	}
 }
 
-// questions are the paths that the identity check requests.
-var questions = []string{"/raft/stream/message/9", "/members"}
+// identityPaths are the paths that the identity check requests.
+var identityPaths = []string{"/raft/stream/message/9", "/members"}
 
 func (p *port) got() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return append([]string(nil), p.asked...)
+	return append([]string(nil), p.requests...)
 }
 
-func listen(t *testing.T, answers map[string]http.HandlerFunc) (*port, string) {
+func listen(t *testing.T, handlers map[string]http.HandlerFunc) (*port, string) {
 	t.Helper()
-	p := &port{answers: answers}
+	p := &port{handlers: handlers}
 	p.server = httptest.NewServer(p)
 	t.Cleanup(p.server.Close)
 	return p, p.server.URL
 }
 
-// says returns a handler that responds with this status, cluster ID and body.
-func says(status int, clusterID, body string) http.HandlerFunc {
+// respond returns a handler that responds with this status, cluster ID and body.
+func respond(status int, clusterID, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		if clusterID != "" {
 			w.Header().Set("X-Etcd-Cluster-ID", clusterID)
@@ -122,21 +122,21 @@ func TestReadInterpretsPeerPortResponses(t *testing.T) {
 	for name, tc := range map[string]struct {
 		answer  http.HandlerFunc
 		want    cluster.ReadAnswer
-		unready string // what an Unready says
-		err     string // what any other error says
+		unready string // expected text of an Unready error
+		err     string // expected text of any other error
 	}{
-		"it reads":                       {says(200, "c1", "false"), cluster.ReadAnswer{ClusterID: 0xc1, Way: "peer"}, "", ""},
-		"a downgrade is under way":       {says(200, "c1", "true\n"), cluster.ReadAnswer{ClusterID: 0xc1, Way: "peer", Downgrading: true}, "", ""},
-		"of another cluster: we compare": {says(200, "8e9e05c52164694d", "false"), cluster.ReadAnswer{ClusterID: 0x8e9e05c52164694d, Way: "peer"}, "", ""},
-		"it has no leader":               {says(500, "c1", "failed linearized read: etcdserver: no leader"), cluster.ReadAnswer{}, "etcdserver: no leader", ""},
-		"it timed out":                   {says(504, "c1", "timeout"), cluster.ReadAnswer{}, "504 timeout", ""},
-		"no clusterID ID":                {says(200, "", "false"), cluster.ReadAnswer{}, "", `""`},
-		"a clusterID ID nobody can read": {says(200, "cluster", "false"), cluster.ReadAnswer{}, "", "cluster"},
-		"a redirect is not followed":     {redirect, cluster.ReadAnswer{}, "302", ""},
+		"read succeeds":                 {respond(200, "c1", "false"), cluster.ReadAnswer{ClusterID: 0xc1, Way: "peer"}, "", ""},
+		"downgrade in progress":         {respond(200, "c1", "true\n"), cluster.ReadAnswer{ClusterID: 0xc1, Way: "peer", Downgrading: true}, "", ""},
+		"other cluster ID is passed on": {respond(200, "8e9e05c52164694d", "false"), cluster.ReadAnswer{ClusterID: 0x8e9e05c52164694d, Way: "peer"}, "", ""},
+		"no leader":                     {respond(500, "c1", "failed linearized read: etcdserver: no leader"), cluster.ReadAnswer{}, "etcdserver: no leader", ""},
+		"timeout":                       {respond(504, "c1", "timeout"), cluster.ReadAnswer{}, "504 timeout", ""},
+		"missing cluster ID":            {respond(200, "", "false"), cluster.ReadAnswer{}, "", `""`},
+		"unparsable cluster ID":         {respond(200, "cluster", "false"), cluster.ReadAnswer{}, "", "cluster"},
+		"a redirect is not followed":    {redirect, cluster.ReadAnswer{}, "302", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p, url := listen(t, map[string]http.HandlerFunc{readPath: tc.answer, "/elsewhere": says(200, "c1", "false")})
-			_, client := listen(t, map[string]http.HandlerFunc{healthPath: says(200, "", healthy)})
+			p, url := listen(t, map[string]http.HandlerFunc{readPath: tc.answer, "/elsewhere": respond(200, "c1", "false")})
+			_, client := listen(t, map[string]http.HandlerFunc{healthPath: respond(200, "", healthy)})
 			e := clientOf(t, cluster.ClientConfig{}, deadURL(t))
 			p.peer = "3.6.16"
 			got, err := e.Read(within(t, time.Minute), cluster.Target{ClusterID: 0xc1, Member: cluster.Member{ID: 9, PeerURLs: []string{url}, ClientURLs: []string{client}}})
@@ -157,11 +157,11 @@ func TestReadInterpretsPeerPortResponses(t *testing.T) {
 				require.NoError(t, err)
 				assert.Equal(t, tc.want, got)
 			}
-			asked := p.got()
-			for len(asked) > 2*len(questions) { // each new connection repeats the identity check
-				asked = asked[len(questions):]
+			requests := p.got()
+			for len(requests) > 2*len(identityPaths) { // each new connection repeats the identity check
+				requests = requests[len(identityPaths):]
 			}
-			assert.Equal(t, append(slices.Clone(questions), readPath), asked, "one request of one who has told its ID, and no other way where this one exists")
+			assert.Equal(t, append(slices.Clone(identityPaths), readPath), requests, "the peer port must get the identity check, then exactly one read")
 		})
 	}
 }
@@ -170,64 +170,64 @@ func TestReadInterpretsPeerPortResponses(t *testing.T) {
 func TestReadFallsBackToHealthEndpoint(t *testing.T) {
 	none := map[string]http.HandlerFunc{}
 	health := func(status int, body string) map[string]http.HandlerFunc {
-		return map[string]http.HandlerFunc{healthPath: says(status, "", body)}
+		return map[string]http.HandlerFunc{healthPath: respond(status, "", body)}
 	}
-	reads := map[string]http.HandlerFunc{readPath: says(200, "c1", "false")}
+	reads := map[string]http.HandlerFunc{readPath: respond(200, "c1", "false")}
 	for name, tc := range map[string]struct {
-		peer, client, metrics map[string]http.HandlerFunc // nil: there is none
+		peer, client, metrics map[string]http.HandlerFunc // handlers of each port; nil if the port does not exist
 		config                cluster.ClientConfig
-		way                   string // empty: an error
+		way                   string // expected port; empty if Read must fail
 		unready               bool
 		release, id           string // release of the peer port and ID in the metrics; default: 3.4.13 and 9
 		wrong                 bool   // expect ErrWrongServer
 	}{
-		"3.5 without the path":                {peer: none, client: health(200, healthy), release: "3.5.0", way: "client"},
-		"4.0 without the path":                {peer: none, client: health(200, healthy), release: "4.0.0", way: "client"},
-		"an unknown release without the path": {peer: none, client: health(200, healthy), release: "elephant", way: "client"},
-		"another member's client port":        {peer: none, client: health(200, healthy), id: "7", wrong: true},
-		"another member's metrics port":       {peer: none, client: none, metrics: health(200, healthy), id: "7", wrong: true},
-		"a client port that tells no ID":      {peer: none, client: health(200, healthy), id: "elephant", wrong: true},
-		"3.4: by the client port":             {peer: none, client: health(200, healthy), way: "client"},
-		"3.4: by the metrics port, if known":  {peer: none, client: none, metrics: health(200, healthy), way: "metrics"},
-		"the peer port may not be asked":      {peer: reads, client: health(200, healthy), config: cluster.ClientConfig{SkipPeer: true}, way: "client"},
-		"both may, and the peer port reads":   {peer: reads, client: none, metrics: none, way: "peer"},
-		"3.4 says it is not":                  {peer: none, client: health(503, `{"health":"false"}`), unready: true},
-		"it says so with a 200":               {peer: none, client: health(200, `{"health":"false","reason":"RAFT NO LEADER"}`), unready: true},
-		"it says something else":              {peer: none, client: health(200, "ok"), unready: true},
-		"it says it in another type":          {peer: none, client: health(200, `{"health":true}`), unready: true},
-		"it says nothing":                     {peer: none, client: health(200, ""), unready: true},
-		"no /health either":                   {peer: none, client: none},
-		"no other port is known":              {peer: none},
-		"nothing at all":                      {},
+		"3.5 without peer read":             {peer: none, client: health(200, healthy), release: "3.5.0", way: "client"},
+		"4.0 without peer read":             {peer: none, client: health(200, healthy), release: "4.0.0", way: "client"},
+		"unknown release without peer read": {peer: none, client: health(200, healthy), release: "elephant", way: "client"},
+		"another member's client port":      {peer: none, client: health(200, healthy), id: "7", wrong: true},
+		"another member's metrics port":     {peer: none, client: none, metrics: health(200, healthy), id: "7", wrong: true},
+		"client port reports an invalid ID": {peer: none, client: health(200, healthy), id: "elephant", wrong: true},
+		"3.4 uses the client port":          {peer: none, client: health(200, healthy), way: "client"},
+		"3.4 prefers the metrics port":      {peer: none, client: none, metrics: health(200, healthy), way: "metrics"},
+		"SkipPeer uses the client port":     {peer: reads, client: health(200, healthy), config: cluster.ClientConfig{SkipPeer: true}, way: "client"},
+		"3.6 prefers the peer port":         {peer: reads, client: none, metrics: none, way: "peer"},
+		"unhealthy with status 503":         {peer: none, client: health(503, `{"health":"false"}`), unready: true},
+		"unhealthy with status 200":         {peer: none, client: health(200, `{"health":"false","reason":"RAFT NO LEADER"}`), unready: true},
+		"health response is not JSON":       {peer: none, client: health(200, "ok"), unready: true},
+		"health field is a boolean":         {peer: none, client: health(200, `{"health":true}`), unready: true},
+		"health response is empty":          {peer: none, client: health(200, ""), unready: true},
+		"health path returns 404":           {peer: none, client: none},
+		"no other port is known":            {peer: none},
+		"member has no URL":                 {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			through := cluster.Target{ClusterID: 0xc1, Member: cluster.Member{ID: 9}}
-			var asked []*port
-			for answers, set := range map[*map[string]http.HandlerFunc]func(url string){
-				&tc.peer:    func(url string) { through.PeerURLs = []string{url} },
-				&tc.client:  func(url string) { through.ClientURLs = []string{url} },
-				&tc.metrics: func(url string) { through.MetricsURL = url },
+			target := cluster.Target{ClusterID: 0xc1, Member: cluster.Member{ID: 9}}
+			var ports []*port
+			for handlers, set := range map[*map[string]http.HandlerFunc]func(url string){
+				&tc.peer:    func(url string) { target.PeerURLs = []string{url} },
+				&tc.client:  func(url string) { target.ClientURLs = []string{url} },
+				&tc.metrics: func(url string) { target.MetricsURL = url },
 			} {
-				if *answers == nil {
+				if *handlers == nil {
 					continue
 				}
-				p, url := listen(t, *answers)
+				p, url := listen(t, *handlers)
 				switch {
-				case answers == &tc.peer && tc.peer[readPath] == nil:
+				case handlers == &tc.peer && tc.peer[readPath] == nil:
 					p.peer = cmp.Or(tc.release, "3.4.13")
-				case answers == &tc.peer:
+				case handlers == &tc.peer:
 					p.peer = "3.6.16"
 				default:
 					p.id = cmp.Or(tc.id, "9")
 				}
-				asked = append(asked, p)
+				ports = append(ports, p)
 				set(url)
 			}
-			answer, err := clientOf(t, tc.config, deadURL(t)).Read(within(t, time.Minute), through)
-			for _, p := range asked {
+			answer, err := clientOf(t, tc.config, deadURL(t)).Read(within(t, time.Minute), target)
+			for _, p := range ports {
 				for _, uri := range p.got() {
-					assert.Contains(t, append(slices.Clone(questions), readPath, "/metrics", "/health?exclude=NOSPACE"), uri)
-					assert.False(t, tc.config.SkipPeer && (uri == readPath || slices.Contains(questions, uri)), "it may not be asked")
+					assert.Contains(t, append(slices.Clone(identityPaths), readPath, "/metrics", "/health?exclude=NOSPACE"), uri)
+					assert.False(t, tc.config.SkipPeer && (uri == readPath || slices.Contains(identityPaths, uri)), "SkipPeer forbids requests to the peer port")
 				}
 			}
 			if tc.way != "" {
@@ -251,35 +251,35 @@ func isUnready(err error) bool {
 func TestReadDistinguishesMissingResponseFromUnready(t *testing.T) {
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
-	reads, slow := listen(t, map[string]http.HandlerFunc{readPath: func(_ http.ResponseWriter, r *http.Request) {
+	peerPort, slow := listen(t, map[string]http.HandlerFunc{readPath: func(_ http.ResponseWriter, r *http.Request) {
 		select {
 		case <-release:
 		case <-r.Context().Done():
 		}
 	}})
-	reads.peer = "3.6.16"
+	peerPort.peer = "3.6.16"
 	for name, tc := range map[string]struct {
 		url     string
 		pending bool
 	}{
-		"dead":            {deadURL(t), false},
-		"accepts, silent": {hungURL(t), true},
-		"reads for long":  {slow, true},
+		"closed port":         {deadURL(t), false},
+		"server hangs":        {hungURL(t), true},
+		"only the read hangs": {slow, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			asked := time.Now()
+			start := time.Now()
 			_, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).Read(within(t, 200*time.Millisecond), cluster.Target{Member: cluster.Member{ID: 9, PeerURLs: []string{tc.url}}})
 			require.Error(t, err)
 			assert.False(t, isUnready(err))
 			if tc.pending {
 				require.ErrorIs(t, err, context.DeadlineExceeded)
-				assert.GreaterOrEqual(t, time.Since(asked), 190*time.Millisecond)
+				assert.GreaterOrEqual(t, time.Since(start), 190*time.Millisecond)
 			}
-			assert.Less(t, time.Since(asked), 30*time.Second)
+			assert.Less(t, time.Since(start), 30*time.Second)
 		})
 	}
-	t.Run("one of two URLs is dead, one silent", func(t *testing.T) {
-		p, url := listen(t, map[string]http.HandlerFunc{readPath: says(200, "c1", "false")})
+	t.Run("read succeeds despite a dead and a hung URL", func(t *testing.T) {
+		p, url := listen(t, map[string]http.HandlerFunc{readPath: respond(200, "c1", "false")})
 		p.peer = "3.6.16"
 		_, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).Read(within(t, time.Minute), cluster.Target{Member: cluster.Member{ID: 9, PeerURLs: []string{deadURL(t), hungURL(t), url}}})
 		require.NoError(t, err)
@@ -288,7 +288,7 @@ func TestReadDistinguishesMissingResponseFromUnready(t *testing.T) {
 
 func TestReadUsesTLSConfigOfEachPort(t *testing.T) {
 	ca, other := newAuthority(t), newAuthority(t)
-	s := httptest.NewUnstartedServer(&port{peer: "3.6.16", id: "9", answers: map[string]http.HandlerFunc{readPath: says(200, "c1", "false"), healthPath: says(200, "", healthy)}})
+	s := httptest.NewUnstartedServer(&port{peer: "3.6.16", id: "9", handlers: map[string]http.HandlerFunc{readPath: respond(200, "c1", "false"), healthPath: respond(200, "", healthy)}})
 	s.TLS = &tls.Config{Certificates: []tls.Certificate{ca.issue(t)}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.pool()}
 	s.Config.ErrorLog = log.New(io.Discard, "", 0) // it logs each refusal
 	s.StartTLS()
@@ -321,28 +321,28 @@ func TestReadUsesTLSConfigOfEachPort(t *testing.T) {
 func TestPeerMembersAcceptsListOnlyFromTargetMember(t *testing.T) {
 	const list = `[{"id":10276657743932975437,"peerURLs":["http://10.0.0.1:2380"],"name":"m1","clientURLs":["http://10.0.0.1:2379"]},
 		{"id":9,"peerURLs":["http://10.0.0.9:2380"],"name":"","isLearner":true}]`
-	its := peer(404, "error sender not found\n", "3.6.16", "c1")
+	confirmed := peer(404, "error sender not found\n", "3.6.16", "c1")
 	for name, tc := range map[string]struct {
-		who, list http.HandlerFunc
-		is        error  // what the error is
-		err       string // what it says
+		identity, list http.HandlerFunc
+		wantErr        error  // expected error
+		err            string // expected error text
 	}{
-		"the member's":                 {its, says(200, "c1", list), nil, ""},
-		"another member's":             {peer(412, "to field mismatch", "3.6.16", "c1"), says(200, "c1", list), cluster.ErrWrongServer, ""},
-		"another cluster's":            {peer(412, "cluster ID mismatch", "3.6.16", "bad"), says(200, "bad", list), cluster.ErrWrongCluster, ""},
-		"one that lacks the member":    {its, says(200, "c1", `[{"id":1}]`), nil, "does not confirm that it is member 9"},
-		"no JSON":                      {its, says(200, "c1", "<html>"), nil, "does not confirm that it is member 9"},
-		"an error":                     {its, says(500, "c1", "boom"), nil, "does not confirm that it is member 9"},
-		"a web server's":               {says(200, "", list), says(200, "", list), cluster.ErrWrongServer, ""},
-		"a web server's that has none": {nil, nil, cluster.ErrWrongServer, ""},
+		"target member":             {confirmed, respond(200, "c1", list), nil, ""},
+		"another member":            {peer(412, "to field mismatch", "3.6.16", "c1"), respond(200, "c1", list), cluster.ErrWrongServer, ""},
+		"another cluster":           {peer(412, "cluster ID mismatch", "3.6.16", "bad"), respond(200, "bad", list), cluster.ErrWrongCluster, ""},
+		"list lacks the member":     {confirmed, respond(200, "c1", `[{"id":1}]`), nil, "does not confirm that it is member 9"},
+		"list is not JSON":          {confirmed, respond(200, "c1", "<html>"), nil, "does not confirm that it is member 9"},
+		"list returns 500":          {confirmed, respond(500, "c1", "boom"), nil, "does not confirm that it is member 9"},
+		"web server returns a list": {respond(200, "", list), respond(200, "", list), cluster.ErrWrongServer, ""},
+		"web server returns 404":    {nil, nil, cluster.ErrWrongServer, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, url := listen(t, map[string]http.HandlerFunc{"/raft/stream/message/9": tc.who, "/members": tc.list})
+			_, url := listen(t, map[string]http.HandlerFunc{"/raft/stream/message/9": tc.identity, "/members": tc.list})
 			l, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).PeerMembers(within(t, time.Minute),
 				cluster.Target{ClusterID: 0xc1, Member: cluster.Member{ID: 9, PeerURLs: []string{url}}})
-			if tc.is != nil || tc.err != "" {
+			if tc.wantErr != nil || tc.err != "" {
 				require.ErrorContains(t, err, tc.err)
-				require.True(t, tc.is == nil || errors.Is(err, tc.is), "%v", err)
+				require.True(t, tc.wantErr == nil || errors.Is(err, tc.wantErr), "%v", err)
 				assert.Empty(t, l)
 				return
 			}

@@ -11,8 +11,8 @@ import (
 func TestTooEarlyRecognisesTemporaryStartFailures(t *testing.T) {
 	const (
 		incompatible = `{"level":"fatal","msg":"discovery failed","error":"incompatible with current running cluster"}`
-		young        = `{"level":"warn","msg":"failed to parse cluster version of remote member","remote-member-cluster-version":"not_decided"}`
-		untold       = `{"level":"warn","msg":"failed to get version","error":"unexpected status 503"}`
+		undecided    = `{"level":"warn","msg":"failed to parse cluster version of remote member","remote-member-cluster-version":"not_decided"}`
+		noVersion    = `{"level":"warn","msg":"failed to get version","error":"unexpected status 503"}`
 		tooHigh      = `{"level":"warn","msg":"cluster version of remote member is not compatible; too high"}`
 		running      = `{"level":"info","msg":"Running: "}`
 	)
@@ -21,15 +21,15 @@ func TestTooEarlyRecognisesTemporaryStartFailures(t *testing.T) {
 		early  bool
 		advice string
 	}{
-		"the cluster is young":              {young + "\n" + incompatible, true, "when the new cluster has set its version"},
-		"nobody tells its version":          {untold + "\n" + incompatible, true, "reach /version"},
-		"one is young, another too new":     {young + "\n" + tooHigh + "\n" + incompatible, false, "match the cluster's version"},
-		"one is dead, another too new":      {untold + "\n" + tooHigh + "\n" + incompatible, false, "match the cluster's version"},
-		"too new, as 3.4 may say it":        {"the running cluster version(3.7.0) is higher than the maximum cluster version(3.4.0) supported\ncannot understand the cluster version of member 1 (not_decided)\nincompatible with current running cluster", false, "match the cluster's version"},
-		"nobody says why":                   {incompatible, false, "match the cluster's version"},
-		"who was asked is behind":           {`{"msg":"discovery failed","error":"error validating peerURLs: member count is unequal"}`, true, "outdated member list"},
-		"the run before was too early":      {running + "\n" + young + "\n" + incompatible + "\n" + running + "\naddress already in use", false, "stop the process that uses the port"},
-		"somebody is not asked its version": {untold + "\naddress already in use", false, "stop the process that uses the port"},
+		"cluster version is undecided":        {undecided + "\n" + incompatible, true, "when the new cluster has set its version"},
+		"version request fails":               {noVersion + "\n" + incompatible, true, "reach /version"},
+		"one peer undecided, another too new": {undecided + "\n" + tooHigh + "\n" + incompatible, false, "match the cluster's version"},
+		"one peer down, another too new":      {noVersion + "\n" + tooHigh + "\n" + incompatible, false, "match the cluster's version"},
+		"cluster too new, 3.4 log format":     {"the running cluster version(3.7.0) is higher than the maximum cluster version(3.4.0) supported\ncannot understand the cluster version of member 1 (not_decided)\nincompatible with current running cluster", false, "match the cluster's version"},
+		"incompatible without logged cause":   {incompatible, false, "match the cluster's version"},
+		"peer has an outdated member list":    {`{"msg":"discovery failed","error":"error validating peerURLs: member count is unequal"}`, true, "outdated member list"},
+		"log of the previous run is ignored":  {running + "\n" + undecided + "\n" + incompatible + "\n" + running + "\naddress already in use", false, "stop the process that uses the port"},
+		"port in use after a version warning": {noVersion + "\naddress already in use", false, "stop the process that uses the port"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			exit := &cluster.ExitError{Code: 1, Output: tc.output}

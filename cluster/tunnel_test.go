@@ -16,22 +16,22 @@ import (
 
 // The member's host name is reachable only through the tunnel.
 func TestPeerRequestsUseCustomDialerOrTransport(t *testing.T) {
-	member, _ := listen(t, map[string]http.HandlerFunc{readPath: says(http.StatusOK, "c1", "false")})
+	member, _ := listen(t, map[string]http.HandlerFunc{readPath: respond(http.StatusOK, "c1", "false")})
 	member.peer = "3.6.16"
 	var dialled atomic.Int64
 	tunnel := func(ctx context.Context, network, _ string) (net.Conn, error) {
 		dialled.Add(1)
 		return (&net.Dialer{}).DialContext(ctx, network, member.server.Listener.Addr().String())
 	}
-	through := &http.Transport{DialContext: tunnel}
-	defer through.CloseIdleConnections()
+	transport := &http.Transport{DialContext: tunnel}
+	defer transport.CloseIdleConnections()
 	for name, cfg := range map[string]cluster.ClientConfig{
-		"a dialer":    {Dialer: tunnel},
-		"a transport": {Transport: through},
-		"a transport that tells nothing of its connections": {Transport: opaque{through}},
+		"a dialer":                              {Dialer: tunnel},
+		"a transport":                           {Transport: transport},
+		"a transport without httptrace support": {Transport: opaque{transport}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			through.CloseIdleConnections()
+			transport.CloseIdleConnections()
 			before := dialled.Load()
 			e := clientOf(t, cfg, deadURL(t))
 			target := cluster.Target{Member: cluster.Member{ID: 9, PeerURLs: []string{"http://member-9.nowhere.invalid:2380"}}}
@@ -63,10 +63,10 @@ func TestCallReturnsIfDialerIgnoresContext(t *testing.T) {
 			conn.Close()
 		}
 	}()
-	asked, end := make(chan struct{}, 100), make(chan struct{})
+	dials, end := make(chan struct{}, 100), make(chan struct{})
 	defer close(end)
 	e := clientOf(t, cluster.ClientConfig{Dialer: func(context.Context, string, string) (net.Conn, error) {
-		asked <- struct{}{}
+		dials <- struct{}{}
 		<-end
 		return nil, net.ErrClosed
 	}}, "http://"+l.Addr().String())
@@ -74,7 +74,7 @@ func TestCallReturnsIfDialerIgnoresContext(t *testing.T) {
 	go func() {
 		var err error
 		for _, d := range cluster.Patience {
-			if _, err = e.List(within(t, d), own); len(asked) > 0 {
+			if _, err = e.List(within(t, d), callerEndpoints); len(dials) > 0 {
 				break
 			}
 		}
@@ -83,8 +83,8 @@ func TestCallReturnsIfDialerIgnoresContext(t *testing.T) {
 	select {
 	case err := <-ended:
 		require.Error(t, err)
-		assert.NotEmpty(t, asked, "%v", err)
+		assert.NotEmpty(t, dials, "%v", err)
 	case <-time.After(time.Minute):
-		t.Fatal("it is held")
+		t.Fatal("List is still blocked by the Dialer after a minute")
 	}
 }

@@ -31,7 +31,7 @@ func unstarted(learner bool) prepare {
 	}
 }
 
-func both(fs ...prepare) prepare {
+func inOrder(fs ...prepare) prepare {
 	return func(t *testing.T, c *clustertest.Cluster) {
 		for _, f := range fs {
 			f(t, c)
@@ -49,41 +49,41 @@ func TestAddAppliesEtcdChecks(t *testing.T) {
 		learner bool
 		want    error
 	}{
-		"a learner to three":              {voters: 3, learner: learner},
-		"a voter to three":                {voters: 3, learner: voter},
+		"a learner, three healthy voters": {voters: 3, learner: learner},
+		"a voter, three healthy voters":   {voters: 3, learner: voter},
 		"no URL":                          {voters: 1, urls: []string{}, want: rpctypes.ErrMemberBadURLs},
 		"no scheme":                       {voters: 1, urls: []string{"d:2380"}, want: rpctypes.ErrMemberBadURLs},
 		"no port":                         {voters: 1, urls: []string{"http://d"}, want: rpctypes.ErrMemberBadURLs},
-		"a path":                          {voters: 1, urls: []string{"http://d:2380/x"}, want: rpctypes.ErrMemberBadURLs},
-		"another scheme":                  {voters: 1, urls: []string{"ftp://d:2380"}, want: rpctypes.ErrMemberBadURLs},
-		"a socket":                        {voters: 1, urls: []string{"unix://d:2380"}, learner: learner},
-		"somebody's URL":                  {voters: 1, urls: []string{"http://d:2380", "http://a:2380"}, learner: learner, want: rpctypes.ErrPeerURLExist},
-		"somebody's URL in other letters": {voters: 1, urls: []string{"http://A:2380"}, learner: learner},
+		"URL with a path":                 {voters: 1, urls: []string{"http://d:2380/x"}, want: rpctypes.ErrMemberBadURLs},
+		"unsupported scheme":              {voters: 1, urls: []string{"ftp://d:2380"}, want: rpctypes.ErrMemberBadURLs},
+		"unix socket":                     {voters: 1, urls: []string{"unix://d:2380"}, learner: learner},
+		"URL of another member":           {voters: 1, urls: []string{"http://d:2380", "http://a:2380"}, learner: learner, want: rpctypes.ErrPeerURLExist},
+		"member's hostname in upper case": {voters: 1, urls: []string{"http://A:2380"}, learner: learner},
 		"a second learner":                {voters: 1, before: unstarted(learner), learner: learner, want: rpctypes.ErrTooManyLearners},
-		"a voter beside a learner":        {voters: 1, before: unstarted(learner), learner: voter},
+		"a voter, one learner exists":     {voters: 1, before: unstarted(learner), learner: voter},
 
-		"a voter beside an unstarted one":         {voters: 1, before: unstarted(voter), learner: voter, want: rpctypes.ErrMemberNotEnoughStarted},
-		"a learner beside an unstarted one":       {voters: 1, before: unstarted(voter), learner: learner, want: rpctypes.ErrUnhealthy},
-		"a voter, three started of four":          {voters: 3, before: unstarted(voter), learner: voter},
-		"a voter, three started of four, old":     {voters: 3, version: "3.5.16", before: unstarted(voter), learner: voter, want: rpctypes.ErrUnhealthy},
-		"a learner, one dead of two":              {voters: 2, before: kill(2), learner: learner, want: rpctypes.ErrUnhealthy},
-		"a learner, one dead of three":            {voters: 3, before: kill(2), learner: learner, want: rpctypes.ErrUnhealthy},
-		"a learner, one dead of four":             {voters: 4, before: kill(2), learner: learner},
-		"a learner, one dead of four, 3.6.10":     {voters: 4, version: "3.6.10", before: kill(2), learner: learner, want: rpctypes.ErrUnhealthy},
-		"a learner, one dead of four, 3.6.11":     {voters: 4, version: "3.6.11", before: kill(2), learner: learner},
-		"a learner, one dead of four, 3.5.29":     {voters: 4, version: "3.5.29", before: kill(2), learner: learner, want: rpctypes.ErrUnhealthy},
-		"a learner, one dead of four, 3.5.30":     {voters: 4, version: "3.5.30", before: kill(2), learner: learner},
-		"a learner, one dead of four, 3.4.45":     {voters: 4, version: "3.4.45", before: kill(2), learner: learner, want: rpctypes.ErrUnhealthy},
-		"a voter, one dead of five":               {voters: 5, before: kill(2), learner: voter},
-		"a learner, two dead of five":             {voters: 5, before: kill(2, 3), learner: learner, want: rpctypes.ErrUnhealthy},
-		"a learner, two dead of seven":            {voters: 7, before: kill(2, 3), learner: learner},
-		"a learner, three dead of seven":          {voters: 7, before: kill(2, 3, 4), learner: learner, want: rpctypes.ErrUnhealthy},
-		"the rules off, one dead of three":        {voters: 3, before: both(kill(2), func(_ *testing.T, c *clustertest.Cluster) { c.SetStrict(false) }), learner: voter},
-		"the rules off, bad URL":                  {voters: 3, before: func(_ *testing.T, c *clustertest.Cluster) { c.SetStrict(false) }, urls: []string{"d"}, want: rpctypes.ErrMemberBadURLs},
-		"one paused for long of three":            {voters: 3, before: func(_ *testing.T, c *clustertest.Cluster) { c.Pause(2); time.Sleep(time.Minute) }, learner: learner},
-		"one cut for long of three":               {voters: 3, before: func(_ *testing.T, c *clustertest.Cluster) { c.CutPeer(2); time.Sleep(time.Minute) }, learner: learner},
-		"one just restarted of three":             {voters: 3, before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(2); c.Restart(2); time.Sleep(4 * time.Second) }, learner: learner, want: rpctypes.ErrUnhealthy},
-		"one restarted of three, six seconds ago": {voters: 3, before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(2); c.Restart(2); time.Sleep(6 * time.Second) }, learner: learner},
+		"a voter, one of two voters unstarted":   {voters: 1, before: unstarted(voter), learner: voter, want: rpctypes.ErrMemberNotEnoughStarted},
+		"a learner, one of two voters unstarted": {voters: 1, before: unstarted(voter), learner: learner, want: rpctypes.ErrUnhealthy},
+		"a voter, three started of four":         {voters: 3, before: unstarted(voter), learner: voter},
+		"a voter, three started of four, 3.5.16": {voters: 3, version: "3.5.16", before: unstarted(voter), learner: voter, want: rpctypes.ErrUnhealthy},
+		"a learner, one dead of two":             {voters: 2, before: kill(2), learner: learner, want: rpctypes.ErrUnhealthy},
+		"a learner, one dead of three":           {voters: 3, before: kill(2), learner: learner, want: rpctypes.ErrUnhealthy},
+		"a learner, one dead of four":            {voters: 4, before: kill(2), learner: learner},
+		"a learner, one dead of four, 3.6.10":    {voters: 4, version: "3.6.10", before: kill(2), learner: learner, want: rpctypes.ErrUnhealthy},
+		"a learner, one dead of four, 3.6.11":    {voters: 4, version: "3.6.11", before: kill(2), learner: learner},
+		"a learner, one dead of four, 3.5.29":    {voters: 4, version: "3.5.29", before: kill(2), learner: learner, want: rpctypes.ErrUnhealthy},
+		"a learner, one dead of four, 3.5.30":    {voters: 4, version: "3.5.30", before: kill(2), learner: learner},
+		"a learner, one dead of four, 3.4.45":    {voters: 4, version: "3.4.45", before: kill(2), learner: learner, want: rpctypes.ErrUnhealthy},
+		"a voter, one dead of five":              {voters: 5, before: kill(2), learner: voter},
+		"a learner, two dead of five":            {voters: 5, before: kill(2, 3), learner: learner, want: rpctypes.ErrUnhealthy},
+		"a learner, two dead of seven":           {voters: 7, before: kill(2, 3), learner: learner},
+		"a learner, three dead of seven":         {voters: 7, before: kill(2, 3, 4), learner: learner, want: rpctypes.ErrUnhealthy},
+		"strict check off, one dead of three":    {voters: 3, before: inOrder(kill(2), func(_ *testing.T, c *clustertest.Cluster) { c.SetStrict(false) }), learner: voter},
+		"strict check off, bad URL":              {voters: 3, before: func(_ *testing.T, c *clustertest.Cluster) { c.SetStrict(false) }, urls: []string{"d"}, want: rpctypes.ErrMemberBadURLs},
+		"one of three paused for a minute":       {voters: 3, before: func(_ *testing.T, c *clustertest.Cluster) { c.Pause(2); time.Sleep(time.Minute) }, learner: learner},
+		"one of three partitioned for a minute":  {voters: 3, before: func(_ *testing.T, c *clustertest.Cluster) { c.CutPeer(2); time.Sleep(time.Minute) }, learner: learner},
+		"one of three restarted 4s ago":          {voters: 3, before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(2); c.Restart(2); time.Sleep(4 * time.Second) }, learner: learner, want: rpctypes.ErrUnhealthy},
+		"one of three restarted 6s ago":          {voters: 3, before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(2); c.Restart(2); time.Sleep(6 * time.Second) }, learner: learner},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, tc.voters, func(t *testing.T, c *clustertest.Cluster) {
@@ -127,7 +127,7 @@ func TestAddOfSameURLWithinOneSecondReusesID(t *testing.T) {
 		id = add(t, c, "http://b:2380", true)
 		require.NoError(t, c.Remove(ctx, leader(c), id))
 		_, err = c.Add(ctx, leader(c), []string{"http://b:2380"}, true)
-		require.ErrorIs(t, err, rpctypes.ErrMemberNotFound, "removed within this second")
+		require.ErrorIs(t, err, rpctypes.ErrMemberNotFound, "the add must reuse the ID that was just removed")
 		time.Sleep(time.Second)
 		assert.Greater(t, add(t, c, "http://b:2380", true), id)
 	})
@@ -165,11 +165,11 @@ func TestConcurrentMembershipChangeIsDropped(t *testing.T) {
 		_, err := c.Add(within(t, 10*time.Second), at(c, 1), []string{"http://c:2380"}, false)
 		assert.ErrorIs(t, err, context.DeadlineExceeded)
 		time.Sleep(time.Minute)
-		assert.Equal(t, []cluster.ID{1, 2}, ids(c.Members()), "not even later")
+		assert.Equal(t, []cluster.ID{1, 2}, ids(c.Members()), "the dropped add must never be applied")
 	})
 }
 
-// #15528: below 3.6 a change right after another may be dropped too.
+// Before 3.6, raft may drop a membership change that immediately follows another (etcd #15528).
 func TestBackToBackChangeIsDroppedBefore36(t *testing.T) {
 	for version, dropped := range map[string]bool{"3.4.45": true, "3.5.35": true, "3.6.0": false} {
 		bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {

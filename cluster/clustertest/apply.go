@@ -17,21 +17,21 @@ func (c *Cluster) applyAdd(m cluster.Member) error {
 		return rpctypes.ErrMemberNotFound
 	case c.node(m.ID) != nil:
 		return rpctypes.ErrMemberExist
-	case c.taken(m.PeerURLs, 0):
+	case c.urlInUse(m.PeerURLs, 0):
 		return rpctypes.ErrPeerURLExist
 	case m.Learner && c.learners()+1 > c.limit:
 		return rpctypes.ErrTooManyLearners
 	}
 	n := &node{Member: clone(m), voter: !m.Learner, added: c.now}
 	c.nodes = append(c.nodes, n)
-	c.remember()
+	c.saveView()
 	c.dialEntry(n)
 	return nil
 }
 
-// taken reports whether a member other than id has one of the URLs, letter by
-// letter.
-func (c *Cluster) taken(urls []string, id cluster.ID) bool {
+// urlInUse reports whether a member other than id has one of the URLs. Like etcd, it compares the
+// exact strings.
+func (c *Cluster) urlInUse(urls []string, id cluster.ID) bool {
 	return slices.ContainsFunc(c.nodes, func(n *node) bool {
 		return n.ID != id && slices.ContainsFunc(urls, func(u string) bool { return slices.Contains(n.PeerURLs, u) })
 	})
@@ -55,14 +55,14 @@ func (c *Cluster) applyPromote(id cluster.ID) error {
 	case !n.Learner:
 		return rpctypes.ErrMemberNotLearner
 	}
-	c.judge(n)
-	c.vote(n)
+	c.recordUnsafePromotion(n)
+	c.makeVoter(n)
 	return nil
 }
 
-func (c *Cluster) vote(n *node) {
+func (c *Cluster) makeVoter(n *node) {
 	n.Learner, n.voter = false, true
-	c.remember()
+	c.saveView()
 }
 
 func (c *Cluster) applyRemove(id cluster.ID) error {
@@ -73,12 +73,12 @@ func (c *Cluster) applyRemove(id cluster.ID) error {
 	if n.ghost {
 		c.panicAtGhostRemoval()
 	}
-	told := c.proc(id)
+	server := c.proc(id)
 	c.nodes = slices.DeleteFunc(c.nodes, func(other *node) bool { return other == n })
 	c.removed[id] = true
-	c.remember()
-	if told != nil {
-		c.exitIfConnected(told)
+	c.saveView()
+	if server != nil {
+		c.exitIfConnected(server)
 	}
 	return nil
 }
@@ -96,14 +96,14 @@ func (c *Cluster) applyUpdate(id cluster.ID, urls []string, keepsLearner bool) e
 	switch {
 	case n == nil:
 		return rpctypes.ErrMemberNotFound
-	case c.taken(urls, id):
+	case c.urlInUse(urls, id):
 		return rpctypes.ErrPeerURLExist
 	}
 	n.PeerURLs = slices.Clone(urls)
 	if !keepsLearner {
-		n.Learner = false // in the list; not in raft (etcd #21694)
+		n.Learner = false // it remains a learner in raft (etcd #21694)
 	}
-	c.remember()
+	c.saveView()
 	c.dialEntry(n)
 	return nil
 }

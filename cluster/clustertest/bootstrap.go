@@ -15,13 +15,13 @@ import (
 // bootstrap is a server's startup before it opens its ports. With an empty data directory, etcd
 // first fetches the member list from a peer.
 type bootstrap struct {
-	c       *Cluster
-	h       *Host
-	spec    member.StartSpec
-	resumes bool             // data exists, so no peer is contacted
-	initial []cluster.Member // the server's own initial cluster, with IDs; nil until a peer has answered
-	ends    time.Time        // when the peers have been asked
-	gate    time.Time        // end of the wait for the peers' downgrade status; zero until that wait starts
+	c                 *Cluster
+	h                 *Host
+	spec              member.StartSpec
+	resumes           bool             // data exists, so no peer is contacted
+	initial           []cluster.Member // the server's own initial cluster, with IDs; nil until a peer has answered
+	ends              time.Time        // when the requests to the peers finish
+	downgradeDeadline time.Time        // end of the wait for the peers' downgrade status; zero until that wait starts
 }
 
 // check returns the errors that occur immediately: invalid flags, or a mismatch with a responding
@@ -40,7 +40,7 @@ func (b *bootstrap) check() *cluster.ExitError {
 	case !peerurl.SameSet(own.PeerURLs, b.spec.PeerURLs):
 		return fatal("--initial-cluster has %s but missing from --initial-advertise-peer-urls=%s", b.spec.Name, strings.Join(b.spec.PeerURLs, ","))
 	}
-	hung, _ := b.askPeers()
+	hung, _ := b.fetchMembers()
 	b.ends = b.c.now.Add(b.c.Timing.Boot + hung)
 	if hung > 0 {
 		return nil
@@ -48,9 +48,9 @@ func (b *bootstrap) check() *cluster.ExitError {
 	return b.match()
 }
 
-// askPeers requests the member list from the peers, in the order of their URLs. It uses the first
+// fetchMembers requests the member list from the peers, in the order of their URLs. It uses the first
 // response, which may be stale.
-func (b *bootstrap) askPeers() (hung time.Duration, list []cluster.Member) {
+func (b *bootstrap) fetchMembers() (hung time.Duration, list []cluster.Member) {
 	entries, _ := parseInitial(b.spec.InitialCluster)
 	for _, u := range peersOf(entries, b.spec.Name) {
 		switch p := b.c.onPeerURL(u); {
@@ -70,12 +70,12 @@ func (b *bootstrap) reaches(p *process) bool {
 
 // match compares the initial cluster with a peer's member list.
 func (b *bootstrap) match() *cluster.ExitError {
-	_, list := b.askPeers()
+	_, list := b.fetchMembers()
 	if list == nil {
 		return fatal("cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs")
 	}
 	entries, _ := parseInitial(b.spec.InitialCluster)
-	initial, exit := matchUp(entries, list)
+	initial, exit := assignIDs(entries, list)
 	if exit == nil {
 		exit = b.c.checkVersion(b.h, list)
 	}
@@ -83,14 +83,14 @@ func (b *bootstrap) match() *cluster.ExitError {
 	return exit
 }
 
-// step goes on with the bootstrap; it reports whether that has come to an end.
+// step advances the bootstrap and reports whether it has succeeded or failed.
 func (b *bootstrap) step() bool {
 	c, p := b.c, b.h.proc
 	switch {
 	case c.now.Before(b.ends) || p.paused:
 		return false
 	case b.resumes:
-		c.opened(p)
+		c.openPorts(p)
 		return true
 	case b.initial == nil:
 		if exit := b.match(); exit != nil {
@@ -98,7 +98,7 @@ func (b *bootstrap) step() bool {
 			return true
 		}
 	}
-	if b.gated() {
+	if b.awaitsDowngradeStatus() {
 		return false
 	}
 	own, _ := find(b.initial, b.spec.Name)
@@ -107,13 +107,13 @@ func (b *bootstrap) step() bool {
 	if c.snapshotJoin {
 		p.snap = &snapshot{}
 	}
-	c.opened(p)
+	c.openPorts(p)
 	return true
 }
 
-// gated reports whether the server is still waiting for a peer's downgrade status. That is a
-// linearizable read. Without a quorum, it takes seven seconds per running peer.
-func (b *bootstrap) gated() bool {
+// awaitsDowngradeStatus reports whether the server is still waiting for a peer's downgrade status.
+// That is a linearizable read. Without a quorum, it takes seven seconds per running peer.
+func (b *bootstrap) awaitsDowngradeStatus() bool {
 	c := b.c
 	if !c.hostVersion(b.h).Can(version.ReadThroughPeer) {
 		return false
@@ -124,16 +124,16 @@ func (b *bootstrap) gated() bool {
 		if !p.open() || !c.can(p, version.ReadThroughPeer) {
 			continue
 		}
-		if b.reaches(p) && c.contact(p) && c.leads() {
+		if b.reaches(p) && c.inContact(p) && c.hasWorkingLeader() {
 			return false
 		}
 		wait += requestTimeout
 	}
-	if b.gate.IsZero() {
-		b.gate = c.now.Add(wait)
-		c.at(b.gate, nil)
+	if b.downgradeDeadline.IsZero() {
+		b.downgradeDeadline = c.now.Add(wait)
+		c.at(b.downgradeDeadline, nil)
 	}
-	return c.now.Before(b.gate)
+	return c.now.Before(b.downgradeDeadline)
 }
 
 func fatal(format string, args ...any) *cluster.ExitError {
@@ -142,12 +142,12 @@ func fatal(format string, args ...any) *cluster.ExitError {
 
 // checkVersion runs etcd's startup checks of the version and the number of learners.
 func (c *Cluster) checkVersion(h *Host, list []cluster.Member) *cluster.ExitError {
-	joiner, fake := c.hostVersion(h), c.clusterVersion()
+	joiner, current := c.hostVersion(h), c.clusterVersion()
 	if c.undecided {
 		return fatal("cannot understand the cluster version of member %s (not_decided is not in dotted-tri format)\nincompatible with current running cluster", list[0].ID)
 	}
-	tooHigh := !joiner.AtLeast(fake) && !joiner.SameMinor(fake)
-	if tooHigh || c.downgrading && joiner.SameMinor(fake) {
+	tooHigh := !joiner.AtLeast(current) && !joiner.SameMinor(current)
+	if tooHigh || c.downgrading && joiner.SameMinor(current) {
 		return fatal("incompatible with current running cluster")
 	}
 	learners := 0
@@ -169,7 +169,7 @@ func (c *Cluster) hostVersion(h *Host) version.Version {
 	return h.version
 }
 
-// clusterVersion is the lowest of the running servers', without the patch.
+// clusterVersion returns the lowest version of the running servers, with patch level 0.
 func (c *Cluster) clusterVersion() version.Version {
 	var vs []version.Version
 	for _, n := range c.nodes {
@@ -184,9 +184,9 @@ func (c *Cluster) clusterVersion() version.Version {
 	return version.MustParse(fmt.Sprintf("%d.%d.0", low.Major(), low.Minor()))
 }
 
-// matchUp gives each entry of the initial cluster the ID of the member that has
+// assignIDs gives each entry of the initial cluster the ID of the member that has
 // its URLs. Names are not compared.
-func matchUp(entries, list []cluster.Member) ([]cluster.Member, *cluster.ExitError) {
+func assignIDs(entries, list []cluster.Member) ([]cluster.Member, *cluster.ExitError) {
 	if len(entries) != len(list) {
 		return nil, fatal("error validating peerURLs: member count is unequal")
 	}
@@ -212,7 +212,7 @@ func find(entries []cluster.Member, name string) (cluster.Member, bool) {
 	return cluster.Member{}, false
 }
 
-// peersOf are the URLs of all entries but one, sorted.
+// peersOf returns the sorted peer URLs of all entries except the named one.
 func peersOf(entries []cluster.Member, name string) []string {
 	var urls []string
 	for _, e := range entries {

@@ -12,7 +12,7 @@ import (
 // Op names what was called: a method of [cluster.Client], or a hook of a [Host].
 type Op string
 
-// The calls, by the names that Fault takes and Calls prints.
+// Operations, as accepted by [Cluster.Fault] and recorded in [Cluster.Calls].
 const (
 	OpList        Op = "list"
 	OpListAt      Op = "list-at"
@@ -43,24 +43,23 @@ func (o Op) changesList() bool {
 	return o == OpAdd || o == OpPromote || o == OpRemove || o == OpUpdate
 }
 
-// Call is one call that was made.
+// Call is the record of one call to the cluster or to a [Host].
 type Call struct {
 	Op      Op
 	At      cluster.ID // target member; 0 for the caller's endpoints
-	ID      cluster.ID // the member it is about
+	ID      cluster.ID // member that the call changes
 	URLs    []string
-	Name    string // of a start
-	Learner bool   // of an add
+	Name    string // member name; only for OpStart
+	Learner bool   // whether a learner was requested; only for OpAdd
 	When    time.Time
-	Took    time.Duration // 0 while it is pending
-	Pending bool          // it has not returned yet
-	Reached bool          // a server received it
-	Applied bool          // it had its effect, perhaps after it returned
-	Err     error         // what it returned
+	Took    time.Duration // 0 while the call is pending
+	Pending bool          // the call has not returned yet
+	Reached bool          // a server received the request
+	Applied bool          // the request took effect, possibly after the call returned
+	Err     error         // error that the call returned
 }
 
-// String is the call on one line, as test scripts compare it: its name, what it
-// is about, and its error.
+// String returns the operation, its arguments and its error on one line.
 func (c Call) String() string {
 	var b strings.Builder
 	b.WriteString(c.name())
@@ -102,8 +101,7 @@ type journal struct{ records []*record }
 
 type record struct{ Call }
 
-// Calls are all calls so far, in the order they were made. Pending ones are among
-// them.
+// Calls returns all calls so far, including pending ones, in the order they were made.
 func (c *Cluster) Calls() []Call {
 	return c.recorded(func(Call) bool { return true })
 }
@@ -128,7 +126,7 @@ func (c *Cluster) recorded(keep func(Call) bool) []Call {
 	return calls
 }
 
-// Count is how often an operation was called so far.
+// Count returns the number of recorded calls of an operation.
 func (c *Cluster) Count(op Op) int {
 	return len(c.recorded(func(call Call) bool { return call.Op == op }))
 }

@@ -35,7 +35,7 @@ func TestChaos(t *testing.T) {
 					require.True(t, slices.IsSorted(list))
 					require.Equal(t, list, slices.Compact(slices.Clone(list)))
 				}
-				recovered(t, c)
+				checkRecovery(t, c)
 			})
 		})
 	}
@@ -46,7 +46,7 @@ func schedules(t *testing.T) uint64 {
 	t.Helper()
 	const name, plain = "ETCDJOIN_SCHEDULES", 50
 	if os.Getenv(name) == "" {
-		t.Logf("%d schedules; more with %s in the environment, a number", plain, name)
+		t.Logf("running %d random schedules; set %s to a number to run more", plain, name)
 		return plain
 	}
 	n, err := strconv.ParseUint(os.Getenv(name), 10, 64)
@@ -58,58 +58,58 @@ func schedules(t *testing.T) uint64 {
 func chaos(t *testing.T, c *clustertest.Cluster, r *rand.Rand) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Duration(1+r.IntN(3000))*time.Millisecond)
 	defer cancel()
-	some := cluster.ID(1 + r.IntN(8))
+	id := cluster.ID(1 + r.IntN(8))
 	via := at(c, cluster.ID(1+r.IntN(8)))
 	if r.IntN(3) == 0 {
 		via = cluster.Target{}
 	}
 	list := c.Members()
 	if len(list) > 0 && r.IntN(4) > 0 {
-		some = list[r.IntN(len(list))].ID
+		id = list[r.IntN(len(list))].ID
 	}
-	things := []func(){
-		func() { c.Kill(some) },
-		func() { c.Restart(some) },
-		func() { c.Restart(some) },
-		func() { c.Pause(some) },
-		func() { c.Resume(some) },
-		func() { c.CutPeer(some) },
-		func() { c.HealPeer(some) },
-		func() { c.Lag(some, r.IntN(20)) },
-		func() { c.LagApply(some, r.IntN(20)) },
-		func() { c.ApplyRate(some, float64(r.IntN(1000))) },
-		func() { c.ReceiveRate(some, float64(r.IntN(1000))) },
+	operations := []func(){
+		func() { c.Kill(id) },
+		func() { c.Restart(id) },
+		func() { c.Restart(id) },
+		func() { c.Pause(id) },
+		func() { c.Resume(id) },
+		func() { c.CutPeer(id) },
+		func() { c.HealPeer(id) },
+		func() { c.Lag(id, r.IntN(20)) },
+		func() { c.LagApply(id, r.IntN(20)) },
+		func() { c.ApplyRate(id, float64(r.IntN(1000))) },
+		func() { c.ReceiveRate(id, float64(r.IntN(1000))) },
 		func() { c.Put(r.IntN(1000)) },
-		func() { c.SetLeader(some) },
-		func() { c.Silent(some, r.IntN(2) == 0) },
-		func() { c.Wipe(some) },
+		func() { c.SetLeader(id) },
+		func() { c.Silent(id, r.IntN(2) == 0) },
+		func() { c.Wipe(id) },
 		func() { time.Sleep(time.Duration(r.IntN(8000)) * time.Millisecond) },
-		func() { _, _ = c.Add(ctx, via, []string{url(some)}, r.IntN(3) > 0) },
-		func() { _, _ = c.Add(ctx, via, []string{url(some)}, true) },
-		func() { _ = c.Start(ctx, spec(c, some, "m"+some.String())) },
-		func() { _ = c.Start(ctx, spec(c, some, "m"+some.String())) },
-		func() { _ = c.Promote(ctx, via, some) },
-		func() { _ = c.Remove(ctx, via, some) },
-		func() { _ = c.Update(ctx, via, some, []string{url(some)}) },
-		func() { _ = c.MoveLeader(ctx, via, some) },
+		func() { _, _ = c.Add(ctx, via, []string{url(id)}, r.IntN(3) > 0) },
+		func() { _, _ = c.Add(ctx, via, []string{url(id)}, true) },
+		func() { _ = c.Start(ctx, spec(c, id, "m"+id.String())) },
+		func() { _ = c.Start(ctx, spec(c, id, "m"+id.String())) },
+		func() { _ = c.Promote(ctx, via, id) },
+		func() { _ = c.Remove(ctx, via, id) },
+		func() { _ = c.Update(ctx, via, id, []string{url(id)}) },
+		func() { _ = c.MoveLeader(ctx, via, id) },
 		func() { _, _ = c.Barrier(ctx, via) },
 		func() { _, _ = c.List(ctx, via) },
 		func() { _, _ = c.ListAt(ctx, via) },
-		func() { _, _ = c.Status(ctx, at(c, some)) },
-		func() { _, _ = c.Read(ctx, at(c, some)) },
-		func() { _, _ = c.PeerMembers(ctx, at(c, some)) },
-		func() { _, _ = c.Metrics(ctx, at(c, some)) },
+		func() { _, _ = c.Status(ctx, at(c, id)) },
+		func() { _, _ = c.Read(ctx, at(c, id)) },
+		func() { _, _ = c.PeerMembers(ctx, at(c, id)) },
+		func() { _, _ = c.Metrics(ctx, at(c, id)) },
 	}
-	things[r.IntN(len(things))]()
+	operations[r.IntN(len(operations))]()
 }
 
-// recovered removes learners and members without data, repairs the others, and checks that the
+// checkRecovery removes learners and members without data, repairs the others, and checks that the
 // cluster serves.
-func recovered(t *testing.T, c *clustertest.Cluster) {
+func checkRecovery(t *testing.T, c *clustertest.Cluster) {
 	for _, m := range c.Members() {
 		h := c.HostOf(m.ID)
 		if h == nil {
-			continue // a remove that was on its way
+			continue // a pending removal has just been applied
 		}
 		info, err := h.Inspect(t.Context())
 		require.NoError(t, err)

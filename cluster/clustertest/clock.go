@@ -19,7 +19,7 @@ func (c *Cluster) at(t time.Time, do func()) { c.events = append(c.events, event
 // after schedules do to run after d.
 func (c *Cluster) after(d time.Duration, do func()) { c.at(c.now.Add(d), do) }
 
-// with runs f on the present state, and lets the state react to what f did.
+// with locks the cluster, advances it to the current time, runs f and processes the changes.
 func (c *Cluster) with(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -47,7 +47,7 @@ func (c *Cluster) flush() {
 	c.changed = make(chan struct{})
 }
 
-// settle brings the state up to now, through everything due before, in order.
+// settle advances the state to now and runs all due events in order.
 func (c *Cluster) settle(now time.Time) {
 	if now.Year() < c.now.Year()-1 { // the clock of a bubble starts in 2000
 		panic("clustertest: the cluster was created outside this synctest bubble: call clustertest.New inside synctest.Test")
@@ -85,18 +85,18 @@ func (c *Cluster) fire() {
 	}
 }
 
-// next is the earliest moment at which something happens by itself.
+// next returns the time of the next scheduled event, election or replication step.
 func (c *Cluster) next() (time.Time, bool) {
 	var w wait
 	for _, e := range c.events {
 		w.until(e.at)
 	}
-	c.raftMoments(&w)
+	c.electionWakeups(&w)
 	for _, p := range c.servers() {
-		c.flowMoments(p, &w)
+		c.replicationWakeups(p, &w)
 	}
 	if w.set && !w.t.After(c.now) {
-		w.t = c.now.Add(1) // whatever was due now has been done
+		w.t = c.now.Add(1) // the events at c.now have already run
 	}
 	return w.t, w.set
 }
@@ -109,19 +109,19 @@ func (c *Cluster) advance(t time.Time) {
 	}
 	c.now = t
 	for _, p := range c.servers() {
-		c.flow(p, dt.Seconds())
+		c.replicate(p, dt.Seconds())
 	}
 }
 
 // react runs state transitions until the state is stable.
 func (c *Cluster) react() {
-	for c.bootAll() || c.flowAll() || c.lead() || c.commitNext() || c.publishAll() || c.serveAll() {
+	for c.bootAll() || c.replicateAll() || c.updateLeader() || c.commitNext() || c.publishAll() || c.serveAll() {
 	}
-	c.meetAll()
-	c.watch()
+	c.updatePeerMetrics()
+	c.recordQuorumLoss()
 }
 
-// wait collects the earliest moment at which to ask again.
+// wait holds the earliest time at which a blocked call should be tried again.
 type wait struct {
 	t   time.Time
 	set bool
@@ -142,20 +142,20 @@ func (w *wait) in(now time.Time, seconds float64) {
 }
 
 // errWait means that the response is not ready yet.
-var errWait = errors.New("clustertest: no answer yet")
+var errWait = errors.New("clustertest: no response yet")
 
 // responder tries to respond to a call in the current state. Until it can, it returns errWait and
 // sets the time of the next attempt in its argument.
 type responder[T any] func(*wait) (T, error)
 
 // await retries until there is a response or ctx ends.
-func await[T any](ctx context.Context, c *Cluster, ask responder[T]) (T, error) {
+func await[T any](ctx context.Context, c *Cluster, respond responder[T]) (T, error) {
 	for {
 		var zero T
 		if ctx.Err() != nil {
 			return zero, ctx.Err()
 		}
-		v, again, err := attempt(c, ask)
+		v, again, err := attempt(c, respond)
 		if !errors.Is(err, errWait) {
 			return v, err
 		}
@@ -165,12 +165,12 @@ func await[T any](ctx context.Context, c *Cluster, ask responder[T]) (T, error) 
 
 // attempt tries once. If the response is not ready, it returns a function that waits for the next
 // attempt.
-func attempt[T any](c *Cluster, ask responder[T]) (T, func(context.Context), error) {
+func attempt[T any](c *Cluster, respond responder[T]) (T, func(context.Context), error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.settle(time.Now())
 	var w wait
-	v, err := ask(&w)
+	v, err := respond(&w)
 	c.flush()
 	if t, ok := c.next(); ok {
 		w.until(t)
@@ -179,7 +179,7 @@ func attempt[T any](c *Cluster, ask responder[T]) (T, func(context.Context), err
 	return v, func(ctx context.Context) { w.sleep(ctx, changed) }, err
 }
 
-// sleep waits for the moment, a change, or the end of ctx.
+// sleep blocks until the time w.t, a state change or the end of ctx.
 func (w *wait) sleep(ctx context.Context, changed <-chan struct{}) {
 	var moment <-chan time.Time
 	if w.set {

@@ -38,26 +38,26 @@ import (
 const ClusterID cluster.ID = 0xc1
 
 const (
-	startIndex     = 10 // of the raft log of a new cluster
+	startIndex     = 10 // raft index of a new cluster
 	longAgo        = -1 * time.Hour
-	defaultVersion = "3.6.16" // of every server until SetVersion
+	defaultVersion = "3.6.16" // etcd version until SetVersion is called
 )
 
 // Cluster is an in-memory etcd cluster. Make one with [New].
 type Cluster struct {
-	// Timing is how long things take. Set it before the first call.
+	// Timing holds the simulated delays. Set it before the first call.
 	Timing Timing
 
 	mu      sync.Mutex
-	changed chan struct{} // closed, and replaced, whenever the state has moved
-	dirty   bool          // the state was changed since react
-	now     time.Time     // the moment that the state is at
+	changed chan struct{} // closed and replaced at every state change
+	dirty   bool          // the state has changed since react last ran
+	now     time.Time     // time up to which the cluster has been simulated
 	events  []event
 
 	raft
 	nodes     []*node // the member list as committed
 	removed   map[cluster.ID]bool
-	issuedIDs map[string]cluster.ID // which ID a set of URLs got in which second
+	issuedIDs map[string]cluster.ID // member IDs, keyed by peer URLs and second of the add
 	nextID    cluster.ID
 	history   []view
 	hosts     []*Host
@@ -66,7 +66,7 @@ type Cluster struct {
 	options
 	journal
 	faults
-	carriers
+	connections
 	violationLog
 }
 
@@ -76,7 +76,7 @@ var _ cluster.Client = (*Cluster)(nil)
 type options struct {
 	version         version.Version // default for all servers
 	limit           int             // --max-learners
-	database        int64           // bytes of every database, beside what the log adds
+	database        int64           // base size of every database in bytes
 	lenient         bool            // --strict-reconfig-check=false
 	supervised      bool
 	noPeerRead      bool
@@ -84,62 +84,63 @@ type options struct {
 	dropUncommitted bool
 	downgrading     bool
 	undecided       bool     // the cluster version is not set yet
-	own             []string // endpoints of the caller's own client; nil: the voters'
+	own             []string // endpoints of the caller's client; nil for the voters' client URLs
 	routes          map[string]cluster.ID
 	webs            map[string]Web // by address
 	alarms          []alarm
 }
 
-// node is one entry of the member list, with what the leader knows of it.
+// node is an entry of the member list, with its replication progress as the leader sees it.
 type node struct {
 	cluster.Member
-	voter bool    // in raft; the list may say otherwise (etcd #21694)
+	voter bool    // role in raft, which can differ from the member list (etcd #21694)
 	ghost bool    // in the member list only
-	match float64 // the leader's Match: what it has received
-	acked float64 // of that, what counts for a commit
+	match float64 // last index that the member has received (raft's Match)
+	acked float64 // last index that counts towards a commit
 	added time.Time
 }
 
-// New makes a cluster of voters with these peer URLs, one argument a member; a
-// member's several URLs are separated by commas. The IDs are 1, 2, 3 …, the
-// names m1, m2, m3 …; the client URLs are the same hosts with port 2379. All are
-// started and have been connected for long, the first one leads, and later
-// members get the next IDs.
+// New returns a healthy cluster with one voter per argument. Each argument is a comma-separated
+// list of peer URLs. The IDs are 1, 2, 3 …, the names are m1, m2, m3 …, and the client URLs use the
+// same hosts with port 2379. All voters have been running for an hour, and the first is the leader.
+// Members that are added later get the next IDs.
 //
-// With testing/synctest, call New inside the bubble that uses the cluster; otherwise its methods panic.
+// With testing/synctest, call New inside the bubble that uses the cluster; otherwise its methods
+// panic.
 func New(peerURLs ...string) *Cluster {
 	c := &Cluster{
-		Timing:    defaultTiming,
-		changed:   make(chan struct{}),
-		now:       time.Now(),
-		raft:      raft{term: 2, last: startIndex, commit: startIndex},
-		removed:   map[cluster.ID]bool{},
-		issuedIDs: map[string]cluster.ID{},
-		knobs:     map[cluster.ID]*knobs{},
-		options:   options{version: version.MustParse(defaultVersion), limit: 1, database: emptyDB, routes: map[string]cluster.ID{}, webs: map[string]Web{}},
-		faults:    newFaults(),
-		carriers:  carriers{carried: map[*process]int{}, held: map[string]time.Time{}},
+		Timing:      defaultTiming,
+		changed:     make(chan struct{}),
+		now:         time.Now(),
+		raft:        raft{term: 2, last: startIndex, commit: startIndex},
+		removed:     map[cluster.ID]bool{},
+		issuedIDs:   map[string]cluster.ID{},
+		knobs:       map[cluster.ID]*knobs{},
+		options:     options{version: version.MustParse(defaultVersion), limit: 1, database: emptyDB, routes: map[string]cluster.ID{}, webs: map[string]Web{}},
+		faults:      newFaults(),
+		connections: connections{connIDs: map[*process]int{}, delayedUntil: map[string]time.Time{}},
 	}
 	for _, urls := range peerURLs {
-		c.found(strings.Split(urls, ","))
+		c.addInitialVoter(strings.Split(urls, ","))
 	}
 	if len(c.nodes) > 0 {
 		c.leader, c.leading = c.nodes[0].ID, c.proc(c.nodes[0].ID)
 	}
-	c.remember()
+	c.saveView()
 	c.react()
 	return c
 }
 
-// NewInstant is [New] with a zero [Timing]: for an example, or a test in real time.
+// NewInstant is like [New] but has a zero [Timing]. Use it in examples and tests that run in real
+// time.
 func NewInstant(peerURLs ...string) *Cluster {
 	c := New(peerURLs...)
 	c.Timing = Timing{}
 	return c
 }
 
-// found adds one of the members that the cluster begins with.
-func (c *Cluster) found(urls []string) {
+// addInitialVoter adds and starts a voter of the initial cluster.
+func (c *Cluster) addInitialVoter(urls []string) {
 	c.nextID++
 	n := &node{
 		Member: cluster.Member{
@@ -163,14 +164,14 @@ func (c *Cluster) run(n *node) {
 	}
 }
 
-// Members is the member list as it is committed.
+// Members returns the committed member list.
 func (c *Cluster) Members() []cluster.Member {
 	var list []cluster.Member
 	c.with(func() { list = c.list() })
 	return list
 }
 
-// Member is the entry with this ID as it is committed.
+// Member returns the entry with this ID from the committed member list.
 func (c *Cluster) Member(id cluster.ID) (cluster.Member, bool) {
 	for _, m := range c.Members() {
 		if m.ID == id {
@@ -191,21 +192,21 @@ func (c *Cluster) ViewOf(id cluster.ID) []cluster.Member {
 	return view
 }
 
-// Leader is the voter that leads now, 0 if none does.
+// Leader returns the ID of the current leader, or 0 if there is none.
 func (c *Cluster) Leader() cluster.ID {
 	var id cluster.ID
 	c.with(func() { id = c.leader })
 	return id
 }
 
-// Index is the committed raft index.
+// Index returns the committed raft index.
 func (c *Cluster) Index() uint64 {
 	var i uint64
 	c.with(func() { i = uint64(c.commit) })
 	return i
 }
 
-// list is a copy of the member list, by ID as etcd gives it.
+// list returns a copy of the member list, sorted by ID as in etcd.
 func (c *Cluster) list() []cluster.Member {
 	list := make([]cluster.Member, len(c.nodes))
 	for i, n := range c.nodes {

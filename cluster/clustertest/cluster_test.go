@@ -42,11 +42,11 @@ func TestLearnerCanBeAddedStartedAndPromoted(t *testing.T) {
 
 		began := time.Now()
 		_, err := c.Read(ctx, at(c, id))
-		require.ErrorIs(t, err, syscall.ECONNREFUSED, "its ports are not open yet")
+		require.ErrorIs(t, err, syscall.ECONNREFUSED, "the learner's ports must still be closed")
 		time.Sleep(55 * time.Millisecond)
 		_, err = c.Read(ctx, at(c, id))
 		assert.EqualError(t, err, "http://b:2380: etcd cannot serve reads yet (500 failed linearized read: etcdserver: leader changed)",
-			"its first contact ends what was asked before")
+			"the first contact with the leader must fail pending reads")
 		answer, err := c.Read(ctx, at(c, id))
 		require.NoError(t, err)
 		assert.Equal(t, "peer", answer.Way)
@@ -82,7 +82,7 @@ func TestLearnerCanBeAddedStartedAndPromoted(t *testing.T) {
 func TestSequentialJoinsKeepQuorum(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		for id := cluster.ID(2); id <= 7; id++ {
-			require.Equal(t, id, aLearner(t, c, url(id)))
+			require.Equal(t, id, startLearner(t, c, url(id)))
 			require.NoError(t, c.Promote(within(t, time.Second), leader(c), id))
 			time.Sleep(6 * time.Second) // an add needs voters that have been connected for 5 seconds
 		}
@@ -92,9 +92,8 @@ func TestSequentialJoinsKeepQuorum(t *testing.T) {
 	})
 }
 
-// Several joiners at once contend for one slot, and for raft's one membership
-// change at a time; in real time, for the race detector.
-func TestConcurrentUse(t *testing.T) {
+// This test runs in real time, for the race detector.
+func TestClusterIsSafeForConcurrentUse(t *testing.T) {
 	c := clustertest.NewInstant(url(1), url(2), url(3))
 	c.SetLearnerLimit(8)
 	var wg sync.WaitGroup

@@ -8,24 +8,24 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// carriers are the connections of the caller's client, one to each process: what is
-// sent on one is read in order.
-type carriers struct {
-	carried     map[*process]int
-	lastCarrier int
-	held        map[string]time.Time // arrival time of a delayed request, by connection
+// connections tracks the connections of the caller's client, one per server process. Requests on the
+// same connection arrive in order.
+type connections struct {
+	connIDs      map[*process]int
+	lastConnID   int
+	delayedUntil map[string]time.Time // arrival time of a delayed request, by connection
 }
 
-// carrier is the connection to the first of a target's endpoints that takes one;
-// empty if none does.
-func (c *Cluster) carrier(via cluster.Target) string {
+// connTo returns the name of the connection to the target's first reachable endpoint, or "" if
+// there is none.
+func (c *Cluster) connTo(via cluster.Target) string {
 	for _, u := range c.endpoints(via) {
 		if p := c.onClientURL(u); p != nil && c.grpc(u) == nil {
-			if c.carried[p] == 0 {
-				c.lastCarrier++
-				c.carried[p] = c.lastCarrier
+			if c.connIDs[p] == 0 {
+				c.lastConnID++
+				c.connIDs[p] = c.lastConnID
 			}
-			return fmt.Sprintf("connection %d to %s", c.carried[p], p.id)
+			return fmt.Sprintf("connection %d to %s", c.connIDs[p], p.id)
 		}
 	}
 	return ""
@@ -37,24 +37,24 @@ func (c *Cluster) Reconnect() {
 	c.with(func() { c.reconnect() })
 }
 
-func (c *Cluster) reconnect() { c.carried = map[*process]int{} }
+func (c *Cluster) reconnect() { c.connIDs = map[*process]int{} }
 
-// way records the connection of one write.
-type way struct {
-	c  *Cluster
-	on string
+// writeConn records the connection of one write.
+type writeConn struct {
+	c    *Cluster
+	name string
 }
 
-func (c *Cluster) wayTo(via cluster.Target) *way {
-	w := &way{c: c}
-	c.with(func() { w.on = c.carrier(via) })
+func (c *Cluster) newWriteConn(via cluster.Target) *writeConn {
+	w := &writeConn{c: c}
+	c.with(func() { w.name = c.connTo(via) })
 	return w
 }
 
-// goesWrong makes a late request delay the following ones on its connection, unless the fault drops
+// injectDelay makes a late request delay the following ones on its connection, unless the fault drops
 // that connection.
-func (w *way) goesWrong(f Fault) {
-	if f.Late <= 0 || w.on == "" {
+func (w *writeConn) injectDelay(f Fault) {
+	if f.Late <= 0 || w.name == "" {
 		return
 	}
 	w.c.with(func() {
@@ -62,14 +62,14 @@ func (w *way) goesWrong(f Fault) {
 			w.c.reconnect()
 			return
 		}
-		w.c.held[w.on] = w.c.now.Add(f.Late)
+		w.c.delayedUntil[w.name] = w.c.now.Add(f.Late)
 	})
 }
 
-func (w *way) wrapError(err error) error {
+func (w *writeConn) wrapError(err error) error {
 	var known *cluster.WriteError
 	if errors.As(err, &known) {
 		return err
 	}
-	return &cluster.WriteError{Sent: w.on != "", Conn: w.on, Err: err}
+	return &cluster.WriteError{Sent: w.name != "", Conn: w.name, Err: err}
 }

@@ -11,7 +11,7 @@ import (
 // This file has the methods with which a test controls the cluster. Most also accept the ID of a
 // future member, because IDs are sequential.
 
-// Kill ends a member's server; data and entry stay.
+// Kill stops a member's server. Its data and its entry in the member list are kept.
 func (c *Cluster) Kill(id cluster.ID) {
 	c.change(func() {
 		if p := c.proc(id); p != nil {
@@ -36,7 +36,7 @@ func (c *Cluster) Restart(id cluster.ID) {
 	})
 }
 
-// setPublished fills in what a running member has published.
+// setPublished gives a running member a default name and client URLs if it has none.
 func (c *Cluster) setPublished(n *node) {
 	if n.Name == "" {
 		n.Name = "m" + n.ID.String()
@@ -46,13 +46,13 @@ func (c *Cluster) setPublished(n *node) {
 	}
 	p := c.proc(n.ID)
 	p.name, p.host.data.name = n.Name, n.Name
-	c.remember()
+	c.saveView()
 }
 
 // Pause freezes a member's server like SIGSTOP: its ports accept connections but never respond.
 func (c *Cluster) Pause(id cluster.ID) { c.setPaused(id, true) }
 
-// Resume ends Pause.
+// Resume continues a server that [Cluster.Pause] has frozen.
 func (c *Cluster) Resume(id cluster.ID) { c.setPaused(id, false) }
 
 func (c *Cluster) setPaused(id cluster.ID, paused bool) {
@@ -77,7 +77,7 @@ func (c *Cluster) CutPeer(id cluster.ID) {
 	})
 }
 
-// HealPeer ends CutPeer.
+// HealPeer restores the link that [Cluster.CutPeer] has cut.
 func (c *Cluster) HealPeer(id cluster.ID) {
 	c.change(func() {
 		c.knob(id).cut = false
@@ -95,7 +95,7 @@ func (c *Cluster) restoreLink(p *process) {
 	}
 }
 
-// forgetLeader is a cut voter's election timeout.
+// forgetLeader clears the leader of a partitioned voter after its election timeout.
 func (c *Cluster) forgetLeader(id cluster.ID) {
 	n, p := c.node(id), c.proc(id)
 	if n != nil && n.voter && p.up() && c.knob(id).cut && len(c.voters()) > 1 {
@@ -118,8 +118,8 @@ func (c *Cluster) Wipe(id cluster.ID) {
 	})
 }
 
-// Lag keeps a member's log, and what it has applied, so many entries behind the
-// leader; 0 ends it.
+// Lag keeps a member's log and applied index the given number of entries behind the leader. 0
+// removes the lag.
 func (c *Cluster) Lag(id cluster.ID, entries int) {
 	c.change(func() {
 		c.knob(id).lag = float64(entries)
@@ -134,8 +134,8 @@ func (c *Cluster) Lag(id cluster.ID, entries int) {
 	})
 }
 
-// LagApply keeps what a member has applied so many entries behind what is
-// committed, although it has received it all; 0 ends it.
+// LagApply keeps a member's applied index the given number of entries behind the commit index. The
+// member still receives all entries. 0 removes the lag.
 func (c *Cluster) LagApply(id cluster.ID, entries int) {
 	c.change(func() {
 		c.knob(id).applyLag = float64(entries)
@@ -151,8 +151,8 @@ func (c *Cluster) ReceiveRate(id cluster.ID, perSecond float64) {
 	c.change(func() { c.knob(id).receiveRate = perSecond })
 }
 
-// ApplyRate is how many entries a second a member applies; 0 is at once. A
-// snapshot is restored at this rate too.
+// ApplyRate sets how many entries per second a member applies; 0 means unlimited. A positive rate
+// also applies to restoring a snapshot.
 func (c *Cluster) ApplyRate(id cluster.ID, perSecond float64) {
 	c.change(func() { c.knob(id).applyRate = perSecond })
 }
@@ -175,7 +175,7 @@ func (c *Cluster) SetVersion(id cluster.ID, v string) {
 	})
 }
 
-// SetLeader lets another voter lead, at once.
+// SetLeader immediately makes a live voter the leader.
 func (c *Cluster) SetLeader(id cluster.ID) {
 	c.change(func() {
 		if n := c.node(id); n != nil && c.live(n) && c.leader != id {
@@ -188,10 +188,10 @@ func (c *Cluster) SetLeader(id cluster.ID) {
 // The size does not affect timing.
 func (c *Cluster) SetDatabase(bytes int64) { c.change(func() { c.database = bytes }) }
 
-// SetLearnerLimit is --max-learners of every server; 1 by default.
+// SetLearnerLimit sets --max-learners of every server; 1 by default.
 func (c *Cluster) SetLearnerLimit(n int) { c.change(func() { c.limit = n }) }
 
-// SetStrict is --strict-reconfig-check of every server; true by default.
+// SetStrict sets --strict-reconfig-check of every server; true by default.
 func (c *Cluster) SetStrict(strict bool) { c.change(func() { c.lenient = !strict }) }
 
 // SetName changes the name in a member's entry.
@@ -210,7 +210,7 @@ func (c *Cluster) edit(id cluster.ID, f func(*node)) {
 	c.change(func() {
 		if n := c.node(id); n != nil {
 			f(n)
-			c.remember()
+			c.saveView()
 		}
 	})
 }
@@ -224,10 +224,10 @@ func (c *Cluster) AddRaw(m cluster.Member) cluster.ID {
 			m.ID = c.nextID + 1
 		}
 		c.nextID = max(c.nextID, m.ID)
-		c.skip()
+		c.forceCommit()
 		n := &node{Member: m, voter: !m.Learner, added: c.now}
 		c.nodes = append(c.nodes, n)
-		c.remember()
+		c.saveView()
 		c.dialEntry(n)
 	})
 	return m.ID
@@ -237,8 +237,8 @@ func (c *Cluster) AddRaw(m cluster.Member) cluster.ID {
 func (c *Cluster) Promoted(id cluster.ID) {
 	c.change(func() {
 		if n := c.node(id); n != nil {
-			c.skip()
-			c.vote(n)
+			c.forceCommit()
+			c.makeVoter(n)
 		}
 	})
 }
@@ -251,10 +251,10 @@ func (c *Cluster) Updated(id cluster.ID, peerURLs ...string) {
 		if n == nil || h == nil {
 			return
 		}
-		c.skip()
+		c.forceCommit()
 		n.PeerURLs = slices.Clone(peerURLs)
-		h.peerAddrs = append(h.peerAddrs, whereAll(peerURLs)...)
-		c.remember()
+		h.peerAddrs = append(h.peerAddrs, hostPorts(peerURLs)...)
+		c.saveView()
 		c.dialEntry(n)
 	})
 }
@@ -262,13 +262,13 @@ func (c *Cluster) Updated(id cluster.ID, peerURLs ...string) {
 // Removed simulates a removal by another client, bypassing etcd's checks.
 func (c *Cluster) Removed(id cluster.ID) {
 	c.change(func() {
-		c.skip()
+		c.forceCommit()
 		_ = c.applyRemove(id)
 	})
 }
 
-// skip commits one entry immediately, ahead of pending proposals and even without a quorum.
-func (c *Cluster) skip() {
+// forceCommit commits one entry immediately, ahead of pending proposals and even without a quorum.
+func (c *Cluster) forceCommit() {
 	c.commit++
 	c.last++
 	for _, p := range c.props {
@@ -281,7 +281,8 @@ func (c *Cluster) skip() {
 	}
 }
 
-// DivergeList gives one server a member list of its own; nil ends it.
+// DivergeList makes one server report this member list instead of the committed one. A nil list
+// restores the normal behaviour.
 func (c *Cluster) DivergeList(id cluster.ID, list []cluster.Member) {
 	c.change(func() {
 		c.knob(id).diverged = nil
@@ -303,8 +304,8 @@ func (c *Cluster) corrupt() bool {
 	return slices.ContainsFunc(c.alarms, func(a alarm) bool { return a.kind == "CORRUPT" })
 }
 
-// SetAlarm raises an alarm of a member, NOSPACE or CORRUPT; an empty kind ends
-// its alarms.
+// SetAlarm raises a NOSPACE or CORRUPT alarm for a member. An empty kind clears the member's
+// alarms.
 func (c *Cluster) SetAlarm(id cluster.ID, kind string) {
 	c.change(func() {
 		if kind == "" {
@@ -315,7 +316,7 @@ func (c *Cluster) SetAlarm(id cluster.ID, kind string) {
 	})
 }
 
-// disarm ends a member's alarms of a kind, empty for any.
+// disarm clears a member's alarms of this kind, or all of them if kind is empty.
 func (c *Cluster) disarm(id cluster.ID, kind string) {
 	c.alarms = slices.DeleteFunc(c.alarms, func(a alarm) bool { return a.id == id && (kind == "" || a.kind == kind) })
 }
@@ -324,7 +325,7 @@ func (c *Cluster) disarm(id cluster.ID, kind string) {
 // added but fail to start.
 func (c *Cluster) Undecided(on bool) { c.change(func() { c.undecided = on }) }
 
-// Downgrading says whether a downgrade of the cluster is under way.
+// Downgrading sets whether a downgrade of the cluster is in progress.
 func (c *Cluster) Downgrading(on bool) { c.change(func() { c.downgrading = on }) }
 
 // SnapshotJoin makes new members receive a snapshot instead of the log. Since 3.6, their client
@@ -346,7 +347,7 @@ func (c *Cluster) DropUncommitted(on bool) { c.change(func() { c.dropUncommitted
 // Put simulates n client writes. It has no effect unless there is a working leader.
 func (c *Cluster) Put(n int) {
 	c.change(func() {
-		if c.leads() {
+		if c.hasWorkingLeader() {
 			c.last += float64(n)
 		}
 	})

@@ -20,7 +20,7 @@ const clientPort = "2379"
 func clientURLs(peerURLs []string) []string {
 	var urls []string
 	for _, raw := range peerURLs {
-		u := raw + "-client" // of a unix socket
+		u := raw + "-client" // for a unix socket
 		if p, err := peerurl.Parse(raw); err == nil && !p.Unix() {
 			u = p.Scheme() + "://" + net.JoinHostPort(p.Host(), clientPort)
 		}
@@ -48,7 +48,7 @@ func hostPortOf(raw string) string {
 
 var addresses sync.Map // by URL
 
-func whereAll(urls []string) []string {
+func hostPorts(urls []string) []string {
 	var addrs []string
 	for _, u := range urls {
 		addrs = append(addrs, hostPortOf(u))
@@ -66,7 +66,7 @@ func (c *Cluster) onClientURL(url string) *process {
 	if p := c.listening(func(p *process) bool { return slices.Contains(p.host.clientAddrs, addr) }); p != nil {
 		return p
 	}
-	return c.listening(func(p *process) bool { return slices.Contains(whereAll(c.knob(p.id).clientURLs), addr) })
+	return c.listening(func(p *process) bool { return slices.Contains(hostPorts(c.knob(p.id).clientURLs), addr) })
 }
 
 // onPeerURL returns the server that responds at a peer URL.
@@ -78,9 +78,9 @@ func (c *Cluster) onPeerURL(url string) *process {
 	return c.listening(func(p *process) bool { return slices.Contains(p.host.peerAddrs, addr) })
 }
 
-func (c *Cluster) listening(there func(*process) bool) *process {
+func (c *Cluster) listening(match func(*process) bool) *process {
 	for _, h := range c.hosts {
-		if h.proc.open() && there(h.proc) {
+		if h.proc.open() && match(h.proc) {
 			return h.proc
 		}
 	}
@@ -88,7 +88,7 @@ func (c *Cluster) listening(there func(*process) bool) *process {
 }
 
 // onMetricsURL returns the server at t's metrics URL. Unless it is routed elsewhere, any such URL
-// leads to t's own server.
+// hasWorkingLeader to t's own server.
 func (c *Cluster) onMetricsURL(t cluster.Target) *process {
 	if id, ok := c.routes[hostPortOf(t.MetricsURL)]; ok {
 		return c.openProc(id)
@@ -96,7 +96,7 @@ func (c *Cluster) onMetricsURL(t cluster.Target) *process {
 	return c.openProc(t.ID)
 }
 
-// openProc is the server of a member, nil if nothing listens.
+// openProc returns a member's server if its ports are open, otherwise nil.
 func (c *Cluster) openProc(id cluster.ID) *process {
 	if p := c.proc(id); p.open() {
 		return p
@@ -110,8 +110,8 @@ func refused(url string) error {
 }
 
 var (
-	errNoURL  = reason.Within(cluster.ErrUnreachable, errors.New("no URL to ask is known"))
-	errBroken = errors.New("error reading from server: EOF") // the server ended during the call
+	errNoURL  = reason.Within(cluster.ErrUnreachable, errors.New("the server has no known URL"))
+	errBroken = errors.New("error reading from server: EOF") // the server stopped during the call
 )
 
 // endpoints returns the URLs of the targets, in order and without duplicates.
@@ -131,7 +131,7 @@ func (c *Cluster) endpoints(targets ...cluster.Target) []string {
 	return eps
 }
 
-// ownEndpoints are those of the caller's own client.
+// ownEndpoints returns the endpoints of the caller's client.
 func (c *Cluster) ownEndpoints() []string {
 	if c.own != nil {
 		return c.own
@@ -145,13 +145,13 @@ func (c *Cluster) ownEndpoints() []string {
 	return eps
 }
 
-// serves reports whether p's client port answers now.
+// serves reports whether p's client port currently responds.
 func (c *Cluster) serves(p *process) bool {
 	return p.serving && p.up() && !c.knob(p.id).silent
 }
 
 // first queries all URLs and returns the first success. It fails only after all have failed.
-func first[T any](urls []string, ask func(url string) (T, error)) (T, error) {
+func first[T any](urls []string, request func(url string) (T, error)) (T, error) {
 	var zero T
 	if len(urls) == 0 {
 		return zero, errNoURL
@@ -159,7 +159,7 @@ func first[T any](urls []string, ask func(url string) (T, error)) (T, error) {
 	waiting := false
 	var errs []error
 	for _, u := range urls {
-		v, err := ask(u)
+		v, err := request(u)
 		switch {
 		case err == nil:
 			return v, nil
@@ -181,8 +181,8 @@ func first[T any](urls []string, ask func(url string) (T, error)) (T, error) {
 	return zero, errors.Join(errs...)
 }
 
-// own wraps answer, so that first uses another member's response only as a fallback.
-func own[T any](at cluster.Target, answer func(*process) (T, error)) func(*process) (T, error) {
+// preferTarget wraps answer, so that first uses another member's response only as a fallback.
+func preferTarget[T any](at cluster.Target, answer func(*process) (T, error)) func(*process) (T, error) {
 	return func(p *process) (T, error) {
 		v, err := answer(p)
 		if err == nil && !at.Own() && p.id != at.ID {
@@ -196,21 +196,21 @@ func own[T any](at cluster.Target, answer func(*process) (T, error)) func(*proce
 // URLs.
 type otherResponse[T any] struct{ answer T }
 
-func (*otherResponse[T]) Error() string { return "another member answered" }
+func (*otherResponse[T]) Error() string { return "another member responded" }
 
 // onClient queries the server behind each client URL, once its port responds.
-func onClient[T any](c *Cluster, urls []string, ask func(*process) (T, error)) (T, error) {
+func onClient[T any](c *Cluster, urls []string, request func(*process) (T, error)) (T, error) {
 	return first(urls, func(u string) (T, error) {
 		if err := c.grpc(u); err != nil {
 			var zero T
 			return zero, err
 		}
-		return onPort(c, u, ask)
+		return onPort(c, u, request)
 	})
 }
 
 // onPort queries the server behind a client URL, once it responds.
-func onPort[T any](c *Cluster, u string, ask func(*process) (T, error)) (T, error) {
+func onPort[T any](c *Cluster, u string, request func(*process) (T, error)) (T, error) {
 	var zero T
 	p := c.onClientURL(u)
 	switch {
@@ -219,5 +219,5 @@ func onPort[T any](c *Cluster, u string, ask func(*process) (T, error)) (T, erro
 	case !c.serves(p):
 		return zero, errWait
 	}
-	return ask(p)
+	return request(p)
 }

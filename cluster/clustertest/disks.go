@@ -15,7 +15,7 @@ func (h *Host) AppliedIndex(ctx context.Context) (uint64, error) {
 	var index uint64
 	h.c.with(func() {
 		if h.data != nil {
-			index = uint64(h.data.applied + tiny)
+			index = uint64(h.data.applied + epsilon)
 		}
 	})
 	return index, ctx.Err()
@@ -34,7 +34,7 @@ func (h *Host) SwapData(other *Host) {
 }
 
 // FoundAgain stops all servers and starts the voter id as the only member of a cluster with a new
-// log. A second founding and a restore from a snapshot do this on the founding host if the
+// log. This happens if the first host is bootstrapped again or restored from a snapshot while the
 // initial-cluster-token is unchanged: the IDs stay the same. The other hosts keep their data.
 func (c *Cluster) FoundAgain(id cluster.ID) {
 	c.change(func() {
@@ -51,6 +51,6 @@ func (c *Cluster) FoundAgain(id cluster.ID) {
 		c.history, n.match, n.acked = nil, 1, 1
 		c.run(n)
 		c.leading = c.proc(id)
-		c.remember()
+		c.saveView()
 	})
 }

@@ -35,7 +35,7 @@ func Example() {
 func Example_installer() {
 	fake := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 	host := fake.Host("http://d:2380")
-	install := func() error { // yours, with the cluster.Client as a parameter
+	install := func() error { // the installer under test; pass it fake as its cluster.Client
 		j, err := learner.NewJoiner(fake, "m4", member.Config{Start: host.Start, StopMember: host.StopMember, DataDir: host})
 		if err != nil {
 			return err
@@ -45,8 +45,8 @@ func Example_installer() {
 	}
 	fake.FaultNext(clustertest.OpAdd, clustertest.Fault{After: context.DeadlineExceeded})
 	fmt.Println(install(), host.Running())
-	fmt.Println("members:", len(fake.Members()), "quorum lost:", fake.QuorumLost(), "votes given to the dead:", len(fake.VotesGivenToDead()))
+	fmt.Println("members:", len(fake.Members()), "quorum lost:", fake.QuorumLost(), "unsafe promotions:", len(fake.VotesGivenToDead()))
 	// Output:
 	// <nil> true
-	// members: 4 quorum lost: false votes given to the dead: 0
+	// members: 4 quorum lost: false unsafe promotions: 0
 }

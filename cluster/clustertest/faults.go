@@ -9,24 +9,24 @@ import (
 
 // Fault describes how one call fails. The zero value is no fault. Fields can be combined.
 type Fault struct {
-	// At restricts the fault to calls sent to this member; 0: to any.
+	// At restricts the fault to calls sent to this member; 0 matches all calls.
 	At cluster.ID
-	// OnCall runs when the call is made, before it has any effect: a crash of the
-	// caller (cancel its context), of a server ([Cluster.Kill]), anything.
+	// OnCall runs before the call has any effect. It can, for example, simulate a crash of the
+	// caller (cancel its context) or of a server ([Cluster.Kill]).
 	OnCall func()
 	// Slow is how long the call takes to reach a server.
 	Slow time.Duration
-	// Before is returned in place of a call: it has no effect.
+	// Before is returned before the request is sent, so the call has no effect.
 	Before error
-	// Hang loses the call: it has no effect, and hangs until its context ends.
+	// Hang drops the request: the call has no effect, and hangs until its context ends.
 	Hang bool
 	// Idle returns an empty, successful response at once; the call has no effect.
 	Idle bool
 	// Late lets the request reach the server this much later, even if the caller
 	// has given up by then.
 	Late time.Duration
-	// Reconnect loses the connection that carries a late request: what is sent after it
-	// arrives before it.
+	// Reconnect drops the connection of a request that Late delays, so later requests can overtake
+	// it.
 	Reconnect bool
 	// Duplicate sends the call twice, as clientv3 may, and returns the second response.
 	Duplicate bool
@@ -52,9 +52,8 @@ func newFaults() faults {
 	return faults{count: map[Op]int{}, nth: map[Op]map[int]Fault{}, queue: map[Op][]Fault{}, always: map[Op]Fault{}}
 }
 
-// Fault lets the nth call of an operation go wrong, counted from 1 over the life
-// of the cluster (or since ResetCalls), so that a run can be repeated with a
-// fault at each of its calls.
+// Fault injects f into the nth call of an operation. Calls are counted from 1, since New or
+// ResetCalls. A test can thus repeat a run with a fault at each of its calls.
 func (c *Cluster) Fault(op Op, nth int, f Fault) {
 	c.with(func() {
 		if c.nth[op] == nil {
@@ -64,22 +63,22 @@ func (c *Cluster) Fault(op Op, nth int, f Fault) {
 	})
 }
 
-// FaultNext lets the next calls of an operation go wrong, one after the other.
+// FaultNext injects the faults into the next calls of an operation, one fault per call.
 func (c *Cluster) FaultNext(op Op, fs ...Fault) {
 	c.with(func() { c.queue[op] = append(c.queue[op], fs...) })
 }
 
-// FaultAll lets all calls of an operation go wrong, those without a fault of
-// their own. The zero Fault ends it.
+// FaultAll injects f into every call of an operation that has no other fault. The zero Fault turns
+// this off.
 func (c *Cluster) FaultAll(op Op, f Fault) {
 	c.with(func() { c.always[op] = f })
 }
 
-// Deny lets all calls of an operation be refused with err, as auth does. A nil
-// err ends it.
+// Deny makes all calls of an operation fail with err, as if a permission were missing. A nil err
+// allows them again.
 func (c *Cluster) Deny(op Op, err error) { c.FaultAll(op, Fault{Before: err}) }
 
-// ClearFaults drops all faults to come.
+// ClearFaults removes all scheduled faults.
 func (c *Cluster) ClearFaults() {
 	c.with(func() {
 		count := c.faults.count
@@ -88,7 +87,7 @@ func (c *Cluster) ClearFaults() {
 	})
 }
 
-// take is the fault for this call, if any.
+// take counts a call and returns its fault, or the zero Fault.
 func (f *faults) take(op Op, at cluster.ID) Fault {
 	f.count[op]++
 	if nth, ok := f.nth[op][f.count[op]]; ok && nth.hits(at) {
@@ -108,7 +107,7 @@ func (f *faults) take(op Op, at cluster.ID) Fault {
 
 func (f Fault) hits(at cluster.ID) bool { return f.At == 0 || f.At == at }
 
-// record notes a call, and finds the fault that it meets.
+// record adds a call to the journal and returns the fault to inject.
 func (c *Cluster) record(call Call) (*record, Fault) {
 	r := &record{call}
 	var f Fault
@@ -170,21 +169,21 @@ func faulty[T any](ctx context.Context, f Fault, call func() (T, error)) (v T, e
 }
 
 // send waits for the response. A late request reaches the server even if ctx has ended.
-func send[T any](ctx context.Context, c *Cluster, f Fault, ask responder[T]) (T, error) {
+func send[T any](ctx context.Context, c *Cluster, f Fault, respond responder[T]) (T, error) {
 	if f.Late <= 0 {
-		return await(ctx, c, ask)
+		return await(ctx, c, respond)
 	}
 	var due time.Time
 	c.change(func() {
 		due = c.now.Add(f.Late)
-		c.at(due, func() { _, _ = ask(&wait{}) })
+		c.at(due, func() { _, _ = respond(&wait{}) })
 	})
 	return await(ctx, c, func(w *wait) (T, error) {
 		if c.now.Before(due) {
 			var zero T
 			return zero, errWait
 		}
-		return ask(w)
+		return respond(w)
 	})
 }
 

@@ -21,23 +21,23 @@ func TestFaultControlsErrorDelayAndEffectOfCall(t *testing.T) {
 		fault clustertest.Fault
 		want  error
 		takes time.Duration
-		added bool // when the call has returned
-		later bool // in the end
+		added bool // the member exists when the call returns
+		later bool // the member exists a minute later
 	}{
-		"none":             {added: true, later: true},
-		"before":           {fault: clustertest.Fault{Before: errInjected}, want: errInjected},
-		"after":            {fault: clustertest.Fault{After: errInjected}, want: errInjected, added: true, later: true},
-		"hang":             {fault: clustertest.Fault{Hang: true}, want: context.DeadlineExceeded, takes: 10 * time.Second},
-		"hang after":       {fault: clustertest.Fault{HangAfter: true}, want: context.DeadlineExceeded, takes: 10 * time.Second, added: true, later: true},
-		"slow":             {fault: clustertest.Fault{Slow: 3 * time.Second}, takes: 3 * time.Second, added: true, later: true},
-		"too slow":         {fault: clustertest.Fault{Slow: 30 * time.Second}, want: context.DeadlineExceeded, takes: 10 * time.Second},
-		"late":             {fault: clustertest.Fault{Late: 3 * time.Second}, takes: 3 * time.Second, added: true, later: true},
-		"too late":         {fault: clustertest.Fault{Late: 30 * time.Second}, want: context.DeadlineExceeded, takes: 10 * time.Second, later: true},
-		"twice":            {fault: clustertest.Fault{Duplicate: true}, want: rpctypes.ErrMemberExist, added: true, later: true},
-		"for another":      {fault: clustertest.Fault{At: 2, Before: errInjected}, added: true, later: true},
-		"for this one":     {fault: clustertest.Fault{At: 1, Before: errInjected}, want: errInjected},
-		"slow and lost":    {fault: clustertest.Fault{Slow: time.Second, After: errInjected}, want: errInjected, takes: time.Second, added: true, later: true},
-		"twice, both lost": {fault: clustertest.Fault{Duplicate: true, HangAfter: true}, want: context.DeadlineExceeded, takes: 10 * time.Second, added: true, later: true},
+		"no fault":               {added: true, later: true},
+		"error before effect":    {fault: clustertest.Fault{Before: errInjected}, want: errInjected},
+		"error after effect":     {fault: clustertest.Fault{After: errInjected}, want: errInjected, added: true, later: true},
+		"hang":                   {fault: clustertest.Fault{Hang: true}, want: context.DeadlineExceeded, takes: 10 * time.Second},
+		"hang after effect":      {fault: clustertest.Fault{HangAfter: true}, want: context.DeadlineExceeded, takes: 10 * time.Second, added: true, later: true},
+		"slow":                   {fault: clustertest.Fault{Slow: 3 * time.Second}, takes: 3 * time.Second, added: true, later: true},
+		"slow beyond deadline":   {fault: clustertest.Fault{Slow: 30 * time.Second}, want: context.DeadlineExceeded, takes: 10 * time.Second},
+		"late":                   {fault: clustertest.Fault{Late: 3 * time.Second}, takes: 3 * time.Second, added: true, later: true},
+		"late beyond deadline":   {fault: clustertest.Fault{Late: 30 * time.Second}, want: context.DeadlineExceeded, takes: 10 * time.Second, later: true},
+		"duplicate":              {fault: clustertest.Fault{Duplicate: true}, want: rpctypes.ErrMemberExist, added: true, later: true},
+		"fault at other member":  {fault: clustertest.Fault{At: 2, Before: errInjected}, added: true, later: true},
+		"fault at target member": {fault: clustertest.Fault{At: 1, Before: errInjected}, want: errInjected},
+		"slow, then error":       {fault: clustertest.Fault{Slow: time.Second, After: errInjected}, want: errInjected, takes: time.Second, added: true, later: true},
+		"duplicate, then hang":   {fault: clustertest.Fault{Duplicate: true, HangAfter: true}, want: context.DeadlineExceeded, takes: 10 * time.Second, added: true, later: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for how, set := range map[string]func(*clustertest.Cluster){
@@ -85,7 +85,7 @@ func TestFaultsHitCallsByNumberAndQueueOrder(t *testing.T) {
 			}
 			list(i)
 		}
-		assert.Equal(t, []int{2, 4, 5}, failed, "5 by its number, so the queue is one behind")
+		assert.Equal(t, []int{2, 4, 5}, failed, "call 5 has a numbered fault and must not consume a queued one")
 		list(7)
 		list(8)
 		assert.Equal(t, []int{2, 4, 5, 7}, failed)
@@ -136,8 +136,8 @@ func TestStaleFaultReturnsPreviousState(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Hour)
 		stale := clustertest.Fault{Stale: true}
-		id := aLearner(t, c, "http://b:2380")
-		serving(t, c, id)
+		id := startLearner(t, c, "http://b:2380")
+		waitServing(t, c, id)
 		require.NoError(t, c.Promote(ctx, at(c, 1), id))
 		for _, op := range []clustertest.Op{clustertest.OpList, clustertest.OpListAt, clustertest.OpPeerMembers, clustertest.OpStatus, clustertest.OpRead} {
 			c.FaultNext(op, stale)
@@ -163,7 +163,7 @@ func TestStaleFaultReturnsPreviousState(t *testing.T) {
 func TestCallStringShowsArgumentsAndError(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Minute)
-		id := aLearner(t, c, url(3))
+		id := startLearner(t, c, url(3))
 		c.ResetCalls()
 		time.Sleep(time.Second)
 		_, _ = c.Add(ctx, at(c, 1), []string{"http://x:2380", "http://y:2380"}, false)
@@ -194,7 +194,7 @@ func TestCallStringShowsArgumentsAndError(t *testing.T) {
 	})
 }
 
-func TestWritesAreThoseThatReachedTheCluster(t *testing.T) {
+func TestWritesOmitsRequestsThatReachedNoServer(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Second)
 		c.Deny(clustertest.OpAdd, rpctypes.ErrPermissionDenied)

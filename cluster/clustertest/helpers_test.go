@@ -46,7 +46,7 @@ func at(c *clustertest.Cluster, id cluster.ID) cluster.Target {
 
 func leader(c *clustertest.Cluster) cluster.Target { return at(c, c.Leader()) }
 
-// within is a context that ends after d.
+// within returns a context that ends after d.
 func within(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)
@@ -54,7 +54,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// spec is what an installer would start a member with.
+// spec returns a StartSpec that matches the current member list.
 func spec(c *clustertest.Cluster, id cluster.ID, name string) member.StartSpec {
 	s := member.StartSpec{Name: name, MemberID: id, ClusterID: clustertest.ClusterID}
 	var initial []string
@@ -85,17 +85,17 @@ func start(t *testing.T, c *clustertest.Cluster, id cluster.ID) {
 	require.NoError(t, c.Start(t.Context(), spec(c, id, "m"+id.String())))
 }
 
-// aLearner adds one, starts it, and waits until it has caught up.
-func aLearner(t *testing.T, c *clustertest.Cluster, url string) cluster.ID {
+// startLearner adds a learner, starts it, and waits until it has caught up.
+func startLearner(t *testing.T, c *clustertest.Cluster, url string) cluster.ID {
 	t.Helper()
 	id := add(t, c, url, true)
 	start(t, c, id)
-	caughtUp(t, c, id)
+	waitCaughtUp(t, c, id)
 	return id
 }
 
-// caughtUp waits until a read through the member succeeds.
-func caughtUp(t *testing.T, c *clustertest.Cluster, id cluster.ID) {
+// waitCaughtUp waits until a read through the member succeeds.
+func waitCaughtUp(t *testing.T, c *clustertest.Cluster, id cluster.ID) {
 	t.Helper()
 	ctx := within(t, time.Hour)
 	for {
@@ -108,8 +108,8 @@ func caughtUp(t *testing.T, c *clustertest.Cluster, id cluster.ID) {
 	}
 }
 
-// serving waits until the member's client port answers.
-func serving(t *testing.T, c *clustertest.Cluster, id cluster.ID) {
+// waitServing waits until the member's client port responds.
+func waitServing(t *testing.T, c *clustertest.Cluster, id cluster.ID) {
 	t.Helper()
 	for {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

@@ -16,12 +16,12 @@ import (
 type Host struct {
 	c                      *Cluster
 	urls                   []string
-	peerAddrs, clientAddrs []string        // where it listens
-	version                version.Version // zero: the cluster's
-	quota                  int64           // bytes; 0: etcd's own
-	data                   *data           // nil: no WAL
+	peerAddrs, clientAddrs []string        // listen addresses
+	version                version.Version // zero for the cluster's default
+	quota                  int64           // in bytes; 0 for etcd's default
+	data                   *data           // nil if there is no WAL
 	damage                 string
-	proc                   *process // nil: nothing runs
+	proc                   *process // nil if no server is running
 	exit                   *cluster.ExitError
 }
 
@@ -34,16 +34,16 @@ type data struct {
 	progress
 }
 
-// progress is how far a server has got.
+// progress is a server's replication state.
 type progress struct {
-	log      float64 // received
+	log      float64 // last index received
 	applied  float64
-	snapshot bool    // it has restored one
-	bytes    float64 // received, for the metrics
+	snapshot bool    // a snapshot has been restored
+	bytes    float64 // bytes received, for the metrics
 }
 
-// Host is the machine with these peer URLs; it is made if there is none. One
-// argument may hold several, separated by commas.
+// Host returns the machine with these peer URLs, and creates it if necessary. An argument may hold
+// several URLs, separated by commas.
 func (c *Cluster) Host(peerURLs ...string) *Host {
 	var h *Host
 	c.with(func() { h = c.host(split(peerURLs)) })
@@ -59,11 +59,11 @@ func (c *Cluster) HostOf(id cluster.ID) *Host {
 
 func (c *Cluster) host(urls []string) *Host {
 	for _, h := range c.hosts {
-		if shares(h.urls, urls) {
+		if shareURL(h.urls, urls) {
 			return h
 		}
 	}
-	h := &Host{c: c, urls: slices.Clone(urls), peerAddrs: whereAll(urls), clientAddrs: whereAll(clientURLs(urls))}
+	h := &Host{c: c, urls: slices.Clone(urls), peerAddrs: hostPorts(urls), clientAddrs: hostPorts(clientURLs(urls))}
 	c.hosts = append(c.hosts, h)
 	return h
 }
@@ -86,21 +86,21 @@ func (c *Cluster) hostOf(id cluster.ID) *Host {
 	return nil
 }
 
-func shares(as, bs []string) bool {
+func shareURL(as, bs []string) bool {
 	return slices.ContainsFunc(as, func(a string) bool {
 		return slices.ContainsFunc(bs, func(b string) bool { return peerurl.Same(a, b) })
 	})
 }
 
-// Stop fits [member.Config]: it stops the server and keeps the data. Called by the library,
-// it acts as [Host.StopMember] for the removed member, as the hooks of package manifest do.
+// Stop is a hook for [member.Config]. It stops the server and keeps the data. If the library calls
+// it, it acts as [Host.StopMember] for the removed member, like the hooks of package manifest.
 func (h *Host) Stop(ctx context.Context) error {
 	spec, _ := member.StopTarget(ctx)
 	return h.StopMember(ctx, spec)
 }
 
-// StopMember fits [member.Config]: it stops the server, unless that runs as another member
-// than spec.MemberID. A zero MemberID matches every server.
+// StopMember is a hook for [member.Config]. It stops the server if its member ID is spec.MemberID.
+// A zero MemberID matches every server.
 func (h *Host) StopMember(ctx context.Context, spec member.StartSpec) error {
 	_, err := do(h.c, ctx, Call{Op: OpStop, ID: h.member()}, func(*record, Fault) responder[none] {
 		return func(*wait) (none, error) {
@@ -129,8 +129,8 @@ func (h *Host) member() cluster.ID {
 	return id
 }
 
-// Exited fits [member.Config]: how the last server ended by itself, nil while one
-// runs or was never started.
+// Exited is a hook for [member.Config]. It returns the exit status if the last server exited by
+// itself, otherwise nil.
 func (h *Host) Exited(context.Context) *cluster.ExitError {
 	var e *cluster.ExitError
 	h.c.with(func() { e = h.exit })
@@ -180,7 +180,7 @@ func (h *Host) wipe() {
 	h.data, h.damage = nil, ""
 }
 
-// Damage lets the data directory hold something unreadable.
+// Damage stops the server and makes the data directory unreadable for the given reason.
 func (h *Host) Damage(reason string) {
 	h.c.change(func() {
 		h.wipe()
@@ -189,18 +189,18 @@ func (h *Host) Damage(reason string) {
 }
 
 // SetData replaces the data directory with one that has the given cluster and member ID.
-func (h *Host) SetData(fake, id cluster.ID) {
+func (h *Host) SetData(clusterID, id cluster.ID) {
 	h.c.change(func() {
 		h.wipe()
-		h.data = &data{cluster: fake, id: id}
+		h.data = &data{cluster: clusterID, id: id}
 	})
 }
 
-// SetQuota is the --quota-backend-bytes of the host's servers, from now on; 0 is etcd's
-// own, 2 GiB. The fake shows it and raises no alarm for it: that is [Cluster.SetAlarm].
+// SetQuota sets --quota-backend-bytes for the host; 0 means etcd's default of 2 GiB. The quota
+// appears in the status and metrics but is not enforced. Use [Cluster.SetAlarm] to raise NOSPACE.
 func (h *Host) SetQuota(bytes int64) { h.c.change(func() { h.quota = bytes }) }
 
-// SetVersion says which etcd the host's servers run, from now on.
+// SetVersion sets the etcd version of the host's current and future servers.
 func (h *Host) SetVersion(v string) {
 	h.c.change(func() { h.version = version.MustParse(v) })
 }

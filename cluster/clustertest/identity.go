@@ -14,7 +14,7 @@ import (
 func (c *Cluster) Who(ctx context.Context, url string, clusterID, m cluster.ID) (cluster.Answer, error) {
 	return do(c, ctx, Call{Op: OpWho, At: m, URLs: []string{url}}, func(r *record, _ Fault) responder[cluster.Answer] {
 		return func(*wait) (cluster.Answer, error) {
-			if w, there, _ := c.web(url); there {
+			if w, isWeb, _ := c.web(url); isWeb {
 				return c.webAnswer(w, url, clusterID)
 			}
 			if p := c.onPeerURL(url); p != nil && !c.noPeerRead {
@@ -25,9 +25,9 @@ func (c *Cluster) Who(ctx context.Context, url string, clusterID, m cluster.ID) 
 					return cluster.Answer{}, errWait
 				}
 				r.Reached = true
-				return c.answer(p, url, clusterID, m), nil
+				return c.identityResponse(p, url, clusterID, m), nil
 			}
-			p, other := c.behind(url, m)
+			p, other := c.serverAt(url, m)
 			switch {
 			case p == nil || c.knob(p.id).hidden:
 				return cluster.Answer{}, refused(url)
@@ -44,8 +44,8 @@ func (c *Cluster) Who(ctx context.Context, url string, clusterID, m cluster.ID) 
 	})
 }
 
-// behind returns the server at a client or metrics URL, and whether it differs from member m.
-func (c *Cluster) behind(url string, m cluster.ID) (p *process, other bool) {
+// serverAt returns the server at a client or metrics URL, and whether it differs from member m.
+func (c *Cluster) serverAt(url string, m cluster.ID) (p *process, other bool) {
 	p = c.onClientURL(url)
 	if p == nil {
 		p = c.onMetricsURL(cluster.Target{Member: cluster.Member{ID: m}, MetricsURL: url})
@@ -67,9 +67,9 @@ func (c *Cluster) webAnswer(w Web, url string, clusterID cluster.ID) (cluster.An
 	return a, nil
 }
 
-// answer returns the response of p's peer port to the identity check. The server looks for m among
-// its peers, which exclude itself.
-func (c *Cluster) answer(p *process, url string, clusterID, m cluster.ID) cluster.Answer {
+// identityResponse returns the response of p's peer port to the identity check. The server looks
+// for m among its peers, which exclude itself.
+func (c *Cluster) identityResponse(p *process, url string, clusterID, m cluster.ID) cluster.Answer {
 	a := cluster.Answer{URL: url, Way: "peer", Conn: p.conn(),
 		Reply: cluster.Reply{Version: c.versionOf(p).String(), ClusterID: p.host.data.cluster.String()}}
 	listed := p.id == m && !c.removed[m] || slices.ContainsFunc(c.viewOf(p), func(one cluster.Member) bool { return one.ID == m })
@@ -92,7 +92,7 @@ func (c *Cluster) answer(p *process, url string, clusterID, m cluster.ID) cluste
 // behindPeerURL returns the server at a peer URL. It fails if that server is unreachable or differs
 // from t.
 func (c *Cluster) behindPeerURL(url string, t cluster.Target) (*process, error) {
-	if web, there, _ := c.web(url); there {
+	if web, isWeb, _ := c.web(url); isWeb {
 		a, err := c.webAnswer(web, url, t.ClusterID)
 		if err == nil {
 			err = a.Err(t.ClusterID, t.ID)
@@ -108,8 +108,8 @@ func (c *Cluster) behindPeerURL(url string, t cluster.Target) (*process, error) 
 	case !p.up():
 		return nil, errWait
 	}
-	of := cmp.Or(t.ClusterID, p.host.data.cluster)
-	return p, c.answer(p, url, of, t.ID).Err(of, t.ID)
+	clusterID := cmp.Or(t.ClusterID, p.host.data.cluster)
+	return p, c.identityResponse(p, url, clusterID, t.ID).Err(clusterID, t.ID)
 }
 
 // conn names the connections to a process.

@@ -52,8 +52,8 @@ func (c *Cluster) countHeartbeats(p *process, seconds float64) {
 	}
 }
 
-// meetAll updates every server's connection metrics.
-func (c *Cluster) meetAll() {
+// updatePeerMetrics updates every server's connection metrics.
+func (c *Cluster) updatePeerMetrics() {
 	for _, p := range c.servers() {
 		for _, n := range c.nodes {
 			if !c.activeSince(p, n.ID).IsZero() {
@@ -70,25 +70,25 @@ func (c *Cluster) meetAll() {
 	}
 }
 
-// unreached reports whether the others' own dials to a member fail.
-func (c *Cluster) unreached(id cluster.ID) bool { return c.knob(id).oneWay }
+// inboundBlocked reports whether connections from the peers to a member are blocked.
+func (c *Cluster) inboundBlocked(id cluster.ID) bool { return c.knob(id).oneWay }
 
-// countsOf returns p's metrics about its peers.
-func (c *Cluster) countsOf(p *process) map[cluster.ID]cluster.Peer {
-	c.meetAll()
+// peerMetrics returns p's metrics about its peers.
+func (c *Cluster) peerMetrics(p *process) map[cluster.ID]cluster.Peer {
+	c.updatePeerMetrics()
 	var peers map[cluster.ID]cluster.Peer
 	for id, v := range p.peers {
 		if peers == nil {
 			peers = map[cluster.ID]cluster.Peer{}
 		}
-		told := cluster.Peer{Met: v.met, Active: v.active, Disconnected: v.lost, Received: uint64(v.bytes)}
-		if since := c.activeSince(p, id); !since.IsZero() && !c.unreached(id) && c.now.Sub(since) >= firstProbe {
-			told.RoundTrips = 0.001
+		peer := cluster.Peer{Met: v.met, Active: v.active, Disconnected: v.lost, Received: uint64(v.bytes)}
+		if since := c.activeSince(p, id); !since.IsZero() && !c.inboundBlocked(id) && c.now.Sub(since) >= firstProbe {
+			peer.RoundTrips = 0.001
 		}
 		if to := c.proc(id); to != nil && p.id == c.leader {
-			told.Broken = to.failed
+			peer.Broken = to.failed
 		}
-		peers[id] = told
+		peers[id] = peer
 	}
 	return peers
 }

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// readURLs normalises and sorts the peer URLs of an add, like etcd's types.NewURLs. It returns
+// normaliseURLs normalises and sorts the peer URLs of an add, like etcd's types.NewURLs. It returns
 // nil if one of them is invalid.
-func readURLs(raw []string) []string {
+func normaliseURLs(raw []string) []string {
 	var urls []string
 	for _, r := range raw {
 		u, err := url.Parse(strings.TrimSpace(r))

@@ -25,47 +25,47 @@ func TestPromoteAppliesEtcdChecks(t *testing.T) {
 	}{
 		"a learner that has caught up": {id: l},
 		"an unknown member":            {id: 9, want: rpctypes.ErrMemberNotFound},
-		"an unknown member, old":       {id: 9, version: "3.4.13", want: rpctypes.ErrMemberNotFound},
+		"an unknown member, 3.4.13":    {id: 9, version: "3.4.13", want: rpctypes.ErrMemberNotFound},
 		"a voter":                      {id: 2, want: rpctypes.ErrMemberNotLearner},
 		"the leader":                   {id: 1, want: rpctypes.ErrMemberNotLearner},
 		"a voter that lags": {id: 2, want: rpctypes.ErrMemberLearnerNotReady,
 			before: func(_ *testing.T, c *clustertest.Cluster) { c.Lag(2, 5) }},
-		"a learner two of twelve behind": {id: l, want: rpctypes.ErrMemberLearnerNotReady,
+		"learner lacks 2 of 12 entries": {id: l, want: rpctypes.ErrMemberLearnerNotReady,
 			before: func(_ *testing.T, c *clustertest.Cluster) { c.Lag(l, 2) }},
-		"a learner one of twelve behind": {id: l,
+		"learner lacks 1 of 12 entries": {id: l,
 			before: func(_ *testing.T, c *clustertest.Cluster) { c.Lag(l, 1) }},
-		"a learner a million of ten behind": {id: l,
+		"learner lacks 1 million of 10 million entries": {id: l,
 			before: func(_ *testing.T, c *clustertest.Cluster) { c.Put(10_000_000); c.Lag(l, 1_000_000) }},
 		"a learner that has received all and applied nothing": {id: l,
 			before: func(_ *testing.T, c *clustertest.Cluster) { c.LagApply(l, 1000) }},
 		"a dead learner": {id: l, before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(l) }},
 		"a dead learner, after an election": {id: l, want: rpctypes.ErrMemberLearnerNotReady,
 			before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(l); c.SetLeader(2); c.SetLeader(1) }},
-		"a paused learner": {id: l, before: func(_ *testing.T, c *clustertest.Cluster) { c.Pause(l) }},
-		"a cut learner":    {id: l, before: func(_ *testing.T, c *clustertest.Cluster) { c.CutPeer(l) }},
+		"a paused learner":      {id: l, before: func(_ *testing.T, c *clustertest.Cluster) { c.Pause(l) }},
+		"a partitioned learner": {id: l, before: func(_ *testing.T, c *clustertest.Cluster) { c.CutPeer(l) }},
 		"with one dead voter of three": {id: l,
 			before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(2) }},
 		"with unstarted voters": {id: l, want: rpctypes.ErrMemberNotEnoughStarted,
 			before: func(_ *testing.T, c *clustertest.Cluster) { c.SetName(2, ""); c.SetName(3, "") }},
-		"the rules off, with unstarted voters": {id: l,
+		"strict check off, with unstarted voters": {id: l,
 			before: func(_ *testing.T, c *clustertest.Cluster) {
 				c.SetName(2, "")
 				c.SetName(3, "")
 				c.SetStrict(false)
 			}},
-		"through a follower":              {id: l, via: 2},
-		"unknown through a follower":      {id: 9, via: 2, want: rpctypes.ErrMemberNotFound},
-		"a voter through a follower":      {id: 3, via: 2, want: rpctypes.ErrMemberNotLearner},
-		"lagging through a follower":      {id: l, via: 2, want: rpctypes.ErrMemberLearnerNotReady, before: func(_ *testing.T, c *clustertest.Cluster) { c.Lag(l, 5) }},
-		"through the learner":             {id: l, via: l, want: rpctypes.ErrGRPCNotSupportedForLearner},
-		"a leader with a backlog":         {id: l, want: rpctypes.ErrTimeoutWaitAppliedIndex, takes: time.Second, before: func(_ *testing.T, c *clustertest.Cluster) { c.LagApply(1, 3) }},
-		"a leader with a backlog, 3.5.6":  {id: l, version: "3.5.6", want: context.DeadlineExceeded, takes: 30 * time.Second, before: func(_ *testing.T, c *clustertest.Cluster) { c.LagApply(1, 3) }},
-		"other reasons, through follower": {id: l, via: 2, want: rpctypes.ErrTimeout, takes: 7 * time.Second, before: func(_ *testing.T, c *clustertest.Cluster) { c.SetName(2, ""); c.SetName(3, "") }},
+		"through a follower":                   {id: l, via: 2},
+		"unknown member through a follower":    {id: 9, via: 2, want: rpctypes.ErrMemberNotFound},
+		"a voter through a follower":           {id: 3, via: 2, want: rpctypes.ErrMemberNotLearner},
+		"lagging learner through a follower":   {id: l, via: 2, want: rpctypes.ErrMemberLearnerNotReady, before: func(_ *testing.T, c *clustertest.Cluster) { c.Lag(l, 5) }},
+		"through the learner":                  {id: l, via: l, want: rpctypes.ErrGRPCNotSupportedForLearner},
+		"a leader with a backlog":              {id: l, want: rpctypes.ErrTimeoutWaitAppliedIndex, takes: time.Second, before: func(_ *testing.T, c *clustertest.Cluster) { c.LagApply(1, 3) }},
+		"a leader with a backlog, 3.5.6":       {id: l, version: "3.5.6", want: context.DeadlineExceeded, takes: 30 * time.Second, before: func(_ *testing.T, c *clustertest.Cluster) { c.LagApply(1, 3) }},
+		"unstarted voters, through a follower": {id: l, via: 2, want: rpctypes.ErrTimeout, takes: 7 * time.Second, before: func(_ *testing.T, c *clustertest.Cluster) { c.SetName(2, ""); c.SetName(3, "") }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
-				aLearner(t, c, url(l))
-				serving(t, c, l)
+				startLearner(t, c, url(l))
+				waitServing(t, c, l)
 				if tc.version != "" {
 					c.SetVersion(0, tc.version)
 				}
@@ -97,7 +97,7 @@ func TestPromoteWithSingleVoterFailsOnEarlyEtcd34(t *testing.T) {
 	for version, want := range map[string]error{"3.4.3": rpctypes.ErrMemberNotEnoughStarted, "3.4.4": nil, "3.6.16": nil} {
 		bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 			c.SetVersion(0, version)
-			id := aLearner(t, c, "http://b:2380")
+			id := startLearner(t, c, "http://b:2380")
 			assert.ErrorIs(t, c.Promote(within(t, time.Second), at(c, 1), id), want, version)
 		})
 	}
@@ -115,7 +115,7 @@ func TestUpdateClearsLearnerFlagOnAffectedReleases(t *testing.T) {
 	for version, keeps := range map[string]bool{"3.4.45": false, "3.5.30": false, "3.5.31": true, "3.6.11": false, "3.6.12": true, "3.7.0": true} {
 		bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 			c.SetVersion(0, version)
-			id := aLearner(t, c, url(4))
+			id := startLearner(t, c, url(4))
 			time.Sleep(time.Second)
 			require.NoError(t, c.Update(within(t, time.Second), at(c, 1), id, []string{"http://d:2390"}))
 			m, _ := c.Member(id)
@@ -124,7 +124,7 @@ func TestUpdateClearsLearnerFlagOnAffectedReleases(t *testing.T) {
 			if keeps {
 				return
 			}
-			assert.Len(t, c.LiveVoters(), 3, "it has no vote in raft")
+			assert.Len(t, c.LiveVoters(), 3, "the member must remain a learner in raft")
 			time.Sleep(time.Second)
 			assert.ErrorIs(t, c.Promote(within(t, time.Second), at(c, 1), id), rpctypes.ErrMemberNotLearner)
 		})
@@ -147,20 +147,20 @@ func TestUnsafePromotionsAreRecorded(t *testing.T) {
 		before func(c *clustertest.Cluster)
 		want   []string
 	}{
-		"healthy": {func(*clustertest.Cluster) {}, nil},
-		"dead":    {func(c *clustertest.Cluster) { c.Kill(2) }, []string{"member 2 was given a vote: no server runs as it"}},
-		"paused":  {func(c *clustertest.Cluster) { c.Pause(2) }, []string{"member 2 was given a vote: its server is stopped or about to crash"}},
-		"cut":     {func(c *clustertest.Cluster) { c.CutPeer(2) }, []string{"member 2 was given a vote: its peer link is cut"}},
-		"lagging": {func(c *clustertest.Cluster) { c.LagApply(2, 7) }, []string{"member 2 was given a vote: it has applied 5 of 13"}},
-		"slow":    {func(c *clustertest.Cluster) { c.ApplyRate(2, 10); c.Put(1) }, nil},
+		"healthy":     {func(*clustertest.Cluster) {}, nil},
+		"dead":        {func(c *clustertest.Cluster) { c.Kill(2) }, []string{"member 2 was promoted unsafely: its server is not running"}},
+		"paused":      {func(c *clustertest.Cluster) { c.Pause(2) }, []string{"member 2 was promoted unsafely: its server is paused or about to crash"}},
+		"partitioned": {func(c *clustertest.Cluster) { c.CutPeer(2) }, []string{"member 2 was promoted unsafely: its peer link is cut"}},
+		"lagging":     {func(c *clustertest.Cluster) { c.LagApply(2, 7) }, []string{"member 2 was promoted unsafely: it has applied 5 of 13 entries"}},
+		"slow":        {func(c *clustertest.Cluster) { c.ApplyRate(2, 10); c.Put(1) }, nil},
 		"too slow": {func(c *clustertest.Cluster) { c.Put(1000); c.ApplyRate(2, 100); c.LagApply(2, 0); c.Put(100) },
-			[]string{"member 2 was given a vote: it has applied 1012 of 1113, 1.0 s behind"}},
+			[]string{"member 2 was promoted unsafely: it has applied 1012 of 1113 entries, 1.0 s behind"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 				c.Timing.Commit = 0
-				id := aLearner(t, c, "http://b:2380")
-				serving(t, c, id)
+				id := startLearner(t, c, "http://b:2380")
+				waitServing(t, c, id)
 				tc.before(c)
 				require.NoError(t, c.Promote(within(t, time.Second), at(c, 1), id))
 				assert.Equal(t, tc.want, c.VotesGivenToDead())

@@ -22,7 +22,7 @@ func TestOnlyLocalReadsSucceedWithoutQuorum(t *testing.T) {
 		assert.False(t, c.HasQuorum())
 
 		_, err := c.List(within(t, time.Second), at(c, 1))
-		assert.ErrorIs(t, err, context.DeadlineExceeded, "the leader does not know yet")
+		assert.ErrorIs(t, err, context.DeadlineExceeded, "the leader has not noticed the lost quorum yet")
 		time.Sleep(time.Second)
 		assert.Zero(t, c.Leader())
 		for name, call := range map[string]func(context.Context) error{
@@ -60,7 +60,7 @@ func TestOnlyLocalReadsSucceedWithoutQuorum(t *testing.T) {
 		}), float64(100*time.Millisecond))
 		_, err = c.List(within(t, time.Second), at(c, 1))
 		assert.NoError(t, err)
-		assert.True(t, c.QuorumLost(), "once lost is remembered")
+		assert.True(t, c.QuorumLost(), "QuorumLost must stay true after the recovery")
 	})
 }
 
@@ -93,7 +93,7 @@ func TestAddingSecondVoterLosesQuorumUntilItStarts(t *testing.T) {
 			}
 		})
 		assert.InDelta(t, 8*time.Second, healed, float64(200*time.Millisecond))
-		serving(t, c, id)
+		waitServing(t, c, id)
 		m, _ := c.Member(id)
 		assert.Equal(t, "m2", m.Name)
 		assert.Len(t, c.LiveVoters(), 2)
@@ -106,15 +106,15 @@ func TestWriteWithoutQuorumMayBeAppliedLater(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 				c.DropUncommitted(drop)
 				id := add(t, c, "http://b:2380", false)
-				err := c.Remove(within(t, time.Second), at(c, 1), id) // the leader does not know yet
+				err := c.Remove(within(t, time.Second), at(c, 1), id) // the leader has not noticed the lost quorum yet
 				require.ErrorIs(t, err, context.DeadlineExceeded)
 				time.Sleep(time.Hour)
-				assert.Len(t, c.Members(), 2, "never without quorum")
+				assert.Len(t, c.Members(), 2, "the removal must wait for a quorum")
 
 				start(t, c, id)
 				time.Sleep(time.Minute)
-				_, there := c.Member(id)
-				assert.Equal(t, drop, there)
+				_, listed := c.Member(id)
+				assert.Equal(t, drop, listed)
 				calls := c.Writes()
 				assert.Equal(t, !drop, calls[len(calls)-1].Applied)
 			})
@@ -127,17 +127,17 @@ func TestKilledLeaderIsReplacedAfterElectionTimeout(t *testing.T) {
 		c.Kill(1)
 		st, err := c.Status(within(t, time.Second), at(c, 2))
 		require.NoError(t, err)
-		assert.Equal(t, cluster.ID(1), st.Leader, "nobody knows yet")
+		assert.Equal(t, cluster.ID(1), st.Leader, "followers must report the old leader until the election")
 		go func() {
 			_, err := c.Read(within(t, time.Minute), at(c, 2))
 			assert.ErrorContains(t, err, "leader changed")
 		}()
 		go func() {
 			err := c.Promote(within(t, time.Minute), at(c, 3), 9)
-			assert.ErrorIs(t, err, rpctypes.ErrMemberNotFound, "it asked the new leader")
+			assert.ErrorIs(t, err, rpctypes.ErrMemberNotFound, "the promotion must be forwarded to the new leader")
 		}()
 		go func() {
-			assert.ErrorIs(t, barrier(c, within(t, time.Minute), at(c, 2)), rpctypes.ErrTimeout, "what was sent to the old one is lost")
+			assert.ErrorIs(t, barrier(c, within(t, time.Minute), at(c, 2)), rpctypes.ErrTimeout, "a proposal sent to the old leader must time out")
 		}()
 		time.Sleep(1100 * time.Millisecond)
 		assert.Equal(t, cluster.ID(2), c.Leader())
@@ -154,7 +154,7 @@ func TestKilledLeaderIsReplacedAfterElectionTimeout(t *testing.T) {
 	})
 }
 
-// A leader that is killed and comes back at once does not lead.
+// A leader loses its leadership even if it restarts immediately.
 func TestLeaderRestartCausesElection(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		c.Kill(1)
@@ -177,17 +177,17 @@ func TestPartitionedVoterLosesLeaderAndServesStaleList(t *testing.T) {
 		assert.Equal(t, cluster.ID(1), st.Leader)
 		time.Sleep(2 * time.Second)
 		st, err = c.Status(within(t, time.Second), at(c, 3))
-		require.NoError(t, err, "its client port answers")
+		require.NoError(t, err, "the partitioned voter's client port must respond")
 		assert.Zero(t, st.Leader)
 		_, err = c.List(within(t, time.Second), at(c, 3))
 		assert.ErrorIs(t, err, rpctypes.ErrNoLeader)
 		_, err = c.List(within(t, time.Second), at(c, 3), at(c, 2))
-		assert.NoError(t, err, "another target answers")
+		assert.NoError(t, err, "List must fall back to the second target")
 
 		add(t, c, url(4), true)
 		l, err := c.ListAt(within(t, time.Second), at(c, 3))
 		require.NoError(t, err)
-		assert.Len(t, l.Members, 3, "its own list is a stale one")
+		assert.Len(t, l.Members, 3, "the partitioned voter must return its stale list")
 		c.HealPeer(3)
 		l, err = c.ListAt(within(t, time.Second), at(c, 3))
 		require.NoError(t, err)
@@ -204,20 +204,20 @@ func TestPartitionedLeaderLosesItsProposal(t *testing.T) {
 		assert.Equal(t, cluster.ID(2), c.Leader())
 		c.HealPeer(1)
 		time.Sleep(time.Minute)
-		assert.Len(t, c.Members(), 3, "its proposal was overwritten")
+		assert.Len(t, c.Members(), 3, "the old leader's proposal must be discarded")
 	})
 }
 
 // A learner never campaigns, so it keeps reporting its last leader.
 func TestPartitionedLearnerReportsHealthyStatusButFailsReads(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
-		id := aLearner(t, c, "http://b:2380")
-		serving(t, c, id)
-		for name, gone := range map[string]func(){
+		id := startLearner(t, c, "http://b:2380")
+		waitServing(t, c, id)
+		for name, disconnect := range map[string]func(){
 			"cut":           func() { c.CutPeer(id) },
 			"leader paused": func() { c.HealPeer(id); c.Pause(1) },
 		} {
-			gone()
+			disconnect()
 			time.Sleep(20 * time.Second)
 			st, err := c.Status(within(t, time.Second), at(c, id))
 			require.NoError(t, err)
@@ -243,10 +243,9 @@ func TestSingleVoterKeepsQuorumWhenPartitioned(t *testing.T) {
 	})
 }
 
-// A voter that has not received the log yet holds up every commit that needs it.
-func TestALaggingVoterHoldsUpWrites(t *testing.T) {
+func TestLaggingVoterDelaysWritesIfQuorumNeedsIt(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
-		id := aLearner(t, c, "http://b:2380")
+		id := startLearner(t, c, "http://b:2380")
 		require.NoError(t, c.Promote(within(t, time.Second), at(c, 1), id))
 		c.ReceiveRate(id, 100)
 		c.Put(300)

@@ -15,25 +15,25 @@ type raft struct {
 	term      uint64
 	leader    cluster.ID // as seen by all connected members
 	leading   *process   // leader's process; a restart ends its leadership
-	last      float64    // of the leader's log
+	last      float64    // last index of the leader's log
 	commit    float64
-	termStart float64   // the first entry of this term; nothing is read before its commit
-	confIndex float64   // the last membership change proposed
-	confDone  time.Time // when the last one was applied
+	termStart float64   // first index of this term; reads wait until it is committed
+	confIndex float64   // index of the last proposed membership change
+	confDone  time.Time // when the last membership change was applied
 	props     []*proposal
 	electAt   time.Time // when a lost leader or quorum is detected; otherwise zero
 }
 
-// proposal is an entry that does something when it is committed.
+// proposal is a log entry with a function that runs when the entry is committed.
 type proposal struct {
 	index float64
-	ready time.Time // not committed before
+	ready time.Time // earliest time of the commit
 	conf  bool      // a membership change
 	apply func() error
 	lost  bool // dropped by raft without a response
 	done  bool // committed and applied
 	err   error
-	from  *record // the call behind it
+	from  *record // call that caused the proposal; nil if there is none
 }
 
 // propose appends an entry at the leader.
@@ -41,7 +41,7 @@ func (c *Cluster) propose(p *proposal) {
 	c.dirty = true
 	c.last++
 	p.index, p.ready = c.last, c.now.Add(c.Timing.Commit)
-	if p.conf && c.changing() {
+	if p.conf && c.confChangePending() {
 		// Raft allows one pending membership change. It replaces a second one with an empty entry,
 		// and that request gets no response.
 		p.lost = true
@@ -54,23 +54,23 @@ func (c *Cluster) propose(p *proposal) {
 	c.after(c.Timing.Commit, nil)
 }
 
-// changing reports whether raft still considers a membership change pending on the leader.
-func (c *Cluster) changing() bool {
+// confChangePending reports whether raft still considers a membership change pending on the leader.
+func (c *Cluster) confChangePending() bool {
 	leader := c.proc(c.leader)
-	if leader == nil || c.confIndex > leader.host.data.applied+tiny {
+	if leader == nil || c.confIndex > leader.host.data.applied+epsilon {
 		return true
 	}
 	return !c.can(leader, version.ChangesBackToBack) && c.now.Before(c.confDone.Add(c.Timing.Advance))
 }
 
-// raftMoments adds the time of the next election to w.
-func (c *Cluster) raftMoments(w *wait) {
+// electionWakeups adds the time of the next election to w.
+func (c *Cluster) electionWakeups(w *wait) {
 	if !c.electAt.IsZero() {
 		w.until(c.electAt)
 	}
 }
 
-// voters are the members that count for quorum, whatever the list says.
+// voters returns the voters of the raft configuration, which can differ from the member list.
 func (c *Cluster) voters() []*node {
 	var vs []*node
 	for _, n := range c.nodes {
@@ -87,7 +87,7 @@ func quorumOf(n int) int { return n/2 + 1 }
 // only voter.
 func (c *Cluster) live(n *node) bool {
 	p := c.proc(n.ID)
-	return n.voter && p.up() && !p.alone && !c.now.Before(p.hears) && (!c.knob(n.ID).cut || len(c.voters()) == 1)
+	return n.voter && p.up() && !p.alone && !c.now.Before(p.firstContact) && (!c.knob(n.ID).cut || len(c.voters()) == 1)
 }
 
 func (c *Cluster) liveVoters() []*node {
@@ -98,24 +98,25 @@ func (c *Cluster) hasQuorum() bool {
 	return len(c.liveVoters()) >= quorumOf(len(c.voters()))
 }
 
-// leads reports whether there is a leader that can do its work.
-func (c *Cluster) leads() bool { return c.leaderLives() && c.hasQuorum() }
+// hasWorkingLeader reports whether the leader is alive and has a quorum.
+func (c *Cluster) hasWorkingLeader() bool { return c.leaderLives() && c.hasQuorum() }
 
 func (c *Cluster) leaderLives() bool {
 	n := c.node(c.leader)
 	return n != nil && c.live(n) && c.proc(n.ID) == c.leading
 }
 
-// lead notices a lost leader or quorum, and elects, one election timeout late.
-func (c *Cluster) lead() bool {
-	lost := c.leader != 0 && !c.leads()
+// updateLeader handles a lost leader or quorum after the timeout, and elects a new leader if
+// possible. It reports whether the state changed.
+func (c *Cluster) updateLeader() bool {
+	lost := c.leader != 0 && !c.hasWorkingLeader()
 	electable := c.leader == 0 && c.hasQuorum()
 	switch {
 	case !lost && !electable:
 		c.electAt = time.Time{}
 		return false
 	case c.electAt.IsZero():
-		c.electAt = c.now.Add(c.patience())
+		c.electAt = c.now.Add(c.detectionTime())
 	}
 	if c.now.Before(c.electAt) {
 		return false
@@ -128,16 +129,15 @@ func (c *Cluster) lead() bool {
 	return true
 }
 
-// patience returns the time needed to detect a lost leader or quorum.
-func (c *Cluster) patience() time.Duration {
+// detectionTime returns the time needed to detect a lost leader or quorum.
+func (c *Cluster) detectionTime() time.Duration {
 	if c.leaderLives() {
 		return c.Timing.StepDown
 	}
 	return c.Timing.Election
 }
 
-// stepDown ends the leadership. A learner never campaigns, so it goes on to name
-// the leader it knew.
+// stepDown ends the leadership. Learners never campaign, so they keep reporting the old leader.
 func (c *Cluster) stepDown() {
 	c.leader = 0
 	for _, n := range c.nodes {
@@ -147,7 +147,7 @@ func (c *Cluster) stepDown() {
 	}
 }
 
-// candidate is the live voter with the longest log.
+// candidate returns the live voter with the longest log.
 func (c *Cluster) candidate() *node {
 	var best *node
 	for _, n := range c.liveVoters() {
@@ -158,10 +158,10 @@ func (c *Cluster) candidate() *node {
 	return best
 }
 
-// elect makes n the leader. Entries that it has not received are gone, and what
-// the old leader knew of the others' logs is gone with it.
+// elect makes n the leader. It discards the uncommitted entries that n lacks, and resets the
+// replication progress of all members.
 func (c *Cluster) elect(n *node) {
-	keep := math.Max(c.commit, math.Floor(c.proc(n.ID).log()+tiny))
+	keep := math.Max(c.commit, math.Floor(c.proc(n.ID).log()+epsilon))
 	if c.dropUncommitted {
 		keep = c.commit
 	}
@@ -194,13 +194,13 @@ func (c *Cluster) truncate(index float64) {
 	}
 }
 
-// commitNext commits as far as a quorum has received, one proposal at most: a
-// membership change counts for the entries behind it.
+// commitNext commits the entries that a quorum has received. It stops after one proposal, because a
+// membership change alters the quorum for later entries.
 func (c *Cluster) commitNext() bool {
-	if c.commit >= c.last || !c.leads() {
+	if c.commit >= c.last || !c.hasWorkingLeader() {
 		return false
 	}
-	upTo := c.received()
+	upTo := c.quorumIndex()
 	var p *proposal
 	if len(c.props) > 0 && c.props[0].index <= upTo {
 		p, upTo = c.props[0], c.props[0].index
@@ -230,11 +230,11 @@ func (c *Cluster) applyProposal(p *proposal) {
 	}
 }
 
-// received is the index up to which a quorum of voters has the log.
-func (c *Cluster) received() float64 {
+// quorumIndex returns the highest index that a quorum of voters has acknowledged.
+func (c *Cluster) quorumIndex() float64 {
 	var acks []float64
 	for _, n := range c.voters() {
-		acks = append(acks, math.Floor(n.acked+tiny))
+		acks = append(acks, math.Floor(n.acked+epsilon))
 	}
 	slices.Sort(acks)
 	return acks[len(acks)-quorumOf(len(acks))]

@@ -14,50 +14,50 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// errLearner is a learner's refusal, as the client shows it.
+// errLearner is the error that clientv3 returns if a learner refuses a request.
 var errLearner = rpctypes.Error(rpctypes.ErrGRPCNotSupportedForLearner)
 
 // List implements [cluster.Client].
 func (c *Cluster) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
 	call := Call{Op: OpList}
-	var of cluster.ID
+	var clusterID cluster.ID
 	if len(from) > 0 {
-		call.At, of = from[0].ID, from[0].ClusterID
+		call.At, clusterID = from[0].ID, from[0].ClusterID
 	}
-	var one cluster.Target // preferred responder; zero for any
+	var preferred cluster.Target // preferred responder; zero for any
 	if len(from) == 1 {
-		one = from[0]
+		preferred = from[0]
 	}
 	return do(c, ctx, call, func(r *record, f Fault) responder[cluster.List] {
-		barriers := map[*process]*barrier{}
+		pending := map[*process]*indexRead{}
 		return func(w *wait) (cluster.List, error) {
-			return onClient(c, c.endpoints(from...), own(one, func(p *process) (cluster.List, error) {
+			return onClient(c, c.endpoints(from...), preferTarget(preferred, func(p *process) (cluster.List, error) {
 				r.Reached = true
-				if err := checkClusterID(p, of); err != nil {
+				if err := checkClusterID(p, clusterID); err != nil {
 					return cluster.List{}, err
 				}
 				if f.Stale {
 					return c.staleList(p), nil
 				}
-				return c.listThrough(p, barriers, w)
+				return c.listThrough(p, pending, w)
 			}))
 		}
 	})
 }
 
-func (c *Cluster) listThrough(p *process, barriers map[*process]*barrier, w *wait) (cluster.List, error) {
-	b := barriers[p]
+func (c *Cluster) listThrough(p *process, pending map[*process]*indexRead, w *wait) (cluster.List, error) {
+	b := pending[p]
 	if b == nil {
 		if err := c.intercept(p); err != nil {
 			return cluster.List{}, err
 		}
-		b = c.newBarrier(p)
-		barriers[p] = b
+		b = c.newIndexRead(p)
+		pending[p] = b
 		if !c.can(p, version.LinearizableMemberList) && c.corrupt() {
 			return cluster.List{}, rpctypes.ErrCorrupt // from the key read that precedes the list before 3.5
 		}
 	}
-	if err := b.pass(w); err != nil {
+	if err := b.poll(w); err != nil {
 		return cluster.List{}, err
 	}
 	return c.listOf(p), nil
@@ -75,7 +75,7 @@ func (c *Cluster) intercept(p *process) error {
 	return nil
 }
 
-// isLearner reports whether p finds itself a learner in its own list.
+// isLearner reports whether p is a learner in its local member list.
 func (c *Cluster) isLearner(p *process) bool {
 	for _, m := range c.viewOf(p) {
 		if m.ID == p.id {
@@ -101,7 +101,7 @@ func (c *Cluster) staleList(p *process) cluster.List {
 func (c *Cluster) ListAt(ctx context.Context, at cluster.Target) (cluster.List, error) {
 	return do(c, ctx, Call{Op: OpListAt, At: at.ID}, func(r *record, f Fault) responder[cluster.List] {
 		return func(*wait) (cluster.List, error) {
-			return onClient(c, c.endpoints(at), own(at, func(p *process) (cluster.List, error) {
+			return onClient(c, c.endpoints(at), preferTarget(at, func(p *process) (cluster.List, error) {
 				r.Reached = true
 				switch {
 				case c.isLearner(p):
@@ -115,19 +115,19 @@ func (c *Cluster) ListAt(ctx context.Context, at cluster.Target) (cluster.List, 
 	})
 }
 
-// checkClusterID returns an error if p belongs to a cluster other than of.
-func checkClusterID(p *process, of cluster.ID) error {
-	if of == 0 || p.host.data.cluster == of {
+// checkClusterID returns an error if p belongs to a cluster other than want. 0 matches any.
+func checkClusterID(p *process, want cluster.ID) error {
+	if want == 0 || p.host.data.cluster == want {
 		return nil
 	}
-	return fmt.Errorf("%w: a server of cluster %s answers, and %s is meant", cluster.ErrWrongCluster, p.host.data.cluster, of)
+	return fmt.Errorf("%w: the server belongs to cluster %s, expected %s", cluster.ErrWrongCluster, p.host.data.cluster, want)
 }
 
 // Status implements [cluster.Client].
 func (c *Cluster) Status(ctx context.Context, at cluster.Target) (cluster.Status, error) {
 	return do(c, ctx, Call{Op: OpStatus, At: at.ID}, func(r *record, f Fault) responder[cluster.Status] {
 		return func(*wait) (cluster.Status, error) {
-			return onClient(c, c.endpoints(at), own(at, func(p *process) (cluster.Status, error) {
+			return onClient(c, c.endpoints(at), preferTarget(at, func(p *process) (cluster.Status, error) {
 				r.Reached = true
 				return c.status(p, f.Stale), nil
 			}))
@@ -140,8 +140,8 @@ func (c *Cluster) status(p *process, stale bool) cluster.Status {
 	st := cluster.Status{
 		ID: p.id, ClusterID: p.host.data.cluster, Version: v.String(),
 		Leader: p.leader, Term: c.term,
-		Index:   uint64(min(c.commit, p.log()) + tiny),
-		Applied: uint64(p.host.data.applied + tiny),
+		Index:   uint64(min(c.commit, p.log()) + epsilon),
+		Applied: uint64(p.host.data.applied + epsilon),
 		DBSize:  c.database + entryBytes*int64(p.host.data.applied),
 		Learner: c.isLearner(p),
 		Errors:  c.statusErrors(p),
@@ -187,19 +187,19 @@ func (c *Cluster) statusErrors(p *process) []string {
 func (c *Cluster) Read(ctx context.Context, through cluster.Target) (cluster.ReadAnswer, error) {
 	call := Call{Op: OpRead, At: through.ID}
 	return do(c, ctx, call, func(r *record, f Fault) responder[cluster.ReadAnswer] {
-		o := &reading{c: c, r: r, through: through, stale: f.Stale, barriers: map[*process]*barrier{}}
+		o := &reading{c: c, r: r, through: through, stale: f.Stale, pending: map[*process]*indexRead{}}
 		return o.step
 	})
 }
 
-// reading is one linearizable read through a member. The first way that exists is
-// taken, as the real client does.
+// reading is one linearizable read on a member. Like the real client, it prefers the peer port,
+// then the metrics port, then the client port.
 type reading struct {
-	c        *Cluster
-	r        *record
-	through  cluster.Target
-	stale    bool
-	barriers map[*process]*barrier // of each server that is asked
+	c       *Cluster
+	r       *record
+	through cluster.Target
+	stale   bool
+	pending map[*process]*indexRead // pending read of each server
 }
 
 func (o *reading) step(w *wait) (cluster.ReadAnswer, error) {
@@ -222,9 +222,9 @@ func (o *reading) step(w *wait) (cluster.ReadAnswer, error) {
 	})
 }
 
-// healthAt is the linearizable /health at a URL that leads to p.
+// healthAt simulates a /health request to url, including the check that p is the target.
 func (o *reading) healthAt(way, url string, w *wait, p *process) (cluster.ReadAnswer, error) {
-	if web, there, err := o.c.web(url); there {
+	if web, isWeb, err := o.c.web(url); isWeb {
 		if err == nil {
 			err = cluster.Answer{Reply: cluster.Reply{Status: web.Status}, URL: url, Way: "metrics", Identity: cluster.NoEtcd}.Err(o.through.ClusterID, o.through.ID)
 		}
@@ -242,7 +242,7 @@ func (o *reading) healthAt(way, url string, w *wait, p *process) (cluster.ReadAn
 	return cluster.ReadAnswer{Way: way, URL: url, Conn: p.conn()}, o.health(p, w)
 }
 
-// errNoPath says that a web server has no such path.
+// errNoPath means that a web server has no such path.
 var errNoPath = errors.New("clustertest: not found")
 
 // peer models /downgrade/enabled on a peer port. The result has an empty Way on 3.4, which lacks
@@ -251,22 +251,22 @@ func (o *reading) peer(url string, w *wait) (cluster.ReadAnswer, error) {
 	c := o.c
 	p, err := c.behindPeerURL(url, o.through)
 	switch {
-	case err != nil && o.barriers[p] == nil: // a read in progress has already passed the identity check
+	case err != nil && o.pending[p] == nil: // a read in progress has already passed the identity check
 		return cluster.ReadAnswer{}, err
 	case !c.can(p, version.ReadThroughPeer):
 		return cluster.ReadAnswer{}, nil
 	}
-	err = o.pass(p, w)
+	err = o.poll(p, w)
 	if err != nil && !errors.Is(err, errWait) {
 		return cluster.ReadAnswer{}, &cluster.Unready{Status: http.StatusInternalServerError, Text: fmt.Sprintf("failed linearized read: %v\n", err)}
 	}
 	return cluster.ReadAnswer{ClusterID: p.host.data.cluster, Way: "peer", URL: url, Conn: p.conn(), Version: c.versionOf(p).String(), Downgrading: c.downgrading}, err
 }
 
-// health is the linearizable /health?exclude=NOSPACE.
+// health simulates the linearizable /health?exclude=NOSPACE.
 func (o *reading) health(p *process, w *wait) error {
 	c := o.c
-	switch begun := o.barriers[p] != nil; {
+	switch begun := o.pending[p] != nil; {
 	case !p.up():
 		return errWait
 	case !begun && c.corrupt():
@@ -274,28 +274,28 @@ func (o *reading) health(p *process, w *wait) error {
 	case !begun && p.leader == 0:
 		return c.unhealthy(p, "RAFT NO LEADER")
 	}
-	err := o.pass(p, w)
+	err := o.poll(p, w)
 	if err != nil && !errors.Is(err, errWait) {
 		return c.unhealthy(p, "RANGE ERROR:"+err.Error())
 	}
 	return err
 }
 
-// pass is nil once p has read.
-func (o *reading) pass(p *process, w *wait) error {
+// poll starts or continues the linearizable read on p, and returns nil once it has succeeded.
+func (o *reading) poll(p *process, w *wait) error {
 	o.r.Reached = true
 	if o.stale {
 		return nil
 	}
-	b := o.barriers[p]
+	b := o.pending[p]
 	if b == nil {
-		b = o.c.newBarrier(p)
+		b = o.c.newIndexRead(p)
 		if !o.c.can(p, version.ReadThroughPeer) {
 			b.limit = healthTimeout
 		}
-		o.barriers[p] = b
+		o.pending[p] = b
 	}
-	err := b.pass(w)
+	err := b.poll(w)
 	if errors.Is(err, rpctypes.ErrTimeout) {
 		err = context.DeadlineExceeded // the HTTP handler's deadline expires first
 	}
@@ -310,39 +310,39 @@ func (c *Cluster) unhealthy(p *process, why string) error {
 	return &cluster.Unready{Status: http.StatusServiceUnavailable, Text: text}
 }
 
-// barrier is one linearizable read through a server: the read index comes from
-// the leader, and must then be applied.
-type barrier struct {
-	c       *Cluster
-	p       *process
-	asked   time.Time
-	limit   time.Duration
-	leaders int // of p when it was asked
-	index   float64
-	got     bool
+// indexRead is one linearizable read on a server. The server gets the read index from the leader and
+// waits until it has applied that index.
+type indexRead struct {
+	c             *Cluster
+	p             *process
+	start         time.Time
+	limit         time.Duration
+	leaderChanges int // p's count when the read started
+	index         float64
+	hasIndex      bool
 }
 
-func (c *Cluster) newBarrier(p *process) *barrier {
-	return &barrier{c: c, p: p, asked: c.now, limit: requestTimeout, leaders: p.leaders}
+func (c *Cluster) newIndexRead(p *process) *indexRead {
+	return &indexRead{c: c, p: p, start: c.now, limit: requestTimeout, leaderChanges: p.leaderChanges}
 }
 
-// pass returns nil once the read index is applied. It fails if the leader changes before the index
+// poll returns nil once the read index is applied. It fails if the leader changes before the index
 // is known, or after b.limit.
-func (b *barrier) pass(w *wait) error {
+func (b *indexRead) poll(w *wait) error {
 	c, p := b.c, b.p
 	if p.alone {
 		return nil
 	}
-	if !b.got && p.leaders != b.leaders {
+	if !b.hasIndex && p.leaderChanges != b.leaderChanges {
 		return rpctypes.ErrLeaderChanged
 	}
-	if !b.got && c.contact(p) && c.leads() && c.commit >= c.termStart {
-		b.index, b.got = c.commit, true
+	if !b.hasIndex && c.inContact(p) && c.hasWorkingLeader() && c.commit >= c.termStart {
+		b.index, b.hasIndex = c.commit, true
 	}
-	if b.got && c.applied(p, b.index, w) {
+	if b.hasIndex && c.applied(p, b.index, w) {
 		return nil
 	}
-	if end := b.asked.Add(b.limit); c.now.Before(end) {
+	if end := b.start.Add(b.limit); c.now.Before(end) {
 		w.until(end)
 		return errWait
 	}
@@ -378,13 +378,13 @@ func (c *Cluster) Metrics(ctx context.Context, at cluster.Target) (cluster.Metri
 			}
 			if at.MetricsURL == "" {
 				return first(c.endpoints(at), func(u string) (cluster.Metrics, error) {
-					if _, there, err := c.web(u); there {
+					if _, isWeb, err := c.web(u); isWeb {
 						return cluster.Metrics{}, err
 					}
-					return onPort(c, u, own(at, answer))
+					return onPort(c, u, preferTarget(at, answer))
 				})
 			}
-			if _, there, err := c.web(at.MetricsURL); there {
+			if _, isWeb, err := c.web(at.MetricsURL); isWeb {
 				return cluster.Metrics{}, err
 			}
 			p := c.onMetricsURL(at)
@@ -405,8 +405,8 @@ func (c *Cluster) metrics(p *process) cluster.Metrics {
 	m := cluster.Metrics{
 		ServerID:  p.id,
 		Learner:   n != nil && !n.voter && !d.snapshot,
-		Peers:     c.countsOf(p),
-		Applied:   uint64(d.applied + tiny),
+		Peers:     c.peerMetrics(p),
+		Applied:   uint64(d.applied + epsilon),
 		Received:  uint64(d.bytes),
 		Receiving: p.snap != nil && p.snap.index > 0,
 		Failed:    p.failed,

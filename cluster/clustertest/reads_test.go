@@ -20,8 +20,8 @@ const learnerRefusal = "etcdserver: rpc not supported for learner"
 func TestLearnerRefusesListsAndWrites(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Minute)
-		id := aLearner(t, c, "http://b:2380")
-		serving(t, c, id)
+		id := startLearner(t, c, "http://b:2380")
+		waitServing(t, c, id)
 		_, err := c.List(ctx, at(c, id))
 		assert.ErrorContains(t, err, learnerRefusal)
 		_, err = c.ListAt(ctx, at(c, id))
@@ -46,29 +46,29 @@ func TestListUsesFirstRespondingServer(t *testing.T) {
 		want   cluster.ID
 		err    error
 	}{
-		"all live":          {func(*clustertest.Cluster) {}, 1, nil},
-		"the first is dead": {func(c *clustertest.Cluster) { c.Kill(1) }, 2, nil},
-		"the first hangs":   {func(c *clustertest.Cluster) { c.Pause(1) }, 2, nil},
-		"two are silent":    {func(c *clustertest.Cluster) { c.Silent(1, true); c.Silent(2, true) }, 3, nil},
-		"all are dead":      {func(c *clustertest.Cluster) { c.Kill(1); c.Kill(2); c.Kill(3) }, 0, syscall.ECONNREFUSED},
+		"all live":              {func(*clustertest.Cluster) {}, 1, nil},
+		"the first is dead":     {func(c *clustertest.Cluster) { c.Kill(1) }, 2, nil},
+		"the first hangs":       {func(c *clustertest.Cluster) { c.Pause(1) }, 2, nil},
+		"two client ports hang": {func(c *clustertest.Cluster) { c.Silent(1, true); c.Silent(2, true) }, 3, nil},
+		"all are dead":          {func(c *clustertest.Cluster) { c.Kill(1); c.Kill(2); c.Kill(3) }, 0, syscall.ECONNREFUSED},
 		"some are dead, one hangs": {func(c *clustertest.Cluster) { c.Kill(1); c.Kill(2); c.Silent(3, true) }, 0,
 			context.DeadlineExceeded},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for own, targets := range map[string]func(c *clustertest.Cluster) []cluster.Target{
-				"own":   func(*clustertest.Cluster) []cluster.Target { return []cluster.Target{{}} },
-				"named": func(c *clustertest.Cluster) []cluster.Target { return []cluster.Target{at(c, 1), at(c, 2), at(c, 3)} },
+			for kind, targets := range map[string]func(c *clustertest.Cluster) []cluster.Target{
+				"caller's endpoints": func(*clustertest.Cluster) []cluster.Target { return []cluster.Target{{}} },
+				"explicit targets":   func(c *clustertest.Cluster) []cluster.Target { return []cluster.Target{at(c, 1), at(c, 2), at(c, 3)} },
 			} {
 				bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 					tc.before(c)
 					time.Sleep(3 * time.Second) // for an election
 					l, err := c.List(within(t, time.Second), targets(c)...)
 					if tc.err != nil {
-						assert.ErrorIs(t, err, tc.err, own)
+						assert.ErrorIs(t, err, tc.err, kind)
 						return
 					}
-					require.NoError(t, err, own)
-					assert.Equal(t, tc.want, l.By, own)
+					require.NoError(t, err, kind)
+					assert.Equal(t, tc.want, l.By, kind)
 				})
 			}
 		})
@@ -76,16 +76,16 @@ func TestListUsesFirstRespondingServer(t *testing.T) {
 }
 
 func TestPendingCallReturnsWhenServerResumes(t *testing.T) {
-	for name, tc := range map[string]struct{ stop, goOn func(c *clustertest.Cluster) }{
-		"resumed":          {func(c *clustertest.Cluster) { c.Pause(1) }, func(c *clustertest.Cluster) { c.Resume(1) }},
-		"no longer silent": {func(c *clustertest.Cluster) { c.Silent(1, true) }, func(c *clustertest.Cluster) { c.Silent(1, false) }},
+	for name, tc := range map[string]struct{ stop, resume func(c *clustertest.Cluster) }{
+		"paused server":    {func(c *clustertest.Cluster) { c.Pause(1) }, func(c *clustertest.Cluster) { c.Resume(1) }},
+		"hung client port": {func(c *clustertest.Cluster) { c.Silent(1, true) }, func(c *clustertest.Cluster) { c.Silent(1, false) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 				tc.stop(c)
 				go func() {
 					time.Sleep(500 * time.Millisecond)
-					tc.goOn(c)
+					tc.resume(c)
 				}()
 				assert.Equal(t, 500*time.Millisecond, took(func() {
 					_, err := c.Status(within(t, time.Minute), at(c, 1))
@@ -119,20 +119,20 @@ func TestSharedClientURLReachesOneServer(t *testing.T) {
 		for id := cluster.ID(1); id <= 3; id++ {
 			st, err := c.Status(within(t, time.Second), at(c, id))
 			require.NoError(t, err)
-			assert.Equal(t, cluster.ID(1), st.ID, "asked %d", id)
+			assert.Equal(t, cluster.ID(1), st.ID, "request to member %d", id)
 		}
 		c.Route("http://127.0.0.1:2379", 3)
 		st, err := c.Status(within(t, time.Second), at(c, 1))
 		require.NoError(t, err)
 		assert.Equal(t, cluster.ID(3), st.ID)
 
-		to := at(c, 2) // what Config.ClientURLs would say
+		to := at(c, 2) // as if ClientConfig.Endpoints had set the URLs
 		to.ClientURLs = []string{"http://127.0.0.1:2379", "http://b:2379"}
 		st, err = c.Status(within(t, time.Second), to)
 		require.NoError(t, err)
-		assert.Equal(t, cluster.ID(2), st.ID, "the right one is looked for")
+		assert.Equal(t, cluster.ID(2), st.ID, "Status must prefer the target member's response")
 		_, err = c.List(within(t, time.Second), cluster.Target{})
-		assert.NoError(t, err, "the caller's own endpoints are the real ones")
+		assert.NoError(t, err, "the caller's endpoints must still work")
 	})
 }
 
@@ -145,9 +145,9 @@ func TestCallsFailForDeadOrMissingURLs(t *testing.T) {
 		_, err = c.Read(ctx, at(c, id))
 		assert.ErrorIs(t, err, syscall.ECONNREFUSED)
 		_, err = c.Status(ctx, cluster.Target{Member: cluster.Member{ID: id}})
-		assert.ErrorContains(t, err, "no URL")
+		assert.ErrorContains(t, err, "no known URL")
 		_, err = c.List(ctx)
-		assert.ErrorContains(t, err, "no URL", "nobody was named")
+		assert.ErrorContains(t, err, "no known URL", "List needs at least one target")
 		c.OwnEndpoints("http://nowhere:2379")
 		_, err = c.List(ctx, cluster.Target{})
 		assert.ErrorIs(t, err, syscall.ECONNREFUSED)
@@ -179,15 +179,15 @@ func TestReadChoosesPortByVersionAndSettings(t *testing.T) {
 				answer, err := c.Read(within(t, time.Second), to)
 				require.NoError(t, err)
 				assert.NotEmpty(t, answer.URL)
-				who, err := c.Who(within(t, time.Second), answer.URL, clustertest.ClusterID, id)
+				identity, err := c.Who(within(t, time.Second), answer.URL, clustertest.ClusterID, id)
 				require.NoError(t, err)
-				assert.Equal(t, cluster.TheMember, who.Identity)
-				assert.Equal(t, answer.Conn, who.Conn)
+				assert.Equal(t, cluster.TheMember, identity.Identity)
+				assert.Equal(t, answer.Conn, identity.Conn)
 				answer.URL, answer.Conn = "", ""
 				assert.Equal(t, tc.want, answer)
 				c.Silent(id, true)
 				_, err = c.Read(within(t, time.Second), to)
-				assert.Equal(t, tc.want.Way == "client", err != nil, "only the client way needs the client port")
+				assert.Equal(t, tc.want.Way == "client", err != nil, "a hung client port must affect only the reads that use it")
 			})
 		})
 	}
@@ -200,12 +200,12 @@ func TestHealthReadReportsFailureReason(t *testing.T) {
 		want    *cluster.Unready
 		takes   time.Duration
 	}{
-		"CORRUPT":        {"3.6.16", func(c *clustertest.Cluster) { c.SetAlarm(1, "CORRUPT") }, &cluster.Unready{Status: 503, Text: `{"health":"false","reason":"ALARM CORRUPT"}`}, 0},
-		"CORRUPT, 3.4":   {"3.4.45", func(c *clustertest.Cluster) { c.SetAlarm(1, "CORRUPT") }, &cluster.Unready{Status: 503, Text: `{"health":"false"}`}, 0},
-		"NOSPACE":        {"3.6.16", func(c *clustertest.Cluster) { c.SetAlarm(1, "NOSPACE") }, nil, 0},
-		"no leader":      {"3.6.16", func(c *clustertest.Cluster) { c.Kill(1); time.Sleep(3 * time.Second) }, &cluster.Unready{Status: 503, Text: `{"health":"false","reason":"RAFT NO LEADER"}`}, 0},
-		"no contact":     {"3.6.16", func(c *clustertest.Cluster) { c.CutPeer(2) }, &cluster.Unready{Status: 503, Text: `{"health":"false","reason":"RANGE ERROR:context deadline exceeded"}`}, 7 * time.Second},
-		"no contact 3.4": {"3.4.45", func(c *clustertest.Cluster) { c.CutPeer(2) }, &cluster.Unready{Status: 503, Text: `{"health":"false"}`}, time.Second},
+		"CORRUPT":          {"3.6.16", func(c *clustertest.Cluster) { c.SetAlarm(1, "CORRUPT") }, &cluster.Unready{Status: 503, Text: `{"health":"false","reason":"ALARM CORRUPT"}`}, 0},
+		"CORRUPT, 3.4":     {"3.4.45", func(c *clustertest.Cluster) { c.SetAlarm(1, "CORRUPT") }, &cluster.Unready{Status: 503, Text: `{"health":"false"}`}, 0},
+		"NOSPACE":          {"3.6.16", func(c *clustertest.Cluster) { c.SetAlarm(1, "NOSPACE") }, nil, 0},
+		"no leader":        {"3.6.16", func(c *clustertest.Cluster) { c.Kill(1); time.Sleep(3 * time.Second) }, &cluster.Unready{Status: 503, Text: `{"health":"false","reason":"RAFT NO LEADER"}`}, 0},
+		"partitioned":      {"3.6.16", func(c *clustertest.Cluster) { c.CutPeer(2) }, &cluster.Unready{Status: 503, Text: `{"health":"false","reason":"RANGE ERROR:context deadline exceeded"}`}, 7 * time.Second},
+		"partitioned, 3.4": {"3.4.45", func(c *clustertest.Cluster) { c.CutPeer(2) }, &cluster.Unready{Status: 503, Text: `{"health":"false"}`}, time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 2, func(t *testing.T, c *clustertest.Cluster) {
@@ -228,10 +228,10 @@ func TestHealthReadReportsFailureReason(t *testing.T) {
 }
 
 // Entries that are committed after the read has started must not delay it.
-func TestReadWaitsForWhatWasCommitted(t *testing.T) {
+func TestReadWaitsUntilEarlierCommitsAreApplied(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
-		id := aLearner(t, c, "http://b:2380")
-		serving(t, c, id)
+		id := startLearner(t, c, "http://b:2380")
+		waitServing(t, c, id)
 		c.ApplyRate(id, 100)
 		c.Put(200)
 		go func() {
@@ -245,14 +245,14 @@ func TestReadWaitsForWhatWasCommitted(t *testing.T) {
 		assert.InDelta(t, 7*time.Second, took(func() {
 			_, err := c.Read(within(t, time.Minute), at(c, id))
 			var unready *cluster.Unready
-			assert.ErrorAs(t, err, &unready, "ten more seconds are needed")
+			assert.ErrorAs(t, err, &unready, "the read must time out, because the learner is 10s behind")
 		}), float64(10*time.Millisecond))
 	})
 }
 
 func TestReadFailsOnStoppedOrKilledMember(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
-		id := aLearner(t, c, "http://b:2380")
+		id := startLearner(t, c, "http://b:2380")
 		c.Pause(id)
 		_, err := c.Read(within(t, time.Minute), at(c, id))
 		assert.ErrorIs(t, err, context.DeadlineExceeded)
@@ -284,7 +284,7 @@ func TestStatusReportsAlarmsAndDowngrade(t *testing.T) {
 		c.SetVersion(0, "3.5.35")
 		st, err = c.Status(ctx, at(c, 1))
 		require.NoError(t, err)
-		assert.False(t, st.Downgrading, "3.5 does not tell")
+		assert.False(t, st.Downgrading, "the status of 3.5 has no downgrade field")
 		c.SetVersion(0, "3.3.27")
 		st, err = c.Status(ctx, at(c, 1))
 		require.NoError(t, err)
@@ -295,8 +295,8 @@ func TestStatusReportsAlarmsAndDowngrade(t *testing.T) {
 
 func TestDivergeListAffectsOneServer(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
-		own := c.Members()[:2]
-		c.DivergeList(3, own)
+		diverged := c.Members()[:2]
+		c.DivergeList(3, diverged)
 		for id, want := range map[cluster.ID]int{1: 3, 2: 3, 3: 2} {
 			l, err := c.ListAt(within(t, time.Second), at(c, id))
 			require.NoError(t, err)
@@ -317,7 +317,7 @@ func TestMetricsReportPeerConnections(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, cluster.Metrics{ServerID: 1, Applied: 10, Received: 1000, Quota: 2 << 30, Began: time.Now().Add(-time.Hour), Peers: map[cluster.ID]cluster.Peer{2: {Met: true, Active: true, RoundTrips: 0.001}}}, m)
 
-		id := aLearner(t, c, url(3))
+		id := startLearner(t, c, url(3))
 		c.AddRaw(cluster.Member{PeerURLs: []string{url(4)}})
 		c.Kill(2)
 		c.Pause(id)
@@ -325,8 +325,8 @@ func TestMetricsReportPeerConnections(t *testing.T) {
 		require.NoError(t, err)
 		assert.False(t, m.Peers[2].Active)
 		assert.EqualValues(t, 1, m.Peers[2].Disconnected)
-		assert.True(t, m.Peers[id].Active, "a paused one stays connected")
-		assert.NotContains(t, m.Peers, cluster.ID(4), "one that never ran is not known")
+		assert.True(t, m.Peers[id].Active, "a paused peer must count as connected")
+		assert.NotContains(t, m.Peers, cluster.ID(4), "an unstarted member must be absent from the metrics")
 
 		to := at(c, 1)
 		to.MetricsURL = "http://a:2381"

@@ -20,22 +20,22 @@ func TestRemoveAppliesEtcdChecks(t *testing.T) {
 		id     cluster.ID
 		want   error
 	}{
-		"a live one of three":              {voters: 3, id: 3},
-		"the leader itself":                {voters: 3, id: 1},
-		"an unknown one":                   {voters: 3, id: 9, want: rpctypes.ErrMemberNotFound},
-		"a dead one of three":              {voters: 3, id: 3, before: kill(3)},
-		"a live one, another dead of 3":    {voters: 3, id: 3, before: kill(2), want: rpctypes.ErrUnhealthy},
-		"the leader, another dead of 3":    {voters: 3, id: 1, before: kill(2), want: rpctypes.ErrUnhealthy},
-		"a live one of five, one dead":     {voters: 5, id: 3, before: kill(2)},
-		"a live one of two":                {voters: 2, id: 2},
-		"the only one":                     {voters: 1, id: 1, want: rpctypes.ErrMemberNotEnoughStarted},
-		"started beside an unstarted one":  {voters: 2, id: 2, before: unstarted(false), want: rpctypes.ErrMemberNotEnoughStarted},
-		"an unstarted one of three":        {voters: 2, id: 3, before: unstarted(false)},
-		"a learner":                        {voters: 3, id: 4, before: unstarted(true)},
-		"a learner, one voter dead of 3":   {voters: 3, id: 4, before: both(unstarted(true), kill(2))},
-		"a live one just restarted":        {voters: 3, id: 3, before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(3); c.Restart(3); time.Sleep(time.Second) }, want: rpctypes.ErrUnhealthy},
-		"unknown, too few started anyway":  {voters: 1, id: 9, before: unstarted(false), want: rpctypes.ErrMemberNotEnoughStarted},
-		"the rules off, another dead of 3": {voters: 3, id: 3, before: both(kill(2), func(_ *testing.T, c *clustertest.Cluster) { c.SetStrict(false) })},
+		"a live voter of three":               {voters: 3, id: 3},
+		"the leader itself":                   {voters: 3, id: 1},
+		"an unknown member":                   {voters: 3, id: 9, want: rpctypes.ErrMemberNotFound},
+		"a dead voter of three":               {voters: 3, id: 3, before: kill(3)},
+		"a live voter, another dead of 3":     {voters: 3, id: 3, before: kill(2), want: rpctypes.ErrUnhealthy},
+		"the leader, another dead of 3":       {voters: 3, id: 1, before: kill(2), want: rpctypes.ErrUnhealthy},
+		"a live voter of five, one dead":      {voters: 5, id: 3, before: kill(2)},
+		"a live voter of two":                 {voters: 2, id: 2},
+		"the only voter":                      {voters: 1, id: 1, want: rpctypes.ErrMemberNotEnoughStarted},
+		"a live voter, another unstarted":     {voters: 2, id: 2, before: unstarted(false), want: rpctypes.ErrMemberNotEnoughStarted},
+		"an unstarted voter of three":         {voters: 2, id: 3, before: unstarted(false)},
+		"a learner":                           {voters: 3, id: 4, before: unstarted(true)},
+		"a learner, one voter dead of 3":      {voters: 3, id: 4, before: inOrder(unstarted(true), kill(2))},
+		"a live voter just restarted":         {voters: 3, id: 3, before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(3); c.Restart(3); time.Sleep(time.Second) }, want: rpctypes.ErrUnhealthy},
+		"unknown member, too few started":     {voters: 1, id: 9, before: unstarted(false), want: rpctypes.ErrMemberNotEnoughStarted},
+		"strict check off, another dead of 3": {voters: 3, id: 3, before: inOrder(kill(2), func(_ *testing.T, c *clustertest.Cluster) { c.SetStrict(false) })},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, tc.voters, func(t *testing.T, c *clustertest.Cluster) {
@@ -43,14 +43,14 @@ func TestRemoveAppliesEtcdChecks(t *testing.T) {
 					tc.before(t, c)
 				}
 				err := c.Remove(within(t, time.Second/2), at(c, 1), tc.id)
-				_, there := c.Member(tc.id)
+				_, listed := c.Member(tc.id)
 				if tc.want != nil {
 					require.ErrorIs(t, err, tc.want)
-					assert.Equal(t, tc.id != 9, there)
+					assert.Equal(t, tc.id != 9, listed)
 					return
 				}
 				require.NoError(t, err)
-				assert.False(t, there)
+				assert.False(t, listed)
 			})
 		})
 	}
@@ -59,7 +59,7 @@ func TestRemoveAppliesEtcdChecks(t *testing.T) {
 func TestARemovedServerExits(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Minute)
-		id := aLearner(t, c, url(4))
+		id := startLearner(t, c, url(4))
 		h := c.HostOf(id)
 		require.NoError(t, c.Remove(ctx, at(c, 1), id))
 		assert.Nil(t, h.Exited(ctx))
@@ -77,19 +77,19 @@ func TestARemovedServerExits(t *testing.T) {
 }
 
 func TestRemovedServerExitsAfterReconnecting(t *testing.T) {
-	for name, away := range map[string]struct{ go_, back func(*clustertest.Cluster) }{
-		"paused": {func(c *clustertest.Cluster) { c.Pause(3) }, func(c *clustertest.Cluster) { c.Resume(3) }},
-		"cut":    {func(c *clustertest.Cluster) { c.CutPeer(3) }, func(c *clustertest.Cluster) { c.HealPeer(3) }},
-		"killed": {func(c *clustertest.Cluster) { c.Kill(3) }, func(c *clustertest.Cluster) { c.Restart(3) }},
+	for name, tc := range map[string]struct{ disconnect, reconnect func(*clustertest.Cluster) }{
+		"paused":      {func(c *clustertest.Cluster) { c.Pause(3) }, func(c *clustertest.Cluster) { c.Resume(3) }},
+		"partitioned": {func(c *clustertest.Cluster) { c.CutPeer(3) }, func(c *clustertest.Cluster) { c.HealPeer(3) }},
+		"killed":      {func(c *clustertest.Cluster) { c.Kill(3) }, func(c *clustertest.Cluster) { c.Restart(3) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 				h := c.HostOf(3)
-				away.go_(c)
+				tc.disconnect(c)
 				c.Removed(3)
 				time.Sleep(time.Minute)
 				assert.Nil(t, h.Exited(t.Context()))
-				away.back(c)
+				tc.reconnect(c)
 				time.Sleep(time.Second)
 				require.NotNil(t, h.Exited(t.Context()))
 				assert.Equal(t, 0, h.Exited(t.Context()).Code)

@@ -6,12 +6,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// tiny is the rounding tolerance for entry counts.
-const tiny = 1e-6
+// epsilon is the rounding tolerance for entry counts.
+const epsilon = 1e-6
 
-// contact reports whether p receives messages from the leader.
-func (c *Cluster) contact(p *process) bool {
-	if !p.up() || c.now.Before(p.hears) || c.leader == 0 || c.node(p.id) == nil || p.alone {
+// inContact reports whether p receives messages from the leader.
+func (c *Cluster) inContact(p *process) bool {
+	if !p.up() || c.now.Before(p.firstContact) || c.leader == 0 || c.node(p.id) == nil || p.alone {
 		return false
 	}
 	if p.id == c.leader {
@@ -20,32 +20,33 @@ func (c *Cluster) contact(p *process) bool {
 	return c.leading.up() && c.proc(c.leader) == c.leading && !c.knob(c.leader).cut && !c.knob(p.id).cut
 }
 
-// flowAll runs the replication steps that take no time, and reports whether the state changed.
-func (c *Cluster) flowAll() bool {
+// replicateAll runs the replication steps that take no time, and reports whether the state changed.
+func (c *Cluster) replicateAll() bool {
 	moved := false
 	for _, p := range c.servers() {
-		if c.flow(p, 0) {
+		if c.replicate(p, 0) {
 			moved = true
 		}
 	}
 	return moved
 }
 
-// flow lets p receive and apply for some seconds.
-func (c *Cluster) flow(p *process, seconds float64) bool {
+// replicate simulates p receiving and applying entries for the given time. It reports whether p
+// changed.
+func (c *Cluster) replicate(p *process, seconds float64) bool {
 	d := p.host.data
 	was, wasSnap := d.progress, p.snapState()
 	moved := false
-	if c.contact(p) {
+	if c.inContact(p) {
 		c.countHeartbeats(p, seconds)
-		if moved = c.hear(p); !p.crashing {
+		if moved = c.followLeader(p); !p.crashing {
 			c.receive(p, seconds)
 			c.acknowledge(p)
 		}
 	}
 	switch {
-	case p.snap.arriving() && c.brokenOff(p):
-		c.breakOff(p)
+	case p.snap.arriving() && c.transferFailed(p):
+		c.failTransfer(p)
 	case p.snap != nil:
 		c.restore(p)
 	default:
@@ -54,8 +55,9 @@ func (c *Cluster) flow(p *process, seconds float64) bool {
 	return moved || d.progress != was || p.snapState() != wasSnap
 }
 
-// hear updates p's leader, or makes p panic if it has lost its log. It reports whether p changed.
-func (c *Cluster) hear(p *process) bool {
+// followLeader updates p's leader, or makes p panic if it has lost its log. It reports whether p
+// changed.
+func (c *Cluster) followLeader(p *process) bool {
 	n := c.node(p.id)
 	if n.match > 0 && p.log() == 0 && !p.crashing {
 		c.scheduleExit(p, 2, "panic: tocommit(%d) is out of range [lastIndex(0)]. Was the raft log corrupted, truncated, or lost?", int(n.match))
@@ -65,11 +67,11 @@ func (c *Cluster) hear(p *process) bool {
 		return false
 	}
 	p.leader = c.leader
-	p.leaders++
+	p.leaderChanges++
 	return true
 }
 
-// receive lets p's log grow towards the leader's.
+// receive transfers entries or snapshot data from the leader to p for the given time.
 func (c *Cluster) receive(p *process, seconds float64) {
 	d := p.host.data
 	switch {
@@ -92,7 +94,7 @@ func (c *Cluster) acknowledge(p *process) {
 	}
 }
 
-// receivable is how far p may receive, applicable how far it may apply.
+// receivable returns the highest index that p may receive, given its configured lag.
 func (c *Cluster) receivable(p *process) float64 {
 	return math.Max(0, c.last-c.knob(p.id).lag)
 }
@@ -101,36 +103,36 @@ func (c *Cluster) applicable(p *process) float64 {
 	return math.Max(0, math.Min(p.log(), c.commit)-c.knob(p.id).applyLag)
 }
 
-// receiveRate is in entries a second. A server that has just started takes
-// CatchUp for what there was.
+// receiveRate returns the entries per second that p receives; 0 means unlimited. By default, a new
+// server needs Timing.CatchUp for the entries that existed at its start.
 func (c *Cluster) receiveRate(p *process) float64 {
 	switch k := c.knob(p.id); {
 	case k.receiveRate > 0:
 		return k.receiveRate
-	case p.log() < p.goal-tiny && c.Timing.CatchUp > 0:
+	case p.log() < p.goal-epsilon && c.Timing.CatchUp > 0:
 		return p.goal / c.Timing.CatchUp.Seconds()
 	}
 	return 0
 }
 
-// toward lets x grow towards goal; rate 0 is at once.
+// toward increases x by rate*seconds, up to goal. Rate 0 reaches goal immediately.
 func toward(x, goal, rate, seconds float64) float64 {
 	switch {
 	case x >= goal:
 		return x
-	case rate == 0 || x+rate*seconds >= goal-tiny:
+	case rate == 0 || x+rate*seconds >= goal-epsilon:
 		return goal
 	}
 	return x + rate*seconds
 }
 
-// flowMoments adds the times of p's next replication events to w.
-func (c *Cluster) flowMoments(p *process, w *wait) {
+// replicationWakeups adds the times of p's next replication events to w.
+func (c *Cluster) replicationWakeups(p *process, w *wait) {
 	switch {
 	case p.snap != nil:
-		c.snapshotMoments(p, w)
-	case c.contact(p):
-		c.logMoments(p, w)
+		c.snapshotWakeups(p, w)
+	case c.inContact(p):
+		c.logWakeups(p, w)
 	}
 	rate := c.knob(p.id).applyRate
 	if left := c.applicable(p) - p.host.data.applied; rate > 0 && left > 0 && p.snap == nil {
@@ -138,9 +140,9 @@ func (c *Cluster) flowMoments(p *process, w *wait) {
 	}
 }
 
-// logMoments adds to w when p catches up, and when it receives the next proposal, because the
+// logWakeups adds to w when p catches up, and when it receives the next proposal, because the
 // commit may depend on p.
-func (c *Cluster) logMoments(p *process, w *wait) {
+func (c *Cluster) logWakeups(p *process, w *wait) {
 	goal, rate := c.receivable(p), c.receiveRate(p)
 	if p.log() >= goal || rate == 0 {
 		return
@@ -156,17 +158,18 @@ func (c *Cluster) logMoments(p *process, w *wait) {
 	}
 }
 
-// untilApplied is when p will have applied index, as things stand.
+// untilApplied returns how long p needs to apply index at the current rates, or +Inf if it is
+// blocked.
 func (c *Cluster) untilApplied(p *process, index float64) (seconds float64) {
 	d := p.host.data
-	if d.applied >= index-tiny {
+	if d.applied >= index-epsilon {
 		return 0
 	}
 	if p.snap != nil || index > c.receivable(p) && index > d.log {
 		return math.Inf(1)
 	}
-	if d.log < index-tiny {
-		if !c.contact(p) {
+	if d.log < index-epsilon {
+		if !c.inContact(p) {
 			return math.Inf(1)
 		}
 		seconds = (index - d.log) / c.receiveRate(p)
@@ -179,23 +182,23 @@ func (c *Cluster) untilApplied(p *process, index float64) (seconds float64) {
 	return seconds
 }
 
-// applied reports whether p has applied index; if not, w learns when it will.
+// applied reports whether p has applied index. Otherwise it adds the expected time to w.
 func (c *Cluster) applied(p *process, index float64, w *wait) bool {
-	if p.host.data.applied >= index-tiny {
+	if p.host.data.applied >= index-epsilon {
 		return true
 	}
 	w.in(c.now, c.untilApplied(p, index))
 	return false
 }
 
-// view is the member list as it was from one index on.
+// view is a version of the member list, valid from the given raft index.
 type view struct {
 	index   float64
 	members []cluster.Member
 }
 
-// remember keeps the list as it is now, for servers that lag behind.
-func (c *Cluster) remember() {
+// saveView adds the current member list to the history, from which lagging servers respond.
+func (c *Cluster) saveView() {
 	v := view{c.commit, c.list()}
 	if len(c.history) == 0 {
 		v.index = 0
@@ -203,7 +206,7 @@ func (c *Cluster) remember() {
 	c.history = append(c.history, v)
 }
 
-// viewOf is the member list as p has it.
+// viewOf returns p's local member list.
 func (c *Cluster) viewOf(p *process) []cluster.Member {
 	if l := c.knob(p.id).diverged; l != nil {
 		return l
@@ -219,7 +222,7 @@ func (c *Cluster) viewOf(p *process) []cluster.Member {
 
 func (c *Cluster) viewAt(index float64) []cluster.Member {
 	for i := len(c.history) - 1; i > 0; i-- {
-		if c.history[i].index <= index+tiny {
+		if c.history[i].index <= index+epsilon {
 			return c.history[i].members
 		}
 	}

@@ -13,7 +13,6 @@ import (
 // readyPercent is the part of the leader's log that a learner must have received.
 const readyPercent = 0.9
 
-// votersIn are the voters of a list.
 func votersIn(list []cluster.Member) []cluster.Member {
 	var vs []cluster.Member
 	for _, m := range list {
@@ -77,8 +76,8 @@ func (c *Cluster) connectedVoters(r *process, voters []cluster.Member) int {
 	return n
 }
 
-// mayRemove is the server's check of a remove. Learners are exempt, and a member
-// that is down skips the connectivity.
+// mayRemove runs etcd's checks of a removal. A learner can always be removed. The connectivity
+// check is skipped if the member is down.
 func (c *Cluster) mayRemove(r *process, id cluster.ID) error {
 	list := c.viewOf(r)
 	if c.lenient || isLearnerIn(list, id) {
@@ -103,15 +102,16 @@ func (c *Cluster) mayRemove(r *process, id cluster.ID) error {
 	return nil
 }
 
-// mayPromote is the leader's check of a promote: how much the learner has
-// received, whether it still runs or not, and the started members.
+// mayPromote runs the leader's checks of a promotion: the learner's received index and the number
+// of started voters. Like etcd, it ignores whether the learner is still running.
 func (c *Cluster) mayPromote(leader *process, id cluster.ID) error {
 	n := c.node(id)
 	switch {
 	case n == nil && c.can(leader, version.PromoteChecksStarted):
 		return rpctypes.ErrMemberNotFound
 	case n == nil:
-		// It counts as ready, is proposed, and refused when that is applied.
+		// These releases propose the promotion of an unknown member and refuse it when it is
+		// applied.
 	case id != leader.id && n.match/c.last < readyPercent:
 		return rpctypes.ErrMemberLearnerNotReady
 	case c.lenient:

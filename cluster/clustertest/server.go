@@ -10,46 +10,46 @@ import (
 
 // process is a running etcd server.
 type process struct {
-	host     *Host
-	id       cluster.ID
-	name     string     // its --name
-	started  time.Time  // of this process
-	boot     *bootstrap // nil once its ports are open
-	hears    time.Time  // time of its first contact with the peers
-	paused   bool
-	crashing bool             // it is about to crash, and does nothing any more
-	leaving  bool             // it is about to exit, and answers still
-	initial  []cluster.Member // its own initial cluster, shown before it has data
+	host         *Host
+	id           cluster.ID
+	name         string     // its --name
+	started      time.Time  // start time
+	boot         *bootstrap // nil once its ports are open
+	firstContact time.Time  // time of its first contact with the peers
+	paused       bool
+	crashing     bool             // about to crash; no longer responds
+	leaving      bool             // about to exit normally; still responds
+	initial      []cluster.Member // its own initial cluster, shown before it has data
 
-	linked time.Time // since when the others are connected to it
+	linked time.Time // when its peer link came up
 	unlink time.Time // when its peer link went down; zero while it is up
 
-	leader  cluster.ID // as it knows; a learner never drops it
-	leaders int        // number of leader changes it has seen
+	leader        cluster.ID // leader that it reports; a learner never resets this to 0
+	leaderChanges int        // number of leader changes it has seen
 
 	peers map[cluster.ID]*peerView // metrics about its peers
 
 	goal      float64 // leader's last index when this process started
 	snap      *snapshot
-	failed    uint64    // snapshots that broke off
+	failed    uint64    // number of failed snapshot transfers
 	restored  float64   // the index of the snapshot it has restored, 0 if none
-	pub       *proposal // the publish under way
+	pub       *proposal // proposal that publishes its name and client URLs
 	published bool
 	pubIndex  float64
-	serving   bool // its client port answers
+	serving   bool // its client port responds
 	alone     bool // it leads a cluster of its own
 }
 
-// up reports whether the process is there and does anything at all.
+// up reports whether the process has open ports and can respond.
 func (p *process) up() bool { return p.open() && !p.paused && !p.crashing }
 
-// open reports whether the process listens: it may be paused.
+// open reports whether the process has open ports, even if it is paused.
 func (p *process) open() bool { return p != nil && p.boot == nil }
 
-// log is how far the process has received.
+// log returns the last index that the process has received.
 func (p *process) log() float64 { return p.host.data.log }
 
-// proc is the running server of a member, nil if there is none.
+// proc returns the running server of a member, or nil if there is none.
 func (c *Cluster) proc(id cluster.ID) *process {
 	for _, h := range c.hosts {
 		if h.proc != nil && h.proc.id == id && id != 0 {
@@ -85,7 +85,7 @@ type knobs struct {
 	oneWay      bool
 	hidden      bool
 	v2          bool // --enable-v2
-	breaks      int  // snapshots still to break off; -1: all
+	breaks      int  // number of snapshot transfers that will fail; -1 for all
 }
 
 func (c *Cluster) knob(id cluster.ID) *knobs {
@@ -111,7 +111,7 @@ func (c *Cluster) versionOf(p *process) version.Version {
 // can reports whether p's release has an ability.
 func (c *Cluster) can(p *process, a version.Ability) bool { return c.versionOf(p).Can(a) }
 
-// publishAll lets servers publish their names; it reports whether one tried.
+// publishAll calls publish for every server, and reports whether any made a proposal.
 func (c *Cluster) publishAll() bool {
 	tried := false
 	for _, p := range c.servers() {
@@ -122,23 +122,23 @@ func (c *Cluster) publishAll() bool {
 	return tried
 }
 
-// publish proposes p's name and client URLs, and again if that was lost.
+// publish proposes p's name and client URLs. It repeats a proposal that was lost.
 func (c *Cluster) publish(p *process) bool {
 	if p.published || p.pub != nil && !p.pub.lost ||
-		c.now.Before(p.started.Add(c.Timing.Publish)) || !c.contact(p) || !c.leads() {
+		c.now.Before(p.started.Add(c.Timing.Publish)) || !c.inContact(p) || !c.hasWorkingLeader() {
 		return false
 	}
 	p.pub = &proposal{apply: func() error {
 		p.published, p.pubIndex = true, c.commit
-		c.name(p)
+		c.applyPublish(p)
 		return nil
 	}}
 	c.propose(p.pub)
 	return true
 }
 
-// name puts p's attributes into the list.
-func (c *Cluster) name(p *process) {
+// applyPublish writes p's name and client URLs to the member list.
+func (c *Cluster) applyPublish(p *process) {
 	n := c.node(p.id)
 	if n == nil {
 		return
@@ -147,24 +147,24 @@ func (c *Cluster) name(p *process) {
 	if urls := c.knob(p.id).clientURLs; urls != nil {
 		n.ClientURLs = urls
 	}
-	c.remember()
+	c.saveView()
 }
 
 func (c *Cluster) serveAll() bool {
-	opened := false
+	openPorts := false
 	for _, p := range c.servers() {
 		if !p.serving && c.mayServe(p) {
-			p.serving, opened = true, true
+			p.serving, openPorts = true, true
 		}
 	}
-	return opened
+	return openPorts
 }
 
 // mayServe reports whether p opens its client port. etcd does so after it has applied its own
 // publish request.
 func (c *Cluster) mayServe(p *process) bool {
 	d := p.host.data
-	if !p.up() || !p.published || d.applied < p.pubIndex-tiny || c.now.Before(p.started.Add(c.Timing.Serve)) {
+	if !p.up() || !p.published || d.applied < p.pubIndex-epsilon || c.now.Before(p.started.Add(c.Timing.Serve)) {
 		return false
 	}
 	if p.restored == 0 || !c.can(p, version.SilentAfterSnapshot) {
@@ -173,7 +173,7 @@ func (c *Cluster) mayServe(p *process) bool {
 	// The publish request was part of the snapshot, so it must time out first. Only log entries
 	// update the applied index, so after a large snapshot the retry is refused until a new entry
 	// arrives.
-	gap := p.restored > appliedGap && d.applied <= p.restored+tiny
+	gap := p.restored > appliedGap && d.applied <= p.restored+epsilon
 	return !gap && !c.now.Before(p.started.Add(silentWindow))
 }
 
@@ -191,14 +191,13 @@ func (c *Cluster) scheduleExit(p *process, code int, format string, args ...any)
 	})
 }
 
-// connected reports whether the server of member id has been connected to r
-// since before t, as r's transport knows.
+// connected reports whether r considers member id connected since before t.
 func (c *Cluster) connected(r *process, id cluster.ID, t time.Time) bool {
 	since := c.activeSince(r, id)
 	return !since.IsZero() && since.Before(t)
 }
 
-// activeSince is since when r has been connected to a member, zero if it is not.
+// activeSince returns when r connected to a member, or zero if they are disconnected.
 func (c *Cluster) activeSince(r *process, id cluster.ID) time.Time {
 	p, n := c.proc(id), c.node(id)
 	if !p.open() || n == nil || p.alone || r.alone || r.id == id || c.linkLost(p) || c.linkLost(r) {
@@ -210,18 +209,18 @@ func (c *Cluster) activeSince(r *process, id cluster.ID) time.Time {
 			since = t
 		}
 	}
-	if c.unreached(id) && c.now.Sub(since) >= ownDial {
+	if c.inboundBlocked(id) && c.now.Sub(since) >= ownDial {
 		return time.Time{}
 	}
 	return since
 }
 
-// linkLost reports whether p's link has been down for long enough to show.
+// linkLost reports whether p's link has been down for long enough that its peers notice.
 func (c *Cluster) linkLost(p *process) bool {
 	return c.Timing.Notice > 0 && !p.unlink.IsZero() && !c.now.Before(p.unlink.Add(c.Timing.Notice))
 }
 
-// relink notes that p's link went down or came up.
+// relink records that p's link went down or came up.
 func (c *Cluster) relink(p *process) {
 	down := p.paused || c.knob(p.id).cut
 	switch {

@@ -5,19 +5,19 @@ import (
 	"time"
 )
 
-// snapshot is one that a joiner receives in place of the log.
+// snapshot is the state of a snapshot transfer to a joining member.
 type snapshot struct {
-	index     float64 // its last entry; 0 until it is cut
+	index     float64 // last index; 0 until the leader takes the snapshot
 	bytes     float64
 	got       float64
-	until     time.Time // when it is restored; zero while it arrives
+	until     time.Time // end of the restore; zero during the transfer
 	after     time.Time // earliest retry after a failed transfer
 	stalledAt time.Time // when the transfer stalled; zero while data arrives
 }
 
 const (
 	entryBytes    = 100
-	snapshotPause = 100 * time.Millisecond // until another is sent
+	snapshotPause = 100 * time.Millisecond // delay before a failed transfer is retried
 )
 
 func (p *process) snapState() snapshot {
@@ -27,53 +27,54 @@ func (p *process) snapState() snapshot {
 	return *p.snap
 }
 
-// arriving reports whether some of the snapshot is there, and not all.
+// arriving reports whether the transfer is in progress.
 func (s *snapshot) arriving() bool { return s != nil && s.index > 0 && s.until.IsZero() }
 
-// cutAfter returns the latest time after a joiner's start at which its snapshot is taken. Its
+// snapshotDelay returns the latest time after a joiner's start at which its snapshot is taken. Its
 // publish request is normally committed by then, and so is part of the snapshot.
-func (c *Cluster) cutAfter() time.Duration { return c.Timing.Publish + 2*c.Timing.Commit }
+func (c *Cluster) snapshotDelay() time.Duration { return c.Timing.Publish + 2*c.Timing.Commit }
 
-// receiveSnapshot lets a snapshot arrive.
+// receiveSnapshot starts the transfer to p, or advances it by the given time.
 func (c *Cluster) receiveSnapshot(p *process, seconds float64) {
 	s, d := p.snap, p.host.data
 	switch {
-	case c.unreached(p.id): // a snapshot needs a connection from the leader
-	case s.index == 0 && c.mayCut(p):
+	case c.inboundBlocked(p.id): // a snapshot needs a connection from the leader
+	case s.index == 0 && c.mayTakeSnapshot(p):
 		s.index, s.bytes = c.commit, entryBytes*c.commit
 	case s.arriving():
 		was := s.got
 		s.got = toward(s.got, s.bytes, entryBytes*c.snapshotRate(p), seconds)
 		d.bytes += s.got - was
 		if s.got >= s.bytes {
-			c.arrived(p)
+			c.finishTransfer(p)
 		}
 	}
 }
 
-func (c *Cluster) mayCut(p *process) bool {
-	return (p.published || !c.now.Before(p.started.Add(c.cutAfter()))) && !c.now.Before(p.snap.after)
+func (c *Cluster) mayTakeSnapshot(p *process) bool {
+	return (p.published || !c.now.Before(p.started.Add(c.snapshotDelay()))) && !c.now.Before(p.snap.after)
 }
 
-// arrived begins the restoring, unless the test lets the snapshot break off.
-func (c *Cluster) arrived(p *process) {
+// finishTransfer starts to restore a received snapshot, or fails the transfer if BreakSnapshots is
+// set.
+func (c *Cluster) finishTransfer(p *process) {
 	if k := c.knob(p.id); k.breaks != 0 {
 		k.breaks = max(k.breaks-1, -1)
-		c.breakOff(p)
+		c.failTransfer(p)
 		return
 	}
 	p.host.data.log = p.snap.index
 	p.snap.until = c.now.Add(c.restoreTime(p))
 }
 
-// brokenOff reports whether the transfer has failed: immediately if the sender has stopped,
+// transferFailed reports whether the transfer has failed: immediately if the sender has stopped,
 // otherwise after readTimeout without data.
-func (c *Cluster) brokenOff(p *process) bool {
+func (c *Cluster) transferFailed(p *process) bool {
 	s := p.snap
 	switch {
 	case !p.up():
 		return false
-	case c.contact(p):
+	case c.inContact(p):
 		s.stalledAt = time.Time{}
 		return false
 	case s.stalledAt.IsZero():
@@ -84,14 +85,14 @@ func (c *Cluster) brokenOff(p *process) bool {
 	return !sender || !c.now.Before(s.stalledAt.Add(readTimeout))
 }
 
-// breakOff loses what has arrived of a snapshot; another will be sent.
-func (c *Cluster) breakOff(p *process) {
+// failTransfer discards the received snapshot data and schedules a new transfer.
+func (c *Cluster) failTransfer(p *process) {
 	p.failed++
 	p.snap = &snapshot{after: c.now.Add(snapshotPause)}
 	c.at(p.snap.after, nil)
 }
 
-// restore ends the restoring of a snapshot when its time has come.
+// restore applies the snapshot once the restore time has passed.
 func (c *Cluster) restore(p *process) {
 	if s := p.snap; !s.until.IsZero() && !c.now.Before(s.until) {
 		p.host.data.applied, p.host.data.snapshot = s.index, true
@@ -116,11 +117,11 @@ func (c *Cluster) restoreTime(p *process) time.Duration {
 	return c.Timing.Restore
 }
 
-// snapshotMoments adds to w when the snapshot will be received or restored.
-func (c *Cluster) snapshotMoments(p *process, w *wait) {
+// snapshotWakeups adds to w when the snapshot will be received or restored.
+func (c *Cluster) snapshotWakeups(p *process, w *wait) {
 	switch s := p.snap; {
 	case s.arriving():
-		if rate := c.snapshotRate(p); rate > 0 && c.contact(p) {
+		if rate := c.snapshotRate(p); rate > 0 && c.inContact(p) {
 			w.in(c.now, (s.bytes-s.got)/rate/entryBytes)
 		}
 	case s.index > 0:

@@ -10,16 +10,16 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Start fits [member.Config]: it starts a server on the host with the spec's peer
+// Start is a hook for [member.Config]. It starts a server on the host with the spec's peer
 // URLs. See [Host.Start].
 func (c *Cluster) Start(ctx context.Context, spec member.StartSpec) error {
 	return c.Host(spec.PeerURLs...).Start(ctx, spec)
 }
 
-// Start fits [member.Config]: it starts a server as the spec's member. Like etcd, the server
-// fetches a peer's member list and exits if its initial cluster does not match. Start returns an
-// immediate exit as a [*cluster.ExitError]; Exited reports every exit. Start is idempotent. If the
-// directory has data, the server uses the member ID in that data.
+// Start is a hook for [member.Config]. It starts a server as the spec's member. Like etcd, the
+// server fetches a peer's member list and exits if its initial cluster does not match. Start
+// returns an immediate exit as a [*cluster.ExitError]; Exited reports every exit. Start is
+// idempotent. If the directory has data, the server uses the member ID in that data.
 func (h *Host) Start(ctx context.Context, spec member.StartSpec) error {
 	call := Call{Op: OpStart, ID: spec.MemberID, URLs: slices.Clone(spec.PeerURLs), Name: spec.Name}
 	_, err := do(h.c, ctx, call, func(r *record, _ Fault) responder[none] {
@@ -50,7 +50,7 @@ func (h *Host) start(spec member.StartSpec) *cluster.ExitError {
 	return h.exit
 }
 
-// resume starts a server on the data that is there; most flags no longer count.
+// resume starts a server on existing data. etcd then ignores the initial cluster flags.
 func (h *Host) resume(name string) {
 	if name != "" {
 		h.data.name = name
@@ -59,18 +59,18 @@ func (h *Host) resume(name string) {
 	h.c.spawn(h, h.data.id, h.data.name, b)
 }
 
-// spawn runs a server. It boots first.
+// spawn creates a server process. Its ports stay closed until the bootstrap has finished.
 func (c *Cluster) spawn(h *Host, id cluster.ID, name string, b *bootstrap) {
 	h.proc = &process{host: h, id: id, name: name, started: c.now, goal: c.last, boot: b}
 	h.exit = nil
 	c.dirty = true
 	c.at(b.ends, nil)
-	for _, d := range []time.Duration{c.Timing.Publish, c.cutAfter(), c.Timing.Serve, silentWindow} {
+	for _, d := range []time.Duration{c.Timing.Publish, c.snapshotDelay(), c.Timing.Serve, silentWindow} {
 		c.after(d, nil)
 	}
 }
 
-// bootAll lets servers open their ports; it reports whether one has, or has ended.
+// bootAll advances all bootstraps, and reports whether any has succeeded or failed.
 func (c *Cluster) bootAll() bool {
 	done := false
 	for _, h := range c.hosts {
@@ -81,15 +81,15 @@ func (c *Cluster) bootAll() bool {
 	return done
 }
 
-// opened is the moment at which p's ports are open.
-func (c *Cluster) opened(p *process) {
+// openPorts ends p's bootstrap and connects it to its peers.
+func (c *Cluster) openPorts(p *process) {
 	p.boot = nil
-	p.linked, p.hears = c.now, c.now.Add(contactDelay)
-	c.at(p.hears, nil)
+	p.linked, p.firstContact = c.now, c.now.Add(contactDelay)
+	c.at(p.firstContact, nil)
 	c.relink(p)
 	switch {
 	case p.host.data.cluster != ClusterID:
-		p.hears = c.now.Add(1 << 60) // the peers of its own cluster are unreachable
+		p.firstContact = c.now.Add(1 << 60) // the peers of its own cluster are unreachable
 	case c.removed[p.id]:
 		c.exitIfConnected(p)
 	case c.tooNew(p.host):
@@ -97,7 +97,7 @@ func (c *Cluster) opened(p *process) {
 	}
 }
 
-// notifyRemoved lets a server learn that its member was removed.
+// notifyRemoved makes p exit with code 0, as etcd does after its member was removed.
 func (c *Cluster) notifyRemoved(p *process) {
 	c.scheduleExit(p, 0, "the member has been permanently removed from the cluster")
 }
@@ -105,6 +105,6 @@ func (c *Cluster) notifyRemoved(p *process) {
 // tooNew reports whether h's release passes etcd's version check but panics on the publish entries
 // of 3.5, as 3.7.0 to 3.7.3 do.
 func (c *Cluster) tooNew(h *Host) bool {
-	joiner, fake := c.hostVersion(h), c.clusterVersion()
-	return !fake.IsZero() && version.Observed(version.PublishInLog, nil, joiner) != nil && !fake.AtLeast(version.MustParse("3.6.0-alpha.0"))
+	joiner, current := c.hostVersion(h), c.clusterVersion()
+	return !current.IsZero() && version.Observed(version.PublishInLog, nil, joiner) != nil && !current.AtLeast(version.MustParse("3.6.0-alpha.0"))
 }

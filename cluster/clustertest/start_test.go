@@ -22,31 +22,31 @@ func TestStartAppliesEtcdBootstrapChecks(t *testing.T) {
 		spec   func(s *member.StartSpec)
 		want   string
 	}{
-		"fits":                  {},
-		"names do not count":    {spec: func(s *member.StartSpec) { s.InitialCluster = strings.ReplaceAll(s.InitialCluster, "m1=", "other=") }},
-		"a wrong name":          {spec: func(s *member.StartSpec) { s.Name = "x" }, want: `couldn't find local name "x"`},
-		"no initial cluster":    {spec: func(s *member.StartSpec) { s.InitialCluster = "" }, want: "invalid --initial-cluster"},
-		"one URL twice":         {spec: func(s *member.StartSpec) { s.InitialCluster += ",x=http://a:2380" }, want: "found duplicate url"},
-		"other URLs of its own": {spec: func(s *member.StartSpec) { s.PeerURLs = []string{"http://x:2380"} }, want: "missing from --initial-advertise-peer-urls"},
-		"one too many":          {spec: func(s *member.StartSpec) { s.InitialCluster += ",x=http://x:2380" }, want: "member count is unequal"},
-		"one missing":           {spec: func(s *member.StartSpec) { s.InitialCluster = "m1=http://a:2380,m4=http://d:2380" }, want: "member count is unequal"},
-		"somebody under other URL": {spec: func(s *member.StartSpec) {
+		"valid spec":             {},
+		"peer names are ignored": {spec: func(s *member.StartSpec) { s.InitialCluster = strings.ReplaceAll(s.InitialCluster, "m1=", "other=") }},
+		"a wrong name":           {spec: func(s *member.StartSpec) { s.Name = "x" }, want: `couldn't find local name "x"`},
+		"no initial cluster":     {spec: func(s *member.StartSpec) { s.InitialCluster = "" }, want: "invalid --initial-cluster"},
+		"one URL twice":          {spec: func(s *member.StartSpec) { s.InitialCluster += ",x=http://a:2380" }, want: "found duplicate url"},
+		"advertised URL differs": {spec: func(s *member.StartSpec) { s.PeerURLs = []string{"http://x:2380"} }, want: "missing from --initial-advertise-peer-urls"},
+		"one member too many":    {spec: func(s *member.StartSpec) { s.InitialCluster += ",x=http://x:2380" }, want: "member count is unequal"},
+		"members are missing":    {spec: func(s *member.StartSpec) { s.InitialCluster = "m1=http://a:2380,m4=http://d:2380" }, want: "member count is unequal"},
+		"peer has a wrong URL": {spec: func(s *member.StartSpec) {
 			s.InitialCluster = strings.Replace(s.InitialCluster, "http://c", "http://x", 1)
 		}, want: "PeerURLs: no match found for existing member (3, [http://c:2380])"},
 		"the first peer is stale": {before: func(_ *testing.T, c *clustertest.Cluster) { c.DivergeList(1, c.Members()[:3]) },
 			want: "member count is unequal"},
 		"the first peer is dead": {before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(1); time.Sleep(3 * time.Second) }},
-		"nobody answers":         {before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(1); c.Kill(2); c.Kill(3) }, want: "cannot fetch cluster info from peer urls"},
-		"too old":                {before: func(_ *testing.T, c *clustertest.Cluster) { c.Host("http://d:2380").SetVersion("3.5.35") }, want: "incompatible with current running cluster"},
-		"one newer":              {before: func(_ *testing.T, c *clustertest.Cluster) { c.Host("http://d:2380").SetVersion("3.7.3") }},
-		"another patch":          {before: func(_ *testing.T, c *clustertest.Cluster) { c.Host("http://d:2380").SetVersion("3.6.0") }},
-		"one voter is old": {before: func(_ *testing.T, c *clustertest.Cluster) {
+		"all peers are down":     {before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(1); c.Kill(2); c.Kill(3) }, want: "cannot fetch cluster info from peer urls"},
+		"older minor version":    {before: func(_ *testing.T, c *clustertest.Cluster) { c.Host("http://d:2380").SetVersion("3.5.35") }, want: "incompatible with current running cluster"},
+		"next minor version":     {before: func(_ *testing.T, c *clustertest.Cluster) { c.Host("http://d:2380").SetVersion("3.7.3") }},
+		"other patch version":    {before: func(_ *testing.T, c *clustertest.Cluster) { c.Host("http://d:2380").SetVersion("3.6.0") }},
+		"joiner matches the oldest voter": {before: func(_ *testing.T, c *clustertest.Cluster) {
 			c.SetVersion(2, "3.5.35")
 			c.Host("http://d:2380").SetVersion("3.5.35")
 		}},
-		"a downgrade is under way": {before: func(_ *testing.T, c *clustertest.Cluster) { c.Downgrading(true) }, want: "incompatible with current running cluster"},
-		"too many learners for it": {before: func(_ *testing.T, c *clustertest.Cluster) { c.SetLearnerLimit(0) }, want: "too many learner members"},
-		"damaged data":             {before: func(_ *testing.T, c *clustertest.Cluster) { c.Host("http://d:2380").Damage("torn WAL") }, want: "torn WAL"},
+		"downgrade in progress":  {before: func(_ *testing.T, c *clustertest.Cluster) { c.Downgrading(true) }, want: "incompatible with current running cluster"},
+		"learner limit exceeded": {before: func(_ *testing.T, c *clustertest.Cluster) { c.SetLearnerLimit(0) }, want: "too many learner members"},
+		"damaged data":           {before: func(_ *testing.T, c *clustertest.Cluster) { c.Host("http://d:2380").Damage("torn WAL") }, want: "torn WAL"},
 	} {
 		for _, supervised := range []bool{false, true} {
 			t.Run(name, func(t *testing.T) {
@@ -111,10 +111,10 @@ func TestStartIsIdempotent(t *testing.T) {
 		for range 3 {
 			require.NoError(t, h.Start(t.Context(), spec(c, id, "m2")))
 		}
-		caughtUp(t, c, id)
+		waitCaughtUp(t, c, id)
 		require.NoError(t, h.Start(t.Context(), spec(c, id, "m2")))
 		_, err := c.Read(within(t, time.Second), at(c, id))
-		assert.NoError(t, err, "it was not restarted")
+		assert.NoError(t, err, "Start must not restart a running server")
 
 		// A server that starts on old data uses the old member ID.
 		require.NoError(t, c.Remove(within(t, time.Second), at(c, 1), id))
@@ -125,7 +125,7 @@ func TestStartIsIdempotent(t *testing.T) {
 		assert.Equal(t, 0, h.Exited(t.Context()).Code)
 		require.NoError(t, h.Archive(t.Context()))
 		require.NoError(t, h.Start(t.Context(), spec(c, again, "m2")))
-		caughtUp(t, c, again)
+		waitCaughtUp(t, c, again)
 	})
 }
 
@@ -139,12 +139,12 @@ func TestHostHooksStopInspectAndArchive(t *testing.T) {
 			return info
 		}
 		assert.Equal(t, cluster.DataInfo{Kind: cluster.DataEmpty}, inspect())
-		id := aLearner(t, c, "http://b:2380")
+		id := startLearner(t, c, "http://b:2380")
 		assert.Equal(t, cluster.DataInfo{Kind: cluster.DataMember, ClusterID: clustertest.ClusterID, MemberID: id, Members: c.Members()}, inspect())
 		assert.True(t, h.Running())
 		require.NoError(t, h.Stop(ctx))
 		assert.False(t, h.Running())
-		assert.Nil(t, h.Exited(ctx), "it did not end by itself")
+		assert.Nil(t, h.Exited(ctx), "Exited must return nil after Stop")
 		require.NoError(t, h.Archive(ctx))
 		assert.Equal(t, cluster.DataEmpty, inspect().Kind)
 		h.Damage("torn")
@@ -160,7 +160,7 @@ func TestHostHooksStopInspectAndArchive(t *testing.T) {
 // A member that has lost its data cannot restart with the same ID.
 func TestAWipedMemberPanics(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
-		id := aLearner(t, c, "http://b:2380")
+		id := startLearner(t, c, "http://b:2380")
 		h := c.HostOf(id)
 		for range 3 { // it panics at every start
 			c.Wipe(id)
@@ -168,7 +168,7 @@ func TestAWipedMemberPanics(t *testing.T) {
 			time.Sleep(55 * time.Millisecond)
 			l, err := c.PeerMembers(within(t, time.Second), at(c, id))
 			require.NoError(t, err)
-			assert.Empty(t, l.Members[0].ClientURLs, "it shows its own initial cluster")
+			assert.Empty(t, l.Members[0].ClientURLs, "a server without data must list its initial cluster")
 			time.Sleep(time.Second)
 			require.NotNil(t, h.Exited(t.Context()))
 			assert.Equal(t, 2, h.Exited(t.Context()).Code)
@@ -224,7 +224,7 @@ func TestClientPortDelayDependsOnVersionAndSnapshot(t *testing.T) {
 		"by snapshot, 3.5":                {version: "3.5.35", snapshot: true, index: 100, listed: 100 * m, caughtUp: 200 * m, serves: 200 * m},
 		"by snapshot, idle":               {version: "3.7.3", snapshot: true, index: 9000, listed: 100 * m, caughtUp: 200 * m},
 		"by snapshot, idle, then written": {version: "3.7.3", snapshot: true, index: 9000, act: func(_ *testing.T, c *clustertest.Cluster) { time.Sleep(20 * time.Second); c.Put(1) }, listed: 100 * m, caughtUp: 200 * m, serves: 20 * time.Second},
-		"by snapshot, idle, then nudged": {version: "3.7.3", snapshot: true, index: 9000, act: func(t *testing.T, c *clustertest.Cluster) {
+		"by snapshot, idle, then barrier": {version: "3.7.3", snapshot: true, index: 9000, act: func(t *testing.T, c *clustertest.Cluster) {
 			time.Sleep(8 * time.Second)
 			assert.NoError(t, barrier(c, within(t, time.Second), at(c, 1)))
 		}, listed: 100 * m, caughtUp: 200 * m, serves: 8000 * m},
@@ -245,14 +245,14 @@ func TestClientPortDelayDependsOnVersionAndSnapshot(t *testing.T) {
 					act.Go(func() { tc.act(t, c) })
 				}
 				start(t, c, id)
-				within100 := float64(20 * m)
+				tolerance := float64(20 * m)
 				began := time.Now()
 				for m, _ := c.Member(id); m.Name == ""; m, _ = c.Member(id) {
 					time.Sleep(time.Millisecond)
 				}
-				assert.InDelta(t, tc.listed, time.Since(began), within100)
-				caughtUp(t, c, id)
-				assert.InDelta(t, tc.caughtUp, time.Since(began), within100)
+				assert.InDelta(t, tc.listed, time.Since(began), tolerance)
+				waitCaughtUp(t, c, id)
+				assert.InDelta(t, tc.caughtUp, time.Since(began), tolerance)
 				if tc.serves == 0 {
 					_, err := c.Status(within(t, time.Hour), at(c, id))
 					assert.ErrorIs(t, err, context.DeadlineExceeded)
@@ -260,14 +260,13 @@ func TestClientPortDelayDependsOnVersionAndSnapshot(t *testing.T) {
 				}
 				_, err := c.Status(within(t, time.Hour), at(c, id))
 				require.NoError(t, err)
-				assert.InDelta(t, tc.serves, time.Since(began), within100)
+				assert.InDelta(t, tc.serves, time.Since(began), tolerance)
 			})
 		})
 	}
 }
 
-// While a snapshot is restored the leader takes the member for caught up, and
-// nothing is applied.
+// During the restore, the leader considers the member caught up although it has applied nothing.
 func TestReadFailsUntilSnapshotIsRestored(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		c.SnapshotJoin(true)
@@ -294,7 +293,7 @@ func TestReadFailsUntilSnapshotIsRestored(t *testing.T) {
 			_, err := c.Read(within(t, time.Hour), at(c, id))
 			assert.Error(t, err)
 		}), float64(time.Second))
-		caughtUp(t, c, id)
+		waitCaughtUp(t, c, id)
 		assert.False(t, metrics().Receiving)
 		info, err := c.HostOf(id).Inspect(t.Context())
 		require.NoError(t, err)
@@ -311,7 +310,7 @@ func TestFailedSnapshotsAreCountedAndRetried(t *testing.T) {
 		start(t, c, id)
 		to := at(c, id)
 		to.MetricsURL = "http://b:2381"
-		caughtUp(t, c, id)
+		waitCaughtUp(t, c, id)
 		m, err := c.Metrics(within(t, time.Second), to)
 		require.NoError(t, err)
 		assert.Equal(t, uint64(2), m.Failed)
@@ -334,7 +333,7 @@ func TestFailedSnapshotsAreCountedAndRetried(t *testing.T) {
 			assert.Equal(t, cut < 5*time.Second, m.Receiving)
 			c.HealPeer(id)
 		}
-		caughtUp(t, c, id)
+		waitCaughtUp(t, c, id)
 		m, err = c.Metrics(within(t, time.Second), to)
 		require.NoError(t, err)
 		assert.Equal(t, uint64(1), m.Failed)
@@ -358,19 +357,19 @@ func TestFailedSnapshotsAreCountedAndRetried(t *testing.T) {
 
 func TestRestartRunsKilledAndRawMembers(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
-		id := aLearner(t, c, "http://b:2380")
+		id := startLearner(t, c, "http://b:2380")
 		c.Kill(id)
 		c.Put(50)
 		c.Restart(id)
-		caughtUp(t, c, id)
-		serving(t, c, id)
+		waitCaughtUp(t, c, id)
+		waitServing(t, c, id)
 
 		raw := c.AddRaw(cluster.Member{Name: "x", PeerURLs: []string{url(3)}, ClientURLs: []string{"http://c:2379"}})
 		assert.Len(t, c.LiveVoters(), 1)
 		c.Restart(raw)
 		assert.Len(t, c.LiveVoters(), 2)
 		_, err := c.Status(within(t, time.Second), at(c, raw))
-		assert.NoError(t, err, "it serves at once")
+		assert.NoError(t, err, "a member from AddRaw must serve immediately after Restart")
 	})
 }
 

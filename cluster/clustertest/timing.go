@@ -4,18 +4,18 @@ import "time"
 
 // Timing holds the simulated delays of a [Cluster]. Zero means no delay, except for Notice.
 type Timing struct {
-	// Boot is the time from a server's start to its peer port. A new member's
-	// start takes longer where a peer hangs or the cluster has no quorum.
+	// Boot is the time from a server's start until its peer port opens. A new member needs longer
+	// if a peer hangs or the cluster has no quorum.
 	Boot time.Duration
-	// Publish is the time from its start to its name in the list.
+	// Publish is the time from a server's start until it publishes its name in the member list.
 	Publish time.Duration
-	// CatchUp is the time from its first contact with the leader to having
-	// received what there was.
+	// CatchUp is the time that a new server needs to receive the existing log or a snapshot,
+	// counted from its first contact with the leader.
 	CatchUp time.Duration
 	// Restore is the time that a received snapshot takes to be restored.
 	Restore time.Duration
-	// Serve is the time from its start to its client port, at least: the server's
-	// own publish must have been applied, too.
+	// Serve is the minimum time from a server's start until its client port responds. The server
+	// must also have applied the entry that publishes its name.
 	Serve time.Duration
 	// Commit is the time from a proposal to its commit.
 	Commit time.Duration
@@ -43,17 +43,17 @@ var defaultTiming = Timing{
 	StepDown: 1900 * time.Millisecond,
 }
 
-// What is fixed in etcd, with the default heartbeat and election settings, or was
+// These values are etcd's constants for the default heartbeat and election settings, or were
 // measured on 3.4 to 3.7.
 const (
-	requestTimeout = 7 * time.Second                      // 5 s and two elections: a linearizable read, a forwarded promote, a publish
-	healthTimeout  = time.Second                          // of /health on 3.4
-	appliedTimeout = time.Second                          // a promote's wait for the server's own backlog
+	requestTimeout = 7 * time.Second                      // 5 s plus two election timeouts; limits reads, forwarded promotions and publishing
+	healthTimeout  = time.Second                          // limits /health on 3.4
+	appliedTimeout = time.Second                          // limits how long a promotion waits for the server to apply its log
 	healthInterval = 5 * time.Second                      // how long a peer must have been connected for a change
-	readTimeout    = 5 * time.Second                      // of a connection between peers, where something is awaited
-	peerTimeout    = 10 * time.Second                     // of a starting server with a peer that does not answer
-	contactDelay   = 10 * time.Millisecond                // from a server's peer port to its first contact
-	exitDelay      = 50 * time.Millisecond                // from learning of its removal, or a panic's cause, to the exit
-	silentWindow   = requestTimeout + 50*time.Millisecond // of a joiner by snapshot
-	appliedGap     = 5000                                 // entries by which applied may be behind committed before requests are refused
+	readTimeout    = 5 * time.Second                      // limits a read on a connection between peers
+	peerTimeout    = 10 * time.Second                     // limits a starting server's request to a peer
+	contactDelay   = 10 * time.Millisecond                // from opening the peer port to the first contact with a peer
+	exitDelay      = 50 * time.Millisecond                // from a removal or the cause of a panic to the exit
+	silentWindow   = requestTimeout + 50*time.Millisecond // how long the client port hangs after a join by snapshot
+	appliedGap     = 5000                                 // etcd refuses requests if more committed entries than this are unapplied
 )

@@ -25,10 +25,10 @@ func (c *Cluster) AddGhost(m cluster.Member) cluster.ID {
 			c.nextID++
 			m.ID = c.nextID
 		}
-		c.skip()
+		c.forceCommit()
 		inRaft := c.version.Minor() >= 7
 		c.nodes = append(c.nodes, &node{Member: clone(m), ghost: !inRaft, voter: inRaft && !m.Learner, added: c.now})
-		c.remember()
+		c.saveView()
 	})
 	return m.ID
 }
@@ -79,10 +79,10 @@ func query[T any](c *Cluster, ctx context.Context, op Op, at cluster.Target, res
 	})
 }
 
-func (v dialled) RaftMembers(ctx context.Context, leader cluster.Target) ([]cluster.ID, error) {
+func (v configuredClient) RaftMembers(ctx context.Context, leader cluster.Target) ([]cluster.ID, error) {
 	return v.Cluster.RaftMembers(ctx, v.at(leader))
 }
 
-func (v dialled) ServesV2(ctx context.Context, at cluster.Target) (bool, error) {
+func (v configuredClient) ServesV2(ctx context.Context, at cluster.Target) (bool, error) {
 	return v.Cluster.ServesV2(ctx, v.at(at))
 }

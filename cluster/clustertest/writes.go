@@ -13,8 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// write is one request that goes through the log: received, checked, proposed,
-// committed, applied by the server that received it, answered.
+// write is a request that goes through the raft log. The receiving server checks and proposes it,
+// and responds after it has applied the committed entry.
 type write struct {
 	c    *Cluster
 	r    *record
@@ -24,8 +24,7 @@ type write struct {
 	sent time.Time
 	// limit is the server's timeout; 0 for none, as with membership changes.
 	limit time.Duration
-	// check refuses the request (nothing is proposed), or waits, or says what is to
-	// be proposed.
+	// check returns the proposal, errWait to be called again, or an error that refuses the request.
 	check func(*process, *wait) (*proposal, error)
 }
 
@@ -35,7 +34,7 @@ func (o *write) step(w *wait) (none, error) {
 		if err != nil {
 			return none{}, err
 		}
-		if err := o.bound(p); err != nil {
+		if err := o.checkCluster(p); err != nil {
 			return none{}, err
 		}
 		o.p, o.r.Reached = p, true
@@ -55,12 +54,12 @@ func (o *write) step(w *wait) (none, error) {
 		}
 		o.submit(prop)
 	}
-	return none{}, o.answer(w)
+	return none{}, o.response(w)
 }
 
-// bound refuses a write to another cluster, as the real client does. A promotion skips that check,
-// and fails because the other cluster lacks the member.
-func (o *write) bound(p *process) error {
+// checkCluster refuses a write to another cluster, as the real client does. A promotion skips that
+// check, and fails because the other cluster lacks the member.
+func (o *write) checkCluster(p *process) error {
 	switch id := p.host.data.cluster; {
 	case o.via.ClusterID == 0 || o.via.ClusterID == id:
 		return nil
@@ -75,14 +74,14 @@ func (o *write) bound(p *process) error {
 // silently lost.
 func (o *write) submit(prop *proposal) {
 	o.prop, prop.from, o.sent = prop, o.r, o.c.now
-	if !o.c.contact(o.p) {
+	if !o.c.inContact(o.p) {
 		prop.lost = true
 		return
 	}
 	o.c.propose(prop)
 }
 
-func (o *write) answer(w *wait) error {
+func (o *write) response(w *wait) error {
 	if o.prop.done && o.c.applied(o.p, o.prop.index, w) {
 		return o.prop.err
 	}
@@ -96,8 +95,8 @@ func (o *write) answer(w *wait) error {
 	return rpctypes.ErrTimeout
 }
 
-// connect is the first of a target's endpoints that accepts a connection, and leads to the
-// target itself if one does.
+// connect returns the server at the target's first reachable endpoint. It prefers an endpoint that
+// hasWorkingLeader to the target member itself.
 func (c *Cluster) connect(via cluster.Target) (*process, error) {
 	eps := c.endpoints(via)
 	if len(eps) == 0 {
@@ -128,14 +127,14 @@ func (c *Cluster) connect(via cluster.Target) (*process, error) {
 	return nil, errors.Join(errs...)
 }
 
-// write makes one write.
+// write sends one request through the raft log and waits for the response.
 func (c *Cluster) write(ctx context.Context, call Call, via cluster.Target, check func(*process, *wait) (*proposal, error)) error {
-	return c.writeOn(ctx, call, via, &way{c: c}, check)
+	return c.writeOn(ctx, call, via, &writeConn{c: c}, check)
 }
 
-func (c *Cluster) writeOn(ctx context.Context, call Call, via cluster.Target, on *way, check func(*process, *wait) (*proposal, error)) error {
+func (c *Cluster) writeOn(ctx context.Context, call Call, via cluster.Target, on *writeConn, check func(*process, *wait) (*proposal, error)) error {
 	_, err := do(c, ctx, call, func(r *record, f Fault) responder[none] {
-		on.goesWrong(f)
+		on.injectDelay(f)
 		o := &write{c: c, r: r, via: via, check: check}
 		return o.step
 	})
@@ -144,10 +143,10 @@ func (c *Cluster) writeOn(ctx context.Context, call Call, via cluster.Target, on
 
 // Add implements [cluster.Client]. A 3.3 server adds a voter even if learner is true.
 func (c *Cluster) Add(ctx context.Context, via cluster.Target, peerURLs []string, learner bool) (cluster.Member, error) {
-	urls := readURLs(peerURLs)
+	urls := normaliseURLs(peerURLs)
 	var added cluster.Member
 	call := Call{Op: OpAdd, At: via.ID, URLs: slices.Clone(peerURLs), Learner: learner}
-	on := c.wayTo(via)
+	on := c.newWriteConn(via)
 	err := c.writeOn(ctx, call, via, on, func(p *process, _ *wait) (*proposal, error) {
 		role := learner && c.can(p, version.Learners)
 		if err := c.mayAdd(p, urls, role); err != nil {
@@ -178,19 +177,19 @@ func (c *Cluster) Promote(ctx context.Context, via cluster.Target, id cluster.ID
 	return err
 }
 
-// promotion is one promote up to its proposal.
+// promotion is the state of a promote request until it is proposed.
 type promotion struct {
 	c       *Cluster
 	id      cluster.ID
-	asked   time.Time
-	backlog float64 // what was committed then
+	start   time.Time
+	backlog float64 // commit index when the request arrived
 }
 
 func (o *promotion) check(p *process, w *wait) (*proposal, error) {
-	if o.asked.IsZero() {
-		o.asked, o.backlog = o.c.now, o.c.commit
+	if o.start.IsZero() {
+		o.start, o.backlog = o.c.now, o.c.commit
 	}
-	if err := o.may(p, w); err != nil {
+	if err := o.validate(p, w); err != nil {
 		return nil, err
 	}
 	return &proposal{conf: true, apply: func() error { return o.c.applyPromote(o.id) }}, nil
@@ -198,13 +197,13 @@ func (o *promotion) check(p *process, w *wait) (*proposal, error) {
 
 var errUnimplemented = errors.New("rpc error: code = Unimplemented desc = unknown method MemberPromote for service etcdserverpb.Cluster")
 
-func (o *promotion) may(p *process, w *wait) error {
+func (o *promotion) validate(p *process, w *wait) error {
 	c := o.c
 	switch {
 	case !c.can(p, version.Learners):
 		return errUnimplemented
 	case c.can(p, version.PromoteWaitsForApplied) && !c.applied(p, o.backlog, w):
-		return o.patience(appliedTimeout, rpctypes.ErrTimeoutWaitAppliedIndex, w)
+		return o.failAfter(appliedTimeout, rpctypes.ErrTimeoutWaitAppliedIndex, w)
 	case p.id == c.leader:
 		return c.mayPromote(p, o.id)
 	}
@@ -214,18 +213,18 @@ func (o *promotion) may(p *process, w *wait) error {
 // forward sends the promotion to the leader. An etcd follower retries after most refusals, so the
 // client sees only a timeout.
 func (o *promotion) forward(p *process, w *wait) error {
-	if o.c.contact(p) {
+	if o.c.inContact(p) {
 		err := o.c.mayPromote(o.c.proc(o.c.leader), o.id)
 		if err == nil || errors.Is(err, rpctypes.ErrMemberNotFound) || errors.Is(err, rpctypes.ErrMemberLearnerNotReady) {
 			return err
 		}
 	}
-	return o.patience(requestTimeout, rpctypes.ErrTimeout, w)
+	return o.failAfter(requestTimeout, rpctypes.ErrTimeout, w)
 }
 
-// patience is errWait until d has passed since the request, then err.
-func (o *promotion) patience(d time.Duration, err error, w *wait) error {
-	if end := o.asked.Add(d); o.c.now.Before(end) {
+// failAfter returns errWait until d has passed since the request, then err.
+func (o *promotion) failAfter(d time.Duration, err error, w *wait) error {
+	if end := o.start.Add(d); o.c.now.Before(end) {
 		w.until(end)
 		return errWait
 	}
@@ -249,8 +248,7 @@ func (c *Cluster) Update(ctx context.Context, via cluster.Target, id cluster.ID,
 	})
 }
 
-// Barrier implements [cluster.Client]. It waits behind what is still on its way on the
-// connection that carries it.
+// Barrier implements [cluster.Client]. It waits for delayed requests on the same connection.
 func (c *Cluster) Barrier(ctx context.Context, via cluster.Target) (cluster.List, error) {
 	return do(c, ctx, Call{Op: OpBarrier, At: via.ID}, func(r *record, _ Fault) responder[cluster.List] {
 		o := &write{c: c, r: r, via: via, limit: requestTimeout}
@@ -263,8 +261,8 @@ func (c *Cluster) Barrier(ctx context.Context, via cluster.Target) (cluster.List
 			}}, nil
 		}
 		return func(w *wait) (cluster.List, error) {
-			on := c.carrier(via)
-			if until := c.held[on]; c.now.Before(until) {
+			on := c.connTo(via)
+			if until := c.delayedUntil[on]; c.now.Before(until) {
 				w.until(until)
 				return cluster.List{}, errWait
 			}
@@ -280,12 +278,11 @@ func (c *Cluster) Barrier(ctx context.Context, via cluster.Target) (cluster.List
 
 // MayChange implements [cluster.Client]. Use Deny to simulate a missing permission.
 func (c *Cluster) MayChange(ctx context.Context, via cluster.Target) error {
-	return c.entry(ctx, Call{Op: OpMayChange, At: via.ID}, via, func() error { return nil })
+	return c.commitEntry(ctx, Call{Op: OpMayChange, At: via.ID}, via, func() error { return nil })
 }
 
-// entry makes one write that leaves the list alone. The server gives it seven
-// seconds.
-func (c *Cluster) entry(ctx context.Context, call Call, via cluster.Target, apply func() error) error {
+// commitEntry commits a log entry that is not a membership change. It fails after requestTimeout.
+func (c *Cluster) commitEntry(ctx context.Context, call Call, via cluster.Target, apply func() error) error {
 	_, err := do(c, ctx, call, func(r *record, _ Fault) responder[none] {
 		o := &write{c: c, r: r, via: via, limit: requestTimeout}
 		o.check = func(*process, *wait) (*proposal, error) { return &proposal{apply: apply}, nil }
@@ -346,13 +343,13 @@ func (c *Cluster) mayMove(p *process, to cluster.ID) error {
 	return nil
 }
 
-// moveTo hands leadership over once the other has the whole log.
+// moveTo transfers the leadership once the new leader has the whole log.
 func (c *Cluster) moveTo(to cluster.ID) error {
 	n := c.node(to)
 	switch {
 	case c.leader == to:
 		return nil
-	case n == nil || !c.leads() || !c.live(n) || n.acked < c.last:
+	case n == nil || !c.hasWorkingLeader() || !c.live(n) || n.acked < c.last:
 		return errWait
 	}
 	c.elect(n)

@@ -15,7 +15,7 @@ import (
 // Web describes a server that responds at a URL instead of etcd: a web server, a proxy, or a
 // server of another protocol.
 type Web struct {
-	Status    int    // HTTP, of every answer
+	Status    int    // HTTP status of every response
 	Version   string // X-Server-Version
 	ClusterID string // X-Etcd-Cluster-ID
 	Body      string
@@ -56,9 +56,8 @@ func (c *Cluster) Stranger(peerURLs string) {
 	})
 }
 
-// Reset lets a member's server go on as the only member of a cluster of its own, under
-// the same cluster ID, as one does that was started with --force-new-cluster while the
-// others ran on: two histories of one cluster.
+// Reset turns a member's server into a single-member cluster with the same cluster ID, while the
+// others keep running. This simulates a split brain after --force-new-cluster.
 func (c *Cluster) Reset(id cluster.ID) {
 	c.change(func() {
 		if p := c.proc(id); p != nil {
@@ -67,29 +66,30 @@ func (c *Cluster) Reset(id cluster.ID) {
 	})
 }
 
-// StrangerClusterID is the cluster of [Cluster.Stranger].
+// StrangerClusterID is the cluster ID of [Cluster.Stranger].
 const StrangerClusterID cluster.ID = 0xbad
 
+// StrangerID is the member ID of [Cluster.Stranger].
 const StrangerID cluster.ID = 0xbad1
 
-// self is the list of a server that is the only member of its cluster.
+// self returns a member list that contains only p.
 func (p *process) self() []cluster.Member {
 	return []cluster.Member{{ID: p.id, Name: p.name, PeerURLs: p.host.urls, ClientURLs: clientURLs(p.host.urls)}}
 }
 
 // web returns the web server at url, whether there is one, and the error that an HTTP request to it
 // gets.
-func (c *Cluster) web(url string) (w Web, there bool, err error) {
-	w, there = c.webs[hostPortOf(url)]
+func (c *Cluster) web(url string) (w Web, isWeb bool, err error) {
+	w, isWeb = c.webs[hostPortOf(url)]
 	switch {
-	case !there || w.Err != nil || w.Status == http.StatusOK:
+	case !isWeb || w.Err != nil || w.Status == http.StatusOK:
 		err = w.Err
 	case w.Status == http.StatusNotFound:
 		err = errNoPath
 	default:
 		err = &cluster.Unready{Status: w.Status, Text: w.Body}
 	}
-	return w, there, err
+	return w, isWeb, err
 }
 
 // health returns the response to /health.
@@ -138,11 +138,11 @@ func (c *Cluster) Ask(ctx context.Context, peerURL string) ([]cluster.Reply, err
 // Delays until members exit after a fatal response to the first raft message or stream request, as
 // measured on 3.4 to 3.8.
 const (
-	endedByMessage = 100 * time.Millisecond
-	endedByStream  = 30 * time.Millisecond
+	exitAfterMessage = 100 * time.Millisecond
+	exitAfterStream  = 30 * time.Millisecond
 )
 
-// dialEntry lets the members dial an entry's URLs.
+// dialEntry simulates the members connecting to any web server at n's peer URLs.
 func (c *Cluster) dialEntry(n *node) {
 	for _, u := range n.PeerURLs {
 		if w, ok := c.webs[hostPortOf(u)]; ok {
@@ -158,9 +158,9 @@ func (c *Cluster) exitOnRejection(id cluster.ID, url string, w Web) {
 	_, err := version.Parse(w.Version)
 	switch {
 	case w.Version != "" && (err != nil || strings.Count(w.Version, ".") != 2):
-		c.end(id, url, w, endedByStream, func(p *process) { c.scheduleExit(p, 2, "panic: %s is not in dotted-tri format", w.Version) })
+		c.stopLeaders(id, url, w, exitAfterStream, func(p *process) { c.scheduleExit(p, 2, "panic: %s is not in dotted-tri format", w.Version) })
 	case w.Version != "" && w.Status == http.StatusGone:
-		c.after(endedByStream, func() {
+		c.after(exitAfterStream, func() {
 			for _, n := range c.nodes {
 				if p := c.proc(n.ID); p.up() {
 					c.notifyRemoved(p)
@@ -168,51 +168,52 @@ func (c *Cluster) exitOnRejection(id cluster.ID, url string, w Web) {
 			}
 		})
 	case w.Status == http.StatusForbidden:
-		c.end(id, url, w, endedByMessage, c.notifyRemoved)
+		c.stopLeaders(id, url, w, exitAfterMessage, c.notifyRemoved)
 	}
 }
 
-// end stops each successive leader, as long as the member is listed and w responds at its URL.
-func (c *Cluster) end(id cluster.ID, url string, w Web, in time.Duration, how func(*process)) {
-	c.after(in, func() {
+// stopLeaders stops each successive leader, as long as the member is listed and w responds at its
+// URL.
+func (c *Cluster) stopLeaders(id cluster.ID, url string, w Web, delay time.Duration, stop func(*process)) {
+	c.after(delay, func() {
 		if c.node(id) == nil || c.webs[hostPortOf(url)] != w || !c.hasQuorum() {
 			return
 		}
 		if p := c.proc(c.leader); p.up() {
-			how(p)
+			stop(p)
 		}
-		c.end(id, url, w, c.Timing.Election+in, how)
+		c.stopLeaders(id, url, w, c.Timing.Election+delay, stop)
 	})
 }
 
 // Endpoints implements [cluster.Client].
 func (c *Cluster) Endpoints(ctx context.Context) ([]cluster.Endpoint, error) {
-	var told []cluster.Endpoint
+	var results []cluster.Endpoint
 	_, err := do(c, ctx, Call{Op: OpEndpoints}, func(r *record, f Fault) responder[none] {
-		heard := map[string]cluster.Endpoint{}
+		finished := map[string]cluster.Endpoint{}
 		return func(*wait) (none, error) {
-			told = nil
+			results = nil
 			missing := error(nil)
 			for _, u := range c.ownEndpoints() {
-				e, known := heard[u]
+				e, known := finished[u]
 				if !known {
 					e = c.endpoint(u, f)
 				}
 				if errors.Is(e.Err, errWait) {
 					missing = errWait
 				} else {
-					heard[u] = e
+					finished[u] = e
 				}
-				told = append(told, e)
+				results = append(results, e)
 			}
-			r.Reached = r.Reached || len(heard) > 0
+			r.Reached = r.Reached || len(finished) > 0
 			return none{}, missing
 		}
 	})
 	if ctx.Err() != nil {
-		return told, nil //nolint:nilerr // a timeout counts as no response
+		return results, nil //nolint:nilerr // a timeout counts as no response
 	}
-	return told, err
+	return results, err
 }
 
 func (c *Cluster) endpoint(url string, f Fault) cluster.Endpoint {

@@ -16,9 +16,9 @@ import (
 // A member may dial any address of a host name, so Ask must find a server at any of them.
 func TestAskProbesEveryAddressOfHostname(t *testing.T) {
 	for name, first := range map[string]func(t *testing.T, l net.Listener){
-		"nobody at the first":     func(_ *testing.T, l net.Listener) { _ = l.Close() },
-		"silence at the first":    func(t *testing.T, l net.Listener) { t.Cleanup(func() { _ = l.Close() }) },
-		"a balancer at the first": func(t *testing.T, l net.Listener) { answers(t, l, http.StatusServiceUnavailable) },
+		"first address refuses connections": func(_ *testing.T, l net.Listener) { _ = l.Close() },
+		"first address hangs":               func(t *testing.T, l net.Listener) { t.Cleanup(func() { _ = l.Close() }) },
+		"first address is a load balancer":  func(t *testing.T, l net.Listener) { serveStatus(t, l, http.StatusServiceUnavailable) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			at, err := net.Listen("tcp", "127.0.0.1:0")
@@ -30,7 +30,7 @@ func TestAskProbesEveryAddressOfHostname(t *testing.T) {
 				t.Skipf("this host has one loopback address: %v", err)
 			}
 			first(t, at)
-			answers(t, other, http.StatusForbidden)
+			serveStatus(t, other, http.StatusForbidden)
 			c, err := clientv3.New(clientv3.Config{Endpoints: []string{"http://127.0.0.1:1"}})
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = c.Close() })
@@ -51,8 +51,8 @@ func TestAskProbesEveryAddressOfHostname(t *testing.T) {
 	}
 }
 
-// answers serves one status on a listener.
-func answers(t *testing.T, l net.Listener, status int) {
+// serveStatus responds to every request on l with this HTTP status.
+func serveStatus(t *testing.T, l net.Listener, status int) {
 	t.Helper()
 	s := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
 	_ = s.Listener.Close()
