@@ -21,11 +21,11 @@ func TestAbortWithAlsoVoterRemovesOwnVoterIfQuorumRemains(t *testing.T) {
 		name       string // "m1" if empty
 		refused    error
 	}{
-		"the leader of three":           {size: 3},
-		"one of two":                    {size: 2},
-		"the only one":                  {size: 1, refused: member.ErrQuorumAtRisk},
-		"one of three, and one is dead": {size: 3, dead: 1, refused: member.ErrQuorumAtRisk},
-		"another's address":             {size: 3, name: "m4", refused: member.ErrVoter},
+		"leader of three voters":               {size: 3},
+		"one of two voters":                    {size: 2},
+		"the only voter":                       {size: 1, refused: member.ErrQuorumAtRisk},
+		"one of three voters, another is down": {size: 3, dead: 1, refused: member.ErrQuorumAtRisk},
+		"peer URL of another member":           {size: 3, name: "m4", refused: member.ErrVoter},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestAbortWithAlsoVoterRemovesOwnVoterIfQuorumRemains(t *testing.T) {
 					assert.Len(t, fake.Members(), tc.size-1)
 					data, err := host.Inspect(t.Context())
 					require.NoError(t, err)
-					assert.EqualValues(t, "empty", data.Kind, "its data is moved aside")
+					assert.EqualValues(t, "empty", data.Kind, "the data must be archived")
 				}
 				assert.False(t, fake.QuorumLost())
 			})

@@ -24,8 +24,8 @@ type crashPoint struct {
 	kill  func()
 }
 
-// pass counts a call. Call the returned function after that call.
-func (d *crashPoint) pass(what string) func() {
+// enter counts a call. Call the returned function after that call.
+func (d *crashPoint) enter(what string) func() {
 	d.mu.Lock()
 	if d.count == nil {
 		d.count = map[string]int{}
@@ -57,56 +57,56 @@ type crashingClient struct {
 }
 
 func (d crashingClient) Add(ctx context.Context, via cluster.Target, urls []string, learner bool) (cluster.Member, error) {
-	after := d.pass("add")
+	after := d.enter("add")
 	m, err := d.Client.Add(ctx, via, urls, learner)
 	after()
 	return m, err
 }
 
 func (d crashingClient) MoveLeader(ctx context.Context, leader cluster.Target, to cluster.ID) error {
-	after := d.pass("move-leader")
+	after := d.enter("move-leader")
 	err := d.Client.MoveLeader(ctx, leader, to)
 	after()
 	return err
 }
 
 func (d crashingClient) Disarm(ctx context.Context, via cluster.Target, id cluster.ID) error {
-	defer d.pass("disarm")()
+	defer d.enter("disarm")()
 	return d.Client.Disarm(ctx, via, id)
 }
 
 func (d crashingClient) Barrier(ctx context.Context, via cluster.Target) (cluster.List, error) {
-	defer d.pass("barrier")()
+	defer d.enter("barrier")()
 	return d.Client.Barrier(ctx, via)
 }
 
 func (d crashingClient) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
-	defer d.pass("list")()
+	defer d.enter("list")()
 	return d.Client.List(ctx, from...)
 }
 
 func (d crashingClient) Promote(ctx context.Context, via cluster.Target, id cluster.ID) error {
-	after := d.pass("promote")
+	after := d.enter("promote")
 	err := d.Client.Promote(ctx, via, id)
 	after()
 	return err
 }
 
 func (d crashingClient) Remove(ctx context.Context, via cluster.Target, id cluster.ID) error {
-	after := d.pass("remove")
+	after := d.enter("remove")
 	err := d.Client.Remove(ctx, via, id)
 	after()
 	return err
 }
 
-// noted is a State with crash points. Saved data survives the crash.
-type noted struct {
+// crashingState is a State with crash points. Saved data survives the crash.
+type crashingState struct {
 	*member.MemoryState
 	*crashPoint
 }
 
-func (n noted) Save(ctx context.Context, i member.Intent) error {
-	after := n.pass("save")
+func (n crashingState) Save(ctx context.Context, i member.Intent) error {
+	after := n.enter("save")
 	err := n.MemoryState.Save(ctx, i)
 	after()
 	return err
@@ -115,7 +115,7 @@ func (n noted) Save(ctx context.Context, i member.Intent) error {
 // hook adds crash points to f.
 func (d *crashPoint) hook(what string, f func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
-		after := d.pass(what)
+		after := d.enter(what)
 		err := f(ctx)
 		after()
 		return err
@@ -130,7 +130,7 @@ func (d *crashPoint) joiner(fake *clustertest.Cluster, state member.State, url s
 		return d.hook("start", func(ctx context.Context) error { return host.Start(ctx, spec) })(ctx)
 	}
 	if kept, ok := state.(*member.MemoryState); ok && kept != nil {
-		config.State = noted{kept, d}
+		config.State = crashingState{kept, d}
 	}
 	for _, f := range change {
 		f(&config)
@@ -138,8 +138,8 @@ func (d *crashPoint) joiner(fake *clustertest.Cluster, state member.State, url s
 	return learner.NewJoiner(crashingClient{fake, d}, "new", config)
 }
 
-// plays runs f as the process, and reports whether it was killed.
-func (d *crashPoint) plays(ctx context.Context, f func(context.Context)) (died bool) {
+// run runs f as the process, and reports whether it was killed.
+func (d *crashPoint) run(ctx context.Context, f func(context.Context)) (died bool) {
 	ctx, d.kill = context.WithCancel(ctx)
 	defer d.kill()
 	done := make(chan struct{})

@@ -18,30 +18,30 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// What the tests are about: a server named "new" that joins as member 9.
+// In these tests, a server named "new" joins as member 9.
 const (
-	ourURL  = "http://10.0.0.9:2380"
-	ourName = "new"
-	ourID   = cluster.ID(9)
+	joinerURL  = "http://10.0.0.9:2380"
+	joinerName = "new"
+	joinerID   = cluster.ID(9)
 )
 
 var now = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
 func TestJoinErrorText(t *testing.T) {
-	base := member.JoinError{Verb: member.VerbJoin, PeerURL: ourURL, Name: ourName, Step: member.StepCheck, Err: cluster.ErrNoQuorum}
+	base := member.JoinError{Verb: member.VerbJoin, PeerURL: joinerURL, Name: joinerName, Step: member.StepCheck, Err: cluster.ErrNoQuorum}
 	for name, tc := range map[string]struct {
 		change func(*member.JoinError)
 		want   string
 	}{
-		"nothing was written":   {func(*member.JoinError) {}, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. Cluster not changed"},
-		"a hint":                {func(e *member.JoinError) { e.Hint = "bring back enough voters" }, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. Cluster not changed. Next: bring back enough voters"},
-		"something was written": {func(e *member.JoinError) { e.Step, e.Changed = member.StepAdd, true }, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. Stopped at step \"add\""},
-		"the member is known, in hex": {func(e *member.JoinError) {
+		"cluster not changed": {func(*member.JoinError) {}, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. Cluster not changed"},
+		"with a hint":         {func(e *member.JoinError) { e.Hint = "bring back enough voters" }, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. Cluster not changed. Next: bring back enough voters"},
+		"cluster changed":     {func(e *member.JoinError) { e.Step, e.Changed = member.StepAdd, true }, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. Stopped at step \"add\""},
+		"member ID in hex": {func(e *member.JoinError) {
 			e.Step, e.Changed, e.MemberID = member.StepPromote, true, 0x8e9e05c52164694d
 		}, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. Stopped at step \"promote\" (member 8e9e05c52164694d)"},
-		"it was undone":                  {func(e *member.JoinError) { e.Changed, e.Undone = true, "the entry was removed" }, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. The entry was removed"},
-		"a server said something beside": {func(e *member.JoinError) { e.Last = rpctypes.ErrUnhealthy }, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum; last error: etcdserver: unhealthy cluster. Cluster not changed"},
-		"a server said just that": {func(e *member.JoinError) {
+		"join undone":                       {func(e *member.JoinError) { e.Changed, e.Undone = true, "the entry was removed" }, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum. The entry was removed"},
+		"last error differs from the cause": {func(e *member.JoinError) { e.Last = rpctypes.ErrUnhealthy }, "etcdjoin: join http://10.0.0.9:2380 (new): no quorum; last error: etcdserver: unhealthy cluster. Cluster not changed"},
+		"last error is part of the cause": {func(e *member.JoinError) {
 			e.Err, e.Last = fmt.Errorf("asked 1: %w", rpctypes.ErrUnhealthy), rpctypes.ErrUnhealthy
 		}, "etcdjoin: join http://10.0.0.9:2380 (new): asked 1: etcdserver: unhealthy cluster. Cluster not changed"},
 	} {
@@ -74,7 +74,7 @@ func TestJoinErrorWrapsReasonContextErrorAndLastError(t *testing.T) {
 	require.ErrorIs(t, alone, cluster.ErrDenied)
 }
 
-func TestTypedErrors(t *testing.T) {
+func TestTypedErrorsHaveExpectedTextAndReason(t *testing.T) {
 	holder := cluster.Holder{Member: cluster.Member{ID: 7, Name: "m7", PeerURLs: []string{"http://10.0.0.7:2380"}, Learner: true}, Seen: 90 * time.Second, Lag: 12, Lags: true}
 	unnamed := cluster.Holder{Member: cluster.Member{ID: 8, PeerURLs: []string{"http://10.0.0.8:2380"}, Learner: true}, Seen: time.Second}
 	for name, tc := range map[string]struct {
@@ -83,33 +83,33 @@ func TestTypedErrors(t *testing.T) {
 		is   []error
 		not  []error
 	}{
-		"nothing answers":          {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.NotStarted, Still: time.Minute}}, "not started for 1m0s", []error{member.ErrStalled, member.ErrNotLive}, nil},
-		"it answered, and no more": {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.Unreachable, Still: time.Minute}}, "not reachable, no progress for 1m0s", []error{member.ErrStalled, member.ErrNotLive}, nil},
-		"it catches up":            {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.CatchingUp, Still: time.Minute, Index: 5, LeaderIndex: 9}}, "catching up, no progress for 1m0s, applied 5 of 9", []error{member.ErrStalled}, []error{member.ErrNotLive}},
-		"it hears no leader":       {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.NoContact}}, "no contact with the leader", []error{member.ErrStalled}, []error{member.ErrNotLive}},
-		"one holds the slot":       {&cluster.SlotError{Holders: []cluster.Holder{holder}}, "another learner is still joining: learner 7 (m7, http://10.0.0.7:2380), seen for 1m30s, 12 entries behind", []error{member.ErrSlotTaken}, []error{member.ErrNotLive}},
-		"one of two never ran":     {&cluster.SlotError{Holders: []cluster.Holder{holder, unnamed}}, "12 entries behind: learner 8 (no name yet, http://10.0.0.8:2380), seen for 1s", []error{member.ErrSlotTaken}, nil},
-		"the process was removed":  {&cluster.ExitError{}, "etcd exited with code 0 (its member may have been removed)", []error{member.ErrNotLive}, []error{member.ErrStalled}},
-		"the process refused":      {&cluster.ExitError{Code: 1, Output: "\nmember count is unequal\n"}, "code 1: member count is unequal", []error{member.ErrNotLive}, nil},
-		"the process said a lot": {&cluster.ExitError{Code: 1, Output: `{"level":"info","msg":"kvstore restored"}
+		"stall: not started":                {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.NotStarted, Still: time.Minute}}, "not started for 1m0s", []error{member.ErrStalled, member.ErrNotLive}, nil},
+		"stall: unreachable":                {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.Unreachable, Still: time.Minute}}, "not reachable, no progress for 1m0s", []error{member.ErrStalled, member.ErrNotLive}, nil},
+		"stall: catching up":                {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.CatchingUp, Still: time.Minute, Index: 5, LeaderIndex: 9}}, "catching up, no progress for 1m0s, applied 5 of 9", []error{member.ErrStalled}, []error{member.ErrNotLive}},
+		"stall: no contact with the leader": {&cluster.StallError{Progress: cluster.Progress{Phase: cluster.NoContact}}, "no contact with the leader", []error{member.ErrStalled}, []error{member.ErrNotLive}},
+		"learner slot taken":                {&cluster.SlotError{Holders: []cluster.Holder{holder}}, "another learner is still joining: learner 7 (m7, http://10.0.0.7:2380), seen for 1m30s, 12 entries behind", []error{member.ErrSlotTaken}, []error{member.ErrNotLive}},
+		"two learners, one not started":     {&cluster.SlotError{Holders: []cluster.Holder{holder, unnamed}}, "12 entries behind: learner 8 (no name yet, http://10.0.0.8:2380), seen for 1s", []error{member.ErrSlotTaken}, nil},
+		"exit code 0":                       {&cluster.ExitError{}, "etcd exited with code 0 (its member may have been removed)", []error{member.ErrNotLive}, []error{member.ErrStalled}},
+		"exit with plain output":            {&cluster.ExitError{Code: 1, Output: "\nmember count is unequal\n"}, "code 1: member count is unequal", []error{member.ErrNotLive}, nil},
+		"exit with several log lines": {&cluster.ExitError{Code: 1, Output: `{"level":"info","msg":"kvstore restored"}
 			{"level":"fatal","msg":"discovery failed","error":"listen tcp 10.0.0.1:2381: bind: address already in use"}
 			{"level":"info","msg":"closed etcd server"}`}, "code 1: discovery failed: listen tcp 10.0.0.1:2381: bind: address already in use", []error{member.ErrNotLive}, nil},
-		"nobody lets it in": {&cluster.ExitError{Code: 1, Output: `{"level":"warn","msg":"failed to get cluster response","error":"Get \"https://10.0.0.1:2380/members\": remote error: tls: expired certificate"}
+		"exit after peers rejected TLS": {&cluster.ExitError{Code: 1, Output: `{"level":"warn","msg":"failed to get cluster response","error":"Get \"https://10.0.0.1:2380/members\": remote error: tls: expired certificate"}
 			{"level":"warn","msg":"rejected connection on peer endpoint","error":"remote error: tls: bad certificate"}
 			{"level":"fatal","msg":"discovery failed","error":"cannot fetch cluster info from peer urls"}`}, "discovery failed: cannot fetch cluster info from peer urls; before that: Get \"https://10.0.0.1:2380/members\": remote error: tls: expired certificate", []error{member.ErrNotLive}, nil},
-		"it was removed, and all else fails": {&cluster.ExitError{Code: 1, Output: `{"level":"warn","msg":"server error","error":"the member has been permanently removed from the cluster"}
+		"exit after removal, with later errors": {&cluster.ExitError{Code: 1, Output: `{"level":"warn","msg":"server error","error":"the member has been permanently removed from the cluster"}
 			{"level":"error","msg":"setting up serving from embedded etcd failed.","error":"server is stopping"}`}, "code 1: the member has been permanently removed from the cluster", []error{member.ErrNotLive}, nil},
-		"the run before it panicked": {&cluster.ExitError{Code: 1, Output: `{"level":"info","msg":"Running: "}
+		"exit after a panic in an earlier run": {&cluster.ExitError{Code: 1, Output: `{"level":"info","msg":"Running: "}
 panic: tocommit(9) is out of range
 {"level":"info","msg":"Running: "}
 {"level":"fatal","msg":"discovery failed","error":"address already in use"}`}, "code 1: discovery failed: address already in use", []error{member.ErrNotLive}, nil},
-		"a flag is wrong":          {&cluster.ExitError{Code: 2, Output: "flag provided but not defined: -foo\nUsage:\n\n  etcd [flags]"}, "not defined: -foo", []error{member.ErrNotLive}, nil},
-		"the process panicked":     {&cluster.ExitError{Code: 2}, "(a wrong flag, or a panic)", []error{member.ErrNotLive}, nil},
-		"the process was killed":   {&cluster.ExitError{Code: 137}, "etcd exited with code 137", []error{member.ErrNotLive}, nil},
-		"another member answered":  {&cluster.WrongServerError{Want: 0x1f, Got: 0x2e, Cluster: 0xc1, GotOne: 0xc1}, "member 2e responds instead of member 1f", []error{cluster.ErrWrongServer}, []error{member.ErrNotLive, cluster.ErrWrongCluster}},
-		"another cluster answered": {&cluster.WrongServerError{Want: 0x1f, Got: 0x2e, Cluster: 0xc1, GotOne: 0xbad}, "cluster bad responds instead of member 1f of cluster c1", []error{cluster.ErrWrongCluster}, []error{cluster.ErrWrongServer}},
-		"it runs and cannot read":  {&cluster.Unready{Status: 503, Text: "{\"health\":\"false\"}\n"}, `etcd cannot serve reads yet (503 {"health":"false"})`, nil, []error{member.ErrNotLive}},
-		"a wrong argument":         {&member.InputError{Field: "Config.ReadWithin", Value: "-1s", Rule: "must not be negative"}, `etcdjoin: Config.ReadWithin "-1s" must not be negative`, nil, nil},
+		"exit because of an unknown flag": {&cluster.ExitError{Code: 2, Output: "flag provided but not defined: -foo\nUsage:\n\n  etcd [flags]"}, "not defined: -foo", []error{member.ErrNotLive}, nil},
+		"the process panicked":            {&cluster.ExitError{Code: 2}, "(a wrong flag, or a panic)", []error{member.ErrNotLive}, nil},
+		"the process was killed":          {&cluster.ExitError{Code: 137}, "etcd exited with code 137", []error{member.ErrNotLive}, nil},
+		"another member responds":         {&cluster.WrongServerError{Want: 0x1f, Got: 0x2e, Cluster: 0xc1, GotOne: 0xc1}, "member 2e responds instead of member 1f", []error{cluster.ErrWrongServer}, []error{member.ErrNotLive, cluster.ErrWrongCluster}},
+		"another cluster responds":        {&cluster.WrongServerError{Want: 0x1f, Got: 0x2e, Cluster: 0xc1, GotOne: 0xbad}, "cluster bad responds instead of member 1f of cluster c1", []error{cluster.ErrWrongCluster}, []error{cluster.ErrWrongServer}},
+		"etcd cannot serve reads yet":     {&cluster.Unready{Status: 503, Text: "{\"health\":\"false\"}\n"}, `etcd cannot serve reads yet (503 {"health":"false"})`, nil, []error{member.ErrNotLive}},
+		"invalid argument":                {&member.InputError{Field: "Config.ReadWithin", Value: "-1s", Rule: "must not be negative"}, `etcdjoin: Config.ReadWithin "-1s" must not be negative`, nil, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			assert.Contains(t, tc.err.Error(), tc.want)
@@ -154,14 +154,14 @@ func TestIDIsFormattedAsHex(t *testing.T) {
 
 func TestEventsSurviveJSONRoundTrip(t *testing.T) {
 	progress := cluster.Progress{Phase: cluster.CatchingUp, Index: 5, LeaderIndex: 9, DBSize: 1, LeaderDB: 2, Rate: 1.5, Elapsed: time.Second, Still: time.Millisecond}
-	m := cluster.Member{ID: 0x8e9e05c52164694d, Name: "m2", PeerURLs: []string{ourURL}, Learner: true}
+	m := cluster.Member{ID: 0x8e9e05c52164694d, Name: "m2", PeerURLs: []string{joinerURL}, Learner: true}
 	for name, tc := range map[string]struct {
 		event member.Event
 		want  string
 	}{
-		"a bare one":    {member.Event{Kind: member.Waiting, Step: member.StepCheck, PeerURL: ourURL, Name: ourName, Text: "no quorum"}, `{"at":"0001-01-01T00:00:00Z","kind":"waiting","verb":"","step":"check","peerURL":"http://10.0.0.9:2380","name":"new","margin":0,"text":"no quorum"}`},
-		"with a member": {member.Event{At: now, Kind: member.Added, Step: member.StepAdd, Member: &m, Voters: 3, Margin: 1}, `{"at":"2026-11-30T12:00:00Z","kind":"added","verb":"","step":"add","peerURL":"","name":"","member":{"id":"8e9e05c52164694d","name":"m2","peerURLs":["http://10.0.0.9:2380"],"learner":true},"voters":3,"margin":1}`},
-		"with progress": {member.Event{At: now, Kind: member.Progressed, Progress: &progress}, `{"at":"2026-11-30T12:00:00Z","kind":"progressed","verb":"","step":"","peerURL":"","name":"","progress":{"phase":"catching up","index":5,"leaderIndex":9,"dbSize":1,"leaderDBSize":2,"rate":1.5,"elapsed":1000000000,"still":1000000},"margin":0}`},
+		"without optional fields": {member.Event{Kind: member.Waiting, Step: member.StepCheck, PeerURL: joinerURL, Name: joinerName, Text: "no quorum"}, `{"at":"0001-01-01T00:00:00Z","kind":"waiting","verb":"","step":"check","peerURL":"http://10.0.0.9:2380","name":"new","margin":0,"text":"no quorum"}`},
+		"with a member":           {member.Event{At: now, Kind: member.Added, Step: member.StepAdd, Member: &m, Voters: 3, Margin: 1}, `{"at":"2026-11-30T12:00:00Z","kind":"added","verb":"","step":"add","peerURL":"","name":"","member":{"id":"8e9e05c52164694d","name":"m2","peerURLs":["http://10.0.0.9:2380"],"learner":true},"voters":3,"margin":1}`},
+		"with progress":           {member.Event{At: now, Kind: member.Progressed, Progress: &progress}, `{"at":"2026-11-30T12:00:00Z","kind":"progressed","verb":"","step":"","peerURL":"","name":"","progress":{"phase":"catching up","index":5,"leaderIndex":9,"dbSize":1,"leaderDBSize":2,"rate":1.5,"elapsed":1000000000,"still":1000000},"margin":0}`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			text, err := json.Marshal(tc.event)
@@ -191,7 +191,7 @@ func TestMemberAndTargetText(t *testing.T) {
 }
 
 // The hint follows etcd's final error and ignores unrelated log lines.
-func TestAnExitHasTheHintForItsCause(t *testing.T) {
+func TestExitErrorHintMatchesCauseInLog(t *testing.T) {
 	line := func(msg, err string) string {
 		return fmt.Sprintf("{\"level\":\"fatal\",\"msg\":%q,\"error\":%q}\n", msg, err)
 	}

@@ -17,13 +17,13 @@ func ExampleRemove() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
 	c.Kill(3)
 	err := member.Remove(context.Background(), c, 2, member.Config{Logger: slog.Default()})
-	fmt.Println("one that lives:", errors.Is(err, member.ErrQuorumAtRisk))
-	fmt.Println("the dead one:", member.Remove(context.Background(), c, 3, member.Config{Logger: slog.Default()}))
-	fmt.Println(len(c.Members()), "are left")
+	fmt.Println("live voter refused:", errors.Is(err, member.ErrQuorumAtRisk))
+	fmt.Println("dead voter:", member.Remove(context.Background(), c, 3, member.Config{Logger: slog.Default()}))
+	fmt.Println(len(c.Members()), "members remain")
 	// Output:
-	// one that lives: true
-	// the dead one: <nil>
-	// 2 are left
+	// live voter refused: true
+	// dead voter: <nil>
+	// 2 members remain
 }
 
 // Leave removes the member and then stops its server. In the opposite order, a cluster of two would

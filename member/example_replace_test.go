@@ -30,11 +30,11 @@ func ExampleEngine_Replace() {
 		fmt.Println(err)
 		return
 	}
-	fmt.Printf("%s, in the place of %s\n", r.Member, r.Old)
+	fmt.Printf("%s replaced %s\n", r.Member, r.Old)
 	fmt.Printf("%d voters; stop the server of %s now\n", r.Voters, r.Old.Name)
 	// Output:
 	// add first: the old member is kept until the new voter serves clients
-	// voter 4 (cp-4, https://10.0.0.4:2380), in the place of voter 3 (m3, https://10.0.0.3:2380)
+	// voter 4 (cp-4, https://10.0.0.4:2380) replaced voter 3 (m3, https://10.0.0.3:2380)
 	// 3 voters; stop the server of m3 now
 }
 
@@ -59,8 +59,8 @@ func ExampleEngine_Replace_inPlace() {
 // Transfer leadership before you drain the leader's host.
 func ExampleMoveLeader() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	leads, err := member.MoveLeader(context.Background(), c, 3, member.Config{Logger: slog.Default()}) // 0: to the best
-	fmt.Println(leads, err)
+	leader, err := member.MoveLeader(context.Background(), c, 3, member.Config{Logger: slog.Default()}) // ID 0 would select the best candidate
+	fmt.Println(leader, err)
 	// Output:
 	// voter 3 (m3, https://10.0.0.3:2380) <nil>
 }

@@ -17,7 +17,7 @@ import (
 // A join saves its next action. After a crash, the next process knows that a join is pending and
 // which member entry is its own.
 func ExampleState() {
-	dir, err := os.MkdirTemp("", "state") // a directory that outlives a reboot, in real use
+	dir, err := os.MkdirTemp("", "state") // in production, use a directory that survives a reboot
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -25,10 +25,10 @@ func ExampleState() {
 	defer os.RemoveAll(dir)
 	state := statefile.File{Path: filepath.Join(dir, "join.json")}
 	c := clustertest.NewInstant("https://10.0.0.1:2380")
-	tell := func(when string) {
-		pending, err := state.Pending(context.Background()) // Found in package manifest also checks this
-		note, _ := state.Load(context.Background())
-		fmt.Printf("%s: pending %t, before %q, of member %s (%v)\n", when, pending, note.Do, note.MemberID, err)
+	printState := func(when string) {
+		pending, err := state.Pending(context.Background()) // manifest.Spec.Found also checks this
+		intent, _ := state.Load(context.Background())
+		fmt.Printf("%s: pending %t, next action %q, member %s (%v)\n", when, pending, intent.Do, intent.MemberID, err)
 	}
 	join := func(config member.Config) error {
 		config.State = state
@@ -39,14 +39,14 @@ func ExampleState() {
 		_, err = joiner.Join(context.Background(), "https://10.0.0.2:2380")
 		return err
 	}
-	tell("at first")
+	printState("initially")
 	_ = join(member.Config{Logger: slog.Default(), OnFailure: member.Keep, Start: func(context.Context, member.StartSpec) error { return errors.New("the image is not there yet") }})
-	tell("a start that failed")
+	printState("after a failed start")
 	fmt.Println(join(member.Config{Logger: slog.Default(), Start: c.Start}))
-	tell("joined")
+	printState("joined")
 	// Output:
-	// at first: pending false, before "", of member 0 (<nil>)
-	// a start that failed: pending true, before "start", of member 2 (<nil>)
+	// initially: pending false, next action "", member 0 (<nil>)
+	// after a failed start: pending true, next action "start", member 2 (<nil>)
 	// <nil>
-	// joined: pending false, before "", of member 0 (<nil>)
+	// joined: pending false, next action "", member 0 (<nil>)
 }

@@ -61,7 +61,7 @@ func ExampleConfig_observe() {
 }
 
 // A JoinError says how far the join got, whether the cluster was changed, and
-// what a person should do; the reason is found by errors.Is.
+// what the operator should do. Use errors.Is to check the reason.
 func ExampleJoinError() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
 	joiner, err := learner.NewJoiner(c, "m2", member.Config{Logger: slog.Default(), Start: c.Start}) // m2 has this name already
@@ -99,7 +99,7 @@ func ExampleInputError() {
 	// name "cp=2" must not contain "=" or ",", which etcd's --initial-cluster splits at
 }
 
-// An installer of two phases, perhaps two processes, adds first and joins later.
+// An installer with two phases calls Add first and Join later, possibly from another process.
 func ExampleEngine_Add() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380")
 	joiner, err := learner.NewJoiner(c, "cp-2", member.Config{Logger: slog.Default()})

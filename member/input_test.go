@@ -21,8 +21,8 @@ import (
 
 const firstURL = "http://10.0.0.1:2380"
 
-// refusedInput checks that err names the field and the rule.
-func refusedInput(t *testing.T, err error, field, rule string) {
+// assertInputError checks that err names the field and the rule.
+func assertInputError(t *testing.T, err error, field, rule string) {
 	t.Helper()
 	var input *member.InputError
 	require.ErrorAs(t, err, &input)
@@ -30,7 +30,7 @@ func refusedInput(t *testing.T, err error, field, rule string) {
 	assert.Contains(t, input.Rule, rule)
 	assert.Contains(t, err.Error(), field)
 	assert.Contains(t, err.Error(), rule)
-	assert.Equal(t, 1, strings.Count(err.Error(), field+" "), "said twice: %v", err)
+	assert.Equal(t, 1, strings.Count(err.Error(), field+" "), "the field must be named once: %v", err)
 }
 
 func TestConstructorsRejectInvalidArgumentsBeforeAnyRequest(t *testing.T) {
@@ -45,9 +45,9 @@ func TestConstructorsRejectInvalidArgumentsBeforeAnyRequest(t *testing.T) {
 		"a name with a comma":           {"a,b", member.Config{}, "name", `must not contain "=" or ","`},
 		"a name that ends with space":   {"a ", member.Config{}, "name", "must not begin or end with space"},
 		"a name that begins with a tab": {"\ta", member.Config{}, "name", "must not begin or end with space"},
-		"a name of space":               {" ", member.Config{}, "name", "must not begin or end with space"},
+		"a name of only a space":        {" ", member.Config{}, "name", "must not begin or end with space"},
 		"a name of two lines":           {"a\nb", member.Config{}, "name", "control characters"},
-		"a name that is no text":        {"a\xff", member.Config{}, "name", "must be text"},
+		"a name with invalid UTF-8":     {"a\xff", member.Config{}, "name", "must be text"},
 		"negative ReadWithin":           {"a", member.Config{ReadWithin: -1}, "Config.ReadWithin", "must not be negative"},
 		"negative StallTimeout":         {"a", member.Config{StallTimeout: -time.Minute}, "Config.StallTimeout", "must not be negative"},
 		"negative WriteTimeout":         {"a", member.Config{WriteTimeout: -1}, "Config.WriteTimeout", "must not be negative"},
@@ -60,24 +60,24 @@ func TestConstructorsRejectInvalidArgumentsBeforeAnyRequest(t *testing.T) {
 		"MetricsURL without a scheme":   {"a", member.Config{MetricsURL: "10.0.0.9:2381"}, "Config.MetricsURL", "must be an http or https URL"},
 		"MetricsURL of another scheme":  {"a", member.Config{MetricsURL: "unix://m"}, "Config.MetricsURL", "must be an http or https URL"},
 		"MetricsURL without a host":     {"a", member.Config{MetricsURL: "http://"}, "Config.MetricsURL", "must be an http or https URL"},
-		"MetricsURL that is none":       {"a", member.Config{MetricsURL: "http://[::1"}, "Config.MetricsURL", "must be an http or https URL"},
-		"the name is looked at first":   {"", member.Config{Slot: "evict"}, "name", "must not be empty"},
+		"malformed MetricsURL":          {"a", member.Config{MetricsURL: "http://[::1"}, "Config.MetricsURL", "must be an http or https URL"},
+		"the name is checked first":     {"", member.Config{Slot: "evict"}, "name", "must not be empty"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := clustertest.New(firstURL)
 			_, err := learner.NewJoiner(c, tc.name, tc.config)
-			refusedInput(t, err, tc.field, tc.rule)
+			assertInputError(t, err, tc.field, tc.rule)
 			_, err = member.NewVotingJoiner(c, tc.name, tc.config)
-			refusedInput(t, err, tc.field, tc.rule)
+			assertInputError(t, err, tc.field, tc.rule)
 			_, err = member.New(c, tc.name, tc.config, decide.Voting{})
-			refusedInput(t, err, tc.field, tc.rule)
+			assertInputError(t, err, tc.field, tc.rule)
 			if tc.field != "name" && tc.field != "Config.OnFailure" {
 				_, err = learner.Promote(t.Context(), c, 1, tc.config)
-				refusedInput(t, err, tc.field, tc.rule)
+				assertInputError(t, err, tc.field, tc.rule)
 				err = member.Remove(t.Context(), c, 1, tc.config)
-				refusedInput(t, err, tc.field, tc.rule)
+				assertInputError(t, err, tc.field, tc.rule)
 				err = member.Leave(t.Context(), c, 1, tc.config)
-				refusedInput(t, err, tc.field, tc.rule)
+				assertInputError(t, err, tc.field, tc.rule)
 			}
 			assert.Empty(t, c.Calls())
 		})
@@ -86,83 +86,83 @@ func TestConstructorsRejectInvalidArgumentsBeforeAnyRequest(t *testing.T) {
 
 func TestNilClientIsRejected(t *testing.T) {
 	for name, c := range map[string]cluster.Client{
-		"nil":                  nil,
-		"a nil *EtcdClient":    (*cluster.EtcdClient)(nil),
-		"an EtcdClient of nil": cluster.NewClient(nil, cluster.ClientConfig{}),
+		"nil":                        nil,
+		"a nil *EtcdClient":          (*cluster.EtcdClient)(nil),
+		"an EtcdClient wrapping nil": cluster.NewClient(nil, cluster.ClientConfig{}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := learner.NewJoiner(c, "a", member.Config{})
-			refusedInput(t, err, "client", "must not be nil")
+			assertInputError(t, err, "client", "must not be nil")
 			_, err = member.NewVotingJoiner(c, "a", member.Config{})
-			refusedInput(t, err, "client", "must not be nil")
+			assertInputError(t, err, "client", "must not be nil")
 			_, err = learner.Promote(t.Context(), c, 1, member.Config{})
-			refusedInput(t, err, "client", "must not be nil")
+			assertInputError(t, err, "client", "must not be nil")
 			err = member.Remove(t.Context(), c, 1, member.Config{})
-			refusedInput(t, err, "client", "must not be nil")
+			assertInputError(t, err, "client", "must not be nil")
 		})
 	}
 	_, err := member.New(clustertest.New(firstURL), "a", member.Config{}, nil)
-	refusedInput(t, err, "strategy", "must not be nil")
+	assertInputError(t, err, "strategy", "must not be nil")
 	cluster.NewClient(nil, cluster.ClientConfig{}).Close() // and does not panic
 }
 
 func TestZeroMemberIDIsRejected(t *testing.T) {
 	c := clustertest.New(firstURL)
 	_, err := learner.Promote(t.Context(), c, 0, member.Config{})
-	refusedInput(t, err, "id", "must not be 0")
-	refusedInput(t, member.Remove(t.Context(), c, 0, member.Config{}), "id", "must not be 0")
-	refusedInput(t, member.Leave(t.Context(), c, 0, member.Config{}), "id", "must not be 0")
+	assertInputError(t, err, "id", "must not be 0")
+	assertInputError(t, member.Remove(t.Context(), c, 0, member.Config{}), "id", "must not be 0")
+	assertInputError(t, member.Leave(t.Context(), c, 0, member.Config{}), "id", "must not be 0")
 	assert.Empty(t, c.Calls())
 }
 
 func TestInvalidPeerURLsAreRejectedBeforeAnyRequest(t *testing.T) {
 	for name, tc := range map[string]struct{ url, rule string }{
-		"no URL":                   {"", "must not be empty"},
-		"only a comma":             {",", "must not be empty"},
-		"a comma at the end":       {firstURL + ",", "must not be empty"},
-		"no scheme":                {"10.0.0.9:2380", "must be a URL"},
-		"only a host":              {"etcd-9", "scheme must be"},
-		"ftp":                      {"ftp://10.0.0.9:2380", "scheme must be"},
-		"no host":                  {"http://:2380", "host must be"},
-		"no port":                  {"http://10.0.0.9", "port must be given"},
-		"an empty port":            {"http://10.0.0.9:", "port must be given"},
-		"port 0":                   {"http://10.0.0.9:0", "port must be given"},
-		"a port too high":          {"http://10.0.0.9:65536", "port must be given"},
-		"a port that is no number": {"http://10.0.0.9:peer", "must be a URL"},
-		"a path":                   {"http://10.0.0.9:2380/etcd", "must not have a path"},
-		"a slash":                  {"http://10.0.0.9:2380/", "must not have a path"},
-		"a query":                  {"http://10.0.0.9:2380?x=1", "must not have a query"},
-		"an empty query":           {"http://10.0.0.9:2380?", "must not have a query"},
-		"a fragment":               {"http://10.0.0.9:2380#x", "must not have a fragment"},
-		"a user":                   {"http://me:secret@10.0.0.9:2380", "must not name a user"},
-		"IPv6 without brackets":    {"http://fd00::9:2380", "must be"},
-		"an IPv4 address of three": {"http://10.0.9:2380", "host must be"},
-		"space within":             {"http://10.0.0 .9:2380", "must be a URL"},
-		"a control character":      {"http://10.0.0.9:2380\n\x00", "must be a URL"},
-		"the same one twice":       {"http://10.0.0.9:2380,http://10.0.0.9:02380", "must not be listed twice"},
-		"the second one is bad":    {"http://10.0.0.9:2380,10.0.0.8:2380", "must be a URL"},
+		"no URL":                 {"", "must not be empty"},
+		"only a comma":           {",", "must not be empty"},
+		"a comma at the end":     {firstURL + ",", "must not be empty"},
+		"no scheme":              {"10.0.0.9:2380", "must be a URL"},
+		"only a host":            {"etcd-9", "scheme must be"},
+		"ftp":                    {"ftp://10.0.0.9:2380", "scheme must be"},
+		"no host":                {"http://:2380", "host must be"},
+		"no port":                {"http://10.0.0.9", "port must be given"},
+		"an empty port":          {"http://10.0.0.9:", "port must be given"},
+		"port 0":                 {"http://10.0.0.9:0", "port must be given"},
+		"a port too high":        {"http://10.0.0.9:65536", "port must be given"},
+		"a non-numeric port":     {"http://10.0.0.9:peer", "must be a URL"},
+		"a path":                 {"http://10.0.0.9:2380/etcd", "must not have a path"},
+		"a slash":                {"http://10.0.0.9:2380/", "must not have a path"},
+		"a query":                {"http://10.0.0.9:2380?x=1", "must not have a query"},
+		"an empty query":         {"http://10.0.0.9:2380?", "must not have a query"},
+		"a fragment":             {"http://10.0.0.9:2380#x", "must not have a fragment"},
+		"a user":                 {"http://me:secret@10.0.0.9:2380", "must not name a user"},
+		"IPv6 without brackets":  {"http://fd00::9:2380", "must be"},
+		"IPv4 with three octets": {"http://10.0.9:2380", "host must be"},
+		"a space in the host":    {"http://10.0.0 .9:2380", "must be a URL"},
+		"a control character":    {"http://10.0.0.9:2380\n\x00", "must be a URL"},
+		"duplicate URL":          {"http://10.0.0.9:2380,http://10.0.0.9:02380", "must not be listed twice"},
+		"invalid second URL":     {"http://10.0.0.9:2380,10.0.0.8:2380", "must be a URL"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := clustertest.New(firstURL)
-			for way, j := range joiners(t, c, member.Config{}) {
+			for method, j := range joiners(t, c, member.Config{}) {
 				_, err := j.Join(t.Context(), tc.url)
-				refusedPeerURL(t, err, tc.rule)
+				assertPeerURLError(t, err, tc.rule)
 				_, err = j.Plan(t.Context(), tc.url)
-				refusedPeerURL(t, err, tc.rule)
+				assertPeerURLError(t, err, tc.rule)
 				_, err = j.Add(t.Context(), tc.url)
-				refusedPeerURL(t, err, tc.rule)
+				assertPeerURLError(t, err, tc.rule)
 				_, err = j.Step(t.Context(), tc.url, member.Memory{})
-				refusedPeerURL(t, err, tc.rule)
-				refusedPeerURL(t, j.Abort(t.Context(), tc.url), tc.rule)
-				assert.Empty(t, c.Calls(), way)
+				assertPeerURLError(t, err, tc.rule)
+				assertPeerURLError(t, j.Abort(t.Context(), tc.url), tc.rule)
+				assert.Empty(t, c.Calls(), method)
 			}
 		})
 	}
 }
 
-func refusedPeerURL(t *testing.T, err error, rule string) {
+func assertPeerURLError(t *testing.T, err error, rule string) {
 	t.Helper()
-	refusedInput(t, err, "peerURL", rule)
+	assertInputError(t, err, "peerURL", rule)
 	var join *member.JoinError
 	require.ErrorAs(t, err, &join)
 	assert.Equal(t, member.StepCheck, join.Step)
@@ -172,9 +172,9 @@ func refusedPeerURL(t *testing.T, err error, rule string) {
 
 func joiners(t *testing.T, c cluster.Client, config member.Config) map[string]*member.Engine {
 	t.Helper()
-	l, err := learner.NewJoiner(c, ourName, config)
+	l, err := learner.NewJoiner(c, joinerName, config)
 	require.NoError(t, err)
-	v, err := member.NewVotingJoiner(c, ourName, config)
+	v, err := member.NewVotingJoiner(c, joinerName, config)
 	require.NoError(t, err)
 	return map[string]*member.Engine{"learner": l.Engine, "voting": v.Engine}
 }
@@ -184,29 +184,29 @@ func TestConflictingPeerURLsAreRejectedBeforeAnyWrite(t *testing.T) {
 		url  string
 		want error // nil: an InputError
 	}{
-		"all addresses":                              {"http://0.0.0.0:2380", nil},
-		"all IPv6 addresses":                         {"http://[::]:2380", nil},
-		"loopback beside members on machines":        {"http://127.0.0.1:2380", nil},
-		"localhost":                                  {"http://localhost:2380", nil},
-		"another member's host and port":             {"https://10.0.0.1:2380", member.ErrURLTaken},
-		"another member's, and one more":             {"http://10.0.0.1:2380,http://10.0.0.9:2380", member.ErrURLTaken},
-		"another member's, mapped into IPv6":         {"http://[::ffff:10.0.0.1]:2380,http://10.0.0.9:2380", member.ErrURLTaken},
-		"another member's name with a dot, capitals": {"http://M2.Example.:2380,http://10.0.0.9:2380", member.ErrURLTaken},
+		"unspecified IPv4 address":                  {"http://0.0.0.0:2380", nil},
+		"unspecified IPv6 address":                  {"http://[::]:2380", nil},
+		"loopback URL in a non-loopback cluster":    {"http://127.0.0.1:2380", nil},
+		"localhost":                                 {"http://localhost:2380", nil},
+		"another member's host and port":            {"https://10.0.0.1:2380", member.ErrURLTaken},
+		"another member's URL and a free URL":       {"http://10.0.0.1:2380,http://10.0.0.9:2380", member.ErrURLTaken},
+		"another member's address, mapped to IPv6":  {"http://[::ffff:10.0.0.1]:2380,http://10.0.0.9:2380", member.ErrURLTaken},
+		"another member's host in another spelling": {"http://M2.Example.:2380,http://10.0.0.9:2380", member.ErrURLTaken},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := clustertest.New(firstURL, "http://m2.example:2380", "http://10.0.0.3:2380")
-				for way, j := range joiners(t, c, member.Config{}) {
+				for method, j := range joiners(t, c, member.Config{}) {
 					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 					defer cancel()
 					_, err := j.Join(ctx, tc.url)
 					if tc.want != nil {
-						require.ErrorIs(t, err, tc.want, way)
+						require.ErrorIs(t, err, tc.want, method)
 					} else {
 						var input *member.InputError
-						require.ErrorAs(t, err, &input, way)
+						require.ErrorAs(t, err, &input, method)
 					}
-					assert.Empty(t, c.Writes(), way)
+					assert.Empty(t, c.Writes(), method)
 				}
 			})
 		})
@@ -221,11 +221,11 @@ func TestOperationsSendNoRequestWithEndedContext(t *testing.T) {
 	for want, ctx := range map[error]context.Context{context.Canceled: cancelled, context.DeadlineExceeded: late} {
 		c := clustertest.New(firstURL)
 		for _, j := range joiners(t, c, member.Config{}) {
-			_, err := j.Join(ctx, ourURL)
+			_, err := j.Join(ctx, joinerURL)
 			require.ErrorIs(t, err, want)
-			_, err = j.Plan(ctx, ourURL)
+			_, err = j.Plan(ctx, joinerURL)
 			require.ErrorIs(t, err, want)
-			require.ErrorIs(t, j.Abort(ctx, ourURL), want)
+			require.ErrorIs(t, j.Abort(ctx, joinerURL), want)
 		}
 		assert.Empty(t, c.Calls())
 	}
@@ -234,24 +234,24 @@ func TestOperationsSendNoRequestWithEndedContext(t *testing.T) {
 // Rejoin is valid without a DataDir.
 func TestAllHooksAreOptional(t *testing.T) {
 	for name, config := range map[string]member.Config{
-		"all of them":                {},
-		"DataDir, and may rejoin":    {Rejoin: true},
-		"DataDir, and undo all":      {Rejoin: true, OnFailure: member.Undo},
-		"all, and evict, replace":    {SameName: member.ReplaceIfDead, Slot: member.EvictStalled, UpdateAddress: true},
-		"all, every hazard accepted": {AcceptHazards: []string{"inconsistent-index", "publish-panic-into-3.5"}},
+		"empty Config":                    {},
+		"Rejoin without DataDir":          {Rejoin: true},
+		"Rejoin and Undo without DataDir": {Rejoin: true, OnFailure: member.Undo},
+		"eviction and address update":     {SameName: member.ReplaceIfDead, Slot: member.EvictStalled, UpdateAddress: true},
+		"accepted hazards":                {AcceptHazards: []string{"inconsistent-index", "publish-panic-into-3.5"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := clustertest.New(firstURL, "http://10.0.0.2:2380")
 				all := joiners(t, c, config)
-				for _, way := range []string{"learner", "voting"} {
-					j := all[way]
+				for _, method := range []string{"learner", "voting"} {
+					j := all[method]
 					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 					defer cancel()
-					_, err := j.Join(ctx, ourURL) // no Start hook
-					require.ErrorIs(t, err, context.DeadlineExceeded, way)
-					require.ErrorIs(t, err, member.ErrNotLive, way)
-					if err := j.Abort(t.Context(), ourURL); way == "voting" {
+					_, err := j.Join(ctx, joinerURL) // no Start hook
+					require.ErrorIs(t, err, context.DeadlineExceeded, method)
+					require.ErrorIs(t, err, member.ErrNotLive, method)
+					if err := j.Abort(t.Context(), joinerURL); method == "voting" {
 						require.ErrorIs(t, err, member.ErrVoter)
 					} else {
 						require.NoError(t, err)
@@ -264,15 +264,15 @@ func TestAllHooksAreOptional(t *testing.T) {
 
 func TestPeerURLsAreTrimmedButKeepTheirSpelling(t *testing.T) {
 	for name, url := range map[string]string{
-		"none":         "http://10.0.0.9:02380,http://b9:2380",
-		"after commas": "http://10.0.0.9:02380, http://b9:2380",
-		"all around":   " http://10.0.0.9:02380 ,\thttp://b9:2380 ",
+		"none":                  "http://10.0.0.9:02380,http://b9:2380",
+		"space after the comma": "http://10.0.0.9:02380, http://b9:2380",
+		"space around each URL": " http://10.0.0.9:02380 ,\thttp://b9:2380 ",
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := clustertest.New(firstURL)
 				var spec member.StartSpec
-				j, err := learner.NewJoiner(c, ourName, member.Config{Start: func(ctx context.Context, s member.StartSpec) error {
+				j, err := learner.NewJoiner(c, joinerName, member.Config{Start: func(ctx context.Context, s member.StartSpec) error {
 					spec = s
 					return c.Start(ctx, s)
 				}})
@@ -297,7 +297,7 @@ func TestStartSpecMembersMatchInitialCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New(firstURL, "http://b1:2380,http://b2:2380")
 		c.AddRaw(cluster.Member{PeerURLs: []string{"http://c:2380"}, Learner: true})
-		j, err := member.NewVotingJoiner(c, ourName, member.Config{AcceptNoMargin: true})
+		j, err := member.NewVotingJoiner(c, joinerName, member.Config{AcceptNoMargin: true})
 		require.NoError(t, err)
 		spec, err := j.Add(t.Context(), "http://10.0.0.9:2380")
 		require.NoError(t, err)
@@ -330,21 +330,21 @@ func TestRemoveAcceptsMemberWithInvalidPeerURL(t *testing.T) {
 // Invalid arguments must fail before any request, and conflicting ones before any write. All others
 // must result in a voter with the given URLs.
 func FuzzJoin(f *testing.F) {
-	f.Add("new", ourURL)
+	f.Add("new", joinerURL)
 	f.Add("new", "https://[fd00::9]:2380,https://etcd-9.example:2380")
-	f.Add("a=b", ourURL)
+	f.Add("a=b", joinerURL)
 	f.Add("", "")
-	f.Add("m1", ourURL)
+	f.Add("m1", joinerURL)
 	f.Add("new", "http://10.0.0.1:2380")
 	f.Add("new", "unix:///run/etcd.sock")
 	f.Add("new", " http://10.0.0.9:2380 , http://b:1")
 	f.Add("n\x00", "http://\x00:1")
 	f.Fuzz(func(t *testing.T, name, url string) {
-		synctest.Test(t, func(t *testing.T) { fuzzed(t, name, url) })
+		synctest.Test(t, func(t *testing.T) { checkJoinInput(t, name, url) })
 	})
 }
 
-func fuzzed(t *testing.T, name, url string) {
+func checkJoinInput(t *testing.T, name, url string) {
 	c := clustertest.New(firstURL)
 	// In the fake, servers on one host share a client URL, so Serving could not be observed.
 	j, err := learner.NewJoiner(c, name, member.Config{Start: c.Start, ReturnAt: member.Promoted})
@@ -375,7 +375,7 @@ func fuzzed(t *testing.T, name, url string) {
 	for i := range given {
 		given[i] = strings.TrimSpace(given[i])
 	}
-	assert.Equal(t, given, c.Writes()[0].URLs, "they are sent as they were given")
+	assert.Equal(t, given, c.Writes()[0].URLs, "the URLs must be sent as given")
 	assert.True(t, peerurl.SameSet(given, r.Member.PeerURLs), "etcd lists %v", r.Member.PeerURLs)
 }
 

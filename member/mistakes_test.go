@@ -19,10 +19,10 @@ import (
 
 // These tests pass mistaken arguments or another host's state. Other members must stay unharmed.
 
-// standby adds a permanent learner, which occupies the learner slot.
-func standby(t *testing.T, fake *clustertest.Cluster, name, url string) cluster.ID {
+// addStandby adds a permanent learner, which occupies the learner slot.
+func addStandby(t *testing.T, fake *clustertest.Cluster, name, url string) cluster.ID {
 	t.Helper()
-	r, err := replacer(t, fake, name, url, func(c *member.Config) { c.ReturnAt = member.CaughtUp }).Join(t.Context(), url)
+	r, err := joinerAt(t, fake, name, url, func(c *member.Config) { c.ReturnAt = member.CaughtUp }).Join(t.Context(), url)
 	require.NoError(t, err)
 	return r.Member.ID
 }
@@ -30,9 +30,9 @@ func standby(t *testing.T, fake *clustertest.Cluster, name, url string) cluster.
 func TestReplaceInPlaceKeepsVoterUntilLearnerSlotIsFree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
-		holder := standby(t, fake, "standby", newMember)
+		holder := addStandby(t, fake, "standby", newPeerURL)
 		replace := func(ctx context.Context) (member.Replacement, error) {
-			return replacer(t, fake, "new", hostURL(2), func(c *member.Config) { c.Rejoin = true }).Replace(ctx, 2, hostURL(2))
+			return joinerAt(t, fake, "new", hostURL(2), func(c *member.Config) { c.Rejoin = true }).Replace(ctx, 2, hostURL(2))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
@@ -55,16 +55,16 @@ func TestReplaceInPlaceKeepsVoterUntilLearnerSlotIsFree(t *testing.T) {
 func TestReplaceCallsMayAddBeforeRemovingOldMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
-		var asked []cluster.Member
-		_, err := replacer(t, fake, "new", hostURL(2), func(c *member.Config) {
+		var hookArgs []cluster.Member
+		_, err := joinerAt(t, fake, "new", hostURL(2), func(c *member.Config) {
 			c.Rejoin = true
 			c.MayAdd = func(_ context.Context, m cluster.Member) error {
-				asked = append(asked, m)
+				hookArgs = append(hookArgs, m)
 				return errors.New("not today")
 			}
 		}).Replace(t.Context(), 2, hostURL(2))
 		require.ErrorContains(t, err, "not today")
-		assert.Equal(t, []cluster.Member{{Name: "new", PeerURLs: []string{hostURL(2)}, Learner: true}}, asked)
+		assert.Equal(t, []cluster.Member{{Name: "new", PeerURLs: []string{hostURL(2)}, Learner: true}}, hookArgs)
 		assert.Len(t, fake.LiveVoters(), 3)
 		assert.Empty(t, fake.Writes())
 	})
@@ -73,29 +73,29 @@ func TestReplaceCallsMayAddBeforeRemovingOldMember(t *testing.T) {
 func TestReplaceRefusesPeerURLOfExistingVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
-		_, err := replacer(t, fake, "m3", hostURL(3)).Replace(t.Context(), 2, hostURL(3))
+		_, err := joinerAt(t, fake, "m3", hostURL(3)).Replace(t.Context(), 2, hostURL(3))
 		require.ErrorIs(t, err, member.ErrQuorumAtRisk)
 		assert.ErrorContains(t, err, "is already a voter and may be unrelated to voter 2")
 		assert.Empty(t, fake.Writes())
 
 		fake.Kill(2)
 		time.Sleep(10 * time.Second)
-		r, err := replacer(t, fake, "m3", hostURL(3)).Replace(t.Context(), 2, hostURL(3))
-		require.NoError(t, err, "to take out a dead one costs nothing")
+		r, err := joinerAt(t, fake, "m3", hostURL(3)).Replace(t.Context(), 2, hostURL(3))
+		require.NoError(t, err, "removing a dead voter must be allowed")
 		assert.Equal(t, 2, r.Voters)
 	})
 }
 
 // With two voters, only the State shows that the new voter is the replacement.
 func TestResumingReplaceInClusterOfTwoRequiresState(t *testing.T) {
-	for name, state := range map[string]*member.MemoryState{"with a State": {}, "without": nil} {
+	for name, state := range map[string]*member.MemoryState{"with a State": {}, "without a State": nil} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake, d := clusterOf(2), &crashPoint{at: "remove 1 before"}
 				replace := func(d *crashPoint) (err error) {
-					d.plays(t.Context(), func(ctx context.Context) {
-						j, _ := d.joiner(fake, state, newMember)
-						_, err = j.Replace(ctx, 2, newMember)
+					d.run(t.Context(), func(ctx context.Context) {
+						j, _ := d.joiner(fake, state, newPeerURL)
+						_, err = j.Replace(ctx, 2, newPeerURL)
 					})
 					return err
 				}
@@ -128,21 +128,21 @@ func TestStateOfAnotherHostIsIgnored(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake, state, copied := clusterOf(3), &member.MemoryState{}, &member.MemoryState{}
 				fake.SetLearnerLimit(2)
-				_, err := replacer(t, fake, "new", newMember, func(c *member.Config) {
+				_, err := joinerAt(t, fake, "new", newPeerURL, func(c *member.Config) {
 					c.State = state
 					start := c.Start
 					c.Start = func(ctx context.Context, spec member.StartSpec) error { // a slow image pull
 						n, err := state.Load(ctx)
 						require.NoError(t, err)
 						require.NoError(t, copied.Save(ctx, n))
-						require.NoError(t, do(ctx, replacer(t, fake, "other", hostURL(8), func(c *member.Config) { c.State = copied })))
+						require.NoError(t, do(ctx, joinerAt(t, fake, "other", hostURL(8), func(c *member.Config) { c.State = copied })))
 						_, listed := fake.Member(spec.MemberID)
 						assert.True(t, listed)
 						return start(ctx, spec)
 					}
-				}).Join(t.Context(), newMember)
-				if name == "join" { // the other join has outdated spec
-					_, err = replacer(t, fake, "new", newMember, func(c *member.Config) { c.State = state }).Join(t.Context(), newMember)
+				}).Join(t.Context(), newPeerURL)
+				if name == "join" { // the other join changed the member list, so the first start may have failed
+					_, err = joinerAt(t, fake, "new", newPeerURL, func(c *member.Config) { c.State = state }).Join(t.Context(), newPeerURL)
 				}
 				require.NoError(t, err)
 				assert.False(t, pending(t, state))
@@ -156,7 +156,7 @@ func TestStepsIgnoreMemoryOfAnotherJoiner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		fake.SetLearnerLimit(2)
-		one, other := newMember, hostURL(8)
+		one, other := newPeerURL, hostURL(8)
 		steps := func(step func(member.Memory) (member.StepResult, error), memory member.Memory, until member.Do) member.Memory {
 			for range 100 {
 				s, err := step(memory)
@@ -167,29 +167,29 @@ func TestStepsIgnoreMemoryOfAnotherJoiner(t *testing.T) {
 				}
 				time.Sleep(s.After)
 			}
-			t.Fatal("it does not come to: ", until)
+			t.Fatal("100 steps did not reach: ", until)
 			return memory
 		}
 		join := func(name, url string) func(member.Memory) (member.StepResult, error) {
 			return func(m member.Memory) (member.StepResult, error) {
-				return replacer(t, fake, name, url, func(c *member.Config) { c.ReturnAt = member.CaughtUp }).Step(t.Context(), url, m)
+				return joinerAt(t, fake, name, url, func(c *member.Config) { c.ReturnAt = member.CaughtUp }).Step(t.Context(), url, m)
 			}
 		}
-		ofOne := steps(join("one", one), member.Memory{}, member.DoStart)
-		steps(join("other", other), ofOne, member.DoDone)
-		steps(join("one", one), ofOne, member.DoDone)
+		firstMemory := steps(join("one", one), member.Memory{}, member.DoStart)
+		steps(join("other", other), firstMemory, member.DoDone)
+		steps(join("one", one), firstMemory, member.DoDone)
 		require.Len(t, fake.Members(), 5)
 
 		abort := func(name, url string) func(member.Memory) (member.StepResult, error) {
 			return func(m member.Memory) (member.StepResult, error) {
-				return replacer(t, fake, name, url).AbortStep(t.Context(), url, m)
+				return joinerAt(t, fake, name, url).AbortStep(t.Context(), url, m)
 			}
 		}
-		ofOne.Aborting = ofOne.Started
-		steps(abort("other", other), ofOne, member.DoDone)
+		firstMemory.Aborting = firstMemory.Started
+		steps(abort("other", other), firstMemory, member.DoDone)
 		assert.True(t, fake.Host(one).Running())
 		assert.False(t, fake.Host(other).Running())
-		_, listed := fake.Member(ofOne.Started)
+		_, listed := fake.Member(firstMemory.Started)
 		assert.True(t, listed)
 		assert.Len(t, fake.Members(), 4)
 	})
@@ -208,20 +208,20 @@ func TestLeaveRejectsIDOfAnotherHost(t *testing.T) {
 
 func TestReplaceVoterRejectsLearnerOnlyOptions(t *testing.T) {
 	for name, change := range map[string]func(*member.Config){
-		"to a learner":     func(c *member.Config) { c.ReturnAt = member.CaughtUp },
-		"only of learners": func(c *member.Config) { c.OnlyLearner = true },
+		"ReturnAt CaughtUp": func(c *member.Config) { c.ReturnAt = member.CaughtUp },
+		"OnlyLearner":       func(c *member.Config) { c.OnlyLearner = true },
 	} {
-		for _, url := range []string{newMember, hostURL(2)} {
+		for _, url := range []string{newPeerURL, hostURL(2)} {
 			t.Run(name+" "+url, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					fake := clusterOf(3)
 					rejoin := func(c *member.Config) { c.Rejoin = true }
-					_, err := replacer(t, fake, "new", url, rejoin, change).Replace(t.Context(), 2, url)
+					_, err := joinerAt(t, fake, "new", url, rejoin, change).Replace(t.Context(), 2, url)
 					require.ErrorIs(t, err, member.ErrVoter)
 					assert.Empty(t, fake.Writes())
 
-					holder := standby(t, fake, "standby", hostURL(8))
-					_, err = replacer(t, fake, "new", newMember, rejoin, change).Replace(t.Context(), holder, newMember)
+					holder := addStandby(t, fake, "standby", hostURL(8))
+					_, err = joinerAt(t, fake, "new", newPeerURL, rejoin, change).Replace(t.Context(), holder, newPeerURL)
 					require.NoError(t, err)
 					_, listed := fake.Member(holder)
 					assert.False(t, listed)
@@ -238,7 +238,7 @@ func TestStepRejectsMemoryOfAnotherCluster(t *testing.T) {
 		fake := clusterOf(3)
 		memory := member.Memory{Cluster: 0xbad}
 		for range 3 {
-			s, err := replacer(t, fake, "new", newMember).Step(t.Context(), newMember, memory)
+			s, err := joinerAt(t, fake, "new", newPeerURL).Step(t.Context(), newPeerURL, memory)
 			require.ErrorIs(t, err, cluster.ErrWrongCluster)
 			var failed *member.JoinError
 			require.ErrorAs(t, err, &failed)
@@ -257,7 +257,7 @@ func TestStepsConvergeFromOutdatedMemory(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			fake, kept := clusterOf(3), []member.Memory{{}}
 			step := func(do func(*learner.LearnerJoiner, context.Context, string, member.Memory) (member.StepResult, error), m member.Memory) member.StepResult {
-				s, _ := do(replacer(t, fake, "new", newMember, func(c *member.Config) { c.Rejoin = true }), t.Context(), newMember, m)
+				s, _ := do(joinerAt(t, fake, "new", newPeerURL, func(c *member.Config) { c.Rejoin = true }), t.Context(), newPeerURL, m)
 				return s
 			}
 			join, abort := (*learner.LearnerJoiner).Step, (*learner.LearnerJoiner).AbortStep
@@ -289,7 +289,7 @@ func TestConcurrentReplaceWithSameNewMemberRemovesOneVoter(t *testing.T) {
 		fake, errs := clusterOf(3), make(chan error)
 		for _, old := range []cluster.ID{2, 3} {
 			go func() {
-				_, err := replacer(t, fake, "new", newMember).Replace(t.Context(), old, newMember)
+				_, err := joinerAt(t, fake, "new", newPeerURL).Replace(t.Context(), old, newPeerURL)
 				errs <- err
 			}()
 		}
@@ -303,7 +303,7 @@ func TestConcurrentReplaceInPlaceRemovesOneVoterAtATime(t *testing.T) {
 		fake, errs, fewest := clusterOf(3), make(chan error), 3
 		for i := 1; i <= 3; i++ {
 			go func() {
-				_, err := replacer(t, fake, "new"+hostURL(i)[len("http://10.0.0."):][:1], hostURL(i), func(c *member.Config) { c.Rejoin = true }).Replace(t.Context(), cluster.ID(i), hostURL(i))
+				_, err := joinerAt(t, fake, "new"+hostURL(i)[len("http://10.0.0."):][:1], hostURL(i), func(c *member.Config) { c.Rejoin = true }).Replace(t.Context(), cluster.ID(i), hostURL(i))
 				errs <- err
 			}()
 		}

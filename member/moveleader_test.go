@@ -17,16 +17,16 @@ import (
 func TestMoveLeader(t *testing.T) {
 	const down = 3
 	for name, tc := range map[string]struct {
-		to    cluster.ID
-		leads cluster.ID // 0: it fails
-		why   error
-		moves int
+		to      cluster.ID
+		leader  cluster.ID // 0 if MoveLeader must fail
+		wantErr error
+		moves   int
 	}{
-		"to one":               {to: 2, leads: 2, moves: 1},
-		"to who leads already": {to: 1, leads: 1},
-		"to the best":          {leads: 2, moves: 1},
-		"to one that is down":  {to: down, why: member.ErrNotLive},
-		"to nobody":            {to: 77, why: member.ErrNoMember},
+		"to a follower":           {to: 2, leader: 2, moves: 1},
+		"to the current leader":   {to: 1, leader: 1},
+		"to the best candidate":   {leader: 2, moves: 1},
+		"to a voter that is down": {to: down, wantErr: member.ErrNotLive},
+		"to an unknown member":    {to: 77, wantErr: member.ErrNoMember},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -37,14 +37,14 @@ func TestMoveLeader(t *testing.T) {
 				defer cancel()
 				m, err := member.MoveLeader(ctx, fake, tc.to, member.Config{StallTimeout: 10 * time.Second})
 				assert.Equal(t, tc.moves, fake.Count(clustertest.OpMoveLeader))
-				if tc.leads == 0 {
-					require.ErrorIs(t, err, tc.why)
+				if tc.leader == 0 {
+					require.ErrorIs(t, err, tc.wantErr)
 					assert.ErrorContains(t, err, "move leader")
 					return
 				}
 				require.NoError(t, err)
-				assert.Equal(t, tc.leads, m.ID)
-				assert.Equal(t, tc.leads, fake.Leader())
+				assert.Equal(t, tc.leader, m.ID)
+				assert.Equal(t, tc.leader, fake.Leader())
 			})
 		})
 	}
@@ -75,7 +75,7 @@ func TestMoveLeaderWaitsUntilTargetHasCaughtUp(t *testing.T) {
 
 func TestMoveLeaderAvoidsRecentlyStartedVoter(t *testing.T) {
 	for name, move := range map[string]func(context.Context, *clustertest.Cluster) error{
-		"to the best": func(ctx context.Context, fake *clustertest.Cluster) error {
+		"to the best candidate": func(ctx context.Context, fake *clustertest.Cluster) error {
 			_, err := member.MoveLeader(ctx, fake, 0, member.Config{})
 			return err
 		},

@@ -24,8 +24,8 @@ import (
 
 func hostURL(i int) string { return fmt.Sprintf("http://10.0.0.%d:2380", i) }
 
-// newMember is the peer URL of the joining host.
-var newMember = hostURL(9)
+// newPeerURL is the peer URL of the joining host.
+var newPeerURL = hostURL(9)
 
 func clusterOf(n int) *clustertest.Cluster {
 	var urls []string
@@ -35,8 +35,8 @@ func clusterOf(n int) *clustertest.Cluster {
 	return clustertest.New(urls...)
 }
 
-// replacer returns a new joiner for the host at url.
-func replacer(t *testing.T, fake *clustertest.Cluster, name, url string, change ...func(*member.Config)) *learner.LearnerJoiner {
+// joinerAt returns a new joiner for the host at url.
+func joinerAt(t *testing.T, fake *clustertest.Cluster, name, url string, change ...func(*member.Config)) *learner.LearnerJoiner {
 	t.Helper()
 	host := fake.Host(url)
 	config := member.Config{Start: host.Start, Stop: host.Stop, Exited: host.Exited, DataDir: host, StallTimeout: time.Minute}
@@ -52,14 +52,14 @@ func replacer(t *testing.T, fake *clustertest.Cluster, name, url string, change 
 // replaced, on another host or in place.
 func TestReplaceSucceedsOrRefusesWithoutHarmingCluster(t *testing.T) {
 	worked, refused := 0, 0
-	for _, v := range []string{"3.5.16", "3.7.3"} { // before etcd's quorum check of an add, and since
+	for _, v := range []string{"3.5.16", "3.7.3"} { // an add needs all voters in 3.5.16, and only a quorum in 3.7.3
 		for _, n := range []int{1, 3, 5} {
 			for dead := 0; dead <= 2 && dead <= n; dead++ {
-				for _, old := range []int{1, n} { // the leader; the last one is dead if any is
+				for _, old := range []int{1, n} { // member 1 is the leader; member n is the first to be killed
 					for _, inPlace := range []bool{false, true} {
 						t.Run(fmt.Sprintf("%s, %d voters, %d dead, old %d, in place %t", v, n, dead, old, inPlace), func(t *testing.T) {
 							synctest.Test(t, func(t *testing.T) {
-								if replaced(t, v, n, dead, cluster.ID(old), inPlace) {
+								if checkReplace(t, v, n, dead, cluster.ID(old), inPlace) {
 									worked++
 								} else {
 									refused++
@@ -75,30 +75,30 @@ func TestReplaceSucceedsOrRefusesWithoutHarmingCluster(t *testing.T) {
 	assert.Greater(t, refused, 20)
 }
 
-func replaced(t *testing.T, v string, n, dead int, old cluster.ID, inPlace bool) bool {
+func checkReplace(t *testing.T, v string, n, dead int, old cluster.ID, inPlace bool) bool {
 	fake := clusterOf(n)
 	fake.SetVersion(0, v)
 	for i := range dead {
 		if inPlace && cluster.ID(n-i) == old {
-			fake.Wipe(cluster.ID(n - i)) // its machine was renewed
+			fake.Wipe(cluster.ID(n - i)) // its host was reinstalled
 			continue
 		}
 		fake.Kill(cluster.ID(n - i))
 	}
 	time.Sleep(20 * time.Second)
 	before, live := fake.Members(), len(fake.LiveVoters())
-	had := fake.HasQuorum()
-	url := newMember
+	hadQuorum := fake.HasQuorum()
+	url := newPeerURL
 	if inPlace {
 		url = hostURL(int(old))
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
-	j := replacer(t, fake, "new", url, func(c *member.Config) { c.Rejoin = true })
+	j := joinerAt(t, fake, "new", url, func(c *member.Config) { c.Rejoin = true })
 	r, err := j.Replace(ctx, old, url)
-	assert.Equal(t, had, fake.HasQuorum())
-	if had {
-		assert.False(t, fake.QuorumLost(), "nor was it lost on the way")
+	assert.Equal(t, hadQuorum, fake.HasQuorum())
+	if hadQuorum {
+		assert.False(t, fake.QuorumLost(), "the quorum was lost temporarily")
 	}
 	assert.Empty(t, fake.VotesGivenToDead())
 	assert.GreaterOrEqual(t, len(fake.LiveVoters()), live)
@@ -107,13 +107,13 @@ func replaced(t *testing.T, v string, n, dead int, old cluster.ID, inPlace bool)
 		require.ErrorAs(t, err, &failed)
 		assert.Equal(t, old, failed.Old)
 		assert.NotEmpty(t, failed.Hint)
-		assert.Equal(t, before, fake.Members(), "it was refused before anything was written: %v", err)
+		assert.Equal(t, before, fake.Members(), "a refusal must leave the members unchanged: %v", err)
 		assert.False(t, failed.Changed)
 		return false
 	}
-	assert.Len(t, fake.Members(), n, "as many members as before")
+	assert.Len(t, fake.Members(), n, "the number of members must be unchanged")
 	_, listed := fake.Member(old)
-	assert.False(t, listed, "the old one is gone")
+	assert.False(t, listed, "the old member must be removed")
 	assert.Equal(t, []string{url}, r.Member.PeerURLs)
 	assert.Equal(t, n, r.Voters)
 	assert.Equal(t, old, r.Old.ID)
@@ -127,7 +127,7 @@ func replaced(t *testing.T, v string, n, dead int, old cluster.ID, inPlace bool)
 	return true
 }
 
-// What happens to one call of a replacement. An error comes back, or the process dies.
+// replaceFaults are the faults that can be injected into one request or hook call.
 var replaceFaults = map[string]func(cancel func()) clustertest.Fault{
 	"error before":  func(func()) clustertest.Fault { return clustertest.Fault{Before: errors.New("connection refused")} },
 	"error after":   func(func()) clustertest.Fault { return clustertest.Fault{After: errors.New("connection reset")} },
@@ -138,27 +138,27 @@ var replaceFaults = map[string]func(cancel func()) clustertest.Fault{
 	"killed after":  func(cancel func()) clustertest.Fault { return clustertest.Fault{OnDone: cancel, HangAfter: true} },
 }
 
-// scenes are the replacements into which faults are injected.
-var scenes = map[string]struct {
+// replaceScenarios are the replacements into which faults are injected.
+var replaceScenarios = map[string]struct {
 	voters int
 	old    cluster.ID
 	url    string
-	lost   bool // the old one's machine is gone, with its data
+	lost   bool // the old member is down and has lost its data
 }{
-	"add first, of one":             {voters: 1, old: 1, url: newMember},
-	"add first, the leader":         {voters: 3, old: 1, url: newMember},
-	"remove first, one dead":        {voters: 3, old: 3, url: newMember, lost: true},
-	"in place, the machine renewed": {voters: 3, old: 3, url: hostURL(3), lost: true},
-	"in place, it runs":             {voters: 3, old: 2, url: hostURL(2)},
+	"add first, the only voter":        {voters: 1, old: 1, url: newPeerURL},
+	"add first, the leader":            {voters: 3, old: 1, url: newPeerURL},
+	"remove first, old member is down": {voters: 3, old: 3, url: newPeerURL, lost: true},
+	"in place, host reinstalled":       {voters: 3, old: 3, url: hostURL(3), lost: true},
+	"in place, old member is running":  {voters: 3, old: 2, url: hostURL(2)},
 }
 
-// playsAll reports whether to inject every fault at every call. By default, only the first call of
+// fullRun reports whether to inject every fault at every call. By default, only the first call of
 // each write, hook and list gets the faults.
-func playsAll(t *testing.T) bool {
+func fullRun(t *testing.T) bool {
 	t.Helper()
 	const name, many = "ETCDJOIN_SCHEDULES", 1000
 	if os.Getenv(name) == "" {
-		t.Logf("a part only: all with %s=%d in the environment", name, many)
+		t.Logf("running a sample; set %s=%d to run all cases", name, many)
 		return false
 	}
 	n, err := strconv.Atoi(os.Getenv(name))
@@ -166,13 +166,13 @@ func playsAll(t *testing.T) bool {
 	return n >= many
 }
 
-// asks are the calls that change nothing.
-var asks = []clustertest.Op{clustertest.OpListAt, clustertest.OpStatus, clustertest.OpWho, clustertest.OpRead,
+// readOps are the calls that change nothing.
+var readOps = []clustertest.Op{clustertest.OpListAt, clustertest.OpStatus, clustertest.OpWho, clustertest.OpRead,
 	clustertest.OpPeerMembers, clustertest.OpEndpoints, clustertest.OpAsk, clustertest.OpMetrics, clustertest.OpMayChange}
 
 func TestReplaceIsResumedFromAnyPoint(t *testing.T) {
-	all := playsAll(t)
-	for name, s := range scenes {
+	all := fullRun(t)
+	for name, s := range replaceScenarios {
 		counts := map[clustertest.Op]int{}
 		begin := func() *clustertest.Cluster {
 			fake := clusterOf(s.voters)
@@ -183,7 +183,7 @@ func TestReplaceIsResumedFromAnyPoint(t *testing.T) {
 			return fake
 		}
 		replace := func(ctx context.Context, t *testing.T, fake *clustertest.Cluster) (member.Replacement, error) {
-			return replacer(t, fake, "new", s.url, func(c *member.Config) { c.Rejoin = true }).Replace(ctx, s.old, s.url)
+			return joinerAt(t, fake, "new", s.url, func(c *member.Config) { c.Rejoin = true }).Replace(ctx, s.old, s.url)
 		}
 		synctest.Test(t, func(t *testing.T) {
 			fake := begin()
@@ -194,14 +194,14 @@ func TestReplaceIsResumedFromAnyPoint(t *testing.T) {
 			}
 		})
 		for op, n := range counts {
-			most := 4
+			maxCalls := 4
 			switch {
-			case !all && slices.Contains(asks, op):
+			case !all && slices.Contains(readOps, op):
 				continue
 			case !all:
-				most = 1
+				maxCalls = 1
 			}
-			for nth := 1; nth <= min(n, most); nth++ {
+			for nth := 1; nth <= min(n, maxCalls); nth++ {
 				for kind, fault := range replaceFaults {
 					t.Run(fmt.Sprintf("%s/%s %d/%s", name, op, nth, kind), func(t *testing.T) {
 						synctest.Test(t, func(t *testing.T) {
@@ -212,16 +212,16 @@ func TestReplaceIsResumedFromAnyPoint(t *testing.T) {
 							live := len(fake.LiveVoters())
 							_, err := replace(ctx, t, fake)
 							if ctx.Err() == nil && op != clustertest.OpStart && op != clustertest.OpStop && op != clustertest.OpArchive {
-								require.NoError(t, err, "no single fault is final")
+								require.NoError(t, err, "Replace must tolerate a single fault")
 							}
-							sound(t, fake)
+							assertClusterSafe(t, fake)
 							fake.ClearFaults()
 							time.Sleep(15 * time.Second) // lets delayed requests arrive
 							again, cancelAgain := context.WithTimeout(t.Context(), 10*time.Minute)
 							defer cancelAgain()
 							r, err := replace(again, t, fake)
-							require.NoError(t, err, "the next call does not converge")
-							sound(t, fake)
+							require.NoError(t, err, "the next call must finish the replacement")
+							assertClusterSafe(t, fake)
 							assert.Equal(t, s.voters, r.Voters)
 							assert.Len(t, fake.Members(), s.voters)
 							_, listed := fake.Member(s.old)
@@ -235,17 +235,17 @@ func TestReplaceIsResumedFromAnyPoint(t *testing.T) {
 	}
 }
 
-func sound(t *testing.T, fake *clustertest.Cluster) {
+func assertClusterSafe(t *testing.T, fake *clustertest.Cluster) {
 	t.Helper()
 	assert.False(t, fake.QuorumLost(), "the quorum was lost")
 	assert.Empty(t, fake.VotesGivenToDead())
-	ours := 0
+	entries := 0
 	for _, m := range fake.Members() {
-		if m.PeerURLs[0] == newMember {
-			ours++
+		if m.PeerURLs[0] == newPeerURL {
+			entries++
 		}
 	}
-	assert.LessOrEqual(t, ours, 1)
+	assert.LessOrEqual(t, entries, 1)
 }
 
 // Two controllers replace the same member, or different members.
@@ -254,9 +254,9 @@ func TestConcurrentReplacesKeepClusterSafe(t *testing.T) {
 		old cluster.ID
 		url string
 	}{
-		"the same":                     {3, newMember},
-		"another":                      {2, hostURL(8)},
-		"each other's place, in place": {2, hostURL(2)},
+		"same old and new member": {3, newPeerURL},
+		"another voter":           {2, hostURL(8)},
+		"another voter, in place": {2, hostURL(2)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -266,20 +266,20 @@ func TestConcurrentReplacesKeepClusterSafe(t *testing.T) {
 				for i, what := range []struct {
 					old cluster.ID
 					url string
-				}{{3, newMember}, other} {
+				}{{3, newPeerURL}, other} {
 					wg.Go(func() {
 						name := "new" + what.url[len("http://10.0.0."):][:1]
-						_, errs[i] = replacer(t, fake, name, what.url, func(c *member.Config) { c.Rejoin = true }).Replace(t.Context(), what.old, what.url)
+						_, errs[i] = joinerAt(t, fake, name, what.url, func(c *member.Config) { c.Rejoin = true }).Replace(t.Context(), what.old, what.url)
 					})
 				}
 				wg.Wait()
 				require.NoError(t, errors.Join(errs[:]...))
-				sound(t, fake)
+				assertClusterSafe(t, fake)
 				for _, old := range []cluster.ID{3, other.old} {
 					_, listed := fake.Member(old)
 					assert.False(t, listed)
 				}
-				for _, url := range []string{newMember, other.url} {
+				for _, url := range []string{newPeerURL, other.url} {
 					assert.Contains(t, fmt.Sprint(fake.Members()), "voter", url)
 				}
 				assert.Len(t, fake.LiveVoters(), len(fake.Members()))
@@ -292,14 +292,14 @@ func TestReplaceAndPlanReportOrderWithReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		var order []string
-		j := replacer(t, fake, "new", newMember, func(c *member.Config) {
+		j := joinerAt(t, fake, "new", newPeerURL, func(c *member.Config) {
 			c.Observe = func(e member.Event) {
 				if e.Kind == member.Ordering {
 					order = append(order, e.Text)
 				}
 			}
 		})
-		p, err := j.PlanReplace(t.Context(), 1, newMember)
+		p, err := j.PlanReplace(t.Context(), 1, newPeerURL)
 		require.NoError(t, err)
 		assert.Equal(t, member.DoAddLearner, p.Do)
 		assert.Equal(t, member.AddFirst, p.Order)
@@ -308,15 +308,15 @@ func TestReplaceAndPlanReportOrderWithReason(t *testing.T) {
 		assert.Zero(t, fake.Count(clustertest.OpBarrier))
 		assert.Empty(t, order)
 
-		r, err := j.Replace(t.Context(), 1, newMember)
+		r, err := j.Replace(t.Context(), 1, newPeerURL)
 		require.NoError(t, err)
 		assert.Equal(t, []string{"add first: the old member is kept until the new voter serves clients"}, order)
 		assert.Equal(t, member.AddFirst, r.Order)
 		assert.Equal(t, "m1", r.Old.Name)
-		assert.NotEqual(t, r.Member.ID, fake.Leader(), "the newcomer does not lead")
-		assert.Zero(t, fake.Count(clustertest.OpStop), "the server of the old one is its host's to stop")
+		assert.NotEqual(t, r.Member.ID, fake.Leader(), "the new member must not become the leader")
+		assert.Zero(t, fake.Count(clustertest.OpStop), "Stop must not be called for a member on another host")
 
-		_, err = j.Replace(t.Context(), 0, newMember)
+		_, err = j.Replace(t.Context(), 0, newPeerURL)
 		var input *member.InputError
 		require.ErrorAs(t, err, &input)
 	})
@@ -327,13 +327,13 @@ func TestReplaceAndPlanReportOrderWithReason(t *testing.T) {
 func TestReplaceInPlaceArchivesOldData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
-		_, err := replacer(t, fake, "new", hostURL(2)).Replace(t.Context(), 2, hostURL(2))
+		_, err := joinerAt(t, fake, "new", hostURL(2)).Replace(t.Context(), 2, hostURL(2))
 		require.ErrorIs(t, err, member.ErrRemoved)
 		assert.Empty(t, fake.Writes())
 		assert.True(t, fake.Host(hostURL(2)).Running())
 
 		var kinds []member.Kind
-		r, err := replacer(t, fake, "new", hostURL(2), func(c *member.Config) {
+		r, err := joinerAt(t, fake, "new", hostURL(2), func(c *member.Config) {
 			c.Rejoin = true
 			c.Observe = func(e member.Event) { kinds = append(kinds, e.Kind) }
 		}).Replace(t.Context(), 2, hostURL(2))
@@ -348,19 +348,19 @@ func TestReplaceInPlaceArchivesOldData(t *testing.T) {
 func TestReplaceKeepsOldMemberIfNewOneFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
-		_, err := replacer(t, fake, "new", newMember, func(c *member.Config) {
+		_, err := joinerAt(t, fake, "new", newPeerURL, func(c *member.Config) {
 			c.Start = func(context.Context, member.StartSpec) error { return nil } // nothing runs
-		}).Replace(t.Context(), 3, newMember)
+		}).Replace(t.Context(), 3, newPeerURL)
 		require.ErrorIs(t, err, member.ErrNotLive)
 		assert.ErrorContains(t, err, "for member 3")
 		assert.Len(t, fake.LiveVoters(), 3)
-		assert.Len(t, fake.Members(), 3, "and the entry of the new one was undone")
+		assert.Len(t, fake.Members(), 3, "the new member must be removed again")
 	})
 }
 
 // The process is killed at every point, with and without a State.
 func TestReplaceResumesAfterCrash(t *testing.T) {
-	for name, s := range scenes {
+	for name, s := range replaceScenarios {
 		for _, withState := range []bool{false, true} {
 			state := func() *member.MemoryState {
 				if !withState {
@@ -369,7 +369,7 @@ func TestReplaceResumesAfterCrash(t *testing.T) {
 				return &member.MemoryState{}
 			}
 			replace := func(ctx context.Context, t *testing.T, fake *clustertest.Cluster, kept *member.MemoryState, d *crashPoint) (r member.Replacement, err error) {
-				d.plays(ctx, func(ctx context.Context) {
+				d.run(ctx, func(ctx context.Context) {
 					j, _ := d.joiner(fake, kept, s.url, func(c *member.Config) { c.Rejoin = true })
 					r, err = j.Replace(ctx, s.old, s.url)
 				})
@@ -405,10 +405,10 @@ func TestReplaceResumesAfterCrash(t *testing.T) {
 						d := &crashPoint{at: point}
 						_, _ = replace(t.Context(), t, fake, kept, d)
 						require.True(t, d.died())
-						sound(t, fake)
+						assertClusterSafe(t, fake)
 						r, err := replace(t.Context(), t, fake, kept, &crashPoint{})
 						require.NoError(t, err)
-						sound(t, fake)
+						assertClusterSafe(t, fake)
 						assert.Equal(t, s.voters, r.Voters)
 						assert.Len(t, fake.Members(), s.voters)
 						assert.GreaterOrEqual(t, len(fake.LiveVoters()), live)
@@ -425,18 +425,18 @@ func TestReplaceResumesAfterCrash(t *testing.T) {
 // If the old member dies, it is removed first. If another voter dies, Replace must stop.
 func TestReplaceHandlesMemberFailureDuringCatchUp(t *testing.T) {
 	for name, tc := range map[string]struct {
-		dies cluster.ID
-		why  error
+		dies    cluster.ID
+		wantErr error
 	}{
-		"the old one":    {dies: 3},
-		"another":        {dies: 2, why: member.ErrQuorumAtRisk},
-		"the new member": {dies: 4, why: member.ErrNotLive},
+		"the old member": {dies: 3},
+		"another voter":  {dies: 2, wantErr: member.ErrQuorumAtRisk},
+		"the new member": {dies: 4, wantErr: member.ErrNotLive},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake := clusterOf(3)
 				fake.Lag(4, 50)
-				r, err := replacer(t, fake, "new", newMember, func(c *member.Config) {
+				r, err := joinerAt(t, fake, "new", newPeerURL, func(c *member.Config) {
 					c.Exited = nil
 					start := c.Start
 					c.Start = func(ctx context.Context, spec member.StartSpec) error {
@@ -445,16 +445,16 @@ func TestReplaceHandlesMemberFailureDuringCatchUp(t *testing.T) {
 						return err
 					}
 					time.AfterFunc(time.Second, func() { fake.Lag(4, 0) })
-				}).Replace(t.Context(), 3, newMember)
-				sound(t, fake)
-				if tc.why != nil {
-					require.ErrorIs(t, err, tc.why)
+				}).Replace(t.Context(), 3, newPeerURL)
+				assertClusterSafe(t, fake)
+				if tc.wantErr != nil {
+					require.ErrorIs(t, err, tc.wantErr)
 					m, listed := fake.Member(3)
-					assert.True(t, listed && !m.Learner, "the old one is untouched")
+					assert.True(t, listed && !m.Learner, "the old member must still be a voter")
 					return
 				}
 				require.NoError(t, err)
-				assert.Equal(t, member.RemoveFirst, r.Order, "it had begun with the other")
+				assert.Equal(t, member.RemoveFirst, r.Order, "the order must change when the old member fails")
 				assert.Equal(t, 3, r.Voters)
 				assert.Len(t, fake.LiveVoters(), 3)
 			})
@@ -465,19 +465,19 @@ func TestReplaceHandlesMemberFailureDuringCatchUp(t *testing.T) {
 func TestVotingJoinerReplacesUnlessQuorumIsAtRisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
-		host := fake.Host(newMember)
+		host := fake.Host(newPeerURL)
 		j, err := member.NewVotingJoiner(fake, "new", member.Config{Start: host.Start})
 		require.NoError(t, err)
-		r, err := j.Replace(t.Context(), 2, newMember)
+		r, err := j.Replace(t.Context(), 2, newPeerURL)
 		require.NoError(t, err)
 		assert.Equal(t, member.AddFirst, r.Order)
 		assert.Equal(t, 3, r.Voters)
-		sound(t, fake)
+		assertClusterSafe(t, fake)
 
 		one := clusterOf(1)
 		j, err = member.NewVotingJoiner(one, "new", member.Config{Start: one.Start})
 		require.NoError(t, err)
-		_, err = j.Replace(t.Context(), 1, newMember)
+		_, err = j.Replace(t.Context(), 1, newPeerURL)
 		require.ErrorIs(t, err, member.ErrQuorumAtRisk)
 		assert.Empty(t, one.Writes())
 	})

@@ -17,9 +17,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// process joins as one process of a host does, with a State that outlives it.
-func process(ctx context.Context, fake *clustertest.Cluster, state *member.MemoryState, d *crashPoint, url string, change ...func(*member.Config)) (r member.Result, err error) {
-	d.plays(ctx, func(ctx context.Context) {
+// joinInProcess runs Join in a simulated process that d can kill. The state survives the kill.
+func joinInProcess(ctx context.Context, fake *clustertest.Cluster, state *member.MemoryState, d *crashPoint, url string, change ...func(*member.Config)) (r member.Result, err error) {
+	d.run(ctx, func(ctx context.Context) {
 		var j *learner.LearnerJoiner
 		if j, err = d.joiner(fake, state, url, change...); err == nil {
 			r, err = j.Join(ctx, url)
@@ -28,10 +28,10 @@ func process(ctx context.Context, fake *clustertest.Cluster, state *member.Memor
 	return r, err
 }
 
-// dies runs a join that is killed at a point, and reports whether it reached that point.
-func dies(ctx context.Context, fake *clustertest.Cluster, state *member.MemoryState, at, url string) bool {
+// crashJoinAt runs a join that is killed at a point, and reports whether it reached that point.
+func crashJoinAt(ctx context.Context, fake *clustertest.Cluster, state *member.MemoryState, at, url string) bool {
 	d := &crashPoint{at: at}
-	_, _ = process(ctx, fake, state, d, url)
+	_, _ = joinInProcess(ctx, fake, state, d, url)
 	return d.died()
 }
 
@@ -42,8 +42,8 @@ func pending(t *testing.T, state *member.MemoryState) bool {
 	return p
 }
 
-// failing lets the server's start fail, so that the join is undone by its policy.
-func failing(c *member.Config) {
+// failStart makes the Start hook fail, so that Config.OnFailure applies.
+func failStart(c *member.Config) {
 	c.Start = func(context.Context, member.StartSpec) error { return errors.New("no such image") }
 }
 
@@ -53,88 +53,88 @@ func TestStateIdentifiesOwnEntryAfterCrashAtAnyPoint(t *testing.T) {
 	var points []string
 	synctest.Test(t, func(t *testing.T) {
 		fake, state, d := clusterOf(3), &member.MemoryState{}, &crashPoint{}
-		_, err := process(t.Context(), fake, state, d, newMember)
+		_, err := joinInProcess(t.Context(), fake, state, d, newPeerURL)
 		require.NoError(t, err)
-		assert.False(t, pending(t, state), "it is done")
+		assert.False(t, pending(t, state), "a finished join must clear the state")
 		points = d.seen
 	})
 	require.Contains(t, points, "add 1 after")
 	require.Contains(t, points, "promote 1 before")
 	require.Contains(t, points, "save 3 after")
 	for _, point := range points {
-		for name, then := range map[string]func(*member.Config){"goes on": nil, "fails": failing} {
-			t.Run(point+", and the next one "+name, func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { diesAt(t, point, then) })
+		for name, nextConfig := range map[string]func(*member.Config){"succeeds": nil, "fails": failStart} {
+			t.Run(point+", and the next join "+name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { checkJoinAfterCrash(t, point, nextConfig) })
 			})
 		}
 	}
 }
 
-func diesAt(t *testing.T, point string, then func(*member.Config)) {
+func checkJoinAfterCrash(t *testing.T, point string, nextConfig func(*member.Config)) {
 	fake, state := clusterOf(3), &member.MemoryState{}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	require.True(t, dies(ctx, fake, state, point, newMember))
-	note, err := state.Load(t.Context())
+	require.True(t, crashJoinAt(ctx, fake, state, point, newPeerURL))
+	intent, err := state.Load(t.Context())
 	require.NoError(t, err)
-	entry, listed := ours(fake)
-	assert.Equal(t, listed, listed && pending(t, state) || listed && !entry.Learner, "an entry is in the list, and nothing is noted")
-	known := note.MemberID != 0
+	entry, listed := findNewMember(fake)
+	assert.Equal(t, listed, listed && pending(t, state) || listed && !entry.Learner, "a listed learner requires a pending state")
+	known := intent.MemberID != 0
 	if known {
-		assert.Equal(t, entry.ID, note.MemberID)
-		assert.True(t, note.Added)
+		assert.Equal(t, entry.ID, intent.MemberID)
+		assert.True(t, intent.Added)
 	}
 
 	second := &crashPoint{}
 	change := []func(*member.Config){}
-	if then != nil {
-		change = append(change, then)
+	if nextConfig != nil {
+		change = append(change, nextConfig)
 	}
-	_, err = process(t.Context(), fake, state, second, newMember, change...)
-	after, still := ours(fake)
+	_, err = joinInProcess(t.Context(), fake, state, second, newPeerURL, change...)
+	after, stillListed := findNewMember(fake)
 	switch {
-	case then == nil:
+	case nextConfig == nil:
 		require.NoError(t, err)
 		assert.False(t, after.Learner)
 		assert.False(t, pending(t, state))
 	case err == nil: // already promoted and running
 		assert.False(t, after.Learner)
 	case listed && known && !entry.Started():
-		assert.False(t, still, "it was ours by its ID, and is undone")
+		assert.False(t, stillListed, "the entry with the saved ID must be removed")
 		assert.False(t, pending(t, state))
 	case listed && !entry.Started():
-		assert.True(t, still, "nobody knows whose it is: it stays")
+		assert.True(t, stillListed, "an entry of unknown origin must be kept")
 		assert.True(t, pending(t, state))
 	case listed:
-		assert.True(t, still, "it has run, and stays by the policy")
+		assert.True(t, stillListed, "the default policy must keep a member that has run")
 		assert.True(t, pending(t, state))
 	default:
-		assert.False(t, still)
+		assert.False(t, stillListed)
 		assert.False(t, pending(t, state))
 	}
-	assert.Len(t, fake.LiveVoters(), 3+map[bool]int{true: 1}[still && !after.Learner])
+	assert.Len(t, fake.LiveVoters(), 3+map[bool]int{true: 1}[stillListed && !after.Learner])
 }
 
 // After a crash before the ID was saved, the next join adopts the entry with a warning.
 func TestFailedJoinUndoesEarlierAddOnlyIfIDWasSaved(t *testing.T) {
 	for point, tc := range map[string]struct {
-		stays   bool
-		warning string
-		stops   int
+		wantKept bool
+		warning  string
+		stops    int
 	}{
 		"add 1 after":    {true, "or from another client; the join uses it, and keeps it on failure", 0},
 		"save 2 after":   {false, "", 1}, // the hook has failed, and may have started something
-		"start 1 before": {false, "", 1}, // the same
+		"start 1 before": {false, "", 1},
 	} {
 		t.Run(point, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake, state := clusterOf(3), &member.MemoryState{}
-				require.True(t, dies(t.Context(), fake, state, point, newMember))
+				require.True(t, crashJoinAt(t.Context(), fake, state, point, newPeerURL))
 				var lines []string
-				_, err := process(t.Context(), fake, state, &crashPoint{}, newMember, failing, collectWarnings(&lines))
+				_, err := joinInProcess(t.Context(), fake, state, &crashPoint{}, newPeerURL, failStart, collectWarnings(&lines))
 				require.ErrorContains(t, err, "no such image")
-				_, listed := ours(fake)
-				assert.Equal(t, tc.stays, listed)
+				_, listed := findNewMember(fake)
+				assert.Equal(t, tc.wantKept, listed)
 				assert.Contains(t, fmt.Sprint(lines), tc.warning)
 				assert.Equal(t, tc.stops, fake.Count(clustertest.OpStop))
 			})
@@ -142,9 +142,9 @@ func TestFailedJoinUndoesEarlierAddOnlyIfIDWasSaved(t *testing.T) {
 	}
 }
 
-func ours(fake *clustertest.Cluster) (cluster.Member, bool) {
+func findNewMember(fake *clustertest.Cluster) (cluster.Member, bool) {
 	for _, m := range fake.Members() {
-		if m.PeerURLs[0] == newMember {
+		if m.PeerURLs[0] == newPeerURL {
 			return m, true
 		}
 	}
@@ -167,15 +167,15 @@ func collectWarnings(lines *[]string) func(*member.Config) {
 func TestJoinWithStateRemovesOwnLearnerAtFormerAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, state := clusterOf(3), &member.MemoryState{}
-		require.True(t, dies(t.Context(), fake, state, "save 3 before", hostURL(8)))
+		require.True(t, crashJoinAt(t.Context(), fake, state, "save 3 before", hostURL(8)))
 		require.Len(t, fake.Members(), 4)
 
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_, err := process(ctx, fake, &member.MemoryState{}, &crashPoint{}, newMember)
+		_, err := joinInProcess(ctx, fake, &member.MemoryState{}, &crashPoint{}, newPeerURL)
 		require.ErrorIs(t, err, member.ErrSlotTaken, "without the State")
 
-		r, err := process(t.Context(), fake, state, &crashPoint{}, newMember)
+		r, err := joinInProcess(t.Context(), fake, state, &crashPoint{}, newPeerURL)
 		require.NoError(t, err)
 		assert.Equal(t, 4, r.Voters)
 		assert.Len(t, fake.Members(), 4)
@@ -185,32 +185,32 @@ func TestJoinWithStateRemovesOwnLearnerAtFormerAddress(t *testing.T) {
 
 // The state is of another cluster, unreadable or wrong. A successful join clears it.
 func TestJoinReportsAndIgnoresInvalidState(t *testing.T) {
-	note := func(change func(*member.Intent)) member.Intent {
-		n := member.Intent{Do: member.DoAddLearner, At: time.Now(), Name: "new", PeerURLs: []string{newMember}, ClusterID: clustertest.ClusterID, MemberID: 3, Added: true}
+	intent := func(change func(*member.Intent)) member.Intent {
+		n := member.Intent{Do: member.DoAddLearner, At: time.Now(), Name: "new", PeerURLs: []string{newPeerURL}, ClusterID: clustertest.ClusterID, MemberID: 3, Added: true}
 		change(&n)
 		return n
 	}
 	for name, tc := range map[string]struct {
-		note    member.Intent
+		intent  member.Intent
 		fail    error
 		warning string
 	}{
-		"of another cluster": {note: note(func(n *member.Intent) { n.ClusterID = 0xbad }), warning: "saved state: it belongs to cluster bad"},
-		"of one removed":     {note: note(func(n *member.Intent) { n.MemberID = 77 }), warning: "member 4d is not in the member list"},
-		"damaged":            {fail: errors.New("the state file is damaged"), warning: "ignoring the saved state, which cannot be read: the state file is damaged"},
-		"of a voter":         {note: note(func(*member.Intent) {})}, // member 3 is no learner: nothing is done to it
+		"state of another cluster":  {intent: intent(func(n *member.Intent) { n.ClusterID = 0xbad }), warning: "saved state: it belongs to cluster bad"},
+		"state of a removed member": {intent: intent(func(n *member.Intent) { n.MemberID = 77 }), warning: "member 4d is not in the member list"},
+		"damaged":                   {fail: errors.New("the state file is damaged"), warning: "ignoring the saved state, which cannot be read: the state file is damaged"},
+		"state of a voter":          {intent: intent(func(*member.Intent) {})}, // member 3 is a voter, so it must be kept
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				fake, state := clusterOf(3), &broken{load: tc.fail}
-				require.NoError(t, state.MemoryState.Save(t.Context(), tc.note))
+				fake, state := clusterOf(3), &failingState{load: tc.fail}
+				require.NoError(t, state.MemoryState.Save(t.Context(), tc.intent))
 				var lines []string
-				host := fake.Host(newMember)
+				host := fake.Host(newPeerURL)
 				config := member.Config{Start: host.Start, State: state}
 				collectWarnings(&lines)(&config)
 				j, err := learner.NewJoiner(fake, "new", config)
 				require.NoError(t, err)
-				r, err := j.Join(t.Context(), newMember)
+				r, err := j.Join(t.Context(), newPeerURL)
 				require.NoError(t, err)
 				assert.Equal(t, 4, r.Voters)
 				if tc.warning != "" {
@@ -224,20 +224,20 @@ func TestJoinReportsAndIgnoresInvalidState(t *testing.T) {
 	}
 }
 
-// broken is a State that cannot be read, or written.
-type broken struct {
+// failingState is a State that returns the configured errors.
+type failingState struct {
 	member.MemoryState
 	load, save, clear error
 }
 
-func (b *broken) Load(ctx context.Context) (member.Intent, error) {
+func (b *failingState) Load(ctx context.Context) (member.Intent, error) {
 	if b.load != nil {
 		return member.Intent{}, b.load
 	}
 	return b.MemoryState.Load(ctx)
 }
 
-func (b *broken) Save(ctx context.Context, n member.Intent) error {
+func (b *failingState) Save(ctx context.Context, n member.Intent) error {
 	if b.save != nil && !n.None() {
 		return b.save
 	}
@@ -250,21 +250,21 @@ func (b *broken) Save(ctx context.Context, n member.Intent) error {
 func TestJoinFailsBeforeAnyWriteIfStateCannotBeSaved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
-		state := &broken{save: errors.New("no space left on device")}
+		state := &failingState{save: errors.New("no space left on device")}
 		j, err := learner.NewJoiner(fake, "new", member.Config{Start: fake.Start, State: state})
 		require.NoError(t, err)
-		_, err = j.Join(t.Context(), newMember)
+		_, err = j.Join(t.Context(), newPeerURL)
 		require.ErrorIs(t, err, member.ErrHook)
 		require.ErrorContains(t, err, "no space left on device")
 		assert.Empty(t, fake.Writes())
 
 		var lines []string
-		config := member.Config{Start: fake.Host(newMember).Start, State: &broken{clear: errors.New("read-only file system")}}
+		config := member.Config{Start: fake.Host(newPeerURL).Start, State: &failingState{clear: errors.New("read-only file system")}}
 		collectWarnings(&lines)(&config)
 		j, err = learner.NewJoiner(fake, "new", config)
 		require.NoError(t, err)
-		_, err = j.Join(t.Context(), newMember)
-		require.NoError(t, err, "it votes, whatever becomes of the note")
+		_, err = j.Join(t.Context(), newPeerURL)
+		require.NoError(t, err, "the join must succeed even if the state cannot be cleared")
 		assert.Contains(t, fmt.Sprint(lines), "cannot clear the saved state")
 	})
 }
@@ -274,7 +274,7 @@ func TestPlanDoesNotSaveState(t *testing.T) {
 		fake, state := clusterOf(1), &member.MemoryState{}
 		j, err := learner.NewJoiner(fake, "new", member.Config{Start: fake.Start, State: state})
 		require.NoError(t, err)
-		_, err = j.Plan(t.Context(), newMember)
+		_, err = j.Plan(t.Context(), newPeerURL)
 		require.NoError(t, err)
 		assert.False(t, pending(t, state))
 	})
@@ -285,23 +285,23 @@ func TestAbortClearsPendingJoin(t *testing.T) {
 	abort := func(t *testing.T, fake *clustertest.Cluster, state *member.MemoryState) error {
 		j, err := learner.NewJoiner(fake, "new", member.Config{State: state})
 		require.NoError(t, err)
-		return j.Abort(t.Context(), newMember)
+		return j.Abort(t.Context(), newPeerURL)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		fake, state := clusterOf(3), &member.MemoryState{}
-		require.True(t, dies(t.Context(), fake, state, "save 2 after", newMember))
+		require.True(t, crashJoinAt(t.Context(), fake, state, "save 2 after", newPeerURL))
 		require.NoError(t, abort(t, fake, state))
 		assert.Len(t, fake.Members(), 3)
 		assert.False(t, pending(t, state))
 
-		require.True(t, dies(t.Context(), fake, state, "save 2 after", hostURL(8)))
+		require.True(t, crashJoinAt(t.Context(), fake, state, "save 2 after", hostURL(8)))
 		require.Len(t, fake.Members(), 4)
-		require.NoError(t, abort(t, fake, state), "under its former address, too")
+		require.NoError(t, abort(t, fake, state), "Abort must also remove the entry with the former address")
 		assert.Len(t, fake.Members(), 3)
 		assert.False(t, pending(t, state))
 
-		require.True(t, dies(t.Context(), fake, state, "add 1 before", newMember))
-		require.ErrorIs(t, abort(t, fake, state), member.ErrUndecided, "nobody knows what became of it")
+		require.True(t, crashJoinAt(t.Context(), fake, state, "add 1 before", newPeerURL))
+		require.ErrorIs(t, abort(t, fake, state), member.ErrUndecided, "the result of the add is unknown")
 		assert.True(t, pending(t, state))
 		time.Sleep(cluster.UnseenAfter)
 		require.NoError(t, abort(t, fake, state))
@@ -312,10 +312,10 @@ func TestAbortClearsPendingJoin(t *testing.T) {
 func TestUndoKeepsLearnerWithUndecidedPromotion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, state := clusterOf(3), &member.MemoryState{}
-		require.True(t, dies(t.Context(), fake, state, "promote 1 before", newMember))
-		_, err := process(t.Context(), fake, state, &crashPoint{}, newMember, failing, func(c *member.Config) { c.OnFailure = member.Undo })
+		require.True(t, crashJoinAt(t.Context(), fake, state, "promote 1 before", newPeerURL))
+		_, err := joinInProcess(t.Context(), fake, state, &crashPoint{}, newPeerURL, failStart, func(c *member.Config) { c.OnFailure = member.Undo })
 		require.ErrorContains(t, err, "was kept: it may already be a voter")
-		_, listed := ours(fake)
+		_, listed := findNewMember(fake)
 		assert.True(t, listed)
 		assert.True(t, pending(t, state))
 	})
@@ -324,16 +324,16 @@ func TestUndoKeepsLearnerWithUndecidedPromotion(t *testing.T) {
 func TestStateStaysPendingAcrossAddAndStepsUntilJoinEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, state := clusterOf(3), &member.MemoryState{}
-		j, err := learner.NewJoiner(fake, "new", member.Config{State: state, Start: fake.Host(newMember).Start})
+		j, err := learner.NewJoiner(fake, "new", member.Config{State: state, Start: fake.Host(newPeerURL).Start})
 		require.NoError(t, err)
-		_, err = j.Add(t.Context(), newMember)
+		_, err = j.Add(t.Context(), newPeerURL)
 		require.NoError(t, err)
 		assert.True(t, pending(t, state))
-		_, err = j.Join(t.Context(), newMember)
+		_, err = j.Join(t.Context(), newPeerURL)
 		require.NoError(t, err)
 		assert.False(t, pending(t, state))
 
-		url, memory, was := hostURL(8), member.Memory{}, false
+		url, memory, wasPending := hostURL(8), member.Memory{}, false
 		j, err = learner.NewJoiner(fake, "eighth", member.Config{State: state, Start: fake.Host(url).Start})
 		require.NoError(t, err)
 		for {
@@ -342,11 +342,11 @@ func TestStateStaysPendingAcrossAddAndStepsUntilJoinEnds(t *testing.T) {
 			if r.Did == member.DoDone {
 				break
 			}
-			was = was || pending(t, state)
+			wasPending = wasPending || pending(t, state)
 			memory = r.Memory
 			time.Sleep(r.After)
 		}
-		assert.True(t, was)
+		assert.True(t, wasPending)
 		assert.False(t, pending(t, state))
 	})
 }

@@ -23,72 +23,72 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// answers lists etcd's errors as they arrive on the wire, with their expected classes.
-var answers = map[string]struct {
-	client error // as clientv3 and the adapter return it; nil: it has no value of its own
+// serverErrors lists etcd's errors as they arrive on the wire, with their expected classes.
+var serverErrors = map[string]struct {
+	client error // as clientv3 and the adapter return it; nil if rpctypes has no such constant
 	wire   error // as it comes from a server
 	want   Class
 }{
-	"the URL is listed":               {rpctypes.ErrPeerURLExist, rpctypes.ErrGRPCPeerURLExist, LookAgain},
-	"the ID is listed":                {rpctypes.ErrMemberExist, rpctypes.ErrGRPCMemberExist, LookAgain},
-	"no such member":                  {rpctypes.ErrMemberNotFound, rpctypes.ErrGRPCMemberNotFound, LookAgain},
-	"it is no learner":                {rpctypes.ErrMemberNotLearner, rpctypes.ErrGRPCMemberNotLearner, LookAgain},
-	"the learner lags":                {rpctypes.ErrMemberLearnerNotReady, rpctypes.ErrGRPCLearnerNotReady, Retry},
-	"unhealthy":                       {rpctypes.ErrUnhealthy, rpctypes.ErrGRPCUnhealthy, Retry},
-	"not enough started":              {rpctypes.ErrMemberNotEnoughStarted, rpctypes.ErrGRPCMemberNotEnoughStarted, Retry},
-	"no leader":                       {rpctypes.ErrNoLeader, rpctypes.ErrGRPCNoLeader, Retry},
-	"not the leader":                  {rpctypes.ErrNotLeader, rpctypes.ErrGRPCNotLeader, Retry},
-	"the leader changed":              {rpctypes.ErrLeaderChanged, rpctypes.ErrGRPCLeaderChanged, Retry},
-	"stopped":                         {rpctypes.ErrStopped, rpctypes.ErrGRPCStopped, Retry},
-	"timed out":                       {rpctypes.ErrTimeout, rpctypes.ErrGRPCTimeout, Retry},
-	"timed out, the leader failed":    {rpctypes.ErrTimeoutDueToLeaderFail, rpctypes.ErrGRPCTimeoutDueToLeaderFail, Retry},
-	"timed out, connection lost":      {rpctypes.ErrTimeoutDueToConnectionLost, rpctypes.ErrGRPCTimeoutDueToConnectionLost, Retry},
-	"timed out, applied index":        {rpctypes.ErrTimeoutWaitAppliedIndex, rpctypes.ErrGRPCTimeoutWaitAppliedIndex, Retry},
-	"not capable":                     {rpctypes.ErrNotCapable, rpctypes.ErrGRPCNotCapable, Retry},
-	"asked a learner":                 {nil, rpctypes.ErrGRPCNotSupportedForLearner, Retry},
-	"too many requests":               {rpctypes.ErrTooManyRequests, rpctypes.ErrGRPCRequestTooManyRequests, Retry},
-	"bad transferee":                  {rpctypes.ErrBadLeaderTransferee, rpctypes.ErrGRPCBadLeaderTransferee, Retry},
-	"the auth store changed":          {rpctypes.ErrAuthOldRevision, rpctypes.ErrGRPCAuthOldRevision, Retry},
-	"the token expired":               {rpctypes.ErrInvalidAuthToken, rpctypes.ErrGRPCInvalidAuthToken, Retry},
-	"the slot is taken":               {rpctypes.ErrTooManyLearners, rpctypes.ErrGRPCTooManyLearners, SlotFull},
-	"bad URLs":                        {rpctypes.ErrMemberBadURLs, rpctypes.ErrGRPCMemberBadURLs, Fatal},
-	"permission denied":               {rpctypes.ErrPermissionDenied, rpctypes.ErrGRPCPermissionDenied, Fatal},
-	"no user":                         {rpctypes.ErrUserEmpty, rpctypes.ErrGRPCUserEmpty, Fatal},
-	"unknown user":                    {rpctypes.ErrUserNotFound, rpctypes.ErrGRPCUserNotFound, Fatal},
-	"wrong password":                  {rpctypes.ErrAuthFailed, rpctypes.ErrGRPCAuthFailed, Fatal},
-	"auth is not on":                  {rpctypes.ErrAuthNotEnabled, rpctypes.ErrGRPCAuthNotEnabled, Fatal},
-	"corrupt":                         {rpctypes.ErrCorrupt, rpctypes.ErrGRPCCorrupt, Fatal},
-	"a lease that is not there":       {rpctypes.ErrLeaseNotFound, rpctypes.ErrGRPCLeaseNotFound, Retry}, // unrelated to membership
-	"request cancelled":               {nil, rpctypes.ErrGRPCCanceled, Retry},
-	"the server's deadline":           {nil, rpctypes.ErrGRPCDeadlineExceeded, Retry},
-	"a text that no release has":      {nil, status.Error(codes.PermissionDenied, "etcdserver: something new"), Retry},
-	"a code alone means nothing":      {nil, status.Error(codes.PermissionDenied, "nope"), Retry},
-	"unavailable":                     {nil, status.Error(codes.Unavailable, "connection error: desc = \"transport: Error while dialing: dial tcp: connection refused\""), Retry},
-	"a text that only begins like it": {nil, status.Error(codes.FailedPrecondition, "etcdserver: too many learner members in cluster, really"), Retry},
+	"the URL is listed":            {rpctypes.ErrPeerURLExist, rpctypes.ErrGRPCPeerURLExist, LookAgain},
+	"the ID is listed":             {rpctypes.ErrMemberExist, rpctypes.ErrGRPCMemberExist, LookAgain},
+	"no such member":               {rpctypes.ErrMemberNotFound, rpctypes.ErrGRPCMemberNotFound, LookAgain},
+	"not a learner":                {rpctypes.ErrMemberNotLearner, rpctypes.ErrGRPCMemberNotLearner, LookAgain},
+	"the learner lags":             {rpctypes.ErrMemberLearnerNotReady, rpctypes.ErrGRPCLearnerNotReady, Retry},
+	"unhealthy":                    {rpctypes.ErrUnhealthy, rpctypes.ErrGRPCUnhealthy, Retry},
+	"not enough started":           {rpctypes.ErrMemberNotEnoughStarted, rpctypes.ErrGRPCMemberNotEnoughStarted, Retry},
+	"no leader":                    {rpctypes.ErrNoLeader, rpctypes.ErrGRPCNoLeader, Retry},
+	"not the leader":               {rpctypes.ErrNotLeader, rpctypes.ErrGRPCNotLeader, Retry},
+	"the leader changed":           {rpctypes.ErrLeaderChanged, rpctypes.ErrGRPCLeaderChanged, Retry},
+	"stopped":                      {rpctypes.ErrStopped, rpctypes.ErrGRPCStopped, Retry},
+	"timed out":                    {rpctypes.ErrTimeout, rpctypes.ErrGRPCTimeout, Retry},
+	"timed out, the leader failed": {rpctypes.ErrTimeoutDueToLeaderFail, rpctypes.ErrGRPCTimeoutDueToLeaderFail, Retry},
+	"timed out, connection lost":   {rpctypes.ErrTimeoutDueToConnectionLost, rpctypes.ErrGRPCTimeoutDueToConnectionLost, Retry},
+	"timed out, applied index":     {rpctypes.ErrTimeoutWaitAppliedIndex, rpctypes.ErrGRPCTimeoutWaitAppliedIndex, Retry},
+	"not capable":                  {rpctypes.ErrNotCapable, rpctypes.ErrGRPCNotCapable, Retry},
+	"request sent to a learner":    {nil, rpctypes.ErrGRPCNotSupportedForLearner, Retry},
+	"too many requests":            {rpctypes.ErrTooManyRequests, rpctypes.ErrGRPCRequestTooManyRequests, Retry},
+	"bad transferee":               {rpctypes.ErrBadLeaderTransferee, rpctypes.ErrGRPCBadLeaderTransferee, Retry},
+	"the auth store changed":       {rpctypes.ErrAuthOldRevision, rpctypes.ErrGRPCAuthOldRevision, Retry},
+	"the token expired":            {rpctypes.ErrInvalidAuthToken, rpctypes.ErrGRPCInvalidAuthToken, Retry},
+	"learner slot taken":           {rpctypes.ErrTooManyLearners, rpctypes.ErrGRPCTooManyLearners, SlotFull},
+	"bad URLs":                     {rpctypes.ErrMemberBadURLs, rpctypes.ErrGRPCMemberBadURLs, Fatal},
+	"permission denied":            {rpctypes.ErrPermissionDenied, rpctypes.ErrGRPCPermissionDenied, Fatal},
+	"no user":                      {rpctypes.ErrUserEmpty, rpctypes.ErrGRPCUserEmpty, Fatal},
+	"unknown user":                 {rpctypes.ErrUserNotFound, rpctypes.ErrGRPCUserNotFound, Fatal},
+	"wrong password":               {rpctypes.ErrAuthFailed, rpctypes.ErrGRPCAuthFailed, Fatal},
+	"auth is not on":               {rpctypes.ErrAuthNotEnabled, rpctypes.ErrGRPCAuthNotEnabled, Fatal},
+	"corrupt":                      {rpctypes.ErrCorrupt, rpctypes.ErrGRPCCorrupt, Fatal},
+	"lease not found":              {rpctypes.ErrLeaseNotFound, rpctypes.ErrGRPCLeaseNotFound, Retry}, // unrelated to membership
+	"request cancelled":            {nil, rpctypes.ErrGRPCCanceled, Retry},
+	"the server's deadline":        {nil, rpctypes.ErrGRPCDeadlineExceeded, Retry},
+	"unknown etcd error":           {nil, status.Error(codes.PermissionDenied, "etcdserver: something new"), Retry},
+	"the gRPC code is ignored":     {nil, status.Error(codes.PermissionDenied, "nope"), Retry},
+	"unavailable":                  {nil, status.Error(codes.Unavailable, "connection error: desc = \"transport: Error while dialing: dial tcp: connection refused\""), Retry},
+	"known text with a suffix":     {nil, status.Error(codes.FailedPrecondition, "etcdserver: too many learner members in cluster, really"), Retry},
 }
 
 func TestClassIsIndependentOfCodeAndWrapping(t *testing.T) {
-	for name, tc := range answers {
+	for name, tc := range serverErrors {
 		t.Run(name, func(t *testing.T) {
-			words := text(tc.wire)
+			message := text(tc.wire)
 			forms := map[string]error{
-				"from the wire":     tc.wire,
-				"another code":      status.Error(codes.Unknown, words),
-				"by the client":     rpctypes.Error(tc.wire),
-				"by another client": rpctypes.Error(status.Error(codes.Unknown, words)),
-				"text alone":        errors.New(words),
-				"by the adapter":    Normalise(context.Background(), tc.wire),
+				"from the wire":                       tc.wire,
+				"another code":                        status.Error(codes.Unknown, message),
+				"converted by clientv3":               rpctypes.Error(tc.wire),
+				"converted by clientv3, another code": rpctypes.Error(status.Error(codes.Unknown, message)),
+				"text alone":                          errors.New(message),
+				"normalised":                          Normalise(context.Background(), tc.wire),
 			}
 			if tc.client != nil {
 				forms["the constant"] = tc.client
 			}
 			for form, err := range forms {
 				for how, e := range map[string]error{
-					"bare":          err,
-					"wrapped":       fmt.Errorf("asked the leader 1: %w", err),
-					"wrapped twice": fmt.Errorf("a: %w", fmt.Errorf("b: %w", err)),
-					"two of them":   fmt.Errorf("%w: %w", reason.ErrUnreachable, err),
-					"joined":        errors.Join(errors.New("http://a:2379: connection refused"), fmt.Errorf("http://b:2379: %w", err)),
+					"bare":                  err,
+					"wrapped":               fmt.Errorf("asked the leader 1: %w", err),
+					"wrapped twice":         fmt.Errorf("a: %w", fmt.Errorf("b: %w", err)),
+					"wrapped with a reason": fmt.Errorf("%w: %w", reason.ErrUnreachable, err),
+					"joined":                errors.Join(errors.New("http://a:2379: connection refused"), fmt.Errorf("http://b:2379: %w", err)),
 				} {
 					assert.Equal(t, tc.want, Of(e), "%s, %s: %v", form, how, e)
 				}
@@ -99,13 +99,13 @@ func TestClassIsIndependentOfCodeAndWrapping(t *testing.T) {
 
 func TestEveryClassIsTested(t *testing.T) {
 	tested := map[string]bool{}
-	for _, a := range answers {
+	for _, a := range serverErrors {
 		tested[text(a.wire)] = true
 	}
-	for words, m := range classes {
-		assert.True(t, tested[words], "no row for %q", words)
+	for message, m := range classes {
+		assert.True(t, tested[message], "no row for %q", message)
 		_, err := version.ParseRange(m.by)
-		assert.NoError(t, err, words)
+		assert.NoError(t, err, message)
 	}
 }
 
@@ -130,20 +130,20 @@ func TestTLSRejectionIsFatalAndNetworkErrorsAreTemporary(t *testing.T) {
 		"refused connection":                 {errors.New("dial tcp 10.0.0.1:2379: connect: connection refused"), Retry},
 		"the caller's deadline":              {context.DeadlineExceeded, Retry},
 		"the caller cancelled":               {context.Canceled, Retry},
-		"a deadline beside a server's":       {fmt.Errorf("%w: %w", context.DeadlineExceeded, rpctypes.ErrPermissionDenied), Fatal},
+		"deadline and permission denied":     {fmt.Errorf("%w: %w", context.DeadlineExceeded, rpctypes.ErrPermissionDenied), Fatal},
 		"unknown CA, by gRPC":                {status.Error(codes.Unavailable, handshake+`tls: failed to verify certificate: x509: certificate signed by unknown authority"`), Fatal},
 		"wrong host name, by gRPC":           {status.Error(codes.Unavailable, handshake+`tls: failed to verify certificate: x509: certificate is valid for a, not b"`), Fatal},
 		"unknown CA, by type":                {fmt.Errorf("get: %w", x509.UnknownAuthorityError{}), Fatal},
 		"the server wants a certificate":     {errors.New("remote error: tls: certificate required"), Fatal},
-		"the server refuses our certificate": {status.Error(codes.Unavailable, `error reading server preface: remote error: tls: bad certificate`), Fatal},
+		"client certificate rejected":        {status.Error(codes.Unavailable, `error reading server preface: remote error: tls: bad certificate`), Fatal},
 		"the server's port is not TLS":       {status.Error(codes.Unavailable, handshake+`tls: first record does not look like a TLS handshake"`), Fatal},
 		"the server stops in the handshake":  {status.Error(codes.Unavailable, handshake+`EOF"`), Retry},
 		"the server resets in the handshake": {status.Error(codes.Unavailable, handshake+`read: connection reset by peer"`), Retry},
 		"the handshake takes too long":       {status.Error(codes.Unavailable, handshake+`context deadline exceeded"`), Retry},
-		"unknown CA, and the time is up too": {fmt.Errorf("%w: %w", context.DeadlineExceeded, x509.UnknownAuthorityError{}), Retry},
+		"unknown CA and deadline":            {fmt.Errorf("%w: %w", context.DeadlineExceeded, x509.UnknownAuthorityError{}), Retry},
 		"one endpoint has another CA":        {errors.Join(errors.New("connection refused"), x509.UnknownAuthorityError{}), Fatal},
 		"a bad gateway":                      {status.Error(codes.Unavailable, "unexpected HTTP status code received from server: 502 (Bad Gateway)"), Retry},
-		"a refusal of the caller's own":      {errors.New("not today"), Retry},
+		"an error from the caller":           {errors.New("not today"), Retry},
 	} {
 		t.Run(name, func(t *testing.T) {
 			assert.Equal(t, tc.want, Of(tc.err))
@@ -156,13 +156,13 @@ func TestTLSRejectionIsFatalAndNetworkErrorsAreTemporary(t *testing.T) {
 
 func TestServerErrorsMapToReasons(t *testing.T) {
 	for name, tc := range map[string]struct{ err, want error }{
-		"permission":    {rpctypes.ErrPermissionDenied, reason.ErrDenied},
-		"no user":       {rpctypes.ErrUserEmpty, reason.ErrDenied},
-		"bad URLs":      {rpctypes.ErrMemberBadURLs, reason.ErrBadURL},
-		"corrupt":       {rpctypes.ErrCorrupt, reason.ErrCorrupt},
-		"the slot":      {rpctypes.ErrTooManyLearners, reason.ErrSlotTaken},
-		"TLS, by type":  {x509.UnknownAuthorityError{}, reason.ErrTLS},
-		"TLS, by words": {errors.New("authentication handshake failed: tls: bad certificate"), reason.ErrTLS},
+		"permission":         {rpctypes.ErrPermissionDenied, reason.ErrDenied},
+		"no user":            {rpctypes.ErrUserEmpty, reason.ErrDenied},
+		"bad URLs":           {rpctypes.ErrMemberBadURLs, reason.ErrBadURL},
+		"corrupt":            {rpctypes.ErrCorrupt, reason.ErrCorrupt},
+		"learner slot taken": {rpctypes.ErrTooManyLearners, reason.ErrSlotTaken},
+		"TLS error type":     {x509.UnknownAuthorityError{}, reason.ErrTLS},
+		"TLS error text":     {errors.New("authentication handshake failed: tls: bad certificate"), reason.ErrTLS},
 	} {
 		t.Run(name, func(t *testing.T) {
 			assert.Equal(t, tc.want, Reason(tc.err))
@@ -180,7 +180,7 @@ func TestOnlyClassifyUsesEtcdWireErrors(t *testing.T) {
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && path != root && (nested(path) || strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata"):
+		case d.IsDir() && path != root && (isModule(path) || strings.HasPrefix(d.Name(), ".") || d.Name() == "testdata"):
 			return fs.SkipDir
 		case d.IsDir() || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
 			return nil
@@ -192,17 +192,17 @@ func TestOnlyClassifyUsesEtcdWireErrors(t *testing.T) {
 		assert.Empty(t, wireErrors(t, path), path)
 		return nil
 	}))
-	assert.Greater(t, seen, 40, "the files of the root module")
-	assert.NotEmpty(t, wireErrors(t, "classify.go"), "the test sees what it looks for")
+	assert.Greater(t, seen, 40, "too few files were checked")
+	assert.NotEmpty(t, wireErrors(t, "classify.go"), "the search must find the uses in classify.go")
 }
 
-// nested reports whether a folder is a module of its own.
-func nested(dir string) bool {
+// isModule reports whether a folder is a module of its own.
+func isModule(dir string) bool {
 	found, _ := filepath.Glob(filepath.Join(dir, "go.mod"))
 	return len(found) > 0
 }
 
-// wireErrors are the uses of etcd's gRPC errors and of gRPC codes in a file.
+// wireErrors returns the uses of etcd's gRPC errors and of gRPC codes in a file.
 func wireErrors(t *testing.T, path string) (uses []string) {
 	t.Helper()
 	file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
@@ -222,7 +222,7 @@ func wireErrors(t *testing.T, path string) (uses []string) {
 }
 
 func TestAdviceReturnsHintForErrorText(t *testing.T) {
-	for words, want := range map[string]string{
+	for message, want := range map[string]string{
 		"x509: certificate has expired or is not yet valid: current time 2026-12-17T07:00:00Z is after 2026-12-01T00:00:00Z": "clocks",
 		"x509: certificate is valid for a.example, not b.example":                                                            "for this address",
 		"x509: cannot validate certificate for 10.0.0.1 because it doesn't contain any IP SANs":                              "add the IP address",
@@ -238,10 +238,10 @@ func TestAdviceReturnsHintForErrorText(t *testing.T) {
 		"error reading server preface: http2: frame too large":                                                               "not 2380",
 		"connection refused": "",
 	} {
-		if hint := Advice(words); want == "" {
-			assert.Empty(t, hint, words)
+		if hint := Advice(message); want == "" {
+			assert.Empty(t, hint, message)
 		} else {
-			assert.Contains(t, hint, want, words)
+			assert.Contains(t, hint, want, message)
 		}
 	}
 }
@@ -249,18 +249,18 @@ func TestAdviceReturnsHintForErrorText(t *testing.T) {
 func TestJoinedErrorsAreFatalOnlyIfAllAreFatal(t *testing.T) {
 	refused, distrusted := errors.New("dial tcp 10.0.0.1:2379: connect: connection refused"), x509.UnknownAuthorityError{}
 	for name, tc := range map[string]struct {
-		said []error
+		errs []error
 		want Class
 		why  error
 	}{
-		"one of three":       {[]error{refused, distrusted, refused}, Retry, nil},
-		"the first":          {[]error{distrusted, refused}, Retry, nil},
-		"all":                {[]error{distrusted, distrusted}, Fatal, reason.ErrTLS},
-		"alone":              {[]error{distrusted}, Fatal, reason.ErrTLS},
-		"beside a peer port": {[]error{distrusted, errors.New("http2: frame too large")}, Fatal, reason.ErrTLS},
+		"one of three is fatal":      {[]error{refused, distrusted, refused}, Retry, nil},
+		"first of two is fatal":      {[]error{distrusted, refused}, Retry, nil},
+		"all are fatal":              {[]error{distrusted, distrusted}, Fatal, reason.ErrTLS},
+		"single fatal error":         {[]error{distrusted}, Fatal, reason.ErrTLS},
+		"fatal error and wrong port": {[]error{distrusted, errors.New("http2: frame too large")}, Fatal, reason.ErrTLS},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for _, err := range []error{Each(tc.said...), fmt.Errorf("wrapped: %w", Each(tc.said...)), reason.Because(reason.ErrUnreachable, Each(tc.said...))} {
+			for _, err := range []error{Each(tc.errs...), fmt.Errorf("wrapped: %w", Each(tc.errs...)), reason.Because(reason.ErrUnreachable, Each(tc.errs...))} {
 				assert.Equal(t, tc.want, Of(err))
 				assert.Equal(t, tc.why, Reason(err))
 			}

@@ -11,11 +11,11 @@ import (
 
 // The table has the tolerated failures for each number of voters and live voters: now, with a live
 // or failed new voter, and after removing an unreachable or live voter.
-func TestForecastOfTheQuorum(t *testing.T) {
+func TestForecastComputesQuorumAndToleratedFailures(t *testing.T) {
 	type row struct {
-		quorum, margin            int
-		added, addedWorst         int
-		removedSilent, removedOne int // tolerated failures after removing an unreachable or a live voter
+		quorum, margin                  int
+		added, addedWorst               int
+		removedUnreachable, removedLive int // tolerated failures after removing an unreachable or a live voter
 	}
 	for name, want := range map[string]row{
 		"1 of 1": {1, 0, 0, -1, 0, -1},
@@ -38,64 +38,64 @@ func TestForecastOfTheQuorum(t *testing.T) {
 		"4 of 7": {4, 0, 0, -1, 0, -1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n, answer := sizes(t, name)
-			s := snapshot(live(n, answer)...)
+			n, reachable := sizes(t, name)
+			s := snapshot(live(n, reachable)...)
 			f := cluster.Foresee(s, cluster.ToAddLearner, cluster.Member{})
-			assert.Equal(t, [4]int{want.quorum, want.margin, want.quorum, want.margin}, [4]int{f.Quorum, f.Margin, f.QuorumAfter, f.MarginAfter}, "a learner changes nothing")
+			assert.Equal(t, [4]int{want.quorum, want.margin, want.quorum, want.margin}, [4]int{f.Quorum, f.Margin, f.QuorumAfter, f.MarginAfter}, "a learner must not affect the quorum")
 			assert.Equal(t, want.margin, f.Worst)
 			assert.Equal(t, want.margin, s.Margin())
 			assert.Equal(t, want.quorum, s.Quorum())
 			for _, change := range []cluster.Change{cluster.ToAddVoter, cluster.ToPromote} {
-				f = cluster.Foresee(s, change, cluster.Member{ID: ourID, Learner: true})
+				f = cluster.Foresee(s, change, cluster.Member{ID: joinerID, Learner: true})
 				assert.Equal(t, [2]int{want.added, want.addedWorst}, [2]int{f.MarginAfter, f.Worst}, change)
 				assert.Equal(t, [2]int{n, n + 1}, [2]int{f.Voters, f.VotersAfter}, change)
 				assert.Equal(t, want.addedWorst >= 0, f.Safe(), change)
 			}
-			if answer > 0 {
+			if reachable > 0 {
 				f = cluster.Foresee(s, cluster.ToRemove, s.Members[0].Member)
-				assert.Equal(t, [2]int{want.removedOne, want.removedOne}, [2]int{f.MarginAfter, f.Worst}, "remove a live one")
+				assert.Equal(t, [2]int{want.removedLive, want.removedLive}, [2]int{f.MarginAfter, f.Worst}, "remove a live voter")
 			}
-			if answer < n && n > 1 {
+			if reachable < n && n > 1 {
 				f = cluster.Foresee(s, cluster.ToRemove, s.Members[n-1].Member)
-				assert.Equal(t, [2]int{want.removedSilent, want.removedSilent}, [2]int{f.MarginAfter, f.Worst}, "remove a silent one")
+				assert.Equal(t, [2]int{want.removedUnreachable, want.removedUnreachable}, [2]int{f.MarginAfter, f.Worst}, "remove an unreachable voter")
 			}
 		})
 	}
 }
 
-func sizes(t *testing.T, name string) (n, answer int) {
+func sizes(t *testing.T, name string) (n, reachable int) {
 	t.Helper()
-	_, err := fmt.Sscanf(name, "%d of %d", &answer, &n)
+	_, err := fmt.Sscanf(name, "%d of %d", &reachable, &n)
 	assert.NoError(t, err)
-	return n, answer
+	return n, reachable
 }
 
 // Before 3.5.30 and 3.6.11, an add requires connections to all voters. Since then, the quorum of
 // the enlarged cluster is enough.
-func TestForecastOfTheConnectionsAnAddNeeds(t *testing.T) {
+func TestForecastPredictsRefusedAddIfVotersAreDisconnected(t *testing.T) {
 	const old, young = "3.6.10", "3.6.11"
 	for name, tc := range map[string]struct {
-		n, answer            int
-		refusedOld, refused  bool
-		removeFirst, already bool // a dead voter must be removed first; already: also under the newer rule
+		n, reachable        int
+		refusedOld, refused bool
+		removeFirst         bool // a dead voter must be removed first
 	}{
-		"1 of 1": {n: 1, answer: 1},
-		"2 of 2": {n: 2, answer: 2},
-		"1 of 2": {n: 2, answer: 1, refusedOld: true, refused: true},
-		"3 of 3": {n: 3, answer: 3},
-		"2 of 3": {n: 3, answer: 2, refusedOld: true, refused: true, removeFirst: true},
-		"1 of 3": {n: 3, answer: 1, refusedOld: true, refused: true},
-		"3 of 4": {n: 4, answer: 3, refusedOld: true, removeFirst: true},
-		"4 of 5": {n: 5, answer: 4, refusedOld: true, removeFirst: true},
-		"3 of 5": {n: 5, answer: 3, refusedOld: true, refused: true, removeFirst: true},
-		"5 of 7": {n: 7, answer: 5, refusedOld: true, removeFirst: true},
-		"4 of 7": {n: 7, answer: 4, refusedOld: true, refused: true, removeFirst: true},
-		"3 of 7": {n: 7, answer: 3, refusedOld: true, refused: true},
+		"1 of 1": {n: 1, reachable: 1},
+		"2 of 2": {n: 2, reachable: 2},
+		"1 of 2": {n: 2, reachable: 1, refusedOld: true, refused: true},
+		"3 of 3": {n: 3, reachable: 3},
+		"2 of 3": {n: 3, reachable: 2, refusedOld: true, refused: true, removeFirst: true},
+		"1 of 3": {n: 3, reachable: 1, refusedOld: true, refused: true},
+		"3 of 4": {n: 4, reachable: 3, refusedOld: true, removeFirst: true},
+		"4 of 5": {n: 5, reachable: 4, refusedOld: true, removeFirst: true},
+		"3 of 5": {n: 5, reachable: 3, refusedOld: true, refused: true, removeFirst: true},
+		"5 of 7": {n: 7, reachable: 5, refusedOld: true, removeFirst: true},
+		"4 of 7": {n: 7, reachable: 4, refusedOld: true, refused: true, removeFirst: true},
+		"3 of 7": {n: 7, reachable: 3, refusedOld: true, refused: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for version, refused := range map[string]bool{"3.4.45": tc.refusedOld, "3.5.29": tc.refusedOld, old: tc.refusedOld, "": tc.refusedOld,
 				"3.5.30": tc.refused, young: tc.refused, "3.7.3": tc.refused, "3.7.0-beta.0": tc.refused} {
-				s := snapshot(live(tc.n, tc.answer)...)
+				s := snapshot(live(tc.n, tc.reachable)...)
 				s.NoQuorum = s.Margin() < 0
 				for i := range s.Members {
 					s.Members[i].Status.Version = version
@@ -117,10 +117,10 @@ func TestForecastUsesLeaderVersionOrElseLowestVersion(t *testing.T) {
 		leader  cluster.ID
 		refused bool
 	}{
-		"the leader is new":          {1, false},
-		"the leader is old":          {2, true},
-		"nobody leads":               {0, true},
-		"the leader did not answer":  {4, true},
+		"leader runs 3.6.16":         {1, false},
+		"leader runs 3.6.10":         {2, true},
+		"no leader":                  {0, true},
+		"leader is unreachable":      {4, true},
 		"the leader is not a member": {77, true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -133,7 +133,7 @@ func TestForecastUsesLeaderVersionOrElseLowestVersion(t *testing.T) {
 }
 
 // etcd counts every member with a name as started, even if it is down.
-func TestForecastOfStartedMembersAndRemoves(t *testing.T) {
+func TestForecastPredictsStrictReconfigurationCheck(t *testing.T) {
 	of := func(members []cluster.Seen, more ...cluster.Seen) []cluster.Seen { return append(members, more...) }
 	for name, tc := range map[string]struct {
 		members []cluster.Seen
@@ -141,25 +141,25 @@ func TestForecastOfStartedMembersAndRemoves(t *testing.T) {
 		id      cluster.ID
 		refused string
 	}{
-		"add a voter to one":                                 {voters(1), cluster.ToAddVoter, 0, ""},
-		"add a voter beside one that never ran":              {of(voters(1), *ours(neverRan)), cluster.ToAddVoter, 0, "started voters: 1, required: 2"},
-		"add a learner beside one that never ran":            {of(voters(1), *ours(neverRan)), cluster.ToAddLearner, 0, "1 of 2 voters are connected"},
-		"add a voter to three, one never ran":                {of(voters(2), *ours(neverRan)), cluster.ToAddVoter, 0, "started voters: 2, required: 3"},
-		"add a voter to three, one is dead but has a name":   {of(voters(2), seen(3, dead)), cluster.ToAddVoter, 0, "2 of 3 voters are connected"},
-		"promote beside one":                                 {of(voters(1), *ours(aLearner)), cluster.ToPromote, ourID, ""},
-		"promote one that has not published itself":          {of(voters(1), *ours(aLearner, neverRan)), cluster.ToPromote, ourID, ""},
-		"promote beside a dead one: etcd does not look":      {of(voters(2), seen(3, dead), *ours(aLearner)), cluster.ToPromote, ourID, ""},
-		"promote beside two that never ran":                  {of(voters(1), seen(2, neverRan), seen(3, neverRan), *ours(aLearner)), cluster.ToPromote, ourID, "started voters: 1 plus the learner, required: 3"},
-		"remove a learner":                                   {of(live(3, 1), *ours(aLearner)), cluster.ToRemove, ourID, ""},
-		"remove one of three":                                {voters(3), cluster.ToRemove, 3, ""},
-		"remove one of two":                                  {voters(2), cluster.ToRemove, 2, ""},
-		"remove the dead one of three":                       {of(voters(2), seen(3, dead)), cluster.ToRemove, 3, ""},
-		"remove a live one of three, another is dead":        {of(voters(2), seen(3, dead)), cluster.ToRemove, 1, "connected voters left: 1, required: 2"},
-		"remove the last":                                    {voters(1), cluster.ToRemove, 1, "started voters left: 0, required: 1"},
-		"remove one of two that never ran":                   {of(voters(1), *ours(neverRan)), cluster.ToRemove, ourID, ""},
-		"remove one that ran, of two of which one never did": {of(voters(1), *ours(neverRan)), cluster.ToRemove, 1, "started voters left: 0, required: 1"},
-		"remove one that ran, of three of which two did":     {of(voters(2), *ours(neverRan)), cluster.ToRemove, 1, "started voters left: 1, required: 2"},
-		"remove who is not there":                            {voters(3), cluster.ToRemove, 77, ""},
+		"add a second voter":                               {voters(1), cluster.ToAddVoter, 0, ""},
+		"add a voter, one of two voters never ran":         {of(voters(1), *joiner(neverRan)), cluster.ToAddVoter, 0, "started voters: 1, required: 2"},
+		"add a learner, one of two voters never ran":       {of(voters(1), *joiner(neverRan)), cluster.ToAddLearner, 0, "1 of 2 voters are connected"},
+		"add a voter to three, one never ran":              {of(voters(2), *joiner(neverRan)), cluster.ToAddVoter, 0, "started voters: 2, required: 3"},
+		"add a voter to three, one is dead but has a name": {of(voters(2), seen(3, dead)), cluster.ToAddVoter, 0, "2 of 3 voters are connected"},
+		"promote in a cluster with one voter":              {of(voters(1), *joiner(aLearner)), cluster.ToPromote, joinerID, ""},
+		"promote a learner without a name":                 {of(voters(1), *joiner(aLearner, neverRan)), cluster.ToPromote, joinerID, ""},
+		"promote, etcd ignores a dead voter":               {of(voters(2), seen(3, dead), *joiner(aLearner)), cluster.ToPromote, joinerID, ""},
+		"promote, two of three voters never ran":           {of(voters(1), seen(2, neverRan), seen(3, neverRan), *joiner(aLearner)), cluster.ToPromote, joinerID, "started voters: 1 plus the learner, required: 3"},
+		"remove a learner":                                 {of(live(3, 1), *joiner(aLearner)), cluster.ToRemove, joinerID, ""},
+		"remove one of three":                              {voters(3), cluster.ToRemove, 3, ""},
+		"remove one of two":                                {voters(2), cluster.ToRemove, 2, ""},
+		"remove the dead voter of three":                   {of(voters(2), seen(3, dead)), cluster.ToRemove, 3, ""},
+		"remove a live one of three, another is dead":      {of(voters(2), seen(3, dead)), cluster.ToRemove, 1, "connected voters left: 1, required: 2"},
+		"remove the last voter":                            {voters(1), cluster.ToRemove, 1, "started voters left: 0, required: 1"},
+		"remove the unstarted voter of two":                {of(voters(1), *joiner(neverRan)), cluster.ToRemove, joinerID, ""},
+		"remove the only started voter of two":             {of(voters(1), *joiner(neverRan)), cluster.ToRemove, 1, "started voters left: 0, required: 1"},
+		"remove a started voter of three, one never ran":   {of(voters(2), *joiner(neverRan)), cluster.ToRemove, 1, "started voters left: 1, required: 2"},
+		"remove an unknown member":                         {voters(3), cluster.ToRemove, 77, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := snapshot(tc.members...)
@@ -184,12 +184,12 @@ func TestForecastText(t *testing.T) {
 		change  cluster.Change
 		want    string
 	}{
-		"a learner":                {voters(3), cluster.ToAddLearner, "add a learner (voters: 3 -> 3, quorum: 2, connected now: 3): tolerated failures: 1"},
-		"the second voter":         {voters(1), cluster.ToAddVoter, "add a voter (voters: 1 -> 2, quorum: 2, connected now: 1): the quorum is lost if the new voter fails"},
-		"the third":                {voters(2), cluster.ToPromote, "promote (voters: 2 -> 3, quorum: 2, connected now: 2): tolerates the failure of the new voter and 0 more"},
-		"one of three, one silent": {live(3, 2), cluster.ToRemove, "remove (voters: 3 -> 2, quorum: 2, connected now: 2): the remaining voters would have no quorum; etcd will refuse: connected voters left: 1, required: 2"},
-		"three, one silent":        {live(3, 2), cluster.ToAddLearner, "add a learner (voters: 3 -> 3, quorum: 2, connected now: 2): tolerated failures: 0; etcd will refuse: 2 of 3 voters are connected, etcd requires 3; start or remove the others first"},
-		"one of three answers us, and a linearizable list was answered": {live(3, 1), cluster.ToAddLearner,
+		"add a learner":                 {voters(3), cluster.ToAddLearner, "add a learner (voters: 3 -> 3, quorum: 2, connected now: 3): tolerated failures: 1"},
+		"add the second voter":          {voters(1), cluster.ToAddVoter, "add a voter (voters: 1 -> 2, quorum: 2, connected now: 1): the quorum is lost if the new voter fails"},
+		"promote the third voter":       {voters(2), cluster.ToPromote, "promote (voters: 2 -> 3, quorum: 2, connected now: 2): tolerates the failure of the new voter and 0 more"},
+		"remove, one voter unreachable": {live(3, 2), cluster.ToRemove, "remove (voters: 3 -> 2, quorum: 2, connected now: 2): the remaining voters would have no quorum; etcd will refuse: connected voters left: 1, required: 2"},
+		"add, one voter unreachable":    {live(3, 2), cluster.ToAddLearner, "add a learner (voters: 3 -> 3, quorum: 2, connected now: 2): tolerated failures: 0; etcd will refuse: 2 of 3 voters are connected, etcd requires 3; start or remove the others first"},
+		"quorum exists, but this host reaches one of three voters": {live(3, 1), cluster.ToAddLearner,
 			"add a learner (voters: 3 -> 3, quorum: 2, reachable from this host: 1): the cluster has a quorum, but this host cannot verify that the change is safe"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -201,7 +201,7 @@ func TestForecastText(t *testing.T) {
 // To be safe, a member counts as failed if this host cannot reach it or another server responds at
 // its URL.
 func TestForecastCountsOnlyRespondingVotersAsLive(t *testing.T) {
-	s := snapshot(seen(1), seen(2, silent), seen(3, fails(&cluster.WrongServerError{Want: 3, Got: 1})))
+	s := snapshot(seen(1), seen(2, unreachable), seen(3, fails(&cluster.WrongServerError{Want: 3, Got: 1})))
 	s.Members[2].Liveness = cluster.Unknown
 	assert.Equal(t, 1, cluster.Foresee(s, cluster.ToPromote, cluster.Member{}).Live)
 	assert.Equal(t, -1, s.Margin())

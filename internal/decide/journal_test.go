@@ -35,7 +35,7 @@ func TestAddStaysPendingUntilResponseRulesItOut(t *testing.T) {
 	} {
 		var j decide.Journal
 		for _, err := range tc.results {
-			j.RecordAdd(ourID, cluster.Target{}, err)
+			j.RecordAdd(joinerID, cluster.Target{}, err)
 		}
 		assert.Equal(t, tc.want, j.Add, name)
 	}
@@ -53,10 +53,10 @@ func TestJournalSurvivesRoundTripThroughMemory(t *testing.T) {
 		g := generator{rand.New(rand.NewPCG(seed, 0))}
 		moment := func() time.Time { return pick(g, time.Time{}, now.Add(-time.Millisecond), now.Add(-time.Hour)) }
 		want := decide.Journal{
-			Entry: decide.Entry{ID: ourID, Promotion: pick(g, decide.NotPromoted, decide.PromotedEarlier), MismatchSince: moment(),
+			Entry: decide.Entry{ID: joinerID, Promotion: pick(g, decide.NotPromoted, decide.PromotedEarlier), MismatchSince: moment(),
 				Server: decide.Launch{State: pick(g, decide.NotLaunched, decide.Launched), Starts: g.IntN(3), InitialCluster: pick(g, "", "a=b")}},
-			Remove: decide.RemoveRequest{ID: pick(g, 0, ourID), At: moment(), Outcome: pick(g, decide.Pending, decide.Accepted)},
-			Slot:   decide.SlotLimit{Learners: g.IntN(3), At: moment()}, Absent: g.absent(), Rejoined: g.once(2),
+			Remove: decide.RemoveRequest{ID: pick(g, 0, joinerID), At: moment(), Outcome: pick(g, decide.Pending, decide.Accepted)},
+			Slot:   decide.SlotLimit{Learners: g.IntN(3), At: moment()}, Absent: g.absent(), Rejoined: g.oneIn(2),
 		}
 		raw, err := json.Marshal(want.Memory(now))
 		require.NoError(t, err)

@@ -21,7 +21,7 @@ func TestStoredAgeGrowsByAtMostOneTenthOfLimit(t *testing.T) {
 			}
 		}
 	}
-	assert.Equal(t, time.Minute, decide.Memory{}.Grown(time.Minute, time.Hour, now), "nobody knows when that was")
+	assert.Equal(t, time.Minute, decide.Memory{}.Grown(time.Minute, time.Hour, now), "the age must not grow without a saved time")
 }
 
 func TestMemoryChangesOnlyAfterEventOrTenthOfWait(t *testing.T) {
@@ -33,27 +33,27 @@ func TestMemoryChangesOnlyAfterEventOrTenthOfWait(t *testing.T) {
 		change func(*decide.Memory)
 		want   bool // the memory changes
 	}{
-		"a moment passed":                  {func(m *decide.Memory) { grow(m, time.Second) }, false},
-		"a tenth of the stall passed":      {func(m *decide.Memory) { grow(m, stall/10) }, true},
-		"the clock went back":              {func(m *decide.Memory) { m.At = now.Add(-time.Hour) }, true},
-		"it waits for something else":      {func(m *decide.Memory) { m.Wait.Kind = "y" }, true},
-		"its text has another number":      {func(m *decide.Memory) { m.Wait.Why = nil }, false},
-		"the server moved":                 {func(m *decide.Memory) { grow(m, time.Second); m.Server.Index, m.Server.Still = 8, 0 }, true},
-		"the server moves on and on":       {func(m *decide.Memory) { grow(m, time.Second); m.Server.Index, m.Server.Still = 8, time.Minute }, false},
-		"and a tenth of the stall passed":  {func(m *decide.Memory) { m.At = now.Add(stall / 10); m.Server.Index = 8 }, true},
-		"a phase further":                  {func(m *decide.Memory) { m.Server.Phase = cluster.CatchingUp }, true},
-		"it was nudged":                    {func(m *decide.Memory) { m.Server.Nudges = 1 }, true},
-		"another learner":                  {func(m *decide.Memory) { m.Seen = map[cluster.ID]time.Duration{9: time.Minute, 10: 0} }, true},
-		"a learner has gone":               {func(m *decide.Memory) { m.Seen = nil }, false},
-		"a silence goes on":                {func(m *decide.Memory) { grow(m, 2*time.Second); listen(m, 2*time.Second) }, false},
-		"a silence goes on for too long":   {func(m *decide.Memory) { grow(m, 3*time.Second); listen(m, 3*time.Second) }, true},
-		"a silence is broken":              {func(m *decide.Memory) { m.Silences[4] = cluster.Silence{Newest: now} }, true},
-		"nobody is under suspicion":        {func(m *decide.Memory) { m.Silences = nil }, true},
-		"an absence was shown":             {func(m *decide.Memory) { m.Absent = map[cluster.ID]decide.Absence{3: {First: now}} }, true},
-		"an act was refused":               {func(m *decide.Memory) { m.Pause = decide.Pause{Do: decide.DoPromote, Member: 9, Tries: 1} }, true},
-		"a vote that raft does not have":   {func(m *decide.Memory) { m.Voteless = time.Second }, true},
-		"nothing at all, a year later":     {func(m *decide.Memory) { m.At = now.AddDate(1, 0, 0) }, false},
-		"and the server stood still there": {func(m *decide.Memory) { m.At = now.AddDate(1, 0, 0); m.Server.Still = stall }, true},
+		"one second passed":               {func(m *decide.Memory) { grow(m, time.Second) }, false},
+		"a tenth of StallTimeout passed":  {func(m *decide.Memory) { grow(m, stall/10) }, true},
+		"the clock went back":             {func(m *decide.Memory) { m.At = now.Add(-time.Hour) }, true},
+		"kind of wait changed":            {func(m *decide.Memory) { m.Wait.Kind = "y" }, true},
+		"only the wait's message changed": {func(m *decide.Memory) { m.Wait.Why = nil }, false},
+		"progress after a stall":          {func(m *decide.Memory) { grow(m, time.Second); m.Server.Index, m.Server.Still = 8, 0 }, true},
+		"steady progress for a second":    {func(m *decide.Memory) { grow(m, time.Second); m.Server.Index, m.Server.Still = 8, time.Minute }, false},
+		"steady progress for 30s":         {func(m *decide.Memory) { m.At = now.Add(stall / 10); m.Server.Index = 8 }, true},
+		"phase changed":                   {func(m *decide.Memory) { m.Server.Phase = cluster.CatchingUp }, true},
+		"barrier sent to advance the log": {func(m *decide.Memory) { m.Server.Nudges = 1 }, true},
+		"learner added":                   {func(m *decide.Memory) { m.Seen = map[cluster.ID]time.Duration{9: time.Minute, 10: 0} }, true},
+		"learner removed":                 {func(m *decide.Memory) { m.Seen = nil }, false},
+		"no leader contact for 2s more":   {func(m *decide.Memory) { grow(m, 2*time.Second); extendSilence(m, 2*time.Second) }, false},
+		"no leader contact for 3s more":   {func(m *decide.Memory) { grow(m, 3*time.Second); extendSilence(m, 3*time.Second) }, true},
+		"leader contact restored":         {func(m *decide.Memory) { m.Silences[4] = cluster.Silence{Newest: now} }, true},
+		"monitoring of a member ended":    {func(m *decide.Memory) { m.Silences = nil }, true},
+		"barrier showed an absence":       {func(m *decide.Memory) { m.Absent = map[cluster.ID]decide.Absence{3: {First: now}} }, true},
+		"promotion was refused":           {func(m *decide.Memory) { m.Pause = decide.Pause{Do: decide.DoPromote, Member: 9, Tries: 1} }, true},
+		"voter reports the learner role":  {func(m *decide.Memory) { m.Voteless = time.Second }, true},
+		"no change after a year":          {func(m *decide.Memory) { m.At = now.AddDate(1, 0, 0) }, false},
+		"server stalled after a year":     {func(m *decide.Memory) { m.At = now.AddDate(1, 0, 0); m.Server.Still = stall }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := copied(t, old)
@@ -66,7 +66,7 @@ func TestMemoryChangesOnlyAfterEventOrTenthOfWait(t *testing.T) {
 			assert.Equal(t, want, m.Keep(old, stall, evict))
 		})
 	}
-	assert.Equal(t, old, old.Keep(decide.Memory{}, stall, evict), "the first is always written")
+	assert.Equal(t, old, old.Keep(decide.Memory{}, stall, evict), "the first memory must always be stored")
 }
 
 func grow(m *decide.Memory, by time.Duration) {
@@ -76,7 +76,7 @@ func grow(m *decide.Memory, by time.Duration) {
 	m.Seen[9] += by
 }
 
-func listen(m *decide.Memory, by time.Duration) {
+func extendSilence(m *decide.Memory, by time.Duration) {
 	s := m.Silences[4]
 	s.Newest = s.Newest.Add(by)
 	m.Silences[4] = s
@@ -95,24 +95,24 @@ func TestMemoryDelaysRepeatedAction(t *testing.T) {
 	promote := decide.Act{Do: decide.DoPromote, Member: cluster.Member{ID: 9}}
 	assert.Equal(t, 20*time.Second, m.Holds(promote, now.Add(40*time.Second)))
 	assert.Zero(t, m.Holds(promote, now.Add(time.Minute)))
-	assert.Zero(t, m.Holds(promote, now.Add(-time.Hour)), "the clock that wrote it went ahead")
+	assert.Zero(t, m.Holds(promote, now.Add(-time.Hour)), "a pause that starts in the future must be ignored")
 	assert.Zero(t, m.Holds(decide.Act{Do: decide.DoPromote, Member: cluster.Member{ID: 8}}, now))
 	assert.Zero(t, m.Holds(decide.Act{Do: decide.DoRemove, Member: cluster.Member{ID: 9}}, now))
 }
 
-func TestMemberSilenceCapsTimeBetweenSaveAndLoad(t *testing.T) {
+func TestTimeBetweenStepsCountsOnlyPartlyAsMemberDowntime(t *testing.T) {
 	s := cluster.Silence{Began: now.Add(-time.Minute), Since: now.Add(-20 * time.Second), Still: now.Add(-50 * time.Second), Newest: now}
 	for name, tc := range map[string]struct {
 		later           time.Duration
 		unbroken, still time.Duration // expected durations after the restore
 	}{
-		"at once":                    {0, 20 * time.Second, 50 * time.Second},
-		"two seconds later":          {2 * time.Second, 22 * time.Second, 52 * time.Second},
-		"four: only three count":     {4 * time.Second, 23 * time.Second, 53 * time.Second},
-		"too late for an unbroken":   {6 * time.Second, 0, 53 * time.Second},
-		"a year later":               {8760 * time.Hour, 0, 53 * time.Second},
-		"by a clock that went back":  {-time.Hour, 0, 50 * time.Second},
-		"by one that is a bit early": {-time.Millisecond, 0, 50 * time.Second},
+		"immediately":                      {0, 20 * time.Second, 50 * time.Second},
+		"two seconds later":                {2 * time.Second, 22 * time.Second, 52 * time.Second},
+		"4s later, only 3s count":          {4 * time.Second, 23 * time.Second, 53 * time.Second},
+		"6s later, monitoring interrupted": {6 * time.Second, 0, 53 * time.Second},
+		"a year later":                     {8760 * time.Hour, 0, 53 * time.Second},
+		"clock went back an hour":          {-time.Hour, 0, 50 * time.Second},
+		"clock went back 1ms":              {-time.Millisecond, 0, 50 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			at := now.Add(tc.later)
@@ -121,5 +121,5 @@ func TestMemberSilenceCapsTimeBetweenSaveAndLoad(t *testing.T) {
 			assert.Equal(t, tc.still, at.Sub(kept.Still))
 		})
 	}
-	assert.Zero(t, cluster.Silence{}.Kept(now, now.Add(time.Hour), time.Second), "one that has not begun")
+	assert.Zero(t, cluster.Silence{}.Kept(now, now.Add(time.Hour), time.Second), "a zero Silence must remain zero")
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 )
 
-func TestNoLeaderIsRefusalExceptForPromotion(t *testing.T) {
+func TestNoLeaderErrorMeansNotAppliedExceptForPromotion(t *testing.T) {
 	err := &cluster.WriteError{Sent: true, Err: rpctypes.ErrNoLeader}
 	assert.Equal(t, decide.NoEffect, decide.OutcomeOf(decide.DoAddLearner, err))
 	assert.Equal(t, decide.NoEffect, decide.OutcomeOf(decide.DoRemove, err))

@@ -11,7 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-func TestMovedOnlyVoterIsNotToldToStartOthers(t *testing.T) {
+func TestAddressChangeHintDependsOnWhetherOtherVotersExist(t *testing.T) {
 	members := []cluster.Member{{ID: 1, PeerURLs: []string{"http://old:2380"}}, {ID: 2, Learner: true}, {ID: 3, Learner: true}, {ID: 4}}
 	for i, want := range []string{"only voter", "only voter", "only voter", "other members"} {
 		c := decide.Case{ReadErr: reason.ErrUnreachable, Data: cluster.DataInfo{Kind: cluster.DataMember, MemberID: 1, Members: members[:i+1]}}

@@ -11,49 +11,49 @@ import (
 
 // actor runs one operation, in a new process after each crash.
 type actor struct {
-	st     *stage
-	index  int
-	verb   verb
-	url    string     // peer URL for a join or abort
-	name   string     // of its server
-	id     cluster.ID // the target member; 0 selects it by url
-	old    cluster.ID // the member to replace; 0 if none
-	host   *clustertest.Host
-	former []cluster.ID // the host's entries at the start
-	lives  int
-	calls  map[string]int
-	err    error    // result of the last process
-	by     *process // the process that returned err; nil if it was killed
+	st        *stage
+	index     int
+	verb      verb
+	url       string     // peer URL for a join or abort
+	name      string     // member name
+	id        cluster.ID // the target member; 0 selects it by url
+	old       cluster.ID // the member to replace; 0 if none
+	host      *clustertest.Host
+	former    []cluster.ID // the host's entries at the start
+	processes int
+	calls     map[string]int
+	err       error    // result of the last process
+	by        *process // the process that returned err; nil if it was killed
 }
 
-// isAbout reports whether the actor may change m. A promoter may change any learner.
-func (a *actor) isAbout(m cluster.Member) bool {
+// mayChange reports whether the actor may change m. A promoter may change any learner.
+func (a *actor) mayChange(m cluster.Member) bool {
 	return a.id == m.ID || a.old == m.ID || a.st.cluster.HostOf(m.ID) == a.host || a.verb.name == "promoter" && m.Learner
 }
 
-// mostLives is how often an actor's process may be killed before it gives up.
-const mostLives = 3
+// maxProcesses is how often an actor's process may be killed before it gives up.
+const maxProcesses = 3
 
 // act runs the operation, and repeats it if the process is killed.
 func (a *actor) act(ctx context.Context) {
-	for range mostLives {
+	for range maxProcesses {
 		var p *process
-		if p, a.err = a.live(ctx); !p.dead.Load() {
+		if p, a.err = a.runProcess(ctx); !p.dead.Load() {
 			a.by = p
 			a.st.checkError(a)
 			return
 		}
 		a.by = nil
-		time.Sleep(time.Duration(drawn(a.st.seed, p.lane)%5000)*time.Millisecond + 77*time.Nanosecond)
+		time.Sleep(time.Duration(seededRandom(a.st.seed, p.lane)%5000)*time.Millisecond + 77*time.Nanosecond)
 	}
 }
 
-// live runs the operation in one process. It does not wait for a killed process.
-func (a *actor) live(ctx context.Context) (*process, error) {
-	ctx, cancel := context.WithTimeout(ctx, a.st.patience)
-	p := &process{st: a.st, actor: a, lane: fmt.Sprintf("%d.%d %s", a.index, a.lives, a.verb.name), cancel: cancel,
-		last: map[cluster.ID]read{}, shown: map[cluster.ID]shown{}, mine: map[cluster.ID]bool{}, impostures: map[clustertest.Op]bool{}}
-	a.lives++
+// runProcess runs the operation in one process. It does not wait for a killed process.
+func (a *actor) runProcess(ctx context.Context) (*process, error) {
+	ctx, cancel := context.WithTimeout(ctx, a.st.timeout)
+	p := &process{st: a.st, actor: a, lane: fmt.Sprintf("%d.%d %s", a.index, a.processes, a.verb.name), cancel: cancel,
+		last: map[cluster.ID]read{}, localLists: map[cluster.ID]timedList{}, addedIDs: map[cluster.ID]bool{}, misroutedOps: map[clustertest.Op]bool{}}
+	a.processes++
 	done := make(chan error, 1)
 	killed := ctx.Done()
 	a.st.running.Go(func() {
@@ -69,7 +69,7 @@ func (a *actor) live(ctx context.Context) (*process, error) {
 			if p.dead.Load() {
 				return p, errKilled
 			}
-			killed = nil // it is undoing
+			killed = nil // the context timed out; wait for the cleanup
 		}
 	}
 }

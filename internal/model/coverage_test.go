@@ -17,8 +17,8 @@ import (
 
 // The dimensions of the decision table: the joiner's entry and its data directory.
 var (
-	entries = []string{"no entry", "a learner that never ran", "a voter that never ran", "a learner", "a learner, stopped", "a voter", "a voter, stopped"}
-	datas   = []string{"empty", "its own", "a removed member's", "another member's", "another cluster's", "damaged"}
+	entries    = []string{"no entry", "a learner that never ran", "a voter that never ran", "a learner", "a learner, stopped", "a voter", "a voter, stopped"}
+	dataStates = []string{"empty", "its own", "a removed member's", "another member's", "another cluster's", "damaged"}
 )
 
 // cell returns the decision table cell for the true current state of the join.
@@ -37,11 +37,11 @@ func (a *actor) cell() string {
 			entry += ", stopped"
 		}
 	}
-	return entry + "; data: " + a.holds(m.ID)
+	return entry + "; data: " + a.dataState(m.ID)
 }
 
-// holds classifies the actor's data directory relative to the member id.
-func (a *actor) holds(id cluster.ID) string {
+// dataState classifies the actor's data directory relative to the member id.
+func (a *actor) dataState(id cluster.ID) string {
 	data, _ := a.host.Inspect(context.Background())
 	_, listed := a.st.cluster.Member(data.MemberID)
 	switch {
@@ -59,8 +59,8 @@ func (a *actor) holds(id cluster.ID) string {
 	return "a removed member's"
 }
 
-// elsewhere lists cases that random schedules rarely reach, with the tests that cover them.
-var elsewhere = []struct {
+// coveredElsewhere lists cases that random schedules rarely reach, with the tests that cover them.
+var coveredElsewhere = []struct {
 	what       *regexp.Regexp
 	file, test string
 }{
@@ -74,7 +74,7 @@ var elsewhere = []struct {
 		"internal/decide/decide_test.go", "TestEveryCellOfTheDecisionTable"},
 	{regexp.MustCompile(`^cell: a (voter that never ran|learner, stopped|voter, stopped); data: (a removed|another|damaged)`),
 		"internal/decide/decide_test.go", "TestEveryCellOfTheDecisionTable"},
-	{regexp.MustCompile(`^cell: a (learner|voter); data: (empty|a removed|another|damaged)`), // the directory looked at is not the server's
+	{regexp.MustCompile(`^cell: a (learner|voter); data: (empty|a removed|another|damaged)`), // the server uses another directory
 		"internal/decide/decide_test.go", "TestEveryCellOfTheDecisionTable"},
 }
 
@@ -83,7 +83,7 @@ func reachable() (all []string) {
 	for _, name := range keys(faults) {
 		all = append(all, "fault: "+name)
 	}
-	for _, name := range append(keys(accidents), squatter) {
+	for _, name := range append(keys(accidents), forbiddingServer) {
 		all = append(all, "accident: "+name)
 	}
 	for _, v := range verbs {
@@ -96,7 +96,7 @@ func reachable() (all []string) {
 		all = append(all, "reason: "+string(row.Word))
 	}
 	for _, entry := range entries {
-		for _, data := range datas {
+		for _, data := range dataStates {
 			if entry != entries[0] || data != "its own" {
 				all = append(all, "cell: "+entry+"; data: "+data)
 			}
@@ -110,7 +110,7 @@ func checkReached(t *testing.T, reached map[string]int) {
 	t.Helper()
 	for _, what := range reachable() {
 		by := ""
-		for _, e := range elsewhere {
+		for _, e := range coveredElsewhere {
 			if e.what.MatchString(what) {
 				by = ", see " + e.test
 			}
@@ -121,10 +121,10 @@ func checkReached(t *testing.T, reached map[string]int) {
 }
 
 func TestCoverageExceptionsNameExistingTests(t *testing.T) {
-	for _, e := range elsewhere {
+	for _, e := range coveredElsewhere {
 		raw, err := os.ReadFile("../../" + e.file)
 		require.NoError(t, err)
 		assert.Contains(t, string(raw), "func "+e.test+"(")
-		assert.True(t, slices.ContainsFunc(reachable(), e.what.MatchString), "%s is nothing that there is", e.what)
+		assert.True(t, slices.ContainsFunc(reachable(), e.what.MatchString), "%s matches no coverage target", e.what)
 	}
 }

@@ -12,12 +12,12 @@
 // records violations. At the end, all failures are repaired, and every verb is called again and
 // must finish.
 //
-// Relapses test the model itself: they are bugs that are patched into the library at build time,
+// Injected bugs test the model itself: they are patched into the library at build time,
 // and the random schedules must find each one. The model also reports how often it reached each
 // verb, start, fault, accident, decision table cell and reason.
 //
 // Rapid generates the random schedules, shrinks failures and prints the seed to reproduce them: go
 // test -run Random -rapid.seed=N. A trace of all calls follows.
 //
-// To add a verb, start, fault, accident or relapse, add a line to its table.
+// To add a verb, start, fault, accident or injected bug, add a line to its table.
 package model

@@ -8,7 +8,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// faults are what can happen to one call.
+// faults lists the faults that can be injected into one call.
 var faults = map[string]func(*process) clustertest.Fault{
 	"error before": func(*process) clustertest.Fault { return clustertest.Fault{Before: errors.New("connection refused")} },
 	"error after":  func(*process) clustertest.Fault { return clustertest.Fault{After: errors.New("connection reset")} },
@@ -24,24 +24,24 @@ var faults = map[string]func(*process) clustertest.Fault{
 	},
 	"killed before": func(p *process) clustertest.Fault { return clustertest.Fault{OnCall: p.die, Hang: true} },
 	"killed after":  func(p *process) clustertest.Fault { return clustertest.Fault{OnDone: p.die, HangAfter: true} },
-	"impostor":      nil, // see process.taken
+	"impostor":      nil, // another member responds; see process.actualTarget
 }
 
-// longest is the maximum delay of a call.
-const longest = 150 * time.Second
+// maxDelay is the maximum delay of a call.
+const maxDelay = 150 * time.Second
 
 // hooks are the calls that go to the caller and not to a cluster.
 var hooks = []clustertest.Op{clustertest.OpStart, clustertest.OpStop, clustertest.OpArchive, "inspect", "may-promote"}
 
-// meets reports whether a fault applies to op and differs there from the other faults. Faults that
-// delay or repeat an effect are redundant for reads. Impostors do not apply to writes, the caller's
-// endpoints or hooks.
-func meets(op clustertest.Op, fault string) bool {
+// faultApplies reports whether a fault applies to op and differs there from the other faults.
+// Faults that delay or repeat an effect are redundant for reads. Impostors do not apply to writes,
+// the caller's endpoints or hooks.
+func faultApplies(op clustertest.Op, fault string) bool {
 	switch op {
 	case clustertest.OpListAt, clustertest.OpStatus, clustertest.OpRead, clustertest.OpPeerMembers, clustertest.OpMetrics:
-		return fault == "impostor" || slices.Contains(ofReads, fault)
+		return fault == "impostor" || slices.Contains(readFaults, fault)
 	case clustertest.OpEndpoints, clustertest.OpAsk, clustertest.OpList, clustertest.OpWho, clustertest.OpMayChange:
-		return slices.Contains(ofReads, fault)
+		return slices.Contains(readFaults, fault)
 	case "inspect", "may-promote":
 		return false
 	case clustertest.OpStart, clustertest.OpStop, clustertest.OpArchive:
@@ -50,10 +50,10 @@ func meets(op clustertest.Op, fault string) bool {
 	return fault != "impostor" && fault != "stale"
 }
 
-var ofReads = []string{"error before", "hang before", "slow", "stale", "late", "killed before"}
+var readFaults = []string{"error before", "hang before", "slow", "stale", "late", "killed before"}
 
-// opsAtFault are the calls that go wrong, in random schedules.
-var opsAtFault = []clustertest.Op{
+// faultableOps are the calls into which random schedules inject faults.
+var faultableOps = []clustertest.Op{
 	clustertest.OpEndpoints, clustertest.OpAsk, clustertest.OpList, clustertest.OpListAt, clustertest.OpStatus, clustertest.OpRead,
 	clustertest.OpWho, clustertest.OpPeerMembers, clustertest.OpMetrics, clustertest.OpMayChange, clustertest.OpBarrier, clustertest.OpAdd,
 	clustertest.OpPromote, clustertest.OpRemove, clustertest.OpUpdate, clustertest.OpMoveLeader, clustertest.OpStart, clustertest.OpStop, clustertest.OpArchive,

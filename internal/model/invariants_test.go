@@ -19,27 +19,27 @@ func (st *stage) check() {
 	members := st.cluster.Members()
 	// A crash after the read of the promotion check is undetectable. A slow observer widens this
 	// window, up to ReadWithin.
-	atOnce := 50*time.Millisecond + min(st.dawdle, 250*time.Millisecond)
-	bad, taken := st.cluster.VotesGivenToDead(), st.cluster.QuorumTaken()
-	if just := st.sinceAccident(clustertest.OpPromote, clustertest.OpRemove) <= atOnce; !just {
-		for _, text := range append(bad[st.bad:], taken[st.taken:]...) {
-			st.note("%s", text)
+	grace := 50*time.Millisecond + min(st.observeDelay, 250*time.Millisecond)
+	deadPromotions, quorumLosses := st.cluster.VotesGivenToDead(), st.cluster.QuorumTaken()
+	if excused := st.sinceAccident(clustertest.OpPromote, clustertest.OpRemove) <= grace; !excused {
+		for _, text := range append(deadPromotions[st.deadPromotions:], quorumLosses[st.quorumLosses:]...) {
+			st.addViolation("%s", text)
 		}
 	}
-	st.bad, st.taken = len(bad), len(taken)
+	st.deadPromotions, st.quorumLosses = len(deadPromotions), len(quorumLosses)
 	st.checkMargin(members)
 	for i, m := range members {
 		if slices.ContainsFunc(members[:i], func(o cluster.Member) bool { return o.PeerURLs[0] == m.PeerURLs[0] }) {
-			st.note("two entries of %s", m.PeerURLs[0])
+			st.addViolation("two members have the peer URL %s", m.PeerURLs[0])
 		}
 	}
 	for id, was := range st.others {
 		if host := st.cluster.HostOf(id); !was.Learner && host.Exited(context.Background()) != nil {
-			st.note("%s was ended: %v", was, host.Exited(context.Background()))
+			st.addViolation("%s exited: %v", was, host.Exited(context.Background()))
 		}
 		is, listed := st.cluster.Member(id)
-		if !listed || is.Learner != was.Learner || is.Name != was.Name && was.Started() && was.Name != ours0 || !slices.Equal(is.PeerURLs, was.PeerURLs) {
-			st.note("somebody else's entry was touched: %v, now %v", was, is)
+		if !listed || is.Learner != was.Learner || is.Name != was.Name && was.Started() && was.Name != firstActorName || !slices.Equal(is.PeerURLs, was.PeerURLs) {
+			st.addViolation("an unrelated member was changed: was %v, now %v", was, is)
 		}
 	}
 }
@@ -47,13 +47,13 @@ func (st *stage) check() {
 // sinceAccident returns the time from the last accident to the last write among ops. It is negative
 // if the accident came later.
 func (st *stage) sinceAccident(ops ...clustertest.Op) time.Duration {
-	var asked time.Time
+	var requested time.Time
 	for _, w := range st.cluster.Writes() {
 		if slices.Contains(ops, w.Op) {
-			asked = w.When
+			requested = w.When
 		}
 	}
-	return asked.Sub(st.accident)
+	return requested.Sub(st.accident)
 }
 
 // checkMargin checks each new voter once: the quorum must survive its immediate failure, unless it
@@ -67,7 +67,7 @@ func (st *stage) checkMargin(members []cluster.Member) {
 		st.voted[m.ID] = true
 		live := slices.DeleteFunc(st.cluster.LiveVoters(), func(v cluster.Member) bool { return v.ID == m.ID })
 		if voters > 2 && len(live) <= voters/2 && st.sinceAccident(clustertest.OpPromote) > 2100*time.Millisecond {
-			st.note("%s got its vote beside %d live of %d voters", m, len(live), voters)
+			st.addViolation("%s was promoted with only %d other live voters of %d", m, len(live), voters)
 		}
 	}
 }
@@ -78,7 +78,7 @@ func (st *stage) checkGone(host *clustertest.Host, what string) {
 	_, listed := st.cluster.Member(data.MemberID)
 	switch foreign := data.ClusterID != clustertest.ClusterID; {
 	case data.Kind == cluster.DataDamaged || data.Kind == cluster.DataMember && foreign:
-		st.violated("what is not ours was %s: %+v", what, data)
+		st.violated("a server with damaged or foreign data was %s: %+v", what, data)
 	case data.Kind == cluster.DataMember && listed:
 		st.violated("member %s was %s while it was in the list", data.MemberID, what)
 	case data.Kind == cluster.DataMember && data.MemberID == starts[st.start].newer:
@@ -93,16 +93,16 @@ func (st *stage) checkStart(_ context.Context, p *process, spec member.StartSpec
 		return
 	}
 	if m, _ := st.cluster.Member(spec.MemberID); m.Started() && st.sinceLast() > 2*time.Second {
-		st.violated("%s has %s started anew, which has run, and its data is lost", p.lane, m)
+		st.violated("%s started %s as a new member, although it has run and lost its data", p.lane, m)
 	}
 	for _, v := range st.cluster.LiveVoters() {
-		if st.sinceLast() > 2*time.Second && !lists(st.cluster.ViewOf(v.ID), spec.MemberID) && !p.wasShown(spec.MemberID, v.ID) {
-			st.violated("%s has %s started, and voter %s does not list it", p.lane, spec.MemberID, v.ID)
+		if st.sinceLast() > 2*time.Second && !lists(st.cluster.ViewOf(v.ID), spec.MemberID) && !p.wasListedBy(spec.MemberID, v.ID) {
+			st.violated("%s started %s before voter %s listed it", p.lane, spec.MemberID, v.ID)
 		}
 	}
 }
 
-// sinceLast is how long ago the last accident began, or was over.
+// sinceLast returns the time since an accident last began or ended.
 func (st *stage) sinceLast() time.Duration {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -116,10 +116,10 @@ func (st *stage) checkError(a *actor) {
 		return
 	}
 	if !errors.As(err, &join) {
-		if a.verb.name == "leave" && a.holds(a.id) == "another cluster's" && errors.As(err, new(*member.InputError)) {
+		if a.verb.name == "leave" && a.dataState(a.id) == "another cluster's" && errors.As(err, new(*member.InputError)) {
 			return
 		}
-		st.violated("an error that is no JoinError: %v", err)
+		st.violated("the error is not a JoinError: %v", err)
 		return
 	}
 	if join.Hint == "" {
@@ -127,22 +127,22 @@ func (st *stage) checkError(a *actor) {
 	}
 	if strings.Contains(join.Undone, "the entry was removed") {
 		if m, listed := st.cluster.Member(join.MemberID); listed {
-			st.violated("it says %q, and there is %s", join.Undone, m)
+			st.violated("the error reports %q, but %s is listed", join.Undone, m)
 		}
 	}
 	if isGone(err) && !a.by.absence.proven() {
-		st.violated("it says that a member is not there, and has not proven it: %v", oneLine(err))
+		st.violated("the error reports a missing member without proof: %v", oneLine(err))
 	}
 	data, _ := a.host.Inspect(context.Background())
 	_, listed := st.cluster.Member(data.MemberID)
 	if word := member.ReasonOf(err); (word == member.ReasonOf(member.ErrRemoved)) && listed {
-		st.violated("it says %q, and %s is in the list", word, data.MemberID)
+		st.violated("the reason is %q, but %s is listed", word, data.MemberID)
 	}
 }
 
-// checkLeft compares the effects of a failed verb with its error, after delayed requests have
+// checkEffects compares the effects of a failed verb with its error, after delayed requests have
 // arrived. Changed must be correct, and an unstarted entry must be removed or reported.
-func (st *stage) checkLeft(a *actor) {
+func (st *stage) checkEffects(a *actor) {
 	join := (*member.JoinError)(nil)
 	if a.by == nil || !errors.As(a.err, &join) {
 		return
@@ -151,19 +151,19 @@ func (st *stage) checkLeft(a *actor) {
 	m, listed := st.at(a.url)
 	switch {
 	case len(applied) > 0 && (!join.Changed || join.Step == member.StepCheck):
-		st.violated("%s: %v was done, and it says that nothing was changed: %v", a.by.lane, applied, oneLine(a.err))
-	case join.Changed && !a.by.tries.Load():
-		st.violated("%s: nothing was sent, and it says that the cluster was changed: %v", a.by.lane, oneLine(a.err))
-	case join.Changed && len(applied) == 0 && a.by.sentAddsAlone() && !listed && join.MemberID == 0 && !errors.Is(join, member.ErrUndecided):
-		st.violated("%s: no add was done, none is undecided, and it says that the cluster was changed: %v", a.by.lane, oneLine(a.err))
+		st.violated("%s: %v was applied, but the error reports no change: %v", a.by.lane, applied, oneLine(a.err))
+	case join.Changed && !a.by.triedWrite.Load():
+		st.violated("%s: no write was sent, but the error reports a change: %v", a.by.lane, oneLine(a.err))
+	case join.Changed && len(applied) == 0 && a.by.sentOnlyAdds() && !listed && join.MemberID == 0 && !errors.Is(join, member.ErrUndecided):
+		st.violated("%s: no add is applied or pending, but the error reports a change: %v", a.by.lane, oneLine(a.err))
 	}
 	added := slices.ContainsFunc(applied, func(c clustertest.Call) bool { return c.Op == clustertest.OpAdd })
-	if a.lives == 1 && added && listed && !st.theirs[m.ID] && !m.Started() && join.Undone == "" && st.policy != member.Keep && !errors.Is(join, member.ErrUndecided) {
-		st.violated("%s is left, and no word of it: %v", m, oneLine(a.err))
+	if a.processes == 1 && added && listed && !st.addedByOperator[m.ID] && !m.Started() && join.Undone == "" && st.policy != member.Keep && !errors.Is(join, member.ErrUndecided) {
+		st.violated("the error does not report that %s remains: %v", m, oneLine(a.err))
 	}
 }
 
-func (p *process) sentAddsAlone() bool {
+func (p *process) sentOnlyAdds() bool {
 	return !slices.ContainsFunc(p.sent, func(w write) bool { return w.op != clustertest.OpAdd })
 }
 

@@ -27,30 +27,30 @@ const slots = 1 << 20
 // errKilled is returned by the calls of a killed process.
 var errKilled = errors.New("the process was killed")
 
-// later returns the delay until the lane's next time slot.
-func (p *process) later(lane string) time.Duration {
+// nextDelay returns the delay until the lane's next time slot.
+func (p *process) nextDelay(lane string) time.Duration {
 	now := time.Now().UnixNano()
-	slot := int64(drawn(p.st.seed^uint64(now), p.lane, lane) % slots)
+	slot := int64(seededRandom(p.st.seed^uint64(now), p.lane, lane) % slots)
 	return time.Duration((slot-now%slots+slots)%slots + 1)
 }
 
-// travel waits for the latency of one direction. A cancelled call stops immediately; a call that
-// timed out still returns in its own time slot.
-func (p *process) travel(ctx context.Context, lane string) {
-	timer := time.NewTimer(p.later(lane))
+// waitLatency waits for the latency of one direction. A cancelled call stops immediately; a call
+// that timed out still returns in its own time slot.
+func (p *process) waitLatency(ctx context.Context, lane string) {
+	timer := time.NewTimer(p.nextDelay(lane))
 	defer timer.Stop()
 	select {
 	case <-ctx.Done():
-		if errors.Is(ended(ctx), context.DeadlineExceeded) {
+		if errors.Is(contextErr(ctx), context.DeadlineExceeded) {
 			<-timer.C
 		}
 	case <-timer.C:
 	}
 }
 
-// ended returns the context's error. If cancellation and deadline coincide, it prefers the
+// contextErr returns the context's error. If cancellation and deadline coincide, it prefers the
 // deadline, so that the result is independent of the scheduler.
-func ended(ctx context.Context) error {
+func contextErr(ctx context.Context) error {
 	deadline, ok := ctx.Deadline()
 	if ctx.Err() != nil && ok && !time.Now().Before(deadline) {
 		return context.DeadlineExceeded
@@ -58,41 +58,41 @@ func ended(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// over makes one call over the link.
-func over[T any](ctx context.Context, p *process, op clustertest.Op, at cluster.ID, about string, call func(context.Context) (T, error)) (v T, err error) {
+// roundTrip makes one call over the link.
+func roundTrip[T any](ctx context.Context, p *process, op clustertest.Op, at cluster.ID, about string, call func(context.Context) (T, error)) (v T, err error) {
 	lane := fmt.Sprintf("%s %s %s", op, at, about)
-	twin := fmt.Sprint(ctx) // distinguishes identical concurrent calls
-	switch p.travel(ctx, lane+twin); {
+	callKey := fmt.Sprint(ctx) // distinguishes identical concurrent calls
+	switch p.waitLatency(ctx, lane+callKey); {
 	case p.dead.Load():
 		return v, errKilled
 	case ctx.Err() != nil:
-		return v, ended(ctx)
+		return v, contextErr(ctx)
 	}
-	p.st.calling(p, op)
+	p.st.beforeCall(p, op)
 	began := time.Now()
-	v, err = call(clustertest.Apart(ctx, func() time.Duration { return p.later(lane + twin) }))
-	p.travel(ctx, lane+twin)
+	v, err = call(clustertest.Apart(ctx, func() time.Duration { return p.nextDelay(lane + callKey) }))
+	p.waitLatency(ctx, lane+callKey)
 	if p.dead.Load() {
 		var none T
 		return none, errKilled
 	}
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
-		err = ended(ctx)
+		err = contextErr(ctx)
 	}
-	if !errors.Is(ended(ctx), context.Canceled) {
-		p.st.trace("%s %s, begun %s: %v %v", p.lane, lane, moment(began), v, err)
+	if !errors.Is(contextErr(ctx), context.Canceled) {
+		p.st.trace("%s %s, begun %s: %v %v", p.lane, lane, traceTime(began), v, err)
 	}
 	return v, err
 }
 
-// moment is a time as traces show it.
-func moment(t time.Time) string { return t.Format("04:05.000000000") }
+// traceTime formats t for a trace.
+func traceTime(t time.Time) string { return t.Format("04:05.000000000") }
 
-// write wraps over for membership changes.
+// write wraps roundTrip for membership changes.
 func (l link) write(ctx context.Context, op clustertest.Op, at, id cluster.ID, about string, call func(context.Context) error) error {
-	l.tries.Store(true)
-	_, err := over(ctx, l.process, op, at, about, func(ctx context.Context) (struct{}, error) {
-		l.sends(op, id)
+	l.triedWrite.Store(true)
+	_, err := roundTrip(ctx, l.process, op, at, about, func(ctx context.Context) (struct{}, error) {
+		l.checkWrite(op, id)
 		err := call(ctx)
 		l.st.check()
 		return struct{}{}, err
@@ -107,33 +107,33 @@ func (l link) List(ctx context.Context, from ...cluster.Target) (cluster.List, e
 	if len(from) > 0 {
 		at = from[0].ID
 	}
-	list, err := over(ctx, l.process, clustertest.OpList, at, "", func(ctx context.Context) (cluster.List, error) { return l.st.cluster.List(ctx, from...) })
+	list, err := roundTrip(ctx, l.process, clustertest.OpList, at, "", func(ctx context.Context) (cluster.List, error) { return l.st.cluster.List(ctx, from...) })
 	if err == nil {
-		l.looked.Store(true)
-		l.lastList.Store(&shown{list, time.Now()})
+		l.listRead.Store(true)
+		l.lastList.Store(&timedList{list, time.Now()})
 	}
 	return list, err
 }
 
 func (l link) ListAt(ctx context.Context, at cluster.Target) (cluster.List, error) {
-	return over(ctx, l.process, clustertest.OpListAt, at.ID, "", func(ctx context.Context) (cluster.List, error) {
-		truly := l.taken(at)
-		list, err := l.st.cluster.ListAt(ctx, truly)
+	return roundTrip(ctx, l.process, clustertest.OpListAt, at.ID, "", func(ctx context.Context) (cluster.List, error) {
+		actual := l.actualTarget(at)
+		list, err := l.st.cluster.ListAt(ctx, actual)
 		if err == nil {
-			l.shows(truly.ID, list)
+			l.recordList(actual.ID, list)
 		}
 		return list, err
 	})
 }
 
 func (l link) Status(ctx context.Context, at cluster.Target) (cluster.Status, error) {
-	return over(ctx, l.process, clustertest.OpStatus, at.ID, "", func(ctx context.Context) (cluster.Status, error) {
-		return l.st.cluster.Status(ctx, l.taken(at))
+	return roundTrip(ctx, l.process, clustertest.OpStatus, at.ID, "", func(ctx context.Context) (cluster.Status, error) {
+		return l.st.cluster.Status(ctx, l.actualTarget(at))
 	})
 }
 
 func (l link) Who(ctx context.Context, url string, clusterID, m cluster.ID) (cluster.Answer, error) {
-	return over(ctx, l.process, clustertest.OpWho, m, url, func(ctx context.Context) (cluster.Answer, error) {
+	return roundTrip(ctx, l.process, clustertest.OpWho, m, url, func(ctx context.Context) (cluster.Answer, error) {
 		answer, err := l.st.cluster.Who(ctx, url, clusterID, m)
 		if err == nil && answer.Identity == cluster.WasRemoved {
 			l.recordAbsence(true)
@@ -143,46 +143,46 @@ func (l link) Who(ctx context.Context, url string, clusterID, m cluster.ID) (clu
 }
 
 func (l link) Read(ctx context.Context, through cluster.Target) (cluster.ReadAnswer, error) {
-	return over(ctx, l.process, clustertest.OpRead, through.ID, "", func(ctx context.Context) (cluster.ReadAnswer, error) {
-		asked, truly := time.Now(), l.taken(through)
-		answer, err := l.st.cluster.Read(ctx, truly)
+	return roundTrip(ctx, l.process, clustertest.OpRead, through.ID, "", func(ctx context.Context) (cluster.ReadAnswer, error) {
+		requested, actual := time.Now(), l.actualTarget(through)
+		answer, err := l.st.cluster.Read(ctx, actual)
 		if err == nil {
 			answer.URL = through.PeerURLs[0] // the requested URL
-			l.reads(through.ID, read{asked, truly.ID})
+			l.recordRead(through.ID, read{requested, actual.ID})
 		}
 		return answer, err
 	})
 }
 
 func (l link) PeerMembers(ctx context.Context, at cluster.Target) (cluster.List, error) {
-	return over(ctx, l.process, clustertest.OpPeerMembers, at.ID, "", func(ctx context.Context) (cluster.List, error) {
-		return l.st.cluster.PeerMembers(ctx, l.taken(at))
+	return roundTrip(ctx, l.process, clustertest.OpPeerMembers, at.ID, "", func(ctx context.Context) (cluster.List, error) {
+		return l.st.cluster.PeerMembers(ctx, l.actualTarget(at))
 	})
 }
 
 func (l link) Ask(ctx context.Context, peerURL string) ([]cluster.Reply, error) {
-	return over(ctx, l.process, clustertest.OpAsk, 0, peerURL, func(ctx context.Context) ([]cluster.Reply, error) { return l.st.cluster.Ask(ctx, peerURL) })
+	return roundTrip(ctx, l.process, clustertest.OpAsk, 0, peerURL, func(ctx context.Context) ([]cluster.Reply, error) { return l.st.cluster.Ask(ctx, peerURL) })
 }
 
 func (l link) Endpoints(ctx context.Context) ([]cluster.Endpoint, error) {
-	return over(ctx, l.process, clustertest.OpEndpoints, 0, "", l.st.cluster.Endpoints)
+	return roundTrip(ctx, l.process, clustertest.OpEndpoints, 0, "", l.st.cluster.Endpoints)
 }
 
 func (l link) Metrics(ctx context.Context, at cluster.Target) (cluster.Metrics, error) {
-	return over(ctx, l.process, clustertest.OpMetrics, at.ID, "", func(ctx context.Context) (cluster.Metrics, error) {
-		return l.st.cluster.Metrics(ctx, l.taken(at))
+	return roundTrip(ctx, l.process, clustertest.OpMetrics, at.ID, "", func(ctx context.Context) (cluster.Metrics, error) {
+		return l.st.cluster.Metrics(ctx, l.actualTarget(at))
 	})
 }
 
 func (l link) MayChange(ctx context.Context, via cluster.Target) error {
-	_, err := over(ctx, l.process, clustertest.OpMayChange, via.ID, "", func(ctx context.Context) (struct{}, error) {
+	_, err := roundTrip(ctx, l.process, clustertest.OpMayChange, via.ID, "", func(ctx context.Context) (struct{}, error) {
 		return struct{}{}, l.st.cluster.MayChange(ctx, via)
 	})
 	return err
 }
 
 func (l link) Barrier(ctx context.Context, via cluster.Target) (cluster.List, error) {
-	return over(ctx, l.process, clustertest.OpBarrier, via.ID, "", func(ctx context.Context) (cluster.List, error) {
+	return roundTrip(ctx, l.process, clustertest.OpBarrier, via.ID, "", func(ctx context.Context) (cluster.List, error) {
 		behind, err := l.st.cluster.Barrier(ctx, via)
 		if err == nil {
 			l.recordAbsence(false)
@@ -197,7 +197,7 @@ func (l link) Add(ctx context.Context, via cluster.Target, peerURLs []string, le
 		return err
 	})
 	if err == nil {
-		l.adds(m.ID)
+		l.recordAdd(m.ID)
 	}
 	return m, err
 }

@@ -16,37 +16,37 @@ import (
 // process is one run of the program that calls the library. A kill discards its hooks and its
 // state.
 type process struct {
-	st     *stage
-	actor  *actor
-	lane   string // name for traces and random numbers
-	dead   atomic.Bool
-	looked atomic.Bool // a list was answered since the last add
-	tries  atomic.Bool // a write was attempted
-	cancel context.CancelFunc
+	st         *stage
+	actor      *actor
+	lane       string // name for traces and random numbers
+	dead       atomic.Bool
+	listRead   atomic.Bool // the member list was read since the last add
+	triedWrite atomic.Bool // a write was attempted
+	cancel     context.CancelFunc
 
-	lastList atomic.Pointer[shown] // the latest linearizable member list
+	lastList atomic.Pointer[timedList] // the latest linearizable member list
 
 	second time.Time // start of the second in which list requests are counted
 	lists  int
 
-	mu         sync.Mutex
-	last       map[cluster.ID]read // the last read through each member
-	shown      map[cluster.ID]shown
-	absence    absence
-	hooked     time.Time // when a hook was last called
-	sent       []write
-	mine       map[cluster.ID]bool // the entries that were returned to its adds
-	impostures map[clustertest.Op]bool
+	mu           sync.Mutex
+	last         map[cluster.ID]read // the last read through each member
+	localLists   map[cluster.ID]timedList
+	absence      absence
+	lastHook     time.Time // when a hook was last called
+	sent         []write
+	addedIDs     map[cluster.ID]bool // the members that this process added
+	misroutedOps map[clustertest.Op]bool
 }
 
 // read is a successful read.
 type read struct {
-	asked time.Time
-	by    cluster.ID // the member that really responded
+	requested time.Time
+	by        cluster.ID // the member that really responded
 }
 
-// shown is the last local member list that a member returned.
-type shown struct {
+// timedList is a member list with the time of its arrival.
+type timedList struct {
 	cluster.List
 	at time.Time
 }
@@ -60,14 +60,14 @@ type absence struct {
 
 func (a absence) proven() bool { return a.confirmed || a.last.Sub(a.first) >= time.Second }
 
-func (p *process) recordAbsence(word bool) {
+func (p *process) recordAbsence(byServer bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
 	if p.absence.first.IsZero() {
 		p.absence.first = now
 	}
-	p.absence.last, p.absence.confirmed = now, p.absence.confirmed || word
+	p.absence.last, p.absence.confirmed = now, p.absence.confirmed || byServer
 }
 
 // write is a sent write request.
@@ -82,12 +82,12 @@ func (p *process) begin() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.sent = nil
-	p.tries.Store(false)
+	p.triedWrite.Store(false)
 }
 
-// mostLists limits a process's list requests per second. A wait polls every 5 ms at first and then
-// slows down; a response can wake it early.
-const mostLists = 200
+// maxListsPerSecond limits a process's list requests per second. A wait polls every 5 ms at first
+// and then slows down; a response can wake it early.
+const maxListsPerSecond = 200
 
 // spins reports whether the process polls without pauses.
 func (p *process) spins(op clustertest.Op) bool {
@@ -98,11 +98,11 @@ func (p *process) spins(op clustertest.Op) bool {
 		p.second, p.lists = time.Now(), 0
 	}
 	p.lists++
-	return p.lists == mostLists
+	return p.lists == maxListsPerSecond
 }
 
 // repeats reports whether a write is the fourth of its kind in a row within 20 ms. The first
-// pauses behind a failure are a few milliseconds, and each is longer than the last.
+// pauses after a failure are a few milliseconds, and each is longer than the last.
 func (p *process) repeats(op clustertest.Op, id cluster.ID) bool {
 	const before = 3
 	n := len(p.sent)
@@ -116,14 +116,14 @@ func (p *process) die() {
 	p.cancel()
 }
 
-// taken returns the real target of a call, which a fault or accident may redirect to another
+// actualTarget returns the real target of a call, which a fault or accident may redirect to another
 // member.
-func (p *process) taken(t cluster.Target) cluster.Target {
+func (p *process) actualTarget(t cluster.Target) cluster.Target {
 	p.mu.Lock()
-	imposture := len(p.impostures) > 0
-	clear(p.impostures)
+	misroute := len(p.misroutedOps) > 0
+	clear(p.misroutedOps)
 	p.mu.Unlock()
-	if !imposture && !p.st.usurped(t.ID) {
+	if !misroute && !p.st.isMisrouted(t.ID) {
 		return t
 	}
 	for _, m := range p.st.cluster.Members() {
@@ -134,23 +134,23 @@ func (p *process) taken(t cluster.Target) cluster.Target {
 	return t
 }
 
-func (p *process) reads(id cluster.ID, r read) {
+func (p *process) recordRead(id cluster.ID, r read) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.last[id] = r
 }
 
-func (p *process) shows(by cluster.ID, l cluster.List) {
+func (p *process) recordList(by cluster.ID, l cluster.List) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.shown[by] = shown{l, time.Now()}
+	p.localLists[by] = timedList{l, time.Now()}
 }
 
-// wasShown reports whether that voter has just listed the member.
-func (p *process) wasShown(id, by cluster.ID) bool {
+// wasListedBy reports whether that voter has just listed the member.
+func (p *process) wasListedBy(id, by cluster.ID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	last := p.shown[by]
+	last := p.localLists[by]
 	return time.Since(last.at) < 2*time.Second && lists(last.Members, id)
 }
 
@@ -158,14 +158,14 @@ func lists(members []cluster.Member, id cluster.ID) bool {
 	return slices.ContainsFunc(members, func(m cluster.Member) bool { return m.ID == id })
 }
 
-func (p *process) adds(id cluster.ID) {
+func (p *process) recordAdd(id cluster.ID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.mine[id] = true
+	p.addedIDs[id] = true
 }
 
-// sends checks the invariants for an outgoing write.
-func (p *process) sends(op clustertest.Op, id cluster.ID) {
+// checkWrite checks the invariants for an outgoing write.
+func (p *process) checkWrite(op clustertest.Op, id cluster.ID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.repeats(op, id) {
@@ -173,73 +173,73 @@ func (p *process) sends(op clustertest.Op, id cluster.ID) {
 	}
 	p.sent = append(p.sent, write{op, id, time.Now()})
 	switch about := p.actor.id; {
-	case op == clustertest.OpAdd && !p.looked.Swap(false):
-		p.st.violated("%s adds again without a look", p.lane)
+	case op == clustertest.OpAdd && !p.listRead.Swap(false):
+		p.st.violated("%s sends an add without reading the member list first", p.lane)
 	case op == clustertest.OpPromote && about != 0 && about != id:
-		p.st.violated("%s is about %s, and gives %s a vote", p.lane, about, id)
+		p.st.violated("%s should promote %s, but promotes %s", p.lane, about, id)
 	case op == clustertest.OpPromote:
-		p.votes(id)
+		p.checkPromotion(id)
 	case op == clustertest.OpRemove:
-		if why := p.keeps(id); why != "" {
+		if why := p.reasonToKeep(id); why != "" {
 			p.st.violated("%s removes %s: %s", p.lane, id, why)
 		}
 	}
 }
 
-// votes checks that a promotion directly follows a recent read from the member itself.
-func (p *process) votes(id cluster.ID) {
-	const way = 4 * slots // there and back
+// checkPromotion checks that a promotion directly follows a recent read from the member itself.
+func (p *process) checkPromotion(id cluster.ID) {
+	const latency = 4 * slots // upper limit for the latency of the link
 	r, proven := p.last[id]
-	switch age := time.Since(r.asked); {
+	switch age := time.Since(r.requested); {
 	case !proven:
-		p.st.violated("%s gives %s a vote without any read", p.lane, id)
-	case age > p.st.within()+way:
-		p.st.violated("%s gives %s a vote %s after its proof was asked for", p.lane, id, age)
+		p.st.violated("%s promotes %s without a read", p.lane, id)
+	case age > p.st.readWithin()+latency:
+		p.st.violated("%s promotes %s based on a read that is %s old", p.lane, id, age)
 	case r.by != id:
-		p.st.violated("%s gives %s a vote by an answer of %s", p.lane, id, r.by)
-	case p.hooked.After(r.asked):
-		p.st.violated("%s gives %s a vote, and a hook was between that and the proof", p.lane, id)
+		p.st.violated("%s promotes %s based on a response from %s", p.lane, id, r.by)
+	case p.lastHook.After(r.requested):
+		p.st.violated("%s promotes %s, but a hook ran after the read", p.lane, id)
 	}
 }
 
-// keeps returns why this process must keep the entry, or "" if it may remove it.
-func (p *process) keeps(id cluster.ID) string {
+// reasonToKeep returns why this process must keep the entry, or "" if it may remove it.
+func (p *process) reasonToKeep(id cluster.ID) string {
 	a := p.actor
 	m, listed := p.st.cluster.Member(id)
 	if !listed || a.id == id {
 		return ""
 	}
 	if a.old == id {
-		return a.displaces(m)
+		return a.reasonToKeepOld(m)
 	}
 	host := p.st.cluster.HostOf(id)
 	data, _ := host.Inspect(context.Background())
 	intact := data.Kind == cluster.DataMember && data.MemberID == id
 	panicked := host.Exited(context.Background()) != nil // its log is lost, so every restart panics
 	own := slices.Contains(m.PeerURLs, a.url)
-	unanswered := slices.ContainsFunc(p.sent, func(w write) bool { return w.op == clustertest.OpAdd }) && len(p.mine) == 0
+	unanswered := slices.ContainsFunc(p.sent, func(w write) bool { return w.op == clustertest.OpAdd }) && len(p.addedIDs) == 0
 	switch {
 	case a.id != 0:
-		return "it is not the one that was meant"
+		return "the caller named another member"
 	case !own && host.Running():
-		return "it is another's, and lives"
+		return "the member is running on another host"
 	case !own && a.st.evicts == "":
-		return "it is another's"
+		return "the member belongs to another host"
 	case own && !m.Learner && intact && !panicked && !p.justSawLearner(id):
-		return "it votes, and has its data"
-	case own && m.Learner && (intact && host.Running() || !m.Started() && !panicked) && !strings.HasPrefix(a.verb.name, "abort") && !p.mine[id] && !unanswered && a.st.policy != member.Undo:
-		return "it is not this call's own"
+		return "the member is a voter with intact data"
+	case own && m.Learner && (intact && host.Running() || !m.Started() && !panicked) && !strings.HasPrefix(a.verb.name, "abort") && !p.addedIDs[id] && !unanswered && a.st.policy != member.Undo:
+		return "this call did not add the member"
 	}
 	return ""
 }
 
-// displaces returns why the old member must still be kept, or "". A live member is kept until the
-// new one is promoted, unless they share a name or URL.
-func (a *actor) displaces(old cluster.Member) string {
+// reasonToKeepOld returns why the old member must still be kept, or "". A live member is kept until
+// the new one is promoted, unless they share a name or URL.
+func (a *actor) reasonToKeepOld(old cluster.Member) string {
 	live := slices.ContainsFunc(a.st.cluster.LiveVoters(), func(m cluster.Member) bool { return m.ID == old.ID })
-	inTheWay := slices.Contains(old.PeerURLs, a.url) || old.Name == a.name
-	if live && !inTheWay && !votes(a, nil) && a.st.sinceLast() > lasting+5*time.Second {
-		return "it lives, and nobody has taken its place"
+	conflicts := slices.Contains(old.PeerURLs, a.url) || old.Name == a.name
+	if live && !conflicts && !joinComplete(a, nil) && a.st.sinceLast() > accidentDuration+5*time.Second {
+		return "the member is alive, and its replacement is not a voter yet"
 	}
 	return ""
 }
@@ -249,9 +249,9 @@ func (p *process) hook(ctx context.Context, op clustertest.Op, f func(context.Co
 	if ctx.Err() != nil && !p.dead.Load() {
 		p.st.violated("%s calls %s with a context that has ended", p.lane, op)
 	}
-	_, err := over(ctx, p, op, 0, "hook", func(ctx context.Context) (struct{}, error) {
+	_, err := roundTrip(ctx, p, op, 0, "hook", func(ctx context.Context) (struct{}, error) {
 		p.mu.Lock()
-		p.hooked = time.Now()
+		p.lastHook = time.Now()
 		p.mu.Unlock()
 		return struct{}{}, f(ctx)
 	})
@@ -282,7 +282,7 @@ func (p *process) config() member.Config {
 		},
 		MayPromote: func(ctx context.Context, _ cluster.Member) error {
 			return p.hook(ctx, "may-promote", func(context.Context) error {
-				time.Sleep(p.st.deliberate)
+				time.Sleep(p.st.mayPromoteDelay)
 				return nil
 			})
 		},
@@ -303,9 +303,9 @@ func (p *process) observe(e member.Event) {
 		return
 	}
 	p.st.check()
-	p.st.reachedBy(p, e)
+	p.st.recordEvent(p, e)
 	if e.Kind == member.Promoting {
-		time.Sleep(p.st.dawdle)
+		time.Sleep(p.st.observeDelay)
 	}
 }
 
@@ -313,14 +313,14 @@ func (p *process) observe(e member.Event) {
 type dir struct{ *process }
 
 func (d dir) Inspect(ctx context.Context) (cluster.DataInfo, error) {
-	return over(ctx, d.process, "inspect", 0, "hook", d.actor.host.Inspect)
+	return roundTrip(ctx, d.process, "inspect", 0, "hook", d.actor.host.Inspect)
 }
 
 func (d dir) AppliedIndex(ctx context.Context) (uint64, error) { return d.actor.host.AppliedIndex(ctx) }
 
 func (d dir) Archive(ctx context.Context) error {
 	return d.hook(ctx, clustertest.OpArchive, func(ctx context.Context) error {
-		d.st.checkGone(d.actor.host, "moved aside")
+		d.st.checkGone(d.actor.host, "archived")
 		return d.actor.host.Archive(ctx)
 	})
 }

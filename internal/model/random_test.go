@@ -19,7 +19,7 @@ import (
 
 // total accumulates the results of many schedules.
 type total struct {
-	n     int // how many to play of each kind
+	n     int // number of schedules of each kind
 	began time.Time
 
 	failed           atomic.Bool
@@ -28,19 +28,19 @@ type total struct {
 	reached          map[string]int
 }
 
-// schedulesVar sets the number of random schedules. plain is the default. CI uses whole, which also
+// schedulesVar sets the number of random schedules. CI sets it to fullRun, which also
 // injects faults at every call.
 const (
-	schedulesVar = "ETCDJOIN_SCHEDULES"
-	plain, whole = 40, 3000
+	schedulesVar        = "ETCDJOIN_SCHEDULES"
+	defaultRun, fullRun = 40, 3000
 )
 
-// newTotal reads how much a run is to play.
+// newTotal reads the number of schedules from the environment.
 func newTotal(t *testing.T) *total {
 	t.Helper()
-	all := &total{n: plain, reached: map[string]int{}, began: time.Now()}
+	all := &total{n: defaultRun, reached: map[string]int{}, began: time.Now()}
 	if os.Getenv(schedulesVar) == "" {
-		t.Logf("a part only: all with %s=%d in the environment", schedulesVar, whole)
+		t.Logf("running a sample; set %s=%d to run all cases", schedulesVar, fullRun)
 		return all
 	}
 	var err error
@@ -49,16 +49,16 @@ func newTotal(t *testing.T) *total {
 	return all
 }
 
-// playEach plays the schedules, some at a time, until one fails.
-func (all *total) playEach(t *testing.T, schedules []schedule) {
+// runEach runs the schedules in parallel until one fails.
+func (all *total) runEach(t *testing.T, schedules []schedule) {
 	t.Helper()
 	var at atomic.Int64
-	t.Run("play", func(t *testing.T) {
+	t.Run("workers", func(t *testing.T) {
 		for range runtime.GOMAXPROCS(0) {
 			t.Run("", func(t *testing.T) {
 				t.Parallel()
 				for i := at.Add(1) - 1; i < int64(len(schedules)) && !all.failed.Load(); i = at.Add(1) - 1 {
-					all.play(t, schedules[i])
+					all.run(t, schedules[i])
 				}
 			})
 		}
@@ -71,28 +71,28 @@ func (all *total) log(t *testing.T) {
 	t.Logf("%d schedules, %d calls, %s", all.schedules, all.calls, time.Since(all.began).Round(time.Millisecond))
 }
 
-// play runs one schedule and reports a failure with its trace.
-func (all *total) play(t *testing.T, s schedule) {
+// run runs one schedule and reports a failure with its trace.
+func (all *total) run(t *testing.T, s schedule) {
 	t.Helper()
-	if wrong := all.wrong(t, s); wrong != "" {
-		t.Error(wrong)
+	if violations := all.violations(t, s); violations != "" {
+		t.Error(violations)
 	}
 }
 
-// wrong runs s and returns its violations with the trace, or "".
-func (all *total) wrong(t *testing.T, s schedule) string {
+// violations runs s and returns its violations with the trace, or "".
+func (all *total) violations(t *testing.T, s schedule) string {
 	t.Helper()
-	r := s.play(t, false)
+	r := s.run(t, false)
 	all.add(r)
-	if len(r.wrong) == 0 {
+	if len(r.violations) == 0 {
 		return ""
 	}
 	all.failed.Store(true)
-	return fmt.Sprintf("%s: %s\n%q\n%s", violation, s, r.wrong, strings.Join(s.play(t, true).lines, "\n"))
+	return fmt.Sprintf("%s: %s\n%q\n%s", violation, s, r.violations, strings.Join(s.run(t, true).lines, "\n"))
 }
 
 // violation is the prefix of a failed schedule's message.
-const violation = "what must be so was not"
+const violation = "invariant violated"
 
 func (all *total) add(r result) {
 	all.mu.Lock()
@@ -110,7 +110,7 @@ func TestRandomSchedulesAreSurvived(t *testing.T) {
 	all := newTotal(t)
 	require.NoError(t, flag.Set("rapid.checks", strconv.Itoa(all.n)))
 	workers := runtime.GOMAXPROCS(0)
-	t.Run("play", func(t *testing.T) {
+	t.Run("workers", func(t *testing.T) {
 		for worker := range workers {
 			t.Run("", func(t *testing.T) {
 				t.Parallel()
@@ -120,16 +120,16 @@ func TestRandomSchedulesAreSurvived(t *testing.T) {
 					if at++; !failed && (at%workers != worker || all.failed.Load()) {
 						return // another worker runs it, or has found a failure
 					}
-					if wrong := all.wrong(t, s); wrong != "" {
+					if violations := all.violations(t, s); violations != "" {
 						failed = true
-						rt.Fatal(wrong)
+						rt.Fatal(violations)
 					}
 				})
 			})
 		}
 	})
 	all.log(t)
-	if all.n >= whole && !t.Failed() {
+	if all.n >= fullRun && !t.Failed() {
 		assert.Greater(t, all.calls, 1_000_000, "calls through cluster.Client")
 		checkReached(t, all.reached)
 	}
@@ -138,7 +138,7 @@ func TestRandomSchedulesAreSurvived(t *testing.T) {
 func TestSameSeedProducesSameTrace(t *testing.T) {
 	for seed := range min(newTotal(t).n/8, 50) {
 		s := schedules.Example(seed)
-		one, two := s.play(t, true), s.play(t, true)
+		one, two := s.run(t, true), s.run(t, true)
 		assert.NotEmpty(t, one.lines)
 		for i := range min(len(one.lines), len(two.lines)) {
 			require.Equal(t, one.lines[i], two.lines[i], "line %d of %s", i, s)

@@ -16,20 +16,20 @@ import (
 
 // schedule is one generated test case.
 type schedule struct {
-	seed       uint64
-	start      string
-	verbs      []string // of each actor
-	urls       []int    // each actor's index into ours
-	mishaps    []mishap
-	patience   time.Duration // how long each call may take
-	policy     decide.OnFailure
-	evicts     string        // the conflict that allows an eviction: "name" or "slot"
-	deliberate time.Duration // duration of the MayPromote hook
-	dawdle     time.Duration // duration of Observe for a Promoting event
+	seed            uint64
+	start           string
+	verbs           []string // of each actor
+	urls            []int    // each actor's index into actorURLs
+	failures        []failure
+	timeout         time.Duration // how long each call may take
+	policy          decide.OnFailure
+	evicts          string        // the conflict that allows an eviction: "name" or "slot"
+	mayPromoteDelay time.Duration // duration of the MayPromote hook
+	observeDelay    time.Duration // duration of Observe for a Promoting event
 }
 
-// mishap is a fault at an actor's nth call of op, or an accident at a given time.
-type mishap struct {
+// failure is a fault at an actor's nth call of op, or an accident at a given time.
+type failure struct {
 	actor int
 	op    clustertest.Op
 	nth   int
@@ -37,7 +37,7 @@ type mishap struct {
 	what  string
 }
 
-func (m mishap) String() string {
+func (m failure) String() string {
 	if m.op == "" {
 		return fmt.Sprintf("%s after %s", m.what, m.after)
 	}
@@ -46,12 +46,12 @@ func (m mishap) String() string {
 
 func (s schedule) String() string {
 	return fmt.Sprintf("seed %d: %s; %s at %v within %s, on failure %q, evicts %q, hooks take %s and %s; %v",
-		s.seed, s.start, strings.Join(s.verbs, " and "), s.urls, s.patience, s.policy, s.evicts, s.deliberate, s.dawdle, s.mishaps)
+		s.seed, s.start, strings.Join(s.verbs, " and "), s.urls, s.timeout, s.policy, s.evicts, s.mayPromoteDelay, s.observeDelay, s.failures)
 }
 
-// alone returns a schedule with one actor and no mishaps.
-func alone(start, verb string) schedule {
-	return schedule{seed: 1, start: start, verbs: []string{verb}, urls: []int{0}, patience: 3 * time.Minute}
+// singleActor returns a schedule with one actor and no failures.
+func singleActor(start, verb string) schedule {
+	return schedule{seed: 1, start: start, verbs: []string{verb}, urls: []int{0}, timeout: 3 * time.Minute}
 }
 
 var schedules = rapid.Custom(draw)
@@ -59,17 +59,17 @@ var schedules = rapid.Custom(draw)
 // draw generates a schedule. Each uses a subset of the faults and calls, because with all of them
 // operations rarely reach their later stages.
 func draw(t *rapid.T) schedule {
-	s := schedule{seed: rapid.Uint64().Draw(t, ""), start: pick(t, keys(starts)), patience: 3 * time.Minute}
-	if once(t, 2) { // favours the common starts
+	s := schedule{seed: rapid.Uint64().Draw(t, ""), start: pick(t, keys(starts)), timeout: 3 * time.Minute}
+	if oneIn(t, 2) { // favours the common starts
 		s.start = pick(t, []string{"one voter", "three voters", "three voters", "five voters"})
 	}
 	for i := range 1 + below(t, 3) {
 		v := "join"
-		if i > 0 || !starts[s.start].down && once(t, 2) {
+		if i > 0 || !starts[s.start].down && oneIn(t, 2) {
 			v = pick(t, verbs).name
 		}
 		s.verbs, s.urls = append(s.verbs, v), append(s.urls, i)
-		if i > 0 && once(t, 6) {
+		if i > 0 && oneIn(t, 6) {
 			s.urls[i] = 0 // two programs on one host
 		}
 	}
@@ -79,58 +79,58 @@ func draw(t *rapid.T) schedule {
 			s.verbs, s.urls = append(s.verbs, pick(t, []string{"join", "join by steps", "add, then join"})), append(s.urls, i)
 		}
 	}
-	if once(t, 3) {
-		s.patience = upTo(t, 300*time.Millisecond)
+	if oneIn(t, 3) {
+		s.timeout = upTo(t, 300*time.Millisecond)
 	}
 	s.policy = pick(t, []decide.OnFailure{member.UndoUnstarted, member.UndoUnstarted, member.Keep, member.Undo})
 	s.evicts = pick(t, []string{"", "name", "slot", "name and slot"})
-	if about := starts[s.start].evicts; about != "" && !once(t, 4) {
+	if about := starts[s.start].evicts; about != "" && !oneIn(t, 4) {
 		s.evicts = about
-		s.patience = map[string]time.Duration{"name": 3 * time.Minute, "slot": 17 * time.Minute}[about]
+		s.timeout = map[string]time.Duration{"name": 3 * time.Minute, "slot": 17 * time.Minute}[about]
 	}
-	if once(t, 4) {
-		s.deliberate = upTo(t, 2*time.Second)
+	if oneIn(t, 4) {
+		s.mayPromoteDelay = upTo(t, 2*time.Second)
 	}
-	if once(t, 8) {
-		s.dawdle = upTo(t, 600*time.Millisecond)
+	if oneIn(t, 8) {
+		s.observeDelay = upTo(t, 600*time.Millisecond)
 	}
-	kinds, ops, things := part(t, keys(faults)), part(t, opsAtFault), part(t, append(keys(accidents), squatter))
+	kinds, ops, accidentNames := subset(t, keys(faults)), subset(t, faultableOps), subset(t, append(keys(accidents), forbiddingServer))
 	for range 1 + below(t, 6) {
-		if once(t, 2) {
-			s.mishaps = append(s.mishaps, mishap{after: soon(t), what: pick(t, things)})
+		if oneIn(t, 2) {
+			s.failures = append(s.failures, failure{after: earlyTime(t), what: pick(t, accidentNames)})
 			continue
 		}
-		m := mishap{actor: below(t, len(s.verbs)), op: pick(t, ops), nth: 1 + below(t, 1+below(t, 5)), what: pick(t, kinds)}
-		if once(t, 4) { // the writes that matter most are made once
+		m := failure{actor: below(t, len(s.verbs)), op: pick(t, ops), nth: 1 + below(t, 1+below(t, 5)), what: pick(t, kinds)}
+		if oneIn(t, 4) { // the writes that matter most are made once
 			m.op, m.nth = pick(t, []clustertest.Op{clustertest.OpAdd, clustertest.OpPromote}), 1
 		}
-		if meets(m.op, m.what) {
-			s.mishaps = append(s.mishaps, m)
+		if faultApplies(m.op, m.what) {
+			s.failures = append(s.failures, m)
 		}
 	}
 	return s.possible()
 }
 
-// soon returns a random time in the first seconds. It favours the first 100 ms, in which much
+// earlyTime returns a random time in the first seconds. It favours the first 100 ms, in which much
 // happens.
-func soon(t *rapid.T) time.Duration {
-	return time.Duration(math.Exp(evenly(t)*math.Log(1000)) * float64(5*time.Millisecond))
+func earlyTime(t *rapid.T) time.Duration {
+	return time.Duration(math.Exp(uniform(t)*math.Log(1000)) * float64(5*time.Millisecond))
 }
 
 // possible removes combinations that the library cannot survive: servers may die while a promotion
 // or removal is delayed by twelve seconds.
 func (s schedule) possible() schedule {
-	late := slices.ContainsFunc(s.mishaps, func(m mishap) bool {
+	late := slices.ContainsFunc(s.failures, func(m failure) bool {
 		return (m.op == clustertest.OpPromote || m.op == clustertest.OpRemove) && (strings.Contains(m.what, "late") || m.what == "slow")
 	})
-	s.mishaps = slices.DeleteFunc(s.mishaps, func(m mishap) bool { return late && m.op == "" })
+	s.failures = slices.DeleteFunc(s.failures, func(m failure) bool { return late && m.op == "" })
 	// A server at the joiner's URL is also undetectable if both checks are lost: it looks like a
 	// host that is down.
 	lost := 0
-	if !s.hasMishap("at our URL") {
+	if !s.hasFailure("at the joiner's URL") {
 		return s
 	}
-	s.mishaps = slices.DeleteFunc(s.mishaps, func(m mishap) bool {
+	s.failures = slices.DeleteFunc(s.failures, func(m failure) bool {
 		if m.op == clustertest.OpAsk {
 			lost++
 		}
@@ -141,15 +141,15 @@ func (s schedule) possible() schedule {
 
 func pick[T any](t *rapid.T, from []T) T { return rapid.SampledFrom(from).Draw(t, "") }
 
-// once returns true once in n times. It shrinks towards false.
-func once(t *rapid.T, n int) bool { return below(t, n) == n-1 }
+// oneIn returns true once in n times. It shrinks towards false.
+func oneIn(t *rapid.T, n int) bool { return below(t, n) == n-1 }
 
 func below(t *rapid.T, n int) int { return rapid.IntRange(0, n-1).Draw(t, "") }
 
-func upTo(t *rapid.T, d time.Duration) time.Duration { return time.Duration(evenly(t) * float64(d)) }
+func upTo(t *rapid.T, d time.Duration) time.Duration { return time.Duration(uniform(t) * float64(d)) }
 
-// evenly returns a uniform number from 0 to 1. rapid's own generators favour small values.
-func evenly(t *rapid.T) (x float64) {
+// uniform returns a uniform number from 0 to 1. rapid's own generators favour small values.
+func uniform(t *rapid.T) (x float64) {
 	for range 16 {
 		if x /= 2; rapid.Bool().Draw(t, "") {
 			x += 0.5
@@ -158,9 +158,9 @@ func evenly(t *rapid.T) (x float64) {
 	return x
 }
 
-// part returns a random non-empty subset.
-func part[T any](t *rapid.T, all []T) []T {
-	some := slices.DeleteFunc(slices.Clone(all), func(T) bool { return once(t, 2) })
+// subset returns a random non-empty subset.
+func subset[T any](t *rapid.T, all []T) []T {
+	some := slices.DeleteFunc(slices.Clone(all), func(T) bool { return oneIn(t, 2) })
 	if len(some) == 0 {
 		return []T{pick(t, all)}
 	}

@@ -25,48 +25,48 @@ type stage struct {
 	running sync.WaitGroup
 	traced  bool
 
-	mu       sync.Mutex
-	calm     bool      // faults are disabled
-	over     bool      // new accidents are disabled
-	down     bool      // a machine is down
-	accident time.Time // start of the last accident
-	healed   time.Time // end of the last accident
-	usurper  map[cluster.ID]bool
-	bad      int // promotions of dead members, at the last check
-	taken    int // changes that cost the quorum, at the last check
-	voted    map[cluster.ID]bool
-	others   map[cluster.ID]cluster.Member // members that the actors must leave alone
-	theirs   map[cluster.ID]bool           // learners that an operator has added
+	mu              sync.Mutex
+	faultsOff       bool      // faults are disabled
+	accidentsOff    bool      // new accidents are disabled
+	down            bool      // a machine is down
+	accident        time.Time // start of the last accident
+	healed          time.Time // end of the last accident
+	misrouted       map[cluster.ID]bool
+	deadPromotions  int // promotions of dead members, at the last check
+	quorumLosses    int // changes that cost the quorum, at the last check
+	voted           map[cluster.ID]bool
+	others          map[cluster.ID]cluster.Member // members that the actors must leave alone
+	addedByOperator map[cluster.ID]bool           // learners that an operator has added
 	result
 }
 
 // result is the outcome of a schedule.
 type result struct {
-	wrong   []string
-	calls   int
-	reached map[string]int
-	called  []map[string]int // calls of each actor while faults were enabled
-	lines   []string         // the trace, if requested
+	violations []string
+	calls      int
+	reached    map[string]int
+	called     []map[string]int // calls of each actor while faults were enabled
+	lines      []string         // the trace, if requested
 }
 
-// play runs a schedule, repairs all failures and repeats every operation. Violations are only
+// run runs a schedule, repairs all failures and repeats every operation. Violations are only
 // recorded, so that the caller can report the schedule.
-func (s schedule) play(t *testing.T, traced bool) (r result) {
+func (s schedule) run(t *testing.T, traced bool) (r result) {
 	synctest.Test(t, func(t *testing.T) {
 		st := newStage(s, traced)
 		st.act(t.Context())
 		st.endFaults()
 		st.check()
 		for _, a := range st.actors {
-			st.checkLeft(a)
+			st.checkEffects(a)
 		}
-		st.again(t.Context())
+		st.repeatAll(t.Context())
 		st.check()
 		st.running.Wait()
 		for _, a := range st.actors {
 			st.result.called = append(st.result.called, a.calls)
 		}
-		slices.Sort(st.lines) // two things at one moment have no order
+		slices.Sort(st.lines) // makes the order of simultaneous lines reproducible
 		r = st.result
 	})
 	return r
@@ -74,9 +74,9 @@ func (s schedule) play(t *testing.T, traced bool) (r result) {
 
 func newStage(s schedule, traced bool) *stage {
 	st := &stage{schedule: s, cluster: begin(s.start), traced: traced, voted: map[cluster.ID]bool{},
-		others: map[cluster.ID]cluster.Member{}, usurper: map[cluster.ID]bool{}, theirs: map[cluster.ID]bool{}, result: result{reached: map[string]int{}}}
+		others: map[cluster.ID]cluster.Member{}, misrouted: map[cluster.ID]bool{}, addedByOperator: map[cluster.ID]bool{}, result: result{reached: map[string]int{}}}
 	for i, name := range s.verbs {
-		a := &actor{st: st, index: i, verb: verbNamed(name), url: ours[s.urls[i]], name: fmt.Sprintf("new%d", s.urls[i]), calls: map[string]int{}}
+		a := &actor{st: st, index: i, verb: verbNamed(name), url: actorURLs[s.urls[i]], name: fmt.Sprintf("new%d", s.urls[i]), calls: map[string]int{}}
 		a.host = st.cluster.Host(a.url)
 		switch {
 		case a.verb.name == replaces:
@@ -97,8 +97,8 @@ func newStage(s schedule, traced bool) *stage {
 			}
 		}
 		st.voted[m.ID] = !m.Learner
-		displaced := starts[s.start].moved > 0 && m.PeerURLs[0] == ours[0] // it may get a placeholder
-		if !displaced && !slices.ContainsFunc(st.actors, func(a *actor) bool { return a.isAbout(m) }) {
+		displaced := starts[s.start].moved > 0 && m.PeerURLs[0] == actorURLs[0] // it may get a placeholder
+		if !displaced && !slices.ContainsFunc(st.actors, func(a *actor) bool { return a.mayChange(m) }) {
 			st.others[m.ID] = m
 		}
 	}
@@ -106,16 +106,16 @@ func newStage(s schedule, traced bool) *stage {
 	return st
 }
 
-// act runs all actors concurrently, with the mishaps.
+// act runs all actors concurrently, with the scheduled failures.
 func (st *stage) act(ctx context.Context) {
-	for _, m := range st.mishaps {
+	for _, m := range st.failures {
 		switch {
 		case m.op != "":
-		case m.what == squatter:
-			st.count("accident: " + squatter)
-			st.squat(m.after)
+		case m.what == forbiddingServer:
+			st.count("accident: " + forbiddingServer)
+			st.serveForbidden(m.after)
 		default:
-			time.AfterFunc(m.after, func() { st.happen(m.what) })
+			time.AfterFunc(m.after, func() { st.startAccident(m.what) })
 		}
 	}
 	var all sync.WaitGroup
@@ -130,17 +130,17 @@ func (st *stage) act(ctx context.Context) {
 // foreign data, as an operator would have to.
 func (st *stage) endFaults() {
 	st.mu.Lock()
-	st.calm, st.over = true, true
-	st.patience, st.dawdle = 5*time.Minute, 0
+	st.faultsOff, st.accidentsOff = true, true
+	st.timeout, st.observeDelay = 5*time.Minute, 0
 	st.mu.Unlock()
 	st.cluster.ClearFaults()
 	wait := 40 * time.Second
-	if slices.ContainsFunc(st.mishaps, func(m mishap) bool { return m.what == "minutes late" }) {
-		wait += longest
+	if slices.ContainsFunc(st.failures, func(m failure) bool { return m.what == "minutes late" }) {
+		wait += maxDelay
 	}
 	time.Sleep(wait)
-	if starts[st.start].person {
-		st.cluster.Host(ours[0]).Wipe()
+	if starts[st.start].needsOperator {
+		st.cluster.Host(actorURLs[0]).Wipe()
 	}
 	for _, m := range st.cluster.Members() {
 		st.cluster.Hide(m.ID, false)
@@ -151,15 +151,15 @@ func (st *stage) endFaults() {
 		}
 		_, other := st.others[m.ID]
 		switch {
-		case other && !m.Learner, st.cluster.HostOf(m.ID) == st.cluster.Host(another): // its server exits if the list changes during its start
+		case other && !m.Learner, st.cluster.HostOf(m.ID) == st.cluster.Host(operatorVoterURL): // its server exits if the list changes during its start
 			st.cluster.Restart(m.ID)
-		case other, m.Learner && !st.joined(m) && !st.cluster.HostOf(m.ID).Running(): // it would hold the slot for ever
+		case other, m.Learner && !st.joined(m) && !st.cluster.HostOf(m.ID).Running(): // it would block the learner slot permanently
 			delete(st.others, m.ID)
 			st.cluster.Removed(m.ID)
 		}
 	}
-	st.operatorRemoves(squatted)
-	if m, listed := st.cluster.Member(3); listed && m.Name == ours0 && st.cluster.HostOf(3) != st.cluster.Host(ours[0]) {
+	st.operatorRemoves(operatorLearnerURL)
+	if m, listed := st.cluster.Member(3); listed && m.Name == firstActorName && st.cluster.HostOf(3) != st.cluster.Host(actorURLs[0]) {
 		st.cluster.SetName(3, "m3")
 	}
 	time.Sleep(10 * time.Second)
@@ -170,18 +170,19 @@ func (st *stage) joined(m cluster.Member) bool {
 	return slices.ContainsFunc(st.actors, func(a *actor) bool { return a.url == m.PeerURLs[0] && a.verb.joins() })
 }
 
-// squatted is where an operator takes the slot; ours0 is the name of the first joiner's server.
-const squatted, ours0 = "http://10.0.0.77:2380", "new0"
+// operatorLearnerURL is the URL of a learner that an operator adds.
+// firstActorName is the member name of the first actor.
+const operatorLearnerURL, firstActorName = "http://10.0.0.77:2380", "new0"
 
-// again repeats the operations until all have succeeded. Concurrent ones may need a retry, because
-// the list can change while a server starts. Their goals may also conflict, so each finally runs
-// alone.
-func (st *stage) again(ctx context.Context) {
+// repeatAll repeats the operations until all have succeeded. Concurrent ones may need a retry,
+// because the list can change while a server starts. Their goals may also conflict, so each finally
+// runs alone.
+func (st *stage) repeatAll(ctx context.Context) {
 	for range 2 {
 		var all sync.WaitGroup
 		settled := make([]bool, len(st.actors))
 		for i, a := range st.actors {
-			all.Go(func() { settled[i] = st.once(ctx, a) == nil })
+			all.Go(func() { settled[i] = st.runOnce(ctx, a) == nil })
 		}
 		all.Wait()
 		if !slices.Contains(settled, false) {
@@ -190,45 +191,45 @@ func (st *stage) again(ctx context.Context) {
 		time.Sleep(10 * time.Second)
 	}
 	for _, a := range st.actors {
-		if err := st.once(ctx, a); err != nil {
-			st.violated("to %s again does not converge: %v; the members are %v", a.verb.name, err, st.cluster.Members())
+		if err := st.runOnce(ctx, a); err != nil {
+			st.violated("repeating %q does not reach its goal: %v; members: %v", a.verb.name, err, st.cluster.Members())
 		}
 	}
 }
 
-// once runs the actor's operation and returns nil if it reached its goal.
-func (st *stage) once(ctx context.Context, a *actor) error {
-	_, err := a.live(ctx)
+// runOnce runs the actor's operation and returns nil if it reached its goal.
+func (st *stage) runOnce(ctx context.Context, a *actor) error {
+	_, err := a.runProcess(ctx)
 	if a.verb.settled(a, err) || starts[st.start].down && !st.cluster.HasQuorum() {
 		return nil
 	}
 	return fmt.Errorf("%w", cmp.Or(err, errUnsettled))
 }
 
-var errUnsettled = errors.New("it says that it is done")
+var errUnsettled = errors.New("the operation returned nil without reaching its goal")
 
-// calling counts a cluster.Client call, and injects the mishap scheduled for op.
-func (st *stage) calling(p *process, op clustertest.Op) {
+// beforeCall counts a cluster.Client call, and injects the fault scheduled for op.
+func (st *stage) beforeCall(p *process, op clustertest.Op) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if !slices.Contains(hooks, op) {
 		st.calls++
 	}
 	if p.spins(op) {
-		st.note("%s has asked for %d lists within a second: it spins", p.lane, mostLists)
+		st.addViolation("busy loop: %s requested %d member lists within a second", p.lane, maxListsPerSecond)
 	}
-	if st.calm {
+	if st.faultsOff {
 		return
 	}
 	p.actor.calls[string(op)]++
-	for _, m := range st.mishaps {
+	for _, m := range st.failures {
 		if m.op != op || m.actor != p.actor.index || m.nth != p.actor.calls[string(op)] {
 			continue
 		}
 		st.count("fault: " + m.what)
 		if m.what == "impostor" {
 			p.mu.Lock()
-			p.impostures[op] = true
+			p.misroutedOps[op] = true
 			p.mu.Unlock()
 			continue
 		}
@@ -243,13 +244,13 @@ func (st *stage) trace(format string, args ...any) {
 	if !st.traced {
 		return
 	}
-	line := moment(time.Now()) + " " + fmt.Sprintf(format, args...)
+	line := traceTime(time.Now()) + " " + fmt.Sprintf(format, args...)
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	st.lines = append(st.lines, line)
 }
 
-// at is the member with this peer URL.
+// at returns the member with this peer URL.
 func (st *stage) at(url string) (cluster.Member, bool) {
 	for _, m := range st.cluster.Members() {
 		if url != "" && slices.Contains(m.PeerURLs, url) {
@@ -259,24 +260,24 @@ func (st *stage) at(url string) (cluster.Member, bool) {
 	return cluster.Member{}, false
 }
 
-// within is ReadWithin.
-func (st *stage) within() time.Duration { return 250 * time.Millisecond }
+// readWithin returns the default of Config.ReadWithin.
+func (st *stage) readWithin() time.Duration { return 250 * time.Millisecond }
 
 func (st *stage) violated(format string, args ...any) {
 	st.trace("VIOLATED: "+format, args...)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.note(format, args...)
+	st.addViolation(format, args...)
 }
 
-func (st *stage) note(format string, args ...any) {
-	if text := fmt.Sprintf(format, args...); !slices.Contains(st.wrong, text) {
-		st.wrong = append(st.wrong, text)
+func (st *stage) addViolation(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(st.violations, text) {
+		st.violations = append(st.violations, text)
 	}
 }
 
-// reachedBy counts what the library did, and for which reason.
-func (st *stage) reachedBy(p *process, e member.Event) {
+// recordEvent counts what the library did, and for which reason.
+func (st *stage) recordEvent(p *process, e member.Event) {
 	st.trace("%s %s: %s", p.lane, e.Kind, e.Text)
 	cell := p.actor.cell()
 	st.mu.Lock()
@@ -290,7 +291,7 @@ func (st *stage) reachedBy(p *process, e member.Event) {
 	}
 }
 
-// hasMishap reports whether the name of a mishap contains part.
-func (s schedule) hasMishap(part string) bool {
-	return slices.ContainsFunc(s.mishaps, func(m mishap) bool { return strings.Contains(m.what, part) })
+// hasFailure reports whether the name of a failure contains part.
+func (s schedule) hasFailure(part string) bool {
+	return slices.ContainsFunc(s.failures, func(m failure) bool { return strings.Contains(m.what, part) })
 }

@@ -10,8 +10,8 @@ import (
 
 // The peer URLs of the initial members and of the actors.
 var (
-	first = []string{"http://10.0.0.1:2380", "http://10.0.0.2:2380", "http://10.0.0.3:2380", "http://10.0.0.4:2380", "http://10.0.0.5:2380"}
-	ours  = []string{"http://10.0.1.1:2380", "http://10.0.1.2:2380", "http://10.0.1.3:2380"}
+	initialURLs = []string{"http://10.0.0.1:2380", "http://10.0.0.2:2380", "http://10.0.0.3:2380", "http://10.0.0.4:2380", "http://10.0.0.5:2380"}
+	actorURLs   = []string{"http://10.0.1.1:2380", "http://10.0.1.2:2380", "http://10.0.1.3:2380"}
 )
 
 // foreign is the peer URL of another client's joining server.
@@ -19,11 +19,11 @@ const foreign = "http://10.0.2.1:2380"
 
 // starts are the initial cluster states.
 var starts = map[string]struct {
-	voters int
-	set    func(*clustertest.Cluster)
-	down   bool // no quorum until the first actor has joined
-	person bool // an operator must archive the joiner's data first
-	moved  int  // this many hosts have changed addresses; all of them join
+	voters        int
+	set           func(*clustertest.Cluster)
+	down          bool // no quorum until the first actor has joined
+	needsOperator bool // an operator must archive the joiner's data first
+	moved         int  // this many hosts have changed addresses; all of them join
 	// newer is the member that has writes which the cluster has lost.
 	newer cluster.ID
 	// evicts is the eviction policy to test; see schedule. Eviction from the slot takes 15 minutes.
@@ -35,7 +35,7 @@ var starts = map[string]struct {
 	"three voters, one dead": {voters: 3, set: func(c *clustertest.Cluster) {
 		c.Kill(3)
 	}},
-	"three voters, one hidden with our name": {voters: 3, evicts: "name", set: func(c *clustertest.Cluster) {
+	"three voters, one unreachable with the joiner's name": {voters: 3, evicts: "name", set: func(c *clustertest.Cluster) {
 		c.SetName(3, "new0")
 		c.Hide(3, true)
 		c.OneWay(3, true)
@@ -47,92 +47,92 @@ var starts = map[string]struct {
 		c.Restart(c.AddRaw(cluster.Member{PeerURLs: []string{foreign}, Learner: true}))
 	}},
 	"three voters and a learner that runs, and has no name yet": {voters: 3, evicts: "slot", set: func(c *clustertest.Cluster) {
-		id := runs(c, cluster.Member{PeerURLs: []string{foreign}, Learner: true})
+		id := addRunning(c, cluster.Member{PeerURLs: []string{foreign}, Learner: true})
 		c.SetName(id, "")
 		c.SetClientURLs(id)
 	}},
-	"three voters that let everybody go, one dead": {voters: 3, set: func(c *clustertest.Cluster) {
+	"three voters without the strict reconfiguration check, one dead": {voters: 3, set: func(c *clustertest.Cluster) {
 		c.SetStrict(false)
 		c.Kill(2)
 	}},
-	"three voters and our entry": {voters: 3, set: func(c *clustertest.Cluster) {
-		c.AddRaw(cluster.Member{PeerURLs: ours[:1], Learner: true})
+	"three voters and own entry": {voters: 3, set: func(c *clustertest.Cluster) {
+		c.AddRaw(cluster.Member{PeerURLs: actorURLs[:1], Learner: true})
 	}},
-	"three voters and our entry, and our data is a removed member's": {voters: 3, set: func(c *clustertest.Cluster) {
-		c.Removed(runs(c, cluster.Member{Name: "new0", PeerURLs: ours[:1]}))
-		c.AddRaw(cluster.Member{PeerURLs: ours[:1], Learner: true})
+	"three voters and own entry, and own data is a removed member's": {voters: 3, set: func(c *clustertest.Cluster) {
+		c.Removed(addRunning(c, cluster.Member{Name: "new0", PeerURLs: actorURLs[:1]}))
+		c.AddRaw(cluster.Member{PeerURLs: actorURLs[:1], Learner: true})
 	}},
-	"three voters and our entry, and our data is another cluster's": {voters: 3, person: true, set: func(c *clustertest.Cluster) {
-		c.AddRaw(cluster.Member{PeerURLs: ours[:1], Learner: true})
-		c.Host(ours[0]).SetData(0xbad, 4)
+	"three voters and own entry, and own data is another cluster's": {voters: 3, needsOperator: true, set: func(c *clustertest.Cluster) {
+		c.AddRaw(cluster.Member{PeerURLs: actorURLs[:1], Learner: true})
+		c.Host(actorURLs[0]).SetData(0xbad, 4)
 	}},
-	"three voters and our learner with its disk wiped": {voters: 3, set: func(c *clustertest.Cluster) {
-		c.Wipe(runs(c, cluster.Member{Name: "new0", PeerURLs: ours[:1], Learner: true}))
+	"three voters and own learner with its disk wiped": {voters: 3, set: func(c *clustertest.Cluster) {
+		c.Wipe(addRunning(c, cluster.Member{Name: "new0", PeerURLs: actorURLs[:1], Learner: true}))
 	}},
-	"three voters and our voter with its disk wiped": {voters: 3, set: func(c *clustertest.Cluster) {
-		c.Wipe(runs(c, cluster.Member{Name: "new0", PeerURLs: ours[:1]}))
+	"three voters and own voter with its disk wiped": {voters: 3, set: func(c *clustertest.Cluster) {
+		c.Wipe(addRunning(c, cluster.Member{Name: "new0", PeerURLs: actorURLs[:1]}))
 	}},
-	"three voters and our voter, stopped": {voters: 3, set: func(c *clustertest.Cluster) {
-		c.Kill(runs(c, cluster.Member{Name: "new0", PeerURLs: ours[:1]}))
+	"three voters and own voter, stopped": {voters: 3, set: func(c *clustertest.Cluster) {
+		c.Kill(addRunning(c, cluster.Member{Name: "new0", PeerURLs: actorURLs[:1]}))
 	}},
-	"three voters, and we were removed": {voters: 3, set: func(c *clustertest.Cluster) {
-		c.Removed(runs(c, cluster.Member{Name: "new0", PeerURLs: ours[:1]}))
+	"three voters, data of a removed member": {voters: 3, set: func(c *clustertest.Cluster) {
+		c.Removed(addRunning(c, cluster.Member{Name: "new0", PeerURLs: actorURLs[:1]}))
 	}},
-	"three voters and our learner that runs": {voters: 3, set: func(c *clustertest.Cluster) {
-		runs(c, cluster.Member{Name: "new0", PeerURLs: ours[:1], Learner: true})
+	"three voters and own learner that runs": {voters: 3, set: func(c *clustertest.Cluster) {
+		addRunning(c, cluster.Member{Name: "new0", PeerURLs: actorURLs[:1], Learner: true})
 	}},
-	"three voters and our voter, under a former address": {voters: 3, set: func(c *clustertest.Cluster) {
-		id := runs(c, cluster.Member{Name: "new0", PeerURLs: ours[:1]})
+	"three voters and own voter, under a former address": {voters: 3, set: func(c *clustertest.Cluster) {
+		id := addRunning(c, cluster.Member{Name: "new0", PeerURLs: actorURLs[:1]})
 		leader, _ := c.Member(c.Leader())
 		if err := c.Update(context.Background(), cluster.Target{Member: leader}, id, []string{foreign}); err != nil {
 			panic(err)
 		}
 		c.Kill(id)
 	}},
-	"three voters, and our data is another cluster's": {voters: 3, person: true, set: func(c *clustertest.Cluster) {
-		c.Host(ours[0]).SetData(0xbad, 4)
+	"three voters, and own data is another cluster's": {voters: 3, needsOperator: true, set: func(c *clustertest.Cluster) {
+		c.Host(actorURLs[0]).SetData(0xbad, 4)
 	}},
-	"three voters, and our data is damaged": {voters: 3, person: true, set: func(c *clustertest.Cluster) {
-		c.Host(ours[0]).Damage("bad magic")
+	"three voters, and own data is damaged": {voters: 3, needsOperator: true, set: func(c *clustertest.Cluster) {
+		c.Host(actorURLs[0]).Damage("bad magic")
 	}},
 	"three voters, and this host's voter has a new address": {voters: 3, set: func(c *clustertest.Cluster) {
-		runs(c, cluster.Member{Name: "new0", PeerURLs: []string{foreign}})
-		c.Host(foreign).SwapData(c.Host(ours[0]))
+		addRunning(c, cluster.Member{Name: "new0", PeerURLs: []string{foreign}})
+		c.Host(foreign).SwapData(c.Host(actorURLs[0]))
 	}},
 	"one voter, and two with exchanged addresses":    {voters: 1, moved: 2, set: exchanged},
 	"three voters, and two with exchanged addresses": {voters: 3, moved: 2, set: exchanged},
 	"one voter, and one with the former address of a third": {voters: 1, moved: 2, set: func(c *clustertest.Cluster) {
-		runs(c, cluster.Member{Name: "new0", PeerURLs: []string{foreign}})
-		runs(c, cluster.Member{Name: "new1", PeerURLs: ours[:1]})
-		c.Host(ours[0]).SwapData(c.Host(ours[1]))
-		c.Host(foreign).SwapData(c.Host(ours[0]))
+		addRunning(c, cluster.Member{Name: "new0", PeerURLs: []string{foreign}})
+		addRunning(c, cluster.Member{Name: "new1", PeerURLs: actorURLs[:1]})
+		c.Host(actorURLs[0]).SwapData(c.Host(actorURLs[1]))
+		c.Host(foreign).SwapData(c.Host(actorURLs[0]))
 	}},
-	"a cluster founded again or restored with its old token": {voters: 1, newer: 2, person: true, set: func(c *clustertest.Cluster) {
+	"a cluster founded again or restored with its old token": {voters: 1, newer: 2, needsOperator: true, set: func(c *clustertest.Cluster) {
 		c.Put(1_000_000)
-		runs(c, cluster.Member{Name: "new0", PeerURLs: ours[:1]})
+		addRunning(c, cluster.Member{Name: "new0", PeerURLs: actorURLs[:1]})
 		c.FoundAgain(1)
 	}},
-	"a cluster restored with a new token": {voters: 1, person: true, set: func(c *clustertest.Cluster) {
-		c.Host(ours[0]).SetData(0xbad, 0xbad2)
+	"a cluster restored with a new token": {voters: 1, needsOperator: true, set: func(c *clustertest.Cluster) {
+		c.Host(actorURLs[0]).SetData(0xbad, 0xbad2)
 	}},
-	"three voters, and this host's voter has founded a second cluster": {voters: 3, person: true, set: func(c *clustertest.Cluster) {
-		c.Wipe(runs(c, cluster.Member{Name: "new0", PeerURLs: ours[:1]}))
-		c.Stranger(ours[0])
+	"three voters, and this host's voter has founded a second cluster": {voters: 3, needsOperator: true, set: func(c *clustertest.Cluster) {
+		c.Wipe(addRunning(c, cluster.Member{Name: "new0", PeerURLs: actorURLs[:1]}))
+		c.Stranger(actorURLs[0])
 	}},
-	"one voter, and ours that never ran": {voters: 1, down: true, set: func(c *clustertest.Cluster) {
-		c.AddRaw(cluster.Member{PeerURLs: ours[:1]})
+	"one voter, and own voter that never ran": {voters: 1, down: true, set: func(c *clustertest.Cluster) {
+		c.AddRaw(cluster.Member{PeerURLs: actorURLs[:1]})
 	}},
 }
 
 // exchanged adds two voters and stops them, each at the address of the other.
 func exchanged(c *clustertest.Cluster) {
-	runs(c, cluster.Member{Name: "new0", PeerURLs: ours[1:2]})
-	runs(c, cluster.Member{Name: "new1", PeerURLs: ours[:1]})
-	c.Host(ours[0]).SwapData(c.Host(ours[1]))
+	addRunning(c, cluster.Member{Name: "new0", PeerURLs: actorURLs[1:2]})
+	addRunning(c, cluster.Member{Name: "new1", PeerURLs: actorURLs[:1]})
+	c.Host(actorURLs[0]).SwapData(c.Host(actorURLs[1]))
 }
 
-// runs adds a member that has run for a while.
-func runs(c *clustertest.Cluster, m cluster.Member) cluster.ID {
+// addRunning adds a member that has run for a while.
+func addRunning(c *clustertest.Cluster, m cluster.Member) cluster.ID {
 	id := c.AddRaw(m)
 	c.Restart(id)
 	time.Sleep(10 * time.Second)
@@ -141,7 +141,7 @@ func runs(c *clustertest.Cluster, m cluster.Member) cluster.ID {
 
 func begin(name string) *clustertest.Cluster {
 	s := starts[name]
-	c := clustertest.New(first[:s.voters]...)
+	c := clustertest.New(initialURLs[:s.voters]...)
 	if s.set != nil {
 		s.set(c)
 	}

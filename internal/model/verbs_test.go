@@ -28,11 +28,11 @@ const replaces = "replace"
 
 // verbs are the operations of actors.
 var verbs = []verb{
-	{"join", nil, join, votes},
+	{"join", nil, join, joinComplete},
 	{"join by steps", nil, joining(func(ctx context.Context, p *process, j *learner.LearnerJoiner, m member.Memory) (member.StepResult, error) {
 		return j.Step(ctx, p.actor.url, m)
-	}), votes},
-	{"add, then join", nil, addThenJoin, votes},
+	}), joinComplete},
+	{"add, then join", nil, addThenJoin, joinComplete},
 	{"promote", aLearner, func(ctx context.Context, p *process) error {
 		_, err := learner.Promote(ctx, link{p}, p.actor.id, p.config())
 		return err
@@ -40,7 +40,7 @@ var verbs = []verb{
 	{"promote by steps", aLearner, stepping(func(ctx context.Context, p *process, m member.Memory) (member.StepResult, error) {
 		return learner.PromoteStep(ctx, link{p}, p.actor.id, p.config(), m)
 	}), promoted},
-	{"promoter", noMember, tend, tended},
+	{"promoter", noMember, runPromoter, allPromoted},
 	{"remove", aVoter, func(ctx context.Context, p *process) error {
 		return member.Remove(ctx, link{p}, p.actor.id, p.config())
 	}, gone},
@@ -77,7 +77,7 @@ func join(ctx context.Context, p *process) error {
 	}
 	r, err := j.Join(ctx, p.actor.url)
 	if err == nil && r.Member.Learner {
-		p.st.violated("a success without a vote: %v", r.Member)
+		p.st.violated("Join succeeded, but the member is still a learner: %v", r.Member)
 	}
 	return err
 }
@@ -121,7 +121,7 @@ func stepping(next step) func(context.Context, *process) error {
 			memory = s.Memory
 			select {
 			case <-ctx.Done():
-				return nil // nothing is said
+				return nil // no step has failed
 			case <-time.After(max(s.After, time.Since(began)/20)):
 			}
 		}
@@ -139,30 +139,30 @@ func joining(next func(context.Context, *process, *learner.LearnerJoiner, member
 	})
 }
 
-// tending is how long a promoter runs unless it is killed.
-const tending = 40 * time.Second
+// promoterRunTime is how long a promoter runs unless it is killed.
+const promoterRunTime = 40 * time.Second
 
-func tend(ctx context.Context, p *process) error {
+func runPromoter(ctx context.Context, p *process) error {
 	t, err := learner.NewPromoter(link{p}, 2*time.Second, p.config())
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, tending)
+	ctx, cancel := context.WithTimeout(ctx, promoterRunTime)
 	defer cancel()
 	if err := t.Run(ctx); ctx.Err() == nil {
-		p.st.violated("%s has ended before its time: %v", p.lane, err)
+		p.st.violated("%s returned before its context ended: %v", p.lane, err)
 	}
 	return nil
 }
 
-// tended reports whether all running learners have been promoted.
-func tended(a *actor, _ error) bool {
+// allPromoted reports whether all running learners have been promoted.
+func allPromoted(a *actor, _ error) bool {
 	return !slices.ContainsFunc(a.st.cluster.Members(), func(m cluster.Member) bool { return m.Learner && a.st.cluster.HostOf(m.ID).Running() })
 }
 
-// votes reports whether a join is complete: the server runs as a voter, and the host's former
+// joinComplete reports whether a join is complete: the server runs as a voter, and the host's former
 // entries are removed.
-func votes(a *actor, err error) bool {
+func joinComplete(a *actor, err error) bool {
 	m, listed := a.st.at(a.url)
 	data, _ := a.host.Inspect(context.Background())
 	left := slices.ContainsFunc(a.former, func(id cluster.ID) bool {
@@ -177,9 +177,9 @@ func votes(a *actor, err error) bool {
 // the replacement. An operator must then remove the old member.
 func replaced(a *actor, err error) bool {
 	if _, listed := a.st.cluster.Member(a.old); listed {
-		return errors.Is(err, member.ErrQuorumAtRisk) && votes(a, nil)
+		return errors.Is(err, member.ErrQuorumAtRisk) && joinComplete(a, nil)
 	}
-	return votes(a, err)
+	return joinComplete(a, err)
 }
 
 // promoted reports whether a promotion is complete, or impossible because the member is down or

@@ -21,7 +21,7 @@ func TestEveryReasonIsUniqueAndHasRetryAndHint(t *testing.T) {
 		assert.Contains(t, []reason.Retry{reason.Again, reason.Person, reason.Caller}, row.Retry, row.Word)
 		assert.NotEmpty(t, row.Hint, row.Word)
 		assert.False(t, words[row.Word], "two rows for %s", row.Word)
-		assert.False(t, texts[row.Err.Error()], "%s says what another says", row.Word)
+		assert.False(t, texts[row.Err.Error()], "%s has the same text as another reason", row.Word)
 		words[row.Word], texts[row.Err.Error()] = true, true
 		for _, other := range reason.All() {
 			assert.Equal(t, row.Word == other.Word, errors.Is(row.Err, other.Err), "%s is %s", row.Word, other.Word)
@@ -32,11 +32,11 @@ func TestEveryReasonIsUniqueAndHasRetryAndHint(t *testing.T) {
 func TestEachReasonIsFoundHoweverItIsWrapped(t *testing.T) {
 	for _, row := range reason.All() {
 		for how, err := range map[string]error{
-			"bare":             row.Err,
-			"with particulars": reason.Of(row.Err, "voter 2"),
-			"wrapped":          fmt.Errorf("asked the leader: %w", reason.Because(row.Err, errors.New("EOF"))),
-			"joined":           errors.Join(errors.New("EOF"), row.Err),
-			"told":             reason.Tell(row.Err),
+			"bare":              row.Err,
+			"with details":      reason.Of(row.Err, "voter 2"),
+			"wrapped":           fmt.Errorf("asked the leader: %w", reason.Because(row.Err, errors.New("EOF"))),
+			"joined":            errors.Join(errors.New("EOF"), row.Err),
+			"converted by Tell": reason.Tell(row.Err),
 		} {
 			assert.Equal(t, row.Word, reason.WordOf(err), "%s, %s", row.Word, how)
 			assert.Equal(t, row.Hint, reason.Hint(err), "%s, %s", row.Word, how)
@@ -50,18 +50,18 @@ func TestWordOfPrefersOutermostReasonOverContextError(t *testing.T) {
 		err  error
 		want reason.Word
 	}{
-		"none":                       {nil, ""},
-		"nobody's":                   {errors.New("EOF"), "Unknown"},
-		"a wrong argument":           {fmt.Errorf("x: %w", reason.Input("name", "", "must not be empty")), "BadInput"},
-		"the outermost":              {reason.Because(reason.ErrUnreachable, reason.ErrTLS), "Unreachable"},
-		"a deadline":                 {fmt.Errorf("list: %w", context.DeadlineExceeded), "DeadlineExceeded"},
-		"a reason behind a deadline": {fmt.Errorf("%w, while waiting: %w", context.DeadlineExceeded, reason.ErrNoQuorum), "NoQuorum"},
-		"the caller gave up":         {context.Canceled, "Canceled"},
+		"nil":                    {nil, ""},
+		"error without a reason": {errors.New("EOF"), "Unknown"},
+		"invalid argument":       {fmt.Errorf("x: %w", reason.Input("name", "", "must not be empty")), "BadInput"},
+		"nested reasons":         {reason.Because(reason.ErrUnreachable, reason.ErrTLS), "Unreachable"},
+		"a deadline":             {fmt.Errorf("list: %w", context.DeadlineExceeded), "DeadlineExceeded"},
+		"deadline and reason":    {fmt.Errorf("%w, while waiting: %w", context.DeadlineExceeded, reason.ErrNoQuorum), "NoQuorum"},
+		"context cancelled":      {context.Canceled, "Canceled"},
 	} {
 		t.Run(name, func(t *testing.T) { assert.Equal(t, tc.want, reason.WordOf(tc.err)) })
 	}
 	assert.Empty(t, reason.Hint(nil))
-	assert.NotEmpty(t, reason.Hint(errors.New("EOF")), "no error ends without a hint")
+	assert.NotEmpty(t, reason.Hint(errors.New("EOF")), "every error must have a hint")
 }
 
 // A program that checks Retry before it checks the error must not loop.

@@ -26,15 +26,15 @@ var ErrDamaged = errors.New("the state file is damaged")
 //
 // Save fails on Windows, because files cannot be replaced atomically there.
 //
-// Found in package manifest can use a File to check for a pending join.
+// The method manifest.Spec.Found can use a File to check for a pending join.
 type File struct {
 	Path string
 }
 
 var _ member.State = File{}
 
-// largest limits the bytes read. A valid file has a few hundred.
-const largest = 1 << 20
+// maxFileSize limits the bytes read. A valid file has a few hundred.
+const maxFileSize = 1 << 20
 
 // Load implements [member.State]. It returns [ErrDamaged] if the file exists but its content is
 // invalid.
@@ -53,43 +53,43 @@ func (f File) Load(ctx context.Context) (member.Intent, error) {
 	if err != nil {
 		return member.Intent{}, err
 	}
-	raw, err := io.ReadAll(io.LimitReader(file, largest))
+	raw, err := io.ReadAll(io.LimitReader(file, maxFileSize))
 	if err := errors.Join(err, file.Close()); err != nil {
 		return member.Intent{}, err
 	}
-	n, err := parse(raw)
+	intent, err := parse(raw)
 	if err != nil {
 		return member.Intent{}, fmt.Errorf("%w: %s: %w", ErrDamaged, f.Path, err)
 	}
-	return n, nil
+	return intent, nil
 }
 
 // parse accepts only what Save can have written, so it rejects a partial file.
 func parse(raw []byte) (member.Intent, error) {
-	var n member.Intent
+	var intent member.Intent
 	d := json.NewDecoder(bytes.NewReader(raw))
 	d.DisallowUnknownFields()
-	if err := d.Decode(&n); err != nil {
+	if err := d.Decode(&intent); err != nil {
 		return member.Intent{}, err
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
-		return member.Intent{}, errors.New("more follows the note")
+		return member.Intent{}, errors.New("unexpected data after the JSON object")
 	}
-	if n.None() || n.ClusterID == 0 || len(n.PeerURLs) == 0 || n.At.IsZero() {
-		return member.Intent{}, errors.New("the note is not whole")
+	if intent.None() || intent.ClusterID == 0 || len(intent.PeerURLs) == 0 || intent.At.IsZero() {
+		return member.Intent{}, errors.New("the action, cluster ID, peer URLs or time is missing")
 	}
-	return n, nil
+	return intent, nil
 }
 
 // Save implements [member.State].
-func (f File) Save(ctx context.Context, n member.Intent) error {
+func (f File) Save(ctx context.Context, intent member.Intent) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if n.None() {
+	if intent.None() {
 		return atomicfile.Remove(f.Path)
 	}
-	raw, err := json.MarshalIndent(n, "", "  ")
+	raw, err := json.MarshalIndent(intent, "", "  ")
 	if err != nil {
 		return err
 	}
@@ -99,6 +99,6 @@ func (f File) Save(ctx context.Context, n member.Intent) error {
 
 // Pending reports whether a join is unfinished. It returns an error if the file is unreadable.
 func (f File) Pending(ctx context.Context) (bool, error) {
-	n, err := f.Load(ctx)
-	return !n.None(), err
+	intent, err := f.Load(ctx)
+	return !intent.None(), err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
@@ -16,12 +17,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-var note = member.Intent{Do: member.DoAddLearner, At: time.Date(2026, 12, 1, 5, 0, 0, 0, time.UTC), Name: "cp-2", PeerURLs: []string{"https://10.0.0.2:2380"},
+var savedIntent = member.Intent{Do: member.DoAddLearner, At: time.Date(2026, 12, 1, 5, 0, 0, 0, time.UTC), Name: "cp-2", PeerURLs: []string{"https://10.0.0.2:2380"},
 	ClusterID: 0xc1, Before: []cluster.ID{1, 2, 0xfd422379fda50e48}}
 
 func TestFileKeepsWhatWasSavedLast(t *testing.T) {
 	ctx, f := t.Context(), File{filepath.Join(t.TempDir(), "join.json")}
-	for _, want := range []member.Intent{{}, note, {}, note, {Do: member.DoPromote, At: note.At, Name: "cp-2", PeerURLs: note.PeerURLs, ClusterID: 0xc1, MemberID: 7, Added: true, Started: true}} {
+	for _, want := range []member.Intent{{}, savedIntent, {}, savedIntent, {Do: member.DoPromote, At: savedIntent.At, Name: "cp-2", PeerURLs: savedIntent.PeerURLs, ClusterID: 0xc1, MemberID: 7, Added: true, Started: true}} {
 		require.NoError(t, f.Save(ctx, want))
 		got, err := f.Load(ctx)
 		require.NoError(t, err)
@@ -35,19 +36,19 @@ func TestFileKeepsWhatWasSavedLast(t *testing.T) {
 	assert.Equal(t, os.FileMode(0o600), info.Mode().Perm())
 	entries, err := os.ReadDir(filepath.Dir(f.Path))
 	require.NoError(t, err)
-	assert.Len(t, entries, 1, "nothing is left beside it")
+	assert.Len(t, entries, 1, "no temporary file may remain")
 }
 
 // The file is truncated, has trailing data or has another format. Saving or clearing repairs it.
 func TestLoadAndPendingRejectDamagedFile(t *testing.T) {
 	ctx, f := t.Context(), File{filepath.Join(t.TempDir(), "join.json")}
-	require.NoError(t, f.Save(ctx, note))
+	require.NoError(t, f.Save(ctx, savedIntent))
 	whole, err := os.ReadFile(f.Path)
 	require.NoError(t, err)
-	damaged := map[string][]byte{"twice": append(append([]byte{}, whole...), whole...), "empty object": []byte("{}"), "zeros": make([]byte, 300),
-		"of another program": []byte(`{"do":"add learner","version":3}`), "without a cluster": []byte(`{"do":"add learner","at":"2026-12-01T05:00:00Z","peerURLs":["http://a:1"],"clusterID":"0"}`)}
+	damaged := map[string][]byte{"two objects": append(append([]byte{}, whole...), whole...), "empty object": []byte("{}"), "zeros": make([]byte, 300),
+		"unknown field": []byte(`{"do":"add learner","version":3}`), "no cluster ID": []byte(`{"do":"add learner","at":"2026-12-01T05:00:00Z","peerURLs":["http://a:1"],"clusterID":"0"}`)}
 	for n := range len(whole) - 2 {
-		damaged["the first bytes "+string(rune('a'+n%26))+string(rune('a'+n/26))] = whole[:n]
+		damaged["truncated to length "+strconv.Itoa(n)] = whole[:n]
 	}
 	for name, raw := range damaged {
 		require.NoError(t, os.WriteFile(f.Path, raw, 0o600))
@@ -58,10 +59,10 @@ func TestLoadAndPendingRejectDamagedFile(t *testing.T) {
 		require.Error(t, err, name)
 		assert.False(t, pending)
 	}
-	require.NoError(t, f.Save(ctx, note))
+	require.NoError(t, f.Save(ctx, savedIntent))
 	n, err := f.Load(ctx)
 	require.NoError(t, err)
-	assert.Equal(t, note, n)
+	assert.Equal(t, savedIntent, n)
 	require.NoError(t, os.WriteFile(f.Path, whole[:10], 0o600))
 	require.NoError(t, f.Save(ctx, member.Intent{}))
 	pending, err := f.Pending(ctx)
@@ -77,9 +78,9 @@ func TestFileRejectsSymlinkMissingDirectoryAndEndedContext(t *testing.T) {
 	require.NoError(t, os.Symlink(other, link.Path))
 	_, err := link.Load(t.Context())
 	require.ErrorIs(t, err, atomicfile.ErrLink)
-	require.ErrorIs(t, link.Save(t.Context(), note), atomicfile.ErrLink)
+	require.ErrorIs(t, link.Save(t.Context(), savedIntent), atomicfile.ErrLink)
 	require.ErrorIs(t, link.Save(t.Context(), member.Intent{}), atomicfile.ErrLink)
-	require.Error(t, File{filepath.Join(dir, "no such directory", "f")}.Save(t.Context(), note))
+	require.Error(t, File{filepath.Join(dir, "no such directory", "f")}.Save(t.Context(), savedIntent))
 	kept, err := os.ReadFile(other)
 	require.NoError(t, err)
 	assert.Equal(t, "precious", string(kept))
@@ -88,14 +89,14 @@ func TestFileRejectsSymlinkMissingDirectoryAndEndedContext(t *testing.T) {
 	cancel()
 	_, err = File{other}.Load(ended)
 	require.ErrorIs(t, err, context.Canceled)
-	require.ErrorIs(t, File{other}.Save(ended, note), context.Canceled)
+	require.ErrorIs(t, File{other}.Save(ended, savedIntent), context.Canceled)
 }
 
 func TestFoundFailsIfStateIsPendingOrDamaged(t *testing.T) {
 	f := File{filepath.Join(t.TempDir(), "join.json")}
 	spec := manifest.Spec{DataDir: t.TempDir()}
 	founding := manifest.Founding{Name: "cp-1", PeerURLs: []string{"http://10.0.0.1:2380"}, Pending: f}
-	require.NoError(t, f.Save(t.Context(), note))
+	require.NoError(t, f.Save(t.Context(), savedIntent))
 	_, _, err := spec.Found(t.Context(), founding)
 	require.ErrorIs(t, err, manifest.ErrJoinPending)
 	require.NoError(t, os.WriteFile(f.Path, []byte("?"), 0o600))

@@ -11,18 +11,18 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// sites runs s without faults and returns each call with each applicable fault. For frequent
-// operations it includes only the first calls.
-func (s schedule) sites(t *testing.T) (all []mishap) {
+// possibleFaults runs s without faults and returns each call with each applicable fault. For
+// frequent operations it includes only the first calls.
+func (s schedule) possibleFaults(t *testing.T) (all []failure) {
 	t.Helper()
-	r := s.play(t, false)
-	require.Empty(t, r.wrong, s)
+	r := s.run(t, false)
+	require.Empty(t, r.violations, s)
 	for actor, called := range r.called {
 		for _, op := range keys(called) {
 			for nth := 1; nth <= min(called[op], 3); nth++ {
 				for _, what := range keys(faults) {
-					if meets(clustertest.Op(op), what) {
-						all = append(all, mishap{actor: actor, op: clustertest.Op(op), nth: nth, what: what})
+					if faultApplies(clustertest.Op(op), what) {
+						all = append(all, failure{actor: actor, op: clustertest.Op(op), nth: nth, what: what})
 					}
 				}
 			}
@@ -31,24 +31,24 @@ func (s schedule) sites(t *testing.T) (all []mishap) {
 	return all
 }
 
-// playSome runs all schedules in a full run, and otherwise a repeatable sample.
-func (all *total) playSome(t *testing.T, schedules []schedule) {
+// runSample runs all schedules in a full run, and otherwise a repeatable sample.
+func (all *total) runSample(t *testing.T, schedules []schedule) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(4, uint64(len(schedules))))
 	for i := range schedules {
 		schedules[i].seed = uint64(i + 1)
 	}
 	possible := len(schedules)
-	all.playEach(t, slices.DeleteFunc(schedules, func(schedule) bool { return all.n < whole && r.IntN(possible) >= all.n/3 }))
-	t.Logf("of %d possible ones", possible)
+	all.runEach(t, slices.DeleteFunc(schedules, func(schedule) bool { return all.n < fullRun && r.IntN(possible) >= all.n/3 }))
+	t.Logf("%d schedules are possible", possible)
 }
 
-// Every verb runs from every start with a fault at some call. A join from any start, and every verb
-// from its usual start, get each fault at each call in a full run. Otherwise a quarter of the calls
-// get one random fault.
+// A full run tests every operation from every initial state with random faults. It injects each
+// fault at each call for all joins, and for other operations in their usual initial state.
+// The default run tests a random sample.
 func TestAnyFaultAtAnyCallIsSurvived(t *testing.T) {
 	all := newTotal(t)
-	all.playEach(t, anyFault(t, all.n >= whole))
+	all.runEach(t, anyFault(t, all.n >= fullRun))
 }
 
 func anyFault(t *testing.T, each bool) (schedules []schedule) {
@@ -59,22 +59,22 @@ func anyFault(t *testing.T, each bool) (schedules []schedule) {
 			if starts[start].moved > 0 && !strings.Contains(verb.name, "join") {
 				continue // the other verbs need the quorum that only a join restores
 			}
-			s := alone(start, verb.name)
-			sites := s.sites(t)
+			s := singleActor(start, verb.name)
+			possibleFaults := s.possibleFaults(t)
 			switch usual := verb.name == "join" || start == verb.usual(); {
-			case len(sites) == 0: // refused before the first request
+			case len(possibleFaults) == 0: // refused before the first request
 			case !usual && each:
-				sites = []mishap{sites[r.IntN(len(sites))], sites[r.IntN(len(sites))]}
+				possibleFaults = []failure{possibleFaults[r.IntN(len(possibleFaults))], possibleFaults[r.IntN(len(possibleFaults))]}
 			case !usual:
-				sites = []mishap{sites[r.IntN(len(sites))]}
+				possibleFaults = []failure{possibleFaults[r.IntN(len(possibleFaults))]}
 			case !each:
-				sites = oneForEach(r, sites)
+				possibleFaults = oneForEach(r, possibleFaults)
 			}
-			for _, m := range sites {
+			for _, m := range possibleFaults {
 				if !each && r.IntN(4) != 0 {
 					continue
 				}
-				s.mishaps, s.seed = []mishap{m}, uint64(len(schedules)+1)
+				s.failures, s.seed = []failure{m}, uint64(len(schedules)+1)
 				schedules = append(schedules, s)
 			}
 		}
@@ -82,40 +82,40 @@ func anyFault(t *testing.T, each bool) (schedules []schedule) {
 	return schedules
 }
 
-// usual is a start from which a verb has something to do.
+// usual returns an initial state in which the operation has work to do.
 func (v verb) usual() string {
 	if v.name == "promoter" || strings.HasPrefix(v.name, "promote") || strings.HasPrefix(v.name, "abort") {
-		return "three voters and our learner that runs"
+		return "three voters and own learner that runs"
 	}
 	return "three voters"
 }
 
 // oneForEach draws one of the faults of each operation's first call.
-func oneForEach(r *rand.Rand, sites []mishap) (drawn []mishap) {
-	byOp := map[string][]mishap{}
-	for _, m := range sites {
+func oneForEach(r *rand.Rand, possibleFaults []failure) (sample []failure) {
+	byOp := map[string][]failure{}
+	for _, m := range possibleFaults {
 		if m.nth == 1 {
 			byOp[string(m.op)] = append(byOp[string(m.op)], m)
 		}
 	}
 	for _, op := range keys(byOp) {
-		drawn = append(drawn, byOp[op][r.IntN(len(byOp[op]))])
+		sample = append(sample, byOp[op][r.IntN(len(byOp[op]))])
 	}
-	return drawn
+	return sample
 }
 
 // A join and a replacement, of one and of three voters, with any two faults at any calls.
-func TestAnyTwoFaultsAreSurvived(t *testing.T) { newTotal(t).playSome(t, anyTwoFaults(t)) }
+func TestAnyTwoFaultsAreSurvived(t *testing.T) { newTotal(t).runSample(t, anyTwoFaults(t)) }
 
 func anyTwoFaults(t *testing.T) (schedules []schedule) {
 	t.Helper()
 	for _, start := range []string{"one voter", "three voters"} {
 		for _, verb := range []string{"join", replaces} {
-			s := alone(start, verb)
-			single := slices.DeleteFunc(s.sites(t), func(m mishap) bool { return m.nth > 1 })
+			s := singleActor(start, verb)
+			single := slices.DeleteFunc(s.possibleFaults(t), func(m failure) bool { return m.nth > 1 })
 			for i, x := range single {
 				for _, y := range single[i:] {
-					s.mishaps = []mishap{x, y}
+					s.failures = []failure{x, y}
 					schedules = append(schedules, s.possible())
 				}
 			}
@@ -125,7 +125,7 @@ func anyTwoFaults(t *testing.T) (schedules []schedule) {
 }
 
 // Two actors at once, on two hosts or on one, with a fault at any call of either.
-func TestTwoActorsAreSurvived(t *testing.T) { newTotal(t).playSome(t, twoActors(t)) }
+func TestTwoActorsAreSurvived(t *testing.T) { newTotal(t).runSample(t, twoActors(t)) }
 
 func twoActors(t *testing.T) (schedules []schedule) {
 	t.Helper()
@@ -135,14 +135,14 @@ func twoActors(t *testing.T) (schedules []schedule) {
 		{"three voters", "join by steps", "abort"},
 		{"three voters", replaces, replaces},
 		{"three voters", "join", "promoter"},
-		{"three voters and our learner that runs", "promoter", "abort"},
-		{"three voters and our learner that runs", "promoter", "promoter"},
+		{"three voters and own learner that runs", "promoter", "abort"},
+		{"three voters and own learner that runs", "promoter", "promoter"},
 	} {
 		for _, urls := range [][]int{{0, 1}, {0, 0}} {
-			s := alone(pair.start, pair.one)
+			s := singleActor(pair.start, pair.one)
 			s.verbs, s.urls = []string{pair.one, pair.other}, urls
-			for _, m := range s.sites(t) {
-				s.mishaps = []mishap{m}
+			for _, m := range s.possibleFaults(t) {
+				s.failures = []failure{m}
 				schedules = append(schedules, s)
 			}
 		}

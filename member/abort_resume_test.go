@@ -18,13 +18,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// aborts are Abort, and AbortStep with lost memory.
+// aborts has both ways to abort a join. The AbortStep loop loses its Memory after the removal.
 var aborts = map[string]func(context.Context, *learner.LearnerJoiner) error{
-	"in one call": func(ctx context.Context, j *learner.LearnerJoiner) error { return j.Abort(ctx, newMember) },
-	"by steps": func(ctx context.Context, j *learner.LearnerJoiner) error {
+	"Abort": func(ctx context.Context, j *learner.LearnerJoiner) error { return j.Abort(ctx, newPeerURL) },
+	"AbortStep": func(ctx context.Context, j *learner.LearnerJoiner) error {
 		var memory member.Memory
 		for i := 0; ; i++ {
-			r, err := j.AbortStep(ctx, newMember, memory)
+			r, err := j.AbortStep(ctx, newPeerURL, memory)
 			if err != nil || r.Did == member.DoDone {
 				return err
 			}
@@ -36,13 +36,13 @@ var aborts = map[string]func(context.Context, *learner.LearnerJoiner) error{
 	},
 }
 
-// aLearnerOfOurs returns a cluster with a running learner, and the learner's host.
-func aLearnerOfOurs() (*clustertest.Cluster, *clustertest.Host) {
+// clusterWithLearner returns a cluster with a running learner, and the learner's host.
+func clusterWithLearner() (*clustertest.Cluster, *clustertest.Host) {
 	fake := clusterOf(3)
-	fake.AddRaw(cluster.Member{ID: 44, Name: "new", PeerURLs: []string{newMember}, Learner: true})
+	fake.AddRaw(cluster.Member{ID: 44, Name: "new", PeerURLs: []string{newPeerURL}, Learner: true})
 	fake.Restart(44)
 	time.Sleep(10 * time.Second)
-	return fake, fake.Host(newMember)
+	return fake, fake.Host(newPeerURL)
 }
 
 // A crash or hook error interrupts Abort after the removal. The next Abort identifies the server by
@@ -52,25 +52,25 @@ func TestAbortFinishesInterruptedAbort(t *testing.T) {
 		for _, point := range []string{"remove 1 after", "stop 1 before", "stop 1 after"} {
 			t.Run(form+", killed at "+point, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					fake, host := aLearnerOfOurs()
+					fake, host := clusterWithLearner()
 					var err error
 					for _, d := range []*crashPoint{{at: point}, {}} {
-						died := d.plays(t.Context(), func(ctx context.Context) {
+						died := d.run(t.Context(), func(ctx context.Context) {
 							var j *learner.LearnerJoiner
-							if j, err = d.joiner(fake, nil, newMember); err == nil {
+							if j, err = d.joiner(fake, nil, newPeerURL); err == nil {
 								err = abort(ctx, j)
 							}
 						})
 						require.Equal(t, d.at != "", died)
 					}
 					require.NoError(t, err)
-					nothingIsLeft(t, fake, host)
+					assertAborted(t, fake, host)
 				})
 			})
 		}
-		t.Run(form+", the hook fails", func(t *testing.T) {
+		t.Run(form+", the Stop hook fails", func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				fake, host := aLearnerOfOurs()
+				fake, host := clusterWithLearner()
 				stops := 0
 				j, err := learner.NewJoiner(fake, "new", member.Config{DataDir: host, Stop: func(ctx context.Context) error {
 					if stops++; stops == 1 {
@@ -82,21 +82,21 @@ func TestAbortFinishesInterruptedAbort(t *testing.T) {
 				require.ErrorIs(t, abort(t.Context(), j), member.ErrHook)
 				require.NoError(t, abort(t.Context(), j))
 				assert.Equal(t, 2, stops)
-				nothingIsLeft(t, fake, host)
+				assertAborted(t, fake, host)
 			})
 		})
 	}
 }
 
-func nothingIsLeft(t *testing.T, fake *clustertest.Cluster, host *clustertest.Host) {
+func assertAborted(t *testing.T, fake *clustertest.Cluster, host *clustertest.Host) {
 	t.Helper()
-	_, listed := ours(fake)
+	_, listed := findNewMember(fake)
 	assert.False(t, listed)
 	assert.False(t, host.Running())
 	assert.Positive(t, fake.Count(clustertest.OpStop))
 	data, err := host.Inspect(t.Context())
 	require.NoError(t, err)
-	assert.Equal(t, cluster.DataEmpty, data.Kind, "its data is moved aside")
+	assert.Equal(t, cluster.DataEmpty, data.Kind, "the data must be archived")
 }
 
 // A server may be stopped only if its data belongs to a removed member, because the URL, endpoints
@@ -104,15 +104,15 @@ func nothingIsLeft(t *testing.T, fake *clustertest.Cluster, host *clustertest.Ho
 func TestAbortWithoutEntryKeepsUnrelatedServerAndData(t *testing.T) {
 	for form, abort := range aborts {
 		for name, set := range map[string]func(*clustertest.Host){
-			"a member elsewhere":      func(h *clustertest.Host) { h.SetData(clustertest.ClusterID, 3) },
-			"of another cluster":      func(h *clustertest.Host) { h.SetData(0xbad, 77) },
-			"what nobody can read":    func(h *clustertest.Host) { h.Damage("bad magic") },
-			"nothing, as far as seen": func(*clustertest.Host) {},
+			"data of another member":  func(h *clustertest.Host) { h.SetData(clustertest.ClusterID, 3) },
+			"data of another cluster": func(h *clustertest.Host) { h.SetData(0xbad, 77) },
+			"damaged data":            func(h *clustertest.Host) { h.Damage("bad magic") },
+			"no data":                 func(*clustertest.Host) {},
 		} {
 			t.Run(form+", the directory holds "+name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					fake := clusterOf(3)
-					host := fake.Host(newMember)
+					host := fake.Host(newPeerURL)
 					set(host)
 					j, err := learner.NewJoiner(fake, "new", member.Config{DataDir: host, Stop: host.Stop})
 					require.NoError(t, err)
@@ -129,22 +129,22 @@ func TestAbortWithoutEntryKeepsUnrelatedServerAndData(t *testing.T) {
 // ErrNoMember.
 func TestLeaveFinishesInterruptedLeave(t *testing.T) {
 	for _, point := range []string{"move-leader 1 after", "remove 1 before", "remove 1 after", "stop 1 before", "stop 1 after"} {
-		for _, seen := range []bool{true, false} {
-			t.Run(fmt.Sprintf("killed at %s, its data can be seen %t", point, seen), func(t *testing.T) {
+		for _, withDataDir := range []bool{true, false} {
+			t.Run(fmt.Sprintf("killed at %s, DataDir set: %t", point, withDataDir), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					fake := clusterOf(3)
 					host := fake.HostOf(1)
 					var err error
 					for _, d := range []*crashPoint{{at: point}, {}} {
 						config := member.Config{Stop: d.hook("stop", host.Stop)}
-						if seen {
+						if withDataDir {
 							config.DataDir = host
 						}
-						died := d.plays(t.Context(), func(ctx context.Context) { err = member.Leave(ctx, crashingClient{fake, d}, 1, config) })
+						died := d.run(t.Context(), func(ctx context.Context) { err = member.Leave(ctx, crashingClient{fake, d}, 1, config) })
 						require.Equal(t, d.at != "", died)
 					}
 					assert.Len(t, fake.Members(), 2)
-					if removed := !strings.HasPrefix(point, "move") && point != "remove 1 before"; removed && !seen {
+					if removed := !strings.HasPrefix(point, "move") && point != "remove 1 before"; removed && !withDataDir {
 						require.ErrorIs(t, err, member.ErrNoMember)
 						return
 					}
