@@ -19,7 +19,7 @@ const (
 type buffer struct {
 	data    []byte
 	splices []splice
-	subject found // the setting being changed, for messages
+	subject fileSetting // the setting being changed, for messages
 	err     error
 }
 

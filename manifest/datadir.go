@@ -53,17 +53,17 @@ func (d DataDir) Inspect(ctx context.Context) (cluster.DataInfo, error) {
 	if d.Dir == "" {
 		return cluster.DataInfo{}, errors.New("inspect data directory: DataDir.Dir is not set")
 	}
-	return d.look(), nil
+	return d.inspect(), nil
 }
 
-func (d DataDir) look() cluster.DataInfo {
-	switch found, err := wal.Exist(d.walDir()); {
+func (d DataDir) inspect() cluster.DataInfo {
+	switch exists, err := wal.Exist(d.walDir()); {
 	case err != nil:
 		return damaged(err)
-	case found:
+	case exists:
 		return d.inspectLog()
 	default:
-		return d.withoutLog()
+		return d.inspectWithoutLog()
 	}
 }
 
@@ -86,27 +86,27 @@ func (d DataDir) inspectLog() cluster.DataInfo {
 	}
 }
 
-// withoutLog inspects a directory that has no write-ahead log.
-func (d DataDir) withoutLog() cluster.DataInfo {
+// inspectWithoutLog inspects a directory that has no write-ahead log.
+func (d DataDir) inspectWithoutLog() cluster.DataInfo {
 	switch used, err := usedDatabase(d.database()); {
 	case err != nil:
 		return damaged(err)
 	case used:
-		return d.lostLog(d.database())
+		return d.missingLog(d.database())
 	}
 	switch snapshot, err := hasSnapshot(d.snapDir()); {
 	case err != nil:
 		return damaged(err)
 	case snapshot:
-		return d.lostLog(d.snapDir())
+		return d.missingLog(d.snapDir())
 	}
 	return cluster.DataInfo{Kind: cluster.DataEmpty}
 }
 
-func (d DataDir) lostLog(data string) cluster.DataInfo {
+func (d DataDir) missingLog(data string) cluster.DataInfo {
 	return damaged(errors.New(data + " holds data, but there is no write-ahead log in " + d.walDir() +
-		": etcd would start over it as a new member and serve it as the cluster's; " +
-		"if the log is elsewhere, set WALDir, else move the data away"))
+		": etcd would start as a new member and serve this old data. " +
+		"Next: set WALDir if the log is elsewhere, otherwise move the data away"))
 }
 
 func damaged(err error) cluster.DataInfo {

@@ -56,14 +56,14 @@ func (d DataDir) archive(ctx context.Context) error {
 	}
 	stamp := time.Now().UTC().Format("20060102T150405Z")
 	for _, path := range parts {
-		if err := moveAside(path, stamp); err != nil {
+		if err := renameToArchive(path, stamp); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// parts are the directories to move, in that order.
+// parts returns the directories to archive, in the order in which they are renamed.
 func (d DataDir) parts() []string {
 	if d.WALDir == "" || within(d.walDir(), d.memberDir()) {
 		return []string{d.memberDir()}
@@ -76,7 +76,7 @@ func within(path, dir string) bool {
 	return err == nil && rel != ".." && !strings.HasPrefix(rel, ".."+string(filepath.Separator))
 }
 
-var errLink = errors.New("it is a symbolic link, and a renamed link would not be what etcd makes anew: move it by hand")
+var errLink = errors.New("it is a symbolic link, which etcd would recreate as a plain directory. Next: move the data by hand")
 
 func refuseLink(path string) error {
 	info, err := os.Lstat(path)
@@ -89,8 +89,8 @@ func refuseLink(path string) error {
 	return err
 }
 
-// moveAside renames path, durably. A path that is missing has been moved before.
-func moveAside(path, stamp string) error {
+// renameToArchive renames path and syncs its directory. A missing path counts as already archived.
+func renameToArchive(path, stamp string) error {
 	to, err := freeName(path + "-archived-" + stamp)
 	if err != nil {
 		return err

@@ -15,8 +15,8 @@ import (
 
 var stamp = regexp.MustCompile(`-archived-\d{8}T\d{6}Z`)
 
-// unstamped is the tree with each time stamp replaced by -T.
-func unstamped(t *testing.T, dir string) map[string]string {
+// treeWithoutTimestamps is the tree with each time stamp replaced by -T.
+func treeWithoutTimestamps(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	plain := map[string]string{}
 	for name, content := range tree(t, dir) {
@@ -36,7 +36,7 @@ func kind(t *testing.T, d DataDir) cluster.DataKind {
 
 func TestArchiveRenamesMemberDirectory(t *testing.T) {
 	log := fixture(t, "used-3.5.16.wal.gz")
-	dir := plant(t, map[string][]byte{someWAL: log, database: []byte("db"), "other": []byte("kept")})
+	dir := dirWithFiles(t, map[string][]byte{someWAL: log, database: []byte("db"), "other": []byte("kept")})
 	d := DataDir{Dir: dir}
 	require.NoError(t, d.Archive(t.Context()))
 	want := map[string]string{
@@ -44,20 +44,20 @@ func TestArchiveRenamesMemberDirectory(t *testing.T) {
 		"member-T/snap/db":                       "db",
 		"other":                                  "kept",
 	}
-	assert.Equal(t, want, unstamped(t, dir))
+	assert.Equal(t, want, treeWithoutTimestamps(t, dir))
 	assert.Equal(t, cluster.DataEmpty, kind(t, d))
 
-	require.NoError(t, d.Archive(t.Context()), "once more")
-	assert.Equal(t, want, unstamped(t, dir))
+	require.NoError(t, d.Archive(t.Context()), "a repeated call must succeed")
+	assert.Equal(t, want, treeWithoutTimestamps(t, dir))
 }
 
 func TestArchiveSkipsEmptyDirectory(t *testing.T) {
 	for name, files := range map[string]map[string][]byte{
-		"nothing":         nil,
-		"a refused start": {database: fixture(t, "refused-3.5.16.db.gz")},
+		"empty directory":                  nil,
+		"database left by a refused start": {database: fixture(t, "refused-3.5.16.db.gz")},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := plant(t, files)
+			dir := dirWithFiles(t, files)
 			before := tree(t, dir)
 			require.NoError(t, DataDir{Dir: dir}.Archive(t.Context()))
 			assert.Equal(t, before, tree(t, dir))
@@ -67,7 +67,7 @@ func TestArchiveSkipsEmptyDirectory(t *testing.T) {
 }
 
 func TestArchiveMovesDamagedData(t *testing.T) {
-	d := DataDir{Dir: plant(t, map[string][]byte{database: fixture(t, "used-3.5.16.db.gz")})}
+	d := DataDir{Dir: dirWithFiles(t, map[string][]byte{database: fixture(t, "used-3.5.16.db.gz")})}
 	require.Equal(t, cluster.DataDamaged, kind(t, d))
 	require.NoError(t, d.Archive(t.Context()))
 	assert.Equal(t, cluster.DataEmpty, kind(t, d))
@@ -82,7 +82,7 @@ func TestArchiveNeverOverwrites(t *testing.T) {
 		require.NoError(t, d.Archive(t.Context()))
 	}
 	var contents []string
-	for _, content := range unstamped(t, d.Dir) {
+	for _, content := range treeWithoutTimestamps(t, d.Dir) {
 		contents = append(contents, content)
 	}
 	assert.ElementsMatch(t, []string{"1", "2", "3"}, contents)
@@ -98,39 +98,39 @@ func TestFreeNameNumbersExistingNames(t *testing.T) {
 	}
 }
 
-func separate(t *testing.T) (d DataDir, root string) {
+func withSeparateWAL(t *testing.T) (d DataDir, root string) {
 	t.Helper()
-	root = plant(t, map[string][]byte{
+	root = dirWithFiles(t, map[string][]byte{
 		"data/" + database:                  fixture(t, "used-3.5.16.db.gz"),
 		"log/wal/" + filepath.Base(someWAL): fixture(t, "used-3.5.16.wal.gz"),
-		"log/another-program/is-not-our":    nil,
+		"log/another-program/unrelated":     nil,
 	})
 	return DataDir{Dir: filepath.Join(root, "data"), WALDir: filepath.Join(root, "log/wal")}, root
 }
 
 func TestArchiveMovesSeparateWALDir(t *testing.T) {
-	d, root := separate(t)
+	d, root := withSeparateWAL(t)
 	before := tree(t, root)
 	require.NoError(t, d.Archive(t.Context()))
 	assert.Equal(t, map[string]string{
 		"data/member-T/snap/db":               before["data/member/snap/db"],
 		"log/wal-T/" + filepath.Base(someWAL): before["log/wal/"+filepath.Base(someWAL)],
-		"log/another-program/is-not-our":      "",
-	}, unstamped(t, root))
+		"log/another-program/unrelated":       "",
+	}, treeWithoutTimestamps(t, root))
 	assert.Equal(t, cluster.DataEmpty, kind(t, d))
 }
 
 // After a crash between the two renames, the log still identifies the member.
 func TestArchiveResumesAfterCrash(t *testing.T) {
-	d, root := separate(t)
-	require.NoError(t, moveAside(d.parts()[0], "20260102T150405Z"))
+	d, root := withSeparateWAL(t)
+	require.NoError(t, renameToArchive(d.parts()[0], "20260102T150405Z"))
 	info, err := d.Inspect(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, voter, info)
 
 	require.NoError(t, d.Archive(t.Context()))
 	assert.Equal(t, cluster.DataEmpty, kind(t, d))
-	assert.Len(t, unstamped(t, root), 3)
+	assert.Len(t, treeWithoutTimestamps(t, root), 3)
 }
 
 func TestWALDirInsideMemberDirectoryIsArchivedWithIt(t *testing.T) {
@@ -147,7 +147,7 @@ func TestWALDirInsideMemberDirectoryIsArchivedWithIt(t *testing.T) {
 }
 
 func TestArchiveRefusesSymlinkedWALDirButFollowsSymlinkedDataDir(t *testing.T) {
-	d, root := separate(t)
+	d, root := withSeparateWAL(t)
 	real := filepath.Join(root, "real")
 	require.NoError(t, os.Rename(d.WALDir, real))
 	link(t, real, d.WALDir)

@@ -54,7 +54,7 @@ func usedDatabase(path string) (bool, error) {
 	}
 	used, err := hasBuckets(f)
 	if err != nil {
-		return false, fmt.Errorf("%s: not a database of etcd's: %w", path, err)
+		return false, fmt.Errorf("%s: not an etcd database: %w", path, err)
 	}
 	return used, nil
 }
@@ -71,7 +71,7 @@ func hasBuckets(r io.ReaderAt) (bool, error) {
 		return false, err
 	}
 	if root.ID != meta.Root {
-		return false, errors.New("the page of its buckets is another one")
+		return false, errors.New("the root page has the wrong page ID")
 	}
 	if root.Flags != boltLeafPage || root.Count > 1 {
 		return true, nil
@@ -117,19 +117,19 @@ func metaAt(r io.ReaderAt, page int64) (boltMeta, error) {
 		return m, err
 	}
 	if m.Magic != boltMagic || m.Version != boltVersion || m.Checksum != sum.Sum64() || m.PageSize > boltMaxPage {
-		return m, errors.New("it does not begin as one")
+		return m, errors.New("it has no valid bbolt header")
 	}
 	return m, nil
 }
 
 func readAt(r io.ReaderAt, at int64, to any) error {
 	if at < 0 {
-		return errors.New("a page lies outside")
+		return errors.New("a page offset is out of range")
 	}
 	size := int64(binary.Size(to))
 	err := binary.Read(io.NewSectionReader(r, at, size), binary.NativeEndian, to)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return errors.New("it is cut short")
+		return errors.New("it is truncated")
 	}
 	return err
 }

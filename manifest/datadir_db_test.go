@@ -10,13 +10,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// boltFile is a bbolt file of pages of 1 KiB: two metas and a root page that
-// names one bucket, or as many as count says.
+// boltFile returns a bbolt file with 1 KiB pages: two meta pages and a root page with the given
+// header and first bucket.
 func boltFile(tb testing.TB, root boltPage, bucket string) []byte {
 	tb.Helper()
 	var b bytes.Buffer
 	for tx := range uint64(2) {
-		put(tb, &b, boltPage{ID: tx, Flags: 4}, summed(tb, boltMeta{
+		put(tb, &b, boltPage{ID: tx, Flags: 4}, withChecksum(tb, boltMeta{
 			Magic: boltMagic, Version: boltVersion, PageSize: 1024, Root: 2, HighWater: 3, TxID: tx,
 		}))
 		b.Write(make([]byte, 1024-b.Len()%1024))
@@ -33,7 +33,7 @@ func put(tb testing.TB, b *bytes.Buffer, values ...any) {
 	}
 }
 
-func summed(tb testing.TB, m boltMeta) boltMeta {
+func withChecksum(tb testing.TB, m boltMeta) boltMeta {
 	tb.Helper()
 	var b bytes.Buffer
 	put(tb, &b, m)
@@ -50,11 +50,11 @@ func TestHasBucketsIgnoresMetaBucket(t *testing.T) {
 		bucket string
 		want   bool
 	}{
-		"no bucket, as 3.4 leaves it":      {leaf(0), "", false},
-		"only meta, as 3.5 and later":      {leaf(1), "meta", false},
-		"one other":                        {leaf(1), "key", true},
-		"several":                          {leaf(10), "alarm", true},
-		"so many that the page is a split": {boltPage{ID: 2, Flags: 1, Count: 2}, "", true},
+		"no bucket, as 3.4 leaves it":                     {leaf(0), "", false},
+		"only the meta bucket, as 3.5 and later leave it": {leaf(1), "meta", false},
+		"one bucket other than meta":                      {leaf(1), "key", true},
+		"several buckets":                                 {leaf(10), "alarm", true},
+		"root is a branch page":                           {boltPage{ID: 2, Flags: 1, Count: 2}, "", true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := hasBuckets(bytes.NewReader(boltFile(t, tc.root, tc.bucket)))
@@ -83,12 +83,12 @@ func TestHasBucketsRejectsInvalidDatabase(t *testing.T) {
 		file []byte
 		want string
 	}{
-		"a byte":            {good[:1], "cut short"},
-		"no root page":      {good[:2048], "cut short"},
-		"half a bucket":     {good[:2048+20], "cut short"},
-		"another root page": {moved, "another one"},
-		"text":              {bytes.Repeat([]byte("text"), 4096), "does not begin as one"},
-		"zeros":             {make([]byte, 1<<17), "does not begin as one"},
+		"file of one byte":        {good[:1], "truncated"},
+		"no root page":            {good[:2048], "truncated"},
+		"truncated bucket entry":  {good[:2048+20], "truncated"},
+		"root page with wrong ID": {moved, "wrong page ID"},
+		"text":                    {bytes.Repeat([]byte("text"), 4096), "no valid bbolt header"},
+		"zeros":                   {make([]byte, 1<<17), "no valid bbolt header"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := hasBuckets(bytes.NewReader(tc.file))

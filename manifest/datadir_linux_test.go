@@ -18,7 +18,7 @@ func TestArchiveWorksIfDataDirIsMountPoint(t *testing.T) {
 	withData(t, Spec{DataDir: d.Dir})
 	require.NoError(t, d.Archive(t.Context()))
 	assert.Equal(t, cluster.DataEmpty, kind(t, d))
-	assert.Len(t, unstamped(t, d.Dir), 1)
+	assert.Len(t, treeWithoutTimestamps(t, d.Dir), 1)
 }
 
 // A mount point cannot be renamed. The log stays and still identifies its member.

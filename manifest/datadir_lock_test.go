@@ -16,10 +16,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// running is a data directory in use: its database is locked as bbolt locks it.
-func running(t *testing.T) (d DataDir, stop func()) {
+// lockedDataDir returns a data directory with a locked database, as if etcd were running.
+func lockedDataDir(t *testing.T) (d DataDir, stop func()) {
 	t.Helper()
-	d.Dir = plant(t, map[string][]byte{someWAL: fixture(t, "used-3.5.16.wal.gz"), database: nil})
+	d.Dir = dirWithFiles(t, map[string][]byte{someWAL: fixture(t, "used-3.5.16.wal.gz"), database: nil})
 	f, err := os.OpenFile(filepath.Join(d.Dir, database), os.O_RDWR, 0)
 	require.NoError(t, err)
 	require.NoError(t, syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB))
@@ -27,14 +27,14 @@ func running(t *testing.T) (d DataDir, stop func()) {
 }
 
 func TestArchiveWaitsForTheServerToEnd(t *testing.T) {
-	d, stop := running(t)
+	d, stop := lockedDataDir(t)
 	time.AfterFunc(50*time.Millisecond, stop)
 	require.NoError(t, d.Archive(t.Context()))
 	assert.Equal(t, cluster.DataEmpty, kind(t, d))
 }
 
 func TestArchiveRefusesARunningServersData(t *testing.T) {
-	d, stop := running(t)
+	d, stop := lockedDataDir(t)
 	defer stop()
 	d.Release = 20 * time.Millisecond
 	before := tree(t, d.Dir)
@@ -44,8 +44,8 @@ func TestArchiveRefusesARunningServersData(t *testing.T) {
 	assert.Equal(t, before, tree(t, d.Dir))
 }
 
-func TestArchiveEndsWithItsContext(t *testing.T) {
-	d, stop := running(t)
+func TestArchiveStopsWaitingForLockAtContextDeadline(t *testing.T) {
+	d, stop := lockedDataDir(t)
 	defer stop()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()

@@ -63,9 +63,9 @@ func smallBucket(r io.ReaderAt, name string) (map[string][]byte, error) {
 }
 
 const (
-	boltLeafSize   = 16      // bytes of a boltLeaf
-	boltBucketHead = 16      // bytes of a bucket header: root page and sequence
-	boltMost       = 1 << 20 // maximum bytes of a page, including its overflow pages
+	boltLeafSize            = 16      // bytes of a boltLeaf
+	boltBucketHead          = 16      // bytes of a bucket header: root page and sequence
+	boltMaxPageWithOverflow = 1 << 20 // maximum bytes of a page, including its overflow pages
 )
 
 func pageAt(r io.ReaderAt, meta boltMeta, id uint64) ([]byte, error) {
@@ -75,8 +75,8 @@ func pageAt(r io.ReaderAt, meta boltMeta, id uint64) ([]byte, error) {
 		return nil, err
 	}
 	size := int64(meta.PageSize) * (int64(head.Overflow) + 1)
-	if head.ID != id || size > boltMost {
-		return nil, errors.New("the page is another one")
+	if head.ID != id || size > boltMaxPageWithOverflow {
+		return nil, errors.New("the page has a wrong ID or is too large")
 	}
 	page := make([]byte, size)
 	return page, readAt(r, at, page)
@@ -88,9 +88,9 @@ func leaves(page []byte, err error) (map[string][]byte, error) {
 	r := bytes.NewReader(page)
 	var head boltPage
 	if err = errors.Join(err, readAt(r, 0, &head)); err != nil || head.Flags != boltLeafPage {
-		return nil, errors.Join(err, errors.New("it has several pages"))
+		return nil, errors.Join(err, errors.New("the bucket has several pages"))
 	}
-	found := map[string][]byte{}
+	values := map[string][]byte{}
 	for i := range int64(head.Count) {
 		at := boltPageHead + i*boltLeafSize
 		var leaf boltLeaf
@@ -101,9 +101,9 @@ func leaves(page []byte, err error) (map[string][]byte, error) {
 		value := key + int64(leaf.KeySize)
 		end := value + int64(leaf.ValueSize)
 		if end > int64(len(page)) {
-			return nil, errors.New("an entry is cut short")
+			return nil, errors.New("an entry is truncated")
 		}
-		found[string(page[key:value])] = page[value:end]
+		values[string(page[key:value])] = page[value:end]
 	}
-	return found, nil
+	return values, nil
 }

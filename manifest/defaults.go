@@ -28,21 +28,21 @@ func Defaults() []Default { return slices.Clone(defaults) }
 var defaults = []Default{
 	{
 		Name: "initial-corrupt-check", Value: "true",
-		Why: "a member that starts with data that differ from its peers' stops before it serves them " +
+		Why: "a starting member exits before it serves clients if its data differs from that of its peers " +
 			"(3.5.0 to 3.5.2 could lose applied transactions in a crash, etcd #13766; kubernetes #109074). " +
 			"Cost: members that boot together wait for each other, about 14 s for three and 22 s for five; Spec.Without turns it off",
 	},
 	{
 		Name: "pre-vote", Value: "true", in: version.MustRange("3.4"),
-		Why: "a member that was cut off does not disturb the leader when it comes back; off by default in 3.4, on since 3.5",
+		Why: "a member that reconnects after a partition does not force an election; off by default in 3.4, on since 3.5",
 	},
 	{
 		Name: "snapshot-count", Value: "10000",
-		Why: "the default since 3.6; before it was 100000 entries, all held in memory; kubeadm has set it for as long as it starts etcd",
+		Why: "the default since 3.6; older releases keep 100000 entries in memory; kubeadm sets the same value",
 	},
 	{
 		Name: "watch-progress-notify-interval", Value: "5s",
-		Why: "the API server's watch cache learns that it is current, instead of after ten minutes (kubernetes #111383)",
+		Why: "the API server's watch cache gets a progress notification every 5 seconds instead of every 10 minutes (kubernetes #111383)",
 	},
 }
 
@@ -60,8 +60,8 @@ func (s Spec) withDefaults() Spec {
 	return s.withURLs()
 }
 
-// withURLs derives each list of URLs that is empty; what cannot be derived
-// stays empty for validation to find.
+// withURLs derives each empty list of URLs. If that is impossible, the list stays empty and
+// validation reports it.
 func (s Spec) withURLs() Spec {
 	if len(s.ListenPeerURLs) == 0 {
 		s.ListenPeerURLs = s.AdvertisePeerURLs

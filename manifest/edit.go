@@ -91,11 +91,11 @@ func editValues(set map[string]string) (map[string]string, error) {
 	values := map[string]string{}
 	var faults Faults
 	for _, name := range slices.Sorted(maps.Keys(set)) {
-		normal, err := normalValue(name, found{rows: byName[name]}.row().kind, set[name])
+		normal, err := normalValue(name, fileSetting{rows: byName[name]}.row().kind, set[name])
 		faults.addIf(err != nil, fieldName(name), "%v", err)
 		values[name] = normal
 	}
-	faults.addIf(values["initial-cluster-state"] == "new", "InitialClusterState", "must be %q: a member that joins and starts as new founds another cluster", existing)
+	faults.addIf(values["initial-cluster-state"] == "new", "InitialClusterState", "must be %q: with the state new, a joining member creates a separate cluster", existing)
 	checkCluster(values["initial-cluster"], values["name"], splitList(values[advertisePeer]), &faults)
 	return values, faults.err()
 }
@@ -110,7 +110,7 @@ func (e *editor) prepareStart(values map[string]string, port localPort) {
 	}
 	e.moveHost(values, port)
 	e.fillEmptyBlock()
-	e.refuseInVariable(func(f found) bool { return f.name == "force-new-cluster" })
+	e.refuseInVariable(func(f fileSetting) bool { return f.name == "force-new-cluster" })
 }
 
 // applyRules adds implied settings to values and returns the faults that the edit
@@ -124,7 +124,7 @@ func (e *editor) applyRules(values map[string]string) error {
 	}
 	faults := slices.DeleteFunc(settingFaults(all, e.form, e.version), func(f *FieldError) bool { return slices.Contains(before, f.Error()) })
 	if values[advertisePeer] != "" {
-		checkNeverForJoiner(all, all["initial-cluster"], &faults)
+		checkMembershipSettings(all, all["initial-cluster"], &faults)
 	}
 	return faults.err()
 }

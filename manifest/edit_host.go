@@ -65,7 +65,7 @@ func (e *editor) formerPeerURLs() []string {
 }
 
 // move returns one URL of setting f for the new host.
-func (h hostMove) move(f found, raw string) string {
+func (h hostMove) move(f fileSetting, raw string) string {
 	u := tcpURL(raw)
 	host, port := u.Hostname(), u.Port()
 	if host == "" {
@@ -76,7 +76,7 @@ func (h hostMove) move(f found, raw string) string {
 	case i >= 0 && h.successor(i).Host != "":
 		host = h.successor(i).Hostname()
 	case !net.ParseIP(host).IsLoopback():
-		h.fail(fault(f.line, "%s has %s, which is neither the former host's nor the new one's: set %s, too", f.label, raw, f.canonical()))
+		h.fail(fault(f.line, "%s has %s, which is an address of neither the old nor the new host: set %s, too", f.label, raw, f.canonical()))
 	}
 	// A peer port that differs from the advertised one belongs to a proxy and is kept.
 	samePort := func(raw string) bool { return tcpURL(raw).Port() == port }

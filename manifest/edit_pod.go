@@ -27,7 +27,7 @@ func (p *podScan) update(label string, n *yaml.Node, from, to any) {
 	if n == nil || from == to || scalar(n) != fmt.Sprint(from) {
 		return
 	}
-	p.subject = found{label: label, line: n.Line}
+	p.subject = fileSetting{label: label, line: n.Line}
 	if text, ok := to.(string); ok {
 		p.setText(n, text)
 	} else {
@@ -110,7 +110,7 @@ var hostAndPort = regexp.MustCompile(`(\[[0-9a-fA-F:]+\]|[\w.-]+):\d+`)
 func (p *podScan) followPath(mounts []mount, name string, values map[string]string) {
 	now, isDir := values[name], strings.HasSuffix(name, "-dir")
 	if m := innermost(mounts, now); m != nil {
-		p.fail(onlyIf(isDir && m.ReadOnly, fault(m.mountPath.Line, "mounts %s read-only, where %s would be", m.at(), name)))
+		p.fail(onlyIf(isDir && m.ReadOnly, fault(m.mountPath.Line, "mounts %s read-only, but %s must be writable", m.at(), name)))
 		return
 	}
 	former := cmp.Or(p.get(name).value, only(name == "wal-dir", p.get("data-dir").value))
@@ -121,7 +121,7 @@ func (p *podScan) followPath(mounts []mount, name string, values map[string]stri
 			p.update("the volume of "+m.at(), n, scalar(n), path.Clean(now))
 		}
 	default:
-		p.fail(fault(p.container.Line, "has no volume for %s %s, which would be in the container's own layer and gone with it: mount one first", name, now))
+		p.fail(fault(p.container.Line, "has no volume for %s %s, so the path would refer to the temporary file system of the container: mount a volume first", name, now))
 	}
 }
 

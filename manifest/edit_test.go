@@ -27,7 +27,7 @@ func TestEditPreservesUnrelatedLines(t *testing.T) {
 				require.ErrorIs(t, err, ErrUnsupported)
 				continue
 			}
-			file := strewn(rnd, form, string(data))
+			file := withRandomComments(rnd, form, string(data))
 			start := randomStart(rnd)
 			out, err := Edit(form, "", []byte(file), Identity(start))
 			require.NoError(t, err, "%s", file)
@@ -35,13 +35,13 @@ func TestEditPreservesUnrelatedLines(t *testing.T) {
 			require.NoError(t, err, "%s", out)
 			assert.Equal(t, start.Name, r.Spec.Name)
 			assert.Equal(t, start.InitialCluster, r.Spec.InitialCluster)
-			assert.Equal(t, others(file), others(string(out)))
+			assert.Equal(t, unrelatedLines(file), unrelatedLines(string(out)))
 		}
 	}
 }
 
-// strewn inserts random comments and blank lines.
-func strewn(rnd *rand.Rand, form Form, file string) string {
+// withRandomComments inserts random comments and blank lines.
+func withRandomComments(rnd *rand.Rand, form Form, file string) string {
 	var b strings.Builder
 	for i, line := range strings.Split(strings.TrimSuffix(file, "\n"), "\n") {
 		if form != Environment && rnd.IntN(3) == 0 {
@@ -55,8 +55,8 @@ func strewn(rnd *rand.Rand, form Form, file string) string {
 	return b.String()
 }
 
-// others returns the lines that contain no member-specific setting.
-func others(file string) []string {
+// unrelatedLines returns the lines that contain no member-specific setting.
+func unrelatedLines(file string) []string {
 	return slices.DeleteFunc(strings.Split(file, "\n"), func(line string) bool {
 		line = strings.ToLower(strings.NewReplacer("_", "-", `"`, "", "'", "").Replace(line))
 		if strings.Contains(line, "kubeadm.kubernetes.io/") {
@@ -74,11 +74,11 @@ func others(file string) []string {
 func TestEditRefusesBadValues(t *testing.T) {
 	in := []byte(etcdPod("--name=a"))
 	for name, set := range map[string]map[string]string{
-		"a bad number":       {"snapshot-count": "x"},
-		"a line break":       {"name": "a\nb"},
-		"a bad cluster":      {"name": "a", "initial-cluster": "x"},
-		"not in the cluster": {"name": "a", "initial-cluster": "b=http://10.0.0.1:2380"},
-		"a cluster that melts": {"name": "a", "initial-advertise-peer-urls": "http://10.0.0.1:2380",
+		"a bad number":                        {"snapshot-count": "x"},
+		"a line break":                        {"name": "a\nb"},
+		"invalid initial cluster":             {"name": "a", "initial-cluster": "x"},
+		"member missing from initial cluster": {"name": "a", "initial-cluster": "b=http://10.0.0.1:2380"},
+		"duplicate name in initial cluster": {"name": "a", "initial-advertise-peer-urls": "http://10.0.0.1:2380",
 			"initial-cluster": "a=http://10.0.0.1:2380,a=http://10.0.0.2:2380"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -116,7 +116,7 @@ func TestMigrateKeepsSettingsThatTargetVersionSupports(t *testing.T) {
 			r.Spec.Version = to
 			settings, err := r.Spec.Resolved()
 			require.NoError(t, err, "%s to %s\n%s", from, to, out)
-			assert.Equal(t, expectedAfter(t, s, form, to), asGiven(form, from, s, settings), "%s to %s: %v", from, to, changes)
+			assert.Equal(t, expectedAfter(t, s, form, to), withoutAddedDefault(form, from, s, settings), "%s to %s: %v", from, to, changes)
 			if from == to && form != StaticPod {
 				assert.Empty(t, slices.DeleteFunc(changes, func(c Change) bool { return c.Kind == Deprecated }))
 				assert.Equal(t, string(data), string(out))
@@ -138,7 +138,7 @@ func expectedAfter(t *testing.T, s Spec, form Form, to version.Version) []Settin
 		if form == ConfigFile {
 			_, ok = spellInFile(name, to)
 		}
-		if c, _ := chosen(name, m[name]); ok && c.in.Has(to) {
+		if c, _ := findChoice(name, m[name]); ok && c.in.Has(to) {
 			left = append(left, Setting{name, m[name]})
 		}
 	}

@@ -13,12 +13,12 @@ import (
 // separate setting, and verifies the result by reading it again.
 type editor struct {
 	*source
-	all  []found           // the gates and settings before any change
+	all  []fileSetting     // the gates and settings before any change
 	want map[string]string // the expected result, by flag or key
 
-	oldGates, gates []found
-	gatesErr        error   // why the gates cannot be changed; nil if they can
-	gated           []found // settings that became gates and must still be removed
+	oldGates, gates []fileSetting
+	gatesErr        error         // why the gates cannot be changed; nil if they can
+	gated           []fileSetting // settings that became gates and must still be removed
 }
 
 func openEditor(form Form, data []byte) (*editor, error) {
@@ -39,14 +39,14 @@ func openEditor(form Form, data []byte) (*editor, error) {
 }
 
 // named returns all occurrences of a setting, by its canonical name.
-func (e *editor) named(name string) []found {
-	return filter(e.all, func(f found) bool { return f.canonical() == name })
+func (e *editor) named(name string) []fileSetting {
+	return filter(e.all, func(f fileSetting) bool { return f.canonical() == name })
 }
 
 // values returns the settings before any change, by canonical name and in normal form.
 func (e *editor) values() map[string]string {
 	values := map[string]string{}
-	for _, f := range filter(e.all, func(f found) bool { return !f.none }) {
+	for _, f := range filter(e.all, func(f fileSetting) bool { return !f.none }) {
 		values[f.canonical()] = f.normal()
 	}
 	return values
@@ -67,9 +67,9 @@ func (e *editor) nameFor(s spelling) string {
 
 // set changes a setting by its canonical name, or adds it.
 func (e *editor) set(name, value string) {
-	e.refuseInVariable(func(f found) bool { return f.canonical() == name })
+	e.refuseInVariable(func(f fileSetting) bool { return f.canonical() == name })
 	present, rows := e.named(name), byName[name]
-	for _, f := range filter(present, func(f found) bool { return f.normal() != value }) {
+	for _, f := range filter(present, func(f fileSetting) bool { return f.normal() != value }) {
 		e.write(f, f.name, value)
 	}
 	switch s, ok := e.spell(name, e.version); {
@@ -79,7 +79,7 @@ func (e *editor) set(name, value string) {
 	case !e.version.IsZero():
 		e.fail(fault(0, "etcd %s does not support %s", e.version, name).wrapping(ErrUnsupported))
 	case len(rows) != 1:
-		e.fail(fault(0, "%s has no name that every version takes in this file, and the file names no version: set it by hand", name))
+		e.fail(fault(0, "the name of %s may depend on the etcd version, which this file does not specify: set it by hand", name))
 	case e.form == ConfigFile && rows[0].key == "":
 		e.fail(fault(0, "the config file has no key for %s: use flags or variables", name).wrapping(ErrUnsupported))
 	default:
@@ -88,12 +88,12 @@ func (e *editor) set(name, value string) {
 }
 
 // start reports whether no change has failed so far, and makes f the subject of errors.
-func (e *editor) start(f found) bool {
+func (e *editor) start(f fileSetting) bool {
 	e.subject = f
 	return e.err == nil
 }
 
-func (e *editor) write(f found, name, value string) {
+func (e *editor) write(f fileSetting, name, value string) {
 	if f.gate {
 		e.setGate(name, value)
 	} else if e.start(f) {
@@ -106,15 +106,15 @@ func (e *editor) write(f found, name, value string) {
 func (e *editor) add(s spelling, value string) {
 	if s.gate != "" {
 		e.setGate(s.gate, value)
-	} else if name := e.nameFor(s); e.start(found{label: name}) {
+	} else if name := e.nameFor(s); e.start(fileSetting{label: name}) {
 		e.want[name] = value
 		e.insert(name, value)
 	}
 }
 
-func (e *editor) remove(f found) {
+func (e *editor) remove(f fileSetting) {
 	if f.gate {
-		e.gates = slices.DeleteFunc(e.gates, func(g found) bool { return g.name == f.name })
+		e.gates = slices.DeleteFunc(e.gates, func(g fileSetting) bool { return g.name == f.name })
 	} else if e.start(f) {
 		delete(e.want, f.name)
 		f.remove()
@@ -122,7 +122,7 @@ func (e *editor) remove(f found) {
 }
 
 // rename gives f another spelling. A flag can become a gate, and a gate a flag.
-func (e *editor) rename(f found, to spelling, value string) {
+func (e *editor) rename(f fileSetting, to spelling, value string) {
 	switch {
 	case f.gate:
 		e.remove(f)
@@ -137,17 +137,17 @@ func (e *editor) rename(f found, to spelling, value string) {
 
 func (e *editor) setGate(name, value string) {
 	e.fail(e.gatesErr)
-	if i := slices.IndexFunc(e.gates, func(g found) bool { return g.name == name }); i >= 0 {
+	if i := slices.IndexFunc(e.gates, func(g fileSetting) bool { return g.name == name }); i >= 0 {
 		e.gates[i].value = value
 	} else {
-		e.gates = append(e.gates, found{name: name, value: value})
+		e.gates = append(e.gates, fileSetting{name: name, value: value})
 	}
 }
 
 // writeGates writes changed gates to the first --feature-gates, or instead of the
 // first setting that became a gate.
 func (e *editor) writeGates() {
-	pair := func(g found) string { return g.name + "=" + g.value }
+	pair := func(g fileSetting) string { return g.name + "=" + g.value }
 	pairs, places := mapped(e.gates, pair), append(e.named(featureGates), e.gated...)
 	if slices.Equal(pairs, mapped(e.oldGates, pair)) {
 		return

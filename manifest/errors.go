@@ -20,8 +20,7 @@ var (
 	ErrShell = errors.New("etcd is started through a shell")
 )
 
-// A FieldError is one fault of a [Spec]: the field, named as in Go, and the rule
-// it breaks.
+// A FieldError is one validation error of a [Spec]: the Go name of the field and the broken rule.
 type FieldError struct {
 	Field string // "ListenPeerURLs[0]", `Settings["max-learners"]`
 	Rule  string
@@ -53,7 +52,7 @@ func (f Faults) Unwrap() []error {
 	return errs
 }
 
-// add notes a fault; rule and args are as for [fmt.Sprintf].
+// add appends a fault; rule and args are as for [fmt.Sprintf].
 func (f *Faults) add(field, rule string, args ...any) {
 	*f = append(*f, &FieldError{Field: field, Rule: fmt.Sprintf(rule, args...)})
 }
@@ -70,7 +69,7 @@ func (f *Faults) addErr(err error, field, rule string, args ...any) {
 	*f = append(*f, &FieldError{Field: field, Rule: fmt.Sprintf(rule, args...), Err: err})
 }
 
-// err is the faults as an error, nil if there are none.
+// err returns f as an error, or nil if f is empty.
 func (f Faults) err() error {
 	if len(f) == 0 {
 		return nil
@@ -101,7 +100,7 @@ func (e *SourceError) Error() string {
 // Unwrap returns e.Err.
 func (e *SourceError) Unwrap() error { return e.Err }
 
-// fault is a SourceError without its file, which the entry points fill in.
+// fault returns a SourceError without a file name. The exported functions add the name.
 func fault(line int, rule string, args ...any) *SourceError {
 	return &SourceError{Line: line, Rule: fmt.Sprintf(rule, args...)}
 }

@@ -149,11 +149,11 @@ func ExampleDataDir() {
 	}
 	defer os.RemoveAll(dir)                                   //nolint:errcheck // a temporary directory
 	data := manifest.DataDir{Dir: filepath.Join(dir, "etcd")} // the config methods of Spec set this for you
-	look := func() {
+	printKind := func() {
 		info, err := data.Inspect(context.Background())
 		fmt.Println(info.Kind, err)
 	}
-	look()
+	printKind()
 	if err := os.MkdirAll(filepath.Join(data.Dir, "member", "wal"), 0o700); err != nil {
 		fmt.Println(err)
 		return
@@ -162,13 +162,13 @@ func ExampleDataDir() {
 		fmt.Println(err)
 		return
 	}
-	look()
-	fmt.Println("moved aside:", data.Archive(context.Background()))
-	look()
+	printKind()
+	fmt.Println("archived:", data.Archive(context.Background()))
+	printKind()
 	// Output:
 	// empty <nil>
 	// damaged <nil>
-	// moved aside: <nil>
+	// archived: <nil>
 	// empty <nil>
 }
 
@@ -195,7 +195,7 @@ func ExampleEditStart() {
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // a temporary directory
 	path := filepath.Join(dir, "etcd.conf.yaml")
-	file := "# ours, since 2019\nname: cp-2\ndata-dir: " + dir + "/data\nheartbeat-interval: 250 # slow disks\nelection-timeout: 2500\n"
+	file := "# set by hand, since 2019\nname: cp-2\ndata-dir: " + dir + "/data\nheartbeat-interval: 250 # slow disks\nelection-timeout: 2500\n"
 	if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
 		fmt.Println(err)
 		return

@@ -69,7 +69,7 @@ func ExampleSpec_Validate() {
 	}
 	// Output:
 	// Settings["experimental-corrupt-check-time"]: is a former name: use corrupt-check-time
-	// Settings["max-learners"]: etcd 3.5.35 has no max-learners: it is in 3.6.0-rc.3+ as --max-learners
+	// Settings["max-learners"]: etcd 3.5.35 has no max-learners: it exists in 3.6.0-rc.3+ as --max-learners
 	// ListenPeerURLs[0]: is https, which needs a certificate: set CertFile and KeyFile
 }
 
@@ -84,7 +84,7 @@ spec:
     - etcd
     - --auto-tls
     - --peer-auto-tls
-    - "--name=cp-9"  # ours
+    - "--name=cp-9"  # set by hand
     - --initial-advertise-peer-urls=https://10.0.0.9:2380
     - --initial-cluster=cp-9=https://10.0.0.9:2380
 `
@@ -101,7 +101,7 @@ spec:
 	//     - etcd
 	//     - --auto-tls
 	//     - --peer-auto-tls
-	//     - "--name=cp-2"  # ours
+	//     - "--name=cp-2"  # set by hand
 	//     - --initial-advertise-peer-urls=https://10.0.0.2:2380
 	//     - --initial-cluster=cp-1=https://10.0.0.1:2380,cp-2=https://10.0.0.2:2380
 	//     - --initial-cluster-state=existing
@@ -129,8 +129,8 @@ ETCD_ENABLE_V2=false
 	// ETCD_FEATURE_GATES=InitialCorruptCheck=true
 	// ETCD_CORRUPT_CHECK_TIME=1h
 	// initial-corrupt-check: since 3.6.0 it is a feature gate
-	// corrupt-check-time: etcd 3.7.3 has it under this name
-	// enable-v2: etcd 3.7.3 has no such setting here: it is in 3.4 to 3.5 as --enable-v2
+	// corrupt-check-time: etcd 3.7.3 uses this name for the setting
+	// enable-v2: etcd 3.7.3 does not support this setting in this file: it exists in 3.4 to 3.5 as --enable-v2
 	// <nil>
 }
 
@@ -148,5 +148,5 @@ my-own: {a: 1}
 	}
 	// Output:
 	// cp-1 /pki/server.crt map[watch-progress-notify-interval:5s] <nil>
-	// line 5: my-own: is no key known here: etcd ignores it
+	// line 5: my-own: is an unknown key, which etcd ignores
 }

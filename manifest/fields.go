@@ -5,7 +5,7 @@ import "strings"
 // A field is a setting that has its own field in [Spec].
 type field struct {
 	name     string // canonical
-	path     string // in Go
+	path     string // the field's name in Spec
 	identity bool   // the value differs from member to member
 	at       func(*Spec) any
 }
@@ -87,7 +87,7 @@ var fields = []field{
 	{"peer-auto-tls", "PeerTLS.Auto", false, func(s *Spec) any { return &s.PeerTLS.Auto }},
 }
 
-// fieldOf is the field of a setting, nil if it has none.
+// fieldOf returns the Spec field of a setting, or nil.
 func fieldOf(name string) *field {
 	for i := range fields {
 		if fields[i].name == name {

@@ -31,13 +31,15 @@ func WriteFile(path string, data []byte) (changed bool, err error) {
 	return atomicfile.Write(path, data, fileMode)
 }
 
-// An ownFile is the intended content and mode of a file.
-type ownFile struct {
+// A managedFile is the intended content and mode of a file.
+type managedFile struct {
 	path string
 	data []byte
 	mode fs.FileMode
 }
 
-func (f ownFile) write() (changed bool, err error) { return atomicfile.Write(f.path, f.data, f.mode) }
+func (f managedFile) write() (changed bool, err error) {
+	return atomicfile.Write(f.path, f.data, f.mode)
+}
 
-func (f ownFile) there() (bool, error) { return atomicfile.There(f.path, f.data, f.mode) }
+func (f managedFile) upToDate() (bool, error) { return atomicfile.There(f.path, f.data, f.mode) }

@@ -33,16 +33,16 @@ func TestWriteFileOnReadOnlyFileSystemFailsOnlyForChanges(t *testing.T) {
 	assert.Equal(t, "old", read(t, path))
 
 	changed, err = WriteFile(path, []byte("old"))
-	require.NoError(t, err, "what is there already needs no writing")
+	require.NoError(t, err, "identical content must not be written")
 	assert.False(t, changed)
 }
 
-// tmpfs is an empty file system of 64 KiB.
+// tmpfs mounts an empty file system of 64 KiB and returns its path.
 func tmpfs(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=64k"); err != nil {
-		t.Skipf("mounting a file system is not permitted here: %v; TestWriteFileKeepsOldFileAfterPartialWrite fails a write without one", err)
+		t.Skipf("mounting a file system is not permitted here: %v; TestWriteFileKeepsOldFileAfterPartialWrite covers a failed write without a mount", err)
 	}
 	t.Cleanup(func() { assert.NoError(t, syscall.Unmount(dir, 0)) })
 	return dir
@@ -81,7 +81,7 @@ func TestFileSizeLimitChild(t *testing.T) {
 func TestWriteFileRefusesFileOfAnotherUser(t *testing.T) {
 	path := touch(t, filepath.Join(t.TempDir(), "etcd.yaml"))
 	if err := os.Chown(path, os.Geteuid()+1, -1); err != nil {
-		t.Skipf("giving a file away is not permitted here: %v", err)
+		t.Skipf("chown is not permitted here: %v", err)
 	}
 	changed, err := WriteFile(path, []byte("new"))
 	require.ErrorIs(t, err, ErrForeignOwner)

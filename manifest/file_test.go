@@ -17,7 +17,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 )
 
-func TestWriteFileSaysWhetherItWrote(t *testing.T) {
+func TestWriteFileReportsWhetherFileChanged(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	for _, step := range []struct {
 		data string
@@ -62,10 +62,10 @@ func TestWriteFileRefusesSymlinkDirectoryAndMissingParent(t *testing.T) {
 		make func(t *testing.T, path string)
 		want error
 	}{
-		"a link to a file":  {func(t *testing.T, path string) { link(t, touch(t, path+".real"), path) }, ErrLink},
-		"a link to nothing": {func(t *testing.T, path string) { link(t, path+".none", path) }, ErrLink},
-		"a directory":       {func(t *testing.T, path string) { require.NoError(t, os.Mkdir(path, 0o700)) }, ErrNotRegular},
-		"no directory":      {func(t *testing.T, path string) { require.NoError(t, os.Remove(filepath.Dir(path))) }, fs.ErrNotExist},
+		"a link to a file":         {func(t *testing.T, path string) { link(t, touch(t, path+".real"), path) }, ErrLink},
+		"dangling symlink":         {func(t *testing.T, path string) { link(t, path+".none", path) }, ErrLink},
+		"a directory":              {func(t *testing.T, path string) { require.NoError(t, os.Mkdir(path, 0o700)) }, ErrNotRegular},
+		"missing parent directory": {func(t *testing.T, path string) { require.NoError(t, os.Remove(filepath.Dir(path))) }, fs.ErrNotExist},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "d", "etcd.yaml")
@@ -99,14 +99,14 @@ func TestKilledWriterLeavesAWholeFile(t *testing.T) {
 	for range 25 {
 		killWriter(t, path, time.Duration(rand.Int64N(int64(10*time.Millisecond))))
 		got := read(t, path)
-		require.Contains(t, contents, got, "%d bytes that were never written", len(got))
+		require.Contains(t, contents, got, "the file has partial or mixed content of %d bytes", len(got))
 		assert.Equal(t, fileMode, mode(t, path))
 		seen[got[:1]]++
 	}
 	t.Logf("found after a kill: %v", seen)
 	for _, name := range names(t, filepath.Dir(path)) {
 		if name != "etcd.yaml" {
-			assert.Regexp(t, `^\.etcd\.yaml\d+$`, name, "what a kill leaves begins with a dot")
+			assert.Regexp(t, `^\.etcd\.yaml\d+$`, name, "temporary file names must start with a dot")
 		}
 	}
 }
@@ -184,17 +184,17 @@ func names(t *testing.T, dir string) []string {
 // tree lists what is under dir, with the content of files.
 func tree(t *testing.T, dir string) map[string]string {
 	t.Helper()
-	found := map[string]string{}
+	files := map[string]string{}
 	require.NoError(t, filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if path == dir && os.IsNotExist(err) {
 			return nil
 		}
 		rel, _ := filepath.Rel(dir, path)
-		found[rel] = e.Type().String()
+		files[rel] = e.Type().String()
 		if err == nil && e.Type().IsRegular() {
-			found[rel] = read(t, path)
+			files[rel] = read(t, path)
 		}
 		return err
 	}))
-	return found
+	return files
 }

@@ -16,7 +16,7 @@ func ReadArgs(args []string) (Reading, error) {
 		words[i] = word{text: arg, line: i + 1}
 	}
 	flags, _, err := parseFlags(words)
-	if err := cmp.Or(err, checkTwice(flags)); err != nil {
+	if err := cmp.Or(err, checkDuplicates(flags)); err != nil {
 		return Reading{}, err
 	}
 	return (&source{settings: flags}).read()
@@ -34,7 +34,7 @@ type word struct {
 }
 
 // parseFlags parses the words like etcd. It also returns the last word of each flag.
-func parseFlags(words []word) (flags []found, last []word, err error) {
+func parseFlags(words []word) (flags []fileSetting, last []word, err error) {
 	for len(words) > 0 {
 		f, used, err := parseFlag(words)
 		switch {
@@ -53,17 +53,17 @@ func parseFlags(words []word) (flags []found, last []word, err error) {
 var secondFlag = regexp.MustCompile(` --[a-z0-9]`)
 
 // parseFlag parses the first flag, which uses one or two words.
-func parseFlag(words []word) (f found, used int, err error) {
+func parseFlag(words []word) (f fileSetting, used int, err error) {
 	w := words[0]
 	name, value, joined := strings.Cut(strings.TrimLeft(w.text, "-"), "=")
-	f = found{rows: byFlag[name], name: name, label: "--" + name, value: value, line: w.line}
+	f = fileSetting{rows: byFlag[name], name: name, label: "--" + name, value: value, line: w.line}
 	switch space := strings.IndexAny(name, whiteSpace); {
 	case name == "" || w.text[0] != '-' || strings.HasPrefix(w.text, "---"):
-		err = fault(w.line, "%q is no flag: etcd exits", w.text)
+		err = fault(w.line, "%q is not a flag: etcd exits", w.text)
 	case space > 0:
-		err = fault(w.line, "--%s has its value in the same word, behind a space: etcd exits; it needs =, or a word of its own", name[:space])
+		err = fault(w.line, "--%s is followed by a space and its value in one argument, so etcd exits: use = or two arguments", name[:space])
 	case secondFlag.MatchString(value):
-		err = fault(w.line, "--%s has a further flag in the same word, which etcd takes for a part of its value", name)
+		err = fault(w.line, "--%s has another flag in the same argument, which etcd reads as part of the value", name)
 	case joined:
 	case f.row().kind == boolean, !f.isKnown() && (len(words) == 1 || strings.HasPrefix(words[1].text, "-")):
 		f.value = "true"
@@ -77,7 +77,7 @@ func parseFlag(words []word) (f found, used int, err error) {
 }
 
 // inWords connects a flag to its one or two words.
-func (f found) inWords(words []word) found {
+func (f fileSetting) inWords(words []word) fileSetting {
 	f.dynamic = words[len(words)-1].dynamic
 	f.remove = func() {
 		for _, w := range words {
@@ -101,7 +101,7 @@ func (f found) inWords(words []word) found {
 func insertFlag(words []word, first int, name, value string) {
 	after := words[len(words)-1]
 	if flags, last, _ := parseFlags(words[first:]); len(flags) > 0 {
-		after = last[neighbour(mapped(flags, func(f found) string { return f.name }), name)]
+		after = last[neighbour(mapped(flags, func(f fileSetting) string { return f.name }), name)]
 	}
 	after.append("--" + name + "=" + value)
 }

@@ -51,7 +51,7 @@ const emptyBlockWhy = "has no value, so etcd 3.6 and later exit; an empty block 
 func (d *yamlDoc) scanKeys(block *yaml.Node, prefix string) {
 	for _, e := range entries(block) {
 		name := strings.ToLower(prefix + e.key.Value) // etcd ignores the case of keys
-		f := found{rows: byKey[name], name: name, label: "key " + name, line: e.key.Line}
+		f := fileSetting{rows: byKey[name], name: name, label: "key " + name, line: e.key.Line}
 		f.write = func(key, value string) { d.writeKey(e, f, key, value) }
 		f.remove = func() { d.delete(e.key) }
 		switch kind := typeOf(e.value); {
@@ -78,20 +78,20 @@ func (d *yamlDoc) scanKeys(block *yaml.Node, prefix string) {
 // ignoredKey explains a key that etcd ignores. Often it is the name of a flag.
 func ignoredKey(name string) string {
 	_, flag := cutBlock(name)
-	if key := (found{rows: byFlag[flag]}).row().key; key != "" && key != name {
-		return "is no key of etcd's, which ignores it: it has " + key
+	if key := (fileSetting{rows: byFlag[flag]}).row().key; key != "" && key != name {
+		return "is an unknown key, which etcd ignores: use " + key
 	}
-	return "is no key known here: etcd ignores it"
+	return "is an unknown key, which etcd ignores"
 }
 
 // decode sets f.value to n in the notation of a flag. It enforces etcd's types.
-func (f *found) decode(n *yaml.Node) error {
+func (f *fileSetting) decode(n *yaml.Node) error {
 	kind, value := typed(n)
 	want := f.row().kind
 	f.value, f.none = value, kind == nothing || value == "" && want != text && len(items(n)) == 0
 	switch {
 	case kind == nothing:
-		return onlyIf(strings.HasPrefix(f.name, "experimental-"), fault(f.line, "%s must have a value: etcd 3.6 panics at an experimental one without", f.label))
+		return onlyIf(strings.HasPrefix(f.name, "experimental-"), fault(f.line, "%s must have a value: etcd 3.6 panics if an experimental key is null", f.label))
 	case want == list:
 		return f.decodeList(n)
 	case kind == aList || kind == aMapping:
@@ -108,7 +108,7 @@ func (f *found) decode(n *yaml.Node) error {
 	return f.mustBeText(n)
 }
 
-func (f *found) decodeList(n *yaml.Node) error {
+func (f *fileSetting) decodeList(n *yaml.Node) error {
 	for _, item := range items(n) {
 		if err := f.mustBeText(item); err != nil {
 			return err
@@ -121,21 +121,23 @@ func (f *found) decodeList(n *yaml.Node) error {
 	return f.must(typeOf(n) == aList, "be a list, not "+string(typeOf(n)))
 }
 
-func (f *found) must(ok bool, rule string) error {
+func (f *fileSetting) must(ok bool, rule string) error {
 	if ok {
 		return nil
 	}
 	return fault(f.line, "%s must %s: etcd exits", f.label, rule)
 }
 
-func (f *found) mustBeText(n *yaml.Node) error {
-	return f.must(typeOf(n) == aText, "have quotes around "+followed(n).Value+", which reads as another type")
+func (f *fileSetting) mustBeText(n *yaml.Node) error {
+	return f.must(typeOf(n) == aText, "have quotes around "+resolveAlias(n).Value+", which is otherwise not a YAML string")
 }
 
-func keyValue(key, value string) any { return fileValue(found{rows: byKey[key]}.row().kind, value) }
+func keyValue(key, value string) any {
+	return fileValue(fileSetting{rows: byKey[key]}.row().kind, value)
+}
 
 // writeKey changes the key and the value of e, which was read as f.
-func (d *yamlDoc) writeKey(e yamlEntry, f found, key, value string) {
+func (d *yamlDoc) writeKey(e yamlEntry, f fileSetting, key, value string) {
 	block, name := cutBlock(key)
 	if old, _ := cutBlock(f.name); old != block {
 		d.insert(key, value)
@@ -164,7 +166,7 @@ func (d *yamlDoc) insertKey(parent *yaml.Node, key string, value any) {
 			if typeOf(e.value) == nothing {
 				d.replace(e.value, "{}")
 			}
-			d.insertKey(followed(e.value), rest, value)
+			d.insertKey(resolveAlias(e.value), rest, value)
 			return
 		}
 	}

@@ -14,7 +14,7 @@ func scanEnvironment(s *source) error {
 	}
 	s.insert = func(flag, value string) {
 		at, line := len(s.data), variable(flag)+"="+envQuoted(value)
-		if i := neighbour(mapped(all, func(f found) string { return only(f.isVariable(), f.label) }), variable(flag)); i >= 0 {
+		if i := neighbour(mapped(all, func(f fileSetting) string { return only(f.isVariable(), f.label) }), variable(flag)); i >= 0 {
 			at = s.nextLine(ends[i])
 		}
 		if s.leading(at) == "" {
@@ -23,24 +23,24 @@ func scanEnvironment(s *source) error {
 			s.splice(at, at, s.newline()+line)
 		}
 	}
-	for _, f := range filter(all, func(f found) bool { return !f.isKnown() }) {
+	for _, f := range filter(all, func(f fileSetting) bool { return !f.isKnown() }) {
 		s.addFlagsIn(f)
 	}
 	return s.addVariables(all)
 }
 
 // addFlagsIn records the flags in a variable that a unit passes to etcd, as Debian's DAEMON_ARGS.
-func (s *source) addFlagsIn(v found) {
+func (s *source) addFlagsIn(v fileSetting) {
 	for _, word := range strings.Fields(v.value) {
 		flag, _, _ := strings.Cut(strings.TrimLeft(word, "-"), "=")
 		if strings.HasPrefix(word, "-") && byFlag[flag] != nil {
-			s.inVariables = append(s.inVariables, found{rows: byFlag[flag], name: flag, label: v.label, line: v.line})
+			s.inVariables = append(s.inVariables, fileSetting{rows: byFlag[flag], name: flag, label: v.label, line: v.line})
 		}
 	}
 }
 
 // refuseInVariable fails for each flag inside a variable that would have to change.
-func (s *source) refuseInVariable(mustChange func(found) bool) {
+func (s *source) refuseInVariable(mustChange func(fileSetting) bool) {
 	for _, f := range filter(s.inVariables, mustChange) {
 		s.fail(fault(f.line, "%s has --%s, which cannot be changed there: remove it, or move it to %s", f.label, f.name, variable(f.name)))
 	}
@@ -50,13 +50,13 @@ func (s *source) refuseInVariable(mustChange func(found) bool) {
 var notFlags = []string{"ETCD_UNSUPPORTED_ARCH", "ETCD_VERSION", "ETCD_CLIENT_DEBUG"}
 
 // addVariables separates etcd's settings from other variables.
-func (s *source) addVariables(all []found) error {
+func (s *source) addVariables(all []fileSetting) error {
 	for _, f := range all {
 		switch {
 		case f.label == "ETCD_CONFIG_FILE" && !f.none:
 			return fault(f.line, "%s makes etcd ignore all variables and flags: read that file instead", f.label)
 		case f.name == "" || f.label == "ETCD_VERSION":
-			s.notes = append(s.notes, Unplaced{f.line, f.label, "is no setting of etcd's"})
+			s.notes = append(s.notes, Unplaced{f.line, f.label, "is not an etcd setting"})
 		case slices.Contains(notFlags, f.label):
 			s.notes = append(s.notes, Unplaced{f.line, f.label, "is read by etcd but has no flag, so Render omits it: set it in the service or in Pod.Env"})
 		default:
@@ -66,9 +66,9 @@ func (s *source) addVariables(all []found) error {
 	return nil
 }
 
-// foundVariable returns the setting that a variable stands for.
-func foundVariable(name, value string, line int) found {
-	f := found{label: name, value: value, line: line, none: value == ""}
+// variableSetting returns the setting that a variable stands for.
+func variableSetting(name, value string, line int) fileSetting {
+	f := fileSetting{label: name, value: value, line: line, none: value == ""}
 	flag := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, "ETCD_"), "_", "-"))
 	if variable(flag) == name {
 		f.name, f.rows = flag, byFlag[flag]
@@ -78,16 +78,16 @@ func foundVariable(name, value string, line int) found {
 
 // parseEnvironment parses a file like systemd's EnvironmentFile=. It returns all
 // variables and the offsets at which they end.
-func parseEnvironment(b *buffer) (all []found, ends []int, err error) {
+func parseEnvironment(b *buffer) (all []fileSetting, ends []int, err error) {
 	if b.has(0, byteOrderMark) {
-		return nil, nil, fault(1, "begins with a byte order mark, which systemd takes for part of the first name")
+		return nil, nil, fault(1, "begins with a byte order mark, which systemd reads as part of the first variable name")
 	}
 	for line, start, end := 1, 0, 0; b.skip(end, whiteSpace) < len(b.data); {
 		next := b.skip(end, whiteSpace)
 		line += bytes.Count(b.data[start:next], []byte("\n"))
 		start, end = next, b.until(next, "\r\n")
 		if !b.has(start, "#") && !b.has(start, ";") {
-			var f found
+			var f fileSetting
 			if f, end, err = parseAssignment(b, start, line); err != nil {
 				return nil, nil, err
 			}
@@ -96,10 +96,10 @@ func parseEnvironment(b *buffer) (all []found, ends []int, err error) {
 			return nil, nil, fault(line, "has a comment that ends in a backslash, after which some systemd versions ignore the next line")
 		}
 	}
-	return all, ends, checkTwice(all)
+	return all, ends, checkDuplicates(all)
 }
 
-func parseAssignment(b *buffer, start, line int) (f found, end int, err error) {
+func parseAssignment(b *buffer, start, line int) (f fileSetting, end int, err error) {
 	equals := b.until(start, "=\r\n")
 	name := strings.TrimRight(string(b.data[start:equals]), " \t")
 	switch words := strings.Fields(name); {
@@ -113,11 +113,11 @@ func parseAssignment(b *buffer, start, line int) (f found, end int, err error) {
 	from := b.skip(equals+1, " \t")
 	value, end, comment := envValue(b, from)
 	if end < 0 {
-		return f, 0, fault(line, "has a quote that does not end")
+		return f, 0, fault(line, "has an unclosed quote")
 	}
-	f = foundVariable(name, value, line)
+	f = variableSetting(name, value, line)
 	if comment {
-		f.flaw = fault(line, "%s has a comment behind its value, which systemd takes for a part of it: a comment needs a line of its own", name)
+		f.readErr = fault(line, "%s has a comment after its value, which systemd reads as part of the value: move the comment to a separate line", name)
 	}
 	f.remove = func() { b.removeLines(start, end) }
 	f.write = func(flag, newValue string) {

@@ -134,7 +134,7 @@ func commandWords(container *yaml.Node) []*yaml.Node {
 }
 
 func isSettingVariable(item *yaml.Node) bool {
-	f := foundVariable(nameOf(item), "", 0)
+	f := variableSetting(nameOf(item), "", 0)
 	return f.isKnown() || f.name == "config-file"
 }
 
@@ -167,9 +167,9 @@ func (p *podScan) word(n *yaml.Node) word {
 }
 
 // variable returns the setting in an item of the container's env.
-func (p *podScan) variable(item *yaml.Node) found {
+func (p *podScan) variable(item *yaml.Node) fileSetting {
 	w := p.word(child(item, "value"))
-	f := foundVariable(nameOf(item), w.text, item.Line)
+	f := variableSetting(nameOf(item), w.text, item.Line)
 	f.dynamic = w.dynamic || child(item, "valueFrom") != nil
 	f.none = f.none && !f.dynamic
 	f.remove = func() { p.delete(item) }
@@ -187,7 +187,7 @@ func (p *podScan) insertSetting(flag, value string) {
 		insertFlag(words, p.firstFlag, flag, value)
 		return
 	}
-	env := followed(child(p.container, "env"))
+	env := resolveAlias(child(p.container, "env"))
 	item := yamlMap{{"name", variable(flag)}, {"value", escapeExpansion(value)}}
 	names := mapped(items(env), func(n *yaml.Node) string { return only(isSettingVariable(n), nameOf(n)) })
 	p.insertAt(env, neighbour(names, variable(flag))+1, cmp.Or(only(env != nil && isFlow(env), flowText(item)), blockText(item)))

@@ -17,7 +17,7 @@ type unitScan struct {
 	options    map[string][]unitOption // the assignments in effect, by name
 	specifiers map[string]string       // the known specifiers, such as "%n"
 	envFiles   []string
-	env        map[string]found
+	env        map[string]fileSetting
 	command    []word // the program and its arguments
 }
 
@@ -51,7 +51,7 @@ func scanUnit(s *source) error {
 
 // load determines the environment and the command line.
 func (u *unitScan) load() error {
-	u.env, u.source.complete = map[string]found{}, u.complete
+	u.env, u.source.complete = map[string]fileSetting{}, u.complete
 	for _, o := range u.options["Environment"] {
 		for _, w := range o.words {
 			u.fail(inFile(u.setVariable(u.expand(w, false)), o.file))
@@ -80,7 +80,7 @@ func (u *unitScan) setVariable(w word) error {
 	if !ok || !envName.MatchString(name) {
 		return fault(w.line, "Environment= must be NAME=value, not %q", name)
 	}
-	f := foundVariable(name, value, w.line)
+	f := variableSetting(name, value, w.line)
 	f.dynamic, f.remove = w.dynamic, w.remove
 	f.write = func(flag, newValue string) {
 		if len(u.envFiles) > 0 && newValue != value {
@@ -115,10 +115,10 @@ func (u *unitScan) setCommand(words []word) error {
 }
 
 // split expands the word $NAME to the words in the value of that variable.
-func (u *unitScan) split(w word, v found) []word {
+func (u *unitScan) split(w word, v fileSetting) []word {
 	if u.root != nil {
 		parts, ok := unitWords(v.value)
-		u.fail(onlyIf(!ok, fault(w.line, "%s has a quote that does not end", w.text)))
+		u.fail(onlyIf(!ok, fault(w.line, "%s has an unclosed quote", w.text)))
 		return mapped(parts, func(s splice) word { return word{text: s.text, line: w.line, dynamic: v.dynamic} })
 	}
 	if _, used, _ := parseFlag([]word{u.command[len(u.command)-1], w}); used == 2 {
@@ -163,7 +163,7 @@ func (u *unitScan) findSettings() (err error) {
 	if u.settings, _, err = parseFlags(u.command[1:]); err != nil {
 		return err
 	}
-	return u.addVariables(slices.SortedFunc(maps.Values(u.env), func(a, b found) int { return cmp.Compare(a.label, b.label) }))
+	return u.addVariables(slices.SortedFunc(maps.Values(u.env), func(a, b fileSetting) int { return cmp.Compare(a.label, b.label) }))
 }
 
 // last returns the value in effect for an option.

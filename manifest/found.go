@@ -32,17 +32,17 @@ type Pending interface {
 	Pending(context.Context) (bool, error)
 }
 
-// Founding is the first member of a cluster.
+// Founding describes the first member of a new cluster, called the founder.
 type Founding struct {
-	// Name and PeerURLs are the member's. Required.
+	// Name and PeerURLs identify the member. Required.
 	Name     string
 	PeerURLs []string
 	// Pending reports an unfinished join of this host. Founding then fails with [ErrJoinPending].
 	// Nil skips the check.
 	Pending Pending
 	// Known is a client whose endpoints are the other hosts of the cluster, if any are known.
-	// They are asked before a cluster is founded, and any response is [ErrClusterExists].
-	// Hosts that are down do not prevent the founding. Nil: no host is asked.
+	// They are contacted before a cluster is founded, and any response is [ErrClusterExists].
+	// Hosts that are down do not prevent the founding. Nil skips the check.
 	Known cluster.Client
 }
 
@@ -71,10 +71,10 @@ type Founding struct {
 // also refuse to change the file back to "new" ([member.ErrDataLost]). [Spec.FoundOn] does all of
 // this in one call.
 func (s Spec) Found(ctx context.Context, f Founding) (Spec, member.StartSpec, error) {
-	return s.found(ctx, f, memberFile{})
+	return s.prepareFounder(ctx, f, memberFile{})
 }
 
-func (s Spec) found(ctx context.Context, f Founding, file memberFile) (Spec, member.StartSpec, error) {
+func (s Spec) prepareFounder(ctx context.Context, f Founding, file memberFile) (Spec, member.StartSpec, error) {
 	info, err := s.dataDir().Inspect(ctx)
 	if err != nil {
 		return Spec{}, member.StartSpec{}, err
@@ -87,7 +87,7 @@ func (s Spec) found(ctx context.Context, f Founding, file memberFile) (Spec, mem
 	switch {
 	case err != nil:
 	case s.founds:
-		err = errors.Join(f.nothingPending(ctx), f.noKnownMember(ctx))
+		err = errors.Join(f.checkNoPendingJoin(ctx), f.checkNoClusterExists(ctx))
 	case info.Kind != cluster.DataMember:
 		err = fmt.Errorf("%w: %s: %s", member.ErrDataDamaged, s.dataDir().Dir, info.Reason)
 	case s.owns(f, info, file):
@@ -104,14 +104,14 @@ func (s Spec) found(ctx context.Context, f Founding, file memberFile) (Spec, mem
 	return s, start, err
 }
 
-// askKnownWithin is the least time that the known hosts get to respond.
-const askKnownWithin = 5 * time.Second
+// minKnownHostTimeout is the minimum timeout for the hosts of Founding.Known.
+const minKnownHostTimeout = 5 * time.Second
 
-func (f Founding) noKnownMember(ctx context.Context) error {
+func (f Founding) checkNoClusterExists(ctx context.Context) error {
 	if f.Known == nil {
 		return nil
 	}
-	bounded, cancel := context.WithTimeout(ctx, max(askKnownWithin, f.Known.Reach().EndpointTimeout))
+	bounded, cancel := context.WithTimeout(ctx, max(minKnownHostTimeout, f.Known.Reach().EndpointTimeout))
 	defer cancel()
 	endpoints, err := f.Known.Endpoints(bounded)
 	for _, e := range endpoints {
@@ -129,7 +129,7 @@ func (f Founding) noKnownMember(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (f Founding) nothingPending(ctx context.Context) error {
+func (f Founding) checkNoPendingJoin(ctx context.Context) error {
 	if f.Pending == nil {
 		return nil
 	}
@@ -162,7 +162,7 @@ func (s Spec) FoundOn(ctx context.Context, f Founding, host func(Spec) member.Co
 // if the data directory already held it. After an error, a cluster may exist in either case.
 func (s Spec) EnsureFounded(ctx context.Context, f Founding, host func(Spec) member.Config) (founded bool, err error) {
 	for {
-		founder, start, err := s.found(ctx, f, s.fileOn(host))
+		founder, start, err := s.prepareFounder(ctx, f, s.fileOn(host))
 		if err != nil {
 			return founded, err
 		}
@@ -173,8 +173,8 @@ func (s Spec) EnsureFounded(ctx context.Context, f Founding, host func(Spec) mem
 		if err := config.CallStart(ctx, start); err != nil {
 			return founded, reason.Within(reason.ErrHook, err)
 		}
-		if err := serves(ctx, config); err != nil {
-			return founded, fmt.Errorf("found cluster %s: member %s does not serve: %w", start.ClusterID, start.MemberID, err)
+		if err := waitUntilServing(ctx, config); err != nil {
+			return founded, fmt.Errorf("create cluster %s: member %s does not serve clients: %w", start.ClusterID, start.MemberID, err)
 		}
 		if !founder.founds {
 			return founded, nil
@@ -183,17 +183,17 @@ func (s Spec) EnsureFounded(ctx context.Context, f Founding, host func(Spec) mem
 	}
 }
 
-// serves waits until a linearizable read succeeds; the data for a restart is then on disk. It also
+// waitUntilServing waits until a linearizable read succeeds; the data for a restart is then on disk. It also
 // checks the data directory, because the response could come from another etcd.
-func serves(ctx context.Context, config member.Config) error {
+func waitUntilServing(ctx context.Context, config member.Config) error {
 	if config.MetricsURL == "" {
 		return errors.New("there is no URL to check: set MetricsURLs, or use Found")
 	}
 	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	again := time.NewTicker(100 * time.Millisecond)
-	defer again.Stop()
+	ticker := time.NewTicker(100 * time.Millisecond)
+	defer ticker.Stop()
 	for {
-		err := healthy(ctx, &client, config.MetricsURL+"/health")
+		err := checkHealth(ctx, &client, config.MetricsURL+"/health")
 		if err == nil {
 			if info, _ := config.DataDir.Inspect(ctx); info.Kind == cluster.DataMember {
 				return nil
@@ -207,12 +207,12 @@ func serves(ctx context.Context, config member.Config) error {
 		select {
 		case <-ctx.Done():
 			return errors.Join(ctx.Err(), err)
-		case <-again.C:
+		case <-ticker.C:
 		}
 	}
 }
 
-func healthy(ctx context.Context, client *http.Client, url string) error {
+func checkHealth(ctx context.Context, client *http.Client, url string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
@@ -280,8 +280,8 @@ func (s Spec) refuseSecondFounding(form Form, path string) error {
 	if err == nil && reading.Spec.InitialClusterState == "new" {
 		return nil
 	}
-	return fmt.Errorf("%w: %s says that this host has been a member, and %s is empty: join the cluster or restore the data; "+
-		"to found another cluster, remove that file", member.ErrDataLost, path, s.dataDir().Dir)
+	return fmt.Errorf("%w: %s shows that this host was a member, but %s is empty. Next: join the cluster or restore the data; "+
+		"to create a new cluster, remove that file", member.ErrDataLost, path, s.dataDir().Dir)
 }
 
 // state returns the value of initial-cluster-state.

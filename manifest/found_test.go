@@ -30,16 +30,16 @@ func TestFoundedIDsMatchEtcd(t *testing.T) {
 	assert.NotEqual(t, c, c2)
 
 	both, _ := foundedIDs([]string{"http://10.0.0.1:2380", "http://[fd00::1]:2380"}, "")
-	turned, _ := foundedIDs([]string{"http://[fd00::1]:2380", "http://10.0.0.1:2380"}, "")
-	assert.Equal(t, both, turned)
+	reversed, _ := foundedIDs([]string{"http://[fd00::1]:2380", "http://10.0.0.1:2380"}, "")
+	assert.Equal(t, both, reversed)
 }
 
 type pending struct {
-	answer bool
+	result bool
 	err    error
 }
 
-func (p pending) Pending(context.Context) (bool, error) { return p.answer, p.err }
+func (p pending) Pending(context.Context) (bool, error) { return p.result, p.err }
 
 // withWAL writes the fixture's log to the data directory and checks that it is recognised.
 func withWAL(t *testing.T, spec Spec) {
@@ -67,7 +67,7 @@ func TestFoundSetsStateNewOnlyForEmptyDataDir(t *testing.T) {
 	}
 
 	_, err = spec.For(start)
-	require.NoError(t, err, "the template founds nothing")
+	require.NoError(t, err, "the original Spec must remain valid")
 	plain, _ := spec.For(start)
 	assert.Equal(t, existing, plain.InitialClusterState)
 	plain.InitialClusterState = "new"
@@ -116,9 +116,9 @@ func TestFoundRejectsInvalidInput(t *testing.T) {
 	require.ErrorAs(t, err, &faults)
 }
 
-// foundedHere returns start as a restart with the IDs of the fixture. They cannot be computed,
+// asFixtureRestart returns start as a restart with the IDs of the fixture. They cannot be computed,
 // because the fixture's founding peer URL is unknown.
-func foundedHere(start member.StartSpec) member.StartSpec {
+func asFixtureRestart(start member.StartSpec) member.StartSpec {
 	start.MemberID, start.ClusterID, start.Restart = voter.MemberID, voter.ClusterID, true
 	return start
 }
@@ -146,9 +146,9 @@ func TestFoundResumesAfterInterruption(t *testing.T) {
 			// After etcd has written data, the state becomes "existing".
 			withData(t, spec)
 			after := sameHook(t, spec, h)
-			require.NoError(t, after(t.Context(), foundedHere(start)))
+			require.NoError(t, after(t.Context(), asFixtureRestart(start)))
 			assert.Equal(t, existing, state())
-			require.NoError(t, after(t.Context(), foundedHere(start)), "once more")
+			require.NoError(t, after(t.Context(), asFixtureRestart(start)), "a repeated call must succeed")
 
 			// After the disk is wiped, a second founding is refused.
 			require.NoError(t, os.RemoveAll(filepath.Join(spec.DataDir, "member")))
@@ -160,7 +160,7 @@ func TestFoundResumesAfterInterruption(t *testing.T) {
 	}
 }
 
-// sameHook is the hook of another Spec with the same file.
+// sameHook returns a start hook for spec that writes the same file as h.
 func sameHook(t *testing.T, spec Spec, h hook) func(context.Context, member.StartSpec) error {
 	t.Helper()
 	switch h.form {
@@ -176,9 +176,9 @@ func sameHook(t *testing.T, spec Spec, h hook) func(context.Context, member.Star
 func TestFoundOnWaitsForHealthyServerWithData(t *testing.T) {
 	spec := hookSpec(t)
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
-	var asked int
+	var requests int
 	metrics := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		switch asked++; asked {
+		switch requests++; requests {
 		case 1:
 			w.WriteHeader(http.StatusServiceUnavailable)
 		case 3: // the second response was healthy, but the directory was empty
@@ -188,8 +188,8 @@ func TestFoundOnWaitsForHealthyServerWithData(t *testing.T) {
 	defer metrics.Close()
 	spec.MetricsURLs = []string{metrics.URL}
 	err := spec.FoundOn(t.Context(), first, func(s Spec) member.Config { return s.StaticPod(path) })
-	require.ErrorIs(t, err, member.ErrForeignData, "the fixture is another cluster's")
-	assert.Equal(t, 3, asked)
+	require.ErrorIs(t, err, member.ErrForeignData, "the fixture belongs to another cluster")
+	assert.Equal(t, 3, requests)
 
 	exited := &cluster.ExitError{Code: 1}
 	other := hookSpec(t)

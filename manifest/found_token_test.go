@@ -34,7 +34,7 @@ func TestFoundKeepsRandomTokenInFile(t *testing.T) {
 				assert.Equal(t, written, read(t, h.path), "an interrupted founding continues")
 
 				withData(t, spec)
-				require.NoError(t, sameHook(t, spec, h)(t.Context(), foundedHere(start)))
+				require.NoError(t, sameHook(t, spec, h)(t.Context(), asFixtureRestart(start)))
 				assert.Equal(t, memberFile{existing, founder.Settings[tokenSetting], voter.MemberID, start.InitialCluster}, readMemberFile(h.form, h.path))
 			})
 		}

@@ -38,8 +38,8 @@ func seedFiles(f *testing.F, form Form) {
 	}
 }
 
-// reread checks that a valid Reading keeps its settings when it is rendered and read in each form.
-func reread(t *testing.T, r Reading) {
+// checkRoundTrip checks that a valid Reading keeps its settings when it is rendered and read in each form.
+func checkRoundTrip(t *testing.T, r Reading) {
 	t.Helper()
 	s := r.Spec
 	if s.Version.Compare(oldest) < 0 || s.Version.Compare(newest) > 0 {
@@ -59,15 +59,15 @@ func reread(t *testing.T, r Reading) {
 		again.Spec.Version = s.Version
 		got, err := again.Spec.Resolved()
 		require.NoError(t, err, "%s:\n%s", form, data)
-		require.Equal(t, want, asGiven(form, s.Version, s, got), "%s:\n%s", form, data)
+		require.Equal(t, want, withoutAddedDefault(form, s.Version, s, got), "%s:\n%s", form, data)
 		if len(s.Unknown) == 0 {
 			require.Empty(t, again.Unplaced, "%s:\n%s", form, data)
 		}
 	}
 }
 
-// reedit checks that Edit sets the requested values, and that Edit and Migrate are idempotent.
-func reedit(t *testing.T, form Form, data []byte) {
+// checkEditAndMigrate checks that Edit sets the requested values, and that Edit and Migrate are idempotent.
+func checkEditAndMigrate(t *testing.T, form Form, data []byte) {
 	t.Helper()
 	set := Identity(startCP2)
 	out, err := Edit(form, "", data, set)
@@ -98,7 +98,7 @@ func reedit(t *testing.T, form Form, data []byte) {
 			require.Len(t, more, len(changes))
 		}
 		for _, c := range more {
-			require.Equal(t, c.From, c.To, "a second migration has nothing to do but tell what is unknown")
+			require.Equal(t, c.From, c.To, "a second migration must only report notices")
 		}
 	}
 }
@@ -107,11 +107,11 @@ func fuzzForm(f *testing.F, form Form) {
 	seedFiles(f, form)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if r, err := Read(form, "", data); err == nil {
-			reread(t, r)
+			checkRoundTrip(t, r)
 		} else {
 			require.NotEmpty(t, sourceError(t, err).Rule)
 		}
-		reedit(t, form, data)
+		checkEditAndMigrate(t, form, data)
 	})
 }
 
@@ -135,7 +135,7 @@ func FuzzArgs(f *testing.F) {
 			require.NotEmpty(t, sourceError(t, err).Rule)
 			return
 		}
-		reread(t, r)
+		checkRoundTrip(t, r)
 	})
 }
 
@@ -155,7 +155,7 @@ func FuzzInitialCluster(f *testing.F) {
 
 // FuzzYAMLScalar checks that the YAML parser reads each rendered string unchanged.
 func FuzzYAMLScalar(f *testing.F) {
-	for _, v := range nasty {
+	for _, v := range hardToQuote {
 		f.Add(v)
 	}
 	f.Fuzz(func(t *testing.T, v string) {
@@ -184,7 +184,7 @@ func FuzzYAMLScalar(f *testing.F) {
 
 // FuzzEnvQuoted checks that a quoted value is unchanged after parsing by systemd's rules.
 func FuzzEnvQuoted(f *testing.F) {
-	for _, v := range nasty {
+	for _, v := range hardToQuote {
 		f.Add(v)
 	}
 	f.Fuzz(func(t *testing.T, v string) {

@@ -67,8 +67,8 @@ func (s Spec) ConfigFile(path string, run func(ctx context.Context, restart bool
 // returns [ErrInUse]. So does Stop if the data is still in use afterwards.
 func (s Spec) Process(path string, p *Process) member.Config {
 	run := func(ctx context.Context, restart bool) error {
-		if left := s.leftBehind(path, p); left != nil {
-			return onlyIf(restart, left)
+		if inUse := s.checkNoOrphan(path, p); inUse != nil {
+			return onlyIf(restart, inUse)
 		}
 		if restart {
 			if err := ctx.Err(); err != nil {
@@ -79,7 +79,7 @@ func (s Spec) Process(path string, p *Process) member.Config {
 			}
 			// No restart is due once etcd is stopped. Record that before the fork, or a crash
 			// after it would make the new server look outdated to every later run.
-			if err := atomicfile.Remove(service{{path: path}}.note()); err != nil {
+			if err := atomicfile.Remove(service{{path: path}}.restartMarker()); err != nil {
 				return err
 			}
 		}
@@ -89,7 +89,7 @@ func (s Spec) Process(path string, p *Process) member.Config {
 		if err := p.Stop(ctx); err != nil {
 			return err
 		}
-		return s.stopLeftBehind(ctx, path, p)
+		return s.stopOrphans(ctx, path, p)
 	}
 	config := s.host(ConfigFile, path, member.Config{Start: s.unlessInUse(path, p, ConfigFileStart(path, s, run)), Stop: guardStop(ConfigFile, path, stop), Exited: p.Exited})
 	return alsoCheck(config, func() error {
@@ -107,21 +107,21 @@ func (s Spec) Process(path string, p *Process) member.Config {
 // Otherwise a restart would stay due, even after the caller has returned to the old settings.
 func (s Spec) unlessInUse(path string, p *Process, start func(context.Context, member.StartSpec) error) func(context.Context, member.StartSpec) error {
 	return func(ctx context.Context, spec member.StartSpec) error {
-		if left := s.leftBehind(path, p); left != nil {
+		if inUse := s.checkNoOrphan(path, p); inUse != nil {
 			data, err := s.fileFor(ctx, ConfigFile, path, spec)
 			if err != nil {
 				return err
 			}
-			if same, err := (ownFile{path, data, fileMode}).there(); !same {
-				return errors.Join(left, err)
+			if same, err := (managedFile{path, data, fileMode}).upToDate(); !same {
+				return errors.Join(inUse, err)
 			}
 		}
 		return start(ctx, spec)
 	}
 }
 
-// stopLeftBehind stops the etcd that an earlier run of the program started from path.
-func (s Spec) stopLeftBehind(ctx context.Context, path string, p *Process) error {
+// stopOrphans stops the etcd that an earlier run of the program started from path.
+func (s Spec) stopOrphans(ctx context.Context, path string, p *Process) error {
 	mark := markFor(path)
 	for _, pid := range mark.processes() {
 		if stophook.Replaced(ctx) {
@@ -132,16 +132,16 @@ func (s Spec) stopLeftBehind(ctx context.Context, path string, p *Process) error
 		}
 		pollUntil(ctx, exitWithin, func() bool { return !locked(s.dataDir().database()) })
 	}
-	return s.leftBehind(path, p)
+	return s.checkNoOrphan(path, p)
 }
 
-// leftBehind returns an error if another process than p's uses the data or was started from path.
-func (s Spec) leftBehind(path string, p *Process) error {
+// checkNoOrphan returns an error if another process than p's uses the data or was started from path.
+func (s Spec) checkNoOrphan(path string, p *Process) error {
 	d := s.dataDir()
 	if p.Running() || !locked(d.database()) && len(markFor(path).processes()) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w in %s, which an earlier run has left behind: stop it", ErrInUse, d.Dir)
+	return fmt.Errorf("%w in %s; it was not started by this run of the program. Next: stop that process", ErrInUse, d.Dir)
 }
 
 func onlyIf(ok bool, err error) error {

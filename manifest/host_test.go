@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// hosts are the configs of one Spec in every form.
+// hosts returns the member.Config of spec for each way to start etcd.
 func hosts(t *testing.T, spec Spec) map[string]member.Config {
 	t.Helper()
 	dir := t.TempDir()
@@ -60,11 +60,11 @@ func TestHostMetricsURLFollowsSpecURLs(t *testing.T) {
 
 func TestHostMayAddRejectsInvalidSpecOrPath(t *testing.T) {
 	for name, change := range map[string]func(*Spec){
-		"a setting of another version": func(s *Spec) { s.Settings = map[string]string{"enable-v2": "true"} },
-		"TLS without a certificate":    func(s *Spec) { s.ListenPeerURLs = []string{"https://10.0.0.12:2380"} },
-		"another name":                 func(s *Spec) { s.Name = "cp-9" },
-		"other peer URLs":              func(s *Spec) { s.AdvertisePeerURLs = []string{"http://10.0.0.9:2380"} },
-		"an unknown version":           func(s *Spec) { s.Version = version.MustParse("4.0.0") },
+		"a setting of another version":             func(s *Spec) { s.Settings = map[string]string{"enable-v2": "true"} },
+		"TLS without a certificate":                func(s *Spec) { s.ListenPeerURLs = []string{"https://10.0.0.12:2380"} },
+		"name differs from the joining member":     func(s *Spec) { s.Name = "cp-9" },
+		"peer URLs differ from the joining member": func(s *Spec) { s.AdvertisePeerURLs = []string{"http://10.0.0.9:2380"} },
+		"an unknown version":                       func(s *Spec) { s.Version = version.MustParse("4.0.0") },
 	} {
 		spec := hookSpec(t)
 		change(&spec)
@@ -76,7 +76,7 @@ func TestHostMayAddRejectsInvalidSpecOrPath(t *testing.T) {
 	spec := hookSpec(t)
 	spec.Pod.Image = ""
 	require.ErrorContains(t, hosts(t, spec)["static pod"].MayAdd(t.Context(), joiner), "Pod.Image")
-	require.NoError(t, hosts(t, spec)["process"].MayAdd(t.Context(), joiner), "an image is nothing to it")
+	require.NoError(t, hosts(t, spec)["process"].MayAdd(t.Context(), joiner), "a process needs no image")
 	spec.Unit.User = "two words"
 	require.ErrorContains(t, hosts(t, spec)["systemd"].MayAdd(t.Context(), joiner), "Unit.User")
 

@@ -36,15 +36,15 @@ func BuildInitialCluster(own InitialMember, others []InitialMember) (InitialClus
 	return initialcluster.Build(own, others)
 }
 
-// ownEntry describes what is wrong with the starting member's entry in cluster; "" if it is valid.
+// ownEntryProblem describes what is wrong with the starting member's entry in cluster; "" if it is valid.
 // If urls is empty, it checks only the name.
-func ownEntry(cluster InitialCluster, name string, urls []string) string {
+func ownEntryProblem(cluster InitialCluster, name string, urls []string) string {
 	i := slices.IndexFunc(cluster, func(m InitialMember) bool { return m.Name == name })
 	switch {
 	case i < 0:
-		return fmt.Sprintf("must have an entry for %q: etcd exits if it does not find itself", name)
+		return fmt.Sprintf("must have an entry for %q: etcd exits if its own name is missing", name)
 	case len(urls) > 0 && !peerurl.SameSet(cluster[i].PeerURLs, urls):
-		return mergedEntry(cluster[i], urls)
+		return describeURLMismatch(cluster[i], urls)
 	}
 	return ""
 }
@@ -55,7 +55,7 @@ func initialClusterForRestart(inFile string, start member.StartSpec) string {
 	if inFile == "" {
 		return start.InitialCluster
 	}
-	if old, err := ParseInitialCluster(inFile); err != nil || ownEntry(old, start.Name, start.PeerURLs) == "" {
+	if old, err := ParseInitialCluster(inFile); err != nil || ownEntryProblem(old, start.Name, start.PeerURLs) == "" {
 		return inFile // a value that does not parse can be a reference to a variable
 	}
 	return cmp.Or(start.InitialCluster, onlySelf(start))
@@ -66,17 +66,17 @@ func onlySelf(start member.StartSpec) string {
 	return InitialCluster{{Name: start.Name, PeerURLs: start.PeerURLs}}.String()
 }
 
-// mergedEntry describes the mismatch between a member's entry and its advertised URLs.
-func mergedEntry(own InitialMember, urls []string) string {
+// describeURLMismatch describes the mismatch between a member's entry and its advertised URLs.
+func describeURLMismatch(own InitialMember, urls []string) string {
 	listed, advertised := strings.Join(own.PeerURLs, " and "), strings.Join(urls, " and ")
 	if len(own.PeerURLs) > len(urls) {
-		return fmt.Sprintf("has %s for %q, which advertises %s: etcd merges entries of one name into one member, and the count of members is then wrong",
+		return fmt.Sprintf("has %s for %q, which advertises %s: etcd merges entries with the same name, so the number of members would be wrong",
 			listed, own.Name, advertised)
 	}
 	return fmt.Sprintf("has %s for %q, which advertises %s: etcd exits if they differ", listed, own.Name, advertised)
 }
 
-// sharedURL is a URL that two members of the cluster have, "" if there is none.
+// sharedURL returns a URL that occurs twice in cluster, or "".
 func sharedURL(cluster InitialCluster) string {
 	seen := map[string]bool{}
 	for _, m := range cluster {

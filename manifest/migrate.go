@@ -41,7 +41,7 @@ type Change struct {
 	Kind    ChangeKind
 	Setting string // canonical
 	From    string // as it was in the file, "--experimental-initial-corrupt-check=true"
-	To      string // as it is now, "" if it is gone
+	To      string // as it is now; "" if it was removed
 	Why     string
 	// Lost reports that etcd will behave differently, because the dropped setting had a non-default
 	// value.
@@ -82,17 +82,17 @@ type migrator struct {
 
 func (m *migrator) run(to Migration) error {
 	m.fail(m.gatesErr)
-	m.refuseInVariable(func(f found) bool { return !f.knownTo(m.to) })
+	m.refuseInVariable(func(f fileSetting) bool { return !f.knownTo(m.to) })
 	if since36.Has(m.to) && m.fillEmptyBlock() {
 		m.note(Replaced, *m.emptyBlock, peerTLS+": {}", "it "+emptyBlockWhy, false)
 	}
-	for _, f := range filter(m.all, func(f found) bool { return !f.none }) {
+	for _, f := range filter(m.all, func(f fileSetting) bool { return !f.none }) {
 		m.setting(f)
 	}
 	if needsCompactionMode(m.before, m.form, m.to) {
 		m.set(compactionMode, "periodic")
 		as := written(m.all[0], byName[compactionMode][0], "periodic")
-		m.changes = append(m.changes, Change{Kind: Added, Setting: compactionMode, To: as, Why: "etcd " + m.to.String() + " does not use a default for it here"})
+		m.changes = append(m.changes, Change{Kind: Added, Setting: compactionMode, To: as, Why: "etcd " + m.to.String() + " needs an explicit value in this file"})
 	}
 	for _, u := range m.skipped {
 		m.changes = append(m.changes, Change{Kind: Unknown, Setting: u.What, From: u.What, To: u.What, Why: u.Why})
@@ -114,21 +114,21 @@ func (m *migrator) run(to Migration) error {
 }
 
 // setting migrates one flag, variable, key or gate.
-func (m *migrator) setting(f found) {
+func (m *migrator) setting(f fileSetting) {
 	name, etcd := f.canonical(), "etcd "+m.to.String()
 	to, supported := m.spell(name, m.to)
-	c, listed := chosen(name, f.value)
+	c, listed := findChoice(name, f.value)
 	switch {
 	case f.rows == nil:
 		m.unknown(f)
 	case m.isDuplicate(f, to):
-		m.drop(f, "the same is said by another name of it", false)
+		m.drop(f, "the file also has this setting under another name", false)
 	case !supported && name == "debug" && f.normal() == "true" && len(m.named("log-level")) == 0:
-		m.change(Replaced, f, byName["log-level"][0], "debug", "debug was removed in 3.5.0, log-level says the same")
+		m.change(Replaced, f, byName["log-level"][0], "debug", "debug was removed in 3.5.0, and log-level=debug replaces it")
 	case !supported:
-		m.drop(f, etcd+" has no such "+cmp.Or(only(f.gate, "gate"), "setting here")+": it is "+history(name), m.isLost(f))
+		m.drop(f, etcd+" does not support this "+cmp.Or(only(f.gate, "feature gate"), "setting in this file")+": it exists "+history(name), m.isLost(f))
 	case listed && !c.in.Has(m.to):
-		if why := etcd + " does not take this value, which is for " + c.in.String(); name == "logger" {
+		if why := etcd + " does not accept this value, which needs etcd " + c.in.String(); name == "logger" {
 			m.change(Replaced, f, to, "zap", why)
 		} else {
 			m.drop(f, why, m.isLost(f))
@@ -141,7 +141,7 @@ func (m *migrator) setting(f found) {
 }
 
 // respell gives a supported setting the name that the release uses.
-func (m *migrator) respell(f found, to spelling) {
+func (m *migrator) respell(f fileSetting, to spelling) {
 	if why := deprecatedIn(to.name, m.to); why != "" {
 		as := written(f, to, f.value)
 		m.changes = append(m.changes, Change{Kind: Deprecated, Setting: to.name, From: as, To: as, Why: "deprecated in etcd " + m.to.String() + ": " + why})
@@ -151,32 +151,32 @@ func (m *migrator) respell(f found, to spelling) {
 	switch value, err := f.parse(); {
 	case f.name == m.nameFor(to):
 	case f.gate:
-		m.change(Gated, f, to, value, "before 3.6.0 there were no gates")
+		m.change(Gated, f, to, value, "feature gates need etcd 3.6.0 or later")
 	case to.gate != "" && err != nil:
 		m.fail(fault(f.line, "%s %v%s", f.label, err, unexpanded(f.value)))
 	case to.gate != "":
 		m.change(Gated, f, to, value, "since 3.6.0 it is a feature gate")
 	case oldBlock != newBlock:
-		m.change(Moved, f, to, f.value, "etcd "+m.to.String()+" has it under this name")
+		m.change(Moved, f, to, f.value, "etcd "+m.to.String()+" uses this name for the setting")
 	default:
-		m.change(Renamed, f, to, f.value, "etcd "+m.to.String()+" has it under this name")
+		m.change(Renamed, f, to, f.value, "etcd "+m.to.String()+" uses this name for the setting")
 	}
 }
 
 // isDuplicate reports whether the file also sets f under another name that is kept.
 // The name of the release is preferred. Different values are an error.
-func (m *migrator) isDuplicate(f found, to spelling) bool {
-	all := filter(m.named(f.canonical()), func(o found) bool { return !o.none })
+func (m *migrator) isDuplicate(f fileSetting, to spelling) bool {
+	all := filter(m.named(f.canonical()), func(o fileSetting) bool { return !o.none })
 	if f.normal() != all[0].normal() {
-		m.fail(givenTwice(all[0], f, " with another value: say once what etcd is to do"))
+		m.fail(givenTwice(all[0], f, " with another value: remove one of them"))
 	}
-	kept := max(0, slices.IndexFunc(all, func(o found) bool { return o.name == m.nameFor(to) }))
+	kept := max(0, slices.IndexFunc(all, func(o fileSetting) bool { return o.name == m.nameFor(to) }))
 	return all[kept].name != f.name
 }
 
 // unknown reports a setting that is not in the table.
-func (m *migrator) unknown(f found) {
-	why := "no table here knows " + cmp.Or(only(f.gate, "this gate"), "it") + ": see whether etcd " + m.to.String() + " does"
+func (m *migrator) unknown(f fileSetting) {
+	why := "unknown " + cmp.Or(only(f.gate, "feature gate"), "setting") + ": check whether etcd " + m.to.String() + " supports it"
 	switch {
 	case !f.knownTo(m.to) && (f.gate || len(m.oldGates) == 0):
 		m.drop(f, "etcd "+m.to.String()+" has no --feature-gates", f.gate)
@@ -184,28 +184,28 @@ func (m *migrator) unknown(f found) {
 	case f.gate:
 		m.note(Unknown, f, written(f, gatesFlag, f.name+"="+f.value), why, false)
 	default:
-		why = cmp.Or(only(f.isVariable(), "no table here knows it: etcd warns of a variable that it does not know, and goes on"), why)
+		why = cmp.Or(only(f.isVariable(), "unknown variable: if etcd does not support it, it only logs a warning"), why)
 		m.changes = append(m.changes, Change{Kind: Unknown, Setting: f.name, From: f.label, To: f.label, Why: why})
 	}
 }
 
-func (m *migrator) change(kind ChangeKind, f found, to spelling, value, why string) {
+func (m *migrator) change(kind ChangeKind, f fileSetting, to spelling, value, why string) {
 	m.note(kind, f, written(f, to, value), why, false)
 	m.rename(f, to, value)
 }
 
-func (m *migrator) drop(f found, why string, lost bool) {
+func (m *migrator) drop(f fileSetting, why string, lost bool) {
 	m.note(Dropped, f, "", why, lost)
 	m.remove(f)
 }
 
-func (m *migrator) note(kind ChangeKind, f found, to, why string, lost bool) {
+func (m *migrator) note(kind ChangeKind, f fileSetting, to, why string, lost bool) {
 	from := spelling{name: f.canonical(), flag: f.name, key: f.name, gate: only(f.gate, f.name)}
 	m.changes = append(m.changes, Change{kind, from.name, written(f, from, f.value), to, why, lost})
 }
 
 // written formats a setting for a Change, in the notation of like.
-func written(like found, s spelling, value string) string {
+func written(like fileSetting, s spelling, value string) string {
 	switch {
 	case s.gate != "":
 		s, value = gatesFlag, s.gate+"="+value

@@ -8,9 +8,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// withoutIt holds etcd's defaults for settings that some versions lack. Dropping a setting that is
+// etcdDefaults holds etcd's defaults for settings that some versions lack. Dropping a setting that is
 // missing here counts as a loss for any value.
-var withoutIt = map[string]string{
+var etcdDefaults = map[string]string{
 	"auth-token-ttl": "300", "backend-bbolt-freelist-type": "map", "bootstrap-defrag-threshold-megabytes": "0", "compact-hash-check-enabled": "false",
 	"compact-hash-check-time": "1m", "compaction-sleep-interval": "10ms", "corrupt-check-time": "0s", "debug": "false",
 	"distributed-tracing-sampling-rate": "0", "downgrade-check-time": "5s", "enable-distributed-tracing": "false",
@@ -23,9 +23,9 @@ var withoutIt = map[string]string{
 	"watch-progress-notify-interval": "10m",
 }
 
-// onlyWith maps a setting to the settings that enable it. It has an effect only if one of them has
+// enabledBy maps a setting to the settings that enable it. It has an effect only if one of them has
 // a non-default value.
-var onlyWith = map[string][]string{
+var enabledBy = map[string][]string{
 	"compact-hash-check-time":           {"compact-hash-check-enabled"},
 	"distributed-tracing-address":       {"enable-distributed-tracing"},
 	"distributed-tracing-instance-id":   {"enable-distributed-tracing"},
@@ -42,9 +42,9 @@ var onlyWith = map[string][]string{
 }
 
 // isLost reports whether etcd behaves differently without f.
-func (m *migrator) isLost(f found) bool {
+func (m *migrator) isLost(f fileSetting) bool {
 	active := func(name string) bool {
-		return m.before[name] != "" && m.before[name] != cmp.Or(withoutIt[name], "false")
+		return m.before[name] != "" && m.before[name] != cmp.Or(etcdDefaults[name], "false")
 	}
 	switch name := f.canonical(); {
 	case f.value == "" || strings.HasPrefix(name, "discovery"): // a joining member does not use discovery
@@ -54,7 +54,7 @@ func (m *migrator) isLost(f found) bool {
 	case name == "txn-mode-write-with-shared-buffer" && !before35.Has(m.to): // 3.4 has no such buffer
 		return f.normal() != "true"
 	default:
-		return f.normal() != withoutIt[name] && (onlyWith[name] == nil || slices.ContainsFunc(onlyWith[name], active))
+		return f.normal() != etcdDefaults[name] && (enabledBy[name] == nil || slices.ContainsFunc(enabledBy[name], active))
 	}
 }
 

@@ -15,7 +15,7 @@ func (m *migrator) image(to Migration) {
 	line, old := cmp.Or(n, m.pod.container).Line, scalar(n)
 	switch is := imageVersion(cmp.Or(to.Image, old)); {
 	case to.KeepImage:
-		m.fail(onlyIf(to.Image != "", fault(line, "cannot have its image kept and replaced: the migration needs Image or KeepImage")))
+		m.fail(onlyIf(to.Image != "", fault(line, "cannot both keep and replace its image: set only one of Migration.Image and KeepImage")))
 	case to.Image == "" && (is.IsZero() || !sameRendering(is, m.to)):
 		m.fail(fault(line, "has image %q, which would start with the settings of etcd %s: the migration needs an Image, or KeepImage", old, m.to))
 	case !is.IsZero() && !sameRendering(is, m.to):
@@ -23,7 +23,7 @@ func (m *migrator) image(to Migration) {
 	case n == nil:
 		m.fail(fault(line, "has no image to change"))
 	case to.Image != "" && to.Image != old:
-		m.changes = append(m.changes, Change{Kind: Reimaged, Setting: "image", From: old, To: to.Image, Why: "the etcd that will run"})
+		m.changes = append(m.changes, Change{Kind: Reimaged, Setting: "image", From: old, To: to.Image, Why: "set by Migration.Image"})
 		m.pod.update("image", n, old, to.Image)
 	}
 }
@@ -35,7 +35,7 @@ var livezOrReadyz = regexp.MustCompile(`^/(livez|readyz)($|[/?])`)
 func (m *migrator) probe(name string) {
 	get := child(m.pod.container, name, "httpGet")
 	from, to := scalar(child(get, "path")), cmp.Or(only(name == "readinessProbe", readyPath(m.to)), livePath(m.to))
-	if !livezOrReadyz.MatchString(from) || m.to.Can(version.LivezReadyz) || !m.start(found{label: name, line: get.Line}) {
+	if !livezOrReadyz.MatchString(from) || m.to.Can(version.LivezReadyz) || !m.start(fileSetting{label: name, line: get.Line}) {
 		return
 	}
 	peer := firstURL(splitList(m.get(listenPeer).value))
@@ -50,5 +50,5 @@ func (m *migrator) probe(name string) {
 		m.pod.insertAt(probe, i+1, m.pod.quoteLike(probe, "tcpSocket")+": "+flowText(yamlMap{{"host", t.host}, {"port", t.port}}))
 		m.pod.delete(probe.Content[i-1])
 	}
-	m.changes = append(m.changes, Change{Kind: Probed, Setting: name, From: from, To: to, Why: "etcd " + m.to.String() + " does not answer " + from})
+	m.changes = append(m.changes, Change{Kind: Probed, Setting: name, From: from, To: to, Why: "etcd " + m.to.String() + " does not serve " + from})
 }

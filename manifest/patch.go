@@ -25,23 +25,23 @@ func (r *resolved) patched(pod []byte) ([]byte, error) {
 func (r *resolved) checkPatched(pod []byte, faults *Faults) {
 	reading, err := Read(StaticPod, "", pod)
 	if err != nil {
-		faults.addErr(err, "Pod.Patch", "makes a pod that cannot start: %s", asSource(err).Rule)
+		faults.addErr(err, "Pod.Patch", "produces a pod that cannot start: %s", asSource(err).Rule)
 		return
 	}
 	s := reading.Spec
 	for _, f := range fields {
 		mayChange := !f.identity && f.name != "data-dir" && f.name != "wal-dir"
 		if was, is := f.get(&r.Spec), f.get(&s); was != is && !mayChange && !r.OverrideIdentity {
-			faults.add("Pod.Patch", "changes %s from %q to %q, which is the member's own: say it in the Spec, or say OverrideIdentity", f.name, was, is)
+			faults.add("Pod.Patch", "changes %s from %q to %q, but this setting is specific to the member: change it in the Spec, or set OverrideIdentity", f.name, was, is)
 		}
 	}
 	if s.InitialClusterState == "new" && !r.founds {
-		faults.add("Pod.Patch", "makes initial-cluster-state new: a member that joins and starts as new founds another cluster")
+		faults.add("Pod.Patch", "sets initial-cluster-state to new: with the state new, a joining member creates a separate cluster")
 	}
 	s.Version, s.TreatAs, s.OverrideIdentity, s.founds = r.Version, r.TreatAs, false, r.founds
 	after, more := s.resolve()
 	after.checkPod(&more)
 	for _, fault := range more {
-		faults.addErr(fault, "Pod.Patch", "makes a pod with a fault: %s", strings.TrimSpace(fault.Error()))
+		faults.addErr(fault, "Pod.Patch", "produces an invalid pod: %s", strings.TrimSpace(fault.Error()))
 	}
 }

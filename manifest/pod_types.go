@@ -45,7 +45,7 @@ func checkPodType(path string, n *yaml.Node, want any) (err error) {
 	case want != aText:
 		return fault(n.Line, "%s must be %s, not %s: the kubelet refuses the pod", path, want, is)
 	case is == aList || is == aMapping:
-		return fault(n.Line, "has %s in %s, where a text must be", is, path)
+		return fault(n.Line, "has %s in %s, which must be a string", is, path)
 	}
-	return fault(n.Line, "%s must have quotes around %s, which reads as another type: the kubelet refuses the pod", path, scalar(n))
+	return fault(n.Line, "%s must have quotes around %s, which is otherwise not a YAML string: the kubelet refuses the pod", path, scalar(n))
 }

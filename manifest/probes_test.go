@@ -19,12 +19,12 @@ type kubeletProbe struct {
 	delay, period, timeout, failureThreshold int
 }
 
-// etcdAt reports whether a probe of path succeeds at the given second after the container's start.
-type etcdAt func(path string, second int) bool
+// probeResult reports whether a probe of path succeeds at the given second after the container's start.
+type probeResult func(path string, second int) bool
 
 // kubelet simulates the probes for the given time and counts restarts. After each start, it runs
 // only the startup probe until that succeeds.
-func kubelet(startup, liveness kubeletProbe, answers etcdAt, seconds int) (restarts int) {
+func kubelet(startup, liveness kubeletProbe, succeeds probeResult, seconds int) (restarts int) {
 	began, started := 0, false
 	failures := map[string]int{}
 	for now := 0; now < seconds; now++ {
@@ -36,7 +36,7 @@ func kubelet(startup, liveness kubeletProbe, answers etcdAt, seconds int) (resta
 		if age < probe.delay || (age-probe.delay)%probe.period != 0 {
 			continue
 		}
-		if answers(probe.path, age) {
+		if succeeds(probe.path, age) {
 			failures[name] = 0
 			started = true
 			continue
@@ -72,7 +72,7 @@ func probeOf(n *yaml.Node) kubeletProbe {
 // learner models a permanent learner that opens its ports at second opens. /readyz fails since
 // 3.5.19, and a linearizable /health hangs while it catches up. The serializable /health and /livez
 // succeed.
-func learner(opens int) etcdAt {
+func learner(opens int) probeResult {
 	return func(path string, second int) bool {
 		switch path {
 		case "/readyz", "/health", "/health?exclude=NOSPACE":
@@ -95,12 +95,12 @@ func TestProbesDoNotRestartLearner(t *testing.T) {
 		data, err := s.Render(StaticPod)
 		require.NoError(t, err)
 		startup, liveness := probesOf(t, data)
-		for opens, what := range map[int]string{2: "at once", 15 * 60: "after a quarter of an hour", 30 * 60: "after half an hour"} {
+		for opens, what := range map[int]string{2: "at once", 15 * 60: "after 15 minutes", 30 * 60: "after 30 minutes"} {
 			assert.Zero(t, kubelet(startup, liveness, learner(opens), hour), "%s, its ports open %s", v, what)
 		}
 		assert.Zero(t, kubelet(startup, liveness, learner(2), 24*hour), v)
 	}
-	assert.Equal(t, 14, kubelet(kubeadmStartup, kubeadmLiveness, learner(2), hour), "kubeadm's numbers restart it every four minutes")
+	assert.Equal(t, 14, kubelet(kubeadmStartup, kubeadmLiveness, learner(2), hour), "kubeadm's probes restart a learner every four minutes")
 }
 
 func TestLivenessProbeRestartsHungProcess(t *testing.T) {
@@ -130,7 +130,7 @@ func TestStartupSecondsSetsStartupProbeThreshold(t *testing.T) {
 		data, err := s.Render(StaticPod)
 		require.NoError(t, err)
 		startup, liveness := probesOf(t, data)
-		assert.Equal(t, restarted, kubelet(startup, liveness, slow, 4*3600) > 0, "a start that takes three hours, within %d", within)
+		assert.Equal(t, restarted, kubelet(startup, liveness, slow, 4*3600) > 0, "the start takes three hours and StartupSeconds is %d", within)
 	}
 }
 
@@ -155,13 +155,13 @@ func TestProbesFollowTheMetricsURL(t *testing.T) {
 		change func(*Spec)
 		want   target // of liveness
 	}{
-		"default":          {func(*Spec) {}, target{"127.0.0.1", "HTTP", "/livez", 2381}},
-		"another port":     {func(s *Spec) { s.MetricsURLs = []string{"http://10.0.0.2:9000", "http://127.0.0.1:2381"} }, target{"10.0.0.2", "HTTP", "/livez", 9000}},
-		"any address":      {func(s *Spec) { s.MetricsURLs = []string{"http://0.0.0.0:2381"} }, target{"127.0.0.1", "HTTP", "/livez", 2381}},
-		"any IPv6 address": {func(s *Spec) { s.MetricsURLs = []string{"http://[::]:2381"} }, target{"::1", "HTTP", "/livez", 2381}},
-		"https":            {func(s *Spec) { s.MetricsURLs = []string{"https://10.0.0.2:2381"} }, target{"10.0.0.2", "HTTPS", "/livez", 2381}},
-		"no metrics":       {func(s *Spec) { s.Without = []string{"listen-metrics-urls"} }, target{"10.0.0.2", "", "", 2380}},
-		"no metrics, all peers": {func(s *Spec) {
+		"default":               {func(*Spec) {}, target{"127.0.0.1", "HTTP", "/livez", 2381}},
+		"another port":          {func(s *Spec) { s.MetricsURLs = []string{"http://10.0.0.2:9000", "http://127.0.0.1:2381"} }, target{"10.0.0.2", "HTTP", "/livez", 9000}},
+		"IPv4 wildcard address": {func(s *Spec) { s.MetricsURLs = []string{"http://0.0.0.0:2381"} }, target{"127.0.0.1", "HTTP", "/livez", 2381}},
+		"IPv6 wildcard address": {func(s *Spec) { s.MetricsURLs = []string{"http://[::]:2381"} }, target{"::1", "HTTP", "/livez", 2381}},
+		"https":                 {func(s *Spec) { s.MetricsURLs = []string{"https://10.0.0.2:2381"} }, target{"10.0.0.2", "HTTPS", "/livez", 2381}},
+		"no metrics":            {func(s *Spec) { s.Without = []string{"listen-metrics-urls"} }, target{"10.0.0.2", "", "", 2380}},
+		"no metrics, wildcard peer address": {func(s *Spec) {
 			s.Without, s.ListenPeerURLs = []string{"listen-metrics-urls"}, []string{"http://0.0.0.0:2390"}
 		}, target{"127.0.0.1", "", "", 2390}},
 	} {

@@ -42,8 +42,8 @@ type Process struct {
 	// only on Linux; on other systems, Start fails.
 	EndWithParent bool
 
-	change sync.Mutex           // held while a child is started or stopped
-	child  atomic.Pointer[aRun] // the last one, nil if there was none or it was stopped
+	change sync.Mutex               // held while a child is started or stopped
+	child  atomic.Pointer[childRun] // the latest child; nil before Start and after Stop
 }
 
 const defaultStopWithin = 30 * time.Second
@@ -115,32 +115,32 @@ func (p *Process) Running() bool { return p.child.Load().running() }
 func (p *Process) Version(ctx context.Context) (version.Version, error) {
 	cmd := exec.CommandContext(ctx, p.Program, "--version")
 	cmd.Env = append(withoutSettings(os.Environ()), p.Env...)
-	said, err := cmd.Output()
+	stdout, err := cmd.Output()
 	if err != nil {
 		return version.Version{}, fmt.Errorf("%s --version: %w", p.Program, err)
 	}
-	line, _, _ := strings.Cut(string(said), "\n")
+	line, _, _ := strings.Cut(string(stdout), "\n")
 	_, number, _ := strings.Cut(line, "etcd Version: ")
 	v, err := version.Parse(number)
 	if err != nil {
-		return version.Version{}, fmt.Errorf("%s is no etcd: %w", p.Program, err)
+		return version.Version{}, fmt.Errorf("%s did not print an etcd version: %w", p.Program, err)
 	}
 	return v, nil
 }
 
-// aRun is one execution of the child.
-type aRun struct {
+// childRun is one execution of the child.
+type childRun struct {
 	args    []string
 	process *os.Process
 	log     string
-	from    int64         // where its part of the log begins
-	done    chan struct{} // closed when it has ended: code and ended are set
+	from    int64         // the log offset at which this run's output starts
+	done    chan struct{} // closed after the exit, once code and ended are set
 	code    int
 	ended   time.Time
 }
 
 // running reports whether the process is running. r may be nil.
-func (r *aRun) running() bool {
+func (r *childRun) running() bool {
 	if r == nil {
 		return false
 	}
@@ -152,12 +152,12 @@ func (r *aRun) running() bool {
 	}
 }
 
-func (p *Process) fork(args, env []string) (*aRun, error) {
+func (p *Process) fork(args, env []string) (*childRun, error) {
 	attributes, err := childAttributes(p.EndWithParent)
 	if err != nil {
 		return nil, err
 	}
-	run := &aRun{args: slices.Clone(args), log: p.Log, done: make(chan struct{})}
+	run := &childRun{args: slices.Clone(args), log: p.Log, done: make(chan struct{})}
 	cmd := exec.Command(p.Program, args...)
 	cmd.Env = slices.Concat(withoutSettings(os.Environ()), p.Env, env)
 	cmd.SysProcAttr = attributes
@@ -166,7 +166,7 @@ func (p *Process) fork(args, env []string) (*aRun, error) {
 		if err != nil {
 			return nil, err
 		}
-		defer log.Close() //nolint:errcheck // the child has its own
+		defer log.Close() //nolint:errcheck // the child has its own descriptor
 		cmd.Stdout, cmd.Stderr, run.from = log, log, from
 	}
 	return run, run.begin(cmd)
@@ -175,7 +175,7 @@ func (p *Process) fork(args, env []string) (*aRun, error) {
 // begin starts the child and waits for it on one locked thread. The kernel sends the parent-death
 // signal when the forking thread ends, and the Go runtime may end other threads at any time.
 // Waiting also prevents a zombie.
-func (r *aRun) begin(cmd *exec.Cmd) error {
+func (r *childRun) begin(cmd *exec.Cmd) error {
 	started := make(chan error, 1)
 	go func() {
 		runtime.LockOSThread()
@@ -194,25 +194,25 @@ func (r *aRun) begin(cmd *exec.Cmd) error {
 }
 
 // stop returns when the run has ended.
-func (r *aRun) stop(ctx context.Context, within time.Duration) {
-	patience := time.NewTimer(within)
-	defer patience.Stop()
+func (r *childRun) stop(ctx context.Context, within time.Duration) {
+	grace := time.NewTimer(within)
+	defer grace.Stop()
 	terminate(r.process) // harmless if the process has already exited
 	select {
 	case <-r.done:
 		return
-	case <-patience.C:
+	case <-grace.C:
 	case <-ctx.Done():
 	}
 	_ = r.process.Kill()
 	<-r.done
 }
 
-// lastOutput is how much of the log goes into an ExitError.
-const lastOutput = 16 << 10
+// maxExitOutput is how much of the log goes into an ExitError.
+const maxExitOutput = 16 << 10
 
 // output returns the end of this run's log.
-func (r *aRun) output() string {
+func (r *childRun) output() string {
 	if r.log == "" {
 		return ""
 	}
@@ -226,9 +226,9 @@ func (r *aRun) output() string {
 		if from > info.Size() { // the log was rotated
 			from = 0
 		}
-		from = max(from, info.Size()-lastOutput)
+		from = max(from, info.Size()-maxExitOutput)
 	}
-	text, err := io.ReadAll(io.NewSectionReader(f, from, lastOutput))
+	text, err := io.ReadAll(io.NewSectionReader(f, from, maxExitOutput))
 	if err != nil {
 		return err.Error()
 	}
@@ -255,7 +255,7 @@ func openLog(path string) (*os.File, int64, error) {
 	return f, info.Size(), nil
 }
 
-// withoutSettings is an environment without etcd's settings.
+// withoutSettings removes etcd's settings from env.
 func withoutSettings(env []string) []string {
 	return slices.DeleteFunc(env, func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")

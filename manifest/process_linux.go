@@ -2,8 +2,8 @@ package manifest
 
 import "syscall"
 
-// childAttributes give the child a process group of its own, which the terminal's
-// signals do not reach.
+// childAttributes puts the child in a separate process group, so that it receives no signals from
+// the terminal.
 func childAttributes(endWithParent bool) (*syscall.SysProcAttr, error) {
 	attributes := &syscall.SysProcAttr{Setpgid: true}
 	if endWithParent {

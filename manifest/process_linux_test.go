@@ -33,14 +33,14 @@ func (p *Process) script(t *testing.T, script string) {
 	require.NoError(t, p.Start(t.Context(), "-c", script))
 }
 
-// logged waits until the child's log contains text.
-func (p *Process) logged(t *testing.T, text string) {
+// waitForLog waits until the child's log contains text.
+func (p *Process) waitForLog(t *testing.T, text string) {
 	t.Helper()
 	require.Eventually(t, func() bool { return strings.Contains(read(t, p.Log), text) }, time.Minute, time.Millisecond)
 }
 
-// ended waits until the child has ended by itself.
-func (p *Process) ended(t *testing.T) {
+// waitForExit waits until the child has ended by itself.
+func (p *Process) waitForExit(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool { return !p.Running() }, time.Minute, time.Millisecond)
 }
@@ -52,17 +52,17 @@ func TestProcessOutlivesTheContextOfItsStart(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	require.NoError(t, p.Start(ctx, "-c", "trap 'echo ended; exit 0' TERM; "+forever))
 	cancel()
-	p.logged(t, "ready")
+	p.waitForLog(t, "ready")
 	assert.True(t, p.Running())
 	assert.Nil(t, p.Exited(t.Context()))
 	assert.Equal(t, fileMode, mode(t, p.Log))
 
 	pid := p.child.Load().process.Pid
 	require.NoError(t, p.Stop(t.Context()))
-	assert.Contains(t, read(t, p.Log), "ended", "it was asked before it was killed")
-	assert.Nil(t, p.Exited(t.Context()), "it did not end by itself")
-	require.NoError(t, p.Stop(t.Context()), "once more")
-	assert.ErrorIs(t, syscall.Kill(pid, 0), syscall.ESRCH, "neither it nor a zombie is left")
+	assert.Contains(t, read(t, p.Log), "ended", "the child must receive SIGTERM first")
+	assert.Nil(t, p.Exited(t.Context()), "Exited must not report a stopped child")
+	require.NoError(t, p.Stop(t.Context()), "a repeated call must succeed")
+	assert.ErrorIs(t, syscall.Kill(pid, 0), syscall.ESRCH, "the child must have exited and been reaped")
 
 	require.ErrorIs(t, p.Start(ctx, "-c", forever), context.Canceled)
 	assert.False(t, p.Running())
@@ -73,14 +73,14 @@ func TestProcessStartKeepsChildWithSameArguments(t *testing.T) {
 	p.script(t, forever)
 	first := p.child.Load()
 	p.script(t, forever)
-	assert.Same(t, first, p.child.Load(), "the same again")
+	assert.Same(t, first, p.child.Load(), "identical arguments must keep the child")
 	p.script(t, forever+" # other")
 	assert.False(t, first.running())
 	assert.True(t, p.Running())
 
 	second := p.child.Load()
 	require.NoError(t, p.start(t.Context(), true, second.args))
-	assert.False(t, second.running(), "a restart is one")
+	assert.False(t, second.running(), "a restart must stop the previous child")
 }
 
 func TestProcessExitedReportsCodeAndOutput(t *testing.T) {
@@ -96,11 +96,11 @@ func TestProcessExitedReportsCodeAndOutput(t *testing.T) {
 		{"head -c 100000 /dev/zero | tr '\\0' x; echo; echo end; exit 1", "end", 1},
 	} {
 		p.script(t, tc.script)
-		p.ended(t)
+		p.waitForExit(t)
 		exit := p.Exited(t.Context())
 		require.NotNil(t, exit)
 		assert.Equal(t, tc.code, exit.Code)
-		assert.LessOrEqual(t, len(exit.Output), lastOutput)
+		assert.LessOrEqual(t, len(exit.Output), maxExitOutput)
 		assert.True(t, strings.HasSuffix(exit.Output, tc.output), exit.Output)
 		assert.NotContains(t, exit.Output, "yesterday")
 	}
@@ -109,9 +109,9 @@ func TestProcessExitedReportsCodeAndOutput(t *testing.T) {
 
 	before := p.child.Load()
 	p.script(t, "exit 3")
-	p.ended(t)
+	p.waitForExit(t)
 	p.script(t, "exit 3")
-	assert.NotSame(t, before, p.child.Load(), "one that has ended is started anew, the same or not")
+	assert.NotSame(t, before, p.child.Load(), "an exited child must be started again")
 	require.NoError(t, p.Stop(t.Context()))
 	assert.Nil(t, p.Exited(t.Context()))
 }
@@ -120,22 +120,22 @@ func TestProcessStopEndsChildThatIgnoresSIGTERMOrIsSuspended(t *testing.T) {
 	p := newShell(t)
 	p.StopWithin = time.Millisecond
 	p.script(t, "trap '' TERM; "+forever)
-	p.logged(t, "ready")
+	p.waitForLog(t, "ready")
 	require.NoError(t, p.Stop(t.Context()))
 	assert.False(t, p.Running())
 
-	patient := newShell(t)
-	patient.StopWithin = time.Hour
-	patient.script(t, "trap '' TERM; "+forever)
-	patient.logged(t, "ready")
+	longGrace := newShell(t)
+	longGrace.StopWithin = time.Hour
+	longGrace.script(t, "trap '' TERM; "+forever)
+	longGrace.waitForLog(t, "ready")
 	ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 	defer cancel()
-	require.NoError(t, patient.Stop(ctx), "the end of the context is the end of patience")
-	assert.False(t, patient.Running())
+	require.NoError(t, longGrace.Stop(ctx), "Stop must kill the child when the context ends")
+	assert.False(t, longGrace.Running())
 
-	patient.script(t, forever)
-	require.NoError(t, patient.child.Load().process.Signal(syscall.SIGSTOP))
-	require.NoError(t, patient.Stop(t.Context()))
+	longGrace.script(t, forever)
+	require.NoError(t, longGrace.child.Load().process.Signal(syscall.SIGSTOP))
+	require.NoError(t, longGrace.Stop(t.Context()))
 }
 
 func TestProcessIsSafeForConcurrentUse(t *testing.T) {
@@ -174,7 +174,7 @@ func TestProcessOutlivesParentUnlessEndWithParent(t *testing.T) {
 	if log := os.Getenv(parentOf); log != "" {
 		p := &Process{Program: "/bin/sh", Log: log, EndWithParent: strings.HasSuffix(log, "end")}
 		p.script(t, "echo $$; exec sleep 1000")
-		p.logged(t, "\n")
+		p.waitForLog(t, "\n")
 		os.Exit(0)
 	}
 	for _, name := range []string{"end", "outlive"} {
@@ -189,7 +189,7 @@ func TestProcessOutlivesParentUnlessEndWithParent(t *testing.T) {
 			require.Eventually(t, func() bool { return !alive(pid) }, time.Minute, time.Millisecond)
 			continue
 		}
-		assert.True(t, alive(pid), "it went with its parent")
+		assert.True(t, alive(pid), "the child must outlive its parent")
 		require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
 	}
 }
@@ -207,7 +207,7 @@ func TestProcessDropsInheritedEtcdSettings(t *testing.T) {
 	p := newShell(t)
 	p.Env = []string{"ETCD_QUOTA=ours"}
 	p.script(t, "env")
-	p.ended(t)
+	p.waitForExit(t)
 	env := p.Exited(t.Context()).Output
 	assert.NotContains(t, env, "ETCD_NAME")
 	assert.Contains(t, env, "ETCD_UNSUPPORTED_ARCH=arm64")
@@ -238,7 +238,7 @@ func TestProcessHooksDetectEtcdFromEarlierRun(t *testing.T) {
 	changed := spec
 	changed.DataDir += "/"
 	require.ErrorIs(t, changed.Process(path, p).Start(t.Context(), startOf(twoMembers)), ErrInUse)
-	require.NoError(t, config.Start(t.Context(), startOf(twoMembers)), "the file says the same")
+	require.NoError(t, config.Start(t.Context(), startOf(twoMembers)), "Start must accept the running etcd if the file is unchanged")
 	assert.False(t, p.Running())
 	require.ErrorIs(t, config.Stop(t.Context()), ErrInUse)
 	release()
@@ -256,18 +256,18 @@ func lock(t *testing.T, path string) (release func()) {
 
 func TestProcessVersionParsesProgramOutput(t *testing.T) {
 	p := &Process{Program: filepath.Join(t.TempDir(), "etcd")}
-	says := func(script string) (string, error) {
+	versionFrom := func(script string) (string, error) {
 		require.NoError(t, os.WriteFile(p.Program, []byte("#!/bin/sh\n"+script), 0o700))
 		v, err := p.Version(t.Context())
 		return v.String(), err
 	}
-	t.Setenv("ETCD_NAME", "beside a flag of the same name it makes etcd exit")
-	v, err := says(`[ -z "$ETCD_NAME" ] && [ "$1" = --version ] && printf 'etcd Version: 3.6.16\nGit SHA: 1a2b3c4\n'`)
+	t.Setenv("ETCD_NAME", "must-not-be-inherited")
+	v, err := versionFrom(`[ -z "$ETCD_NAME" ] && [ "$1" = --version ] && printf 'etcd Version: 3.6.16\nGit SHA: 1a2b3c4\n'`)
 	require.NoError(t, err)
 	assert.Equal(t, "3.6.16", v)
-	_, err = says("echo etcdctl version: 3.6.16")
-	require.ErrorContains(t, err, "is no etcd")
-	_, err = says("exit 3")
+	_, err = versionFrom("echo etcdctl version: 3.6.16")
+	require.ErrorContains(t, err, "did not print an etcd version")
+	_, err = versionFrom("exit 3")
 	require.ErrorContains(t, err, "exit status 3")
 }
 
@@ -279,14 +279,14 @@ func TestProcessHostAdoptsAndStopsServerOfEarlierRun(t *testing.T) {
 			earlier.Program = filepath.Join(dir, "etcd")
 			require.NoError(t, os.WriteFile(earlier.Program, []byte("#!/bin/sh\n"+prelude+forever), 0o700))
 			require.NoError(t, spec.Process(path, earlier).Start(t.Context(), startOf(twoMembers)))
-			earlier.logged(t, "ready")
+			earlier.waitForLog(t, "ready")
 
 			later := &Process{Program: "/does/not/exist", StopWithin: 100 * time.Millisecond}
 			require.NoError(t, spec.Process(touch(t, path+".other"), later).Stop(t.Context()))
 			require.NoError(t, spec.Process(path, later).Start(t.Context(), startOf(twoMembers)))
 			require.True(t, earlier.Running())
 			require.NoError(t, spec.Process(path, later).Stop(t.Context()))
-			earlier.ended(t)
+			earlier.waitForExit(t)
 		})
 	}
 }

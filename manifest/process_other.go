@@ -7,11 +7,11 @@ import (
 	"syscall"
 )
 
-// childAttributes give the child a process group of its own, which the terminal's
-// signals do not reach.
+// childAttributes puts the child in a separate process group, so that it receives no signals from
+// the terminal.
 func childAttributes(endWithParent bool) (*syscall.SysProcAttr, error) {
 	if endWithParent {
-		return nil, errors.New("Process.EndWithParent: this system cannot")
+		return nil, errors.New("Process.EndWithParent is supported only on Linux")
 	}
 	return &syscall.SysProcAttr{Setpgid: true}, nil
 }

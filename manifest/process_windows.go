@@ -8,7 +8,7 @@ import (
 
 func childAttributes(endWithParent bool) (*syscall.SysProcAttr, error) {
 	if endWithParent {
-		return nil, errors.New("Process.EndWithParent: this system cannot")
+		return nil, errors.New("Process.EndWithParent is supported only on Linux")
 	}
 	return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}, nil
 }

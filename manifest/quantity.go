@@ -11,8 +11,8 @@ import (
 // binary suffix, or an exponent.
 var quantity = regexp.MustCompile(`^([0-9]+(?:\.[0-9]*)?|\.[0-9]+)(m|u|n|k|Ki|M|Mi|G|Gi|T|Ti|P|Pi|E|Ei|[eE][-+]?[0-9]{1,3})?$`)
 
-// amount parses a Kubernetes quantity; nil if it is invalid.
-func amount(text string) *big.Rat {
+// parseQuantity parses a Kubernetes quantity; nil if it is invalid.
+func parseQuantity(text string) *big.Rat {
 	parts := quantity.FindStringSubmatch(text)
 	if parts == nil {
 		return nil

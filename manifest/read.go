@@ -20,7 +20,7 @@ type Reading struct {
 
 // Unplaced is something in a file that rendering the Spec would lose.
 type Unplaced struct {
-	Line int    // 0 if it has none
+	Line int    // 0 if unknown
 	What string // "spec.containers[1]", "--name"
 	Why  string
 }
@@ -57,14 +57,14 @@ func Read(form Form, file string, data []byte) (Reading, error) {
 // read converts the settings to a Spec.
 func (s *source) read() (Reading, error) {
 	r := Reading{Spec: Spec{Bare: true}}
-	all := filter(s.settings, func(f found) bool { return r.counts(f, s.version) })
+	all := filter(s.settings, func(f fileSetting) bool { return r.belongsInSpec(f, s.version) })
 	gates, err := gatesOf(all)
-	used := map[string]found{}
+	used := map[string]fileSetting{}
 	for _, f := range append(all, gates...) {
 		if first, twice := used[f.canonical()]; err == nil && twice && f.rows != nil {
 			f, err = r.choose(first, f, s.version)
 		}
-		err, used[f.canonical()] = cmp.Or(err, f.flaw, r.place(f, s.version)), f
+		err, used[f.canonical()] = cmp.Or(err, f.readErr, r.place(f, s.version)), f
 	}
 	r.Unplaced = slices.Concat(r.Unplaced, s.skipped, s.notes)
 	if err = cmp.Or(err, r.checkCluster(used["initial-cluster"])); err == nil && s.complete != nil {
@@ -76,15 +76,15 @@ func (s *source) read() (Reading, error) {
 	return r, nil
 }
 
-// counts reports whether f belongs in the Spec. An unknown variable must not become
+// belongsInSpec reports whether f belongs in the Spec. An unknown variable must not become
 // a flag, at which etcd would exit. Its value is not shown: it may be a password.
-func (r *Reading) counts(f found, v version.Version) bool {
+func (r *Reading) belongsInSpec(f fileSetting, v version.Version) bool {
 	switch {
 	case f.none:
 	case f.isVariable() && !f.isKnown():
-		r.unplaced(f.line, f.label, "is no setting known here: etcd warns of it and goes on")
+		r.unplaced(f.line, f.label, "is an unknown variable: etcd logs a warning and ignores it")
 	case f.isVariable() && !f.knownTo(v):
-		r.unplaced(f.line, f.label, "etcd %s does not know it: it warns of it and goes on", v)
+		r.unplaced(f.line, f.label, "etcd %s does not support this variable: it logs a warning and ignores it", v)
 	case f.dynamic:
 		r.unplaced(f.line, f.label, "depends on the environment at the start: %s", cmp.Or(f.value, "not a plain value"))
 	default:
@@ -95,27 +95,27 @@ func (r *Reading) counts(f found, v version.Version) bool {
 
 // choose returns which of two names for one setting etcd uses. Only 3.6 accepts
 // both names, and it prefers the experimental one.
-func (r *Reading) choose(first, f found, v version.Version) (found, error) {
+func (r *Reading) choose(first, f fileSetting, v version.Version) (fileSetting, error) {
 	switch {
 	case f.gate:
 		return f, fault(f.line, "gate %s is given twice, also as %s in line %d", f.name, first.label, first.line)
 	case !first.knownTo(v) || !f.knownTo(v):
-		return f, givenTwice(first, f, ": etcd "+v.String()+" does not know both and exits")
+		return f, givenTwice(first, f, ": etcd "+v.String()+" exits because one of the names is unsupported")
 	case !v.IsZero() && f.canonical() == "warning-unary-request-duration":
 		return f, givenTwice(first, f, ": etcd exits")
 	case first.normal() == f.normal():
 		return first, nil
 	case v.IsZero() || f.canonical() == "log-outputs":
-		return f, givenTwice(first, f, " with another value, and which one counts depends on etcd's version, and on more")
+		return f, givenTwice(first, f, " with another value; the value in effect depends on the etcd version and other settings: remove one of them")
 	case strings.Contains(f.name, "experimental-"):
 		first, f = f, first
 	}
-	r.unplaced(f.line, f.label, "is overruled by %s in line %d", first.label, first.line)
+	r.unplaced(f.line, f.label, "is overridden by %s in line %d", first.label, first.line)
 	return first, nil
 }
 
 // place stores one setting in the Spec.
-func (r *Reading) place(f found, v version.Version) error {
+func (r *Reading) place(f fileSetting, v version.Version) error {
 	if why := f.refusedBy(v); why != "" {
 		r.unplaced(f.line, f.label, "%s", why)
 	}
@@ -126,9 +126,9 @@ func (r *Reading) place(f found, v version.Version) error {
 	case f.rows == nil && err == nil && flagName(f.name):
 		r.Spec.Unknown = withEntry(r.Spec.Unknown, f.name, f.value)
 	case f.rows == nil:
-		r.unplaced(f.line, f.label, "is no setting known here, and its name or value is not for every form")
+		r.unplaced(f.line, f.label, "is an unknown setting with a name or value that some file formats cannot represent")
 	case f.value == "" && f.mayBeEmpty():
-		r.unplaced(f.line, f.label, "is empty, which no other form can say")
+		r.unplaced(f.line, f.label, "has an empty value, which a Spec cannot hold")
 	case template(f.value) != "":
 		return fault(f.line, "%s %s", f.label, template(f.value))
 	case err != nil:
@@ -140,9 +140,9 @@ func (r *Reading) place(f found, v version.Version) error {
 }
 
 // refusedBy returns why release v exits at f, or "".
-func (f found) refusedBy(v version.Version) string {
+func (f fileSetting) refusedBy(v version.Version) string {
 	const rule = "etcd %s, the release of the image, does not support %s and exits: migrate the file or change the image"
-	switch c, ok := chosen(f.canonical(), f.value); {
+	switch c, ok := findChoice(f.canonical(), f.value); {
 	case v.IsZero() || f.gate && !gatesFlag.in.Has(v): // reported for the flag itself
 	case !f.knownTo(v):
 		return only(f.gate || !f.isVariable(), fmt.Sprintf(rule, v, f.name))
@@ -153,7 +153,7 @@ func (f found) refusedBy(v version.Version) string {
 }
 
 // mayBeEmpty reports whether etcd accepts an empty value.
-func (f found) mayBeEmpty() bool {
+func (f fileSetting) mayBeEmpty() bool {
 	if slices.Contains([]string{"cors", "discovery-fallback", "initial-cluster-state", "proxy", "v2-deprecation"}, f.canonical()) {
 		return f.isKey()
 	}
@@ -162,7 +162,7 @@ func (f found) mayBeEmpty() bool {
 
 // checkCluster rejects an initial cluster that is invalid, repeats a URL, or merges this member
 // with another.
-func (r *Reading) checkCluster(f found) error {
+func (r *Reading) checkCluster(f fileSetting) error {
 	if r.Spec.InitialCluster == "" {
 		return nil
 	}
@@ -175,7 +175,7 @@ func (r *Reading) checkCluster(f found) error {
 	}
 	for _, m := range cluster {
 		if m.Name == r.Spec.Name && len(r.Spec.AdvertisePeerURLs) > 0 && len(m.PeerURLs) > len(r.Spec.AdvertisePeerURLs) {
-			return fault(f.line, "%s %s", f.label, mergedEntry(m, r.Spec.AdvertisePeerURLs))
+			return fault(f.line, "%s %s", f.label, describeURLMismatch(m, r.Spec.AdvertisePeerURLs))
 		}
 	}
 	return nil
@@ -185,7 +185,7 @@ func (r *Reading) unplaced(line int, what, why string, args ...any) {
 	r.Unplaced = append(r.Unplaced, Unplaced{line, what, fmt.Sprintf(why, args...)})
 }
 
-// asSource is an error as a *SourceError, for callers that need its line.
+// asSource converts err to a *SourceError.
 func asSource(err error) *SourceError {
 	var source *SourceError
 	if errors.As(err, &source) {

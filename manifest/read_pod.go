@@ -23,7 +23,7 @@ func (p *podScan) complete(r *Reading) error {
 		versioned.Version = newest // only old patch releases have other probes
 	}
 	full, _ := versioned.resolve()
-	podDiff{r, followed(p.container), strconv.Itoa(full.probesFor().ready.port)}.compare("", p.root, podTree(&full))
+	podDiff{r, resolveAlias(p.container), strconv.Itoa(full.probesFor().ready.port)}.compare("", p.root, podTree(&full))
 	slices.SortStableFunc(r.Unplaced, func(a, b Unplaced) int { return a.Line - b.Line })
 	return nil
 }
@@ -67,8 +67,8 @@ func (p *podScan) fields(clientURLs string) Pod {
 // pullPolicy returns the container's imagePullPolicy, or Kubernetes' default: an unpinned image is
 // pulled at each start.
 func (p *podScan) pullPolicy() string {
-	if said := scalar(child(p.container, "imagePullPolicy")); said != "" {
-		return said
+	if policy := scalar(child(p.container, "imagePullPolicy")); policy != "" {
+		return policy
 	}
 	image := scalar(child(p.container, "image"))
 	name := image[strings.LastIndexByte(image, '/')+1:]
@@ -83,7 +83,7 @@ func notDefault(v, def string) string { return only(v != def, v) }
 // stringsOf returns the scalars of a mapping, except those that omit selects; nil if none remain.
 func stringsOf(n *yaml.Node, omit func(key, value string) bool) (m map[string]string) {
 	for _, e := range entries(n) {
-		if value := followed(e.value); value.Kind == yaml.ScalarNode && !omit(e.key.Value, value.Value) {
+		if value := resolveAlias(e.value); value.Kind == yaml.ScalarNode && !omit(e.key.Value, value.Value) {
 			m = withEntry(m, e.key.Value, value.Value)
 		}
 	}
@@ -122,7 +122,7 @@ type podDiff struct {
 	port      string // the number of probePort, which older kubeadm releases wrote instead
 }
 
-const noPlace = "has no place in a Spec"
+const notInSpec = "cannot be stored in a Spec"
 
 func (d podDiff) compare(where string, n *yaml.Node, rendered any) {
 	kind, value := typed(n)
@@ -134,7 +134,7 @@ func (d podDiff) compare(where string, n *yaml.Node, rendered any) {
 	_, isText := rendered.(string)
 	switch {
 	case rendered == nil:
-		d.unplaced(n.Line, where, noPlace)
+		d.unplaced(n.Line, where, notInSpec)
 	case isMap && kind == aMapping:
 		d.compareMap(where, n, m)
 	case isSeq && kind == aList:
@@ -143,7 +143,7 @@ func (d podDiff) compare(where string, n *yaml.Node, rendered any) {
 		d.unplaced(n.Line, where, "is %s, not %s", kind, cmp.Or(only(isMap, "a mapping"), "a list"))
 	case rendered == probePort && value == d.port:
 	case value != fmt.Sprint(rendered) || !isText && kind == aText:
-		d.unplaced(n.Line, where, "would be %v", rendered)
+		d.unplaced(n.Line, where, "would be rendered as %v", rendered)
 	}
 }
 
@@ -152,10 +152,10 @@ func (d podDiff) compareMap(where string, n *yaml.Node, m yamlMap) {
 	for _, e := range entries(n) {
 		key := e.key.Value
 		switch path := strings.TrimPrefix(where+"."+key, "."); {
-		case followed(n) == d.container && (key == "command" || key == "args" || key == "env"):
+		case resolveAlias(n) == d.container && (key == "command" || key == "args" || key == "env"):
 			for i, item := range items(e.value) {
 				if nameOf(item) != "" && !isSettingVariable(item) && !isOwnVariable(item) {
-					d.unplaced(item.Line, fmt.Sprintf("%s[%d] (%s)", path, i, nameOf(item)), noPlace)
+					d.unplaced(item.Line, fmt.Sprintf("%s[%d] (%s)", path, i, nameOf(item)), notInSpec)
 				}
 			}
 		case rendered[key] != nil:
@@ -165,7 +165,7 @@ func (d podDiff) compareMap(where string, n *yaml.Node, m yamlMap) {
 		case isKubeletAnnotation(key):
 			d.unplaced(e.key.Line, path, mirrorWhy)
 		case !isEmptyOrDefault(key, e.value, 8):
-			d.unplaced(e.key.Line, path, noPlace)
+			d.unplaced(e.key.Line, path, notInSpec)
 		}
 	}
 }
@@ -181,7 +181,7 @@ func (d podDiff) compareSeq(where string, n *yaml.Node, seq yamlSeq) {
 	}
 	for i, item := range items(n) {
 		match := rendered[[2]any{nameOf(item), path.Clean(scalar(child(item, "mountPath")))}]
-		if followed(item) == d.container {
+		if resolveAlias(item) == d.container {
 			match = seq[0]
 		}
 		d.compare(fmt.Sprintf("%s[%d]", where, i), item, match)

@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// pod is a pod around the lines of a container, which start in line 5.
+// pod wraps the YAML of a container in a pod. The container starts in line 5.
 func pod(container string) string {
 	return "apiVersion: v1\nkind: Pod\nspec:\n  containers:\n" + container
 }
@@ -31,86 +31,86 @@ func TestReadRejectsInvalidFileWithLineAndRule(t *testing.T) {
 		line int
 		rule string // a substring of the expected rule
 	}{
-		"no form":                        {"", "", 0, "form must be"},
-		"empty pod":                      {StaticPod, "", 0, "no YAML document"},
-		"only a comment":                 {StaticPod, "# x\n", 0, "no YAML document"},
-		"an empty first document":        {StaticPod, "---\n---\nkind: Pod\n", 2, "not a pod but nothing"},
-		"not YAML":                       {StaticPod, "a: b: c\n", 1, "not YAML"},
-		"not text":                       {StaticPod, "a: \xff\n", 0, "not UTF-8"},
-		"a tab":                          {StaticPod, "spec:\n\tcontainers:\n", 2, "a tab must not indent"},
-		"a list":                         {StaticPod, "- a\n", 1, "not a pod but a list"},
-		"another kind":                   {StaticPod, "apiVersion: v1\nkind: Service\n", 2, `kind is "Service"`},
-		"no kind":                        {StaticPod, "apiVersion: v1\n", 1, `kind is ""`},
-		"another version":                {StaticPod, "apiVersion: v2\nkind: Pod\n", 1, "apiVersion"},
-		"no containers":                  {StaticPod, "apiVersion: v1\nkind: Pod\nspec: {}\n", 1, "no containers"},
-		"no etcd container":              {StaticPod, pod("  - {name: a, command: [nginx]}\n"), 5, "has no etcd container"},
-		"only etcd's proxy":              {StaticPod, pod("  - {name: a, command: [etcd, grpc-proxy, start]}\n"), 5, "has no etcd container"},
-		"two etcd containers":            {StaticPod, pod("  - {name: a, command: [etcd]}\n" + second), 6, `two etcd containers, "a" and "b", the first in line 5`},
-		"no command":                     {StaticPod, pod("  - name: etcd\n    image: x\n"), 5, "has no command"},
-		"a shell":                        {StaticPod, pod("  - name: etcd\n    command: [/bin/sh, -c, exec etcd --name=a]\n"), 6, "through /bin/sh"},
-		"another program":                {StaticPod, pod("  - name: etcd\n    command: [own-etcd]\n"), 6, "starts own-etcd, not etcd"},
-		"a mapping in the command":       {StaticPod, pod("  - name: etcd\n    command: [etcd, {a: b}]\n"), 6, "has a mapping in spec.containers[].command[], where a text must be"},
-		"a flag twice":                   {StaticPod, etcdPod("--name=a", "-name", "b"), 9, "--name is given twice, first in line 8"},
-		"a flag under two names":         {StaticPod, etcdPod("--corrupt-check-time=1s", "--experimental-corrupt-check-time=2s"), 9, "given twice, first as --corrupt-check-time in line 8"},
-		"a flag and its gate":            {StaticPod, etcdPod("--feature-gates=CompactHashCheck=true", "--experimental-compact-hash-check-enabled"), 8, "gate CompactHashCheck is given twice"},
-		"a gate twice":                   {StaticPod, etcdPod("--feature-gates=A=true,A=false"), 8, "gate A twice"},
-		"a flag and its variable":        {StaticPod, etcdPod("--name=a\n    env: [{name: ETCD_NAME, value: b}]"), 9, "ETCD_NAME is given twice, first as --name in line 8"},
-		"no flag":                        {StaticPod, etcdPod("name=a"), 8, `"name=a" is no flag`},
-		"a value for a switch":           {StaticPod, etcdPod("--client-cert-auth", `"true"`), 9, `"true" is no flag`},
-		"an end of flags":                {StaticPod, etcdPod("--", "a"), 8, `"--" is no flag`},
-		"three dashes":                   {StaticPod, etcdPod("---name=a"), 8, "is no flag"},
-		"a flag without its value":       {StaticPod, etcdPod("--name"), 8, "--name needs a value"},
-		"a config file":                  {StaticPod, etcdPod("--config-file=/etc/etcd.yaml"), 8, "read /etc/etcd.yaml instead"},
-		"a config file by variable":      {StaticPod, etcdPod("--name=a\n    env: [{name: ETCD_CONFIG_FILE, value: b}]"), 9, "ETCD_CONFIG_FILE makes etcd ignore"},
-		"a version flag":                 {StaticPod, etcdPod("--version"), 8, "print and exit"},
-		"two flags in a word":            {StaticPod, etcdPod("'--name=a --data-dir=/d'"), 8, "a further flag in the same word"},
-		"a flag, a tab and its value":    {StaticPod, etcdPod("\"--name\\ta\""), 8, "has its value in the same word"},
-		"a variable beside its flag":     {StaticPod, etcdPod("--name=a\n    env: [{name: ETCD_NAME, value: ''}]"), 9, "ETCD_NAME is given twice"},
-		"a variable that is a number":    {StaticPod, etcdPod("--name=a\n    env: [{name: A, value: 1}]"), 9, "value must have quotes around 1"},
-		"variables as a mapping":         {StaticPod, etcdPod("--name=a\n    env: {A: b}"), 9, "env must be a list, not a mapping"},
-		"a switch that is a text":        {StaticPod, etcdPod("--name=a\n  hostNetwork: 'true'"), 9, "hostNetwork must be true or false"},
-		"a wrapper":                      {StaticPod, pod("  - name: db\n    command: [/sbin/tini, --, etcd, --name=a]\n"), 6, "through /sbin/tini"},
-		"a template's condition":         {StaticPod, "kind: Pod\n{% if x %}\napiVersion: v1\n", 2, "render the template first"},
-		"infinity":                       {ConfigFile, "name: a\nother: .inf\n", 2, "becomes no JSON"},
-		"a whole number that is none":    {ConfigFile, "snapshot-count: 1.5\n", 1, "must be a whole number"},
-		"a number below zero":            {ConfigFile, "snapshot-count: -1\n", 1, "must be a whole number"},
-		"too many streams":               {ConfigFile, "max-concurrent-streams: 4294967296\n", 1, "of 32 bits"},
-		"an origin that is no URL":       {ConfigFile, "cors: example.com\n", 1, "key cors"},
-		"env: a template":                {Environment, "ETCD_NAME={{ name }}\n", 1, "render the template first"},
-		"env: two old names that differ": {Environment, "ETCD_LOG_OUTPUT=stdout\nETCD_LOG_OUTPUTS=stderr\n", 2, "with another value"},
-		"a bad number":                   {StaticPod, etcdPod("--snapshot-count=many"), 8, "--snapshot-count must be a whole number"},
-		"a bad duration":                 {StaticPod, etcdPod("--corrupt-check-time=5"), 8, "must be a duration"},
-		"a bad switch":                   {StaticPod, etcdPod("--pre-vote=perhaps"), 8, "must be true or false"},
-		"a bad URL":                      {StaticPod, etcdPod("--listen-peer-urls=10.0.0.1:2380"), 8, "--listen-peer-urls"},
-		"a bad gate":                     {StaticPod, etcdPod("--feature-gates=A"), 8, "Name=true"},
-		"no initial cluster":             {StaticPod, etcdPod("--initial-cluster=nonsense"), 8, "--initial-cluster"},
-		"an initial cluster that melts":  {StaticPod, etcdPod("--name=a", "--initial-advertise-peer-urls=http://10.0.0.9:2380", "--initial-cluster=a=http://10.0.0.1:2380,a=http://10.0.0.9:2380"), 10, "merges entries of one name"},
-		"a URL of two members":           {StaticPod, etcdPod("--initial-cluster=a=http://10.0.0.1:2380,b=http://10.0.0.1:2380"), 8, "twice"},
-		"a key twice":                    {StaticPod, "kind: Pod\napiVersion: v1\nkind: Pod\n", 3, `key "kind" twice in one mapping, first in line 1`},
-		"a key twice, deep":              {StaticPod, pod("  - name: etcd\n    image: a\n    image: b\n"), 7, `key "image" twice`},
-		"config: a list":                 {ConfigFile, "[a]\n", 1, "not a config file but a list"},
-		"config: a duration as text":     {ConfigFile, "a: 1\ncorrupt-check-time: 5s\n", 2, "whole nanoseconds"},
-		"config: a quoted number":        {ConfigFile, "snapshot-count: \"5\"\n", 1, "whole number without quotes"},
-		"config: a quoted switch":        {ConfigFile, "pre-vote: 'true'\n", 1, "true or false without quotes"},
-		"config: a text that is none":    {ConfigFile, "name: on\n", 1, "must have quotes around on"},
-		"config: an octal text":          {ConfigFile, "name: 007\n", 1, "must have quotes around 007"},
-		"config: a list as text":         {ConfigFile, "cipher-suites: A,B\n", 1, "must be a list"},
-		"config: URLs as a list":         {ConfigFile, "listen-peer-urls: [http://10.0.0.1:1]\n", 1, "must be a single value"},
-		"config: a block as text":        {ConfigFile, "peer-transport-security: x\n", 1, "must be a mapping"},
-		"config: a comma in a list":      {ConfigFile, "log-outputs: ['a,b']\n", 1, "must not have a comma"},
-		"config: a key twice":            {ConfigFile, "name: a\nname: b\n", 2, `key "name" twice`},
-		"config: two names":              {ConfigFile, "max-wals: 1\ncorrupt-check-time: 1\nexperimental-corrupt-check-time: 2\n", 3, "given twice"},
-		"config: a cluster that melts":   {ConfigFile, "name: a\ninitial-advertise-peer-urls: http://h:1\ninitial-cluster: a=http://g:1,a=http://h:1\n", 3, "merges"},
-		"env: no assignment":             {Environment, "ETCD_NAME=a\nhello\n", 2, "must be NAME=value"},
-		"env: an export":                 {Environment, "export ETCD_NAME=a\n", 1, `starts with "export"`},
-		"env: an open quote":             {Environment, "A=1\n\nETCD_NAME=\"a\nETCD_DATA_DIR=/x\n", 3, "quote that does not end"},
-		"env: twice":                     {Environment, "ETCD_NAME=a\nETCD_NAME=a\n", 2, "ETCD_NAME is given twice, first in line 1"},
-		"env: two names":                 {Environment, "ETCD_CORRUPT_CHECK_TIME=1s\nETCD_EXPERIMENTAL_CORRUPT_CHECK_TIME=2s\n", 2, "given twice"},
-		"env: another variable twice":    {Environment, "A=1\nA=2\n", 2, "A is given twice"},
-		"env: a config file":             {Environment, "ETCD_CONFIG_FILE=/x\n", 1, "ignore all variables"},
-		"env: a byte order mark":         {Environment, "\ufeffETCD_NAME=a\n", 1, "byte order mark"},
-		"env: a comment that goes on":    {Environment, "# a \\\nETCD_NAME=a\n", 1, "ends in a backslash"},
-		"env: not text":                  {Environment, "ETCD_NAME=\xff\n", 0, "not UTF-8"},
+		"no form":                                     {"", "", 0, "form must be"},
+		"empty pod":                                   {StaticPod, "", 0, "no YAML document"},
+		"only a comment":                              {StaticPod, "# x\n", 0, "no YAML document"},
+		"an empty first document":                     {StaticPod, "---\n---\nkind: Pod\n", 2, "not a pod but null"},
+		"not YAML":                                    {StaticPod, "a: b: c\n", 1, "not YAML"},
+		"invalid UTF-8":                               {StaticPod, "a: \xff\n", 0, "not UTF-8"},
+		"indented with a tab":                         {StaticPod, "spec:\n\tcontainers:\n", 2, "indent with spaces, not tabs"},
+		"document is a list":                          {StaticPod, "- a\n", 1, "not a pod but a list"},
+		"another kind":                                {StaticPod, "apiVersion: v1\nkind: Service\n", 2, `kind is "Service"`},
+		"no kind":                                     {StaticPod, "apiVersion: v1\n", 1, `kind is ""`},
+		"wrong apiVersion":                            {StaticPod, "apiVersion: v2\nkind: Pod\n", 1, "apiVersion"},
+		"no containers":                               {StaticPod, "apiVersion: v1\nkind: Pod\nspec: {}\n", 1, "no containers"},
+		"no etcd container":                           {StaticPod, pod("  - {name: a, command: [nginx]}\n"), 5, "has no etcd container"},
+		"only etcd's proxy":                           {StaticPod, pod("  - {name: a, command: [etcd, grpc-proxy, start]}\n"), 5, "has no etcd container"},
+		"two etcd containers":                         {StaticPod, pod("  - {name: a, command: [etcd]}\n" + second), 6, `two etcd containers, "a" and "b", the first in line 5`},
+		"no command":                                  {StaticPod, pod("  - name: etcd\n    image: x\n"), 5, "has no command"},
+		"a shell":                                     {StaticPod, pod("  - name: etcd\n    command: [/bin/sh, -c, exec etcd --name=a]\n"), 6, "through /bin/sh"},
+		"another program":                             {StaticPod, pod("  - name: etcd\n    command: [own-etcd]\n"), 6, "starts own-etcd, not etcd"},
+		"a mapping in the command":                    {StaticPod, pod("  - name: etcd\n    command: [etcd, {a: b}]\n"), 6, "has a mapping in spec.containers[].command[], which must be a string"},
+		"a flag twice":                                {StaticPod, etcdPod("--name=a", "-name", "b"), 9, "--name is given twice, first in line 8"},
+		"a flag under two names":                      {StaticPod, etcdPod("--corrupt-check-time=1s", "--experimental-corrupt-check-time=2s"), 9, "given twice, first as --corrupt-check-time in line 8"},
+		"a flag and its gate":                         {StaticPod, etcdPod("--feature-gates=CompactHashCheck=true", "--experimental-compact-hash-check-enabled"), 8, "gate CompactHashCheck is given twice"},
+		"a gate twice":                                {StaticPod, etcdPod("--feature-gates=A=true,A=false"), 8, "gate A twice"},
+		"a flag and its variable":                     {StaticPod, etcdPod("--name=a\n    env: [{name: ETCD_NAME, value: b}]"), 9, "ETCD_NAME is given twice, first as --name in line 8"},
+		"argument without dashes":                     {StaticPod, etcdPod("name=a"), 8, `"name=a" is not a flag`},
+		"boolean flag with separate value":            {StaticPod, etcdPod("--client-cert-auth", `"true"`), 9, `"true" is not a flag`},
+		"double dash argument":                        {StaticPod, etcdPod("--", "a"), 8, `"--" is not a flag`},
+		"three dashes":                                {StaticPod, etcdPod("---name=a"), 8, "is not a flag"},
+		"a flag without its value":                    {StaticPod, etcdPod("--name"), 8, "--name needs a value"},
+		"a config file":                               {StaticPod, etcdPod("--config-file=/etc/etcd.yaml"), 8, "read /etc/etcd.yaml instead"},
+		"a config file by variable":                   {StaticPod, etcdPod("--name=a\n    env: [{name: ETCD_CONFIG_FILE, value: b}]"), 9, "ETCD_CONFIG_FILE makes etcd ignore"},
+		"a version flag":                              {StaticPod, etcdPod("--version"), 8, "print and exit"},
+		"two flags in one argument":                   {StaticPod, etcdPod("'--name=a --data-dir=/d'"), 8, "another flag in the same argument"},
+		"a flag, a tab and its value":                 {StaticPod, etcdPod("\"--name\\ta\""), 8, "a space and its value in one argument"},
+		"a flag and its empty variable":               {StaticPod, etcdPod("--name=a\n    env: [{name: ETCD_NAME, value: ''}]"), 9, "ETCD_NAME is given twice"},
+		"a variable that is a number":                 {StaticPod, etcdPod("--name=a\n    env: [{name: A, value: 1}]"), 9, "value must have quotes around 1"},
+		"variables as a mapping":                      {StaticPod, etcdPod("--name=a\n    env: {A: b}"), 9, "env must be a list, not a mapping"},
+		"quoted boolean field":                        {StaticPod, etcdPod("--name=a\n  hostNetwork: 'true'"), 9, "hostNetwork must be true or false"},
+		"a wrapper":                                   {StaticPod, pod("  - name: db\n    command: [/sbin/tini, --, etcd, --name=a]\n"), 6, "through /sbin/tini"},
+		"unrendered template condition":               {StaticPod, "kind: Pod\n{% if x %}\napiVersion: v1\n", 2, "render the template first"},
+		"infinity":                                    {ConfigFile, "name: a\nother: .inf\n", 2, "cannot be converted to JSON"},
+		"fraction for an integer setting":             {ConfigFile, "snapshot-count: 1.5\n", 1, "must be a whole number"},
+		"a number below zero":                         {ConfigFile, "snapshot-count: -1\n", 1, "must be a whole number"},
+		"too many streams":                            {ConfigFile, "max-concurrent-streams: 4294967296\n", 1, "of 32 bits"},
+		"invalid CORS origin":                         {ConfigFile, "cors: example.com\n", 1, "key cors"},
+		"env: a template":                             {Environment, "ETCD_NAME={{ name }}\n", 1, "render the template first"},
+		"env: old and new name with different values": {Environment, "ETCD_LOG_OUTPUT=stdout\nETCD_LOG_OUTPUTS=stderr\n", 2, "with another value"},
+		"a bad number":                                {StaticPod, etcdPod("--snapshot-count=many"), 8, "--snapshot-count must be a whole number"},
+		"a bad duration":                              {StaticPod, etcdPod("--corrupt-check-time=5"), 8, "must be a duration"},
+		"invalid boolean":                             {StaticPod, etcdPod("--pre-vote=perhaps"), 8, "must be true or false"},
+		"a bad URL":                                   {StaticPod, etcdPod("--listen-peer-urls=10.0.0.1:2380"), 8, "--listen-peer-urls"},
+		"a bad gate":                                  {StaticPod, etcdPod("--feature-gates=A"), 8, "Name=true"},
+		"invalid initial cluster":                     {StaticPod, etcdPod("--initial-cluster=nonsense"), 8, "--initial-cluster"},
+		"duplicate name in initial cluster":           {StaticPod, etcdPod("--name=a", "--initial-advertise-peer-urls=http://10.0.0.9:2380", "--initial-cluster=a=http://10.0.0.1:2380,a=http://10.0.0.9:2380"), 10, "merges entries with the same name"},
+		"two members with the same URL":               {StaticPod, etcdPod("--initial-cluster=a=http://10.0.0.1:2380,b=http://10.0.0.1:2380"), 8, "twice"},
+		"a key twice":                                 {StaticPod, "kind: Pod\napiVersion: v1\nkind: Pod\n", 3, `key "kind" twice in one mapping, first in line 1`},
+		"duplicate nested key":                        {StaticPod, pod("  - name: etcd\n    image: a\n    image: b\n"), 7, `key "image" twice`},
+		"config: a list":                              {ConfigFile, "[a]\n", 1, "not a config file but a list"},
+		"config: a duration as text":                  {ConfigFile, "a: 1\ncorrupt-check-time: 5s\n", 2, "whole nanoseconds"},
+		"config: a quoted number":                     {ConfigFile, "snapshot-count: \"5\"\n", 1, "whole number without quotes"},
+		"config: quoted boolean":                      {ConfigFile, "pre-vote: 'true'\n", 1, "true or false without quotes"},
+		"config: boolean for a string setting":        {ConfigFile, "name: on\n", 1, "must have quotes around on"},
+		"config: octal number for a string setting":   {ConfigFile, "name: 007\n", 1, "must have quotes around 007"},
+		"config: a list as text":                      {ConfigFile, "cipher-suites: A,B\n", 1, "must be a list"},
+		"config: URLs as a list":                      {ConfigFile, "listen-peer-urls: [http://10.0.0.1:1]\n", 1, "must be a single value"},
+		"config: a block as text":                     {ConfigFile, "peer-transport-security: x\n", 1, "must be a mapping"},
+		"config: a comma in a list":                   {ConfigFile, "log-outputs: ['a,b']\n", 1, "must not have a comma"},
+		"config: a key twice":                         {ConfigFile, "name: a\nname: b\n", 2, `key "name" twice`},
+		"config: one setting under two names":         {ConfigFile, "max-wals: 1\ncorrupt-check-time: 1\nexperimental-corrupt-check-time: 2\n", 3, "given twice"},
+		"config: duplicate name in initial cluster":   {ConfigFile, "name: a\ninitial-advertise-peer-urls: http://h:1\ninitial-cluster: a=http://g:1,a=http://h:1\n", 3, "merges"},
+		"env: no assignment":                          {Environment, "ETCD_NAME=a\nhello\n", 2, "must be NAME=value"},
+		"env: an export":                              {Environment, "export ETCD_NAME=a\n", 1, `starts with "export"`},
+		"env: an open quote":                          {Environment, "A=1\n\nETCD_NAME=\"a\nETCD_DATA_DIR=/x\n", 3, "unclosed quote"},
+		"env: duplicate variable":                     {Environment, "ETCD_NAME=a\nETCD_NAME=a\n", 2, "ETCD_NAME is given twice, first in line 1"},
+		"env: one setting under two names":            {Environment, "ETCD_CORRUPT_CHECK_TIME=1s\nETCD_EXPERIMENTAL_CORRUPT_CHECK_TIME=2s\n", 2, "given twice"},
+		"env: another variable twice":                 {Environment, "A=1\nA=2\n", 2, "A is given twice"},
+		"env: a config file":                          {Environment, "ETCD_CONFIG_FILE=/x\n", 1, "ignore all variables"},
+		"env: a byte order mark":                      {Environment, "\ufeffETCD_NAME=a\n", 1, "byte order mark"},
+		"env: comment ends in a backslash":            {Environment, "# a \\\nETCD_NAME=a\n", 1, "ends in a backslash"},
+		"env: invalid UTF-8":                          {Environment, "ETCD_NAME=\xff\n", 0, "not UTF-8"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r, err := Read(tc.form, "etcd.file", []byte(tc.in))
@@ -136,11 +136,11 @@ func TestReadRejectsInvalidFileWithLineAndRule(t *testing.T) {
 // editable lists the cases with an invalid value. Edit accepts these files, so that it can fix
 // them.
 var editable = map[string]bool{
-	"a bad number": true, "a bad duration": true, "a bad switch": true, "a bad URL": true, "a bad gate": true, "no initial cluster": true,
-	"an origin that is no URL": true, "a number below zero": true, "too many streams": true, "env: a template": true,
-	"env: two old names that differ": true, "a whole number that is none": true,
-	"a flag under two names": true, "env: two names": true, "config: two names": true,
-	"an initial cluster that melts": true, "a URL of two members": true, "a flag and its gate": true, "a gate twice": true, "config: a cluster that melts": true,
+	"a bad number": true, "a bad duration": true, "invalid boolean": true, "a bad URL": true, "a bad gate": true, "invalid initial cluster": true,
+	"invalid CORS origin": true, "a number below zero": true, "too many streams": true, "env: a template": true,
+	"env: old and new name with different values": true, "fraction for an integer setting": true,
+	"a flag under two names": true, "env: one setting under two names": true, "config: one setting under two names": true,
+	"duplicate name in initial cluster": true, "two members with the same URL": true, "a flag and its gate": true, "a gate twice": true, "config: duplicate name in initial cluster": true,
 }
 
 func TestReadReturnsErrShellForShellCommand(t *testing.T) {
@@ -156,7 +156,7 @@ func TestReadArgsParsesGoFlagSyntax(t *testing.T) {
 	assert.True(t, r.Spec.ClientTLS.ClientCertAuth)
 	assert.Equal(t, map[string]string{"new": "1", "newer": "2", "switch": "true", "x": "true"}, r.Spec.Unknown)
 	_, err = ReadArgs([]string{"--name=a", "start"})
-	assert.ErrorContains(t, err, `input:2: "start" is no flag`)
+	assert.ErrorContains(t, err, `input:2: "start" is not a flag`)
 }
 
 func TestEditPreservesYAMLLayout(t *testing.T) {
@@ -165,15 +165,15 @@ func TestEditPreservesYAMLLayout(t *testing.T) {
 	set := map[string]string{"name": "b", "initial-cluster": "b=http://10.0.0.1:2380", "initial-cluster-state": existing}
 	want := strings.NewReplacer("--name=a", "--name=b", "2380\n", "2380\n    - --initial-cluster-state=existing\n", "=a=", "=b=").Replace(plain)
 	for name, through := range map[string]func(string) string{
-		"as it is":             func(s string) string { return s },
-		"CRLF":                 func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") },
-		"byte order mark":      func(s string) string { return "\ufeff" + s },
-		"no last line break":   func(s string) string { return strings.TrimSuffix(s, "\n") },
-		"document marks":       func(s string) string { return "%YAML 1.1\n---\n" + s + "...\n" },
-		"wide letters":         func(s string) string { return "# é日本\n" + strings.ReplaceAll(s, "v1", "v1 # 日本") },
-		"separators as breaks": func(s string) string { return "# é\u2028# x\u0085# y\n" + s },
-		"tabs before comments": func(s string) string { return strings.ReplaceAll(s, "- etcd\n", "- etcd\t# tab\n") },
-		"tabs at line ends":    func(s string) string { return strings.ReplaceAll(s, "etcd\n", "etcd \t\n") },
+		"plain file":              func(s string) string { return s },
+		"CRLF":                    func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") },
+		"byte order mark":         func(s string) string { return "\ufeff" + s },
+		"no last line break":      func(s string) string { return strings.TrimSuffix(s, "\n") },
+		"document marks":          func(s string) string { return "%YAML 1.1\n---\n" + s + "...\n" },
+		"multibyte characters":    func(s string) string { return "# é日本\n" + strings.ReplaceAll(s, "v1", "v1 # 日本") },
+		"Unicode line separators": func(s string) string { return "# é\u2028# x\u0085# y\n" + s },
+		"tabs before comments":    func(s string) string { return strings.ReplaceAll(s, "- etcd\n", "- etcd\t# tab\n") },
+		"tabs at line ends":       func(s string) string { return strings.ReplaceAll(s, "etcd\n", "etcd \t\n") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			in := through(plain)
@@ -203,7 +203,7 @@ func TestReadAndEditHandleLargeFiles(t *testing.T) {
 	if os.Getenv("ETCDJOIN_ALL_VERSIONS") == "1" {
 		size *= 10
 	} else {
-		t.Log("1 MiB; ten with ETCDJOIN_ALL_VERSIONS=1 in the environment, as .ci/run has it")
+		t.Log("using 1 MiB; set ETCDJOIN_ALL_VERSIONS=1 for 10 MiB")
 	}
 	fill := func(unit string) string { return strings.Repeat(unit, size/len(unit)) }
 	for name, tc := range map[string]struct {
@@ -211,16 +211,16 @@ func TestReadAndEditHandleLargeFiles(t *testing.T) {
 		in   string
 		fail string
 	}{
-		"comments":                    {StaticPod, fill("# nothing to see here, move along\n") + etcdPod("--name=a"), ""},
-		"environment":                 {StaticPod, etcdPod("--name=a") + "    env:\n" + numbered("    - {name: SOME_VARIABLE_%d, value: 'some value'}\n", size/250), ""},
-		"one long text":               {StaticPod, etcdPod("--name=a") + "    x: \"" + fill("0123456789 ") + "\"\n", ""},
-		"keys":                        {ConfigFile, "name: a\n" + numbered("some-key-%d: some value or other\n", size/200), ""},
-		"variables":                   {Environment, "ETCD_NAME=a\n" + numbered("SOME_VARIABLE_%d=some value\n", size/160), ""},
-		"nesting":                     {StaticPod, fill("["), "is not YAML"},
-		"nothing":                     {StaticPod, fill("\n"), "no YAML document"},
-		"a billion laugh":             {StaticPod, laughs("[a, a]", "[*x%d, *x%d]") + etcdPod("--name=a"), ""},
-		"and nothing":                 {StaticPod, laughs("{a: , b: }", "{a: *x%d, b: *x%d}") + etcdPod("--name=a"), ""},
-		"an anchor that holds itself": {StaticPod, "x: &x {a: *x}\n" + etcdPod("--name=a"), ""},
+		"comments":                     {StaticPod, fill("# nothing to see here, move along\n") + etcdPod("--name=a"), ""},
+		"environment":                  {StaticPod, etcdPod("--name=a") + "    env:\n" + numbered("    - {name: SOME_VARIABLE_%d, value: 'some value'}\n", size/250), ""},
+		"one long text":                {StaticPod, etcdPod("--name=a") + "    x: \"" + fill("0123456789 ") + "\"\n", ""},
+		"keys":                         {ConfigFile, "name: a\n" + numbered("some-key-%d: some value or other\n", size/200), ""},
+		"variables":                    {Environment, "ETCD_NAME=a\n" + numbered("SOME_VARIABLE_%d=some value\n", size/160), ""},
+		"nesting":                      {StaticPod, fill("["), "is not YAML"},
+		"only blank lines":             {StaticPod, fill("\n"), "no YAML document"},
+		"exponential aliases in lists": {StaticPod, exponentialAliases("[a, a]", "[*x%d, *x%d]") + etcdPod("--name=a"), ""},
+		"exponential aliases in mappings with null values": {StaticPod, exponentialAliases("{a: , b: }", "{a: *x%d, b: *x%d}") + etcdPod("--name=a"), ""},
+		"recursive anchor": {StaticPod, "x: &x {a: *x}\n" + etcdPod("--name=a"), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			start := time.Now()
@@ -247,8 +247,8 @@ func numbered(format string, n int) string {
 	return b.String()
 }
 
-// laughs returns 30 YAML anchors, each twice the size of the previous one when expanded.
-func laughs(first, next string) string {
+// exponentialAliases returns 30 YAML anchors, each twice the size of the previous one when expanded.
+func exponentialAliases(first, next string) string {
 	var b strings.Builder
 	b.WriteString("x0: &x0 " + first + "\n")
 	for i := 1; i < 30; i++ {

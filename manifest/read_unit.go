@@ -56,8 +56,8 @@ func readUnit(root fs.FS, file string) (Reading, error) {
 		return r, err
 	}
 	u.fail(u.findSettings())
-	u.fail(checkTwice(u.settings))
-	for _, f := range filter(u.settings, func(f found) bool { return f.dynamic && f.isKnown() }) {
+	u.fail(checkDuplicates(u.settings))
+	for _, f := range filter(u.settings, func(f fileSetting) bool { return f.dynamic && f.isKnown() }) {
 		u.fail(fault(f.line, "%s has %s, which only systemd can look up: write the value instead", f.label, f.value))
 	}
 	r, err := u.read()
@@ -143,7 +143,7 @@ func (u *unitScan) readEnvironmentFile(o unitOption) error {
 	b := readText(u.root, name)
 	all, _, err := parseEnvironment(b)
 	for _, f := range all {
-		f.flaw = inFile(f.flaw, name)
+		f.readErr = inFile(f.readErr, name)
 		u.env[f.label] = f
 	}
 	return cmp.Or(onlyIf(!optional || !errors.Is(b.err, fs.ErrNotExist), b.err), inFile(err, name))

@@ -56,38 +56,38 @@ func TestReadUnitFollowsSystemdSyntaxAndPrecedence(t *testing.T) {
 		more    map[string]string
 		want    string // the name that etcd gets
 	}{
-		"a flag":                            {"ExecStart=/usr/bin/etcd --name cp-1", nil, "cp-1"},
-		"over lines, with a comment":        {"ExecStart=/usr/bin/etcd \\\n  --data-dir=/d \\\n# not now\n  --name=cp-1", nil, "cp-1"},
-		"behind a comment with a backslash": {"# a path\\\nExecStart=/usr/bin/etcd --name=cp-1", nil, "cp-1"},
-		"quotes":                            {`ExecStart=/usr/bin/etcd "--name=cp-1" '--data-dir=/d'`, nil, "cp-1"},
-		"a quoted part":                     {`ExecStart=/usr/bin/etcd --name="cp-1"`, nil, "cp-1"},
-		"an escape":                         {`ExecStart=/usr/bin/etcd --name=cp\x2d1`, nil, "cp-1"},
-		"an octal one":                      {`ExecStart=/usr/bin/etcd --name=cp\0551`, nil, "cp-1"},
-		"a percent sign":                    {`ExecStart=/usr/bin/etcd --name=a%%b`, nil, "a%b"},
-		"a variable in braces":              {"Environment=N=1\nExecStart=/usr/bin/etcd --name=cp-${N}", nil, "cp-1"},
-		"a variable of words":               {"Environment='OPTS=--data-dir=/d --name=cp-1'\nExecStart=/usr/bin/etcd $OPTS", nil, "cp-1"},
-		"a variable that is not set":        {"ExecStart=/usr/bin/etcd $OPTS --name=cp-1", nil, "cp-1"},
-		"no variables, by a colon":          {"ExecStart=:/usr/bin/etcd --name=${N}", nil, "${N}"},
-		"a dollar":                          {"ExecStart=/usr/bin/etcd --name=a$$b", nil, "a$b"},
-		"prefixes":                          {"ExecStart=-+/usr/bin/etcd --name=cp-1", nil, "cp-1"},
-		"a name of its own":                 {"ExecStart=@/usr/bin/etcd etcd-server --name=cp-1", nil, "cp-1"},
-		"a variable of etcd's":              {"Environment=ETCD_NAME=cp-1 ETCD_DATA_DIR=/d\nExecStart=/usr/bin/etcd", nil, "cp-1"},
-		"a file":                            {"EnvironmentFile=/e\nExecStart=/usr/bin/etcd", map[string]string{"/e": "ETCD_NAME='cp-1'\n"}, "cp-1"},
-		"a file before Environment":         {"EnvironmentFile=/e\nEnvironment=ETCD_NAME=no\nExecStart=/usr/bin/etcd", map[string]string{"/e": "ETCD_NAME=cp-1\n"}, "cp-1"},
-		"the last of two files":             {"EnvironmentFile=/a\nEnvironmentFile=/b\nExecStart=/usr/bin/etcd", map[string]string{"/a": "ETCD_NAME=no", "/b": "ETCD_NAME=cp-1"}, "cp-1"},
-		"a file that may be missing":        {"EnvironmentFile=-/e\nExecStart=/usr/bin/etcd --name=cp-1", nil, "cp-1"},
-		"a variable of a file, in args":     {"EnvironmentFile=/e\nExecStart=/usr/bin/etcd --name=${N}", map[string]string{"/e": "N=cp-1\n"}, "cp-1"},
-		"a config file":                     {"ExecStart=/usr/bin/etcd --config-file /c --name=no", map[string]string{"/c": "name: cp-1\n"}, "cp-1"},
-		"a config file by variable":         {"Environment=ETCD_CONFIG_FILE=/c\nExecStart=/usr/bin/etcd", map[string]string{"/c": "name: cp-1\n"}, "cp-1"},
+		"a flag":                                {"ExecStart=/usr/bin/etcd --name cp-1", nil, "cp-1"},
+		"continuation lines with a comment":     {"ExecStart=/usr/bin/etcd \\\n  --data-dir=/d \\\n# not now\n  --name=cp-1", nil, "cp-1"},
+		"after a comment with a backslash":      {"# a path\\\nExecStart=/usr/bin/etcd --name=cp-1", nil, "cp-1"},
+		"quotes":                                {`ExecStart=/usr/bin/etcd "--name=cp-1" '--data-dir=/d'`, nil, "cp-1"},
+		"a quoted part":                         {`ExecStart=/usr/bin/etcd --name="cp-1"`, nil, "cp-1"},
+		"hex escape":                            {`ExecStart=/usr/bin/etcd --name=cp\x2d1`, nil, "cp-1"},
+		"octal escape":                          {`ExecStart=/usr/bin/etcd --name=cp\0551`, nil, "cp-1"},
+		"a percent sign":                        {`ExecStart=/usr/bin/etcd --name=a%%b`, nil, "a%b"},
+		"a variable in braces":                  {"Environment=N=1\nExecStart=/usr/bin/etcd --name=cp-${N}", nil, "cp-1"},
+		"variable with several arguments":       {"Environment='OPTS=--data-dir=/d --name=cp-1'\nExecStart=/usr/bin/etcd $OPTS", nil, "cp-1"},
+		"a variable that is not set":            {"ExecStart=/usr/bin/etcd $OPTS --name=cp-1", nil, "cp-1"},
+		"colon prefix disables expansion":       {"ExecStart=:/usr/bin/etcd --name=${N}", nil, "${N}"},
+		"escaped dollar sign":                   {"ExecStart=/usr/bin/etcd --name=a$$b", nil, "a$b"},
+		"prefixes":                              {"ExecStart=-+/usr/bin/etcd --name=cp-1", nil, "cp-1"},
+		"process name set with @":               {"ExecStart=@/usr/bin/etcd etcd-server --name=cp-1", nil, "cp-1"},
+		"setting in Environment":                {"Environment=ETCD_NAME=cp-1 ETCD_DATA_DIR=/d\nExecStart=/usr/bin/etcd", nil, "cp-1"},
+		"setting in EnvironmentFile":            {"EnvironmentFile=/e\nExecStart=/usr/bin/etcd", map[string]string{"/e": "ETCD_NAME='cp-1'\n"}, "cp-1"},
+		"EnvironmentFile overrides Environment": {"EnvironmentFile=/e\nEnvironment=ETCD_NAME=no\nExecStart=/usr/bin/etcd", map[string]string{"/e": "ETCD_NAME=cp-1\n"}, "cp-1"},
+		"later file overrides earlier file":     {"EnvironmentFile=/a\nEnvironmentFile=/b\nExecStart=/usr/bin/etcd", map[string]string{"/a": "ETCD_NAME=no", "/b": "ETCD_NAME=cp-1"}, "cp-1"},
+		"missing optional file":                 {"EnvironmentFile=-/e\nExecStart=/usr/bin/etcd --name=cp-1", nil, "cp-1"},
+		"flag uses variable from file":          {"EnvironmentFile=/e\nExecStart=/usr/bin/etcd --name=${N}", map[string]string{"/e": "N=cp-1\n"}, "cp-1"},
+		"a config file":                         {"ExecStart=/usr/bin/etcd --config-file /c --name=no", map[string]string{"/c": "name: cp-1\n"}, "cp-1"},
+		"a config file by variable":             {"Environment=ETCD_CONFIG_FILE=/c\nExecStart=/usr/bin/etcd", map[string]string{"/c": "name: cp-1\n"}, "cp-1"},
 		"a drop-in": {"ExecStart=/usr/bin/etcd --name=no", map[string]string{
 			unitPath + ".d/10-x.conf": "[Service]\nExecStart=\nExecStart=/usr/bin/etcd --name=cp-1\n"}, "cp-1"},
-		"the last of the drop-ins": {"Environment=ETCD_NAME=no\nExecStart=/usr/bin/etcd", map[string]string{
+		"later drop-in overrides earlier one": {"Environment=ETCD_NAME=no\nExecStart=/usr/bin/etcd", map[string]string{
 			unitPath + ".d/10.conf":                      "[Service]\nEnvironment=ETCD_NAME=no\n",
 			"/run/systemd/system/etcd.service.d/20.conf": "[Service]\nEnvironment=ETCD_NAME=cp-1\n"}, "cp-1"},
 		"a drop-in that hides another": {"Environment=ETCD_NAME=cp-1\nExecStart=/usr/bin/etcd", map[string]string{
 			unitPath + ".d/10.conf":                          "",
 			"/usr/lib/systemd/system/etcd.service.d/10.conf": "[Service]\nEnvironment=ETCD_NAME=no\n"}, "cp-1"},
-		"a drop-in that takes all back": {"Environment=ETCD_NAME=no\nEnvironment=A=b\nExecStart=/usr/bin/etcd --name=cp-1", map[string]string{
+		"drop-in resets Environment": {"Environment=ETCD_NAME=no\nEnvironment=A=b\nExecStart=/usr/bin/etcd --name=cp-1", map[string]string{
 			unitPath + ".d/10.conf": "[Service]\nEnvironment=\n"}, "cp-1"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -101,29 +101,29 @@ func TestReadUnitFollowsSystemdSyntaxAndPrecedence(t *testing.T) {
 
 func TestReadUnitRejectsInvalidOrUnresolvableUnit(t *testing.T) {
 	for name, tc := range map[string]struct {
-		service, says string
-		more          map[string]string
+		service, wantText string
+		more              map[string]string
 	}{
-		"nothing to start":           {"User=etcd", "one ExecStart, not 0", nil},
-		"a home directory":           {"WorkingDirectory=~\nExecStart=/usr/bin/etcd", "WorkingDirectory=~", nil},
-		"another root":               {"RootDirectory=/r\nExecStart=/usr/bin/etcd", "root directory", nil},
-		"a missing backslash":        {"ExecStart=/usr/bin/etcd\n --name=a", "backslash", nil},
-		"two programs":               {"ExecStart=/usr/bin/etcd\nExecStart=/usr/bin/etcd", "not 2", nil},
-		"two commands":               {"ExecStart=/usr/bin/etcd ; /usr/bin/etcd", "two commands", nil},
-		"another program":            {"ExecStart=/usr/bin/etcdctl", "not etcd", nil},
-		"what only systemd knows":    {"ExecStart=/usr/bin/etcd --name=%H", "%H", nil},
-		"and in a variable":          {"Environment=ETCD_NAME=%m\nExecStart=/usr/bin/etcd", "%m", nil},
-		"a quote that does not end":  {`ExecStart=/usr/bin/etcd "--name=a`, "quote", nil},
-		"a variable without a value": {"Environment=ETCD_NAME\nExecStart=/usr/bin/etcd", "NAME=value", nil},
-		"a file that is missing":     {"EnvironmentFile=/e\nExecStart=/usr/bin/etcd", "not exist", nil},
-		"files by pattern":           {"EnvironmentFile=/e/*\nExecStart=/usr/bin/etcd", "look up", nil},
-		"a setting twice":            {"Environment=ETCD_NAME=a\nExecStart=/usr/bin/etcd --name=b", "given twice", nil},
-		"a word that is no flag":     {"ExecStart=/usr/bin/etcd name", "name", nil},
-		"a wrong drop-in":            {"ExecStart=/usr/bin/etcd", "10.conf", map[string]string{unitPath + ".d/10.conf": "[Service\nx"}},
+		"missing ExecStart":             {"User=etcd", "one ExecStart, not 0", nil},
+		"WorkingDirectory is home":      {"WorkingDirectory=~\nExecStart=/usr/bin/etcd", "WorkingDirectory=~", nil},
+		"RootDirectory is set":          {"RootDirectory=/r\nExecStart=/usr/bin/etcd", "root directory", nil},
+		"a missing backslash":           {"ExecStart=/usr/bin/etcd\n --name=a", "backslash", nil},
+		"two programs":                  {"ExecStart=/usr/bin/etcd\nExecStart=/usr/bin/etcd", "not 2", nil},
+		"two commands":                  {"ExecStart=/usr/bin/etcd ; /usr/bin/etcd", "two commands", nil},
+		"another program":               {"ExecStart=/usr/bin/etcdctl", "not etcd", nil},
+		"unknown specifier in flag":     {"ExecStart=/usr/bin/etcd --name=%H", "%H", nil},
+		"unknown specifier in variable": {"Environment=ETCD_NAME=%m\nExecStart=/usr/bin/etcd", "%m", nil},
+		"an unclosed quote":             {`ExecStart=/usr/bin/etcd "--name=a`, "quote", nil},
+		"a variable without a value":    {"Environment=ETCD_NAME\nExecStart=/usr/bin/etcd", "NAME=value", nil},
+		"a file that is missing":        {"EnvironmentFile=/e\nExecStart=/usr/bin/etcd", "not exist", nil},
+		"wildcard in EnvironmentFile":   {"EnvironmentFile=/e/*\nExecStart=/usr/bin/etcd", "look up", nil},
+		"a setting twice":               {"Environment=ETCD_NAME=a\nExecStart=/usr/bin/etcd --name=b", "given twice", nil},
+		"a word that is not a flag":     {"ExecStart=/usr/bin/etcd name", "name", nil},
+		"invalid drop-in":               {"ExecStart=/usr/bin/etcd", "10.conf", map[string]string{unitPath + ".d/10.conf": "[Service\nx"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := readService(t, tc.service, tc.more)
-			require.ErrorContains(t, err, tc.says)
+			require.ErrorContains(t, err, tc.wantText)
 			assert.NotEmpty(t, sourceError(t, err).File)
 		})
 	}

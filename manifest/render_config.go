@@ -21,8 +21,8 @@ func (r *resolved) checkFile(faults *Faults) {
 	}
 }
 
-// fileTree is the config file, keys sorted. Beside a config file etcd ignores
-// all flags and variables.
+// fileTree returns the config file with sorted keys. It has all settings, because etcd ignores
+// flags and variables if it has a config file.
 func (r *resolved) fileTree() yamlMap {
 	values := make(map[string]any)
 	for key, value := range r.spelled(spellInFile, func(s spelling) string { return s.key }) {
@@ -81,7 +81,7 @@ func fileValue(k valueKind, value string) any {
 	return value
 }
 
-// rawScalar is written as it is: a number of any size.
+// rawScalar is written without quotes. It holds numbers of any size.
 type rawScalar string
 
 // untyped converts the value of an unknown key to a number or boolean if possible, otherwise to a

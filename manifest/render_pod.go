@@ -122,14 +122,14 @@ func (p Pod) requests() map[string]string {
 	}
 	requests := map[string]string{"cpu": "100m", "memory": "100Mi"}
 	for name, usual := range requests {
-		if limit := amount(p.Limits[name]); limit != nil && limit.Cmp(amount(usual)) < 0 {
+		if limit := parseQuantity(p.Limits[name]); limit != nil && limit.Cmp(parseQuantity(usual)) < 0 {
 			requests[name] = p.Limits[name]
 		}
 	}
 	return requests
 }
 
-// stringMap is a map sorted by key.
+// stringMap converts m to a yamlMap that is sorted by key.
 func stringMap(m map[string]string) yamlMap {
 	var tree yamlMap
 	for _, key := range slices.Sorted(maps.Keys(m)) {

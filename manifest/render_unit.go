@@ -73,7 +73,7 @@ func (u Unit) text() string {
 func checkUnitWord(field, word string, isPath bool, faults *Faults) {
 	switch {
 	case strings.Trim(word, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789_./:@+-") != "":
-		faults.add(field, "must be letters, digits and _./:@+- only, which systemd takes as they are, not %q", word)
+		faults.add(field, "must be letters, digits and _./:@+- only, which systemd reads literally, not %q", word)
 	case isPath && (!path.IsAbs(word) || path.Clean(word) != word):
 		faults.add(field, "must be an absolute path without . or .., not %q", word)
 	}

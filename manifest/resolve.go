@@ -55,7 +55,7 @@ func (s Spec) tableVersion(faults *Faults) version.Version {
 		faults.addErr(ErrUnknownVersion, field, "must be %s or newer, not %s", oldest, v)
 		return version.Version{}
 	case v.Compare(newest) > 0:
-		faults.addErr(ErrUnknownVersion, field, "etcd %s is newer than %s, the newest known here: TreatAs must say which known version to take it for", v, newest)
+		faults.addErr(ErrUnknownVersion, field, "etcd %s is newer than %s, the newest known version: set TreatAs to a known version with the same flags", v, newest)
 		return version.Version{}
 	}
 	return v
@@ -74,9 +74,9 @@ func (s Spec) overridden(faults *Faults) Spec {
 		case f.identity && s.OverrideIdentity:
 			f.set(&s, value)
 		case f.identity:
-			faults.add(settingField(f.name), "is one node's own: use %s, or say OverrideIdentity", f.path)
+			faults.add(settingField(f.name), "differs for each member: use %s, or set OverrideIdentity", f.path)
 		default:
-			faults.add(settingField(f.name), "has a field of its own: use %s", f.path)
+			faults.add(settingField(f.name), "has its own Spec field: use %s", f.path)
 		}
 	}
 	s.Settings = rest
@@ -117,7 +117,7 @@ func (r *resolved) takeGates(value string, faults *Faults) {
 	for _, g := range gates {
 		rows := byGate[g.Name]
 		if rows == nil {
-			faults.add(settingField(featureGates), "knows no gate %s: put it into Unknown", g.Name)
+			faults.add(settingField(featureGates), "has the unknown gate %s: put it into Unknown", g.Name)
 			continue
 		}
 		if _, twice := r.Settings[rows[0].name]; twice {
@@ -160,7 +160,7 @@ func (r *resolved) checkSupport(faults *Faults) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.values)) {
 		if _, ok := spell(name, r.table); !ok {
-			faults.addErr(ErrUnsupported, fieldName(name), "etcd %s has no %s: it is %s", r.Version, name, history(name))
+			faults.addErr(ErrUnsupported, fieldName(name), "etcd %s has no %s: it exists %s", r.Version, name, history(name))
 		}
 	}
 	for _, name := range r.Without {
@@ -179,9 +179,9 @@ func (r *resolved) checkUnknown(faults *Faults) {
 		case byFlag[name] != nil || byName[name] != nil:
 			faults.add(field, "is known: use %s", fieldName(canonical(name)))
 		case slices.Contains(notSettings, name):
-			faults.add(field, "is no setting: it selects the source of the settings")
+			faults.add(field, "is not a setting: it selects the source of the settings")
 		case !flagName(name):
-			faults.add(field, "must be a flag's name: small letters, digits and dashes")
+			faults.add(field, "must be a flag's name: lowercase letters, digits and dashes")
 		default:
 			if err := plainText(value); err != nil {
 				faults.add(field, "%v", err)
@@ -192,7 +192,7 @@ func (r *resolved) checkUnknown(faults *Faults) {
 
 func (r *resolved) checkUnknownGates(field, value string, faults *Faults) {
 	if !gatesFlag.in.Has(r.table) && !r.table.IsZero() {
-		faults.addErr(ErrUnsupported, field, "etcd %s has no --feature-gates: they came with 3.6.0", r.Version)
+		faults.addErr(ErrUnsupported, field, "etcd %s has no --feature-gates: the flag was added in 3.6.0", r.Version)
 	}
 	gates, err := parseGates(value)
 	faults.addIf(err != nil, field, "%v", err)
@@ -211,10 +211,10 @@ func (r *resolved) unknownSetting(name string) string {
 	if rows := byGate[name]; rows != nil {
 		return "is a gate's name: use " + rows[0].name
 	}
-	return fmt.Sprintf("no etcd from %s to %s has such a setting: if this one does, put it into Unknown", oldest, newest)
+	return fmt.Sprintf("no etcd from %s to %s has such a setting: if your release has it, put it into Unknown", oldest, newest)
 }
 
-// canonical is the canonical name of a flag, whichever of its names it is.
+// canonical returns the canonical name for a current or former flag.
 func canonical(flag string) string {
 	if rows := byFlag[flag]; rows != nil {
 		return rows[0].name

@@ -20,8 +20,8 @@ var everyVersion = []string{
 	"3.4.0", "3.4.13", "3.4.45", "3.5.0", "3.5.5", "3.5.10", "3.5.16", "3.5.35", "3.6.0", "3.6.16", "3.7.3", "3.8.0-alpha.0",
 }
 
-// nasty lists strings that are hard to quote. Each form must preserve them.
-var nasty = []string{
+// hardToQuote lists strings that are hard to quote. Each form must preserve them.
+var hardToQuote = []string{
 	"plain", "with space", `"quoted"`, `it's`, `back\slash`, "$HOME", "$(POD_IP)", "$$", "`cmd`", "%n", "#no comment", "a: b",
 	"- item", "{a: b}", "[x]", "*alias", "&anchor", "!tag", "| block", "null", "yes", "on", "1e3", "0x10", "007", "1.5", "12:30:45",
 	"é", "日本", "a#b", "a;b", "=x", "--flag", "@at", "{\"maxsize\":100}", "~", "a\u00a0b", "2001-01-01",
@@ -54,7 +54,7 @@ func randomValue(rnd *rand.Rand, s spelling) string {
 	case commas, list:
 		return fmt.Sprintf("w%d,v%d", rnd.IntN(10), rnd.IntN(10))
 	}
-	return nasty[rnd.IntN(len(nasty))]
+	return hardToQuote[rnd.IntN(len(hardToQuote))]
 }
 
 // neverRandom are settings with rules of their own.
@@ -75,7 +75,7 @@ func randomSpec(rnd *rand.Rand, v version.Version) Spec {
 		s.PeerTLS = TLS{CertFile: "/pki/peer/peer.crt", KeyFile: "/pki/peer/peer.key", TrustedCAFile: "/pki/etcd/ca.crt"}
 	}
 	if rnd.IntN(3) == 0 {
-		s.WALDir = "/var/lib/wal " + nasty[rnd.IntN(3)]
+		s.WALDir = "/var/lib/wal " + hardToQuote[rnd.IntN(3)]
 	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		rows := byName[name]
@@ -89,14 +89,14 @@ func randomSpec(rnd *rand.Rand, v version.Version) Spec {
 	}
 	for _, name := range []string{"some-flag", "x1"} {
 		if rnd.IntN(3) == 0 {
-			s.Unknown = map[string]string{name: nasty[rnd.IntN(len(nasty))]}
+			s.Unknown = map[string]string{name: hardToQuote[rnd.IntN(len(hardToQuote))]}
 		}
 	}
 	return s
 }
 
 func randomPod(rnd *rand.Rand, image string) Pod {
-	word := func() string { return nasty[rnd.IntN(len(nasty))] }
+	word := func() string { return hardToQuote[rnd.IntN(len(hardToQuote))] }
 	number := rnd.IntN(1000)
 	return Pod{
 		Image:           image,
@@ -185,7 +185,7 @@ func TestRenderThenReadPreservesSettingsInEveryForm(t *testing.T) {
 				r.Spec.Version = v
 				got, err := r.Spec.Resolved()
 				require.NoError(t, err, form)
-				require.Equal(t, want, asGiven(Form(form), v, s, got), "%s of %s", form, name)
+				require.Equal(t, want, withoutAddedDefault(Form(form), v, s, got), "%s of %s", form, name)
 				require.Equal(t, unknown, r.Spec.Unknown, form)
 			}
 		}
@@ -193,8 +193,8 @@ func TestRenderThenReadPreservesSettingsInEveryForm(t *testing.T) {
 	t.Logf("%d files read back", files)
 }
 
-// asGiven removes the default that Render adds only to the config file of 3.4.
-func asGiven(form Form, v version.Version, s Spec, settings []Setting) []Setting {
+// withoutAddedDefault removes the default that Render adds only to the config file of 3.4.
+func withoutAddedDefault(form Form, v version.Version, s Spec, settings []Setting) []Setting {
 	if _, given := s.Settings[onlyFlagDefault]; given || form != ConfigFile || !before35.Has(v) {
 		return settings
 	}
@@ -209,7 +209,7 @@ func TestArgsUseOnlyFlagsThatVersionSupports(t *testing.T) {
 		if name == "3.4.0" || name == "3.4.45" || name == "3.5.5" {
 			continue // testdata/servers has no file for these versions
 		}
-		server := registered(t, file)
+		server := readServerSettings(t, file)
 		for range 25 {
 			s := randomSpec(rnd, v)
 			s.Unknown = nil

@@ -51,12 +51,12 @@ func releaseFaults(values map[string]string, form Form, v version.Version) (faul
 		refuse(oneNameOnly.Has(v) && strings.Contains(values[name], ","), name, "must be one name for etcd %s: lists need 3.5.15 or later")
 	}
 	refuse(before35.Has(v) && values["logger"] != "zap" && strings.Contains(values["log-outputs"], ","),
-		"log-outputs", "must be one only for the logger of %s: set logger to zap")
+		"log-outputs", "must be a single output for the default logger of etcd %s: set logger to zap")
 	refuse(form == ConfigFile && noValidityIn.Has(v) && (values["auto-tls"] == "true" || values["peer-auto-tls"] == "true"),
 		"auto-tls", "the config file of etcd %s has no "+certValidity+", and without it etcd exits: use flags or variables")
 	for _, name := range slices.Sorted(maps.Keys(choices)) {
-		c, ok := chosen(name, values[name])
-		refuse(ok && !v.IsZero() && !c.in.Has(v), name, "must not be "+c.value+" for etcd %s, but for "+c.in.String())
+		c, ok := findChoice(name, values[name])
+		refuse(ok && !v.IsZero() && !c.in.Has(v), name, "must not be "+c.value+" for etcd %s: this value needs etcd "+c.in.String())
 	}
 	return faults
 }
@@ -77,11 +77,11 @@ func settingFaults(values map[string]string, form Form, v version.Version) Fault
 	}
 
 	heartbeat, election := number("heartbeat-interval", "100"), number("election-timeout", "1000")
-	refuse(heartbeat*election == 0, "heartbeat-interval", "and election-timeout must be over 0")
+	refuse(heartbeat*election == 0, "heartbeat-interval", "and election-timeout must be greater than 0")
 	refuse(election > 0 && 5*heartbeat > election, "election-timeout", "must be at least 5 heartbeat-intervals: %.0f ms is less than 5 times %.0f ms", election, heartbeat)
 	refuse(election > 50000, "election-timeout", "must be at most 50000 ms, not %.0f", election)
 	interval, err := time.ParseDuration(values["compact-hash-check-time"])
-	refuse(err == nil && interval <= 0, "compact-hash-check-time", "must be over 0")
+	refuse(err == nil && interval <= 0, "compact-hash-check-time", "must be greater than 0")
 	refuse(on("enable-lease-checkpoint-persist") && !on("enable-lease-checkpoint"), "enable-lease-checkpoint-persist", "needs enable-lease-checkpoint=true")
 	rate := number("distributed-tracing-sampling-rate", "0")
 	refuse(on("enable-distributed-tracing") && (rate < 0 || rate > 1e6), "distributed-tracing-sampling-rate", "must be from 0 to 1000000")
@@ -94,7 +94,7 @@ func settingFaults(values map[string]string, form Form, v version.Version) Fault
 	refuse(only13 && values["tls-max-version"] == "TLS1.2", "tls-max-version", "must not be below tls-min-version")
 	refuse(only13 && has("cipher-suites"), "cipher-suites", "must not be set if only TLS 1.3 is enabled")
 	refuse(has("peer-cert-allowed-cn") && has("peer-cert-allowed-hostname"), "peer-cert-allowed-cn", "must not be combined with peer-cert-allowed-hostname")
-	refuse(values[certValidity] == "0" && (on("auto-tls") || on("peer-auto-tls")), certValidity, "must be over 0")
+	refuse(values[certValidity] == "0" && (on("auto-tls") || on("peer-auto-tls")), certValidity, "must be greater than 0")
 	for _, u := range splitList(values["listen-client-http-urls"]) {
 		refuse(slices.Contains(splitList(values[listenClient]), u), "listen-client-http-urls", "must not share %s with listen-client-urls", u)
 	}

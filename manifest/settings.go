@@ -12,15 +12,15 @@ type valueKind int
 
 const (
 	text     valueKind = iota
-	number             // a whole number, not negative
-	number32           // the same, of 32 bits
-	signed             // a whole number
+	number             // an unsigned integer
+	number32           // an unsigned 32-bit integer
+	signed             // a signed integer
 	boolean            // true or false
-	duration           // "5s"; in the file whole nanoseconds
-	urls               // URLs between commas, one string in the file too
-	origins            // URLs between commas, or a star
-	commas             // words between commas, one string in the file too
-	list               // words between commas, a YAML list in the file
+	duration           // "5s"; integer nanoseconds in the config file
+	urls               // comma-separated URLs; one string in the config file
+	origins            // comma-separated URLs, or "*"
+	commas             // comma-separated words; one string in the config file
+	list               // comma-separated words; a YAML list in the config file
 )
 
 func (k valueKind) isNumber() bool { return k == number || k == number32 || k == signed }
@@ -32,7 +32,7 @@ type spelling struct {
 	flag  string // without dashes; for a gate "feature-gates"
 	gate  string // the feature gate; "" for an ordinary flag
 	kind  valueKind
-	in    version.Range // the etcd versions that take it; all others refuse to start
+	in    version.Range // the etcd versions that accept it; all others refuse to start
 	key   string        // the config file key, "a.b" for b in block a; "" if none
 	keyIn version.Range // the etcd versions that support the key
 }
@@ -42,14 +42,14 @@ func row(name string, k valueKind, in string) spelling {
 	return spelling{name: name, flag: name, kind: k, in: r, key: name, keyIn: r}
 }
 
-// was returns the row for a former flag of a setting.
-func was(name, flag string, k valueKind, in string) spelling {
+// formerFlag returns the row for a former flag of a setting.
+func formerFlag(name, flag string, k valueKind, in string) spelling {
 	s := row(name, k, in)
 	s.flag, s.key = flag, flag
 	return s
 }
 
-// gate is a setting that became a feature gate.
+// gate returns the row for a setting that is a feature gate.
 func gate(name, gate, in string) spelling {
 	s := row(name, boolean, in)
 	s.flag, s.key, s.gate = featureGates, featureGates, gate
@@ -100,10 +100,10 @@ var table = []spelling{
 	row("backend-batch-interval", duration, ever),
 	row("backend-batch-limit", signed, ever),
 	row("backend-bbolt-freelist-type", text, "3.5+"),
-	was("backend-bbolt-freelist-type", "experimental-backend-bbolt-freelist-type", text, "3.4"),
+	formerFlag("backend-bbolt-freelist-type", "experimental-backend-bbolt-freelist-type", text, "3.4"),
 	row("bcrypt-cost", number, ever),
 	row("bootstrap-defrag-threshold-megabytes", number, v36),
-	was("bootstrap-defrag-threshold-megabytes", "experimental-bootstrap-defrag-threshold-megabytes", number, "3.5 to 3.6"),
+	formerFlag("bootstrap-defrag-threshold-megabytes", "experimental-bootstrap-defrag-threshold-megabytes", number, "3.5 to 3.6"),
 	row("cert-file", text, ever).at(clientTLS + ".cert-file"),
 	row("cipher-suites", list, ever),
 	row("client-cert-allowed-hostname", list, ever).at(clientTLS + ".allowed-hostname").since(nameLists),
@@ -112,15 +112,15 @@ var table = []spelling{
 	row("client-crl-file", text, ever).noKey(),
 	row("client-key-file", text, "3.5+").at(clientTLS + ".client-key-file"),
 	gate("compact-hash-check-enabled", "CompactHashCheck", v36),
-	was("compact-hash-check-enabled", "experimental-compact-hash-check-enabled", boolean, "3.5.5+, 3.6"),
+	formerFlag("compact-hash-check-enabled", "experimental-compact-hash-check-enabled", boolean, "3.5.5+, 3.6"),
 	row("compact-hash-check-time", duration, v36),
-	was("compact-hash-check-time", "experimental-compact-hash-check-time", duration, "3.5.5+, 3.6"),
+	formerFlag("compact-hash-check-time", "experimental-compact-hash-check-time", duration, "3.5.5+, 3.6"),
 	row("compaction-batch-limit", signed, v36),
-	was("compaction-batch-limit", "experimental-compaction-batch-limit", signed, exp),
+	formerFlag("compaction-batch-limit", "experimental-compaction-batch-limit", signed, exp),
 	row("compaction-sleep-interval", duration, v36),
-	was("compaction-sleep-interval", "experimental-compaction-sleep-interval", duration, "3.5.16+, 3.6"),
+	formerFlag("compaction-sleep-interval", "experimental-compaction-sleep-interval", duration, "3.5.16+, 3.6"),
 	row("corrupt-check-time", duration, v36),
-	was("corrupt-check-time", "experimental-corrupt-check-time", duration, exp),
+	formerFlag("corrupt-check-time", "experimental-corrupt-check-time", duration, exp),
 	row("cors", origins, ever),
 	row("data-dir", text, ever),
 	row("debug", boolean, "3.4"),
@@ -143,27 +143,27 @@ var table = []spelling{
 	row("discovery-token", text, v36).at("discovery-config.token"),
 	row("discovery-user", text, v36).at("discovery-config.client.auth.username"),
 	row("distributed-tracing-address", text, v36),
-	was("distributed-tracing-address", "experimental-distributed-tracing-address", text, "3.5 to 3.6"),
+	formerFlag("distributed-tracing-address", "experimental-distributed-tracing-address", text, "3.5 to 3.6"),
 	row("distributed-tracing-instance-id", text, v36),
-	was("distributed-tracing-instance-id", "experimental-distributed-tracing-instance-id", text, "3.5 to 3.6"),
+	formerFlag("distributed-tracing-instance-id", "experimental-distributed-tracing-instance-id", text, "3.5 to 3.6"),
 	row("distributed-tracing-sampling-rate", signed, v36),
-	was("distributed-tracing-sampling-rate", "experimental-distributed-tracing-sampling-rate", signed, "3.5.11+, 3.6"), // #16951
+	formerFlag("distributed-tracing-sampling-rate", "experimental-distributed-tracing-sampling-rate", signed, "3.5.11+, 3.6"), // #16951
 	row("distributed-tracing-service-name", text, v36),
-	was("distributed-tracing-service-name", "experimental-distributed-tracing-service-name", text, "3.5 to 3.6"),
+	formerFlag("distributed-tracing-service-name", "experimental-distributed-tracing-service-name", text, "3.5 to 3.6"),
 	row("downgrade-check-time", duration, v36),
-	was("downgrade-check-time", "experimental-downgrade-check-time", duration, "3.5 to 3.6"),
+	formerFlag("downgrade-check-time", "experimental-downgrade-check-time", duration, "3.5 to 3.6"),
 	row("election-timeout", number, ever),
 	row("enable-distributed-tracing", boolean, v36),
-	was("enable-distributed-tracing", "experimental-enable-distributed-tracing", boolean, "3.5 to 3.6"),
+	formerFlag("enable-distributed-tracing", "experimental-enable-distributed-tracing", boolean, "3.5 to 3.6"),
 	row("enable-grpc-gateway", boolean, ever),
 	gate("enable-lease-checkpoint", "LeaseCheckpoint", v36),
-	was("enable-lease-checkpoint", "experimental-enable-lease-checkpoint", boolean, exp),
+	formerFlag("enable-lease-checkpoint", "experimental-enable-lease-checkpoint", boolean, exp),
 	gate("enable-lease-checkpoint-persist", "LeaseCheckpointPersist", v36),
-	was("enable-lease-checkpoint-persist", "experimental-enable-lease-checkpoint-persist", boolean, "3.4.20+, 3.5.2+, 3.6"), // #14253, #13508
+	formerFlag("enable-lease-checkpoint-persist", "experimental-enable-lease-checkpoint-persist", boolean, "3.4.20+, 3.5.2+, 3.6"), // #14253, #13508
 	row("enable-log-rotation", boolean, "3.5+"),
 	row("enable-pprof", boolean, ever),
 	row("enable-v2", boolean, "3.4 to 3.5"),
-	was("enable-v2v3", "experimental-enable-v2v3", text, "3.4 to 3.5"),
+	formerFlag("enable-v2v3", "experimental-enable-v2v3", text, "3.4 to 3.5"),
 	gate("fast-lease-keep-alive", "FastLeaseKeepAlive", "3.7+"),
 	row("force-new-cluster", boolean, ever),
 	row("grpc-keepalive-interval", duration, ever),
@@ -176,7 +176,7 @@ var table = []spelling{
 	row("initial-cluster-state", text, ever),
 	row("initial-cluster-token", text, ever),
 	gate("initial-corrupt-check", "InitialCorruptCheck", v36),
-	was("initial-corrupt-check", "experimental-initial-corrupt-check", boolean, exp),
+	formerFlag("initial-corrupt-check", "experimental-initial-corrupt-check", boolean, exp),
 	row("initial-election-tick-advance", boolean, ever),
 	row("key-file", text, ever).at(clientTLS + ".key-file"),
 	row("listen-client-http-urls", urls, "3.4.25+, 3.5.8+, 3.6+"), // #15589
@@ -186,7 +186,7 @@ var table = []spelling{
 	row("log-format", text, v36),
 	row("log-level", text, ever),
 	row("log-outputs", list, ever),
-	was("log-outputs", "log-output", list, "3.4"),
+	formerFlag("log-outputs", "log-output", list, "3.4"),
 	row("log-package-levels", text, "3.4"),
 	row("log-rotation-config-json", text, "3.5+"),
 	row("logger", text, ever),
@@ -197,7 +197,7 @@ var table = []spelling{
 	row("max-txn-ops", number, ever),
 	row("max-wals", number, ever),
 	row("memory-mlock", boolean, v36),
-	was("memory-mlock", "experimental-memory-mlock", boolean, "3.5 to 3.6"),
+	formerFlag("memory-mlock", "experimental-memory-mlock", boolean, "3.5 to 3.6"),
 	row("metrics", text, ever),
 	row("name", text, ever),
 	row("next-cluster-version-compatible", boolean, "3.4.31 to 3.4"),
@@ -211,7 +211,7 @@ var table = []spelling{
 	row("peer-crl-file", text, ever).noKey(),
 	row("peer-key-file", text, ever).at(peerTLS + ".key-file"),
 	row("peer-skip-client-san-verification", boolean, v36).at(peerTLS + ".skip-client-san-verification"),
-	was("peer-skip-client-san-verification", "experimental-peer-skip-client-san-verification", boolean, exp).since("3.6"),
+	formerFlag("peer-skip-client-san-verification", "experimental-peer-skip-client-san-verification", boolean, exp).since("3.6"),
 	row("peer-trusted-ca-file", text, ever).at(peerTLS + ".trusted-ca-file"),
 	row("pre-vote", boolean, ever),
 	gate("priority-request", "PriorityRequest", "3.7+"),
@@ -227,31 +227,31 @@ var table = []spelling{
 	row("self-signed-cert-validity", number, "3.5+").since("3.5.1+"), // #13237
 	gate("set-member-local-addr", "SetMemberLocalAddr", v36),
 	row("snapshot-catchup-entries", number, v36),
-	was("snapshot-catchup-entries", "experimental-snapshot-catchup-entries", number, "3.5.14+, 3.6").
+	formerFlag("snapshot-catchup-entries", "experimental-snapshot-catchup-entries", number, "3.5.14+, 3.6").
 		at("experimental-snapshot-catch-up-entries"), // the file's key was hyphenated by mistake, #15033
 	row("snapshot-count", number, ever),
 	row("socket-reuse-address", boolean, "3.5+").at("socket-options.reuse-address").since("3.5.10+"), // #16435
 	row("socket-reuse-port", boolean, "3.5+").at("socket-options.reuse-port").since("3.5.10+"),
 	gate("stop-grpc-service-on-defrag", "StopGRPCServiceOnDefrag", v36),
-	was("stop-grpc-service-on-defrag", "experimental-stop-grpc-service-on-defrag", boolean, "3.5.14+, 3.6"),
+	formerFlag("stop-grpc-service-on-defrag", "experimental-stop-grpc-service-on-defrag", boolean, "3.5.14+, 3.6"),
 	row("strict-reconfig-check", boolean, ever),
 	row("tls-max-version", text, "3.4.25+, 3.5.8+, 3.6+"), // #15483
 	row("tls-min-version", text, "3.4.25+, 3.5.8+, 3.6+"),
 	row("trusted-ca-file", text, ever).at(clientTLS + ".trusted-ca-file"),
 	gate("txn-mode-write-with-shared-buffer", "TxnModeWriteWithSharedBuffer", v36),
-	was("txn-mode-write-with-shared-buffer", "experimental-txn-mode-write-with-shared-buffer", boolean, "3.5 to 3.6"),
+	formerFlag("txn-mode-write-with-shared-buffer", "experimental-txn-mode-write-with-shared-buffer", boolean, "3.5 to 3.6"),
 	row("unsafe-no-fsync", boolean, "3.4.10+"), // #11946
 	row("v2-deprecation", text, "3.5+"),
 	row("wal-dir", text, ever),
 	row("warning-apply-duration", duration, v36),
-	was("warning-apply-duration", "experimental-warning-apply-duration", duration, "3.4.16+, 3.5+, 3.6"), // #12448
+	formerFlag("warning-apply-duration", "experimental-warning-apply-duration", duration, "3.4.16+, 3.5+, 3.6"), // #12448
 	row("warning-unary-request-duration", duration, v36),
-	was("warning-unary-request-duration", "experimental-warning-unary-request-duration", duration, "3.6"),
+	formerFlag("warning-unary-request-duration", "experimental-warning-unary-request-duration", duration, "3.6"),
 	row("watch-progress-notify-interval", duration, v36),
-	was("watch-progress-notify-interval", "experimental-watch-progress-notify-interval", duration, "3.4.11+, 3.5+, 3.6"), // #12216
+	formerFlag("watch-progress-notify-interval", "experimental-watch-progress-notify-interval", duration, "3.4.11+, 3.5+, 3.6"), // #12216
 }
 
-// A choice is a value that a setting takes, and the versions that take it.
+// A choice is an allowed value of a setting, with the versions that accept it.
 type choice struct {
 	value string
 	in    version.Range
@@ -267,8 +267,7 @@ func oneOf(values ...string) []choice {
 
 func is(value, in string) choice { return choice{value, version.MustRange(in)} }
 
-// choices are the settings that take certain values only; the server exits at
-// any other.
+// choices lists the settings with a fixed set of values. etcd exits on any other value.
 var choices = map[string][]choice{
 	"auto-compaction-mode":  oneOf("periodic", "revision"),
 	"proxy":                 oneOf("off", "readonly", "on"),
@@ -286,9 +285,9 @@ var choices = map[string][]choice{
 
 var always = version.MustRange(ever)
 
-// chosen looks up value among the choices of a setting. ok is true if it is listed or the setting
+// findChoice looks up value among the choices of a setting. ok is true if it is listed or the setting
 // accepts any value.
-func chosen(name, value string) (c choice, ok bool) {
+func findChoice(name, value string) (c choice, ok bool) {
 	if choices[name] == nil {
 		return choice{value, always}, true
 	}
@@ -329,7 +328,7 @@ func only(ok bool, s string) string {
 	return ""
 }
 
-// spell is the newest spelling of a setting that a version takes.
+// spell returns the newest spelling of a setting that v accepts.
 func spell(name string, v version.Version) (spelling, bool) {
 	for _, s := range byName[name] {
 		if s.in.Has(v) {
@@ -339,7 +338,7 @@ func spell(name string, v version.Version) (spelling, bool) {
 	return spelling{}, false
 }
 
-// spellInFile is spell for the config file, which may know an older name only.
+// spellInFile is like spell for the config file, which may support only an older name.
 func spellInFile(name string, v version.Version) (spelling, bool) {
 	for _, s := range byName[name] {
 		if s.key != "" && s.in.Has(v) && s.keyIn.Has(v) {
@@ -349,7 +348,7 @@ func spellInFile(name string, v version.Version) (spelling, bool) {
 	return spelling{}, false
 }
 
-// history says which versions take a setting, by which name, for error texts.
+// history lists the names of a setting and their versions, for error texts.
 func history(name string) string {
 	rows := slices.Clone(byName[name])
 	slices.Reverse(rows)
@@ -360,7 +359,7 @@ func history(name string) string {
 	return strings.Join(texts, ", ")
 }
 
-// String is the spelling as on a command line.
+// String formats the spelling as a command-line flag.
 func (s spelling) String() string {
 	if s.gate != "" {
 		return "--feature-gates=" + s.gate
@@ -368,8 +367,7 @@ func (s spelling) String() string {
 	return "--" + s.flag
 }
 
-// variable is the environment variable of a flag: SetFlagsFromEnv in etcd's
-// pkg/flags.
+// variable returns the environment variable for a flag, like SetFlagsFromEnv in etcd's pkg/flags.
 func variable(flag string) string {
 	return "ETCD_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// registered reads a list extracted from the sources of one etcd version. Its lines are "flag
+// readServerSettings reads a list extracted from the sources of one etcd version. Its lines are "flag
 // NAME", "key PATH" (config file) and "gate NAME".
-func registered(t *testing.T, file string) map[string]bool {
+func readServerSettings(t *testing.T, file string) map[string]bool {
 	t.Helper()
 	f, err := os.Open(file)
 	require.NoError(t, err)
@@ -27,8 +27,8 @@ func registered(t *testing.T, file string) map[string]bool {
 	return lines
 }
 
-// elsewhere lists config file keys that have no matching flag.
-var elsewhere = map[string]string{
+// keysWithoutFlag lists config file keys that have no matching flag.
+var keysWithoutFlag = map[string]string{
 	"key client-transport-security.allowed-cn":                   "only peers are checked by name: no flag",
 	"key client-transport-security.skip-client-san-verification": "no flag for the client port",
 }
@@ -40,33 +40,33 @@ func TestSettingsTableMatchesEtcdSources(t *testing.T) {
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".txt")
 		t.Run(name, func(t *testing.T) {
-			server, v := registered(t, file), version.MustParse(name)
-			ours := map[string]bool{}
+			server, v := readServerSettings(t, file), version.MustParse(name)
+			inTable := map[string]bool{}
 			for _, s := range table {
 				if s.in.Has(v) {
-					ours["flag "+s.flag] = true
+					inTable["flag "+s.flag] = true
 				}
 				if s.in.Has(v) && s.gate != "" {
-					ours["gate "+s.gate] = true
+					inTable["gate "+s.gate] = true
 				}
 				if s.key != "" && s.in.Has(v) && s.keyIn.Has(v) {
-					ours["key "+s.key] = true
+					inTable["key "+s.key] = true
 				}
 			}
 			for line := range server {
 				singleName := name == "3.5.14" && strings.Contains(line, ".allowed-") // see nameLists
-				if _, known := elsewhere[line]; !known && !singleName {
-					assert.True(t, ours[line], "etcd %s has %q, the table not", name, line)
+				if _, known := keysWithoutFlag[line]; !known && !singleName {
+					assert.True(t, inTable[line], "etcd %s has %q, which is missing from the table", name, line)
 				}
 			}
-			for line := range ours {
-				assert.True(t, server[line], "the table gives etcd %s %q, which it does not have", name, line)
+			for line := range inTable {
+				assert.True(t, server[line], "etcd %s lacks %q, which the table lists", name, line)
 			}
 		})
 	}
 }
 
-func TestSettingsStartWithTheirPatchRelease(t *testing.T) {
+func TestSettingIsRejectedBeforePatchReleaseThatAddedIt(t *testing.T) {
 	for _, tc := range []struct{ name, value, before, first string }{
 		{"v2-deprecation", "write-only-skip-check", "3.5.31", "3.5.32"},
 		{"v2-deprecation", "write-only-skip-check", "3.6.12", "3.6.13"},

@@ -16,17 +16,17 @@ import (
 type source struct {
 	*buffer
 	form     Form
-	settings []found
+	settings []fileSetting
 	insert   func(name, value string) // adds a setting by its flag or key
 	version  version.Version          // zero if the file names no known release
 
-	inVariables []found    // flags in a variable such as DAEMON_ARGS, which cannot be edited
-	notes       []Unplaced // content that Read reports
-	skipped     []Unplaced // content that Read and Migrate report
+	inVariables []fileSetting // flags in a variable such as DAEMON_ARGS, which cannot be edited
+	notes       []Unplaced    // content that Read reports
+	skipped     []Unplaced    // content that Read and Migrate report
 
 	complete   func(*Reading) error // reads what the form has besides settings; nil if nothing
 	pod        *podScan             // nil for other forms
-	emptyBlock *found               // a peer-transport-security key without a value; nil if none
+	emptyBlock *fileSetting         // a peer-transport-security key without a value; nil if none
 }
 
 const maxFileSize = 16 << 20
@@ -44,7 +44,7 @@ func scan(form Form, data []byte) (*source, error) {
 	if err := scanner(s); err != nil {
 		return nil, err
 	}
-	return s, checkTwice(s.settings)
+	return s, checkDuplicates(s.settings)
 }
 
 func checkText(data []byte) error {
@@ -58,15 +58,15 @@ func checkText(data []byte) error {
 }
 
 // get returns a setting by its canonical name, or the zero value if it is not set.
-func (s *source) get(name string) found {
-	if i := slices.IndexFunc(s.settings, func(f found) bool { return f.canonical() == name && !f.none }); i >= 0 {
+func (s *source) get(name string) fileSetting {
+	if i := slices.IndexFunc(s.settings, func(f fileSetting) bool { return f.canonical() == name && !f.none }); i >= 0 {
 		return s.settings[i]
 	}
-	return found{}
+	return fileSetting{}
 }
 
-// A found is one setting as a file has it.
-type found struct {
+// A fileSetting is one occurrence of a setting in a file.
+type fileSetting struct {
 	rows    []spelling // table rows of the name, newest first; nil if unknown
 	name    string     // the flag, key or gate; for a variable, its flag
 	label   string     // for messages: "--name", "ETCD_NAME", "key name"
@@ -75,29 +75,29 @@ type found struct {
 	none    bool  // etcd treats it as unset: an empty variable, a null key
 	dynamic bool  // the kubelet or systemd expands the value at the start
 	gate    bool  // one gate inside --feature-gates
-	flaw    error // why the value can be replaced but not read; nil if it can be read
+	readErr error // why the value can be replaced but not read; nil if it can be read
 
 	write  func(name, value string) // changes the setting in its file
 	remove func()
 }
 
 // row returns the newest table row. An unknown setting is a text.
-func (f found) row() spelling {
+func (f fileSetting) row() spelling {
 	if f.rows == nil {
 		return spelling{name: f.name}
 	}
 	return f.rows[0]
 }
 
-func (f found) canonical() string { return f.row().name }
-func (f found) isGates() bool     { return f.name == featureGates }
-func (f found) isKnown() bool     { return f.rows != nil || f.isGates() }
-func (f found) isVariable() bool  { return strings.HasPrefix(f.label, "ETCD_") }
-func (f found) isKey() bool       { return strings.HasPrefix(f.label, "key ") }
+func (f fileSetting) canonical() string { return f.row().name }
+func (f fileSetting) isGates() bool     { return f.name == featureGates }
+func (f fileSetting) isKnown() bool     { return f.rows != nil || f.isGates() }
+func (f fileSetting) isVariable() bool  { return strings.HasPrefix(f.label, "ETCD_") }
+func (f fileSetting) isKey() bool       { return strings.HasPrefix(f.label, "key ") }
 
 // knownTo reports whether release v accepts this name. It is true if the release
 // or the setting is unknown.
-func (f found) knownTo(v version.Version) bool {
+func (f fileSetting) knownTo(v version.Version) bool {
 	if !v.IsZero() && (f.gate || f.isGates()) && !gatesFlag.in.Has(v) {
 		return false
 	}
@@ -106,7 +106,7 @@ func (f found) knownTo(v version.Version) bool {
 
 // parse returns the value in normal form. Like etcd, it ignores white space around
 // URLs, such as the line break that ends a folded YAML scalar.
-func (f found) parse() (string, error) {
+func (f fileSetting) parse() (string, error) {
 	switch row := f.row(); {
 	case row.kind == urls:
 		f.value = strings.Join(splitList(f.value), ",")
@@ -117,16 +117,16 @@ func (f found) parse() (string, error) {
 }
 
 // normal returns the value in normal form, or unchanged if it is invalid.
-func (f found) normal() string {
+func (f fileSetting) normal() string {
 	normal, _ := f.parse()
 	return cmp.Or(normal, f.value)
 }
 
-// checkTwice refuses a flag beside its variable, as etcd does, and a repeated name,
+// checkDuplicates refuses a flag beside its variable, as etcd does, and a repeated name,
 // because etcd would silently use the last value. Only --feature-gates may be
 // repeated. Reading.choose handles two names of one setting.
-func checkTwice(all []found) error {
-	byLabel, bySetting := map[string]found{}, map[string]found{}
+func checkDuplicates(all []fileSetting) error {
+	byLabel, bySetting := map[string]fileSetting{}, map[string]fileSetting{}
 	for _, f := range all {
 		if first, ok := byLabel[f.label]; ok && f.label != "--"+featureGates {
 			return fault(f.line, "%s is given twice, first in line %d", f.label, first.line)
@@ -139,7 +139,7 @@ func checkTwice(all []found) error {
 	return nil
 }
 
-func givenTwice(first, f found, why string) error {
+func givenTwice(first, f fileSetting, why string) error {
 	return fault(f.line, "%s is given twice, first as %s in line %d%s", f.label, first.label, first.line, why)
 }
 
@@ -147,17 +147,17 @@ func givenTwice(first, f found, why string) error {
 var gatesFlag = row(featureGates, text, v36)
 
 // gatesOf returns each gate in the --feature-gates among all as a separate setting.
-func gatesOf(all []found) ([]found, error) {
-	var gates []found
+func gatesOf(all []fileSetting) ([]fileSetting, error) {
+	var gates []fileSetting
 	seen := map[string]string{}
-	for _, f := range filter(all, found.isGates) {
+	for _, f := range filter(all, fileSetting.isGates) {
 		pairs, err := parseGates(f.value)
 		if err != nil {
 			return nil, fault(f.line, "%s %v", f.label, err)
 		}
 		for _, g := range pairs {
 			if old, twice := seen[g.Name]; !twice {
-				gates = append(gates, found{rows: byGate[g.Name], name: g.Name, label: f.label, value: g.Value, line: f.line, gate: true})
+				gates = append(gates, fileSetting{rows: byGate[g.Name], name: g.Name, label: f.label, value: g.Value, line: f.line, gate: true})
 			} else if old != g.Value {
 				return nil, fault(f.line, "gate %s is given twice, as %s and as %s", g.Name, old, g.Value)
 			}
@@ -177,7 +177,7 @@ func parseGates(text string) ([]Setting, error) {
 		value, err := normalValue("", boolean, strings.TrimSpace(value))
 		switch {
 		case err != nil || plainText(name) != nil:
-			return nil, fmt.Errorf("must be gates as Name=true or Name=false between commas, not %q%s", text, unexpanded(text))
+			return nil, fmt.Errorf("must be a comma-separated list of Name=true or Name=false, not %q%s", text, unexpanded(text))
 		case seen[name] == "":
 			gates, seen[name] = append(gates, Setting{name, value}), value
 		case seen[name] != value:

@@ -33,7 +33,7 @@ type Spec struct {
 	// AdvertisePeerURLs is --initial-advertise-peer-urls. Zero takes it from the
 	// StartSpec; if both have it they must be the same strings.
 	AdvertisePeerURLs []string
-	// ListenPeerURLs is --listen-peer-urls: addresses, no names. Zero means
+	// ListenPeerURLs is --listen-peer-urls: IP addresses, not host names. Zero means
 	// AdvertisePeerURLs.
 	ListenPeerURLs []string
 	// AdvertiseClientURLs is --advertise-client-urls. Zero means port 2379 at
@@ -76,12 +76,12 @@ type Spec struct {
 	Pod  Pod
 	Unit Unit
 
-	founds bool // set by Found alone
+	founds bool // this Spec creates a new cluster; only Found sets it
 	// onFile receives the file that a config method writes. FoundOn sets it to find the founder's file.
 	onFile func(form Form, path string)
 }
 
-// TLS is the files of one port. CertFile and KeyFile go together.
+// TLS holds the certificate files of one port. Set CertFile and KeyFile together.
 type TLS struct {
 	CertFile, KeyFile string
 	// TrustedCAFile makes etcd require client certificates, regardless of ClientCertAuth. So by
@@ -162,10 +162,10 @@ type Unit struct {
 func (s Spec) For(start member.StartSpec) (Spec, error) {
 	var faults Faults
 	if s.Name != "" && s.Name != start.Name {
-		faults.add("Name", "must be the member's, %q, not %q", start.Name, s.Name)
+		faults.add("Name", "must match the StartSpec: %q, not %q", start.Name, s.Name)
 	}
 	if len(s.AdvertisePeerURLs) > 0 && !sameStrings(s.AdvertisePeerURLs, start.PeerURLs) {
-		faults.add("AdvertisePeerURLs", "must be the member's, %q, not %q", start.PeerURLs, s.AdvertisePeerURLs)
+		faults.add("AdvertisePeerURLs", "must match the StartSpec: %q, not %q", start.PeerURLs, s.AdvertisePeerURLs)
 	}
 	s.Name = start.Name
 	s.AdvertisePeerURLs = slices.Clone(start.PeerURLs)
@@ -184,7 +184,7 @@ func (r resolved) checkQuota(db int64, faults *Faults) {
 	quota, err := strconv.ParseInt(cmp.Or(r.values["quota-backend-bytes"], "0"), 0, 64)
 	quota = cmp.Or(quota, 2<<30) // etcd's default; a negative value disables the quota
 	if err == nil && quota > 0 && quota <= db {
-		faults.add(`Settings["quota-backend-bytes"]`, "must be what the voters have: %d is less than the database holds, %d", quota, db)
+		faults.add(`Settings["quota-backend-bytes"]`, "must exceed the database size: the quota is %d bytes and the database has %d; use the same quota as the voters", quota, db)
 	}
 }
 

@@ -106,8 +106,8 @@ func TestForAppliesStartSpecAndRejectsConflicts(t *testing.T) {
 
 	s.Name, s.AdvertisePeerURLs = "other", []string{"http://10.0.0.3:2380"}
 	_, err = s.For(startPlain)
-	assert.ErrorContains(t, err, `Name: must be the member's, "cp-2", not "other"`)
-	assert.ErrorContains(t, err, "AdvertisePeerURLs: must be the member's")
+	assert.ErrorContains(t, err, `Name: must match the StartSpec: "cp-2", not "other"`)
+	assert.ErrorContains(t, err, "AdvertisePeerURLs: must match the StartSpec")
 }
 
 // A joining member with too small a quota would block all writes. A restarting member is exempt.
@@ -118,13 +118,13 @@ func TestForRejectsQuotaBelowDatabaseSize(t *testing.T) {
 		restart bool
 		refused bool
 	}{
-		"etcd's own":            {"", 2<<30 - 1, false, false},
-		"etcd's own, too small": {"0", 2 << 30, false, true},
-		"enough":                {"8589934592", 3 << 30, false, false},
-		"too small":             {"1048576", 1 << 21, false, true},
-		"none":                  {"-1", 3 << 30, false, false},
-		"it restarts":           {"1048576", 1 << 21, true, false},
-		"nobody knows":          {"1048576", 0, false, false},
+		"default quota is enough": {"", 2<<30 - 1, false, false},
+		"default quota too small": {"0", 2 << 30, false, true},
+		"enough":                  {"8589934592", 3 << 30, false, false},
+		"too small":               {"1048576", 1 << 21, false, true},
+		"quota disabled":          {"-1", 3 << 30, false, false},
+		"restart is exempt":       {"1048576", 1 << 21, true, false},
+		"database size unknown":   {"1048576", 0, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, start := minimal("3.6.16"), startPlain
@@ -137,7 +137,7 @@ func TestForRejectsQuotaBelowDatabaseSize(t *testing.T) {
 				require.NoError(t, err)
 				return
 			}
-			require.ErrorContains(t, err, `Settings["quota-backend-bytes"]: must be what the voters have`)
+			require.ErrorContains(t, err, `Settings["quota-backend-bytes"]: must exceed the database size`)
 		})
 	}
 }
@@ -151,78 +151,78 @@ func TestValidateNamesInvalidField(t *testing.T) {
 		field  string
 		rule   string
 	}{
-		"no version":                {func(s *Spec) { s.Version = version.Version{} }, "Version", "must be set"},
-		"a version before learners": {func(s *Spec) { s.Version = version.MustParse("3.3.27") }, "Version", "must be 3.4.0 or newer"},
-		"a future version":          {func(s *Spec) { s.Version = version.MustParse("3.9.0") }, "Version", "TreatAs must say"},
-		"a future version treated":  {func(s *Spec) { s.Version, s.TreatAs = version.MustParse("3.9.0"), version.MustParse("4.0.0") }, "TreatAs", "TreatAs must say"},
-		"a name with a comma":       {func(s *Spec) { s.Name = "a,b" }, "Name", "must not contain"},
-		"a name with a break":       {func(s *Spec) { s.Name = "a\nb" }, "Name", "control characters"},
-		"not in the cluster":        {func(s *Spec) { s.Name = "x" }, "InitialCluster", `must have an entry for "x"`},
-		"a state that is new":       {func(s *Spec) { s.InitialClusterState = "new" }, "InitialClusterState", `must be "existing"`},
-		"a state that is none":      {func(s *Spec) { s.InitialClusterState = "old" }, "InitialClusterState", "must be one of"},
-		"a melting cluster": {func(s *Spec) { s.InitialCluster += ",cp-2=http://10.0.0.3:2380" }, "InitialCluster",
-			"merges entries of one name"},
-		"another URL in the cluster": {func(s *Spec) { s.InitialCluster = "cp-2=http://10.0.0.3:2380" }, "InitialCluster", "etcd exits if they differ"},
-		"one URL for two members":    {func(s *Spec) { s.InitialCluster += ",x=http://10.0.0.1:2380" }, "InitialCluster", "twice"},
-		"a cluster without URLs":     {func(s *Spec) { s.InitialCluster = "cp-2" }, "InitialCluster", "cp-2"},
-		"a URL without a port":       {func(s *Spec) { s.ListenPeerURLs = []string{"http://10.0.0.2"} }, "ListenPeerURLs", "port must be given"},
-		"a URL twice":                {func(s *Spec) { s.ListenPeerURLs = []string{"http://10.0.0.2:1", "http://10.0.0.2:1"} }, "ListenPeerURLs", "twice"},
-		"listening on a name":        {func(s *Spec) { s.ListenPeerURLs = []string{"http://cp-2:2380"} }, "ListenPeerURLs[0]", "not the name"},
-		"advertising any address":    {func(s *Spec) { s.AdvertiseClientURLs = []string{"http://0.0.0.0:2379"} }, "AdvertiseClientURLs[0]", "others can dial"},
-		"https without certificate":  {func(s *Spec) { s.ListenClientURLs = []string{"https://10.0.0.2:2379"} }, "ListenClientURLs[0]", "needs a certificate"},
-		"a certificate without key":  {func(s *Spec) { s.PeerTLS.CertFile = "/a" }, "PeerTLS", "CertFile and KeyFile, or neither"},
-		"half a client certificate": {func(s *Spec) { s.PeerTLS = TLS{CertFile: "/a", KeyFile: "/b", ClientCertFile: "/c"} }, "PeerTLS",
+		"no version":                  {func(s *Spec) { s.Version = version.Version{} }, "Version", "must be set"},
+		"a version before learners":   {func(s *Spec) { s.Version = version.MustParse("3.3.27") }, "Version", "must be 3.4.0 or newer"},
+		"a future version":            {func(s *Spec) { s.Version = version.MustParse("3.9.0") }, "Version", "set TreatAs"},
+		"unknown TreatAs version":     {func(s *Spec) { s.Version, s.TreatAs = version.MustParse("3.9.0"), version.MustParse("4.0.0") }, "TreatAs", "set TreatAs"},
+		"a name with a comma":         {func(s *Spec) { s.Name = "a,b" }, "Name", "must not contain"},
+		"name with a line break":      {func(s *Spec) { s.Name = "a\nb" }, "Name", "control characters"},
+		"name not in initial cluster": {func(s *Spec) { s.Name = "x" }, "InitialCluster", `must have an entry for "x"`},
+		"cluster state new":           {func(s *Spec) { s.InitialClusterState = "new" }, "InitialClusterState", `must be "existing"`},
+		"invalid cluster state":       {func(s *Spec) { s.InitialClusterState = "old" }, "InitialClusterState", "must be one of"},
+		"duplicate name in initial cluster": {func(s *Spec) { s.InitialCluster += ",cp-2=http://10.0.0.3:2380" }, "InitialCluster",
+			"merges entries with the same name"},
+		"wrong URL in initial cluster": {func(s *Spec) { s.InitialCluster = "cp-2=http://10.0.0.3:2380" }, "InitialCluster", "etcd exits if they differ"},
+		"one URL for two members":      {func(s *Spec) { s.InitialCluster += ",x=http://10.0.0.1:2380" }, "InitialCluster", "twice"},
+		"a cluster without URLs":       {func(s *Spec) { s.InitialCluster = "cp-2" }, "InitialCluster", "cp-2"},
+		"a URL without a port":         {func(s *Spec) { s.ListenPeerURLs = []string{"http://10.0.0.2"} }, "ListenPeerURLs", "port must be given"},
+		"a URL twice":                  {func(s *Spec) { s.ListenPeerURLs = []string{"http://10.0.0.2:1", "http://10.0.0.2:1"} }, "ListenPeerURLs", "twice"},
+		"host name in listen URL":      {func(s *Spec) { s.ListenPeerURLs = []string{"http://cp-2:2380"} }, "ListenPeerURLs[0]", "not the name"},
+		"advertised wildcard address":  {func(s *Spec) { s.AdvertiseClientURLs = []string{"http://0.0.0.0:2379"} }, "AdvertiseClientURLs[0]", "other hosts can dial"},
+		"https without certificate":    {func(s *Spec) { s.ListenClientURLs = []string{"https://10.0.0.2:2379"} }, "ListenClientURLs[0]", "needs a certificate"},
+		"a certificate without key":    {func(s *Spec) { s.PeerTLS.CertFile = "/a" }, "PeerTLS", "CertFile and KeyFile, or neither"},
+		"client certificate without key": {func(s *Spec) { s.PeerTLS = TLS{CertFile: "/a", KeyFile: "/b", ClientCertFile: "/c"} }, "PeerTLS",
 			"ClientCertFile and ClientKeyFile"},
-		"auth without authority":   {func(s *Spec) { s.PeerTLS = TLS{CertFile: "/a", KeyFile: "/b", ClientCertAuth: true} }, "PeerTLS", "TrustedCAFile"},
-		"log in the data":          {func(s *Spec) { s.WALDir = "/var/lib/etcd" }, "WALDir", "must not be DataDir"},
-		"an unknown setting":       {setting("no-such", "1"), `Settings["no-such"]`, "put it into Unknown"},
-		"a former name":            {setting("experimental-corrupt-check-time", "1s"), `Settings["experimental-corrupt-check-time"]`, "use corrupt-check-time"},
-		"a gate's name":            {setting("InitialCorruptCheck", "true"), `Settings["InitialCorruptCheck"]`, "use initial-corrupt-check"},
-		"an identity setting":      {setting("initial-cluster", "x"), `Settings["initial-cluster"]`, "OverrideIdentity"},
-		"a shared metrics address": {setting("listen-metrics-urls", "http://10.0.0.9:2381"), `Settings["listen-metrics-urls"]`, "use MetricsURLs"},
-		"a field's setting":        {setting("data-dir", "/x"), `Settings["data-dir"]`, "use DataDir"},
-		"too new a setting":        {func(s *Spec) { s.Version = version.MustParse("3.5.35"); setting("max-learners", "2")(s) }, `Settings["max-learners"]`, "etcd 3.5.35 has no max-learners"},
-		"too old a setting":        {setting("enable-v2", "false"), `Settings["enable-v2"]`, "etcd 3.7.3 has no enable-v2: it is in 3.4 to 3.5"},
-		"a patch too old":          {func(s *Spec) { s.Version = version.MustParse("3.5.7"); setting("tls-min-version", "TLS1.2")(s) }, `Settings["tls-min-version"]`, "3.5.8+"},
-		"a value too old":          {setting("logger", "capnslog"), `Settings["logger"]`, "for 3.4"},
-		"not a number":             {setting("max-wals", "-1"), `Settings["max-wals"]`, "whole number"},
-		"not a duration":           {setting("corrupt-check-time", "5"), `Settings["corrupt-check-time"]`, "duration"},
-		"nothing":                  {setting("cors", ""), `Settings["cors"]`, "must not be empty"},
-		"space":                    {setting("auth-token", " simple"), `Settings["auth-token"]`, "space around"},
-		"not text":                 {setting("auth-token", "\xff"), `Settings["auth-token"]`, "UTF-8"},
-		"a separator":              {setting("auth-token", "a\u2028b"), `Settings["auth-token"]`, "line breaks"},
-		"no choice":                {setting("log-level", "loud"), `Settings["log-level"]`, "must be one of debug"},
-		"an empty word":            {setting("host-whitelist", "a,,b"), `Settings["host-whitelist"]`, "empty entry"},
-		"a bad gate":               {setting("feature-gates", "InitialCorruptCheck"), `Settings["feature-gates"]`, "Name=true"},
-		"an unknown gate":          {setting("feature-gates", "New=true"), `Settings["feature-gates"]`, "knows no gate New"},
+		"ClientCertAuth without CA":     {func(s *Spec) { s.PeerTLS = TLS{CertFile: "/a", KeyFile: "/b", ClientCertAuth: true} }, "PeerTLS", "TrustedCAFile"},
+		"WALDir equals DataDir":         {func(s *Spec) { s.WALDir = "/var/lib/etcd" }, "WALDir", "must not be DataDir"},
+		"an unknown setting":            {setting("no-such", "1"), `Settings["no-such"]`, "put it into Unknown"},
+		"a former name":                 {setting("experimental-corrupt-check-time", "1s"), `Settings["experimental-corrupt-check-time"]`, "use corrupt-check-time"},
+		"a gate's name":                 {setting("InitialCorruptCheck", "true"), `Settings["InitialCorruptCheck"]`, "use initial-corrupt-check"},
+		"an identity setting":           {setting("initial-cluster", "x"), `Settings["initial-cluster"]`, "OverrideIdentity"},
+		"metrics URL in Settings":       {setting("listen-metrics-urls", "http://10.0.0.9:2381"), `Settings["listen-metrics-urls"]`, "use MetricsURLs"},
+		"data-dir in Settings":          {setting("data-dir", "/x"), `Settings["data-dir"]`, "use DataDir"},
+		"setting of a later release":    {func(s *Spec) { s.Version = version.MustParse("3.5.35"); setting("max-learners", "2")(s) }, `Settings["max-learners"]`, "etcd 3.5.35 has no max-learners"},
+		"removed setting":               {setting("enable-v2", "false"), `Settings["enable-v2"]`, "etcd 3.7.3 has no enable-v2: it exists in 3.4 to 3.5"},
+		"setting of a later patch":      {func(s *Spec) { s.Version = version.MustParse("3.5.7"); setting("tls-min-version", "TLS1.2")(s) }, `Settings["tls-min-version"]`, "3.5.8+"},
+		"removed value":                 {setting("logger", "capnslog"), `Settings["logger"]`, "needs etcd 3.4"},
+		"not a number":                  {setting("max-wals", "-1"), `Settings["max-wals"]`, "whole number"},
+		"not a duration":                {setting("corrupt-check-time", "5"), `Settings["corrupt-check-time"]`, "duration"},
+		"empty value":                   {setting("cors", ""), `Settings["cors"]`, "must not be empty"},
+		"leading space":                 {setting("auth-token", " simple"), `Settings["auth-token"]`, "space around"},
+		"invalid UTF-8":                 {setting("auth-token", "\xff"), `Settings["auth-token"]`, "UTF-8"},
+		"Unicode line separator":        {setting("auth-token", "a\u2028b"), `Settings["auth-token"]`, "line breaks"},
+		"value outside the allowed set": {setting("log-level", "loud"), `Settings["log-level"]`, "must be one of debug"},
+		"empty list entry":              {setting("host-whitelist", "a,,b"), `Settings["host-whitelist"]`, "empty entry"},
+		"a bad gate":                    {setting("feature-gates", "InitialCorruptCheck"), `Settings["feature-gates"]`, "Name=true"},
+		"an unknown gate":               {setting("feature-gates", "New=true"), `Settings["feature-gates"]`, "has the unknown gate New"},
 		"a gate and its setting": {func(s *Spec) {
 			s.Settings = map[string]string{"feature-gates": "CompactHashCheck=true", "compact-hash-check-enabled": "true"}
 		}, `Settings["compact-hash-check-enabled"]`, "also given as gate"},
-		"a cluster of its own": {setting("force-new-cluster", "true"), `Settings["force-new-cluster"]`, "must not be set"},
-		"discovery":            {setting("discovery-srv", "example.com"), `Settings["discovery-srv"]`, "two ways"},
-		"a slow heartbeat":     {setting("heartbeat-interval", "500"), `Settings["election-timeout"]`, "at least 5"},
-		"no heartbeat":         {setting("heartbeat-interval", "0"), `Settings["heartbeat-interval"]`, "over 0"},
-		"a long election":      {setting("election-timeout", "60000"), `Settings["election-timeout"]`, "at most 50000"},
-		"no time":              {setting("compact-hash-check-time", "0s"), `Settings["compact-hash-check-time"]`, "over 0"},
-		"half a checkpoint":    {setting("enable-lease-checkpoint-persist", "true"), `Settings["enable-lease-checkpoint-persist"]`, "needs enable-lease-checkpoint"},
+		"force-new-cluster":                 {setting("force-new-cluster", "true"), `Settings["force-new-cluster"]`, "must not be set"},
+		"discovery":                         {setting("discovery-srv", "example.com"), `Settings["discovery-srv"]`, "only one bootstrap method"},
+		"a slow heartbeat":                  {setting("heartbeat-interval", "500"), `Settings["election-timeout"]`, "at least 5"},
+		"zero heartbeat interval":           {setting("heartbeat-interval", "0"), `Settings["heartbeat-interval"]`, "greater than 0"},
+		"election timeout too long":         {setting("election-timeout", "60000"), `Settings["election-timeout"]`, "at most 50000"},
+		"zero hash check interval":          {setting("compact-hash-check-time", "0s"), `Settings["compact-hash-check-time"]`, "greater than 0"},
+		"persist without lease checkpoints": {setting("enable-lease-checkpoint-persist", "true"), `Settings["enable-lease-checkpoint-persist"]`, "needs enable-lease-checkpoint"},
 		"ciphers for TLS 1.3": {func(s *Spec) {
 			s.Settings = map[string]string{"tls-min-version": "TLS1.3", "cipher-suites": "TLS_AES_128_GCM_SHA256"}
 		}, `Settings["cipher-suites"]`, "only TLS 1.3"},
-		"TLS upside down": {func(s *Spec) {
+		"TLS maximum below minimum": {func(s *Spec) {
 			s.Settings = map[string]string{"tls-min-version": "TLS1.3", "tls-max-version": "TLS1.2"}
 		}, `Settings["tls-max-version"]`, "below"},
-		"a known unknown":          {func(s *Spec) { s.Unknown = map[string]string{"max-learners": "1"} }, `Unknown["max-learners"]`, `use Settings["max-learners"]`},
-		"an unknown with a field":  {func(s *Spec) { s.Unknown = map[string]string{"name": "1"} }, `Unknown["name"]`, "use Name"},
-		"a config file":            {func(s *Spec) { s.Unknown = map[string]string{"config-file": "/x"} }, `Unknown["config-file"]`, "no setting"},
-		"an unknown that is none":  {func(s *Spec) { s.Unknown = map[string]string{"A b": "1"} }, `Unknown["A b"]`, "a flag's name"},
-		"an unknown without value": {func(s *Spec) { s.Unknown = map[string]string{"a": ""} }, `Unknown["a"]`, "must not be empty"},
-		"a known unknown gate":     {func(s *Spec) { s.Unknown = map[string]string{"feature-gates": "CompactHashCheck=true"} }, `Unknown["feature-gates"]`, "is known"},
-		"a gate before there were": {func(s *Spec) {
+		"known setting in Unknown":     {func(s *Spec) { s.Unknown = map[string]string{"max-learners": "1"} }, `Unknown["max-learners"]`, `use Settings["max-learners"]`},
+		"Spec field in Unknown":        {func(s *Spec) { s.Unknown = map[string]string{"name": "1"} }, `Unknown["name"]`, "use Name"},
+		"config-file in Unknown":       {func(s *Spec) { s.Unknown = map[string]string{"config-file": "/x"} }, `Unknown["config-file"]`, "not a setting"},
+		"invalid flag name in Unknown": {func(s *Spec) { s.Unknown = map[string]string{"A b": "1"} }, `Unknown["A b"]`, "a flag's name"},
+		"empty value in Unknown":       {func(s *Spec) { s.Unknown = map[string]string{"a": ""} }, `Unknown["a"]`, "must not be empty"},
+		"known gate in Unknown":        {func(s *Spec) { s.Unknown = map[string]string{"feature-gates": "CompactHashCheck=true"} }, `Unknown["feature-gates"]`, "is known"},
+		"feature gate before 3.6": {func(s *Spec) {
 			s.Version = version.MustParse("3.5.35")
 			s.Unknown = map[string]string{"feature-gates": "A=true"}
-		}, `Unknown["feature-gates"]`, "came with 3.6.0"},
-		"an unknown default": {func(s *Spec) { s.Without = []string{"no-such"} }, "Without", "no-such"},
-		"a proxy":            {func(s *Spec) { s.Version = version.MustParse("3.5.35"); setting("proxy", "on")(s) }, `Settings["proxy"]`, "no member"},
+		}, `Unknown["feature-gates"]`, "added in 3.6.0"},
+		"unknown name in Without": {func(s *Spec) { s.Without = []string{"no-such"} }, "Without", "no-such"},
+		"a proxy":                 {func(s *Spec) { s.Version = version.MustParse("3.5.35"); setting("proxy", "on")(s) }, `Settings["proxy"]`, "not a member"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := minimal("3.7.3").For(startPlain)
@@ -232,7 +232,7 @@ func TestValidateNamesInvalidField(t *testing.T) {
 			var faults Faults
 			require.ErrorAs(t, err, &faults)
 			require.Len(t, faults, 1, "%v", err)
-			if name == "an unknown default" {
+			if name == "unknown name in Without" {
 				assert.Contains(t, faults[0].Rule, "has such a setting")
 			} else {
 				assert.Contains(t, faults[0].Rule, tc.rule)
@@ -317,28 +317,28 @@ func TestRenderStaticPodNamesInvalidField(t *testing.T) {
 		field  string
 		rule   string
 	}{
-		"no image":            {func(s *Spec) { s.Pod.Image = "" }, "Pod.Image", "must be set"},
-		"another image":       {func(s *Spec) { s.Pod.Image = "etcd:3.5.1" }, "Pod.Image", "is etcd 3.5.1 by its tag, but Version is 3.7.3"},
-		"metrics on a socket": {func(s *Spec) { s.MetricsURLs = []string{"unix://m:1"} }, "MetricsURLs[0]", "http or https"},
-		"metrics that ask for certificates": {func(s *Spec) {
+		"no image":                 {func(s *Spec) { s.Pod.Image = "" }, "Pod.Image", "must be set"},
+		"image of another release": {func(s *Spec) { s.Pod.Image = "etcd:3.5.1" }, "Pod.Image", "is etcd 3.5.1 by its tag, but Version is 3.7.3"},
+		"metrics on a socket":      {func(s *Spec) { s.MetricsURLs = []string{"unix://m:1"} }, "MetricsURLs[0]", "http or https"},
+		"metrics URL requires client certificates": {func(s *Spec) {
 			s.ClientTLS = TLS{CertFile: "/pki/a", KeyFile: "/pki/b", TrustedCAFile: "/pki/c"}
 			s.MetricsURLs = []string{"https://10.0.0.2:2381"}
-		}, "MetricsURLs[0]", "bring none"},
-		"a relative directory":   {func(s *Spec) { s.DataDir = "data" }, "DataDir", "absolute"},
-		"a file in the root":     {func(s *Spec) { s.ClientTLS = TLS{CertFile: "/a", KeyFile: "/pki/b"} }, "ClientTLS.CertFile", "root directory"},
-		"a bad name":             {func(s *Spec) { s.Pod.Name = "Etcd" }, "Pod.Name", "small letters"},
-		"a bad pull policy":      {func(s *Spec) { s.Pod.ImagePullPolicy = "Sometimes" }, "Pod.ImagePullPolicy", "must be"},
-		"kubeadm's label":        {func(s *Spec) { s.Pod.Labels = map[string]string{"tier": "x"} }, `Pod.Labels["tier"]`, "kubeadm"},
-		"a label of two lines":   {func(s *Spec) { s.Pod.Labels = map[string]string{"a": "b\nc"} }, `Pod.Labels["a"]`, "at most 63 letters"},
-		"a bad quantity":         {func(s *Spec) { s.Pod.Limits = map[string]string{"cpu": "two"} }, `Pod.Limits["cpu"]`, "quantity"},
-		"a wrong priority":       {func(s *Spec) { one := 1; s.Pod.Priority = &one }, "Pod.Priority", "2000001000"},
-		"a bad volume":           {func(s *Spec) { s.Pod.Volumes = []Volume{{Name: "a b", HostPath: "/x"}} }, "Pod.Volumes[0].Name", "small letters"},
-		"a relative volume":      {func(s *Spec) { s.Pod.Volumes = []Volume{{Name: "a", HostPath: "/x", MountPath: "y"}} }, "Pod.Volumes[0].MountPath", "absolute"},
-		"two volumes in a place": {func(s *Spec) { s.Pod.Volumes = []Volume{{Name: "a", HostPath: "/x"}, {Name: "b", HostPath: "/x"}} }, "Pod.Volumes[1].MountPath", "another volume's"},
-		"etcd's variable":        {func(s *Spec) { s.Pod.Env = []EnvVar{{"ETCD_NAME", "x"}} }, "Pod.Env[0].Name", "use Settings"},
-		"a bad variable":         {func(s *Spec) { s.Pod.Env = []EnvVar{{"A-B", "x"}} }, "Pod.Env[0].Name", "letters"},
-		"a variable of lines":    {func(s *Spec) { s.Pod.Env = []EnvVar{{"A", "x\ny"}} }, "Pod.Env[0].Value", "one line"},
-		"a negative time":        {func(s *Spec) { s.Pod.StartupSeconds = -1 }, "Pod.StartupSeconds", "negative"},
+		}, "MetricsURLs[0]", "without a certificate"},
+		"a relative directory":    {func(s *Spec) { s.DataDir = "data" }, "DataDir", "absolute"},
+		"a file in the root":      {func(s *Spec) { s.ClientTLS = TLS{CertFile: "/a", KeyFile: "/pki/b"} }, "ClientTLS.CertFile", "root directory"},
+		"a bad name":              {func(s *Spec) { s.Pod.Name = "Etcd" }, "Pod.Name", "lowercase letters"},
+		"a bad pull policy":       {func(s *Spec) { s.Pod.ImagePullPolicy = "Sometimes" }, "Pod.ImagePullPolicy", "must be"},
+		"reserved label":          {func(s *Spec) { s.Pod.Labels = map[string]string{"tier": "x"} }, `Pod.Labels["tier"]`, "kubeadm"},
+		"a label of two lines":    {func(s *Spec) { s.Pod.Labels = map[string]string{"a": "b\nc"} }, `Pod.Labels["a"]`, "at most 63 letters"},
+		"a bad quantity":          {func(s *Spec) { s.Pod.Limits = map[string]string{"cpu": "two"} }, `Pod.Limits["cpu"]`, "quantity"},
+		"a wrong priority":        {func(s *Spec) { one := 1; s.Pod.Priority = &one }, "Pod.Priority", "2000001000"},
+		"a bad volume":            {func(s *Spec) { s.Pod.Volumes = []Volume{{Name: "a b", HostPath: "/x"}} }, "Pod.Volumes[0].Name", "lowercase letters"},
+		"a relative volume":       {func(s *Spec) { s.Pod.Volumes = []Volume{{Name: "a", HostPath: "/x", MountPath: "y"}} }, "Pod.Volumes[0].MountPath", "absolute"},
+		"duplicate mount path":    {func(s *Spec) { s.Pod.Volumes = []Volume{{Name: "a", HostPath: "/x"}, {Name: "b", HostPath: "/x"}} }, "Pod.Volumes[1].MountPath", "used by another volume"},
+		"etcd setting in Env":     {func(s *Spec) { s.Pod.Env = []EnvVar{{"ETCD_NAME", "x"}} }, "Pod.Env[0].Name", "use Settings"},
+		"a bad variable":          {func(s *Spec) { s.Pod.Env = []EnvVar{{"A-B", "x"}} }, "Pod.Env[0].Name", "letters"},
+		"multi-line variable":     {func(s *Spec) { s.Pod.Env = []EnvVar{{"A", "x\ny"}} }, "Pod.Env[0].Value", "one line"},
+		"negative StartupSeconds": {func(s *Spec) { s.Pod.StartupSeconds = -1 }, "Pod.StartupSeconds", "negative"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := minimal("3.7.3")

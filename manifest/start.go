@@ -12,13 +12,13 @@ import (
 // changes the file and restarts etcd, even if all settings are the same.
 const memberKey = "etcdjoin/member-id"
 
-// fileFor is the file that starts etcd as this member, with its ID in it.
+// fileFor renders the file that starts etcd as this member. The file includes the member ID.
 func (s Spec) fileFor(ctx context.Context, form Form, path string, start member.StartSpec) ([]byte, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
 	s, start = s.keepingToken(readMemberFile(form, path), start)
-	s, err := s.For(s.settled(ctx, form, path, start))
+	s, err := s.For(s.withStableInitialCluster(ctx, form, path, start))
 	if err != nil {
 		return nil, err
 	}
@@ -33,10 +33,10 @@ func (s Spec) fileFor(ctx context.Context, form Form, path string, start member.
 	return append([]byte("# "+memberKey+": "+start.MemberID.String()+"\n"), data...), err
 }
 
-// settled returns start with the initial cluster from the file at path, if the member already has
+// withStableInitialCluster returns start with the initial cluster from the file at path, if the member already has
 // data. etcd then ignores the initial cluster, so later membership changes should not cause a
 // restart.
-func (s Spec) settled(ctx context.Context, form Form, path string, start member.StartSpec) member.StartSpec {
+func (s Spec) withStableInitialCluster(ctx context.Context, form Form, path string, start member.StartSpec) member.StartSpec {
 	info, err := s.dataDir().Inspect(ctx)
 	if err != nil || info.Kind != cluster.DataMember || info.MemberID != start.MemberID {
 		return start
@@ -45,7 +45,7 @@ func (s Spec) settled(ctx context.Context, form Form, path string, start member.
 	return start
 }
 
-// dataDir is where etcd keeps its data.
+// dataDir returns the data directory, with defaults applied.
 func (s Spec) dataDir() DataDir {
 	s = s.withDefaults()
 	return DataDir{Dir: s.DataDir, WALDir: s.WALDir}

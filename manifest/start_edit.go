@@ -14,19 +14,17 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// EditStart is a start hook for [member.Config] that keeps the file at path, which
-// must be there, and changes in it only what a start decides (see [Identity] and
-// [Edit]): for files that people write, or other programs. Then it calls run, as
-// [ConfigFileStart] does: what has etcd run from the file. For a static pod run may
-// be nil, since the kubelet watches the file. [SystemdRun] is one for a unit that is
-// there.
+// EditStart returns a start hook for [member.Config], for a file that is maintained by hand or by
+// another program. The file at path must exist. The hook changes only the member-specific settings
+// (see [Identity] and [Edit]). Then it calls run to start etcd, like [ConfigFileStart]. For a
+// static pod, run may be nil, because the kubelet watches the file. For an existing systemd unit,
+// use [SystemdRun].
 //
-// Once the member has its data, the initial cluster of the file is kept, unless the
-// member's name or peer URLs have changed, and a client port on localhost stays there. A config
-// file or an environment file gets a comment in its first line with the member's
-// ID, so that another member's file is another file; a config file in JSON has no
-// place for it. The file must set an absolute data-dir. A [SystemdUnit] gets the
-// comment too, and is refused if one of its drop-ins configures etcd.
+// Once the member has data, the file keeps its initial cluster, unless the member's name or peer
+// URLs have changed. A client port on localhost then also stays on localhost. The file must set an
+// absolute data-dir. Except in a static pod or a JSON file, the hook writes the member ID as a
+// comment in the first line, so that a new ID causes a restart. A [SystemdUnit] is refused if one
+// of its drop-ins configures etcd.
 func EditStart(form Form, path string, run func(ctx context.Context, restart bool) error) func(context.Context, member.StartSpec) error {
 	if run == nil {
 		run = func(context.Context, bool) error { return nil }
@@ -35,7 +33,7 @@ func EditStart(form Form, path string, run func(ctx context.Context, restart boo
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		if err := putBack(path); err != nil {
+		if err := restoreStoppedFile(path); err != nil {
 			return err
 		}
 		data, err := editedFor(ctx, form, path, start)
@@ -52,9 +50,9 @@ func EditStart(form Form, path string, run func(ctx context.Context, restart boo
 	}
 }
 
-// EditStop is the stop hook that belongs to [EditStart] of a static pod: it moves
-// the file to .NAME.stopped beside it, which the kubelet ignores, and the next
-// start moves it back. A file that is missing is no error.
+// EditStop returns the stop hook for a static pod that uses [EditStart]. The hook renames the file
+// to .NAME.stopped, which the kubelet ignores. The next start restores it. A missing file is
+// ignored.
 func EditStop(path string) func(context.Context) error {
 	return guardStop(StaticPod, path, func(context.Context) error {
 		info, err := atomicfile.Look(path)
@@ -73,8 +71,8 @@ func stoppedName(path string) string {
 	return filepath.Join(dir, "."+name+".stopped")
 }
 
-// putBack undoes EditStop, unless a new file exists at path.
-func putBack(path string) error {
+// restoreStoppedFile undoes EditStop, unless a new file exists at path.
+func restoreStoppedFile(path string) error {
 	info, err := atomicfile.Look(path)
 	if err != nil || info != nil {
 		return err
@@ -101,7 +99,7 @@ func editedFor(ctx context.Context, form Form, path string, start member.StartSp
 		return nil, err
 	}
 	if reading.Spec.DataDir == "" {
-		return nil, &SourceError{File: path, Rule: "must say data-dir: etcd would keep its data in the directory it happens to be started in"}
+		return nil, &SourceError{File: path, Rule: "must set data-dir: otherwise the location of the data depends on etcd's working directory"}
 	}
 	if s := reading.Spec; !filepath.IsAbs(s.DataDir) || !filepath.IsAbs(cmp.Or(s.WALDir, s.DataDir)) {
 		return nil, &SourceError{File: path, Rule: "data-dir and wal-dir must be absolute paths, because etcd's working directory is unknown"}

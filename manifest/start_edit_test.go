@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// keptFiles returns hand-maintained files with outdated settings for the member of startOf.
-func keptFiles(dir string) map[Form]string {
+// handWrittenFiles returns hand-maintained files with outdated settings for the member of startOf.
+func handWrittenFiles(dir string) map[Form]string {
 	return map[Form]string{
 		StaticPod: `apiVersion: v1
 kind: Pod
@@ -52,7 +52,7 @@ ETCD_INITIAL_CLUSTER_STATE=new
 
 func TestEditStartKeepsCommentsAndRestartsOnlyAfterChange(t *testing.T) {
 	spec := hookSpec(t)
-	for form, content := range keptFiles(spec.DataDir) {
+	for form, content := range handWrittenFiles(spec.DataDir) {
 		t.Run(string(form), func(t *testing.T) {
 			defer os.RemoveAll(filepath.Join(spec.DataDir, "member"))
 			path := filepath.Join(t.TempDir(), "file")
@@ -78,13 +78,13 @@ func TestEditStartKeepsCommentsAndRestartsOnlyAfterChange(t *testing.T) {
 			assert.Equal(t, existing, reading.Spec.InitialClusterState)
 
 			assert.Equal(t, once, again(twoMembers, 0))
-			assert.NotEqual(t, once, again(threeMembers, 0), "somebody joined before it got its data")
+			assert.NotEqual(t, once, again(threeMembers, 0), "a membership change must update the file while the member has no data")
 			assert.Equal(t, once, again(twoMembers, 0))
 			withData(t, spec)
-			assert.Equal(t, once, again(threeMembers, 0), "somebody joined since it has its data")
+			assert.Equal(t, once, again(threeMembers, 0), "a join must not change the file once the member has data")
 			if form != StaticPod {
 				assert.Equal(t, []bool{true, false, true, true, false}, restarts)
-				assert.NotEqual(t, once, again(twoMembers, 1), "another member, all else the same")
+				assert.NotEqual(t, once, again(twoMembers, 1), "a new member ID must change the file")
 				assert.Equal(t, 1, strings.Count(read(t, path), memberKey))
 			}
 		})
@@ -118,20 +118,20 @@ func TestEditStopHidesFileUntilNextStart(t *testing.T) {
 	spec := hookSpec(t)
 	dir := t.TempDir()
 	path := filepath.Join(dir, "etcd.yaml")
-	require.NoError(t, os.WriteFile(path, []byte(keptFiles(spec.DataDir)[StaticPod]), 0o600))
+	require.NoError(t, os.WriteFile(path, []byte(handWrittenFiles(spec.DataDir)[StaticPod]), 0o600))
 	start, stop := EditStart(StaticPod, path, nil), EditStop(path)
 	require.NoError(t, stop(t.Context()))
-	require.NoError(t, stop(t.Context()), "once more")
+	require.NoError(t, stop(t.Context()), "a repeated call must succeed")
 	assert.Equal(t, []string{".etcd.yaml.stopped"}, names(t, dir))
 	require.NoError(t, start(t.Context(), startOf(twoMembers)))
 	assert.Equal(t, []string{"etcd.yaml"}, names(t, dir))
 	assert.Contains(t, read(t, path), "by hand")
 
 	require.NoError(t, stop(t.Context()))
-	other := strings.Replace(keptFiles(spec.DataDir)[StaticPod], "by hand", "another's", 1)
+	other := strings.Replace(handWrittenFiles(spec.DataDir)[StaticPod], "by hand", "newer file", 1)
 	require.NoError(t, os.WriteFile(path, []byte(other), 0o600))
 	require.NoError(t, start(t.Context(), startOf(twoMembers)))
-	assert.Contains(t, read(t, path), "another's", "whoever wrote a new file meant it")
+	assert.Contains(t, read(t, path), "newer file", "a new file must take precedence over the stopped one")
 }
 
 func TestSystemdRunStartsOrRestartsUnit(t *testing.T) {
@@ -139,7 +139,7 @@ func TestSystemdRunStartsOrRestartsUnit(t *testing.T) {
 	run := SystemdRun("etcd.service", fake.run)
 	require.NoError(t, run(t.Context(), true))
 	require.NoError(t, run(t.Context(), false))
-	assert.Equal(t, append(fromNewFiles[:len(fromNewFiles):len(fromNewFiles)], fromTheSame...), fake.asked())
+	assert.Equal(t, append(wantRestart[:len(wantRestart):len(wantRestart)], wantStart...), fake.takeCalls())
 }
 
 // After a power failure, the member list is unavailable and the member restarts from its data. The
@@ -147,8 +147,8 @@ func TestSystemdRunStartsOrRestartsUnit(t *testing.T) {
 func TestEditStartKeepsInitialClusterIfMemberListIsUnknown(t *testing.T) {
 	spec := hookSpec(t)
 	withData(t, spec)
-	for form, content := range keptFiles(spec.DataDir) {
-		for name, kept := range map[string]string{"it has one": content, "it has none": withoutLines(content, "cp-2=http")} {
+	for form, content := range handWrittenFiles(spec.DataDir) {
+		for name, kept := range map[string]string{"with initial-cluster": content, "without initial-cluster": withoutLines(content, "cp-2=http")} {
 			t.Run(string(form)+", "+name, func(t *testing.T) {
 				path := filepath.Join(t.TempDir(), "file")
 				require.NoError(t, os.WriteFile(path, []byte(kept), 0o600))
@@ -182,7 +182,7 @@ func TestEditStartOpensLocalClientPortOnlyForNewMember(t *testing.T) {
 		if restart {
 			withData(t, spec)
 		}
-		for form, content := range keptFiles(spec.DataDir) {
+		for form, content := range handWrittenFiles(spec.DataDir) {
 			if form == ConfigFile {
 				content += "listen-client-urls: http://127.0.0.1:2379\nadvertise-client-urls: http://127.0.0.1:2379\n"
 			}

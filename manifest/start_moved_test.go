@@ -57,7 +57,7 @@ func TestStartHooksRestartWithoutFileOrMemberList(t *testing.T) {
 	spec := hookSpec(t)
 	withData(t, spec)
 	for form, h := range hooks(t, spec) {
-		require.NoError(t, h.start(t.Context(), foundedHere(member.StartSpec{Name: first.Name, PeerURLs: first.PeerURLs})), form)
+		require.NoError(t, h.start(t.Context(), asFixtureRestart(member.StartSpec{Name: first.Name, PeerURLs: first.PeerURLs})), form)
 		assert.Contains(t, read(t, h.path), first.Name+"="+first.PeerURLs[0], form)
 	}
 }

@@ -27,13 +27,13 @@ func StaticPodStart(path string, spec Spec) func(context.Context, member.StartSp
 
 // StaticPodStop is the stop hook that belongs to [StaticPodStart]: it removes
 // the file, and the kubelet stops the pod soon after. It does not wait for that;
-// [DataDir.Archive] does. A file that is missing is no error. If the library calls
+// [DataDir.Archive] does. A missing file is ignored. If the library calls
 // the hook, a file that starts another member than the removed one is kept.
 func StaticPodStop(path string) func(context.Context) error {
 	return guardStop(StaticPod, path, func(context.Context) error { return atomicfile.Remove(path) })
 }
 
-// annotated is the pod with one more annotation.
+// annotated returns a copy of p with an additional annotation.
 func (p Pod) annotated(key, value string) Pod {
 	all := maps.Clone(p.Annotations)
 	if all == nil {

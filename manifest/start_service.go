@@ -28,13 +28,13 @@ func ConfigFileStart(path string, spec Spec, run func(ctx context.Context, resta
 	}
 }
 
-// A service is the files that a process is started from.
-type service []ownFile
+// A service lists the configuration files of one etcd process.
+type service []managedFile
 
 // start writes the files and calls run. It records a pending restart on disk before changing any
 // file, so that the restart survives a crash.
 func (s service) start(ctx context.Context, run func(ctx context.Context, restart bool) error) error {
-	restart, err := s.noteRestart()
+	restart, err := s.markRestart()
 	if err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (s service) start(ctx context.Context, run func(ctx context.Context, restar
 	if err := run(ctx, restart); err != nil {
 		return err
 	}
-	return atomicfile.Remove(s.note())
+	return atomicfile.Remove(s.restartMarker())
 }
 
 // write writes the files, after any stop hook that is running for them has returned.
@@ -59,24 +59,24 @@ func (s service) write(ctx context.Context) error {
 	})
 }
 
-// noteRestart reports whether a restart is needed, and records that on disk.
-func (s service) noteRestart() (bool, error) {
+// markRestart reports whether a restart is needed, and records that on disk.
+func (s service) markRestart() (bool, error) {
 	for _, f := range s {
-		there, err := f.there()
+		upToDate, err := f.upToDate()
 		if err != nil {
 			return false, err
 		}
-		if !there {
-			_, err := WriteFile(s.note(), nil)
+		if !upToDate {
+			_, err := WriteFile(s.restartMarker(), nil)
 			return true, err
 		}
 	}
-	noted, err := atomicfile.Look(s.note())
-	return noted != nil, err
+	marker, err := atomicfile.Look(s.restartMarker())
+	return marker != nil, err
 }
 
-// note returns the path of the marker file for a pending restart.
-func (s service) note() string {
+// restartMarker returns the path of the marker file for a pending restart.
+func (s service) restartMarker() string {
 	dir, name := filepath.Split(s[0].path)
 	return filepath.Join(dir, "."+name+".restart")
 }

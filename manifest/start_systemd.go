@@ -49,7 +49,7 @@ func SystemdStart(unitFile string, spec Spec, run Runner) func(context.Context, 
 
 // SystemdStop is the stop hook that belongs to [SystemdStart]: it stops and
 // disables the unit, and returns when etcd has ended. A unit file that is
-// missing is no error. The files stay. If the library calls the hook, a unit that
+// missing is ignored. The files are kept. If the library calls the hook, a unit that
 // starts another member than the removed one keeps running.
 func SystemdStop(unitFile string, run Runner) func(context.Context) error {
 	return func(ctx context.Context) error {

@@ -28,16 +28,16 @@ func (s *systemctl) run(_ context.Context, name string, args ...string) error {
 	return nil
 }
 
-func (s *systemctl) asked() []string {
+func (s *systemctl) takeCalls() []string {
 	calls := s.calls
 	s.calls = nil
 	return calls
 }
 
 var (
-	fromNewFiles = []string{"systemctl daemon-reload", "systemctl enable etcd.service", "systemctl restart --no-block etcd.service"}
-	fromTheSame  = []string{"systemctl enable etcd.service", "systemctl start --no-block etcd.service"}
-	stopped      = []string{"systemctl disable --now etcd.service"}
+	wantRestart = []string{"systemctl daemon-reload", "systemctl enable etcd.service", "systemctl restart --no-block etcd.service"}
+	wantStart   = []string{"systemctl enable etcd.service", "systemctl start --no-block etcd.service"}
+	stopped     = []string{"systemctl disable --now etcd.service"}
 )
 
 func TestSystemdHooksStartRestartAndStopUnit(t *testing.T) {
@@ -46,36 +46,36 @@ func TestSystemdHooksStartRestartAndStopUnit(t *testing.T) {
 	start, stop := SystemdStart(unit, spec, fake.run), SystemdStop(unit, fake.run)
 
 	require.NoError(t, stop(t.Context()))
-	assert.Empty(t, fake.asked(), "nothing was started")
+	assert.Empty(t, fake.takeCalls(), "nothing was started")
 
 	require.NoError(t, start(t.Context(), startOf(twoMembers)))
-	assert.Equal(t, fromNewFiles, fake.asked())
+	assert.Equal(t, wantRestart, fake.takeCalls())
 	assert.Equal(t, fs.FileMode(unitMode), mode(t, unit))
 	assert.Contains(t, read(t, unit), "EnvironmentFile="+spec.Unit.EnvironmentFile+"\n")
 
 	require.NoError(t, start(t.Context(), startOf(twoMembers)))
-	assert.Equal(t, fromTheSame, fake.asked())
+	assert.Equal(t, wantStart, fake.takeCalls())
 
 	other := startOf(twoMembers)
 	other.MemberID++
 	require.NoError(t, start(t.Context(), other))
-	assert.Equal(t, fromNewFiles, fake.asked())
+	assert.Equal(t, wantRestart, fake.takeCalls())
 
 	require.NoError(t, stop(t.Context()))
-	assert.Equal(t, stopped, fake.asked())
+	assert.Equal(t, stopped, fake.takeCalls())
 	assert.FileExists(t, unit)
 }
 
 func TestSystemdStartRepeatsAllCommandsAfterFailure(t *testing.T) {
-	for good := range fromNewFiles {
+	for good := range wantRestart {
 		fake := &systemctl{good: good, err: errors.New("no bus")}
 		start := SystemdStart(filepath.Join(t.TempDir(), "etcd.service"), hookSpec(t), fake.run)
 		require.ErrorIs(t, start(t.Context(), startOf(twoMembers)), fake.err)
-		assert.Equal(t, fromNewFiles[:good+1], fake.asked())
+		assert.Equal(t, wantRestart[:good+1], fake.takeCalls())
 
 		fake.err = nil
 		require.NoError(t, start(t.Context(), startOf(twoMembers)))
-		assert.Equal(t, fromNewFiles, fake.asked())
+		assert.Equal(t, wantRestart, fake.takeCalls())
 	}
 }
 

@@ -89,7 +89,7 @@ func TestStartHooksWriteMemberIdentity(t *testing.T) {
 			assert.Equal(t, fileMode, mode(t, h.path))
 		})
 	}
-	assert.Equal(t, map[string]string{"mine": "kept"}, spec.Pod.Annotations, "the caller's map is the caller's")
+	assert.Equal(t, map[string]string{"mine": "kept"}, spec.Pod.Annotations, "the caller's map must be unchanged")
 }
 
 // Until the member has data, etcd reads the initial cluster at each start and rejects an outdated
@@ -109,18 +109,18 @@ func TestStartHooksRewriteFileOnlyIfRestartIsNeeded(t *testing.T) {
 	none := map[string]bool{"static pod": false, "config file": false, "systemd": false}
 	each := map[string]bool{"static pod": true, "config file": true, "systemd": true}
 
-	assert.Equal(t, each, again(startOf(twoMembers)), "the first time")
-	assert.Equal(t, none, again(startOf(twoMembers)), "the same again")
-	assert.Equal(t, each, again(startOf(threeMembers)), "somebody joined before it got its data")
+	assert.Equal(t, each, again(startOf(twoMembers)), "the first start must write the file")
+	assert.Equal(t, none, again(startOf(twoMembers)), "an identical start must keep the file")
+	assert.Equal(t, each, again(startOf(threeMembers)), "a membership change must update the file while the member has no data")
 	withData(t, spec)
-	assert.Equal(t, none, again(startOf(twoMembers)), "somebody left since it has its data")
+	assert.Equal(t, none, again(startOf(twoMembers)), "a removal must not change the file once the member has data")
 
 	other := startOf(threeMembers)
 	other.MemberID++
-	assert.Equal(t, each, again(other), "another member, all else the same")
-	assert.Equal(t, none, again(other), "that one again")
+	assert.Equal(t, each, again(other), "a new member ID must change the file")
+	assert.Equal(t, none, again(other), "a repeated start with the new ID must keep the file")
 	other.InitialCluster = twoMembers
-	assert.Equal(t, each, again(other), "whose data is still the former member's")
+	assert.Equal(t, each, again(other), "the initial cluster must be updated if the data belongs to another member")
 }
 
 func TestStartHooksRepairDamagedFile(t *testing.T) {
@@ -139,7 +139,7 @@ func TestStartHooksRepairDamagedFile(t *testing.T) {
 	}
 }
 
-func TestStartRefusesAWrongSpec(t *testing.T) {
+func TestStartHooksRejectInitialClusterWithoutOwnMember(t *testing.T) {
 	for name, h := range hooks(t, hookSpec(t)) {
 		t.Run(name, func(t *testing.T) {
 			wrong := startOf("cp-1=http://10.0.0.11:2380")
@@ -151,7 +151,7 @@ func TestStartRefusesAWrongSpec(t *testing.T) {
 	}
 }
 
-func TestStartEndsWithItsContext(t *testing.T) {
+func TestStartHooksWriteNothingIfContextIsCancelled(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	for _, h := range hooks(t, hookSpec(t)) {
@@ -177,23 +177,23 @@ func TestStaticPodStopRemovesFile(t *testing.T) {
 	stop := StaticPodStop(path)
 	require.NoError(t, stop(t.Context()))
 	assert.NoFileExists(t, path)
-	require.NoError(t, stop(t.Context()), "once more")
+	require.NoError(t, stop(t.Context()), "a repeated call must succeed")
 }
 
 // restart stays true until run has succeeded.
-func TestConfigFileStartRemembersARestart(t *testing.T) {
+func TestConfigFileStartRequestsRestartUntilRunSucceeds(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etcd.conf.yaml")
-	var asked []bool
-	var answer error
+	var restartArgs []bool
+	var runErr error
 	start := ConfigFileStart(path, hookSpec(t), func(_ context.Context, restart bool) error {
-		asked = append(asked, restart)
-		return answer
+		restartArgs = append(restartArgs, restart)
+		return runErr
 	})
 	other := startOf(twoMembers)
 	other.MemberID++
 	for _, step := range []struct {
 		start  member.StartSpec
-		answer error
+		runErr error
 		want   bool
 	}{
 		{startOf(twoMembers), nil, true},
@@ -205,9 +205,9 @@ func TestConfigFileStartRemembersARestart(t *testing.T) {
 		{other, nil, true},
 		{other, nil, false},
 	} {
-		answer = step.answer
-		require.ErrorIs(t, start(t.Context(), step.start), step.answer)
-		assert.Equal(t, step.want, asked[len(asked)-1])
+		runErr = step.runErr
+		require.ErrorIs(t, start(t.Context(), step.start), step.runErr)
+		assert.Equal(t, step.want, restartArgs[len(restartArgs)-1])
 	}
 	assert.Equal(t, []string{"etcd.conf.yaml"}, names(t, filepath.Dir(path)))
 }
@@ -221,7 +221,7 @@ func TestPendingRestartSurvivesCrash(t *testing.T) {
 			{filepath.Join(dir, "b"), []byte("new"), unitMode},
 		}
 		touch(t, s[0].path)
-		due, err := s.noteRestart()
+		due, err := s.markRestart()
 		require.NoError(t, err)
 		require.True(t, due)
 		for _, f := range s[:written] {

@@ -10,8 +10,8 @@ var templates = regexp.MustCompile(`\{\{.*?\}\}|\{%.*?%\}|<%.*?%>`)
 
 // template returns an error text if text contains a template placeholder, otherwise "".
 func template(text string) string {
-	if found := templates.FindString(text); found != "" {
-		return "has " + found + " in it, which a template's program should have filled in: render the template first"
+	if placeholder := templates.FindString(text); placeholder != "" {
+		return "contains the placeholder " + placeholder + ": render the template first"
 	}
 	return ""
 }
@@ -21,7 +21,7 @@ func template(text string) string {
 func unexpanded(value string) string {
 	switch {
 	case strings.Contains(value, "$("):
-		return ": $( ) is for the kubelet to fill in, from the container's plain variables"
+		return ": only the kubelet expands $(NAME), from the container's variables"
 	case strings.Contains(value, "$"):
 		return ": no shell expands the $ here"
 	}

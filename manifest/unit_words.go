@@ -91,7 +91,7 @@ func optionWords(b *buffer, base int, joined string, line int) ([]word, error) {
 			}
 		}
 	}
-	return words, onlyIf(!ok, fault(line, "has a quote that does not end"))
+	return words, onlyIf(!ok, fault(line, "has an unclosed quote"))
 }
 
 func unitQuoted(text string, always bool) string {

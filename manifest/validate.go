@@ -27,9 +27,9 @@ func (r *resolved) check(faults *Faults) {
 	checkTLS("ClientTLS", r.ClientTLS, faults)
 	checkTLS("PeerTLS", r.PeerTLS, faults)
 	faults.addIf(r.InitialClusterState == "new" && !r.founds, "InitialClusterState",
-		"must be %q: a member that joins and starts as new founds another cluster; For sets it, and Found for a first member", existing)
+		"must be %q: with the state new, a joining member creates a separate cluster; use Spec.For, or Spec.Found for a first member", existing)
 	checkCluster(r.InitialCluster, r.Name, r.AdvertisePeerURLs, faults)
-	checkNeverForJoiner(r.values, r.InitialCluster, faults)
+	checkMembershipSettings(r.values, r.InitialCluster, faults)
 	*faults = append(*faults, settingFaults(r.values, "", r.table)...)
 	faults.addIf(!r.Bare && len(r.ListenClientURLs) > 0 && len(r.AdvertiseClientURLs) == 0, "AdvertiseClientURLs", "must be set with ListenClientURLs")
 	faults.addIf(r.WALDir != "" && r.WALDir == r.DataDir, "WALDir", "must not be DataDir")
@@ -78,7 +78,7 @@ func (r *resolved) checkListen(field string, raw []string, tls TLS, faults *Faul
 func (r *resolved) checkAdvertised(field string, raw []string, faults *Faults) {
 	for i, text := range raw {
 		if u, err := peerurl.Parse(text); err == nil && u.Unspecified() {
-			faults.add(fmt.Sprintf("%s[%d]", field, i), "must be an address others can dial, not %s", text)
+			faults.add(fmt.Sprintf("%s[%d]", field, i), "must be an address that other hosts can dial, not %s", text)
 		}
 	}
 }
@@ -96,20 +96,20 @@ func checkCluster(value, name string, peerURLs []string, faults *Faults) {
 		faults.addIf(value != "", "InitialCluster", "%v", err)
 		return
 	}
-	shared, rule := sharedURL(cluster), ownEntry(cluster, name, peerURLs)
+	shared, rule := sharedURL(cluster), ownEntryProblem(cluster, name, peerURLs)
 	faults.addIf(shared != "", "InitialCluster", "must not have %s twice: etcd exits", shared)
 	faults.addIf(rule != "" && initialcluster.CheckName(name) == nil, "InitialCluster", "%s", rule)
 }
 
-// checkNeverForJoiner refuses settings that keep a server from being an ordinary member.
-func checkNeverForJoiner(values map[string]string, initialCluster string, faults *Faults) {
-	faults.addIf(values["force-new-cluster"] == "true", settingField("force-new-cluster"), "must not be set: it makes a cluster of this member alone")
+// checkMembershipSettings refuses settings that keep a server from being an ordinary member.
+func checkMembershipSettings(values map[string]string, initialCluster string, faults *Faults) {
+	faults.addIf(values["force-new-cluster"] == "true", settingField("force-new-cluster"), "must not be set: it creates a cluster that contains only this member")
 	if v := values["proxy"]; v != "" && v != "off" {
-		faults.add(settingField("proxy"), "must be off: a proxy is no member")
+		faults.add(settingField("proxy"), "must be off: a proxy is not a member")
 	}
 	for _, name := range []string{"discovery", "discovery-srv", "discovery-endpoints"} {
 		if values[name] != "" && initialCluster != "" {
-			faults.add(settingField(name), "must not stand beside initial-cluster: etcd refuses two ways to find its peers")
+			faults.add(settingField(name), "must not be combined with initial-cluster: etcd accepts only one bootstrap method")
 		}
 	}
 }

@@ -30,7 +30,7 @@ func qualifiedName(key string) bool {
 func checkLabels(m map[string]string, faults *Faults) {
 	for _, key := range slices.Sorted(maps.Keys(m)) {
 		field := fmt.Sprintf("Pod.Labels[%q]", key)
-		faults.addIf(!qualifiedName(key), field, "must have a key of letters, digits and -_. (perhaps behind a domain and a slash)")
+		faults.addIf(!qualifiedName(key), field, "must have a key of letters, digits and -_. (optionally after a domain and a slash)")
 		faults.addIf(m[key] != "" && !labelWord.MatchString(m[key]), field, "must be at most 63 letters, digits and -_., not %q", m[key])
 	}
 }
@@ -39,7 +39,7 @@ func checkAnnotations(m map[string]string, faults *Faults) {
 	checkTexts("Pod.Annotations", m, faults)
 	for _, key := range slices.Sorted(maps.Keys(m)) {
 		if !qualifiedName(strings.ToLower(key)) {
-			faults.add(fmt.Sprintf("Pod.Annotations[%q]", key), "must have a key of letters, digits and -_. (perhaps behind a domain and a slash)")
+			faults.add(fmt.Sprintf("Pod.Annotations[%q]", key), "must have a key of letters, digits and -_. (optionally after a domain and a slash)")
 		}
 	}
 }
@@ -52,7 +52,7 @@ func checkResources(p Pod, faults *Faults) {
 	for _, name := range slices.Sorted(maps.Keys(requests)) {
 		field := fmt.Sprintf("Pod.Requests[%q]", name)
 		limit, limited := p.Limits[name]
-		want, atMost := amount(requests[name]), amount(limit)
+		want, atMost := parseQuantity(requests[name]), parseQuantity(limit)
 		switch {
 		case want == nil || limited && atMost == nil:
 		case isCounted(name) && (!limited || want.Cmp(atMost) != 0):
@@ -66,7 +66,7 @@ func checkResources(p Pod, faults *Faults) {
 func checkQuantities(field string, m map[string]string, faults *Faults) {
 	for _, name := range slices.Sorted(maps.Keys(m)) {
 		at := fmt.Sprintf("%s[%q]", field, name)
-		n := amount(m[name])
+		n := parseQuantity(m[name])
 		switch {
 		case !isResource(name):
 			faults.add(at, "must be cpu, memory, ephemeral-storage, hugepages-SIZE or a resource with a domain, as example.com/name")

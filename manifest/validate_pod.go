@@ -13,7 +13,7 @@ import (
 
 var (
 	dnsLabel = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
-	// dnsSubdomain is labels between dots: the name of most objects.
+	// dnsSubdomain matches dot-separated DNS labels, the format of most object names.
 	dnsSubdomain = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$`)
 	envName      = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 )
@@ -25,7 +25,7 @@ func (r *resolved) checkPod(faults *Faults) {
 	r.checkPaths(faults)
 	r.checkPodFields(faults)
 	checkVolumes(r.Pod.Volumes, faults)
-	r.checkDataKept(faults)
+	r.checkDataVolumes(faults)
 	checkEnv(r.Pod.Env, faults)
 }
 
@@ -77,17 +77,17 @@ func firstDifference(a, b version.Version) string {
 	for name, all := range choices {
 		for _, c := range all {
 			if c.in.Has(a) != c.in.Has(b) {
-				return fmt.Sprintf(": only one of them takes %s as %s", c.value, name)
+				return fmt.Sprintf(": only one of them accepts %s for %s", c.value, name)
 			}
 		}
 	}
 	if livePath(a) != livePath(b) || readyPath(a) != readyPath(b) {
-		return ": they are probed by other paths"
+		return ": they need different probe paths"
 	}
 	return ""
 }
 
-// imageVersion is the version that an image's tag names, zero if it names none.
+// imageVersion returns the version in an image's tag; zero if the tag is not a version.
 func imageVersion(image string) version.Version {
 	image, _, _ = strings.Cut(image, "@")
 	name := image[strings.LastIndexByte(image, '/')+1:]
@@ -106,9 +106,9 @@ func (r *resolved) checkProbes(faults *Faults) {
 	}
 	switch first := r.MetricsURLs[0]; {
 	case strings.HasPrefix(first, "unix"):
-		faults.add("MetricsURLs[0]", "must be http or https: the kubelet's probes follow it")
+		faults.add("MetricsURLs[0]", "must be http or https: the kubelet's probes use this URL")
 	case strings.HasPrefix(first, "https:") && (r.ClientTLS.ClientCertAuth || r.ClientTLS.TrustedCAFile != ""):
-		faults.add("MetricsURLs[0]", "must be http where client certificates are asked for: the kubelet's probes, which follow it, bring none")
+		faults.add("MetricsURLs[0]", "must be http if client certificates are required: the kubelet's probes use this URL without a certificate")
 	}
 }
 
@@ -124,7 +124,7 @@ func (r *resolved) checkPaths(faults *Faults) {
 			continue
 		}
 		checkAbsolute(f.path, p, faults)
-		faults.addIf(path.Clean(p) == "/" || isFile && path.Dir(p) == "/", f.path, "must not be in the root directory, which would be mounted whole")
+		faults.addIf(path.Clean(p) == "/" || isFile && path.Dir(p) == "/", f.path, "must not be in the root directory, because the pod would mount the whole file system")
 	}
 }
 
@@ -134,10 +134,10 @@ func checkAbsolute(field, p string, faults *Faults) {
 
 func (r *resolved) checkPodFields(faults *Faults) {
 	if name := r.Pod.Name; name != "" && (len(name) > 253 || !dnsSubdomain.MatchString(name)) {
-		faults.add("Pod.Name", "must be small letters, digits, dashes and dots, not %q", name)
+		faults.add("Pod.Name", "must be lowercase letters, digits, dashes and dots, not %q", name)
 	}
 	if name := r.Pod.Namespace; name != "" && !dnsLabel.MatchString(name) {
-		faults.add("Pod.Namespace", "must be small letters, digits and dashes, not %q", name)
+		faults.add("Pod.Namespace", "must be lowercase letters, digits and dashes, not %q", name)
 	}
 	if p := r.Pod.ImagePullPolicy; p != "" && !slices.Contains([]string{"IfNotPresent", "Always", "Never"}, p) {
 		faults.add("Pod.ImagePullPolicy", "must be IfNotPresent, Always or Never, not %q", p)
@@ -147,11 +147,11 @@ func (r *resolved) checkPodFields(faults *Faults) {
 	}
 	for _, key := range []string{"component", "tier"} {
 		if _, ok := r.Pod.Labels[key]; ok {
-			faults.add(fmt.Sprintf("Pod.Labels[%q]", key), "is set already, for kubeadm looks for it")
+			faults.add(fmt.Sprintf("Pod.Labels[%q]", key), "is reserved, because kubeadm finds the pod by this label")
 		}
 	}
 	if class := r.Pod.PriorityClass; class != "" && !dnsSubdomain.MatchString(class) {
-		faults.add("Pod.PriorityClass", "must be small letters, digits, dashes and dots, not %q", class)
+		faults.add("Pod.PriorityClass", "must be lowercase letters, digits, dashes and dots, not %q", class)
 	}
 	checkNumbers(r.Pod, faults)
 	checkLabels(r.Pod.Labels, faults)
@@ -170,12 +170,12 @@ func checkTexts(field string, m map[string]string, faults *Faults) {
 func checkEnv(env []EnvVar, faults *Faults) {
 	for i, e := range env {
 		field := fmt.Sprintf("Pod.Env[%d]", i)
-		f := foundVariable(e.Name, "", 0)
+		f := variableSetting(e.Name, "", 0)
 		switch {
 		case !envName.MatchString(e.Name):
 			faults.add(field+".Name", "must be letters, digits and _, not %q", e.Name)
 		case f.isKnown():
-			faults.add(field+".Name", "is a setting of etcd's: use Settings, for a variable beside the same flag makes etcd exit")
+			faults.add(field+".Name", "is an etcd setting: use Settings, because etcd exits if a setting is both a variable and a flag")
 		case e.Name == "ETCD_CONFIG_FILE":
 			faults.add(field+".Name", "makes etcd ignore all its flags")
 		}

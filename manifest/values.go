@@ -26,7 +26,7 @@ func normalValue(name string, k valueKind, v string) (string, error) {
 	if name == "log-level" { // the only choice for which etcd ignores case
 		normal = strings.ToLower(v)
 	}
-	switch _, ok := chosen(name, normal); {
+	switch _, ok := findChoice(name, normal); {
 	case !ok:
 		err = fmt.Errorf("must be one of %s, not %q", strings.Join(mapped(choices[name], func(c choice) string { return c.value }), ", "), v)
 	case err != nil && want != "":
@@ -103,7 +103,7 @@ func checkAuthToken(v string) error {
 func plainText(v string) error {
 	switch {
 	case v == "":
-		return fmt.Errorf("must not be empty: etcd takes an empty variable for none")
+		return fmt.Errorf("must not be empty: etcd treats an empty variable as unset")
 	case !utf8.ValidString(v):
 		return fmt.Errorf("must be UTF-8")
 	case strings.ContainsFunc(v, unprintable):
@@ -114,8 +114,8 @@ func plainText(v string) error {
 	return nil
 }
 
-// unprintable are control characters, the line and paragraph separators, which
-// YAML 1.1 takes for line breaks, and the byte order mark.
+// unprintable reports whether r is a control character, a line break in YAML 1.1, a byte order
+// mark, U+FFFE or U+FFFF.
 func unprintable(r rune) bool {
 	return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' || r == '\ufeff' || r == '\ufffe' || r == '\uffff'
 }

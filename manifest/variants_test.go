@@ -39,7 +39,7 @@ func variantsOf(form Form) map[string]string {
 	}
 }
 
-func TestVariantsGiveSameResultOrNameTheCause(t *testing.T) {
+func TestFileFormattingVariantsGiveSameSpecOrClearError(t *testing.T) {
 	causes := map[string]string{
 		"UTF-16": "not UTF-8", "environment, byte order mark": "byte order mark", "systemd unit, trailing space": "backslash",
 		"config file, tabs": "tab", "static pod, tabs": "tab",
@@ -84,7 +84,7 @@ func TestEditStartKeepsByteOrderMarkFirst(t *testing.T) {
 	}
 }
 
-func TestEditStartRefusesUncertainDataDir(t *testing.T) {
+func TestEditStartRefusesRelativeDataDirOrOverridingDropIn(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir, hostFiles(map[string]string{
 		"etcd.yaml": "data-dir: data\n", "etcd.service": sample(SystemdUnit), "etcd.service.d/a.conf": "[Service]\nEnvironment=ETCD_WAL_DIR=/w\n",

@@ -21,7 +21,7 @@ var hostPathTypes = []string{
 // at returns the cleaned mount path in the container.
 func (v Volume) at() string { return path.Clean(orElse(v.MountPath, v.HostPath)) }
 
-// source is the pod's volume, which several mounts may share.
+// source returns v without its mount options. Several mounts may share the result.
 func (v Volume) source() Volume {
 	return Volume{Name: v.Name, HostPath: path.Clean(v.HostPath), Type: orElse(v.Type, defaultHostPath)}
 }
@@ -31,17 +31,17 @@ func (v Volume) source() Volume {
 func (r *resolved) allVolumes() []Volume {
 	var all []Volume
 	for _, v := range r.dataVolumes() {
-		if r.ownMount(v.HostPath) == nil && !r.ownName(v.Name) {
+		if r.customMount(v.HostPath) == nil && !r.hasCustomVolume(v.Name) {
 			all = append(all, v)
 		}
 	}
 	number := 1
 	for _, dir := range r.certDirs() {
-		if r.ownMount(dir) != nil {
+		if r.customMount(dir) != nil {
 			continue
 		}
 		name := certsName(number)
-		for ; r.ownName(name); name = certsName(number) {
+		for ; r.hasCustomVolume(name); name = certsName(number) {
 			number++
 		}
 		number++
@@ -69,10 +69,10 @@ func (r *resolved) dataVolumes() []Volume {
 	return all
 }
 
-// ownMount returns the innermost volume of Pod.Volumes that contains the container path p, or nil.
-func (r *resolved) ownMount(p string) *Volume { return innermost(r.Pod.Volumes, p) }
+// customMount returns the innermost volume of Pod.Volumes that contains the container path p, or nil.
+func (r *resolved) customMount(p string) *Volume { return innermost(r.Pod.Volumes, p) }
 
-func (r *resolved) ownName(name string) bool {
+func (r *resolved) hasCustomVolume(name string) bool {
 	return slices.ContainsFunc(r.Pod.Volumes, func(v Volume) bool { return v.Name == name })
 }
 
@@ -86,7 +86,7 @@ func innermost[V interface{ at() string }](volumes []V, p string) (best *V) {
 	return best
 }
 
-// certDirs are the directories of the TLS files, without those inside others.
+// certDirs returns the directories of the TLS files, omitting nested ones.
 func (r *resolved) certDirs() []string {
 	var dirs []string
 	for _, tls := range []TLS{r.ClientTLS, r.PeerTLS} {
@@ -119,7 +119,7 @@ func (r *resolved) mounts() yamlSeq {
 	return seq
 }
 
-// volumes are sorted by name, as kubeadm's.
+// volumes returns the pod's volumes sorted by name, like kubeadm.
 func (r *resolved) volumes() yamlSeq {
 	all := r.allVolumes()
 	slices.SortStableFunc(all, func(a, b Volume) int { return strings.Compare(a.Name, b.Name) })
@@ -140,28 +140,28 @@ func checkVolumes(volumes []Volume, faults *Faults) {
 	mounted, sources := map[string]bool{}, map[string]Volume{}
 	for i, v := range volumes {
 		field := fmt.Sprintf("Pod.Volumes[%d]", i)
-		faults.addIf(!dnsLabel.MatchString(v.Name), field+".Name", "must be small letters, digits and dashes, not %q", v.Name)
+		faults.addIf(!dnsLabel.MatchString(v.Name), field+".Name", "must be lowercase letters, digits and dashes, not %q", v.Name)
 		checkAbsolute(field+".HostPath", v.HostPath, faults)
 		checkAbsolute(field+".MountPath", orElse(v.MountPath, v.HostPath), faults)
 		faults.addIf(strings.Contains(v.at(), ":"), field+".MountPath", "must not contain a colon: %s", v.at())
 		faults.addIf(!slices.Contains(hostPathTypes, v.Type), field+".Type", "must be one of Kubernetes' hostPath types or UntypedHostPath, not %q", v.Type)
 		other, named := sources[v.Name]
-		faults.addIf(mounted[v.at()], field+".MountPath", "must not be another volume's: %s", v.at())
-		faults.addIf(!mounted[v.at()] && named && other != v.source(), field+".Name", "must not be another volume's: %s", v.Name)
+		faults.addIf(mounted[v.at()], field+".MountPath", "is already used by another volume: %s", v.at())
+		faults.addIf(!mounted[v.at()] && named && other != v.source(), field+".Name", "is already used by another volume: %s", v.Name)
 		mounted[v.at()], sources[v.Name] = true, v.source()
 	}
 }
 
-// checkDataKept requires a writable volume for etcd's data. The container's own file system is lost
+// checkDataVolumes requires a writable volume for etcd's data. The container's own file system is lost
 // at every restart.
-func (r *resolved) checkDataKept(faults *Faults) {
+func (r *resolved) checkDataVolumes(faults *Faults) {
 	for _, dir := range []struct{ field, path string }{{"DataDir", r.DataDir}, {"WALDir", r.WALDir}} {
 		if dir.path == "" || !path.IsAbs(dir.path) {
 			continue
 		}
 		switch v := innermost(r.allVolumes(), dir.path); {
 		case v == nil:
-			faults.add(dir.field, "is in no volume, so that etcd's data would be gone with its container: the volumes of Pod that have the names etcd-data and etcd-wal are mounted elsewhere")
+			faults.add(dir.field, "is in no volume, so the data would be lost when the container restarts: Pod.Volumes mounts etcd-data or etcd-wal at another path")
 		case v.ReadOnly:
 			faults.add(dir.field, "is in volume %s, which is mounted read-only", v.Name)
 		}

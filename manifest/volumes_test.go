@@ -24,17 +24,17 @@ func TestCustomVolumesOverrideDefaultVolumes(t *testing.T) {
 		change func(*Spec)
 		want   []string // mount path and volume of each
 	}{
-		"none of one's own": {func(*Spec) {}, []string{"/var/lib/etcd etcd-data", "/etc/kubernetes/pki/etcd etcd-certs"}},
-		"at the data":       {own("disk", "/var/lib/etcd"), []string{"/etc/kubernetes/pki/etcd etcd-certs", "/var/lib/etcd disk"}},
-		"at the data, with a slash": {func(s *Spec) {
+		"no custom volume":   {func(*Spec) {}, []string{"/var/lib/etcd etcd-data", "/etc/kubernetes/pki/etcd etcd-certs"}},
+		"mounted at DataDir": {withVolume("disk", "/var/lib/etcd"), []string{"/etc/kubernetes/pki/etcd etcd-certs", "/var/lib/etcd disk"}},
+		"mounted at DataDir with trailing slash": {func(s *Spec) {
 			s.DataDir = "/var/lib/etcd/"
-			own("disk", "/var/lib/etcd/")(s)
+			withVolume("disk", "/var/lib/etcd/")(s)
 		}, []string{"/etc/kubernetes/pki/etcd etcd-certs", "/var/lib/etcd disk"}},
-		"above the data":         {own("disk", "/var/lib"), []string{"/etc/kubernetes/pki/etcd etcd-certs", "/var/lib disk"}},
-		"above the certificates": {own("kubernetes", "/etc/kubernetes"), []string{"/var/lib/etcd etcd-data", "/etc/kubernetes kubernetes"}},
-		"the certificates' name": {own("etcd-certs", "/else"), []string{"/var/lib/etcd etcd-data", "/etc/kubernetes/pki/etcd etcd-certs-2", "/else etcd-certs"}},
-		"a log inside the data":  {func(s *Spec) { s.WALDir = "/var/lib/etcd/wal" }, []string{"/var/lib/etcd etcd-data", "/etc/kubernetes/pki/etcd etcd-certs"}},
-		"a log elsewhere":        {func(s *Spec) { s.WALDir = "/wal/" }, []string{"/var/lib/etcd etcd-data", "/wal etcd-wal", "/etc/kubernetes/pki/etcd etcd-certs"}},
+		"parent of DataDir":          {withVolume("disk", "/var/lib"), []string{"/etc/kubernetes/pki/etcd etcd-certs", "/var/lib disk"}},
+		"parent of the certificates": {withVolume("kubernetes", "/etc/kubernetes"), []string{"/var/lib/etcd etcd-data", "/etc/kubernetes kubernetes"}},
+		"named etcd-certs":           {withVolume("etcd-certs", "/else"), []string{"/var/lib/etcd etcd-data", "/etc/kubernetes/pki/etcd etcd-certs-2", "/else etcd-certs"}},
+		"WALDir inside DataDir":      {func(s *Spec) { s.WALDir = "/var/lib/etcd/wal" }, []string{"/var/lib/etcd etcd-data", "/etc/kubernetes/pki/etcd etcd-certs"}},
+		"WALDir outside DataDir":     {func(s *Spec) { s.WALDir = "/wal/" }, []string{"/var/lib/etcd etcd-data", "/wal etcd-wal", "/etc/kubernetes/pki/etcd etcd-certs"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, err := podWith(t, tc.change)
@@ -49,18 +49,18 @@ func TestCustomVolumesOverrideDefaultVolumes(t *testing.T) {
 	}
 }
 
-func own(name, at string) func(*Spec) {
+func withVolume(name, at string) func(*Spec) {
 	return func(s *Spec) {
 		s.Pod.Volumes = append(s.Pod.Volumes, Volume{Name: name, HostPath: "/mnt/disk", MountPath: at})
 	}
 }
 
 func TestRenderRequiresWritableVolumeForData(t *testing.T) {
-	_, err := podWith(t, own("etcd-data", "/else"))
+	_, err := podWith(t, withVolume("etcd-data", "/else"))
 	assert.ErrorContains(t, err, "DataDir: is in no volume")
 	_, err = podWith(t, func(s *Spec) {
 		s.WALDir = "/wal"
-		own("etcd-wal", "/else")(s)
+		withVolume("etcd-wal", "/else")(s)
 	})
 	assert.ErrorContains(t, err, "WALDir: is in no volume")
 	_, err = podWith(t, func(s *Spec) {
@@ -106,7 +106,7 @@ func TestWarningsReportIgnoredAndDeprecatedSettings(t *testing.T) {
 	require.NoError(t, err, "etcd only warns of these")
 	warnings := s.Warnings()
 	require.Len(t, warnings, 2)
-	assert.EqualError(t, warnings[0], "PeerTLS.Auto: is ignored by etcd, for there is a CertFile")
+	assert.EqualError(t, warnings[0], "PeerTLS.Auto: is ignored by etcd, because CertFile is set")
 	assert.EqualError(t, warnings[1], `Settings["max-snapshots"]: is deprecated in etcd 3.6.16: etcd 3.8 will not have it`)
 	assert.Empty(t, kubeadmLike("3.7.3").Warnings())
 }

@@ -15,7 +15,7 @@ func (s Spec) Warnings() Faults {
 		tls   TLS
 	}{{"ClientTLS", r.ClientTLS}, {"PeerTLS", r.PeerTLS}} {
 		if t.tls.Auto && t.tls.CertFile != "" {
-			warnings.add(t.field+".Auto", "is ignored by etcd, for there is a CertFile")
+			warnings.add(t.field+".Auto", "is ignored by etcd, because CertFile is set")
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.values)) {

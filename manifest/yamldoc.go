@@ -32,7 +32,7 @@ func parseYAML(s *source, reader string) (*yamlDoc, error) {
 		return nil, fault(0, "has no YAML document")
 	}
 	for _, doc := range docs[1:] {
-		s.notes = append(s.notes, Unplaced{doc.Line, "a further document", "is not read by " + reader + ", which takes the first"})
+		s.notes = append(s.notes, Unplaced{doc.Line, "additional YAML document", "is not read by " + reader + ", which uses only the first"})
 	}
 	d := &yamlDoc{source: s, root: docs[0], used: map[*yaml.Node]bool{}, isJSON: isJSON(s.data)}
 	d.checkTree(d.root)
@@ -68,7 +68,7 @@ func yamlFault(s *source, err error) error {
 		return fault(0, "is not YAML: %v", err)
 	}
 	at := (&yamlDoc{source: s}).offset(&yaml.Node{Line: load.Mark.Line, Column: load.Mark.Column})
-	return fault(load.Mark.Line, "is not YAML: %s%s", load.Message, only(s.has(at, "\t"), " (a tab must not indent)"))
+	return fault(load.Mark.Line, "is not YAML: %s%s", load.Message, only(s.has(at, "\t"), " (indent with spaces, not tabs)"))
 }
 
 // checkTree refuses duplicate keys and values without a JSON form, and fills d.used.
@@ -77,14 +77,14 @@ func (d *yamlDoc) checkTree(n *yaml.Node) {
 		d.used[n.Alias] = true
 	}
 	if kind, _ := typed(n); kind == notJSON {
-		d.fail(fault(n.Line, "has %q, which becomes no JSON: etcd and the kubelet refuse the file", n.Value))
+		d.fail(fault(n.Line, "has %q, which cannot be converted to JSON: etcd and the kubelet refuse the file", n.Value))
 	}
 	seen := map[string]int{}
 	for i, c := range n.Content {
 		switch {
 		case n.Kind != yaml.MappingNode || i%2 == 1 || c.Tag == "!!merge":
 		case c.Kind == yaml.MappingNode:
-			d.fail(fault(c.Line, "has {{ }}, or another mapping for a key, which no reader takes: if it is a template, render it first"))
+			d.fail(fault(c.Line, "has {{ }} or another mapping as a key, which is invalid: if the file is a template, render it first"))
 		case seen[c.Value] > 0:
 			d.fail(fault(c.Line, "has key %q twice in one mapping, first in line %d", c.Value, seen[c.Value]))
 		default:
@@ -98,13 +98,13 @@ func (d *yamlDoc) checkTree(n *yaml.Node) {
 type yamlType string
 
 const (
-	aText    yamlType = "a text"
+	aText    yamlType = "a string"
 	aBool    yamlType = "true or false"
 	aNumber  yamlType = "a number"
 	aList    yamlType = "a list"
 	aMapping yamlType = "a mapping"
-	nothing  yamlType = "nothing"
-	notJSON  yamlType = "no JSON value" // infinity, binary data, or a value that contradicts its tag
+	nothing  yamlType = "null"
+	notJSON  yamlType = "a value that JSON cannot represent" // infinity, binary data, or a value that contradicts its tag
 )
 
 // The booleans of YAML 1.1. The parser implements 1.2, which has fewer.
@@ -116,7 +116,7 @@ var (
 // typed returns the type and value of n for etcd and the kubelet. Both convert
 // YAML 1.1 to JSON: "on" is true, 010 is 8, and 1e3 is 1000.
 func typed(n *yaml.Node) (yamlType, string) {
-	switch n = followed(n); {
+	switch n = resolveAlias(n); {
 	case n == nil:
 		return nothing, ""
 	case n.Kind == yaml.SequenceNode:
@@ -154,7 +154,7 @@ func entries(n *yaml.Node) (all []yamlEntry) {
 	keys, visited := map[string]bool{}, map[*yaml.Node]bool{}
 	for queue := []*yaml.Node{n}; len(queue) > 0; {
 		var merged []*yaml.Node
-		n := followed(queue[0])
+		n := resolveAlias(queue[0])
 		for i := 0; n != nil && !visited[n] && n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
 			if key, value := n.Content[i], n.Content[i+1]; key.Tag == "!!merge" {
 				merged = append(append(merged, value), items(value)...)
@@ -180,8 +180,8 @@ func child(n *yaml.Node, keys ...string) *yaml.Node {
 	return nil
 }
 
-// followed resolves an alias.
-func followed(n *yaml.Node) *yaml.Node {
+// resolveAlias returns the target of an alias, or n itself for any other node.
+func resolveAlias(n *yaml.Node) *yaml.Node {
 	if n != nil && n.Kind == yaml.AliasNode {
 		return n.Alias
 	}
@@ -193,7 +193,7 @@ func items(n *yaml.Node) []*yaml.Node {
 	if typeOf(n) != aList {
 		return nil
 	}
-	return followed(n).Content
+	return resolveAlias(n).Content
 }
 
 // scalar returns the text of a scalar as written, or "" for null and any other node.
@@ -201,7 +201,7 @@ func scalar(n *yaml.Node) string {
 	if typeOf(n) == nothing {
 		return ""
 	}
-	return followed(n).Value
+	return resolveAlias(n).Value
 }
 
 func nameOf(n *yaml.Node) string { return scalar(child(n, "name")) }

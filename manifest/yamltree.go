@@ -97,7 +97,7 @@ func quoted(style yaml.Style, text string, inFlow bool) string {
 	return text
 }
 
-// doubleQuoted is a YAML double-quoted scalar, which a JSON string is too.
+// doubleQuoted quotes v so that it is valid in both YAML and JSON.
 func doubleQuoted(v string) string {
 	var b strings.Builder
 	b.WriteByte('"')

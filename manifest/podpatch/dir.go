@@ -21,7 +21,7 @@ func Dir(dir string) (Patches, error) {
 	if info, err := os.Lstat(dir); err != nil {
 		return nil, err
 	} else if !info.IsDir() {
-		return nil, fmt.Errorf("%s: is no directory", dir)
+		return nil, fmt.Errorf("%s: is not a directory", dir)
 	}
 	var all Patches
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
@@ -51,7 +51,7 @@ func fromFile(path string) (Patch, error) {
 	case parts[2] != "":
 		patch.Type = Type(parts[2])
 	case parts[1] != "":
-		return Patch{}, fmt.Errorf("%s: must have a type behind the plus: strategic, merge or json", path)
+		return Patch{}, fmt.Errorf("%s: must have a type after the plus sign: strategic, merge or json", path)
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {

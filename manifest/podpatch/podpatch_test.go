@@ -88,21 +88,21 @@ spec:
 
 func TestRenderRejectsInvalidPatches(t *testing.T) {
 	for name, tc := range map[string]struct {
-		patch podpatch.Patch
-		says  string
+		patch    podpatch.Patch
+		wantText string
 	}{
-		"no such path":   {podpatch.Patch{Type: podpatch.JSON, Data: []byte(`[{"op": "remove", "path": "/spec/none"}]`)}, "json patch p"},
-		"no operations":  {podpatch.Patch{Type: podpatch.JSON, Data: []byte(`{"spec": {}}`)}, "json patch p"},
-		"no YAML":        {podpatch.Patch{Type: podpatch.Merge, Data: []byte("a: [")}, "merge patch p"},
-		"no type":        {podpatch.Patch{Data: []byte("spec: {}")}, "must be strategic, merge or json"},
-		"another member": {podpatch.Patch{Type: podpatch.JSON, Data: []byte(`[{"op": "add", "path": "/spec/containers/0/command/-", "value": "--name=cp-1"}]`)}, "Pod.Patch"},
-		"a founding":     {podpatch.Patch{Type: podpatch.Strategic, Data: []byte("spec: {containers: [{name: etcd, command: [etcd, --name=cp-2, --data-dir=/var/lib/etcd, --initial-cluster-state=new]}]}")}, "Pod.Patch"},
-		"no etcd at all": {podpatch.Patch{Type: podpatch.Merge, Data: []byte("spec: {containers: []}")}, "cannot start"},
+		"no such path":      {podpatch.Patch{Type: podpatch.JSON, Data: []byte(`[{"op": "remove", "path": "/spec/none"}]`)}, "json patch p"},
+		"no operations":     {podpatch.Patch{Type: podpatch.JSON, Data: []byte(`{"spec": {}}`)}, "json patch p"},
+		"invalid YAML":      {podpatch.Patch{Type: podpatch.Merge, Data: []byte("a: [")}, "merge patch p"},
+		"no type":           {podpatch.Patch{Data: []byte("spec: {}")}, "must be strategic, merge or json"},
+		"second name flag":  {podpatch.Patch{Type: podpatch.JSON, Data: []byte(`[{"op": "add", "path": "/spec/containers/0/command/-", "value": "--name=cp-1"}]`)}, "Pod.Patch"},
+		"cluster state new": {podpatch.Patch{Type: podpatch.Strategic, Data: []byte("spec: {containers: [{name: etcd, command: [etcd, --name=cp-2, --data-dir=/var/lib/etcd, --initial-cluster-state=new]}]}")}, "Pod.Patch"},
+		"no containers":     {podpatch.Patch{Type: podpatch.Merge, Data: []byte("spec: {containers: []}")}, "cannot start"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tc.patch.Name = "p"
 			_, err := render(t, podpatch.Patches{tc.patch})
-			require.ErrorContains(t, err, tc.says)
+			require.ErrorContains(t, err, tc.wantText)
 		})
 	}
 }
@@ -149,7 +149,7 @@ func TestDirRejectsInvalidPathOrPatchFile(t *testing.T) {
 	_, err = podpatch.Dir(filepath.Join(t.TempDir(), "none"))
 	require.ErrorIs(t, err, os.ErrNotExist)
 	_, err = podpatch.Dir(filepath.Join(write(t, "etcd.yaml"), "etcd.yaml"))
-	require.ErrorContains(t, err, "no directory")
+	require.ErrorContains(t, err, "not a directory")
 	dir := write(t)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "etcd.yaml"), []byte("a: ["), 0o644))
 	_, err = podpatch.Dir(dir)

@@ -30,7 +30,7 @@ type record struct {
 }
 
 var (
-	errTruncated = errors.New("the first records are cut short")
+	errTruncated = errors.New("the first records are truncated")
 	errEmpty     = errors.New("no record at all: the file is empty or zeroed")
 )
 
@@ -54,7 +54,7 @@ func readIdentity(r io.Reader) (Identity, error) {
 		return Identity{}, fmt.Errorf("no metadata: the second record is of type %d", meta.kind)
 	}
 	if sum := crc32.Update(head.crc, castagnoli, meta.data); sum != meta.crc {
-		return Identity{}, fmt.Errorf("the checksum of the metadata is %08x, its record says %08x", sum, meta.crc)
+		return Identity{}, fmt.Errorf("the checksum of the metadata is %08x, but its record stores %08x", sum, meta.crc)
 	}
 	return parseMetadata(meta.data)
 }
@@ -71,7 +71,7 @@ func readRecord(r io.Reader) (record, error) {
 		return record{}, errEmpty
 	}
 	if size > maxRecord {
-		return record{}, fmt.Errorf("a first record of %d bytes cannot be right", size)
+		return record{}, fmt.Errorf("a header record of %d bytes is too large", size)
 	}
 	frame := make([]byte, size+padding)
 	if _, err := io.ReadFull(r, frame); err != nil {
@@ -129,7 +129,7 @@ func parseMetadata(b []byte) (Identity, error) {
 		}
 	})
 	if err == nil && (id.MemberID == 0 || id.ClusterID == 0) {
-		err = errors.New("the metadata names no member and cluster")
+		err = errors.New("the metadata lacks the member or cluster ID")
 	}
 	return id, err
 }
@@ -167,5 +167,5 @@ func consume(b []byte, num protowire.Number, typ protowire.Type, f func(protowir
 }
 
 func malformed(n int) error {
-	return fmt.Errorf("a first record is not what etcd writes: %w", protowire.ParseError(n))
+	return fmt.Errorf("a header record is malformed: %w", protowire.ParseError(n))
 }

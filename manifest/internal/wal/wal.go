@@ -73,8 +73,8 @@ func walNames(dir string) ([]string, error) {
 	return names, nil
 }
 
-// firstSegment is the oldest segment among names. The numbers in a segment's
-// name have a fixed width, so the order of names is that of segments.
+// firstSegment returns the oldest segment among the sorted names. The numbers in a name have a
+// fixed width, so older segments sort first.
 func firstSegment(names []string) (string, bool) {
 	for _, name := range names {
 		if isSegment(name) {

@@ -48,28 +48,28 @@ func metadata(id Identity) []byte {
 	return protowire.AppendVarint(protowire.AppendTag(b, 2, protowire.VarintType), id.ClusterID)
 }
 
-var whose = Identity{ClusterID: 0xcdf818194e3a8c32, MemberID: 0x8e9e05c52164694d}
+var testIdentity = Identity{ClusterID: 0xcdf818194e3a8c32, MemberID: 0x8e9e05c52164694d}
 
 // segment returns a complete segment. sum is the running checksum of earlier segments, or 0.
 func segment(sum uint32) []byte {
 	l := &log{sum: sum}
-	l.add(crcType, nil).add(metadataType, metadata(whose))
+	l.add(crcType, nil).add(metadataType, metadata(testIdentity))
 	return l.add(5, nil).add(2, []byte("an entry")).Bytes()
 }
 
 func TestIdentityIsInTheFirstRecords(t *testing.T) {
 	whole := segment(0)
 	for name, b := range map[string][]byte{
-		"a new log":                       whole,
-		"a log whose beginning is purged": segment(0xdeadbeef),
-		"a preallocated tail":             append(bytes.Clone(whole), make([]byte, 1<<16)...),
-		"a torn last record":              whole[:len(whole)-3],
-		"nothing behind the metadata":     (&log{}).add(crcType, nil).add(metadataType, metadata(whose)).Bytes(),
+		"a new log":                   whole,
+		"older segments purged":       segment(0xdeadbeef),
+		"a preallocated tail":         append(bytes.Clone(whole), make([]byte, 1<<16)...),
+		"a torn last record":          whole[:len(whole)-3],
+		"log ends after the metadata": (&log{}).add(crcType, nil).add(metadataType, metadata(testIdentity)).Bytes(),
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := readIdentity(bytes.NewReader(b))
 			require.NoError(t, err)
-			assert.Equal(t, whose, got)
+			assert.Equal(t, testIdentity, got)
 		})
 	}
 }
@@ -82,22 +82,22 @@ func TestReadIdentityDescribesDamage(t *testing.T) {
 		log  []byte
 		want string
 	}{
-		"no byte":                   {nil, "empty or zeroed"},
+		"empty file":                {nil, "empty or zeroed"},
 		"zeros only":                {make([]byte, 4096), "empty or zeroed"},
-		"half a length":             {whole[:5], "cut short"},
-		"half a checksum record":    {whole[:10], "cut short"},
+		"truncated length field":    {whole[:5], "truncated"},
+		"half a checksum record":    {whole[:10], "truncated"},
 		"no second record":          {head, "no metadata record"},
 		"zeros for a second record": {append(bytes.Clone(head), make([]byte, 64)...), "no metadata record"},
-		"half the metadata":         {whole[:len(head)+12], "cut short"},
+		"half the metadata":         {whole[:len(head)+12], "truncated"},
 		"a bit flipped":             {flipped, "the checksum of the metadata is"},
-		"text":                      {[]byte("this is a text file, no log"), "bytes cannot be right"},
-		"a length with zeros":       {append([]byte{64}, make([]byte, 128)...), "not what etcd writes"},
+		"text":                      {[]byte("this is a text file, no log"), "bytes is too large"},
+		"length followed by zeros":  {append([]byte{64}, make([]byte, 128)...), "record is malformed"},
 		"not a checksum first":      {(&log{}).add(2, []byte("x")).Bytes(), "the first record is of type 2"},
 		"not metadata second":       {(&log{}).add(crcType, nil).add(2, nil).Bytes(), "the second record is of type 2"},
-		"no IDs":                    {(&log{}).add(crcType, nil).add(metadataType, nil).Bytes(), "names no member"},
-		"no cluster":                {(&log{}).add(crcType, nil).add(metadataType, metadata(Identity{MemberID: 1})).Bytes(), "names no member"},
-		"metadata that is no message": {
-			(&log{}).add(crcType, nil).add(metadataType, []byte{0xff}).Bytes(), "not what etcd writes",
+		"no IDs":                    {(&log{}).add(crcType, nil).add(metadataType, nil).Bytes(), "lacks the member or cluster ID"},
+		"no cluster ID":             {(&log{}).add(crcType, nil).add(metadataType, metadata(Identity{MemberID: 1})).Bytes(), "lacks the member or cluster ID"},
+		"metadata is invalid protobuf": {
+			(&log{}).add(crcType, nil).add(metadataType, []byte{0xff}).Bytes(), "record is malformed",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -136,12 +136,12 @@ func TestIdentifyReadsLogOfRealEtcd(t *testing.T) {
 func TestIdentifyReadsOnlyOldestSegment(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "000000000000000a-0000000000001f00.wal", segment(7))
-	write(t, dir, "000000000000000b-0000000000002f00.wal", []byte("the damage of a later segment is the server's to find"))
+	write(t, dir, "000000000000000b-0000000000002f00.wal", []byte("damaged later segment"))
 	write(t, dir, "1.tmp", make([]byte, 8))
 	write(t, dir, "000000000000000b-0000000000002f00.wal.broken", nil)
 	got, err := Identify(dir)
 	require.NoError(t, err)
-	assert.Equal(t, whose, got)
+	assert.Equal(t, testIdentity, got)
 }
 
 func TestExistAcceptsAnyFileWithWALSuffix(t *testing.T) {
@@ -149,11 +149,11 @@ func TestExistAcceptsAnyFileWithWALSuffix(t *testing.T) {
 		files []string
 		want  bool
 	}{
-		"nothing":                {nil, false},
-		"allocated ahead":        {[]string{"0.tmp"}, false},
-		"a segment":              {[]string{"0000000000000000-0000000000000000.wal"}, true},
-		"any name with the end":  {[]string{"old.wal"}, true},
-		"a broken one kept back": {[]string{"0000000000000000-0000000000000000.wal.broken"}, false},
+		"empty directory":            {nil, false},
+		"preallocated file":          {[]string{"0.tmp"}, false},
+		"a segment":                  {[]string{"0000000000000000-0000000000000000.wal"}, true},
+		"any name ending in .wal":    {[]string{"old.wal"}, true},
+		"segment renamed to .broken": {[]string{"0000000000000000-0000000000000000.wal.broken"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
