@@ -9,8 +9,8 @@ import (
 // calls maps names to requests for one target.
 type calls map[string]func(context.Context) error
 
-// asks returns all read and write requests for t.
-func (s *stage) asks(t cluster.Target, about cluster.Member) calls {
+// requests returns all read and write requests for t.
+func (s *fixture) requests(t cluster.Target, about cluster.Member) calls {
 	all := s.changes(t, about)
 	all["list"] = func(ctx context.Context) error { _, err := s.List(ctx, t); return err }
 	all["list at"] = func(ctx context.Context) error { _, err := s.ListAt(ctx, t); return err }
@@ -22,7 +22,7 @@ func (s *stage) asks(t cluster.Target, about cluster.Member) calls {
 }
 
 // changes returns the requests that need a leader. Some of them refer to the member about.
-func (s *stage) changes(t cluster.Target, about cluster.Member) calls {
+func (s *fixture) changes(t cluster.Target, about cluster.Member) calls {
 	return calls{
 		"add learner": func(ctx context.Context) error { _, err := s.Add(ctx, t, about.PeerURLs, true); return err },
 		"add voter":   func(ctx context.Context) error { _, err := s.Add(ctx, t, about.PeerURLs, false); return err },
@@ -43,8 +43,8 @@ func (c calls) only(names ...string) calls {
 	return some
 }
 
-// within makes all calls at once, and returns their errors.
-func (c calls) within(ctx context.Context) map[string]error {
+// runAll makes all calls at once, and returns their errors.
+func (c calls) runAll(ctx context.Context) map[string]error {
 	type result struct {
 		name string
 		err  error

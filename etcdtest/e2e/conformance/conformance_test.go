@@ -10,16 +10,16 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// shape is the cluster that a case begins with.
-type shape struct {
-	voters   int
-	learners int  // --max-learners; 0 for etcd's default
-	links    bool // the peer links can be cut
-	lenient  bool // --strict-reconfig-check=false
-	steady   bool // a long election timeout keeps the leader on a busy machine
+// clusterConfig is the cluster that a case begins with.
+type clusterConfig struct {
+	voters        int
+	learners      int  // --max-learners; 0 for etcd's default
+	links         bool // the peer links can be cut
+	noStrictCheck bool // --strict-reconfig-check=false
+	stableLeader  bool // a long election timeout keeps the leader on a busy machine
 }
 
-func (s shape) String() string {
+func (s clusterConfig) String() string {
 	text := map[int]string{1: "one voter", 3: "three voters", 5: "five voters"}[s.voters]
 	if s.learners > 0 {
 		text += fmt.Sprintf(" and %d learners at most", s.learners)
@@ -27,40 +27,40 @@ func (s shape) String() string {
 	if s.links {
 		text += " with links"
 	}
-	if s.lenient {
-		text += " that take any change"
+	if s.noStrictCheck {
+		text += " without the strict reconfiguration check"
 	}
 	return text
 }
 
-// A chapter is a group of cases that share one real cluster.
-type chapter struct {
-	shape
-	cases []conformance
+// A caseGroup holds cases that share one real cluster.
+type caseGroup struct {
+	clusterConfig
+	cases []testCase
 }
 
-var chapters = []chapter{
-	{shape{voters: 1}, aloneCases},
-	{shape{voters: 1, links: true}, linkCases},
-	{shape{voters: 1, learners: 2, lenient: true}, generousCases},
-	{shape{voters: 3}, threeCases},
-	{shape{voters: 5, steady: true}, fiveCases},
+var caseGroups = []caseGroup{
+	{clusterConfig{voters: 1}, oneVoterCases},
+	{clusterConfig{voters: 1, links: true}, linkCases},
+	{clusterConfig{voters: 1, learners: 2, noStrictCheck: true}, relaxedLimitCases},
+	{clusterConfig{voters: 3}, threeVoterCases},
+	{clusterConfig{voters: 5, stableLeader: true}, fiveVoterCases},
 }
 
-// conformance is one test case. It must restore the cluster or set spoils.
-type conformance struct {
-	name   string
-	play   func(*stage)
-	spoils bool
-	needs  []version.Ability // the abilities that the servers must have
+// testCase is one test case. It must restore the cluster or set ownCluster.
+type testCase struct {
+	name       string
+	test       func(*fixture)
+	ownCluster bool
+	needs      []version.Ability // the abilities that the servers must have
 }
 
-// eachChapter runs each chapter with the cases that the release supports.
-func eachChapter(t *testing.T, r kit.Release, run func(*testing.T, chapter)) {
-	for _, c := range chapters {
-		playable := slices.DeleteFunc(slices.Clone(c.cases), func(one conformance) bool { return !canAll(r, one.needs) })
-		if len(playable) > 0 {
-			t.Run(c.String(), func(t *testing.T) { run(t, chapter{c.shape, playable}) })
+// forEachGroup runs each group with the cases that the release supports.
+func forEachGroup(t *testing.T, r kit.Release, run func(*testing.T, caseGroup)) {
+	for _, c := range caseGroups {
+		supported := slices.DeleteFunc(slices.Clone(c.cases), func(tc testCase) bool { return !canAll(r, tc.needs) })
+		if len(supported) > 0 {
+			t.Run(c.String(), func(t *testing.T) { run(t, caseGroup{c.clusterConfig, supported}) })
 		}
 	}
 }
@@ -72,10 +72,10 @@ func canAll(r kit.Release, needs []version.Ability) bool {
 func TestFakeClusterPassesConformanceCases(t *testing.T) {
 	for _, r := range kit.Releases {
 		t.Run(r.Name, func(t *testing.T) {
-			eachChapter(t, r, func(t *testing.T, c chapter) {
-				for _, one := range c.cases {
-					t.Run(one.name, func(t *testing.T) {
-						synctest.Test(t, func(t *testing.T) { one.play(&stage{t, newFakeWorld(r, c.shape)}) })
+			forEachGroup(t, r, func(t *testing.T, c caseGroup) {
+				for _, tc := range c.cases {
+					t.Run(tc.name, func(t *testing.T) {
+						synctest.Test(t, func(t *testing.T) { tc.test(&fixture{t, newFakeBackend(r, c.clusterConfig)}) })
 					})
 				}
 			})
@@ -88,45 +88,45 @@ func TestRealEtcdPassesConformanceCases(t *testing.T) {
 		t.Run(r.Name, func(t *testing.T) {
 			t.Parallel()
 			kit.SkipOlderInDefaultRun(t, r.Name)
-			eachChapter(t, r, func(t *testing.T, c chapter) {
+			forEachGroup(t, r, func(t *testing.T, c caseGroup) {
 				t.Parallel()
 				if c.voters > 1 { // these clusters are the most expensive
 					kit.SkipUnlessAllVersions(t)
 				}
-				playOnEtcd(t, r, c)
+				runOnEtcd(t, r, c)
 			})
 		})
 	}
 }
 
-// playOnEtcd runs a chapter. Cases with spoils get their own cluster, and the others share one.
-func playOnEtcd(t *testing.T, r kit.Release, c chapter) {
-	var sharing []conformance
-	for _, one := range c.cases {
-		if !one.spoils {
-			sharing = append(sharing, one)
+// runOnEtcd runs a group. Cases with ownCluster get their own cluster, and the others share one.
+func runOnEtcd(t *testing.T, r kit.Release, c caseGroup) {
+	var sharing []testCase
+	for _, tc := range c.cases {
+		if !tc.ownCluster {
+			sharing = append(sharing, tc)
 			continue
 		}
-		t.Run(one.name, func(t *testing.T) {
+		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			one.play(&stage{t, newRealWorld(t, r, c.shape)})
+			tc.test(&fixture{t, newRealBackend(t, r, c.clusterConfig)})
 		})
 	}
-	t.Run("together", func(t *testing.T) {
+	t.Run("shared cluster", func(t *testing.T) {
 		t.Parallel()
-		playInTurn(t, r, c.shape, sharing)
+		runInSequence(t, r, c.clusterConfig, sharing)
 	})
 }
 
-// playInTurn runs the cases in sequence on one cluster, and replaces it after a failure.
-func playInTurn(t *testing.T, r kit.Release, on shape, cases []conformance) {
-	var shared *realWorld
-	on.steady = true // cases that need an election have their own cluster
-	for _, one := range cases {
+// runInSequence runs the cases in sequence on one cluster, and replaces it after a failure.
+func runInSequence(t *testing.T, r kit.Release, config clusterConfig, cases []testCase) {
+	var shared *realBackend
+	config.stableLeader = true // cases that need an election have their own cluster
+	for _, tc := range cases {
 		if shared == nil {
-			shared = newRealWorld(t, r, on)
+			shared = newRealBackend(t, r, config)
 		}
-		if !t.Run(one.name, func(sub *testing.T) { one.play(&stage{sub, shared}) }) {
+		if !t.Run(tc.name, func(sub *testing.T) { tc.test(&fixture{sub, shared}) }) {
 			shared.end()
 			shared = nil
 		}

@@ -18,8 +18,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// realWorld is a cluster of etcd processes. It ends with tb.
-type realWorld struct {
+// realBackend is a cluster of etcd processes. It ends with tb.
+type realBackend struct {
 	*cluster.EtcdClient
 	c        *etcdtest.Cluster
 	release  string
@@ -28,7 +28,7 @@ type realWorld struct {
 	writers  map[string]*clientv3.Client // by client URL
 }
 
-func newRealWorld(tb testing.TB, r kit.Release, s shape) *realWorld {
+func newRealBackend(tb testing.TB, r kit.Release, s clusterConfig) *realBackend {
 	opts := []etcdtest.Option{etcdtest.WithVersion(r.Name)}
 	if !r.Version().Can(version.LinearizableMemberList) {
 		// Without fsync, etcd 3.4 buffers up to 8 KiB of its WAL, which a kill loses.
@@ -40,23 +40,23 @@ func newRealWorld(tb testing.TB, r kit.Release, s shape) *realWorld {
 	if s.links {
 		opts = append(opts, etcdtest.WithLinks())
 	}
-	if s.lenient {
+	if s.noStrictCheck {
 		opts = append(opts, etcdtest.WithArgs("--strict-reconfig-check=false"))
 	}
-	if s.steady {
+	if s.stableLeader {
 		opts = append(opts, etcdtest.WithArgs("--election-timeout=5000"))
 	}
 	c := etcdtest.Start(tb, s.voters, opts...)
-	w := &realWorld{EtcdClient: kit.NewClient(c), c: c, release: r.Name, version: r.Version(), writers: map[string]*clientv3.Client{}}
+	w := &realBackend{EtcdClient: kit.NewClient(c), c: c, release: r.Name, version: r.Version(), writers: map[string]*clientv3.Client{}}
 	for _, v := range c.Servers() {
 		w.machines = append(w.machines, &realMachine{s: v})
 	}
 	return w
 }
 
-func (w *realWorld) reportedVersion() version.Version { return w.version }
+func (w *realBackend) reportedVersion() version.Version { return w.version }
 
-func (w *realWorld) voters() []machine {
+func (w *realBackend) voters() []machine {
 	var founders []machine
 	for i := range w.c.Servers() {
 		founders = append(founders, w.machines[i])
@@ -64,13 +64,13 @@ func (w *realWorld) voters() []machine {
 	return founders
 }
 
-func (w *realWorld) machine() machine {
+func (w *realBackend) machine() machine {
 	m := &realMachine{s: w.c.NewServer(fmt.Sprintf("machine-%d", len(w.machines)+1))}
 	w.machines = append(w.machines, m)
 	return m
 }
 
-func (w *realWorld) put(leader cluster.Target, n int) error {
+func (w *realBackend) put(leader cluster.Target, n int) error {
 	url := leader.ClientURLs[0]
 	cli := w.writers[url]
 	for _, m := range w.machines {
@@ -89,26 +89,26 @@ func (w *realWorld) put(leader cluster.Target, n int) error {
 	return nil
 }
 
-func (w *realWorld) snapshots() { w.c.PutIndex(snapshotIndex) }
+func (w *realBackend) forceSnapshots() { w.c.PutIndex(snapshotIndex) }
 
-// cut cuts raft on all links, also between joiners, so it only suits clusters with one voter.
-func (w *realWorld) cut(machine) {
+// partition cuts raft on all links, also between joiners, so it only suits clusters with one voter.
+func (w *realBackend) partition(machine) {
 	for _, m := range w.machines {
 		m.s.Link().CutRaft()
 	}
 }
 
-// shut cuts only incoming raft connections, so the test can still query the peer port.
-func (w *realWorld) shut(m machine) { m.(*realMachine).s.Link().CutRaft() }
+// blockIncoming cuts only incoming raft connections, so the test can still query the peer port.
+func (w *realBackend) blockIncoming(m machine) { m.(*realMachine).s.Link().CutRaft() }
 
-func (w *realWorld) repair(machine) {
+func (w *realBackend) repair(machine) {
 	for _, m := range w.machines {
 		m.s.Link().Heal()
 	}
 }
 
 // end kills all servers to free the machine for later cases.
-func (w *realWorld) end() {
+func (w *realBackend) end() {
 	w.Close()
 	var wg sync.WaitGroup
 	for _, m := range w.machines {
@@ -117,7 +117,7 @@ func (w *realWorld) end() {
 	wg.Wait()
 }
 
-// realMachine is where one etcd process runs.
+// realMachine runs one etcd process.
 type realMachine struct {
 	s *etcdtest.Server
 }
@@ -151,9 +151,9 @@ func (m *realMachine) exit() (int, bool) { return m.s.ExitCode(), !m.s.Running()
 func (m *realMachine) pause() {
 	m.s.Pause()
 	cli := http.Client{Timeout: 300 * time.Millisecond}
-	for answers := true; answers; {
+	for responds := true; responds; {
 		resp, err := cli.Get(m.s.MetricsURL + "/version")
-		if answers = err == nil; answers {
+		if responds = err == nil; responds {
 			resp.Body.Close()
 		}
 	}

@@ -11,25 +11,25 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// fakeWorld is clustertest's cluster.
-type fakeWorld struct {
+// fakeBackend is clustertest's cluster.
+type fakeBackend struct {
 	*clustertest.Cluster
 	version  version.Version
 	founders []machine
 	machines int
 }
 
-func newFakeWorld(r kit.Release, s shape) *fakeWorld {
+func newFakeBackend(r kit.Release, s clusterConfig) *fakeBackend {
 	var urls []string
 	for i := range s.voters {
 		urls = append(urls, peerURL(i+1))
 	}
-	w := &fakeWorld{Cluster: clustertest.New(urls...), version: r.Version(), machines: s.voters}
+	w := &fakeBackend{Cluster: clustertest.New(urls...), version: r.Version(), machines: s.voters}
 	w.SetVersion(0, r.Version().String())
 	if s.learners > 0 {
 		w.SetLearnerLimit(s.learners)
 	}
-	w.SetStrict(!s.lenient)
+	w.SetStrict(!s.noStrictCheck)
 	for i, e := range w.Members() {
 		spec := member.StartSpec{Name: e.Name, MemberID: e.ID, PeerURLs: e.PeerURLs}
 		w.founders = append(w.founders, &fakeMachine{w: w, number: i + 1, spec: spec, Host: w.Host(e.PeerURLs...)})
@@ -39,39 +39,39 @@ func newFakeWorld(r kit.Release, s shape) *fakeWorld {
 
 func peerURL(number int) string { return fmt.Sprintf("http://10.0.0.%d:2380", number) }
 
-func (w *fakeWorld) reportedVersion() version.Version { return w.version }
+func (w *fakeBackend) reportedVersion() version.Version { return w.version }
 
-func (w *fakeWorld) voters() []machine { return w.founders }
+func (w *fakeBackend) voters() []machine { return w.founders }
 
-func (w *fakeWorld) machine() machine {
+func (w *fakeBackend) machine() machine {
 	w.machines++
 	name := fmt.Sprintf("m%d", w.machines)
 	return &fakeMachine{w: w, number: w.machines, spec: member.StartSpec{Name: name}, Host: w.Host(peerURL(w.machines))}
 }
 
-func (w *fakeWorld) put(_ cluster.Target, n int) error {
+func (w *fakeBackend) put(_ cluster.Target, n int) error {
 	w.Put(n)
 	return nil
 }
 
-func (w *fakeWorld) snapshots() {
+func (w *fakeBackend) forceSnapshots() {
 	w.Put(snapshotIndex)
 	w.SnapshotJoin(true)
 }
 
-func (w *fakeWorld) cut(m machine) { w.CutPeer(m.(*fakeMachine).spec.MemberID) }
+func (w *fakeBackend) partition(m machine) { w.CutPeer(m.(*fakeMachine).spec.MemberID) }
 
-func (w *fakeWorld) shut(m machine) { w.OneWay(m.(*fakeMachine).spec.MemberID, true) }
+func (w *fakeBackend) blockIncoming(m machine) { w.OneWay(m.(*fakeMachine).spec.MemberID, true) }
 
-func (w *fakeWorld) repair(m machine) {
+func (w *fakeBackend) repair(m machine) {
 	w.HealPeer(m.(*fakeMachine).spec.MemberID)
 	w.OneWay(m.(*fakeMachine).spec.MemberID, false)
 }
 
-// fakeMachine is one host of a fakeWorld.
+// fakeMachine is one host of a fakeBackend.
 type fakeMachine struct {
 	*clustertest.Host
-	w      *fakeWorld
+	w      *fakeBackend
 	number int
 	spec   member.StartSpec // of the last start
 }

@@ -14,86 +14,86 @@ import (
 )
 
 var (
-	linkCases     = []conformance{{name: "a learner that is cut off", play: aLearnerThatIsCutOff}, {name: "a member that nobody can dial", play: aMemberThatNobodyCanDial}}
-	generousCases = []conformance{
-		{name: "as many learners as are allowed", play: asManyLearnersAsAreAllowed, needs: []version.Ability{version.MaxLearnersFlag}},
-		{name: "without the strict check", play: withoutTheStrictCheck, needs: []version.Ability{version.MaxLearnersFlag}},
+	linkCases         = []testCase{{name: "partitioned learner reports a leader but fails reads", test: partitionedLearner}, {name: "member with blocked incoming connections still votes", test: blockedIncomingConnections}}
+	relaxedLimitCases = []testCase{
+		{name: "add respects max-learners", test: learnerLimit, needs: []version.Ability{version.MaxLearnersFlag}},
+		{name: "add succeeds immediately after a promotion", test: withoutTheStrictCheck, needs: []version.Ability{version.MaxLearnersFlag}},
 	}
 )
 
-// aLearnerThatIsCutOff shows that only a linearizable read proves a learner's contact with the
+// partitionedLearner shows that only a linearizable read proves a learner's contact with the
 // leader.
-func aLearnerThatIsCutOff(s *stage) {
+func partitionedLearner(s *fixture) {
 	m := s.machine()
 	leader := s.leader()
-	e := s.joined(m)
-	s.cut(m)
-	_, err := s.Read(kit.Within(s.T, 3*time.Second), behind(m, e)) // etcd 3.4 needs one second
-	s.unreadable(err)
-	st, err := s.Status(s.soon(), at(e))
+	e := s.joinLearner(m)
+	s.partition(m)
+	_, err := s.Read(kit.Within(s.T, 3*time.Second), machineTarget(m, e)) // etcd 3.4 needs one second
+	s.assertReadFailed(err)
+	st, err := s.Status(s.requestCtx(), listedTarget(e))
 	require.NoError(s, err)
 	assert.Equal(s, leader.ID, st.Leader, "a learner never campaigns, so it never drops its leader")
 	assert.Empty(s, st.Errors)
 	assert.True(s, st.Learner)
-	s.writes()
-	s.refuses(rpctypes.ErrMemberLearnerNotReady, s.promote(e.ID))
+	s.advanceLog()
+	s.assertRefused(rpctypes.ErrMemberLearnerNotReady, s.promote(e.ID))
 	s.repair(m)
-	s.caughtUp(m, e)
-	s.gone(m, e)
+	s.waitCaughtUp(m, e)
+	s.removeAndKill(m, e)
 }
 
-// aMemberThatNobodyCanDial shows that a member with blocked incoming connections is reported as
+// blockedIncomingConnections shows that a member with blocked incoming connections is reported as
 // disconnected, yet reads, writes and votes. Only the bytes that the leader receives show that it
 // is alive.
-func aMemberThatNobodyCanDial(s *stage) {
+func blockedIncomingConnections(s *fixture) {
 	m := s.machine()
 	leader := s.leader()
-	e := s.joined(m)
-	s.shut(m)
-	s.disconnected(leader, at(e))
-	s.caughtUp(m, e)
+	e := s.joinLearner(m)
+	s.blockIncoming(m)
+	s.waitDisconnected(leader, listedTarget(e))
+	s.waitCaughtUp(m, e)
 	require.NoError(s, s.promote(e.ID))
-	told := func() cluster.Peer {
-		metrics, err := s.Metrics(s.soon(), leader)
+	peerMetrics := func() cluster.Peer {
+		metrics, err := s.Metrics(s.requestCtx(), leader)
 		require.NoError(s, err)
 		require.Equal(s, leader.ID, metrics.ServerID)
 		return metrics.Peers[e.ID]
 	}
-	before := told()
-	s.writes() // the quorum needs the new voter
-	s.untilTrue("the leader hears it", func(context.Context) bool { return told().Received > before.Received })
-	assert.False(s, told().Active)
+	before := peerMetrics()
+	s.advanceLog() // the quorum needs the new voter
+	s.untilTrue("the leader receives data from the new voter", func(context.Context) bool { return peerMetrics().Received > before.Received })
+	assert.False(s, peerMetrics().Active)
 	_, err := s.add(s.machine().peerURL())
-	s.refuses(rpctypes.ErrUnhealthy, err, "every later change fails, which is why it is told")
+	s.assertRefused(rpctypes.ErrUnhealthy, err, "a voter that the leader cannot dial must block adds")
 	s.repair(m)
-	s.untilTrue("it is connected again", func(context.Context) bool { return told().Active })
-	s.settled()
-	s.gone(m, e)
+	s.untilTrue("the leader reports the new voter as connected", func(context.Context) bool { return peerMetrics().Active })
+	s.waitUntilAddAllowed()
+	s.removeAndKill(m, e)
 }
 
-func asManyLearnersAsAreAllowed(s *stage) {
+func learnerLimit(s *fixture) {
 	a, b := s.machine(), s.machine()
-	first := s.joined(a)
-	second := s.joined(b)
+	first := s.joinLearner(a)
+	second := s.joinLearner(b)
 	_, err := s.add(s.machine().peerURL())
-	s.refuses(rpctypes.ErrTooManyLearners, err)
+	s.assertRefused(rpctypes.ErrTooManyLearners, err)
 	assert.True(s, s.entry(a).Learner)
 	require.NoError(s, s.remove(first.ID))
 	a.kill()
 	third, err := s.add(b.peerURL() + "?again")
-	require.NoError(s, err, "URLs are compared letter by letter")
+	require.NoError(s, err, "etcd compares peer URLs as strings")
 	require.NoError(s, s.remove(third.ID))
-	s.gone(b, second)
+	s.removeAndKill(b, second)
 }
 
 // withoutTheStrictCheck shows that with --strict-reconfig-check=false, etcd accepts an add
 // immediately after a promotion.
-func withoutTheStrictCheck(s *stage) {
+func withoutTheStrictCheck(s *fixture) {
 	m := s.machine()
-	voter := s.joined(m)
+	voter := s.joinLearner(m)
 	require.NoError(s, s.promote(voter.ID))
 	learner, err := s.add(s.machine().peerURL())
 	require.NoError(s, err)
 	require.NoError(s, s.remove(learner.ID))
-	s.gone(m, voter)
+	s.removeAndKill(m, voter)
 }

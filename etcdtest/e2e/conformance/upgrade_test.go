@@ -12,57 +12,57 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// upgradedWorld creates and reads the state that remains after an upgrade from etcd 3.5.
-type upgradedWorld interface {
+// upgradedBackend creates and reads the state that remains after an upgrade from etcd 3.5.
+type upgradedBackend interface {
 	cluster.RaftReader
 	cluster.V2Reader
-	addGhost(*stage, cluster.Member)
-	enableV2(*stage) // on the first voter
+	addGhost(*fixture, cluster.Member)
+	enableV2(*fixture) // on the first voter
 }
 
-func (w *fakeWorld) addGhost(_ *stage, m cluster.Member) { w.AddGhost(m) }
+func (w *fakeBackend) addGhost(_ *fixture, m cluster.Member) { w.AddGhost(m) }
 
-func (w *fakeWorld) enableV2(*stage) { w.EnableV2(1, true) }
+func (w *fakeBackend) enableV2(*fixture) { w.EnableV2(1, true) }
 
-func (w *realWorld) addGhost(s *stage, m cluster.Member) {
+func (w *realBackend) addGhost(s *fixture, m cluster.Member) {
 	kit.RestartWithGhosts(s.T, w.c, w.release, m)
 }
 
-func (w *realWorld) enableV2(s *stage) {
+func (w *realBackend) enableV2(s *fixture) {
 	first := w.c.Servers()[0]
 	first.Stop()
 	require.NoError(s, first.StartArgs("", "--enable-v2"))
 }
 
-func raftMembersIncludeUnstartedLearner(s *stage) {
+func raftMembersIncludeUnstartedLearner(s *fixture) {
 	m := s.machine()
-	e, leader := s.learner(m), s.leader()
-	ids, err := s.RaftMembers(s.soon(), leader)
+	e, leader := s.addLearner(m), s.leader()
+	ids, err := s.RaftMembers(s.requestCtx(), leader)
 	require.NoError(s, err)
 	require.ElementsMatch(s, []cluster.ID{leader.ID, e.ID}, ids)
 	require.NoError(s, s.remove(e.ID))
 }
 
-func removingAGhost(s *stage) {
+func removingAGhost(s *fixture) {
 	ghost := cluster.Member{ID: 0xdead, Name: "ghost", Learner: true, PeerURLs: []string{s.machine().peerURL()}}
 	leader := s.leader()
 	s.addGhost(s, ghost)
 	require.Len(s, s.list(), 2)
-	ids, err := s.RaftMembers(s.soon(), leader)
+	ids, err := s.RaftMembers(s.requestCtx(), leader)
 	require.NoError(s, err)
 	require.Equal(s, s.reportedVersion().Minor() >= 7, slices.Contains(ids, ghost.ID), "the ghost is in the raft configuration")
 
 	s.until("the leader is reachable", func(ctx context.Context) error { return s.barrier(ctx, leader) })
-	err = s.Remove(s.soon(), leader, ghost.ID)
+	err = s.Remove(s.requestCtx(), leader, ghost.ID)
 	if version.Observed(version.GhostRemovalPanic, []version.Version{s.reportedVersion()}, version.Version{}) != nil {
-		require.Equal(s, 2, s.exits(s.voters()[0]))
+		require.Equal(s, 2, s.waitExit(s.voters()[0]))
 		return
 	}
 	require.NoError(s, err)
 	require.Len(s, s.list(), 1)
 }
 
-func detectingTheV2API(s *stage) {
+func detectingTheV2API(s *fixture) {
 	leader := s.leader()
 	expect := func(want bool) {
 		s.untilTrue(fmt.Sprint("ServesV2 is ", want), func(ctx context.Context) bool {

@@ -25,7 +25,7 @@ func index(t *testing.T, c *etcdtest.Cluster) uint64 {
 	require.Eventually(t, func() bool {
 		_, decided := c.Servers()[0].Metric("etcd_cluster_version")
 		return decided
-	}, time.Minute, 10*time.Millisecond, "no version of the cluster")
+	}, time.Minute, 10*time.Millisecond, "the cluster version was not decided")
 	st, err := c.Client().Status(kit.Within(t, time.Minute), c.Endpoints()[0])
 	require.NoError(t, err)
 	return st.RaftIndex
@@ -45,16 +45,16 @@ func TestOnlyBarrierWritesToRaftLog(t *testing.T) {
 			voter := kit.MemberOf(t, c, c.Servers()[0])
 			at := cluster.Target{Member: cluster.Member{ID: cluster.ID(voter.ID), ClientURLs: voter.ClientURLs}}
 			before := index(t, c)
-			var carriers []string
+			var conns []string
 			for range 3 {
 				b, err := client.Barrier(kit.Within(t, time.Minute), at)
 				require.NoError(t, err)
 				assert.Equal(t, at.ID, b.By)
 				require.Len(t, b.Members, 1)
-				carriers = append(carriers, b.Conn)
+				conns = append(conns, b.Conn)
 			}
-			assert.NotEmpty(t, carriers[0])
-			assert.Equal(t, []string{carriers[0], carriers[0], carriers[0]}, carriers)
+			assert.NotEmpty(t, conns[0])
+			assert.Equal(t, []string{conns[0], conns[0], conns[0]}, conns)
 			before += 3
 			require.Equal(t, before, index(t, c))
 
@@ -110,15 +110,15 @@ func TestBarrierWithAuthNeedsUserButNoRole(t *testing.T) {
 			require.NoError(t, err)
 			assert.Len(t, b.Members, 1)
 
-			untouched := func(cfg *member.Config) {
+			forbidStop := func(cfg *member.Config) {
 				cfg.Rejoin, cfg.DataDir = true, manifest.DataDir{Dir: s.Dir}
-				cfg.Stop = func(context.Context) error { assert.Fail(t, "stopped"); return nil }
+				cfg.Stop = func(context.Context) error { assert.Fail(t, "the stop hook was called"); return nil }
 			}
-			_, err = kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, guest, s, untouched)
+			_, err = kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, guest, s, forbidStop)
 			require.ErrorIs(t, err, cluster.ErrDenied)
 			data, err := manifest.DataDir{Dir: s.Dir}.Inspect(t.Context())
 			require.NoError(t, err)
-			assert.Equal(t, cluster.ID(id), data.MemberID, "its data is where it was")
+			assert.Equal(t, cluster.ID(id), data.MemberID, "the data directory must be unchanged")
 		})
 	}
 }
@@ -131,11 +131,11 @@ func TestOnlyRemoveSucceedsForUnknownMember(t *testing.T) {
 	client := kit.NewClient(c)
 	t.Cleanup(client.Close)
 	before := index(t, c)
-	var heard kit.Recorder
-	require.NoError(t, member.Remove(kit.Within(t, time.Minute), client, 0x4711, member.Config{Observe: heard.Observe}))
-	assert.Equal(t, before+2, index(t, c), "two barriers")
-	assert.Equal(t, 2, strings.Count(heard.Kinds(), string(member.Proving)), heard.Kinds())
-	err := member.Leave(kit.Within(t, time.Minute), client, 0x4711, member.Config{Stop: func(context.Context) error { assert.Fail(t, "stopped"); return nil }})
+	var events kit.Recorder
+	require.NoError(t, member.Remove(kit.Within(t, time.Minute), client, 0x4711, member.Config{Observe: events.Observe}))
+	assert.Equal(t, before+2, index(t, c), "Remove must commit two barriers")
+	assert.Equal(t, 2, strings.Count(events.Kinds(), string(member.Proving)), events.Kinds())
+	err := member.Leave(kit.Within(t, time.Minute), client, 0x4711, member.Config{Stop: func(context.Context) error { assert.Fail(t, "the stop hook was called"); return nil }})
 	require.ErrorIs(t, err, member.ErrNoMember)
 	_, err = learner.Promote(kit.Within(t, time.Minute), client, 0x4711, member.Config{})
 	require.ErrorIs(t, err, member.ErrNoMember)
@@ -163,5 +163,5 @@ func TestPromoteByIDIgnoresNewLearnerWithSameURLs(t *testing.T) {
 	require.True(t, started)
 	m := kit.MemberOf(t, c, s)
 	require.NotNil(t, m)
-	assert.True(t, m.IsLearner, "nobody asked for its vote")
+	assert.True(t, m.IsLearner, "the new learner was promoted instead of the requested ID")
 }

@@ -15,19 +15,19 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// unreachable returns a client that cannot reach the client URLs of member id.
-func unreachable(t *testing.T, c *etcdtest.Cluster, id cluster.ID) cluster.Client {
-	nobody := kit.DeadURL(c)
+// clientThatCannotReach returns a client that cannot reach the client URLs of member id.
+func clientThatCannotReach(t *testing.T, c *etcdtest.Cluster, id cluster.ID) cluster.Client {
+	deadURL := kit.DeadURL(c)
 	return cluster.NewClient(c.Client(), cluster.ClientConfig{Endpoints: func(m cluster.Member) []string {
 		if m.ID == id {
-			return []string{nobody}
+			return []string{deadURL}
 		}
 		return m.ClientURLs
 	}})
 }
 
-// cast returns the leader and the two followers.
-func cast(c *etcdtest.Cluster) (leader, one, other *etcdtest.Server) {
+// leaderAndFollowers returns the leader and the two followers.
+func leaderAndFollowers(c *etcdtest.Cluster) (leader, one, other *etcdtest.Server) {
 	leader = c.Leader()
 	for _, s := range c.Servers() {
 		switch {
@@ -46,7 +46,7 @@ func cast(c *etcdtest.Cluster) (leader, one, other *etcdtest.Server) {
 func TestJoinKeepsVoterWithBlockedIncomingConnections(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.7.4", "3.5.37", "3.4.13", "3.6.17"} {
-		for how, shut := range map[string]func(*etcdtest.Link){
+		for how, block := range map[string]func(*etcdtest.Link){
 			"refused": func(l *etcdtest.Link) { l.Refuse() },
 			"reset":   func(l *etcdtest.Link) { l.Cut() },
 		} {
@@ -57,14 +57,14 @@ func TestJoinKeepsVoterWithBlockedIncomingConnections(t *testing.T) {
 					kit.SkipUnlessAllVersions(t)
 				}
 				c := etcdtest.Start(t, 3, etcdtest.WithVersion(version), etcdtest.WithLinks(), kit.LongElectionTimeout)
-				leader, victim, third := cast(c)
+				leader, victim, third := leaderAndFollowers(c)
 				id := cluster.ID(victim.MemberID())
-				shut(victim.Link())
+				block(victim.Link())
 				require.Eventually(t, func() bool {
 					active, ok := leader.Metric("etcd_network_active_peers", "Remote", id.String())
 					return ok && active == 0
-				}, time.Minute, 50*time.Millisecond, "the leader still calls it connected")
-				client := unreachable(t, c, id)
+				}, time.Minute, 50*time.Millisecond, "the leader still reports the voter as connected")
+				client := clientThatCannotReach(t, c, id)
 
 				s := c.NewServer(victim.Name)
 				_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, kit.ForbidStart(t),
@@ -93,7 +93,7 @@ func TestJoinKeepsVoterWithBlockedIncomingConnections(t *testing.T) {
 func TestReplaceIfDeadKeepsBrieflySuspendedVoter(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
-	_, victim, _ := cast(c)
+	_, victim, _ := leaderAndFollowers(c)
 	victim.Pause()
 	time.AfterFunc(12*time.Second, victim.Resume)
 	_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, c.NewServer(victim.Name), kit.ForbidStart(t),

@@ -19,18 +19,18 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// impatient shortens WriteTimeout, so that the undo ends sooner.
-func impatient(cfg *member.Config) { cfg.WriteTimeout = 2 * time.Second }
+// shortWriteTimeout shortens WriteTimeout, so that the undo ends sooner.
+func shortWriteTimeout(cfg *member.Config) { cfg.WriteTimeout = 2 * time.Second }
 
-// throughALink returns a client that reaches one voter through a link. It calls atTheAdd just
+// clientThroughLink returns a client that reaches one voter through a link. It calls beforeAdd just
 // before it sends MemberAdd.
-func throughALink(t *testing.T, c *etcdtest.Cluster, atTheAdd func(*etcdtest.Link)) *cluster.EtcdClient {
+func clientThroughLink(t *testing.T, c *etcdtest.Cluster, beforeAdd func(*etcdtest.Link)) *cluster.EtcdClient {
 	t.Helper()
 	link := etcdtest.NewLink(t, strings.TrimPrefix(c.Servers()[0].ClientURL, "http://"))
 	t.Cleanup(link.Heal)
 	url := "http://" + link.Addr()
 	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: []string{url},
-		DialOptions: []grpc.DialOption{kit.BeforeFirstCall("MemberAdd", func() { atTheAdd(link) })}}), cluster.ClientConfig{
+		DialOptions: []grpc.DialOption{kit.BeforeFirstCall("MemberAdd", func() { beforeAdd(link) })}}), cluster.ClientConfig{
 		EndpointTimeout: 500 * time.Millisecond,
 		Endpoints:       func(cluster.Member) []string { return []string{url} }})
 	t.Cleanup(client.Close)
@@ -45,9 +45,9 @@ func TestCancelledAddIsUndecidedUnlessItsConnectionRecovers(t *testing.T) {
 		then      func(*etcdtest.Link) // runs during the undo
 		undecided bool
 	}{
-		"released while it is undone": {func(l *etcdtest.Link) { time.AfterFunc(time.Second, l.Heal) }, false},
-		"never released meanwhile":    {func(*etcdtest.Link) {}, true},
-		"its connection is lost":      {func(l *etcdtest.Link) { l.Cut(); time.AfterFunc(500*time.Millisecond, l.Heal) }, true},
+		"connection recovers during the undo":    {func(l *etcdtest.Link) { time.AfterFunc(time.Second, l.Heal) }, false},
+		"connection hangs during the whole undo": {func(*etcdtest.Link) {}, true},
+		"connection is reset":                    {func(l *etcdtest.Link) { l.Cut(); time.AfterFunc(500*time.Millisecond, l.Heal) }, true},
 	} {
 		for _, release := range kit.ReleasesToTest(t) {
 			t.Run(name+"/"+release, func(t *testing.T) {
@@ -60,21 +60,21 @@ func TestCancelledAddIsUndecidedUnlessItsConnectionRecovers(t *testing.T) {
 				s := c.NewServer("second")
 				ctx, cancel := context.WithCancel(kit.Within(t, time.Minute))
 				var link *etcdtest.Link
-				client := throughALink(t, c, func(l *etcdtest.Link) {
+				client := clientThroughLink(t, c, func(l *etcdtest.Link) {
 					link = l
 					link.Freeze()
 					time.AfterFunc(300*time.Millisecond, func() { cancel(); tc.then(link) })
 				})
-				var heard kit.Recorder
-				_, err := kit.JoinWith(t, ctx, kit.AsLearner, client, s, impatient, func(cfg *member.Config) {
-					cfg.Observe = heard.Observe
+				var events kit.Recorder
+				_, err := kit.JoinWith(t, ctx, kit.AsLearner, client, s, shortWriteTimeout, func(cfg *member.Config) {
+					cfg.Observe = events.Observe
 					if !tc.undecided {
 						cfg.WriteTimeout = 0 // the default is long enough to learn the result
 					}
 				})
 				t.Logf("%v", err)
 				require.ErrorIs(t, err, context.Canceled)
-				assert.Equal(t, tc.undecided, strings.Contains(heard.Kinds(), string(member.Undecided)))
+				assert.Equal(t, tc.undecided, strings.Contains(events.Kinds(), string(member.Undecided)))
 				if tc.undecided {
 					require.ErrorIs(t, err, member.ErrUndecided)
 					assert.Equal(t, "Undecided", string(member.ReasonOf(err)))
@@ -84,10 +84,10 @@ func TestCancelledAddIsUndecidedUnlessItsConnectionRecovers(t *testing.T) {
 				link.Heal()
 				time.Sleep(2 * time.Second) // gives a late add time to appear
 				if !tc.undecided {
-					assert.Nil(t, kit.MemberOf(t, c, s), "an orphan that no error tells of")
+					assert.Nil(t, kit.MemberOf(t, c, s), "the member entry remains, but the error does not report it")
 				}
 				r, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
-				require.NoError(t, err, "to join again is always right")
+				require.NoError(t, err, "a second join must succeed")
 				assert.Equal(t, 2, r.Voters)
 				voters, learners := kit.CountRoles(t, c)
 				assert.Equal(t, 2, voters)
@@ -97,8 +97,8 @@ func TestCancelledAddIsUndecidedUnlessItsConnectionRecovers(t *testing.T) {
 	}
 }
 
-// settle waits until etcd accepts adds: the voters must have been connected for five seconds.
-func settle(t *testing.T, c *etcdtest.Cluster) {
+// waitUntilAddAllowed waits until etcd accepts adds: the voters must have been connected for five seconds.
+func waitUntilAddAllowed(t *testing.T, c *etcdtest.Cluster) {
 	t.Helper()
 	id := c.AddLearner(c.NewServer("settles"))
 	require.NoError(t, member.Remove(kit.Within(t, time.Minute), kit.NewClient(c), cluster.ID(id), member.Config{}))
@@ -109,22 +109,22 @@ func settle(t *testing.T, c *etcdtest.Cluster) {
 func assertRemovedOrReported(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, err error) {
 	t.Helper()
 	m := kit.MemberOf(t, c, s)
-	t.Logf("left: %v; told: %v", m, err)
+	t.Logf("remaining entry: %v; error: %v", m, err)
 	if m != nil {
 		var join *member.JoinError
 		require.ErrorAs(t, err, &join)
 		if join.Undone == "" { // otherwise Undone explains the remaining entry
-			require.ErrorIs(t, err, member.ErrUndecided, "an orphan that no error tells of")
+			require.ErrorIs(t, err, member.ErrUndecided, "the member entry remains, but the error does not report it")
 		}
 		require.NoError(t, member.Remove(kit.Within(t, time.Minute), kit.NewClient(c), cluster.ID(m.ID), member.Config{}))
 		assert.Nil(t, kit.MemberOf(t, c, s))
 	}
 }
 
-// acting returns a client that calls atTheAdd just before it sends MemberAdd.
-func acting(t *testing.T, c *etcdtest.Cluster, atTheAdd func()) *cluster.EtcdClient {
+// clientWithAddHook returns a client that calls beforeAdd just before it sends MemberAdd.
+func clientWithAddHook(t *testing.T, c *etcdtest.Cluster, beforeAdd func()) *cluster.EtcdClient {
 	t.Helper()
-	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints(), DialOptions: []grpc.DialOption{kit.BeforeFirstCall("MemberAdd", atTheAdd)}}), cluster.ClientConfig{})
+	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints(), DialOptions: []grpc.DialOption{kit.BeforeFirstCall("MemberAdd", beforeAdd)}}), cluster.ClientConfig{})
 	t.Cleanup(client.Close)
 	return client
 }
@@ -138,13 +138,13 @@ func TestCancelledAddAtFrozenLeaderIsUndoneOrReported(t *testing.T) {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(release))
-			settle(t, c)
+			waitUntilAddAllowed(t, c)
 			s, leader := c.NewServer("fourth"), c.Leader()
 			ctx, cancel := context.WithCancel(kit.Within(t, time.Minute))
-			_, err := kit.JoinWith(t, ctx, kit.AsLearner, acting(t, c, func() {
+			_, err := kit.JoinWith(t, ctx, kit.AsLearner, clientWithAddHook(t, c, func() {
 				leader.Pause()
 				time.AfterFunc(300*time.Millisecond, cancel)
-			}), s, impatient)
+			}), s, shortWriteTimeout)
 			require.Error(t, err)
 			leader.Resume()
 			require.Eventually(t, func() bool { return kit.PutOne(kit.Within(t, 2*time.Second), c) == nil }, time.Minute, 100*time.Millisecond)
@@ -160,12 +160,12 @@ func TestCancelledAddBehindBacklogIsUndoneOrReported(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks(), etcdtest.WithArgs("--heartbeat-interval=100", "--election-timeout=5000"))
-	settle(t, c)
+	waitUntilAddAllowed(t, c)
 	s, leader := c.NewServer("fourth"), c.Leader()
 	cli := c.ClientFor(leader)
 	var puts sync.WaitGroup
 	ctx, cancel := context.WithCancel(kit.Within(t, time.Minute))
-	_, err := kit.JoinWith(t, ctx, kit.AsLearner, acting(t, c, func() {
+	_, err := kit.JoinWith(t, ctx, kit.AsLearner, clientWithAddHook(t, c, func() {
 		leader.Link().Throttle(512 << 10)
 		for i := range 12 {
 			puts.Go(func() {
@@ -179,6 +179,6 @@ func TestCancelledAddBehindBacklogIsUndoneOrReported(t *testing.T) {
 	puts.Wait()
 	leader.Link().Heal()
 	require.Eventually(t, func() bool { return kit.PutOne(kit.Within(t, 2*time.Second), c) == nil }, time.Minute, 100*time.Millisecond,
-		"a write goes through the log behind all of it")
+		"no write succeeded after the backlog")
 	assertRemovedOrReported(t, c, s, err)
 }

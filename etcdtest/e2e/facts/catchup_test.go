@@ -14,9 +14,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// calm is the write stall allowed during a join, in addition to three times the stall without a
+// allowedStall is the write stall allowed during a join, in addition to three times the stall without a
 // join. With a million keys, a promotion as early as etcd allows stalled writes for 3 to 6 seconds.
-const calm = time.Second
+const allowedStall = time.Second
 
 // A learner receives small keys long before it applies them. etcd's own check counts only what was
 // received.
@@ -34,17 +34,17 @@ func TestJoinWithMillionKeysDoesNotStallWrites(t *testing.T) {
 		c.PutSmall(1_000_000)
 		return c
 	}
-	t.Run("promoted through the gate", func(t *testing.T) {
+	t.Run("promoted by Join", func(t *testing.T) {
 		c := loaded(t)
-		alone := kit.CheckWrites(t, during(c, func() {})).LongestStall
-		gated := kit.CheckWrites(t, during(c, func() {
+		baseline := kit.CheckWrites(t, during(c, func() {})).LongestStall
+		duringJoin := kit.CheckWrites(t, during(c, func() {
 			_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, c.NewServer("second"))
 			require.NoError(t, err)
 		})).LongestStall
-		t.Logf("longest write stall: %s with nobody joining, %s with the gate", alone, gated)
-		assert.Less(t, gated, calm+3*alone, "the gate spares the clients too little")
+		t.Logf("longest write stall: %s without a join, %s during the join", baseline, duringJoin)
+		assert.Less(t, duringJoin, allowedStall+3*baseline, "the join stalled writes for too long")
 	})
-	t.Run("for contrast, at the first moment the server allows", func(t *testing.T) {
+	t.Run("for comparison, promoted as early as etcd allows", func(t *testing.T) {
 		c := loaded(t)
 		w := during(c, func() {
 			s := c.NewServer("second")
@@ -86,7 +86,7 @@ func TestSnapshotJoinerIsPromotedBeforeItServes(t *testing.T) {
 			t.Logf("promoted %s after its start, serving %s after", r.Promoted.Sub(r.Started), r.Serving.Sub(r.Started))
 			assert.False(t, r.Serving.Before(r.Promoted))
 			assert.False(t, kit.MemberOf(t, c, s).IsLearner)
-			require.NoError(t, s.WaitServing(kit.Within(t, time.Minute)), "it was reported as serving")
+			require.NoError(t, s.WaitServing(kit.Within(t, time.Minute)), "Join reported the member as serving")
 		})
 	}
 }
@@ -136,8 +136,8 @@ func TestJoinWaitsForSlowSnapshotBeforePromotion(t *testing.T) {
 		}
 	})
 	require.NoError(t, err)
-	assert.True(t, named, "its name was never seen in the list before its data")
-	assert.Greater(t, r.Promoted.Sub(r.Started), 7*time.Second, "8 MiB at 1 MiB/s: it cannot have been caught up")
+	assert.True(t, named, "the learner must be listed as started before it has caught up")
+	assert.Greater(t, r.Promoted.Sub(r.Started), 7*time.Second, "promoted before 8 MiB could be transferred at 1 MiB/s")
 }
 
 func TestFrozenSnapshotReturnsStallErrorWithProgress(t *testing.T) {
@@ -159,7 +159,7 @@ func TestFrozenSnapshotReturnsStallErrorWithProgress(t *testing.T) {
 	require.ErrorAs(t, err, &stall)
 	assert.NotZero(t, stall.Progress.LeaderIndex)
 	assert.GreaterOrEqual(t, stall.Progress.Still, 6*time.Second)
-	assert.Nil(t, kit.MemberOf(t, c, s), "it was not undone")
+	assert.Nil(t, kit.MemberOf(t, c, s), "the learner was not removed")
 	kit.RequireWritable(t, c)
 }
 

@@ -28,7 +28,7 @@ func TestJoinHintsAtFullDiskIfSnapshotsFail(t *testing.T) {
 			// etcd preallocates two WAL files of 64 MiB. With less space, it may exit before it
 			// listens.
 			if err := syscall.Mount("tmpfs", s.Dir, "tmpfs", 0, "size=160m"); err != nil {
-				t.Skipf("a small disk takes the right to mount one: %v", err)
+				t.Skipf("cannot mount a small file system: %v", err)
 			}
 			t.Cleanup(func() {
 				s.Kill()

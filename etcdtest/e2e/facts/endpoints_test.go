@@ -16,19 +16,19 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// through is the library's client with these endpoints, in this order.
-func through(t *testing.T, urls ...string) *cluster.EtcdClient {
+// clientFor returns a library client with these endpoints, in this order.
+func clientFor(t *testing.T, urls ...string) *cluster.EtcdClient {
 	t.Helper()
 	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: urls}), cluster.ClientConfig{})
 	t.Cleanup(client.Close)
 	return client
 }
 
-// refusedWhole checks that every operation is refused and that the errors name all urls.
-func refusedWhole(t *testing.T, client cluster.Client, why error, id cluster.ID, urls ...string) {
+// assertAllOperationsRefused checks that every operation is refused and that the errors name all urls.
+func assertAllOperationsRefused(t *testing.T, client cluster.Client, wantErr error, id cluster.ID, urls ...string) {
 	t.Helper()
 	stopped := false
-	config := member.Config{Start: func(context.Context, member.StartSpec) error { t.Error("started"); return nil },
+	config := member.Config{Start: func(context.Context, member.StartSpec) error { t.Error("the start hook was called"); return nil },
 		Stop: func(context.Context) error { stopped = true; return nil }}
 	j, err := learner.NewJoiner(client, "new", config)
 	require.NoError(t, err)
@@ -40,7 +40,7 @@ func refusedWhole(t *testing.T, client cluster.Client, why error, id cluster.ID,
 		"plan": plan, "join": join, "step": step,
 		"abort": j.Abort(ctx, "http://127.0.0.1:1"), "leave": member.Leave(ctx, client, id, config),
 	} {
-		require.ErrorIs(t, err, why, verb)
+		require.ErrorIs(t, err, wantErr, verb)
 		for _, url := range urls {
 			assert.ErrorContains(t, err, url, verb)
 		}
@@ -61,18 +61,20 @@ func TestOperationsRefuseEndpointsOfTwoClusters(t *testing.T) {
 	require.NoError(t, split.WaitServing(kit.Within(t, time.Minute)))
 	before := kit.MemberStrings(t, c.ClientFor(one, two))
 	for name, urls := range map[string][]string{
-		"the split one first": {split.ClientURL, one.ClientURL, two.ClientURL},
-		"the split one last":  {one.ClientURL, two.ClientURL, split.ClientURL},
-		"one of each":         {two.ClientURL, split.ClientURL},
+		"other cluster is the first endpoint": {split.ClientURL, one.ClientURL, two.ClientURL},
+		"other cluster is the last endpoint":  {one.ClientURL, two.ClientURL, split.ClientURL},
+		"one endpoint per cluster":            {two.ClientURL, split.ClientURL},
 	} {
-		t.Run(name, func(t *testing.T) { refusedWhole(t, through(t, urls...), cluster.ErrWrongCluster, id, urls...) })
+		t.Run(name, func(t *testing.T) {
+			assertAllOperationsRefused(t, clientFor(t, urls...), cluster.ErrWrongCluster, id, urls...)
+		})
 	}
-	t.Run("another is meant", func(t *testing.T) {
-		list, err := through(t, one.ClientURL).List(kit.Within(t, time.Minute), cluster.Target{})
+	t.Run("ClusterID differs from the endpoint", func(t *testing.T) {
+		list, err := clientFor(t, one.ClientURL).List(kit.Within(t, time.Minute), cluster.Target{})
 		require.NoError(t, err)
 		client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: []string{split.ClientURL}}), cluster.ClientConfig{ClusterID: list.ClusterID})
 		t.Cleanup(client.Close)
-		refusedWhole(t, client, cluster.ErrWrongCluster, id)
+		assertAllOperationsRefused(t, client, cluster.ErrWrongCluster, id)
 	})
 	assert.Equal(t, before, kit.MemberStrings(t, c.ClientFor(one, two)))
 }
@@ -91,7 +93,7 @@ func TestOperationsRefuseClusterSplitByForceNewCluster(t *testing.T) {
 	require.NoError(t, one.StartArgs("", "--force-new-cluster"))
 	require.NoError(t, one.WaitServing(kit.Within(t, time.Minute)))
 	one.Stop()
-	one.Link().CutRaft() // the others do not learn of it
+	one.Link().CutRaft() // hides the reset from the other voters
 	for _, s := range []*etcdtest.Server{one, two, three} {
 		require.NoError(t, s.Start(""))
 	}
@@ -99,20 +101,20 @@ func TestOperationsRefuseClusterSplitByForceNewCluster(t *testing.T) {
 	require.NoError(t, two.WaitServing(kit.Within(t, time.Minute)))
 	t.Run("refused", func(t *testing.T) {
 		for name, urls := range map[string][]string{
-			"one first": {one.ClientURL, two.ClientURL, three.ClientURL},
-			"one last":  {two.ClientURL, one.ClientURL},
+			"reset member is the first endpoint": {one.ClientURL, two.ClientURL, three.ClientURL},
+			"reset member is the last endpoint":  {two.ClientURL, one.ClientURL},
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
-				refusedWhole(t, through(t, urls...), cluster.ErrDiverged, id, urls...)
+				assertAllOperationsRefused(t, clientFor(t, urls...), cluster.ErrDiverged, id, urls...)
 			})
 		}
 		// If the reset member is missing from the endpoints, it is detected because it reports
 		// itself as the leader.
-		for name, url := range map[string]string{"itself": one.PeerURL, "another": "http://127.0.0.1:1"} {
-			t.Run("none of them, joins "+name, func(t *testing.T) {
+		for name, url := range map[string]string{"its peer URL": one.PeerURL, "a new peer URL": "http://127.0.0.1:1"} {
+			t.Run("reset member is not an endpoint, join with "+name, func(t *testing.T) {
 				t.Parallel()
-				j, err := learner.NewJoiner(through(t, two.ClientURL, three.ClientURL), one.Name, member.Config{})
+				j, err := learner.NewJoiner(clientFor(t, two.ClientURL, three.ClientURL), one.Name, member.Config{})
 				require.NoError(t, err)
 				_, err = j.Join(kit.Within(t, time.Minute), url)
 				kit.RequireUnchangedError(t, err, cluster.ErrDiverged)
@@ -132,7 +134,7 @@ func TestLearnerEndpointIsSkippedAndReported(t *testing.T) {
 	id := c.AddLearner(s)
 	require.NoError(t, s.Start(c.InitialCluster(s)))
 	require.NoError(t, s.WaitServing(kit.Within(t, time.Minute)))
-	client := through(t, s.ClientURL, c.Endpoints()[0])
+	client := clientFor(t, s.ClientURL, c.Endpoints()[0])
 	p := planFor(t, client, "http://127.0.0.1:1")
 	assert.Len(t, p.Snapshot.Members, 2)
 	require.Len(t, p.Snapshot.Unused, 1)

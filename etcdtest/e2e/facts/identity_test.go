@@ -22,7 +22,7 @@ import (
 // lose its quorum.
 func TestDeadLearnerIsNotPromotedIfAnotherServerHasItsURL(t *testing.T) {
 	t.Parallel()
-	says := func(status int, header ...string) func(*testing.T, *etcdtest.Cluster, *etcdtest.Link) {
+	respondWith := func(status int, header ...string) func(*testing.T, *etcdtest.Cluster, *etcdtest.Link) {
 		return func(_ *testing.T, _ *etcdtest.Cluster, l *etcdtest.Link) {
 			a := etcdtest.Answer{Status: status, Header: http.Header{}}
 			for i := 0; i < len(header); i += 2 {
@@ -32,9 +32,9 @@ func TestDeadLearnerIsNotPromotedIfAnotherServerHasItsURL(t *testing.T) {
 		}
 	}
 	for name, tc := range map[string]struct {
-		version string
-		stand   func(*testing.T, *etcdtest.Cluster, *etcdtest.Link)
-		why     error
+		version     string
+		takeOverURL func(*testing.T, *etcdtest.Cluster, *etcdtest.Link)
+		wantErr     error
 	}{
 		"the voter, 3.7": {"3.7.4", func(_ *testing.T, c *etcdtest.Cluster, l *etcdtest.Link) { l.LeadTo(c.Servers()[0].PeerURL) }, cluster.ErrWrongServer},
 		"the voter, 3.5": {"3.5.37", func(_ *testing.T, c *etcdtest.Cluster, l *etcdtest.Link) { l.LeadTo(c.Servers()[0].PeerURL) }, cluster.ErrWrongServer},
@@ -43,11 +43,11 @@ func TestDeadLearnerIsNotPromotedIfAnotherServerHasItsURL(t *testing.T) {
 		"another cluster's member": {"3.7.4", func(t *testing.T, _ *etcdtest.Cluster, l *etcdtest.Link) {
 			l.LeadTo(etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4")).Servers()[0].PeerURL)
 		}, cluster.ErrWrongCluster},
-		"a web server that says 200":         {"3.7.4", says(200), cluster.ErrWrongServer},
-		"a web server that says 404":         {"3.7.4", says(404), cluster.ErrWrongServer},
-		"a web server with etcd's version":   {"3.7.4", says(200, "X-Server-Version", "3.7.4"), member.ErrNotLive},
-		"a balancer that has nobody behind":  {"3.7.4", says(503), cluster.ErrWrongServer},
-		"something that does not speak HTTP": {"3.7.4", func(_ *testing.T, _ *etcdtest.Cluster, l *etcdtest.Link) { l.Speak("SSH-2.0-OpenSSH_9.6\r\n") }, member.ErrNotLive},
+		"a web server that returns 200":    {"3.7.4", respondWith(200), cluster.ErrWrongServer},
+		"a web server that returns 404":    {"3.7.4", respondWith(404), cluster.ErrWrongServer},
+		"a web server with etcd's version": {"3.7.4", respondWith(200, "X-Server-Version", "3.7.4"), member.ErrNotLive},
+		"a load balancer without backends": {"3.7.4", respondWith(503), cluster.ErrWrongServer},
+		"an SSH server":                    {"3.7.4", func(_ *testing.T, _ *etcdtest.Cluster, l *etcdtest.Link) { l.Speak("SSH-2.0-OpenSSH_9.6\r\n") }, member.ErrNotLive},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -59,10 +59,10 @@ func TestDeadLearnerIsNotPromotedIfAnotherServerHasItsURL(t *testing.T) {
 			s := c.NewServer("dead")
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, whenInSync(t, c, s, func() {
 				s.Kill()
-				tc.stand(t, c, s.Link())
+				tc.takeOverURL(t, c, s.Link())
 			}), func(c *member.Config) { c.StallTimeout, c.OnFailure = 4*time.Second, member.Keep })
-			require.ErrorIs(t, err, tc.why)
-			assert.True(t, kit.MemberOf(t, c, s).IsLearner, "it got a vote")
+			require.ErrorIs(t, err, tc.wantErr)
+			assert.True(t, kit.MemberOf(t, c, s).IsLearner, "the dead learner was promoted")
 			kit.RequireWritable(t, c)
 		})
 	}
@@ -97,52 +97,52 @@ func assertIdentifiesItself(t *testing.T, version string, options ...etcdtest.Op
 	require.NoError(t, err)
 	id := cluster.ID(c.AddLearner(s))
 	require.NoError(t, s.Start(c.InitialCluster(s)))
-	ask := func(url string, m cluster.ID) cluster.Identity {
-		soon, cancel := context.WithTimeout(ctx, time.Minute)
+	identify := func(url string, m cluster.ID) cluster.Identity {
+		requestCtx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
-		who, err := client.Who(soon, url, list.ClusterID, m)
+		response, err := client.Who(requestCtx, url, list.ClusterID, m)
 		if err != nil {
-			t.Logf("%s does not say who it is: %v", url, err)
-			return "nobody"
+			t.Logf("identity check of %s failed: %v", url, err)
+			return "no response"
 		}
-		return who.Identity
+		return response.Identity
 	}
-	told := map[cluster.Identity]int{}
+	identities := map[cluster.Identity]int{}
 	for caught := false; !caught; {
 		_, err := client.Read(ctx, cluster.Target{ClusterID: list.ClusterID, Member: cluster.Member{ID: id, PeerURLs: []string{s.PeerURL}, ClientURLs: []string{s.ClientURL}}, MetricsURL: s.MetricsURL})
 		caught = err == nil
-		told[ask(s.PeerURL, id)]++
+		identities[identify(s.PeerURL, id)]++
 	}
-	t.Logf("while it caught up it was called %v", told)
-	assert.NotContains(t, told, cluster.AnotherMember)
-	assert.NotContains(t, told, cluster.AnotherCluster)
+	t.Logf("identities reported during the catch-up: %v", identities)
+	assert.NotContains(t, identities, cluster.AnotherMember)
+	assert.NotContains(t, identities, cluster.AnotherCluster)
 
 	// Retry: etcd allows five seconds for a request on a peer port, and a busy machine may need
 	// more.
-	answer := func(url string, m cluster.ID) cluster.Identity {
-		is := ask(url, m)
-		for is == "nobody" && ctx.Err() == nil {
-			is = ask(url, m)
+	identifyWithRetry := func(url string, m cluster.ID) cluster.Identity {
+		identity := identify(url, m)
+		for identity == "no response" && ctx.Err() == nil {
+			identity = identify(url, m)
 		}
-		return is
+		return identity
 	}
-	assert.Equal(t, cluster.TheMember, answer(s.PeerURL, id))
-	assert.Equal(t, cluster.TheMember, answer(voter.PeerURL, list.By))
-	assert.Equal(t, cluster.AnotherMember, answer(s.PeerURL, list.By))
-	assert.Equal(t, cluster.AnotherMember, answer(voter.PeerURL, id))
-	assert.Equal(t, cluster.TheMember, answer(s.MetricsURL, id), "by its metrics")
-	assert.Equal(t, cluster.AnotherMember, answer(voter.MetricsURL, id))
-	assert.Equal(t, cluster.TheMember, answer(voter.ClientURL, list.By), "by the metrics of its client port")
-	assert.Equal(t, cluster.IdentityUnknown, answer(voter.PeerURL, 0xabcdef), "an ID that nobody has")
+	assert.Equal(t, cluster.TheMember, identifyWithRetry(s.PeerURL, id))
+	assert.Equal(t, cluster.TheMember, identifyWithRetry(voter.PeerURL, list.By))
+	assert.Equal(t, cluster.AnotherMember, identifyWithRetry(s.PeerURL, list.By))
+	assert.Equal(t, cluster.AnotherMember, identifyWithRetry(voter.PeerURL, id))
+	assert.Equal(t, cluster.TheMember, identifyWithRetry(s.MetricsURL, id), "identity from the metrics URL")
+	assert.Equal(t, cluster.AnotherMember, identifyWithRetry(voter.MetricsURL, id))
+	assert.Equal(t, cluster.TheMember, identifyWithRetry(voter.ClientURL, list.By), "identity from the metrics on the client port")
+	assert.Equal(t, cluster.IdentityUnknown, identifyWithRetry(voter.PeerURL, 0xabcdef), "unknown member ID")
 
 	s.Link().Cut(etcdtest.OnlyFrom(voter))
 	voter.Link().Cut(etcdtest.OnlyFrom(s))
 	c.PutIndex(index + 100)
-	assert.Equal(t, cluster.TheMember, answer(s.PeerURL, id), "it is behind")
+	assert.Equal(t, cluster.TheMember, identifyWithRetry(s.PeerURL, id), "identity of a lagging learner")
 	_, err = c.Client().MemberRemove(ctx, uint64(id))
 	require.NoError(t, err)
-	assert.Equal(t, cluster.WasRemoved, answer(voter.PeerURL, id))
-	assert.Equal(t, cluster.TheMember, answer(s.PeerURL, id), "it does not know yet that it was removed")
+	assert.Equal(t, cluster.WasRemoved, identifyWithRetry(voter.PeerURL, id))
+	assert.Equal(t, cluster.TheMember, identifyWithRetry(s.PeerURL, id), "identity of a learner that has not applied its removal")
 }
 
 // The leader's first two client URLs hang. The promotion must reuse the open connection, and the
@@ -163,5 +163,5 @@ func TestHangingLeaderURLsDoNotDelayPromotion(t *testing.T) {
 	require.NoError(t, err)
 	took := r.Promoted.Sub(r.Added)
 	t.Logf("added to promoted: %s", took)
-	assert.Less(t, took, timeout, "the dead URLs were tried in turn")
+	assert.Less(t, took, timeout, "the promotion waited for the hanging URLs")
 }

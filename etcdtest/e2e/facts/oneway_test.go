@@ -27,7 +27,7 @@ func expectOneWay(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, change 
 	assert.NotEqual(t, cluster.WayProven, r.WayBack)
 	if err != nil {
 		require.ErrorIs(t, err, member.ErrOneWay)
-		assert.NotContains(t, err.Error(), "no contact with the leader", "it is the leader that has none with it")
+		assert.NotContains(t, err.Error(), "no contact with the leader", "the error names the wrong direction: the leader cannot dial the joiner")
 		assert.ErrorContains(t, err, s.PeerURL)
 	}
 	kit.RequireWritable(t, c)
@@ -54,7 +54,7 @@ func TestJoinReportsThatVotersCannotDialJoiner(t *testing.T) {
 			c.PutIndex(index)
 			s := c.NewServer("second")
 			s.Link().CutRaft()
-			require.Error(t, expectOneWay(t, c, s), "no snapshot can be sent to it")
+			require.Error(t, expectOneWay(t, c, s), "the join must fail, because the leader cannot send the snapshot")
 			assert.True(t, kit.MemberOf(t, c, s).IsLearner)
 		})
 	}

@@ -22,8 +22,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// web answers everything with one status, and some headers.
-func web(t *testing.T, status int, header ...string) string {
+// webServer returns the URL of a server that always responds with this status and these headers.
+func webServer(t *testing.T, status int, header ...string) string {
 	t.Helper()
 	answer := etcdtest.Answer{Status: status, Header: http.Header{}}
 	for i := 0; i < len(header); i += 2 {
@@ -34,8 +34,8 @@ func web(t *testing.T, status int, header ...string) string {
 	return at.URL()
 }
 
-// asksForCertificates starts a server that requires a client certificate and returns its URL.
-func asksForCertificates(t *testing.T) string {
+// mutualTLSServer starts a server that requires a client certificate and returns its URL.
+func mutualTLSServer(t *testing.T) string {
 	t.Helper()
 	s := httptest.NewUnstartedServer(http.NotFoundHandler())
 	s.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MinVersion: tls.VersionTLS13}
@@ -54,16 +54,16 @@ func planFor(t *testing.T, client cluster.Client, url string) member.Plan {
 	return p
 }
 
-// behind is a peer URL that leads to another server's port.
-func behind(t *testing.T, url string) string {
+// proxyTo returns a new URL that forwards connections to url.
+func proxyTo(t *testing.T, url string) string {
 	return etcdtest.NewLink(t, url).URL()
 }
 
-// fork is a copy of a server's data, forced to be a cluster of its own on other ports.
-func fork(t *testing.T, c *etcdtest.Cluster, of *etcdtest.Server) string {
+// forkCluster starts a new cluster from a copy of a server's data and returns its peer URL.
+func forkCluster(t *testing.T, c *etcdtest.Cluster, source *etcdtest.Server) string {
 	t.Helper()
-	s := c.NewServer(of.Name + "-fork")
-	s.CopyData(of)
+	s := c.NewServer(source.Name + "-fork")
+	s.CopyData(source)
 	require.NoError(t, s.StartArgs(s.Name+"="+s.PeerURL, "--force-new-cluster"))
 	require.NoError(t, s.WaitServing(kit.Within(t, time.Minute)))
 	return s.PeerURL
@@ -75,21 +75,21 @@ func TestAddIsRefusedIfPeerURLIsInUse(t *testing.T) {
 	foreign := etcdtest.Start(t, 1)
 	before := kit.MemberStrings(t, c.Client())
 	voter := c.Servers()[1]
-	config := cluster.ClientConfig{EndpointTimeout: 20 * time.Second, PeerTLS: &tls.Config{InsecureSkipVerify: true}} //nolint:gosec // strangers have certificates of their own
+	config := cluster.ClientConfig{EndpointTimeout: 20 * time.Second, PeerTLS: &tls.Config{InsecureSkipVerify: true}} //nolint:gosec // the test servers have self-signed certificates
 	client := cluster.NewClient(c.Client(), config)
 	t.Cleanup(client.Close)
 	for name, url := range map[string]string{
-		"200": web(t, 200), "204": web(t, 204), "301": web(t, 301, "Location", voter.PeerURL), "401": web(t, 401), "403": web(t, 403),
-		"404": web(t, 404), "410": web(t, 410), "412": web(t, 412), "500": web(t, 500),
-		"410 that calls itself etcd":  web(t, 410, "X-Server-Version", "3.7.4"),
-		"503 that calls itself etcd":  web(t, 503, "X-Server-Version", "3.7.4"),
-		"a version that is none":      web(t, 200, "X-Server-Version", "banana"),
-		"502 that knows a cluster":    web(t, 502, "X-Etcd-Cluster-ID", "cdf818194e3a8c32"),
-		"a certificate is asked for":  asksForCertificates(t),
-		"another member's peer port":  behind(t, voter.PeerURL),
-		"another member's client":     behind(t, voter.ClientURL),
-		"a server of another cluster": foreign.Servers()[0].PeerURL,
-		"a fork of our own data":      fork(t, c, voter),
+		"200": webServer(t, 200), "204": webServer(t, 204), "301": webServer(t, 301, "Location", voter.PeerURL), "401": webServer(t, 401), "403": webServer(t, 403),
+		"404": webServer(t, 404), "410": webServer(t, 410), "412": webServer(t, 412), "500": webServer(t, 500),
+		"410 with etcd's version header":                  webServer(t, 410, "X-Server-Version", "3.7.4"),
+		"503 with etcd's version header":                  webServer(t, 503, "X-Server-Version", "3.7.4"),
+		"200 with an invalid version header":              webServer(t, 200, "X-Server-Version", "banana"),
+		"502 with a cluster ID header":                    webServer(t, 502, "X-Etcd-Cluster-ID", "cdf818194e3a8c32"),
+		"a server that requires a client certificate":     mutualTLSServer(t),
+		"another member's peer port":                      proxyTo(t, voter.PeerURL),
+		"another member's client port":                    proxyTo(t, voter.ClientURL),
+		"a server of another cluster":                     foreign.Servers()[0].PeerURL,
+		"a cluster started from a copy of a voter's data": forkCluster(t, c, voter),
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := planFor(t, client, url)
@@ -98,19 +98,19 @@ func TestAddIsRefusedIfPeerURLIsInUse(t *testing.T) {
 		})
 	}
 	for name, url := range map[string]string{
-		"502": web(t, 502), "503": web(t, 503), "504": web(t, 504),
-		"nobody": c.NewServer("nobody").PeerURL,
+		"502": webServer(t, 502), "503": webServer(t, 503), "504": webServer(t, 504),
+		"closed port": c.NewServer("unstarted").PeerURL,
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := planFor(t, client, url)
 			assert.Equal(t, member.DoAddLearner, p.Do, "%v", p)
 		})
 	}
-	forbidden := web(t, 403)
-	for way, by := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
-		t.Run("a join the "+way+"'s way", func(t *testing.T) {
+	forbidden := webServer(t, 403)
+	for method, newJoiner := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
+		t.Run("join as a "+method, func(t *testing.T) {
 			kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, c.Client()) }, member.ErrURLInUse, func(ctx context.Context) error {
-				j, err := by(kit.NewClient(c), "new", member.Config{})
+				j, err := newJoiner(kit.NewClient(c), "new", member.Config{})
 				require.NoError(t, err)
 				_, err = j.Join(ctx, forbidden)
 				return err
@@ -119,7 +119,7 @@ func TestAddIsRefusedIfPeerURLIsInUse(t *testing.T) {
 	}
 	assert.Equal(t, before, kit.MemberStrings(t, c.Client()))
 	for _, s := range c.Servers() {
-		assert.True(t, s.Running(), "%s ended", s.Name)
+		assert.True(t, s.Running(), "%s exited", s.Name)
 	}
 	kit.RequireWritable(t, c)
 }
@@ -142,7 +142,7 @@ func TestEtcdExitsIfListedPeerURLReturns403(t *testing.T) {
 				assert.Zero(t, c.Servers()[0].ExitCode())
 				assert.Contains(t, c.Servers()[0].Log(), "permanently removed")
 			case <-time.After(time.Minute):
-				t.Fatal("it lives")
+				t.Fatal("the voter did not exit")
 			}
 		})
 	}
@@ -179,7 +179,7 @@ func TestPeerURLProbeHasNoEffectOnEtcd(t *testing.T) {
 			for _, s := range c.Servers() {
 				assert.True(t, s.Running())
 			}
-			assert.Equal(t, known, remotes(), "a server was made to know somebody")
+			assert.Equal(t, known, remotes(), "the probe made a server register a new peer")
 			after, err := client.List(kit.Within(t, time.Minute), cluster.Target{})
 			require.NoError(t, err)
 			assert.Equal(t, list.Members, after.Members)

@@ -64,37 +64,37 @@ func TestLearnerThatDiesAfterCatchUpIsNotPromoted(t *testing.T) {
 			require.ErrorIs(t, err, member.ErrNotLive)
 			var stall *cluster.StallError
 			require.ErrorAs(t, err, &stall)
-			assert.False(t, stall.Progress.ReadAt.IsZero(), "the last evidence is missing")
+			assert.False(t, stall.Progress.ReadAt.IsZero(), "the error lacks the time of the last successful read")
 			assert.Contains(t, err.Error(), "last good read")
 			m := kit.MemberOf(t, c, s)
-			assert.True(t, m.IsLearner, "it got a vote")
+			assert.True(t, m.IsLearner, "the dead learner was promoted")
 			kit.RequireWritable(t, c)
 
 			_, err = c.ClientFor(c.Leader()).MemberPromote(kit.Within(t, 10*time.Second), m.ID)
-			t.Logf("for contrast: asked without the gate, etcd gives the dead learner its vote: %t (%v)", err == nil, err)
+			t.Logf("for comparison: a plain MemberPromote promotes the dead learner: %t (%v)", err == nil, err)
 			err = kit.PutOne(kit.Within(t, 2*time.Second), c)
-			t.Logf("for contrast: the cluster then takes writes: %t (%v)", err == nil, err)
+			t.Logf("for comparison: the cluster then accepts writes: %t (%v)", err == nil, err)
 		})
 	}
 }
 
 func TestOnFailureDecidesWhetherDeadLearnerIsRemoved(t *testing.T) {
 	t.Parallel()
-	for policy, stays := range map[member.OnFailure]bool{
+	for policy, kept := range map[member.OnFailure]bool{
 		member.Undo: false,
 		// By default, a learner that has run is kept for inspection and for the next Join.
 		member.UndoUnstarted: true,
 	} {
 		t.Run("policy "+string(policy), func(t *testing.T) {
 			t.Parallel()
-			if !stays {
+			if !kept {
 				kit.SkipUnlessAllVersions(t)
 			}
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 			s := c.NewServer("dead")
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, whenInSync(t, c, s, s.Kill), func(c *member.Config) { c.OnFailure = policy })
 			require.ErrorIs(t, err, member.ErrNotLive)
-			assert.Equal(t, stays, kit.MemberOf(t, c, s) != nil)
+			assert.Equal(t, kept, kit.MemberOf(t, c, s) != nil)
 			kit.RequireWritable(t, c)
 			var join *member.JoinError
 			require.ErrorAs(t, err, &join)
@@ -129,7 +129,7 @@ func TestPartitionedLearnerIsPromotedOnlyAfterReconnect(t *testing.T) {
 	time.Sleep(8 * time.Second)
 	assert.True(t, kit.MemberOf(t, c, s).IsLearner)
 	st, err := c.ClientFor(s).Status(ctx, s.ClientURL)
-	t.Logf("for contrast: the client port of the learner answers: %t (%v), with a leader: %t", err == nil, err, err == nil && st.Leader != 0)
+	t.Logf("for comparison: the learner's client port responds: %t (%v); it reports a leader: %t", err == nil, err, err == nil && st.Leader != 0)
 	assert.NotContains(t, events.Kinds(), string(member.Promoting))
 
 	c.Servers()[0].Link().Heal()
@@ -149,7 +149,7 @@ func TestJoinAgainAfterSuccessWritesNothing(t *testing.T) {
 	starts := 0
 	again, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, func(c *member.Config) {
 		c.Start = func(context.Context, member.StartSpec) error { starts++; return errors.New("must not be called") }
-		c.MayAdd = func(context.Context, cluster.Member) error { return errors.New("must not be asked") }
+		c.MayAdd = func(context.Context, cluster.Member) error { return errors.New("must not be called") }
 		c.MayPromote, c.MayRemove = c.MayAdd, c.MayAdd
 	})
 	require.NoError(t, err)

@@ -17,10 +17,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// far is a connection with high latency.
-type far struct{ net.Conn }
+// slowConn is a connection with high latency.
+type slowConn struct{ net.Conn }
 
-func (f far) Write(b []byte) (int, error) {
+func (f slowConn) Write(b []byte) (int, error) {
 	time.Sleep(150 * time.Millisecond)
 	return f.Conn.Write(b)
 }
@@ -33,7 +33,7 @@ func TestErrTooSlowNamesRequiredReadWithin(t *testing.T) {
 	s := c.NewServer("far")
 	client := cluster.NewClient(c.Client(), cluster.ClientConfig{Dialer: func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
-		return far{conn}, err
+		return slowConn{conn}, err
 	}})
 	t.Cleanup(client.Close)
 	within, stall := time.Duration(0), 3*time.Second // 0 selects the default ReadWithin
@@ -47,7 +47,7 @@ func TestErrTooSlowNamesRequiredReadWithin(t *testing.T) {
 	require.ErrorIs(t, err, member.ErrTooSlow)
 	var slow *cluster.SlowError
 	require.ErrorAs(t, err, &slow)
-	assert.GreaterOrEqual(t, slow.Needs, 300*time.Millisecond, "the read and the question behind it: more than the 250 ms of the default")
+	assert.GreaterOrEqual(t, slow.Needs, 300*time.Millisecond, "the read and the identity check take 150 ms each")
 	assert.Contains(t, err.Error(), "set Config.ReadWithin above "+slow.Needs.Round(time.Millisecond).String())
 	assert.True(t, kit.MemberOf(t, c, s).IsLearner)
 
@@ -62,10 +62,10 @@ func TestJoinReportsPeerPortBlockedOnlyFromThisHost(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("behind")
-	var shut atomic.Bool
-	shut.Store(true)
+	var block atomic.Bool
+	block.Store(true)
 	client := cluster.NewClient(c.Client(), cluster.ClientConfig{Dialer: func(ctx context.Context, network, address string) (net.Conn, error) {
-		if shut.Load() && "http://"+address == s.PeerURL {
+		if block.Load() && "http://"+address == s.PeerURL {
 			return nil, syscall.EHOSTUNREACH
 		}
 		return (&net.Dialer{}).DialContext(ctx, network, address)
@@ -80,6 +80,6 @@ func TestJoinReportsPeerPortBlockedOnlyFromThisHost(t *testing.T) {
 	assert.Contains(t, err.Error(), "answers, but not on its peer port")
 	assert.Contains(t, err.Error(), "open its peer port to this host")
 	assert.NotContains(t, err.Error(), "no contact")
-	shut.Store(false)
+	block.Store(false)
 	require.NoError(t, join(0))
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// vip returns a client that uses one virtual address for all members, and the link at that address.
-func vip(t *testing.T, to string) (cluster.Client, *etcdtest.Link) {
+// virtualIPClient returns a client that uses one virtual address for all members, and the link at that address.
+func virtualIPClient(t *testing.T, to string) (cluster.Client, *etcdtest.Link) {
 	t.Helper()
 	link := etcdtest.NewLink(t, to)
 	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: []string{link.URL()}}), cluster.ClientConfig{
@@ -27,7 +27,7 @@ func vip(t *testing.T, to string) (cluster.Client, *etcdtest.Link) {
 	return client, link
 }
 
-var moments = []member.Kind{member.Found, member.Adding, member.Added, member.Started, member.Promoting, member.GotVote}
+var joinEvents = []member.Kind{member.Found, member.Adding, member.Added, member.Started, member.Promoting, member.GotVote}
 
 // The virtual address moves to another member during a join. The join may fail, but it must add at
 // most one entry and attribute each response to the right member. A join with the real addresses
@@ -35,7 +35,7 @@ var moments = []member.Kind{member.Found, member.Adding, member.Added, member.St
 func TestJoinCanResumeAfterEndpointMovesToAnotherMember(t *testing.T) {
 	t.Parallel()
 	for _, version := range kit.DefaultReleases {
-		for _, at := range moments {
+		for _, at := range joinEvents {
 			t.Run(version+"/"+string(at), func(t *testing.T) {
 				kit.SkipUnlessAllVersions(t)
 				t.Parallel()
@@ -43,7 +43,7 @@ func TestJoinCanResumeAfterEndpointMovesToAnotherMember(t *testing.T) {
 				second := c.NewServer("second")
 				_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, second)
 				require.NoError(t, err)
-				client, link := vip(t, c.Servers()[0].ClientURL)
+				client, link := virtualIPClient(t, c.Servers()[0].ClientURL)
 				s := c.NewServer("third")
 				r, err := kit.JoinWith(t, kit.Within(t, 30*time.Second), kit.AsLearner, client, s,
 					kit.OnEvent(at, func(member.Event) { link.LeadTo(second.ClientURL) }), func(cfg *member.Config) { cfg.StallTimeout = 5 * time.Second })
@@ -61,9 +61,9 @@ func TestJoinCanResumeAfterEndpointMovesToAnotherMember(t *testing.T) {
 func TestJoinLeavesOtherClusterUnchangedIfEndpointMoves(t *testing.T) {
 	t.Parallel()
 	for _, version := range kit.DefaultReleases {
-		for name, way := range map[string]kit.JoinMethod{"as a learner": kit.AsLearner, "voting at once": kit.AsVoter} {
-			for _, at := range moments {
-				if name == "voting at once" && (at == member.Promoting || at == member.GotVote) {
+		for name, method := range map[string]kit.JoinMethod{"as a learner": kit.AsLearner, "as a voter": kit.AsVoter} {
+			for _, at := range joinEvents {
+				if name == "as a voter" && (at == member.Promoting || at == member.GotVote) {
 					continue
 				}
 				t.Run(version+"/"+name+"/"+string(at), func(t *testing.T) {
@@ -71,9 +71,9 @@ func TestJoinLeavesOtherClusterUnchangedIfEndpointMoves(t *testing.T) {
 					t.Parallel()
 					c, foreign := etcdtest.Start(t, 1, etcdtest.WithVersion(version)), etcdtest.Start(t, 1)
 					before := kit.MemberStrings(t, foreign.Client())
-					client, link := vip(t, c.Servers()[0].ClientURL)
+					client, link := virtualIPClient(t, c.Servers()[0].ClientURL)
 					s := c.NewServer("second")
-					r, err := kit.JoinWith(t, kit.Within(t, 30*time.Second), way, client, s,
+					r, err := kit.JoinWith(t, kit.Within(t, 30*time.Second), method, client, s,
 						kit.OnEvent(at, func(member.Event) { link.LeadTo(foreign.Servers()[0].ClientURL) }),
 						func(cfg *member.Config) { cfg.StallTimeout, cfg.AcceptNoMargin = 5*time.Second, true })
 					t.Logf("%+v, %v", r, err)
@@ -99,7 +99,7 @@ func TestJoinRefusesPeerURLOfAnotherLearner(t *testing.T) {
 			c.AddLearner(other)
 			require.NoError(t, other.Start(c.InitialCluster(other)))
 			require.Eventually(t, func() bool { return kit.MemberOf(t, c, other).Name != "" }, time.Minute, 50*time.Millisecond)
-			for name, url := range map[string]string{"its own URL, spelled otherwise": "http://localhost" + other.PeerURL[len("http://127.0.0.1"):], "through a proxy": behind(t, other.PeerURL)} {
+			for name, url := range map[string]string{"localhost instead of 127.0.0.1": "http://localhost" + other.PeerURL[len("http://127.0.0.1"):], "through a proxy": proxyTo(t, other.PeerURL)} {
 				client := kit.NewClient(c)
 				t.Cleanup(client.Close)
 				j, err := learner.NewJoiner(client, "new", member.Config{Slot: member.SlotFail, StallTimeout: 2 * time.Second})

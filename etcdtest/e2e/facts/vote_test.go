@@ -22,7 +22,7 @@ func TestPlanReportsVoterAsUnprovenUntilItLeads(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(version), kit.LongElectionTimeout)
-			_, s, _ := cast(c)
+			_, s, _ := leaderAndFollowers(c)
 			plan := func() member.Plan {
 				j, err := learner.NewJoiner(kit.NewClient(c), s.Name, member.Config{})
 				require.NoError(t, err)

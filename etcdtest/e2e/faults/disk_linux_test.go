@@ -16,16 +16,16 @@ import (
 const diskBytes = "size=256m"
 
 func init() {
-	ownDisk = mounted
-	kinds = append(kinds, kind{name: "its disk is full", do: fillDisk, undo: emptyDisk})
+	ownDisk = mountSmallDisk
+	kinds = append(kinds, kind{name: "full disk", do: fillDisk, undo: emptyDisk})
 }
 
-// mounted gives a server its own small file system, if the test has permission to mount one.
-func mounted(t *testing.T, s *etcdtest.Server) {
+// mountSmallDisk gives a server its own small file system, if the test has permission to mount one.
+func mountSmallDisk(t *testing.T, s *etcdtest.Server) {
 	t.Helper()
 	require.NoError(t, os.MkdirAll(s.Dir, 0o700))
 	if err := syscall.Mount("tmpfs", s.Dir, "tmpfs", 0, diskBytes); err != nil {
-		t.Logf("no disk is filled in this run: %v", err)
+		t.Logf("the full disk fault is disabled, because the mount failed: %v", err)
 		return
 	}
 	t.Cleanup(func() { _ = syscall.Unmount(s.Dir, syscall.MNT_DETACH) })
@@ -51,5 +51,5 @@ const tmpfsMagic = 0x01021994
 
 func emptyDisk(e *episode, s *etcdtest.Server) {
 	_ = os.Remove(filepath.Join(s.Dir, "filler"))
-	backAgain(e, s)
+	restartIfExited(e, s)
 }

@@ -22,14 +22,14 @@ import (
 
 const (
 	clients = 8
-	// within is the request timeout. A write that times out stays open in the history and may take
+	// requestTimeout is the request timeout. A write that times out stays open in the history and may take
 	// effect at any later time.
-	within = 3 * time.Second
+	requestTimeout = 3 * time.Second
 	// epoch is how long a key is used. Changing keys limits the open operations per key after an
 	// outage, so that the checker can finish.
 	epoch = 2 * time.Second
-	// patience limits the check of one key. A timeout fails the test.
-	patience = 2 * time.Minute
+	// checkTimeout limits the check of one key. A timeout fails the test.
+	checkTimeout = 2 * time.Minute
 )
 
 // load runs clients that read and write continuously, and records their history. They use gRPC
@@ -75,7 +75,7 @@ var registers = porcupine.Model{
 	},
 }
 
-// underLoad starts clients of these servers, of which some may not run.
+// underLoad starts clients for these servers. Some of the servers may be down.
 func underLoad(t *testing.T, servers []*etcdtest.Server) *load {
 	t.Helper()
 	l := &load{began: time.Now(), stop: make(chan struct{}), keys: map[string]bool{}}
@@ -115,7 +115,7 @@ func (l *load) client(i int, stubs []pb.KVClient) {
 	r := rand.New(rand.NewPCG(uint64(i), 1))
 	for n, at := 0, 0; ; n++ {
 		op := access{key: fmt.Sprintf("storm/%d/%d", time.Since(l.began)/epoch, r.IntN(4)), write: r.IntN(2) == 0, value: fmt.Sprintf("%d.%d", i, n)}
-		if !l.do(stubs[at%len(stubs)], i, op, within) {
+		if !l.do(stubs[at%len(stubs)], i, op, requestTimeout) {
 			at++ // the next server
 		}
 		select {
@@ -128,27 +128,27 @@ func (l *load) client(i int, stubs []pb.KVClient) {
 
 // do runs and records one operation. A failed read is ignored. A write without a response may take
 // effect at any later time.
-func (l *load) do(stub pb.KVClient, client int, op access, within time.Duration) (answered bool) {
-	ctx, cancel := context.WithTimeout(context.Background(), within)
+func (l *load) do(stub pb.KVClient, client int, op access, timeout time.Duration) (answered bool) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	call := time.Since(l.began)
 	got, err := send(ctx, stub, op)
-	back := time.Since(l.began)
+	returned := time.Since(l.began)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.keys[op.key] = true
-	note := porcupine.Operation{ClientId: client, Input: op, Output: got, Call: int64(call), Return: int64(back)}
+	record := porcupine.Operation{ClientId: client, Input: op, Output: got, Call: int64(call), Return: int64(returned)}
 	switch {
 	case err == nil && op.write:
-		l.acks = append(l.acks, back)
+		l.acks = append(l.acks, returned)
 	case err == nil:
 	case op.write:
-		note.Return = math.MaxInt64
+		record.Return = math.MaxInt64
 		l.open++
 	default:
 		return false
 	}
-	l.history = append(l.history, note)
+	l.history = append(l.history, record)
 	return err == nil
 }
 
@@ -179,12 +179,12 @@ func (l *load) outage(from, to time.Time) time.Duration {
 	return longest
 }
 
-// counted holds the client statistics of an episode.
-type counted struct{ writes, open, lost int }
+// clientStats holds the client statistics of an episode.
+type clientStats struct{ writes, open, lost int }
 
 // check stops the clients, reads every key again to detect lost writes, and checks that the history
 // of each key is linearizable.
-func (l *load) check(t *testing.T, from *etcdtest.Server) (c counted) {
+func (l *load) check(t *testing.T, from *etcdtest.Server) (c clientStats) {
 	t.Helper()
 	l.end()
 	stub, end := stubOf(t, from)
@@ -193,8 +193,8 @@ func (l *load) check(t *testing.T, from *etcdtest.Server) (c counted) {
 		require.True(t, l.do(stub, clients, access{key: key}, 20*time.Second), "a key cannot be read at the end")
 	}
 	for _, ofKey := range registers.Partition(l.history) {
-		result := porcupine.CheckOperationsTimeout(registers, ofKey, patience)
-		require.NotEqual(t, porcupine.Unknown, result, "the history of a key was not decided")
+		result := porcupine.CheckOperationsTimeout(registers, ofKey, checkTimeout)
+		require.NotEqual(t, porcupine.Unknown, result, "the linearizability check of a key timed out")
 		if result == porcupine.Illegal {
 			c.lost++
 		}
@@ -205,26 +205,26 @@ func (l *load) check(t *testing.T, from *etcdtest.Server) (c counted) {
 
 func TestHistoryCheckDetectsLostAndStaleValues(t *testing.T) {
 	t.Parallel()
-	op := func(call, back int64, write bool, value string) porcupine.Operation {
+	op := func(call, returned int64, write bool, value string) porcupine.Operation {
 		in, out := access{"k", write, value}, ""
 		if !write {
 			in.value, out = "", value
 		}
-		return porcupine.Operation{Input: in, Output: out, Call: call, Return: back}
+		return porcupine.Operation{Input: in, Output: out, Call: call, Return: returned}
 	}
 	open := op(1, math.MaxInt64, true, "open")
 	for name, tc := range map[string]struct {
 		history []porcupine.Operation
 		want    porcupine.CheckResult
 	}{
-		"one after the other":              {[]porcupine.Operation{op(1, 2, true, "a"), op(3, 4, false, "a")}, porcupine.Ok},
-		"a lost write":                     {[]porcupine.Operation{op(1, 2, true, "a"), op(3, 4, false, "")}, porcupine.Illegal},
-		"a stale read":                     {[]porcupine.Operation{op(1, 2, true, "a"), op(3, 4, true, "b"), op(5, 6, false, "a")}, porcupine.Illegal},
-		"an open write is done late":       {[]porcupine.Operation{open, op(3, 4, true, "a"), op(5, 6, false, "a"), op(7, 8, false, "open")}, porcupine.Ok},
-		"an open write is never done":      {[]porcupine.Operation{open, op(3, 4, true, "a"), op(5, 6, false, "a")}, porcupine.Ok},
-		"a write that was done twice":      {[]porcupine.Operation{op(1, 2, true, "a"), op(3, 4, false, "a"), op(5, 6, true, "b"), op(7, 8, false, "b"), op(9, 10, false, "a")}, porcupine.Illegal},
-		"another key's write is no matter": {[]porcupine.Operation{{Input: access{"other", true, "x"}, Output: "", Call: 1, Return: 2}, op(3, 4, false, "")}, porcupine.Ok},
+		"a read after a write":               {[]porcupine.Operation{op(1, 2, true, "a"), op(3, 4, false, "a")}, porcupine.Ok},
+		"a lost write":                       {[]porcupine.Operation{op(1, 2, true, "a"), op(3, 4, false, "")}, porcupine.Illegal},
+		"a stale read":                       {[]porcupine.Operation{op(1, 2, true, "a"), op(3, 4, true, "b"), op(5, 6, false, "a")}, porcupine.Illegal},
+		"a timed-out write is applied late":  {[]porcupine.Operation{open, op(3, 4, true, "a"), op(5, 6, false, "a"), op(7, 8, false, "open")}, porcupine.Ok},
+		"a timed-out write is never applied": {[]porcupine.Operation{open, op(3, 4, true, "a"), op(5, 6, false, "a")}, porcupine.Ok},
+		"a write is applied twice":           {[]porcupine.Operation{op(1, 2, true, "a"), op(3, 4, false, "a"), op(5, 6, true, "b"), op(7, 8, false, "b"), op(9, 10, false, "a")}, porcupine.Illegal},
+		"a write to another key":             {[]porcupine.Operation{{Input: access{"other", true, "x"}, Output: "", Call: 1, Return: 2}, op(3, 4, false, "")}, porcupine.Ok},
 	} {
-		require.Equal(t, tc.want, porcupine.CheckOperationsTimeout(registers, tc.history, patience), name)
+		require.Equal(t, tc.want, porcupine.CheckOperationsTimeout(registers, tc.history, checkTimeout), name)
 	}
 }

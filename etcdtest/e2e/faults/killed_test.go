@@ -34,11 +34,11 @@ func TestAnotherProcessResumesKilledJoin(t *testing.T) {
 			r, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
 			require.NoError(t, err)
 			if before != nil {
-				assert.Equal(t, cluster.ID(before.ID), r.Member.ID, "the entry was not adopted")
+				assert.Equal(t, cluster.ID(before.ID), r.Member.ID, "the second join did not reuse the member entry")
 			}
 			list, err := c.Client().MemberList(kit.Within(t, time.Minute))
 			require.NoError(t, err)
-			assert.Len(t, list.Members, 2, "there is more than one entry of ours")
+			assert.Len(t, list.Members, 2, "the joining member must have exactly one entry")
 			assert.False(t, kit.MemberOf(t, c, s).IsLearner)
 			kit.RequireWritable(t, c)
 		})
@@ -59,10 +59,10 @@ func TestSavedStateAllowsUndoAfterJoinWasKilled(t *testing.T) {
 				s := c.NewServer("second")
 				state := statefile.File{Path: filepath.Join(t.TempDir(), "join.json")}
 				require.ErrorContains(t, runChild(t, c, s, childDiesAt+"="+string(diesAt), func(string) {}, childState+"="+state.Path), "killed")
-				note, err := state.Load(t.Context())
+				saved, err := state.Load(t.Context())
 				require.NoError(t, err)
-				assert.Equal(t, cluster.ID(kit.MemberOf(t, c, s).ID), note.MemberID)
-				assert.True(t, note.Added)
+				assert.Equal(t, cluster.ID(kit.MemberOf(t, c, s).ID), saved.MemberID)
+				assert.True(t, saved.Added)
 
 				_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, func(cfg *member.Config) {
 					cfg.State, cfg.OnFailure = state, member.Undo
@@ -88,10 +88,10 @@ func TestSavedStateAllowsUndoAfterJoinWasKilled(t *testing.T) {
 func TestJoinStartsUnstartedVoterToRestoreQuorum(t *testing.T) {
 	t.Parallel()
 	for name, join := range map[string]func(*testing.T, *etcdtest.Cluster, *etcdtest.Server) (member.Result, error){
-		"by the learner's way": func(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) (member.Result, error) {
+		"learner.Joiner": func(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) (member.Result, error) {
 			return kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
 		},
-		"by the old way": func(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) (member.Result, error) {
+		"member.VotingJoiner": func(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) (member.Result, error) {
 			j, err := member.NewVotingJoiner(kit.NewClient(c), s.Name, kit.Config(t, s))
 			require.NoError(t, err)
 			return j.Join(kit.Within(t, time.Minute), s.PeerURL)
@@ -104,12 +104,12 @@ func TestJoinStartsUnstartedVoterToRestoreQuorum(t *testing.T) {
 				c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 				s := c.NewServer("second")
 				c.AddVoter(s)
-				require.Error(t, kit.PutOne(kit.Within(t, 5*time.Second), c), "the add of a voter did not cost the quorum")
+				require.Error(t, kit.PutOne(kit.Within(t, 5*time.Second), c), "the cluster must lose its quorum after the voter is added")
 
 				r, err := join(t, c, s)
 				require.NoError(t, err)
 				assert.Equal(t, 2, r.Voters)
-				assert.False(t, r.Changed, "the entry was there: nothing had to be written")
+				assert.False(t, r.Changed, "Join must reuse the existing entry without a membership change")
 				kit.RequireWritable(t, c)
 			})
 		}

@@ -18,7 +18,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
 
-// childDiesAtCall is a call a joining process kills itself at, such as
+// childDiesAtCall names the call at which the child process kills itself, such as
 // "add 1 before" or "list 2 after".
 const childDiesAtCall = "ETCDJOIN_E2E_DIES_AT_CALL"
 
@@ -99,7 +99,7 @@ func (m *crashingClient) Disarm(ctx context.Context, via cluster.Target, id clus
 
 // The test records the calls of one join. It then kills a joining process before and after each
 // call (the first four of each kind), and checks that the next join succeeds.
-func TestAJoinKilledAtAnyOfItsCallsConverges(t *testing.T) {
+func TestJoinResumesAfterKillAtAnyCall(t *testing.T) {
 	t.Parallel()
 	good := etcdtest.Start(t, 1)
 	recorded, err := dieAtCall(t, good, good.NewServer("second"), "none")
@@ -125,7 +125,7 @@ func TestAJoinKilledAtAnyOfItsCallsConverges(t *testing.T) {
 				require.NoError(t, err)
 				assert.Equal(t, 2, r.Voters)
 				voters, learners := kit.CountRoles(t, c)
-				assert.Equal(t, 2, voters, "not exactly one member is ours")
+				assert.Equal(t, 2, voters, "the joining member must have exactly one entry")
 				assert.Zero(t, learners)
 				kit.RequireWritable(t, c)
 			})
@@ -133,7 +133,7 @@ func TestAJoinKilledAtAnyOfItsCallsConverges(t *testing.T) {
 	}
 }
 
-// dieAtCall runs a joining process that dies at a call, and returns those it made.
+// dieAtCall runs a joining process that is killed at a call, and returns the calls that it made.
 func dieAtCall(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, dies string) ([]string, error) {
 	t.Helper()
 	var calls []string

@@ -32,7 +32,7 @@ var operationsByID = map[string]func(context.Context, cluster.Client, cluster.ID
 	},
 }
 
-// byStep steps until it is done.
+// byStep returns an operation that calls step until it reports DoDone.
 func byStep(step func(context.Context, cluster.Client, cluster.ID, member.Config, member.Memory) (member.StepResult, error)) func(context.Context, cluster.Client, cluster.ID, member.Config) error {
 	return func(ctx context.Context, c cluster.Client, id cluster.ID, config member.Config) error {
 		var memory member.Memory
@@ -61,29 +61,29 @@ func TestAnotherProcessCompletesKilledOperationByID(t *testing.T) {
 			kit.SkipUnlessAllVersions(t)
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
 			client := kit.NewClient(c)
-			killed := func(does string, about *etcdtest.Server, at, again string) {
+			killAndRepeat := func(operation string, target *etcdtest.Server, at, again string) {
 				t.Helper()
-				id := idOf(about)
-				err := runChild(t, c, about, childDiesAtCall+"="+at, func(string) {}, childOld+"="+id.String(), childDoes+"="+does)
-				require.ErrorContains(t, err, "killed", "%s, at %s", does, at)
+				id := idOf(target)
+				err := runChild(t, c, target, childDiesAtCall+"="+at, func(string) {}, childOld+"="+id.String(), childDoes+"="+operation)
+				require.ErrorContains(t, err, "killed", "%s, at %s", operation, at)
 				require.NoError(t, operationsByID[again](kit.Within(t, time.Minute), client, id, member.Config{}), "%s again", again)
 			}
 			fourth := c.NewServer("fourth")
 			c.AddLearner(fourth)
 			require.NoError(t, fourth.Start(c.InitialCluster(fourth)))
 			require.NoError(t, fourth.WaitServing(kit.Within(t, time.Minute)))
-			killed("promote", fourth, "promote 1 after", "promote by steps")
+			killAndRepeat("promote", fourth, "promote 1 after", "promote by steps")
 			voters, learners := kit.CountRoles(t, c)
 			assert.Equal(t, [2]int{4, 0}, [2]int{voters, learners})
 
 			dead := follower(c, c.Leader())
 			dead.Kill()
-			killed("remove by steps", dead, "remove 1 before", "remove")
+			killAndRepeat("remove by steps", dead, "remove 1 before", "remove")
 			assert.Nil(t, kit.MemberOf(t, c, dead))
 
-			killed("move leader", fourth, "move-leader 1 after", "move leader")
+			killAndRepeat("move leader", fourth, "move-leader 1 after", "move leader")
 			assert.Equal(t, fourth, c.Leader())
-			killed("remove", fourth, "move-leader 1 after", "remove by steps")
+			killAndRepeat("remove", fourth, "move-leader 1 after", "remove by steps")
 			assert.Nil(t, kit.MemberOf(t, c, fourth))
 			kit.RequireWritable(t, c)
 		})

@@ -15,9 +15,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// theLeaderGoes starts three voters, calls goes for the leader under load, and reports on the
+// writesDuringLeaderChange starts three voters, calls operation for the leader under load, and reports on the
 // writes. The writers use the followers, and also the leader if all is set.
-func theLeaderGoes(t *testing.T, version string, all bool, goes func(context.Context, cluster.Client, cluster.ID) error) etcdtest.WriteReport {
+func writesDuringLeaderChange(t *testing.T, version string, all bool, operation func(context.Context, cluster.Client, cluster.ID) error) etcdtest.WriteReport {
 	t.Helper()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
 	leader := c.Leader()
@@ -25,7 +25,7 @@ func theLeaderGoes(t *testing.T, version string, all bool, goes func(context.Con
 	client, id := kit.NewClient(c), idOf(leader)
 	w := c.WritersTo(4, 10*time.Millisecond, servers...)
 	time.Sleep(300 * time.Millisecond) // writes before, and after
-	require.NoError(t, goes(kit.Within(t, time.Minute), client, id))
+	require.NoError(t, operation(kit.Within(t, time.Minute), client, id))
 	time.Sleep(1500 * time.Millisecond)
 	w.Stop()
 	report, err := w.Check(kit.Within(t, time.Minute))
@@ -39,12 +39,12 @@ func theLeaderGoes(t *testing.T, version string, all bool, goes func(context.Con
 	return report
 }
 
-func moves(ctx context.Context, client cluster.Client, _ cluster.ID) error {
+func moveLeader(ctx context.Context, client cluster.Client, _ cluster.ID) error {
 	_, err := member.MoveLeader(ctx, client, 0, member.Config{})
 	return err
 }
 
-func removes(ctx context.Context, client cluster.Client, leader cluster.ID) error {
+func removeLeader(ctx context.Context, client cluster.Client, leader cluster.ID) error {
 	return member.Remove(ctx, client, leader, member.Config{})
 }
 
@@ -61,21 +61,21 @@ func TestRemovingLeaderUnderLoadFailsFewWritesAndLosesNone(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.SkipUnlessAllVersions(t)
-			const least, most = 3, 9
+			const minRounds, maxRounds = 3, 9
 			rounds := 0
 			var moved, removed, everywhere etcdtest.WriteReport
 			sum := func(to *etcdtest.WriteReport, r etcdtest.WriteReport) {
 				to.Failed, to.Acknowledged = to.Failed+r.Failed, to.Acknowledged+r.Acknowledged
 			}
-			few := func() bool { return removed.Failed <= 3*moved.Failed+2*rounds }
-			for ; rounds < least || !few() && rounds < most; rounds++ {
-				sum(&moved, theLeaderGoes(t, version, false, moves))
-				sum(&removed, theLeaderGoes(t, version, false, removes))
-				sum(&everywhere, theLeaderGoes(t, version, true, removes))
+			withinLimit := func() bool { return removed.Failed <= 3*moved.Failed+2*rounds }
+			for ; rounds < minRounds || !withinLimit() && rounds < maxRounds; rounds++ {
+				sum(&moved, writesDuringLeaderChange(t, version, false, moveLeader))
+				sum(&removed, writesDuringLeaderChange(t, version, false, removeLeader))
+				sum(&everywhere, writesDuringLeaderChange(t, version, true, removeLeader))
 			}
-			t.Logf("FIGURE etcd %s, %d rounds: a move fails %d of %d writes, a removal of the leader %d of %d, and %d of %d where the clients ask the removed one too", version, rounds,
+			t.Logf("FIGURE etcd %s, %d rounds, failed writes: %d of %d in a leadership transfer, %d of %d in a removal of the leader, %d of %d if clients also use the removed leader", version, rounds,
 				moved.Failed, moved.Acknowledged, removed.Failed, removed.Acknowledged, everywhere.Failed, everywhere.Acknowledged)
-			assert.True(t, few())
+			assert.True(t, withinLimit())
 		})
 	}
 }
@@ -100,21 +100,21 @@ func TestMoveLeaderAvoidsRestartedAndDeadVoters(t *testing.T) {
 					others = append(others, s)
 				}
 			}
-			young, old := others[0], others[1]
-			if idOf(young) > idOf(old) { // otherwise the order of the list would give the right result
-				young, old = old, young
+			restarted, old := others[0], others[1]
+			if idOf(restarted) > idOf(old) { // otherwise the order of the list would give the right result
+				restarted, old = old, restarted
 			}
-			young.Kill()
-			require.NoError(t, young.Start(""))
-			require.NoError(t, young.WaitServing(kit.Within(t, time.Minute)))
-			led, err := member.MoveLeader(kit.Within(t, time.Minute), client, 0, member.Config{})
+			restarted.Kill()
+			require.NoError(t, restarted.Start(""))
+			require.NoError(t, restarted.WaitServing(kit.Within(t, time.Minute)))
+			newLeader, err := member.MoveLeader(kit.Within(t, time.Minute), client, 0, member.Config{})
 			require.NoError(t, err)
-			assert.Equal(t, idOf(old), led.ID)
+			assert.Equal(t, idOf(old), newLeader.ID)
 
 			leader.Kill()
-			led, err = member.MoveLeader(kit.Within(t, time.Minute), client, 0, member.Config{})
+			newLeader, err = member.MoveLeader(kit.Within(t, time.Minute), client, 0, member.Config{})
 			require.NoError(t, err)
-			assert.Equal(t, idOf(young), led.ID, "the other is dead")
+			assert.Equal(t, idOf(restarted), newLeader.ID, "the restarted voter is the only running follower")
 		})
 	}
 }

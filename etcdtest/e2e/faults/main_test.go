@@ -23,7 +23,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member/statefile"
 )
 
-// The variables that make the test binary a joining process that dies.
+// These environment variables make the test binary run as a child process. See child.
 const (
 	childEndpoints = "ETCDJOIN_E2E_ENDPOINTS"
 	childPeerURL   = "ETCDJOIN_E2E_PEER_URL"
@@ -32,7 +32,7 @@ const (
 	childState     = "ETCDJOIN_E2E_STATE"   // the state file; optional
 	childOld       = "ETCDJOIN_E2E_OLD"     // the ID of the member to operate on; unset for a join
 	childStall     = "ETCDJOIN_E2E_STALL"   // StallTimeout; optional
-	childDoes      = "ETCDJOIN_E2E_DOES"    // a key of doings; if unset, the child replaces childOld or joins
+	childDoes      = "ETCDJOIN_E2E_DOES"    // a key of operationsByID; if unset, the child replaces childOld or joins
 )
 
 func TestMain(m *testing.M) {
@@ -82,20 +82,20 @@ func child() error {
 		_, err = j.Join(context.Background(), url)
 		return err
 	}
-	var about cluster.ID
-	if err := about.UnmarshalText([]byte(os.Getenv(childOld))); err != nil {
+	var id cluster.ID
+	if err := id.UnmarshalText([]byte(os.Getenv(childOld))); err != nil {
 		return err
 	}
-	if does, byID := operationsByID[os.Getenv(childDoes)]; byID {
-		return does(context.Background(), client, about, config)
+	if operation, byID := operationsByID[os.Getenv(childDoes)]; byID {
+		return operation(context.Background(), client, id, config)
 	}
-	_, err = j.Replace(context.Background(), about, url)
+	_, err = j.Replace(context.Background(), id, url)
 	return err
 }
 
 // runChild runs a joining process until it exits, and starts s on its request. dies is the
-// environment variable that sets when it kills itself. heard receives its output lines.
-func runChild(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, dies string, heard func(line string), env ...string) error {
+// environment variable that sets when it kills itself. onLine receives its output lines.
+func runChild(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, dies string, onLine func(line string), env ...string) error {
 	t.Helper()
 	self, err := os.Executable()
 	require.NoError(t, err)
@@ -109,13 +109,13 @@ func runChild(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, dies string
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
-	heard(fmt.Sprint("pid ", cmd.Process.Pid))
+	onLine(fmt.Sprint("pid ", cmd.Process.Pid))
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		if initial, ok := strings.CutPrefix(lines.Text(), "start "); ok {
 			require.NoError(t, s.Start(initial))
 			_, _ = fmt.Fprintln(in, "started") // the child may be dead by now
 		}
-		heard(lines.Text())
+		onLine(lines.Text())
 	}
 	return cmd.Wait()
 }

@@ -16,27 +16,27 @@ import (
 
 // oneWay is a link that is open in one direction.
 type oneWay struct {
-	shut func(voter, joiner *etcdtest.Server)
-	late bool // block only after the start, which would otherwise fail
+	block func(voter, joiner *etcdtest.Server)
+	late  bool // block only after the start, which would otherwise fail
 	// detected is set if the leader notices the fault immediately. The join then fails or, if the
 	// promotion came first, reports WayBack as broken or unproven. The leader notices hanging dials
 	// only after seconds, and the promotion does not wait for that.
 	detected bool
-	// never is set if the joiner is completely unreachable and must stay a learner.
-	never bool
-	// backwards is set if the joiner's dials fail and the leader's dials succeed.
-	backwards bool
+	// unreachable is set if the joiner is completely unreachable and must stay a learner.
+	unreachable bool
+	// joinerDialsFail is set if the joiner's dials fail and the leader's dials succeed.
+	joinerDialsFail bool
 }
 
 var oneWays = map[string]oneWay{
-	"the voter's dials are reset":   {detected: true, shut: func(voter, joiner *etcdtest.Server) { joiner.Link().Cut(etcdtest.OnlyFrom(voter)) }},
-	"the voter's dials hang":        {shut: func(voter, joiner *etcdtest.Server) { joiner.Link().Freeze(etcdtest.OnlyFrom(voter)) }},
-	"everybody's dials are refused": {never: true, shut: func(_, joiner *etcdtest.Server) { joiner.Link().Refuse() }},
-	"everybody's dials are dropped": {never: true, shut: func(_, joiner *etcdtest.Server) { joiner.Link().Drop() }},
-	"the joiner's dials are reset": {late: true, backwards: true, shut: func(voter, joiner *etcdtest.Server) {
+	"the voter's dials are reset":         {detected: true, block: func(voter, joiner *etcdtest.Server) { joiner.Link().Cut(etcdtest.OnlyFrom(voter)) }},
+	"the voter's dials hang":              {block: func(voter, joiner *etcdtest.Server) { joiner.Link().Freeze(etcdtest.OnlyFrom(voter)) }},
+	"all dials to the joiner are refused": {unreachable: true, block: func(_, joiner *etcdtest.Server) { joiner.Link().Refuse() }},
+	"all dials to the joiner are dropped": {unreachable: true, block: func(_, joiner *etcdtest.Server) { joiner.Link().Drop() }},
+	"the joiner's dials are reset": {late: true, joinerDialsFail: true, block: func(voter, joiner *etcdtest.Server) {
 		voter.Link().Cut(etcdtest.OnlyRaft(), etcdtest.OnlyFrom(joiner))
 	}},
-	"the joiner's dials hang": {late: true, backwards: true, shut: func(voter, joiner *etcdtest.Server) {
+	"the joiner's dials hang": {late: true, joinerDialsFail: true, block: func(voter, joiner *etcdtest.Server) {
 		voter.Link().Freeze(etcdtest.OnlyRaft(), etcdtest.OnlyFrom(joiner))
 	}},
 }
@@ -50,46 +50,46 @@ func TestJoinNeverReportsBlockedLeaderDialsAsWorking(t *testing.T) {
 		for name, way := range oneWays {
 			t.Run(v+", "+name, func(t *testing.T) {
 				t.Parallel()
-				way.play(t, etcdtest.WithVersion(v))
+				way.run(t, etcdtest.WithVersion(v))
 			})
 		}
 	}
 }
 
-func (w oneWay) play(t *testing.T, version etcdtest.ServerOption) {
+func (w oneWay) run(t *testing.T, version etcdtest.ServerOption) {
 	c := etcdtest.Start(t, 1, version, etcdtest.WithLinks())
 	voter, s := c.Servers()[0], c.NewServer("second")
-	shut := func() { w.shut(voter, s) }
-	when := kit.OnEvent(member.Started, func(member.Event) { shut() })
+	block := func() { w.block(voter, s) }
+	when := kit.OnEvent(member.Started, func(member.Event) { block() })
 	if !w.late {
-		shut()
+		block()
 		when = func(*member.Config) {}
 	}
 	r, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, when, func(cfg *member.Config) {
 		cfg.StallTimeout, cfg.AcceptHazards = 10*time.Second, []string{"promotion-not-saved"}
 	})
-	t.Logf("way back %q, %v", r.WayBack, err)
-	w.shown(t, c, s)
+	t.Logf("WayBack %q, error: %v", r.WayBack, err)
+	w.assertLeaderMetrics(t, c, s)
 	kit.RequireWritable(t, c)
-	assert.False(t, w.never && err == nil, "it got its vote")
+	assert.False(t, w.unreachable && err == nil, "the unreachable learner was promoted")
 	if w.detected {
 		assertOneWay(t, r, err)
 	}
-	if !w.backwards {
+	if !w.joinerDialsFail {
 		assert.NotEqual(t, cluster.WayProven, r.WayBack)
 	}
 	if err != nil {
 		voters, _ := kit.CountRoles(t, c)
-		assert.Equal(t, 1, voters, "it got a vote")
+		assert.Equal(t, 1, voters, "the learner was promoted although the join failed")
 	}
 	s.Link().Heal()
 	voter.Link().Heal()
-	assert.Equal(t, 2, joinsOnceOpen(t, c, s).Voters)
+	assert.Equal(t, 2, joinAfterFirewallOpens(t, c, s).Voters)
 }
 
-// joinsOnceOpen joins s after the firewall has opened. If the leader still reports s as
+// joinAfterFirewallOpens joins s after the firewall has opened. If the leader still reports s as
 // disconnected, it restarts s, as the hint advises.
-func joinsOnceOpen(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) member.Result {
+func joinAfterFirewallOpens(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) member.Result {
 	join := func() (member.Result, error) {
 		return kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, func(cfg *member.Config) {
 			cfg.StallTimeout, cfg.AcceptHazards = 10*time.Second, []string{"promotion-not-saved"}
@@ -108,13 +108,13 @@ func joinsOnceOpen(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) member
 }
 
 func restart(t *testing.T, s *etcdtest.Server) {
-	t.Log("disconnected by the leader's word, with all ways open: it is restarted")
+	t.Log("restarting the member: the firewall is open, but the leader still reports it as disconnected")
 	s.Stop()
 	require.NoError(t, s.Start(""))
 }
 
-// letsAnotherIn checks that etcd accepts another add, if necessary after a restart of newcomer.
-func letsAnotherIn(t *testing.T, c *etcdtest.Cluster, newcomer *etcdtest.Server) {
+// requireAddAccepted checks that etcd accepts another add, if necessary after a restart of newcomer.
+func requireAddAccepted(t *testing.T, c *etcdtest.Cluster, newcomer *etcdtest.Server) {
 	another := c.NewServer("another").PeerURLs()
 	add := func() bool {
 		_, err := c.Client().MemberAddAsLearner(kit.Within(t, time.Minute), another)
@@ -127,7 +127,7 @@ func letsAnotherIn(t *testing.T, c *etcdtest.Cluster, newcomer *etcdtest.Server)
 		time.Sleep(time.Second)
 	}
 	restart(t, newcomer)
-	require.Eventually(t, add, time.Minute, time.Second, "etcd refuses every change")
+	require.Eventually(t, add, time.Minute, time.Second, "etcd still refuses the add after the restart")
 }
 
 // A firewall drops packets until one to two seconds after the add. An earlier message of the leader
@@ -148,8 +148,8 @@ func TestJoinRecoversIfFirewallOpensShortlyAfterAdd(t *testing.T) {
 				time.AfterFunc(late, s.Link().Heal)
 				require.NoError(t, s.Start(c.InitialCluster(s)))
 				time.Sleep(late + 100*time.Millisecond) // waits until the firewall is open
-				joinsOnceOpen(t, c, s)
-				letsAnotherIn(t, c, s)
+				joinAfterFirewallOpens(t, c, s)
+				requireAddAccepted(t, c, s)
 			})
 		}
 	}
@@ -165,23 +165,23 @@ func assertOneWay(t *testing.T, r member.Result, err error) {
 	assert.NotEqual(t, cluster.WayProven, r.WayBack)
 }
 
-// shown checks the library's assumption about the leader's metrics: they show no successful
+// assertLeaderMetrics checks the library's assumption about the leader's metrics: they show no successful
 // outgoing dial, although the joiner's own dials may make it appear connected.
-func (w oneWay) shown(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
+func (w oneWay) assertLeaderMetrics(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 	m := kit.MemberOf(t, c, s)
 	if m == nil {
 		return // undone
 	}
 	voter := c.Servers()[0]
-	told, err := kit.NewClient(c).Metrics(kit.Within(t, time.Minute), cluster.Target{Member: cluster.Member{ID: cluster.ID(voter.MemberID())}, MetricsURL: voter.MetricsURL})
+	metrics, err := kit.NewClient(c).Metrics(kit.Within(t, time.Minute), cluster.Target{Member: cluster.Member{ID: cluster.ID(voter.MemberID())}, MetricsURL: voter.MetricsURL})
 	require.NoError(t, err)
-	p := told.Peers[cluster.ID(m.ID)]
+	p := metrics.Peers[cluster.ID(m.ID)]
 	t.Logf("the leader's metrics: %+v", p)
 	switch {
-	case w.backwards:
+	case w.joinerDialsFail:
 	case w.detected:
 		assert.False(t, p.Active)
-		assert.Positive(t, p.Received, "it speaks, by its own dials")
+		assert.Positive(t, p.Received, "the leader must receive data on connections that the joiner dialed")
 		fallthrough
 	default:
 		assert.Zero(t, p.RoundTrips)
@@ -201,7 +201,7 @@ func TestTLSJoinerIsNotReportedReachableByPlainVoters(t *testing.T) {
 			r, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, func(cfg *member.Config) {
 				cfg.StallTimeout, cfg.AcceptHazards = 10*time.Second, []string{"promotion-not-saved"}
 			})
-			t.Logf("way back %q, %v", r.WayBack, err)
+			t.Logf("WayBack %q, error: %v", r.WayBack, err)
 			assertOneWay(t, r, err)
 			kit.RequireWritable(t, c)
 		})

@@ -15,7 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// clientOf is the library's client of these servers.
+// clientOf returns a library client for these servers.
 func clientOf(c *etcdtest.Cluster, servers ...*etcdtest.Server) *cluster.EtcdClient {
 	return cluster.NewClient(c.ClientFor(servers...), cluster.ClientConfig{})
 }
@@ -52,34 +52,34 @@ func TestReplaceChoosesOrderAndKeepsThreeVoters(t *testing.T) {
 
 			leader := c.Leader()
 			old := idOf(leader)
-			was, err := replace(t, client, old, fourth)
+			result, err := replace(t, client, old, fourth)
 			require.NoError(t, err)
-			assert.Equal(t, member.AddFirst, was.Order)
-			assert.Equal(t, old, was.Old.ID)
-			assert.Equal(t, 3, was.Voters)
+			assert.Equal(t, member.AddFirst, result.Order)
+			assert.Equal(t, old, result.Old.ID)
+			assert.Equal(t, 3, result.Voters)
 
 			renewed := follower(c, leader)
 			old = idOf(renewed)
 			renewed.Kill()
 			renewed.Wipe()
-			was, err = replace(t, client, old, renewed)
+			result, err = replace(t, client, old, renewed)
 			require.NoError(t, err)
-			assert.Equal(t, member.RemoveFirst, was.Order)
-			assert.Equal(t, 3, was.Voters)
-			assert.NotEqual(t, old, was.Member.ID)
+			assert.Equal(t, member.RemoveFirst, result.Order)
+			assert.Equal(t, 3, result.Voters)
+			assert.NotEqual(t, old, result.Member.ID)
 
 			old = idOf(fourth)
-			was, err = replace(t, client, old, fourth)
-			require.NoError(t, err, "in place, and it runs")
-			assert.Equal(t, member.RemoveFirst, was.Order)
-			assert.Equal(t, 3, was.Voters)
+			result, err = replace(t, client, old, fourth)
+			require.NoError(t, err, "replacement of a running member in place")
+			assert.Equal(t, member.RemoveFirst, result.Order)
+			assert.Equal(t, 3, result.Voters)
 
 			kit.RequireWritableWith(t, c.ClientFor(fourth, renewed))
 		})
 	}
 }
 
-// follower is another voter than the leader.
+// follower returns a voter other than the leader.
 func follower(c *etcdtest.Cluster, leader *etcdtest.Server) *etcdtest.Server {
 	if s := c.Servers()[0]; s != leader {
 		return s
@@ -95,14 +95,14 @@ func TestReplaceRemovesDeadMemberFirst(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
 			fourth := c.NewServer("fourth")
-			dies := follower(c, c.Leader())
-			old := idOf(dies)
-			dies.Kill()
-			was, err := replace(t, clientOf(c, append(c.Servers(), fourth)...), old, fourth)
+			victim := follower(c, c.Leader())
+			old := idOf(victim)
+			victim.Kill()
+			result, err := replace(t, clientOf(c, append(c.Servers(), fourth)...), old, fourth)
 			require.NoError(t, err)
-			assert.Equal(t, member.RemoveFirst, was.Order, "with one dead of three, etcd lets nobody in before")
-			assert.Equal(t, 3, was.Voters)
-			assert.Equal(t, 1, was.Margin)
+			assert.Equal(t, member.RemoveFirst, result.Order, "etcd refuses adds while one of three voters is dead")
+			assert.Equal(t, 3, result.Voters)
+			assert.Equal(t, 1, result.Margin)
 			kit.RequireWritableWith(t, c.ClientFor(fourth, c.Leader()))
 		})
 	}
@@ -116,8 +116,8 @@ func TestReplaceRefusesLiveVoterWhileAnotherIsDead(t *testing.T) {
 			t.Parallel()
 			kit.SkipUnlessAllVersions(t)
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
-			dead, lives := c.Servers()[0], c.Servers()[1]
-			old := idOf(lives)
+			dead, live := c.Servers()[0], c.Servers()[1]
+			old := idOf(live)
 			dead.Kill()
 			before := kit.MemberStrings(t, c.Client())
 			_, err := replace(t, kit.NewClient(c), old, c.NewServer("fourth"))
@@ -137,7 +137,7 @@ func TestAnotherProcessFinishesAReplacement(t *testing.T) {
 				t.Parallel()
 				switch {
 				case version != "3.7.4" && i > 3:
-					t.Skip("played on 3.7.4 alone: the releases differ in none of it")
+					t.Skip("this case is independent of the release and runs only on 3.7.4")
 				case version != "3.7.4" || i > 0:
 					kit.SkipUnlessAllVersions(t)
 				}
@@ -161,7 +161,7 @@ func TestAnotherProcessFinishesAReplacement(t *testing.T) {
 }
 
 // Under load, all three members are replaced one by one with the next minor version.
-func TestARollingReplacementLosesNoWrite(t *testing.T) {
+func TestRollingReplacementLosesNoWrite(t *testing.T) {
 	t.Parallel()
 	for from, to := range map[string]string{"3.5.37": "3.6.17", "3.6.17": "3.7.4"} {
 		t.Run(from+" to "+to, func(t *testing.T) {

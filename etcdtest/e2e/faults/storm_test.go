@@ -27,17 +27,17 @@ import (
 // stormSeed names the environment variable that repeats the episode of one seed.
 const stormSeed = "ETCDJOIN_FAULTS_SEED"
 
-// mixture lists the releases of the voters and of the joiner.
-type mixture struct {
+// releaseMix lists the releases of the voters and of the joiner.
+type releaseMix struct {
 	voters []string
 	joiner string
 }
 
-func (m mixture) String() string {
+func (m releaseMix) String() string {
 	return fmt.Sprintf("%d × %s", len(m.voters), strings.Join(slices.Compact(slices.Clone(m.voters)), "+"))
 }
 
-var mixtures = []mixture{
+var releaseMixes = []releaseMix{
 	{[]string{"3.7.4"}, "3.7.4"},
 	{[]string{"3.7.4", "3.7.4", "3.7.4"}, "3.7.4"},
 	{[]string{"3.5.37", "3.5.37", "3.5.37"}, "3.5.37"},
@@ -50,57 +50,57 @@ var mixtures = []mixture{
 // Each episode runs a join and then a removal or replacement, with a random fault and eight
 // clients. The first attempt may fail, but the second must succeed. The clients' history must be
 // linearizable, and outages may be only a little longer than with the fault alone.
-func TestStorm(t *testing.T) {
-	long := kit.FaultDuration(t)
-	end := time.Now().Add(long)
-	if alone := os.Getenv(stormSeed); alone != "" {
-		seed, err := strconv.ParseUint(alone, 10, 64)
+func TestStormOfRandomFaultsKeepsHistoryLinearizable(t *testing.T) {
+	runTime := kit.FaultDuration(t)
+	end := time.Now().Add(runTime)
+	if fixedSeed := os.Getenv(stormSeed); fixedSeed != "" {
+		seed, err := strconv.ParseUint(fixedSeed, 10, 64)
 		require.NoError(t, err)
-		newEpisode(seed).play(t)
+		newEpisode(seed).run(t)
 		return
 	}
-	var played []*episode
+	var finished []*episode
 	for seed := uint64(time.Now().Unix()); time.Now().Before(end) && !t.Failed(); seed++ { // a run uses consecutive seeds
 		e := newEpisode(seed)
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { e.play(t) })
-		played = append(played, e)
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { e.run(t) })
+		finished = append(finished, e)
 	}
-	all := sum(played)
-	t.Logf("\n%s\n%s", lines(played), all)
-	assert.Greater(t, all.joins, int(long/(40*time.Second)), "too few joins for this long")
+	all := sum(finished)
+	t.Logf("\n%s\n%s", lines(finished), all)
+	assert.Greater(t, all.joins, int(runTime/(40*time.Second)), "too few joins for the duration of the run")
 }
 
-// episode is one cluster with all that is done to it, drawn from one seed.
+// episode is one cluster with its operations and faults, all derived from one seed.
 type episode struct {
-	seed    uint64
-	r       *rand.Rand
-	mix     mixture
-	c       *etcdtest.Cluster
-	cli     *clientv3.Client // has the endpoints of all servers
-	load    *load
-	all     []*etcdtest.Server // all past, current and future members
-	members []*etcdtest.Server // those that should be voters now
-	hold    time.Duration      // how long the promotion is delayed
-	within  time.Duration      // ReadWithin
-	policy  member.OnFailure
-	state   member.State
-	trials  []trial
-	counted
+	seed           uint64
+	r              *rand.Rand
+	mix            releaseMix
+	c              *etcdtest.Cluster
+	cli            *clientv3.Client // has the endpoints of all servers
+	load           *load
+	all            []*etcdtest.Server // all past, current and future members
+	members        []*etcdtest.Server // the servers that should currently be voters
+	promotionDelay time.Duration      // how long the promotion is delayed
+	within         time.Duration      // ReadWithin
+	policy         member.OnFailure
+	state          member.State
+	trials         []trial
+	clientStats
 }
 
 func newEpisode(seed uint64) *episode {
 	r := rand.New(rand.NewPCG(seed, 7))
-	var playable []mixture
-	for _, m := range mixtures {
+	var enabled []releaseMix
+	for _, m := range releaseMixes {
 		if kit.ReleaseEnabled(m.joiner) && kit.ReleaseEnabled(m.voters[0]) && kit.ReleaseEnabled(m.voters[len(m.voters)-1]) {
-			playable = append(playable, m)
+			enabled = append(enabled, m)
 		}
 	}
-	return &episode{seed: seed, r: r, mix: playable[r.IntN(len(playable))]}
+	return &episode{seed: seed, r: r, mix: enabled[r.IntN(len(enabled))]}
 }
 
-func (e *episode) play(t *testing.T) {
-	t.Logf("alone: %s=1m %s=%d go test -run TestStorm", kit.Faults, stormSeed, e.seed)
+func (e *episode) run(t *testing.T) {
+	t.Logf("to repeat this episode: %s=1m %s=%d go test -run TestStorm", kit.Faults, stormSeed, e.seed)
 	opts := []etcdtest.Option{etcdtest.WithLinks(), etcdtest.WithVersion(e.mix.joiner)}
 	for i, v := range e.mix.voters {
 		opts = append(opts, etcdtest.ForVoter(i+1, etcdtest.WithVersion(v)))
@@ -117,36 +117,36 @@ func (e *episode) play(t *testing.T) {
 	e.load = underLoad(t, e.all)
 
 	f := kinds[e.r.IntN(len(kinds))]
-	control := e.control(t, f)
-	e.verb(t, "join", f, joiner, control, func(ctx context.Context) error { return e.join(t, ctx, joiner) })
+	baseline := e.baselineOutage(t, f)
+	e.runOperation(t, "join", f, joiner, baseline, func(ctx context.Context) error { return e.join(t, ctx, joiner) })
 	e.members = append(e.members, joiner)
-	e.settles(t)
+	e.requireExpectedVoters(t)
 
 	f = kinds[e.r.IntN(len(kinds))]
 	if f.before { // a wrong server at the joiner's URL does not affect a removal
 		f = kinds[0]
 	}
-	control = e.control(t, f)
-	gone := e.members[e.r.IntN(len(e.members))]
-	id := cluster.ID(e.entry(t, gone).ID)
+	baseline = e.baselineOutage(t, f)
+	removed := e.members[e.r.IntN(len(e.members))]
+	id := cluster.ID(e.entry(t, removed).ID)
 	if e.r.IntN(2) == 0 {
-		e.verb(t, "remove", f, gone, control, func(ctx context.Context) error {
-			return member.Remove(ctx, e.client(), id, e.config(t, gone))
+		e.runOperation(t, "remove", f, removed, baseline, func(ctx context.Context) error {
+			return member.Remove(ctx, e.client(), id, e.config(t, removed))
 		})
-		e.left(t, gone)
+		e.stopRemoved(t, removed)
 	} else {
 		// The number of voters is now even. If the first attempt ends between promotion and
 		// removal, the second needs a State to know that spare replaces the old member.
 		e.state = &member.MemoryState{}
-		e.verb(t, "replace", f, spare, control, func(ctx context.Context) error {
+		e.runOperation(t, "replace", f, spare, baseline, func(ctx context.Context) error {
 			_, err := e.joiner(t, spare).Replace(ctx, id, spare.PeerURL)
 			return err
 		})
-		e.left(t, gone)
+		e.stopRemoved(t, removed)
 		e.members = append(e.members, spare)
 	}
-	e.settles(t)
-	e.counted = e.load.check(t, e.members[0])
+	e.requireExpectedVoters(t)
+	e.clientStats = e.load.check(t, e.members[0])
 	assert.Zero(t, e.lost, "the clients' history is not linearizable")
 }
 
@@ -154,7 +154,7 @@ func (e *episode) config(t *testing.T, s *etcdtest.Server) member.Config {
 	cfg := kit.Config(t, s)
 	cfg.OnFailure, cfg.ReadWithin, cfg.Rejoin, cfg.State = e.policy, e.within, true, e.state
 	kit.OnDisk(s)(&cfg)
-	kit.DelayPromotion(e.hold)(&cfg)
+	kit.DelayPromotion(e.promotionDelay)(&cfg)
 	return cfg
 }
 
@@ -185,19 +185,19 @@ func (e *episode) entry(t *testing.T, s *etcdtest.Server) *etcdserverpb.Member {
 
 func (e *episode) client() cluster.Client { return cluster.NewClient(e.cli, cluster.ClientConfig{}) }
 
-// takesWrites waits until a write succeeds. A voter may still be recovering from a fault.
-func (e *episode) takesWrites(t *testing.T) {
+// requireWritable waits until a write succeeds. A voter may still be recovering from a fault.
+func (e *episode) requireWritable(t *testing.T) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		_, err := e.cli.Put(ctx, "storm", e.mix.joiner)
 		return err == nil
-	}, time.Minute, 50*time.Millisecond, "the cluster takes no writes")
+	}, time.Minute, 50*time.Millisecond, "the cluster does not accept writes")
 }
 
-// leader is the member that leads.
-func (e *episode) leader(t *testing.T, else_ *etcdtest.Server) *etcdtest.Server {
+// leader returns the current leader, or fallback if there is none.
+func (e *episode) leader(t *testing.T, fallback *etcdtest.Server) *etcdtest.Server {
 	t.Helper()
 	for _, s := range e.members {
 		status, err := e.cli.Status(kit.Within(t, 5*time.Second), s.ClientURL)
@@ -205,23 +205,23 @@ func (e *episode) leader(t *testing.T, else_ *etcdtest.Server) *etcdtest.Server 
 			return s
 		}
 	}
-	return else_
+	return fallback
 }
 
-// left stops the server of a member that was removed.
-func (e *episode) left(t *testing.T, gone *etcdtest.Server) {
-	assert.Nil(t, e.entry(t, gone))
-	gone.Kill()
+// stopRemoved stops the server of a member that was removed.
+func (e *episode) stopRemoved(t *testing.T, removed *etcdtest.Server) {
+	assert.Nil(t, e.entry(t, removed))
+	removed.Kill()
 	for i, s := range e.members {
-		if s == gone {
+		if s == removed {
 			e.members = append(e.members[:i:i], e.members[i+1:]...)
 			return
 		}
 	}
 }
 
-// settles checks that the list has exactly the expected members, all as voters.
-func (e *episode) settles(t *testing.T) {
+// requireExpectedVoters checks that the list has exactly the expected members, all as voters.
+func (e *episode) requireExpectedVoters(t *testing.T) {
 	t.Helper()
 	list, err := e.cli.MemberList(kit.Within(t, time.Minute))
 	require.NoError(t, err)
@@ -229,19 +229,19 @@ func (e *episode) settles(t *testing.T) {
 	for _, s := range e.members {
 		m := e.entry(t, s)
 		require.NotNil(t, m, "%s is not in the list", s.Name)
-		assert.False(t, m.IsLearner, "%s does not vote", s.Name)
+		assert.False(t, m.IsLearner, "%s is still a learner", s.Name)
 	}
-	e.takesWrites(t)
+	e.requireWritable(t)
 }
 
-// control measures the write outage that the fault causes without a membership change.
-func (e *episode) control(t *testing.T, f kind) time.Duration {
+// baselineOutage measures the write outage that the fault causes without a membership change.
+func (e *episode) baselineOutage(t *testing.T, f kind) time.Duration {
 	t.Helper()
-	upon := e.pick(t, f, e.members[e.r.IntN(len(e.members))])
+	target := e.pick(t, f, e.members[e.r.IntN(len(e.members))])
 	from := time.Now()
 	if !f.before {
-		e.injectFault(f, upon, e.lasts())
-		e.takesWrites(t)
+		e.injectFault(f, target, e.faultDuration())
+		e.requireWritable(t)
 	}
 	return e.load.outage(from, time.Now())
 }
@@ -255,61 +255,61 @@ func (e *episode) pick(t *testing.T, f kind, concerned *etcdtest.Server) *etcdte
 	return concerned
 }
 
-func (e *episode) lasts() time.Duration {
+func (e *episode) faultDuration() time.Duration {
 	return time.Second + e.upTo(3*time.Second)
 }
 
 func (e *episode) upTo(d time.Duration) time.Duration { return time.Duration(e.r.Int64N(int64(d))) }
 
-func (e *episode) injectFault(f kind, upon *etcdtest.Server, lasts time.Duration) {
-	f.do(e, upon)
-	time.Sleep(lasts)
-	f.undo(e, upon)
+func (e *episode) injectFault(f kind, target *etcdtest.Server, duration time.Duration) {
+	f.do(e, target)
+	time.Sleep(duration)
+	f.undo(e, target)
 }
 
-// verb runs a membership operation during a fault, sometimes with a short deadline. It then repeats
+// runOperation runs a membership operation during a fault, sometimes with a short deadline. It then repeats
 // the operation without the fault.
-func (e *episode) verb(t *testing.T, name string, f kind, concerned *etcdtest.Server, control time.Duration, do func(context.Context) error) {
+func (e *episode) runOperation(t *testing.T, name string, f kind, concerned *etcdtest.Server, baseline time.Duration, do func(context.Context) error) {
 	t.Helper()
-	after, lasts, gives := e.upTo(400*time.Millisecond), e.lasts(), 40*time.Second
-	e.hold = max(0, e.upTo(3*time.Second)-time.Second) // in a third of the cases the fault comes first
+	after, duration, timeout := e.upTo(400*time.Millisecond), e.faultDuration(), 40*time.Second
+	e.promotionDelay = max(0, e.upTo(3*time.Second)-time.Second) // in a third of the cases the fault comes first
 	e.policy, e.within = []member.OnFailure{member.Keep, member.UndoUnstarted, member.Undo}[e.r.IntN(3)], f.within
 	if f.before {
 		after = 0
 	}
 	if e.r.IntN(4) == 0 {
-		gives = e.upTo(4 * time.Second)
+		timeout = e.upTo(4 * time.Second)
 	}
 	from := time.Now()
-	ctx, cancel := context.WithTimeout(t.Context(), gives)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	first := make(chan error, 1)
-	upon := e.pick(t, f, concerned)
+	target := e.pick(t, f, concerned)
 	if f.before {
-		f.do(e, upon)
+		f.do(e, target)
 		first <- do(ctx)
-		f.undo(e, upon)
-		lasts = time.Since(from)
+		f.undo(e, target)
+		duration = time.Since(from)
 	} else {
 		go func() { first <- do(ctx) }()
 		time.Sleep(after)
-		e.injectFault(f, upon, lasts)
+		e.injectFault(f, target, duration)
 	}
 	err := <-first
 	if f.before {
-		require.ErrorIs(t, err, f.refuses, "what answers there is refused before the add")
+		require.ErrorIs(t, err, f.refuses, "the join must refuse a peer URL that is in use")
 	}
-	e.hold = 0
-	require.NoError(t, e.again(t, do), "%s in peace, after: %v", name, err)
-	one := trial{verb: name, fault: f.name, upon: upon.Name, after: after, lasts: lasts, policy: e.policy,
-		came: outcome(err), outage: e.load.outage(from, time.Now()), control: control}
+	e.promotionDelay = 0
+	require.NoError(t, e.retry(t, do), "%s failed after the fault had ended; first attempt: %v", name, err)
+	one := trial{operation: name, fault: f.name, target: target.Name, after: after, duration: duration, policy: e.policy,
+		result: outcome(err), outage: e.load.outage(from, time.Now()), baseline: baseline}
 	e.trials = append(e.trials, one)
 	t.Log(one)
-	assert.LessOrEqual(t, one.outage, 3*control+5*time.Second, "writes stood still for longer than the fault explains")
+	assert.LessOrEqual(t, one.outage, 3*baseline+5*time.Second, "the write outage was much longer than with the fault alone")
 }
 
-// again retries do on temporary errors, because a server may still be recovering.
-func (e *episode) again(t *testing.T, do func(context.Context) error) (err error) {
+// retry retries do on temporary errors, because a server may still be recovering.
+func (e *episode) retry(t *testing.T, do func(context.Context) error) (err error) {
 	for end := time.Now().Add(2 * time.Minute); time.Now().Before(end); {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		err = do(ctx)
@@ -317,7 +317,7 @@ func (e *episode) again(t *testing.T, do func(context.Context) error) (err error
 		if err == nil || !errors.Is(err, context.DeadlineExceeded) && member.ReasonOf(err).Retry() != member.RetryAgain {
 			return err
 		}
-		time.Sleep(time.Second) // as hosts do between two tries
+		time.Sleep(time.Second) // like an installer between two attempts
 	}
 	return err
 }

@@ -127,7 +127,7 @@ func TestInstallableModulesHaveNoReplaceDirective(t *testing.T) {
 		require.NoError(t, err)
 		var mod struct{ Replace []any }
 		require.NoError(t, json.Unmarshal(out, &mod))
-		assert.True(t, outside || len(mod.Replace) == 0, "%s replaces something: nobody could install from it", path)
+		assert.True(t, outside || len(mod.Replace) == 0, "%s has a replace directive, which breaks go install", path)
 		return nil
 	}))
 }

@@ -25,7 +25,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// jwtFlag is an --auth-token of signed tokens with this lifetime.
+// jwtFlag returns an --auth-token flag for JWTs with this lifetime.
 func jwtFlag(t *testing.T, ttl string) string {
 	t.Helper()
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
@@ -96,12 +96,12 @@ func TestJoinAuthenticatesByCertificateCommonName(t *testing.T) {
 func TestJoinUsesRotatedPeerCertificate(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
-	const lives = 5 * time.Second // counted from each GetClientCertificate call
+	const lifetime = 5 * time.Second // counted from each GetClientCertificate call
 	var ends atomic.Pointer[time.Time]
 	peer := c.PeerTLS()
 	peer.Certificates = nil
 	peer.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		end := time.Now().Add(lives)
+		end := time.Now().Add(lifetime)
 		ends.Store(&end)
 		current := c.IssuePeer(func(x *x509.Certificate) { x.NotAfter = end })
 		pair, err := tls.LoadX509KeyPair(current.Cert, current.Key)

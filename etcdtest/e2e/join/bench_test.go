@@ -15,8 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// moments holds the times of one join, measured from the add.
-type moments struct{ promoted, serving, opened time.Duration }
+// joinTimes holds the times of one join, measured from the add.
+type joinTimes struct{ promoted, serving, opened time.Duration }
 
 // BenchmarkJoin compares the library with two baselines that poll every millisecond. "raw" retries
 // the promotion. "safe" retries the read of the promotion check and then promotes. Only the ratios
@@ -29,14 +29,14 @@ func BenchmarkJoin(b *testing.B) {
 			if mib > 0 {
 				c.PutIndex(12_000)
 			}
-			ways := map[string]func(*testing.B, *etcdtest.Cluster, *etcdtest.Server) moments{
-				"ours": joinOnce, "safe": safeOracle, "raw": rawOracle,
+			methods := map[string]func(*testing.B, *etcdtest.Cluster, *etcdtest.Server) joinTimes{
+				"library": joinOnce, "safe": safeBaseline, "raw": rawBaseline,
 			}
-			got := map[string][]moments{}
+			got := map[string][]joinTimes{}
 			for b.Loop() {
-				for way, join := range ways {
+				for method, join := range methods {
 					s := c.NewServer("joiner")
-					got[way] = append(got[way], join(b, c, s))
+					got[method] = append(got[method], join(b, c, s))
 					removeAgain(b, c, s)
 				}
 			}
@@ -45,22 +45,22 @@ func BenchmarkJoin(b *testing.B) {
 	}
 }
 
-func report(b *testing.B, got map[string][]moments) {
-	promoted := func(m moments) time.Duration { return m.promoted }
-	for way, ms := range got {
-		b.Logf("%-4s added to promoted: median %s of %v", way, median(ms, promoted), len(ms))
-		b.ReportMetric(float64(median(ms, promoted).Milliseconds()), way+"-promoted-ms")
+func report(b *testing.B, got map[string][]joinTimes) {
+	promoted := func(m joinTimes) time.Duration { return m.promoted }
+	for method, ms := range got {
+		b.Logf("%-4s added to promoted: median %s of %v", method, median(ms, promoted), len(ms))
+		b.ReportMetric(float64(median(ms, promoted).Milliseconds()), method+"-promoted-ms")
 	}
 	safe := median(got["safe"], promoted).Seconds()
-	b.ReportMetric(median(got["ours"], promoted).Seconds()/safe, "ours/safe")
+	b.ReportMetric(median(got["library"], promoted).Seconds()/safe, "library/safe")
 	b.ReportMetric(median(got["raw"], promoted).Seconds()/safe, "raw/safe")
-	serving := median(got["ours"], func(m moments) time.Duration { return m.serving })
-	opened := median(got["ours"], func(m moments) time.Duration { return m.opened })
-	b.Logf("ours added to serving: median %s, the port opened at %s", serving, opened)
+	serving := median(got["library"], func(m joinTimes) time.Duration { return m.serving })
+	opened := median(got["library"], func(m joinTimes) time.Duration { return m.opened })
+	b.Logf("library, added to serving: median %s; the port opened after %s", serving, opened)
 	b.ReportMetric(serving.Seconds()/opened.Seconds(), "serving/opened")
 }
 
-func median(ms []moments, of func(moments) time.Duration) time.Duration {
+func median(ms []joinTimes, of func(joinTimes) time.Duration) time.Duration {
 	var ds []time.Duration
 	for _, m := range ms {
 		ds = append(ds, of(m))
@@ -69,8 +69,8 @@ func median(ms []moments, of func(moments) time.Duration) time.Duration {
 	return ds[len(ds)/2]
 }
 
-// opens polls the server's client port and sends the time of its first response.
-func opens(ctx context.Context, s *etcdtest.Server) <-chan time.Time {
+// firstResponseTime polls the server's client port and sends the time of its first response.
+func firstResponseTime(ctx context.Context, s *etcdtest.Server) <-chan time.Time {
 	at := make(chan time.Time, 1)
 	go func() {
 		if s.WaitServing(ctx) == nil {
@@ -80,24 +80,24 @@ func opens(ctx context.Context, s *etcdtest.Server) <-chan time.Time {
 	return at
 }
 
-func joinOnce(b *testing.B, c *etcdtest.Cluster, s *etcdtest.Server) moments {
+func joinOnce(b *testing.B, c *etcdtest.Cluster, s *etcdtest.Server) joinTimes {
 	ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
 	defer cancel()
 	var opened <-chan time.Time
 	client := cluster.NewClient(c.ClientFor(c.Servers()...), cluster.ClientConfig{})
 	defer client.Close()
 	j, err := learner.NewJoiner(client, s.Name, member.Config{Start: func(_ context.Context, spec member.StartSpec) error {
-		defer func() { opened = opens(ctx, s) }()
+		defer func() { opened = firstResponseTime(ctx, s) }()
 		return s.Start(spec.InitialCluster)
 	}})
 	require.NoError(b, err)
 	r, err := j.Join(ctx, s.PeerURL)
 	require.NoError(b, err)
-	return moments{promoted: r.Promoted.Sub(r.Added), serving: r.Serving.Sub(r.Added), opened: (<-opened).Sub(r.Added)}
+	return joinTimes{promoted: r.Promoted.Sub(r.Added), serving: r.Serving.Sub(r.Added), opened: (<-opened).Sub(r.Added)}
 }
 
-func safeOracle(b *testing.B, c *etcdtest.Cluster, s *etcdtest.Server) moments {
-	return oracle(b, c, s, func(ctx context.Context) bool {
+func safeBaseline(b *testing.B, c *etcdtest.Cluster, s *etcdtest.Server) joinTimes {
+	return baselineJoin(b, c, s, func(ctx context.Context) bool {
 		ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
 		defer cancel()
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.PeerURL+"/downgrade/enabled", nil)
@@ -111,11 +111,11 @@ func safeOracle(b *testing.B, c *etcdtest.Cluster, s *etcdtest.Server) moments {
 	})
 }
 
-func rawOracle(b *testing.B, c *etcdtest.Cluster, s *etcdtest.Server) moments {
-	return oracle(b, c, s, func(context.Context) bool { return true })
+func rawBaseline(b *testing.B, c *etcdtest.Cluster, s *etcdtest.Server) joinTimes {
+	return baselineJoin(b, c, s, func(context.Context) bool { return true })
 }
 
-func oracle(b *testing.B, c *etcdtest.Cluster, s *etcdtest.Server, ready func(context.Context) bool) moments {
+func baselineJoin(b *testing.B, c *etcdtest.Cluster, s *etcdtest.Server, ready func(context.Context) bool) joinTimes {
 	ctx, cancel := context.WithTimeout(b.Context(), time.Minute)
 	defer cancel()
 	id := c.AddLearner(s)
@@ -132,7 +132,7 @@ func oracle(b *testing.B, c *etcdtest.Cluster, s *etcdtest.Server, ready func(co
 		require.NoError(b, ctx.Err())
 		time.Sleep(time.Millisecond)
 	}
-	m := moments{promoted: time.Since(added)}
+	m := joinTimes{promoted: time.Since(added)}
 	require.NoError(b, s.WaitServing(ctx))
 	return m
 }

@@ -27,14 +27,14 @@ import (
 func TestJoinRestartsAllHostsAfterPowerCut(t *testing.T) {
 	t.Parallel()
 	for version, reach := range map[string]func(*testing.T, *etcdtest.Cluster, *etcdtest.Server) cluster.Client{
-		"3.5.37": fromItsHost,
+		"3.5.37": clientOnHost,
 		"3.7.4":  func(_ *testing.T, c *etcdtest.Cluster, _ *etcdtest.Server) cluster.Client { return kit.NewClient(c) },
 	} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			options := []etcdtest.Option{etcdtest.WithVersion(version)}
 			if version == "3.5.37" {
-				options = append(options, etcdtest.WithClientURLs(func(string) []string { return []string{everyHosts} }))
+				options = append(options, etcdtest.WithClientURLs(func(string) []string { return []string{sharedClientURL} }))
 			}
 			c := etcdtest.Start(t, 3, options...)
 			kit.RequireWritable(t, c)
@@ -55,7 +55,7 @@ func TestJoinRestartsAllHostsAfterPowerCut(t *testing.T) {
 				wg.Go(func() {
 					r, err := j.Join(kit.Within(t, 2*time.Minute), s.PeerURL)
 					assert.NoError(t, err)
-					assert.False(t, r.Changed, "all are members already")
+					assert.False(t, r.Changed, "a restart must not change the membership")
 					assert.Equal(t, 1, restarts)
 				})
 			}
@@ -98,19 +98,19 @@ func TestJoinRestoresQuorumAfterTwoHostsChangeAddress(t *testing.T) {
 	}
 }
 
-// everyHosts is the client URL that all members advertise. On each host, it leads to the local
+// sharedClientURL is the client URL that all members advertise. On each host, it leads to the local
 // server.
-const everyHosts = "http://127.0.0.1:1"
+const sharedClientURL = "http://127.0.0.1:1"
 
-// fromItsHost returns a client that behaves as if it ran on the host of s.
-func fromItsHost(t *testing.T, _ *etcdtest.Cluster, s *etcdtest.Server) cluster.Client {
+// clientOnHost returns a client that behaves as if it ran on the host of s.
+func clientOnHost(t *testing.T, _ *etcdtest.Cluster, s *etcdtest.Server) cluster.Client {
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
-		if "http://"+address == everyHosts {
+		if "http://"+address == sharedClientURL {
 			address = strings.TrimPrefix(s.ClientURL, "http://")
 		}
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}
-	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: []string{everyHosts}, DialOptions: []grpc.DialOption{grpc.WithContextDialer(dial)}}),
+	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: []string{sharedClientURL}, DialOptions: []grpc.DialOption{grpc.WithContextDialer(dial)}}),
 		cluster.ClientConfig{Dialer: func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }})
 	t.Cleanup(client.Close)
 	return client

@@ -18,25 +18,25 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// byID lists the releases for the tests in this file.
-var byID = []string{"3.5.37", "3.6.17", "3.7.4"}
+// byIDReleases lists the releases for the tests in this file.
+var byIDReleases = []string{"3.5.37", "3.6.17", "3.7.4"}
 
-// inTurn runs play on the newest release, and on the others if kit.AllVersions is set.
-func inTurn(t *testing.T, play func(*testing.T, string)) {
-	for _, version := range byID {
+// forEachByIDRelease runs test on the newest release, and on the others if kit.AllVersions is set.
+func forEachByIDRelease(t *testing.T, test func(*testing.T, string)) {
+	for _, version := range byIDReleases {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			if version != byID[len(byID)-1] {
+			if version != byIDReleases[len(byIDReleases)-1] {
 				kit.SkipUnlessAllVersions(t)
 			}
-			play(t, version)
+			test(t, version)
 		})
 	}
 }
 
-// stepping calls step until it is done or fails, and stores the memory as JSON between calls. It
+// stepUntilDone calls step until it is done or fails, and stores the memory as JSON between calls. It
 // returns the last result and how often the memory changed.
-func stepping(t *testing.T, ctx context.Context, step func(context.Context, member.Memory) (member.StepResult, error)) (last member.StepResult, written int, err error) {
+func stepUntilDone(t *testing.T, ctx context.Context, step func(context.Context, member.Memory) (member.StepResult, error)) (last member.StepResult, written int, err error) {
 	t.Helper()
 	kept := []byte("{}")
 	for ctx.Err() == nil {
@@ -45,8 +45,8 @@ func stepping(t *testing.T, ctx context.Context, step func(context.Context, memb
 		if last, err = step(ctx, memory); err != nil || last.Did == member.DoDone {
 			return last, written, err
 		}
-		now, fault := json.Marshal(last.Memory)
-		require.NoError(t, fault)
+		now, marshalErr := json.Marshal(last.Memory)
+		require.NoError(t, marshalErr)
 		if string(now) != string(kept) {
 			kept, written = now, written+1
 		}
@@ -62,7 +62,7 @@ func stepping(t *testing.T, ctx context.Context, step func(context.Context, memb
 func TestStepsPromoteLearnerAndRemoveLeaderByID(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	inTurn(t, func(t *testing.T, version string) {
+	forEachByIDRelease(t, func(t *testing.T, version string) {
 		c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
 		w := c.WritersEvery(2, 100*time.Millisecond)
 		client := kit.NewClient(c)
@@ -72,13 +72,13 @@ func TestStepsPromoteLearnerAndRemoveLeaderByID(t *testing.T) {
 		promote := func(ctx context.Context, m member.Memory) (member.StepResult, error) {
 			return learner.PromoteStep(ctx, client, id, member.Config{StallTimeout: stall}, m)
 		}
-		_, _, err := stepping(t, ctx, promote)
-		require.ErrorIs(t, err, member.ErrStalled, "it does not run")
+		_, _, err := stepUntilDone(t, ctx, promote)
+		require.ErrorIs(t, err, member.ErrStalled, "the learner was never started")
 		require.NoError(t, s.Start(c.InitialCluster(s)))
 		require.NoError(t, s.WaitServing(ctx))
 		s.Kill()
-		_, _, err = stepping(t, ctx, promote)
-		require.ErrorIs(t, err, member.ErrNotLive, "it was killed")
+		_, _, err = stepUntilDone(t, ctx, promote)
+		require.ErrorIs(t, err, member.ErrNotLive, "the learner was killed")
 		promoter, err := learner.NewPromoter(client, 0, member.Config{})
 		require.NoError(t, err)
 		tended, err := promoter.Tend(ctx)
@@ -88,19 +88,19 @@ func TestStepsPromoteLearnerAndRemoveLeaderByID(t *testing.T) {
 		require.True(t, kit.MemberOf(t, c, s).IsLearner)
 		require.NoError(t, s.Start(""))
 		stall = 0 // the default, because the start may be slow
-		r, written, err := stepping(t, ctx, promote)
+		r, written, err := stepUntilDone(t, ctx, promote)
 		require.NoError(t, err)
-		t.Logf("promoted, and the memory written %d times", written)
+		t.Logf("Memory changed %d times before the promotion", written)
 		assert.Equal(t, 4, r.Result.Voters)
 
 		leader := c.Leader()
 		gone := cluster.ID(leader.MemberID())
-		_, _, err = stepping(t, ctx, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
+		_, _, err = stepUntilDone(t, ctx, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
 			return member.RemoveStep(ctx, client, gone, member.Config{}, m)
 		})
 		require.NoError(t, err)
 		assert.Nil(t, kit.MemberOf(t, c, leader))
-		_, _, err = stepping(t, ctx, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
+		_, _, err = stepUntilDone(t, ctx, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
 			return member.RemoveStep(ctx, client, id, member.Config{OnlyLearner: true}, m)
 		})
 		require.ErrorIs(t, err, member.ErrVoter)
@@ -114,7 +114,7 @@ func TestStepsPromoteLearnerAndRemoveLeaderByID(t *testing.T) {
 
 func TestAbortStepRemovesEntryAndStopsServer(t *testing.T) {
 	t.Parallel()
-	inTurn(t, func(t *testing.T, version string) {
+	forEachByIDRelease(t, func(t *testing.T, version string) {
 		c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 		s, ctx := c.NewServer("second"), kit.Within(t, 2*time.Minute)
 		cfg := kit.Config(t, s)
@@ -122,12 +122,12 @@ func TestAbortStepRemovesEntryAndStopsServer(t *testing.T) {
 		cfg.MayPromote = func(context.Context, cluster.Member) error { return context.Canceled }
 		j, err := learner.NewJoiner(kit.NewClient(c), s.Name, cfg)
 		require.NoError(t, err)
-		_, _, err = stepping(t, ctx, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
+		_, _, err = stepUntilDone(t, ctx, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
 			return j.Step(ctx, s.PeerURL, m)
 		})
 		require.ErrorIs(t, err, member.ErrHook)
 		require.True(t, s.Running())
-		r, _, err := stepping(t, ctx, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
+		r, _, err := stepUntilDone(t, ctx, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
 			return j.AbortStep(ctx, s.PeerURL, m)
 		})
 		require.NoError(t, err)
@@ -142,7 +142,7 @@ func TestAbortStepRemovesEntryAndStopsServer(t *testing.T) {
 // must still be promoted, and all members must be kept.
 func TestPromotersPromoteLearnerOfAbandonedJoin(t *testing.T) {
 	t.Parallel()
-	inTurn(t, func(t *testing.T, version string) {
+	forEachByIDRelease(t, func(t *testing.T, version string) {
 		joiners := 2
 		if kit.All() {
 			joiners = 4
@@ -176,7 +176,7 @@ func TestPromotersPromoteLearnerOfAbandonedJoin(t *testing.T) {
 		}
 		joins.Wait()
 		assert.Eventually(t, func() bool { voters, _ := kit.CountRoles(t, c); return voters == joiners+1 },
-			time.Minute, 100*time.Millisecond, "the learner of the dead program gets no vote")
+			time.Minute, 100*time.Millisecond, "the learner of the abandoned join was not promoted")
 		stop()
 		promoters.Wait()
 		_, learners := kit.CountRoles(t, c)
@@ -188,7 +188,7 @@ func TestPromotersPromoteLearnerOfAbandonedJoin(t *testing.T) {
 // An operator keeps calling Step after the join, with the same memory.
 func TestStepRestartsKilledMemberAndReplacesWipedMember(t *testing.T) {
 	t.Parallel()
-	for _, version := range byID {
+	for _, version := range byIDReleases {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.SkipUnlessAllVersions(t)
@@ -200,7 +200,7 @@ func TestStepRestartsKilledMemberAndReplacesWipedMember(t *testing.T) {
 			var memory member.Memory
 			steps := func() member.Result {
 				t.Helper()
-				r, _, err := stepping(t, ctx, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
+				r, _, err := stepUntilDone(t, ctx, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
 					if m.At.IsZero() {
 						m = memory
 					}

@@ -22,22 +22,22 @@ func TestJoinErrorExplainsInvalidPeerCertificate(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
 	for name, tc := range map[string]struct {
-		spoil      func(*x509.Certificate)
-		says, hint string
+		invalidate     func(*x509.Certificate)
+		wantText, hint string
 	}{
-		"another host's": {func(x *x509.Certificate) {
+		"issued for another host": {func(x *x509.Certificate) {
 			x.IPAddresses, x.DNSNames = []net.IP{net.IPv4(192, 0, 2, 9)}, []string{"another.example"}
 		}, "tls: bad certificate|cannot fetch cluster info", "host names and addresses"}, // the server may exit before a voter dials it
-		"run out":          {func(x *x509.Certificate) { x.NotAfter = time.Now().Add(-time.Minute) }, "tls: expired certificate", "clocks"},
-		"not valid yet":    {func(x *x509.Certificate) { x.NotBefore = time.Now().Add(time.Hour) }, "tls: expired certificate", "clocks"},
-		"for servers only": {func(x *x509.Certificate) { x.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }, "tls: bad certificate", "server and client usage"},
+		"expired":              {func(x *x509.Certificate) { x.NotAfter = time.Now().Add(-time.Minute) }, "tls: expired certificate", "clocks"},
+		"not valid yet":        {func(x *x509.Certificate) { x.NotBefore = time.Now().Add(time.Hour) }, "tls: expired certificate", "clocks"},
+		"without client usage": {func(x *x509.Certificate) { x.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth} }, "tls: bad certificate", "server and client usage"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, bad := c.NewServer("joiner"), c.IssuePeer(tc.spoil)
+			s, bad := c.NewServer("joiner"), c.IssuePeer(tc.invalidate)
 			client := kit.NewClient(c)
 			t.Cleanup(client.Close)
 			_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, func(cfg *member.Config) {
-				cfg.OnFailure, cfg.Exited = member.Undo, exitedWithAll(s)
+				cfg.OnFailure, cfg.Exited = member.Undo, exitedWithFullLog(s)
 				cfg.Start = func(_ context.Context, spec member.StartSpec) error {
 					return s.StartArgs(spec.InitialCluster, "--peer-cert-file="+bad.Cert, "--peer-key-file="+bad.Key)
 				}
@@ -45,7 +45,7 @@ func TestJoinErrorExplainsInvalidPeerCertificate(t *testing.T) {
 			var join *member.JoinError
 			require.ErrorAs(t, err, &join)
 			t.Log(err)
-			assert.Regexp(t, tc.says, err.Error())
+			assert.Regexp(t, tc.wantText, err.Error())
 			assert.Contains(t, join.Hint, tc.hint)
 			if m := kit.MemberOf(t, c, s); m != nil {
 				kit.Remove(t, c, cluster.ID(m.ID))
@@ -54,9 +54,9 @@ func TestJoinErrorExplainsInvalidPeerCertificate(t *testing.T) {
 	}
 }
 
-// exitedWithAll returns an Exited hook that reports the whole log, because the TLS error comes
+// exitedWithFullLog returns an Exited hook that reports the whole log, because the TLS error comes
 // before the final stack trace.
-func exitedWithAll(s *etcdtest.Server) func(context.Context) *cluster.ExitError {
+func exitedWithFullLog(s *etcdtest.Server) func(context.Context) *cluster.ExitError {
 	return func(context.Context) *cluster.ExitError {
 		if code := s.ExitCode(); code >= 0 {
 			return &cluster.ExitError{Code: code, Output: s.Log()}

@@ -17,7 +17,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// joinAll joins all servers at once, each by a joiner of its own, and returns
+// joinAll joins all servers at once, each with its own joiner, and returns
 // their errors in order.
 func joinAll(t *testing.T, ctx context.Context, c *etcdtest.Cluster, servers []*etcdtest.Server, change ...func(*member.Config)) []error {
 	t.Helper()
@@ -91,16 +91,16 @@ func TestJoinHandlesOperatorChangesToItsLearner(t *testing.T) {
 		do   func(*testing.T, *etcdtest.Cluster, *etcdtest.Server)
 		err  error
 	}{
-		"removes our learner": {when: member.Started, err: member.ErrGone,
+		"operator removes the learner": {when: member.Started, err: member.ErrGone,
 			do: func(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 				_, err := c.Client().MemberRemove(kit.Within(t, time.Minute), kit.MemberOf(t, c, s).ID)
 				require.NoError(t, err)
 			}},
-		"promotes our learner": {when: member.Started,
+		"operator promotes the learner": {when: member.Started,
 			do: func(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 				c.Promote(kit.MemberOf(t, c, s).ID)
 			}},
-		"updates our learner": {when: member.Added,
+		"operator updates the learner": {when: member.Added,
 			do: func(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 				_, err := c.Client().MemberUpdate(kit.Within(t, time.Minute), kit.MemberOf(t, c, s).ID, []string{s.PeerURL})
 				require.NoError(t, err)
@@ -135,7 +135,7 @@ func TestJoinSucceedsIfLeaderDiesBeforePromotion(t *testing.T) {
 		kit.OnEvent(member.Started, func(member.Event) { c.Leader().Kill() }))
 	require.NoError(t, err)
 	assert.Equal(t, 4, r.Voters)
-	assert.Equal(t, 0, r.Margin, "three of four answer")
+	assert.Equal(t, 0, r.Margin, "only three of four voters are alive")
 	kit.RequireWritable(t, c)
 }
 
@@ -168,7 +168,7 @@ func TestPromotionWaitsUntilDeadVoterRestarts(t *testing.T) {
 		}
 	})
 	require.NoError(t, err)
-	assert.False(t, back.IsZero(), "it was never refused for want of margin")
+	assert.False(t, back.IsZero(), "the join never waited with ErrQuorumAtRisk")
 	assert.True(t, r.Promoted.After(back))
 	assert.Equal(t, 1, r.Margin)
 }

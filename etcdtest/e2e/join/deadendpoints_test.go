@@ -32,18 +32,18 @@ func TestPlanWaitsForDeadAndHungEndpointsInParallel(t *testing.T) {
 	hung1, _ := kit.HungURL(t)
 	hung2, _ := kit.HungURL(t)
 	for name, endpoints := range map[string][]string{
-		"the live one first": {live, stopped, kit.DeadURL(c), hung1, kit.DeadURL(c), hung2, kit.DeadURL(c)},
-		"the live one last":  {hung1, kit.DeadURL(c), stopped, hung2, kit.DeadURL(c), kit.DeadURL(c), live},
+		"live endpoint first": {live, stopped, kit.DeadURL(c), hung1, kit.DeadURL(c), hung2, kit.DeadURL(c)},
+		"live endpoint last":  {hung1, kit.DeadURL(c), stopped, hung2, kit.DeadURL(c), kit.DeadURL(c), live},
 	} {
 		t.Run(name, func(t *testing.T) {
 			cli := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: endpoints}), cluster.ClientConfig{EndpointTimeout: timeout})
-			j, err := learner.NewJoiner(cli, "looker", member.Config{})
+			j, err := learner.NewJoiner(cli, "joiner", member.Config{})
 			require.NoError(t, err)
 			begin := time.Now()
 			plan, err := j.Plan(kit.Within(t, time.Minute), "http://127.0.0.1:1")
 			took := time.Since(begin)
 			require.NoError(t, err)
-			t.Logf("the first look took %.2f endpoint timeouts", took.Seconds()/timeout.Seconds())
+			t.Logf("Plan took %.2f endpoint timeouts", took.Seconds()/timeout.Seconds())
 			assert.Less(t, took, 3*timeout)
 			assert.Len(t, plan.Snapshot.Voters(), 3)
 			assert.Len(t, plan.Snapshot.LiveVoters(), 2)

@@ -17,24 +17,24 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestRefusedTLSEndsAJoinAtOnce(t *testing.T) {
+func TestJoinFailsImmediatelyIfTLSIsRejected(t *testing.T) {
 	t.Parallel()
 	secured := etcdtest.Start(t, 1, etcdtest.WithTLS())
 	otherCA, noCert := secured.ClientTLS(), secured.ClientTLS()
 	otherCA.RootCAs = secured.PeerTLS().RootCAs
 	noCert.Certificates = nil
-	for name, show := range map[string]*tls.Config{
-		"we do not trust its authority":     otherCA,
-		"it does not trust our certificate": secured.WrongTLS(),
-		"we show no certificate":            noCert,
+	for name, tlsConfig := range map[string]*tls.Config{
+		"client does not trust the server's CA":        otherCA,
+		"server does not trust the client certificate": secured.WrongTLS(),
+		"client has no certificate":                    noCert,
 	} {
 		t.Run(name, func(t *testing.T) {
-			cli := kit.Dial(t, clientv3.Config{Endpoints: secured.Endpoints(), TLS: show})
+			cli := kit.Dial(t, clientv3.Config{Endpoints: secured.Endpoints(), TLS: tlsConfig})
 			s := secured.NewServer("joiner")
-			for way, by := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
-				t.Run(way, func(t *testing.T) {
+			for method, newJoiner := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
+				t.Run(method, func(t *testing.T) {
 					e := kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, secured.Client()) }, cluster.ErrTLS, func(ctx context.Context) error {
-						_, err := kit.JoinWith(t, ctx, by, cluster.NewClient(cli, cluster.ClientConfig{}), s, kit.ForbidStart(t), acceptNoMargin)
+						_, err := kit.JoinWith(t, ctx, newJoiner, cluster.NewClient(cli, cluster.ClientConfig{}), s, kit.ForbidStart(t), acceptNoMargin)
 						return err
 					})
 					assert.NotErrorIs(t, e, cluster.ErrDenied)
@@ -49,12 +49,12 @@ func TestRefusedTLSEndsAJoinAtOnce(t *testing.T) {
 func TestJoinReturnsErrTLSIfPeerPortRejectsHandshake(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithTLS())
-	for name, show := range map[string]*tls.Config{
-		"it does not trust our certificate": c.WrongTLS(),
-		"the configuration is empty":        {},
+	for name, tlsConfig := range map[string]*tls.Config{
+		"server does not trust the client certificate": c.WrongTLS(),
+		"the configuration is empty":                   {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cli := cluster.NewClient(c.Client(), cluster.ClientConfig{ClientTLS: c.ClientTLS(), PeerTLS: show})
+			cli := cluster.NewClient(c.Client(), cluster.ClientConfig{ClientTLS: c.ClientTLS(), PeerTLS: tlsConfig})
 			s := c.NewServer("second", kit.AsProcess)
 			begin := time.Now()
 			_, err := kit.JoinWith(t, kit.Within(t, 2*time.Minute), kit.AsLearner, cli, s, func(c *member.Config) { c.OnFailure = member.Undo })
@@ -77,13 +77,13 @@ func TestJoinWithAuthRequiresRootRole(t *testing.T) {
 	list := func() []string { return kit.MemberStrings(t, root) }
 	for name, cli := range map[string]*clientv3.Client{
 		"a user without the root role": kit.AsUser(t, c, "guest"),
-		"nobody":                       kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints()}),
+		"no credentials":               kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints()}),
 	} {
 		t.Run(name, func(t *testing.T) {
-			for way, by := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
-				t.Run(way, func(t *testing.T) {
+			for method, newJoiner := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
+				t.Run(method, func(t *testing.T) {
 					e := kit.RequireRefused(t, list, cluster.ErrDenied, func(ctx context.Context) error {
-						_, err := kit.JoinWith(t, ctx, by, cluster.NewClient(cli, cluster.ClientConfig{}), c.NewServer("joiner"), kit.ForbidStart(t), acceptNoMargin)
+						_, err := kit.JoinWith(t, ctx, newJoiner, cluster.NewClient(cli, cluster.ClientConfig{}), c.NewServer("joiner"), kit.ForbidStart(t), acceptNoMargin)
 						return err
 					})
 					assert.NotErrorIs(t, e, cluster.ErrTLS)
@@ -112,24 +112,24 @@ func TestJoinWithExpiredContextOpensNoConnection(t *testing.T) {
 	_, err := kit.JoinWith(t, expired, kit.AsLearner, cluster.NewClient(cli, cluster.ClientConfig{}), c.NewServer("late"), kit.ForbidStart(t))
 	assert.Less(t, time.Since(begin), time.Minute)
 	kit.RequireUnchangedError(t, err, context.DeadlineExceeded)
-	assert.Zero(t, accepted.Load(), "it was dialled")
+	assert.Zero(t, accepted.Load(), "Join opened a connection")
 }
 
-// healable checks that join waits on a temporary error until the context ends or StallTimeout
+// assertWaitsOnTemporaryError checks that join waits on a temporary error until the context ends or StallTimeout
 // expires. The error must include the reason in both cases.
-func healable(t *testing.T, why error, list func() []string, join func(context.Context, ...func(*member.Config)) error) {
+func assertWaitsOnTemporaryError(t *testing.T, wantErr error, list func() []string, join func(context.Context, ...func(*member.Config)) error) {
 	t.Helper()
-	for name, stall := range map[string]time.Duration{"the context ends": 0, "nothing moves": 2 * time.Second} {
+	for name, stall := range map[string]time.Duration{"the context ends": 0, "StallTimeout expires": 2 * time.Second} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			before, begin := list(), time.Now()
-			ctx, tells := kit.Within(t, 2*time.Minute), func(*member.Config) {}
+			ctx, cancelOnWait := kit.Within(t, 2*time.Minute), func(*member.Config) {}
 			if stall == 0 {
-				ctx, tells = kit.CancelWhenWaiting(t, why, 0)
+				ctx, cancelOnWait = kit.CancelWhenWaiting(t, wantErr, 0)
 			}
-			err := join(ctx, kit.ForbidStart(t), tells, func(c *member.Config) { c.StallTimeout = stall })
+			err := join(ctx, kit.ForbidStart(t), cancelOnWait, func(c *member.Config) { c.StallTimeout = stall })
 			t.Logf("after %v", time.Since(begin))
-			e := kit.RequireUnchangedError(t, err, why)
+			e := kit.RequireUnchangedError(t, err, wantErr)
 			assert.Equal(t, stall == 0, errors.Is(e, context.Canceled))
 			assert.NotEmpty(t, e.Hint)
 			assert.Equal(t, before, list(), "the member list was changed")
@@ -144,7 +144,7 @@ func TestJoinReturnsErrUnreachableForDeadOrHungEndpoints(t *testing.T) {
 	for name, url := range map[string]string{"dead": kit.DeadURL(c), "hung": hung} {
 		t.Run(name, func(t *testing.T) {
 			cli := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: []string{url}}), cluster.ClientConfig{})
-			healable(t, cluster.ErrUnreachable, func() []string { return kit.MemberStrings(t, c.Client()) }, func(ctx context.Context, change ...func(*member.Config)) error {
+			assertWaitsOnTemporaryError(t, cluster.ErrUnreachable, func() []string { return kit.MemberStrings(t, c.Client()) }, func(ctx context.Context, change ...func(*member.Config)) error {
 				_, err := kit.JoinWith(t, ctx, kit.AsLearner, cli, c.NewServer("joiner"), change...)
 				return err
 			})
@@ -156,7 +156,7 @@ func TestJoinWithoutQuorumLeavesClusterUnchanged(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	c.Servers()[1].Kill()
-	unhealthy(t, c, c.Servers()[1])
+	assertUnhealthyNamesVoter(t, c, c.Servers()[1])
 	c.Servers()[2].Kill()
 	last := c.ClientFor(c.Servers()[0])
 	require.Eventually(t, func() bool {
@@ -164,13 +164,13 @@ func TestJoinWithoutQuorumLeavesClusterUnchanged(t *testing.T) {
 		return err == nil && st.Leader == 0
 	}, time.Minute, 50*time.Millisecond, "the last voter still has a leader")
 	list := func() []string { return kit.MemberStrings(t, last, clientv3.WithSerializable()) }
-	for way, by := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
-		t.Run(way, func(t *testing.T) {
-			if way != "learner" {
+	for method, newJoiner := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
+		t.Run(method, func(t *testing.T) {
+			if method != "learner" {
 				kit.SkipUnlessAllVersions(t)
 			}
-			healable(t, cluster.ErrNoQuorum, list, func(ctx context.Context, change ...func(*member.Config)) error {
-				_, err := kit.JoinWith(t, ctx, by, kit.NewClient(c), c.NewServer("joiner"), append(change, acceptNoMargin)...)
+			assertWaitsOnTemporaryError(t, cluster.ErrNoQuorum, list, func(ctx context.Context, change ...func(*member.Config)) error {
+				_, err := kit.JoinWith(t, ctx, newJoiner, kit.NewClient(c), c.NewServer("joiner"), append(change, acceptNoMargin)...)
 				return err
 			})
 		})
@@ -184,14 +184,14 @@ func TestJoinWithoutQuorumLeavesClusterUnchanged(t *testing.T) {
 	assert.Equal(t, 4, r.Voters)
 }
 
-// unhealthy holds etcd's "unhealthy cluster" to naming the voter that is missing, by the
-// leader's own metrics. A busy machine may leave the last try unanswered: the
-// reason stays.
-func unhealthy(t *testing.T, c *etcdtest.Cluster, dead *etcdtest.Server) {
+// assertUnhealthyNamesVoter checks that ErrUnhealthy names the dead voter, based on the
+// leader's metrics. The error must keep this reason even if the last attempt times out on a
+// busy machine.
+func assertUnhealthyNamesVoter(t *testing.T, c *etcdtest.Cluster, dead *etcdtest.Server) {
 	t.Helper()
 	before := kit.MemberStrings(t, c.Client())
-	ctx, tells := kit.CancelWhenWaiting(t, cluster.ErrUnhealthy, 4*time.Second)
-	_, e := kit.JoinLearner(t, ctx, c, c.NewServer("joiner"), kit.ForbidStart(t), tells)
+	ctx, cancelOnWait := kit.CancelWhenWaiting(t, cluster.ErrUnhealthy, 4*time.Second)
+	_, e := kit.JoinLearner(t, ctx, c, c.NewServer("joiner"), kit.ForbidStart(t), cancelOnWait)
 	require.ErrorIs(t, e, cluster.ErrUnhealthy)
 	assert.Equal(t, before, kit.MemberStrings(t, c.Client()))
 	assert.Regexp(t, `request to leader [0-9a-f]+: the leader is not connected to voter [0-9a-f]+ \(`+dead.Name+`, [^)]*\), so etcd reports an unhealthy cluster`, e.Error())

@@ -20,62 +20,62 @@ func rejoin(c *member.Config) { c.Rejoin = true }
 
 func TestJoinResumesOrRefusesEachHalfDoneState(t *testing.T) {
 	t.Parallel()
-	type scene struct {
+	type fixture struct {
 		c *etcdtest.Cluster
 		s *etcdtest.Server // the joiner
 	}
-	joined := func(t *testing.T, w scene) uint64 {
+	joined := func(t *testing.T, w fixture) uint64 {
 		_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), w.c, w.s, kit.OnDisk(w.s))
 		require.NoError(t, err)
 		return kit.MemberOf(t, w.c, w.s).ID
 	}
 	for name, tc := range map[string]struct {
 		voters int
-		before func(*testing.T, scene) uint64 // creates the state; returns the ID that must be removed, or 0
+		before func(*testing.T, fixture) uint64 // creates the state; returns the ID that must be removed, or 0
 		policy func(*member.Config)
 		err    error // the expected error
 		total  int   // members at the end
 		long   bool  // slow: waits until a member counts as dead or the cluster accepts changes
 	}{
-		"a voter that never ran becomes a learner": {long: true, voters: 3, total: 4,
-			before: func(t *testing.T, w scene) uint64 { return w.c.AddVoter(w.s) }},
-		"a learner whose disk is lost is refused": {voters: 1, total: 2, err: member.ErrDataLost,
-			before: func(t *testing.T, w scene) uint64 { wipedLearner(t, w.c, w.s); return 0 }},
-		"a learner whose disk is lost joins anew": {long: true, voters: 1, total: 2, policy: rejoin,
-			before: func(t *testing.T, w scene) uint64 { return wipedLearner(t, w.c, w.s) }},
-		"a voter whose disk is lost is refused": {long: true, voters: 3, total: 4, err: member.ErrDataLost,
-			before: func(t *testing.T, w scene) uint64 { joined(t, w); w.s.Kill(); w.s.Wipe(); return 0 }},
-		"a voter whose disk is lost joins anew": {long: true, voters: 3, total: 4, policy: rejoin,
-			before: func(t *testing.T, w scene) uint64 { id := joined(t, w); w.s.Kill(); w.s.Wipe(); return id }},
+		"an unstarted voter is added again as a learner": {long: true, voters: 3, total: 4,
+			before: func(t *testing.T, w fixture) uint64 { return w.c.AddVoter(w.s) }},
+		"a wiped learner is refused": {voters: 1, total: 2, err: member.ErrDataLost,
+			before: func(t *testing.T, w fixture) uint64 { wipedLearner(t, w.c, w.s); return 0 }},
+		"a wiped learner gets a new ID with Rejoin": {long: true, voters: 1, total: 2, policy: rejoin,
+			before: func(t *testing.T, w fixture) uint64 { return wipedLearner(t, w.c, w.s) }},
+		"a wiped voter is refused": {long: true, voters: 3, total: 4, err: member.ErrDataLost,
+			before: func(t *testing.T, w fixture) uint64 { joined(t, w); w.s.Kill(); w.s.Wipe(); return 0 }},
+		"a wiped voter gets a new ID with Rejoin": {long: true, voters: 3, total: 4, policy: rejoin,
+			before: func(t *testing.T, w fixture) uint64 { id := joined(t, w); w.s.Kill(); w.s.Wipe(); return id }},
 		"the data of a removed member is refused": {voters: 1, total: 1, err: member.ErrRemoved,
-			before: func(t *testing.T, w scene) uint64 { removedWithData(t, w.c, w.s, joined(t, w)); return 0 }},
-		"the data of a removed member is moved aside": {voters: 1, total: 2, policy: rejoin,
-			before: func(t *testing.T, w scene) uint64 {
+			before: func(t *testing.T, w fixture) uint64 { removedWithData(t, w.c, w.s, joined(t, w)); return 0 }},
+		"the data of a removed member is archived with Rejoin": {voters: 1, total: 2, policy: rejoin,
+			before: func(t *testing.T, w fixture) uint64 {
 				id := joined(t, w)
 				removedWithData(t, w.c, w.s, id)
 				return id
 			}},
 		"a voter that stopped is started again": {long: true, voters: 3, total: 4,
-			before: func(t *testing.T, w scene) uint64 { joined(t, w); w.s.Kill(); return 0 }},
-		"our learner runs under another name": {voters: 1, total: 2, err: member.ErrOtherName,
+			before: func(t *testing.T, w fixture) uint64 { joined(t, w); w.s.Kill(); return 0 }},
+		"a learner that runs with another name is refused": {voters: 1, total: 2, err: member.ErrOtherName,
 			policy: func(c *member.Config) { c.DataDir = nil }, // DataDir would prove that the entry belongs to this host
-			before: func(t *testing.T, w scene) uint64 {
+			before: func(t *testing.T, w fixture) uint64 {
 				w.c.AddLearner(w.s)
-				w.s.Name = "else"
+				w.s.Name = "other-name"
 				require.NoError(t, w.s.Start(w.c.InitialCluster(w.s)))
 				require.NoError(t, w.s.WaitServing(kit.Within(t, time.Minute)))
-				w.s.Name = "ours"
+				w.s.Name = "joiner"
 				return 0
 			}},
 		"data that cannot be read is refused": {voters: 1, total: 1, err: member.ErrDataDamaged,
-			before: func(t *testing.T, w scene) uint64 {
+			before: func(t *testing.T, w fixture) uint64 {
 				wal := filepath.Join(w.s.Dir, "member", "wal")
 				require.NoError(t, os.MkdirAll(wal, 0o700))
 				require.NoError(t, os.WriteFile(filepath.Join(wal, "0000000000000000-0000000000000000.wal"), []byte("no log at all, but long enough for one"), 0o600))
 				return 0
 			}},
 		"the data of another cluster is refused": {voters: 1, total: 1, err: member.ErrForeignData,
-			before: func(t *testing.T, w scene) uint64 {
+			before: func(t *testing.T, w fixture) uint64 {
 				other := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 				_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), other, w.s)
 				require.NoError(t, err)
@@ -89,7 +89,7 @@ func TestJoinResumesOrRefusesEachHalfDoneState(t *testing.T) {
 				kit.SkipUnlessAllVersions(t)
 			}
 			c := etcdtest.Start(t, tc.voters, etcdtest.WithVersion("3.7.4"))
-			w := scene{c, c.NewServer("ours")}
+			w := fixture{c, c.NewServer("joiner")}
 			gone := tc.before(t, w)
 			time.Sleep(1100 * time.Millisecond) // within one second, etcd would generate the same ID
 			policy := tc.policy
@@ -103,7 +103,7 @@ func TestJoinResumesOrRefusesEachHalfDoneState(t *testing.T) {
 			assert.Len(t, list.Members, tc.total)
 			if tc.err == nil {
 				assert.Equal(t, tc.total, r.Voters)
-				assert.NotEqual(t, cluster.ID(gone), r.Member.ID, "an old entry came back")
+				assert.NotEqual(t, cluster.ID(gone), r.Member.ID, "the member still has its old ID")
 			}
 			kit.RequireWritable(t, c)
 		})
@@ -127,18 +127,18 @@ func removedWithData(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, id u
 
 // A supervisor restarts a learner with an empty disk each time. The member list on its peer port
 // always looks correct.
-func TestALearnerThatPanicsOverItsLostLogIsReplaced(t *testing.T) {
+func TestRejoinReplacesLearnerThatPanicsAfterDataLoss(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
-	s := c.NewServer("ours")
+	s := c.NewServer("joiner")
 	old := wipedLearner(t, c, s)
 	// Without DataDir, only the process's exit shows the data loss.
-	blind := func(cfg *member.Config) { kit.OnDisk(s)(cfg); cfg.DataDir = nil }
-	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, blind)
+	withoutDataDir := func(cfg *member.Config) { kit.OnDisk(s)(cfg); cfg.DataDir = nil }
+	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, withoutDataDir)
 	require.ErrorIs(t, err, member.ErrDataLost)
 
 	s.Wipe()
-	r, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, blind, rejoin, func(cfg *member.Config) {
+	r, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, withoutDataDir, rejoin, func(cfg *member.Config) {
 		cfg.Stop = func(context.Context) error { s.Kill(); s.Wipe(); return nil } // a host that gives each start a new disk
 	})
 	require.NoError(t, err)
@@ -169,13 +169,13 @@ func TestUpdateAddressKeepsIDAndDataOfMovedMember(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
-	s := c.NewServer("ours")
+	s := c.NewServer("joiner")
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
 	require.NoError(t, err)
 	id := kit.MemberOf(t, c, s).ID
 	s.Kill()
 
-	moved := c.NewServer("ours")
+	moved := c.NewServer("joiner")
 	moved.Dir = s.Dir
 	_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, moved, kit.OnDisk(moved))
 	kit.RequireUnchangedError(t, err, member.ErrAddress)

@@ -127,7 +127,7 @@ func (h hookHost) process() member.Config {
 	return spec.Process(filepath.Join(h.t.TempDir(), "etcd.yaml"), p)
 }
 
-func TestLateStopKeepsPromotedSuccessor(t *testing.T) {
+func TestLateStopHookKeepsServerOfNewerJoinRunning(t *testing.T) {
 	t.Parallel()
 	for name, remove := range map[string]func(context.Context, hookHost, member.Config){
 		"failed Join": func(_ context.Context, h hookHost, c member.Config) {

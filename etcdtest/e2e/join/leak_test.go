@@ -26,7 +26,7 @@ import (
 func TestOperationsLeakNoGoroutinesOrFiles(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	if !alone(t) {
+	if !runInOwnProcess(t) {
 		return
 	}
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
@@ -70,7 +70,7 @@ func TestOperationsLeakNoGoroutinesOrFiles(t *testing.T) {
 	require.NoError(t, err)
 	_, err = member.MoveLeader(ctx, client, id(third), member.Config{})
 	require.NoError(t, err)
-	require.NoError(t, member.Leave(ctx, client, id(third), member.Config{Stop: stops(third)}))
+	require.NoError(t, member.Leave(ctx, client, id(third), member.Config{Stop: stopHook(third)}))
 	_, err = member.RemoveStep(ctx, client, id(second), member.Config{}, member.Memory{})
 	require.NoError(t, err)
 	require.NoError(t, member.Remove(ctx, client, 0x4711, member.Config{}))
@@ -81,13 +81,13 @@ func TestOperationsLeakNoGoroutinesOrFiles(t *testing.T) {
 	for end := time.Now().Add(time.Minute); err == nil && goleak.Find(others) != nil && time.Now().Before(end); {
 	}
 	goleak.VerifyNone(t, others)
-	require.Eventually(t, func() bool { return openFiles(t) <= files }, time.Minute, 50*time.Millisecond, "files or connections are left")
+	require.Eventually(t, func() bool { return openFiles(t) <= files }, time.Minute, 50*time.Millisecond, "files or connections were leaked")
 	assert.True(t, c.Servers()[0].Running())
 }
 
-// alone reruns the test in a child process, because goleak sees all goroutines of a process. It
+// runInOwnProcess reruns the test in a child process, because goleak sees all goroutines of a process. It
 // reports whether this process is the child.
-func alone(t *testing.T) bool {
+func runInOwnProcess(t *testing.T) bool {
 	t.Helper()
 	const inside = "ETCDJOIN_TEST_ALONE"
 	if os.Getenv(inside) != "" {
@@ -101,7 +101,7 @@ func alone(t *testing.T) bool {
 	return false
 }
 
-func stops(s *etcdtest.Server) func(context.Context) error {
+func stopHook(s *etcdtest.Server) func(context.Context) error {
 	return func(context.Context) error { s.Stop(); return nil }
 }
 

@@ -34,7 +34,7 @@ func TestJoinWorksIfAllMembersAdvertiseLoopbackClientURL(t *testing.T) {
 					func(cfg *member.Config) { cfg.Observe = r.Observe })
 				require.NoError(t, err)
 				assert.Equal(t, i+2, result.Voters)
-				assert.Equal(t, result.Voters-result.Quorum, result.Margin, "all of them answer")
+				assert.Equal(t, result.Voters-result.Quorum, result.Margin, "all voters must count as alive")
 				assert.False(t, result.Serving.IsZero())
 				assert.Contains(t, r.Events[len(r.Events)-1].Text, "verified only on its peer port")
 			}
@@ -42,7 +42,7 @@ func TestJoinWorksIfAllMembersAdvertiseLoopbackClientURL(t *testing.T) {
 			s, err := cluster.Look(kit.Within(t, time.Minute), client)
 			require.NoError(t, err)
 			assert.Len(t, s.LiveVoters(), 4)
-			assert.Len(t, s.Versions().Answered, 4, "the others tell their version on their peer ports")
+			assert.Len(t, s.Versions().Answered, 4, "the versions of the live voters must be read from their peer ports")
 			assert.Equal(t, 1, s.Margin())
 		})
 	}

@@ -26,41 +26,41 @@ func TestJoinRefusesRemovedForeignAndDamagedData(t *testing.T) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
-			s := c.NewServer("ours")
+			s := c.NewServer("joiner")
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnDisk(s))
 			require.NoError(t, err)
-			removedData(t, c, s)
+			assertRemovedDataRefused(t, c, s)
 
 			// Copy the data to a joiner of another cluster.
 			other := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 			foreign := other.NewServer("foreign")
 			foreign.CopyData(s)
-			refuses(t, other, foreign, member.ErrForeignData)
+			requireJoinRefused(t, other, foreign, member.ErrForeignData)
 
 			damage(t, s.Dir)
-			refuses(t, c, s, member.ErrDataDamaged)
+			requireJoinRefused(t, c, s, member.ErrDataDamaged)
 		})
 	}
 }
 
-func removedData(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
+func assertRemovedDataRefused(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 	t.Helper()
 	id := cluster.ID(kit.MemberOf(t, c, s).ID)
 	require.NoError(t, member.Remove(kit.Within(t, time.Minute), kit.NewClient(c), id, member.Config{}))
-	ends(t, s, 0)
+	waitRemovedExit(t, s, 0)
 	require.NoError(t, s.Start(""))
-	ends(t, s, 0, 1)
-	e := refuses(t, c, s, member.ErrRemoved)
+	waitRemovedExit(t, s, 0, 1)
+	e := requireJoinRefused(t, c, s, member.ErrRemoved)
 	assert.Contains(t, e.Error(), "is no longer listed")
 }
 
-// ends waits for a server to end by itself, with one of these codes.
-func ends(t *testing.T, s *etcdtest.Server, codes ...int) {
+// waitRemovedExit waits until the removed server exits, and checks that it used one of these codes.
+func waitRemovedExit(t *testing.T, s *etcdtest.Server, codes ...int) {
 	t.Helper()
 	select {
 	case <-s.Exited():
 	case <-time.After(time.Minute):
-		t.Fatal("the removed member's server runs on")
+		t.Fatal("the removed member's server did not exit")
 	}
 	if strings.Contains(s.Log(), "panic:") { // a Status request coincided with the removal (etcd PR #22205)
 		return
@@ -69,14 +69,14 @@ func ends(t *testing.T, s *etcdtest.Server, codes ...int) {
 	assert.Contains(t, s.Log(), "the member has been permanently removed from the cluster")
 }
 
-// refuses checks that a join fails with why before any start or write.
-func refuses(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, why error) *member.JoinError {
+// requireJoinRefused checks that a join fails with wantErr before any start or write.
+func requireJoinRefused(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, wantErr error) *member.JoinError {
 	t.Helper()
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnDisk(s), kit.ForbidStart(t))
-	return kit.RequireUnchangedError(t, err, why)
+	return kit.RequireUnchangedError(t, err, wantErr)
 }
 
-// damage overwrites the head of the log.
+// damage overwrites the beginning of the WAL.
 func damage(t *testing.T, dir string) {
 	t.Helper()
 	logs, err := filepath.Glob(filepath.Join(dir, "member", "wal", "*.wal"))

@@ -44,9 +44,9 @@ func TestPeerAccessIsCheckedBeforeAdd(t *testing.T) {
 
 func TestPeerAccessIsNotNeededToJoin(t *testing.T) {
 	t.Parallel()
-	for _, way := range []string{"no PeerTLS", "one config for both", "peer CA trusted", "SkipPeer", "metrics URL only"} {
-		t.Run(way, func(t *testing.T) {
-			if way != "one config for both" {
+	for _, method := range []string{"no PeerTLS", "PeerTLS equals ClientTLS", "peer CA trusted", "SkipPeer", "metrics URL only"} {
+		t.Run(method, func(t *testing.T) {
+			if method != "PeerTLS equals ClientTLS" {
 				kit.SkipUnlessAllVersions(t)
 			}
 			t.Parallel()
@@ -54,8 +54,8 @@ func TestPeerAccessIsNotNeededToJoin(t *testing.T) {
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
 			s, config := c.NewServer("new"), cluster.ClientConfig{ClientTLS: c.ClientTLS()}
 			var metricsURL string
-			switch way {
-			case "one config for both":
+			switch method {
+			case "PeerTLS equals ClientTLS":
 				config.PeerTLS = config.ClientTLS
 			case "peer CA trusted":
 				config.PeerTLS, config.ClientTLS.RootCAs = config.ClientTLS, c.WrongTLS().RootCAs

@@ -25,10 +25,10 @@ func TestPlanRefusesIncompatibleVersions(t *testing.T) {
 		joiner string
 		err    error
 	}{
-		"older than the cluster":             {"3.4.13", member.ErrSkew},
-		"two minor versions above":           {"3.7.4", member.ErrSkew},
-		"the same":                           {"3.5.37", nil},
-		"one above, where the members allow": {"3.6.17", nil},
+		"older than the cluster":         {"3.4.13", member.ErrSkew},
+		"two minor versions above":       {"3.7.4", member.ErrSkew},
+		"same version is accepted":       {"3.5.37", nil},
+		"next minor version is accepted": {"3.6.17", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := planOf(t, c, tc.joiner)
@@ -98,10 +98,10 @@ func TestJoinRefusesVotersWithDifferentMemberLists(t *testing.T) {
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, second)
 	require.NoError(t, err)
 	c.AddLearner(c.NewServer("one"))
-	theirs, two := c.ClientFor(second), c.NewServer("two").PeerURL
+	secondClient, two := c.ClientFor(second), c.NewServer("two").PeerURL
 	require.Eventually(t, func() bool {
-		_, _ = theirs.MemberAddAsLearner(kit.Within(t, 5*time.Second), []string{two}) // only one voter applies it
-		return len(kit.MemberStrings(t, theirs, clientv3.WithSerializable())) == 4
+		_, _ = secondClient.MemberAddAsLearner(kit.Within(t, 5*time.Second), []string{two}) // only one voter applies it
+		return len(kit.MemberStrings(t, secondClient, clientv3.WithSerializable())) == 4
 	}, time.Minute, 50*time.Millisecond)
 
 	_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, c.NewServer("new"), kit.ForbidStart(t))
@@ -135,7 +135,7 @@ func TestEvictStalledWaitsUntilLearnerCountsAsDead(t *testing.T) {
 		}
 		time.Sleep(r.After)
 	}
-	assert.GreaterOrEqual(t, time.Since(since), cluster.DeadAfter, "it was evicted too early")
+	assert.GreaterOrEqual(t, time.Since(since), cluster.DeadAfter, "the learner was evicted too early")
 	for kit.MemberOf(t, c, holder) != nil {
 		step()
 	}

@@ -93,7 +93,7 @@ func TestKillDuringASnapshotGivesAShortError(t *testing.T) {
 		require.ErrorAs(t, err, &exit)
 		assert.Equal(t, 137, exit.Code)
 		assert.ErrorContains(t, err, "SIGKILL")
-		assert.EqualError(t, exit, (&cluster.ExitError{Code: 137}).Error(), "no log line explains a kill")
+		assert.EqualError(t, exit, (&cluster.ExitError{Code: 137}).Error(), "the error for a killed server must not quote its log")
 		assert.Less(t, len(err.Error()), 700)
 	})
 }

@@ -40,8 +40,8 @@ func TestClusterIsRebuiltFromSurvivorAfterQuorumLoss(t *testing.T) {
 			kept.Kill()
 			client := cluster.NewClient(cli, cluster.ClientConfig{})
 			t.Cleanup(client.Close)
-			ctx, tells := kit.CancelWhenWaiting(t, cluster.ErrNoQuorum, 0)
-			_, err := kit.JoinWith(t, ctx, kit.AsLearner, client, c.NewServer("fourth"), kit.ForbidStart(t), tells)
+			ctx, cancelOnWait := kit.CancelWhenWaiting(t, cluster.ErrNoQuorum, 0)
+			_, err := kit.JoinWith(t, ctx, kit.AsLearner, client, c.NewServer("fourth"), kit.ForbidStart(t), cancelOnWait)
 			e := kit.RequireUnchangedError(t, err, cluster.ErrNoQuorum)
 			assert.Contains(t, e.Error(), wiped.Name)
 			assert.Contains(t, e.Error(), kept.Name)
@@ -52,7 +52,7 @@ func TestClusterIsRebuiltFromSurvivorAfterQuorumLoss(t *testing.T) {
 			survivor.Stop()
 			require.NoError(t, survivor.Start("")) // without --force-new-cluster
 			require.NoError(t, survivor.WaitServing(kit.Within(t, time.Minute)))
-			assert.Len(t, kit.MemberStrings(t, cli), 1, "no member of the old list is left")
+			assert.Len(t, kit.MemberStrings(t, cli), 1, "the survivor must be the only member")
 
 			for i, s := range []*etcdtest.Server{wiped, kept} {
 				r, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, func(cfg *member.Config) {

@@ -19,19 +19,19 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// The joiner's quota, and more data than that.
+// The joiner's quota in bytes, and an amount of data that exceeds it.
 const (
-	smallQuota = 16 << 20
-	moreMiB    = 20
+	smallQuota   = 16 << 20
+	overQuotaMiB = 20
 )
 
-func cramped(c *etcdtest.Cluster, name string) *etcdtest.Server {
+func smallQuotaServer(c *etcdtest.Cluster, name string) *etcdtest.Server {
 	return c.NewServer(name, etcdtest.WithQuota(smallQuota))
 }
 
-// served makes the start hook wait until the server serves. With such a small database, Join would
+// startWaitsUntilServing makes the start hook wait until the server serves. With such a small database, Join would
 // not wait to read the quota.
-func served(s *etcdtest.Server) func(*member.Config) {
+func startWaitsUntilServing(s *etcdtest.Server) func(*member.Config) {
 	return func(cfg *member.Config) {
 		start := cfg.Start
 		cfg.Start = func(ctx context.Context, spec member.StartSpec) error {
@@ -40,9 +40,9 @@ func served(s *etcdtest.Server) func(*member.Config) {
 	}
 }
 
-// takesAllWrites makes several writes, because the first write beyond a member's quota still
+// requireWritableWithoutAlarm makes several writes, because the first write beyond a member's quota still
 // succeeds.
-func takesAllWrites(t *testing.T, c *etcdtest.Cluster) {
+func requireWritableWithoutAlarm(t *testing.T, c *etcdtest.Cluster) {
 	t.Helper()
 	for range 5 {
 		kit.RequireWritable(t, c)
@@ -60,24 +60,24 @@ func TestJoinWithTooSmallQuotaFailsAndLeavesClusterWritable(t *testing.T) {
 		t.Run(v, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(v))
-			c.PutMiB(moreMiB)
+			c.PutMiB(overQuotaMiB)
 
-			s := cramped(c, "early")
-			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, served(s))
+			s := smallQuotaServer(c, "early")
+			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, startWaitsUntilServing(s))
 			require.ErrorIs(t, err, member.ErrQuota)
-			takesAllWrites(t, c)
+			requireWritableWithoutAlarm(t, c)
 
 			// The learner raises the alarm before Join reads its quota.
-			s = cramped(c, "late")
-			_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnDisk(s), untilItsAlarm(c))
+			s = smallQuotaServer(c, "late")
+			_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnDisk(s), startWaitsForAlarm(c))
 			require.ErrorIs(t, err, member.ErrQuota)
 			assert.Len(t, kit.MemberStrings(t, c.Client()), 1)
-			takesAllWrites(t, c)
+			requireWritableWithoutAlarm(t, c)
 
 			// The caller cancels after the alarm was raised.
 			ctx, cancel := context.WithCancel(kit.Within(t, time.Minute))
-			s = cramped(c, "given-up")
-			_, err = kit.JoinLearner(t, ctx, c, s, kit.OnDisk(s), untilItsAlarm(c), func(cfg *member.Config) {
+			s = smallQuotaServer(c, "given-up")
+			_, err = kit.JoinLearner(t, ctx, c, s, kit.OnDisk(s), startWaitsForAlarm(c), func(cfg *member.Config) {
 				start := cfg.Start
 				cfg.Start = func(ctx context.Context, spec member.StartSpec) error {
 					defer cancel()
@@ -85,13 +85,13 @@ func TestJoinWithTooSmallQuotaFailsAndLeavesClusterWritable(t *testing.T) {
 				}
 			})
 			require.Error(t, err)
-			takesAllWrites(t, c)
+			requireWritableWithoutAlarm(t, c)
 		})
 	}
 }
 
-// untilItsAlarm has the start hook return once the server has raised its alarm.
-func untilItsAlarm(c *etcdtest.Cluster) func(*member.Config) {
+// startWaitsForAlarm makes the start hook wait until the server has raised its alarm.
+func startWaitsForAlarm(c *etcdtest.Cluster) func(*member.Config) {
 	return func(cfg *member.Config) {
 		start := cfg.Start
 		cfg.Start = func(ctx context.Context, spec member.StartSpec) error {
@@ -119,22 +119,22 @@ func TestJoinDetectsTooSmallQuotaWithIncompleteInformation(t *testing.T) {
 		through func(*etcdtest.Cluster) *clientv3.Client // nil for the default client
 		change  func(*etcdtest.Cluster) func(*member.Config)
 	}{
-		"its own database alone is larger": {1, nil, emptied, nil, nil},
-		"metrics that need a certificate":  {1, []etcdtest.Option{etcdtest.WithTLS()}, putMore, nil, nil},
-		"a metrics port that is closed": {1, nil, putMore, nil, func(c *etcdtest.Cluster) func(*member.Config) {
+		"only the joiner's database exceeds the quota": {1, nil, fillAndCompact, nil, nil},
+		"metrics that need a certificate":              {1, []etcdtest.Option{etcdtest.WithTLS()}, exceedSmallQuota, nil, nil},
+		"a metrics port that is closed": {1, nil, exceedSmallQuota, nil, func(c *etcdtest.Cluster) func(*member.Config) {
 			return func(cfg *member.Config) { cfg.MetricsURL = kit.DeadURL(c) }
 		}},
-		"the leader's client port is closed to us": {3, []etcdtest.Option{kit.LongElectionTimeout, etcdtest.ForVoter(1, hidden), etcdtest.ForVoter(2, hidden)}, func(t *testing.T, c *etcdtest.Cluster) {
+		"the leader's client port is unreachable": {3, []etcdtest.Option{kit.LongElectionTimeout, etcdtest.ForVoter(1, hidden), etcdtest.ForVoter(2, hidden)}, func(t *testing.T, c *etcdtest.Cluster) {
 			if open := c.Servers()[2]; c.Leader() == open {
 				_, err := c.ClientFor(open).MoveLeader(t.Context(), c.Servers()[0].MemberID())
 				require.NoError(t, err)
 			}
-			c.PutMiB(moreMiB)
+			c.PutMiB(overQuotaMiB)
 		}, func(c *etcdtest.Cluster) *clientv3.Client { return c.ClientFor(c.Servers()[2]) }, nil},
-		"the alarm of a member that is gone": {1, nil, func(t *testing.T, c *etcdtest.Cluster) {
-			c.PutMiB(moreMiB)
-			old := cramped(c, "old")
-			kit.Remove(t, c, alarmed(t, c, old))
+		"a removed member still has an alarm": {1, nil, func(t *testing.T, c *etcdtest.Cluster) {
+			c.PutMiB(overQuotaMiB)
+			old := smallQuotaServer(c, "old")
+			kit.Remove(t, c, addLearnerWithAlarm(t, c, old))
 			old.Kill()
 		}, nil, nil},
 	} {
@@ -149,26 +149,26 @@ func TestJoinDetectsTooSmallQuotaWithIncompleteInformation(t *testing.T) {
 			}
 			client := cluster.NewClient(through, cluster.ClientConfig{PeerTLS: c.PeerTLS()})
 			t.Cleanup(client.Close)
-			s := cramped(c, "cramped")
-			changes := []func(*member.Config){kit.OnDisk(s), served(s)}
+			s := smallQuotaServer(c, "small-quota")
+			changes := []func(*member.Config){kit.OnDisk(s), startWaitsUntilServing(s)}
 			if tc.change != nil {
 				changes = append(changes, tc.change(c))
 			}
 			_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, changes...)
 			require.ErrorIs(t, err, member.ErrQuota)
 			c.ClearAlarms() // the alarm of the earlier member
-			takesAllWrites(t, c)
+			requireWritableWithoutAlarm(t, c)
 		})
 	}
 }
 
-func putMore(_ *testing.T, c *etcdtest.Cluster) { c.PutMiB(moreMiB) }
+func exceedSmallQuota(_ *testing.T, c *etcdtest.Cluster) { c.PutMiB(overQuotaMiB) }
 
-// emptied leaves the cluster with a small database and a log that still has all deleted data. With
+// fillAndCompact leaves the cluster with a small database and a log that still has all deleted data. With
 // 100 or more entries, the leader would send a snapshot instead.
-func emptied(t *testing.T, c *etcdtest.Cluster) {
+func fillAndCompact(t *testing.T, c *etcdtest.Cluster) {
 	ctx := kit.Within(t, time.Minute)
-	for i := range moreMiB {
+	for i := range overQuotaMiB {
 		_, err := c.Client().Put(ctx, fmt.Sprintf("etcdtest/%d", i), strings.Repeat("x", 1<<20))
 		require.NoError(t, err)
 	}
@@ -180,8 +180,8 @@ func emptied(t *testing.T, c *etcdtest.Cluster) {
 	require.NoError(t, err)
 }
 
-// alarmed adds a server as a learner and writes until it has raised its alarm.
-func alarmed(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) cluster.ID {
+// addLearnerWithAlarm adds a server as a learner and writes until it has raised its alarm.
+func addLearnerWithAlarm(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) cluster.ID {
 	id := c.AddLearner(s)
 	require.NoError(t, s.Start(c.InitialCluster(s)))
 	for len(c.Alarms()) == 0 {
@@ -195,15 +195,15 @@ func TestRepeatedRemoveDisarmsAlarmOfRemovedMember(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
-	c.PutMiB(moreMiB)
-	id, client := alarmed(t, c, cramped(c, "cramped")), kit.NewClient(c)
+	c.PutMiB(overQuotaMiB)
+	id, client := addLearnerWithAlarm(t, c, smallQuotaServer(c, "small-quota")), kit.NewClient(c)
 	_, err := member.RemoveStep(t.Context(), client, id, member.Config{}, member.Memory{})
 	require.NoError(t, err)
 	require.NoError(t, member.Remove(kit.Within(t, time.Minute), client, id, member.Config{}))
-	takesAllWrites(t, c)
+	requireWritableWithoutAlarm(t, c)
 }
 
-// Up to 3.5 a corrupt cluster takes writes once the last NOSPACE alarm is disarmed.
+// In etcd 3.5 and older, a cluster with a CORRUPT alarm accepts writes after the last NOSPACE alarm is disarmed.
 func TestRemoveKeepsWritesBlockedDuringCorruptAlarm(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
@@ -216,5 +216,5 @@ func TestRemoveKeepsWritesBlockedDuringCorruptAlarm(t *testing.T) {
 	c.RaiseAlarm(leaver, etcdserverpb.AlarmType_NOSPACE)
 	require.Error(t, kit.PutOne(kit.Within(t, 5*time.Second), c))
 	require.NoError(t, member.Remove(kit.Within(t, time.Minute), kit.NewClient(c), cluster.ID(leaver.MemberID()), member.Config{}))
-	require.Error(t, kit.PutOne(kit.Within(t, 5*time.Second), c), "the CORRUPT alarm stands, and writes are taken")
+	require.Error(t, kit.PutOne(kit.Within(t, 5*time.Second), c), "the cluster accepts writes during a CORRUPT alarm")
 }

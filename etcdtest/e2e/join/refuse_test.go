@@ -18,7 +18,7 @@ import (
 
 func acceptNoMargin(c *member.Config) { c.AcceptNoMargin = true }
 
-const kepWords = "etcd learner mode is not supported by this etcd version"
+const unsupportedText = "etcd learner mode is not supported by this etcd version"
 
 func TestJoinOnEtcd33RefusesLearnersButAddsVoters(t *testing.T) {
 	t.Parallel()
@@ -32,7 +32,7 @@ func TestJoinOnEtcd33RefusesLearnersButAddsVoters(t *testing.T) {
 			_, err := kit.JoinLearner(t, ctx, c, s, kit.ForbidStart(t))
 			return err
 		})
-		assert.Contains(t, e.Error(), kepWords)
+		assert.Contains(t, e.Error(), unsupportedText)
 		assert.Contains(t, e.Error(), "3.3.27")
 		for _, name := range names {
 			assert.Contains(t, e.Error(), name)
@@ -70,15 +70,15 @@ func TestJoinRefusesToRestartVoterWithLostData(t *testing.T) {
 	c := etcdtest.Start(t, 3)
 	lost := c.Servers()[1]
 	for name, end := range map[string]func(){
-		"it runs elsewhere": func() {},
-		"it was wiped":      func() { lost.Kill(); lost.Wipe() },
+		"voter runs with another data directory": func() {},
+		"voter was wiped":                        func() { lost.Kill(); lost.Wipe() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			end()
-			for way, by := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
-				t.Run(way, func(t *testing.T) {
+			for method, newJoiner := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
+				t.Run(method, func(t *testing.T) {
 					e := kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, c.Client()) }, member.ErrDataLost, func(ctx context.Context) error {
-						_, err := kit.JoinWith(t, ctx, by, kit.NewClient(c), lost, kit.ForbidStart(t), func(c *member.Config) {
+						_, err := kit.JoinWith(t, ctx, newJoiner, kit.NewClient(c), lost, kit.ForbidStart(t), func(c *member.Config) {
 							c.DataDir = manifest.DataDir{Dir: t.TempDir()}
 						})
 						return err
@@ -100,16 +100,16 @@ func TestJoinRefusesNameURLOrDataOfAnotherMember(t *testing.T) {
 	for name, tc := range map[string]struct {
 		name, peerURL string // empty for an unused value
 		dataDir       string
-		why           error
-		says          string
+		wantErr       error
+		wantText      string
 	}{
-		"data of another cluster":        {dataDir: other.Servers()[0].Dir, why: member.ErrForeignData, says: "of cluster"},
-		"data of another member":         {dataDir: voter.Dir, why: member.ErrAddress, says: id},
-		"a name that is taken":           {name: voter.Name, why: member.ErrNameTaken, says: id},
-		"another's URL as localhost":     {peerURL: strings.Replace(voter.PeerURL, "127.0.0.1", "localhost", 1), why: member.ErrURLTaken, says: voter.PeerURL},
-		"another's URL by other scheme":  {peerURL: strings.Replace(voter.PeerURL, "http:", "https:", 1), why: member.ErrURLTaken, says: voter.PeerURL},
-		"another's URL as mapped IPv6":   {peerURL: strings.Replace(voter.PeerURL, "127.0.0.1", "[::ffff:127.0.0.1]", 1), why: member.ErrOtherName, says: id},
-		"another's URL beside a new one": {peerURL: voter.PeerURL + ",http://127.0.0.1:1", why: member.ErrURLTaken, says: voter.PeerURL},
+		"data of another cluster":             {dataDir: other.Servers()[0].Dir, wantErr: member.ErrForeignData, wantText: "of cluster"},
+		"data of another member":              {dataDir: voter.Dir, wantErr: member.ErrAddress, wantText: id},
+		"a name that is taken":                {name: voter.Name, wantErr: member.ErrNameTaken, wantText: id},
+		"voter's URL with localhost":          {peerURL: strings.Replace(voter.PeerURL, "127.0.0.1", "localhost", 1), wantErr: member.ErrURLTaken, wantText: voter.PeerURL},
+		"voter's URL with another scheme":     {peerURL: strings.Replace(voter.PeerURL, "http:", "https:", 1), wantErr: member.ErrURLTaken, wantText: voter.PeerURL},
+		"voter's URL as IPv4-mapped IPv6":     {peerURL: strings.Replace(voter.PeerURL, "127.0.0.1", "[::ffff:127.0.0.1]", 1), wantErr: member.ErrOtherName, wantText: id},
+		"voter's URL together with a new URL": {peerURL: voter.PeerURL + ",http://127.0.0.1:1", wantErr: member.ErrURLTaken, wantText: voter.PeerURL},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := c.NewServer("joiner")
@@ -119,7 +119,7 @@ func TestJoinRefusesNameURLOrDataOfAnotherMember(t *testing.T) {
 			if tc.peerURL != "" {
 				s.PeerURL = tc.peerURL
 			}
-			e := kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, c.Client()) }, tc.why, func(ctx context.Context) error {
+			e := kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, c.Client()) }, tc.wantErr, func(ctx context.Context) error {
 				_, err := kit.JoinLearner(t, ctx, c, s, kit.ForbidStart(t), func(cfg *member.Config) {
 					if tc.dataDir != "" {
 						cfg.DataDir = manifest.DataDir{Dir: tc.dataDir}
@@ -127,7 +127,7 @@ func TestJoinRefusesNameURLOrDataOfAnotherMember(t *testing.T) {
 				})
 				return err
 			})
-			assert.Contains(t, e.Error(), tc.says)
+			assert.Contains(t, e.Error(), tc.wantText)
 			assert.NotEmpty(t, e.Hint)
 		})
 	}

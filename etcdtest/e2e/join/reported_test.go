@@ -19,15 +19,15 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// each runs play for each release in kit.DefaultReleases.
-func each(t *testing.T, play func(t *testing.T, version etcdtest.ServerOption)) {
+// forEachRelease runs test for each release in kit.DefaultReleases.
+func forEachRelease(t *testing.T, test func(t *testing.T, version etcdtest.ServerOption)) {
 	t.Helper()
 	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	for _, v := range kit.DefaultReleases {
 		t.Run(v, func(t *testing.T) {
 			t.Parallel()
-			play(t, etcdtest.WithVersion(v))
+			test(t, etcdtest.WithVersion(v))
 		})
 	}
 }
@@ -53,7 +53,7 @@ func remove(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 
 // k3s #10462: one of three voters is permanently dead, and a fourth tries to join.
 func TestJoinNamesDeadVoterAndSucceedsAfterItsRemoval(t *testing.T) {
-	each(t, func(t *testing.T, version etcdtest.ServerOption) {
+	forEachRelease(t, func(t *testing.T, version etcdtest.ServerOption) {
 		c := etcdtest.Start(t, 3, version)
 		dead, s := c.Servers()[2], c.NewServer("fourth")
 		dead.Kill()
@@ -61,7 +61,7 @@ func TestJoinNamesDeadVoterAndSucceedsAfterItsRemoval(t *testing.T) {
 		j := joiner(t, c, s.Name, member.Config{Start: kit.StartHook(s)})
 		p, err := j.Plan(kit.Within(t, 20*time.Second), s.PeerURL)
 		require.NoError(t, err)
-		assert.Contains(t, p.String(), "remove", "etcd will refuse the add")
+		assert.Contains(t, p.String(), "remove", "the plan must advise removing the dead voter")
 		_, err = j.Join(kit.Within(t, 20*time.Second), s.PeerURL)
 		require.Error(t, err)
 		assert.ErrorContains(t, err, dead.Name)
@@ -76,7 +76,7 @@ func TestJoinNamesDeadVoterAndSucceedsAfterItsRemoval(t *testing.T) {
 
 // rke2 #5080: a host was reinstalled with a new name and the same address.
 func TestReinstalledHostWithNewNameJoinsAfterOldEntryIsRemoved(t *testing.T) {
-	each(t, func(t *testing.T, version etcdtest.ServerOption) {
+	forEachRelease(t, func(t *testing.T, version etcdtest.ServerOption) {
 		c := etcdtest.Start(t, 3, version)
 		old := c.Servers()[2]
 		old.Kill()
@@ -84,17 +84,17 @@ func TestReinstalledHostWithNewNameJoinsAfterOldEntryIsRemoved(t *testing.T) {
 		kit.RequireWritable(t, c) // waits for a possible election
 		dir := manifest.DataDir{Dir: old.Dir}
 		for name, cfg := range map[string]member.Config{
-			"as it is":              {DataDir: dir},
-			"no directory":          {},
-			"replace, no directory": {SameName: member.ReplaceIfDead},
+			"with DataDir":                  {DataDir: dir},
+			"without DataDir":               {},
+			"ReplaceIfDead without DataDir": {SameName: member.ReplaceIfDead},
 		} {
 			j := joiner(t, c, "renamed", cfg)
 			p, err := j.Plan(kit.Within(t, 20*time.Second), old.PeerURL)
 			require.NoError(t, err, name)
-			assert.NotContains(t, p.Forecast.String(), "-> 4", "it votes already: %s", name)
+			assert.NotContains(t, p.Forecast.String(), "-> 4", "%s: the forecast counts the existing voter twice", name)
 			_, err = j.Join(kit.Within(t, 20*time.Second), old.PeerURL)
 			require.Error(t, err, name)
-			assert.NotContains(t, err.Error(), "runs under", "it does not run: %s", name)
+			assert.NotContains(t, err.Error(), "runs under", "%s: the error describes a dead member as running", name)
 		}
 		remove(t, c, old)
 		renamed := func(_ context.Context, spec member.StartSpec) error {
@@ -111,7 +111,7 @@ func TestAbortRemovesDeletedJoinerOrReportsLostQuorum(t *testing.T) {
 	t.Parallel()
 	for _, at := range []member.Kind{member.Added, member.Started, member.Promoting, member.GotVote} {
 		t.Run(string(at), func(t *testing.T) {
-			each(t, func(t *testing.T, version etcdtest.ServerOption) {
+			forEachRelease(t, func(t *testing.T, version etcdtest.ServerOption) {
 				c := etcdtest.Start(t, 1, version)
 				s := c.NewServer("second")
 				ctx, cancel := context.WithCancel(kit.Within(t, time.Minute))
@@ -125,7 +125,7 @@ func TestAbortRemovesDeletedJoinerOrReportsLostQuorum(t *testing.T) {
 					assert.Nil(t, kit.MemberOf(t, c, s))
 				}
 				if err != nil {
-					assert.ErrorContains(t, err, "quorum", "that there is none, and that no remove works now")
+					assert.ErrorContains(t, err, "quorum", "the error must report the lost quorum")
 					return
 				}
 				kit.RequireWritable(t, c)
@@ -137,7 +137,7 @@ func TestAbortRemovesDeletedJoinerOrReportsLostQuorum(t *testing.T) {
 // k3k #836, kubespray #13329, etcd #19307: a wiped voter restarted with its static configuration
 // and founded a new cluster at its old address.
 func TestJoinRefusesWipedVoterThatFoundedNewCluster(t *testing.T) {
-	each(t, func(t *testing.T, version etcdtest.ServerOption) {
+	forEachRelease(t, func(t *testing.T, version etcdtest.ServerOption) {
 		c := etcdtest.Start(t, 3, version)
 		s := c.Servers()[2]
 		s.Stop()
@@ -146,21 +146,21 @@ func TestJoinRefusesWipedVoterThatFoundedNewCluster(t *testing.T) {
 		require.NoError(t, s.WaitServing(kit.Within(t, 30*time.Second)))
 		two, dir := c.ClientFor(c.Servers()[:2]...), manifest.DataDir{Dir: s.Dir}
 		for name, cli := range map[string]*cluster.EtcdClient{
-			"the two":       cluster.NewClient(two, cluster.ClientConfig{}),
-			"all the three": cluster.NewClient(c.ClientFor(c.Servers()...), cluster.ClientConfig{}),
+			"endpoints of the intact voters": cluster.NewClient(two, cluster.ClientConfig{}),
+			"all endpoints":                  cluster.NewClient(c.ClientFor(c.Servers()...), cluster.ClientConfig{}),
 		} {
 			t.Cleanup(cli.Close)
-			for what, cfg := range map[string]member.Config{"no directory": {}, "its directory": {DataDir: dir}, "rejoin": {DataDir: dir, Rejoin: true}} {
+			for what, cfg := range map[string]member.Config{"without DataDir": {}, "with DataDir": {DataDir: dir}, "rejoin": {DataDir: dir, Rejoin: true}} {
 				cfg.StallTimeout = 5 * time.Second
 				cfg.Start = func(context.Context, member.StartSpec) error { return nil }
 				j, err := learner.NewJoiner(cli, s.Name, cfg)
 				require.NoError(t, err)
 				_, err = j.Join(kit.Within(t, 30*time.Second), s.PeerURL)
 				require.Error(t, err, "%s, %s", name, what)
-				if what == "no directory" || name != "the two" {
+				if what == "without DataDir" || name != "endpoints of the intact voters" {
 					assert.ErrorIs(t, err, cluster.ErrWrongCluster, "%s, %s", name, what)
 				}
-				assert.NotContains(t, err.Error(), "last good read", "another cluster answered that")
+				assert.NotContains(t, err.Error(), "last good read", "a response from another cluster counted as a successful read")
 			}
 		}
 		s.Stop()
@@ -178,7 +178,7 @@ func TestJoinFailsIfAnotherClusterRunsAtUnstartedMemberURL(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"learner", "voter"} {
 		t.Run(kind, func(t *testing.T) {
-			each(t, func(t *testing.T, version etcdtest.ServerOption) {
+			forEachRelease(t, func(t *testing.T, version etcdtest.ServerOption) {
 				c := etcdtest.Start(t, 3, version)
 				s := c.NewServer("etcd-0")
 				require.NoError(t, s.StartArgs(s.Name+"="+s.PeerURL, "--initial-cluster-state=new"))
@@ -197,7 +197,7 @@ func TestJoinFailsIfAnotherClusterRunsAtUnstartedMemberURL(t *testing.T) {
 					if data != nil {
 						assert.ErrorIs(t, err, member.ErrForeignData)
 					}
-					assert.NotContains(t, err.Error(), "correct the endpoints", "those are right")
+					assert.NotContains(t, err.Error(), "correct the endpoints", "the error blames the endpoints, which are correct")
 				}
 				kit.RequireWritable(t, c)
 			})
@@ -207,7 +207,7 @@ func TestJoinFailsIfAnotherClusterRunsAtUnstartedMemberURL(t *testing.T) {
 
 // k0s #7371, #8141, k3s #8359: members leave in the wrong order.
 func TestRemoveFailsIfQuorumIsLostOrVoterIsLast(t *testing.T) {
-	each(t, func(t *testing.T, version etcdtest.ServerOption) {
+	forEachRelease(t, func(t *testing.T, version etcdtest.ServerOption) {
 		c := etcdtest.Start(t, 2, version)
 		gone := c.Servers()[1]
 		id := cluster.ID(gone.MemberID())
@@ -220,10 +220,10 @@ func TestRemoveFailsIfQuorumIsLostOrVoterIsLast(t *testing.T) {
 		only := c.Servers()[0]
 		err := member.Remove(kit.Within(t, 20*time.Second), client, cluster.ID(only.MemberID()), member.Config{})
 		require.ErrorIs(t, err, member.ErrQuorumAtRisk)
-		assert.NotContains(t, err.Error(), "bring dead members back", "there are none")
+		assert.NotContains(t, err.Error(), "bring dead members back", "the error mentions dead members, but all members are alive")
 	})
-	t.Run("the leader under load", func(t *testing.T) {
-		each(t, func(t *testing.T, version etcdtest.ServerOption) {
+	t.Run("leader leaves under load without losing writes", func(t *testing.T) {
+		forEachRelease(t, func(t *testing.T, version etcdtest.ServerOption) {
 			c := etcdtest.Start(t, 3, version)
 			lead := c.Leader()
 			client := kit.NewClient(c)
@@ -243,7 +243,7 @@ func TestRemoveFailsIfQuorumIsLostOrVoterIsLast(t *testing.T) {
 // cannot dial the second. Either the second join fails, or the third fails and names the second
 // member.
 func TestJoinFailsWithMixedPlainAndTLSPeers(t *testing.T) {
-	each(t, func(t *testing.T, version etcdtest.ServerOption) {
+	forEachRelease(t, func(t *testing.T, version etcdtest.ServerOption) {
 		c := etcdtest.Start(t, 1, version)
 		second := c.NewServer("second", etcdtest.WithSchemes("http", "https"))
 		brief := func(cfg *member.Config) { cfg.StallTimeout = 10 * time.Second }

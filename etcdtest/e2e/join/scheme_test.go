@@ -21,9 +21,9 @@ func TestJoinRejectsEndpointWithWrongSchemeOrPeerPort(t *testing.T) {
 		cfg  clientv3.Config
 		hint string
 	}{
-		"http for https": {secure, clientv3.Config{Endpoints: []string{strings.Replace(secure.Endpoints()[0], "https:", "http:", 1)}}, "use an https URL"},
-		"https for http": {plain, clientv3.Config{Endpoints: []string{strings.Replace(plain.Endpoints()[0], "http:", "https:", 1)}, TLS: secure.ClientTLS()}, "use an http URL"},
-		"a peer port":    {plain, clientv3.Config{Endpoints: []string{plain.Servers()[0].PeerURL}}, "this is a peer or web port"},
+		"http URL for a TLS port":                          {secure, clientv3.Config{Endpoints: []string{strings.Replace(secure.Endpoints()[0], "https:", "http:", 1)}}, "use an https URL"},
+		"https URL for a plain port":                       {plain, clientv3.Config{Endpoints: []string{strings.Replace(plain.Endpoints()[0], "http:", "https:", 1)}, TLS: secure.ClientTLS()}, "use an http URL"},
+		"a peer port":                                      {plain, clientv3.Config{Endpoints: []string{plain.Servers()[0].PeerURL}}, "this is a peer or web port"},
 		"a peer port with TLS, and the peers' certificate": {secure, clientv3.Config{Endpoints: []string{secure.Servers()[0].PeerURL}, TLS: secure.PeerTLS()}, "this is a peer or web port"},
 	} {
 		t.Run(name, func(t *testing.T) {

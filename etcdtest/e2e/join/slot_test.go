@@ -36,7 +36,7 @@ func TestJoinReportsAndKeepsLearnerThatOccupiesSlot(t *testing.T) {
 			holder, id := holdSlot(t, c, started)
 			before := kit.MemberStrings(t, c.Client())
 			s := c.NewServer("waiting")
-			leftAlone := func(t *testing.T, err error) *member.JoinError {
+			assertHolderKept := func(t *testing.T, err error) *member.JoinError {
 				t.Helper()
 				e := kit.RequireUnchangedError(t, err, member.ErrSlotTaken)
 				var slot *cluster.SlotError
@@ -52,23 +52,23 @@ func TestJoinReportsAndKeepsLearnerThatOccupiesSlot(t *testing.T) {
 				return e
 			}
 
-			t.Run("the policy says fail", func(t *testing.T) {
+			t.Run("SlotFail fails without waiting", func(t *testing.T) {
 				begin := time.Now()
 				_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, kit.ForbidStart(t), func(c *member.Config) { c.Slot = member.SlotFail })
 				assert.Less(t, time.Since(begin), time.Minute)
-				leftAlone(t, err)
+				assertHolderKept(t, err)
 			})
 			t.Run("the context ends", func(t *testing.T) {
-				ctx, tells := kit.CancelWhenWaiting(t, member.ErrSlotTaken, 3*time.Second) // this wait does not count towards StallTimeout
-				_, err := kit.JoinLearner(t, ctx, c, s, kit.ForbidStart(t), tells, func(c *member.Config) { c.StallTimeout = time.Second })
-				e := leftAlone(t, err)
+				ctx, cancelOnWait := kit.CancelWhenWaiting(t, member.ErrSlotTaken, 3*time.Second) // this wait does not count towards StallTimeout
+				_, err := kit.JoinLearner(t, ctx, c, s, kit.ForbidStart(t), cancelOnWait, func(c *member.Config) { c.StallTimeout = time.Second })
+				e := assertHolderKept(t, err)
 				assert.ErrorIs(t, e, context.Canceled)
 				var slot *cluster.SlotError
 				require.ErrorAs(t, e, &slot)
-				assert.Equal(t, started, slot.Holders[0].Lags, "the lag of a server that answers is known, of no other")
+				assert.Equal(t, started, slot.Holders[0].Lags, "the lag must be known exactly if the learner is running")
 				assert.Greater(t, slot.Holders[0].Seen, time.Duration(0))
 			})
-			t.Run("it is removed", func(t *testing.T) {
+			t.Run("join succeeds after the other learner is removed", func(t *testing.T) {
 				events := &kit.Recorder{}
 				joined := make(chan error, 1)
 				go func() {
@@ -78,7 +78,7 @@ func TestJoinReportsAndKeepsLearnerThatOccupiesSlot(t *testing.T) {
 					})
 					joined <- err
 				}()
-				require.Eventually(t, func() bool { return strings.Contains(events.Kinds(), string(member.Slotted)) }, time.Minute, 10*time.Millisecond, "nobody told of the holder of the slot")
+				require.Eventually(t, func() bool { return strings.Contains(events.Kinds(), string(member.Slotted)) }, time.Minute, 10*time.Millisecond, "no event reported the occupied learner slot")
 				_, err := c.Client().MemberRemove(kit.Within(t, time.Minute), uint64(id))
 				require.NoError(t, err)
 				require.NoError(t, <-joined)

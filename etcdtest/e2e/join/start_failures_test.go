@@ -31,22 +31,22 @@ func exitedHook(s *etcdtest.Server) func(context.Context) *cluster.ExitError {
 func TestJoinReportsCauseOfFailedStartAndRemovesEntry(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
-	const silent = 3 * time.Second
+	const shortStall = 3 * time.Second
 	broken := errors.New("no disk left for the manifest")
-	nowhere, _ := kit.HungURL(t)
+	hungURL, _ := kit.HungURL(t)
 	killed := func(s *etcdtest.Server, initial string) error {
 		defer s.Kill() // the server hangs in its member list request, so even a late kill is early enough
-		return s.Start(strings.Replace(initial, c.Servers()[0].PeerURL, nowhere, 1))
+		return s.Start(strings.Replace(initial, c.Servers()[0].PeerURL, hungURL, 1))
 	}
 	wrongFlag := func(s *etcdtest.Server, initial string) error {
 		return s.StartArgs(initial, "--no-such-flag")
 	}
 	for _, tc := range []struct {
-		name  string
-		start func(s *etcdtest.Server, initial string) error
-		tells bool // Config.Exited is set
-		stall time.Duration
-		check func(*testing.T, *member.JoinError)
+		name      string
+		start     func(s *etcdtest.Server, initial string) error
+		hasExited bool // Config.Exited is set
+		stall     time.Duration
+		check     func(*testing.T, *member.JoinError)
 	}{
 		{"the hook fails", func(*etcdtest.Server, string) error { return broken }, true, 0, func(t *testing.T, e *member.JoinError) {
 			assert.ErrorIs(t, e, broken)
@@ -54,16 +54,16 @@ func TestJoinReportsCauseOfFailedStartAndRemovesEntry(t *testing.T) {
 			assert.Equal(t, member.StepStart, e.Step)
 			assert.Contains(t, e.Error(), "the Start hook failed")
 		}},
-		{"the hook starts nothing", func(*etcdtest.Server, string) error { return nil }, true, silent, phaseIs(cluster.NotStarted)},
+		{"the hook starts nothing", func(*etcdtest.Server, string) error { return nil }, true, shortStall, phaseIs(cluster.NotStarted)},
 		{"the process dies at once", killed, true, 0, exitedWith(137, "etcd exited with code 137")},
-		{"it refuses to start", func(s *etcdtest.Server, _ string) error { return s.Start("elsewhere=http://127.0.0.1:1") }, true, 0,
+		{"etcd rejects the initial cluster", func(s *etcdtest.Server, _ string) error { return s.Start("elsewhere=http://127.0.0.1:1") }, true, 0,
 			exitedWith(1, "code 1: discovery failed: couldn't find local name")},
 		{"a wrong flag", wrongFlag, true, 0, exitedWith(2, "-no-such-flag")},
-		{"it dies and nobody tells", killed, false, silent, phaseIs(cluster.NotStarted)},
-		{"its port stays silent", func(s *etcdtest.Server, _ string) error {
+		{"the process dies without an Exited hook", killed, false, shortStall, phaseIs(cluster.NotStarted)},
+		{"the peer port hangs", func(s *etcdtest.Server, _ string) error {
 			kit.HungAt(t, s.PeerURL)
 			return nil
-		}, false, silent, phaseIs(cluster.Unreachable)},
+		}, false, shortStall, phaseIs(cluster.Unreachable)},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			before := kit.MemberStrings(t, c.Client())
@@ -76,7 +76,7 @@ func TestJoinReportsCauseOfFailedStartAndRemovesEntry(t *testing.T) {
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, func(cfg *member.Config) {
 				cfg.StallTimeout = tc.stall // 0 if the Exited hook ends the wait
 				cfg.Start = func(_ context.Context, spec member.StartSpec) error { return tc.start(s, spec.InitialCluster) }
-				if tc.tells {
+				if tc.hasExited {
 					cfg.Exited = exitedHook(s)
 				}
 			})
@@ -97,7 +97,7 @@ func TestJoinReportsCauseOfFailedStartAndRemovesEntry(t *testing.T) {
 	assert.Len(t, kit.MemberStrings(t, c.Client()), 2)
 }
 
-func exitedWith(code int, says string) func(*testing.T, *member.JoinError) {
+func exitedWith(code int, wantText string) func(*testing.T, *member.JoinError) {
 	return func(t *testing.T, e *member.JoinError) {
 		t.Helper()
 		var exit *cluster.ExitError
@@ -105,7 +105,7 @@ func exitedWith(code int, says string) func(*testing.T, *member.JoinError) {
 		assert.Equal(t, code, exit.Code)
 		assert.ErrorIs(t, e, member.ErrNotLive)
 		assert.NotEmpty(t, e.Hint)
-		assert.Contains(t, e.Error(), says)
+		assert.Contains(t, e.Error(), wantText)
 	}
 }
 
@@ -123,7 +123,7 @@ func phaseIs(phase cluster.Phase) func(*testing.T, *member.JoinError) {
 	}
 }
 
-func TestAnEntryKeptAfterAFailedStartIsAdoptedByTheNextJoin(t *testing.T) {
+func TestJoinReusesEntryKeptAfterFailedStart(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("kept")
@@ -142,7 +142,7 @@ func TestAnEntryKeptAfterAFailedStartIsAdoptedByTheNextJoin(t *testing.T) {
 	kit.RequireWritable(t, c)
 
 	r, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, func(cfg *member.Config) {
-		cfg.MayAdd = func(context.Context, cluster.Member) error { return errors.New("it was there already") }
+		cfg.MayAdd = func(context.Context, cluster.Member) error { return errors.New("the existing entry must be reused") }
 	})
 	require.NoError(t, err)
 	assert.Equal(t, e.MemberID, r.Member.ID)

@@ -27,10 +27,10 @@ func TestEachReleaseJoinsEachClusterOrIsRefused(t *testing.T) {
 				kit.SkipUnlessBuilt(t, cluster, joiner)
 				c := etcdtest.Start(t, 1, etcdtest.WithVersion(cluster))
 				s := c.NewServer("joiner", etcdtest.WithVersion(joiner))
-				runs := func(cfg *member.Config) { cfg.ServerVersion = saysOf(t, joiner) }
+				runs := func(cfg *member.Config) { cfg.ServerVersion = reportedVersion(t, joiner) }
 				before := kit.MemberStrings(t, c.Client())
 				_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, runs)
-				if steps := saysOf(t, joiner).Minor() - saysOf(t, cluster).Minor(); steps < 0 || steps > 1 {
+				if steps := reportedVersion(t, joiner).Minor() - reportedVersion(t, cluster).Minor(); steps < 0 || steps > 1 {
 					kit.RequireUnchangedError(t, err, member.ErrSkew)
 					assert.Equal(t, before, kit.MemberStrings(t, c.Client()))
 					assert.False(t, s.Running())
@@ -39,7 +39,7 @@ func TestEachReleaseJoinsEachClusterOrIsRefused(t *testing.T) {
 				require.NoError(t, err)
 				select {
 				case <-s.Exited():
-					t.Error("it ended by itself")
+					t.Error("the new member exited after the join")
 				case <-time.After(2 * time.Second):
 				}
 				voters, learners := kit.CountRoles(t, c)
@@ -50,8 +50,8 @@ func TestEachReleaseJoinsEachClusterOrIsRefused(t *testing.T) {
 	}
 }
 
-// saysOf returns the version that a release reports.
-func saysOf(t *testing.T, release string) version.Version {
+// reportedVersion returns the version that a release reports.
+func reportedVersion(t *testing.T, release string) version.Version {
 	t.Helper()
 	for _, r := range kit.Releases {
 		if r.Name == release {

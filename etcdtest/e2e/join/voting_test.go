@@ -19,7 +19,7 @@ import (
 
 func TestVotingJoinerAddsOnlyIfQuorumSurvivesFailedStart(t *testing.T) {
 	t.Parallel()
-	t.Run("three, one of them dead", func(t *testing.T) {
+	t.Run("refuses if one of three voters is dead", func(t *testing.T) {
 		t.Parallel()
 		c := etcdtest.Start(t, 3)
 		c.Servers()[1].Kill()
@@ -30,7 +30,7 @@ func TestVotingJoinerAddsOnlyIfQuorumSurvivesFailedStart(t *testing.T) {
 		assert.NotEmpty(t, e.Hint)
 		kit.RequireWritable(t, c)
 	})
-	t.Run("three, all of them alive", func(t *testing.T) {
+	t.Run("adds if all three voters are alive", func(t *testing.T) {
 		t.Parallel()
 		c := etcdtest.Start(t, 3)
 		fourth := c.NewServer("fourth")
@@ -38,12 +38,12 @@ func TestVotingJoinerAddsOnlyIfQuorumSurvivesFailedStart(t *testing.T) {
 		r, err := kit.JoinVoter(t, kit.Within(t, time.Minute), c, fourth, func(c *member.Config) { c.Observe = events.Observe })
 		require.NoError(t, err)
 		assert.Equal(t, []int{4, 3, 1}, []int{r.Voters, r.Quorum, r.Margin})
-		assert.True(t, r.Promoted.IsZero(), "it never was a learner")
+		assert.True(t, r.Promoted.IsZero(), "a member added as a voter must have no promotion time")
 		assert.NotContains(t, events.Kinds(), string(member.Promoting))
 		assert.False(t, kit.MemberOf(t, c, fourth).IsLearner)
 		kit.RequireWritable(t, c)
 	})
-	t.Run("one", func(t *testing.T) {
+	t.Run("refuses if the cluster has one voter", func(t *testing.T) {
 		t.Parallel()
 		c := etcdtest.Start(t, 1)
 		kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, c.Client()) }, member.ErrQuorumAtRisk, func(ctx context.Context) error {
@@ -133,7 +133,7 @@ func TestDeadVoterIsDetectedIfVotersShareClientURL(t *testing.T) {
 			wrong++
 		}
 	}
-	assert.Equal(t, 2, wrong, "who answers in whose place is not told")
+	assert.Equal(t, 2, wrong, "two voters must have a WrongServerError")
 
 	kit.RequireRefused(t, list, member.ErrQuorumAtRisk, func(ctx context.Context) error {
 		_, err := kit.JoinVoter(t, ctx, c, c.NewServer("fifth"), kit.ForbidStart(t))
@@ -143,7 +143,7 @@ func TestDeadVoterIsDetectedIfVotersShareClientURL(t *testing.T) {
 	_, err = kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, kit.StartWaitsForRead(t, c, s), func(c *member.Config) { c.StallTimeout = 3 * time.Second })
 	t.Log(err)
 	require.ErrorIs(t, err, member.ErrQuorumAtRisk)
-	assert.True(t, kit.MemberOf(t, c, s).IsLearner, "it got a vote")
+	assert.True(t, kit.MemberOf(t, c, s).IsLearner, "the learner was promoted while a voter was dead")
 	kit.RequireWritable(t, c)
 }
 

@@ -32,10 +32,10 @@ func TestMigratedGoldenInputsStartRealServer(t *testing.T) {
 			started, take := map[string]bool{}, kit.RowSampler(t, release)
 			for _, in := range inputs(t) {
 				spec, ok := settingsFor(in, version.MustParse(release))
-				if said := fmt.Sprint(in.form, spec.Settings); ok && !started[said] {
-					started[said] = true
+				if key := fmt.Sprint(in.form, spec.Settings); ok && !started[key] {
+					started[key] = true
 					if take() {
-						t.Run(in.name, func(t *testing.T) { serves(t, bin, ports.NewServer("a"), in.form, spec) })
+						t.Run(in.name, func(t *testing.T) { assertServerStarts(t, bin, ports.NewServer("a"), in.form, spec) })
 					}
 				}
 			}
@@ -56,8 +56,8 @@ func settingsFor(in input, v version.Version) (manifest.Spec, bool) {
 		return manifest.Spec{}, false
 	}
 	spec := manifest.Spec{Version: v, Settings: reading.Spec.Settings, Bare: true}
-	for _, hosts := range []string{"log-outputs", "peer-cert-allowed-hostname", "peer-cert-allowed-cn", "cipher-suites", "enable-distributed-tracing"} {
-		delete(spec.Settings, hosts)
+	for _, hostSpecific := range []string{"log-outputs", "peer-cert-allowed-hostname", "peer-cert-allowed-cn", "cipher-suites", "enable-distributed-tracing"} {
+		delete(spec.Settings, hostSpecific)
 	}
 	if v.Minor() == 4 { // etcd 3.4, built with a recent Go, panics on its pprof path
 		delete(spec.Settings, "debug")
@@ -67,8 +67,8 @@ func settingsFor(in input, v version.Version) (manifest.Spec, bool) {
 	return spec, err == nil
 }
 
-// serves starts a server from spec as a new single-member cluster. Another test covers joining.
-func serves(t *testing.T, bin string, server *etcdtest.Server, form manifest.Form, spec manifest.Spec) {
+// assertServerStarts starts a server from spec as a new single-member cluster. Another test covers joining.
+func assertServerStarts(t *testing.T, bin string, server *etcdtest.Server, form manifest.Form, spec manifest.Spec) {
 	dir := t.TempDir()
 	spec.Name, spec.DataDir = "a", filepath.Join(dir, "data")
 	spec.AdvertisePeerURLs, spec.ListenPeerURLs = []string{server.PeerURL}, []string{server.PeerURL}

@@ -19,7 +19,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
-	theversion "github.com/etcdjoin/etcdjoin/version"
+	etcdversion "github.com/etcdjoin/etcdjoin/version"
 )
 
 // These tests compare the results of manifest.DataDir with the behaviour of real servers.
@@ -37,8 +37,8 @@ func eachDataDirVersion(t *testing.T, test func(t *testing.T, version string)) {
 	}
 }
 
-// startSynced starts a voter that syncs, as etcd does outside of tests: with
-// --unsafe-no-fsync 3.4 keeps its log in its own memory, and a kill loses it.
+// startSynced starts a voter with fsync enabled, as in production. With
+// --unsafe-no-fsync, etcd 3.4 buffers its WAL in memory, and a kill loses it.
 func startSynced(t *testing.T, version string, opts ...etcdtest.Option) *etcdtest.Cluster {
 	t.Helper()
 	return etcdtest.Start(t, 1, append(opts, etcdtest.WithVersion(version), etcdtest.WithFsync())...)
@@ -49,24 +49,24 @@ func TestInspectReturnsIDsThatServerReports(t *testing.T) {
 	t.Run("3.3.27", func(t *testing.T) {
 		t.Parallel()
 		kit.SkipUnlessBuilt(t, "3.3.27")
-		holdsWhatTheServerReports(t, "3.3.27")
+		assertInspectMatchesServer(t, "3.3.27")
 	})
-	eachDataDirVersion(t, holdsWhatTheServerReports)
+	eachDataDirVersion(t, assertInspectMatchesServer)
 }
 
-func holdsWhatTheServerReports(t *testing.T, version string) {
-	fake := startSynced(t, version)
-	voter := fake.Servers()[0]
-	want := reportedBy(t, fake)
+func assertInspectMatchesServer(t *testing.T, version string) {
+	c := startSynced(t, version)
+	voter := c.Servers()[0]
+	want := reportedBy(t, c)
 	assert.Equal(t, want, inspect(t, voter.Dir), "running")
 
-	members := listed(t, fake)
+	members := listed(t, c)
 	assert.Eventually(t, func() bool {
 		got, err := manifest.DataDir{Dir: voter.Dir}.Inspect(t.Context())
 		return err == nil && assert.ObjectsAreEqual(members, got.Members)
 	}, 2*time.Minute, 50*time.Millisecond, "the data does not list %v", members)
 
-	writers := fake.WritersEvery(2, 2*time.Millisecond)
+	writers := c.WritersEvery(2, 2*time.Millisecond)
 	time.Sleep(300 * time.Millisecond)
 	voter.Kill()
 	writers.Stop()
@@ -84,10 +84,10 @@ func TestInspectWorksAfterFirstWALSegmentIsPurged(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
 	eachDataDirVersion(t, func(t *testing.T, version string) {
-		fake := startSynced(t, version, etcdtest.WithArgs("--snapshot-count=20"))
-		put(t, fake.Client(), "large", strings.Repeat("x", 1<<20), 70)
-		voter := fake.Servers()[0]
-		want := reportedBy(t, fake)
+		c := startSynced(t, version, etcdtest.WithArgs("--snapshot-count=20"))
+		put(t, c.Client(), "large", strings.Repeat("x", 1<<20), 70)
+		voter := c.Servers()[0]
+		want := reportedBy(t, c)
 		want.Snapshot = true
 		voter.Stop()
 
@@ -103,12 +103,12 @@ func TestInspectWorksAfterFirstWALSegmentIsPurged(t *testing.T) {
 func TestInspectNeverReportsInterruptedJoinerAsDamaged(t *testing.T) {
 	t.Parallel()
 	eachDataDirVersion(t, func(t *testing.T, version string) {
-		fake := startSynced(t, version)
-		joiner := fake.NewServer("joiner")
+		c := startSynced(t, version)
+		joiner := c.NewServer("joiner")
 		assert.Equal(t, cluster.DataInfo{Kind: cluster.DataEmpty}, inspect(t, joiner.Dir), "before the first start")
 
 		for range 2 {
-			require.NoError(t, joiner.Start(fake.InitialCluster(joiner)))
+			require.NoError(t, joiner.Start(c.InitialCluster(joiner)))
 			<-joiner.Exited()
 			assert.Equal(t, 1, joiner.ExitCode(), "a start before the add is refused")
 			assert.FileExists(t, filepath.Join(joiner.Dir, "member/snap/db"))
@@ -119,10 +119,10 @@ func TestInspectNeverReportsInterruptedJoinerAsDamaged(t *testing.T) {
 		require.NoError(t, os.Mkdir(filepath.Join(joiner.Dir, "member/wal"), 0o700))
 		assert.Equal(t, cluster.DataInfo{Kind: cluster.DataEmpty}, inspect(t, joiner.Dir), "an empty member/wal")
 
-		want := reportedBy(t, fake)
-		want.MemberID = cluster.ID(fake.AddLearner(joiner))
+		want := reportedBy(t, c)
+		want.MemberID = cluster.ID(c.AddLearner(joiner))
 		for delay := time.Duration(0); ; delay += 10 * time.Millisecond {
-			require.NoError(t, joiner.Start(fake.InitialCluster(joiner)))
+			require.NoError(t, joiner.Start(c.InitialCluster(joiner)))
 			time.Sleep(delay)
 			joiner.Kill()
 			got := inspect(t, joiner.Dir)
@@ -140,25 +140,25 @@ func TestInspectNeverReportsInterruptedJoinerAsDamaged(t *testing.T) {
 func TestArchiveLetsServerStartAsNewMember(t *testing.T) {
 	t.Parallel()
 	eachDataDirVersion(t, func(t *testing.T, version string) {
-		fake := startSynced(t, version)
+		c := startSynced(t, version)
 		for _, walDir := range []string{"", filepath.Join(t.TempDir(), "wal")} {
-			joiner := fake.NewServer("joiner", walArgs(walDir)...)
+			joiner := c.NewServer("joiner", walArgs(walDir)...)
 			dir := manifest.DataDir{Dir: joiner.Dir, WALDir: walDir, Release: 10 * time.Millisecond}
-			old := joinAsLearner(t, fake, joiner, dir)
+			old := joinAsLearner(t, c, joiner, dir)
 
 			require.ErrorIs(t, dir.Archive(t.Context()), manifest.ErrInUse)
-			assert.Equal(t, old, info(t, dir), "a running server's data stays")
+			assert.Equal(t, old, info(t, dir), "the data of a running server must be unchanged")
 
-			kit.Remove(t, fake, old.MemberID)
+			kit.Remove(t, c, old.MemberID)
 			joiner.Stop()
 			time.Sleep(time.Second) // the same URL within a second would get the same ID
 			require.NoError(t, dir.Archive(t.Context()))
 			assert.Equal(t, cluster.DataEmpty, info(t, dir).Kind)
 
-			renewed := joinAsLearner(t, fake, joiner, dir)
+			renewed := joinAsLearner(t, c, joiner, dir)
 			assert.NotEqual(t, old.MemberID, renewed.MemberID)
-			assert.Equal(t, old, info(t, archived(t, dir)), "the archive is the old member's, whole")
-			kit.Remove(t, fake, renewed.MemberID)
+			assert.Equal(t, old, info(t, archived(t, dir)), "the archive must contain the old member's data")
+			kit.Remove(t, c, renewed.MemberID)
 			joiner.Stop()
 		}
 	})
@@ -174,21 +174,21 @@ func TestInspectReportsDatabaseWithoutWALAsDamaged(t *testing.T) {
 		source := other.Servers()[0]
 		source.Stop()
 
-		fake := startSynced(t, version)
-		joiner := fake.NewServer("joiner")
+		c := startSynced(t, version)
+		joiner := c.NewServer("joiner")
 		copyTree(t, filepath.Join(source.Dir, "member/snap"), filepath.Join(joiner.Dir, "member/snap"))
 		require.NoError(t, os.Mkdir(filepath.Join(joiner.Dir, "member/wal"), 0o700))
 		got := inspect(t, joiner.Dir)
 		assert.Equal(t, cluster.DataDamaged, got.Kind)
 		assert.Contains(t, got.Reason, "there is no write-ahead log")
 
-		fake.AddLearner(joiner)
-		require.NoError(t, joiner.Start(fake.InitialCluster(joiner)))
+		c.AddLearner(joiner)
+		require.NoError(t, joiner.Start(c.InitialCluster(joiner)))
 		want, within := "nothing", 3*time.Second
 		if strings.HasPrefix(version, "3.4.") || strings.HasPrefix(version, "3.5.") {
 			want, within = "another cluster's key", 2*time.Minute
 		}
-		assert.Equal(t, want, whatItServes(kit.Within(t, within), fake, joiner))
+		assert.Equal(t, want, servedData(kit.Within(t, within), c, joiner))
 	})
 }
 
@@ -196,9 +196,9 @@ func TestInspectReportsDatabaseWithoutWALAsDamaged(t *testing.T) {
 func TestRemovedMemberRejoinsWithManifestHooks(t *testing.T) {
 	t.Parallel()
 	eachDataDirVersion(t, func(t *testing.T, version string) {
-		fake := startSynced(t, version)
+		c := startSynced(t, version)
 		file := filepath.Join(t.TempDir(), "etcd.conf.yaml")
-		joiner := fake.NewServer("joiner", etcdtest.WithArgs("--config-file="+file)) // etcd ignores all other flags
+		joiner := c.NewServer("joiner", etcdtest.WithArgs("--config-file="+file)) // etcd ignores all other flags
 		var restarts []bool
 		run := func(_ context.Context, restart bool) error {
 			restarts = append(restarts, restart)
@@ -208,13 +208,13 @@ func TestRemovedMemberRejoinsWithManifestHooks(t *testing.T) {
 			return joiner.Start("in=the-file")
 		}
 		spec := manifest.Spec{
-			Version:             theversion.MustParse(version),
+			Version:             etcdversion.MustParse(version),
 			DataDir:             joiner.Dir,
 			AdvertiseClientURLs: []string{joiner.ClientURL},
 			MetricsURLs:         []string{joiner.MetricsURL},
 		}
 		startHook := manifest.ConfigFileStart(file, spec, run)
-		j, err := learner.NewJoiner(kit.NewClient(fake), joiner.Name, member.Config{
+		j, err := learner.NewJoiner(kit.NewClient(c), joiner.Name, member.Config{
 			Start:   startHook,
 			Stop:    func(context.Context) error { joiner.Stop(); return nil },
 			DataDir: manifest.DataDir{Dir: joiner.Dir},
@@ -230,7 +230,7 @@ func TestRemovedMemberRejoinsWithManifestHooks(t *testing.T) {
 			require.NoError(t, joiner.WaitServing(kit.Within(t, 5*time.Minute)))
 		}
 		assert.Equal(t, []bool{true, false}, restarts)
-		kit.Remove(t, fake, start.MemberID)
+		kit.Remove(t, c, start.MemberID)
 		time.Sleep(time.Second) // the same URL within a second would get the same ID
 
 		result, err := j.Join(kit.Within(t, 5*time.Minute), joiner.PeerURL)
@@ -242,18 +242,18 @@ func TestRemovedMemberRejoinsWithManifestHooks(t *testing.T) {
 	})
 }
 
-func whatItServes(ctx context.Context, fake *etcdtest.Cluster, joiner *etcdtest.Server) string {
+func servedData(ctx context.Context, c *etcdtest.Cluster, joiner *etcdtest.Server) string {
 	if err := joiner.WaitServing(ctx); err != nil {
 		return "nothing"
 	}
-	resp, err := fake.ClientFor(joiner).Get(ctx, "foreign", clientv3.WithSerializable())
+	resp, err := c.ClientFor(joiner).Get(ctx, "foreign", clientv3.WithSerializable())
 	if err != nil {
 		return err.Error()
 	}
 	if resp.Count > 0 {
 		return "another cluster's key"
 	}
-	return "as the cluster has it"
+	return "its own cluster's data"
 }
 
 func inspect(t *testing.T, dir string) cluster.DataInfo {
@@ -281,9 +281,9 @@ func listed(t *testing.T, c *etcdtest.Cluster) []cluster.Member {
 }
 
 // reportedBy returns the IDs in the Status of the first voter.
-func reportedBy(t *testing.T, fake *etcdtest.Cluster) cluster.DataInfo {
+func reportedBy(t *testing.T, c *etcdtest.Cluster) cluster.DataInfo {
 	t.Helper()
-	resp, err := fake.Client().Status(t.Context(), fake.Endpoints()[0])
+	resp, err := c.Client().Status(t.Context(), c.Endpoints()[0])
 	require.NoError(t, err)
 	return cluster.DataInfo{
 		Kind:      cluster.DataMember,
@@ -292,10 +292,10 @@ func reportedBy(t *testing.T, fake *etcdtest.Cluster) cluster.DataInfo {
 	}
 }
 
-func joinAsLearner(t *testing.T, fake *etcdtest.Cluster, joiner *etcdtest.Server, dir manifest.DataDir) cluster.DataInfo {
+func joinAsLearner(t *testing.T, c *etcdtest.Cluster, joiner *etcdtest.Server, dir manifest.DataDir) cluster.DataInfo {
 	t.Helper()
-	id := fake.AddLearner(joiner)
-	require.NoError(t, joiner.Start(fake.InitialCluster(joiner)))
+	id := c.AddLearner(joiner)
+	require.NoError(t, joiner.Start(c.InitialCluster(joiner)))
 	require.NoError(t, joiner.WaitServing(kit.Within(t, 5*time.Minute)))
 	got := info(t, dir)
 	assert.Equal(t, cluster.ID(id), got.MemberID)
@@ -309,18 +309,18 @@ func walArgs(walDir string) []etcdtest.ServerOption {
 	return []etcdtest.ServerOption{etcdtest.WithArgs("--wal-dir=" + walDir)}
 }
 
-// archived is the archive of dir as a data directory of its own.
+// archived returns a DataDir that reads the archive of dir.
 func archived(t *testing.T, dir manifest.DataDir) manifest.DataDir {
 	t.Helper()
 	again := manifest.DataDir{Dir: t.TempDir()}
-	require.NoError(t, os.Symlink(only(t, dir.Dir+"/member-archived-*"), filepath.Join(again.Dir, "member")))
+	require.NoError(t, os.Symlink(singleMatch(t, dir.Dir+"/member-archived-*"), filepath.Join(again.Dir, "member")))
 	if dir.WALDir != "" {
-		again.WALDir = only(t, dir.WALDir+"-archived-*")
+		again.WALDir = singleMatch(t, dir.WALDir+"-archived-*")
 	}
 	return again
 }
 
-func only(t *testing.T, pattern string) string {
+func singleMatch(t *testing.T, pattern string) string {
 	t.Helper()
 	found, err := filepath.Glob(pattern)
 	require.NoError(t, err)

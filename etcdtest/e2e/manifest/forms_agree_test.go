@@ -15,7 +15,7 @@ func TestFlagsEnvironmentAndFileGiveSameEtcdConfiguration(t *testing.T) {
 	for _, release := range releases(t) {
 		t.Run(release, func(t *testing.T) {
 			kit.SkipOlderInDefaultRun(t, release)
-			etcd := newOwnReader(t, release)
+			etcd := newEtcdReader(t, release)
 			for _, in := range inputs(t) {
 				spec, ok := settingsFor(in, version.MustParse(release))
 				if !ok {
@@ -23,18 +23,18 @@ func TestFlagsEnvironmentAndFileGiveSameEtcdConfiguration(t *testing.T) {
 				}
 				args, err := spec.Args()
 				require.NoError(t, err)
-				flags := etcd.ask(question{Args: args})
+				flags := etcd.parse(readerInput{Args: args})
 				for _, form := range []manifest.Form{manifest.ConfigFile, manifest.Environment} {
 					data, err := spec.Render(form)
 					if err != nil {
 						require.ErrorIs(t, err, manifest.ErrUnsupported)
 						continue
 					}
-					asked, err := asEtcd(t, form, data)
+					etcdInput, err := asEtcd(t, form, data)
 					require.NoError(t, err)
-					told := etcd.ask(asked)
-					require.Equal(t, flags.refused == "", told.refused == "", "%s %s: %s%s", in.name, form, flags.refused, told.refused)
-					assert.Empty(t, differ(flags.config, told.config, manifest.Reading{}), "%s %s", in.name, form)
+					parsed := etcd.parse(etcdInput)
+					require.Equal(t, flags.refused == "", parsed.refused == "", "%s %s: %s%s", in.name, form, flags.refused, parsed.refused)
+					assert.Empty(t, configDiff(flags.config, parsed.config, manifest.Reading{}), "%s %s", in.name, form)
 				}
 			}
 		})

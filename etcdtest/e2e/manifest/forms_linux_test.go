@@ -36,7 +36,7 @@ type form struct {
 var forms = []form{
 	{"static pod", staticPodHook, bootPod, probesPass},
 	{"config file", configFileHook, bootConfigFile, nil},
-	{"systemd", systemdHook, bootUnit, unitIsRight},
+	{"systemd", systemdHook, bootUnit, assertUnitWorks},
 	{"arguments", argumentsHook, bootArguments, nil},
 }
 
@@ -98,20 +98,20 @@ func bootArguments(h *host) (*exec.Cmd, error) {
 	return exec.Command(h.spec.Unit.Program, strings.Split(string(args), "\x00")...), err
 }
 
-// needsAUnit skips the test if the path of program is invalid in a systemd unit.
-func needsAUnit(t *testing.T, program string) {
+// skipUnlessValidInUnit skips the test if the path of program is invalid in a systemd unit.
+func skipUnlessValidInUnit(t *testing.T, program string) {
 	t.Helper()
-	if !inAUnit(program) {
-		t.Skipf("no systemd unit can name %s: set another XDG_CACHE_HOME", program)
+	if !validInUnit(program) {
+		t.Skipf("the path %s is invalid in a systemd unit: set another XDG_CACHE_HOME", program)
 	}
 }
 
 // systemdHook simulates systemctl by running the unit's command on the host.
 func systemdHook(h *host) func(context.Context, member.StartSpec) error {
-	needsAUnit(h.t, h.spec.Unit.Program)
+	skipUnlessValidInUnit(h.t, h.spec.Unit.Program)
 	return manifest.SystemdStart(h.file, h.spec, func(_ context.Context, name string, args ...string) error {
 		if name != "systemctl" {
-			return fmt.Errorf("it ran %s", name)
+			return fmt.Errorf("unexpected command %s", name)
 		}
 		if verb := args[0]; verb == "start" || verb == "restart" {
 			return h.run(verb == "restart")
@@ -120,8 +120,8 @@ func systemdHook(h *host) func(context.Context, member.StartSpec) error {
 	})
 }
 
-// bootUnit has a shell read the environment file: what is rendered means the
-// same to it and to systemd.
+// bootUnit returns a command that reads the environment file with a shell. A shell and systemd
+// interpret a rendered file in the same way.
 func bootUnit(h *host) (*exec.Cmd, error) {
 	unit, err := readUnit(h.file)
 	if err != nil {
@@ -143,9 +143,9 @@ func readUnit(path string) (map[string]string, error) {
 	return unit, err
 }
 
-// unitIsRight checks that etcd sent the notification that Type=notify waits for, and that
+// assertUnitWorks checks that etcd sent the notification that Type=notify waits for, and that
 // systemd-analyze accepts the unit.
-func unitIsRight(h *host) {
+func assertUnitWorks(h *host) {
 	h.t.Helper()
 	buf := make([]byte, 100)
 	require.NoError(h.t, h.notify.SetReadDeadline(time.Now().Add(2*time.Minute)))
@@ -153,7 +153,7 @@ func unitIsRight(h *host) {
 	require.NoError(h.t, err, "etcd did not notify")
 	assert.Equal(h.t, "READY=1", string(buf[:n]))
 
-	h.t.Run("verified", func(t *testing.T) {
+	h.t.Run("systemd-analyze accepts the unit", func(t *testing.T) {
 		analyze, err := exec.LookPath("systemd-analyze")
 		if err != nil {
 			t.Skip("there is no systemd-analyze here to verify the unit")
@@ -164,8 +164,8 @@ func unitIsRight(h *host) {
 	})
 }
 
-// aPod is what a kubelet needs of a static pod to run its only container.
-type aPod struct {
+// staticPod holds the fields that a kubelet needs to run the pod's only container.
+type staticPod struct {
 	Spec struct {
 		Containers []container
 		Volumes    []struct {
@@ -195,8 +195,8 @@ type probe struct {
 	}
 }
 
-func readPod(path string) (aPod, container, error) {
-	var pod aPod
+func readPod(path string) (staticPod, container, error) {
+	var pod staticPod
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return pod, container{}, err
@@ -244,19 +244,19 @@ func bootPod(h *host) (*exec.Cmd, error) {
 	return cmd, nil
 }
 
-// probesPass: a voter that serves passes every probe of its pod.
+// probesPass checks that the running voter passes every probe of its pod.
 func probesPass(h *host) {
 	h.t.Helper()
 	_, c, err := readPod(h.file)
 	require.NoError(h.t, err)
 	for name, p := range map[string]*probe{"startup": c.StartupProbe, "liveness": c.LivenessProbe, "readiness": c.ReadinessProbe} {
 		if assert.NotNil(h.t, p, name) {
-			assert.NoError(h.t, p.ask(c), name)
+			assert.NoError(h.t, p.execute(c), name)
 		}
 	}
 }
 
-func (p *probe) ask(c container) error {
+func (p *probe) execute(c container) error {
 	if p.TCPSocket != nil {
 		conn, err := net.DialTimeout("tcp", net.JoinHostPort(p.TCPSocket.Host, strconv.Itoa(p.TCPSocket.Port)), time.Second)
 		if err != nil {

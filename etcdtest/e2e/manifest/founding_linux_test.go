@@ -20,7 +20,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
-	theversion "github.com/etcdjoin/etcdjoin/version"
+	etcdversion "github.com/etcdjoin/etcdjoin/version"
 )
 
 // One Spec template founds a cluster and joins two members, in each form. After a power failure,
@@ -35,13 +35,13 @@ func TestOneSpecFoundsGrowsAndRestartsCluster(t *testing.T) {
 				if v != "3.7.4" || form != "static pod" {
 					kit.SkipUnlessAllVersions(t)
 				}
-				aClusterFromOneSpec(t, v, form)
+				foundGrowAndRestart(t, v, form)
 			})
 		}
 	}
 }
 
-func aClusterFromOneSpec(t *testing.T, v, form string) {
+func foundGrowAndRestart(t *testing.T, v, form string) {
 	ports := etcdtest.Start(t, 0)
 	settings := map[string]string{"quota-backend-bytes": quota}
 	if !kit.All() {
@@ -50,7 +50,7 @@ func aClusterFromOneSpec(t *testing.T, v, form string) {
 		settings["initial-corrupt-check"] = "false"
 	}
 	template := manifest.Spec{
-		Version:  theversion.MustParse(v),
+		Version:  etcdversion.MustParse(v),
 		Settings: settings,
 		Pod:      manifest.Pod{Image: "registry.k8s.io/etcd:" + v},
 		Unit:     manifest.Unit{Program: etcdtest.Binary(t, v)},
@@ -65,13 +65,13 @@ func aClusterFromOneSpec(t *testing.T, v, form string) {
 	isNew, foundErr := founder.spec.EnsureFounded(kit.Within(t, 5*time.Minute), founding, founder.config)
 	require.NoError(t, foundErr)
 	require.True(t, isNew)
-	_, foretold, err := founder.spec.Found(t.Context(), founding)
+	_, predicted, err := founder.spec.Found(t.Context(), founding)
 	require.NoError(t, err)
-	founder.saysExisting()
+	founder.assertStateExisting()
 	file := founder.modified()
 	isNew, foundErr = founder.spec.EnsureFounded(kit.Within(t, 5*time.Minute), founding, founder.config)
 	require.NoError(t, foundErr)
-	require.False(t, isNew, "the installer runs again")
+	require.False(t, isNew, "repeated call on a founded cluster")
 	assert.Equal(t, file, founder.modified())
 
 	cli := newClient(t, founder.ClientURL)
@@ -81,13 +81,13 @@ func aClusterFromOneSpec(t *testing.T, v, form string) {
 		result, err := j.Join(kit.Within(t, 5*time.Minute), m.PeerURL)
 		require.NoError(t, err)
 		assert.False(t, result.Promoted.IsZero())
-		m.saysExisting()
+		m.assertStateExisting()
 	}
 	list, err := cli.MemberList(kit.Within(t, 5*time.Minute))
 	require.NoError(t, err)
-	assert.Equal(t, foretold.ClusterID, cluster.ID(list.Header.ClusterId), "Found returns the ID of the founded cluster")
+	assert.Equal(t, predicted.ClusterID, cluster.ID(list.Header.ClusterId), "Found returns the ID of the founded cluster")
 	require.Len(t, list.Members, 3)
-	putOnce(t, cli, "before", "the power cut")
+	putWithRetry(t, cli, "before", "the power cut")
 
 	for _, m := range machines {
 		m.powerCut()
@@ -95,14 +95,14 @@ func aClusterFromOneSpec(t *testing.T, v, form string) {
 	for _, m := range machines {
 		require.NoError(t, m.boot(t.Context()))
 	}
-	putOnce(t, cli, "after", "the power cut")
+	putWithRetry(t, cli, "after", "the power cut")
 	got, err := cli.Get(kit.Within(t, 5*time.Minute), "before")
 	require.NoError(t, err)
 	require.Len(t, got.Kvs, 1)
 	for _, m := range machines {
 		require.Eventually(t, func() bool { return getOK(m.MetricsURL+"/health") == nil }, 2*time.Minute, 20*time.Millisecond, m.Name)
 	}
-	require.NoError(t, founder.spec.FoundOn(kit.Within(t, 5*time.Minute), founding, founder.config), "the installer runs again")
+	require.NoError(t, founder.spec.FoundOn(kit.Within(t, 5*time.Minute), founding, founder.config), "repeated call on a founded cluster")
 
 	for _, m := range machines {
 		m.powerCut()
@@ -113,10 +113,10 @@ func aClusterFromOneSpec(t *testing.T, v, form string) {
 	require.NoError(t, os.RemoveAll(founder.Dir))
 	require.NoError(t, founder.boot(t.Context()))
 	require.Eventually(t, func() bool { return founder.p.Exited(t.Context()) != nil }, 2*time.Minute, 10*time.Millisecond,
-		"with an empty disk, the file that was left behind starts nothing")
+		"etcd must exit if it starts from the old file with an empty disk")
 	assert.Equal(t, 1, founder.p.Exited(t.Context()).Code)
 	require.ErrorIs(t, founder.spec.FoundOn(kit.Within(t, 5*time.Minute), founding, founder.config), member.ErrDataLost)
-	putOnce(t, newClient(t, machines[1].ClientURL, machines[2].ClientURL), "still", "one cluster")
+	putWithRetry(t, newClient(t, machines[1].ClientURL, machines[2].ClientURL), "still", "one cluster")
 }
 
 // joinAtBoot calls Join on all machines in parallel while all servers are down, as installers do at
@@ -130,7 +130,7 @@ func joinAtBoot(t *testing.T, cli *clientv3.Client, machines []*machine) {
 		wg.Go(func() {
 			r, err := j.Join(kit.Within(t, 5*time.Minute), m.PeerURL)
 			assert.NoError(t, err)
-			assert.False(t, r.Changed, "all are members already")
+			assert.False(t, r.Changed, "a restart must not change the membership")
 		})
 	}
 	wg.Wait()
@@ -144,8 +144,8 @@ func newClient(t *testing.T, endpoints ...string) *clientv3.Client {
 	return cli
 }
 
-// putOnce retries a write until it succeeds.
-func putOnce(t *testing.T, cli *clientv3.Client, key, value string) {
+// putWithRetry retries a write until it succeeds.
+func putWithRetry(t *testing.T, cli *clientv3.Client, key, value string) {
 	t.Helper()
 	var err error
 	require.Eventually(t, func() bool {
@@ -179,7 +179,7 @@ func newMachine(t *testing.T, s *etcdtest.Server, template manifest.Spec, form s
 	m.spec.MetricsURLs = []string{s.MetricsURL}
 	m.spec.Unit.EnvironmentFile = m.file
 	if form == "systemd" {
-		needsAUnit(t, m.spec.Unit.Program)
+		skipUnlessValidInUnit(t, m.spec.Unit.Program)
 		m.p.Program = "/bin/sh"
 	}
 	t.Cleanup(func() {
@@ -229,7 +229,7 @@ func (m *machine) run(ctx context.Context, restart bool) error {
 func (m *machine) systemctl(ctx context.Context, name string, args ...string) error {
 	switch {
 	case name != "systemctl":
-		return fmt.Errorf("it ran %s", name)
+		return fmt.Errorf("unexpected command %s", name)
 	case args[0] == "start" || args[0] == "restart":
 		return m.run(ctx, args[0] == "restart")
 	}
@@ -250,7 +250,7 @@ func (m *machine) boot(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		// What is rendered means the same to a shell and to systemd.
+		// A shell and systemd interpret a rendered file in the same way.
 		return m.p.Start(ctx, "-euc", `set -a; . "$1"; exec "$2"`, "sh", r.Spec.Unit.EnvironmentFile, r.Spec.Unit.Program)
 	}
 	return m.p.Start(ctx, "--config-file="+m.file)
@@ -270,7 +270,7 @@ func (m *machine) modified() time.Time {
 	return info.ModTime()
 }
 
-func (m *machine) saysExisting() {
+func (m *machine) assertStateExisting() {
 	m.t.Helper()
 	data, err := os.ReadFile(m.file)
 	require.NoError(m.t, err)

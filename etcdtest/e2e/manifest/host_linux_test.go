@@ -25,7 +25,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
-	theversion "github.com/etcdjoin/etcdjoin/version"
+	etcdversion "github.com/etcdjoin/etcdjoin/version"
 )
 
 // The quota shows whether settings reach the server. etcd silently ignores misspelled keys in a
@@ -36,7 +36,7 @@ const (
 )
 
 // A host is a machine on which etcd is started from files, in one form. The
-// embedded Server is its ports and directories; it is never started.
+// embedded Server reserves its ports and directories; it is never started.
 type host struct {
 	*etcdtest.Server
 	t       *testing.T
@@ -44,11 +44,11 @@ type host struct {
 	release kit.Release
 	form    form
 	spec    manifest.Spec
-	file    string                                        // the pod, the config, the unit
-	hook    func(context.Context, member.StartSpec) error // of the form
-	start   member.StartSpec                              // the last one
+	file    string                                        // the path of the pod manifest, config file or unit
+	hook    func(context.Context, member.StartSpec) error // the form's start hook
+	start   member.StartSpec                              // from the most recent start
 	notify  *net.UnixConn                                 // receives sd_notify messages
-	process *process                                      // the last one
+	process *process                                      // from the most recent start
 }
 
 func newHost(t *testing.T, c *etcdtest.Cluster, r kit.Release, f form) *host {
@@ -64,7 +64,7 @@ func newHost(t *testing.T, c *etcdtest.Cluster, r kit.Release, f form) *host {
 		notify:  newNotify(t),
 	}
 	h.spec = manifest.Spec{
-		Version:             theversion.MustParse(r.Name),
+		Version:             etcdversion.MustParse(r.Name),
 		DataDir:             h.Dir,
 		AdvertiseClientURLs: []string{h.ClientURL},
 		MetricsURLs:         []string{h.MetricsURL},
@@ -101,15 +101,15 @@ func (h *host) join() (member.Result, error) {
 		DataDir:       manifest.DataDir{Dir: h.Dir},
 		MetricsURL:    h.MetricsURL,
 		ServerVersion: h.release.Version(),
-		AcceptHazards: []string{"inconsistent-index"}, // of 3.5.0, after a crash
+		AcceptHazards: []string{"inconsistent-index"}, // affects 3.5.0 after a crash
 		Observe:       kit.LogEvents(h.t),
 	})
 	require.NoError(h.t, err)
 	return j.Join(kit.Within(h.t, 5*time.Minute), h.PeerURL)
 }
 
-// servesAs waits until the host's etcd serves, and checks its ID, role and settings.
-func (h *host) servesAs(id cluster.ID) {
+// assertServesAs waits until the host's etcd serves, and checks its ID, role and settings.
+func (h *host) assertServesAs(id cluster.ID) {
 	h.t.Helper()
 	require.Eventually(h.t, func() bool { return getOK(h.MetricsURL+"/health") == nil }, 2*time.Minute, 20*time.Millisecond, "%s is not healthy", h.MetricsURL)
 	cli := h.cluster.ClientFor(h.Server)
@@ -120,23 +120,23 @@ func (h *host) servesAs(id cluster.ID) {
 	assert.False(h.t, status.IsLearner)
 	assert.Equal(h.t, h.release.Version().String(), status.Version)
 
-	assert.True(h.t, strings.Contains(h.metrics(), quotaMetric), "a setting did not arrive")
-	h.refusesStrangers()
+	assert.True(h.t, strings.Contains(h.metrics(), quotaMetric), "the server does not use the configured quota")
+	h.assertRejectsOtherCA()
 	if h.form.check != nil {
 		h.form.check(h)
 	}
 }
 
-// refusesStrangers: with TLS, both ports demand a certificate of the right authority.
-func (h *host) refusesStrangers() {
+// assertRejectsOtherCA checks that both TLS ports reject a certificate from another CA.
+func (h *host) assertRejectsOtherCA() {
 	h.t.Helper()
 	wrong := h.cluster.WrongTLS()
 	if wrong == nil {
 		return
 	}
-	stranger := http.Client{Transport: &http.Transport{TLSClientConfig: wrong}, Timeout: 5 * time.Second}
+	untrusted := http.Client{Transport: &http.Transport{TLSClientConfig: wrong}, Timeout: 5 * time.Second}
 	for _, url := range []string{h.ClientURL, h.PeerURL} {
-		resp, err := stranger.Get(url + "/version")
+		resp, err := untrusted.Get(url + "/version")
 		if err == nil {
 			resp.Body.Close()
 		}
@@ -154,7 +154,7 @@ func (h *host) metrics() string {
 	return string(text)
 }
 
-// files are the files that etcd is started from, and when each was written.
+// files returns the modification time and content of each file that etcd is started from.
 func (h *host) files() map[string]string {
 	h.t.Helper()
 	all := map[string]string{}
@@ -205,13 +205,13 @@ func (h *host) stop() {
 	h.process.stop()
 }
 
-// ended waits until the server exits.
-func (h *host) ended() *cluster.ExitError {
+// waitExit waits until the server exits.
+func (h *host) waitExit() *cluster.ExitError {
 	h.t.Helper()
 	select {
 	case <-h.process.done:
 	case <-time.After(2 * time.Minute):
-		require.Fail(h.t, "it did not give up")
+		require.Fail(h.t, "etcd did not exit")
 	}
 	return h.process.exit()
 }
@@ -289,7 +289,7 @@ func (p *process) running() bool {
 	}
 }
 
-// stop ends it as systemd and the kubelet do: SIGTERM, and SIGKILL in the end.
+// stop sends SIGTERM, and SIGKILL after a timeout, like systemd and the kubelet.
 func (p *process) stop() {
 	_ = p.cmd.Process.Signal(syscall.SIGTERM)
 	select {

@@ -11,7 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// A startedPod is what the kubelet starts etcd's container from.
+// A startedPod holds the pod fields that determine etcd's arguments and environment.
 type startedPod struct {
 	Kind string
 	Spec struct {
@@ -25,14 +25,14 @@ type startedPod struct {
 
 // asKubelet returns the arguments and environment of a pod's etcd. It uses the kubelet's YAML
 // reader and expands $(NAME).
-func asKubelet(data []byte) (question, error) {
+func asKubelet(data []byte) (readerInput, error) {
 	var pod startedPod
 	plain, err := yaml.YAMLToJSON(data) // without a target type, so numbers stay numbers, as in the kubelet
 	if err == nil {
 		err = json.Unmarshal(plain, &pod)
 	}
 	if err != nil {
-		return question{}, err
+		return readerInput{}, err
 	}
 	for _, c := range pod.Spec.Containers {
 		words := append(c.Command, c.Args...)
@@ -41,9 +41,9 @@ func asKubelet(data []byte) (question, error) {
 			continue
 		}
 		if len(c.Command) > 0 && path.Base(words[0]) != "etcd" {
-			return question{}, fmt.Errorf("it starts %s", words[0])
+			return readerInput{}, fmt.Errorf("the container runs %s instead of etcd", words[0])
 		}
-		var q question
+		var q readerInput
 		env := map[string]string{}
 		for _, v := range c.Env {
 			env[v.Name] = expanded(v.Value, env)
@@ -56,7 +56,7 @@ func asKubelet(data []byte) (question, error) {
 		}
 		return q, nil
 	}
-	return question{}, fmt.Errorf("no container starts etcd")
+	return readerInput{}, fmt.Errorf("no container starts etcd")
 }
 
 var reference = regexp.MustCompile(`\$\$|\$\([^)]*\)`)

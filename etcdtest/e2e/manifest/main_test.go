@@ -10,11 +10,11 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	if !inAUnit(os.TempDir() + os.Getenv("GOTMPDIR")) {
+	if !validInUnit(os.TempDir() + os.Getenv("GOTMPDIR")) {
 		_ = errors.Join(os.Setenv("TMPDIR", "/tmp"), os.Unsetenv("GOTMPDIR"))
 	}
 	kit.Main(m)
 }
 
-// inAUnit reports whether a systemd unit can name a path: not with a space in it.
-func inAUnit(path string) bool { return regexp.MustCompile(`^[\w./:@+-]+$`).MatchString(path) }
+// validInUnit reports whether path is valid in a systemd unit. For example, a space is invalid.
+func validInUnit(path string) bool { return regexp.MustCompile(`^[\w./:@+-]+$`).MatchString(path) }

@@ -14,7 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 	"github.com/etcdjoin/etcdjoin/manifest"
-	theversion "github.com/etcdjoin/etcdjoin/version"
+	etcdversion "github.com/etcdjoin/etcdjoin/version"
 )
 
 func TestMemberJoinsAndRestartsFromEveryManifestForm(t *testing.T) {
@@ -26,12 +26,12 @@ func TestMemberJoinsAndRestartsFromEveryManifestForm(t *testing.T) {
 				for i, f := range forms {
 					t.Run(f.name, func(t *testing.T) {
 						t.Parallel()
-						if !inEveryRun(r, ports, i) {
+						if !inDefaultRun(r, ports, i) {
 							kit.SkipUnlessAllVersions(t)
 						}
 						etcdtest.Binary(t, r.Name)
-						fake := etcdtest.Start(t, 1, append(opts, etcdtest.WithVersion(r.Name))...)
-						joinsAndComesBack(newHost(t, fake, r, f))
+						c := etcdtest.Start(t, 1, append(opts, etcdtest.WithVersion(r.Name))...)
+						assertJoinsAndRestarts(newHost(t, c, r, f))
 					})
 				}
 			})
@@ -39,33 +39,33 @@ func TestMemberJoinsAndRestartsFromEveryManifestForm(t *testing.T) {
 	}
 }
 
-// inEveryRun selects the cases of a default run: each form once, alternating between 3.5 (old flag
+// inDefaultRun selects the cases of a default run: each form once, alternating between 3.5 (old flag
 // names) and 3.7.
-func inEveryRun(r kit.Release, ports string, form int) bool {
+func inDefaultRun(r kit.Release, ports string, form int) bool {
 	return r.Name == "3.5.37" && ports == "TLS" && form%2 == 0 || r.Name == "3.7.4" && ports == "plain" && form%2 == 1
 }
 
-func joinsAndComesBack(h *host) {
+func assertJoinsAndRestarts(h *host) {
 	t := h.t
 	t.Helper()
 	result, err := h.join()
 	require.NoError(t, err)
 	assert.Equal(t, 2, result.Voters)
-	assert.False(t, result.Promoted.IsZero(), "it was no learner before")
-	h.servesAs(result.Member.ID)
+	assert.False(t, result.Promoted.IsZero(), "the member must join as a learner and be promoted")
+	h.assertServesAs(result.Member.ID)
 
 	files, process := h.files(), h.process
 	require.NoError(t, h.hook(t.Context(), h.start))
-	assert.Equal(t, files, h.files(), "a second call of the hook wrote files anew")
+	assert.Equal(t, files, h.files(), "a second call of the hook rewrote the files")
 	assert.Same(t, process, h.process, "a second call of the hook restarted etcd")
 
 	h.stop()
-	require.NoError(t, h.run(false), "the machine is started again")
-	h.servesAs(result.Member.ID)
+	require.NoError(t, h.run(false), "restart from the existing files")
+	h.assertServesAs(result.Member.ID)
 	assert.Equal(t, files, h.files())
 	// This default has three names across the versions. etcd runs the check only from the second
 	// start on.
-	assert.True(t, strings.Contains(h.process.output(), "initial corruption checking"), "a default did not arrive")
+	assert.True(t, strings.Contains(h.process.output(), "initial corruption checking"), "the server did not run the default initial corruption check")
 	list, err := h.cluster.Client().MemberList(kit.Within(t, 5*time.Minute))
 	require.NoError(t, err)
 	assert.Len(t, list.Members, 2)
@@ -73,7 +73,7 @@ func joinsAndComesBack(h *host) {
 	kit.RequireWritable(t, h.cluster)
 }
 
-// podFor35 is a static pod as an installer of the time of 3.5 left it.
+// podFor35 is a static pod that an installer wrote for etcd 3.5.
 const podFor35 = `apiVersion: v1
 kind: Pod
 metadata:
@@ -131,9 +131,9 @@ spec:
 func TestManifestMigratedFrom35Starts37(t *testing.T) {
 	t.Parallel()
 	r := kit.Releases[slices.IndexFunc(kit.Releases, func(r kit.Release) bool { return r.Name == "3.7.4" })]
-	fake := etcdtest.Start(t, 1, etcdtest.WithVersion(r.Name), etcdtest.WithTLS())
-	h := newHost(t, fake, r, editedPod)
-	client, peer := fake.Files()
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion(r.Name), etcdtest.WithTLS())
+	h := newHost(t, c, r, editedPod)
+	client, peer := c.Files()
 	old := strings.NewReplacer("CLIENT-CA", client.CA, "CLIENT-CERT", client.Cert, "CLIENT-KEY", client.Key,
 		"PEER-CA", peer.CA, "PEER-CERT", peer.Cert, "PEER-KEY", peer.Key, "NAME", h.Name, "DATA", h.Dir,
 		"PEER", h.PeerURL, "CLIENT", h.ClientURL, "METRICS", h.MetricsURL,
@@ -144,18 +144,18 @@ func TestManifestMigratedFrom35Starts37(t *testing.T) {
 		code      int
 		says      string
 	}{
-		{"3.5 takes its flags, and finds no cluster to join yet", old, 1, "cannot fetch cluster info from peer urls"},
-		{"3.7 does not take them", strings.Replace(old, "3.5.37-0", "3.7.4-0", 1), 2, "flag provided but not defined: -experimental-"},
+		{"3.5 accepts the flags and exits because it finds no cluster", old, 1, "cannot fetch cluster info from peer urls"},
+		{"3.7 rejects the flags of 3.5", strings.Replace(old, "3.5.37-0", "3.7.4-0", 1), 2, "flag provided but not defined: -experimental-"},
 	} {
 		h.write(tc.pod)
 		require.NoError(t, h.run(false))
-		exit := h.ended()
+		exit := h.waitExit()
 		assert.Equal(t, tc.code, exit.Code, tc.name)
 		assert.Contains(t, exit.Output, tc.says, tc.name)
 	}
 
 	migrated, changes, err := manifest.Migrate(manifest.StaticPod, h.file, []byte(old), manifest.Migration{
-		To:    theversion.MustParse(r.Name),
+		To:    etcdversion.MustParse(r.Name),
 		Image: "registry.k8s.io/etcd:3.7.4-0",
 	})
 	require.NoError(t, err)
@@ -165,7 +165,7 @@ func TestManifestMigratedFrom35Starts37(t *testing.T) {
 	}
 	assert.NotContains(t, string(migrated), "experimental")
 	h.write(string(migrated))
-	joinsAndComesBack(h)
+	assertJoinsAndRestarts(h)
 	assert.Contains(t, h.read(), "--quota-backend-bytes="+quota+" # by hand, 2024-03-01\n")
 	assert.Equal(t, cluster.DataMember, inspect(t, h.Dir).Kind)
 }

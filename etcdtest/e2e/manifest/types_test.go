@@ -23,7 +23,7 @@ func releases(t *testing.T) []string {
 		}
 	}
 	if len(names) < len(kit.Releases) {
-		t.Logf("%s only; %s=1 asks all", strings.Join(names, " and "), kit.AllVersions)
+		t.Logf("testing only etcd %s; set %s=1 for all releases", strings.Join(names, " and "), kit.AllVersions)
 	}
 	return names
 }
@@ -40,26 +40,26 @@ func TestReadAcceptsSameYAMLTypesAsEtcd(t *testing.T) {
 	for _, release := range releases(t) {
 		t.Run(release, func(t *testing.T) {
 			kit.SkipOlderInDefaultRun(t, release)
-			etcd := newOwnReader(t, release)
+			etcd := newEtcdReader(t, release)
 			path, take := filepath.Join(t.TempDir(), "etcd.yaml"), kit.RowSampler(t, release)
 			for _, key := range registered(t, release, "key") {
 				for _, value := range spellings {
 					if !take() {
 						continue
 					}
-					doc := under(key, value)
+					doc := nestedYAML(key, value)
 					require.NoError(t, os.WriteFile(path, []byte(doc), 0o600))
-					theirs := etcd.ask(question{Args: []string{"--config-file=" + path}})
+					parsed := etcd.parse(readerInput{Args: []string{"--config-file=" + path}})
 					_, err := manifest.Read(manifest.ConfigFile, "", []byte(doc))
-					if strings.HasPrefix(release, "3.4.") && (otherIn34[value] || key == "log-level") {
+					if strings.HasPrefix(release, "3.4.") && (stringsIn34[value] || key == "log-level") {
 						continue
 					}
-					if theirs.refused == "" && reasonToRefuse(err) == "" {
+					if parsed.refused == "" && reasonToRefuse(err) == "" {
 						assert.NoError(t, err, doc)
 					}
 					// etcd's other errors concern values, which [manifest.Spec] checks.
-					if strings.Contains(theirs.refused, "JSON") || strings.Contains(theirs.refused, "panic") {
-						assert.Error(t, err, "etcd: %s\n%s", theirs.refused, doc)
+					if strings.Contains(parsed.refused, "JSON") || strings.Contains(parsed.refused, "panic") {
+						assert.Error(t, err, "etcd: %s\n%s", parsed.refused, doc)
 					}
 				}
 			}
@@ -67,12 +67,12 @@ func TestReadAcceptsSameYAMLTypesAsEtcd(t *testing.T) {
 	}
 }
 
-// otherIn34 lists numbers that only the YAML library of etcd 3.4 reads as strings. A file does not
+// stringsIn34 lists numbers that only the YAML library of etcd 3.4 reads as strings. A file does not
 // show its version, so Read follows the later releases. etcd 3.4 also panics on an empty log-level.
-var otherIn34 = map[string]bool{"1.": true, "1e3": true, "1e30": true}
+var stringsIn34 = map[string]bool{"1.": true, "1e3": true, "1e30": true}
 
-// under is a document in which a key of a block, "a.b", has a value.
-func under(key, value string) string {
+// nestedYAML returns a YAML document that sets key to value. A key such as "a.b" is nested.
+func nestedYAML(key, value string) string {
 	var b strings.Builder
 	for i, part := range strings.Split(key, ".") {
 		if i > 0 {
@@ -92,10 +92,10 @@ func TestReadArgsAcceptsSameFlagValuesAsEtcd(t *testing.T) {
 	for _, release := range releases(t) {
 		t.Run(release, func(t *testing.T) {
 			kit.SkipOlderInDefaultRun(t, release)
-			etcd, take := newOwnReader(t, release), kit.RowSampler(t, release)
+			etcd, take := newEtcdReader(t, release), kit.RowSampler(t, release)
 			for _, flag := range registered(t, release, "flag") {
 				variable := "ETCD_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_")) + "="
-				assert.Empty(t, etcd.ask(question{Env: []string{variable}}).refused, variable)
+				assert.Empty(t, etcd.parse(readerInput{Env: []string{variable}}).refused, variable)
 				_, err := manifest.Read(manifest.Environment, "", []byte(variable+"\n"))
 				assert.NoError(t, err)
 				for _, value := range trialValues {
@@ -103,13 +103,13 @@ func TestReadArgsAcceptsSameFlagValuesAsEtcd(t *testing.T) {
 						continue
 					}
 					arg := "--" + flag + "=" + value
-					theirs := etcd.ask(question{Args: []string{arg}})
+					parsed := etcd.parse(readerInput{Args: []string{arg}})
 					_, err := manifest.ReadArgs([]string{arg})
-					if theirs.refused == "" && reasonToRefuse(err) == "" {
+					if parsed.refused == "" && reasonToRefuse(err) == "" {
 						assert.NoError(t, err, arg)
 					}
-					if strings.Contains(theirs.refused, "invalid ") {
-						assert.Error(t, err, "etcd: %s\n%s", theirs.refused, arg)
+					if strings.Contains(parsed.refused, "invalid ") {
+						assert.Error(t, err, "etcd: %s\n%s", parsed.refused, arg)
 					}
 				}
 			}

@@ -38,14 +38,14 @@ func onEachMinor(t *testing.T, test func(t *testing.T, release string)) {
 func TestEtcdsReaderAcceptsWhatValidateAccepts(t *testing.T) {
 	values := append([]string{"0", "1", "60000", "true", "false", "-5s", "7d", "INFO", "TLS1.3", "a,b", "default,stderr", "{", "http://a.invalid:1"}, trialValues...)
 	onEachMinor(t, func(t *testing.T, release string) {
-		etcd, accepted := newOwnReader(t, release), 0
+		etcd, accepted := newEtcdReader(t, release), 0
 		for _, name := range manifest.SettingNames() {
 			for _, value := range values {
 				spec := manifest.Spec{Version: version.MustParse(release), Bare: true, Settings: map[string]string{name: value}}
 				for _, form := range []manifest.Form{manifest.StaticPod, manifest.ConfigFile} {
 					if q, err := renderedAs(t, form, spec); err == nil {
 						accepted++
-						assert.Empty(t, etcd.ask(q).refused, "%s=%s in a %s", name, value, form)
+						assert.Empty(t, etcd.parse(q).refused, "%s=%s in a %s", name, value, form)
 					}
 				}
 			}

@@ -15,7 +15,7 @@ func TestHostsStartWithNewAddressOrName(t *testing.T) {
 		a.stop()
 		a.name = "renamed"
 		require.NoError(t, a.join())
-		together(s.hosts[1:], (*host).stop)
+		inParallel(s.hosts[1:], (*host).stop)
 		b.address, c.address, c.name = s.newAddress(), s.newAddress(), "moved"
 		require.NoError(t, b.join(updateAddress), "without a quorum")
 		require.NoError(t, c.join(updateAddress), "with a quorum")
@@ -26,23 +26,23 @@ func TestHostsStartWithNewAddressOrName(t *testing.T) {
 func TestHostsWithExchangedAddressesRecover(t *testing.T) {
 	t.Parallel()
 	join := func(h *host) { assert.NoError(h.t, h.join(updateAddress), h.name) }
-	onEachRelease(t, "together", func(t *testing.T, release string) {
+	onEachRelease(t, "hosts join concurrently", func(t *testing.T, release string) {
 		s := newSite(t, release, "", 3)
 		a, b, c := s.hosts[0], s.hosts[1], s.hosts[2]
-		together(s.hosts, (*host).stop)
+		inParallel(s.hosts, (*host).stop)
 		a.address, b.address = b.address, a.address
-		together(s.hosts, join)
+		inParallel(s.hosts, join)
 		s.requireHealthy()
 
-		together(s.hosts[1:], (*host).stop)
+		inParallel(s.hosts[1:], (*host).stop)
 		b.address, c.address = c.address, s.newAddress()
-		together(s.hosts[1:], join)
+		inParallel(s.hosts[1:], join)
 		s.requireHealthy()
 	})
-	onEachRelease(t, "in turn", func(t *testing.T, release string) {
+	onEachRelease(t, "hosts join one after the other", func(t *testing.T, release string) {
 		s := newSite(t, release, "", 3)
 		a, b := s.hosts[0], s.hosts[1]
-		together(s.hosts[:2], (*host).stop)
+		inParallel(s.hosts[:2], (*host).stop)
 		a.address, b.address = b.address, a.address
 		join(a)
 		join(b)

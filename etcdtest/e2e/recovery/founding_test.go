@@ -40,7 +40,7 @@ func TestReinstalledFounderLosesNoWrite(t *testing.T) {
 
 func TestFoundOnRecognisesMovedAndRenamedFounder(t *testing.T) {
 	t.Parallel()
-	onEachRelease(t, "then it grows", func(t *testing.T, release string) {
+	onEachRelease(t, "and a second host joins", func(t *testing.T, release string) {
 		s := newSite(t, release, "", 1)
 		founder := s.hosts[0]
 		founder.stop()

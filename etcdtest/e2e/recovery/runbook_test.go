@@ -21,7 +21,7 @@ import (
 
 // stopAndBackUp loses the quorum and follows steps 2 and 3.
 func (s *site) stopAndBackUp() {
-	together(s.hosts[1:], (*host).stop)
+	inParallel(s.hosts[1:], (*host).stop)
 	survivor := s.hosts[0]
 	assert.Contains(s.t, survivor.run(procedure(s.t, "status")), "RAFT INDEX")
 	survivor.stop()
@@ -136,7 +136,7 @@ func TestRunbookRemovesLearnerAndMovesLeader(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, toolsRelease, "", 1)
 	founder, cli := s.hosts[0], s.dial(s.hosts...)
-	left, err := cli.MemberAddAsLearner(kit.Within(t, patience), []string{s.newAddress().PeerURL})
+	left, err := cli.MemberAddAsLearner(kit.Within(t, waitTimeout), []string{s.newAddress().PeerURL})
 	require.NoError(t, err)
 	founder.run(quoted(t, `etcdctl member remove "$ID"`), "ID="+cluster.ID(left.Member.ID).String())
 	next := s.addHost()

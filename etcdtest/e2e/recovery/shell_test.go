@@ -70,7 +70,7 @@ func (h *host) run(script string, env ...string) string {
 	for name, target := range map[string]string{"etcd": h.process.Program, "etcdctl": program, "etcdutl": program} {
 		require.NoError(h.t, os.Symlink(target, filepath.Join(bin, name)))
 	}
-	cmd := exec.CommandContext(kit.Within(h.t, patience), "sh", "-euc", script)
+	cmd := exec.CommandContext(kit.Within(h.t, waitTimeout), "sh", "-euc", script)
 	cmd.Dir = bin
 	cmd.Env = append([]string{
 		"PATH=" + bin + ":" + os.Getenv("PATH"), "NAME=" + h.name, "PEER_URL=" + h.address.PeerURL, "DATA_DIR=" + h.dir,

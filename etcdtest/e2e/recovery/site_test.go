@@ -25,7 +25,7 @@ import (
 )
 
 const (
-	patience = 3 * time.Minute
+	waitTimeout = 3 * time.Minute
 	// defaultToken is the token of a cluster that was founded without one.
 	defaultToken = "etcd-cluster"
 )
@@ -102,7 +102,7 @@ func (h *host) spec() manifest.Spec {
 func (h *host) config(s manifest.Spec) member.Config { return s.Process(h.file, h.process) }
 
 func (h *host) found(known cluster.Client) error {
-	return h.spec().FoundOn(kit.Within(h.t, patience), manifest.Founding{Name: h.name, PeerURLs: []string{h.address.PeerURL}, Known: known}, h.config)
+	return h.spec().FoundOn(kit.Within(h.t, waitTimeout), manifest.Founding{Name: h.name, PeerURLs: []string{h.address.PeerURL}, Known: known}, h.config)
 }
 
 func (h *host) join(options ...func(*member.Config)) error {
@@ -113,7 +113,7 @@ func (h *host) join(options ...func(*member.Config)) error {
 	}
 	j, err := learner.NewJoiner(h.client(), h.name, config)
 	if err == nil {
-		_, err = j.Join(kit.Within(h.t, patience), h.address.PeerURL)
+		_, err = j.Join(kit.Within(h.t, waitTimeout), h.address.PeerURL)
 	}
 	return err
 }
@@ -135,7 +135,7 @@ func (h *host) data() cluster.DataInfo {
 	return info
 }
 
-func together(hosts []*host, do func(*host)) {
+func inParallel(hosts []*host, do func(*host)) {
 	var wg sync.WaitGroup
 	for _, h := range hosts {
 		wg.Go(func() { do(h) })
@@ -160,7 +160,7 @@ func (s *site) client() cluster.Client {
 // retry repeats a request that can fail during an election.
 func (s *site) retry(request func(context.Context) error) {
 	s.t.Helper()
-	for deadline := time.Now().Add(patience); ; time.Sleep(100 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); ; time.Sleep(100 * time.Millisecond) {
 		if err := request(kit.Within(s.t, 5*time.Second)); err == nil || time.Now().After(deadline) {
 			require.NoError(s.t, err)
 			return
@@ -202,7 +202,7 @@ func (s *site) requireKeys(hosts ...*host) {
 func (s *site) requireHealthy() {
 	s.t.Helper()
 	s.write(1, s.hosts...)
-	list, err := s.dial(s.hosts...).MemberList(kit.Within(s.t, patience))
+	list, err := s.dial(s.hosts...).MemberList(kit.Within(s.t, waitTimeout))
 	require.NoError(s.t, err)
 	var want, got []string
 	for _, h := range s.hosts {

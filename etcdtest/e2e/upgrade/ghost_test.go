@@ -15,7 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-var prepared = member.Config{AcceptHazards: []string{version.GhostRemovalPanic}}
+var acceptGhostRemoval = member.Config{AcceptHazards: []string{version.GhostRemovalPanic}}
 
 func ghostOf(id cluster.ID, s *etcdtest.Server) cluster.Member {
 	return cluster.Member{ID: id, Name: s.Name, PeerURLs: []string{s.PeerURL}, ClientURLs: []string{s.ClientURL}}
@@ -31,17 +31,17 @@ func TestGhostIsRemovedOnlyAfterServersArePrepared(t *testing.T) {
 			ghost := ghostOf(1, former)
 			kit.RestartWithGhosts(t, c, release, ghost)
 
-			requireHazard(t, member.Remove(soon(t), client(t, c), ghost.ID, member.Config{}), version.GhostRemovalPanic)
+			requireHazard(t, member.Remove(requestCtx(t), client(t, c), ghost.ID, member.Config{}), version.GhostRemovalPanic)
 			renewed := c.NewServer("fourth")
 			requireHazard(t, join(t, c, renewed, release, func(cfg *member.Config) { cfg.SameName = member.ReplaceIfDead }), version.GhostRemovalPanic)
 			requireHazard(t, join(t, c, former, release, func(cfg *member.Config) { cfg.Rejoin = true }), version.GhostRemovalPanic)
 			j, err := learner.NewJoiner(client(t, c), "fourth", kit.Config(t, renewed))
 			require.NoError(t, err)
-			_, err = j.Replace(soon(t), ghost.ID, renewed.PeerURL)
+			_, err = j.Replace(requestCtx(t), ghost.ID, renewed.PeerURL)
 			requireHazard(t, err, version.GhostRemovalPanic)
 
 			snapshotAndRestart(t, c)
-			require.NoError(t, member.Remove(soon(t), client(t, c), ghost.ID, prepared))
+			require.NoError(t, member.Remove(requestCtx(t), client(t, c), ghost.ID, acceptGhostRemoval))
 			require.NoError(t, join(t, c, renewed, release))
 			for _, s := range c.Servers() {
 				require.True(t, s.Running(), s.Name)
@@ -69,16 +69,16 @@ func TestMoreGhostsThanMembersCanBeRemoved(t *testing.T) {
 			refusal := kit.RequireUnchangedError(t, join(t, c, s, etcd36), member.ErrHazard)
 			require.Contains(t, refusal.Hint, "--strict-reconfig-check=false")
 
-			requireHazard(t, member.Remove(soon(t), client(t, c), 1, member.Config{}), version.GhostRemovalPanic)
+			requireHazard(t, member.Remove(requestCtx(t), client(t, c), 1, member.Config{}), version.GhostRemovalPanic)
 			snapshotAndRestart(t, c)
 			if !named {
-				impatient := prepared
-				impatient.StallTimeout = 3 * time.Second
-				require.ErrorContains(t, member.Remove(soon(t), client(t, c), 1, impatient), "--strict-reconfig-check=false")
+				shortStall := acceptGhostRemoval
+				shortStall.StallTimeout = 3 * time.Second
+				require.ErrorContains(t, member.Remove(requestCtx(t), client(t, c), 1, shortStall), "--strict-reconfig-check=false")
 				restart(t, c.Servers()[0], "--strict-reconfig-check=false")
 			}
 			for _, ghost := range ghosts {
-				require.NoError(t, member.Remove(soon(t), client(t, c), ghost.ID, prepared))
+				require.NoError(t, member.Remove(requestCtx(t), client(t, c), ghost.ID, acceptGhostRemoval))
 			}
 			require.NoError(t, join(t, c, s, etcd36))
 		})
@@ -96,7 +96,7 @@ func TestGhostRefusesUpgradeBecauseItVotesOnEtcd37(t *testing.T) {
 
 	kit.RestartWithGhosts(t, c, etcd37)
 	require.NotEmpty(t, c.Servers()[0].LogLines("switched to configuration voters=(1 "))
-	require.NoError(t, member.Remove(soon(t), client(t, c), ghost.ID, member.Config{}))
+	require.NoError(t, member.Remove(requestCtx(t), client(t, c), ghost.ID, member.Config{}))
 	kit.RequireWritable(t, c)
 }
 
@@ -133,7 +133,7 @@ func TestDuplicateOfLiveMemberAllowsRestartAndRefusesAdd(t *testing.T) {
 			if tc.release == etcd36 {
 				snapshotAndRestart(t, c)
 			}
-			require.NoError(t, member.Remove(soon(t), client(t, c), ghost.ID, prepared))
+			require.NoError(t, member.Remove(requestCtx(t), client(t, c), ghost.ID, acceptGhostRemoval))
 			require.NoError(t, join(t, c, s, tc.release))
 		})
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// listed reports whether the hazard table has a hazard for these releases.
-func listed(name, server, joiner string) bool {
+// hazardListed reports whether the hazard table has a hazard for these releases.
+func hazardListed(name, server, joiner string) bool {
 	found := version.Hazards([]version.Version{version.MustParse(server)}, version.MustParse(joiner))
 	return slices.ContainsFunc(found, func(f version.Finding) bool { return f.Name == name })
 }
@@ -28,14 +28,14 @@ func TestHazardAuthOffDuringAlarm(t *testing.T) {
 			c := start(t, 1, release)
 			kit.EnableAuth(t, c)
 			root, guest := kit.AsUser(t, c, "root"), kit.AsUser(t, c, "guest")
-			_, err := guest.Delete(soon(t), "key")
+			_, err := guest.Delete(requestCtx(t), "key")
 			require.ErrorIs(t, err, rpctypes.ErrPermissionDenied)
-			_, err = pb.NewMaintenanceClient(root.ActiveConnection()).Alarm(soon(t),
+			_, err = pb.NewMaintenanceClient(root.ActiveConnection()).Alarm(requestCtx(t),
 				&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: 1, Alarm: pb.AlarmType_NOSPACE})
 			require.NoError(t, err)
 
-			_, err = guest.Delete(soon(t), "key")
-			if listed("auth-off-during-alarm", release, release) {
+			_, err = guest.Delete(requestCtx(t), "key")
+			if hazardListed("auth-off-during-alarm", release, release) {
 				require.NoError(t, err)
 			} else {
 				require.ErrorIs(t, err, rpctypes.ErrPermissionDenied)
@@ -51,14 +51,14 @@ func TestHazardTransactionAtCompactedRevision(t *testing.T) {
 			c := start(t, 2, release)
 			receiver, other := c.ClientFor(c.Servers()[0]), c.ClientFor(c.Servers()[1])
 			kit.RequireWritable(t, c)
-			_, err := receiver.Compact(soon(t), 2)
+			_, err := receiver.Compact(requestCtx(t), 2)
 			require.NoError(t, err)
-			_, err = receiver.Txn(soon(t)).Then(clientv3.OpGet("old", clientv3.WithRev(1)), clientv3.OpPut("key", "x")).Commit()
+			_, err = receiver.Txn(requestCtx(t)).Then(clientv3.OpGet("old", clientv3.WithRev(1)), clientv3.OpPut("key", "x")).Commit()
 			require.ErrorIs(t, err, rpctypes.ErrCompacted)
 
-			got, err := other.Get(soon(t), "key")
+			got, err := other.Get(requestCtx(t), "key")
 			require.NoError(t, err)
-			require.Equal(t, listed("transaction-at-compacted-revision", release, release), got.Count == 1)
+			require.Equal(t, hazardListed("transaction-at-compacted-revision", release, release), got.Count == 1)
 		})
 	}
 }
@@ -79,10 +79,10 @@ func TestHazardPublishPanic(t *testing.T) {
 				s := c.NewServer("new", etcdtest.WithVersion(joiner))
 				c.AddLearner(s)
 				require.NoError(t, s.Start(c.InitialCluster(s)))
-				if listed(name, server, joiner) {
+				if hazardListed(name, server, joiner) {
 					requireCrash(t, s, "unmarshal should never fail")
 				} else {
-					require.NoError(t, s.WaitServing(soon(t)))
+					require.NoError(t, s.WaitServing(requestCtx(t)))
 				}
 			})
 		}
@@ -94,13 +94,13 @@ func TestHazardPublishPanic(t *testing.T) {
 func TestHazardRaftMessagesReversed(t *testing.T) {
 	const release = "3.8.0-alpha.0"
 	c := start(t, 1, release, etcdtest.WithFsync())
-	require.True(t, listed("raft-messages-reversed", release, release))
+	require.True(t, hazardListed("raft-messages-reversed", release, release))
 	s := c.NewServer("new")
 	c.AddLearner(s)
 	require.NoError(t, s.StartArgs(c.InitialCluster(s), "--log-level=debug"))
-	require.NoError(t, s.WaitServing(soon(t)))
+	require.NoError(t, s.WaitServing(requestCtx(t)))
 	defer c.WritersEvery(50, 0).Stop()
-	for ctx := soon(t); len(s.LogLines("rejected MsgApp")) < 100; time.Sleep(100 * time.Millisecond) {
+	for ctx := requestCtx(t); len(s.LogLines("rejected MsgApp")) < 100; time.Sleep(100 * time.Millisecond) {
 		require.NoError(t, ctx.Err())
 	}
 }

@@ -27,7 +27,7 @@ func start(t *testing.T, voters int, release string, opts ...etcdtest.Option) *e
 	return etcdtest.Start(t, voters, append(opts, etcdtest.WithVersion(release))...)
 }
 
-func soon(t *testing.T) context.Context { return kit.Within(t, time.Minute) }
+func requestCtx(t *testing.T) context.Context { return kit.Within(t, time.Minute) }
 
 func client(t *testing.T, c *etcdtest.Cluster) *cluster.EtcdClient {
 	cli := kit.NewClient(c)
@@ -40,7 +40,7 @@ func join(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, release string,
 	t.Helper()
 	s.UseVersion(release)
 	declare := func(cfg *member.Config) { cfg.ServerVersion = version.MustParse(release) }
-	_, err := kit.JoinWith(t, soon(t), kit.AsLearner, client(t, c), s, append([]func(*member.Config){kit.OnDisk(s), declare}, change...)...)
+	_, err := kit.JoinWith(t, requestCtx(t), kit.AsLearner, client(t, c), s, append([]func(*member.Config){kit.OnDisk(s), declare}, change...)...)
 	return err
 }
 
@@ -48,7 +48,7 @@ func restart(t *testing.T, s *etcdtest.Server, args ...string) {
 	t.Helper()
 	s.Stop()
 	require.NoError(t, s.StartArgs("", args...))
-	require.NoError(t, s.WaitServing(soon(t)))
+	require.NoError(t, s.WaitServing(requestCtx(t)))
 }
 
 // snapshotAndRestart follows the steps that the hazards give, with args as the usual flags.
@@ -59,7 +59,7 @@ func snapshotAndRestart(t *testing.T, c *etcdtest.Cluster, args ...string) {
 		for range 3 {
 			kit.RequireWritableWith(t, c.ClientFor(s))
 		}
-		_, err := s.WaitLog(soon(t), "saved snapshot")
+		_, err := s.WaitLog(requestCtx(t), "saved snapshot")
 		require.NoError(t, err)
 	}
 	for _, s := range c.Servers() {
@@ -83,7 +83,7 @@ func requireCrash(t *testing.T, s *etcdtest.Server, message string) {
 	t.Helper()
 	select {
 	case <-s.Exited():
-	case <-soon(t).Done():
+	case <-requestCtx(t).Done():
 		require.FailNow(t, s.Name+" is still running")
 	}
 	require.NotEmpty(t, s.LogLines(message), s.LastLines(5))

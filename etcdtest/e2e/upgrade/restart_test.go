@@ -17,7 +17,7 @@ import (
 
 func formatOf(t *testing.T, s *etcdtest.Server) cluster.DataFormat {
 	t.Helper()
-	format, err := manifest.DataDir{Dir: s.Dir}.Format(soon(t))
+	format, err := manifest.DataDir{Dir: s.Dir}.Format(requestCtx(t))
 	require.NoError(t, err)
 	return format
 }
@@ -25,7 +25,7 @@ func formatOf(t *testing.T, s *etcdtest.Server) cluster.DataFormat {
 // awaitStorageVersion waits until the database records its format.
 func awaitStorageVersion(t *testing.T, s *etcdtest.Server) {
 	t.Helper()
-	for ctx := soon(t); formatOf(t, s).Oldest.IsZero(); time.Sleep(100 * time.Millisecond) {
+	for ctx := requestCtx(t); formatOf(t, s).Oldest.IsZero(); time.Sleep(100 * time.Millisecond) {
 		require.NoError(t, ctx.Err())
 	}
 }

@@ -17,7 +17,7 @@ const enableV2, disableV2 = "--enable-v2=true", "--enable-v2=false"
 
 func request(t *testing.T, method, url string) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(soon(t), method, url, nil)
+	req, err := http.NewRequestWithContext(requestCtx(t), method, url, nil)
 	require.NoError(t, err)
 	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
 	require.NoError(t, err)
@@ -86,11 +86,11 @@ func TestHealthChecksWriteNoV2Request(t *testing.T) {
 			defer cli.Close()
 			target := cluster.Target{Member: cluster.Member{ID: cluster.ID(s.MemberID()), ClientURLs: []string{s.ClientURL}}}
 			for _, target.MetricsURL = range []string{"", s.ClientURL} {
-				_, err := cli.Read(soon(t), target)
+				_, err := cli.Read(requestCtx(t), target)
 				require.ErrorContains(t, err, "--enable-v2")
 			}
 			target.MetricsURL = s.MetricsURL
-			_, err := cli.Read(soon(t), target)
+			_, err := cli.Read(requestCtx(t), target)
 			require.NoError(t, err)
 			request(t, http.MethodGet, s.MetricsURL+"/health")
 			request(t, http.MethodGet, s.MetricsURL+"/health?exclude=NOSPACE&exclude=CORRUPT&serializable=true")

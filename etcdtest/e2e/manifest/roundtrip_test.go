@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/manifest"
-	theversion "github.com/etcdjoin/etcdjoin/version"
+	etcdversion "github.com/etcdjoin/etcdjoin/version"
 )
 
 // An input is a file that a test of package manifest reads, edits or renders.
@@ -67,34 +67,34 @@ func inputs(t *testing.T) []input {
 func TestReadAndRenderPreserveEtcdConfiguration(t *testing.T) {
 	for _, release := range releases(t) {
 		t.Run(release, func(t *testing.T) {
-			etcd := newOwnReader(t, release)
+			etcd := newEtcdReader(t, release)
 			for _, in := range inputs(t) {
 				in.data = []byte(strings.ReplaceAll(string(in.data), "/var/log", etcd.logs)) // etcd opens it
-				t.Run(in.name, func(t *testing.T) { agree(t, etcd, theversion.MustParse(release), in) })
+				t.Run(in.name, func(t *testing.T) { assertRoundTrip(t, etcd, etcdversion.MustParse(release), in) })
 			}
 		})
 	}
 }
 
-func agree(t *testing.T, etcd *ownReader, v theversion.Version, in input) {
-	asked, err := asEtcd(t, in.form, in.data)
+func assertRoundTrip(t *testing.T, etcd *etcdReader, v etcdversion.Version, in input) {
+	etcdInput, err := asEtcd(t, in.form, in.data)
 	if err != nil {
-		_, ours := manifest.Read(in.form, "", in.data)
-		assert.Error(t, ours, "the kubelet: %v", err)
+		_, readErr := manifest.Read(in.form, "", in.data)
+		assert.Error(t, readErr, "Read accepts a file that the kubelet rejects: %v", err)
 		return
 	}
-	if isForAnother(in, v) {
+	if isForOtherVersion(in, v) {
 		return
 	}
-	theirs := etcd.ask(asked)
-	for field, value := range theirs.config {
+	original := etcd.parse(etcdInput)
+	for field, value := range original.config {
 		assert.False(t, strings.Contains(field, ".LogOutputs[") && strings.HasPrefix(value, "/") && !strings.HasPrefix(value, etcd.logs),
-			"etcd has opened %s, which only root may: let the case log into /var/log", value)
+			"etcd opened %s outside the test directory; use a log path under /var/log in this input", value)
 	}
 	reading, err := manifest.Read(in.form, "", in.data)
 	if err != nil {
-		if theirs.refused == "" && reasonToRefuse(err) == "" {
-			t.Errorf("etcd takes what we refuse: %v\n%s", err, in.data)
+		if original.refused == "" && reasonToRefuse(err) == "" {
+			t.Errorf("Read rejects a file that etcd accepts: %v\n%s", err, in.data)
 		}
 		return
 	}
@@ -105,20 +105,20 @@ func agree(t *testing.T, etcd *ownReader, v theversion.Version, in input) {
 	}
 	again, err := renderedAs(t, in.form, spec)
 	switch {
-	case err != nil && theirs.refused == "" && reasonToRefuse(err) == "":
-		t.Errorf("etcd takes what we do not render: %v\n%s", err, in.data)
-	case err == nil && theirs.refused != "" && !saidUnplaced(reading):
-		t.Errorf("etcd refuses what we render: %s\n%s", theirs.refused, in.data)
-	case err == nil && theirs.refused == "":
-		ours := etcd.ask(again)
-		require.Empty(t, ours.refused, "%s", again)
-		assert.Empty(t, differ(theirs.config, ours.config, reading), "%s\nrendered: %q", in.data, again)
+	case err != nil && original.refused == "" && reasonToRefuse(err) == "":
+		t.Errorf("Render rejects settings that etcd accepts: %v\n%s", err, in.data)
+	case err == nil && original.refused != "" && !hasUnplaced(reading):
+		t.Errorf("Render accepts settings that etcd rejects: %s\n%s", original.refused, in.data)
+	case err == nil && original.refused == "":
+		roundTrip := etcd.parse(again)
+		require.Empty(t, roundTrip.refused, "%s", again)
+		assert.Empty(t, configDiff(original.config, roundTrip.config, reading), "%s\nrendered: %q", in.data, again)
 	}
 }
 
-// isForAnother reports whether the input is written for a version other than v. The tests of the
+// isForOtherVersion reports whether the input is written for a version other than v. The tests of the
 // settings tables cover such names.
-func isForAnother(in input, v theversion.Version) bool {
+func isForOtherVersion(in input, v etcdversion.Version) bool {
 	_, changes, err := manifest.Migrate(in.form, "", in.data, manifest.Migration{To: v, KeepImage: true})
 	if errors.Is(err, manifest.ErrUnsupported) {
 		return true
@@ -133,53 +133,53 @@ func isForAnother(in input, v theversion.Version) bool {
 }
 
 // renderedAs returns the arguments and environment that start etcd from spec. For a pod, it renders
-// only the flags, because many inputs have no image.
-func renderedAs(t *testing.T, form manifest.Form, spec manifest.Spec) (question, error) {
+// singleMatch the flags, because many inputs have no image.
+func renderedAs(t *testing.T, form manifest.Form, spec manifest.Spec) (readerInput, error) {
 	if form == manifest.StaticPod {
 		args, err := spec.Args()
-		return question{Args: args}, err
+		return readerInput{Args: args}, err
 	}
 	data, err := spec.Render(form)
 	if err != nil {
-		return question{}, err
+		return readerInput{}, err
 	}
 	return asEtcd(t, form, data)
 }
 
-// saidUnplaced reports whether r has unplaced or unknown settings, which may explain a refusal by
+// hasUnplaced reports whether r has unplaced or unknown settings, which may explain a refusal by
 // etcd.
-func saidUnplaced(r manifest.Reading) bool { return len(r.Unplaced) > 0 || len(r.Spec.Unknown) > 0 }
+func hasUnplaced(r manifest.Reading) bool { return len(r.Unplaced) > 0 || len(r.Spec.Unknown) > 0 }
 
-// sameForUs reports whether two different values of a field have the same effect.
-func sameForUs(name, theirs, ours string) bool {
+// equivalent reports whether two different values of a field have the same effect.
+func equivalent(name, original, roundTrip string) bool {
 	switch name {
 	case ".ClusterState", ".FlagsExplicitlySet":
 		return true // the state is always "existing"; the set flags depend on the form
 	case ".InitialCluster":
-		return strings.TrimSpace(theirs) == ours // etcd trims the URLs later
+		return strings.TrimSpace(original) == roundTrip // etcd trims the URLs later
 	case ".LogLevel":
-		return strings.EqualFold(theirs, ours)
+		return strings.EqualFold(original, roundTrip)
 	case ".TlsMinVersion":
-		return theirs+ours == "TLS1.2" // Go's default is TLS 1.2
+		return original+roundTrip == "TLS1.2" // Go's default is TLS 1.2
 	case ".SelfSignedCertValidity":
-		return theirs+ours == "1" // a file for 3.5.0 cannot set it, and is refused if it is needed
+		return original+roundTrip == "1" // a file for 3.5.0 cannot set it, and is refused if it is needed
 	case ".EnableGRPCGateway":
-		return theirs+ours == "true" // off by default in a 3.4 file, and a file does not show its version
+		return original+roundTrip == "true" // off by default in a 3.4 file, and a file does not show its version
 	case ".AutoCompactionMode":
-		return theirs+ours == "periodic" // files for 3.4 and 3.5 lack the default, which matters only with a retention
+		return original+roundTrip == "periodic" // files for 3.4 and 3.5 lack the default, which matters only with a retention
 	case ".AutoCompactionRetention":
-		return theirs+ours == "0" // off
+		return original+roundTrip == "0" // off
 	}
-	return strings.HasPrefix(name, ".Experimental") // its value is taken over into the new field
+	return strings.HasPrefix(name, ".Experimental") // etcd copies its value to the new field
 }
 
-func differ(theirs, ours map[string]string, reading manifest.Reading) []string {
+func configDiff(original, roundTrip map[string]string, reading manifest.Reading) []string {
 	var all []string
-	names := maps.Clone(theirs)
-	maps.Copy(names, ours)
+	names := maps.Clone(original)
+	maps.Copy(names, roundTrip)
 	for _, name := range slices.Sorted(maps.Keys(names)) {
-		if theirs[name] != ours[name] && !sameForUs(name, theirs[name], ours[name]) && len(reading.Unplaced) == 0 {
-			all = append(all, fmt.Sprintf("%s: in the file %q, rendered %q", name, theirs[name], ours[name]))
+		if original[name] != roundTrip[name] && !equivalent(name, original[name], roundTrip[name]) && len(reading.Unplaced) == 0 {
+			all = append(all, fmt.Sprintf("%s: in the file %q, rendered %q", name, original[name], roundTrip[name]))
 		}
 	}
 	return all
@@ -203,34 +203,34 @@ var strict = map[string]string{
 	"crypto/tls uses":                 "the same",
 	"token type":                      "the same",
 	"token option":                    "the same",
-	"--initial-cluster: ":             "etcd reads it later, and exits then",
-	"must not have an empty entry":    "it names nothing, and nobody means that",
+	"--initial-cluster: ":             "etcd parses the value at server start and then exits",
+	"must not have an empty entry":    "an empty entry is almost certainly a mistake",
 	"key initial-cluster: ":           "the same",
-	"key v2-deprecation must be":      "no flag takes that value, and etcd goes by none",
-	"at an experimental one":          "only 3.6 does, but a file does not tell whose it is",
-	"must have quotes around ~":       "an element of a list that is nothing becomes an empty text, which no flag can say",
+	"key v2-deprecation must be":      "the flag rejects this value, and etcd ignores it in a file",
+	"at an experimental one":          "only etcd 3.6 panics on the empty key, but a file does not show its version",
+	"must have quotes around ~":       "a null list element becomes an empty string, which a flag cannot express",
 	"must have quotes around null":    "the same",
-	"is given twice":                  "the last one wins, which nobody can see",
+	"is given twice":                  "etcd silently uses the last value",
 	"twice in one mapping":            "the same",
 	"which needs a certificate":       "etcd exits later, when it listens",
 	"must have CertFile and KeyFile":  "the same",
-	"must have TrustedCAFile":         "client certificates would be held to the machine's authorities: nobody means that",
-	"render the template first":       "etcd would take the text as it is: nobody means that",
-	"a further flag in the same word": "etcd takes it for text: nobody means that",
-	"without it etcd exits":           "as the server, later",
-	"comment behind its value":        "systemd takes it for text, a shell does not",
+	"must have TrustedCAFile":         "etcd would accept client certificates from any system CA",
+	"render the template first":       "etcd would use the template text literally",
+	"a further flag in the same word": "etcd would treat the second flag as part of the value",
+	"without it etcd exits":           "etcd exits later, at server start",
+	"comment behind its value":        "systemd treats the comment as part of the value, unlike a shell",
 }
 
 // asEtcd returns the arguments and environment that etcd gets when it is started from this file.
-func asEtcd(t *testing.T, form manifest.Form, data []byte) (question, error) {
+func asEtcd(t *testing.T, form manifest.Form, data []byte) (readerInput, error) {
 	t.Helper()
 	switch form {
 	case manifest.StaticPod:
 		return asKubelet(data)
 	case manifest.Environment:
-		return question{Env: asSystemd(t, data)}, nil
+		return readerInput{Env: asSystemd(t, data)}, nil
 	}
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	require.NoError(t, os.WriteFile(path, data, 0o600))
-	return question{Args: []string{"--config-file=" + path}}, nil
+	return readerInput{Args: []string{"--config-file=" + path}}, nil
 }

@@ -22,11 +22,11 @@ func TestJoinSucceedsAfterLostResponse(t *testing.T) {
 		when member.Kind
 		call string
 	}{
-		"of the first list's successors": {when: member.Found}, // every read from then on
-		"of the add":                     {call: "MemberAdd"},
-		"of the reads after the add":     {when: member.Added},
-		"of the promotion":               {call: "MemberPromote"},
-		"of the last look":               {when: member.GotVote},
+		"reads after the first member list": {when: member.Found}, // every read from then on
+		"MemberAdd":                         {call: "MemberAdd"},
+		"reads after the add":               {when: member.Added},
+		"MemberPromote":                     {call: "MemberPromote"},
+		"reads after the promotion":         {when: member.GotVote},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

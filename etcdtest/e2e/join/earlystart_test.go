@@ -20,9 +20,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// young makes a voter report an undecided cluster version until its link is healed. A real server
+// hideClusterVersion makes a voter report an undecided cluster version until its link is healed. A real server
 // does this only occasionally.
-func young(t *testing.T, voter *etcdtest.Server, version string) {
+func hideClusterVersion(t *testing.T, voter *etcdtest.Server, version string) {
 	itself, err := url.Parse(voter.ListenPeerURL)
 	require.NoError(t, err)
 	proxy := httputil.NewSingleHostReverseProxy(itself)
@@ -42,32 +42,32 @@ func young(t *testing.T, voter *etcdtest.Server, version string) {
 func TestJoinRestartsServerUntilClusterVersionIsDecided(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		way  kit.JoinMethod
-		host func(voter, joiner *etcdtest.Server) func(*member.Config)
+		method kit.JoinMethod
+		host   func(voter, joiner *etcdtest.Server) func(*member.Config)
 	}{
-		"as it is":                    {kit.AsLearner, func(_, _ *etcdtest.Server) func(*member.Config) { return func(*member.Config) {} }},
-		"the voter restarts":          {kit.AsLearner, restartsTheVoter},
-		"an end is told once":         {kit.AsLearner, func(_, _ *etcdtest.Server) func(*member.Config) { return tellsOnce }},
-		"the start hook waits itself": {kit.AsLearner, waitsItself},
-		"the quorum needs who is early": {kit.AsVoter, func(_, _ *etcdtest.Server) func(*member.Config) {
+		"default hooks":                                    {kit.AsLearner, func(_, _ *etcdtest.Server) func(*member.Config) { return func(*member.Config) {} }},
+		"the voter restarts":                               {kit.AsLearner, restartsTheVoter},
+		"Exited reports each exit only once":               {kit.AsLearner, func(_, _ *etcdtest.Server) func(*member.Config) { return reportExitOnce }},
+		"the start hook blocks until etcd serves or exits": {kit.AsLearner, blockingStart},
+		"the joiner is added as a voter": {kit.AsVoter, func(_, _ *etcdtest.Server) func(*member.Config) {
 			return func(cfg *member.Config) { cfg.AcceptNoMargin = true }
 		}},
 	} {
 		for _, v := range kit.ReleasesToTest(t) {
-			if name != "as it is" && v != "3.7.4" { // the host's behaviour is independent of the release
+			if name != "default hooks" && v != "3.7.4" { // the host's behaviour is independent of the release
 				continue
 			}
 			t.Run(name+"/"+v, func(t *testing.T) {
 				t.Parallel()
 				kit.SkipOlderInDefaultRun(t, v)
-				if name != "as it is" {
+				if name != "default hooks" {
 					kit.SkipUnlessAllVersions(t)
 				}
 				c := etcdtest.Start(t, 1, etcdtest.WithVersion(v), etcdtest.WithLinks())
 				voter, s := c.Servers()[0], c.NewServer("second")
-				young(t, voter, v)
+				hideClusterVersion(t, voter, v)
 				starts := 0
-				r, err := kit.JoinWith(t, kit.Within(t, time.Minute), tc.way, kit.NewClient(c), s, kit.OnDisk(s), tc.host(voter, s), func(cfg *member.Config) {
+				r, err := kit.JoinWith(t, kit.Within(t, time.Minute), tc.method, kit.NewClient(c), s, kit.OnDisk(s), tc.host(voter, s), func(cfg *member.Config) {
 					start := cfg.Start
 					cfg.Start = func(ctx context.Context, spec member.StartSpec) error {
 						if starts++; starts == 3 {
@@ -102,21 +102,21 @@ func restartsTheVoter(voter, _ *etcdtest.Server) func(*member.Config) {
 	}
 }
 
-// tellsOnce makes the Exited hook report each exit only once.
-func tellsOnce(cfg *member.Config) {
-	exited, told := cfg.Exited, ""
+// reportExitOnce makes the Exited hook report each exit only once.
+func reportExitOnce(cfg *member.Config) {
+	exited, reported := cfg.Exited, ""
 	cfg.Exited = func(ctx context.Context) *cluster.ExitError {
 		e := exited(ctx)
-		if e == nil || e.Output == told {
+		if e == nil || e.Output == reported {
 			return nil
 		}
-		told = e.Output
+		reported = e.Output
 		return e
 	}
 }
 
-// waitsItself makes the start hook block until the server serves or exits.
-func waitsItself(_, joiner *etcdtest.Server) func(*member.Config) {
+// blockingStart makes the start hook block until the server serves or exits.
+func blockingStart(_, joiner *etcdtest.Server) func(*member.Config) {
 	return func(cfg *member.Config) {
 		cfg.Exited = nil
 		cfg.Start = func(ctx context.Context, spec member.StartSpec) error {
@@ -151,11 +151,11 @@ func TestJoinDelaysStartWhileAnotherLearnerHasOutdatedList(t *testing.T) {
 		return err == nil && answer.Body.Close() == nil
 	}, time.Minute, 20*time.Millisecond)
 	s := c.NewServer("second")
-	heard := &kit.Recorder{}
-	_, err := kit.JoinLearner(t, kit.Within(t, 3*time.Minute), c, s, kit.OnDisk(s), func(cfg *member.Config) { cfg.Observe = heard.Observe })
+	events := &kit.Recorder{}
+	_, err := kit.JoinLearner(t, kit.Within(t, 3*time.Minute), c, s, kit.OnDisk(s), func(cfg *member.Config) { cfg.Observe = events.Observe })
 	require.NoError(t, err)
 	// On a busy machine, the learner may respond only to the new server, which is then restarted.
-	assert.True(t, slices.ContainsFunc(heard.Events, func(e member.Event) bool {
+	assert.True(t, slices.ContainsFunc(events.Events, func(e member.Event) bool {
 		return e.Kind == member.Waiting && strings.Contains(e.Text, "would contact it first")
-	}), heard.Kinds())
+	}), events.Kinds())
 }
