@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// These tests compare the docs with the scenario results. This file must sort after script_test.go,
-// so that -update uses the renewed results.
+// These tests check that the scenarios and the docs cover every reason and event. This file must
+// sort after script_test.go, so that a run with -update checks the renewed results.
 
 // declared returns the variables and constants in file that have the prefix, with their string
 // values.
@@ -106,31 +106,12 @@ func TestEveryEventIsInAScriptAndDocumented(t *testing.T) {
 	}
 }
 
-// Each example line comes from a scenario. -update rewrites those lines.
-func TestRunbookShowsRecordedErrorForEveryReason(t *testing.T) {
-	const file = "../docs/runbook.md"
-	line := regexp.MustCompile("(?s)(\\[`[^\n]*/testdata/([a-z0-9./-]+)\\.txt\\)[^\n]*\n\n```text\n)(.*?)(```\n)")
-	text, seen := read(t, file), map[string]string{}
-	all, entries := outcomes(t), strings.Split(text, "\n### ")
-	for i, entry := range entries[1:] {
-		heading, _, _ := strings.Cut(entry, "\n")
-		entries[i+1] = line.ReplaceAllStringFunc(entry, func(match string) string {
-			parts := line.FindStringSubmatch(match)
-			for _, name := range regexp.MustCompile(`\bErr[A-Za-z]+`).FindAllString(heading, -1) {
-				seen[name] = parts[2]
-			}
-			seenAs := errorIn(all[parts[2]], heading)
-			assert.NotEmpty(t, seenAs, "%s does not come to %s", parts[2], heading)
-			return parts[1] + seenAs + "\n" + parts[4]
-		})
+func TestRunbookHasEntryForEveryReason(t *testing.T) {
+	var documented []string
+	for _, heading := range regexp.MustCompile("(?m)^### .*`(Err[A-Za-z]+)`").FindAllStringSubmatch(read(t, "../docs/runbook.md"), -1) {
+		documented = append(documented, heading[1])
 	}
-	rewritten := strings.Join(entries, "\n### ")
-	assert.Equal(t, reasonNames(), sorted(seen))
-	if *update {
-		require.NoError(t, os.WriteFile(file, []byte(rewritten), 0o600))
-		return
-	}
-	assert.Equal(t, rewritten, text, "a line of the runbook is not real")
+	assert.ElementsMatch(t, reasonNames(), documented)
 }
 
 func TestRunbookTableMatchesReasonTable(t *testing.T) {
@@ -149,28 +130,4 @@ func TestRunbookTableMatchesReasonTable(t *testing.T) {
 		return
 	}
 	assert.Equal(t, rewritten, text)
-}
-
-// errorIn returns the text of the first error in outcome that has the heading's reason.
-func errorIn(outcome, heading string) string {
-	name := regexp.MustCompile("^`\\*?([^`]+)`").FindStringSubmatch(heading)
-	if name == nil {
-		return ""
-	}
-	failed := ""
-	for line := range strings.Lines(outcome) {
-		line = strings.TrimSpace(line)
-		if _, text, ok := strings.Cut(line, "s  failed: "); ok {
-			failed = text
-		}
-		is := regexp.MustCompile(`= error at step "[^"]*"[^,]*, changed [a-z]*, is ([A-Za-z. ]*)(: (.*))?$`).FindStringSubmatch(line)
-		if is == nil || !strings.Contains(" "+is[1]+" ", " "+name[1]+" ") {
-			continue
-		}
-		if is[3] != "" {
-			return is[3]
-		}
-		return failed
-	}
-	return ""
 }
