@@ -38,7 +38,7 @@ func main() {
 	os.Exit(run(ctx, os.Args[1:], system{os.Stdin, os.Stdout, os.Stderr, dial}))
 }
 
-// system is what tests replace.
+// system holds the streams and the dial function, so that tests can replace them.
 type system struct {
 	stdin          *os.File
 	stdout, stderr io.Writer

@@ -42,10 +42,10 @@ func TestBootRecoversFromPowerFailureAndWipedDisk(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		bootAll()
-		assert.Len(t, fake.Writes(), written, "all are members")
+		assert.Len(t, fake.Writes(), written, "a restart must not change the membership")
 
 		fake.Host(c).Wipe()
 		bootAll()
-		assert.Greater(t, len(fake.Writes()), written, "without its data it is another member")
+		assert.Greater(t, len(fake.Writes()), written, "a wiped host must join as a new member")
 	})
 }

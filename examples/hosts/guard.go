@@ -39,14 +39,14 @@ func TunnelConfig(tunnel func(ctx context.Context, network, address string) (net
 // MayGrow returns nil if the next machine may be created: all joins have finished, and etcd
 // would accept another member. It only reads the cluster.
 func (g Guard) MayGrow(ctx context.Context) error {
-	seen, err := cluster.Look(ctx, g.Etcd)
+	snapshot, err := cluster.Look(ctx, g.Etcd)
 	if err != nil {
 		return err
 	}
-	if joining := seen.Learners(); len(joining) > 0 {
+	if joining := snapshot.Learners(); len(joining) > 0 {
 		return fmt.Errorf("%s is still joining", joining[0].Member)
 	}
-	return cluster.Foresee(seen, cluster.ToAddLearner, cluster.Member{}).Err()
+	return cluster.Foresee(snapshot, cluster.ToAddLearner, cluster.Member{}).Err()
 }
 
 // MachineStatus is the part of a machine's status that the controller saves for the guard.
@@ -73,21 +73,21 @@ func (g Guard) ReleaseStep(ctx context.Context, status *MachineStatus) (requeueA
 // member is the leader and successor names a member, that member becomes the leader.
 // Keep the machine if Release fails.
 func (g Guard) Release(ctx context.Context, name, successor string) error {
-	seen, err := cluster.Look(ctx, g.Etcd)
+	snapshot, err := cluster.Look(ctx, g.Etcd)
 	if err != nil {
 		return err
 	}
-	leaves, listed := seen.ByName(name)
+	leaving, listed := snapshot.ByName(name)
 	if !listed {
 		return nil
 	}
-	if err := cluster.Foresee(seen, cluster.ToRemove, leaves.Member).Err(); err != nil {
+	if err := cluster.Foresee(snapshot, cluster.ToRemove, leaving.Member).Err(); err != nil {
 		return err
 	}
-	if next, listed := seen.ByName(successor); listed && seen.Leader == leaves.ID {
+	if next, listed := snapshot.ByName(successor); listed && snapshot.Leader == leaving.ID {
 		if _, err := member.MoveLeader(ctx, g.Etcd, next.ID, member.Config{Logger: slog.Default()}); err != nil {
 			return err
 		}
 	}
-	return member.Remove(ctx, g.Etcd, leaves.ID, member.Config{Logger: slog.Default()})
+	return member.Remove(ctx, g.Etcd, leaving.ID, member.Config{Logger: slog.Default()})
 }

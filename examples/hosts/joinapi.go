@@ -39,16 +39,16 @@ func (n Newcomer) Ask(ctx context.Context, url string) (start member.StartSpec, 
 	if err != nil {
 		return start, err
 	}
-	answer, err := http.DefaultClient.Do(request) // in real use, the host's client with its token
+	response, err := http.DefaultClient.Do(request) // in real use, the host's client with its token
 	if err != nil {
 		return start, err
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		why, _ := io.ReadAll(answer.Body)
-		return start, fmt.Errorf("%s: %s", answer.Status, why)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		message, _ := io.ReadAll(response.Body)
+		return start, fmt.Errorf("%s: %s", response.Status, message)
 	}
-	return start, json.NewDecoder(answer.Body).Decode(&start)
+	return start, json.NewDecoder(response.Body).Decode(&start)
 }
 
 // statuses maps errors to HTTP status codes, so that a joiner knows whether to retry.
@@ -61,12 +61,12 @@ var statuses = map[member.Retry]int{
 // ServeHTTP adds the newcomer as a learner and responds with the start settings for its server. If
 // another learner holds the learner slot, it waits until the slot is free or the request ends.
 func (a JoinAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var who Newcomer
-	if err := json.NewDecoder(r.Body).Decode(&who); err != nil {
+	var newcomer Newcomer
+	if err := json.NewDecoder(r.Body).Decode(&newcomer); err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
 	}
-	start, err := a.add(r.Context(), who)
+	start, err := a.add(r.Context(), newcomer)
 	if err != nil {
 		http.Error(w, err.Error(), statuses[member.ReasonOf(err).Retry()])
 		return
@@ -74,10 +74,10 @@ func (a JoinAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(start) // a disconnected client retries and gets the same response
 }
 
-func (a JoinAPI) add(ctx context.Context, who Newcomer) (member.StartSpec, error) {
-	j, err := learner.NewJoiner(a.Etcd, who.Name, member.Config{Logger: slog.Default()})
+func (a JoinAPI) add(ctx context.Context, newcomer Newcomer) (member.StartSpec, error) {
+	j, err := learner.NewJoiner(a.Etcd, newcomer.Name, member.Config{Logger: slog.Default()})
 	if err != nil {
 		return member.StartSpec{}, err
 	}
-	return j.Add(ctx, who.PeerURL)
+	return j.Add(ctx, newcomer.PeerURL)
 }

@@ -33,30 +33,30 @@ func TestJoinAPIAddsMembersThatAdvertiseLoopback(t *testing.T) {
 		require.NoError(t, err)
 		go func() { _ = p.Run(ctx) }()
 
-		for i, who := range []string{b, c, d} {
+		for i, peerURL := range []string{b, c, d} {
 			local(cluster.ID(i + 2))
-			status, start := ask(t, api, `{"Name":"m`+string(rune('2'+i))+`","PeerURL":"`+who+`"}`)
+			status, start := postJoin(t, api, `{"Name":"m`+string(rune('2'+i))+`","PeerURL":"`+peerURL+`"}`)
 			require.Equal(t, http.StatusOK, status)
-			require.NoError(t, fake.Host(who).Start(ctx, start), "the newcomer's own machine starts it")
+			require.NoError(t, fake.Host(peerURL).Start(ctx, start), "start etcd on the joining machine")
 		}
 		time.Sleep(time.Minute)
 		assert.Equal(t, []string{"m1", "m2", "m3", "m4"}, voters(fake))
 
-		status, _ := ask(t, api, `{"Name":"m2","PeerURL":"`+e+`"}`)
+		status, _ := postJoin(t, api, `{"Name":"m2","PeerURL":"`+e+`"}`)
 		assert.Equal(t, http.StatusConflict, status, "the name is taken")
-		status, _ = ask(t, api, `{"Name":"m=5","PeerURL":"`+e+`"}`)
+		status, _ = postJoin(t, api, `{"Name":"m=5","PeerURL":"`+e+`"}`)
 		assert.Equal(t, http.StatusBadRequest, status)
 		stop()
 		synctest.Wait()
 	})
 }
 
-func ask(t *testing.T, api http.Handler, who string) (int, member.StartSpec) {
-	answer := httptest.NewRecorder()
-	api.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/join", strings.NewReader(who)))
+func postJoin(t *testing.T, api http.Handler, body string) (int, member.StartSpec) {
+	response := httptest.NewRecorder()
+	api.ServeHTTP(response, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/join", strings.NewReader(body)))
 	var start member.StartSpec
-	if answer.Code == http.StatusOK {
-		require.NoError(t, json.Unmarshal(answer.Body.Bytes(), &start))
+	if response.Code == http.StatusOK {
+		require.NoError(t, json.Unmarshal(response.Body.Bytes(), &start))
 	}
-	return answer.Code, start
+	return response.Code, start
 }

@@ -28,7 +28,7 @@ func TestManagerAddsMachineAndUndoesFailedJoin(t *testing.T) {
 		_, err = m.Add(within(t, time.Hour), "m5", e, broken)
 		require.ErrorIs(t, err, member.ErrHook)
 		assert.Len(t, fake.Members(), 4)
-		assert.Equal(t, 3, backups, "before the add and before its undo")
+		assert.Equal(t, 3, backups, "expected one more backup before the add and one before its undo")
 	})
 }
 

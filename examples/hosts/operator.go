@@ -46,16 +46,16 @@ type Reconciler struct {
 // object changes. The caller then saves the status if it has changed, and removes its finalizer
 // from a deleted object that is Ready.
 func (r Reconciler) Reconcile(ctx context.Context, o *EtcdMember) time.Duration {
-	did, err := r.step(ctx, *o)
-	o.Status.Memory = did.Memory
-	if now := ready(did, err); now.Reason != o.Status.Ready.Reason || now.Status != o.Status.Ready.Status {
+	result, err := r.step(ctx, *o)
+	o.Status.Memory = result.Memory
+	if now := ready(result, err); now.Reason != o.Status.Ready.Reason || now.Status != o.Status.Ready.Status {
 		o.Status.Ready = now // a changed message alone is not worth a write
 	}
 	switch {
 	case o.Status.Ready.Status:
 		return 0
 	case err == nil:
-		return max(did.After, time.Millisecond)
+		return max(result.After, time.Millisecond)
 	case member.Retryable(err):
 		return time.Minute
 	}
@@ -76,9 +76,9 @@ func (r Reconciler) step(ctx context.Context, o EtcdMember) (member.StepResult, 
 }
 
 // ready converts the result of a step to the object's Ready condition.
-func ready(did member.StepResult, err error) Condition {
-	c := Condition{Status: err == nil && did.Did == member.DoDone, Reason: "AsExpected"}
-	if why := cmp.Or(err, did.Why); why != nil {
+func ready(result member.StepResult, err error) Condition {
+	c := Condition{Status: err == nil && result.Did == member.DoDone, Reason: "AsExpected"}
+	if why := cmp.Or(err, result.Why); why != nil {
 		c.Reason, c.Message = string(member.ReasonOf(why)), why.Error()
 	}
 	return c

@@ -15,10 +15,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// until reconciles an object until it is ready or needs manual action. Like a controller, it keeps
+// reconcileUntilIdle reconciles an object until it is ready or needs manual action. Like a controller, it keeps
 // only the object between calls. It returns the condition's reasons in order, and the number of
 // writes to the object.
-func until(t *testing.T, r Reconciler, o *EtcdMember) (reasons []string, writes int) {
+func reconcileUntilIdle(t *testing.T, r Reconciler, o *EtcdMember) (reasons []string, writes int) {
 	var saved []byte
 	for deadline := time.Now().Add(time.Hour); time.Now().Before(deadline); {
 		after := r.Reconcile(t.Context(), o)
@@ -37,7 +37,7 @@ func until(t *testing.T, r Reconciler, o *EtcdMember) (reasons []string, writes 
 		}
 		time.Sleep(after)
 	}
-	t.Fatalf("an hour later: %+v", o.Status)
+	t.Fatalf("not finished after an hour: %+v", o.Status)
 	return nil, 0
 }
 
@@ -49,29 +49,29 @@ func TestReconcilerJoinsRestartsAndRemovesMember(t *testing.T) {
 		time.AfterFunc(time.Minute, func() { fake.Removed(left) })
 
 		o := &EtcdMember{Name: "m5", PeerURL: d}
-		reasons, writes := until(t, r, o)
+		reasons, writes := reconcileUntilIdle(t, r, o)
 		assert.Equal(t, []string{"SlotTaken", "AsExpected"}, reasons)
-		assert.Less(t, writes, 12, "a minute's wait is no write a second")
+		assert.Less(t, writes, 12, "too many status writes while waiting")
 		assert.True(t, o.Status.Ready.Status)
 		assert.Equal(t, []string{"m1", "m2", "m3", "m5"}, voters(fake))
 
 		fake.Kill(fake.Members()[3].ID) // a node drain evicts the pod
-		until(t, r, o)
+		reconcileUntilIdle(t, r, o)
 		assert.True(t, o.Status.Ready.Status)
 		assert.True(t, fake.Host(d).Running())
 
 		o.Deleted = true
-		until(t, r, o)
+		reconcileUntilIdle(t, r, o)
 		assert.True(t, o.Status.Ready.Status)
 		assert.Equal(t, []string{"m1", "m2", "m3"}, voters(fake))
 		assert.False(t, fake.Host(d).Running())
 
 		clash := &EtcdMember{Name: "m2", PeerURL: "http://f:2380"}
-		reasons, _ = until(t, r, clash)
-		assert.Equal(t, []string{"NameTaken"}, reasons, "a person is asked")
+		reasons, _ = reconcileUntilIdle(t, r, clash)
+		assert.Equal(t, []string{"NameTaken"}, reasons, "the condition must report the name conflict")
 		assert.False(t, clash.Status.Ready.Status)
 		clash.Deleted = true
-		until(t, r, clash)
-		assert.True(t, clash.Status.Ready.Status, "nothing was there")
+		reconcileUntilIdle(t, r, clash)
+		assert.True(t, clash.Status.Ready.Status, "deleting an object without a member must succeed")
 	})
 }

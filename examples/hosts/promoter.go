@@ -37,8 +37,8 @@ func (s Server) Start(ctx context.Context) error {
 
 // Tend promotes each learner when it is ready, until ctx ends. It may run on all servers at once.
 // It removes a learner that has not started within 15 minutes.
-func (s Server) Tend(ctx context.Context, tell func(member.Event)) error {
-	p, err := learner.NewPromoter(s.Etcd, 0, member.Config{Logger: slog.Default(), Slot: member.EvictStalled, Observe: tell})
+func (s Server) Tend(ctx context.Context, observe func(member.Event)) error {
+	p, err := learner.NewPromoter(s.Etcd, 0, member.Config{Logger: slog.Default(), Slot: member.EvictStalled, Observe: observe})
 	if err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func TestServersPromoteEachOther(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		assert.True(t, fake.HasQuorum())
-		assert.Len(t, fake.Writes(), written, "all are members")
+		assert.Len(t, fake.Writes(), written, "a restart must not change the membership")
 		stop()
 		for range 5 {
 			require.ErrorIs(t, <-ended, context.Canceled)

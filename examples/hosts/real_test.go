@@ -15,8 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// enough is the timeout for a join. It allows for a busy machine.
-const enough = 5 * time.Minute
+// joinTimeout is the timeout for a join. It allows for a busy machine.
+const joinTimeout = 5 * time.Minute
 
 // oneVoter starts a real cluster with one voter. It returns a client, a server that can join, and
 // the hooks for that server. The examples that depend most on etcd's behaviour use it.
@@ -41,22 +41,22 @@ func oneVoter(t *testing.T, options ...etcdtest.ServerOption) (cluster.Client, *
 	}
 }
 
-// votesByAPromoter runs a Promoter until the member of s is promoted and serves clients.
-func votesByAPromoter(t *testing.T, client cluster.Client, s *etcdtest.Server) {
+// awaitPromotion runs a Promoter until the member of s is promoted and serves clients.
+func awaitPromotion(t *testing.T, client cluster.Client, s *etcdtest.Server) {
 	t.Helper()
-	ctx, stop := context.WithCancel(within(t, enough))
+	ctx, stop := context.WithCancel(within(t, joinTimeout))
 	promoted := func(e member.Event) {
 		if e.Kind == member.Served && e.Member.Name == s.Name {
 			stop()
 		}
 	}
-	require.ErrorIs(t, Server{Etcd: client}.Tend(ctx, promoted), context.Canceled, "the time is over")
+	require.ErrorIs(t, Server{Etcd: client}.Tend(ctx, promoted), context.Canceled, "timed out before the member served clients")
 }
 
 func TestTwoPhasesJoinsAndResetsOnRealEtcd(t *testing.T) {
 	client, s, host := oneVoter(t)
 	p := TwoPhases{Etcd: client, Name: s.Name, PeerURL: s.PeerURL, Host: host}
-	ctx := within(t, enough)
+	ctx := within(t, joinTimeout)
 	require.NoError(t, p.Prepare(ctx))
 	r, err := p.Finish(ctx)
 	require.NoError(t, err)
@@ -68,8 +68,8 @@ func TestTwoPhasesJoinsAndResetsOnRealEtcd(t *testing.T) {
 func TestPromoterFinishesServerStartOnRealEtcd(t *testing.T) {
 	client, s, host := oneVoter(t)
 	server := Server{Etcd: client, Name: s.Name, PeerURL: s.PeerURL, Host: host}
-	require.NoError(t, server.Start(within(t, enough)))
-	votesByAPromoter(t, client, s)
+	require.NoError(t, server.Start(within(t, joinTimeout)))
+	awaitPromotion(t, client, s)
 }
 
 // Both members advertise the first member's client URL, as if all advertised 127.0.0.1.
@@ -82,10 +82,10 @@ func TestJoinAPIAddsMemberOnRealEtcd(t *testing.T) {
 
 	api := httptest.NewServer(JoinAPI{Etcd: client})
 	defer api.Close()
-	start, err := Newcomer{s.Name, s.PeerURL}.Ask(within(t, enough), api.URL)
+	start, err := Newcomer{s.Name, s.PeerURL}.Ask(within(t, joinTimeout), api.URL)
 	require.NoError(t, err)
 	require.NoError(t, host.Start(t.Context(), start))
-	votesByAPromoter(t, client, s)
+	awaitPromotion(t, client, s)
 	_, err = Newcomer{"m=3", s.PeerURL}.Ask(t.Context(), api.URL)
 	require.ErrorContains(t, err, "400 Bad Request")
 }
@@ -94,10 +94,10 @@ func TestReconcilerJoinsAndRemovesMemberOnRealEtcd(t *testing.T) {
 	client, s, host := oneVoter(t)
 	r := Reconciler{Etcd: client, Pod: func(EtcdMember) member.Config { return host }}
 	o := &EtcdMember{Name: s.Name, PeerURL: s.PeerURL}
-	until(t, r, o)
+	reconcileUntilIdle(t, r, o)
 	assert.True(t, o.Status.Ready.Status)
 	o.Deleted = true
-	until(t, r, o)
+	reconcileUntilIdle(t, r, o)
 	assert.True(t, o.Status.Ready.Status)
 	assert.False(t, s.Running())
 }

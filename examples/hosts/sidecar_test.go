@@ -18,7 +18,7 @@ func TestASidecarReplacesItsPredecessor(t *testing.T) {
 		moves := Sidecar{Etcd: fake, Name: "m4", PeerURL: d, Host: machine(fake.Host(d))}
 		r, err := moves.Run(within(t, time.Hour), 1)
 		require.NoError(t, err)
-		assert.Equal(t, member.AddFirst, r.Order, "the old one lives")
+		assert.Equal(t, member.AddFirst, r.Order, "a running member must be removed last")
 		assert.Equal(t, []string{"m2", "m3", "m4"}, voters(fake))
 
 		fake.Host(b).Wipe()

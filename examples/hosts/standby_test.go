@@ -27,6 +27,6 @@ func TestStandbyStaysLearnerUntilItReplacesLostVoter(t *testing.T) {
 		_, err := s.TakeOver(within(t, time.Hour), 2)
 		require.NoError(t, err)
 		assert.Equal(t, []string{"m1", "m3", "m4"}, voters(fake))
-		assert.Equal(t, 1, fake.Count(clustertest.OpAdd), "it had the data")
+		assert.Equal(t, 1, fake.Count(clustertest.OpAdd), "the takeover must reuse the standby's learner")
 	})
 }

@@ -39,8 +39,8 @@ func TestTwoPhasesCanRepeatEachPhase(t *testing.T) {
 			assert.Equal(t, []string{"m1"}, voters(fake))
 			assert.False(t, host.Running())
 		}
-		require.NoError(t, p.Prepare(ctx), "the machine joins anew, old data or not")
-		require.NoError(t, p.Reset(ctx), "between the phases, too")
+		require.NoError(t, p.Prepare(ctx), "Prepare must succeed after Reset")
+		require.NoError(t, p.Reset(ctx), "Reset must succeed between Prepare and Finish")
 		assert.Len(t, fake.Members(), 1)
 	})
 }

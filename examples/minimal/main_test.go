@@ -29,12 +29,12 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// The program is taken out of the README and run as a reader would, by its flags, beside a
-// cluster of another process. What stands in this folder is the same.
+// The program in the README must equal main.go. The test builds it and joins a member to a real
+// cluster with it.
 func TestTheProgramInTheReadme(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
 	if errors.Is(err, fs.ErrNotExist) {
-		t.Skip("whoever fetches the examples has no README beside them:", err)
+		t.Skip("the README is not part of this module:", err)
 	}
 	require.NoError(t, err)
 	_, printed, found := strings.Cut(string(page), "```go\npackage main\n")
@@ -48,12 +48,12 @@ func TestTheProgramInTheReadme(t *testing.T) {
 	dir := t.TempDir()
 	source, bin := filepath.Join(dir, "main.go"), filepath.Join(dir, "minimal")
 	require.NoError(t, os.WriteFile(source, []byte(printed), 0o600))
-	said, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, source).CombinedOutput()
-	require.NoError(t, err, "%s", said)
+	output, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, source).CombinedOutput()
+	require.NoError(t, err, "%s", output)
 
 	c := etcdtest.Start(t, 1)
 	s := c.NewServer("cp-2")
-	cmd := exec.CommandContext(t.Context(), bin, "-endpoints", strings.Join(c.Endpoints(), ","), "-etcd", mortal(t, etcdtest.Binary(t, "3.7.4")),
+	cmd := exec.CommandContext(t.Context(), bin, "-endpoints", strings.Join(c.Endpoints(), ","), "-etcd", etcdWithCleanup(t, etcdtest.Binary(t, "3.7.4")),
 		"-name", s.Name, "-peer-url", s.PeerURL, "-client-url", s.ClientURL)
 	var stdout, stderr bytes.Buffer
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &stdout, &stderr
@@ -74,8 +74,8 @@ func TestTheProgramInTheReadme(t *testing.T) {
 	}
 }
 
-// mortal is an etcd that outlives whoever starts it, and not the test.
-func mortal(t *testing.T, etcd string) string {
+// etcdWithCleanup returns a wrapper script for etcd. Its process is killed when the test ends.
+func etcdWithCleanup(t *testing.T, etcd string) string {
 	dir := t.TempDir()
 	script, pid := filepath.Join(dir, "etcd"), filepath.Join(dir, "pid")
 	require.NoError(t, os.WriteFile(script, fmt.Appendf(nil, "#!/bin/sh\necho $$ > '%s'\nexec '%s' \"$@\"\n", pid, etcd), 0o700))

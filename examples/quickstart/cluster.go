@@ -139,7 +139,7 @@ func (n *node) StopMember(_ context.Context, spec member.StartSpec) error {
 	return nil
 }
 
-// Exited says how the server ended, nil while it runs.
+// Exited returns the server's exit status; nil while it runs.
 func (n *node) Exited(context.Context) *cluster.ExitError {
 	s := n.running()
 	switch {

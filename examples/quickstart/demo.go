@@ -21,7 +21,7 @@ const (
 	finishWithin = 2 * time.Minute
 )
 
-// demo is one run, from the first member's start on.
+// demo holds the state of one run.
 type demo struct {
 	cluster *servers
 	client  *clientv3.Client // connected to the first member
@@ -57,7 +57,7 @@ func begin(ctx context.Context, dir string, stdout, stderr io.Writer) (*demo, er
 		return nil, err
 	}
 	d.writers = newWriters(d.client)
-	d.screen.say("%s: serving: the cluster of one on %s", c.nodes[0].name, c.nodes[0].clientURL)
+	d.screen.logf("%s: serving: first member at %s", c.nodes[0].name, c.nodes[0].clientURL)
 	return d, nil
 }
 
@@ -69,7 +69,7 @@ func (d *demo) close() {
 
 // grow joins one member after the other, up to the number wanted.
 func (d *demo) grow(ctx context.Context, o options) error {
-	defer d.confirm(ctx)()
+	defer d.announceInterrupt(ctx)()
 	if err := d.preload(ctx, o.mib); err != nil {
 		return err
 	}
@@ -88,17 +88,17 @@ func (d *demo) grow(ctx context.Context, o options) error {
 	return nil
 }
 
-// confirm prints a message immediately after an interrupt, because undoing the join may take a
+// announceInterrupt prints a message immediately after an interrupt, because undoing the join may take a
 // moment. Calling end disables the message, or waits until it has been printed.
-func (d *demo) confirm(ctx context.Context) (end func()) {
-	said := make(chan struct{})
+func (d *demo) announceInterrupt(ctx context.Context) (end func()) {
+	printed := make(chan struct{})
 	unregister := context.AfterFunc(ctx, func() {
-		defer close(said)
-		d.screen.say("interrupted: a join in flight is undone; another Ctrl-C ends at once")
+		defer close(printed)
+		d.screen.logf("interrupted: undoing the current join; press Ctrl-C again to exit immediately")
 	})
 	return func() {
 		if !unregister() {
-			<-said
+			<-printed
 		}
 	}
 }
@@ -130,28 +130,28 @@ func (d *demo) preload(ctx context.Context, mib int) error {
 		return nil
 	}
 	began := time.Now()
-	d.screen.say("%s: preloading %d MiB", d.cluster.nodes[0].name, mib)
+	d.screen.logf("%s: preloading %d MiB", d.cluster.nodes[0].name, mib)
 	if err := preload(ctx, d.client, mib); err != nil {
 		return fmt.Errorf("preload: %w", err)
 	}
-	d.screen.say("%s: preloaded %d MiB in %.1f s", d.cluster.nodes[0].name, mib, time.Since(began).Seconds())
+	d.screen.logf("%s: preloaded %d MiB in %.1f s", d.cluster.nodes[0].name, mib, time.Since(began).Seconds())
 	return nil
 }
 
 // finish checks the writes through every voter, prints the table and the last
 // line, and decides the exit code. It runs after an interrupt too.
-func (d *demo) finish(ctx context.Context, grown error) int {
+func (d *demo) finish(ctx context.Context, growErr error) int {
 	code := exitDone
 	switch {
-	case grown != nil && ctx.Err() != nil:
+	case growErr != nil && ctx.Err() != nil:
 		code = exitInterrupted
-	case grown != nil:
-		code = d.failed(grown)
+	case growErr != nil:
+		code = d.failed(growErr)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWithin)
 	defer cancel()
 	d.writers.stop()
-	table, err := look(ctx, d.client)
+	table, err := readTable(ctx, d.client)
 	if err != nil {
 		return d.failed(fmt.Errorf("list the members: %w", err))
 	}
@@ -159,7 +159,7 @@ func (d *demo) finish(ctx context.Context, grown error) int {
 	if err != nil {
 		return d.failed(fmt.Errorf("read back what was written: %w", err))
 	}
-	d.screen.print("\n%s%s\n%s\n", table, report.pace(), report)
+	d.screen.print("\n%s%s\n%s\n", table, report.clientImpact(), report)
 	if err := errors.Join(table.check(), report.check()); err != nil {
 		return d.failed(err)
 	}

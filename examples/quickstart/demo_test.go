@@ -36,21 +36,21 @@ func TestAJoinThatFailsIsUndoneAndExplained(t *testing.T) {
 }
 
 func TestTableShowsUnreachableVoterAndReportsRemainingLearner(t *testing.T) {
-	voter := func(id cluster.ID, name string, index uint64, answers bool) seat {
-		return seat{Member: cluster.Member{ID: id, Name: name, PeerURLs: []string{"http://" + name}}, index: index, answers: answers}
+	voter := func(id cluster.ID, name string, index uint64, responds bool) memberRow {
+		return memberRow{Member: cluster.Member{ID: id, Name: name, PeerURLs: []string{"http://" + name}}, index: index, responds: responds}
 	}
 	learner := voter(4, "d", 7, true)
 	learner.Learner = true
-	seats := table{voter(1, "a", 9, true), voter(2, "b", 9, true), voter(0xabc, "c", 0, false), learner}
+	rows := table{voter(1, "a", 9, true), voter(2, "b", 9, true), voter(0xabc, "c", 0, false), learner}
 	assert.Equal(t, strings.Join([]string{
 		"ID   NAME  ROLE     PEER URL  RAFT INDEX  QUORUM MARGIN",
 		"1    a     voter    http://a  9           0",
 		"2    b     voter    http://b  9           0",
-		"abc  c     voter    http://c  silent      0",
+		"abc  c     voter    http://c  no reply    0",
 		"4    d     learner  http://d  7           -",
 		"2 of 3 voters make a quorum, so 0 may fail",
 		"",
-	}, "\n"), seats.String())
-	assert.ErrorContains(t, seats.check(), "learner 4 (d, http://d) is left over from its join")
-	assert.NoError(t, seats[:3].check())
+	}, "\n"), rows.String())
+	assert.ErrorContains(t, rows.check(), "learner 4 (d, http://d) is left over from its join")
+	assert.NoError(t, rows[:3].check())
 }

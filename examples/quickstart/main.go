@@ -41,12 +41,12 @@ const (
 )
 
 const (
-	// mostVoters is etcd's own advice: seven members survive three failures, and
+	// maxVoters is etcd's own advice: seven members survive three failures, and
 	// each further one makes every write slower.
-	mostVoters = 7
-	// mostMiB keeps a wrong number from filling the disk: each member holds the
+	maxVoters = 7
+	// maxMiB keeps a wrong number from filling the disk: each member holds the
 	// data in its log and in its database.
-	mostMiB = 2048
+	maxMiB = 2048
 )
 
 func main() { os.Exit(run(context.Background(), os.Args[1:], os.Stdout, os.Stderr)) }
@@ -87,8 +87,8 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	var o options
 	flags := flag.NewFlagSet("quickstart", flag.ContinueOnError)
 	flags.SetOutput(io.Discard)
-	flags.IntVar(&o.voters, "voters", 3, "how many members to end with, 1 to 7; an even number survives no more failures than the odd one below it")
-	flags.IntVar(&o.mib, "size", 0, "how many MiB to write before the joins, so that a catch-up is worth watching")
+	flags.IntVar(&o.voters, "voters", 3, "final number of voters, 1 to 7; an odd number is recommended")
+	flags.IntVar(&o.mib, "size", 0, "MiB to write before the joins; more data makes the catch-up longer")
 	err := flags.Parse(args)
 	switch {
 	case errors.Is(err, flag.ErrHelp):
@@ -97,7 +97,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	case err != nil:
 		return o, err
 	case flags.NArg() > 0:
-		return o, fmt.Errorf("there are no arguments but flags, and %q is none", flags.Arg(0))
+		return o, fmt.Errorf("unexpected argument %q: only flags are accepted", flags.Arg(0))
 	}
 	return o, o.check()
 }
@@ -113,12 +113,12 @@ func (o options) check() error {
 	switch {
 	case o.voters < 1:
 		return fmt.Errorf("-voters %d: a cluster has at least one member", o.voters)
-	case o.voters > mostVoters:
-		return fmt.Errorf("-voters %d: etcd advises against more than %d, for each one makes every write slower", o.voters, mostVoters)
+	case o.voters > maxVoters:
+		return fmt.Errorf("-voters %d: etcd advises against more than %d, because each voter makes every write slower", o.voters, maxVoters)
 	case o.mib < 0:
 		return fmt.Errorf("-size %d: must not be negative", o.mib)
-	case o.mib > mostMiB:
-		return fmt.Errorf("-size %d: at most %d MiB, for each member keeps them twice on this disk", o.mib, mostMiB)
+	case o.mib > maxMiB:
+		return fmt.Errorf("-size %d: at most %d MiB, because each member stores the data twice on this disk", o.mib, maxMiB)
 	}
 	return nil
 }

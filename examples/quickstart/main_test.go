@@ -31,48 +31,48 @@ const heldAt = "QUICKSTART_HELD_AT"
 
 func TestMain(m *testing.M) {
 	if at := os.Getenv(heldAt); at != "" {
-		os.Exit(run(context.Background(), os.Args[1:], held{os.Stdout, at}, os.Stderr))
+		os.Exit(run(context.Background(), os.Args[1:], pausingWriter{os.Stdout, at}, os.Stderr))
 	}
 	if os.Getenv(asProgram) != "" {
 		main()
 	}
-	goleak.VerifyTestMain(patient{m})
+	goleak.VerifyTestMain(leakWaiter{m})
 }
 
-// patient delays the leak check, because connections between embedded servers remain for five
+// leakWaiter delays the leak check, because connections between embedded servers remain for five
 // seconds after etcd has stopped.
-type patient struct{ *testing.M }
+type leakWaiter struct{ *testing.M }
 
-func (p patient) Run() int {
+func (p leakWaiter) Run() int {
 	code := p.M.Run()
 	for end := time.Now().Add(time.Minute); goleak.Find() != nil && time.Now().Before(end); {
 	}
 	return code
 }
 
-type held struct {
+type pausingWriter struct {
 	io.Writer
 	at string
 }
 
-func (h held) Write(b []byte) (int, error) {
+func (h pausingWriter) Write(b []byte) (int, error) {
 	if !strings.Contains(string(b), h.at) {
 		return h.Writer.Write(b)
 	}
-	came := make(chan os.Signal, 1)
-	signal.Notify(came, os.Interrupt, syscall.SIGTERM)
-	defer signal.Stop(came)
+	received := make(chan os.Signal, 1)
+	signal.Notify(received, os.Interrupt, syscall.SIGTERM)
+	defer signal.Stop(received)
 	n, err := h.Writer.Write(b)
-	<-came
+	<-received
 	return n, err
 }
 
-// enough is the timeout for one run. It allows for a busy machine.
-const enough = 5 * time.Minute
+// runTimeout is the timeout for one run. It allows for a busy machine.
+const runTimeout = 5 * time.Minute
 
 // program returns a command that runs main in a child process, and its temporary directory.
 func program(t *testing.T, args ...string) (cmd *exec.Cmd, tmp string) {
-	ctx, cancel := context.WithTimeout(t.Context(), enough)
+	ctx, cancel := context.WithTimeout(t.Context(), runTimeout)
 	t.Cleanup(cancel)
 	cmd, tmp = exec.CommandContext(ctx, os.Args[0], args...), t.TempDir()
 	cmd.Env = append(os.Environ(), asProgram+"=1", "TMPDIR="+tmp)
@@ -91,7 +91,7 @@ func runFor(t *testing.T, watch func(text string, interrupt func()), args ...str
 	t.Helper()
 	tmp := t.TempDir()
 	t.Setenv("TMPDIR", tmp)
-	ctx, interrupt := context.WithTimeout(t.Context(), enough)
+	ctx, interrupt := context.WithTimeout(t.Context(), runTimeout)
 	defer interrupt()
 	var out, errOut bytes.Buffer
 	code := run(ctx, args, watched{&out, func(text string) { watch(text, interrupt) }}, &errOut)
@@ -100,7 +100,7 @@ func runFor(t *testing.T, watch func(text string, interrupt func()), args ...str
 	return outcome{code, out.String(), errOut.String()}
 }
 
-func nothing(string, func()) {}
+func noInterrupt(string, func()) {}
 
 // assertEmpty checks that the program cleaned up its temporary directory.
 func assertEmpty(t *testing.T, tmp string) {
@@ -147,7 +147,7 @@ func (o outcome) voters(t *testing.T) (names, margin string) {
 }
 
 func TestJoinsTwoMembersUnderLoad(t *testing.T) {
-	o := runFor(t, nothing)
+	o := runFor(t, noInterrupt)
 	assert.Equal(t, exitDone, o.code)
 	assert.Empty(t, o.errOut)
 	assert.Regexp(t, lastLine, o.out)
@@ -158,7 +158,7 @@ func TestJoinsTwoMembersUnderLoad(t *testing.T) {
 		rest := o.out
 		for _, event := range []string{"found: ", "added: learner ", "started", "catching up: index ", "caught up: ", "promoted: ", "serving: "} {
 			_, after, ok := strings.Cut(rest, name+": "+event)
-			require.True(t, ok, "%s is not %q, in this order", name, event)
+			require.True(t, ok, "%s: event %q is missing or out of order", name, event)
 			rest = after
 		}
 	}
@@ -166,7 +166,7 @@ func TestJoinsTwoMembersUnderLoad(t *testing.T) {
 }
 
 func TestOneVoterNeedsNoJoin(t *testing.T) {
-	o := runFor(t, nothing, "-voters", "1")
+	o := runFor(t, noInterrupt, "-voters", "1")
 	assert.Equal(t, exitDone, o.code)
 	assert.Regexp(t, lastLine, o.out)
 	names, margin := o.voters(t)
@@ -176,30 +176,30 @@ func TestOneVoterNeedsNoJoin(t *testing.T) {
 
 func TestRefusesWrongFlags(t *testing.T) {
 	for name, tc := range map[string]struct {
-		args []string
-		says string
+		args    []string
+		message string
 	}{
-		"no voter":          {[]string{"-voters=0"}, "-voters 0: a cluster has at least one member"},
-		"negative voters":   {[]string{"-voters=-3"}, "-voters -3: a cluster has at least one member"},
-		"too many voters":   {[]string{"-voters=8"}, "-voters 8: etcd advises against more than 7"},
-		"voters, no":        {[]string{"-voters=many"}, `invalid value "many" for flag -voters`},
-		"negative size":     {[]string{"-size=-1"}, "-size -1: must not be negative"},
-		"size of a disk":    {[]string{"-size=1000000"}, "-size 1000000: at most 2048 MiB"},
-		"unknown flag":      {[]string{"-learners=1"}, "flag provided but not defined: -learners"},
-		"flag with no dash": {[]string{"voters=3"}, `"voters=3"`},
+		"no voter":           {[]string{"-voters=0"}, "-voters 0: a cluster has at least one member"},
+		"negative voters":    {[]string{"-voters=-3"}, "-voters -3: a cluster has at least one member"},
+		"too many voters":    {[]string{"-voters=8"}, "-voters 8: etcd advises against more than 7"},
+		"non-numeric voters": {[]string{"-voters=many"}, `invalid value "many" for flag -voters`},
+		"negative size":      {[]string{"-size=-1"}, "-size -1: must not be negative"},
+		"size too large":     {[]string{"-size=1000000"}, "-size 1000000: at most 2048 MiB"},
+		"unknown flag":       {[]string{"-learners=1"}, "flag provided but not defined: -learners"},
+		"flag with no dash":  {[]string{"voters=3"}, `"voters=3"`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			o := runFor(t, nothing, tc.args...)
+			o := runFor(t, noInterrupt, tc.args...)
 			assert.Equal(t, exitUsage, o.code)
 			assert.Empty(t, o.out)
 			assert.Contains(t, o.errOut, "quickstart: ")
-			assert.Contains(t, o.errOut, tc.says)
+			assert.Contains(t, o.errOut, tc.message)
 		})
 	}
 }
 
 func TestHelpIsNoError(t *testing.T) {
-	o := runFor(t, nothing, "-h")
+	o := runFor(t, noInterrupt, "-h")
 	assert.Equal(t, exitDone, o.code)
 	assert.Contains(t, o.errOut, "-size")
 	assert.Contains(t, o.errOut, "-voters")
@@ -256,7 +256,7 @@ func TestFirstSignalUndoesJoin(t *testing.T) {
 	cmd, tmp := program(t, "-size=16")
 	out, wait := signalAt(t, cmd, "member-2: added", os.Interrupt)
 	assert.Equal(t, exitInterrupted, wait())
-	assert.Contains(t, out(), "interrupted: a join in flight is undone")
+	assert.Contains(t, out(), "interrupted: undoing the current join")
 	assert.Contains(t, out(), "member-2: undone: the entry was removed")
 	assert.Regexp(t, lastLine, out())
 	names, _ := outcome{out: out()}.voters(t)

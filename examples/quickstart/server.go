@@ -69,7 +69,7 @@ func (s *server) ready(ctx context.Context) error {
 	case <-s.serving:
 		return nil
 	case <-s.done:
-		return errors.Join(errors.New("it ended"), s.err)
+		return errors.Join(errors.New("etcd exited"), s.err)
 	case <-ctx.Done():
 		return ctx.Err()
 	}

@@ -31,8 +31,8 @@ func newScreen(out io.Writer) *screen {
 	return &screen{out: out, began: time.Now(), terminal: ok && term.IsTerminal(int(file.Fd()))}
 }
 
-// say prints a line with its time.
-func (s *screen) say(format string, args ...any) {
+// logf prints a line with its time.
+func (s *screen) logf(format string, args ...any) {
 	s.print("%6.2fs  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
@@ -56,11 +56,11 @@ type view struct {
 	bar            *mpb.Bar
 	wait           *time.Timer // prints the current wait after a delay; nil before the first wait
 	waited         string      // the text of the last wait
-	votes          bool
+	promoted       bool
 }
 
-// worthTelling is how long a wait must last to be shown. Most waits are too short to read about.
-const worthTelling = 300 * time.Millisecond
+// minShownWait is how long a wait must last to be shown. Most waits are too short to read about.
+const minShownWait = 300 * time.Millisecond
 
 func (s *screen) newView(joiner, leader *node) *view {
 	return &view{screen: s, joiner: joiner, leader: leader}
@@ -75,28 +75,28 @@ func (v *view) observe(e member.Event) {
 	switch e.Kind {
 	case member.Adding, member.Starting, member.Removing, member.Failed:
 	case member.Waiting, member.Slotted:
-		v.waits(e)
+		v.showWait(e)
 	case member.Progressed:
 		v.progressed(e)
 	default:
-		v.happened(e)
+		v.showStep(e)
 	}
 }
 
-// waits shows a repeated wait only once, for example while etcd refuses the add. While the learner
+// showWait shows a repeated wait only once, for example while etcd refuses the add. While the learner
 // catches up, its progress is shown instead.
-func (v *view) waits(e member.Event) {
+func (v *view) showWait(e member.Event) {
 	learner := e.Member != nil && e.Member.Learner && e.Kind == member.Waiting
 	text := fmt.Sprintf("%s: %s: %s", e.Name, e.Kind, e.Text)
-	if v.votes && member.ReasonOf(e.Err) != "Unhealthy" {
-		text = e.Name + ": waiting: for its client port, which etcd opens up to 7 s after a start with much data"
+	if v.promoted && member.ReasonOf(e.Err) != "Unhealthy" {
+		text = e.Name + ": waiting: for its client port, which can take 7 s to open after a snapshot"
 	}
 	if text == v.waited || learner {
 		return
 	}
 	v.waited = text
 	v.endWait()
-	v.wait = time.AfterFunc(worthTelling, func() { v.say("%s", text) })
+	v.wait = time.AfterFunc(minShownWait, func() { v.logf("%s", text) })
 }
 
 func (v *view) endWait() {
@@ -105,55 +105,55 @@ func (v *view) endWait() {
 	}
 }
 
-func (v *view) happened(e member.Event) {
+func (v *view) showStep(e member.Event) {
 	v.endWait()
 	switch e.Kind {
 	case member.Found:
-		v.say("%s: found: a cluster of %d; %s", e.Name, e.Voters, e.Text)
+		v.logf("%s: found: a cluster of %d; %s", e.Name, e.Voters, e.Text)
 	case member.Added:
-		v.say("%s: added: %s", e.Name, e.Member)
+		v.logf("%s: added: %s", e.Name, e.Member)
 	case member.Started:
-		v.say("%s: started", e.Name)
-		v.follow()
+		v.logf("%s: started", e.Name)
+		v.showBar()
 	case member.Promoting:
-		v.unfollow()
-		v.say("%s: caught up: %s; it gets its vote", e.Name, v.position())
+		v.hideBar()
+		v.logf("%s: caught up: %s; promoting it", e.Name, v.position())
 	case member.GotVote:
-		v.unfollow()
-		v.votes = true
-		v.say("%s: promoted: one of %d voters", e.Name, e.Voters)
+		v.hideBar()
+		v.promoted = true
+		v.logf("%s: promoted: one of %d voters", e.Name, e.Voters)
 	case member.Served:
-		v.say("%s: serving: %d of %d voters may fail", e.Name, e.Margin, e.Voters)
+		v.logf("%s: serving: %d of %d voters may fail", e.Name, e.Margin, e.Voters)
 	case member.Undone:
 		v.undone(e)
 	default:
-		v.say("%s: %s: %s", e.Name, e.Kind, e.Text)
+		v.logf("%s: %s: %s", e.Name, e.Kind, e.Text)
 	}
 }
 
 // undone shows what remains of a failed or interrupted join. A promoted member is always kept.
 func (v *view) undone(e member.Event) {
 	what := "undone"
-	if v.votes {
+	if v.promoted {
 		what = "kept"
 	}
-	v.say("%s: %s: %s", e.Name, what, e.Text)
+	v.logf("%s: %s: %s", e.Name, what, e.Text)
 }
 
 // progressed shows the learner's progress until the promotion: as a bar on a terminal, otherwise as
 // a line. The bar reappears if a requested promotion is delayed.
 func (v *view) progressed(e member.Event) {
 	switch {
-	case v.votes:
+	case v.promoted:
 	case v.terminal:
-		v.follow()
+		v.showBar()
 	default:
-		v.say("%s: catching up: %s", e.Name, v.position())
+		v.logf("%s: catching up: %s", e.Name, v.position())
 	}
 }
 
-// follow shows a bar until unfollow, on a terminal.
-func (v *view) follow() {
+// showBar shows the progress bar if the output is a terminal.
+func (v *view) showBar() {
 	if !v.terminal || v.bar != nil {
 		return
 	}
@@ -175,7 +175,7 @@ func (v *view) fill(base mpb.BarFiller) mpb.BarFiller {
 	})
 }
 
-func (v *view) unfollow() {
+func (v *view) hideBar() {
 	if v.bar == nil {
 		return
 	}
@@ -186,7 +186,7 @@ func (v *view) unfollow() {
 
 func (v *view) close() {
 	v.endWait()
-	v.unfollow()
+	v.hideBar()
 }
 
 func (s *screen) swap(progress *mpb.Progress) *mpb.Progress {
@@ -201,13 +201,13 @@ func (s *screen) swap(progress *mpb.Progress) *mpb.Progress {
 // the metrics of their process. An installer that runs etcd as a separate process sets
 // Config.MetricsURL and gets the index from the events.
 func (v *view) position() position {
-	return position{index: v.joiner.index(), leader: v.leader.index(), bytes: v.joiner.dbBytes(), of: v.leader.dbBytes()}
+	return position{index: v.joiner.index(), leader: v.leader.index(), bytes: v.joiner.dbBytes(), leaderBytes: v.leader.dbBytes()}
 }
 
 // position is a joiner's progress, in raft entries and in received bytes of the leader's database.
 type position struct {
-	index, leader uint64
-	bytes, of     int64
+	index, leader      uint64
+	bytes, leaderBytes int64
 }
 
 func (p position) lag() uint64 { return p.leader - min(p.leader, p.index) }
@@ -215,16 +215,16 @@ func (p position) lag() uint64 { return p.leader - min(p.leader, p.index) }
 // String includes the bytes while the applied index is 0, which is during the snapshot transfer.
 func (p position) String() string {
 	text := fmt.Sprintf("index %d of %d, lag %d", p.index, p.leader, p.lag())
-	if p.index == 0 && p.of >= 1<<20 {
-		text += fmt.Sprintf(", %.1f of %.1f MiB", float64(p.bytes)/(1<<20), float64(p.of)/(1<<20))
+	if p.index == 0 && p.leaderBytes >= 1<<20 {
+		text += fmt.Sprintf(", %.1f of %.1f MiB", float64(p.bytes)/(1<<20), float64(p.leaderBytes)/(1<<20))
 	}
 	return text
 }
 
 // permille returns the progress from 0 to 1000, by entries or by bytes, whichever is higher.
 func (p position) permille() int64 {
-	if p.leader == 0 || p.of == 0 {
+	if p.leader == 0 || p.leaderBytes == 0 {
 		return 0
 	}
-	return min(1000, max(int64(1000*min(p.index, p.leader)/p.leader), 1000*p.bytes/p.of))
+	return min(1000, max(int64(1000*min(p.index, p.leader)/p.leader), 1000*p.bytes/p.leaderBytes))
 }

@@ -17,29 +17,30 @@ import (
 const (
 	// settleWithin is how long a voter may take until it serves: 7 s after a
 	// snapshot, and more on a slow machine.
-	settleWithin = 20 * time.Second
-	answerWithin = 2 * time.Second
+	settleWithin   = 20 * time.Second
+	requestTimeout = 2 * time.Second
 )
 
 // table lists the cluster's members with their status.
-type table []seat
+type table []memberRow
 
-// seat is one member of the list.
-type seat struct {
+// memberRow is one row of the table.
+type memberRow struct {
 	cluster.Member
-	index   uint64 // the raft index that the member reports
-	answers bool
+	index    uint64 // the raft index that the member reports
+	responds bool
 }
 
-// look reads the members repeatedly, until every voter responds or settleWithin has passed.
-func look(ctx context.Context, c *clientv3.Client) (table, error) {
+// readTable reads the members repeatedly, until every voter responds or settleWithin
+// has passed.
+func readTable(ctx context.Context, c *clientv3.Client) (table, error) {
 	client := cluster.NewClient(c, cluster.ClientConfig{})
 	defer client.Close()
 	poll := time.NewTicker(100 * time.Millisecond)
 	defer poll.Stop()
 	for deadline := time.Now().Add(settleWithin); ; {
-		t, err := lookOnce(ctx, client)
-		if err == nil && len(t.silent()) == 0 || time.Now().After(deadline) {
+		t, err := readTableOnce(ctx, client)
+		if err == nil && len(t.unresponsive()) == 0 || time.Now().After(deadline) {
 			return t, err
 		}
 		select {
@@ -50,8 +51,8 @@ func look(ctx context.Context, c *clientv3.Client) (table, error) {
 	}
 }
 
-func lookOnce(ctx context.Context, client *cluster.EtcdClient) (table, error) {
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+func readTableOnce(ctx context.Context, client *cluster.EtcdClient) (table, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	list, err := client.List(ctx, cluster.Target{})
 	if err != nil {
@@ -60,26 +61,26 @@ func lookOnce(ctx context.Context, client *cluster.EtcdClient) (table, error) {
 	t := make(table, len(list.Members))
 	var wg sync.WaitGroup
 	for i, m := range list.Members {
-		wg.Go(func() { t[i] = ask(ctx, client, m) })
+		wg.Go(func() { t[i] = readRow(ctx, client, m) })
 	}
 	wg.Wait()
-	slices.SortFunc(t, func(a, b seat) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortFunc(t, func(a, b memberRow) int { return strings.Compare(a.Name, b.Name) })
 	return t, nil
 }
 
-func ask(ctx context.Context, client *cluster.EtcdClient, m cluster.Member) seat {
+func readRow(ctx context.Context, client *cluster.EtcdClient, m cluster.Member) memberRow {
 	if len(m.ClientURLs) == 0 {
-		return seat{Member: m}
+		return memberRow{Member: m}
 	}
 	st, err := client.Status(ctx, cluster.Target{Member: m})
 	if err != nil || st.ID != m.ID {
-		return seat{Member: m}
+		return memberRow{Member: m}
 	}
-	return seat{Member: m, index: st.Index, answers: true}
+	return memberRow{Member: m, index: st.Index, responds: true}
 }
 
-func (t table) voters() []seat {
-	var voters []seat
+func (t table) voters() []memberRow {
+	var voters []memberRow
 	for _, s := range t {
 		if !s.Learner {
 			voters = append(voters, s)
@@ -88,15 +89,15 @@ func (t table) voters() []seat {
 	return voters
 }
 
-// silent returns the voters that do not respond.
-func (t table) silent() []seat {
-	var silent []seat
+// unresponsive returns the voters that do not respond.
+func (t table) unresponsive() []memberRow {
+	var unresponsive []memberRow
 	for _, s := range t.voters() {
-		if !s.answers {
-			silent = append(silent, s)
+		if !s.responds {
+			unresponsive = append(unresponsive, s)
 		}
 	}
-	return silent
+	return unresponsive
 }
 
 // check returns an error if a join has left a learner behind.
@@ -112,7 +113,7 @@ func (t table) check() error {
 func (t table) quorum() int { return len(t.voters())/2 + 1 }
 
 // margin returns how many more voters can fail before the quorum is lost.
-func (t table) margin() int { return len(t.voters()) - len(t.silent()) - t.quorum() }
+func (t table) margin() int { return len(t.voters()) - len(t.unresponsive()) - t.quorum() }
 
 // String formats the table and a line that explains the quorum margin.
 func (t table) String() string {
@@ -127,15 +128,15 @@ func (t table) String() string {
 	return b.String()
 }
 
-func (s seat) indexText() string {
-	if !s.answers {
-		return "silent"
+func (s memberRow) indexText() string {
+	if !s.responds {
+		return "no reply"
 	}
 	return fmt.Sprint(s.index)
 }
 
 // marginText returns the cluster's tolerated failures for a voter, and "-" for a learner.
-func (t table) marginText(s seat) string {
+func (t table) marginText(s memberRow) string {
 	if s.Learner {
 		return "-"
 	}

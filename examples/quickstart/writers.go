@@ -18,8 +18,8 @@ const (
 	// writePause keeps the raft index below 5000 for the first seconds. Above that, a joiner
 	// receives a snapshot, and etcd 3.6 and 3.7 then open its client port only after 7 s.
 	writePause = 20 * time.Millisecond
-	// writeWithin is longer than etcd's own limit of 7 s, so that a write that
-	// stalls and is then done counts as a slow one.
+	// writeWithin is longer than etcd's own limit of 7 s, so that a delayed write
+	// counts as slow instead of failed.
 	writeWithin = 10 * time.Second
 	writePrefix = "quickstart/writes/"
 	readPage    = 10_000
@@ -103,9 +103,9 @@ func (r report) String() string {
 	return fmt.Sprintf("writes: %d acknowledged, %d lost", r.acknowledged, r.lost)
 }
 
-// pace describes the effect of the joins on clients: the slowest write and the number of errors.
-func (r report) pace() string {
-	return fmt.Sprintf("the slowest write took %d ms, %d were answered with an error", r.slowest.Milliseconds(), r.failed)
+// clientImpact describes the effect of the joins on clients: the slowest write and the number of errors.
+func (r report) clientImpact() string {
+	return fmt.Sprintf("the slowest write took %d ms, %d writes returned an error", r.slowest.Milliseconds(), r.failed)
 }
 
 func (r report) check() error {
@@ -115,9 +115,9 @@ func (r report) check() error {
 	return nil
 }
 
-// check stops the writers and reads back all they wrote, through each of the
-// members alone. A write is lost if any of them does not have it.
-func (w *writers) check(ctx context.Context, through []seat) (report, error) {
+// check stops the writers and reads all written keys from each member separately. A write is lost
+// if any member lacks it.
+func (w *writers) check(ctx context.Context, through []memberRow) (report, error) {
 	w.stop()
 	r := w.summary()
 	lost := make(map[string]bool)
@@ -153,7 +153,7 @@ func (w *writers) missing(found map[string]string, lost map[string]bool) {
 	}
 }
 
-// readThrough reads all that the writers wrote through one member, linearizably.
+// readThrough reads all written keys from one member, with linearizable reads.
 func readThrough(ctx context.Context, clientURLs []string) (map[string]string, error) {
 	client, err := clientv3.New(clientv3.Config{Endpoints: clientURLs, Logger: zap.NewNop()})
 	if err != nil {

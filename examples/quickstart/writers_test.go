@@ -17,11 +17,11 @@ func TestMissingFindsAbsentAndChangedKeys(t *testing.T) {
 		found map[string]string
 		lost  map[string]bool
 	}{
-		"all there":              {map[string]string{"a": "a", "b": "b", "c": "c"}, map[string]bool{}},
+		"all keys present":       {map[string]string{"a": "a", "b": "b", "c": "c"}, map[string]bool{}},
 		"more than acknowledged": {map[string]string{"a": "a", "b": "b", "c": "c", "d": "d"}, map[string]bool{}},
-		"a hole":                 {map[string]string{"a": "a", "c": "c"}, map[string]bool{"b": true}},
+		"one key missing":        {map[string]string{"a": "a", "c": "c"}, map[string]bool{"b": true}},
 		"another value":          {map[string]string{"a": "a", "b": "b", "c": "b"}, map[string]bool{"c": true}},
-		"nothing there":          {nil, map[string]bool{"a": true, "b": true, "c": true}},
+		"all keys missing":       {nil, map[string]bool{"a": true, "b": true, "c": true}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			lost := make(map[string]bool)
