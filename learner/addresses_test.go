@@ -21,9 +21,9 @@ import (
 
 func hostURL(letter byte) string { return fmt.Sprintf("http://%c:2380", letter) }
 
-// readdressed returns a cluster of the hosts a, b and so on, in which member i+1 has moved to the
+// clusterWithMovedMembers returns a cluster of the hosts a, b and so on, in which member i+1 has moved to the
 // host now[i]. The members that moved are stopped.
-func readdressed(now string) *clustertest.Cluster {
+func clusterWithMovedMembers(now string) *clustertest.Cluster {
 	var urls []string
 	for i := range now {
 		urls = append(urls, hostURL('a'+byte(i)))
@@ -67,13 +67,13 @@ func joinOrStep(ctx context.Context, j *learner.LearnerJoiner, url string, steps
 
 func TestJoinCorrectsExchangedAddresses(t *testing.T) {
 	for _, now := range []string{"bac", "bxc", "xac", "bacde", "bcade"} {
-		for _, how := range []string{"together", "together after a power cut", "in turn", "together by steps", "in turn by steps"} {
-			if how == "in turn by steps" && now != "bac" {
+		for _, how := range []string{"concurrently", "concurrently after a power cut", "sequentially", "concurrently by steps", "sequentially by steps"} {
+			if how == "sequentially by steps" && now != "bac" {
 				continue // it takes hundreds of steps
 			}
-			t.Run(now+" "+how, func(t *testing.T) {
+			t.Run("hosts abc... become "+now+", joining "+how, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					fake := readdressed(now)
+					fake := clusterWithMovedMembers(now)
 					if strings.Contains(how, "power cut") {
 						for _, m := range fake.Members() {
 							fake.Kill(m.ID)
@@ -83,7 +83,7 @@ func TestJoinCorrectsExchangedAddresses(t *testing.T) {
 					for i := range now {
 						j := joinerOnHost(t, fake, fmt.Sprint("m", i+1), hostURL(now[i]), member.Config{UpdateAddress: true})
 						wg.Go(func() { assert.NoError(t, joinOrStep(t.Context(), j, hostURL(now[i]), strings.Contains(how, "steps"))) })
-						if strings.Contains(how, "in turn") {
+						if strings.Contains(how, "sequentially") {
 							wg.Wait()
 						}
 					}
@@ -107,17 +107,17 @@ func TestJoinRefusesUnsafeAddressExchange(t *testing.T) {
 		want   error
 	}{
 		"without UpdateAddress": {"bac", false, func(*clustertest.Cluster) {}, member.ErrAddress},
-		"the original of a copied disk runs": {"abc", true, func(c *clustertest.Cluster) {
+		"the disk is a copy of a running member": {"abc", true, func(c *clustertest.Cluster) {
 			c.Host(hostURL('b')).SetData(clustertest.ClusterID, 1)
 		}, member.ErrAddress},
 		"another member responds at the URL": {"bac", true, func(c *clustertest.Cluster) { c.Route(hostURL('b'), 3) }, member.ErrAddress},
-		"a web server responds at the placeholder": {"bac", true, func(c *clustertest.Cluster) {
+		"a web server responds at the temporary peer URL": {"bac", true, func(c *clustertest.Cluster) {
 			c.Serve("http://b:4", clustertest.Web{Status: http.StatusForbidden})
 		}, member.ErrURLInUse},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				fake := readdressed(tc.now)
+				fake := clusterWithMovedMembers(tc.now)
 				tc.set(fake)
 				_, err := joinerOnHost(t, fake, "m1", hostURL('b'), member.Config{UpdateAddress: tc.update}).Join(t.Context(), hostURL('b'))
 				require.ErrorIs(t, err, tc.want)
@@ -129,7 +129,7 @@ func TestJoinRefusesUnsafeAddressExchange(t *testing.T) {
 
 func TestNewerDataIsArchivedOnlyOnRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fake, url := readdressed("abc"), hostURL('b')
+		fake, url := clusterWithMovedMembers("abc"), hostURL('b')
 		fake.Put(20)
 		time.Sleep(time.Second)
 		fake.FoundAgain(1)
@@ -141,7 +141,7 @@ func TestNewerDataIsArchivedOnlyOnRequest(t *testing.T) {
 		}
 		require.ErrorIs(t, j.Abort(t.Context(), url), member.ErrForeignData)
 		assert.Empty(t, fake.Writes())
-		assert.Same(t, fake.Host(url), fake.HostOf(2), "left the data in place")
+		assert.Same(t, fake.Host(url), fake.HostOf(2), "the data must stay in place")
 
 		r, err := joinerOnHost(t, fake, "m2", url, member.Config{Rejoin: true, ArchiveNewerData: true}).Join(t.Context(), url)
 		require.NoError(t, err)

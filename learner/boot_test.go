@@ -21,7 +21,7 @@ func TestJoinRestartsAllMembersAfterPowerCut(t *testing.T) {
 	urls := []string{a, b, c, d, "http://10.0.0.5:2380"}
 	for _, size := range []int{1, 2, 3, 5} {
 		for name, apart := range map[string]time.Duration{"at once": 0, "one after the other": 10 * time.Second} {
-			t.Run(fmt.Sprintf("%d %s", size, name), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%d hosts boot %s", size, name), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					fake := clustertest.New(urls[:size]...)
 					for id := range size {
@@ -38,14 +38,14 @@ func TestJoinRestartsAllMembersAfterPowerCut(t *testing.T) {
 					for range size {
 						assert.NoError(t, <-done)
 					}
-					assert.Empty(t, fake.Writes(), "nobody joins: all are members")
+					assert.Empty(t, fake.Writes(), "a restart must not change the membership")
 				})
 			})
 		}
 	}
 }
 
-// boot is what a host does each time it comes up.
+// boot calls Join, as a host does at every boot.
 func boot(ctx context.Context, fake *clustertest.Cluster, url, name string) error {
 	host := fake.Host(url)
 	j, err := learner.NewJoiner(fake, name, member.Config{Start: host.Start, Stop: host.Stop, DataDir: host, StallTimeout: time.Minute})
@@ -69,7 +69,7 @@ func TestRestartWithoutEndpointsHasEmptyInitialCluster(t *testing.T) {
 			return host.Start(ctx, s)
 		}})
 		require.NoError(t, err)
-		_, err = j.Join(inTime(t, time.Minute), a)
+		_, err = j.Join(timeoutContext(t, time.Minute), a)
 		require.NoError(t, err)
 		require.NotEmpty(t, specs)
 		assert.Equal(t, member.StartSpec{Name: "m1", MemberID: 1, ClusterID: clustertest.ClusterID, PeerURLs: []string{a}, Restart: true}, specs[0])
@@ -78,8 +78,8 @@ func TestRestartWithoutEndpointsHasEmptyInitialCluster(t *testing.T) {
 
 func TestJoinWithoutEndpointsStartsOnlyIntactData(t *testing.T) {
 	for name, tc := range map[string]struct {
-		spoil func(*clustertest.Host)
-		why   error
+		prepare func(*clustertest.Host)
+		want    error
 	}{
 		"empty":   {func(h *clustertest.Host) { h.Wipe() }, cluster.ErrUnreachable},
 		"damaged": {func(h *clustertest.Host) { h.Damage("bad magic") }, member.ErrDataDamaged},
@@ -90,9 +90,9 @@ func TestJoinWithoutEndpointsStartsOnlyIntactData(t *testing.T) {
 				for id := range 3 {
 					fake.Kill(cluster.ID(id + 1))
 				}
-				tc.spoil(fake.Host(a))
+				tc.prepare(fake.Host(a))
 				err := boot(t.Context(), fake, a, "m1")
-				require.ErrorIs(t, err, tc.why)
+				require.ErrorIs(t, err, tc.want)
 				assert.Zero(t, fake.Count(clustertest.OpStart))
 			})
 		})
@@ -103,11 +103,11 @@ func TestJoinWithoutEndpointsStartsOnlyIntactData(t *testing.T) {
 // Add for a running member.
 func TestEveryJoinMethodRestartsMembersAfterPowerCut(t *testing.T) {
 	urls := []string{a, b, c}
-	for how, comeUp := range map[string]func(context.Context, *clustertest.Cluster, string, string, member.Config) error{
-		"by steps": func(ctx context.Context, fake *clustertest.Cluster, name, url string, config member.Config) error {
+	for how, bootHost := range map[string]func(context.Context, *clustertest.Cluster, string, string, member.Config) error{
+		"Step": func(ctx context.Context, fake *clustertest.Cluster, name, url string, config member.Config) error {
 			return stepThrough(ctx, fake, name, url, config)
 		},
-		"in two halves": func(ctx context.Context, fake *clustertest.Cluster, name, url string, config member.Config) error {
+		"Add, then Join": func(ctx context.Context, fake *clustertest.Cluster, name, url string, config member.Config) error {
 			j, err := learner.NewJoiner(fake, name, member.Config{DataDir: config.DataDir})
 			if err != nil {
 				return err
@@ -126,7 +126,7 @@ func TestEveryJoinMethodRestartsMembersAfterPowerCut(t *testing.T) {
 			}
 			return nil
 		},
-		"the old way": func(ctx context.Context, fake *clustertest.Cluster, name, url string, config member.Config) error {
+		"VotingJoiner": func(ctx context.Context, fake *clustertest.Cluster, name, url string, config member.Config) error {
 			j, err := member.NewVotingJoiner(fake, name, config)
 			if err != nil {
 				return err
@@ -145,7 +145,7 @@ func TestEveryJoinMethodRestartsMembersAfterPowerCut(t *testing.T) {
 				for i, url := range urls {
 					host := fake.Host(url)
 					go func() {
-						done <- comeUp(t.Context(), fake, fmt.Sprintf("m%d", i+1), url, member.Config{DataDir: host, Start: func(ctx context.Context, s member.StartSpec) error {
+						done <- bootHost(t.Context(), fake, fmt.Sprintf("m%d", i+1), url, member.Config{DataDir: host, Start: func(ctx context.Context, s member.StartSpec) error {
 							assert.True(t, s.Restart)
 							return host.Start(ctx, s)
 						}})
@@ -165,28 +165,28 @@ func TestEveryJoinMethodRestartsMembersAfterPowerCut(t *testing.T) {
 // respond, the same call must reach the usual result for such data.
 func TestJoinChecksStartedDataOnceClusterResponds(t *testing.T) {
 	for name, tc := range map[string]struct {
-		of     cluster.ID
-		rejoin bool
-		why    error // nil: it joins
+		clusterID cluster.ID
+		rejoin    bool
+		want      error // nil if the join succeeds
 	}{
-		"removed":                    {clustertest.ClusterID, false, member.ErrRemoved},
-		"removed, and may rejoin":    {clustertest.ClusterID, true, nil},
-		"of another cluster":         {0xbad, false, member.ErrForeignData},
-		"of another, and may rejoin": {0xbad, true, member.ErrForeignData},
+		"data of a removed member":              {clustertest.ClusterID, false, member.ErrRemoved},
+		"data of a removed member, with Rejoin": {clustertest.ClusterID, true, nil},
+		"data of another cluster":               {0xbad, false, member.ErrForeignData},
+		"data of another cluster, with Rejoin":  {0xbad, true, member.ErrForeignData},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake := clustertest.New(a, b, c)
 				host := fake.Host(d)
-				host.SetData(tc.of, 9)
+				host.SetData(tc.clusterID, 9)
 				for id := range 3 {
 					fake.Kill(cluster.ID(id + 1))
 					time.AfterFunc(time.Duration(20+id)*time.Second, func() { fake.Restart(cluster.ID(id + 1)) })
 				}
-				_, err := join(inTime(t, 10*time.Minute), fake, d, "new", func(c *member.Config) { c.Rejoin, c.Exited = tc.rejoin, host.Exited })
-				assert.Equal(t, 1, min(1, fake.Count(clustertest.OpStart)), "it was started")
-				if tc.why != nil {
-					require.ErrorIs(t, err, tc.why)
+				_, err := join(timeoutContext(t, 10*time.Minute), fake, d, "new", func(c *member.Config) { c.Rejoin, c.Exited = tc.rejoin, host.Exited })
+				assert.Equal(t, 1, min(1, fake.Count(clustertest.OpStart)), "the Start hook must be called")
+				if tc.want != nil {
+					require.ErrorIs(t, err, tc.want)
 					assert.Empty(t, fake.Writes())
 					return
 				}
@@ -198,7 +198,7 @@ func TestJoinChecksStartedDataOnceClusterResponds(t *testing.T) {
 }
 
 func TestServerExitEndsJoinWhileClusterIsDown(t *testing.T) {
-	for name, dead := range map[string]int{"nobody answers": 3, "there is no quorum": 2} {
+	for name, dead := range map[string]int{"all voters are down": 3, "there is no quorum": 2} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake := clustertest.New(a, b, c)
@@ -206,7 +206,7 @@ func TestServerExitEndsJoinWhileClusterIsDown(t *testing.T) {
 					fake.Kill(cluster.ID(id + 1))
 				}
 				began := time.Now()
-				_, err := join(inTime(t, time.Hour), fake, a, "m1", func(c *member.Config) {
+				_, err := join(timeoutContext(t, time.Hour), fake, a, "m1", func(c *member.Config) {
 					c.Start = func(context.Context, member.StartSpec) error { return nil }
 					c.Exited = func(context.Context) *cluster.ExitError {
 						return &cluster.ExitError{Code: 1, Output: "listen tcp 10.0.0.1:2380: bind: address already in use"}

@@ -16,14 +16,14 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-var written = regexp.MustCompile(`"\d{4}-\d\d-\d\dT[^"]+Z"`)
+var jsonTimestamp = regexp.MustCompile(`"\d{4}-\d\d-\d\dT[^"]+Z"`)
 
-// jumped returns m as it appears after the clock has jumped by the given amount.
-func jumped(t *testing.T, m member.Memory, by time.Duration) (read member.Memory) {
+// afterClockJump returns m as it appears after the clock has jumped by the given amount.
+func afterClockJump(t *testing.T, m member.Memory, by time.Duration) (read member.Memory) {
 	t.Helper()
 	raw, err := json.Marshal(m)
 	require.NoError(t, err)
-	raw = written.ReplaceAllFunc(raw, func(text []byte) []byte {
+	raw = jsonTimestamp.ReplaceAllFunc(raw, func(text []byte) []byte {
 		var at time.Time
 		assert.NoError(t, json.Unmarshal(text, &at))
 		text, err := json.Marshal(at.Add(-by))
@@ -38,9 +38,9 @@ func jumped(t *testing.T, m member.Memory, by time.Duration) (read member.Memory
 func TestStepsFinishInTimeDespiteClockJumps(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	for name, jumps := range map[string][]time.Duration{
-		"ahead": {year}, "back": {-year}, "to and fro": {time.Minute, -time.Minute}, "a little": {-3 * time.Second, 2 * time.Second, time.Second},
+		"a year forward": {year}, "a year back": {-year}, "a minute forward and back": {time.Minute, -time.Minute}, "a few seconds in both directions": {-3 * time.Second, 2 * time.Second, time.Second},
 	} {
-		for what, verb := range stepVerbs {
+		for what, verb := range stepOperations {
 			t.Run(fmt.Sprintf("%s, %s", what, name), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					fake := clustertest.New(a, b, c)
@@ -48,9 +48,9 @@ func TestStepsFinishInTimeDespiteClockJumps(t *testing.T) {
 					n, steps, began := 0, verb, time.Now()
 					steps.step = func(ctx context.Context, fake *clustertest.Cluster, m member.Memory) (member.StepResult, error) {
 						n++
-						return verb.step(ctx, fake, jumped(t, m, jumps[n%len(jumps)]))
+						return verb.step(ctx, fake, afterClockJump(t, m, jumps[n%len(jumps)]))
 					}
-					steps.until(t, fake, false)
+					steps.mustFinish(t, fake, false)
 					verb.after(t, fake)
 					assert.Less(t, time.Since(began), 15*time.Second)
 					assert.False(t, fake.QuorumLost())
@@ -74,7 +74,7 @@ func TestForwardClockJumpDoesNotProveMemberDead(t *testing.T) {
 			require.ErrorIs(t, r.Why, member.ErrNameTaken)
 			var m member.Memory
 			require.NoError(t, json.Unmarshal(s.kept, &m))
-			s.kept, err = json.Marshal(jumped(t, m, time.Hour))
+			s.kept, err = json.Marshal(afterClockJump(t, m, time.Hour))
 			require.NoError(t, err)
 			time.Sleep(r.After)
 		}

@@ -18,11 +18,11 @@ import (
 // abandoned request arrives late, and leave no extra member.
 func TestJoinRepeatsAddDroppedByConcurrentAdd(t *testing.T) {
 	for name, fault := range map[string]clustertest.Fault{
-		"dropped":                            {},
-		"only late":                          {Late: 3 * time.Second},
-		"later than anybody waits":           {Late: 13 * time.Second},
-		"late, on a connection that is lost": {Late: 5 * time.Second, Reconnect: true},
-		"done, and its answer is lost":       {HangAfter: true},
+		"add is dropped":                      {},
+		"add is delayed":                      {Late: 3 * time.Second},
+		"add is delayed beyond all timeouts":  {Late: 13 * time.Second},
+		"add is delayed on a lost connection": {Late: 5 * time.Second, Reconnect: true},
+		"response is lost":                    {HangAfter: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -50,14 +50,14 @@ func TestJoinRepeatsAddDroppedByConcurrentAdd(t *testing.T) {
 					assert.False(t, m.Learner)
 					assert.Equal(t, reported[m.PeerURLs[0]].Member.ID, m.ID)
 				}
-				var unheard int
+				var timedOut int
 				for _, call := range fake.Calls() {
 					if call.Op == clustertest.OpAdd && call.Err != nil {
 						assert.ErrorIs(t, call.Err, context.DeadlineExceeded)
-						unheard++
+						timedOut++
 					}
 				}
-				assert.Positive(t, unheard, "one of them was answered by nobody")
+				assert.Positive(t, timedOut, "at least one add must time out")
 			})
 		})
 	}

@@ -22,7 +22,7 @@ func TestConcurrentlyPromotedLearnerIsNotRemoved(t *testing.T) {
 			assert.NoError(t, err)
 			return j.Abort(ctx, d)
 		},
-		"remove of a learner alone": func(ctx context.Context, fake *clustertest.Cluster, config member.Config) error {
+		"remove with OnlyLearner": func(ctx context.Context, fake *clustertest.Cluster, config member.Config) error {
 			config.OnlyLearner = true
 			return member.Remove(ctx, fake, 4, config)
 		},
@@ -32,12 +32,12 @@ func TestConcurrentlyPromotedLearnerIsNotRemoved(t *testing.T) {
 			t.Run(verb+"/"+string(slow), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					fake := clustertest.New(a, b, c)
-					weAreALearner(fake)
-					votes := func() { fake.Promoted(4) }
-					fake.Fault(slow, 1, clustertest.Fault{OnCall: votes})
+					addRunningLearner4(fake)
+					promote := func() { fake.Promoted(4) }
+					fake.Fault(slow, 1, clustertest.Fault{OnCall: promote})
 					var config member.Config
 					if slow == "hook" {
-						config.MayRemove = func(context.Context, cluster.Member) error { votes(); return nil }
+						config.MayRemove = func(context.Context, cluster.Member) error { promote(); return nil }
 					}
 					assert.ErrorIs(t, do(t.Context(), fake, config), member.ErrVoter)
 					m, listed := fake.Member(4)

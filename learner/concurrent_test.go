@@ -20,8 +20,8 @@ import (
 // gaps are the delays between two concurrent calls: zero, between a read and its write, and so on.
 var gaps = []time.Duration{0, 400 * time.Microsecond, 3 * time.Millisecond, 50 * time.Millisecond}
 
-// bothEnd runs two functions concurrently and returns their errors.
-func bothEnd(gap time.Duration, one, other func() error) [2]error {
+// runBoth runs two functions concurrently and returns their errors.
+func runBoth(gap time.Duration, one, other func() error) [2]error {
 	ended := make(chan error)
 	go func() { ended <- one() }()
 	time.Sleep(gap)
@@ -29,16 +29,16 @@ func bothEnd(gap time.Duration, one, other func() error) [2]error {
 	return [2]error{<-ended, second}
 }
 
-// A controller briefly has two leaders, each with its own memory.
+// Two replicas of a controller are briefly active at once, each with its own Memory.
 func TestTwoOperatorsSteppingSameOperationBothSucceed(t *testing.T) {
-	for name, verb := range stepVerbs {
+	for name, verb := range stepOperations {
 		for _, gap := range gaps {
 			t.Run(fmt.Sprintf("%s, %s apart", name, gap), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					fake := clustertest.New(a, b, c)
 					verb.before(fake)
 					steps := func() error { return verb.steps(t.Context(), fake, false) }
-					errs := bothEnd(gap, steps, steps)
+					errs := runBoth(gap, steps, steps)
 					require.NoError(t, errors.Join(errs[:]...))
 					verb.after(t, fake)
 					assert.Len(t, fake.LiveVoters(), len(fake.Members()))
@@ -50,8 +50,8 @@ func TestTwoOperatorsSteppingSameOperationBothSucceed(t *testing.T) {
 	}
 }
 
-// byNumber are the operations on one member, by its ID or its URL.
-var byNumber = map[string]func(context.Context, *clustertest.Cluster) error{
+// learnerOperations are the operations on one member, by its ID or its URL.
+var learnerOperations = map[string]func(context.Context, *clustertest.Cluster) error{
 	"promote": func(ctx context.Context, fake *clustertest.Cluster) error {
 		_, err := learner.Promote(ctx, fake, theLearner, member.Config{})
 		return err
@@ -79,19 +79,19 @@ var byNumber = map[string]func(context.Context, *clustertest.Cluster) error{
 
 // Each operation succeeds or reports that the other one was faster.
 func TestConcurrentOperationsOnOneLearnerEndConsistently(t *testing.T) {
-	quicker := []error{member.ErrGone, member.ErrNoMember, member.ErrRemoved}
-	for one, first := range byNumber {
-		for other, second := range byNumber {
+	lostRaceErrors := []error{member.ErrGone, member.ErrNoMember, member.ErrRemoved}
+	for one, first := range learnerOperations {
+		for other, second := range learnerOperations {
 			for _, gap := range gaps {
 				t.Run(fmt.Sprintf("%s and %s, %s apart", one, other, gap), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
 						fake := clustertest.New(a, b, c)
 						aLearnerRuns(fake)
-						ctx := inTime(t, 10*time.Minute)
-						for _, err := range bothEnd(gap, func() error { return first(ctx, fake) }, func() error { return second(ctx, fake) }) {
+						ctx := timeoutContext(t, 10*time.Minute)
+						for _, err := range runBoth(gap, func() error { return first(ctx, fake) }, func() error { return second(ctx, fake) }) {
 							if err != nil {
 								assert.Condition(t, func() bool {
-									for _, why := range quicker {
+									for _, why := range lostRaceErrors {
 										if errors.Is(err, why) {
 											return true
 										}
@@ -119,12 +119,12 @@ func TestConcurrentRemovesKeepQuorum(t *testing.T) {
 			fake := clustertest.New(a, b, c, d)
 			fake.Kill(4)
 			time.Sleep(time.Minute)
-			leaves := func(id cluster.ID) func() error {
+			remove := func(id cluster.ID) func() error {
 				return func() error {
-					return member.Remove(inTime(t, 10*time.Minute), fake, id, member.Config{StallTimeout: time.Minute})
+					return member.Remove(timeoutContext(t, 10*time.Minute), fake, id, member.Config{StallTimeout: time.Minute})
 				}
 			}
-			errs := bothEnd(gap, leaves(2), leaves(3))
+			errs := runBoth(gap, remove(2), remove(3))
 			assert.False(t, fake.QuorumLost(), "%v", errs)
 			assert.True(t, (errs[0] == nil) != (errs[1] == nil), "%v", errs)
 			assert.Len(t, fake.LiveVoters(), 2)

@@ -34,10 +34,10 @@ func ExampleLearnerJoiner_Join() {
 		fmt.Println(err)
 		return
 	}
-	fmt.Printf("member %s votes; %d of %d must agree, %d may fail\n", r.Member.ID, r.Quorum, r.Voters, r.Margin)
+	fmt.Printf("member %s is a voter; quorum: %d of %d, tolerated failures: %d\n", r.Member.ID, r.Quorum, r.Voters, r.Margin)
 	// Output:
 	// start etcd --name cp-2 --initial-cluster cp-2=https://10.0.0.2:2380,m1=https://10.0.0.1:2380
-	// member 2 votes; 2 of 2 must agree, 0 may fail
+	// member 2 is a voter; quorum: 2 of 2, tolerated failures: 0
 }
 
 // Join is safe to call again: it does only the remaining work.
@@ -121,11 +121,11 @@ func ExampleFeatureGate() {
 	// EtcdLearnerMode=true: *learner.LearnerJoiner <nil>
 }
 
-// An operator keeps the memory of one step for the next.
+// A controller saves the Memory that each Step returns, and passes it to the next Step.
 func ExampleLearnerJoiner_Step() {
 	fake := clustertest.NewInstant("http://10.0.0.1:2380") // cluster.NewClient(c, …) in real use
 	host := fake.Host("http://10.0.0.2:2380")
-	status := []byte("{}") // of the operator's own object
+	status := []byte("{}") // stored in the status of the controller's object
 	for {
 		j, err := learner.NewJoiner(fake, "cp-2", member.Config{Logger: slog.Default(), Start: host.Start, DataDir: host})
 		if err != nil {
@@ -155,7 +155,7 @@ func ExampleLearnerJoiner_Step() {
 	// done
 }
 
-// A program on a voter finishes an interrupted join.
+// A program on a voter's host finishes an interrupted join.
 func ExamplePromoter() {
 	fake := clustertest.NewInstant("http://10.0.0.1:2380") // cluster.NewClient(c, …) in real use
 	left := fake.AddRaw(cluster.Member{Name: "cp-2", PeerURLs: []string{"http://10.0.0.2:2380"}, Learner: true})

@@ -20,7 +20,7 @@ func TestRoleMismatchSurvivesFailedMetricsRequests(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			fake := clustertest.New(a, b, c)
 			fake.SetVersion(0, "3.6.0")
-			weAreALearner(fake)
+			addRunningLearner4(fake)
 			leader, _ := fake.Member(1)
 			assert.NoError(t, fake.Update(t.Context(), cluster.Target{Member: leader}, 4, []string{d}))
 			for n := from; n < from+3; n++ {
@@ -29,7 +29,7 @@ func TestRoleMismatchSurvivesFailedMetricsRequests(t *testing.T) {
 			j, err := learner.NewJoiner(fake, "new", member.Config{StallTimeout: time.Minute})
 			require.NoError(t, err)
 			_, err = j.Join(t.Context(), d)
-			assert.ErrorIs(t, err, member.ErrRoleDisagrees, "metrics fail from the %d. time on", from)
+			assert.ErrorIs(t, err, member.ErrRoleDisagrees, "first failed metrics request: %d", from)
 		})
 	}
 }

@@ -34,7 +34,7 @@ func join(ctx context.Context, fake *clustertest.Cluster, peerURL, name string, 
 	return j.Join(ctx, peerURL)
 }
 
-// faults are what can happen to one call.
+// faults are the ways in which one request can fail.
 var faults = map[string]func(cancel func()) clustertest.Fault{
 	"error before": func(func()) clustertest.Fault { return clustertest.Fault{Before: errors.New("connection refused")} },
 	"error after":  func(func()) clustertest.Fault { return clustertest.Fault{After: errors.New("connection reset")} },
@@ -69,7 +69,7 @@ func schedulesToPlay(t *testing.T) (n int, all bool) {
 	t.Helper()
 	const name, plain = "ETCDJOIN_SCHEDULES", 120
 	if os.Getenv(name) == "" {
-		t.Logf("a part only: more with %s in the environment, a number", name)
+		t.Logf("running a sample of the cases; set %s to a number to run all", name)
 		return plain, false
 	}
 	n, err := strconv.Atoi(os.Getenv(name))

@@ -81,7 +81,7 @@ func (g *FeatureGate) NewJoiner(client cluster.Client, name string, config membe
 	return orNil(member.NewVotingJoiner(client, name, config))
 }
 
-// orNil keeps a nil pointer out of the interface.
+// orNil returns a nil interface on error, instead of an interface that holds a nil pointer.
 func orNil[J member.Joiner](j J, err error) (member.Joiner, error) {
 	if err != nil {
 		return nil, err

@@ -21,18 +21,18 @@ func TestFeatureGateChoosesJoinerByStageAndSetting(t *testing.T) {
 		learner bool
 		refused bool
 	}{
-		"alpha is off":                    {stage: learner.Alpha},
-		"alpha can be switched on":        {stage: learner.Alpha, set: "EtcdLearnerMode=true", learner: true},
-		"beta is on":                      {stage: learner.Beta, learner: true},
-		"beta can be switched off":        {stage: learner.Beta, set: "EtcdLearnerMode=false"},
-		"GA is on":                        {stage: learner.GA, learner: true},
-		"GA stays on when told so":        {stage: learner.GA, set: "EtcdLearnerMode=true", learner: true},
-		"GA cannot be switched off":       {stage: learner.GA, set: "EtcdLearnerMode=false", learner: true, refused: true},
-		"other features are not ours":     {stage: learner.Alpha, set: "Other=x,EtcdLearnerMode=1", learner: true},
-		"a list may have spaces":          {stage: learner.Beta, set: "Other=true, EtcdLearnerMode=0"},
-		"what is no truth value":          {stage: learner.Beta, set: "EtcdLearnerMode=maybe", learner: true, refused: true},
-		"a name without a value":          {stage: learner.Beta, set: "EtcdLearnerMode", learner: true, refused: true},
-		"a name that only begins like it": {stage: learner.Beta, set: "EtcdLearnerModeX=false", learner: true},
+		"alpha is off":                                  {stage: learner.Alpha},
+		"alpha can be switched on":                      {stage: learner.Alpha, set: "EtcdLearnerMode=true", learner: true},
+		"beta is on":                                    {stage: learner.Beta, learner: true},
+		"beta can be switched off":                      {stage: learner.Beta, set: "EtcdLearnerMode=false"},
+		"GA is on":                                      {stage: learner.GA, learner: true},
+		"GA accepts true":                               {stage: learner.GA, set: "EtcdLearnerMode=true", learner: true},
+		"GA cannot be switched off":                     {stage: learner.GA, set: "EtcdLearnerMode=false", learner: true, refused: true},
+		"other features are ignored":                    {stage: learner.Alpha, set: "Other=x,EtcdLearnerMode=1", learner: true},
+		"a list may have spaces":                        {stage: learner.Beta, set: "Other=true, EtcdLearnerMode=0"},
+		"a non-boolean value is rejected":               {stage: learner.Beta, set: "EtcdLearnerMode=maybe", learner: true, refused: true},
+		"a missing value is rejected":                   {stage: learner.Beta, set: "EtcdLearnerMode", learner: true, refused: true},
+		"a longer name with the same prefix is ignored": {stage: learner.Beta, set: "EtcdLearnerModeX=false", learner: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			gate, err := learner.NewFeatureGate(tc.stage)
@@ -88,6 +88,6 @@ func TestFeatureGateReturnsUntypedNilJoinerOnError(t *testing.T) {
 		require.NoError(t, err)
 		j, err := gate.NewJoiner(nil, "new", member.Config{})
 		require.Error(t, err)
-		assert.True(t, j == nil, "%T", j) //nolint:testifylint // Nil would look into the interface
+		assert.True(t, j == nil, "%T", j) //nolint:testifylint // assert.Nil also accepts a typed nil pointer
 	}
 }

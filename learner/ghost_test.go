@@ -42,6 +42,8 @@ func (c hazardCluster) join(name, url string, config member.Config) error {
 	return err
 }
 
+// A ghost is a member that raft has removed but the member list still shows. etcd 3.6 panics when
+// it applies the removal of a ghost.
 func TestNoOperationRemovesGhostOnEtcd36(t *testing.T) {
 	const id, url = 9, "http://g:2380"
 	voter := cluster.Member{ID: id, Name: "g", PeerURLs: []string{url}}
@@ -119,7 +121,7 @@ func TestDuplicatePeerURLRefusesAddButNotRestart(t *testing.T) {
 	}
 }
 
-func TestV2RefusesEtcd36UnlessAccepted(t *testing.T) {
+func TestEnableV2BlocksNewEtcd36MemberUnlessHazardIsAccepted(t *testing.T) {
 	for name, url := range map[string]string{"add first": "http://d:2380", "remove first": "http://c:2380"} {
 		onHazardCluster(t, name, func(t *testing.T, c hazardCluster) {
 			c.SetVersion(0, "3.5.37")

@@ -20,21 +20,21 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-const fifth = "http://10.0.0.5:2380"
+const fifthURL = "http://10.0.0.5:2380"
 
 // calls are all operations of the library, on a cluster of three with learner 4 at d.
 var calls = map[string]func(context.Context, *clustertest.Cluster, *learner.LearnerJoiner, member.Config) error{
 	"join": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
-		return verbs["join"](ctx, j, fifth)
+		return verbs["join"](ctx, j, fifthURL)
 	},
-	"take up": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
+	"resume join": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
 		return verbs["join"](ctx, j, d)
 	},
 	"step": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
 		return verbs["step"](ctx, j, d)
 	},
 	"add": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
-		return verbs["add"](ctx, j, fifth)
+		return verbs["add"](ctx, j, fifthURL)
 	},
 	"abort": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
 		return verbs["abort"](ctx, j, d)
@@ -44,7 +44,7 @@ var calls = map[string]func(context.Context, *clustertest.Cluster, *learner.Lear
 		return err
 	},
 	"replace": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
-		_, err := j.Replace(ctx, 3, fifth)
+		_, err := j.Replace(ctx, 3, fifthURL)
 		return err
 	},
 	"promote": func(ctx context.Context, fake *clustertest.Cluster, _ *learner.LearnerJoiner, c member.Config) error {
@@ -70,7 +70,7 @@ func TestEveryErrorHasReasonAndHint(t *testing.T) {
 		clustertest.OpAsk, clustertest.OpMetrics, clustertest.OpMayChange, clustertest.OpAdd, clustertest.OpPromote, clustertest.OpRemove, clustertest.OpMoveLeader, clustertest.OpBarrier}
 	names, n, played, failed := slices.Sorted(maps.Keys(calls)), 0, 0, 0
 	take := sampled(t, 3)
-	for _, answer := range slices.Sorted(maps.Keys(errs)) {
+	for _, injected := range slices.Sorted(maps.Keys(errs)) {
 		for _, op := range ops {
 			name := names[n%len(names)] // combines every error and every call with every operation
 			n++
@@ -79,26 +79,26 @@ func TestEveryErrorHasReasonAndHint(t *testing.T) {
 			}
 			played++
 			var err error
-			synctest.Test(t, func(t *testing.T) { err = withAnswer(t, calls[name], op, errs[answer]) })
+			synctest.Test(t, func(t *testing.T) { err = callWithError(t, calls[name], op, errs[injected]) })
 			if err != nil {
 				failed++
-				assertHint(t, err, "%s, where %s is answered %q", name, op, answer)
+				assertHint(t, err, "%s, when %s fails with %q", name, op, injected)
 			}
 		}
 	}
 	assert.Greater(t, failed, played/4)
 }
 
-func withAnswer(t *testing.T, call func(context.Context, *clustertest.Cluster, *learner.LearnerJoiner, member.Config) error, op clustertest.Op, answer error) error {
+func callWithError(t *testing.T, call func(context.Context, *clustertest.Cluster, *learner.LearnerJoiner, member.Config) error, op clustertest.Op, injected error) error {
 	t.Helper()
 	fake := clustertest.New(a, b, c)
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	fake.Restart(fake.AddRaw(cluster.Member{PeerURLs: []string{d}, Learner: true}))
 	time.Sleep(10 * time.Second)
-	fake.Deny(op, answer)
-	config := member.Config{StallTimeout: 5 * time.Second, Stop: func(context.Context) error { return answer }}
-	j, err := learner.NewJoiner(fake, "new", member.Config{StallTimeout: 5 * time.Second, Start: fake.Host(fifth).Start})
+	fake.Deny(op, injected)
+	config := member.Config{StallTimeout: 5 * time.Second, Stop: func(context.Context) error { return injected }}
+	j, err := learner.NewJoiner(fake, "new", member.Config{StallTimeout: 5 * time.Second, Start: fake.Host(fifthURL).Start})
 	require.NoError(t, err)
 	return call(ctx, fake, j, config)
 }
@@ -106,21 +106,21 @@ func withAnswer(t *testing.T, call func(context.Context, *clustertest.Cluster, *
 // assertHint checks the reason and the hint of err.
 func assertHint(t *testing.T, err error, what string, args ...any) {
 	t.Helper()
-	say := append([]any{what + ": %v"}, append(args, err)...)
+	msgAndArgs := append([]any{what + ": %v"}, append(args, err)...)
 	var join *member.JoinError
-	require.ErrorAs(t, err, &join, say...)
+	require.ErrorAs(t, err, &join, msgAndArgs...)
 	word := member.ReasonOf(err)
-	assert.NotEqual(t, member.Reason("Unknown"), word, say...)
-	assert.NotEmpty(t, join.Hint, say...)
-	raw, fault := json.Marshal(err)
-	require.NoError(t, fault)
-	back := new(member.JoinError)
-	require.NoError(t, json.Unmarshal(raw, back))
-	assert.Equal(t, word, member.ReasonOf(back), say...)
-	assert.Equal(t, join.Hint, back.Hint, say...)
+	assert.NotEqual(t, member.Reason("Unknown"), word, msgAndArgs...)
+	assert.NotEmpty(t, join.Hint, msgAndArgs...)
+	raw, marshalErr := json.Marshal(err)
+	require.NoError(t, marshalErr)
+	decoded := new(member.JoinError)
+	require.NoError(t, json.Unmarshal(raw, decoded))
+	assert.Equal(t, word, member.ReasonOf(decoded), msgAndArgs...)
+	assert.Equal(t, join.Hint, decoded.Hint, msgAndArgs...)
 	for _, row := range reason.All() {
 		if row.Word == word {
-			assert.True(t, errors.Is(err, row.Err) && errors.Is(back, row.Err), say...)
+			assert.True(t, errors.Is(err, row.Err) && errors.Is(decoded, row.Err), msgAndArgs...)
 		}
 	}
 }
@@ -135,10 +135,10 @@ func TestPlanAndStepKeepReasonThroughJSON(t *testing.T) {
 		require.ErrorIs(t, plan.Why, member.ErrNameTaken)
 		raw, err := json.Marshal(plan)
 		require.NoError(t, err)
-		var back member.Plan
-		require.NoError(t, json.Unmarshal(raw, &back))
-		assert.ErrorIs(t, back.Why, member.ErrNameTaken)
-		assert.Equal(t, plan.String(), back.String())
+		var decoded member.Plan
+		require.NoError(t, json.Unmarshal(raw, &decoded))
+		assert.ErrorIs(t, decoded.Why, member.ErrNameTaken)
+		assert.Equal(t, plan.String(), decoded.String())
 		fake.Kill(1)
 		fake.Kill(2)
 		time.Sleep(10 * time.Second)

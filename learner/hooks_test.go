@@ -124,14 +124,14 @@ func TestStopMemberReceivesSpecOfStart(t *testing.T) {
 		require.Error(t, h.join(time.Minute, member.Config{
 			Start:      func(_ context.Context, s member.StartSpec) error { started = s; return nil },
 			StopMember: func(_ context.Context, s member.StartSpec) error { stopped = s; return nil },
-			Stop:       func(context.Context) error { t.Error("Stop was called beside StopMember"); return nil },
+			Stop:       func(context.Context) error { t.Error("Stop was called although StopMember is set"); return nil },
 		}))
 		assert.NotZero(t, stopped.MemberID)
 		assert.Equal(t, started, stopped)
 	})
 }
 
-func TestLateStopKeepsNextMember(t *testing.T) {
+func TestDelayedStopHookDoesNotStopNextMemberOnSameHost(t *testing.T) {
 	removals := map[string]func(secondHost, member.Config){
 		"failed Join": func(h secondHost, c member.Config) {
 			c.Start = func(context.Context, member.StartSpec) error { return nil }
@@ -179,7 +179,7 @@ func TestLateStopKeepsNextMember(t *testing.T) {
 	}
 }
 
-func TestStartWaitsForAbandonedStop(t *testing.T) {
+func TestStartHookWaitsForStopHookOfTimedOutCall(t *testing.T) {
 	onSecondHost(t, "same joiner", func(t *testing.T, h secondHost) {
 		j := h.joiner(member.Config{Start: h.Start, Stop: func(ctx context.Context) error {
 			time.Sleep(time.Minute)
@@ -243,8 +243,8 @@ func TestStepsWithoutMemoryReportStall(t *testing.T) {
 	})
 }
 
-func TestJoinWithShortDeadlineAdvisesKeep(t *testing.T) {
-	onSecondHost(t, "10 s for a boot of 12 s", func(t *testing.T, h secondHost) {
+func TestJoinWithShortDeadlineSuggestsOnFailureKeep(t *testing.T) {
+	onSecondHost(t, "deadline 10 s, boot 12 s", func(t *testing.T, h secondHost) {
 		h.fake.Timing.Boot = 12 * time.Second
 		config := member.Config{Start: h.Start, StopMember: h.StopMember, DataDir: h}
 		require.ErrorContains(t, h.join(10*time.Second, config), "give Join more time, set Keep, or use Step")

@@ -8,6 +8,6 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	debug.SetGCPercent(400) // the heap is small, and to collect it took half of the time
+	debug.SetGCPercent(400) // with the default, garbage collection takes half of the test time
 	goleak.VerifyTestMain(m)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// stepper steps one join, as an operator that keeps its memory as JSON.
+// stepper calls Step for one join, like a controller that stores Memory as JSON.
 type stepper struct {
 	fake   *clustertest.Cluster
 	config member.Config
@@ -34,16 +34,16 @@ func (s *stepper) step(t *testing.T) (member.StepResult, error) {
 	j, err := learner.NewJoiner(s.fake, cmp.Or(s.name, "new"), s.config)
 	require.NoError(t, err)
 	r, err := j.Step(t.Context(), d, memory)
-	var fault error
-	s.kept, fault = json.Marshal(r.Memory)
-	require.NoError(t, fault)
+	var marshalErr error
+	s.kept, marshalErr = json.Marshal(r.Memory)
+	require.NoError(t, marshalErr)
 	return r, err
 }
 
 // steps calls step until the join ends or the time is over.
-func (s *stepper) steps(t *testing.T, for_ time.Duration) (r member.StepResult, err error) {
+func (s *stepper) steps(t *testing.T, duration time.Duration) (r member.StepResult, err error) {
 	t.Helper()
-	for until := time.Now().Add(for_); time.Now().Before(until); time.Sleep(max(r.After, 5*time.Millisecond)) {
+	for until := time.Now().Add(duration); time.Now().Before(until); time.Sleep(max(r.After, 5*time.Millisecond)) {
 		if r, err = s.step(t); err != nil || r.Did == member.DoDone {
 			return r, err
 		}
@@ -51,25 +51,25 @@ func (s *stepper) steps(t *testing.T, for_ time.Duration) (r member.StepResult, 
 	return r, nil
 }
 
-// orphaned returns a cluster in which an unstarted learner holds the learner slot.
-func orphaned() *clustertest.Cluster {
+// clusterWithUnstartedLearner returns a cluster in which an unstarted learner holds the learner slot.
+func clusterWithUnstartedLearner() *clustertest.Cluster {
 	fake := clustertest.New(a, b, c)
 	fake.AddRaw(cluster.Member{ID: 77, PeerURLs: []string{"http://10.0.0.7:2380"}, Learner: true})
 	return fake
 }
 
-// The second bubble restarts virtual time, so the clock jumps back by ten minutes.
-func TestMemoryKeepsAgesAfterBackwardClockJump(t *testing.T) {
+// The second synctest.Test restarts virtual time, so the clock jumps back by ten minutes.
+func TestEvictionTimerSurvivesBackwardClockJump(t *testing.T) {
 	evicting := member.Config{Slot: member.EvictStalled}
 	var kept []byte
 	synctest.Test(t, func(t *testing.T) {
-		s := &stepper{fake: orphaned(), config: evicting}
+		s := &stepper{fake: clusterWithUnstartedLearner(), config: evicting}
 		_, err := s.steps(t, 10*time.Minute)
 		require.NoError(t, err)
 		kept = s.kept
 	})
 	synctest.Test(t, func(t *testing.T) {
-		fake := orphaned()
+		fake := clusterWithUnstartedLearner()
 		s := &stepper{fake: fake, config: evicting, kept: kept}
 		began := time.Now()
 		for {
@@ -78,16 +78,16 @@ func TestMemoryKeepsAgesAfterBackwardClockJump(t *testing.T) {
 			if _, listed := fake.Member(77); !listed {
 				break
 			}
-			require.Less(t, time.Since(began), 10*time.Minute, "what was seen before the jump is lost")
+			require.Less(t, time.Since(began), 10*time.Minute, "the learner's age from before the clock jump was lost")
 		}
-		assert.Greater(t, time.Since(began), 3*time.Minute, "it was not as old as that")
+		assert.Greater(t, time.Since(began), 3*time.Minute, "the learner was evicted too early")
 	})
 }
 
-func TestMemoryKeepsAgesWhileClusterIsUnreachable(t *testing.T) {
+func TestEvictionTimerSurvivesUnreachableCluster(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		fake := orphaned()
+		fake := clusterWithUnstartedLearner()
 		s := &stepper{fake: fake, config: member.Config{Slot: member.EvictStalled}}
 		_, err := s.steps(t, 12*time.Minute)
 		require.NoError(t, err)
@@ -98,13 +98,14 @@ func TestMemoryKeepsAgesWhileClusterIsUnreachable(t *testing.T) {
 		_, err = s.steps(t, 5*time.Minute)
 		require.NoError(t, err)
 		_, listed := fake.Member(77)
-		assert.False(t, listed, "it has been seen for a quarter of an hour")
+		assert.False(t, listed, "the learner must be evicted after 15 minutes")
 	})
 }
 
+// One Step adds at most a tenth of EvictAfter to the recorded age of an unstarted learner.
 func TestForwardClockJumpAgesLearnerByAtMostOneTenth(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fake := orphaned()
+		fake := clusterWithUnstartedLearner()
 		s := &stepper{fake: fake, config: member.Config{Slot: member.EvictStalled}}
 		for range 8 {
 			_, err := s.steps(t, 20*time.Second)
@@ -120,7 +121,7 @@ func TestForwardClockJumpAgesLearnerByAtMostOneTenth(t *testing.T) {
 			require.NoError(t, err)
 		}
 		_, listed := fake.Member(77)
-		assert.True(t, listed, "it was seen for less than four minutes, and eight jumps")
+		assert.True(t, listed, "eight clock jumps within four minutes must not cause an eviction")
 	})
 }
 
@@ -208,7 +209,7 @@ func TestMemoryChangesRarelyWhileWaitingForLearnerSlot(t *testing.T) {
 	t.Parallel()
 	for _, config := range []member.Config{{}, {StallTimeout: 10 * time.Second}, {Slot: member.EvictStalled}} {
 		synctest.Test(t, func(t *testing.T) {
-			fake := orphaned()
+			fake := clusterWithUnstartedLearner()
 			s := &stepper{fake: fake, config: config}
 			written := 0
 			for began := time.Now(); time.Since(began) < 14*time.Minute; {
@@ -222,7 +223,7 @@ func TestMemoryChangesRarelyWhileWaitingForLearnerSlot(t *testing.T) {
 				time.Sleep(max(r.After, 100*time.Millisecond))
 			}
 			assert.LessOrEqual(t, written, 12)
-			assert.LessOrEqual(t, fake.Count(clustertest.OpAdd), 12, "each is a write to the log")
+			assert.LessOrEqual(t, fake.Count(clustertest.OpAdd), 12, "too many add requests; each writes to the raft log")
 			fake.Removed(77)
 			s.config.Start = fake.Host(d).Start
 			r, err := s.steps(t, 10*time.Second)

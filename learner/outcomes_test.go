@@ -18,7 +18,7 @@ import (
 
 func TestStepReportsRefusedAddAsWait(t *testing.T) {
 	t.Parallel()
-	onThreeVoters(t, map[string]error{"unhealthy": rpctypes.ErrUnhealthy, "no slot": rpctypes.ErrTooManyLearners, "too few": rpctypes.ErrMemberNotEnoughStarted},
+	onThreeVoters(t, map[string]error{"unhealthy": rpctypes.ErrUnhealthy, "too many learners": rpctypes.ErrTooManyLearners, "too few started members": rpctypes.ErrMemberNotEnoughStarted},
 		func(t *testing.T, fake *clustertest.Cluster, refusal error) {
 			fake.FaultNext(clustertest.OpAdd, clustertest.Fault{Before: refusal}, clustertest.Fault{Before: refusal})
 			j, err := learner.NewJoiner(fake, "new", member.Config{Start: fake.Start})
@@ -34,7 +34,7 @@ func TestStepReportsRefusedAddAsWait(t *testing.T) {
 		})
 }
 
-func TestDeadlineInHookIsNoRefusal(t *testing.T) {
+func TestDeadlineDuringHookIsNotReportedAsErrHook(t *testing.T) {
 	t.Parallel()
 	slow := func(ctx context.Context, _ cluster.Member) error { <-ctx.Done(); return ctx.Err() }
 	onThreeVoters(t, map[string]member.Config{"add": {MayAdd: slow}, "promote": {MayPromote: slow}, "remove": {MayRemove: slow}},
@@ -50,7 +50,7 @@ func TestDeadlineInHookIsNoRefusal(t *testing.T) {
 		})
 }
 
-func TestFailedStartAfterAddAccountsForLearner(t *testing.T) {
+func TestFailedStartAfterAddRemovesOrReportsLearner(t *testing.T) {
 	t.Parallel()
 	onThreeVoters(t, map[string]member.OnFailure{"undo": member.Undo, "keep": member.Keep, "default": member.UndoUnstarted},
 		func(t *testing.T, fake *clustertest.Cluster, policy member.OnFailure) {
@@ -69,7 +69,7 @@ func TestFailedStartAfterAddAccountsForLearner(t *testing.T) {
 
 func TestMoveLeaderNeedsSecondVoter(t *testing.T) {
 	t.Parallel()
-	onThreeVoters(t, map[string][]string{"alone": nil, "one learner": {d}, "two learners": {d, "http://x:2380"}},
+	onThreeVoters(t, map[string][]string{"no learner": nil, "one learner": {d}, "two learners": {d, "http://x:2380"}},
 		func(t *testing.T, fake *clustertest.Cluster, learners []string) {
 			var last member.Kind
 			config := member.Config{Observe: func(e member.Event) { last = e.Kind }}

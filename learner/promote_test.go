@@ -16,7 +16,7 @@ import (
 )
 
 func TestPromoteByID(t *testing.T) {
-	const patience = 3 * time.Minute
+	const timeout = 3 * time.Minute
 	for name, tc := range map[string]struct {
 		voters []string
 		then   func(c *clustertest.Cluster, id cluster.ID) // after a minute, on another goroutine
@@ -25,24 +25,24 @@ func TestPromoteByID(t *testing.T) {
 		want   error
 		within time.Duration // maximum duration
 	}{
-		"it runs":                               {voters: []string{a, b, c}, now: restart, within: time.Second},
-		"it runs, beside one voter":             {voters: []string{a}, now: restart, within: time.Second},
-		"it votes already":                      {voters: []string{a, b, c}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Promoted(id) }, within: time.Second},
-		"it has never run, and then does":       {voters: []string{a, b, c}, then: restart, within: 70 * time.Second},
-		"somebody else promotes it":             {voters: []string{a, b, c}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.CutPeer(id) }, then: func(c *clustertest.Cluster, id cluster.ID) { c.HealPeer(id); c.Promoted(id) }, within: 70 * time.Second},
-		"its link is cut, and healed":           {voters: []string{a, b, c}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.CutPeer(id) }, then: (*clustertest.Cluster).HealPeer, within: 70 * time.Second},
-		"it never runs":                         {voters: []string{a, b, c}, want: member.ErrNotLive, within: patience},
-		"it is killed":                          {voters: []string{a, b, c}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Kill(id) }, want: member.ErrNotLive, within: patience},
-		"it is stopped":                         {voters: []string{a}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Pause(id) }, want: member.ErrNotLive, within: patience},
-		"somebody removes it":                   {voters: []string{a, b, c}, then: (*clustertest.Cluster).Removed, want: member.ErrGone, within: 70 * time.Second},
-		"a voter is dead":                       {voters: []string{a, b, c}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Kill(3) }, want: member.ErrQuorumAtRisk, within: patience},
-		"a voter is dead, and that is accepted": {voters: []string{a, b, c}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Kill(3) }, config: member.Config{AcceptNoMargin: true}, within: 10 * time.Second},
-		"nobody answers that long":              {voters: []string{a, b, c}, config: member.Config{StallTimeout: time.Minute}, want: member.ErrStalled, within: 65 * time.Second},
+		"promotes a running learner":         {voters: []string{a, b, c}, now: restart, within: time.Second},
+		"promotes the second member":         {voters: []string{a}, now: restart, within: time.Second},
+		"succeeds for a voter":               {voters: []string{a, b, c}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Promoted(id) }, within: time.Second},
+		"waits for a late start":             {voters: []string{a, b, c}, then: restart, within: 70 * time.Second},
+		"accepts another client's promotion": {voters: []string{a, b, c}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.CutPeer(id) }, then: func(c *clustertest.Cluster, id cluster.ID) { c.HealPeer(id); c.Promoted(id) }, within: 70 * time.Second},
+		"waits for a partition to end":       {voters: []string{a, b, c}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.CutPeer(id) }, then: (*clustertest.Cluster).HealPeer, within: 70 * time.Second},
+		"fails if the learner never starts":  {voters: []string{a, b, c}, want: member.ErrNotLive, within: timeout},
+		"fails if the learner is dead":       {voters: []string{a, b, c}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Kill(id) }, want: member.ErrNotLive, within: timeout},
+		"fails if the learner is frozen":     {voters: []string{a}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Pause(id) }, want: member.ErrNotLive, within: timeout},
+		"fails if the learner is removed":    {voters: []string{a, b, c}, then: (*clustertest.Cluster).Removed, want: member.ErrGone, within: 70 * time.Second},
+		"fails if a voter is dead":           {voters: []string{a, b, c}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Kill(3) }, want: member.ErrQuorumAtRisk, within: timeout},
+		"AcceptNoMargin allows a dead voter": {voters: []string{a, b, c}, now: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Kill(3) }, config: member.Config{AcceptNoMargin: true}, within: 10 * time.Second},
+		"fails after StallTimeout":           {voters: []string{a, b, c}, config: member.Config{StallTimeout: time.Minute}, want: member.ErrStalled, within: 65 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake := clustertest.New(tc.voters...)
-				time.Sleep(10 * time.Second) // all have been connected for long
+				time.Sleep(10 * time.Second) // etcd refuses changes in the first five seconds
 				id := fake.AddRaw(cluster.Member{PeerURLs: []string{d}, Learner: true})
 				if tc.now != nil {
 					tc.now(fake, id)
@@ -50,14 +50,14 @@ func TestPromoteByID(t *testing.T) {
 				if tc.then != nil {
 					time.AfterFunc(time.Minute, func() { tc.then(fake, id) })
 				}
-				ctx, cancel := context.WithTimeout(t.Context(), patience)
+				ctx, cancel := context.WithTimeout(t.Context(), timeout)
 				defer cancel()
-				asked := time.Now()
+				began := time.Now()
 				r, err := learner.Promote(ctx, fake, id, tc.config)
-				assert.LessOrEqual(t, time.Since(asked), tc.within)
+				assert.LessOrEqual(t, time.Since(began), tc.within)
 				assert.Empty(t, fake.VotesGivenToDead())
 				m, listed := fake.Member(id)
-				assert.Zero(t, fake.Count(clustertest.OpRemove), "it undoes nothing")
+				assert.Zero(t, fake.Count(clustertest.OpRemove), "Promote must never remove a member")
 				if tc.want != nil {
 					require.ErrorIs(t, err, tc.want)
 					assert.Equal(t, listed, m.Learner)

@@ -21,14 +21,14 @@ import (
 
 // The cluster repeatedly loses its quorum, so the reason for waiting alternates.
 func TestAlternatingWaitReasonsEmitFewEvents(t *testing.T) {
-	for _, turn := range []time.Duration{300 * time.Millisecond, 1500 * time.Millisecond, 4 * time.Second} {
-		t.Run(turn.String(), func(t *testing.T) {
+	for _, interval := range []time.Duration{300 * time.Millisecond, 1500 * time.Millisecond, 4 * time.Second} {
+		t.Run(interval.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake := clustertest.New(a, b, c)
-				ctx := inTime(t, 40*time.Second)
-				var comesAndGoes sync.WaitGroup
-				defer comesAndGoes.Wait()
-				comesAndGoes.Go(func() {
+				ctx := timeoutContext(t, 40*time.Second)
+				var flapping sync.WaitGroup
+				defer flapping.Wait()
+				flapping.Go(func() {
 					for up := true; ctx.Err() == nil; up = !up {
 						for id := cluster.ID(2); id <= 3; id++ {
 							if up {
@@ -37,14 +37,14 @@ func TestAlternatingWaitReasonsEmitFewEvents(t *testing.T) {
 								fake.Restart(id)
 							}
 						}
-						time.Sleep(turn)
+						time.Sleep(interval)
 					}
 				})
-				began, told, first := time.Now(), []string(nil), 0
+				began, events, first := time.Now(), []string(nil), 0
 				_, err := join(ctx, fake, d, "new", func(c *member.Config) {
 					c.Observe = func(e member.Event) {
 						if e.Kind == member.Waiting || e.Kind == member.Adding {
-							told = append(told, fmt.Sprintf("%s %s", e.Kind, e.Text))
+							events = append(events, fmt.Sprintf("%s %s", e.Kind, e.Text))
 							if time.Since(began) <= 20*time.Second {
 								first++
 							}
@@ -52,18 +52,18 @@ func TestAlternatingWaitReasonsEmitFewEvents(t *testing.T) {
 					}
 				})
 				require.Error(t, err)
-				assert.NotEmpty(t, told)
-				assert.LessOrEqual(t, first, 6, "%q", told)
+				assert.NotEmpty(t, events)
+				assert.LessOrEqual(t, first, 6, "%q", events)
 			})
 		})
 	}
 }
 
-// Operators show Why in a condition. Right after the promotion it must not suggest a removal.
+// Controllers show StepResult.Why to users. Right after the promotion it must not suggest a removal.
 func TestStepReportsLaggingNewVoterAsRetryable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
-		weAreALearner(fake)
+		addRunningLearner4(fake)
 		fake.Lag(4, 3) // the learner applies its promotion late
 		fake.Promoted(4)
 		j, err := learner.NewJoiner(fake, "new", member.Config{Start: fake.Host(d).Start})
@@ -85,46 +85,46 @@ func TestJoinResultsSurviveJSONRoundTrip(t *testing.T) {
 		require.NoError(t, err)
 		spec, err = j.Add(t.Context(), d)
 		require.NoError(t, err)
-		again(t, spec)
+		jsonRoundTrip(t, spec)
 		result, err := j.Join(t.Context(), d)
 		require.NoError(t, err)
-		again(t, result)
+		jsonRoundTrip(t, result)
 
 		other, err := learner.NewJoiner(fake, "m2", member.Config{})
 		require.NoError(t, err)
-		plan, err := other.Plan(t.Context(), fifth)
+		plan, err := other.Plan(t.Context(), fifthURL)
 		require.NoError(t, err)
-		assert.Equal(t, cluster.ID(2), plan.Member.ID, "who has the name")
-		_, err = other.Join(t.Context(), fifth)
+		assert.Equal(t, cluster.ID(2), plan.Member.ID, "the plan must report the member with the same name")
+		_, err = other.Join(t.Context(), fifthURL)
 		var refused *member.JoinError
 		require.ErrorAs(t, err, &refused)
 		assert.Equal(t, cluster.ID(2), refused.About.ID)
-		back := again(t, refused)
-		assert.Equal(t, refused.About, back.About)
-		assert.Equal(t, refused.Error(), back.Error())
+		decoded := jsonRoundTrip(t, refused)
+		assert.Equal(t, refused.About, decoded.About)
+		assert.Equal(t, refused.Error(), decoded.Error())
 
 		fake.Kill(3)
 		time.Sleep(10 * time.Second)
 		s, err := cluster.Look(t.Context(), fake)
 		require.NoError(t, err)
-		dead, _ := again(t, s).ByID(3)
+		dead, _ := jsonRoundTrip(t, s).ByID(3)
 		require.Error(t, dead.Err)
 		assert.ErrorContains(t, dead.Err, "connection refused")
-		assert.ErrorIs(t, again(t, cluster.Seen{Err: fmt.Errorf("x: %w", cluster.ErrTLS)}).Err, cluster.ErrTLS)
+		assert.ErrorIs(t, jsonRoundTrip(t, cluster.Seen{Err: fmt.Errorf("x: %w", cluster.ErrTLS)}).Err, cluster.ErrTLS)
 	})
 }
 
-// again returns v after a JSON round trip, and checks that it encodes the same.
-func again[T any](t *testing.T, v T) T {
+// jsonRoundTrip returns v after a JSON round trip, and checks that it encodes the same.
+func jsonRoundTrip[T any](t *testing.T, v T) T {
 	t.Helper()
 	raw, err := json.Marshal(v)
 	require.NoError(t, err)
-	var back T
-	require.NoError(t, json.Unmarshal(raw, &back))
-	once, err := json.Marshal(back)
+	var decoded T
+	require.NoError(t, json.Unmarshal(raw, &decoded))
+	encodedAgain, err := json.Marshal(decoded)
 	require.NoError(t, err)
-	assert.JSONEq(t, string(raw), string(once))
-	return back
+	assert.JSONEq(t, string(raw), string(encodedAgain))
+	return decoded
 }
 
 func TestJoinErrorOmitsResolvedEarlierError(t *testing.T) {
@@ -132,7 +132,7 @@ func TestJoinErrorOmitsResolvedEarlierError(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.FaultAll(clustertest.OpList, clustertest.Fault{Before: errs["timeout"]})
 		time.AfterFunc(5*time.Second, fake.ClearFaults)
-		_, err := join(inTime(t, time.Minute), fake, d, "m2")
+		_, err := join(timeoutContext(t, time.Minute), fake, d, "m2")
 		require.ErrorIs(t, err, member.ErrNameTaken)
 		assert.NotErrorIs(t, err, errs["timeout"])
 		var join *member.JoinError
@@ -144,12 +144,12 @@ func TestJoinErrorOmitsResolvedEarlierError(t *testing.T) {
 // Several short calls must evict an unstarted learner as soon as one long call would.
 func TestJoinerKeepsAgeOfSlotHolderAcrossCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fake := orphaned()
+		fake := clusterWithUnstartedLearner()
 		j, err := learner.NewJoiner(fake, "new", member.Config{Slot: member.EvictStalled, Start: fake.Host(d).Start})
 		require.NoError(t, err)
 		began := time.Now()
 		for calls := 1; ; calls++ {
-			_, err = j.Join(inTime(t, 4*time.Minute), d)
+			_, err = j.Join(timeoutContext(t, 4*time.Minute), d)
 			if err == nil {
 				assert.Greater(t, calls, 3)
 				break
@@ -164,8 +164,8 @@ func TestJoinerKeepsAgeOfSlotHolderAcrossCalls(t *testing.T) {
 	})
 }
 
-func TestAJoinThatIsCancelledWhilePromotingDoesNotSayNotStarted(t *testing.T) {
-	for name, fault := range map[string]clustertest.Fault{"no answer": {Hang: true}, "an answer": {}} {
+func TestJoinCancelledDuringPromotionReportsCurrentStep(t *testing.T) {
+	for name, fault := range map[string]clustertest.Fault{"request hangs": {Hang: true}, "request returns": {}} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake := clustertest.New(a, b, c)

@@ -15,15 +15,15 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// overtaken is a client that calls by at the first check of a peer URL.
-type overtaken struct {
+// urlCheckInterceptor is a client that calls hook before the first check of a peer URL.
+type urlCheckInterceptor struct {
 	cluster.Client
 	once sync.Once
-	by   func()
+	hook func()
 }
 
-func (o *overtaken) Ask(ctx context.Context, url string) ([]cluster.Reply, error) {
-	o.once.Do(o.by)
+func (o *urlCheckInterceptor) Ask(ctx context.Context, url string) ([]cluster.Reply, error) {
+	o.once.Do(o.hook)
 	return o.Client.Ask(ctx, url)
 }
 
@@ -38,7 +38,7 @@ func TestJoinAdoptsMemberOfConcurrentJoinWithSameURL(t *testing.T) {
 			return j.Join(t.Context(), "http://b:2380")
 		}
 		var first member.Result
-		r, err := join(&overtaken{Client: c, by: func() {
+		r, err := join(&urlCheckInterceptor{Client: c, hook: func() {
 			var err error
 			first, err = join(c)
 			assert.NoError(t, err)

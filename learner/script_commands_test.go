@@ -21,12 +21,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// world holds the commands that set up or disturb the cluster; acts holds those that call the
-// library.
-var world, acts map[string]func(*script, []string)
+// setupCommands holds the commands that set up or disturb the cluster. libraryCommands holds
+// those that call the library.
+var setupCommands, libraryCommands map[string]func(*script, []string)
 
 func init() {
-	world = map[string]func(*script, []string){
+	setupCommands = map[string]func(*script, []string){
 		"voters":             func(s *script, a []string) { s.cluster = clustertest.New(a...) },                          // <peerURL>...
 		"version":            func(s *script, a []string) { s.cluster.SetVersion(s.id(a, 1), a[0]) },                     // <version> [id]
 		"host-version":       func(s *script, a []string) { s.cluster.Host(a[0]).SetVersion(a[1]) },                      // <url> <version>
@@ -56,10 +56,10 @@ func init() {
 		"client-urls":        func(s *script, a []string) { s.cluster.SetClientURLs(s.id(a, 0), a[1:]...) },              // <id> [url]...
 		"caller-endpoints":   func(s *script, a []string) { s.cluster.OwnEndpoints(a...) },                               // <url>...: the caller's endpoints
 		"route":              func(s *script, a []string) { s.cluster.Route(a[0], s.id(a, 1)) },                          // <url> <id>
-		"wrong-cluster-id":   func(s *script, a []string) { s.usurped.Store(s.id(a, 0), true) },                          // <id>: another cluster's server answers in its place
+		"wrong-cluster-id":   func(s *script, a []string) { s.wrongCluster.Store(s.id(a, 0), true) },                     // <id>: its responses have another cluster's ID
 		"web":                (*script).web,                                                                              // <url> <status>|garbage|asks-certificate [version=<text>] [cluster=<id>] [body=<text>]
 		"other-cluster":      func(s *script, a []string) { s.cluster.Stranger(a[0]) },                                   // <url>: a server of another cluster
-		"force-new-cluster":  func(s *script, a []string) { s.cluster.Reset(s.id(a, 0)) },                                // <id>: it goes on alone, under the same cluster ID
+		"force-new-cluster":  func(s *script, a []string) { s.cluster.Reset(s.id(a, 0)) },                                // <id>: it continues alone with the same cluster ID
 		"add-entry":          func(s *script, a []string) { s.cluster.AddRaw(s.entry(a)) },                               // [id=] [name=] peer=<url>,… [client=<url>,…] [learner]
 		"operator":           (*script).operator,                                                                         // promotes|removes <id>, or updates <id> <url>
 		"diverge":            (*script).diverge,                                                                          // <id> [without <id>]
@@ -67,7 +67,7 @@ func init() {
 		"downgrade":          func(s *script, _ []string) { s.cluster.Downgrading(true) },                                //
 		"no-cluster-version": func(s *script, a []string) { s.cluster.Undecided(len(a) < 1) },                            // [off]: the cluster has no version yet
 		"snapshots":          func(s *script, _ []string) { s.cluster.SnapshotJoin(true) },                               // joiners get a snapshot
-		"supervised":         func(s *script, _ []string) { s.cluster.Supervised(true) },                                 // a failed start is no error of the hook
+		"supervised":         func(s *script, _ []string) { s.cluster.Supervised(true) },                                 // the Start hook succeeds even if the server exits
 		"no-peer-read":       func(s *script, _ []string) { s.cluster.NoPeerRead(true) },                                 //
 		"drop-uncommitted":   func(s *script, _ []string) { s.cluster.DropUncommitted(true) },                            // uncommitted writes are dropped when the quorum is lost
 		"timing":             (*script).timing,                                                                           // boot|catch-up|commit|election|notice|restore <duration>
@@ -81,33 +81,35 @@ func init() {
 			time.AfterFunc(s.duration(a[0]), func() { s.do(strings.Join(a[1:], " ")) })
 		}, // <duration> <command>
 	}
-	acts = map[string]func(*script, []string){
-		"join":              func(s *script, a []string) { s.join(a, false) },  // <name> <peerURL> [knob=value]...
+	libraryCommands = map[string]func(*script, []string){
+		"join":              func(s *script, a []string) { s.join(a, false) },  // <name> <peerURL> [option=value]...
 		"join-voter":        func(s *script, a []string) { s.join(a, true) },   // as join, with VotingJoiner
 		"plan":              func(s *script, a []string) { s.plan(a, false) },  //
 		"plan-voter":        func(s *script, a []string) { s.plan(a, true) },   //
 		"steps":             (*script).steps,                                   // Step until it is done: as join, and [memory=lost] [every=<duration>]
-		"steps-by-id":       (*script).stepsOf,                                 // promote|remove <id>, the same by ID
-		"abort-steps":       (*script).stepsAway,                               // AbortStep until it is done
+		"steps-by-id":       (*script).stepsByID,                               // promote|remove <id>, the same by ID
+		"abort-steps":       (*script).abortSteps,                              // AbortStep until it is done
 		"add":               (*script).add,                                     //
 		"abort":             (*script).abort,                                   //
-		"promote":           (*script).promote,                                 // <id> [knob=value]...
-		"remove":            func(s *script, a []string) { s.leave(a, false) }, // <id> [knob=value]...
-		"leave":             func(s *script, a []string) { s.leave(a, true) },  // <id> [knob=value]...
-		"replace":           (*script).replace,                                 // <id> <name> <peerURL> [knob=value]...
-		"plan-replace":      (*script).planReplace,                             // the same
-		"join-concurrently": (*script).together,                                // <name>@<peerURL>... [knob=value]...
+		"promote":           (*script).promote,                                 // <id> [option=value]...
+		"remove":            func(s *script, a []string) { s.leave(a, false) }, // <id> [option=value]...
+		"leave":             func(s *script, a []string) { s.leave(a, true) },  // <id> [option=value]...
+		"replace":           (*script).replace,                                 // <id> <name> <peerURL> [option=value]...
+		"plan-replace":      (*script).planReplace,                             // as replace
+		"join-concurrently": (*script).joinConcurrently,                        // <name>@<peerURL>... [option=value]...
 		"members":           func(s *script, _ []string) { s.members(true) },   //
 	}
 }
 
-// knobs are the settings of a join: those of member.Config and of the process.
-var knobs = map[string]func(*process, string){
-	"within":           func(p *process, v string) { p.within = p.s.duration(v) },
-	"wipe-on-new-id":   func(p *process, _ string) { p.empties = true },
-	"no-start":         func(p *process, _ string) { p.config.Start = nil },
-	"no-stop":          func(p *process, _ string) { p.config.Stop = nil },
-	"data":             func(p *process, v string) { p.config.DataDir = shown{p.s.cluster.Host(p.url), cluster.DataKind(v)} },
+// scriptOptions are the settings of a join: those of member.Config and of the process.
+var scriptOptions = map[string]func(*process, string){
+	"within":         func(p *process, v string) { p.within = p.s.duration(v) },
+	"wipe-on-new-id": func(p *process, _ string) { p.wipesOnNewID = true },
+	"no-start":       func(p *process, _ string) { p.config.Start = nil },
+	"no-stop":        func(p *process, _ string) { p.config.Stop = nil },
+	"data": func(p *process, v string) {
+		p.config.DataDir = fixedKindDir{p.s.cluster.Host(p.url), cluster.DataKind(v)}
+	},
 	"no-data":          func(p *process, _ string) { p.config.DataDir = nil },
 	"exited":           func(p *process, _ string) { p.config.Exited = p.s.cluster.Host(p.url).Exited },
 	"on-failure":       func(p *process, v string) { p.config.OnFailure = member.OnFailure(v) },
@@ -118,7 +120,7 @@ var knobs = map[string]func(*process, string){
 	"accept-hazards":   func(p *process, v string) { p.config.AcceptHazards = strings.Split(v, ",") },
 	"update-address":   func(p *process, _ string) { p.config.UpdateAddress = true },
 	"only-learner":     func(p *process, _ string) { p.config.OnlyLearner = true },
-	"memory":           func(p *process, v string) { p.forgets = v == "lost" },
+	"memory":           func(p *process, v string) { p.losesMemory = v == "lost" },
 	"every":            func(p *process, v string) { p.every = p.s.duration(v) },
 	"rejoin":           func(p *process, _ string) { p.config.Rejoin = true },
 	"read-within":      func(p *process, v string) { p.config.ReadWithin = p.s.duration(v) },
@@ -129,7 +131,7 @@ var knobs = map[string]func(*process, string){
 	"write-timeout":    func(p *process, v string) { p.config.WriteTimeout = p.s.duration(v) },
 	"server-version":   func(p *process, v string) { p.config.ServerVersion = version.MustParse(v) },
 	"metrics":          func(p *process, v string) { p.config.MetricsURL = v },
-	"broken-disk":      func(p *process, _ string) { p.config.DataDir = &breaks{DataDir: p.config.DataDir, p: p} },
+	"broken-disk":      func(p *process, _ string) { p.config.DataDir = &failingDir{DataDir: p.config.DataDir, p: p} },
 	"alive":            func(p *process, v string) { p.reach.Alive = p.s.alive(v) },
 	"endpoints":        func(p *process, v string) { p.reach.Endpoints = p.s.endpoints(v) },
 	"may-add":          func(p *process, v string) { p.config.MayAdd = refusing(v) },
@@ -155,23 +157,23 @@ var knobs = map[string]func(*process, string){
 	"may-remove":  func(p *process, v string) { p.config.MayRemove = refusing(v) },
 }
 
-// shown is a data directory that reports a false kind.
-type shown struct {
+// fixedKindDir is a data directory that reports a false kind.
+type fixedKindDir struct {
 	member.DataDir
 	kind cluster.DataKind
 }
 
-func (d shown) Inspect(context.Context) (cluster.DataInfo, error) {
+func (d fixedKindDir) Inspect(context.Context) (cluster.DataInfo, error) {
 	return cluster.DataInfo{Kind: d.kind}, nil
 }
 
-// breaks is a data directory that fails after a server was started on it.
-type breaks struct {
+// failingDir is a data directory that fails after a server was started on it.
+type failingDir struct {
 	member.DataDir
 	p *process
 }
 
-func (b *breaks) Inspect(ctx context.Context) (cluster.DataInfo, error) {
+func (b *failingDir) Inspect(ctx context.Context) (cluster.DataInfo, error) {
 	if len(b.p.initial) > 0 {
 		return cluster.DataInfo{}, errors.New("input/output error")
 	}
@@ -227,12 +229,12 @@ func exportedReasons() map[string]error {
 	return names
 }
 
-// clusterAt returns a foreign cluster ID if the member was usurped, and otherwise answers.
-func (s *script) clusterAt(answers, id cluster.ID) cluster.ID {
-	if _, usurped := s.usurped.Load(id); usurped {
+// clusterAt returns a foreign cluster ID after the command wrong-cluster-id, otherwise actual.
+func (s *script) clusterAt(actual, id cluster.ID) cluster.ID {
+	if _, wrongCluster := s.wrongCluster.Load(id); wrongCluster {
 		return 0xbad
 	}
-	return answers
+	return actual
 }
 
 func (s *script) id(a []string, i int) cluster.ID {
@@ -276,7 +278,7 @@ func (s *script) entry(a []string) cluster.Member {
 		case "learner":
 			m.Learner = true
 		default:
-			s.t.Fatalf("no such part of an entry: %s", arg)
+			s.t.Fatalf("unknown argument of add-entry: %s", arg)
 		}
 	}
 	return m
@@ -315,11 +317,11 @@ func (s *script) operator(a []string) {
 		leader, _ := s.cluster.Member(s.cluster.Leader())
 		require.NoError(s.t, s.cluster.Update(s.t.Context(), cluster.Target{Member: leader}, id, a[2:]))
 	default:
-		s.t.Fatalf("an operator does not %s", a[0])
+		s.t.Fatalf("unknown operator action: %s", a[0])
 	}
 }
 
-// diverge gives a voter a list without another member, or its true one again.
+// diverge omits a member from one voter's member list, or restores that list.
 func (s *script) diverge(a []string) {
 	if len(a) == 1 {
 		s.cluster.DivergeList(s.id(a, 0), nil)
@@ -351,7 +353,7 @@ func (s *script) timing(a []string) {
 	*fields[a[0]] = s.duration(a[1])
 }
 
-// fault lets the nth call of an operation, or all, go wrong.
+// fault injects a fault into the nth call of an operation, or into all calls.
 func (s *script) fault(a []string) {
 	why := errs["reset"]
 	if len(a) > 3 && a[2] != "late" && a[2] != "late-on-lost-connection" && a[2] != "slow" {
@@ -362,7 +364,7 @@ func (s *script) fault(a []string) {
 		"after":         {After: why},
 		"hang":          {Hang: true},
 		"lost":          {HangAfter: true}, // the response is lost
-		"no-effect":     {Idle: true},      // reports success without any effect
+		"no-effect":     {Idle: true},      // reports success
 		"stale":         {Stale: true},
 		"twice":         {Duplicate: true},
 		"killed-before": {OnCall: func() { s.process.die() }, Hang: true},
@@ -372,7 +374,7 @@ func (s *script) fault(a []string) {
 	switch {
 	case a[2] == "late":
 		f = clustertest.Fault{Late: s.duration(a[3])}
-	case a[2] == "late-on-lost-connection": // late, on a connection that is lost
+	case a[2] == "late-on-lost-connection":
 		f = clustertest.Fault{Late: s.duration(a[3]), Reconnect: true}
 	case a[2] == "slow":
 		f = clustertest.Fault{Slow: s.duration(a[3])}
@@ -389,13 +391,13 @@ func (s *script) fault(a []string) {
 // at schedules a command for an event. The event's kind is written with dashes.
 func (s *script) at(a []string) {
 	kind := strings.ReplaceAll(a[0], "-", " ")
-	s.then[kind] = append(s.then[kind], strings.Join(a[1:], " "))
+	s.onEvent[kind] = append(s.onEvent[kind], strings.Join(a[1:], " "))
 }
 
 // alive returns an Alive hook for one member: "3:dead".
 func (s *script) alive(v string) func(context.Context, cluster.Member) (cluster.Liveness, error) {
-	who, word, _ := strings.Cut(v, ":")
-	id := s.id([]string{who}, 0)
+	hexID, word, _ := strings.Cut(v, ":")
+	id := s.id([]string{hexID}, 0)
 	return func(_ context.Context, m cluster.Member) (cluster.Liveness, error) {
 		if m.ID == id {
 			return cluster.Liveness(word), nil
@@ -406,8 +408,8 @@ func (s *script) alive(v string) func(context.Context, cluster.Member) (cluster.
 
 // endpoints returns an Endpoints hook for one member: "3:http://…".
 func (s *script) endpoints(v string) func(cluster.Member) []string {
-	who, url, _ := strings.Cut(v, ":")
-	id := s.id([]string{who}, 0)
+	hexID, url, _ := strings.Cut(v, ":")
+	id := s.id([]string{hexID}, 0)
 	return func(m cluster.Member) []string {
 		if m.ID == id {
 			return []string{url}
@@ -427,5 +429,5 @@ func (s *script) members(ids bool) {
 		lines = append(lines, line)
 	}
 	slices.Sort(lines)
-	fmt.Fprintf(&s.out, "%s\n  quorum lost: %t, votes given to the dead: %d\n", strings.Join(lines, "\n"), s.cluster.QuorumLost(), len(s.cluster.VotesGivenToDead()))
+	fmt.Fprintf(&s.out, "%s\n  quorum lost: %t, dead learners promoted: %d\n", strings.Join(lines, "\n"), s.cluster.QuorumLost(), len(s.cluster.VotesGivenToDead()))
 }

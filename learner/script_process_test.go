@@ -20,37 +20,37 @@ import (
 
 // process is one run of an installer, from its start to its end or its death.
 type process struct {
-	s         *script
-	name, url string
-	config    member.Config
-	reach     cluster.ClientConfig
-	ctx       context.Context
-	cancel    context.CancelFunc
-	dead      atomic.Bool
-	within    time.Duration
-	empties   bool                  // wipes its directory before starting another member
-	forgets   bool                  // an operator that loses its memory
-	every     time.Duration         // minimum interval between Steps
-	far       time.Duration         // latency to the cluster
-	initial   map[cluster.ID]string // what each member was started with
-	did       map[clustertest.Op]int
-	heard     map[member.Kind]int
-	last      member.Event
+	s            *script
+	name, url    string
+	config       member.Config
+	reach        cluster.ClientConfig
+	ctx          context.Context
+	cancel       context.CancelFunc
+	dead         atomic.Bool
+	within       time.Duration
+	wipesOnNewID bool                  // wipes its directory before starting another member
+	losesMemory  bool                  // Memory is discarded after each Step
+	every        time.Duration         // minimum interval between Steps
+	extraLatency time.Duration         // latency to the cluster
+	initial      map[cluster.ID]string // the initial cluster of each started member
+	did          map[clustertest.Op]int
+	eventCounts  map[member.Kind]int
+	last         member.Event
 }
 
-// begin makes a process of the arguments of a join: name, peer URL, knobs.
+// begin creates a process from the arguments of a join: name, peer URL and options.
 func (s *script) begin(args []string) *process {
 	p := &process{s: s, within: 10 * time.Minute, initial: map[cluster.ID]string{},
-		did: map[clustertest.Op]int{}, heard: map[member.Kind]int{}}
+		did: map[clustertest.Op]int{}, eventCounts: map[member.Kind]int{}}
 	if p.name, p.url = args[0], args[1]; p.url != "" {
 		host := s.cluster.Host(p.url)
 		p.config = member.Config{Start: p.start(host), Stop: p.stop(host), DataDir: disk{host, p}}
 	}
 	p.config.Observe = p.observe
 	for _, arg := range args[2:] {
-		knob, value, _ := strings.Cut(arg, "=")
-		require.Contains(s.t, knobs, knob)
-		knobs[knob](p, value)
+		option, value, _ := strings.Cut(arg, "=")
+		require.Contains(s.t, scriptOptions, option)
+		scriptOptions[option](p, value)
 	}
 	p.ctx, p.cancel = context.WithTimeout(s.t.Context(), p.within)
 	s.process = p
@@ -58,7 +58,7 @@ func (s *script) begin(args []string) *process {
 }
 
 func (p *process) client() cluster.Client {
-	return wire{p.s.cluster.With(p.reach), p.far, &p.dead, newAlike(), p.s.clusterAt, func(op clustertest.Op, err error) { _ = p.done(op, err) }}
+	return wire{p.s.cluster.With(p.reach), p.extraLatency, &p.dead, newPendingCalls(), p.s.clusterAt, func(op clustertest.Op, err error) { _ = p.done(op, err) }}
 }
 
 // done counts successful calls.
@@ -72,7 +72,7 @@ func (p *process) done(op clustertest.Op, err error) error {
 func (p *process) start(h *clustertest.Host) func(context.Context, member.StartSpec) error {
 	return func(ctx context.Context, spec member.StartSpec) error {
 		p.initial[spec.MemberID] = spec.InitialCluster
-		if p.empties && p.s.startedAs[p.url] != spec.MemberID {
+		if p.wipesOnNewID && p.s.startedAs[p.url] != spec.MemberID {
 			h.Wipe()
 		}
 		p.s.startedAs[p.url] = spec.MemberID
@@ -104,16 +104,16 @@ func (p *process) observe(e member.Event) {
 		return
 	}
 	if e.Err != nil && e.Kind != member.Warned && member.ReasonOf(e.Err) == "Unknown" {
-		p.s.wrong = append(p.s.wrong, fmt.Sprintf("%s for a reason that no table has: %v", e.Kind, e.Err))
+		p.s.violations = append(p.s.violations, fmt.Sprintf("event %s has an unknown reason: %v", e.Kind, e.Err))
 	}
-	p.heard[e.Kind]++
+	p.eventCounts[e.Kind]++
 	p.last = e
 	p.s.event(e)
-	for _, line := range p.s.then[string(e.Kind)] {
+	for _, line := range p.s.onEvent[string(e.Kind)] {
 		p.s.printTimed("  meanwhile %s", line)
 		p.s.do(line)
 	}
-	delete(p.s.then, string(e.Kind))
+	delete(p.s.onEvent, string(e.Kind))
 }
 
 // spec formats the initial cluster of a start call.
@@ -148,12 +148,12 @@ func (p *process) end(result string, err error) {
 		p.s.printTimed("= %s", result)
 	}
 	for _, op := range slices.Sorted(maps.Keys(p.did)) {
-		told := p.heard[kindOf[op]]
+		reported := p.eventCounts[kindOf[op]]
 		if op == clustertest.OpBarrier {
-			told += p.heard[member.Nudged]
+			reported += p.eventCounts[member.Nudged]
 		}
-		if told < p.did[op] {
-			p.s.wrong = append(p.s.wrong, fmt.Sprintf("%d %s, of which the events tell %d", p.did[op], op, told))
+		if reported < p.did[op] {
+			p.s.violations = append(p.s.violations, fmt.Sprintf("%d calls of %s, but the events report %d", p.did[op], op, reported))
 		}
 	}
 }
@@ -186,7 +186,7 @@ func errorFields(err error) string {
 	return fmt.Sprintf("error at step %q%s, changed %t, is %s", join.Step, about, join.Changed, strings.Join(names, " "))
 }
 
-// joiner is what a process joins with.
+// joiner has the methods that LearnerJoiner and VotingJoiner share.
 type joiner interface {
 	member.Joiner
 	Step(ctx context.Context, peerURL string, memory member.Memory) (member.StepResult, error)
@@ -221,10 +221,10 @@ func (p *process) outcome(r member.Result) string {
 		}
 	}
 	if r.WayBack != cluster.WayUnproven {
-		text += ", way back " + string(r.WayBack)
+		text += ", connection from leader " + string(r.WayBack)
 	}
 	if r.Unproven {
-		text += ", nothing proves its vote"
+		text += ", voter role unproven"
 	}
 	return text
 }

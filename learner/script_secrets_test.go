@@ -49,7 +49,7 @@ func (o *capturedOutput) err(err error) {
 	fmt.Fprintf(o, "%v %+v %q %s\n", err, err, err.Error(), raw)
 }
 
-func (o *capturedOutput) holdsNoSecret(t *testing.T) {
+func (o *capturedOutput) assertNoSecret(t *testing.T) {
 	t.Helper()
 	assert.NotEmpty(t, o.String())
 	for _, secret := range []string{secretUser, "hunter2", secretToken} {
@@ -83,23 +83,23 @@ var verbs = map[string]func(context.Context, *learner.LearnerJoiner, string) err
 
 func TestPasswordInPeerURLIsRejectedAndRedacted(t *testing.T) {
 	for name, url := range map[string]string{
-		"a user and a password": "http://" + secretUser + ":hunter2@d:2380",
-		"a user":                "http://" + secretUser + "@d:2380",
-		"one that is no URL":    "http://" + secretUser + ":" + secretPass + "@d:2380",
-		"without a scheme":      secretUser + ":hunter2@d:2380",
-		"a token":               "http://d:2380?token=" + secretToken,
-		"the second":            "http://d:2380,http://" + secretUser + ":hunter2@d2:2380",
+		"a user and a password":        "http://" + secretUser + ":hunter2@d:2380",
+		"a user":                       "http://" + secretUser + "@d:2380",
+		"a malformed URL":              "http://" + secretUser + ":" + secretPass + "@d:2380",
+		"without a scheme":             secretUser + ":hunter2@d:2380",
+		"a token":                      "http://d:2380?token=" + secretToken,
+		"a password in the second URL": "http://d:2380,http://" + secretUser + ":hunter2@d2:2380",
 	} {
 		for verb, do := range verbs {
 			t.Run(name+"/"+verb, func(t *testing.T) {
-				var heard capturedOutput
+				var output capturedOutput
 				fake := clustertest.New(a, b, c)
-				j, err := learner.NewJoiner(fake, "new", heard.config(member.Config{}))
+				j, err := learner.NewJoiner(fake, "new", output.config(member.Config{}))
 				assert.NoError(t, err)
 				err = do(t.Context(), j, url)
 				assert.Error(t, err)
-				heard.err(err)
-				heard.holdsNoSecret(t)
+				output.err(err)
+				output.assertNoSecret(t)
 				assert.Empty(t, fake.Calls())
 			})
 		}
@@ -112,9 +112,9 @@ func TestPasswordInMetricsURLIsRejectedAndRedacted(t *testing.T) {
 	} {
 		_, err := learner.NewJoiner(clustertest.New(a), "new", member.Config{MetricsURL: url})
 		assert.Error(t, err)
-		var heard capturedOutput
-		heard.err(err)
-		heard.holdsNoSecret(t)
+		var output capturedOutput
+		output.err(err)
+		output.assertNoSecret(t)
 	}
 }
 
@@ -122,36 +122,36 @@ func TestPasswordInMetricsURLIsRejectedAndRedacted(t *testing.T) {
 func TestSecretsInMemberListAreRedacted(t *testing.T) {
 	secret := "http://" + secretUser + ":hunter2@"
 	for name, prepare := range map[string]func(*clustertest.Cluster){
-		"of a learner that holds the slot": func(c *clustertest.Cluster) {
+		"in the URLs of a learner that holds the slot": func(c *clustertest.Cluster) {
 			c.AddRaw(cluster.Member{PeerURLs: []string{secret + "x:2380"}, ClientURLs: []string{secret + "x:2379"}, Learner: true})
 		},
-		"of a member with our name": func(c *clustertest.Cluster) {
+		"in the URLs of a member with the same name": func(c *clustertest.Cluster) {
 			c.AddRaw(cluster.Member{Name: "new", PeerURLs: []string{secret + "x:2380"}, ClientURLs: []string{secret + "x:2379"}})
 		},
-		"of diverging lists": func(c *clustertest.Cluster) {
+		"in diverged member lists": func(c *clustertest.Cluster) {
 			c.AddRaw(cluster.Member{Name: "x", PeerURLs: []string{secret + "x:2380"}})
 			c.DivergeList(2, c.Members()[:2])
 		},
-		"of all endpoints": func(c *clustertest.Cluster) { c.OwnEndpoints(secret+"x:2379", secret+"y:2379") },
-		"in what a server says": func(c *clustertest.Cluster) {
+		"in the endpoints": func(c *clustertest.Cluster) { c.OwnEndpoints(secret+"x:2379", secret+"y:2379") },
+		"in a server's error message": func(c *clustertest.Cluster) {
 			c.Deny(clustertest.OpAdd, fmt.Errorf("proxy %sx:2379 refuses", secret))
 		},
 	} {
 		for verb, do := range verbs {
 			t.Run(name+"/"+verb, func(t *testing.T) {
-				var heard capturedOutput
+				var output capturedOutput
 				synctest.Test(t, func(t *testing.T) {
 					fake := clustertest.New(a, b, c)
 					prepare(fake)
 					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 					defer cancel()
 					host := fake.Host(d)
-					j, err := learner.NewJoiner(fake, "new", heard.config(member.Config{Start: host.Start, Stop: host.Stop, DataDir: host}))
+					j, err := learner.NewJoiner(fake, "new", output.config(member.Config{Start: host.Start, Stop: host.Stop, DataDir: host}))
 					assert.NoError(t, err)
-					heard.err(do(ctx, j, d))
+					output.err(do(ctx, j, d))
 				})
-				if heard.Len() > 0 {
-					heard.holdsNoSecret(t)
+				if output.Len() > 0 {
+					output.assertNoSecret(t)
 				}
 			})
 		}

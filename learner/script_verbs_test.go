@@ -17,7 +17,7 @@ func (s *script) join(a []string, voting bool) {
 	r, err := p.joiner(voting).Join(p.ctx, p.url)
 	p.end(p.outcome(r), err)
 	if m, ok := s.cluster.Member(r.Member.ID); err == nil && (!ok || m.Learner && p.config.ReturnAt != member.CaughtUp || p.last.Kind != member.Served && p.last.Kind != member.Ready || p.last.Member.ID != m.ID) {
-		s.wrong = append(s.wrong, fmt.Sprintf("a success without a voter, or the last event does not tell of it: %v", p.last))
+		s.violations = append(s.violations, fmt.Sprintf("Join succeeded, but the member's role or the last event is wrong: %v", p.last))
 	}
 }
 
@@ -35,7 +35,7 @@ func (s *script) add(a []string) {
 
 func (s *script) abort(a []string) {
 	p := s.begin(a)
-	p.end("nothing is left of it", p.joiner(false).Abort(p.ctx, p.url))
+	p.end("aborted", p.joiner(false).Abort(p.ctx, p.url))
 }
 
 // byID begins a process for an operation that takes a member ID.
@@ -50,23 +50,23 @@ func (s *script) promote(a []string) {
 	p.end(p.outcome(r), err)
 }
 
-func (s *script) leave(a []string, too bool) {
+func (s *script) leave(a []string, stopServer bool) {
 	p, id := s.byID(a)
 	var err error
-	if too {
+	if stopServer {
 		p.config.Stop = s.cluster.HostOf(id).Stop
 		err = member.Leave(p.ctx, p.client(), id, p.config)
 	} else {
 		err = member.Remove(p.ctx, p.client(), id, p.config)
 	}
-	p.end("it is gone", err)
+	p.end("removed", err)
 }
 
 func (s *script) replace(a []string) {
 	old := s.id(a, 0)
 	p := s.begin(a[1:])
 	r, err := p.joiner(false).Replace(p.ctx, old, p.url)
-	p.end(fmt.Sprintf("%s, in the place of %s", p.outcome(r.Result), r.Old), err)
+	p.end(fmt.Sprintf("%s, replaces %s", p.outcome(r.Result), r.Old), err)
 }
 
 func (s *script) planReplace(a []string) {
@@ -76,32 +76,32 @@ func (s *script) planReplace(a []string) {
 	p.end(strings.ReplaceAll(plan.String(), "\n", "\n             "), err)
 }
 
-// together runs several joins concurrently. Their order is arbitrary, so it prints only the
+// joinConcurrently runs several joins concurrently. Their order is arbitrary, so it prints only the
 // results, without IDs and times.
-func (s *script) together(a []string) {
+func (s *script) joinConcurrently(a []string) {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	var ends []string
-	isKnob := func(arg string) bool { return !strings.Contains(arg, "@") }
-	for i, who := range slices.DeleteFunc(slices.Clone(a), isKnob) {
-		name, url, _ := strings.Cut(who, "@")
-		p := s.begin(append([]string{name, url}, slices.DeleteFunc(slices.Clone(a), func(arg string) bool { return !isKnob(arg) })...))
+	var results []string
+	isOption := func(arg string) bool { return !strings.Contains(arg, "@") }
+	for i, nameAndURL := range slices.DeleteFunc(slices.Clone(a), isOption) {
+		name, url, _ := strings.Cut(nameAndURL, "@")
+		p := s.begin(append([]string{name, url}, slices.DeleteFunc(slices.Clone(a), func(arg string) bool { return !isOption(arg) })...))
 		p.config.Observe = nil
-		p.far = time.Duration(i) * 541 * time.Nanosecond
+		p.extraLatency = time.Duration(i) * 541 * time.Nanosecond
 		wg.Go(func() {
 			_, err := p.joiner(false).Join(p.ctx, url)
 			p.cancel()
-			end := "= " + who + " votes"
+			end := "= " + nameAndURL + " is a voter"
 			if err != nil {
-				end = "= " + who + ": " + errorFields(err)
+				end = "= " + nameAndURL + ": " + errorFields(err)
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			ends = append(ends, end)
+			results = append(results, end)
 		})
 	}
 	wg.Wait()
-	slices.Sort(ends)
-	fmt.Fprintln(&s.out, strings.Join(ends, "\n"))
+	slices.Sort(results)
+	fmt.Fprintln(&s.out, strings.Join(results, "\n"))
 	s.members(false)
 }

@@ -16,12 +16,12 @@ import (
 // operation and target. Virtual times are thus unique, and runs are exactly repeatable. All calls
 // of a killed process fail, including those of its undo.
 type wire struct {
-	next  cluster.Client
-	far   time.Duration // extra latency of each call
-	dead  *atomic.Bool
-	alike *alike
-	other func(answers, at cluster.ID) cluster.ID // returns the cluster ID seen at a member's URLs
-	wrote func(clustertest.Op, error)             // called for every write
+	next         cluster.Client
+	extraLatency time.Duration // extra latency of each call
+	dead         *atomic.Bool
+	pendingCalls *pendingCalls
+	other        func(actual, at cluster.ID) cluster.ID // returns the cluster ID seen at a member's URLs
+	onWrite      func(clustertest.Op, error)            // called for every write
 }
 
 var errKilled = errors.New("the process was killed")
@@ -36,37 +36,37 @@ func latency(op clustertest.Op, at cluster.ID) time.Duration {
 	return 200*time.Microsecond + time.Duration(slices.Index(ops, op))*17*time.Microsecond + time.Duration(at%16)*time.Microsecond
 }
 
-func over[T any](ctx context.Context, w wire, op clustertest.Op, at cluster.ID, call func() (T, error)) (v T, err error) {
-	way := w.far + latency(op, at) + w.alike.begin(op, at)
-	defer w.alike.end(op, at)
-	travel(ctx, way)
+func withLatency[T any](ctx context.Context, w wire, op clustertest.Op, at cluster.ID, call func() (T, error)) (v T, err error) {
+	delay := w.extraLatency + latency(op, at) + w.pendingCalls.begin(op, at)
+	defer w.pendingCalls.end(op, at)
+	travel(ctx, delay)
 	if w.dead.Load() {
 		return v, errKilled
 	}
 	v, err = call()
-	travel(ctx, way)
+	travel(ctx, delay)
 	return v, err
 }
 
 // travel waits for the latency of one direction.
-func travel(ctx context.Context, way time.Duration) {
+func travel(ctx context.Context, delay time.Duration) {
 	select {
 	case <-ctx.Done():
-	case <-time.After(way):
+	case <-time.After(delay):
 	}
 }
 
-// alike counts the pending calls of each kind. Two could otherwise return at the same time, such as
+// pendingCalls counts the pending calls of each kind. Two could otherwise return at the same time, such as
 // two reads from a learner that has just caught up.
-type alike struct {
+type pendingCalls struct {
 	mu    sync.Mutex
 	calls map[string]int
 }
 
-func newAlike() *alike { return &alike{calls: map[string]int{}} }
+func newPendingCalls() *pendingCalls { return &pendingCalls{calls: map[string]int{}} }
 
 // begin registers a call and returns its extra delay.
-func (a *alike) begin(op clustertest.Op, at cluster.ID) time.Duration {
+func (a *pendingCalls) begin(op clustertest.Op, at cluster.ID) time.Duration {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	key := string(op) + at.String()
@@ -74,7 +74,7 @@ func (a *alike) begin(op clustertest.Op, at cluster.ID) time.Duration {
 	return time.Duration(a.calls[key]-1) * 3307 * time.Nanosecond
 }
 
-func (a *alike) end(op clustertest.Op, at cluster.ID) {
+func (a *pendingCalls) end(op clustertest.Op, at cluster.ID) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.calls[string(op)+at.String()]--
@@ -82,15 +82,15 @@ func (a *alike) end(op clustertest.Op, at cluster.ID) {
 
 func (w wire) Reach() cluster.Reach { return w.next.Reach() }
 
-// write wraps over for modifying calls.
+// write wraps withLatency for modifying calls.
 func (w wire) write(ctx context.Context, op clustertest.Op, at cluster.ID, call func() error) error {
-	_, err := over(ctx, w, op, at, func() (struct{}, error) { return struct{}{}, call() })
-	w.wrote(op, err)
+	_, err := withLatency(ctx, w, op, at, func() (struct{}, error) { return struct{}{}, call() })
+	w.onWrite(op, err)
 	return err
 }
 
 func (w wire) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
-	l, err := over(ctx, w, clustertest.OpList, 0, func() (cluster.List, error) { return w.next.List(ctx, from...) })
+	l, err := withLatency(ctx, w, clustertest.OpList, 0, func() (cluster.List, error) { return w.next.List(ctx, from...) })
 	if err == nil {
 		l.ClusterID = w.other(l.ClusterID, l.By)
 	}
@@ -98,11 +98,11 @@ func (w wire) List(ctx context.Context, from ...cluster.Target) (cluster.List, e
 }
 
 func (w wire) ListAt(ctx context.Context, at cluster.Target) (cluster.List, error) {
-	return over(ctx, w, clustertest.OpListAt, at.ID, func() (cluster.List, error) { return w.next.ListAt(ctx, at) })
+	return withLatency(ctx, w, clustertest.OpListAt, at.ID, func() (cluster.List, error) { return w.next.ListAt(ctx, at) })
 }
 
 func (w wire) Status(ctx context.Context, at cluster.Target) (cluster.Status, error) {
-	st, err := over(ctx, w, clustertest.OpStatus, at.ID, func() (cluster.Status, error) { return w.next.Status(ctx, at) })
+	st, err := withLatency(ctx, w, clustertest.OpStatus, at.ID, func() (cluster.Status, error) { return w.next.Status(ctx, at) })
 	if err == nil {
 		st.ClusterID = w.other(st.ClusterID, at.ID)
 	}
@@ -110,7 +110,7 @@ func (w wire) Status(ctx context.Context, at cluster.Target) (cluster.Status, er
 }
 
 func (w wire) Read(ctx context.Context, through cluster.Target) (cluster.ReadAnswer, error) {
-	r, err := over(ctx, w, clustertest.OpRead, through.ID, func() (cluster.ReadAnswer, error) { return w.next.Read(ctx, through) })
+	r, err := withLatency(ctx, w, clustertest.OpRead, through.ID, func() (cluster.ReadAnswer, error) { return w.next.Read(ctx, through) })
 	if err == nil {
 		r.ClusterID = w.other(r.ClusterID, through.ID)
 	}
@@ -118,7 +118,7 @@ func (w wire) Read(ctx context.Context, through cluster.Target) (cluster.ReadAns
 }
 
 func (w wire) Who(ctx context.Context, url string, clusterID, m cluster.ID) (cluster.Answer, error) {
-	a, err := over(ctx, w, clustertest.OpWho, m, func() (cluster.Answer, error) { return w.next.Who(ctx, url, clusterID, m) })
+	a, err := withLatency(ctx, w, clustertest.OpWho, m, func() (cluster.Answer, error) { return w.next.Who(ctx, url, clusterID, m) })
 	if other := w.other(clusterID, m); err == nil && other != clusterID {
 		a.Identity, a.ClusterID = cluster.AnotherCluster, other.String()
 	}
@@ -126,7 +126,7 @@ func (w wire) Who(ctx context.Context, url string, clusterID, m cluster.ID) (clu
 }
 
 func (w wire) PeerMembers(ctx context.Context, at cluster.Target) (cluster.List, error) {
-	return over(ctx, w, clustertest.OpPeerMembers, at.ID, func() (cluster.List, error) { return w.next.PeerMembers(ctx, at) })
+	return withLatency(ctx, w, clustertest.OpPeerMembers, at.ID, func() (cluster.List, error) { return w.next.PeerMembers(ctx, at) })
 }
 
 func (w wire) Ask(ctx context.Context, peerURL string) ([]cluster.Reply, error) {
@@ -140,21 +140,21 @@ func (w wire) Endpoints(ctx context.Context) ([]cluster.Endpoint, error) {
 	if w.dead.Load() {
 		return nil, errKilled
 	}
-	told, err := w.next.Endpoints(ctx) // runs concurrently with a cluster read
-	for i, e := range told {
+	endpoints, err := w.next.Endpoints(ctx) // runs concurrently with a cluster read
+	for i, e := range endpoints {
 		if e.Err == nil {
-			told[i].Status.ClusterID = w.other(e.Status.ClusterID, e.Status.ID)
+			endpoints[i].Status.ClusterID = w.other(e.Status.ClusterID, e.Status.ID)
 		}
 	}
-	return told, err
+	return endpoints, err
 }
 
 func (w wire) Metrics(ctx context.Context, at cluster.Target) (cluster.Metrics, error) {
-	return over(ctx, w, clustertest.OpMetrics, at.ID, func() (cluster.Metrics, error) { return w.next.Metrics(ctx, at) })
+	return withLatency(ctx, w, clustertest.OpMetrics, at.ID, func() (cluster.Metrics, error) { return w.next.Metrics(ctx, at) })
 }
 
 func (w wire) MayChange(ctx context.Context, via cluster.Target) error {
-	_, err := over(ctx, w, clustertest.OpMayChange, via.ID, func() (struct{}, error) { return struct{}{}, w.next.MayChange(ctx, via) })
+	_, err := withLatency(ctx, w, clustertest.OpMayChange, via.ID, func() (struct{}, error) { return struct{}{}, w.next.MayChange(ctx, via) })
 	return err
 }
 

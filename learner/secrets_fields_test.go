@@ -29,7 +29,7 @@ func secretsIn(v reflect.Value, path string) (found []string) {
 			found = append(found, path+".Error()")
 		}
 		var slot *cluster.SlotError
-		if _, itself := err.(*cluster.SlotError); !itself && errors.As(err, &slot) { //nolint:errorlint // it is told apart from one behind
+		if _, itself := err.(*cluster.SlotError); !itself && errors.As(err, &slot) { //nolint:errorlint // distinguishes a SlotError from an error that wraps one
 			found = append(found, secretsIn(reflect.ValueOf(slot), path+".As(SlotError)")...)
 		}
 	}
@@ -62,10 +62,10 @@ func TestPasswordInMemberListIsRedactedInAllFields(t *testing.T) {
 	const secret = "http://joe:hunter2@x:"
 	listed := cluster.Member{ID: 7, PeerURLs: []string{secret + "2380"}, ClientURLs: []string{secret + "2379"}}
 	for name, set := range map[string]func(*clustertest.Cluster){
-		"a learner that never ran": func(f *clustertest.Cluster) { m := listed; m.Learner = true; f.AddRaw(m) },
-		"a learner that runs":      func(f *clustertest.Cluster) { m := listed; m.Learner = true; f.AddRaw(m); f.Restart(7) },
-		"a voter with our name":    func(f *clustertest.Cluster) { m := listed; m.Name = "new"; f.AddRaw(m) },
-		"a voter where lists differ": func(f *clustertest.Cluster) {
+		"a learner that never ran":   func(f *clustertest.Cluster) { m := listed; m.Learner = true; f.AddRaw(m) },
+		"a learner that runs":        func(f *clustertest.Cluster) { m := listed; m.Learner = true; f.AddRaw(m); f.Restart(7) },
+		"a voter with the same name": func(f *clustertest.Cluster) { m := listed; m.Name = "new"; f.AddRaw(m) },
+		"a voter missing from one member list": func(f *clustertest.Cluster) {
 			before := f.Members()
 			f.AddRaw(listed)
 			f.DivergeList(2, before)
@@ -75,31 +75,31 @@ func TestPasswordInMemberListIsRedactedInAllFields(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake := clustertest.New(a, b, c)
 				set(fake)
-				look := func(what string, v any) {
+				check := func(what string, v any) {
 					assert.Empty(t, secretsIn(reflect.ValueOf(v), what))
 					raw, err := json.Marshal(v)
 					require.NoError(t, err)
 					assert.NotContains(t, string(raw), "hunter2", "%s as JSON", what)
 				}
-				config := member.Config{StallTimeout: 10 * time.Second, Observe: func(e member.Event) { look("event "+string(e.Kind), e) }}
+				config := member.Config{StallTimeout: 10 * time.Second, Observe: func(e member.Event) { check("event "+string(e.Kind), e) }}
 				j, err := learner.NewJoiner(fake, "new", config)
 				require.NoError(t, err)
 				p, err := j.Plan(t.Context(), d)
-				look("plan", p)
-				look("error of a plan", err)
+				check("plan", p)
+				check("error of a plan", err)
 				s, err := j.Step(t.Context(), d, member.Memory{})
-				look("step", s)
-				look("error of a step", err)
-				_, err = j.Join(inTime(t, 20*time.Second), d)
-				look("error of a join", err)
-				_, err = learner.Promote(inTime(t, 20*time.Second), fake, 7, config)
-				look("error of a promotion", err)
+				check("step", s)
+				check("error of a step", err)
+				_, err = j.Join(timeoutContext(t, 20*time.Second), d)
+				check("error of a join", err)
+				_, err = learner.Promote(timeoutContext(t, 20*time.Second), fake, 7, config)
+				check("error of a promotion", err)
 				promoter, err := learner.NewPromoter(fake, 0, config)
 				require.NoError(t, err)
 				tended, err := promoter.Tend(t.Context())
-				look("what a promoter tends", tended)
-				look("error of a promoter", err)
-				look("error of a remove", member.Remove(inTime(t, 20*time.Second), fake, 7, config))
+				check("result of Tend", tended)
+				check("error of a promoter", err)
+				check("error of a remove", member.Remove(timeoutContext(t, 20*time.Second), fake, 7, config))
 			})
 		})
 	}

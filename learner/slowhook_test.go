@@ -37,13 +37,13 @@ func TestDecisionIsRepeatedAfterSlowHook(t *testing.T) {
 		return member.Remove(ctx, fake, 2, config)
 	}
 	for name, tc := range map[string]struct {
-		before, meanwhile func(*clustertest.Cluster)
-		do                func(context.Context, *clustertest.Cluster, member.Config) error
-		why               error
+		before, duringHook func(*clustertest.Cluster)
+		do                 func(context.Context, *clustertest.Cluster, member.Config) error
+		want               error
 	}{
-		"whoever has our name comes back":      {dies(2), returns(2), joins(byLearner, "m2"), member.ErrNameTaken},
-		"another dies before one is removed":   {nil, dies(3), removes, member.ErrQuorumAtRisk},
-		"another dies before a voter is added": {nil, dies(3), joins(byVoter, "new"), member.ErrQuorumAtRisk},
+		"member with the same name recovers":         {dies(2), recovers(2), joins(byLearner, "m2"), member.ErrNameTaken},
+		"another voter dies before a removal":        {nil, dies(3), removes, member.ErrQuorumAtRisk},
+		"another voter dies before a voter is added": {nil, dies(3), joins(byVoter, "new"), member.ErrQuorumAtRisk},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -53,12 +53,12 @@ func TestDecisionIsRepeatedAfterSlowHook(t *testing.T) {
 					tc.before(fake)
 				}
 				slow := func(context.Context, cluster.Member) error {
-					tc.meanwhile(fake)
+					tc.duringHook(fake)
 					time.Sleep(10 * time.Minute)
 					return nil
 				}
 				err := tc.do(t.Context(), fake, member.Config{SameName: member.ReplaceIfDead, MayAdd: slow, MayRemove: slow})
-				assert.ErrorIs(t, err, tc.why)
+				assert.ErrorIs(t, err, tc.want)
 				assert.Zero(t, fake.Count(clustertest.OpAdd)+fake.Count(clustertest.OpRemove))
 			})
 		})
@@ -69,7 +69,7 @@ func dies(id cluster.ID) func(*clustertest.Cluster) {
 	return func(fake *clustertest.Cluster) { fake.Kill(id) }
 }
 
-func returns(id cluster.ID) func(*clustertest.Cluster) {
+func recovers(id cluster.ID) func(*clustertest.Cluster) {
 	return func(fake *clustertest.Cluster) { fake.Restart(id) }
 }
 
@@ -78,12 +78,12 @@ func TestSlowMayRemoveIsCalledOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.Kill(2)
-		asked := 0
+		hookCalls := 0
 		began := time.Now()
 		j, err := learner.NewJoiner(fake, "m2", member.Config{
 			Start: fake.Host(d).Start, SameName: member.ReplaceIfDead,
 			MayRemove: func(context.Context, cluster.Member) error {
-				asked++
+				hookCalls++
 				time.Sleep(10 * time.Minute)
 				return nil
 			},
@@ -91,7 +91,7 @@ func TestSlowMayRemoveIsCalledOnce(t *testing.T) {
 		require.NoError(t, err)
 		_, err = j.Join(t.Context(), d)
 		require.NoError(t, err)
-		assert.Equal(t, 1, asked)
+		assert.Equal(t, 1, hookCalls)
 		assert.Less(t, time.Since(began), 11*time.Minute)
 	})
 }
@@ -109,7 +109,7 @@ func TestHookDurationDoesNotCountAsWaiting(t *testing.T) {
 				fake.Fault(clustertest.OpAdd, 2, clustertest.Fault{Before: rpctypes.ErrUnhealthy})
 				_, err = join(t.Context(), fake, c, "third", hook)
 				require.NoError(t, err)
-				assert.Greater(t, fake.Count(clustertest.OpAdd), 2, "the third was refused at first")
+				assert.Greater(t, fake.Count(clustertest.OpAdd), 2, "the add of the third member must be retried")
 			})
 		})
 	}
@@ -134,7 +134,7 @@ func TestJoinFailsIfAnotherClientChangesItsPeerURL(t *testing.T) {
 	})
 }
 
-// The event interrupts the monitoring of the dead member, so its death must be proven again.
+// The slow Observe hook interrupts the liveness check of the dead member, which then starts again.
 func TestSlowObserverDoesNotPreventRemovalOfDeadMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)

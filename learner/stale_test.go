@@ -22,10 +22,10 @@ import (
 // staleReader omits a member from its first member lists. Barriers return the true list.
 type staleReader struct {
 	*clustertest.Cluster
-	without cluster.ID
-	mu      sync.Mutex
-	first   int  // number of stale lists
-	own     bool // per-server lists are stale too
+	without   cluster.ID
+	mu        sync.Mutex
+	first     int  // number of stale lists
+	perServer bool // per-server lists are stale too
 }
 
 func (s *staleReader) trim(l cluster.List) cluster.List {
@@ -44,15 +44,15 @@ func (s *staleReader) List(ctx context.Context, from ...cluster.Target) (cluster
 
 func (s *staleReader) ListAt(ctx context.Context, at cluster.Target) (cluster.List, error) {
 	l, err := s.Cluster.ListAt(ctx, at)
-	if s.own {
+	if s.perServer {
 		l = s.trim(l)
 	}
 	return l, err
 }
 
-// fourth is a cluster of three with a fourth member that runs, and has its data on its
-// own host.
-func fourth(t *testing.T, isLearner bool) (*clustertest.Cluster, *clustertest.Host) {
+// clusterOfFour returns a cluster of three voters and a running fourth member, and that
+// member's host.
+func clusterOfFour(t *testing.T, isLearner bool) (*clustertest.Cluster, *clustertest.Host) {
 	c := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 	require.EqualValues(t, 4, c.AddRaw(cluster.Member{Name: "m4", PeerURLs: []string{"http://d:2380"}, ClientURLs: []string{"http://d:2379"}, Learner: isLearner}))
 	c.Restart(4)
@@ -65,21 +65,21 @@ func fourth(t *testing.T, isLearner bool) (*clustertest.Cluster, *clustertest.Ho
 func TestJoinKeepsMemberMissingFromStaleLists(t *testing.T) {
 	for _, isLearner := range []bool{false, true} {
 		for _, rejoin := range []bool{true, false} {
-			for _, own := range []bool{false, true} {
+			for _, perServer := range []bool{false, true} {
 				for _, first := range []int{1, 2, 3, 5, 8, 50, 1_000_000} {
-					t.Run(fmt.Sprintf("learner %t, rejoin %t, own lists too %t, %d lists", isLearner, rejoin, own, first), func(t *testing.T) {
+					t.Run(fmt.Sprintf("learner %t, rejoin %t, per-server lists stale %t, %d stale lists", isLearner, rejoin, perServer, first), func(t *testing.T) {
 						synctest.Test(t, func(t *testing.T) {
-							c, host := fourth(t, isLearner)
-							stale := &staleReader{Cluster: c, without: 4, first: first, own: own}
+							c, host := clusterOfFour(t, isLearner)
+							stale := &staleReader{Cluster: c, without: 4, first: first, perServer: perServer}
 							j, err := learner.NewJoiner(stale, "m4", member.Config{Start: host.Start, Stop: host.Stop, DataDir: host, Rejoin: rejoin, StallTimeout: 30 * time.Second})
 							require.NoError(t, err)
 							ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 							defer cancel()
 							_, err = j.Join(ctx, "http://d:2380")
-							unharmed(t, c, host)
+							assertMemberUntouched(t, c, host)
 							assert.NotErrorIs(t, err, member.ErrRemoved)
 							assert.NotErrorIs(t, err, member.ErrGone)
-							if first < 50 && !own {
+							if first < 50 && !perServer {
 								assert.NoError(t, err)
 							}
 						})
@@ -90,7 +90,7 @@ func TestJoinKeepsMemberMissingFromStaleLists(t *testing.T) {
 	}
 }
 
-func unharmed(t *testing.T, c *clustertest.Cluster, host *clustertest.Host) {
+func assertMemberUntouched(t *testing.T, c *clustertest.Cluster, host *clustertest.Host) {
 	t.Helper()
 	assert.True(t, host.Running())
 	for _, op := range []clustertest.Op{clustertest.OpStop, clustertest.OpArchive, clustertest.OpRemove, clustertest.OpAdd} {
@@ -124,13 +124,13 @@ func TestOperationsDoNotMistakeStaleListForRemoval(t *testing.T) {
 				return stepThrough(ctx, c, "m4", "http://d:2380", config)
 			},
 		} {
-			t.Run(fmt.Sprintf("%s, %d lists", name, first), func(t *testing.T) {
+			t.Run(fmt.Sprintf("%s, %d stale lists", name, first), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					c, host := fourth(t, true)
+					c, host := clusterOfFour(t, true)
 					stopped := 0
 					config := member.Config{DataDir: host, Stop: func(ctx context.Context) error {
 						_, listed := c.Member(4)
-						assert.False(t, listed, "it is stopped while it is in the list")
+						assert.False(t, listed, "the server was stopped before its member was removed")
 						stopped++
 						return host.Stop(ctx)
 					}}
@@ -154,7 +154,7 @@ func TestOperationsDoNotMistakeStaleListForRemoval(t *testing.T) {
 	}
 }
 
-// stepThrough steps until it is done.
+// stepThrough calls Step until the join is done or fails.
 func stepThrough(ctx context.Context, c cluster.Client, name, url string, config member.Config) error {
 	var memory member.Memory
 	var why error // reason for the last Step's wait
@@ -173,7 +173,7 @@ func stepThrough(ctx context.Context, c cluster.Client, name, url string, config
 		memory, why = s.Memory, s.Why
 		time.Sleep(s.After)
 	}
-	return errors.New("it steps for ever")
+	return errors.New("the join is not done after 1000 steps")
 }
 
 func TestBarrierFromAnotherClusterIsRejected(t *testing.T) {
@@ -181,7 +181,7 @@ func TestBarrierFromAnotherClusterIsRejected(t *testing.T) {
 		c := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 		host := c.Host("http://d:2380")
 		host.SetData(clustertest.ClusterID, 9)
-		j, err := learner.NewJoiner(elsewhere{c}, "m4", member.Config{Stop: host.Stop, DataDir: host, Rejoin: true, StallTimeout: 20 * time.Second})
+		j, err := learner.NewJoiner(foreignBarrier{c}, "m4", member.Config{Stop: host.Stop, DataDir: host, Rejoin: true, StallTimeout: 20 * time.Second})
 		require.NoError(t, err)
 		_, err = j.Join(t.Context(), "http://d:2380")
 		require.ErrorIs(t, err, cluster.ErrWrongCluster)
@@ -190,9 +190,9 @@ func TestBarrierFromAnotherClusterIsRejected(t *testing.T) {
 	})
 }
 
-type elsewhere struct{ *clustertest.Cluster }
+type foreignBarrier struct{ *clustertest.Cluster }
 
-func (e elsewhere) Barrier(ctx context.Context, via cluster.Target) (cluster.List, error) {
+func (e foreignBarrier) Barrier(ctx context.Context, via cluster.Target) (cluster.List, error) {
 	b, err := e.Cluster.Barrier(ctx, via)
 	b.ClusterID = 0xbad
 	return b, err
@@ -202,9 +202,9 @@ func (e elsewhere) Barrier(ctx context.Context, via cluster.Target) (cluster.Lis
 func TestJoinRejectsPeerMemberListFromWrongVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
-		allLocal(fake)
+		advertiseLoopback(fake)
 		host := fake.Host(d)
-		j, err := learner.NewJoiner(misled{fake}, "new", member.Config{Start: host.Start, StallTimeout: 20 * time.Second})
+		j, err := learner.NewJoiner(misroutedPeerList{fake}, "new", member.Config{Start: host.Start, StallTimeout: 20 * time.Second})
 		require.NoError(t, err)
 		_, err = j.Join(t.Context(), d)
 		require.ErrorContains(t, err, "another member responds at "+a+" instead of member 3")
@@ -213,10 +213,10 @@ func TestJoinRejectsPeerMemberListFromWrongVoter(t *testing.T) {
 	})
 }
 
-// misled sends requests for member 3's list to member 1.
-type misled struct{ *clustertest.Cluster }
+// misroutedPeerList sends requests for member 3's list to member 1.
+type misroutedPeerList struct{ *clustertest.Cluster }
 
-func (m misled) PeerMembers(ctx context.Context, at cluster.Target) (cluster.List, error) {
+func (m misroutedPeerList) PeerMembers(ctx context.Context, at cluster.Target) (cluster.List, error) {
 	if at.ID == 3 {
 		at.PeerURLs = []string{a}
 	}
@@ -227,10 +227,10 @@ func TestPlansAndWaitingStepsProposeNothing(t *testing.T) {
 	for name, set := range map[string]func(*clustertest.Cluster, *clustertest.Host){
 		"a new member":     func(*clustertest.Cluster, *clustertest.Host) {},
 		"a removed member": func(_ *clustertest.Cluster, h *clustertest.Host) { h.SetData(clustertest.ClusterID, 9) },
-		"a leftover learner": func(c *clustertest.Cluster, _ *clustertest.Host) {
+		"an unstarted learner": func(c *clustertest.Cluster, _ *clustertest.Host) {
 			c.AddRaw(cluster.Member{PeerURLs: []string{"http://d:2380"}, Learner: true})
 		},
-		"a leftover voter": func(c *clustertest.Cluster, _ *clustertest.Host) {
+		"an unstarted voter": func(c *clustertest.Cluster, _ *clustertest.Host) {
 			c.AddRaw(cluster.Member{PeerURLs: []string{"http://d:2380"}})
 		},
 		"the slot is taken": func(c *clustertest.Cluster, _ *clustertest.Host) {

@@ -18,32 +18,32 @@ import (
 // An operator keeps calling Step after the join, always with the previous memory.
 func TestStepsRecoverMemberThatFailsAfterJoin(t *testing.T) {
 	for _, standby := range []bool{false, true} {
-		for name, befalls := range map[string]func(*clustertest.Cluster){
-			"nothing, while clients write": func(*clustertest.Cluster) {},
-			"its server is gone":           func(fake *clustertest.Cluster) { fake.Kill(4) },
-			"its machine was renewed":      func(fake *clustertest.Cluster) { fake.Wipe(4) },
-			"somebody removes it":          func(fake *clustertest.Cluster) { fake.Removed(4) },
-			"all lose their power": func(fake *clustertest.Cluster) {
+		for name, failure := range map[string]func(*clustertest.Cluster){
+			"no failure":                        func(*clustertest.Cluster) {},
+			"server dies":                       func(fake *clustertest.Cluster) { fake.Kill(4) },
+			"disk is wiped":                     func(fake *clustertest.Cluster) { fake.Wipe(4) },
+			"another client removes the member": func(fake *clustertest.Cluster) { fake.Removed(4) },
+			"all hosts lose power": func(fake *clustertest.Cluster) {
 				for id := cluster.ID(1); id <= 4; id++ {
 					fake.Kill(id)
 				}
 				time.AfterFunc(time.Minute, func() { fake.Restart(1); fake.Restart(2) })
 			},
 		} {
-			t.Run(fmt.Sprintf("%s, a standby %t", name, standby), func(t *testing.T) {
-				synctest.Test(t, func(t *testing.T) { lives(t, standby, befalls) })
+			t.Run(fmt.Sprintf("%s, standby %t", name, standby), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { checkRecovery(t, standby, failure) })
 			})
 		}
 	}
 }
 
-func lives(t *testing.T, standby bool, befalls func(*clustertest.Cluster)) {
+func checkRecovery(t *testing.T, standby bool, failure func(*clustertest.Cluster)) {
 	fake := clustertest.New(a, b, c)
 	host, voters, changes := fake.Host(d), 4, 1
 	s := &stepper{fake: fake, config: member.Config{Start: host.Start, Stop: host.Stop, DataDir: host, Rejoin: true}}
 	if standby {
 		s.config.ReturnAt, voters = member.CaughtUp, 3
-		changes = 11 // a learner's age is stored in tenths of its limit
+		changes = 11 // Memory records a learner's age after each tenth of EvictAfter
 	}
 	r, err := s.steps(t, time.Minute)
 	require.NoError(t, err)
@@ -61,9 +61,9 @@ func lives(t *testing.T, standby bool, befalls func(*clustertest.Cluster)) {
 		}
 		time.Sleep(time.Minute)
 	}
-	assert.LessOrEqual(t, written, changes, "a member that is well changes no object")
+	assert.LessOrEqual(t, written, changes, "Memory changes too often for a healthy member")
 
-	befalls(fake)
+	failure(fake)
 	for range 3 { // the removal is reported once
 		if r, err = s.steps(t, 5*time.Minute); err == nil {
 			break
@@ -86,7 +86,7 @@ func TestStepAfterTimeoutStartsServerAgain(t *testing.T) {
 		host, starts := fake.Host(d), 0
 		s := &stepper{fake: fake, config: member.Config{DataDir: host, StallTimeout: time.Minute, Start: func(ctx context.Context, spec member.StartSpec) error {
 			if starts++; starts == 1 {
-				return nil // its node had no room
+				return nil // the pod is never scheduled
 			}
 			return host.Start(ctx, spec)
 		}}}
@@ -110,7 +110,7 @@ func TestStepsReplaceMemberAtMostOnceForStaleExitReport(t *testing.T) {
 			}}}
 		r, err := s.steps(t, 10*time.Minute)
 		require.NoError(t, err)
-		assert.Equal(t, member.DoDone, r.Did, "it answers")
+		assert.Equal(t, member.DoDone, r.Did, "the join must succeed, because the server responds")
 		assert.LessOrEqual(t, len(fake.Writes()), 4)
 	})
 }
@@ -118,7 +118,7 @@ func TestStepsReplaceMemberAtMostOnceForStaleExitReport(t *testing.T) {
 // The member list changes before the server reads it, so the server exits. The restart must come
 // before the wait times out.
 func TestStepsRestartServerWithOutdatedInitialCluster(t *testing.T) {
-	for name, told := range map[string]bool{"the supervisor tells": true, "nobody tells": false} {
+	for name, exitedHook := range map[string]bool{"with Exited hook": true, "without Exited hook": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake := clustertest.New(a, b, c)
@@ -131,7 +131,7 @@ func TestStepsRestartServerWithOutdatedInitialCluster(t *testing.T) {
 					}
 					return host.Start(ctx, spec)
 				}}}
-				if told {
+				if exitedHook {
 					s.config.Exited = host.Exited
 				}
 				r, err := s.steps(t, time.Minute)

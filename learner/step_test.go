@@ -63,6 +63,6 @@ func TestStepFailsIfServerNeverStarts(t *testing.T) {
 			memory = s.Memory
 			time.Sleep(s.After)
 		}
-		t.Fatal("it waits for ever")
+		t.Fatal("no error after 500 steps")
 	})
 }

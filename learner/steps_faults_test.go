@@ -16,8 +16,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// stepVerb is a stepwise operation with its setup and its final check.
-type stepVerb struct {
+// stepOperation is a stepwise operation with its setup and its final check.
+type stepOperation struct {
 	before func(*clustertest.Cluster)
 	step   func(context.Context, *clustertest.Cluster, member.Memory) (member.StepResult, error)
 	after  func(t *testing.T, fake *clustertest.Cluster)
@@ -32,15 +32,15 @@ func aLearnerRuns(fake *clustertest.Cluster) {
 	time.Sleep(5 * time.Second)
 }
 
-func listed(want bool, id cluster.ID) func(*testing.T, *clustertest.Cluster) {
+func assertListed(want bool, id cluster.ID) func(*testing.T, *clustertest.Cluster) {
 	return func(t *testing.T, fake *clustertest.Cluster) {
 		t.Helper()
-		_, is := fake.Member(id)
-		assert.Equal(t, want, is)
+		_, found := fake.Member(id)
+		assert.Equal(t, want, found)
 	}
 }
 
-var stepVerbs = map[string]stepVerb{
+var stepOperations = map[string]stepOperation{
 	"join": {
 		before: func(*clustertest.Cluster) {},
 		step: func(ctx context.Context, fake *clustertest.Cluster, m member.Memory) (member.StepResult, error) {
@@ -72,14 +72,14 @@ var stepVerbs = map[string]stepVerb{
 		step: func(ctx context.Context, fake *clustertest.Cluster, m member.Memory) (member.StepResult, error) {
 			return member.RemoveStep(ctx, fake, theLearner, member.Config{OnlyLearner: true}, m)
 		},
-		after: listed(false, theLearner),
+		after: assertListed(false, theLearner),
 	},
 	"remove the leader": {
 		before: func(*clustertest.Cluster) { time.Sleep(10 * time.Second) },
 		step: func(ctx context.Context, fake *clustertest.Cluster, m member.Memory) (member.StepResult, error) {
 			return member.RemoveStep(ctx, fake, 1, member.Config{}, m)
 		},
-		after: listed(false, 1),
+		after: assertListed(false, 1),
 	},
 	"abort": {
 		before: aLearnerRuns,
@@ -91,7 +91,7 @@ var stepVerbs = map[string]stepVerb{
 			}
 			return j.AbortStep(ctx, d, m)
 		},
-		after: listed(false, theLearner),
+		after: assertListed(false, theLearner),
 	},
 	"abort the leader": {
 		before: func(*clustertest.Cluster) { time.Sleep(10 * time.Second) },
@@ -103,7 +103,7 @@ var stepVerbs = map[string]stepVerb{
 			}
 			return j.AbortStep(ctx, a, m)
 		},
-		after: listed(false, 1),
+		after: assertListed(false, 1),
 	},
 }
 
@@ -111,23 +111,23 @@ var stepVerbs = map[string]stepVerb{
 func TestStepsFinishDespiteAnySingleFault(t *testing.T) {
 	t.Parallel()
 	take := sampled(t, 16)
-	for name, verb := range stepVerbs {
-		for op, n := range callsOfGoodSteps(t, verb) {
+	for name, verb := range stepOperations {
+		for op, n := range countCallsWithoutFaults(t, verb) {
 			for nth := 1; nth <= min(n, 3); nth++ {
 				for kind, fault := range faults {
-					for _, forgets := range []bool{false, true}[:1+nth%2] {
+					for _, losesMemory := range []bool{false, true}[:1+nth%2] {
 						if !take() {
 							continue
 						}
-						t.Run(fmt.Sprintf("%s/%s %d/%s/forgets %t", name, op, nth, kind, forgets), func(t *testing.T) {
+						t.Run(fmt.Sprintf("%s/%s %d/%s/memory lost %t", name, op, nth, kind, losesMemory), func(t *testing.T) {
 							synctest.Test(t, func(t *testing.T) {
 								fake := clustertest.New(a, b, c)
 								verb.before(fake)
 								fake.Fault(op, fake.Count(op)+nth, fault(func() {}))
-								verb.until(t, fake, forgets)
+								verb.mustFinish(t, fake, losesMemory)
 								time.Sleep(15 * time.Second) // lets delayed requests arrive
 								fake.ClearFaults()
-								verb.until(t, fake, forgets)
+								verb.mustFinish(t, fake, losesMemory)
 								verb.after(t, fake)
 								assert.False(t, fake.QuorumLost())
 								assert.Empty(t, fake.VotesGivenToDead())
@@ -140,14 +140,14 @@ func TestStepsFinishDespiteAnySingleFault(t *testing.T) {
 	}
 }
 
-// until steps until it is done.
-func (v stepVerb) until(t *testing.T, fake *clustertest.Cluster, forgets bool) {
+// mustFinish runs the operation to its end, and fails the test on an error.
+func (v stepOperation) mustFinish(t *testing.T, fake *clustertest.Cluster, losesMemory bool) {
 	t.Helper()
-	require.NoError(t, v.steps(t.Context(), fake, forgets))
+	require.NoError(t, v.steps(t.Context(), fake, losesMemory))
 }
 
 // steps runs the operation to its end, with a timeout for each step.
-func (v stepVerb) steps(ctx context.Context, fake *clustertest.Cluster, forgets bool) error {
+func (v stepOperation) steps(ctx context.Context, fake *clustertest.Cluster, losesMemory bool) error {
 	var memory member.Memory
 	var last error
 	for i := range 400 {
@@ -158,21 +158,21 @@ func (v stepVerb) steps(ctx context.Context, fake *clustertest.Cluster, forgets 
 			return nil
 		}
 		last = err
-		if memory = r.Memory; forgets && i < 3 {
+		if memory = r.Memory; losesMemory && i < 3 {
 			memory = member.Memory{}
 		}
 		time.Sleep(max(r.After, 10*time.Millisecond))
 	}
-	return fmt.Errorf("it steps for ever, last: %w", last)
+	return fmt.Errorf("not done after 400 steps; last error: %w", last)
 }
 
-func callsOfGoodSteps(t *testing.T, v stepVerb) map[clustertest.Op]int {
+func countCallsWithoutFaults(t *testing.T, v stepOperation) map[clustertest.Op]int {
 	counts := map[clustertest.Op]int{}
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		v.before(fake)
 		from := len(fake.Calls())
-		v.until(t, fake, false)
+		v.mustFinish(t, fake, false)
 		v.after(t, fake)
 		for _, call := range fake.Calls()[from:] {
 			counts[call.Op]++

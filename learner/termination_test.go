@@ -20,7 +20,7 @@ import (
 
 // These tests check that every wait ends and that retries pause.
 
-func inTime(t *testing.T, d time.Duration) context.Context {
+func timeoutContext(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
@@ -35,7 +35,7 @@ func TestJoinRetriesAddAfterTooManyLearners(t *testing.T) {
 			fake.AddRaw(cluster.Member{PeerURLs: []string{"http://x:2380"}, Learner: true})
 			time.AfterFunc(time.Minute, func() { fake.SetLearnerLimit(3) })
 		},
-		"another joiner was quicker, and is done": func(fake *clustertest.Cluster) {
+		"another joiner takes the slot and frees it": func(fake *clustertest.Cluster) {
 			fake.SetLearnerLimit(2)
 			fake.AddRaw(cluster.Member{PeerURLs: []string{"http://x:2380"}, Learner: true})
 			var quicker cluster.ID
@@ -49,9 +49,9 @@ func TestJoinRetriesAddAfterTooManyLearners(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake := clustertest.New(a, b, c)
 				change(fake)
-				_, err := join(inTime(t, time.Hour), fake, d, "new")
+				_, err := join(timeoutContext(t, time.Hour), fake, d, "new")
 				require.NoError(t, err)
-				assert.Less(t, fake.Count(clustertest.OpAdd), 10, "asked again, and not all the time")
+				assert.Less(t, fake.Count(clustertest.OpAdd), 10, "the add was retried too often")
 				var last time.Time
 				for _, w := range fake.Writes() {
 					if w.Op == clustertest.OpAdd && !last.IsZero() {
@@ -66,45 +66,45 @@ func TestJoinRetriesAddAfterTooManyLearners(t *testing.T) {
 
 func TestJoinPausesAndFailsIfAcceptedWriteHasNoEffect(t *testing.T) {
 	for name, w := range map[string]func(*clustertest.Cluster) cluster.Client{
-		"promote": func(fake *clustertest.Cluster) cluster.Client { return idle{Cluster: fake, promotes: true} },
-		"add":     func(fake *clustertest.Cluster) cluster.Client { return idle{Cluster: fake, adds: true} },
+		"promote": func(fake *clustertest.Cluster) cluster.Client { return ignoredWrites{Cluster: fake, promotes: true} },
+		"add":     func(fake *clustertest.Cluster) cluster.Client { return ignoredWrites{Cluster: fake, adds: true} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake := clustertest.New(a, b, c)
 				host := fake.Host(d)
-				asked, last := 0, time.Time{}
+				requests, last := 0, time.Time{}
 				j, err := learner.NewJoiner(w(fake), "new", member.Config{Start: host.Start, Stop: host.Stop, DataDir: host, StallTimeout: time.Minute,
 					Observe: func(e member.Event) {
 						if e.Kind == member.Promoting || e.Kind == member.Adding {
-							asked++
-							assert.Greater(t, e.At.Sub(last), 10*time.Millisecond, "the same again without a pause") // a server's first response can shorten the pause
+							requests++
+							assert.Greater(t, e.At.Sub(last), 10*time.Millisecond, "the request was repeated without a pause") // a server's first response can shorten the pause
 							last = e.At
 						}
 					}})
 				require.NoError(t, err)
-				_, err = j.Join(inTime(t, time.Hour), d)
+				_, err = j.Join(timeoutContext(t, time.Hour), d)
 				require.ErrorIs(t, err, member.ErrNotShown)
-				assert.Less(t, asked, 100)
+				assert.Less(t, requests, 100)
 			})
 		})
 	}
 }
 
-// idle answers a write with success and does nothing.
-type idle struct {
+// ignoredWrites reports success for a write without applying it.
+type ignoredWrites struct {
 	*clustertest.Cluster
 	adds, promotes bool
 }
 
-func (i idle) Add(ctx context.Context, via cluster.Target, urls []string, learner bool) (cluster.Member, error) {
+func (i ignoredWrites) Add(ctx context.Context, via cluster.Target, urls []string, learner bool) (cluster.Member, error) {
 	if i.adds {
 		return cluster.Member{ID: 77, PeerURLs: urls, Learner: learner}, nil
 	}
 	return i.Cluster.Add(ctx, via, urls, learner)
 }
 
-func (i idle) Promote(ctx context.Context, via cluster.Target, id cluster.ID) error {
+func (i ignoredWrites) Promote(ctx context.Context, via cluster.Target, id cluster.ID) error {
 	if i.promotes {
 		return nil
 	}
@@ -116,7 +116,7 @@ func TestJoinFailsIfArchiveLeavesData(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		host := fake.Host(d)
 		host.SetData(clustertest.ClusterID, 77)
-		_, err := join(inTime(t, 10*time.Minute), fake, d, "new", func(c *member.Config) { c.DataDir = keepsAll{host} })
+		_, err := join(timeoutContext(t, 10*time.Minute), fake, d, "new", func(c *member.Config) { c.DataDir = noopArchive{host} })
 		require.ErrorIs(t, err, member.ErrHook)
 		assert.ErrorContains(t, err, "left the data in place")
 		assert.Empty(t, fake.Writes())
@@ -127,7 +127,7 @@ func TestJoinFailsToArchiveStartedDataWithoutStopHook(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		host := fake.Host(d)
-		_, err := join(inTime(t, 10*time.Minute), fake, d, "new", func(c *member.Config) {
+		_, err := join(timeoutContext(t, 10*time.Minute), fake, d, "new", func(c *member.Config) {
 			c.Rejoin, c.Stop, c.DataDir = true, nil, host
 			c.Start = func(context.Context, member.StartSpec) error { // starts on data restored from a backup
 				host.SetData(clustertest.ClusterID, 9)
@@ -140,9 +140,9 @@ func TestJoinFailsToArchiveStartedDataWithoutStopHook(t *testing.T) {
 	})
 }
 
-type keepsAll struct{ member.DataDir }
+type noopArchive struct{ member.DataDir }
 
-func (keepsAll) Archive(context.Context) error { return nil }
+func (noopArchive) Archive(context.Context) error { return nil }
 
 func TestJoinFailsImmediatelyOnClosedClient(t *testing.T) {
 	c, err := clientv3.New(clientv3.Config{Endpoints: []string{"http://127.0.0.1:1"}})
@@ -154,7 +154,7 @@ func TestJoinFailsImmediatelyOnClosedClient(t *testing.T) {
 	defer cancel()
 	_, err = j.Join(ctx, d)
 	require.ErrorIs(t, err, cluster.ErrClosed)
-	assert.NoError(t, ctx.Err(), "it was not waited for")
+	assert.NoError(t, ctx.Err(), "Join must return before the deadline")
 }
 
 // etcd refuses an add until the voters have been connected for five seconds.
@@ -165,19 +165,20 @@ func TestAShortStallTimeoutSurvivesTheFiveSecondRule(t *testing.T) {
 		time.Sleep(10 * time.Second)
 		fake.Restart(3)
 		time.Sleep(200 * time.Millisecond)
-		_, err := join(inTime(t, time.Minute), fake, d, "new", func(c *member.Config) { c.StallTimeout = 4 * time.Second })
+		_, err := join(timeoutContext(t, time.Minute), fake, d, "new", func(c *member.Config) { c.StallTimeout = 4 * time.Second })
 		require.NoError(t, err)
 	})
 }
 
-// After a snapshot, the joiner's client port is unresponsive for seven seconds, or until a nudge.
+// After a snapshot, the joiner's client port is unresponsive for seven seconds, or until the next
+// write to the raft log.
 func TestShortStallTimeoutAllowsClientPortDelayAfterSnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.SnapshotJoin(true)
 		fake.Put(6000)
 		time.Sleep(10 * time.Second)
-		_, err := join(inTime(t, 5*time.Minute), fake, d, "new", func(c *member.Config) { c.StallTimeout = 4 * time.Second })
+		_, err := join(timeoutContext(t, 5*time.Minute), fake, d, "new", func(c *member.Config) { c.StallTimeout = 4 * time.Second })
 		require.NoError(t, err)
 	})
 }
@@ -187,13 +188,13 @@ func TestWaitExceedsLimitByAtMostOneSecond(t *testing.T) {
 	for name, tc := range map[string]struct {
 		set   func(*clustertest.Cluster)
 		first time.Duration // time until the reason of the wait is known
-		why   error
+		want  error
 	}{
-		"nobody starts it": {func(*clustertest.Cluster) {}, 0, member.ErrStalled},
-		"all refuse":       {func(f *clustertest.Cluster) { f.Kill(1); f.Kill(2); f.Kill(3) }, 0, cluster.ErrUnreachable},
-		"all hang":         {func(f *clustertest.Cluster) { f.Pause(1); f.Pause(2); f.Pause(3) }, 4 * time.Second, cluster.ErrUnreachable},
-		"two are dead":     {func(f *clustertest.Cluster) { f.Kill(2); f.Kill(3) }, 2 * time.Second, cluster.ErrNoQuorum},
-		"two hang":         {func(f *clustertest.Cluster) { f.Pause(2); f.Pause(3) }, 4 * time.Second, cluster.ErrNoQuorum},
+		"server never starts": {func(*clustertest.Cluster) {}, 0, member.ErrStalled},
+		"all voters are dead": {func(f *clustertest.Cluster) { f.Kill(1); f.Kill(2); f.Kill(3) }, 0, cluster.ErrUnreachable},
+		"all voters hang":     {func(f *clustertest.Cluster) { f.Pause(1); f.Pause(2); f.Pause(3) }, 4 * time.Second, cluster.ErrUnreachable},
+		"two voters are dead": {func(f *clustertest.Cluster) { f.Kill(2); f.Kill(3) }, 2 * time.Second, cluster.ErrNoQuorum},
+		"two voters hang":     {func(f *clustertest.Cluster) { f.Pause(2); f.Pause(3) }, 4 * time.Second, cluster.ErrNoQuorum},
 	} {
 		for _, limit := range []time.Duration{7 * time.Second, time.Minute, 11 * time.Minute} {
 			t.Run(fmt.Sprint(name, " ", limit), func(t *testing.T) {
@@ -202,11 +203,11 @@ func TestWaitExceedsLimitByAtMostOneSecond(t *testing.T) {
 					tc.set(fake)
 					time.Sleep(10 * time.Second)
 					began := time.Now()
-					_, err := join(inTime(t, time.Hour), fake, d, "new", func(c *member.Config) {
+					_, err := join(timeoutContext(t, time.Hour), fake, d, "new", func(c *member.Config) {
 						c.StallTimeout = limit
 						c.Start = func(context.Context, member.StartSpec) error { return nil }
 					})
-					require.ErrorIs(t, err, tc.why)
+					require.ErrorIs(t, err, tc.want)
 					assert.LessOrEqual(t, time.Since(began), tc.first+limit+1100*time.Millisecond)
 					assert.GreaterOrEqual(t, time.Since(began), limit)
 				})
@@ -215,24 +216,24 @@ func TestWaitExceedsLimitByAtMostOneSecond(t *testing.T) {
 	}
 }
 
-// The new voter has all data, so a hidden transfer cannot explain the delay.
+// The new voter has all data, so a snapshot transfer cannot explain the delay.
 func TestJoinStallsIfNewVotersClientPortIsUnreachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.Silent(4, true)
 		began := time.Now()
-		_, err := join(inTime(t, time.Hour), fake, d, "new", func(c *member.Config) { c.StallTimeout = time.Minute })
+		_, err := join(timeoutContext(t, time.Hour), fake, d, "new", func(c *member.Config) { c.StallTimeout = time.Minute })
 		require.ErrorIs(t, err, member.ErrStalled)
 		assert.ErrorContains(t, err, "check its --listen-client-urls")
 		assert.Less(t, time.Since(began), 2*time.Minute)
 		m, _ := fake.Member(4)
-		assert.False(t, m.Learner, "it keeps its vote")
+		assert.False(t, m.Learner, "the member must stay a voter")
 	})
 }
 
 // The member list changes after Start is called and before the server reads it.
 func TestJoinRestartsServerWithOutdatedInitialCluster(t *testing.T) {
-	for name, told := range map[string]bool{"the supervisor tells": true, "nobody tells": false} {
+	for name, exitedHook := range map[string]bool{"with Exited hook": true, "without Exited hook": false} {
 		for _, changes := range []int{1, 3} {
 			t.Run(name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
@@ -241,14 +242,14 @@ func TestJoinRestartsServerWithOutdatedInitialCluster(t *testing.T) {
 					fake.Supervised(true)
 					host := fake.Host(d)
 					starts := 0
-					_, err := join(inTime(t, 20*time.Minute), fake, d, "new", func(c *member.Config) {
+					_, err := join(timeoutContext(t, 20*time.Minute), fake, d, "new", func(c *member.Config) {
 						c.Start = func(ctx context.Context, s member.StartSpec) error {
 							if starts++; starts <= changes { // another joiner, each time
 								fake.AddRaw(cluster.Member{PeerURLs: []string{"http://x" + string(rune('0'+starts)) + ":2380"}, Learner: true})
 							}
 							return host.Start(ctx, s)
 						}
-						if told {
+						if exitedHook {
 							c.Exited = host.Exited
 						}
 					})
@@ -267,49 +268,49 @@ func TestStopAndArchiveAreSkippedAfterContextEnded(t *testing.T) {
 		host.SetData(clustertest.ClusterID, 9)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		_, err := join(ctx, fake, b, "new", func(c *member.Config) { c.DataDir = slowDisk{host, cancel} })
+		_, err := join(ctx, fake, b, "new", func(c *member.Config) { c.DataDir = cancellingDir{host, cancel} })
 		require.ErrorIs(t, err, context.Canceled)
 		assert.Zero(t, fake.Count(clustertest.OpStop))
 		assert.Zero(t, fake.Count(clustertest.OpArchive))
 	})
 }
 
-// slowDisk cancels the caller's context during Inspect.
-type slowDisk struct {
+// cancellingDir cancels the caller's context during Inspect.
+type cancellingDir struct {
 	*clustertest.Host
 	giveUp func()
 }
 
-func (s slowDisk) Inspect(ctx context.Context) (cluster.DataInfo, error) {
+func (s cancellingDir) Inspect(ctx context.Context) (cluster.DataInfo, error) {
 	s.giveUp()
 	return s.Host.Inspect(context.WithoutCancel(ctx))
 }
 
 func TestJoinReturnsIfHookIgnoresContext(t *testing.T) {
 	for name, set := range map[string]func(*member.Config, *cluster.ClientConfig, func()){
-		"Start": func(c *member.Config, _ *cluster.ClientConfig, deaf func()) {
-			c.Start = func(context.Context, member.StartSpec) error { deaf(); return nil }
+		"Start": func(c *member.Config, _ *cluster.ClientConfig, block func()) {
+			c.Start = func(context.Context, member.StartSpec) error { block(); return nil }
 		},
-		"MayAdd": func(c *member.Config, _ *cluster.ClientConfig, deaf func()) {
-			c.MayAdd = func(context.Context, cluster.Member) error { deaf(); return nil }
+		"MayAdd": func(c *member.Config, _ *cluster.ClientConfig, block func()) {
+			c.MayAdd = func(context.Context, cluster.Member) error { block(); return nil }
 		},
-		"Exited": func(c *member.Config, _ *cluster.ClientConfig, deaf func()) {
-			c.Exited = func(context.Context) *cluster.ExitError { deaf(); return nil }
+		"Exited": func(c *member.Config, _ *cluster.ClientConfig, block func()) {
+			c.Exited = func(context.Context) *cluster.ExitError { block(); return nil }
 		},
-		"Inspect": func(c *member.Config, _ *cluster.ClientConfig, deaf func()) { c.DataDir = deafDir{deaf} },
-		"MayPromote": func(c *member.Config, _ *cluster.ClientConfig, deaf func()) {
-			c.MayPromote = func(context.Context, cluster.Member) error { deaf(); return nil }
+		"Inspect": func(c *member.Config, _ *cluster.ClientConfig, block func()) { c.DataDir = blockingDir{block} },
+		"MayPromote": func(c *member.Config, _ *cluster.ClientConfig, block func()) {
+			c.MayPromote = func(context.Context, cluster.Member) error { block(); return nil }
 		},
-		"Archive": func(c *member.Config, _ *cluster.ClientConfig, deaf func()) {
-			c.DataDir, c.Rejoin = removed{deaf}, true
+		"Archive": func(c *member.Config, _ *cluster.ClientConfig, block func()) {
+			c.DataDir, c.Rejoin = removedMemberDir{block}, true
 		},
-		"Stop": func(c *member.Config, _ *cluster.ClientConfig, deaf func()) {
-			c.DataDir, c.Rejoin = removed{func() {}}, true
-			c.Stop = func(context.Context) error { deaf(); return nil }
+		"Stop": func(c *member.Config, _ *cluster.ClientConfig, block func()) {
+			c.DataDir, c.Rejoin = removedMemberDir{func() {}}, true
+			c.Stop = func(context.Context) error { block(); return nil }
 		},
-		"State": func(c *member.Config, _ *cluster.ClientConfig, deaf func()) { c.State = deafState{deaf} },
-		"Alive": func(_ *member.Config, r *cluster.ClientConfig, deaf func()) {
-			r.Alive = func(context.Context, cluster.Member) (cluster.Liveness, error) { deaf(); return cluster.Unknown, nil }
+		"State": func(c *member.Config, _ *cluster.ClientConfig, block func()) { c.State = blockingState{block} },
+		"Alive": func(_ *member.Config, r *cluster.ClientConfig, block func()) {
+			r.Alive = func(context.Context, cluster.Member) (cluster.Liveness, error) { block(); return cluster.Unknown, nil }
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -336,26 +337,26 @@ func TestJoinReturnsIfHookIgnoresContext(t *testing.T) {
 	}
 }
 
-type deafDir struct{ deaf func() }
+type blockingDir struct{ block func() }
 
-func (d deafDir) Inspect(context.Context) (cluster.DataInfo, error) {
-	d.deaf()
+func (d blockingDir) Inspect(context.Context) (cluster.DataInfo, error) {
+	d.block()
 	return cluster.DataInfo{}, errors.New("too late")
 }
-func (d deafDir) Archive(context.Context) error { d.deaf(); return nil }
+func (d blockingDir) Archive(context.Context) error { d.block(); return nil }
 
-// removed is the data of a member that was removed.
-type removed struct{ deaf func() }
+// removedMemberDir is a data directory of a removed member.
+type removedMemberDir struct{ block func() }
 
-func (removed) Inspect(context.Context) (cluster.DataInfo, error) {
+func (removedMemberDir) Inspect(context.Context) (cluster.DataInfo, error) {
 	return cluster.DataInfo{Kind: cluster.DataMember, ClusterID: clustertest.ClusterID, MemberID: 77}, nil
 }
-func (r removed) Archive(context.Context) error { r.deaf(); return nil }
+func (r removedMemberDir) Archive(context.Context) error { r.block(); return nil }
 
-type deafState struct{ deaf func() }
+type blockingState struct{ block func() }
 
-func (deafState) Load(context.Context) (member.Intent, error) { return member.Intent{}, nil }
-func (s deafState) Save(context.Context, member.Intent) error { s.deaf(); return nil }
+func (blockingState) Load(context.Context) (member.Intent, error) { return member.Intent{}, nil }
+func (s blockingState) Save(context.Context, member.Intent) error { s.block(); return nil }
 
 func TestAliveHookIsCalledInTimeIfReadsHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -374,7 +375,7 @@ func TestAliveHookIsCalledInTimeIfReadsHang(t *testing.T) {
 			return cluster.Alive, nil
 		}}), "new", member.Config{Start: host.Start})
 		require.NoError(t, err)
-		_, err = j.Join(inTime(t, 10*time.Minute), d)
+		_, err = j.Join(timeoutContext(t, 10*time.Minute), d)
 		require.NoError(t, err)
 		assert.Zero(t, late)
 	})

@@ -18,7 +18,7 @@ func TestUndoStopsAtUndoWithinAndReportsFailure(t *testing.T) {
 			fake := clustertest.New(a, b, c)
 			fake.FaultAll(clustertest.OpRemove, clustertest.Fault{Hang: true})
 			began := time.Now()
-			_, err := join(inTime(t, 10*time.Second), fake, d, "new", func(c *member.Config) {
+			_, err := join(timeoutContext(t, 10*time.Second), fake, d, "new", func(c *member.Config) {
 				c.UndoWithin, c.Start = limit, nil
 			})
 			var failed *member.JoinError

@@ -20,8 +20,8 @@ import (
 var proposes = map[clustertest.Op]bool{clustertest.OpAdd: true, clustertest.OpPromote: true, clustertest.OpRemove: true,
 	clustertest.OpUpdate: true, clustertest.OpBarrier: true, clustertest.OpMayChange: true, clustertest.OpMoveLeader: true}
 
-// Package bench prints the attributes. On an idle cluster a silent joiner may need a
-// nudge, which is a write; where clients write, waiting proposes nothing.
+// Package bench prints the attributes. On an idle cluster the join may write empty raft entries to
+// help the learner get ready. If clients are writing, it must propose nothing while it waits.
 func TestACatchUpOfTenMinutesIsCheapForTheLeader(t *testing.T) {
 	for name, busy := range map[string]bool{"idle": false, "busy": true} {
 		t.Run(name, func(t *testing.T) {

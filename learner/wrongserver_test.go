@@ -21,38 +21,38 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// impostor is a wrong server at a URL. An error that it causes must match named.
+// impostor is a wrong server at a URL. An error that it causes must match errorPattern.
 type impostor struct {
-	comes, leaves func(fake *clustertest.Cluster, url string)
-	named         string
+	appear, disappear func(fake *clustertest.Cluster, url string)
+	errorPattern      string
 }
 
-// strangerURL is the peer URL of another cluster's server.
-const strangerURL = "http://10.9.9.9:2380"
+// otherClusterURL is the peer URL of another cluster's server.
+const otherClusterURL = "http://10.9.9.9:2380"
 
-func leadsTo(id cluster.ID, named string) impostor {
+func leadsTo(id cluster.ID, errorPattern string) impostor {
 	return impostor{
-		comes:  func(fake *clustertest.Cluster, url string) { fake.Route(url, id) },
-		leaves: func(fake *clustertest.Cluster, url string) { fake.Route(url, 0) },
-		named:  named,
+		appear:       func(fake *clustertest.Cluster, url string) { fake.Route(url, id) },
+		disappear:    func(fake *clustertest.Cluster, url string) { fake.Route(url, 0) },
+		errorPattern: errorPattern,
 	}
 }
 
-func servesWeb(w clustertest.Web, named string) impostor {
+func servesWeb(w clustertest.Web, errorPattern string) impostor {
 	return impostor{
-		comes:  func(fake *clustertest.Cluster, url string) { fake.Serve(url, w) },
-		leaves: func(fake *clustertest.Cluster, url string) { fake.Serve(url, clustertest.Web{}) },
-		named:  named,
+		appear:       func(fake *clustertest.Cluster, url string) { fake.Serve(url, w) },
+		disappear:    func(fake *clustertest.Cluster, url string) { fake.Serve(url, clustertest.Web{}) },
+		errorPattern: errorPattern,
 	}
 }
 
 var impostors = func() map[string]impostor {
 	all := map[string]impostor{
-		"another member":             leadsTo(3, "member|etcd [0-9.]+ of cluster c1"),
-		"another cluster":            leadsTo(clustertest.StrangerID, "bad"),
-		"garbage":                    servesWeb(clustertest.Web{Err: clustertest.Garbage}, "malformed"),
-		"who asks for a certificate": servesWeb(clustertest.Web{Err: clustertest.AsksCertificate}, "certificate"),
-		"503 that calls itself etcd": servesWeb(clustertest.Web{Status: 503, Version: "3.6.16", ClusterID: "c1"}, "503"),
+		"another member":  leadsTo(3, "member|etcd [0-9.]+ of cluster c1"),
+		"another cluster": leadsTo(clustertest.StrangerID, "bad"),
+		"non-HTTP server": servesWeb(clustertest.Web{Err: clustertest.Garbage}, "malformed"),
+		"server that requires a client certificate": servesWeb(clustertest.Web{Err: clustertest.AsksCertificate}, "certificate"),
+		"503 with etcd's headers":                   servesWeb(clustertest.Web{Status: 503, Version: "3.6.16", ClusterID: "c1"}, "503"),
 	}
 	for _, status := range []int{200, 301, 403, 404, 410, 500} {
 		all[fmt.Sprint(status)] = servesWeb(clustertest.Web{Status: status, Body: http.StatusText(status)}, fmt.Sprint(status))
@@ -60,49 +60,49 @@ var impostors = func() map[string]impostor {
 	return all
 }()
 
-// scene is one operation on a cluster of three.
-type scene struct {
-	set    func(*clustertest.Cluster)
-	run    func(context.Context, *clustertest.Cluster) error
-	leaves cluster.ID // the member that the operation should remove
-	ends   []error    // errors that are expected even without an impostor
+// operationCase is one operation on a cluster of three.
+type operationCase struct {
+	set            func(*clustertest.Cluster)
+	run            func(context.Context, *clustertest.Cluster) error
+	removes        cluster.ID // the member that the operation should remove
+	expectedErrors []error    // errors that are expected even without an impostor
 }
 
-func (s scene) endsBy(err error) bool {
-	return slices.ContainsFunc(s.ends, func(why error) bool { return errors.Is(err, why) })
+func (s operationCase) expects(err error) bool {
+	return slices.ContainsFunc(s.expectedErrors, func(why error) bool { return errors.Is(err, why) })
 }
 
-// patience is how long a scene waits without progress.
-const patience = 40 * time.Second
+// caseStallTimeout is the StallTimeout of each operation.
+const caseStallTimeout = 40 * time.Second
 
 func joins(name, url string, change func(*clustertest.Cluster, *member.Config)) func(context.Context, *clustertest.Cluster) error {
 	return func(ctx context.Context, fake *clustertest.Cluster) error {
 		_, err := join(ctx, fake, url, name, func(config *member.Config) {
-			config.StallTimeout, config.MetricsURL = patience, ourMetricsURL
+			config.StallTimeout, config.MetricsURL = caseStallTimeout, joinerMetricsURL
 			change(fake, config)
 		})
 		return err
 	}
 }
 
-func asIs(*clustertest.Cluster, *member.Config) {}
+func defaultConfig(*clustertest.Cluster, *member.Config) {}
 
 func byID(verb func(context.Context, cluster.Client, member.Config) error) func(context.Context, *clustertest.Cluster) error {
 	return func(ctx context.Context, fake *clustertest.Cluster) error {
-		return verb(ctx, fake, member.Config{StallTimeout: patience})
+		return verb(ctx, fake, member.Config{StallTimeout: caseStallTimeout})
 	}
 }
 
-// weAreALearner adds a running learner 4 at d.
-func weAreALearner(fake *clustertest.Cluster) {
-	fake.AddRaw(cluster.Member{Name: "new", PeerURLs: []string{d}, ClientURLs: []string{ourClientURL}, Learner: true})
+// addRunningLearner4 adds a running learner 4 at d.
+func addRunningLearner4(fake *clustertest.Cluster) {
+	fake.AddRaw(cluster.Member{Name: "new", PeerURLs: []string{d}, ClientURLs: []string{joinerClientURL}, Learner: true})
 	fake.Restart(4)
 	time.Sleep(10 * time.Second)
 }
 
-// allLocal makes every member advertise a loopback client URL. The caller's endpoint reaches the
+// advertiseLoopback makes every member advertise a loopback client URL. The caller's endpoint reaches the
 // first member; the others are reachable only on their peer ports.
-func allLocal(fake *clustertest.Cluster) {
+func advertiseLoopback(fake *clustertest.Cluster) {
 	const local = "http://127.0.0.1:2379"
 	fake.OwnEndpoints(local)
 	for id := range cluster.ID(3) {
@@ -111,34 +111,34 @@ func allLocal(fake *clustertest.Cluster) {
 	fake.Route(local, 1)
 }
 
-var scenes = map[string]scene{
-	"join":                 {run: joins("new", d, asIs)},
-	"join, all are local":  {set: allLocal, run: joins("new", d, asIs)},
-	"join, where we are":   {set: weAreALearner, run: joins("new", d, asIs)},
-	"join, voting at once": {run: joinsTheOldWay},
+var operationCases = map[string]operationCase{
+	"join":                           {run: joins("new", d, defaultConfig)},
+	"join with loopback client URLs": {set: advertiseLoopback, run: joins("new", d, defaultConfig)},
+	"join of a running learner":      {set: addRunningLearner4, run: joins("new", d, defaultConfig)},
+	"join with VotingJoiner":         {run: joinAsVoter},
 	"join, step by step": {run: func(ctx context.Context, fake *clustertest.Cluster) error {
 		host := fake.Host(d)
-		return stepThrough(ctx, fake, "new", d, member.Config{Start: host.Start, Stop: host.Stop, DataDir: host, StallTimeout: patience})
+		return stepThrough(ctx, fake, "new", d, member.Config{Start: host.Start, Stop: host.Stop, DataDir: host, StallTimeout: caseStallTimeout})
 	}},
-	"join in the place of one of our name": {ends: []error{member.ErrNameTaken}, run: joins("m2", d, func(_ *clustertest.Cluster, config *member.Config) {
+	"join with a taken name and ReplaceIfDead": {expectedErrors: []error{member.ErrNameTaken}, run: joins("m2", d, func(_ *clustertest.Cluster, config *member.Config) {
 		config.SameName = member.ReplaceIfDead
 	})},
-	"join with another's directory": {ends: []error{member.ErrVoter, member.ErrDataLost}, run: joins("m2", b, func(fake *clustertest.Cluster, config *member.Config) {
-		config.DataDir = shown{fake.Host(b), cluster.DataEmpty}
+	"join of a running voter with an empty directory": {expectedErrors: []error{member.ErrVoter, member.ErrDataLost}, run: joins("m2", b, func(fake *clustertest.Cluster, config *member.Config) {
+		config.DataDir = fixedKindDir{fake.Host(b), cluster.DataEmpty}
 	})},
-	"promote": {set: weAreALearner, run: byID(func(ctx context.Context, c cluster.Client, config member.Config) error {
+	"promote": {set: addRunningLearner4, run: byID(func(ctx context.Context, c cluster.Client, config member.Config) error {
 		_, err := learner.Promote(ctx, c, 4, config)
 		return err
 	})},
-	"remove": {leaves: 2, run: byID(func(ctx context.Context, c cluster.Client, config member.Config) error {
+	"remove": {removes: 2, run: byID(func(ctx context.Context, c cluster.Client, config member.Config) error {
 		return member.Remove(ctx, c, 2, config)
 	})},
-	"leave": {leaves: 2, run: byID(func(ctx context.Context, c cluster.Client, config member.Config) error {
+	"leave": {removes: 2, run: byID(func(ctx context.Context, c cluster.Client, config member.Config) error {
 		return member.Leave(ctx, c, 2, config)
 	})},
-	"abort": {set: weAreALearner, leaves: 4, run: func(ctx context.Context, fake *clustertest.Cluster) error {
+	"abort": {set: addRunningLearner4, removes: 4, run: func(ctx context.Context, fake *clustertest.Cluster) error {
 		host := fake.Host(d)
-		j, err := learner.NewJoiner(fake, "new", member.Config{Stop: host.Stop, DataDir: host, StallTimeout: patience})
+		j, err := learner.NewJoiner(fake, "new", member.Config{Stop: host.Stop, DataDir: host, StallTimeout: caseStallTimeout})
 		if err != nil {
 			return err
 		}
@@ -146,9 +146,9 @@ var scenes = map[string]scene{
 	}},
 }
 
-func joinsTheOldWay(ctx context.Context, fake *clustertest.Cluster) error {
+func joinAsVoter(ctx context.Context, fake *clustertest.Cluster) error {
 	host := fake.Host(d)
-	j, err := member.NewVotingJoiner(fake, "new", member.Config{Start: host.Start, Stop: host.Stop, DataDir: host, StallTimeout: patience})
+	j, err := member.NewVotingJoiner(fake, "new", member.Config{Start: host.Start, Stop: host.Stop, DataDir: host, StallTimeout: caseStallTimeout})
 	if err != nil {
 		return err
 	}
@@ -157,31 +157,31 @@ func joinsTheOldWay(ctx context.Context, fake *clustertest.Cluster) error {
 }
 
 const (
-	ourClientURL  = "http://10.0.0.4:2379"
-	ourMetricsURL = "http://10.0.0.4:2381"
+	joinerClientURL  = "http://10.0.0.4:2379"
+	joinerMetricsURL = "http://10.0.0.4:2381"
 )
 
 // place is a URL at which an impostor responds.
 type place struct {
-	url   string
-	kills bool // the joiner's server is killed, so all responses come from the impostor
-	ours  bool
+	url      string
+	kills    bool // the joiner's server is killed, so all responses come from the impostor
+	ofJoiner bool
 }
 
 var places = map[string]place{
-	"the leader's client URL":        {url: "http://10.0.0.1:2379"},
-	"a follower's client URL":        {url: "http://10.0.0.2:2379"},
-	"the leader's peer URL":          {url: a},
-	"a follower's peer URL":          {url: b},
-	"our metrics URL, and we died":   {url: ourMetricsURL, kills: true, ours: true},
-	"our metrics URL, and we do run": {url: ourMetricsURL, ours: true},
-	"our peer URL, and we died":      {url: d, kills: true, ours: true},
-	"our client URL, and we died":    {url: ourClientURL, kills: true, ours: true},
-	"our client URL, and we do run":  {url: ourClientURL, ours: true},
+	"the leader's client URL":                  {url: "http://10.0.0.1:2379"},
+	"a follower's client URL":                  {url: "http://10.0.0.2:2379"},
+	"the leader's peer URL":                    {url: a},
+	"a follower's peer URL":                    {url: b},
+	"the joiner's metrics URL, joiner dead":    {url: joinerMetricsURL, kills: true, ofJoiner: true},
+	"the joiner's metrics URL, joiner running": {url: joinerMetricsURL, ofJoiner: true},
+	"the joiner's peer URL, joiner dead":       {url: d, kills: true, ofJoiner: true},
+	"the joiner's client URL, joiner dead":     {url: joinerClientURL, kills: true, ofJoiner: true},
+	"the joiner's client URL, joiner running":  {url: joinerClientURL, ofJoiner: true},
 }
 
-// moments are the calls that trigger the impostor on their first use.
-var moments = []clustertest.Op{
+// triggers are the calls that trigger the impostor on their first use.
+var triggers = []clustertest.Op{
 	clustertest.OpEndpoints, clustertest.OpList, clustertest.OpListAt, clustertest.OpStatus, clustertest.OpWho, clustertest.OpRead,
 	clustertest.OpPeerMembers, clustertest.OpMetrics, clustertest.OpAsk, clustertest.OpMayChange, clustertest.OpBarrier,
 	clustertest.OpAdd, clustertest.OpStart, clustertest.OpPromote, clustertest.OpRemove,
@@ -191,18 +191,18 @@ var moments = []clustertest.Op{
 // loss or a wrong removal, stop or promotion. Errors that it causes must name it.
 func TestOperationsStaySafeIfWrongServerResponds(t *testing.T) {
 	take := sampled(t, 120)
-	for _, verb := range sorted(scenes) {
+	for _, verb := range sorted(operationCases) {
 		for _, at := range sorted(places) {
-			for _, who := range sorted(impostors) {
-				for _, moment := range moments {
-					for _, stays := range []bool{true, false} {
-						if unseen(who, places[at], verb, moment) || !take() {
+			for _, server := range sorted(impostors) {
+				for _, trigger := range triggers {
+					for _, permanent := range []bool{true, false} {
+						if undetectable(server, places[at], verb, trigger) || !take() {
 							continue
 						}
-						t.Run(fmt.Sprintf("%s/%s at %s/from %s on/stays %t", verb, who, at, moment, stays), func(t *testing.T) {
+						t.Run(fmt.Sprintf("%s/%s at %s/from %s on/permanent %t", verb, server, at, trigger, permanent), func(t *testing.T) {
 							synctest.Test(t, func(t *testing.T) {
 								seed(1)
-								masquerade{scenes[verb], impostors[who], places[at], moment, stays}.play(t)
+								wrongServerCase{operationCases[verb], impostors[server], places[at], trigger, permanent}.play(t)
 							})
 						})
 					}
@@ -212,52 +212,52 @@ func TestOperationsStaySafeIfWrongServerResponds(t *testing.T) {
 	}
 }
 
-// unseen reports the cases that a joiner cannot detect. A server that returns 403 makes the members
+// undetectable reports the cases that a joiner cannot detect. A server that returns 403 makes the members
 // exit if it appears at a voter's URL, or at the new URL after the check.
-func unseen(who string, at place, verb string, moment clustertest.Op) bool {
-	if who == "403" && (at.url == a || at.url == b) {
+func undetectable(server string, at place, verb string, trigger clustertest.Op) bool {
+	if server == "403" && (at.url == a || at.url == b) {
 		return true
 	}
 	before := []clustertest.Op{clustertest.OpEndpoints, clustertest.OpList, clustertest.OpListAt, clustertest.OpStatus, clustertest.OpAsk}
-	return who == "403" && at.url == d && (scenes[verb].set != nil || !slices.Contains(before, moment))
+	return server == "403" && at.url == d && (operationCases[verb].set != nil || !slices.Contains(before, trigger))
 }
 
-// sampled selects a repeatable sample of 1/of of the cases, or all in a full run
+// sampled selects a repeatable sample of one in oneIn cases, or all in a full run
 // (ETCDJOIN_SCHEDULES).
-func sampled(t *testing.T, of int) (take func() bool) {
+func sampled(t *testing.T, oneIn int) (take func() bool) {
 	t.Helper()
 	if _, all := schedulesToPlay(t); all {
 		return func() bool { return true }
 	}
 	r := rand.New(rand.NewPCG(4, 4))
-	return func() bool { return r.IntN(of) == 0 }
+	return func() bool { return r.IntN(oneIn) == 0 }
 }
 
-// masquerade is one scene with one impostor.
-type masquerade struct {
-	scene
+// wrongServerCase is one operation with one impostor.
+type wrongServerCase struct {
+	operationCase
 	impostor
-	at     place
-	moment clustertest.Op
-	stays  bool
+	at        place
+	trigger   clustertest.Op
+	permanent bool
 }
 
-func (m masquerade) play(t *testing.T) {
+func (m wrongServerCase) play(t *testing.T) {
 	fake := clustertest.New(a, b, c)
-	fake.Stranger(strangerURL)
+	fake.Stranger(otherClusterURL)
 	if m.set != nil {
 		m.set(fake)
 	}
-	var came time.Time
-	fake.Fault(m.moment, 1, clustertest.Fault{OnCall: func() {
-		came = time.Now()
-		m.comes(fake, m.at.url)
-		if m.at.kills && m.moment != clustertest.OpPromote { // a crash during the promotion is undetectable
+	var appearedAt time.Time
+	fake.Fault(m.trigger, 1, clustertest.Fault{OnCall: func() {
+		appearedAt = time.Now()
+		m.appear(fake, m.at.url)
+		if m.at.kills && m.trigger != clustertest.OpPromote { // a crash during the promotion is undetectable
 			fake.Kill(4)
 		}
-		if !m.stays {
+		if !m.permanent {
 			time.AfterFunc(15*time.Second, func() {
-				m.impostor.leaves(fake, m.at.url)
+				m.disappear(fake, m.at.url)
 				fake.Restart(4)
 			})
 		}
@@ -266,40 +266,40 @@ func (m masquerade) play(t *testing.T) {
 	defer cancel()
 	err := m.run(ctx, fake)
 	assert.False(t, fake.QuorumLost(), "the quorum was lost: %v", err)
-	m.checkVotes(t, fake, came)
+	m.checkPromotions(t, fake, appearedAt)
 	m.checkMembers(t, fake, err)
 	byEtcd := errors.Is(err, member.ErrHook) // a joining server does not report the source of its member list
-	if !came.IsZero() && m.stays && err != nil && !byEtcd && !m.endsBy(err) && (!m.at.ours || !m.at.kills || m.at.url == d) {
-		assert.Regexp(t, m.named, err.Error(), "the error must name the wrong server")
+	if !appearedAt.IsZero() && m.permanent && err != nil && !byEtcd && !m.expects(err) && (!m.at.ofJoiner || !m.at.kills || m.at.url == d) {
+		assert.Regexp(t, m.errorPattern, err.Error(), "the error must name the wrong server")
 	}
 }
 
-// checkVotes checks that only live members were promoted, except for a crash at the moment of the
+// checkPromotions checks that only live members were promoted, except for a crash at the moment of the
 // promotion.
-func (m masquerade) checkVotes(t *testing.T, fake *clustertest.Cluster, came time.Time) {
+func (m wrongServerCase) checkPromotions(t *testing.T, fake *clustertest.Cluster, appearedAt time.Time) {
 	for _, w := range fake.Writes() {
-		if w.Op == clustertest.OpPromote && w.When.Sub(came).Abs() > 50*time.Millisecond {
+		if w.Op == clustertest.OpPromote && w.When.Sub(appearedAt).Abs() > 50*time.Millisecond {
 			assert.Empty(t, fake.VotesGivenToDead())
 		}
 	}
 }
 
-func (m masquerade) checkMembers(t *testing.T, fake *clustertest.Cluster, err error) {
+func (m wrongServerCase) checkMembers(t *testing.T, fake *clustertest.Cluster, err error) {
 	for id := cluster.ID(1); id <= 3; id++ {
 		one, listed := fake.Member(id)
-		if id == m.scene.leaves {
-			assert.True(t, err != nil || !listed, "%s is said to be removed", id)
+		if id == m.removes {
+			assert.True(t, err != nil || !listed, "the call succeeded, but member %s is still listed", id)
 			continue
 		}
-		assert.True(t, listed && !one.Learner && fake.HostOf(id).Running(), "member %s was touched: %v", id, err)
+		assert.True(t, listed && !one.Learner && fake.HostOf(id).Running(), "member %s is no longer a running voter: %v", id, err)
 	}
-	ours := 0
+	ofJoiner := 0
 	for _, one := range fake.Members() {
 		if slices.Contains(one.PeerURLs, d) {
-			ours++
+			ofJoiner++
 		}
 	}
-	assert.LessOrEqual(t, ours, 1, "entries of ours")
+	assert.LessOrEqual(t, ofJoiner, 1, "number of entries with the joiner's peer URL")
 	if err != nil {
 		assert.ErrorAs(t, err, new(*member.JoinError))
 		assert.False(t, strings.Contains(err.Error(), "of cluster 0"), "%v", err)
@@ -307,13 +307,13 @@ func (m masquerade) checkMembers(t *testing.T, fake *clustertest.Cluster, err er
 }
 
 func TestOperationsStaySafeWithStaleResponses(t *testing.T) {
-	for _, verb := range sorted(scenes) {
+	for _, verb := range sorted(operationCases) {
 		for _, op := range []clustertest.Op{clustertest.OpEndpoints, clustertest.OpList, clustertest.OpListAt, clustertest.OpStatus, clustertest.OpPeerMembers} {
 			for _, first := range []int{1, 4, 50} {
-				t.Run(fmt.Sprintf("%s/%d of %s", verb, first, op), func(t *testing.T) {
+				t.Run(fmt.Sprintf("%s/%d stale responses to %s", verb, first, op), func(t *testing.T) {
 					synctest.Test(t, func(t *testing.T) {
 						seed(1)
-						m := masquerade{scene: scenes[verb]}
+						m := wrongServerCase{operationCase: operationCases[verb]}
 						fake := clustertest.New(a, b, c)
 						if m.set != nil {
 							m.set(fake)
@@ -327,7 +327,7 @@ func TestOperationsStaySafeWithStaleResponses(t *testing.T) {
 						assert.False(t, fake.QuorumLost())
 						assert.Empty(t, fake.VotesGivenToDead())
 						m.checkMembers(t, fake, err)
-						if first == 1 && len(m.ends) == 0 {
+						if first == 1 && len(m.expectedErrors) == 0 {
 							assert.NoError(t, err)
 						}
 					})
@@ -351,7 +351,7 @@ func TestOperationsSucceedIfMemberAlsoAdvertisesLoadBalancer(t *testing.T) {
 			assert.NoError(t, err)
 			_, err = member.MoveLeader(t.Context(), fake, 4, member.Config{})
 			assert.NoError(t, err)
-			assert.NoError(t, member.Remove(t.Context(), fake, 4, member.Config{StallTimeout: time.Minute}), "it leads, and is to hand that on")
+			assert.NoError(t, member.Remove(t.Context(), fake, 4, member.Config{StallTimeout: time.Minute}), "Remove must be able to transfer the leadership")
 		})
 	}
 }
@@ -372,7 +372,7 @@ func TestJoinEndsIfLoadBalancerIncludesPartitionedVoter(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				go func() {
-					for n := 0; pausedFor(ctx, every); n++ {
+					for n := 0; sleepUnlessDone(ctx, every); n++ {
 						fake.Route("http://balancer:2379", cluster.ID(n%3+1))
 					}
 				}()
@@ -403,7 +403,7 @@ func (r reroutedAfterCheck) Endpoints(context.Context) ([]cluster.Endpoint, erro
 func TestJoinRefusesFirstMemberListOfAnotherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
-		fake.Stranger(strangerURL)
+		fake.Stranger(otherClusterURL)
 		endpoints, err := fake.Endpoints(t.Context())
 		require.NoError(t, err)
 		fake.Route(endpoints[0].URL, clustertest.StrangerID)

@@ -30,7 +30,7 @@ func onThreeVoters[T any](t *testing.T, inputs map[string]T, test func(*testing.
 	}
 }
 
-func TestTwoHostsReplaceSameMember(t *testing.T) {
+func TestOnlyOneOfTwoHostsReplacingSameMemberSucceeds(t *testing.T) {
 	t.Parallel()
 	onThreeVoters(t, map[string]func(*clustertest.Cluster){
 		"follower": func(f *clustertest.Cluster) { f.SetLeader(1) },
@@ -54,7 +54,7 @@ func TestTwoHostsReplaceSameMember(t *testing.T) {
 
 func TestRunningLearnerWithTakenNameIsNotPromoted(t *testing.T) {
 	t.Parallel()
-	onThreeVoters(t, map[string]string{"of the leader": "m1", "of a follower": "m2", "of a learner": "first"},
+	onThreeVoters(t, map[string]string{"name of the leader": "m1", "name of a follower": "m2", "name of a learner": "first"},
 		func(t *testing.T, fake *clustertest.Cluster, name string) {
 			fake.SetLearnerLimit(2)
 			first := fake.AddRaw(cluster.Member{PeerURLs: []string{d}, Learner: true})

@@ -13,30 +13,30 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// An operator has one worker for many objects.
+// A controller has one worker for many objects, so a blocking Step would delay all of them.
 func TestStepReturnsInsteadOfWaiting(t *testing.T) {
 	hung := func(op clustertest.Op) func(*clustertest.Cluster) {
 		return func(fake *clustertest.Cluster) { fake.FaultAll(op, clustertest.Fault{Hang: true}) }
 	}
 	for name, set := range map[string]func(*clustertest.Cluster){
-		"nothing": func(*clustertest.Cluster) {},
-		"the slot": func(fake *clustertest.Cluster) {
+		"no fault": func(*clustertest.Cluster) {},
+		"the learner slot is taken": func(fake *clustertest.Cluster) {
 			fake.AddRaw(cluster.Member{PeerURLs: []string{"http://x:2380"}, Learner: true})
 		},
-		"a voter stands still":    func(fake *clustertest.Cluster) { fake.Pause(3) },
-		"two voters are dead":     func(fake *clustertest.Cluster) { fake.Kill(2); fake.Kill(3) },
-		"the leader stands still": func(fake *clustertest.Cluster) { fake.Pause(1) },
-		"all stand still":         func(fake *clustertest.Cluster) { fake.Pause(1); fake.Pause(2); fake.Pause(3) },
-		"a server that boots":     func(fake *clustertest.Cluster) { fake.Timing.Boot = time.Hour },
-		"a learner that lags":     func(fake *clustertest.Cluster) { fake.Lag(4, 50) },
-		"reads that hang":         hung(clustertest.OpRead),
-		"metrics that hang":       hung(clustertest.OpMetrics),
-		"who, that hangs":         hung(clustertest.OpWho),
-		"lists that hang":         hung(clustertest.OpListAt),
+		"a voter is frozen":         func(fake *clustertest.Cluster) { fake.Pause(3) },
+		"two voters are dead":       func(fake *clustertest.Cluster) { fake.Kill(2); fake.Kill(3) },
+		"the leader is frozen":      func(fake *clustertest.Cluster) { fake.Pause(1) },
+		"all voters are frozen":     func(fake *clustertest.Cluster) { fake.Pause(1); fake.Pause(2); fake.Pause(3) },
+		"a server that boots":       func(fake *clustertest.Cluster) { fake.Timing.Boot = time.Hour },
+		"a learner that lags":       func(fake *clustertest.Cluster) { fake.Lag(4, 50) },
+		"reads that hang":           hung(clustertest.OpRead),
+		"metrics that hang":         hung(clustertest.OpMetrics),
+		"identity checks that hang": hung(clustertest.OpWho),
+		"lists that hang":           hung(clustertest.OpListAt),
 		"an unhealthy cluster": func(fake *clustertest.Cluster) {
 			fake.FaultAll(clustertest.OpAdd, clustertest.Fault{Before: cluster.ErrUnhealthy})
 		},
-		"an address that fails": func(fake *clustertest.Cluster) {
+		"a peer URL check that fails": func(fake *clustertest.Cluster) {
 			fake.FaultAll(clustertest.OpAsk, clustertest.Fault{Before: errors.New("refused")})
 		},
 	} {
@@ -54,12 +54,13 @@ func TestStepReturnsInsteadOfWaiting(t *testing.T) {
 					longest = max(longest, time.Since(from))
 					time.Sleep(max(r.After, 100*time.Millisecond))
 				}
-				assert.LessOrEqual(t, longest, 5*time.Second, "two EndpointTimeouts, and a little")
+				assert.LessOrEqual(t, longest, 5*time.Second, "a Step may take only slightly longer than two EndpointTimeouts")
 			})
 		})
 	}
 }
 
+// A nudge is an empty write to the raft log. It helps a learner in an idle cluster to get ready.
 func TestStepReportsNudgeAndMakesNoOtherChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
@@ -71,17 +72,17 @@ func TestStepReportsNudgeAndMakesNoOtherChange(t *testing.T) {
 			}
 		}}}
 		for range 60 {
-			told, sent, written := nudges, fake.Count(clustertest.OpBarrier), len(fake.Writes())
+			nudgesBefore, sent, written := nudges, fake.Count(clustertest.OpBarrier), len(fake.Writes())
 			r, err := s.step(t)
 			if !assert.NoError(t, err) || r.Did == member.DoDone {
 				break
 			}
-			if nudges > told {
+			if nudges > nudgesBefore {
 				assert.Equal(t, member.DoWait, r.Did)
 				assert.Len(t, fake.Writes(), written)
 			}
-			assert.Equal(t, nudges-told, fake.Count(clustertest.OpBarrier)-sent)
-			assert.LessOrEqual(t, nudges-told, 1)
+			assert.Equal(t, nudges-nudgesBefore, fake.Count(clustertest.OpBarrier)-sent)
+			assert.LessOrEqual(t, nudges-nudgesBefore, 1)
 			time.Sleep(max(r.After, time.Second))
 		}
 		assert.Positive(t, nudges)
