@@ -60,7 +60,7 @@ var exitAdvice = []struct{ words, hint string }{
 	{"couldn't find local name", "start etcd with the name and initial cluster from StartSpec"},
 	{"has already been bootstrapped", "start etcd with --initial-cluster-state=existing and an empty data directory"},
 	{"no space left on device", "free disk space on the joining host"},
-	{"address already in use", "stop the process that uses the port, or choose another port"},
+	{"address already in use", "stop the process that uses the port"},
 	{"flag provided but not defined", "render the flags for the installed etcd version"},
 	{"permission denied", "let etcd's user write its data directory and read its files"},
 	{wasRemoved, "pass the endpoints of other members and set Config.Rejoin to join as a new member"},

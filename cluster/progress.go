@@ -36,21 +36,20 @@ func (e *SlowError) Is(target error) bool { return target == reason.ErrTooSlow }
 
 // Advice suggests a Config.ReadWithin that is 20% above the measured time.
 func (e *SlowError) Advice() string {
-	return fmt.Sprintf("set Config.ReadWithin above %s, such as %s, if writes may take that long; or use a faster network or disk",
-		e.Needs.Round(time.Millisecond), (e.Needs + e.Needs/5).Round(10*time.Millisecond))
+	return fmt.Sprintf("set Config.ReadWithin to %s if writes may take that long", (e.Needs + e.Needs/5).Round(10*time.Millisecond))
 }
 
 // Advice returns the next step for the operator, or "" if the cause is unknown.
 func (e *StallError) Advice() string {
 	switch {
 	case e.Progress.LagGrowth > 0:
-		return "the member applies entries more slowly than the leader commits them: reduce the write load, or give it a faster disk or network"
+		return "reduce the write load until the member has caught up"
 	case e.Progress.Restarts > 1:
 		return "find out what restarts the server: a startup or liveness probe that allows too little time for a snapshot, or its memory limit"
 	case e.Progress.Failed > 0:
-		return "check the joining host for a full disk, then the MTU, then etcd restarts"
+		return "check the joining host's free disk space, MTU and etcd log"
 	case e.Progress.Phase == OurWay, e.Progress.Phase == PeerCut:
-		return "open its peer port to this host, or set ClientConfig.Alive"
+		return "open its peer port to this host"
 	case e.Progress.Phase == NotStarted:
 		return cmp.Or(classify.Advice(e.Progress.ReadError), "check the Start hook and etcd's log")
 	case e.Progress.Phase == Elsewhere:
@@ -78,6 +77,16 @@ const (
 	Silent      Phase = "votes, its client port is silent"
 	Elsewhere   Phase = "votes, another server answers at its client URLs"
 )
+
+// phaseTexts describe the phases in messages. The values of Phase are stored as JSON and must stay the same.
+var phaseTexts = map[Phase]string{
+	OurWay:    "connected to the leader but unreachable from this host",
+	Fetching:  "snapshot transfers fail",
+	Answering: "running but not serving reads",
+	PeerCut:   "running but unreachable on its peer port",
+	Silent:    "the voter's client port does not respond",
+	Elsewhere: "another server responds at the voter's client URLs",
+}
 
 // Answers reports whether the process itself answered in this phase.
 func (p Phase) Answers() bool { return p != NotStarted && p != Unreachable && p != OurWay }
@@ -135,7 +144,7 @@ func (p Progress) Estimate() time.Duration {
 
 // String is the phase with its numbers and the last evidence with its age.
 func (p Progress) String() string {
-	text := string(p.Phase)
+	text := cmp.Or(phaseTexts[p.Phase], string(p.Phase))
 	switch still := p.Still.Round(time.Millisecond); {
 	case p.Phase == "":
 		text = "not checked yet"
@@ -149,7 +158,7 @@ func (p Progress) String() string {
 	if p.Index > 0 {
 		text += fmt.Sprintf(", applied %d of %d", p.Index, p.LeaderIndex)
 	}
-	if p.DBSize > 0 {
+	if p.DBSize > 0 && p.LeaderDB > 0 {
 		text += fmt.Sprintf(", %s of %s", reason.Size(p.DBSize), reason.Size(p.LeaderDB))
 	}
 	if p.Receiving {

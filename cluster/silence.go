@@ -172,7 +172,7 @@ func (e *SilenceError) Advice() string {
 	if e.Apart == 0 {
 		return fmt.Sprintf("allow more than %s", e.Needs)
 	}
-	return "call Step again within StepResult.After, or set ClientConfig.Alive"
+	return "call Step again within StepResult.After"
 }
 
 func (e *SilenceError) Unwrap() error { return e.Why }

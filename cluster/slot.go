@@ -35,12 +35,12 @@ func (e *SlotError) Error() string {
 	return b.String()
 }
 
-// Advice replaces the default hint if EvictAfter is set, because that hint suggests setting it.
+// Advice returns a hint that explains the eviction, or "" if EvictAfter is 0.
 func (e *SlotError) Advice() string {
 	if e.EvictAfter == 0 {
 		return ""
 	}
-	return fmt.Sprintf("call learner.Promote, or remove it; it is evicted after %s only if it never ran", e.EvictAfter)
+	return fmt.Sprintf("finish its join with learner.Promote; it is evicted after %s only if it never ran", e.EvictAfter)
 }
 
 // Is matches ErrSlotTaken.

@@ -247,7 +247,7 @@ func TestJoinWithShortDeadlineSuggestsOnFailureKeep(t *testing.T) {
 	onSecondHost(t, "deadline 10 s, boot 12 s", func(t *testing.T, h secondHost) {
 		h.fake.Timing.Boot = 12 * time.Second
 		config := member.Config{Start: h.Start, StopMember: h.StopMember, DataDir: h}
-		require.ErrorContains(t, h.join(10*time.Second, config), "give Join more time, set Keep, or use Step")
+		require.ErrorContains(t, h.join(10*time.Second, config), "give Join more time")
 		config.OnFailure = member.Keep
 		require.ErrorIs(t, h.join(10*time.Second, config), context.DeadlineExceeded)
 		require.NoError(t, h.join(10*time.Second, config))

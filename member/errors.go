@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -15,12 +16,12 @@ type Step string
 
 const (
 	StepCheck   Step = "check"    // nothing was written
-	StepAdd     Step = "add"      // the member may or may not be in the list
+	StepAdd     Step = "add"      // an add was sent: the member may already be listed
 	StepStart   Step = "start"    // the member is in the list, its server is being started
 	StepCatchUp Step = "catch up" // the server was started and is still a learner
 	StepPromote Step = "promote"  // the promotion was requested
-	StepServe   Step = "serve"    // a voter is in the list, not yet seen to serve
-	StepRemove  Step = "remove"   // a remove was sent: the member may or may not be in the list
+	StepServe   Step = "serve"    // the member is a voter, and the join waits until it serves clients
+	StepRemove  Step = "remove"   // a remove was sent: the member may still be listed
 	StepRetire  Step = "retire"   // in a replacement: the new member is a voter, and the old one's removal was requested
 )
 
@@ -62,14 +63,14 @@ type JoinError struct {
 	Verb     Verb       // the operation
 	PeerURL  string     // the member's peer URLs, comma-separated
 	Name     string     // the member's name; empty if unknown
-	Step     Step       // the furthest that was reached
+	Step     Step       // the furthest stage reached
 	MemberID cluster.ID // the member's ID; 0 if it is not listed
 	Old      cluster.ID // the member to replace; 0 if this is not a replacement
 	// About is the member that the error is about, such as one that blocks the join; zero if there
 	// is none.
 	About   cluster.Member
 	Changed bool     // this call changed the membership, or a change may still take effect
-	Undone  string   // what was undone, or what could not be; empty: nothing was tried
+	Undone  string   // what the clean-up removed or kept; empty if there was none
 	Err     error    // the reason
 	Last    error    // the last error of a server or a hook; nil if there is none
 	Doubts  []string // warnings from before the first write
@@ -82,23 +83,25 @@ func (e *JoinError) withHint() *JoinError {
 	return e
 }
 
-// shortenWarnings shortens each hazard warning to its name. An event has already reported the
-// details.
-func shortenWarnings(doubts []string) []string {
+// shortenWarnings shortens each hazard warning to its name, and drops those about a missing
+// version. An event has already reported the details.
+func shortenWarnings(warnings []string) []string {
 	var brief []string
-	for _, d := range doubts {
+	for _, d := range warnings {
 		if name, _, ok := strings.Cut(d, "): "); ok && strings.HasSuffix(d, "]") {
 			d = name + ")"
 		}
-		brief = append(brief, d)
+		if !strings.HasSuffix(d, decide.NoVersionSuffix) {
+			brief = append(brief, d)
+		}
 	}
 	return brief
 }
 
 // warningsRelevant reports whether the earlier warnings may explain the error.
 func (e *JoinError) warningsRelevant() bool {
-	may := []error{reason.ErrNotLive, reason.ErrStalled, reason.ErrUnhealthy, reason.ErrOneWay, reason.ErrTLS, reason.ErrNotDone}
-	return len(e.Doubts) > 0 && slices.ContainsFunc(may, func(why error) bool { return errors.Is(e.Err, why) })
+	related := []error{reason.ErrNotLive, reason.ErrStalled, reason.ErrUnhealthy, reason.ErrOneWay, reason.ErrTLS, reason.ErrNotDone}
+	return slices.ContainsFunc(related, func(why error) bool { return errors.Is(e.Err, why) })
 }
 
 // joinErrorJSON is the JSON form of a JoinError.

@@ -208,7 +208,7 @@ func TestExitErrorHintMatchesCauseInLog(t *testing.T) {
 		line("asking", "Get: remote error: tls: unknown certificate authority") + line("discovery failed", "cannot fetch cluster info"):            "a CA that the members trust",
 		line("failed to get cluster response", `Get "https://10.0.0.1:2380/members": EOF`) + line("discovery failed", "cannot fetch cluster info"): "host names and addresses",
 		stray + line("failed to save", "write wal: no space left on device"):                                                                       "free disk space",
-		stray + "panic: runtime error": "check the member's etcd log",
+		stray + "panic: runtime error": "check its etcd log",
 	} {
 		assert.Contains(t, reason.Hint(&cluster.ExitError{Code: 1, Output: output}), want, output)
 	}

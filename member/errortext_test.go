@@ -13,6 +13,8 @@ func TestJoinErrorShowsEachMemberAndAddressOnce(t *testing.T) {
 	const refused = ": connection refused"
 	for _, tc := range []struct{ cause, want string }{
 		{"voter 4 (new, http://d:2380)", "voter 4"},
+		{"transport: authentication handshake failed: tls: failed to verify certificate: x509: expired", "x509: expired"},
+		{"https://a:1: read tcp 10.0.0.4:50000->10.0.0.1:1: read: connection reset by peer", "https://a:1: connection reset by peer"},
 		{"voter 4 (old, http://d:2380)", "voter 4 (old)"},
 		{"voter 2 (m2, http://b:2380); voter 2 (m2, http://b:2380)", "voter 2 (m2, http://b:2380); voter 2"},
 		{"http://a:1: dial tcp a:1: connect" + refused, "http://a:1" + refused},

@@ -32,8 +32,8 @@ const (
 	Served     Kind = "serving"       // the new voter serves clients
 	Ready      Kind = "caught up"     // the learner has all the data, and stays a learner
 	Slotted    Kind = "slot taken"    // another learner holds the learner slot; Text names it
-	NoMargin   Kind = "no margin"     // no voter may fail now
-	OneWay     Kind = "one way"       // the others cannot dial the member; Text names its URLs
+	NoMargin   Kind = "no margin"     // the quorum is lost if one more voter fails
+	OneWay     Kind = "one way"       // the leader cannot dial the member; Text names its URLs
 	Nudged     Kind = "nudged"        // an empty log entry was committed, so that the new server begins to serve
 	Warned     Kind = "warning"       // Text is a warning; the operation continues
 	Undone     Kind = "undone"        // what this call did was undone
@@ -76,12 +76,12 @@ func (e Event) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON decodes the output of MarshalJSON. errors.Is still finds the reason in Err.
 func (e *Event) UnmarshalJSON(raw []byte) error {
 	type plain Event
-	var kept struct {
+	var decoded struct {
 		*plain
 		Err *reason.Told `json:"error"`
 	}
-	kept.plain = (*plain)(e)
-	err := json.Unmarshal(raw, &kept)
-	e.Err = kept.Err.Err()
+	decoded.plain = (*plain)(e)
+	err := json.Unmarshal(raw, &decoded)
+	e.Err = decoded.Err.Err()
 	return err
 }

@@ -84,7 +84,7 @@ func ExampleJoinError() {
 	// reason: name in use: voter 2 (m2, https://10.0.0.2:2380)
 	// step: check
 	// changed: false
-	// hint: choose another name, or set Config.SameName to ReplaceIfDead
+	// hint: choose another name
 	// true
 }
 

@@ -27,7 +27,7 @@ type StartSpec struct {
 	// Members are the members of InitialCluster. Those that have not started have a placeholder
 	// name.
 	Members []cluster.Member `json:"members,omitempty"`
-	// ServerVersion is the lowest version among the servers that answered.
+	// ServerVersion is the lowest version among the servers that responded.
 	ServerVersion version.Version `json:"serverVersion,omitzero"`
 	// DBSize is the size of the leader's database in bytes; 0 if it is unknown or the cluster is
 	// already full. A smaller --quota-backend-bytes would raise the NOSPACE alarm and block all

@@ -23,7 +23,7 @@ type host struct {
 	saved  Do     // the action that was saved last
 }
 
-// storedState is what the operation knows about the content of Config.State.
+// storedState describes the content of Config.State.
 type storedState int
 
 const (

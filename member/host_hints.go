@@ -12,24 +12,20 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// adviseOnStart adds likely mistakes on this host to the hint if a started server never joined.
+// adviseOnStart adds likely mistakes on this host to the error's text if a started server never joined.
 func (op *operation) adviseOnStart(err error) error {
 	own, listed := op.looker.Last.ByID(op.journal.Started())
-	silent := errors.As(err, new(*cluster.StallError))
-	if !listed || own.Started() || op.config.Start == nil || !silent && !strings.Contains(err.Error(), "member count is unequal") {
+	stalled := errors.As(err, new(*cluster.StallError))
+	if !listed || own.Started() || op.config.Start == nil || !stalled && !strings.Contains(err.Error(), "member count is unequal") {
 		return err
 	}
-	hint := reason.Hint(err)
 	if launch := op.journal.Entry.Server; launch.Starts > 1 {
-		hint += fmt.Sprintf("; Start was called again, last with the initial cluster %s, and must replace a server that has another one", reason.Shown(launch.InitialCluster))
+		err = fmt.Errorf("%w; Start was called again, last with the initial cluster %s, and must replace a server that has another one", err, reason.Shown(launch.InitialCluster))
 	}
-	if silent && op.config.DataDir == nil {
-		hint += "; a reused volume may hold the data of a removed member: move that aside, or set Config.DataDir"
+	if stalled && op.config.DataDir == nil {
+		err = fmt.Errorf("%w; a reused volume may hold the data of a removed member (Config.DataDir detects that)", err)
 	}
-	if hint == reason.Hint(err) {
-		return err
-	}
-	return reason.Advise(err, hint)
+	return err
 }
 
 // warnOfShortDeadline warns if ctx ends before a member can be proven dead.
@@ -39,5 +35,5 @@ func (op *operation) warnOfShortDeadline(ctx context.Context, wait decide.Act) {
 	if !limited || op.goal.Stepping() || !errors.As(wait.Why, &proof) || !proof.Member.Started() || time.Until(deadline) >= proof.Needs-proof.For {
 		return
 	}
-	op.report.warn(fmt.Sprintf("the deadline is too short: proving that %s is dead takes %s, and each call starts over; allow more time, or use Step", proof.Member, proof.Needs))
+	op.report.warn(fmt.Sprintf("the deadline is too short: proving that %s is dead takes %s, and each call starts over; allow more time", proof.Member, proof.Needs))
 }

@@ -47,7 +47,7 @@ func (h *host) startBlocked(ctx context.Context, c decide.Case, m cluster.Member
 	switch {
 	case h.config.StopMember == nil && h.stops.Load() > 0:
 		running := reason.Within(reason.ErrHook, errors.New("the Stop hook of an earlier call is still running and could stop the new server"))
-		return reason.Advise(running, "make Stop return when its context ends, or use Config.StopMember")
+		return reason.Advise(running, "use Config.StopMember instead of Stop")
 	case c.HasDataOf(m.ID): // a restart does not read the member list
 		return nil
 	}

@@ -3,6 +3,7 @@ package member
 import (
 	"context"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -19,11 +20,15 @@ func (k Kind) level() slog.Level {
 	}
 }
 
-// logEvent writes one log record. id is logged if the event names no member.
+// logEvent writes one log record. id is logged if the event names no member. The member's
+// name and URLs have their own field, so the text keeps only its role and ID.
 func logEvent(logger *slog.Logger, e Event, id cluster.ID, elapsed time.Duration) {
 	attrs := []any{"verb", string(e.Verb), "step", string(e.Step), "peerURL", e.PeerURL, "name", e.Name}
 	if e.Member != nil {
 		id, attrs = e.Member.ID, append(attrs, "member", e.Member.String())
+		full := e.Member.String()
+		roleAndID, _, _ := strings.Cut(full, " (")
+		e.Text = strings.ReplaceAll(e.Text, full, roleAndID)
 	}
 	if id != 0 {
 		attrs = append(attrs, "memberID", id.String())

@@ -249,7 +249,7 @@ func (op *operation) archiveData(ctx context.Context, id cluster.ID, act decide.
 	started := op.journal.Started() != 0
 	if started && op.config.Stop == nil {
 		return nil, reason.Advise(reason.Of(reason.ErrRemoved, "etcd was started as member %s, and there is no Stop hook", id),
-			"stop etcd and move its data aside, or set Config.Stop")
+			"set Config.StopMember")
 	}
 	if _, err := op.host.retire(ctx, id, started, act.Text); err != nil {
 		return nil, err

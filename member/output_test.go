@@ -36,6 +36,14 @@ func TestLogHasLevelsAndFields(t *testing.T) {
 	}
 }
 
+func TestLogRecordHasNameAndURLsOfMemberOnce(t *testing.T) {
+	var out strings.Builder
+	m := cluster.Member{ID: 2, Name: "m2", PeerURLs: []string{"http://b:2380"}}
+	logEvent(slog.New(slog.NewTextHandler(&out, nil)), Event{Kind: Waiting, Member: &m, Text: m.String() + " is down"}, 0, 0)
+	assert.Contains(t, out.String(), `member="voter 2 (m2, http://b:2380)"`)
+	assert.Contains(t, out.String(), `text="voter 2 is down"`)
+}
+
 func TestPlanJSONKeepsHazardRangesAndEarlierKeys(t *testing.T) {
 	for _, hazard := range version.AllHazards() {
 		plan := Plan{Hazards: []version.Finding{{Hazard: hazard, By: version.MustParse("3.6.0")}}}

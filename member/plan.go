@@ -50,13 +50,13 @@ func (p Plan) MarshalJSON() ([]byte, error) {
 // UnmarshalJSON decodes the output of MarshalJSON. errors.Is still finds the reason in Why.
 func (p *Plan) UnmarshalJSON(raw []byte) error {
 	type plain Plan
-	kept := struct {
+	decoded := struct {
 		*plain
 		Why     *reason.Told `json:"why"`
 		Hazards []hazardJSON `json:"hazards"`
 	}{plain: (*plain)(p)}
-	err := json.Unmarshal(raw, &kept)
-	p.Why, p.Hazards = kept.Why.Err(), decodeHazards(kept.Hazards)
+	err := json.Unmarshal(raw, &decoded)
+	p.Why, p.Hazards = decoded.Why.Err(), decodeHazards(decoded.Hazards)
 	return err
 }
 
@@ -124,8 +124,8 @@ func (op *operation) plan(ctx context.Context) (Plan, error) {
 	if act.Writes() || act.Do == decide.DoArchive || act.Do == decide.DoProve {
 		p.Unasked = []string{"whether the caller may change the membership"}
 	}
-	if ours, found := c.Snapshot.ByID(act.Member.ID); found && act.Do == decide.DoDone {
-		p.Unproven = decide.Unproven(decide.Case{}, ours)
+	if own, found := c.Snapshot.ByID(act.Member.ID); found && act.Do == decide.DoDone {
+		p.Unproven = decide.Unproven(decide.Case{}, own)
 	}
 	return p, nil
 }
@@ -138,7 +138,7 @@ func extraWarnings(c decide.Case, act decide.Act) []string {
 // promotionForecast returns the effect of the promotion on the quorum; zero if the member is a
 // voter and remains one.
 func promotionForecast(c decide.Case, act decide.Act) cluster.Forecast {
-	if ours, found := c.Own(); found && ours.Voting() && act.Do != decide.DoRemove {
+	if own, found := c.Own(); found && own.Voting() && act.Do != decide.DoRemove {
 		return cluster.Forecast{}
 	}
 	return cluster.Foresee(c.Snapshot, cluster.ToPromote, act.Member)

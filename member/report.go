@@ -50,6 +50,9 @@ func (r *reporter) emit(e Event) {
 		e.Text = defaultTexts[e.Kind]
 	}
 	e.Verb, e.At, e.Step, e.PeerURL, e.Name, e.Text = r.verb, time.Now(), r.step, r.peerURL, r.goal.Name, reason.Shown(e.Text)
+	if e.Kind != Failed { // JoinError has shortened its own text
+		e.Text = shortenDialErrors(shortenMembers(e.Text, "", ""))
+	}
 	s := r.looker.Last
 	e.Voters, e.Margin = len(s.Voters()), s.Margin()
 	if e.Member != nil {
@@ -70,7 +73,7 @@ func (r *reporter) emitOnce(key string, e Event) {
 	}
 }
 
-// warn emits a warning once. An empty text is no warning.
+// warn emits a warning once. It ignores an empty text.
 func (r *reporter) warn(text string) {
 	if text != "" {
 		r.emitOnce(text, Event{Kind: Warned, Text: text})
@@ -170,7 +173,7 @@ func (r *reporter) joinError(err error) *JoinError {
 	return e
 }
 
-// adviseOnDeadline extends the hint of err if the caller's deadline ended the wait for the
+// adviseOnDeadline suggests more time if the caller's deadline ended the wait for the
 // joining member. A retry with the same deadline would add and remove the member forever.
 func (r *reporter) adviseOnDeadline(ctx context.Context, err error) error {
 	expired := errors.Is(ctx.Err(), context.DeadlineExceeded) && errors.Is(err, context.DeadlineExceeded)
@@ -183,14 +186,19 @@ func (r *reporter) adviseOnDeadline(ctx context.Context, err error) error {
 	var hint string
 	switch r.verb {
 	case VerbJoin:
-		hint = "give Join more time, set Keep, or use Step"
+		hint = "give Join more time"
 	case VerbReplace:
-		hint = "give Replace more time, or set Keep"
+		hint = "give Replace more time"
 	default:
 		return err
 	}
-	if specific := reason.Hint(err); specific != reason.Hint(context.DeadlineExceeded) {
-		hint = specific + ", or " + hint
+	var stall *cluster.StallError
+	mayBeBooting := errors.As(err, &stall) && oneOf(stall.Progress.Phase, cluster.NotStarted, cluster.Unreachable)
+	switch {
+	case mayBeBooting && classify.Advice(stall.Progress.ReadError) == "":
+		hint = "if etcd's log shows a normal start, " + hint
+	case reason.Hint(err) != reason.Hint(context.DeadlineExceeded):
+		return err // the hint for a known cause is more useful
 	}
 	return reason.Advise(err, hint)
 }

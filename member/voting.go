@@ -10,8 +10,9 @@ import (
 // the quorum at once. A one-member cluster is unavailable until the second member has started.
 // Prefer package learner, unless the servers are older than 3.4 or the feature gate is off.
 //
-// It refuses an add whose failure would cost the quorum, unless [Config.AcceptNoMargin] is
-// set. Adding a second member always needs that. See [Engine] for the methods.
+// It refuses the add if a failure of the new voter would cost the quorum, unless
+// [Config.AcceptNoMargin] is set. Adding a second member always needs that.
+// See [Engine] for the methods.
 type VotingJoiner struct{ *Engine }
 
 var _ Joiner = (*VotingJoiner)(nil)

@@ -88,7 +88,7 @@ func (a *Cluster) Serves(ctx context.Context, s cluster.Snapshot, voter cluster.
 	}
 	lists, err := a.localLists(ctx, s, checked)
 	if own, read := lists[voter.ID]; read && len(own.Members) != len(s.Members) {
-		err = errors.Join(err, reason.Of(reason.ErrDiverged, "%s lists %d members of %d", voter.Member, len(own.Members), len(s.Members)))
+		err = errors.Join(err, reason.Of(reason.ErrDiverged, "%s lists %d of %d members", voter.Member, len(own.Members), len(s.Members)))
 	}
 	for _, id := range slices.Sorted(maps.Keys(lists)) {
 		if m, ok := Find(lists[id], voter.ID); !ok || m.Learner {

@@ -22,20 +22,20 @@ func Advised(err error) error {
 }
 
 // tlsSettingsHint names the TLS settings of this host, for hints.
-const tlsSettingsHint = " (in the client, or ClientConfig.PeerTLS)"
+const tlsSettingsHint = " (client TLS or ClientConfig.PeerTLS)"
 
 // causes maps error texts of servers, TLS libraries and gRPC to hints.
-var causes = []struct{ words, hint string }{
+var causes = []struct{ phrase, hint string }{
 	{"expired or is not yet valid", "check the dates of the server's certificate and both clocks"},
-	{"certificate is valid for", "issue the certificate for this address, or use an address that it lists"},
-	{"doesn't contain any IP SANs", "add the IP address to the certificate, or use its host name"},
+	{"certificate is valid for", "issue the certificate for this address"},
+	{"doesn't contain any IP SANs", "add the IP address to the certificate"},
 	{"unknown authority", "set the server's CA" + tlsSettingsHint},
 	{"unknown certificate authority", "use a certificate from a CA that the server trusts" + tlsSettingsHint},
-	{"tls: expired certificate", "renew the client certificate, or correct the clocks" + tlsSettingsHint},
+	{"tls: expired certificate", "if the clocks are correct, renew the client certificate" + tlsSettingsHint},
 	{"certificate required", "configure a client certificate" + tlsSettingsHint},
 	{"bad certificate", "check the client certificate's CA, dates and key usage" + tlsSettingsHint},
 	{"rpc not supported for learner", "use the endpoints of voters"},
-	{text(rpctypes.ErrMemberNotEnoughStarted), "start or remove the members that have never run"},
+	{text(rpctypes.ErrMemberNotEnoughStarted), "start the members that have never run"},
 	{text(rpctypes.ErrUserEmpty), "set the client's user name and password"},
 	{text(rpctypes.ErrUserNotFound), "check the client's user name"},
 	{text(rpctypes.ErrAuthFailed), "check the client's user name and password"},
@@ -44,7 +44,7 @@ var causes = []struct{ words, hint string }{
 	{"server gave HTTP response to HTTPS client", "use an http URL: the server does not use TLS"},
 	{ErrSpeaksTLS.Error(), "use an https URL and configure the client's TLS"},
 	{ErrSpeaksPlain.Error(), "use an http URL"},
-	{"no such host", "fix DNS on this host, or use IP addresses"},
+	{"no such host", "fix DNS on this host"},
 	{"network is unreachable", noRoute},
 	{"cannot assign requested address", noRoute},
 	{"no route to host", noRoute},
@@ -52,12 +52,12 @@ var causes = []struct{ words, hint string }{
 	{"looked like an HTTP/1.1 header", "use port 2379, not 2380: this is a peer or web port"},
 }
 
-const noRoute = "check this host's routes, and its IPv6 support for an IPv6 address"
+const noRoute = "check this host's IPv4 or IPv6 route to it"
 
 // Advice returns the hint for an error text, or "" if the cause is unknown.
 func Advice(text string) string {
 	for _, c := range causes {
-		if strings.Contains(text, c.words) {
+		if strings.Contains(text, c.phrase) {
 			return c.hint
 		}
 	}
@@ -66,7 +66,7 @@ func Advice(text string) string {
 
 // Unseen adds a reason and a hint to the error of a failed cluster read, and reports whether the
 // error is permanent.
-func Unseen(err error) (told error, final bool) {
+func Unseen(err error) (explained error, final bool) {
 	switch {
 	case errors.Is(err, reason.ErrWrongCluster), errors.Is(err, reason.ErrDiverged), errors.Is(err, reason.ErrHook):
 		return err, true
@@ -82,14 +82,14 @@ func Unread(err error) error {
 	switch {
 	case errors.Is(err, reason.ErrUnreachable), errors.Is(err, reason.ErrNoList):
 		return err
-	case answered(err):
+	case hasServerError(err):
 		return reason.Because(reason.ErrNoList, err)
 	}
 	return reason.Because(reason.ErrUnreachable, err)
 }
 
-// answered reports whether err contains a known etcd server error.
-func answered(err error) bool {
+// hasServerError reports whether err contains a known etcd server error.
+func hasServerError(err error) bool {
 	found := false
 	walk(err, func(e error) {
 		_, known := classes[text(e)]

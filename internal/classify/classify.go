@@ -27,8 +27,8 @@ type meaning struct {
 	by    string // a version.Range
 }
 
-// classes is the whole classification: etcd's answers to membership calls and
-// reads, 3.3 to 3.8, by text. An error is compared by its text alone: codes
+// classes holds the errors that etcd 3.3 to 3.8 return for membership requests and
+// reads. An error is compared by its whole text, because codes
 // differ between versions and between the wire and the client ("not enough
 // started members" comes as Unknown from every server, the learner's refusal as
 // Unavailable up to 3.5 and FailedPrecondition from 3.6), and one text is the
@@ -36,7 +36,7 @@ type meaning struct {
 var classes = map[string]meaning{
 	text(rpctypes.ErrPeerURLExist):     {LookAgain, "3.3+"}, // this host's earlier add may have succeeded
 	text(rpctypes.ErrMemberExist):      {LookAgain, "3.3+"}, // like ErrPeerURLExist, within the same second
-	text(rpctypes.ErrMemberNotFound):   {LookAgain, "3.3+"}, // gone; on add: removed within this second
+	text(rpctypes.ErrMemberNotFound):   {LookAgain, "3.3+"}, // already removed; for an add: the same URLs were removed within this second
 	text(rpctypes.ErrMemberNotLearner): {LookAgain, "3.4+"}, // already promoted; or etcd #21694
 
 	text(rpctypes.ErrMemberLearnerNotReady):      {Retry, "3.4+"}, // also returned for a voter that lags
@@ -54,8 +54,8 @@ var classes = map[string]meaning{
 	text(rpctypes.ErrGRPCNotSupportedForLearner): {Retry, "3.4+"}, // sent to a learner; the next cluster read shows its role
 	text(rpctypes.ErrTooManyRequests):            {Retry, "3.3+"},
 	text(rpctypes.ErrBadLeaderTransferee):        {Retry, "3.4+"},
-	text(rpctypes.ErrAuthOldRevision):            {Retry, "3.3+"}, // auth changed under the token
-	text(rpctypes.ErrInvalidAuthToken):           {Retry, "3.3+"}, // the adapter fetches another
+	text(rpctypes.ErrAuthOldRevision):            {Retry, "3.3+"}, // the auth settings changed after the token was issued
+	text(rpctypes.ErrInvalidAuthToken):           {Retry, "3.3+"}, // the client fetches a new token
 
 	text(rpctypes.ErrTooManyLearners): {SlotFull, "3.4+"},
 
@@ -162,9 +162,10 @@ func Refused(err error) bool {
 	return err != nil && strings.Contains(err.Error(), "connection refused")
 }
 
-// NoHost finds a host name that does not resolve.
+// NoHost reports whether a host name failed to resolve.
 func NoHost(err error) bool { return err != nil && strings.Contains(err.Error(), "no such host") }
 
+// IsDeadline reports whether a context has expired or was cancelled.
 func IsDeadline(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
@@ -195,7 +196,7 @@ func Reason(err error) error {
 }
 
 // Normalise makes etcd's errors comparable with rpctypes' client-side values,
-// and keeps the context's own error findable beside a server's.
+// and also wraps the context's error if the context has ended.
 func Normalise(ctx context.Context, err error) error {
 	if err == nil {
 		return nil

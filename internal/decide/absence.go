@@ -77,7 +77,7 @@ func proveAbsent(c Case, id cluster.ID) Act {
 		// A proof needs two barriers that are one second apart.
 		return rule("the last barrier is too recent", WaitFor(noMember, why))
 	}
-	// A member list that is read after it is up to date.
+	// A member list that is read after a barrier is up to date.
 	return rule("a barrier is due", Act{Do: DoProve, Absent: id, Why: why, Text: why.Error()})
 }
 

@@ -29,7 +29,7 @@ const (
 // Act is the next action of an operation.
 type Act struct {
 	Do     Do
-	Member cluster.Member // the member to change, wait for or blame; zero for an add
+	Member cluster.Member // the member that is changed, awaited or the cause of a refusal; zero for an add
 	Why    error          // the reason for a refusal or a wait
 	Text   string         // explanation for a person
 	Rules  []string       // the rules that led to the action, outermost first

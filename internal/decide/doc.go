@@ -11,7 +11,10 @@
 // A rule can hand over to another switch. The comment in a rule is its reason, and
 // docs/rules.md is generated from both.
 //
-// "Own" refers to the member that the operation is about. A barrier is a raft entry without
+// An entry is a member in the member list. The "own" entry or server is that of the member
+// that the operation joins, promotes or removes.
+//
+// A barrier is a raft entry without
 // effect: a member list that is read after it is up to date. The learner slot is etcd's
 // limit on the number of learners, one by default.
 package decide

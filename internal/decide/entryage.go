@@ -13,7 +13,7 @@ import (
 
 // EntryAge returns how long ago m was added. etcd derives the ID of an added member from its
 // peer URLs and the current second, so trying each second of the last day finds the time.
-// It returns 0 for older members, founders and members whose URLs were changed.
+// It returns 0 for older members, founding members and members with updated URLs.
 //
 // The result includes the difference between two hosts' clocks. It may pace retries, but it
 // must never justify a removal.

@@ -34,7 +34,7 @@ func atRisk(c Case, f cluster.Forecast) error {
 		return reason.Advise(err, "let this host reach the client or peer port of these voters")
 	case missing != "":
 	case f.Change == cluster.ToAddVoter:
-		return reason.Advise(err, "use LearnerJoiner, or set Config.AcceptNoMargin")
+		return reason.Advise(err, "set Config.AcceptNoMargin if you accept this risk, which LearnerJoiner avoids")
 	case f.Change == cluster.ToRemove:
 		return reason.Advise(err, "add another member first")
 	}
@@ -85,11 +85,11 @@ func withWrongServers(c Case, err error) error {
 // waitingForPeers explains why the own server does not respond after a start on its data.
 func waitingForPeers(c Case) error {
 	var others []string
-	var held cluster.Member
+	var inData cluster.Member
 	for _, m := range c.Data.Members {
 		switch {
 		case m.ID == c.Data.MemberID:
-			held = m
+			inData = m
 		case !m.Learner:
 			others = append(others, m.String())
 		}
@@ -99,11 +99,11 @@ func waitingForPeers(c Case) error {
 		err = fmt.Errorf("%w, and needs a quorum with %s", err, strings.Join(others, "; "))
 	}
 	switch {
-	case held.ID != 0 && !held.Learner && len(others) == 0:
-		return reason.Advise(err, "read the log of this only voter")
-	case held.ID != 0 && !peerurl.SameSet(held.PeerURLs, c.PeerURLs):
-		return reason.Advise(fmt.Errorf("%w, which list it at %s", err, strings.Join(held.PeerURLs, " and ")),
-			"start the other members; if they have moved too, restore the old addresses of a majority")
+	case inData.ID != 0 && !inData.Learner && len(others) == 0:
+		return reason.Advise(err, "read etcd's log: this host is the only voter")
+	case inData.ID != 0 && !peerurl.SameSet(inData.PeerURLs, c.PeerURLs):
+		return reason.Advise(fmt.Errorf("%w, which list it at %s", err, strings.Join(inData.PeerURLs, " and ")),
+			"start a majority of the voters at their old addresses")
 	}
 	return reason.Advise(err, "start the other members")
 }
@@ -141,9 +141,9 @@ func withMissingURLs(c Case, entry cluster.ID, err error) error {
 
 func addressTakenHint(other cluster.Member) string {
 	if other.Started() {
-		return "if the hosts have new addresses, call Join with Config.UpdateAddress; if this disk is a copy, give the host its own disk"
+		return "if the hosts have new addresses and this disk is not a copy, set Config.UpdateAddress"
 	}
-	return "remove that entry if it is unused, or use another peer URL"
+	return "remove that entry if it is unused"
 }
 
 // stillAlive explains why a member is kept although the policy allows its removal.
@@ -155,7 +155,7 @@ func stillAlive(why error, evidence string) error {
 	case errors.Is(why, reason.ErrDataLost):
 		hint = runsWithoutDataHint
 	case errors.Is(why, reason.ErrVoter):
-		hint = "check the peer URL, or retry when that member has started"
+		hint = "if the peer URL is correct, retry when that member has started"
 	}
 	return reason.Advise(reason.Of(why, "%s", evidence), hint)
 }
@@ -174,18 +174,15 @@ func safeOrderHint(c Case) string {
 			continue
 		}
 		line := "bring " + m.Member.String() + " back"
-		switch f := cluster.Foresee(c.Snapshot, cluster.ToRemove, m.Member); {
-		case f.Unseen:
+		if cluster.Foresee(c.Snapshot, cluster.ToRemove, m.Member).Unseen {
 			line = "let this host reach " + m.Member.String()
-		case f.Safe() && f.Refused == "":
-			line += ", or remove it if it is lost permanently"
 		}
 		lines = append(lines, line)
 	}
 	elsewhere := c
 	elsewhere.Name, elsewhere.PeerURLs, elsewhere.Data, elsewhere.Strategy = "", nil, cluster.DataInfo{}, Learning{}
 	old, _ := c.Snapshot.ByID(c.Old)
-	if inTheWay(c, old) != "" && blocked(elsewhere) == nil {
+	if whyRemoveFirst(c, old) != "" && blocked(elsewhere) == nil {
 		lines = append(lines, "give the new member its own name, peer URL and data directory, so that it can be added first")
 	}
 	return strings.Join(lines, "; ")
@@ -206,16 +203,15 @@ func slotTaken(c Case, holders []cluster.Seen) error {
 	if c.Policy.Slot == EvictStalled || c.Policy.Slot == EvictDead {
 		err.EvictAfter = c.Policy.EvictAfter
 	}
-	const removeIt = "start its server, or call Abort or AbortStep with its peer URL; "
 	switch {
 	case c.Policy.Slot == EvictDead:
-		return reason.Advise(err, fmt.Sprintf("wait, or remove it; it is evicted once it has been seen for %s and is proven dead", err.EvictAfter))
+		return reason.Advise(err, fmt.Sprintf("wait longer: it is evicted after %s if it is dead", err.EvictAfter))
 	case holders[0].Started():
 		return err
 	case c.Policy.Slot == EvictStalled:
-		return reason.Advise(err, fmt.Sprintf(removeIt+"it is evicted once it has been seen for %s", err.EvictAfter))
+		return reason.Advise(err, fmt.Sprintf("wait longer: it is evicted after %s", err.EvictAfter))
 	}
-	return reason.Advise(err, removeIt+"with Config.Slot set to EvictStalled, a join removes such learners")
+	return reason.Advise(err, "if its join was abandoned, call Abort with its peer URL")
 }
 
 // withLostVoter adds that one of the missing voters is this host, which cannot bring it back.
@@ -224,17 +220,17 @@ func withLostVoter(c Case, own cluster.Seen, err error) error {
 	if len(c.Snapshot.Voters()) > c.Snapshot.Quorum() {
 		return reason.Advise(err, "start the other voters, then join with Config.Rejoin")
 	}
-	return reason.Advise(err, `mount its disk if it still exists; otherwise follow "When the quorum is lost for good" in docs/runbook.md`)
+	return reason.Advise(err, `if its disk cannot be mounted again, follow "The quorum is lost permanently" in docs/runbook.md`)
 }
 
-const runsWithoutDataHint = "if its data was deleted while it ran, stop etcd, then join again with Config.Rejoin; otherwise check Config.DataDir and the peer URL"
+const runsWithoutDataHint = "if Config.DataDir and the peer URL are correct, stop etcd, then join again with Config.Rejoin"
 
 // movedOfflineHint returns the hint for data with other peer URLs while no endpoint responds.
 func movedOfflineHint(c Case) string {
 	for _, m := range c.Data.Members {
 		if m.ID != c.Data.MemberID && !m.Learner {
-			return "start the other members; if this host has moved and its disk is not a copy, set Config.UpdateAddress"
+			return "if this host has moved and its disk is not a copy, set Config.UpdateAddress and start the other members"
 		}
 	}
-	return "it is the only voter: pass its old peer URL, or set Config.UpdateAddress if this host has moved"
+	return "it is the only voter: if this host has moved, set Config.UpdateAddress"
 }

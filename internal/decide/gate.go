@@ -28,7 +28,7 @@ func (p *Proof) Good(now time.Time, within time.Duration) bool {
 
 // Gate is the promotion check. It returns nil if the learner may be promoted now.
 //
-// A voter counts against the quorum, so its failure can stop all writes. etcd's own check only
+// A voter counts for the quorum, so its failure can stop all writes. etcd's own check only
 // compares log positions: it accepts a learner that was killed a second ago or has applied
 // nothing. Gate requires a linearizable read through the learner in this pass. That shows that
 // it runs, is connected to the leader, and lags by at most ReadWithin. The quorum must also
@@ -96,13 +96,13 @@ func checkProof(c Case, m cluster.Seen) error {
 // checkIdentity requires that the member identified itself before and after the read, on the same
 // connection. If its URL leads to another server, a learner still receives data, but can die unnoticed.
 func checkIdentity(p *Proof, clusterID, m cluster.ID) error {
-	for _, who := range []cluster.Answer{p.Before, p.After} {
-		switch err := who.Err(clusterID, m); {
+	for _, identity := range []cluster.Answer{p.Before, p.After} {
+		switch err := identity.Err(clusterID, m); {
 		case err != nil:
 			return err
-		case who.URL != p.URL || who.Conn != p.Conn:
+		case identity.URL != p.URL || identity.Conn != p.Conn:
 			return reason.Of(reason.ErrNotLive, "the identity check and the read used different connections")
-		case (who.Way == "peer") != (p.Way == "peer"):
+		case (identity.Way == "peer") != (p.Way == "peer"):
 			return reason.Of(reason.ErrNotLive, "the identity check and the read used different ports")
 		}
 	}
@@ -128,7 +128,7 @@ const defaultQuota = 2 << 30
 // member has raised the NOSPACE alarm, the learner makes no difference.
 func checkQuota(c Case, m cluster.Seen) error {
 	leader, _ := c.Snapshot.ByID(c.Snapshot.Leader)
-	quota, holds := cmp.Or(m.Status.Quota, c.Progress.Quota), max(leader.Status.DBSize, m.Status.DBSize)
+	quota, dbSize := cmp.Or(m.Status.Quota, c.Progress.Quota), max(leader.Status.DBSize, m.Status.DBSize)
 	var alarmed bool
 	for _, id := range c.Snapshot.OutOfSpace() {
 		if _, listed := c.Snapshot.ByID(id); listed && id != m.ID { // an alarm outlives its member
@@ -137,8 +137,8 @@ func checkQuota(c Case, m cluster.Seen) error {
 		alarmed = alarmed || id == m.ID
 	}
 	switch {
-	case quota > 0 && quota <= holds:
-		return reason.Of(reason.ErrQuota, "%s allows %s, the database has %s", m.Member, reason.Size(quota), reason.Size(holds))
+	case quota > 0 && quota <= dbSize:
+		return reason.Of(reason.ErrQuota, "%s allows %s, the database has %s", m.Member, reason.Size(quota), reason.Size(dbSize))
 	case alarmed:
 		return reason.Of(reason.ErrQuota, "%s raised NOSPACE", m.Member)
 	}

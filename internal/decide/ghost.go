@@ -27,7 +27,7 @@ func guardGhosts(c Case, act Act) Act {
 		}
 	case (act.Do == DoStart || act.Do == DoUpdate) && subject.Ghost:
 		// Raft has removed it, so no server can run under its ID.
-		return rule("the own entry is a ghost", refuse(act.Member, ghostError(c, describeGhosts(subject)+"; no server can run as this member")))
+		return rule("this host's entry is a ghost", refuse(act.Member, ghostError(c, describeGhosts(subject)+"; no server can run as this member")))
 	case act.Adds() && blockedByGhosts(c):
 		// etcd counts them as voters that are down.
 		return rule("ghosts block the add", refuse(ghosts[0].Member, ghostError(c, describeGhosts(ghosts...)+"; etcd counts ghosts as voters that are down, so the cluster cannot grow")))
@@ -56,7 +56,7 @@ func MayRemoveGhost(c Case, act Act) bool {
 	return act.Do == DoRemove && !m.Ghost && !m.Answered() && ghostHazard(c) != nil
 }
 
-// AdviseOnGhosts adds the way out to etcd's refusal of a change if there are ghosts.
+// AdviseOnGhosts adds the hint for removing ghosts, if there are any, to etcd's refusal of a change.
 func AdviseOnGhosts(c Case, refusal error) error {
 	if len(c.Snapshot.Ghosts()) == 0 {
 		return refusal

@@ -41,7 +41,7 @@ func Guard(c Case, act Act, known Conditions) Act {
 		err = checkRelease(c, known)
 	}
 	if err != nil {
-		// The release cannot read the data, would panic at a v2 request, or could not start with this member list.
+		// The release is incompatible with the data, the running servers, v2 requests or this member list.
 		return rule("the server would fail because of a known defect", refuse(act.Member, err))
 	}
 	return act
@@ -102,7 +102,7 @@ func CheckFormat(c Case, m cluster.Member, format cluster.DataFormat) error {
 	if !oldest.IsZero() && !release.AtLeast(oldest) && !release.SameMinor(oldest) {
 		minor := fmt.Sprintf("%d.%d", oldest.Major(), oldest.Minor())
 		return reason.Advise(reason.Within(reason.ErrSkew, fmt.Errorf("%s, which is in the format of %s", cause, minor)),
-			"start it with etcd "+minor+"; for a downgrade, run etcdctl downgrade enable while all members are up")
+			"start it with etcd "+minor)
 	}
 	var found []version.Finding
 	if format.V2Requests {

@@ -73,7 +73,7 @@ func Believe(n Intent, s cluster.Snapshot, name string, urls []string) (b Belief
 		b.Warning = fmt.Sprintf("ignoring the saved state: it belongs to another host (%s at %s)", reason.Shown(n.Name), reason.Shown(strings.Join(n.PeerURLs, ",")))
 		return b
 	case n.MemberID != 0:
-		return believeID(n, s)
+		return confirmSavedID(n, s)
 	case n.Do != DoAddLearner && n.Do != DoAddVoter || !peerurl.SameSet(n.PeerURLs, urls):
 		return b
 	}
@@ -89,7 +89,7 @@ func Believe(n Intent, s cluster.Snapshot, name string, urls []string) (b Belief
 	return b
 }
 
-func believeID(n Intent, s cluster.Snapshot) (b Belief) {
+func confirmSavedID(n Intent, s cluster.Snapshot) (b Belief) {
 	switch _, listed := s.ByID(n.MemberID); {
 	case !listed:
 		b.Warning = fmt.Sprintf("ignoring the saved state: its member %s is not in the member list", n.MemberID)

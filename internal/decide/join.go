@@ -36,7 +36,7 @@ func Joining(c Case) Act {
 		// The caller may have passed the peer URL of another host.
 		return rule("the name or a peer URL conflicts with the member list", refuse(other, conflictErr))
 	case c.Snapshot.NoQuorum:
-		// The member list may be out of date, and cannot be changed.
+		// The member list may be out of date, and every change needs a quorum.
 		return rule("the cluster has no quorum", joinWithoutQuorum(c, own))
 	case !listed && c.Entry.ID != 0 && c.Entry.ID != c.Old && c.Entry.Source != FromData:
 		// Adding it again would override the operator that removed it.
@@ -45,7 +45,7 @@ func Joining(c Case) Act {
 		// This is the normal beginning of a join.
 		return rule("the member is not listed", joinUnlisted(c))
 	}
-	// An entry with the own peer URLs is continued, whichever call added it.
+	// The join continues with the entry that has its peer URLs, even if another call added it.
 	return rule("the member is listed", joinListed(c, own))
 }
 
@@ -54,11 +54,11 @@ func joinListed(c Case, own cluster.Seen) Act {
 	data, started := c.dataOwner(own.ID), c.Started() == own.ID
 	switch {
 	case c.exited(own):
-		// Waiting for it is pointless.
+		// The cause of the exit decides whether it is started again.
 		return rule("the server has exited", joinExited(c, own))
-	case !own.Started() && c.namesake(own.ID).ID != 0:
-		// etcd merges two entries of one name in the initial cluster, and panics.
-		return rule("the name is taken before the start", freeName(c, c.namesake(own.ID)))
+	case !own.Started() && c.memberWithSameName(own.ID).ID != 0:
+		// etcd merges two entries with the same name in the initial cluster, and panics.
+		return rule("the name is taken before the start", freeName(c, c.memberWithSameName(own.ID)))
 	case data == removedData:
 		// etcd would start as the removed member.
 		return rule("the entry is newer than the data", joinWithOldData(c, own))
@@ -69,7 +69,7 @@ func joinListed(c Case, own cluster.Seen) Act {
 		// It has run without publishing its name, so it may hold acknowledged writes.
 		return rule("an unnamed voter has data on this host", start(own.Member, "its data shows that it has run"))
 	case own.Learner && c.AddsVoter():
-		// VotingJoiner does not promote.
+		// Only LearnerJoiner promotes learners.
 		return rule("VotingJoiner finds a learner", refuse(own.Member, reason.Of(reason.ErrOtherWay, "%s needs LearnerJoiner", own.Member)))
 	case !started && (own.Learner || !own.Started()):
 		// The Start hook is idempotent, so each call may repeat it.
@@ -92,22 +92,22 @@ func joinListed(c Case, own cluster.Seen) Act {
 func joinUnstarted(c Case, own cluster.Seen) Act {
 	switch {
 	case c.AddsVoter():
-		// The entry counts against the quorum until its server runs.
+		// The entry counts as a failed voter until its server runs.
 		return rule("VotingJoiner starts its voter", start(own.Member, "it is listed and has never run"))
 	case own.Learner && c.Survey.peerTLSError() != nil:
-		// The promotion check could never succeed.
+		// The promotion check would always fail.
 		return rule("peer ports reject this host before the start", refuse(own.Member, c.Survey.peerTLSError()))
 	case own.Learner:
-		// A learner cannot harm the quorum.
+		// Only voters count for the quorum.
 		return rule("the learner can be started", start(own.Member, "it is listed as a learner"))
 	case !add(c).Adds():
-		// No member is removed for a join that cannot succeed.
-		return rule("an unused voter entry could not be added again", add(c))
+		// A member is removed only if the join can succeed afterwards.
+		return rule("adding the unused voter again would fail", add(c))
 	case own.Liveness == cluster.Alive:
 		// Its server is starting and will publish its name.
 		return rule("an unnamed voter responds", refuse(own.Member, stillAlive(reason.Of(reason.ErrVoter, "%s", own.Member), "it responds")))
 	}
-	// It counts against the quorum, so it is removed and added again as a learner.
+	// It counts as a failed voter, so it is removed and added again as a learner.
 	return rule("the entry is an unused voter", removeIfDead(c, own,
 		reason.Of(reason.ErrVoter, "%s never started and must be added again as a learner", own.Member)))
 }
@@ -120,7 +120,7 @@ func joinAsLearner(c Case, own cluster.Seen) Act {
 	}
 	switch err := check(c, own); {
 	case c.TLSErr != nil:
-		// The promotion check can never succeed.
+		// The promotion check would always fail.
 		return rule("the learner's peer port rejects this host", refuse(own.Member, classify.Because(c.TLSErr)))
 	case c.Strategy == Tending{} && c.Proof == nil && c.WrongServer == nil && abandoned(c, own):
 		// It would hold the learner slot permanently.
@@ -129,11 +129,11 @@ func joinAsLearner(c Case, own cluster.Seen) Act {
 		// It would raise the NOSPACE alarm, which blocks all writes.
 		return rule("the learner's quota is too small", refuse(own.Member, checkQuota(c, own)))
 	case c.nameOwner(own).ID != 0:
-		// Two hosts of one name were added before either had published it.
+		// Two hosts with the same name were added before either had published it.
 		return rule("the running learner's name is taken", refuse(c.nameOwner(own), reason.Advise(reason.Of(reason.ErrNameTaken, "%s", c.nameOwner(own)),
-			"remove this learner with Abort and join under another name, or remove the other member")))
+			"call Abort, then join under another name")))
 	case c.Way == cluster.WayBroken && c.WrongServer == nil:
-		// It could receive no snapshot.
+		// The leader needs that connection to send a snapshot.
 		return rule("the leader cannot dial the learner", WaitFor(own.Member, oneWay(own)))
 	case c.WrongServer != nil || c.Proof == nil:
 		// It is booting, catching up or unreachable.
@@ -165,7 +165,7 @@ func afterFailedCheck(m cluster.Member, why error) Act {
 	case errors.Is(why, reason.ErrWrongCluster) && !errors.Is(why, reason.ErrQuorumAtRisk):
 		// The endpoints are right, but the server at the member's URLs is wrong.
 		return rule("the server belongs to another cluster", refuse(m, reason.Advise(why,
-			"correct the URLs, or stop that server; if it ever ran with initial-cluster-state=new, move its data aside")))
+			"check that server's URLs and --initial-cluster-state")))
 	case errors.Is(why, reason.ErrCorrupt):
 		// An operator must repair the cluster first.
 		return rule("a member is corrupt", refuse(m, why))
@@ -185,10 +185,10 @@ func joinAsVoter(c Case, own cluster.Seen) Act {
 	}
 	switch {
 	case c.RoleMismatch >= applyTime:
-		// An update of a learner's URLs made it a voter in the list, but not in raft (etcd #21694).
+		// An update of a learner's URLs listed it as a voter while it stayed a learner in raft (etcd #21694).
 		return rule("the voter's metrics keep reporting a learner", refuse(m, reason.Of(reason.ErrRoleDisagrees, "%s reports etcd_server_is_learner=1", m)))
 	case c.RoleMismatch > 0:
-		// They can lag behind the member list.
+		// Metrics can lag behind the member list.
 		return rule("the voter's metrics report a learner", WaitFor(m, notLive("the metrics of %s do not show its promotion yet", m)))
 	case c.Policy.ReturnAt == Promoted && started:
 		// The caller does not wait for the client port.
@@ -213,7 +213,7 @@ func joinAsVoter(c Case, own cluster.Seen) Act {
 		return rule("the voter is cut off from the leader", WaitFor(m, reason.Advise(notLive("%s is cut off from the leader", m),
 			"check the peer network in both directions")))
 	case alive:
-		// A status response does not show that reads work.
+		// It reports its status, but a linearizable request must succeed too.
 		return rule("the voter does not serve yet", WaitFor(m, notLive("%s does not serve linearizable requests yet", m)))
 	case !started:
 		// This is a normal reboot.

@@ -21,13 +21,13 @@ func joinUnlisted(c Case) Act {
 		// This refusal matters more to an operator than any other.
 		return rule("old data must be kept", archive(c, noMember, obsolete))
 	case impossible(next):
-		// Nothing is removed or archived for a join that cannot succeed.
+		// Members are removed and data is archived only if the join can succeed afterwards.
 		return rule("the cluster cannot accept the member", next)
-	case c.namesake(0).ID != 0:
-		// etcd merges two entries of one name in the initial cluster, and panics.
-		return rule("the name is taken", freeName(c, c.namesake(0)))
+	case c.memberWithSameName(0).ID != 0:
+		// etcd merges two entries with the same name in the initial cluster, and panics.
+		return rule("the name is taken", freeName(c, c.memberWithSameName(0)))
 	case next.Do == DoRefuse:
-		// There is no dead namesake to remove that would improve the forecast.
+		// The refusal is final: only removing a dead member with the same name could have ended the risk.
 		return rule("the add would risk the quorum", next)
 	case stray.ID != 0:
 		// It never started and would hold the learner slot permanently.
@@ -76,7 +76,7 @@ func checkAndAdd(c Case) Act {
 	inUse := urlsInUse(c) != nil && !(c.Policy.CanStop && onlyOwnServerResponds(c))
 	switch err := preflight(c); {
 	case errors.Is(err, version.ErrNoVersion):
-		// The compatibility check needs it, and a server may still respond.
+		// The compatibility check needs the version, and a server may still respond.
 		return rule("the cluster's version is unknown", WaitFor(noMember, err))
 	case err != nil:
 		// It checks for corruption, missing permissions, a downgrade, version skew and hazards.
@@ -101,7 +101,7 @@ func checkAndAdd(c Case) Act {
 func add(c Case) Act {
 	if c.AddsVoter() {
 		if err := checkMargin(c, cluster.Foresee(c.Snapshot, cluster.ToAddVoter, noMember)); err != nil {
-			// A voter counts against the quorum before its server runs.
+			// A voter counts for the quorum before its server runs.
 			return rule("the quorum would depend on the new voter", refuse(noMember, err))
 		}
 		// The quorum survives if it never starts, or the caller accepts the risk.
@@ -115,10 +115,10 @@ func add(c Case) Act {
 		// etcd 3.3 would silently add a voter.
 		return rule("a server does not support learners", refuse(noMember, err))
 	case c.Survey.peerTLSError() != nil:
-		// The promotion check could never succeed.
+		// The promotion check would always fail.
 		return rule("peer ports reject this host", refuse(noMember, c.Survey.peerTLSError()))
 	}
-	// A learner does not count against the quorum.
+	// Only voters count for the quorum.
 	return rule("a learner can be added", Act{Do: DoAddLearner})
 }
 
@@ -127,10 +127,10 @@ func freeName(c Case, other cluster.Seen) Act {
 	taken := reason.Of(reason.ErrNameTaken, "%s", other.Member)
 	if c.Policy.SameName != ReplaceIfDead {
 		// Only Config.SameName allows its removal.
-		return rule("the namesake must be kept", refuse(other.Member, taken))
+		return rule("the member with the same name must be kept", refuse(other.Member, taken))
 	}
 	// Config.SameName is ReplaceIfDead.
-	return rule("the namesake may be replaced", removeIfDead(c, other, taken))
+	return rule("the member with the same name may be replaced", removeIfDead(c, other, taken))
 }
 
 // awaitSlot decides while other learners hold the learner slot.

@@ -32,12 +32,12 @@ func joinMoved(c Case) Act {
 	case !c.Policy.UpdateAddress && moved.Liveness == cluster.Alive:
 		// The caller may be using one joiner for several members.
 		return rule("the data belongs to a running member", refuse(m, reason.Advise(why,
-			"use one joiner, name and data directory per member; set Config.UpdateAddress only to move this running member to the new peer URL")))
+			"use one joiner, name and data directory per member")))
 	case !c.Policy.UpdateAddress:
 		// The data may be a copy.
 		return rule("UpdateAddress is not set", refuse(m, why))
 	case !updatable(c, moved):
-		// Before 3.5.31 and 3.6.12, an update makes it a voter in the list, but not in raft (etcd #21694).
+		// Before 3.5.31 and 3.6.12, an update lists it as a voter while it stays a learner in raft (etcd #21694).
 		return rule("the moved learner cannot be updated", refuse(m, reason.Advise(
 			reason.Of(why, "the peer URL of a learner can be changed safely only if all servers report etcd 3.5.31, 3.6.12 or later"),
 			"remove the learner, then join with the new URL")))
@@ -71,11 +71,11 @@ func unlessOriginalRuns(c Case, moved cluster.Seen, next Act) Act {
 		// The member cannot be running there.
 		return rule("another etcd server has the old address", next)
 	case moved.Silence.Sign != "":
-		// It runs out of this host's reach.
+		// It is running, but unreachable from this host.
 		return rule("the moved member shows signs of life", refuseCopy(moved.Member, moved.Silence.Sign))
 	case moved.Silence.Unheard(c.Snapshot.At) || !c.Snapshot.Dead(moved):
-		// A missing response alone proves nothing.
-		return rule("the moved member is not proven dead", proveDead(c, moved, movedError(moved.Member), cluster.DeadAfter))
+		// It may be running and only unreachable from this host.
+		return rule("the moved member may be alive", proveDead(c, moved, movedError(moved.Member), cluster.DeadAfter))
 	}
 	// The leader has received nothing from it for 30 seconds.
 	return rule("the member is dead at its old address", next)
@@ -91,7 +91,7 @@ func joinMovedWithoutQuorum(c Case, moved cluster.Seen) Act {
 		// It dials the other members itself.
 		return rule("the moved member may restore the quorum", startMoved(c, moved.Member, restoresQuorum))
 	case c.Entry.Server.failed():
-		// A quorum would not help it.
+		// It would fail in a healthy cluster too.
 		return rule("the moved server has failed", refuse(moved.Member, c.Entry.Server.Exit))
 	}
 	// Other members must start too.
@@ -112,13 +112,13 @@ func joinExchanged(c Case, moved cluster.Seen) Act {
 		// The servers are started first, and the addresses corrected afterwards.
 		return rule("addresses are exchanged, and there is no quorum", joinMovedWithoutQuorum(c, moved))
 	case respondsHere(c):
-		// That proves that the other entry is out of date.
+		// Its response proves that the other entry is out of date.
 		return rule("the member responds at the exchanged address", releaseURL(c, moved, other, taken))
 	case c.Entry.Server.failed():
 		// The same start would fail again.
 		return rule("the server failed at the exchanged address", refuse(moved.Member, c.Entry.Server.Exit))
 	case c.Started() == moved.ID:
-		// No entry is changed before it responds.
+		// Entries are changed only after it responds.
 		return rule("the server is booting at the exchanged address", WaitFor(moved.Member, reason.Advise(
 			reason.Of(taken, "etcd was started and does not respond there yet"), "read etcd's log on this host")))
 	}
@@ -144,15 +144,15 @@ func releaseURL(c Case, moved, other cluster.Seen, taken error) Act {
 		return rule("a learner with the address cannot be updated", refuse(other.Member, reason.Advise(
 			reason.Of(taken, "the peer URL of a learner cannot be changed safely on etcd before 3.5.31 and 3.6.12"), "remove that learner, then call Join again")))
 	case !peerurl.SameSet(moved.PeerURLs, orPlaceholder(c, moved.ID, free)):
-		// The other host may be waiting for it.
-		return rule("the own former address is released first", park(c, moved, free))
+		// The other host may be waiting for that address.
+		return rule("this host releases its former address first", setTemporaryURLs(c, moved, free))
 	case began.IsZero() || c.Snapshot.At.Sub(began) < releaseWithin:
-		// etcd has no conditional update, so two hosts should not update one entry at the same time.
+		// If two hosts update one entry at the same time, one update overwrites the other.
 		return rule("the other host may release the address", monitor(other.ID, moved.Member,
-			reason.Advise(taken, fmt.Sprintf("call Join on the host of that member, or give this call more than %s", releaseWithin))))
+			reason.Advise(taken, fmt.Sprintf("give this call more than %s", releaseWithin))))
 	}
 	// Its host has not updated the entry within 15 seconds.
-	return rule("the address is taken from the other entry", park(c, other, peerurl.Without(other.PeerURLs, c.PeerURLs)))
+	return rule("the address is taken from the other entry", setTemporaryURLs(c, other, peerurl.Without(other.PeerURLs, c.PeerURLs)))
 }
 
 func movedError(m cluster.Member) error {
@@ -163,7 +163,7 @@ const respondsAtOldAddress = "it still responds there"
 
 // refuseCopy refuses to use the data of a member that runs on another host.
 func refuseCopy(m cluster.Member, evidence string) Act {
-	return refuse(m, reason.Advise(reason.Of(movedError(m), "%s", evidence), "stop it, or move this copy of its data aside"))
+	return refuse(m, reason.Advise(reason.Of(movedError(m), "%s", evidence), "if this data is a copy, archive it"))
 }
 
 // startMoved starts the member with this host's peer URLs instead of the listed ones.
@@ -213,9 +213,9 @@ func URLsToIdentify(c Case) []string {
 	return nil
 }
 
-// park lists m with the URLs in keep only. A member with an unreachable URL still takes part in
+// setTemporaryURLs lists m with the URLs in keep only. A member with an unreachable URL still takes part in
 // raft through the connections that it opens itself.
-func park(c Case, m cluster.Seen, keep []string) Act {
+func setTemporaryURLs(c Case, m cluster.Seen, keep []string) Act {
 	urls := orPlaceholder(c, m.ID, keep)
 	return Act{Do: DoUpdate, Member: m.Member, PeerURLs: urls,
 		Text: fmt.Sprintf("releasing its former peer URL; it is listed with %s until its host sets the new one", reason.Shown(urls[0]))}

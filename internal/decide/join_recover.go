@@ -26,7 +26,7 @@ func joinOffline(c Case) Act {
 		// After a power failure all hosts are in this state, and one must start first.
 		return rule("intact data can be started first", start(cluster.Member{ID: c.Data.MemberID, Name: c.Name, PeerURLs: c.PeerURLs}, "its data is intact, and no endpoint responds"))
 	case server.failed():
-		// A quorum would not help it.
+		// It would fail in a healthy cluster too.
 		return rule("the server failed while offline", refuse(noMember, server.Exit))
 	case server.Exit != nil:
 		// Its member was probably removed, which only a leader can confirm.
@@ -61,15 +61,15 @@ func joinWithoutQuorum(c Case, own cluster.Seen) Act {
 		// The quorum may depend on it.
 		return rule("a new voter was started too early", startAgain(c, own))
 	case server.failed():
-		// A quorum would not help it.
+		// It would fail in a healthy cluster too.
 		return rule("the server failed without a quorum", refuse(own.Member, server.Exit))
 	case !unused || c.Started() == own.ID || c.dataOwner(own.ID) == removedData:
 		// Every other action needs a current member list.
 		return rule("this host cannot restore the quorum", WaitFor(own.Member,
 			noQuorum(c, fmt.Sprintf("%d of %d voters respond, without a leader", len(c.Snapshot.LiveVoters()), len(c.Snapshot.Voters())))))
-	case c.namesake(own.ID).ID != 0:
-		// The server would panic, and the other member cannot be removed now.
-		return rule("the name is taken without a quorum", WaitFor(own.Member, reason.Of(reason.ErrNameTaken, "%s", c.namesake(own.ID).Member)))
+	case c.memberWithSameName(own.ID).ID != 0:
+		// The server would panic, and removing the other member needs a quorum.
+		return rule("the name is taken without a quorum", WaitFor(own.Member, reason.Of(reason.ErrNameTaken, "%s", c.memberWithSameName(own.ID).Member)))
 	}
 	// A VotingJoiner that dies between add and start leaves a cluster of one in this state.
 	return rule("an unused entry may restore the quorum", start(own.Member, "it never ran, and the cluster has no quorum without it"))
@@ -92,14 +92,14 @@ func joinDisappeared(c Case) Act {
 			"call Join with the correct URLs")))
 	case !c.Absent[gone.ID].Proven():
 		// One member list can be out of date.
-		return rule("the entry is not proven absent", proveAbsent(c, gone.ID))
+		return rule("the entry's absence is unconfirmed", proveAbsent(c, gone.ID))
 	case c.Entry.Source == FromCaller:
 		// The caller passed a wrong ID.
 		return rule("the ID was never listed", refuse(gone, reason.Of(reason.ErrNoMember, "%s", gone.ID)))
 	case c.Entry.Source == FromResponse && !c.Absent[gone.ID].Told:
-		// etcd accepted the add, but no member list showed it, and no server confirms a removal.
+		// etcd accepted the add, so another client probably removed the entry at once. That removal is unconfirmed.
 		return rule("the added entry was never listed", refuse(gone, reason.Advise(reason.Of(reason.ErrNotShown, "the add of member %s", gone.ID),
-			"another client has probably removed it at once: find that client, then join again")))
+			"check whether another client removed it")))
 	}
 	// The next call may join again.
 	return rule("another client removed the entry", refuse(gone, reason.Of(reason.ErrGone, "member %s is no longer listed", gone.ID)))
@@ -115,7 +115,7 @@ func joinExited(c Case, own cluster.Seen) Act {
 		// That explains the exit, even if the supervisor reports no output.
 		return rule("the server exited after the member list changed", start(own.Member, listChanged))
 	case c.Entry.Server.tooEarly():
-		// The cluster was not ready for it.
+		// A later start can succeed once the cluster is ready.
 		return rule("the server was started too early", startAgain(c, own))
 	}
 	// The same start would fail again.
@@ -159,11 +159,11 @@ func joinWithLostLog(c Case, own cluster.Seen) Act {
 	}
 	switch next := checkAndAdd(c); {
 	case !c.Policy.Rejoin:
-		// The disk may only be unmounted.
+		// The data may still exist on an unmounted disk.
 		return rule("the log is lost, and Rejoin is not set", refuse(own.Member, lost))
 	case impossible(next):
-		// No member is removed for a join that cannot succeed.
-		return rule("the lost member could not be added again", next)
+		// A member is removed only if the join can succeed afterwards.
+		return rule("adding the member again after its data loss would fail", next)
 	case !own.Learner && own.Liveness == cluster.Alive:
 		// Config.DataDir or the peer URL is wrong.
 		return rule("the voter runs on other data", refuse(own.Member, reason.Advise(
@@ -171,7 +171,7 @@ func joinWithLostLog(c Case, own cluster.Seen) Act {
 			runsWithoutDataHint)))
 	}
 	// It can only come back with a new ID.
-	return rule("the lost member must rejoin", removeIfDead(c, own, lost))
+	return rule("the member must rejoin after its data loss", removeIfDead(c, own, lost))
 }
 
 // joinWithOldData decides for a listed member if this host has the data of a removed one.
@@ -197,7 +197,7 @@ func archive(c Case, m cluster.Member, why error) Act {
 		return rule("the data is newer than the cluster's", refuse(m, NewerData(c)))
 	case !c.Absent[c.Data.MemberID].Proven():
 		// One member list can be out of date.
-		return rule("the data's member is not proven absent", proveAbsent(c, c.Data.MemberID))
+		return rule("the removal of the data's member is unconfirmed", proveAbsent(c, c.Data.MemberID))
 	case !c.Policy.Rejoin:
 		// An operator may have removed the member on purpose.
 		return rule("the data is obsolete, and Rejoin is not set", refuse(m, why))
@@ -216,5 +216,5 @@ func NewerData(c Case) error {
 	return reason.Advise(reason.Of(reason.ErrForeignData,
 		"the data of member %s is newer than the cluster's (raft index %d, cluster %d), so cluster %s was founded again, restored or reset and may lack acknowledged writes",
 		c.Data.MemberID, c.DataIndex, c.Snapshot.Index, c.Snapshot.ClusterID),
-		"recover the cluster from this data, or set Config.ArchiveNewerData to give up these writes")
+		"recover the cluster from this data (Config.ArchiveNewerData would give up these writes)")
 }

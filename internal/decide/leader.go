@@ -26,14 +26,14 @@ func MovingLeader(c Case) Act {
 		// The caller accepts any other voter.
 		return rule("the leader has changed", done(leader.Member))
 	case c.Leader == 0 && len(s.Voters()) == 1:
-		// Waiting cannot help.
+		// A transfer needs a second voter.
 		return rule("the leader is the only voter", refuse(leader.Member, reason.Advise(
 			reason.Within(reason.ErrNotLive, fmt.Errorf("%s is the only voter", leader.Member)), "add another voter first")))
 	case c.Leader == 0 && successor(c).ID == 0:
 		// A voter may reconnect.
 		return rule("no voter can take over", WaitFor(noMember, cannotLead("no other voter is in contact with the leader")))
 	case c.Leader == 0:
-		// The caller named none.
+		// The caller left the choice to the library.
 		return rule("the best voter takes over", Act{Do: DoMoveLeader, Member: successor(c).Member, Text: "it is the longest-serving of the most up-to-date voters", Chosen: true})
 	case !listed:
 		// The caller passed a wrong ID.
@@ -70,12 +70,12 @@ func NeedsProcessStarts(c Case, act Act) bool {
 // are up to date, it is the oldest. etcd does not report when a member was promoted, so a voter
 // counts as young if its promotion was observed or its process started recently.
 func successor(c Case) (best cluster.Seen) {
-	able := slices.DeleteFunc(c.Snapshot.VotersInContact(), func(m cluster.Seen) bool { return m.ID == c.Snapshot.Leader })
+	candidates := slices.DeleteFunc(c.Snapshot.VotersInContact(), func(m cluster.Seen) bool { return m.ID == c.Snapshot.Leader })
 	var newest uint64
-	for _, m := range able {
+	for _, m := range candidates {
 		newest = max(newest, m.Status.Applied)
 	}
-	for _, m := range able {
+	for _, m := range candidates {
 		order := cmp.Or(m.Voted.Compare(best.Voted), c.ProcessStarts[m.ID].Compare(c.ProcessStarts[best.ID]), cmp.Compare(best.Status.Applied, m.Status.Applied))
 		if m.Status.Applied+sameIndex >= newest && (best.ID == 0 || order < 0) {
 			best = m

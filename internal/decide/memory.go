@@ -119,8 +119,8 @@ func (m Memory) Of(urls []string) Memory {
 // that is worth storing.
 const fraction = 10
 
-// listened is the most that a Step adds to the time a member has been unresponsive.
-const listened = cluster.DeadAfter / fraction
+// maxSilenceStep is the most that a Step adds to the time a member has been unresponsive.
+const maxSilenceStep = cluster.DeadAfter / fraction
 
 // Grown advances a stored age to now, by at most a tenth of limit.
 func (m Memory) Grown(age, limit time.Duration, now time.Time) time.Duration {
@@ -160,7 +160,7 @@ func (m Memory) Held(now time.Time) map[cluster.ID]cluster.Silence {
 	}
 	held := map[cluster.ID]cluster.Silence{}
 	for id, s := range m.Silences {
-		held[id] = s.Kept(m.At, now, listened)
+		held[id] = s.Kept(m.At, now, maxSilenceStep)
 	}
 	return held
 }
@@ -189,40 +189,40 @@ func (m Memory) Holds(act Act, now time.Time) time.Duration {
 func (m Memory) Keep(old Memory, stall, evict time.Duration) Memory {
 	passed := m.At.Sub(old.At)
 	switch {
-	case old.At.IsZero(), passed < 0, !reflect.DeepEqual(m.facts(), old.facts()):
-	case filled(m.Wait.Age, old.Wait.Age, old.Wait.Limit), filled(m.Server.Still, old.Server.Still, stall), m.Voteless != old.Voteless:
-	case passed >= stall/fraction && m.Server != old.Server, m.aged(old, evict), m.listened(old, passed):
+	case old.At.IsZero(), passed < 0, !reflect.DeepEqual(m.stableFields(), old.stableFields()):
+	case changedByTenth(m.Wait.Age, old.Wait.Age, old.Wait.Limit), changedByTenth(m.Server.Still, old.Server.Still, stall), m.Voteless != old.Voteless:
+	case passed >= stall/fraction && m.Server != old.Server, m.agesChanged(old, evict), m.silencesChanged(old, passed):
 	default:
 		return old
 	}
 	return m
 }
 
-// facts returns m without the fields that change continuously.
-func (m Memory) facts() Memory {
+// stableFields returns m without the fields that change continuously.
+func (m Memory) stableFields() Memory {
 	m.At, m.Wait.Age, m.Wait.Idle, m.Wait.Why, m.Voteless = time.Time{}, 0, 0, nil, 0
 	m.Server = Server{StartedAt: m.Server.StartedAt, Phase: m.Server.Phase, Nudges: m.Server.Nudges, Transfer: Transfer{Restarts: m.Server.Transfer.Restarts}}
 	m.Seen, m.Silences = nil, nil
 	return m
 }
 
-// filled reports whether an age has changed by at least a tenth of limit.
-func filled(now, before, limit time.Duration) bool {
+// changedByTenth reports whether an age has changed by at least a tenth of limit.
+func changedByTenth(now, before, limit time.Duration) bool {
 	return now != before && (now-before).Abs() >= limit/fraction
 }
 
-func (m Memory) aged(old Memory, evict time.Duration) bool {
+func (m Memory) agesChanged(old Memory, evict time.Duration) bool {
 	for id, age := range m.Seen {
-		if before, known := old.Seen[id]; !known || filled(age, before, evict) {
+		if before, known := old.Seen[id]; !known || changedByTenth(age, before, evict) {
 			return true
 		}
 	}
 	return false
 }
 
-// listened reports whether the silences must be stored. At any rate of Steps, the gap between two
+// silencesChanged reports whether the silences must be stored. At any rate of Steps, the gap between two
 // stored observations must stay below cluster.LongestGap.
-func (m Memory) listened(old Memory, passed time.Duration) bool {
+func (m Memory) silencesChanged(old Memory, passed time.Duration) bool {
 	if !slices.Equal(slices.Sorted(maps.Keys(m.Silences)), slices.Sorted(maps.Keys(old.Silences))) {
 		return true
 	}

@@ -8,7 +8,7 @@ import (
 
 // Policy holds the caller's settings as plain values.
 type Policy struct {
-	ServerVersion    version.Version // of the joiner's server; zero: unknown
+	ServerVersion    version.Version // of the joiner's server; zero if unknown
 	OnFailure        OnFailure
 	SameName         SameName
 	Slot             Slot
@@ -58,7 +58,7 @@ const (
 type Moment string
 
 const (
-	Serving  Moment = ""         // the new voter answers clients
+	Serving  Moment = ""         // the new voter serves clients
 	Promoted Moment = "promoted" // the member is a voter, but may not serve clients yet
 	// CaughtUp is before the promotion: the learner has enough data to be promoted, but stays a
 	// learner.

@@ -78,10 +78,9 @@ func (s *Survey) peerTLSError() error {
 	case p.BypassPeer() && (p.ClientErr == nil || strings.HasPrefix(strings.ToLower(p.MetricsURL), "http://")):
 		return nil
 	case p.Access == cluster.PeerSkipped:
-		return refusal(p.ClientErr, "check ClientConfig.ClientTLS, or set Config.MetricsURL to an http URL: with SkipPeer the learner is checked on its client or metrics port")
+		return refusal(p.ClientErr, "correct ClientConfig.ClientTLS: with SkipPeer the learner is checked on its client or metrics port")
 	case classify.ClosedAfterHandshake(p.PeerErr):
-		return refusal(p.PeerErr, "etcd requires the SANs of the ClientConfig.PeerTLS certificate to cover the address that this host connects from (after NAT): "+
-			"add that address, or set ClientConfig.SkipPeer")
+		return refusal(p.PeerErr, "add the address that this host connects from (after NAT) to the SANs of the ClientConfig.PeerTLS certificate")
 	case p.PeerErr != nil:
 		return refusal(p.PeerErr, "correct ClientConfig.PeerTLS")
 	}
@@ -142,7 +141,7 @@ func Occupied(k URLCheck) error {
 	}
 	if classify.CertificateAsked(k.Err) {
 		return reason.Advise(reason.Because(reason.ErrURLInUse, reason.Because(reason.ErrTLS, k.Err)),
-			"stop that server, or correct ClientConfig.PeerTLS")
+			"correct ClientConfig.PeerTLS to identify that server")
 	}
 	return nil
 }

@@ -20,11 +20,11 @@ func removeMember(c Case, id cluster.ID) Act {
 	m, listed := c.Snapshot.ByID(id)
 	switch next := successor(c); {
 	case c.Snapshot.NoQuorum:
-		// The member list cannot be changed.
+		// Every change of the member list needs a quorum.
 		return rule("a remove needs a quorum", WaitFor(m.Member, noQuorum(c, "cannot remove a member")))
 	case !listed && !c.Absent[id].Proven():
 		// One member list can be out of date.
-		return rule("the member to remove is not proven absent", proveAbsent(c, id))
+		return rule("the absence of the member to remove is unconfirmed", proveAbsent(c, id))
 	case !listed:
 		// This is the normal end of a remove.
 		return rule("the member is absent", done(noMember))
@@ -38,7 +38,7 @@ func removeMember(c Case, id cluster.ID) Act {
 	case len(c.Snapshot.Voters()) == 1:
 		// A cluster needs a voter.
 		return rule("the member is the only voter", refuse(m.Member, reason.Advise(reason.Of(reason.ErrQuorumAtRisk, "%s is the only voter", m.Member),
-			"add another member first, or stop etcd to shut the cluster down")))
+			"add another member first")))
 	case c.Snapshot.Leader == id && m.Status.ID != 0 && next.ID != 0 && removeIfSafe(c, m.Member, requested).Do == DoRemove:
 		// An election would block writes. The request must reach the leader itself.
 		return rule("the member to remove is the leader", Act{Do: DoMoveLeader, Member: next.Member, Text: "the leader is about to be removed", Chosen: true})
@@ -68,12 +68,12 @@ func removeIfDead(c Case, m cluster.Seen, why error) Act {
 	case act.Do == DoRefuse:
 		return act
 	case m.Learner && c.panicsOnLostLog(m):
-		// It can only panic again, so no further proof is needed.
-		return rule("the own learner panics", act)
+		// It would panic at every start, so it counts as dead.
+		return rule("this host's learner panics", act)
 	case c.HasDataOf(m.ID) && !c.panicsOnLostLog(m):
 		// It can be started again.
 		return rule("this host has the blocking member's data", refuse(m.Member, reason.Advise(reason.Of(why, "this host has its data"),
-			"use its peer URLs, or move its data aside")))
+			"join with its peer URLs")))
 	case m.Ghost:
 		// Raft has already removed it. Guard checks whether the servers survive the request.
 		return rule("the blocking member is a ghost", remove(m.Member, act.Text+": it is a ghost"))
@@ -81,17 +81,17 @@ func removeIfDead(c Case, m cluster.Seen, why error) Act {
 		// Only the caller may remove a running member.
 		return rule("the blocking member responds", refuse(m.Member, stillAlive(why, "it responds")))
 	case dead && m.Started():
-		// Neither this host nor the leader has had a response for 30 seconds.
+		// It has been unresponsive to both this host and the leader for 30 seconds.
 		return rule("the blocking member is dead", remove(m.Member, act.Text+": it is dead"))
 	case dead:
 		// It has had enough time to start.
 		return rule("the blocking member never started", remove(m.Member, act.Text+": it is not running"))
 	case m.Silence.Sign != "":
-		// It runs out of this host's reach.
+		// It is running, but unreachable from this host.
 		return rule("the blocking member shows signs of life", refuse(m.Member, stillAlive(why, "it is alive: "+m.Silence.Sign)))
 	}
-	// A missing response alone proves nothing.
-	return rule("the blocking member is not proven dead", proveDead(c, m, why, needs))
+	// It may be running and only unreachable from this host.
+	return rule("the blocking member may be alive", proveDead(c, m, why, needs))
 }
 
 // provenDead reports whether m is dead or never ran, and how long it takes to prove that. An
@@ -109,9 +109,9 @@ func provenDead(c Case, m cluster.Seen) (dead bool, needs time.Duration) {
 // proveDead monitors a member that does not respond.
 func proveDead(c Case, m cluster.Seen, why error, needs time.Duration) Act {
 	if m.Silence.Unheard(c.Snapshot.At) {
-		// Only they show whether the leader receives data from the member.
+		// Only these metrics show whether the leader receives data from the member.
 		return rule("the leader's metrics are unavailable", refuse(m.Member, reason.Advise(reason.Of(why, "it may be alive: %s", m.Silence.Deaf),
-			"allow access to the leader's /metrics (ClientConfig.ClientTLS), or set ClientConfig.Alive")))
+			"allow access to the leader's /metrics (ClientConfig.ClientTLS)")))
 	}
 	wait := &cluster.SilenceError{Why: why, Member: m.Member, For: m.Silence.Unbroken(c.Snapshot.At), Needs: needs}
 	if needs == cluster.UnseenAfter {

@@ -48,13 +48,13 @@ func (r Replacement) After(c Case) Replacement {
 }
 
 func replacementBlocked(c Case, old cluster.Seen) bool {
-	if inTheWay(c, old) != "" {
+	if whyRemoveFirst(c, old) != "" {
 		return removeMember(c, old.ID).Do == DoRefuse || blocked(c.without(old)) != nil
 	}
 	return blocked(c) != nil
 }
 
-// Replacing decides the next action to replace the member c.Old. No order costs the quorum:
+// Replacing decides the next action to replace the member c.Old. Every order preserves the quorum:
 //
 //   - Adding first passes the promotion check, and removes the old member only after the new one
 //     serves. At any time, at least as many voters run as before.
@@ -65,10 +65,10 @@ func Replacing(c Case) Act {
 	old, listed := c.Snapshot.ByID(c.Old)
 	switch own, _ := c.Own(); {
 	case c.ReadErr != nil && c.HasDataOf(c.Old):
-		// The old member must not be started again.
+		// A start on this data would bring the old member back.
 		return rule("no endpoint responds, and the data is the old member's", WaitFor(noMember, c.ReadErr))
 	case listed && c.Snapshot.NoQuorum && (own.ID == 0 || own.ID == c.Old):
-		// The member list cannot be changed.
+		// Every change of the member list needs a quorum.
 		return rule("a replacement needs a quorum", WaitFor(noMember, noQuorum(c, "cannot replace a member")))
 	case c.ReadErr != nil || c.Snapshot.NoQuorum:
 		// Starting the new member may restore the quorum.
@@ -78,7 +78,7 @@ func Replacing(c Case) Act {
 		return rule("a remove during the replacement is unconfirmed", proveAbsent(c, c.Remove.ID))
 	case !listed && !c.Absent[c.Old].Proven():
 		// One member list can be out of date.
-		return rule("the old member is not proven absent", proveAbsent(c, c.Old))
+		return rule("the old member's absence is unconfirmed", proveAbsent(c, c.Old))
 	case !listed:
 		// Only the join remains.
 		return rule("the old member is absent", unlessReplaced(c, Joining(c)))
@@ -90,9 +90,9 @@ func Replacing(c Case) Act {
 		return rule("a learner would replace a voter", refuse(old.Member, reason.Advise(
 			reason.Of(reason.ErrVoter, "Config.ReturnAt would replace %s with a learner", old.Member),
 			"unset Config.ReturnAt")))
-	case inTheWay(c, old) != "":
+	case whyRemoveFirst(c, old) != "":
 		// It has the new member's peer URL, name or data directory, or the learner slot.
-		return rule("the old member is in the way", removeFirst(c, old, inTheWay(c, old)))
+		return rule("the old member is in the way", removeFirst(c, old, whyRemoveFirst(c, old)))
 	case blocked(c) != nil:
 		// etcd or the promotion check would refuse the new member.
 		return rule("missing voters block the add", replaceBlocked(c, old, blocked(c)))
@@ -119,7 +119,7 @@ func unlessReplaced(c Case, next Act) Act {
 	}
 	why := reason.Advise(reason.Within(reason.ErrNoMember, fmt.Errorf(
 		"another host seems to have replaced %s: the cluster has %d voters without it", r.Old, len(others))),
-		"replace each member from one host only; call Join if the cluster should grow")
+		"call Join only if the cluster should grow")
 	switch _, listed := c.Snapshot.ByID(c.Old); {
 	case r.Order == RemoveFirst && r.Voters%2 == 0: // the count probably lacks a voter that was being replaced too
 	case slices.ContainsFunc(others, recent):
@@ -133,8 +133,8 @@ func unlessReplaced(c Case, next Act) Act {
 	return next
 }
 
-// inTheWay returns why the old member must be removed before the add; "" if it can be kept.
-func inTheWay(c Case, old cluster.Seen) string {
+// whyRemoveFirst returns why the old member must be removed before the add; "" if it can be kept.
+func whyRemoveFirst(c Case, old cluster.Seen) string {
 	switch _, added := c.Own(); {
 	case peerurl.Overlap(old.PeerURLs, c.PeerURLs):
 		return "it has the new member's peer URL"
@@ -159,7 +159,7 @@ func replaceBlocked(c Case, old cluster.Seen, why error) Act {
 		// It may only be restarting.
 		return rule("the old member has just stopped responding", monitor(old.ID, old.Member, why))
 	case old.Silence.Sign != "":
-		// It runs out of this host's reach.
+		// It is running, but unreachable from this host.
 		return rule("the old member shows signs of life", noSafeOrder(c, fmt.Sprintf("cannot add first (%v); cannot remove first, because %s is alive: %s", why, old.Member, old.Silence.Sign)))
 	}
 	// The quorum does not depend on it.
@@ -175,7 +175,7 @@ func addFirst(c Case, old cluster.Seen) Act {
 	shrinks := c.Saved.ID != join.Member.ID && f.VotersAfter < c.Replacement.Voters && f.MarginAfter < f.Margin
 	switch {
 	case join.Do != DoDone:
-		// The old member is kept until then.
+		// The old member is kept until the new one serves clients.
 		return rule("the new member has yet to serve", join.inOrder(AddFirst, "the old member is kept until the new voter serves clients"))
 	case shrinks && c.Started() == join.Member.ID:
 		// Another replacement may be in progress.
@@ -184,7 +184,7 @@ func addFirst(c Case, old cluster.Seen) Act {
 		// With a wrong URL or ID, three voters would become two.
 		return rule("the new member was already a voter", refuse(join.Member, reason.Advise(
 			reason.Of(reason.ErrQuorumAtRisk, "%s is already a voter and may be unrelated to %s: %s", join.Member, old.Member, f),
-			"check the peer URL and the old member's ID; if both are correct, call Remove")))
+			"if the peer URL and the old member's ID are correct, call Remove")))
 	}
 	// The old member is no longer needed.
 	return rule("the new member serves", removeMember(c, old.ID).inOrder(AddFirst, "the new voter serves clients"))
@@ -197,17 +197,17 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 	liveVoter := c.Snapshot.InContact(old) && !old.Learner
 	switch join, f := Joining(after), cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member); {
 	case removal.Do == DoRefuse:
-		// The rest would have no quorum.
+		// The remaining voters would lose the quorum.
 		return rule("the old member cannot be removed first", noSafeOrder(c, fmt.Sprintf("the old member must be removed first, because %s: %v", why, removal.Why)))
 	case blocked(after) != nil:
 		// The cluster would be left with one voter fewer.
 		return rule("missing voters would still block the add", noSafeOrder(c, fmt.Sprintf("%s; the add would still fail after the removal: %v", why, blocked(after))))
 	case c.HasDataOf(old.ID) && !c.Policy.Rejoin:
-		// The join would stop at that data.
+		// Archiving that data needs Config.Rejoin.
 		return rule("the old member's data must be kept", refuse(old.Member, reason.Of(reason.ErrRemoved, "the replacement would make the data of %s obsolete", old.Member)))
 	case join.Do == DoRefuse || join.Do == DoWait && !added:
-		// No member is removed for a join that cannot succeed.
-		return rule("the join could not follow the remove", join)
+		// A member is removed only if the join can succeed afterwards.
+		return rule("the join would fail or wait after the remove", join)
 	case liveVoter && f.VotersAfter < c.Replacement.Voters-1:
 		// Running voters are replaced one at a time.
 		return rule("another voter was removed first", awaitMissingVoter(c, old, f))
@@ -222,13 +222,13 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 func awaitMissingVoter(c Case, old cluster.Seen, f cluster.Forecast) Act {
 	return WaitFor(old.Member, reason.Advise(
 		reason.Of(reason.ErrQuorumAtRisk, "another client removed one of the %d voters in the meantime: %s", c.Replacement.Voters, f),
-		"wait for the other replacement; to shrink the cluster, Remove "+old.Member.String()))
+		"retry when the other replacement has finished"))
 }
 
 func awaitSlotBeforeRemove(after Case) Act {
 	act := awaitSlot(after)
 	if errors.Is(act.Why, reason.ErrSlotTaken) {
-		act.Why = reason.Advise(act.Why, "promote that learner (learner.Promote) or remove it; if --max-learners allows more, call Remove and then Join")
+		act.Why = reason.Advise(act.Why, "promote that learner first (learner.Promote), even if --max-learners allows more")
 	}
 	return act
 }

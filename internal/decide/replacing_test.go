@@ -62,8 +62,8 @@ func TestReplacingChoosesNextActionFromClusterState(t *testing.T) {
 		"the dead voter of five":                        {old: 5, members: live(5, 4), want: does(decide.DoAddLearner), order: decide.AddFirst},
 		"the dead voter of five, before 3.6.11":         {old: 5, members: ofRelease("3.6.0", live(5, 4)), want: remove, order: decide.RemoveFirst},
 		"one of two dead voters of five":                {old: 5, members: live(5, 3), want: remove, order: decide.RemoveFirst},
-		"one of two dead voters of five, before 3.6.11": {old: 5, members: ofRelease("3.6.0", live(5, 3)), want: refuses(reason.ErrQuorumAtRisk), hint: "bring voter 4 (m4, http://10.0.0.4:2380) back, or remove it if it is lost permanently"},
-		"live voter of three, another is dead":          {old: 2, members: live(3, 2), want: refuses(reason.ErrQuorumAtRisk), hint: "bring voter 3 (m3, http://10.0.0.3:2380) back, or remove it"},
+		"one of two dead voters of five, before 3.6.11": {old: 5, members: ofRelease("3.6.0", live(5, 3)), want: refuses(reason.ErrQuorumAtRisk), hint: "bring voter 4 (m4, http://10.0.0.4:2380) back"},
+		"live voter of three, another is dead":          {old: 2, members: live(3, 2), want: refuses(reason.ErrQuorumAtRisk), hint: "bring voter 3 (m3, http://10.0.0.3:2380) back"},
 		"live voter of five, two others are dead":       {old: 2, members: live(5, 3), want: refuses(reason.ErrQuorumAtRisk), hint: "bring voter 4"},
 		"live voter of five, another is dead":           {old: 2, members: live(5, 4), want: does(decide.DoAddLearner), order: decide.AddFirst},
 

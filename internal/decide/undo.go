@@ -85,7 +85,7 @@ func Undoing(c Case) Act {
 		// The server is stopped only after a confirmed remove.
 		return rule("the undo's remove is unconfirmed", proveAbsent(c, c.Remove.ID))
 	case !listed:
-		// It was removed, or never added.
+		// It was removed, or its add has failed or is pending.
 		return rule("there is no entry to undo", undoUnlisted(c))
 	case u.Member != 0 && own.ID != u.Member:
 		// It belongs to another join.
@@ -94,13 +94,13 @@ func Undoing(c Case) Act {
 		// The caller may have passed the peer URL of another host.
 		return rule("the learner to undo has another name", refuse(own.Member, checkName(c, own)))
 	case u.Cause == Aborted && c.Policy.AlsoVoter && !own.Learner && peerurl.SameSet(own.PeerURLs, c.PeerURLs) && (own.Name == c.Name || !own.Started()):
-		// Config.AlsoVoter allows it, and the name fits.
+		// Config.AlsoVoter is set, and the voter has this host's name or has yet to start.
 		return rule("Abort removes the voter", removeMember(c, own.ID))
 	case !own.Learner && c.Snapshot.NoQuorum:
 		// Only its start can restore the quorum.
 		return rule("the entry to undo is a voter without a quorum", keep("was kept: start its server to restore the quorum, which Remove needs too"))
 	case !own.Learner:
-		// The caller must use Remove for that.
+		// Removing a voter needs Remove or Config.AlsoVoter.
 		return rule("the entry to undo is a voter", keep("was kept"))
 	case u.Promotion.InFlight():
 		// It may be a voter by the time of the remove.
@@ -109,7 +109,7 @@ func Undoing(c Case) Act {
 		// The next join can use the data that it has received.
 		return rule("the learner has run", keep("has run and was kept"))
 	case c.Snapshot.NoQuorum:
-		// The member list cannot be changed.
+		// Every change of the member list needs a quorum.
 		return rule("the undo needs a quorum", WaitFor(own.Member, noQuorum(c, "cannot remove a member")))
 	case u.Cause == Aborted:
 		// The caller requested it.
@@ -125,19 +125,19 @@ func undoUnlisted(c Case) Act {
 	switch absence, pending := c.Absent[u.Member], u.Add.Outcome == Pending; {
 	case c.Snapshot.NoQuorum:
 		// The member list may be out of date.
-		return rule("absence cannot be proven without a quorum", WaitFor(noMember, noQuorum(c, "cannot remove a member")))
+		return rule("confirming the absence needs a quorum", WaitFor(noMember, noQuorum(c, "cannot remove a member")))
 	case !pending && absence.Proven():
 		// This is the normal end of an undo.
 		return rule("the entry to undo is absent", done(noMember))
 	case pending && absence.ProvenOn(u.Add.Conn):
-		// Two barriers have followed it on its own connection.
-		return rule("the pending add is lost", Act{Do: DoDone, Text: "the add was not applied, and can no longer be"})
+		// Two later barriers on the same connection were committed, so the add was dropped.
+		return rule("the pending add is lost", Act{Do: DoDone, Text: "the add request was dropped"})
 	case pending && absence.Settled(u.Add.Conn):
 		// Its connection is closed, so further barriers prove nothing.
 		return rule("the pending add stays undecided", Act{Do: DoDone, Why: Undecided(c.Goal)})
 	}
 	// One member list can be out of date.
-	return rule("the entry to undo is not proven absent", proveAbsent(c, u.Member))
+	return rule("the absence of the entry to undo is unconfirmed", proveAbsent(c, u.Member))
 }
 
 // Undecided returns the error for an add that etcd may still apply.

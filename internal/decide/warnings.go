@@ -13,6 +13,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
+// NoVersionSuffix ends the warning about a member with an unknown version.
+const NoVersionSuffix = " did not report its version"
+
 // Warnings returns the findings that an operator should see before the first write. They appear
 // in plans, in events, and with errors that they may explain.
 func Warnings(c Case) (lines []string) {
@@ -30,8 +33,8 @@ func Warnings(c Case) (lines []string) {
 			lines = append(lines, text)
 		}
 	}
-	if who := c.Snapshot.NoSpace(); who != "" {
-		lines = append(lines, who+" has the NOSPACE alarm: etcd rejects writes until you free space and disarm it")
+	if alarmed := c.Snapshot.NoSpace(); alarmed != "" {
+		lines = append(lines, alarmed+" has the NOSPACE alarm: etcd rejects writes until you free space and disarm it")
 	}
 	if s := c.Survey; s != nil && s.Ports.PeerErr != nil && s.peerTLSError() == nil {
 		lines = append(lines, "the peer ports reject this host, so the new member is checked on its client or metrics port. "+
@@ -46,7 +49,7 @@ func Warnings(c Case) (lines []string) {
 		if s.Member == uint64(entry.ID) {
 			continue // it has not started yet
 		}
-		lines = append(lines, fmt.Sprintf("%s did not report its version", s))
+		lines = append(lines, fmt.Sprint(s)+NoVersionSuffix)
 	}
 	return lines
 }

@@ -30,8 +30,8 @@ var injectedBugs = []injectedBug{
 			"return checkIdentity(p,",
 			"if ACTIVE {\nreturn nil\n}\nreturn checkIdentity(p,"}}},
 	{"promotion check ignores the connection", []edit{{"internal/decide/gate.go",
-		"case who.URL != p.URL || who.Conn != p.Conn:",
-		"case !ACTIVE && (who.URL != p.URL || who.Conn != p.Conn):"}}},
+		"case identity.URL != p.URL || identity.Conn != p.Conn:",
+		"case !ACTIVE && (identity.URL != p.URL || identity.Conn != p.Conn):"}}},
 	{"event between check and promotion", []edit{
 		{"member/prepare.go",
 			"announced; promotes || time.Since(began) > p.config.ReadWithin {",

@@ -20,8 +20,9 @@ func (e *InputError) Error() string {
 }
 
 // badInput is the row for an InputError.
-var badInput = Row{nil, "BadInput", Caller, "correct it"}
+var badInput = Row{nil, "BadInput", Caller, "correct the value"}
 
+// Input returns an [*InputError].
 func Input(field, value, rule string) error {
 	return &InputError{Field: field, Value: value, Rule: rule}
 }
@@ -42,16 +43,16 @@ func PeerURLs(urls []string) ([]peerurl.URL, error) {
 
 // InputOf converts a peerurl.Error into an InputError.
 func InputOf(err error) error {
-	var broken *peerurl.Error
-	if !errors.As(err, &broken) {
+	var invalid *peerurl.Error
+	if !errors.As(err, &invalid) {
 		return err
 	}
-	rule := string(broken.Rule)
-	if broken.Rule == peerurl.RuleScheme { // PeerURLs rejects unix sockets, so do not suggest them
+	rule := string(invalid.Rule)
+	if invalid.Rule == peerurl.RuleScheme { // PeerURLs rejects unix sockets, so do not suggest them
 		rule = "scheme must be http or https"
 	}
-	if broken.Detail != "" {
-		rule += ": " + broken.Detail
+	if invalid.Detail != "" {
+		rule += ": " + invalid.Detail
 	}
-	return Input("peerURL", broken.URL, rule)
+	return Input("peerURL", invalid.URL, rule)
 }

@@ -14,8 +14,8 @@ func Tell(err error) *Told {
 	if err == nil {
 		return nil
 	}
-	if told := (*Told)(nil); errors.As(err, &told) && error(told) == err { //nolint:errorlint // the same, not one behind it
-		return told
+	if encoded := (*Told)(nil); errors.As(err, &encoded) && error(encoded) == err { //nolint:errorlint // a wrapped one has a different text
+		return encoded
 	}
 	return &Told{Reason: WordOf(err), Text: Shown(err.Error()), Hint: Hint(err)}
 }

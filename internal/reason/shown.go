@@ -9,17 +9,17 @@ import (
 // userInfo matches the user and password of a URL.
 var userInfo = regexp.MustCompile(`//[^\s"]*@`)
 
-// dialled and framed match the boilerplate that gRPC and HTTP put around the cause of an error.
+// grpcDialError and errorPrefix match the boilerplate that gRPC and HTTP put around the cause of an error.
 var (
-	dialled = regexp.MustCompile(`connection error: desc = "((?:[^"\\]|\\.)*)"`)
-	framed  = regexp.MustCompile(`rpc error: code = \w+ desc = |transport: Error while dialing: |(?:Get|Post) "[^"]*": `)
+	grpcDialError = regexp.MustCompile(`connection error: desc = "((?:[^"\\]|\\.)*)"`)
+	errorPrefix   = regexp.MustCompile(`rpc error: code = \w+ desc = |transport: Error while dialing: |(?:Get|Post) "[^"]*": `)
 )
 
 // Shown prepares a text for display on one line. It hides the credentials in URLs, which can come
 // from member lists and dial errors, and strips the boilerplate of gRPC and HTTP.
 func Shown(text string) string {
 	if strings.Contains(text, " ") { // skips plain URLs: all boilerplate contains a space
-		text = framed.ReplaceAllString(dialled.ReplaceAllString(text, "$1"), "")
+		text = errorPrefix.ReplaceAllString(grpcDialError.ReplaceAllString(text, "$1"), "")
 	}
 	text = strings.ReplaceAll(text, "\n", "; ")
 	if !strings.Contains(text, "@") {
@@ -41,8 +41,8 @@ type redactedError struct{ err error }
 func (d *redactedError) Error() string { return Shown(d.err.Error()) }
 func (d *redactedError) Unwrap() error { return d.err }
 
-// Is compares the wrapped errors if target is also a discreet error.
+// Is compares the wrapped errors if target is also a redactedError.
 func (d *redactedError) Is(target error) bool {
-	other, ok := target.(*redactedError) //nolint:errorlint // the wrapping itself
+	other, ok := target.(*redactedError) //nolint:errorlint // compares the wrappers
 	return ok && errors.Is(d.err, other.err)
 }

@@ -39,23 +39,23 @@ func adopt(err error, word Word, retry Retry, hint string) error {
 	return err
 }
 
-// All is the whole table.
+// All returns a copy of all reasons.
 func All() []Row { return append([]Row(nil), table...) }
 
-// The reasons an operation ends or waits for; find them with errors.Is.
+// The reasons why an operation fails or waits; test for them with errors.Is.
 var (
 	ErrUnsupported = adopt(version.ErrLearnerUnsupported, "Unsupported", Person,
-		"upgrade every member to etcd 3.4 or later, or use VotingJoiner")
+		"upgrade every member to etcd 3.4 or later")
 	ErrSkew = adopt(version.ErrSkew, "Skew", Caller,
-		"use the cluster's minor version, or the next one")
+		"use the cluster's minor version")
 	ErrHazard = adopt(version.ErrHazard, "Hazard", Person,
-		"upgrade etcd, or list the hazard in Config.AcceptHazards")
+		"upgrade etcd as the hazard describes")
 	ErrNoVersion = adopt(version.ErrNoVersion, "NoVersion", Again,
 		"check that this host reaches the members' client URLs")
 
 	ErrUndecided = declare("Undecided", Again,
 		"membership unconfirmed",
-		"call Join to continue, or Abort")
+		"repeat the call")
 	ErrNoQuorum = declare("NoQuorum", Again,
 		"no quorum",
 		"bring the missing voters back")
@@ -82,7 +82,7 @@ var (
 		"compare the member list of each voter before any change")
 	ErrNameTaken = declare("NameTaken", Person,
 		"name in use",
-		"choose another name, or set Config.SameName to ReplaceIfDead")
+		"choose another name")
 	ErrOtherName = declare("OtherName", Person,
 		"name mismatch",
 		"pass this host's own peer URL and name")
@@ -94,49 +94,49 @@ var (
 		"correct the URL")
 	ErrURLInUse = declare("URLInUse", Person,
 		"peer URL in use",
-		"free or correct the URL (an idle proxy must return 503)")
+		"use a free peer URL")
 	ErrVoter = declare("Voter", Person,
 		"member is a voter",
 		"call Remove if you want to remove a voter")
 	ErrOtherWay = declare("OtherWay", Caller,
 		"added by another join method",
-		"use that joiner, or remove the member first")
+		"use the joiner that added it")
 	ErrDataLost = declare("DataLost", Person,
 		"data lost",
-		"remove the member before you start it, or set Config.Rejoin")
+		"if the loss is permanent, set Config.Rejoin")
 	ErrDataDamaged = declare("DataDamaged", Person,
 		"damaged data directory",
-		"inspect it; move it aside to join as a new member")
+		"if it cannot be repaired, archive it")
 	ErrForeignData = declare("ForeignData", Person,
 		"data of another cluster",
-		"check the endpoints, or move the data aside")
+		"check the endpoints and the data directory")
 	ErrRemoved = declare("Removed", Person,
 		"data of a removed member",
-		"move the data aside, or set Config.Rejoin")
+		"set Config.Rejoin to join as a new member")
 	ErrAddress = declare("Address", Person,
 		"peer URL changed",
-		"use the listed URL, or set Config.UpdateAddress")
+		"if this host has moved, set Config.UpdateAddress")
 	ErrDowngrading = declare("Downgrading", Again,
 		"downgrade in progress",
-		"finish or cancel the downgrade")
+		"retry after the downgrade")
 	ErrQuorumAtRisk = declare("QuorumAtRisk", Again,
 		"quorum at risk",
-		"make the missing voters reachable, or remove those that are lost permanently")
+		"bring the missing voters back")
 	ErrSlotTaken = declare("SlotTaken", Again,
 		"another learner is still joining",
-		"wait, call learner.Promote, remove it, or set Config.Slot to EvictStalled")
+		"retry when that learner is promoted")
 	ErrNotLive = declare("NotLive", Again, // before Stalled, which also matches an unresponsive server
 		"member not ready",
-		"check the member's etcd log and network")
+		"check its etcd log and network")
 	ErrStalled = declare("Stalled", Again,
 		"no progress",
 		"check the member's disk and network")
 	ErrTooSlow = declare("TooSlow", Person,
 		"learner too slow for promotion",
-		"raise Config.ReadWithin, or use a faster network or disk")
+		"raise Config.ReadWithin if writes may take that long")
 	ErrOneWay = declare("OneWay", Person,
 		"one-way connection",
-		"open its peer port to all members and check its peer certificate; if both are correct, restart its etcd")
+		"check its firewall and peer certificate, then restart its etcd")
 	ErrCorrupt = declare("Corrupt", Person,
 		"CORRUPT alarm",
 		"repair the corrupt member before any membership change")
@@ -158,16 +158,16 @@ var (
 var (
 	ErrClosed = declare("Closed", Caller,
 		"the client is closed",
-		"create a new client, and close it after the last call")
+		"keep the client open until the last call returns")
 	ErrUnhealthy = declare("Unhealthy", Again,
 		"etcd reports an unhealthy cluster",
-		"start or restart disconnected voters, or remove those that are lost permanently")
+		"retry when all voters are connected")
 	ErrNotDone = declare("NotDone", Again,
 		"the request failed on every attempt",
 		"check the leader's log, disk and network")
 	ErrNotListed = declare("NotListed", Again,
 		"change not applied everywhere",
-		"retry; if it persists, check that member's network")
+		"if a retry fails too, check that voter's network")
 	ErrEndpoint = declare("Endpoint", Caller,
 		"not an etcd client port",
 		"use client URLs (port 2379, not 2380) with the right scheme")
@@ -176,7 +176,7 @@ var (
 		"retry when the voters' member lists agree")
 	ErrHook = declare("Hook", Caller,
 		"a hook returned an error",
-		"fix the hook's error and retry")
+		"fix the hook's error")
 	errDeadline = adopt(context.DeadlineExceeded, "DeadlineExceeded", Again,
 		"retry with more time")
 	errCanceled = adopt(context.Canceled, "Canceled", Again,

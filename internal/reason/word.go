@@ -59,26 +59,28 @@ func find(err error) Row {
 	found := unknown
 	walk(err, func(e error) bool {
 		row, ok := rowOf(e)
-		if ok && !row.ended() {
+		if ok && !row.isContextError() {
 			found = row
 			return true
 		}
 		return false
 	})
 	for _, row := range table {
-		if found.Err == nil && found.Word == unknown.Word && row.ended() && errors.Is(err, row.Err) {
+		if found.Err == nil && found.Word == unknown.Word && row.isContextError() && errors.Is(err, row.Err) {
 			return row
 		}
 	}
 	return found
 }
 
-// ended reports whether the row stands for a context error.
-func (r Row) ended() bool { return r.Err != nil && (r.Err == errDeadline || r.Err == errCanceled) } //nolint:errorlint // the rows themselves
+// isContextError reports whether the row stands for a context error.
+func (r Row) isContextError() bool {
+	return r.Err != nil && (r.Err == errDeadline || r.Err == errCanceled)
+} //nolint:errorlint // compares sentinels
 
 // rowOf returns the row of err itself, without unwrapping it.
 func rowOf(err error) (Row, bool) {
-	switch e := err.(type) { //nolint:errorlint // the chain is walked outside
+	switch e := err.(type) { //nolint:errorlint // the caller unwraps
 	case *InputError:
 		return badInput, true
 	case *Told:
@@ -110,7 +112,7 @@ func walk(err error, visit func(error) bool) bool {
 	return false
 }
 
-// Advise gives an error a hint of its own: one reason may have several causes.
+// Advise replaces the hint of err, because one reason can have several causes.
 func Advise(err error, hint string) error { return &hintedError{err, hint} }
 
 type hintedError struct {

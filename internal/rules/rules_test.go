@@ -79,6 +79,9 @@ Each table is one function of [internal/decide](../internal/decide), and the fir
 hand over to another table. The five decisions begin at [Joining](#joining), [Replacing](#replacing), [Undoing](#undoing),
 [removeMember](#removemember) and [MovingLeader](#movingleader).
 
+An *entry* is a member in the member list. A *barrier* is an empty raft entry: a member list that is read after it is up to date.
+The *learner slot* is etcd's limit on the number of learners. A *ghost* was removed under etcd 3.5 and is listed again after an upgrade.
+
 Plans and the debug log name the rules that led to an action. The names are not part of the API. The last column has a
 scenario or test that fails if the rule is switched off.
 

@@ -39,7 +39,7 @@ func TestJoinHintsAtFullDiskIfSnapshotsFail(t *testing.T) {
 			require.ErrorIs(t, err, member.ErrStalled)
 			assert.NotErrorIs(t, err, member.ErrOneWay)
 			assert.ErrorContains(t, err, "failed snapshot transfers: ")
-			assert.ErrorContains(t, err, "full disk")
+			assert.ErrorContains(t, err, "free disk space")
 		})
 	}
 }

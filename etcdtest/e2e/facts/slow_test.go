@@ -48,7 +48,7 @@ func TestErrTooSlowNamesRequiredReadWithin(t *testing.T) {
 	var slow *cluster.SlowError
 	require.ErrorAs(t, err, &slow)
 	assert.GreaterOrEqual(t, slow.Needs, 300*time.Millisecond, "the read and the identity check take 150 ms each")
-	assert.Contains(t, err.Error(), "set Config.ReadWithin above "+slow.Needs.Round(time.Millisecond).String())
+	assert.Contains(t, err.Error(), "set Config.ReadWithin to "+(slow.Needs+slow.Needs/5).Round(10*time.Millisecond).String())
 	assert.True(t, kit.MemberOf(t, c, s).IsLearner)
 
 	within, stall = 10*slow.Needs, 0 // the machine may be busier by now
@@ -77,7 +77,7 @@ func TestJoinReportsPeerPortBlockedOnlyFromThisHost(t *testing.T) {
 	}
 	err := join(3 * time.Second)
 	require.ErrorIs(t, err, member.ErrStalled)
-	assert.Contains(t, err.Error(), "answers, but not on its peer port")
+	assert.Contains(t, err.Error(), "running but unreachable on its peer port")
 	assert.Contains(t, err.Error(), "open its peer port to this host")
 	assert.NotContains(t, err.Error(), "no contact")
 	block.Store(false)

@@ -204,6 +204,6 @@ func TestJoinWithShortDeadlineAdvisesMoreTime(t *testing.T) {
 	}})
 	_, err := j.Join(kit.Within(t, 10*time.Second), h.s.PeerURL)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.ErrorContains(t, err, "give Join more time, set Keep, or use Step")
+	require.ErrorContains(t, err, "give Join more time")
 	assert.Nil(t, kit.MemberOf(t, h.c, h.s))
 }
