@@ -22,8 +22,9 @@ var adapter embed.FS
 
 // replaced lists the declarations that are deleted from kubeadm's etcd package. A type is
 // deleted with its methods. The listed tests depend on private parts of the deleted client.
+// AddMember, which adds a voter directly, is deleted from the interface because it has no caller.
 var replaced = map[string][]string{
-	"etcd.go": {"Client", "Member", "New", "etcdClient", "etcdMemberStatus"},
+	"etcd.go": {"Client", "Member", "New", "etcdClient", "etcdMemberStatus", "AddMember"},
 	"etcd_test.go": {
 		"fakeEtcdClient", "fakeEtcdClientWithStatusResponse", "memberListResult", "memberPromoteResult",
 		"TestClient_GetMemberID", "TestListMembers", "TestGetMemberStatus", "TestEvaluateClusterStatus", "TestMemberPromote",
@@ -58,7 +59,7 @@ func writeOverlay(dir, pkgDir string) (string, error) {
 	return file, os.WriteFile(file, text, 0o644)
 }
 
-// withoutDeclarations returns a Go file without the named functions and types.
+// withoutDeclarations returns a Go file without the named functions, types and interface methods.
 func withoutDeclarations(filename string, names []string) ([]byte, error) {
 	positions := token.NewFileSet()
 	file, err := parser.ParseFile(positions, filename, nil, parser.SkipObjectResolution)
@@ -66,6 +67,11 @@ func withoutDeclarations(filename string, names []string) ([]byte, error) {
 		return nil, err
 	}
 	file.Decls = slices.DeleteFunc(file.Decls, func(d ast.Decl) bool { return slices.Contains(names, declaredName(d)) })
+	for node := range ast.Preorder(file) {
+		if i, ok := node.(*ast.InterfaceType); ok {
+			i.Methods.List = slices.DeleteFunc(i.Methods.List, func(f *ast.Field) bool { return len(f.Names) > 0 && slices.Contains(names, f.Names[0].Name) })
+		}
+	}
 	blankUnusedImports(file)
 	var text bytes.Buffer
 	err = format.Node(&text, positions, file)

@@ -19,7 +19,6 @@ package etcd
 import (
 	"context"
 	"log/slog"
-	"slices"
 	"strings"
 	"time"
 
@@ -29,6 +28,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/go-logr/logr"
 
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/klog/v2"
 
 	kubeadmapi "k8s.io/kubernetes/cmd/kubeadm/app/apis/kubeadm"
@@ -106,54 +106,28 @@ func (c *Client) GetMemberID(peerURL string) (uint64, error) {
 	return 0, ErrNoMemberIDForPeerURL
 }
 
-// AddMember adds a voter and returns its initial cluster.
-func (c *Client) AddMember(name, peerURL string) ([]Member, error) {
-	return call(c, apiTimeout(), func(ctx context.Context, client cluster.Client) ([]Member, error) {
-		cfg := config()
-		cfg.AcceptNoMargin = true // required for the second voter
-		joiner, err := member.NewVotingJoiner(client, name, cfg)
-		if err != nil {
-			return nil, err
-		}
-		spec, err := joiner.Add(ctx, peerURL)
-		return spec.Peers(), err
-	})
-}
-
 // AddMemberAsLearner adds a learner, unless it exists, and returns its initial cluster.
 func (c *Client) AddMemberAsLearner(name, peerURL string) ([]Member, error) {
 	return call(c, apiTimeout(), func(ctx context.Context, client cluster.Client) ([]Member, error) {
-		joiner, err := learner.NewJoiner(client, name, config())
-		if err != nil {
-			return nil, err
-		}
-		spec, err := joiner.Add(ctx, peerURL)
+		spec, err := learner.Add(ctx, client, name, peerURL, config())
 		return spec.Peers(), err
 	})
 }
 
-// MemberPromote promotes a learner once it responds and has caught up, and adds it to the
-// endpoints. The wait for the learner and the promotion count as two requests.
+// MemberPromote waits until a learner has caught up and promotes it, which counts as two requests.
 func (c *Client) MemberPromote(id uint64) error {
 	result, err := call(c, 2*apiTimeout(), func(ctx context.Context, client cluster.Client) (member.Result, error) {
 		return learner.Promote(ctx, client, cluster.ID(id), config())
 	})
-	for _, url := range result.Member.ClientURLs {
-		if !slices.Contains(c.Endpoints, url) {
-			c.Endpoints = append(c.Endpoints, url)
-		}
-	}
+	c.Endpoints = sets.List(sets.New(c.Endpoints...).Insert(result.Member.ClientURLs...))
 	return err
 }
 
 // RemoveMember removes a member, if it exists, and returns the remaining members.
 func (c *Client) RemoveMember(id uint64) ([]Member, error) {
-	return call(c, apiTimeout(), func(ctx context.Context, client cluster.Client) (members []Member, err error) {
+	return call(c, apiTimeout(), func(ctx context.Context, client cluster.Client) ([]Member, error) {
 		remaining, err := member.RemoveAndList(ctx, client, cluster.ID(id), config())
-		for _, m := range remaining {
-			members = append(members, Member{Name: m.Name, PeerURL: m.PeerURLs[0]})
-		}
-		return members, err
+		return member.Peers(remaining), err
 	})
 }
 

@@ -82,15 +82,6 @@ func TestAdapterPromotesLearnerOnlyAfterItStarts(t *testing.T) {
 	})
 }
 
-func TestAdapterAddsVoter(t *testing.T) {
-	withThreeVoters(t, func(t *testing.T, fake *clustertest.Cluster, c *Client) {
-		members, err := c.AddMember(m4.Name, m4.PeerURL)
-		require.NoError(t, err)
-		require.ElementsMatch(t, []Member{m1, m2, m3, m4}, members)
-		require.False(t, fake.Members()[3].Learner)
-	})
-}
-
 func TestAdapterRemovesMemberIdempotently(t *testing.T) {
 	withThreeVoters(t, func(t *testing.T, _ *clustertest.Cluster, c *Client) {
 		for range 2 {
