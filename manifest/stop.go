@@ -40,8 +40,8 @@ func guardStop(form Form, path string, stop func(context.Context) error) func(co
 // writtenFor matches the member ID that a start hook writes as a comment or an annotation.
 var writtenFor = regexp.MustCompile(memberKey + `["']?:\s*["']?([0-9a-fA-F]+)`)
 
-// startsOtherMember reports whether the file at path starts another member than id. The data
-// directory has priority over the ID in the file, because etcd runs as the member in its data.
+// startsOtherMember reports whether the file at path starts another member than id. Unless the
+// file was written for id, its data directory decides, because etcd runs as the member in its data.
 func startsOtherMember(ctx context.Context, form Form, path string, id cluster.ID) bool {
 	if info, err := atomicfile.Look(path); err != nil || info == nil {
 		return false

@@ -280,7 +280,7 @@ func TestConcurrentReplacesKeepClusterSafe(t *testing.T) {
 					assert.False(t, listed)
 				}
 				for _, url := range []string{newPeerURL, other.url} {
-					assert.Contains(t, fmt.Sprint(fake.Members()), "voter", url)
+					assert.Regexp(t, `voter \w+ \(\w+, `+url, fmt.Sprint(fake.Members()))
 				}
 				assert.Len(t, fake.LiveVoters(), len(fake.Members()))
 			})
