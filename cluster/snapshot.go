@@ -85,7 +85,8 @@ type Snapshot struct {
 	// leader. The only useful action then is to start an unstarted member.
 	NoQuorum bool `json:"noQuorum,omitempty"`
 	// Fresh is true if every voter was queried for this snapshot and had EndpointTimeout to
-	// respond. Otherwise the data of all members except the leader may be one read old.
+	// respond. Otherwise the data of all members except the leader may be one read old; see also
+	// [Looker.ReuseStatus].
 	Fresh bool `json:"-"`
 }
 

@@ -138,25 +138,59 @@ func TestConnectTimeoutLimitsTheFirstResponse(t *testing.T) {
 	})
 }
 
-func TestSlowStartCostsEachServerFewCalls(t *testing.T) {
+// The limit is for all servers together. Reads are counted once the new server's port is open,
+// because a refused connection causes no load.
+func TestJoinWithSlowStartMakesAtMost25CallsOfEachKind(t *testing.T) {
 	forDurations(t, time.Second, []int{3, 5, 7}, func(t *testing.T, j *watchedJoin, d time.Duration) {
 		j.Timing.Boot, j.config.ConnectTimeout = d, time.Second
 		began := time.Now()
 		require.NoError(t, j.run(t))
 		assert.Less(t, time.Since(began), d+d/10+200*time.Millisecond)
-		type kind struct {
-			op clustertest.Op
-			at cluster.ID
-		}
-		received := map[kind]int{}
+		calls := map[clustertest.Op]int{}
 		for _, call := range j.Calls() {
-			if call.Reached {
-				received[kind{call.Op, call.At}]++
+			if call.Reached || call.Op != clustertest.OpRead {
+				calls[call.Op]++
 			}
 		}
-		for k, n := range received {
-			assert.LessOrEqual(t, n, 25, k)
+		calls[clustertest.OpList] += calls[clustertest.OpListAt] // both are MemberList requests
+		for _, op := range []clustertest.Op{clustertest.OpList, clustertest.OpStatus, clustertest.OpRead, clustertest.OpMetrics} {
+			assert.LessOrEqual(t, calls[op], 25, op)
 		}
+	})
+}
+
+// etcd 3.4 has no read on the peer port, so the join must find the client URL in the member list.
+func TestJoinWithoutPeerReadNoticesStartPromptly(t *testing.T) {
+	forDurations(t, 100*time.Millisecond, []int{8, 23, 38}, func(t *testing.T, j *watchedJoin, d time.Duration) {
+		j.SetVersion(0, "3.4.13")
+		j.Timing.Boot, j.config.MetricsURL = d, ""
+		began := time.Now()
+		require.NoError(t, j.run(t))
+		assert.Less(t, time.Since(began), d+d/3+200*time.Millisecond)
+	})
+}
+
+func TestVoterFailureDuringSlowStartPreventsPromotion(t *testing.T) {
+	forDurations(t, time.Second, []int{1, 4, 6}, func(t *testing.T, j *watchedJoin, d time.Duration) {
+		j.Timing.Boot = 7 * time.Second
+		time.AfterFunc(d, func() { j.Kill(3) })
+		require.ErrorIs(t, j.run(t), member.ErrQuorumAtRisk)
+		assert.Zero(t, j.Count(clustertest.OpPromote))
+	})
+}
+
+// etcd ends each read after 7 s. A pause before the next one would delay the promotion.
+func TestReadStaysPendingDuringLongCatchUp(t *testing.T) {
+	forDurations(t, time.Second, []int{8, 15, 40}, func(t *testing.T, j *watchedJoin, d time.Duration) {
+		j.Timing.CatchUp = d
+		require.NoError(t, j.run(t))
+		var pending time.Duration
+		for _, call := range j.Calls() {
+			if call.Op == clustertest.OpRead && call.At == 4 {
+				pending += call.Took
+			}
+		}
+		assert.Greater(t, pending, d-d/50)
 	})
 }
 

@@ -123,7 +123,7 @@ func (op *operation) pass(ctx context.Context, fresh bool) (d decision, pause ba
 }
 
 // readAndDecide reads the cluster and decides. Before a write or a refusal it reads all voters
-// again, because their status may be one pass old. Some actions need further facts.
+// again, because their status may be from an earlier pass. Some actions need further facts.
 func (op *operation) readAndDecide(ctx context.Context, fresh bool) (decision, error) {
 	c, err := op.read.facts(ctx, fresh)
 	if err != nil {

@@ -30,7 +30,7 @@ type reader struct {
 }
 
 // facts reads the cluster, this host and the own server. If fresh is set, it waits for every
-// voter; otherwise their status may be one pass old.
+// voter; otherwise their status may be from an earlier pass.
 func (r *reader) facts(ctx context.Context, fresh bool) (c decide.Case, err error) {
 	if fresh && r.joining() {
 		r.server.CheckSteady(ctx)
@@ -64,7 +64,14 @@ func (r *reader) facts(ctx context.Context, fresh bool) (c decide.Case, err erro
 	return r.withJournal(c), nil
 }
 
+// bootStatusAge is how old the members' status may be while the own server boots. The member list
+// of each pass already shows the quorum, and every write or refusal follows a fresh read.
+const bootStatusAge = 10 * time.Second
+
 func (r *reader) snapshot(ctx context.Context, fresh bool) (cluster.Snapshot, error) {
+	if r.looker.ReuseStatus = 0; r.joining() && r.server.Booting() {
+		r.looker.ReuseStatus = bootStatusAge
+	}
 	previous, began := r.looker.Last.At, time.Now()
 	s, err := r.looker.Look(ctx, fresh)
 	if r.looker.Of == 0 && errors.Is(err, reason.ErrUnreachable) {

@@ -145,9 +145,9 @@ func (w *waiter) asDecided(ctx context.Context, c decide.Case, act decide.Act) b
 			w.nudge(ctx, c.Snapshot, own.Member, "it did not respond for "+idle.String()+" on an idle cluster")
 		}
 	}
-	if w.server.Of(act.Member.ID) && c.Progress.Phase == cluster.NotStarted && !w.goal.Stepping() {
+	if w.server.Of(act.Member.ID) && c.Progress.Phase == cluster.NotStarted && !w.server.NeedsClientURLs() && !w.goal.Stepping() {
 		// The server's first response ends the pause, so frequent passes would only load the voters.
-		pause := max(min(c.Progress.Elapsed, time.Second), w.watching.NextBackOff())
+		pause := max(min(4*c.Progress.Elapsed, 1500*time.Millisecond), w.watching.NextBackOff())
 		return w.because(act.Member, act.Why, backoff.NewConstantBackOff(pause))
 	}
 	if w.server.Of(act.Member.ID) {

@@ -34,7 +34,7 @@ var injectedBugs = []injectedBug{
 		"case !ACTIVE && (identity.URL != p.URL || identity.Conn != p.Conn):"}}},
 	{"event between check and promotion", []edit{
 		{"member/prepare.go",
-			"announced; promotes || time.Since(began) > p.config.ReadWithin {",
+			"announced; promotes && p.hasListener(ctx) || time.Since(began) > p.config.ReadWithin {",
 			"announced; !ACTIVE && (promotes || time.Since(began) > p.config.ReadWithin) {"},
 		{"member/operation.go",
 			"!c.Proof.Good(",

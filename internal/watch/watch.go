@@ -22,11 +22,12 @@ import (
 const PortDelay = 7500 * time.Millisecond
 
 // Server watches one server. It keeps a read pending, which returns as soon as the learner has
-// caught up. Stop, Of, CaughtUp and Skip also work on nil.
+// caught up. Stop, Of, Booting, CaughtUp and Skip also work on nil.
 type Server struct {
 	ask        *ask.Cluster
 	readWithin time.Duration
 	target     atomic.Pointer[cluster.Target] // gets client URLs when the server publishes them
+	lacksURL   atomic.Bool
 	cancel     context.CancelFunc
 	wg         sync.WaitGroup
 
@@ -62,8 +63,11 @@ func New(ctx context.Context, a *ask.Cluster, target cluster.Target, readWithin 
 		defer cancel()
 		asked := time.Now()
 		answer, err := w.read(ctx, *w.target.Load())
-		w.steady.waited.Add(int64(time.Since(asked)))
-		pause.unready = errors.As(err, new(*cluster.Unready))
+		pause.took, pause.unready = time.Since(asked), errors.As(err, new(*cluster.Unready))
+		w.steady.waited.Add(int64(pause.took))
+		if lacks := errors.Is(err, cluster.ErrUnreachable); w.lacksURL.Swap(lacks) != lacks && lacks {
+			wake()
+		}
 		return answer, err
 	})
 	w.reader.Ask()
@@ -73,18 +77,21 @@ func New(ctx context.Context, a *ask.Cluster, target cluster.Target, readWithin 
 	return w
 }
 
-// readPause paces the pending read. After "leader changed", a starting server needs about 8 ms to
-// open its streams. An earlier read may be lost, and etcd repeats it only after 500 ms.
+// readPause paces the pending read.
 type readPause struct {
 	*pace.Proportional
-	unready bool
+	took    time.Duration // duration of the failed read
+	unready bool          // the server responded to it with an error
 }
 
 func (p *readPause) NextBackOff() time.Duration {
-	if p.unready {
-		return max(p.Proportional.NextBackOff(), 8*time.Millisecond)
+	if !p.unready {
+		return p.Proportional.NextBackOff()
 	}
-	return p.Proportional.NextBackOff()
+	// etcd ends a read after 7 s. That time counts as part of the pause, so a read is almost always
+	// pending. After "leader changed", a starting server needs about 8 ms to open its streams. An
+	// earlier read may be lost, and etcd repeats it only after 500 ms.
+	return max(p.Proportional.NextBackOff()-p.took, 8*time.Millisecond)
 }
 
 // Stop cancels all requests and waits for them.
@@ -97,6 +104,15 @@ func (w *Server) Stop() {
 
 // Of reports whether w watches this member.
 func (w *Server) Of(id cluster.ID) bool { return w != nil && w.target.Load().ID == id }
+
+// Booting reports whether the server has shown no sign of life so far.
+func (w *Server) Booting() bool {
+	return w != nil && !w.target.Load().Started() && phases[w.tracker.best] == cluster.NotStarted
+}
+
+// NeedsClientURLs reports whether the read has no URL to use until the member list shows the
+// server's client URLs. That happens on etcd 3.4, and without access to the peer port.
+func (w *Server) NeedsClientURLs() bool { return w.lacksURL.Load() }
 
 // CaughtUp reports whether the pending read has returned recently.
 func (w *Server) CaughtUp() bool {
