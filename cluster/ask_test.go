@@ -130,7 +130,7 @@ func TestAskDistinguishesMissingClientCertFromOtherFailures(t *testing.T) {
 			replies, err := clientOf(t, config, deadURL(t)).Ask(within(t, timeout), tc.url)
 			require.Error(t, err)
 			assert.Empty(t, replies)
-			assert.Equal(t, tc.certificate, classify.CertificateAsked(err), "%v", err)
+			assert.Equal(t, tc.certificate, classify.ClientCertRejected(err), "%v", err)
 			assert.Equal(t, tc.tls, classify.TLSRefused(err), "%v", err)
 		})
 	}

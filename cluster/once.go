@@ -21,7 +21,7 @@ func Look(ctx context.Context, client Client) (Snapshot, error) {
 	defer l.Close()
 	s, err := l.Look(ctx, true)
 	if err != nil && ctx.Err() == nil {
-		err, _ = classify.Unseen(err)
+		err, _ = classify.ReadFailure(err)
 	}
 	return s, err
 }
@@ -50,7 +50,7 @@ func await(ctx context.Context, client Client, missing func(Snapshot) error) (Sn
 	for {
 		s, err := Look(ctx, client)
 		if err != nil && ctx.Err() == nil {
-			if _, final := classify.Unseen(err); final {
+			if _, final := classify.ReadFailure(err); final {
 				return s, err
 			}
 		}

@@ -48,8 +48,8 @@ func (s Seen) MarshalJSON() ([]byte, error) {
 	type plain Seen
 	return json.Marshal(struct {
 		plain
-		Err *reason.Told `json:"error,omitempty"`
-	}{plain(s), reason.Tell(s.Err)})
+		Err *reason.Encoded `json:"error,omitempty"`
+	}{plain(s), reason.Encode(s.Err)})
 }
 
 // UnmarshalJSON reads what MarshalJSON writes. The decoded Err still matches its reason with
@@ -58,7 +58,7 @@ func (s *Seen) UnmarshalJSON(raw []byte) error {
 	type plain Seen
 	kept := struct {
 		*plain
-		Err *reason.Told `json:"error"`
+		Err *reason.Encoded `json:"error"`
 	}{plain: (*plain)(s)}
 	err := json.Unmarshal(raw, &kept)
 	s.Err = kept.Err.Err()
@@ -94,7 +94,7 @@ type Snapshot struct {
 func (s Snapshot) Shown() Snapshot {
 	s.Members = slices.Clone(s.Members)
 	for i, m := range s.Members {
-		m.Member, m.Target.Member, m.Err = m.Member.Shown(), m.Target.Member.Shown(), reason.Discreet(m.Err)
+		m.Member, m.Target.Member, m.Err = m.Member.Shown(), m.Target.Member.Shown(), reason.Redacted(m.Err)
 		m.Target.Known = shownAll(m.Target.Known)
 		s.Members[i] = m
 	}

@@ -42,4 +42,4 @@ func (f managedFile) write() (changed bool, err error) {
 	return atomicfile.Write(f.path, f.data, f.mode)
 }
 
-func (f managedFile) upToDate() (bool, error) { return atomicfile.There(f.path, f.data, f.mode) }
+func (f managedFile) upToDate() (bool, error) { return atomicfile.UpToDate(f.path, f.data, f.mode) }

@@ -197,7 +197,7 @@ func (s Spec) Check(form Form, m cluster.Member) error {
 
 // writable checks that path may be replaced and that its directory exists.
 func writable(path string) error {
-	if _, err := atomicfile.Look(path); err != nil {
+	if _, err := atomicfile.Stat(path); err != nil {
 		return err
 	}
 	_, err := os.Stat(filepath.Dir(path))

@@ -238,7 +238,7 @@ func (r *childRun) output() string {
 // openLog opens the log for appending and returns its size. The file is private, because logs
 // contain addresses and paths of keys.
 func openLog(path string) (*os.File, int64, error) {
-	if _, err := atomicfile.Look(path); err != nil {
+	if _, err := atomicfile.Stat(path); err != nil {
 		return nil, 0, err
 	}
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, fileMode)

@@ -55,7 +55,7 @@ func EditStart(form Form, path string, run func(ctx context.Context, restart boo
 // ignored.
 func EditStop(path string) func(context.Context) error {
 	return guardStop(StaticPod, path, func(context.Context) error {
-		info, err := atomicfile.Look(path)
+		info, err := atomicfile.Stat(path)
 		if err != nil || info == nil {
 			return err
 		}
@@ -73,12 +73,12 @@ func stoppedName(path string) string {
 
 // restoreStoppedFile undoes EditStop, unless a new file exists at path.
 func restoreStoppedFile(path string) error {
-	info, err := atomicfile.Look(path)
+	info, err := atomicfile.Stat(path)
 	if err != nil || info != nil {
 		return err
 	}
 	stopped := stoppedName(path)
-	if _, err := atomicfile.Look(stopped); err != nil {
+	if _, err := atomicfile.Stat(stopped); err != nil {
 		return err
 	}
 	err = os.Rename(stopped, path)

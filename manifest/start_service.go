@@ -71,7 +71,7 @@ func (s service) markRestart() (bool, error) {
 			return true, err
 		}
 	}
-	marker, err := atomicfile.Look(s.restartMarker())
+	marker, err := atomicfile.Stat(s.restartMarker())
 	return marker != nil, err
 }
 

@@ -53,7 +53,7 @@ func SystemdStart(unitFile string, spec Spec, run Runner) func(context.Context, 
 // starts another member than the removed one keeps running.
 func SystemdStop(unitFile string, run Runner) func(context.Context) error {
 	return func(ctx context.Context) error {
-		if info, err := atomicfile.Look(unitFile); err != nil || info == nil {
+		if info, err := atomicfile.Stat(unitFile); err != nil || info == nil {
 			return err
 		}
 		return guardStop(Environment, environmentFileOf(unitFile), func(ctx context.Context) error {

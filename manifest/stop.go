@@ -43,7 +43,7 @@ var writtenFor = regexp.MustCompile(memberKey + `["']?:\s*["']?([0-9a-fA-F]+)`)
 // startsOtherMember reports whether the file at path starts another member than id. Unless the
 // file was written for id, its data directory decides, because etcd runs as the member in its data.
 func startsOtherMember(ctx context.Context, form Form, path string, id cluster.ID) bool {
-	if info, err := atomicfile.Look(path); err != nil || info == nil {
+	if info, err := atomicfile.Stat(path); err != nil || info == nil {
 		return false
 	}
 	data, err := os.ReadFile(path)

@@ -106,25 +106,25 @@ func (e *JoinError) warningsRelevant() bool {
 
 // joinErrorJSON is the JSON form of a JoinError.
 type joinErrorJSON struct {
-	Verb     Verb           `json:"verb"`
-	PeerURL  string         `json:"peerURL,omitempty"`
-	Name     string         `json:"name,omitempty"`
-	Step     Step           `json:"step"`
-	MemberID cluster.ID     `json:"memberID,omitempty"`
-	Old      cluster.ID     `json:"old,omitempty"`
-	About    cluster.Member `json:"about,omitzero"`
-	Changed  bool           `json:"changed"`
-	Undone   string         `json:"undone,omitempty"`
-	Err      *reason.Told   `json:"error,omitempty"`
-	Last     *reason.Told   `json:"last,omitempty"`
-	Doubts   []string       `json:"doubts,omitempty"`
-	Hint     string         `json:"hint,omitempty"`
+	Verb     Verb            `json:"verb"`
+	PeerURL  string          `json:"peerURL,omitempty"`
+	Name     string          `json:"name,omitempty"`
+	Step     Step            `json:"step"`
+	MemberID cluster.ID      `json:"memberID,omitempty"`
+	Old      cluster.ID      `json:"old,omitempty"`
+	About    cluster.Member  `json:"about,omitzero"`
+	Changed  bool            `json:"changed"`
+	Undone   string          `json:"undone,omitempty"`
+	Err      *reason.Encoded `json:"error,omitempty"`
+	Last     *reason.Encoded `json:"last,omitempty"`
+	Doubts   []string        `json:"doubts,omitempty"`
+	Hint     string          `json:"hint,omitempty"`
 }
 
 // MarshalJSON encodes the error with its reason, text and hint. Passwords are hidden.
 func (e *JoinError) MarshalJSON() ([]byte, error) {
 	return json.Marshal(joinErrorJSON{e.Verb, reason.Shown(e.PeerURL), e.Name, e.Step, e.MemberID, e.Old, e.About.Shown(), e.Changed,
-		reason.Shown(e.Undone), reason.Tell(e.Err), reason.Tell(e.Last), shownAll(e.Doubts), e.Hint})
+		reason.Shown(e.Undone), reason.Encode(e.Err), reason.Encode(e.Last), shownAll(e.Doubts), e.Hint})
 }
 
 // UnmarshalJSON decodes the output of MarshalJSON. errors.Is and [ReasonOf] still find the

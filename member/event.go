@@ -69,8 +69,8 @@ func (e Event) MarshalJSON() ([]byte, error) {
 	type plain Event
 	return json.Marshal(struct {
 		plain
-		Err *reason.Told `json:"error,omitempty"`
-	}{plain(e), reason.Tell(e.Err)})
+		Err *reason.Encoded `json:"error,omitempty"`
+	}{plain(e), reason.Encode(e.Err)})
 }
 
 // UnmarshalJSON decodes the output of MarshalJSON. errors.Is still finds the reason in Err.
@@ -78,7 +78,7 @@ func (e *Event) UnmarshalJSON(raw []byte) error {
 	type plain Event
 	var decoded struct {
 		*plain
-		Err *reason.Told `json:"error"`
+		Err *reason.Encoded `json:"error"`
 	}
 	decoded.plain = (*plain)(e)
 	err := json.Unmarshal(raw, &decoded)

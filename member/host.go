@@ -87,7 +87,7 @@ func (h *host) loadState(ctx context.Context, s cluster.Snapshot) {
 	case intent.None():
 		h.stored = stateEmpty
 	default:
-		h.stored, h.loaded, h.journal.Saved = stateInUse, intent, decide.Believe(intent, s, h.goal.Name, h.goal.PeerURLs)
+		h.stored, h.loaded, h.journal.Saved = stateInUse, intent, decide.ConfirmIntent(intent, s, h.goal.Name, h.goal.PeerURLs)
 		h.report.warn(h.journal.Saved.Warning)
 	}
 }

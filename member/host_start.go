@@ -33,7 +33,7 @@ func (c Config) runStart(ctx context.Context, spec StartSpec, call hook.Start) e
 	call.Limit = c.StartTimeout
 	err := call.Run(ctx, func(ctx context.Context) error { return c.Start(ctx, spec) })
 	if errors.Is(err, hook.ErrTimeout) {
-		return reason.Advise(startStillRuns(c.StartTimeout), foregroundHint+"; if the hook is only slow, raise Config.StartTimeout")
+		return reason.WithHint(startStillRuns(c.StartTimeout), foregroundHint+"; if the hook is only slow, raise Config.StartTimeout")
 	}
 	return err
 }
@@ -47,7 +47,7 @@ func (h *host) startBlocked(ctx context.Context, c decide.Case, m cluster.Member
 	switch {
 	case h.config.StopMember == nil && h.stops.Load() > 0:
 		running := reason.Within(reason.ErrHook, errors.New("the Stop hook of an earlier call is still running and could stop the new server"))
-		return reason.Advise(running, "use Config.StopMember instead of Stop")
+		return reason.WithHint(running, "use Config.StopMember instead of Stop")
 	case c.HasDataOf(m.ID): // a restart does not read the member list
 		return nil
 	}
@@ -103,7 +103,7 @@ func (h *host) callStart(ctx context.Context, s cluster.Snapshot, m cluster.Memb
 		return nil
 	case ctx.Err() != nil:
 		h.report.recordResult("start", err)
-		return reason.Advise(fmt.Errorf("%w, while the Start hook was running", ctx.Err()), foregroundHint)
+		return reason.WithHint(fmt.Errorf("%w, while the Start hook was running", ctx.Err()), foregroundHint)
 	case errors.As(err, &exit) && exit.TooEarly() && launch.Starts+1 < decide.MaxEarlyStarts:
 		launch.Starts++
 		return retryStart{err}

@@ -59,7 +59,7 @@ func (s *stepper) save() Memory {
 			limit = max(limit, s.config.EvictAfter)
 		}
 		m.Wait = decide.Wait{Kind: w.kind, Age: min(now.Sub(w.since), limit), Limit: limit,
-			Idle: min(now.Sub(w.idleSince), 2*w.longest), Most: w.longest, Why: reason.Tell(w.why)}
+			Idle: min(now.Sub(w.idleSince), 2*w.longest), Most: w.longest, Why: reason.Encode(w.why)}
 	}
 	for id, silence := range s.looker.Silences {
 		if m.Silences == nil {

@@ -248,7 +248,7 @@ func (op *operation) start(ctx context.Context, c decide.Case, act decide.Act) (
 func (op *operation) archiveData(ctx context.Context, id cluster.ID, act decide.Act) (backoff.BackOff, error) {
 	started := op.journal.Started() != 0
 	if started && op.config.Stop == nil {
-		return nil, reason.Advise(reason.Of(reason.ErrRemoved, "etcd was started as member %s, and there is no Stop hook", id),
+		return nil, reason.WithHint(reason.Of(reason.ErrRemoved, "etcd was started as member %s, and there is no Stop hook", id),
 			"set Config.StopMember")
 	}
 	if _, err := op.host.retire(ctx, id, started, act.Text); err != nil {

@@ -18,10 +18,10 @@ import (
 )
 
 func TestRetryableAcceptsOnlyKnownTemporaryErrors(t *testing.T) {
-	for _, err := range []error{ErrSlotTaken, &JoinError{Err: cluster.ErrNoQuorum}, reason.Tell(ErrStalled), context.DeadlineExceeded} {
+	for _, err := range []error{ErrSlotTaken, &JoinError{Err: cluster.ErrNoQuorum}, reason.Encode(ErrStalled), context.DeadlineExceeded} {
 		assert.True(t, Retryable(err), "%v", err)
 	}
-	for _, err := range []error{nil, exec.ErrNotFound, ErrDataLost, ErrHook, &InputError{}, &reason.Told{Reason: "OfALaterVersion"}} {
+	for _, err := range []error{nil, exec.ErrNotFound, ErrDataLost, ErrHook, &InputError{}, &reason.Encoded{Reason: "OfALaterVersion"}} {
 		assert.False(t, Retryable(err), "%v", err)
 	}
 }

@@ -42,9 +42,9 @@ func (p Plan) MarshalJSON() ([]byte, error) {
 	type plain Plan
 	return json.Marshal(struct {
 		plain
-		Why     *reason.Told `json:"why,omitempty"`
-		Hazards []hazardJSON `json:"hazards"`
-	}{plain(p), reason.Tell(p.Why), encodeHazards(p.Hazards)})
+		Why     *reason.Encoded `json:"why,omitempty"`
+		Hazards []hazardJSON    `json:"hazards"`
+	}{plain(p), reason.Encode(p.Why), encodeHazards(p.Hazards)})
 }
 
 // UnmarshalJSON decodes the output of MarshalJSON. errors.Is still finds the reason in Why.
@@ -52,8 +52,8 @@ func (p *Plan) UnmarshalJSON(raw []byte) error {
 	type plain Plan
 	decoded := struct {
 		*plain
-		Why     *reason.Told `json:"why"`
-		Hazards []hazardJSON `json:"hazards"`
+		Why     *reason.Encoded `json:"why"`
+		Hazards []hazardJSON    `json:"hazards"`
 	}{plain: (*plain)(p)}
 	err := json.Unmarshal(raw, &decoded)
 	p.Why, p.Hazards = decoded.Why.Err(), decodeHazards(decoded.Hazards)
@@ -114,7 +114,7 @@ func (op *operation) plan(ctx context.Context) (Plan, error) {
 	if c.ReadErr != nil && act.Do == decide.DoWait {
 		return Plan{}, op.report.joinError(c.ReadErr)
 	}
-	p := Plan{Order: act.Order, Because: reason.Shown(act.Because), Do: act.Do, Member: act.Member.Shown(), Text: reason.Shown(act.Text), Why: reason.Discreet(act.Why), Snapshot: c.Snapshot.Shown(),
+	p := Plan{Order: act.Order, Because: reason.Shown(act.Because), Do: act.Do, Member: act.Member.Shown(), Text: reason.Shown(act.Text), Why: reason.Redacted(act.Why), Snapshot: c.Snapshot.Shown(),
 		Forecast: promotionForecast(c, act), Rules: act.Rules,
 		Hazards: version.Hazards(c.Snapshot.ServerVersions(), c.Policy.ServerVersion), Doubts: extraWarnings(c, act)}
 	if f := cluster.Foresee(c.Snapshot, cluster.ToAddLearner, cluster.Member{}); act.Do == decide.DoAddLearner && f.Refused != "" {

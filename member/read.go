@@ -109,7 +109,7 @@ func (r *reader) offlineFacts(ctx context.Context, err error) (decide.Case, erro
 	}
 	r.report.recordResult("read", err)
 	r.host.checkExit(ctx)
-	return r.withJournal(decide.Case{Goal: r.currentGoal(cluster.Snapshot{}), ReadErr: classify.Advised(err), Data: data}), nil
+	return r.withJournal(decide.Case{Goal: r.currentGoal(cluster.Snapshot{}), ReadErr: classify.WithKnownHint(err), Data: data}), nil
 }
 
 // currentGoal completes the goal with the cluster ID, and with the name and URLs of a member

@@ -118,12 +118,12 @@ func (r *reporter) warnOfWrongServers(s cluster.Snapshot) {
 	}
 	for _, m := range s.Members {
 		if text := misrouted(m); text != "" {
-			r.emitOnce(m.ID.String()+" misrouted", Event{Kind: Warned, Member: &m.Member, Text: text + "; using its peer port instead", Err: reason.Discreet(m.Err)})
+			r.emitOnce(m.ID.String()+" misrouted", Event{Kind: Warned, Member: &m.Member, Text: text + "; using its peer port instead", Err: reason.Redacted(m.Err)})
 		}
 	}
 	for _, m := range s.Strangers() {
 		text := m.Err.Error()
-		r.emitOnce(text, Event{Kind: Warned, Member: &m.Member, Text: text, Err: reason.Discreet(m.Err)})
+		r.emitOnce(text, Event{Kind: Warned, Member: &m.Member, Text: text, Err: reason.Redacted(m.Err)})
 	}
 }
 
@@ -143,7 +143,7 @@ func misrouted(s cluster.Seen) string {
 }
 
 func waitEvent(m cluster.Member, why error) Event {
-	e := Event{Kind: Waiting, Text: why.Error(), Err: reason.Discreet(why)}
+	e := Event{Kind: Waiting, Text: why.Error(), Err: reason.Redacted(why)}
 	if errors.As(why, new(*cluster.SlotError)) {
 		e.Kind = Slotted
 	}
@@ -159,13 +159,13 @@ func (r *reporter) joinError(err error) *JoinError {
 	e := &JoinError{
 		Verb: r.verb, PeerURL: r.peerURL, Name: r.goal.Name, MemberID: entry.ID, Old: r.goal.Old, About: r.subject.Shown(),
 		Step: r.step, Changed: r.journal.MayHaveChanged(),
-		Err: reason.Discreet(err), Last: reason.Discreet(r.lastErr), Doubts: shownAll(r.warnings), Hint: reason.Hint(err),
+		Err: reason.Redacted(err), Last: reason.Redacted(r.lastErr), Doubts: shownAll(r.warnings), Hint: reason.Hint(err),
 	}
 	if r.lastErr == context.DeadlineExceeded { //nolint:errorlint // without further text it would look like the caller's deadline
 		e.Last = nil
 	}
 	if e.Last == nil && entry.Server.LastReport != nil && errors.Is(err, reason.ErrStalled) {
-		e.Last = reason.Discreet(entry.Server.LastReport)
+		e.Last = reason.Redacted(entry.Server.LastReport)
 	}
 	if entry.Promotion.InFlight() && r.step == StepPromote && classify.IsDeadline(err) {
 		e.Hint = "call Join again to see if it was promoted"
@@ -200,7 +200,7 @@ func (r *reporter) adviseOnDeadline(ctx context.Context, err error) error {
 	case reason.Hint(err) != reason.Hint(context.DeadlineExceeded):
 		return err // the hint for a known cause is more useful
 	}
-	return reason.Advise(err, hint)
+	return reason.WithHint(err, hint)
 }
 
 // fail ends the operation with err.

@@ -171,7 +171,7 @@ func (w *waiter) afterFailedRead(ctx context.Context, err error) (backoff.BackOf
 		return nil, w.interrupted(ctx.Err())
 	}
 	w.report.recordResult("read", err)
-	why, final := classify.Unseen(err)
+	why, final := classify.ReadFailure(err)
 	if final {
 		return nil, why
 	}

@@ -52,14 +52,14 @@ type file struct {
 	mode fs.FileMode
 }
 
-// There reports whether the file already has this content and mode. It returns an error if Write
+// UpToDate reports whether the file already has this content and mode. It returns an error if Write
 // would refuse the path.
-func There(path string, data []byte, mode fs.FileMode) (bool, error) {
+func UpToDate(path string, data []byte, mode fs.FileMode) (bool, error) {
 	return file{path, data, mode}.upToDate()
 }
 
 func (f file) upToDate() (bool, error) {
-	info, err := Look(f.path)
+	info, err := Stat(f.path)
 	if err != nil || info == nil {
 		return false, err
 	}
@@ -72,7 +72,7 @@ func (f file) upToDate() (bool, error) {
 
 // Remove durably removes a file written by Write. It succeeds if the file is missing.
 func Remove(path string) error {
-	info, err := Look(path)
+	info, err := Stat(path)
 	if err != nil || info == nil {
 		return err
 	}
@@ -82,9 +82,9 @@ func Remove(path string) error {
 	return SyncDir(filepath.Dir(path))
 }
 
-// Look returns the file info of path, or nil if the file is missing. After an error, the caller
+// Stat returns the file info of path, or nil if the file is missing. After an error, the caller
 // must leave the path alone.
-func Look(path string) (fs.FileInfo, error) {
+func Stat(path string) (fs.FileInfo, error) {
 	info, err := os.Lstat(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil

@@ -10,13 +10,13 @@ import (
 
 // Because wraps a fatal error with its reason and the hint for its cause.
 func Because(err error) error {
-	return Advised(reason.Because(Reason(err), err))
+	return WithKnownHint(reason.Because(Reason(err), err))
 }
 
-// Advised adds a hint to err if its text matches a known cause.
-func Advised(err error) error {
+// WithKnownHint adds a hint to err if its text matches a known cause.
+func WithKnownHint(err error) error {
 	if hint := Advice(err.Error()); hint != "" {
-		return reason.Advise(err, hint)
+		return reason.WithHint(err, hint)
 	}
 	return err
 }
@@ -64,21 +64,21 @@ func Advice(text string) string {
 	return ""
 }
 
-// Unseen adds a reason and a hint to the error of a failed cluster read, and reports whether the
+// ReadFailure adds a reason and a hint to the error of a failed cluster read, and reports whether the
 // error is permanent.
-func Unseen(err error) (explained error, final bool) {
+func ReadFailure(err error) (explained error, final bool) {
 	switch {
 	case errors.Is(err, reason.ErrWrongCluster), errors.Is(err, reason.ErrDiverged), errors.Is(err, reason.ErrHook):
 		return err, true
 	case Of(err) == Fatal:
 		return Because(err), true
 	}
-	return Advised(Unread(err)), false
+	return WithKnownHint(ListFailure(err)), false
 }
 
-// Unread adds a reason to the error of a member list request: ErrNoList if an etcd server
+// ListFailure adds a reason to the error of a member list request: ErrNoList if an etcd server
 // responded, otherwise ErrUnreachable.
-func Unread(err error) error {
+func ListFailure(err error) error {
 	switch {
 	case errors.Is(err, reason.ErrUnreachable), errors.Is(err, reason.ErrNoList):
 		return err

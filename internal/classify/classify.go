@@ -15,7 +15,7 @@ import (
 type Class string
 
 const (
-	LookAgain Class = "look again" // the member list shows the outcome
+	ReadAgain Class = "look again" // the member list shows the outcome
 	Retry     Class = "retry"      // temporary
 	SlotFull  Class = "wait for slot"
 	Fatal     Class = "fatal" // permanent
@@ -34,10 +34,10 @@ type meaning struct {
 // Unavailable up to 3.5 and FailedPrecondition from 3.6), and one text is the
 // prefix of another ("can only promote a learner member").
 var classes = map[string]meaning{
-	text(rpctypes.ErrPeerURLExist):     {LookAgain, "3.3+"}, // this host's earlier add may have succeeded
-	text(rpctypes.ErrMemberExist):      {LookAgain, "3.3+"}, // like ErrPeerURLExist, within the same second
-	text(rpctypes.ErrMemberNotFound):   {LookAgain, "3.3+"}, // already removed; for an add: the same URLs were removed within this second
-	text(rpctypes.ErrMemberNotLearner): {LookAgain, "3.4+"}, // already promoted; or etcd #21694
+	text(rpctypes.ErrPeerURLExist):     {ReadAgain, "3.3+"}, // this host's earlier add may have succeeded
+	text(rpctypes.ErrMemberExist):      {ReadAgain, "3.3+"}, // like ErrPeerURLExist, within the same second
+	text(rpctypes.ErrMemberNotFound):   {ReadAgain, "3.3+"}, // already removed; for an add: the same URLs were removed within this second
+	text(rpctypes.ErrMemberNotLearner): {ReadAgain, "3.4+"}, // already promoted; or etcd #21694
 
 	text(rpctypes.ErrMemberLearnerNotReady):      {Retry, "3.4+"}, // also returned for a voter that lags
 	text(rpctypes.ErrUnhealthy):                  {Retry, "3.3+"}, // connected for less than 5 s, or a voter is down
@@ -145,9 +145,9 @@ func TLSRefused(err error) bool {
 		!strings.Contains(err.Error(), context.DeadlineExceeded.Error())
 }
 
-// CertificateAsked reports whether the server rejected a bad or missing client certificate. It
+// ClientCertRejected reports whether the server rejected a bad or missing client certificate. It
 // matches the alert texts of crypto/tls.
-func CertificateAsked(err error) bool {
+func ClientCertRejected(err error) bool {
 	found := false
 	walk(err, func(e error) {
 		_, alert, ok := strings.Cut(e.Error(), "remote error: tls: ")

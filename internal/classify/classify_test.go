@@ -29,10 +29,10 @@ var serverErrors = map[string]struct {
 	wire   error // as it comes from a server
 	want   Class
 }{
-	"the URL is listed":            {rpctypes.ErrPeerURLExist, rpctypes.ErrGRPCPeerURLExist, LookAgain},
-	"the ID is listed":             {rpctypes.ErrMemberExist, rpctypes.ErrGRPCMemberExist, LookAgain},
-	"no such member":               {rpctypes.ErrMemberNotFound, rpctypes.ErrGRPCMemberNotFound, LookAgain},
-	"not a learner":                {rpctypes.ErrMemberNotLearner, rpctypes.ErrGRPCMemberNotLearner, LookAgain},
+	"the URL is listed":            {rpctypes.ErrPeerURLExist, rpctypes.ErrGRPCPeerURLExist, ReadAgain},
+	"the ID is listed":             {rpctypes.ErrMemberExist, rpctypes.ErrGRPCMemberExist, ReadAgain},
+	"no such member":               {rpctypes.ErrMemberNotFound, rpctypes.ErrGRPCMemberNotFound, ReadAgain},
+	"not a learner":                {rpctypes.ErrMemberNotLearner, rpctypes.ErrGRPCMemberNotLearner, ReadAgain},
 	"the learner lags":             {rpctypes.ErrMemberLearnerNotReady, rpctypes.ErrGRPCLearnerNotReady, Retry},
 	"unhealthy":                    {rpctypes.ErrUnhealthy, rpctypes.ErrGRPCUnhealthy, Retry},
 	"not enough started":           {rpctypes.ErrMemberNotEnoughStarted, rpctypes.ErrGRPCMemberNotEnoughStarted, Retry},
@@ -116,7 +116,7 @@ func TestClassifyDistinguishesErrorsWithSamePrefix(t *testing.T) {
 	require.NotErrorIs(t, rpctypes.ErrMemberLearnerNotReady, rpctypes.ErrMemberNotLearner)
 	for _, wrap := range []string{"%w", "x: %w", "%w: x"} {
 		assert.Equal(t, Retry, Of(fmt.Errorf(wrap, rpctypes.ErrMemberLearnerNotReady)))
-		assert.Equal(t, LookAgain, Of(fmt.Errorf(wrap, rpctypes.ErrMemberNotLearner)))
+		assert.Equal(t, ReadAgain, Of(fmt.Errorf(wrap, rpctypes.ErrMemberNotLearner)))
 	}
 }
 

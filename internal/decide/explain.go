@@ -20,7 +20,7 @@ func noQuorum(c Case, what string) error {
 		return withLostVoter(c, own, err)
 	}
 	if missing == "" {
-		return reason.Advise(err, "check the network between the voters, and their logs")
+		return reason.WithHint(err, "check the network between the voters, and their logs")
 	}
 	return err
 }
@@ -31,12 +31,12 @@ func atRisk(c Case, f cluster.Forecast) error {
 	err := withWrongServers(c, reason.Of(reason.ErrQuorumAtRisk, "%s%s", f, missing))
 	switch {
 	case f.Unseen:
-		return reason.Advise(err, "let this host reach the client or peer port of these voters")
+		return reason.WithHint(err, "let this host reach the client or peer port of these voters")
 	case missing != "":
 	case f.Change == cluster.ToAddVoter:
-		return reason.Advise(err, "set Config.AcceptNoMargin if you accept this risk, which LearnerJoiner avoids")
+		return reason.WithHint(err, "set Config.AcceptNoMargin if you accept this risk, which LearnerJoiner avoids")
 	case f.Change == cluster.ToRemove:
-		return reason.Advise(err, "add another member first")
+		return reason.WithHint(err, "add another member first")
 	}
 	return err
 }
@@ -100,12 +100,12 @@ func waitingForPeers(c Case) error {
 	}
 	switch {
 	case inData.ID != 0 && !inData.Learner && len(others) == 0:
-		return reason.Advise(err, "read etcd's log: this host is the only voter")
+		return reason.WithHint(err, "read etcd's log: this host is the only voter")
 	case inData.ID != 0 && !peerurl.SameSet(inData.PeerURLs, c.PeerURLs):
-		return reason.Advise(fmt.Errorf("%w, which list it at %s", err, strings.Join(inData.PeerURLs, " and ")),
+		return reason.WithHint(fmt.Errorf("%w, which list it at %s", err, strings.Join(inData.PeerURLs, " and ")),
 			"start a majority of the voters at their old addresses")
 	}
-	return reason.Advise(err, "start the other members")
+	return reason.WithHint(err, "start the other members")
 }
 
 func oneWay(m cluster.Seen) error {
@@ -133,7 +133,7 @@ func withMissingURLs(c Case, entry cluster.ID, err error) error {
 			if m.Started() && m.Name == c.Name {
 				err = reason.Within(reason.ErrURLTaken, fmt.Errorf("incomplete peer URLs for %q", c.Name))
 			}
-			return reason.Advise(reason.Of(err, "%s also has %s", m.Member, strings.Join(missing, " and ")), "pass all of its peer URLs")
+			return reason.WithHint(reason.Of(err, "%s also has %s", m.Member, strings.Join(missing, " and ")), "pass all of its peer URLs")
 		}
 	}
 	return err
@@ -157,7 +157,7 @@ func stillAlive(why error, evidence string) error {
 	case errors.Is(why, reason.ErrVoter):
 		hint = "if the peer URL is correct, retry when that member has started"
 	}
-	return reason.Advise(reason.Of(why, "%s", evidence), hint)
+	return reason.WithHint(reason.Of(why, "%s", evidence), hint)
 }
 
 // safeOrderHint lists what would make a replacement safe.
@@ -205,22 +205,22 @@ func slotTaken(c Case, holders []cluster.Seen) error {
 	}
 	switch {
 	case c.Policy.Slot == EvictDead:
-		return reason.Advise(err, fmt.Sprintf("wait longer: it is evicted after %s if it is dead", err.EvictAfter))
+		return reason.WithHint(err, fmt.Sprintf("wait longer: it is evicted after %s if it is dead", err.EvictAfter))
 	case holders[0].Started():
 		return err
 	case c.Policy.Slot == EvictStalled:
-		return reason.Advise(err, fmt.Sprintf("wait longer: it is evicted after %s", err.EvictAfter))
+		return reason.WithHint(err, fmt.Sprintf("wait longer: it is evicted after %s", err.EvictAfter))
 	}
-	return reason.Advise(err, "if its join was abandoned, call Abort with its peer URL")
+	return reason.WithHint(err, "if its join was abandoned, call Abort with its peer URL")
 }
 
 // withLostVoter adds that one of the missing voters is this host, which cannot bring it back.
 func withLostVoter(c Case, own cluster.Seen, err error) error {
 	err = fmt.Errorf("%w; member %s is this host, and its data is gone", err, own.ID)
 	if len(c.Snapshot.Voters()) > c.Snapshot.Quorum() {
-		return reason.Advise(err, "start the other voters, then join with Config.Rejoin")
+		return reason.WithHint(err, "start the other voters, then join with Config.Rejoin")
 	}
-	return reason.Advise(err, `if its disk cannot be mounted again, follow "The quorum is lost permanently" in docs/runbook.md`)
+	return reason.WithHint(err, `if its disk cannot be mounted again, follow "The quorum is lost permanently" in docs/runbook.md`)
 }
 
 const runsWithoutDataHint = "if Config.DataDir and the peer URL are correct, stop etcd, then join again with Config.Rejoin"

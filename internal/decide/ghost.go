@@ -23,7 +23,7 @@ func guardGhosts(c Case, act Act) Act {
 	case act.Do == DoRemove && subject.Ghost:
 		if err := hazardRefusal(c, ghostHazard(c), describeGhosts(subject)); err != nil {
 			// etcd 3.6 panics when it applies the remove, and again at each start.
-			return rule("removing the ghost would stop the servers", refuse(act.Member, reason.Advise(err, ghostAdvice(c))))
+			return rule("removing the ghost would stop the servers", refuse(act.Member, reason.WithHint(err, ghostAdvice(c))))
 		}
 	case (act.Do == DoStart || act.Do == DoUpdate) && subject.Ghost:
 		// Raft has removed it, so no server can run under its ID.
@@ -33,7 +33,7 @@ func guardGhosts(c Case, act Act) Act {
 		return rule("ghosts block the add", refuse(ghosts[0].Member, ghostError(c, describeGhosts(ghosts...)+"; etcd counts ghosts as voters that are down, so the cluster cannot grow")))
 	case errors.Is(act.Why, reason.ErrHazard), strings.Contains(act.Text, ghostOrigin): // already explained
 	case act.Why != nil && (subject.Ghost || errors.Is(act.Why, reason.ErrQuorumAtRisk)):
-		act.Why = reason.Advise(fmt.Errorf("%w; %s", act.Why, describeGhosts(ghosts...)), ghostAdvice(c))
+		act.Why = reason.WithHint(fmt.Errorf("%w; %s", act.Why, describeGhosts(ghosts...)), ghostAdvice(c))
 		act.Text = act.Why.Error()
 	}
 	return act
@@ -61,7 +61,7 @@ func AdviseOnGhosts(c Case, refusal error) error {
 	if len(c.Snapshot.Ghosts()) == 0 {
 		return refusal
 	}
-	return reason.Advise(refusal, ghostAdvice(c))
+	return reason.WithHint(refusal, ghostAdvice(c))
 }
 
 func ghostHazard(c Case) []version.Finding {
@@ -69,7 +69,7 @@ func ghostHazard(c Case) []version.Finding {
 }
 
 func ghostError(c Case, text string) error {
-	return reason.Advise(reason.Within(reason.ErrHazard, errors.New(text)), ghostAdvice(c))
+	return reason.WithHint(reason.Within(reason.ErrHazard, errors.New(text)), ghostAdvice(c))
 }
 
 const ghostOrigin = "(removed under etcd 3.5, listed again since the upgrade)"
@@ -104,7 +104,7 @@ func ghostAdvice(c Case) string {
 func unusableList(c Case) error {
 	for i, m := range c.Snapshot.Members {
 		if len(m.PeerURLs) == 0 {
-			return reason.Advise(reason.Of(reason.ErrNoList, "%s is listed without peer URLs, so a new member cannot start", m.Member),
+			return reason.WithHint(reason.Of(reason.ErrNoList, "%s is listed without peer URLs, so a new member cannot start", m.Member),
 				"make the cluster.Client return the peer URLs of every member")
 		}
 		for _, other := range c.Snapshot.Members[:i] {

@@ -101,7 +101,7 @@ func CheckFormat(c Case, m cluster.Member, format cluster.DataFormat) error {
 	cause := fmt.Sprintf("etcd %s cannot read the data of %s", release, m)
 	if !oldest.IsZero() && !release.AtLeast(oldest) && !release.SameMinor(oldest) {
 		minor := fmt.Sprintf("%d.%d", oldest.Major(), oldest.Minor())
-		return reason.Advise(reason.Within(reason.ErrSkew, fmt.Errorf("%s, which is in the format of %s", cause, minor)),
+		return reason.WithHint(reason.Within(reason.ErrSkew, fmt.Errorf("%s, which is in the format of %s", cause, minor)),
 			"start it with etcd "+minor)
 	}
 	var found []version.Finding
@@ -119,7 +119,7 @@ func checkRelease(c Case, known Conditions) error {
 	if ghosts := c.Snapshot.Ghosts(); len(ghosts) > 0 {
 		found := version.Observed(version.GhostsVote, c.Snapshot.ServerVersions(), joinerVersion(c))
 		if err := hazardRefusal(c, found, describeGhosts(ghosts...)); err != nil {
-			return reason.Advise(err, "stay on 3.6 until all ghosts are removed; "+ghostAdvice(c))
+			return reason.WithHint(err, "stay on 3.6 until all ghosts are removed; "+ghostAdvice(c))
 		}
 	}
 	if len(known.V2) == 0 {
@@ -172,5 +172,5 @@ func hazardRefusal(c Case, found []version.Finding, cause string) error {
 		return nil
 	}
 	f := refused.Findings[0]
-	return reason.Advise(reason.Within(refused, fmt.Errorf("%s: %s (hazard %s)", cause, f.What, f.Name)), f.Do)
+	return reason.WithHint(reason.Within(refused, fmt.Errorf("%s: %s (hazard %s)", cause, f.What, f.Name)), f.Do)
 }

@@ -46,8 +46,8 @@ func IntentFor(c Case, act Act) Intent {
 	return n
 }
 
-// Belief is the part of a saved Intent that the member list confirms.
-type Belief struct {
+// ConfirmedIntent is the part of a saved Intent that the member list confirms.
+type ConfirmedIntent struct {
 	ID         cluster.ID // a listed entry that this host added; 0 if there is none
 	Started    bool       // its server may have been started
 	Promoting  bool       // its promotion may have been requested
@@ -55,14 +55,14 @@ type Belief struct {
 	Warning    string     // empty if there is none
 }
 
-// Believe checks a saved intent against the member list.
+// ConfirmIntent checks a saved intent against the member list.
 //
 // Only the ID that etcd returned for an add proves that this host added an entry. After a lost
 // response, an entry with the same URLs may come from another client. The join continues with
 // such an entry, but never undoes it.
 //
 // A host can change its address or its name. If both differ, the intent came with a copied disk.
-func Believe(n Intent, s cluster.Snapshot, name string, urls []string) (b Belief) {
+func ConfirmIntent(n Intent, s cluster.Snapshot, name string, urls []string) (b ConfirmedIntent) {
 	switch {
 	case n.None(), s.NoQuorum:
 		return b
@@ -89,7 +89,7 @@ func Believe(n Intent, s cluster.Snapshot, name string, urls []string) (b Belief
 	return b
 }
 
-func confirmSavedID(n Intent, s cluster.Snapshot) (b Belief) {
+func confirmSavedID(n Intent, s cluster.Snapshot) (b ConfirmedIntent) {
 	switch _, listed := s.ByID(n.MemberID); {
 	case !listed:
 		b.Warning = fmt.Sprintf("ignoring the saved state: its member %s is not in the member list", n.MemberID)

@@ -130,7 +130,7 @@ func joinAsLearner(c Case, own cluster.Seen) Act {
 		return rule("the learner's quota is too small", refuse(own.Member, checkQuota(c, own)))
 	case c.nameOwner(own).ID != 0:
 		// Two hosts with the same name were added before either had published it.
-		return rule("the running learner's name is taken", refuse(c.nameOwner(own), reason.Advise(reason.Of(reason.ErrNameTaken, "%s", c.nameOwner(own)),
+		return rule("the running learner's name is taken", refuse(c.nameOwner(own), reason.WithHint(reason.Of(reason.ErrNameTaken, "%s", c.nameOwner(own)),
 			"call Abort, then join under another name")))
 	case c.Way == cluster.WayBroken && c.WrongServer == nil:
 		// The leader needs that connection to send a snapshot.
@@ -164,7 +164,7 @@ func afterFailedCheck(m cluster.Member, why error) Act {
 	switch {
 	case errors.Is(why, reason.ErrWrongCluster) && !errors.Is(why, reason.ErrQuorumAtRisk):
 		// The endpoints are right, but the server at the member's URLs is wrong.
-		return rule("the server belongs to another cluster", refuse(m, reason.Advise(why,
+		return rule("the server belongs to another cluster", refuse(m, reason.WithHint(why,
 			"check that server's URLs and --initial-cluster-state")))
 	case errors.Is(why, reason.ErrCorrupt):
 		// An operator must repair the cluster first.
@@ -210,7 +210,7 @@ func joinAsVoter(c Case, own cluster.Seen) Act {
 		return rule("only the voter's peer port responds", WaitFor(m, notLive("%s responds only on its peer port", m)))
 	case alive && !c.Snapshot.InContact(own):
 		// It cannot contribute to the quorum.
-		return rule("the voter is cut off from the leader", WaitFor(m, reason.Advise(notLive("%s is cut off from the leader", m),
+		return rule("the voter is cut off from the leader", WaitFor(m, reason.WithHint(notLive("%s is cut off from the leader", m),
 			"check the peer network in both directions")))
 	case alive:
 		// It reports its status, but a linearizable request must succeed too.

@@ -25,20 +25,20 @@ func joinMoved(c Case) Act {
 	switch _, conflictErr := conflict(c, moved); {
 	case taken && !exchanging(c):
 		// The disk may be in the wrong host.
-		return rule("the new address belongs to another entry", refuse(other.Member, reason.Advise(reason.Of(why, "%s has the new URL", other.Member), addressTakenHint(other.Member))))
+		return rule("the new address belongs to another entry", refuse(other.Member, reason.WithHint(reason.Of(why, "%s has the new URL", other.Member), addressTakenHint(other.Member))))
 	case len(dropped) > len(peerurl.Without(c.PeerURLs, m.PeerURLs)):
 		// The update would drop a URL, probably by mistake.
-		return rule("the caller omitted a peer URL", refuse(m, reason.Advise(reason.Of(why, "it also has %s", strings.Join(dropped, " and ")), "pass all of its peer URLs")))
+		return rule("the caller omitted a peer URL", refuse(m, reason.WithHint(reason.Of(why, "it also has %s", strings.Join(dropped, " and ")), "pass all of its peer URLs")))
 	case !c.Policy.UpdateAddress && moved.Liveness == cluster.Alive:
 		// The caller may be using one joiner for several members.
-		return rule("the data belongs to a running member", refuse(m, reason.Advise(why,
+		return rule("the data belongs to a running member", refuse(m, reason.WithHint(why,
 			"use one joiner, name and data directory per member")))
 	case !c.Policy.UpdateAddress:
 		// The data may be a copy.
 		return rule("UpdateAddress is not set", refuse(m, why))
 	case !updatable(c, moved):
 		// Before 3.5.31 and 3.6.12, an update lists it as a voter while it stays a learner in raft (etcd #21694).
-		return rule("the moved learner cannot be updated", refuse(m, reason.Advise(
+		return rule("the moved learner cannot be updated", refuse(m, reason.WithHint(
 			reason.Of(why, "the peer URL of a learner can be changed safely only if all servers report etcd 3.5.31, 3.6.12 or later"),
 			"remove the learner, then join with the new URL")))
 	case exchanging(c):
@@ -95,7 +95,7 @@ func joinMovedWithoutQuorum(c Case, moved cluster.Seen) Act {
 		return rule("the moved server has failed", refuse(moved.Member, c.Entry.Server.Exit))
 	}
 	// Other members must start too.
-	return rule("the moved member waits for a quorum", WaitFor(moved.Member, reason.Advise(
+	return rule("the moved member waits for a quorum", WaitFor(moved.Member, reason.WithHint(
 		noQuorum(c, "cannot update the peer URL; "+movedError(moved.Member).Error()),
 		"start a majority of the voters at their old addresses")))
 }
@@ -107,7 +107,7 @@ func joinExchanged(c Case, moved cluster.Seen) Act {
 	switch {
 	case slices.ContainsFunc(c.PeerURLs, func(u string) bool { return c.Responders[u] == cluster.AnotherMember }):
 		// The caller passed the peer URL of another host.
-		return rule("the other member still has the address", refuse(other.Member, reason.Advise(reason.Of(taken, "another member responds there"), "pass the peer URL of this host")))
+		return rule("the other member still has the address", refuse(other.Member, reason.WithHint(reason.Of(taken, "another member responds there"), "pass the peer URL of this host")))
 	case c.Snapshot.NoQuorum:
 		// The servers are started first, and the addresses corrected afterwards.
 		return rule("addresses are exchanged, and there is no quorum", joinMovedWithoutQuorum(c, moved))
@@ -119,7 +119,7 @@ func joinExchanged(c Case, moved cluster.Seen) Act {
 		return rule("the server failed at the exchanged address", refuse(moved.Member, c.Entry.Server.Exit))
 	case c.Started() == moved.ID:
 		// Entries are changed only after it responds.
-		return rule("the server is booting at the exchanged address", WaitFor(moved.Member, reason.Advise(
+		return rule("the server is booting at the exchanged address", WaitFor(moved.Member, reason.WithHint(
 			reason.Of(taken, "etcd was started and does not respond there yet"), "read etcd's log on this host")))
 	}
 	// Its response will show which member has the address.
@@ -141,7 +141,7 @@ func releaseURL(c Case, moved, other cluster.Seen, taken error) Act {
 	switch began := other.Silence.Began; {
 	case !updatable(c, other):
 		// The update would break its role (etcd #21694).
-		return rule("a learner with the address cannot be updated", refuse(other.Member, reason.Advise(
+		return rule("a learner with the address cannot be updated", refuse(other.Member, reason.WithHint(
 			reason.Of(taken, "the peer URL of a learner cannot be changed safely on etcd before 3.5.31 and 3.6.12"), "remove that learner, then call Join again")))
 	case !peerurl.SameSet(moved.PeerURLs, orPlaceholder(c, moved.ID, free)):
 		// The other host may be waiting for that address.
@@ -149,7 +149,7 @@ func releaseURL(c Case, moved, other cluster.Seen, taken error) Act {
 	case began.IsZero() || c.Snapshot.At.Sub(began) < releaseWithin:
 		// If two hosts update one entry at the same time, one update overwrites the other.
 		return rule("the other host may release the address", monitor(other.ID, moved.Member,
-			reason.Advise(taken, fmt.Sprintf("give this call more than %s", releaseWithin))))
+			reason.WithHint(taken, fmt.Sprintf("give this call more than %s", releaseWithin))))
 	}
 	// Its host has not updated the entry within 15 seconds.
 	return rule("the address is taken from the other entry", setTemporaryURLs(c, other, peerurl.Without(other.PeerURLs, c.PeerURLs)))
@@ -163,7 +163,7 @@ const respondsAtOldAddress = "it still responds there"
 
 // refuseCopy refuses to use the data of a member that runs on another host.
 func refuseCopy(m cluster.Member, evidence string) Act {
-	return refuse(m, reason.Advise(reason.Of(movedError(m), "%s", evidence), "if this data is a copy, archive it"))
+	return refuse(m, reason.WithHint(reason.Of(movedError(m), "%s", evidence), "if this data is a copy, archive it"))
 }
 
 // startMoved starts the member with this host's peer URLs instead of the listed ones.

@@ -20,7 +20,7 @@ func joinOffline(c Case) Act {
 			"found member %s of cluster %s, expected cluster %s", c.Data.MemberID, c.Data.ClusterID, c.Cluster)))
 	case unstarted && saved.ID != 0 && !peerurl.SameSet(saved.PeerURLs, c.PeerURLs) && !c.Policy.UpdateAddress:
 		// It may be a copy of a running member. The data's member list can be out of date, so this is only a wait.
-		return rule("the data names other peer URLs", WaitFor(saved, reason.Advise(fmt.Errorf("%w; %w", c.ReadErr, movedError(saved)),
+		return rule("the data names other peer URLs", WaitFor(saved, reason.WithHint(fmt.Errorf("%w; %w", c.ReadErr, movedError(saved)),
 			movedOfflineHint(c))))
 	case unstarted:
 		// After a power failure all hosts are in this state, and one must start first.
@@ -30,7 +30,7 @@ func joinOffline(c Case) Act {
 		return rule("the server failed while offline", refuse(noMember, server.Exit))
 	case server.Exit != nil:
 		// Its member was probably removed, which only a leader can confirm.
-		return rule("the server stopped while offline", WaitFor(noMember, reason.Advise(
+		return rule("the server stopped while offline", WaitFor(noMember, reason.WithHint(
 			fmt.Errorf("%w; after a start on its data, %w", c.ReadErr, server.Exit), server.Exit.Advice())))
 	case c.Started() != 0:
 		// etcd serves clients only once it has a quorum.
@@ -88,7 +88,7 @@ func joinDisappeared(c Case) Act {
 	switch m, listed := c.Snapshot.ByID(gone.ID); {
 	case listed:
 		// The caller must decide which URLs are right.
-		return rule("another client changed the peer URLs", refuse(m.Member, reason.Advise(reason.Of(reason.ErrAddress, "another client updated %s", m.Member),
+		return rule("another client changed the peer URLs", refuse(m.Member, reason.WithHint(reason.Of(reason.ErrAddress, "another client updated %s", m.Member),
 			"call Join with the correct URLs")))
 	case !c.Absent[gone.ID].Proven():
 		// One member list can be out of date.
@@ -98,7 +98,7 @@ func joinDisappeared(c Case) Act {
 		return rule("the ID was never listed", refuse(gone, reason.Of(reason.ErrNoMember, "%s", gone.ID)))
 	case c.Entry.Source == FromResponse && !c.Absent[gone.ID].Told:
 		// etcd accepted the add, so another client probably removed the entry at once. That removal is unconfirmed.
-		return rule("the added entry was never listed", refuse(gone, reason.Advise(reason.Of(reason.ErrNotShown, "the add of member %s", gone.ID),
+		return rule("the added entry was never listed", refuse(gone, reason.WithHint(reason.Of(reason.ErrNotShown, "the add of member %s", gone.ID),
 			"check whether another client removed it")))
 	}
 	// The next call may join again.
@@ -155,7 +155,7 @@ func joinWithLostLog(c Case, own cluster.Seen) Act {
 	}
 	lost := reason.Of(reason.ErrDataLost, "%s has run, but %s", own.Member, sign)
 	if own.Liveness == cluster.Alive {
-		lost = reason.Advise(lost, runsWithoutDataHint)
+		lost = reason.WithHint(lost, runsWithoutDataHint)
 	}
 	switch next := checkAndAdd(c); {
 	case !c.Policy.Rejoin:
@@ -166,7 +166,7 @@ func joinWithLostLog(c Case, own cluster.Seen) Act {
 		return rule("adding the member again after its data loss would fail", next)
 	case !own.Learner && own.Liveness == cluster.Alive:
 		// Config.DataDir or the peer URL is wrong.
-		return rule("the voter runs on other data", refuse(own.Member, reason.Advise(
+		return rule("the voter runs on other data", refuse(own.Member, reason.WithHint(
 			reason.Of(reason.ErrVoter, "%s responds, but the data directory is empty", own.Member),
 			runsWithoutDataHint)))
 	}
@@ -213,7 +213,7 @@ func NewerData(c Case) error {
 	if c.Policy.ArchiveNewerData || c.Snapshot.Index == 0 || c.DataIndex <= c.Snapshot.Index {
 		return nil
 	}
-	return reason.Advise(reason.Of(reason.ErrForeignData,
+	return reason.WithHint(reason.Of(reason.ErrForeignData,
 		"the data of member %s is newer than the cluster's (raft index %d, cluster %d), so cluster %s was founded again, restored or reset and may lack acknowledged writes",
 		c.Data.MemberID, c.DataIndex, c.Snapshot.Index, c.Snapshot.ClusterID),
 		"recover the cluster from this data (Config.ArchiveNewerData would give up these writes)")

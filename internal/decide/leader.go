@@ -27,7 +27,7 @@ func MovingLeader(c Case) Act {
 		return rule("the leader has changed", done(leader.Member))
 	case c.Leader == 0 && len(s.Voters()) == 1:
 		// A transfer needs a second voter.
-		return rule("the leader is the only voter", refuse(leader.Member, reason.Advise(
+		return rule("the leader is the only voter", refuse(leader.Member, reason.WithHint(
 			reason.Within(reason.ErrNotLive, fmt.Errorf("%s is the only voter", leader.Member)), "add another voter first")))
 	case c.Leader == 0 && successor(c).ID == 0:
 		// A voter may reconnect.
@@ -58,7 +58,7 @@ func MovingLeader(c Case) Act {
 
 // cannotLead returns ErrNotLive with a hint about voters instead of a joining host.
 func cannotLead(format string, args ...any) error {
-	return reason.Advise(reason.Of(reason.ErrNotLive, format, args...), "check the logs of the other voters and their connections to the leader")
+	return reason.WithHint(reason.Of(reason.ErrNotLive, format, args...), "check the logs of the other voters and their connections to the leader")
 }
 
 // NeedsProcessStarts reports whether act must be decided again with Case.ProcessStarts.

@@ -57,12 +57,12 @@ type Memory struct {
 
 // Wait describes the current wait.
 type Wait struct {
-	Kind  string        `json:"kind,omitempty"`  // distinguishes waits
-	Age   time.Duration `json:"age,omitempty"`   // duration so far
-	Limit time.Duration `json:"limit,omitempty"` // limit for Age
-	Idle  time.Duration `json:"idle,omitempty"`  // time without action or progress, across waits
-	Most  time.Duration `json:"most,omitempty"`  // longest limit of the waits counted in Idle
-	Why   *reason.Told  `json:"why,omitempty"`
+	Kind  string          `json:"kind,omitempty"`  // distinguishes waits
+	Age   time.Duration   `json:"age,omitempty"`   // duration so far
+	Limit time.Duration   `json:"limit,omitempty"` // limit for Age
+	Idle  time.Duration   `json:"idle,omitempty"`  // time without action or progress, across waits
+	Most  time.Duration   `json:"most,omitempty"`  // longest limit of the waits counted in Idle
+	Why   *reason.Encoded `json:"why,omitempty"`
 }
 
 // Pause is the delay before the last action may be repeated.

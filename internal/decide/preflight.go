@@ -73,7 +73,7 @@ func (s *Survey) peerTLSError() error {
 	if s == nil {
 		return nil
 	}
-	refusal := func(err error, hint string) error { return reason.Advise(reason.Because(reason.ErrTLS, err), hint) }
+	refusal := func(err error, hint string) error { return reason.WithHint(reason.Because(reason.ErrTLS, err), hint) }
 	switch p := s.Ports; {
 	case p.BypassPeer() && (p.ClientErr == nil || strings.HasPrefix(strings.ToLower(p.MetricsURL), "http://")):
 		return nil
@@ -139,8 +139,8 @@ func Occupied(k URLCheck) error {
 	if i := slices.IndexFunc(k.Replies, func(r cluster.Reply) bool { return !harmless(r) }); i >= 0 {
 		return reason.Of(reason.ErrURLInUse, "at %s, %s", k.URL, k.Replies[i])
 	}
-	if classify.CertificateAsked(k.Err) {
-		return reason.Advise(reason.Because(reason.ErrURLInUse, reason.Because(reason.ErrTLS, k.Err)),
+	if classify.ClientCertRejected(k.Err) {
+		return reason.WithHint(reason.Because(reason.ErrURLInUse, reason.Because(reason.ErrTLS, k.Err)),
 			"correct ClientConfig.PeerTLS to identify that server")
 	}
 	return nil

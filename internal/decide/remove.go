@@ -33,11 +33,11 @@ func removeMember(c Case, id cluster.ID) Act {
 		return rule("the member to remove is a learner", remove(m.Member, requested))
 	case c.Policy.OnlyLearner:
 		// It may have been promoted since the caller decided.
-		return rule("OnlyLearner protects the voter", refuse(m.Member, reason.Advise(reason.Of(reason.ErrVoter, "%s", m.Member),
+		return rule("OnlyLearner protects the voter", refuse(m.Member, reason.WithHint(reason.Of(reason.ErrVoter, "%s", m.Member),
 			"unset Config.OnlyLearner to remove a voter")))
 	case len(c.Snapshot.Voters()) == 1:
 		// A cluster needs a voter.
-		return rule("the member is the only voter", refuse(m.Member, reason.Advise(reason.Of(reason.ErrQuorumAtRisk, "%s is the only voter", m.Member),
+		return rule("the member is the only voter", refuse(m.Member, reason.WithHint(reason.Of(reason.ErrQuorumAtRisk, "%s is the only voter", m.Member),
 			"add another member first")))
 	case c.Snapshot.Leader == id && m.Status.ID != 0 && next.ID != 0 && removeIfSafe(c, m.Member, requested).Do == DoRemove:
 		// An election would block writes. The request must reach the leader itself.
@@ -72,7 +72,7 @@ func removeIfDead(c Case, m cluster.Seen, why error) Act {
 		return rule("this host's learner panics", act)
 	case c.HasDataOf(m.ID) && !c.panicsOnLostLog(m):
 		// It can be started again.
-		return rule("this host has the blocking member's data", refuse(m.Member, reason.Advise(reason.Of(why, "this host has its data"),
+		return rule("this host has the blocking member's data", refuse(m.Member, reason.WithHint(reason.Of(why, "this host has its data"),
 			"join with its peer URLs")))
 	case m.Ghost:
 		// Raft has already removed it. Guard checks whether the servers survive the request.
@@ -110,7 +110,7 @@ func provenDead(c Case, m cluster.Seen) (dead bool, needs time.Duration) {
 func proveDead(c Case, m cluster.Seen, why error, needs time.Duration) Act {
 	if m.Silence.Unheard(c.Snapshot.At) {
 		// Only these metrics show whether the leader receives data from the member.
-		return rule("the leader's metrics are unavailable", refuse(m.Member, reason.Advise(reason.Of(why, "it may be alive: %s", m.Silence.Deaf),
+		return rule("the leader's metrics are unavailable", refuse(m.Member, reason.WithHint(reason.Of(why, "it may be alive: %s", m.Silence.Deaf),
 			"allow access to the leader's /metrics (ClientConfig.ClientTLS)")))
 	}
 	wait := &cluster.SilenceError{Why: why, Member: m.Member, For: m.Silence.Unbroken(c.Snapshot.At), Needs: needs}

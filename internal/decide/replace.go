@@ -87,7 +87,7 @@ func Replacing(c Case) Act {
 		return rule("OnlyLearner forbids the replacement", removeMember(c, old.ID))
 	case !old.Learner && c.Policy.ReturnAt == CaughtUp:
 		// The cluster would lose a voter.
-		return rule("a learner would replace a voter", refuse(old.Member, reason.Advise(
+		return rule("a learner would replace a voter", refuse(old.Member, reason.WithHint(
 			reason.Of(reason.ErrVoter, "Config.ReturnAt would replace %s with a learner", old.Member),
 			"unset Config.ReturnAt")))
 	case whyRemoveFirst(c, old) != "":
@@ -117,14 +117,14 @@ func unlessReplaced(c Case, next Act) Act {
 	recent := func(m cluster.Seen) bool {
 		return min(c.Snapshot.At.Sub(m.Voted), c.Snapshot.At.Sub(m.Since)) < handoverTime
 	}
-	why := reason.Advise(reason.Within(reason.ErrNoMember, fmt.Errorf(
+	why := reason.WithHint(reason.Within(reason.ErrNoMember, fmt.Errorf(
 		"another host seems to have replaced %s: the cluster has %d voters without it", r.Old, len(others))),
 		"call Join only if the cluster should grow")
 	switch _, listed := c.Snapshot.ByID(c.Old); {
 	case r.Order == RemoveFirst && r.Voters%2 == 0: // the count probably lacks a voter that was being replaced too
 	case slices.ContainsFunc(others, recent):
 		// The next remove shows which member it replaces.
-		return rule("another voter has just joined", WaitFor(r.Old, reason.Advise(
+		return rule("another voter has just joined", WaitFor(r.Old, reason.WithHint(
 			reason.Within(reason.ErrQuorumAtRisk, fmt.Errorf("another voter has just joined and may be replacing %s", r.Old)), "call Replace again in 30 seconds")))
 	case !listed:
 		// Three voters would become four.
@@ -182,7 +182,7 @@ func addFirst(c Case, old cluster.Seen) Act {
 		return rule("another voter was removed during the join", awaitMissingVoter(c, old, f))
 	case shrinks:
 		// With a wrong URL or ID, three voters would become two.
-		return rule("the new member was already a voter", refuse(join.Member, reason.Advise(
+		return rule("the new member was already a voter", refuse(join.Member, reason.WithHint(
 			reason.Of(reason.ErrQuorumAtRisk, "%s is already a voter and may be unrelated to %s: %s", join.Member, old.Member, f),
 			"if the peer URL and the old member's ID are correct, call Remove")))
 	}
@@ -220,7 +220,7 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 }
 
 func awaitMissingVoter(c Case, old cluster.Seen, f cluster.Forecast) Act {
-	return WaitFor(old.Member, reason.Advise(
+	return WaitFor(old.Member, reason.WithHint(
 		reason.Of(reason.ErrQuorumAtRisk, "another client removed one of the %d voters in the meantime: %s", c.Replacement.Voters, f),
 		"retry when the other replacement has finished"))
 }
@@ -228,7 +228,7 @@ func awaitMissingVoter(c Case, old cluster.Seen, f cluster.Forecast) Act {
 func awaitSlotBeforeRemove(after Case) Act {
 	act := awaitSlot(after)
 	if errors.Is(act.Why, reason.ErrSlotTaken) {
-		act.Why = reason.Advise(act.Why, "promote that learner first (learner.Promote), even if --max-learners allows more")
+		act.Why = reason.WithHint(act.Why, "promote that learner first (learner.Promote), even if --max-learners allows more")
 	}
 	return act
 }
@@ -237,7 +237,7 @@ func awaitSlotBeforeRemove(after Case) Act {
 func noSafeOrder(c Case, why string) Act {
 	err := withWrongServers(c, reason.Of(reason.ErrQuorumAtRisk, "no order is safe: %s", why))
 	if hint := safeOrderHint(c); hint != "" {
-		err = reason.Advise(err, hint)
+		err = reason.WithHint(err, hint)
 	}
 	if mayUnblock(c) {
 		// They may only be restarting.

@@ -69,7 +69,7 @@ func (p *Probe[T]) once(ctx context.Context) (again bool) {
 	return err != nil && time.Since(asked) > time.Second
 }
 
-// send marks a request as pending. That request serves all earlier calls of Ask.
+// send marks a request as pending. That request serves all earlier calls of Request.
 func (p *Probe[T]) send() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -110,9 +110,9 @@ func (p *Probe[T]) recordResult(v T, err error) {
 	}
 }
 
-// Ask sends the request unless one is pending. The returned channel is closed when that request
+// Request sends the request unless one is pending. The returned channel is closed when that request
 // ends.
-func (p *Probe[T]) Ask() <-chan struct{} {
+func (p *Probe[T]) Request() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.last.Asked.IsZero() {
@@ -124,7 +124,7 @@ func (p *Probe[T]) Ask() <-chan struct{} {
 	return p.done
 }
 
-func (p *Probe[T]) Heard() Answer[T] {
+func (p *Probe[T]) Latest() Answer[T] {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.last

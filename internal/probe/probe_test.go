@@ -28,15 +28,15 @@ func TestOneRequestServesAllEarlierAskCalls(t *testing.T) {
 			}
 			return requests.Load(), nil
 		})
-		p.Ask()
+		p.Request()
 		synctest.Wait()
-		answered := p.Ask() // while the first is about to be repeated
+		answered := p.Request() // while the first is about to be repeated
 		<-answered
 		time.Sleep(time.Minute)
 		assert.EqualValues(t, 2, requests.Load())
-		assert.EqualValues(t, 2, p.Heard().Value)
+		assert.EqualValues(t, 2, p.Latest().Value)
 
-		<-p.Ask()
-		assert.EqualValues(t, 3, p.Heard().Value, "whoever asks later gets a newer one")
+		<-p.Request()
+		assert.EqualValues(t, 3, p.Latest().Value, "whoever asks later gets a newer one")
 	})
 }

@@ -2,38 +2,38 @@ package reason
 
 import "errors"
 
-// Told is the JSON form of an error. After decoding, errors.Is and [WordOf] still find the reason.
-type Told struct {
+// Encoded is the JSON form of an error. After decoding, errors.Is and [WordOf] still find the reason.
+type Encoded struct {
 	Reason Word   `json:"reason"`
 	Text   string `json:"text"`
 	Hint   string `json:"hint,omitempty"`
 }
 
-// Tell converts err to its JSON form, with passwords hidden. It returns nil for nil.
-func Tell(err error) *Told {
+// Encode converts err to its JSON form, with passwords hidden. It returns nil for nil.
+func Encode(err error) *Encoded {
 	if err == nil {
 		return nil
 	}
-	if encoded := (*Told)(nil); errors.As(err, &encoded) && error(encoded) == err { //nolint:errorlint // a wrapped one has a different text
+	if encoded := (*Encoded)(nil); errors.As(err, &encoded) && error(encoded) == err { //nolint:errorlint // a wrapped one has a different text
 		return encoded
 	}
-	return &Told{Reason: WordOf(err), Text: Shown(err.Error()), Hint: Hint(err)}
+	return &Encoded{Reason: WordOf(err), Text: Shown(err.Error()), Hint: Hint(err)}
 }
 
 // Error returns the stored text.
-func (t *Told) Error() string { return t.Text }
+func (t *Encoded) Error() string { return t.Text }
 
 // Is reports whether target is the stored reason.
-func (t *Told) Is(target error) bool {
+func (t *Encoded) Is(target error) bool {
 	row := t.Reason.row()
 	return row.Err != nil && row.Err == target
 } //nolint:errorlint // a sentinel
 
 // Advice returns the stored hint.
-func (t *Told) Advice() string { return t.Hint }
+func (t *Encoded) Advice() string { return t.Hint }
 
 // Err returns t as an error, or a nil interface if t is nil.
-func (t *Told) Err() error {
+func (t *Encoded) Err() error {
 	if t == nil {
 		return nil
 	}

@@ -32,11 +32,11 @@ func TestEveryReasonIsUniqueAndHasRetryAndHint(t *testing.T) {
 func TestEachReasonIsFoundHoweverItIsWrapped(t *testing.T) {
 	for _, row := range reason.All() {
 		for how, err := range map[string]error{
-			"bare":              row.Err,
-			"with details":      reason.Of(row.Err, "voter 2"),
-			"wrapped":           fmt.Errorf("asked the leader: %w", reason.Because(row.Err, errors.New("EOF"))),
-			"joined":            errors.Join(errors.New("EOF"), row.Err),
-			"converted by Tell": reason.Tell(row.Err),
+			"bare":                row.Err,
+			"with details":        reason.Of(row.Err, "voter 2"),
+			"wrapped":             fmt.Errorf("asked the leader: %w", reason.Because(row.Err, errors.New("EOF"))),
+			"joined":              errors.Join(errors.New("EOF"), row.Err),
+			"converted by Encode": reason.Encode(row.Err),
 		} {
 			assert.Equal(t, row.Word, reason.WordOf(err), "%s, %s", row.Word, how)
 			assert.Equal(t, row.Hint, reason.Hint(err), "%s, %s", row.Word, how)
@@ -71,26 +71,26 @@ func TestNilErrorHasEmptyRetryAndHint(t *testing.T) {
 	assert.Equal(t, reason.Again, reason.WordOf(errors.New("EOF")).Retry())
 }
 
-func TestAdviseOverridesDefaultHint(t *testing.T) {
-	err := fmt.Errorf("join: %w", reason.Advise(reason.Of(reason.ErrTLS, "x509"), "set ClientConfig.PeerTLS"))
+func TestWithHintOverridesDefaultHint(t *testing.T) {
+	err := fmt.Errorf("join: %w", reason.WithHint(reason.Of(reason.ErrTLS, "x509"), "set ClientConfig.PeerTLS"))
 	assert.Equal(t, "set ClientConfig.PeerTLS", reason.Hint(err))
 	assert.ErrorIs(t, err, reason.ErrTLS)
 	assert.Equal(t, "join: TLS refused: x509", err.Error())
 }
 
 func TestErrorKeepsReasonAndHintThroughJSON(t *testing.T) {
-	err := reason.Advise(reason.Of(reason.ErrURLTaken, "http://u:secret@b:2380"), "choose another")
-	raw, fault := json.Marshal(reason.Tell(err))
+	err := reason.WithHint(reason.Of(reason.ErrURLTaken, "http://u:secret@b:2380"), "choose another")
+	raw, fault := json.Marshal(reason.Encode(err))
 	require.NoError(t, fault)
 	assert.JSONEq(t, `{"reason":"URLTaken","text":"peer URL taken: http://xxxxx@b:2380","hint":"choose another"}`, string(raw))
-	back := new(reason.Told)
+	back := new(reason.Encoded)
 	require.NoError(t, json.Unmarshal(raw, back))
 	assert.ErrorIs(t, back, reason.ErrURLTaken)
 	assert.NotErrorIs(t, back, reason.ErrNoQuorum)
 	assert.Equal(t, "choose another", reason.Hint(fmt.Errorf("kept: %w", back)))
-	assert.Same(t, back, reason.Tell(back))
-	assert.Nil(t, reason.Tell(nil))
-	assert.NoError(t, reason.Tell(nil).Err())
+	assert.Same(t, back, reason.Encode(back))
+	assert.Nil(t, reason.Encode(nil))
+	assert.NoError(t, reason.Encode(nil).Err())
 }
 
 func TestShownStripsGRPCAndHTTPBoilerplate(t *testing.T) {

@@ -28,8 +28,8 @@ func Shown(text string) string {
 	return userInfo.ReplaceAllString(text, "//xxxxx@")
 }
 
-// Discreet wraps err so that its text passes through [Shown]. It returns nil for nil.
-func Discreet(err error) error {
+// Redacted wraps err so that its text passes through [Shown]. It returns nil for nil.
+func Redacted(err error) error {
 	if err == nil {
 		return nil
 	}

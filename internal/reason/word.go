@@ -83,7 +83,7 @@ func rowOf(err error) (Row, bool) {
 	switch e := err.(type) { //nolint:errorlint // the caller unwraps
 	case *InputError:
 		return badInput, true
-	case *Told:
+	case *Encoded:
 		return e.Reason.row(), true
 	}
 	same, _ := err.(interface{ Is(error) bool }) //nolint:errorlint // see above
@@ -112,8 +112,8 @@ func walk(err error, visit func(error) bool) bool {
 	return false
 }
 
-// Advise replaces the hint of err, because one reason can have several causes.
-func Advise(err error, hint string) error { return &hintedError{err, hint} }
+// WithHint replaces the hint of err, because one reason can have several causes.
+func WithHint(err error, hint string) error { return &hintedError{err, hint} }
 
 type hintedError struct {
 	error

@@ -39,7 +39,7 @@ func newLeaderView(ctx context.Context, wg *sync.WaitGroup, a *ask.Cluster) *lea
 // observe evaluates the latest response and makes the next request.
 func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen) cluster.Way {
 	now := time.Now()
-	switch response := v.probe.Heard(); {
+	switch response := v.probe.Latest(); {
 	case response.At.After(v.latest) && response.Value.ServerID == s.Leader:
 		peer := response.Value.Peers[m.ID]
 		v.way, v.receivingSince = v.dials.Way(response.At, s.Leader, peer, m.Since), time.Time{}
@@ -58,7 +58,7 @@ func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen) cluster.Way {
 	if leader, ok := s.ByID(s.Leader); ok && leader.Status.ID != 0 && leader.ID != m.ID && !now.Before(v.next) {
 		v.target.Store(&leader.Target)
 		v.next = now.Add(v.pace.NextBackOff())
-		v.probe.Ask()
+		v.probe.Request()
 	}
 	return v.way
 }
@@ -66,19 +66,19 @@ func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen) cluster.Way {
 // prefetch requests the metrics that the promotion check will need.
 func (v *leaderView) prefetch() {
 	if v.target.Load() != nil {
-		v.probe.Ask()
+		v.probe.Request()
 	}
 }
 
 // refresh waits briefly for metrics that are newer than since.
 func (v *leaderView) refresh(ctx context.Context, since time.Time, s cluster.Snapshot, within time.Duration) {
 	leader, _ := s.ByID(s.Leader)
-	response := v.probe.Heard()
+	response := v.probe.Latest()
 	if leader.Status.ID == 0 || since.IsZero() || response.At.After(since) && response.Value.ServerID == s.Leader {
 		return
 	}
 	v.target.Store(&leader.Target)
-	await(ctx, v.probe.Ask(), within)
+	await(ctx, v.probe.Request(), within)
 }
 
 // redialTime is how long the leader may need to connect to a voter that has restarted or moved.

@@ -17,7 +17,7 @@ import (
 func (w *Server) Prove(ctx context.Context, o *decide.Observation, m cluster.Seen) {
 	w.readQuota(ctx, o, m)
 	t := *w.target.Load()
-	last := w.reader.Heard().Value
+	last := w.reader.Latest().Value
 	if last.Way == "" { // no response yet, as in a Step
 		last, _ = w.quickRead(ctx, t)
 	}
@@ -25,7 +25,7 @@ func (w *Server) Prove(ctx context.Context, o *decide.Observation, m cluster.See
 		t.PeerURLs = []string{last.URL}
 	}
 	if o.Proof = w.identifiedRead(ctx, last.URL, t); o.Proof == nil {
-		w.reader.Ask()
+		w.reader.Request()
 	} else if slow := w.steady.slowRead; slow > o.Proof.Whole {
 		o.Proof.Took, o.Proof.Whole = slow, slow
 	}

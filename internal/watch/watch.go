@@ -70,7 +70,7 @@ func New(ctx context.Context, a *ask.Cluster, target cluster.Target, readWithin 
 		}
 		return answer, err
 	})
-	w.reader.Ask()
+	w.reader.Request()
 	if target.MetricsURL != "" {
 		w.metrics = probe.New(ctx, &w.wg, func() {}, nil, func(ctx context.Context) (cluster.Metrics, error) { return a.Metrics(ctx, target) })
 	}
@@ -116,7 +116,7 @@ func (w *Server) NeedsClientURLs() bool { return w.lacksURL.Load() }
 
 // CaughtUp reports whether the pending read has returned recently.
 func (w *Server) CaughtUp() bool {
-	return w != nil && w.reader.Heard().Live(w.ask.Reach.EndpointTimeout)
+	return w != nil && w.reader.Latest().Live(w.ask.Reach.EndpointTimeout)
 }
 
 // Skip excludes a period from the time without progress.
@@ -127,12 +127,12 @@ func (w *Server) Skip(d time.Duration) {
 }
 
 // AwaitFirstRead gives a server that may be running already the time to respond.
-func (w *Server) AwaitFirstRead(ctx context.Context) { await(ctx, w.reader.Ask(), w.readWithin) }
+func (w *Server) AwaitFirstRead(ctx context.Context) { await(ctx, w.reader.Request(), w.readWithin) }
 
 // AwaitMetrics reads the server's metrics now. A Step ends before a background request returns.
 func (w *Server) AwaitMetrics(ctx context.Context) {
 	if w.metrics != nil && !w.CaughtUp() {
-		await(ctx, w.metrics.Ask(), w.ask.Reach.EndpointTimeout)
+		await(ctx, w.metrics.Request(), w.ask.Reach.EndpointTimeout)
 	}
 }
 
@@ -149,12 +149,12 @@ func await(ctx context.Context, done <-chan struct{}, limit time.Duration) {
 // incoming snapshot; 0 if unknown.
 func (w *Server) Observe(ctx context.Context, o *decide.Observation, s cluster.Snapshot, m cluster.Seen, onDisk int64) {
 	if m.Learner && s.Fresh {
-		w.leader.refresh(ctx, w.reader.Heard().At, s, w.readWithin)
+		w.leader.refresh(ctx, w.reader.Latest().At, s, w.readWithin)
 	}
 	o.Way = w.leader.observe(s, m)
 	o.Progress, o.Disconnected = w.progress(s, m, onDisk), w.leader.dials.Unreached()
 	var wrong *cluster.WrongServerError
-	switch err := w.reader.Heard().Err; {
+	switch err := w.reader.Latest().Err; {
 	case errors.As(err, &wrong):
 		o.WrongServer = wrong
 	case classify.TLSRefused(err) && m.Started() && w.ask.Reach.Alive == nil:
@@ -163,15 +163,15 @@ func (w *Server) Observe(ctx context.Context, o *decide.Observation, s cluster.S
 }
 
 func (w *Server) progress(s cluster.Snapshot, m cluster.Seen, onDisk int64) cluster.Progress {
-	e := Evidence{Now: time.Now(), Patience: w.ask.Reach.EndpointTimeout, Snapshot: s, Member: m, Read: w.reader.Heard(), Heard: w.leader.receivingSince, Broken: w.leader.failedSnapshots}
+	e := Evidence{Now: time.Now(), Patience: w.ask.Reach.EndpointTimeout, Snapshot: s, Member: m, Read: w.reader.Latest(), Heard: w.leader.receivingSince, Broken: w.leader.failedSnapshots}
 	e.OnDisk, e.Sending = onDisk, w.leader.sending
 	w.target.Store(&m.Target)
 	if w.metrics != nil {
-		e.Metrics = w.metrics.Heard()
-		w.metrics.Ask()
+		e.Metrics = w.metrics.Latest()
+		w.metrics.Request()
 	}
 	if !e.Read.Live(e.Patience) || m.Voting() {
-		w.reader.Ask()
+		w.reader.Request()
 	}
 	if s.Index != w.index {
 		w.index, w.idleSince = s.Index, e.Now
@@ -193,7 +193,7 @@ func (w *Server) ReportDue() bool {
 // raft entry arrives. The interval grows, because a nudge is a write.
 func (w *Server) NudgeDue(m cluster.Seen, p cluster.Progress) (idle time.Duration, due bool) {
 	idle = PortDelay * time.Duration(1+w.nudges/8)
-	hangs := m.Started() && m.Liveness != cluster.Alive && !w.CaughtUp() && !w.reader.Heard().Asked.IsZero()
+	hangs := m.Started() && m.Liveness != cluster.Alive && !w.CaughtUp() && !w.reader.Latest().Asked.IsZero()
 	if !hangs || p.Phase == cluster.CatchingUp || p.Phase == cluster.Fetching || time.Since(w.idleSince) < idle {
 		return 0, false
 	}

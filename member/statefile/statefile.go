@@ -42,7 +42,7 @@ func (f File) Load(ctx context.Context) (member.Intent, error) {
 	if err := ctx.Err(); err != nil {
 		return member.Intent{}, err
 	}
-	info, err := atomicfile.Look(f.Path)
+	info, err := atomicfile.Stat(f.Path)
 	if err != nil || info == nil {
 		return member.Intent{}, err
 	}
