@@ -28,7 +28,7 @@ func resume(op *operation, m Memory) *stepper {
 	}
 	op.journal.Restore(m, now)
 	op.looker.Of, op.looker.Silences = m.Cluster, m.Held(now)
-	maps.Copy(op.looker.Since, m.Since(op.config.EvictAfter, now))
+	maps.Copy(op.looker.Since, m.Since(op.goal.Policy.MaxEvictionAge(), now))
 	if m.Pause.Answered {
 		op.write.last = attempt{decide.Act{Do: m.Pause.Do, Member: cluster.Member{ID: m.Pause.Member}}, overdue}
 	}
@@ -56,7 +56,7 @@ func (s *stepper) save() Memory {
 	if w := s.wait.current; w.why != nil {
 		limit := s.wait.limit()
 		if errors.As(w.why, new(*cluster.SlotError)) { // this wait has no limit, so its age matters little
-			limit = max(limit, s.config.EvictAfter)
+			limit = max(limit, s.goal.Policy.MaxEvictionAge())
 		}
 		m.Wait = decide.Wait{Kind: w.kind, Age: min(now.Sub(w.since), limit), Limit: limit,
 			Idle: min(now.Sub(w.idleSince), 2*w.longest), Most: w.longest, Why: reason.Encode(w.why)}
@@ -70,7 +70,7 @@ func (s *stepper) save() Memory {
 	if s.server != nil && m.Started != 0 {
 		m.Server = s.server.Save(now, s.config.StallTimeout)
 	}
-	return m.Keep(s.given, s.config.StallTimeout, s.config.EvictAfter)
+	return m.Keep(s.given, s.config.StallTimeout, s.goal.Policy.MaxEvictionAge())
 }
 
 // memberAges returns how long learners and unstarted members have been listed; nil if there are none.
@@ -78,14 +78,14 @@ func (s *stepper) memberAges(now time.Time) map[cluster.ID]time.Duration {
 	ages := map[cluster.ID]time.Duration{}
 	if s.looker.Last.At.IsZero() && s.given.Seen != nil { // the cluster could not be read
 		for id, since := range s.looker.Since {
-			ages[id] = min(now.Sub(since), s.config.EvictAfter)
+			ages[id] = min(now.Sub(since), s.goal.Policy.MaxEvictionAge())
 		}
 	} else if age, known := s.given.Seen[s.goal.Only]; known { // distinguishes a removed member from a wrong ID
 		ages[s.goal.Only] = age
 	}
 	for _, m := range s.looker.Last.Members {
 		if m.Learner || !m.Started() {
-			ages[m.ID] = min(now.Sub(m.Since), s.config.EvictAfter)
+			ages[m.ID] = min(now.Sub(m.Since), s.goal.Policy.MaxEvictionAge())
 		}
 	}
 	if len(ages) == 0 {

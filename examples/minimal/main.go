@@ -20,7 +20,7 @@ func main() {
 	clientURL := flag.String("client-url", "http://127.0.0.1:2479", "client URL of the new member")
 	flag.Parse()
 
-	ctx := context.Background() // Join fails by itself if the new member stalls for five minutes
+	ctx := context.Background() // Join fails by itself after a visible stall of five minutes
 	client := must(etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: strings.Split(*endpoints, ",")}))
 	defer client.Close()
 	etcd := &manifest.Process{Program: *program, Log: *name + ".log"} // outlives this program

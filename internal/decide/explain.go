@@ -201,7 +201,7 @@ func slotError(c Case, learners ...cluster.Seen) *cluster.SlotError {
 func slotTaken(c Case, holders []cluster.Seen) error {
 	err := slotError(c, holders...)
 	if c.Policy.Slot == EvictStalled || c.Policy.Slot == EvictDead {
-		err.EvictAfter = c.Policy.EvictAfter
+		err.EvictAfter = c.Policy.evictionAge(holders[0])
 	}
 	switch {
 	case c.Policy.Slot == EvictDead:

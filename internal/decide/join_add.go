@@ -153,14 +153,25 @@ func awaitSlot(c Case) Act {
 // takes cluster.DeadAfter, so that begins before the learner is EvictAfter old.
 func abandoned(c Case, m cluster.Seen) bool {
 	allowed := c.Policy.Slot == EvictDead || c.Policy.Slot == EvictStalled && !m.Started()
-	return allowed && c.Snapshot.At.Sub(m.Since) >= c.Policy.EvictAfter-cluster.DeadAfter &&
+	return allowed && c.Snapshot.At.Sub(m.Since) >= c.Policy.evictionAge(m)-cluster.DeadAfter &&
 		removeIfDead(c, m, reason.ErrSlotTaken).Do != DoRefuse
 }
+
+// evictionAge returns the age at which a learner may be evicted.
+func (p Policy) evictionAge(m cluster.Seen) time.Duration {
+	if m.Started() {
+		return p.EvictAfter
+	}
+	return p.MaxEvictionAge()
+}
+
+// MaxEvictionAge returns the eviction age of a learner that never ran. Its host may still be booting.
+func (p Policy) MaxEvictionAge() time.Duration { return max(p.EvictAfter, cluster.UnseenAfter) }
 
 // evict decides when an abandoned learner is removed.
 func evict(c Case, m cluster.Seen, taken error) Act {
 	act := removeIfDead(c, m, taken)
-	if act.Do == DoRemove && c.Snapshot.At.Sub(m.Since) < c.Policy.EvictAfter {
+	if act.Do == DoRemove && c.Snapshot.At.Sub(m.Since) < c.Policy.evictionAge(m) {
 		// Its host may still be booting.
 		return rule("the learner is younger than EvictAfter", WaitFor(m.Member, taken))
 	}
