@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"bytes"
+	"math"
 	"strconv"
 	"testing"
 
@@ -112,6 +113,15 @@ func TestLivenessProbeRestartsHungProcess(t *testing.T) {
 	startup, liveness := probesOf(t, data)
 	hangs := func(_ string, second int) bool { return second > 5 && second < 600 }
 	assert.Positive(t, kubelet(startup, liveness, hangs, 900))
+}
+
+func TestStartupSecondsOverflowErrorStatesLimit(t *testing.T) {
+	if strconv.IntSize == 32 {
+		t.Skip("a 32-bit int cannot exceed the limit")
+	}
+	var faults Faults
+	checkNumbers(Pod{StartupSeconds: math.MaxInt}, &faults)
+	assert.ErrorContains(t, faults, "must be at most 21474836470, not 9223372036854775807")
 }
 
 func TestStartupSecondsSetsStartupProbeThreshold(t *testing.T) {

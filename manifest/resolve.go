@@ -164,7 +164,13 @@ func (r *resolved) checkSupport(faults *Faults) {
 		}
 	}
 	for _, name := range r.Without {
-		faults.addIf(byName[name] == nil, "Without", "%s", r.unknownSetting(name))
+		switch {
+		case byName[name] != nil:
+		case byFlag[name] != nil, byGate[name] != nil:
+			faults.add("Without", "%q %s", name, r.unknownSetting(name))
+		default:
+			faults.add("Without", "%q is not an etcd setting: use a name from Defaults", name)
+		}
 	}
 }
 

@@ -232,11 +232,7 @@ func TestValidateNamesInvalidField(t *testing.T) {
 			var faults Faults
 			require.ErrorAs(t, err, &faults)
 			require.Len(t, faults, 1, "%v", err)
-			if name == "unknown name in Without" {
-				assert.Contains(t, faults[0].Rule, "has such a setting")
-			} else {
-				assert.Contains(t, faults[0].Rule, tc.rule)
-			}
+			assert.Contains(t, faults[0].Rule, tc.rule)
 			assert.Equal(t, tc.field, faults[0].Field)
 			for _, form := range []Form{StaticPod, ConfigFile, Environment} {
 				_, err := s.Render(form)

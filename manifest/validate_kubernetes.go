@@ -92,5 +92,6 @@ func checkNumbers(p Pod, faults *Faults) {
 	if n := p.Priority; n != nil && (*n > math.MaxInt32 || *n < math.MinInt32) {
 		faults.add("Pod.Priority", "must fit into 32 bits, not %d", *n)
 	}
-	faults.addIf(p.StartupSeconds/probePeriod > math.MaxInt32, "Pod.StartupSeconds", "must be less than %d years", p.StartupSeconds/365/24/60/60)
+	const maxStartupSeconds int64 = math.MaxInt32 * probePeriod
+	faults.addIf(int64(p.StartupSeconds) > maxStartupSeconds, "Pod.StartupSeconds", "must be at most %d, not %d", maxStartupSeconds, p.StartupSeconds)
 }

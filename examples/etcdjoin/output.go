@@ -142,7 +142,7 @@ func measure(baseline, p cluster.Progress) (done, total uint64, label string) {
 		done, total, speed = p.Index, max(p.Index, p.LeaderIndex), p.Rate
 		label = fmt.Sprintf("%d of %d entries, %.0f/s", done, total, speed)
 	default:
-		return 0, 1, string(p.Phase)
+		return 0, 1, cluster.Progress{Phase: p.Phase, Still: p.Still.Round(time.Second)}.String()
 	}
 	if speed >= 1 {
 		label += fmt.Sprintf(", %s left", time.Duration(float64(total-done)/speed)*time.Second)
