@@ -139,7 +139,7 @@ var row = regexp.MustCompile(`(?m)^[0-9a-f]+ +(member-\d) +voter +http://127\.0\
 // voters returns the voters' names and the number of tolerated failures from the table.
 func (o outcome) voters(t *testing.T) (names, margin string) {
 	t.Helper()
-	assert.NotContains(t, o.out, "learner http")
+	assert.NotRegexp(t, `learner +http`, o.out, "the table still lists a learner")
 	for _, r := range row.FindAllStringSubmatch(o.out, -1) {
 		names, margin = names+" "+r[1], r[2]
 	}

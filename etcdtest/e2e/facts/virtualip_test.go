@@ -105,7 +105,7 @@ func TestJoinRefusesPeerURLOfAnotherLearner(t *testing.T) {
 				j, err := learner.NewJoiner(client, "new", member.Config{Slot: member.SlotFail, StallTimeout: 2 * time.Second})
 				require.NoError(t, err)
 				_, err = j.Join(kit.Within(t, time.Minute), url)
-				kit.RequireUnchangedError(t, err, err)
+				kit.RequireUnchangedError(t, err, member.ErrURLInUse)
 				t.Logf("%s: %v", name, err)
 			}
 			voters, learners := kit.CountRoles(t, c)

@@ -69,12 +69,16 @@ func TestJoinRefusesToRestartVoterWithLostData(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3)
 	lost := c.Servers()[1]
-	for name, end := range map[string]func(){
-		"voter runs with another data directory": func() {},
-		"voter was wiped":                        func() { lost.Kill(); lost.Wipe() },
+	// The cases share one cluster, so the wipe comes last.
+	for _, tc := range []struct {
+		name  string
+		setup func()
+	}{
+		{"voter runs with another data directory", func() {}},
+		{"voter was wiped", func() { lost.Kill(); lost.Wipe() }},
 	} {
-		t.Run(name, func(t *testing.T) {
-			end()
+		t.Run(tc.name, func(t *testing.T) {
+			tc.setup()
 			for method, newJoiner := range map[string]kit.JoinMethod{"learner": kit.AsLearner, "voter": kit.AsVoter} {
 				t.Run(method, func(t *testing.T) {
 					e := kit.RequireRefused(t, func() []string { return kit.MemberStrings(t, c.Client()) }, member.ErrDataLost, func(ctx context.Context) error {

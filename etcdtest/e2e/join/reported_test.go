@@ -94,7 +94,7 @@ func TestReinstalledHostWithNewNameJoinsAfterOldEntryIsRemoved(t *testing.T) {
 			assert.NotContains(t, p.Forecast.String(), "-> 4", "%s: the forecast counts the existing voter twice", name)
 			_, err = j.Join(kit.Within(t, 20*time.Second), old.PeerURL)
 			require.Error(t, err, name)
-			assert.NotContains(t, err.Error(), "runs under", "%s: the error describes a dead member as running", name)
+			assert.NotRegexp(t, `(,| is) running`, err.Error(), "%s: the error describes a dead member as running", name)
 		}
 		remove(t, c, old)
 		renamed := func(_ context.Context, spec member.StartSpec) error {
@@ -220,7 +220,8 @@ func TestRemoveFailsIfQuorumIsLostOrVoterIsLast(t *testing.T) {
 		only := c.Servers()[0]
 		err := member.Remove(kit.Within(t, 20*time.Second), client, cluster.ID(only.MemberID()), member.Config{})
 		require.ErrorIs(t, err, member.ErrQuorumAtRisk)
-		assert.NotContains(t, err.Error(), "bring dead members back", "the error mentions dead members, but all members are alive")
+		assert.NotContains(t, err.Error(), "missing voters", "the error mentions missing voters, but all members are alive")
+		assert.ErrorContains(t, err, "add another member first")
 	})
 	t.Run("leader leaves under load without losing writes", func(t *testing.T) {
 		forEachRelease(t, func(t *testing.T, version etcdtest.ServerOption) {
