@@ -38,8 +38,8 @@ func TestStallLastsUntilNextAcknowledgement(t *testing.T) {
 		{Key: "w/0/2", Begin: 500, End: 900},
 	}
 	longest, failed := stalled(writes, 5)
-	assert.EqualValues(t, 890, longest, "the failed write acknowledged nothing")
+	assert.EqualValues(t, 890, longest, "a failed write must not end the stall")
 	assert.Equal(t, 1, failed)
 	_, failed = stalled(writes, 600)
-	assert.Zero(t, failed, "it failed before")
+	assert.Zero(t, failed, "a failure before the measured period must not count")
 }

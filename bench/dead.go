@@ -11,7 +11,7 @@ import (
 
 const (
 	endpointTimeout = 2 * time.Second // the library's default
-	firstLook       = "first read, in endpoint timeouts"
+	firstRead       = "first read, in endpoint timeouts"
 )
 
 // runDead lists one live endpoint after three faulty ones: one refuses connections, one
@@ -22,17 +22,17 @@ func runDead(b *bench) {
 	refusing.Refuse()
 	hung.Freeze()
 	hole.Drop()
-	behind := func(own string) []string { return []string{refusing.URL(), hung.URL(), hole.URL(), own} }
+	afterFaulty := func(own string) []string { return []string{refusing.URL(), hung.URL(), hole.URL(), own} }
 
 	c := b.start(1)
-	leaders := b.start(1, etcdtest.WithClientURLs(behind))
+	leaders := b.start(1, etcdtest.WithClientURLs(afterFaulty))
 	for range b.rounds(3, 9) {
-		b.look("dead endpoints of the caller", c, behind(c.Endpoints()[0])...)
-		b.look("dead endpoints of the leader", leaders, leaders.Endpoints()...)
+		b.timeFirstRead("dead endpoints of the caller", c, afterFaulty(c.Endpoints()[0])...)
+		b.timeFirstRead("dead endpoints of the leader", leaders, leaders.Endpoints()...)
 	}
 }
 
-func (b *bench) look(scenario string, c *etcdtest.Cluster, endpoints ...string) {
+func (b *bench) timeFirstRead(scenario string, c *etcdtest.Cluster, endpoints ...string) {
 	cli := c.ClientAt(endpoints...)
 	defer cli.Close()
 	client := cluster.NewClient(cli, cluster.ClientConfig{EndpointTimeout: endpointTimeout})
@@ -43,5 +43,5 @@ func (b *bench) look(scenario string, c *etcdtest.Cluster, endpoints ...string) 
 	_, err = j.Plan(b.Context(), c.NewServer("joiner").PeerURL)
 	took := time.Since(began)
 	b.must(err)
-	b.report.add(scenario, firstLook, "×", ours, took.Seconds()/endpointTimeout.Seconds())
+	b.report.add(scenario, firstRead, "×", ours, took.Seconds()/endpointTimeout.Seconds())
 }

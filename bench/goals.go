@@ -16,35 +16,35 @@ var goals = []goal{
 	{emptyCluster, promotionTime, "median against the raw oracle's", "×", compared(raw, sample.median, 1.3)},
 	{emptyCluster, promotionTime, "p90 against the raw oracle's", "×", compared(raw, sample.p90, 2)},
 	{"MiB", promotionTime, "against the safe oracle, median of the pairs", "×", paired(safe, 1.10)},
-	{"", serveTime, "median", "×", own(sample.median, 1.02)},
+	{"", serveTime, "median", "×", absolute(sample.median, 1.02)},
 	{"", longestStall, "100 ms, or twice as long as without a join", "ms", stallAllowed},
-	{"", failedWrites, "none", "", own(sample.most, 0)},
+	{"", failedWrites, "none", "", absolute(sample.most, 0)},
 	{"four joiners", allVoting, "against the safe oracle, median of the pairs", "×", paired(safe, 1.05)},
-	{"", firstLook, "all of them cost one timeout, once", "×", own(sample.most, 1.2)},
-	{"", leaderCalls, "in all", "", own(sample.most, 700)},
-	{"busy cluster", leaderProposals, "none", "", own(sample.most, 0)},
-	{"1000 joins", memoryEach, "in all", "KiB", own(sample.most, 128)},
+	{"", firstRead, "all of them cost one timeout, once", "×", absolute(sample.most, 1.2)},
+	{"", leaderCalls, "in all", "", absolute(sample.most, 700)},
+	{"busy cluster", leaderProposals, "none", "", absolute(sample.most, 0)},
+	{"1000 joins", memoryEach, "in all", "KiB", absolute(sample.most, 128)},
 }
 
-// own compares with a fixed limit.
-func own(of func(sample) float64, limit float64) func(*figure) (float64, float64, bool) {
+// absolute compares with a fixed limit.
+func absolute(statistic func(sample) float64, limit float64) func(*figure) (float64, float64, bool) {
 	return func(f *figure) (float64, float64, bool) {
 		s := f.Samples[ours.name]
 		if len(s) == 0 {
 			return 0, 0, false
 		}
-		return of(s), limit, true
+		return statistic(s), limit, true
 	}
 }
 
 // compared divides a statistic of the library's sample by that of another method.
-func compared(other method, of func(sample) float64, limit float64) func(*figure) (float64, float64, bool) {
+func compared(other method, statistic func(sample) float64, limit float64) func(*figure) (float64, float64, bool) {
 	return func(f *figure) (float64, float64, bool) {
 		s, o := f.Samples[ours.name], f.Samples[other.name]
 		if len(s) == 0 || len(o) == 0 {
 			return 0, 0, false
 		}
-		return of(s) / of(o), limit, true
+		return statistic(s) / statistic(o), limit, true
 	}
 }
 

@@ -74,13 +74,13 @@ func runImport(b *bench) {
 func (b *bench) goCommand(dir string, args ...string) string {
 	cmd := exec.CommandContext(b.Context(), "go", args...)
 	cmd.Dir, cmd.Env = dir, outsideOfWorkspaces()
-	var wrong strings.Builder
-	cmd.Stderr = &wrong
-	said, err := cmd.Output()
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	stdout, err := cmd.Output()
 	if err != nil {
-		b.Fatalf("go %s: %w\n%s", args[0], err, wrong.String())
+		b.Fatalf("go %s: %w\n%s", args[0], err, stderr.String())
 	}
-	return string(said)
+	return string(stdout)
 }
 
 // outsideOfWorkspaces turns workspaces off, as they are for a program that imports the library.

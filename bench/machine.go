@@ -12,10 +12,10 @@ import (
 // machine returns a short description of the hardware and the Go version.
 func machine() string {
 	words := []string{fmt.Sprintf("%d cores", runtime.NumCPU())}
-	if model := found("/proc/cpuinfo", `model name\s*: (.*)`); model != "" {
+	if model := findInFile("/proc/cpuinfo", `model name\s*: (.*)`); model != "" {
 		words[0] += " (" + model + ")"
 	}
-	if kib, err := strconv.Atoi(found("/proc/meminfo", `MemTotal:\s*(\d+)`)); err == nil {
+	if kib, err := strconv.Atoi(findInFile("/proc/meminfo", `MemTotal:\s*(\d+)`)); err == nil {
 		words = append(words, fmt.Sprintf("%d GiB", (kib+1<<19)>>20))
 	}
 	return strings.Join(append(words, runtime.GOOS+"/"+runtime.GOARCH, runtime.Version()), ", ")
@@ -23,14 +23,14 @@ func machine() string {
 
 // load returns the one-minute load average, if it is available.
 func load() string {
-	if l := found("/proc/loadavg", `^(\S+)`); l != "" {
+	if l := findInFile("/proc/loadavg", `^(\S+)`); l != "" {
 		return l
 	}
 	return "unknown"
 }
 
-// found extracts a value from a file that exists only on Linux.
-func found(file, pattern string) string {
+// findInFile extracts a value from a file that exists only on Linux.
+func findInFile(file, pattern string) string {
 	raw, err := os.ReadFile(file)
 	if err != nil {
 		return ""

@@ -16,7 +16,7 @@ const (
 	memoryEach     = "memory of each"
 	goroutinesEach = "goroutines of each"
 
-	apart = 5 * time.Millisecond // starting all joins at once would overload the machine
+	startInterval = 5 * time.Millisecond // starting all joins at once would overload the machine
 )
 
 func runMany(b *bench) {
@@ -45,7 +45,7 @@ func (b *bench) joinMany(n int) {
 			_, err := j.Join(ctx, fmt.Sprintf("http://127.1.%d.%d:2380", i/256, i%256))
 			waiting <- err // the joins end with ctx, after the measurement
 		})
-		time.Sleep(apart)
+		time.Sleep(startInterval)
 	}
 	for range n {
 		b.must(<-waiting)

@@ -30,7 +30,7 @@ type moments struct {
 // possible promotion. The raw oracle only requests it, which etcd also grants for a dead or
 // lagging learner. The safe oracle first requires a linearizable read from the learner.
 var (
-	ours    = method{"etcdjoin", joinOurs}
+	ours    = method{"etcdjoin", joinWithLibrary}
 	kubeadm = method{"kubeadm", joinKubeadm}
 	safe    = method{"safe oracle", joinSafe}
 	raw     = method{"raw oracle", joinRaw}
@@ -38,7 +38,7 @@ var (
 	none    = method{"no join", joinNone}
 )
 
-func joinOurs(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
+func joinWithLibrary(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
 	m := moments{called: time.Now()}
 	client := cluster.NewClient(c.Client(), cluster.ClientConfig{})
 	defer client.Close()
@@ -46,7 +46,7 @@ func joinOurs(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (mom
 	j, err := learner.NewJoiner(client, s.Name, member.Config{Start: func(_ context.Context, spec member.StartSpec) error {
 		if opened == nil {
 			opened = make(chan time.Time, 1)
-			defer func() { go opens(ctx, s, opened) }()
+			defer func() { go reportFirstResponse(ctx, s, opened) }()
 		}
 		return s.Start(spec.InitialCluster)
 	}})
@@ -62,8 +62,8 @@ func joinOurs(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (mom
 	return m, ctx.Err()
 }
 
-// opens reports the time of the client port's first response.
-func opens(ctx context.Context, s *etcdtest.Server, at chan<- time.Time) {
+// reportFirstResponse reports the time of the client port's first response.
+func reportFirstResponse(ctx context.Context, s *etcdtest.Server, at chan<- time.Time) {
 	_ = s.WaitServing(ctx) // the join reports the same failure
 	at <- time.Now()
 }
@@ -74,16 +74,16 @@ func joinRaw(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (mome
 
 func joinSafe(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
 	defer http.DefaultClient.CloseIdleConnections()
-	return joinOracle(ctx, c, s, func() bool { return reads(ctx, s) })
+	return joinOracle(ctx, c, s, func() bool { return readSucceeds(ctx, s) })
 }
 
-// turn serialises the oracles' adds, because etcd silently drops a membership change while
+// oracleMu serialises the oracles' adds, because etcd silently drops a membership change while
 // another one is pending.
-var turn sync.Mutex
+var oracleMu sync.Mutex
 
 func joinOracle(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, ready func() bool) (moments, error) {
-	turn.Lock()
-	defer turn.Unlock()
+	oracleMu.Lock()
+	defer oracleMu.Unlock()
 	m := moments{called: time.Now()}
 	var id uint64
 	err := eachMillisecond(ctx, func() bool { // etcd refuses until the voters have been connected for five seconds
@@ -112,8 +112,8 @@ func joinOracle(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, re
 	return m, err
 }
 
-// reads reports whether a linearizable read through the learner succeeds at once.
-func reads(ctx context.Context, s *etcdtest.Server) bool {
+// readSucceeds reports whether a linearizable read through the learner succeeds at once.
+func readSucceeds(ctx context.Context, s *etcdtest.Server) bool {
 	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.PeerURL+"/downgrade/enabled", nil)

@@ -27,13 +27,13 @@ func parse(args []string) (options, error) {
 	var o options
 	var sizes, names string
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
-	f.StringVar(&o.etcd, "etcd", "3.7.4", "release of the servers, one that etcdtest knows")
-	f.BoolVar(&o.short, "short", false, "the main scenarios with few rounds: five minutes on two idle cores")
+	f.StringVar(&o.etcd, "etcd", "3.7.4", "etcd release of the servers; must be known to etcdtest")
+	f.BoolVar(&o.short, "short", false, "run the main scenarios with few rounds: five minutes on two idle cores")
 	f.IntVar(&o.runs, "runs", 0, "rounds of each scenario; 0 uses the scenario's default")
 	f.StringVar(&sizes, "sizes", "", "MiB of data to join with, such as 64,512 (default 64, and in a full run 512 and 2048)")
-	f.StringVar(&names, "scenario", "", "only these, such as empty,writes: "+strings.Join(all.names(), ", "))
+	f.StringVar(&names, "scenario", "", "scenarios to run, such as empty,writes: "+strings.Join(all.names(), ", "))
 	f.StringVar(&o.json, "json", "", "write everything that was measured to this `file`")
-	f.StringVar(&o.markdown, "markdown", "", "put the tables into this `file`, between its two marks")
+	f.StringVar(&o.markdown, "markdown", "", "put the tables into this `file`, between its two marker lines")
 	f.StringVar(&o.plots, "plot", "", "draw the plots into this `folder`")
 	if err := f.Parse(args); err != nil {
 		return o, err
@@ -87,7 +87,7 @@ func (o options) run(ctx context.Context, out io.Writer) error {
 	for _, s := range o.scenarios {
 		began := time.Now()
 		fmt.Fprintf(out, "%s: %s … ", s.name, s.about)
-		err := during(ctx, func(on *session) { s.run(&bench{options: o, session: on, report: r}) })
+		err := runSession(ctx, func(on *session) { s.run(&bench{options: o, session: on, report: r}) })
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", s.name, err))
 			fmt.Fprint(out, "failed, ")
@@ -148,5 +148,5 @@ type bench struct {
 
 // apart runs part of a scenario and then stops the servers of that part.
 func (b *bench) apart(do func(*bench)) {
-	b.must(during(b.Context(), func(s *session) { do(&bench{options: b.options, session: s, report: b.report}) }))
+	b.must(runSession(b.Context(), func(s *session) { do(&bench{options: b.options, session: s, report: b.report}) }))
 }

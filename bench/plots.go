@@ -24,9 +24,9 @@ func (r *report) draw(folder string) error {
 		return err
 	}
 	return errors.Join(
-		drawn(filepath.Join(folder, "join-time.png"), r.bySize(),
+		savePlot(filepath.Join(folder, "join-time.png"), r.bySize(),
 			"From add to promotion", "MiB in the database", "seconds", func(p *plot.Plot) { p.Legend.Left = true }),
-		drawn(filepath.Join(folder, "write-latency.png"), r.aroundJoin(),
+		savePlot(filepath.Join(folder, "write-latency.png"), r.aroundJoin(),
 			"Writes around a join, 1.6 million keys", "seconds since the join was called", "slowest write of each 0.1 s, ms", func(p *plot.Plot) {
 				p.Y.Scale, p.Y.Tick.Marker = plot.LogScale{}, plot.LogTicks{Prec: -1}
 			}))
@@ -76,7 +76,7 @@ func (r *report) aroundJoin() []line {
 	return lines
 }
 
-func drawn(file string, lines []line, title, x, y string, change func(*plot.Plot)) error {
+func savePlot(file string, lines []line, title, x, y string, change func(*plot.Plot)) error {
 	p := plot.New()
 	p.Title.Text, p.X.Label.Text, p.Y.Label.Text = title, x, y
 	p.Legend.Top = true

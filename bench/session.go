@@ -23,8 +23,8 @@ type session struct {
 	cleanups []func()
 }
 
-// during runs do in a new session and returns the session's errors.
-func during(ctx context.Context, do func(*session)) error {
+// runSession runs do in a new session and returns the session's errors.
+func runSession(ctx context.Context, do func(*session)) error {
 	s := &session{}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
 	ended := make(chan struct{})

@@ -38,8 +38,8 @@ var kubeadmVersion = regexp.MustCompile(`k8s\.io/kubernetes (v\S+)`).FindStringS
 // differences lists the fields in which the library's pod differs from kubeadm's, with the
 // reason. The test also fails if a listed field is equal.
 var differences = map[string]string{
-	"spec.containers[0].startupProbe.httpGet.path": "kubeadm asks /readyz, which a learner fails since etcd 3.5.19: " +
-		"it restarts a learner that has not caught up after four minutes",
+	"spec.containers[0].startupProbe.httpGet.path": "kubeadm probes /readyz, which a learner fails since etcd 3.5.19: " +
+		"the kubelet restarts a learner that has not caught up after four minutes",
 	"spec.containers[0].startupProbe.failureThreshold": "a start may take 30 minutes instead of 4: opening and checking a large database",
 	"spec.containers[0].volumeMounts[1].readOnly":      "etcd only needs to read its certificates",
 }
@@ -122,7 +122,7 @@ func specFor(t *testing.T, n node, image string) manifest.Spec {
 var nodes = map[string]node{
 	"IPv4": {address: "10.0.0.2"},
 	"IPv6": {address: "2001:db8::2"},
-	"metrics elsewhere": {
+	"custom metrics URLs": {
 		address: "10.0.0.2",
 		extra:   []kubeadmapi.Arg{{Name: "listen-metrics-urls", Value: "http://10.0.0.2:9381,http://127.0.0.1:2381"}},
 		metrics: []string{"http://10.0.0.2:9381", "http://127.0.0.1:2381"},
@@ -157,12 +157,12 @@ var nodes = map[string]node{
 func TestStaticPodFieldsMatchKubeadm(t *testing.T) {
 	for name, n := range nodes {
 		t.Run(name, func(t *testing.T) {
-			theirs := kubeadmPod(n)
-			var ours v1.Pod
-			data := libraryPod(t, n, theirs.Spec.Containers[0].Image)
-			require.NoError(t, asKubelet(data))
-			require.NoError(t, yaml.UnmarshalStrict(data, &ours))
-			a, b := flat(t, patched(t, n, theirs)), flat(t, ours)
+			reference := kubeadmPod(n)
+			var rendered v1.Pod
+			data := libraryPod(t, n, reference.Spec.Containers[0].Image)
+			require.NoError(t, validateAsKubelet(data))
+			require.NoError(t, yaml.UnmarshalStrict(data, &rendered))
+			a, b := flat(t, patched(t, n, reference)), flat(t, rendered)
 			seen := map[string]bool{}
 			for _, path := range slices.Sorted(maps.Keys(union(a, b))) {
 				if reflect.DeepEqual(a[path], b[path]) {
@@ -170,11 +170,11 @@ func TestStaticPodFieldsMatchKubeadm(t *testing.T) {
 				}
 				seen[path] = true
 				reason, listed := differences[path]
-				assert.True(t, listed, "%s: kubeadm has %v, we have %v, and no reason is given", path, a[path], b[path])
-				t.Logf("%s: kubeadm %v, we %v: %s", path, a[path], b[path], reason)
+				assert.True(t, listed, "%s: kubeadm has %v, the library has %v; list the field in differences with a reason", path, a[path], b[path])
+				t.Logf("%s: kubeadm %v, library %v: %s", path, a[path], b[path], reason)
 			}
 			for path := range differences {
-				assert.True(t, seen[path], "%s is the same as kubeadm's by now", path)
+				assert.True(t, seen[path], "%s now equals kubeadm's value; delete it from differences", path)
 			}
 		})
 	}
@@ -206,10 +206,10 @@ func patched(t *testing.T, n node, pod v1.Pod) v1.Pod {
 
 // Except for the listed differences, the files must be equal line by line.
 func TestStaticPodLayoutMatchesKubeadm(t *testing.T) {
-	theirs := kubeadmPod(nodes["IPv4"])
-	file, err := yaml.Marshal(theirs)
+	reference := kubeadmPod(nodes["IPv4"])
+	file, err := yaml.Marshal(reference)
 	require.NoError(t, err)
-	got := strings.Split(string(libraryPod(t, nodes["IPv4"], theirs.Spec.Containers[0].Image)), "\n")
+	got := strings.Split(string(libraryPod(t, nodes["IPv4"], reference.Spec.Containers[0].Image)), "\n")
 	var want []string
 	for _, line := range strings.Split(string(file), "\n") {
 		switch line {

@@ -21,9 +21,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// asKubelet decodes, defaults and validates a static pod as the kubelet does
+// validateAsKubelet decodes, defaults and validates a static pod as the kubelet does
 // (pkg/kubelet/config/common.go).
-func asKubelet(data []byte) error {
+func validateAsKubelet(data []byte) error {
 	json, err := utilyaml.ToJSON(data)
 	if err != nil {
 		return err
@@ -34,7 +34,7 @@ func asKubelet(data []byte) error {
 	}
 	pod, ok := obj.(*core.Pod)
 	if !ok {
-		return fmt.Errorf("it is no pod: %T", obj)
+		return fmt.Errorf("expected a pod, got %T", obj)
 	}
 	if pod.Name == "" {
 		return fmt.Errorf("name is needed for the pod")
@@ -56,7 +56,7 @@ func TestRenderedPodsPassKubeletValidation(t *testing.T) {
 	for _, file := range files {
 		data, err := os.ReadFile(file)
 		require.NoError(t, err)
-		assert.NoError(t, asKubelet(data), file)
+		assert.NoError(t, validateAsKubelet(data), file)
 	}
 }
 
@@ -72,7 +72,7 @@ func TestParsedPodsPassKubeletValidationAfterRendering(t *testing.T) {
 		_, rest, _ := strings.Cut(string(text), "-- in --\n")
 		in, _, _ := strings.Cut(rest, "-- out --\n")
 		reading, err := manifest.Read(manifest.StaticPod, file, []byte(in))
-		if why := asKubelet([]byte(in)); err == nil && why != nil {
+		if why := validateAsKubelet([]byte(in)); err == nil && why != nil {
 			assert.NotContains(t, why.Error(), "json:", file)
 		}
 		if err != nil {
@@ -86,7 +86,7 @@ func TestParsedPodsPassKubeletValidationAfterRendering(t *testing.T) {
 		spec.InitialClusterState = "existing"
 		if data, err := spec.Render(manifest.StaticPod); err == nil {
 			rendered++
-			assert.NoError(t, asKubelet(data), "%s:\n%s", file, data)
+			assert.NoError(t, validateAsKubelet(data), "%s:\n%s", file, data)
 		}
 	}
 	assert.Greater(t, rendered, 15)
@@ -110,10 +110,10 @@ func TestSpecRejectsPodsThatKubeletRejects(t *testing.T) {
 		return func(p *manifest.Pod) { p.Volumes = all }
 	}
 	for name, tc := range map[string]struct {
-		set    func(*manifest.Pod)
-		beyond string
+		set         func(*manifest.Pod)
+		whyStricter string
 	}{
-		"as it is":                        {func(*manifest.Pod) {}, ""},
+		"default pod":                     {func(*manifest.Pod) {}, ""},
 		"a name with dots":                {func(p *manifest.Pod) { p.Name = "etcd.node-1.example" }, ""},
 		"a long name":                     {func(p *manifest.Pod) { p.Name = strings.Repeat("a", 253) }, ""},
 		"a name that is too long":         {func(p *manifest.Pod) { p.Name = strings.Repeat("a", 254) }, ""},
@@ -124,64 +124,64 @@ func TestSpecRejectsPodsThatKubeletRejects(t *testing.T) {
 		"an empty label":                  {func(p *manifest.Pod) { p.Labels = map[string]string{"a": ""} }, ""},
 		"a long label":                    {func(p *manifest.Pod) { p.Labels = map[string]string{"a": long} }, ""},
 		"a label's key with a prefix":     {func(p *manifest.Pod) { p.Labels = map[string]string{"example.com/a": "b"} }, ""},
-		"a label's key with two":          {func(p *manifest.Pod) { p.Labels = map[string]string{"a/b/c": "b"} }, ""},
+		"a label's key with two slashes":  {func(p *manifest.Pod) { p.Labels = map[string]string{"a/b/c": "b"} }, ""},
 		"a label's key with a space":      {func(p *manifest.Pod) { p.Labels = map[string]string{"a b": "b"} }, ""},
 		"an annotation with spaces":       {func(p *manifest.Pod) { p.Annotations = map[string]string{"a": "b c, {d}"} }, ""},
-		"an annotation's key":             {func(p *manifest.Pod) { p.Annotations = map[string]string{"a b": "c"} }, ""},
+		"a space in an annotation's key":  {func(p *manifest.Pod) { p.Annotations = map[string]string{"a b": "c"} }, ""},
 		"an annotation's key in capitals": {func(p *manifest.Pod) { p.Annotations = map[string]string{"Example.com/A": "c"} }, ""},
-		"more requested than allowed": {func(p *manifest.Pod) {
+		"a request above its limit": {func(p *manifest.Pod) {
 			p.Requests, p.Limits = map[string]string{"memory": "2Gi"}, map[string]string{"memory": "1Gi"}
 		}, ""},
-		"the default above a limit": {func(p *manifest.Pod) { p.Limits = map[string]string{"memory": "50Mi"} }, ""},
-		"as much as allowed": {func(p *manifest.Pod) {
+		"the default request above a limit": {func(p *manifest.Pod) { p.Limits = map[string]string{"memory": "50Mi"} }, ""},
+		"a request equal to its limit": {func(p *manifest.Pod) {
 			p.Requests, p.Limits = map[string]string{"memory": "1024Mi"}, map[string]string{"memory": "1Gi"}
 		}, ""},
-		"a resource nobody knows": {func(p *manifest.Pod) { p.Requests = map[string]string{"memry": "1Gi"} }, ""},
+		"an unknown resource": {func(p *manifest.Pod) { p.Requests = map[string]string{"memry": "1Gi"} }, ""},
 		"a resource with a prefix": {func(p *manifest.Pod) {
 			p.Requests, p.Limits = map[string]string{"example.com/x": "1"}, map[string]string{"example.com/x": "1"}
 		}, ""},
-		"half a byte":                  {func(p *manifest.Pod) { p.Requests = map[string]string{"memory": "0.5"} }, ""},
-		"a quantity with a sign":       {func(p *manifest.Pod) { p.Requests = map[string]string{"cpu": "-1"} }, ""},
-		"a high priority":              {priority(1000000000), ""},
-		"too high a priority":          {priority(1 << 31), ""},
-		"a class with a capital":       {func(p *manifest.Pod) { p.PriorityClass = "High" }, ""},
-		"a pull policy":                {func(p *manifest.Pod) { p.ImagePullPolicy = "Sometimes" }, ""},
-		"a variable with a dash":       {func(p *manifest.Pod) { p.Env = []manifest.EnvVar{{Name: "A-B", Value: "c"}} }, "a shell could not say it"},
-		"a variable that etcd ignores": {func(p *manifest.Pod) { p.Env = []manifest.EnvVar{{Name: "ETCD_UNSUPPORTED_ARCH", Value: "arm64"}} }, ""},
-		"a variable of etcd's":         {func(p *manifest.Pod) { p.Env = []manifest.EnvVar{{Name: "ETCD_NAME", Value: "a"}} }, "etcd exits"},
-		"one volume mounted twice":     {volumes(manifest.Volume{Name: "a", HostPath: "/a"}, manifest.Volume{Name: "a", HostPath: "/a", MountPath: "/b"}), ""},
-		"two volumes of one name":      {volumes(manifest.Volume{Name: "a", HostPath: "/a"}, manifest.Volume{Name: "a", HostPath: "/b"}), ""},
-		"two volumes at one path":      {volumes(manifest.Volume{Name: "a", HostPath: "/a"}, manifest.Volume{Name: "b", HostPath: "/b", MountPath: "/a"}), ""},
-		"a path with a slash":          {volumes(manifest.Volume{Name: "a", HostPath: "/a/", MountPath: "/b/"}), ""},
-		"one path, with a slash":       {volumes(manifest.Volume{Name: "a", HostPath: "/a"}, manifest.Volume{Name: "b", HostPath: "/b", MountPath: "/a/"}), "the kubelet compares texts, and mounts one over the other"},
-		"a path with a colon":          {volumes(manifest.Volume{Name: "a", HostPath: "/a:b"}), ""},
-		"a path with dots":             {volumes(manifest.Volume{Name: "a", HostPath: "/a/../b"}), ""},
-		"a path that is relative":      {volumes(manifest.Volume{Name: "a", HostPath: "a"}), "the kubelet takes it for one in its own directory"},
-		"the data's own volume":        {volumes(manifest.Volume{Name: "own", HostPath: "/mnt/etcd", MountPath: "/var/lib/etcd"}), ""},
-		"the data's parent":            {volumes(manifest.Volume{Name: "own", HostPath: "/mnt", MountPath: "/var/lib"}), ""},
-		"the data's name elsewhere":    {volumes(manifest.Volume{Name: "etcd-data", HostPath: "/mnt", MountPath: "/elsewhere"}), "the data would be gone with the container"},
-		"the certificates' name":       {volumes(manifest.Volume{Name: "etcd-certs", HostPath: "/mnt"}), ""},
-		"no type":                      {volumes(manifest.Volume{Name: "a", HostPath: "/a", Type: manifest.UntypedHostPath}), ""},
-		"a type nobody knows":          {volumes(manifest.Volume{Name: "a", HostPath: "/a", Type: "Folder"}), ""},
-		"a volume's name with a dot":   {volumes(manifest.Volume{Name: "a.b", HostPath: "/a"}), ""},
-		"an image with a space":        {func(p *manifest.Pod) { p.Image = "etcd: 3.7.3" }, ""},
-		"a start of years":             {func(p *manifest.Pod) { p.StartupSeconds = 1 << 40 }, ""},
+		"half a byte":                    {func(p *manifest.Pod) { p.Requests = map[string]string{"memory": "0.5"} }, ""},
+		"a negative quantity":            {func(p *manifest.Pod) { p.Requests = map[string]string{"cpu": "-1"} }, ""},
+		"a high priority":                {priority(1000000000), ""},
+		"too high a priority":            {priority(1 << 31), ""},
+		"an uppercase priority class":    {func(p *manifest.Pod) { p.PriorityClass = "High" }, ""},
+		"an unknown pull policy":         {func(p *manifest.Pod) { p.ImagePullPolicy = "Sometimes" }, ""},
+		"a variable with a dash":         {func(p *manifest.Pod) { p.Env = []manifest.EnvVar{{Name: "A-B", Value: "c"}} }, "the name is invalid in a shell"},
+		"a variable that etcd ignores":   {func(p *manifest.Pod) { p.Env = []manifest.EnvVar{{Name: "ETCD_UNSUPPORTED_ARCH", Value: "arm64"}} }, ""},
+		"a variable that repeats a flag": {func(p *manifest.Pod) { p.Env = []manifest.EnvVar{{Name: "ETCD_NAME", Value: "a"}} }, "etcd exits"},
+		"one volume mounted twice":       {volumes(manifest.Volume{Name: "a", HostPath: "/a"}, manifest.Volume{Name: "a", HostPath: "/a", MountPath: "/b"}), ""},
+		"two volumes with the same name": {volumes(manifest.Volume{Name: "a", HostPath: "/a"}, manifest.Volume{Name: "a", HostPath: "/b"}), ""},
+		"two volumes at one path":        {volumes(manifest.Volume{Name: "a", HostPath: "/a"}, manifest.Volume{Name: "b", HostPath: "/b", MountPath: "/a"}), ""},
+		"a path with a trailing slash":   {volumes(manifest.Volume{Name: "a", HostPath: "/a/", MountPath: "/b/"}), ""},
+		"paths that differ by a slash":   {volumes(manifest.Volume{Name: "a", HostPath: "/a"}, manifest.Volume{Name: "b", HostPath: "/b", MountPath: "/a/"}), "the kubelet compares the paths as strings and mounts one over the other"},
+		"a path with a colon":            {volumes(manifest.Volume{Name: "a", HostPath: "/a:b"}), ""},
+		"a path with dots":               {volumes(manifest.Volume{Name: "a", HostPath: "/a/../b"}), ""},
+		"a path that is relative":        {volumes(manifest.Volume{Name: "a", HostPath: "a"}), "the kubelet resolves it against its own directory"},
+		"a volume at the data directory": {volumes(manifest.Volume{Name: "own", HostPath: "/mnt/etcd", MountPath: "/var/lib/etcd"}), ""},
+		"a volume above the data":        {volumes(manifest.Volume{Name: "own", HostPath: "/mnt", MountPath: "/var/lib"}), ""},
+		"etcd-data at another path":      {volumes(manifest.Volume{Name: "etcd-data", HostPath: "/mnt", MountPath: "/elsewhere"}), "the data would be deleted with the container"},
+		"a volume named etcd-certs":      {volumes(manifest.Volume{Name: "etcd-certs", HostPath: "/mnt"}), ""},
+		"a volume without a type":        {volumes(manifest.Volume{Name: "a", HostPath: "/a", Type: manifest.UntypedHostPath}), ""},
+		"an unknown volume type":         {volumes(manifest.Volume{Name: "a", HostPath: "/a", Type: "Folder"}), ""},
+		"a volume's name with a dot":     {volumes(manifest.Volume{Name: "a.b", HostPath: "/a"}), ""},
+		"an image with a space":          {func(p *manifest.Pod) { p.Image = "etcd: 3.7.3" }, ""},
+		"StartupSeconds overflows":       {func(p *manifest.Pod) { p.StartupSeconds = 1 << 40 }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			spec := specFor(t, nodes["IPv4"], "registry.k8s.io/etcd:3.7.3-0")
 			tc.set(&spec.Pod)
 			data, err := spec.Render(manifest.StaticPod)
-			if err != nil && tc.beyond != "" {
-				t.Logf("%v: %s", err, tc.beyond)
+			if err != nil && tc.whyStricter != "" {
+				t.Logf("%v: %s", err, tc.whyStricter)
 				return
 			}
-			assert.Empty(t, tc.beyond, "it is refused no more")
+			assert.Empty(t, tc.whyStricter, "the library must reject this pod")
 			if err == nil {
-				assert.NoError(t, asKubelet(data), "%s", data)
+				assert.NoError(t, validateAsKubelet(data), "%s", data)
 				return
 			}
 			t.Log(err)
-			t.Log("the kubelet is not asked: it would have to be rendered")
+			t.Log("skipped the kubelet's validation, because the library rendered no pod")
 		})
 	}
 }

@@ -16,29 +16,29 @@ import (
 
 // Reply holds the parts of an HTTP response that identify the server.
 type Reply struct {
-	Status    int    // HTTP
+	Status    int    // HTTP status code
 	Version   string // X-Server-Version; sent only by an etcd peer port or its proxy
 	ClusterID string // X-Etcd-Cluster-ID; sent only by an etcd peer port or its proxy
 	Server    string // Server: the name of a web server or proxy
 }
 
-// Etcd reports whether an etcd server is behind the reply.
+// Etcd reports whether the reply came from an etcd server.
 func (r Reply) Etcd() bool { return r.Version != "" || r.ClusterID != "" }
 
 // String describes the server and its HTTP status.
 func (r Reply) String() string {
-	who := "a web server"
+	server := "a web server"
 	switch {
 	case r.ClusterID != "" && r.Version != "":
-		who = fmt.Sprintf("etcd %s of cluster %s", r.Version, r.ClusterID)
+		server = fmt.Sprintf("etcd %s of cluster %s", r.Version, r.ClusterID)
 	case r.ClusterID != "":
-		who = "etcd of cluster " + r.ClusterID
+		server = "etcd of cluster " + r.ClusterID
 	case r.Version != "":
-		who = fmt.Sprintf("etcd %q", r.Version)
+		server = fmt.Sprintf("etcd %q", r.Version)
 	case r.Server != "":
-		who = fmt.Sprintf("a web server (%q)", r.Server)
+		server = fmt.Sprintf("a web server (%q)", r.Server)
 	}
-	return fmt.Sprintf("%s returns %d %s", who, r.Status, http.StatusText(r.Status))
+	return fmt.Sprintf("%s returns %d %s", server, r.Status, http.StatusText(r.Status))
 }
 
 // ErrNotOffered is returned by a [Client] method that the client does not support. Callers must
@@ -57,7 +57,7 @@ func (e *EtcdClient) Ask(ctx context.Context, peerURL string) ([]Reply, error) {
 	var wg sync.WaitGroup
 	for i, c := range clients {
 		wg.Go(func() {
-			if replies[i], errs[i] = askWith(ctx, c, peerURL); c != e.peer {
+			if replies[i], errs[i] = probePeerURL(ctx, c, peerURL); c != e.peer {
 				c.CloseIdleConnections()
 			}
 		})
@@ -83,31 +83,31 @@ func (e *EtcdClient) eachAddress(ctx context.Context, peerURL string) []*http.Cl
 	}
 	clients := make([]*http.Client, len(addresses))
 	for i, address := range addresses {
-		there := e.cfg
-		there.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
+		pinned := e.cfg
+		pinned.Dialer = func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, network, net.JoinHostPort(address, u.Port()))
 		}
-		clients[i] = newHTTP(there, e.cfg.PeerTLS)
+		clients[i] = newHTTP(pinned, e.cfg.PeerTLS)
 	}
 	return clients
 }
 
-func askWith(ctx context.Context, c *http.Client, peerURL string) ([]Reply, error) {
-	stream, err := ask(ctx, c, http.MethodGet, peerURL, "/raft/stream/message/1")
+func probePeerURL(ctx context.Context, c *http.Client, peerURL string) ([]Reply, error) {
+	stream, err := sendPeerRequest(ctx, c, http.MethodGet, peerURL, "/raft/stream/message/1")
 	if err != nil {
 		return nil, err
 	}
 	if stream.Etcd() {
 		return []Reply{stream}, nil
 	}
-	message, err := ask(ctx, c, http.MethodPost, peerURL, "/raft")
+	message, err := sendPeerRequest(ctx, c, http.MethodPost, peerURL, "/raft")
 	if err != nil {
-		return []Reply{stream}, nil //nolint:nilerr // it has answered already
+		return []Reply{stream}, nil //nolint:nilerr // the first reply already proves that a server is there
 	}
 	return []Reply{stream, message}, nil
 }
 
-func ask(ctx context.Context, c *http.Client, method, peerURL, path string) (Reply, error) {
+func sendPeerRequest(ctx context.Context, c *http.Client, method, peerURL, path string) (Reply, error) {
 	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(peerURL, "/")+path, nil)
 	if err != nil {
 		return Reply{}, err
@@ -121,7 +121,7 @@ func ask(ctx context.Context, c *http.Client, method, peerURL, path string) (Rep
 	if err != nil {
 		return Reply{}, classify.Normalise(ctx, err)
 	}
-	resp.Body.Close() // unread: a stream would never end
+	resp.Body.Close() // not read, because a stream never ends
 	return replyOf(resp), nil
 }
 

@@ -20,7 +20,7 @@ import (
 // connection is ordered after it: in a measurement, 17 of 32 abandoned adds were applied after two
 // barriers on other connections, and 0 of 8 after two barriers on the same connection.
 type WriteError struct {
-	Sent bool   // false: it never left this host
+	Sent bool   // false if the request never left this host
 	Conn string // connection that carried the request; comparable with List.Conn
 	Err  error
 }
@@ -28,20 +28,20 @@ type WriteError struct {
 func (e *WriteError) Error() string { return e.Err.Error() }
 func (e *WriteError) Unwrap() error { return e.Err }
 
-// track finds out which connection carries a call.
-type track struct {
+// connTracker finds out which connection carries a call.
+type connTracker struct {
 	peer     peer.Peer
 	attempts atomic.Int32
 }
 
-func (t *track) options() []grpc.CallOption {
+func (t *connTracker) options() []grpc.CallOption {
 	return []grpc.CallOption{grpc.Peer(&t.peer), grpc.OnFinish(func(error) { t.attempts.Add(1) })}
 }
 
 // conn identifies the connection by its local and remote address. It returns "" if the call had
 // several attempts: clientv3's interceptor retries even a write if the server responds with a
 // deadline error.
-func (t *track) conn() string {
+func (t *connTracker) conn() string {
 	if t.peer.Addr == nil || t.peer.LocalAddr == nil || t.attempts.Load() > 1 {
 		return ""
 	}
@@ -50,7 +50,7 @@ func (t *track) conn() string {
 
 // wrapError wraps err in a WriteError. gRPC sets the peer when it opens a stream, so a missing peer
 // means that the request was not sent.
-func (t *track) wrapError(err error) error {
+func (t *connTracker) wrapError(err error) error {
 	var known *WriteError
 	if err == nil || errors.As(err, &known) {
 		return err
@@ -59,8 +59,8 @@ func (t *track) wrapError(err error) error {
 }
 
 var (
-	errNoBarrier = errors.New("the server revoked a lease that does not exist, so the barrier proves no commit")
-	errTornApart = errors.New("the connection was lost between the barrier and the member list request")
+	errNoBarrier       = errors.New("the server revoked a lease that does not exist, so the barrier proves no commit")
+	errBarrierConnLost = errors.New("the connection was lost between the barrier and the member list request")
 )
 
 // Barrier implements [Client] by revoking a random positive lease ID. The server responds "lease
@@ -68,7 +68,7 @@ var (
 func (e *EtcdClient) Barrier(ctx context.Context, via Target) (List, error) {
 	var l List
 	err := e.write(ctx, via, func(ctx context.Context, conn *grpc.ClientConn) error {
-		var revoke, list track
+		var revoke, list connTracker
 		_, err := pb.NewLeaseClient(conn).LeaseRevoke(ctx, &pb.LeaseRevokeRequest{ID: randomLease()}, revoke.options()...)
 		switch {
 		case err == nil:
@@ -77,11 +77,11 @@ func (e *EtcdClient) Barrier(ctx context.Context, via Target) (List, error) {
 			return err
 		}
 		// The server has just applied the barrier, so its list is current even on etcd 3.4.
-		if l, err = askList(ctx, conn, true, list.options()...); err != nil {
+		if l, err = requestList(ctx, conn, true, list.options()...); err != nil {
 			return err
 		}
 		if l.Conn = revoke.conn(); l.Conn != list.conn() {
-			return errTornApart
+			return errBarrierConnLost
 		}
 		return nil
 	})

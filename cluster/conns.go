@@ -18,31 +18,30 @@ import (
 	"google.golang.org/grpc/connectivity"
 )
 
-// conns keeps one gRPC connection per endpoint. A connection that has failed is
-// thrown away: gRPC would wait up to two minutes before it tries again, and fail
-// every call at once until then.
+// conns keeps one gRPC connection per endpoint. It discards a failed connection, because gRPC
+// would wait up to two minutes before it reconnects, and fail every call until then.
 type conns struct {
 	dial   func(endpoint string) (*grpc.ClientConn, error)
 	life   context.Context // cancelled by close
 	end    context.CancelFunc
 	mu     sync.Mutex
-	open   map[string]*link
+	open   map[string]*pooledConn
 	closed bool
 }
 
-type link struct {
+type pooledConn struct {
 	ready   chan struct{} // closed when conn and err are set
 	conn    *grpc.ClientConn
 	err     error
 	version string // server's version; empty until its first status response
 	by      ID     // member ID in the last status response
-	users   int    // calls under way
-	dropped bool   // no new call takes it; its last user closes it
+	users   int    // number of calls in progress
+	dropped bool   // removed from the pool; its last user closes it
 }
 
 // get returns the connection to an endpoint. Concurrent callers share one dial. It runs in a
 // goroutine, because the caller's client may have a blocking dial option.
-func (c *conns) get(ctx context.Context, ep string) (*link, error) {
+func (c *conns) get(ctx context.Context, ep string) (*pooledConn, error) {
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
@@ -50,9 +49,9 @@ func (c *conns) get(ctx context.Context, ep string) (*link, error) {
 	}
 	l, ok := c.open[ep]
 	if !ok {
-		l = &link{ready: make(chan struct{})}
+		l = &pooledConn{ready: make(chan struct{})}
 		if c.open == nil {
-			c.open = map[string]*link{}
+			c.open = map[string]*pooledConn{}
 		}
 		c.open[ep] = l
 		go c.connect(ep, l)
@@ -74,7 +73,7 @@ func (c *conns) get(ctx context.Context, ep string) (*link, error) {
 // release ends one use of a connection. The last user closes a dropped connection. Closing it
 // earlier would cancel the other calls, and clientv3's interceptor would retry each 100 times,
 // which delays their errors by 2.5 seconds.
-func (c *conns) release(l *link) {
+func (c *conns) release(l *pooledConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l.users--; l.dropped && l.users == 0 {
@@ -82,7 +81,7 @@ func (c *conns) release(l *link) {
 	}
 }
 
-func (c *conns) connect(ep string, l *link) {
+func (c *conns) connect(ep string, l *pooledConn) {
 	l.conn, l.err = c.dial(ep)
 	close(l.ready)
 	c.mu.Lock()
@@ -97,13 +96,13 @@ func (c *conns) connect(ep string, l *link) {
 
 // drop removes a failed connection from the pool. It keeps one that is still connecting, because
 // other calls may be waiting for it.
-func (c *conns) drop(ctx context.Context, ep string, l *link) {
+func (c *conns) drop(ctx context.Context, ep string, l *pooledConn) {
 	conn := l.conn
 	if conn.GetState() == connectivity.Connecting {
 		// gRPC fails the calls before it changes the state. Wait briefly, otherwise the next call
 		// would get the same error.
-		moment, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
-		conn.WaitForStateChange(moment, connectivity.Connecting)
+		brief, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
+		conn.WaitForStateChange(brief, connectivity.Connecting)
 		cancel()
 	}
 	if state := conn.GetState(); state != connectivity.TransientFailure && state != connectivity.Shutdown {
@@ -154,7 +153,7 @@ func (c *conns) close() {
 
 // do runs call with a context that is also cancelled by close. Otherwise clientv3's interceptor
 // would retry on the closed connection for 2.5 seconds.
-func (c *conns) do(ctx context.Context, l *link, call func(context.Context, *grpc.ClientConn) error) error {
+func (c *conns) do(ctx context.Context, l *pooledConn, call func(context.Context, *grpc.ClientConn) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(c.life, cancel)()
@@ -203,7 +202,7 @@ func (e *EtcdClient) write(ctx context.Context, via Target, do func(context.Cont
 func (e *EtcdClient) writeEndpoint(ctx context.Context, via Target) (string, error) {
 	eps := e.endpoints(via)
 	for {
-		ep, _, err := e.up(ctx, via, eps)
+		ep, _, err := e.readyEndpoint(ctx, via, eps)
 		if err != nil || !via.Own() || len(eps) == 1 || !e.isLearner(ctx, ep) {
 			return ep, err
 		}
@@ -231,25 +230,25 @@ func (e *EtcdClient) checkSameCluster(ctx context.Context, ep string, conn *grpc
 	return err
 }
 
-// up returns a connected endpoint of the target, and whether the connection already existed. It
+// readyEndpoint returns a connected endpoint of the target, and whether the connection already existed. It
 // prefers one at which the target itself has responded: the others may be load balancers, and
 // MoveLeader must reach the leader.
-func (e *EtcdClient) up(ctx context.Context, via Target, eps []string) (ep string, before bool, err error) {
+func (e *EtcdClient) readyEndpoint(ctx context.Context, via Target, eps []string) (ep string, existed bool, err error) {
 	if len(eps) == 0 {
 		return "", false, reason.Within(reason.ErrUnreachable, fmt.Errorf("%s has no known client URL", via.Member))
 	}
-	for _, one := range eps {
-		switch by, is := e.conns.isUp(one); {
-		case is && by == via.ID:
-			return one, true, nil
-		case is && !before:
-			ep, before = one, true
+	for _, candidate := range eps {
+		switch by, isReady := e.conns.isUp(candidate); {
+		case isReady && by == via.ID:
+			return candidate, true, nil
+		case isReady && !existed:
+			ep, existed = candidate, true
 		}
 	}
-	if before {
+	if existed {
 		return ep, true, nil
 	}
-	ep, err = first(ctx, eps, func(ctx context.Context, ep string) (string, error) { return ep, e.connected(ctx, ep) })
+	ep, err = firstSuccess(ctx, eps, func(ctx context.Context, ep string) (string, error) { return ep, e.connected(ctx, ep) })
 	return ep, false, err
 }
 
@@ -292,12 +291,12 @@ func (e *EtcdClient) connected(ctx context.Context, ep string) error {
 	})
 }
 
-// first calls ask for all elements in parallel. It returns the first success, or all errors, each
+// firstSuccess calls request for all elements in parallel. It returns the first success, or all errors, each
 // prefixed with its element.
-func first[E, T any](ctx context.Context, all []E, ask func(context.Context, E) (T, error)) (T, error) {
+func firstSuccess[E, T any](ctx context.Context, all []E, request func(context.Context, E) (T, error)) (T, error) {
 	var zero T
 	named := func(ctx context.Context, e E) (T, error) {
-		v, err := ask(ctx, e)
+		v, err := request(ctx, e)
 		if err != nil {
 			err = fmt.Errorf("%v: %w", e, err)
 		}
@@ -315,17 +314,17 @@ func first[E, T any](ctx context.Context, all []E, ask func(context.Context, E) 
 // race returns at the first success, or when every URL has failed once. URLs with a temporary error
 // are retried in the meantime. Otherwise a server that is just starting would have to wait for the
 // timeout of its other URLs.
-func race[E, T any](ctx context.Context, all []E, ask func(context.Context, E) (T, error)) (T, error) {
+func race[E, T any](ctx context.Context, all []E, request func(context.Context, E) (T, error)) (T, error) {
 	type result struct {
-		of  int
-		v   T
-		err error
+		index int
+		v     T
+		err   error
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	results := make(chan result, len(all)) // at most one request per element is in flight
 	try := func(i int) {
-		v, err := ask(ctx, all[i])
+		v, err := request(ctx, all[i])
 		results <- result{i, v, err}
 	}
 	for i := range all {
@@ -333,22 +332,22 @@ func race[E, T any](ctx context.Context, all []E, ask func(context.Context, E) (
 	}
 	pauses := pace.NewProportional(10*time.Millisecond, time.Second)
 	errs := make([]error, len(all))
-	for silent := len(all); silent > 0; {
+	for pending := len(all); pending > 0; {
 		r := <-results
 		switch {
 		case r.err == nil:
 			return r.v, nil
-		case errs[r.of] == nil:
-			silent--
+		case errs[r.index] == nil:
+			pending--
 		case ctx.Err() != nil:
 			continue // cancelled; the earlier error is more useful
 		}
-		errs[r.of] = r.err
+		errs[r.index] = r.err
 		if isTemporary(r.err) {
 			d := pauses.NextBackOff()
 			go func() {
 				if pause(ctx, d) {
-					try(r.of)
+					try(r.index)
 				}
 			}()
 		}
@@ -360,16 +359,16 @@ func race[E, T any](ctx context.Context, all []E, ask func(context.Context, E) (
 // isTemporary reports whether err is temporary: a failed or lost connection, or a server that
 // cannot read yet. Only these errors are retried.
 func isTemporary(err error) bool {
-	lost := errors.As(err, new(*url.Error)) || classify.Refused(err) // by HTTP, by gRPC
+	lost := errors.As(err, new(*url.Error)) || classify.Refused(err) // HTTP and gRPC errors
 	return (lost || errors.As(err, new(*Unready))) && classify.Of(err) != classify.Fatal
 }
 
 // queryMember queries all URLs of a member in parallel and prefers the member's own response. A
 // URL may lead to another member, for example through a load balancer. Such a response is only a
 // fallback.
-func queryMember[T any](ctx context.Context, at Target, urls []string, by func(T) ID, ask func(context.Context, string) (T, error)) (T, error) {
-	v, err := first(ctx, urls, func(ctx context.Context, url string) (T, error) {
-		v, err := ask(ctx, url)
+func queryMember[T any](ctx context.Context, at Target, urls []string, by func(T) ID, request func(context.Context, string) (T, error)) (T, error) {
+	v, err := firstSuccess(ctx, urls, func(ctx context.Context, url string) (T, error) {
+		v, err := request(ctx, url)
 		if err == nil && !at.Own() && by(v) != at.ID {
 			err = &otherResponse[T]{v}
 		}
@@ -377,13 +376,13 @@ func queryMember[T any](ctx context.Context, at Target, urls []string, by func(T
 	})
 	var other *otherResponse[T]
 	if errors.As(err, &other) {
-		return other.answer, nil
+		return other.response, nil
 	}
 	return v, err
 }
 
-// otherResponse wraps another member's response in an error, so that first keeps waiting for the
+// otherResponse wraps another member's response in an error, so that firstSuccess keeps waiting for the
 // remaining URLs.
-type otherResponse[T any] struct{ answer T }
+type otherResponse[T any] struct{ response T }
 
 func (*otherResponse[T]) Error() string { return "another member responded" }

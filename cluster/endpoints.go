@@ -25,13 +25,13 @@ type Endpoint struct {
 // Endpoints implements [Client].
 func (e *EtcdClient) Endpoints(ctx context.Context) ([]Endpoint, error) {
 	urls := e.endpoints(Target{})
-	told := make([]Endpoint, len(urls))
+	responses := make([]Endpoint, len(urls))
 	var wg sync.WaitGroup
 	for i, url := range urls {
-		wg.Go(func() { told[i] = e.endpoint(ctx, url) })
+		wg.Go(func() { responses[i] = e.endpoint(ctx, url) })
 	}
 	wg.Wait()
-	return told, nil
+	return responses, nil
 }
 
 func (e *EtcdClient) endpoint(ctx context.Context, url string) Endpoint {
@@ -66,15 +66,15 @@ func (e Endpoint) whyUnusable() string {
 	return ""
 }
 
-// String names the endpoint with what it shows.
+// String returns the endpoint's URL and the cluster state that it reports.
 func (e Endpoint) String() string { return reason.Shown(e.URL) + " shows " + e.describeView() }
 
-// describeView is the cluster and the list that the endpoint shows.
+// describeView returns the cluster ID, leader and member list that the endpoint reports.
 func (e Endpoint) describeView() string {
 	return fmt.Sprintf("cluster %s led by %s with %s", e.Status.ClusterID, e.Status.Leader, e.List.String())
 }
 
-// oneCluster checks that the endpoints belong to one cluster. All that respond must have the same
+// checkOneCluster checks that the endpoints belong to one cluster. All that respond must have the same
 // cluster ID. Those in contact with a leader must also report the same leader and member list.
 //
 // Two leaders may be an election in progress. If they persist, the cluster has split into two
@@ -83,13 +83,13 @@ func (e Endpoint) describeView() string {
 // For partitioned servers, learners and removed members, only the cluster ID is compared. A
 // server's list is ignored until it has applied committed, the index at which the endpoints first
 // differed.
-func oneCluster(told []Endpoint, want ID, committed uint64) error {
-	var all, counts []Endpoint
-	for _, e := range told {
+func checkOneCluster(responses []Endpoint, want ID, committed uint64) error {
+	var all, inContact []Endpoint
+	for _, e := range responses {
 		switch {
 		case e.Err != nil:
 		case e.whyUnusable() == "":
-			counts = append(counts, e)
+			inContact = append(inContact, e)
 			fallthrough
 		default:
 			all = append(all, e)
@@ -97,25 +97,25 @@ func oneCluster(told []Endpoint, want ID, committed uint64) error {
 	}
 	for _, e := range all {
 		if id := e.Status.ClusterID; id != all[0].Status.ClusterID || want != 0 && id != want {
-			return &EndpointsError{Endpoints: shownBy(all), Want: want, why: reason.ErrWrongCluster}
+			return &EndpointsError{Endpoints: redactEndpoints(all), Want: want, why: reason.ErrWrongCluster}
 		}
 	}
 	list := ""
-	for _, e := range counts {
-		late := e.Status.Behind(committed)
-		if !late && list == "" {
+	for _, e := range inContact {
+		behind := e.Status.Behind(committed)
+		if !behind && list == "" {
 			list = e.List.String()
 		}
-		if e.Status.Leader != counts[0].Status.Leader || !late && e.List.String() != list {
-			return &EndpointsError{Endpoints: shownBy(counts), why: reason.ErrDiverged}
+		if e.Status.Leader != inContact[0].Status.Leader || !behind && e.List.String() != list {
+			return &EndpointsError{Endpoints: redactEndpoints(inContact), why: reason.ErrDiverged}
 		}
 	}
 	return nil
 }
 
-// shownBy returns a copy of the endpoints with credentials removed from all URLs.
-func shownBy(told []Endpoint) []Endpoint {
-	shown := slices.Clone(told)
+// redactEndpoints returns a copy of the endpoints with credentials removed from all URLs.
+func redactEndpoints(responses []Endpoint) []Endpoint {
+	shown := slices.Clone(responses)
 	for i, e := range shown {
 		members := slices.Clone(e.List.Members)
 		for j, m := range members {
@@ -142,36 +142,36 @@ func sameCluster(endpoints []Endpoint, listed ID) error {
 // matches [ErrDiverged] if only their leaders or member lists differ.
 type EndpointsError struct {
 	Endpoints []Endpoint
-	Want      ID // of ClientConfig.ClusterID; 0: it was not given
+	Want      ID // ClientConfig.ClusterID; 0 if unset
 	why       error
 }
 
 func (e *EndpointsError) Error() string {
 	var texts []string
-	at := map[string][]string{} // those that show the same are named together
-	for _, told := range e.Endpoints {
-		at[told.describeView()] = append(at[told.describeView()], reason.Shown(told.URL))
+	urlsByView := map[string][]string{} // groups the endpoints with equal responses
+	for _, ep := range e.Endpoints {
+		urlsByView[ep.describeView()] = append(urlsByView[ep.describeView()], reason.Shown(ep.URL))
 	}
-	for _, told := range e.Endpoints {
-		if urls := at[told.describeView()]; urls[0] == reason.Shown(told.URL) {
-			texts = append(texts, told.describeView()+" at "+strings.Join(urls, " and "))
+	for _, ep := range e.Endpoints {
+		if urls := urlsByView[ep.describeView()]; urls[0] == reason.Shown(ep.URL) {
+			texts = append(texts, ep.describeView()+" at "+strings.Join(urls, " and "))
 		}
 	}
-	what := "the endpoints disagree: "
+	prefix := "the endpoints disagree: "
 	switch {
 	case e.Want != 0:
-		what = "expected " + e.Want.String() + ": "
+		prefix = "expected " + e.Want.String() + ": "
 	case e.oneLeader():
-		what = ""
+		prefix = ""
 	}
-	return fmt.Sprintf("%s: %s%s", e.why, what, strings.Join(texts, "; "))
+	return fmt.Sprintf("%s: %s%s", e.why, prefix, strings.Join(texts, "; "))
 }
 
 // oneLeader reports whether the endpoints agree on the leader and differ only in their member
 // lists.
 func (e *EndpointsError) oneLeader() bool {
-	return errors.Is(e.why, reason.ErrDiverged) && !slices.ContainsFunc(e.Endpoints, func(told Endpoint) bool {
-		return told.Status.Leader != e.Endpoints[0].Status.Leader
+	return errors.Is(e.why, reason.ErrDiverged) && !slices.ContainsFunc(e.Endpoints, func(ep Endpoint) bool {
+		return ep.Status.Leader != e.Endpoints[0].Status.Leader
 	})
 }
 
@@ -186,66 +186,66 @@ func (e *EndpointsError) Advice() string {
 	case e.oneLeader():
 		return "" // use the default hint of the reason
 	}
-	return whichShallLive
+	return splitClusterHint
 }
 
-const whichShallLive = "choose the cluster to keep, stop the others, and use only its endpoints"
+const splitClusterHint = "choose the cluster to keep, stop the others, and use only its endpoints"
 
-// compareEndpoints compares the caller's endpoints in the background and calls differ if they
-// disagree. The returned function waits for the result.
-func (l *Looker) compareEndpoints(ctx context.Context, differ func()) func() ([]Endpoint, error) {
-	var told []Endpoint
+// compareEndpoints compares the caller's endpoints in the background and calls onMismatch if
+// they disagree. The returned function waits for the result.
+func (l *Looker) compareEndpoints(ctx context.Context, onMismatch func()) func() ([]Endpoint, error) {
+	var responses []Endpoint
 	var err error
 	done := make(chan struct{})
 	l.wg.Go(func() {
 		defer close(done)
-		if told, err = l.agree(ctx); err != nil && ctx.Err() == nil {
-			differ()
+		if responses, err = l.awaitAgreement(ctx); err != nil && ctx.Err() == nil {
+			onMismatch()
 		}
 	})
 	return func() ([]Endpoint, error) {
 		<-done
-		return told, err
+		return responses, err
 	}
 }
 
-// agree polls the endpoints until they agree, or until they have disagreed for one EndpointTimeout.
-func (l *Looker) agree(ctx context.Context) ([]Endpoint, error) {
+// awaitAgreement polls the endpoints until they agree, or until they have disagreed for one EndpointTimeout.
+func (l *Looker) awaitAgreement(ctx context.Context) ([]Endpoint, error) {
 	var since time.Time  // when they first differed
 	var committed uint64 // highest commit index at that time
 	for {
 		bounded, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout)
-		told, fault := l.client.Endpoints(bounded)
+		responses, requestErr := l.client.Endpoints(bounded)
 		cancel()
-		if fault != nil || ctx.Err() != nil {
+		if requestErr != nil || ctx.Err() != nil {
 			return nil, ctx.Err() // a custom Client may not support Endpoints
 		}
-		err := oneCluster(told, l.Reach.ClusterID, committed)
+		err := checkOneCluster(responses, l.Reach.ClusterID, committed)
 		switch {
 		case err == nil:
-			return told, nil
+			return responses, nil
 		case errors.Is(err, reason.ErrWrongCluster), !since.IsZero() && time.Since(since) >= l.Reach.EndpointTimeout:
 			return nil, err
 		case since.IsZero():
 			since = time.Now()
-			for _, e := range told {
+			for _, e := range responses {
 				committed = max(committed, e.Status.Index)
 			}
 		}
-		if !pause(ctx, graceStep) {
+		if !pause(ctx, agreementInterval) {
 			return nil, ctx.Err()
 		}
 	}
 }
 
-const graceStep = 93 * time.Millisecond
+const agreementInterval = 93 * time.Millisecond
 
-// sorted returns a message for each unusable endpoint, and the URLs of the others, including
+// splitUsable returns a message for each unusable endpoint, and the URLs of the others, including
 // unreachable ones. If no endpoint is in contact with a leader, usable is nil, which means all: any
 // of them may recover first.
-func sorted(told []Endpoint) (unused, usable []string) {
-	counts := false
-	for _, e := range told {
+func splitUsable(responses []Endpoint) (unused, usable []string) {
+	anyInContact := false
+	for _, e := range responses {
 		if why := e.whyUnusable(); e.Err == nil && why != "" {
 			unused = append(unused, fmt.Sprintf("endpoint %s is not used: member %s %s", reason.Shown(e.URL), e.Status.ID, why))
 			continue
@@ -254,9 +254,9 @@ func sorted(told []Endpoint) (unused, usable []string) {
 			unused = append(unused, fmt.Sprintf("endpoint %s does not respond like an etcd client port: it may be a web server or a peer port, or have the wrong scheme", reason.Shown(e.URL)))
 		}
 		usable = append(usable, e.URL)
-		counts = counts || e.Err == nil
+		anyInContact = anyInContact || e.Err == nil
 	}
-	if !counts {
+	if !anyInContact {
 		usable = nil
 	}
 	return unused, usable

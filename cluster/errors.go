@@ -25,7 +25,7 @@ var (
 // Unready is the error of [Client.Read] if the member responded but could not serve the read. It
 // has no contact with the leader, or is still restoring or applying data.
 type Unready struct {
-	Status int    // HTTP
+	Status int    // HTTP status code
 	Text   string // response body
 }
 

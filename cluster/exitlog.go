@@ -63,9 +63,9 @@ func (l logLine) String() string {
 	return l.Msg
 }
 
-// lastWords returns the line that explains an exit: the first panic or fatal line, otherwise the
+// exitCause returns the line that explains an exit: the first panic or fatal line, otherwise the
 // last error, otherwise the plain text. Since 3.6, a panic is followed by another without the cause.
-func lastWords(output string) string {
+func exitCause(output string) string {
 	run := lastRun(output)
 	if strings.Contains(run, wasRemoved) {
 		return wasRemoved
@@ -106,7 +106,7 @@ func shortenCause(text string) string {
 // a signal from outside, and etcd logs some during every healthy start.
 func (e *ExitError) cause() string {
 	if killed := e.Code == -1 || e.Code == 137 || e.Code == 143; !killed || e.Removed() {
-		return lastWords(e.Output)
+		return exitCause(e.Output)
 	}
 	var rest strings.Builder
 	for text := range strings.Lines(e.Output) {
@@ -114,5 +114,5 @@ func (e *ExitError) cause() string {
 			rest.WriteString(text)
 		}
 	}
-	return lastWords(rest.String())
+	return exitCause(rest.String())
 }

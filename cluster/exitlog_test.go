@@ -33,6 +33,6 @@ func TestExitErrorShowsOnlyTheCause(t *testing.T) {
 func FuzzExitCauseIsShort(f *testing.F) {
 	f.Add(routineLog + "panic: cause")
 	f.Fuzz(func(t *testing.T, output string) {
-		assert.LessOrEqual(t, utf8.RuneCountInString(shortenCause(lastWords(output))), 300)
+		assert.LessOrEqual(t, utf8.RuneCountInString(shortenCause(exitCause(output))), 300)
 	})
 }

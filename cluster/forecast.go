@@ -7,7 +7,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// quorum is how many of n voters must agree.
+// quorum returns how many of n voters must agree.
 func quorum(n int) int { return n/2 + 1 }
 
 // Change is a planned change of a cluster's membership.
@@ -29,17 +29,16 @@ type Forecast struct {
 	Quorum      int    `json:"quorum"`
 	QuorumAfter int    `json:"quorumAfter"`
 	Live        int    `json:"live"`
-	LiveAfter   int    `json:"liveAfter"`             // with the new member counted as voting and failing
+	LiveAfter   int    `json:"liveAfter"`             // live voters after the change if the new voter fails
 	Margin      int    `json:"margin"`                // further failures tolerated; negative if fewer voters than the quorum are live or reachable
 	Unseen      bool   `json:"unseen,omitempty"`      // the cluster has a quorum, but this host reaches fewer voters than that
-	MarginAfter int    `json:"marginAfter"`           // with the new member alive
-	Worst       int    `json:"worst"`                 // the margin after, with the new member failing; negative: quorum lost
+	MarginAfter int    `json:"marginAfter"`           // Margin after the change if the new member is alive
+	Worst       int    `json:"worst"`                 // Margin after the change if the new member fails; negative if the quorum is lost
 	Refused     string `json:"refused,omitempty"`     // why the server will refuse, empty if it will not
-	RemoveFirst bool   `json:"removeFirst,omitempty"` // the server takes the change only after a dead member is removed
+	RemoveFirst bool   `json:"removeFirst,omitempty"` // etcd accepts the change only after a dead member is removed
 }
 
-// Safe reports whether the quorum survives the change with the new member
-// counted as voting and failing.
+// Safe reports whether the cluster keeps its quorum after the change, even if a new voter fails.
 func (f Forecast) Safe() bool { return f.Worst >= 0 }
 
 // Err returns an error if the change could lose the quorum or if etcd will refuse it.

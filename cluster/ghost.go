@@ -18,13 +18,13 @@ import (
 // members, see [Snapshot.Ghosts]. A client that wraps another one should forward it.
 type RaftReader interface {
 	// RaftMembers returns the voters and learners in the leader's raft configuration,
-	// sorted by ID. It fails if the target is not the leader.
+	// splitUsable by ID. It fails if the target is not the leader.
 	RaftMembers(ctx context.Context, leader Target) ([]ID, error)
 }
 
 // RaftMembers implements [RaftReader] with GET /debug/vars on the leader's client URL.
 func (e *EtcdClient) RaftMembers(ctx context.Context, leader Target) ([]ID, error) {
-	return first(ctx, e.endpoints(leader), func(ctx context.Context, url string) ([]ID, error) {
+	return firstSuccess(ctx, e.endpoints(leader), func(ctx context.Context, url string) ([]ID, error) {
 		body, err := get(ctx, e.plain, url, "/debug/vars")
 		if err != nil {
 			return nil, err

@@ -8,7 +8,7 @@ import (
 // ID is a member's or a cluster's ID. It prints in hex, as etcd prints it.
 type ID uint64
 
-// String is the ID in hex without a prefix, as etcd and etcdctl print it.
+// String returns the ID in hex without a prefix, as etcd and etcdctl print it.
 func (id ID) String() string { return strconv.FormatUint(uint64(id), 16) }
 
 // Format makes %x and %d print the number; every other verb prints [ID.String].
@@ -21,8 +21,8 @@ func (id ID) Format(f fmt.State, verb rune) {
 	}
 }
 
-// MarshalText is the ID in hex: as a JSON number it would lose its low bits
-// in every reader that keeps numbers as floats.
+// MarshalText encodes the ID in hex. A JSON number would lose its low bits in decoders that
+// store numbers as floats.
 func (id ID) MarshalText() ([]byte, error) { return []byte(id.String()), nil }
 
 // UnmarshalText reads what MarshalText writes.

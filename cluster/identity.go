@@ -19,10 +19,10 @@ type Identity string
 const (
 	IdentityUnknown Identity = ""                            // the response is inconclusive
 	TheMember       Identity = "the member"                  // the expected member
-	AnotherMember   Identity = "another member"              // of the same cluster
-	AnotherCluster  Identity = "a server of another cluster" //
-	NoEtcd          Identity = "no etcd server"              // a web server, or an etcd's client port where a peer port was meant
-	WasRemoved      Identity = "removed"                     // a server of the cluster, which knows that the member was removed from it
+	AnotherMember   Identity = "another member"              // another member of the same cluster
+	AnotherCluster  Identity = "a server of another cluster" // the cluster ID differs
+	NoEtcd          Identity = "no etcd server"              // a web server, or an etcd client port instead of a peer port
+	WasRemoved      Identity = "removed"                     // a server of the cluster reports that the member was removed
 )
 
 // Answer is the response to an identity check, see [Client.Who].
@@ -30,7 +30,7 @@ type Answer struct {
 	Reply
 	Identity Identity
 	URL      string
-	Way      string // how it was asked: "peer", or "metrics" for etcd_server_id
+	Way      string // method of the check: "peer", or "metrics" for etcd_server_id
 	By       ID     // ID of the responding member; 0 if unknown
 	Text     string // response body, at most 512 bytes
 	// Conn identifies the connection. Responses with the same Conn come from the same server. If it
@@ -54,19 +54,19 @@ func (a Answer) Err(clusterID, m ID) error {
 	case WasRemoved:
 		return reason.Of(reason.ErrGone, "the server at %s reports that member %s was removed", a.URL, m)
 	}
-	return fmt.Errorf("the server at %s %w %s: %s %q", a.URL, errUntold, m, a.Reply, a.Text)
+	return fmt.Errorf("the server at %s %w %s: %s %q", a.URL, errUnidentified, m, a.Reply, a.Text)
 }
 
-// errUntold reports a response that does not identify the server.
-var errUntold = errors.New("does not confirm that it is member")
+// errUnidentified reports a response that does not identify the server.
+var errUnidentified = errors.New("does not confirm that it is member")
 
 // Who implements [Client].
 func (e *EtcdClient) Who(ctx context.Context, url string, clusterID, m ID) (Answer, error) {
 	if e.cfg.SkipPeer {
 		return e.checkMetricsID(ctx, url, m)
 	}
-	l := e.peerLines.take(url)
-	defer e.peerLines.putBack(l)
+	l := e.peerPool.take(url)
+	defer e.peerPool.putBack(l)
 	answer, err := l.checkPeerID(ctx, clusterID, m)
 	if err != nil && ctx.Err() != nil || err == nil && answer.Identity != NoEtcd {
 		return answer, err
@@ -78,8 +78,8 @@ func (e *EtcdClient) Who(ctx context.Context, url string, clusterID, m ID) (Answ
 }
 
 func (e *EtcdClient) checkMetricsID(ctx context.Context, url string, m ID) (Answer, error) {
-	l := e.plainLines.take(url)
-	defer e.plainLines.putBack(l)
+	l := e.plainPool.take(url)
+	defer e.plainPool.putBack(l)
 	return l.checkMetricsID(ctx, m)
 }
 
@@ -93,26 +93,26 @@ func (e *EtcdClient) checkMetricsID(ctx context.Context, url string, m ID) (Answ
 //
 // Because the request uses m's own ID and omits X-PeerURLs, its only effect is a warning in the
 // server's log. Tested on 3.4.13 to 3.8-alpha, with and without data, over http and https.
-func (l *line) checkPeerID(ctx context.Context, clusterID, m ID) (Answer, error) {
+func (l *httpConn) checkPeerID(ctx context.Context, clusterID, m ID) (Answer, error) {
 	for range 2 {
 		a, err := l.requestIdentity(ctx, clusterID, m)
-		if of := a.clusterID(); clusterID == 0 && err == nil && of != 0 { // any cluster is accepted: repeat with the server's cluster ID
-			a, err = l.requestIdentity(ctx, of, m)
-			a.Identity = a.Judge(of)
+		if reported := a.clusterID(); clusterID == 0 && err == nil && reported != 0 { // any cluster is accepted: repeat with the server's cluster ID
+			a, err = l.requestIdentity(ctx, reported, m)
+			a.Identity = a.Judge(reported)
 		}
 		if err != nil || a.Identity != TheMember {
 			return a, err
 		}
-		list, err := l.get(ctx, "/members", mostBody, nil)
+		list, err := l.get(ctx, "/members", maxBodySize, nil)
 		switch {
 		case err != nil:
-			return Answer{}, &cutShort{err}
+			return Answer{}, &followUpError{err}
 		case list.conn != a.Conn:
 			continue
-		case !lists(list, m):
+		case !listsMember(list, m):
 			a.Identity = IdentityUnknown // another member with a stale list, or m before it has read its log
 		}
-		l.proven = provenConn{a, clusterID, m}
+		l.checked = identityCheck{a, clusterID, m}
 		return a, nil
 	}
 	return Answer{}, l.noKeepAliveError(m)
@@ -120,11 +120,11 @@ func (l *line) checkPeerID(ctx context.Context, clusterID, m ID) (Answer, error)
 
 // noKeepAliveError returns the error for a server that closes the connection after each response,
 // as some proxies do. Its identity cannot be verified.
-func (l *line) noKeepAliveError(m ID) error {
-	return fmt.Errorf("the server at %s %w %s: it closes the connection after each response", l.url, errUntold, m)
+func (l *httpConn) noKeepAliveError(m ID) error {
+	return fmt.Errorf("the server at %s %w %s: it closes the connection after each response", l.url, errUnidentified, m)
 }
 
-func (l *line) requestIdentity(ctx context.Context, clusterID, m ID) (Answer, error) {
+func (l *httpConn) requestIdentity(ctx context.Context, clusterID, m ID) (Answer, error) {
 	x, err := l.get(ctx, "/raft/stream/message/"+m.String(), 512, map[string]string{
 		"X-Raft-To": m.String(), "X-Server-From": m.String(), "X-Etcd-Cluster-ID": clusterID.String(),
 		"X-Server-Version": "3.4.0", "X-Min-Cluster-Version": "3.0.0",
@@ -159,15 +159,15 @@ func (a Answer) Judge(clusterID ID) Identity {
 	return IdentityUnknown
 }
 
-func lists(x exchange, m ID) bool {
+func listsMember(x httpResponse, m ID) bool {
 	var members []struct {
 		ID uint64 `json:"id"`
 	}
 	if x.Status != http.StatusOK || json.Unmarshal([]byte(x.body), &members) != nil {
 		return false
 	}
-	for _, one := range members {
-		if ID(one.ID) == m {
+	for _, entry := range members {
+		if ID(entry.ID) == m {
 			return true
 		}
 	}
@@ -177,8 +177,8 @@ func lists(x exchange, m ID) bool {
 // checkMetricsID identifies the server by etcd_server_id, which client and metrics ports export
 // (3.4.13 to 3.8-alpha). The cluster ID is unavailable there, but the hash that forms a member ID
 // includes the cluster token.
-func (l *line) checkMetricsID(ctx context.Context, m ID) (Answer, error) {
-	x, err := l.get(ctx, "/metrics", mostBody, nil)
+func (l *httpConn) checkMetricsID(ctx context.Context, m ID) (Answer, error) {
+	x, err := l.get(ctx, "/metrics", maxBodySize, nil)
 	if err != nil {
 		return Answer{}, err
 	}
@@ -193,7 +193,7 @@ func (l *line) checkMetricsID(ctx context.Context, m ID) (Answer, error) {
 	default:
 		a.Identity = AnotherMember
 	}
-	l.proven = provenConn{a, 0, m}
+	l.checked = identityCheck{a, 0, m}
 	l.mayServeV2 = strings.Contains(x.body, `etcd_server_version{server_version="3.5.`)
 	return a, nil
 }
@@ -209,5 +209,5 @@ func serverID(exposition string) ID {
 	return id
 }
 
-// idleConn is how long an idle connection is kept. It exceeds any pause between two reads.
-const idleConn = 30 * time.Second
+// idleConnTimeout is how long an idle connection is kept. It exceeds any pause between two reads.
+const idleConnTimeout = 30 * time.Second

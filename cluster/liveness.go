@@ -13,7 +13,7 @@ const (
 type Port string
 
 const (
-	ClientPort Port = "client" // its Status, under its own ID
-	PeerPort   Port = "peer"   // a linearizable read through it
+	ClientPort Port = "client" // a Status response with the member's ID
+	PeerPort   Port = "peer"   // a linearizable read on the member's peer port
 	HostsWord  Port = "hook"   // the ClientConfig.Alive hook
 )

@@ -12,17 +12,17 @@ import (
 // Member is one entry of a cluster's member list.
 type Member struct {
 	ID         ID       `json:"id"`
-	Name       string   `json:"name,omitempty"` // empty until the server has published itself
+	Name       string   `json:"name,omitempty"` // empty until the server has started and published its name
 	PeerURLs   []string `json:"peerURLs,omitempty"`
 	ClientURLs []string `json:"clientURLs,omitempty"`
-	Learner    bool     `json:"learner,omitempty"` // in the list, without a vote
+	Learner    bool     `json:"learner,omitempty"` // true for a non-voting member
 }
 
 // Started reports whether a server has ever published its name for this entry. That server may have
 // stopped since, or may still lack all data.
 func (m Member) Started() bool { return m.Name != "" }
 
-// Role is "learner" or "voter".
+// Role returns "learner" or "voter".
 func (m Member) Role() string {
 	if m.Learner {
 		return "learner"
@@ -40,7 +40,7 @@ func (m Member) String() string {
 	case m.Name == "":
 		name = "no name yet"
 	}
-	if m.ID == 0 { // it is to be added
+	if m.ID == 0 { // not added yet
 		id = ""
 	}
 	return fmt.Sprintf("%s%s (%s, %s)", m.Role(), id, name, reason.Shown(strings.Join(m.PeerURLs, ",")))
@@ -101,7 +101,7 @@ func (t Target) String() string {
 // List is the member list that one server reported.
 type List struct {
 	ClusterID ID
-	By        ID // the server that answered
+	By        ID // the server that responded
 	Members   []Member
 	// Conn identifies the connection that carried a [Client.Barrier]; empty if unknown. A server
 	// reads the requests of one connection in order.
@@ -121,13 +121,13 @@ func (l List) String() string {
 	return "[" + strings.Join(texts, "; ") + "]"
 }
 
-// checkClusterID returns an error if the list's cluster ID differs from of. If of is 0, any
+// checkClusterID returns an error if the list's cluster ID differs from want. If want is 0, any
 // cluster is accepted.
-func (l List) checkClusterID(of ID, url string) error {
-	if of == 0 || l.ClusterID == of {
+func (l List) checkClusterID(want ID, url string) error {
+	if want == 0 || l.ClusterID == want {
 		return nil
 	}
-	return reason.Of(reason.ErrWrongCluster, "cluster %s responds at %s, expected %s", l.ClusterID, reason.Shown(url), of)
+	return reason.Of(reason.ErrWrongCluster, "cluster %s responds at %s, expected %s", l.ClusterID, reason.Shown(url), want)
 }
 
 // Status is one server's status response.
@@ -135,10 +135,10 @@ type Status struct {
 	ID          ID       `json:"id"` // member ID in the response
 	ClusterID   ID       `json:"clusterID"`
 	Version     string   `json:"version"`
-	Leader      ID       `json:"leader,omitempty"` // 0: it knows none
+	Leader      ID       `json:"leader,omitempty"` // 0 if the server knows no leader
 	Term        uint64   `json:"term"`
-	Index       uint64   `json:"index"`           // committed, as far as it knows
-	Applied     uint64   `json:"applied"`         // 0 below 3.4
+	Index       uint64   `json:"index"`           // the server's commit index
+	Applied     uint64   `json:"applied"`         // applied index; 0 before etcd 3.4
 	DBSize      int64    `json:"dbSize"`          // bytes
 	Quota       int64    `json:"quota,omitempty"` // --quota-backend-bytes, 3.6 and later; 0 if not reported
 	Learner     bool     `json:"learner,omitempty"`
@@ -157,6 +157,6 @@ type ReadAnswer struct {
 	Way         string // "peer", "metrics", "client" or "hook"
 	URL         string // the URL that was queried; empty for a hook
 	Conn        string // connection of the response; comparable with Answer.Conn
-	Version     string // the server's; "peer" only
-	Downgrading bool   // a downgrade of the cluster is under way; "peer" only
+	Version     string // server version; set only if Way is "peer"
+	Downgrading bool   // a downgrade of the cluster is in progress; set only if Way is "peer"
 }

@@ -12,11 +12,11 @@ import (
 type Metrics struct {
 	ServerID  ID          // member that exported the metrics; 0 if not reported
 	Learner   bool        // the member is a learner in raft; may wrongly be false after a snapshot
-	Applied   uint64      // etcd_server_proposals_applied_total; the snapshot's index counts
-	Received  uint64      // bytes of peer traffic received, heartbeats too
+	Applied   uint64      // etcd_server_proposals_applied_total; includes the index of a received snapshot
+	Received  uint64      // bytes of peer traffic received, including heartbeats
 	Receiving bool        // a snapshot is arriving or being applied
 	Quota     int64       // --quota-backend-bytes; negative if unlimited, 0 if not reported
-	Failed    uint64      // snapshots that did not arrive whole
+	Failed    uint64      // failed incoming snapshot transfers
 	Peers     map[ID]Peer // metrics about each peer that it has had contact with
 	Began     time.Time   // process start time by the member's clock; zero if not reported
 }
@@ -25,10 +25,10 @@ type Metrics struct {
 type Peer struct {
 	Met          bool    // a connection has existed; Active is valid only if this is true
 	Active       bool    // a connection exists, opened by either side
-	Disconnected uint64  // how often connections to it were lost
-	Received     uint64  // bytes that came from it
-	Broken       uint64  // snapshots sent to it that did not arrive whole
-	Sending      bool    // a snapshot is being sent to it
+	Disconnected uint64  // how often connections to the peer were lost
+	Received     uint64  // bytes received from the peer
+	Broken       uint64  // failed snapshot transfers to the peer
+	Sending      bool    // a snapshot is being sent to the peer
 	RoundTrips   float64 // total round-trip time in seconds, on connections that the exporting member opened
 }
 
@@ -44,17 +44,17 @@ func (e *EtcdClient) Metrics(ctx context.Context, at Target) (Metrics, error) {
 	})
 }
 
-// parseMetrics picks the few samples that a join needs out of an exposition.
+// parseMetrics extracts the samples that a join needs from Prometheus text.
 func parseMetrics(exposition string) Metrics {
 	var m Metrics
 	for line := range strings.Lines(exposition) {
-		name, labels, value, ok := sample(line)
+		name, labels, value, ok := parseSample(line)
 		if !ok {
 			continue
 		}
 		switch name {
 		case "etcd_server_id":
-			m.ServerID = idIn(labels, "server_id")
+			m.ServerID = labelID(labels, "server_id")
 		case "etcd_server_is_learner":
 			m.Learner = value > 0
 		case "etcd_server_proposals_applied_total":
@@ -68,29 +68,29 @@ func parseMetrics(exposition string) Metrics {
 		case "process_start_time_seconds":
 			m.Began = time.UnixMilli(int64(value * 1000))
 		default:
-			m.ofPeer(name, labels, value)
+			m.addPeerSample(name, labels, value)
 		}
 	}
 	return m
 }
 
-// ofPeer takes up a sample that is about a peer. A peer may have had several
-// connections; one that is active decides.
-func (m *Metrics) ofPeer(name, labels string, value float64) {
+// addPeerSample records a sample about a peer. The peer is active if any of its
+// connections is active.
+func (m *Metrics) addPeerSample(name, labels string, value float64) {
 	switch name {
 	case "etcd_network_peer_received_bytes_total":
 		m.Received += uint64(value)
-		m.peer(idIn(labels, "From"), func(p *Peer) { p.Received += uint64(value) })
+		m.peer(labelID(labels, "From"), func(p *Peer) { p.Received += uint64(value) })
 	case "etcd_network_active_peers":
-		m.peer(idIn(labels, "Remote"), func(p *Peer) { p.Met, p.Active = true, p.Active || value > 0 })
+		m.peer(labelID(labels, "Remote"), func(p *Peer) { p.Met, p.Active = true, p.Active || value > 0 })
 	case "etcd_network_disconnected_peers_total":
-		m.peer(idIn(labels, "Remote"), func(p *Peer) { p.Disconnected += uint64(value) })
+		m.peer(labelID(labels, "Remote"), func(p *Peer) { p.Disconnected += uint64(value) })
 	case "etcd_network_snapshot_send_inflights_total":
-		m.peer(idIn(labels, "To"), func(p *Peer) { p.Sending = value > 0 })
+		m.peer(labelID(labels, "To"), func(p *Peer) { p.Sending = value > 0 })
 	case "etcd_network_snapshot_send_failures":
-		m.peer(idIn(labels, "To"), func(p *Peer) { p.Broken += uint64(value) })
+		m.peer(labelID(labels, "To"), func(p *Peer) { p.Broken += uint64(value) })
 	case "etcd_network_peer_round_trip_time_seconds_sum":
-		m.peer(idIn(labels, "To"), func(p *Peer) { p.RoundTrips += value })
+		m.peer(labelID(labels, "To"), func(p *Peer) { p.RoundTrips += value })
 	}
 }
 
@@ -108,9 +108,9 @@ func (m *Metrics) peer(id ID, change func(*Peer)) {
 	m.Peers[id] = p
 }
 
-// idIn is the ID in a label of labels such as Local="8e9e…",Remote="fd42…"}; 0 if
-// there is none.
-func idIn(labels, label string) ID {
+// labelID returns the ID in one label of a list such as Local="8e9e…",Remote="fd42…"}, or 0 if
+// it is missing.
+func labelID(labels, label string) ID {
 	_, rest, _ := strings.Cut(labels, label+`="`)
 	hex, _, found := strings.Cut(rest, `"`)
 	var id ID
@@ -120,8 +120,8 @@ func idIn(labels, label string) ID {
 	return id
 }
 
-// sample is one line of an exposition: name{label="x"} value.
-func sample(line string) (name, labels string, value float64, ok bool) {
+// parseSample parses one line of Prometheus text: name{label="x"} value.
+func parseSample(line string) (name, labels string, value float64, ok bool) {
 	fields := strings.Fields(line)
 	if len(fields) < 2 || strings.HasPrefix(line, "#") {
 		return "", "", 0, false

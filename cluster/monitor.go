@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	listenEvery  = 900 * time.Millisecond // minimum interval between two observations
-	mostListened = 2 * time.Second        // time limit per observation; with the following pause it stays below LongestGap
+	observeInterval = 900 * time.Millisecond // minimum interval between two observations
+	observeTimeout  = 2 * time.Second        // time limit per observation; with the following pause it stays below LongestGap
 )
 
 // Suspect makes all later reads monitor the member's [Silence]. Call it for a member that should be
@@ -28,28 +28,28 @@ func (l *Looker) Suspect(id ID) {
 	}
 }
 
-// listen updates the Silence of each suspected member from the leader's metrics and a request to
+// observeSuspects updates the Silence of each suspected member from the leader's metrics and a request to
 // the member's peer port.
-func (l *Looker) listen(ctx context.Context, s *Snapshot) {
+func (l *Looker) observeSuspects(ctx context.Context, s *Snapshot) {
 	maps.DeleteFunc(l.Silences, func(id ID, _ Silence) bool { _, listed := s.ByID(id); return !listed })
 	var due []*Seen
 	for i := range s.Members {
 		m := &s.Members[i]
 		silence, suspected := l.Silences[m.ID]
 		m.Silence = silence
-		if age := s.At.Sub(silence.Newest); suspected && (age < 0 || age >= listenEvery) {
+		if age := s.At.Sub(silence.Newest); suspected && (age < 0 || age >= observeInterval) {
 			due = append(due, m)
 		}
 	}
 	if len(due) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, min(l.Reach.EndpointTimeout, mostListened))
+	ctx, cancel := context.WithTimeout(ctx, min(l.Reach.EndpointTimeout, observeTimeout))
 	defer cancel()
 	var wg sync.WaitGroup
-	var word Metrics
-	var deaf error
-	wg.Go(func() { word, deaf = l.leaderMetrics(ctx, *s) })
+	var metrics Metrics
+	var metricsErr error
+	wg.Go(func() { metrics, metricsErr = l.leaderMetrics(ctx, *s) })
 	signs := make([]string, len(due))
 	for i, m := range due {
 		wg.Go(func() { signs[i] = l.signOfLife(ctx, *m) })
@@ -57,11 +57,11 @@ func (l *Looker) listen(ctx context.Context, s *Snapshot) {
 	wg.Wait()
 	leader, _ := s.ByID(s.Leader)
 	for i, m := range due {
-		heard := listening{At: s.At, Leader: s.Leader, Term: leader.Status.Term, Bytes: word.Peers[m.ID].Received, Sign: signs[i]}
-		if deaf != nil {
-			heard.Deaf = deaf.Error()
+		observed := observation{At: s.At, Leader: s.Leader, Term: leader.Status.Term, Bytes: metrics.Peers[m.ID].Received, Sign: signs[i]}
+		if metricsErr != nil {
+			observed.Deaf = metricsErr.Error()
 		}
-		m.Silence = l.Silences[m.ID].withObservation(heard)
+		m.Silence = l.Silences[m.ID].withObservation(observed)
 		l.Silences[m.ID] = m.Silence
 	}
 }
@@ -93,14 +93,14 @@ func (l *Looker) signOfLife(ctx context.Context, m Seen) string {
 	switch {
 	case err == nil:
 		return fmt.Sprintf("its peer port responds (cluster %s)", list.ClusterID)
-	case answered(err):
+	case isResponse(err):
 		return fmt.Sprintf("its peer port responds: %v", err)
 	}
 	return ""
 }
 
-// answered reports whether err results from an HTTP or TLS response.
-func answered(err error) bool {
-	return errors.As(err, new(*WrongServerError)) || errors.As(err, new(*Unready)) || errors.As(err, new(*cutShort)) ||
-		errors.Is(err, errUntold) || errors.Is(err, reason.ErrGone) || classify.TLSRefused(err)
+// isResponse reports whether err results from an HTTP or TLS response.
+func isResponse(err error) bool {
+	return errors.As(err, new(*WrongServerError)) || errors.As(err, new(*Unready)) || errors.As(err, new(*followUpError)) ||
+		errors.Is(err, errUnidentified) || errors.Is(err, reason.ErrGone) || classify.TLSRefused(err)
 }

@@ -45,7 +45,7 @@ func AwaitHealth(ctx context.Context, client Client) (Snapshot, error) {
 	})
 }
 
-func await(ctx context.Context, client Client, missing func(Snapshot) error) (Snapshot, error) {
+func await(ctx context.Context, client Client, check func(Snapshot) error) (Snapshot, error) {
 	pauses := pace.Faults()
 	for {
 		s, err := Look(ctx, client)
@@ -55,7 +55,7 @@ func await(ctx context.Context, client Client, missing func(Snapshot) error) (Sn
 			}
 		}
 		if err == nil {
-			err = missing(s)
+			err = check(s)
 		}
 		if err == nil {
 			return s, nil

@@ -58,10 +58,10 @@ func TestEndpointsMustAgreeOnClusterIDLeaderAndList(t *testing.T) {
 		"no endpoint has a leader":        {[]Endpoint{voter(1, 1, 0, list(1, 2))}, 0, nil, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := oneCluster(tc.endpoints, tc.want, 10)
+			err := checkOneCluster(tc.endpoints, tc.want, 10)
 			assert.ErrorIs(t, err, tc.err)
 			assert.Equal(t, tc.err == nil, err == nil)
-			unused, usable := sorted(tc.endpoints)
+			unused, usable := splitUsable(tc.endpoints)
 			assert.Len(t, unused, tc.unused)
 			if tc.err == nil && len(tc.endpoints) > tc.unused {
 				assert.Len(t, usable, len(tc.endpoints)-tc.unused)

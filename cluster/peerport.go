@@ -15,8 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 )
 
-// newHTTP makes a client that goes to exactly the server it is pointed at: no
-// proxy of the environment, no redirect.
+// newHTTP returns a client that contacts only the server in the URL. It ignores redirects and the
+// proxy settings of the environment.
 func newHTTP(cfg ClientConfig, tlsConfig *tls.Config) *http.Client {
 	transport := cfg.Transport
 	if transport == nil {
@@ -28,7 +28,7 @@ func newHTTP(cfg ClientConfig, tlsConfig *tls.Config) *http.Client {
 			TLSClientConfig:     tlsConfig,
 			DialContext:         dial,
 			TLSHandshakeTimeout: 5 * time.Second,
-			IdleConnTimeout:     idleConn,
+			IdleConnTimeout:     idleConnTimeout,
 		}
 	}
 	return &http.Client{
@@ -43,10 +43,10 @@ var errNoPath = errors.New("the server does not know this path")
 // Read implements [Client]. It prefers /downgrade/enabled on the peer port, which makes a
 // linearizable read before it responds. Since 3.5 that also works on a learner, and before the
 // client port responds. It falls back to /health on the metrics or client URL if the member has
-// proven its ID but lacks the first path, as etcd 3.4 does, or as described at [PeerAccess].
+// checked its ID but lacks the first path, as etcd 3.4 does, or as described at [PeerAccess].
 func (e *EtcdClient) Read(ctx context.Context, through Target) (ReadAnswer, error) {
 	if !e.cfg.SkipPeer {
-		answer, err := first(ctx, through.PeerURLs, func(ctx context.Context, url string) (ReadAnswer, error) {
+		answer, err := firstSuccess(ctx, through.PeerURLs, func(ctx context.Context, url string) (ReadAnswer, error) {
 			return e.readPeer(ctx, url, through)
 		})
 		if err != nil && !e.mayBypassPeer(err) || answer.Way != "" {
@@ -57,21 +57,21 @@ func (e *EtcdClient) Read(ctx context.Context, through Target) (ReadAnswer, erro
 	if through.MetricsURL != "" {
 		way, urls = "metrics", []string{through.MetricsURL}
 	}
-	return first(ctx, urls, func(ctx context.Context, url string) (ReadAnswer, error) {
+	return firstSuccess(ctx, urls, func(ctx context.Context, url string) (ReadAnswer, error) {
 		return e.readHealth(ctx, way, url, through)
 	})
 }
 
 // fromPeer requests path from the member's peer port and verifies the server's identity.
-func (e *EtcdClient) fromPeer(ctx context.Context, url string, t Target, path string) (exchange, Answer, error) {
-	l := e.peerLines.take(url)
-	defer e.peerLines.putBack(l)
-	return l.bound(ctx, t, path, func(ctx context.Context) (Answer, error) { return l.checkPeerID(ctx, t.ClusterID, t.ID) })
+func (e *EtcdClient) fromPeer(ctx context.Context, url string, t Target, path string) (httpResponse, Answer, error) {
+	l := e.peerPool.take(url)
+	defer e.peerPool.putBack(l)
+	return l.getVerified(ctx, t, path, func(ctx context.Context) (Answer, error) { return l.checkPeerID(ctx, t.ClusterID, t.ID) })
 }
 
 // readPeer returns an empty Way if the member's peer port offers no linearizable read.
 func (e *EtcdClient) readPeer(ctx context.Context, url string, t Target) (ReadAnswer, error) {
-	x, who, err := e.fromPeer(ctx, url, t, "/downgrade/enabled")
+	x, identity, err := e.fromPeer(ctx, url, t, "/downgrade/enabled")
 	switch {
 	case err != nil:
 		return ReadAnswer{}, err
@@ -80,7 +80,7 @@ func (e *EtcdClient) readPeer(ctx context.Context, url string, t Target) (ReadAn
 	case x.Status != http.StatusOK:
 		return ReadAnswer{}, &Unready{Status: x.Status, Text: x.body}
 	}
-	answer := ReadAnswer{Way: "peer", URL: url, Conn: x.conn, Version: who.Version, Downgrading: strings.TrimSpace(x.body) == "true"}
+	answer := ReadAnswer{Way: "peer", URL: url, Conn: x.conn, Version: identity.Version, Downgrading: strings.TrimSpace(x.body) == "true"}
 	err = answer.ClusterID.UnmarshalText([]byte(x.ClusterID))
 	return answer, err
 }
@@ -90,9 +90,9 @@ const healthPath = "/health?exclude=NOSPACE"
 // readHealth requests the linearizable /health. It excludes NOSPACE, because a member with that
 // alarm can still vote. Servers before 3.4.16 ignore the parameter.
 func (e *EtcdClient) readHealth(ctx context.Context, way, url string, t Target) (ReadAnswer, error) {
-	l := e.plainLines.take(url)
-	defer e.plainLines.putBack(l)
-	x, _, err := l.bound(ctx, t, healthPath, func(ctx context.Context) (Answer, error) { return l.checkMetricsID(ctx, t.ID) })
+	l := e.plainPool.take(url)
+	defer e.plainPool.putBack(l)
+	x, _, err := l.getVerified(ctx, t, healthPath, func(ctx context.Context) (Answer, error) { return l.checkMetricsID(ctx, t.ID) })
 	switch {
 	case err != nil:
 		return ReadAnswer{}, err
@@ -108,7 +108,7 @@ func (e *EtcdClient) readHealth(ctx context.Context, way, url string, t Target) 
 
 // PeerMembers implements [Client].
 func (e *EtcdClient) PeerMembers(ctx context.Context, at Target) (List, error) {
-	return first(ctx, at.PeerURLs, func(ctx context.Context, peerURL string) (List, error) {
+	return firstSuccess(ctx, at.PeerURLs, func(ctx context.Context, peerURL string) (List, error) {
 		x, _, err := e.fromPeer(ctx, peerURL, at, "/members")
 		switch {
 		case err != nil:
@@ -135,7 +135,7 @@ func (e *EtcdClient) PeerMembers(ctx context.Context, at Target) (List, error) {
 	})
 }
 
-const mostBody = 8 << 20
+const maxBodySize = 8 << 20
 
 func get(ctx context.Context, c *http.Client, base, path string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(base, "/")+path, nil)
@@ -147,7 +147,7 @@ func get(ctx context.Context, c *http.Client, base, path string) ([]byte, error)
 		return nil, classify.Normalise(ctx, err)
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, mostBody))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBodySize))
 	switch {
 	case err != nil:
 		return nil, classify.Normalise(ctx, err)

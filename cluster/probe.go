@@ -13,13 +13,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// lifeCheck is a sign of life of one member.
+// lifeCheck is the result of checking whether a member is alive.
 type lifeCheck struct {
-	liveness Liveness
-	way      Port      // source of liveness
-	status   Status    // only Version if read from the peer port
-	own      time.Time // when its client port last answered under its ID
-	away     error     // error of the client port, if another source succeeded
+	liveness    Liveness
+	way         Port      // source of liveness
+	status      Status    // only Version if read from the peer port
+	respondedAt time.Time // when the client port last responded with the member's ID
+	clientErr   error     // error of the client port, if another source succeeded
 }
 
 // never is a delay long enough to disable the fallback to the peer port.
@@ -29,79 +29,79 @@ const never = time.Hour
 // its client port, and for unstarted members, the join monitors the peer port separately. Their
 // probe uses it only if their client URLs are unusable from this host.
 func (l *Looker) lifeProbe(t Target, cluster ID) func(context.Context) (lifeCheck, error) {
-	usual := l.Reach.EndpointTimeout / 2
+	defaultDelay := l.Reach.EndpointTimeout / 2
 	if !t.Started() || peerurl.SameSet(t.PeerURLs, l.Ours) {
-		usual = never
+		defaultDelay = never
 	}
-	turn := usual
-	var own time.Time
+	peerDelay := defaultDelay
+	var respondedAt time.Time
 	return func(ctx context.Context) (lifeCheck, error) {
-		v, err := l.lifeCheck(ctx, t, cluster, turn)
+		v, err := l.lifeCheck(ctx, t, cluster, peerDelay)
 		switch {
 		case err == nil && v.way == ClientPort:
-			own, turn = time.Now(), usual
-		case errors.Is(v.away, errNoResponse): // shorten the wait; a recovered client port responds faster than a read
-			turn = usual / 50
+			respondedAt, peerDelay = time.Now(), defaultDelay
+		case errors.Is(v.clientErr, errNoResponse): // shorten the wait; a recovered client port responds faster than a read
+			peerDelay = defaultDelay / 50
 		}
-		v.own = own
+		v.respondedAt = respondedAt
 		return v, err
 	}
 }
 
 // lifeCheck queries a member's client port and falls back to the Alive hook or the peer port. A
-// firewall, load balancer or certificate may hide a healthy voter from this host only. After the
-// delay turn, both ports are queried in parallel, and the first response cancels the other request.
-func (l *Looker) lifeCheck(ctx context.Context, t Target, cluster ID, turn time.Duration) (lifeCheck, error) {
+// firewall, load balancer or certificate may hide a healthy voter from this host only. After
+// peerDelay, both ports are queried in parallel, and the first response cancels the other request.
+func (l *Looker) lifeCheck(ctx context.Context, t Target, cluster ID, peerDelay time.Duration) (lifeCheck, error) {
 	if l.Reach.Alive != nil {
-		return l.orByHook(ctx, t, cluster)
+		return l.byClientPortOrHook(ctx, t, cluster)
 	}
-	bounded, cancel := context.WithTimeout(ctx, probe.Patience)
+	bounded, cancel := context.WithTimeout(ctx, probe.Timeout)
 	defer cancel()
-	var other lifeCheck
-	var err error
-	over := make(chan struct{})
+	var fromPeer lifeCheck
+	var peerErr error
+	done := make(chan struct{})
 	read := func() {
-		defer close(over)
-		if other, err = l.byPeerPort(bounded, t, cluster); err == nil || answered(err) {
+		defer close(done)
+		if fromPeer, peerErr = l.byPeerPort(bounded, t, cluster); peerErr == nil || isResponse(peerErr) {
 			cancel()
 		}
 	}
-	timer := time.AfterFunc(turn, read)
-	v, away := l.byClientPort(bounded, t, cluster)
-	if away == nil {
+	timer := time.AfterFunc(peerDelay, read)
+	v, clientErr := l.byClientPort(bounded, t, cluster)
+	if clientErr == nil {
 		cancel()
 	}
 	switch early := timer.Stop(); {
 	case !early:
-		<-over
-	case away != nil && (turn < never || misrouted(t, away)):
+		<-done
+	case clientErr != nil && (peerDelay < never || misrouted(t, clientErr)):
 		read()
 	default:
-		return v, away
+		return v, clientErr
 	}
-	if errors.Is(away, context.Canceled) {
-		away = errNoResponse
+	if errors.Is(clientErr, context.Canceled) {
+		clientErr = errNoResponse
 	}
 	switch {
-	case away == nil:
+	case clientErr == nil:
 		return v, nil
-	case err != nil:
-		return lifeCheck{}, joinPortErrors(t, away, err)
+	case peerErr != nil:
+		return lifeCheck{}, joinPortErrors(t, clientErr, peerErr)
 	}
-	other.away = away
-	return other, nil
+	fromPeer.clientErr = clientErr
+	return fromPeer, nil
 }
 
 // errNoResponse reports a client port that had not responded when the peer port did.
 var errNoResponse = reason.Within(context.DeadlineExceeded, errors.New("no response"))
 
-// joinPortErrors combines the errors of the client port (away) and the peer port (err). It
+// joinPortErrors combines the errors of the client port and the peer port. It
 // includes the latter only if the peer port responded or is the only usable port.
-func joinPortErrors(t Target, away, err error) error {
-	if answered(err) || misrouted(t, away) && !errors.Is(err, errNoPath) {
-		return fmt.Errorf("%w; on its peer port: %w", away, err)
+func joinPortErrors(t Target, clientErr, peerErr error) error {
+	if isResponse(peerErr) || misrouted(t, clientErr) && !errors.Is(peerErr, errNoPath) {
+		return fmt.Errorf("%w; on its peer port: %w", clientErr, peerErr)
 	}
-	return away
+	return clientErr
 }
 
 // byClientPort requests the member's Status and checks the member and cluster ID. k0s members all
@@ -117,22 +117,22 @@ func (l *Looker) byClientPort(ctx context.Context, t Target, cluster ID) (lifeCh
 	return lifeCheck{liveness: Alive, way: ClientPort, status: st}, nil
 }
 
-// orByHook queries the client port for half of EndpointTimeout, so that the Alive hook can be
+// byClientPortOrHook queries the client port for half of EndpointTimeout, so that the Alive hook can be
 // called within the same read.
-func (l *Looker) orByHook(ctx context.Context, t Target, cluster ID) (lifeCheck, error) {
-	asking, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout/2)
+func (l *Looker) byClientPortOrHook(ctx context.Context, t Target, cluster ID) (lifeCheck, error) {
+	requestCtx, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout/2)
 	defer cancel()
-	v, away := l.byClientPort(asking, t, cluster)
-	if away == nil {
+	v, clientErr := l.byClientPort(requestCtx, t, cluster)
+	if clientErr == nil {
 		return v, nil
 	}
-	asking, stop := context.WithTimeout(ctx, l.Reach.EndpointTimeout)
+	requestCtx, stop := context.WithTimeout(ctx, l.Reach.EndpointTimeout)
 	defer stop()
-	word, err := hook.Call(asking, func(ctx context.Context) (Liveness, error) { return l.Reach.Alive(ctx, t.Member) })
-	if err != nil || word == Unknown {
-		return lifeCheck{}, errors.Join(away, err)
+	state, err := hook.Call(requestCtx, func(ctx context.Context) (Liveness, error) { return l.Reach.Alive(ctx, t.Member) })
+	if err != nil || state == Unknown {
+		return lifeCheck{}, errors.Join(clientErr, err)
 	}
-	return lifeCheck{liveness: word, way: HostsWord}, nil
+	return lifeCheck{liveness: state, way: HostsWord}, nil
 }
 
 // byPeerPort performs a linearizable read on the member's peer port. Success proves that it is
@@ -160,32 +160,32 @@ func misrouted(t Target, err error) bool {
 // onlyLocal reports whether other machines can use the member's peer URLs but none of its client
 // URLs. It is false for a cluster that runs entirely on loopback addresses.
 func onlyLocal(m Member) bool {
-	return m.Started() && !slices.ContainsFunc(m.ClientURLs, reaches) && slices.ContainsFunc(m.PeerURLs, reaches)
+	return m.Started() && !slices.ContainsFunc(m.ClientURLs, isRoutable) && slices.ContainsFunc(m.PeerURLs, isRoutable)
 }
 
-// reaches reports whether a URL leads to the same server from every machine.
-func reaches(raw string) bool {
+// isRoutable reports whether a URL leads to the same server from every machine.
+func isRoutable(raw string) bool {
 	u, err := peerurl.Parse(raw)
 	return err != nil || !u.Loopback() && !u.Unspecified()
 }
 
-// learn records which member responded at each of the caller's endpoints. It reports whether this
+// recordEndpoints records which member responded at each of the caller's endpoints. It reports whether this
 // gives access to a member that advertises only local client URLs.
-func (l *Looker) learn(told []Endpoint) (news bool) {
+func (l *Looker) recordEndpoints(endpoints []Endpoint) (gainedAccess bool) {
 	l.known = map[ID][]string{}
-	for _, e := range told {
+	for _, e := range endpoints {
 		if e.Err != nil {
 			continue
 		}
 		id := e.Status.ID
 		l.known[id] = append(l.known[id], e.URL)
 		m, listed := l.Last.ByID(id)
-		news = news || listed && onlyLocal(m.Member) && m.Status.ID == 0
+		gainedAccess = gainedAccess || listed && onlyLocal(m.Member) && m.Status.ID == 0
 	}
-	return news
+	return gainedAccess
 }
 
-// LeadsElsewhere reports whether another server answers at the member's client URLs.
+// LeadsElsewhere reports whether another server responds at the member's client URLs.
 func (s Seen) LeadsElsewhere() bool {
 	var wrong *WrongServerError
 	return errors.As(s.Err, &wrong)

@@ -49,7 +49,7 @@ func (e *ExitError) Error() string {
 }
 
 // exitAdvice maps etcd's log messages to hints.
-var exitAdvice = []struct{ words, hint string }{
+var exitAdvice = []struct{ message, hint string }{
 	{"incompatible with current running cluster", "match the cluster's version (Config.ServerVersion)"},
 	{"detected disallowed v2 WAL", v2Leftovers},
 	{"non-metadata legacy v2 request", v2Leftovers},
@@ -81,9 +81,9 @@ const undecided = "not_decided"
 // etcd skips peers that did not report a version.
 var versionMismatchLogs = []string{"is not compatible; too ", "than the minimal cluster version", "than the maximum cluster version"}
 
-// refusedAdvice maps TLS errors to hints. It applies only to the error that caused the exit,
+// tlsAdvice maps TLS errors to hints. It applies only to the error that caused the exit,
 // because any client can cause other TLS errors in the log.
-var refusedAdvice = []struct{ words, hint string }{
+var tlsAdvice = []struct{ message, hint string }{
 	{"tls: expired certificate", "check the dates of its peer certificate and both clocks"},
 	{"unknown certificate authority", "use a peer certificate from a CA that the members trust"},
 	{"tls: bad certificate", "check the host names and addresses in its peer certificate, and that it allows server and client usage"},
@@ -93,9 +93,9 @@ var refusedAdvice = []struct{ words, hint string }{
 
 // Advice returns the next step for the operator, or "" if the output shows no known cause.
 func (e *ExitError) Advice() string {
-	said := lastWords(e.Output)
-	for _, a := range refusedAdvice {
-		if strings.Contains(said, a.words) {
+	logged := exitCause(e.Output)
+	for _, a := range tlsAdvice {
+		if strings.Contains(logged, a.message) {
 			return a.hint
 		}
 	}
@@ -107,7 +107,7 @@ func (e *ExitError) Advice() string {
 		return "let the joining host reach /version at the members' peer URLs, then call Join again"
 	}
 	for _, a := range exitAdvice {
-		if strings.Contains(output, a.words) {
+		if strings.Contains(output, a.message) {
 			return a.hint
 		}
 	}
@@ -134,9 +134,9 @@ const countMismatchLog = "member count is unequal"
 // leader sets it four seconds late (seen on 3.4.13).
 func (e *ExitError) lacksClusterVersion() bool {
 	run := lastRun(e.Output)
-	says := func(words string) bool { return strings.Contains(run, words) }
-	return says("incompatible with current running cluster") && !slices.ContainsFunc(versionMismatchLogs, says) &&
-		(says(undecided) || says("failed to get version") || says("cannot get the version"))
+	contains := func(message string) bool { return strings.Contains(run, message) }
+	return contains("incompatible with current running cluster") && !slices.ContainsFunc(versionMismatchLogs, contains) &&
+		(contains(undecided) || contains("failed to get version") || contains("cannot get the version"))
 }
 
 // LostLog reports whether the server exited because its raft log lacks entries that it had
@@ -148,8 +148,8 @@ func (e *ExitError) Is(target error) bool { return target == reason.ErrNotLive }
 
 // lastRun is the output of the last run in a log that may hold several.
 func lastRun(output string) string {
-	for _, begins := range []string{`"msg":"Running: "`, "etcdmain: etcd Version: "} { // since 3.5, and before
-		if i := strings.LastIndex(output, begins); i >= 0 {
+	for _, marker := range []string{`"msg":"Running: "`, "etcdmain: etcd Version: "} { // since 3.5, and before
+		if i := strings.LastIndex(output, marker); i >= 0 {
 			return output[strings.LastIndex(output[:i], "\n")+1:]
 		}
 	}

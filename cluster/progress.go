@@ -21,7 +21,7 @@ func (e *StallError) Is(target error) bool {
 
 // SlowError reports that linearizable reads on a learner are too slow for its promotion.
 type SlowError struct {
-	Read   time.Duration // what one linearizable read took
+	Read   time.Duration // duration of one linearizable read
 	Needs  time.Duration // duration of the read plus the identity check after it
 	Within time.Duration // the limit, Config.ReadWithin
 }
@@ -65,15 +65,15 @@ func (e *StallError) Advice() string {
 type Phase string
 
 const (
-	NotStarted  Phase = "not started"                       // nothing has ever answered on its peer port
-	Unreachable Phase = "not reachable"                     // it has run before, or something accepts and stays silent
+	NotStarted  Phase = "not started"                       // its peer port has never responded
+	Unreachable Phase = "not reachable"                     // it has run before, or its port accepts connections without responding
 	OurWay      Phase = "heard by the leader, not by us"    // all its ports are unreachable from this host
 	NoContact   Phase = "no contact with the leader"        // reported by the server itself
-	Fetching    Phase = "its snapshots do not arrive"       // those that were sent to it have failed
+	Fetching    Phase = "its snapshots do not arrive"       // snapshot transfers to the server have failed
 	Answering   Phase = "answers, nothing read yet"         // it responds; the first read is still pending
 	PeerCut     Phase = "answers, but not on its peer port" // it knows a leader, but its peer port is unreachable from this host
 	CatchingUp  Phase = "catching up"                       // it is applying entries
-	InSync      Phase = "in sync"                           // it answered a linearizable read
+	InSync      Phase = "in sync"                           // it served a linearizable read
 	Silent      Phase = "votes, its client port is silent"
 	Elsewhere   Phase = "votes, another server answers at its client URLs"
 )
@@ -88,26 +88,26 @@ var phaseTexts = map[Phase]string{
 	Elsewhere: "another server responds at the voter's client URLs",
 }
 
-// Answers reports whether the process itself answered in this phase.
+// Answers reports whether the server process responds in this phase.
 func (p Phase) Answers() bool { return p != NotStarted && p != Unreachable && p != OurWay }
 
-// Progress is how far a started server has come.
+// Progress describes how far a started server has caught up with the leader.
 type Progress struct {
 	Phase       Phase         `json:"phase"`
 	Index       uint64        `json:"index,omitempty"` // applied index; 0 if unknown
-	LeaderIndex uint64        `json:"leaderIndex"`     // committed
+	LeaderIndex uint64        `json:"leaderIndex"`     // the leader's commit index
 	DBSize      int64         `json:"dbSize,omitempty"`
 	LeaderDB    int64         `json:"leaderDBSize,omitempty"` // bytes
 	Quota       int64         `json:"quota,omitempty"`        // its --quota-backend-bytes; 0 if not reported
-	Receiving   bool          `json:"receiving,omitempty"`    // a snapshot is on its way
-	Received    uint64        `json:"received,omitempty"`     // bytes from its peers, heartbeats too
-	Failed      uint64        `json:"failed,omitempty"`       // snapshots to it that did not arrive whole
+	Receiving   bool          `json:"receiving,omitempty"`    // a snapshot is being transferred
+	Received    uint64        `json:"received,omitempty"`     // bytes received from its peers, including heartbeats
+	Failed      uint64        `json:"failed,omitempty"`       // failed snapshot transfers to the server
 	Rate        float64       `json:"rate,omitempty"`         // entries per second, over the wait so far
-	Elapsed     time.Duration `json:"elapsed"`                // since its start
+	Elapsed     time.Duration `json:"elapsed"`                // time since the server's start
 	Still       time.Duration `json:"still"`                  // time since the last progress
-	ReadError   string        `json:"readError,omitempty"`    // why the newest linearizable read through it failed
-	ReadAt      time.Time     `json:"readAt,omitzero"`        // when one last succeeded; zero: never
-	Pending     time.Duration `json:"pending,omitempty"`      // for how long one has been waiting for its answer
+	ReadError   string        `json:"readError,omitempty"`    // error of the last linearizable read on the server
+	ReadAt      time.Time     `json:"readAt,omitzero"`        // time of the last successful read; zero if none
+	Pending     time.Duration `json:"pending,omitempty"`      // age of the pending read; 0 if none
 	PortError   string        `json:"portError,omitempty"`    // error from its client port
 	Readable    bool          `json:"-"`                      // at least one progress counter could be read
 
@@ -131,7 +131,7 @@ func (p Progress) Lag() uint64 {
 	return p.LeaderIndex - min(p.LeaderIndex, p.Index)
 }
 
-// Estimate is how long it will take to catch up at this rate; 0: unknown.
+// Estimate returns the remaining time to catch up at the current rate, or 0 if it is unknown.
 func (p Progress) Estimate() time.Duration {
 	if p.SnapshotRate > 0 {
 		return time.Duration(float64(max(p.LeaderDB-p.SnapshotBytes, 0)) / p.SnapshotRate * float64(time.Second))
@@ -142,7 +142,7 @@ func (p Progress) Estimate() time.Duration {
 	return time.Duration(float64(p.Lag()) / p.Rate * float64(time.Second))
 }
 
-// String is the phase with its numbers and the last evidence with its age.
+// String describes the phase, the counters and the result of the last read.
 func (p Progress) String() string {
 	text := cmp.Or(phaseTexts[p.Phase], string(p.Phase))
 	switch still := p.Still.Round(time.Millisecond); {

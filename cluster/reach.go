@@ -10,7 +10,7 @@ const endpointTimeout = 2 * time.Second
 
 // Reach holds the connection settings of a [Client].
 type Reach struct {
-	// EndpointTimeout bounds one read of one endpoint. Zero: 2 s.
+	// EndpointTimeout limits each read from an endpoint. Default: 2 s.
 	EndpointTimeout time.Duration
 	// ClusterID is the expected cluster ID; 0 accepts any.
 	ClusterID ID

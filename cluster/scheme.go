@@ -57,7 +57,7 @@ func (e *EtcdClient) speaksTLS(ctx context.Context, address string) bool {
 		return false
 	}
 	defer conn.Close()
-	err = tls.Client(conn, &tls.Config{InsecureSkipVerify: true}).HandshakeContext(ctx) //nolint:gosec // nothing is told to it
+	err = tls.Client(conn, &tls.Config{InsecureSkipVerify: true}).HandshakeContext(ctx) //nolint:gosec // no data is sent after the handshake
 	var alert tls.AlertError
 	return err == nil || errors.As(err, &alert) || strings.Contains(err.Error(), "remote error: tls:")
 }

@@ -14,8 +14,8 @@ const (
 	UnseenAfter = 15 * time.Minute
 	// LongestGap is the longest interval between two reads within one continuous silence.
 	LongestGap = 5 * time.Second
-	// fewestLooks is the minimum number of observations of a member that never ran.
-	fewestLooks = 3
+	// minObservations is the minimum number of observations of a member that never ran.
+	minObservations = 3
 )
 
 // Silence accumulates, over several reads, the evidence that a member is down.
@@ -41,8 +41,8 @@ type Silence struct {
 	Deaf   string    `json:"deaf,omitempty"`  // why the leader's metrics were unreadable in the last observation; otherwise empty
 }
 
-// listening is one observation of a suspected member.
-type listening struct {
+// observation is one observation of a suspected member.
+type observation struct {
 	At     time.Time
 	Leader ID     // current leader, confirmed by a linearizable list in this read
 	Term   uint64 // leader's term; byte counts are compared only within one term
@@ -54,15 +54,15 @@ type listening struct {
 // withObservation returns s updated with one observation. Any response or received byte ends the
 // silence. A leader change restarts it, because the counters are not comparable. A failed
 // observation is skipped, so it widens the gap between the successful ones.
-func (s Silence) withObservation(l listening) Silence {
-	if s.Began.IsZero() || l.At.Before(s.Newest) { // a clock that went back
+func (s Silence) withObservation(l observation) Silence {
+	if s.Began.IsZero() || l.At.Before(s.Newest) { // first observation, or the clock went back
 		s = Silence{Began: l.At}
 	}
 	switch s.Deaf = l.Deaf; {
 	case s.Deaf != "" && l.Sign == "":
 		return s
 	case s.Deaf != "":
-		l.Leader = 0 // its count is not known
+		l.Leader = 0 // the byte count is unknown
 	}
 	known := s.Leader == l.Leader && s.Term == l.Term && !s.Newest.IsZero()
 	gap := l.At.Sub(s.Newest)
@@ -107,11 +107,11 @@ func (s Silence) Plain() Silence {
 }
 
 // Kept adjusts a Silence that was saved at time at and is loaded at time now. The clock may have
-// jumped, so the elapsed time is capped at most. The continuous silence restarts if the gap exceeds
+// jumped, so the elapsed time is capped at limit. The continuous silence restarts if the gap exceeds
 // [LongestGap] or the clock went back.
-func (s Silence) Kept(at, now time.Time, most time.Duration) Silence {
+func (s Silence) Kept(at, now time.Time, limit time.Duration) Silence {
 	gap := now.Sub(at)
-	shift := now.Add(-min(max(gap, 0), most)).Sub(at)
+	shift := now.Add(-min(max(gap, 0), limit)).Sub(at)
 	for _, t := range []*time.Time{&s.Began, &s.Since, &s.Still, &s.Newest} {
 		if !t.IsZero() {
 			*t = t.Add(shift)
@@ -145,7 +145,7 @@ func (s Snapshot) NotRunning(m Seen, hostSeen bool) bool {
 	q := m.Silence
 	still := !m.Started() && !s.NoQuorum && q.Leader == s.Leader && !q.Still.IsZero() &&
 		s.At.Sub(q.Newest) <= LongestGap && q.Newest.Sub(q.Still) >= DeadAfter
-	return still && (hostSeen || s.At.Sub(m.Since) >= UnseenAfter && q.Looks >= fewestLooks)
+	return still && (hostSeen || s.At.Sub(m.Since) >= UnseenAfter && q.Looks >= minObservations)
 }
 
 // SilenceError reports that an operation is waiting until a member has been silent long enough to

@@ -12,24 +12,24 @@ import (
 var noon = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
 // observedAt returns one observation at the given time after noon.
-func observedAt(after time.Duration, changes ...func(*listening)) listening {
-	l := listening{At: noon.Add(after), Leader: 1, Term: 2, Bytes: 700}
+func observedAt(after time.Duration, changes ...func(*observation)) observation {
+	l := observation{At: noon.Add(after), Leader: 1, Term: 2, Bytes: 700}
 	for _, change := range changes {
 		change(&l)
 	}
 	return l
 }
 
-func bytesReceived(l *listening) { l.Bytes++ }
-func noMetric(l *listening)      { l.Bytes = 0 } // the leader has no metric for the member
-func responding(l *listening)    { l.Sign = "its peer port answers" }
-func metricsFail(l *listening)   { l.Deaf, l.Bytes = "connection refused", 0 }
-func ledBy(by ID, term uint64) func(*listening) {
-	return func(l *listening) { l.Leader, l.Term = by, term }
+func bytesReceived(l *observation) { l.Bytes++ }
+func noMetric(l *observation)      { l.Bytes = 0 } // the leader has no metric for the member
+func responding(l *observation)    { l.Sign = "its peer port answers" }
+func metricsFail(l *observation)   { l.Deaf, l.Bytes = "connection refused", 0 }
+func ledBy(by ID, term uint64) func(*observation) {
+	return func(l *observation) { l.Leader, l.Term = by, term }
 }
 
 // every returns observations at a fixed interval.
-func every(interval, from, to time.Duration, changes ...func(*listening)) (ls []listening) {
+func every(interval, from, to time.Duration, changes ...func(*observation)) (ls []observation) {
 	for at := from; at <= to; at += interval {
 		ls = append(ls, observedAt(at, changes...))
 	}
@@ -39,37 +39,37 @@ func every(interval, from, to time.Duration, changes ...func(*listening)) (ls []
 func TestMemberIsDeadOnlyAfter30ObservedSecondsWithoutActivity(t *testing.T) {
 	const s = time.Second
 	for name, tc := range map[string]struct {
-		observations     [][]listening
+		observations     [][]observation
 		dead, notRunning bool // expected Dead if started, and NotRunning if unstarted and listed for an hour
 	}{
-		"inactive for 30s":                    {[][]listening{every(s, 0, 30*s)}, true, true},
-		"inactive for 29s":                    {[][]listening{every(s, 0, 29*s)}, false, false},
-		"observed every 5s":                   {[][]listening{every(5*s, 0, 30*s)}, true, true},
-		"observed every 6s":                   {[][]listening{every(6*s, 0, 36*s)}, false, true},
-		"two observations 60s apart":          {[][]listening{every(60*s, 0, 60*s)}, false, false},
-		"leader never received data":          {[][]listening{every(s, 0, 30*s, noMetric)}, true, true},
-		"leader receives data in the middle":  {[][]listening{every(s, 0, 15*s), every(s, 16*s, 40*s, bytesReceived)}, false, false},
-		"leader receives data at the end":     {[][]listening{every(s, 0, 30*s), {observedAt(31*s, bytesReceived)}}, false, false},
-		"member responds in the middle":       {[][]listening{every(s, 0, 15*s), {observedAt(16*s, responding)}, every(s, 17*s, 40*s)}, false, false},
-		"member responds at the end":          {[][]listening{every(s, 0, 30*s), {observedAt(31*s, responding)}}, false, false},
-		"inactive for 30s after a response":   {[][]listening{{observedAt(0, responding)}, every(s, s, 31*s)}, true, true},
-		"leader changes in the middle":        {[][]listening{every(s, 0, 15*s, ledBy(3, 3)), every(s, 16*s, 40*s)}, false, false},
-		"term changes in the middle":          {[][]listening{every(s, 0, 15*s, ledBy(1, 1)), every(s, 16*s, 40*s)}, false, false},
-		"inactive for 30s under new leader":   {[][]listening{every(s, 0, 15*s, ledBy(3, 1)), every(s, 16*s, 46*s)}, true, true},
-		"metrics unreadable for 3s":           {[][]listening{every(s, 0, 15*s), every(s, 16*s, 18*s, metricsFail), every(s, 19*s, 30*s)}, true, true},
-		"metrics unreadable for 7s":           {[][]listening{every(s, 0, 15*s), every(s, 16*s, 22*s, metricsFail), every(s, 23*s, 30*s)}, false, true},
-		"metrics unreadable at the end":       {[][]listening{every(s, 0, 30*s), every(s, 31*s, 40*s, metricsFail)}, false, false},
-		"metrics always unreadable":           {[][]listening{every(s, 0, 60*s, metricsFail)}, false, false},
-		"metrics unreadable, member responds": {[][]listening{every(s, 0, 29*s), {observedAt(30*s, metricsFail, responding)}}, false, false},
-		"member is the leader":                {[][]listening{every(s, 0, 40*s, ledBy(9, 2))}, false, true},
-		"clock jumps back":                    {[][]listening{every(s, 60*s, 85*s), every(s, 0, 10*s)}, false, false},
-		"clock jumps ahead":                   {[][]listening{every(s, 0, 2*s), {observedAt(time.Hour)}}, false, true},
-		"clock jumps after first observation": {[][]listening{{observedAt(0)}, {observedAt(time.Hour)}}, false, false},
-		"new leader with another byte count":  {[][]listening{every(s, 0, 20*s), every(s, 21*s, 40*s, ledBy(3, 3), bytesReceived)}, false, false},
+		"inactive for 30s":                    {[][]observation{every(s, 0, 30*s)}, true, true},
+		"inactive for 29s":                    {[][]observation{every(s, 0, 29*s)}, false, false},
+		"observed every 5s":                   {[][]observation{every(5*s, 0, 30*s)}, true, true},
+		"observed every 6s":                   {[][]observation{every(6*s, 0, 36*s)}, false, true},
+		"two observations 60s apart":          {[][]observation{every(60*s, 0, 60*s)}, false, false},
+		"leader never received data":          {[][]observation{every(s, 0, 30*s, noMetric)}, true, true},
+		"leader receives data in the middle":  {[][]observation{every(s, 0, 15*s), every(s, 16*s, 40*s, bytesReceived)}, false, false},
+		"leader receives data at the end":     {[][]observation{every(s, 0, 30*s), {observedAt(31*s, bytesReceived)}}, false, false},
+		"member responds in the middle":       {[][]observation{every(s, 0, 15*s), {observedAt(16*s, responding)}, every(s, 17*s, 40*s)}, false, false},
+		"member responds at the end":          {[][]observation{every(s, 0, 30*s), {observedAt(31*s, responding)}}, false, false},
+		"inactive for 30s after a response":   {[][]observation{{observedAt(0, responding)}, every(s, s, 31*s)}, true, true},
+		"leader changes in the middle":        {[][]observation{every(s, 0, 15*s, ledBy(3, 3)), every(s, 16*s, 40*s)}, false, false},
+		"term changes in the middle":          {[][]observation{every(s, 0, 15*s, ledBy(1, 1)), every(s, 16*s, 40*s)}, false, false},
+		"inactive for 30s under new leader":   {[][]observation{every(s, 0, 15*s, ledBy(3, 1)), every(s, 16*s, 46*s)}, true, true},
+		"metrics unreadable for 3s":           {[][]observation{every(s, 0, 15*s), every(s, 16*s, 18*s, metricsFail), every(s, 19*s, 30*s)}, true, true},
+		"metrics unreadable for 7s":           {[][]observation{every(s, 0, 15*s), every(s, 16*s, 22*s, metricsFail), every(s, 23*s, 30*s)}, false, true},
+		"metrics unreadable at the end":       {[][]observation{every(s, 0, 30*s), every(s, 31*s, 40*s, metricsFail)}, false, false},
+		"metrics always unreadable":           {[][]observation{every(s, 0, 60*s, metricsFail)}, false, false},
+		"metrics unreadable, member responds": {[][]observation{every(s, 0, 29*s), {observedAt(30*s, metricsFail, responding)}}, false, false},
+		"member is the leader":                {[][]observation{every(s, 0, 40*s, ledBy(9, 2))}, false, true},
+		"clock jumps back":                    {[][]observation{every(s, 60*s, 85*s), every(s, 0, 10*s)}, false, false},
+		"clock jumps ahead":                   {[][]observation{every(s, 0, 2*s), {observedAt(time.Hour)}}, false, true},
+		"clock jumps after first observation": {[][]observation{{observedAt(0)}, {observedAt(time.Hour)}}, false, false},
+		"new leader with another byte count":  {[][]observation{every(s, 0, 20*s), every(s, 21*s, 40*s, ledBy(3, 3), bytesReceived)}, false, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			var q Silence
-			var last listening
+			var last observation
 			for _, observations := range tc.observations {
 				for _, last = range observations {
 					q = q.withObservation(last)
@@ -95,7 +95,7 @@ func TestMemberIsNotDeadWithin30SecondsOfSignOfLife(t *testing.T) {
 		at, sign := noon, noon.Add(-time.Hour)
 		for range 80 {
 			at = at.Add(time.Duration(100+g.IntN(5_000)) * time.Millisecond)
-			l := listening{At: at, Leader: 1, Term: 2}
+			l := observation{At: at, Leader: 1, Term: 2}
 			switch g.IntN(80) {
 			case 0:
 				bytes, sign = bytes+1, at

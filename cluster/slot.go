@@ -13,7 +13,7 @@ import (
 type Holder struct {
 	Member
 	Lag  uint64        // entries behind the leader; valid only if Lags is true
-	Seen time.Duration // for how long this call has seen it
+	Seen time.Duration // how long this call has observed the learner
 	Lags bool          // whether Lag is known
 }
 

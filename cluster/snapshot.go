@@ -30,11 +30,11 @@ func (s Snapshot) Via() (Target, string) {
 // Seen is a member with its observed state.
 type Seen struct {
 	Member
-	Target   Target    `json:"-"` // where it is dialled
+	Target   Target    `json:"-"` // the URLs to dial for the member
 	Liveness Liveness  `json:"liveness"`
 	Way      Port      `json:"way,omitempty"`    // source of Liveness
 	Status   Status    `json:"status,omitzero"`  // last status with this member's ID; zero if none; only Version if read from the peer port
-	At       time.Time `json:"at,omitzero"`      // when that answer came; zero if it never answered
+	At       time.Time `json:"at,omitzero"`      // time of the client port's last response; zero if none
 	Err      error     `json:"-"`                // error of the last request to its client port; in JSON: reason, text and hint
 	Since    time.Time `json:"since,omitzero"`   // when the Looker first saw the entry
 	Silence  Silence   `json:"silence,omitzero"` // set only after [Looker.Suspect]
@@ -56,16 +56,16 @@ func (s Seen) MarshalJSON() ([]byte, error) {
 // errors.Is.
 func (s *Seen) UnmarshalJSON(raw []byte) error {
 	type plain Seen
-	kept := struct {
+	decoded := struct {
 		*plain
 		Err *reason.Encoded `json:"error"`
 	}{plain: (*plain)(s)}
-	err := json.Unmarshal(raw, &kept)
-	s.Err = kept.Err.Err()
+	err := json.Unmarshal(raw, &decoded)
+	s.Err = decoded.Err.Err()
 	return err
 }
 
-// Voting reports whether the entry exists and votes.
+// Voting reports whether the entry exists and is a voter.
 func (s Seen) Voting() bool { return s.ID != 0 && !s.Learner }
 
 // Answered reports whether the member's client port has ever responded to this Looker.
@@ -77,7 +77,7 @@ type Snapshot struct {
 	ClusterID ID        `json:"clusterID"`
 	Members   []Seen    `json:"members"`          // in the list's order
 	Leader    ID        `json:"leader,omitempty"` // as reported by the voter with the highest term; 0 if unknown
-	Index     uint64    `json:"index"`            // the leader's committed index, else the highest among voters
+	Index     uint64    `json:"index"`            // the leader's commit index or, if unknown, the highest among voters
 	// Unused has one message, with the reason, for each of the caller's endpoints that is ignored.
 	Unused []string `json:"unused,omitempty"`
 	usable []string // the remaining endpoints; nil means all
@@ -101,10 +101,10 @@ func (s Snapshot) Shown() Snapshot {
 	return s
 }
 
-// Voters are the members that vote, dead ones and never started ones included.
+// Voters returns the voting members, including dead and unstarted ones.
 func (s Snapshot) Voters() []Seen { return s.where(func(m Seen) bool { return !m.Learner }) }
 
-// Learners are the members without a vote.
+// Learners returns the non-voting members.
 func (s Snapshot) Learners() []Seen { return s.where(func(m Seen) bool { return m.Learner }) }
 
 // LiveVoters returns the voters that responded with their own ID.
@@ -160,7 +160,7 @@ func (s Snapshot) ClientURLs() []string {
 	return urls
 }
 
-// own are the caller's endpoints that may be used.
+// own returns a Target for the usable endpoints of the caller.
 func (s Snapshot) own() Target {
 	return Target{Member: Member{ClientURLs: s.usable}, ClusterID: s.ClusterID}
 }
@@ -185,9 +185,9 @@ func (s Snapshot) where(keep func(Seen) bool) []Seen {
 }
 
 // find returns the first match. It returns a ghost only if no other member matches.
-func (s Snapshot) find(is func(Seen) bool) (match Seen, found bool) {
+func (s Snapshot) find(matches func(Seen) bool) (match Seen, found bool) {
 	for _, m := range s.Members {
-		if (!found || match.Ghost && !m.Ghost) && is(m) {
+		if (!found || match.Ghost && !m.Ghost) && matches(m) {
 			match, found = m, true
 		}
 	}
@@ -210,7 +210,7 @@ func (s Snapshot) ByName(name string) (Seen, bool) {
 	return s.find(func(m Seen) bool { return m.Name == name && name != "" })
 }
 
-// Quorum is how many voters must agree.
+// Quorum returns how many voters must agree.
 func (s Snapshot) Quorum() int { return quorum(len(s.Voters())) }
 
 // Margin returns how many more voter failures the cluster tolerates. A voter that does not know the
@@ -248,7 +248,7 @@ func (s Snapshot) ServerVersions() []version.Version {
 	return out
 }
 
-// leaderVersion is the version of the server that a write will be sent to.
+// leaderVersion returns the version of the server that a write will be sent to.
 func (s Snapshot) leaderVersion() version.Version {
 	if m, ok := s.ByID(s.Leader); ok {
 		if v, err := version.Parse(m.Status.Version); err == nil {

@@ -23,7 +23,7 @@ const v2Path = "/v2/stats/self"
 
 // ServesV2 implements [V2Reader].
 func (e *EtcdClient) ServesV2(ctx context.Context, at Target) (bool, error) {
-	return first(ctx, e.endpoints(at), func(ctx context.Context, url string) (bool, error) {
+	return firstSuccess(ctx, e.endpoints(at), func(ctx context.Context, url string) (bool, error) {
 		body, err := get(ctx, e.plain, url, v2Path)
 		if errors.Is(err, errNoPath) {
 			return false, nil
@@ -94,11 +94,11 @@ func (c *v2Check) record(enabled bool, err error) {
 // checkHarmless returns an error if a GET of path would write a v2 request to the log, as
 // /health does on the client port of etcd 3.5 with --enable-v2. That request stops every
 // member of 3.6 or later, also one that joins afterwards.
-func (l *line) checkHarmless(ctx context.Context, path string) error {
+func (l *httpConn) checkHarmless(ctx context.Context, path string) error {
 	if path != healthPath || !l.mayServeV2 {
 		return nil
 	}
-	x, err := l.get(ctx, v2Path, mostBody, nil)
+	x, err := l.get(ctx, v2Path, maxBodySize, nil)
 	if err != nil {
 		return err
 	}

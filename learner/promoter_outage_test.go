@@ -22,7 +22,7 @@ func TestPromoterOutlivesItsEndpoints(t *testing.T) {
 	}, func(t *testing.T, fake *clustertest.Cluster, lose func(*clustertest.Cluster)) {
 		endpoint, _ := fake.Member(3)
 		fake.OwnEndpoints(endpoint.ClientURLs...)
-		_, stop := promoting(t, fake, 0, member.Config{})
+		_, stop := runPromoter(t, fake, 0, member.Config{})
 		defer stop()
 		time.Sleep(time.Minute)
 		lose(fake)
@@ -64,16 +64,16 @@ func TestEvictDeadRemovesOnlyDeadLearners(t *testing.T) {
 		kept bool
 	}
 	onThreeVoters(t, map[string]input{
-		"killed":              {(*clustertest.Cluster).Kill, false},
-		"wiped":               {(*clustertest.Cluster).Wipe, false},
-		"frozen":              {(*clustertest.Cluster).Pause, false},
-		"heard by the leader": {func(f *clustertest.Cluster, id cluster.ID) { f.Hide(id, true) }, true},
+		"killed":                       {(*clustertest.Cluster).Kill, false},
+		"wiped":                        {(*clustertest.Cluster).Wipe, false},
+		"frozen":                       {(*clustertest.Cluster).Pause, false},
+		"reachable only for its peers": {func(f *clustertest.Cluster, id cluster.ID) { f.Hide(id, true) }, true},
 	}, func(t *testing.T, fake *clustertest.Cluster, in input) {
 		id := fake.AddRaw(cluster.Member{PeerURLs: []string{d}, Learner: true})
 		restart(fake, id)
 		time.Sleep(10 * time.Second)
 		in.fail(fake, id)
-		p, stop := promoting(t, fake, 0, member.Config{Slot: member.EvictDead})
+		p, stop := runPromoter(t, fake, 0, member.Config{Slot: member.EvictDead})
 		defer stop()
 		time.Sleep(14 * time.Minute)
 		require.Len(t, fake.Members(), 4)

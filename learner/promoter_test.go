@@ -19,8 +19,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// promoting runs a Promoter until the returned function is called.
-func promoting(t *testing.T, client cluster.Client, every time.Duration, config member.Config) (p *learner.Promoter, stop func()) {
+// runPromoter runs a Promoter until the returned function is called.
+func runPromoter(t *testing.T, client cluster.Client, every time.Duration, config member.Config) (p *learner.Promoter, stop func()) {
 	t.Helper()
 	p, err := learner.NewPromoter(client, every, config)
 	require.NoError(t, err)
@@ -34,60 +34,60 @@ func TestPromoterPromotesEvictsOrReportsLearnerByState(t *testing.T) {
 	t.Parallel()
 	evicting := member.Config{Slot: member.EvictStalled}
 	for name, tc := range map[string]struct {
-		make   func(c *clustertest.Cluster, id cluster.ID)
-		then   func(c *clustertest.Cluster, id cluster.ID) // after a minute
-		config member.Config
-		for_   time.Duration
-		votes  bool
-		gone   bool
-		why    error
+		setup    func(c *clustertest.Cluster, id cluster.ID)
+		then     func(c *clustertest.Cluster, id cluster.ID) // after a minute
+		config   member.Config
+		runFor   time.Duration
+		promoted bool
+		removed  bool
+		why      error
 	}{
-		"it runs":                              {make: restart, for_: 30 * time.Second, votes: true},
-		"it has not been started yet":          {then: restart, for_: 2 * time.Minute, votes: true},
-		"it never runs":                        {for_: 18 * time.Minute, why: member.ErrStalled},
-		"it never runs, and may be removed":    {config: evicting, for_: 20 * time.Minute, gone: true},
-		"and is not old enough":                {config: evicting, for_: 14 * time.Minute, why: member.ErrStalled},
-		"it runs, cut off, and may be removed": {make: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.CutPeer(id) }, config: evicting, for_: 18 * time.Minute, why: member.ErrStalled},
-		"it has run and is dead":               {make: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Kill(id) }, config: evicting, for_: 18 * time.Minute, why: member.ErrStalled},
-		"the others cannot reach it": {make: func(c *clustertest.Cluster, id cluster.ID) {
+		"learner is running":                 {setup: restart, runFor: 30 * time.Second, promoted: true},
+		"learner starts late":                {then: restart, runFor: 2 * time.Minute, promoted: true},
+		"learner never starts":               {runFor: 18 * time.Minute, why: member.ErrStalled},
+		"unstarted learner is evicted":       {config: evicting, runFor: 20 * time.Minute, removed: true},
+		"learner is younger than EvictAfter": {config: evicting, runFor: 14 * time.Minute, why: member.ErrStalled},
+		"partitioned learner is kept":        {setup: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.CutPeer(id) }, config: evicting, runFor: 18 * time.Minute, why: member.ErrStalled},
+		"started but dead learner is kept":   {setup: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Kill(id) }, config: evicting, runFor: 18 * time.Minute, why: member.ErrStalled},
+		"voters cannot dial the learner": {setup: func(c *clustertest.Cluster, id cluster.ID) {
 			c.OneWay(id, true)
 			restart(c, id)
 			time.Sleep(10 * time.Second)
-		}, for_: 2 * time.Minute, why: member.ErrOneWay},
-		"a voter is dead":                    {make: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Kill(3) }, for_: 18 * time.Minute, why: member.ErrQuorumAtRisk},
-		"and comes back":                     {make: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Kill(3) }, then: func(c *clustertest.Cluster, _ cluster.ID) { c.Restart(3) }, for_: 2 * time.Minute, votes: true},
-		"the caller forbids it":              {make: restart, config: member.Config{MayPromote: func(context.Context, cluster.Member) error { return errors.New("not now") }}, for_: time.Minute, why: member.ErrHook},
-		"the caller forbids its removal":     {config: member.Config{Slot: member.EvictStalled, MayRemove: func(context.Context, cluster.Member) error { return errors.New("no") }}, for_: 18 * time.Minute, why: member.ErrHook},
-		"somebody removes it":                {then: (*clustertest.Cluster).Removed, for_: 2 * time.Minute, gone: true},
-		"the quorum is lost, and comes back": {make: func(c *clustertest.Cluster, id cluster.ID) { c.Kill(2); c.Kill(3); c.Restart(id) }, then: func(c *clustertest.Cluster, _ cluster.ID) { c.Restart(2); c.Restart(3) }, for_: 3 * time.Minute, votes: true},
-		"it is older than it was seen to be": {config: evicting, make: func(*clustertest.Cluster, cluster.ID) { time.Sleep(time.Hour) }, for_: 10 * time.Minute, why: member.ErrStalled},
-		"it starts when it is nearly too late": {config: evicting, then: func(c *clustertest.Cluster, id cluster.ID) {
+		}, runFor: 2 * time.Minute, why: member.ErrOneWay},
+		"a voter is dead":                       {setup: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Kill(3) }, runFor: 18 * time.Minute, why: member.ErrQuorumAtRisk},
+		"a dead voter recovers":                 {setup: func(c *clustertest.Cluster, id cluster.ID) { restart(c, id); c.Kill(3) }, then: func(c *clustertest.Cluster, _ cluster.ID) { c.Restart(3) }, runFor: 2 * time.Minute, promoted: true},
+		"MayPromote refuses":                    {setup: restart, config: member.Config{MayPromote: func(context.Context, cluster.Member) error { return errors.New("not now") }}, runFor: time.Minute, why: member.ErrHook},
+		"MayRemove refuses":                     {config: member.Config{Slot: member.EvictStalled, MayRemove: func(context.Context, cluster.Member) error { return errors.New("no") }}, runFor: 18 * time.Minute, why: member.ErrHook},
+		"another client removes the learner":    {then: (*clustertest.Cluster).Removed, runFor: 2 * time.Minute, removed: true},
+		"quorum is lost and restored":           {setup: func(c *clustertest.Cluster, id cluster.ID) { c.Kill(2); c.Kill(3); c.Restart(id) }, then: func(c *clustertest.Cluster, _ cluster.ID) { c.Restart(2); c.Restart(3) }, runFor: 3 * time.Minute, promoted: true},
+		"age counts from the first observation": {config: evicting, setup: func(*clustertest.Cluster, cluster.ID) { time.Sleep(time.Hour) }, runFor: 10 * time.Minute, why: member.ErrStalled},
+		"learner starts just before its eviction": {config: evicting, then: func(c *clustertest.Cluster, id cluster.ID) {
 			time.AfterFunc(13*time.Minute+50*time.Second, func() { restart(c, id) })
-		}, for_: 16 * time.Minute, votes: true},
-		"another of its name has been promoted": {make: restart, then: func(c *clustertest.Cluster, id cluster.ID) { c.Promoted(id) }, for_: 2 * time.Minute, votes: true},
+		}, runFor: 16 * time.Minute, promoted: true},
+		"another client also promotes the learner": {setup: restart, then: func(c *clustertest.Cluster, id cluster.ID) { c.Promoted(id) }, runFor: 2 * time.Minute, promoted: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				fake := clustertest.New(a, b, c)
 				time.Sleep(10 * time.Second)
 				id := fake.AddRaw(cluster.Member{PeerURLs: []string{d}, Learner: true})
-				if tc.make != nil {
-					tc.make(fake, id)
+				if tc.setup != nil {
+					tc.setup(fake, id)
 				}
 				if tc.then != nil {
 					time.AfterFunc(time.Minute, func() { tc.then(fake, id) })
 				}
-				p, stop := promoting(t, fake, 0, tc.config)
-				time.Sleep(tc.for_)
+				p, stop := runPromoter(t, fake, 0, tc.config)
+				time.Sleep(tc.runFor)
 				stop()
 				m, listed := fake.Member(id)
-				assert.Equal(t, tc.gone, !listed)
+				assert.Equal(t, tc.removed, !listed)
 				if listed {
-					assert.Equal(t, tc.votes, !m.Learner)
+					assert.Equal(t, tc.promoted, !m.Learner)
 				}
 				assert.Empty(t, fake.VotesGivenToDead())
 				if tc.why == nil {
-					assert.Empty(t, p.Learners(), "nothing is left to report")
+					assert.Empty(t, p.Learners(), "the Promoter must report no learner")
 					return
 				}
 				require.Len(t, p.Learners(), 1)
@@ -106,7 +106,7 @@ func TestPromoterSuppressesRepeatedEvents(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.AddRaw(cluster.Member{PeerURLs: []string{d}, Learner: true})
 		var events []member.Event
-		_, stop := promoting(t, fake, time.Second, member.Config{Observe: func(e member.Event) { events = append(events, e) }})
+		_, stop := runPromoter(t, fake, time.Second, member.Config{Observe: func(e member.Event) { events = append(events, e) }})
 		time.Sleep(10 * time.Minute)
 		stop()
 		assert.NotEmpty(t, events)
@@ -115,10 +115,10 @@ func TestPromoterSuppressesRepeatedEvents(t *testing.T) {
 }
 
 // Promoters that start together, as after an upgrade, must spread their requests.
-func TestAPromotersPausesAreJittered(t *testing.T) {
+func TestPromoterRandomisesPauses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
-		_, stop := promoting(t, fake, 10*time.Second, member.Config{})
+		_, stop := runPromoter(t, fake, 10*time.Second, member.Config{})
 		time.Sleep(10 * time.Minute)
 		stop()
 		pauses, last := map[time.Duration]bool{}, time.Time{}
@@ -163,7 +163,7 @@ func TestTwoPromotersAndFourJoinersFinishAllJoins(t *testing.T) {
 				fake := clustertest.New(a)
 				var stops []func()
 				for range 2 {
-					_, stop := promoting(t, fake, time.Duration(700+seed*131)*time.Millisecond, member.Config{Slot: member.EvictStalled})
+					_, stop := runPromoter(t, fake, time.Duration(700+seed*131)*time.Millisecond, member.Config{Slot: member.EvictStalled})
 					stops = append(stops, stop)
 				}
 				var joins sync.WaitGroup
@@ -190,7 +190,7 @@ func TestTwoPromotersAndFourJoinersFinishAllJoins(t *testing.T) {
 				}
 				assert.Len(t, fake.LiveVoters(), 5)
 				assert.Len(t, fake.Members(), 5)
-				assert.Zero(t, fake.Count(clustertest.OpRemove), "nobody is removed")
+				assert.Zero(t, fake.Count(clustertest.OpRemove), "no member may be removed")
 				assert.Empty(t, fake.VotesGivenToDead())
 				assert.False(t, fake.QuorumLost())
 			})
@@ -212,7 +212,7 @@ func TestPromoterPromotesDespiteAnySingleFault(t *testing.T) {
 					fake := clustertest.New(a, b, c)
 					aLearnerRuns(fake)
 					fake.Fault(op, fake.Count(op)+1, fault(func() {}))
-					_, stop := promoting(t, fake, time.Second, member.Config{})
+					_, stop := runPromoter(t, fake, time.Second, member.Config{})
 					time.Sleep(2 * time.Minute)
 					stop()
 					m, _ := fake.Member(theLearner)
@@ -226,9 +226,9 @@ func TestPromoterPromotesDespiteAnySingleFault(t *testing.T) {
 
 // The learner must be removed in the end, unless it starts in the meantime.
 func TestPromoterEvictsDespiteAnySingleFault(t *testing.T) {
-	const comesToLife = "it comes to life"
+	const startsLate = "learner starts during the removal"
 	take := sampled(t, 3)
-	for _, kind := range append(sorted(faults), comesToLife) {
+	for _, kind := range append(sorted(faults), startsLate) {
 		if !take() {
 			continue
 		}
@@ -237,15 +237,15 @@ func TestPromoterEvictsDespiteAnySingleFault(t *testing.T) {
 				fake := clustertest.New(a, b, c)
 				id := fake.AddRaw(cluster.Member{PeerURLs: []string{d}, Learner: true})
 				fault := clustertest.Fault{Before: errors.New("connection refused"), OnCall: func() { fake.Restart(id) }}
-				if kind != comesToLife {
+				if kind != startsLate {
 					fault = faults[kind](func() {})
 				}
 				fake.Fault(clustertest.OpRemove, 1, fault)
-				_, stop := promoting(t, fake, 30*time.Second, member.Config{Slot: member.EvictStalled})
+				_, stop := runPromoter(t, fake, 30*time.Second, member.Config{Slot: member.EvictStalled})
 				time.Sleep(18 * time.Minute)
 				stop()
 				m, listed := fake.Member(id)
-				assert.Equal(t, kind == comesToLife, listed && !m.Learner)
+				assert.Equal(t, kind == startsLate, listed && !m.Learner)
 				assert.Len(t, fake.LiveVoters(), len(fake.Members()))
 				assert.Empty(t, fake.VotesGivenToDead())
 			})

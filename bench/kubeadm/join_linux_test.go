@@ -30,7 +30,7 @@ func TestResetOfLeaderTransfersLeadership(t *testing.T) {
 	require.NoError(t, second.join())
 	singleJoin.recordDuration(time.Since(began))
 	require.NoError(t, c.node().join())
-	require.NoError(t, second.join(), "repeated, as after a failure in a later phase")
+	require.NoError(t, second.join(), "the join must be repeatable, because a later phase can fail")
 	require.Equal(t, "cp-1 voter, cp-2 voter, cp-3 voter", second.members())
 
 	leader, follower := c.leaderAndFollower()

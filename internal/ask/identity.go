@@ -20,31 +20,31 @@ func (a *Cluster) CheckURLs(ctx context.Context, urls []string) []decide.URLChec
 // response must not hide a server that the members would reach.
 func (a *Cluster) checkURL(ctx context.Context, url string) decide.URLCheck {
 	ctx, cancel := context.WithCancel(ctx)
-	answers := make(chan decide.URLCheck, 2)
-	var asked sync.WaitGroup
-	defer asked.Wait()
+	results := make(chan decide.URLCheck, 2)
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	defer cancel()
-	ask := func() {
+	send := func() {
 		replies, err := a.Client.Ask(ctx, url)
-		answers <- decide.URLCheck{URL: url, Replies: replies, Err: err}
+		results <- decide.URLCheck{URL: url, Replies: replies, Err: err}
 	}
-	asked.Go(ask)
+	wg.Go(send)
 	halfTime := time.NewTimer(a.Reach.EndpointTimeout / 2)
 	defer halfTime.Stop()
 	var first decide.URLCheck
 	select {
-	case first = <-answers:
+	case first = <-results:
 		if first.Conclusive() || ctx.Err() != nil {
 			return first
 		}
-		asked.Go(ask)
+		wg.Go(send)
 	case <-halfTime.C:
-		asked.Go(ask)
-		if first = <-answers; first.Conclusive() {
+		wg.Go(send)
+		if first = <-results; first.Conclusive() {
 			return first
 		}
 	}
-	if second := <-answers; second.Conclusive() {
+	if second := <-results; second.Conclusive() {
 		return second
 	}
 	return first
@@ -81,10 +81,10 @@ func (a *Cluster) LeaderConfirmsRemoval(ctx context.Context, s cluster.Snapshot,
 	}
 	ctx, cancel := a.limit(ctx)
 	defer cancel()
-	about := a.Identify(ctx, s, id, leader.PeerURLs[0])
-	if about.Identity != cluster.WasRemoved {
+	memberCheck := a.Identify(ctx, s, id, leader.PeerURLs[0])
+	if memberCheck.Identity != cluster.WasRemoved {
 		return false
 	}
-	itself := a.Identify(ctx, s, leader.ID, leader.PeerURLs[0])
-	return itself.Identity == cluster.TheMember && itself.Conn == about.Conn && itself.Conn != ""
+	leaderCheck := a.Identify(ctx, s, leader.ID, leader.PeerURLs[0])
+	return leaderCheck.Identity == cluster.TheMember && leaderCheck.Conn == memberCheck.Conn && leaderCheck.Conn != ""
 }

@@ -99,21 +99,21 @@ func (a *Cluster) Serves(ctx context.Context, s cluster.Snapshot, voter cluster.
 }
 
 // localLists reads the local member list of every reachable voter except one.
-func (a *Cluster) localLists(ctx context.Context, s cluster.Snapshot, but cluster.ID) (map[cluster.ID]cluster.List, error) {
+func (a *Cluster) localLists(ctx context.Context, s cluster.Snapshot, except cluster.ID) (map[cluster.ID]cluster.List, error) {
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	lists := map[cluster.ID]cluster.List{}
 	var errs []error
 	for _, v := range s.Witnesses() {
-		ask := a.Client.ListAt
+		request := a.Client.ListAt
 		switch {
-		case v.ID == but, v.Way == cluster.HostsWord: // known only through the Alive hook
+		case v.ID == except, v.Way == cluster.HostsWord: // known only through the Alive hook
 			continue
 		case v.Way == cluster.PeerPort:
-			ask = a.Client.PeerMembers
+			request = a.Client.PeerMembers
 		}
 		wg.Go(func() {
-			list, err := listOf(ctx, ask, v, s.ClusterID)
+			list, err := listOf(ctx, request, v, s.ClusterID)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
@@ -129,10 +129,10 @@ func (a *Cluster) localLists(ctx context.Context, s cluster.Snapshot, but cluste
 
 // listOf reads a member list from one voter, and fails if another server responds. A custom client
 // may leave List.By empty.
-func listOf(ctx context.Context, ask func(context.Context, cluster.Target) (cluster.List, error), v cluster.Seen, of cluster.ID) (cluster.List, error) {
-	list, err := ask(ctx, v.Target)
-	if err == nil && (list.ClusterID != of || list.By != v.ID && list.By != 0) {
-		err = &cluster.WrongServerError{Want: v.ID, Got: list.By, Cluster: of, GotOne: list.ClusterID}
+func listOf(ctx context.Context, request func(context.Context, cluster.Target) (cluster.List, error), v cluster.Seen, clusterID cluster.ID) (cluster.List, error) {
+	list, err := request(ctx, v.Target)
+	if err == nil && (list.ClusterID != clusterID || list.By != v.ID && list.By != 0) {
+		err = &cluster.WrongServerError{Want: v.ID, Got: list.By, Cluster: clusterID, GotOne: list.ClusterID}
 	}
 	return list, err
 }
@@ -143,6 +143,6 @@ func (a *Cluster) StillLearner(ctx context.Context, s cluster.Snapshot, m cluste
 		return false, nil
 	}
 	list, err := a.List(ctx, s)
-	now, listed := Find(list, m.ID)
-	return err == nil && (!listed || now.Learner), err
+	current, listed := Find(list, m.ID)
+	return err == nil && (!listed || current.Learner), err
 }

@@ -36,18 +36,19 @@ func Spread(pause time.Duration) time.Duration {
 // Proportional is a polling interval of a tenth of the time waited so far. A wait thus overshoots
 // by at most 10 %, and ten minutes cost the leader only hundreds of requests.
 type Proportional struct {
-	Began          time.Time
-	least, longest time.Duration
+	Began             time.Time
+	shortest, longest time.Duration
 }
 
 var _ backoff.BackOff = (*Proportional)(nil)
 
-func NewProportional(least, longest time.Duration) *Proportional {
-	return &Proportional{Began: time.Now(), least: least, longest: longest}
+// NewProportional returns an interval that grows from shortest to longest, starting now.
+func NewProportional(shortest, longest time.Duration) *Proportional {
+	return &Proportional{Began: time.Now(), shortest: shortest, longest: longest}
 }
 
 func (p *Proportional) NextBackOff() time.Duration {
-	return min(max(time.Since(p.Began)/10, p.least), p.longest)
+	return min(max(time.Since(p.Began)/10, p.shortest), p.longest)
 }
 
 func (p *Proportional) Reset() { p.Began = time.Now() }

@@ -8,8 +8,8 @@ import (
 	"github.com/cenkalti/backoff/v4"
 )
 
-// Patience bounds one pending request of a probe.
-const Patience = 20 * time.Second
+// Timeout is the time limit for one request of a probe.
+const Timeout = 20 * time.Second
 
 // Probe sends one request to one server on demand, one at a time, until its context ends. A caller
 // can wait for the next response, or read the last one and its age. So a dead or hung server does
@@ -17,26 +17,26 @@ const Patience = 20 * time.Second
 type Probe[T any] struct {
 	request func(context.Context) (T, error)
 	changed func()          // called on a success after a failure
-	eager   backoff.BackOff // pauses for automatic retries; nil disables them
+	retry   backoff.BackOff // pauses for automatic retries; nil disables them
 
-	kick chan struct{} // triggers the next request; capacity 1
-	mu   sync.Mutex
-	last Answer[T]
-	done chan struct{} // closed when the request under way, or the next one, ends
+	trigger chan struct{} // triggers the next request; capacity 1
+	mu      sync.Mutex
+	last    Answer[T]
+	done    chan struct{} // closed when the pending request, or the next one, ends
 }
 
 // Answer is the latest result of a probe.
 type Answer[T any] struct {
-	Value   T         // of the last success
-	At      time.Time // of the last success; zero: never
-	Err     error     // of the last request; nil if it succeeded
-	Asked   time.Time // when the pending request was sent; zero if idle
-	Refused int       // requests that have failed since the last success
+	Value    T         // result of the last successful request
+	At       time.Time // time of the last success; zero if none
+	Err      error     // error of the last request; nil if it succeeded
+	SentAt   time.Time // when the pending request was sent; zero if idle
+	Failures int       // requests that have failed since the last success
 }
 
 // New starts a probe that runs until ctx ends. wg tracks its goroutine.
-func New[T any](ctx context.Context, wg *sync.WaitGroup, changed func(), eager backoff.BackOff, request func(context.Context) (T, error)) *Probe[T] {
-	p := &Probe[T]{request: request, changed: changed, eager: eager, kick: make(chan struct{}, 1), done: make(chan struct{})}
+func New[T any](ctx context.Context, wg *sync.WaitGroup, changed func(), retry backoff.BackOff, request func(context.Context) (T, error)) *Probe[T] {
+	p := &Probe[T]{request: request, changed: changed, retry: retry, trigger: make(chan struct{}, 1), done: make(chan struct{})}
 	wg.Go(func() { p.run(ctx) })
 	return p
 }
@@ -46,7 +46,7 @@ func (p *Probe[T]) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-p.kick:
+		case <-p.trigger:
 		}
 		for again := true; again && ctx.Err() == nil; {
 			again = p.once(ctx)
@@ -57,16 +57,16 @@ func (p *Probe[T]) run(ctx context.Context) {
 // once makes one request. A request that failed after a long wait is repeated immediately, because
 // waiting for a port to open or for data to arrive is cheap.
 func (p *Probe[T]) once(ctx context.Context) (again bool) {
-	asked := p.send()
+	sentAt := p.send()
 	v, err := p.request(ctx)
 	if ctx.Err() != nil {
 		return false
 	}
 	p.recordResult(v, err)
-	if err != nil && p.eager != nil {
-		return pause(ctx, p.eager.NextBackOff())
+	if err != nil && p.retry != nil {
+		return pause(ctx, p.retry.NextBackOff())
 	}
-	return err != nil && time.Since(asked) > time.Second
+	return err != nil && time.Since(sentAt) > time.Second
 }
 
 // send marks a request as pending. That request serves all earlier calls of Request.
@@ -74,11 +74,11 @@ func (p *Probe[T]) send() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	select {
-	case <-p.kick:
+	case <-p.trigger:
 	default:
 	}
-	p.last.Asked = time.Now()
-	return p.last.Asked
+	p.last.SentAt = time.Now()
+	return p.last.SentAt
 }
 
 // pause waits for d. It returns false if ctx ends first.
@@ -95,17 +95,17 @@ func pause(ctx context.Context, d time.Duration) bool {
 
 func (p *Probe[T]) recordResult(v T, err error) {
 	p.mu.Lock()
-	news := err == nil && (p.last.Err != nil || p.last.At.IsZero())
-	p.last.Err, p.last.Asked = err, time.Time{}
+	recovered := err == nil && (p.last.Err != nil || p.last.At.IsZero())
+	p.last.Err, p.last.SentAt = err, time.Time{}
 	if err == nil {
-		p.last.Value, p.last.At, p.last.Refused = v, time.Now(), 0
+		p.last.Value, p.last.At, p.last.Failures = v, time.Now(), 0
 	} else {
-		p.last.Refused++
+		p.last.Failures++
 	}
 	close(p.done)
 	p.done = make(chan struct{})
 	p.mu.Unlock()
-	if news {
+	if recovered {
 		p.changed()
 	}
 }
@@ -115,23 +115,24 @@ func (p *Probe[T]) recordResult(v T, err error) {
 func (p *Probe[T]) Request() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.last.Asked.IsZero() {
+	if p.last.SentAt.IsZero() {
 		select {
-		case p.kick <- struct{}{}:
+		case p.trigger <- struct{}{}:
 		default:
 		}
 	}
 	return p.done
 }
 
+// Latest returns the latest result without waiting.
 func (p *Probe[T]) Latest() Answer[T] {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.last
 }
 
-// Live reports whether the last request was answered and none has been pending
-// for longer than patience since.
-func (a Answer[T]) Live(patience time.Duration) bool {
-	return !a.At.IsZero() && a.Err == nil && (a.Asked.IsZero() || time.Since(a.Asked) < patience)
+// Live reports whether the last request succeeded, and a pending request, if any, is younger than
+// timeout.
+func (a Answer[T]) Live(timeout time.Duration) bool {
+	return !a.At.IsZero() && a.Err == nil && (a.SentAt.IsZero() || time.Since(a.SentAt) < timeout)
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/probe"
 )
 
-func TestOneRequestServesAllEarlierAskCalls(t *testing.T) {
+func TestProbeMergesRequestWithScheduledRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
@@ -30,13 +30,13 @@ func TestOneRequestServesAllEarlierAskCalls(t *testing.T) {
 		})
 		p.Request()
 		synctest.Wait()
-		answered := p.Request() // while the first is about to be repeated
+		answered := p.Request() // during the pause before the retry
 		<-answered
 		time.Sleep(time.Minute)
 		assert.EqualValues(t, 2, requests.Load())
 		assert.EqualValues(t, 2, p.Latest().Value)
 
 		<-p.Request()
-		assert.EqualValues(t, 3, p.Latest().Value, "whoever asks later gets a newer one")
+		assert.EqualValues(t, 3, p.Latest().Value, "a later call must send a new request")
 	})
 }

@@ -6,16 +6,16 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// firstProof is the delay after the add until the leader's prober, which runs every few seconds, is
+// proberDelay is the delay after the add until the leader's prober, which runs every few seconds, is
 // trusted.
-const firstProof = 5 * time.Second
+const proberDelay = 5 * time.Second
 
 // Dials tracks the leader's connection to one member, from the leader's metrics.
 type Dials struct {
 	leader    cluster.ID
 	sampled   bool
 	unreached bool
-	hears     bool
+	receives  bool
 	bytes     uint64 // received from the member
 }
 
@@ -24,31 +24,31 @@ type Dials struct {
 // started.
 func (d *Dials) Unreached() bool { return d.unreached }
 
-// Hears reports whether, in the last sample, the leader was connected to the member and had
+// Receives reports whether, in the last sample, the leader was connected to the member and had
 // received new data from it. The member is then alive, even if this host cannot reach it.
-func (d *Dials) Hears() bool { return d.hears }
+func (d *Dials) Receives() bool { return d.receives }
 
 // Way records one sample of the leader's metrics and returns whether the leader can dial the
-// member. The way is broken if two consecutive samples show the member as disconnected although it
+// member. The result is WayBroken if two consecutive samples show the member as disconnected although it
 // sent data between them. A member that is only disconnected may be dead.
 //
-// Only a round trip of the leader's prober proves that the way works. The member's own dial also
+// Only a round trip of the leader's prober proves that dialling works. The member's own dial also
 // makes the leader report a connection, for up to nine seconds if the member's port hangs.
 //
 // Any failed snapshot, for example on a full disk, also marks the member as disconnected. After
-// one, the way counts as broken only if the prober has never had a response.
+// one, the result is WayBroken only if the prober has never had a response.
 func (d *Dials) Way(now time.Time, leader cluster.ID, p cluster.Peer, added time.Time) cluster.Way {
 	unreached := p.Met && !p.Active
-	spoke := d.sampled && d.leader == leader && p.Received > d.bytes
-	broken := spoke && d.unreached && unreached
-	if p.Broken > 0 && (p.RoundTrips > 0 || now.Sub(added) < 2*firstProof) {
+	sentData := d.sampled && d.leader == leader && p.Received > d.bytes
+	broken := sentData && d.unreached && unreached
+	if p.Broken > 0 && (p.RoundTrips > 0 || now.Sub(added) < 2*proberDelay) {
 		broken = false
 	}
-	*d = Dials{leader, true, unreached, spoke && p.Active, p.Received}
+	*d = Dials{leader, true, unreached, sentData && p.Active, p.Received}
 	switch {
 	case broken:
 		return cluster.WayBroken
-	case p.RoundTrips > 0 && !unreached && now.Sub(added) >= firstProof:
+	case p.RoundTrips > 0 && !unreached && now.Sub(added) >= proberDelay:
 		return cluster.WayProven
 	}
 	return cluster.WayUnproven

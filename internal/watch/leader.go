@@ -43,7 +43,7 @@ func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen) cluster.Way {
 	case response.At.After(v.latest) && response.Value.ServerID == s.Leader:
 		peer := response.Value.Peers[m.ID]
 		v.way, v.receivingSince = v.dials.Way(response.At, s.Leader, peer, m.Since), time.Time{}
-		if v.dials.Hears() {
+		if v.dials.Receives() {
 			v.receivingSince = v.latest
 		}
 		v.latest, v.failedSnapshots, v.sending = response.At, peer.Broken, peer.Sending

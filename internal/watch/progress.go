@@ -15,18 +15,18 @@ import (
 // phases are ordered from least to most progress.
 var phases = []cluster.Phase{cluster.NotStarted, cluster.Unreachable, cluster.OurWay, cluster.NoContact, cluster.Fetching, cluster.PeerCut, cluster.Answering, cluster.CatchingUp, cluster.InSync, cluster.Silent, cluster.Elsewhere}
 
-// Evidence is all that one pass knows of the server being watched.
+// Evidence holds the observations of the watched server from one read of the cluster.
 type Evidence struct {
-	Now      time.Time
-	Patience time.Duration // how long a request may be pending
-	Snapshot cluster.Snapshot
-	Member   cluster.Seen
-	Read     probe.Answer[cluster.ReadAnswer]
-	Metrics  probe.Answer[cluster.Metrics]
-	Heard    time.Time // since when the connected leader has received data from the member; zero if it has not
-	Broken   uint64    // failed snapshot transfers from the leader to the member
-	Sending  bool      // the leader is sending it a snapshot
-	OnDisk   int64     // bytes of an incoming snapshot in its data directory
+	Now            time.Time
+	Timeout        time.Duration // how long a request may be pending
+	Snapshot       cluster.Snapshot
+	Member         cluster.Seen
+	Read           probe.Answer[cluster.ReadAnswer]
+	Metrics        probe.Answer[cluster.Metrics]
+	ReceivingSince time.Time // since when the connected leader has received data from the member; zero if it has not
+	Broken         uint64    // failed snapshot transfers from the leader to the member
+	Sending        bool      // the leader is sending it a snapshot
+	OnDisk         int64     // bytes of an incoming snapshot in its data directory
 }
 
 // Tracker derives a server's progress from successive Evidence.
@@ -46,8 +46,8 @@ type Tracker struct {
 
 func NewTracker(now time.Time) *Tracker { return &Tracker{began: now, moved: now} }
 
-// Spare excludes d, a period without observations, from the stall time.
-func (t *Tracker) Spare(d time.Duration) {
+// Skip excludes d, a period without observations, from the stall time.
+func (t *Tracker) Skip(d time.Duration) {
 	t.began, t.moved = t.began.Add(d), t.moved.Add(d)
 	if at := &t.transfer.MovedAt; !at.IsZero() {
 		*at = at.Add(d)
@@ -84,8 +84,8 @@ func (t *Tracker) read(e Evidence) cluster.Progress {
 	if e.Read.Err != nil {
 		p.ReadError = reason.Shown(e.Read.Err.Error())
 	}
-	if !e.Read.Asked.IsZero() {
-		p.Pending = e.Now.Sub(e.Read.Asked)
+	if !e.Read.SentAt.IsZero() {
+		p.Pending = e.Now.Sub(e.Read.SentAt)
 	}
 	if leader, ok := e.Snapshot.ByID(e.Snapshot.Leader); ok {
 		p.LeaderDB = leader.Status.DBSize
@@ -93,7 +93,7 @@ func (t *Tracker) read(e Evidence) cluster.Progress {
 	if e.Member.Liveness == cluster.Alive && e.Member.Way != cluster.PeerPort {
 		p.Index, p.DBSize, p.Readable = e.Member.Status.Applied, e.Member.Status.DBSize, true
 	}
-	if e.Metrics.Live(e.Patience) {
+	if e.Metrics.Live(e.Timeout) {
 		m := e.Metrics.Value
 		p.Index, p.Receiving, p.Readable = max(p.Index, m.Applied), m.Receiving, true
 		p.Received, p.Failed, p.Quota = m.Received, max(p.Failed, m.Failed), m.Quota
@@ -120,19 +120,19 @@ func (t *Tracker) read(e Evidence) cluster.Progress {
 
 func (t *Tracker) phase(e Evidence, p cluster.Progress) cluster.Phase {
 	var unready *cluster.Unready
-	answersNow := e.Member.Liveness == cluster.Alive || e.Metrics.Live(e.Patience) || errors.As(e.Read.Err, &unready)
-	t.answered = t.answered || answersNow || !e.Read.At.IsZero() || e.Member.Started() || classify.TLSRefused(e.Read.Err)
-	unserved := e.Read.Live(e.Patience) && e.Member.Voting() && e.Member.Liveness != cluster.Alive
+	respondsNow := e.Member.Liveness == cluster.Alive || e.Metrics.Live(e.Timeout) || errors.As(e.Read.Err, &unready)
+	t.answered = t.answered || respondsNow || !e.Read.At.IsZero() || e.Member.Started() || classify.TLSRefused(e.Read.Err)
+	clientPortDown := e.Read.Live(e.Timeout) && e.Member.Voting() && e.Member.Liveness != cluster.Alive
 	switch {
-	case unserved && e.Member.LeadsElsewhere():
+	case clientPortDown && e.Member.LeadsElsewhere():
 		return cluster.Elsewhere
-	case unserved:
+	case clientPortDown:
 		return cluster.Silent
-	case e.Read.Live(e.Patience):
+	case e.Read.Live(e.Timeout):
 		return cluster.InSync
-	case answersNow && p.Index > t.last.Index && t.last.Index > 0, p.Receiving, p.Lag() > 0:
+	case respondsNow && p.Index > t.last.Index && t.last.Index > 0, p.Receiving, p.Lag() > 0:
 		return cluster.CatchingUp
-	case answersNow && p.Failed > 0:
+	case respondsNow && p.Failed > 0:
 		return cluster.Fetching
 	case e.Member.Way == cluster.ClientPort && e.Member.Status.Leader == 0:
 		return cluster.NoContact
@@ -140,9 +140,9 @@ func (t *Tracker) phase(e Evidence, p cluster.Progress) cluster.Phase {
 		return cluster.Answering
 	case e.Member.Way == cluster.ClientPort && e.Read.Err != nil && !errors.Is(e.Read.Err, cluster.ErrWrongServer) && !errors.Is(e.Read.Err, cluster.ErrWrongCluster):
 		return cluster.PeerCut
-	case answersNow:
+	case respondsNow:
 		return cluster.Answering
-	case !t.failingSince.IsZero() && e.Heard.After(t.failingSince): // earlier data may be from just before the server died
+	case !t.failingSince.IsZero() && e.ReceivingSince.After(t.failingSince): // earlier data may be from just before the server died
 		return cluster.OurWay
 	case t.answered, p.Pending > time.Second:
 		return cluster.Unreachable
@@ -150,16 +150,16 @@ func (t *Tracker) phase(e Evidence, p cluster.Progress) cluster.Phase {
 	return cluster.NotStarted
 }
 
-// Memorise returns the state that the next Step needs.
-func (t *Tracker) Memorise(now time.Time, stall time.Duration) decide.Server {
+// Save returns the state that the next Step needs.
+func (t *Tracker) Save(now time.Time, stall time.Duration) decide.Server {
 	transfer, lag := t.transfer, t.lag
 	transfer.MovedAt, lag.At = transfer.MovedAt.UTC(), lag.At.UTC()
 	return decide.Server{StartedAt: t.began.UTC().Round(0), Still: min(now.Sub(t.moved), stall), Phase: phases[t.best],
 		Index: t.index, DBSize: t.size, Received: t.received, Transfer: transfer, Lag: lag}
 }
 
-// Recall restores the state saved by an earlier Step.
-func (t *Tracker) Recall(m decide.Memory, now time.Time, stall time.Duration) {
+// Restore restores the state saved by an earlier Step.
+func (t *Tracker) Restore(m decide.Memory, now time.Time, stall time.Duration) {
 	s := m.Server
 	t.began, t.moved, t.received = decide.NotAfter(s.StartedAt, now), now.Add(-m.Grown(s.Still, stall, now)), s.Received
 	t.index, t.size, t.last.Index, t.firstIndex = s.Index, s.DBSize, s.Index, s.Index
@@ -169,5 +169,5 @@ func (t *Tracker) Recall(m decide.Memory, now time.Time, stall time.Duration) {
 	t.answered = t.best > 0
 }
 
-// Renew resets the stall time.
-func (t *Tracker) Renew(now time.Time) { t.moved = now }
+// ResetStall resets the stall time.
+func (t *Tracker) ResetStall(now time.Time) { t.moved = now }

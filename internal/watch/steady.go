@@ -48,10 +48,10 @@ func (w *Server) findSlowRead(ctx context.Context, period time.Duration) (time.D
 		if i > 0 {
 			await(ctx, nil, interval)
 		}
-		asked := time.Now()
+		sentAt := time.Now()
 		_, err := w.timedRead(ctx, *w.target.Load())
 		// The first read only waits for the end of a freeze or backlog.
-		if took := time.Since(asked); took > w.readWithin && (i > 0 || err != nil) {
+		if took := time.Since(sentAt); took > w.readWithin && (i > 0 || err != nil) {
 			return took, err
 		}
 		if err != nil {

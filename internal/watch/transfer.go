@@ -18,7 +18,7 @@ const (
 func (t *Tracker) observeTransfer(e Evidence, p *cluster.Progress) {
 	before, current := t.transfer, &t.transfer
 	traffic := p.Received == 0 // without a counter, assume that data arrives
-	if m := e.Metrics.Value; e.Metrics.Live(e.Patience) {
+	if m := e.Metrics.Value; e.Metrics.Live(e.Timeout) {
 		traffic = traffic || m.Received != t.received
 		t.received = m.Received
 		t.observeProcess(m.Began)

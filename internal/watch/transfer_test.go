@@ -24,13 +24,13 @@ func TestAdvancingSnapshotIsNoStall(t *testing.T) {
 		var memory decide.Memory
 		tracker := NewTracker(began)
 		for second := range uint64(1100) {
-			e := Evidence{Now: began.Add(time.Duration(second) * time.Second), Patience: time.Minute}
+			e := Evidence{Now: began.Add(time.Duration(second) * time.Second), Timeout: time.Minute}
 			if fill(&e, second); second%2 == 1 { // as in a Step
 				tracker = NewTracker(e.Now)
-				tracker.Recall(memory, e.Now, stallAfter)
+				tracker.Restore(memory, e.Now, stallAfter)
 			}
 			require.Less(t, tracker.Observe(e).Still, 5*time.Second, name)
-			memory = decide.Memory{At: e.Now, Server: tracker.Memorise(e.Now, stallAfter)}
+			memory = decide.Memory{At: e.Now, Server: tracker.Save(e.Now, stallAfter)}
 		}
 	}
 }
@@ -47,7 +47,7 @@ func TestSnapshotFileGivesSpeedAndRemainingTime(t *testing.T) {
 
 func TestReceivedBytesDoNotDropWhenTheSnapshotIsComplete(t *testing.T) {
 	tracker := NewTracker(began)
-	e := Evidence{Now: began, Patience: time.Minute, OnDisk: 900}
+	e := Evidence{Now: began, Timeout: time.Minute, OnDisk: 900}
 	e.Metrics.At, e.Metrics.Value = began, cluster.Metrics{Receiving: true, Received: 10}
 	tracker.Observe(e)
 	e.OnDisk = 0

@@ -40,7 +40,7 @@ type Server struct {
 	index     uint64    // the leader's raft index
 	idleSince time.Time // when that index last changed
 	nudges    int
-	reported  time.Time // of the last progress event
+	reported  time.Time // time of the last progress event
 
 	quota      int64     // as the learner reported it; 0 if unknown
 	quotaSince time.Time // when it was first needed
@@ -59,11 +59,11 @@ func New(ctx context.Context, a *ask.Cluster, target cluster.Target, readWithin 
 	}
 	pause := &readPause{Proportional: pace.NewProportional(2*time.Millisecond, time.Second)}
 	w.reader = probe.New(ctx, &w.wg, responded, pause, func(ctx context.Context) (cluster.ReadAnswer, error) {
-		ctx, cancel := context.WithTimeout(ctx, probe.Patience)
+		ctx, cancel := context.WithTimeout(ctx, probe.Timeout)
 		defer cancel()
-		asked := time.Now()
+		sentAt := time.Now()
 		answer, err := w.read(ctx, *w.target.Load())
-		pause.took, pause.unready = time.Since(asked), errors.As(err, new(*cluster.Unready))
+		pause.took, pause.unready = time.Since(sentAt), errors.As(err, new(*cluster.Unready))
 		w.steady.waited.Add(int64(pause.took))
 		if lacks := errors.Is(err, cluster.ErrUnreachable); w.lacksURL.Swap(lacks) != lacks && lacks {
 			wake()
@@ -122,7 +122,7 @@ func (w *Server) CaughtUp() bool {
 // Skip excludes a period from the time without progress.
 func (w *Server) Skip(d time.Duration) {
 	if w != nil {
-		w.tracker.Spare(d)
+		w.tracker.Skip(d)
 	}
 }
 
@@ -163,14 +163,14 @@ func (w *Server) Observe(ctx context.Context, o *decide.Observation, s cluster.S
 }
 
 func (w *Server) progress(s cluster.Snapshot, m cluster.Seen, onDisk int64) cluster.Progress {
-	e := Evidence{Now: time.Now(), Patience: w.ask.Reach.EndpointTimeout, Snapshot: s, Member: m, Read: w.reader.Latest(), Heard: w.leader.receivingSince, Broken: w.leader.failedSnapshots}
+	e := Evidence{Now: time.Now(), Timeout: w.ask.Reach.EndpointTimeout, Snapshot: s, Member: m, Read: w.reader.Latest(), ReceivingSince: w.leader.receivingSince, Broken: w.leader.failedSnapshots}
 	e.OnDisk, e.Sending = onDisk, w.leader.sending
 	w.target.Store(&m.Target)
 	if w.metrics != nil {
 		e.Metrics = w.metrics.Latest()
 		w.metrics.Request()
 	}
-	if !e.Read.Live(e.Patience) || m.Voting() {
+	if !e.Read.Live(e.Timeout) || m.Voting() {
 		w.reader.Request()
 	}
 	if s.Index != w.index {
@@ -190,10 +190,10 @@ func (w *Server) ReportDue() bool {
 
 // NudgeDue reports whether to commit a barrier now, and how long the cluster has been idle. On an
 // idle cluster, a new 3.6 or 3.7 server can accept connections and never respond until the next
-// raft entry arrives. The interval grows, because a nudge is a write.
+// raft entry arrives. The interval grows, because each barrier is a write.
 func (w *Server) NudgeDue(m cluster.Seen, p cluster.Progress) (idle time.Duration, due bool) {
 	idle = PortDelay * time.Duration(1+w.nudges/8)
-	hangs := m.Started() && m.Liveness != cluster.Alive && !w.CaughtUp() && !w.reader.Latest().Asked.IsZero()
+	hangs := m.Started() && m.Liveness != cluster.Alive && !w.CaughtUp() && !w.reader.Latest().SentAt.IsZero()
 	if !hangs || p.Phase == cluster.CatchingUp || p.Phase == cluster.Fetching || time.Since(w.idleSince) < idle {
 		return 0, false
 	}
@@ -204,16 +204,16 @@ func (w *Server) NudgeDue(m cluster.Seen, p cluster.Progress) (idle time.Duratio
 
 // Save returns the state for the next Step.
 func (w *Server) Save(now time.Time, stall time.Duration) decide.Server {
-	s := w.tracker.Memorise(now, stall)
+	s := w.tracker.Save(now, stall)
 	s.Leader, s.Quiet, s.Nudges = w.index, w.idleSince.UTC().Round(0), w.nudges
 	return s
 }
 
 // Restore continues from the state of an earlier Step.
 func (w *Server) Restore(m decide.Memory, now time.Time, stall time.Duration) {
-	w.tracker.Recall(m, now, stall)
+	w.tracker.Restore(m, now, stall)
 	w.index, w.idleSince, w.nudges = m.Server.Leader, decide.NotAfter(m.Server.Quiet, now), m.Server.Nudges
 }
 
 // ResetStall restarts the time without progress.
-func (w *Server) ResetStall() { w.tracker.Renew(time.Now()) }
+func (w *Server) ResetStall() { w.tracker.ResetStall(time.Now()) }
