@@ -99,14 +99,16 @@ func TestJoinRefusesPeerURLOfAnotherLearner(t *testing.T) {
 			c.AddLearner(other)
 			require.NoError(t, other.Start(c.InitialCluster(other)))
 			require.Eventually(t, func() bool { return kit.MemberOf(t, c, other).Name != "" }, time.Minute, 50*time.Millisecond)
-			for name, url := range map[string]string{"localhost instead of 127.0.0.1": "http://localhost" + other.PeerURL[len("http://127.0.0.1"):], "through a proxy": proxyTo(t, other.PeerURL)} {
+			for url, want := range map[string]error{
+				"http://localhost" + other.PeerURL[len("http://127.0.0.1"):]: member.ErrURLTaken,
+				proxyTo(t, other.PeerURL):                                    member.ErrURLInUse,
+			} {
 				client := kit.NewClient(c)
 				t.Cleanup(client.Close)
 				j, err := learner.NewJoiner(client, "new", member.Config{Slot: member.SlotFail, StallTimeout: 2 * time.Second})
 				require.NoError(t, err)
 				_, err = j.Join(kit.Within(t, time.Minute), url)
-				kit.RequireUnchangedError(t, err, member.ErrURLInUse)
-				t.Logf("%s: %v", name, err)
+				kit.RequireUnchangedError(t, err, want)
 			}
 			voters, learners := kit.CountRoles(t, c)
 			assert.Equal(t, [2]int{1, 1}, [2]int{voters, learners})
