@@ -57,6 +57,8 @@ func (e *StallError) Advice() string {
 	case e.Progress.Phase == Silent:
 		return cmp.Or(classify.Advice(e.Progress.PortError),
 			"check its --listen-client-urls and firewall")
+	case !e.Progress.Stalls() && e.Progress.Still >= time.Minute:
+		return cmp.Or(classify.Advice(e.Progress.ReadError), "set Config.MetricsURL, so that a stall can be detected")
 	}
 	return classify.Advice(e.Progress.ReadError)
 }
