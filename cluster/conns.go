@@ -230,9 +230,9 @@ func (e *EtcdClient) checkSameCluster(ctx context.Context, ep string, conn *grpc
 	return err
 }
 
-// readyEndpoint returns a connected endpoint of the target, and whether the connection already existed. It
-// prefers one at which the target itself has responded: the others may be load balancers, and
-// MoveLeader must reach the leader.
+// readyEndpoint returns a connected endpoint of the target, and whether the connection already
+// existed. It prefers one at which the target itself has responded: the others may be load
+// balancers, and MoveLeader must reach the leader.
 func (e *EtcdClient) readyEndpoint(ctx context.Context, via Target, eps []string) (ep string, existed bool, err error) {
 	if len(eps) == 0 {
 		return "", false, reason.Within(reason.ErrUnreachable, fmt.Errorf("%s has no known client URL", via.Member))
@@ -291,8 +291,8 @@ func (e *EtcdClient) connected(ctx context.Context, ep string) error {
 	})
 }
 
-// firstSuccess calls request for all elements in parallel. It returns the first success, or all errors, each
-// prefixed with its element.
+// firstSuccess calls request for all elements in parallel. It returns the first success, or all
+// errors, each prefixed with its element.
 func firstSuccess[E, T any](ctx context.Context, all []E, request func(context.Context, E) (T, error)) (T, error) {
 	var zero T
 	named := func(ctx context.Context, e E) (T, error) {
@@ -381,8 +381,8 @@ func queryMember[T any](ctx context.Context, at Target, urls []string, by func(T
 	return v, err
 }
 
-// otherResponse wraps another member's response in an error, so that firstSuccess keeps waiting for the
-// remaining URLs.
+// otherResponse wraps another member's response in an error, so that firstSuccess keeps waiting for
+// the remaining URLs.
 type otherResponse[T any] struct{ response T }
 
 func (*otherResponse[T]) Error() string { return "another member responded" }

@@ -74,8 +74,8 @@ func (e Endpoint) describeView() string {
 	return fmt.Sprintf("cluster %s led by %s with %s", e.Status.ClusterID, e.Status.Leader, e.List.String())
 }
 
-// checkOneCluster checks that the endpoints belong to one cluster. All that respond must have the same
-// cluster ID. Those in contact with a leader must also report the same leader and member list.
+// checkOneCluster checks that the endpoints belong to one cluster. All that respond must have the
+// same cluster ID. Those in contact with a leader must also report the same leader and member list.
 //
 // Two leaders may be an election in progress. If they persist, the cluster has split into two
 // histories, for example by --force-new-cluster on one member while the others kept running.
@@ -209,7 +209,8 @@ func (l *Looker) compareEndpoints(ctx context.Context, onMismatch func()) func()
 	}
 }
 
-// awaitAgreement polls the endpoints until they agree, or until they have disagreed for one EndpointTimeout.
+// awaitAgreement polls the endpoints until they agree, or until they have disagreed for one
+// EndpointTimeout.
 func (l *Looker) awaitAgreement(ctx context.Context) ([]Endpoint, error) {
 	var since time.Time  // when they first differed
 	var committed uint64 // highest commit index at that time

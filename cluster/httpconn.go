@@ -72,8 +72,8 @@ func (l *httpConn) get(ctx context.Context, path string, limit int64, header map
 	return httpResponse{Reply: replyOf(resp), body: string(body), conn: l.name}, nil
 }
 
-// getVerified is like get, but verifies that the response comes from member t. It checks the identity
-// once per connection.
+// getVerified is like get, but verifies that the response comes from member t. It checks the
+// identity once per connection.
 func (l *httpConn) getVerified(ctx context.Context, t Target, path string, identify func(context.Context) (Answer, error)) (httpResponse, Answer, error) {
 	for range 2 {
 		identity, justChecked := l.checked.Answer, false
@@ -101,14 +101,14 @@ func (l *httpConn) getVerified(ctx context.Context, t Target, path string, ident
 	return httpResponse{}, Answer{}, l.noKeepAliveError(t.ID)
 }
 
-// followUpError wraps the error of a request that directly followed a successful one. It shows that a
-// server is running at the URL.
+// followUpError wraps the error of a request that directly followed a successful one. It shows that
+// a server is running at the URL.
 type followUpError struct{ error }
 
 func (e *followUpError) Unwrap() error { return e.error }
 
-// httpPool is a connection pool for one kind of port. It reuses the most recently returned connection
-// first.
+// httpPool is a connection pool for one kind of port. It reuses the most recently returned
+// connection first.
 type httpPool struct {
 	make   func() *http.Client
 	mu     sync.Mutex
@@ -116,8 +116,8 @@ type httpPool struct {
 	closed bool
 }
 
-// maxIdleConns is the number of idle connections kept per URL: one for the long-running read and one
-// for the promotion check.
+// maxIdleConns is the number of idle connections kept per URL: one for the long-running read and
+// one for the promotion check.
 const maxIdleConns = 2
 
 func (p *httpPool) take(url string) *httpConn {

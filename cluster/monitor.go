@@ -28,8 +28,8 @@ func (l *Looker) Suspect(id ID) {
 	}
 }
 
-// observeSuspects updates the Silence of each suspected member from the leader's metrics and a request to
-// the member's peer port.
+// observeSuspects updates the Silence of each suspected member from the leader's metrics and a
+// request to the member's peer port.
 func (l *Looker) observeSuspects(ctx context.Context, s *Snapshot) {
 	maps.DeleteFunc(l.Silences, func(id ID, _ Silence) bool { _, listed := s.ByID(id); return !listed })
 	var due []*Seen

@@ -117,8 +117,8 @@ func (l *Looker) byClientPort(ctx context.Context, t Target, cluster ID) (lifeCh
 	return lifeCheck{liveness: Alive, way: ClientPort, status: st}, nil
 }
 
-// byClientPortOrHook queries the client port for half of EndpointTimeout, so that the Alive hook can be
-// called within the same read.
+// byClientPortOrHook queries the client port for half of EndpointTimeout, so that the Alive hook
+// can be called within the same read.
 func (l *Looker) byClientPortOrHook(ctx context.Context, t Target, cluster ID) (lifeCheck, error) {
 	requestCtx, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout/2)
 	defer cancel()
@@ -169,8 +169,8 @@ func isRoutable(raw string) bool {
 	return err != nil || !u.Loopback() && !u.Unspecified()
 }
 
-// recordEndpoints records which member responded at each of the caller's endpoints. It reports whether this
-// gives access to a member that advertises only local client URLs.
+// recordEndpoints records which member responded at each of the caller's endpoints. It reports
+// whether this gives access to a member that advertises only local client URLs.
 func (l *Looker) recordEndpoints(endpoints []Endpoint) (gainedAccess bool) {
 	l.known = map[ID][]string{}
 	for _, e := range endpoints {

@@ -107,8 +107,8 @@ func (s Silence) Plain() Silence {
 }
 
 // Kept adjusts a Silence that was saved at time at and is loaded at time now. The clock may have
-// jumped, so the elapsed time is capped at limit. The continuous silence restarts if the gap exceeds
-// [LongestGap] or the clock went back.
+// jumped, so the elapsed time is capped at limit. The continuous silence restarts if the gap
+// exceeds [LongestGap] or the clock went back.
 func (s Silence) Kept(at, now time.Time, limit time.Duration) Silence {
 	gap := now.Sub(at)
 	shift := now.Add(-min(max(gap, 0), limit)).Sub(at)

@@ -6,8 +6,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// proberDelay is the delay after the add until the leader's prober, which runs every few seconds, is
-// trusted.
+// proberDelay is the delay after the add until the leader's prober, which runs every few seconds,
+// is trusted.
 const proberDelay = 5 * time.Second
 
 // Dials tracks the leader's connection to one member, from the leader's metrics.
@@ -29,8 +29,8 @@ func (d *Dials) Unreached() bool { return d.unreached }
 func (d *Dials) Receives() bool { return d.receives }
 
 // Way records one sample of the leader's metrics and returns whether the leader can dial the
-// member. The result is WayBroken if two consecutive samples show the member as disconnected although it
-// sent data between them. A member that is only disconnected may be dead.
+// member. The result is WayBroken if two consecutive samples show the member as disconnected
+// although it sent data between them. A member that is only disconnected may be dead.
 //
 // Only a round trip of the leader's prober proves that dialling works. The member's own dial also
 // makes the leader report a connection, for up to nine seconds if the member's port hangs.
