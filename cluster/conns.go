@@ -304,7 +304,7 @@ func firstSuccess[E, T any](ctx context.Context, all []E, request func(context.C
 	}
 	switch len(all) {
 	case 0:
-		return zero, reason.Within(reason.ErrUnreachable, errors.New("the server has no known URL"))
+		return zero, errNoURL
 	case 1:
 		return named(ctx, all[0])
 	}

@@ -147,14 +147,18 @@ type EndpointsError struct {
 }
 
 func (e *EndpointsError) Error() string {
+	describe := Endpoint.describeView
+	if errors.Is(e.why, reason.ErrWrongCluster) {
+		describe = func(ep Endpoint) string { return "cluster " + ep.Status.ClusterID.String() }
+	}
 	var texts []string
 	urlsByView := map[string][]string{} // groups the endpoints with equal responses
 	for _, ep := range e.Endpoints {
-		urlsByView[ep.describeView()] = append(urlsByView[ep.describeView()], reason.Shown(ep.URL))
+		urlsByView[describe(ep)] = append(urlsByView[describe(ep)], reason.Shown(ep.URL))
 	}
 	for _, ep := range e.Endpoints {
-		if urls := urlsByView[ep.describeView()]; urls[0] == reason.Shown(ep.URL) {
-			texts = append(texts, ep.describeView()+" at "+strings.Join(urls, " and "))
+		if urls := urlsByView[describe(ep)]; urls[0] == reason.Shown(ep.URL) {
+			texts = append(texts, describe(ep)+" at "+strings.Join(urls, " and "))
 		}
 	}
 	prefix := "the endpoints disagree: "

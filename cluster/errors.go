@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -21,6 +22,8 @@ var (
 	ErrEndpoint     = reason.ErrEndpoint
 	ErrUnhealthy    = reason.ErrUnhealthy
 )
+
+var errNoURL = reason.Within(reason.ErrUnreachable, errors.New("the server has no known URL"))
 
 // Unready is the error of [Client.Read] if the member responded but could not serve the read. It
 // has no contact with the leader, or is still restoring or applying data.

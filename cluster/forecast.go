@@ -70,7 +70,7 @@ func (f Forecast) String() string {
 	default:
 		text += fmt.Sprintf("tolerated failures: %d", f.Worst)
 	}
-	if f.Refused != "" {
+	if f.Refused != "" && (f.Change != ToRemove || f.Safe()) { // otherwise it would repeat the cause
 		text += "; etcd will refuse: " + f.Refused
 	}
 	return text

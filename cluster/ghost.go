@@ -24,7 +24,7 @@ type RaftReader interface {
 
 // RaftMembers implements [RaftReader] with GET /debug/vars on the leader's client URL.
 func (e *EtcdClient) RaftMembers(ctx context.Context, leader Target) ([]ID, error) {
-	return firstSuccess(ctx, e.endpoints(leader), func(ctx context.Context, url string) ([]ID, error) {
+	return firstSuccess(ctx, e.httpEndpoints(leader), func(ctx context.Context, url string) ([]ID, error) {
 		body, err := get(ctx, e.plain, url, "/debug/vars")
 		if err != nil {
 			return nil, err

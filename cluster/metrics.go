@@ -34,7 +34,7 @@ type Peer struct {
 
 // Metrics implements [Client].
 func (e *EtcdClient) Metrics(ctx context.Context, at Target) (Metrics, error) {
-	from := e.endpoints(at)
+	from := e.httpEndpoints(at)
 	if at.MetricsURL != "" {
 		from = []string{at.MetricsURL}
 	}

@@ -53,7 +53,7 @@ func (e *EtcdClient) Read(ctx context.Context, through Target) (ReadAnswer, erro
 			return answer, err
 		}
 	}
-	way, urls := "client", e.endpoints(through)
+	way, urls := "client", e.httpEndpoints(through)
 	if through.MetricsURL != "" {
 		way, urls = "metrics", []string{through.MetricsURL}
 	}
@@ -108,6 +108,9 @@ func (e *EtcdClient) readHealth(ctx context.Context, way, url string, t Target) 
 
 // PeerMembers implements [Client].
 func (e *EtcdClient) PeerMembers(ctx context.Context, at Target) (List, error) {
+	if e.cfg.SkipPeer {
+		return List{}, ErrNotOffered
+	}
 	return firstSuccess(ctx, at.PeerURLs, func(ctx context.Context, peerURL string) (List, error) {
 		x, _, err := e.fromPeer(ctx, peerURL, at, "/members")
 		switch {

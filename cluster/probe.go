@@ -139,6 +139,9 @@ func (l *Looker) byClientPortOrHook(ctx context.Context, t Target, cluster ID) (
 // alive and in contact with the leader. The fallback for 3.4, /health, is disabled here because it
 // writes to the raft log.
 func (l *Looker) byPeerPort(ctx context.Context, t Target, cluster ID) (lifeCheck, error) {
+	if l.Reach.Peer == PeerSkipped {
+		return lifeCheck{}, errNoPath
+	}
 	t.ClientURLs, t.Known, t.MetricsURL = nil, nil, ""
 	answer, err := l.client.Read(ctx, t)
 	switch {

@@ -49,9 +49,9 @@ func (e *StallError) Advice() string {
 	case e.Progress.Failed > 0:
 		return "check the joining host's free disk space, MTU and etcd log"
 	case e.Progress.Phase == OurWay, e.Progress.Phase == PeerCut:
-		return "open its peer port to this host"
+		return "let this host reach its peer port (with SkipPeer: its client port)"
 	case e.Progress.Phase == NotStarted:
-		return cmp.Or(classify.Advice(e.Progress.ReadError), "check the Start hook and etcd's log")
+		return cmp.Or(classify.Advice(e.Progress.ReadError), "check that etcd was started, and its log")
 	case e.Progress.Phase == Elsewhere:
 		return "check its client URLs, DNS and proxies"
 	case e.Progress.Phase == Silent:
@@ -85,7 +85,7 @@ var phaseTexts = map[Phase]string{
 	OurWay:    "connected to the leader but unreachable from this host",
 	Fetching:  "snapshot transfers fail",
 	Answering: "running but not serving reads",
-	PeerCut:   "running but unreachable on its peer port",
+	PeerCut:   "running but unreachable by HTTP",
 	Silent:    "the voter's client port does not respond",
 	Elsewhere: "another server responds at the voter's client URLs",
 }
@@ -150,6 +150,8 @@ func (p Progress) String() string {
 	switch still := p.Still.Round(time.Millisecond); {
 	case p.Phase == "":
 		text = "not checked yet"
+	case p.Phase == NotStarted && p.ReadError == errNoURL.Error(): // its peer port is unusable, so it may be running
+		return fmt.Sprintf("it has published no client URL for %s", still)
 	case p.Phase == NotStarted:
 		text += fmt.Sprintf(" for %s", still)
 	case p.LagGrowth > 0:

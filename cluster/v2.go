@@ -23,7 +23,7 @@ const v2Path = "/v2/stats/self"
 
 // ServesV2 implements [V2Reader].
 func (e *EtcdClient) ServesV2(ctx context.Context, at Target) (bool, error) {
-	return firstSuccess(ctx, e.endpoints(at), func(ctx context.Context, url string) (bool, error) {
+	return firstSuccess(ctx, e.httpEndpoints(at), func(ctx context.Context, url string) (bool, error) {
 		body, err := get(ctx, e.plain, url, v2Path)
 		if errors.Is(err, errNoPath) {
 			return false, nil

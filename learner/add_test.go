@@ -1,6 +1,7 @@
 package learner_test
 
 import (
+	"errors"
 	"testing"
 	"testing/synctest"
 
@@ -28,4 +29,15 @@ func TestAddRejectsEmptyNameBeforeAnyRequest(t *testing.T) {
 	_, err := learner.Add(t.Context(), fake, "", d, member.Config{})
 	require.ErrorAs(t, err, new(*member.InputError))
 	require.Empty(t, fake.Calls())
+}
+
+// The request that checks the URL fails, as it does if client ports have another CA.
+func TestAddRefusesClientURLOfMemberAsPeerURL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(a)
+		fake.Deny(clustertest.OpAsk, errors.New("x509: certificate signed by unknown authority"))
+		_, err := learner.Add(t.Context(), fake, "new", fake.Members()[0].ClientURLs[0], member.Config{})
+		require.ErrorIs(t, err, member.ErrURLInUse)
+		require.Len(t, fake.Members(), 1)
+	})
 }

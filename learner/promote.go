@@ -9,8 +9,11 @@ import (
 )
 
 // Promote waits until the learner with this ID has caught up, and promotes it after the same
-// checks as [LearnerJoiner]. It succeeds if the member is a voter already. It can run on any
-// host, and never starts a server or undoes a join.
+// checks as [LearnerJoiner]. It succeeds if the member is a running voter already. It can run on
+// any host, and never starts a server or undoes a join.
+//
+// The checks protect the quorum. If the member is healthy on its peer port but its client port is
+// unusable from this host, Promote succeeds with a warning event, so set Config.Logger.
 func Promote(ctx context.Context, client cluster.Client, id cluster.ID, config member.Config) (member.Result, error) {
 	return member.Finish(ctx, client, id, config, decide.Learning{})
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
@@ -58,12 +59,18 @@ func (e *JoinError) clusterState(problem string) string {
 	switch subject := memberText.FindStringSubmatch(e.Undone); {
 	case known && subject != nil && strings.HasPrefix(e.Undone, subject[0]) && named[0][0] == subject[1]:
 		return "It" + strings.TrimPrefix(e.Undone, subject[0])
+	case known && subject != nil && strings.HasPrefix(e.Undone, subject[0]) && subject[1] == "learner "+id:
+		return "The learner" + strings.TrimPrefix(e.Undone, subject[0])
 	case e.Undone != "":
 		sentence := []rune(e.Undone)
 		sentence[0] = unicode.ToUpper(sentence[0])
 		return string(sentence)
 	case !e.Changed:
 		return "Cluster not changed"
+	case e.Verb == VerbRemove && e.Step == StepRemove:
+		return "The removal may have taken effect"
+	case e.Step == StepServe && errors.Is(e.Err, reason.ErrNotLive), e.Step == StepServe && errors.As(e.Err, new(*cluster.StallError)):
+		return "The member is a voter"
 	case e.MemberID != 0 && !known:
 		return fmt.Sprintf("Stopped at step %q (member %s)", e.Step, e.MemberID)
 	}
@@ -81,6 +88,9 @@ var (
 // withoutRepeats drops names and addresses that the line has already shown.
 func (e *JoinError) withoutRepeats(text string) string {
 	text = shortenDialErrors(shortenMembers(text, e.Name, e.PeerURL))
+	if !strings.Contains(e.PeerURL, "://") { // the caller may have swapped name and URL
+		return text
+	}
 	return strings.NewReplacer(", "+e.PeerURL+": ", ", ", ": at "+e.PeerURL+", ", ": ", `peerURL "`+e.PeerURL+`" `, "peerURL ").Replace(text)
 }
 

@@ -100,6 +100,9 @@ func (r *reader) withEndpointErrors(ctx context.Context, err error) error {
 // offlineFacts returns what this host knows if no endpoint responds, or err if that cannot help.
 func (r *reader) offlineFacts(ctx context.Context, err error) (decide.Case, error) {
 	down := errors.Is(err, reason.ErrUnreachable) || errors.Is(err, reason.ErrNoList) && !r.looker.Coming
+	if down && r.verb == VerbRemove && r.journal.Absent[r.goal.Only].Proven() { // it may have been the only endpoint
+		return r.withJournal(decide.Case{Goal: r.goal, ReadErr: err}), nil
+	}
 	if !down || r.journal.InUndo() || r.config.DataDir == nil || classify.Of(err) == classify.Fatal || ctx.Err() != nil {
 		return decide.Case{}, err
 	}

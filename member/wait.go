@@ -197,7 +197,7 @@ func (w *waiter) sleep(ctx context.Context, pause backoff.BackOff) error {
 	if left, limited := w.timeLeft(); limited && (d > left || d+w.readTime > left+maxOvershoot) {
 		d = max(left, 0)
 	}
-	if _, fixed := pause.(randomPause); fixed || errors.Is(w.current.why, reason.ErrNotShown) {
+	if !interruptible(pause) || errors.Is(w.current.why, reason.ErrNotShown) {
 		wake = nil
 	}
 	select {
@@ -326,6 +326,18 @@ type randomPause time.Duration
 
 func (p randomPause) NextBackOff() time.Duration { return pace.Spread(time.Duration(p)) }
 func (randomPause) Reset()                       {}
+
+// fixedPause is a pause that lasts its full time.
+type fixedPause struct{ backoff.BackOff }
+
+// interruptible reports whether a server's response ends the pause.
+func interruptible(pause backoff.BackOff) bool {
+	switch pause.(type) {
+	case randomPause, fixedPause:
+		return false
+	}
+	return true
+}
 
 // competing returns a randomPause. Steps back off instead, because the caller paces them.
 func (w *waiter) competing(d time.Duration) backoff.BackOff {

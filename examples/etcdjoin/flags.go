@@ -13,7 +13,7 @@ var flagNames = strings.NewReplacer(
 	"DialConfig.ClientTLS.TrustedCAFile", "--cacert", "DialConfig.PeerTLS.TrustedCAFile", "--peer-cacert",
 	"DialConfig.ClientTLS.CertFile", "--cert", "DialConfig.PeerTLS.CertFile", "--peer-cert",
 	"DialConfig.ClientTLS.KeyFile", "--key", "DialConfig.PeerTLS.KeyFile", "--peer-key",
-	"ClientConfig.ClientTLS", "--cacert/--cert/--key", "ClientConfig.PeerTLS", "--peer-cacert/--peer-cert/--peer-key",
+	"ClientConfig.ClientTLS", "--cacert/--cert/--key", "PeerTLS", "--peer-cacert/--peer-cert/--peer-key",
 	"Config.AcceptHazards", "--accept-hazards", "Config.AcceptNoMargin", "--accept-no-margin",
 	"Config.ReadWithin", "--read-within", "Config.Rejoin", "--rejoin", "Config.UpdateAddress", "--update-address",
 )

@@ -58,7 +58,8 @@ type MachineStatus struct {
 
 // ReleaseStep takes one step to remove a machine's member, and returns the time until the next
 // call. It makes at most one change, so it does not block a reconcile. If the member is the
-// leader, the first step transfers leadership. Keep the machine until status.Released is true.
+// leader and reachable, the first step transfers leadership.
+// Keep the machine until status.Released is true.
 func (g Guard) ReleaseStep(ctx context.Context, status *MachineStatus) (requeueAfter time.Duration, err error) {
 	step, err := member.RemoveStep(ctx, g.Etcd, status.MemberID, member.Config{Logger: slog.Default()}, status.Memory)
 	status.Memory = step.Memory

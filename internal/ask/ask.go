@@ -79,11 +79,11 @@ func (a *Cluster) ProcessStarts(ctx context.Context, s cluster.Snapshot) map[clu
 
 // WhyUnhealthy explains etcd's "unhealthy cluster". The leader must have been connected to the
 // voters for five seconds, and its metrics show the missing connections.
-func (a *Cluster) WhyUnhealthy(ctx context.Context, s cluster.Snapshot) string {
+func (a *Cluster) WhyUnhealthy(ctx context.Context, s cluster.Snapshot) (why string, namesVoters bool) {
 	leader, _ := s.ByID(s.Leader)
 	metrics, err := a.Metrics(ctx, leader.Target)
 	if err != nil {
-		return "etcd reports an unhealthy cluster, which is normal for 5 seconds after a membership change; the leader's metrics are unavailable"
+		return "etcd reports an unhealthy cluster, which is normal for 5 seconds after a membership change; the leader's metrics are unavailable", false
 	}
 	var missing []string
 	for _, v := range s.Voters() {
@@ -92,7 +92,7 @@ func (a *Cluster) WhyUnhealthy(ctx context.Context, s cluster.Snapshot) string {
 		}
 	}
 	if len(missing) == 0 {
-		return "etcd accepts the change once the voters have been connected for 5 seconds"
+		return "etcd accepts the change once the voters have been connected for 5 seconds", false
 	}
-	return "the leader is not connected to " + strings.Join(missing, " and ") + ", so etcd reports an unhealthy cluster"
+	return "the leader is not connected to " + strings.Join(missing, " and ") + ", so etcd reports an unhealthy cluster", true
 }

@@ -61,8 +61,11 @@ func (a *Cluster) Responders(ctx context.Context, s cluster.Snapshot, id cluster
 	return found
 }
 
-// Identify finds out whether the server at url is the member with this ID; zero if that fails.
+// Identify finds out whether the server at a peer URL is the member with this ID; zero if that fails.
 func (a *Cluster) Identify(ctx context.Context, s cluster.Snapshot, id cluster.ID, url string) cluster.Answer {
+	if a.Reach.Peer == cluster.PeerSkipped {
+		return cluster.Answer{}
+	}
 	ctx, cancel := a.limit(ctx)
 	defer cancel()
 	answer, err := a.Client.Who(ctx, url, s.ClusterID, id)

@@ -50,6 +50,9 @@ func (a *Cluster) Listed(ctx context.Context, s cluster.Snapshot, m cluster.Memb
 // listedByLearners checks the learners that a new server would contact before any voter. It tries
 // the peer URLs in sorted order, and a learner that lags knows only its own initial cluster.
 func (a *Cluster) listedByLearners(ctx context.Context, s cluster.Snapshot, id cluster.ID) error {
+	if a.Reach.Peer == cluster.PeerSkipped {
+		return nil // a server that reads a stale list exits, and is started again
+	}
 	var voters []string
 	for _, v := range s.Witnesses() {
 		voters = append(voters, v.PeerURLs...)

@@ -22,14 +22,14 @@ func WithKnownHint(err error) error {
 }
 
 // tlsSettingsHint names the TLS settings of this host, for hints.
-const tlsSettingsHint = " (client TLS or ClientConfig.PeerTLS)"
+const tlsSettingsHint = " (for a peer port: PeerTLS)"
 
 // causes maps error texts of servers, TLS libraries and gRPC to hints.
 var causes = []struct{ phrase, hint string }{
 	{"expired or is not yet valid", "check the dates of the server's certificate and both clocks"},
 	{"certificate is valid for", "issue the certificate for this address"},
 	{"doesn't contain any IP SANs", "add the IP address to the certificate"},
-	{"unknown authority", "set the server's CA" + tlsSettingsHint},
+	{"unknown authority", "compare its certificate with your CA file"},
 	{"unknown certificate authority", "use a certificate from a CA that the server trusts" + tlsSettingsHint},
 	{"tls: expired certificate", "if the clocks are correct, renew the client certificate" + tlsSettingsHint},
 	{"certificate required", "configure a client certificate" + tlsSettingsHint},
@@ -48,8 +48,8 @@ var causes = []struct{ phrase, hint string }{
 	{"network is unreachable", noRoute},
 	{"cannot assign requested address", noRoute},
 	{"no route to host", noRoute},
-	{"frame too large", "use port 2379, not 2380: this is a peer or web port"},
-	{"looked like an HTTP/1.1 header", "use port 2379, not 2380: this is a peer or web port"},
+	{"frame too large", "use the client port (2379, not 2380)"},
+	{"looked like an HTTP/1.1 header", "use the client port (2379, not 2380)"},
 }
 
 const noRoute = "check this host's IPv4 or IPv6 route to it"

@@ -175,5 +175,8 @@ func evict(c Case, m cluster.Seen, taken error) Act {
 		// Its host may still be booting.
 		return rule("the learner is younger than EvictAfter", WaitFor(m.Member, taken))
 	}
+	if act.Do == DoRemove {
+		act.Text = fmt.Sprintf("it has held the learner slot for %s and is down", c.Snapshot.At.Sub(m.Since).Round(time.Second))
+	}
 	return act
 }

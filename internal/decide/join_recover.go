@@ -95,7 +95,7 @@ func joinDisappeared(c Case) Act {
 		return rule("the entry's absence is unconfirmed", proveAbsent(c, gone.ID))
 	case c.Entry.Source == FromCaller:
 		// The caller passed a wrong ID.
-		return rule("the ID was never listed", refuse(gone, reason.Of(reason.ErrNoMember, "%s", gone.ID)))
+		return rule("the ID was never listed", refuse(gone, reason.ErrNoMember))
 	case c.Entry.Source == FromResponse && !c.Absent[gone.ID].Told:
 		// etcd accepted the add, so another client probably removed the entry at once. That removal is unconfirmed.
 		return rule("the added entry was never listed", refuse(gone, reason.WithHint(reason.Of(reason.ErrNotShown, "the add of member %s", gone.ID),

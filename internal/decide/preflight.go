@@ -10,6 +10,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -78,11 +79,11 @@ func (s *Survey) peerTLSError() error {
 	case p.BypassPeer() && (p.ClientErr == nil || strings.HasPrefix(strings.ToLower(p.MetricsURL), "http://")):
 		return nil
 	case p.Access == cluster.PeerSkipped:
-		return refusal(p.ClientErr, "correct ClientConfig.ClientTLS: with SkipPeer the learner is checked on its client or metrics port")
+		return refusal(p.ClientErr, "correct ClientTLS: with SkipPeer the learner is checked on its client or metrics port")
 	case classify.ClosedAfterHandshake(p.PeerErr):
-		return refusal(p.PeerErr, "add the address that this host connects from (after NAT) to the SANs of the ClientConfig.PeerTLS certificate")
+		return refusal(p.PeerErr, "add the address that this host connects from (after NAT) to the SANs of the PeerTLS certificate")
 	case p.PeerErr != nil:
-		return refusal(p.PeerErr, "correct ClientConfig.PeerTLS")
+		return refusal(p.PeerErr, "correct PeerTLS")
 	}
 	return nil
 }
@@ -95,11 +96,23 @@ func Diverged(lists map[cluster.ID]cluster.List) error {
 		if first == 0 {
 			first = id
 		}
-		if want, got := lists[first].String(), lists[id].String(); got != want {
-			return reason.Of(reason.ErrDiverged, "voter %s has %s, voter %s has %s", first, want, id, got)
+		for _, pair := range [][2]cluster.ID{{first, id}, {id, first}} {
+			if extra := missingFrom(lists[pair[1]], lists[pair[0]]); len(extra.Members) > 0 {
+				return reason.Of(reason.ErrDiverged, "voter %s lists %s, unlike voter %s", pair[0], extra, pair[1])
+			}
 		}
 	}
 	return nil
+}
+
+// missingFrom returns the entries of other that list lacks, or has with another role, name or peer URL.
+func missingFrom(list, other cluster.List) (missing cluster.List) {
+	for _, m := range other.Members {
+		if !slices.ContainsFunc(list.Members, func(n cluster.Member) bool { return n.String() == m.String() }) {
+			missing.Members = append(missing.Members, m)
+		}
+	}
+	return missing
 }
 
 // URLCheck is the result of HTTP requests to a peer URL that should be unused.
@@ -141,7 +154,7 @@ func Occupied(k URLCheck) error {
 	}
 	if classify.ClientCertRejected(k.Err) {
 		return reason.WithHint(reason.Because(reason.ErrURLInUse, reason.Because(reason.ErrTLS, k.Err)),
-			"correct ClientConfig.PeerTLS to identify that server")
+			"correct PeerTLS to identify that server")
 	}
 	return nil
 }
@@ -150,6 +163,11 @@ func urlsInUse(c Case) error {
 	for _, k := range c.URLChecks {
 		if err := Occupied(k); err != nil {
 			return err
+		}
+	}
+	for _, m := range c.Snapshot.Members { // a client port with another CA gives no reply to the check
+		if c.URLChecks != nil && m.Way == cluster.ClientPort && peerurl.Overlap(c.PeerURLs, m.ClientURLs) {
+			return reason.Of(reason.ErrURLInUse, "it is a client URL of %s", m.Member)
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
@@ -39,12 +40,29 @@ func removeMember(c Case, id cluster.ID) Act {
 		// A cluster needs a voter.
 		return rule("the member is the only voter", refuse(m.Member, reason.WithHint(reason.Of(reason.ErrQuorumAtRisk, "%s is the only voter", m.Member),
 			"add another member first")))
+	case lockedOut(c, m) != nil:
+		// Clients with this host's TLS settings would lose the cluster, and the removal could not be confirmed.
+		return rule("TLS fails on the client ports of all other voters", refuse(m.Member, lockedOut(c, m)))
 	case c.Snapshot.Leader == id && m.Status.ID != 0 && next.ID != 0 && removeIfSafe(c, m.Member, requested).Do == DoRemove:
 		// An election would block writes. The request must reach the leader itself.
 		return rule("the member to remove is the leader", Act{Do: DoMoveLeader, Member: next.Member, Text: "the leader is about to be removed", Chosen: true})
 	}
 	// The remaining voters must keep a quorum.
 	return rule("the member to remove is a voter", removeIfSafe(c, m.Member, requested))
+}
+
+// lockedOut returns an error if m is the only voter with a client port that accepts this host's TLS.
+func lockedOut(c Case, m cluster.Seen) (err error) {
+	for _, other := range c.Snapshot.LiveVoters() {
+		if other.ID == m.ID {
+			continue
+		}
+		if m.Way != cluster.ClientPort || !classify.TLSRefused(other.Err) {
+			return nil
+		}
+		err = fmt.Errorf("no other voter is usable: %w", classify.Because(other.Err))
+	}
+	return err
 }
 
 // removeIfSafe removes a member if the quorum survives that.

@@ -38,7 +38,7 @@ func Warnings(c Case) (lines []string) {
 	}
 	if s := c.Survey; s != nil && s.Ports.PeerErr != nil && s.peerTLSError() == nil {
 		lines = append(lines, "the peer ports reject this host, so the new member is checked on its client or metrics port. "+
-			"This does not prove that its peer URL leads to it, and misses a downgrade of etcd 3.5: set ClientConfig.PeerTLS to a peer certificate")
+			"This does not prove that its peer URL leads to it, and misses a downgrade of etcd 3.5: set PeerTLS to a peer certificate")
 	}
 	if text := NameWarning(c); text != "" {
 		lines = append(lines, text)

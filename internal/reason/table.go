@@ -70,7 +70,7 @@ var (
 		"correct the endpoints")
 	ErrWrongServer = declare("WrongServer", Person,
 		"wrong server",
-		"check the URL, DNS and proxies")
+		"check its advertised URLs, DNS and proxies")
 	ErrTLS = declare("TLS", Person,
 		"TLS refused",
 		"check the CA and the certificates' dates and host names")
@@ -121,7 +121,7 @@ var (
 		"retry after the downgrade")
 	ErrQuorumAtRisk = declare("QuorumAtRisk", Again,
 		"quorum at risk",
-		"bring the missing voters back")
+		"make the missing voters reachable")
 	ErrSlotTaken = declare("SlotTaken", Again,
 		"another learner is still joining",
 		"retry when that learner is promoted")
@@ -136,7 +136,7 @@ var (
 		"raise Config.ReadWithin if writes may take that long")
 	ErrOneWay = declare("OneWay", Person,
 		"one-way connection",
-		"check its firewall and peer certificate, then restart its etcd")
+		"check its --listen-peer-urls, firewall and certificate, then restart its etcd")
 	ErrCorrupt = declare("Corrupt", Person,
 		"CORRUPT alarm",
 		"repair the corrupt member before any membership change")

@@ -77,8 +77,8 @@ func TestJoinReportsPeerPortBlockedOnlyFromThisHost(t *testing.T) {
 	}
 	err := join(3 * time.Second)
 	require.ErrorIs(t, err, member.ErrStalled)
-	assert.Contains(t, err.Error(), "running but unreachable on its peer port")
-	assert.Contains(t, err.Error(), "open its peer port to this host")
+	assert.Contains(t, err.Error(), "running but unreachable by HTTP")
+	assert.Contains(t, err.Error(), "let this host reach its peer port")
 	assert.NotContains(t, err.Error(), "no contact")
 	block.Store(false)
 	require.NoError(t, join(0))

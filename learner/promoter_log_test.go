@@ -1,0 +1,36 @@
+package learner_test
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/stretchr/testify/require"
+)
+
+func TestPromoterLogsEachFindingOnceAndConfirmsEviction(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(a, b, c)
+		spec, err := learner.Add(t.Context(), fake, "dead", d, member.Config{})
+		require.NoError(t, err)
+		require.NoError(t, fake.Start(t.Context(), spec))
+		time.Sleep(10 * time.Second)
+		fake.Kill(spec.MemberID)
+
+		var log strings.Builder
+		promoter, err := learner.NewPromoter(fake, 0, member.Config{Slot: member.EvictDead, EvictAfter: 3 * time.Minute, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+		defer cancel()
+		require.ErrorIs(t, promoter.Run(ctx), context.DeadlineExceeded)
+		require.Less(t, strings.Count(log.String(), "\n"), 10, log.String())
+		require.Contains(t, log.String(), "has held the learner slot")
+		require.Contains(t, log.String(), "etcdjoin: removed")
+	})
+}
