@@ -112,7 +112,7 @@ func TestMostlyFrozenLearnerIsNotPromoted(t *testing.T) {
 	})
 }
 
-func TestLeaderGetsTimeToRedialAVoter(t *testing.T) {
+func TestJoinOfRestartedVoterReportsOneWayOnlyIfLeaderStaysBlocked(t *testing.T) {
 	forDurations(t, time.Millisecond, []int{300, 500, 900, 60000}, func(t *testing.T, j *watchedJoin, d time.Duration) {
 		require.NoError(t, j.run(t))
 		j.Kill(4)

@@ -358,7 +358,7 @@ func TestOperationsSucceedIfMemberAlsoAdvertisesLoadBalancer(t *testing.T) {
 
 // The only usable endpoint is a load balancer that sometimes selects a partitioned voter. The
 // reason for waiting keeps changing. The join must still end, and must not report a lost quorum.
-func TestJoinEndsIfLoadBalancerIncludesPartitionedVoter(t *testing.T) {
+func TestJoinFailsWithoutHangingIfLoadBalancerIncludesPartitionedVoter(t *testing.T) {
 	t.Parallel()
 	for _, every := range []time.Duration{7 * time.Millisecond, 300 * time.Millisecond, 2 * time.Second} {
 		t.Run(every.String(), func(t *testing.T) {

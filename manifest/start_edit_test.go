@@ -176,7 +176,7 @@ func withoutLines(text, with string) string {
 	return kept.String()
 }
 
-func TestEditStartOpensLocalClientPortOnlyForNewMember(t *testing.T) {
+func TestEditStartExposesClientPortOnHostAddressOnlyForNewMember(t *testing.T) {
 	for _, restart := range []bool{false, true} {
 		spec := hookSpec(t)
 		if restart {

@@ -59,8 +59,8 @@ func (e *JoinError) clusterState(problem string) string {
 	switch subject := memberText.FindStringSubmatch(e.Undone); {
 	case known && subject != nil && strings.HasPrefix(e.Undone, subject[0]) && named[0][0] == subject[1]:
 		return "It" + strings.TrimPrefix(e.Undone, subject[0])
-	case known && subject != nil && strings.HasPrefix(e.Undone, subject[0]) && subject[1] == "learner "+id:
-		return "The learner" + strings.TrimPrefix(e.Undone, subject[0])
+	case known && strings.HasPrefix(e.Undone, "learner "+id+" holds"):
+		return "The learner" + strings.TrimPrefix(e.Undone, "learner "+id)
 	case e.Undone != "":
 		sentence := []rune(e.Undone)
 		sentence[0] = unicode.ToUpper(sentence[0])

@@ -70,7 +70,7 @@ func TestReplaceCallsMayAddBeforeRemovingOldMember(t *testing.T) {
 	})
 }
 
-func TestReplaceRefusesPeerURLOfExistingVoter(t *testing.T) {
+func TestReplaceRefusesAnotherVotersURLUnlessOldMemberIsDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		_, err := joinerAt(t, fake, "m3", hostURL(3)).Replace(t.Context(), 2, hostURL(3))

@@ -280,7 +280,7 @@ func (r *reader) observeVoter(ctx context.Context, c *decide.Case, own cluster.S
 		c.Served = c.ServeErr == nil
 		r.report.recordResult("serve", c.ServeErr)
 	}
-	if c.Served && r.server != nil {
+	if c.Served && !own.Status.Learner && r.server != nil { // otherwise another pass follows
 		c.Way = r.server.FinalWay(ctx, c.Snapshot, own)
 		r.reportWay(own.Member, c.Way)
 	}

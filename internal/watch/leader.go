@@ -13,6 +13,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/probe"
 )
 
+// minScrapeInterval separates regular requests for metrics. Each costs the leader about 10 ms of CPU.
+const minScrapeInterval = 50 * time.Millisecond
+
 // leaderView reads the leader's metrics in the background to see whether it can dial the member.
 // A promotion waits only if that is known to fail.
 type leaderView struct {
@@ -31,7 +34,7 @@ type leaderView struct {
 }
 
 func newLeaderView(ctx context.Context, wg *sync.WaitGroup, a *ask.Cluster) *leaderView {
-	v := &leaderView{pace: pace.NewProportional(50*time.Millisecond, 5*time.Second)}
+	v := &leaderView{pace: pace.NewProportional(minScrapeInterval, 5*time.Second)}
 	v.probe = probe.New(ctx, wg, func() {}, nil, func(ctx context.Context) (cluster.Metrics, error) { return a.Metrics(ctx, *v.target.Load()) })
 	return v
 }
@@ -55,7 +58,7 @@ func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen) cluster.Way {
 	case now.Sub(v.latest) > 15*time.Second: // the last response is too old
 		v.way, v.receivingSince, v.sending = cluster.WayUnproven, time.Time{}, false
 	}
-	if leader, ok := s.ByID(s.Leader); ok && leader.Status.ID != 0 && leader.ID != m.ID && !now.Before(v.next) {
+	if leader, ok := s.ByID(s.Leader); ok && leader.Status.ID != 0 && leader.ID != m.ID && !now.Before(v.next) && now.Sub(v.latest) >= minScrapeInterval {
 		v.target.Store(&leader.Target)
 		v.next = now.Add(v.pace.NextBackOff())
 		v.probe.Request()

@@ -47,6 +47,10 @@ func (w *Server) findSlowRead(ctx context.Context, period time.Duration) (time.D
 	for i := range 1 + period/interval {
 		if i > 0 {
 			await(ctx, nil, interval)
+		} else if time.Since(w.reader.Latest().At) < interval {
+			// The pending read has just returned and counts as the first. After a snapshot, the server
+			// now reopens its streams. Another read could be lost, and etcd repeats it only after 500 ms.
+			continue
 		}
 		sentAt := time.Now()
 		_, err := w.timedRead(ctx, *w.target.Load())

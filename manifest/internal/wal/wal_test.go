@@ -173,7 +173,7 @@ func TestExistIsFalseForMissingDirectory(t *testing.T) {
 	assert.False(t, got)
 }
 
-func TestIdentifyNamesTheFile(t *testing.T) {
+func TestIdentifyErrorIncludesPathIfWALIsMissingOrEmpty(t *testing.T) {
 	dir := t.TempDir()
 	write(t, dir, "old.wal", nil)
 	_, err := Identify(dir)
