@@ -56,15 +56,20 @@ func runEmpty(b *bench) {
 	}
 }
 
+// runData discards the first join, which is slower because the data has just been written. Each
+// round begins with another method.
 func runData(b *bench) {
-	for i, mib := range b.sizes {
+	for _, mib := range b.sizes {
 		b.apart(func(b *bench) {
 			c := b.startToReuse(1)
 			c.PutMiB(mib)
 			c.PutIndex(snapshotIndex)
-			for range b.rounds(3, max(5-2*i, 2)) {
-				for _, w := range []method{ours, kubeadm, safe, raw} {
-					b.joinAndLeave(ofSize(mib), w, c)
+			warmUp := &bench{options: b.options, session: b.session, report: &report{}}
+			warmUp.joinAndLeave(ofSize(mib), safe, c)
+			methods := []method{ours, kubeadm, safe, raw}
+			for round := range b.rounds(3, len(methods)) {
+				for i := range methods {
+					b.joinAndLeave(ofSize(mib), methods[(round+i)%len(methods)], c)
 				}
 			}
 		})
