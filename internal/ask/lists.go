@@ -64,7 +64,7 @@ func (a *Cluster) listedByLearners(ctx context.Context, s cluster.Snapshot, id c
 			}
 			answer, err := a.Client.Who(ctx, u, s.ClusterID, l.ID)
 			if err != nil {
-				continue // the new server will skip it too
+				continue // the new server will skip this learner too
 			}
 			list, err := a.Client.PeerMembers(ctx, l.Target)
 			if _, listed := Find(list, id); answer.Identity != cluster.TheMember || err == nil && !listed {
@@ -110,7 +110,7 @@ func (a *Cluster) localLists(ctx context.Context, s cluster.Snapshot, except clu
 	for _, v := range s.Witnesses() {
 		request := a.Client.ListAt
 		switch {
-		case v.ID == except, v.Way == cluster.HostsWord: // known only through the Alive hook
+		case v.ID == except, v.Way == cluster.HostsWord: // HostsWord: the voter's state is known only through the Alive hook
 			continue
 		case v.Way == cluster.PeerPort:
 			request = a.Client.PeerMembers

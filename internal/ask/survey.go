@@ -82,7 +82,7 @@ func (a *Cluster) rejectedByAll(s cluster.Snapshot, request func(cluster.Seen) e
 		return nil
 	}
 	err := request(leader)
-	if classify.ClosedAfterHandshake(err) { // a server that stops does this only once
+	if classify.ClosedAfterHandshake(err) { // retry: a stopping server also closes the connection, but only once
 		err = request(leader)
 	}
 	if !classify.PeerRejects(err) || a.Reach.Alive != nil {

@@ -41,7 +41,7 @@ var classes = map[string]meaning{
 
 	text(rpctypes.ErrMemberLearnerNotReady):      {Retry, "3.4+"}, // also returned for a voter that lags
 	text(rpctypes.ErrUnhealthy):                  {Retry, "3.3+"}, // connected for less than 5 s, or a voter is down
-	text(rpctypes.ErrMemberNotEnoughStarted):     {Retry, "3.3+"}, // ends when another join continues
+	text(rpctypes.ErrMemberNotEnoughStarted):     {Retry, "3.3+"}, // the error ends when another join starts its server
 	text(rpctypes.ErrNoLeader):                   {Retry, "3.3+"},
 	text(rpctypes.ErrNotLeader):                  {Retry, "3.3+"},
 	text(rpctypes.ErrLeaderChanged):              {Retry, "3.3+"},
@@ -107,7 +107,7 @@ func init() {
 		rpctypes.ErrMemberBadURLs, rpctypes.ErrPermissionDenied, rpctypes.ErrUserEmpty, rpctypes.ErrUserNotFound,
 		rpctypes.ErrAuthFailed, rpctypes.ErrAuthNotEnabled, rpctypes.ErrAuthOldRevision, rpctypes.ErrInvalidAuthToken,
 		rpctypes.ErrNotCapable, rpctypes.ErrGRPCNotSupportedForLearner, rpctypes.ErrTooManyRequests,
-		rpctypes.ErrTimeoutWaitAppliedIndex, // precedes the proposal, unlike the other timeouts
+		rpctypes.ErrTimeoutWaitAppliedIndex, // etcd returns it before the raft proposal, unlike the other timeouts
 	} {
 		refusals[text(err)] = true
 	}
@@ -187,7 +187,7 @@ func Reason(err error) error {
 		return reason.ErrCorrupt
 	case errors.Is(err, rpctypes.ErrUnhealthy), errors.Is(err, rpctypes.ErrMemberNotEnoughStarted):
 		return reason.ErrUnhealthy
-	case Of(err) == SlotFull: // held by a learner that has not been seen yet
+	case Of(err) == SlotFull: // a learner that this host has not seen yet fills etcd's learner limit
 		return reason.ErrSlotTaken
 	case Of(err) == Fatal:
 		return reason.ErrDenied

@@ -67,7 +67,7 @@ var serverErrors = map[string]struct {
 	"known text with a suffix":     {nil, status.Error(codes.FailedPrecondition, "etcdserver: too many learner members in cluster, really"), Retry},
 }
 
-func TestClassIsIndependentOfCodeAndWrapping(t *testing.T) {
+func TestErrorClassIsIndependentOfGRPCCodeAndWrapping(t *testing.T) {
 	for name, tc := range serverErrors {
 		t.Run(name, func(t *testing.T) {
 			message := text(tc.wire)
@@ -97,7 +97,7 @@ func TestClassIsIndependentOfCodeAndWrapping(t *testing.T) {
 	}
 }
 
-func TestEveryClassIsTested(t *testing.T) {
+func TestEveryClassifiedEtcdErrorHasTestCaseAndValidVersionRange(t *testing.T) {
 	tested := map[string]bool{}
 	for _, a := range serverErrors {
 		tested[text(a.wire)] = true
@@ -171,8 +171,8 @@ func TestServerErrorsMapToReasons(t *testing.T) {
 	}
 }
 
-// Codes differ between releases and between the wire and the client, so comparing them is
-// forbidden. The fake is exempt because it imitates a server.
+// gRPC codes differ between releases and between the wire and the client, so comparing them is
+// forbidden. Package clustertest is exempt because it imitates a server.
 func TestOnlyClassifyUsesEtcdWireErrors(t *testing.T) {
 	root := filepath.Join("..", "..")
 	seen := 0
@@ -246,7 +246,7 @@ func TestAdviceReturnsHintForErrorText(t *testing.T) {
 	}
 }
 
-func TestJoinedErrorsAreFatalOnlyIfAllAreFatal(t *testing.T) {
+func TestErrorsCombinedByEachAreFatalOnlyIfAllAreFatal(t *testing.T) {
 	refused, distrusted := errors.New("dial tcp 10.0.0.1:2379: connect: connection refused"), x509.UnknownAuthorityError{}
 	for name, tc := range map[string]struct {
 		errs []error

@@ -11,7 +11,7 @@ import (
 
 // Absence is the evidence that a member is absent. One member list is not enough: during a leader
 // change even a linearizable one can be out of date (etcd #20418). A removed ID never comes back,
-// so a proof stays valid.
+// so a proof stays valid. A barrier is a raft entry without effect, committed before a list is read.
 type Absence struct {
 	First   time.Time `json:"first,omitzero"`   // when a list after a barrier first lacked the member
 	Last    time.Time `json:"last,omitzero"`    // when such a list last lacked it
@@ -26,7 +26,7 @@ const barrierGap = time.Second
 // AtOwnURLs is the key in Journal.Absent for any member with the goal's peer URLs.
 const AtOwnURLs cluster.ID = 0
 
-// Again adds a member list that lacked the member after a barrier on the connection on.
+// Again records one more member list that lacked the member. The argument on is the barrier's connection.
 func (a Absence) Again(at time.Time, on string) Absence {
 	if a.First.IsZero() {
 		a.First = at
@@ -44,7 +44,7 @@ func (a Absence) Plain() Absence {
 	return a
 }
 
-// Kept returns stored evidence without times in the future.
+// Kept returns stored evidence with times in the future limited to now.
 func (a Absence) Kept(now time.Time) Absence {
 	a.First, a.Last, a.OnSince = NotAfter(a.First, now), NotAfter(a.Last, now), NotAfter(a.OnSince, now)
 	return a

@@ -63,7 +63,7 @@ func rule(name string, act Act) Act {
 	return act
 }
 
-// noMember is the subject of an action that concerns no listed member.
+// noMember is the value of Act.Member for an action that concerns no listed member.
 var noMember cluster.Member
 
 // refuse ends the operation with err.
@@ -71,12 +71,13 @@ func refuse(m cluster.Member, err error) Act {
 	return Act{Do: DoRefuse, Member: m, Why: err, Text: err.Error()}
 }
 
-// WaitFor reads the cluster again later. If the wait times out, the operation ends with err.
+// WaitFor returns the action to wait and read the cluster again. If the wait times out,
+// the operation ends with err.
 func WaitFor(m cluster.Member, err error) Act {
 	return Act{Do: DoWait, Member: m, Why: err, Text: err.Error()}
 }
 
-// monitor is a wait during which the suspect is monitored for signs of life.
+// monitor returns a wait during which the member with the ID suspect is monitored for signs of life.
 func monitor(suspect cluster.ID, m cluster.Member, err error) Act {
 	act := WaitFor(m, err)
 	act.Suspect = suspect

@@ -10,7 +10,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 )
 
-func TestPromotionIsNotPendingAfterAppliedIndexTimeout(t *testing.T) {
+func TestPromotionCountsAsRefusedAfterAppliedIndexTimeout(t *testing.T) {
 	var unsent decide.Promotion
 	for _, err := range []error{
 		rpctypes.ErrTimeoutWaitAppliedIndex, rpctypes.ErrGRPCTimeoutWaitAppliedIndex,

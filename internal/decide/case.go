@@ -11,7 +11,7 @@ type Case struct {
 	Goal
 	Journal
 
-	// The facts of this pass.
+	// The facts of this pass (one round of reading the cluster, deciding and acting).
 	Observation
 	ReadErr   error // why the cluster could not be read; nil if Snapshot is valid
 	Snapshot  cluster.Snapshot
@@ -72,7 +72,7 @@ func (Tending) isStrategy()  {}
 // AddsVoter reports whether the member is added as a voter instead of a learner.
 func (g Goal) AddsVoter() bool { return g.Strategy == Voting{} }
 
-// Observation is what one pass has found out about the own member's server.
+// Observation is what one pass has found out about the server of the joining member.
 type Observation struct {
 	Progress       cluster.Progress
 	InitialCluster string      // the initial cluster that a start would get now
@@ -83,11 +83,11 @@ type Observation struct {
 
 	// For a learner.
 	Proof        *Proof // nil if the learner responded to no read in this pass
-	TLSErr       error  // why its peer port rejects this host; nil if it does not
-	QuotaPending bool   // it has not reported its quota yet, but still may
+	TLSErr       error  // why the learner's peer port rejects this host; nil if it does not
+	QuotaPending bool   // the learner has not reported its quota yet, but still may
 
 	// For a voter.
-	Served       bool          // it served a linearizable member list, and all voters list it
+	Served       bool          // the voter served a linearizable member list, and all voters list it
 	ServeErr     error         // why Served is false; nil if that was not checked
-	RoleMismatch time.Duration // how long its metrics have reported it as a learner; 0 if they do not
+	RoleMismatch time.Duration // how long the voter's metrics have reported it as a learner; 0 if they do not
 }

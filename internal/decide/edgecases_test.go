@@ -34,7 +34,7 @@ func TestUnconfirmedRemoveIsProvenBeforeNextChange(t *testing.T) {
 	}
 }
 
-func TestUnnamedVoterThatRespondsIsReportedAsStarting(t *testing.T) {
+func TestJoinReturnsErrVoterIfUnnamedVoterRespondsAtItsPeerURL(t *testing.T) {
 	c := joinCaseWith()
 	c.Snapshot = snapshot(append(live(2, 1), *joiner(nameless))...)
 	assert.NoError(t, refuses(reason.ErrVoter).differs(decide.Joining(c)))
@@ -78,7 +78,7 @@ func TestPromoterKeepsUnstartedLearnerWithDataOnThisHost(t *testing.T) {
 	assert.Equal(t, decide.DoWait, decide.Joining(c).Do)
 }
 
-func TestSameNameMemberUnknownToRaftIsRemovedWithoutWaiting(t *testing.T) {
+func TestReplaceIfDeadRemovesSameNameMemberUnknownToRaftAtOnce(t *testing.T) {
 	c := joinCaseWith(seen(4, aGhost, named(joinerName)))
 	c.Policy.SameName = decide.ReplaceIfDead
 	assert.Equal(t, decide.DoRemove, decide.Joining(c).Do)
@@ -96,7 +96,7 @@ func TestReplaceKeepsOldVoterIfAnotherWasRemovedDuringJoin(t *testing.T) {
 }
 
 // Member 8 has moved to this host, and member 7 is still listed with this host's address.
-func TestExchangedAddressIsTakenOverStepByStep(t *testing.T) {
+func TestMovedMemberTakesOverListedPeerURLOnlyAfterRespondingThere(t *testing.T) {
 	const oldURL, placeholder = "http://10.0.0.8:2380", "http://10.0.0.9:4"
 	here := decide.Responders{joinerURL: cluster.TheMember}
 	for name, tc := range map[string]struct {
@@ -133,7 +133,7 @@ func TestReplaceWaitsWhileNewVoterMayBeReplacingSameMember(t *testing.T) {
 	}
 }
 
-func TestReplaceInPlaceContinuesAfterUnrelatedJoin(t *testing.T) {
+func TestReplaceAtSamePeerURLContinuesAfterUnrelatedJoin(t *testing.T) {
 	c := replacing(3, seen(1), seen(2), seen(4))
 	c.Replacement = decide.Replacement{Old: seen(3, at(joinerURL)).Member, Voters: 3, Order: decide.RemoveFirst}
 	c.Absent = map[cluster.ID]decide.Absence{3: {Told: true}}

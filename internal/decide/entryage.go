@@ -29,8 +29,8 @@ func EntryAge(m cluster.Member, now time.Time) time.Duration {
 	return 0
 }
 
-// StartPause returns how long a server gets to come up before a step without memory starts
-// it again. The pause equals the entry's age, so it doubles with each start, up to stall.
+// StartPause returns how long a server gets to come up before a Step without Memory starts
+// it again. The pause equals the time since the add, so it doubles with each start, up to the stall timeout.
 func StartPause(age, stall time.Duration) time.Duration {
 	return max(30*time.Second, stall/fraction, min(age, stall))
 }

@@ -12,7 +12,7 @@ import (
 func (l *Launch) RecordExit(exit *cluster.ExitError, sinceStart time.Duration) {
 	switch {
 	case exit == nil && l.ExitBefore != nil && !dated(*l.ExitBefore):
-		l.ExitBefore = nil // the same text would now be a new exit
+		l.ExitBefore = nil // the old report has cleared, so an identical report would be a new exit
 	case exit == nil:
 	case l.fromEarlierRun(*exit, sinceStart):
 		l.LastReport = exit
@@ -34,7 +34,7 @@ func (l *Launch) fromEarlierRun(exit cluster.ExitError, sinceStart time.Duration
 	switch {
 	case !exit.Ended.IsZero() && exit.Ended.Before(called):
 		return true
-	case !same || exit.TooEarly() && exit.Ended.IsZero(): // one more start is harmless
+	case !same || exit.TooEarly() && exit.Ended.IsZero(): // a "too early" exit without a time counts as new: one more start is harmless
 		return false
 	}
 	return dated(exit) || sinceStart <= supervisorDelay

@@ -214,7 +214,7 @@ func slotTaken(c Case, holders []cluster.Seen) error {
 	return reason.WithHint(err, "if its join was abandoned, call Abort with its peer URL")
 }
 
-// withLostVoter adds that one of the missing voters is this host, which cannot bring it back.
+// withLostVoter adds to err that this host's member is a missing voter and cannot be restarted.
 func withLostVoter(c Case, own cluster.Seen, err error) error {
 	err = fmt.Errorf("%w; member %s is this host, and its data is gone", err, own.ID)
 	if len(c.Snapshot.Voters()) > c.Snapshot.Quorum() {

@@ -72,7 +72,7 @@ func sizes(t *testing.T, name string) (n, reachable int) {
 
 // Before 3.5.30 and 3.6.11, an add requires connections to all voters. Since then, the quorum of
 // the enlarged cluster is enough.
-func TestForecastPredictsRefusedAddIfVotersAreDisconnected(t *testing.T) {
+func TestForecastPredictsRefusedAddIfTooFewVotersAreConnected(t *testing.T) {
 	const old, young = "3.6.10", "3.6.11"
 	for name, tc := range map[string]struct {
 		n, reachable        int
@@ -178,7 +178,7 @@ func TestForecastPredictsStrictReconfigurationCheck(t *testing.T) {
 	}
 }
 
-func TestForecastText(t *testing.T) {
+func TestForecastStringShowsVotersQuorumAndRisk(t *testing.T) {
 	for name, tc := range map[string]struct {
 		members []cluster.Seen
 		change  cluster.Change

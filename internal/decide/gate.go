@@ -62,7 +62,7 @@ func checkCaughtUp(c Case, m cluster.Seen) error {
 		return err
 	}
 	switch {
-	case c.Disconnected: // although it has just responded
+	case c.Disconnected: // the learner has just responded to this host, but the leader has no connection to it
 		return oneWay(m)
 	case awaitsQuota(c):
 		return reason.Of(reason.ErrNotLive, "the quota of %s is not known yet, and the database exceeds the default of 2 GiB", m.Member)
@@ -88,7 +88,7 @@ func checkProof(c Case, m cluster.Seen) error {
 	case max(p.Took, p.Whole) > within:
 		return &cluster.SlowError{Read: p.Took, Needs: max(p.Took, p.Whole), Within: within}
 	case p.Way == "hook":
-		return nil // the Alive hook reports on this member only
+		return nil // the Alive hook reports on this very member, so an identity check is unnecessary
 	}
 	return checkIdentity(p, c.Snapshot.ClusterID, m.ID)
 }
@@ -125,13 +125,13 @@ const defaultQuota = 2 << 30
 
 // checkQuota returns an error if the database exceeds the learner's quota. The learner's database can
 // be larger than the leader's, because it replays what the others have defragmented. If another
-// member has raised the NOSPACE alarm, the learner makes no difference.
+// member has raised the NOSPACE alarm, writes are blocked already, and the check passes.
 func checkQuota(c Case, m cluster.Seen) error {
 	leader, _ := c.Snapshot.ByID(c.Snapshot.Leader)
 	quota, dbSize := cmp.Or(m.Status.Quota, c.Progress.Quota), max(leader.Status.DBSize, m.Status.DBSize)
 	var alarmed bool
 	for _, id := range c.Snapshot.OutOfSpace() {
-		if _, listed := c.Snapshot.ByID(id); listed && id != m.ID { // an alarm outlives its member
+		if _, listed := c.Snapshot.ByID(id); listed && id != m.ID { // skips alarms that removed members have left behind
 			return nil
 		}
 		alarmed = alarmed || id == m.ID

@@ -12,7 +12,8 @@ import (
 )
 
 // guardGhosts refuses an act that ghost members make harmful or pointless. It also
-// replaces hints that would lead an operator to remove a ghost unprepared.
+// replaces hints that would lead an operator to remove a ghost unprepared. A ghost was removed under
+// etcd 3.5 and is listed again since the upgrade, but is missing from the raft configuration.
 func guardGhosts(c Case, act Act) Act {
 	ghosts := c.Snapshot.Ghosts()
 	if len(ghosts) == 0 {
@@ -31,7 +32,7 @@ func guardGhosts(c Case, act Act) Act {
 	case act.Adds() && blockedByGhosts(c):
 		// etcd counts them as voters that are down.
 		return rule("ghosts block the add", refuse(ghosts[0].Member, ghostError(c, describeGhosts(ghosts...)+"; etcd counts ghosts as voters that are down, so the cluster cannot grow")))
-	case errors.Is(act.Why, reason.ErrHazard), strings.Contains(act.Text, ghostOrigin): // already explained
+	case errors.Is(act.Why, reason.ErrHazard), strings.Contains(act.Text, ghostOrigin): // the error already explains the hazard or the ghosts
 	case act.Why != nil && (subject.Ghost || errors.Is(act.Why, reason.ErrQuorumAtRisk)):
 		act.Why = reason.WithHint(fmt.Errorf("%w; %s", act.Why, describeGhosts(ghosts...)), ghostAdvice(c))
 		act.Text = act.Why.Error()
@@ -40,7 +41,7 @@ func guardGhosts(c Case, act Act) Act {
 }
 
 // blockedByGhosts reports whether the join would be possible only without the ghosts.
-// It leaves duplicate peer URLs to unusableList, whose error is more specific.
+// It leaves duplicate peer URLs to unusableList, which has a more specific error.
 func blockedByGhosts(c Case) bool {
 	clean := c
 	for _, ghost := range c.Snapshot.Ghosts() {

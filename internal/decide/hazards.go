@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Conditions holds the facts, other than versions, on which hazards depend.
+// Conditions holds the facts, other than versions, on which hazards (known defects of etcd) depend.
 type Conditions struct {
 	Joining bool               // the operation brings a member in; false for a removal, an undo or a leader change
 	V2      []cluster.Member   // 3.5 servers with --enable-v2; nil if there are none
@@ -140,7 +140,8 @@ func describeV2(enabled []cluster.Member) string {
 	return "--enable-v2 is set on " + strings.Join(names, ", ")
 }
 
-// V2Warning returns the warning for an add whose release is unknown; "" if none is needed.
+// V2Warning returns the warning for an add if servers run with --enable-v2 and the new server's
+// release is unknown; otherwise "".
 func V2Warning(c Case, act Act, known Conditions) string {
 	if len(known.V2) == 0 || !joinerVersion(c).IsZero() || act.Do != DoAddLearner && act.Do != DoAddVoter {
 		return ""

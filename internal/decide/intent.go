@@ -18,11 +18,11 @@ type Intent struct {
 	Name      string       `json:"name"`
 	PeerURLs  []string     `json:"peerURLs"`
 	ClusterID cluster.ID   `json:"clusterID"`
-	MemberID  cluster.ID   `json:"memberID,omitempty"` // the own entry; 0 if its ID is unknown
+	MemberID  cluster.ID   `json:"memberID,omitempty"` // this host's entry in the member list; 0 if its ID is unknown
 	Added     bool         `json:"added,omitempty"`    // this host added the entry
 	Started   bool         `json:"started,omitempty"`  // its server may have been started
 	Removing  cluster.ID   `json:"removing,omitempty"` // DoRemove: the member to remove
-	Before    []cluster.ID `json:"before,omitempty"`   // adds: the members before the add
+	Before    []cluster.ID `json:"before,omitempty"`   // DoAddLearner, DoAddVoter: the members before the add
 }
 
 // None reports whether the intent is empty.

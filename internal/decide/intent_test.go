@@ -10,7 +10,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 )
 
-func TestConfirmIntentChecksSavedIntentAgainstMemberList(t *testing.T) {
+func TestSavedJoinStateIsTrustedOnlyAsFarAsMemberListConfirmsIt(t *testing.T) {
 	add := func(change ...func(*decide.Intent)) decide.Intent {
 		n := decide.Intent{Do: decide.DoAddLearner, At: now.Add(-time.Minute), Name: joinerName, PeerURLs: []string{joinerURL}, ClusterID: clusterID, Before: []cluster.ID{1, 2, 3}}
 		for _, f := range change {
@@ -64,7 +64,7 @@ func TestConfirmIntentChecksSavedIntentAgainstMemberList(t *testing.T) {
 }
 
 // The old learner is removed only if its server is certainly down.
-func TestJoinRemovesOwnLearnerWithOldPeerURL(t *testing.T) {
+func TestJoinRemovesOwnLearnerWithOldPeerURLIfItNeverRan(t *testing.T) {
 	const oldID = cluster.ID(8)
 	oldLearner := func(changes ...change) cluster.Seen {
 		return seen(oldID, append([]change{aLearner, neverRan}, changes...)...)

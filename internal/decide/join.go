@@ -49,7 +49,7 @@ func Joining(c Case) Act {
 	return rule("the member is listed", joinListed(c, own))
 }
 
-// joinListed decides for a member that has an entry.
+// joinListed decides for a member that has an entry in the member list.
 func joinListed(c Case, own cluster.Seen) Act {
 	data, started := c.dataOwner(own.ID), c.Started() == own.ID
 	switch {
@@ -88,7 +88,7 @@ func joinListed(c Case, own cluster.Seen) Act {
 	return rule("the member is a voter", joinAsVoter(c, own))
 }
 
-// joinUnstarted decides for a learner or an unused voter entry before this call starts it.
+// joinUnstarted decides for a learner or a voter that never ran ("unused"), before this call starts it.
 func joinUnstarted(c Case, own cluster.Seen) Act {
 	switch {
 	case c.AddsVoter():
@@ -159,7 +159,7 @@ func awaitServer(c Case, own cluster.Seen) Act {
 	return rule("the server needs time", WaitFor(own.Member, &cluster.StallError{Progress: c.Progress}))
 }
 
-// afterFailedCheck decides whether a failed check of the own server can pass later.
+// afterFailedCheck decides whether a failed check of the joining server can pass later.
 func afterFailedCheck(m cluster.Member, why error) Act {
 	switch {
 	case errors.Is(why, reason.ErrWrongCluster) && !errors.Is(why, reason.ErrQuorumAtRisk):
@@ -230,7 +230,7 @@ func Unproven(c Case, m cluster.Seen) bool {
 	return m.Voting() && !madeVoter && !m.Led
 }
 
-// exited reports whether the current run of the own server has ended. Supervisors keep
+// exited reports whether the current run of the joining server has ended. Supervisors keep
 // reporting the previous run for a few seconds, so signs of life take precedence.
 func (c Case) exited(own cluster.Seen) bool {
 	exit := c.Entry.Server.Exit
@@ -239,8 +239,8 @@ func (c Case) exited(own cluster.Seen) bool {
 
 // The limits for repeated starts of one entry.
 const (
-	maxStarts      = 5             // because the member list has changed
-	MaxEarlyStarts = 2 * maxStarts // because the cluster was not ready
+	maxStarts      = 5             // if starts are repeated because the member list has changed
+	MaxEarlyStarts = 2 * maxStarts // if starts are repeated because the cluster was not ready
 )
 
 const listChanged = "the member list has changed since it was started"

@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// joinUnlisted decides for a member that has no entry.
+// joinUnlisted decides for a member that has no entry in the member list.
 func joinUnlisted(c Case) Act {
 	obsolete := reason.Of(reason.ErrRemoved, "member %s is no longer listed", c.Data.MemberID)
 	switch next, stray := checkAndAdd(c), strayLearner(c); {
@@ -133,7 +133,7 @@ func freeName(c Case, other cluster.Seen) Act {
 	return rule("the member with the same name may be replaced", removeIfDead(c, other, taken))
 }
 
-// awaitSlot decides while other learners hold the learner slot.
+// awaitSlot decides the next action while the learner slot is taken: etcd's learner limit is reached.
 func awaitSlot(c Case) Act {
 	holders := c.Snapshot.Learners()
 	taken := slotTaken(c, holders)

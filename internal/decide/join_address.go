@@ -15,7 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// joinMoved decides if the data belongs to a member that is listed with other peer URLs.
+// joinMoved decides what to do if the data belongs to a member that is listed with other peer URLs.
 func joinMoved(c Case) Act {
 	moved, _ := c.Snapshot.ByID(c.Data.MemberID)
 	m, why := moved.Member, movedError(moved.Member)
@@ -173,7 +173,7 @@ func startMoved(c Case, m cluster.Member, why string) Act {
 }
 
 // updatable reports whether m keeps its role in an update (etcd #21694). Every server applies
-// the update, so one of unknown version counts as affected.
+// the update, so a server of unknown version counts as affected.
 func updatable(c Case, m cluster.Seen) bool {
 	affected := func(other cluster.Seen) bool {
 		v, err := version.Parse(other.Status.Version)

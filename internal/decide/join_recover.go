@@ -9,7 +9,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// joinOffline decides if no endpoint responds.
+// joinOffline decides what to do if no endpoint responds.
 func joinOffline(c Case) Act {
 	server := c.Entry.Server
 	unstarted := c.hasData() && c.Started() != c.Data.MemberID
@@ -50,7 +50,7 @@ func memberInData(c Case) cluster.Member {
 	return noMember
 }
 
-// joinWithoutQuorum decides if the cluster has no quorum. Only a start can help then.
+// joinWithoutQuorum decides what to do if the cluster has no quorum. Only a start can help then.
 func joinWithoutQuorum(c Case, own cluster.Seen) Act {
 	unused := own.ID != 0 && !own.Started()
 	switch server := c.Entry.Server; {
@@ -82,7 +82,7 @@ func (c Case) canRestart(m cluster.Seen) bool {
 	return c.HasDataOf(m.ID) && m.Liveness != cluster.Alive && c.Started() != m.ID
 }
 
-// joinDisappeared decides if the journal has an entry that the member list lacks.
+// joinDisappeared decides what to do if the member list lacks the entry that the operation has recorded.
 func joinDisappeared(c Case) Act {
 	gone := cluster.Member{ID: c.Entry.ID}
 	switch m, listed := c.Snapshot.ByID(gone.ID); {
@@ -105,7 +105,7 @@ func joinDisappeared(c Case) Act {
 	return rule("another client removed the entry", refuse(gone, reason.Of(reason.ErrGone, "member %s is no longer listed", gone.ID)))
 }
 
-// joinExited decides after the own server has exited.
+// joinExited decides what to do after the joining server has exited.
 func joinExited(c Case, own cluster.Seen) Act {
 	switch {
 	case c.panicsOnLostLog(own) && !c.Rejoined:

@@ -41,14 +41,14 @@ func TestAddStaysPendingUntilResponseRulesItOut(t *testing.T) {
 	}
 }
 
-func TestAcceptedPromotionSurvivesLaterErrors(t *testing.T) {
+func TestAcceptedPromotionCountsAsSuccessDespiteLaterErrors(t *testing.T) {
 	for _, err := range []error{lostOn("a"), rpctypes.ErrMemberNotLearner} {
 		assert.True(t, decide.NotPromoted.After(nil).After(err).Succeeded(), err)
 		assert.False(t, decide.NotPromoted.After(err).Succeeded(), err)
 	}
 }
 
-func TestJournalSurvivesRoundTripThroughMemory(t *testing.T) {
+func TestOperationStateIsRestoredUnchangedFromMemoryJSON(t *testing.T) {
 	for seed := range uint64(300) {
 		g := generator{rand.New(rand.NewPCG(seed, 0))}
 		moment := func() time.Time { return pick(g, time.Time{}, now.Add(-time.Millisecond), now.Add(-time.Hour)) }

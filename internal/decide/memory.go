@@ -17,7 +17,7 @@ import (
 //
 // Times that trigger an action or a timeout are stored as ages, measured at At on the writer's wall
 // clock. A Step adds the elapsed time, clamped between 0 and a tenth of the wait's limit. This
-// bounds the effect of a clock jump or a paused operator. Absolute timestamps only delay actions.
+// bounds the effect of a clock jump or a paused controller. Absolute timestamps only delay actions.
 //
 // A Step returns its Memory unchanged unless something has happened. A wait therefore updates the
 // stored object ten times, at any rate of Steps.
@@ -92,8 +92,8 @@ type Server struct {
 
 // Transfer is the state of the snapshot transfers to a server.
 type Transfer struct {
-	Bytes    int64     `json:"bytes,omitempty"`  // of the current snapshot
-	MovedAt  time.Time `json:"movedAt,omitzero"` // when it last advanced; zero after a failure
+	Bytes    int64     `json:"bytes,omitempty"`  // bytes received of the current snapshot
+	MovedAt  time.Time `json:"movedAt,omitzero"` // when the transfer last advanced; zero after a failure
 	Failed   uint64    `json:"failed,omitempty"`
 	Restarts int       `json:"restarts,omitempty"`
 	Process  int64     `json:"process,omitempty"` // start of the server's process, in Unix seconds
@@ -153,7 +153,8 @@ func (m Memory) Since(evict time.Duration, now time.Time) map[cluster.ID]time.Ti
 	return since
 }
 
-// Held advances the silences to now. A silence stays continuous only if Steps are close together.
+// Held advances the silences (periods without a sign of life from a member) to now. A silence stays
+// continuous only if Steps are close together.
 func (m Memory) Held(now time.Time) map[cluster.ID]cluster.Silence {
 	if m.Silences == nil {
 		return nil
@@ -300,7 +301,7 @@ func (j *Journal) Restore(m Memory, now time.Time) {
 		j.Remove.Outcome = Accepted
 	}
 	j.Slot = SlotLimit{Learners: m.SlotLimit, At: NotAfter(m.SlotAt, now)}
-	if m.Pause.Do == DoAddLearner && m.SlotLimit > 0 { // this Step must act on the refusal, however late it comes
+	if m.Pause.Do == DoAddLearner && m.SlotLimit > 0 { // this Step must act on etcd's "too many learners", however old that error is
 		j.Slot.At = now
 	}
 	for id, absence := range m.Absent {

@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 )
 
-func TestStoredAgeGrowsByAtMostOneTenthOfLimit(t *testing.T) {
+func TestStoredWaitTimeGrowsByAtMostOneTenthOfLimitPerStep(t *testing.T) {
 	for _, limit := range []time.Duration{time.Second, 30 * time.Second, 5 * time.Minute, time.Hour} {
 		for _, age := range []time.Duration{0, 1, limit / 3, limit - 1, limit} {
 			for _, jump := range []time.Duration{-9000 * time.Hour, -1, 0, 1, limit / 20, limit / 10, limit/10 + 1, limit, 9000 * time.Hour} {
@@ -100,7 +100,7 @@ func TestMemoryDelaysRepeatedAction(t *testing.T) {
 	assert.Zero(t, m.Holds(decide.Act{Do: decide.DoRemove, Member: cluster.Member{ID: 9}}, now))
 }
 
-func TestTimeBetweenStepsCountsOnlyPartlyAsMemberDowntime(t *testing.T) {
+func TestLongGapBetweenStepsCountsOnlyPartlyAsMemberDowntime(t *testing.T) {
 	s := cluster.Silence{Began: now.Add(-time.Minute), Since: now.Add(-20 * time.Second), Still: now.Add(-50 * time.Second), Newest: now}
 	for name, tc := range map[string]struct {
 		later           time.Duration

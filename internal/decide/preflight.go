@@ -165,7 +165,7 @@ func urlsInUse(c Case) error {
 			return err
 		}
 	}
-	for _, m := range c.Snapshot.Members { // a client port with another CA gives no reply to the check
+	for _, m := range c.Snapshot.Members { // compares client URLs too: the HTTP check misses a client port with another CA
 		if c.URLChecks != nil && m.Way == cluster.ClientPort && peerurl.Overlap(c.PeerURLs, m.ClientURLs) {
 			return reason.Of(reason.ErrURLInUse, "it is a client URL of %s", m.Member)
 		}

@@ -20,7 +20,7 @@ func TestAddressChangeHintDependsOnWhetherOtherVotersExist(t *testing.T) {
 	}
 }
 
-func TestEntryRemovedBeforeFirstListBlamesAnotherClient(t *testing.T) {
+func TestHintMentionsRemovalIfAddedMemberIsNeverListed(t *testing.T) {
 	now := time.Now()
 	for want, absence := range map[error]decide.Absence{reason.ErrGone: {Told: true}, reason.ErrNotShown: {First: now, Last: now.Add(time.Second)}} {
 		var c decide.Case

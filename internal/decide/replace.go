@@ -25,7 +25,7 @@ const (
 type Replacement struct {
 	Old          cluster.Member // the old member as last listed
 	Voters       int            // the number of voters at the beginning
-	BlockedSince time.Time      // since when missing voters have blocked it; zero if they do not
+	BlockedSince time.Time      // since when missing voters have blocked the replacement; zero if they do not
 	Order        Order
 	Because      string // the reason for Order
 }
@@ -110,7 +110,7 @@ func unlessReplaced(c Case, next Act) Act {
 	r := c.Replacement
 	others := slices.DeleteFunc(c.Snapshot.Voters(), func(m cluster.Seen) bool { return m.ID == c.Old })
 	wasVoter := len(r.Old.PeerURLs) > 0 && !r.Old.Learner
-	inPlace := peerurl.Overlap(r.Old.PeerURLs, c.PeerURLs) // only this host can replace it in place
+	inPlace := peerurl.Overlap(r.Old.PeerURLs, c.PeerURLs) // only this host can replace the old member at the same peer URL
 	if !wasVoter || inPlace || len(others) < r.Voters || !next.Adds() && next.Do != DoPromote {
 		return next
 	}
@@ -121,7 +121,7 @@ func unlessReplaced(c Case, next Act) Act {
 		"another host seems to have replaced %s: the cluster has %d voters without it", r.Old, len(others))),
 		"call Join only if the cluster should grow")
 	switch _, listed := c.Snapshot.ByID(c.Old); {
-	case r.Order == RemoveFirst && r.Voters%2 == 0: // the count probably lacks a voter that was being replaced too
+	case r.Order == RemoveFirst && r.Voters%2 == 0: // continue: an even initial count suggests that another replacement had removed a voter
 	case slices.ContainsFunc(others, recent):
 		// The next remove shows which member it replaces.
 		return rule("another voter has just joined", WaitFor(r.Old, reason.WithHint(
@@ -233,7 +233,7 @@ func awaitSlotBeforeRemove(after Case) Act {
 	return act
 }
 
-// noSafeOrder decides if neither order is safe now.
+// noSafeOrder decides whether to wait or refuse if neither order is safe now.
 func noSafeOrder(c Case, why string) Act {
 	err := withWrongServers(c, reason.Of(reason.ErrQuorumAtRisk, "no order is safe: %s", why))
 	if hint := safeOrderHint(c); hint != "" {
@@ -249,7 +249,7 @@ func noSafeOrder(c Case, why string) Act {
 }
 
 // mayUnblock reports whether the replacement has been blocked too briefly to act on that. No wait
-// is needed if the Alive hook reports all missing voters dead. A plan shows the result of the wait.
+// is needed if the Alive hook reports all missing voters dead. Planning skips the wait too.
 func mayUnblock(c Case) bool {
 	missing := slices.DeleteFunc(c.Snapshot.Voters(), c.Snapshot.InContact)
 	allDead := len(missing) > 0 && !slices.ContainsFunc(missing, func(m cluster.Seen) bool { return m.Liveness != cluster.Dead })
@@ -297,7 +297,7 @@ func checkChange(c Case, change cluster.Change, m cluster.Member) error {
 // without returns the case as it will be after the removal of m.
 func (c Case) without(m cluster.Seen) Case {
 	if own, listed := c.Own(); listed && own.ID == m.ID {
-		c.Entry, c.URLChecks = Entry{}, nil // the server at the own URLs will stop
+		c.Entry, c.URLChecks = Entry{}, nil // the server at this host's peer URLs will stop
 	}
 	c.Snapshot.Members = slices.DeleteFunc(slices.Clone(c.Snapshot.Members), func(other cluster.Seen) bool { return other.ID == m.ID })
 	return c

@@ -51,7 +51,7 @@ func TestReplacingChoosesNextActionFromClusterState(t *testing.T) {
 		change  []func(*decide.Case)
 		want    want
 		order   decide.Order
-		hint    string // of a refusal
+		hint    string // expected in the hint of a refusal
 	}{
 		"live voter of three":                           {old: old3, members: voters(3), want: does(decide.DoAddLearner), order: decide.AddFirst},
 		"the only voter":                                {old: first, members: voters(1), want: does(decide.DoAddLearner), order: decide.AddFirst},
@@ -135,7 +135,7 @@ func TestReplacingChoosesNextActionFromClusterState(t *testing.T) {
 
 // A removal must keep the quorum. It may reduce the tolerated failures only if the old member
 // conflicts with the new one. An added member must be promotable.
-func TestReplacingKeepsQuorumAndFailureTolerance(t *testing.T) {
+func TestReplaceKeepsQuorumAndLowersFailureToleranceOnlyAtSamePeerURL(t *testing.T) {
 	acts := map[decide.Do]int{}
 	for _, v := range []string{"3.5.16", "3.5.35", "3.6.16"} {
 		for n := 1; n <= 5; n++ {

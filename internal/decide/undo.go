@@ -10,7 +10,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Cleanup is the state of an undo. It outlasts Journal.Entry, which ends with the removal.
+// Cleanup is the state of an undo, the cleanup after a failed or aborted join.
+// It outlasts Journal.Entry, which ends with the removal.
 type Cleanup struct {
 	Cause     Cause
 	Member    cluster.ID       // the entry to undo; 0 for any entry with the goal's peer URLs
@@ -29,7 +30,7 @@ const (
 	NoUndo        Cause = iota
 	JoinFailed          // Config.OnFailure decides
 	QuotaTooSmall       // the learner blocks all writes, so it is removed even if it has run
-	Aborted             // the caller requested it
+	Aborted             // the caller requested the undo
 )
 
 // InUndo reports whether the operation is undoing a join.

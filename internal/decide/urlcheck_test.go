@@ -10,7 +10,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-func TestURLCheckReportsOccupiedURLOrWarning(t *testing.T) {
+func TestPeerURLIsOccupiedIfHTTPServerRespondsExceptProxyWithoutBackend(t *testing.T) {
 	replies := func(r ...cluster.Reply) URLCheck { return URLCheck{URL: "http://d:2380", Replies: r} }
 	failed := func(text string) URLCheck {
 		return URLCheck{URL: "http://d:2380", Err: errors.New(text)}

@@ -47,7 +47,7 @@ func Warnings(c Case) (lines []string) {
 	entry, _ := c.Own()
 	for _, s := range c.Snapshot.Versions().Silent {
 		if s.Member == uint64(entry.ID) {
-			continue // it has not started yet
+			continue // the joining member has not started yet
 		}
 		lines = append(lines, fmt.Sprint(s)+NoVersionSuffix)
 	}
@@ -73,7 +73,7 @@ func NameWarning(c Case) string {
 func EvenWarning(c Case, act Act) string {
 	voters := len(c.Snapshot.Voters()) + 1
 	entry, _ := c.Own()
-	if entry.Voting() || act.Do == DoRemove && !act.Member.Learner { // the number stays the same
+	if entry.Voting() || act.Do == DoRemove && !act.Member.Learner { // the number of voters stays the same
 		voters--
 	}
 	if voters%2 != 0 || voters == 2 || c.Old != 0 {
@@ -92,7 +92,7 @@ func urlWarning(k URLCheck) string {
 	case errors.Is(k.Err, cluster.ErrNotOffered):
 		return "cannot check whether " + k.URL + " is in use: another server there could make the members shut down"
 	case Occupied(k) != nil:
-		return "" // the refusal explains it
+		return "" // the add is refused, so a warning is unnecessary
 	case len(k.Replies) > 0:
 		return "at " + k.URL + " " + k.Replies[0].String() + ": assuming a load balancer without a backend"
 	case classify.TLSRefused(k.Err):
@@ -111,7 +111,7 @@ func addressWarnings(c Case) (lines []string) {
 	}
 	entry, _ := c.Own()
 	others := otherPeerURLs(c.Snapshot, entry.ID)
-	notes, _ := peerurl.Check(own, others) // conflict reports the errors
+	notes, _ := peerurl.Check(own, others) // the function conflict reports the errors
 	if len(notes) > 0 {
 		text := notes[0].String()
 		if more := len(notes) - 1; more > 0 {

@@ -7,7 +7,7 @@ import (
 
 const (
 	beat      = time.Second
-	minFreeze = 3 * time.Second // a shorter delay of a beat is ordinary load
+	minFreeze = 3 * time.Second // a shorter delay of the periodic timer is ordinary load
 )
 
 // FreezeDetector measures how long this process did not run, for example during the migration
@@ -49,7 +49,7 @@ func (d *FreezeDetector) measure() {
 func (d *FreezeDetector) Frozen() time.Duration {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.measure() // the caller may resume before the next beat
+	d.measure() // after a freeze, the caller may run before the timer does
 	frozen := d.frozen
 	d.frozen = 0
 	return frozen

@@ -125,7 +125,7 @@ var (
 	ErrSlotTaken = declare("SlotTaken", Again,
 		"another learner is still joining",
 		"retry when that learner is promoted")
-	ErrNotLive = declare("NotLive", Again, // before Stalled, which also matches an unresponsive server
+	ErrNotLive = declare("NotLive", Again, // must be declared before ErrStalled, which also matches an unresponsive server
 		"member not ready",
 		"check its etcd log and network")
 	ErrStalled = declare("Stalled", Again,

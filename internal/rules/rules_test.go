@@ -20,7 +20,7 @@ var update = flag.Bool("update", false, "find a test for each rule and rewrite d
 
 const page = root + "/docs/rules.md"
 
-func TestEveryRuleIsCovered(t *testing.T) {
+func TestDisablingAnyDecisionRuleMakesATestFail(t *testing.T) {
 	if !*update && os.Getenv("ETCDJOIN_SCHEDULES") == "" {
 		t.Skip("builds the library again: set ETCDJOIN_SCHEDULES, or pass -update")
 	}

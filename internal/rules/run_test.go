@@ -63,7 +63,8 @@ func (b binaries) fails(t *testing.T, by test, rule string) bool {
 	return !passed
 }
 
-// candidates returns the tests that reach each rule: a few scenarios with few rules, then the other tests.
+// candidates returns the tests that reach each rule: up to 30 scenarios, those that reach the fewest
+// rules first, then the other tests.
 func (b binaries) candidates(t *testing.T) map[string][]test {
 	reaching, size := map[string][]test{}, map[test]int{}
 	for _, pkg := range packages {

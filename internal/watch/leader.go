@@ -17,7 +17,7 @@ import (
 const minScrapeInterval = 50 * time.Millisecond
 
 // leaderView reads the leader's metrics in the background to see whether it can dial the member.
-// A promotion waits only if that is known to fail.
+// A promotion waits only if dialling is known to fail.
 type leaderView struct {
 	target atomic.Pointer[cluster.Target]
 	probe  *probe.Probe[cluster.Metrics]
@@ -91,8 +91,8 @@ func (v *leaderView) redialOverdue() bool {
 	return v.dials.Unreached() && v.latest.Sub(v.unreachedSince) >= redialTime
 }
 
-// FinalWay checks once more at the end of a fast join. The member has just served a request, so a
-// leader that stays without a connection to it cannot dial it.
+// FinalWay checks once more, at the end of a fast join, whether the leader can dial the member. The
+// member has just served a request, so a leader that stays without a connection to it cannot dial it.
 func (w *Server) FinalWay(ctx context.Context, s cluster.Snapshot, m cluster.Seen) cluster.Way {
 	ctx, cancel := context.WithTimeout(ctx, 2*redialTime+w.readWithin)
 	defer cancel()

@@ -25,7 +25,7 @@ type Evidence struct {
 	Metrics        probe.Answer[cluster.Metrics]
 	ReceivingSince time.Time // since when the connected leader has received data from the member; zero if it has not
 	Broken         uint64    // failed snapshot transfers from the leader to the member
-	Sending        bool      // the leader is sending it a snapshot
+	Sending        bool      // the leader is sending the member a snapshot
 	OnDisk         int64     // bytes of an incoming snapshot in its data directory
 }
 
@@ -102,7 +102,7 @@ func (t *Tracker) read(e Evidence) cluster.Progress {
 	case e.OnDisk > 0: // etcd's own counter includes a snapshot only once it is complete
 		p.Receiving, p.SnapshotBytes, p.Received = true, e.OnDisk, p.Received+uint64(e.OnDisk)
 	case p.Receiving && t.last.SnapshotBytes > 0 && p.Failed == t.last.Failed:
-		p.Received = max(p.Received, t.last.Received) // the file is complete, and the metrics are one pass old
+		p.Received = max(p.Received, t.last.Received) // the snapshot file is complete, but the metrics do not count it yet
 	case e.Sending && !p.Readable && t.phase(e, p) == cluster.Fetching:
 		p.Receiving = true
 	}
@@ -136,7 +136,7 @@ func (t *Tracker) phase(e Evidence, p cluster.Progress) cluster.Phase {
 		return cluster.Fetching
 	case e.Member.Way == cluster.ClientPort && e.Member.Status.Leader == 0:
 		return cluster.NoContact
-	case errors.As(e.Read.Err, &unready): // it may lack a leader, or still be applying entries
+	case errors.As(e.Read.Err, &unready): // the server may lack a leader, or still be applying entries
 		return cluster.Answering
 	case e.Member.Way == cluster.ClientPort && e.Read.Err != nil && !errors.Is(e.Read.Err, cluster.ErrWrongServer) && !errors.Is(e.Read.Err, cluster.ErrWrongCluster):
 		return cluster.PeerCut

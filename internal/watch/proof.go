@@ -12,13 +12,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/pace"
 )
 
-// Prove adds the learner's part of the promotion check to o. The read comes last, because its
-// age counts.
+// Prove adds the learner's part of the promotion check to o. The read comes last, because it must
+// still be recent when the promotion is sent.
 func (w *Server) Prove(ctx context.Context, o *decide.Observation, m cluster.Seen) {
 	w.readQuota(ctx, o, m)
 	t := *w.target.Load()
 	last := w.reader.Latest().Value
-	if last.Way == "" { // no response yet, as in a Step
+	if last.Way == "" { // the background read has no response yet, which is usual in a single Step
 		last, _ = w.quickRead(ctx, t)
 	}
 	if last.Way == "peer" {
@@ -73,7 +73,7 @@ func (w *Server) identifiedRead(ctx context.Context, url string, t cluster.Targe
 }
 
 // timedRead also waits for a slow response, so that the error can say how slow it was. With an
-// Alive hook it uses the hook instead.
+// Alive hook it waits only for ReadWithin, and falls back to the hook.
 func (w *Server) timedRead(ctx context.Context, t cluster.Target) (cluster.ReadAnswer, error) {
 	if w.ask.Reach.Alive != nil {
 		return w.quickRead(ctx, t)

@@ -15,7 +15,7 @@ const (
 // steadiness is the evidence that a learner responds all the time, and not only between freezes.
 type steadiness struct {
 	waited   atomic.Int64  // nanoseconds that reads were pending since the last completed check
-	slowRead time.Duration // the read that failed the last check; 0 if it passed
+	slowRead time.Duration // duration of the read that failed the last check; 0 if it passed
 }
 
 // CheckSteady repeats the read through a learner that has kept reads waiting, because it may have

@@ -11,7 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 )
 
-func TestAdvancingSnapshotIsNoStall(t *testing.T) {
+func TestAdvancingSnapshotTransferCountsAsProgress(t *testing.T) {
 	traffic := func(e *Evidence, bytes uint64) {
 		e.Metrics.At, e.Metrics.Value = e.Now, cluster.Metrics{Receiving: true, Received: 1 + bytes}
 	}
@@ -25,7 +25,7 @@ func TestAdvancingSnapshotIsNoStall(t *testing.T) {
 		tracker := NewTracker(began)
 		for second := range uint64(1100) {
 			e := Evidence{Now: began.Add(time.Duration(second) * time.Second), Timeout: time.Minute}
-			if fill(&e, second); second%2 == 1 { // as in a Step
+			if fill(&e, second); second%2 == 1 { // a new Tracker continues from the saved state, as in each Step
 				tracker = NewTracker(e.Now)
 				tracker.Restore(memory, e.Now, stallAfter)
 			}
@@ -35,7 +35,7 @@ func TestAdvancingSnapshotIsNoStall(t *testing.T) {
 	}
 }
 
-func TestSnapshotFileGivesSpeedAndRemainingTime(t *testing.T) {
+func TestRemainingTimeIsEstimatedFromGrowthOfSnapshotFile(t *testing.T) {
 	tracker := NewTracker(began)
 	tracker.Observe(Evidence{Now: began, OnDisk: 100})
 	p := tracker.Observe(Evidence{Now: began.Add(time.Second), OnDisk: 200})

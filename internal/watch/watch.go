@@ -43,7 +43,7 @@ type Server struct {
 	reported  time.Time // time of the last progress event
 
 	quota      int64     // as the learner reported it; 0 if unknown
-	quotaSince time.Time // when it was first needed
+	quotaSince time.Time // when the quota was first needed
 }
 
 // New begins to watch a server. It calls wake when the server responds to a read.
@@ -188,9 +188,9 @@ func (w *Server) ReportDue() bool {
 	return due
 }
 
-// NudgeDue reports whether to commit a barrier now, and how long the cluster has been idle. On an
-// idle cluster, a new 3.6 or 3.7 server can accept connections and never respond until the next
-// raft entry arrives. The interval grows, because each barrier is a write.
+// NudgeDue reports whether to commit a barrier (a raft entry without effect) now, and how long the
+// cluster has been idle. On an idle cluster, a new 3.6 or 3.7 server can accept connections and never
+// respond until the next raft entry arrives. The interval grows, because each barrier is a write.
 func (w *Server) NudgeDue(m cluster.Seen, p cluster.Progress) (idle time.Duration, due bool) {
 	idle = PortDelay * time.Duration(1+w.nudges/8)
 	hangs := m.Started() && m.Liveness != cluster.Alive && !w.CaughtUp() && !w.reader.Latest().SentAt.IsZero()
