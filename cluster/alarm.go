@@ -12,7 +12,8 @@ func (s Snapshot) Corrupt() string { return s.describeMembers(s.membersWithAlarm
 // NoSpace lists the members with the NOSPACE alarm, or returns "" if there are none.
 func (s Snapshot) NoSpace() string { return s.describeMembers(s.OutOfSpace()) }
 
-// OutOfSpace returns the IDs with a NOSPACE alarm. The alarm remains after its member is removed.
+// OutOfSpace returns the IDs of the members with a NOSPACE alarm. The alarm remains after its member is
+// removed.
 func (s Snapshot) OutOfSpace() []ID { return s.membersWithAlarm("NOSPACE") }
 
 // membersWithAlarm returns the members that have this alarm. An unparsable ID is returned as 0.

@@ -121,7 +121,7 @@ func sendPeerRequest(ctx context.Context, c *http.Client, method, peerURL, path 
 	if err != nil {
 		return Reply{}, classify.Normalise(ctx, err)
 	}
-	resp.Body.Close() // not read, because a stream never ends
+	resp.Body.Close() // the body is not read, because a raft stream never ends
 	return replyOf(resp), nil
 }
 

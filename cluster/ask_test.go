@@ -23,8 +23,8 @@ func serveHTTP(t *testing.T, h http.HandlerFunc) string {
 	return s.URL
 }
 
-// etcd rejects the cluster ID before the request has an effect, and logs a warning for each
-// request.
+// Ask sends an invalid cluster ID, so etcd rejects the request before it has an effect. Each request
+// causes a warning in etcd's log.
 func TestAskSendsOneHarmlessRequestToEtcd(t *testing.T) {
 	var got []*http.Request
 	url := serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {

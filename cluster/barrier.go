@@ -16,9 +16,10 @@ import (
 // WriteError is the error of a write. It records whether the request was sent, and on which
 // connection.
 //
-// A write that was sent but got no response may still be applied later. Only a barrier on the same
-// connection is ordered after it: in a measurement, 17 of 32 abandoned adds were applied after two
-// barriers on other connections, and 0 of 8 after two barriers on the same connection.
+// A write that was sent but got no response may still be applied later. A barrier (a no-op log entry,
+// see [Client.Barrier]) is ordered after that write only if both use the same connection. In a
+// measurement, 17 of 32 abandoned adds were applied after two barriers on other connections, and 0 of 8
+// after two barriers on the same connection.
 type WriteError struct {
 	Sent bool   // false if the request never left this host
 	Conn string // connection that carried the request; comparable with List.Conn
@@ -76,7 +77,8 @@ func (e *EtcdClient) Barrier(ctx context.Context, via Target) (List, error) {
 		case !errors.Is(rpctypes.Error(err), rpctypes.ErrLeaseNotFound):
 			return err
 		}
-		// The server has just applied the barrier, so its list is current even on etcd 3.4.
+		// The server has just applied the lease revocation, so its member list is current even on etcd
+		// 3.4.
 		if l, err = requestList(ctx, conn, true, list.options()...); err != nil {
 			return err
 		}

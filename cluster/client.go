@@ -38,7 +38,7 @@ type Client interface {
 	// responds. An [*Unready] error means that the member responded but could not read.
 	Read(ctx context.Context, through Target) (ReadAnswer, error)
 	// PeerMembers returns the member list from the member's peer port. It works without quorum or
-	// authentication. Until the member has data, the list is its initial cluster. The server's
+	// authentication. Until the member has data, the list is its --initial-cluster. The server's
 	// identity is verified as for Read.
 	PeerMembers(ctx context.Context, at Target) (List, error)
 	// Ask probes a peer URL that should still be unused, with requests that are harmless to an etcd
@@ -52,7 +52,7 @@ type Client interface {
 	// is permitted.
 	MayChange(ctx context.Context, via Target) error
 
-	// Add adds a member with exactly the given peer URLs and returns its entry. The error may be a
+	// Add adds a member with exactly the given peer URLs and returns the new member. The error may be a
 	// [*WriteError], which reports whether the request was sent.
 	Add(ctx context.Context, via Target, peerURLs []string, learner bool) (Member, error)
 	// Promote makes a learner a voter. Only the leader reports the reason for a refusal. Promote

@@ -17,8 +17,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// The endpoints of the caller's client must also stay unchanged.
-func TestClosingEitherClientReleasesConnections(t *testing.T) {
+// The two clients are the EtcdClient and the clientv3.Client that it wraps. The endpoints of the
+// clientv3.Client must stay unchanged.
+func TestClosingEtcdClientOrWrappedClientReleasesConnections(t *testing.T) {
 	for name, end := range map[string]func(*clientv3.Client, *cluster.EtcdClient){
 		"close EtcdClient, then clientv3.Client": func(c *clientv3.Client, e *cluster.EtcdClient) { e.Close(); e.Close(); _ = c.Close() },
 		"close only clientv3.Client":             func(c *clientv3.Client, _ *cluster.EtcdClient) { _ = c.Close() },

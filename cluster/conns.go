@@ -36,10 +36,10 @@ type pooledConn struct {
 	version string // server's version; empty until its first status response
 	by      ID     // member ID in the last status response
 	users   int    // number of calls in progress
-	dropped bool   // removed from the pool; its last user closes it
+	dropped bool   // the connection has left the pool; its last user closes it
 }
 
-// get returns the connection to an endpoint. Concurrent callers share one dial. It runs in a
+// get returns the connection to an endpoint. Concurrent callers share one dial. The dial runs in a
 // goroutine, because the caller's client may have a blocking dial option.
 func (c *conns) get(ctx context.Context, ep string) (*pooledConn, error) {
 	c.mu.Lock()
@@ -145,7 +145,7 @@ func (c *conns) close() {
 			if l.err == nil {
 				_ = l.conn.Close()
 			}
-		default: // connect closes it
+		default: // the dial is still running; connect will close the connection
 		}
 		delete(c.open, ep)
 	}
@@ -280,7 +280,7 @@ func (e *EtcdClient) connected(ctx context.Context, ep string) error {
 			case connectivity.Ready:
 				return nil
 			case connectivity.TransientFailure, connectivity.Shutdown:
-				// Any call now fails at once, with the reason.
+				// The connection has failed, so any call returns the cause immediately.
 				_, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
 				return err
 			}
@@ -340,7 +340,7 @@ func race[E, T any](ctx context.Context, all []E, request func(context.Context, 
 		case errs[r.index] == nil:
 			pending--
 		case ctx.Err() != nil:
-			continue // cancelled; the earlier error is more useful
+			continue // this retry was cancelled; the URL's earlier error is more useful
 		}
 		errs[r.index] = r.err
 		if isTemporary(r.err) {

@@ -31,7 +31,7 @@ func refuseOnce(url string) func(ctx context.Context, address string) (net.Conn,
 	}
 }
 
-// The server is still starting, and its other URL drops packets.
+// A server has two URLs. One refuses the first connection, as during a start. The other never responds.
 func TestRefusedURLIsRetriedWhileAnotherHangs(t *testing.T) {
 	peerPort, peerURL := listen(t, map[string]http.HandlerFunc{readPath: respond(200, "c1", "false")})
 	peerPort.peer = "3.6.16"

@@ -80,9 +80,9 @@ func (e Endpoint) describeView() string {
 // Two leaders may be an election in progress. If they persist, the cluster has split into two
 // histories, for example by --force-new-cluster on one member while the others kept running.
 //
-// For partitioned servers, learners and removed members, only the cluster ID is compared. A
-// server's list is ignored until it has applied committed, the index at which the endpoints first
-// differed.
+// For partitioned servers, learners and removed members, only the cluster ID is compared. A server's
+// list is ignored until it has applied the index committed: the commit index at which the endpoints
+// first differed.
 func checkOneCluster(responses []Endpoint, want ID, committed uint64) error {
 	var all, inContact []Endpoint
 	for _, e := range responses {
@@ -216,8 +216,8 @@ func (l *Looker) compareEndpoints(ctx context.Context, onMismatch func()) func()
 // awaitAgreement polls the endpoints until they agree, or until they have disagreed for one
 // EndpointTimeout.
 func (l *Looker) awaitAgreement(ctx context.Context) ([]Endpoint, error) {
-	var since time.Time  // when they first differed
-	var committed uint64 // highest commit index at that time
+	var since time.Time  // when the endpoints first disagreed
+	var committed uint64 // highest commit index when the endpoints first disagreed
 	for {
 		bounded, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout)
 		responses, requestErr := l.client.Endpoints(bounded)
@@ -269,7 +269,8 @@ func splitUsable(responses []Endpoint) (unused, usable []string) {
 
 func (e *EtcdClient) configuredEndpoints() []string { return e.endpoints(Target{}) }
 
-// explainOwnEndpoints extends the error of a first read if all endpoints may be the new member's.
+// explainOwnEndpoints adds a hint to a "connection refused" error if all endpoints are on the joining
+// member's host.
 func (l *Looker) explainOwnEndpoints(err error) error {
 	client, ok := l.client.(interface{ configuredEndpoints() []string })
 	if !ok || !classify.Refused(err) {

@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-func TestWebServerAmongEndpointsIsReported(t *testing.T) {
+func TestLookReportsWebServerAsUnusedEndpoint(t *testing.T) {
 	for _, status := range []int{http.StatusOK, http.StatusNotFound, http.StatusBadGateway} {
 		_, web := listen(t, map[string]http.HandlerFunc{"*": respond(status, "", "hello")})
 		s, err := cluster.Look(within(t, time.Minute), clientOf(t, cluster.ClientConfig{}, web, serve(t, &server{}).url))
@@ -41,7 +41,7 @@ func TestErrorExplainsThatOnlyEndpointIsTheJoiningHost(t *testing.T) {
 	}
 }
 
-func TestAddWithoutTargetSkipsLearners(t *testing.T) {
+func TestAddWithoutTargetIsSentToVoterEndpoint(t *testing.T) {
 	for _, roles := range []string{"lv", "llv", "lvl"} {
 		voter := serve(t, &server{voter: true})
 		var urls []string
@@ -53,7 +53,7 @@ func TestAddWithoutTargetSkipsLearners(t *testing.T) {
 			urls = append(urls, s.url)
 		}
 		e, ctx := clientOf(t, cluster.ClientConfig{}, urls...), within(t, time.Minute)
-		_, err := e.Endpoints(ctx) // connects to all of them
+		_, err := e.Endpoints(ctx) // opens a connection to every endpoint
 		require.NoError(t, err)
 		_, err = e.Add(ctx, cluster.Target{}, []string{joinerURL}, true)
 		require.NoError(t, err)

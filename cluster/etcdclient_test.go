@@ -56,7 +56,7 @@ func TestListIsLinearizableAndListAtIsSerializable(t *testing.T) {
 
 // Before 3.5, etcd has no linearizable member list. The client first makes a linearizable read on
 // the same server.
-func TestListBefore35StartsWithLinearizableRead(t *testing.T) {
+func TestListBeforeEtcd35StartsWithLinearizableRead(t *testing.T) {
 	for version, want := range map[string][]string{
 		"3.3.27": {"status", "range", "list"},
 		"3.4.45": {"status", "range", "list"},
@@ -144,7 +144,7 @@ func TestDeadAndHungEndpointsCostOneTimeoutInTotal(t *testing.T) {
 	})
 }
 
-func TestListPrefersEndpointThatRespondedLast(t *testing.T) {
+func TestListPrefersEndpointThatReturnedPreviousList(t *testing.T) {
 	var hung sync.Map
 	servers := map[string]*server{}
 	var urls []string
@@ -214,7 +214,8 @@ func TestStatusConvertsResponseAndNeedsNoLeader(t *testing.T) {
 	assert.False(t, s.last(t).requireLeader, "Status must work without a leader")
 }
 
-// Another member's response is returned only as a fallback. The caller checks the ID.
+// A URL of the target may lead to another member. That member's response is returned only as a fallback,
+// so the caller must check the ID.
 func TestReadsPreferResponseOfTargetMember(t *testing.T) {
 	one, two := serve(t, &server{id: 1}), serve(t, &server{id: 2})
 	for name, tc := range map[string]struct {
@@ -247,7 +248,7 @@ func TestReadsPreferResponseOfTargetMember(t *testing.T) {
 }
 
 // etcd 3.4 has no linearizable member list, and a server of unknown version may be 3.4.
-func TestListStartsWithLinearizableReadIfVersionIsUnknown(t *testing.T) {
+func TestListStartsWithLinearizableReadOnEtcd34OrUnknownVersion(t *testing.T) {
 	for name, tc := range map[string]struct {
 		version  string
 		status   error
@@ -328,7 +329,7 @@ func TestClientErrorsMatchRPCTypesAndContextErrors(t *testing.T) {
 }
 
 // By default, gRPC waits at least a second before it reconnects.
-func TestNextCallReachesRestartedServer(t *testing.T) {
+func TestFirstCallAfterServerStartSucceedsDespiteEarlierFailedDials(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
@@ -395,7 +396,7 @@ func TestJoinFailsFastWithErrTLSOnWrongCertificates(t *testing.T) {
 				assert.NoError(t, p.Snapshot.Members[0].Err)
 				return
 			}
-			if tc.clients == nil { // otherwise the connection may close before the TLS alert arrives
+			if tc.clients == nil { // if the client certificate is rejected, the connection may close before the TLS alert arrives
 				require.ErrorIs(t, err, tc.want)
 			}
 			require.Error(t, err)

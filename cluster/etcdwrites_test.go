@@ -127,7 +127,7 @@ func TestAWriteIsSentOnce(t *testing.T) {
 			for _, d := range cluster.Patience {
 				err := write(clientOf(t, cluster.ClientConfig{}, deadURL(t)), within(t, d), both.target())
 				require.ErrorIs(t, err, context.DeadlineExceeded)
-				if len(both.got(call)) > 0 { // conn a busy machine, a short timeout can expire before the request is sent
+				if len(both.got(call)) > 0 { // on a busy machine, a short timeout can expire before the request is sent
 					break
 				}
 			}
@@ -255,8 +255,8 @@ var errAny = errors.New("any error")
 
 func lastOf(calls []string, n int) []string { return calls[max(0, len(calls)-n):] }
 
-// Add and Barrier must report the same name for the same connection, because callers compare them.
-func TestFailedAddReportsWhetherAndWhereItWasSent(t *testing.T) {
+// Add and Barrier must report the same Conn value for the same connection, because callers compare them.
+func TestFailedAddReportsWhetherItWasSentAndOnWhichConnection(t *testing.T) {
 	answer := make(chan error, 1)
 	addCtx, cancelAdd := context.WithCancel(t.Context())
 	s := serve(t, &server{fail: func(call string) error {
@@ -278,7 +278,7 @@ func TestFailedAddReportsWhetherAndWhereItWasSent(t *testing.T) {
 	assert.True(t, asWriteError(t, err).Sent)
 	conn := asWriteError(t, err).Conn
 	assert.Equal(t, before.Conn, conn)
-	answer <- nil // the server still processes the request
+	answer <- nil // the server still processes the cancelled add
 
 	after, err := e.Barrier(within(t, time.Minute), s.target())
 	require.NoError(t, err)
@@ -314,7 +314,7 @@ func TestWritePrefersMembersOwnURLToLoadBalancer(t *testing.T) {
 	e := clientOf(t, cluster.ClientConfig{}, leader.url)
 	for _, urls := range [][]string{{balancer.url, leader.url}, {leader.url, balancer.url}} {
 		at := cluster.Target{Member: cluster.Member{ID: 2, ClientURLs: urls}}
-		for _, s := range []*server{balancer, leader} { // both are connected
+		for _, s := range []*server{balancer, leader} { // open a connection to both servers
 			_, err := e.Status(within(t, time.Minute), s.target())
 			require.NoError(t, err)
 		}

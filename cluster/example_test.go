@@ -36,8 +36,8 @@ func ExampleForesee() {
 	// m3 can be removed: true
 }
 
-// Endpoints routes the requests through a tunnel. Alive reports a machine that the program knows to
-// be gone.
+// The Endpoints hook routes the requests through a tunnel. The Alive hook reports a member as dead,
+// because the program knows that its machine is gone.
 func ExampleClientConfig() {
 	config := cluster.ClientConfig{
 		Endpoints: func(m cluster.Member) []string { return []string{"http://" + m.Name + ".tunnel:2379"} },
@@ -68,7 +68,7 @@ func ExampleClientConfig() {
 // example reads both from kubeadm's certificate files, which may be rotated while the client is in
 // use.
 func ExampleNewClient_tls() {
-	pki, peerURL, end := kubeadm() // /etc/kubernetes/pki
+	pki, peerURL, end := kubeadm() // on a real host, pki is /etc/kubernetes/pki
 	defer end()
 	files := func(name string) transport.TLSInfo {
 		return transport.TLSInfo{CertFile: pki + name + ".crt", KeyFile: pki + name + ".key", TrustedCAFile: pki + "/etcd/ca.crt"}

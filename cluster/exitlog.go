@@ -39,7 +39,7 @@ func parseLogLine(text string) (logLine, severity) {
 	return line, routineLine
 }
 
-// textSeverity ranks a line that is not JSON. etcd 3.4 puts the level's initial before a bar.
+// textSeverity ranks a line that is not JSON. etcd 3.4 marks the level with a letter, as in " E | ".
 func textSeverity(text string) severity {
 	switch {
 	case strings.HasPrefix(text, "panic: "), strings.HasPrefix(text, "fatal error: "), strings.HasPrefix(text, "flag provided but not defined"), strings.HasPrefix(text, "invalid value "):
@@ -102,8 +102,8 @@ func shortenCause(text string) string {
 	return string(runes[:half-1]) + "…" + string(runes[len(runes)-half:])
 }
 
-// cause returns the output that explains the exit. Errors that a server survived do not explain
-// a signal from outside, and etcd logs some during every healthy start.
+// cause returns the output that explains the exit. If a signal killed the server, error-level lines are
+// ignored, because etcd logs some during every healthy start.
 func (e *ExitError) cause() string {
 	if killed := e.Code == -1 || e.Code == 137 || e.Code == 143; !killed || e.Removed() {
 		return exitCause(e.Output)

@@ -70,7 +70,7 @@ func (f Forecast) String() string {
 	default:
 		text += fmt.Sprintf("tolerated failures: %d", f.Worst)
 	}
-	if f.Refused != "" && (f.Change != ToRemove || f.Safe()) { // otherwise it would repeat the cause
+	if f.Refused != "" && (f.Change != ToRemove || f.Safe()) { // for an unsafe removal, the text already has the cause
 		text += "; etcd will refuse: " + f.Refused
 	}
 	return text
@@ -82,7 +82,7 @@ func (f Forecast) String() string {
 func Foresee(s Snapshot, change Change, m Member) Forecast {
 	n, live := len(s.Voters()), len(s.VotersInContact())
 	subject, _ := s.ByID(m.ID)
-	if change == ToRemove && subject.Ghost { // the raft configuration stays as it is
+	if change == ToRemove && subject.Ghost { // the member is absent from raft, so raft's voters stay the same
 		n = len(s.where(func(v Seen) bool { return v.Voting() && !v.Ghost }))
 	}
 	f := Forecast{Change: change, Voters: n, VotersAfter: n, Quorum: quorum(n), Live: live, LiveAfter: live, Margin: live - quorum(n)}
@@ -141,14 +141,14 @@ func disconnected(s Snapshot, n, live int) (why string, removeFirst bool) {
 	}
 	why = fmt.Sprintf("%d of %d voters are connected, etcd requires %d", live, n, need)
 	if live < quorum(n) {
-		return why, false // nothing can be removed either
+		return why, false // without a quorum, removing a member first is impossible
 	}
 	return why + "; start or remove the others first", true
 }
 
 func removeRefused(s Snapshot, m Member, n, live, started int) string {
 	seen, ok := s.ByID(m.ID)
-	if !ok || seen.Learner || seen.Ghost { // removing a ghost risks no quorum, and the servers' check may be off
+	if !ok || seen.Learner || seen.Ghost { // a ghost is listed but absent from raft: its removal is safe, and etcd's check may be off
 		return ""
 	}
 	if seen.Started() {

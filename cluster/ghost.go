@@ -14,11 +14,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// RaftReader is an optional interface of a [Client]. It lets the library recognise ghost
-// members, see [Snapshot.Ghosts]. A client that wraps another one should forward it.
+// RaftReader is an optional interface of a [Client]. It lets the library recognise ghosts: listed
+// members that are absent from the raft configuration, see [Snapshot.Ghosts]. A client that wraps
+// another one should forward it.
 type RaftReader interface {
-	// RaftMembers returns the voters and learners in the leader's raft configuration,
-	// splitUsable by ID. It fails if the target is not the leader.
+	// RaftMembers returns the voters and learners in the leader's raft configuration, sorted by ID. It
+	// fails if the target is not the leader.
 	RaftMembers(ctx context.Context, leader Target) ([]ID, error)
 }
 
@@ -72,20 +73,20 @@ func (m Member) SharedPeerURL(other Member) string {
 	return ""
 }
 
-// ghostCheckAttempts limits the failed requests to one leader: if a firewall drops them,
+// ghostCheckAttempts limits the failed RaftMembers requests to one leader: if a firewall drops them,
 // each one delays a read of the cluster by an EndpointTimeout.
 const ghostCheckAttempts = 3
 
 // ghostCheck holds what a Looker knows about the raft configuration.
 type ghostCheck struct {
-	ghost    map[ID]bool // result by member; missing if the member has not been checked
-	failures map[ID]int  // failed requests by leader
+	ghost    map[ID]bool // whether each checked member is a ghost
+	failures map[ID]int  // number of failed RaftMembers requests to each leader
 	began    time.Time   // time of the first read; a member that appears later at this host's URLs was just added
 	err      error       // error of the last request; nil if no member is left to check
 }
 
-// GhostCheck returns why the last read could not check the members that are down for
-// ghosts, and whether the next fresh read tries again. The error is nil if the check
+// GhostCheck returns why the last read could not check whether the unreachable members are ghosts (see
+// [Snapshot.Ghosts]), and whether the next fresh read tries again. The error is nil if the check
 // succeeded or was not needed, or if the client is not a [RaftReader].
 func (l *Looker) GhostCheck() (retry bool, err error) {
 	return l.ghosts.err != nil && l.ghosts.failures[l.Last.Leader] < ghostCheckAttempts, l.ghosts.err
@@ -98,7 +99,8 @@ func (l *Looker) markGhosts(ctx context.Context, s *Snapshot, listedBy ID) {
 		return
 	}
 	for _, m := range s.Members {
-		// The Alive hook is no evidence: it may know a member by its name only.
+		// The Alive hook cannot prove that this member ID is running: the hook may identify members by
+		// name.
 		responds := s.InContact(m) && m.Way != HostsWord
 		justAdded := m.Since.After(l.ghosts.began) && !m.Started() && peerurl.SameSet(m.PeerURLs, l.Ours)
 		if responds || justAdded && !l.ghosts.ghost[m.ID] {

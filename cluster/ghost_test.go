@@ -8,7 +8,7 @@ import (
 
 const leaderVars = `{"cmdline":["etcd"],"raft.status":{"id":"a","progress":{"b":{"match":0},"a":{"match":7}}}}`
 
-func TestRaftMembersAreReadFromLeaderOnly(t *testing.T) {
+func TestParseRaftMembersAcceptsOnlyLeadersRaftStatus(t *testing.T) {
 	ids, err := parseRaftMembers([]byte(leaderVars), 0xa)
 	require.NoError(t, err)
 	require.Equal(t, []ID{0xa, 0xb}, ids)

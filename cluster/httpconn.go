@@ -25,7 +25,7 @@ type httpConn struct {
 	name    string   // unique name of conn
 	checked identityCheck
 
-	mayServeV2 bool // the server is etcd 3.5, and this port has not been found free of the v2 API
+	mayServeV2 bool // the server is etcd 3.5 and may serve the v2 API on this port
 }
 
 // identityCheck is the result of an identity check on a connection, with the expected IDs.

@@ -110,7 +110,7 @@ func (l *httpConn) checkPeerID(ctx context.Context, clusterID, m ID) (Answer, er
 		case list.conn != a.Conn:
 			continue
 		case !listsMember(list, m):
-			a.Identity = IdentityUnknown // another member with a stale list, or m before it has read its log
+			a.Identity = IdentityUnknown // the server is another member with a stale list, or is m and has not read its log yet
 		}
 		l.checked = identityCheck{a, clusterID, m}
 		return a, nil

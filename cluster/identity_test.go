@@ -23,12 +23,12 @@ func peer(status int, text, version, clusterID string) http.HandlerFunc {
 	}
 }
 
-func TestIdentityCheckClassifiesResponses(t *testing.T) {
+func TestIdentityCheckDistinguishesExpectedMemberFromOtherServers(t *testing.T) {
 	const identityPath = "/raft/stream/message/9"
 	confirmed := peer(404, "error sender not found\n", "3.6.16", "c1")
 	listed := respond(200, "c1", `[{"id":1},{"id":9}]`)
 	for name, tc := range map[string]struct {
-		answer, list http.HandlerFunc // nil: 404 of a web server
+		answer, list http.HandlerFunc // a nil handler responds 404, like a web server
 		want         cluster.Identity
 		wantErr      error
 	}{
@@ -80,8 +80,8 @@ func TestIdentityCheckClassifiesResponses(t *testing.T) {
 	}
 }
 
-// With another member's ID, the request would take over that member's stream. With X-PeerURLs, the
-// server would dial those URLs.
+// The identity check requests a raft stream. With another member's ID, the request would take over that
+// member's stream. With X-PeerURLs, the server would dial those URLs.
 func TestIdentityCheckUsesMembersOwnIDAndOmitsPeerURLs(t *testing.T) {
 	var mu sync.Mutex
 	var got []*http.Request
@@ -100,7 +100,7 @@ func TestIdentityCheckUsesMembersOwnIDAndOmitsPeerURLs(t *testing.T) {
 	}
 }
 
-// A new connection may lead to another server, so it must get a new name.
+// A new connection may lead to another server, so it must get a new Conn value.
 func TestIdentityCheckAndReadShareConnection(t *testing.T) {
 	p, url := listen(t, map[string]http.HandlerFunc{readPath: respond(200, "c1", "false")})
 	p.peer = "3.6.16"

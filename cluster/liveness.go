@@ -5,8 +5,8 @@ type Liveness string
 
 const (
 	Unknown Liveness = ""      // unreachable from this host; that alone never justifies a removal
-	Alive   Liveness = "alive" // it responded with its own ID
-	Dead    Liveness = "dead"  // a reliable source reports that it is stopped
+	Alive   Liveness = "alive" // the member responded with its own ID
+	Dead    Liveness = "dead"  // a reliable source reports that the member is stopped
 )
 
 // Port is the source of the evidence that a member is alive.

@@ -18,7 +18,7 @@ type Member struct {
 	Learner    bool     `json:"learner,omitempty"` // true for a non-voting member
 }
 
-// Started reports whether a server has ever published its name for this entry. That server may have
+// Started reports whether a server has ever published its name for this member. That server may have
 // stopped since, or may still lack all data.
 func (m Member) Started() bool { return m.Name != "" }
 
@@ -40,7 +40,7 @@ func (m Member) String() string {
 	case m.Name == "":
 		name = "no name yet"
 	}
-	if m.ID == 0 { // not added yet
+	if m.ID == 0 { // the member has not been added yet
 		id = ""
 	}
 	return fmt.Sprintf("%s%s (%s, %s)", m.Role(), id, name, reason.Shown(strings.Join(m.PeerURLs, ",")))
@@ -62,7 +62,7 @@ func shownAll(urls []string) []string {
 }
 
 // Target is a member with the URLs to dial for it. The zero Target means all endpoints of the
-// caller's client. A Target with only ClientURLs means a subset of them.
+// caller's client. A Target with only ClientURLs means a subset of these endpoints.
 type Target struct {
 	Member
 	ClusterID  ID     // expected cluster ID; 0 accepts any

@@ -17,7 +17,7 @@ type Metrics struct {
 	Receiving bool        // a snapshot is arriving or being applied
 	Quota     int64       // --quota-backend-bytes; negative if unlimited, 0 if not reported
 	Failed    uint64      // failed incoming snapshot transfers
-	Peers     map[ID]Peer // metrics about each peer that it has had contact with
+	Peers     map[ID]Peer // metrics about each peer that the member has had contact with
 	Began     time.Time   // process start time by the member's clock; zero if not reported
 }
 

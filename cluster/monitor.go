@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	observeInterval = 900 * time.Millisecond // minimum interval between two observations
-	observeTimeout  = 2 * time.Second        // time limit per observation; with the following pause it stays below LongestGap
+	observeInterval = 900 * time.Millisecond // minimum interval between two checks of whether a member is down
+	observeTimeout  = 2 * time.Second        // time limit per check; together with the following pause, it is below LongestGap
 )
 
-// Suspect makes all later reads monitor the member's [Silence]. Call it for a member that should be
-// removed if it is dead or has never run.
+// Suspect makes all later reads monitor whether the member is down, see [Silence]. Call it for a member
+// that should be removed if it is dead or has never run.
 func (l *Looker) Suspect(id ID) {
 	if l.Silences == nil {
 		l.Silences = map[ID]Silence{}
@@ -28,7 +28,7 @@ func (l *Looker) Suspect(id ID) {
 	}
 }
 
-// observeSuspects updates the Silence of each suspected member from the leader's metrics and a
+// observeSuspects updates the Silence of each member passed to Suspect, from the leader's metrics and a
 // request to the member's peer port.
 func (l *Looker) observeSuspects(ctx context.Context, s *Snapshot) {
 	maps.DeleteFunc(l.Silences, func(id ID, _ Silence) bool { _, listed := s.ByID(id); return !listed })

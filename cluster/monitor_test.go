@@ -12,7 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// This includes responses from an unidentified server.
+// Even a response from a web server or proxy prevents the member from being declared dead.
 func TestAnyResponseAtPeerURLCountsAsSignOfLife(t *testing.T) {
 	respondAsMember := func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Etcd-Cluster-ID", "c1")

@@ -118,7 +118,7 @@ func TestAwaitWaitsUntilServerResponds(t *testing.T) {
 }
 
 // Permanent errors must be returned immediately.
-func TestLookAndAwaitReturnTypedErrors(t *testing.T) {
+func TestLookAndAwaitReturnTypedErrorsAndFailFastOnPermanentOnes(t *testing.T) {
 	for name, tc := range map[string]struct {
 		set       func(*clustertest.Cluster)
 		want      error

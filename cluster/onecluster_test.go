@@ -9,7 +9,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-func TestEndpointsMustAgreeOnClusterIDLeaderAndList(t *testing.T) {
+func TestEndpointsMustAgreeOnClusterIDAndUpToDateVotersOnLeaderAndList(t *testing.T) {
 	list := func(ids ...ID) List {
 		var l List
 		for _, id := range ids {

@@ -40,10 +40,10 @@ func newHTTP(cfg ClientConfig, tlsConfig *tls.Config) *http.Client {
 // errNoPath reports that the server does not serve the requested path.
 var errNoPath = errors.New("the server does not know this path")
 
-// Read implements [Client]. It prefers /downgrade/enabled on the peer port, which makes a
-// linearizable read before it responds. Since 3.5 that also works on a learner, and before the
-// client port responds. It falls back to /health on the metrics or client URL if the member has
-// checked its ID but lacks the first path, as etcd 3.4 does, or as described at [PeerAccess].
+// Read implements [Client]. It prefers /downgrade/enabled on the peer port, which makes a linearizable
+// read before it responds. Since 3.5 that also works on a learner, and before the client port responds.
+// It falls back to /health on the metrics or client URL if the peer port passes the identity check but
+// lacks /downgrade/enabled, as on etcd 3.4, and in the cases described at [PeerAccess].
 func (e *EtcdClient) Read(ctx context.Context, through Target) (ReadAnswer, error) {
 	if !e.cfg.SkipPeer {
 		answer, err := firstSuccess(ctx, through.PeerURLs, func(ctx context.Context, url string) (ReadAnswer, error) {
@@ -76,7 +76,7 @@ func (e *EtcdClient) readPeer(ctx context.Context, url string, t Target) (ReadAn
 	case err != nil:
 		return ReadAnswer{}, err
 	case x.Status == http.StatusNotFound:
-		return ReadAnswer{}, nil // no need to wait for its other URLs
+		return ReadAnswer{}, nil // the member's other peer URLs lack this path too
 	case x.Status != http.StatusOK:
 		return ReadAnswer{}, &Unready{Status: x.Status, Text: x.body}
 	}

@@ -117,7 +117,7 @@ const (
 	healthy    = `{"health":"true","reason":""}`
 )
 
-func TestReadInterpretsPeerPortResponses(t *testing.T) {
+func TestPeerPortReadSucceedsOnlyWithStatus200AndParsableClusterID(t *testing.T) {
 	redirect := func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/elsewhere", http.StatusFound) }
 	for name, tc := range map[string]struct {
 		answer  http.HandlerFunc
@@ -166,8 +166,8 @@ func TestReadInterpretsPeerPortResponses(t *testing.T) {
 	}
 }
 
-// The fallback applies to etcd 3.4 and with SkipPeer.
-func TestReadFallsBackToHealthEndpoint(t *testing.T) {
+// Read uses /health if the peer port has no linearizable read, as on etcd 3.4, or if SkipPeer is set.
+func TestReadUsesHealthEndpointIfPeerPortReadIsUnsupportedOrSkipped(t *testing.T) {
 	none := map[string]http.HandlerFunc{}
 	health := func(status int, body string) map[string]http.HandlerFunc {
 		return map[string]http.HandlerFunc{healthPath: respond(status, "", body)}
@@ -247,8 +247,9 @@ func isUnready(err error) bool {
 	return errors.As(err, &unready)
 }
 
-// A hung read lasts until the deadline. A closed port fails immediately.
-func TestReadDistinguishesMissingResponseFromUnready(t *testing.T) {
+// Unready means that the member responded but could not read. A hung read lasts until the deadline, and
+// a closed port fails immediately.
+func TestReadOfClosedOrHungPortFailsWithErrorOtherThanUnready(t *testing.T) {
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
 	peerPort, slow := listen(t, map[string]http.HandlerFunc{readPath: func(_ http.ResponseWriter, r *http.Request) {
@@ -290,7 +291,7 @@ func TestReadUsesTLSConfigOfEachPort(t *testing.T) {
 	ca, other := newAuthority(t), newAuthority(t)
 	s := httptest.NewUnstartedServer(&port{peer: "3.6.16", id: "9", handlers: map[string]http.HandlerFunc{readPath: respond(200, "c1", "false"), healthPath: respond(200, "", healthy)}})
 	s.TLS = &tls.Config{Certificates: []tls.Certificate{ca.issue(t)}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ca.pool()}
-	s.Config.ErrorLog = log.New(io.Discard, "", 0) // it logs each refusal
+	s.Config.ErrorLog = log.New(io.Discard, "", 0) // the server would log each failed TLS handshake
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	good := &tls.Config{RootCAs: ca.pool(), Certificates: []tls.Certificate{ca.issue(t)}}

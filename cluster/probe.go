@@ -25,9 +25,9 @@ type lifeCheck struct {
 // never is a delay long enough to disable the fallback to the peer port.
 const never = time.Hour
 
-// lifeProbe returns the probe function for a member. For this host's member, which must serve on
-// its client port, and for unstarted members, the join monitors the peer port separately. Their
-// probe uses it only if their client URLs are unusable from this host.
+// lifeProbe returns the probe function for a member. For this host's member, which must serve on its
+// client port, and for unstarted members, the join monitors the peer port separately. Their probe uses
+// the peer port only if their client URLs are unusable from this host.
 func (l *Looker) lifeProbe(t Target, cluster ID) func(context.Context) (lifeCheck, error) {
 	defaultDelay := l.Reach.EndpointTimeout / 2
 	if !t.Started() || peerurl.SameSet(t.PeerURLs, l.Ours) {
@@ -40,7 +40,7 @@ func (l *Looker) lifeProbe(t Target, cluster ID) func(context.Context) (lifeChec
 		switch {
 		case err == nil && v.way == ClientPort:
 			respondedAt, peerDelay = time.Now(), defaultDelay
-		case errors.Is(v.clientErr, errNoResponse): // shorten the wait; a recovered client port responds faster than a read
+		case errors.Is(v.clientErr, errNoResponse): // try the peer port sooner next time; a recovered client port still responds first
 			peerDelay = defaultDelay / 50
 		}
 		v.respondedAt = respondedAt

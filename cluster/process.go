@@ -148,7 +148,7 @@ func (e *ExitError) Is(target error) bool { return target == reason.ErrNotLive }
 
 // lastRun is the output of the last run in a log that may hold several.
 func lastRun(output string) string {
-	for _, marker := range []string{`"msg":"Running: "`, "etcdmain: etcd Version: "} { // since 3.5, and before
+	for _, marker := range []string{`"msg":"Running: "`, "etcdmain: etcd Version: "} { // startup message of 3.5 and later, and of older releases
 		if i := strings.LastIndex(output, marker); i >= 0 {
 			return output[strings.LastIndex(output[:i], "\n")+1:]
 		}

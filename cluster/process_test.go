@@ -8,7 +8,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-func TestTooEarlyRecognisesTemporaryStartFailures(t *testing.T) {
+func TestExitErrorTooEarlyIsTrueOnlyForTemporaryStartFailures(t *testing.T) {
 	const (
 		incompatible = `{"level":"fatal","msg":"discovery failed","error":"incompatible with current running cluster"}`
 		undecided    = `{"level":"warn","msg":"failed to parse cluster version of remote member","remote-member-cluster-version":"not_decided"}`

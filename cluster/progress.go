@@ -67,15 +67,15 @@ func (e *StallError) Advice() string {
 type Phase string
 
 const (
-	NotStarted  Phase = "not started"                       // its peer port has never responded
-	Unreachable Phase = "not reachable"                     // it has run before, or its port accepts connections without responding
-	OurWay      Phase = "heard by the leader, not by us"    // all its ports are unreachable from this host
+	NotStarted  Phase = "not started"                       // the server's peer port has never responded
+	Unreachable Phase = "not reachable"                     // the server has run before, or its port accepts connections without responding
+	OurWay      Phase = "heard by the leader, not by us"    // all of the server's ports are unreachable from this host
 	NoContact   Phase = "no contact with the leader"        // reported by the server itself
 	Fetching    Phase = "its snapshots do not arrive"       // snapshot transfers to the server have failed
-	Answering   Phase = "answers, nothing read yet"         // it responds; the first read is still pending
-	PeerCut     Phase = "answers, but not on its peer port" // it knows a leader, but its peer port is unreachable from this host
-	CatchingUp  Phase = "catching up"                       // it is applying entries
-	InSync      Phase = "in sync"                           // it served a linearizable read
+	Answering   Phase = "answers, nothing read yet"         // the server responds; the first read is still pending
+	PeerCut     Phase = "answers, but not on its peer port" // the server knows a leader, but its peer port is unreachable from this host
+	CatchingUp  Phase = "catching up"                       // the server is applying entries
+	InSync      Phase = "in sync"                           // the server served a linearizable read
 	Silent      Phase = "votes, its client port is silent"
 	Elsewhere   Phase = "votes, another server answers at its client URLs"
 )
@@ -100,9 +100,9 @@ type Progress struct {
 	LeaderIndex uint64        `json:"leaderIndex"`     // the leader's commit index
 	DBSize      int64         `json:"dbSize,omitempty"`
 	LeaderDB    int64         `json:"leaderDBSize,omitempty"` // bytes
-	Quota       int64         `json:"quota,omitempty"`        // its --quota-backend-bytes; 0 if not reported
+	Quota       int64         `json:"quota,omitempty"`        // the server's --quota-backend-bytes; 0 if not reported
 	Receiving   bool          `json:"receiving,omitempty"`    // a snapshot is being transferred
-	Received    uint64        `json:"received,omitempty"`     // bytes received from its peers, including heartbeats
+	Received    uint64        `json:"received,omitempty"`     // bytes that the server received from its peers, including heartbeats
 	Failed      uint64        `json:"failed,omitempty"`       // failed snapshot transfers to the server
 	Rate        float64       `json:"rate,omitempty"`         // entries per second, over the wait so far
 	Elapsed     time.Duration `json:"elapsed"`                // time since the server's start
@@ -110,7 +110,7 @@ type Progress struct {
 	ReadError   string        `json:"readError,omitempty"`    // error of the last linearizable read on the server
 	ReadAt      time.Time     `json:"readAt,omitzero"`        // time of the last successful read; zero if none
 	Pending     time.Duration `json:"pending,omitempty"`      // age of the pending read; 0 if none
-	PortError   string        `json:"portError,omitempty"`    // error from its client port
+	PortError   string        `json:"portError,omitempty"`    // error from the server's client port
 	Readable    bool          `json:"-"`                      // at least one progress counter could be read
 
 	// SnapshotBytes is how much of the current snapshot has arrived, out of about LeaderDB.
@@ -150,7 +150,7 @@ func (p Progress) String() string {
 	switch still := p.Still.Round(time.Millisecond); {
 	case p.Phase == "":
 		text = "not checked yet"
-	case p.Phase == NotStarted && p.ReadError == errNoURL.Error(): // its peer port is unusable, so it may be running
+	case p.Phase == NotStarted && p.ReadError == errNoURL.Error(): // no URL can be queried, so the server may be running
 		return fmt.Sprintf("it has published no client URL for %s", still)
 	case p.Phase == NotStarted:
 		text += fmt.Sprintf(" for %s", still)

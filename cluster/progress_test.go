@@ -9,7 +9,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-func TestStallErrorSuggestsMetricsURLIfProgressIsUnreadable(t *testing.T) {
+func TestStallErrorSuggestsMetricsURLIfProgressIsUnreadableForOneMinute(t *testing.T) {
 	for name, tc := range map[string]struct {
 		still    time.Duration
 		readable bool

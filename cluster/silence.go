@@ -6,19 +6,21 @@ import (
 )
 
 const (
-	// DeadAfter is how long a member must be silent to count as dead or stopped. It covers about
-	// two dozen heartbeat responses even if --heartbeat-interval is 1 second.
+	// DeadAfter is how long a member must show no sign of life to count as dead or stopped. It covers
+	// about two dozen heartbeat responses even if --heartbeat-interval is 1 second.
 	DeadAfter = 30 * time.Second
 	// UnseenAfter is how long a listed member must show no sign of life if its data directory is
 	// unavailable for inspection. Its host may still be booting or pulling an image.
 	UnseenAfter = 15 * time.Minute
-	// LongestGap is the longest interval between two reads within one continuous silence.
+	// LongestGap is the longest allowed interval between two observations of a member. After a longer
+	// one, the wait for [DeadAfter] starts again.
 	LongestGap = 5 * time.Second
 	// minObservations is the minimum number of observations of a member that never ran.
 	minObservations = 3
 )
 
-// Silence accumulates, over several reads, the evidence that a member is down.
+// Silence accumulates, over several reads, the evidence that a member is down. A member is silent while
+// its URLs give no response and the leader receives no data from it.
 //
 // An unreachable member may just be behind a firewall. So the only evidence is the number of bytes
 // that the leader has received from it: a live voter responds to every heartbeat.
@@ -41,7 +43,7 @@ type Silence struct {
 	Deaf   string    `json:"deaf,omitempty"`  // why the leader's metrics were unreadable in the last observation; otherwise empty
 }
 
-// observation is one observation of a suspected member.
+// observation is the result of one check of whether a member is down.
 type observation struct {
 	At     time.Time
 	Leader ID     // current leader, confirmed by a linearizable list in this read

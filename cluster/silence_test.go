@@ -40,7 +40,7 @@ func TestMemberIsDeadOnlyAfter30ObservedSecondsWithoutActivity(t *testing.T) {
 	const s = time.Second
 	for name, tc := range map[string]struct {
 		observations     [][]observation
-		dead, notRunning bool // expected Dead if started, and NotRunning if unstarted and listed for an hour
+		dead, notRunning bool // expected results of Dead (started member) and NotRunning (unstarted, listed for an hour)
 	}{
 		"inactive for 30s":                    {[][]observation{every(s, 0, 30*s)}, true, true},
 		"inactive for 29s":                    {[][]observation{every(s, 0, 29*s)}, false, false},
@@ -118,7 +118,7 @@ func TestMemberIsNotDeadWithin30SecondsOfSignOfLife(t *testing.T) {
 	assert.Greater(t, dead, 1_000, "too few random cases have a dead member")
 }
 
-func TestKnownLivenessOverridesObservedInactivity(t *testing.T) {
+func TestInactivityProvesMemberDeadOnlyWithUnknownLivenessAndQuorum(t *testing.T) {
 	s := Snapshot{At: noon, Leader: 1}
 	m := Seen{Member: Member{ID: 9, Name: "m9"}, Liveness: Dead}
 	assert.True(t, s.Dead(m))

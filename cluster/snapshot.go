@@ -36,10 +36,10 @@ type Seen struct {
 	Status   Status    `json:"status,omitzero"`  // last status with this member's ID; zero if none; only Version if read from the peer port
 	At       time.Time `json:"at,omitzero"`      // time of the client port's last response; zero if none
 	Err      error     `json:"-"`                // error of the last request to its client port; in JSON: reason, text and hint
-	Since    time.Time `json:"since,omitzero"`   // when the Looker first saw the entry
+	Since    time.Time `json:"since,omitzero"`   // when the Looker first saw the member
 	Silence  Silence   `json:"silence,omitzero"` // set only after [Looker.Suspect]
-	Led      bool      `json:"led,omitempty"`    // the Looker has seen it as leader, which proves that it is a voter
-	Voted    time.Time `json:"voted,omitzero"`   // when the Looker saw it become a voter; zero if it was one at the first read
+	Led      bool      `json:"led,omitempty"`    // the Looker has seen the member as leader, which proves that it is a voter
+	Voted    time.Time `json:"voted,omitzero"`   // when the Looker saw the member become a voter; zero if it was one at the first read
 	Ghost    bool      `json:"ghost,omitempty"`  // listed, but not in the raft configuration; see [Snapshot.Ghosts]
 }
 
@@ -65,7 +65,7 @@ func (s *Seen) UnmarshalJSON(raw []byte) error {
 	return err
 }
 
-// Voting reports whether the entry exists and is a voter.
+// Voting reports whether the member exists and is a voter.
 func (s Seen) Voting() bool { return s.ID != 0 && !s.Learner }
 
 // Answered reports whether the member's client port has ever responded to this Looker.
@@ -80,7 +80,7 @@ type Snapshot struct {
 	Index     uint64    `json:"index"`            // the leader's commit index or, if unknown, the highest among voters
 	// Unused has one message, with the reason, for each of the caller's endpoints that is ignored.
 	Unused []string `json:"unused,omitempty"`
-	usable []string // the remaining endpoints; nil means all
+	usable []string // the caller's endpoints that are in use; nil means all
 	// NoQuorum is true if only a serializable list could be read and no responding voter knows a
 	// leader. The only useful action then is to start an unstarted member.
 	NoQuorum bool `json:"noQuorum,omitempty"`

@@ -38,15 +38,15 @@ func isV2Stats(body []byte) bool {
 	return json.Unmarshal(body, &stats) == nil && stats.ID != 0
 }
 
-// lastWithV2 reports whether a release has the v2 API and can share a cluster with one
-// that panics on it.
+// lastWithV2 reports whether the release is 3.5. It has the v2 API and can share a cluster with 3.6,
+// which panics on v2 requests.
 func lastWithV2(release string) bool {
 	v, err := version.Parse(release)
 	return err == nil && v.Major() == 3 && v.Minor() == 5
 }
 
-// CheckV2 queries the etcd 3.5 members of the last read for [Looker.V2Servers]. Later
-// calls repeat only failed requests, twice at most.
+// CheckV2 checks which etcd 3.5 members of the last read run with --enable-v2, see [Looker.V2Servers].
+// Later calls repeat only failed requests, twice at most.
 func (l *Looker) CheckV2(ctx context.Context) {
 	reader, can := l.client.(V2Reader)
 	if !can {

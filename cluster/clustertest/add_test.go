@@ -39,7 +39,7 @@ func inOrder(fs ...prepare) prepare {
 	}
 }
 
-func TestAddAppliesEtcdChecks(t *testing.T) {
+func TestAddAcceptsAndRefusesSameRequestsAsEtcd(t *testing.T) {
 	const learner, voter = true, false
 	for name, tc := range map[string]struct {
 		voters  int
@@ -170,7 +170,7 @@ func TestConcurrentMembershipChangeIsDropped(t *testing.T) {
 }
 
 // Before 3.6, raft may drop a membership change that immediately follows another (etcd #15528).
-func TestBackToBackChangeIsDroppedBefore36(t *testing.T) {
+func TestMembershipChangeRightAfterAnotherIsDroppedBeforeEtcd36(t *testing.T) {
 	for version, dropped := range map[string]bool{"3.4.45": true, "3.5.35": true, "3.6.0": false} {
 		bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 			c.SetVersion(0, version)

@@ -101,7 +101,7 @@ func (c *Cluster) applyUpdate(id cluster.ID, urls []string, keepsLearner bool) e
 	}
 	n.PeerURLs = slices.Clone(urls)
 	if !keepsLearner {
-		n.Learner = false // it remains a learner in raft (etcd #21694)
+		n.Learner = false // the member remains a learner in raft (etcd #21694)
 	}
 	c.saveView()
 	c.dialEntry(n)

@@ -24,8 +24,8 @@ type bootstrap struct {
 	downgradeDeadline time.Time        // end of the wait for the peers' downgrade status; zero until that wait starts
 }
 
-// check returns the errors that occur immediately: invalid flags, or a mismatch with a responding
-// peer's list.
+// check returns the errors that make a starting server exit immediately: invalid flags, or a mismatch
+// with a responding peer's list.
 func (b *bootstrap) check() *cluster.ExitError {
 	entries, err := parseInitial(b.spec.InitialCluster)
 	if err != nil {
@@ -111,8 +111,8 @@ func (b *bootstrap) step() bool {
 	return true
 }
 
-// awaitsDowngradeStatus reports whether the server is still waiting for a peer's downgrade status.
-// That is a linearizable read. Without a quorum, it takes seven seconds per running peer.
+// awaitsDowngradeStatus reports whether the server is still waiting for a peer's downgrade status. That
+// request is a linearizable read. Without a quorum, it takes seven seconds per running peer.
 func (b *bootstrap) awaitsDowngradeStatus() bool {
 	c := b.c
 	if !c.hostVersion(b.h).Can(version.ReadThroughPeer) {

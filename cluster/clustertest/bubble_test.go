@@ -9,7 +9,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-func TestClusterCreatedOutsideSynctestBubblePanicsWithAdvice(t *testing.T) {
+func TestClusterPanicsIfCreatedOutsideSynctestBubbleAndUsedInside(t *testing.T) {
 	c := clustertest.New("http://a:2380")
 	for _, use := range []func(){func() { c.Members() }, func() { c.Kill(1) }, func() { _, _ = c.List(t.Context()) }} {
 		synctest.Test(t, func(t *testing.T) {

@@ -96,7 +96,7 @@ func (c Call) args() []string {
 	return nil
 }
 
-// journal records what was called.
+// journal records the calls to the cluster and its hosts.
 type journal struct{ records []*record }
 
 type record struct{ Call }

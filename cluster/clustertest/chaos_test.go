@@ -19,7 +19,7 @@ import (
 
 // Under random operations, the commit index must not decrease and member IDs must stay unique. When
 // the servers run again, the cluster must elect a leader and serve.
-func TestChaos(t *testing.T) {
+func TestClusterStaysConsistentAndRecoversAfterRandomOperations(t *testing.T) {
 	for seed := range schedules(t) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := rand.New(rand.NewPCG(seed, 0))

@@ -10,7 +10,7 @@ import (
 // event is a scheduled action.
 type event struct {
 	at time.Time
-	do func() // nil: a wake-up only
+	do func() // nil if the event only wakes the waiting calls
 }
 
 // at schedules do for time t.
@@ -28,7 +28,7 @@ func (c *Cluster) with(f func()) {
 	c.flush()
 }
 
-// change calls with and marks the state as changed.
+// change runs f like [Cluster.with], and marks the state as changed.
 func (c *Cluster) change(f func()) {
 	c.with(func() {
 		f()
@@ -49,7 +49,7 @@ func (c *Cluster) flush() {
 
 // settle advances the state to now and runs all due events in order.
 func (c *Cluster) settle(now time.Time) {
-	if now.Year() < c.now.Year()-1 { // the clock of a bubble starts in 2000
+	if now.Year() < c.now.Year()-1 { // the clock of a synctest bubble starts in 2000
 		panic("clustertest: the cluster was created outside this synctest bubble: call clustertest.New inside synctest.Test")
 	}
 	for {
@@ -133,7 +133,7 @@ func (w *wait) until(t time.Time) {
 	}
 }
 
-// in calls until with the time that is seconds after now.
+// in schedules the next attempt for at most the given seconds after now.
 func (w *wait) in(now time.Time, seconds float64) {
 	if math.IsInf(seconds, 1) || seconds > math.MaxInt64/float64(time.Second)/2 {
 		return

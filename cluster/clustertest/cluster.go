@@ -17,8 +17,8 @@
 // time under testing/synctest; create the cluster inside the bubble that uses it. All methods may
 // be called concurrently.
 //
-// Its limits: entries are only counted and have no keys or values, partitions cut off single
-// members, all servers share the same limits and rules, and auth is limited to [Cluster.Deny].
+// Limits of the simulation: log entries are only counted and have no keys or values, partitions cut off
+// single members, all servers share the same limits and rules, and auth is limited to [Cluster.Deny].
 // The conformance suite in etcdtest compares it with real servers; any difference is a bug here.
 package clustertest
 
@@ -86,7 +86,7 @@ type options struct {
 	undecided       bool     // the cluster version is not set yet
 	own             []string // endpoints of the caller's client; nil for the voters' client URLs
 	routes          map[string]cluster.ID
-	webs            map[string]Web // by address
+	webs            map[string]Web // web servers, by address
 	alarms          []alarm
 }
 
@@ -94,7 +94,7 @@ type options struct {
 type node struct {
 	cluster.Member
 	voter bool    // role in raft, which can differ from the member list (etcd #21694)
-	ghost bool    // in the member list only
+	ghost bool    // listed, but absent from the raft configuration
 	match float64 // last index that the member has received (raft's Match)
 	acked float64 // last index that counts towards a commit
 	added time.Time
@@ -171,7 +171,7 @@ func (c *Cluster) Members() []cluster.Member {
 	return list
 }
 
-// Member returns the entry with this ID from the committed member list.
+// Member returns the member with this ID from the committed member list.
 func (c *Cluster) Member(id cluster.ID) (cluster.Member, bool) {
 	for _, m := range c.Members() {
 		if m.ID == id {

@@ -20,8 +20,8 @@ func (c *Cluster) Kill(id cluster.ID) {
 	})
 }
 
-// Restart starts a server on the member's data. A member without data immediately gets all data and
-// a name, so an entry from AddRaw becomes a serving member.
+// Restart starts a server on the member's data. A member without data immediately gets all data and a
+// name, so a member from AddRaw starts to serve.
 func (c *Cluster) Restart(id cluster.ID) {
 	c.change(func() {
 		h, n := c.hostOf(id), c.node(id)
@@ -194,7 +194,7 @@ func (c *Cluster) SetLearnerLimit(n int) { c.change(func() { c.limit = n }) }
 // SetStrict sets --strict-reconfig-check of every server; true by default.
 func (c *Cluster) SetStrict(strict bool) { c.change(func() { c.lenient = !strict }) }
 
-// SetName changes the name in a member's entry.
+// SetName changes a member's name in the member list.
 func (c *Cluster) SetName(id cluster.ID, name string) {
 	c.edit(id, func(n *node) { n.Name = name })
 }
@@ -215,8 +215,8 @@ func (c *Cluster) edit(id cluster.ID, f func(*node)) {
 	})
 }
 
-// AddRaw inserts an entry into the member list, bypassing etcd's checks, and returns its ID. If
-// m.ID is 0, the next ID is used. Call Restart to start a server for it.
+// AddRaw inserts a member into the member list, bypassing etcd's checks, and returns its ID. If m.ID is
+// 0, the next ID is used. Call Restart to start a server for it.
 func (c *Cluster) AddRaw(m cluster.Member) cluster.ID {
 	m = clone(m)
 	c.change(func() {
@@ -267,7 +267,7 @@ func (c *Cluster) Removed(id cluster.ID) {
 	})
 }
 
-// forceCommit commits one entry immediately, ahead of pending proposals and even without a quorum.
+// forceCommit commits one log entry immediately, ahead of pending proposals and even without a quorum.
 func (c *Cluster) forceCommit() {
 	c.commit++
 	c.last++

@@ -46,7 +46,7 @@ func hostPortOf(raw string) string {
 	return address
 }
 
-var addresses sync.Map // by URL
+var addresses sync.Map // cache of hostPortOf, by URL
 
 func hostPorts(urls []string) []string {
 	var addrs []string
@@ -87,8 +87,8 @@ func (c *Cluster) listening(match func(*process) bool) *process {
 	return nil
 }
 
-// onMetricsURL returns the server at t's metrics URL. Unless it is routed elsewhere, any such URL
-// hasWorkingLeader to t's own server.
+// onMetricsURL returns the server at t's metrics URL. Unless it is routed elsewhere, any such URL leads
+// to t's own server.
 func (c *Cluster) onMetricsURL(t cluster.Target) *process {
 	if id, ok := c.routes[hostPortOf(t.MetricsURL)]; ok {
 		return c.openProc(id)
@@ -181,7 +181,8 @@ func first[T any](urls []string, request func(url string) (T, error)) (T, error)
 	return zero, errors.Join(errs...)
 }
 
-// preferTarget wraps answer, so that first uses another member's response only as a fallback.
+// preferTarget wraps answer, so that the function first uses another member's response only as a
+// fallback.
 func preferTarget[T any](at cluster.Target, answer func(*process) (T, error)) func(*process) (T, error) {
 	return func(p *process) (T, error) {
 		v, err := answer(p)
@@ -192,8 +193,8 @@ func preferTarget[T any](at cluster.Target, answer func(*process) (T, error)) fu
 	}
 }
 
-// otherResponse wraps another member's response in an error, so that first tries the remaining
-// URLs.
+// otherResponse wraps another member's response in an error, so that the function first tries the
+// remaining URLs.
 type otherResponse[T any] struct{ answer T }
 
 func (*otherResponse[T]) Error() string { return "another member responded" }

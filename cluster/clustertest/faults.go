@@ -107,7 +107,7 @@ func (f *faults) take(op Op, at cluster.ID) Fault {
 
 func (f Fault) hits(at cluster.ID) bool { return f.At == 0 || f.At == at }
 
-// record adds a call to the journal and returns the fault to inject.
+// record stores a call for [Cluster.Calls] and returns the fault to inject.
 func (c *Cluster) record(call Call) (*record, Fault) {
 	r := &record{call}
 	var f Fault

@@ -67,14 +67,14 @@ func TestFaultControlsErrorDelayAndEffectOfCall(t *testing.T) {
 	}
 }
 
-func TestFaultsHitCallsByNumberAndQueueOrder(t *testing.T) {
+func TestFaultsAreInjectedByCallNumberOrInQueueOrder(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		var failed []int
 		list := func(i int) {
 			if _, err := c.List(t.Context(), cluster.Target{}); err != nil {
 				failed = append(failed, i)
 			}
-			_, _ = c.Status(t.Context(), at(c, 1)) // counted separately
+			_, _ = c.Status(t.Context(), at(c, 1)) // Status calls must not count as List calls
 		}
 		fault := clustertest.Fault{Before: errInjected}
 		c.Fault(clustertest.OpList, 2, fault)
@@ -132,7 +132,7 @@ func TestFaultHooksRunBeforeAndAfterEffect(t *testing.T) {
 	})
 }
 
-func TestStaleFaultReturnsPreviousState(t *testing.T) {
+func TestStaleFaultReturnsStateBeforeLastMembershipChange(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Hour)
 		stale := clustertest.Fault{Stale: true}
@@ -194,12 +194,12 @@ func TestCallStringShowsArgumentsAndError(t *testing.T) {
 	})
 }
 
-func TestWritesOmitsRequestsThatReachedNoServer(t *testing.T) {
+func TestRecordedWritesIncludeOnlyRequestsThatReachedServer(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Second)
 		c.Deny(clustertest.OpAdd, rpctypes.ErrPermissionDenied)
 		_, _ = c.Add(ctx, at(c, 1), []string{url(2)}, true)
-		_ = c.Remove(ctx, at(c, 2), 1) // connection refused
+		_ = c.Remove(ctx, at(c, 2), 1) // member 2 does not exist, so the connection is refused
 		assert.Empty(t, c.Writes())
 		assert.Len(t, c.Calls(), 2)
 	})

@@ -145,7 +145,7 @@ func ids(list []cluster.Member) []cluster.ID {
 	return out
 }
 
-// barrier calls Barrier and discards the list.
+// barrier commits a no-op log entry with Barrier, and discards the returned member list.
 func barrier(c *clustertest.Cluster, ctx context.Context, via cluster.Target) error {
 	_, err := c.Barrier(ctx, via)
 	return err

@@ -154,7 +154,7 @@ func (h *Host) Inspect(ctx context.Context) (cluster.DataInfo, error) {
 		case h.data != nil:
 			info = cluster.DataInfo{Kind: cluster.DataMember, ClusterID: h.data.cluster, MemberID: h.data.id, Snapshot: h.data.snapshot}
 			if h.data.cluster == ClusterID {
-				info.Members = h.c.list() // real data has the list from when its server stopped
+				info.Members = h.c.list() // a real data directory has the list from when its server stopped
 			}
 		}
 	})

@@ -53,8 +53,8 @@ func (c *Cluster) serverAt(url string, m cluster.ID) (p *process, other bool) {
 	return p, p != nil && p.id != m
 }
 
-// webAnswer returns a web server's response to the identity check. It has no member list, so it
-// cannot pass.
+// webAnswer returns a web server's response to the identity check. A web server always fails the check,
+// because it has no member list.
 func (c *Cluster) webAnswer(w Web, url string, clusterID cluster.ID) (cluster.Answer, error) {
 	if w.Err != nil {
 		return cluster.Answer{}, w.Err
@@ -112,7 +112,7 @@ func (c *Cluster) behindPeerURL(url string, t cluster.Target) (*process, error) 
 	return p, c.identityResponse(p, url, clusterID, t.ID).Err(clusterID, t.ID)
 }
 
-// conn names the connections to a process.
+// conn returns the identifier of a connection to p.
 func (p *process) conn() string { return fmt.Sprintf("%s since %d", p.host.urls, p.started.UnixNano()) }
 
 // checkTarget returns an error if p is not the target of the read.

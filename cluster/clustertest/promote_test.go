@@ -13,8 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-func TestPromoteAppliesEtcdChecks(t *testing.T) {
-	const l = 4 // the learner of a cluster of three
+func TestPromoteAcceptsAndRefusesSameRequestsAsEtcd(t *testing.T) {
+	const l = 4 // ID of the learner in a cluster of three voters
 	for name, tc := range map[string]struct {
 		version string
 		before  func(t *testing.T, c *clustertest.Cluster)

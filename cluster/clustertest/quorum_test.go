@@ -65,7 +65,7 @@ func TestOnlyLocalReadsSucceedWithoutQuorum(t *testing.T) {
 }
 
 // The request arrives before the leader notices that it has lost the quorum.
-func TestListWithoutQuorumTimesOutAfterSevenSeconds(t *testing.T) {
+func TestListSentRightAfterQuorumLossTimesOutAfterSevenSeconds(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		c.Kill(2)
 		c.Kill(3)

@@ -24,7 +24,7 @@ func (c *Cluster) List(ctx context.Context, from ...cluster.Target) (cluster.Lis
 	if len(from) > 0 {
 		call.At, clusterID = from[0].ID, from[0].ClusterID
 	}
-	var preferred cluster.Target // preferred responder; zero for any
+	var preferred cluster.Target // the member preferred as the source of the list; zero for any
 	if len(from) == 1 {
 		preferred = from[0]
 	}
@@ -54,7 +54,7 @@ func (c *Cluster) listThrough(p *process, pending map[*process]*indexRead, w *wa
 		b = c.newIndexRead(p)
 		pending[p] = b
 		if !c.can(p, version.LinearizableMemberList) && c.corrupt() {
-			return cluster.List{}, rpctypes.ErrCorrupt // from the key read that precedes the list before 3.5
+			return cluster.List{}, rpctypes.ErrCorrupt // before 3.5, the client reads a key first, and that read fails
 		}
 	}
 	if err := b.poll(w); err != nil {
@@ -317,7 +317,7 @@ type indexRead struct {
 	p             *process
 	start         time.Time
 	limit         time.Duration
-	leaderChanges int // p's count when the read started
+	leaderChanges int // number of leader changes that p had seen when the read started
 	index         float64
 	hasIndex      bool
 }

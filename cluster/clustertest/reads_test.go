@@ -17,7 +17,7 @@ import (
 
 const learnerRefusal = "etcdserver: rpc not supported for learner"
 
-func TestLearnerRefusesListsAndWrites(t *testing.T) {
+func TestLearnerRefusesMemberListAndWritesOnClientPort(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Minute)
 		id := startLearner(t, c, "http://b:2380")
@@ -61,7 +61,7 @@ func TestListUsesFirstRespondingServer(t *testing.T) {
 			} {
 				bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 					tc.before(c)
-					time.Sleep(3 * time.Second) // for an election
+					time.Sleep(3 * time.Second) // wait for a possible election
 					l, err := c.List(within(t, time.Second), targets(c)...)
 					if tc.err != nil {
 						assert.ErrorIs(t, err, tc.err, kind)
@@ -236,7 +236,7 @@ func TestReadWaitsUntilEarlierCommitsAreApplied(t *testing.T) {
 		c.Put(200)
 		go func() {
 			time.Sleep(time.Second)
-			c.Put(1000) // later than the read
+			c.Put(1000) // these entries are committed while the first read is pending
 		}()
 		assert.InDelta(t, 2*time.Second, took(func() {
 			_, err := c.Read(within(t, time.Minute), at(c, id))
@@ -250,7 +250,7 @@ func TestReadWaitsUntilEarlierCommitsAreApplied(t *testing.T) {
 	})
 }
 
-func TestReadFailsOnStoppedOrKilledMember(t *testing.T) {
+func TestReadFailsOnPausedOrKilledMember(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		id := startLearner(t, c, "http://b:2380")
 		c.Pause(id)
@@ -293,7 +293,7 @@ func TestStatusReportsAlarmsAndDowngrade(t *testing.T) {
 	})
 }
 
-func TestDivergeListAffectsOneServer(t *testing.T) {
+func TestDivergeListChangesMemberListOfOnlyOneServer(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		diverged := c.Members()[:2]
 		c.DivergeList(3, diverged)

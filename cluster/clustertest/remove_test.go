@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-func TestRemoveAppliesEtcdChecks(t *testing.T) {
+func TestRemoveAcceptsAndRefusesSameRequestsAsEtcd(t *testing.T) {
 	for name, tc := range map[string]struct {
 		voters int
 		before prepare
@@ -68,7 +68,7 @@ func TestARemovedServerExits(t *testing.T) {
 		assert.Equal(t, 0, h.Exited(ctx).Code)
 		assert.ErrorIs(t, c.Remove(ctx, at(c, 1), id), rpctypes.ErrMemberNotFound)
 
-		c.Restart(id) // on the data of a removed member
+		c.Restart(id) // the server starts on the data of the removed member
 		assert.True(t, h.Running())
 		time.Sleep(time.Second)
 		assert.False(t, h.Running())
@@ -108,7 +108,7 @@ func TestRemovingLeaderElectsAnother(t *testing.T) {
 	})
 }
 
-func TestMoveLeaderRequiresLeaderAndLiveVoter(t *testing.T) {
+func TestMoveLeaderSucceedsOnlyFromLeaderToLiveVoter(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Minute)
 		unstarted(true)(t, c)

@@ -12,32 +12,32 @@ import (
 type process struct {
 	host         *Host
 	id           cluster.ID
-	name         string     // its --name
+	name         string     // the server's --name
 	started      time.Time  // start time
-	boot         *bootstrap // nil once its ports are open
-	firstContact time.Time  // time of its first contact with the peers
+	boot         *bootstrap // nil once the server's ports are open
+	firstContact time.Time  // time of the server's first contact with the peers
 	paused       bool
 	crashing     bool             // about to crash; no longer responds
 	leaving      bool             // about to exit normally; still responds
-	initial      []cluster.Member // its own initial cluster, shown before it has data
+	initial      []cluster.Member // the server's --initial-cluster, reported as its member list until it has data
 
-	linked time.Time // when its peer link came up
-	unlink time.Time // when its peer link went down; zero while it is up
+	linked time.Time // when the server's peer link came up
+	unlink time.Time // when the server's peer link went down; zero while the link is up
 
-	leader        cluster.ID // leader that it reports; a learner never resets this to 0
-	leaderChanges int        // number of leader changes it has seen
+	leader        cluster.ID // leader that the server reports; a learner never resets this to 0
+	leaderChanges int        // number of leader changes that the server has seen
 
-	peers map[cluster.ID]*peerView // metrics about its peers
+	peers map[cluster.ID]*peerView // the server's metrics about its peers
 
 	goal      float64 // leader's last index when this process started
 	snap      *snapshot
 	failed    uint64    // number of failed snapshot transfers
-	restored  float64   // the index of the snapshot it has restored, 0 if none
-	pub       *proposal // proposal that publishes its name and client URLs
+	restored  float64   // index of the snapshot that the server has restored; 0 if none
+	pub       *proposal // proposal that publishes the server's name and client URLs
 	published bool
 	pubIndex  float64
-	serving   bool // its client port responds
-	alone     bool // it leads a cluster of its own
+	serving   bool // the server's client port responds
+	alone     bool // the server leads a cluster of its own
 }
 
 // up reports whether the process has open ports and can respond.

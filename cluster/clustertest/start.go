@@ -89,7 +89,7 @@ func (c *Cluster) openPorts(p *process) {
 	c.relink(p)
 	switch {
 	case p.host.data.cluster != ClusterID:
-		p.firstContact = c.now.Add(1 << 60) // the peers of its own cluster are unreachable
+		p.firstContact = c.now.Add(1 << 60) // never: the data belongs to another cluster, which is unreachable
 	case c.removed[p.id]:
 		c.exitIfConnected(p)
 	case c.tooNew(p.host):

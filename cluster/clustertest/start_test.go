@@ -16,7 +16,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestStartAppliesEtcdBootstrapChecks(t *testing.T) {
+func TestServerExitsAtStartIfEtcdBootstrapCheckFails(t *testing.T) {
 	for name, tc := range map[string]struct {
 		before func(t *testing.T, c *clustertest.Cluster)
 		spec   func(s *member.StartSpec)
@@ -104,7 +104,7 @@ func TestPausedPeerDelaysStart(t *testing.T) {
 	})
 }
 
-func TestStartIsIdempotent(t *testing.T) {
+func TestRepeatedStartKeepsRunningServerAndExistingData(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		id := add(t, c, "http://b:2380", true)
 		h := c.Host("http://b:2380")
@@ -129,7 +129,7 @@ func TestStartIsIdempotent(t *testing.T) {
 	})
 }
 
-func TestHostHooksStopInspectAndArchive(t *testing.T) {
+func TestHostHooksStopServerAndInspectAndArchiveItsData(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := t.Context()
 		h := c.Host("http://b:2380")
@@ -158,11 +158,11 @@ func TestHostHooksStopInspectAndArchive(t *testing.T) {
 }
 
 // A member that has lost its data cannot restart with the same ID.
-func TestAWipedMemberPanics(t *testing.T) {
+func TestMemberPanicsIfRestartedWithEmptyDataDirectory(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		id := startLearner(t, c, "http://b:2380")
 		h := c.HostOf(id)
-		for range 3 { // it panics at every start
+		for range 3 { // the server panics at every start
 			c.Wipe(id)
 			require.NoError(t, h.Start(t.Context(), spec(c, id, "m2")))
 			time.Sleep(55 * time.Millisecond)
@@ -179,7 +179,7 @@ func TestAWipedMemberPanics(t *testing.T) {
 }
 
 // etcd 3.7.3 passes the version check, but cannot read the publish entries of 3.5.
-func TestEtcd37PanicsWhenJoining35Cluster(t *testing.T) {
+func TestEtcd373PanicsWhenJoiningEtcd35Cluster(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		c.SetVersion(1, "3.5.35")
 		h := c.Host("http://b:2380")
@@ -217,7 +217,7 @@ func TestClientPortDelayDependsOnVersionAndSnapshot(t *testing.T) {
 		act      func(t *testing.T, c *clustertest.Cluster)
 		listed   time.Duration
 		caughtUp time.Duration
-		serves   time.Duration // 0: never
+		serves   time.Duration // time until the client port responds; 0 for never
 	}{
 		"by the log":                      {version: "3.6.16", index: 100, listed: 100 * m, caughtUp: 110 * m, serves: 150 * m},
 		"by snapshot":                     {version: "3.6.16", snapshot: true, index: 100, listed: 100 * m, caughtUp: 200 * m, serves: 7050 * m},
@@ -338,7 +338,7 @@ func TestFailedSnapshotsAreCountedAndRetried(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, uint64(1), m.Failed)
 
-		// With a negative count, every transfer fails.
+		// If BreakSnapshots gets a negative count, every transfer fails.
 		c.BreakSnapshots(4, -1)
 		c.Timing.CatchUp = 0
 		require.NoError(t, c.Remove(within(t, time.Second), at(c, 1), id))
@@ -355,7 +355,7 @@ func TestFailedSnapshotsAreCountedAndRetried(t *testing.T) {
 	})
 }
 
-func TestRestartRunsKilledAndRawMembers(t *testing.T) {
+func TestRestartStartsServerAfterKillOrAddRaw(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		id := startLearner(t, c, "http://b:2380")
 		c.Kill(id)

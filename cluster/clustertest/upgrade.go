@@ -14,11 +14,10 @@ var (
 	_ cluster.V2Reader   = (*Cluster)(nil)
 )
 
-// AddGhost lists a member that is not in the raft configuration, as etcd does with the
-// record of a removed member after an upgrade from 3.5. It returns the ID, which it
-// chooses if m has none. Removing the ghost makes every running 3.6 server panic.
-// Unlike real servers, they can be restarted afterwards. On 3.7 and later, the record
-// becomes an ordinary member that is down.
+// AddGhost adds a ghost: a listed member that is not in the raft configuration, as etcd does with the
+// record of a removed member after an upgrade from 3.5. It returns the ID, which it chooses if m has
+// none. Removing the ghost makes every running 3.6 server panic. Unlike real servers, they can be
+// restarted afterwards. On 3.7 and later, the record becomes an ordinary member that is down.
 func (c *Cluster) AddGhost(m cluster.Member) cluster.ID {
 	c.change(func() {
 		if m.ID == 0 {
@@ -33,7 +32,7 @@ func (c *Cluster) AddGhost(m cluster.Member) cluster.ID {
 	return m.ID
 }
 
-// panicAtGhostRemoval stops the servers whose release cannot remove a ghost.
+// panicAtGhostRemoval crashes the servers with a release that panics when a ghost is removed.
 func (c *Cluster) panicAtGhostRemoval() {
 	for _, p := range c.servers() {
 		if version.Observed(version.GhostRemovalPanic, []version.Version{c.versionOf(p)}, version.Version{}) != nil {

@@ -48,7 +48,7 @@ func (c *Cluster) recordUnsafePromotion(n *node) {
 	}
 }
 
-// applyAndCheckQuorum applies a proposal and records whether it cost the quorum.
+// applyAndCheckQuorum applies a proposal and records whether it caused a loss of quorum.
 func (c *Cluster) applyAndCheckQuorum(p *proposal) {
 	had := c.hasQuorum()
 	p.err = p.apply()

@@ -95,8 +95,8 @@ func (o *write) response(w *wait) error {
 	return rpctypes.ErrTimeout
 }
 
-// connect returns the server at the target's first reachable endpoint. It prefers an endpoint that
-// hasWorkingLeader to the target member itself.
+// connect returns the server at the target's first reachable endpoint. It prefers an endpoint that leads
+// to the target member itself.
 func (c *Cluster) connect(via cluster.Target) (*process, error) {
 	eps := c.endpoints(via)
 	if len(eps) == 0 {
