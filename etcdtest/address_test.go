@@ -121,7 +121,7 @@ func TestWithSchemesAppliesPerServer(t *testing.T) {
 	})
 }
 
-func TestTLSLearnerCatchesUpFromPlainVoter(t *testing.T) {
+func TestTLSLearnerCatchesUpFromVoterWithoutTLS(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.37"))
 	assert.Nil(t, cluster.PeerTLS())

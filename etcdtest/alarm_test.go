@@ -60,6 +60,6 @@ func TestFillQuotaRaisesNoSpaceAlarm(t *testing.T) {
 	})
 }
 
-func TestAQuotaTooLargeToFillIsRefused(t *testing.T) {
+func TestFillQuotaFailsTestIfQuotaIsTooLarge(t *testing.T) {
 	assert.Contains(t, fatalMessage(func(tb testing.TB) { etcdtest.Start(tb, 1).FillQuota() }), "WithQuota")
 }

@@ -40,7 +40,7 @@ var superseded = []string{"3.5.35", "3.6.16"}
 func Versions() []string {
 	dirs, err := templates.ReadDir("servers")
 	if err != nil {
-		panic(err) // embedded: cannot be missing
+		panic(err) // the templates are compiled in, so they always exist
 	}
 	var versions []string
 	for _, d := range dirs {
@@ -116,7 +116,7 @@ func (r recipe) build(ctx context.Context) (string, error) {
 		return "", err
 	}
 	defer unlock()
-	if hasBinary(bin) { // another process was faster
+	if hasBinary(bin) { // another process built the binary during the wait for the lock
 		return bin, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, buildTimeout)
@@ -195,7 +195,7 @@ func (r recipe) read(template string) ([]byte, error) {
 
 // buildInto builds in a temporary folder and renames it, so that dir is either complete or absent.
 func (r recipe) buildInto(ctx context.Context, dir string) error {
-	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(dir), ".build-*")); len(left) > 0 { // left by killed builds, because this process holds the lock
+	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(dir), ".build-*")); len(left) > 0 { // folders of killed builds; the lock excludes running builds
 		for _, l := range left {
 			_ = os.RemoveAll(l)
 		}
@@ -268,7 +268,7 @@ func (r recipe) write(dir string) error {
 
 // lock locks the file at path. The kernel releases the lock when this process exits.
 func lock(ctx context.Context, path string) (unlock func(), err error) {
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o644) // another user may have made it
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_RDONLY, 0o644) // read-only, because another user may own the file
 	if err != nil {
 		return nil, cacheError(err)
 	}

@@ -39,7 +39,7 @@ type Cluster struct {
 
 	mu       sync.Mutex
 	isClosed bool
-	issued   *certs    // nil as long as no server needs any
+	issued   *certs    // the certificates; nil until a server uses TLS
 	servers  []*Server // voters and joiners
 	client   *clientv3.Client
 	clients  []*clientv3.Client
@@ -257,7 +257,7 @@ func (c *Cluster) close() {
 		c.showLogs(servers)
 	}
 	for _, cli := range clients {
-		cli.Close() // before the servers: an embedded one waits for the streams of its clients
+		cli.Close() // close clients first, because an embedded server waits for their streams
 	}
 	var wg sync.WaitGroup
 	for _, s := range servers {

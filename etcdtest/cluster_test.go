@@ -87,7 +87,7 @@ func TestFilesReturnsValidClientAndPeerCertificates(t *testing.T) {
 	assert.NotEqual(t, client, peer)
 }
 
-func TestSettingsReachTheServer(t *testing.T) {
+func TestWithConfigWithArgsAndWithQuotaEachSetServerQuota(t *testing.T) {
 	t.Parallel()
 	const quota = 3 << 20
 	for name, opts := range map[string][]etcdtest.Option{
@@ -148,7 +148,7 @@ func TestLeaderReturnsNewLeaderAfterKill(t *testing.T) {
 	assert.NotEqual(t, first.Name, cluster.Leader().Name)
 }
 
-func TestWrongArgumentsAreRefused(t *testing.T) {
+func TestNegativeCountNilOptionOrEmptyURLListFailsTest(t *testing.T) {
 	t.Parallel()
 	noURLs := func(string) []string { return nil }
 	for _, tc := range []struct {
@@ -166,7 +166,7 @@ func TestWrongArgumentsAreRefused(t *testing.T) {
 }
 
 // The first voter cannot serve either, but only because the second has exited.
-func TestStartFailureNamesVoterThatExited(t *testing.T) {
+func TestStartFailureReportsWhichVoterExitedAndWhy(t *testing.T) {
 	t.Parallel()
 	message := fatalMessage(func(tb testing.TB) {
 		etcdtest.Start(tb, 2, etcdtest.WithVersion("3.7.4"), etcdtest.ForVoter(2, etcdtest.WithArgs("--no-such-flag")))
@@ -175,8 +175,8 @@ func TestStartFailureNamesVoterThatExited(t *testing.T) {
 	assert.Contains(t, message, "no-such-flag")
 }
 
-// etcd panics on such a log, which would end the whole test process.
-func TestEmbeddedServerRefusesLogOfTooOldRelease(t *testing.T) {
+// etcd panics on the raft log of such an old release, which would end the whole test process.
+func TestEmbeddedServerRefusesClusterOrDataTwoMinorVersionsOlder(t *testing.T) {
 	t.Parallel()
 	if strings.HasPrefix(version.Version, "3.6.") {
 		t.Skip("the embedded server is etcd 3.6, which can read the log of 3.5")

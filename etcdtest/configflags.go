@@ -28,7 +28,7 @@ func configFlags(changes []any, name, dir string) (flags []string, err error) {
 		return nil, nil
 	}
 	defer func() {
-		if p := recover(); p != nil { // for example at the feature gate, which is nil here
+		if p := recover(); p != nil { // for example if a function uses the feature gate, which is nil here
 			err = fmt.Errorf("the function of WithConfig panics without an embedded server (%v): add %s", p, importEmbedded)
 		}
 	}()

@@ -36,7 +36,7 @@ func TestConfigFlagsRejectsChangesThatNeedEmbeddedServer(t *testing.T) {
 }
 
 // The test is not parallel because it changes a package variable.
-func TestDefaultServerIsProcessWithoutPackageEmbedded(t *testing.T) {
+func TestDefaultServerIsProcessUnlessPackageEmbeddedIsImported(t *testing.T) {
 	registered := inprocess.Start
 	t.Cleanup(func() { inprocess.Start = registered })
 	inprocess.Start = nil
@@ -49,14 +49,14 @@ func TestDefaultServerIsProcessWithoutPackageEmbedded(t *testing.T) {
 	assert.EqualValues(t, 64<<20, status.DbSizeQuota)
 }
 
-func TestDefaultReleaseHasMinorVersionOfClient(t *testing.T) {
+func TestDefaultReleaseIsNewestStableUpToMinorVersionOfClient(t *testing.T) {
 	known := []string{"3.5.37", "3.6.0", "3.6.17", "3.7.4", "3.8.0-alpha.0"}
 	for client, want := range map[string]string{"3.6.0": "3.6.17", "3.7.0-beta.0": "3.7.4", "3.9.1": "3.7.4"} {
 		assert.Equal(t, want, defaultRelease(known, client), client)
 	}
 }
 
-func TestSupersededReleasesAreStillKnown(t *testing.T) {
+func TestSupersededReleasesAreAcceptedButOmittedFromVersions(t *testing.T) {
 	for _, release := range superseded {
 		_, err := recipe{version: release}.cacheDir()
 		assert.NoError(t, err)

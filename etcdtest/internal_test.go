@@ -55,7 +55,7 @@ func TestBuildErrorForUnknownVersionListsKnownVersions(t *testing.T) {
 	}
 }
 
-func TestBuildErrorNamesCacheVariableIfCacheIsUnusable(t *testing.T) {
+func TestBuildErrorSuggestsEnvVariablesIfCacheDirIsUnusable(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", os.DevNull)
 	_, err := build(t.Context(), "3.7.4")
 	assert.ErrorContains(t, err, "set HOME or XDG_CACHE_HOME")
@@ -71,7 +71,7 @@ func TestBuildKeepsCacheAfterHomeChanges(t *testing.T) {
 	assert.Equal(t, before, after)
 }
 
-func TestProgramCompileErrorNamesLine(t *testing.T) {
+func TestProgramCompileErrorIncludesLineNumber(t *testing.T) {
 	_, err := recipe{version: "3.7.4", source: "package main\n\nfunc main() { return 1 }\n"}.build(t.Context())
 	require.ErrorContains(t, err, "build program of etcd 3.7.4")
 	assert.ErrorContains(t, err, "main.go:3")
@@ -88,7 +88,7 @@ func TestConcurrentBuildsShareBinaryAndRemoveTemporaryFiles(t *testing.T) {
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	small := recipe{version: "3.7.4", source: "package main\n\nfunc main() { println(\"built\") }\n"} // a server takes longer
+	small := recipe{version: "3.7.4", source: "package main\n\nfunc main() { println(\"built\") }\n"} // builds faster than an etcd server
 	_, err = small.build(ended)
 	require.ErrorIs(t, err, context.Canceled)
 
@@ -181,7 +181,7 @@ func TestUnlistenFreesPortWhileProcessesStart(t *testing.T) {
 
 		lis, err = net.Listen("tcp", p.addr(0))
 		require.NoError(t, err)
-		require.NoError(t, lis.Close()) // as etcd closes it
+		require.NoError(t, lis.Close()) // a plain Close, as in an embedded etcd
 		awaitFree(p.addr(0))
 	}
 }
@@ -230,7 +230,7 @@ func TestRaftConnectionIsDetectedFromFirstRequest(t *testing.T) {
 	}
 }
 
-func TestThawedLinkReplaysAtMostOneSecondOfPauses(t *testing.T) {
+func TestHealedLinkReplaysGapsBetweenHeldBytesUpToOneSecond(t *testing.T) {
 	var p pauses
 	at := func(ms int) time.Time { return time.UnixMilli(int64(ms)) }
 	assert.Zero(t, p.before(at(0)), "nothing was held")
@@ -304,7 +304,7 @@ func TestNoProcessOutlivesItsTest(t *testing.T) {
 		joiner := c.NewServer("joiner")
 		c.AddLearner(joiner)
 		require.NoError(t, joiner.Start(c.InitialCluster(joiner)))
-		joiner.Pause() // a stopped process must end too
+		joiner.Pause() // the cleanup must also end a paused process
 		servers = append(c.Servers(), joiner)
 		for _, s := range servers {
 			pids = append(pids, s.run.(*process).cmd.Process.Pid)
@@ -320,7 +320,7 @@ func TestNoProcessOutlivesItsTest(t *testing.T) {
 	assert.ErrorContains(t, err, "the test that started the cluster has ended")
 }
 
-// orphanEnv makes the test process the parent that TestNoProcessOutlivesAKilledTest kills.
+// orphanEnv makes the test process start a server and wait to be killed.
 const orphanEnv = "ETCDTEST_ORPHAN"
 
 func TestNoProcessOutlivesAKilledTest(t *testing.T) {
@@ -401,7 +401,7 @@ func TestRetryTimeoutIncludesLastRefusal(t *testing.T) {
 	})
 }
 
-func TestRequestsUseFollowerIfLeaderWasStartedOutsidePackage(t *testing.T) {
+func TestRequestsUseFollowerIfEtcdtestDidNotStartLeader(t *testing.T) {
 	t.Parallel()
 	c := Start(t, 3)
 	leader := c.Leader()

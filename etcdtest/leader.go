@@ -107,7 +107,7 @@ func (s *Server) send(ctx context.Context, req request) error {
 
 // atLeader sends each attempt to the current leader, because other servers may be partitioned. If
 // it finds no leader for longer than an election takes, it uses a follower: the test may have
-// started the leader outside this package.
+// started the leader without this package.
 func (c *Cluster) atLeader(req request) func(context.Context) error {
 	began := time.Now()
 	return func(ctx context.Context) error {
@@ -130,8 +130,8 @@ func (c *Cluster) sendToLeader(what string, wait error, req request, done ...err
 	}
 }
 
-// retryWhile retries until etcd responds with something other than the error wait. After a lost
-// response, the errors in done mean that the earlier attempt succeeded. Each attempt may take
+// retryWhile retries until etcd responds with something other than the error passed as wait. After a
+// lost response, the errors in done mean that the earlier attempt succeeded. Each attempt may take
 // longer than etcd's own timeout, because adding a voter can break the quorum that a retry needs.
 func retryWhile(ctx context.Context, wait error, try func(context.Context) error, done ...error) error {
 	ctx, cancel := context.WithTimeout(ctx, membershipTimeout)

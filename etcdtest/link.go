@@ -231,7 +231,7 @@ func (l *Link) accept(lis net.Listener) {
 	for {
 		conn, err := lis.Accept()
 		if err != nil {
-			return // closed
+			return // the listener was closed
 		}
 		l.wg.Go(func() { l.serve(conn.(*net.TCPConn)) })
 	}

@@ -81,7 +81,7 @@ func (c *lineConn) roundTrip(line string, d time.Duration) error {
 func (c *lineConn) expectLine(line string, d time.Duration) error {
 	c.t.Helper()
 	if err := c.SetReadDeadline(time.Now().Add(d)); err != nil {
-		return err // a reset closed it
+		return err // a reset closed the connection
 	}
 	part, err := c.in.ReadString('\n')
 	c.partial += part
@@ -349,8 +349,7 @@ func TestThrottleDelaysLearnerCatchUp(t *testing.T) {
 	cluster.PutMiB(4)
 	s := cluster.NewServer("joiner")
 	cluster.AddLearner(s)
-	// Entries reach the learner over either of two ways: the leader dials it, or
-	// it dials the leader.
+	// Throttle both links: raft entries can use a connection opened by the leader or by the learner.
 	s.Link().Throttle(64 << 10)
 	cluster.Servers()[0].Link().Throttle(64 << 10)
 	require.NoError(t, s.Start(cluster.InitialCluster(s)))

@@ -59,7 +59,7 @@ func (l *Link) serve(from *net.TCPConn) {
 	wg.Wait()
 }
 
-// register registers c and returns its target. If the link rejects c, enter resets it.
+// register adds c to the link's connections and returns the target. A rejected connection is reset.
 func (l *Link) register(c *linkConn) (target string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -139,7 +139,7 @@ func (l *Link) pump(c *linkConn, direction int, dst *net.TCPConn, q *queue) erro
 var errResetByLink = errors.New("the link ended the connection")
 
 // classify collects the first bytes of c until they show whether it carries raft. It returns the
-// collected bytes, or nil once that is known.
+// collected bytes, or nil once the kind of traffic is known.
 func (l *Link) classify(c *linkConn, head, more []byte) []byte {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -187,7 +187,7 @@ func (l *Link) deliver(c *linkConn, direction int, dst *net.TCPConn, data []byte
 	return held, true
 }
 
-// An admission is the decision about the next n bytes.
+// An admission says whether the next n bytes of a connection are forwarded or discarded.
 type admission struct {
 	n        int
 	drop, ok bool

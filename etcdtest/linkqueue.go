@@ -64,7 +64,7 @@ func (q *queue) put(data []byte, err error) {
 	q.moved.Broadcast()
 }
 
-// take waits for the next chunk, or for the end.
+// take waits for the next chunk, or for the error that ended the reading.
 func (q *queue) take() (chunk, error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -98,9 +98,9 @@ func (q *queue) drain() {
 	}
 }
 
-// pauses replays the gaps between held chunks, so that the server executes a request before its
-// cancellation arrives. The total is limited to pausesKept. Otherwise a stream of heartbeats would
-// stay late by the whole time it was held.
+// pauses replays the gaps between chunks that Freeze or Drop held, so that the server executes a
+// request before its cancellation arrives. The total is limited to pausesKept. Otherwise a stream of
+// heartbeats would stay late by the whole time it was held.
 type pauses struct {
 	last, thawed time.Time
 	left         time.Duration
@@ -108,7 +108,7 @@ type pauses struct {
 
 const pausesKept = time.Second
 
-// thaw marks the chunks read before now as held.
+// thaw records when forwarding resumed. Chunks read before that time count as held.
 func (p *pauses) thaw(now time.Time) { p.thawed, p.left = now, pausesKept }
 
 // before returns how long to wait before forwarding a chunk that was read at the given time.

@@ -17,7 +17,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-func TestALinkThatRefusesDoesNotListen(t *testing.T) {
+func TestALinkRefusesConnectionsBetweenRefuseAndHeal(t *testing.T) {
 	t.Parallel()
 	l := echo(t)
 	c := dial(t, l)
@@ -30,7 +30,7 @@ func TestALinkThatRefusesDoesNotListen(t *testing.T) {
 	assert.NoError(t, dial(t, l).roundTrip("z", longWait))
 }
 
-func TestALinkThatDropsHangsUntilHealed(t *testing.T) {
+func TestALinkThatDropsPacketsStallsConnectionsUntilHealed(t *testing.T) {
 	t.Parallel()
 	l := echo(t)
 	c := dial(t, l)
@@ -103,12 +103,12 @@ func TestServeUsesPeerCertificateOnTLSPort(t *testing.T) {
 	node.Link().ServeTLS(etcdtest.Answer{Status: http.StatusForbidden}, cluster.WrongTLS())
 	assert.Zero(t, httpStatus(t, none, node.PeerURL), "the client must reject the certificate of an unknown CA")
 	assert.Contains(t, fatalMessage(func(tb testing.TB) {
-		etcdtest.NewLink(tb, node.PeerURL).Serve(etcdtest.Answer{}) // it would be plain HTTP
+		etcdtest.NewLink(tb, node.PeerURL).Serve(etcdtest.Answer{}) // this https link has no certificate
 	}), "use ServeTLS")
 }
 
-// This behaviour of etcd is the reason for Link.Serve.
-func TestVoterExitsIfLearnerURLReturns403(t *testing.T) {
+// Link.Serve exists so that tests can reproduce this behaviour of etcd.
+func TestVoterExitsIfLearnerPeerURLReturns403(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.5.37", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {

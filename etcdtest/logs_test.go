@@ -34,7 +34,7 @@ func TestAFailedTestShowsTheLogs(t *testing.T) {
 	}
 }
 
-func TestFailedTestShowsOnlyLogOfRelevantServer(t *testing.T) {
+func TestFailedTestShowsLogOfFailedServerOrElseOfLastStarted(t *testing.T) {
 	for name, tc := range map[string]struct {
 		do      func(*Cluster, *Server)
 		shows   string
@@ -44,7 +44,7 @@ func TestFailedTestShowsOnlyLogOfRelevantServer(t *testing.T) {
 			require.NoError(c.tb, s.StartArgs(c.InitialCluster(s), "--no-such-flag"))
 			<-s.Exited()
 			killed := c.NewServer("killed")
-			c.AddLearner(killed) // otherwise it also exits with an error
+			c.AddLearner(killed) // a server that is missing from the member list would exit with an error
 			require.NoError(c.tb, killed.Start(c.InitialCluster(killed)))
 			killed.Kill() // started last, but killed by the test
 		}, "joiner", "voter-1, killed"},

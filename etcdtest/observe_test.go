@@ -105,7 +105,7 @@ func TestCopyDataKeepsClusterIDAndKeys(t *testing.T) {
 	require.Len(t, two.Kvs, 1)
 }
 
-func TestCopyDataRejectsRunningEmbeddedServer(t *testing.T) {
+func TestCopyDataRejectsRunningEmbeddedServerAsSource(t *testing.T) {
 	assert.Contains(t, fatalMessage(func(tb testing.TB) {
 		cluster := etcdtest.Start(tb, 1)
 		cluster.NewServer("clone").CopyData(cluster.Servers()[0])

@@ -13,8 +13,8 @@ const (
 	responseTimeout = time.Minute
 )
 
-// poll retries until try succeeds or ctx ends. The error then includes the last refusal, which is
-// more useful than a later timeout.
+// poll retries until try succeeds or ctx ends. The error then includes the last error of try.
+// A timeout does not replace an earlier error, which is more useful.
 func poll(ctx context.Context, try func(context.Context) error) error {
 	return pollFrom(ctx, attemptTimeout, try)
 }

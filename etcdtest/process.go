@@ -42,8 +42,8 @@ func (p *process) runAndWait(started chan<- error, log *tail) {
 	if err != nil {
 		return
 	}
-	_ = p.cmd.Wait()                       // result reads ProcessState
-	if p.cmd.ProcessState.ExitCode() > 0 { // it exited with an error, not by a signal
+	_ = p.cmd.Wait()                       // the method result reads the exit status from ProcessState
+	if p.cmd.ProcessState.ExitCode() > 0 { // the process exited with an error, not by a signal
 		p.why = exitReason(log.sinceStart())
 	}
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// reader prints the name that etcd's own reader finds in a configuration file,
-// or why it refuses the file.
+// reader is a program that parses a configuration file with etcd's own code. It prints the member
+// name or the parse error.
 const reader = `package main
 
 import (

@@ -119,8 +119,8 @@ func (s *Server) PeerURLs() []string { return slices.Clone(s.peerURLs()) }
 // [WithClientURLs], or ClientURL.
 func (s *Server) ClientURLs() []string { return slices.Clone(s.clientURLs()) }
 
-// published calls choose once, on first use, because choose may create a link or depend on values
-// that are set later.
+// published returns a function that computes the advertised URLs with choose, once and on first use,
+// because choose may create a link or depend on values that are set later.
 func published(choose func(string) []string, own string) func() []string {
 	return sync.OnceValue(func() []string {
 		if choose == nil {
@@ -305,8 +305,8 @@ func (s *Server) pauseIfRunning() (resume func()) {
 
 // UseVersion sets the release for the next start, as in an upgrade; "" selects the default. It
 // drops earlier flags, variables and configuration, because the new release may not know them. It
-// fails the test in the same cases as [Binary], and if an embedded server would panic on the log of
-// the former release.
+// fails the test in the same cases as [Binary], and if an embedded server would panic on the raft
+// log of the former release.
 func (s *Server) UseVersion(version string) {
 	s.c.tb.Helper()
 	next := serverSettings{version: version}

@@ -58,7 +58,7 @@ func TestAServerStopsAndStartsAgainWithItsData(t *testing.T) {
 	}
 }
 
-func TestAPausedProcessAcceptsAndDoesNotAnswer(t *testing.T) {
+func TestPausedServerRespondsOnlyAfterResume(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(processRelease))
 	s := cluster.Servers()[0]
@@ -74,7 +74,7 @@ func TestAPausedProcessAcceptsAndDoesNotAnswer(t *testing.T) {
 	require.NoError(t, err)
 
 	s.Pause()
-	s.Stop() // resumes it
+	s.Stop() // Stop resumes the paused process first
 	assert.False(t, s.Running())
 }
 
@@ -94,13 +94,13 @@ func TestInvalidStartArgsFailOnlyThatStart(t *testing.T) {
 	assert.NoError(t, s.WaitServing(t.Context()))
 }
 
-func TestAnEmbeddedServerTakesNoFlags(t *testing.T) {
+func TestStartArgsRejectsFlagsForEmbeddedServer(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1)
 	assert.ErrorContains(t, cluster.NewServer("joiner").StartArgs("joiner=http://127.0.0.1:1", "--flag"), "no flags")
 }
 
-func TestServerMethodsAreSafeBeforeFirstStart(t *testing.T) {
+func TestNeverStartedServerAllowsStopKillAndWipeButRejectsRestart(t *testing.T) {
 	t.Parallel()
 	s := etcdtest.Start(t, 1).NewServer("joiner")
 	assert.False(t, s.Running())
@@ -113,8 +113,8 @@ func TestServerMethodsAreSafeBeforeFirstStart(t *testing.T) {
 	assert.ErrorContains(t, s.Start(""), "never started")
 }
 
-// etcd's start blocks while a joiner contacts its peers, and Close blocks while it has no leader.
-// Server must return promptly in both cases.
+// etcd's start blocks while a joiner contacts its peers, and Close blocks while the joiner has no
+// leader. Server.Start and Server.Stop must still return promptly.
 func TestEmbeddedStartAndStopReturnIfJoinIsImpossible(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1)

@@ -12,7 +12,7 @@ import (
 func stopped(pid int) bool {
 	stats, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	if err != nil || len(stats) == 0 {
-		return true // it has ended
+		return true // the process has ended
 	}
 	for _, file := range stats {
 		stat, err := os.ReadFile(file)
@@ -21,7 +21,7 @@ func stopped(pid int) bool {
 		}
 		// The format is "pid (name) state …", and the name may contain any character.
 		_, state, _ := bytes.Cut(stat[bytes.LastIndexByte(stat, ')'):], []byte(" "))
-		if len(state) == 0 || !bytes.ContainsRune([]byte("TtZ"), rune(state[0])) { // t: stopped, and traced
+		if len(state) == 0 || !bytes.ContainsRune([]byte("TtZ"), rune(state[0])) { // T: stopped, t: stopped while traced, Z: zombie
 			return false
 		}
 	}

@@ -27,7 +27,7 @@ func (t *tail) Write(p []byte) (int, error) {
 		close(t.grew)
 		t.grew = nil
 	}
-	// Cut only at twice the size, so that a byte is moved once on average.
+	// Drop old bytes only at twice tailBytes, so that a byte is moved once on average.
 	if cut := len(t.data) - tailBytes; cut > tailBytes {
 		t.data = append(t.data[:0], t.data[cut:]...)
 		t.run = max(0, t.run-cut)

@@ -30,7 +30,7 @@ func defaultRelease(known []string, client string) (release string) {
 }
 
 // checkCanReadLog returns an error if s is embedded and the other release is more than one minor version
-// older. etcd panics on such a log, which would end the test process.
+// older. etcd panics on the raft log of that release, which would end the test process.
 func (s serverSettings) checkCanReadLog(of serverSettings) error {
 	if s.embedded() && !of.embedded() && minor(of.version)+1 < minor(version.Version) {
 		return fmt.Errorf("the embedded etcd %s panics on the log of etcd %s: use WithVersion", version.Version, of.version)

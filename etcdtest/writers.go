@@ -15,7 +15,7 @@ const (
 	// writeTimeout bounds one write. It is longer than etcd's own limit of 7 s, so
 	// that a write that stalls and then succeeds counts as a stall.
 	writeTimeout = 10 * time.Second
-	// failurePause keeps writers from spinning while nothing can be reached.
+	// failurePause keeps writers from spinning while all servers are unreachable.
 	failurePause = 10 * time.Millisecond
 	// readPage is the number of keys that Check reads per request.
 	readPage = 10_000
@@ -81,7 +81,7 @@ func (c *Cluster) WritersTo(n int, pause time.Duration, servers ...*Server) *Wri
 	if n < 0 {
 		c.tb.Fatalf("etcdtest: cannot start %d writers: the number must not be negative", n)
 	}
-	// The test's context would already end before the cleanups.
+	// Do not use tb.Context, because it ends before the test's cleanups run.
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &Writers{
 		c: c, to: servers, ctx: ctx, prefix: "etcdtest/writers/" + rand.Text() + "/",
@@ -92,7 +92,7 @@ func (c *Cluster) WritersTo(n int, pause time.Duration, servers ...*Server) *Wri
 		cli := c.ClientFor(servers...)
 		w.wg.Go(func() { w.write(i, cli) })
 	}
-	c.tb.Cleanup(func() { // before the cluster's own, which was registered earlier
+	c.tb.Cleanup(func() { // runs before the cluster's cleanup, which was registered earlier
 		cancel()
 		w.Stop()
 	})

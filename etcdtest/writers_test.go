@@ -48,7 +48,7 @@ func TestCheckDetectsLostWrite(t *testing.T) {
 	assert.Equal(t, len(history), report.Acknowledged)
 }
 
-func TestPreloadWritesRequestedAmounts(t *testing.T) {
+func TestPutSmallPutMiBAndPutIndexWriteAtLeastRequestedAmounts(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1)
 	cli := cluster.Client()

@@ -80,7 +80,7 @@ var abilities = [...]struct {
 }{
 	Learners:                  {"learners", MustRange("3.4.0+")},                                           // CHANGELOG-3.4
 	LinearizableMemberList:    {"linearizable member list", MustRange("3.5.0+")},                           // CHANGELOG-3.5, #11639
-	ReadThroughPeer:           {"read through the peer port", MustRange("3.5.0+")},                         // server.go:downgradeEnabledHandler; run on 3.5.35 to 3.7.3
+	ReadThroughPeer:           {"read through the peer port", MustRange("3.5.0+")},                         // server.go:downgradeEnabledHandler; tested on 3.5.35 to 3.7.3
 	QuorumAddCheck:            {"add checks a quorum", MustRange("3.5.30+, 3.6.11+, 3.7.0-beta.0+")},       // server/etcdserver/util.go
 	SafeMemberUpdateOfLearner: {"safe update of a learner", MustRange("3.5.31+, 3.6.12+, 3.7.0-beta.0+")},  // #21694
 	PromoteChecksStarted:      {"promote checks for a start", MustRange("3.4.24+, 3.5.7+, 3.6+")},          // #15096, #15097
@@ -95,9 +95,9 @@ var abilities = [...]struct {
 	HealthSerializable:        {"serializable health", MustRange("3.4.29+, 3.5.3+, 3.6+")},                 // #13706
 	DowngradeInfo:             {"downgrade in status", MustRange("3.6.0-rc.1+")},                           // CHANGELOG-3.6
 	SnapshotFromLearner:       {"snapshot from a learner", MustRange("3.4.28+, 3.5.0+")},                   // CHANGELOG-3.4
-	MaxLearnersFlag:           {"max-learners flag", MustRange("3.6.0-rc.3+")},                             // before, in 3.6, experimental-max-learners
+	MaxLearnersFlag:           {"max-learners flag", MustRange("3.6.0-rc.3+")},                             // experimental-max-learners in earlier 3.6 pre-releases
 	CountsLearnersAtStart:     {"counts learners at start", MustRange("3.6+")},                             // server/etcdserver/bootstrap.go
-	SilentAfterSnapshot:       {"silent after a snapshot", MustRange("3.6+")},                              // run on 3.6.14 to 3.7.3; never on 3.5
+	SilentAfterSnapshot:       {"silent after a snapshot", MustRange("3.6+")},                              // observed on 3.6.14 to 3.7.3; never on 3.5
 	MembersInV3Store:          {"members in the v3 store", MustRange("3.6+")},                              // #20967
 }
 

@@ -18,7 +18,7 @@ func TestEveryAbilityHasNameAndRange(t *testing.T) {
 	assert.Equal(t, MembersInV3Store, Ability(len(abilities)-1), "the last constant has the last row")
 }
 
-func TestCanMatchesReleasesOfEachAbility(t *testing.T) {
+func TestCanIsTrueOnlyForReleasesThatHaveTheAbility(t *testing.T) {
 	for name, tc := range map[string]struct {
 		ability Ability
 		yes, no []string

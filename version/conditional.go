@@ -75,5 +75,6 @@ var conditional = []Hazard{
 	},
 }
 
-// panicsOnPublish holds the releases that cannot read the publish entries of etcd 3.5.
+// panicsOnPublish holds the releases that cannot read the raft entries with which etcd 3.5 members
+// publish their names.
 var panicsOnPublish = MustRange("3.7 to 3.7.3, 3.8 to 3.8.0-alpha.0")

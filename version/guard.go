@@ -17,7 +17,7 @@ type Server struct {
 	Member   uint64 // the member ID
 	Name     string // empty while the member has not been started
 	Endpoint string // the URL that was queried
-	Version  string // the reported version; empty if it did not respond
+	Version  string // the reported version; empty if the server did not respond
 }
 
 func (s Server) String() string {

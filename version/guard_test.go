@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestGuardAcceptsReleasesWithLearners(t *testing.T) {
+func TestGuardAcceptsReleasesThatSupportLearners(t *testing.T) {
 	for name, tc := range map[string]struct {
 		versions []string
 		lowest   string
@@ -32,7 +32,7 @@ func TestGuardAcceptsReleasesWithLearners(t *testing.T) {
 	}
 }
 
-func TestGuardRefusesReleasesWithoutLearners(t *testing.T) {
+func TestGuardFailsIfAnyServerLacksLearnerSupport(t *testing.T) {
 	for name, versions := range map[string][]string{
 		"etcd 3.3":                              {"3.3.27"},
 		"etcd 2.3":                              {"2.3.8"},
@@ -53,7 +53,7 @@ func TestGuardRefusesReleasesWithoutLearners(t *testing.T) {
 	}
 }
 
-func TestUnsupportedErrorNamesMembersAndVersions(t *testing.T) {
+func TestUnsupportedErrorListsTooOldMembersWithVersions(t *testing.T) {
 	_, err := Guard(Seen{Answered: []Server{
 		{Member: 0x8e9e05c52164694d, Name: "cp-1", Endpoint: "https://10.0.0.1:2379", Version: "3.3.27"},
 		{Member: 2, Endpoint: "https://10.0.0.2:2379", Version: "3.5.16"},

@@ -15,7 +15,7 @@ type Severity int
 
 const (
 	// Note: the library avoids or reports the problem, or the problem is rare and most
-	// branches have no fix. Notes appear in a plan and cause no warning.
+	// branches have no fix. Notes appear in member.Plan and cause no warning.
 	Note Severity = iota
 	// Warn: the join is safe, but a crash, an upgrade or an operator's command can trigger the bug.
 	// The operator should be warned.

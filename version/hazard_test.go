@@ -49,7 +49,7 @@ func findings(servers, joiner string) (refuse, warn []string) {
 	return refuse, warn
 }
 
-func TestHazardsThatForbidAJoin(t *testing.T) {
+func TestHazardsReturnsSeverityRefuseOnlyForUnsafeVersionCombinations(t *testing.T) {
 	for name, tc := range map[string]struct {
 		servers, joiner string
 		want            []string
@@ -112,8 +112,8 @@ func TestHazardsWarnsAboutAffectedVersions(t *testing.T) {
 	}
 }
 
-// Some facts appear both as an ability and as a hazard. Their ranges must match.
-func TestHazardsAgreeWithAbilities(t *testing.T) {
+// Some etcd behaviours are listed both as an Ability (a feature) and as a Hazard (a known defect).
+func TestHazardAndAbilityForSameBehaviourHaveMatchingRanges(t *testing.T) {
 	for name, tc := range map[string]struct {
 		ability     Ability
 		side        func(Hazard) Range
@@ -193,11 +193,11 @@ func TestCheckAcceptedRejectsUnknownName(t *testing.T) {
 	require.ErrorContains(t, CheckAccepted([]string{"inconsistent-index", "zombies"}), `"zombies"`)
 }
 
-func TestSeverityPrints(t *testing.T) {
+func TestSeverityPrintsItsNameOrNumberIfUnknown(t *testing.T) {
 	assert.Equal(t, "note warn refuse severity 7", fmt.Sprint(Note, Warn, Refuse, Severity(7)))
 }
 
-func TestHazardRangesEndAtTheFix(t *testing.T) {
+func TestHazardRangesIncludeAffectedAndExcludeSafeReleases(t *testing.T) {
 	for name, tc := range map[string]struct{ affected, safe string }{
 		"publish-panic-into-3.5":            {"3.7.0 3.7.3 3.8.0-alpha.0", "3.6.17 3.7.4"},
 		"publish-panic-from-log":            {"3.7.0 3.7.3 3.8.0-alpha.0", "3.6.17 3.7.4"},

@@ -32,7 +32,7 @@ var (
 // 3.5.3), and not trying another endpoint when a learner refuses (before 3.4.32 and 3.5.14).
 // [Guard] handles servers without learner support, and [Skew] versions that are too far apart.
 var hazards = []Hazard{
-	// The join itself can lose data or quorum.
+	// With the following hazards, the join itself can lose data or quorum.
 	{
 		Name: "unsaved-members-into-3.6", Severity: Refuse, Together: true,
 		Servers: MustRange("3.5 to 3.5.25"), Joiner: MustRange("3.6+"),
@@ -70,7 +70,7 @@ var hazards = []Hazard{
 		Issues: changeLog("3.6"),
 	},
 
-	// Events other than the join can trigger these.
+	// Events other than the join can trigger the following hazards.
 	{
 		Name: "promotion-not-saved", Severity: Warn,
 		Servers: MustRange("3.5.1 to 3.5.19"), Joiner: MustRange("3.5.1 to 3.5.19"),
@@ -115,7 +115,7 @@ var hazards = []Hazard{
 		Issues: issues(19557, 20967),
 	},
 	{
-		// Run with 3.5.35 upgraded to 3.6.16 and a 3.7.3 joiner: panic at raft index 7
+		// Tested with 3.5.35 upgraded to 3.6.16 and a 3.7.3 joiner: panic at raft index 7
 		// and 67, none at 147 and later, where the leader sends a snapshot.
 		Name: "publish-panic-from-log", Severity: Warn, Together: true,
 		Servers: MustRange("3.6"), Joiner: panicsOnPublish,
@@ -216,7 +216,7 @@ var hazards = []Hazard{
 		Issues: changeLog("3.7"),
 	},
 
-	// These are rare, and most branches have no fix.
+	// The following hazards are rare, and most branches have no fix.
 	{
 		Name: "transaction-at-compacted-revision", Severity: Note,
 		Servers: skipsRangeCheck, Joiner: skipsRangeCheck,
@@ -239,7 +239,7 @@ var hazards = []Hazard{
 		Issues: changeLog("3.5"),
 	},
 
-	// The library avoids or detects these.
+	// The library avoids or detects the following hazards.
 	{
 		Name: "unstarted-learner-promotable", Severity: Note,
 		Servers: MustRange("3.4 to 3.4.23, 3.5 to 3.5.6"),

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestParse(t *testing.T) {
+func TestParseAcceptsReleasesPreReleasesAndImageTags(t *testing.T) {
 	for name, tc := range map[string]struct{ text, want string }{
 		"a release":                             {"3.5.16", "3.5.16"},
 		"with a v, as tags have it":             {"v3.5.16", "3.5.16"},
@@ -74,7 +74,7 @@ func TestParseRejectsInvalidVersions(t *testing.T) {
 	assert.Panics(t, func() { MustParse("3.5") })
 }
 
-func TestCompare(t *testing.T) {
+func TestCompareOrdersBySemverAndIgnoresBuildMetadata(t *testing.T) {
 	ascending := []string{
 		"2.3.8", "3.3.27", "3.4.0-rc.0", "3.4.0", "3.4.9", "3.4.10", "3.5.0-alpha.0", "3.5.0-pre", "3.5.0",
 		"3.6.0-alpha.0", "3.6.0-rc.1", "3.6.0-rc.2", "3.6.0-rc.10", "3.6.0", "3.6.14", "3.10.0", "4.0.0",
@@ -101,7 +101,7 @@ func TestVersionIsComparableAndZeroMeansUnknown(t *testing.T) {
 	assert.False(t, Version{}.AtLeast(MustParse("3.4.0")))
 }
 
-func TestSameMinor(t *testing.T) {
+func TestSameMinorRequiresKnownVersionsWithEqualMajorAndMinor(t *testing.T) {
 	v := MustParse("3.5.16")
 	assert.True(t, v.SameMinor(MustParse("3.5.0-rc.1")))
 	assert.False(t, v.SameMinor(MustParse("3.6.16")))
@@ -110,7 +110,7 @@ func TestSameMinor(t *testing.T) {
 	assert.False(t, Version{}.SameMinor(Version{}), "two unknown versions must not match")
 }
 
-func TestLowest(t *testing.T) {
+func TestLowestReturnsOldestVersionAndIgnoresUnknown(t *testing.T) {
 	vs := []Version{{}, MustParse("3.6.1"), MustParse("3.5.9"), MustParse("3.5.10")}
 	assert.Equal(t, MustParse("3.5.9"), Lowest(vs...))
 	assert.True(t, Lowest().IsZero())

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRange(t *testing.T) {
+func TestParsedRangeContainsOnlyVersionsWithinItsBounds(t *testing.T) {
 	for name, tc := range map[string]struct {
 		text    string
 		in, out []string
@@ -67,7 +67,7 @@ func TestRange(t *testing.T) {
 	}
 }
 
-func TestEmptyRange(t *testing.T) {
+func TestZeroRangeContainsNoVersion(t *testing.T) {
 	assert.True(t, Range{}.IsZero())
 	assert.False(t, Range{}.Has(MustParse("3.5.0")))
 }

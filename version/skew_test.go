@@ -48,7 +48,7 @@ func TestSkewAllowsSameOrNextMinorVersion(t *testing.T) {
 	}
 }
 
-func TestSkewAcceptsUnknownJoinerButRejectsUnknownCluster(t *testing.T) {
+func TestSkewAcceptsUnknownJoinerVersionButNeedsClusterVersion(t *testing.T) {
 	require.NoError(t, Skew(Version{}, parseAll([]string{"3.5.0"})), "an unknown joiner version must be accepted")
 	require.NoError(t, Skew(Version{}, nil))
 	require.NoError(t, Skew(MustParse("3.6.0"), []Version{{}, MustParse("3.6.0")}), "servers with an unknown version must be ignored")
@@ -64,5 +64,5 @@ func parseAll(texts []string) []Version {
 	return vs
 }
 
-// versions reads "3.5.16 3.6.0".
+// versions parses a space-separated list, such as "3.5.16 3.6.0".
 func versions(list string) []Version { return parseAll(strings.Fields(list)) }

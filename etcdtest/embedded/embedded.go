@@ -32,7 +32,7 @@ func init() { inprocess.Start = start }
 type server struct {
 	quit chan struct{}
 	once sync.Once
-	hard bool // set before quit is closed
+	hard bool // true for Kill; set before quit is closed
 	done chan struct{}
 	err  error // set before done is closed
 
@@ -87,7 +87,7 @@ func (r *server) run(cfg *embed.Config, awaitFree func(string)) error {
 			etcd.Server.HardStop()
 		}
 		return nil
-	case <-etcd.Server.StopNotify(): // it was removed from the cluster
+	case <-etcd.Server.StopNotify(): // the member was removed from the cluster
 		return nil
 	case err := <-etcd.Err():
 		return err

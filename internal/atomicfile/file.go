@@ -17,7 +17,7 @@ var (
 	ErrForeignOwner = errors.New("refused: it belongs to another user")
 )
 
-// Mode is the mode for files that contain key paths or the saved state of a join.
+// Mode is the mode for files that contain paths of TLS keys or the saved state of a join.
 const Mode fs.FileMode = 0o600
 
 // Write stores data at path with the given mode, and reports whether the file changed. An identical

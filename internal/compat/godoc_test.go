@@ -32,7 +32,7 @@ func godoc(t *testing.T, dir string) (*doc.Package, []*doc.Example) {
 	return p, examples
 }
 
-func TestGodocShowsEveryExampleAndComment(t *testing.T) {
+func TestGodocShowsEveryExampleAndDescribesTypesAndFunctions(t *testing.T) {
 	for _, dir := range []string{".", "member", "member/statefile", "learner", "cluster", "cluster/clustertest", "manifest", "version"} {
 		p, written := godoc(t, dir)
 		shown, funcs := p.Examples, p.Funcs
@@ -50,7 +50,7 @@ func TestGodocShowsEveryExampleAndComment(t *testing.T) {
 	}
 }
 
-// go doc does not follow an alias, so its comment must list the fields and methods.
+// go doc does not follow a type alias, so the comment of the alias must list the fields and methods.
 func TestAliasCommentsListFieldsAndMethods(t *testing.T) {
 	p, _ := godoc(t, "member")
 	for name, value := range map[string]any{"Reason": member.Reason(""), "InputError": member.InputError{}, "Intent": member.Intent{}} {

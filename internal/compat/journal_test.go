@@ -21,8 +21,9 @@ import (
 
 const peerURL = "http://d:2380"
 
-// An entry is one change to the cluster, the host or the stored data. Replaying the first
-// entries of a journal restores the situation after a crash, without the code that wrote them.
+// An entry is one change to the cluster, the host or the stored data. A journal lists the entries
+// of one operation in order. Replaying its first entries restores the situation after a crash, without
+// the library version that wrote them.
 type entry struct {
 	At     time.Time         `json:"at"`
 	Change string            `json:"change"`
@@ -58,7 +59,7 @@ func (w *world) joiner(name string) *learner.LearnerJoiner {
 
 type stepFunc func(context.Context, string, member.Memory) (member.StepResult, error)
 
-// stepUntil calls step as an operator does, until it reports the given action.
+// stepUntil calls step repeatedly, like a Kubernetes operator, until step reports the given action.
 func (w *world) stepUntil(last member.Do, step stepFunc) {
 	for range 1000 {
 		result, err := step(w.t.Context(), peerURL, w.memory)

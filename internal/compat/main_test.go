@@ -1,5 +1,5 @@
 // Package compat_test checks that programs, stored data and rendered files of earlier
-// versions keep working. It uses only the public API.
+// versions of this library keep working. It uses only the public API.
 //
 // Each folder in testdata was written by the version it is named after and is never
 // updated. To add a version, check it out and run:

@@ -53,7 +53,7 @@ func renderCases() map[string]renderCase {
 	return cases
 }
 
-// render returns the files of all forms, each below a heading.
+// render returns the static pod, configuration, environment and unit files, each below a heading.
 func (c renderCase) render(t *testing.T) (all []byte) {
 	spec, err := c.spec.For(member.StartSpec{
 		Name: "cp-2", PeerURLs: []string{c.peerURL}, InitialCluster: "cp-1=http://10.0.0.1:2380,cp-2=" + c.peerURL,
@@ -69,7 +69,7 @@ func (c renderCase) render(t *testing.T) (all []byte) {
 	return fmt.Appendf(all, "-- unit --\n%s", unit)
 }
 
-func TestSpecRendersSameBytesAsEarlierVersion(t *testing.T) {
+func TestSpecRendersSameBytesAsEarlierLibraryVersion(t *testing.T) {
 	for name, c := range renderCases() {
 		t.Run(name, func(t *testing.T) {
 			rendered := c.render(t)

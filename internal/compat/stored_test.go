@@ -18,7 +18,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// An operation is interrupted under one version and continued under a later one.
+// An operation is interrupted under one library version and continued under a later one.
 type operation struct {
 	setup  func(*world) // prepares the cluster; optional
 	begin  func(*world) // runs only under the earlier version; optional
@@ -76,7 +76,7 @@ func removeThird(w *world) {
 	})
 }
 
-// record runs the whole operation and returns its journal.
+// record runs the whole operation and returns its journal, the list of changes that it made.
 func (op operation) record(t *testing.T) (journal []entry) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -122,7 +122,7 @@ func (op operation) resume(t *testing.T, past []entry) {
 	}
 }
 
-func TestOperationContinuesFromDataOfEarlierVersion(t *testing.T) {
+func TestInterruptedOperationResumesFromStateOfEarlierLibraryVersion(t *testing.T) {
 	for name, op := range operations {
 		t.Run(name, func(t *testing.T) {
 			current := func() []byte { return []byte(encode(t, op.record(t))) }
@@ -143,7 +143,7 @@ func TestOperationContinuesFromDataOfEarlierVersion(t *testing.T) {
 	}
 }
 
-// Earlier versions reject a state file with an unknown field, so a new field would break a
+// Earlier library versions reject a state file with an unknown field, so a new field would break a
 // rollback. A format that needs more fields must get a version number and a migration.
 func TestStateFileHasNoNewFields(t *testing.T) {
 	known := []string{"do", "at", "name", "peerURLs", "clusterID", "memberID", "added", "started", "removing", "before"}

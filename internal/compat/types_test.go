@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// apidiff compares neither JSON keys nor the internal types behind aliases.
+// This test covers what the apidiff tool misses: JSON keys and the internal types behind aliases.
 func TestTypesKeepFieldsMethodsAndJSONKeys(t *testing.T) {
 	var lines []string
 	for name, value := range map[string]any{

@@ -16,8 +16,8 @@ import (
 
 const modulePrefix = "github.com/etcdjoin/etcdjoin/"
 
-// forbidden are etcd's server packages, test packages (programs may import the fake too), and the
-// dependencies of the nested modules.
+// forbidden are etcd's server packages, test packages and the dependencies of the nested modules.
+// The rule includes clustertest, because non-test programs may import it.
 var forbidden = []string{
 	"go.etcd.io/etcd/server", "go.etcd.io/etcd/pkg", "go.etcd.io/etcd/tests", "go.etcd.io/raft", "go.etcd.io/bbolt",
 	"testing", "github.com/stretchr/testify", modulePrefix + "etcdtest", "k8s.io",
@@ -38,7 +38,7 @@ func TestPublicPackagesHaveNoForbiddenDependencies(t *testing.T) {
 
 // The limits exclude the etcd client and the standard library. Nine of manifest's dependencies
 // belong to a YAML library.
-func TestExtraDependenciesStayWithinLimits(t *testing.T) {
+func TestNumberOfDependenciesBeyondEtcdClientStaysWithinLimits(t *testing.T) {
 	depsOf := dependencies(t)
 	client := depsOf["go.etcd.io/etcd/client/v3"]
 	require.Greater(t, len(client), 50)

@@ -27,7 +27,7 @@ func repository(t *testing.T) string {
 	return root
 }
 
-func TestTheSafetyPageNamesTestsThatExist(t *testing.T) {
+func TestEveryTestCitedInSafetyDocExists(t *testing.T) {
 	root := repository(t)
 	defined := map[string]bool{}
 	declared := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
@@ -50,14 +50,14 @@ func TestTheSafetyPageNamesTestsThatExist(t *testing.T) {
 	}
 }
 
-func TestTheReadmeIsShort(t *testing.T) {
+func TestReadmeHasAtMost150Lines(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
 	require.NoError(t, err)
 	assert.LessOrEqual(t, strings.Count(string(text), "\n"), 150)
 }
 
 // An example must compile when it is copied from the documentation.
-func TestExamplesAreSelfContained(t *testing.T) {
+func TestExamplesOutsideEtcdtestAreSelfContained(t *testing.T) {
 	files, err := filepath.Glob("../../*/example*_test.go")
 	require.NoError(t, err)
 	more, err := filepath.Glob("../../cluster/clustertest/example*_test.go")

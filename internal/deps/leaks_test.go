@@ -14,7 +14,7 @@ import (
 
 var leakCheckPattern = regexp.MustCompile(`(?s)\nfunc TestMain\(.*(goleak\.VerifyTestMain\(|kit\.Main\(m\))`)
 
-// This includes the modules outside the workspace.
+// The test also covers the modules that are not listed in go.work.
 func TestEveryTestPackageChecksForGoroutineLeaks(t *testing.T) {
 	tested, checksLeaks := map[string]bool{}, map[string]bool{}
 	require.NoError(t, filepath.WalkDir(repository(t), func(path string, d fs.DirEntry, err error) error {

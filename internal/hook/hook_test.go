@@ -35,7 +35,7 @@ func TestCallReturnsAtDeadlineIfHookIgnoresContext(t *testing.T) {
 	})
 }
 
-func TestCallReturnsResultOfHookThatEndsWithContext(t *testing.T) {
+func TestCallKeepsResultIfHookReturnsPromptlyAfterDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

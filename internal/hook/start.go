@@ -15,7 +15,7 @@ const (
 	slowEvery = 30 * time.Second
 )
 
-// Start calls a hook that leaves a server running. Its functions are optional and run on
+// Start calls a hook that leaves a server running. Slow and MayCancel are optional and run on
 // the goroutine that calls Run.
 type Start struct {
 	Limit time.Duration       // how long Run waits for the hook
@@ -26,7 +26,7 @@ type Start struct {
 }
 
 // Run calls f as [Do] does. If Run returns nil, the context of f never ends, so a process
-// that is bound to it outlives ctx. In every other case it ends with ctx at the latest.
+// that is bound to it outlives ctx. In every other case that context ends with ctx at the latest.
 func (s Start) Run(ctx context.Context, f func(context.Context) error) error {
 	detached, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	detach := context.AfterFunc(ctx, func() { cancel(ctx.Err()) })
@@ -38,7 +38,7 @@ func (s Start) Run(ctx context.Context, f func(context.Context) error) error {
 	}()
 	err := s.await(done)
 	switch {
-	case err == nil && !detach(): // the cancellation may have killed the server
+	case err == nil && !detach(): // ctx has ended and cancelled the hook's context, which may kill the server
 		return ctx.Err()
 	case err != nil && ctx.Err() == nil && errors.Is(err, bounded.Err()):
 		if s.MayCancel != nil && s.MayCancel() {

@@ -9,11 +9,11 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 )
 
-// Build returns the initial cluster for a server that starts as own; others are the rest of the
+// Build returns the initial cluster for the joining member own; others are the rest of the
 // member list. Each member gets one entry with all its URLs, spelled as listed. The result is
 // independent of the order of others.
 //
-// own always keeps its name. Another member gets a placeholder if its name is a duplicate, empty
+// own always keeps its name. Another member gets a generated name if its name is a duplicate, empty
 // (before its first start) or unparsable for etcd.
 //
 // Build returns a [*Error] for input that etcd would reject: a name of own that fails [CheckName],

@@ -14,7 +14,7 @@ import (
 
 func entry(name string, urls ...string) Entry { return Entry{Name: name, PeerURLs: urls} }
 
-func TestParse(t *testing.T) {
+func TestParseReadsInitialClusterLikeEtcdAndKeepsOrder(t *testing.T) {
 	for name, tc := range map[string]struct {
 		value string
 		want  Cluster
@@ -45,7 +45,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsValuesThatEtcdRejects(t *testing.T) {
 	for name, value := range map[string]string{
 		"a name alone":          "a",
 		"no URL":                "a=",
@@ -85,7 +85,7 @@ func agreesWithEtcd(t *testing.T, value string) {
 	}
 }
 
-func TestCheckName(t *testing.T) {
+func TestCheckNameRejectsNamesUnusableInInitialCluster(t *testing.T) {
 	for _, good := range []string{"a", "cp-1", "default", "8e9e05c52164694d", "node.example.com", "my node", "bücher", "a:b/c"} {
 		assert.NoError(t, CheckName(good), good)
 	}
@@ -111,7 +111,7 @@ func TestCheckName(t *testing.T) {
 	}
 }
 
-func TestBuild(t *testing.T) {
+func TestBuildListsEveryMemberSortedUnderUniqueName(t *testing.T) {
 	for name, tc := range map[string]struct {
 		own    Entry
 		others []Entry
@@ -146,7 +146,7 @@ func TestBuild(t *testing.T) {
 	}
 }
 
-func TestBuildRefuses(t *testing.T) {
+func TestBuildRejectsInvalidJoinerNameAndInvalidOrSharedURLs(t *testing.T) {
 	good := entry("b", "http://b:1")
 	for name, tc := range map[string]struct {
 		own    Entry
@@ -222,7 +222,7 @@ func urlSet(t *testing.T, raw []string) string {
 	return strings.Join(slices.Compact(urls.StringSlice()), ",")
 }
 
-// Names often collide; hosts are unique.
+// The generated members often share a name, but never a host.
 func TestBuildIsValidForRandomMemberLists(t *testing.T) {
 	names := []string{"", "", "a", "b", "c", "unnamed-10.0.0.1-2380", "unnamed-10.0.0.1-2380-2", "8e9e05c52164694d", "x=y", "x,y", " a", "default"}
 	forms := []string{"http://10.0.0.%d:2380", "https://[fd00::%x]:2380", "http://host-%d:2380", "unix://sock%d:1", "HTTPS://Host%d.example.com.:02380"}

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestCheck(t *testing.T) {
+func TestCheckRejectsUnreachableOrTakenURLAndWarnsAboutSharedHost(t *testing.T) {
 	for name, tc := range map[string]struct {
 		own    string
 		others []string

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Normalize returns the normal form of a URL, for comparison only.
+// Normalize returns the normal form (canonical spelling) of a URL, for comparison only.
 func Normalize(raw string) (string, error) {
 	u, err := Parse(raw)
 	if err != nil {
@@ -14,7 +14,7 @@ func Normalize(raw string) (string, error) {
 	return u.String(), nil
 }
 
-// HostPort returns the normal host and port of a URL.
+// HostPort returns the normalized host and port of a URL.
 func HostPort(raw string) (string, error) {
 	u, err := Parse(raw)
 	if err != nil {
@@ -30,7 +30,7 @@ func Same(a, b string) bool { return key(a) == key(b) }
 // SameSet reports whether two lists have the same URLs, ignoring order, spelling and duplicates.
 func SameSet(as, bs []string) bool { return SameSetAs(as)(bs) }
 
-// SameSetAs returns a function that compares lists with as, like SameSet.
+// SameSetAs returns a function that compares a list with the given list, like SameSet.
 func SameSetAs(as []string) func(bs []string) bool {
 	var left map[string]bool
 	return func(bs []string) bool {

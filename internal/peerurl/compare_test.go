@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestSame(t *testing.T) {
+func TestSameIgnoresURLSpellingButDoesNotResolveNames(t *testing.T) {
 	for name, tc := range map[string]struct {
 		a, b string
 		want bool
@@ -34,7 +34,7 @@ func TestSame(t *testing.T) {
 	}
 }
 
-func TestSameSet(t *testing.T) {
+func TestSameSetIgnoresOrderSpellingAndDuplicates(t *testing.T) {
 	for name, tc := range map[string]struct {
 		as, bs []string
 		want   bool

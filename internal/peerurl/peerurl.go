@@ -83,7 +83,7 @@ func (u URL) Unix() bool { return u.scheme == "unix" || u.scheme == "unixs" }
 // dot, or an address without brackets. For a unix socket, it returns host and path.
 func (u URL) Host() string { return u.host }
 
-// HostPort returns the normal host and port, ready to be dialled.
+// HostPort returns the normalized host and port, ready to be dialled.
 func (u URL) HostPort() string {
 	if u.Unix() {
 		return u.host

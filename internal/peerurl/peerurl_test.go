@@ -9,7 +9,7 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 )
 
-func TestNormalize(t *testing.T) {
+func TestNormalizeReturnsCanonicalSpellingOfURL(t *testing.T) {
 	for name, tc := range map[string]struct{ raw, want string }{
 		"IPv4":                           {"http://10.0.0.1:2380", "http://10.0.0.1:2380"},
 		"scheme in capitals":             {"HTTPS://10.0.0.1:2380", "https://10.0.0.1:2380"},
@@ -57,7 +57,7 @@ func TestNormalize(t *testing.T) {
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestParseRejectsInvalidURLAndReportsViolatedRule(t *testing.T) {
 	for name, tc := range map[string]struct {
 		raw  string
 		rule Rule
@@ -123,8 +123,8 @@ func TestParseRefuses(t *testing.T) {
 	}
 }
 
-// net/url rejects these in newer Go releases; Parse must reject them in older ones too.
-func TestParseRefusesBadAddresses(t *testing.T) {
+// net/url rejects these URLs in newer Go releases; Parse must reject them in older ones too.
+func TestParseRejectsMalformedIPv6HostOrTwoPorts(t *testing.T) {
 	for name, raw := range map[string]string{
 		"IPv4 in brackets":      "http://[10.0.0.1]:2380",
 		"a name in brackets":    "http://[etcd]:2380",
@@ -153,7 +153,7 @@ func TestErrorsHidePasswords(t *testing.T) {
 	}
 }
 
-func TestParseList(t *testing.T) {
+func TestParseListKeepsOrderAndRejectsInvalidOrDuplicateURLs(t *testing.T) {
 	urls, err := ParseList("https://B:2380, https://10.0.0.1:02380")
 	require.NoError(t, err)
 	assert.Equal(t, []string{"https://B:2380", "https://10.0.0.1:02380"}, Strings(urls), "order and spelling must be kept")
@@ -178,7 +178,7 @@ func TestParseList(t *testing.T) {
 	}
 }
 
-func TestHostPort(t *testing.T) {
+func TestHostPortReturnsNormalizedDialAddress(t *testing.T) {
 	for raw, want := range map[string]string{
 		"http://10.0.0.1:2380":         "10.0.0.1:2380",
 		"http://[::FFFF:10.0.0.1]:80":  "10.0.0.1:80",
@@ -196,7 +196,7 @@ func TestHostPort(t *testing.T) {
 	assert.Error(t, err)
 }
 
-func TestURLReturnsNormalSchemeAndHost(t *testing.T) {
+func TestURLReturnsSchemeAndHostInLowerCase(t *testing.T) {
 	u, err := Parse("HTTPS://A:01")
 	require.NoError(t, err)
 	assert.Equal(t, "https", u.Scheme())
