@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// Runs one round of the smallest scenario.
+// The test runs one round of the smallest scenario.
 func TestRunWritesFiguresForEachMethod(t *testing.T) {
 	dir := t.TempDir()
 	readme, asJSON := filepath.Join(dir, "README.md"), filepath.Join(dir, "figures.json")
@@ -30,8 +30,8 @@ func TestRunWritesFiguresForEachMethod(t *testing.T) {
 	assert.NotContains(t, string(written), "old\n"+toHere)
 }
 
-// A stall is measured per writer, and a failed write does not end it.
-func TestStallLastsUntilNextAcknowledgement(t *testing.T) {
+// A stall is the time between two acknowledged writes of one writer. A failed write does not end it.
+func TestWriteStallLastsUntilNextAcknowledgedWrite(t *testing.T) {
 	writes := []etcdtest.Write{
 		{Key: "w/0/0", Begin: 0, End: 10}, {Key: "w/1/0", Begin: 0, End: 10},
 		{Key: "w/0/1", Begin: 10, End: 500, Err: io.EOF}, {Key: "w/1/1", Begin: 10, End: 20},

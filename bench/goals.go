@@ -26,7 +26,7 @@ var goals = []goal{
 	{"1000 joins", memoryEach, "in all", "KiB", absolute(sample.most, 128)},
 }
 
-// absolute compares with a fixed limit.
+// absolute compares a statistic of the library's sample with a fixed limit.
 func absolute(statistic func(sample) float64, limit float64) func(*figure) (float64, float64, bool) {
 	return func(f *figure) (float64, float64, bool) {
 		s := f.Samples[ours.name]
@@ -48,7 +48,7 @@ func compared(other method, statistic func(sample) float64, limit float64) func(
 	}
 }
 
-// paired compares round by round.
+// paired divides the library's value by another method's in each round, and takes the median.
 func paired(other method, limit float64) func(*figure) (float64, float64, bool) {
 	return func(f *figure) (float64, float64, bool) {
 		ratios := f.Samples[ours.name].against(f.Samples[other.name])

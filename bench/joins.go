@@ -40,7 +40,7 @@ func (b *bench) startToReuse(n int, opts ...etcdtest.Option) *etcdtest.Cluster {
 }
 
 // runEmpty starts a new cluster for each join, which is faster than removing the joiner.
-// A direct voter blocks writes for nine seconds, so that method gets only two rounds.
+// Adding a voter directly blocks writes for nine seconds, so that method gets only two rounds.
 func runEmpty(b *bench) {
 	methods := []method{ours, kubeadm, safe, raw, old}
 	for round := range b.rounds(9, 30) {

@@ -25,7 +25,7 @@ func runMany(b *bench) {
 	}
 }
 
-// joinMany measures n joins that wait for the learner slot, which an unstarted learner holds.
+// joinMany measures n joins that wait because an unstarted learner fills etcd's learner limit.
 func (b *bench) joinMany(n int) {
 	c := b.start(1)
 	c.AddLearner(c.NewServer("holder"))

@@ -26,9 +26,9 @@ type moments struct {
 	serving                 time.Time // the join was done
 }
 
-// The methods alternate in each round. The oracles poll every millisecond to find the earliest
-// possible promotion. The raw oracle only requests it, which etcd also grants for a dead or
-// lagging learner. The safe oracle first requires a linearizable read from the learner.
+// The methods alternate in each round. An oracle is a reference method that polls every millisecond to
+// find the earliest possible promotion. The raw oracle only requests the promotion, which etcd also grants
+// for a dead or lagging learner. The safe oracle first requires a linearizable read from the learner.
 var (
 	ours    = method{"etcdjoin", joinWithLibrary}
 	kubeadm = method{"kubeadm", joinKubeadm}
@@ -96,7 +96,7 @@ func joinOracle(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, re
 	m.added = time.Now()
 	if err == nil {
 		err = eachMillisecond(ctx, func() bool {
-			if !s.Running() { // it exits if it reads an outdated member list from a voter
+			if !s.Running() { // the server exits if it reads an outdated member list from a voter
 				_ = s.Start(c.InitialCluster(s))
 			}
 			return ready()

@@ -21,7 +21,7 @@ type report struct {
 	Lost       []string      `json:"lost,omitempty"` // the errors of failed joins by other methods
 }
 
-// A figure is one quantity in one scenario, with a sample for each method.
+// A figure is one measured quantity in one scenario, with a sample for each join method.
 type figure struct {
 	Scenario string            `json:"scenario"`
 	What     string            `json:"what"`

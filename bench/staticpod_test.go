@@ -154,7 +154,7 @@ var nodes = map[string]node{
 	},
 }
 
-func TestStaticPodFieldsMatchKubeadm(t *testing.T) {
+func TestStaticPodFieldsMatchKubeadmExceptListedDifferences(t *testing.T) {
 	for name, n := range nodes {
 		t.Run(name, func(t *testing.T) {
 			reference := kubeadmPod(n)

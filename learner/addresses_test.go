@@ -65,11 +65,11 @@ func joinOrStep(ctx context.Context, j *learner.LearnerJoiner, url string, steps
 	}
 }
 
-func TestJoinCorrectsExchangedAddresses(t *testing.T) {
+func TestJoinWithUpdateAddressUpdatesPeerURLsAfterHostsSwapAddresses(t *testing.T) {
 	for _, now := range []string{"bac", "bxc", "xac", "bacde", "bcade"} {
 		for _, how := range []string{"concurrently", "concurrently after a power cut", "sequentially", "concurrently by steps", "sequentially by steps"} {
 			if how == "sequentially by steps" && now != "bac" {
-				continue // it takes hundreds of steps
+				continue // these cases take hundreds of steps
 			}
 			t.Run("hosts abc... become "+now+", joining "+how, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
@@ -99,7 +99,7 @@ func TestJoinCorrectsExchangedAddresses(t *testing.T) {
 	}
 }
 
-func TestJoinRefusesUnsafeAddressExchange(t *testing.T) {
+func TestJoinRefusesPeerURLSwapIfUnsafeOrUpdateAddressIsOff(t *testing.T) {
 	for name, tc := range map[string]struct {
 		now    string
 		update bool
@@ -127,14 +127,14 @@ func TestJoinRefusesUnsafeAddressExchange(t *testing.T) {
 	}
 }
 
-func TestNewerDataIsArchivedOnlyOnRequest(t *testing.T) {
+func TestDataNewerThanClusterIsArchivedOnlyWithArchiveNewerData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, url := clusterWithMovedMembers("abc"), hostURL('b')
 		fake.Put(20)
 		time.Sleep(time.Second)
 		fake.FoundAgain(1)
 		j := joinerOnHost(t, fake, "m2", url, member.Config{Rejoin: true})
-		for range 50 { // retries must not advance the cluster's index past the data's
+		for range 50 { // retries must not raise the cluster's raft index above that of the data directory
 			_, err := j.Join(t.Context(), url)
 			require.ErrorIs(t, err, member.ErrForeignData)
 			require.ErrorContains(t, err, "ArchiveNewerData")

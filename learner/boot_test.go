@@ -58,7 +58,7 @@ func boot(ctx context.Context, fake *clustertest.Cluster, url, name string) erro
 	return err
 }
 
-func TestRestartWithoutEndpointsHasEmptyInitialCluster(t *testing.T) {
+func TestRestartWhileClusterIsDownPassesEmptyInitialCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a)
 		fake.Kill(1)
@@ -76,7 +76,7 @@ func TestRestartWithoutEndpointsHasEmptyInitialCluster(t *testing.T) {
 	})
 }
 
-func TestJoinWithoutEndpointsStartsOnlyIntactData(t *testing.T) {
+func TestJoinStartsNoServerOnEmptyOrDamagedDataWhileClusterIsDown(t *testing.T) {
 	for name, tc := range map[string]struct {
 		prepare func(*clustertest.Host)
 		want    error
@@ -99,8 +99,8 @@ func TestJoinWithoutEndpointsStartsOnlyIntactData(t *testing.T) {
 	}
 }
 
-// The hosts use Step, Add followed by Join, or VotingJoiner. Each must set Restart, including an
-// Add for a running member.
+// The hosts use Step, Add followed by Join, or VotingJoiner. Each method must set StartSpec.Restart, even
+// an Add for a running member.
 func TestEveryJoinMethodRestartsMembersAfterPowerCut(t *testing.T) {
 	urls := []string{a, b, c}
 	for how, bootHost := range map[string]func(context.Context, *clustertest.Cluster, string, string, member.Config) error{
@@ -161,9 +161,9 @@ func TestEveryJoinMethodRestartsMembersAfterPowerCut(t *testing.T) {
 	}
 }
 
-// While all endpoints are down, Join starts data of a removed member or another cluster. When they
-// respond, the same call must reach the usual result for such data.
-func TestJoinChecksStartedDataOnceClusterResponds(t *testing.T) {
+// While all endpoints are down, Join starts the server on data of a removed member or of another cluster.
+// Once the endpoints respond, the same call must fail, or with Rejoin replace the removed member.
+func TestJoinDetectsRemovedMemberOrForeignDataOnceClusterResponds(t *testing.T) {
 	for name, tc := range map[string]struct {
 		clusterID cluster.ID
 		rejoin    bool

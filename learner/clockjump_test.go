@@ -34,7 +34,7 @@ func afterClockJump(t *testing.T, m member.Memory, by time.Duration) (read membe
 	return read
 }
 
-// The clock jumps after each Step, as if the memory moved between hosts with different clocks.
+// The clock jumps after each Step, as if the saved Memory moved between hosts with different clocks.
 func TestStepsFinishInTimeDespiteClockJumps(t *testing.T) {
 	const year = 365 * 24 * time.Hour
 	for name, jumps := range map[string][]time.Duration{
@@ -68,7 +68,7 @@ func TestForwardClockJumpDoesNotProveMemberDead(t *testing.T) {
 		s := &stepper{fake: fake, config: member.Config{SameName: member.ReplaceIfDead}}
 		s.name = "m4"
 		from := time.Now()
-		for range 7 { // each Step counts at most a tenth of the required time
+		for range 7 { // each Step adds at most a tenth of the time after which a member counts as dead
 			r, err := s.step(t)
 			require.NoError(t, err)
 			require.ErrorIs(t, r.Why, member.ErrNameTaken)

@@ -17,7 +17,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// gaps are the delays between two concurrent calls: zero, between a read and its write, and so on.
+// gaps are the delays between the starts of two concurrent calls. They make the second call begin at
+// different points of the first, for example between a read and its write.
 var gaps = []time.Duration{0, 400 * time.Microsecond, 3 * time.Millisecond, 50 * time.Millisecond}
 
 // runBoth runs two functions concurrently and returns their errors.
@@ -30,7 +31,7 @@ func runBoth(gap time.Duration, one, other func() error) [2]error {
 }
 
 // Two replicas of a controller are briefly active at once, each with its own Memory.
-func TestTwoOperatorsSteppingSameOperationBothSucceed(t *testing.T) {
+func TestTwoControllersRunningStepsOfSameOperationBothSucceed(t *testing.T) {
 	for name, verb := range stepOperations {
 		for _, gap := range gaps {
 			t.Run(fmt.Sprintf("%s, %s apart", name, gap), func(t *testing.T) {

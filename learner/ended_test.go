@@ -14,7 +14,7 @@ import (
 )
 
 // The context ends between the cluster read and the write.
-func TestNothingIsSentOnceTheContextHasEnded(t *testing.T) {
+func TestJoinSendsNoAddAfterContextIsCancelled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		ctx, cancel := context.WithCancel(t.Context())

@@ -35,8 +35,8 @@ func TestJoinIgnoresStaleExitReport(t *testing.T) {
 	}
 }
 
-// The old report contains a timestamp. The new server boots slowly, or the report is unreadable
-// once.
+// The Exited hook keeps reporting an earlier run's exit, with a log line that has a timestamp. The new
+// server boots slowly, or the hook returns nil once.
 func TestJoinIgnoresOldExitReportWhileServerBoots(t *testing.T) {
 	for name, tc := range map[string]struct {
 		output    string
@@ -83,7 +83,7 @@ func TestJoinIgnoresOldExitReportWhileServerBoots(t *testing.T) {
 // A supervisor that polls every five seconds can report an earlier run's exit after the new start.
 func TestExitTimeDistinguishesEarlierRunFromCurrentRun(t *testing.T) {
 	for name, tc := range map[string]struct {
-		ended        time.Duration // after the start
+		ended        time.Duration // time of the exit, relative to the start
 		wholeSeconds bool          // the time is reported in whole seconds
 		currentRun   bool
 	}{

@@ -15,7 +15,7 @@ import (
 )
 
 // The member is listed as a voter, but its metrics report a learner (etcd #21694).
-func TestRoleMismatchSurvivesFailedMetricsRequests(t *testing.T) {
+func TestJoinReportsRoleMismatchDespiteFailedMetricsRequests(t *testing.T) {
 	for from := 2; from <= 6; from++ {
 		synctest.Test(t, func(t *testing.T) {
 			fake := clustertest.New(a, b, c)
@@ -34,7 +34,7 @@ func TestRoleMismatchSurvivesFailedMetricsRequests(t *testing.T) {
 	}
 }
 
-func TestDivergenceSurvivesFailedListRequests(t *testing.T) {
+func TestJoinReportsDivergedMemberListsDespiteFailedListRequests(t *testing.T) {
 	for from := 1; from <= 6; from++ {
 		synctest.Test(t, func(t *testing.T) {
 			fake := clustertest.New(a, b, c)

@@ -63,8 +63,8 @@ func sorted[T any](m map[string]T) []string {
 	return names
 }
 
-// schedulesToPlay returns the number of schedules to run, and whether this is a full run. The
-// default is a sample.
+// schedulesToPlay returns the number in ETCDJOIN_SCHEDULES or a default, and whether all fault cases must
+// run. If the variable is unset, only a sample runs.
 func schedulesToPlay(t *testing.T) (n int, all bool) {
 	t.Helper()
 	const name, plain = "ETCDJOIN_SCHEDULES", 120

@@ -44,7 +44,7 @@ func (c hazardCluster) join(name, url string, config member.Config) error {
 
 // A ghost is a member that raft has removed but the member list still shows. etcd 3.6 panics when
 // it applies the removal of a ghost.
-func TestNoOperationRemovesGhostOnEtcd36(t *testing.T) {
+func TestRemovalOfListedMemberUnknownToRaftIsRefusedOnEtcd36(t *testing.T) {
 	const id, url = 9, "http://g:2380"
 	voter := cluster.Member{ID: id, Name: "g", PeerURLs: []string{url}}
 	unstarted := cluster.Member{ID: id, Learner: true, PeerURLs: []string{url}}
@@ -83,7 +83,7 @@ func TestNoOperationRemovesGhostOnEtcd36(t *testing.T) {
 	}
 }
 
-func TestGhostCheckDoesNotBlockOtherChanges(t *testing.T) {
+func TestCheckForMembersUnknownToRaftAllowsJoinsAndOrdinaryRemovals(t *testing.T) {
 	onHazardCluster(t, "check always fails", func(t *testing.T, c hazardCluster) {
 		c.Kill(3)
 		c.FaultAll(clustertest.OpRaftMembers, clustertest.Fault{Hang: true})
@@ -107,7 +107,7 @@ func TestGhostCheckDoesNotBlockOtherChanges(t *testing.T) {
 	})
 }
 
-func TestDuplicatePeerURLRefusesAddButNotRestart(t *testing.T) {
+func TestDuplicatePeerURLInMemberListBlocksAddButAllowsRestart(t *testing.T) {
 	for name, urls := range map[string][]string{"same URL": {"http://c:2380"}, "one of two URLs": {"http://c:2380", "http://x:2380"}} {
 		onHazardCluster(t, name, func(t *testing.T, c hazardCluster) {
 			c.AddGhost(cluster.Member{Name: "m3", PeerURLs: urls})
@@ -136,7 +136,7 @@ func TestEnableV2BlocksNewEtcd36MemberUnlessHazardIsAccepted(t *testing.T) {
 	}
 }
 
-func TestRestartChecksReleaseAgainstRunningServers(t *testing.T) {
+func TestRestartIsRefusedIfEtcdVersionIsUnsafeWithRunningServers(t *testing.T) {
 	for _, tc := range []struct {
 		servers, release string
 		want             error

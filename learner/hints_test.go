@@ -22,7 +22,7 @@ import (
 
 const fifthURL = "http://10.0.0.5:2380"
 
-// calls are all operations of the library, on a cluster of three with learner 4 at d.
+// calls are all operations of the library. They expect three voters, and learner 4 at peer URL d.
 var calls = map[string]func(context.Context, *clustertest.Cluster, *learner.LearnerJoiner, member.Config) error{
 	"join": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
 		return verbs["join"](ctx, j, fifthURL)
@@ -72,7 +72,7 @@ func TestEveryErrorHasReasonAndHint(t *testing.T) {
 	take := sampled(t, 3)
 	for _, injected := range slices.Sorted(maps.Keys(errs)) {
 		for _, op := range ops {
-			name := names[n%len(names)] // combines every error and every call with every operation
+			name := names[n%len(names)] // rotates the library's operations over the errors and request types
 			n++
 			if !take() {
 				continue

@@ -55,7 +55,7 @@ func (h secondHost) recreate(starts *int) func(context.Context, member.StartSpec
 	}
 }
 
-func TestContextOfSuccessfulStartOutlivesCall(t *testing.T) {
+func TestContextOfSuccessfulStartHookStaysValidAfterCallReturns(t *testing.T) {
 	for name, call := range map[string]func(secondHost, member.Config) error{
 		"Join": func(h secondHost, c member.Config) error { return h.join(time.Minute, c) },
 		"CallStart": func(h secondHost, c member.Config) error {
@@ -102,7 +102,7 @@ func TestBlockingStartIsReportedAndCancelled(t *testing.T) {
 	}
 }
 
-func TestStartTimeoutKeepsServerOfVoter(t *testing.T) {
+func TestStartHookTimeoutLeavesServerRunningIfMemberWasPromoted(t *testing.T) {
 	onSecondHost(t, "promoted during the hook", func(t *testing.T, h secondHost) {
 		_, err := h.joiner(member.Config{Start: func(ctx context.Context, spec member.StartSpec) error {
 			assert.NoError(t, h.Start(ctx, spec))
@@ -140,7 +140,7 @@ func TestDelayedStopHookDoesNotStopNextMemberOnSameHost(t *testing.T) {
 		"Abort": func(h secondHost, c member.Config) {
 			_, err := h.joiner(c).Add(h.t.Context(), d)
 			require.NoError(h.t, err)
-			_ = h.joiner(c).Abort(h.t.Context(), d) // ErrVoter if it sees the next member
+			_ = h.joiner(c).Abort(h.t.Context(), d) // returns ErrVoter if the host's next member has already joined
 		},
 		"Leave": func(h secondHost, c member.Config) {
 			spec, err := h.joiner(c).Add(h.t.Context(), d)

@@ -51,7 +51,8 @@ func (s *stepper) steps(t *testing.T, duration time.Duration) (r member.StepResu
 	return r, nil
 }
 
-// clusterWithUnstartedLearner returns a cluster in which an unstarted learner holds the learner slot.
+// clusterWithUnstartedLearner returns a cluster in which an unstarted learner holds the learner slot (etcd
+// allows one learner by default).
 func clusterWithUnstartedLearner() *clustertest.Cluster {
 	fake := clustertest.New(a, b, c)
 	fake.AddRaw(cluster.Member{ID: 77, PeerURLs: []string{"http://10.0.0.7:2380"}, Learner: true})
@@ -59,7 +60,7 @@ func clusterWithUnstartedLearner() *clustertest.Cluster {
 }
 
 // The second synctest.Test restarts virtual time, so the clock jumps back by ten minutes.
-func TestEvictionTimerSurvivesBackwardClockJump(t *testing.T) {
+func TestLearnerAgeForEvictionIsKeptAfterBackwardClockJump(t *testing.T) {
 	evicting := member.Config{Slot: member.EvictStalled}
 	var kept []byte
 	synctest.Test(t, func(t *testing.T) {
@@ -84,7 +85,7 @@ func TestEvictionTimerSurvivesBackwardClockJump(t *testing.T) {
 	})
 }
 
-func TestEvictionTimerSurvivesUnreachableCluster(t *testing.T) {
+func TestLearnerAgeForEvictionIsKeptWhileClusterIsUnreachable(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterWithUnstartedLearner()
@@ -103,7 +104,7 @@ func TestEvictionTimerSurvivesUnreachableCluster(t *testing.T) {
 }
 
 // One Step adds at most a tenth of EvictAfter to the recorded age of an unstarted learner.
-func TestForwardClockJumpAgesLearnerByAtMostOneTenth(t *testing.T) {
+func TestForwardClockJumpAddsAtMostTenthOfEvictAfterToLearnerAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterWithUnstartedLearner()
 		s := &stepper{fake: fake, config: member.Config{Slot: member.EvictStalled}}
@@ -125,7 +126,7 @@ func TestForwardClockJumpAgesLearnerByAtMostOneTenth(t *testing.T) {
 	})
 }
 
-func TestMemoryChangesAboutTenTimesPerWait(t *testing.T) {
+func TestStepMemoryChangesAboutTenTimesWhileWaitingForQuorum(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
@@ -143,14 +144,14 @@ func TestMemoryChangesAboutTenTimesPerWait(t *testing.T) {
 				require.ErrorIs(t, err, cluster.ErrNoQuorum)
 				break
 			}
-			time.Sleep(100 * time.Millisecond) // ignores After
+			time.Sleep(100 * time.Millisecond) // the caller ignores StepResult.After
 		}
 		assert.LessOrEqual(t, written, 12)
 		assert.InDelta(t, 5*time.Minute, time.Since(began), float64(30*time.Second))
 	})
 }
 
-func TestStepReturnsErrGoneOnce(t *testing.T) {
+func TestStepReturnsErrGoneOnceAfterLearnerIsRemovedThenRejoins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		host := fake.Host(d)
@@ -171,7 +172,7 @@ func TestStepReturnsErrGoneOnce(t *testing.T) {
 	})
 }
 
-func TestStepDelaysRefusedRequestIfCallerIgnoresAfter(t *testing.T) {
+func TestStepBacksOffAfterRefusedAddEvenIfCalledEverySecond(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.FaultAll(clustertest.OpAdd, clustertest.Fault{Before: cluster.ErrUnhealthy})
@@ -188,7 +189,7 @@ func TestStepDelaysRefusedRequestIfCallerIgnoresAfter(t *testing.T) {
 
 // etcd refuses an add for five seconds after a promotion, so an operator meets this whenever it
 // grows a cluster.
-func TestStepsContinueSoonAfterFiveSecondRule(t *testing.T) {
+func TestStepsFinishJoinSoonAfterEtcdRefusedAddForFiveSeconds(t *testing.T) {
 	for range 20 { // pauses are jittered
 		synctest.Test(t, func(t *testing.T) {
 			fake := clustertest.New(a, b, c)
@@ -203,8 +204,8 @@ func TestStepsContinueSoonAfterFiveSecondRule(t *testing.T) {
 	}
 }
 
-// Every Step must report the occupied slot. The memory changes about ten times in 15 minutes, even
-// with a short StallTimeout. The join continues soon after the slot is free.
+// Every Step must report ErrSlotTaken. Memory changes about ten times in 15 minutes, even with a short
+// StallTimeout. The join continues soon after the other learner is removed.
 func TestMemoryChangesRarelyWhileWaitingForLearnerSlot(t *testing.T) {
 	t.Parallel()
 	for _, config := range []member.Config{{}, {StallTimeout: 10 * time.Second}, {Slot: member.EvictStalled}} {

@@ -50,7 +50,7 @@ func TestDeadlineDuringHookIsNotReportedAsErrHook(t *testing.T) {
 		})
 }
 
-func TestFailedStartAfterAddRemovesOrReportsLearner(t *testing.T) {
+func TestFailedStartAfterAddRemovesLearnerWithUndoOtherwiseReportsIt(t *testing.T) {
 	t.Parallel()
 	onThreeVoters(t, map[string]member.OnFailure{"undo": member.Undo, "keep": member.Keep, "default": member.UndoUnstarted},
 		func(t *testing.T, fake *clustertest.Cluster, policy member.OnFailure) {

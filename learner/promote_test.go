@@ -15,7 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestPromoteByID(t *testing.T) {
+func TestPromoteWaitsUntilPromotionIsSafeOrFailsWithReason(t *testing.T) {
 	const timeout = 3 * time.Minute
 	for name, tc := range map[string]struct {
 		voters []string

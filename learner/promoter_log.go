@@ -16,7 +16,7 @@ type roundFilter struct {
 	logged map[string]time.Time
 }
 
-// Handle passes on each finding about a learner once in five minutes, and all other lines.
+// Handle logs each recurring line about a learner at most once in five minutes. It logs all other lines.
 func (f roundFilter) Handle(ctx context.Context, r slog.Record) error {
 	attrs := map[string]string{}
 	for attr := range r.Attrs {

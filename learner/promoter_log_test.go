@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestPromoterLogsEachFindingOnceAndConfirmsEviction(t *testing.T) {
+func TestPromoterLogsDeadLearnerAndItsRemovalInFewLines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		spec, err := learner.Add(t.Context(), fake, "dead", d, member.Config{})

@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestPromoterOutlivesItsEndpoints(t *testing.T) {
+func TestPromoterStillPromotesAfterConfiguredEndpointsAreGone(t *testing.T) {
 	t.Parallel()
 	onThreeVoters(t, map[string]func(*clustertest.Cluster){
 		"removed":      func(f *clustertest.Cluster) { f.Removed(3); f.Kill(3) },
@@ -34,7 +34,7 @@ func TestPromoterOutlivesItsEndpoints(t *testing.T) {
 	})
 }
 
-func TestPromoterReportsEachOutageOnce(t *testing.T) {
+func TestPromoterReportsEachShortClusterOutageOnce(t *testing.T) {
 	t.Parallel()
 	onThreeVoters(t, map[string]int{"one": 1, "two": 2, "three": 3}, func(t *testing.T, fake *clustertest.Cluster, outages int) {
 		var events []member.Event

@@ -224,8 +224,7 @@ func TestPromoterPromotesDespiteAnySingleFault(t *testing.T) {
 	}
 }
 
-// The learner must be removed in the end, unless it starts in the meantime.
-func TestPromoterEvictsDespiteAnySingleFault(t *testing.T) {
+func TestPromoterEvictsLearnerDespiteOneFaultUnlessLearnerStarts(t *testing.T) {
 	const startsLate = "learner starts during the removal"
 	take := sampled(t, 3)
 	for _, kind := range append(sorted(faults), startsLate) {

@@ -76,7 +76,7 @@ func TestStepReportsLaggingNewVoterAsRetryable(t *testing.T) {
 	})
 }
 
-func TestJoinResultsSurviveJSONRoundTrip(t *testing.T) {
+func TestJoinResultsAreUnchangedByJSONRoundTrip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		host := fake.Host(d)
@@ -142,7 +142,7 @@ func TestJoinErrorOmitsResolvedEarlierError(t *testing.T) {
 }
 
 // Several short calls must evict an unstarted learner as soon as one long call would.
-func TestJoinerKeepsAgeOfSlotHolderAcrossCalls(t *testing.T) {
+func TestJoinerKeepsAgeOfBlockingLearnerAcrossJoinCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterWithUnstartedLearner()
 		j, err := learner.NewJoiner(fake, "new", member.Config{Slot: member.EvictStalled, Start: fake.Host(d).Start})

@@ -14,7 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestPlanAndDebugLogNameTheSameRules(t *testing.T) {
+func TestPlanAndDebugLogListTheSameDecisionRules(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		fake := clustertest.New(a, b, c)

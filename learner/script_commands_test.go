@@ -59,7 +59,7 @@ func init() {
 		"wrong-cluster-id":   func(s *script, a []string) { s.wrongCluster.Store(s.id(a, 0), true) },                     // <id>: its responses have another cluster's ID
 		"web":                (*script).web,                                                                              // <url> <status>|garbage|asks-certificate [version=<text>] [cluster=<id>] [body=<text>]
 		"other-cluster":      func(s *script, a []string) { s.cluster.Stranger(a[0]) },                                   // <url>: a server of another cluster
-		"force-new-cluster":  func(s *script, a []string) { s.cluster.Reset(s.id(a, 0)) },                                // <id>: it continues alone with the same cluster ID
+		"force-new-cluster":  func(s *script, a []string) { s.cluster.Reset(s.id(a, 0)) },                                // <id>: the member continues alone with the same cluster ID
 		"add-entry":          func(s *script, a []string) { s.cluster.AddRaw(s.entry(a)) },                               // [id=] [name=] peer=<url>,… [client=<url>,…] [learner]
 		"operator":           (*script).operator,                                                                         // promotes|removes <id>, or updates <id> <url>
 		"diverge":            (*script).diverge,                                                                          // <id> [without <id>]
@@ -87,7 +87,7 @@ func init() {
 		"plan":              func(s *script, a []string) { s.plan(a, false) },  //
 		"plan-voter":        func(s *script, a []string) { s.plan(a, true) },   //
 		"steps":             (*script).steps,                                   // Step until it is done: as join, and [memory=lost] [every=<duration>]
-		"steps-by-id":       (*script).stepsByID,                               // promote|remove <id>, the same by ID
+		"steps-by-id":       (*script).stepsByID,                               // promote|remove <id>: PromoteStep or RemoveStep until done
 		"abort-steps":       (*script).abortSteps,                              // AbortStep until it is done
 		"add":               (*script).add,                                     //
 		"abort":             (*script).abort,                                   //
@@ -135,14 +135,14 @@ var scriptOptions = map[string]func(*process, string){
 	"alive":            func(p *process, v string) { p.reach.Alive = p.s.alive(v) },
 	"endpoints":        func(p *process, v string) { p.reach.Endpoints = p.s.endpoints(v) },
 	"may-add":          func(p *process, v string) { p.config.MayAdd = refusing(v) },
-	"during-may-add": func(p *process, v string) { // a command, with _ for spaces
+	"during-may-add": func(p *process, v string) { // MayAdd runs the command v; _ stands for a space
 		p.config.MayAdd = func(context.Context, cluster.Member) error {
 			p.s.do(strings.ReplaceAll(v, "_", " "))
 			time.Sleep(time.Minute)
 			return nil
 		}
 	},
-	"during-may-promote": func(p *process, v string) { // commands, with _ for spaces and + between them, once
+	"during-may-promote": func(p *process, v string) { // MayPromote runs the commands in v once; + separates them
 		var once sync.Once
 		p.config.MayPromote = func(context.Context, cluster.Member) error {
 			once.Do(func() {
@@ -157,7 +157,7 @@ var scriptOptions = map[string]func(*process, string){
 	"may-remove":  func(p *process, v string) { p.config.MayRemove = refusing(v) },
 }
 
-// fixedKindDir is a data directory that reports a false kind.
+// fixedKindDir is a data directory that reports a fixed state, such as empty, whatever it contains.
 type fixedKindDir struct {
 	member.DataDir
 	kind cluster.DataKind
@@ -364,7 +364,7 @@ func (s *script) fault(a []string) {
 		"after":         {After: why},
 		"hang":          {Hang: true},
 		"lost":          {HangAfter: true}, // the response is lost
-		"no-effect":     {Idle: true},      // reports success
+		"no-effect":     {Idle: true},      // the call reports success but changes nothing
 		"stale":         {Stale: true},
 		"twice":         {Duplicate: true},
 		"killed-before": {OnCall: func() { s.process.die() }, Hang: true},

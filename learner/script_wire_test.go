@@ -56,8 +56,8 @@ func travel(ctx context.Context, delay time.Duration) {
 	}
 }
 
-// pendingCalls counts the pending calls of each kind. Two could otherwise return at the same time, such as
-// two reads from a learner that has just caught up.
+// pendingCalls counts the pending calls of each kind, to give each a different delay. Otherwise two calls
+// could return at the same time, such as two reads from a learner that has just caught up.
 type pendingCalls struct {
 	mu    sync.Mutex
 	calls map[string]int

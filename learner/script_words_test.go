@@ -79,7 +79,7 @@ func read(t *testing.T, file string) string {
 	return string(raw)
 }
 
-func TestEveryReasonIsInAScript(t *testing.T) {
+func TestEveryErrorReasonOccursInARecordedScenario(t *testing.T) {
 	var all strings.Builder
 	for _, outcome := range outcomes(t) {
 		all.WriteString(outcome)
@@ -89,7 +89,7 @@ func TestEveryReasonIsInAScript(t *testing.T) {
 	}
 }
 
-func TestEveryEventIsInAScriptAndDocumented(t *testing.T) {
+func TestEveryEventKindOccursInARecordedScenarioAndIsDocumented(t *testing.T) {
 	var all strings.Builder
 	for _, outcome := range outcomes(t) {
 		all.WriteString(outcome)

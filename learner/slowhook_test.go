@@ -17,7 +17,7 @@ import (
 )
 
 // A hook may wait for a person's approval. Members can stop or recover in the meantime.
-func TestDecisionIsRepeatedAfterSlowHook(t *testing.T) {
+func TestChangeIsRefusedIfItBecameUnsafeDuringSlowHook(t *testing.T) {
 	joins := func(by func(cluster.Client, string, member.Config) (member.Joiner, error), name string) func(context.Context, *clustertest.Cluster, member.Config) error {
 		return func(ctx context.Context, fake *clustertest.Cluster, config member.Config) error {
 			config.Start = fake.Host(d).Start
@@ -73,7 +73,7 @@ func recovers(id cluster.ID) func(*clustertest.Cluster) {
 	return func(fake *clustertest.Cluster) { fake.Restart(id) }
 }
 
-// The proof that the member is dead must stay valid during the hook.
+// The member must still count as dead after the slow hook, so that the removal can proceed.
 func TestSlowMayRemoveIsCalledOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
@@ -134,7 +134,7 @@ func TestJoinFailsIfAnotherClientChangesItsPeerURL(t *testing.T) {
 	})
 }
 
-// The slow Observe hook interrupts the liveness check of the dead member, which then starts again.
+// The slow Observe hook interrupts the check that the member is dead, so the check starts again.
 func TestSlowObserverDoesNotPreventRemovalOfDeadMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)

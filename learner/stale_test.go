@@ -19,7 +19,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// staleReader omits a member from its first member lists. Barriers return the true list.
+// staleReader omits a member from its first member lists. A barrier (a member list read after a write to
+// the raft log) still returns the current list.
 type staleReader struct {
 	*clustertest.Cluster
 	without   cluster.ID
@@ -176,7 +177,7 @@ func stepThrough(ctx context.Context, c cluster.Client, name, url string, config
 	return errors.New("the join is not done after 1000 steps")
 }
 
-func TestBarrierFromAnotherClusterIsRejected(t *testing.T) {
+func TestJoinKeepsDataIfRemovalIsConfirmedByAnotherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 		host := c.Host("http://d:2380")
@@ -223,7 +224,7 @@ func (m misroutedPeerList) PeerMembers(ctx context.Context, at cluster.Target) (
 	return m.Cluster.PeerMembers(ctx, at)
 }
 
-func TestPlansAndWaitingStepsProposeNothing(t *testing.T) {
+func TestPlansAndStepsWaitingForServerStartMakeNoRaftProposal(t *testing.T) {
 	for name, set := range map[string]func(*clustertest.Cluster, *clustertest.Host){
 		"a new member":     func(*clustertest.Cluster, *clustertest.Host) {},
 		"a removed member": func(_ *clustertest.Cluster, h *clustertest.Host) { h.SetData(clustertest.ClusterID, 9) },

@@ -60,8 +60,8 @@ func TestStepReturnsInsteadOfWaiting(t *testing.T) {
 	}
 }
 
-// A nudge is an empty write to the raft log. It helps a learner in an idle cluster to get ready.
-func TestStepReportsNudgeAndMakesNoOtherChange(t *testing.T) {
+// The empty write (event Nudged) helps a learner in an idle cluster to get ready for promotion.
+func TestStepReportsEmptyRaftWriteAndMakesNoOtherChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.Lag(4, 3)

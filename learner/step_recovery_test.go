@@ -15,7 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// An operator keeps calling Step after the join, always with the previous memory.
+// A controller keeps calling Step after the join, always with the previous Memory.
 func TestStepsRecoverMemberThatFailsAfterJoin(t *testing.T) {
 	for _, standby := range []bool{false, true} {
 		for name, failure := range map[string]func(*clustertest.Cluster){
@@ -64,7 +64,7 @@ func checkRecovery(t *testing.T, standby bool, failure func(*clustertest.Cluster
 	assert.LessOrEqual(t, written, changes, "Memory changes too often for a healthy member")
 
 	failure(fake)
-	for range 3 { // the removal is reported once
+	for range 3 { // after a removal, Step returns ErrGone once
 		if r, err = s.steps(t, 5*time.Minute); err == nil {
 			break
 		}

@@ -15,7 +15,7 @@ import (
 )
 
 // Each Step uses a new joiner. The memory is stored as JSON, or lost.
-func TestStepsFromManyProcessesMakeOneJoin(t *testing.T) {
+func TestJoinFinishesIfEachStepUsesNewJoiner(t *testing.T) {
 	for name, keeps := range map[string]bool{"memory kept": true, "memory lost": false} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

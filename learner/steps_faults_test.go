@@ -107,7 +107,7 @@ var stepOperations = map[string]stepOperation{
 	},
 }
 
-// The memory is kept, or lost during the first steps. After an error, the operator steps again.
+// Memory is kept, or lost during the first steps. After an error, the caller runs the next step.
 func TestStepsFinishDespiteAnySingleFault(t *testing.T) {
 	t.Parallel()
 	take := sampled(t, 16)

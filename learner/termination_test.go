@@ -27,8 +27,8 @@ func timeoutContext(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-// etcd's "too many learners" is trusted for only 30 seconds: a slot may have been freed unnoticed,
-// or the limit may have been raised.
+// Join repeats the add within 30 seconds: another learner may have been promoted or removed unnoticed, or
+// the learner limit may have been raised.
 func TestJoinRetriesAddAfterTooManyLearners(t *testing.T) {
 	for name, change := range map[string]func(*clustertest.Cluster){
 		"the limit is raised": func(fake *clustertest.Cluster) {
@@ -123,7 +123,7 @@ func TestJoinFailsIfArchiveLeavesData(t *testing.T) {
 	})
 }
 
-func TestJoinFailsToArchiveStartedDataWithoutStopHook(t *testing.T) {
+func TestJoinNeedsStopHookToArchiveDataOfStartedServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		host := fake.Host(d)
@@ -158,7 +158,7 @@ func TestJoinFailsImmediatelyOnClosedClient(t *testing.T) {
 }
 
 // etcd refuses an add until the voters have been connected for five seconds.
-func TestAShortStallTimeoutSurvivesTheFiveSecondRule(t *testing.T) {
+func TestJoinWithShortStallTimeoutSucceedsIfAddIsRefusedForFiveSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.Kill(3)
@@ -183,7 +183,7 @@ func TestShortStallTimeoutAllowsClientPortDelayAfterSnapshot(t *testing.T) {
 	})
 }
 
-func TestWaitExceedsLimitByAtMostOneSecond(t *testing.T) {
+func TestWaitExceedsStallTimeoutByAtMostOneSecond(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		set   func(*clustertest.Cluster)
@@ -244,7 +244,7 @@ func TestJoinRestartsServerWithOutdatedInitialCluster(t *testing.T) {
 					starts := 0
 					_, err := join(timeoutContext(t, 20*time.Minute), fake, d, "new", func(c *member.Config) {
 						c.Start = func(ctx context.Context, s member.StartSpec) error {
-							if starts++; starts <= changes { // another joiner, each time
+							if starts++; starts <= changes { // another client adds a learner before each of these starts
 								fake.AddRaw(cluster.Member{PeerURLs: []string{"http://x" + string(rune('0'+starts)) + ":2380"}, Learner: true})
 							}
 							return host.Start(ctx, s)
@@ -358,7 +358,7 @@ type blockingState struct{ block func() }
 func (blockingState) Load(context.Context) (member.Intent, error) { return member.Intent{}, nil }
 func (s blockingState) Save(context.Context, member.Intent) error { s.block(); return nil }
 
-func TestAliveHookIsCalledInTimeIfReadsHang(t *testing.T) {
+func TestAliveHookGetsUnexpiredContextEvenIfReadsHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.FaultAll(clustertest.OpRead, clustertest.Fault{Hang: true})

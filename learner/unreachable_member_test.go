@@ -95,7 +95,7 @@ func sleepUnlessDone(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-func TestJoinKeepsEntryAndAddressOfUnreachableLiveMember(t *testing.T) {
+func TestJoinKeepsUnreachableLiveMemberAndItsPeerURL(t *testing.T) {
 	t.Parallel()
 	take := sampled(t, 8)
 	for _, conflict := range sorted(conflicts) {

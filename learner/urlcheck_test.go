@@ -13,8 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A web server that returns 403 at a member's peer URL makes the other members exit, so a failed
-// check is repeated.
+// A web server that returns 403 at a member's peer URL makes the other members exit. So Join checks the
+// peer URL before the add, and repeats the request if it fails.
 func TestURLCheckFindsWebServerDespiteOneLostResponse(t *testing.T) {
 	for _, what := range sorted(faults) {
 		for nth := 1; nth <= 2; nth++ {
@@ -34,7 +34,7 @@ func TestURLCheckFindsWebServerDespiteOneLostResponse(t *testing.T) {
 	}
 }
 
-func TestURLCheckSharesOneTimeoutBetweenBothRequests(t *testing.T) {
+func TestPeerURLCheckAndItsRetryShareOneTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a)
 		fake.FaultAll(clustertest.OpAsk, clustertest.Fault{Hang: true})

@@ -20,8 +20,9 @@ import (
 var proposes = map[clustertest.Op]bool{clustertest.OpAdd: true, clustertest.OpPromote: true, clustertest.OpRemove: true,
 	clustertest.OpUpdate: true, clustertest.OpBarrier: true, clustertest.OpMayChange: true, clustertest.OpMoveLeader: true}
 
-// Package bench prints the attributes. On an idle cluster the join may write empty raft entries to
-// help the learner get ready. If clients are writing, it must propose nothing while it waits.
+// The command in bench reads the counts from t.Attr. On an idle cluster the join may write empty raft
+// entries to help the learner get ready. If clients are writing, the waiting join must make no raft
+// proposal.
 func TestACatchUpOfTenMinutesIsCheapForTheLeader(t *testing.T) {
 	for name, busy := range map[string]bool{"idle": false, "busy": true} {
 		t.Run(name, func(t *testing.T) {
@@ -74,7 +75,7 @@ func costOfWaiting(t *testing.T, catchUp time.Duration, busy bool) (calls, propo
 	return calls, proposals
 }
 
-func TestAPlanProposesNothing(t *testing.T) {
+func TestPlanMakesNoRaftProposal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		j, err := learner.NewJoiner(fake, "new", member.Config{})

@@ -69,7 +69,7 @@ func TestHealthyWaitIsNotReportedAsStalled(t *testing.T) {
 	})
 }
 
-func TestRestartsDuringSnapshotsAreReported(t *testing.T) {
+func TestStallErrorReportsLearnerRestartsDuringSnapshotTransfer(t *testing.T) {
 	forDurations(t, time.Second, []int{5, 20, 90}, func(t *testing.T, j *watchedJoin, d time.Duration) {
 		j.SnapshotJoin(true)
 		j.Timing.CatchUp = 2 * d
@@ -80,7 +80,7 @@ func TestRestartsDuringSnapshotsAreReported(t *testing.T) {
 		}
 		err := j.run(t, func() {
 			time.Sleep(d)
-			j.Wipe(4) // loses the partial snapshot
+			j.Wipe(4) // the learner loses its partial snapshot
 			assert.NoError(t, j.Start(t.Context(), *spec.Load()))
 		})
 		require.ErrorIs(t, err, member.ErrStalled)
@@ -89,7 +89,7 @@ func TestRestartsDuringSnapshotsAreReported(t *testing.T) {
 	})
 }
 
-func TestLearnerStallsOnlyIfItFallsBehind(t *testing.T) {
+func TestJoinUnderWriteLoadStallsOnlyIfLearnerLagGrows(t *testing.T) {
 	forDurations(t, time.Millisecond, []int{200, 500, 900, 1500, 2000, 2300, 3000}, func(t *testing.T, j *watchedJoin, d time.Duration) {
 		j.Put(10000)
 		j.ApplyRate(4, 100)
@@ -112,7 +112,7 @@ func TestMostlyFrozenLearnerIsNotPromoted(t *testing.T) {
 	})
 }
 
-func TestJoinOfRestartedVoterReportsOneWayOnlyIfLeaderStaysBlocked(t *testing.T) {
+func TestOneWayIsReportedOnlyIfLeaderKeepsFailingToDialRestartedVoter(t *testing.T) {
 	forDurations(t, time.Millisecond, []int{300, 500, 900, 60000}, func(t *testing.T, j *watchedJoin, d time.Duration) {
 		require.NoError(t, j.run(t))
 		j.Kill(4)
@@ -123,7 +123,7 @@ func TestJoinOfRestartedVoterReportsOneWayOnlyIfLeaderStaysBlocked(t *testing.T)
 	})
 }
 
-func TestConnectTimeoutLimitsTheFirstResponse(t *testing.T) {
+func TestJoinFailsAtConnectTimeoutIfNoEndpointResponds(t *testing.T) {
 	forDurations(t, time.Second, []int{10, 45, 120}, func(t *testing.T, j *watchedJoin, d time.Duration) {
 		j.OwnEndpoints("http://x:2379", "http://y:2379")
 		j.config.ConnectTimeout = d
@@ -160,7 +160,7 @@ func TestJoinWithSlowStartMakesAtMost25CallsOfEachKind(t *testing.T) {
 }
 
 // etcd 3.4 has no read on the peer port, so the join must find the client URL in the member list.
-func TestJoinWithoutPeerReadNoticesStartPromptly(t *testing.T) {
+func TestJoinOnEtcd34NoticesServerStartPromptly(t *testing.T) {
 	forDurations(t, 100*time.Millisecond, []int{8, 23, 38}, func(t *testing.T, j *watchedJoin, d time.Duration) {
 		j.SetVersion(0, "3.4.13")
 		j.Timing.Boot, j.config.MetricsURL = d, ""
@@ -179,8 +179,9 @@ func TestVoterFailureDuringSlowStartPreventsPromotion(t *testing.T) {
 	})
 }
 
-// etcd ends each read after 7 s. A pause before the next one would delay the promotion.
-func TestReadStaysPendingDuringLongCatchUp(t *testing.T) {
+// A linearizable read shows when the learner has caught up. etcd ends each read after 7 s, and a pause
+// before the next one would delay the promotion.
+func TestJoinKeepsReadPendingOnLearnerDuringLongCatchUp(t *testing.T) {
 	forDurations(t, time.Second, []int{8, 15, 40}, func(t *testing.T, j *watchedJoin, d time.Duration) {
 		j.Timing.CatchUp = d
 		require.NoError(t, j.run(t))
@@ -194,7 +195,7 @@ func TestReadStaysPendingDuringLongCatchUp(t *testing.T) {
 	})
 }
 
-func TestStepsSeeProgressOfSlowSnapshot(t *testing.T) {
+func TestStepsReportNoStallWhileSlowSnapshotTransferAdvances(t *testing.T) {
 	forDurations(t, time.Second, []int{2, 7, 30}, func(t *testing.T, j *watchedJoin, interval time.Duration) {
 		j.SnapshotJoin(true)
 		j.Put(40000)

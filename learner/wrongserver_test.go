@@ -93,7 +93,7 @@ func byID(verb func(context.Context, cluster.Client, member.Config) error) func(
 	}
 }
 
-// addRunningLearner4 adds a running learner 4 at d.
+// addRunningLearner4 adds a running learner with ID 4 and peer URL d.
 func addRunningLearner4(fake *clustertest.Cluster) {
 	fake.AddRaw(cluster.Member{Name: "new", PeerURLs: []string{d}, ClientURLs: []string{joinerClientURL}, Learner: true})
 	fake.Restart(4)
@@ -180,15 +180,15 @@ var places = map[string]place{
 	"the joiner's client URL, joiner running":  {url: joinerClientURL, ofJoiner: true},
 }
 
-// triggers are the calls that trigger the impostor on their first use.
+// triggers are request types. In each case, the impostor appears at the first request of one type.
 var triggers = []clustertest.Op{
 	clustertest.OpEndpoints, clustertest.OpList, clustertest.OpListAt, clustertest.OpStatus, clustertest.OpWho, clustertest.OpRead,
 	clustertest.OpPeerMembers, clustertest.OpMetrics, clustertest.OpAsk, clustertest.OpMayChange, clustertest.OpBarrier,
 	clustertest.OpAdd, clustertest.OpStart, clustertest.OpPromote, clustertest.OpRemove,
 }
 
-// A wrong server responds from some call on, temporarily or permanently. It must not cause a quorum
-// loss or a wrong removal, stop or promotion. Errors that it causes must name it.
+// During the operation, a wrong server takes over a member's URL, temporarily or permanently. It must not
+// cause a quorum loss or a wrong removal, stop or promotion. Errors that it causes must identify it.
 func TestOperationsStaySafeIfWrongServerResponds(t *testing.T) {
 	take := sampled(t, 120)
 	for _, verb := range sorted(operationCases) {
@@ -400,7 +400,7 @@ func (r reroutedAfterCheck) Endpoints(context.Context) ([]cluster.Endpoint, erro
 	return r.endpoints, nil
 }
 
-func TestJoinRefusesFirstMemberListOfAnotherCluster(t *testing.T) {
+func TestJoinFailsIfFirstMemberListComesFromAnotherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.Stranger(otherClusterURL)

@@ -102,9 +102,9 @@ func (c *cluster) leaderAndFollower() (leader, follower *node) {
 // proofAge is the maximum age of the learner's last response when it is promoted.
 const proofAge = 250 * time.Millisecond
 
-// The joiner dies after it has caught up. As a second voter it would stop the cluster.
-// After the kubelet restarts it, the same join must finish.
-func TestDeadJoinerIsNotPromoted(t *testing.T) {
+// The joining server dies after it has caught up. Promoting it to the second voter would cost the quorum.
+// After the kubelet restarts the server, the same join must finish.
+func TestLearnerThatDiesBeforePromotionCheckIsNotPromoted(t *testing.T) {
 	t.Parallel()
 	for range 10 {
 		if killJoiner(t) {

@@ -13,7 +13,7 @@ const app = "k8s.io/kubernetes/cmd/kubeadm/app/"
 
 // Only the tests in testdata/etcd_test.go run the library. kubeadm's own tests use mocks or a
 // dry run; they show that the callers still compile and that the remaining code still works.
-func TestUnitTestsPassWithAdapter(t *testing.T) {
+func TestKubeadmUnitTestsPassWithLibraryAsEtcdClient(t *testing.T) {
 	if original {
 		t.Skip("needs the adapter")
 	}

@@ -13,7 +13,7 @@ import (
 	"k8s.io/kubernetes/cmd/kubeadm/app/util/apiclient"
 )
 
-// With two voters, each restart interrupts the quorum, so the phase must wait for its return.
+// With two voters, each restart interrupts the quorum, so the phase must wait until the quorum is back.
 func TestUpgradePhaseUpgradesEachMember(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, options{release: "3.6.17"})

@@ -77,7 +77,7 @@ func (a *app) remove(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := a.config.MayRemove(ctx, m); err != nil { // Remove would move the leadership first
+	if err := a.config.MayRemove(ctx, m); err != nil { // confirm now: Remove moves the leadership before this hook
 		return err
 	}
 	err = member.Remove(ctx, a.client, m.ID, a.config)
@@ -161,7 +161,7 @@ func (a *app) addCommand() *cobra.Command {
 
 var specialInQuotes = regexp.MustCompile("[\"\\\\$`]")
 
-// environment returns assignments that a shell and systemd read alike.
+// environment returns variable assignments that are quoted for both a shell and systemd.
 func environment(s member.StartSpec) []string {
 	quote := func(value string) string { return `"` + specialInQuotes.ReplaceAllString(value, `\$0`) + `"` }
 	return []string{"ETCD_NAME=" + quote(s.Name), "ETCD_INITIAL_CLUSTER=" + quote(s.InitialCluster), `ETCD_INITIAL_CLUSTER_STATE="existing"`}

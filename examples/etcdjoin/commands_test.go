@@ -21,7 +21,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestExitCodes(t *testing.T) {
+func TestCommandsReturnExpectedExitCodeAndReason(t *testing.T) {
 	for _, c := range []struct {
 		args   string
 		down   []cluster.ID
@@ -122,7 +122,7 @@ func TestRemoveRefusesAmbiguousName(t *testing.T) {
 	})
 }
 
-func TestRemoveOfDeadVoterNeedsNoConsent(t *testing.T) {
+func TestRemoveOfDeadVoterNeedsNoConfirmation(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
 		f.Kill(3)
 		f.expect(0, "remove m3")
@@ -149,7 +149,7 @@ func TestReplaceContinuesAfterInterruptionAtEachEvent(t *testing.T) {
 					}
 					f.startWhenAdded()
 					args := "replace m2 m4 " + newURL
-					if size == 2 { // a second run can start at three voters
+					if size == 2 { // the second run may find three voters; going back to two needs confirmation
 						args += " --yes"
 					}
 					require.Contains(t, []int{0, 75}, f.run(ctx, args), &f.stderr)

@@ -69,7 +69,7 @@ func (a *app) globalFlags(root *cobra.Command) {
 	f.StringVarP(&c.Username, "user", "u", "", "`NAME` of a user with the root role (ETCDCTL_USER)")
 	f.StringVar(&a.passwordFile, "password-file", "", "`FILE` with the password (default ETCDCTL_PASSWORD, or a prompt)")
 	f.StringVar(&c.Password, "password", "", "")
-	f.Lookup("password").Hidden = true // etcdctl has it; here it is refused with advice
+	f.Lookup("password").Hidden = true // etcdctl has this flag; this command refuses it with advice
 	f.DurationVar(&a.timeout, "timeout", 0, "give up after this time (default: no limit while there is progress)")
 	f.StringVarP(&a.out.format, "output", "o", "text", "`FORMAT`: text or json")
 	f.BoolVarP(&a.yes, "yes", "y", false, "allow a change that lowers the number of tolerated failures")

@@ -23,7 +23,8 @@ type host struct {
 	etcdFlags               []string
 }
 
-// hooks returns the zero Config if another program starts etcd. It writes nothing.
+// hooks returns the hooks that the flags select, or the zero Config if another program starts etcd. It
+// writes nothing.
 func (h host) hooks(ctx context.Context) (member.Config, error) {
 	switch {
 	case h.manifest != "":
@@ -38,7 +39,7 @@ func (h host) hooks(ctx context.Context) (member.Config, error) {
 
 func staticPodHooks(path string) (member.Config, error) {
 	source := path
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) { // see manifest.EditStop
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) { // manifest.EditStop may have renamed the file
 		source = filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".stopped")
 	}
 	config, _, err := fileHooks(manifest.StaticPod, source)
@@ -100,7 +101,7 @@ func processHooks(ctx context.Context, program string, flags []string) (member.C
 		return member.Config{}, err
 	case len(reading.Unplaced) > 0:
 		return member.Config{}, fmt.Errorf("%s %s", reading.Unplaced[0].What, reading.Unplaced[0].Why)
-	case len(spec.Unknown) > 0: // etcd would ignore them in its config file
+	case len(spec.Unknown) > 0: // etcd would ignore unknown settings in its config file
 		return member.Config{}, fmt.Errorf("unknown etcd flags: %s", slices.Sorted(maps.Keys(spec.Unknown)))
 	case !filepath.IsAbs(spec.DataDir):
 		return member.Config{}, errors.New("--exec needs an absolute data directory: --exec PROGRAM -- --data-dir=/PATH")

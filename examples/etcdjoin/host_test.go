@@ -55,7 +55,7 @@ func TestUnitIsStartedByJoinAndStoppedByAbort(t *testing.T) {
 	})
 }
 
-func TestUnitWithIdentityInFlagsIsRefused(t *testing.T) {
+func TestJoinRefusesSystemdUnitWithInitialClusterStateAsFlag(t *testing.T) {
 	fakeSystemd(t, "--initial-cluster-state=new")
 	withCluster(t, func(t *testing.T, f *fixture) {
 		f.expect(2, "join --unit sample m4 "+newURL)

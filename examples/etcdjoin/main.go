@@ -66,7 +66,7 @@ type action func(ctx context.Context, args []string) error
 func run(ctx context.Context, args []string, sys system) int {
 	a := &app{system: sys, out: output{stdout: sys.stdout, stderr: sys.stderr}}
 	a.config.Observe, a.config.MayRemove = a.out.event, a.confirmRemoval(math.MaxInt)
-	a.config.OnFailure = member.Keep // the next run continues; abort gives up
+	a.config.OnFailure = member.Keep // the next run continues a failed join; the abort command undoes it
 	root := a.rootCommand()
 	root.SetArgs(args)
 	root.SetOut(sys.stdout)
@@ -78,7 +78,7 @@ func run(ctx context.Context, args []string, sys system) int {
 	if err == nil {
 		return exitDone
 	}
-	exit := exitError{err, exitUsage} // only errors in the command line have no code yet
+	exit := exitError{err, exitUsage} // only command-line errors still lack an exit code
 	errors.As(err, &exit)
 	a.out.failure(exit)
 	return exit.code

@@ -34,10 +34,10 @@ type output struct {
 func (o *output) event(e member.Event) {
 	switch {
 	case o.format == "json":
-		_ = o.json(e) // a write error shows again at the result
+		_ = o.json(e) // a broken stdout is reported when the result is written
 	case e.Kind == member.Progressed:
 		o.progress(*e.Progress)
-	case e.Kind == member.Found, e.Kind == member.Started, e.Kind == member.Failed: // other lines cover them
+	case e.Kind == member.Found, e.Kind == member.Started, e.Kind == member.Failed: // other output has the same facts
 	default:
 		if e.Member != nil && memberSuffices(e) {
 			e.Text = e.Member.String()

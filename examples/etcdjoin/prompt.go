@@ -19,8 +19,8 @@ func isTerminal(stream any) bool {
 
 func (a *app) interactive() bool { return isTerminal(a.stdin) && isTerminal(a.stderr) }
 
-// confirmRemoval returns a MayRemove hook that requires consent before the cluster tolerates
-// fewer failures than accepted. Adding or promoting a learner never lowers that number.
+// confirmRemoval returns a MayRemove hook that requires the user's confirmation if a removal lowers the
+// number of tolerated failures below accepted. Adding or promoting a learner never lowers that number.
 func (a *app) confirmRemoval(accepted int) func(context.Context, cluster.Member) error {
 	return func(ctx context.Context, m cluster.Member) error {
 		if a.yes || m.Learner {

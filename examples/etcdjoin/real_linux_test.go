@@ -35,7 +35,7 @@ func installCommand(t *testing.T) (dir string) {
 	return dir
 }
 
-// installEtcd adds an etcd to dir whose processes are killed at the end of the test.
+// installEtcd writes a wrapper script for etcd to dir. Its processes are killed at the end of the test.
 func installEtcd(t *testing.T, dir string) {
 	pids := writeFile(t, dir, "pids", "")
 	writeFile(t, dir, "etcd", fmt.Sprintf("#!/bin/sh\necho $$ >>'%s'\nexec '%s' \"$@\"\n", pids, etcdtest.Binary(t, release)))
@@ -44,7 +44,7 @@ func installEtcd(t *testing.T, dir string) {
 	t.Cleanup(func() {
 		for pid := range strings.FieldsSeq(readFile(t, pids)) {
 			assert.Eventually(t, func() bool {
-				cwd, _ := os.Readlink("/proc/" + pid + "/cwd") // differs if the process has ended
+				cwd, _ := os.Readlink("/proc/" + pid + "/cwd") // differs from dir if the process has ended
 				id, _ := strconv.Atoi(pid)
 				return cwd != dir || syscall.Kill(id, syscall.SIGKILL) != nil
 			}, time.Minute, 10*time.Millisecond)
@@ -61,7 +61,7 @@ func enableAuth(t *testing.T, c *etcdtest.Cluster, password string) {
 	require.NoError(t, err)
 }
 
-func TestShellScript(t *testing.T) {
+func TestShellScriptGrowsRealClusterWithTLSAndAuth(t *testing.T) {
 	dir := installCommand(t)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithTLS())
 	enableAuth(t, c, "s3cret")

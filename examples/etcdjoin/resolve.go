@@ -14,7 +14,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/manifest"
 )
 
-// minIDDigits separates the ID of a removed member from a mistyped name such as "db1".
+// minIDDigits is the minimum length of an ID that is accepted although it is absent from the member list.
+// Shorter hexadecimal text, such as "db1", counts as a mistyped name.
 const minIDDigits = 12
 
 var errNoMatch = errors.New("no member has the name, ID or URL")
@@ -62,7 +63,7 @@ func (a *app) resolveForRemoval(s cluster.Snapshot, args []string) (cluster.Memb
 		_, err = manifest.WriteFile(path, []byte(m.ID.String()))
 		return m, err
 	}
-	saved, _ := os.ReadFile(path) // missing on the first run
+	saved, _ := os.ReadFile(path) // the file is missing on the first run
 	m.ID = parseID(string(saved))
 	if _, listed := s.ByID(m.ID); m.ID == 0 || listed || !errors.Is(err, errNoMatch) {
 		return m, err

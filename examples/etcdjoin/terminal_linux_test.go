@@ -73,7 +73,7 @@ func golden(t *testing.T, path, got string) {
 	assert.Equal(t, readFile(t, path), got, "renew it with -update")
 }
 
-func TestTerminalScreen(t *testing.T) {
+func TestTerminalOutputMatchesGoldenFileAndHidesPassword(t *testing.T) {
 	written := onTerminal(t, []string{"secret", "", "y"}, func(t *testing.T, f *fixture) {
 		f.startWhenAdded()
 		enter := func(code int, args string) {
@@ -92,7 +92,7 @@ func TestTerminalScreen(t *testing.T) {
 	golden(t, "testdata/screen.txt", erasedLine.ReplaceAllString(written, ""))
 }
 
-func TestTerminalProgressBar(t *testing.T) {
+func TestProgressBarMatchesGoldenFileAndIsErasedAtEnd(t *testing.T) {
 	written := onTerminal(t, nil, func(t *testing.T, f *fixture) {
 		o := output{stderr: f.terminal}
 		for i, p := range []cluster.Progress{
@@ -104,7 +104,7 @@ func TestTerminalProgressBar(t *testing.T) {
 		} {
 			p.LeaderDB, p.Elapsed = 800<<20, time.Duration(i)*10*time.Second
 			o.event(member.Event{Kind: member.Progressed, Progress: &p})
-			time.Sleep(1001 * time.Millisecond) // never at the instant of a redraw
+			time.Sleep(1001 * time.Millisecond) // the extra millisecond keeps events apart from redraws
 		}
 		o.log("done\n")
 	})

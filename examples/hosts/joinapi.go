@@ -58,8 +58,8 @@ var statuses = map[member.Retry]int{
 	member.RetryCaller: http.StatusBadRequest,
 }
 
-// ServeHTTP adds the newcomer as a learner and responds with the start settings for its server. If
-// another learner holds the learner slot, it waits until the slot is free or the request ends.
+// ServeHTTP adds the newcomer as a learner and responds with the start settings for its server. If etcd's
+// learner limit is reached, it waits until the add is possible or the request ends.
 func (a JoinAPI) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var newcomer Newcomer
 	if err := json.NewDecoder(r.Body).Decode(&newcomer); err != nil {

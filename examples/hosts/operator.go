@@ -13,7 +13,7 @@ import (
 // An EtcdMember is the object that an operator has for each member.
 type EtcdMember struct {
 	Name, PeerURL string
-	Deleted       bool // it has a deletion timestamp
+	Deleted       bool // the object has a deletion timestamp
 	Status        Status
 }
 

@@ -65,7 +65,7 @@ func TestTwoPhasesJoinsAndResetsOnRealEtcd(t *testing.T) {
 	assert.False(t, s.Running())
 }
 
-func TestPromoterFinishesServerStartOnRealEtcd(t *testing.T) {
+func TestPromoterPromotesLearnerAddedByServerStartOnRealEtcd(t *testing.T) {
 	client, s, host := oneVoter(t)
 	server := Server{Etcd: client, Name: s.Name, PeerURL: s.PeerURL, Host: host}
 	require.NoError(t, server.Start(within(t, joinTimeout)))

@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestASidecarReplacesItsPredecessor(t *testing.T) {
+func TestSidecarReplacesRunningOrWipedMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		moves := Sidecar{Etcd: fake, Name: "m4", PeerURL: d, Host: machine(fake.Host(d))}

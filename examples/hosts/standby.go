@@ -12,8 +12,8 @@ import (
 // quorum. Taking over needs only a promotion, so it is fast for any database size.
 //
 // Choose it if a new member would take long to catch up: across regions, or with a large database.
-// The standby holds the learner slot, which blocks other joins. If a [learner.Promoter] runs, its
-// MayPromote must refuse the standby; otherwise it is promoted immediately.
+// etcd allows one learner by default, so the standby blocks other joins. If a [learner.Promoter] runs, its
+// MayPromote must refuse the standby; otherwise the standby is promoted immediately.
 type Standby struct {
 	Etcd    cluster.Client
 	Name    string

@@ -78,13 +78,13 @@ func (c *Collector) Observe(e member.Event) {
 		c.tolerated.Set(float64(e.Margin))
 	}
 	op := string(e.Verb)
-	if e.Verb != member.VerbPromote { // its learner may get a name in the meantime
+	if e.Verb != member.VerbPromote { // during a promotion the name may change: an unstarted learner has none
 		op += " " + e.Name
 	}
 	switch {
 	case e.Kind == member.Found:
 		c.started[op] = e.At
-	case e.Kind == member.Promoting && c.started[op].IsZero(): // a Promoter emits no Found
+	case e.Kind == member.Promoting && c.started[op].IsZero(): // a Promoter emits no Found event
 		c.started[op] = c.track(e.Member.ID).firstSeen
 	case e.Kind == member.Warned:
 		c.warnings.Inc()

@@ -49,7 +49,7 @@ func scrape(t *testing.T, registry *prometheus.Registry, samples ...string) stri
 	return text
 }
 
-func TestScrapeAfterFailedAndSuccessfulJoin(t *testing.T) {
+func TestMetricsCountFailedAndSuccessfulJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, collector, registry := setup()
 		config := member.Config{Observe: collector.Observe}
@@ -66,7 +66,7 @@ func TestScrapeAfterFailedAndSuccessfulJoin(t *testing.T) {
 		text := scrape(t, registry, failure, `operations_total{operation="join",reason="",result="success"} 1`,
 			`operation_duration_seconds_bucket{operation="join",result="success",le="32"} 1`,
 			"learner_age_seconds 0", "cluster_tolerated_failures 1")
-		assert.Regexp(t, "\netcdjoin_warnings_total [1-9]", text) // four voters are an even number
+		assert.Regexp(t, "\netcdjoin_warnings_total [1-9]", text) // the join warns of an even number of voters
 	})
 }
 
@@ -90,7 +90,7 @@ func TestEachOperationIsCountedOnce(t *testing.T) {
 	})
 }
 
-func TestGaugesFollowLearnerUntilItLeavesTheList(t *testing.T) {
+func TestLearnerGaugesKeepReportingUntilLearnerLeavesMemberList(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, collector, registry := setup()
 		collector.Observe(member.Event{Kind: member.Progressed, Member: &cluster.Member{ID: 9, Learner: true},
@@ -106,7 +106,7 @@ func TestGaugesFollowLearnerUntilItLeavesTheList(t *testing.T) {
 	})
 }
 
-func TestMonitoringPageNamesExactlyTheExportedMetrics(t *testing.T) {
+func TestMonitoringDocListsExactlyTheExportedMetrics(t *testing.T) {
 	page, err := os.ReadFile("../../docs/monitoring.md")
 	if errors.Is(err, os.ErrNotExist) {
 		t.Skip("the docs are not part of this module")

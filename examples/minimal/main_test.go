@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 
 // The program in the README must equal main.go. The test builds it and joins a member to a real
 // cluster with it.
-func TestTheProgramInTheReadme(t *testing.T) {
+func TestReadmeProgramEqualsMainGoAndJoinsRealCluster(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
 	if errors.Is(err, fs.ErrNotExist) {
 		t.Skip("the README is not part of this module:", err)

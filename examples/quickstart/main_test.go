@@ -85,8 +85,8 @@ type outcome struct {
 	out, errOut string
 }
 
-// runFor runs the program in this process. Its output passes through watch, which
-// is called with each piece of it and may end the context as Ctrl-C would.
+// runFor runs the program in this process. It calls watch with each piece of output. watch may call
+// interrupt to simulate Ctrl-C.
 func runFor(t *testing.T, watch func(text string, interrupt func()), args ...string) outcome {
 	t.Helper()
 	tmp := t.TempDir()
@@ -205,7 +205,7 @@ func TestHelpIsNoError(t *testing.T) {
 	assert.Contains(t, o.errOut, "-voters")
 }
 
-func TestInterruptedJoinIsUndone(t *testing.T) {
+func TestJoinInterruptedBeforePromotionIsUndone(t *testing.T) {
 	for _, at := range []string{"added", "started", "catching up"} {
 		t.Run("when "+at, func(t *testing.T) {
 			o := runFor(t, interruptAt(at), "-size=4")
@@ -314,7 +314,7 @@ func TestShowsABarOnATerminal(t *testing.T) {
 	defer terminal.Close()
 	var out bytes.Buffer
 	var wg sync.WaitGroup
-	wg.Go(func() { _, _ = io.Copy(&out, terminal) }) // ends with an error when the program does
+	wg.Go(func() { _, _ = io.Copy(&out, terminal) }) // Copy fails when the program exits
 	require.NoError(t, cmd.Wait())
 	wg.Wait()
 	assert.Regexp(t, `member-2 \[=*>?-*\]  index \d+ of \d+, lag \d+`, out.String())

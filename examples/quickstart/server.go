@@ -11,8 +11,8 @@ import (
 
 // A server is one run of an embedded etcd. A nil server has never run.
 type server struct {
-	etcd    atomic.Pointer[embed.Etcd] // nil until it listens, and after it ended
-	serving chan struct{}              // closed when it takes requests
+	etcd    atomic.Pointer[embed.Etcd] // nil before etcd listens and after it exits
+	serving chan struct{}              // closed when etcd serves requests
 	quit    chan struct{}
 	once    sync.Once
 	done    chan struct{}
@@ -55,7 +55,7 @@ func (s *server) await(etcd *embed.Etcd) error {
 			ready = nil
 		case <-s.quit:
 			return nil
-		case <-etcd.Server.StopNotify(): // its member was removed
+		case <-etcd.Server.StopNotify(): // the server's member was removed
 			return nil
 		case err := <-etcd.Err():
 			return err

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestMissingFindsAbsentAndChangedKeys(t *testing.T) {
+func TestAbsentOrChangedAcknowledgedKeysCountAsLost(t *testing.T) {
 	w := newWriters(nil)
 	w.each[0].acknowledged = []string{"a", "b"}
 	w.each[7].acknowledged = []string{"c"}
@@ -37,7 +37,7 @@ func TestALostWriteFailsTheProgram(t *testing.T) {
 	require.NoError(t, err)
 	defer d.close()
 	require.NoError(t, d.writers.start())
-	time.Sleep(100 * time.Millisecond) // for some more writes
+	time.Sleep(100 * time.Millisecond) // lets the writers make more writes
 	_, err = d.client.Delete(t.Context(), writePrefix+"first")
 	require.NoError(t, err)
 
