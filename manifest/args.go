@@ -26,13 +26,13 @@ func (r *resolved) args() []string {
 	return args
 }
 
-// flags returns all settings by the flags of the release.
+// flags returns the values of all settings, keyed by the flag names of the etcd version.
 func (r *resolved) flags() map[string]string {
 	return r.spelled(spell, func(s spelling) string { return s.flag })
 }
 
-// spelled returns all settings by flag or by key. feature-gates has the known gates,
-// sorted, and then the unknown ones.
+// spelled returns the values of all settings, keyed by flag name or config file key. The value of
+// feature-gates lists the known gates, sorted, and then the unknown ones.
 func (r *resolved) spelled(spell func(string, version.Version) (spelling, bool), nameOf func(spelling) string) map[string]string {
 	all := maps.Clone(r.Unknown)
 	var gates []string

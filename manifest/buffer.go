@@ -47,17 +47,18 @@ func (b *buffer) flush() {
 
 func (b *buffer) fail(err error) { b.err = cmp.Or(b.err, err) }
 
-// refuse records why the subject cannot be changed.
+// refuse records an error that says why the current setting (b.subject) cannot be changed.
 func (b *buffer) refuse(why string) {
 	b.fail(fault(b.subject.line, "%s %s: edit it by hand", b.subject.label, why))
 }
 
-// skip returns the offset of the first character from at that is not in chars.
+// skip returns the offset of the first character that is not in chars. The search starts at offset at.
 func (b *buffer) skip(at int, chars string) int {
 	return len(b.data) - len(bytes.TrimLeft(b.data[at:], chars))
 }
 
-// until returns the offset of the first character from at that is in chars, or the end.
+// until returns the offset of the first character that is in chars, or the end of the data. The search
+// starts at offset at.
 func (b *buffer) until(at int, chars string) int {
 	if i := bytes.IndexAny(b.data[at:], chars); i >= 0 {
 		return at + i

@@ -15,7 +15,7 @@ import (
 
 var stamp = regexp.MustCompile(`-archived-\d{8}T\d{6}Z`)
 
-// treeWithoutTimestamps is the tree with each time stamp replaced by -T.
+// treeWithoutTimestamps returns the files under dir, with "-archived-TIME" in their paths replaced by "-T".
 func treeWithoutTimestamps(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	plain := map[string]string{}
@@ -88,7 +88,7 @@ func TestArchiveNeverOverwrites(t *testing.T) {
 	assert.ElementsMatch(t, []string{"1", "2", "3"}, contents)
 }
 
-func TestFreeNameNumbersExistingNames(t *testing.T) {
+func TestFreeNameAppendsNumberIfPathExists(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "x")
 	for _, want := range []string{name, name + "-2", name + "-3"} {
 		got, err := freeName(name)
@@ -120,7 +120,8 @@ func TestArchiveMovesSeparateWALDir(t *testing.T) {
 	assert.Equal(t, cluster.DataEmpty, kind(t, d))
 }
 
-// After a crash between the two renames, the log still identifies the member.
+// Archive renames the member directory, then WALDir. After a crash in between, the WAL still has the
+// member ID.
 func TestArchiveResumesAfterCrash(t *testing.T) {
 	d, root := withSeparateWAL(t)
 	require.NoError(t, renameToArchive(d.parts()[0], "20260102T150405Z"))
@@ -165,7 +166,7 @@ func TestArchiveRefusesSymlinkedWALDirButFollowsSymlinkedDataDir(t *testing.T) {
 	assert.DirExists(t, filepath.Join(root, "data"))
 }
 
-func TestArchiveFailsForRegularFileOrCancelledContext(t *testing.T) {
+func TestArchiveFailsIfDataDirIsFileOrContextIsCancelled(t *testing.T) {
 	file := touch(t, filepath.Join(t.TempDir(), "file"))
 	err := DataDir{Dir: file}.Archive(t.Context())
 	require.ErrorContains(t, err, "archive data directory "+file)

@@ -21,7 +21,7 @@ func TestArchiveWorksIfDataDirIsMountPoint(t *testing.T) {
 	assert.Len(t, treeWithoutTimestamps(t, d.Dir), 1)
 }
 
-// A mount point cannot be renamed. The log stays and still identifies its member.
+// A mount point cannot be renamed. The WAL stays in place, so Inspect still finds the member.
 func TestArchiveFailsIfWALDirIsMountPoint(t *testing.T) {
 	d := DataDir{Dir: t.TempDir(), WALDir: tmpfs(t)}
 	log := fixture(t, "used-3.5.16.wal.gz")

@@ -82,8 +82,7 @@ func pageAt(r io.ReaderAt, meta boltMeta, id uint64) ([]byte, error) {
 	return page, readAt(r, at, page)
 }
 
-// leaves returns the keys and values of a bucket with one page. That is enough for about 20
-// members.
+// leaves returns the keys and values of a bucket with one page. One page holds about 20 members.
 func leaves(page []byte, err error) (map[string][]byte, error) {
 	r := bytes.NewReader(page)
 	var head boltPage

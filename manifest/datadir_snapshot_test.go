@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSnapshotBytesReadsTheCurrentTransfer(t *testing.T) {
+func TestSnapshotBytesReturnsSizeOfSnapshotBeingReceived(t *testing.T) {
 	dir := DataDir{Dir: t.TempDir()}
 	require.NoError(t, os.MkdirAll(dir.snapDir(), 0o700))
 	for _, file := range []struct {

@@ -27,7 +27,7 @@ func (d DataDir) Format(ctx context.Context) (cluster.DataFormat, error) {
 }
 
 // oldestRelease returns the oldest minor release that accepts the database; zero if unknown.
-// A downgrade lowers the two recorded versions one after the other, so the lower one counts.
+// A downgrade lowers the storage and cluster versions one after the other, so the lower one is used.
 func oldestRelease(path string) version.Version {
 	f, err := os.Open(path)
 	if err != nil {
@@ -48,13 +48,13 @@ func storedVersion(db io.ReaderAt, bucket, key string) version.Version {
 	return v
 }
 
-// checkRelease returns an error if the release to start cannot read the founder's existing data.
+// checkRelease returns an error if config.ServerVersion cannot read the first member's existing data.
 func checkRelease(ctx context.Context, config member.Config, start member.StartSpec) error {
 	dir, ok := config.DataDir.(cluster.FormatReader)
 	if !ok || config.ServerVersion.IsZero() {
 		return nil
 	}
-	format, _ := dir.Format(ctx) // an unknown format passes, and etcd reports any problem
+	format, _ := dir.Format(ctx) // an unreadable format is accepted; etcd then reports any problem
 	goal := decide.Goal{Policy: decide.Policy{ServerVersion: config.ServerVersion, AcceptHazards: config.AcceptHazards}}
 	founder := cluster.Member{ID: start.MemberID, Name: start.Name, PeerURLs: start.PeerURLs}
 	if err := decide.CheckFormat(decide.Case{Goal: goal}, founder, format); err != nil {

@@ -18,7 +18,7 @@ const (
 type Default struct {
 	Name, Value, Why string
 
-	in version.Range // the versions it applies to; zero means all that have the setting
+	in version.Range // the versions that get this default; zero means all that have the setting
 }
 
 // Defaults lists the default settings of a Spec. Spec.Without and Spec.Bare disable them. For the
@@ -46,7 +46,7 @@ var defaults = []Default{
 	},
 }
 
-// withDefaults fills in the fields that follow from others.
+// withDefaults fills in empty fields with defaults or with values derived from other fields.
 func (s Spec) withDefaults() Spec {
 	if s.InitialClusterState == "" {
 		s.InitialClusterState = existing
@@ -104,8 +104,8 @@ func listenClientURLs(advertised []string) []string {
 	return append([]string{loopback}, advertised...)
 }
 
-// metricsURLs returns port 2381 on the loopback address, which keeps it local. It uses http because
-// probes have no client certificate.
+// metricsURLs returns port 2381 on the loopback address, so that only this host can read the metrics.
+// The URL uses http because the kubelet's probes have no client certificate.
 func metricsURLs(advertised []string) []string {
 	u := firstURL(advertised)
 	if u == nil {

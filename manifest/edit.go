@@ -86,7 +86,7 @@ func editFile(form Form, file string, data []byte, set map[string]string, port l
 	return e.data, nil
 }
 
-// editValues validates the new values and returns them in normal form.
+// editValues validates the new values and normalises them (see normalValue).
 func editValues(set map[string]string) (map[string]string, error) {
 	values := map[string]string{}
 	var faults Faults
@@ -100,7 +100,7 @@ func editValues(set map[string]string) (map[string]string, error) {
 	return values, faults.err()
 }
 
-// prepareStart fixes or refuses what would keep the member from joining.
+// prepareStart fixes or refuses settings that would prevent the member from joining.
 func (e *editor) prepareStart(values map[string]string, port localPort) {
 	for _, f := range e.all {
 		f.value = cmp.Or(values[f.canonical()], f.value)

@@ -21,12 +21,12 @@ var hostURLs = []string{advertiseClient, "listen-client-http-urls", listenClient
 // A hostMove adapts the URLs of a file to new peer URLs.
 type hostMove struct {
 	*editor
-	from, to []string            // the peer URLs
+	from, to []string            // the old and the new peer URLs
 	urls     map[string][]string // the new values of hostURLs
 }
 
 // moveHost adds to values the URLs that must change with the peer URLs. It skips
-// URLs that the caller sets or that are expanded at the start.
+// URLs that the caller sets, and URLs with references that the kubelet or systemd expands.
 func (e *editor) moveHost(values map[string]string, port localPort) {
 	h := hostMove{e, e.formerPeerURLs(), splitList(values[advertisePeer]), map[string][]string{}}
 	free := filter(hostURLs, func(name string) bool { return values[name] == "" && !e.get(name).dynamic })
@@ -78,7 +78,7 @@ func (h hostMove) move(f fileSetting, raw string) string {
 	case !net.ParseIP(host).IsLoopback():
 		h.fail(fault(f.line, "%s has %s, which is an address of neither the old nor the new host: set %s, too", f.label, raw, f.canonical()))
 	}
-	// A peer port that differs from the advertised one belongs to a proxy and is kept.
+	// If the listen port differs from the advertised peer port, a proxy is in between: keep the port.
 	samePort := func(raw string) bool { return tcpURL(raw).Port() == port }
 	if i := slices.IndexFunc(h.from, samePort); f.canonical() == listenPeer && i >= 0 && !slices.ContainsFunc(h.to, samePort) {
 		port = cmp.Or(h.successor(i).Port(), port)
@@ -145,7 +145,7 @@ func isRemote(raw string) bool {
 
 func localOnly(urls []string) bool { return !slices.ContainsFunc(urls, isRemote) }
 
-// hasHostName reports whether a URL has a name on which etcd refuses to listen.
+// hasHostName reports whether a URL has a DNS name, which etcd refuses in listen URLs.
 func hasHostName(raw string) bool {
 	host := hostOf(raw)
 	return host != "" && host != "localhost" && net.ParseIP(host) == nil

@@ -22,7 +22,7 @@ var pathSettings = filter(slices.Sorted(maps.Keys(byName)), func(name string) bo
 	return strings.HasSuffix(name, "-dir") || strings.HasSuffix(name, "-file")
 })
 
-// update changes a field of the pod if it has the value from.
+// update sets the pod field n to the value "to" if its current value is "from".
 func (p *podScan) update(label string, n *yaml.Node, from, to any) {
 	if n == nil || from == to || scalar(n) != fmt.Sprint(from) {
 		return
@@ -63,7 +63,7 @@ type urlMove struct{ from, to *url.URL }
 
 // listenMoves pairs the old and new URLs that a probe may use, metrics URLs first.
 func (p *podScan) listenMoves(values map[string]string) (moves []urlMove) {
-	local := func(u *url.URL) bool { // etcd keeps listening there if only the advertised URL changes
+	local := func(u *url.URL) bool { // etcd still listens on loopback if only the advertised URL changes
 		parsed, err := peerurl.Parse(u.String())
 		return err == nil && parsed.Loopback()
 	}
@@ -105,7 +105,7 @@ func (p *podScan) followProbe(probe string, moves []urlMove) {
 
 var hostAndPort = regexp.MustCompile(`(\[[0-9a-fA-F:]+\]|[\w.-]+):\d+`)
 
-// followPath moves the volume of a directory with it. It refuses a path that leaves
+// followPath moves a directory's volume to the directory's new path. It refuses to move a path out of
 // all volumes, because the container's own file system is lost at every restart.
 func (p *podScan) followPath(mounts []mount, name string, values map[string]string) {
 	now, isDir := values[name], strings.HasSuffix(name, "-dir")

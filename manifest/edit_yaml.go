@@ -17,7 +17,7 @@ import (
 // maxEdits limits the work, because every edit parses the file again.
 const maxEdits = 1000
 
-// commit applies the pending splices and compares the result with the tree.
+// commit applies the pending byte changes and compares the parsed result with the tree.
 func (d *yamlDoc) commit() {
 	d.flush()
 	docs, err := loadAll(d.data)
@@ -115,7 +115,7 @@ func (d *yamlDoc) span(n *yaml.Node) (start, end int) {
 	return start, end
 }
 
-// replace writes YAML text instead of n.
+// replace replaces node n with the given YAML text.
 func (d *yamlDoc) replace(n *yaml.Node, text string) {
 	if !d.editable(n) {
 		return

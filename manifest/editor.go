@@ -9,8 +9,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// An editor changes the settings of a source. It presents each feature gate as a
-// separate setting, and verifies the result by reading it again.
+// An editor changes the settings of a parsed file. It presents each feature gate as a separate
+// setting, and verifies the changed file by parsing it again.
 type editor struct {
 	*source
 	all  []fileSetting     // the gates and settings before any change
@@ -43,7 +43,7 @@ func (e *editor) named(name string) []fileSetting {
 	return filter(e.all, func(f fileSetting) bool { return f.canonical() == name })
 }
 
-// values returns the settings before any change, by canonical name and in normal form.
+// values returns the normalised values of the settings before any change, by canonical name.
 func (e *editor) values() map[string]string {
 	values := map[string]string{}
 	for _, f := range filter(e.all, func(f fileSetting) bool { return !f.none }) {
@@ -52,7 +52,7 @@ func (e *editor) values() map[string]string {
 	return values
 }
 
-// spell returns the spelling of a setting for this form and release v.
+// spell returns the name that release v uses for a setting in this type of file.
 func (e *editor) spell(name string, v version.Version) (spelling, bool) {
 	if e.form == ConfigFile {
 		return spellInFile(name, v)
@@ -87,7 +87,7 @@ func (e *editor) set(name, value string) {
 	}
 }
 
-// start reports whether no change has failed so far, and makes f the subject of errors.
+// start reports whether all changes so far have succeeded. Later error messages refer to setting f.
 func (e *editor) start(f fileSetting) bool {
 	e.subject = f
 	return e.err == nil
@@ -144,8 +144,8 @@ func (e *editor) setGate(name, value string) {
 	}
 }
 
-// writeGates writes changed gates to the first --feature-gates, or instead of the
-// first setting that became a gate.
+// writeGates writes changed feature gates to the first --feature-gates flag. If the file lacks that
+// flag, a new one replaces the first setting that became a gate.
 func (e *editor) writeGates() {
 	pair := func(g fileSetting) string { return g.name + "=" + g.value }
 	pairs, places := mapped(e.gates, pair), append(e.named(featureGates), e.gated...)
@@ -173,7 +173,7 @@ func (e *editor) fillEmptyBlock() bool {
 	return e.emptyBlock != nil
 }
 
-// result returns an editor for the changed file, if that has the intended settings.
+// result returns an editor for the changed file. It fails unless that file has the intended settings.
 func (e *editor) result() (*editor, error) {
 	if e.writeGates(); e.err != nil {
 		return nil, e.err

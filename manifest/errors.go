@@ -105,7 +105,7 @@ func fault(line int, rule string, args ...any) *SourceError {
 	return &SourceError{Line: line, Rule: fmt.Sprintf(rule, args...)}
 }
 
-// inFile puts the file's name into a SourceError that has none.
+// inFile adds the file name to a SourceError that lacks one.
 func inFile(err error, file string) error {
 	var source *SourceError
 	if errors.As(err, &source) && source.File == "" {

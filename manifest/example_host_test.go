@@ -148,7 +148,7 @@ func ExampleDataDir() {
 		return
 	}
 	defer os.RemoveAll(dir)                                   //nolint:errcheck // a temporary directory
-	data := manifest.DataDir{Dir: filepath.Join(dir, "etcd")} // the config methods of Spec set this for you
+	data := manifest.DataDir{Dir: filepath.Join(dir, "etcd")} // Spec.StaticPod and similar methods set this for you
 	printKind := func() {
 		info, err := data.Inspect(context.Background())
 		fmt.Println(info.Kind, err)

@@ -4,13 +4,13 @@ import "strings"
 
 // A field is a setting that has its own field in [Spec].
 type field struct {
-	name     string // canonical
+	name     string // the setting's canonical name
 	path     string // the field's name in Spec
 	identity bool   // the value differs from member to member
 	at       func(*Spec) any
 }
 
-// get returns "" for false, which is etcd's default for each boolean field.
+// get returns the field's value as text. It returns "" for false, etcd's default for each boolean field.
 func (f field) get(s *Spec) string {
 	switch p := f.at(s).(type) {
 	case *[]string:
@@ -59,7 +59,7 @@ func withEntry[V any](m map[string]V, key string, value V) map[string]V {
 	return m
 }
 
-// fields is in the order in which faults are reported.
+// fields is in the order in which validation errors are reported.
 var fields = []field{
 	{"name", "Name", true, func(s *Spec) any { return &s.Name }},
 	{"data-dir", "DataDir", false, func(s *Spec) any { return &s.DataDir }},

@@ -50,8 +50,8 @@ func tmpfs(t *testing.T) string {
 
 const limitEnv = "ETCDJOIN_TEST_LIMIT"
 
-// A file size limit makes a write fail halfway and needs no privileges. It applies to the whole
-// process, so the test uses a child.
+// A file size limit makes a write fail halfway and needs no privileges. The limit applies to the whole
+// process, so the test uses a child process.
 func TestWriteFileKeepsOldFileAfterPartialWrite(t *testing.T) {
 	path := touch(t, filepath.Join(t.TempDir(), "etcd.yaml"))
 	child := exec.Command(os.Args[0], "-test.run=^TestFileSizeLimitChild$")
@@ -71,7 +71,7 @@ func TestFileSizeLimitChild(t *testing.T) {
 	var own syscall.Rlimit
 	require.NoError(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &own))
 	require.NoError(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: 4096, Max: own.Max}))
-	defer func() { assert.NoError(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &own)) }() // go test -cover writes more
+	defer func() { assert.NoError(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &own)) }() // coverage files exceed the limit
 	changed, err := WriteFile(path, make([]byte, 1<<20))
 	require.ErrorIs(t, err, syscall.EFBIG)
 	require.ErrorContains(t, err, path)

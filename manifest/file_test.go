@@ -33,7 +33,7 @@ func TestWriteFileReportsWhetherFileChanged(t *testing.T) {
 }
 
 // Rewriting an identical file would trigger programs that watch it.
-func TestUnchangedFileIsNotTouched(t *testing.T) {
+func TestWriteFileDoesNotRewriteIdenticalFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	_, err := WriteFile(path, []byte("same"))
 	require.NoError(t, err)
@@ -57,7 +57,7 @@ func TestWriteFileRestrictsPermissions(t *testing.T) {
 	assert.Equal(t, fileMode, mode(t, path))
 }
 
-func TestWriteFileRefusesSymlinkDirectoryAndMissingParent(t *testing.T) {
+func TestWriteFileFailsIfPathIsSymlinkOrDirectoryOrLacksParent(t *testing.T) {
 	for name, tc := range map[string]struct {
 		make func(t *testing.T, path string)
 		want error
@@ -93,7 +93,7 @@ func TestRemoveFileIgnoresMissingFileAndRefusesSymlink(t *testing.T) {
 	assert.FileExists(t, path)
 }
 
-func TestKilledWriterLeavesAWholeFile(t *testing.T) {
+func TestWriteFileLeavesCompleteFileIfProcessIsKilled(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	seen := map[string]int{}
 	for range 25 {
@@ -129,7 +129,7 @@ func killWriter(t *testing.T, path string, after time.Duration) {
 	require.EqualError(t, child.Wait(), "signal: killed")
 }
 
-// TestChildProcessWritesUntilKilled is the process that TestKilledWriterLeavesAWholeFile kills.
+// TestChildProcessWritesUntilKilled is the process that TestWriteFileLeavesCompleteFileIfProcessIsKilled kills.
 func TestChildProcessWritesUntilKilled(t *testing.T) {
 	path := os.Getenv(writerEnv)
 	if path == "" {

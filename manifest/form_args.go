@@ -26,7 +26,7 @@ func ReadArgs(args []string) (Reading, error) {
 type word struct {
 	text    string
 	line    int
-	dynamic bool // text contains references that are expanded at the start
+	dynamic bool // text contains references that the kubelet or systemd expands
 
 	set    func(text string, dynamic bool)
 	remove func()
@@ -76,7 +76,7 @@ func parseFlag(words []word) (f fileSetting, used int, err error) {
 	return f, 1, err
 }
 
-// inWords connects a flag to its one or two words.
+// inWords returns f with write and remove functions that edit the flag's one or two arguments.
 func (f fileSetting) inWords(words []word) fileSetting {
 	f.dynamic = words[len(words)-1].dynamic
 	f.remove = func() {

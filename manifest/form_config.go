@@ -23,7 +23,7 @@ func scanConfig(s *source) error {
 	return d.err
 }
 
-// blocks contains the keys that hold other keys.
+// blocks contains the config file keys that have nested keys, such as peer-transport-security.
 var blocks = func() map[string]bool {
 	all := map[string]bool{}
 	for key := range byKey {
@@ -75,7 +75,7 @@ func (d *yamlDoc) scanKeys(block *yaml.Node, prefix string) {
 	}
 }
 
-// ignoredKey explains a key that etcd ignores. Often it is the name of a flag.
+// ignoredKey returns the message for a key that etcd ignores. Such a key is often the name of a flag.
 func ignoredKey(name string) string {
 	_, flag := cutBlock(name)
 	if key := (fileSetting{rows: byFlag[flag]}).row().key; key != "" && key != name {

@@ -29,7 +29,7 @@ func scanEnvironment(s *source) error {
 	return s.addVariables(all)
 }
 
-// addFlagsIn records the flags in a variable that a unit passes to etcd, as Debian's DAEMON_ARGS.
+// addFlagsIn records the flags in a variable that a unit passes to etcd, such as Debian's DAEMON_ARGS.
 func (s *source) addFlagsIn(v fileSetting) {
 	for _, word := range strings.Fields(v.value) {
 		flag, _, _ := strings.Cut(strings.TrimLeft(word, "-"), "=")

@@ -151,7 +151,7 @@ func (p *podScan) words() []word { return mapped(commandWords(p.container), p.wo
 
 var podReference = regexp.MustCompile(`(?s)\$\(.*\)`)
 
-// word returns a scalar in which the kubelet expands $(NAME) and $$. n may be nil.
+// word converts a YAML scalar, in which the kubelet expands $(NAME) and $$, to an argument. n may be nil.
 func (p *podScan) word(n *yaml.Node) word {
 	w := word{text: scalar(n), line: cmp.Or(n, p.container).Line, remove: func() { p.delete(n) }}
 	if w.dynamic = podReference.MatchString(strings.ReplaceAll(w.text, "$$", "")); !w.dynamic {

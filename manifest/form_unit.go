@@ -132,8 +132,9 @@ func (u *unitScan) split(w word, v fileSetting) []word {
 
 var unitReference = regexp.MustCompile(`%[%A-Za-z0-9]|\$\$|\$\{\w+\}`)
 
-// expand replaces specifiers and, with variables, ${NAME}. If a value is unknown,
-// the word keeps its text and is dynamic. Text written to the result is escaped.
+// expand replaces systemd specifiers such as %n and, if variables is true, ${NAME}. If a value is
+// unknown, the word keeps its text and is marked as dynamic. The result's set and append functions
+// escape their text.
 func (u *unitScan) expand(raw word, variables bool) word {
 	w := raw
 	w.text = unitReference.ReplaceAllStringFunc(raw.text, func(ref string) string {

@@ -141,8 +141,8 @@ func (f Founding) checkNoPendingJoin(ctx context.Context) error {
 }
 
 // FoundOn founds the cluster. It returns once the member serves clients, which it checks at the
-// config's MetricsURL, and the member's file has the state "existing". host calls one of the config
-// methods:
+// config's MetricsURL, and the member's file has the state "existing". host calls a Spec method that
+// returns a member.Config, such as [Spec.StaticPod]:
 //
 //	func(s Spec) member.Config { return s.StaticPod(path) }
 //
@@ -257,7 +257,7 @@ func foundedIDs(peerURLs []string, token string) (memberID, clusterID cluster.ID
 	return memberID, clusterIDOf(memberID)
 }
 
-// clusterIDOf returns the ID of the cluster that this member founded alone.
+// clusterIDOf returns the ID of a cluster that was created with founder as its only member.
 func clusterIDOf(founder cluster.ID) cluster.ID {
 	sum := sha1.Sum(binary.BigEndian.AppendUint64(nil, uint64(founder)))
 	return cluster.ID(binary.BigEndian.Uint64(sum[:]))

@@ -20,7 +20,7 @@ import (
 var first = Founding{Name: "cp-1", PeerURLs: []string{"http://10.0.0.11:2380"}}
 
 // The expected IDs are those of a single etcd with default settings.
-func TestFoundedIDsMatchEtcd(t *testing.T) {
+func TestComputedIDsOfFirstMemberAndClusterMatchEtcd(t *testing.T) {
 	m, c := foundedIDs([]string{"http://localhost:2380"}, "")
 	assert.Equal(t, cluster.ID(0x8e9e05c52164694d), m)
 	assert.Equal(t, cluster.ID(0xcdf818194e3a8c32), c)
@@ -116,8 +116,8 @@ func TestFoundRejectsInvalidInput(t *testing.T) {
 	require.ErrorAs(t, err, &faults)
 }
 
-// asFixtureRestart returns start as a restart with the IDs of the fixture. They cannot be computed,
-// because the fixture's founding peer URL is unknown.
+// asFixtureRestart returns start as a restart with the IDs of the WAL fixture. These IDs cannot be
+// computed, because the peer URL that created the fixture's cluster is unknown.
 func asFixtureRestart(start member.StartSpec) member.StartSpec {
 	start.MemberID, start.ClusterID, start.Restart = voter.MemberID, voter.ClusterID, true
 	return start
@@ -150,7 +150,7 @@ func TestFoundResumesAfterInterruption(t *testing.T) {
 			assert.Equal(t, existing, state())
 			require.NoError(t, after(t.Context(), asFixtureRestart(start)), "a repeated call must succeed")
 
-			// After the disk is wiped, a second founding is refused.
+			// After the disk is wiped, the start hook refuses to create a second cluster.
 			require.NoError(t, os.RemoveAll(filepath.Join(spec.DataDir, "member")))
 			again, start, err := spec.Found(t.Context(), first)
 			require.NoError(t, err)
@@ -181,7 +181,7 @@ func TestFoundOnWaitsForHealthyServerWithData(t *testing.T) {
 		switch requests++; requests {
 		case 1:
 			w.WriteHeader(http.StatusServiceUnavailable)
-		case 3: // the second response was healthy, but the directory was empty
+		case 3: // the second response was healthy, but the data directory was still empty
 			withData(t, spec)
 		}
 	}))

@@ -23,7 +23,7 @@ func randomToken() string { return randomTokenPrefix + rand.Text() }
 
 func isRandomToken(token string) bool { return strings.HasPrefix(token, randomTokenPrefix) }
 
-// withToken returns a copy of s with this token. An empty one is etcd's default.
+// withToken returns a copy of s with this initial-cluster-token. An empty token selects etcd's default.
 func (s Spec) withToken(token string) Spec {
 	settings := map[string]string{}
 	maps.Copy(settings, s.Settings)
@@ -54,12 +54,12 @@ func readMemberFile(form Form, path string) memberFile {
 	}
 	file := memberFile{state: reading.Spec.InitialClusterState, token: reading.Spec.Settings[tokenSetting], initialCluster: reading.Spec.InitialCluster}
 	if match := memberIDInFile.FindSubmatch(data); match != nil {
-		_ = file.memberID.UnmarshalText(match[1]) // an invalid ID is the same as none
+		_ = file.memberID.UnmarshalText(match[1]) // an invalid ID counts as a missing ID
 	}
 	return file
 }
 
-// fileOn reads the file of a host that is made by one of the config methods.
+// fileOn reads the member's file. It learns the path when host calls Spec.StaticPod or a similar method.
 func (s Spec) fileOn(host func(Spec) member.Config) (file memberFile) {
 	s.onFile = func(form Form, path string) { file = readMemberFile(form, path) }
 	host(s)
@@ -86,7 +86,7 @@ func (s Spec) owns(f Founding, data cluster.DataInfo, file memberFile) bool {
 	switch _, founded := foundedIDs(f.PeerURLs, token); {
 	case data.ClusterID == founded: // also if the founder was removed and has joined again
 		return true
-	case data.ClusterID != clusterIDOf(data.MemberID): // this member joined its cluster
+	case data.ClusterID != clusterIDOf(data.MemberID): // the member in the data joined an existing cluster
 		return false
 	case file.memberID != 0:
 		return file.memberID == data.MemberID && file.token == token

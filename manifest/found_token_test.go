@@ -11,7 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-func TestFoundKeepsRandomTokenInFile(t *testing.T) {
+func TestRepeatedFoundKeepsClusterTokenOfExistingFile(t *testing.T) {
 	for _, form := range []string{"static pod", "config file", "systemd"} {
 		for _, before := range []string{"random token", "no token"} {
 			t.Run(form+" "+before, func(t *testing.T) {
@@ -41,14 +41,14 @@ func TestFoundKeepsRandomTokenInFile(t *testing.T) {
 	}
 }
 
-func TestFoundUsesCallersToken(t *testing.T) {
+func TestFoundUsesInitialClusterTokenFromSettings(t *testing.T) {
 	_, start, err := hookSpec(t).withToken("mine").Found(t.Context(), first)
 	require.NoError(t, err)
 	_, want := foundedIDs(first.PeerURLs, "mine")
 	assert.Equal(t, want, start.ClusterID)
 }
 
-func TestFounderRecognisesItsData(t *testing.T) {
+func TestFirstMemberOwnsOnlyDataOfClusterThatItCreated(t *testing.T) {
 	founded := func(name, url, token string) cluster.DataInfo {
 		m, c := foundedIDs([]string{url}, token)
 		return cluster.DataInfo{MemberID: m, ClusterID: c, Members: []cluster.Member{{ID: m, Name: name, PeerURLs: []string{url}}}}
@@ -74,7 +74,7 @@ func TestFounderRecognisesItsData(t *testing.T) {
 	}
 }
 
-func TestFoundRefusesIfKnownMemberResponds(t *testing.T) {
+func TestFoundRefusesNewClusterIfExistingMemberResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(first.PeerURLs[0], "http://b:2380", "http://c:2380")
 		f := first

@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// seedFiles adds the golden inputs of one form.
+// seedFiles adds the golden inputs of one file type (Form) to the fuzz corpus.
 func seedFiles(f *testing.F, form Form) {
 	f.Helper()
 	scripts, _ := filepath.Glob("testdata/files/*.txt")

@@ -85,7 +85,7 @@ func goldenSpecs() map[string]Spec {
 	return specs
 }
 
-func TestRenderGolden(t *testing.T) {
+func TestRenderMatchesGoldenFiles(t *testing.T) {
 	ends := map[Form]string{StaticPod: "pod.yaml", ConfigFile: "conf.yaml", Environment: "env"}
 	for name, s := range goldenSpecs() {
 		for form, end := range ends {
@@ -100,7 +100,7 @@ func TestRenderGolden(t *testing.T) {
 	}
 }
 
-func TestRenderIPv6Golden(t *testing.T) {
+func TestRenderWithIPv6URLsMatchesGoldenFile(t *testing.T) {
 	s := kubeadmLike("3.7.3")
 	s, err := s.For(member.StartSpec{
 		Name: "cp-2", PeerURLs: []string{"https://[2001:db8::2]:2380"},
@@ -112,7 +112,7 @@ func TestRenderIPv6Golden(t *testing.T) {
 	checkGolden(t, "testdata/render/ipv6-3.7.3.pod.yaml", string(data))
 }
 
-func TestUnitGolden(t *testing.T) {
+func TestUnitFileMatchesGoldenFiles(t *testing.T) {
 	for name, u := range map[string]Unit{
 		"default": {},
 		"own":     {Program: "/opt/etcd/bin/etcd", EnvironmentFile: "/etc/default/etcd@2", User: "etcd", Group: "etcd"},

@@ -77,8 +77,8 @@ func (s Spec) Process(path string, p *Process) member.Config {
 			if err := p.Stop(ctx); err != nil {
 				return err
 			}
-			// No restart is due once etcd is stopped. Record that before the fork, or a crash
-			// after it would make the new server look outdated to every later run.
+			// etcd is stopped, so the restart marker can be removed. Remove it before the fork. Otherwise, after a
+			// crash, every later run of this program would treat the new server as outdated.
 			if err := atomicfile.Remove(service{{path: path}}.restartMarker()); err != nil {
 				return err
 			}
@@ -103,8 +103,9 @@ func (s Spec) Process(path string, p *Process) member.Config {
 	})
 }
 
-// unlessInUse refuses a start before it changes the file of a server that an earlier run started.
-// Otherwise a restart would stay due, even after the caller has returned to the old settings.
+// unlessInUse wraps start. It refuses to change the file while an etcd from an earlier run of this
+// program is running. Otherwise a restart would stay pending, even after the caller has restored the
+// old settings.
 func (s Spec) unlessInUse(path string, p *Process, start func(context.Context, member.StartSpec) error) func(context.Context, member.StartSpec) error {
 	return func(ctx context.Context, spec member.StartSpec) error {
 		if inUse := s.checkNoOrphan(path, p); inUse != nil {

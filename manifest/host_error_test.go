@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-func TestJoinErrorForInvalidSpecNamesFieldInsteadOfHook(t *testing.T) {
+func TestJoinErrorForInvalidSpecMentionsFieldInsteadOfHook(t *testing.T) {
 	spec := hookSpec(t)
 	spec.MetricsURLs = []string{""}
 	config := spec.StaticPod(filepath.Join(t.TempDir(), "etcd.yaml"))

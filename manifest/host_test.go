@@ -43,7 +43,7 @@ func TestHostConfigTakesDataDirVersionAndMetricsURLFromSpec(t *testing.T) {
 	}
 }
 
-func TestHostMetricsURLFollowsSpecURLs(t *testing.T) {
+func TestMetricsURLIsDerivedFromSpecURLs(t *testing.T) {
 	for want, change := range map[string]func(*Spec){
 		"http://127.0.0.1:2381": func(*Spec) {},
 		"http://[::1]:2381":     func(s *Spec) { s.AdvertisePeerURLs = []string{"https://[fd00::7]:2380"} },
@@ -58,7 +58,7 @@ func TestHostMetricsURLFollowsSpecURLs(t *testing.T) {
 	assert.Empty(t, Spec{Bare: true}.metricsURL())
 }
 
-func TestHostMayAddRejectsInvalidSpecOrPath(t *testing.T) {
+func TestMayAddHookRejectsInvalidSpecOrPath(t *testing.T) {
 	for name, change := range map[string]func(*Spec){
 		"a setting of another version":             func(s *Spec) { s.Settings = map[string]string{"enable-v2": "true"} },
 		"TLS without a certificate":                func(s *Spec) { s.ListenPeerURLs = []string{"https://10.0.0.12:2380"} },

@@ -36,8 +36,8 @@ func BuildInitialCluster(own InitialMember, others []InitialMember) (InitialClus
 	return initialcluster.Build(own, others)
 }
 
-// ownEntryProblem describes what is wrong with the starting member's entry in cluster; "" if it is valid.
-// If urls is empty, it checks only the name.
+// ownEntryProblem describes what is wrong with the starting member's entry in --initial-cluster; "" if
+// the entry is valid. If urls is empty, only the name is checked.
 func ownEntryProblem(cluster InitialCluster, name string, urls []string) string {
 	i := slices.IndexFunc(cluster, func(m InitialMember) bool { return m.Name == name })
 	switch {
@@ -61,7 +61,7 @@ func initialClusterForRestart(inFile string, start member.StartSpec) string {
 	return cmp.Or(start.InitialCluster, onlySelf(start))
 }
 
-// onlySelf returns the initial cluster for a restart while the member list is unknown.
+// onlySelf returns an initial cluster with only this member, for a restart while the member list is unknown.
 func onlySelf(start member.StartSpec) string {
 	return InitialCluster{{Name: start.Name, PeerURLs: start.PeerURLs}}.String()
 }

@@ -39,9 +39,9 @@ const (
 // A Change describes one setting that [Migrate] changed or reports, and why.
 type Change struct {
 	Kind    ChangeKind
-	Setting string // canonical
-	From    string // as it was in the file, "--experimental-initial-corrupt-check=true"
-	To      string // as it is now; "" if it was removed
+	Setting string // the setting's canonical name
+	From    string // the text before the migration, such as "--experimental-initial-corrupt-check=true"
+	To      string // the text after the migration; "" if the setting was removed
 	Why     string
 	// Lost reports that etcd will behave differently, because the dropped setting had a non-default
 	// value.
@@ -164,7 +164,7 @@ func (m *migrator) respell(f fileSetting, to spelling) {
 }
 
 // isDuplicate reports whether the file also sets f under another name that is kept.
-// The name of the release is preferred. Different values are an error.
+// The name that the target release uses is preferred. Different values are an error.
 func (m *migrator) isDuplicate(f fileSetting, to spelling) bool {
 	all := filter(m.named(f.canonical()), func(o fileSetting) bool { return !o.none })
 	if f.normal() != all[0].normal() {
@@ -174,7 +174,7 @@ func (m *migrator) isDuplicate(f fileSetting, to spelling) bool {
 	return all[kept].name != f.name
 }
 
-// unknown reports a setting that is not in the table.
+// unknown reports a setting that is missing from the table in settings.go.
 func (m *migrator) unknown(f fileSetting) {
 	why := "unknown " + cmp.Or(only(f.gate, "feature gate"), "setting") + ": check whether etcd " + m.to.String() + " supports it"
 	switch {
@@ -204,7 +204,7 @@ func (m *migrator) note(kind ChangeKind, f fileSetting, to, why string, lost boo
 	m.changes = append(m.changes, Change{kind, from.name, written(f, from, f.value), to, why, lost})
 }
 
-// written formats a setting for a Change, in the notation of like.
+// written formats a setting for a Change, in the same notation (flag, key or variable) as the setting "like".
 func written(like fileSetting, s spelling, value string) string {
 	switch {
 	case s.gate != "":

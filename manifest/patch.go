@@ -21,7 +21,7 @@ func (r *resolved) patched(pod []byte) ([]byte, error) {
 	return out, faults.err()
 }
 
-// checkPatched reads the pod as the kubelet will.
+// checkPatched parses the patched pod like the kubelet and adds its problems to faults.
 func (r *resolved) checkPatched(pod []byte, faults *Faults) {
 	reading, err := Read(StaticPod, "", pod)
 	if err != nil {

@@ -68,7 +68,7 @@ func TestRenderRejectsPatchThatChangesIdentityOrBreaksPod(t *testing.T) {
 			_, err = spec.Render(StaticPod)
 			require.ErrorContains(t, err, tc.wantText)
 			require.ErrorContains(t, err, "Pod.Patch")
-			if name != "changed initial cluster" { // the initial cluster is unknown before the add
+			if name != "changed initial cluster" { // MayAdd runs before the initial cluster is known
 				require.Error(t, spec.StaticPod("/tmp/etcd.yaml").MayAdd(t.Context(), joiner), "MayAdd must also reject the patch")
 			}
 		})

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	probePort             = "probe-port" // the name kubeadm gives it
+	probePort             = "probe-port" // kubeadm's name for the metrics port
 	defaultStartupSeconds = 30 * 60
 	probePeriod           = 10
 	probeTimeout          = 15
@@ -96,7 +96,7 @@ func (p probes) startupTree() yamlMap {
 	return p.live.probe(probePeriod, (p.startup+probePeriod-1)/probePeriod, probePeriod)
 }
 
-// probe has kubeadm's layout and timeout.
+// probe returns the YAML of a probe for t, with kubeadm's layout and timeout.
 func (t target) probe(delay, failures, period int) yamlMap {
 	if t.port == 0 {
 		return nil

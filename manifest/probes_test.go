@@ -16,7 +16,7 @@ import (
 // kubeletProbe models a kubelet probe: failureThreshold consecutive failures restart the container
 // (pkg/kubelet/prober, worker.go).
 type kubeletProbe struct {
-	path                                     string // "" is TCP
+	path                                     string // the HTTP path; "" for a TCP probe
 	delay, period, timeout, failureThreshold int
 }
 
@@ -70,9 +70,9 @@ func probeOf(n *yaml.Node) kubeletProbe {
 	}
 }
 
-// learner models a permanent learner that opens its ports at second opens. /readyz fails since
-// 3.5.19, and a linearizable /health hangs while it catches up. The serializable /health and /livez
-// succeed.
+// learner models a learner that is never promoted and opens its ports after "opens" seconds. /readyz
+// fails since 3.5.19, and a linearizable /health hangs while the learner catches up. The serializable
+// /health and /livez succeed.
 func learner(opens int) probeResult {
 	return func(path string, second int) bool {
 		switch path {
@@ -160,10 +160,10 @@ func TestProbePathsDependOnEtcdVersion(t *testing.T) {
 	}
 }
 
-func TestProbesFollowTheMetricsURL(t *testing.T) {
+func TestLivenessProbeUsesFirstMetricsURLOrFallsBackToPeerPort(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change func(*Spec)
-		want   target // of liveness
+		want   target // the target of the liveness probe
 	}{
 		"default":               {func(*Spec) {}, target{"127.0.0.1", "HTTP", "/livez", 2381}},
 		"another port":          {func(s *Spec) { s.MetricsURLs = []string{"http://10.0.0.2:9000", "http://127.0.0.1:2381"} }, target{"10.0.0.2", "HTTP", "/livez", 9000}},

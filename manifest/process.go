@@ -193,7 +193,7 @@ func (r *childRun) begin(cmd *exec.Cmd) error {
 	return <-started
 }
 
-// stop returns when the run has ended.
+// stop stops the child and waits until it has exited.
 func (r *childRun) stop(ctx context.Context, within time.Duration) {
 	grace := time.NewTimer(within)
 	defer grace.Stop()

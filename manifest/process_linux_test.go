@@ -214,9 +214,9 @@ func TestProcessDropsInheritedEtcdSettings(t *testing.T) {
 	assert.Contains(t, env, "ETCD_QUOTA=ours")
 }
 
-// An etcd from an earlier run still uses the data. The hooks leave it running, and Start accepts it
-// only if the file is up to date.
-func TestProcessHooksDetectEtcdFromEarlierRun(t *testing.T) {
+// The test locks the database like an etcd that the hooks cannot stop. Start succeeds only if the
+// config file is up to date. Stop returns ErrInUse.
+func TestProcessHooksRefuseStopAndNewConfigIfOtherEtcdLocksData(t *testing.T) {
 	spec := hookSpec(t)
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	p := &Process{Program: "/bin/false"}
@@ -245,7 +245,7 @@ func TestProcessHooksDetectEtcdFromEarlierRun(t *testing.T) {
 	require.NoError(t, config.Stop(t.Context()))
 }
 
-// lock holds a file as a running etcd holds its database.
+// lock locks a file in the same way as a running etcd locks its database.
 func lock(t *testing.T, path string) (release func()) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -271,7 +271,7 @@ func TestProcessVersionParsesProgramOutput(t *testing.T) {
 	require.ErrorContains(t, err, "exit status 3")
 }
 
-func TestProcessHostAdoptsAndStopsServerOfEarlierRun(t *testing.T) {
+func TestProcessHooksAcceptAndStopEtcdStartedByEarlierProgramRun(t *testing.T) {
 	for name, prelude := range map[string]string{"SIGTERM": "", "SIGKILL": "trap '' TERM; "} {
 		t.Run(name, func(t *testing.T) {
 			spec, dir, earlier := hookSpec(t), t.TempDir(), newShell(t)
@@ -292,7 +292,7 @@ func TestProcessHostAdoptsAndStopsServerOfEarlierRun(t *testing.T) {
 }
 
 // A failed fork leaves the same files as a program that is killed right after the fork.
-func TestProcessHostAcceptsServerAfterCrashAtFork(t *testing.T) {
+func TestProcessStartHookAcceptsRunningEtcdIfParentCrashedAfterFork(t *testing.T) {
 	spec := hookSpec(t)
 	config := spec.Process(filepath.Join(t.TempDir(), "etcd.yaml"), &Process{Program: "/does/not/exist"})
 	require.ErrorIs(t, config.Start(t.Context(), startOf(twoMembers)), os.ErrNotExist)

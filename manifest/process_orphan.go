@@ -17,7 +17,7 @@ import (
 type startedFrom string
 
 func markFor(path string) startedFrom {
-	abs, _ := filepath.Abs(path) // an empty mark matches no process
+	abs, _ := filepath.Abs(path) // after an error, abs is empty and matches no process
 	return startedFrom(abs)
 }
 

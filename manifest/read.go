@@ -18,7 +18,7 @@ type Reading struct {
 	Unplaced []Unplaced
 }
 
-// Unplaced is something in a file that rendering the Spec would lose.
+// Unplaced is content of a file that the Spec cannot hold. Rendering the Spec would lose it.
 type Unplaced struct {
 	Line int    // 0 if unknown
 	What string // "spec.containers[1]", "--name"
@@ -76,8 +76,8 @@ func (s *source) read() (Reading, error) {
 	return r, nil
 }
 
-// belongsInSpec reports whether f belongs in the Spec. An unknown variable must not become
-// a flag, at which etcd would exit. Its value is not shown: it may be a password.
+// belongsInSpec reports whether f belongs in the Spec. An unknown variable is left out, because etcd
+// would exit if it became a flag. Its value is hidden, because the value may be a password.
 func (r *Reading) belongsInSpec(f fileSetting, v version.Version) bool {
 	switch {
 	case f.none:
@@ -139,11 +139,11 @@ func (r *Reading) place(f fileSetting, v version.Version) error {
 	return nil
 }
 
-// refusedBy returns why release v exits at f, or "".
+// refusedBy returns the reason why release v refuses to start with setting f; "" if v starts.
 func (f fileSetting) refusedBy(v version.Version) string {
 	const rule = "etcd %s, the release of the image, does not support %s and exits: migrate the file or change the image"
 	switch c, ok := findChoice(f.canonical(), f.value); {
-	case v.IsZero() || f.gate && !gatesFlag.in.Has(v): // reported for the flag itself
+	case v.IsZero() || f.gate && !gatesFlag.in.Has(v): // an unsupported --feature-gates is reported separately
 	case !f.knownTo(v):
 		return only(f.gate || !f.isVariable(), fmt.Sprintf(rule, v, f.name))
 	case ok && !c.in.Has(v):

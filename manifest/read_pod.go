@@ -119,7 +119,7 @@ func (p *podScan) placeVolumes(s *Spec) {
 type podDiff struct {
 	*Reading
 	container *yaml.Node
-	port      string // the number of probePort, which older kubeadm releases wrote instead
+	port      string // the number of probePort; older kubeadm releases wrote it instead of the name
 }
 
 const notInSpec = "cannot be stored in a Spec"

@@ -188,7 +188,7 @@ func TestEditPreservesYAMLLayout(t *testing.T) {
 	}
 }
 
-func TestEditHandlesMultibyteCharacters(t *testing.T) {
+func TestEditReplacesValuesInLineWithMultibyteCharacters(t *testing.T) {
 	in := pod("  - {é日本: '日\u2009本', name: etcd, command: [etcd, --name=a, --data-dir=/é]}\n")
 	out, err := Edit(StaticPod, "", []byte(in), map[string]string{"name": "日本", "data-dir": "/d", "initial-cluster-state": existing})
 	require.NoError(t, err)
@@ -198,7 +198,7 @@ func TestEditHandlesMultibyteCharacters(t *testing.T) {
 
 // 10 MB of text or 2 MB of YAML nodes take about one second. The time should be proportional to the
 // size for any content.
-func TestReadAndEditHandleLargeFiles(t *testing.T) {
+func TestReadAndEditTerminateOnLargeOrDeeplyNestedFiles(t *testing.T) {
 	size := 1 << 20
 	if os.Getenv("ETCDJOIN_ALL_VERSIONS") == "1" {
 		size *= 10

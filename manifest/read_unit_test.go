@@ -11,7 +11,7 @@ import (
 
 const unitPath = "/etc/systemd/system/etcd.service"
 
-// hostFiles is a host's file system.
+// hostFiles returns an in-memory file system with the given files.
 func hostFiles(files map[string]string) fs.FS {
 	root := fstest.MapFS{}
 	for name, content := range files {
@@ -54,7 +54,7 @@ func TestReadUnitFollowsSystemdSyntaxAndPrecedence(t *testing.T) {
 	for name, tc := range map[string]struct {
 		service string
 		more    map[string]string
-		want    string // the name that etcd gets
+		want    string // the expected member name
 	}{
 		"a flag":                                {"ExecStart=/usr/bin/etcd --name cp-1", nil, "cp-1"},
 		"continuation lines with a comment":     {"ExecStart=/usr/bin/etcd \\\n  --data-dir=/d \\\n# not now\n  --name=cp-1", nil, "cp-1"},
@@ -133,7 +133,7 @@ func TestReadUnitRejectsInvalidOrUnresolvableUnit(t *testing.T) {
 	require.ErrorIs(t, err, fs.ErrNotExist)
 }
 
-func TestReadUnitReportsUnknownVariablesWithoutValues(t *testing.T) {
+func TestReadUnitReportsUnknownVariablesButHidesTheirValues(t *testing.T) {
 	r, err := readService(t, "Environment=GOMAXPROCS=4 ETCD_SECRET=hunter2\nExecStart=/usr/bin/etcd --name=a", nil)
 	require.NoError(t, err)
 	require.Len(t, r.Unplaced, 2)

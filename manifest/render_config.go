@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// checkFile refuses settings that have no key, because etcd silently ignores unknown keys.
+// checkFile refuses settings that lack a config file key, because etcd silently ignores unknown keys.
 func (r *resolved) checkFile(faults *Faults) {
 	if len(*faults) == 0 {
 		*faults = releaseFaults(r.values, ConfigFile, r.table)
@@ -36,8 +36,8 @@ func (r *resolved) fileTree() yamlMap {
 	return nest(values)
 }
 
-// onlyFlagDefault is enabled by default, except in the config file of 3.4, which must set it
-// explicitly.
+// onlyFlagDefault is a setting that etcd enables by default, except if 3.4 reads a config file. That
+// file must enable the setting explicitly.
 const onlyFlagDefault = "enable-grpc-gateway"
 
 // nest turns keys such as "a.b" into blocks.

@@ -13,7 +13,7 @@ import (
 type resolved struct {
 	Spec                     // with its defaults
 	table  version.Version   // the version that determines the setting names
-	values map[string]string // by canonical name, in normal form
+	values map[string]string // normalised values by canonical name
 }
 
 var (
@@ -31,7 +31,7 @@ func (s Spec) resolve() (resolved, Faults) {
 	r.takeFields(&faults)
 	r.takeSettings(&faults)
 	r.takeDefaults()
-	if needsCompactionMode(r.values, ConfigFile, oldest) { // always, so that all forms and releases agree
+	if needsCompactionMode(r.values, ConfigFile, oldest) { // for every release and file type, so that all agree
 		r.values[compactionMode] = "periodic"
 	}
 	r.checkSupport(&faults)
@@ -61,7 +61,8 @@ func (s Spec) tableVersion(faults *Faults) version.Version {
 	return v
 }
 
-// overridden moves identity settings into their fields if OverrideIdentity allows it.
+// overridden moves member-specific settings (name, URLs, initial cluster) from Settings into their
+// fields, if OverrideIdentity allows it.
 func (s Spec) overridden(faults *Faults) Spec {
 	rest := maps.Clone(s.Settings)
 	for _, f := range fields {

@@ -15,12 +15,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// everyVersion has each minor, and the patches around which names change.
+// everyVersion has each minor release of etcd, and patch releases before and after changes to flag names.
 var everyVersion = []string{
 	"3.4.0", "3.4.13", "3.4.45", "3.5.0", "3.5.5", "3.5.10", "3.5.16", "3.5.35", "3.6.0", "3.6.16", "3.7.3", "3.8.0-alpha.0",
 }
 
-// hardToQuote lists strings that are hard to quote. Each form must preserve them.
+// hardToQuote lists strings that are hard to quote. Each file type (Form) must preserve them.
 var hardToQuote = []string{
 	"plain", "with space", `"quoted"`, `it's`, `back\slash`, "$HOME", "$(POD_IP)", "$$", "`cmd`", "%n", "#no comment", "a: b",
 	"- item", "{a: b}", "[x]", "*alias", "&anchor", "!tag", "| block", "null", "yes", "on", "1e3", "0x10", "007", "1.5", "12:30:45",
@@ -57,7 +57,7 @@ func randomValue(rnd *rand.Rand, s spelling) string {
 	return hardToQuote[rnd.IntN(len(hardToQuote))]
 }
 
-// neverRandom are settings with rules of their own.
+// neverRandom lists the settings that randomSpec omits, because they have additional validation rules.
 var neverRandom = []string{
 	"force-new-cluster", "proxy", "discovery", "discovery-srv", "discovery-endpoints", "logger", "heartbeat-interval",
 	"election-timeout", "tls-min-version", "tls-max-version", "cipher-suites", "enable-lease-checkpoint-persist",
@@ -158,7 +158,7 @@ func rereadAll(t *testing.T, s Spec) map[string]Reading {
 	return readings
 }
 
-func TestRenderThenReadPreservesSettingsInEveryForm(t *testing.T) {
+func TestRenderThenReadPreservesKnownSettingsInEveryFileType(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	files := 0
 	for _, name := range everyVersion {

@@ -14,8 +14,8 @@ import (
 )
 
 // This file has the rules that involve several settings or a release. Validate,
-// Render, Edit and Migrate share them. Settings are passed by canonical name and in
-// normal form; a zero version means that the release is unknown.
+// Render, Edit and Migrate share them. Settings are passed by canonical name, with normalised values
+// (see normalValue). A zero version means that the release is unknown.
 
 const (
 	compactionMode      = "auto-compaction-mode"
@@ -31,7 +31,7 @@ var (
 )
 
 // needsCompactionMode reports whether auto-compaction-mode must be set to periodic.
-// Before 3.6, the config file has no default for it. Later releases refuse an empty one.
+// Before 3.6, the config file has no default for the mode. Later releases refuse an empty mode.
 func needsCompactionMode(values map[string]string, form Form, v version.Version) bool {
 	mode, present := values[compactionMode]
 	if since36.Has(v) {
@@ -40,7 +40,8 @@ func needsCompactionMode(values map[string]string, form Form, v version.Version)
 	return mode == "" && values[compactionRetention] != "" && (present || form == ConfigFile)
 }
 
-// releaseFaults returns the values that release v refuses in a form, but others accept.
+// releaseFaults reports values that release v refuses in this type of file, although other releases
+// accept them.
 func releaseFaults(values map[string]string, form Form, v version.Version) (faults Faults) {
 	refuse := func(broken bool, name, rule string) {
 		if broken {
@@ -61,7 +62,7 @@ func releaseFaults(values map[string]string, form Form, v version.Version) (faul
 	return faults
 }
 
-// settingFaults returns the combinations of values at which etcd exits.
+// settingFaults reports the combinations of values that make etcd exit.
 func settingFaults(values map[string]string, form Form, v version.Version) Faults {
 	faults := releaseFaults(values, form, v)
 	refuse := func(broken bool, name, rule string, args ...any) {
@@ -69,7 +70,7 @@ func settingFaults(values map[string]string, form Form, v version.Version) Fault
 	}
 	has := func(name string) bool { return values[name] != "" }
 	on := func(name string) bool { return values[name] == "true" }
-	number := func(name, usual string) float64 { // NaN, which breaks no rule, for a dynamic value
+	number := func(name, usual string) float64 { // an unexpanded variable gives NaN, which passes all rules
 		if n, err := strconv.ParseFloat(cmp.Or(values[name], usual), 64); err == nil {
 			return n
 		}

@@ -310,7 +310,7 @@ var (
 	byKey  = index(func(s spelling) string { return only(s.gate == "", s.key) })
 )
 
-// index groups the table; rows without a key are left out.
+// index groups the table rows by the result of key. It skips rows for which key returns "".
 func index(key func(spelling) string) map[string][]spelling {
 	m := make(map[string][]spelling)
 	for _, s := range table {

@@ -54,7 +54,7 @@ func TestSettingsTableMatchesEtcdSources(t *testing.T) {
 				}
 			}
 			for line := range server {
-				singleName := name == "3.5.14" && strings.Contains(line, ".allowed-") // see nameLists
+				singleName := name == "3.5.14" && strings.Contains(line, ".allowed-") // 3.5.14 has these keys but refuses lists
 				if _, known := keysWithoutFlag[line]; !known && !singleName {
 					assert.True(t, inTable[line], "etcd %s has %q, which is missing from the table", name, line)
 				}

@@ -11,8 +11,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// A source is a file of any form, reduced to its settings. [Read], [Edit] and
-// [Migrate] work on sources; only the form_*.go files know the syntax of a form.
+// A source is a parsed file of any type ([Form]), reduced to its settings. [Read], [Edit] and
+// [Migrate] work on sources; only the form_*.go files know the syntax of each file type.
 type source struct {
 	*buffer
 	form     Form
@@ -24,7 +24,7 @@ type source struct {
 	notes       []Unplaced    // content that Read reports
 	skipped     []Unplaced    // content that Read and Migrate report
 
-	complete   func(*Reading) error // reads what the form has besides settings; nil if nothing
+	complete   func(*Reading) error // reads the file's content other than settings; may be nil
 	pod        *podScan             // nil for other forms
 	emptyBlock *fileSetting         // a peer-transport-security key without a value; nil if none
 }
@@ -72,7 +72,7 @@ type fileSetting struct {
 	label   string     // for messages: "--name", "ETCD_NAME", "key name"
 	value   string
 	line    int
-	none    bool  // etcd treats it as unset: an empty variable, a null key
+	none    bool  // etcd treats the setting as unset: an empty variable, a null key
 	dynamic bool  // the kubelet or systemd expands the value at the start
 	gate    bool  // one gate inside --feature-gates
 	readErr error // why the value can be replaced but not read; nil if it can be read
@@ -81,7 +81,7 @@ type fileSetting struct {
 	remove func()
 }
 
-// row returns the newest table row. An unknown setting is a text.
+// row returns the setting's newest row in the settings table. An unknown setting gets a row of kind text.
 func (f fileSetting) row() spelling {
 	if f.rows == nil {
 		return spelling{name: f.name}
@@ -104,7 +104,7 @@ func (f fileSetting) knownTo(v version.Version) bool {
 	return v.IsZero() || f.rows == nil || slices.ContainsFunc(f.rows, func(s spelling) bool { return s.in.Has(v) })
 }
 
-// parse returns the value in normal form. Like etcd, it ignores white space around
+// parse returns the normalised value. Like etcd, it ignores white space around
 // URLs, such as the line break that ends a folded YAML scalar.
 func (f fileSetting) parse() (string, error) {
 	switch row := f.row(); {
@@ -116,15 +116,15 @@ func (f fileSetting) parse() (string, error) {
 	return normalValue(f.canonical(), f.row().kind, f.value)
 }
 
-// normal returns the value in normal form, or unchanged if it is invalid.
+// normal returns the normalised value, or the original value if that is invalid.
 func (f fileSetting) normal() string {
 	normal, _ := f.parse()
 	return cmp.Or(normal, f.value)
 }
 
-// checkDuplicates refuses a flag beside its variable, as etcd does, and a repeated name,
-// because etcd would silently use the last value. Only --feature-gates may be
-// repeated. Reading.choose handles two names of one setting.
+// checkDuplicates refuses a setting that is both a flag and a variable, as etcd does. It also refuses
+// a repeated name, because etcd would silently use the last value. Only --feature-gates may be
+// repeated. Reading.choose decides between two names of one setting.
 func checkDuplicates(all []fileSetting) error {
 	byLabel, bySetting := map[string]fileSetting{}, map[string]fileSetting{}
 	for _, f := range all {
@@ -146,7 +146,7 @@ func givenTwice(first, f fileSetting, why string) error {
 // gatesFlag is --feature-gates itself.
 var gatesFlag = row(featureGates, text, v36)
 
-// gatesOf returns each gate in the --feature-gates among all as a separate setting.
+// gatesOf finds the --feature-gates flags in the given settings and returns each gate as a separate setting.
 func gatesOf(all []fileSetting) ([]fileSetting, error) {
 	var gates []fileSetting
 	seen := map[string]string{}

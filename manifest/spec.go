@@ -51,7 +51,7 @@ type Spec struct {
 	InitialCluster      string
 	InitialClusterState string
 
-	// ClientTLS and PeerTLS are the files of the two ports. Zero means no TLS.
+	// ClientTLS and PeerTLS hold the TLS files of the client port and the peer port. Zero means no TLS.
 	ClientTLS, PeerTLS TLS
 
 	// Settings holds all other etcd settings by canonical name: the name of the newest flag without
@@ -77,7 +77,8 @@ type Spec struct {
 	Unit Unit
 
 	founds bool // this Spec creates a new cluster; only Found sets it
-	// onFile receives the file that a config method writes. FoundOn sets it to find the founder's file.
+	// onFile receives the file type and path from Spec.StaticPod and similar methods. FoundOn sets it to
+	// find the first member's file.
 	onFile func(form Form, path string)
 }
 

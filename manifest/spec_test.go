@@ -59,7 +59,7 @@ func TestMinimalSpecGetsDefaults(t *testing.T) {
 	assert.Equal(t, "false", m["initial-corrupt-check"])
 }
 
-func TestDefaultsFollowTheVersion(t *testing.T) {
+func TestDefaultSettingsDependOnEtcdVersion(t *testing.T) {
 	for v, want := range map[string]map[string]bool{
 		"3.4.10": {"pre-vote": true, "watch-progress-notify-interval": false, "initial-corrupt-check": true},
 		"3.4.11": {"pre-vote": true, "watch-progress-notify-interval": true},
@@ -95,7 +95,7 @@ func TestIPv6PeerURLSelectsIPv6Loopback(t *testing.T) {
 	assert.Equal(t, "http://[::1]:2381", m["listen-metrics-urls"])
 }
 
-func TestForAppliesStartSpecAndRejectsConflicts(t *testing.T) {
+func TestSpecForAppliesStartSpecAndRejectsConflicts(t *testing.T) {
 	s := minimal("3.6.16")
 	s.Name, s.AdvertisePeerURLs = "cp-2", startPlain.PeerURLs
 	s.InitialCluster, s.InitialClusterState = "stale=http://10.0.0.9:2380", "new" // as read from an old file
@@ -110,8 +110,8 @@ func TestForAppliesStartSpecAndRejectsConflicts(t *testing.T) {
 	assert.ErrorContains(t, err, "AdvertisePeerURLs: must match the StartSpec")
 }
 
-// A joining member with too small a quota would block all writes. A restarting member is exempt.
-func TestForRejectsQuotaBelowDatabaseSize(t *testing.T) {
+// A joining member with too small a quota would block all writes in the cluster.
+func TestSpecForRejectsQuotaBelowDatabaseSizeExceptOnRestart(t *testing.T) {
 	for name, tc := range map[string]struct {
 		quota   string
 		db      int64
@@ -142,7 +142,7 @@ func TestForRejectsQuotaBelowDatabaseSize(t *testing.T) {
 	}
 }
 
-func TestValidateNamesInvalidField(t *testing.T) {
+func TestValidateReportsWhichFieldIsInvalid(t *testing.T) {
 	setting := func(name, value string) func(*Spec) {
 		return func(s *Spec) { s.Settings = map[string]string{name: value} }
 	}
@@ -246,7 +246,7 @@ func TestValidateNamesInvalidField(t *testing.T) {
 	}
 }
 
-func TestValidateReturnsAllFaults(t *testing.T) {
+func TestValidateReportsAllInvalidFieldsAtOnce(t *testing.T) {
 	s := Spec{Name: "a,b", Settings: map[string]string{"max-wals": "x", "no-such": "1"}, PeerTLS: TLS{KeyFile: "/k"}}
 	err := s.Validate()
 	var faults Faults
@@ -307,7 +307,7 @@ func TestRenderConfigFileRejectsFlagOnlySetting(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestRenderStaticPodNamesInvalidField(t *testing.T) {
+func TestRenderStaticPodReportsWhichFieldIsInvalid(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change func(*Spec)
 		field  string
@@ -352,7 +352,7 @@ func TestRenderStaticPodNamesInvalidField(t *testing.T) {
 	}
 }
 
-func TestUnitFileNamesInvalidField(t *testing.T) {
+func TestUnitFileReportsWhichFieldIsInvalid(t *testing.T) {
 	for field, u := range map[string]Unit{
 		"Unit.Program":         {Program: "etcd"},
 		"Unit.EnvironmentFile": {EnvironmentFile: "/etc/a b"},

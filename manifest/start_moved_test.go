@@ -11,7 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestStartHooksFollowNewAddressOrName(t *testing.T) {
+func TestStartHooksUpdateInitialClusterIfOwnPeerURLOrNameChanges(t *testing.T) {
 	const a, b, c = "http://10.0.0.1:2380", "http://10.0.0.2:2380", "http://10.0.0.9:2380"
 	restart := func(name, initial string, urls ...string) member.StartSpec {
 		return member.StartSpec{Name: name, PeerURLs: urls, InitialCluster: initial, MemberID: voter.MemberID, ClusterID: voter.ClusterID, Restart: true}
@@ -53,7 +53,7 @@ func TestStartHooksFollowNewAddressOrName(t *testing.T) {
 	}
 }
 
-func TestStartHooksRestartWithoutFileOrMemberList(t *testing.T) {
+func TestStartHooksRecreateMissingFileOnRestartWithoutMemberList(t *testing.T) {
 	spec := hookSpec(t)
 	withData(t, spec)
 	for form, h := range hooks(t, spec) {

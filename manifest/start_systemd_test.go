@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// systemctl is a fake that records its calls. If err is set, good is the number of calls that
-// succeed first.
+// systemctl is a fake that records its calls. If err is set, the first "good" calls succeed and all
+// later calls return err.
 type systemctl struct {
 	calls []string
 	good  int

@@ -37,7 +37,7 @@ func hookSpec(t *testing.T) Spec {
 	}
 }
 
-// startOf returns the StartSpec of the member in the log fixture.
+// startOf returns the StartSpec of the member in the WAL fixture.
 func startOf(initialCluster string) member.StartSpec {
 	return member.StartSpec{
 		Name:           "cp-2",
@@ -48,7 +48,7 @@ func startOf(initialCluster string) member.StartSpec {
 	}
 }
 
-// withData gives the member its data, as the first start does.
+// withData writes the WAL fixture to the data directory, as if etcd had already started once.
 func withData(t *testing.T, spec Spec) {
 	t.Helper()
 	path := filepath.Join(spec.DataDir, someWAL)
@@ -160,7 +160,7 @@ func TestStartHooksWriteNothingIfContextIsCancelled(t *testing.T) {
 	}
 }
 
-func TestStartNeverWritesThroughALink(t *testing.T) {
+func TestStartHooksRefuseToWriteThroughSymlink(t *testing.T) {
 	for name, h := range hooks(t, hookSpec(t)) {
 		t.Run(name, func(t *testing.T) {
 			other := touch(t, filepath.Join(t.TempDir(), "other"))
@@ -180,7 +180,6 @@ func TestStaticPodStopRemovesFile(t *testing.T) {
 	require.NoError(t, stop(t.Context()), "a repeated call must succeed")
 }
 
-// restart stays true until run has succeeded.
 func TestConfigFileStartRequestsRestartUntilRunSucceeds(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "etcd.conf.yaml")
 	var restartArgs []bool
@@ -212,8 +211,8 @@ func TestConfigFileStartRequestsRestartUntilRunSucceeds(t *testing.T) {
 	assert.Equal(t, []string{"etcd.conf.yaml"}, names(t, filepath.Dir(path)))
 }
 
-// The crash happens after writing the restart marker, or after any of the files.
-func TestPendingRestartSurvivesCrash(t *testing.T) {
+// The program crashes after writing the marker file for a pending restart, or after writing any config file.
+func TestStartPerformsPendingRestartOnceAfterCrash(t *testing.T) {
 	for written := range 3 {
 		dir := t.TempDir()
 		s := service{

@@ -12,13 +12,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// guardedKey marks the context of a stop that holds the lock of a file, so that a nested
-// stop hook for the same file does not wait for it.
+// guardedKey marks the context of a stop hook that holds the lock of a file, so that a nested stop
+// hook for the same file does not wait for that lock.
 type guardedKey struct{ path string }
 
 // guardStop returns stop, restricted to the member that [member.StopTarget] names: it does
 // nothing if the file at path starts another member. The file is locked while stop runs, so
-// the start hook of another member waits for it, also in another process.
+// the start hook of another member waits until stop returns, even in another process.
 func guardStop(form Form, path string, stop func(context.Context) error) func(context.Context) error {
 	if stop == nil {
 		return nil
@@ -40,8 +40,9 @@ func guardStop(form Form, path string, stop func(context.Context) error) func(co
 // writtenFor matches the member ID that a start hook writes as a comment or an annotation.
 var writtenFor = regexp.MustCompile(memberKey + `["']?:\s*["']?([0-9a-fA-F]+)`)
 
-// startsOtherMember reports whether the file at path starts another member than id. Unless the
-// file was written for id, its data directory decides, because etcd runs as the member in its data.
+// startsOtherMember reports whether the file at path starts a member other than id. It is false if the
+// file was written for id. Otherwise the member ID in the data directory decides, because etcd uses
+// that ID.
 func startsOtherMember(ctx context.Context, form Form, path string, id cluster.ID) bool {
 	if info, err := atomicfile.Stat(path); err != nil || info == nil {
 		return false

@@ -31,7 +31,8 @@ func startWithID(ctx context.Context, config member.Config, id cluster.ID) error
 	return config.Start(ctx, start)
 }
 
-// stoppableHosts return a config that keeps its file at path, and whether its server runs.
+// Each function in stoppableHosts returns a config that writes its file at path, and a function that
+// reports whether etcd runs.
 var stoppableHosts = map[string]func(t *testing.T, path string) (member.Config, func() bool){
 	"static pod": func(t *testing.T, path string) (member.Config, func() bool) {
 		return hookSpec(t).StaticPod(path), func() bool { _, err := os.Stat(path); return err == nil }
@@ -49,7 +50,7 @@ var stoppableHosts = map[string]func(t *testing.T, path string) (member.Config, 
 	},
 }
 
-func TestHostStopsOnlyRemovedMember(t *testing.T) {
+func TestLeaveStopsEtcdOnlyIfItRunsAsRemovedMember(t *testing.T) {
 	wrap := func(c *member.Config) {
 		stop := c.Stop
 		c.Stop = func(ctx context.Context) error { return stop(ctx) }
@@ -81,7 +82,7 @@ func TestHostStopsOnlyRemovedMember(t *testing.T) {
 	}
 }
 
-func TestStartOfNextMemberWaitsForRunningStop(t *testing.T) {
+func TestStartHookOfNewMemberWaitsForStopHookOfRemovedMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		spec, unit := hookSpec(t), filepath.Join(t.TempDir(), "etcd.service")
 		order := make(chan string, 2)

@@ -42,7 +42,7 @@ func (r *resolved) checkRequired(faults *Faults) {
 	if r.Bare {
 		return
 	}
-	for _, f := range fields[:9] { // up to the initial cluster
+	for _, f := range fields[:9] { // the fields up to and including InitialCluster
 		_, given := r.values[f.name]
 		optional := f.name == "wal-dir" || f.name == "listen-metrics-urls"
 		faults.addIf(!given && !optional && f.get(&r.Spec) == "", f.path, "must be set%s", only(f.identity, ", here or by the StartSpec given to For"))

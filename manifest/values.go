@@ -23,7 +23,7 @@ func normalValue(name string, k valueKind, v string) (string, error) {
 		return "", err
 	}
 	normal, want, err := parseValue(k, v)
-	if name == "log-level" { // the only choice for which etcd ignores case
+	if name == "log-level" { // the only enumerated setting for which etcd ignores case
 		normal = strings.ToLower(v)
 	}
 	switch _, ok := findChoice(name, normal); {
@@ -37,7 +37,7 @@ func normalValue(name string, k valueKind, v string) (string, error) {
 	return only(err == nil, normal), err
 }
 
-// parseValue parses a value of a kind. want describes the kind; it is "" if err does.
+// parseValue parses v as kind k. want describes a valid value for the error text; "" if err already does so.
 func parseValue(k valueKind, v string) (normal, want string, err error) {
 	switch k {
 	case number:
@@ -98,7 +98,7 @@ func checkAuthToken(v string) error {
 	}
 }
 
-// plainText rejects values that some form cannot represent, such as line breaks. This includes the
+// plainText rejects values that some file type cannot represent, such as line breaks. This includes the
 // empty string, because etcd treats an empty variable as unset.
 func plainText(v string) error {
 	switch {

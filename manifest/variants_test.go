@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// samples has the same settings in each form, as a header and one line per setting.
+// samples has the same settings in each file type, as a header and one line per setting.
 var samples = map[Form][]string{
 	ConfigFile:  {"", `name: "a"`, `data-dir: "/data"`, `log-level: "info"`, `experimental-initial-corrupt-check: true`},
 	Environment: {"", `ETCD_NAME="a"`, `ETCD_DATA_DIR="/data"`, `ETCD_LOG_LEVEL="info"`, `ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=true`},
@@ -58,7 +58,7 @@ func TestFileFormattingVariantsGiveSameSpecOrClearError(t *testing.T) {
 	}
 }
 
-// readEditMigrate returns the Spec of a file, after an edit, and after a migration.
+// readEditMigrate returns three Specs: of the original file, after an edit, and after a migration.
 func readEditMigrate(t *testing.T, form Form, file string) []Spec {
 	t.Helper()
 	edited, err := Edit(form, "", []byte(file), Identity(startCP2))
@@ -93,7 +93,7 @@ func TestEditStartRefusesRelativeDataDirOrOverridingDropIn(t *testing.T) {
 	assert.ErrorContains(t, EditStart(SystemdUnit, filepath.Join(dir, "etcd.service"), nil)(t.Context(), startCP2), "a.conf")
 }
 
-func TestValidateRefusesMirrorAnnotation(t *testing.T) {
+func TestValidateRefusesMirrorPodAnnotation(t *testing.T) {
 	s := Spec{Version: newest, Bare: true, Pod: Pod{Annotations: map[string]string{"kubernetes.io/config.mirror": "1"}}}
 	assert.ErrorContains(t, s.Validate(), "kubelet does not start")
 }

@@ -22,7 +22,7 @@ func podWith(t *testing.T, change func(*Spec)) (Spec, error) {
 func TestCustomVolumesOverrideDefaultVolumes(t *testing.T) {
 	for name, tc := range map[string]struct {
 		change func(*Spec)
-		want   []string // mount path and volume of each
+		want   []string // "MOUNTPATH NAME" of each expected volume
 	}{
 		"no custom volume":   {func(*Spec) {}, []string{"/var/lib/etcd etcd-data", "/etc/kubernetes/pki/etcd etcd-certs"}},
 		"mounted at DataDir": {withVolume("disk", "/var/lib/etcd"), []string{"/etc/kubernetes/pki/etcd etcd-certs", "/var/lib/etcd disk"}},
@@ -70,11 +70,11 @@ func TestRenderRequiresWritableVolumeForData(t *testing.T) {
 }
 
 // Another patch release is accepted if it has the same flags and probes.
-func TestRenderRequiresImageTagToMatchVersion(t *testing.T) {
+func TestRenderRejectsImageTagOfIncompatibleEtcdVersion(t *testing.T) {
 	for image, want := range map[string]string{
 		"etcd:3.7.3":                     "",
 		"etcd:v3.7.3-0":                  "",
-		"etcd:3.7.1":                     "", // nothing changed between these
+		"etcd:3.7.1":                     "", // 3.7.1 has the same flags and probes as 3.7.3
 		"etcd:latest":                    "",
 		"etcd":                           "",
 		"etcd:3.6.16":                    "is etcd 3.6.16 by its tag",
@@ -111,7 +111,7 @@ func TestWarningsReportIgnoredAndDeprecatedSettings(t *testing.T) {
 	assert.Empty(t, kubeadmLike("3.7.3").Warnings())
 }
 
-func TestForRequiresListenURLsIfPeerURLIsHostname(t *testing.T) {
+func TestSpecForRequiresListenURLsIfPeerURLIsHostname(t *testing.T) {
 	start := startCP2
 	start.PeerURLs, start.InitialCluster = []string{"https://cp-2.example:2380"}, "cp-2=https://cp-2.example:2380"
 	_, err := kubeadmLike("3.7.3").For(start)

@@ -13,7 +13,7 @@ import (
 	"go.yaml.in/yaml/v4"
 )
 
-// A yamlDoc is the first document of a YAML file. etcd and the kubelet read no other.
+// A yamlDoc is the first document of a YAML file. etcd and the kubelet ignore further documents.
 type yamlDoc struct {
 	*source
 	root   *yaml.Node

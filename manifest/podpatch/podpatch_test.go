@@ -107,7 +107,7 @@ func TestRenderRejectsInvalidPatches(t *testing.T) {
 	}
 }
 
-// write makes a directory of patches, each with an annotation of its file's name.
+// write creates a directory of patch files. Each patch adds its file name to the pod as an annotation.
 func write(t *testing.T, files ...string) string {
 	t.Helper()
 	dir := t.TempDir()

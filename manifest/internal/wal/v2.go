@@ -81,7 +81,7 @@ func (s *v2Scan) record(rec record) {
 		s.snapshots = append(s.snapshots, numbers[1])
 	case entry:
 		index, normal := numbers[3], numbers[1] == 0
-		// An entry replaces all earlier records from its index on.
+		// A raft entry overwrites all earlier entries with the same or a higher index.
 		s.publish, s.requests = indexesBelow(s.publish, index), indexesBelow(s.requests, index)
 		if normal {
 			s.request(index, data[4])

@@ -37,7 +37,7 @@ var (
 	commitAt6   = framed(3, 1, 1, 6)
 )
 
-func TestFindV2ReportsOnlyReplayedEntries(t *testing.T) {
+func TestFindV2ReportsOnlyEntriesThatEtcdReplaysAtStart(t *testing.T) {
 	for name, tc := range map[string]struct {
 		first, second string
 		want          V2Entries

@@ -15,8 +15,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// A log encodes records as etcd does: a chain of checksums, frames filled up
-// to multiples of eight.
+// A log encodes WAL records as etcd does: with a running checksum, in frames padded to a multiple of 8 bytes.
 type log struct {
 	bytes.Buffer
 	sum uint32
@@ -57,7 +56,7 @@ func segment(sum uint32) []byte {
 	return l.add(5, nil).add(2, []byte("an entry")).Bytes()
 }
 
-func TestIdentityIsInTheFirstRecords(t *testing.T) {
+func TestReadIdentityNeedsOnlyFirstTwoWALRecords(t *testing.T) {
 	whole := segment(0)
 	for name, b := range map[string][]byte{
 		"a new log":                   whole,
@@ -107,8 +106,8 @@ func TestReadIdentityDescribesDamage(t *testing.T) {
 	}
 }
 
-// Logs from before padding was introduced carry only a length.
-func TestFrameSizeHandlesPaddedAndUnpaddedFrames(t *testing.T) {
+// In WALs from before etcd introduced padding, the length field holds only the record size.
+func TestFrameSizeDecodesPaddedAndUnpaddedFrames(t *testing.T) {
 	size, padding := frameSize(10)
 	assert.Equal(t, []uint64{10, 0}, []uint64{size, padding})
 	size, padding = frameSize(0x86<<56 | 10)
