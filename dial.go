@@ -63,7 +63,7 @@ func Dial(config DialConfig) (*Client, error) {
 		return nil, err
 	}
 	if config.PeerTLS == config.ClientTLS {
-		peerTLS = clientTLS // allows the fallback to client ports
+		peerTLS = clientTLS // equal settings allow the fallback from peer ports to client ports
 	}
 	etcd, err := clientv3.New(clientv3.Config{
 		Endpoints: config.Endpoints, TLS: clientTLS, Username: config.Username, Password: config.Password,
@@ -81,7 +81,7 @@ func (c *Client) Close() {
 		return
 	}
 	c.EtcdClient.Close()
-	_ = c.etcd.Close() // fails only if it is closed already
+	_ = c.etcd.Close() // fails only if the client is already closed
 }
 
 func (c DialConfig) check() error {

@@ -71,7 +71,7 @@ func TestDialWithUserGivesUpAfterLoginTimeout(t *testing.T) {
 	assert.NotContains(t, err.Error(), "secret")
 }
 
-func TestJoinRejectsClientThatWasNotDialled(t *testing.T) {
+func TestJoinRejectsNilOrZeroClient(t *testing.T) {
 	for _, client := range []*etcdjoin.Client{nil, {}} {
 		_, err := etcdjoin.Join(t.Context(), client, "second", unresponsive(t)[0], member.Config{})
 		assert.ErrorAs(t, err, new(*member.InputError))

@@ -101,7 +101,7 @@ func assertAborted(t *testing.T, fake *clustertest.Cluster, host *clustertest.Ho
 
 // A server may be stopped only if its data belongs to a removed member, because the URL, endpoints
 // or directory may be wrong.
-func TestAbortWithoutEntryKeepsUnrelatedServerAndData(t *testing.T) {
+func TestAbortOfUnlistedMemberKeepsUnrelatedServerAndData(t *testing.T) {
 	for form, abort := range aborts {
 		for name, set := range map[string]func(*clustertest.Host){
 			"data of another member":  func(h *clustertest.Host) { h.SetData(clustertest.ClusterID, 3) },
@@ -125,9 +125,9 @@ func TestAbortWithoutEntryKeepsUnrelatedServerAndData(t *testing.T) {
 	}
 }
 
-// After the removal, only DataDir shows that the member ran here. Without it, Leave returns
-// ErrNoMember.
-func TestLeaveFinishesInterruptedLeave(t *testing.T) {
+// After the removal, only DataDir shows that the member ran on this host. Without DataDir, the second Leave
+// then returns ErrNoMember.
+func TestLeaveResumesAfterCrashButNeedsDataDirOnceMemberIsRemoved(t *testing.T) {
 	for _, point := range []string{"move-leader 1 after", "remove 1 before", "remove 1 after", "stop 1 before", "stop 1 after"} {
 		for _, withDataDir := range []bool{true, false} {
 			t.Run(fmt.Sprintf("killed at %s, DataDir set: %t", point, withDataDir), func(t *testing.T) {

@@ -83,8 +83,8 @@ func (e *JoinError) withHint() *JoinError {
 	return e
 }
 
-// shortenWarnings shortens each hazard warning to its name, and drops those about a missing
-// version. An event has already reported the details.
+// shortenWarnings shortens each warning about a known etcd bug to the bug's name, and drops warnings about a
+// missing version. An event has already reported the details.
 func shortenWarnings(warnings []string) []string {
 	var brief []string
 	for _, d := range warnings {

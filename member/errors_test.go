@@ -27,7 +27,7 @@ const (
 
 var now = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-func TestJoinErrorText(t *testing.T) {
+func TestJoinErrorPrintsCauseClusterStateAndHintOnOneLine(t *testing.T) {
 	base := member.JoinError{Verb: member.VerbJoin, PeerURL: joinerURL, Name: joinerName, Step: member.StepCheck, Err: cluster.ErrNoQuorum}
 	for name, tc := range map[string]struct {
 		change func(*member.JoinError)
@@ -152,7 +152,7 @@ func TestIDIsFormattedAsHex(t *testing.T) {
 	}
 }
 
-func TestEventsSurviveJSONRoundTrip(t *testing.T) {
+func TestEventsAreUnchangedAfterJSONRoundTrip(t *testing.T) {
 	progress := cluster.Progress{Phase: cluster.CatchingUp, Index: 5, LeaderIndex: 9, DBSize: 1, LeaderDB: 2, Rate: 1.5, Elapsed: time.Second, Still: time.Millisecond}
 	m := cluster.Member{ID: 0x8e9e05c52164694d, Name: "m2", PeerURLs: []string{joinerURL}, Learner: true}
 	for name, tc := range map[string]struct {
@@ -178,7 +178,7 @@ func TestEventsSurviveJSONRoundTrip(t *testing.T) {
 	assert.Contains(t, string(status), `"leader":"2e"`)
 }
 
-func TestMemberAndTargetText(t *testing.T) {
+func TestMemberPrintsRoleIDNameAndURLsAndTargetPrintsID(t *testing.T) {
 	for want, m := range map[string]cluster.Member{
 		"voter 1f (m1, http://a:2380)":                   {ID: 0x1f, Name: "m1", PeerURLs: []string{"http://a:2380"}},
 		"learner 2 (no name yet, http://a:1,http://b:1)": {ID: 2, PeerURLs: []string{"http://a:1", "http://b:1"}, Learner: true},

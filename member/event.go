@@ -12,7 +12,7 @@ import (
 type Kind string
 
 const (
-	Found      Kind = "found"         // the cluster was read; Member is the joiner's entry, if any
+	Found      Kind = "found"         // the cluster was read; Member is the joining member, if it is listed
 	Waiting    Kind = "waiting"       // nothing can be done now; Text says why
 	Ordering   Kind = "order"         // Text says whether a replacement adds or removes first, and why
 	Adding     Kind = "adding"        // an add is sent
@@ -37,12 +37,12 @@ const (
 	Nudged     Kind = "nudged"        // an empty log entry was committed, so that the new server begins to serve
 	Warned     Kind = "warning"       // Text is a warning; the operation continues
 	Undone     Kind = "undone"        // what this call did was undone
-	Kept       Kind = "kept"          // the join failed, and its entry stays; Text says why
+	Kept       Kind = "kept"          // the join failed, and its member is kept; Text says why
 	UndoFailed Kind = "undo failed"   // Text says what is left
 	Proving    Kind = "proving"       // an empty log entry is committed to confirm that a member is absent
 	Undecided  Kind = "undecided"     // an add without a response may still take effect
 	Succeeded  Kind = "succeeded"     // the last event of a successful Add, Abort, Remove, Leave or MoveLeader
-	Failed     Kind = "failed"        // the join ends with Text
+	Failed     Kind = "failed"        // the operation failed; Text is the error
 )
 
 // Event reports one thing that happened in an operation. It contains no secrets and can be

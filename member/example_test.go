@@ -17,7 +17,7 @@ import (
 // failed start would cost the quorum.
 func ExampleVotingJoiner() {
 	for _, c := range []*clustertest.Cluster{ // cluster.NewClient(c, …) in real use
-		clustertest.NewInstant("https://10.0.0.1:2380"), // needs Config.AcceptNoMargin
+		clustertest.NewInstant("https://10.0.0.1:2380"), // growing from one voter needs Config.AcceptNoMargin
 		clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380"),
 	} {
 		joiner, err := member.NewVotingJoiner(c, "cp-9", member.Config{Logger: slog.Default(), Start: c.Start})
@@ -64,7 +64,7 @@ func ExampleConfig_observe() {
 // what the operator should do. Use errors.Is to check the reason.
 func ExampleJoinError() {
 	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	joiner, err := learner.NewJoiner(c, "m2", member.Config{Logger: slog.Default(), Start: c.Start}) // m2 has this name already
+	joiner, err := learner.NewJoiner(c, "m2", member.Config{Logger: slog.Default(), Start: c.Start}) // member 2 already has the name m2
 	if err != nil {
 		fmt.Println(err)
 		return
@@ -113,7 +113,7 @@ func ExampleEngine_Add() {
 		return
 	}
 	fmt.Println(spec.MemberID, spec.InitialCluster)
-	if err := c.Start(context.Background(), spec); err != nil { // write and start its manifest in real use
+	if err := c.Start(context.Background(), spec); err != nil { // a real installer writes the server's manifest here
 		fmt.Println(err)
 		return
 	}

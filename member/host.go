@@ -15,7 +15,7 @@ import (
 type host struct {
 	*scope
 	report    *reporter
-	stops     *atomic.Int32 // positive while a stop of the same joiner is in progress
+	stops     *atomic.Int32 // positive while this joiner is stopping a server
 	lastStart StartSpec     // argument of the last call of Start; zero if there was none
 
 	stored storedState
@@ -29,7 +29,7 @@ type storedState int
 const (
 	stateUnread storedState = iota
 	stateEmpty
-	stateInUse // it holds an intent or is unreadable
+	stateInUse // Config.State holds an Intent or is unreadable
 )
 
 // inspect reads the data directory. Without Config.DataDir its content is unknown.
@@ -73,7 +73,7 @@ func (h *host) isDataOf(data cluster.DataInfo, id cluster.ID) bool {
 	return data.Kind == cluster.DataMember && data.MemberID == id && data.ClusterID == h.looker.Last.ClusterID
 }
 
-// loadState reads the intent of an earlier call, once.
+// loadState reads, once, the Intent (next action) that an earlier call saved in Config.State.
 func (h *host) loadState(ctx context.Context, s cluster.Snapshot) {
 	if h.config.State == nil || h.stored != stateUnread || s.NoQuorum {
 		return
@@ -92,7 +92,7 @@ func (h *host) loadState(ctx context.Context, s cluster.Snapshot) {
 	}
 }
 
-// needsIntent reports whether act must be saved first. A promotion is saved only once.
+// needsIntent reports whether act must first be saved in Config.State. A promotion is saved only once.
 func (h *host) needsIntent(act decide.Act) bool {
 	promoting := h.saved == DoPromote || h.loaded.Do == DoPromote && h.loaded.MemberID == act.Member.ID
 	return h.config.State != nil && act.Writes() && act.Do != DoMoveLeader && (act.Do != DoPromote || !promoting)
@@ -111,7 +111,7 @@ func (h *host) saveState(ctx context.Context, intent Intent) error {
 	return nil
 }
 
-// saveAddedID saves the ID of a new entry. If that fails, a later call finds it by its URLs.
+// saveAddedID saves the ID of the added member. If that fails, a later call finds the member by its URLs.
 func (h *host) saveAddedID(ctx context.Context, did Do) {
 	entry := h.journal.Entry
 	if !entry.AddedNow() {
@@ -125,7 +125,7 @@ func (h *host) saveAddedID(ctx context.Context, did Do) {
 	}
 }
 
-// clearState marks the join as finished or undone. If that fails, the next call clears it.
+// clearState clears Config.State after a join is finished or undone. If that fails, the next call retries.
 func (h *host) clearState(ctx context.Context) {
 	if h.stored != stateInUse {
 		return

@@ -54,7 +54,7 @@ func (h *host) startBlocked(ctx context.Context, c decide.Case, m cluster.Member
 	return h.ask.Listed(ctx, c.Snapshot, m)
 }
 
-// startServer saves the intent, calls the Start hook and begins to watch the server.
+// startServer saves the action in Config.State, calls the Start hook and begins to watch the server.
 func (h *host) startServer(ctx context.Context, c decide.Case, act decide.Act) error {
 	m := act.Member
 	spec, err := startSpec(c, m)
@@ -76,7 +76,7 @@ func (h *host) startServer(ctx context.Context, c decide.Case, act decide.Act) e
 	return nil
 }
 
-// retryStart is the error of a Start hook that saw its server exit because it came too early.
+// retryStart is the error of a Start hook if etcd exited for a temporary reason; see ExitError.TooEarly.
 type retryStart struct{ error }
 
 // callStart calls the Start hook for m and emits events while it blocks. At the time limit
@@ -134,7 +134,7 @@ func startSpec(c decide.Case, m cluster.Member) (StartSpec, error) {
 func initialCluster(s cluster.Snapshot, name string, m cluster.Member) (initialcluster.Cluster, error) {
 	var others []initialcluster.Entry
 	for _, other := range s.Members {
-		if other.ID != m.ID && !peerurl.Overlap(other.PeerURLs, m.PeerURLs) { // shared after hosts exchanged addresses
+		if other.ID != m.ID && !peerurl.Overlap(other.PeerURLs, m.PeerURLs) { // URLs can overlap after hosts exchanged addresses
 			others = append(others, initialcluster.Entry{Name: other.Name, PeerURLs: other.PeerURLs})
 		}
 	}

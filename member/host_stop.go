@@ -52,7 +52,7 @@ func (h *host) retire(ctx context.Context, id cluster.ID, started bool, why stri
 	return did, nil
 }
 
-// otherOwner describes data that is not of the member with this ID; "" if there is none.
+// otherOwner describes the data directory if it is damaged or belongs to another member; otherwise "".
 func (h *host) otherOwner(ctx context.Context, id cluster.ID) (string, error) {
 	data, err := inspect(ctx, h.config.DataDir)
 	switch {
@@ -93,7 +93,7 @@ func (h *host) checkLeftover(ctx context.Context, c decide.Case) (err error) {
 // stopServer calls the stop hook for a removed member. If another member has
 // replaced it, the hook is skipped or cancelled, and kept explains that.
 func (h *host) stopServer(ctx context.Context, id cluster.ID) (kept string, err error) {
-	h.stops.Add(1) // before the check, so that this joiner starts no server between check and hook
+	h.stops.Add(1) // first, so that this joiner starts no server between ReplacedBy and the hook
 	defer h.stops.Add(-1)
 	held, listed := h.memberInData(ctx), h.currentMembers(ctx)
 	next, replaced := decide.ReplacedBy(listed.Members, id, held, h.goal.PeerURLs)
@@ -108,8 +108,8 @@ func (h *host) stopServer(ctx context.Context, id cluster.ID) (kept string, err 
 	return kept, nil
 }
 
-// callStop calls the stop hook. A plain Stop hook may stop any server, so it is cancelled as
-// soon as a replacement is added to the list; if that interrupts it, callStop returns the new member.
+// callStop calls the stop hook. Unlike StopMember, Config.Stop may stop any server, so it is cancelled as
+// soon as a replacement is listed. If that interrupts the hook, callStop returns the new member.
 func (h *host) callStop(ctx context.Context, id cluster.ID, before cluster.List) (cluster.Member, error) {
 	stopping, cancel := context.WithCancelCause(context.WithValue(ctx, stopTargetKey{}, h.stopSpec(id)))
 	defer cancel(nil)

@@ -103,7 +103,7 @@ func TestNilClientIsRejected(t *testing.T) {
 	}
 	_, err := member.New(clustertest.New(firstURL), "a", member.Config{}, nil)
 	assertInputError(t, err, "strategy", "must not be nil")
-	cluster.NewClient(nil, cluster.ClientConfig{}).Close() // and does not panic
+	cluster.NewClient(nil, cluster.ClientConfig{}).Close() // must not panic
 }
 
 func TestZeroMemberIDIsRejected(t *testing.T) {
@@ -179,10 +179,10 @@ func joiners(t *testing.T, c cluster.Client, config member.Config) map[string]*m
 	return map[string]*member.Engine{"learner": l.Engine, "voting": v.Engine}
 }
 
-func TestConflictingPeerURLsAreRejectedBeforeAnyWrite(t *testing.T) {
+func TestTakenOrUnroutablePeerURLsAreRejectedBeforeAnyWrite(t *testing.T) {
 	for name, tc := range map[string]struct {
 		url  string
-		want error // nil: an InputError
+		want error // nil if an InputError is expected
 	}{
 		"unspecified IPv4 address":                  {"http://0.0.0.0:2380", nil},
 		"unspecified IPv6 address":                  {"http://[::]:2380", nil},
@@ -248,7 +248,7 @@ func TestAllHooksAreOptional(t *testing.T) {
 					j := all[method]
 					ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 					defer cancel()
-					_, err := j.Join(ctx, joinerURL) // no Start hook
+					_, err := j.Join(ctx, joinerURL) // times out, because there is no Start hook
 					require.ErrorIs(t, err, context.DeadlineExceeded, method)
 					require.ErrorIs(t, err, member.ErrNotLive, method)
 					if err := j.Abort(t.Context(), joinerURL); method == "voting" {

@@ -11,7 +11,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// stepper is an operation that makes one pass. It takes its state from a Memory and returns one.
+// stepper is an operation that reads, decides and acts once. It takes its state from a Memory and returns
+// the next Memory.
 type stepper struct {
 	*operation
 	given Memory
@@ -38,7 +39,7 @@ func resume(op *operation, m Memory) *stepper {
 	}
 	if op.journal.Started() != 0 && !op.journal.InUndo() {
 		op.report.reached(StepCatchUp)
-		if op.goal.Only == 0 { // otherwise the URLs are still unknown
+		if op.goal.Only == 0 { // an operation by member ID learns the peer URLs later
 			op.read.resumeWatch(cluster.Member{ID: m.Started, PeerURLs: op.goal.PeerURLs})
 		}
 	}
@@ -55,7 +56,7 @@ func (s *stepper) save() Memory {
 	}
 	if w := s.wait.current; w.why != nil {
 		limit := s.wait.limit()
-		if errors.As(w.why, new(*cluster.SlotError)) { // this wait has no limit, so its age matters little
+		if errors.As(w.why, new(*cluster.SlotError)) { // the wait for the learner slot has no limit, so a rough age is enough
 			limit = max(limit, s.goal.Policy.MaxEvictionAge())
 		}
 		m.Wait = decide.Wait{Kind: w.kind, Age: min(now.Sub(w.since), limit), Limit: limit,

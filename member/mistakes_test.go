@@ -115,8 +115,8 @@ func TestResumingReplaceInClusterOfTwoRequiresState(t *testing.T) {
 	}
 }
 
-// A disk was copied during a join. The host with the copy must leave the original's entry alone.
-func TestStateOfAnotherHostIsIgnored(t *testing.T) {
+// A disk was copied during a join. The host with the copy must keep the member of the original host.
+func TestJoinAndAbortIgnoreSavedStateOfAnotherHost(t *testing.T) {
 	for name, do := range map[string]func(context.Context, *learner.LearnerJoiner) error{
 		"join": func(ctx context.Context, j *learner.LearnerJoiner) error {
 			_, err := j.Join(ctx, hostURL(8))
@@ -131,7 +131,7 @@ func TestStateOfAnotherHostIsIgnored(t *testing.T) {
 				_, err := joinerAt(t, fake, "new", newPeerURL, func(c *member.Config) {
 					c.State = state
 					start := c.Start
-					c.Start = func(ctx context.Context, spec member.StartSpec) error { // a slow image pull
+					c.Start = func(ctx context.Context, spec member.StartSpec) error { // the other host acts during this slow start
 						n, err := state.Load(ctx)
 						require.NoError(t, err)
 						require.NoError(t, copied.Save(ctx, n))
@@ -195,7 +195,7 @@ func TestStepsIgnoreMemoryOfAnotherJoiner(t *testing.T) {
 	})
 }
 
-func TestLeaveRejectsIDOfAnotherHost(t *testing.T) {
+func TestLeaveRejectsIDIfDataDirHoldsAnotherMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		host := fake.HostOf(3)
@@ -251,7 +251,7 @@ func TestStepRejectsMemoryOfAnotherCluster(t *testing.T) {
 
 // Step and AbortStep alternate randomly, each with any earlier memory. Other members must stay
 // untouched, and a final series of Steps must finish the join.
-func TestStepsConvergeFromOutdatedMemory(t *testing.T) {
+func TestStepsFinishJoinDespiteOutdatedMemory(t *testing.T) {
 	for seed := range uint64(40) {
 		synctest.Test(t, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))

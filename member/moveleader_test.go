@@ -14,7 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestMoveLeader(t *testing.T) {
+func TestMoveLeaderSucceedsOnlyIfTargetIsLiveVoter(t *testing.T) {
 	const down = 3
 	for name, tc := range map[string]struct {
 		to      cluster.ID

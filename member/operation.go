@@ -33,10 +33,11 @@ type operation struct {
 
 // history is what a joiner keeps from one operation to the next.
 type history struct {
-	stops atomic.Int32 // positive while a stop is in progress
+	stops atomic.Int32 // positive while the joiner is stopping a server
 
 	mu sync.Mutex
-	// firstSeen gives the age of abandoned learners, which can exceed the time of one call.
+	// firstSeen is when each member was first listed. The age of an abandoned learner can span several
+	// calls.
 	firstSeen map[cluster.ID]time.Time
 }
 
@@ -115,7 +116,7 @@ func (op *operation) pass(ctx context.Context, fresh bool) (d decision, pause ba
 			return d, op.wait.polling, err
 		}
 		if op.prepare.stage == announced && d.act.Do != DoPromote && !op.write.last.act.Is(d.act) {
-			op.write.last = attempt{d.act, unaccepted} // a slow event restarts a proof of death, so it is emitted once
+			op.write.last = attempt{d.act, unaccepted} // emit the event only once: a slow Observe restarts the check that a member is dead
 		}
 	}
 	pause, err = op.execute(ctx, d.facts, d.act)
@@ -179,7 +180,8 @@ func (op *operation) unlessRunning(ctx context.Context, c decide.Case, start dec
 	if c.ReadErr != nil || op.ask.Identify(ctx, s, m.ID, c.PeerURLs[0]).Identity != cluster.TheMember {
 		return start
 	}
-	// Without memory the cluster's idle time is unknown, so every Step nudges.
+	// Without Memory the cluster's idle time is unknown, so every Step commits an empty raft entry to
+	// unblock the new server.
 	if seen, _ := s.ByID(m.ID); m.Started() && seen.Liveness != cluster.Alive && !s.NoQuorum {
 		op.wait.nudge(ctx, s, m, "it does not respond on its client port")
 	}
@@ -188,7 +190,7 @@ func (op *operation) unlessRunning(ctx context.Context, c decide.Case, start dec
 	return act
 }
 
-// delay returns a pause if the previous change must come to rest first.
+// delay returns a pause if act must wait because of the previous change.
 func (op *operation) delay(act decide.Act) (backoff.BackOff, error) {
 	if op.write.last.is(act, accepted) {
 		return op.write.awaitEffect(act), nil
@@ -244,7 +246,7 @@ func (op *operation) start(ctx context.Context, c decide.Case, act decide.Act) (
 	return nil, err
 }
 
-// archiveData stops the server on the data of a removed member, and archives that data.
+// archiveData stops the server that uses the data of a removed member, and archives that data.
 func (op *operation) archiveData(ctx context.Context, id cluster.ID, act decide.Act) (backoff.BackOff, error) {
 	started := op.journal.Started() != 0
 	if started && op.config.Stop == nil {
@@ -260,8 +262,8 @@ func (op *operation) archiveData(ctx context.Context, id cluster.ID, act decide.
 	return op.write.recordAccepted(act), nil
 }
 
-// afterRemoval completes a confirmed remove. The own server is stopped before another one is
-// started; an undo does that at its end.
+// afterRemoval completes a confirmed removal. If the member was this host's, its server is stopped now,
+// before another one is started. An undo stops the server later, in endUndo.
 func (op *operation) afterRemoval(ctx context.Context, s cluster.Snapshot, id cluster.ID) (err error) {
 	op.report.emit(Event{Kind: Removed, Text: "member " + id.String() + " is no longer listed"})
 	op.write.disarmAlarm(ctx, s, id)
@@ -280,7 +282,7 @@ func (op *operation) finish(ctx context.Context, last decision) (result Result) 
 	if op.joining() {
 		result = op.report.succeed(last.facts, last.act.Member)
 		op.host.clearState(ctx)
-	} else if op.goal.Only != 0 && op.journal.Effect != decide.Changed { // an earlier remove may have left its alarm
+	} else if op.goal.Only != 0 && op.journal.Effect != decide.Changed { // an earlier removal may have left the member's NOSPACE alarm
 		op.write.disarmAlarm(ctx, last.facts.Snapshot, op.goal.Only)
 	}
 	return result
@@ -292,7 +294,7 @@ func (h *history) load() map[cluster.ID]time.Time {
 	return maps.Collect(maps.All(h.firstSeen))
 }
 
-// store keeps the earliest time for each listed member. A removed ID never comes back.
+// store records when each listed member was first seen. It drops removed IDs, which etcd never reuses.
 func (h *history) store(s cluster.Snapshot) {
 	if s.At.IsZero() {
 		return

@@ -44,7 +44,7 @@ func TestLogRecordHasNameAndURLsOfMemberOnce(t *testing.T) {
 	assert.Contains(t, out.String(), `text="voter 2 is down"`)
 }
 
-func TestPlanJSONKeepsHazardRangesAndEarlierKeys(t *testing.T) {
+func TestPlanJSONHasVersionRangesOfKnownBugsAndOldCapitalisedKeys(t *testing.T) {
 	for _, hazard := range version.AllHazards() {
 		plan := Plan{Hazards: []version.Finding{{Hazard: hazard, By: version.MustParse("3.6.0")}}}
 		raw, err := json.Marshal(plan)
@@ -61,7 +61,7 @@ func TestPlanJSONKeepsHazardRangesAndEarlierKeys(t *testing.T) {
 	}
 }
 
-func TestPendingAddDoesNotMakeRefusedReplacementRetryable(t *testing.T) {
+func TestErrNoMemberIsNotRetryableEvenWithPendingAdd(t *testing.T) {
 	assert.False(t, Retryable(reason.Because(ErrUndecided, ErrNoMember)))
 	assert.True(t, Retryable(reason.Because(ErrUndecided, ErrNotLive)))
 }

@@ -109,7 +109,7 @@ func (op *operation) plan(ctx context.Context) (Plan, error) {
 		if _, final := op.wait.afterFailedRead(ctx, err); final != nil {
 			return Plan{}, op.report.joinError(final)
 		}
-		return Plan{}, op.report.joinError(op.wait.current.why) // a join would wait
+		return Plan{}, op.report.joinError(op.wait.current.why) // Join would wait and retry; Plan returns the cause
 	}
 	if c.ReadErr != nil && act.Do == decide.DoWait {
 		return Plan{}, op.report.joinError(c.ReadErr)

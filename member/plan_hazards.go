@@ -2,9 +2,9 @@ package member
 
 import "github.com/etcdjoin/etcdjoin/version"
 
-// hazardJSON is a hazard in the JSON of a Plan. The embedded Finding yields the capitalised keys.
-// Go's decoder ignores case, so a key that differs from one of those only in case must have the
-// same value. That is why the ranges have new names.
+// hazardJSON is a known etcd bug in the JSON of a Plan. The embedded Finding yields the capitalised keys.
+// Go's decoder ignores case, so a key that differs from one of those only in case must have the same value.
+// That is why the version ranges have keys with other names.
 type hazardJSON struct {
 	version.Finding
 	Name        string            `json:"name"`
@@ -28,7 +28,7 @@ func encodeHazards(findings []version.Finding) (hazards []hazardJSON) {
 	return hazards
 }
 
-// decodeHazards leaves a range empty if it is missing or invalid.
+// decodeHazards reverses encodeHazards. A missing or invalid version range is left empty.
 func decodeHazards(hazards []hazardJSON) (findings []version.Finding) {
 	for _, h := range hazards {
 		h.Servers, _ = version.ParseRange(h.ServerRange)

@@ -49,7 +49,7 @@ type SameName = decide.SameName
 
 const (
 	Refuse        = decide.Refuse        // fail with ErrNameTaken
-	ReplaceIfDead = decide.ReplaceIfDead // remove it if it is dead and quorum allows
+	ReplaceIfDead = decide.ReplaceIfDead // remove the other member if it is dead and the quorum allows
 )
 
 // Slot is a string that says what to do if the learner slot is taken: by default, etcd allows
@@ -57,9 +57,9 @@ const (
 type Slot = decide.Slot
 
 const (
-	SlotWait     = decide.SlotWait     // wait, and report the holder
+	SlotWait     = decide.SlotWait     // wait, and report the other learner
 	SlotFail     = decide.SlotFail     // fail with ErrSlotTaken
-	EvictStalled = decide.EvictStalled // remove a holder that never ran and is older than Config.EvictAfter
+	EvictStalled = decide.EvictStalled // remove the other learner if it never ran and is older than Config.EvictAfter
 
 	// EvictDead is like EvictStalled, and also removes a learner that has run, once it is older
 	// than Config.EvictAfter and has been dead for 30 seconds.

@@ -18,7 +18,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// reader collects the facts of a pass, and records in the journal what they show.
+// reader collects the facts for one pass (read, decide, act). It updates the journal, which is the
+// operation's record of what it has done and seen.
 type reader struct {
 	*scope
 	report *reporter
@@ -29,8 +30,8 @@ type reader struct {
 	memory    Memory // the argument of a Step; otherwise zero
 }
 
-// facts reads the cluster, this host and the own server. If fresh is set, it waits for every
-// voter; otherwise their status may be from an earlier pass.
+// facts reads the cluster, this host and the joining server. If fresh is set, it waits for the status of
+// every voter; otherwise a status may be from an earlier pass.
 func (r *reader) facts(ctx context.Context, fresh bool) (c decide.Case, err error) {
 	if fresh && r.joining() {
 		r.server.CheckSteady(ctx)
@@ -51,7 +52,7 @@ func (r *reader) facts(ctx context.Context, fresh bool) (c decide.Case, err erro
 		if err := r.onRemoved(ctx, s, removed); err != nil {
 			return c, err
 		}
-		if c.Data, err = r.host.readData(ctx); err != nil { // it may have been archived
+		if c.Data, err = r.host.readData(ctx); err != nil { // onRemoved may have archived the data
 			return c, err
 		}
 	}
@@ -64,8 +65,8 @@ func (r *reader) facts(ctx context.Context, fresh bool) (c decide.Case, err erro
 	return r.withJournal(c), nil
 }
 
-// bootStatusAge is how old the members' status may be while the own server boots. The member list
-// of each pass already shows the quorum, and every write or refusal follows a fresh read.
+// bootStatusAge is how old the members' status may be while the joining server boots. The member list of
+// each pass already shows the quorum, and every write or refusal follows a fresh read.
 const bootStatusAge = 10 * time.Second
 
 func (r *reader) snapshot(ctx context.Context, fresh bool) (cluster.Snapshot, error) {
@@ -88,7 +89,7 @@ func (r *reader) snapshot(ctx context.Context, fresh bool) (cluster.Snapshot, er
 func (r *reader) withEndpointErrors(ctx context.Context, err error) error {
 	ctx, cancel := context.WithTimeout(ctx, r.ask.Reach.EndpointTimeout/10)
 	defer cancel()
-	endpoints, _ := r.ask.Client.Endpoints(ctx) // a custom client may know none
+	endpoints, _ := r.ask.Client.Endpoints(ctx) // a custom client may know no endpoints
 	for _, e := range endpoints {
 		if e.Err != nil && !strings.Contains(err.Error(), e.URL) {
 			err = fmt.Errorf("%w; %s: %s", err, reason.Shown(e.URL), strings.TrimPrefix(e.Err.Error(), e.URL+": "))
@@ -100,7 +101,7 @@ func (r *reader) withEndpointErrors(ctx context.Context, err error) error {
 // offlineFacts returns what this host knows if no endpoint responds, or err if that cannot help.
 func (r *reader) offlineFacts(ctx context.Context, err error) (decide.Case, error) {
 	down := errors.Is(err, reason.ErrUnreachable) || errors.Is(err, reason.ErrNoList) && !r.looker.Coming
-	if down && r.verb == VerbRemove && r.journal.Absent[r.goal.Only].Proven() { // it may have been the only endpoint
+	if down && r.verb == VerbRemove && r.journal.Absent[r.goal.Only].Proven() { // the removed member may have been the only endpoint
 		return r.withJournal(decide.Case{Goal: r.goal, ReadErr: err}), nil
 	}
 	if !down || r.journal.InUndo() || r.config.DataDir == nil || classify.Of(err) == classify.Fatal || ctx.Err() != nil {
@@ -128,8 +129,8 @@ func (r *reader) currentGoal(s cluster.Snapshot) decide.Goal {
 	return r.goal
 }
 
-// addDetails reads this host and makes the requests that the snapshot calls for. The data directory
-// is read after the member list, because a server writes its log before it is listed as started.
+// addDetails reads this host and makes the further requests that the cluster's state requires. The data
+// directory is read after the member list, because a server writes its log before it is listed as started.
 func (r *reader) addDetails(ctx context.Context, c *decide.Case) (err error) {
 	s := c.Snapshot
 	if c.Data, err = r.host.readData(ctx); err != nil {
@@ -166,7 +167,7 @@ func (r *reader) withJournal(c decide.Case) decide.Case {
 	}
 	c.Journal = r.journal
 	valid := slotLimitValid
-	if c.Stepping() { // each attempt changes the Memory, which the caller must store
+	if c.Stepping() { // retry the add less often: each attempt changes the Memory, which the caller must store
 		valid = max(valid, r.config.EvictAfter/10)
 	}
 	if time.Since(c.Slot.At) >= valid {
@@ -175,7 +176,7 @@ func (r *reader) withJournal(c decide.Case) decide.Case {
 	return c
 }
 
-// recordEntry records the own entry, zero if there is none, and reports its changes.
+// recordEntry records the operation's member (zero if it is not listed), and emits events for its changes.
 func (r *reader) recordEntry(s cluster.Snapshot, own cluster.Member) {
 	j := &r.journal
 	if j.FirstMembers == nil && own.ID != 0 {
@@ -202,7 +203,7 @@ func (r *reader) recordEntry(s cluster.Snapshot, own cluster.Member) {
 // observeServer fills in c.Observation. The read for the promotion check comes after all events,
 // because Config.Observe can block.
 func (r *reader) observeServer(ctx context.Context, c *decide.Case, own cluster.Seen) {
-	initial, _ := initialCluster(c.Snapshot, c.Name, own.Member) // a start reports the error
+	initial, _ := initialCluster(c.Snapshot, c.Name, own.Member) // startSpec reports this error
 	c.InitialCluster = initial.String()
 	r.ensureWatch(ctx, own)
 	if r.server != nil {
@@ -233,7 +234,7 @@ func (r *reader) snapshotBytes(ctx context.Context) int64 {
 	return 0
 }
 
-// ensureWatch watches the own server if it was started, and no other.
+// ensureWatch watches the joining server if it was started, and stops watching any other server.
 func (r *reader) ensureWatch(ctx context.Context, own cluster.Seen) {
 	if r.server.Of(own.ID) {
 		return
@@ -241,10 +242,10 @@ func (r *reader) ensureWatch(ctx context.Context, own cluster.Seen) {
 	r.unwatchServer()
 	switch {
 	case r.journal.InUndo():
-	case r.journal.Started() != 0: // by another program
+	case r.journal.Started() != 0: // another program started the server
 		r.resumeWatch(own.Member)
 		r.server.AwaitFirstRead(ctx)
-	case r.goal.Stepping() && own.Learner && r.goal.Only == 0: // perhaps by a Step that left no Memory
+	case r.goal.Stepping() && own.Learner && r.goal.Only == 0: // an earlier Step may have started the server and left no Memory
 		if r.watchServer(own.Member); !r.server.Responds(ctx, own.Target) {
 			r.unwatchServer()
 			return
@@ -269,7 +270,7 @@ func (r *reader) reportWay(m cluster.Member, way cluster.Way) {
 	}
 }
 
-// observeVoter checks whether the own voter serves, and whether it is a voter in raft.
+// observeVoter checks whether the joined voter serves clients, and whether it is a voter in raft.
 func (r *reader) observeVoter(ctx context.Context, c *decide.Case, own cluster.Seen) {
 	c.Journal = r.journal
 	alive := own.Liveness == cluster.Alive
@@ -280,7 +281,7 @@ func (r *reader) observeVoter(ctx context.Context, c *decide.Case, own cluster.S
 		c.Served = c.ServeErr == nil
 		r.report.recordResult("serve", c.ServeErr)
 	}
-	if c.Served && !own.Status.Learner && r.server != nil { // otherwise another pass follows
+	if c.Served && !own.Status.Learner && r.server != nil { // only in the last pass of the join
 		c.Way = r.server.FinalWay(ctx, c.Snapshot, own)
 		r.reportWay(own.Member, c.Way)
 	}
@@ -305,7 +306,7 @@ func (r *reader) roleMismatch(ctx context.Context, own cluster.Seen) time.Durati
 	since := &r.journal.Entry.MismatchSince
 	switch metrics, err := r.ask.Metrics(ctx, own.Target); {
 	case err != nil && !since.IsZero():
-		return time.Nanosecond // a failed request neither clears nor confirms the finding
+		return time.Nanosecond // a failed request leaves the earlier mismatch open
 	case err != nil || !metrics.Learner:
 		*since = time.Time{}
 		return 0
@@ -327,16 +328,16 @@ func (r *reader) withURLChecks(ctx context.Context, c decide.Case) (_ decide.Cas
 	return c, cmp.Or(err, ctx.Err())
 }
 
-// conditions reads the facts on which the hazards of an action depend, and warns of missing ones.
+// conditions reads the facts that decide whether a known etcd bug affects act, and warns of missing facts.
 func (r *reader) conditions(ctx context.Context, c decide.Case, act decide.Act) decide.Conditions {
 	known := decide.Conditions{Joining: r.joining(), V2: r.looker.V2Servers()}
 	if dir, can := r.config.DataDir.(cluster.FormatReader); can && decide.NeedsFormat(c, act) {
-		if format, err := hook.Call(ctx, dir.Format); err == nil { // otherwise etcd reports the problem
+		if format, err := hook.Call(ctx, dir.Format); err == nil { // if the format is unreadable, etcd reports the problem
 			known.Format = format
 		}
 	}
 	if _, err := r.looker.GhostCheck(); err != nil && decide.MayRemoveGhost(c, act) {
-		// A refusal would keep hosts without HTTP access from removing any dead member.
+		// Only warn: a refusal would keep hosts without HTTP access from removing any dead member.
 		r.report.warn(fmt.Sprintf("cannot check whether %s is a ghost (hazard %s): %v. Allow GET /debug/vars on the leader's client URL (ClientConfig.ClientTLS)",
 			act.Member, version.GhostRemovalPanic, err))
 	}

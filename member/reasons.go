@@ -73,7 +73,7 @@ func ReasonOf(err error) Reason { return reason.WordOf(err) }
 // loop must check its own context, and should pause between calls.
 func Retryable(err error) bool {
 	word := ReasonOf(err)
-	if errors.Is(err, ErrNoMember) { // even with a pending add: the retry of a Replace would grow the cluster
+	if errors.Is(err, ErrNoMember) { // final even if an add is pending: a repeated Replace would grow the cluster
 		return false
 	}
 	return slices.ContainsFunc(reason.All(), func(row reason.Row) bool { return row.Word == word && row.Retry == RetryAgain })

@@ -61,7 +61,7 @@ func TestRemoveStepFinishesWithoutMemory(t *testing.T) {
 	}
 }
 
-func TestRemoveKeepsLastVoterWithUsableClientCertificate(t *testing.T) {
+func TestRemoveRefusesLastVoterWithTrustedCertificateOnClientPort(t *testing.T) {
 	onVotersABC(t, func(t *testing.T, fake *clustertest.Cluster) {
 		fake.FaultAll(clustertest.OpStatus, clustertest.Fault{At: 2, Before: errors.New("tls: failed to verify certificate: x509: certificate signed by unknown authority")})
 		require.NoError(t, member.Remove(t.Context(), fake, 3, member.Config{}))

@@ -10,8 +10,8 @@ import (
 
 // Replacement is the result of a successful Replace.
 type Replacement struct {
-	Result                // of the new member's join
-	Old    cluster.Member `json:"old"` // last seen state; only the ID if it was already removed
+	Result                // the result of the new member's join
+	Old    cluster.Member `json:"old"` // the old member as last seen; only its ID if it was already removed
 	// Order says whether the add or the removal came first, and Because gives the reason. Both are
 	// empty if the old member was already removed.
 	Order   Order  `json:"order,omitempty"`

@@ -80,7 +80,7 @@ func checkReplace(t *testing.T, v string, n, dead int, old cluster.ID, inPlace b
 	fake.SetVersion(0, v)
 	for i := range dead {
 		if inPlace && cluster.ID(n-i) == old {
-			fake.Wipe(cluster.ID(n - i)) // its host was reinstalled
+			fake.Wipe(cluster.ID(n - i)) // the old member's host was reinstalled
 			continue
 		}
 		fake.Kill(cluster.ID(n - i))
@@ -170,7 +170,7 @@ func fullRun(t *testing.T) bool {
 var readOps = []clustertest.Op{clustertest.OpListAt, clustertest.OpStatus, clustertest.OpWho, clustertest.OpRead,
 	clustertest.OpPeerMembers, clustertest.OpEndpoints, clustertest.OpAsk, clustertest.OpMetrics, clustertest.OpMayChange}
 
-func TestReplaceIsResumedFromAnyPoint(t *testing.T) {
+func TestRepeatedReplaceFinishesAfterAnySingleFault(t *testing.T) {
 	all := fullRun(t)
 	for name, s := range replaceScenarios {
 		counts := map[clustertest.Op]int{}
@@ -249,7 +249,7 @@ func assertClusterSafe(t *testing.T, fake *clustertest.Cluster) {
 }
 
 // Two controllers replace the same member, or different members.
-func TestConcurrentReplacesKeepClusterSafe(t *testing.T) {
+func TestConcurrentReplacesBothSucceedAndKeepQuorum(t *testing.T) {
 	for name, other := range map[string]struct {
 		old cluster.ID
 		url string
@@ -324,7 +324,7 @@ func TestReplaceAndPlanReportOrderWithReason(t *testing.T) {
 
 // The old server is stopped after its removal. Without Rejoin, its data makes Replace fail before
 // any write.
-func TestReplaceInPlaceArchivesOldData(t *testing.T) {
+func TestReplaceInPlaceArchivesOldDataOnlyWithRejoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		_, err := joinerAt(t, fake, "new", hostURL(2)).Replace(t.Context(), 2, hostURL(2))
@@ -345,11 +345,11 @@ func TestReplaceInPlaceArchivesOldData(t *testing.T) {
 	})
 }
 
-func TestReplaceKeepsOldMemberIfNewOneFails(t *testing.T) {
+func TestReplaceOnAnotherHostKeepsOldMemberIfNewServerNeverStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		_, err := joinerAt(t, fake, "new", newPeerURL, func(c *member.Config) {
-			c.Start = func(context.Context, member.StartSpec) error { return nil } // nothing runs
+			c.Start = func(context.Context, member.StartSpec) error { return nil } // starts no server
 		}).Replace(t.Context(), 3, newPeerURL)
 		require.ErrorIs(t, err, member.ErrNotLive)
 		assert.ErrorContains(t, err, "for member 3")
@@ -422,8 +422,9 @@ func TestReplaceResumesAfterCrash(t *testing.T) {
 	}
 }
 
-// If the old member dies, it is removed first. If another voter dies, Replace must stop.
-func TestReplaceHandlesMemberFailureDuringCatchUp(t *testing.T) {
+// A member dies while the learner catches up. If that is the old member, it is removed first. Otherwise
+// Replace fails and keeps the old member.
+func TestReplaceFailsIfMemberOtherThanOldOneDiesDuringCatchUp(t *testing.T) {
 	for name, tc := range map[string]struct {
 		dies    cluster.ID
 		wantErr error

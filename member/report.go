@@ -23,11 +23,11 @@ type reporter struct {
 	peerURL  string          // as shown to people
 	step     Step            // the furthest step reached
 	subject  cluster.Member  // the member that the last action or wait was about
-	warnings []string        // reported before the first write
+	warnings []string        // the warnings from before the first write
 	reported map[string]bool // keys of emitOnce
 
 	lastErr     error  // the last error of a server or hook, while it may explain a failure
-	lastRequest string // the kind of request that returned it
+	lastRequest string // the kind of request that returned lastErr
 }
 
 // defaultTexts describe the events that have no details of their own.
@@ -223,7 +223,7 @@ func (r *reporter) succeed(c decide.Case, m cluster.Member) Result {
 		Member: m, Voters: len(s.Voters()), Quorum: s.Quorum(), Margin: s.Margin(), Changed: c.MayHaveChanged(),
 		WayBack: c.Way, Unproven: decide.Unproven(c, own), Added: c.AddedAt, Started: c.StartedAt, Promoted: c.PromotedAt,
 	}
-	if c.Served { // that needs a quorum, even if a voter's status is late
+	if c.Served { // serving proves a quorum, even if a voter's status is late
 		result.Serving, result.Margin = time.Now(), max(result.Margin, 0)
 	}
 	affected := func(v version.Version) bool { return !v.Can(version.SafeMemberUpdateOfLearner) }

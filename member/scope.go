@@ -14,9 +14,9 @@ type scope struct {
 	goal    decide.Goal
 	journal decide.Journal
 
-	looker *cluster.Looker // the regular read of the cluster
-	ask    *ask.Cluster    // additional requests
-	server *watch.Server   // the own server; nil until it is started
+	looker *cluster.Looker // reads the member list and the status of each member
+	ask    *ask.Cluster    // sends all other requests
+	server *watch.Server   // watches the joining server; nil until that is started
 	wake   chan struct{}   // ends a pause early
 }
 
@@ -39,7 +39,7 @@ func (s *scope) unwatchServer() {
 	s.server = nil
 }
 
-// forgetEntry drops everything that is known about the own entry.
+// forgetEntry drops everything that is known about the operation's member.
 func (s *scope) forgetEntry() {
 	s.unwatchServer()
 	s.journal.Entry = decide.Entry{}

@@ -47,9 +47,9 @@ func failStart(c *member.Config) {
 	c.Start = func(context.Context, member.StartSpec) error { return errors.New("no such image") }
 }
 
-// The saved state must always be true, and holds the member ID once the add has returned. If the
-// next join fails, it removes that member, but keeps an entry of unknown origin.
-func TestStateIdentifiesOwnEntryAfterCrashAtAnyPoint(t *testing.T) {
+// The saved state must always match the cluster, and holds the member ID once the add has returned. If the
+// next join fails, it removes that member if it never ran, but keeps a member of unknown origin.
+func TestSavedStateMatchesClusterAfterJoinCrashesAtAnyPoint(t *testing.T) {
 	var points []string
 	synctest.Test(t, func(t *testing.T) {
 		fake, state, d := clusterOf(3), &member.MemoryState{}, &crashPoint{}
@@ -97,7 +97,7 @@ func checkJoinAfterCrash(t *testing.T, point string, nextConfig func(*member.Con
 		require.NoError(t, err)
 		assert.False(t, after.Learner)
 		assert.False(t, pending(t, state))
-	case err == nil: // already promoted and running
+	case err == nil: // the first join had already started and promoted the member
 		assert.False(t, after.Learner)
 	case listed && known && !entry.Started():
 		assert.False(t, stillListed, "the entry with the saved ID must be removed")
@@ -115,7 +115,7 @@ func checkJoinAfterCrash(t *testing.T, point string, nextConfig func(*member.Con
 	assert.Len(t, fake.LiveVoters(), 3+map[bool]int{true: 1}[stillListed && !after.Learner])
 }
 
-// After a crash before the ID was saved, the next join adopts the entry with a warning.
+// After a crash before the ID was saved, the next join uses the listed member, with a warning.
 func TestFailedJoinUndoesEarlierAddOnlyIfIDWasSaved(t *testing.T) {
 	for point, tc := range map[string]struct {
 		wantKept bool
@@ -123,7 +123,7 @@ func TestFailedJoinUndoesEarlierAddOnlyIfIDWasSaved(t *testing.T) {
 		stops    int
 	}{
 		"add 1 after":    {true, "or from another client; the join uses it, and keeps it on failure", 0},
-		"save 2 after":   {false, "", 1}, // the hook has failed, and may have started something
+		"save 2 after":   {false, "", 1}, // Stop is called, because the failed Start hook may have started a server
 		"start 1 before": {false, "", 1},
 	} {
 		t.Run(point, func(t *testing.T) {
@@ -184,7 +184,7 @@ func TestJoinWithStateRemovesOwnLearnerAtFormerAddress(t *testing.T) {
 }
 
 // The state is of another cluster, unreadable or wrong. A successful join clears it.
-func TestJoinReportsAndIgnoresInvalidState(t *testing.T) {
+func TestJoinSucceedsDespiteInvalidSavedStateAndClearsIt(t *testing.T) {
 	intent := func(change func(*member.Intent)) member.Intent {
 		n := member.Intent{Do: member.DoAddLearner, At: time.Now(), Name: "new", PeerURLs: []string{newPeerURL}, ClusterID: clustertest.ClusterID, MemberID: 3, Added: true}
 		change(&n)
@@ -280,8 +280,8 @@ func TestPlanDoesNotSaveState(t *testing.T) {
 	})
 }
 
-// The pending join has an entry, or an add that may still be applied.
-func TestAbortClearsPendingJoin(t *testing.T) {
+// The member of the pending join is listed, or etcd may still apply its add.
+func TestAbortClearsSavedStateUnlessAddMayStillBeApplied(t *testing.T) {
 	abort := func(t *testing.T, fake *clustertest.Cluster, state *member.MemoryState) error {
 		j, err := learner.NewJoiner(fake, "new", member.Config{State: state})
 		require.NoError(t, err)
@@ -309,7 +309,7 @@ func TestAbortClearsPendingJoin(t *testing.T) {
 	})
 }
 
-func TestUndoKeepsLearnerWithUndecidedPromotion(t *testing.T) {
+func TestUndoKeepsLearnerIfResultOfPromotionIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, state := clusterOf(3), &member.MemoryState{}
 		require.True(t, crashJoinAt(t.Context(), fake, state, "promote 1 before", newPeerURL))

@@ -24,10 +24,10 @@ const (
 	settleTime   = 3 * connectedFor
 
 	shortPause   = 100 * time.Millisecond
-	maxOvershoot = time.Second // by which a slow read of the cluster may extend a wait
+	maxOvershoot = time.Second // how much a slow read of the cluster may extend a wait
 )
 
-// waiter decides how long an operation pauses between passes, and when it gives up.
+// waiter decides how long an operation pauses between passes (read, decide, act), and when it gives up.
 type waiter struct {
 	*scope
 	report *reporter
@@ -42,8 +42,8 @@ type waiter struct {
 	newestMember time.Time     // earliest time at which the newest member may have been added
 
 	afterError backoff.BackOff
-	polling    *pace.Proportional // while the cluster needs time
-	watching   *pace.Proportional // the same, if the server's response ends the pause
+	polling    *pace.Proportional // the pauses while waiting for the cluster
+	watching   *pace.Proportional // the pauses while waiting for the joining server; its response ends a pause
 }
 
 // wait is the state between two actions. Its reason can change.
@@ -76,14 +76,14 @@ func (w *waiter) because(m cluster.Member, why error, pause backoff.BackOff) bac
 	if moved := lastProgress(why, now); moved.After(current.idleSince) {
 		current.idleSince = moved
 	}
-	if current.reportDue(now) || w.goal.Stepping() && current.reported == nil { // the next Step may be far away
+	if current.reportDue(now) || w.goal.Stepping() && current.reported == nil { // a Step reports at once, because the next Step may come much later
 		w.report.emit(waitEvent(m, beforeStall(why)))
 	}
 	return pause
 }
 
-// reportDue returns true after one second, because most waits are shorter, and then every 30 s.
-// Short waits that alternate are reported too.
+// reportDue reports whether to emit an event for the wait: after one second, because most waits are shorter,
+// and then every 30 s. Short waits that alternate are reported too.
 func (w *wait) reportDue(now time.Time) bool {
 	const lasts, again = time.Second, 30 * time.Second
 	if w.lastReport.IsZero() {
@@ -117,7 +117,7 @@ func waitKind(err error) string {
 func lastProgress(why error, now time.Time) time.Time {
 	var stall *cluster.StallError
 	switch {
-	case errors.As(why, new(*cluster.SlotError)): // progress is up to another join
+	case errors.As(why, new(*cluster.SlotError)): // the wait for another learner never counts as stalled
 		return now
 	case !errors.As(why, &stall):
 		return time.Time{}
@@ -131,7 +131,7 @@ func lastProgress(why error, now time.Time) time.Time {
 func (w *waiter) asDecided(ctx context.Context, c decide.Case, act decide.Act) backoff.BackOff {
 	switch {
 	case ctx.Err() != nil && w.current.why != nil && w.current.kind != waitKind(act.Why):
-		return w.polling // the cancellation caused this reason, so the earlier one is kept
+		return w.polling // act.Why results from the cancellation, so the earlier reason is kept
 	case act.Suspect != 0:
 		w.looker.Suspect(act.Suspect)
 		return w.because(act.Member, act.Why, backoff.NewConstantBackOff(time.Second))
@@ -156,7 +156,7 @@ func (w *waiter) asDecided(ctx context.Context, c decide.Case, act decide.Act) b
 	return w.because(act.Member, act.Why, w.polling)
 }
 
-// nudge commits a barrier to unblock a new server; see watch.Server.NudgeDue.
+// nudge commits an empty raft entry to unblock a new server on an idle cluster; see watch.Server.NudgeDue.
 func (w *waiter) nudge(ctx context.Context, s cluster.Snapshot, m cluster.Member, why string) {
 	via, _ := s.Via()
 	_, err := w.ask.Barrier(ctx, s, via, w.ask.Reach.EndpointTimeout)
@@ -208,7 +208,7 @@ func (w *waiter) sleep(ctx context.Context, pause backoff.BackOff) error {
 	if ctx.Err() != nil {
 		return w.interrupted(ctx.Err())
 	}
-	if w.readTime > maxOvershoot { // otherwise there is time for a last pass
+	if w.readTime > maxOvershoot { // reads are too slow for one more pass after the time limit
 		return w.expired()
 	}
 	return nil
@@ -248,7 +248,7 @@ func (w *waiter) limit() time.Duration {
 	case errors.As(why, &silence):
 		needs = silence.Needs + settleTime
 	case errors.As(why, &stall) && stall.Progress.Phase == cluster.Silent:
-		needs = 3 * watch.PortDelay // time for two nudges
+		needs = 3 * watch.PortDelay // time for two calls of nudge
 	case errors.Is(why, reason.ErrUnhealthy):
 		needs = settleTime
 	}
@@ -297,7 +297,7 @@ func contextEnd(err error) string {
 	return "canceled"
 }
 
-// beforeStall returns the reason for a wait that still has time left.
+// beforeStall replaces ErrStalled with ErrNotLive, for a wait that still has time left.
 func beforeStall(why error) error {
 	if stall := (*cluster.StallError)(nil); errors.As(why, &stall) {
 		return reason.Within(reason.ErrNotLive, notStalled{stall})
@@ -305,7 +305,7 @@ func beforeStall(why error) error {
 	return why
 }
 
-// notStalled is a server's progress before StallTimeout has passed.
+// notStalled is a StallError that does not match ErrStalled, for use before StallTimeout has passed.
 type notStalled struct{ *cluster.StallError }
 
 func (m notStalled) Is(target error) bool {

@@ -12,7 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// targets holds the cluster and the members that an accident can affect.
+// targets holds the cluster and the members that an accident (see below) can affect.
 type targets struct {
 	*clustertest.Cluster
 	st                      *stage
@@ -20,14 +20,14 @@ type targets struct {
 	url                     string // the joiner's peer URL
 }
 
-// accident is a machine failure or a change by another client. If it has an end, that comes after
-// 20 seconds.
+// accident is a machine failure or a change by another client. If end is set, it is called 20 seconds after
+// begin.
 type accident struct {
 	begin, end func(s targets)
 	joiner     bool // affects the joiner's server
 	other      bool // requires a voter other than the leader
 	lasts      bool // a machine stays down until it is repaired
-	harmless   bool // invariants are checked strictly even directly after it
+	harmless   bool // the accident excuses no violation, even directly after it begins
 }
 
 var accidents = map[string]accident{
@@ -83,16 +83,16 @@ var accidents = map[string]accident{
 		end:   func(s targets) { s.Serve(s.url, clustertest.Web{}) }},
 }
 
-// forbiddingServer is a special accident: while it lasts, adding the joiner would make the members
-// exit. It is present from the start, because a server that appears between the check and the add
-// is undetectable.
+// forbiddingServer is a special accident: a web server returns 403 at the joiner's URL, so adding the joiner
+// would make the members exit. The web server runs from the start, because a server that appears between the
+// URL check and the add is undetectable.
 const forbiddingServer = "a web server returns 403 at the joiner's URL from the start"
 
 // accidentDuration is the duration of a temporary accident.
 const accidentDuration = 20*time.Second + 313*time.Nanosecond
 
 func (st *stage) serveForbidden(d time.Duration) {
-	if _, listed := st.at(actorURLs[0]); listed { // the members would exit immediately
+	if _, listed := st.at(actorURLs[0]); listed { // a 403 from a listed URL would make the members exit at once
 		return
 	}
 	st.cluster.Serve(actorURLs[0], clustertest.Web{Status: http.StatusForbidden})
@@ -168,7 +168,7 @@ func (st *stage) intact(id cluster.ID) bool {
 func (st *stage) operatorAdds(url string) {
 	deadly := url == actorURLs[0] && st.hasFailure(forbiddingServer)
 	data, _ := st.cluster.Host(url).Inspect(context.Background())
-	_, member := st.cluster.Member(data.MemberID) // a member with a changed address
+	_, member := st.cluster.Member(data.MemberID) // true if the host is a member under another address
 	full := slices.ContainsFunc(st.cluster.Members(), func(m cluster.Member) bool { return m.Learner })
 	if _, taken := st.at(url); !taken && !full && !deadly && !member && st.cluster.HasQuorum() {
 		id := st.cluster.AddRaw(cluster.Member{PeerURLs: []string{url}, Learner: true})
@@ -228,7 +228,7 @@ func (st *stage) operatorRemoves(url string) {
 	}
 }
 
-// reroute routes all URLs of the joining member to the member by; 0 restores them.
+// reroute routes all URLs of the joining member to the member with the ID by; 0 restores the routes.
 func (st *stage) reroute(id, by cluster.ID) {
 	st.setMisrouted(id, by != 0)
 	st.cluster.Route(actorURLs[0], by)

@@ -9,7 +9,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// actor runs one operation, in a new process after each crash.
+// actor is a simulated caller of the library. It runs one operation, in a new process after each crash.
 type actor struct {
 	st        *stage
 	index     int
@@ -19,7 +19,7 @@ type actor struct {
 	id        cluster.ID // the target member; 0 selects it by url
 	old       cluster.ID // the member to replace; 0 if none
 	host      *clustertest.Host
-	former    []cluster.ID // the host's entries at the start
+	former    []cluster.ID // the members of this host when the test case began
 	processes int
 	calls     map[string]int
 	err       error    // result of the last process
@@ -31,7 +31,7 @@ func (a *actor) mayChange(m cluster.Member) bool {
 	return a.id == m.ID || a.old == m.ID || a.st.cluster.HostOf(m.ID) == a.host || a.verb.name == "promoter" && m.Learner
 }
 
-// maxProcesses is how often an actor's process may be killed before it gives up.
+// maxProcesses is the number of killed processes after which an actor gives up.
 const maxProcesses = 3
 
 // act runs the operation, and repeats it if the process is killed.

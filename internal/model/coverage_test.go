@@ -15,7 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// The dimensions of the decision table: the joiner's entry and its data directory.
+// The dimensions of the decision table: the joiner's state in the member list, and its data directory.
 var (
 	entries    = []string{"no entry", "a learner that never ran", "a voter that never ran", "a learner", "a learner, stopped", "a voter", "a voter, stopped"}
 	dataStates = []string{"empty", "its own", "a removed member's", "another member's", "another cluster's", "damaged"}
@@ -64,9 +64,9 @@ var coveredElsewhere = []struct {
 	what       *regexp.Regexp
 	file, test string
 }{
-	{regexp.MustCompile(`^reason: (Unsupported|Skew|Hazard|NoVersion|TLS|Denied|BadURL|Endpoint|Closed|OtherWay|Quota)$`), // another server, client or strategy
+	{regexp.MustCompile(`^reason: (Unsupported|Skew|Hazard|NoVersion|TLS|Denied|BadURL|Endpoint|Closed|OtherWay|Quota)$`), // these need another kind of server, client or join method
 		"learner/script_words_test.go", "TestEveryReasonIsInAScript"},
-	{regexp.MustCompile(`^reason: (OtherName|URLTaken|Removed|WrongCluster|RoleDisagrees|NotShown|TooSlow)$`), // other input, or rare
+	{regexp.MustCompile(`^reason: (OtherName|URLTaken|Removed|WrongCluster|RoleDisagrees|NotShown|TooSlow)$`), // these need other input, or are rare
 		"learner/script_words_test.go", "TestEveryReasonIsInAScript"},
 	{regexp.MustCompile(`^reason: Canceled$`), // a killed process reports nothing
 		"learner/ended_test.go", "TestNothingIsSentOnceTheContextHasEnded"},
@@ -74,11 +74,11 @@ var coveredElsewhere = []struct {
 		"internal/decide/decide_test.go", "TestEveryCellOfTheDecisionTable"},
 	{regexp.MustCompile(`^cell: a (voter that never ran|learner, stopped|voter, stopped); data: (a removed|another|damaged)`),
 		"internal/decide/decide_test.go", "TestEveryCellOfTheDecisionTable"},
-	{regexp.MustCompile(`^cell: a (learner|voter); data: (empty|a removed|another|damaged)`), // the server uses another directory
+	{regexp.MustCompile(`^cell: a (learner|voter); data: (empty|a removed|another|damaged)`), // these need a server that runs on another data directory
 		"internal/decide/decide_test.go", "TestEveryCellOfTheDecisionTable"},
 }
 
-// reachable returns all coverage targets.
+// reachable returns all coverage targets: the cases that the random schedules should reach.
 func reachable() (all []string) {
 	for _, name := range keys(faults) {
 		all = append(all, "fault: "+name)
@@ -120,7 +120,7 @@ func checkReached(t *testing.T, reached map[string]int) {
 	}
 }
 
-func TestCoverageExceptionsNameExistingTests(t *testing.T) {
+func TestCoverageExceptionsReferToExistingTests(t *testing.T) {
 	for _, e := range coveredElsewhere {
 		raw, err := os.ReadFile("../../" + e.file)
 		require.NoError(t, err)

@@ -11,8 +11,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 )
 
-// possibleFaults runs s without faults and returns each call with each applicable fault. For
-// frequent operations it includes only the first calls.
+// possibleFaults runs s without faults and returns each call with each applicable fault. It includes only
+// the first three calls of each request type or hook.
 func (s schedule) possibleFaults(t *testing.T) (all []failure) {
 	t.Helper()
 	r := s.run(t, false)
@@ -46,7 +46,7 @@ func (all *total) runSample(t *testing.T, schedules []schedule) {
 // A full run tests every operation from every initial state with random faults. It injects each
 // fault at each call for all joins, and for other operations in their usual initial state.
 // The default run tests a random sample.
-func TestAnyFaultAtAnyCallIsSurvived(t *testing.T) {
+func TestInvariantsHoldWithAnyFaultAtAnyCall(t *testing.T) {
 	all := newTotal(t)
 	all.runEach(t, anyFault(t, all.n >= fullRun))
 }
@@ -57,12 +57,12 @@ func anyFault(t *testing.T, each bool) (schedules []schedule) {
 	for _, start := range keys(starts) {
 		for _, verb := range verbs {
 			if starts[start].moved > 0 && !strings.Contains(verb.name, "join") {
-				continue // the other verbs need the quorum that only a join restores
+				continue // the other operations need the quorum that only a join restores
 			}
 			s := singleActor(start, verb.name)
 			possibleFaults := s.possibleFaults(t)
 			switch usual := verb.name == "join" || start == verb.usual(); {
-			case len(possibleFaults) == 0: // refused before the first request
+			case len(possibleFaults) == 0: // the operation was refused before its first request
 			case !usual && each:
 				possibleFaults = []failure{possibleFaults[r.IntN(len(possibleFaults))], possibleFaults[r.IntN(len(possibleFaults))]}
 			case !usual:
@@ -90,7 +90,7 @@ func (v verb) usual() string {
 	return "three voters"
 }
 
-// oneForEach draws one of the faults of each operation's first call.
+// oneForEach picks one random fault for the first call of each request type or hook.
 func oneForEach(r *rand.Rand, possibleFaults []failure) (sample []failure) {
 	byOp := map[string][]failure{}
 	for _, m := range possibleFaults {
@@ -104,8 +104,11 @@ func oneForEach(r *rand.Rand, possibleFaults []failure) (sample []failure) {
 	return sample
 }
 
-// A join and a replacement, of one and of three voters, with any two faults at any calls.
-func TestAnyTwoFaultsAreSurvived(t *testing.T) { newTotal(t).runSample(t, anyTwoFaults(t)) }
+// A join or a replacement runs in a cluster of one or three voters. Each of the two faults affects the first
+// call of a request type or hook.
+func TestInvariantsHoldWithTwoFaultsInJoinOrReplace(t *testing.T) {
+	newTotal(t).runSample(t, anyTwoFaults(t))
+}
 
 func anyTwoFaults(t *testing.T) (schedules []schedule) {
 	t.Helper()
@@ -124,8 +127,10 @@ func anyTwoFaults(t *testing.T) (schedules []schedule) {
 	return schedules
 }
 
-// Two actors at once, on two hosts or on one, with a fault at any call of either.
-func TestTwoActorsAreSurvived(t *testing.T) { newTotal(t).runSample(t, twoActors(t)) }
+// Two operations run at once, on two hosts or on one. One call of either operation gets a fault.
+func TestInvariantsHoldWithTwoConcurrentOperationsAndOneFault(t *testing.T) {
+	newTotal(t).runSample(t, twoActors(t))
+}
 
 func twoActors(t *testing.T) (schedules []schedule) {
 	t.Helper()

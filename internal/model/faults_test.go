@@ -30,12 +30,12 @@ var faults = map[string]func(*process) clustertest.Fault{
 // maxDelay is the maximum delay of a call.
 const maxDelay = 150 * time.Second
 
-// hooks are the calls that go to the caller and not to a cluster.
+// hooks are the calls of Config hooks, as opposed to requests to the cluster.
 var hooks = []clustertest.Op{clustertest.OpStart, clustertest.OpStop, clustertest.OpArchive, "inspect", "may-promote"}
 
-// faultApplies reports whether a fault applies to op and differs there from the other faults.
-// Faults that delay or repeat an effect are redundant for reads. Impostors do not apply to writes,
-// the caller's endpoints or hooks.
+// faultApplies reports whether a fault applies to op and differs there from the other faults. Faults that
+// delay or repeat an effect are redundant for reads. The fault "impostor" (another member responds) applies
+// only to reads from a specific member.
 func faultApplies(op clustertest.Op, fault string) bool {
 	switch op {
 	case clustertest.OpListAt, clustertest.OpStatus, clustertest.OpRead, clustertest.OpPeerMembers, clustertest.OpMetrics:

@@ -17,8 +17,8 @@ func (st *stage) check() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	members := st.cluster.Members()
-	// A crash after the read of the promotion check is undetectable. A slow observer widens this
-	// window, up to ReadWithin.
+	// The library cannot detect a server crash between the promotion check and the promotion. A slow Observe
+	// hook widens this window, up to ReadWithin.
 	grace := 50*time.Millisecond + min(st.observeDelay, 250*time.Millisecond)
 	deadPromotions, quorumLosses := st.cluster.VotesGivenToDead(), st.cluster.QuorumTaken()
 	if excused := st.sinceAccident(clustertest.OpPromote, clustertest.OpRemove) <= grace; !excused {
@@ -44,8 +44,8 @@ func (st *stage) check() {
 	}
 }
 
-// sinceAccident returns the time from the last accident to the last write among ops. It is negative
-// if the accident came later.
+// sinceAccident returns the time from the last accident (a machine failure or a change by another client) to
+// the last write among ops. The result is negative if the accident came later.
 func (st *stage) sinceAccident(ops ...clustertest.Op) time.Duration {
 	var requested time.Time
 	for _, w := range st.cluster.Writes() {
@@ -86,8 +86,8 @@ func (st *stage) checkGone(host *clustertest.Host, what string) {
 	}
 }
 
-// checkStart checks that all voters connected to the leader list the member, or did at the last
-// request. A removal since then is undetectable.
+// checkStart checks that all voters connected to the leader list the starting member, or listed it in their
+// last response. The library cannot detect a removal since then.
 func (st *stage) checkStart(_ context.Context, p *process, spec member.StartSpec) {
 	if spec.Restart {
 		return
@@ -140,8 +140,8 @@ func (st *stage) checkError(a *actor) {
 	}
 }
 
-// checkEffects compares the effects of a failed verb with its error, after delayed requests have
-// arrived. Changed must be correct, and an unstarted entry must be removed or reported.
+// checkEffects compares the effects of a failed operation with its error, after delayed requests have
+// arrived. JoinError.Changed must be correct, and an unstarted member must be removed or reported.
 func (st *stage) checkEffects(a *actor) {
 	join := (*member.JoinError)(nil)
 	if a.by == nil || !errors.As(a.err, &join) {

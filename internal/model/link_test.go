@@ -27,15 +27,15 @@ const slots = 1 << 20
 // errKilled is returned by the calls of a killed process.
 var errKilled = errors.New("the process was killed")
 
-// nextDelay returns the delay until the lane's next time slot.
+// nextDelay returns a reproducible random delay for the call that lane identifies.
 func (p *process) nextDelay(lane string) time.Duration {
 	now := time.Now().UnixNano()
 	slot := int64(seededRandom(p.st.seed^uint64(now), p.lane, lane) % slots)
 	return time.Duration((slot-now%slots+slots)%slots + 1)
 }
 
-// waitLatency waits for the latency of one direction. A cancelled call stops immediately; a call
-// that timed out still returns in its own time slot.
+// waitLatency waits for the latency of one direction. A cancelled call stops immediately; a call that timed
+// out still waits for the whole latency.
 func (p *process) waitLatency(ctx context.Context, lane string) {
 	timer := time.NewTimer(p.nextDelay(lane))
 	defer timer.Stop()
@@ -147,7 +147,7 @@ func (l link) Read(ctx context.Context, through cluster.Target) (cluster.ReadAns
 		requested, actual := time.Now(), l.actualTarget(through)
 		answer, err := l.st.cluster.Read(ctx, actual)
 		if err == nil {
-			answer.URL = through.PeerURLs[0] // the requested URL
+			answer.URL = through.PeerURLs[0] // the response shows the requested URL, even if it was misrouted
 			l.recordRead(through.ID, read{requested, actual.ID})
 		}
 		return answer, err

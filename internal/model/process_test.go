@@ -51,10 +51,10 @@ type timedList struct {
 	at time.Time
 }
 
-// absence is a process's evidence of a removal: two barriers a second apart, or a server's
-// confirmation.
+// absence is a process's evidence of a removal: two barriers (empty raft entries) a second apart, or a
+// server's confirmation.
 type absence struct {
-	first, last time.Time // of the barriers
+	first, last time.Time // times of the first and the last barrier
 	confirmed   bool
 }
 
@@ -146,7 +146,7 @@ func (p *process) recordList(by cluster.ID, l cluster.List) {
 	p.localLists[by] = timedList{l, time.Now()}
 }
 
-// wasListedBy reports whether that voter has just listed the member.
+// wasListedBy reports whether the voter with the ID by listed the member within the last two seconds.
 func (p *process) wasListedBy(id, by cluster.ID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -202,7 +202,7 @@ func (p *process) checkPromotion(id cluster.ID) {
 	}
 }
 
-// reasonToKeep returns why this process must keep the entry, or "" if it may remove it.
+// reasonToKeep returns why this process must keep the member, or "" if the removal is allowed.
 func (p *process) reasonToKeep(id cluster.ID) string {
 	a := p.actor
 	m, listed := p.st.cluster.Member(id)
@@ -215,7 +215,7 @@ func (p *process) reasonToKeep(id cluster.ID) string {
 	host := p.st.cluster.HostOf(id)
 	data, _ := host.Inspect(context.Background())
 	intact := data.Kind == cluster.DataMember && data.MemberID == id
-	panicked := host.Exited(context.Background()) != nil // its log is lost, so every restart panics
+	panicked := host.Exited(context.Background()) != nil // the member lost its log, so every restart panics
 	own := slices.Contains(m.PeerURLs, a.url)
 	unanswered := slices.ContainsFunc(p.sent, func(w write) bool { return w.op == clustertest.OpAdd }) && len(p.addedIDs) == 0
 	switch {
@@ -328,8 +328,8 @@ func (d dir) Archive(ctx context.Context) error {
 // oneLine returns the error's text on one line.
 func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", " ") }
 
-// justSawLearner reports whether a list that arrived within the last millisecond showed a learner.
-// etcd has no remove that depends on the role, so another client's promotion can still come first.
+// justSawLearner reports whether a list that arrived within the last millisecond showed the member as a
+// learner. etcd cannot remove "only if still a learner", so another client's promotion can come first.
 func (p *process) justSawLearner(id cluster.ID) bool {
 	last := p.lastList.Load()
 	return last != nil && time.Since(last.at) <= time.Millisecond &&

@@ -17,7 +17,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// total accumulates the results of many schedules.
+// total accumulates the results of many schedules (generated test cases).
 type total struct {
 	n     int // number of schedules of each kind
 	began time.Time
@@ -104,8 +104,9 @@ func (all *total) add(r result) {
 	}
 }
 
-// The seeds are fixed unless -rapid.seed is set. Schedules are generated and reported outside their
-// bubble, so that rapid can shrink failures.
+// Random operations with random failures must keep all invariants. The seeds are fixed unless -rapid.seed is
+// set. Schedules are generated and reported outside their synctest bubble, so that rapid can shrink
+// failures.
 func TestRandomSchedulesAreSurvived(t *testing.T) {
 	all := newTotal(t)
 	require.NoError(t, flag.Set("rapid.checks", strconv.Itoa(all.n)))
@@ -118,7 +119,7 @@ func TestRandomSchedulesAreSurvived(t *testing.T) {
 				rapid.Check(t, func(rt *rapid.T) {
 					s := schedules.Draw(rt, "schedule")
 					if at++; !failed && (at%workers != worker || all.failed.Load()) {
-						return // another worker runs it, or has found a failure
+						return // another worker runs this schedule, or has found a failure
 					}
 					if violations := all.violations(t, s); violations != "" {
 						failed = true

@@ -18,17 +18,18 @@ import (
 type schedule struct {
 	seed            uint64
 	start           string
-	verbs           []string // of each actor
+	verbs           []string // the operation of each actor (simulated caller)
 	urls            []int    // each actor's index into actorURLs
 	failures        []failure
-	timeout         time.Duration // how long each call may take
+	timeout         time.Duration // time limit of each operation
 	policy          decide.OnFailure
 	evicts          string        // the conflict that allows an eviction: "name" or "slot"
 	mayPromoteDelay time.Duration // duration of the MayPromote hook
 	observeDelay    time.Duration // duration of Observe for a Promoting event
 }
 
-// failure is a fault at an actor's nth call of op, or an accident at a given time.
+// failure is a fault at an actor's nth call of op, or an accident (a machine failure or a change by another
+// client) at a given time.
 type failure struct {
 	actor int
 	op    clustertest.Op
@@ -60,7 +61,7 @@ var schedules = rapid.Custom(draw)
 // operations rarely reach their later stages.
 func draw(t *rapid.T) schedule {
 	s := schedule{seed: rapid.Uint64().Draw(t, ""), start: pick(t, keys(starts)), timeout: 3 * time.Minute}
-	if oneIn(t, 2) { // favours the common starts
+	if oneIn(t, 2) { // favours the common initial clusters
 		s.start = pick(t, []string{"one voter", "three voters", "three voters", "five voters"})
 	}
 	for i := range 1 + below(t, 3) {
@@ -101,7 +102,7 @@ func draw(t *rapid.T) schedule {
 			continue
 		}
 		m := failure{actor: below(t, len(s.verbs)), op: pick(t, ops), nth: 1 + below(t, 1+below(t, 5)), what: pick(t, kinds)}
-		if oneIn(t, 4) { // the writes that matter most are made once
+		if oneIn(t, 4) { // favours the add and the promotion, which matter most but are sent only once
 			m.op, m.nth = pick(t, []clustertest.Op{clustertest.OpAdd, clustertest.OpPromote}), 1
 		}
 		if faultApplies(m.op, m.what) {
@@ -117,15 +118,15 @@ func earlyTime(t *rapid.T) time.Duration {
 	return time.Duration(math.Exp(uniform(t)*math.Log(1000)) * float64(5*time.Millisecond))
 }
 
-// possible removes combinations that the library cannot survive: servers may die while a promotion
-// or removal is delayed by twelve seconds.
+// possible removes combinations of failures that the library cannot protect against, such as a server that
+// dies while a promotion or removal request is delayed.
 func (s schedule) possible() schedule {
 	late := slices.ContainsFunc(s.failures, func(m failure) bool {
 		return (m.op == clustertest.OpPromote || m.op == clustertest.OpRemove) && (strings.Contains(m.what, "late") || m.what == "slow")
 	})
 	s.failures = slices.DeleteFunc(s.failures, func(m failure) bool { return late && m.op == "" })
-	// A server at the joiner's URL is also undetectable if both checks are lost: it looks like a
-	// host that is down.
+	// A foreign server at the joiner's URL is undetectable if both requests of the URL check fail: the
+	// server then looks like a host that is down.
 	lost := 0
 	if !s.hasFailure("at the joiner's URL") {
 		return s

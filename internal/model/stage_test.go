@@ -17,7 +17,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// stage is the state of a running schedule.
+// stage is the state of a running schedule (generated test case).
 type stage struct {
 	schedule
 	cluster *clustertest.Cluster
@@ -27,7 +27,7 @@ type stage struct {
 
 	mu              sync.Mutex
 	faultsOff       bool      // faults are disabled
-	accidentsOff    bool      // new accidents are disabled
+	accidentsOff    bool      // no further accident (machine failure or change by another client) begins
 	down            bool      // a machine is down
 	accident        time.Time // start of the last accident
 	healed          time.Time // end of the last accident
@@ -97,7 +97,7 @@ func newStage(s schedule, traced bool) *stage {
 			}
 		}
 		st.voted[m.ID] = !m.Learner
-		displaced := starts[s.start].moved > 0 && m.PeerURLs[0] == actorURLs[0] // it may get a placeholder
+		displaced := starts[s.start].moved > 0 && m.PeerURLs[0] == actorURLs[0] // m may get a temporary peer URL
 		if !displaced && !slices.ContainsFunc(st.actors, func(a *actor) bool { return a.mayChange(m) }) {
 			st.others[m.ID] = m
 		}
@@ -151,9 +151,9 @@ func (st *stage) endFaults() {
 		}
 		_, other := st.others[m.ID]
 		switch {
-		case other && !m.Learner, st.cluster.HostOf(m.ID) == st.cluster.Host(operatorVoterURL): // its server exits if the list changes during its start
+		case other && !m.Learner, st.cluster.HostOf(m.ID) == st.cluster.Host(operatorVoterURL): // a server exits if the member list changes during its start
 			st.cluster.Restart(m.ID)
-		case other, m.Learner && !st.joined(m) && !st.cluster.HostOf(m.ID).Running(): // it would block the learner slot permanently
+		case other, m.Learner && !st.joined(m) && !st.cluster.HostOf(m.ID).Running(): // m would block the learner slot permanently
 			delete(st.others, m.ID)
 			st.cluster.Removed(m.ID)
 		}
@@ -237,7 +237,7 @@ func (st *stage) beforeCall(p *process, op clustertest.Op) {
 	}
 }
 
-// count records a coverage target. Once the stage runs, the caller must hold its lock.
+// count records that a coverage target was reached. Once the actors run, the caller must hold st.mu.
 func (st *stage) count(what string) { st.reached[what]++ }
 
 func (st *stage) trace(format string, args ...any) {

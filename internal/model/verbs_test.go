@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// verb is one call of the library.
+// verb is one operation of the library, such as a join or a removal.
 type verb struct {
 	name string
 	// about returns the target member. It is nil if the verb uses the actor's URL.
@@ -107,7 +107,7 @@ func replace(ctx context.Context, p *process) error {
 // step runs one step of a verb with the previous step's memory.
 type step func(context.Context, *process, member.Memory) (member.StepResult, error)
 
-// stepping calls next until it is done, like an operator that stores the memory and backs off.
+// stepping calls next until it returns DoDone, like a controller that stores the Memory and backs off.
 func stepping(next step) func(context.Context, *process) error {
 	return func(ctx context.Context, p *process) error {
 		var memory member.Memory
@@ -128,7 +128,7 @@ func stepping(next step) func(context.Context, *process) error {
 	}
 }
 
-// joining is stepping with a new joiner for each step.
+// joining is like the function stepping, but creates a new joiner for each step.
 func joining(next func(context.Context, *process, *learner.LearnerJoiner, member.Memory) (member.StepResult, error)) func(context.Context, *process) error {
 	return stepping(func(ctx context.Context, p *process, m member.Memory) (member.StepResult, error) {
 		j, err := learner.NewJoiner(link{p}, p.actor.name, p.config())

@@ -39,7 +39,7 @@ func newJoiner(t *testing.T, client member.Client, config member.Config) *learne
 	return j
 }
 
-func TestFormerNamesJoinAndLeave(t *testing.T) {
+func TestJoinAndLeaveSucceedWithDeprecatedAPI(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *membertest.Cluster, config member.Config) {
 		var kinds []member.Kind
 		config.Observe = func(e member.Event) { kinds = append(kinds, e.Kind) }
@@ -52,7 +52,7 @@ func TestFormerNamesJoinAndLeave(t *testing.T) {
 	})
 }
 
-func TestFormerNamesAddVoterAndRemove(t *testing.T) {
+func TestVotingJoinAndRemoveSucceedWithDeprecatedAPI(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *membertest.Cluster, config member.Config) {
 		j, err := member.NewVotingJoiner(c, "m4", config)
 		require.NoError(t, err)
@@ -64,7 +64,7 @@ func TestFormerNamesAddVoterAndRemove(t *testing.T) {
 	})
 }
 
-func TestFormerNamesPromoteByID(t *testing.T) {
+func TestPromoteSucceedsWithDeprecatedAPI(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *membertest.Cluster, config member.Config) {
 		spec, err := newJoiner(t, c, member.Config{}).Add(t.Context(), peerURL)
 		require.NoError(t, err)
@@ -75,7 +75,7 @@ func TestFormerNamesPromoteByID(t *testing.T) {
 	})
 }
 
-func TestFormerErrorsMatch(t *testing.T) {
+func TestJoinWithoutQuorumMatchesDeprecatedErrNoQuorum(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *membertest.Cluster, config member.Config) {
 		c.Kill(2)
 		c.Kill(3)
@@ -87,7 +87,7 @@ func TestFormerErrorsMatch(t *testing.T) {
 	})
 }
 
-func TestConfigSettleDelaysPromotionAndKeepsMayPromote(t *testing.T) {
+func TestConfigSettleDelaysPromotionAndStillCallsMayPromote(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *membertest.Cluster, config member.Config) {
 		refusal := errors.New("not now")
 		config.Settle, config.OnFailure = time.Minute, member.Keep

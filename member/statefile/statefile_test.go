@@ -92,7 +92,7 @@ func TestFileRejectsSymlinkMissingDirectoryAndEndedContext(t *testing.T) {
 	require.ErrorIs(t, File{other}.Save(ended, savedIntent), context.Canceled)
 }
 
-func TestFoundFailsIfStateIsPendingOrDamaged(t *testing.T) {
+func TestFoundingClusterFailsIfJoinIsPendingOrStateFileIsDamaged(t *testing.T) {
 	f := File{filepath.Join(t.TempDir(), "join.json")}
 	spec := manifest.Spec{DataDir: t.TempDir()}
 	founding := manifest.Founding{Name: "cp-1", PeerURLs: []string{"http://10.0.0.1:2380"}, Pending: f}
