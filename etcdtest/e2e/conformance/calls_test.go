@@ -21,7 +21,7 @@ func (s *fixture) requests(t cluster.Target, about cluster.Member) calls {
 	return all
 }
 
-// changes returns the requests that need a leader. Some of them refer to the member about.
+// changes returns the requests that need a leader. The parameter about is the member to change.
 func (s *fixture) changes(t cluster.Target, about cluster.Member) calls {
 	return calls{
 		"add learner": func(ctx context.Context) error { _, err := s.Add(ctx, t, about.PeerURLs, true); return err },

@@ -16,7 +16,7 @@ type clusterConfig struct {
 	learners      int  // --max-learners; 0 for etcd's default
 	links         bool // the peer links can be cut
 	noStrictCheck bool // --strict-reconfig-check=false
-	stableLeader  bool // a long election timeout keeps the leader on a busy machine
+	stableLeader  bool // a long election timeout prevents leader changes on a busy machine
 }
 
 func (s clusterConfig) String() string {

@@ -18,7 +18,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// realBackend is a cluster of etcd processes. It ends with tb.
+// realBackend is a cluster of etcd processes. They are stopped when the test ends.
 type realBackend struct {
 	*cluster.EtcdClient
 	c        *etcdtest.Cluster

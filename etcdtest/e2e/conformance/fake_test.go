@@ -11,7 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// fakeBackend is clustertest's cluster.
+// fakeBackend is the in-memory cluster of package clustertest.
 type fakeBackend struct {
 	*clustertest.Cluster
 	version  version.Version
@@ -73,7 +73,7 @@ type fakeMachine struct {
 	*clustertest.Host
 	w      *fakeBackend
 	number int
-	spec   member.StartSpec // of the last start
+	spec   member.StartSpec // the StartSpec of the last start
 }
 
 func (m *fakeMachine) name() string { return m.spec.Name }

@@ -17,9 +17,9 @@ import (
 // simulatedFault is a real-world fault that the fake cluster can simulate.
 type simulatedFault struct {
 	what          string
-	controls      string   // the clustertest methods and Fault fields that cause it
-	realTests     []string // the cases and tests that show it on real servers
-	otherEvidence string   // other evidence, if a test cannot trigger it on real servers
+	controls      string   // the clustertest methods and Fault fields that cause the fault
+	realTests     []string // the cases and tests that show the fault on real servers
+	otherEvidence string   // for a fault that a test cannot trigger on real servers
 }
 
 var simulatedFaults = []simulatedFault{
@@ -35,35 +35,35 @@ var simulatedFaults = []simulatedFault{
 	{"unreadable data, or data of another member", "Damage SetData", []string{"TestJoinRefusesRemovedForeignAndDamagedData"}, ""},
 	{"a member that lags", "Lag Put", []string{"promoting a lagging voter returns learner not ready"}, ""},
 	{"a member that has received the log but not applied it", "LagApply ApplyRate", []string{"TestJoinWithMillionKeysDoesNotStallWrites"}, ""},
-	{"high latency and low bandwidth", "Slow ReceiveRate", []string{"TestErrTooSlowNamesRequiredReadWithin", "TestThrottleDelaysLearnerCatchUp"}, ""},
+	{"high latency and low bandwidth", "Slow ReceiveRate", []string{"TestErrTooSlowSuggestsValueForReadWithin", "TestThrottleDelaysLearnerCatchUp"}, ""},
 	{"differences between releases", "SetVersion", []string{"TestRealEtcdPassesConformanceCases"}, ""},
 	{"a leader change", "SetLeader", []string{"follower forwards membership changes"}, ""},
 	{"a higher learner limit", "SetLearnerLimit", []string{"add respects max-learners"}, ""},
 	{"servers with --strict-reconfig-check=false", "SetStrict", []string{"add succeeds immediately after a promotion"}, ""},
-	{"unexpected names and client URLs", "SetName SetClientURLs", []string{"TestReinstalledHostWithNewNameJoinsAfterOldEntryIsRemoved", "TestJoinWorksIfAllMembersAdvertiseLoopbackClientURL"}, ""},
-	{"membership changes by another client", "AddRaw Promoted Updated Removed", []string{"TestJoinHandlesOperatorChangesToItsLearner"}, ""},
+	{"unexpected names and client URLs", "SetName SetClientURLs", []string{"TestReinstalledHostWithNewNameJoinsAfterOldMemberIsRemoved", "TestJoinWorksIfAllMembersAdvertiseLoopbackClientURL"}, ""},
+	{"membership changes by another client", "AddRaw Promoted Updated Removed", []string{"TestJoinAcceptsManualPromotionOrUpdateButFailsAfterManualRemoval"}, ""},
 	{"a member that is listed as a voter but is a learner in raft (etcd #21694)", "", []string{"updating a learner lists it as a voter on affected releases", "TestJoinDetectsRoleMismatchAfterLearnerUpdate"}, ""},
 	{"member lists that differ permanently", "DivergeList", []string{"TestJoinRefusesVotersWithDifferentMemberLists"}, ""},
-	{"a ghost member", "AddGhost", []string{"removing a ghost member panics only on affected releases", "TestGhostRefusesUpgradeBecauseItVotesOnEtcd37"}, ""},
+	{"a ghost member", "AddGhost", []string{"removing a ghost member panics only on affected releases", "TestJoinRefusesEtcd37BecauseGhostMemberWouldCountAsVoter"}, ""},
 	{"a server with the v2 API", "EnableV2", []string{"ServesV2 detects the v2 API"}, ""},
 	{"alarms", "SetAlarm", []string{"TestAlarmsAreRaisedAndCleared"}, ""},
 	{"a quota that is less than the data", "SetQuota SetDatabase", []string{"TestJoinWithTooSmallQuotaFailsAndLeavesClusterWritable"}, ""},
 	{"a downgrade that is under way", "Downgrading", []string{"TestJoinIsRefusedDuringDowngrade"}, ""},
 	{"a cluster that has no version yet", "Undecided", []string{"TestJoinRestartsServerUntilClusterVersionIsDecided"}, ""},
-	{"a start that fails, and a hook that starts nothing", "Supervised Idle", []string{"TestJoinReportsCauseOfFailedStartAndRemovesEntry"}, ""},
+	{"a start that fails, and a hook that starts nothing", "Supervised Idle", []string{"TestJoinReportsCauseOfFailedStartAndRemovesLearner"}, ""},
 	{"a peer port that rejects the client's TLS settings", "NoPeerRead", []string{"TestJoinReturnsErrTLSIfPeerPortRejectsHandshake"}, ""},
 	{"requests rejected for missing permissions", "Deny", []string{"TestJoinWithAuthRequiresRootRole", "TestBarrierWithAuthNeedsUserButNoRole"}, ""},
 	{"another member at a URL", "Route", []string{"response from the wrong member is detected", "TestJoinCanResumeAfterEndpointMovesToAnotherMember"}, ""},
 	{"a web server at a URL, with 200, 403, 404, 410 and more", "Serve", []string{"TestAddIsRefusedIfPeerURLIsInUse", "TestEtcdExitsIfListedPeerURLReturns403"}, ""},
 	{"another cluster at a URL", "Stranger", []string{"TestJoinLeavesOtherClusterUnchangedIfEndpointMoves", "TestJoinFailsIfAnotherClusterRunsAtUnstartedMemberURL"}, ""},
 	{"two histories of one cluster", "Reset", []string{"TestOperationsRefuseClusterSplitByForceNewCluster"}, ""},
-	{"hosts with new or exchanged addresses", "SwapData", []string{"TestHostsWithExchangedAddressesRecover", "TestHostsStartWithNewAddressOrName"}, ""},
-	{"a cluster founded again or restored with its old IDs", "FoundAgain", []string{"TestRejoinKeepsDataNewerThanCluster"}, ""},
+	{"hosts with new or exchanged addresses", "SwapData", []string{"TestUpdateAddressRecoversHostsThatExchangedAddresses", "TestJoinRestartsMembersWithNewAddressOrName"}, ""},
+	{"a cluster founded again or restored with its old IDs", "FoundAgain", []string{"TestRejoinRefusesDataNewerThanClusterUnlessArchiveNewerDataIsSet"}, ""},
 	{"endpoints that cannot serve the member list", "OwnEndpoints", []string{"TestLearnerEndpointIsSkippedAndReported"}, ""},
 	{"a call that does not arrive", "Before Hang", []string{"requests to an unreachable member fail", "TestPlanWaitsForDeadAndHungEndpointsInParallel"}, ""},
 	{"a request that is executed, but its response is lost", "After HangAfter", []string{"TestJoinSucceedsAfterLostResponse", "TestRemoveSucceedsAfterLostResponse"}, ""},
 	{"a cancelled change that is applied much later or never", "Late DropUncommitted", []string{"timed-out add may be applied later", "TestCancelledAddBehindBacklogIsUndoneOrReported"}, ""},
-	{"a connection that is lost during a membership change", "Reconnect", []string{"TestCancelledAddIsUndecidedUnlessItsConnectionRecovers"}, ""},
+	{"a connection that is lost during a membership change", "Reconnect", []string{"TestCancelledAddReturnsErrUndecidedUnlessItsConnectionRecovers"}, ""},
 	{"a change that is sent twice", "Duplicate", []string{"add rejects a used peer URL and a second learner"},
 		"etcd's client resends a request if the connection closes; the case shows the result of the second request"},
 	{"a stale member list", "Stale", nil,
@@ -72,7 +72,7 @@ var simulatedFaults = []simulatedFault{
 		"a test cannot set the clock of one process; TestForwardClockJumpAgesLearnerByAtMostOneTenth shifts the times saved between steps instead"},
 }
 
-// faultControls lists the controls that only attach faults to calls.
+// faultControls lists the clustertest methods that only manage faults, and so need no evidence.
 const faultControls = "Fault FaultNext FaultAll ClearFaults ResetCalls At OnCall OnDone"
 
 // Each fault of the fake cluster needs a test on real servers or other stated evidence.
@@ -93,8 +93,8 @@ func TestEverySimulatedFaultHasEvidenceFromRealServers(t *testing.T) {
 	assert.Equal(t, controls(), listed)
 }
 
-// controls returns the names of the fake's fault controls. Every method without a result counts as
-// one.
+// controls returns the names of the clustertest methods and Fault fields that cause faults. Every method
+// without a result is included.
 func controls() map[string]bool {
 	all := map[string]bool{"AddRaw": true, "AddGhost": true}
 	for _, typ := range []reflect.Type{reflect.TypeFor[*clustertest.Cluster](), reflect.TypeFor[*clustertest.Host]()} {

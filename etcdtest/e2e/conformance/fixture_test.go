@@ -29,8 +29,8 @@ type backend interface {
 	machine() machine                 // a new machine outside the cluster
 	put(leader cluster.Target, n int) error
 	forceSnapshots()       // makes later joiners receive a snapshot
-	partition(machine)     // blocks its peer traffic in both directions; needs links
-	blockIncoming(machine) // blocks only its incoming peer connections
+	partition(machine)     // blocks the machine's peer traffic in both directions; needs clusterConfig.links
+	blockIncoming(machine) // blocks only the machine's incoming peer connections
 	repair(machine)        // undoes partition and blockIncoming
 }
 
@@ -52,7 +52,7 @@ const (
 	requestTimeout = 20 * time.Second // for a request that should get a response
 	shortTimeout   = time.Second      // for a request that should time out
 	attemptTimeout = 2 * time.Second  // for the first attempts of a retried request
-	waitTimeout    = 2 * time.Minute  // until a state is reached
+	waitTimeout    = 2 * time.Minute  // for a wait until the cluster reaches a state
 	pollInterval   = 20 * time.Millisecond
 	healthInterval = 5 * time.Second // etcd's HealthInterval
 )
@@ -66,7 +66,7 @@ type fixture struct {
 	backend
 }
 
-// barrier commits a barrier and returns only the error.
+// barrier commits a raft log entry that changes nothing, and returns only the error.
 func (s *fixture) barrier(ctx context.Context, via cluster.Target) error {
 	_, err := s.Barrier(ctx, via)
 	return err

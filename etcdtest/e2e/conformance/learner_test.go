@@ -74,8 +74,8 @@ func learnerResponses(s *fixture) {
 		return err == nil && metrics.Peers[e.ID].Active
 	})
 	s.removeAndKill(m, e)
-	// Active is not checked: a server can record a connection after the removal and then report it
-	// permanently (seen on 3.6.16).
+	// Peer.Active is not checked: a server can record a connection to the member after its removal, and
+	// then reports that connection permanently (seen on 3.6.16).
 	metrics, err = s.Metrics(s.requestCtx(), leader)
 	require.NoError(s, err)
 	assert.True(s, metrics.Peers[e.ID].Met, "the leader's metrics must still include the removed member")

@@ -28,7 +28,7 @@ func partitionedLearner(s *fixture) {
 	leader := s.leader()
 	e := s.joinLearner(m)
 	s.partition(m)
-	_, err := s.Read(kit.Within(s.T, 3*time.Second), machineTarget(m, e)) // etcd 3.4 needs one second
+	_, err := s.Read(kit.Within(s.T, 3*time.Second), machineTarget(m, e)) // etcd 3.4 fails the read after one second
 	s.assertReadFailed(err)
 	st, err := s.Status(s.requestCtx(), listedTarget(e))
 	require.NoError(s, err)

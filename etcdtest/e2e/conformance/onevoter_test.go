@@ -245,7 +245,7 @@ func addingALearnerAgain(s *fixture) {
 	assert.Empty(s, listed.ClientURLs)
 	assert.Len(s, s.list(), len(before)+1)
 
-	time.Sleep(1100 * time.Millisecond) // runAll one second, etcd would generate the same ID
+	time.Sleep(1100 * time.Millisecond) // within one second, etcd would generate the same ID
 	_, err = s.add(m.peerURL())
 	s.assertRefused(rpctypes.ErrPeerURLExist, err, "peer URL of a learner")
 	_, err = s.addVoter(m.peerURL())

@@ -213,7 +213,7 @@ func addWhileFollowersArePaused(s *fixture) {
 		s.host(f).resume()
 	}
 	s.leader()
-	time.Sleep(1100 * time.Millisecond) // runAll one second, etcd would generate the same ID
+	time.Sleep(1100 * time.Millisecond) // within one second, etcd would generate the same ID
 	again, err := s.add(m.peerURL())
 	e, listed := entryOf(s.list(), m)
 	require.True(s, listed)
@@ -348,7 +348,7 @@ func removingVoters(s *fixture) {
 	s.assertRefused(rpctypes.ErrMemberNotFound, s.remove(dead.ID))
 	assert.Len(s, s.list(), 2)
 	require.NoError(s, s.host(dead).restart())
-	s.waitExit(s.host(dead)) // the code is 0 or 1, depending on whether its listeners were up
+	s.waitExit(s.host(dead)) // the exit code is 0 or 1, depending on whether the server was listening yet
 
 	s.assertAcceptedAfterHealthInterval(time.Now().Add(-healthInterval), "the remaining follower", func() error {
 		err := s.remove(leader.ID)

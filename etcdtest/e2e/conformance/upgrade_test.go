@@ -12,12 +12,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// upgradedBackend creates and reads the state that remains after an upgrade from etcd 3.5.
+// upgradedBackend creates and reads the state that remains after an upgrade from etcd 3.5: the v2 API and
+// ghosts (removed members that etcd lists again).
 type upgradedBackend interface {
 	cluster.RaftReader
 	cluster.V2Reader
 	addGhost(*fixture, cluster.Member)
-	enableV2(*fixture) // on the first voter
+	enableV2(*fixture) // enables the v2 API on the first voter
 }
 
 func (w *fakeBackend) addGhost(_ *fixture, m cluster.Member) { w.AddGhost(m) }

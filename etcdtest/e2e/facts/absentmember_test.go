@@ -31,9 +31,9 @@ func index(t *testing.T, c *etcdtest.Cluster) uint64 {
 	return st.RaftIndex
 }
 
-// Each barrier commits one entry and returns the list of the server that committed it. All barriers
-// use one connection. Plan and a waiting Step write nothing.
-func TestOnlyBarrierWritesToRaftLog(t *testing.T) {
+// A barrier commits one raft log entry that changes nothing, and returns the member list of the server
+// that committed it. All barriers use one connection.
+func TestBarrierWritesOneRaftEntryAndPlanAndWaitingStepWriteNone(t *testing.T) {
 	t.Parallel()
 	for _, release := range kit.ReleasesToTest(t) {
 		t.Run(release, func(t *testing.T) {
@@ -69,7 +69,7 @@ func TestOnlyBarrierWritesToRaftLog(t *testing.T) {
 			}
 			assert.Equal(t, before, index(t, c), "five plans wrote to the log")
 
-			c.AddLearner(s) // it is never started
+			c.AddLearner(s) // the learner is never started
 			before = index(t, c)
 			var memory member.Memory
 			for range 5 {
@@ -123,9 +123,9 @@ func TestBarrierWithAuthNeedsUserButNoRole(t *testing.T) {
 	}
 }
 
-// Remove succeeds after it has proven the member's absence. Leave and Promote fail, and Leave does
-// not stop the server.
-func TestOnlyRemoveSucceedsForUnknownMember(t *testing.T) {
+// Remove succeeds after it has verified that no member has this ID. Leave and Promote fail, and Leave
+// does not stop the server.
+func TestRemoveOfUnknownMemberSucceedsButLeaveAndPromoteFail(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	client := kit.NewClient(c)

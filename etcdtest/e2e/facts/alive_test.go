@@ -101,8 +101,8 @@ func TestReplaceIfDeadKeepsBrieflySuspendedVoter(t *testing.T) {
 	kit.RequireUnchangedError(t, err, member.ErrNameTaken)
 }
 
-// A voter was added directly but never started. Its empty data directory proves that, so Join
-// removes the entry after 30 seconds.
+// A member was added as a voter. Its empty data directory proves that it never started, so Join removes
+// it after 30 seconds and adds a new member.
 func TestJoinReplacesUnstartedVoterAfter30Seconds(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)

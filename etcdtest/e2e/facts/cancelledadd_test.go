@@ -19,7 +19,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// shortWriteTimeout shortens WriteTimeout, so that the undo ends sooner.
+// shortWriteTimeout shortens WriteTimeout, so that the cleanup after a failed join ends sooner.
 func shortWriteTimeout(cfg *member.Config) { cfg.WriteTimeout = 2 * time.Second }
 
 // clientThroughLink returns a client that reaches one voter through a link. It calls beforeAdd just
@@ -37,12 +37,12 @@ func clientThroughLink(t *testing.T, c *etcdtest.Cluster, beforeAdd func(*etcdte
 	return client
 }
 
-// The network delays the add, and the caller cancels. Only the connection that carried the add can
-// prove its result.
-func TestCancelledAddIsUndecidedUnlessItsConnectionRecovers(t *testing.T) {
+// The network delays MemberAdd, and the caller cancels. Only the connection that carried the request can
+// show whether etcd added the member. ErrUndecided means that this is unknown.
+func TestCancelledAddReturnsErrUndecidedUnlessItsConnectionRecovers(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		then      func(*etcdtest.Link) // runs during the undo
+		then      func(*etcdtest.Link) // runs while the cancelled join cleans up
 		undecided bool
 	}{
 		"connection recovers during the undo":    {func(l *etcdtest.Link) { time.AfterFunc(time.Second, l.Heal) }, false},
@@ -69,7 +69,7 @@ func TestCancelledAddIsUndecidedUnlessItsConnectionRecovers(t *testing.T) {
 				_, err := kit.JoinWith(t, ctx, kit.AsLearner, client, s, shortWriteTimeout, func(cfg *member.Config) {
 					cfg.Observe = events.Observe
 					if !tc.undecided {
-						cfg.WriteTimeout = 0 // the default is long enough to learn the result
+						cfg.WriteTimeout = 0 // the default is long enough to learn the result of the add
 					}
 				})
 				t.Logf("%v", err)
@@ -104,8 +104,8 @@ func waitUntilAddAllowed(t *testing.T, c *etcdtest.Cluster) {
 	require.NoError(t, member.Remove(kit.Within(t, time.Minute), kit.NewClient(c), cluster.ID(id), member.Config{}))
 }
 
-// assertRemovedOrReported checks that the entry of s was removed, or that err reports that it may
-// remain.
+// assertRemovedOrReported checks that s was removed from the member list, or that err reports that s may
+// still be listed.
 func assertRemovedOrReported(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, err error) {
 	t.Helper()
 	m := kit.MemberOf(t, c, s)
@@ -113,7 +113,7 @@ func assertRemovedOrReported(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Serv
 	if m != nil {
 		var join *member.JoinError
 		require.ErrorAs(t, err, &join)
-		if join.Undone == "" { // otherwise Undone explains the remaining entry
+		if join.Undone == "" { // otherwise JoinError.Undone explains why the member is still listed
 			require.ErrorIs(t, err, member.ErrUndecided, "the member entry remains, but the error does not report it")
 		}
 		require.NoError(t, member.Remove(kit.Within(t, time.Minute), kit.NewClient(c), cluster.ID(m.ID), member.Config{}))
@@ -154,8 +154,8 @@ func TestCancelledAddAtFrozenLeaderIsUndoneOrReported(t *testing.T) {
 	}
 }
 
-// On a slow link, the add is queued behind megabytes of writes, while member list requests still
-// succeed. It commits many seconds after the caller has cancelled.
+// On a slow link, the add is queued behind megabytes of writes, while member list requests still succeed.
+// The add is committed many seconds after the caller has cancelled.
 func TestCancelledAddBehindBacklogIsUndoneOrReported(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)

@@ -14,8 +14,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// allowedStall is the write stall allowed during a join, in addition to three times the stall without a
-// join. With a million keys, a promotion as early as etcd allows stalled writes for 3 to 6 seconds.
+// During a join, writes may stall for allowedStall plus three times the longest stall without a join.
+// With a million keys, the earliest promotion that etcd accepts caused a stall of 3 to 6 seconds.
 const allowedStall = time.Second
 
 // A learner receives small keys long before it applies them. etcd's own check counts only what was
@@ -24,9 +24,9 @@ func TestJoinWithMillionKeysDoesNotStallWrites(t *testing.T) {
 	kit.SkipUnlessAllVersions(t)
 	during := func(c *etcdtest.Cluster, do func()) *etcdtest.Writers {
 		w := c.WritersEvery(2, 2*time.Millisecond)
-		time.Sleep(time.Second) // writes before do
+		time.Sleep(time.Second) // lets the writers run before the operation
 		do()
-		time.Sleep(time.Second) // writes after do
+		time.Sleep(time.Second) // lets the writers run after the operation
 		return w
 	}
 	loaded := func(t *testing.T) *etcdtest.Cluster {
@@ -58,7 +58,7 @@ func TestJoinWithMillionKeysDoesNotStallWrites(t *testing.T) {
 	})
 }
 
-func TestSnapshotJoinerIsPromotedBeforeItServes(t *testing.T) {
+func TestJoinBySnapshotPromotesLearnerThenWaitsUntilItServesClients(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
 	for name, tc := range map[string]struct {
@@ -76,7 +76,7 @@ func TestSnapshotJoinerIsPromotedBeforeItServes(t *testing.T) {
 			flags, index := kit.SnapshotSettings(tc.version)
 			c := etcdtest.Start(t, 1, append(tc.opts, etcdtest.WithVersion(tc.version), flags, kit.LongElectionTimeout)...)
 			c.PutIndex(index)
-			s := c.NewServer("second", etcdtest.WithElectionTimeout(time.Second)) // determines how long its client port may hang
+			s := c.NewServer("second", etcdtest.WithElectionTimeout(time.Second)) // limits how long the client port hangs
 			if tc.load {
 				w := c.WritersEvery(2, 20*time.Millisecond)
 				defer kit.CheckWrites(t, w)

@@ -68,8 +68,8 @@ func TestDeadLearnerIsNotPromotedIfAnotherServerHasItsURL(t *testing.T) {
 	}
 }
 
-// The identity check needs only the member itself. It works before the member has data, during a
-// snapshot, and while the member is behind.
+// The identity check (Client.Who) shows which member responds at a URL. It needs only that member, and
+// works before the member has data, during a snapshot, and while the member is behind.
 func TestIdentityCheckWorksInEveryJoinPhase(t *testing.T) {
 	t.Parallel()
 	for _, version := range kit.ReleasesToTest(t) {
@@ -153,7 +153,7 @@ func TestHangingLeaderURLsDoNotDelayPromotion(t *testing.T) {
 	hung1.Freeze()
 	hung2.Freeze()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
-	const timeout = 20 * time.Second // longer than anything else takes, on a busy machine too
+	const timeout = 20 * time.Second // longer than a join takes, even on a busy machine
 	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints()}), cluster.ClientConfig{
 		EndpointTimeout: timeout,
 		Endpoints:       func(m cluster.Member) []string { return append([]string{hung1.URL(), hung2.URL()}, m.ClientURLs...) },

@@ -13,8 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// expectOneWay joins s and checks that the one-way connection is reported: as an error, or as an
-// event if the promotion came first.
+// expectOneWay joins s, which the leader cannot dial. The join must fail with ErrOneWay or, if the
+// promotion came first, return a Result.WayBack other than WayProven.
 func expectOneWay(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, change ...func(*member.Config)) error {
 	rec := &kit.Recorder{}
 	log := kit.LogEvents(t)
@@ -36,7 +36,7 @@ func expectOneWay(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, change 
 
 // A firewall blocks the joiner's incoming raft connections. The library runs on the joiner's side
 // and can reach its peer port.
-func TestJoinReportsThatVotersCannotDialJoiner(t *testing.T) {
+func TestJoinFailsOrLeavesConnectionUnprovenIfLeaderCannotDialJoiner(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
 	for _, version := range []string{"3.5.37", "3.7.4"} {

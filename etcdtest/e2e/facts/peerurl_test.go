@@ -124,8 +124,8 @@ func TestAddIsRefusedIfPeerURLIsInUse(t *testing.T) {
 	kit.RequireWritable(t, c)
 }
 
-// This is the reason for ErrURLInUse: if an entry's peer URL returns 403, the other members exit
-// one by one.
+// This is the reason for ErrURLInUse: if a member's peer URL returns 403, the other members exit one by
+// one.
 func TestEtcdExitsIfListedPeerURLReturns403(t *testing.T) {
 	t.Parallel()
 	for _, v := range []string{"3.7.4", "3.5.37"} {
@@ -136,7 +136,7 @@ func TestEtcdExitsIfListedPeerURLReturns403(t *testing.T) {
 			at := etcdtest.NewLink(t, "")
 			_, err := c.Client().MemberAddAsLearner(kit.Within(t, time.Minute), []string{at.URL()})
 			require.NoError(t, err)
-			at.Serve(etcdtest.Answer{Status: http.StatusForbidden}) // only now, otherwise the voter may exit before it responds to the add
+			at.Serve(etcdtest.Answer{Status: http.StatusForbidden}) // after the add, or the voter may exit before it responds
 			select {
 			case <-c.Servers()[0].Exited():
 				assert.Zero(t, c.Servers()[0].ExitCode())
@@ -148,7 +148,8 @@ func TestEtcdExitsIfListedPeerURLReturns403(t *testing.T) {
 	}
 }
 
-// etcd rejects the probe early. The server must keep running and must not register a new peer.
+// The probe (Client.Ask) checks whether a peer URL is in use. etcd rejects this request early. The server
+// must keep running and must not register a new peer.
 func TestPeerURLProbeHasNoEffectOnEtcd(t *testing.T) {
 	t.Parallel()
 	for _, v := range []string{"3.4.13", "3.5.16", "3.5.37", "3.6.0", "3.6.17", "3.7.4"} {
@@ -209,14 +210,14 @@ func TestWrongPeerTLSIsFoundBeforeTheAdd(t *testing.T) {
 	}
 }
 
-// One of the joiner's two peer URLs drops the client's packets. The other refuses the first
-// connection, because the server starts late. The client must retry that URL.
+// One of the joiner's two peer URLs drops the client's packets. The other refuses the first connection,
+// because the server starts late. The client must retry the URL that refused.
 func TestJoinSucceedsIfOnePeerURLHangs(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	other := etcdtest.NewLink(t, "")
 	s := c.NewServer("second", etcdtest.WithPeerURLs(func(own string) []string { return []string{own, other.URL()} }))
-	other.LeadTo(s.PeerURL) // for the voter
+	other.LeadTo(s.PeerURL) // the voter can reach the joiner at both URLs
 	var initial atomic.Pointer[string]
 	var up sync.Once
 	client := cluster.NewClient(c.Client(), cluster.ClientConfig{Dialer: func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -232,7 +233,7 @@ func TestJoinSucceedsIfOnePeerURLHangs(t *testing.T) {
 	}})
 	t.Cleanup(client.Close)
 	cfg := kit.Config(t, s)
-	cfg.StallTimeout = 15 * time.Second // shorter than a single request may hang
+	cfg.StallTimeout = 15 * time.Second // shorter than the timeout of one hanging request
 	cfg.Start = func(_ context.Context, spec member.StartSpec) error { initial.Store(&spec.InitialCluster); return nil }
 	j, err := learner.NewJoiner(client, s.Name, cfg)
 	require.NoError(t, err)

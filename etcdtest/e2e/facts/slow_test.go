@@ -25,9 +25,9 @@ func (f slowConn) Write(b []byte) (int, error) {
 	return f.Conn.Write(b)
 }
 
-// Reads from a distant learner exceed the default ReadWithin. The error names the required value,
-// and with it the learner is promoted.
-func TestErrTooSlowNamesRequiredReadWithin(t *testing.T) {
+// Reads from a distant learner take longer than the default Config.ReadWithin. The error suggests a
+// higher value. With a higher value, the learner is promoted.
+func TestErrTooSlowSuggestsValueForReadWithin(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("far")

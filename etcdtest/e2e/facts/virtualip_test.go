@@ -29,9 +29,9 @@ func virtualIPClient(t *testing.T, to string) (cluster.Client, *etcdtest.Link) {
 
 var joinEvents = []member.Kind{member.Found, member.Adding, member.Added, member.Started, member.Promoting, member.GotVote}
 
-// The virtual address moves to another member during a join. The join may fail, but it must add at
-// most one entry and attribute each response to the right member. A join with the real addresses
-// then completes it.
+// The virtual address moves to another member during a join. The join may fail, but it must add at most
+// one member and attribute each response to the right member. A second join with the real addresses must
+// succeed.
 func TestJoinCanResumeAfterEndpointMovesToAnotherMember(t *testing.T) {
 	t.Parallel()
 	for _, version := range kit.DefaultReleases {
@@ -87,7 +87,7 @@ func TestJoinLeavesOtherClusterUnchangedIfEndpointMoves(t *testing.T) {
 	}
 }
 
-// The joiner's peer URL leads to another learner, so checking only the voters would miss it.
+// The joiner's peer URL leads to another learner. A check of only the voters would miss this conflict.
 func TestJoinRefusesPeerURLOfAnotherLearner(t *testing.T) {
 	t.Parallel()
 	for _, version := range kit.DefaultReleases {

@@ -15,7 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// The voter was not promoted by this call, so only leadership proves that raft counts it.
+// A member can be listed as a voter while raft treats it as a learner. Plan has not seen the promotion,
+// so it sets Unproven until the member is the leader.
 func TestPlanReportsVoterAsUnprovenUntilItLeads(t *testing.T) {
 	t.Parallel()
 	for _, version := range kit.DefaultReleases {

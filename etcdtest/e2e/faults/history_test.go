@@ -22,11 +22,11 @@ import (
 
 const (
 	clients = 8
-	// requestTimeout is the request timeout. A write that times out stays open in the history and may take
+	// requestTimeout limits each request. A write that times out has an unknown result and may take
 	// effect at any later time.
 	requestTimeout = 3 * time.Second
-	// epoch is how long a key is used. Changing keys limits the open operations per key after an
-	// outage, so that the checker can finish.
+	// epoch is how long a key is used. Changing keys limits the writes with an unknown result per key, so
+	// that the linearizability check can finish.
 	epoch = 2 * time.Second
 	// checkTimeout limits the check of one key. A timeout fails the test.
 	checkTimeout = 2 * time.Minute
@@ -81,7 +81,7 @@ func underLoad(t *testing.T, servers []*etcdtest.Server) *load {
 	l := &load{began: time.Now(), stop: make(chan struct{}), keys: map[string]bool{}}
 	for i := range clients {
 		var stubs []pb.KVClient
-		for j := range servers { // each client prefers another server
+		for j := range servers { // each client begins with a different server
 			stub, end := stubOf(t, servers[(i+j)%len(servers)])
 			stubs = append(stubs, stub)
 			t.Cleanup(end)
@@ -116,7 +116,7 @@ func (l *load) client(i int, stubs []pb.KVClient) {
 	for n, at := 0, 0; ; n++ {
 		op := access{key: fmt.Sprintf("storm/%d/%d", time.Since(l.began)/epoch, r.IntN(4)), write: r.IntN(2) == 0, value: fmt.Sprintf("%d.%d", i, n)}
 		if !l.do(stubs[at%len(stubs)], i, op, requestTimeout) {
-			at++ // the next server
+			at++ // switches to the next server
 		}
 		select {
 		case <-l.stop:
@@ -179,7 +179,7 @@ func (l *load) outage(from, to time.Time) time.Duration {
 	return longest
 }
 
-// clientStats holds the client statistics of an episode.
+// clientStats holds the client statistics of one test cluster.
 type clientStats struct{ writes, open, lost int }
 
 // check stops the clients, reads every key again to detect lost writes, and checks that the history

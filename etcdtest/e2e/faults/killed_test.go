@@ -45,10 +45,10 @@ func TestAnotherProcessResumesKilledJoin(t *testing.T) {
 	}
 }
 
-// A joining process is killed, and the next join fails in its start hook. The saved state shows
-// that this host added the entry, so the entry is removed, unless a promotion may have been sent. A
-// third join succeeds and leaves nothing pending.
-func TestSavedStateAllowsUndoAfterJoinWasKilled(t *testing.T) {
+// A joining process is killed, and the next join fails in its start hook. The state file shows that this
+// host added the learner, so the learner is removed, unless a promotion may have been sent. A third join
+// succeeds, and the state file then reports no pending join.
+func TestFailedJoinRemovesLearnerOfKilledJoinUnlessPromotionHadBegun(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		for diesAt, undone := range map[member.Kind]bool{member.Starting: true, member.Promoting: false} {

@@ -24,7 +24,7 @@ func writesDuringLeaderChange(t *testing.T, version string, all bool, operation 
 	servers := slices.DeleteFunc(c.Servers(), func(s *etcdtest.Server) bool { return s == leader && !all })
 	client, id := kit.NewClient(c), idOf(leader)
 	w := c.WritersTo(4, 10*time.Millisecond, servers...)
-	time.Sleep(300 * time.Millisecond) // writes before, and after
+	time.Sleep(300 * time.Millisecond) // lets the writers run before the operation
 	require.NoError(t, operation(kit.Within(t, time.Minute), client, id))
 	time.Sleep(1500 * time.Millisecond)
 	w.Stop()
@@ -82,7 +82,7 @@ func TestRemovingLeaderUnderLoadFailsFewWritesAndLosesNone(t *testing.T) {
 
 // Of two voters with the same applied index, MoveLeader prefers the one with the longer uptime. It
 // skips dead voters.
-func TestMoveLeaderAvoidsRestartedAndDeadVoters(t *testing.T) {
+func TestMoveLeaderPrefersLongerUptimeAndSkipsDeadVoters(t *testing.T) {
 	t.Parallel()
 	for _, r := range kit.Releases {
 		if !kit.ReleaseEnabled(r.Name) {
@@ -101,7 +101,7 @@ func TestMoveLeaderAvoidsRestartedAndDeadVoters(t *testing.T) {
 				}
 			}
 			restarted, old := others[0], others[1]
-			if idOf(restarted) > idOf(old) { // otherwise the order of the list would give the right result
+			if idOf(restarted) > idOf(old) { // the restarted voter must be listed first, or the test could pass by chance
 				restarted, old = old, restarted
 			}
 			restarted.Kill()

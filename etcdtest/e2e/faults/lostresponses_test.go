@@ -22,7 +22,7 @@ func TestJoinSucceedsAfterLostResponse(t *testing.T) {
 		when member.Kind
 		call string
 	}{
-		"reads after the first member list": {when: member.Found}, // every read from then on
+		"reads after the first member list": {when: member.Found}, // all responses are lost for three seconds
 		"MemberAdd":                         {call: "MemberAdd"},
 		"reads after the add":               {when: member.Added},
 		"MemberPromote":                     {call: "MemberPromote"},

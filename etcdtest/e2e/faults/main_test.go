@@ -28,7 +28,7 @@ const (
 	childEndpoints = "ETCDJOIN_E2E_ENDPOINTS"
 	childPeerURL   = "ETCDJOIN_E2E_PEER_URL"
 	childName      = "ETCDJOIN_E2E_NAME"
-	childDiesAt    = "ETCDJOIN_E2E_DIES_AT" // a member.Kind
+	childDiesAt    = "ETCDJOIN_E2E_DIES_AT" // the member.Kind of the event at which the child kills itself
 	childState     = "ETCDJOIN_E2E_STATE"   // the state file; optional
 	childOld       = "ETCDJOIN_E2E_OLD"     // the ID of the member to operate on; unset for a join
 	childStall     = "ETCDJOIN_E2E_STALL"   // StallTimeout; optional
@@ -93,8 +93,9 @@ func child() error {
 	return err
 }
 
-// runChild runs a joining process until it exits, and starts s on its request. dies is the
-// environment variable that sets when it kills itself. onLine receives its output lines.
+// runChild runs a joining child process until it exits, and starts s when the child requests that. dies
+// is the environment variable that sets when the child kills itself. onLine receives the child's output
+// lines.
 func runChild(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, dies string, onLine func(line string), env ...string) error {
 	t.Helper()
 	self, err := os.Executable()

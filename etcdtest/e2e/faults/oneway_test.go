@@ -17,7 +17,7 @@ import (
 // oneWay is a link that is open in one direction.
 type oneWay struct {
 	block func(voter, joiner *etcdtest.Server)
-	late  bool // block only after the start, which would otherwise fail
+	late  bool // block only after the joiner's start, which would otherwise fail
 	// detected is set if the leader notices the fault immediately. The join then fails or, if the
 	// promotion came first, reports WayBack as broken or unproven. The leader notices hanging dials
 	// only after seconds, and the promotion does not wait for that.
@@ -42,7 +42,8 @@ var oneWays = map[string]oneWay{
 }
 
 // If the leader sees its dials fail, the learner is not promoted. If the failure stays unnoticed,
-// WayBack is unproven. The join succeeds once the firewall is open.
+// Result.WayBack (whether the leader can dial the member) is unproven. The join succeeds once the
+// firewall is open.
 func TestJoinNeverReportsBlockedLeaderDialsAsWorking(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
@@ -130,11 +131,12 @@ func requireAddAccepted(t *testing.T, c *etcdtest.Cluster, newcomer *etcdtest.Se
 	require.Eventually(t, add, time.Minute, time.Second, "etcd still refuses the add after the restart")
 }
 
-// A firewall drops packets until one to two seconds after the add. An earlier message of the leader
-// then fails after all connections are established, and the leader reports the member as
-// disconnected until they break. Before the promotion, this blocks the promotion. After it, etcd
-// refuses every membership change until the member is restarted, as the hints say.
-func TestJoinRecoversIfFirewallOpensShortlyAfterAdd(t *testing.T) {
+// A firewall drops packets until one to two seconds after the add. An earlier message of the leader then
+// fails after all connections are established, and the leader reports the member as disconnected until
+// these connections close. If the member is a learner, this blocks its promotion. If it is already a
+// voter, etcd refuses every membership change. A restart of the member fixes both, as the error hints
+// advise.
+func TestJoinSucceedsWithMemberRestartIfNeededAfterFirewallOpensLate(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
 	for _, v := range kit.ReleasesToTest(t) {
@@ -170,7 +172,7 @@ func assertOneWay(t *testing.T, r member.Result, err error) {
 func (w oneWay) assertLeaderMetrics(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 	m := kit.MemberOf(t, c, s)
 	if m == nil {
-		return // undone
+		return // the failed join has removed the learner
 	}
 	voter := c.Servers()[0]
 	metrics, err := kit.NewClient(c).Metrics(kit.Within(t, time.Minute), cluster.Target{Member: cluster.Member{ID: cluster.ID(voter.MemberID())}, MetricsURL: voter.MetricsURL})
@@ -188,9 +190,9 @@ func (w oneWay) assertLeaderMetrics(t *testing.T, c *etcdtest.Cluster, s *etcdte
 	}
 }
 
-// The joiner can connect to the plain voters. They do not trust its certificate, so their dials
-// fail in the TLS handshake.
-func TestTLSJoinerIsNotReportedReachableByPlainVoters(t *testing.T) {
+// The joiner uses TLS and can connect to the voters, which use HTTP. The voters do not trust the joiner's
+// certificate, so their dials fail in the TLS handshake.
+func TestJoinNeverReportsThatPlainHTTPVoterCanDialTLSJoiner(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
 	for _, v := range kit.ReleasesToTest(t) {

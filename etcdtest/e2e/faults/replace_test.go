@@ -24,7 +24,7 @@ func clientOf(c *etcdtest.Cluster, servers ...*etcdtest.Server) *cluster.EtcdCli
 func replace(t *testing.T, client cluster.Client, old cluster.ID, s *etcdtest.Server) (member.Replacement, error) {
 	t.Helper()
 	cfg := kit.Config(t, s)
-	cfg.Stop = func(context.Context) error { // for a replacement in place: deletes the old member's data
+	cfg.Stop = func(context.Context) error { // deletes the old member's data if the host is reused
 		if s.Running() { // a removed server may already have exited
 			s.Kill()
 		}
@@ -38,9 +38,9 @@ func replace(t *testing.T, client cluster.Client, old cluster.ID, s *etcdtest.Se
 
 func idOf(s *etcdtest.Server) cluster.ID { return cluster.ID(s.MemberID()) }
 
-// The test replaces the leader with a new machine, then a wiped member in place, then a running
-// member in place.
-func TestReplaceChoosesOrderAndKeepsThreeVoters(t *testing.T) {
+// The test replaces the leader with a new host. It then replaces a wiped member and a running member,
+// each on its own host.
+func TestReplaceAddsFirstOnNewHostAndRemovesFirstOnSameHost(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.5.16", "3.5.37", "3.6.17", "3.7.4"} {
 		t.Run(version, func(t *testing.T) {
@@ -129,7 +129,7 @@ func TestReplaceRefusesLiveVoterWhileAnotherIsDead(t *testing.T) {
 }
 
 // The process that replaces the only voter is killed.
-func TestAnotherProcessFinishesAReplacement(t *testing.T) {
+func TestAnotherProcessCompletesKilledReplace(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"3.5.37", "3.6.17", "3.7.4"} {
 		for i, diesAt := range []member.Kind{member.Removing, member.GotVote, member.Added, member.Adding, member.Started, member.Promoting, member.Moving, member.Removed} {
@@ -180,7 +180,7 @@ func TestRollingReplacementLosesNoWrite(t *testing.T) {
 				require.NoError(t, err)
 				assert.Equal(t, member.AddFirst, r.Order)
 				assert.Equal(t, 3, r.Voters)
-				all[i].Stop() // it may already have exited
+				all[i].Stop() // the removed server may already have exited
 			}
 			w.Stop()
 			report, err := w.Check(kit.Within(t, time.Minute))

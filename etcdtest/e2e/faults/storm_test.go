@@ -24,7 +24,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// stormSeed names the environment variable that repeats the episode of one seed.
+// stormSeed names the environment variable that repeats the random test with one fixed seed.
 const stormSeed = "ETCDJOIN_FAULTS_SEED"
 
 // releaseMix lists the releases of the voters and of the joiner.
@@ -47,9 +47,9 @@ var releaseMixes = []releaseMix{
 	{[]string{"3.6.17", "3.6.17", "3.7.4"}, "3.7.4"},
 }
 
-// Each episode runs a join and then a removal or replacement, with a random fault and eight
-// clients. The first attempt may fail, but the second must succeed. The clients' history must be
-// linearizable, and outages may be only a little longer than with the fault alone.
+// Each episode starts a new cluster and runs a join and then a removal or replacement, with a random
+// fault and eight clients. The first attempt of an operation may fail, but the second must succeed. Write
+// outages may be only a little longer than with the fault alone.
 func TestStormOfRandomFaultsKeepsHistoryLinearizable(t *testing.T) {
 	runTime := kit.FaultDuration(t)
 	end := time.Now().Add(runTime)
@@ -81,7 +81,7 @@ type episode struct {
 	all            []*etcdtest.Server // all past, current and future members
 	members        []*etcdtest.Server // the servers that should currently be voters
 	promotionDelay time.Duration      // how long the promotion is delayed
-	within         time.Duration      // ReadWithin
+	within         time.Duration      // the value of Config.ReadWithin
 	policy         member.OnFailure
 	state          member.State
 	trials         []trial
@@ -135,8 +135,8 @@ func (e *episode) run(t *testing.T) {
 		})
 		e.stopRemoved(t, removed)
 	} else {
-		// The number of voters is now even. If the first attempt ends between promotion and
-		// removal, the second needs a State to know that spare replaces the old member.
+		// The number of voters is now even. If the first attempt ends between promotion and removal, the
+		// second needs Config.State to know that the spare server replaces the old member.
 		e.state = &member.MemoryState{}
 		e.runOperation(t, "replace", f, spare, baseline, func(ctx context.Context) error {
 			_, err := e.joiner(t, spare).Replace(ctx, id, spare.PeerURL)
@@ -246,7 +246,7 @@ func (e *episode) baselineOutage(t *testing.T, f kind) time.Duration {
 	return e.load.outage(from, time.Now())
 }
 
-// pick returns the target of the fault: the leader if f requires it, otherwise concerned.
+// pick returns the target of the fault: the leader if f requires it, otherwise the given server.
 func (e *episode) pick(t *testing.T, f kind, concerned *etcdtest.Server) *etcdtest.Server {
 	t.Helper()
 	if f.leader {
@@ -272,7 +272,7 @@ func (e *episode) injectFault(f kind, target *etcdtest.Server, duration time.Dur
 func (e *episode) runOperation(t *testing.T, name string, f kind, concerned *etcdtest.Server, baseline time.Duration, do func(context.Context) error) {
 	t.Helper()
 	after, duration, timeout := e.upTo(400*time.Millisecond), e.faultDuration(), 40*time.Second
-	e.promotionDelay = max(0, e.upTo(3*time.Second)-time.Second) // in a third of the cases the fault comes first
+	e.promotionDelay = max(0, e.upTo(3*time.Second)-time.Second) // no delay in a third of the cases
 	e.policy, e.within = []member.OnFailure{member.Keep, member.UndoUnstarted, member.Undo}[e.r.IntN(3)], f.within
 	if f.before {
 		after = 0

@@ -11,7 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// trial is one operation of an episode, with the result of its first attempt.
+// trial is one membership operation during a fault, with the result of its first attempt.
 type trial struct {
 	operation, fault, target string
 	after, duration          time.Duration

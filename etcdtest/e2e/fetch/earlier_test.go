@@ -15,7 +15,7 @@ import (
 
 // testdata/568afa6 holds unchanged copies of the examples and the README program of that
 // commit. The README program has fixed addresses, so it is only built.
-func TestProgramsOfEarlierVersionWork(t *testing.T) {
+func TestProgramsWrittenForEarlierLibraryVersionStillWork(t *testing.T) {
 	needsInstallSwitch(t)
 	const programs = "./etcdtest/e2e/fetch/testdata/568afa6/"
 	bin := t.TempDir()
@@ -28,7 +28,7 @@ func TestProgramsOfEarlierVersionWork(t *testing.T) {
 		c := etcdtest.Start(t, 1)
 		s := c.NewServer("second")
 		work := shell{t: t, dir: t.TempDir()}
-		log, err := os.Create(filepath.Join(work.dir, "log")) // etcd would keep a pipe open
+		log, err := os.Create(filepath.Join(work.dir, "log")) // a file, because etcd would keep an output pipe open
 		require.NoError(t, err)
 		defer log.Close()
 		cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "minimal"), "-endpoints", c.Endpoints()[0], "-name", s.Name,

@@ -51,7 +51,7 @@ func TestJoins(t *testing.T) {
 }
 `
 
-// newInstaller returns a user whose module has this etcd client and a test that uses etcdtest.
+// newInstaller returns a user with a module that has this etcd client and a test that uses etcdtest.
 func newInstaller(t *testing.T, client string) user {
 	u := newUser(t)
 	u.publishCheckout()
@@ -73,7 +73,7 @@ func TestExternalModuleGetsEtcdtestWithoutImportingEtcdServer(t *testing.T) {
 	assert.Equal(t, "v3.6.0", u.versionOf(etcdServer), "a program that embeds etcd must keep its server")
 }
 
-func TestEtcdtestWorksWithEveryClient(t *testing.T) {
+func TestEtcdtestWorksWithEtcdClient36To38(t *testing.T) {
 	needsInstallSwitch(t)
 	for _, client := range []string{"v3.6.0", "v3.6.17", "v3.7.4", "v3.8.0-alpha.0"} {
 		t.Run(client, func(t *testing.T) {
@@ -89,7 +89,7 @@ func TestEtcdtestWorksWithEveryClient(t *testing.T) {
 	}
 }
 
-func TestEmbeddedWorksWithMatchingServer(t *testing.T) {
+func TestEmbeddedServerWorksIfServerAndClientModuleVersionsMatch(t *testing.T) {
 	needsInstallSwitch(t)
 	for _, release := range []string{"v3.6.0", "v3.7.4"} {
 		t.Run(release, func(t *testing.T) {

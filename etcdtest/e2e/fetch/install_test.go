@@ -13,7 +13,7 @@ import (
 
 const pinAdvice = "if the examples need a newer library, run bash .ci/pin and commit the result"
 
-// clone returns a copy of the repository whose branch main is at the given revision.
+// clone returns a copy of the repository with the branch main at the given revision.
 func (u user) clone(revision string) shell {
 	u.t.Helper()
 	origin := shell{u.t, u.t.TempDir(), u.env}
@@ -62,7 +62,7 @@ func TestQuickstartInstallsFromModuleZips(t *testing.T) {
 	assert.Contains(t, u.run(filepath.Join(u.home, "quickstart"), "-voters=2"), " 0 lost")
 }
 
-func TestExamplesBuildWithRequiredVersion(t *testing.T) {
+func TestExamplesBuildWithLibraryVersionInTheirGoMod(t *testing.T) {
 	needsInstallSwitch(t)
 	u := newUser(t)
 	origin := u.clone("HEAD")
@@ -98,7 +98,7 @@ func TestPinScriptRejectsCommitOutsideMain(t *testing.T) {
 	assert.Empty(t, origin.run("git", "status", "--porcelain"))
 }
 
-func TestAddEtcdScriptWritesTemplateAndNamesExistingFiles(t *testing.T) {
+func TestAddEtcdScriptWritesTemplateAndPrintsOnlyExistingPaths(t *testing.T) {
 	needsInstallSwitch(t)
 	origin := newUser(t).clone("HEAD")
 	origin.run("rm", "-r", "etcdtest/servers/3.7.4")

@@ -21,7 +21,8 @@ const (
 	repo       = "../../.."
 )
 
-// needsInstallSwitch skips tests that compile for minutes or need the git history.
+// needsInstallSwitch skips the test unless ETCDJOIN_INSTALL=1. Such tests compile for minutes or need the
+// git history.
 func needsInstallSwitch(t *testing.T) {
 	t.Helper()
 	if os.Getenv("ETCDJOIN_INSTALL") != "1" {
@@ -99,7 +100,7 @@ func newUser(t *testing.T) user {
 	return u
 }
 
-// publish adds the module in a subfolder of tree to the proxy. The query "main" finds it too.
+// publish adds the module in a subfolder of tree to the module proxy, as this version and as @main.
 func (u user) publish(tree, sub, version string) {
 	u.t.Helper()
 	source, at := shell{t: u.t, dir: tree + sub}, rootModule+sub+"/@v/"

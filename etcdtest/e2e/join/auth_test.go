@@ -125,9 +125,9 @@ func TestJoinUsesRotatedPeerCertificate(t *testing.T) {
 	assert.Equal(t, 2, r.Voters)
 }
 
-// With a user name, clientv3.New requests a token, which needs a quorum. So after a power failure,
-// a join without credentials starts the local server first. A join with credentials can then
-// follow.
+// With a user name, clientv3.New requests a token, which needs a quorum. So after a power failure, the
+// first join has no credentials: it starts the local server and then fails with ErrDenied. A second join
+// with credentials succeeds.
 func TestJoinWithoutCredentialsRestartsServerAfterPowerCut(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))

@@ -18,8 +18,8 @@ import (
 // joinTimes holds the times of one join, measured from the add.
 type joinTimes struct{ promoted, serving, opened time.Duration }
 
-// BenchmarkJoin compares the library with two baselines that poll every millisecond. "raw" retries
-// the promotion. "safe" retries the read of the promotion check and then promotes. Only the ratios
+// BenchmarkJoin compares the library with two baselines that poll every millisecond. "raw" retries the
+// promotion. "safe" retries a linearizable read through the learner and then promotes. Only the ratios
 // are meaningful.
 func BenchmarkJoin(b *testing.B) {
 	for name, mib := range map[string]int{"empty": 0, "64MiB": 64} {
@@ -149,7 +149,7 @@ func removeAgain(b *testing.B, c *etcdtest.Cluster, s *etcdtest.Server) {
 		}
 		for _, m := range list.Members {
 			if slices.Contains(m.PeerURLs, s.PeerURL) {
-				_, _ = c.Client().MemberRemove(ctx, m.ID) // refused for 5 s after a promotion
+				_, _ = c.Client().MemberRemove(ctx, m.ID) // etcd refuses the removal for 5 s after a promotion
 			}
 		}
 		time.Sleep(200 * time.Millisecond)

@@ -34,8 +34,8 @@ func forEachByIDRelease(t *testing.T, test func(*testing.T, string)) {
 	}
 }
 
-// stepUntilDone calls step until it is done or fails, and stores the memory as JSON between calls. It
-// returns the last result and how often the memory changed.
+// stepUntilDone calls step until it is done or fails, and stores member.Memory as JSON between calls. It
+// returns the last result and how often the Memory changed.
 func stepUntilDone(t *testing.T, ctx context.Context, step func(context.Context, member.Memory) (member.StepResult, error)) (last member.StepResult, written int, err error) {
 	t.Helper()
 	kept := []byte("{}")
@@ -87,7 +87,7 @@ func TestStepsPromoteLearnerAndRemoveLeaderByID(t *testing.T) {
 		require.ErrorIs(t, tended[0].Why, member.ErrNotLive)
 		require.True(t, kit.MemberOf(t, c, s).IsLearner)
 		require.NoError(t, s.Start(""))
-		stall = 0 // the default, because the start may be slow
+		stall = 0 // selects the default StallTimeout, because the start may be slow
 		r, written, err := stepUntilDone(t, ctx, promote)
 		require.NoError(t, err)
 		t.Logf("Memory changed %d times before the promotion", written)
@@ -112,7 +112,7 @@ func TestStepsPromoteLearnerAndRemoveLeaderByID(t *testing.T) {
 	})
 }
 
-func TestAbortStepRemovesEntryAndStopsServer(t *testing.T) {
+func TestAbortStepRemovesLearnerAndStopsServer(t *testing.T) {
 	t.Parallel()
 	forEachByIDRelease(t, func(t *testing.T, version string) {
 		c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
@@ -185,8 +185,8 @@ func TestPromotersPromoteLearnerOfAbandonedJoin(t *testing.T) {
 	})
 }
 
-// An operator keeps calling Step after the join, with the same memory.
-func TestStepRestartsKilledMemberAndReplacesWipedMember(t *testing.T) {
+// A controller keeps calling Step after the join, and keeps the member.Memory between calls.
+func TestStepWithRejoinRestartsKilledMemberAndReplacesWipedMember(t *testing.T) {
 	t.Parallel()
 	for _, version := range byIDReleases {
 		t.Run(version, func(t *testing.T) {

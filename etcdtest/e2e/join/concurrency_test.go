@@ -84,7 +84,7 @@ func TestOneOfTwoConcurrentJoinsWithSameNameIsRefused(t *testing.T) {
 	kit.RequireWritable(t, c)
 }
 
-func TestJoinHandlesOperatorChangesToItsLearner(t *testing.T) {
+func TestJoinAcceptsManualPromotionOrUpdateButFailsAfterManualRemoval(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		when member.Kind
@@ -126,7 +126,7 @@ func TestJoinHandlesOperatorChangesToItsLearner(t *testing.T) {
 	}
 }
 
-func TestJoinSucceedsIfLeaderDiesBeforePromotion(t *testing.T) {
+func TestJoinWithAcceptNoMarginSucceedsIfLeaderDiesBeforePromotion(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("fourth")

@@ -18,7 +18,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestDialWithTLSFilesAndPasswordJoins(t *testing.T) {
+func TestJoinSucceedsAfterDialWithTLSFilesAndPassword(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, kit.AsProcess, etcdtest.WithTLS())
 	kit.EnableAuth(t, c)

@@ -20,13 +20,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// hideClusterVersion makes a voter report an undecided cluster version until its link is healed. A real server
-// does this only occasionally.
+// hideClusterVersion makes a voter report an undecided cluster version until Link.Heal is called. Without
+// this, a server reports that state only occasionally.
 func hideClusterVersion(t *testing.T, voter *etcdtest.Server, version string) {
 	itself, err := url.Parse(voter.ListenPeerURL)
 	require.NoError(t, err)
 	proxy := httputil.NewSingleHostReverseProxy(itself)
-	proxy.FlushInterval = -1 // raft's streams never end
+	proxy.FlushInterval = -1 // flushes immediately, because raft's streams never end
 	voter.Link().Serve(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/version" {
 			_, _ = w.Write([]byte(`{"etcdserver":"` + version + `","etcdcluster":"not_decided"}`))
@@ -36,9 +36,9 @@ func hideClusterVersion(t *testing.T, voter *etcdtest.Server, version string) {
 	}))
 }
 
-// On a busy machine, a new cluster accepts adds for up to four seconds before it has a cluster
-// version. A server that starts in this period exits. Join must restart it, even if the voter
-// restarts, and however the host reports the exit.
+// On a busy machine, a new cluster accepts adds for up to four seconds before it has a cluster version. A
+// server that starts in this period exits. Join must restart that server, even if the voter restarts too.
+// The cases differ in how the hooks report the exit.
 func TestJoinRestartsServerUntilClusterVersionIsDecided(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
@@ -139,7 +139,7 @@ func TestJoinDelaysStartWhileAnotherLearnerHasOutdatedList(t *testing.T) {
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks(), etcdtest.WithArgs("--max-learners=2"))
 	c.PutMiB(12)
 	slow := c.NewServer("slow")
-	for slow.PeerURL > c.Servers()[0].PeerURL { // its URL must sort first
+	for slow.PeerURL > c.Servers()[0].PeerURL { // the slow learner's URL must sort first
 		slow = c.NewServer("slow")
 	}
 	c.AddLearner(slow)
@@ -154,7 +154,8 @@ func TestJoinDelaysStartWhileAnotherLearnerHasOutdatedList(t *testing.T) {
 	events := &kit.Recorder{}
 	_, err := kit.JoinLearner(t, kit.Within(t, 3*time.Minute), c, s, kit.OnDisk(s), func(cfg *member.Config) { cfg.Observe = events.Observe })
 	require.NoError(t, err)
-	// On a busy machine, the learner may respond only to the new server, which is then restarted.
+	// On a busy machine, the slow learner may respond too late for Join's check. The new server may then
+	// exit and be restarted.
 	assert.True(t, slices.ContainsFunc(events.Events, func(e member.Event) bool {
 		return e.Kind == member.Waiting && strings.Contains(e.Text, "would contact it first")
 	}), events.Kinds())

@@ -45,7 +45,7 @@ func TestJoinFailsImmediatelyIfTLSIsRejected(t *testing.T) {
 	}
 }
 
-// A TLS rejection shows that the server is running. Waiting cannot fix it.
+// A TLS rejection shows that the server is running, so Join must fail without waiting.
 func TestJoinReturnsErrTLSIfPeerPortRejectsHandshake(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithTLS())

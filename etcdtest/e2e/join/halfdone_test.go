@@ -18,7 +18,7 @@ import (
 
 func rejoin(c *member.Config) { c.Rejoin = true }
 
-func TestJoinResumesOrRefusesEachHalfDoneState(t *testing.T) {
+func TestJoinResumesOrRefusesDependingOnExistingMemberAndData(t *testing.T) {
 	t.Parallel()
 	type fixture struct {
 		c *etcdtest.Cluster
@@ -34,7 +34,7 @@ func TestJoinResumesOrRefusesEachHalfDoneState(t *testing.T) {
 		before func(*testing.T, fixture) uint64 // creates the state; returns the ID that must be removed, or 0
 		policy func(*member.Config)
 		err    error // the expected error
-		total  int   // members at the end
+		total  int   // the expected number of members at the end
 		long   bool  // slow: waits until a member counts as dead or the cluster accepts changes
 	}{
 		"an unstarted voter is added again as a learner": {long: true, voters: 3, total: 4,

@@ -100,7 +100,7 @@ func TestStartedServerOutlivesJoinContext(t *testing.T) {
 	}
 }
 
-func TestForegroundStartFailsAtStartTimeout(t *testing.T) {
+func TestJoinFailsAtStartTimeoutIfHookRunsEtcdInForeground(t *testing.T) {
 	t.Parallel()
 	for name, script := range map[string]string{"Run": `exec "$@"`, "script": `"$@"; echo exited`} {
 		t.Run(name, func(t *testing.T) {
@@ -178,8 +178,9 @@ func TestStepsWithoutMemoryStartSlowServerOnce(t *testing.T) {
 	h.requireTwoLiveVoters()
 }
 
-// Each Step has a new joiner, so only the member ID can show the age of the entry.
-func TestStepWithoutMemoryReadsAgeFromMemberID(t *testing.T) {
+// Each Step has a new joiner, so only the member ID can show when the member was added. etcd derives the
+// ID from the peer URLs and the time of the add.
+func TestStepWithoutMemoryDetectsStallFromAddTimeInMemberID(t *testing.T) {
 	t.Parallel()
 	for _, release := range kit.ReleasesToTest(t) {
 		t.Run(release, func(t *testing.T) {

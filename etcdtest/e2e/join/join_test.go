@@ -11,7 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
 
-func TestGrowsFromOneToThreeUnderLoad(t *testing.T) {
+func TestClusterGrowsFromOneToThreeVotersWithoutFailedWrites(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]etcdtest.Option{
 		"plain": nil,

@@ -31,7 +31,7 @@ func TestOperationsLeakNoGoroutinesOrFiles(t *testing.T) {
 	}
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	second, third, dead := c.NewServer("second"), c.NewServer("third"), c.NewServer("dead")
-	kit.RequireWritable(t, c) // the test's own client is connected
+	kit.RequireWritable(t, c) // connects the test's own client before the goroutines are counted
 	others, files := goleak.IgnoreCurrent(), openFiles(t)
 
 	cli, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints(), Logger: zap.NewNop()})

@@ -32,7 +32,7 @@ func (c omitsPeerURLs) List(ctx context.Context, from ...cluster.Target) (cluste
 	return list, err
 }
 
-func TestJoinHandlesMemberListedWithoutPeerURLs(t *testing.T) {
+func TestMemberWithoutPeerURLsFailsJoinUnlessThisHostAddedIt(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1)
 	ctx, client := kit.Within(t, time.Minute), kit.NewClient(c)
@@ -44,13 +44,13 @@ func TestJoinHandlesMemberListedWithoutPeerURLs(t *testing.T) {
 	require.NoError(t, err)
 	s := c.NewServer("new")
 
-	// Another host's learner or a voter: no initial cluster can be built.
+	// If another host's learner or a voter lacks peer URLs, Join cannot build --initial-cluster.
 	for _, id := range []cluster.ID{added.MemberID, cluster.ID(c.Servers()[0].MemberID())} {
 		_, err = kit.JoinWith(t, ctx, kit.AsLearner, omitsPeerURLs{client, id}, s)
 		kit.RequireUnchangedError(t, err, cluster.ErrNoList)
 	}
 
-	// The learner in this host's saved state is replaced.
+	// If the state file shows that this host added the learner, Join replaces the learner.
 	_, err = kit.JoinWith(t, ctx, kit.AsLearner, omitsPeerURLs{client, added.MemberID}, s, kit.OnDisk(s), func(cfg *member.Config) { cfg.State = state })
 	require.NoError(t, err)
 	voters, learners := kit.CountRoles(t, c)

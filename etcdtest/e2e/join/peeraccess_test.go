@@ -25,7 +25,7 @@ func joinWithAccess(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, confi
 	return err
 }
 
-func TestPeerAccessIsCheckedBeforeAdd(t *testing.T) {
+func TestJoinRefusesWrongPeerSANsOrClientTLSWithHintBeforeAdd(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithTLS())
 	hint := func(config cluster.ClientConfig) string {
@@ -42,7 +42,7 @@ func TestPeerAccessIsCheckedBeforeAdd(t *testing.T) {
 	}
 }
 
-func TestPeerAccessIsNotNeededToJoin(t *testing.T) {
+func TestJoinSucceedsIfCallerCannotUsePeerPorts(t *testing.T) {
 	t.Parallel()
 	for _, method := range []string{"no PeerTLS", "PeerTLS equals ClientTLS", "peer CA trusted", "SkipPeer", "metrics URL only"} {
 		t.Run(method, func(t *testing.T) {

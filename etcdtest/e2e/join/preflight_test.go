@@ -42,7 +42,7 @@ func TestPlanRefusesIncompatibleVersions(t *testing.T) {
 
 func TestPlanRefusesHazardUnlessAccepted(t *testing.T) {
 	t.Parallel()
-	kit.SkipUnlessBuilt(t, "3.5.16") // it does not save members in the store that 3.6 reads
+	kit.SkipUnlessBuilt(t, "3.5.16") // the hazard (a known etcd bug): 3.5.16 omits members from the store that 3.6 reads
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.16"))
 	require.ErrorIs(t, planOf(t, c, "3.6.17").Why, member.ErrHazard)
 	p := planOf(t, c, "3.6.17", "unsaved-members-into-3.6")
@@ -100,7 +100,7 @@ func TestJoinRefusesVotersWithDifferentMemberLists(t *testing.T) {
 	c.AddLearner(c.NewServer("one"))
 	secondClient, two := c.ClientFor(second), c.NewServer("two").PeerURL
 	require.Eventually(t, func() bool {
-		_, _ = secondClient.MemberAddAsLearner(kit.Within(t, 5*time.Second), []string{two}) // only one voter applies it
+		_, _ = secondClient.MemberAddAsLearner(kit.Within(t, 5*time.Second), []string{two}) // only the second voter applies this add
 		return len(kit.MemberStrings(t, secondClient, clientv3.WithSerializable())) == 4
 	}, time.Minute, 50*time.Millisecond)
 

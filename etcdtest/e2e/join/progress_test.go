@@ -33,7 +33,7 @@ func onEachEvent(observe func(member.Event)) func(*member.Config) {
 	}
 }
 
-// slowSnapshot returns a cluster and a new server whose snapshot takes at least 14 seconds.
+// slowSnapshot returns a cluster and a new server that needs at least 14 seconds to receive a snapshot.
 func slowSnapshot(t *testing.T, release string) (*etcdtest.Cluster, *etcdtest.Server) {
 	flags, index := kit.SnapshotSettings(release)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithLinks(), flags)
@@ -44,7 +44,7 @@ func slowSnapshot(t *testing.T, release string) (*etcdtest.Cluster, *etcdtest.Se
 	return c, s
 }
 
-func TestSlowSnapshotReportsProgressAcrossARestart(t *testing.T) {
+func TestJoinReportsSnapshotProgressAcrossLearnerRestart(t *testing.T) {
 	onDefaultReleases(t, func(t *testing.T, release string) {
 		c, s := slowSnapshot(t, release)
 		client := kit.NewClient(c)
@@ -81,7 +81,7 @@ func TestSlowSnapshotReportsProgressAcrossARestart(t *testing.T) {
 	})
 }
 
-func TestKillDuringASnapshotGivesAShortError(t *testing.T) {
+func TestJoinErrorOmitsLogIfLearnerIsKilledDuringSnapshot(t *testing.T) {
 	onDefaultReleases(t, func(t *testing.T, release string) {
 		c, s := slowSnapshot(t, release)
 		_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnDisk(s), onEachEvent(func(e member.Event) {
@@ -98,7 +98,7 @@ func TestKillDuringASnapshotGivesAShortError(t *testing.T) {
 	})
 }
 
-func TestUpdatedAddressIsNotReportedAsOneWay(t *testing.T) {
+func TestUpdateAddressEmitsNoOneWayConnectionEvent(t *testing.T) {
 	onDefaultReleases(t, func(t *testing.T, release string) {
 		c := etcdtest.Start(t, 3, etcdtest.WithVersion(release))
 		old := c.Servers()[2]
@@ -115,7 +115,7 @@ func TestUpdatedAddressIsNotReportedAsOneWay(t *testing.T) {
 	})
 }
 
-func TestJoinCausesTheLogLinesInTheRunbook(t *testing.T) {
+func TestJoinCausesEtcdLogLinesThatRunbookDescribes(t *testing.T) {
 	onDefaultReleases(t, func(t *testing.T, release string) {
 		c := etcdtest.Start(t, 1, etcdtest.WithVersion(release))
 		s := c.NewServer("new")
@@ -137,7 +137,7 @@ func TestJoinCausesTheLogLinesInTheRunbook(t *testing.T) {
 	})
 }
 
-func TestMissingPeerCertificateIsLoggedAsRejected(t *testing.T) {
+func TestEtcdLogsRejectedConnectionIfCallerLacksPeerCertificate(t *testing.T) {
 	onDefaultReleases(t, func(t *testing.T, release string) {
 		c := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithTLS())
 		voter, peer := c.Servers()[0], c.PeerTLS()
@@ -148,7 +148,7 @@ func TestMissingPeerCertificateIsLoggedAsRejected(t *testing.T) {
 	})
 }
 
-func TestRestartLoopStallsAndTheNextJoinSucceeds(t *testing.T) {
+func TestJoinStallsWhileLearnerKeepsRestartingAndSucceedsAfterwards(t *testing.T) {
 	onDefaultReleases(t, func(t *testing.T, release string) {
 		c, s := slowSnapshot(t, release)
 		limits := func(cfg *member.Config) {

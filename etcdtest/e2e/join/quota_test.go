@@ -29,8 +29,8 @@ func smallQuotaServer(c *etcdtest.Cluster, name string) *etcdtest.Server {
 	return c.NewServer(name, etcdtest.WithQuota(smallQuota))
 }
 
-// startWaitsUntilServing makes the start hook wait until the server serves. With such a small database, Join would
-// not wait to read the quota.
+// startWaitsUntilServing makes the start hook wait until the server serves clients. With a small
+// database, Join would otherwise continue before the server's quota can be read.
 func startWaitsUntilServing(s *etcdtest.Server) func(*member.Config) {
 	return func(cfg *member.Config) {
 		start := cfg.Start
@@ -156,7 +156,7 @@ func TestJoinDetectsTooSmallQuotaWithIncompleteInformation(t *testing.T) {
 			}
 			_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, changes...)
 			require.ErrorIs(t, err, member.ErrQuota)
-			c.ClearAlarms() // the alarm of the earlier member
+			c.ClearAlarms() // in one case, a removed member has left an alarm
 			requireWritableWithoutAlarm(t, c)
 		})
 	}

@@ -102,7 +102,7 @@ func TestJoinRefusesNameURLOrDataOfAnotherMember(t *testing.T) {
 	voter := c.Servers()[0]
 	id := cluster.ID(kit.MemberOf(t, c, voter).ID).String()
 	for name, tc := range map[string]struct {
-		name, peerURL string // empty for an unused value
+		name, peerURL string // if empty, the joiner keeps its own name or URL
 		dataDir       string
 		wantErr       error
 		wantText      string

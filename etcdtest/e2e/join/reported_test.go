@@ -1,5 +1,5 @@
-// These tests reproduce on real servers the join failures that users reported to etcd and its
-// installers. Scripts cover the same cases on the fake cluster in every run.
+// These tests reproduce on real servers the join failures that users reported to etcd and its installers.
+// The scripts in learner/testdata cover the same cases on the fake cluster in every run.
 package join_test
 
 import (
@@ -52,7 +52,7 @@ func remove(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 }
 
 // k3s #10462: one of three voters is permanently dead, and a fourth tries to join.
-func TestJoinNamesDeadVoterAndSucceedsAfterItsRemoval(t *testing.T) {
+func TestJoinReportsDeadVoterAndSucceedsAfterItsRemoval(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, version etcdtest.ServerOption) {
 		c := etcdtest.Start(t, 3, version)
 		dead, s := c.Servers()[2], c.NewServer("fourth")
@@ -75,7 +75,7 @@ func TestJoinNamesDeadVoterAndSucceedsAfterItsRemoval(t *testing.T) {
 }
 
 // rke2 #5080: a host was reinstalled with a new name and the same address.
-func TestReinstalledHostWithNewNameJoinsAfterOldEntryIsRemoved(t *testing.T) {
+func TestReinstalledHostWithNewNameJoinsAfterOldMemberIsRemoved(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, version etcdtest.ServerOption) {
 		c := etcdtest.Start(t, 3, version)
 		old := c.Servers()[2]
@@ -107,7 +107,7 @@ func TestReinstalledHostWithNewNameJoinsAfterOldEntryIsRemoved(t *testing.T) {
 }
 
 // cluster-api #11772: the second machine is deleted during its join, together with its installer.
-func TestAbortRemovesDeletedJoinerOrReportsLostQuorum(t *testing.T) {
+func TestAbortRemovesMemberOfDeletedMachineOrReportsLostQuorum(t *testing.T) {
 	t.Parallel()
 	for _, at := range []member.Kind{member.Added, member.Started, member.Promoting, member.GotVote} {
 		t.Run(string(at), func(t *testing.T) {
@@ -240,9 +240,9 @@ func TestRemoveFailsIfQuorumIsLostOrVoterIsLast(t *testing.T) {
 	})
 }
 
-// etcd-druid #600: the first member has a plain peer port, and the joiners use TLS. The first
-// cannot dial the second. Either the second join fails, or the third fails and names the second
-// member.
+// etcd-druid #600: the first member's peer port uses HTTP, and the joiners use TLS. The first member
+// cannot dial the second. Either the join of the second member fails, or the join of the third fails with
+// an error that mentions the second.
 func TestJoinFailsWithMixedPlainAndTLSPeers(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, version etcdtest.ServerOption) {
 		c := etcdtest.Start(t, 1, version)

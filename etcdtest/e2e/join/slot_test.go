@@ -15,7 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// holdSlot occupies the learner slot with another host's learner, and optionally starts it.
+// holdSlot adds another host's learner and optionally starts it. By default, etcd allows one learner at a
+// time (the learner slot).
 func holdSlot(t *testing.T, c *etcdtest.Cluster, started bool) (*etcdtest.Server, cluster.ID) {
 	t.Helper()
 	s := c.NewServer("holder", kit.AsProcess)
@@ -27,7 +28,7 @@ func holdSlot(t *testing.T, c *etcdtest.Cluster, started bool) (*etcdtest.Server
 	return s, cluster.ID(id)
 }
 
-func TestJoinReportsAndKeepsLearnerThatOccupiesSlot(t *testing.T) {
+func TestJoinAtLearnerLimitReportsAndKeepsOtherLearner(t *testing.T) {
 	t.Parallel()
 	for name, started := range map[string]bool{"never started": false, "started": true} {
 		t.Run(name, func(t *testing.T) {

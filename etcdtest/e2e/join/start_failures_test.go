@@ -28,7 +28,7 @@ func exitedHook(s *etcdtest.Server) func(context.Context) *cluster.ExitError {
 	}
 }
 
-func TestJoinReportsCauseOfFailedStartAndRemovesEntry(t *testing.T) {
+func TestJoinReportsCauseOfFailedStartAndRemovesLearner(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	const shortStall = 3 * time.Second
@@ -69,7 +69,7 @@ func TestJoinReportsCauseOfFailedStartAndRemovesEntry(t *testing.T) {
 			before := kit.MemberStrings(t, c.Client())
 			s := c.NewServer("failing")
 			defer func() {
-				if m := kit.MemberOf(t, c, s); m != nil { // otherwise the later cases wait for the learner slot
+				if m := kit.MemberOf(t, c, s); m != nil { // a remaining learner would block the adds of later cases
 					kit.Remove(t, c, cluster.ID(m.ID))
 				}
 			}()
@@ -123,7 +123,7 @@ func phaseIs(phase cluster.Phase) func(*testing.T, *member.JoinError) {
 	}
 }
 
-func TestJoinReusesEntryKeptAfterFailedStart(t *testing.T) {
+func TestJoinReusesLearnerKeptAfterFailedStart(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("kept")

@@ -41,7 +41,7 @@ func TestSkipPeerJoinsAndRemovesWithoutDiallingPeerPorts(t *testing.T) {
 	require.NoError(t, err)
 
 	c.Client().SetEndpoints(first.ClientURL)
-	for _, id := range []cluster.ID{0xabc, firstID} { // an unknown member, then the only endpoint
+	for _, id := range []cluster.ID{0xabc, firstID} { // an unknown member, then the member at the only endpoint
 		for step := (member.StepResult{}); step.Did != member.DoDone; time.Sleep(step.After) {
 			step, err = member.RemoveStep(ctx, client, id, member.Config{}, step.Memory)
 			require.NoError(t, err)

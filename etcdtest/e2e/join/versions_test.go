@@ -18,7 +18,7 @@ var minors = []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4", "3.8.0-alpha.0"}
 
 // The joiner must either become a running voter or be refused before any write. It must never end
 // in a crash loop.
-func TestEachReleaseJoinsEachClusterOrIsRefused(t *testing.T) {
+func TestJoinAcceptsOnlySameOrNextMinorVersionOfCluster(t *testing.T) {
 	t.Parallel()
 	for _, cluster := range minors {
 		for _, joiner := range minors {

@@ -54,7 +54,7 @@ func TestVotingJoinerAddsOnlyIfQuorumSurvivesFailedStart(t *testing.T) {
 	})
 }
 
-func TestFeatureGateSelectsJoinMethodAtEachStage(t *testing.T) {
+func TestFeatureGateSelectsLearnerOrVoterJoinInAlphaBetaAndGA(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		stage   learner.Stage

@@ -19,8 +19,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// Each golden input is migrated to each release, read, and rendered in the same form. Inputs with
-// equal settings are tested once.
+// Each input of the golden tests is migrated to each release, read, and rendered in its original file
+// format. Inputs with equal settings are tested once.
 func TestMigratedGoldenInputsStartRealServer(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4"} {

@@ -98,8 +98,8 @@ func TestInspectWorksAfterFirstWALSegmentIsPurged(t *testing.T) {
 	})
 }
 
-// The joiner is refused, then killed at increasing times during its first start, and finally
-// serves.
+// The joiner first starts before it is added, and exits. After the add, it is killed at increasing times
+// during its start. Finally it serves clients.
 func TestInspectNeverReportsInterruptedJoinerAsDamaged(t *testing.T) {
 	t.Parallel()
 	eachDataDirVersion(t, func(t *testing.T, version string) {
@@ -164,8 +164,8 @@ func TestArchiveLetsServerStartAsNewMember(t *testing.T) {
 	})
 }
 
-// Such a directory must not count as empty. etcd would start on it as a new member and either serve
-// another cluster's keys (3.4 and 3.5) or never serve.
+// A directory with a database but no WAL must not count as empty. etcd would start on it as a new member
+// and either serve another cluster's keys (3.4 and 3.5) or never serve.
 func TestInspectReportsDatabaseWithoutWALAsDamaged(t *testing.T) {
 	t.Parallel()
 	eachDataDirVersion(t, func(t *testing.T, version string) {

@@ -15,7 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// An etcdReader runs the configuration reader of one etcd release.
+// An etcdReader runs the configuration parser of one etcd release.
 type etcdReader struct {
 	t       *testing.T
 	logs    string // a directory for etcd's log files
@@ -50,7 +50,8 @@ type readerResult struct {
 	config  map[string]string
 }
 
-// parse sends q to the reader process. It starts one if needed, because etcd exits on invalid input.
+// parse sends q to the parser process. It starts a new process if needed, because etcd exits on invalid
+// input.
 func (r *etcdReader) parse(q readerInput) readerResult {
 	r.t.Helper()
 	if r.cmd == nil {

@@ -24,13 +24,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// A form is one way to start etcd. hook writes the files and triggers the start. boot returns the
-// command that those files describe.
+// A form is one way to start etcd, such as a static pod or a systemd unit. hook writes the files and
+// triggers the start. boot returns the command that those files describe.
 type form struct {
 	name  string
 	hook  func(*host) func(context.Context, member.StartSpec) error
 	boot  func(*host) (*exec.Cmd, error)
-	check func(*host) // once etcd serves; may be nil
+	check func(*host) // runs when etcd serves clients; may be nil
 }
 
 var forms = []form{
@@ -54,7 +54,7 @@ func editedPodHook(h *host) func(context.Context, member.StartSpec) error {
 // kubelet wraps hook and, like the kubelet, restarts etcd if the file has changed.
 func (h *host) kubelet(hook func(context.Context, member.StartSpec) error) func(context.Context, member.StartSpec) error {
 	return func(ctx context.Context, start member.StartSpec) error {
-		before, _ := os.ReadFile(h.file) // missing at first
+		before, _ := os.ReadFile(h.file) // the file is missing before the first start
 		if err := hook(ctx, start); err != nil {
 			return err
 		}

@@ -23,10 +23,10 @@ import (
 	etcdversion "github.com/etcdjoin/etcdjoin/version"
 )
 
-// One Spec template founds a cluster and joins two members, in each form. After a power failure,
-// all restart from their files. After the founder loses its disk, it must not found a second
-// cluster.
-func TestOneSpecFoundsGrowsAndRestartsCluster(t *testing.T) {
+// One Spec template creates a cluster and joins two members, in each form (static pod, systemd, config
+// file, process). After a power failure, all members restart from their files. After the first member
+// loses its disk, it must not create a second cluster.
+func TestOneSpecCreatesGrowsAndRestartsCluster(t *testing.T) {
 	t.Parallel()
 	for _, v := range []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4"} {
 		for _, form := range []string{"static pod", "systemd", "config file", "process"} {
@@ -45,8 +45,8 @@ func foundGrowAndRestart(t *testing.T, v, form string) {
 	ports := etcdtest.Start(t, 0)
 	settings := map[string]string{"quota-backend-bytes": quota}
 	if !kit.All() {
-		// Members that boot together request each other's hashes before they serve, and wait seven
-		// seconds per peer. A default run skips this check.
+		// In the initial corruption check, members that boot together request each other's hashes before
+		// they serve, and wait seven seconds per peer. A default run disables that check.
 		settings["initial-corrupt-check"] = "false"
 	}
 	template := manifest.Spec{
@@ -201,7 +201,7 @@ func (m *machine) config(s manifest.Spec) member.Config {
 			if err := hook(ctx, start); err != nil {
 				return err
 			}
-			return m.boot(ctx) // the kubelet has seen the file
+			return m.boot(ctx) // simulates the kubelet, which starts the pod in the file
 		}
 		c.Exited = m.p.Exited
 		return c

@@ -35,8 +35,8 @@ const (
 	quotaMetric = "etcd_server_quota_backend_bytes 1.073741824e+09\n"
 )
 
-// A host is a machine on which etcd is started from files, in one form. The
-// embedded Server reserves its ports and directories; it is never started.
+// A host is a machine on which etcd is started from files, in one form (such as a static pod). The Server
+// field only reserves ports and directories, and is never started.
 type host struct {
 	*etcdtest.Server
 	t       *testing.T
@@ -101,7 +101,7 @@ func (h *host) join() (member.Result, error) {
 		DataDir:       manifest.DataDir{Dir: h.Dir},
 		MetricsURL:    h.MetricsURL,
 		ServerVersion: h.release.Version(),
-		AcceptHazards: []string{"inconsistent-index"}, // affects 3.5.0 after a crash
+		AcceptHazards: []string{"inconsistent-index"}, // this etcd bug affects 3.5.0 after a crash
 		Observe:       kit.LogEvents(h.t),
 	})
 	require.NoError(h.t, err)
@@ -253,7 +253,7 @@ func startProcess(t *testing.T, cmd *exec.Cmd) (*process, error) {
 	}
 	go func() {
 		defer close(p.done)
-		_ = cmd.Wait() // exit reads ProcessState
+		_ = cmd.Wait() // process.exit reads the result from ProcessState
 	}()
 	return p, nil
 }

@@ -39,7 +39,7 @@ func inputs(t *testing.T) []input {
 		_, form, _ := strings.Cut(head, "form ")
 		form, _, _ = strings.Cut(form, "\n")
 		if manifest.Form(form) == manifest.SystemdUnit {
-			continue // see TestEditedFileWithLocalhostJoins
+			continue // see TestJoinSucceedsAfterEditStartEditsFileThatListensOnLocalhost
 		}
 		all = append(all, input{filepath.Base(path), manifest.Form(form), []byte(in)})
 		if !strings.Contains(head, "\nread\n") && !strings.Contains(out, "error: ") {
@@ -62,14 +62,14 @@ func inputs(t *testing.T) []input {
 	return all
 }
 
-// etcd's own reader gets each input twice: unchanged, and after Read and Render. It must reject
+// etcd's configuration parser gets each input twice: unchanged, and after Read and Render. It must reject
 // both or produce the same configuration.
 func TestReadAndRenderPreserveEtcdConfiguration(t *testing.T) {
 	for _, release := range releases(t) {
 		t.Run(release, func(t *testing.T) {
 			etcd := newEtcdReader(t, release)
 			for _, in := range inputs(t) {
-				in.data = []byte(strings.ReplaceAll(string(in.data), "/var/log", etcd.logs)) // etcd opens it
+				in.data = []byte(strings.ReplaceAll(string(in.data), "/var/log", etcd.logs)) // etcd opens the log file
 				t.Run(in.name, func(t *testing.T) { assertRoundTrip(t, etcd, etcdversion.MustParse(release), in) })
 			}
 		})
@@ -117,7 +117,7 @@ func assertRoundTrip(t *testing.T, etcd *etcdReader, v etcdversion.Version, in i
 }
 
 // isForOtherVersion reports whether the input is written for a version other than v. The tests of the
-// settings tables cover such names.
+// settings tables cover setting names that differ between versions.
 func isForOtherVersion(in input, v etcdversion.Version) bool {
 	_, changes, err := manifest.Migrate(in.form, "", in.data, manifest.Migration{To: v, KeepImage: true})
 	if errors.Is(err, manifest.ErrUnsupported) {
@@ -132,8 +132,8 @@ func isForOtherVersion(in input, v etcdversion.Version) bool {
 	})
 }
 
-// renderedAs returns the arguments and environment that start etcd from spec. For a pod, it renders
-// singleMatch the flags, because many inputs have no image.
+// renderedAs returns the arguments and environment that start etcd from spec. For a pod, it renders only
+// the flags, because many inputs have no image.
 func renderedAs(t *testing.T, form manifest.Form, spec manifest.Spec) (readerInput, error) {
 	if form == manifest.StaticPod {
 		args, err := spec.Args()
@@ -146,15 +146,15 @@ func renderedAs(t *testing.T, form manifest.Form, spec manifest.Spec) (readerInp
 	return asEtcd(t, form, data)
 }
 
-// hasUnplaced reports whether r has unplaced or unknown settings, which may explain a refusal by
-// etcd.
+// hasUnplaced reports whether r has settings that are unknown or that Spec cannot hold. They may explain
+// a refusal by etcd.
 func hasUnplaced(r manifest.Reading) bool { return len(r.Unplaced) > 0 || len(r.Spec.Unknown) > 0 }
 
 // equivalent reports whether two different values of a field have the same effect.
 func equivalent(name, original, roundTrip string) bool {
 	switch name {
 	case ".ClusterState", ".FlagsExplicitlySet":
-		return true // the state is always "existing"; the set flags depend on the form
+		return true // the rendered state is always "existing"; the explicit flags depend on the file format
 	case ".InitialCluster":
 		return strings.TrimSpace(original) == roundTrip // etcd trims the URLs later
 	case ".LogLevel":
@@ -162,15 +162,15 @@ func equivalent(name, original, roundTrip string) bool {
 	case ".TlsMinVersion":
 		return original+roundTrip == "TLS1.2" // Go's default is TLS 1.2
 	case ".SelfSignedCertValidity":
-		return original+roundTrip == "1" // a file for 3.5.0 cannot set it, and is refused if it is needed
+		return original+roundTrip == "1" // a 3.5.0 config file cannot set this field; Render fails if it is needed
 	case ".EnableGRPCGateway":
 		return original+roundTrip == "true" // off by default in a 3.4 file, and a file does not show its version
 	case ".AutoCompactionMode":
 		return original+roundTrip == "periodic" // files for 3.4 and 3.5 lack the default, which matters only with a retention
 	case ".AutoCompactionRetention":
-		return original+roundTrip == "0" // off
+		return original+roundTrip == "0" // "" and "0" both disable auto-compaction
 	}
-	return strings.HasPrefix(name, ".Experimental") // etcd copies its value to the new field
+	return strings.HasPrefix(name, ".Experimental") // etcd copies an experimental field to its successor
 }
 
 func configDiff(original, roundTrip map[string]string, reading manifest.Reading) []string {
@@ -199,7 +199,7 @@ func reasonToRefuse(err error) string {
 }
 
 var strict = map[string]string{
-	"hours or revisions":             "etcd exits later; see TestValidateAgreesWithServerStart",
+	"hours or revisions":             "etcd exits later; see TestValidateAcceptsFlagsExactlyIfEtcdStartsWithThem",
 	"crypto/tls uses":                "the same",
 	"token type":                     "the same",
 	"token option":                   "the same",

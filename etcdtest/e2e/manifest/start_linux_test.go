@@ -17,7 +17,7 @@ import (
 	etcdversion "github.com/etcdjoin/etcdjoin/version"
 )
 
-func TestMemberJoinsAndRestartsFromEveryManifestForm(t *testing.T) {
+func TestMemberJoinsAndRestartsFromPodConfigFileUnitOrArguments(t *testing.T) {
 	t.Parallel()
 	for _, r := range kit.Releases {
 		for ports, opts := range map[string][]etcdtest.Option{"plain": nil, "TLS": {etcdtest.WithTLS()}} {
@@ -39,8 +39,8 @@ func TestMemberJoinsAndRestartsFromEveryManifestForm(t *testing.T) {
 	}
 }
 
-// inDefaultRun selects the cases of a default run: each form once, alternating between 3.5 (old flag
-// names) and 3.7.
+// inDefaultRun selects the cases of a default run: each way to start etcd once, alternating between 3.5
+// (old flag names) and 3.7.
 func inDefaultRun(r kit.Release, ports string, form int) bool {
 	return r.Name == "3.5.37" && ports == "TLS" && form%2 == 0 || r.Name == "3.7.4" && ports == "plain" && form%2 == 1
 }
@@ -63,8 +63,8 @@ func assertJoinsAndRestarts(h *host) {
 	require.NoError(t, h.run(false), "restart from the existing files")
 	h.assertServesAs(result.Member.ID)
 	assert.Equal(t, files, h.files())
-	// This default has three names across the versions. etcd runs the check only from the second
-	// start on.
+	// The initial corruption check is on by default, and its setting has three names across the versions.
+	// etcd runs the check only from the second start on.
 	assert.True(t, strings.Contains(h.process.output(), "initial corruption checking"), "the server did not run the default initial corruption check")
 	list, err := h.cluster.Client().MemberList(kit.Within(t, 5*time.Minute))
 	require.NoError(t, err)
@@ -127,8 +127,8 @@ spec:
     name: etcd-certs
 `
 
-// Changing only the image fails. The pod needs Migrate and the edit by the join.
-func TestManifestMigratedFrom35Starts37(t *testing.T) {
+// etcd 3.7 exits if only the image is changed. The pod also needs Migrate and the EditStart hook.
+func TestPodManifestMigratedFromEtcd35StartsEtcd37(t *testing.T) {
 	t.Parallel()
 	r := kit.Releases[slices.IndexFunc(kit.Releases, func(r kit.Release) bool { return r.Name == "3.7.4" })]
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion(r.Name), etcdtest.WithTLS())

@@ -33,9 +33,9 @@ func onEachMinor(t *testing.T, test func(t *testing.T, release string)) {
 	}
 }
 
-// Every setting gets good and bad values of every type. TestReadArgsAcceptsSameFlagValuesAsEtcd
-// checks the other direction.
-func TestEtcdsReaderAcceptsWhatValidateAccepts(t *testing.T) {
+// Every setting gets good and bad values of every type. TestReadArgsAcceptsSameFlagValuesAsEtcd checks
+// that the library accepts the values that etcd accepts.
+func TestEtcdConfigParserAcceptsValuesThatValidateAccepts(t *testing.T) {
 	values := append([]string{"0", "1", "60000", "true", "false", "-5s", "7d", "INFO", "TLS1.3", "a,b", "default,stderr", "{", "http://a.invalid:1"}, trialValues...)
 	onEachMinor(t, func(t *testing.T, release string) {
 		etcd, accepted := newEtcdReader(t, release), 0
@@ -55,7 +55,7 @@ func TestEtcdsReaderAcceptsWhatValidateAccepts(t *testing.T) {
 }
 
 // etcd checks these values only when the server starts.
-func TestValidateAgreesWithServerStart(t *testing.T) {
+func TestValidateAcceptsFlagsExactlyIfEtcdStartsWithThem(t *testing.T) {
 	onEachMinor(t, func(t *testing.T, release string) {
 		ports := etcdtest.Start(t, 0)
 		_, tls := etcdtest.Start(t, 1, etcdtest.WithTLS()).Files()
@@ -78,7 +78,7 @@ func TestValidateAgreesWithServerStart(t *testing.T) {
 				require.NoError(t, os.WriteFile(filepath.Join(files, "key"), []byte("test key"), 0o600))
 				if reading.Spec.PeerTLS.Auto = !strings.Contains(flags, "allowed"); reading.Spec.PeerTLS.Auto {
 					args = append(args, "--peer-auto-tls")
-				} else { // auto-tls discards the allowed names
+				} else { // --peer-auto-tls would discard the --peer-cert-allowed-* flags
 					args = append(args, "--peer-cert-file="+tls.Cert, "--peer-key-file="+tls.Key)
 				}
 				cmd := exec.Command(etcdtest.Binary(t, release), append(args, "--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer,
@@ -95,8 +95,8 @@ func TestValidateAgreesWithServerStart(t *testing.T) {
 	})
 }
 
-// localFiles listen only on localhost. The config file also has a byte order mark, a
-// folded value, a retention without a mode, and a null block.
+// localFiles make etcd listen only on localhost. The config file also has a byte order mark, a folded
+// YAML value, a compaction retention without a mode, and a null block.
 var localFiles = map[manifest.Form]string{
 	manifest.ConfigFile: "\ufeffdata-dir: DATA\nlisten-client-urls: CLIENT\nlisten-metrics-urls: >\n  METRICS\nlog-level: INFO\n" +
 		"auto-compaction-retention: 1h\npeer-transport-security:\n#  cert-file: /peer.crt\n",
@@ -104,7 +104,7 @@ var localFiles = map[manifest.Form]string{
 		"  --listen-peer-urls=http://localhost:2380 \\\n  --listen-metrics-urls=METRICS \\\n  --experimental-initial-corrupt-check \\\n  --enable-v2=false\n",
 }
 
-func TestEditedFileWithLocalhostJoins(t *testing.T) {
+func TestJoinSucceedsAfterEditStartEditsFileThatListensOnLocalhost(t *testing.T) {
 	onEachMinor(t, func(t *testing.T, release string) {
 		for kind, file := range localFiles {
 			t.Run(string(kind), func(t *testing.T) {

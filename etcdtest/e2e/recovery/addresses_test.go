@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestHostsStartWithNewAddressOrName(t *testing.T) {
+func TestJoinRestartsMembersWithNewAddressOrName(t *testing.T) {
 	t.Parallel()
 	onEachRelease(t, "three hosts", func(t *testing.T, release string) {
 		s := newSite(t, release, "", 3)
@@ -23,7 +23,7 @@ func TestHostsStartWithNewAddressOrName(t *testing.T) {
 	})
 }
 
-func TestHostsWithExchangedAddressesRecover(t *testing.T) {
+func TestUpdateAddressRecoversHostsThatExchangedAddresses(t *testing.T) {
 	t.Parallel()
 	join := func(h *host) { assert.NoError(h.t, h.join(updateAddress), h.name) }
 	onEachRelease(t, "hosts join concurrently", func(t *testing.T, release string) {

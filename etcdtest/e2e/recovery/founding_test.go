@@ -11,8 +11,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// With the old IDs, the empty founder and the member that missed the writes would form a quorum.
-func TestReinstalledFounderLosesNoWrite(t *testing.T) {
+// The founder (the host that created the cluster) is reinstalled. If it created a cluster with the old
+// IDs, it would form a quorum with the member that missed the writes.
+func TestFoundOnAfterReinstallOfFirstHostLosesNoWrite(t *testing.T) {
 	t.Parallel()
 	onEachRelease(t, "one member is behind", func(t *testing.T, release string) {
 		s := newSite(t, release, "", 3)
@@ -38,7 +39,7 @@ func TestReinstalledFounderLosesNoWrite(t *testing.T) {
 	})
 }
 
-func TestFoundOnRecognisesMovedAndRenamedFounder(t *testing.T) {
+func TestFoundOnKeepsClusterIfFirstHostHasNewAddressAndName(t *testing.T) {
 	t.Parallel()
 	onEachRelease(t, "and a second host joins", func(t *testing.T, release string) {
 		s := newSite(t, release, "", 1)
@@ -59,7 +60,7 @@ func TestFoundOnRecognisesMovedAndRenamedFounder(t *testing.T) {
 	})
 }
 
-func TestRejoinKeepsDataNewerThanCluster(t *testing.T) {
+func TestRejoinRefusesDataNewerThanClusterUnlessArchiveNewerDataIsSet(t *testing.T) {
 	t.Parallel()
 	check := func(t *testing.T, release string, loseWrites func(founder, other *host)) {
 		s := newSite(t, release, defaultToken, 2)

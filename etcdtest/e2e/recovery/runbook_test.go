@@ -19,7 +19,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// stopAndBackUp loses the quorum and follows steps 2 and 3.
+// stopAndBackUp causes a quorum loss and follows steps 2 and 3 of the runbook's recovery.
 func (s *site) stopAndBackUp() {
 	inParallel(s.hosts[1:], (*host).stop)
 	survivor := s.hosts[0]
@@ -28,7 +28,7 @@ func (s *site) stopAndBackUp() {
 	survivor.run(procedure(s.t, "back-up"))
 }
 
-// growFrom follows steps 5 to 7.
+// growFrom follows steps 5 to 7 of the runbook's recovery: the other hosts join the rebuilt host.
 func (s *site) growFrom(rebuilt *host) {
 	others := slices.DeleteFunc(slices.Clone(s.hosts), func(h *host) bool { return h == rebuilt })
 	for _, h := range others {

@@ -15,8 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
 
-// tools is etcdctl or "etcdutl snapshot", depending on the name that it is called by. One binary
-// in the server's module shares the server's compiled packages and is linked once.
+// tools is the source of a program that acts as etcdctl or "etcdutl snapshot", depending on its file
+// name. One binary in the server's module shares the server's compiled packages and is linked once.
 const tools = `package main
 
 import (

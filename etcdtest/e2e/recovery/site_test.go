@@ -26,21 +26,21 @@ import (
 
 const (
 	waitTimeout = 3 * time.Minute
-	// defaultToken is the token of a cluster that was founded without one.
+	// defaultToken is etcd's default for --initial-cluster-token.
 	defaultToken = "etcd-cluster"
 )
 
 // toolsRelease is the release of etcdctl and etcdutl.
 var toolsRelease = kit.DefaultReleases[len(kit.DefaultReleases)-1]
 
-// site is the hosts of one cluster.
+// site holds the hosts of one cluster.
 type site struct {
 	t       *testing.T
 	release string
-	token   string // empty: random
+	token   string // --initial-cluster-token; random if empty
 	ports   *etcdtest.Cluster
 	hosts   []*host
-	keys    int // acknowledged so far
+	keys    int // the number of keys that the cluster must have
 }
 
 type host struct {
@@ -180,7 +180,7 @@ func (s *site) write(n int, hosts ...*host) {
 		})
 	}
 	s.requireKeys(hosts...)
-	kit.RequireWritableWith(s.t, cli) // a member stores its commit index only with the next entry
+	kit.RequireWritableWith(s.t, cli) // a member stores its commit index only with the next raft log entry
 	s.requireKeys(hosts...)
 }
 

@@ -242,7 +242,7 @@ func slowSnapshot(f *fixture) {
 	f.PutMiB(24)
 	f.PutIndex(index)
 	s := f.newServer()
-	s.Link().Throttle((12 << 20) / int(f.timeout.Seconds())) // half of the data arrives in time
+	s.Link().Throttle((12 << 20) / int(f.timeout.Seconds())) // half of the snapshot arrives before the timeout
 	ctx, cancel := context.WithTimeout(f.ctx(), f.timeout)
 	defer cancel()
 	f.record("DeadlineExceeded", errorOf(f.joiner(f.client(), s).Join(ctx, s.PeerURL)))

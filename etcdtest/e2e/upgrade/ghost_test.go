@@ -17,11 +17,13 @@ import (
 
 var acceptGhostRemoval = member.Config{AcceptHazards: []string{version.GhostRemovalPanic}}
 
+// ghostOf returns a ghost member with the name and URLs of s. A ghost is a removed member that remains
+// in the database of etcd 3.5 and that later releases list again.
 func ghostOf(id cluster.ID, s *etcdtest.Server) cluster.Member {
 	return cluster.Member{ID: id, Name: s.Name, PeerURLs: []string{s.PeerURL}, ClientURLs: []string{s.ClientURL}}
 }
 
-func TestGhostIsRemovedOnlyAfterServersArePrepared(t *testing.T) {
+func TestGhostMemberRemovalIsRefusedByDefaultAndSafeAfterSnapshotAndRestart(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"3.6.0", etcd36} {
 		t.Run(release, func(t *testing.T) {
@@ -51,7 +53,7 @@ func TestGhostIsRemovedOnlyAfterServersArePrepared(t *testing.T) {
 	}
 }
 
-func TestMoreGhostsThanMembersCanBeRemoved(t *testing.T) {
+func TestGhostMembersCanBeRemovedEvenIfTheyOutnumberRealMembers(t *testing.T) {
 	t.Parallel()
 	for _, named := range []bool{true, false} {
 		t.Run(fmt.Sprint("named=", named), func(t *testing.T) {
@@ -85,7 +87,7 @@ func TestMoreGhostsThanMembersCanBeRemoved(t *testing.T) {
 	}
 }
 
-func TestGhostRefusesUpgradeBecauseItVotesOnEtcd37(t *testing.T) {
+func TestJoinRefusesEtcd37BecauseGhostMemberWouldCountAsVoter(t *testing.T) {
 	c := start(t, 3, etcd36)
 	ghost := ghostOf(1, c.NewServer("former"))
 	kit.RestartWithGhosts(t, c, etcd36, ghost)
@@ -100,7 +102,7 @@ func TestGhostRefusesUpgradeBecauseItVotesOnEtcd37(t *testing.T) {
 	kit.RequireWritable(t, c)
 }
 
-func TestDuplicateOfLiveMemberAllowsRestartAndRefusesAdd(t *testing.T) {
+func TestJoinRestartsVotersButRefusesAddIfTwoMembersSharePeerURL(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		release string

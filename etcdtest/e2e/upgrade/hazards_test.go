@@ -15,13 +15,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// hazardListed reports whether the hazard table has a hazard for these releases.
+// hazardListed reports whether version.Hazards lists this known etcd bug for these releases.
 func hazardListed(name, server, joiner string) bool {
 	found := version.Hazards([]version.Version{version.MustParse(server)}, version.MustParse(joiner))
 	return slices.ContainsFunc(found, func(f version.Finding) bool { return f.Name == name })
 }
 
-func TestHazardAuthOffDuringAlarm(t *testing.T) {
+func TestAffectedEtcdReleasesSkipPermissionCheckDuringAlarm(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"3.4.13", "3.5.35", etcd35, etcd36} {
 		t.Run(release, func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestHazardAuthOffDuringAlarm(t *testing.T) {
 	}
 }
 
-func TestHazardTransactionAtCompactedRevision(t *testing.T) {
+func TestAffectedEtcdReleasesApplyTxnThatFailedWithErrCompacted(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"3.4.13", etcd35, etcd36, etcd37} {
 		t.Run(release, func(t *testing.T) {
@@ -63,7 +63,7 @@ func TestHazardTransactionAtCompactedRevision(t *testing.T) {
 	}
 }
 
-func TestHazardPublishPanic(t *testing.T) {
+func TestAffectedEtcdReleasesPanicWhenJoiningClusterCreatedByEtcd35(t *testing.T) {
 	t.Parallel()
 	for name, server := range map[string]string{"publish-panic-into-3.5": etcd35, "publish-panic-from-log": etcd36} {
 		for _, joiner := range []string{"3.7.3", etcd37, "3.8.0-alpha.0"} {
@@ -89,9 +89,9 @@ func TestHazardPublishPanic(t *testing.T) {
 	}
 }
 
-// A learner rejects entries that arrive before their predecessors. With an intact order,
-// that happens only a few times after it connects.
-func TestHazardRaftMessagesReversed(t *testing.T) {
+// A learner rejects raft log entries that arrive before their predecessors. If the leader sends them in
+// order, that happens only a few times after the learner connects.
+func TestEtcd38AlphaSendsRaftMessagesOutOfOrder(t *testing.T) {
 	const release = "3.8.0-alpha.0"
 	c := start(t, 1, release, etcdtest.WithFsync())
 	require.True(t, hazardListed("raft-messages-reversed", release, release))

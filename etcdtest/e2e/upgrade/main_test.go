@@ -1,4 +1,5 @@
-// Package upgrade_test tests the hazards of upgraded and mixed clusters on real servers.
+// Package upgrade_test reproduces hazards (known etcd bugs) of upgraded and mixed-version clusters on
+// real servers.
 package upgrade_test
 
 import (
@@ -51,7 +52,8 @@ func restart(t *testing.T, s *etcdtest.Server, args ...string) {
 	require.NoError(t, s.WaitServing(requestCtx(t)))
 }
 
-// snapshotAndRestart follows the steps that the hazards give, with args as the usual flags.
+// snapshotAndRestart makes each server save a snapshot, as the hazard errors advise. It then restarts the
+// servers with the flags in args.
 func snapshotAndRestart(t *testing.T, c *etcdtest.Cluster, args ...string) {
 	t.Helper()
 	for _, s := range c.Servers() {

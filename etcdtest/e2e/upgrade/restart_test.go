@@ -30,7 +30,7 @@ func awaitStorageVersion(t *testing.T, s *etcdtest.Server) {
 	}
 }
 
-func TestRestartRefusesReleaseThatPanicsOnEntriesOfEtcd35(t *testing.T) {
+func TestJoinRefusesRestartWithReleaseThatPanicsOnWALOfEtcd35(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"3.7.3", "3.8.0-alpha.0"} {
 		t.Run(release, func(t *testing.T) {
@@ -46,7 +46,7 @@ func TestRestartRefusesReleaseThatPanicsOnEntriesOfEtcd35(t *testing.T) {
 	}
 }
 
-func TestRestartWithEtcd373NeedsSnapshotOfEtcd36(t *testing.T) {
+func TestJoinRefusesEtcd373OnDataOfEtcd35UntilEtcd36SavesSnapshot(t *testing.T) {
 	c := start(t, 1, etcd35)
 	s := c.Servers()[0]
 	s.Stop()
@@ -61,7 +61,7 @@ func TestRestartWithEtcd373NeedsSnapshotOfEtcd36(t *testing.T) {
 	require.NoError(t, join(t, c, s, "3.7.3"))
 }
 
-func TestRestartRefusesEtcd36OnV2Request(t *testing.T) {
+func TestJoinRefusesRestartWithEtcd36IfWALHasV2Request(t *testing.T) {
 	c := start(t, 1, etcd35, etcdtest.WithEnv("ETCD_ENABLE_V2=true"))
 	s := c.Servers()[0]
 	request(t, http.MethodGet, s.ClientURL+"/health")
@@ -77,7 +77,7 @@ func TestRestartRefusesEtcd36OnV2Request(t *testing.T) {
 	require.NoError(t, join(t, c, s, etcd36))
 }
 
-func TestRestartRefusesReleaseOlderThanData(t *testing.T) {
+func TestJoinRefusesRestartWithReleaseOlderThanDataFormat(t *testing.T) {
 	c := start(t, 1, etcd37)
 	s := c.Servers()[0]
 	awaitStorageVersion(t, s)
@@ -87,7 +87,7 @@ func TestRestartRefusesReleaseOlderThanData(t *testing.T) {
 	requireCrash(t, s, "is not supported")
 }
 
-func TestRollingUpgradeRefusesOnlySkippedMinorRelease(t *testing.T) {
+func TestJoinAllowsRollingUpgradeButRefusesToSkipMinorVersion(t *testing.T) {
 	c := start(t, 3, etcd35)
 	for i, s := range c.Servers() {
 		s.Stop()

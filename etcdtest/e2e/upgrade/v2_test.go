@@ -25,7 +25,7 @@ func request(t *testing.T, method, url string) {
 	require.Less(t, resp.StatusCode, 300, url)
 }
 
-func TestV2OnOneServerRefusesAddAndRestartOfEtcd36(t *testing.T) {
+func TestJoinRefusesToAddOrRestartEtcd36IfOneServerEnablesV2API(t *testing.T) {
 	c := start(t, 3, etcd35)
 	restart(t, c.Servers()[0], enableV2)
 	requireHazard(t, join(t, c, c.NewServer("new"), etcd36), version.V2Enabled)
@@ -37,7 +37,7 @@ func TestV2OnOneServerRefusesAddAndRestartOfEtcd36(t *testing.T) {
 	require.NoError(t, join(t, c, upgraded, etcd35))
 }
 
-func TestV2RefusesPromotionIfReleaseWasNotDeclared(t *testing.T) {
+func TestJoinWithoutServerVersionRefusesToPromoteEtcd36IfV2APIIsEnabled(t *testing.T) {
 	c := start(t, 1, etcd35, etcdtest.WithArgs(enableV2))
 	s := c.NewServer("new")
 	err := join(t, c, s, etcd36, func(cfg *member.Config) { cfg.ServerVersion, cfg.OnFailure = version.Version{}, member.Keep })
@@ -48,7 +48,7 @@ func TestV2RefusesPromotionIfReleaseWasNotDeclared(t *testing.T) {
 	kit.RequireWritable(t, c)
 }
 
-func TestV2LeftoversAreExplainedAndCanBeCleared(t *testing.T) {
+func TestJoinOfEtcd36FailsWithHintUntilV2DataIsDeleted(t *testing.T) {
 	t.Parallel()
 	for _, place := range []string{"log", "snapshot"} {
 		t.Run(place, func(t *testing.T) {
@@ -75,8 +75,9 @@ func TestV2LeftoversAreExplainedAndCanBeCleared(t *testing.T) {
 	}
 }
 
-// The pod probes and manifest.FoundOn use the metrics URL. Read may use either URL.
-func TestHealthChecksWriteNoV2Request(t *testing.T) {
+// With --enable-v2, /health on the client URL writes a v2 request to the WAL, so Client.Read refuses that
+// URL. The metrics URL is safe. The pod probes and manifest.FoundOn use it.
+func TestHealthCheckWritesV2RequestOnClientURLButNotOnMetricsURL(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"3.5.0", "3.5.16", etcd35} {
 		t.Run(release, func(t *testing.T) {

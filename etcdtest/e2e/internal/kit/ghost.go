@@ -13,8 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// RestartWithGhosts stops all voters, writes member records into their databases as etcd 3.5
-// leaves them behind, and starts the voters with the given release.
+// RestartWithGhosts stops all voters, writes ghosts into their databases, and starts the voters with the
+// given release. A ghost is the record of a removed member that etcd 3.5 leaves behind.
 func RestartWithGhosts(t *testing.T, c *etcdtest.Cluster, release string, ghosts ...cluster.Member) {
 	t.Helper()
 	for _, s := range c.Servers() {

@@ -17,8 +17,8 @@ const AllVersions = "ETCDJOIN_ALL_VERSIONS"
 // Faults names the environment variable that enables the random fault test and sets its duration.
 const Faults = "ETCDJOIN_FAULTS"
 
-// DefaultReleases lists the releases of a default run: the newest, and the last with the old flag names.
-// Each release takes almost a minute to build.
+// DefaultReleases lists the releases of a default run: the newest, and 3.5 for its older flag names. Each
+// release takes almost a minute to build.
 var DefaultReleases = []string{"3.5.37", "3.7.4"}
 
 // All reports whether [AllVersions] is set.
