@@ -57,7 +57,7 @@ func joinMoved(c Case) Act {
 		// It was started while the cluster was down.
 		return rule("the moved member already runs on this host", update)
 	}
-	// Two servers with one ID would corrupt its log, so the old address must be unused.
+	// Two servers with one ID would corrupt the raft log, so the old address must be unused.
 	return rule("the address can be updated", unlessOriginalRuns(c, moved, update))
 }
 
@@ -151,7 +151,7 @@ func releaseURL(c Case, moved, other cluster.Seen, taken error) Act {
 		return rule("the other host may release the address", monitor(other.ID, moved.Member,
 			reason.WithHint(taken, fmt.Sprintf("give this call more than %s", releaseWithin))))
 	}
-	// Its host has not updated the entry within 15 seconds.
+	// The other member has kept this address for 15 seconds.
 	return rule("the address is taken from the other entry", setTemporaryURLs(c, other, peerurl.Without(other.PeerURLs, c.PeerURLs)))
 }
 

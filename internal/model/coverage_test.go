@@ -65,17 +65,17 @@ var coveredElsewhere = []struct {
 	file, test string
 }{
 	{regexp.MustCompile(`^reason: (Unsupported|Skew|Hazard|NoVersion|TLS|Denied|BadURL|Endpoint|Closed|OtherWay|Quota)$`), // these need another kind of server, client or join method
-		"learner/script_words_test.go", "TestEveryReasonIsInAScript"},
+		"learner/script_words_test.go", "TestEveryErrorReasonOccursInARecordedScenario"},
 	{regexp.MustCompile(`^reason: (OtherName|URLTaken|Removed|WrongCluster|RoleDisagrees|NotShown|TooSlow)$`), // these need other input, or are rare
-		"learner/script_words_test.go", "TestEveryReasonIsInAScript"},
+		"learner/script_words_test.go", "TestEveryErrorReasonOccursInARecordedScenario"},
 	{regexp.MustCompile(`^reason: Canceled$`), // a killed process reports nothing
-		"learner/ended_test.go", "TestNothingIsSentOnceTheContextHasEnded"},
+		"learner/ended_test.go", "TestJoinSendsNoAddAfterContextIsCancelled"},
 	{regexp.MustCompile(`^cell: a learner that never ran; data: (another member's|damaged)$`),
-		"internal/decide/decide_test.go", "TestEveryCellOfTheDecisionTable"},
+		"internal/decide/decide_test.go", "TestJoinChoosesExpectedActionForEachMemberStateAndDataDir"},
 	{regexp.MustCompile(`^cell: a (voter that never ran|learner, stopped|voter, stopped); data: (a removed|another|damaged)`),
-		"internal/decide/decide_test.go", "TestEveryCellOfTheDecisionTable"},
+		"internal/decide/decide_test.go", "TestJoinChoosesExpectedActionForEachMemberStateAndDataDir"},
 	{regexp.MustCompile(`^cell: a (learner|voter); data: (empty|a removed|another|damaged)`), // these need a server that runs on another data directory
-		"internal/decide/decide_test.go", "TestEveryCellOfTheDecisionTable"},
+		"internal/decide/decide_test.go", "TestJoinChoosesExpectedActionForEachMemberStateAndDataDir"},
 }
 
 // reachable returns all coverage targets: the cases that the random schedules should reach.

@@ -75,8 +75,8 @@ func find(err error) Row {
 
 // isContextError reports whether the row stands for a context error.
 func (r Row) isContextError() bool {
-	return r.Err != nil && (r.Err == errDeadline || r.Err == errCanceled)
-} //nolint:errorlint // compares sentinels
+	return r.Err != nil && (r.Err == errDeadline || r.Err == errCanceled) //nolint:errorlint // compares sentinels
+}
 
 // rowOf returns the row of err itself, without unwrapping it.
 func rowOf(err error) (Row, bool) {

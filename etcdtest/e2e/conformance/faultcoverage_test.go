@@ -69,7 +69,7 @@ var simulatedFaults = []simulatedFault{
 	{"a stale member list", "Stale", nil,
 		"etcd #20418: a stale linearizable read after a leader change; #14174: a joiner read the list from a lagging voter"},
 	{"a clock that jumps", "", nil,
-		"a test cannot set the clock of one process; TestForwardClockJumpAgesLearnerByAtMostOneTenth shifts the times saved between steps instead"},
+		"a test cannot set the clock of one process; TestForwardClockJumpAddsAtMostTenthOfEvictAfterToLearnerAge shifts the times saved between steps instead"},
 }
 
 // faultControls lists the clustertest methods that only manage faults, and so need no evidence.

@@ -100,7 +100,7 @@ func newEpisode(seed uint64) *episode {
 }
 
 func (e *episode) run(t *testing.T) {
-	t.Logf("to repeat this episode: %s=1m %s=%d go test -run TestStorm", kit.Faults, stormSeed, e.seed)
+	t.Logf("to repeat this episode: %s=1m %s=%d go test -run TestStormOfRandomFaultsKeepsHistoryLinearizable", kit.Faults, stormSeed, e.seed)
 	opts := []etcdtest.Option{etcdtest.WithLinks(), etcdtest.WithVersion(e.mix.joiner)}
 	for i, v := range e.mix.voters {
 		opts = append(opts, etcdtest.ForVoter(i+1, etcdtest.WithVersion(v)))

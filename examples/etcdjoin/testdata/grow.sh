@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Grows a cluster from one voter to three and replaces two members, with etcdjoin alone.
-# TestShellScript provides etcd, etcdjoin, ETCDCTL_*, and for each new server a file
+# TestShellScriptGrowsRealClusterWithTLSAndAuth provides etcd, etcdjoin, ETCDCTL_*, and for each new server a file
 # NAME.url with its peer URL and a file NAME.flags with one flag of etcd per line.
 set -euxo pipefail
 IFS=$'\n'
