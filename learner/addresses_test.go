@@ -99,7 +99,7 @@ func TestJoinWithUpdateAddressUpdatesPeerURLsAfterHostsSwapAddresses(t *testing.
 	}
 }
 
-func TestJoinRefusesPeerURLSwapIfUnsafeOrUpdateAddressIsOff(t *testing.T) {
+func TestJoinAtAnotherMembersAddressNeedsUpdateAddressAndNoConflictingServer(t *testing.T) {
 	for name, tc := range map[string]struct {
 		now    string
 		update bool

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestRecordedErrorsAreShortAndEndWithAHint(t *testing.T) {
+func TestErrorMessagesInGoldenFilesAreShortAndEndWithOneHint(t *testing.T) {
 	failure := regexp.MustCompile(`s  failed: (etcdjoin: .*)`)
 	var lengths []int
 	for name, outcome := range outcomes(t) {

@@ -16,7 +16,7 @@ import (
 )
 
 // A controller keeps calling Step after the join, always with the previous Memory.
-func TestStepsRecoverMemberThatFailsAfterJoin(t *testing.T) {
+func TestStepsRestartOrRejoinMemberAfterCrashDataLossOrRemoval(t *testing.T) {
 	for _, standby := range []bool{false, true} {
 		for name, failure := range map[string]func(*clustertest.Cluster){
 			"no failure":                        func(*clustertest.Cluster) {},

@@ -22,7 +22,7 @@ var hostURLs = []string{advertiseClient, "listen-client-http-urls", listenClient
 type hostMove struct {
 	*editor
 	from, to []string            // the old and the new peer URLs
-	urls     map[string][]string // the new values of hostURLs
+	urls     map[string][]string // by setting, such as listen-client-urls: its URLs after the host's address has changed
 }
 
 // moveHost adds to values the URLs that must change with the peer URLs. It skips

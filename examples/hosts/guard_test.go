@@ -38,7 +38,7 @@ func reconcileRelease(t *testing.T, g Guard, id cluster.ID) error {
 	return nil
 }
 
-func TestGuardRefusesGrowthDuringJoin(t *testing.T) {
+func TestMayGrowRefusesNewMachineWhileLearnerIsStillJoining(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, g := guardedCluster()
 		require.NoError(t, g.MayGrow(t.Context()))

@@ -179,7 +179,7 @@ func (l *load) outage(from, to time.Time) time.Duration {
 	return longest
 }
 
-// clientStats holds the client statistics of one test cluster.
+// number of keys with a history that is not linearizable
 type clientStats struct{ writes, open, lost int }
 
 // check stops the clients, reads every key again to detect lost writes, and checks that the history

@@ -23,7 +23,7 @@ func ghostOf(id cluster.ID, s *etcdtest.Server) cluster.Member {
 	return cluster.Member{ID: id, Name: s.Name, PeerURLs: []string{s.PeerURL}, ClientURLs: []string{s.ClientURL}}
 }
 
-func TestGhostMemberRemovalIsRefusedByDefaultAndSafeAfterSnapshotAndRestart(t *testing.T) {
+func TestListedMemberUnknownToRaftCanBeRemovedAfterSnapshotAndRestart(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{"3.6.0", etcd36} {
 		t.Run(release, func(t *testing.T) {
