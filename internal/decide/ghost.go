@@ -40,7 +40,7 @@ func guardGhosts(c Case, act Act) Act {
 	return act
 }
 
-// blockedByGhosts reports whether the join would be possible only without the ghosts.
+// blockedByGhosts reports whether the join is blocked only by listed members that raft has removed.
 // It leaves duplicate peer URLs to unusableList, which has a more specific error.
 func blockedByGhosts(c Case) bool {
 	clean := c
@@ -86,7 +86,7 @@ func describeGhosts(ghosts ...cluster.Seen) string {
 	return strings.Join(names, ", ") + " are ghosts " + ghostOrigin
 }
 
-// ghostAdvice explains how to remove the ghosts of this cluster safely.
+// ghostAdvice explains how to safely remove listed members that raft has already removed.
 func ghostAdvice(c Case) string {
 	found := ghostHazard(c)
 	if found == nil {

@@ -179,7 +179,7 @@ func (l *load) outage(from, to time.Time) time.Duration {
 	return longest
 }
 
-// number of keys with a history that is not linearizable
+// clientStats counts the clients' writes. lost is the number of keys with a history that is not linearizable.
 type clientStats struct{ writes, open, lost int }
 
 // check stops the clients, reads every key again to detect lost writes, and checks that the history
