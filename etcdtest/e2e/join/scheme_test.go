@@ -23,8 +23,8 @@ func TestJoinRejectsEndpointWithWrongSchemeOrPeerPort(t *testing.T) {
 	}{
 		"http URL for a TLS port":                          {secure, clientv3.Config{Endpoints: []string{strings.Replace(secure.Endpoints()[0], "https:", "http:", 1)}}, "use an https URL"},
 		"https URL for a plain port":                       {plain, clientv3.Config{Endpoints: []string{strings.Replace(plain.Endpoints()[0], "http:", "https:", 1)}, TLS: secure.ClientTLS()}, "use an http URL"},
-		"a peer port":                                      {plain, clientv3.Config{Endpoints: []string{plain.Servers()[0].PeerURL}}, "this is a peer or web port"},
-		"a peer port with TLS, and the peers' certificate": {secure, clientv3.Config{Endpoints: []string{secure.Servers()[0].PeerURL}, TLS: secure.PeerTLS()}, "this is a peer or web port"},
+		"a peer port":                                      {plain, clientv3.Config{Endpoints: []string{plain.Servers()[0].PeerURL}}, "use the client port"},
+		"a peer port with TLS, and the peers' certificate": {secure, clientv3.Config{Endpoints: []string{secure.Servers()[0].PeerURL}, TLS: secure.PeerTLS()}, "use the client port"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			client := cluster.NewClient(kit.Dial(t, tc.cfg), cluster.ClientConfig{})
