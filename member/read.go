@@ -281,7 +281,7 @@ func (r *reader) observeVoter(ctx context.Context, c *decide.Case, own cluster.S
 		c.Served = c.ServeErr == nil
 		r.report.recordResult("serve", c.ServeErr)
 	}
-	if c.Served && !own.Status.Learner && r.server != nil { // only in the last pass of the join
+	if lastPass := !own.Status.Learner || c.Policy.ReturnAt == Promoted; c.Served && lastPass && r.server != nil {
 		c.Way = r.server.FinalWay(ctx, c.Snapshot, own)
 		r.reportWay(own.Member, c.Way)
 	}
