@@ -2,15 +2,10 @@ package manifest
 
 import (
 	"context"
-	"errors"
-	"io/fs"
-	"os"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/manifest/internal/wal"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/datadir"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -29,7 +24,15 @@ type DataDir struct {
 	Release time.Duration
 }
 
-var _ member.DataDir = DataDir{}
+var (
+	_ member.DataDir         = DataDir{}
+	_ member.IndexedDataDir  = DataDir{}
+	_ member.SnapshotDataDir = DataDir{}
+	_ cluster.FormatReader   = DataDir{}
+)
+
+// ErrInUse is returned by [DataDir.Archive] if a process still uses the data.
+var ErrInUse = datadir.ErrInUse
 
 // Inspect reports what the directory contains. It only reads, and may be called while the server
 // runs.
@@ -47,95 +50,47 @@ var _ member.DataDir = DataDir{}
 //
 // Inspect returns an error only if ctx has ended or Dir is empty.
 func (d DataDir) Inspect(ctx context.Context) (cluster.DataInfo, error) {
-	if err := ctx.Err(); err != nil {
-		return cluster.DataInfo{}, err
-	}
-	if d.Dir == "" {
-		return cluster.DataInfo{}, errors.New("inspect data directory: DataDir.Dir is not set")
-	}
-	return d.inspect(), nil
+	return datadir.Dir(d).Inspect(ctx)
 }
 
-func (d DataDir) inspect() cluster.DataInfo {
-	switch exists, err := wal.Exist(d.walDir()); {
-	case err != nil:
-		return damaged(err)
-	case exists:
-		return d.inspectLog()
-	default:
-		return d.inspectWithoutLog()
-	}
+// Archive renames the data, so that etcd starts here as a new member. It never deletes or
+// overwrites files, and the data stays on its file system. An empty directory (see
+// [DataDir.Inspect]) is left unchanged.
+//
+// Dir/member becomes Dir/member-archived-TIME, which etcd ignores. A rename within Dir is atomic,
+// needs no space, and also works if Dir is a mount point or a symbolic link. Dir keeps its owner
+// and mode. A separate WALDir becomes WALDir-archived-TIME, because a starting etcd would delete an
+// archive inside it.
+//
+// After an error or a crash, each directory is either unchanged or archived, and the next call
+// completes the work. The log moves last, because only the log identifies the member.
+//
+// Stop the server first. If it still runs, Archive waits up to Release and then returns [ErrInUse].
+// If the member directory or WALDir is a symbolic link, Archive fails before moving anything. It
+// also fails if WALDir is a mount point, which etcd could not recreate either.
+func (d DataDir) Archive(ctx context.Context) error {
+	return datadir.Dir(d).Archive(ctx)
 }
 
-// inspectLog inspects a directory that has a write-ahead log.
-func (d DataDir) inspectLog() cluster.DataInfo {
-	id, err := wal.Identify(d.walDir())
-	if err != nil {
-		return damaged(err)
-	}
-	snapshot, err := hasSnapshot(d.snapDir())
-	if err != nil {
-		return damaged(err)
-	}
-	return cluster.DataInfo{
-		Kind:      cluster.DataMember,
-		ClusterID: cluster.ID(id.ClusterID),
-		MemberID:  cluster.ID(id.MemberID),
-		Snapshot:  snapshot,
-		Members:   listedMembers(d.database()),
-	}
+// AppliedIndex returns the raft index that the database has applied, or 0 if the database cannot
+// be read. After a crash, the last 100 ms of writes can be missing from it.
+func (d DataDir) AppliedIndex(ctx context.Context) (uint64, error) {
+	return datadir.Dir(d).AppliedIndex(ctx)
 }
 
-// inspectWithoutLog inspects a directory that has no write-ahead log.
-func (d DataDir) inspectWithoutLog() cluster.DataInfo {
-	switch used, err := usedDatabase(d.database()); {
-	case err != nil:
-		return damaged(err)
-	case used:
-		return d.missingLog(d.database())
-	}
-	switch snapshot, err := hasSnapshot(d.snapDir()); {
-	case err != nil:
-		return damaged(err)
-	case snapshot:
-		return d.missingLog(d.snapDir())
-	}
-	return cluster.DataInfo{Kind: cluster.DataEmpty}
+// SnapshotBytes returns the size of the snapshot that the server is receiving in member/snap/tmp*,
+// or 0 if there is none.
+func (d DataDir) SnapshotBytes(ctx context.Context) (int64, error) {
+	return datadir.Dir(d).SnapshotBytes(ctx)
 }
 
-func (d DataDir) missingLog(data string) cluster.DataInfo {
-	return damaged(errors.New(data + " holds data, but there is no write-ahead log in " + d.walDir() +
-		": etcd would start as a new member and serve this old data. " +
-		"Next: set WALDir if the log is elsewhere, otherwise move the data away"))
+// Format reports what an etcd release must support to start on this directory. It reads
+// the whole write-ahead log and changes nothing.
+func (d DataDir) Format(ctx context.Context) (cluster.DataFormat, error) {
+	return datadir.Dir(d).Format(ctx)
 }
 
-func damaged(err error) cluster.DataInfo {
-	return cluster.DataInfo{Kind: cluster.DataDamaged, Reason: err.Error()}
-}
+func (d DataDir) database() string { return datadir.Dir(d).Database() }
 
-// hasSnapshot reports whether dir contains a raft snapshot.
-func hasSnapshot(dir string) (bool, error) {
-	entries, err := os.ReadDir(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return false, nil
-	}
-	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), ".snap") {
-			return true, nil
-		}
-	}
-	return false, err
-}
-
-// The layout of a data directory has been the same since etcd 2.1.
-
-func (d DataDir) memberDir() string { return filepath.Join(d.Dir, "member") }
-func (d DataDir) snapDir() string   { return filepath.Join(d.memberDir(), "snap") }
-func (d DataDir) database() string  { return filepath.Join(d.snapDir(), "db") }
-
-func (d DataDir) walDir() string {
-	if d.WALDir != "" {
-		return filepath.Clean(d.WALDir)
-	}
-	return filepath.Join(d.memberDir(), "wal")
-}
+// locked reports whether a running etcd holds the lock on the database at path.
+func locked(path string) bool { return datadir.Locked(path) }

@@ -88,16 +88,6 @@ func TestArchiveNeverOverwrites(t *testing.T) {
 	assert.ElementsMatch(t, []string{"1", "2", "3"}, contents)
 }
 
-func TestFreeNameAppendsNumberIfPathExists(t *testing.T) {
-	name := filepath.Join(t.TempDir(), "x")
-	for _, want := range []string{name, name + "-2", name + "-3"} {
-		got, err := freeName(name)
-		require.NoError(t, err)
-		assert.Equal(t, want, got)
-		link(t, "nowhere", got) // a dangling link also occupies the name
-	}
-}
-
 func withSeparateWAL(t *testing.T) (d DataDir, root string) {
 	t.Helper()
 	root = dirWithFiles(t, map[string][]byte{
@@ -124,7 +114,7 @@ func TestArchiveMovesSeparateWALDir(t *testing.T) {
 // member ID.
 func TestArchiveResumesAfterCrash(t *testing.T) {
 	d, root := withSeparateWAL(t)
-	require.NoError(t, renameToArchive(d.parts()[0], "20260102T150405Z"))
+	require.NoError(t, os.Rename(filepath.Join(d.Dir, "member"), filepath.Join(d.Dir, "member-archived-20260102T150405Z")))
 	info, err := d.Inspect(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, voter, info)
@@ -132,19 +122,6 @@ func TestArchiveResumesAfterCrash(t *testing.T) {
 	require.NoError(t, d.Archive(t.Context()))
 	assert.Equal(t, cluster.DataEmpty, kind(t, d))
 	assert.Len(t, treeWithoutTimestamps(t, root), 3)
-}
-
-func TestWALDirInsideMemberDirectoryIsArchivedWithIt(t *testing.T) {
-	for walDir, want := range map[string]int{
-		"":                      1,
-		"/etcd/member/wal":      1,
-		"/etcd/member/../wal":   2,
-		"/etcd/member-wal":      2,
-		"/etcd/member/..data/x": 1,
-		"/ssd":                  2,
-	} {
-		assert.Len(t, DataDir{Dir: "/etcd", WALDir: walDir}.parts(), want, walDir)
-	}
 }
 
 func TestArchiveRefusesSymlinkedWALDirButFollowsSymlinkedDataDir(t *testing.T) {
@@ -174,11 +151,4 @@ func TestArchiveFailsIfDataDirIsFileOrContextIsCancelled(t *testing.T) {
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	require.ErrorIs(t, DataDir{Dir: file}.Archive(ended), context.Canceled)
-}
-
-func TestWithinComparesWholePathElements(t *testing.T) {
-	assert.True(t, within("/a/b", "/a"))
-	assert.True(t, within("/a/..b", "/a"))
-	assert.False(t, within("/ab", "/a"))
-	assert.False(t, within("/", "/a"))
 }

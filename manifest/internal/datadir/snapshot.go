@@ -1,4 +1,4 @@
-package manifest
+package datadir
 
 import (
 	"context"
@@ -7,18 +7,13 @@ import (
 	"os"
 	"strings"
 	"time"
-
-	"github.com/etcdjoin/etcdjoin/member"
 )
-
-var _ member.SnapshotDataDir = DataDir{}
 
 // abandonedAfter is the age at which a partial snapshot counts as the leftover of a killed server.
 const abandonedAfter = 10 * time.Second
 
-// SnapshotBytes returns the size of the snapshot that the server is receiving in member/snap/tmp*,
-// or 0 if there is none.
-func (d DataDir) SnapshotBytes(ctx context.Context) (int64, error) {
+// SnapshotBytes returns the size of the snapshot that the server is receiving; 0 if there is none.
+func (d Dir) SnapshotBytes(ctx context.Context) (int64, error) {
 	entries, err := os.ReadDir(d.snapDir())
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return 0, err

@@ -1,4 +1,4 @@
-package manifest
+package datadir
 
 import (
 	"context"
@@ -15,25 +15,11 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 )
 
-// ErrInUse is returned by [DataDir.Archive] if a process still uses the data.
+// ErrInUse is returned by [Dir.Archive] if a process still uses the data.
 var ErrInUse = errors.New("an etcd process still uses the data")
 
-// Archive renames the data, so that etcd starts here as a new member. It never deletes or
-// overwrites files, and the data stays on its file system. An empty directory (see
-// [DataDir.Inspect]) is left unchanged.
-//
-// Dir/member becomes Dir/member-archived-TIME, which etcd ignores. A rename within Dir is atomic,
-// needs no space, and also works if Dir is a mount point or a symbolic link. Dir keeps its owner
-// and mode. A separate WALDir becomes WALDir-archived-TIME, because a starting etcd would delete an
-// archive inside it.
-//
-// After an error or a crash, each directory is either unchanged or archived, and the next call
-// completes the work. The log moves last, because only the log identifies the member.
-//
-// Stop the server first. If it still runs, Archive waits up to Release and then returns [ErrInUse].
-// If the member directory or WALDir is a symbolic link, Archive fails before moving anything. It
-// also fails if WALDir is a mount point, which etcd could not recreate either.
-func (d DataDir) Archive(ctx context.Context) error {
+// Archive renames the data, so that etcd starts here as a new member.
+func (d Dir) Archive(ctx context.Context) error {
 	info, err := d.Inspect(ctx)
 	if err != nil || info.Kind == cluster.DataEmpty {
 		return err
@@ -44,7 +30,7 @@ func (d DataDir) Archive(ctx context.Context) error {
 	return nil
 }
 
-func (d DataDir) archive(ctx context.Context) error {
+func (d Dir) archive(ctx context.Context) error {
 	parts := d.parts()
 	for _, path := range parts {
 		if err := refuseLink(path); err != nil {
@@ -64,7 +50,7 @@ func (d DataDir) archive(ctx context.Context) error {
 }
 
 // parts returns the directories to archive, in the order in which they are renamed.
-func (d DataDir) parts() []string {
+func (d Dir) parts() []string {
 	if d.WALDir == "" || within(d.walDir(), d.memberDir()) {
 		return []string{d.memberDir()}
 	}
@@ -121,17 +107,17 @@ func freeName(name string) (string, error) {
 }
 
 // awaitRelease waits until the database is unlocked. etcd holds the lock for as long as it runs.
-func (d DataDir) awaitRelease(ctx context.Context) error {
+func (d Dir) awaitRelease(ctx context.Context) error {
 	release := d.Release
 	if release == 0 {
 		release = time.Minute
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, release, fmt.Errorf("%w after %v: stop it first", ErrInUse, release))
 	defer cancel()
-	for pause := 5 * time.Millisecond; locked(d.database()); pause = min(2*pause, time.Second) {
+	for pause := 5 * time.Millisecond; Locked(d.Database()); pause = min(2*pause, time.Second) {
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("%s is locked: %w", d.database(), context.Cause(ctx))
+			return fmt.Errorf("%s is locked: %w", d.Database(), context.Cause(ctx))
 		case <-time.After(pause):
 		}
 	}

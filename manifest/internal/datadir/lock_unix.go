@@ -1,6 +1,6 @@
 //go:build darwin || dragonfly || freebsd || linux || netbsd || openbsd
 
-package manifest
+package datadir
 
 import (
 	"errors"
@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// locked reports whether another process holds bbolt's lock on the database at path. A file that
+// Locked reports whether another process holds bbolt's lock on the database at path. A file that
 // cannot be opened counts as unlocked.
-func locked(path string) bool {
+func Locked(path string) bool {
 	f, err := os.Open(path)
 	if err != nil {
 		return false

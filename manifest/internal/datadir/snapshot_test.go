@@ -1,4 +1,4 @@
-package manifest
+package datadir
 
 import (
 	"os"
@@ -10,7 +10,7 @@ import (
 )
 
 func TestSnapshotBytesReturnsSizeOfSnapshotBeingReceived(t *testing.T) {
-	dir := DataDir{Dir: t.TempDir()}
+	dir := Dir{Dir: t.TempDir()}
 	require.NoError(t, os.MkdirAll(dir.snapDir(), 0o700))
 	for _, file := range []struct {
 		name       string

@@ -1,20 +1,15 @@
-package manifest
+package datadir
 
 import (
 	"context"
 	"encoding/binary"
 	"io"
 	"os"
-
-	"github.com/etcdjoin/etcdjoin/member"
 )
 
-var _ member.IndexedDataDir = DataDir{}
-
-// AppliedIndex returns the raft index that the database has applied, or 0 if the database cannot
-// be read. After a crash, the last 100 ms of writes can be missing from it.
-func (d DataDir) AppliedIndex(ctx context.Context) (uint64, error) {
-	f, err := os.Open(d.database())
+// AppliedIndex returns the raft index that the database has applied.
+func (d Dir) AppliedIndex(ctx context.Context) (uint64, error) {
+	f, err := os.Open(d.Database())
 	if err != nil {
 		return 0, ctx.Err()
 	}
