@@ -2,12 +2,9 @@ package manifest
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -15,8 +12,8 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 	stophook "github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -42,8 +39,8 @@ type Process struct {
 	// only on Linux; on other systems, Start fails.
 	EndWithParent bool
 
-	change sync.Mutex               // held while a child is started or stopped
-	child  atomic.Pointer[childRun] // the latest child; nil before Start and after Stop
+	change sync.Mutex                    // held while a child is started or stopped
+	child  atomic.Pointer[process.Child] // the latest child; nil before Start and after Stop
 }
 
 const defaultStopWithin = 30 * time.Second
@@ -63,13 +60,14 @@ func (p *Process) start(ctx context.Context, restart bool, args []string, env ..
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if run := p.child.Load(); run.running() {
-		if !restart && slices.Equal(run.args, args) {
+	if run := p.child.Load(); run.Running() {
+		if !restart && slices.Equal(run.Args(), args) {
 			return nil
 		}
-		run.stop(ctx, orElse(p.StopWithin, defaultStopWithin))
+		run.Stop(ctx, orElse(p.StopWithin, defaultStopWithin))
 	}
-	run, err := p.fork(args, env)
+	command := process.Command{Program: p.Program, Log: p.Log, EndWithParent: p.EndWithParent}
+	run, err := command.Start(args, slices.Concat(withoutSettings(os.Environ()), p.Env, env))
 	if err != nil {
 		return fmt.Errorf("start %s: %w", p.Program, err)
 	}
@@ -89,8 +87,8 @@ func (p *Process) Stop(ctx context.Context) error {
 	if stophook.Replaced(ctx) {
 		return nil
 	}
-	if run := p.child.Load(); run.running() {
-		run.stop(ctx, orElse(p.StopWithin, defaultStopWithin))
+	if run := p.child.Load(); run.Running() {
+		run.Stop(ctx, orElse(p.StopWithin, defaultStopWithin))
 	}
 	p.child.Store(nil)
 	return nil
@@ -100,15 +98,11 @@ func (p *Process) Stop(ctx context.Context) error {
 // the child is running, was stopped or was never started. Use it as the Exited hook of
 // [member.Config].
 func (p *Process) Exited(context.Context) *cluster.ExitError {
-	run := p.child.Load()
-	if run == nil || run.running() {
-		return nil
-	}
-	return &cluster.ExitError{Code: run.code, Output: run.output(), Ended: run.ended}
+	return p.child.Load().Exited()
 }
 
 // Running reports whether the child runs.
-func (p *Process) Running() bool { return p.child.Load().running() }
+func (p *Process) Running() bool { return p.child.Load().Running() }
 
 // Version runs Program with --version and returns the result. Use it for [Spec].Version if the
 // installed release is unknown.
@@ -126,133 +120,6 @@ func (p *Process) Version(ctx context.Context) (version.Version, error) {
 		return version.Version{}, fmt.Errorf("%s did not print an etcd version: %w", p.Program, err)
 	}
 	return v, nil
-}
-
-// childRun is one execution of the child.
-type childRun struct {
-	args    []string
-	process *os.Process
-	log     string
-	from    int64         // the log offset at which this run's output starts
-	done    chan struct{} // closed after the exit, once code and ended are set
-	code    int
-	ended   time.Time
-}
-
-// running reports whether the process is running. r may be nil.
-func (r *childRun) running() bool {
-	if r == nil {
-		return false
-	}
-	select {
-	case <-r.done:
-		return false
-	default:
-		return true
-	}
-}
-
-func (p *Process) fork(args, env []string) (*childRun, error) {
-	attributes, err := childAttributes(p.EndWithParent)
-	if err != nil {
-		return nil, err
-	}
-	run := &childRun{args: slices.Clone(args), log: p.Log, done: make(chan struct{})}
-	cmd := exec.Command(p.Program, args...)
-	cmd.Env = slices.Concat(withoutSettings(os.Environ()), p.Env, env)
-	cmd.SysProcAttr = attributes
-	if p.Log != "" {
-		log, from, err := openLog(p.Log)
-		if err != nil {
-			return nil, err
-		}
-		defer log.Close() //nolint:errcheck // the child has its own descriptor
-		cmd.Stdout, cmd.Stderr, run.from = log, log, from
-	}
-	return run, run.begin(cmd)
-}
-
-// begin starts the child and waits for it on one locked thread. The kernel sends the parent-death
-// signal when the forking thread ends, and the Go runtime may end other threads at any time.
-// Waiting also prevents a zombie.
-func (r *childRun) begin(cmd *exec.Cmd) error {
-	started := make(chan error, 1)
-	go func() {
-		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
-		err := cmd.Start()
-		r.process = cmd.Process
-		started <- err
-		if err != nil {
-			return
-		}
-		defer close(r.done)
-		_ = cmd.Wait() // the exit code is recorded below
-		r.code, r.ended = exitCode(cmd.ProcessState), time.Now()
-	}()
-	return <-started
-}
-
-// stop stops the child and waits until it has exited.
-func (r *childRun) stop(ctx context.Context, within time.Duration) {
-	grace := time.NewTimer(within)
-	defer grace.Stop()
-	terminate(r.process) // harmless if the process has already exited
-	select {
-	case <-r.done:
-		return
-	case <-grace.C:
-	case <-ctx.Done():
-	}
-	_ = r.process.Kill()
-	<-r.done
-}
-
-// maxExitOutput is how much of the log goes into an ExitError.
-const maxExitOutput = 16 << 10
-
-// output returns the end of this run's log.
-func (r *childRun) output() string {
-	if r.log == "" {
-		return ""
-	}
-	f, err := os.Open(r.log)
-	if err != nil {
-		return err.Error()
-	}
-	defer f.Close() //nolint:errcheck // it was only read
-	from := r.from
-	if info, err := f.Stat(); err == nil {
-		if from > info.Size() { // the log was rotated
-			from = 0
-		}
-		from = max(from, info.Size()-maxExitOutput)
-	}
-	text, err := io.ReadAll(io.NewSectionReader(f, from, maxExitOutput))
-	if err != nil {
-		return err.Error()
-	}
-	return strings.TrimSpace(string(text))
-}
-
-// openLog opens the log for appending and returns its size. The file is private, because logs
-// contain addresses and paths of keys.
-func openLog(path string) (*os.File, int64, error) {
-	if _, err := atomicfile.Stat(path); err != nil {
-		return nil, 0, err
-	}
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, fileMode)
-	if err != nil {
-		return nil, 0, err
-	}
-	info, err := f.Stat()
-	if err == nil && info.Mode().Perm() != fileMode {
-		err = f.Chmod(fileMode)
-	}
-	if err != nil {
-		return nil, 0, errors.Join(err, f.Close())
-	}
-	return f, info.Size(), nil
 }
 
 // withoutSettings removes etcd's settings from env.

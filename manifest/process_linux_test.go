@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -57,7 +58,7 @@ func TestProcessOutlivesTheContextOfItsStart(t *testing.T) {
 	assert.Nil(t, p.Exited(t.Context()))
 	assert.Equal(t, fileMode, mode(t, p.Log))
 
-	pid := p.child.Load().process.Pid
+	pid := p.child.Load().PID()
 	require.NoError(t, p.Stop(t.Context()))
 	assert.Contains(t, read(t, p.Log), "ended", "the child must receive SIGTERM first")
 	assert.Nil(t, p.Exited(t.Context()), "Exited must not report a stopped child")
@@ -75,12 +76,12 @@ func TestProcessStartKeepsChildWithSameArguments(t *testing.T) {
 	p.script(t, forever)
 	assert.Same(t, first, p.child.Load(), "identical arguments must keep the child")
 	p.script(t, forever+" # other")
-	assert.False(t, first.running())
+	assert.False(t, first.Running())
 	assert.True(t, p.Running())
 
 	second := p.child.Load()
-	require.NoError(t, p.start(t.Context(), true, second.args))
-	assert.False(t, second.running(), "a restart must stop the previous child")
+	require.NoError(t, p.start(t.Context(), true, second.Args()))
+	assert.False(t, second.Running(), "a restart must stop the previous child")
 }
 
 func TestProcessExitedReportsCodeAndOutput(t *testing.T) {
@@ -100,7 +101,7 @@ func TestProcessExitedReportsCodeAndOutput(t *testing.T) {
 		exit := p.Exited(t.Context())
 		require.NotNil(t, exit)
 		assert.Equal(t, tc.code, exit.Code)
-		assert.LessOrEqual(t, len(exit.Output), maxExitOutput)
+		assert.LessOrEqual(t, len(exit.Output), process.MaxExitOutput)
 		assert.True(t, strings.HasSuffix(exit.Output, tc.output), exit.Output)
 		assert.NotContains(t, exit.Output, "yesterday")
 	}
@@ -134,7 +135,7 @@ func TestProcessStopEndsChildThatIgnoresSIGTERMOrIsSuspended(t *testing.T) {
 	assert.False(t, longGrace.Running())
 
 	longGrace.script(t, forever)
-	require.NoError(t, longGrace.child.Load().process.Signal(syscall.SIGSTOP))
+	require.NoError(t, syscall.Kill(longGrace.child.Load().PID(), syscall.SIGSTOP))
 	require.NoError(t, longGrace.Stop(t.Context()))
 }
 
