@@ -88,6 +88,8 @@ func (h *host) callStart(ctx context.Context, s cluster.Snapshot, m cluster.Memb
 	launch := &h.journal.Entry.Server
 	launch.State, launch.ExitBefore, launch.CalledAt = max(launch.State, decide.MaybeLaunched), h.callExited(ctx), time.Now()
 	h.lastStart = spec
+	ctx, flush := hook.WithWarnings(ctx, h.report.warn)
+	defer flush()
 	err := h.config.runStart(ctx, spec, hook.Start{
 		Slow: func(elapsed time.Duration) {
 			h.report.emit(waitEvent(m, fmt.Errorf("%w; %s", startStillRuns(elapsed), foregroundHint)))
@@ -148,6 +150,8 @@ func initialCluster(s cluster.Snapshot, name string, m cluster.Member) (initialc
 // checkExit records whether the started server has exited.
 func (h *host) checkExit(ctx context.Context) {
 	if h.journal.Started() != 0 && !h.journal.InUndo() && h.config.Exited != nil {
+		ctx, flush := hook.WithWarnings(ctx, h.report.warn)
+		defer flush()
 		h.journal.Entry.Server.RecordExit(h.callExited(ctx), time.Since(h.journal.StartedAt))
 	}
 }
