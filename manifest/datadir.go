@@ -28,6 +28,7 @@ var (
 	_ member.DataDir         = DataDir{}
 	_ member.IndexedDataDir  = DataDir{}
 	_ member.SnapshotDataDir = DataDir{}
+	_ cluster.HistoryReader  = DataDir{}
 	_ cluster.FormatReader   = DataDir{}
 )
 
@@ -72,8 +73,10 @@ func (d DataDir) Archive(ctx context.Context) error {
 	return datadir.Dir(d).Archive(ctx)
 }
 
-// AppliedIndex returns the raft index that the database has applied, or 0 if the database cannot
-// be read. After a crash, the last 100 ms of writes can be missing from it.
+// AppliedIndex returns the raft index that the database has applied, or 0 if there is no data.
+// After a crash, the last 100 ms of writes can be missing from it. If the database is missing or
+// unreadable, the result is the commit index in the write-ahead log. If that is unreadable too,
+// the error matches [member.ErrDataDamaged].
 func (d DataDir) AppliedIndex(ctx context.Context) (uint64, error) {
 	return datadir.Dir(d).AppliedIndex(ctx)
 }
@@ -88,6 +91,12 @@ func (d DataDir) SnapshotBytes(ctx context.Context) (int64, error) {
 // the whole write-ahead log and changes nothing.
 func (d DataDir) Format(ctx context.Context) (cluster.DataFormat, error) {
 	return datadir.Dir(d).Format(ctx)
+}
+
+// History reports which members the data has recorded, and whether a client has written to it. It
+// only reads, and may be called while the server runs. It fails unless Inspect reports a member.
+func (d DataDir) History(ctx context.Context) (cluster.DataHistory, error) {
+	return datadir.Dir(d).History(ctx)
 }
 
 func (d DataDir) database() string { return datadir.Dir(d).Database() }

@@ -101,9 +101,13 @@ func TestHasBucketsRejectsInvalidDatabase(t *testing.T) {
 func FuzzDatabase(f *testing.F) {
 	f.Add(boltFile(f, boltPage{ID: 2, Flags: boltLeafPage, Count: 1}, "meta"))
 	f.Add(boltFile(f, boltPage{ID: 2, Flags: boltLeafPage, Count: 9}, "alarm"))
+	f.Add(cyclicFile(f))
+	f.Add(fixture(f, "used-3.5.16.db.gz"))
 	f.Fuzz(func(t *testing.T, b []byte) {
+		_, _ = recordsIn(bytes.NewReader(b))
+		index, _ := appliedIndexIn(bytes.NewReader(b))
 		if used, err := hasBuckets(bytes.NewReader(b)); err != nil {
-			assert.Zero(t, appliedIndexIn(bytes.NewReader(b)))
+			assert.Zero(t, index)
 			assert.False(t, used)
 		}
 	})

@@ -1,26 +1,48 @@
 package datadir
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
+	"fmt"
 	"io"
-	"os"
+	"io/fs"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/wal"
 )
 
-// AppliedIndex returns the raft index that the database has applied.
+// AppliedIndex returns the raft index that the database has applied. Without that index it returns
+// the log's commit index, so that a member with a corrupt database can still rejoin.
 func (d Dir) AppliedIndex(ctx context.Context) (uint64, error) {
-	f, err := os.Open(d.Database())
-	if err != nil {
-		return 0, ctx.Err()
+	index, dbErr := readDatabase(d.Database(), appliedIndexIn)
+	if index > 0 || d.inspect().Kind == cluster.DataEmpty {
+		return index, ctx.Err()
 	}
-	defer f.Close() //nolint:errcheck // it was only read
-	return appliedIndexIn(f), ctx.Err()
+	log, err := wal.Summarize(ctx, d.walDir())
+	noIndexYet := dbErr == nil || errors.Is(dbErr, fs.ErrNotExist)
+	switch {
+	case ctx.Err() != nil:
+		return 0, ctx.Err()
+	case dbErr == nil && err == nil && !log.Writes: // etcd 3.4 stores the index with the first write
+		return 0, nil
+	case err == nil && !log.Damaged && (log.Commit > 0 || noIndexYet):
+		return log.Commit, nil
+	}
+	return 0, reason.Of(reason.ErrDataDamaged, "%v", cmp.Or(dbErr, err, fmt.Errorf("the log in %s has a damaged record", d.walDir())))
 }
 
-func appliedIndexIn(r io.ReaderAt) uint64 {
+// appliedIndexIn returns the index in a database; 0 if it has none.
+func appliedIndexIn(r io.ReaderAt) (uint64, error) {
 	meta, err := smallBucket(r, "meta")
-	if index := meta["consistent_index"]; err == nil && len(index) == 8 {
-		return binary.BigEndian.Uint64(index)
+	index, found := meta["consistent_index"]
+	if err != nil || !found {
+		return 0, err
 	}
-	return 0
+	if len(index) != 8 {
+		return 0, errors.New("its consistent_index is malformed")
+	}
+	return binary.BigEndian.Uint64(index), nil
 }

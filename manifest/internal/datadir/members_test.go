@@ -12,7 +12,8 @@ func TestReadingCorruptDatabaseDoesNotPanic(t *testing.T) {
 	for at := 0; at < len(whole); at += 11 {
 		whole[at] ^= 0xff
 		_, _ = membersIn(bytes.NewReader(whole))
-		appliedIndexIn(bytes.NewReader(whole))
+		_, _ = recordsIn(bytes.NewReader(whole))
+		_, _ = appliedIndexIn(bytes.NewReader(whole))
 		whole[at] ^= 0xff
 	}
 	_, err := membersIn(bytes.NewReader(whole[:9000]))

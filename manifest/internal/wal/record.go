@@ -10,10 +10,13 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// The record types of etcd's walpb that a segment can begin with.
+// The record types of etcd's walpb.
 const (
 	metadataType = 1
+	entryType    = 2
+	stateType    = 3
 	crcType      = 4
+	snapshotType = 5
 )
 
 // maxRecord limits the size of the first records. A checksum record has about 10 bytes, metadata

@@ -1,13 +1,7 @@
 package wal
 
 import (
-	"bufio"
-	"bytes"
 	"context"
-	"encoding/binary"
-	"io"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -23,23 +17,11 @@ type V2Entries struct {
 // FindV2 scans the log in dir for v2 entries after the last committed snapshot. A segment
 // is read up to its first incomplete record, which a crash can leave behind.
 func FindV2(ctx context.Context, dir string) (V2Entries, error) {
-	names, err := walNames(dir)
-	if err != nil {
-		return V2Entries{}, err
-	}
-	var scan v2Scan
-	for _, name := range slices.DeleteFunc(names, func(name string) bool { return !isSegment(name) }) {
-		if err := ctx.Err(); err != nil {
-			return V2Entries{}, err
-		}
-		f, err := os.Open(filepath.Join(dir, name))
-		if err != nil {
-			return V2Entries{}, err
-		}
-		scan.segment(bufio.NewReader(f))
-		_ = f.Close() // it was only read
-	}
-	return scan.result(), nil
+	return readSegments(dir, func(paths []string) (V2Entries, error) {
+		var scan v2Scan
+		_, err := scanFiles(ctx, paths, scan.record)
+		return scan.result(), err
+	})
 }
 
 // v2Scan holds raft indexes from the records read so far.
@@ -48,38 +30,13 @@ type v2Scan struct {
 	snapshots, publish, requests []uint64
 }
 
-func (s *v2Scan) segment(r io.Reader) {
-	const maxFrame = 64 << 20 // the size of a segment
-	var header [8]byte
-	var frame bytes.Buffer
-	for {
-		if _, err := io.ReadFull(r, header[:]); err != nil {
-			return
-		}
-		size, padding := frameSize(binary.LittleEndian.Uint64(header[:]))
-		if size == 0 || size > maxFrame {
-			return
-		}
-		frame.Reset()
-		if _, err := io.CopyN(&frame, r, int64(size+padding)); err != nil {
-			return
-		}
-		rec, err := parseRecord(frame.Bytes()[:size])
-		if err != nil {
-			return
-		}
-		s.record(rec)
-	}
-}
-
 func (s *v2Scan) record(rec record) {
-	const entry, hardState, snapshot = 2, 3, 5
 	switch numbers, data := firstFields(rec.data); rec.kind {
-	case hardState:
+	case stateType:
 		s.commit = numbers[3]
-	case snapshot:
+	case snapshotType:
 		s.snapshots = append(s.snapshots, numbers[1])
-	case entry:
+	case entryType:
 		index, normal := numbers[3], numbers[1] == 0
 		// A raft entry overwrites all earlier entries with the same or a higher index.
 		s.publish, s.requests = indexesBelow(s.publish, index), indexesBelow(s.requests, index)

@@ -61,7 +61,7 @@ func FuzzV2Scan(f *testing.F) {
 	f.Add([]byte(publishAt5 + healthAt6 + snapshotAt5 + commitAt6))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var scan v2Scan
-		scan.segment(bytes.NewReader(data))
+		scanSegment(bytes.NewReader(data), scan.record)
 		require.True(t, slices.IsSorted(scan.publish) && slices.IsSorted(scan.requests))
 	})
 }

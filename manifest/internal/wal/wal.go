@@ -1,5 +1,5 @@
-// Package wal reads the member and cluster ID from an etcd write-ahead log and finds v2 entries in
-// it, without etcd's server packages.
+// Package wal reads the member and cluster ID from an etcd write-ahead log and summarises its
+// entries, without etcd's server packages.
 //
 // A log is a directory of segments named SEQ-INDEX.wal. From etcd 3.3 to 3.8-alpha, every segment
 // starts with a running checksum and a metadata record with both IDs, even after older segments
@@ -7,11 +7,13 @@
 package wal
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -31,19 +33,34 @@ func Exist(dir string) (bool, error) {
 // Identify returns the IDs from the log in dir, which must exist (see [Exist]). An error names the
 // file and the problem.
 func Identify(dir string) (Identity, error) {
-	names, err := walNames(dir)
-	if err != nil {
-		return Identity{}, err
+	return readSegments(dir, func(paths []string) (id Identity, err error) {
+		err = fmt.Errorf("%s: no file has the name of a segment", dir)
+		for _, path := range paths {
+			if id, err = identifyFile(path); err != nil {
+				err = fmt.Errorf("%s: %w", path, err)
+			}
+			if !errors.Is(err, errEmpty) { // etcd starts although an old segment is empty
+				break
+			}
+		}
+		return id, err
+	})
+}
+
+// readSegments calls read with the paths of the segments in dir, oldest first. A running server can
+// purge a listed segment, so the call is repeated if a file is missing and the list has changed.
+func readSegments[T any](dir string, read func(paths []string) (T, error)) (result T, err error) {
+	var previous []string
+	for {
+		paths, listErr := segments(dir)
+		if listErr != nil || err != nil && slices.Equal(paths, previous) {
+			return result, cmp.Or(listErr, err)
+		}
+		if result, err = read(paths); !errors.Is(err, fs.ErrNotExist) {
+			return result, err
+		}
+		previous = paths
 	}
-	first, ok := firstSegment(names)
-	if !ok {
-		return Identity{}, fmt.Errorf("%s: no file has the name of a segment", dir)
-	}
-	id, err := identifyFile(filepath.Join(dir, first))
-	if err != nil {
-		return Identity{}, fmt.Errorf("%s: %w", filepath.Join(dir, first), err)
-	}
-	return id, nil
 }
 
 func identifyFile(path string) (Identity, error) {
@@ -73,15 +90,16 @@ func walNames(dir string) ([]string, error) {
 	return names, nil
 }
 
-// firstSegment returns the oldest segment among the sorted names. The numbers in a name have a
-// fixed width, so older segments sort first.
-func firstSegment(names []string) (string, bool) {
+// segments returns the paths of the segments in dir. The numbers in a name have a fixed width, so
+// older segments sort first.
+func segments(dir string) (paths []string, err error) {
+	names, err := walNames(dir)
 	for _, name := range names {
 		if isSegment(name) {
-			return name, true
+			paths = append(paths, filepath.Join(dir, name))
 		}
 	}
-	return "", false
+	return paths, err
 }
 
 // isSegment reports whether etcd reads a file of this name as a segment; it

@@ -1,0 +1,54 @@
+package wal
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"io"
+	"os"
+)
+
+// scanFiles calls [scanSegment] for each file, and reports whether all of them were complete.
+func scanFiles(ctx context.Context, paths []string, visit func(record)) (complete bool, err error) {
+	complete = true
+	for _, path := range paths {
+		if err := ctx.Err(); err != nil {
+			return false, err
+		}
+		f, err := os.Open(path)
+		if err != nil {
+			return false, err
+		}
+		complete = scanSegment(bufio.NewReader(f), visit) && complete
+		_ = f.Close() // it was only read
+	}
+	return complete, nil
+}
+
+// scanSegment calls visit for each record, whose data is valid only during that call. It returns
+// false at an incomplete or malformed record.
+func scanSegment(r io.Reader, visit func(record)) (complete bool) {
+	const maxFrame = 64 << 20 // the size of a segment
+	var header [8]byte
+	var frame bytes.Buffer
+	for {
+		if _, err := io.ReadFull(r, header[:]); err != nil {
+			return errors.Is(err, io.EOF)
+		}
+		size, padding := frameSize(binary.LittleEndian.Uint64(header[:]))
+		if size == 0 || size > maxFrame {
+			return size == 0
+		}
+		frame.Reset()
+		if _, err := io.CopyN(&frame, r, int64(size+padding)); err != nil {
+			return false
+		}
+		rec, err := parseRecord(frame.Bytes()[:size])
+		if err != nil {
+			return false
+		}
+		visit(rec)
+	}
+}
