@@ -54,18 +54,26 @@ func (h *host) startBlocked(ctx context.Context, c decide.Case, m cluster.Member
 	return h.ask.Listed(ctx, c.Snapshot, m)
 }
 
-// startServer saves the action in Config.State, calls the Start hook and begins to watch the server.
-func (h *host) startServer(ctx context.Context, c decide.Case, act decide.Act) error {
-	m := act.Member
+// announceStart saves the start of m in Config.State, emits its event and returns its settings.
+func (h *host) announceStart(ctx context.Context, c decide.Case, m cluster.Member) (StartSpec, error) {
 	spec, err := startSpec(c, m)
 	if err == nil && !spec.Restart {
-		err = h.saveState(ctx, decide.IntentFor(c, act))
+		err = h.saveState(ctx, decide.IntentFor(c, decide.Act{Do: DoStart, Member: m}))
 	}
+	if err == nil {
+		h.report.reached(StepStart)
+		h.report.emit(Event{Kind: Starting, Member: &m})
+	}
+	return spec, err
+}
+
+// startServer calls the Start hook and begins to watch the server.
+func (h *host) startServer(ctx context.Context, c decide.Case, act decide.Act) error {
+	m := act.Member
+	spec, err := h.announceStart(ctx, c, m)
 	if err != nil {
 		return err
 	}
-	h.report.reached(StepStart)
-	h.report.emit(Event{Kind: Starting, Member: &m})
 	if err := h.callStart(ctx, c.Snapshot, m, spec); err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -34,7 +35,7 @@ func resume(op *operation, m Memory) *stepper {
 		op.write.last = attempt{decide.Act{Do: m.Pause.Do, Member: cluster.Member{ID: m.Pause.Member}}, overdue}
 	}
 	if w := m.Wait; w.Kind != "" {
-		op.wait.current = wait{kind: w.Kind, since: now.Add(-m.Grown(w.Age, w.Limit, now)), idleSince: now.Add(-m.Grown(w.Idle, 2*w.Most, now)), longest: w.Most}
+		op.wait.current = waiting{wait: wait{kind: storedKind(w)}, since: now.Add(-m.Grown(w.Age, w.Limit, now)), idleSince: now.Add(-m.Grown(w.Idle, 2*w.Most, now)), longest: w.Most}
 		op.wait.polling.Began = op.wait.current.since
 	}
 	if op.journal.Started() != 0 && !op.journal.InUndo() {
@@ -46,6 +47,14 @@ func resume(op *operation, m Memory) *stepper {
 	return &stepper{operation: op, given: m, hold: m.Pause}
 }
 
+// storedKind returns the kind of a stored wait. Earlier versions stored the error's text up to its first colon.
+func storedKind(w decide.Wait) waitKind {
+	if w.Why != nil && strings.HasPrefix(w.Why.Text+":", w.Kind+":") {
+		return kindOf(w.Why)
+	}
+	return waitKind(w.Kind)
+}
+
 // save returns the Memory for the next Step: the given one, unless a change is worth storing.
 func (s *stepper) save() Memory {
 	now := time.Now()
@@ -55,11 +64,11 @@ func (s *stepper) save() Memory {
 		m.PeerURLs = s.goal.PeerURLs
 	}
 	if w := s.wait.current; w.why != nil {
-		limit := s.wait.limit()
+		limit := w.limit
 		if errors.As(w.why, new(*cluster.SlotError)) { // the wait for the learner slot has no limit, so a rough age is enough
 			limit = max(limit, s.goal.Policy.MaxEvictionAge())
 		}
-		m.Wait = decide.Wait{Kind: w.kind, Age: min(now.Sub(w.since), limit), Limit: limit,
+		m.Wait = decide.Wait{Kind: string(w.kind), Age: min(now.Sub(w.since), limit), Limit: limit,
 			Idle: min(now.Sub(w.idleSince), 2*w.longest), Most: w.longest, Why: reason.Encode(w.why)}
 	}
 	for id, silence := range s.looker.Silences {

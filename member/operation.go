@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cenkalti/backoff/v4"
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/ask"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
@@ -77,50 +76,57 @@ type decision struct {
 	act   decide.Act
 }
 
-// run is the library's one retry loop. It returns the decision that ends the operation.
+// run makes passes until the operation ends, and returns its last decision.
 func (op *operation) run(ctx context.Context) (decision, error) {
+	d, _, err := op.runWhile(ctx, func(decide.Act) bool { return true })
+	return d, err
+}
+
+// runWhile is the library's one retry loop. It makes passes until the operation ends, or until more
+// returns false for the last action. It returns the result of the last pass.
+func (op *operation) runWhile(ctx context.Context, more func(decide.Act) bool) (decision, *wait, error) {
 	for {
-		d, pause, err := op.pass(ctx, op.server.CaughtUp())
-		if err != nil || d.act.Do == DoDone {
-			return d, err
+		d, w, err := op.pass(ctx, op.goal.Stepping() || op.server.CaughtUp())
+		if err != nil || d.act.Do == DoDone || !more(d.act) {
+			return d, w, err
 		}
-		if err := op.wait.sleep(ctx, pause); err != nil {
-			return d, err
+		if err := op.wait.sleep(ctx, w); err != nil {
+			return d, w, err
 		}
 	}
 }
 
-// pass reads, decides and takes one action. It returns the pause before the next pass, nil for
+// pass reads, decides and takes one action. It returns the wait before the next pass, nil for
 // none. An error is final.
-func (op *operation) pass(ctx context.Context, fresh bool) (d decision, pause backoff.BackOff, err error) {
+func (op *operation) pass(ctx context.Context, fresh bool) (d decision, w *wait, err error) {
 	defer func() { op.wait.action = "" }()
 	op.prepare.reset()
 	if launch := &op.journal.Entry.Server; launch.Exit != nil && !launch.Exit.TooEarly() {
 		launch.Exit = nil // the supervisor may have restarted the server
 	}
-	for state := readAgain; state == readAgain; fresh = true {
+	for ready := false; !ready; fresh = true {
 		next, err := op.readAndDecide(ctx, fresh)
 		if err != nil {
-			pause, err = op.wait.afterFailedRead(ctx, err)
-			return d, pause, err
+			w, err = op.wait.afterFailedRead(ctx, err)
+			return d, w, err
 		}
 		d = op.adopt(ctx, next)
 		if !d.act.Writes() && d.act.Do != DoArchive {
 			break
 		}
-		if pause, err = op.delay(d.act); pause != nil || err != nil {
-			return d, pause, err
+		if w, err = op.delay(d.act); w != nil || err != nil {
+			return d, w, err
 		}
 		retry := op.wait.current.why != nil && op.write.last.is(d.act, unaccepted)
-		if state, err = op.prepare.run(ctx, d.facts, d.act, retry); state == notNow {
-			return d, op.wait.polling, err
+		if ready, w, err = op.prepare.run(ctx, d.facts, d.act, retry); w != nil || err != nil {
+			return d, w, err
 		}
 		if op.prepare.stage == announced && d.act.Do != DoPromote && !op.write.last.act.Is(d.act) {
 			op.write.last = attempt{d.act, unaccepted} // emit the event only once: a slow Observe restarts the check that a member is dead
 		}
 	}
-	pause, err = op.execute(ctx, d.facts, d.act)
-	return d, pause, err
+	w, err = op.execute(ctx, d.facts, d.act)
+	return d, w, err
 }
 
 // readAndDecide reads the cluster and decides. Before a write or a refusal it reads all voters
@@ -149,7 +155,10 @@ func (op *operation) readAndDecide(ctx context.Context, fresh bool) (decision, e
 	if retry, err := op.looker.GhostCheck(); retry && err != nil && decide.MayRemoveGhost(c, act) {
 		return op.readAndDecide(ctx, true)
 	}
-	return decision{c, decide.Guard(c, act, op.read.conditions(ctx, c, act))}, nil
+	if act = decide.Guard(c, act, op.read.conditions(ctx, c, act)); op.verb == VerbAdd && act.Do == DoStart {
+		return decision{c, decide.InsteadOfStart(act, op.host.startBlocked(ctx, c, act.Member))}, ctx.Err()
+	}
+	return decision{c, act}, nil
 }
 
 // adopt records and reports a decision.
@@ -190,8 +199,8 @@ func (op *operation) unlessRunning(ctx context.Context, c decide.Case, start dec
 	return act
 }
 
-// delay returns a pause if act must wait because of the previous change.
-func (op *operation) delay(act decide.Act) (backoff.BackOff, error) {
+// delay returns a wait if act comes too soon after the previous change.
+func (op *operation) delay(act decide.Act) (*wait, error) {
 	if op.write.last.is(act, accepted) {
 		return op.write.awaitEffect(act), nil
 	}
@@ -201,13 +210,14 @@ func (op *operation) delay(act decide.Act) (backoff.BackOff, error) {
 	// etcd derives a member ID from the peer URLs and the current second. Within the same
 	// second, it would generate the removed ID again and refuse it.
 	if rest := time.Until(op.journal.Remove.At.Add(1100 * time.Millisecond)); act.Adds() && rest > 0 {
-		return backoff.NewConstantBackOff(rest), nil
+		why := reason.Within(reason.ErrNotDone, errors.New("etcd accepts the add one second after the removal"))
+		return op.wait.because(cluster.Member{}, why, pause{atMost, rest}), nil
 	}
 	return nil, nil
 }
 
-// execute takes an action, and returns the pause after it.
-func (op *operation) execute(ctx context.Context, c decide.Case, act decide.Act) (backoff.BackOff, error) {
+// execute takes an action, and returns the wait after it, nil for none.
+func (op *operation) execute(ctx context.Context, c decide.Case, act decide.Act) (*wait, error) {
 	switch act.Do {
 	case DoDone:
 		return nil, nil
@@ -226,28 +236,28 @@ func (op *operation) execute(ctx context.Context, c decide.Case, act decide.Act)
 		defer op.host.saveAddedID(ctx, act.Do)
 	case DoPromote:
 		if within := op.config.ReadWithin; !c.Proof.Good(time.Now(), within) {
-			return op.wait.because(act.Member, reason.Of(reason.ErrNotLive, "the promotion check expired after %s, before the request was sent", within), op.wait.watching), nil
+			return op.wait.because(act.Member, reason.Of(reason.ErrNotLive, "the promotion check expired after %s, before the request was sent", within), forServer), nil
 		}
 	}
 	return op.write.send(ctx, c, act)
 }
 
-func (op *operation) start(ctx context.Context, c decide.Case, act decide.Act) (backoff.BackOff, error) {
+func (op *operation) start(ctx context.Context, c decide.Case, act decide.Act) (*wait, error) {
 	switch blocked := op.host.startBlocked(ctx, c, act.Member); {
 	case ctx.Err() != nil:
 		return nil, ctx.Err()
 	case blocked != nil:
-		return op.wait.because(act.Member, blocked, op.wait.polling), nil
+		return op.wait.because(act.Member, blocked, forCluster), nil
 	}
 	err := op.host.startServer(ctx, c, act)
 	if early := (retryStart{}); errors.As(err, &early) {
-		return op.wait.because(act.Member, early.error, op.wait.afterError), nil
+		return op.wait.because(act.Member, early.error, afterError), nil
 	}
 	return nil, err
 }
 
 // archiveData stops the server that uses the data of a removed member, and archives that data.
-func (op *operation) archiveData(ctx context.Context, id cluster.ID, act decide.Act) (backoff.BackOff, error) {
+func (op *operation) archiveData(ctx context.Context, id cluster.ID, act decide.Act) (*wait, error) {
 	started := op.journal.Started() != 0
 	if started && op.config.Stop == nil {
 		return nil, reason.WithHint(reason.Of(reason.ErrRemoved, "etcd was started as member %s, and there is no Stop hook", id),

@@ -36,42 +36,57 @@ type waiter struct {
 		Stop()
 	}
 
-	current      wait
+	current      waiting
 	action       Do            // the action in progress; empty during a wait
 	readTime     time.Duration // duration of the last read of the cluster
 	newestMember time.Time     // earliest time at which the newest member may have been added
 
-	afterError backoff.BackOff
-	polling    *pace.Proportional // the pauses while waiting for the cluster
-	watching   *pace.Proportional // the pauses while waiting for the joining server; its response ends a pause
+	backOff  backoff.BackOff
+	polling  *pace.Proportional // the pauses while waiting for the cluster
+	watching *pace.Proportional // the pauses while waiting for the joining server; its response ends a pause
 }
 
-// wait is the state between two actions. Its reason can change.
+// wait is the result of a pass after which the operation cannot continue at once. Only
+// waiter.because creates one, so every pause has a reason and a time limit.
 type wait struct {
-	why   error     // nil if the operation is not waiting
-	kind  string    // see waitKind
+	kind  waitKind
+	why   error         // the operation's error if the limit passes
+	limit time.Duration // how long waits of this kind may follow each other; see waiter.timeLeft
+	pause pause
+}
+
+// backsOff reports whether the wait follows a failed request. It also works on nil.
+func (w *wait) backsOff() bool { return w != nil && w.pause.pacing == backingOff }
+
+// waitKind identifies waits that share one timer: their reason and, if it matters, their subject.
+// Memory stores it.
+type waitKind string
+
+// waiting is the series of waits between two actions.
+type waiting struct {
+	wait            // the latest one; zero if the operation is not waiting
 	since time.Time // since when the kind has been the same
 
 	idleSince time.Time     // the last progress of any kind
 	longest   time.Duration // the longest limit of any kind so far
 
-	reported   map[string]time.Time // the last event for each kind
+	reported   map[waitKind]time.Time // the last event for each kind
 	lastReport time.Time
 }
 
 func newWaiter(s *scope, report *reporter) *waiter {
-	return &waiter{scope: s, report: report, freeze: pace.NewFreezeDetector(), afterError: pace.Faults(),
+	return &waiter{scope: s, report: report, freeze: pace.NewFreezeDetector(), backOff: pace.Faults(),
 		polling: pace.NewProportional(5*time.Millisecond, 3*time.Second), watching: pace.NewProportional(25*time.Millisecond, 3*time.Second)}
 }
 
-// because records why the operation waits, and returns pause.
-func (w *waiter) because(m cluster.Member, why error, pause backoff.BackOff) backoff.BackOff {
+// because records and reports why the operation waits for m, which may be zero.
+func (w *waiter) because(m cluster.Member, why error, p pause) *wait {
 	now, current := time.Now(), &w.current
-	w.report.subject, current.why = m, why
-	if kind := waitKind(why); current.kind != kind {
-		current.kind, current.since = kind, now
+	next := wait{kind: kindOf(why), why: why, limit: w.limitFor(why), pause: p}
+	if current.kind != next.kind {
+		current.since = now
 	}
-	current.longest = max(current.longest, w.limit())
+	w.report.subject, current.wait, current.longest = m, next, max(current.longest, next.limit)
 	current.idleSince = cmp.Or(current.idleSince, now)
 	if moved := lastProgress(why, now); moved.After(current.idleSince) {
 		current.idleSince = moved
@@ -79,12 +94,12 @@ func (w *waiter) because(m cluster.Member, why error, pause backoff.BackOff) bac
 	if current.reportDue(now) || w.goal.Stepping() && current.reported == nil { // a Step reports at once, because the next Step may come much later
 		w.report.emit(waitEvent(m, beforeStall(why)))
 	}
-	return pause
+	return &next
 }
 
 // reportDue reports whether to emit an event for the wait: after one second, because most waits are shorter,
 // and then every 30 s. Short waits that alternate are reported too.
-func (w *wait) reportDue(now time.Time) bool {
+func (w *waiting) reportDue(now time.Time) bool {
 	const lasts, again = time.Second, 30 * time.Second
 	if w.lastReport.IsZero() {
 		w.lastReport = now
@@ -94,23 +109,22 @@ func (w *wait) reportDue(now time.Time) bool {
 		return false
 	}
 	if w.reported == nil {
-		w.reported = map[string]time.Time{}
+		w.reported = map[waitKind]time.Time{}
 	}
 	w.reported[w.kind], w.lastReport = now, now
 	return true
 }
 
-// waitKind identifies a wait, without the numbers that change in its text.
-func waitKind(err error) string {
+func kindOf(why error) waitKind {
 	var stall *cluster.StallError
 	var slot *cluster.SlotError
 	switch {
-	case errors.As(err, &stall):
-		return string(stall.Progress.Phase)
-	case errors.As(err, &slot):
-		return slot.Holders[0].ID.String()
+	case errors.As(why, &stall):
+		return waitKind(stall.Progress.Phase)
+	case errors.As(why, &slot):
+		return waitKind(slot.Holders[0].ID.String())
 	}
-	return strings.SplitN(reason.Shown(err.Error()), ":", 2)[0]
+	return waitKind(ReasonOf(why))
 }
 
 // lastProgress returns when the wait last made progress; zero if that is not observable.
@@ -127,33 +141,19 @@ func lastProgress(why error, now time.Time) time.Time {
 	return now.Add(-stall.Progress.Still)
 }
 
-// asDecided records a wait that the rules chose, and returns the pause that fits its reason.
-func (w *waiter) asDecided(ctx context.Context, c decide.Case, act decide.Act) backoff.BackOff {
-	switch {
-	case ctx.Err() != nil && w.current.why != nil && w.current.kind != waitKind(act.Why):
-		return w.polling // act.Why results from the cancellation, so the earlier reason is kept
-	case act.Suspect != 0:
-		w.looker.Suspect(act.Suspect)
-		return w.because(act.Member, act.Why, backoff.NewConstantBackOff(time.Second))
-	case errors.Is(act.Why, reason.ErrSlotTaken):
-		return w.because(act.Member, act.Why, w.competing(max(slotPause(act.Why), shortPause)))
-	case c.ReadErr != nil:
-		return w.because(act.Member, act.Why, w.afterError)
+// asDecided returns the wait that the rules chose.
+func (w *waiter) asDecided(ctx context.Context, c decide.Case, act decide.Act) *wait {
+	if ctx.Err() != nil && w.current.why != nil && w.current.kind != kindOf(act.Why) {
+		return &w.current.wait // act.Why results from the cancellation, so the earlier reason is kept
 	}
-	if own, _ := c.Own(); w.server.Of(own.ID) && !c.Snapshot.NoQuorum {
+	if own, _ := c.Own(); act.Suspect != 0 {
+		w.looker.Suspect(act.Suspect)
+	} else if w.server.Of(own.ID) && !c.Snapshot.NoQuorum {
 		if idle, due := w.server.NudgeDue(own, c.Progress); due {
 			w.nudge(ctx, c.Snapshot, own.Member, "it did not respond for "+idle.String()+" on an idle cluster")
 		}
 	}
-	if w.server.Of(act.Member.ID) && c.Progress.Phase == cluster.NotStarted && !w.server.NeedsClientURLs() && !w.goal.Stepping() {
-		// The server's first response ends the pause, so frequent passes would only load the voters.
-		pause := max(min(4*c.Progress.Elapsed, 1500*time.Millisecond), w.watching.NextBackOff())
-		return w.because(act.Member, act.Why, backoff.NewConstantBackOff(pause))
-	}
-	if w.server.Of(act.Member.ID) {
-		return w.because(act.Member, act.Why, w.watching)
-	}
-	return w.because(act.Member, act.Why, w.polling)
+	return w.because(act.Member, act.Why, w.pauseFor(c, act))
 }
 
 // nudge commits an empty raft entry to unblock a new server on an idle cluster; see watch.Server.NudgeDue.
@@ -165,8 +165,8 @@ func (w *waiter) nudge(ctx context.Context, s cluster.Snapshot, m cluster.Member
 	}
 }
 
-// afterFailedRead returns the pause after a failed read of the cluster, or a final error.
-func (w *waiter) afterFailedRead(ctx context.Context, err error) (backoff.BackOff, error) {
+// afterFailedRead returns the wait after a failed read of the cluster, or a final error.
+func (w *waiter) afterFailedRead(ctx context.Context, err error) (*wait, error) {
 	if ctx.Err() != nil {
 		return nil, w.interrupted(ctx.Err())
 	}
@@ -175,17 +175,17 @@ func (w *waiter) afterFailedRead(ctx context.Context, err error) (backoff.BackOf
 	if final {
 		return nil, why
 	}
-	return w.because(cluster.Member{}, why, w.afterError), nil
+	return w.because(cluster.Member{}, why, afterError), nil
 }
 
-// sleep pauses between two passes. A nil pause means that an action has ended the wait. An error
+// sleep pauses between two passes. A nil wait means that the last pass took an action. An error
 // ends the operation.
-func (w *waiter) sleep(ctx context.Context, pause backoff.BackOff) error {
-	if pause != w.afterError {
-		w.afterError.Reset()
+func (w *waiter) sleep(ctx context.Context, next *wait) error {
+	if !next.backsOff() {
+		w.backOff.Reset()
 	}
-	if pause == nil {
-		w.current = wait{}
+	if next == nil {
+		w.current = waiting{}
 		w.polling.Reset()
 		w.watching.Reset()
 		return ctx.Err()
@@ -193,11 +193,11 @@ func (w *waiter) sleep(ctx context.Context, pause backoff.BackOff) error {
 	if err := w.expired(); err != nil {
 		return err
 	}
-	d, wake := pause.NextBackOff(), w.wake
+	d, wake := w.next(next.pause), w.wake
 	if left, limited := w.timeLeft(); limited && (d > left || d+w.readTime > left+maxOvershoot) {
 		d = max(left, 0)
 	}
-	if !interruptible(pause) || errors.Is(w.current.why, reason.ErrNotShown) {
+	if !next.pause.interruptible() || errors.Is(next.why, reason.ErrNotShown) {
 		wake = nil
 	}
 	select {
@@ -231,18 +231,18 @@ func (w *waiter) timeLeft() (left time.Duration, limited bool) {
 	case why == nil, errors.As(why, new(*cluster.SlotError)):
 		return 0, false
 	case errors.As(why, &stall):
-		return w.limit() - stall.Progress.Still, stall.Progress.Stalls()
+		return w.current.limit - stall.Progress.Still, stall.Progress.Stalls()
 	}
-	return min(w.limit()-time.Since(w.current.since), 2*w.current.longest-time.Since(w.current.idleSince)), true
+	return min(w.current.limit-time.Since(w.current.since), 2*w.current.longest-time.Since(w.current.idleSince)), true
 }
 
-// limit returns StallTimeout, or more if the current wait is known to take longer. Until the
+// limitFor returns StallTimeout, or more if the wait is known to take longer. Until the
 // first response, ConnectTimeout takes its place.
-func (w *waiter) limit() time.Duration {
+func (w *waiter) limitFor(why error) time.Duration {
 	var needs time.Duration
 	var silence *cluster.SilenceError
 	var stall *cluster.StallError
-	switch why := w.current.why; {
+	switch {
 	case w.config.ConnectTimeout > 0 && w.looker.Of == 0:
 		return w.config.ConnectTimeout
 	case errors.As(why, &silence):
@@ -318,48 +318,4 @@ func (m notStalled) As(target any) bool {
 		*stall = m.StallError
 	}
 	return ok
-}
-
-// randomPause is the pause while several joiners compete for the next membership change. It is
-// randomised and cannot be interrupted, because etcd drops one of two simultaneous changes.
-type randomPause time.Duration
-
-func (p randomPause) NextBackOff() time.Duration { return pace.Spread(time.Duration(p)) }
-func (randomPause) Reset()                       {}
-
-// fixedPause is a pause that lasts its full time.
-type fixedPause struct{ backoff.BackOff }
-
-// interruptible reports whether a server's response ends the pause.
-func interruptible(pause backoff.BackOff) bool {
-	switch pause.(type) {
-	case randomPause, fixedPause:
-		return false
-	}
-	return true
-}
-
-// competing returns a randomPause. Steps back off instead, because the caller paces them.
-func (w *waiter) competing(d time.Duration) backoff.BackOff {
-	if w.goal.Stepping() {
-		return w.afterError
-	}
-	return randomPause(d)
-}
-
-// untilConnected returns the pause after "unhealthy cluster". It grows with the wait, but is short
-// about five seconds after the newest member was added, when most of these waits end.
-func (w *waiter) untilConnected() backoff.BackOff {
-	away := (connectedFor - time.Since(w.newestMember)).Abs()
-	return w.competing(min(max(min(time.Since(w.current.since)/2, away/4), shortPause), 3*time.Second))
-}
-
-// slotPause returns a pause that grows with the age of the learner in the slot; 0 for other waits.
-func slotPause(why error) time.Duration {
-	var slot *cluster.SlotError
-	var silence *cluster.SilenceError
-	if !errors.As(why, &slot) || errors.As(why, &silence) {
-		return 0
-	}
-	return min(slot.Holders[0].Seen/10, 3*time.Second)
 }

@@ -15,7 +15,7 @@ func (frozenFor) Stop()                   {}
 func TestFreezeOfProcessDoesNotCountAsWaiting(t *testing.T) {
 	since := time.Now().Add(-time.Hour)
 	w := &waiter{scope: &scope{config: Config{}.withDefaults()}, freeze: frozenFor(0)}
-	w.current = wait{why: assert.AnError, since: since, idleSince: since, longest: w.limit()}
+	w.current = waiting{wait: wait{why: assert.AnError, limit: time.Minute}, since: since, idleSince: since, longest: time.Minute}
 	assert.ErrorIs(t, w.expired(), assert.AnError)
 	w.freeze = frozenFor(time.Hour)
 	assert.NoError(t, w.expired())

@@ -180,3 +180,14 @@ func evict(c Case, m cluster.Seen, taken error) Act {
 	}
 	return act
 }
+
+// InsteadOfStart decides for Add at the point where a join would start the server. blocked says why
+// that start would be too early; nil if it is possible.
+func InsteadOfStart(start Act, blocked error) Act {
+	if blocked != nil {
+		// The server would exit if it read a member list without its entry.
+		return rule("the caller's start would be too early", WaitFor(start.Member, blocked))
+	}
+	// This is the normal end of Add.
+	return rule("the caller can start the server", done(start.Member))
+}
