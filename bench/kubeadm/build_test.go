@@ -33,8 +33,24 @@ func execPatched() error {
 	return syscall.Exec(bin, append([]string{bin}, os.Args[1:]...), os.Environ())
 }
 
-// goTestPatched runs go test with the adapter in kubeadm. It keeps temporary files below parent.
+// buildProgram builds the kubeadm program with the adapter.
+func buildProgram(path string) error {
+	version, err := runGo("list", "-m", "-f", "{{.Version}}", "k8s.io/kubernetes")
+	if err != nil {
+		return err
+	}
+	const set = " -X k8s.io/component-base/version."
+	flags := "-ldflags=-s -w" + set + "gitVersion=" + version + set + "gitMajor=1" + set + "gitMinor=" + strings.Split(version, ".")[1]
+	_, err = goPatched("", "build", "-buildvcs=false", flags, "-o", path, "k8s.io/kubernetes/cmd/kubeadm")
+	return err
+}
+
 func goTestPatched(parent string, args ...string) (string, error) {
+	return goPatched(parent, "test", append([]string{"-vet=off"}, args...)...)
+}
+
+// goPatched runs a go command with the adapter in kubeadm. It keeps temporary files below parent.
+func goPatched(parent, command string, args ...string) (string, error) {
 	source, err := kubeadmSource()
 	if err != nil {
 		return "", err
@@ -55,7 +71,7 @@ func goTestPatched(parent string, args ...string) (string, error) {
 	if _, err := runGo("mod", "edit", "-replace=k8s.io/kubernetes="+source, modfile); err != nil {
 		return "", err
 	}
-	return runGo(slices.Concat([]string{"test", "-vet=off", "-modfile=" + modfile, "-overlay=" + overlay}, args)...)
+	return runGo(slices.Concat([]string{command, "-modfile=" + modfile, "-overlay=" + overlay}, args)...)
 }
 
 // runGo runs the go command with workspaces turned off, as -modfile requires.

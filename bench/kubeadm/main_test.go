@@ -20,12 +20,21 @@ const (
 	patchedMode  = "patched" // set by execPatched
 )
 
-var update = flag.Bool("update", false, "write the comparison to README.md")
+var (
+	update  = flag.Bool("update", false, "write the comparison to README.md")
+	program = flag.String("program", "", "build kubeadm with the adapter to this `path`, and run no tests")
+)
 
 // original is true while the tests run on unchanged kubeadm.
 var original bool
 
 func TestMain(m *testing.M) {
+	if flag.Parse(); *program != "" {
+		if err := buildProgram(*program); err != nil {
+			log.Fatal(err)
+		}
+		return
+	}
 	klog.SetSlogLogger(slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	switch os.Getenv(modeVariable) {
 	case patchedMode:

@@ -1,0 +1,165 @@
+package hosts_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	debianFile = "/etc/default/etcd"
+	// debianFounderID is the member ID of every etcd that Debian's package starts.
+	debianFounderID = "8e9e05c52164694d"
+	joinByUnit      = "join $SELF --unit etcd"
+)
+
+// installDebianPackage starts a cluster on localhost, as the package does. It then sets the URLs
+// for the next start.
+func (h *host) installDebianPackage() {
+	h.t.Helper()
+	h.exec("dpkg -i /opt/etcd-server_*.deb; systemctl is-active etcd", "").succeeds()
+	h.write(debianFile, h.read(debianFile)+h.expand(`
+ETCD_LISTEN_PEER_URLS="http://$ADDRESS:2380"
+ETCD_LISTEN_CLIENT_URLS="http://$ADDRESS:2379,http://127.0.0.1:2379"
+ETCD_ADVERTISE_CLIENT_URLS="http://$ADDRESS:2379"
+`))
+}
+
+func (s *site) debianHost() *host {
+	s.t.Helper()
+	h := s.bareHost()
+	h.installDebianPackage()
+	return h
+}
+
+// debianFounder keeps the package's cluster and makes it reachable.
+func (s *site) debianFounder() *host {
+	s.t.Helper()
+	h := s.debianHost()
+	h.run("systemctl restart etcd")
+	h.await("etcdctl member update " + debianFounderID + " --peer-urls " + h.peerURL())
+	h.put("founded by " + h.name)
+	return h
+}
+
+func (s *site) debianVoter(via *host) *host {
+	s.t.Helper()
+	h := s.debianHost()
+	h.etcdjoin(via, joinByUnit+" --rejoin").succeeds()
+	return h
+}
+
+func (h *host) archives() string { return h.run("find " + dataDir + " -name 'member-archived-*'") }
+
+func TestCommandAloneTurnsThreeDebianHostsIntoCluster(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a := s.debianHost()
+		a.etcdjoin(a, "init $SELF --unit etcd --rejoin").succeeds()
+		require.NotEqual(t, debianFounderID, a.memberID().String())
+		a.put("key")
+		b, c := s.debianVoter(a), s.debianVoter(a)
+		for _, h := range s.hosts {
+			h.requireSealed(debianFile)
+			h.powerCut()
+		}
+		for _, h := range s.hosts {
+			h.powerOn()
+		}
+		require.Contains(t, s.requireCluster(a, b, c), "key")
+		a.await(a.commandLine(a, "status") + " | grep 'voters: 3, tolerated failures: 1'")
+
+		c.etcdjoin(a, "remove --yes --unit etcd "+c.name).succeeds()
+		c.try("systemctl is-enabled etcd").fails("disabled")
+		c.try("pidof etcd").fails()
+		s.requireCluster(a, b)
+	})
+}
+
+func TestDebianPackageJoinsWithRejoinOnlyIfItsDataWasNeverUsed(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b := s.debianFounder(), s.debianHost()
+		b.etcdjoin(a, joinByUnit).fails("never.{1,6}used", "--rejoin")
+		s.requireCluster(a)
+		b.etcdjoin(a, joinByUnit+" --rejoin").succeeds()
+		require.NotEmpty(t, b.archives())
+		require.Equal(t, "root:root 644", b.run("stat -c '%U:%G %a' "+debianFile))
+
+		c := s.debianHost()
+		c.await("etcdctl put only copy")
+		c.etcdjoin(a, joinByUnit+" --rejoin").fails()
+		require.Empty(t, c.archives())
+		c.await("etcdctl get only | grep copy")
+		s.requireCluster(a, b)
+	})
+}
+
+// The package starts a new cluster with the founder's member ID and cluster ID.
+func TestReinstalledDebianFounderIsNotTakenForOldMember(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a := s.debianFounder()
+		b, c := s.debianVoter(a), s.debianVoter(a)
+		reinstall := func() {
+			a.powerCut()
+			a.wipe("/")
+			a.powerOn()
+			a.installDebianPackage()
+			b.put("without the founder")
+		}
+		reinstall()
+		a.await("etcdctl put " + keyPrefix + "foreign value")
+		a.etcdjoin(b, joinByUnit+" -o json").fails(`"reason": ?"(DataLost|ForeignData)"`)
+
+		reinstall()
+		a.etcdjoin(b, joinByUnit+" -o json").fails(`"reason": ?"DataLost"`)
+		a.etcdjoin(b, joinByUnit+" --rejoin --yes").succeeds()
+		require.NotEqual(t, debianFounderID, a.memberID().String())
+		require.Contains(t, s.requireCluster(a, b, c), "founded by "+a.name)
+	})
+}
+
+func TestVoterKeepsServingIfEndpointBelongsToClusterWithSameID(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, twin := s.debianFounder(), s.debianFounder()
+		b := s.debianVoter(a)
+		require.Equal(t, a.memberList().Header.ClusterId, twin.memberList().Header.ClusterId)
+		twin.outgrowLog() // otherwise the data of b would be protected because it is newer
+		pid, archives := b.etcdPID(), b.archives()
+
+		b.etcdjoin(twin, joinByUnit+" --rejoin --yes -o json").fails(`"reason": ?"(ForeignData|WrongCluster)"`)
+		b.etcdjoin(twin, "abort $SELF --unit etcd --yes")
+		require.Equal(t, pid, b.etcdPID())
+		require.Equal(t, archives, b.archives())
+		b.etcdjoin(twin, "status --endpoints "+a.clientURL()).fails(twin.address, a.address)
+		s.requireCluster(a, b)
+		s.requireCluster(twin)
+	})
+}
+
+func TestFaultyUnitIsRefusedBeforeClusterChanges(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a := s.debianFounder()
+		b, c, d := s.debianVoter(a), s.debianVoter(a), s.debianHost()
+		d.run("systemctl stop etcd; rm -r " + dataDir + "/default")
+		replace := "replace " + c.name + " $SELF --unit etcd --yes"
+		requireRefusal := func(cause string) {
+			for _, args := range []string{"plan $SELF --unit etcd", "plan $SELF --unit etcd --replace " + c.name, joinByUnit, replace} {
+				require.NotRegexp(t, `"kind": ?"(adding|removing)"`, d.etcdjoin(a, args+" -o json").fails(cause))
+			}
+			s.requireCluster(a, b, c)
+		}
+
+		d.write(unitFile+".d/force.conf", "[Service]\nEnvironment=ETCD_FORCE_NEW_CLUSTER=true\n")
+		d.run("systemctl daemon-reload")
+		requireRefusal("(?i)force.new.cluster")
+		d.run("rm -r " + unitFile + ".d; systemctl daemon-reload")
+
+		d.run("mount --bind -o ro /etc/default /etc/default")
+		requireRefusal("read-only")
+		d.run("umount /etc/default")
+
+		d.run("chown etcd: " + debianFile + "; chmod 640 " + debianFile)
+		d.etcdjoin(a, replace).succeeds()
+		require.Equal(t, "etcd:etcd 640", d.run("stat -c '%U:%G %a' "+debianFile))
+		s.requireCluster(a, b, d)
+	})
+}

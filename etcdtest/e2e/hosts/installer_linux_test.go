@@ -1,0 +1,209 @@
+package hosts_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin"
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+const (
+	podFile        = "/etc/kubernetes/manifests/etcd.yaml"
+	stoppedPodFile = "/etc/kubernetes/manifests/.etcd.yaml.stopped"
+	unitFile       = "/etc/systemd/system/etcd.service"
+	envFile        = "/etc/etcd.env"
+	dataDir        = "/var/lib/etcd"
+)
+
+// host boots a host for the installer, with TLS. etcd will be a static pod if the site has kubelets.
+func (s *site) host() *host {
+	h := s.bareHost()
+	h.installCertificates()
+	files := manifest.TLS{CertFile: certFile, KeyFile: keyFile, TrustedCAFile: caFile}
+	h.spec = manifest.Spec{
+		Version: version.MustParse(etcdRelease), ClientTLS: files, PeerTLS: files,
+		Unit:     manifest.Unit{EnvironmentFile: envFile},
+		Settings: map[string]string{"snapshot-count": "100", "snapshot-catchup-entries": "100"},
+	}
+	if s.needs == kubelet {
+		h.spec.Pod.Image = imageRepository + "/etcd:" + etcdRelease
+		h.startKubelet()
+	}
+	return h
+}
+
+func (s *site) founder() *host {
+	s.t.Helper()
+	h := s.host()
+	h.install("found", options{}).succeeds()
+	return h
+}
+
+func (s *site) voter() *host {
+	s.t.Helper()
+	h := s.host()
+	h.install("join", options{}).succeeds()
+	return h
+}
+
+type options struct {
+	Rejoin   bool
+	ReturnAt member.Moment
+	Old      cluster.ID // the member to replace or remove
+	// AfterStart is a shell script that runs after the Start hook; "" for none.
+	AfterStart string
+	// CancelAt cancels the call at the first event that contains this text; "" for none.
+	CancelAt string
+	// WithoutPodFile is the action when the pod's file disappears: "crash", "cancel" or "".
+	WithoutPodFile string
+}
+
+// request is the installer's input.
+type request struct {
+	Options       options
+	Name, PeerURL string
+	Endpoints     []string
+	manifest.Spec
+	Pod pod // hides Spec.Pod, which has a function and cannot be encoded
+}
+
+type pod struct {
+	Image   string
+	Volumes []manifest.Volume
+}
+
+// install runs the installer on the host, with the other hosts as endpoints.
+// The verbs are found, join, replace and leave.
+func (h *host) install(verb string, o options) result {
+	var input strings.Builder
+	r := request{o, h.name, h.peerURL(), h.otherEndpoints(), h.spec, pod{h.spec.Pod.Image, h.spec.Pod.Volumes}}
+	require.NoError(h.t, json.NewEncoder(&input).Encode(r))
+	return h.execLogged("installer "+verb, input.String())
+}
+
+func (h *host) otherEndpoints() (urls []string) {
+	for _, other := range h.site.hosts {
+		if other != h {
+			urls = append(urls, other.clientURL())
+		}
+	}
+	return urls
+}
+
+// etcdjoin runs the command on the host, with via as its endpoint. $SELF is the host's name and peer URL.
+func (h *host) etcdjoin(via *host, args string) result { return h.try(h.commandLine(via, args)) }
+
+func (h *host) commandLine(via *host, args string) string {
+	flags := fmt.Sprintf("--timeout %s --endpoints %s", patience, via.clientURL())
+	if h.scheme == "https" {
+		flags += fmt.Sprintf(" --{,peer-}cacert=%s --{,peer-}cert=%s --{,peer-}key=%s", caFile, certFile, keyFile)
+	}
+	return "etcdjoin " + flags + " " + strings.ReplaceAll(args, "$SELF", h.name+" "+h.peerURL())
+}
+
+// installerMain runs on a host. It prints the events, and after a failure "error REASON: TEXT" in one line.
+func installerMain() int {
+	var r request
+	err := json.NewDecoder(os.Stdin).Decode(&r)
+	if err == nil {
+		r.Spec.Pod = manifest.Pod{Image: r.Pod.Image, Volumes: r.Pod.Volumes}
+		err = r.run(os.Args[1])
+	}
+	if err != nil {
+		fmt.Printf("error %s: %s\n", member.ReasonOf(err), strings.ReplaceAll(err.Error(), "\n", " "))
+		return 1
+	}
+	return 0
+}
+
+func (r request) run(verb string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	switch r.Options.WithoutPodFile {
+	case "crash":
+		go afterPodFileDisappears(func() { os.Exit(3) })
+	case "cancel":
+		go afterPodFileDisappears(cancel)
+	}
+	client, err := r.dial()
+	if err != nil {
+		return err
+	}
+	if verb == "found" {
+		founding := manifest.Founding{Name: r.Name, PeerURLs: []string{r.PeerURL}, Known: client}
+		return r.Spec.FoundOn(ctx, founding, func(s manifest.Spec) member.Config { return r.config(s, cancel) })
+	}
+	config := r.config(r.Spec, cancel)
+	joiner, err := learner.NewJoiner(client, r.Name, config)
+	if err != nil {
+		return err
+	}
+	switch verb {
+	case "join":
+		_, err = joiner.Join(ctx, r.PeerURL)
+	case "replace":
+		_, err = joiner.Replace(ctx, r.Options.Old, r.PeerURL)
+	case "leave":
+		err = member.Leave(ctx, client, r.Options.Old, config)
+	default:
+		err = fmt.Errorf("unknown verb %q", verb)
+	}
+	return err
+}
+
+// dial returns nil if there are no other hosts.
+func (r request) dial() (cluster.Client, error) {
+	if len(r.Endpoints) == 0 {
+		return nil, nil
+	}
+	files := etcdjoin.TLSFiles{CertFile: certFile, KeyFile: keyFile, TrustedCAFile: caFile}
+	return etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: r.Endpoints, ClientTLS: files, PeerTLS: files})
+}
+
+func (r request) config(spec manifest.Spec, cancel func()) (config member.Config) {
+	if spec.Pod.Image != "" {
+		config = spec.StaticPod(podFile)
+	} else {
+		config = spec.Systemd(unitFile, nil)
+	}
+	config.Rejoin, config.ReturnAt = r.Options.Rejoin, r.Options.ReturnAt
+	// A program's own MayPromote must not switch off any guard of the ready-made host.
+	config.MayPromote = func(context.Context, cluster.Member) error { return nil }
+	began := time.Now()
+	config.Observe = func(e member.Event) {
+		if e.Kind != member.Progressed && e.Kind != member.Failed {
+			fmt.Printf("  +%.1fs %s: %s\n", time.Since(began).Seconds(), e.Kind, e.Text)
+		}
+		if e.Kind == member.Started && r.Options.AfterStart != "" {
+			if err := exec.Command("sh", "-ec", r.Options.AfterStart).Run(); err != nil {
+				panic(err)
+			}
+		}
+		if r.Options.CancelAt != "" && strings.Contains(e.Text, r.Options.CancelAt) {
+			cancel()
+		}
+	}
+	return config
+}
+
+func afterPodFileDisappears(act func()) {
+	for _, want := range []bool{true, false} {
+		for exists(podFile) != want {
+			time.Sleep(20 * time.Millisecond)
+		}
+	}
+	fmt.Println("the pod's file has disappeared")
+	act()
+}

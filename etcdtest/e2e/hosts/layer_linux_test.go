@@ -1,0 +1,102 @@
+package hosts_test
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+)
+
+const (
+	repository  = "../../.."
+	etcdRelease = "3.7.4"
+	// imageRepository is a reserved name. All images are built from local programs.
+	imageRepository = "test.invalid"
+)
+
+// layer returns a path in the folder whose files all hosts have in addition to Debian's.
+// The folder is beside the test binary and is deleted with it.
+func layer(path string) string { return filepath.Join(filepath.Dir(os.Args[0]), "layer", path) }
+
+var layerParts = [...]struct {
+	add  func(*testing.T)
+	once sync.Once
+	done bool
+}{systemd: {add: addEtcd}, kubelet: {add: addKubelet}, kubeadm: {add: addKubeadm}}
+
+func buildLayer(t *testing.T, n needs) {
+	for i := range n + 1 {
+		part := &layerParts[i]
+		part.once.Do(func() { part.add(t); part.done = true })
+		require.True(t, part.done, "an earlier test could not build the hosts' programs")
+	}
+}
+
+func addEtcd(t *testing.T) {
+	require.NoError(t, os.CopyFS(layer("etc"), os.DirFS("testdata/etc")))
+	mustRun(t, "install", "-D", os.Args[0], layer("usr/local/bin/installer"))
+	mustRun(t, "install", etcdtest.Binary(t, etcdRelease), layer("usr/local/bin/etcd"))
+	mustRun(t, "go", "-C", repository, "build", "-buildvcs=false", "-ldflags=-s -w", "-o", layer("usr/local/bin/etcdjoin"), "./examples/etcdjoin")
+}
+
+func addKubelet(t *testing.T) {
+	mustRun(t, "install", lookPath(t, "kubelet"), layer("usr/local/bin/kubelet"))
+	addImage(t, "pause:1", filepath.Join(debianRoot, "bin/busybox"), "sleep", "999999")
+	addImage(t, "etcd:"+etcdRelease, layer("usr/local/bin/etcd"))
+}
+
+// addKubeadm tags the control plane's images with kubeadm's version, even if their programs are older.
+func addKubeadm(t *testing.T) {
+	program := layer("usr/local/bin/kubeadm")
+	mustRun(t, "go", "-C", repository+"/bench", "test", "-vet=off", "-count=1", "-timeout=0", "./kubeadm", "-program", program)
+	tag := mustRun(t, program, "version", "-o", "short")
+	for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
+		addImage(t, name+":"+tag, lookPath(t, name))
+	}
+	t.Logf("kubeadm %s; kubelet and control plane: %s", tag, mustRun(t, "kube-apiserver", "--version"))
+}
+
+func lookPath(t *testing.T, program string) string {
+	path, err := exec.LookPath(program)
+	require.NoError(t, err)
+	return path
+}
+
+// addImage writes /opt/images/NAME.tar, which holds the program and the C library.
+func addImage(t *testing.T, nameAndTag, program string, args ...string) {
+	dir := t.TempDir()
+	defer os.RemoveAll(dir)
+	libraries := debianRoot + "/usr/lib/x86_64-linux-gnu/"
+	mustRun(t, "install", "-Dt", dir+"/root/bin", program)
+	mustRun(t, "install", "-Dt", dir+"/root/lib64", libraries+"ld-linux-x86-64.so.2")
+	mustRun(t, "install", "-Dt", dir+"/root/lib", libraries+"libc.so.6", libraries+"libdl.so.2", libraries+"libpthread.so.0", libraries+"libresolv.so.2")
+	mustRun(t, "tar", "-C", dir+"/root", "-cf", dir+"/files.tar", ".")
+	files, err := os.ReadFile(dir + "/files.tar")
+	require.NoError(t, err)
+
+	type object = map[string]any
+	for file, value := range map[string]any{
+		"manifest.json": []object{{"Config": "config.json", "RepoTags": []string{imageRepository + "/" + nameAndTag}, "Layers": []string{"files.tar"}}},
+		"config.json": object{
+			"architecture": "amd64", "os": "linux",
+			"config": object{"Env": []string{"PATH=/bin"}, "Entrypoint": append([]string{filepath.Base(program)}, args...)},
+			"rootfs": object{"type": "layers", "diff_ids": []string{fmt.Sprintf("sha256:%x", sha256.Sum256(files))}},
+		},
+	} {
+		text, err := json.Marshal(value)
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(filepath.Join(dir, file), text, 0o644))
+	}
+	name, _, _ := strings.Cut(nameAndTag, ":")
+	require.NoError(t, os.MkdirAll(layer("opt/images"), 0o755))
+	mustRun(t, "tar", "-C", dir, "-cf", layer("opt/images/"+name+".tar"), "files.tar", "config.json", "manifest.json")
+}

@@ -1,0 +1,54 @@
+package hosts_test
+
+import (
+	_ "embed"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/manifest"
+)
+
+//go:embed testdata/pod.yaml
+var existingPod string
+
+func TestPodWithOtherHostPathAndSeparateWALKeepsMemberAfterReboot(t *testing.T) {
+	onSite(t, kubelet, func(s *site) {
+		a, b := s.founder(), s.host()
+		b.spec.Pod.Volumes = []manifest.Volume{{Name: "etcd-data", HostPath: "/var/disk/etcd", MountPath: dataDir}}
+		b.spec.WALDir = "/var/fast/wal"
+		b.install("join", options{}).succeeds()
+		b.run("ls /var/disk/etcd/member/snap/db /var/fast/wal/*.wal")
+		id := b.memberID()
+
+		b.powerCut()
+		b.powerOn()
+		b.install("join", options{}).succeeds()
+		require.Equal(t, id, b.memberID())
+		s.requireCluster(a, b)
+	})
+}
+
+func TestExistingPodJoinsAndChangesOnlyForNewMemberID(t *testing.T) {
+	onSite(t, kubelet, func(s *site) {
+		const join = "join $SELF --manifest " + podFile
+		a, b := s.founder(), s.host()
+		b.write(stoppedPodFile, b.expand(existingPod))
+		output := b.etcdjoin(a, join).succeeds("(?i)startup ?probe")
+		require.NotContains(t, output, "/pki/peer", "the certificates exist at their host path")
+		b.requireSealed(podFile)
+		file, pid := b.read(podFile), b.etcdPID()
+		require.Contains(t, file, "--advertise-client-urls="+b.clientURL())
+
+		b.etcdjoin(a, join).succeeds()
+		require.Equal(t, file, b.read(podFile))
+		require.Equal(t, pid, b.etcdPID())
+
+		a.etcdjoin(a, "remove --yes "+b.name).succeeds()
+		b.await("journalctl -u kubelet | grep -q CrashLoopBackOff")
+		b.etcdjoin(a, join+" --rejoin").succeeds()
+		require.NotEqual(t, file, b.read(podFile), "with the same bytes, the pod inherits the kubelet's back-off")
+		b.requireSealed(podFile)
+		s.requireCluster(a, b)
+	})
+}

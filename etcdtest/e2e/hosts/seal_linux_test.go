@@ -1,0 +1,152 @@
+package hosts_test
+
+import (
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// refusedBootstrap is etcd's error if it starts from a sealed file without data.
+const refusedBootstrap = "cannot fetch cluster info from peer urls"
+
+// requireSealed requires that the file's initial cluster has only this host, and the state "existing".
+func (h *host) requireSealed(path string) {
+	h.t.Helper()
+	text := h.read(path)
+	require.Regexp(h.t, `(?i)initial.cluster[=: "']+`+regexp.QuoteMeta(h.name+"="+h.peerURL())+`["'\s]`, text, "%s of %s must be sealed", path, h.name)
+	require.Regexp(h.t, `(?i)initial.cluster.state[=: "']+existing`, text, "%s of %s must be sealed", path, h.name)
+}
+
+// settingsFile returns the file in which the installer writes etcd's settings.
+func (h *host) settingsFile() string {
+	if h.site.needs == systemd {
+		return envFile
+	}
+	return podFile
+}
+
+// Only a and c have a write. If the wiped c started under its old ID, b and c would form a quorum without it.
+func TestWipedVoterStaysDownAndAcknowledgedWriteSurvives(t *testing.T) {
+	underBoth(t, func(t *testing.T, s *site) {
+		a, b, c := s.founder(), s.voter(), s.voter()
+		for _, h := range s.hosts {
+			h.requireSealed(h.settingsFile())
+		}
+		b.powerCut()
+		a.put("acknowledged")
+		a.powerCut()
+		c.powerCut()
+		c.wipe(dataDir + "/member")
+
+		b.powerOn()
+		b.awaitPeerPort()
+		c.powerOn()
+		c.awaitLog(refusedBootstrap)
+		require.NoDirExists(t, c.disk(dataDir+"/member/wal"))
+
+		a.powerOn()
+		require.Contains(t, b.keys(), "acknowledged")
+		c.install("join", options{Rejoin: true}).succeeds()
+		require.Contains(t, s.requireCluster(a, b, c), "acknowledged")
+	})
+}
+
+func TestFounderKeepsRunningAfterFoundingAndStaysDownIfWiped(t *testing.T) {
+	underBoth(t, func(t *testing.T, s *site) {
+		a := s.founder()
+		pid := a.etcdPID()
+		if s.needs == kubelet { // with the old flags, the kubelet would still restart the server
+			require.Contains(t, a.run("ps -ww -o args= "+pid), "--initial-cluster-state=existing")
+		}
+		a.install("found", options{}).succeeds()
+		a.put("key")
+		require.Equal(t, pid, a.etcdPID())
+
+		a.powerCut()
+		a.wipe(dataDir + "/member")
+		a.powerOn()
+		a.awaitLog(refusedBootstrap)
+		a.install("found", options{}).fails("error DataLost")
+	})
+}
+
+func TestJoinThatReturnsAtCaughtUpHasSealed(t *testing.T) {
+	underBoth(t, func(t *testing.T, s *site) {
+		a, b := s.founder(), s.host()
+		b.install("join", options{ReturnAt: member.CaughtUp}).succeeds()
+		b.requireSealed(b.settingsFile())
+		pid := b.etcdPID()
+		a.etcdjoin(a, "promote "+b.peerURL()).succeeds()
+		s.requireCluster(a, b)
+		require.Equal(t, pid, b.etcdPID())
+	})
+}
+
+func TestInterruptedSealingOfPodIsCompletedByNextJoin(t *testing.T) {
+	onSite(t, kubelet, func(s *site) {
+		a, b := s.founder(), s.host()
+		b.install("join", options{WithoutPodFile: "crash"}).fails("has disappeared")
+		b.powerCut()
+		a.put("while the learner is off")
+		b.powerOn()
+		b.install("join", options{}).succeeds()
+		b.requireSealed(podFile)
+
+		c := s.host()
+		c.install("join", options{WithoutPodFile: "cancel"}).fails("has disappeared")
+		c.run("test -e " + podFile)
+		c.install("join", options{}).succeeds()
+		c.requireSealed(podFile)
+		s.requireCluster(a, b, c)
+	})
+}
+
+// The kubelet is stopped after it has started the learner. The voter then has an unsealed file,
+// as after a join with an earlier version of the library.
+func TestUnresponsiveKubeletLeavesPodUnsealedAndRunningWithWarning(t *testing.T) {
+	onSite(t, kubelet, func(s *site) {
+		a, b := s.founder(), s.host()
+		const stopKubelet = "until pidof etcd; do sleep .2; done; systemctl stop kubelet"
+		b.install("join", options{AfterStart: stopKubelet}).succeeds("warning: .*seal")
+		file := b.read(podFile)
+		require.Contains(t, file, a.peerURL())
+
+		b.startKubelet()
+		s.requireCluster(a, b)
+		pid := b.etcdPID()
+		b.install("join", options{}).succeeds("warning: .*seal")
+		require.Equal(t, file, b.read(podFile))
+		require.Equal(t, pid, b.etcdPID())
+	})
+}
+
+// An earlier version of the library left the complete initial cluster in the file.
+func TestJoinSealsFileOfRunningServiceWithoutRestart(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b := s.founder(), s.voter()
+		b.run("sed -i '/^ETCD_INITIAL_CLUSTER=/s|host2=|host1=" + a.peerURL() + ",&|' " + envFile + "; systemctl restart etcd")
+		require.Contains(t, b.read(envFile), a.peerURL())
+		pid := b.etcdPID()
+		b.install("join", options{}).succeeds()
+		b.requireSealed(envFile)
+		require.Equal(t, pid, b.etcdPID())
+	})
+}
+
+func TestReinstalledFounderFindsRebootedMemberWithoutQuorum(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b := s.founder(), s.voter()
+		a.powerCut()
+		b.powerCut()
+		b.powerOn()
+		b.awaitPeerPort()
+		a.wipe("/")
+		a.powerOn()
+		a.installCertificates()
+		a.install("found", options{}).fails("a cluster already exists")
+		a.run("test ! -e " + unitFile)
+	})
+}

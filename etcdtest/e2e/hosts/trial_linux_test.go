@@ -1,0 +1,70 @@
+package hosts_test
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"testing"
+)
+
+const trialHelp = `Host N is called hostN and has the address ` + subnet + `N. Commands, one per line:
+  new plain     boots a host with etcd, etcdctl and etcdjoin in PATH, and certificates beside ` + caFile + `
+  new kubelet   the same, with a kubelet and an example pod in ` + stoppedPodFile + `
+  new debian    boots a host with Debian's etcd package, and sets its URLs
+  N SCRIPT      runs a shell script on host N
+  N off, N on   cuts or restores the power
+The end of the input removes all hosts.`
+
+// TestTrial is the entry point of "bash .ci/hosts trial".
+func TestTrial(t *testing.T) {
+	if !*trial {
+		t.Skip("run bash .ci/hosts trial")
+	}
+	n := kubelet
+	if onlyCgroupV2() {
+		n = systemd
+	}
+	onSite(t, n, func(s *site) {
+		fmt.Println(trialHelp)
+		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); s.logf("done") {
+			target, command, _ := strings.Cut(strings.TrimSpace(lines.Text()), " ")
+			switch number, _ := strconv.Atoi(target); {
+			case target == "new":
+				s.addTrialHost(command)
+			case number >= 1 && number <= len(s.hosts):
+				s.hosts[number-1].runTrialCommand(command)
+			default:
+				fmt.Println(trialHelp)
+			}
+		}
+	})
+}
+
+func (s *site) addTrialHost(kind string) {
+	switch {
+	case kind == "plain":
+		s.bareHost().installCertificates()
+	case kind == "debian":
+		s.debianHost()
+	case kind == "kubelet" && s.needs == kubelet:
+		h := s.host()
+		h.write(stoppedPodFile, h.expand(existingPod))
+	default:
+		fmt.Println("the kinds are plain, debian and, with cgroup v1, kubelet")
+	}
+}
+
+func (h *host) runTrialCommand(command string) {
+	switch {
+	case h.init == nil && command == "on":
+		h.powerOn()
+	case h.init == nil:
+		fmt.Println(h.name, "is off")
+	case command == "off":
+		h.powerCut()
+	case command != "on":
+		h.try(command)
+	}
+}

@@ -1,0 +1,86 @@
+package hosts_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/manifest"
+)
+
+func TestSpecSystemdCreatesFoldersForUnitsUser(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		for _, verb := range []string{"found", "join"} {
+			h := s.host()
+			h.run("useradd --system etcd")
+			h.spec.DataDir, h.spec.WALDir = "/var/new/etcd/data", "/var/fast/etcd/wal"
+			h.spec.Unit = manifest.Unit{User: "etcd", EnvironmentFile: "/etc/new/etcd/env"}
+			h.install(verb, options{}).succeeds()
+			require.Equal(t, "etcd 700", h.run("stat -c '%U %a' "+h.spec.DataDir))
+			require.Equal(t, "root 600", h.run("stat -c '%U %a' "+h.spec.Unit.EnvironmentFile))
+		}
+		s.requireCluster(s.hosts...)
+	})
+}
+
+// tlsFlags lets an etcd use the certificates of its host.
+var tlsFlags = strings.Join([]string{
+	"--cert-file=" + certFile, "--key-file=" + keyFile, "--trusted-ca-file=" + caFile,
+	"--peer-cert-file=" + certFile, "--peer-key-file=" + keyFile, "--peer-trusted-ca-file=" + caFile,
+}, " ")
+
+// writeUnit installs a unit that runs etcd as an ordinary user.
+func (h *host) writeUnit(flags string) {
+	h.write(unitFile, h.expand(`[Service]
+Type=notify
+User=etcd
+ExecStart=/usr/local/bin/etcd `+flags+`
+Restart=always
+RestartSec=2s
+
+[Install]
+WantedBy=multi-user.target
+`))
+	h.run("useradd --system etcd; install -d -o etcd -m 700 " + dataDir + "; systemctl daemon-reload")
+}
+
+func TestExistingUnitWithFlagsOrConfigFileJoinsAndStaysDownIfWiped(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b, c := s.founder(), s.host(), s.host()
+		b.writeUnit(`--data-dir /var/lib/etcd --listen-peer-urls https://$ADDRESS:2380 \
+  --listen-client-urls https://$ADDRESS:2379 --advertise-client-urls https://$ADDRESS:2379 ` + tlsFlags)
+
+		const files = "\n  cert-file: " + certFile + "\n  key-file: " + keyFile + "\n  trusted-ca-file: " + caFile + "\n"
+		c.writeUnit("--config-file /etc/etcd.yaml")
+		c.write("/etc/etcd.yaml", c.expand(`data-dir: /var/lib/etcd
+listen-peer-urls: https://$ADDRESS:2380
+listen-client-urls: https://$ADDRESS:2379
+advertise-client-urls: https://$ADDRESS:2379
+client-transport-security:`+files+"peer-transport-security:"+files))
+
+		b.etcdjoin(a, joinByUnit).succeeds()
+		c.etcdjoin(a, joinByUnit).succeeds()
+		require.Equal(t, "root 644", c.run("stat -c '%U %a' /etc/etcd.yaml"))
+
+		// Without a reboot, systemd starts etcd with the flags that it loaded last.
+		for _, h := range []*host{b, c} {
+			h.run("systemctl stop etcd; rm -r " + dataDir + "/member; systemctl start --no-block etcd")
+			h.awaitLog(refusedBootstrap)
+			h.etcdjoin(a, joinByUnit+" --rejoin --yes").succeeds()
+		}
+		s.requireCluster(a, b, c)
+	})
+}
+
+func TestProcessStartedInsideServiceEndsWithItAfterWarning(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b := s.founder(), s.host()
+		join := b.commandLine(a, "join $SELF --exec /usr/local/bin/etcd -- --data-dir="+dataDir+" "+tlsFlags)
+		b.try("systemd-run --quiet --wait --pipe --unit installer " + join).succeeds(`installer\.service`)
+		b.await("! pidof etcd")
+
+		require.NotContains(t, b.run("systemd-run --quiet --scope "+join), ".service")
+		s.requireCluster(a, b)
+	})
+}
