@@ -1,176 +1,150 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"text/tabwriter"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-const (
-	startWithin = time.Minute
-	// finishWithin is the timeout for the final check and the table. A newly promoted member may
-	// take 7 s until it serves clients.
-	finishWithin = 2 * time.Minute
-)
+// join adds s as a learner, starts it, and promotes it when it has caught up.
+func (d *demo) join(ctx context.Context, s *server) error {
+	joiner, err := learner.NewJoiner(d.client, s.name, member.Config{
+		Start: func(_ context.Context, spec member.StartSpec) error {
+			return s.start(spec.InitialCluster, embed.ClusterStateFlagExisting)
+		},
+		Stop:      func(context.Context) error { s.stop(); return nil },
+		Observe:   d.show,
+		OnFailure: member.Undo, // a failed join removes its learner, even if it has started
+	})
+	if err != nil {
+		return err
+	}
+	_, err = joiner.Join(ctx, s.peerURL.String())
+	return err
+}
 
-// demo holds the state of one run.
 type demo struct {
-	cluster *servers
-	client  *clientv3.Client // connected to the first member
-	writers *writers
-	screen  *screen
-	stderr  io.Writer
+	dir     string
+	out     io.Writer
+	began   time.Time
+	servers []*server
+	client  cluster.Client
+	writers writers
 }
 
-// demonstrate runs the demo and returns the exit code.
-func demonstrate(ctx context.Context, o options, dir string, stdout, stderr io.Writer) int {
-	d, err := begin(ctx, dir, stdout, stderr)
-	if err != nil {
-		fmt.Fprintln(stderr, "quickstart:", err)
-		return exitFailed
-	}
-	defer d.close()
-	return d.finish(ctx, d.grow(ctx, o))
-}
-
-// begin starts the first member. It ignores interrupts, because it is quick and all later steps
-// need a cluster.
-func begin(ctx context.Context, dir string, stdout, stderr io.Writer) (*demo, error) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startWithin)
-	defer cancel()
-	d := &demo{screen: newScreen(stdout), stderr: stderr}
-	c, err := startCluster(ctx, dir, stderr)
-	if err != nil {
-		return nil, err
-	}
-	d.cluster = c
-	if d.client, err = c.dial(c.nodes[0].clientURL); err != nil {
-		c.close()
-		return nil, err
-	}
-	d.writers = newWriters(d.client)
-	d.screen.logf("%s: serving: first member at %s", c.nodes[0].name, c.nodes[0].clientURL)
-	return d, nil
-}
-
-func (d *demo) close() {
-	d.writers.stop()
-	d.client.Close()
-	d.cluster.close()
-}
-
-// grow joins one member after the other, up to the number wanted.
-func (d *demo) grow(ctx context.Context, o options) error {
-	defer d.announceInterrupt(ctx)()
-	if err := d.preload(ctx, o.mib); err != nil {
-		return err
-	}
-	if err := d.writers.start(); err != nil {
-		return err
-	}
-	for len(d.cluster.nodes) < o.voters {
-		n, err := d.cluster.newNode(ctx)
+func (d *demo) run(ctx context.Context, voters, mib int) error {
+	d.began = time.Now()
+	for i := range voters {
+		s, err := newServer(d.dir, fmt.Sprint("member-", i+1))
 		if err != nil {
 			return err
 		}
-		if _, err := d.join(ctx, n); err != nil {
+		defer s.stop()
+		d.servers = append(d.servers, s)
+	}
+	first := d.servers[0]
+	if err := first.start(first.name+"="+first.peerURL.String(), embed.ClusterStateFlagNew); err != nil {
+		return err
+	}
+	etcd, err := dial(first.clientURL.String())
+	if err != nil {
+		return err
+	}
+	defer etcd.Close()
+	d.client = cluster.NewClient(etcd, cluster.ClientConfig{})
+	err = d.grow(ctx, etcd, mib)
+	return cmp.Or(d.report(), ctx.Err(), err)
+}
+
+// grow joins one server after the other while clients write.
+func (d *demo) grow(ctx context.Context, kv clientv3.KV, mib int) error {
+	if err := d.writers.put(kv, "first"); err != nil {
+		return fmt.Errorf("the first write: %w", err)
+	}
+	d.logf("member-1: serving: first member at %s", &d.servers[0].clientURL)
+	if mib > 0 {
+		d.logf("member-1: preloading %d MiB", mib)
+	}
+	if err := preload(ctx, kv, mib); err != nil {
+		return err
+	}
+	stop := d.writers.start(kv)
+	defer stop()
+	for _, s := range d.servers[1:] {
+		if err := d.join(ctx, s); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// announceInterrupt prints a message immediately after an interrupt, because undoing the join may take a
-// moment. Calling end disables the message, or waits until it has been printed.
-func (d *demo) announceInterrupt(ctx context.Context) (end func()) {
-	printed := make(chan struct{})
-	unregister := context.AfterFunc(ctx, func() {
-		defer close(printed)
-		d.screen.logf("interrupted: undoing the current join; press Ctrl-C again to exit immediately")
-	})
-	return func() {
-		if !unregister() {
-			<-printed
+// show prints the main steps of a join. Config.Logger would log all events.
+func (d *demo) show(e member.Event) {
+	switch e.Kind {
+	case member.Added:
+		d.logf("%s: added: learner %s, which does not count for the quorum", e.Name, e.Member.ID)
+	case member.Started, member.Promoting, member.GotVote, member.Served, member.Undone, member.Kept:
+		d.logf("%s: %s: %s", e.Name, e.Kind, e.Text)
+	case member.Progressed:
+		if e.Step == member.StepCatchUp {
+			d.logf("%s: catching up: the leader is at index %d", e.Name, e.Progress.LeaderIndex)
+		}
+	case member.Waiting:
+		if errors.Is(e.Err, cluster.ErrUnhealthy) {
+			d.logf("%s: waiting: etcd accepts a new member 5 seconds after the last one", e.Name)
 		}
 	}
 }
 
-// join shows how to use the library: create a client of the running cluster, create a joiner with
-// hooks that start and stop the new server, and call Join. With member.Undo, a failed join removes
-// its learner, even if the learner has started.
-func (d *demo) join(ctx context.Context, n *node) (member.Result, error) {
-	client := cluster.NewClient(d.client, cluster.ClientConfig{})
-	defer client.Close()
-	view := d.screen.newView(n, d.cluster.nodes[0])
-	defer view.close()
-	joiner, err := learner.NewJoiner(client, n.name, member.Config{
-		Start:      n.Start,
-		StopMember: n.StopMember,
-		Exited:     n.Exited,
-		Observe:    view.observe,
-		OnFailure:  member.Undo,
-	})
-	if err != nil {
-		return member.Result{}, err
-	}
-	return joiner.Join(ctx, n.peerURL)
+func (d *demo) logf(format string, args ...any) {
+	fmt.Fprintf(d.out, "%5.1fs  %s\n", time.Since(d.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// preload writes data before the joins.
-func (d *demo) preload(ctx context.Context, mib int) error {
-	if mib == 0 {
-		return nil
+// report prints the members and checks the writes. It also runs after Ctrl-C.
+func (d *demo) report() error {
+	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
+	defer cancel()
+	s, err := cluster.AwaitHealth(ctx, d.client)
+	if err != nil {
+		return err
 	}
-	began := time.Now()
-	d.screen.logf("%s: preloading %d MiB", d.cluster.nodes[0].name, mib)
-	if err := preload(ctx, d.client, mib); err != nil {
-		return fmt.Errorf("preload: %w", err)
+	lost, err := d.writers.countLost(ctx, d.printMembers(s))
+	if err != nil {
+		return err
 	}
-	d.screen.logf("%s: preloaded %d MiB in %.1f s", d.cluster.nodes[0].name, mib, time.Since(began).Seconds())
+	fmt.Fprintf(d.out, "%d of %d voters make a quorum\n", s.Quorum(), len(s.Voters()))
+	fmt.Fprintf(d.out, "the slowest of %d writes took %d ms\n", d.writers.sent, d.writers.slowest.Milliseconds())
+	fmt.Fprintf(d.out, "writes: %d acknowledged, %d lost\n", len(d.writers.acknowledged), lost)
+	if lost > 0 {
+		return fmt.Errorf("%d acknowledged writes are lost", lost)
+	}
 	return nil
 }
 
-// finish checks the writes through every voter, prints the table and the last
-// line, and decides the exit code. It runs after an interrupt too.
-func (d *demo) finish(ctx context.Context, growErr error) int {
-	code := exitDone
-	switch {
-	case growErr != nil && ctx.Err() != nil:
-		code = exitInterrupted
-	case growErr != nil:
-		code = d.failed(growErr)
+// printMembers prints a table and returns the voters' client URLs.
+func (d *demo) printMembers(s cluster.Snapshot) (clientURLs []string) {
+	table := tabwriter.NewWriter(d.out, 0, 0, 2, ' ', 0)
+	defer table.Flush()
+	fmt.Fprintln(table, "\nID\tNAME\tROLE\tPEER URL")
+	for _, node := range d.servers {
+		m, listed := s.ByURLs([]string{node.peerURL.String()})
+		if listed {
+			fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", m.ID, node.name, m.Role(), &node.peerURL)
+		}
+		if m.Voting() {
+			clientURLs = append(clientURLs, node.clientURL.String())
+		}
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWithin)
-	defer cancel()
-	d.writers.stop()
-	table, err := readTable(ctx, d.client)
-	if err != nil {
-		return d.failed(fmt.Errorf("list the members: %w", err))
-	}
-	report, err := d.writers.check(ctx, table.voters())
-	if err != nil {
-		return d.failed(fmt.Errorf("read back what was written: %w", err))
-	}
-	d.screen.print("\n%s%s\n%s\n", table, report.clientImpact(), report)
-	if err := errors.Join(table.check(), report.check()); err != nil {
-		return d.failed(err)
-	}
-	return code
-}
-
-// failed prints err and the servers' last errors, and returns the exit code.
-func (d *demo) failed(err error) int {
-	fmt.Fprintf(d.stderr, "quickstart: %v\n", err)
-	if log := d.cluster.errors(); log != "" {
-		fmt.Fprintf(d.stderr, "the last errors the servers logged:\n%s", log)
-	}
-	return exitFailed
+	return clientURLs
 }

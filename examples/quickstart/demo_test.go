@@ -1,56 +1,88 @@
 package main
 
+// These tests must stay sequential. A child process of a parallel test would hold copies of their
+// listeners until its exec, and etcd would find its port in use.
+
 import (
-	"bytes"
+	"context"
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-func TestAJoinThatFailsIsUndoneAndExplained(t *testing.T) {
-	t.Parallel()
-	var out, errOut bytes.Buffer
-	d, err := begin(t.Context(), t.TempDir(), &out, &errOut)
-	require.NoError(t, err)
-	defer d.close()
-	require.NoError(t, d.writers.start())
-	n, err := d.cluster.newNode(t.Context())
-	require.NoError(t, err)
-	taken, err := net.Listen("tcp", strings.TrimPrefix(n.peerURL, "http://"))
-	require.NoError(t, err)
-	defer taken.Close()
+type writerFunc func(string)
 
-	_, err = d.join(t.Context(), n)
-	require.Error(t, err)
-	assert.Equal(t, exitFailed, d.finish(t.Context(), err))
-	assert.Contains(t, errOut.String(), "address already in use")
-	assert.Contains(t, out.String(), "member-2: undone: the entry was removed")
-	names, _ := outcome{out: out.String()}.voters(t)
-	assert.Equal(t, "member-1", names)
-	assert.Regexp(t, lastLine, out.String())
+func (w writerFunc) Write(b []byte) (int, error) {
+	w(string(b))
+	return len(b), nil
 }
 
-func TestTableShowsUnreachableVoterAndReportsRemainingLearner(t *testing.T) {
-	voter := func(id cluster.ID, name string, index uint64, responds bool) memberRow {
-		return memberRow{Member: cluster.Member{ID: id, Name: name, PeerURLs: []string{"http://" + name}}, index: index, responds: responds}
+// runDemo grows a cluster to two voters. When the demo prints text, it waits for act.
+func runDemo(t *testing.T, text string, act func(d *demo, interrupt func())) (out string, err error) {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	d := &demo{dir: t.TempDir()}
+	d.out = writerFunc(func(line string) {
+		if out += line; strings.Contains(line, text) {
+			act(d, cancel)
+		}
+	})
+	err = d.run(ctx, 2, 0)
+	t.Log(out)
+	return out, err
+}
+
+func TestInterruptedJoinIsUndoneUnlessPromoted(t *testing.T) {
+	for event, voters := range map[string]string{"added": "member-1", "started": "member-1", "promoted": "member-1 member-2"} {
+		t.Run(event, func(t *testing.T) {
+			out, err := runDemo(t, "member-2: "+event, func(_ *demo, interrupt func()) { interrupt() })
+			require.ErrorIs(t, err, context.Canceled)
+			assertEnd(t, out, voters)
+		})
 	}
-	learner := voter(4, "d", 7, true)
-	learner.Learner = true
-	rows := table{voter(1, "a", 9, true), voter(2, "b", 9, true), voter(0xabc, "c", 0, false), learner}
-	assert.Equal(t, strings.Join([]string{
-		"ID   NAME  ROLE     PEER URL  RAFT INDEX  QUORUM MARGIN",
-		"1    a     voter    http://a  9           0",
-		"2    b     voter    http://b  9           0",
-		"abc  c     voter    http://c  no reply    0",
-		"4    d     learner  http://d  7           -",
-		"2 of 3 voters make a quorum, so 0 may fail",
-		"",
-	}, "\n"), rows.String())
-	assert.ErrorContains(t, rows.check(), "learner 4 (d, http://d) is left over from its join")
-	assert.NoError(t, rows[:3].check())
+}
+
+func TestAJoinThatFailsIsUndoneAndExplained(t *testing.T) {
+	out, err := runDemo(t, "member-2: added", func(d *demo, _ func()) {
+		taken, err := net.Listen("tcp", d.servers[1].peerURL.Host)
+		require.NoError(t, err)
+		t.Cleanup(func() { taken.Close() })
+	})
+	require.ErrorContains(t, err, "address already in use")
+	assert.Contains(t, out, "member-2: undone: the entry was removed")
+	assertEnd(t, out, "member-1")
+}
+
+func TestAbsentOrChangedAcknowledgedKeysCountAsLost(t *testing.T) {
+	out, err := runDemo(t, "member-1: serving", func(d *demo, interrupt func()) {
+		client, err := dial(d.servers[0].clientURL.String())
+		require.NoError(t, err)
+		defer client.Close()
+		_, err = client.Put(t.Context(), writePrefix+"first", "changed")
+		require.NoError(t, err)
+		d.writers.acknowledged = append(d.writers.acknowledged, writePrefix+"absent")
+		interrupt()
+	})
+	require.EqualError(t, err, "2 acknowledged writes are lost")
+	assert.Regexp(t, `\nwrites: \d+ acknowledged, 2 lost\n$`, out)
+}
+
+func TestReservedPortIsAssignedToNoOtherListener(t *testing.T) {
+	reserved := map[string]*server{}
+	for range 50 {
+		s, err := newServer("", "")
+		require.NoError(t, err)
+		reserved[s.peerURL.Host], reserved[s.clientURL.Host] = s, s
+	}
+	require.Len(t, reserved, 100)
+	for range 4000 {
+		other, err := net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		other.Close()
+		require.Nil(t, reserved[other.Addr().String()])
+	}
 }

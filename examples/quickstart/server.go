@@ -1,101 +1,77 @@
 package main
 
 import (
-	"context"
 	"errors"
+	"net"
+	"net/url"
+	"path/filepath"
 	"sync"
-	"sync/atomic"
 
 	"go.etcd.io/etcd/server/v3/embed"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// A server is one run of an embedded etcd. A nil server has never run.
+// server is an embedded etcd with temporary data. For data that must last, see examples/embedded.
 type server struct {
-	etcd    atomic.Pointer[embed.Etcd] // nil before etcd listens and after it exits
-	serving chan struct{}              // closed when etcd serves requests
-	quit    chan struct{}
-	once    sync.Once
-	done    chan struct{}
-	err     error // set before done is closed
+	name, dir          string
+	peerURL, clientURL url.URL
+	reservations       []net.Conn
+
+	mu   sync.Mutex
+	etcd *embed.Etcd // nil if it is not running
 }
 
-// launch starts etcd in the background. A joining server first requests the member list from its
-// peers, which takes ten seconds for each peer that hangs.
-func launch(cfg *embed.Config) *server {
-	s := &server{serving: make(chan struct{}), quit: make(chan struct{}), done: make(chan struct{})}
-	go func() {
-		defer close(s.done)
-		s.err = s.run(cfg)
-	}()
-	return s
+func newServer(dir, name string) (*server, error) {
+	s := &server{name: name, dir: filepath.Join(dir, name)}
+	return s, errors.Join(s.reservePort(&s.peerURL), s.reservePort(&s.clientURL))
 }
 
-func (s *server) run(cfg *embed.Config) error {
-	etcd, err := embed.StartEtcd(cfg)
+// reservePort sets u to a free port and keeps a connection on that port open. etcd can still listen
+// there, but the kernel assigns the port to no other socket in the meantime.
+func (s *server) reservePort(u *url.URL) error {
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		return err
 	}
-	s.etcd.Store(etcd)
-	err = s.await(etcd)
-	s.etcd.Store(nil)
-	// Close alone would transfer the leadership and wait for a client port that may not be serving
-	// yet. The demo can skip both.
-	etcd.Server.HardStop()
-	etcd.Close()
+	defer listener.Close()
+	dialled, err := net.DialTCP("tcp", nil, listener.Addr().(*net.TCPAddr))
+	if err != nil {
+		return err
+	}
+	accepted, err := listener.Accept()
+	s.reservations = append(s.reservations, dialled, accepted)
+	*u = url.URL{Scheme: "http", Host: listener.Addr().String()}
 	return err
 }
 
-// await returns when the server exits or stop is called.
-func (s *server) await(etcd *embed.Etcd) error {
-	ready := etcd.Server.ReadyNotify()
-	for {
-		select {
-		case <-ready:
-			close(s.serving)
-			ready = nil
-		case <-s.quit:
-			return nil
-		case <-etcd.Server.StopNotify(): // the server's member was removed
-			return nil
-		case err := <-etcd.Err():
-			return err
-		}
-	}
-}
-
-// ready waits until the server takes requests.
-func (s *server) ready(ctx context.Context) error {
-	select {
-	case <-s.serving:
-		return nil
-	case <-s.done:
-		return errors.Join(errors.New("etcd exited"), s.err)
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// listening returns the embedded etcd; nil if it is not running.
-func (s *server) listening() *embed.Etcd {
-	if s == nil {
+// start returns while etcd runs, and leaves a running etcd alone.
+func (s *server) start(initialCluster, state string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.etcd != nil {
 		return nil
 	}
-	return s.etcd.Load()
-}
-
-func (s *server) ended() bool {
-	select {
-	case <-s.done:
-		return true
-	default:
-		return false
+	cfg := embed.NewConfig()
+	cfg.Name, cfg.Dir, cfg.InitialCluster, cfg.ClusterState = s.name, s.dir, initialCluster, state
+	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = []url.URL{s.peerURL}, []url.URL{s.peerURL}
+	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{s.clientURL}, []url.URL{s.clientURL}
+	cfg.LogLevel, cfg.QuotaBackendBytes = "panic", 8<<30
+	cfg.UnsafeNoFsync = true // only for temporary data
+	etcd, err := embed.StartEtcd(cfg)
+	if err != nil {
+		return &cluster.ExitError{Code: 1, Output: err.Error()} // the join repeats a start that was too early
 	}
+	s.etcd = etcd
+	return nil
 }
 
-// stop stops the server and waits until it has exited.
 func (s *server) stop() {
-	if s != nil {
-		s.once.Do(func() { close(s.quit) })
-		<-s.done
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.etcd != nil {
+		s.etcd.Server.HardStop() // Close alone waits until the server is ready
+		s.etcd.Close()
+		s.etcd = nil
 	}
 }
