@@ -2,7 +2,7 @@
 //
 // [Join] adds the member as a non-voting learner, calls your hook to start the new etcd
 // server, waits until the server has caught up, and promotes it after a safety check.
-// After a failure or a crash, call Join again: it does only what is still missing.
+// Call Join again after a failure and at every boot: it does only what is still missing.
 //
 //	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{"http://10.0.0.1:2379"}})
 //	if err != nil {
@@ -10,12 +10,16 @@
 //	}
 //	defer client.Close()
 //	_, err = etcdjoin.Join(ctx, client, "node-2", "http://10.0.0.2:2380", member.Config{
-//		Logger: slog.Default(),
+//		Logger:  slog.Default(),
+//		DataDir: manifest.DataDir{Dir: "/var/lib/etcd"}, // detects lost data; allows a restart after a power cut
 //		Start: func(ctx context.Context, s member.StartSpec) error {
-//			// Start etcd with --initial-cluster-state=existing and return without waiting.
+//			// Start etcd with --initial-cluster-state=existing, unless it runs. Do not wait for it.
 //			return startEtcd(s.Name, s.PeerURLs, s.InitialCluster)
 //		},
 //	})
+//
+// Package manifest has complete hooks for a static pod, systemd, a supervisor and a child process.
+// Prefer them: they also keep a supervisor from restarting a voter that has lost its data.
 //
 // # Packages
 //
@@ -25,8 +29,8 @@
 //     a member.
 //   - [github.com/etcdjoin/etcdjoin/learner]: the joiner behind Join, which can also plan,
 //     abort, replace, and work in steps for an operator; promoting existing learners.
-//   - [github.com/etcdjoin/etcdjoin/manifest]: etcd's configuration files, and ready-made
-//     hooks for a static pod, systemd, a supervisor or a child process.
+//   - [github.com/etcdjoin/etcdjoin/manifest]: etcd's configuration files, ready-made
+//     hooks, and founding a cluster.
 //   - [github.com/etcdjoin/etcdjoin/cluster]: reading members and health; using an existing
 //     etcd client or a tunnel.
 //   - [github.com/etcdjoin/etcdjoin/version]: the abilities and known bugs of etcd releases.

@@ -16,8 +16,13 @@ import (
 func ExampleJoin() {
 	client := clustertest.NewInstant("http://a:2380", "http://b:2380")
 	host := client.Host("http://c:2380")
+	config := member.Config{
+		Logger:  slog.Default(),
+		Start:   host.Start,
+		DataDir: host, // on a real host: manifest.DataDir{Dir: "/var/lib/etcd"}
+	}
 
-	result, err := etcdjoin.Join(context.Background(), client, "c", "http://c:2380", member.Config{Logger: slog.Default(), Start: host.Start})
+	result, err := etcdjoin.Join(context.Background(), client, "c", "http://c:2380", config)
 	if err != nil {
 		log.Fatal(err)
 	}

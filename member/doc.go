@@ -1,12 +1,21 @@
 // Package member has the options, events and errors of membership changes in an etcd cluster,
 // and the operations that remove a member.
 //
-// # Joining
+// # Start here
 //
-// A [Joiner] makes the etcd server that will listen on a peer URL a voting member. Package
-// learner has the recommended one. Start with [Config].
+// Most programs need only these names:
 //
-//	j, err := learner.NewJoiner(client, "cp-2", member.Config{Logger: slog.Default(), Start: start})
+//   - [Joiner] makes the server at a peer URL a voter. learner.NewJoiner returns the recommended one.
+//   - [Config] holds the hooks and options, and [StartSpec] is the argument of its Start hook.
+//   - [Result] describes a finished join, and [Event] each of its steps.
+//   - [Remove] removes a member from any host. [Leave] also stops its server on this host.
+//   - [JoinError] names the failed step, whether the cluster was changed, and what to do next.
+//   - [Retryable] reports whether another call can help, and [ReasonOf] names the cause.
+//
+// A join takes two calls:
+//
+//	config := member.Config{Start: start, DataDir: manifest.DataDir{Dir: "/var/lib/etcd"}, Logger: slog.Default()}
+//	j, err := learner.NewJoiner(client, "cp-2", config)
 //	r, err := j.Join(ctx, "https://10.0.0.12:2380")
 //
 // Every operation reads the cluster, decides, makes one change, and reads again. So it can be
@@ -16,19 +25,15 @@
 //
 // # Other operations
 //
+// learner.LearnerJoiner and [VotingJoiner] have all methods of [Engine].
+//
 //   - [Engine.Plan] and [Engine.PlanReplace] report the next action and change nothing.
 //   - [Engine.Add] is the first half of a join, for installers with two phases.
 //   - [Engine.Abort] undoes a join.
 //   - [Engine.Replace] replaces a member in a safe order.
-//   - [Remove] and [Leave] remove a member, after moving the leadership away from it.
 //   - [MoveLeader] transfers the leadership.
 //   - [Engine.Step], [Engine.AbortStep] and [RemoveStep] are the forms for reconcile loops.
 //
-// # Errors and events
-//
-// A [*JoinError] names the failed step, whether the cluster was changed, and what to do next.
-// Use [Retryable] to decide on a retry, and errors.Is with the variables here and in package
-// cluster for the cause. Config.Logger and Config.Observe receive each [Event].
-//
+// For a specific cause, use errors.Is with the variables here and in package cluster.
 // All requests go through a [cluster.Client], and all waits work with testing/synctest.
 package member
