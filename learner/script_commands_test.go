@@ -110,6 +110,7 @@ var scriptOptions = map[string]func(*process, string){
 	"data": func(p *process, v string) {
 		p.config.DataDir = fixedKindDir{p.s.cluster.Host(p.url), cluster.DataKind(v)}
 	},
+	"history":          withHistory,
 	"no-data":          func(p *process, _ string) { p.config.DataDir = nil },
 	"exited":           func(p *process, _ string) { p.config.Exited = p.s.cluster.Host(p.url).Exited },
 	"on-failure":       func(p *process, v string) { p.config.OnFailure = member.OnFailure(v) },

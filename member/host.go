@@ -55,15 +55,15 @@ func (h *host) readData(ctx context.Context) (cluster.DataInfo, error) {
 	return data, nil
 }
 
-// dataIndex returns the applied index of the data if its member is missing from the member list.
+// dataIndex returns the applied index of the data if it may have to be archived.
 func (h *host) dataIndex(ctx context.Context, c decide.Case) (uint64, error) {
 	dir, ok := h.config.DataDir.(IndexedDataDir)
-	if _, listed := c.Snapshot.ByID(c.Data.MemberID); !ok || listed || c.Data.Kind != cluster.DataMember {
+	if _, listed := c.Snapshot.ByID(c.Data.MemberID); !ok || listed && !c.HasSeparateData() || c.Data.Kind != cluster.DataMember {
 		return 0, nil
 	}
 	index, err := hook.Call(ctx, dir.AppliedIndex)
 	if err != nil {
-		return 0, hookFailed(err, "cannot inspect the data directory")
+		return 0, hookFailed(err, "cannot check whether the data is newer than the cluster's")
 	}
 	return index, nil
 }

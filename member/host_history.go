@@ -2,12 +2,115 @@ package member
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"time"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
+
+// addHistory adds the facts that show which cluster has written c.Data, and how new that data is.
+func (h *host) addHistory(ctx context.Context, c *decide.Case) error {
+	if !decide.NeedsHistory(*c) {
+		return nil
+	}
+	var err error
+	if c.History, err = h.dataHistory(ctx); err != nil && ctx.Err() == nil && h.journal.Started() == 0 {
+		h.report.warn("cannot check whether the data belongs to a separate cluster with the same ID: " + err.Error())
+	}
+	c.Recognition = h.ask.Recognize(ctx, c.Snapshot, c.Data.MemberID, decide.IDsToRecognize(*c))
+	h.report.warn(decide.TwinWarning(*c))
+	if decide.MayServeElsewhere(*c) {
+		m := cluster.Member{ID: c.Data.MemberID, PeerURLs: c.PeerURLs}
+		c.ServesElsewhere = h.ask.ServesRead(ctx, cluster.Target{Member: m, ClusterID: c.Data.ClusterID, MetricsURL: h.config.MetricsURL})
+	}
+	c.DataIndex, c.IndexErr = h.dataIndex(ctx, *c)
+	return ctx.Err()
+}
+
+// dataHistory returns the history of the data; zero if Config.DataDir cannot report it.
+func (h *host) dataHistory(ctx context.Context) (cluster.DataHistory, error) {
+	dir, can := h.config.DataDir.(cluster.HistoryReader)
+	if !can {
+		return cluster.DataHistory{}, nil
+	}
+	history, err := hook.Call(ctx, dir.History)
+	if err != nil {
+		return cluster.DataHistory{}, err
+	}
+	return history, nil
+}
 
 // clearData carries out DoArchive for the data in c.
 func (h *host) clearData(ctx context.Context, c decide.Case, started bool, why string) error {
-	_, err := h.retire(ctx, c.Data.MemberID, started, why)
-	return err
+	if !c.HasSeparateData() {
+		_, err := h.retire(ctx, c.Data.MemberID, started, why)
+		return err
+	}
+	if same, err := h.stillHolds(ctx, c.Data); !same { // another call has cleared the host
+		return err
+	}
+	if err := h.stopSeparateServer(ctx, c.Data); err != nil {
+		return hookFailed(err, "cannot stop the server of the separate cluster on this host")
+	}
+	if err := h.checkUnchanged(ctx, c.History); err != nil {
+		return err
+	}
+	if err := hook.Do(ctx, h.config.DataDir.Archive); err != nil {
+		return hookFailed(err, "cannot archive the data of the separate cluster on this host")
+	}
+	h.report.emit(Event{Kind: Archived, Text: why})
+	return nil
+}
+
+func (h *host) stillHolds(ctx context.Context, data cluster.DataInfo) (bool, error) {
+	now, err := h.readData(ctx)
+	return now.MemberID == data.MemberID && now.ClusterID == data.ClusterID, err
+}
+
+func (h *host) stopSeparateServer(ctx context.Context, data cluster.DataInfo) error {
+	if h.config.Stop == nil {
+		return nil
+	}
+	h.stops.Add(1)
+	defer h.stops.Add(-1)
+	spec := StartSpec{Name: h.goal.Name, MemberID: data.MemberID, ClusterID: data.ClusterID, PeerURLs: slices.Clone(h.goal.PeerURLs)}
+	switch next, err := h.callStop(ctx, spec, h.currentMembers(ctx)); {
+	case err != nil:
+		return err
+	case next.ID != 0:
+		return fmt.Errorf("another client has added %s in the meantime", next)
+	}
+	h.journal.StoppedAt = time.Now()
+	h.report.emit(Event{Kind: Stopped})
+	return nil
+}
+
+// exitAfterStop limits the wait for a server's exit. The kubelet stops a pod after the hook has returned.
+const exitAfterStop = time.Minute
+
+// checkUnchanged waits for the server's exit. It returns an error if a client has used the separate
+// cluster since the decision to archive its data.
+func (h *host) checkUnchanged(ctx context.Context, before cluster.DataHistory) error {
+	for began := time.Now(); ; {
+		switch now, err := h.dataHistory(ctx); {
+		case err != nil:
+			return hookFailed(err, "cannot inspect the data directory after the Stop hook")
+		case now.NeverUsed != before.NeverUsed || len(now.Members) != len(before.Members):
+			return reason.WithHint(reason.Of(reason.ErrForeignData, "the separate cluster on this host was used just before its server was stopped, so its data was kept"),
+				"start etcd again if that cluster is needed; otherwise move its data away")
+		case !now.Locked:
+			return nil
+		case time.Since(began) > exitAfterStop:
+			return reason.WithHint(reason.Of(reason.ErrHook, "etcd still uses the data %s after the Stop hook", exitAfterStop), "stop etcd, then join again")
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(shortPause):
+		}
+	}
 }

@@ -81,13 +81,13 @@ func (h *host) archive(ctx context.Context, id cluster.ID) (moved bool, err erro
 	return true, err
 }
 
-// checkLeftover returns an error if the data that an earlier Abort left is newer than the cluster's.
-func (h *host) checkLeftover(ctx context.Context, c decide.Case) (err error) {
+// checkLeftover reports whether the data of an unlisted member is what an earlier Abort has left.
+func (h *host) checkLeftover(ctx context.Context, c decide.Case) (bool, error) {
 	c.Data = c.Cleanup.Leftover
-	if c.DataIndex, err = h.dataIndex(ctx, c); err != nil {
-		return err
+	if err := h.addHistory(ctx, &c); err != nil {
+		return false, err
 	}
-	return decide.NewerData(c)
+	return decide.CheckLeftover(c)
 }
 
 // stopServer calls the stop hook for a removed member. If another member has
@@ -98,7 +98,7 @@ func (h *host) stopServer(ctx context.Context, id cluster.ID) (kept string, err 
 	held, listed := h.memberInData(ctx), h.currentMembers(ctx)
 	next, replaced := decide.ReplacedBy(listed.Members, id, held, h.goal.PeerURLs)
 	if !replaced {
-		next, err = h.callStop(ctx, id, listed)
+		next, err = h.callStop(ctx, h.stopSpec(id), listed)
 	}
 	if next.ID == 0 {
 		return "", err
@@ -110,8 +110,8 @@ func (h *host) stopServer(ctx context.Context, id cluster.ID) (kept string, err 
 
 // callStop calls the stop hook. Unlike StopMember, Config.Stop may stop any server, so it is cancelled as
 // soon as a replacement is listed. If that interrupts the hook, callStop returns the new member.
-func (h *host) callStop(ctx context.Context, id cluster.ID, before cluster.List) (cluster.Member, error) {
-	stopping, cancel := context.WithCancelCause(context.WithValue(ctx, stopTargetKey{}, h.stopSpec(id)))
+func (h *host) callStop(ctx context.Context, spec StartSpec, before cluster.List) (cluster.Member, error) {
+	stopping, cancel := context.WithCancelCause(context.WithValue(ctx, stopTargetKey{}, spec))
 	defer cancel(nil)
 	if h.config.StopMember != nil {
 		return cluster.Member{}, hook.Do(stopping, h.config.Stop)
@@ -130,7 +130,7 @@ func (h *host) callStop(ctx context.Context, id cluster.ID, before cluster.List)
 			return cluster.Member{}, err
 		case <-time.After(shortPause):
 		}
-		next, replaced := decide.ReplacedBy(h.currentMembers(ctx).Members, id, 0, h.goal.PeerURLs)
+		next, replaced := decide.ReplacedBy(h.currentMembers(ctx).Members, spec.MemberID, 0, h.goal.PeerURLs)
 		if _, known := ask.Find(before, next.ID); replaced && !known {
 			cancel(hook.ErrReplaced)
 			if <-done == nil {

@@ -136,8 +136,10 @@ func (r *reader) addDetails(ctx context.Context, c *decide.Case) (err error) {
 	if c.Data, err = r.host.readData(ctx); err != nil {
 		return err
 	}
-	if c.DataIndex, err = r.host.dataIndex(ctx, *c); err != nil {
-		return err
+	if r.joining() {
+		if err := r.host.addHistory(ctx, c); err != nil {
+			return err
+		}
 	}
 	if c.Policy.UpdateAddress {
 		c.RunsHere = decide.MayRunHere(*c) && r.ask.Responders(ctx, s, c.Data.MemberID, c.PeerURLs[:1])[c.PeerURLs[0]] == cluster.TheMember

@@ -16,7 +16,13 @@ type Case struct {
 	ReadErr   error // why the cluster could not be read; nil if Snapshot is valid
 	Snapshot  cluster.Snapshot
 	Data      cluster.DataInfo // content of this host's data directory
-	DataIndex uint64           // raft index that Data has applied, if its member is unlisted; 0 if unknown
+	DataIndex uint64           // raft index that Data has applied, if it may be archived; 0 if unknown
+	IndexErr  error            // why DataIndex could not be read; nil if it was read or is not needed
+
+	// Facts about the cluster that has written Data; zero if they are unknown or not needed.
+	History         cluster.DataHistory // see NeedsHistory
+	Recognition     Recognition         // see IDsToRecognize
+	ServesElsewhere bool                // the data's member is unlisted, but has served a linearizable read
 
 	// Facts that are read only if they are needed; otherwise nil.
 	Survey        *Survey

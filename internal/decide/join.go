@@ -25,6 +25,9 @@ func Joining(c Case) Act {
 	case c.removeUnconfirmed():
 		// One member list can be out of date.
 		return rule("a remove during the join is unconfirmed", proveAbsent(c, c.Remove.ID))
+	case c.HasSeparateData():
+		// Its IDs can be the same as this cluster's.
+		return rule("a separate cluster has written the data", joinWithSeparateData(c, Joining(c.withoutData())))
 	case data == foreignData:
 		// Either the endpoints or the directory are wrong.
 		return rule("the data belongs to another cluster", refuse(noMember, reason.Of(reason.ErrForeignData,

@@ -198,6 +198,9 @@ func archive(c Case, m cluster.Member, why error) Act {
 	case !c.Absent[c.Data.MemberID].Proven():
 		// One member list can be out of date.
 		return rule("the removal of the data's member is unconfirmed", proveAbsent(c, c.Data.MemberID))
+	case stillServes(c) != nil:
+		// The cluster at the endpoints was founded again or restored, and the former one has a quorum.
+		return rule("the unlisted member still serves", refuse(m, stillServes(c)))
 	case !c.Policy.Rejoin:
 		// An operator may have removed the member on purpose.
 		return rule("the data is obsolete, and Rejoin is not set", refuse(m, why))
@@ -209,7 +212,11 @@ func archive(c Case, m cluster.Member, why error) Act {
 // NewerData returns an error if the data of an unlisted member has applied more entries than the
 // cluster has committed. A removed member cannot be ahead, so the cluster was founded again,
 // restored or reset, and the directory may hold the last copy of acknowledged writes.
+// An unreadable index may be higher too.
 func NewerData(c Case) error {
+	if c.IndexErr != nil && !c.Policy.ArchiveNewerData {
+		return reason.WithHint(c.IndexErr, "if the cluster has all acknowledged writes, set Config.ArchiveNewerData")
+	}
 	if c.Policy.ArchiveNewerData || c.Snapshot.Index == 0 || c.DataIndex <= c.Snapshot.Index {
 		return nil
 	}

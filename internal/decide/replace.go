@@ -76,6 +76,9 @@ func Replacing(c Case) Act {
 	case c.removeUnconfirmed():
 		// One member list can be out of date.
 		return rule("a remove during the replacement is unconfirmed", proveAbsent(c, c.Remove.ID))
+	case c.HasSeparateData():
+		// The host is cleared, or the replacement refused, before the old member is removed.
+		return rule("the new member's host has a separate cluster's data", joinWithSeparateData(c, Replacing(c.withoutData())))
 	case !listed && !c.Absent[c.Old].Proven():
 		// One member list can be out of date.
 		return rule("the old member's absence is unconfirmed", proveAbsent(c, c.Old))

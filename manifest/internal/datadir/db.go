@@ -111,11 +111,11 @@ func metaAt(r io.ReaderAt, page int64) (boltMeta, error) {
 	if err := readAt(r, page+boltPageHead, &m); err != nil {
 		return m, err
 	}
-	sum := fnv.New64a()
-	covered := io.NewSectionReader(r, page+boltPageHead, boltSummed)
-	if _, err := io.Copy(sum, covered); err != nil {
+	sum, covered := fnv.New64a(), make([]byte, boltSummed)
+	if err := readAt(r, page+boltPageHead, covered); err != nil {
 		return m, err
 	}
+	sum.Write(covered)
 	if m.Magic != boltMagic || m.Version != boltVersion || m.Checksum != sum.Sum64() || m.PageSize > boltMaxPage {
 		return m, errors.New("it has no valid bbolt header")
 	}

@@ -1,0 +1,55 @@
+package ask
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+)
+
+// Recognize finds out whether the cluster has removed one of the members with these IDs. own is
+// the member in this host's data. The first usable response of a voter counts.
+func (a *Cluster) Recognize(ctx context.Context, s cluster.Snapshot, own cluster.ID, ids []cluster.ID) decide.Recognition {
+	if len(ids) == 0 {
+		return decide.NotAsked
+	}
+	ctx, cancel := a.limit(ctx)
+	defer cancel()
+	results := all(s.VotersInContact(), func(voter cluster.Seen) decide.Recognition {
+		result := a.recognizeAt(ctx, s, voter.Member, own, ids)
+		if result != decide.Inconclusive {
+			cancel()
+		}
+		return result
+	})
+	return slices.Max(append(results, decide.Inconclusive))
+}
+
+// recognizeAt uses the voter's peer port, which responds with 410 for a removed ID and with 404
+// for an ID that it has never known.
+func (a *Cluster) recognizeAt(ctx context.Context, s cluster.Snapshot, voter cluster.Member, own cluster.ID, ids []cluster.ID) decide.Recognition {
+	if len(voter.PeerURLs) == 0 || a.Identify(ctx, s, voter.ID, voter.PeerURLs[0]).Identity != cluster.TheMember {
+		return decide.Inconclusive
+	}
+	for _, id := range ids {
+		switch answer := a.Identify(ctx, s, id, voter.PeerURLs[0]); {
+		case answer.Identity == cluster.WasRemoved && id == own:
+			return decide.OwnRemoved
+		case answer.Identity == cluster.WasRemoved:
+			return decide.OtherRemoved
+		case answer.Identity != cluster.IdentityUnknown || answer.Status != http.StatusNotFound:
+			return decide.Inconclusive
+		}
+	}
+	return decide.NoneKnown
+}
+
+// ServesRead reports whether the target serves a linearizable read.
+func (a *Cluster) ServesRead(ctx context.Context, t cluster.Target) bool {
+	ctx, cancel := a.limit(ctx)
+	defer cancel()
+	_, err := a.Client.Read(ctx, t)
+	return err == nil
+}
