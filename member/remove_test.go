@@ -57,7 +57,7 @@ func TestRemovalOfLearnerEndsAtStallTimeoutIfOnlyLeaderCannotList(t *testing.T) 
 			time.Sleep(time.Second)
 			fake.LagApply(fake.Leader(), 50)
 			fake.Put(100)
-			require.ErrorIs(t, remove(ctx, fake, id, member.Config{StallTimeout: 20 * time.Second}), member.ErrNoList, name)
+			require.EqualValues(t, "NoList", member.ReasonOf(remove(ctx, fake, id, member.Config{StallTimeout: 20 * time.Second})), name)
 			assert.NoError(t, ctx.Err(), name)
 		})
 	}
