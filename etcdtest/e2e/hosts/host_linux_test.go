@@ -2,6 +2,7 @@ package hosts_test
 
 import (
 	"context"
+	_ "embed"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,6 +18,9 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/manifest"
 )
+
+//go:embed testdata/boot.sh
+var bootScript string
 
 var hostEnvironment = []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root"}
 
@@ -52,8 +56,9 @@ func (h *host) disk(path string) string { return filepath.Join(h.site.disks, h.n
 func (h *host) powerOn() {
 	h.t.Helper()
 	// The process waits for its cgroups, because they become the root of its cgroup namespace.
-	cmd := exec.Command("sh", "-c", `read _ && exec unshare --cgroup bash testdata/boot.sh "$@"`, "sh", h.name, h.address, h.disk(""), layer(""), debianRoot)
-	cmd.Env, cmd.Stderr = hostEnvironment, os.Stderr
+	cmd := exec.Command("sh", "-c", `read _ && exec unshare --cgroup bash -c "$@"`, "sh",
+		bootScript, "boot.sh", h.name, h.address, h.disk(""), layer(""), debianRoot)
+	cmd.Dir, cmd.Env, cmd.Stderr = "/", hostEnvironment, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags:   syscall.CLONE_NEWPID | syscall.CLONE_NEWNET | syscall.CLONE_NEWUTS | syscall.CLONE_NEWIPC,
 		Unshareflags: syscall.CLONE_NEWNS,
