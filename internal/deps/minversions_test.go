@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/coreos/go-semver/semver"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -28,6 +29,15 @@ func TestRootModuleRequiresMinimumSupportedVersions(t *testing.T) {
 	require.Equal(t, "v"+minimums[2], own[client])
 	for _, path := range []string{"go.etcd.io/etcd/api/v3", "go.etcd.io/etcd/client/pkg/v3", "google.golang.org/grpc", "google.golang.org/protobuf"} {
 		assert.Equal(t, required[client+"@"+own[client]][path], own[path], path)
+	}
+}
+
+func TestRootModuleRequiresVersionsThatFixPublishedAdvisories(t *testing.T) {
+	own := requirements(t, filepath.Join("..", ".."))[strings.TrimSuffix(modulePrefix, "/")]
+	for path, fixed := range map[string]string{
+		"go.etcd.io/etcd/client/v3": "3.6.14", "google.golang.org/grpc": "1.82.1", "golang.org/x/net": "0.55.0", "golang.org/x/text": "0.39.0",
+	} {
+		assert.False(t, semver.New(strings.TrimPrefix(own[path], "v")).LessThan(*semver.New(fixed)), "%s %s is older than %s", path, own[path], fixed)
 	}
 }
 

@@ -66,7 +66,7 @@ func (u user) versionOf(module string) string {
 }
 
 func TestExternalModuleGetsEtcdtestWithoutImportingEtcdServer(t *testing.T) {
-	u := newInstaller(t, "v3.6.0")
+	u := newInstaller(t, "v3.6.14")
 	u.run("go", "mod", "tidy")
 	assert.NotContains(t, u.run("go", "list", "-deps", "-test", "./..."), etcdServer)
 	assert.NotContains(t, inRepo(t).read("etcdtest/go.mod"), rootModule+" v", "etcdtest must not require the library")
@@ -75,7 +75,7 @@ func TestExternalModuleGetsEtcdtestWithoutImportingEtcdServer(t *testing.T) {
 
 func TestEtcdtestWorksWithEtcdClient36To38(t *testing.T) {
 	needsInstallSwitch(t)
-	for _, client := range []string{"v3.6.0", "v3.6.17", "v3.7.4", "v3.8.0-alpha.0"} {
+	for _, client := range []string{"v3.6.14", "v3.6.17", "v3.7.4", "v3.8.0-alpha.0"} {
 		t.Run(client, func(t *testing.T) {
 			u := newInstaller(t, client)
 			u.test()
@@ -91,12 +91,13 @@ func TestEtcdtestWorksWithEtcdClient36To38(t *testing.T) {
 
 func TestEmbeddedServerWorksIfServerAndClientModuleVersionsMatch(t *testing.T) {
 	needsInstallSwitch(t)
-	for _, release := range []string{"v3.6.0", "v3.7.4"} {
+	for _, release := range []string{"v3.6.0", "v3.7.0", "v3.7.4"} {
 		t.Run(release, func(t *testing.T) {
 			u := newInstaller(t, release)
 			u.write("embedded_test.go", importEmbedded)
 			u.run("go", "get", etcdServer+"@"+release)
 			u.run("go", "mod", "tidy")
+			require.Equal(t, release, u.versionOf(etcdServer))
 			u.test()
 		})
 	}
