@@ -207,7 +207,7 @@ func TestHazardRangesIncludeAffectedAndExcludeSafeReleases(t *testing.T) {
 		"compaction-crash":                  {"3.4.31 3.5.13", "3.4.32 3.5.14 3.6.0"},
 		"raft-messages-reversed":            {"3.7.0-rc.0 3.7.2 3.8.0-alpha.0", "3.6.17 3.7.0-beta.0 3.7.3"},
 		"two-snapshots-panic":               {"3.5.0 3.7.4", "3.4.45"},
-		"defragment-not-durable":            {"3.5.36 3.6.17 3.7.4", "3.5.37"},
+		"defragment-not-durable":            {"3.5.36 3.6.17 3.7.4 3.8.0-alpha.0", "3.5.37 3.6.18 3.7.5"},
 	} {
 		for _, v := range versions(tc.affected) {
 			assert.True(t, hazardNamed(t, name).Joiner.Has(v), "%s in %s", name, v)
@@ -223,4 +223,17 @@ func TestHazardWithConditionIsReportedOnlyByObserved(t *testing.T) {
 	require.NoError(t, Refusal(Hazards(servers, MustParse("3.6.17")), nil))
 	require.ErrorIs(t, Refusal(Observed(GhostRemovalPanic, servers, Version{}), nil), ErrHazard)
 	assert.Nil(t, Observed(GhostRemovalPanic, versions("3.7.4"), Version{}))
+}
+
+func TestVendorBuildHasTheHazardsOfItsRelease(t *testing.T) {
+	for _, release := range []string{"3.4.20", "3.4.22", "3.5.5", "3.5.6", "3.7.0-rc.0", "3.8.0-alpha.0"} {
+		for _, suffix := range []string{"-k3s1", "-debian-11-r0", "-arm64", "-0-gke.1", "-prefix"} {
+			plain, build := MustParse(release), MustParse("v"+release+suffix)
+			assert.Equal(t, release+suffix, build.String())
+			for _, h := range AllHazards() {
+				assert.Equal(t, h.Joiner.Has(plain), h.Joiner.Has(build), "%s, %s", build, h.Name)
+				assert.Equal(t, h.Servers.Has(plain), h.Servers.Has(build), "%s, %s", build, h.Name)
+			}
+		}
+	}
 }

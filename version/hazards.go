@@ -19,7 +19,7 @@ func changeLog(branch string) []string {
 var (
 	reversesMessages       = MustRange("3.7.0-rc.0 to 3.7.2, 3.8 to 3.8.0-alpha.0")
 	skipsRangeCheck        = MustRange("3.4, 3.5, 3.6, 3.7 to 3.7.0-beta.0")
-	defragmentsWithoutSync = MustRange("3.4, 3.5 to 3.5.36, 3.6+")
+	defragmentsWithoutSync = MustRange("3.4, 3.5 to 3.5.36, 3.6 to 3.6.17, 3.7 to 3.7.4, 3.8 to 3.8.0-alpha.0")
 )
 
 // hazards lists the known problems around a join. The sources are etcd's change logs, issues and
@@ -235,7 +235,7 @@ var hazards = []Hazard{
 		Name: "defragment-not-durable", Severity: Note,
 		Servers: defragmentsWithoutSync, Joiner: defragmentsWithoutSync,
 		What:   "a power loss soon after a defragmentation can bring back the old database file, without the writes made since",
-		Do:     "run sync on the host after a defragmentation; only 3.5.37 and later 3.5 releases have the fix",
+		Do:     "run sync on the host after a defragmentation, or upgrade to 3.5.37, 3.6.18, 3.7.5 or a later patch release",
 		Issues: changeLog("3.5"),
 	},
 

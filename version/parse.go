@@ -28,8 +28,10 @@ func (e *ParseError) Error() string {
 //   - A plain number after a dash is treated as the revision of a
 //     container image, as Kubernetes tags them: "3.5.24-0" is 3.5.24, printed
 //     "3.5.24+0". No etcd pre-release has such a name.
-//   - Any other suffix, "-rc.1" or a vendor's, is a pre-release and comes before
-//     the release, so it may be assumed to have fewer abilities than it has.
+//   - A suffix that begins with alpha, beta, rc, pre or dev is a pre-release and comes
+//     before the release.
+//   - Any other suffix names a vendor's build or a platform, as in "3.5.5-k3s1" and
+//     "3.4.20-arm64". It is printed, and the version compares equal to its release.
 func Parse(text string) (Version, error) {
 	numbers, pre, meta := split(strings.TrimPrefix(text, "v"))
 	if err := checkNumbers(text, numbers); err != nil {

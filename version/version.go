@@ -18,6 +18,8 @@
 package version
 
 import (
+	"regexp"
+
 	"github.com/coreos/go-semver/semver"
 )
 
@@ -38,9 +40,20 @@ func (v Version) Minor() int { return int(v.v.Minor) }
 func (v Version) Patch() int { return int(v.v.Patch) }
 
 // Compare returns -1 if v is older than w, 1 if it is newer, otherwise 0. A pre-release comes
-// before its release, build metadata does not count, and an unknown version
+// before its release, build metadata and a vendor's suffix do not count, and an unknown version
 // comes before all others.
-func (v Version) Compare(w Version) int { return v.v.Compare(w.v) }
+func (v Version) Compare(w Version) int { return v.upstream().Compare(w.upstream()) }
+
+// preRelease matches the part of a suffix that names a pre-release of etcd.
+var preRelease = regexp.MustCompile(`(?i)^(alpha|beta|rc|pre|dev)(\.?[0-9]+)*\b`)
+
+// upstream returns the version without the suffix of a vendor or platform.
+func (v Version) upstream() semver.Version {
+	if v.v.PreRelease != "" {
+		v.v.PreRelease = semver.PreRelease(preRelease.FindString(string(v.v.PreRelease)))
+	}
+	return v.v
+}
 
 // AtLeast reports whether v is w or comes after it.
 func (v Version) AtLeast(w Version) bool { return v.Compare(w) >= 0 }
