@@ -92,6 +92,11 @@ func (c DialConfig) check() error {
 		return reason.Input("DialConfig.Endpoints", c.shownEndpoints(), "must have one URL per entry")
 	case slices.ContainsFunc(c.Endpoints, hasUnknownScheme):
 		return reason.Input("DialConfig.Endpoints", c.shownEndpoints(), "must have the scheme http, https, unix or unixs")
+	case slices.ContainsFunc(c.Endpoints, classify.UserInAddress):
+		return reason.Input("DialConfig.Endpoints", c.shownEndpoints(), "must not contain a user: set Username and Password")
+	case c.Password == "" && strings.Contains(c.Username, ":"): // the form of etcdctl's --user
+		user, _, _ := strings.Cut(c.Username, ":")
+		return reason.Input("DialConfig.Username", user+":xxxxx", "must be only the name: set Password separately")
 	case (c.Username == "") != (c.Password == ""): // etcd's client would ignore both
 		return reason.Input("DialConfig.Username", c.Username, "and Password must be set together")
 	case c.LoginTimeout < 0:
@@ -114,6 +119,8 @@ func (c DialConfig) dialError(err error) error {
 	why, next := cluster.ErrUnreachable, "check Endpoints and ClientTLS, and that the cluster has a quorum"
 	if errors.Is(classify.Reason(err), cluster.ErrDenied) {
 		why, next = cluster.ErrDenied, "check Username and Password"
+	} else {
+		err = classify.WithProxy(c.Endpoints[0], err)
 	}
 	return fmt.Errorf("etcdjoin: connect to %s: %w: %w. Cluster not changed. Next: %s", c.shownEndpoints(), why, err, next)
 }
@@ -123,4 +130,6 @@ func hasUnknownScheme(endpoint string) bool {
 	return found && !slices.Contains([]string{"http", "https", "unix", "unixs"}, strings.ToLower(scheme))
 }
 
-func (c DialConfig) shownEndpoints() string { return reason.Shown(strings.Join(c.Endpoints, ",")) }
+// shownEndpoints returns the endpoints without credentials. It hides everything before the last "@",
+// because a list that was split at commas can have parts of one password in several entries.
+func (c DialConfig) shownEndpoints() string { return reason.ShownURL(strings.Join(c.Endpoints, ",")) }

@@ -69,6 +69,9 @@ func (f TLSFiles) certificate(field string) (*tls.Certificate, error) {
 // readPEM returns a file without its byte order mark, which would hide the first PEM block.
 func readPEM(field, path string) ([]byte, error) {
 	file, err := os.Open(path)
+	if err != nil && reason.LooksLikeKey(path) {
+		return nil, reason.Input(field, path, "must be the path of a file, not its contents")
+	}
 	if err != nil {
 		return nil, reason.Input(field, path, "cannot be read: "+err.Error())
 	}

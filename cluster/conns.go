@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
@@ -21,12 +22,13 @@ import (
 // conns keeps one gRPC connection per endpoint. It discards a failed connection, because gRPC
 // would wait up to two minutes before it reconnects, and fail every call until then.
 type conns struct {
-	dial   func(endpoint string) (*grpc.ClientConn, error)
-	life   context.Context // cancelled by close
-	end    context.CancelFunc
-	mu     sync.Mutex
-	open   map[string]*pooledConn
-	closed bool
+	dial    func(endpoint string) (*grpc.ClientConn, error)
+	timeout time.Duration   // EndpointTimeout
+	life    context.Context // cancelled by close
+	end     context.CancelFunc
+	mu      sync.Mutex
+	open    map[string]*pooledConn
+	closed  bool
 }
 
 type pooledConn struct {
@@ -37,6 +39,24 @@ type pooledConn struct {
 	by      ID     // member ID in the last status response
 	users   int    // number of calls in progress
 	dropped bool   // the connection has left the pool; its last user closes it
+
+	life       context.Context // context of the calls; cancelled if the connection is closed or lost
+	end        context.CancelCauseFunc
+	usedAt     time.Time
+	unanswered unanswered
+	checking   atomic.Bool // retireIfLost is running
+}
+
+func newConns(dial func(endpoint string) (*grpc.ClientConn, error), timeout time.Duration) *conns {
+	life, end := context.WithCancel(context.Background())
+	return &conns{dial: dial, timeout: timeout, life: life, end: end, open: map[string]*pooledConn{}}
+}
+
+func (l *pooledConn) close() {
+	l.end(nil)
+	if l.conn != nil {
+		_ = l.conn.Close()
+	}
 }
 
 // get returns the connection to an endpoint. Concurrent callers share one dial. The dial runs in a
@@ -50,13 +70,12 @@ func (c *conns) get(ctx context.Context, ep string) (*pooledConn, error) {
 	l, ok := c.open[ep]
 	if !ok {
 		l = &pooledConn{ready: make(chan struct{})}
-		if c.open == nil {
-			c.open = map[string]*pooledConn{}
-		}
+		l.life, l.end = context.WithCancelCause(c.life)
 		c.open[ep] = l
 		go c.connect(ep, l)
 	}
 	l.users++
+	l.usedAt = time.Now()
 	c.mu.Unlock()
 	select {
 	case <-ctx.Done():
@@ -77,26 +96,28 @@ func (c *conns) release(l *pooledConn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l.users--; l.dropped && l.users == 0 {
-		_ = l.conn.Close()
+		l.close()
 	}
 }
 
 func (c *conns) connect(ep string, l *pooledConn) {
-	l.conn, l.err = c.dial(ep)
-	close(l.ready)
+	conn, err := c.dial(ep)
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	if l.err != nil && c.open[ep] == l {
+	l.conn, l.err = conn, err
+	close(l.ready)
+	if err != nil || c.closed {
 		delete(c.open, ep)
+		l.close()
 	}
-	if c.closed && l.err == nil {
-		_ = l.conn.Close()
+	c.mu.Unlock()
+	if err == nil {
+		c.retireWhenUseless(l)
 	}
 }
 
 // drop removes a failed connection from the pool. It keeps one that is still connecting, because
 // other calls may be waiting for it.
-func (c *conns) drop(ctx context.Context, ep string, l *pooledConn) {
+func (c *conns) drop(ctx context.Context, l *pooledConn) {
 	conn := l.conn
 	if conn.GetState() == connectivity.Connecting {
 		// gRPC fails the calls before it changes the state. Wait briefly, otherwise the next call
@@ -105,14 +126,8 @@ func (c *conns) drop(ctx context.Context, ep string, l *pooledConn) {
 		conn.WaitForStateChange(brief, connectivity.Connecting)
 		cancel()
 	}
-	if state := conn.GetState(); state != connectivity.TransientFailure && state != connectivity.Shutdown {
-		return
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.open[ep] == l {
-		delete(c.open, ep)
-		l.dropped = true
+	if hasFailed(conn.GetState()) {
+		c.retire(l)
 	}
 }
 
@@ -130,7 +145,7 @@ func (c *conns) recordStatus(ep string, st *pb.StatusResponse) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if l, ok := c.open[ep]; ok {
-		l.version, l.by = st.Version, ID(st.Header.GetMemberId())
+		l.version, l.by = st.Version, ID(st.GetHeader().GetMemberId())
 	}
 }
 
@@ -140,36 +155,44 @@ func (c *conns) close() {
 	defer c.mu.Unlock()
 	c.closed = true
 	for ep, l := range c.open {
-		select {
-		case <-l.ready:
-			if l.err == nil {
-				_ = l.conn.Close()
-			}
-		default: // the dial is still running; connect will close the connection
-		}
+		l.close() // if the dial is still running, connect closes the connection
 		delete(c.open, ep)
 	}
 }
 
-// do runs call with a context that is also cancelled by close. Otherwise clientv3's interceptor
+// do runs call with a context that also ends with the connection. Otherwise clientv3's interceptor
 // would retry on the closed connection for 2.5 seconds.
-func (c *conns) do(ctx context.Context, l *pooledConn, call func(context.Context, *grpc.ClientConn) error) error {
+func (l *pooledConn) do(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(c.life, cancel)()
-	return call(ctx, l.conn)
+	defer context.AfterFunc(l.life, cancel)()
+	err := call(ctx, l.conn)
+	if err != nil && errors.Is(context.Cause(l.life), errConnLost) {
+		return errConnLost
+	}
+	return err
 }
 
 // call makes one call to one endpoint and normalises its error.
-func (e *EtcdClient) call(ctx context.Context, ep string, do func(context.Context, *grpc.ClientConn) error) error {
-	l, err := e.conns.get(ctx, ep)
-	if err == nil {
-		defer e.conns.release(l)
-		if err = e.conns.do(ctx, l, do); err != nil {
-			e.conns.drop(ctx, ep, l)
-		}
+func (c *conns) call(ctx context.Context, ep string, do func(context.Context, *grpc.ClientConn) error) error {
+	l, err := c.get(ctx, ep)
+	if err != nil {
+		return classify.Normalise(ctx, err)
 	}
-	return e.explainScheme(ctx, ep, classify.Normalise(ctx, err))
+	defer c.release(l)
+	began := time.Now()
+	err = classify.Normalise(ctx, l.do(ctx, do))
+	c.recordCall(ep, l, time.Since(began), classify.IsDeadline(err))
+	if err != nil && l.conn.GetState() != connectivity.Ready {
+		c.drop(ctx, l)
+		return classify.WithProxy(ep, err)
+	}
+	return err
+}
+
+// call makes one call to one endpoint with the caller's credentials.
+func (e *EtcdClient) call(ctx context.Context, ep string, do func(context.Context, *grpc.ClientConn) error) error {
+	return e.explainScheme(ctx, ep, e.conns.call(context.WithValue(ctx, renewalKey{}, new(renewal)), ep, do))
 }
 
 // write sends a write once, to a connected endpoint of the target. If there is no connection, it
@@ -273,21 +296,15 @@ func (e *EtcdClient) connected(ctx context.Context, ep string) error {
 	ctx, cancel := context.WithTimeout(ctx, e.cfg.EndpointTimeout)
 	defer cancel()
 	return e.call(ctx, ep, func(ctx context.Context, conn *grpc.ClientConn) error {
-		conn.Connect()
-		for {
-			state := conn.GetState()
-			switch state {
-			case connectivity.Ready:
-				return nil
-			case connectivity.TransientFailure, connectivity.Shutdown:
-				// The connection has failed, so any call returns the cause immediately.
-				_, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
-				return err
-			}
-			if !conn.WaitForStateChange(ctx, state) {
-				return ctx.Err()
-			}
+		if awaitReady(ctx, conn) {
+			return nil
 		}
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		// The connection has failed, so any call returns the cause immediately.
+		_, err := pb.NewMaintenanceClient(conn).Status(ctx, &pb.StatusRequest{})
+		return err
 	})
 }
 
@@ -298,7 +315,7 @@ func firstSuccess[E, T any](ctx context.Context, all []E, request func(context.C
 	named := func(ctx context.Context, e E) (T, error) {
 		v, err := request(ctx, e)
 		if err != nil {
-			err = fmt.Errorf("%v: %w", e, err)
+			err = fmt.Errorf("%s: %w", reason.ShownURL(fmt.Sprint(e)), err)
 		}
 		return v, err
 	}

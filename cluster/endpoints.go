@@ -36,11 +36,14 @@ func (e *EtcdClient) Endpoints(ctx context.Context) ([]Endpoint, error) {
 
 func (e *EtcdClient) endpoint(ctx context.Context, url string) Endpoint {
 	st, err := e.statusFrom(ctx, url)
+	if errors.Is(err, classify.ErrUserInAddress) {
+		url = reason.ShownURL(url)
+	}
 	if err != nil {
 		return Endpoint{URL: url, Err: err}
 	}
 	list, err := e.listFrom(ctx, url, false)
-	if err != nil && !st.Learner {
+	if err != nil && (!st.Learner || classify.NoMember(err)) {
 		return Endpoint{URL: url, Err: err}
 	}
 	return Endpoint{URL: url, Status: st, List: list}
@@ -106,8 +109,38 @@ func checkOneCluster(responses []Endpoint, want ID, committed uint64) error {
 		if !behind && list == "" {
 			list = e.List.String()
 		}
-		if e.Status.Leader != inContact[0].Status.Leader || !behind && e.List.String() != list {
-			return &EndpointsError{Endpoints: redactEndpoints(inContact), why: reason.ErrDiverged}
+		twin := slices.ContainsFunc(inContact, func(other Endpoint) bool { return e.isTwinOf(other, committed) })
+		if twin || e.Status.Leader != inContact[0].Status.Leader || !behind && e.List.String() != list {
+			return &EndpointsError{Endpoints: redactEndpoints(inContact), why: reason.ErrDiverged, twins: twin}
+		}
+	}
+	return nil
+}
+
+// isTwinOf reports whether e belongs to another cluster than other, although their cluster IDs and
+// leader IDs are equal. Clusters that were founded with the same peer URL and token share the IDs
+// of the cluster and the founder. committed is an earlier commit index of an endpoint; 0 if none.
+func (e Endpoint) isTwinOf(other Endpoint, committed uint64) bool {
+	st := e.Status
+	if st.Leader != other.Status.Leader {
+		return false
+	}
+	if st.ID == st.Leader { // a leader's commit index is the highest of its cluster
+		if committed == 0 && other.Status.ID == st.ID {
+			committed = other.Status.Index
+		}
+		return st.Index != 0 && st.Index < committed
+	}
+	// A follower that only lags is listed by the others, or at least knows the same leader.
+	own, others := e.leaderURLs(), other.leaderURLs()
+	return !other.List.has(st.ID) && own != nil && others != nil && !slices.Equal(own, others)
+}
+
+// leaderURLs returns the leader's peer URLs in the endpoint's member list; nil if it is not listed.
+func (e Endpoint) leaderURLs() []string {
+	for _, m := range e.List.Members {
+		if m.ID == e.Status.Leader {
+			return m.PeerURLs
 		}
 	}
 	return nil
@@ -130,7 +163,7 @@ func redactEndpoints(responses []Endpoint) []Endpoint {
 // the endpoints. That happens if one URL alternates between servers of two clusters.
 func sameCluster(endpoints []Endpoint, listed ID) error {
 	for _, e := range endpoints {
-		if e.Err == nil && e.whyUnusable() == "" && e.Status.ClusterID != listed {
+		if e.Err == nil && e.Status.ClusterID != listed {
 			return reason.Of(reason.ErrWrongCluster, "%s belongs to cluster %s, but the member list came from cluster %s", reason.Shown(e.URL), e.Status.ClusterID, listed)
 		}
 	}
@@ -144,6 +177,7 @@ type EndpointsError struct {
 	Endpoints []Endpoint
 	Want      ID // ClientConfig.ClusterID; 0 if unset
 	why       error
+	twins     bool // the endpoints belong to two clusters with equal IDs
 }
 
 func (e *EndpointsError) Error() string {
@@ -163,6 +197,8 @@ func (e *EndpointsError) Error() string {
 	}
 	prefix := "the endpoints disagree: "
 	switch {
+	case e.twins:
+		prefix = "the endpoints belong to two clusters with the same ID: "
 	case e.Want != 0:
 		prefix = "expected " + e.Want.String() + ": "
 	case e.oneLeader():
@@ -174,7 +210,7 @@ func (e *EndpointsError) Error() string {
 // oneLeader reports whether the endpoints agree on the leader and differ only in their member
 // lists.
 func (e *EndpointsError) oneLeader() bool {
-	return errors.Is(e.why, reason.ErrDiverged) && !slices.ContainsFunc(e.Endpoints, func(ep Endpoint) bool {
+	return errors.Is(e.why, reason.ErrDiverged) && !e.twins && !slices.ContainsFunc(e.Endpoints, func(ep Endpoint) bool {
 		return ep.Status.Leader != e.Endpoints[0].Status.Leader
 	})
 }
@@ -255,6 +291,10 @@ func splitUsable(responses []Endpoint) (unused, usable []string) {
 			unused = append(unused, fmt.Sprintf("endpoint %s is not used: member %s %s", reason.Shown(e.URL), e.Status.ID, why))
 			continue
 		}
+		if classify.NoMember(e.Err) {
+			unused = append(unused, fmt.Sprintf("endpoint %s is not used: %v", reason.Shown(e.URL), e.Err))
+			continue
+		}
 		if classify.NoClientPort(e.Err) {
 			unused = append(unused, fmt.Sprintf("endpoint %s does not respond like an etcd client port: it may be a web server or a peer port, or have the wrong scheme", reason.Shown(e.URL)))
 		}
@@ -265,6 +305,25 @@ func splitUsable(responses []Endpoint) (unused, usable []string) {
 		usable = nil
 	}
 	return unused, usable
+}
+
+// endpointWarnings returns a message for each responding endpoint that s does not list, or one message
+// if s was read although all endpoints failed.
+func endpointWarnings(responses []Endpoint, s Snapshot) (warnings []string) {
+	var failed []string
+	for _, e := range responses {
+		switch _, listed := s.ByID(e.Status.ID); {
+		case e.Err != nil:
+			failed = append(failed, reason.ShownURL(e.URL))
+		case !listed && e.List.has(e.Status.ID):
+			warnings = append(warnings, fmt.Sprintf("endpoint %s is member %s, which this cluster does not list: it was removed, or belongs to another cluster with the same ID",
+				reason.Shown(e.URL), e.Status.ID))
+		}
+	}
+	if len(failed) > 0 && len(failed) == len(responses) && !slices.ContainsFunc(s.LiveVoters(), func(m Seen) bool { return peerurl.Overlap(m.ClientURLs, failed) }) {
+		return []string{"no endpoint reports its status (" + strings.Join(failed, ", ") + "); update the endpoints if their members were replaced"}
+	}
+	return warnings
 }
 
 func (e *EtcdClient) configuredEndpoints() []string { return e.endpoints(Target{}) }

@@ -8,9 +8,11 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 )
@@ -19,11 +21,12 @@ import (
 // identity check and the following request reach the same server. After a reconnect, the identity
 // must be checked again.
 type httpConn struct {
-	url     string
-	client  *http.Client
-	conn    net.Conn // connection of the last response
-	name    string   // unique name of conn
-	checked identityCheck
+	url       string
+	client    *http.Client
+	conn      net.Conn // connection of the last response
+	name      string   // unique name of conn
+	checked   identityCheck
+	idleSince time.Time
 
 	mayServeV2 bool // the server is etcd 3.5 and may serve the v2 API on this port
 }
@@ -131,6 +134,8 @@ func (p *httpPool) take(url string) *httpConn {
 }
 
 func (p *httpPool) putBack(l *httpConn) {
+	p.closeIf(func(l *httpConn) bool { return time.Since(l.idleSince) > idleConnTimeout })
+	l.idleSince = time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed || len(p.idle[l.url]) == maxIdleConns {
@@ -141,6 +146,24 @@ func (p *httpPool) putBack(l *httpConn) {
 		p.idle = map[string][]*httpConn{}
 	}
 	p.idle[l.url] = append(p.idle[l.url], l)
+}
+
+// closeIf closes and forgets the matching idle connections.
+func (p *httpPool) closeIf(matches func(*httpConn) bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for url, idle := range p.idle {
+		p.idle[url] = slices.DeleteFunc(idle, func(l *httpConn) bool {
+			if !matches(l) {
+				return false
+			}
+			l.client.CloseIdleConnections()
+			return true
+		})
+		if len(p.idle[url]) == 0 {
+			delete(p.idle, url)
+		}
+	}
 }
 
 func (p *httpPool) close() {

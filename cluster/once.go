@@ -13,13 +13,16 @@ import (
 // Look reads the cluster once: the member list and each member's status. Endpoints are queried in
 // parallel with one EndpointTimeout. Look writes nothing to the raft log. A lost quorum is reported
 // in Snapshot.NoQuorum instead of an error. Errors match [ErrUnreachable], [ErrTLS], [ErrDenied],
-// [ErrWrongCluster] or [ErrDiverged].
+// [ErrEndpoint], [ErrWrongCluster] or [ErrDiverged].
 //
 // Pass the snapshot to [Foresee] to compute the effect of a change.
 func Look(ctx context.Context, client Client) (Snapshot, error) {
 	l := NewLooker(ctx, client, func() {})
 	defer l.Close()
 	s, err := l.Look(ctx, true)
+	if l.Coming && classify.IsDeadline(err) { // the handshakes with a distant server can take most of the first time limit
+		s, err = l.Look(ctx, true)
+	}
 	if err != nil && ctx.Err() == nil {
 		err, _ = classify.ReadFailure(err)
 	}

@@ -33,6 +33,9 @@ func (c ClientConfig) peerAccess() PeerAccess {
 
 // requestError normalises the error of an HTTP request that got no response on conn.
 func requestError(ctx context.Context, conn httptrace.GotConnInfo, err error) error {
+	if conn.Conn == nil {
+		return classify.WithoutProxy(classify.Normalise(ctx, err))
+	}
 	_, secure := conn.Conn.(*tls.Conn)
 	if secure && !conn.Reused && ctx.Err() == nil && classify.ConnectionClosed(err) {
 		return &classify.ClosedAfterHandshakeError{From: conn.Conn.LocalAddr(), Err: err}

@@ -154,10 +154,10 @@ func (l *Looker) byPeerPort(ctx context.Context, t Target, cluster ID) (lifeChec
 }
 
 // misrouted reports whether a member's client URLs are unusable from this host: they lead to
-// another server, are local to its machine, or are missing.
+// another server, are local to its machine, would expose the auth token, or are missing.
 func misrouted(t Target, err error) bool {
 	var wrong *WrongServerError
-	return errors.As(err, &wrong) || onlyLocal(t.Member)
+	return errors.As(err, &wrong) || errors.Is(err, errOnlyPlainURLs) || onlyLocal(t.Member)
 }
 
 // onlyLocal reports whether other machines can use the member's peer URLs but none of its client

@@ -128,6 +128,10 @@ func (s Silence) Kept(at, now time.Time, limit time.Duration) Silence {
 // Dead reports whether m is known to be dead. Either the Alive hook reports that, or m has been
 // continuously silent for [DeadAfter] while the same leader had a quorum. Any response at m's URLs
 // ends the silence. Silence never proves the leader dead.
+//
+// A single [Look] measures no silence, so without an Alive hook Dead is always false for its snapshot.
+// Use [Snapshot.Ailing] to find the voters that do not respond now. Replace, Rejoin and the eviction
+// of learners measure the silence themselves; for other purposes, use [Looker.Suspect].
 func (s Snapshot) Dead(m Seen) bool {
 	if m.Liveness != Unknown {
 		return m.Liveness == Dead

@@ -74,7 +74,7 @@ func (r *reader) snapshot(ctx context.Context, fresh bool) (cluster.Snapshot, er
 		r.looker.ReuseStatus = bootStatusAge
 	}
 	previous, began := r.looker.Last.At, time.Now()
-	s, err := r.looker.Look(ctx, fresh)
+	s, err := r.readCluster(ctx, fresh)
 	if r.looker.Of == 0 && errors.Is(err, reason.ErrUnreachable) {
 		err = r.withEndpointErrors(ctx, err)
 	}

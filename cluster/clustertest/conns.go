@@ -14,6 +14,7 @@ type connections struct {
 	connIDs      map[*process]int
 	lastConnID   int
 	delayedUntil map[string]time.Time // arrival time of a delayed request, by connection
+	seen         cluster.List         // last member list of the cluster behind OwnEndpoints; zero if none
 }
 
 // connTo returns the name of the connection to the target's first reachable endpoint, or "" if

@@ -364,5 +364,8 @@ func (c *Cluster) Route(url string, id cluster.ID) {
 }
 
 // OwnEndpoints sets the endpoints of the caller's client, which the zero Target uses. The default
-// is the voters' client URLs.
-func (c *Cluster) OwnEndpoints(urls ...string) { c.change(func() { c.own = urls }) }
+// is the client URLs of the current voters, so set them to test a client that outlives its endpoints.
+// Like [cluster.EtcdClient], the client then falls back to the members that it has seen since this call.
+func (c *Cluster) OwnEndpoints(urls ...string) {
+	c.change(func() { c.own, c.seen = urls, cluster.List{} })
+}

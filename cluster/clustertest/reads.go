@@ -29,9 +29,9 @@ func (c *Cluster) List(ctx context.Context, from ...cluster.Target) (cluster.Lis
 		preferred = from[0]
 	}
 	return do(c, ctx, call, func(r *record, f Fault) responder[cluster.List] {
-		pending := map[*process]*indexRead{}
+		pending, fallbackAt := map[*process]*indexRead{}, fallbackTime(ctx)
 		return func(w *wait) (cluster.List, error) {
-			return onClient(c, c.endpoints(from...), preferTarget(preferred, func(p *process) (cluster.List, error) {
+			return c.listWithFallback(from, fallbackAt, w, preferTarget(preferred, func(p *process) (cluster.List, error) {
 				r.Reached = true
 				if err := checkClusterID(p, clusterID); err != nil {
 					return cluster.List{}, err
@@ -60,6 +60,7 @@ func (c *Cluster) listThrough(p *process, pending map[*process]*indexRead, w *wa
 	if err := b.poll(w); err != nil {
 		return cluster.List{}, err
 	}
+	c.recordList(p)
 	return c.listOf(p), nil
 }
 
@@ -100,8 +101,9 @@ func (c *Cluster) staleList(p *process) cluster.List {
 // ListAt implements [cluster.Client].
 func (c *Cluster) ListAt(ctx context.Context, at cluster.Target) (cluster.List, error) {
 	return do(c, ctx, Call{Op: OpListAt, At: at.ID}, func(r *record, f Fault) responder[cluster.List] {
-		return func(*wait) (cluster.List, error) {
-			return onClient(c, c.endpoints(at), preferTarget(at, func(p *process) (cluster.List, error) {
+		fallbackAt := fallbackTime(ctx)
+		return func(w *wait) (cluster.List, error) {
+			return c.listWithFallback([]cluster.Target{at}, fallbackAt, w, preferTarget(at, func(p *process) (cluster.List, error) {
 				r.Reached = true
 				switch {
 				case c.isLearner(p):

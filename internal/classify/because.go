@@ -44,10 +44,17 @@ var causes = []struct{ phrase, hint string }{
 	{"server gave HTTP response to HTTPS client", "use an http URL: the server does not use TLS"},
 	{ErrSpeaksTLS.Error(), "use an https URL and configure the client's TLS"},
 	{ErrSpeaksPlain.Error(), "use an http URL"},
+	{ErrProxyList.Error(), "use the client URLs of the members, or a TCP load balancer"},
+	{ErrNoRaft.Error(), "use the client URLs of an etcd cluster"},
+	{ErrUserInAddress.Error(), "remove them from the endpoint, and set the client's user name and password"},
+	{ErrRejectsNewToken.Error(), "restart its etcd: an old 3.4 release rejects all tokens after a join by snapshot. With JWT, compare --auth-token and the clocks"},
+	{grpcUsesProxy, "add the hosts of all members to NO_PROXY"},
+	{httpIgnoresProxy, "let this host reach the members directly and add them to NO_PROXY, or set ClientConfig.Dialer"},
 	{"no such host", "fix DNS on this host"},
 	{"network is unreachable", noRoute},
 	{"cannot assign requested address", noRoute},
 	{"no route to host", noRoute},
+	{"socket operation was attempted to an unreachable", noRoute}, // Windows
 	{"frame too large", "use the client port (2379, not 2380)"},
 	{"looked like an HTTP/1.1 header", "use the client port (2379, not 2380)"},
 }
@@ -105,7 +112,7 @@ func misdirected(err error) bool {
 		return false
 	}
 	text := err.Error()
-	return errors.Is(err, ErrSpeaksTLS) || errors.Is(err, ErrSpeaksPlain) || mentions(err, "frame too large", "looked like an HTTP/1.1 header") || strings.Contains(text, "first record does not look like a TLS handshake")
+	return NoMember(err) || errors.Is(err, ErrSpeaksTLS) || errors.Is(err, ErrSpeaksPlain) || mentions(err, "frame too large", "looked like an HTTP/1.1 header") || strings.Contains(text, "first record does not look like a TLS handshake")
 }
 
 // Errors for an endpoint with the wrong scheme.

@@ -141,7 +141,7 @@ func TLSRefused(err error) bool {
 	})
 	// The handshake also fails if the server stops or is too slow, but that is temporary.
 	return found && !strings.Contains(err.Error(), "EOF") &&
-		!strings.Contains(err.Error(), "connection reset") && !IsDeadline(err) &&
+		!connectionReset(err) && !IsDeadline(err) &&
 		!strings.Contains(err.Error(), context.DeadlineExceeded.Error())
 }
 
@@ -159,7 +159,7 @@ func ClientCertRejected(err error) bool {
 
 // Refused reports a refused connection. It matches text because gRPC drops the type.
 func Refused(err error) bool {
-	return err != nil && strings.Contains(err.Error(), "connection refused")
+	return mentions(err, "connection refused", "target machine actively refused it") // the second text is that of Windows
 }
 
 // NoHost reports whether a host name failed to resolve.

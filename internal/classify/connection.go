@@ -34,7 +34,12 @@ func PeerRejects(err error) bool { return TLSRefused(err) || ClosedAfterHandshak
 
 // ConnectionClosed reports whether an HTTP request failed because its connection ended.
 func ConnectionClosed(err error) bool {
-	return mentions(err, "EOF", "connection reset", "broken pipe", "server closed idle connection", "use of closed network connection")
+	return connectionReset(err) || mentions(err, "EOF", "broken pipe", "server closed idle connection", "use of closed network connection")
+}
+
+// connectionReset reports a reset connection, in the words of Unix or Windows.
+func connectionReset(err error) bool {
+	return mentions(err, "connection reset", "forcibly closed by the remote host", "established connection was aborted")
 }
 
 // NoClientPort reports whether an endpoint responded in another protocol than etcd's gRPC.

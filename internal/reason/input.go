@@ -22,8 +22,11 @@ func (e *InputError) Error() string {
 // badInput is the row for an InputError.
 var badInput = Row{nil, "BadInput", Caller, "correct the value"}
 
-// Input returns an [*InputError].
+// Input returns an [*InputError]. It hides a value that looks like a key.
 func Input(field, value, rule string) error {
+	if LooksLikeKey(value) {
+		value, rule = "xxxxx", strings.ReplaceAll(rule, value, "xxxxx")
+	}
 	return &InputError{Field: field, Value: value, Rule: rule}
 }
 

@@ -28,6 +28,23 @@ func Shown(text string) string {
 	return userInfo.ReplaceAllString(text, "//xxxxx@")
 }
 
+// ShownURL hides the credentials in one URL or address, even if it is invalid or has no scheme.
+func ShownURL(raw string) string {
+	at := strings.LastIndexByte(raw, '@')
+	if at < 0 {
+		return raw
+	}
+	return schemePrefix.FindString(raw) + "xxxxx" + raw[at:]
+}
+
+var schemePrefix = regexp.MustCompile(`^\w+://`)
+
+// keyText matches a PEM block, also in base64 as in a kubeconfig, and the body of a key without its frame.
+var keyText = regexp.MustCompile(`-----BEGIN|LS0tLS1CRUdJT|^\s*M[A-Za-z0-9+/]{63}`)
+
+// LooksLikeKey reports whether a setting holds the contents of a key or certificate file.
+func LooksLikeKey(value string) bool { return keyText.MatchString(value) }
+
 // Redacted wraps err so that its text passes through [Shown]. It returns nil for nil.
 func Redacted(err error) error {
 	if err == nil {

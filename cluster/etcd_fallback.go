@@ -1,0 +1,171 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// seenCluster is the last member list of the cluster behind the caller's endpoints. With it, a client
+// still reaches the cluster after the members at these endpoints were replaced.
+type seenCluster struct {
+	List
+	endpoints []string // the caller's endpoints at the time of the list
+}
+
+func (l List) has(id ID) bool {
+	return slices.ContainsFunc(l.Members, func(m Member) bool { return m.ID == id })
+}
+
+// recordList records a linearizable member list from ep. Only the caller's endpoints can change the
+// cluster ID, as they do after a restore.
+func (e *EtcdClient) recordList(ep string, l List) {
+	configured := e.c.Endpoints()
+	l.Members = slices.Clone(l.Members) // the caller of List owns the original
+	e.mu.Lock()
+	before := e.seen
+	switch e.good = ep; {
+	case before.ClusterID == 0, slices.Contains(configured, ep):
+		e.seen = seenCluster{l, configured}
+	case before.ClusterID == l.ClusterID:
+		e.seen.List = l
+	}
+	current := e.seen
+	e.mu.Unlock()
+	for _, m := range before.Members {
+		if !current.has(m.ID) {
+			e.disconnect(m, current)
+		}
+	}
+}
+
+// disconnect closes the connections to a former member, unless their URLs are still in use.
+func (e *EtcdClient) disconnect(former Member, current seenCluster) {
+	inUse := slices.Clone(current.endpoints)
+	for _, m := range current.Members {
+		inUse = slices.Concat(inUse, m.ClientURLs, m.PeerURLs)
+	}
+	urls := slices.Concat(former.ClientURLs, former.PeerURLs)
+	obsolete := func(url string, by ID) bool {
+		return (by == former.ID || slices.Contains(urls, url)) && !slices.Contains(inUse, url)
+	}
+	for _, pool := range []*conns{e.conns, e.logins} {
+		pool.retireIf(func(ep string, l *pooledConn) bool { return obsolete(ep, l.by) })
+	}
+	for _, pool := range []*httpPool{&e.peerPool, &e.plainPool} {
+		pool.closeIf(func(l *httpConn) bool { return obsolete(l.url, l.checked.member) })
+	}
+}
+
+// lastSeen returns the last member list. It is zero if the caller has changed the endpoints since,
+// because the new ones may belong to another cluster.
+func (e *EtcdClient) lastSeen() seenCluster {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !slices.Equal(e.seen.endpoints, e.c.Endpoints()) {
+		return seenCluster{}
+	}
+	return e.seen
+}
+
+// fallbackURLs returns the client URLs of the seen members, without the caller's endpoints. It includes
+// learners, because they may have been promoted since.
+func (e *EtcdClient) fallbackURLs(seen seenCluster) []string {
+	var targets []Target
+	for _, m := range seen.Members {
+		if m.Started() {
+			targets = append(targets, Target{Member: m})
+		}
+	}
+	return slices.DeleteFunc(e.endpoints(targets...), func(ep string) bool { return slices.Contains(seen.endpoints, ep) })
+}
+
+// withFallback returns the member list from request. If the targets stand for all of the caller's
+// endpoints and none responds in half of the time, it also requests the list from the seen members.
+func (e *EtcdClient) withFallback(ctx context.Context, from []Target, linearizable bool, request attempt[List]) (List, error) {
+	if len(from) != 1 || !from[0].Own() || len(from[0].Dialled()) > 0 {
+		return request(ctx)
+	}
+	seen := e.lastSeen()
+	if want := from[0].ClusterID; seen.ClusterID == 0 || want != 0 && want != seen.ClusterID {
+		return request(ctx)
+	}
+	l, errs := stagger(ctx, min(pace.Half(ctx), e.cfg.EndpointTimeout), classify.EndpointResponded, request,
+		func(ctx context.Context) (List, error) { return e.listOfSeen(ctx, seen, linearizable) })
+	if errs != nil {
+		return List{}, errs[0]
+	}
+	return l, nil
+}
+
+// listOfSeen requests the member list from the seen members. Their addresses may have been reused, so
+// it checks both IDs of the server. A reinstalled founder has its old IDs again, so a server that lists
+// only itself is the last choice.
+func (e *EtcdClient) listOfSeen(ctx context.Context, seen seenCluster, linearizable bool) (List, error) {
+	ctx, cancel := context.WithTimeout(ctx, e.cfg.EndpointTimeout)
+	defer cancel()
+	l, err := firstSuccess(ctx, e.fallbackURLs(seen), func(ctx context.Context, ep string) (List, error) {
+		l, err := e.listOf(ctx, ep, seen.ClusterID, linearizable)
+		switch {
+		case err != nil:
+			return List{}, err
+		case !seen.has(l.By):
+			return List{}, reason.ErrWrongServer
+		case len(l.Members) == 1:
+			return List{}, &otherResponse[List]{l}
+		}
+		return l, nil
+	})
+	if alone := new(*otherResponse[List]); errors.As(err, alone) {
+		l, err = (*alone).response, nil
+	}
+	if err == nil && linearizable {
+		e.recordList("", l)
+	}
+	return l, err
+}
+
+// An attempt is one of several ways to get a result.
+type attempt[T any] func(context.Context) (T, error)
+
+// stagger starts the attempts in order: the next one after delay, or as soon as one fails. Earlier
+// attempts continue, because a distant server may need longer than delay. It returns the first success.
+// Otherwise it returns the errors by attempt, when all have failed or the first has a final error.
+func stagger[T any](ctx context.Context, delay time.Duration, final func(error) bool, attempts ...attempt[T]) (v T, errs []error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type result struct {
+		index int
+		v     T
+		err   error
+	}
+	results := make(chan result, len(attempts))
+	errs = make([]error, len(attempts))
+	for started, failed := 0, 0; failed < len(attempts); {
+		var next <-chan time.Time
+		if i := started; i < len(attempts) {
+			go func() {
+				v, err := attempts[i](ctx)
+				results <- result{i, v, err}
+			}()
+			started, next = i+1, time.After(delay)
+		}
+		select {
+		case <-next:
+		case r := <-results:
+			if r.err == nil {
+				return r.v, nil
+			}
+			if errs[r.index] = r.err; r.index == 0 && final(r.err) {
+				return v, errs
+			}
+			failed++
+		}
+	}
+	return v, errs
+}

@@ -1,0 +1,122 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/connectivity"
+)
+
+// This file removes gRPC connections from the pool: failed, unused and silently lost ones.
+
+// unusedConnTimeout is how long an unused connection is kept. It exceeds the usual pause between two
+// Steps, because a barrier must use the connection of the write before it.
+const unusedConnTimeout = 10 * time.Minute
+
+var errConnLost = errors.New("the connection was lost without notice; the next request opens a new one")
+
+// retireWhenUseless retires l when it has failed or is unused. Otherwise gRPC would dial the address
+// of a former member forever.
+func (c *conns) retireWhenUseless(l *pooledConn) {
+	for state := l.conn.GetState(); !hasFailed(state) && c.life.Err() == nil; state = l.conn.GetState() {
+		c.mu.Lock()
+		left := unusedConnTimeout - time.Since(l.usedAt)
+		c.mu.Unlock()
+		if left <= 0 {
+			break
+		}
+		ctx, cancel := context.WithTimeout(c.life, left)
+		l.conn.WaitForStateChange(ctx, state)
+		cancel()
+	}
+	c.retire(l)
+}
+
+func hasFailed(state connectivity.State) bool {
+	return state == connectivity.TransientFailure || state == connectivity.Shutdown
+}
+
+func (c *conns) retire(l *pooledConn) {
+	c.retireIf(func(_ string, other *pooledConn) bool { return other == l })
+}
+
+// retireIf removes the matching connections from the pool. Each is closed after its last call.
+func (c *conns) retireIf(matches func(ep string, l *pooledConn) bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for ep, l := range c.open {
+		if l.conn == nil || !matches(ep, l) {
+			continue
+		}
+		delete(c.open, ep)
+		if l.dropped = true; l.users == 0 {
+			l.close()
+		}
+	}
+}
+
+// unanswered counts the calls on a connection that have ended without a response since the last response.
+type unanswered struct {
+	calls  int
+	waited time.Duration
+}
+
+// recordCall records whether a call got a response. After repeated timeouts, it checks the connection.
+func (c *conns) recordCall(ep string, l *pooledConn, took time.Duration, timedOut bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !timedOut || l.conn.GetState() != connectivity.Ready {
+		l.unanswered = unanswered{}
+		return
+	}
+	l.unanswered = unanswered{l.unanswered.calls + 1, l.unanswered.waited + took}
+	if l.unanswered.calls >= 2 && l.unanswered.waited >= c.timeout/2 && l.checking.CompareAndSwap(false, true) {
+		l.unanswered = unanswered{}
+		go c.retireIfLost(ep, l)
+	}
+}
+
+// retireIfLost retires l and ends its calls if the server responds on a new connection, but not on l.
+// A firewall, NAT or load balancer has then forgotten l. The connection to a slow or frozen server is
+// kept, because it may carry a write that a barrier must follow.
+//
+// gRPC's keepalive is no alternative: it is a setting of the caller's client, and etcd closes a
+// connection that sends pings while it is idle.
+func (c *conns) retireIfLost(ep string, l *pooledConn) {
+	defer l.checking.Store(false)
+	silent, responded := context.WithTimeout(l.life, 5*c.timeout)
+	defer responded()
+	go func() {
+		defer responded()
+		// A gRPC server rejects an unknown method at once, even without a quorum or a valid token.
+		_ = l.conn.Invoke(silent, "/etcdjoin.Connection/Check", &pb.StatusRequest{}, &pb.StatusResponse{})
+	}()
+	if pause(silent, c.timeout/4) && c.acceptsNew(silent, ep) && pause(silent, c.timeout/2) {
+		l.end(errConnLost)
+		c.retire(l)
+	}
+}
+
+// acceptsNew reports whether the server completes the handshake of a new connection.
+func (c *conns) acceptsNew(ctx context.Context, ep string) bool {
+	conn, err := c.dial(ep)
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	return awaitReady(ctx, conn)
+}
+
+// awaitReady connects conn, and reports whether that succeeds before ctx ends.
+func awaitReady(ctx context.Context, conn *grpc.ClientConn) bool {
+	conn.Connect()
+	for {
+		state := conn.GetState()
+		if state == connectivity.Ready || hasFailed(state) || !conn.WaitForStateChange(ctx, state) {
+			return state == connectivity.Ready
+		}
+	}
+}
