@@ -21,8 +21,12 @@ import (
 // for concurrent use; the fields must not change after the first call.
 //
 // The child runs until [Process.Stop] or until it exits by itself. It is independent of the context
-// of Start and of signals from the terminal. It outlives this program unless EndWithParent is set.
-// It is not restarted automatically; [Process.Exited] reports how it exited.
+// of Start and of signals from the terminal. It is not restarted automatically; [Process.Exited]
+// reports how it exited.
+//
+// The child keeps running after this program has exited, unless EndWithParent is set. However, it
+// ends with the systemd service or the container in which this program runs. A join warns in a
+// service; use [Spec.Systemd] there.
 type Process struct {
 	// Program is etcd's path, looked up as [exec.Command] does. Required.
 	Program string
@@ -30,7 +34,9 @@ type Process struct {
 	// is discarded, including the reason for an exit.
 	Log string
 	// Env is added to the environment that the child inherits. Inherited etcd settings are removed,
-	// because etcd exits if a setting is both a flag and a variable.
+	// because etcd exits if a setting is both a flag and a variable. Inherited ETCDCTL_ variables are
+	// removed because they can hold passwords. HTTP_PROXY and HTTPS_PROXY are kept, and etcd uses them
+	// for its peers unless NO_PROXY lists their hosts.
 	Env []string
 	// StopWithin is how long Stop waits between SIGTERM and SIGKILL. In this time, etcd transfers
 	// the leadership and waits up to seven seconds for open streams. Zero means 30 seconds.
@@ -122,10 +128,17 @@ func (p *Process) Version(ctx context.Context) (version.Version, error) {
 	return v, nil
 }
 
-// withoutSettings removes etcd's settings from env.
+// warn warns if a child that should outlive this program would end with its systemd service.
+func (p *Process) warn(ctx context.Context) {
+	if unit := process.Service(); unit != "" && !p.EndWithParent {
+		stophook.Warn(ctx, "etcd runs inside the systemd service "+unit+", and by default systemd kills it when that service ends or restarts; give etcd its own unit (Spec.Systemd)")
+	}
+}
+
+// withoutSettings removes the settings of etcd and etcdctl from env.
 func withoutSettings(env []string) []string {
 	return slices.DeleteFunc(env, func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
-		return strings.HasPrefix(name, "ETCD_") && !slices.Contains(notFlags, name)
+		return strings.HasPrefix(name, "ETCDCTL_") || strings.HasPrefix(name, "ETCD_") && !slices.Contains(notFlags, name)
 	})
 }

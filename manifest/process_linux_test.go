@@ -204,12 +204,14 @@ func alive(pid int) bool {
 
 func TestProcessDropsInheritedEtcdSettings(t *testing.T) {
 	t.Setenv("ETCD_NAME", "the-parents")
+	t.Setenv("ETCDCTL_PASSWORD", "secret")
 	t.Setenv("ETCD_UNSUPPORTED_ARCH", "arm64")
 	p := newShell(t)
 	p.Env = []string{"ETCD_QUOTA=ours"}
 	p.script(t, "env")
 	p.waitForExit(t)
 	env := p.Exited(t.Context()).Output
+	assert.NotContains(t, env, "ETCDCTL_")
 	assert.NotContains(t, env, "ETCD_NAME")
 	assert.Contains(t, env, "ETCD_UNSUPPORTED_ARCH=arm64")
 	assert.Contains(t, env, "ETCD_QUOTA=ours")

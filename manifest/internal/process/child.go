@@ -19,13 +19,13 @@ import (
 
 // Child is one execution of the child.
 type Child struct {
-	args    []string
-	process *os.Process
-	log     string
-	from    int64         // the log offset at which this run's output starts
-	done    chan struct{} // closed after the exit, once code and ended are set
-	code    int
-	ended   time.Time
+	args, env []string
+	process   *os.Process
+	log       string
+	from      int64         // the log offset at which this run's output starts
+	done      chan struct{} // closed after the exit, once code and ended are set
+	code      int
+	ended     time.Time
 }
 
 // Running reports whether the process is running. r may be nil.
@@ -52,7 +52,7 @@ func (r *Child) Exited() *cluster.ExitError {
 	if r == nil || r.Running() {
 		return nil
 	}
-	return &cluster.ExitError{Code: r.code, Output: r.output(), Ended: r.ended}
+	return &cluster.ExitError{Code: r.code, Output: withProxyNote(r.output(), r.env), Ended: r.ended}
 }
 
 // Command describes a child. manifest.Process documents the fields.
@@ -67,7 +67,7 @@ func (p Command) Start(args, env []string) (*Child, error) {
 	if err != nil {
 		return nil, err
 	}
-	run := &Child{args: slices.Clone(args), log: p.Log, done: make(chan struct{})}
+	run := &Child{args: slices.Clone(args), env: env, log: p.Log, done: make(chan struct{})}
 	cmd := exec.Command(p.Program, args...)
 	cmd.Env = env
 	cmd.SysProcAttr = attributes
