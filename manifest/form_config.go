@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +17,7 @@ func scanConfig(s *source) error {
 		return err
 	}
 	if d.root.Kind != yaml.MappingNode {
-		return fault(d.root.Line, "is not a config file but %s", typeOf(d.root))
+		return cmp.Or[error](oddSpaceFault(s.data, d.root.Line), fault(d.root.Line, "is not a config file but %s", typeOf(d.root)))
 	}
 	s.insert = func(key, value string) { d.insertKey(d.root, key, keyValue(key, value)) }
 	d.scanKeys(d.root, "")
@@ -78,6 +79,9 @@ func (d *yamlDoc) scanKeys(block *yaml.Node, prefix string) {
 // ignoredKey returns the message for a key that etcd ignores. Such a key is often the name of a flag.
 func ignoredKey(name string) string {
 	_, flag := cutBlock(name)
+	if oddSpace.MatchString(flag) {
+		return "is an unknown key, which etcd ignores: replace its no-break space or similar character with an ordinary space"
+	}
 	if key := (fileSetting{rows: byFlag[flag]}).row().key; key != "" && key != name {
 		return "is an unknown key, which etcd ignores: use " + key
 	}
@@ -110,6 +114,9 @@ func (f *fileSetting) decode(n *yaml.Node) error {
 
 func (f *fileSetting) decodeList(n *yaml.Node) error {
 	for _, item := range items(n) {
+		if kind := typeOf(item); kind == aList || kind == aMapping || kind == nothing && resolveAlias(item).Value == "" {
+			return f.must(false, "have a string in each entry, not "+string(kind))
+		}
 		if err := f.mustBeText(item); err != nil {
 			return err
 		}

@@ -38,8 +38,11 @@ func (u Unplaced) String() string { return fmt.Sprintf("line %d: %s: %s", u.Line
 //   - a value of the wrong type;
 //   - an initial-cluster in which etcd would merge this member with another;
 //   - an unrendered template;
+//   - YAML aliases that are recursive or expand too far;
 //   - a pod without exactly one etcd container;
 //   - a container that lacks both a command and variables, or that starts a shell.
+//
+// A file may have at most 16 MiB, and a YAML file at most 400,000 entries.
 //
 // Types follow YAML 1.1, as in etcd and the kubelet. Unknown keys and variables, which etcd ignores
 // or only warns about, are listed in Unplaced without their values. Unplaced also reports faults

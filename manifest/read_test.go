@@ -218,9 +218,9 @@ func TestReadAndEditTerminateOnLargeOrDeeplyNestedFiles(t *testing.T) {
 		"variables":                    {Environment, "ETCD_NAME=a\n" + numbered("SOME_VARIABLE_%d=some value\n", size/160), ""},
 		"nesting":                      {StaticPod, fill("["), "is not YAML"},
 		"only blank lines":             {StaticPod, fill("\n"), "no YAML document"},
-		"exponential aliases in lists": {StaticPod, exponentialAliases("[a, a]", "[*x%d, *x%d]") + etcdPod("--name=a"), ""},
-		"exponential aliases in mappings with null values": {StaticPod, exponentialAliases("{a: , b: }", "{a: *x%d, b: *x%d}") + etcdPod("--name=a"), ""},
-		"recursive anchor": {StaticPod, "x: &x {a: *x}\n" + etcdPod("--name=a"), ""},
+		"exponential aliases in lists": {StaticPod, exponentialAliases("[a, a]", "[*x%d, *x%d]") + etcdPod("--name=a"), "excessive aliasing"},
+		"exponential aliases in mappings with null values": {StaticPod, exponentialAliases("{a: , b: }", "{a: *x%d, b: *x%d}") + etcdPod("--name=a"), "excessive aliasing"},
+		"recursive anchor": {StaticPod, "x: &x {a: *x}\n" + etcdPod("--name=a"), "inside its own anchor"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			start := time.Now()

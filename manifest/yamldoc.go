@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
 )
@@ -24,6 +25,9 @@ type yamlDoc struct {
 
 // parseYAML parses the data of s. reader names the program that the file is for.
 func parseYAML(s *source, reader string) (*yamlDoc, error) {
+	if err := checkEntryCount(s.data); err != nil {
+		return nil, err
+	}
 	docs, err := loadAll(s.data)
 	if err != nil {
 		return nil, yamlFault(s, err)
@@ -36,6 +40,7 @@ func parseYAML(s *source, reader string) (*yamlDoc, error) {
 	}
 	d := &yamlDoc{source: s, root: docs[0], used: map[*yaml.Node]bool{}, isJSON: isJSON(s.data)}
 	d.checkTree(d.root)
+	d.fail(checkAliases(d.root, reader))
 	return d, d.err
 }
 
@@ -67,8 +72,26 @@ func yamlFault(s *source, err error) error {
 	if !errors.As(err, &load) {
 		return fault(0, "is not YAML: %v", err)
 	}
+	if err := oddSpaceFault(s.data, load.Mark.Line); err != nil {
+		return err
+	}
 	at := (&yamlDoc{source: s}).offset(&yaml.Node{Line: load.Mark.Line, Column: load.Mark.Column})
 	return fault(load.Mark.Line, "is not YAML: %s%s", load.Message, only(s.has(at, "\t"), " (indent with spaces, not tabs)"))
+}
+
+// oddSpace matches a character that looks like a space, but is text in YAML, in the indentation or
+// after a key or a dash. Text that was copied from a web page often has them.
+var oddSpace = regexp.MustCompile(`(?m)^\x{feff}?[ -]*(?:[\w."'/-]+:)?([\x{a0}\x{2000}-\x{200b}\x{202f}\x{3000}])`)
+
+// oddSpaceFault returns an error for the first such character up to lastLine; nil if there is none.
+func oddSpaceFault(data []byte, lastLine int) error {
+	at := oddSpace.FindSubmatchIndex(data)
+	if at == nil {
+		return nil
+	}
+	line := 1 + bytes.Count(data[:at[0]], []byte("\n"))
+	r, _ := utf8.DecodeRune(data[at[2]:])
+	return onlyIf(line <= lastLine, fault(line, "is not YAML: replace the no-break space or similar character (%U) with an ordinary space", r))
 }
 
 // checkTree refuses duplicate keys and values without a JSON form, and fills d.used.
