@@ -38,17 +38,19 @@ func NewFeatureGate(stage Stage) (*FeatureGate, error) {
 	return nil, &member.InputError{Field: "stage", Value: string(stage), Rule: "must be alpha, beta or GA"}
 }
 
-// Set parses "EtcdLearnerMode=true" or "=false", alone or in a comma-separated list. It ignores
-// other features, and rejects "false" at GA. After an error the gate is unchanged.
+// Set parses "EtcdLearnerMode=true" or "=false" in any letter case, alone or in a comma-separated
+// list. It ignores other features. A boolean without the name is an error if it differs from the
+// gate's value. At GA, Set rejects "EtcdLearnerMode=false" and ignores all other spellings. After an
+// error the gate is unchanged.
 func (g *FeatureGate) Set(value string) error {
 	next := *g
 	for pair := range strings.SplitSeq(value, ",") {
-		name, text, ok := strings.Cut(strings.TrimSpace(pair), "=")
-		if strings.TrimSpace(name) != FeatureName {
+		name, text, _ := strings.Cut(strings.TrimSpace(pair), "=")
+		if name = strings.TrimSpace(name); !strings.EqualFold(name, FeatureName) || g.stage == GA && name != FeatureName {
 			continue
 		}
-		on, err := strconv.ParseBool(strings.TrimSpace(text))
-		if !ok || err != nil {
+		on, err := parseBool(text)
+		if err != nil {
 			return &member.InputError{Field: FeatureName, Value: text, Rule: "must be true or false"}
 		}
 		if !on && g.stage == GA {
@@ -56,8 +58,17 @@ func (g *FeatureGate) Set(value string) error {
 		}
 		next.set, next.on = true, on
 	}
+	for text := range strings.SplitSeq(value, ",") {
+		if on, err := parseBool(text); err == nil && on != next.Enabled() && g.stage != GA {
+			return &member.InputError{Field: FeatureName, Value: text, Rule: fmt.Sprintf("needs the feature's name: write %s=%t", FeatureName, on)}
+		}
+	}
 	*g = next
 	return nil
+}
+
+func parseBool(text string) (bool, error) {
+	return strconv.ParseBool(strings.ToLower(strings.TrimSpace(text)))
 }
 
 // Enabled reports whether members join as learners.

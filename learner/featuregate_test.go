@@ -91,3 +91,29 @@ func TestFeatureGateReturnsUntypedNilJoinerOnError(t *testing.T) {
 		assert.True(t, j == nil, "%T", j) //nolint:testifylint // assert.Nil also accepts a typed nil pointer
 	}
 }
+
+func TestFeatureGateAppliesOrRefusesOtherSpellings(t *testing.T) {
+	for _, tt := range []struct {
+		stage       learner.Stage
+		value       string
+		on, refused bool
+	}{
+		{learner.Alpha, "etcdLearnerMode=true", true, false},
+		{learner.Alpha, "Other=false, ETCDLEARNERMODE = TRUE", true, false},
+		{learner.Alpha, "true,EtcdLearnerMode=true", true, false},
+		{learner.Alpha, "etcdlearnermode", false, true},
+		{learner.Alpha, "true", false, true},
+		{learner.Alpha, "Other=true, 1", false, true},
+		{learner.Alpha, "false", false, false},
+		{learner.Beta, "etcdlearnermode=false", false, false},
+		{learner.Beta, "False", true, true},
+		{learner.Beta, "true", true, false},
+		{learner.GA, "etcdlearnermode=false", true, false},
+		{learner.GA, "false", true, false},
+	} {
+		gate, err := learner.NewFeatureGate(tt.stage)
+		require.NoError(t, err)
+		assert.Equal(t, tt.refused, gate.Set(tt.value) != nil, "%+v", tt)
+		assert.Equal(t, tt.on, gate.Enabled(), "%+v", tt)
+	}
+}
