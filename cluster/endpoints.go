@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -236,10 +237,10 @@ const splitClusterHint = "choose the cluster to keep, stop the others, and use o
 func (l *Looker) compareEndpoints(ctx context.Context, onMismatch func()) func() ([]Endpoint, error) {
 	var responses []Endpoint
 	var err error
-	done := make(chan struct{})
+	done, followed := make(chan struct{}), l.Last.ClusterID
 	l.wg.Go(func() {
 		defer close(done)
-		if responses, err = l.awaitAgreement(ctx); err != nil && ctx.Err() == nil {
+		if responses, err = l.awaitAgreement(ctx, followed); err != nil && ctx.Err() == nil {
 			onMismatch()
 		}
 	})
@@ -250,8 +251,9 @@ func (l *Looker) compareEndpoints(ctx context.Context, onMismatch func()) func()
 }
 
 // awaitAgreement polls the endpoints until they agree, or until they have disagreed for one
-// EndpointTimeout.
-func (l *Looker) awaitAgreement(ctx context.Context) ([]Endpoint, error) {
+// EndpointTimeout. followed is the cluster with voters that the Looker already knows, or 0. Requests go
+// to those voters, so an endpoint that another cluster has taken over only counts as failed.
+func (l *Looker) awaitAgreement(ctx context.Context, followed ID) ([]Endpoint, error) {
 	var since time.Time  // when the endpoints first disagreed
 	var committed uint64 // highest commit index when the endpoints first disagreed
 	for {
@@ -260,6 +262,9 @@ func (l *Looker) awaitAgreement(ctx context.Context) ([]Endpoint, error) {
 		cancel()
 		if requestErr != nil || ctx.Err() != nil {
 			return nil, ctx.Err() // a custom Client may not support Endpoints
+		}
+		for i, e := range responses {
+			responses[i].Err = cmp.Or(e.Err, List{ClusterID: e.Status.ClusterID}.checkClusterID(followed, e.URL))
 		}
 		err := checkOneCluster(responses, l.Reach.ClusterID, committed)
 		switch {

@@ -72,3 +72,15 @@ func TestPromoteWaitsUntilPromotionIsSafeOrFailsWithReason(t *testing.T) {
 }
 
 func restart(c *clustertest.Cluster, id cluster.ID) { c.Restart(id) }
+
+func TestPromoteIgnoresExitOfThisHostsServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(a, b, c)
+		spec, err := learner.Add(t.Context(), fake, "m4", d, member.Config{})
+		require.NoError(t, err)
+		time.AfterFunc(3*time.Second, func() { fake.Restart(spec.MemberID) })
+		exit := &cluster.ExitError{Code: 1, Ended: time.Now()}
+		_, err = learner.Promote(t.Context(), fake, spec.MemberID, member.Config{Exited: func(context.Context) *cluster.ExitError { return exit }})
+		require.NoError(t, err)
+	})
+}

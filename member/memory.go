@@ -29,7 +29,7 @@ func resume(op *operation, m Memory) *stepper {
 		op.goal.Mode = decide.StepWithoutMemory
 	}
 	op.journal.Restore(m, now)
-	op.looker.Of, op.looker.Silences = m.Cluster, m.Held(now)
+	op.looker.Of, op.looker.Silences = cmp.Or(m.Cluster, op.looker.Of), m.Held(now)
 	maps.Copy(op.looker.Since, m.Since(op.goal.Policy.MaxEvictionAge(), now))
 	if m.Pause.Answered {
 		op.write.last = attempt{decide.Act{Do: m.Pause.Do, Member: cluster.Member{ID: m.Pause.Member}}, overdue}

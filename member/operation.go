@@ -47,14 +47,16 @@ func newOperation(ctx context.Context, client cluster.Client, h *history, verb V
 	s.journal.Absent = map[cluster.ID]decide.Absence{}
 	s.looker = cluster.NewLooker(ctx, client, s.wakeUp)
 	s.looker.Ours, s.looker.MetricsURL, s.looker.Since = goal.PeerURLs, config.MetricsURL, h.load()
+	var recent decide.Reported
 	if f, ok := goal.Strategy.(decide.Following); ok {
-		s.goal.Strategy, s.looker.Last = f.Tending, f.Seed()
+		s.goal.Strategy, s.looker.Last, goal.Cluster, recent = f.Tending, f.Seed(), f.Known.ClusterID, f.Reported
 	}
+	s.looker.Of = goal.Cluster // the Looker refuses every other cluster; if this is 0, its first read sets it
 	config.applyDeprecated(s.looker)
 	s.ask = &ask.Cluster{Client: client, Reach: s.looker.Reach}
 
 	op := &operation{scope: s, rules: decide.Joining, history: h}
-	op.report = &reporter{scope: s, step: StepCheck, reported: map[string]bool{}}
+	op.report = &reporter{scope: s, step: StepCheck, reported: map[string]bool{}, recent: recent}
 	op.wait = newWaiter(s, op.report)
 	op.host = &host{scope: s, report: op.report, stops: &h.stops}
 	op.read = &reader{scope: s, report: op.report, host: op.host, wait: op.wait, onRemoved: op.afterRemoval}

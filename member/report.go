@@ -25,6 +25,7 @@ type reporter struct {
 	subject  cluster.Member  // the member that the last action or wait was about
 	warnings []string        // the warnings from before the first write
 	reported map[string]bool // keys of emitOnce
+	recent   decide.Reported // events of a Promoter's earlier rounds; nil for other callers
 
 	lastErr     error  // the last error of a server or hook, while it may explain a failure
 	lastRequest string // the kind of request that returned lastErr
@@ -45,7 +46,21 @@ var defaultTexts = map[Kind]string{
 	Ready:     "it remains a learner",
 }
 
+// repeatsRound reports whether a Promoter would emit the event in each of its rounds.
+func (r *reporter) repeatsRound(e Event) bool {
+	switch e.Kind {
+	case Found, Progressed:
+		return true
+	case Waiting, Slotted, Failed, OneWay:
+		return r.recent.Repeats(r.goal.Only.String()+string(ReasonOf(e.Err)), time.Now())
+	}
+	return e.Kind == Warned && r.recent.Repeats(fmt.Sprint(e.Member, e.Text), time.Now())
+}
+
 func (r *reporter) emit(e Event) {
+	if r.recent != nil && r.repeatsRound(e) {
+		return
+	}
 	if e.Text == "" {
 		e.Text = defaultTexts[e.Kind]
 	}

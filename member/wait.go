@@ -243,7 +243,7 @@ func (w *waiter) limitFor(why error) time.Duration {
 	var silence *cluster.SilenceError
 	var stall *cluster.StallError
 	switch {
-	case w.config.ConnectTimeout > 0 && w.looker.Of == 0:
+	case w.config.ConnectTimeout > 0 && !w.connected():
 		return w.config.ConnectTimeout
 	case errors.As(why, &silence):
 		needs = silence.Needs + settleTime
@@ -253,6 +253,11 @@ func (w *waiter) limitFor(why error) time.Duration {
 		needs = settleTime
 	}
 	return max(w.config.StallTimeout, needs)
+}
+
+// connected reports whether an endpoint has responded to this operation or to an earlier Step.
+func (w *waiter) connected() bool {
+	return !w.looker.Last.At.IsZero() || w.looker.Coming || w.goal.Stepping() && w.looker.Of != 0
 }
 
 // skip excludes a period from the wait.

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"maps"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -10,11 +11,25 @@ import (
 // requested from the voters in Known, because the client's endpoints may all have been replaced.
 type Following struct {
 	Tending
-	Known cluster.Snapshot
+	Known    cluster.Snapshot
+	Reported Reported
 }
 
 // Seed returns Known as the value of Looker.Last before the first read.
 func (f Following) Seed() cluster.Snapshot {
 	f.Known.At = time.Time{}
 	return f.Known
+}
+
+// Reported holds the time of each recent event of a Promoter, by a key that identifies repetitions.
+type Reported map[string]time.Time
+
+// Repeats reports whether the key was recorded in the last five minutes, and otherwise records it.
+func (r Reported) Repeats(key string, now time.Time) bool {
+	maps.DeleteFunc(r, func(_ string, at time.Time) bool { return now.Sub(at) >= 5*time.Minute })
+	_, recent := r[key]
+	if !recent {
+		r[key] = now
+	}
+	return recent
 }

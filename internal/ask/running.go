@@ -1,0 +1,34 @@
+package ask
+
+import (
+	"context"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+// Running returns the members that respond with their own member and cluster ID. It also tries the peer
+// port, because a server opens its client port only after it has reached a quorum.
+func (a *Cluster) Running(ctx context.Context, members []cluster.Seen) (running []cluster.Member) {
+	for i, responds := range all(members, func(m cluster.Seen) bool {
+		bounded, cancel := a.limit(ctx)
+		defer cancel()
+		_, err := listOf(bounded, a.Client.PeerMembers, m, m.Target.ClusterID)
+		return err == nil || a.ClientPort(ctx, m.Target) == nil
+	}) {
+		if responds {
+			running = append(running, members[i].Member)
+		}
+	}
+	return running
+}
+
+// ClientPort requests the member's status, and fails if another server responds.
+func (a *Cluster) ClientPort(ctx context.Context, t cluster.Target) error {
+	ctx, cancel := a.limit(ctx)
+	defer cancel()
+	st, err := a.Client.Status(ctx, t)
+	if err == nil && (st.ID != t.ID || st.ClusterID != t.ClusterID) {
+		err = &cluster.WrongServerError{Want: t.ID, Got: st.ID, Cluster: t.ClusterID, GotOne: st.ClusterID}
+	}
+	return err
+}
