@@ -14,7 +14,7 @@ import (
 // responds, the method returns a [*WriteError] with Sent false that wraps a [*WrongServerError].
 //
 // A client should also implement [RaftReader] and [V2Reader]. They are needed to detect some
-// hazards of clusters that have run etcd 3.5.
+// hazards of clusters that have run etcd 3.5. [RemovalLocker] protects against simultaneous removals.
 type Client interface {
 	// Reach returns the client's connection settings. It sends no request.
 	Reach() Reach

@@ -26,7 +26,7 @@ type RaftReader interface {
 // RaftMembers implements [RaftReader] with GET /debug/vars on the leader's client URL.
 func (e *EtcdClient) RaftMembers(ctx context.Context, leader Target) ([]ID, error) {
 	return firstSuccess(ctx, e.httpEndpoints(leader), func(ctx context.Context, url string) ([]ID, error) {
-		body, err := get(ctx, e.plain, url, "/debug/vars")
+		body, err := e.getFromClientPort(ctx, url, "/debug/vars")
 		if err != nil {
 			return nil, err
 		}

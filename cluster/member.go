@@ -137,10 +137,11 @@ type Status struct {
 	Version     string   `json:"version"`
 	Leader      ID       `json:"leader,omitempty"` // 0 if the server knows no leader
 	Term        uint64   `json:"term"`
-	Index       uint64   `json:"index"`           // the server's commit index
-	Applied     uint64   `json:"applied"`         // applied index; 0 before etcd 3.4
-	DBSize      int64    `json:"dbSize"`          // bytes
-	Quota       int64    `json:"quota,omitempty"` // --quota-backend-bytes, 3.6 and later; 0 if not reported
+	Index       uint64   `json:"index"`              // the server's commit index
+	Applied     uint64   `json:"applied"`            // applied index; 0 before etcd 3.4
+	Revision    int64    `json:"revision,omitempty"` // revision of the keys; 0 if not reported
+	DBSize      int64    `json:"dbSize"`             // bytes
+	Quota       int64    `json:"quota,omitempty"`    // --quota-backend-bytes, 3.6 and later; 0 if not reported
 	Learner     bool     `json:"learner,omitempty"`
 	Errors      []string `json:"errors,omitempty"`      // alarms, "no leader"
 	Downgrading bool     `json:"downgrading,omitempty"` // 3.6 and later

@@ -39,7 +39,7 @@ func (e *EtcdClient) Metrics(ctx context.Context, at Target) (Metrics, error) {
 		from = []string{at.MetricsURL}
 	}
 	return queryMember(ctx, at, from, func(m Metrics) ID { return m.ServerID }, func(ctx context.Context, url string) (Metrics, error) {
-		body, err := get(ctx, e.plain, url, "/metrics")
+		body, err := e.getFromClientPort(ctx, url, "/metrics")
 		return parseMetrics(string(body)), err
 	})
 }

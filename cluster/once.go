@@ -38,10 +38,11 @@ func Await(ctx context.Context, client Client) (Snapshot, error) {
 }
 
 // AwaitHealth is like [Await], but waits until a quorum of voters is healthy, for example between
-// two steps of an installer. Its error lists the unhealthy voters, as [Snapshot.Ailing] does.
+// two steps of an installer. Its error lists the unhealthy voters, as [Snapshot.Ailing] does. A voter that
+// only lags or holds different data counts as healthy here.
 func AwaitHealth(ctx context.Context, client Client) (Snapshot, error) {
 	return await(ctx, client, func(s Snapshot) error {
-		if ailing := s.Ailing(); len(s.Voters())-len(ailing) < s.Quorum() {
+		if ailing := s.checkVoters(s.checkServing); len(s.Voters())-len(ailing) < s.Quorum() {
 			return errors.Join(ailing...)
 		}
 		return nil

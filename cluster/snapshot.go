@@ -1,11 +1,9 @@
 package cluster
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
@@ -130,25 +128,6 @@ func (s Snapshot) InContact(m Seen) bool {
 // for verifying a change.
 func (s Snapshot) VotersInContact() []Seen {
 	return s.where(func(m Seen) bool { return !m.Learner && s.InContact(m) })
-}
-
-// Ailing returns one error for each voter that is out of contact or reports an alarm. Use it for
-// health checks. The cluster serves as long as the other voters form a quorum.
-func (s Snapshot) Ailing() []error {
-	var all []error
-	for _, m := range s.Voters() {
-		switch {
-		case m.Ghost:
-			all = append(all, fmt.Errorf("%s is a ghost: see hazard %s before removing it", m, version.GhostRemovalPanic))
-		case m.Liveness != Alive:
-			all = append(all, fmt.Errorf("%s does not respond: %w", m, cmp.Or(m.Err, ErrUnreachable)))
-		case !s.InContact(m):
-			all = append(all, fmt.Errorf("%s is not in contact with a leader", m))
-		case len(m.Status.Errors) > 0:
-			all = append(all, fmt.Errorf("%s reports %s", m, strings.Join(m.Status.Errors, ", ")))
-		}
-	}
-	return all
 }
 
 // ClientURLs returns the voters' advertised client URLs, for use as a client's endpoints.

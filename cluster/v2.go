@@ -1,12 +1,15 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"sync"
 
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -24,7 +27,7 @@ const v2Path = "/v2/stats/self"
 // ServesV2 implements [V2Reader].
 func (e *EtcdClient) ServesV2(ctx context.Context, at Target) (bool, error) {
 	return firstSuccess(ctx, e.httpEndpoints(at), func(ctx context.Context, url string) (bool, error) {
-		body, err := get(ctx, e.plain, url, v2Path)
+		body, err := e.getFromClientPort(ctx, url, v2Path)
 		if errors.Is(err, errNoPath) {
 			return false, nil
 		}
@@ -48,23 +51,31 @@ func lastWithV2(release string) bool {
 // CheckV2 checks which etcd 3.5 members of the last read run with --enable-v2, see [Looker.V2Servers].
 // Later calls repeat only failed requests, twice at most.
 func (l *Looker) CheckV2(ctx context.Context) {
-	reader, can := l.client.(V2Reader)
-	if !can {
-		return
-	}
 	ctx, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout)
 	defer cancel()
+	reader, can := l.client.(V2Reader)
 	servers := l.Last.where(func(m Seen) bool { return lastWithV2(m.Status.Version) })
 	var wg sync.WaitGroup
 	for _, m := range servers {
 		if l.v2[m.ID] == nil {
 			l.v2[m.ID] = &v2Check{attemptsLeft: 3}
 		}
-		if check := l.v2[m.ID]; check.attemptsLeft > 0 && m.Way == ClientPort {
+		switch check := l.v2[m.ID]; {
+		case check.attemptsLeft == 0:
+		case !can:
+			check.failure = "the client is not a cluster.V2Reader"
+		case m.Way != ClientPort:
+			check.failure = "a client port is unreachable"
+		default:
 			wg.Go(func() { check.record(reader.ServesV2(ctx, m.Target)) })
 		}
 	}
 	wg.Wait()
+	for _, m := range servers {
+		if why := l.v2[m.ID].failure; why != "" {
+			hook.Warn(ctx, "cannot check that --enable-v2 is off on the etcd 3.5 servers, which a member of 3.6 or later needs (hazard "+version.V2Enabled+"): "+why)
+		}
+	}
 }
 
 // V2Servers returns the listed members that [Looker.CheckV2] found to run with --enable-v2.
@@ -82,12 +93,17 @@ func (l *Looker) V2Servers() []Member {
 type v2Check struct {
 	enabled      bool
 	attemptsLeft int
+	failure      string // why the result is unknown; "" if it is known
 }
 
 func (c *v2Check) record(enabled bool, err error) {
-	c.attemptsLeft--
-	if err == nil {
+	switch c.attemptsLeft--; {
+	case err == nil:
 		*c = v2Check{enabled: enabled}
+	case errors.Is(err, classify.ErrOnlyGRPC):
+		*c = v2Check{failure: classify.ErrOnlyGRPC.Error()}
+	default:
+		c.failure = cmp.Or(c.failure, err.Error())
 	}
 }
 

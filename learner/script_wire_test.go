@@ -196,3 +196,25 @@ func (w wire) Barrier(ctx context.Context, via cluster.Target) (b cluster.List, 
 	}
 	return b, err
 }
+
+func (w wire) LockRemovals(ctx context.Context, via cluster.Target, ttl time.Duration) error {
+	if w.dead.Load() {
+		return errKilled
+	}
+	return w.next.(cluster.RemovalLocker).LockRemovals(ctx, via, ttl)
+}
+
+func (w wire) UnlockRemovals(ctx context.Context, via cluster.Target) error {
+	if w.dead.Load() {
+		return errKilled
+	}
+	return w.next.(cluster.RemovalLocker).UnlockRemovals(ctx, via)
+}
+
+func (w wire) RaftMembers(ctx context.Context, leader cluster.Target) ([]cluster.ID, error) {
+	return w.next.(cluster.RaftReader).RaftMembers(ctx, leader)
+}
+
+func (w wire) ServesV2(ctx context.Context, at cluster.Target) (bool, error) {
+	return w.next.(cluster.V2Reader).ServesV2(ctx, at)
+}

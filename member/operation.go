@@ -59,7 +59,7 @@ func newOperation(ctx context.Context, client cluster.Client, h *history, verb V
 	op.report = &reporter{scope: s, step: StepCheck, reported: map[string]bool{}, recent: recent}
 	op.wait = newWaiter(s, op.report)
 	op.host = &host{scope: s, report: op.report, stops: &h.stops}
-	op.read = &reader{scope: s, report: op.report, host: op.host, wait: op.wait, onRemoved: op.afterRemoval}
+	op.read = &reader{scope: s, report: op.report, host: op.host, wait: op.wait, onRemoved: op.afterRemoval, inRaft: map[cluster.ID]bool{}}
 	op.prepare = &preparer{scope: s, report: op.report, host: op.host, wait: op.wait}
 	op.write = &writer{scope: s, report: op.report, wait: op.wait}
 	return op
@@ -157,10 +157,25 @@ func (op *operation) readAndDecide(ctx context.Context, fresh bool) (decision, e
 	if retry, err := op.looker.GhostCheck(); retry && err != nil && decide.MayRemoveGhost(c, act) {
 		return op.readAndDecide(ctx, true)
 	}
-	if act = decide.Guard(c, act, op.read.conditions(ctx, c, act)); op.verb == VerbAdd && act.Do == DoStart {
-		return decision{c, decide.InsteadOfStart(act, op.host.startBlocked(ctx, c, act.Member))}, ctx.Err()
+	if found, err := op.read.findGhost(ctx, c, act); err != nil {
+		return decision{}, err
+	} else if found {
+		return op.readAndDecide(ctx, true)
 	}
-	return decision{c, act}, nil
+	return op.confirm(ctx, c, decide.Guard(c, act, op.read.conditions(ctx, c, act)))
+}
+
+// confirm makes the checks that are too expensive for every pass. They can turn act into another action.
+func (op *operation) confirm(ctx context.Context, c decide.Case, act decide.Act) (decision, error) {
+	switch {
+	case act.Do == DoStart && op.verb == VerbAdd:
+		act = decide.InsteadOfStart(act, op.host.startBlocked(ctx, c, act.Member))
+	case act.RemovesVoter():
+		act = decide.ConfirmRemoval(c, act, op.ask.Remaining(ctx, c.Snapshot, act.Member))
+	default:
+		return decision{c, act}, nil
+	}
+	return decision{c, act}, ctx.Err()
 }
 
 // adopt records and reports a decision.
@@ -241,7 +256,10 @@ func (op *operation) execute(ctx context.Context, c decide.Case, act decide.Act)
 			return op.wait.because(act.Member, reason.Of(reason.ErrNotLive, "the promotion check expired after %s, before the request was sent", within), forServer), nil
 		}
 	}
-	return op.write.send(ctx, c, act)
+	if act.RemovesVoter() {
+		return op.write.removeVoter(ctx, c, act)
+	}
+	return op.write.send(ctx, c, act, func() {})
 }
 
 func (op *operation) start(ctx context.Context, c decide.Case, act decide.Act) (*wait, error) {

@@ -15,7 +15,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/hook"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/internal/watch"
-	"github.com/etcdjoin/etcdjoin/version"
 )
 
 // reader collects the facts for one pass (read, decide, act). It updates the journal, which is the
@@ -27,7 +26,8 @@ type reader struct {
 	wait   *waiter
 	// onRemoved is called when the member list confirms the operation's remove.
 	onRemoved func(context.Context, cluster.Snapshot, cluster.ID) error
-	memory    Memory // the argument of a Step; otherwise zero
+	memory    Memory              // the argument of a Step; otherwise zero
+	inRaft    map[cluster.ID]bool // the results of findGhost
 }
 
 // facts reads the cluster, this host and the joining server. If fresh is set, it waits for the status of
@@ -40,6 +40,7 @@ func (r *reader) facts(ctx context.Context, fresh bool) (c decide.Case, err erro
 	if err != nil {
 		return r.offlineFacts(ctx, err)
 	}
+	r.markGhosts(s)
 	r.host.loadState(ctx, s)
 	c = decide.Case{Goal: r.currentGoal(s), Journal: r.journal, Snapshot: s}
 	if err := r.addDetails(ctx, &c); err != nil {
@@ -48,6 +49,7 @@ func (r *reader) facts(ctx context.Context, fresh bool) (c decide.Case, err erro
 	r.report.recordResult("read", nil)
 	r.report.warnOfWrongServers(s)
 	r.report.warn(decide.NameWarning(c))
+	r.report.warn(decide.RevisionWarning(c))
 	if removed := r.journal.RecordList(s, r.goal.PeerURLs); removed != 0 {
 		if err := r.onRemoved(ctx, s, removed); err != nil {
 			return c, err
@@ -150,7 +152,9 @@ func (r *reader) addDetails(ctx context.Context, c *decide.Case) (err error) {
 		c.Survey.Ports.MetricsURL = r.config.MetricsURL
 	}
 	if r.joining() && decide.NeedsV2(*c) {
+		ctx, flush := hook.WithWarnings(ctx, r.report.warn)
 		r.looker.CheckV2(ctx)
+		flush()
 	}
 	r.host.checkExit(ctx)
 	return nil
@@ -328,21 +332,4 @@ func (r *reader) withURLChecks(ctx context.Context, c decide.Case) (_ decide.Cas
 		c.URLChecks = checks
 	}
 	return c, cmp.Or(err, ctx.Err())
-}
-
-// conditions reads the facts that decide whether a known etcd bug affects act, and warns of missing facts.
-func (r *reader) conditions(ctx context.Context, c decide.Case, act decide.Act) decide.Conditions {
-	known := decide.Conditions{Joining: r.joining(), V2: r.looker.V2Servers()}
-	if dir, can := r.config.DataDir.(cluster.FormatReader); can && decide.NeedsFormat(c, act) {
-		if format, err := hook.Call(ctx, dir.Format); err == nil { // if the format is unreadable, etcd reports the problem
-			known.Format = format
-		}
-	}
-	if _, err := r.looker.GhostCheck(); err != nil && decide.MayRemoveGhost(c, act) {
-		// Only warn: a refusal would keep hosts without HTTP access from removing any dead member.
-		r.report.warn(fmt.Sprintf("cannot check whether %s is a ghost (hazard %s): %v. Allow GET /debug/vars on the leader's client URL (ClientConfig.ClientTLS)",
-			act.Member, version.GhostRemovalPanic, err))
-	}
-	r.report.warn(decide.V2Warning(c, act, known))
-	return known
 }

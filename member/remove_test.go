@@ -2,6 +2,8 @@ package member_test
 
 import (
 	"context"
+	"errors"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -61,4 +63,94 @@ func TestRemovalOfLearnerEndsAtStallTimeoutIfOnlyLeaderCannotList(t *testing.T) 
 			assert.NoError(t, ctx.Err(), name)
 		})
 	}
+}
+
+func TestRemovalOfVoterWaitsUntilRemainingQuorumHasCaughtUp(t *testing.T) {
+	for name, remove := range removals {
+		withVoters(t, 4, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			fake.Lag(4, 9000)
+			fake.Put(10_000)
+			config := member.Config{StallTimeout: 10 * time.Second}
+			require.NoError(t, remove(ctx, fake, 3, config), "%s: two of the three remaining voters suffice", name)
+			err := remove(ctx, fake, 2, config)
+			require.ErrorIs(t, err, member.ErrQuorumAtRisk, name)
+			assert.ErrorContains(t, err, "entries behind")
+
+			s, err := cluster.AwaitHealth(ctx, fake)
+			require.NoError(t, err)
+			require.Len(t, s.Ailing(), 1)
+			assert.Regexp(t, "m4.* entries behind", s.Ailing()[0])
+
+			time.AfterFunc(5*time.Second, func() { fake.Lag(4, 0) })
+			assert.NoError(t, remove(ctx, fake, 2, config), name)
+		})
+	}
+}
+
+func TestOverlappingRemovalsKeepQuorumIfAVoterIsFrozen(t *testing.T) {
+	for name, remove := range removals {
+		for _, apart := range []time.Duration{0, 20 * time.Millisecond, time.Second} {
+			withVoters(t, 4, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+				fake.Pause(4)
+				fake.FaultNext(clustertest.OpRemove, clustertest.Fault{Slow: 75 * time.Millisecond})
+				var client cluster.Client = fake
+				if apart == time.Second { // the last member list suffices
+					client = struct{ cluster.Client }{fake}
+				}
+				first := make(chan error)
+				go func() { first <- remove(ctx, client, 2, member.Config{}) }()
+				time.Sleep(apart)
+				assert.ErrorIs(t, errors.Join(remove(ctx, client, 3, member.Config{}), <-first), member.ErrQuorumAtRisk, "%s, %s", name, apart)
+				assert.Len(t, fake.Members(), 3, "%s, %s", name, apart)
+			})
+		}
+	}
+}
+
+func TestTwoReplacementsInPlaceKeepTwoVoters(t *testing.T) {
+	for _, apart := range []time.Duration{0, 500 * time.Millisecond} {
+		withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			var wg sync.WaitGroup
+			for _, id := range []cluster.ID{2, 3} {
+				host := fake.HostOf(id)
+				j, err := learner.NewJoiner(fake, "m"+id.String(), member.Config{Start: host.Start, StopMember: host.StopMember, DataDir: host, Rejoin: true,
+					Observe: func(member.Event) { assert.GreaterOrEqual(t, len(fake.LiveVoters()), 2, apart) }})
+				require.NoError(t, err)
+				wg.Go(func() {
+					_, err := j.Replace(ctx, id, peerURL(id))
+					assert.NoError(t, err, apart)
+				})
+				time.Sleep(apart)
+			}
+			wg.Wait()
+		})
+	}
+}
+
+func TestRemovalOutwaitsLockOfKilledHolderAndHoldsNoneDuringEvents(t *testing.T) {
+	for name, remove := range removals {
+		withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			require.NoError(t, fake.LockRemovals(ctx, cluster.Target{}, 30*time.Second))
+			expires := time.Now().Add(30 * time.Second)
+			fake.FaultNext(clustertest.OpRemove, clustertest.Fault{Before: assert.AnError})
+			require.NoError(t, remove(ctx, fake, 3, member.Config{StallTimeout: 10 * time.Second, Observe: func(e member.Event) {
+				if e.At.After(expires) {
+					assert.NoError(t, fake.LockRemovals(ctx, cluster.Target{}, 0), "%s: %s", name, e.Kind)
+				}
+			}}), name)
+			assert.True(t, fake.Writes()[0].When.After(expires), name)
+		})
+	}
+}
+
+func TestRemovalIsNotSentIfLastMemberListFails(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		r, err := member.RemoveStep(ctx, fake, 3, member.Config{MayRemove: func(context.Context, cluster.Member) error {
+			fake.Fault(clustertest.OpList, fake.Count(clustertest.OpList)+3, clustertest.Fault{Before: assert.AnError})
+			return nil
+		}}, member.Memory{})
+		require.NoError(t, err)
+		assert.EqualValues(t, "NoList", member.ReasonOf(r.Why))
+		assert.Empty(t, fake.Writes())
+	})
 }

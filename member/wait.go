@@ -249,6 +249,8 @@ func (w *waiter) limitFor(why error) time.Duration {
 		needs = silence.Needs + settleTime
 	case errors.As(why, &stall) && stall.Progress.Phase == cluster.Silent:
 		needs = 3 * watch.PortDelay // time for two calls of nudge
+	case errors.Is(why, errLocked):
+		needs = w.lockTTL() + settleTime
 	case errors.Is(why, reason.ErrUnhealthy):
 		needs = settleTime
 	}

@@ -63,6 +63,8 @@ type Cluster struct {
 	hosts     []*Host
 	knobs     map[cluster.ID]*knobs
 
+	lockedUntil time.Time // when the lock for removals expires
+
 	options
 	journal
 	faults

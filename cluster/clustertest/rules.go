@@ -107,7 +107,7 @@ func (c *Cluster) mayRemove(r *process, id cluster.ID) error {
 func (c *Cluster) mayPromote(leader *process, id cluster.ID) error {
 	n := c.node(id)
 	switch {
-	case n == nil && c.can(leader, version.PromoteChecksStarted):
+	case (n == nil || n.ghost) && c.can(leader, version.PromoteChecksStarted):
 		return rpctypes.ErrMemberNotFound
 	case n == nil:
 		// These releases propose the promotion of an unknown member and refuse it when it is

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -55,6 +57,28 @@ func blockedByGhosts(c Case) bool {
 func MayRemoveGhost(c Case, act Act) bool {
 	m, _ := c.Snapshot.ByID(act.Member.ID)
 	return act.Do == DoRemove && !m.Ghost && !m.Answered() && ghostHazard(c) != nil
+}
+
+// NeedsGhostProbe reports whether a request to promote the member of act may show that it is a ghost.
+// That request would really promote a learner, and it can write a log entry, which a plan must avoid.
+func NeedsGhostProbe(c Case, act Act) bool {
+	leader, _ := c.Snapshot.ByID(c.Snapshot.Leader)
+	return act.RemovesVoter() && MayRemoveGhost(c, act) && c.Mode != Planning && leader.Way == cluster.ClientPort
+}
+
+// guardUncheckedLearner refuses to remove a learner that may be a ghost, if the servers' flags rule the check
+// out. Other causes only lead to a warning, because hosts without HTTP access must be able to remove members.
+func guardUncheckedLearner(c Case, act Act, why error) Act {
+	own := c.Only == 0 && peerurl.SameSet(act.Member.PeerURLs, c.PeerURLs) || act.Member.ID == c.Saved.ID
+	if own || !act.Member.Learner || !MayRemoveGhost(c, act) || !errors.Is(why, classify.ErrOnlyGRPC) {
+		return act
+	}
+	if err := hazardRefusal(c, ghostHazard(c), fmt.Sprintf("%s may be a ghost, and %v", act.Member, classify.ErrOnlyGRPC)); err != nil {
+		// Only a voter can be checked by gRPC.
+		return rule("the learner to remove may be a ghost", refuse(act.Member, reason.WithHint(err,
+			"if it was added under etcd 3.6, accept this hazard (Config.AcceptHazards)")))
+	}
+	return act
 }
 
 // AdviseOnGhosts adds the hint for removing ghosts, if there are any, to etcd's refusal of a change.

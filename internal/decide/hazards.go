@@ -14,15 +14,16 @@ import (
 
 // Conditions holds the facts, other than versions, on which hazards (known defects of etcd) depend.
 type Conditions struct {
-	Joining bool               // the operation brings a member in; false for a removal, an undo or a leader change
-	V2      []cluster.Member   // 3.5 servers with --enable-v2; nil if there are none
-	Format  cluster.DataFormat // format of this host's data; zero if unknown or NeedsFormat is false
+	Joining  bool               // the operation brings a member in; false for a removal, an undo or a leader change
+	V2       []cluster.Member   // 3.5 servers with --enable-v2; nil if there are none
+	Format   cluster.DataFormat // format of this host's data; zero if unknown or NeedsFormat is false
+	GhostErr error              // why ghosts cannot be recognised; nil if they can
 }
 
 // Guard returns the act, or a refusal if the act would trigger a known defect of etcd.
 // It applies to the decisions of all operations.
 func Guard(c Case, act Act, known Conditions) Act {
-	act = guardGhosts(c, act)
+	act = guardUncheckedLearner(c, guardGhosts(c, act), known.GhostErr)
 	subject, _ := c.Snapshot.ByID(act.Member.ID)
 	var err error
 	switch {

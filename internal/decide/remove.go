@@ -2,6 +2,7 @@ package decide
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -124,8 +125,18 @@ func provenDead(c Case, m cluster.Seen) (dead bool, needs time.Duration) {
 	return c.Snapshot.NotRunning(m, false), cluster.UnseenAfter
 }
 
+// metricsMoved reports whether monitoring m fails because the leader's client port serves only gRPC.
+func metricsMoved(m cluster.Seen) bool {
+	return strings.Contains(m.Silence.Deaf, classify.ErrOnlyGRPC.Error())
+}
+
 // proveDead monitors a member that does not respond.
 func proveDead(c Case, m cluster.Seen, why error, needs time.Duration) Act {
+	if metricsMoved(m) {
+		// The leader's metrics are on a port that the member list does not name.
+		return rule("the leader serves only gRPC", refuse(m.Member, reason.WithHint(reason.Of(why, "it may be alive: %s", m.Silence.Deaf),
+			"if it is down, call Remove or Replace with its ID; an automatic removal needs the Alive hook")))
+	}
 	if m.Silence.Unheard(c.Snapshot.At) {
 		// Only these metrics show whether the leader receives data from the member.
 		return rule("the leader's metrics are unavailable", refuse(m.Member, reason.WithHint(reason.Of(why, "it may be alive: %s", m.Silence.Deaf),

@@ -193,6 +193,9 @@ func addFirst(c Case, old cluster.Seen) Act {
 	return rule("the new member serves", removeMember(c, old.ID).inOrder(AddFirst, "the new voter serves clients"))
 }
 
+// addFollowsWithin is the usual time between the remove and the add of a replacement.
+const addFollowsWithin = 7 * time.Second
+
 // removeFirst removes the old member if the rest keeps a quorum and the join can follow.
 func removeFirst(c Case, old cluster.Seen, why string) Act {
 	removal, after := removeMember(c, old.ID), c.without(old)
@@ -217,6 +220,9 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 	case liveVoter && !added && len(after.Snapshot.Learners()) > 0 && add(after).Do == DoAddLearner:
 		// etcd reveals its limit only by refusing an add, which would be after the remove.
 		return rule("another learner may hold the slot", awaitSlotBeforeRemove(after))
+	case liveVoter && f.VotersAfter == 1 && c.Mode != Planning && c.Snapshot.At.Sub(old.Since) < min(addFollowsWithin, c.Policy.StallTimeout/2):
+		// Another replacement may have removed a third voter just before this call, and adds its learner next.
+		return rule("the remove would leave one voter", WaitFor(old.Member, reason.Of(reason.ErrQuorumAtRisk, "one voter would remain; checking that no other replacement is in progress")))
 	}
 	// The join can follow at once.
 	return rule("the old member is removed first", removal.inOrder(RemoveFirst, why))

@@ -40,8 +40,10 @@ func Warnings(c Case) (lines []string) {
 		lines = append(lines, "the peer ports reject this host, so the new member is checked on its client or metrics port. "+
 			"This does not prove that its peer URL leads to it, and misses a downgrade of etcd 3.5: set PeerTLS to a peer certificate")
 	}
-	if text := NameWarning(c); text != "" {
-		lines = append(lines, text)
+	for _, text := range []string{NameWarning(c), RevisionWarning(c)} {
+		if text != "" {
+			lines = append(lines, text)
+		}
 	}
 	lines = append(lines, addressWarnings(c)...)
 	entry, _ := c.Own()
@@ -64,6 +66,28 @@ func NameWarning(c Case) string {
 	for _, other := range c.Snapshot.Members {
 		if other.Name == c.Name && other.ID != own.ID && other.ID != c.Old && !other.Ghost {
 			return fmt.Sprintf("member %s on this host is configured with the name %q, which member %s also has: give each member its own name", own.ID, c.Name, other.ID)
+		}
+	}
+	return ""
+}
+
+// RevisionWarning returns the warning for voters with different data, or "".
+func RevisionWarning(c Case) string {
+	for _, m := range c.Snapshot.VotersInContact() {
+		for _, other := range c.Snapshot.VotersInContact() {
+			if a, b := m.Status, other.Status; c.Snapshot.Fresh && a.Applied == b.Applied && a.Applied != 0 && a.Revision != 0 && a.Revision < b.Revision {
+				return fmt.Sprintf("%s and %s have different revisions at the same raft index, so they hold different data: compare their keys before you remove either", m.Member, other.Member)
+			}
+		}
+	}
+	return ""
+}
+
+// EvictionWarning returns the warning for a learner that is kept because it cannot be monitored, or "".
+func EvictionWarning(c Case) string {
+	for _, m := range c.Snapshot.Learners() {
+		if metricsMoved(m) || m.Silence.Unheard(c.Snapshot.At) {
+			return fmt.Sprintf("cannot check whether %s is down, because the leader's metrics are unreadable: if it is down, call Remove", m.Member)
 		}
 	}
 	return ""

@@ -1,0 +1,84 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// Ailing returns one error for each voter that is out of contact, reports an alarm, is far behind the
+// leader, or holds other data than another voter. Use it for health checks. The cluster serves as long
+// as the other voters form a quorum.
+func (s Snapshot) Ailing() []error {
+	return s.checkVoters(func(m Seen) error { return cmp.Or(s.checkServing(m), s.checkRevision(m), s.checkLag(m)) })
+}
+
+func (s Snapshot) checkVoters(check func(Seen) error) (failed []error) {
+	for _, m := range s.Voters() {
+		if err := check(m); err != nil {
+			failed = append(failed, err)
+		}
+	}
+	return failed
+}
+
+func (s Snapshot) checkServing(m Seen) error {
+	switch {
+	case m.Ghost:
+		return fmt.Errorf("%s is a ghost: see hazard %s before removing it", m, version.GhostRemovalPanic)
+	case m.Liveness != Alive:
+		return fmt.Errorf("%s does not respond: %w", m, cmp.Or(m.Err, ErrUnreachable))
+	case !s.InContact(m):
+		return fmt.Errorf("%s is not in contact with a leader", m)
+	case len(m.Status.Errors) > 0:
+		return fmt.Errorf("%s reports %s", m, strings.Join(m.Status.Errors, ", "))
+	}
+	return nil
+}
+
+// farBehind is a lag in entries. At 2,000 writes per second, healthy followers lagged by up to 70.
+const farBehind = 500
+
+func (s Snapshot) checkLag(m Seen) error {
+	if lag, _ := s.Lag(m); lag > farBehind {
+		return fmt.Errorf("%s is %d entries behind the leader", m, lag)
+	}
+	return nil
+}
+
+// checkRevision returns an error if m has another revision than a voter with the same applied index, unless
+// most of those voters agree with m. The majority is not always right: it may have lost a write.
+func (s Snapshot) checkRevision(m Seen) error {
+	st := m.Status
+	peers := s.where(func(v Seen) bool {
+		return v.Voting() && s.InContact(v) && v.Status.Revision != 0 && v.Status.Applied == st.Applied
+	})
+	others := slices.DeleteFunc(slices.Clone(peers), func(v Seen) bool { return v.Status.Revision == st.Revision })
+	if st.Revision == 0 || st.Applied == 0 || len(others) == 0 || 2*len(others) < len(peers) {
+		return nil
+	}
+	return fmt.Errorf("%s holds different data than %s: revision %d instead of %d at raft index %d", m, others[0], st.Revision, others[0].Status.Revision, st.Applied)
+}
+
+// recheckStatus requests the status of voters again that seem to lag or to hold different data. Both can be
+// an effect of timing: voters respond at different times, and read their revision before their index.
+func (l *Looker) recheckStatus(ctx context.Context, s Snapshot) {
+	differ := s.checkVoters(s.checkRevision) != nil
+	suspects := s.where(func(m Seen) bool { return m.Voting() && m.Way == ClientPort && (differ || s.checkLag(m) != nil) })
+	if len(suspects) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout/4)
+	defer cancel()
+	pause(ctx, l.Reach.EndpointTimeout/20)
+	for _, m := range suspects {
+		if again, err := l.byClientPort(ctx, m.Target, s.ClusterID); err == nil {
+			st := &s.Members[slices.IndexFunc(s.Members, func(v Seen) bool { return v.ID == m.ID })].Status
+			st.Index, st.Applied, st.Revision = again.status.Index, again.status.Applied, again.status.Revision
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// conditions reads the facts that decide whether a known etcd bug affects act, and warns of missing facts.
+func (r *reader) conditions(ctx context.Context, c decide.Case, act decide.Act) decide.Conditions {
+	known := decide.Conditions{Joining: r.joining(), V2: r.looker.V2Servers()}
+	if dir, can := r.config.DataDir.(cluster.FormatReader); can && decide.NeedsFormat(c, act) {
+		if format, err := hook.Call(ctx, dir.Format); err == nil {
+			known.Format = format
+		} else if ctx.Err() == nil {
+			r.report.warn(fmt.Sprintf("cannot check whether etcd %s can read the data: %v", c.Policy.ServerVersion, err))
+		}
+	}
+	if _, known.GhostErr = r.looker.GhostCheck(); decide.MayRemoveGhost(c, act) && !r.inRaft[act.Member.ID] {
+		if _, can := r.ask.Client.(cluster.RaftReader); !can && !c.Entry.AddedHere() {
+			known.GhostErr = errors.New("the client is not a cluster.RaftReader")
+		}
+		if known.GhostErr != nil {
+			r.report.warn(fmt.Sprintf("cannot check whether %s is a ghost (hazard %s), which needs GET /debug/vars on the leader's client URL: %v",
+				act.Member, version.GhostRemovalPanic, known.GhostErr))
+		}
+	}
+	r.report.warn(decide.V2Warning(c, act, known))
+	r.report.warn(decide.EvictionWarning(c))
+	return known
+}
+
+// findGhost checks a voter that act would remove, if the Looker cannot read the raft configuration. If
+// the voter is missing there, the cluster must be read again: it is a ghost or has just been removed.
+func (r *reader) findGhost(ctx context.Context, c decide.Case, act decide.Act) (missing bool, err error) {
+	id := act.Member.ID
+	if _, unreadable := r.looker.GhostCheck(); unreadable == nil || r.inRaft[id] || !decide.NeedsGhostProbe(c, act) {
+		return false, nil
+	}
+	inRaft, err := r.ask.InRaft(ctx, c.Snapshot, id)
+	if err != nil {
+		return false, fmt.Errorf("cannot check whether %s is a ghost: %w", act.Member, err)
+	}
+	r.inRaft[id] = inRaft
+	return !inRaft, nil
+}
+
+// markGhosts adds the results of findGhost to the members of s.
+func (r *reader) markGhosts(s cluster.Snapshot) {
+	for i, m := range s.Members {
+		if inRaft, checked := r.inRaft[m.ID]; checked && !inRaft {
+			s.Members[i].Ghost, s.Members[i].Liveness = true, cluster.Unknown
+		}
+	}
+}

@@ -1,0 +1,72 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+var errLocked = reason.WithHint(reason.Of(reason.ErrQuorumAtRisk, "another removal of a voter holds the lock"),
+	"retry; the lock of a killed program expires after 30 seconds")
+
+// lockTTL returns the lifetime of the lock for removals. It covers all requests under the lock.
+func (s *scope) lockTTL() time.Duration {
+	return max(30*time.Second, 2*s.config.WriteTimeout+4*s.ask.Reach.EndpointTimeout)
+}
+
+// removeVoter takes the cluster's lock, checks the remaining voters once more, and sends the removal.
+// Events follow after the lock is released, because Config.Observe can block.
+func (w *writer) removeVoter(ctx context.Context, c decide.Case, act decide.Act) (*wait, error) {
+	unlock, err := w.lock(ctx, c.Snapshot, act.Member.ID)
+	switch {
+	case err == nil:
+	case errors.Is(err, rpctypes.ErrLeaseExist):
+		return w.wait.because(act.Member, errLocked, afterError), nil
+	case errors.Is(err, cluster.ErrNotOffered), classify.NoLeases(err): // a removal may be the way to end an alarm
+		w.report.warn("removing a voter without the lock against simultaneous removals: " + err.Error())
+	default:
+		return w.afterError(ctx, c, act, fmt.Errorf("request for the lock: %w", err))
+	}
+	if last := decide.ConfirmRemoval(c, act, w.ask.Remaining(ctx, c.Snapshot, act.Member)); last.Do == DoWait {
+		unlock()
+		w.report.decided(ctx, last)
+		return w.wait.because(last.Member, last.Why, afterError), nil
+	}
+	return w.send(ctx, c, act, unlock)
+}
+
+// lock takes the lock for the removal of a member. After an error, unlock does nothing: the lock may
+// belong to another caller. Its requests outlast ctx by one EndpointTimeout, so that a cancellation
+// leaves no lock behind.
+func (w *writer) lock(ctx context.Context, s cluster.Snapshot, removed cluster.ID) (unlock func(), err error) {
+	locker, can := w.ask.Client.(cluster.RemovalLocker)
+	if !can {
+		return func() {}, reason.WithText(cluster.ErrNotOffered, "the client is not a cluster.RemovalLocker")
+	}
+	via, _ := s.Via()
+	expires := time.Now().Add(w.lockTTL())
+	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.config.WriteTimeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(w.ask.Reach.EndpointTimeout, cancel) })()
+	if err := locker.LockRemovals(bounded, via, w.lockTTL()); err != nil {
+		return func() {}, err
+	}
+	s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m cluster.Seen) bool { return m.ID == removed })
+	via, _ = s.Via()
+	return func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.ask.Reach.EndpointTimeout)
+		defer cancel()
+		if time.Now().Before(expires) {
+			_ = locker.UnlockRemovals(ctx, via) // after an error, the lock expires
+		}
+	}, nil
+}
