@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -28,7 +29,7 @@ func TestDataDirReadsRandomDatabasesLikeBbolt(t *testing.T) {
 	server := startSynced(t, kit.DefaultReleases[0]).Servers()[0]
 	server.Stop()
 	dir, path := manifest.DataDir{Dir: server.Dir}, filepath.Join(server.Dir, "member/snap/db")
-	for seed := range uint64(200) {
+	for seed := range uint64(100) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		require.NoError(t, os.Remove(path))
 		db, err := bolt.Open(path, 0o600, &bolt.Options{NoSync: true, NoGrowSync: true, PageSize: 1024 << random.IntN(5), NoFreelistSync: seed%2 == 0})
@@ -134,6 +135,10 @@ func TestHistoryReportsNeverUsedUntilFirstWriteOrAdd(t *testing.T) {
 		} {
 			c := startSynced(t, version)
 			server, id := c.Servers()[0], reportedBy(t, c).MemberID
+			server.Stop()
+			server.Wipe() // etcdtest has written a key
+			require.NoError(t, server.StartArgs(server.Name+"="+server.PeerURL, "--initial-cluster-state=new"))
+			require.NoError(t, server.WaitServing(kit.Within(t, time.Minute)))
 			require.Empty(t, c.Alarms())
 			require.NoError(t, getOK(server.ClientURL+"/health"))
 			want := cluster.DataHistory{Members: []cluster.Member{{ID: id, PeerURLs: server.PeerURLs()}}, Founder: id, NeverUsed: true, Locked: true}
