@@ -42,7 +42,7 @@ func (u Unplaced) String() string { return fmt.Sprintf("line %d: %s: %s", u.Line
 //   - a pod without exactly one etcd container;
 //   - a container that lacks both a command and variables, or that starts a shell.
 //
-// A file may have at most 16 MiB, and a YAML file at most 400,000 entries.
+// The limits are 16 MiB for any file, 400,000 entries for YAML, and 200,000 words for other forms.
 //
 // Types follow YAML 1.1, as in etcd and the kubelet. Unknown keys and variables, which etcd ignores
 // or only warns about, are listed in Unplaced without their values. Unplaced also reports faults
