@@ -79,16 +79,20 @@ func (a *Cluster) listedByLearners(ctx context.Context, s cluster.Snapshot, id c
 // list it as a voter. If only its peer port is reachable, its local list is checked instead: a
 // server that was founded again or reset lists only itself.
 func (a *Cluster) Serves(ctx context.Context, s cluster.Snapshot, voter cluster.Seen) error {
-	ctx, cancel := a.limit(ctx)
-	defer cancel()
 	var checked cluster.ID
 	if voter.Way != cluster.PeerPort {
-		linearizable := func(ctx context.Context, t cluster.Target) (cluster.List, error) { return a.Client.List(ctx, t) }
+		linearizable := func(ctx context.Context, t cluster.Target) (cluster.List, error) {
+			ctx, cancel := a.limit(ctx)
+			defer cancel()
+			return a.Client.List(ctx, t)
+		}
 		if _, err := listOf(ctx, linearizable, voter, s.ClusterID); err != nil {
 			return err
 		}
 		checked = voter.ID
 	}
+	ctx, cancel := a.limit(ctx) // a distant voter may have used most of the first limit
+	defer cancel()
 	lists, err := a.localLists(ctx, s, checked)
 	if own, read := lists[voter.ID]; read && len(own.Members) != len(s.Members) {
 		err = errors.Join(err, reason.Of(reason.ErrDiverged, "%s lists %d of %d members", voter.Member, len(own.Members), len(s.Members)))
