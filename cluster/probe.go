@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/hook"
@@ -160,17 +159,8 @@ func misrouted(t Target, err error) bool {
 	return errors.As(err, &wrong) || errors.Is(err, errOnlyPlainURLs) || onlyLocal(t.Member)
 }
 
-// onlyLocal reports whether other machines can use the member's peer URLs but none of its client
-// URLs. It is false for a cluster that runs entirely on loopback addresses.
-func onlyLocal(m Member) bool {
-	return m.Started() && !slices.ContainsFunc(m.ClientURLs, isRoutable) && slices.ContainsFunc(m.PeerURLs, isRoutable)
-}
-
-// isRoutable reports whether a URL leads to the same server from every machine.
-func isRoutable(raw string) bool {
-	u, err := peerurl.Parse(raw)
-	return err != nil || !u.Loopback() && !u.Unspecified()
-}
+// onlyLocal reports whether the member has published client URLs that work only on its own machine.
+func onlyLocal(m Member) bool { return m.Started() && peerurl.OnlyLocal(m.ClientURLs, m.PeerURLs) }
 
 // recordEndpoints records which member responded at each of the caller's endpoints. It reports
 // whether this gives access to a member that advertises only local client URLs.

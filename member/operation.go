@@ -13,7 +13,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/ask"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
-	"github.com/etcdjoin/etcdjoin/internal/watch"
 )
 
 // operation is one call of Join, Remove or another verb. It makes passes until its rules end it.
@@ -131,53 +130,6 @@ func (op *operation) pass(ctx context.Context, fresh bool) (d decision, w *wait,
 	return d, w, err
 }
 
-// readAndDecide reads the cluster and decides. Before a write or a refusal it reads all voters
-// again, because their status may be from an earlier pass. Some actions need further facts.
-func (op *operation) readAndDecide(ctx context.Context, fresh bool) (decision, error) {
-	c, err := op.read.facts(ctx, fresh)
-	if err != nil {
-		return decision{}, err
-	}
-	act := op.rules(c)
-	if (act.Writes() || act.Do == DoRefuse) && !c.Snapshot.Fresh && !fresh {
-		return op.readAndDecide(ctx, true)
-	}
-	if decide.NeedsURLChecks(c, act) {
-		if c, err = op.read.withURLChecks(ctx, c); err != nil {
-			return decision{}, err
-		}
-		act = op.rules(c)
-	}
-	if decide.NeedsProcessStarts(c, act) {
-		if c.ProcessStarts = op.ask.ProcessStarts(ctx, c.Snapshot); ctx.Err() != nil {
-			return decision{}, ctx.Err()
-		}
-		act = op.rules(c)
-	}
-	if retry, err := op.looker.GhostCheck(); retry && err != nil && decide.MayRemoveGhost(c, act) {
-		return op.readAndDecide(ctx, true)
-	}
-	if found, err := op.read.findGhost(ctx, c, act); err != nil {
-		return decision{}, err
-	} else if found {
-		return op.readAndDecide(ctx, true)
-	}
-	return op.confirm(ctx, c, decide.Guard(c, act, op.read.conditions(ctx, c, act)))
-}
-
-// confirm makes the checks that are too expensive for every pass. They can turn act into another action.
-func (op *operation) confirm(ctx context.Context, c decide.Case, act decide.Act) (decision, error) {
-	switch {
-	case act.Do == DoStart && op.verb == VerbAdd:
-		act = decide.InsteadOfStart(act, op.host.startBlocked(ctx, c, act.Member))
-	case act.RemovesVoter():
-		act = decide.ConfirmRemoval(c, act, op.ask.Remaining(ctx, c.Snapshot, act.Member))
-	default:
-		return decision{c, act}, nil
-	}
-	return decision{c, act}, ctx.Err()
-}
-
 // adopt records and reports a decision.
 func (op *operation) adopt(ctx context.Context, d decision) decision {
 	if op.mayRepeatStart(d.act) {
@@ -212,7 +164,7 @@ func (op *operation) unlessRunning(ctx context.Context, c decide.Case, start dec
 		op.wait.nudge(ctx, s, m, "it does not respond on its client port")
 	}
 	act := decide.WaitFor(m, reason.Within(reason.ErrNotLive, fmt.Errorf("%s is running, but does not respond to reads yet", m)))
-	act.After, act.Rules = watch.PortDelay, start.Rules
+	act.After, act.Rules = decide.PortDelay, start.Rules
 	return act
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/hook"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
-	"github.com/etcdjoin/etcdjoin/internal/watch"
 )
 
 // reader collects the facts for one pass (read, decide, act). It updates the journal, which is the
@@ -300,9 +299,9 @@ func (r *reader) observeVoter(ctx context.Context, c *decide.Case, own cluster.S
 // clientPortMayOpen reports whether to wait for the client port of a voter that responds only on
 // its peer port. A loopback client URL works only if this is the voter's own host.
 func (r *reader) clientPortMayOpen(c decide.Case, own cluster.Seen) bool {
-	young := r.server != nil && c.Progress.Elapsed < watch.PortDelay
-	if !c.PromotedAt.IsZero() {
-		young = time.Since(c.PromotedAt) < watch.PortDelay
+	young := r.server != nil && c.Progress.Elapsed < decide.PortDelay
+	if r.server != nil && !c.PromotedAt.IsZero() {
+		young = time.Since(cmp.Or(r.server.InSyncAt(), c.PromotedAt)) < decide.PortDelay
 	}
 	return young && own.Way == cluster.PeerPort && !own.LeadsElsewhere()
 }

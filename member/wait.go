@@ -14,7 +14,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/pace"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
-	"github.com/etcdjoin/etcdjoin/internal/watch"
 )
 
 const (
@@ -248,7 +247,7 @@ func (w *waiter) limitFor(why error) time.Duration {
 	case errors.As(why, &silence):
 		needs = silence.Needs + settleTime
 	case errors.As(why, &stall) && stall.Progress.Phase == cluster.Silent:
-		needs = 3 * watch.PortDelay // time for two calls of nudge
+		needs = 3 * decide.PortDelay // time for two calls of nudge
 	case errors.Is(why, errLocked):
 		needs = w.lockTTL() + settleTime
 	case errors.Is(why, reason.ErrUnhealthy):

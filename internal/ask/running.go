@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 )
 
 // Running returns the members that respond with their own member and cluster ID. It also tries the peer
@@ -31,4 +32,19 @@ func (a *Cluster) ClientPort(ctx context.Context, t cluster.Target) error {
 		err = &cluster.WrongServerError{Want: t.ID, Got: st.ID, Cluster: t.ClusterID, GotOne: st.ClusterID}
 	}
 	return err
+}
+
+// MayRun returns the members with a peer port that is open, or that this host cannot check.
+func (a *Cluster) MayRun(ctx context.Context, members []cluster.Seen) (mayRun []cluster.Member) {
+	ctx, cancel := a.limit(ctx)
+	defer cancel()
+	for i, err := range all(members, func(m cluster.Seen) error {
+		_, err := a.Client.PeerMembers(ctx, m.Target)
+		return err
+	}) {
+		if !classify.Refused(err) {
+			mayRun = append(mayRun, members[i].Member)
+		}
+	}
+	return mayRun
 }

@@ -86,6 +86,7 @@ type Observation struct {
 	WrongServer    error       // the server that responds instead of the member; nil if there is none
 	Way            cluster.Way // whether the leader can dial the member
 	Disconnected   bool        // the leader's latest metrics show no connection to the member
+	Disconnects    uint64      // how often the leader has lost that connection
 
 	// For a learner.
 	Proof        *Proof // nil if the learner responded to no read in this pass

@@ -62,9 +62,11 @@ func checkCaughtUp(c Case, m cluster.Seen) error {
 		return err
 	}
 	switch {
+	case c.Disconnected && c.Disconnects > 1: // a one-way connection is lost only once
+		return reason.Of(reason.ErrNotLive, "the leader has lost its connection to %s %d times, so its etcd may be restarting", m.Member, c.Disconnects)
 	case c.Disconnected: // the learner has just responded to this host, but the leader has no connection to it
 		return oneWay(m)
-	case awaitsQuota(c):
+	case c.QuotaPending && exceedsDefaultQuota(c):
 		return reason.Of(reason.ErrNotLive, "the quota of %s is not known yet, and the database exceeds the default of 2 GiB", m.Member)
 	}
 	return nil
@@ -145,6 +147,6 @@ func checkQuota(c Case, m cluster.Seen) error {
 	return nil
 }
 
-func awaitsQuota(c Case) bool {
-	return c.QuotaPending && slices.ContainsFunc(c.Snapshot.Members, func(m cluster.Seen) bool { return m.Status.DBSize >= defaultQuota })
+func exceedsDefaultQuota(c Case) bool {
+	return slices.ContainsFunc(c.Snapshot.Members, func(m cluster.Seen) bool { return m.Status.DBSize >= defaultQuota })
 }

@@ -86,6 +86,7 @@ type Server struct {
 	Leader    uint64        `json:"leader,omitempty"` // the leader's index
 	Quiet     time.Time     `json:"quiet,omitzero"`   // last change of the leader's index
 	Nudges    int           `json:"nudges,omitempty"`
+	InSyncAt  time.Time     `json:"inSyncAt,omitzero"` // since when the learner has served reads
 	Transfer  Transfer      `json:"transfer,omitzero"`
 	Lag       LagSample     `json:"lag,omitzero"`
 }
@@ -202,7 +203,7 @@ func (m Memory) Keep(old Memory, stall, evict time.Duration) Memory {
 // stableFields returns m without the fields that change continuously.
 func (m Memory) stableFields() Memory {
 	m.At, m.Wait.Age, m.Wait.Idle, m.Wait.Why, m.Voteless = time.Time{}, 0, 0, nil, 0
-	m.Server = Server{StartedAt: m.Server.StartedAt, Phase: m.Server.Phase, Nudges: m.Server.Nudges, Transfer: Transfer{Restarts: m.Server.Transfer.Restarts}}
+	m.Server = Server{StartedAt: m.Server.StartedAt, Phase: m.Server.Phase, Nudges: m.Server.Nudges, InSyncAt: m.Server.InSyncAt, Transfer: Transfer{Restarts: m.Server.Transfer.Restarts}}
 	m.Seen, m.Silences = nil, nil
 	return m
 }

@@ -2,6 +2,7 @@ package peerurl
 
 import (
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -102,4 +103,16 @@ func (u URL) addr() (netip.Addr, bool) {
 	}
 	addr, err := netip.ParseAddr(u.host)
 	return addr, err == nil
+}
+
+// OnlyLocal reports whether other machines can use a member's peer URLs but none of its client
+// URLs. It is false for a cluster that runs entirely on loopback addresses.
+func OnlyLocal(clientURLs, peerURLs []string) bool {
+	return !slices.ContainsFunc(clientURLs, Routable) && slices.ContainsFunc(peerURLs, Routable)
+}
+
+// Routable reports whether a URL leads to the same server from every machine.
+func Routable(raw string) bool {
+	u, err := Parse(raw)
+	return err != nil || !u.Loopback() && !u.Unspecified()
 }

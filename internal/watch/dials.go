@@ -17,6 +17,7 @@ type Dials struct {
 	unreached bool
 	receives  bool
 	bytes     uint64 // received from the member
+	lost      uint64 // how often the connection was lost
 }
 
 // Unreached reports whether the leader was disconnected from the member in the last sample. The
@@ -30,7 +31,8 @@ func (d *Dials) Receives() bool { return d.receives }
 
 // Way records one sample of the leader's metrics and returns whether the leader can dial the
 // member. The result is WayBroken if two consecutive samples show the member as disconnected
-// although it sent data between them. A member that is only disconnected may be dead.
+// although it sent data between them. A member that is only disconnected may be dead. One
+// that has connected in between may be in a restart loop.
 //
 // Only a round trip of the leader's prober proves that dialling works. The member's own dial also
 // makes the leader report a connection, for up to nine seconds if the member's port hangs.
@@ -40,11 +42,11 @@ func (d *Dials) Receives() bool { return d.receives }
 func (d *Dials) Way(now time.Time, leader cluster.ID, p cluster.Peer, added time.Time) cluster.Way {
 	unreached := p.Met && !p.Active
 	sentData := d.sampled && d.leader == leader && p.Received > d.bytes
-	broken := sentData && d.unreached && unreached
+	broken := sentData && d.unreached && unreached && p.Disconnected == d.lost
 	if p.Broken > 0 && (p.RoundTrips > 0 || now.Sub(added) < 2*proberDelay) {
 		broken = false
 	}
-	*d = Dials{leader, true, unreached, sentData && p.Active, p.Received}
+	*d = Dials{leader, true, unreached, sentData && p.Active, p.Received, p.Disconnected}
 	switch {
 	case broken:
 		return cluster.WayBroken

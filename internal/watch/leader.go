@@ -3,6 +3,7 @@ package watch
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -64,6 +65,15 @@ func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen) cluster.Way {
 		v.probe.Request()
 	}
 	return v.way
+}
+
+// unreadable returns why the leader's metrics have never been read, or nil. It ignores the response of
+// another server, because servers that are embedded in one process share their metrics.
+func (v *leaderView) unreadable() error {
+	if last := v.probe.Latest(); last.At.IsZero() && !errors.As(last.Err, new(*cluster.WrongServerError)) {
+		return last.Err
+	}
+	return nil
 }
 
 // prefetch requests the metrics that the promotion check will need.

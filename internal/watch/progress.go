@@ -65,7 +65,8 @@ func (t *Tracker) Observe(e Evidence) cluster.Progress {
 	rank := slices.Index(phases, p.Phase)
 	t.observeTransfer(e, &p)
 	p.LagGrowth = t.lagGrowth(e.Now, p)
-	if rank > t.best || p.LagGrowth == 0 && (p.Index > t.index || p.DBSize > t.size) {
+	crashesInSync := p.Restarts >= failureLoop && t.best >= slices.Index(phases, cluster.InSync) // each start adds entries
+	if rank > t.best || !crashesInSync && p.LagGrowth == 0 && (p.Index > t.index || p.DBSize > t.size) {
 		t.moved = e.Now
 	}
 	t.best, t.index, t.size = max(t.best, rank), max(t.index, p.Index), max(t.size, p.DBSize)

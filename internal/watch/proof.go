@@ -24,7 +24,11 @@ func (w *Server) Prove(ctx context.Context, o *decide.Observation, m cluster.See
 	if last.Way == "peer" {
 		t.PeerURLs = []string{last.URL}
 	}
-	if o.Proof = w.identifiedRead(ctx, last.URL, t); o.Proof == nil {
+	if o.Proof = w.identifiedRead(ctx, last.URL, t); o.Proof != nil && last.URL == "" && o.Proof.URL != "" {
+		o.Proof = w.identifiedRead(ctx, o.Proof.URL, t) // a port has just begun to respond, and was not identified before the read
+	}
+	if o.Proof == nil {
+		w.inSyncAt, w.fitAt = time.Time{}, time.Time{} // the server may have restarted
 		w.reader.Request()
 	} else if slow := w.steady.slowRead; slow > o.Proof.Whole {
 		o.Proof.Took, o.Proof.Whole = slow, slow
@@ -42,7 +46,7 @@ func (w *Server) readQuota(ctx context.Context, o *decide.Observation, m cluster
 			w.quota = metrics.Quota
 		}
 	}
-	o.Progress.Quota, o.QuotaPending = w.quota, w.quota == 0 && time.Since(w.quotaSince) < PortDelay
+	o.Progress.Quota, o.QuotaPending = w.quota, w.quota == 0 && time.Since(w.quotaSince) < decide.PortDelay
 }
 
 // identifiedRead reads between two checks of the server's identity. It returns nil if one fails.

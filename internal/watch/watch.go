@@ -17,10 +17,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/probe"
 )
 
-// PortDelay is how long the client port of a new member may stay closed on an idle cluster. A
-// snapshot can hide the result of its first publish request, which it repeats after 7 s.
-const PortDelay = 7500 * time.Millisecond
-
 // Server watches one server. It keeps a read pending, which returns as soon as the learner has
 // caught up. Stop, Of, Booting, CaughtUp and Skip also work on nil.
 type Server struct {
@@ -36,6 +32,9 @@ type Server struct {
 	leader  *leaderView
 	tracker *Tracker
 	steady  steadiness
+
+	inSyncAt time.Time // since when the learner has been ready for promotion; zero after a failed read
+	fitAt    time.Time // when its Fitness last allowed the promotion
 
 	index     uint64    // the leader's raft index
 	idleSince time.Time // when that index last changed
@@ -152,7 +151,7 @@ func (w *Server) Observe(ctx context.Context, o *decide.Observation, s cluster.S
 		w.leader.refresh(ctx, w.reader.Latest().At, s, w.readWithin)
 	}
 	o.Way = w.leader.observe(s, m)
-	o.Progress, o.Disconnected = w.progress(s, m, onDisk), w.leader.dials.Unreached()
+	o.Progress, o.Disconnected, o.Disconnects = w.progress(s, m, onDisk), w.leader.dials.Unreached(), w.leader.dials.lost
 	var wrong *cluster.WrongServerError
 	switch err := w.reader.Latest().Err; {
 	case errors.As(err, &wrong):
@@ -192,8 +191,9 @@ func (w *Server) ReportDue() bool {
 // cluster has been idle. On an idle cluster, a new 3.6 or 3.7 server can accept connections and never
 // respond until the next raft entry arrives. The interval grows, because each barrier is a write.
 func (w *Server) NudgeDue(m cluster.Seen, p cluster.Progress) (idle time.Duration, due bool) {
-	idle = PortDelay * time.Duration(1+w.nudges/8)
-	hangs := m.Started() && m.Liveness != cluster.Alive && !w.CaughtUp() && !w.reader.Latest().SentAt.IsZero()
+	idle = decide.PortDelay * time.Duration(1+w.nudges/8)
+	awaited := !w.CaughtUp() && !w.reader.Latest().SentAt.IsZero() || m.Learner && !w.inSyncAt.IsZero()
+	hangs := m.Started() && m.Liveness != cluster.Alive && awaited
 	if !hangs || p.Phase == cluster.CatchingUp || p.Phase == cluster.Fetching || time.Since(w.idleSince) < idle {
 		return 0, false
 	}
@@ -206,12 +206,14 @@ func (w *Server) NudgeDue(m cluster.Seen, p cluster.Progress) (idle time.Duratio
 func (w *Server) Save(now time.Time, stall time.Duration) decide.Server {
 	s := w.tracker.Save(now, stall)
 	s.Leader, s.Quiet, s.Nudges = w.index, w.idleSince.UTC().Round(0), w.nudges
+	s.InSyncAt = w.inSyncAt.UTC().Round(0)
 	return s
 }
 
 // Restore continues from the state of an earlier Step.
 func (w *Server) Restore(m decide.Memory, now time.Time, stall time.Duration) {
 	w.tracker.Restore(m, now, stall)
+	w.inSyncAt = decide.NotAfter(m.Server.InSyncAt, now)
 	w.index, w.idleSince, w.nudges = m.Server.Leader, decide.NotAfter(m.Server.Quiet, now), m.Server.Nudges
 }
 

@@ -1,0 +1,46 @@
+package ask
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+)
+
+// Links returns the connections between the learner and the followers that are missing or unproven. It reads
+// each follower's metrics, and falls back to the learner's.
+func (a *Cluster) Links(ctx context.Context, s cluster.Snapshot, learner cluster.Seen) []decide.Link {
+	followers := slices.DeleteFunc(s.VotersInContact(), func(m cluster.Seen) bool { return m.ID == s.Leader || len(s.Voters()) == 1 })
+	learnersView := sync.OnceValues(func() (map[cluster.ID]cluster.Peer, error) { return a.peers(ctx, learner) })
+	return slices.Concat(all(followers, func(m cluster.Seen) []decide.Link {
+		peers, err := a.peers(ctx, m)
+		peer := peers[learner.ID]
+		if err != nil {
+			if own, ownErr := learnersView(); ownErr == nil {
+				peer, err = own[m.ID], nil
+			}
+		}
+		if peer.Active {
+			return nil
+		}
+		return []decide.Link{{Voter: m.Member, Met: peer.Met, Err: err}}
+	})...)
+}
+
+// peers returns the metrics of a member about its connections.
+func (a *Cluster) peers(ctx context.Context, m cluster.Seen) (map[cluster.ID]cluster.Peer, error) {
+	if m.Way != cluster.ClientPort && m.Target.MetricsURL == "" {
+		return nil, errors.New("its client port is unreachable")
+	}
+	metrics, err := a.Metrics(ctx, m.Target)
+	for _, peer := range metrics.Peers {
+		if peer.Met {
+			return metrics.Peers, err
+		}
+	}
+	return nil, cmp.Or(err, errors.New("etcd_network_active_peers is missing"))
+}

@@ -1,0 +1,78 @@
+package watch
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
+)
+
+// Fitness examines a learner that has passed the promotion check.
+func (w *Server) Fitness(ctx context.Context, c decide.Case, m cluster.Seen) decide.Fitness {
+	f := decide.Fitness{HasHook: w.ask.Reach.Alive != nil}
+	var wg sync.WaitGroup
+	if w.inSyncAt.IsZero() {
+		w.inSyncAt = time.Now()
+		wg.Go(func() { f.SlowWrite = w.slowWrite(ctx, c.Snapshot) })
+	}
+	if decide.NeedsClientPort(c, m.Member) {
+		wg.Go(func() { f.PortErr = w.clientPort(ctx, m) })
+	}
+	wg.Go(func() { f.Unnamed = w.ask.MayRun(ctx, decide.NameRivals(c, m.Member)) })
+	f.Links = w.ask.Links(ctx, c.Snapshot, m)
+	wg.Wait()
+	if leader, _ := c.Snapshot.ByID(c.Snapshot.Leader); w.leader.unreadable() != nil {
+		f.Links = append(f.Links, decide.Link{Voter: leader.Member, Err: w.leader.unreadable()})
+	}
+	if f.InSyncFor = time.Since(w.inSyncAt); c.Mode == decide.StepWithoutMemory && c.Strategy != (decide.Tending{}) {
+		// The next Step may lack its Memory too, so the member's age must limit the waits.
+		f.InSyncFor = cmp.Or(decide.EntryAge(m.Member, time.Now().Add(time.Second)), time.Hour) - decide.PortDelay
+	}
+	return f
+}
+
+// MarkFit records that the last Fitness allows the promotion.
+func (w *Server) MarkFit() { w.fitAt = time.Now() }
+
+// Fit reports whether MarkFit was called recently.
+func (w *Server) Fit() bool { return time.Since(w.fitAt) < w.ask.Reach.EndpointTimeout }
+
+// InSyncAt returns since when the learner has been ready for promotion; zero if that is unknown.
+func (w *Server) InSyncAt() time.Time { return w.inSyncAt }
+
+// clientPort returns nil if the learner serves on its client port, or the Alive hook reports it alive.
+func (w *Server) clientPort(ctx context.Context, m cluster.Seen) error {
+	ctx, cancel := context.WithTimeout(ctx, w.ask.Reach.EndpointTimeout)
+	defer cancel()
+	if alive := w.ask.Reach.Alive; alive != nil {
+		half, cancel := context.WithTimeout(ctx, pace.Half(ctx))
+		defer cancel()
+		if state, err := hook.Call(half, func(ctx context.Context) (cluster.Liveness, error) { return alive(ctx, m.Member) }); err == nil && state == cluster.Alive {
+			return nil
+		}
+	}
+	return w.ask.ClientPort(ctx, m.Target)
+}
+
+// slowWrite returns how long the learner needs to apply a new entry if it is slow twice; otherwise 0. In
+// a quiet cluster, reads alone never wait for its disk. The entry is that of the permission check. It
+// also lets a learner of etcd 3.6 or 3.7 open its client port after a snapshot; see NudgeDue.
+func (w *Server) slowWrite(ctx context.Context, s cluster.Snapshot) (took time.Duration) {
+	for range 2 {
+		if w.ask.MayChange(ctx, s) != nil {
+			return 0 // the promotion fails for the same reason, and reports it
+		}
+		sentAt := time.Now()
+		_, err := w.timedRead(ctx, *w.target.Load())
+		if took = time.Since(sentAt); took <= w.readWithin || err != nil && !classify.IsDeadline(err) {
+			return 0
+		}
+	}
+	return took
+}
