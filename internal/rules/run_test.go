@@ -3,6 +3,7 @@ package rules
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -53,13 +55,18 @@ func (b binaries) run(t *testing.T, pkg, ruleOff string, args ...string) (out st
 	return string(raw), err == nil
 }
 
-// fails reports whether the test fails if the rule is switched off. An endless loop counts too.
-func (b binaries) fails(t *testing.T, by test, rule string) bool {
+// covers reports whether the test passes with all rules, and fails if this rule is switched off. An endless
+// loop counts as a failure, so the time limit is a multiple of what the passing run needed.
+func (b binaries) covers(t *testing.T, by test, rule string) bool {
 	if by.pkg == "" {
 		return false
 	}
 	only := "-test.run=^" + strings.ReplaceAll(regexp.QuoteMeta(by.name), "/", "$/^") + "$"
-	_, passed := b.run(t, by.pkg, rule, only, "-test.timeout=10s")
+	began := time.Now()
+	if _, passed := b.run(t, by.pkg, "none", only, "-test.timeout=2m"); !passed {
+		return false
+	}
+	_, passed := b.run(t, by.pkg, rule, only, fmt.Sprint("-test.timeout=", max(10*time.Second, 10*time.Since(began))))
 	return !passed
 }
 
