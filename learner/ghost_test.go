@@ -88,8 +88,11 @@ func TestCheckForMembersUnknownToRaftAllowsJoinsAndOrdinaryRemovals(t *testing.T
 		c.Kill(3)
 		c.FaultAll(clustertest.OpRaftMembers, clustertest.Fault{Hang: true})
 		warned := false
-		observe := func(e member.Event) { warned = warned || strings.Contains(e.Text, "cannot check whether voter 3") }
+		observe := func(e member.Event) { warned = warned || strings.Contains(e.Text, "cannot check whether") }
 		require.NoError(t, member.Remove(t.Context(), c, 3, member.Config{Observe: observe}))
+		require.False(t, warned, "a voter can be checked by gRPC")
+		id := c.AddRaw(cluster.Member{PeerURLs: []string{d}, Learner: true})
+		require.NoError(t, member.Remove(t.Context(), c, id, member.Config{Observe: observe}))
 		require.True(t, warned)
 	})
 	onHazardCluster(t, "concurrent removal", func(t *testing.T, c hazardCluster) {

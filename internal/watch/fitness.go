@@ -17,11 +17,11 @@ import (
 func (w *Server) Fitness(ctx context.Context, c decide.Case, m cluster.Seen) decide.Fitness {
 	f := decide.Fitness{HasHook: w.ask.Reach.Alive != nil}
 	var wg sync.WaitGroup
-	if w.inSyncAt.IsZero() {
-		w.inSyncAt = time.Now()
+	needsPort := decide.NeedsClientPort(c, m.Member)
+	if w.inSyncAt.IsZero() && (needsPort || !w.clientsWrite()) {
 		wg.Go(func() { f.SlowWrite = w.slowWrite(ctx, c.Snapshot) })
 	}
-	if decide.NeedsClientPort(c, m.Member) {
+	if w.inSyncAt = cmp.Or(w.inSyncAt, time.Now()); needsPort {
 		wg.Go(func() { f.PortErr = w.clientPort(ctx, m) })
 	}
 	wg.Go(func() { f.Unnamed = w.ask.MayRun(ctx, decide.NameRivals(c, m.Member)) })
@@ -35,6 +35,12 @@ func (w *Server) Fitness(ctx context.Context, c decide.Case, m cluster.Seen) dec
 		f.InSyncFor = cmp.Or(decide.EntryAge(m.Member, time.Now().Add(time.Second)), time.Hour) - decide.PortDelay
 	}
 	return f
+}
+
+// clientsWrite reports whether the cluster keeps committing entries. The reads of the promotion check then
+// wait for the learner's disk.
+func (w *Server) clientsWrite() bool {
+	return w.advances-w.nudges > 10 && time.Since(w.idleSince) < 5*time.Second
 }
 
 // MarkFit records that the last Fitness allows the promotion.

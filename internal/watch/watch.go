@@ -38,6 +38,7 @@ type Server struct {
 
 	index     uint64    // the leader's raft index
 	idleSince time.Time // when that index last changed
+	advances  int       // how many reads have shown a new index
 	nudges    int
 	reported  time.Time // time of the last progress event
 
@@ -173,7 +174,7 @@ func (w *Server) progress(s cluster.Snapshot, m cluster.Seen, onDisk int64) clus
 		w.reader.Request()
 	}
 	if s.Index != w.index {
-		w.index, w.idleSince = s.Index, e.Now
+		w.index, w.idleSince, w.advances = s.Index, e.Now, w.advances+1
 	}
 	return w.tracker.Observe(e)
 }
