@@ -78,10 +78,19 @@ var accidents = map[string]accident{
 	"an operator takes the learner slot": {
 		begin: func(s targets) { s.st.operatorAdds(operatorLearnerURL) },
 		end:   func(s targets) { s.st.operatorRemoves(operatorLearnerURL) }},
+	reusedEndpoint: {harmless: true,
+		begin: func(s targets) {
+			s.Stranger("http://10.0.0.99:2380")
+			leader, _ := s.Member(s.leader)
+			s.OwnEndpoints(append([]string{"http://10.0.0.99:2379"}, leader.ClientURLs...)...)
+		},
+		end: func(s targets) { s.OwnEndpoints() }},
 	"a web server is at the joiner's URL": {
 		begin: func(s targets) { s.Serve(s.url, clustertest.Web{Status: http.StatusNotFound}) },
 		end:   func(s targets) { s.Serve(s.url, clustertest.Web{}) }},
 }
+
+const reusedEndpoint = "another cluster responds at one of the endpoints"
 
 // forbiddingServer is a special accident: a web server returns 403 at the joiner's URL, so adding the joiner
 // would make the members exit. The web server runs from the start, because a server that appears between the

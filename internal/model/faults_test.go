@@ -57,4 +57,5 @@ var faultableOps = []clustertest.Op{
 	clustertest.OpEndpoints, clustertest.OpAsk, clustertest.OpList, clustertest.OpListAt, clustertest.OpStatus, clustertest.OpRead,
 	clustertest.OpWho, clustertest.OpPeerMembers, clustertest.OpMetrics, clustertest.OpMayChange, clustertest.OpBarrier, clustertest.OpAdd,
 	clustertest.OpPromote, clustertest.OpRemove, clustertest.OpUpdate, clustertest.OpMoveLeader, clustertest.OpStart, clustertest.OpStop, clustertest.OpArchive,
+	"lock", "unlock",
 }

@@ -25,6 +25,21 @@ type injectedBug struct {
 type edit struct{ file, old, new string }
 
 var injectedBugs = []injectedBug{
+	{"removal ignores a voter that is far behind", []edit{{"internal/ask/removal.go",
+		"if v.Way != cluster.ClientPort {",
+		"if ACTIVE || v.Way != cluster.ClientPort {"}}},
+	{"removal uses an old member list", []edit{{"internal/decide/remove_voter.go",
+		"	switch m := removal.Member; {\n",
+		"	switch m := removal.Member; {\ncase ACTIVE && len(c.Snapshot.Voters()) == 4:\n"}}},
+	{"removal without the lock", []edit{{"member/write_removal.go",
+		"if !can {",
+		"if ACTIVE || !can {"}}},
+	{"failed first read chooses the cluster", []edit{{"cluster/look.go",
+		"l.Last, l.Of = Snapshot{}, expected",
+		"if ACTIVE {\nexpected = l.Of\n}\nl.Last, l.Of = Snapshot{}, expected"}}},
+	{"pause without a reason", []edit{{"member/prepare.go",
+		"return false, p.wait.because(act.Member, why, forCluster), nil",
+		"if ACTIVE {\nreturn false, &wait{}, nil\n}\nreturn false, p.wait.because(act.Member, why, forCluster), nil"}}},
 	{"promotion after another server's response", []edit{
 		{"internal/decide/gate.go",
 			"return checkIdentity(p,",

@@ -72,6 +72,12 @@ func (st *stage) checkMargin(members []cluster.Member) {
 	}
 }
 
+// needsVoterBehind reports whether the quorum would include a voter that is far behind after this removal.
+func (st *stage) needsVoterBehind(removed cluster.ID) bool {
+	behind := starts[st.start].behind
+	return behind != 0 && behind != removed && !st.faultsOff && len(st.cluster.LiveVoters()) <= 3
+}
+
 // checkGone checks that a stop or archive affects only a removed member.
 func (st *stage) checkGone(host *clustertest.Host, what string) {
 	data, _ := host.Inspect(context.Background())

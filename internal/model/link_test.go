@@ -227,3 +227,17 @@ func (l link) MoveLeader(ctx context.Context, leader cluster.Target, to cluster.
 func (l link) Disarm(ctx context.Context, via cluster.Target, id cluster.ID) error {
 	return l.write(ctx, clustertest.OpDisarm, via.ID, id, id.String(), func(ctx context.Context) error { return l.st.cluster.Disarm(ctx, via, id) })
 }
+
+func (l link) LockRemovals(ctx context.Context, via cluster.Target, ttl time.Duration) error {
+	_, err := roundTrip(ctx, l.process, "lock", via.ID, "", func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, l.st.cluster.LockRemovals(ctx, via, ttl)
+	})
+	return err
+}
+
+func (l link) UnlockRemovals(ctx context.Context, via cluster.Target) error {
+	_, err := roundTrip(ctx, l.process, "unlock", via.ID, "", func(ctx context.Context) (struct{}, error) {
+		return struct{}{}, l.st.cluster.UnlockRemovals(ctx, via)
+	})
+	return err
+}

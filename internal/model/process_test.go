@@ -29,6 +29,8 @@ type process struct {
 	second time.Time // start of the second in which list requests are counted
 	lists  int
 
+	silentSince time.Time // time of the last event; guarded by the stage's mutex
+
 	mu           sync.Mutex
 	last         map[cluster.ID]read // the last read through each member
 	localLists   map[cluster.ID]timedList
@@ -99,6 +101,16 @@ func (p *process) spins(op clustertest.Op) bool {
 	}
 	p.lists++
 	return p.lists == maxListsPerSecond
+}
+
+// maxSilence is three times the interval at which a wait is reported.
+const maxSilence = 90 * time.Second
+
+// waitsSilently reports whether the process keeps polling without a reason. Only a reported wait has a time
+// limit. A Promoter filters its events, and the cluster is also read while the Stop hook hangs.
+func (p *process) waitsSilently(op clustertest.Op) bool {
+	exempt := p.actor.verb.name == "promoter" || slices.ContainsFunc(p.st.failures, func(m failure) bool { return m.op == clustertest.OpStop })
+	return op == clustertest.OpList && !exempt && !p.silentSince.IsZero() && time.Since(p.silentSince) > maxSilence
 }
 
 // repeats reports whether a write is the fourth of its kind in a row within 20 ms. The first
@@ -206,6 +218,9 @@ func (p *process) checkPromotion(id cluster.ID) {
 func (p *process) reasonToKeep(id cluster.ID) string {
 	a := p.actor
 	m, listed := p.st.cluster.Member(id)
+	if listed && !m.Learner && p.st.needsVoterBehind(id) {
+		return "writes would wait for a voter that is far behind"
+	}
 	if !listed || a.id == id {
 		return ""
 	}

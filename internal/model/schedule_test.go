@@ -74,6 +74,12 @@ func draw(t *rapid.T) schedule {
 			s.urls[i] = 0 // two programs on one host
 		}
 	}
+	if starts[s.start].rivals && oneIn(t, 2) {
+		s.verbs, s.urls = []string{pick(t, removingVerbs), pick(t, removingVerbs)}, []int{0, 1}
+	}
+	if oneIn(t, 20) {
+		s.failures = append(s.failures, failure{what: reusedEndpoint}) // before the first request
+	}
 	if moved := starts[s.start].moved; moved > 0 {
 		s.verbs, s.urls = nil, nil
 		for i := range moved {
@@ -125,6 +131,12 @@ func (s schedule) possible() schedule {
 		return (m.op == clustertest.OpPromote || m.op == clustertest.OpRemove) && (strings.Contains(m.what, "late") || m.what == "slow")
 	})
 	s.failures = slices.DeleteFunc(s.failures, func(m failure) bool { return late && m.op == "" })
+	// The lock does not cover a removal that arrives after its caller has given up. Without the comparison of
+	// the endpoints, the first response decides which cluster is meant.
+	rivals, reused := starts[s.start].rivals, s.hasFailure(reusedEndpoint)
+	s.failures = slices.DeleteFunc(s.failures, func(m failure) bool {
+		return rivals && m.op == clustertest.OpRemove && strings.Contains(m.what, "late") || reused && m.op == clustertest.OpEndpoints
+	})
 	// A foreign server at the joiner's URL is undetectable if both requests of the URL check fail: the
 	// server then looks like a host that is down.
 	lost := 0

@@ -75,10 +75,13 @@ func (s schedule) run(t *testing.T, traced bool) (r result) {
 func newStage(s schedule, traced bool) *stage {
 	st := &stage{schedule: s, cluster: begin(s.start), traced: traced, voted: map[cluster.ID]bool{},
 		others: map[cluster.ID]cluster.Member{}, misrouted: map[cluster.ID]bool{}, addedByOperator: map[cluster.ID]bool{}, result: result{reached: map[string]int{}}}
+	st.down = starts[s.start].repair != nil
 	for i, name := range s.verbs {
 		a := &actor{st: st, index: i, verb: verbNamed(name), url: actorURLs[s.urls[i]], name: fmt.Sprintf("new%d", s.urls[i]), calls: map[string]int{}}
 		a.host = st.cluster.Host(a.url)
 		switch {
+		case starts[s.start].rivals && i == 1 && slices.Contains(removingVerbs, name):
+			a.url, a.id, a.host = "", 3, st.cluster.HostOf(3)
 		case a.verb.name == replaces:
 			a.old = a.verb.about(st.cluster)
 		case a.verb.about != nil:
@@ -134,6 +137,9 @@ func (st *stage) endFaults() {
 	st.timeout, st.observeDelay = 5*time.Minute, 0
 	st.mu.Unlock()
 	st.cluster.ClearFaults()
+	if repair := starts[st.start].repair; repair != nil {
+		repair(st.cluster)
+	}
 	wait := 40 * time.Second
 	if slices.ContainsFunc(st.failures, func(m failure) bool { return m.what == "minutes late" }) {
 		wait += maxDelay
@@ -218,6 +224,9 @@ func (st *stage) beforeCall(p *process, op clustertest.Op) {
 	if p.spins(op) {
 		st.addViolation("busy loop: %s requested %d member lists within a second", p.lane, maxListsPerSecond)
 	}
+	if p.waitsSilently(op) {
+		st.addViolation("%s has been reading the cluster for %s without an event", p.lane, maxSilence)
+	}
 	if st.faultsOff {
 		return
 	}
@@ -282,7 +291,7 @@ func (st *stage) recordEvent(p *process, e member.Event) {
 	cell := p.actor.cell()
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if p.actor.verb.joins() {
+	if p.silentSince = time.Now(); p.actor.verb.joins() {
 		st.count("cell: " + cell)
 	}
 	st.count("act: " + string(e.Kind))

@@ -28,7 +28,21 @@ var starts = map[string]struct {
 	newer cluster.ID
 	// evicts is the eviction policy to test; see schedule. Eviction from the slot takes 15 minutes.
 	evicts string
+	// repair ends a fault that lasts until all actors have returned; nil if there is none.
+	repair func(*clustertest.Cluster)
+	behind cluster.ID // the voter that is far behind until the repair
+	// rivals is true if each actor removes another voter.
+	rivals bool
 }{
+	"four voters, one frozen": {voters: 4, rivals: true,
+		set: func(c *clustertest.Cluster) { c.Pause(2) }, repair: func(c *clustertest.Cluster) { c.Resume(2) }},
+	"three voters, one far behind": {voters: 3, behind: 2,
+		set: func(c *clustertest.Cluster) { c.Lag(2, 9000); c.Put(10_000) }, repair: func(c *clustertest.Cluster) { c.Lag(2, 0) }},
+	"three voters and own entry, and the leader applies nothing": {voters: 3, set: func(c *clustertest.Cluster) {
+		c.AddRaw(cluster.Member{PeerURLs: actorURLs[:1], Learner: true})
+		c.LagApply(1, 9000)
+		c.Put(100)
+	}, repair: func(c *clustertest.Cluster) { c.LagApply(1, 0) }},
 	"one voter":    {voters: 1},
 	"three voters": {voters: 3},
 	"five voters":  {voters: 5},

@@ -63,6 +63,8 @@ var verbs = []verb{
 	}), aborted},
 }
 
+var removingVerbs = []string{"remove", "remove by steps", "leave"}
+
 // joins reports whether the verb starts a server.
 func (v verb) joins() bool { return strings.Contains(v.name, "join") || v.name == replaces }
 
@@ -115,6 +117,9 @@ func stepping(next step) func(context.Context, *process) error {
 		for {
 			p.begin()
 			s, err := next(ctx, p, memory)
+			if id := s.Memory.Cluster; id != 0 && id != clustertest.ClusterID {
+				p.st.violated("%s stores the ID of cluster %s", p.lane, id)
+			}
 			if err != nil || s.Did == member.DoDone {
 				return err
 			}

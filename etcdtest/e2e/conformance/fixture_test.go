@@ -23,6 +23,7 @@ import (
 // or real processes.
 type backend interface {
 	cluster.Client
+	cluster.RemovalLocker
 	upgradedBackend
 	reportedVersion() version.Version // the version that the servers report
 	voters() []machine                // the initial voters

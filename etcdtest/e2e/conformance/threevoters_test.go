@@ -20,6 +20,7 @@ import (
 var threeVoterCases = []testCase{
 	{name: "all voters report the same members and leader", test: threeVoterResponses},
 	{name: "response from the wrong member is detected", test: wrongMemberResponds},
+	{name: "lock for removals has one holder", test: removalLock},
 	{name: "promoting a lagging voter returns learner not ready", test: laggingVoter},
 	{name: "dead voter blocks membership changes", test: deadVoter},
 	{name: "unstarted voter blocks adds on older releases", test: unstartedVoter},
@@ -62,6 +63,14 @@ func threeVoterResponses(s *fixture) {
 			return err == nil && metrics.ServerID == e.ID && connected(metrics) == 2 && !self
 		})
 	}
+}
+
+func removalLock(s *fixture) {
+	leader, followers := s.leaderAndFollowers()
+	require.NoError(s, s.LockRemovals(s.requestCtx(), leader, time.Hour))
+	s.assertRefused(rpctypes.ErrLeaseExist, s.LockRemovals(s.requestCtx(), followers[0], time.Hour))
+	require.NoError(s, s.UnlockRemovals(s.requestCtx(), followers[1]))
+	s.assertRefused(rpctypes.ErrLeaseNotFound, s.UnlockRemovals(s.requestCtx(), leader))
 }
 
 func connected(m cluster.Metrics) (n int) {

@@ -2,6 +2,7 @@ package faults_test
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -15,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
@@ -35,6 +37,7 @@ const (
 // load runs clients that read and write continuously, and records their history. They use gRPC
 // directly, because clientv3 retries writes.
 type load struct {
+	tls     *tls.Config // nil for plain HTTP
 	began   time.Time
 	stop    chan struct{}
 	wg      sync.WaitGroup
@@ -76,13 +79,13 @@ var registers = porcupine.Model{
 }
 
 // underLoad starts clients for these servers. Some of the servers may be down.
-func underLoad(t *testing.T, servers []*etcdtest.Server) *load {
+func underLoad(t *testing.T, servers []*etcdtest.Server, clientTLS *tls.Config) *load {
 	t.Helper()
-	l := &load{began: time.Now(), stop: make(chan struct{}), keys: map[string]bool{}}
+	l := &load{tls: clientTLS, began: time.Now(), stop: make(chan struct{}), keys: map[string]bool{}}
 	for i := range clients {
 		var stubs []pb.KVClient
 		for j := range servers { // each client begins with a different server
-			stub, end := stubOf(t, servers[(i+j)%len(servers)])
+			stub, end := l.stubOf(t, servers[(i+j)%len(servers)])
 			stubs = append(stubs, stub)
 			t.Cleanup(end)
 		}
@@ -92,9 +95,14 @@ func underLoad(t *testing.T, servers []*etcdtest.Server) *load {
 	return l
 }
 
-func stubOf(t *testing.T, s *etcdtest.Server) (pb.KVClient, func()) {
+func (l *load) stubOf(t *testing.T, s *etcdtest.Server) (pb.KVClient, func()) {
 	t.Helper()
-	conn, err := grpc.NewClient(strings.TrimPrefix(s.ClientURL, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithDisableRetry())
+	transport := insecure.NewCredentials()
+	if l.tls != nil {
+		transport = credentials.NewTLS(l.tls)
+	}
+	_, address, _ := strings.Cut(s.ClientURL, "://")
+	conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(transport), grpc.WithDisableRetry())
 	require.NoError(t, err)
 	return pb.NewKVClient(conn), func() { _ = conn.Close() }
 }
@@ -187,7 +195,7 @@ type clientStats struct{ writes, open, lost int }
 func (l *load) check(t *testing.T, from *etcdtest.Server) (c clientStats) {
 	t.Helper()
 	l.end()
-	stub, end := stubOf(t, from)
+	stub, end := l.stubOf(t, from)
 	defer end()
 	for key := range l.keys {
 		require.True(t, l.do(stub, clients, access{key: key}, 20*time.Second), "a key cannot be read at the end")

@@ -17,6 +17,7 @@ type kind struct {
 	do, undo faultAction
 	leader   bool          // the fault affects the leader
 	before   bool          // the fault starts before the join
+	noTLS    bool          // the link must read or write HTTP
 	refuses  error         // the error with which the join must refuse
 	within   time.Duration // ReadWithin, if the default is too short during the fault
 }
@@ -33,11 +34,11 @@ var kinds = []kind{
 	{name: "incoming peer connections are refused", do: link((*etcdtest.Link).Refuse), undo: healAll},
 	{name: "incoming peer packets are dropped", do: link((*etcdtest.Link).Drop), undo: healAll},
 	{name: "peer responses are lost", do: link(func(l *etcdtest.Link) { l.SwallowResponses() }), undo: healAll},
-	{name: "raft connections to the leader are cut", do: link((*etcdtest.Link).CutRaft), undo: healAll, leader: true},
+	{name: "raft connections to the leader are cut", do: link((*etcdtest.Link).CutRaft), undo: healAll, noTLS: true, leader: true},
 	{name: "partitioned in both directions", do: cutOff, undo: healAll},
 	{name: "slow link (200 kbit/s, 200 ms)", do: link(slow), undo: healAll, within: 2 * time.Second},
 	{name: "peer URL leads to another member", do: misroute, undo: healAll},
-	{name: "peer URL returns 403 before the join", do: link(respond403), undo: healAll, before: true, refuses: member.ErrURLInUse},
+	{name: "peer URL returns 403 before the join", do: link(respond403), undo: healAll, noTLS: true, before: true, refuses: member.ErrURLInUse},
 	{name: "peer URL leads to another member before the join", do: misroute, undo: healAll, before: true, refuses: member.ErrURLInUse},
 }
 

@@ -29,22 +29,31 @@ const stormSeed = "ETCDJOIN_FAULTS_SEED"
 
 // releaseMix lists the releases of the voters and of the joiner.
 type releaseMix struct {
-	voters []string
-	joiner string
+	voters     []string
+	joiner     string
+	production bool // TLS, auth, a separate HTTP port, and joins by snapshot
 }
 
 func (m releaseMix) String() string {
-	return fmt.Sprintf("%d × %s", len(m.voters), strings.Join(slices.Compact(slices.Clone(m.voters)), "+"))
+	text := fmt.Sprintf("%d × %s", len(m.voters), strings.Join(slices.Compact(slices.Clone(m.voters)), "+"))
+	if m.production {
+		text += ", production settings"
+	}
+	return text
 }
 
 var releaseMixes = []releaseMix{
-	{[]string{"3.7.4"}, "3.7.4"},
-	{[]string{"3.7.4", "3.7.4", "3.7.4"}, "3.7.4"},
-	{[]string{"3.5.37", "3.5.37", "3.5.37"}, "3.5.37"},
-	{[]string{"3.7.4", "3.7.4", "3.7.4", "3.7.4", "3.7.4"}, "3.7.4"},
-	{[]string{"3.5.37"}, "3.6.17"},
-	{[]string{"3.5.37", "3.5.37", "3.6.17"}, "3.6.17"},
-	{[]string{"3.6.17", "3.6.17", "3.7.4"}, "3.7.4"},
+	{[]string{"3.7.4"}, "3.7.4", false},
+	{[]string{"3.7.4", "3.7.4", "3.7.4"}, "3.7.4", false},
+	{[]string{"3.5.37", "3.5.37", "3.5.37"}, "3.5.37", false},
+	{[]string{"3.7.4", "3.7.4", "3.7.4", "3.7.4", "3.7.4"}, "3.7.4", false},
+	{[]string{"3.5.37"}, "3.6.17", false},
+	{[]string{"3.5.37", "3.5.37", "3.6.17"}, "3.6.17", false},
+	{[]string{"3.6.17", "3.6.17", "3.7.4"}, "3.7.4", false},
+	{[]string{"3.7.4"}, "3.7.4", true},
+	{[]string{"3.7.4", "3.7.4", "3.7.4"}, "3.7.4", true},
+	{[]string{"3.6.17", "3.6.17", "3.6.17"}, "3.6.17", true},
+	{[]string{"3.5.37", "3.5.37", "3.5.37"}, "3.5.37", true},
 }
 
 // Each episode starts a new cluster and runs a join and then a removal or replacement, with a random
@@ -77,6 +86,7 @@ type episode struct {
 	mix            releaseMix
 	c              *etcdtest.Cluster
 	cli            *clientv3.Client // has the endpoints of all servers
+	admin          *clientv3.Client // like cli, with a login if auth is enabled
 	load           *load
 	all            []*etcdtest.Server // all past, current and future members
 	members        []*etcdtest.Server // the servers that should currently be voters
@@ -101,28 +111,14 @@ func newEpisode(seed uint64) *episode {
 
 func (e *episode) run(t *testing.T) {
 	t.Logf("to repeat this episode: %s=1m %s=%d go test -run TestStormOfRandomFaultsKeepsHistoryLinearizable", kit.Faults, stormSeed, e.seed)
-	opts := []etcdtest.Option{etcdtest.WithLinks(), etcdtest.WithVersion(e.mix.joiner)}
-	for i, v := range e.mix.voters {
-		opts = append(opts, etcdtest.ForVoter(i+1, etcdtest.WithVersion(v)))
-	}
-	e.c = etcdtest.Start(t, len(e.mix.voters), opts...)
-	e.members = e.c.Servers()
-	joiner, spare := e.c.NewServer("joiner"), e.c.NewServer("spare")
-	e.all = append(e.c.Servers(), joiner, spare)
-	for _, s := range e.all[len(e.members):] {
-		ownDisk(t, s)
-	}
-	e.cli = e.c.ClientFor(e.all...)
-	t.Cleanup(func() { _ = e.cli.Close() })
-	e.load = underLoad(t, e.all)
-
-	f := kinds[e.r.IntN(len(kinds))]
+	joiner, spare := e.startCluster(t)
+	f := e.randomFault()
 	baseline := e.baselineOutage(t, f)
 	e.runOperation(t, "join", f, joiner, baseline, func(ctx context.Context) error { return e.join(t, ctx, joiner) })
 	e.members = append(e.members, joiner)
 	e.requireExpectedVoters(t)
 
-	f = kinds[e.r.IntN(len(kinds))]
+	f = e.randomFault()
 	if f.before { // a wrong server at the joiner's URL does not affect a removal
 		f = kinds[0]
 	}
@@ -148,6 +144,38 @@ func (e *episode) run(t *testing.T) {
 	e.requireExpectedVoters(t)
 	e.clientStats = e.load.check(t, e.members[0])
 	assert.Zero(t, e.lost, "the clients' history is not linearizable")
+}
+
+// startCluster starts the voters and the load, and returns two further servers.
+func (e *episode) startCluster(t *testing.T) (joiner, spare *etcdtest.Server) {
+	opts := []etcdtest.Option{etcdtest.WithLinks(), etcdtest.WithVersion(e.mix.joiner)}
+	for i, v := range e.mix.voters {
+		opts = append(opts, etcdtest.ForVoter(i+1, etcdtest.WithVersion(v)))
+	}
+	snapshots, index := kit.SnapshotSettings(e.mix.joiner)
+	if e.mix.production {
+		opts = append(opts, etcdtest.WithTLS(), kit.OnlyGRPC("https"), snapshots)
+	}
+	e.c = etcdtest.Start(t, len(e.mix.voters), opts...)
+	e.members = e.c.Servers()
+	joiner, spare = e.c.NewServer("joiner"), e.c.NewServer("spare")
+	e.all = append(e.c.Servers(), joiner, spare)
+	for _, s := range e.all[len(e.members):] {
+		ownDisk(t, s)
+	}
+	e.cli = e.c.ClientFor(e.all...)
+	t.Cleanup(func() { _ = e.cli.Close() })
+	if e.admin = e.cli; e.mix.production {
+		e.c.PutIndex(index)
+		e.admin = kit.RootClient(t, e.c, e.all...)
+	}
+	e.load = underLoad(t, e.all, e.c.ClientTLS())
+	return joiner, spare
+}
+
+func (e *episode) randomFault() kind {
+	possible := slices.DeleteFunc(slices.Clone(kinds), func(f kind) bool { return f.noTLS && e.mix.production })
+	return possible[e.r.IntN(len(possible))]
 }
 
 func (e *episode) config(t *testing.T, s *etcdtest.Server) member.Config {
@@ -183,7 +211,9 @@ func (e *episode) entry(t *testing.T, s *etcdtest.Server) *etcdserverpb.Member {
 	return nil
 }
 
-func (e *episode) client() cluster.Client { return cluster.NewClient(e.cli, cluster.ClientConfig{}) }
+func (e *episode) client() cluster.Client {
+	return cluster.NewClient(e.admin, cluster.ClientConfig{ClientTLS: e.c.ClientTLS(), PeerTLS: e.c.PeerTLS()})
+}
 
 // requireWritable waits until a write succeeds. A voter may still be recovering from a fault.
 func (e *episode) requireWritable(t *testing.T) {
