@@ -101,7 +101,7 @@ func (h *host) checkUnchanged(ctx context.Context, before cluster.DataHistory) e
 			return hookFailed(err, "cannot inspect the data directory after the Stop hook")
 		case now.NeverUsed != before.NeverUsed || len(now.Members) != len(before.Members):
 			return reason.WithHint(reason.Of(reason.ErrForeignData, "the separate cluster on this host was used just before its server was stopped, so its data was kept"),
-				"start etcd again if that cluster is needed; otherwise move its data away")
+				"start etcd again if that cluster is needed")
 		case !now.Locked:
 			return nil
 		case time.Since(began) > exitAfterStop:

@@ -32,7 +32,7 @@ func joinWithSeparateData(c Case, next Act) Act {
 		return rule("the join would fail or wait with an empty directory", next)
 	case c.History.Locked && !c.Policy.CanStop:
 		// The data of a running server cannot be archived.
-		return rule("the separate cluster's server cannot be stopped", refuse(own.Member, reason.WithHint(why, "stop etcd, or set Config.StopMember")))
+		return rule("the separate cluster's server cannot be stopped", refuse(own.Member, reason.WithHint(why, "stop etcd first, because Config.StopMember is not set")))
 	default:
 		// With the same IDs, the leader would accept this server although it has other keys.
 		return rule("the separate cluster's data can be archived", Act{Do: DoArchive, Member: own.Member, Text: why.Error()})
