@@ -60,11 +60,12 @@ var exitAdvice = []struct{ message, hint string }{
 	{"couldn't find local name", "start etcd with the name and initial cluster from StartSpec"},
 	{"has already been bootstrapped", "start etcd with --initial-cluster-state=existing and an empty data directory"},
 	{"no space left on device", "free disk space on the joining host"},
-	{"address already in use", "stop the process that uses the port"},
 	{"flag provided but not defined", "render the flags for the installed etcd version"},
 	{"permission denied", "let etcd's user write its data directory and read its files"},
 	{wasRemoved, "pass the endpoints of other members and set Config.Rejoin to join as a new member"},
 	{`/members\": EOF`, "with TLS, check the host names and addresses in its peer certificate; otherwise call Join again"},
+	{"etcd was started with HTTP_PROXY", "etcd reaches its peers through HTTP_PROXY: check that NO_PROXY lists the hosts of all members"},
+	{"etcd was started with HTTPS_PROXY", "etcd reaches its peers through HTTPS_PROXY: check that NO_PROXY lists the hosts of all members"},
 }
 
 const v2Leftovers = "the cluster has data of the v2 API, which etcd 3.6 and later cannot read: use 3.5 for this member, " +
@@ -105,6 +106,8 @@ func (e *ExitError) Advice() string {
 		return "call Join again in a few seconds, when the new cluster has set its version"
 	case e.lacksClusterVersion():
 		return "let the joining host reach /version at the members' peer URLs, then call Join again"
+	case strings.Contains(output, portTakenLog):
+		return portAdvice(output)
 	}
 	for _, a := range exitAdvice {
 		if strings.Contains(output, a.message) {

@@ -28,8 +28,8 @@ func TestExitErrorTooEarlyIsTrueOnlyForTemporaryStartFailures(t *testing.T) {
 		"cluster too new, 3.4 log format":     {"the running cluster version(3.7.0) is higher than the maximum cluster version(3.4.0) supported\ncannot understand the cluster version of member 1 (not_decided)\nincompatible with current running cluster", false, "match the cluster's version"},
 		"incompatible without logged cause":   {incompatible, false, "match the cluster's version"},
 		"peer has an outdated member list":    {`{"msg":"discovery failed","error":"error validating peerURLs: member count is unequal"}`, true, "outdated member list"},
-		"log of the previous run is ignored":  {running + "\n" + undecided + "\n" + incompatible + "\n" + running + "\naddress already in use", false, "stop the process that uses the port"},
-		"port in use after a version warning": {noVersion + "\naddress already in use", false, "stop the process that uses the port"},
+		"log of the previous run is ignored":  {running + "\n" + undecided + "\n" + incompatible + "\n" + running + "\naddress already in use", false, "choose a free port in listen-"},
+		"port in use after a version warning": {noVersion + "\naddress already in use", false, "choose a free port in listen-"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			exit := &cluster.ExitError{Code: 1, Output: tc.output}

@@ -212,7 +212,7 @@ func TestServerExitEndsJoinWhileClusterIsDown(t *testing.T) {
 						return &cluster.ExitError{Code: 1, Output: "listen tcp 10.0.0.1:2380: bind: address already in use"}
 					}
 				})
-				require.ErrorContains(t, err, "stop the process that uses the port")
+				require.ErrorContains(t, err, "choose a free port in listen-")
 				assert.Less(t, time.Since(began), 10*time.Second)
 			})
 		})

@@ -1,9 +1,11 @@
 package manifest
 
 import (
+	"net"
 	"net/netip"
 	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -98,7 +100,11 @@ func listenClientURLs(advertised []string) []string {
 		return nil
 	}
 	loopback := u.Scheme + "://" + joinPort(loopbackFor(u.Hostname()), u.Port())
-	if slices.Contains(advertised, loopback) {
+	collides := func(other *url.URL) bool {
+		host := other.Hostname()
+		return other.Port() == u.Port() && (strings.EqualFold(host, "localhost") && loopbackFor(u.Hostname()) != "::1" || net.ParseIP(host).IsUnspecified())
+	}
+	if slices.Contains(advertised, loopback) || slices.ContainsFunc(mapped(advertised, tcpURL), collides) {
 		return advertised
 	}
 	return append([]string{loopback}, advertised...)

@@ -42,14 +42,19 @@
 //
 // [Spec.StaticPod], [Spec.Systemd], [Spec.ConfigFile] and [Spec.Process] each return a complete
 // member.Config: start and stop hooks, data directory, version, metrics URL, and a check of the
-// Spec before the member is added. The hooks are also available separately. [EditStart] edits a
-// hand-maintained file instead of replacing it. [Process] runs etcd as a child process. [DataDir]
+// Spec before the member is added. The hooks are also available separately. [ExistingPod] and
+// [ExistingUnit] return such a config for hand-maintained files, which they edit instead of replacing.
+// [Process] runs etcd as a child process. [DataDir]
 // identifies and archives a member's data. [WriteFile] replaces a file atomically. [ReadUnit] reads
 // a systemd service.
 //
+// A join seals the file of these hooks before the promotion: its initial cluster then names only the
+// member. If the data is lost later, etcd exits instead of starting as an empty voter.
+//
 // # The first member
 //
-// Only [Spec.Found] and [Spec.FoundOn] set initial-cluster-state to "new". A joining member that
+// Only [Spec.Found], [Spec.FoundOn] and [Founding.Ensure] set initial-cluster-state to "new".
+// A joining member that
 // starts with "new" creates a separate cluster, and its data must be wiped. The first member's file
 // also changes to "existing" once it serves clients, so that a lost disk cannot create a second
 // cluster.

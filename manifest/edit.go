@@ -36,7 +36,8 @@ func Identity(start member.StartSpec) map[string]string {
 //   - URLs of the former host move to the new one. An address of neither host is an
 //     error, and so is a host name if etcd needs an IP address to listen on.
 //   - Peer and client URLs that are missing or only on localhost get the member's
-//     address. This opens the client port to the network; if only the peer port has
+//     address, and so does an advertised 0.0.0.0.
+//     This opens the client port to the network; if only the peer port has
 //     TLS, it is an error instead. URLs that are in set are used as given.
 //   - A config file gets what some releases need to start: {} for an empty
 //     peer-transport-security, and auto-compaction-mode beside a retention.
@@ -48,7 +49,11 @@ func Identity(start member.StartSpec) map[string]string {
 // the new values. The file's name is only used in errors. Every error is a
 // [*SourceError], or [Faults] for a value.
 func Edit(form Form, file string, data []byte, set map[string]string) ([]byte, error) {
-	return editFile(form, file, data, set, openLocalPort)
+	values, err := editValues(set)
+	if err != nil {
+		return nil, err
+	}
+	return editWith(form, file, data, values, openLocalPort)
 }
 
 // localPort says what an edit does with a client port that listens only on localhost.
@@ -59,20 +64,28 @@ const (
 	keepLocalPort                  // for a restart, which must not expose the member
 )
 
-func editFile(form Form, file string, data []byte, set map[string]string, port localPort) ([]byte, error) {
-	values, err := editValues(set)
-	if err != nil {
-		return nil, err
-	}
+// editWith is Edit for the result of editValues.
+func editWith(form Form, file string, data []byte, values map[string]string, port localPort) ([]byte, error) {
 	e, err := openEditor(form, data)
 	if err != nil {
 		return nil, inFile(err, file)
 	}
+	if err := e.change(values, port); err != nil {
+		return nil, err
+	}
+	if _, err := e.result(); err != nil {
+		return nil, inFile(err, file)
+	}
+	return e.data, nil
+}
+
+// change writes values, and the settings that must follow them.
+func (e *editor) change(values map[string]string, port localPort) error {
 	if values[advertisePeer] != "" {
 		e.prepareStart(values, port)
 	}
 	if err := e.applyRules(values); err != nil {
-		return nil, err
+		return err
 	}
 	if e.pod != nil {
 		e.pod.follow(values)
@@ -80,10 +93,7 @@ func editFile(form Form, file string, data []byte, set map[string]string, port l
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		e.set(name, values[name])
 	}
-	if _, err := e.result(); err != nil {
-		return nil, inFile(err, file)
-	}
-	return e.data, nil
+	return nil
 }
 
 // editValues validates the new values and normalises them (see normalValue).

@@ -40,6 +40,9 @@ func (e *editor) moveHost(values map[string]string, port localPort) {
 	if len(h.urls[listenPeer]) == 0 || localOnly(h.urls[listenPeer]) && !localOnly(h.to) {
 		h.urls[listenPeer] = h.to
 	}
+	if peer := firstURL(h.to); peer != nil && port == openLocalPort {
+		h.urls[advertiseClient] = mapped(h.urls[advertiseClient], func(raw string) string { return withSpecificHost(raw, peer.Hostname()) })
+	}
 	if peer := firstURL(filter(h.to, isRemote)); peer != nil && port == openLocalPort && !e.get(listenClient).dynamic && !e.get(advertiseClient).dynamic {
 		h.openClientPort(peer.Hostname(), values)
 	}
@@ -50,6 +53,14 @@ func (e *editor) moveHost(values map[string]string, port localPort) {
 			e.fail(fault(f.line, "%s needs an IP address to listen on, but the member has the host name %s: set %s, too", cmp.Or(f.label, name), u.Hostname(), name))
 		}
 	}
+}
+
+// withSpecificHost replaces 0.0.0.0 or :: in a URL, which other hosts cannot dial.
+func withSpecificHost(raw, host string) string {
+	if u := tcpURL(raw); net.ParseIP(u.Hostname()).IsUnspecified() {
+		return u.Scheme + "://" + net.JoinHostPort(host, u.Port())
+	}
+	return raw
 }
 
 // formerPeerURLs returns the peer URLs of the member that the file was written for.

@@ -16,6 +16,9 @@ var (
 // fileMode is the mode that WriteFile uses. It is private because the files contain paths of keys.
 const fileMode = atomicfile.Mode
 
+// keepMode keeps the owner and mode of an edited file, because etcd may run as another user.
+const keepMode = atomicfile.Keep
+
 // WriteFile atomically replaces the file at path with data, with mode 0600, and reports whether the
 // file changed. An identical file is left untouched, so that watchers do not restart etcd.
 //

@@ -197,6 +197,7 @@ func (p *podScan) insertSetting(flag, value string) {
 type mount struct {
 	Volume
 	mountPath, hostPath *yaml.Node // hostPath is nil for other types of volumes
+	subPath             string
 }
 
 func (p *podScan) mounts() []mount {
@@ -206,7 +207,7 @@ func (p *podScan) mounts() []mount {
 	}
 	return mapped(items(child(p.container, "volumeMounts")), func(n *yaml.Node) mount {
 		source := sources[nameOf(n)]
-		m := mount{mountPath: cmp.Or(child(n, "mountPath"), n), hostPath: child(source, "path")}
+		m := mount{mountPath: cmp.Or(child(n, "mountPath"), n), hostPath: child(source, "path"), subPath: scalar(child(n, "subPath"))}
 		_, readOnly := typed(child(n, "readOnly"))
 		m.Volume = Volume{Name: nameOf(n), HostPath: path.Clean(scalar(m.hostPath)), ReadOnly: readOnly == "true"}
 		m.Type = notDefault(cmp.Or(scalar(child(source, "type")), UntypedHostPath), defaultHostPath)

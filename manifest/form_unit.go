@@ -19,6 +19,10 @@ type unitScan struct {
 	envFiles   []string
 	env        map[string]fileSetting
 	command    []word // the program and its arguments
+
+	files     map[string]*buffer // the files that were read from root, by path
+	envNames  []string           // the paths of the environment files among them, in order
+	inEnvFile map[string]bool    // the variables that an environment file sets
 }
 
 // apply adds the options of a unit file or drop-in. An empty value resets an option.

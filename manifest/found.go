@@ -1,22 +1,19 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha1"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"net/http"
 	"net/url"
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/internal/classify"
-	"github.com/etcdjoin/etcdjoin/internal/peerurl"
-	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/datadir"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -42,6 +39,7 @@ type Founding struct {
 	Pending Pending
 	// Known is a client whose endpoints are the other hosts of the cluster, if any are known.
 	// They are contacted before a cluster is founded, and any response is [ErrClusterExists].
+	// So is a port that accepts connections without responding, as a member without a quorum does.
 	// Hosts that are down do not prevent the founding. Nil skips the check.
 	Known cluster.Client
 }
@@ -71,11 +69,18 @@ type Founding struct {
 // also refuse to change the file back to "new" ([member.ErrDataLost]). [Spec.FoundOn] does all of
 // this in one call.
 func (s Spec) Found(ctx context.Context, f Founding) (Spec, member.StartSpec, error) {
-	return s.prepareFounder(ctx, f, memberFile{})
+	return s.prepareFounder(ctx, f, location{})
 }
 
-func (s Spec) prepareFounder(ctx context.Context, f Founding, file memberFile) (Spec, member.StartSpec, error) {
-	info, err := s.dataDir().Inspect(ctx)
+func (s Spec) prepareFounder(ctx context.Context, f Founding, at location) (Spec, member.StartSpec, error) {
+	file := readMemberFile(at.form, at.path)
+	if at.form == "" { // the Spec may be used for a pod, with the data at another path of the host
+		if inPod, _ := s.dataDirIn(StaticPod).Inspect(ctx); inPod.Kind != cluster.DataEmpty {
+			at.form = StaticPod
+		}
+	}
+	dir := s.dataDirIn(at.form)
+	info, err := dir.Inspect(ctx)
 	if err != nil {
 		return Spec{}, member.StartSpec{}, err
 	}
@@ -89,12 +94,11 @@ func (s Spec) prepareFounder(ctx context.Context, f Founding, file memberFile) (
 	case s.founds:
 		err = errors.Join(f.checkNoPendingJoin(ctx), f.checkNoClusterExists(ctx))
 	case info.Kind != cluster.DataMember:
-		err = fmt.Errorf("%w: %s: %s", member.ErrDataDamaged, s.dataDir().Dir, info.Reason)
-	case s.owns(f, info, file):
+		err = fmt.Errorf("%w: %s: %s", member.ErrDataDamaged, dir.Dir, info.Reason)
+	case (Spec{Settings: s.Settings, DataDir: dir.Dir}).owns(f, info, file):
 		start.MemberID, start.ClusterID, start.Restart = info.MemberID, info.ClusterID, true
 	default:
-		err = fmt.Errorf("%w: %s holds member %s of cluster %s, which is not the founder %q. Next: call Join to start that member",
-			member.ErrForeignData, s.dataDir().Dir, info.MemberID, info.ClusterID, f.Name)
+		err = f.foreignData(dir.Dir, info)
 	}
 	if err != nil {
 		return Spec{}, member.StartSpec{}, err
@@ -104,29 +108,9 @@ func (s Spec) prepareFounder(ctx context.Context, f Founding, file memberFile) (
 	return s, start, err
 }
 
-// minKnownHostTimeout is the minimum timeout for the hosts of Founding.Known.
-const minKnownHostTimeout = 5 * time.Second
-
-func (f Founding) checkNoClusterExists(ctx context.Context) error {
-	if f.Known == nil {
-		return nil
-	}
-	bounded, cancel := context.WithTimeout(ctx, max(minKnownHostTimeout, f.Known.Reach().EndpointTimeout))
-	defer cancel()
-	endpoints, err := f.Known.Endpoints(bounded)
-	for _, e := range endpoints {
-		switch {
-		case e.Err == nil:
-			return fmt.Errorf("%w: member %s of cluster %s responds at %s. No cluster was founded. Next: call Join, with Config.Rejoin if this host was a member",
-				ErrClusterExists, e.Status.ID, e.Status.ClusterID, peerurl.Redact(e.URL))
-		case classify.Of(e.Err) == classify.Fatal: // such as a rejected certificate or password
-			err = fmt.Errorf("%s: %w", peerurl.Redact(e.URL), e.Err)
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("cannot check whether a cluster exists: %w. No cluster was founded. Next: correct Founding.Known", err)
-	}
-	return ctx.Err()
+func (f Founding) foreignData(dir string, data cluster.DataInfo) error {
+	return fmt.Errorf("%w: %s holds member %s of cluster %s, which is not the founder %q. Next: call Join to start that member",
+		member.ErrForeignData, dir, data.MemberID, data.ClusterID, f.Name)
 }
 
 func (f Founding) checkNoPendingJoin(ctx context.Context) error {
@@ -146,7 +130,7 @@ func (f Founding) checkNoPendingJoin(ctx context.Context) error {
 //
 //	func(s Spec) member.Config { return s.StaticPod(path) }
 //
-// The change from "new" to "existing" restarts etcd once. Call FoundOn again after any failure or
+// The change from "new" to "existing" restarts a static pod once. Call FoundOn again after any failure or
 // crash, and whenever the installer is run again. If the cluster is already founded, it ensures
 // that etcd runs.
 //
@@ -161,70 +145,15 @@ func (s Spec) FoundOn(ctx context.Context, f Founding, host func(Spec) member.Co
 // EnsureFounded is [Spec.FoundOn] with a result: true if this call founded the cluster, false
 // if the data directory already held it. After an error, a cluster may exist in either case.
 func (s Spec) EnsureFounded(ctx context.Context, f Founding, host func(Spec) member.Config) (founded bool, err error) {
-	for {
+	return new(foundingRun).run(ctx, func() (founderStart, error) {
 		founder, start, err := s.prepareFounder(ctx, f, s.fileOn(host))
 		if err != nil {
-			return founded, err
+			return founderStart{}, err
 		}
 		config := host(founder)
-		if err := checkRelease(ctx, config, start); err != nil {
-			return founded, err
-		}
-		if err := config.CallStart(ctx, start); err != nil {
-			return founded, reason.Within(reason.ErrHook, err)
-		}
-		if err := waitUntilServing(ctx, config); err != nil {
-			return founded, fmt.Errorf("create cluster %s: member %s does not serve clients: %w", start.ClusterID, start.MemberID, err)
-		}
-		if !founder.founds {
-			return founded, nil
-		}
-		founded = true
-	}
-}
-
-// waitUntilServing waits until a linearizable read succeeds; the data for a restart is then on disk. It also
-// checks the data directory, because the response could come from another etcd.
-func waitUntilServing(ctx context.Context, config member.Config) error {
-	if config.MetricsURL == "" {
-		return errors.New("there is no URL to check: set MetricsURLs, or use Found")
-	}
-	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	ticker := time.NewTicker(100 * time.Millisecond)
-	defer ticker.Stop()
-	for {
-		err := checkHealth(ctx, &client, config.MetricsURL+"/health")
-		if err == nil {
-			if info, _ := config.DataDir.Inspect(ctx); info.Kind == cluster.DataMember {
-				return nil
-			}
-		}
-		if config.Exited != nil {
-			if exit := config.Exited(ctx); exit != nil {
-				return exit
-			}
-		}
-		select {
-		case <-ctx.Done():
-			return errors.Join(ctx.Err(), err)
-		case <-ticker.C:
-		}
-	}
-}
-
-func checkHealth(ctx context.Context, client *http.Client, url string) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return err
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return err
-	}
-	if resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s", url, resp.Status)
-	}
-	return errors.Join(err, resp.Body.Close())
+		noURL := errors.New("there is no URL to check whether the member serves clients. etcd was not started. Next: set MetricsURLs, or use Founding.Ensure")
+		return founderStart{config, start, respondsAt(config.MetricsURL + "/health")}, cmp.Or(checkRelease(ctx, config, start), onlyIf(config.MetricsURL == "", noURL))
+	})
 }
 
 // founder returns the StartSpec of the first member.
@@ -258,10 +187,7 @@ func foundedIDs(peerURLs []string, token string) (memberID, clusterID cluster.ID
 }
 
 // clusterIDOf returns the ID of a cluster that was created with founder as its only member.
-func clusterIDOf(founder cluster.ID) cluster.ID {
-	sum := sha1.Sum(binary.BigEndian.AppendUint64(nil, uint64(founder)))
-	return cluster.ID(binary.BigEndian.Uint64(sum[:]))
-}
+func clusterIDOf(founder cluster.ID) cluster.ID { return datadir.ClusterIDOf(founder) }
 
 // refuseSecondFounding refuses to change a file from "existing" back to "new". Such a file with an empty data
 // directory means that the member has lost its data.
@@ -269,6 +195,7 @@ func (s Spec) refuseSecondFounding(form Form, path string) error {
 	if !s.founds {
 		return nil
 	}
+	path = location{form, path}.current()
 	old, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil
@@ -281,7 +208,7 @@ func (s Spec) refuseSecondFounding(form Form, path string) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s shows that this host was a member, but %s is empty. Next: join the cluster or restore the data; "+
-		"to create a new cluster, remove that file", member.ErrDataLost, path, s.dataDir().Dir)
+		"to create a new cluster, remove that file", member.ErrDataLost, path, s.dataDirIn(form).Dir)
 }
 
 // state returns the value of initial-cluster-state.

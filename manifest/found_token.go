@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"maps"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -41,29 +40,20 @@ type memberFile struct {
 	initialCluster string
 }
 
-var memberIDInFile = regexp.MustCompile(memberKey + `["']?:\s*["']?([0-9a-fA-F]+)`)
-
 func readMemberFile(form Form, path string) memberFile {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return memberFile{}
-	}
-	reading, err := Read(form, path, data)
-	if err != nil {
-		return memberFile{}
-	}
-	file := memberFile{state: reading.Spec.InitialClusterState, token: reading.Spec.Settings[tokenSetting], initialCluster: reading.Spec.InitialCluster}
-	if match := memberIDInFile.FindSubmatch(data); match != nil {
-		_ = file.memberID.UnmarshalText(match[1]) // an invalid ID counts as a missing ID
-	}
-	return file
+	settings, _ := location{form, path}.load()
+	return settings.memberFile()
 }
 
-// fileOn reads the member's file. It learns the path when host calls Spec.StaticPod or a similar method.
-func (s Spec) fileOn(host func(Spec) member.Config) (file memberFile) {
-	s.onFile = func(form Form, path string) { file = readMemberFile(form, path) }
+func (h hostSettings) memberFile() memberFile {
+	return memberFile{h.spec.InitialClusterState, h.spec.Settings[tokenSetting], h.memberID, h.spec.InitialCluster}
+}
+
+// fileOn returns the location of the member's file. It learns the path when host calls Spec.StaticPod or a similar method.
+func (s Spec) fileOn(host func(Spec) member.Config) (at location) {
+	s.onFile = func(form Form, path string) { at = location{form, path} }
 	host(s)
-	return file
+	return at
 }
 
 // keepingToken returns s and start with the token of the existing file, unless the caller has set

@@ -11,7 +11,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 	stophook "github.com/etcdjoin/etcdjoin/internal/hook"
-	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -23,36 +22,33 @@ import (
 // MayAdd, call the original from your hook. Set all other fields as needed. The same applies to
 // [Spec.Systemd], [Spec.ConfigFile] and [Spec.Process].
 //
+// A join seals the file before the promotion; see SkipSeal in [member.Config]. Exited reads the pod's
+// log in /var/log/pods. DataDir has the host's paths, which Pod.Volumes may mount elsewhere.
+//
 // When the library calls Stop, only the removed member is stopped; see [member.StopTarget].
 func (s Spec) StaticPod(path string) member.Config {
-	return s.host(StaticPod, path, member.Config{
-		Start: StaticPodStart(path, s),
-		Stop:  StaticPodStop(path),
-	})
+	config := s.host(s.renderedAt(StaticPod, path, nil), StaticPodStop(path))
+	config.Exited = podExited(path, podLogsDir)
+	return config
 }
 
 // Systemd is like [Spec.StaticPod] for an etcd that systemd starts. It uses [SystemdStart] and
-// [SystemdStop]. A nil run means [Exec].
+// [SystemdStop]. A nil run means [Exec]. MayAdd also checks the unit's drop-ins. Exited runs
+// systemctl show and journalctl, without run.
 func (s Spec) Systemd(unitFile string, run Runner) member.Config {
-	config := s.host(Environment, orElse(s.Unit.EnvironmentFile, defaultEnvironmentFile), member.Config{
-		Start: SystemdStart(unitFile, s, run),
-		Stop:  SystemdStop(unitFile, run),
-	})
-	return alsoCheck(config, func() error {
-		if _, err := s.UnitFile(); err != nil {
-			return err
-		}
-		return writable(unitFile)
-	})
+	config := s.host(s.renderedUnit(unitFile, run), SystemdStop(unitFile, run))
+	config.Exited = unitExited(unitFile)
+	return config
 }
 
 // ConfigFile is like [Spec.StaticPod] for an etcd that your supervisor starts with
 // --config-file=path. It uses [ConfigFileStart] with run, and stop as the stop hook.
 func (s Spec) ConfigFile(path string, run func(ctx context.Context, restart bool) error, stop func(context.Context) error) member.Config {
-	return s.host(ConfigFile, path, member.Config{
-		Start: ConfigFileStart(path, s, run),
-		Stop:  guardStop(ConfigFile, path, stop),
-	})
+	config := s.host(s.renderedAt(ConfigFile, path, run), guardStop(ConfigFile, path, stop))
+	if run == nil { // the caller must replace Start, so the file may have another form
+		config.HostFile = nil
+	}
+	return config
 }
 
 // Process returns the config for an etcd that this program starts as p, with
@@ -91,8 +87,9 @@ func (s Spec) Process(path string, p *Process) member.Config {
 		}
 		return s.stopOrphans(ctx, path, p)
 	}
-	config := s.host(ConfigFile, path, member.Config{Start: s.unlessInUse(path, p, ConfigFileStart(path, s, run)), Stop: guardStop(ConfigFile, path, stop), Exited: p.Exited})
-	return alsoCheck(config, func() error {
+	h := s.renderedAt(ConfigFile, path, run)
+	h.checkMore = func(ctx context.Context) error {
+		p.warn(ctx)
 		if _, err := exec.LookPath(p.Program); err != nil {
 			return err
 		}
@@ -100,7 +97,10 @@ func (s Spec) Process(path string, p *Process) member.Config {
 			return nil
 		}
 		return writable(p.Log)
-	})
+	}
+	config := s.host(h, guardStop(ConfigFile, path, stop))
+	config.Start, config.Exited = s.unlessInUse(path, p, h.start), p.Exited
+	return config
 }
 
 // unlessInUse wraps start. It refuses to change the file while an etcd from an earlier run of this
@@ -152,33 +152,13 @@ func onlyIf(ok bool, err error) error {
 	return nil
 }
 
-// host adds the data directory, version, metrics URL and MayAdd check to config.
-func (s Spec) host(form Form, path string, config member.Config) member.Config {
+// host returns the config for a file that is rendered from s.
+func (s Spec) host(h *hostFile, stop func(context.Context) error) member.Config {
 	if s.onFile != nil {
-		s.onFile(form, path)
+		s.onFile(h.form, h.path)
 	}
-	config.DataDir = s.dataDir()
-	config.ServerVersion = s.Version
-	config.MetricsURL = s.metricsURL()
-	config.MayAdd = func(_ context.Context, m cluster.Member) error {
-		if err := s.Check(form, m); err != nil {
-			return hostError(err)
-		}
-		return hostError(writable(path))
-	}
-	return config
+	return h.config(s, s.dataDirIn(h.form), stop)
 }
-
-// alsoCheck adds check to the MayAdd hook of config.
-func alsoCheck(config member.Config, check func() error) member.Config {
-	first := config.MayAdd
-	config.MayAdd = func(ctx context.Context, m cluster.Member) error {
-		return errors.Join(first(ctx, m), hostError(check()))
-	}
-	return config
-}
-
-func hostError(err error) error { return onlyIf(err != nil, &reason.HostError{Err: err}) }
 
 // Check returns all faults of the file that would start etcd as member m. It skips the initial
 // cluster, which is known only after the member is added.
@@ -212,6 +192,11 @@ func (s Spec) metricsURL() string {
 	if len(urls) == 0 && !s.Bare && len(s.AdvertisePeerURLs)+len(s.AdvertiseClientURLs) == 0 {
 		urls = Spec{Without: s.Without, AdvertiseClientURLs: []string{"http://127.0.0.1:2379"}}.withURLs().MetricsURLs
 	}
+	return localURL(urls)
+}
+
+// localURL returns the first of the listen URLs as this host dials it; "" if there is none.
+func localURL(urls []string) string {
 	u := firstURL(urls)
 	if u == nil {
 		return ""

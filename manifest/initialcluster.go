@@ -1,7 +1,6 @@
 package manifest
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -53,15 +52,15 @@ func ownEntryProblem(cluster InitialCluster, name string, urls []string) string 
 // the value in the file, to avoid a restart, unless the member's name or peer URLs have changed.
 func initialClusterForRestart(inFile string, start member.StartSpec) string {
 	if inFile == "" {
-		return start.InitialCluster
+		return only(start.InitialCluster != "", onlySelf(start))
 	}
 	if old, err := ParseInitialCluster(inFile); err != nil || ownEntryProblem(old, start.Name, start.PeerURLs) == "" {
 		return inFile // a value that does not parse can be a reference to a variable
 	}
-	return cmp.Or(start.InitialCluster, onlySelf(start))
+	return onlySelf(start)
 }
 
-// onlySelf returns an initial cluster with only this member, for a restart while the member list is unknown.
+// onlySelf returns an initial cluster with only this member, as in a sealed file.
 func onlySelf(start member.StartSpec) string {
 	return InitialCluster{{Name: start.Name, PeerURLs: start.PeerURLs}}.String()
 }

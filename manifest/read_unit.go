@@ -39,14 +39,20 @@ func ReadUnit(root fs.FS, file string) (Reading, error) {
 
 func inRoot(file string) string { return strings.TrimPrefix(path.Clean("/"+file), "/") }
 
-func readUnit(root fs.FS, file string) (Reading, error) {
+// openUnit reads a unit with its drop-ins and environment files.
+func openUnit(root fs.FS, file string) (*unitScan, error) {
 	u := &unitScan{source: &source{buffer: &buffer{}}, root: root, specifiers: specifiers(root, path.Base(file))}
 	for _, name := range append([]string{file}, dropIns(root, file)...) {
 		if err := u.take(name); err != nil {
-			return Reading{}, inFile(asSource(err), "/"+name)
+			return nil, inFile(asSource(err), "/"+name)
 		}
 	}
-	if err := u.load(); err != nil {
+	return u, u.load()
+}
+
+func readUnit(root fs.FS, file string) (Reading, error) {
+	u, err := openUnit(root, file)
+	if err != nil {
 		return Reading{}, err
 	}
 	if config := u.absolute(u.configFile()); config != "" { // etcd then ignores flags and variables
@@ -64,16 +70,25 @@ func readUnit(root fs.FS, file string) (Reading, error) {
 	return r, cmp.Or(u.err, err)
 }
 
-func (u *unitScan) take(file string) error { return u.apply(readText(u.root, file), "/"+file) }
+func (u *unitScan) take(file string) error {
+	b := readText(u.root, file)
+	u.files = withEntry(u.files, "/"+file, b)
+	return u.apply(b, "/"+file)
+}
 
 // readText reads a file. After an error, the buffer has the error and no data.
 func readText(root fs.FS, name string) *buffer {
+	if planned, ok := root.(plannedFS); ok {
+		if data, found := planned.file(name); found {
+			return &buffer{data: data}
+		}
+	}
 	f, err := root.Open(inRoot(name))
 	if err != nil {
 		return &buffer{err: err}
 	}
 	data, err := io.ReadAll(io.LimitReader(f, maxFileSize+1))
-	if err := cmp.Or(err, f.Close(), inFile(checkText(data), "/"+inRoot(name))); err != nil {
+	if err := cmp.Or(err, f.Close(), inFile(checkInput(SystemdUnit, data), "/"+inRoot(name))); err != nil {
 		return &buffer{err: err}
 	}
 	return &buffer{data: data}
@@ -141,12 +156,16 @@ func (u *unitScan) readEnvironmentFile(o unitOption) error {
 		return fault(o.line, "EnvironmentFile= has %q, which only systemd can look up", name)
 	}
 	b := readText(u.root, name)
+	if optional && errors.Is(b.err, fs.ErrNotExist) {
+		b.err = nil
+	}
+	u.files, u.envNames = withEntry(u.files, name, b), append(u.envNames, name)
 	all, _, err := parseEnvironment(b)
 	for _, f := range all {
 		f.readErr = inFile(f.readErr, name)
-		u.env[f.label] = f
+		u.env[f.label], u.inEnvFile = f, withEntry(u.inEnvFile, f.label, true)
 	}
-	return cmp.Or(onlyIf(!optional || !errors.Is(b.err, fs.ErrNotExist), b.err), inFile(err, name))
+	return cmp.Or(b.err, inFile(err, name))
 }
 
 // configFile returns the value of --config-file or its variable, or "".

@@ -37,7 +37,7 @@ func scan(form Form, data []byte) (*source, error) {
 	if scanner == nil {
 		return nil, fault(0, "form must be StaticPod, ConfigFile, Environment or SystemdUnit, not %q", form)
 	}
-	if err := checkText(data); err != nil {
+	if err := checkInput(form, data); err != nil {
 		return nil, err
 	}
 	s := &source{buffer: &buffer{data: data}, form: form}

@@ -27,7 +27,8 @@ type Spec struct {
 	Name string
 	// DataDir is --data-dir. Zero means /var/lib/etcd.
 	DataDir string
-	// WALDir is --wal-dir. Zero keeps the log in DataDir.
+	// WALDir is --wal-dir. Zero keeps the log in DataDir. etcd must be able to write in its parent
+	// directory, which a static pod therefore mounts: use a path such as /fast/etcd/wal.
 	WALDir string
 
 	// AdvertisePeerURLs is --initial-advertise-peer-urls. Zero takes it from the

@@ -8,11 +8,29 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 	"github.com/etcdjoin/etcdjoin/member"
+	"go.yaml.in/yaml/v4"
 )
+
+// ExistingPod returns a joiner's config for the static pod at path, which is maintained by hand or
+// by another program. It has the same hooks and checks as [Spec.StaticPod], but uses [EditStart] and
+// [EditStop]. The data directory, version and metrics URL are read from the file, which may be hidden
+// as .NAME.stopped. Nothing is written before Start. For a first member, see [Founding.Ensure].
+func ExistingPod(path string) (member.Config, error) {
+	h := editedAt(StaticPod, path, nil)
+	settings, err := h.content.load()
+	if err != nil {
+		return member.Config{}, err
+	}
+	config := h.config(settings.spec, settings.dataDir(), EditStop(path))
+	config.Exited = podExited(path, podLogsDir)
+	return config, nil
+}
 
 // EditStart returns a start hook for [member.Config], for a file that is maintained by hand or by
 // another program. The file at path must exist. The hook changes only the member-specific settings
@@ -22,32 +40,25 @@ import (
 //
 // Once the member has data, the file keeps its initial cluster, unless the member's name or peer
 // URLs have changed. A client port on localhost then also stays on localhost. The file must set an
-// absolute data-dir. Except in a static pod or a JSON file, the hook writes the member ID as a
-// comment in the first line, so that a new ID causes a restart. A [SystemdUnit] is refused if one
-// of its drop-ins configures etcd.
+// absolute data-dir. The hook writes the member ID, so that a new ID causes a restart: in a static
+// pod as an annotation, otherwise as a comment in the first line (except in JSON). The file keeps
+// its owner and mode. A [SystemdUnit] is refused if one of its drop-ins configures etcd.
+//
+// [ExistingPod] and [ExistingUnit] return this hook together with all others.
 func EditStart(form Form, path string, run func(ctx context.Context, restart bool) error) func(context.Context, member.StartSpec) error {
+	return editedAt(form, path, run).start
+}
+
+func editedAt(form Form, path string, run func(context.Context, bool) error) *hostFile {
 	if run == nil {
 		run = func(context.Context, bool) error { return nil }
 	}
-	return func(ctx context.Context, start member.StartSpec) error {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		if err := restoreStoppedFile(path); err != nil {
-			return err
-		}
-		data, err := editedFor(ctx, form, path, start)
-		if err != nil {
-			return err
-		}
-		if form == StaticPod {
-			if err := (service{{path, data, fileMode}}).write(ctx); err != nil {
-				return err
-			}
-			return run(ctx, false)
-		}
-		return service{{path, data, fileMode}}.start(ctx, run)
+	at := location{form, path}
+	h := &hostFile{location: at, content: editedFile{at}, run: run}
+	if form == SystemdUnit {
+		h.reload = func(ctx context.Context) error { return run(ctx, false) } // "systemctl enable" reloads the units
 	}
+	return h
 }
 
 // EditStop returns the stop hook for a static pod that uses [EditStart]. The hook renames the file
@@ -55,74 +66,105 @@ func EditStart(form Form, path string, run func(ctx context.Context, restart boo
 // ignored.
 func EditStop(path string) func(context.Context) error {
 	return guardStop(StaticPod, path, func(context.Context) error {
-		info, err := atomicfile.Stat(path)
-		if err != nil || info == nil {
-			return err
+		current := location{StaticPod, path}.current()
+		if current == stoppedName(path) {
+			return nil
 		}
-		if err := os.Rename(path, stoppedName(path)); err != nil {
-			return err
-		}
-		return atomicfile.SyncDir(filepath.Dir(path))
+		err := atomicfile.Rename(current, stoppedName(path))
+		return onlyIf(!errors.Is(err, fs.ErrNotExist), err)
 	})
 }
 
-func stoppedName(path string) string {
-	dir, name := filepath.Split(path)
-	return filepath.Join(dir, "."+name+".stopped")
+// An editedFile is an existing file that holds all of etcd's settings.
+type editedFile struct{ location }
+
+func (e editedFile) load() (hostSettings, error) {
+	settings, err := e.location.load()
+	switch s := settings.spec; {
+	case err != nil:
+	case s.DataDir == "":
+		err = &SourceError{File: e.path, Rule: "must set data-dir: otherwise the location of the data depends on etcd's working directory"}
+	case !filepath.IsAbs(s.DataDir) || !filepath.IsAbs(cmp.Or(s.WALDir, s.DataDir)):
+		err = &SourceError{File: e.path, Rule: "data-dir and wal-dir must be absolute paths, because etcd's working directory is unknown"}
+	case e.form == SystemdUnit:
+		err = checkDropIns(e.path)
+	}
+	return settings, err
 }
 
-// restoreStoppedFile undoes EditStop, unless a new file exists at path.
-func restoreStoppedFile(path string) error {
-	info, err := atomicfile.Stat(path)
-	if err != nil || info != nil {
-		return err
+func (e editedFile) filesFor(ctx context.Context, start member.StartSpec) (service, error) {
+	if _, err := atomicfile.UpToDate(e.current(), nil, keepMode); err != nil { // such as a symbolic link
+		return nil, err
 	}
-	stopped := stoppedName(path)
-	if _, err := atomicfile.Stat(stopped); err != nil {
-		return err
-	}
-	err = os.Rename(stopped, path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil // the following read reports the missing file
-	}
-	return err
-}
-
-// editedFor returns the content of the file at path, edited for start.
-func editedFor(ctx context.Context, form Form, path string, start member.StartSpec) ([]byte, error) {
-	old, err := os.ReadFile(path)
+	before, err := e.load()
 	if err != nil {
 		return nil, err
 	}
-	reading, err := Read(form, path, old)
+	values, port, err := before.changesFor(ctx, start)
 	if err != nil {
 		return nil, err
 	}
-	if reading.Spec.DataDir == "" {
-		return nil, &SourceError{File: path, Rule: "must set data-dir: otherwise the location of the data depends on etcd's working directory"}
+	data, err := e.bytes()
+	if err == nil {
+		data, err = editWith(e.form, e.path, data, values, port)
 	}
-	if s := reading.Spec; !filepath.IsAbs(s.DataDir) || !filepath.IsAbs(cmp.Or(s.WALDir, s.DataDir)) {
-		return nil, &SourceError{File: path, Rule: "data-dir and wal-dir must be absolute paths, because etcd's working directory is unknown"}
-	}
-	if form == SystemdUnit {
-		if err := checkDropIns(path); err != nil {
-			return nil, err
+	switch {
+	case err != nil:
+	case e.form != StaticPod:
+		data = withID(data, start.MemberID)
+	case port == openLocalPort: // an annotation alone must not restart a member that has its data
+		data = podWithID(ctx, data, start.MemberID)
+		if foundingToken(ctx) == nil {
+			before.pod.warnOfProbes(ctx)
 		}
 	}
-	info, err := reading.Spec.dataDir().Inspect(ctx)
-	if err != nil {
-		return nil, err
-	}
+	return service{{e.path, data, keepMode}}, err
+}
+
+// changesFor returns the normalised settings that an edit must write for start.
+func (h hostSettings) changesFor(ctx context.Context, start member.StartSpec) (map[string]string, localPort, error) {
 	port := openLocalPort
-	if info.Kind == cluster.DataMember && info.MemberID == start.MemberID {
+	if holdsMember(ctx, h.dataDir(), start.MemberID) {
 		port = keepLocalPort
-		start.InitialCluster = initialClusterForRestart(reading.Spec.InitialCluster, start)
 	}
-	edited, err := editFile(form, path, old, Identity(start), port)
-	if err != nil || form == StaticPod {
-		return edited, err
+	start.InitialCluster = h.initialClusterFor(ctx, start, port == keepLocalPort)
+	values, err := editValues(Identity(start))
+	if token := foundingToken(ctx); token != nil {
+		values["initial-cluster-state"], values[tokenSetting] = "new", *token
 	}
-	return withID(edited, start.MemberID), nil
+	return values, port, err
+}
+
+// podWithID writes the member's ID as an annotation. The kubelet then sees a new pod, which does
+// not inherit the old one's restart delay of up to five minutes.
+func podWithID(ctx context.Context, data []byte, id cluster.ID) []byte {
+	s, err := scan(StaticPod, slices.Clone(data))
+	if err == nil {
+		s.pod.setNested(s.pod.root, []string{"metadata", "annotations", memberKey}, id.String())
+		err = s.err
+	}
+	if err != nil {
+		warnf(ctx, "cannot write the annotation %s, so the kubelet may delay the start: %v", memberKey, err)
+		return data
+	}
+	return s.data
+}
+
+// setNested sets the string at a path of keys below parent, and creates missing mappings.
+func (p *podScan) setNested(parent *yaml.Node, keys []string, value string) {
+	switch n := child(parent, keys[0]); {
+	case n == nil:
+		p.insertKey(parent, strings.Join(keys, "."), value)
+	case len(keys) == 1:
+		p.setText(n, value)
+	default:
+		if typeOf(n) == nothing {
+			p.replace(n, "{}")
+		}
+		if p.err == nil {
+			p.setNested(resolveAlias(n), keys[1:], value)
+		}
+	}
 }
 
 var overridesEtcd = regexp.MustCompile(`(?m)^\s*(ExecStart|EnvironmentFile|WorkingDirectory)\s*=|^[^#;\n]*\bETCD_`)

@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"context"
+	"errors"
 	"maps"
 
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
@@ -16,13 +17,7 @@ import (
 // new ID restarts the pod. Once the member has data, the file keeps its initial cluster, unless the
 // member's name or peer URLs have changed.
 func StaticPodStart(path string, spec Spec) func(context.Context, member.StartSpec) error {
-	return func(ctx context.Context, start member.StartSpec) error {
-		data, err := spec.fileFor(ctx, StaticPod, path, start)
-		if err != nil {
-			return err
-		}
-		return service{{path, data, fileMode}}.write(ctx)
-	}
+	return spec.renderedAt(StaticPod, path, nil).start
 }
 
 // StaticPodStop is the stop hook that belongs to [StaticPodStart]: it removes
@@ -30,7 +25,9 @@ func StaticPodStart(path string, spec Spec) func(context.Context, member.StartSp
 // [DataDir.Archive] does. A missing file is ignored. If the library calls
 // the hook, a file that starts another member than the removed one is kept.
 func StaticPodStop(path string) func(context.Context) error {
-	return guardStop(StaticPod, path, func(context.Context) error { return atomicfile.Remove(path) })
+	return guardStop(StaticPod, path, func(context.Context) error {
+		return errors.Join(atomicfile.Remove(sealingName(path)), atomicfile.Remove(path))
+	})
 }
 
 // annotated returns a copy of p with an additional annotation.

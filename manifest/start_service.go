@@ -2,7 +2,7 @@ package manifest
 
 import (
 	"context"
-	"path/filepath"
+	"errors"
 
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -19,13 +19,7 @@ import (
 // The file is updated as described for [StaticPodStart]. As the stop hook, use your own function
 // that stops etcd.
 func ConfigFileStart(path string, spec Spec, run func(ctx context.Context, restart bool) error) func(context.Context, member.StartSpec) error {
-	return func(ctx context.Context, start member.StartSpec) error {
-		data, err := spec.fileFor(ctx, ConfigFile, path, start)
-		if err != nil {
-			return err
-		}
-		return service{{path, data, fileMode}}.start(ctx, run)
-	}
+	return spec.renderedAt(ConfigFile, path, run).start
 }
 
 // A service lists the configuration files of one etcd process.
@@ -38,7 +32,7 @@ func (s service) start(ctx context.Context, run func(ctx context.Context, restar
 	if err != nil {
 		return err
 	}
-	if err := s.write(ctx); err != nil {
+	if err := whileLocked(ctx, s[0].path, s.writeAll); err != nil { // waits for a running stop hook
 		return err
 	}
 	if err := run(ctx, restart); err != nil {
@@ -47,16 +41,19 @@ func (s service) start(ctx context.Context, run func(ctx context.Context, restar
 	return atomicfile.Remove(s.restartMarker())
 }
 
-// write writes the files, after any stop hook that is running for them has returned.
-func (s service) write(ctx context.Context) error {
-	return whileLocked(ctx, s[0].path, func() error {
-		for _, f := range s {
-			if _, err := f.write(); err != nil {
-				return err
-			}
+// writeAll writes the files. The caller holds the lock of the first one.
+func (s service) writeAll() error {
+	for _, f := range s {
+		if _, err := f.write(); err != nil {
+			return err
 		}
-		return nil
-	})
+	}
+	return nil
+}
+
+// checkWritable returns an error if writeAll would fail for lack of a permission or a directory.
+func (s service) checkWritable() error {
+	return errors.Join(mapped(s, func(f managedFile) error { return atomicfile.CheckWrite(f.path, f.mode) })...)
 }
 
 // markRestart reports whether a restart is needed, and records that on disk.
@@ -76,7 +73,4 @@ func (s service) markRestart() (bool, error) {
 }
 
 // restartMarker returns the path of the marker file for a pending restart.
-func (s service) restartMarker() string {
-	dir, name := filepath.Split(s[0].path)
-	return filepath.Join(dir, "."+name+".restart")
-}
+func (s service) restartMarker() string { return hiddenName(s[0].path, "restart") }

@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -35,16 +36,11 @@ func Exec(ctx context.Context, name string, args ...string) error {
 //
 // A running etcd is restarted if a file has changed. This includes a new member ID, which is stored
 // in a comment. After a crash, the next call performs a pending restart, like [ConfigFileStart].
+//
+// The hook creates a missing directory of the environment file. It also creates a missing DataDir
+// and parent of WALDir, with Unit.User as their owner.
 func SystemdStart(unitFile string, spec Spec, run Runner) func(context.Context, member.StartSpec) error {
-	return func(ctx context.Context, start member.StartSpec) error {
-		files, err := spec.systemdFiles(ctx, unitFile, start)
-		if err != nil {
-			return err
-		}
-		return files.start(ctx, func(ctx context.Context, restart bool) error {
-			return run.systemctl(ctx, startCommands(filepath.Base(unitFile), restart))
-		})
-	}
+	return spec.renderedUnit(unitFile, run).start
 }
 
 // SystemdStop is the stop hook that belongs to [SystemdStart]: it stops and
@@ -56,9 +52,7 @@ func SystemdStop(unitFile string, run Runner) func(context.Context) error {
 		if info, err := atomicfile.Stat(unitFile); err != nil || info == nil {
 			return err
 		}
-		return guardStop(Environment, environmentFileOf(unitFile), func(ctx context.Context) error {
-			return run.systemctl(ctx, [][]string{{"disable", "--now", filepath.Base(unitFile)}})
-		})(ctx)
+		return guardStop(Environment, environmentFileOf(unitFile), run.disable(filepath.Base(unitFile)))(ctx)
 	}
 }
 
@@ -71,14 +65,29 @@ func environmentFileOf(unitFile string) string {
 	return strings.TrimPrefix(u.envFiles[0], "-")
 }
 
-func (s Spec) systemdFiles(ctx context.Context, unitFile string, start member.StartSpec) (service, error) {
-	env := orElse(s.Unit.EnvironmentFile, defaultEnvironmentFile)
-	settings, err := s.fileFor(ctx, Environment, env, start)
-	if err != nil {
-		return nil, err
+// renderedUnit returns the host file for a unit and an environment file that are rendered from s.
+func (s Spec) renderedUnit(unitFile string, run Runner) *hostFile {
+	at := location{Environment, orElse(s.Unit.EnvironmentFile, defaultEnvironmentFile)}
+	return &hostFile{
+		location: at, content: renderedFile{at, s, unitFile}, createsDir: true,
+		run: func(ctx context.Context, restart bool) error {
+			s.createDataDirs(ctx)
+			return run.systemctl(ctx, startCommands(filepath.Base(unitFile), restart))
+		},
+		checkMore: func(ctx context.Context) error {
+			_, missing := exec.LookPath(orElse(s.Unit.Program, defaultProgram))
+			_, _, unknown := s.Unit.owner()
+			if err := cmp.Or(missing, unknown); err != nil {
+				warnf(ctx, "systemd may be unable to start etcd: %v", err)
+			}
+			return nil
+		},
 	}
-	unit, err := s.UnitFile()
-	return service{{env, settings, fileMode}, {unitFile, unit, unitMode}}, err
+}
+
+// disable returns a hook that stops and disables a unit.
+func (run Runner) disable(unit string) func(context.Context) error {
+	return func(ctx context.Context) error { return run.systemctl(ctx, [][]string{{"disable", "--now", unit}}) }
 }
 
 func startCommands(unit string, restart bool) [][]string {

@@ -3,12 +3,9 @@ package manifest
 import (
 	"context"
 	"os"
-	"regexp"
-	"strings"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -20,48 +17,45 @@ type guardedKey struct{ path string }
 // nothing if the file at path starts another member. The file is locked while stop runs, so
 // the start hook of another member waits until stop returns, even in another process.
 func guardStop(form Form, path string, stop func(context.Context) error) func(context.Context) error {
+	at := location{form, path}
+	return at.guardStop(at.load, stop)
+}
+
+// guardStop is the function guardStop for settings that load reads.
+func (l location) guardStop(load func() (hostSettings, error), stop func(context.Context) error) func(context.Context) error {
 	if stop == nil {
 		return nil
 	}
 	return func(ctx context.Context) error {
 		target, ok := member.StopTarget(ctx)
-		if !ok || ctx.Value(guardedKey{path}) != nil {
+		if !ok || ctx.Value(guardedKey{l.path}) != nil {
 			return stop(ctx)
 		}
-		return whileLocked(ctx, path, func() error {
-			if startsOtherMember(ctx, form, path, target.MemberID) {
+		return whileLocked(ctx, l.current(), func() error {
+			if l.startsOtherMember(ctx, load, target.MemberID) {
 				return nil
 			}
-			return stop(context.WithValue(ctx, guardedKey{path}, true))
+			return stop(context.WithValue(ctx, guardedKey{l.path}, true))
 		})
 	}
 }
 
-// writtenFor matches the member ID that a start hook writes as a comment or an annotation.
-var writtenFor = regexp.MustCompile(memberKey + `["']?:\s*["']?([0-9a-fA-F]+)`)
-
-// startsOtherMember reports whether the file at path starts a member other than id. It is false if the
+// startsOtherMember reports whether the file starts a member other than id. It is false if the
 // file was written for id. Otherwise the member ID in the data directory decides, because etcd uses
 // that ID.
-func startsOtherMember(ctx context.Context, form Form, path string, id cluster.ID) bool {
-	if info, err := atomicfile.Stat(path); err != nil || info == nil {
+func (l location) startsOtherMember(ctx context.Context, load func() (hostSettings, error), id cluster.ID) bool {
+	data, _ := l.bytes() // an unreadable file names no member
+	written := memberIDIn(data)
+	if written == id {
 		return false
 	}
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return false
-	}
-	match := writtenFor.FindSubmatch(data)
-	if match != nil && strings.EqualFold(string(match[1]), id.String()) {
-		return false
-	}
-	if reading, err := Read(form, path, data); err == nil && reading.Spec.DataDir != "" {
-		held, err := reading.Spec.dataDir().Inspect(context.WithoutCancel(ctx))
+	if settings, err := load(); err == nil {
+		held, err := settings.dataDir().Inspect(context.WithoutCancel(ctx))
 		if err == nil && held.Kind == cluster.DataMember {
 			return held.MemberID != id
 		}
 	}
-	return match != nil
+	return written != 0
 }
 
 // whileLocked calls f with the file at path locked against other start and stop hooks. If the

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"slices"
@@ -37,7 +38,7 @@ func (r *resolved) allVolumes() []Volume {
 	}
 	number := 1
 	for _, dir := range r.certDirs() {
-		if r.customMount(dir) != nil {
+		if r.customMount(dir) != nil || slices.ContainsFunc(all, func(v Volume) bool { return v.Name == walVolume && v.HostPath == dir }) {
 			continue
 		}
 		name := certsName(number)
@@ -57,14 +58,16 @@ func certsName(number int) string {
 	return certsVolume + "-" + strconv.Itoa(number)
 }
 
-// dataVolumes returns the volumes for DataDir and a separate WALDir.
+// dataVolumes returns the volumes for DataDir and a separate WALDir. etcd creates WALDir by renaming
+// WALDir.tmp, which fails on a mount point, so the volume is the parent directory.
 func (r *resolved) dataVolumes() []Volume {
 	var all []Volume
 	if r.DataDir != "" {
 		all = append(all, Volume{Name: dataVolume, HostPath: path.Clean(r.DataDir)})
 	}
-	if r.WALDir != "" && !below(path.Clean(r.WALDir), path.Clean(r.DataDir)) {
-		all = append(all, Volume{Name: walVolume, HostPath: path.Clean(r.WALDir)})
+	if r.WALDir != "" && !below(path.Clean(r.WALDir), path.Clean(r.DataDir)) && r.customMount(r.WALDir) == nil {
+		dir := path.Clean(r.WALDir)
+		all = append(all, Volume{Name: walVolume, HostPath: cmp.Or(notDefault(path.Dir(dir), "/"), dir)})
 	}
 	return all
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 )
 
 // host calls the hooks for this host: its data directory, its server and Config.State.
@@ -17,6 +18,9 @@ type host struct {
 	report    *reporter
 	stops     *atomic.Int32 // positive while this joiner is stopping a server
 	lastStart StartSpec     // argument of the last call of Start; zero if there was none
+
+	offered    *hostfile.Slot // the file of the Start hook
+	restarting hostfile.File  // the file that the operation has seen hidden for sealing; nil if none
 
 	stored storedState
 	loaded Intent // content of Config.State at the beginning

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -78,6 +79,7 @@ func (h *host) startServer(ctx context.Context, c decide.Case, act decide.Act) e
 		return err
 	}
 	h.journal.RecordStart(m.ID, spec.InitialCluster, c.ReadErr == nil, time.Now())
+	h.sealAfterStart(ctx, c, m)
 	h.report.reached(StepCatchUp)
 	h.report.emit(Event{Kind: Started, Member: &m})
 	h.watchServer(m)
@@ -98,7 +100,7 @@ func (h *host) callStart(ctx context.Context, s cluster.Snapshot, m cluster.Memb
 	h.lastStart = spec
 	ctx, flush := hook.WithWarnings(ctx, h.report.warn)
 	defer flush()
-	err := h.config.runStart(ctx, spec, hook.Start{
+	err := h.config.runStart(h.offered.In(ctx), spec, hook.Start{
 		Slow: func(elapsed time.Duration) {
 			h.report.emit(waitEvent(m, fmt.Errorf("%w; %s", startStillRuns(elapsed), foregroundHint)))
 		},
@@ -134,10 +136,16 @@ func startSpec(c decide.Case, m cluster.Member) (StartSpec, error) {
 		seen.Name = initial.NameOf(seen.PeerURLs)
 		spec.Members = append(spec.Members, seen.Member)
 	}
-	if leader, _ := s.ByID(s.Leader); s.NoSpace() == "" {
-		spec.DBSize = leader.Status.DBSize
-	}
+	spec.DBSize = leaderDBSize(s)
 	return spec, err
+}
+
+// leaderDBSize returns the value of StartSpec.DBSize.
+func leaderDBSize(s cluster.Snapshot) int64 {
+	if leader, _ := s.ByID(s.Leader); s.NoSpace() == "" {
+		return leader.Status.DBSize
+	}
+	return 0
 }
 
 // initialCluster builds --initial-cluster for m from the member list.
@@ -157,10 +165,17 @@ func initialCluster(s cluster.Snapshot, name string, m cluster.Member) (initialc
 
 // checkExit records whether the started server has exited.
 func (h *host) checkExit(ctx context.Context) {
-	if h.journal.Started() != 0 && !h.journal.InUndo() && h.config.Exited != nil {
-		ctx, flush := hook.WithWarnings(ctx, h.report.warn)
+	if h.journal.Started() != 0 && !h.journal.InUndo() && h.config.Exited != nil && !h.onOtherHost() {
+		ctx, flush := hook.WithWarnings(ctx, h.warnUntilEnd)
 		defer flush()
 		h.journal.Entry.Server.RecordExit(h.callExited(ctx), time.Since(h.journal.StartedAt))
+	}
+}
+
+// warnUntilEnd emits a warning, and keeps it for the error of the operation.
+func (h *host) warnUntilEnd(text string) {
+	if h.report.warn(text); !slices.Contains(h.report.warnings, text) {
+		h.report.warnings = append(h.report.warnings, text)
 	}
 }
 

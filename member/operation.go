@@ -12,6 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/ask"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -31,7 +32,8 @@ type operation struct {
 
 // history is what a joiner keeps from one operation to the next.
 type history struct {
-	stops atomic.Int32 // positive while the joiner is stopping a server
+	stops atomic.Int32  // positive while the joiner is stopping a server
+	file  hostfile.Slot // the file of the Start hook, for later Steps
 
 	mu sync.Mutex
 	// firstSeen is when each member was first listed. The age of an abandoned learner can span several
@@ -57,7 +59,7 @@ func newOperation(ctx context.Context, client cluster.Client, h *history, verb V
 	op := &operation{scope: s, rules: decide.Joining, history: h}
 	op.report = &reporter{scope: s, step: StepCheck, reported: map[string]bool{}, recent: recent}
 	op.wait = newWaiter(s, op.report)
-	op.host = &host{scope: s, report: op.report, stops: &h.stops}
+	op.host = &host{scope: s, report: op.report, stops: &h.stops, offered: &h.file}
 	op.read = &reader{scope: s, report: op.report, host: op.host, wait: op.wait, onRemoved: op.afterRemoval, inRaft: map[cluster.ID]bool{}}
 	op.prepare = &preparer{scope: s, report: op.report, host: op.host, wait: op.wait}
 	op.write = &writer{scope: s, report: op.report, wait: op.wait}
@@ -79,6 +81,7 @@ type decision struct {
 
 // run makes passes until the operation ends, and returns its last decision.
 func (op *operation) run(ctx context.Context) (decision, error) {
+	defer op.host.abandonRestart(ctx)
 	d, _, err := op.runWhile(ctx, func(decide.Act) bool { return true })
 	return d, err
 }
@@ -102,6 +105,7 @@ func (op *operation) runWhile(ctx context.Context, more func(decide.Act) bool) (
 func (op *operation) pass(ctx context.Context, fresh bool) (d decision, w *wait, err error) {
 	defer func() { op.wait.action = "" }()
 	op.prepare.reset()
+	op.host.advanceRestart(ctx)
 	if launch := &op.journal.Entry.Server; launch.Exit != nil && !launch.Exit.TooEarly() {
 		launch.Exit = nil // the supervisor may have restarted the server
 	}
@@ -135,6 +139,7 @@ func (op *operation) adopt(ctx context.Context, d decision) decision {
 	if op.mayRepeatStart(d.act) {
 		d.act = op.unlessRunning(ctx, d.facts, d.act)
 	}
+	d.act = op.host.sealBefore(ctx, d)
 	op.report.decided(ctx, d.act)
 	if op.wait.action = d.act.Do; d.act.Do == DoWait {
 		op.wait.action = ""
@@ -200,7 +205,7 @@ func (op *operation) execute(ctx context.Context, c decide.Case, act decide.Act)
 	case DoStart:
 		return op.start(ctx, c, act)
 	case DoArchive:
-		return op.archiveData(ctx, c.Data.MemberID, act)
+		return op.archiveData(ctx, c, act)
 	case DoAddLearner, DoAddVoter:
 		defer op.host.saveAddedID(ctx, act.Do)
 	case DoPromote:
@@ -229,13 +234,13 @@ func (op *operation) start(ctx context.Context, c decide.Case, act decide.Act) (
 }
 
 // archiveData stops the server that uses the data of a removed member, and archives that data.
-func (op *operation) archiveData(ctx context.Context, id cluster.ID, act decide.Act) (*wait, error) {
-	started := op.journal.Started() != 0
+func (op *operation) archiveData(ctx context.Context, c decide.Case, act decide.Act) (*wait, error) {
+	id, started := c.Data.MemberID, op.journal.Started() != 0
 	if started && op.config.Stop == nil {
 		return nil, reason.WithHint(reason.Of(reason.ErrRemoved, "etcd was started as member %s, and there is no Stop hook", id),
 			"set Config.StopMember")
 	}
-	if _, err := op.host.retire(ctx, id, started, act.Text); err != nil {
+	if err := op.host.clearData(ctx, c, started, act.Text); err != nil {
 		return nil, err
 	}
 	if op.journal.Entry.ID == id {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -114,13 +115,17 @@ func (op *operation) plan(ctx context.Context) (Plan, error) {
 	if c.ReadErr != nil && act.Do == decide.DoWait {
 		return Plan{}, op.report.joinError(c.ReadErr)
 	}
+	var hostWarnings []string
+	if err := op.host.check(hostfile.WithDBSize(ctx, leaderDBSize(c.Snapshot)), act, func(text string) { hostWarnings = append(hostWarnings, text) }); err != nil {
+		act.Do, act.Why, act.Text = DoRefuse, err, err.Error()
+	}
 	p := Plan{Order: act.Order, Because: reason.Shown(act.Because), Do: act.Do, Member: act.Member.Shown(), Text: reason.Shown(act.Text), Why: reason.Redacted(act.Why), Snapshot: c.Snapshot.Shown(),
 		Forecast: promotionForecast(c, act), Rules: act.Rules,
 		Hazards: version.Hazards(c.Snapshot.ServerVersions(), c.Policy.ServerVersion), Doubts: extraWarnings(c, act)}
 	if f := cluster.Foresee(c.Snapshot, cluster.ToAddLearner, cluster.Member{}); act.Do == decide.DoAddLearner && f.Refused != "" {
 		p.Doubts = append(p.Doubts, "etcd would refuse the add now: "+f.Refused)
 	}
-	p.Doubts = shownAll(p.Doubts)
+	p.Doubts = shownAll(append(p.Doubts, hostWarnings...))
 	if act.Writes() || act.Do == decide.DoArchive || act.Do == decide.DoProve {
 		p.Unasked = []string{"whether the caller may change the membership"}
 	}

@@ -244,6 +244,8 @@ func (w *waiter) limitFor(why error) time.Duration {
 	switch {
 	case w.config.ConnectTimeout > 0 && !w.connected():
 		return w.config.ConnectTimeout
+	case errors.Is(why, errRestarting), w.journal.Entry.Sealing == decide.SealRestarted:
+		needs = restartLimit
 	case errors.As(why, &silence):
 		needs = silence.Needs + settleTime
 	case errors.As(why, &stall) && stall.Progress.Phase == cluster.Silent:

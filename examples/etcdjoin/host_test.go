@@ -55,11 +55,12 @@ func TestUnitIsStartedByJoinAndStoppedByAbort(t *testing.T) {
 	})
 }
 
-func TestJoinRefusesSystemdUnitWithInitialClusterStateAsFlag(t *testing.T) {
-	fakeSystemd(t, "--initial-cluster-state=new")
+func TestJoinChangesInitialClusterStateInExecStart(t *testing.T) {
+	dir := fakeSystemd(t, "--initial-cluster-state=new")
 	withCluster(t, func(t *testing.T, f *fixture) {
-		f.expect(2, "join --unit sample m4 "+newURL)
-		assert.Contains(t, f.stderr.String(), "EnvironmentFile")
-		assert.Empty(t, f.Writes())
+		f.startWhenAdded()
+		f.expect(0, "join --unit sample m4 "+newURL)
+		assert.Contains(t, readFile(t, dir+"/sample.service"), "--initial-cluster-state=existing")
+		assert.Contains(t, readFile(t, dir+"/etcd.env"), "ETCD_INITIAL_CLUSTER=m4="+newURL+"\n")
 	})
 }

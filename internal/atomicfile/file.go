@@ -1,9 +1,12 @@
-// Package atomicfile writes files atomically. It replaces only regular files of the current user.
+// Package atomicfile writes files atomically. It replaces only regular files, and those of other
+// users only with [Keep].
 package atomicfile
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -20,6 +23,10 @@ var (
 // Mode is the mode for files that contain paths of TLS keys or the saved state of a join.
 const Mode fs.FileMode = 0o600
 
+// Keep as a mode keeps the owner, group and mode of an existing file. The file may belong to another
+// user if this process runs as root. A new file gets [Mode].
+const Keep fs.FileMode = 0
+
 // Write stores data at path with the given mode, and reports whether the file changed. An identical
 // file is left as it is.
 //
@@ -31,7 +38,10 @@ const Mode fs.FileMode = 0o600
 // directory must exist. Every error is an [fs.PathError]. If changed is false, the old file is
 // untouched; otherwise only the sync of the directory failed.
 func Write(path string, data []byte, mode fs.FileMode) (changed bool, err error) {
-	f := file{path, data, mode}
+	f, err := plan(path, data, mode)
+	if err != nil {
+		return false, err
+	}
 	same, err := f.upToDate()
 	if err != nil {
 		return false, err
@@ -50,20 +60,66 @@ type file struct {
 	path string
 	data []byte
 	mode fs.FileMode
+	old  fs.FileInfo // the existing file; nil if there is none
+	keep bool        // the new file gets the owner of the existing one
+}
+
+// plan returns the desired state of path, or the reason why path must be left alone.
+func plan(path string, data []byte, mode fs.FileMode) (file, error) {
+	old, err := Stat(path)
+	f := file{path, data, cmp.Or(mode, Mode), old, mode == Keep && old != nil}
+	if f.keep {
+		if f.mode = old.Mode().Perm(); errors.Is(err, ErrForeignOwner) && os.Geteuid() == 0 {
+			err = nil
+		}
+	}
+	return f, err
+}
+
+// CheckWrite returns an error if Write would refuse path or lack a permission. It changes nothing.
+func CheckWrite(path string, mode fs.FileMode) error {
+	if _, err := plan(path, nil, mode); err != nil {
+		return err
+	}
+	return withPath("write", path, mayReplace(path))
+}
+
+// Rename durably renames a file within its directory. It refuses the same files as Write with [Keep].
+func Rename(from, to string) error {
+	if _, err := plan(from, nil, Keep); err != nil {
+		return err
+	}
+	if err := os.Rename(from, to); err != nil {
+		return err
+	}
+	return SyncDir(filepath.Dir(to))
+}
+
+// Read returns at most limit bytes of a regular file. It follows symbolic links.
+func Read(path string, limit int64) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // opening a pipe would block
+		return nil, withPath("read", path, ErrNotRegular)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close() //nolint:errcheck // it was only read
+	return io.ReadAll(io.LimitReader(f, limit))
 }
 
 // UpToDate reports whether the file already has this content and mode. It returns an error if Write
 // would refuse the path.
 func UpToDate(path string, data []byte, mode fs.FileMode) (bool, error) {
-	return file{path, data, mode}.upToDate()
+	f, err := plan(path, data, mode)
+	if err != nil {
+		return false, err
+	}
+	return f.upToDate()
 }
 
 func (f file) upToDate() (bool, error) {
-	info, err := Stat(f.path)
-	if err != nil || info == nil {
-		return false, err
-	}
-	if info.Mode().Perm() != f.mode || info.Size() != int64(len(f.data)) {
+	if f.old == nil || f.old.Mode().Perm() != f.mode || f.old.Size() != int64(len(f.data)) {
 		return false, nil
 	}
 	old, err := os.ReadFile(f.path)

@@ -12,3 +12,5 @@ func replace(file) error {
 }
 
 func ownedByUser(fs.FileInfo) bool { return true }
+
+func mayReplace(string) error { return replace(file{}) }

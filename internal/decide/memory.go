@@ -40,6 +40,7 @@ type Memory struct {
 	Server   Server        `json:"server,omitzero"`    // progress of the started server
 	Voted    cluster.ID    `json:"voted,omitempty"`    // the member that this joiner promoted
 	Voteless time.Duration `json:"voteless,omitempty"` // how long the new voter has reported itself as a learner
+	Sealing  Sealing       `json:"sealing,omitempty"`  // progress of sealing the file of a ready-made host
 
 	Removing  cluster.ID             `json:"removing,omitempty"`  // the member that this joiner is removing
 	RemovedAt time.Time              `json:"removedAt,omitzero"`  // time of the last remove request
@@ -264,7 +265,7 @@ func (j Journal) Memory(now time.Time) Memory {
 	entry := j.Entry
 	m := Memory{
 		At: now.UTC().Round(0), Ours: entry.ID, Replaced: j.Rejoined, Aborting: j.Cleanup.Removed,
-		Started: j.Started(), Given: entry.Server.InitialCluster, Starts: entry.Server.Starts,
+		Started: j.Started(), Given: entry.Server.InitialCluster, Starts: entry.Server.Starts, Sealing: entry.Sealing,
 		Removing: j.Remove.ID, RemovedAt: j.Remove.At.UTC().Round(0), Answered: j.Remove.Outcome == Accepted,
 		SlotLimit: j.Slot.Learners, SlotAt: j.Slot.At.UTC().Round(0),
 	}
@@ -293,7 +294,7 @@ func (j *Journal) Restore(m Memory, now time.Time) {
 	} else if _, seen := m.Seen[j.Entry.ID]; seen {
 		j.Entry.Source = FromList
 	}
-	j.Entry.MismatchSince = m.VotelessSince(now)
+	j.Entry.MismatchSince, j.Entry.Sealing = m.VotelessSince(now), m.Sealing
 	if m.Voted != 0 && m.Voted == j.Entry.ID {
 		j.Entry.Promotion = PromotedEarlier
 	}

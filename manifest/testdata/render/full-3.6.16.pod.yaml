@@ -92,7 +92,7 @@ spec:
     volumeMounts:
     - mountPath: /data/etcd
       name: etcd-data
-    - mountPath: "/fast/etcd wal"
+    - mountPath: /fast
       name: etcd-wal
     - mountPath: /etc/kubernetes/pki/etcd
       name: etcd-certs
@@ -123,7 +123,7 @@ spec:
       type: DirectoryOrCreate
     name: etcd-data
   - hostPath:
-      path: "/fast/etcd wal"
+      path: /fast
       type: DirectoryOrCreate
     name: etcd-wal
   - hostPath:

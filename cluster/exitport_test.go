@@ -1,0 +1,15 @@
+package cluster
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestAdviceForOccupiedPortNamesItsSetting(t *testing.T) {
+	const logged = `{"listen-peer-urls":["http://[::1]:2380"],"listen-client-urls":["http://a:23801","http://[::1]:2379"]}` + "\n"
+	for port, want := range map[string]string{"2379": "listen-client-urls", "2380": "listen-peer-urls", "1": "listen-client-urls or listen-peer-urls or listen-metrics-urls"} {
+		exit := &ExitError{Code: 1, Output: logged + "listen tcp [::1]:" + port + ": bind: address already in use"}
+		assert.Contains(t, exit.Advice(), "choose a free port in "+want+";")
+	}
+}

@@ -1,0 +1,25 @@
+package decide
+
+// Sealing is the progress of sealing the file of the operation's member; see package hostfile.
+type Sealing string
+
+// The states of sealing, in order.
+const (
+	SealUnknown   Sealing = ""          // there is no such file, or its server ran before the operation
+	SealDue       Sealing = "due"       // the operation has started the server, or is restarting it
+	SealRestarted Sealing = "restarted" // the supervisor is starting the server from the sealed file
+	SealEnded     Sealing = "ended"     // the file is sealed, or a warning was emitted
+)
+
+// NeedsSeal reports whether the file must be sealed before act.
+func NeedsSeal(c Case, act Act) bool {
+	return (act.Do == DoPromote || act.Do == DoDone) && c.Entry.Sealing != SealEnded
+}
+
+// MayRestartForSeal reports whether sealing may restart the server before act. The quorum may need
+// a voter, and a standby that ran before the operation must keep running.
+func MayRestartForSeal(c Case, act Act) bool {
+	entry := c.Entry
+	return act.Member.Learner && entry.Promotion == NotPromoted && entry.Sealing != SealRestarted &&
+		(act.Do == DoPromote || entry.Sealing == SealDue || entry.AddedHere())
+}

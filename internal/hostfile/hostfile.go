@@ -1,0 +1,79 @@
+// Package hostfile connects an operation to the file that starts etcd on this host. Package
+// manifest implements it, and package member uses it.
+//
+// A file is sealed if its initial cluster names only the member and its state is "existing". etcd
+// restarts from a sealed file on its data, and exits if that data is lost. From any other file it
+// would start empty under its old ID, and could help to elect a leader that lacks acknowledged writes.
+package hostfile
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+// File is the configuration that a ready-made Start hook writes. Its methods do not wait for the server.
+type File interface {
+	// Check returns an error if the server of m could not be started. It changes nothing. The ID
+	// of m is 0 for a new member.
+	Check(ctx context.Context, m cluster.Member) error
+	// Starts reports whether the file starts the member with these peer URLs.
+	Starts(peerURLs []string) bool
+	// Seal seals the file of m, or begins the restart that this needs. An error says why the file
+	// remains unsealed.
+	Seal(ctx context.Context, m cluster.Member, server Server) error
+	// Restarting reports whether a restart is unfinished, even one of another process.
+	Restarting() bool
+	// Advance continues that restart. An error says why it was abandoned.
+	Advance(ctx context.Context) error
+	// Restore ends that restart at once, and lets the supervisor run the server.
+	Restore(ctx context.Context) error
+}
+
+// Server says what sealing may do to the member's server.
+type Server int
+
+// The states of a server.
+const (
+	MayBeDown   Server = iota // it has not responded; it must keep running if it runs
+	KeepRunning               // it responds and must keep running
+	MayRestart                // it responds and may be restarted
+)
+
+// Slot receives the file of a Start hook. The context carries it, so that it also works for a
+// program that has copied or wrapped the hook. The zero value is empty.
+type Slot struct{ file atomic.Pointer[File] }
+
+type slotKey struct{}
+
+// In returns the context for a Start hook.
+func (s *Slot) In(ctx context.Context) context.Context { return context.WithValue(ctx, slotKey{}, s) }
+
+// Or returns the file that was offered last, or fallback if there is none.
+func (s *Slot) Or(fallback File) File {
+	if file := s.file.Load(); file != nil {
+		return *file
+	}
+	return fallback
+}
+
+// Offer passes the file of a Start hook to the operation that called the hook.
+func Offer(ctx context.Context, file File) {
+	if s, ok := ctx.Value(slotKey{}).(*Slot); ok {
+		s.file.Store(&file)
+	}
+}
+
+type dbSizeKey struct{}
+
+// WithDBSize returns a context in which [File.Check] compares the quota with this database size.
+func WithDBSize(ctx context.Context, bytes int64) context.Context {
+	return context.WithValue(ctx, dbSizeKey{}, bytes)
+}
+
+// DBSize returns the size from [WithDBSize]; 0 if it is unknown.
+func DBSize(ctx context.Context) int64 {
+	bytes, _ := ctx.Value(dbSizeKey{}).(int64)
+	return bytes
+}

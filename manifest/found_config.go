@@ -1,0 +1,143 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// Ensure is [Spec.EnsureFounded] for a ready-made config, including those of [ExistingPod] and
+// [ExistingUnit]. A wrapped Start hook must pass its context on. Without a metrics URL, Ensure waits
+// for the client port. Warnings are passed to the config's Logger and Observe.
+//
+// An existing file gets a random initial-cluster-token. If it has the state "existing" and the data
+// directory is empty, the error is [member.ErrDataLost]. Debian's package starts a cluster on
+// localhost when it is installed. With config.Rejoin, Ensure stops that server and archives its
+// data, if that was never used.
+func (f Founding) Ensure(ctx context.Context, config member.Config) (founded bool, err error) {
+	file, ok := config.HostFile.(*hostFile)
+	if !ok || config.Start == nil || config.DataDir == nil {
+		return false, reason.Input("config", "", "must come from package manifest, with its Start, DataDir and HostFile")
+	}
+	return new(foundingRun).run(ctx, func() (founderStart, error) { return f.nextStart(ctx, config, file) })
+}
+
+type foundingKey struct{}
+
+// foundingToken returns the token of the cluster that the Start hook must found; nil for other starts.
+func foundingToken(ctx context.Context) *string {
+	token, _ := ctx.Value(foundingKey{}).(*string)
+	return token
+}
+
+func (f Founding) nextStart(ctx context.Context, config member.Config, file *hostFile) (next founderStart, err error) {
+	var s Spec
+	if r, rendered := file.content.(renderedFile); rendered {
+		s, next.start, err = r.spec.prepareFounder(ctx, f, r.location)
+	} else {
+		s, next.start, err = f.prepareExisting(ctx, config, file)
+	}
+	if err != nil {
+		return next, err
+	}
+	next.config, next.serves = config, file.servesClients
+	if config.MetricsURL != "" {
+		next.serves = respondsAt(config.MetricsURL + "/health")
+	}
+	if next.start.Restart {
+		return next, checkRelease(ctx, config, next.start)
+	}
+	token := s.Settings[tokenSetting]
+	next.config.Start = func(ctx context.Context, start member.StartSpec) error {
+		return config.Start(context.WithValue(ctx, foundingKey{}, &token), start)
+	}
+	if err := file.Check(ctx, cluster.Member{Name: f.Name, PeerURLs: f.PeerURLs}); err != nil {
+		return next, err
+	}
+	return next, archiveUnused(ctx, config)
+}
+
+// servesClients checks the client port. It avoids /health, which writes a v2 entry with --enable-v2.
+func (h *hostFile) servesClients(ctx context.Context) error {
+	now, err := h.content.load()
+	if err != nil {
+		return err
+	}
+	urls := slices.Concat(splitList(now.spec.Settings["listen-client-http-urls"]), now.spec.ListenClientURLs, []string{"http://localhost:2379"})
+	return respondsAt(localURL(filter(urls, func(u string) bool { return hostOf(u) != "" })) + "/version")(ctx)
+}
+
+// prepareExisting is Spec.prepareFounder for a file that is edited. The Spec holds only the token.
+func (f Founding) prepareExisting(ctx context.Context, config member.Config, file *hostFile) (s Spec, start member.StartSpec, err error) {
+	now, err := file.content.load()
+	if err != nil {
+		return s, start, err
+	}
+	written, dir := now.memberFile(), now.dataDir().Dir
+	s = s.withToken(cmp.Or(only(written.state == "new" && isRandomToken(written.token), written.token), randomToken()))
+	if start, err = s.founder(f); err != nil {
+		return s, start, err
+	}
+	switch data, err := config.DataDir.Inspect(ctx); {
+	case err != nil:
+		return s, start, err
+	case data.Kind == cluster.DataDamaged:
+		return s, start, fmt.Errorf("%w: %s: %s", member.ErrDataDamaged, dir, data.Reason)
+	case f.isFounderOf(data, written):
+		start.MemberID, start.ClusterID, start.Restart = data.MemberID, data.ClusterID, true
+		return s, start, nil
+	case data.Kind == cluster.DataMember && !neverUsed(ctx, config.DataDir):
+		return s, start, f.foreignData(dir, data)
+	case written.state == existing:
+		return s, start, fmt.Errorf("%w: the state %q in %s shows that this host was a member, but %s lacks its data. Next: join the cluster or restore the data; "+
+			"to create a new cluster, remove initial-cluster-state", member.ErrDataLost, existing, file.path, dir)
+	case data.Kind == cluster.DataMember && (!config.Rejoin || config.Stop == nil):
+		const hint = "set Config.Rejoin to archive it"
+		return s, start, reason.WithHint(fmt.Errorf("%w: %s holds a cluster that was never used, as after the installation of a package. Next: %s", member.ErrForeignData, dir, hint), hint)
+	}
+	return s, start, errors.Join(f.checkNoPendingJoin(ctx), f.checkNoClusterExists(ctx))
+}
+
+// isFounderOf reports whether data belongs to a cluster that was founded with these peer URLs.
+func (f Founding) isFounderOf(data cluster.DataInfo, written memberFile) bool {
+	_, founded := foundedIDs(f.PeerURLs, written.token)
+	return data.ClusterID == founded || data.ClusterID == clusterIDOf(data.MemberID) &&
+		slices.ContainsFunc(data.Members, func(m cluster.Member) bool { return m.ID == data.MemberID && peerurl.SameSet(m.PeerURLs, f.PeerURLs) })
+}
+
+// archiveUnused stops the server and archives never-used data, if there is any. It checks the data
+// again after the stop, because the last writes reach the database only then.
+func archiveUnused(ctx context.Context, config member.Config) error {
+	if !config.Rejoin || config.Stop == nil || !neverUsed(ctx, config.DataDir) {
+		return nil
+	}
+	if err := config.Stop(ctx); err != nil {
+		return reason.Within(reason.ErrHook, err)
+	}
+	for dir, local := config.DataDir.(DataDir); local && locked(dir.database()); {
+		if !foundingPause(ctx) {
+			return errors.Join(ErrInUse, ctx.Err())
+		}
+	}
+	if !neverUsed(ctx, config.DataDir) {
+		return fmt.Errorf("%w: a client has just written to this host's etcd, which is now stopped. No cluster was founded. Next: start it again, or move its data away", member.ErrForeignData)
+	}
+	return config.DataDir.Archive(ctx)
+}
+
+// neverUsed reports whether dir holds a cluster of one to which no client has written.
+func neverUsed(ctx context.Context, dir member.DataDir) bool {
+	reader, ok := dir.(cluster.HistoryReader)
+	if !ok {
+		return false
+	}
+	history, err := reader.History(ctx)
+	return err == nil && history.NeverUsed
+}

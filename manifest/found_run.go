@@ -1,0 +1,192 @@
+package manifest
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	libhook "github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// A founderStart is one start of the first member. It founds the cluster unless start.Restart is set.
+type founderStart struct {
+	config member.Config
+	start  member.StartSpec
+	// serves returns nil once the server responds to clients.
+	serves func(context.Context) error
+}
+
+// A foundingRun is one call that founds a cluster.
+type foundingRun struct {
+	founderStart
+	offered hostfile.Slot
+	warned  []string
+}
+
+// run starts the founder, and then starts it on its data with the state "existing".
+func (r *foundingRun) run(ctx context.Context, next func() (founderStart, error)) (founded bool, err error) {
+	for {
+		if r.founderStart, err = next(); err != nil {
+			return founded, err
+		}
+		began := time.Now()
+		if err := r.startServer(ctx); err != nil {
+			return founded, err
+		}
+		if err := r.waitUntilServing(ctx, began); err != nil {
+			return founded, fmt.Errorf("create cluster %s: member %s does not serve clients: %w", r.start.ClusterID, r.start.MemberID, err)
+		}
+		if r.start.Restart {
+			return founded, nil
+		}
+		founded = true
+	}
+}
+
+// warn passes a warning to the config's Logger and Observe, once.
+func (r *foundingRun) warn(text string) {
+	if text = reason.Shown(text); slices.Contains(r.warned, text) {
+		return
+	}
+	r.warned = append(r.warned, text)
+	if r.config.Logger != nil {
+		r.config.Logger.Warn("etcdjoin: "+string(member.Warned), "name", r.start.Name, "text", text)
+	}
+	if r.config.Observe != nil {
+		r.config.Observe(member.Event{At: time.Now(), Kind: member.Warned, Step: member.StepStart, Name: r.start.Name, Text: text})
+	}
+}
+
+func (r *foundingRun) startServer(ctx context.Context) error {
+	ctx, flush := libhook.WithWarnings(r.offered.In(ctx), r.warn)
+	defer flush()
+	switch file, known := r.offered.Or(r.config.HostFile).(*hostFile); {
+	case known && r.start.Restart:
+		return r.restart(ctx, file)
+	case known:
+		// A wrapped Start hook may still prepare the host, so a failed check is only a warning.
+		if err := file.Check(ctx, cluster.Member{Name: r.start.Name, PeerURLs: r.start.PeerURLs}); err != nil {
+			warnf(ctx, "%v", err)
+		}
+		flush()
+	}
+	return r.callStart(ctx)
+}
+
+func (r *foundingRun) callStart(ctx context.Context) error {
+	if err := r.config.CallStart(ctx, r.start); err != nil {
+		return reason.Within(reason.ErrHook, err)
+	}
+	return nil
+}
+
+// restart seals the file and calls the Start hook. If that hook changes the file, restart waits
+// until the old server is gone, because its responses say nothing about the new one.
+func (r *foundingRun) restart(ctx context.Context, file *hostFile) error {
+	if err := r.seal(ctx, file); err != nil {
+		return err
+	}
+	before, _ := file.bytes()
+	old := r.processStart(ctx)
+	if err := r.callStart(ctx); err != nil {
+		return err
+	}
+	if after, _ := file.bytes(); old == "" || bytes.Equal(before, after) {
+		return nil
+	}
+	for began := time.Now(); r.processStart(ctx) == old && foundingPause(ctx); {
+		if time.Since(began) > kubeletReactsWithin {
+			warnf(ctx, "%s has changed, but etcd was not restarted within %s; the restart may still follow", file.path, kubeletReactsWithin)
+			break
+		}
+	}
+	return nil
+}
+
+// seal changes the founder's state to "existing". If that fails, the Start hook does it with a restart.
+func (r *foundingRun) seal(ctx context.Context, file *hostFile) error {
+	if now, err := file.content.load(); err == nil && (file.form != StaticPod || now.spec.InitialClusterState != existing) {
+		_ = file.Seal(ctx, cluster.Member{ID: r.start.MemberID, PeerURLs: r.start.PeerURLs}, hostfile.MayRestart)
+	}
+	for file.Restarting() && file.Advance(ctx) == nil {
+		if !foundingPause(ctx) {
+			break
+		}
+	}
+	return errors.Join(ctx.Err(), file.Restore(ctx))
+}
+
+var processStartMetric = regexp.MustCompile(`(?m)^process_start_time_seconds .*`)
+
+// processStart returns a text that identifies the running server process; "" if it is unknown.
+func (r *foundingRun) processStart(ctx context.Context) string {
+	metrics, _ := httpGet(ctx, r.config.MetricsURL+"/metrics")
+	return string(processStartMetric.Find(metrics))
+}
+
+// waitUntilServing waits until the server responds; the data for a restart is then on disk. It also
+// checks the data directory, because the response could come from another etcd.
+func (r *foundingRun) waitUntilServing(ctx context.Context, began time.Time) error {
+	ctx, flush := libhook.WithWarnings(ctx, r.warn)
+	for {
+		err := r.serves(ctx)
+		if err == nil {
+			if info, _ := r.config.DataDir.Inspect(ctx); info.Kind == cluster.DataMember {
+				return nil
+			}
+		}
+		if r.config.Exited != nil {
+			if exit := r.config.Exited(ctx); exit != nil && !cmp.Or(exit.Ended, began).Before(began.Truncate(time.Second)) {
+				return fmt.Errorf("%w%s", exit, only(exit.Advice() != "", ". Next: "+exit.Advice()))
+			}
+		}
+		if flush(); !foundingPause(ctx) {
+			return errors.Join(append([]error{ctx.Err(), err}, mapped(r.warned, errors.New)...)...)
+		}
+	}
+}
+
+// foundingPause waits between two checks. It returns false if ctx has ended.
+func foundingPause(ctx context.Context) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(100 * time.Millisecond):
+	}
+	return ctx.Err() == nil
+}
+
+// respondsAt returns a check that a GET of url succeeds. etcd completes no TLS handshake before it
+// serves a port, so a certificate of an unknown CA or a demand for a client certificate is enough.
+func respondsAt(url string) func(context.Context) error {
+	return func(ctx context.Context) error {
+		_, err := httpGet(ctx, url)
+		return onlyIf(!errors.As(err, new(*tls.CertificateVerificationError)) && !classify.TLSRefused(err), err)
+	}
+}
+
+func httpGet(ctx context.Context, url string) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
+	if err != nil {
+		return nil, err
+	}
+	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	resp, err := client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxFileSize))
+	return body, errors.Join(err, onlyIf(resp.StatusCode != http.StatusOK, fmt.Errorf("%s: %s", url, resp.Status)), resp.Body.Close())
+}

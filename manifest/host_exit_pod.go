@@ -1,0 +1,132 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+const (
+	podLogsDir      = "/var/log/pods" // the kubelet's default
+	podStartsWithin = 20 * time.Second
+	maxLogTail      = 64 << 10
+)
+
+// podExited returns the Exited hook for the pod at path. It reports a container that has failed
+// again after a restart. The kubelet's log shows neither an exit code nor a kill.
+func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
+	return func(ctx context.Context) *cluster.ExitError {
+		info, statErr := os.Stat(path)
+		settings, err := location{StaticPod, path}.load()
+		if statErr != nil || err != nil {
+			return nil
+		}
+		dir := settings.pod.logDir(logsDir)
+		file, restarts := newestLog(dir)
+		run := parseContainerLog(tailOf(file))
+		if run.began.Before(info.ModTime()) { // the log is missing, or belongs to an earlier pod
+			if time.Since(info.ModTime()) > podStartsWithin && !locked(settings.dataDir().database()) {
+				warnf(ctx, "the kubelet has not started etcd from %s: %s has no log of it. Next: check that the image %s and the pod's host paths exist, and read the kubelet's log",
+					path, cmp.Or(dir, logsDir), settings.spec.Pod.Image)
+			}
+			return nil
+		}
+		if restarts == 0 {
+			return nil
+		}
+		return run.exit()
+	}
+}
+
+// logDir returns the etcd container's folder in the newest NAMESPACE_NAME-NODE_UID; "" if there is none.
+func (p *podScan) logDir(logsDir string) (dir string) {
+	meta := child(p.root, "metadata")
+	prefix := cmp.Or(scalar(child(meta, "namespace")), "default") + "_" + nameOf(meta) + "-"
+	all, _ := os.ReadDir(logsDir) // the caller warns of a missing log
+	var newest time.Time
+	var node string
+	for _, entry := range all {
+		rest, matches := strings.CutPrefix(entry.Name(), prefix)
+		name, uid, _ := strings.Cut(rest, "_")
+		info, err := entry.Info()
+		// Only the API server's UIDs have dashes. The pod NAME-events would have the node "events-NODE".
+		if !matches || err != nil || strings.Contains(uid, "-") && uid != scalar(child(meta, "uid")) || strings.HasSuffix(name, "-"+node) {
+			continue
+		}
+		if info.ModTime().After(newest) || strings.HasSuffix(node, "-"+name) {
+			dir, newest, node = filepath.Join(logsDir, entry.Name(), nameOf(p.container)), info.ModTime(), name
+		}
+	}
+	return dir
+}
+
+// newestLog returns the file N.log with the highest N, which counts the container's restarts.
+func newestLog(dir string) (file string, restarts int) {
+	all, _ := os.ReadDir(dir)
+	for _, entry := range all {
+		if n, err := strconv.Atoi(strings.TrimSuffix(entry.Name(), ".log")); err == nil && n >= restarts {
+			file, restarts = filepath.Join(dir, entry.Name()), n
+		}
+	}
+	return file, restarts
+}
+
+// tailOf returns the end of a file; "" if it is unreadable.
+func tailOf(path string) string {
+	f, err := os.Open(path)
+	if err != nil {
+		return ""
+	}
+	defer f.Close() //nolint:errcheck // it was only read
+	size, _ := f.Seek(0, io.SeekEnd)
+	data, _ := io.ReadAll(io.NewSectionReader(f, max(size-maxLogTail, 0), maxLogTail))
+	return string(data)
+}
+
+// A containerLog is the output of one run of a container.
+type containerLog struct {
+	output       string
+	began, ended time.Time // of the first and the last line; zero if there is none
+}
+
+// parseContainerLog parses lines of the form "TIME STREAM F TEXT". P instead of F marks a partial line.
+func parseContainerLog(text string) (run containerLog) {
+	var output strings.Builder
+	for line := range strings.Lines(text) {
+		fields := strings.SplitN(strings.TrimRight(line, "\r\n"), " ", 4)
+		if at, err := time.Parse(time.RFC3339Nano, fields[0]); err == nil && len(fields) == 4 {
+			run.began, run.ended = cmp.Or(run.began, at), at
+			output.WriteString(fields[3] + only(fields[2] != "P", "\n"))
+		}
+	}
+	run.output = output.String()
+	return run
+}
+
+// The lines after which etcd exits with 2 and with 1.
+var (
+	crashOutput = regexp.MustCompile(`(?m)^(panic: |fatal error: |flag provided but not defined|flag needs an argument|bad flag syntax|invalid (boolean )?value )`)
+	fatalOutput = regexp.MustCompile(`(?m)^\{"level":"(fatal|panic)"|^\S+\t(fatal|panic)\t|^\S+ \S+ C \| |^exec \S+: |"msg":"failed to (verify flags|start)|etcdmain: error verifying flags`)
+)
+
+// exit returns how the run ended; nil if its output shows no end.
+func (c containerLog) exit() *cluster.ExitError {
+	exit := &cluster.ExitError{Output: c.output, Ended: c.ended}
+	switch {
+	case crashOutput.MatchString(c.output):
+		exit.Code = 2
+	case fatalOutput.MatchString(c.output):
+		exit.Code = 1
+	default:
+		return nil
+	}
+	return exit
+}

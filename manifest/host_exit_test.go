@@ -1,0 +1,75 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestPodExitedReportsOnlyRepeatedFailureOfCurrentPod(t *testing.T) {
+	const own, crash = "kube-system_etcd-node_1f/etcd/", "T stderr P flag provided but \nT stderr F not defined: -x\n"
+	for name, tc := range map[string]struct {
+		logs         map[string]string
+		age          time.Duration
+		exits, warns bool
+	}{
+		"second failure": {logs: map[string]string{own + "10.log": crash, own + "9.log": ""}, exits: true},
+		"first failure":  {logs: map[string]string{own + "0.log": crash}},
+		"reboot":         {logs: map[string]string{own + "0.log": crash, own + "1.log": "T stderr F ready\n"}},
+		"other pod":      {logs: map[string]string{own + "0.log": "T stderr F ready\n", "kube-system_etcd-events-node_2f/etcd/1.log": crash}},
+		"earlier pod":    {logs: map[string]string{own + "1.log": crash}, age: time.Hour, warns: true},
+		"missing image":  {warns: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			path, files := filepath.Join(t.TempDir(), "etcd.yaml"), map[string][]byte{}
+			require.NoError(t, StaticPodStart(path, hookSpec(t))(t.Context(), startOf(twoMembers)))
+			require.NoError(t, os.Chtimes(path, time.Time{}, time.Now().Add(-time.Minute)))
+			for file, text := range tc.logs {
+				files[file] = []byte(strings.ReplaceAll(text, "T ", time.Now().Add(-tc.age).Format(time.RFC3339Nano)+" "))
+			}
+			var exit *cluster.ExitError
+			warned := warningsDuring(t, func(ctx context.Context) { exit = podExited(path, dirWithFiles(t, files))(ctx) })
+			assert.Equal(t, tc.warns, strings.Contains(warned, "the image"))
+			if require.Equal(t, tc.exits, exit != nil); tc.exits {
+				assert.ErrorContains(t, exit, "flag provided but not defined: -x")
+			}
+		})
+	}
+}
+
+func TestUnitStateIsExitUnlessRestartMaySucceed(t *testing.T) {
+	const none = -1
+	for properties, want := range map[string]int{
+		"SubState=failed ExecMainStatus=2":                                  2,
+		"SubState=failed ExecMainStatus=2 Job=7":                            none,
+		"SubState=failed Result=resources":                                  1,
+		"SubState=failed ExecMainCode=2 ExecMainStatus=9":                   137,
+		"SubState=dead Result=success":                                      0,
+		"SubState=dead StateChangeTimestamp=":                               none,
+		"SubState=start NRestarts=3":                                        none,
+		"SubState=auto-restart ExecMainStatus=1":                            none,
+		"SubState=auto-restart ExecMainStatus=1 NRestarts=1":                1,
+		"SubState=auto-restart ExecMainCode=2 ExecMainStatus=9 NRestarts=1": none,
+	} {
+		state := parseUnitState("StateChangeTimestamp=Thu 1970-01-01 00:00:10 UTC\n" + strings.ReplaceAll(properties, " ", "\n"))
+		assert.Equal(t, want, cmp.Or(state.exit(time.Unix(13, 0)), &cluster.ExitError{Code: none}).Code, properties)
+	}
+}
+
+func FuzzSupervisorOutput(f *testing.F) {
+	f.Add("2026-01-02T03:04:05.6Z stderr F panic: x\nSubState=failed\nStateChangeTimestamp=Thu 1970-01-01 00:00:10 UTC")
+	f.Fuzz(func(t *testing.T, text string) {
+		assert.LessOrEqual(t, len(parseContainerLog(text).output), len(text))
+		if exit := parseUnitState(text).exit(time.Now()); exit != nil {
+			assert.NotZero(t, exit.Ended)
+		}
+	})
+}

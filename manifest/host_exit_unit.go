@@ -1,0 +1,102 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+// unitRestartsWithin is how long a failed unit may wait for its first automatic restart.
+const unitRestartsWithin = 16 * time.Second
+
+const unitProperties = "FragmentPath,SubState,Result,Job,NRestarts,ExecMainCode,ExecMainStatus,ExecMainStartTimestamp,StateChangeTimestamp"
+
+// unitExited returns the Exited hook for the unit at unitFile. It runs systemctl show and journalctl
+// itself, because a [Runner] returns no output.
+func unitExited(unitFile string) func(context.Context) *cluster.ExitError {
+	name := filepath.Base(unitFile)
+	return func(ctx context.Context) *cluster.ExitError {
+		text, err := commandOutput(ctx, "systemctl", "show", "--property="+unitProperties, "--", name)
+		if err != nil && ctx.Err() == nil {
+			warnf(ctx, "cannot check whether etcd has exited: systemctl show %s: %v", name, err)
+		}
+		state := parseUnitState(text)
+		exit := state.exit(time.Now())
+		if exit == nil || !isSameFile(state["FragmentPath"], unitFile) {
+			return nil
+		}
+		since := cmp.Or(state.time("ExecMainStartTimestamp"), exit.Ended).Unix() - 1
+		exit.Output, err = commandOutput(ctx, "journalctl", "--unit="+name, "--since=@"+strconv.FormatInt(since, 10), "--lines=400", "--output=cat", "--all", "--quiet")
+		if err != nil || exit.Output == "" {
+			exit.Output = "systemd reports " + state["Result"] + " for " + name + ", and its journal is empty or unreadable"
+		}
+		return exit
+	}
+}
+
+func isSameFile(a, b string) bool {
+	infoA, _ := os.Stat(a)
+	infoB, _ := os.Stat(b)
+	return os.SameFile(infoA, infoB)
+}
+
+// commandOutput returns the end of a command's output, with times in UTC.
+func commandOutput(ctx context.Context, name string, args ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, name, args...)
+	cmd.Env = append(os.Environ(), "TZ=UTC", "LC_ALL=C")
+	out, err := cmd.Output()
+	return string(out[max(len(out)-maxLogTail, 0):]), err
+}
+
+// unitState holds the properties that systemctl show prints.
+type unitState map[string]string
+
+func parseUnitState(text string) unitState {
+	state := unitState{}
+	for line := range strings.Lines(text) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), "=")
+		state[name] = value
+	}
+	return state
+}
+
+func (s unitState) number(name string) int {
+	n, _ := strconv.Atoi(s[name])
+	return n
+}
+
+func (s unitState) time(name string) time.Time {
+	t, _ := time.Parse("Mon 2006-01-02 15:04:05 MST", s[name])
+	return t
+}
+
+// exit returns the unit's exit without its output; nil if etcd runs or a restart may still succeed.
+func (s unitState) exit(now time.Time) *cluster.ExitError {
+	exit := &cluster.ExitError{Code: s.number("ExecMainStatus"), Ended: s.time("StateChangeTimestamp")}
+	killed := s.number("ExecMainCode") > 1 // 1 is CLD_EXITED
+	if killed {
+		exit.Code += 128
+	} else if exit.Code == 0 && s["Result"] != "success" { // for example, a missing environment file
+		exit.Code = 1
+	}
+	var final bool
+	switch age := now.Sub(exit.Ended); s["SubState"] {
+	case "failed", "dead": // the journal needs a moment for the last lines, and Ended has whole seconds
+		final = s.number("Job") == 0 && age >= 2*time.Second
+	case "auto-restart":
+		final = !killed && (s.number("NRestarts") > 1 || s.number("NRestarts") == 1 && age >= 2*time.Second || age > unitRestartsWithin)
+	}
+	if !final || exit.Ended.IsZero() {
+		return nil
+	}
+	return exit
+}

@@ -1,0 +1,189 @@
+package manifest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
+	libhook "github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// A hostFile is the configuration of the etcd server on this host. All ready-made hooks use it.
+type hostFile struct {
+	location // the file that carries the member ID
+	content  fileContent
+	// createsDir is true if the Start hook creates the directory of that file.
+	createsDir bool
+	// run starts etcd after its files are written; nil if a kubelet watches them.
+	run func(ctx context.Context, restart bool) error
+	// reload makes the supervisor read the files again; nil if it reads them at every start.
+	reload func(context.Context) error
+	// checkMore checks the rest of the host before a start; may be nil.
+	checkMore func(context.Context) error
+}
+
+// fileContent produces the files of a server: [renderedFile] from a Spec, [editedFile] and
+// [editedUnit] from existing files. It writes nothing.
+type fileContent interface {
+	// load returns the settings in the files as they are now.
+	load() (hostSettings, error)
+	// filesFor returns the files for a start. The first one carries the member ID.
+	filesFor(context.Context, member.StartSpec) (service, error)
+	// preview returns the settings that these files would result in.
+	preview(context.Context, service) (hostSettings, error)
+	// sealed returns the current files with own as the initial cluster and the state "existing".
+	sealed(own InitialMember) (service, error)
+}
+
+// A location is the path and the type of a file.
+type location struct {
+	form Form
+	path string
+}
+
+// current returns the path at which the file is now. A pod's file is hidden while the pod is
+// being sealed, and after [EditStop].
+func (l location) current() string {
+	for _, path := range []string{l.path, sealingName(l.path), stoppedName(l.path)} {
+		if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
+			return path
+		}
+	}
+	return l.path
+}
+
+func stoppedName(path string) string { return hiddenName(path, "stopped") }
+func sealingName(path string) string { return hiddenName(path, "sealing") }
+
+// hiddenName returns the path .NAME.suffix beside path. The kubelet and systemd ignore such files.
+func hiddenName(path, suffix string) string {
+	dir, name := filepath.Split(path)
+	return filepath.Join(dir, "."+name+"."+suffix)
+}
+
+func (l location) bytes() ([]byte, error) { return atomicfile.Read(l.current(), maxFileSize+1) }
+
+func (l location) load() (hostSettings, error) {
+	data, err := l.bytes()
+	if err != nil {
+		return hostSettings{}, err
+	}
+	return l.parse(data)
+}
+
+func (l location) parse(data []byte) (hostSettings, error) {
+	s, err := scan(l.form, data)
+	if err != nil {
+		return hostSettings{}, inFile(err, l.path)
+	}
+	reading, err := s.read()
+	return hostSettings{reading.Spec, s.pod, memberIDIn(data)}, inFile(err, l.path)
+}
+
+func (l location) preview(_ context.Context, files service) (hostSettings, error) {
+	return l.parse(files[0].data)
+}
+
+// start is the Start hook.
+func (h *hostFile) start(ctx context.Context, start member.StartSpec) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	hostfile.Offer(ctx, h)
+	files, err := h.content.filesFor(ctx, start)
+	if err != nil {
+		return err
+	}
+	if _, err := h.content.preview(ctx, files); err != nil && !start.Restart { // another program may have added the member
+		return err
+	}
+	if h.createsDir {
+		if err := createPublicDir(filepath.Dir(h.path)); err != nil {
+			return err
+		}
+	}
+	if h.form != StaticPod {
+		if err := h.unhide(); err != nil {
+			return err
+		}
+		return files.start(ctx, h.run)
+	}
+	if err := h.writePod(ctx, files[0]); err != nil || h.run == nil {
+		return err
+	}
+	return h.run(ctx, false)
+}
+
+// writePod writes a hidden file before it restores it, so that the kubelet never starts the old content.
+func (l location) writePod(ctx context.Context, f managedFile) error {
+	return whileLocked(ctx, l.current(), func() error {
+		f.path = l.current()
+		if _, err := f.write(); err != nil {
+			return err
+		}
+		return l.unhide()
+	})
+}
+
+// unhide moves a hidden file back to its path.
+func (l location) unhide() error {
+	if hidden := l.current(); hidden != l.path {
+		return atomicfile.Rename(hidden, l.path)
+	}
+	if err := os.Remove(sealingName(l.path)); l.form == StaticPod && !errors.Is(err, os.ErrNotExist) {
+		return err // another program has written the file during an interrupted sealing
+	}
+	return nil
+}
+
+// config returns the hooks that all ready-made hosts share.
+func (h *hostFile) config(s Spec, dir DataDir, stop func(context.Context) error) member.Config {
+	return member.Config{Start: h.start, Stop: stop, MayAdd: h.Check, HostFile: h, DataDir: dir, ServerVersion: s.Version, MetricsURL: s.metricsURL()}
+}
+
+// Check implements [hostfile.File], and is the MayAdd hook.
+func (h *hostFile) Check(ctx context.Context, m cluster.Member) error {
+	err := h.checkFiles(ctx, m)
+	if h.checkMore != nil {
+		err = errors.Join(err, h.checkMore(ctx))
+	}
+	return onlyIf(err != nil, &reason.HostError{Err: err})
+}
+
+// checkFiles produces the files for m as a trial. The other members are known only after the add.
+func (h *hostFile) checkFiles(ctx context.Context, m cluster.Member) error {
+	alone, err := BuildInitialCluster(InitialMember{Name: m.Name, PeerURLs: m.PeerURLs}, nil)
+	if err != nil {
+		return err
+	}
+	files, err := h.content.filesFor(ctx, member.StartSpec{Name: m.Name, MemberID: m.ID, PeerURLs: m.PeerURLs, InitialCluster: alone.String()})
+	if err != nil {
+		return err
+	}
+	settings, err := h.content.preview(ctx, files)
+	if err != nil {
+		return err
+	}
+	settings.warnOfTLSFiles(ctx)
+	if m.ID == 0 && settings.spec.Name != "" { // the name is empty if the settings are unknown
+		var faults Faults
+		resolved{values: settings.spec.Settings}.checkQuota(hostfile.DBSize(ctx), &faults)
+		err = errors.Join(faults.err(), settings.checkMounts(ctx))
+	}
+	if files[0].path = h.current(); h.createsDir {
+		files[0].path = firstMissing(h.path)
+	}
+	return errors.Join(err, files.checkWritable())
+}
+
+// warnf emits a warning through the operation that called the hook.
+func warnf(ctx context.Context, format string, args ...any) {
+	libhook.Warn(ctx, fmt.Sprintf(format, args...))
+}

@@ -1,0 +1,185 @@
+package manifest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+)
+
+// Any change of a static pod restarts it, and kubelet 1.34 delays the new pod by 10 to 15 s while
+// the old one terminates. So a pod is sealed in three steps:
+//
+//  1. The file is renamed to .NAME.sealing, and the kubelet stops etcd.
+//  2. When the database is unlocked, the hidden file is sealed.
+//  3. After podGoneAfter, the file is renamed back.
+//
+// The hidden file and its modification time are the whole state, so any process can continue.
+const (
+	kubeletReactsWithin = 30 * time.Second
+	podGoneAfter        = 3 * time.Second
+)
+
+// Starts implements [hostfile.File].
+func (h *hostFile) Starts(peerURLs []string) bool {
+	now, err := h.content.load()
+	return err == nil && peerurl.Overlap(now.own().PeerURLs, peerURLs)
+}
+
+// Seal implements [hostfile.File].
+func (h *hostFile) Seal(ctx context.Context, m cluster.Member, server hostfile.Server) error {
+	if _, err := os.Lstat(h.path); errors.Is(err, os.ErrNotExist) {
+		return nil // the program starts etcd from another file, or the pod is restarting already
+	}
+	return h.notSealed(whileLocked(ctx, h.path, func() error { return h.seal(ctx, m, server) }))
+}
+
+func (h *hostFile) notSealed(err error) error {
+	return onlyIf(err != nil, fmt.Errorf("%s is not sealed: %w", h.path, err))
+}
+
+func (h *hostFile) seal(ctx context.Context, m cluster.Member, server hostfile.Server) error {
+	now, err := h.content.load()
+	switch {
+	case err != nil:
+		return err
+	case now.isSealed():
+		return h.finishReload(ctx)
+	case !peerurl.SameSet(now.own().PeerURLs, m.PeerURLs):
+		return fmt.Errorf("its %s differ from those of %s", advertisePeer, m)
+	case (server == hostfile.MayBeDown || now.memberID != m.ID) && !holdsMember(ctx, now.dataDir(), m.ID):
+		return fmt.Errorf("%s lacks the data of %s", now.dataDir().Dir, m)
+	}
+	var faults Faults
+	if checkMembershipSettings(now.spec.Settings, "any", &faults); len(faults) > 0 {
+		return faults
+	}
+	files, err := h.content.sealed(now.own())
+	if err != nil {
+		return err
+	}
+	if h.form == StaticPod {
+		return h.sealPod(files, now.dataDir(), server)
+	}
+	return h.writeAndReload(ctx, files)
+}
+
+// sealSettings returns the settings that seal the file of own.
+func sealSettings(own InitialMember) map[string]string {
+	return map[string]string{"initial-cluster": InitialCluster{own}.String(), "initial-cluster-state": existing}
+}
+
+func (l location) sealed(own InitialMember) (service, error) {
+	data, err := l.bytes()
+	if err == nil {
+		data, err = Edit(l.form, l.path, data, sealSettings(own))
+	}
+	return service{{l.current(), data, keepMode}}, err
+}
+
+// writeAndReload changes the files of a running service. It records the reload on disk first, so
+// that the reload survives a crash.
+func (h *hostFile) writeAndReload(ctx context.Context, files service) error {
+	if h.reload != nil {
+		if _, err := WriteFile(hiddenName(h.path, "reload"), nil); err != nil {
+			return err
+		}
+	}
+	if err := files.writeAll(); err != nil {
+		return err
+	}
+	return h.finishReload(ctx)
+}
+
+func (h *hostFile) finishReload(ctx context.Context) error {
+	marker := hiddenName(h.path, "reload")
+	if info, err := atomicfile.Stat(marker); info == nil || h.reload == nil {
+		return err
+	}
+	if err := h.reload(ctx); err != nil {
+		return err
+	}
+	return atomicfile.Remove(marker)
+}
+
+func (h *hostFile) sealPod(files service, dir DataDir, server hostfile.Server) error {
+	switch runs := locked(dir.database()); {
+	case !runs && server == hostfile.MayBeDown:
+		return files.writeAll()
+	case server != hostfile.MayRestart:
+		return errors.New("that would restart the pod")
+	case !runs: // the old server could pass the promotion check just before the kubelet stops it
+		return fmt.Errorf("the pod's restart cannot be observed, because %s is not locked", dir.database())
+	}
+	if err := files.checkWritable(); err != nil {
+		return err
+	}
+	if err := beginWait(h.path); err != nil {
+		return err
+	}
+	return atomicfile.Rename(h.path, sealingName(h.path))
+}
+
+// beginWait sets the time from which Advance counts.
+func beginWait(path string) error { return os.Chtimes(path, time.Time{}, time.Now()) }
+
+// Restarting implements [hostfile.File].
+func (h *hostFile) Restarting() bool {
+	return h.form == StaticPod && h.current() == sealingName(h.path)
+}
+
+// Advance implements [hostfile.File].
+func (h *hostFile) Advance(ctx context.Context) error {
+	return h.notSealed(h.ifRestarting(ctx, func() error {
+		if err := h.advance(); err != nil {
+			return errors.Join(err, h.unhide())
+		}
+		return nil
+	}))
+}
+
+func (h *hostFile) advance() error {
+	info, err := os.Lstat(sealingName(h.path))
+	if err != nil {
+		return err
+	}
+	now, err := h.content.load()
+	switch waited := time.Since(info.ModTime()).Abs(); { // the clock may have been set back
+	case err != nil:
+		return err
+	case now.isSealed() && waited < podGoneAfter:
+		return nil
+	case now.isSealed():
+		return h.unhide()
+	case locked(now.dataDir().database()):
+		return onlyIf(waited >= kubeletReactsWithin, fmt.Errorf("the kubelet did not stop the pod within %s", kubeletReactsWithin))
+	}
+	files, err := h.content.sealed(now.own())
+	if err != nil {
+		return err
+	}
+	return errors.Join(files.writeAll(), beginWait(sealingName(h.path)))
+}
+
+// Restore implements [hostfile.File].
+func (h *hostFile) Restore(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	return h.ifRestarting(ctx, h.unhide)
+}
+
+// ifRestarting calls f with the hidden file locked, unless another hook has moved that file.
+func (h *hostFile) ifRestarting(ctx context.Context, f func() error) error {
+	return whileLocked(ctx, sealingName(h.path), func() error {
+		if !h.Restarting() {
+			return nil
+		}
+		return f()
+	})
+}

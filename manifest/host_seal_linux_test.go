@@ -1,0 +1,258 @@
+package manifest
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	learners "github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const sealedURL = "http://10.0.0.12:2380"
+
+// A supervisedHost runs a member of an in-memory cluster from the file of a ready-made config.
+type supervisedHost struct {
+	location
+	t       *testing.T
+	cluster *clustertest.Cluster
+	config  member.Config
+	spec    Spec
+	given   atomic.Pointer[member.StartSpec]
+	starts  atomic.Int32
+	frozen  atomic.Bool // the supervisor ignores changes after the first start
+	warned  string
+}
+
+func onSupervisedHost(t *testing.T, form Form, test func(*testing.T, *supervisedHost)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		h := &supervisedHost{location: location{form, filepath.Join(t.TempDir(), "etcd.yaml")}, t: t, cluster: clustertest.New("http://10.0.0.11:2380"), spec: hookSpec(t)}
+		if h.config = h.spec.StaticPod(h.path); form == ConfigFile {
+			h.config = h.spec.ConfigFile(h.path, func(context.Context, bool) error { return nil }, nil)
+			h.frozen.Store(true)
+		}
+		start := h.config.Start
+		h.config.Start = func(ctx context.Context, s member.StartSpec) error { h.given.Store(&s); return start(ctx, s) }
+		h.config.DataDir = h.cluster.Host(sealedURL)
+		h.config.Observe = func(e member.Event) { h.warned += only(e.Kind == member.Warned, e.Text) }
+		database := h.spec.dataDir().database()
+		require.NoError(t, os.MkdirAll(filepath.Dir(database), 0o700))
+		var wg sync.WaitGroup
+		wg.Go(func() { h.supervise(touch(t, database)) })
+		t.Cleanup(wg.Wait)
+		test(t, h)
+		assert.False(t, h.cluster.QuorumLost())
+	})
+}
+
+// supervise restarts the server when its file changes, like a kubelet.
+func (h *supervisedHost) supervise(database string) {
+	ctx, server, running, release := h.t.Context(), h.cluster.Host(sealedURL), "", func() {}
+	for ; ctx.Err() == nil; time.Sleep(700 * time.Millisecond) {
+		data, _ := os.ReadFile(h.path)
+		if string(data) == running || running != "" && h.frozen.Load() {
+			continue
+		}
+		assert.NoError(h.t, server.Stop(ctx))
+		release()
+		if running, release = string(data), func() {}; running != "" {
+			h.starts.Add(1)
+			release = lock(h.t, database)
+			assert.NoError(h.t, server.Start(ctx, *h.given.Load()))
+		}
+	}
+	release()
+}
+
+func (h *supervisedHost) joiner() *learners.LearnerJoiner {
+	j, err := learners.NewJoiner(h.cluster, "cp-2", h.config)
+	require.NoError(h.t, err)
+	return j
+}
+
+func (h *supervisedHost) join(ctx context.Context) {
+	_, err := h.joiner().Join(ctx, sealedURL)
+	require.NoError(h.t, err)
+}
+
+// stepUntil makes Steps, each with a new joiner, until the join is done or stop returns true.
+func (h *supervisedHost) stepUntil(keepMemory bool, stop func() bool) {
+	var memory member.Memory
+	for range 200 {
+		began := time.Now()
+		did, err := h.joiner().Step(h.t.Context(), sealedURL, memory)
+		require.NoError(h.t, err)
+		require.Less(h.t, time.Since(began), podGoneAfter)
+		if did.Did == member.DoDone || stop() {
+			return
+		}
+		if time.Sleep(did.After); keepMemory {
+			memory = did.Memory
+		}
+	}
+	h.t.Fatal("the join does not end")
+}
+
+func (h *supervisedHost) isSealed() bool {
+	now, _ := h.load()
+	return now.isSealed()
+}
+
+func (h *supervisedHost) expect(sealed bool, starts int, warning string) {
+	h.t.Helper()
+	time.Sleep(5 * time.Second)
+	assert.Equal(h.t, []string{"etcd.yaml"}, names(h.t, filepath.Dir(h.path)))
+	assert.Equal(h.t, sealed, h.isSealed())
+	assert.EqualValues(h.t, starts, h.starts.Load())
+	assert.Contains(h.t, h.warned, warning)
+	assert.Equal(h.t, warning != "", strings.Contains(h.warned, "seal"), h.warned)
+}
+
+func TestJoinSealsFileBeforePromotion(t *testing.T) {
+	for name, change := range map[string]func(*member.Config){
+		"whole config":       func(*member.Config) {},
+		"copied hooks":       func(c *member.Config) { c.HostFile = nil },
+		"standby":            func(c *member.Config) { c.ReturnAt = member.CaughtUp },
+		"short StallTimeout": func(c *member.Config) { c.StallTimeout = 2 * time.Second },
+	} {
+		for form, starts := range map[Form]int{StaticPod: 2, ConfigFile: 1} {
+			t.Run(name+"/"+string(form), func(t *testing.T) {
+				onSupervisedHost(t, form, func(t *testing.T, h *supervisedHost) {
+					change(&h.config)
+					h.config.MayPromote = func(context.Context, cluster.Member) error {
+						assert.True(t, h.isSealed())
+						return nil
+					}
+					h.join(t.Context())
+					h.join(t.Context())
+					h.expect(true, starts, "")
+				})
+			})
+		}
+	}
+}
+
+func TestJoinSealsOrWarnsWithoutRestartIfMemberRunsUnsealed(t *testing.T) {
+	for _, at := range []member.Moment{member.Serving, member.CaughtUp} {
+		for _, form := range []Form{StaticPod, ConfigFile} {
+			onSupervisedHost(t, form, func(t *testing.T, h *supervisedHost) {
+				h.config.SkipSeal, h.config.ReturnAt = true, at
+				h.join(t.Context())
+				h.expect(false, 1, "")
+				h.config.SkipSeal = false
+				h.config.Start = func(context.Context, member.StartSpec) error { return nil }
+				h.join(t.Context())
+				h.expect(form == ConfigFile, 1, only(form == StaticPod, "would restart the pod"))
+			})
+		}
+	}
+}
+
+func TestJoinPutsPodBackAndWarnsIfKubeletDoesNotReact(t *testing.T) {
+	onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
+		h.frozen.Store(true)
+		h.join(t.Context())
+		h.expect(false, 1, "did not stop the pod within 30s")
+	})
+}
+
+func TestJoinWarnsInsteadOfRestartingPodIfDeadlineIsShort(t *testing.T) {
+	onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		h.join(ctx)
+		h.expect(false, 1, "would restart the pod")
+	})
+}
+
+func TestCancelledJoinPutsPodBack(t *testing.T) {
+	onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() {
+			defer cancel()
+			for ctx.Err() == nil && !h.config.HostFile.Restarting() {
+				time.Sleep(time.Millisecond)
+			}
+		}()
+		_, err := h.joiner().Join(ctx, sealedURL)
+		require.ErrorIs(t, err, context.Canceled)
+		require.FileExists(t, h.path)
+		h.join(t.Context())
+		assert.True(t, h.isSealed())
+	})
+}
+
+func TestStepsSealPodWithoutBlocking(t *testing.T) {
+	for _, keepMemory := range []bool{true, false} {
+		onSupervisedHost(t, StaticPod, func(_ *testing.T, h *supervisedHost) {
+			h.stepUntil(keepMemory, func() bool { return false })
+			h.expect(true, 2, "")
+		})
+	}
+}
+
+// Steps that stop leave the same files as a crash.
+func TestJoinCompletesInterruptedSealing(t *testing.T) {
+	for _, sealed := range []bool{false, true} {
+		for _, copied := range []bool{false, true} {
+			onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
+				h.stepUntil(true, func() bool { return h.config.HostFile.Restarting() && h.isSealed() == sealed })
+				require.NoFileExists(t, h.path)
+				if copied {
+					h.config.HostFile = nil
+				}
+				h.join(t.Context())
+				h.expect(true, 2, "")
+			})
+		}
+	}
+}
+
+func TestAbortRemovesPodThatIsBeingSealed(t *testing.T) {
+	onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
+		h.stepUntil(true, h.isSealed)
+		require.NoError(t, h.joiner().Abort(t.Context(), sealedURL))
+		assert.Empty(t, names(t, filepath.Dir(h.path)))
+	})
+}
+
+func TestPromoteOnLearnersHostSealsPod(t *testing.T) {
+	onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
+		start, err := h.joiner().Add(t.Context(), sealedURL)
+		require.NoError(t, err)
+		require.NoError(t, h.config.CallStart(t.Context(), start))
+		_, err = learners.Promote(t.Context(), h.cluster, start.MemberID, h.config)
+		require.NoError(t, err)
+		h.expect(true, 2, "")
+	})
+}
+
+func TestSealedFileOfStoppedMemberIsUnchangedByNextStart(t *testing.T) {
+	for _, name := range []string{"static pod", "config file", "systemd"} {
+		spec, start := hookSpec(t), startOf(twoMembers)
+		config := hosts(t, spec)[name]
+		require.NoError(t, config.Start(t.Context(), start))
+		withData(t, spec)
+		require.NoError(t, config.HostFile.Seal(t.Context(), cluster.Member{ID: start.MemberID, PeerURLs: start.PeerURLs}, hostfile.MayBeDown))
+		path := config.HostFile.(*hostFile).path
+		sealed := read(t, path)
+		assert.NotContains(t, sealed, "cp-1")
+		require.NoError(t, config.Start(t.Context(), start))
+		assert.Equal(t, sealed, read(t, path))
+		require.NoError(t, os.Remove(path))
+		require.NoError(t, config.Start(t.Context(), start))
+		assert.Equal(t, sealed, read(t, path), "after the file was lost")
+	}
+}

@@ -1,0 +1,148 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// hostSettings are the settings with which etcd starts on this host.
+type hostSettings struct {
+	spec     Spec       // in a pod, with the container's paths
+	pod      *podScan   // nil for other forms
+	memberID cluster.ID // the member that the file was written for; 0 if unknown
+}
+
+// memberKey labels the member ID in a file, as an annotation or in a comment. A new member ID thus
+// changes the file and restarts etcd, even if all settings are the same.
+const memberKey = "etcdjoin/member-id"
+
+var memberIDInFile = regexp.MustCompile(memberKey + `["']?:\s*["']?([0-9a-fA-F]+)`)
+
+// memberIDIn returns the member ID that a start hook wrote into a file; 0 if there is none.
+func memberIDIn(data []byte) (id cluster.ID) {
+	if match := memberIDInFile.FindSubmatch(data); match != nil {
+		_ = id.UnmarshalText(match[1]) // an invalid ID counts as a missing ID
+	}
+	return id
+}
+
+// onHost returns the host's path for a path of etcd. If a pod has no host path volume for it, the
+// path is unchanged and found is false.
+func (h hostSettings) onHost(p string) (_ string, found bool) {
+	if h.pod == nil {
+		return p, true
+	}
+	m := innermost(h.pod.mounts(), p)
+	if m == nil || m.hostPath == nil {
+		return p, false
+	}
+	return m.onHost(m.subPath, p), true
+}
+
+// onHost returns the host's path for the path p inside the volume.
+func (v Volume) onHost(subPath, p string) string {
+	if source := path.Join(v.HostPath, subPath); source != v.at() {
+		return path.Join(source, strings.TrimPrefix(path.Clean(p), v.at()))
+	}
+	return p
+}
+
+// dataDir returns the data directory with the host's paths.
+func (h hostSettings) dataDir() (d DataDir) {
+	d.Dir, _ = h.onHost(h.spec.DataDir)
+	d.WALDir, _ = h.onHost(h.spec.WALDir)
+	return d
+}
+
+// dataDirIn returns the data directory with the host's paths, if s is rendered as form.
+func (s Spec) dataDirIn(form Form) DataDir {
+	d := s.dataDir()
+	if form != StaticPod {
+		return d
+	}
+	if s.Pod.Patch != nil { // a patch can change the volumes
+		r, _ := s.resolve()
+		patched, _ := s.Pod.Patch(podTree(&r).bytes()) // Render reports this error
+		if file, err := scan(StaticPod, patched); err == nil {
+			return hostSettings{spec: s.withDefaults(), pod: file.pod}.dataDir()
+		}
+	}
+	for _, dir := range []*string{&d.Dir, &d.WALDir} {
+		if v := innermost(s.Pod.Volumes, *dir); v != nil {
+			*dir = v.onHost("", *dir)
+		}
+	}
+	return d
+}
+
+// holdsMember reports whether dir has the data of this member.
+func holdsMember(ctx context.Context, dir DataDir, id cluster.ID) bool {
+	info, err := dir.Inspect(context.WithoutCancel(ctx))
+	return err == nil && info.Kind == cluster.DataMember && info.MemberID == id
+}
+
+// own returns the member that the settings start.
+func (h hostSettings) own() InitialMember {
+	return InitialMember{Name: cmp.Or(h.spec.Name, "default"), PeerURLs: h.spec.AdvertisePeerURLs}
+}
+
+// isSealed reports whether etcd would exit on an empty data directory.
+func (h hostSettings) isSealed() bool {
+	all, err := ParseInitialCluster(h.spec.InitialCluster)
+	return err == nil && len(all) == 1 && h.spec.InitialClusterState == existing
+}
+
+// initialClusterFor returns the initial cluster to write for start. A member that has run keeps
+// its seal without data too, because the join detects lost data only through Config.DataDir.
+func (h hostSettings) initialClusterFor(ctx context.Context, start member.StartSpec, hasData bool) string {
+	if !hasData {
+		hasRun := slices.ContainsFunc(start.Members, func(m cluster.Member) bool { return m.ID == start.MemberID && len(m.ClientURLs) > 0 })
+		if !hasRun || h.memberID != start.MemberID || !h.isSealed() {
+			return start.InitialCluster
+		}
+		warnf(ctx, "member %s has run, but %s lacks its data, so etcd will exit. Next: restore the data, or set Config.DataDir and Config.Rejoin", start.MemberID, h.dataDir().Dir)
+	}
+	return initialClusterForRestart(h.spec.InitialCluster, start)
+}
+
+// checkMounts checks the volumes of a pod for a new member.
+func (h hostSettings) checkMounts(ctx context.Context) error {
+	if h.pod == nil {
+		return nil
+	}
+	if _, found := h.onHost(h.spec.DataDir); !found {
+		warnf(ctx, "the pod has no hostPath volume for its data directory %s, so its data cannot be checked and is lost with the pod", h.spec.DataDir)
+	}
+	walDir := path.Clean(cmp.Or(h.spec.WALDir, h.spec.DataDir+"/member/wal"))
+	if m := innermost(h.pod.mounts(), walDir); m != nil && m.at() == walDir {
+		return fmt.Errorf("volume %s is mounted at %s, but etcd creates that directory by a rename: set wal-dir to a directory inside the volume", m.Name, walDir)
+	}
+	return nil
+}
+
+// warnOfProbes warns if the kubelet would restart a learner that needs long to catch up.
+func (p *podScan) warnOfProbes(ctx context.Context) {
+	for _, name := range []string{"startupProbe", "livenessProbe"} {
+		probe := child(p.container, name)
+		target := scalar(child(probe, "httpGet", "path"))
+		if !strings.HasPrefix(target, "/readyz") && (!strings.HasPrefix(target, "/health") || strings.Contains(target, "serializable=true")) {
+			continue
+		}
+		number := func(key string, usual int) int {
+			n, _ := strconv.Atoi(scalar(child(probe, key)))
+			return cmp.Or(n, usual)
+		}
+		warnf(ctx, "the pod's %s uses %s, which a learner fails: the kubelet restarts etcd after about %d s, even during a snapshot. Next: if the join can take longer, use /livez or raise failureThreshold",
+			name, target, number("initialDelaySeconds", 0)+number("failureThreshold", 3)*number("periodSeconds", probePeriod))
+		return
+	}
+}

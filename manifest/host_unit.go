@@ -1,0 +1,250 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// ExistingUnit is like [ExistingPod] for the systemd service at unitFile, such as
+// /lib/systemd/system/etcd.service of Debian's package. A nil run means [Exec].
+//
+// It reads the service like [ReadUnit]. Start changes each setting in the file that sets it: the
+// unit, a drop-in, an environment file or etcd's --config-file. If the service has an environment
+// file, new settings and overrides of Environment= are written there. Stop stops and disables the
+// service. ServerVersion is the output of etcd --version, and zero if that fails.
+func ExistingUnit(ctx context.Context, unitFile string, run Runner) (member.Config, error) {
+	unitFile, err := filepath.Abs(unitFile)
+	if err != nil {
+		return member.Config{}, err
+	}
+	unit, name := editedUnit{unitFile}, filepath.Base(unitFile)
+	if strings.HasSuffix(name, "@.service") {
+		return member.Config{}, &SourceError{File: unitFile, Rule: "is a template, which other instances share: give etcd a unit of its own"}
+	}
+	settings, at, err := unit.readWith(nil)
+	if err != nil {
+		return member.Config{}, err
+	}
+	h := &hostFile{location: at, content: unit, run: SystemdRun(name, run)}
+	if at.form != ConfigFile {
+		h.reload = func(ctx context.Context) error { return run.systemctl(ctx, [][]string{{"daemon-reload"}}) }
+	}
+	config := h.config(settings.spec, settings.dataDir(), at.guardStop(unit.load, run.disable(name)))
+	config.Exited = unitExited(unitFile)
+	config.ServerVersion, err = (&Process{Program: settings.spec.Unit.Program}).Version(ctx)
+	if err != nil {
+		h.checkMore = func(ctx context.Context) error {
+			warnf(ctx, "cannot check the release of etcd: %v", err)
+			return nil
+		}
+	}
+	return config, ctx.Err()
+}
+
+// An editedUnit is an existing service with all the files that configure its etcd.
+type editedUnit struct{ unitFile string }
+
+// plannedFS is the host's file system with files that are not written yet. Only readText sees these files.
+type plannedFS struct {
+	fs.FS
+	planned service
+}
+
+func (p plannedFS) file(name string) (data []byte, found bool) {
+	for _, f := range p.planned {
+		if inRoot(f.path) == inRoot(name) {
+			return f.data, true
+		}
+	}
+	return nil, false
+}
+
+// readWith returns the merged settings as if planned were written, and the file for the member ID.
+func (e editedUnit) readWith(planned service) (hostSettings, location, error) {
+	root := plannedFS{os.DirFS("/"), planned}
+	u, err := openUnit(root, inRoot(e.unitFile))
+	if err != nil {
+		return hostSettings{}, location{}, inFile(asSource(err), e.unitFile)
+	}
+	reading, err := ReadUnit(root, e.unitFile)
+	at := u.mainFile()
+	return hostSettings{spec: reading.Spec, memberID: memberIDIn(readText(root, at.path).data)}, at, err
+}
+
+// mainFile returns the file that gets the member ID and new settings.
+func (u *unitScan) mainFile() location {
+	if config := u.absolute(u.configFile()); config != "" {
+		return location{ConfigFile, config}
+	}
+	usesFlags := slices.ContainsFunc(u.command[1:], func(w word) bool { return w.set != nil }) &&
+		!isPackaged(u.options["ExecStart"][0].file) && u.env["ETCD_NAME"].label == ""
+	for _, suits := range []func(*source) bool{
+		func(env *source) bool { return slices.ContainsFunc(env.settings, fileSetting.isKnown) },
+		func(env *source) bool { return !usesFlags && env.data != nil },
+		func(*source) bool { return !usesFlags },
+	} {
+		for _, name := range slices.Backward(u.envNames) {
+			if env := (&source{buffer: &buffer{data: u.files[name].data}}); scanEnvironment(env) == nil && suits(env) {
+				return location{Environment, name}
+			}
+		}
+	}
+	return location{SystemdUnit, u.options["ExecStart"][0].file}
+}
+
+// isPackaged reports whether a file belongs to a package, which overwrites it at an upgrade.
+func isPackaged(path string) bool { return below(strings.TrimPrefix(path, "/usr"), "/lib") }
+
+func (e editedUnit) load() (hostSettings, error) { return e.preview(context.Background(), nil) }
+
+func (e editedUnit) preview(_ context.Context, files service) (hostSettings, error) {
+	settings, _, err := e.readWith(files)
+	return settings, err
+}
+
+func (e editedUnit) sealed(own InitialMember) (service, error) {
+	return e.edit(sealSettings(own), keepLocalPort)
+}
+
+func (e editedUnit) filesFor(ctx context.Context, start member.StartSpec) (service, error) {
+	before, err := e.load()
+	if err != nil {
+		return nil, err
+	}
+	values, port, err := before.changesFor(ctx, start)
+	if err != nil {
+		return nil, err
+	}
+	files, err := e.edit(values, port)
+	if err != nil {
+		return nil, err
+	}
+	if port == openLocalPort { // a comment alone must not restart a member that has its data
+		files[0].data = withID(files[0].data, start.MemberID)
+	}
+	for _, f := range filter(files, func(f managedFile) bool { return isPackaged(f.path) }) {
+		warnf(ctx, "an upgrade of its package would undo the changes to %s. Next: copy the unit to /etc/systemd/system", f.path)
+	}
+	after, err := e.preview(ctx, files)
+	if err == nil && after.dataDir() != before.dataDir() {
+		err = &SourceError{File: e.unitFile, Rule: "must set a fixed data-dir: otherwise the location of the data depends on the member's name"}
+	}
+	return files, err
+}
+
+// edit returns the main file, followed by the other files that change.
+func (e editedUnit) edit(values map[string]string, port localPort) (service, error) {
+	u, err := openUnit(os.DirFS("/"), inRoot(e.unitFile))
+	if err != nil {
+		return nil, inFile(asSource(err), e.unitFile)
+	}
+	at := u.mainFile()
+	if at.form == ConfigFile {
+		data, err := at.bytes()
+		if err == nil {
+			data, err = editWith(ConfigFile, at.path, data, values, port)
+		}
+		return service{{at.path, data, keepMode}}, err
+	}
+	files, err := u.edit(at, values, port)
+	if err != nil {
+		return nil, fmt.Errorf("%s with its drop-ins and environment files: %w", e.unitFile, err)
+	}
+	after, _, err := e.readWith(files)
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		if err == nil && after.spec.get(name) != values[name] {
+			err = &SourceError{File: e.unitFile, Rule: "overrides or unsets " + name + " of " + at.path + ": set it in only one place"}
+		}
+	}
+	return files, err
+}
+
+// edit applies values to the merged settings. Each setting writes to the buffer of its own file.
+func (u *unitScan) edit(at location, values map[string]string, port localPort) (service, error) {
+	if err := u.findSettings(); err != nil {
+		return nil, err
+	}
+	u.form, u.envFiles = SystemdUnit, nil // the environment files are merged, so they hide no setting
+	u.insert = func(name, value string) { u.lastWord().append("--" + name + "=" + value) }
+	if at.form == Environment {
+		env := &source{buffer: u.files[at.path]}
+		u.fail(scanEnvironment(env))
+		u.insert = env.insert
+		for i, f := range u.settings {
+			if f.isVariable() && !u.inEnvFile[f.label] {
+				u.settings[i].write = env.insert
+			}
+		}
+	}
+	u.refuseChangeInVariables()
+	e := &editor{source: u.source, all: u.settings, want: map[string]string{}}
+	if err := e.change(values, port); err != nil {
+		return nil, err
+	}
+	files := service{{at.path, nil, keepMode}}
+	for _, name := range slices.Sorted(maps.Keys(u.files)) {
+		b := u.files[name]
+		old := string(b.data)
+		if b.flush(); name == at.path {
+			files[0].data = b.data
+		} else if string(b.data) != old {
+			files = append(files, managedFile{name, b.data, keepMode})
+		}
+		u.fail(inFile(b.err, name))
+	}
+	return files, u.err
+}
+
+// lastWord returns the last word of ExecStart=, before variables are split.
+func (u *unitScan) lastWord() word {
+	words := u.options["ExecStart"][0].words
+	prefix, _, _ := strings.Cut(words[0].text, "/")
+	return u.expand(words[len(words)-1], !strings.Contains(prefix, ":"))
+}
+
+// refuseChangeInVariables makes a change fail if its flag comes from a variable such as $DAEMON_ARGS.
+func (u *unitScan) refuseChangeInVariables() {
+	for i, w := range u.command {
+		if w.set == nil {
+			u.command[i].set = func(string, bool) {
+				u.fail(fault(w.line, "ExecStart= takes %s from a variable, and it cannot be changed there: move it to %s", u.subject.label, variable(u.subject.name)))
+			}
+		}
+	}
+}
+
+// withDropIns returns the settings of a rendered unit after its drop-ins are applied. It refuses
+// drop-ins that would start another member.
+func withDropIns(ctx context.Context, unitFile string, files service, rendered hostSettings) (hostSettings, error) {
+	unitFile, err := filepath.Abs(unitFile)
+	all := dropIns(os.DirFS("/"), inRoot(unitFile))
+	if err != nil || len(all) == 0 {
+		return rendered, err
+	}
+	merged, _, err := editedUnit{unitFile}.readWith(service{files[0], {unitFile, files[1].data, unitMode}})
+	if err != nil {
+		warnf(ctx, "cannot check the drop-ins of the unit: %v", err)
+		return rendered, nil
+	}
+	var faults Faults
+	checkMembershipSettings(merged.spec.Settings, merged.spec.InitialCluster, &faults)
+	for _, name := range []string{"name", advertisePeer, "initial-cluster-state", "initial-cluster", "data-dir", "wal-dir"} {
+		switch was, is := rendered.spec.get(name), merged.spec.get(name); {
+		case was == is:
+		case name == advertisePeer || name == "initial-cluster-state":
+			faults.add(fieldName(name), "must be %s, not %s", was, cmp.Or(is, "unset"))
+		default:
+			warnf(ctx, "a drop-in of %s overrides %s, so the protection against lost data may fail. Next: set it only in the Spec", unitFile, name)
+		}
+	}
+	return merged, onlyIf(len(faults) > 0, fmt.Errorf("with the drop-ins /%s: %w", strings.Join(all, ", /"), faults))
+}

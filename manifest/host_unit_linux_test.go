@@ -1,0 +1,171 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// unitWithFiles writes files with mode 0644, in which DIR stands for their directory. It returns the
+// path of sample.service.
+func unitWithFiles(t *testing.T, files map[string]string) string {
+	t.Helper()
+	dir := t.TempDir()
+	for name, text := range files {
+		path := filepath.Join(dir, name)
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		require.NoError(t, os.WriteFile(path, []byte(strings.ReplaceAll(text, "DIR/", dir+"/")), 0o600))
+		require.NoError(t, os.Chmod(path, 0o644))
+	}
+	return filepath.Join(dir, "sample.service")
+}
+
+const packagedUnit = "[Service]\nEnvironment=DAEMON_ARGS=\nEnvironment=ETCD_NAME=%N\nEnvironment=ETCD_DATA_DIR=DIR/data\nEnvironmentFile=-DIR/%p\nExecStart=DIR/etcd $DAEMON_ARGS\n"
+
+func TestExistingUnitStartsAndSealsMemberWhereverItsSettingsAre(t *testing.T) {
+	for name, files := range map[string]map[string]string{
+		"package":          {"sample.service": packagedUnit, "sample": "# ETCD_NAME=x\r\nETCD_LISTEN_CLIENT_URLS=\"http://0.0.0.0:2379\"\r\nETCD_ADVERTISE_CLIENT_URLS=http://0.0.0.0:2379"},
+		"missing env file": {"sample.service": packagedUnit},
+		"flags":            {"sample.service": "[Service]\nExecStart=DIR/etcd \\\n  --data-dir DIR/data \\\n  --name old\n"},
+		"variables":        {"sample.service": "[Service]\nEnvironment=ETCD_NAME=old ETCD_DATA_DIR=DIR/data\nExecStart=DIR/etcd $MORE\n"},
+		"flags and proxy":  {"sample.service": "[Service]\nEnvironmentFile=DIR/proxy\nExecStart=DIR/etcd --data-dir=DIR/data --name=${HOST}\n", "proxy": "HOST=old\n"},
+		"drop-in":          {"sample.service": packagedUnit, "sample": "", "sample.service.d/a.conf": "[Service]\nExecStart=\nExecStart=DIR/etcd --initial-cluster-state=new\n"},
+		"two env files":    {"sample.service": packagedUnit + "EnvironmentFile=DIR/more\n", "sample": "ETCD_NAME=old\n", "more": "ETCD_INITIAL_CLUSTER_STATE=new\n"},
+		"config file":      {"sample.service": "[Service]\nExecStart=DIR/etcd --config-file DIR/etcd.yml\n", "etcd.yml": "name: old\ndata-dir: DIR/data\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			unit, start, commands := unitWithFiles(t, files), startOf(twoMembers), ""
+			dir, original := filepath.Dir(unit), read(t, unit)
+			config, err := ExistingUnit(t.Context(), unit, func(_ context.Context, _ string, args ...string) error { commands += args[0] + " "; return nil })
+			require.NoError(t, err)
+			assert.Equal(t, DataDir{Dir: dir + "/data"}, config.DataDir)
+			require.NoError(t, config.MayAdd(t.Context(), joiner))
+			require.NoError(t, config.Start(t.Context(), start))
+			now, err := editedUnit{unit}.load()
+			require.NoError(t, err)
+			assert.Equal(t, []string{"cp-2", twoMembers, existing, "http://10.0.0.12:2379"}, mapped([]string{"name", "initial-cluster", "initial-cluster-state", advertiseClient}, now.spec.get))
+
+			withData(t, now.spec)
+			require.NoError(t, config.HostFile.Seal(t.Context(), cluster.Member{ID: start.MemberID, PeerURLs: start.PeerURLs}, hostfile.KeepRunning))
+			require.NoError(t, config.Start(t.Context(), start))
+			now, _ = editedUnit{unit}.load()
+			assert.True(t, now.isSealed())
+			assert.Equal(t, "daemon-reload enable restart "+only(name != "config file", "daemon-reload ")+"enable start ", commands)
+			for file := range files {
+				assert.EqualValues(t, 0o644, mode(t, filepath.Join(dir, file)), file)
+			}
+			if files["sample.service"] == packagedUnit {
+				assert.Equal(t, original, read(t, unit), "the package's file must be unchanged")
+			}
+		})
+	}
+}
+
+func TestFaultyUnitIsRefusedByPlanAndBeforeFirstChange(t *testing.T) {
+	for want, dropIn := range map[string]string{
+		"force-new-cluster":    "Environment=ETCD_FORCE_NEW_CLUSTER=true",
+		"from a variable":      "Environment=DAEMON_ARGS=--initial-cluster-state=new",
+		"unsets initial-":      "UnsetEnvironment=ETCD_INITIAL_CLUSTER_STATE",
+		"must set a fixed dat": "UnsetEnvironment=ETCD_DATA_DIR\nWorkingDirectory=DIR/",
+	} {
+		config, err := ExistingUnit(t.Context(), unitWithFiles(t, map[string]string{"sample.service": packagedUnit, "sample.service.d/a.conf": "[Service]\n" + dropIn}), (&systemctl{}).run)
+		require.NoError(t, err)
+		config.Rejoin = true
+		synctest.Test(t, func(t *testing.T) {
+			fake := clustertest.New("http://10.0.0.11:2380", sealedURL, "http://10.0.0.13:2380")
+			fake.SetName(2, "cp-2")
+			fake.Kill(2)
+			j := (&supervisedHost{t: t, cluster: fake, config: config}).joiner()
+			plan, err := j.Plan(t.Context(), sealedURL)
+			require.NoError(t, err)
+			assert.Equal(t, member.DoRefuse, plan.Do)
+			require.ErrorContains(t, plan.Why, want)
+			_, err = j.Join(t.Context(), sealedURL)
+			require.ErrorContains(t, err, want)
+			assert.Len(t, fake.Members(), 3)
+		})
+	}
+}
+
+func TestRejoinRefusesSmallQuotaBeforeRemoval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New("http://10.0.0.11:2380", sealedURL, "http://10.0.0.13:2380")
+		fake.SetName(2, "cp-2")
+		fake.SetDatabase(1 << 30)
+		fake.Kill(2)
+		spec := hookSpec(t)
+		spec.Settings = map[string]string{"quota-backend-bytes": "1000000"}
+		h := &supervisedHost{t: t, cluster: fake, config: hosts(t, spec)["static pod"]}
+		h.config.Rejoin = true
+		_, err := h.joiner().Join(t.Context(), sealedURL)
+		require.ErrorContains(t, err, "quota-backend-bytes")
+		assert.Len(t, fake.Members(), 3)
+	})
+}
+
+func TestSystemdRefusesDropInThatForcesNewCluster(t *testing.T) {
+	unit := unitWithFiles(t, map[string]string{"sample.service.d/a.conf": "[Service]\nEnvironment=ETCD_FORCE_NEW_CLUSTER=True\n"})
+	config := hookSpec(t).Systemd(unit, (&systemctl{}).run)
+	assert.Regexp(t, "(?s)a.conf.*force-new-cluster", config.MayAdd(t.Context(), joiner))
+	require.Error(t, config.Start(t.Context(), startOf(twoMembers)))
+	assert.NoFileExists(t, unit)
+}
+
+// otherUID returns a user that this process may give files to.
+func otherUID() int { return cmp.Or(os.Geteuid(), 4321) }
+
+func uidOf(t *testing.T, path string) int {
+	t.Helper()
+	var stat syscall.Stat_t
+	require.NoError(t, syscall.Stat(path, &stat))
+	return int(stat.Uid)
+}
+
+func TestEditStartKeepsOwnerAndMode(t *testing.T) {
+	path := unitWithFiles(t, map[string]string{"sample.service": "ETCD_DATA_DIR=DIR/data\n"})
+	require.NoError(t, os.Chown(path, otherUID(), -1))
+	require.NoError(t, EditStart(Environment, path, nil)(t.Context(), startOf(twoMembers)))
+	assert.Equal(t, otherUID(), uidOf(t, path))
+	assert.EqualValues(t, 0o644, mode(t, path))
+}
+
+func TestSystemdCreatesDirectoriesForUnitUser(t *testing.T) {
+	spec, dir := hookSpec(t), t.TempDir()
+	spec.DataDir, spec.WALDir = dir+"/lib/etcd/", dir+"/fast/wal"
+	spec.Unit = Unit{EnvironmentFile: dir + "/etc/etcd/env", User: strconv.Itoa(otherUID())}
+	config := spec.Systemd(dir+"/sample.service", (&systemctl{}).run)
+	require.NoError(t, config.MayAdd(t.Context(), joiner))
+	assert.Empty(t, names(t, dir))
+	require.NoError(t, config.Start(t.Context(), startOf(twoMembers)))
+	for _, path := range []string{spec.DataDir, dir + "/fast"} {
+		assert.Equal(t, otherUID(), uidOf(t, path))
+		assert.EqualValues(t, 0o700, mode(t, path).Perm())
+	}
+	assert.Equal(t, fileMode, mode(t, spec.Unit.EnvironmentFile))
+}
+
+func FuzzExistingUnit(f *testing.F) {
+	f.Add("--name=a $DAEMON_ARGS", "DAEMON_ARGS=--initial-cluster-state new\nETCD_NAME=")
+	f.Add("--name ${A} \\\n--pre-vote", "A=b\r\nETCD_INITIAL_CLUSTER='a=http://a:1'")
+	f.Fuzz(func(t *testing.T, flags, env string) {
+		unit := editedUnit{unitWithFiles(t, map[string]string{"sample.service": packagedUnit + "ExecStart=\nExecStart=/etcd " + flags, "sample": env})}
+		if files, err := unit.filesFor(t.Context(), startOf(twoMembers)); err == nil {
+			after, err := unit.preview(t.Context(), files)
+			require.NoError(t, err)
+			assert.Equal(t, twoMembers, after.spec.InitialCluster)
+		}
+	})
+}

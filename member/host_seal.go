@@ -1,0 +1,143 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// Package hostfile explains sealing. With kubelet 1.34, a join with that restart took 6 to 20 s.
+const (
+	restartNeeds   = 25 * time.Second // the time that the caller's deadline must leave for the restart
+	promotionNeeds = 10 * time.Second // the restart is abandoned when only this time is left
+	restartLimit   = 45 * time.Second // the shortest time limit for the waits that the restart causes
+	restartPoll    = 500 * time.Millisecond
+)
+
+var errRestarting = reason.Within(reason.ErrNotLive, errors.New("its pod restarts once with a sealed file"))
+
+// file returns the file that starts the operation's member on this host; nil if it is unknown.
+func (h *host) file() hostfile.File {
+	if !h.joining() || h.onOtherHost() {
+		return nil
+	}
+	return h.offered.Or(h.config.HostFile)
+}
+
+// onOtherHost reports whether the ready-made hooks belong to another member than the one that the
+// caller named by ID.
+func (h *host) onOtherHost() bool {
+	return h.goal.Only != 0 && h.config.HostFile != nil && !h.config.HostFile.Starts(h.goal.PeerURLs)
+}
+
+// sealAfterStart seals the file of a voter that was down, because it needs no restart now. The end
+// of the join reports a failure.
+func (h *host) sealAfterStart(ctx context.Context, c decide.Case, m cluster.Member) {
+	file := h.file()
+	if seen, _ := c.Snapshot.ByID(m.ID); file == nil || h.config.SkipSeal || seen.Liveness == cluster.Alive {
+		return
+	}
+	if h.journal.Entry.Sealing = decide.SealDue; c.HasDataOf(m.ID) && !m.Learner {
+		_ = hook.Do(ctx, func(ctx context.Context) error { return file.Seal(ctx, m, hostfile.MayBeDown) })
+	}
+}
+
+// sealBefore seals the file if the action is the promotion or the end of the join. While the
+// server restarts for that, it replaces every action by a wait.
+func (h *host) sealBefore(ctx context.Context, d decision) decide.Act {
+	file, state := h.file(), &h.journal.Entry.Sealing
+	switch due := h.joining() && h.verb != VerbAdd && !h.config.SkipSeal && decide.NeedsSeal(d.facts, d.act); {
+	case due && file != nil:
+		server := h.serverForSeal(ctx, d)
+		h.endSealing(ctx, hook.Do(ctx, func(ctx context.Context) error { return file.Seal(ctx, d.act.Member, server) }))
+	case due && *state != decide.SealUnknown: // an earlier Step got the file from its Start hook
+		h.endSealing(ctx, errors.New("this Step cannot seal etcd's file, because Config.HostFile is nil"))
+	}
+	if file == nil || !file.Restarting() {
+		return d.act
+	}
+	*state, h.restarting = decide.SealDue, file
+	wait := decide.WaitFor(d.act.Member, errRestarting)
+	wait.After, wait.Rules = restartPoll, d.act.Rules
+	return wait
+}
+
+func (h *host) serverForSeal(ctx context.Context, d decision) hostfile.Server {
+	if decide.MayRestartForSeal(d.facts, d.act) && h.hasTime(ctx, restartNeeds) {
+		return hostfile.MayRestart
+	}
+	return hostfile.KeepRunning
+}
+
+// hasTime reports whether the operation may last for d. The deadline of a Step limits only that Step.
+func (h *host) hasTime(ctx context.Context, d time.Duration) bool {
+	deadline, limited := ctx.Deadline()
+	return !limited || h.goal.Stepping() || time.Until(deadline) >= d
+}
+
+// endSealing records that the file is sealed, or warns that it remains unsealed because of err.
+func (h *host) endSealing(ctx context.Context, err error) {
+	if ctx.Err() != nil {
+		return
+	}
+	if h.journal.Entry.Sealing = decide.SealEnded; err != nil {
+		h.report.warn(fmt.Sprintf("%v. If its data is lost, etcd restarts empty and can lose acknowledged writes. "+
+			"Next: when etcd may restart, set initial-cluster to only this member and its state to existing", err))
+	}
+}
+
+// advanceRestart continues a restart for sealing, also one that an earlier call has left. It comes
+// before the read of the cluster, because the quorum may need the server.
+func (h *host) advanceRestart(ctx context.Context) {
+	file := h.file()
+	if file == nil || !file.Restarting() {
+		return
+	}
+	h.restarting = file
+	if err := hook.Do(ctx, file.Advance); err != nil {
+		h.endSealing(ctx, err)
+	} else if !file.Restarting() {
+		h.journal.Entry.Sealing = decide.SealRestarted
+	}
+	if !h.hasTime(ctx, promotionNeeds) {
+		h.abandonRestart(ctx)
+	}
+	if own, listed := h.looker.Last.ByID(h.journal.Started()); listed && !file.Restarting() { // the old server's responses no longer count
+		h.watchServer(own.Member)
+	}
+}
+
+// abandonRestart puts the file back, so that the server runs when the call has returned.
+func (h *host) abandonRestart(ctx context.Context) {
+	if h.restarting == nil {
+		return
+	}
+	if err := h.restarting.Restore(ctx); err != nil {
+		h.report.warn("cannot put the pod's file back, so etcd stays stopped until the next Join: " + err.Error())
+	}
+}
+
+// check returns an error if act prepares a start that would fail on this host. It passes warnings to warn.
+func (h *host) check(ctx context.Context, act decide.Act, warn func(string)) error {
+	m := h.newMember()
+	switch {
+	case h.config.HostFile == nil || h.config.MayAdd == nil || !h.joining() || h.goal.Only != 0:
+		return nil
+	case act.Do == DoUpdate:
+		m.ID = h.memberInData(ctx)
+	case act.Order == decide.AddFirst && !act.Adds(), act.Do == DoPromote, act.Do == DoDone, act.Do == DoRefuse:
+		return nil
+	case act.Do == DoStart:
+		m = cluster.Member{ID: act.Member.ID, Name: m.Name, PeerURLs: act.Member.PeerURLs}
+	}
+	ctx, flush := hook.WithWarnings(ctx, warn)
+	defer flush()
+	return hook.Do(ctx, func(ctx context.Context) error { return h.config.HostFile.Check(ctx, m) })
+}
