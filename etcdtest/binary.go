@@ -35,8 +35,11 @@ const buildTimeout = 20 * time.Minute
 // templates are kept because tests in other modules name them.
 var superseded = []string{"3.5.35", "3.6.16"}
 
+// newerPatches lists the releases that have a template, but have not replaced their predecessor in [Versions].
+var newerPatches = []string{"3.6.18", "3.7.5"}
+
 // Versions returns the etcd releases that this package is tested with, oldest first.
-// [Binary] and [WithVersion] accept these, and every release that was listed earlier.
+// [Binary] and [WithVersion] accept these, every release that was listed earlier, 3.6.18 and 3.7.5.
 func Versions() []string {
 	dirs, err := templates.ReadDir("servers")
 	if err != nil {
@@ -44,7 +47,7 @@ func Versions() []string {
 	}
 	var versions []string
 	for _, d := range dirs {
-		if !slices.Contains(superseded, d.Name()) {
+		if !slices.Contains(superseded, d.Name()) && !slices.Contains(newerPatches, d.Name()) {
 			versions = append(versions, d.Name())
 		}
 	}
