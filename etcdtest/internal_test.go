@@ -158,6 +158,16 @@ func TestPortsCannotBeReservedTwice(t *testing.T) {
 	}
 }
 
+func TestReservedPortBlockIsUnavailableOnOtherLoopbackAddresses(t *testing.T) {
+	p, err := reservePorts("127.0.0.1")
+	require.NoError(t, err)
+	defer p.release()
+	for _, host := range []string{"127.0.0.2", "::1"} {
+		_, err := tryPorts(host, p.first-1)
+		assert.Error(t, err, host)
+	}
+}
+
 // Between fork and exec, a child process holds copies of all listening sockets.
 func TestUnlistenFreesPortWhileProcessesStart(t *testing.T) {
 	p, err := reservePorts("127.0.0.1")

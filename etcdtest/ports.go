@@ -16,6 +16,9 @@ import (
 // A test owns a block while it listens on the first port, the guard. Unlike a lock file, this works
 // across users and containers, and the kernel frees the block when its owner dies. The other ports
 // of the block are checked once, in case an unrelated program uses them.
+//
+// The guard is on 127.0.0.1 for every host. Otherwise two tests could own one block, and collide if a
+// server also listens on 127.0.0.1, on "localhost" or on all addresses.
 const (
 	firstPort   = 12000
 	portBlock   = 8
@@ -45,7 +48,7 @@ func reservePorts(host string) (*ports, error) {
 
 func tryPorts(host string, base int) (*ports, error) {
 	p := &ports{host: host, first: base + 1}
-	guard, err := net.Listen("tcp", p.addr(-1))
+	guard, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(base)))
 	if err != nil {
 		return nil, err
 	}
