@@ -21,9 +21,10 @@ func checkChange(change any) error {
 
 // configFlags translates the functions of [WithConfig] into flags for a server process.
 //
-// It applies them to two configurations that differ in every number, string and boolean. A
-// field that is equal in both afterwards was assigned a fixed value, which may be zero.
-func configFlags(changes []any, name, dir string) (flags []string, err error) {
+// It applies them to two configurations that hold the values of the base flags, and differ in every
+// other number, string and boolean. A field that is equal in both afterwards was assigned a known
+// value, which may be zero.
+func configFlags(changes []any, base []string) (flags []string, err error) {
 	if len(changes) == 0 {
 		return nil, nil
 	}
@@ -33,41 +34,42 @@ func configFlags(changes []any, name, dir string) (flags []string, err error) {
 		}
 	}()
 	config := reflect.TypeOf(changes[0]).In(0).Elem()
-	var before, after [2]reflect.Value
+	var before, after [2][]configField
 	for i := range 2 {
-		before[i], after[i] = sampleConfig(config, i, name, dir), sampleConfig(config, i, name, dir)
+		changed := sampleConfig(config, i, base)
 		for _, change := range changes {
-			reflect.ValueOf(change).Call([]reflect.Value{after[i].Addr()})
+			reflect.ValueOf(change).Call([]reflect.Value{changed.Addr()})
 		}
+		before[i], after[i] = configFields(sampleConfig(config, i, base), ""), configFields(changed, "")
 	}
-	for i := range config.NumField() {
-		field, value := config.Field(i), after[0].Field(i)
-		equal := func(a, b reflect.Value) bool {
-			return reflect.DeepEqual(a.Field(i).Interface(), b.Field(i).Interface())
-		}
-		if !field.IsExported() || equal(before[0], after[0]) && equal(before[1], after[1]) {
+	for i, field := range after[0] {
+		if field.equal(before[0][i]) && after[1][i].equal(before[1][i]) {
 			continue
 		}
-		flag, _, _ := strings.Cut(field.Tag.Get("json"), ",")
-		if flag == "" || flag == "-" || !isScalar(value) || !equal(after[0], after[1]) {
-			return nil, fmt.Errorf("WithConfig changes %s in a way that needs an embedded server: add %s", field.Name, importEmbedded)
+		text, isText := field.text()
+		if field.flag == "" || !isText || !field.equal(after[1][i]) {
+			return nil, fmt.Errorf("WithConfig changes %s in a way that needs an embedded server: add %s", field.path, importEmbedded)
 		}
-		flags = append(flags, fmt.Sprintf("--%s=%v", flag, value))
+		flags = append(flags, "--"+field.flag+"="+text)
 	}
 	return flags, nil
 }
 
-func isScalar(v reflect.Value) bool {
-	return v.CanInt() || v.CanUint() || v.Kind() == reflect.Bool || v.Kind() == reflect.String
-}
-
-// sampleConfig returns an embed.Config whose scalar fields are derived from n, 0 or 1.
-func sampleConfig(config reflect.Type, n int, name, dir string) reflect.Value {
+// sampleConfig returns an embed.Config with the values of the base flags. Its other scalar fields are
+// derived from n, 0 or 1. Nested fields are zero instead, like their defaults.
+func sampleConfig(config reflect.Type, n int, base []string) reflect.Value {
 	const number = 1_000_003 // large, so that a division does not look like an assignment of 0
+	values := map[string]string{}
+	for _, arg := range base {
+		flag, value, hasValue := strings.Cut(strings.TrimLeft(arg, "-"), "=")
+		if values[flag] = value; !hasValue {
+			values[flag] = "true"
+		}
+	}
 	sample := reflect.New(config).Elem()
-	for i := range sample.NumField() {
-		switch field := sample.Field(i); {
-		case !field.CanSet():
+	for _, field := range configFields(sample, "") {
+		switch value, known := values[field.flag]; {
+		case known && field.parse(value), strings.Contains(field.path, "."):
 		case field.CanInt():
 			field.SetInt(int64(n * number))
 		case field.CanUint():
@@ -76,9 +78,9 @@ func sampleConfig(config reflect.Type, n int, name, dir string) reflect.Value {
 			field.SetBool(n == 1)
 		case field.Kind() == reflect.String:
 			field.SetString(strings.Repeat("?", n))
+		case field.Kind() == reflect.Map:
+			field.Set(reflect.MakeMap(field.Type()))
 		}
 	}
-	sample.FieldByName("Name").SetString(name)
-	sample.FieldByName("Dir").SetString(dir)
 	return sample
 }

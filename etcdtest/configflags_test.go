@@ -1,15 +1,49 @@
 package etcdtest
 
 import (
+	"flag"
+	"net/url"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest/internal/inprocess"
 )
+
+var baseFlags = []string{"--name=one", "--data-dir=/data", "--election-timeout=1000", "--listen-peer-urls=http://127.0.0.1:1", "--cert-file=a", "--client-cert-auth"}
+
+func TestConfigFlagsTranslatesListsURLsAndTLSFields(t *testing.T) {
+	for want, change := range map[string]func(*embed.Config){
+		"--election-timeout=500":                 func(c *embed.Config) { c.ElectionMs /= 2 },
+		"--peer-auto-tls=true":                   func(c *embed.Config) { c.PeerAutoTLS = true },
+		"--log-outputs=stdout,f":                 func(c *embed.Config) { c.LogOutputs = []string{"stdout", "f"} },
+		"--host-whitelist=a,b":                   func(c *embed.Config) { c.HostWhitelist = map[string]struct{}{"b": {}, "a": {}} },
+		"--client-cert-auth=false":               func(c *embed.Config) { c.ClientTLSInfo.ClientCertAuth = false },
+		"--peer-cert-file=a":                     func(c *embed.Config) { c.PeerTLSInfo = transport.TLSInfo{CertFile: c.ClientTLSInfo.CertFile} },
+		"--peer-cert-allowed-cn=a":               func(c *embed.Config) { c.PeerTLSInfo.AllowedCNs = []string{"a"} },
+		"--listen-peer-urls=https://127.0.0.1:1": func(c *embed.Config) { c.ListenPeerUrls[0].Scheme = "https" },
+		"--listen-peer-urls=http://127.0.0.1:1,http://[::1]:2": func(c *embed.Config) {
+			c.ListenPeerUrls = append(c.ListenPeerUrls, url.URL{Scheme: "http", Host: "[::1]:2"})
+		},
+	} {
+		flags, err := configFlags([]any{change}, baseFlags)
+		require.NoError(t, err)
+		assert.Equal(t, []string{want}, flags)
+	}
+}
+
+func TestFlagNamesExistInEtcd(t *testing.T) {
+	known := flag.NewFlagSet("etcd", flag.ContinueOnError)
+	embed.NewConfig().AddFlags(known)
+	for path, name := range flagNames {
+		assert.NotNil(t, known.Lookup(name), path)
+	}
+}
 
 func TestConfigFlagsTranslatesAssignments(t *testing.T) {
 	flags, err := configFlags([]any{
@@ -17,19 +51,19 @@ func TestConfigFlagsTranslatesAssignments(t *testing.T) {
 			c.MaxLearners, c.StrictReconfigCheck, c.BackendBatchInterval = 2, false, time.Second
 		},
 		func(c *embed.Config) { c.MaxLearners, c.WalDir = 3, c.Dir+"/"+c.Name },
-	}, "one", "/data")
+	}, baseFlags)
 	require.NoError(t, err)
 	assert.ElementsMatch(t, []string{"--max-learners=3", "--strict-reconfig-check=false", "--backend-batch-interval=1s", "--wal-dir=/data/one"}, flags)
 }
 
 func TestConfigFlagsRejectsChangesThatNeedEmbeddedServer(t *testing.T) {
 	for want, change := range map[string]func(*embed.Config){
-		"ElectionMs":  func(c *embed.Config) { c.ElectionMs /= 2 },
-		"PeerAutoTLS": func(c *embed.Config) { c.PeerAutoTLS = true },
-		"LogOutputs":  func(c *embed.Config) { c.LogOutputs = []string{"stdout"} },
-		"panics":      func(c *embed.Config) { c.ListenPeerUrls[0].Scheme = "https" },
+		"TickMs":                 func(c *embed.Config) { c.TickMs /= 2 },
+		"PeerTLSInfo.ServerName": func(c *embed.Config) { c.PeerTLSInfo.ServerName = "a" },
+		"ZapLoggerBuilder":       func(c *embed.Config) { c.ZapLoggerBuilder = func(*embed.Config) error { return nil } },
+		"panics":                 func(c *embed.Config) { c.ServerFeatureGate.Enabled("a") },
 	} {
-		_, err := configFlags([]any{change}, "one", "/data")
+		_, err := configFlags([]any{change}, baseFlags)
 		assert.ErrorContains(t, err, want)
 		assert.ErrorContains(t, err, importEmbedded)
 	}
@@ -56,8 +90,8 @@ func TestDefaultReleaseIsNewestStableUpToMinorVersionOfClient(t *testing.T) {
 	}
 }
 
-func TestSupersededReleasesAreAcceptedButOmittedFromVersions(t *testing.T) {
-	for _, release := range superseded {
+func TestSupersededAndNewerPatchesAreAcceptedButOmittedFromVersions(t *testing.T) {
+	for _, release := range slices.Concat(superseded, newerPatches) {
 		_, err := recipe{version: release}.cacheDir()
 		assert.NoError(t, err)
 		assert.NotContains(t, Versions(), release)

@@ -41,9 +41,10 @@ func WithArgs(args ...string) ServerOption {
 // server or cluster, which block until it returns. Together with [WithVersion], the option
 // fails the test; use [WithArgs] there.
 //
-// If package embedded is not imported, the numbers, strings and booleans that change assigns
-// become flags of the server process. change is then called twice for each start and may read
-// only Name and Dir. Any other change fails the start.
+// If package embedded is not imported, the numbers, strings, booleans, lists, URLs and TLS files that
+// change sets become flags of the server process. change is then called twice for each start. It may
+// read the settings of this package, such as Name, Dir, the URLs and the TLS files; other lists are
+// empty. A change that has no flag, such as a handler, or that depends on a default of etcd fails the start.
 func WithConfig[Config any](change func(*Config)) ServerOption {
 	return serverOption(func(s *serverSettings) { s.changes = append(s.changes, change) })
 }

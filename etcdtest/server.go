@@ -196,7 +196,7 @@ func (s *Server) launch(how start) (run, error) {
 	if s.set.embedded() {
 		return s.startEmbedded(how)
 	}
-	configured, err := configFlags(s.set.changes, s.Name, s.Dir)
+	configured, err := configFlags(s.set.changes, s.flags(how))
 	if err != nil {
 		return nil, err
 	}

@@ -42,3 +42,8 @@ func TestProgramsWrittenForEarlierLibraryVersionStillWork(t *testing.T) {
 		assert.Contains(t, work.read("log"), "0 of 2 voters may fail")
 	})
 }
+
+func TestEarlierUseOfWithConfigWorksWithoutPackageEmbedded(t *testing.T) {
+	needsInstallSwitch(t)
+	inRepo(t).run("go", "test", "-count=1", "./etcdtest/e2e/fetch/testdata/0f3d77b/withconfig")
+}
