@@ -4,6 +4,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -76,5 +77,24 @@ func TestJoinRejectsNilOrZeroClient(t *testing.T) {
 		_, err := etcdjoin.Join(t.Context(), client, "second", unresponsive(t)[0], member.Config{})
 		assert.ErrorAs(t, err, new(*member.InputError))
 		client.Close()
+	}
+}
+
+func TestDialErrorsHideMisplacedSecrets(t *testing.T) {
+	urls := unresponsive(t)
+	address := strings.TrimPrefix(urls[0], "http://")
+	configs := []etcdjoin.DialConfig{{Endpoints: urls, Username: "root:SECRET"}}
+	for _, user := range []string{"root:SECRET", `root:SECRET "/@ SECRET`, "root:SECRET//x", "http://root:SECRET/x", "root:SECRET,x"} {
+		configs = append(configs, etcdjoin.DialConfig{Endpoints: strings.Split(user+"@"+address, ",")})
+	}
+	for _, key := range []string{"-----BEGIN PRIVATE KEY-----\nSECRET\n", "LS0tLS1CRUdJTiSECRET", "MIIE" + strings.Repeat("SECRET", 20)} {
+		for _, files := range []etcdjoin.TLSFiles{{CertFile: "dial_test.go", KeyFile: key}, {CertFile: key}, {TrustedCAFile: key}} {
+			configs = append(configs, etcdjoin.DialConfig{Endpoints: urls, PeerTLS: files})
+		}
+	}
+	for _, config := range configs {
+		_, err := etcdjoin.Dial(config)
+		require.ErrorAs(t, err, new(*member.InputError), "%+v", config)
+		assert.NotContains(t, err.Error(), "SECRET")
 	}
 }

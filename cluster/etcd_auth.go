@@ -45,6 +45,8 @@ func (e *EtcdClient) dialWithoutToken(ep string) (*grpc.ClientConn, error) {
 
 func dialWith(c *clientv3.Client, ep string) (*grpc.ClientConn, error) {
 	switch {
+	case c.Ctx().Err() != nil:
+		return nil, reason.ErrClosed
 	case len(c.Endpoints()) == 0: // clientv3's Dial panics without endpoints
 		return nil, reason.Of(reason.ErrUnreachable, "the client has no endpoints")
 	case classify.UserInAddress(ep): // gRPC would quote the password in its error

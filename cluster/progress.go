@@ -27,8 +27,12 @@ type SlowError struct {
 }
 
 func (e *SlowError) Error() string {
-	return fmt.Sprintf("%v: a read takes %s, the whole check %s, limit %s",
+	text := fmt.Sprintf("%v: a read takes %s, the whole check %s, limit %s",
 		reason.ErrTooSlow, e.Read.Round(time.Millisecond), e.Needs.Round(time.Millisecond), e.Within)
+	if e.Read > e.Within {
+		text += ", which is below one round trip through the learner to the leader"
+	}
+	return text
 }
 
 // Is matches ErrTooSlow.
@@ -52,6 +56,8 @@ func (e *StallError) Advice() string {
 		return "let this host reach its peer port (with SkipPeer: its client port)"
 	case e.Progress.Phase == NotStarted:
 		return cmp.Or(classify.Advice(e.Progress.ReadError), "check that etcd was started, and its log")
+	case e.Progress.Phase == InSync && e.Progress.ReadError == "": // reads succeed, but the promotion check times out
+		return "check its disk and network; for a distant member, set ClientConfig.EndpointTimeout and Config.ReadWithin to five round trips"
 	case e.Progress.Phase == Elsewhere:
 		return "check its client URLs, DNS and proxies"
 	case e.Progress.Phase == Silent:

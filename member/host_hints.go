@@ -8,12 +8,68 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// adviseOnStart adds likely mistakes on this host to the error's text if a started server never joined.
+// adviseOnStart adds likely mistakes on this host to the error of a join.
 func (op *operation) adviseOnStart(err error) error {
+	if last := op.report.lastErr; errors.Is(err, reason.ErrNotLive) && errors.Is(last, classify.ErrRejectsNewToken) {
+		return reason.WithHint(err, classify.Advice(last.Error()))
+	}
+	own, _ := op.looker.Last.ByURLs(op.goal.PeerURLs)
+	down := own.Voting() && own.Started() && classify.Refused(own.Err) && op.journal.Started() == 0
+	if down && errors.Is(err, reason.ErrNoQuorum) && op.startsWithoutDataDir() {
+		return reason.WithHint(err, "bring the missing voters back; to restart this one, set Config.DataDir")
+	}
+	return op.adviseOnClientPort(op.adviseOnOldData(op.adviseOnUnstarted(err)))
+}
+
+// adviseOnClientPort explains a refusal that results from passing a member's client URL as the peer URL.
+func (op *operation) adviseOnClientPort(err error) error {
+	if !errors.Is(err, reason.ErrURLInUse) && !errors.Is(err, reason.ErrNameTaken) && !errors.Is(err, reason.ErrAddress) {
+		return err
+	}
+	for _, m := range op.looker.Last.Members {
+		switch {
+		case !peerurl.Overlap(op.goal.PeerURLs, m.ClientURLs):
+		case m.Name == op.goal.Name:
+			return reason.WithHint(err, "this is the member's client port: pass its peer URL, "+reason.Shown(strings.Join(m.PeerURLs, ",")))
+		default:
+			return reason.WithHint(err, fmt.Sprintf("this is the client port of %q: pass the peer URL of the joining member", m.Name))
+		}
+	}
+	return err
+}
+
+// adviseOnOldData names the data directory if the started server has run as a removed member. With
+// Config.DataDir, the rules find such data before the start.
+func (op *operation) adviseOnOldData(err error) error {
+	own, listed := op.looker.Last.ByID(op.journal.Started())
+	var exit *cluster.ExitError
+	if op.config.DataDir != nil || !listed || own.Started() || !errors.As(err, &exit) || !exit.Removed() && exit.Code != 0 {
+		return err
+	}
+	return reason.WithHint(err, "archive the old data of the removed member; Config.DataDir with Config.Rejoin does that")
+}
+
+// adviseOnPowerCut names Config.DataDir in the error of an unreachable cluster. Without it, a join
+// starts no server until the cluster responds, so after a power cut all hosts wait for each other.
+func (r *reader) adviseOnPowerCut(err error) error {
+	if !r.startsWithoutDataDir() {
+		return err
+	}
+	return reason.WithHint(err, "check the endpoints; a restart after a power cut needs Config.DataDir")
+}
+
+func (s *scope) startsWithoutDataDir() bool {
+	return s.verb == VerbJoin && s.config.Start != nil && s.config.DataDir == nil
+}
+
+// adviseOnUnstarted adds likely causes to the error's text if a started server never joined.
+func (op *operation) adviseOnUnstarted(err error) error {
 	own, listed := op.looker.Last.ByID(op.journal.Started())
 	stalled := errors.As(err, new(*cluster.StallError))
 	if !listed || own.Started() || op.config.Start == nil || !stalled && !strings.Contains(err.Error(), "member count is unequal") {

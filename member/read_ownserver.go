@@ -19,7 +19,7 @@ func (r *reader) readCluster(ctx context.Context, fresh bool) (cluster.Snapshot,
 	}
 	known, found := r.clusterOfOwnServer(ctx)
 	if !found {
-		return s, err
+		return s, r.adviseOnPowerCut(err)
 	}
 	r.looker.Last = known // the next read requests the member list from these voters
 	return r.looker.Look(ctx, fresh)

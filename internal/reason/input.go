@@ -22,12 +22,12 @@ func (e *InputError) Error() string {
 // badInput is the row for an InputError.
 var badInput = Row{nil, "BadInput", Caller, "correct the value"}
 
-// Input returns an [*InputError]. It hides a value that looks like a key.
+// Input returns an [*InputError]. It hides keys and the passwords in addresses.
 func Input(field, value, rule string) error {
 	if LooksLikeKey(value) {
 		value, rule = "xxxxx", strings.ReplaceAll(rule, value, "xxxxx")
 	}
-	return &InputError{Field: field, Value: value, Rule: rule}
+	return &InputError{Field: field, Value: hideUsers(value), Rule: rule}
 }
 
 // PeerURLs reads the caller's URLs by the rules of package peerurl.

@@ -21,11 +21,23 @@ func Shown(text string) string {
 	if strings.Contains(text, " ") { // skips plain URLs: all boilerplate contains a space
 		text = errorPrefix.ReplaceAllString(grpcDialError.ReplaceAllString(text, "$1"), "")
 	}
-	text = strings.ReplaceAll(text, "\n", "; ")
+	return hideUsers(strings.ReplaceAll(text, "\n", "; "))
+}
+
+// bareUserInfo matches "user:password@" in an address without a scheme. An image with a tag and a
+// digest has the same form.
+var bareUserInfo = regexp.MustCompile(`(^|[\s",=(])[\w.-]+:[^\s"/][^\s"]*@(sha\d+:)?`)
+
+func hideUsers(text string) string {
 	if !strings.Contains(text, "@") {
 		return text
 	}
-	return userInfo.ReplaceAllString(text, "//xxxxx@")
+	return bareUserInfo.ReplaceAllStringFunc(userInfo.ReplaceAllString(text, "//xxxxx@"), func(match string) string {
+		if parts := bareUserInfo.FindStringSubmatch(match); parts[2] == "" {
+			return parts[1] + "xxxxx@"
+		}
+		return match
+	})
 }
 
 // ShownURL hides the credentials in one URL or address, even if it is invalid or has no scheme.

@@ -1,0 +1,53 @@
+package cluster_test
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+// tokens makes servers accept one token. Like etcd 3.4.13, they also check the token of a login.
+type tokens struct{ valid, logins atomic.Int64 }
+
+func (a *tokens) check(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	valid := fmt.Sprint(a.valid.Load())
+	if sent := metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameGRPC); len(sent) > 0 && sent[0] != valid {
+		return nil, rpctypes.ErrGRPCInvalidAuthToken
+	}
+	if _, login := req.(*pb.AuthenticateRequest); login {
+		a.logins.Add(1)
+		return &pb.AuthenticateResponse{Header: &pb.ResponseHeader{ClusterId: uint64(clusterID)}, Token: valid}, nil
+	}
+	return handle(ctx, req)
+}
+
+func TestExpiredTokenIsRenewedAtSeenMemberWithOneLoginPerCall(t *testing.T) {
+	var auth tokens
+	second := serve(t, &server{id: 2}, grpc.UnaryInterceptor(auth.check))
+	first := serve(t, &server{members: second.members}, grpc.UnaryInterceptor(auth.check))
+	c := etcd(t, clientv3.Config{Endpoints: []string{first.url}, Username: "root", Password: "secret"})
+	e, ctx := cluster.NewClient(c, cluster.ClientConfig{EndpointTimeout: time.Minute}), within(t, 30*time.Second)
+	_, err := e.List(ctx, callerEndpoints)
+	require.NoError(t, err)
+	first.grpc.Stop()
+	auth.valid.Add(1)
+	require.NoError(t, e.Remove(ctx, second.target(), 9))
+
+	rejecting := serve(t, &server{id: 3, fail: func(string) error { return rpctypes.ErrGRPCInvalidAuthToken }})
+	before := auth.logins.Load()
+	_, err = e.Status(ctx, rejecting.target())
+	assert.ErrorIs(t, err, rpctypes.ErrInvalidAuthToken)
+	assert.Equal(t, before+1, auth.logins.Load())
+}

@@ -1,0 +1,61 @@
+package member_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+func unsetDataDir(c *member.Config) { c.DataDir = nil }
+
+func TestJoinWithClientURLAsPeerURLNamesClientPort(t *testing.T) {
+	for name, want := range map[string]string{"m2": "client port: pass its peer URL, " + hostURL(2), "new": `client port of "m2"`} {
+		for _, change := range []func(*member.Config){unsetDataDir, func(*member.Config) {}} {
+			synctest.Test(t, func(t *testing.T) {
+				_, err := joinerAt(t, clusterOf(3), name, hostURL(2), change).Join(t.Context(), "http://10.0.0.2:2379")
+				assert.ErrorContains(t, err, want)
+			})
+		}
+	}
+}
+
+func TestJoinOfRemovedMemberWithoutDataDirNamesOldData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		require.NoError(t, member.Remove(t.Context(), fake, 3, member.Config{}))
+		time.Sleep(time.Minute)
+		_, err := joinerAt(t, fake, "m3", hostURL(3), unsetDataDir).Join(t.Context(), hostURL(3))
+		assert.Regexp(t, "Next: .*old data.*Config.DataDir", err)
+	})
+}
+
+func TestJoinAfterPowerCutWithoutDataDirNamesThatField(t *testing.T) {
+	for _, voters := range []int{1, 2} { // the second voter keeps running, without a quorum
+		synctest.Test(t, func(t *testing.T) {
+			fake := clusterOf(voters)
+			fake.Kill(1)
+			_, err := joinerAt(t, fake, "m1", hostURL(1), unsetDataDir).Join(t.Context(), hostURL(1))
+			require.Regexp(t, "Next: .*Config.DataDir", err)
+			assert.NotContains(t, err.Error(), "network")
+		})
+	}
+}
+
+func TestErrorsHidePasswordInAddressWithoutScheme(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const address = "root:SECRET@10.0.0.2:2380"
+		fake := clusterOf(1)
+		_, joinErr := joinerAt(t, fake, "m2", hostURL(2)).Join(t.Context(), address)
+		_, configErr := learner.NewJoiner(fake, "m2", member.Config{MetricsURL: address})
+		for _, err := range []error{joinErr, configErr} {
+			require.Error(t, err)
+			assert.NotContains(t, err.Error(), "SECRET")
+		}
+	})
+}

@@ -1,0 +1,50 @@
+package member_test
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+const firstClientURL = "http://10.0.0.1:2379"
+
+func TestRollingReplacementContinuesAfterOnlyEndpointIsRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		fake.OwnEndpoints(firstClientURL)
+		for i := 4; i <= 6; i++ {
+			_, err := joinerAt(t, fake, fmt.Sprint("m", i), hostURL(i)).Replace(t.Context(), cluster.ID(i-3), hostURL(i))
+			require.NoError(t, err)
+		}
+		fake.OwnEndpoints(firstClientURL)
+		_, err := cluster.Look(t.Context(), fake)
+		assert.ErrorIs(t, err, cluster.ErrUnreachable, "a new client has seen no members")
+	})
+}
+
+func TestJoinAtRebootUsesOwnServerIfEndpointIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		fake.OwnEndpoints(firstClientURL)
+		fake.Kill(1)
+		fake.Kill(3)
+		result, err := joinerAt(t, fake, "m3", hostURL(3)).Join(t.Context(), hostURL(3))
+		require.NoError(t, err)
+		assert.Equal(t, 3, result.Voters)
+	})
+}
+
+func TestJoinIgnoresOwnServerThatHasFoundedItsOwnCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(1)
+		fake.Kill(1)
+		fake.Stranger(hostURL(2))
+		_, err := joinerAt(t, fake, "m2", hostURL(2)).Join(t.Context(), hostURL(2))
+		assert.ErrorIs(t, err, cluster.ErrUnreachable)
+	})
+}
