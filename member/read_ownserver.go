@@ -26,7 +26,7 @@ func (r *reader) readCluster(ctx context.Context, fresh bool) (cluster.Snapshot,
 }
 
 // clusterOfOwnServer returns the voters that the server on this host's data lists, if they have a
-// quorum. A server without other members does not count, because a package may have founded its cluster.
+// quorum. It ignores a server that has always been alone, because a package may have founded its cluster.
 func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot, found bool) {
 	data, err := r.host.readData(ctx)
 	if err != nil || data.Kind != cluster.DataMember { // offlineFacts reports the error
@@ -39,7 +39,7 @@ func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot
 		own = cluster.Member{ID: data.MemberID, PeerURLs: r.goal.PeerURLs}
 	}
 	list, err := r.ask.Client.PeerMembers(ctx, cluster.Target{Member: own, ClusterID: data.ClusterID})
-	if want := cmp.Or(r.ask.Reach.ClusterID, r.looker.Of, data.ClusterID); err != nil || list.ClusterID != want || len(list.Members) < 2 {
+	if want := cmp.Or(r.ask.Reach.ClusterID, r.looker.Of, data.ClusterID); err != nil || list.ClusterID != want || len(list.Members) < 2 && !r.hadOtherMembers(ctx) {
 		return known, false
 	}
 	var voters []cluster.Target
@@ -53,4 +53,10 @@ func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot
 	}
 	_, err = r.ask.Client.List(ctx, voters...)
 	return known, err == nil
+}
+
+// hadOtherMembers reports whether this host's data has ever recorded another member.
+func (r *reader) hadOtherMembers(ctx context.Context) bool {
+	history, err := r.host.dataHistory(ctx)
+	return err == nil && len(history.Members) > 1
 }

@@ -48,3 +48,16 @@ func TestJoinIgnoresOwnServerThatHasFoundedItsOwnCluster(t *testing.T) {
 		assert.ErrorIs(t, err, cluster.ErrUnreachable)
 	})
 }
+
+func TestJoinAtRebootUsesOwnServerThatHasReplacedTheOnlyEndpoint(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(1)
+		_, err := joinerAt(t, fake, "m2", hostURL(2)).Replace(t.Context(), 1, hostURL(2))
+		require.NoError(t, err)
+		fake.Kill(1)
+		fake.Kill(2)
+		fake.OwnEndpoints(firstClientURL)
+		_, err = joinerAt(t, fake, "m2", hostURL(2)).Join(t.Context(), hostURL(2))
+		assert.NoError(t, err)
+	})
+}
