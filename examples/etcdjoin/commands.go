@@ -3,36 +3,46 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"regexp"
 	"strings"
 	"sync"
-	"text/tabwriter"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/spf13/cobra"
 
-	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/examples/metrics"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
-	"github.com/etcdjoin/etcdjoin/member/statefile"
 )
 
-// joiner combines the options with the hooks of this host.
-func (a *app) joiner(ctx context.Context, name string) (*learner.LearnerJoiner, error) {
-	h, err := a.host.hooks(ctx)
+// hostConfig returns the hooks of this host with the options of the command line.
+func (a *app) hostConfig(ctx context.Context) (member.Config, error) {
+	c, err := a.host.hooks(ctx)
 	if err != nil {
-		return nil, cmp.Or(ctx.Err(), usagef("%w", err))
+		return c, cmp.Or(ctx.Err(), usagef("%w", err))
 	}
-	c := a.config
-	c.Start, c.Stop, c.Exited, c.MayAdd = h.Start, h.Stop, h.Exited, h.MayAdd
-	c.DataDir, c.ServerVersion, c.MetricsURL = h.DataDir, h.ServerVersion, h.MetricsURL
+	o := a.config
+	c.MayRemove, c.State, c.OnFailure = o.MayRemove, o.State, o.OnFailure
+	c.Rejoin, c.UpdateAddress, c.ArchiveNewerData = o.Rejoin, o.UpdateAddress, o.ArchiveNewerData
+	c.AcceptHazards, c.AcceptNoMargin, c.ReadWithin = o.AcceptHazards, o.AcceptNoMargin, o.ReadWithin
+	c.MetricsURL = cmp.Or(o.MetricsURL, c.MetricsURL)
+	c.Observe = func(e member.Event) { o.Observe(withArchivePath(e, c.DataDir)) }
+	return c, nil
+}
+
+// managesServer reports whether a flag says how etcd is started and stopped.
+func (a *app) managesServer() bool { return cmp.Or(a.host.manifest, a.host.unit, a.host.program) != "" }
+
+func (a *app) joiner(ctx context.Context, name string) (*learner.LearnerJoiner, error) {
+	c, err := a.hostConfig(ctx)
+	if err != nil {
+		return nil, err
+	}
 	if c.Start == nil {
 		c.Start = func(_ context.Context, s member.StartSpec) error {
 			a.out.note(member.Waiting, "start etcd with "+strings.Join(environment(s), " "))
@@ -48,7 +58,13 @@ func (a *app) join(ctx context.Context, args []string) error {
 		return err
 	}
 	r, err := j.Join(ctx, args[1])
+	r.Changed = a.changed(r)
 	return a.out.result(r, summary(r), err)
+}
+
+// changed reports whether this run changed the membership or started etcd.
+func (a *app) changed(r member.Result) bool {
+	return r.Changed || a.managesServer() && !r.Started.IsZero()
 }
 
 func (a *app) abort(ctx context.Context, args []string) error {
@@ -68,56 +84,14 @@ func (a *app) promote(ctx context.Context, args []string) error {
 	return a.out.result(r, summary(r), err)
 }
 
-func (a *app) remove(ctx context.Context, args []string) error {
-	s, err := cluster.Look(ctx, a.client)
-	if err != nil {
-		return err
-	}
-	m, err := a.resolveForRemoval(s, args)
-	if err != nil {
-		return err
-	}
-	if err := a.config.MayRemove(ctx, m); err != nil { // confirm now: Remove moves the leadership before this hook
-		return err
-	}
-	err = member.Remove(ctx, a.client, m.ID, a.config)
-	return a.out.result(map[string]any{"removed": m}, m.String()+" is removed", err)
-}
-
-func (a *app) replace(ctx context.Context, args []string) error {
-	s, err := cluster.Look(ctx, a.client)
-	if err != nil {
-		return err
-	}
-	old, err := a.resolveForRemoval(s, args)
-	if err != nil {
-		return err
-	}
-	atURL, _ := s.ByURLs(strings.Split(args[2], ","))
-	if inPlace := old.Name == args[1] || old.ID == atURL.ID; inPlace && old.ID != parseID(args[0]) {
-		return usagef("%s has the name or URL of the new member, so a repeated run could confuse them. Next: give its ID %s", args[0], old.ID)
-	}
-	path, err := a.statePath(s, args, ".json")
-	if err != nil {
-		return err
-	}
-	a.config.State, a.config.MayRemove = statefile.File{Path: path}, a.confirmRemoval(s.Margin())
-	j, err := a.joiner(ctx, args[1])
-	if err != nil {
-		return err
-	}
-	r, err := j.Replace(ctx, old.ID, args[2])
-	return a.out.result(r, old.String()+" is removed\n"+summary(r.Result), err)
-}
-
 func (a *app) planCommand() *cobra.Command {
 	var old string
 	cmd := a.command("plan NAME PEER-URL", "Show what join or replace would do", 2, func(ctx context.Context, args []string) error {
 		p, err := a.plan(ctx, old, args[0], args[1])
-		if err := a.out.result(p, flagNames.Replace(p.String()), err); err != nil || p.Do != member.DoRefuse {
+		if err := a.out.result(p, commandTerms.Replace(p.String()), err); err != nil || p.Do != member.DoRefuse {
 			return err
 		}
-		return p.Why
+		return finalIfOnlyVoter(p.Snapshot, p.Why)
 	})
 	cmd.Flags().StringVar(&old, "replace", "", "plan the replacement of `MEMBER`")
 	return cmd
@@ -155,7 +129,7 @@ func (a *app) addCommand() *cobra.Command {
 		}
 		return a.out.result(spec, text, err)
 	})
-	cmd.Flags().BoolVar(&env, "env", false, "print only the variables, for a shell or an EnvironmentFile")
+	cmd.Flags().BoolVar(&env, "env", false, "print only the variables, for an EnvironmentFile or a shell: set -a; . FILE; set +a")
 	return cmd
 }
 
@@ -168,58 +142,7 @@ func environment(s member.StartSpec) []string {
 }
 
 func summary(r member.Result) string {
-	return fmt.Sprintf("%s is serving; voters: %d, tolerated failures: %d", r.Member, r.Voters, r.Margin)
-}
-
-type statusReport struct {
-	cluster.Snapshot
-	ToleratedFailures int      `json:"toleratedFailures"`
-	Problems          []string `json:"problems"`
-}
-
-func (a *app) status(ctx context.Context, _ []string) error {
-	s, err := cluster.Look(ctx, a.client)
-	if err != nil {
-		return exitError{err, exitOperator}
-	}
-	r := statusReport{s.Shown(), s.Margin(), []string{}}
-	if s.NoQuorum {
-		r.Problems = append(r.Problems, "the cluster has no quorum")
-	}
-	for _, problem := range r.Ailing() {
-		r.Problems = append(r.Problems, problem.Error())
-	}
-	for _, m := range r.Learners() {
-		if !r.InContact(m) {
-			r.Problems = append(r.Problems, m.String()+" has not started, is down, or has no contact with the leader")
-		}
-	}
-	if err := a.out.result(r, r.String(), nil); err != nil || len(r.Problems) == 0 {
-		return err
-	}
-	return exitError{errors.New("the cluster has problems"), exitOperator}
-}
-
-func (r statusReport) String() string {
-	var text strings.Builder
-	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "NAME\tID\tROLE\tVERSION\tLAG\tPEER URLS")
-	for _, m := range r.Members {
-		role, lag := m.Role(), "-"
-		if m.ID == r.Leader {
-			role = "leader"
-		}
-		if entries, known := r.Lag(m); known {
-			lag = fmt.Sprint(entries)
-		}
-		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\t%s\n", cmp.Or(m.Name, "-"), m.ID, role, cmp.Or(m.Status.Version, "-"), lag, strings.Join(m.PeerURLs, ","))
-	}
-	table.Flush()
-	fmt.Fprintf(&text, "voters: %d, tolerated failures: %d", len(r.Voters()), r.ToleratedFailures)
-	for _, problem := range r.Problems {
-		text.WriteString("\nproblem: " + problem)
-	}
-	return text.String()
+	return fmt.Sprintf("%s is serving; %s", r.Member, tolerance(r.Voters, r.Margin))
 }
 
 func (a *app) promoterCommand() *cobra.Command {
@@ -266,10 +189,10 @@ func (a *app) promoter(ctx context.Context, interval time.Duration, collector *m
 
 	// The Promoter emits no event while there is no learner or the cluster is unreachable.
 	for reported := member.Reason(""); ; {
-		s, err := cluster.Look(ctx, a.client)
+		s, err := a.look(ctx)
 		collector.ObserveCluster(s, p.Learners()...)
 		if err != nil && ctx.Err() == nil && member.ReasonOf(err) != reported {
-			a.out.note(member.Warned, "cannot read the cluster: "+err.Error())
+			a.out.note(member.Warned, "cannot "+strings.TrimPrefix(err.Error(), "etcdjoin: "))
 		}
 		reported = member.ReasonOf(err)
 		select {

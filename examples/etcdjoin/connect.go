@@ -29,6 +29,9 @@ func (a *app) dialConfig(ctx context.Context) (c etcdjoin.DialConfig, err error)
 	if c.Password != "" || strings.Contains(c.Username, ":") {
 		return c, usagef("a password on the command line is visible in the process list. Next: %s", passwordAdvice)
 	}
+	if err := a.checkVariables(); err != nil {
+		return c, err
+	}
 	if c.Endpoints == nil {
 		c.Endpoints = strings.Split(cmp.Or(os.Getenv("ETCDCTL_ENDPOINTS"), defaultEndpoint), ",")
 	}
@@ -44,8 +47,8 @@ func (a *app) dialConfig(ctx context.Context) (c etcdjoin.DialConfig, err error)
 	switch file := a.passwordFile; {
 	case c.Username == "" && file != "":
 		err = usagef("--password-file needs --user")
-	case c.Username == "":
-		c.Password = ""
+	case c.Username == "", a.anonymous:
+		c.Username, c.Password = "", ""
 	case file != "":
 		c.Password, err = readPassword(file)
 	case c.Password == "" && a.interactive():

@@ -1,46 +1,36 @@
 package main
 
 import (
-	"strings"
+	"cmp"
+	"runtime/debug"
 	"time"
 
 	"github.com/spf13/cobra"
 )
 
-// flagNames rewrites the library's advice for users of the command.
-var flagNames = strings.NewReplacer(
-	"DialConfig.Endpoints", "--endpoints",
-	"DialConfig.ClientTLS.TrustedCAFile", "--cacert", "DialConfig.PeerTLS.TrustedCAFile", "--peer-cacert",
-	"DialConfig.ClientTLS.CertFile", "--cert", "DialConfig.PeerTLS.CertFile", "--peer-cert",
-	"DialConfig.ClientTLS.KeyFile", "--key", "DialConfig.PeerTLS.KeyFile", "--peer-key",
-	"ClientConfig.ClientTLS", "--cacert/--cert/--key", "PeerTLS", "--peer-cacert/--peer-cert/--peer-key",
-	"Config.AcceptHazards", "--accept-hazards", "Config.AcceptNoMargin", "--accept-no-margin",
-	"Config.ReadWithin", "--read-within", "Config.Rejoin", "--rejoin", "Config.UpdateAddress", "--update-address",
-)
-
 func (a *app) rootCommand() *cobra.Command {
 	root := &cobra.Command{
-		Use: "etcdjoin",
+		Use: "etcdjoin", Version: buildVersion(),
 		Long: "Change the members of a running etcd cluster without risking its quorum.\n\n" +
 			"MEMBER is a name, an ID or a URL. After an interruption, run the same command again.\n" +
 			"Exit codes: 0 done, 1 an operator must act, 2 wrong use, 75 try again later.",
 		SilenceErrors: true, SilenceUsage: true,
 	}
 	a.globalFlags(root)
-	plan, add, promoter := a.planCommand(), a.addCommand(), a.promoterCommand()
+	found, plan, add, promoter := a.initCommand(), a.planCommand(), a.addCommand(), a.promoterCommand()
 	status := a.command("status", "Show the members and their problems", 0, a.status)
 	join := a.command("join NAME PEER-URL", "Add a learner, start it and promote it", 2, a.join)
 	promote := a.command("promote MEMBER", "Promote a learner when it has caught up", 1, a.promote)
 	abort := a.command("abort NAME PEER-URL", "Undo a join that has not reached the promotion", 2, a.abort)
 	remove := a.command("remove MEMBER", "Remove a member if the others keep the quorum", 1, a.remove)
 	replace := a.command("replace MEMBER NAME PEER-URL", "Replace a member with a new one", 3, a.replace)
-	root.AddCommand(status, plan, join, add, promote, abort, remove, replace, promoter)
+	root.AddCommand(status, found, plan, join, add, promote, abort, remove, replace, promoter)
 
-	for _, cmd := range []*cobra.Command{plan, join, abort, replace} {
+	for _, cmd := range []*cobra.Command{found, plan, join, abort, remove, replace} {
 		f := cmd.Flags()
-		f.StringVar(&a.host.manifest, "manifest", "", "start etcd by editing the static pod in `FILE`")
-		f.StringVar(&a.host.unit, "unit", "", "start etcd as the systemd unit `NAME`")
-		f.StringVar(&a.host.program, "exec", "", "start etcd by running `PROGRAM`; its flags follow after --, and ETCD_* variables are ignored")
+		f.StringVar(&a.host.manifest, "manifest", "", "etcd is the static pod in `FILE`")
+		f.StringVar(&a.host.unit, "unit", "", "etcd is the systemd unit `NAME`")
+		f.StringVar(&a.host.program, "exec", "", "etcd is `PROGRAM`, unsupervised; its flags follow after --, and ETCD_* variables are ignored")
 		cmd.MarkFlagsMutuallyExclusive("manifest", "unit", "exec")
 	}
 	for _, cmd := range []*cobra.Command{plan, join, replace} {
@@ -51,10 +41,24 @@ func (a *app) rootCommand() *cobra.Command {
 		cmd.Flags().BoolVar(&a.config.AcceptNoMargin, "accept-no-margin", false, "promote even if a failure of the new voter would cost the quorum")
 		cmd.Flags().DurationVar(&a.config.ReadWithin, "read-within", 250*time.Millisecond, "how far a learner may be behind at its promotion")
 	}
+	for _, cmd := range []*cobra.Command{plan, join, abort, replace} {
+		cmd.Flags().BoolVar(&a.config.ArchiveNewerData, "archive-newer-data", false, "archive data even if it has writes that the cluster lacks")
+	}
+	for _, cmd := range []*cobra.Command{plan, join, promote, replace} {
+		cmd.Flags().StringVar(&a.config.MetricsURL, "metrics-url", "", "one `URL` of the new member's --listen-metrics-urls (default: from its settings)")
+	}
 	for _, cmd := range []*cobra.Command{remove, replace} {
 		cmd.Flags().StringVar(&a.stateDir, "state-dir", "", "`DIR` for the state that a repeated run needs (default ~/.local/state/etcdjoin)")
 	}
 	return root
+}
+
+// buildVersion returns the module version that the go command has recorded in the program.
+func buildVersion() (v string) {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		v = info.Main.Version
+	}
+	return cmp.Or(v, "(devel)")
 }
 
 func (a *app) globalFlags(root *cobra.Command) {
@@ -72,6 +76,7 @@ func (a *app) globalFlags(root *cobra.Command) {
 	f.Lookup("password").Hidden = true // etcdctl has this flag; this command refuses it with advice
 	f.DurationVar(&a.timeout, "timeout", 0, "give up after this time (default: no limit while there is progress)")
 	f.StringVarP(&a.out.format, "output", "o", "text", "`FORMAT`: text or json")
+	f.StringVarP(&a.out.format, "write-out", "w", "text", "etcdctl's name for --output `FORMAT`; simple and table mean text")
 	f.BoolVarP(&a.yes, "yes", "y", false, "allow a change that lowers the number of tolerated failures")
 	f.StringSliceVar(&a.config.AcceptHazards, "accept-hazards", nil, "`NAMES` of known etcd bugs to accept")
 }

@@ -2,8 +2,8 @@
 //
 //	etcdjoin --endpoints http://10.0.0.1:2379 join node-2 http://10.0.0.2:2380 --unit etcd
 //
-// The subcommands in commands.go call the library. The other files turn flags into
-// a client (connect.go) and hooks (host.go), and events into output (output.go).
+// The subcommands in commands.go, init.go, remove.go and status.go call the library. The other files
+// turn flags into a client (connect.go) and hooks (host.go), and events into output (output.go).
 // README.md is the manual.
 package main
 
@@ -15,6 +15,7 @@ import (
 	"math"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -51,6 +52,7 @@ type app struct {
 	out          output
 	connection   etcdjoin.DialConfig
 	passwordFile string
+	anonymous    bool // skip the login, which needs a running cluster
 	host         host
 	timeout      time.Duration
 	yes          bool
@@ -93,7 +95,7 @@ func (a *app) command(use, short string, n int, do action) *cobra.Command {
 		switch {
 		case len(args) != n:
 			return usagef("usage: %s", cmd.UseLine())
-		case a.out.format != "text" && a.out.format != "json":
+		case !slices.Contains([]string{"text", "json", "simple", "table"}, a.out.format):
 			return usagef("--output must be text or json")
 		case a.timeout < 0:
 			return usagef("--timeout must not be negative")

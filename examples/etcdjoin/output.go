@@ -4,17 +4,19 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/vbauerster/mpb/v8"
 	"github.com/vbauerster/mpb/v8/decor"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -23,12 +25,12 @@ type output struct {
 	stdout, stderr io.Writer
 	format         string
 
-	mu       sync.Mutex
-	bars     *mpb.Progress
-	bar      *mpb.Bar         // nil if no bar is shown
-	label    atomic.Value     // the string beside the bar
-	baseline cluster.Progress // the first report of the current snapshot transfer
-	logged   time.Time        // when progress was last written as a line
+	mu     sync.Mutex
+	bars   *mpb.Progress
+	bar    *mpb.Bar     // nil if no bar is shown
+	label  atomic.Value // the string beside the bar
+	meter  meter
+	logged time.Time // when progress was last written as a line
 }
 
 func (o *output) event(e member.Event) {
@@ -53,7 +55,7 @@ func memberSuffices(e member.Event) bool {
 }
 
 func line(kind member.Kind, text string) string {
-	return fmt.Sprintf("%-10s %s\n", kind, flagNames.Replace(text))
+	return fmt.Sprintf("%-10s %s\n", kind, commandTerms.Replace(text))
 }
 
 // note reports an event of the command itself.
@@ -73,7 +75,7 @@ func (o *output) result(value any, text string, err error) error {
 }
 
 func (o *output) failure(e exitError) {
-	text := flagNames.Replace(strings.TrimPrefix(e.Error(), "etcdjoin: "))
+	text := strings.TrimPrefix(e.Error(), "etcdjoin: ")
 	if o.format == "json" {
 		reason := member.ReasonOf(e)
 		if reason == "Unknown" && e.code == exitUsage {
@@ -81,7 +83,7 @@ func (o *output) failure(e exitError) {
 		}
 		_ = o.json(map[string]any{"exitCode": e.code, "error": map[string]any{"reason": reason, "text": text}})
 	}
-	o.log("etcdjoin: " + text + "\n")
+	o.log("etcdjoin: " + commandTerms.Replace(text) + "\n")
 }
 
 func (o *output) json(value any) error {
@@ -89,7 +91,7 @@ func (o *output) json(value any) error {
 	if err != nil {
 		return err
 	}
-	return o.write(o.stdout, string(data)+"\n")
+	return o.write(o.stdout, jsonMessage.ReplaceAllStringFunc(string(data), commandTerms.Replace)+"\n")
 }
 
 func (o *output) log(text string) { _ = o.write(o.stderr, text) }
@@ -110,10 +112,7 @@ func (o *output) write(w io.Writer, text string) error {
 func (o *output) progress(p cluster.Progress) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if !o.baseline.Receiving || !p.Receiving || p.Received < o.baseline.Received {
-		o.baseline = p
-	}
-	done, total, label := measure(o.baseline, p)
+	done, total, label := o.meter.measure(p)
 	if !isTerminal(o.stderr) {
 		if time.Since(o.logged) >= 10*time.Second {
 			o.logged = time.Now()
@@ -130,22 +129,18 @@ func (o *output) progress(p cluster.Progress) {
 	o.bar.SetCurrent(int64(done))
 }
 
-// measure returns the progress in bytes during a snapshot transfer, otherwise in raft entries.
-func measure(baseline, p cluster.Progress) (done, total uint64, label string) {
-	var speed float64
-	switch {
-	case p.Receiving:
-		done, total = p.Received, max(p.Received, uint64(p.LeaderDB))
-		speed = float64(p.Received-baseline.Received) / max(p.Elapsed-baseline.Elapsed, time.Second).Seconds()
-		label = fmt.Sprintf("%s of %s, %s/s", humanize.IBytes(done), humanize.IBytes(total), humanize.IBytes(uint64(speed)))
-	case p.Index > 0:
-		done, total, speed = p.Index, max(p.Index, p.LeaderIndex), p.Rate
-		label = fmt.Sprintf("%d of %d entries, %.0f/s", done, total, speed)
-	default:
-		return 0, 1, cluster.Progress{Phase: p.Phase, Still: p.Still.Round(time.Second)}.String()
+// withArchivePath adds the new location of the data to an Archived event.
+func withArchivePath(e member.Event, data member.DataDir) member.Event {
+	dir, ok := data.(manifest.DataDir)
+	if !ok || e.Kind != member.Archived {
+		return e
 	}
-	if speed >= 1 {
-		label += fmt.Sprintf(", %s left", time.Duration(float64(total-done)/speed)*time.Second)
+	entries, _ := os.ReadDir(dir.Dir) // sorted by name, and an archive's name ends with its time
+	for _, entry := range slices.Backward(entries) {
+		if strings.HasPrefix(entry.Name(), "member-archived-") {
+			e.Text = strings.TrimSuffix("moved to "+filepath.Join(dir.Dir, entry.Name())+": "+e.Text, ": ")
+			break
+		}
 	}
-	return done, total, label
+	return e
 }

@@ -26,13 +26,13 @@ func (a *app) confirmRemoval(accepted int) func(context.Context, cluster.Member)
 		if a.yes || m.Learner {
 			return nil
 		}
-		s, err := cluster.Look(ctx, a.client)
+		s, err := a.look(ctx)
 		if err != nil {
 			return err
 		}
 		f := cluster.Foresee(s, cluster.ToRemove, m)
-		if _, listed := s.ByID(m.ID); !listed || f.MarginAfter >= min(accepted, f.Margin) {
-			return nil
+		if _, listed := s.ByID(m.ID); !listed || f.Voters == 1 || f.MarginAfter >= min(accepted, f.Margin) {
+			return nil // the library refuses to remove the only voter
 		}
 		if !f.Safe() {
 			return f.Err()

@@ -2,16 +2,12 @@ package main
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/manifest"
 )
 
 // minIDDigits is the minimum length of an ID that is accepted although it is absent from the member list.
@@ -48,50 +44,63 @@ func parseID(text string) (id cluster.ID) {
 	return id
 }
 
+// checkTypo refuses an unlisted ID that is one edit away from a listed ID. IDs are random, so a
+// removed member practically never has such an ID.
+func (a *app) checkTypo(s cluster.Snapshot, ref string) error {
+	id, typed := parseID(ref), strings.ToLower(ref)
+	if a.wasMember(s, id) {
+		return nil
+	}
+	for _, m := range s.Members {
+		if oneEditApart(typed, m.ID.String()) || oneEditApart(typed, fmt.Sprintf("%016x", m.ID)) {
+			return usagef("no member has the ID %s, which is very similar to that of %s. Cluster not changed. Next: correct the ID", ref, m.Member)
+		}
+	}
+	return nil
+}
+
+// oneEditApart reports whether a and b differ by one wrong, missing or extra byte, or by two swapped neighbours.
+func oneEditApart(a, b string) bool {
+	for a != "" && b != "" && a[0] == b[0] {
+		a, b = a[1:], b[1:]
+	}
+	for a != "" && b != "" && a[len(a)-1] == b[len(b)-1] {
+		a, b = a[:len(a)-1], b[:len(b)-1]
+	}
+	return max(len(a), len(b)) == 1 || len(a) == 2 && b == a[1:]+a[:1]
+}
+
 // resolveForRemoval resolves args[0] and saves the ID. The name and URLs disappear with the
 // member, so a repeated run needs the saved ID to distinguish a finished removal from a typo.
 func (a *app) resolveForRemoval(s cluster.Snapshot, args []string) (cluster.Member, error) {
 	m, err := resolve(s, args[0])
-	if err == nil && m.ID == parseID(args[0]) {
-		return m, nil
+	switch {
+	case errors.Is(err, errNoMatch):
+		if id := a.savedID(s, args); id != 0 && !isListed(s, id) {
+			return cluster.Member{ID: id}, nil
+		}
+	case err != nil:
+	case isListed(s, m.ID):
+		a.saveID(s, args, m.ID)
+	default:
+		err = a.checkTypo(s, args[0])
 	}
-	path, pathErr := a.statePath(s, args, ".id")
-	if pathErr != nil {
-		return m, pathErr
-	}
-	if err == nil {
-		_, err = manifest.WriteFile(path, []byte(m.ID.String()))
-		return m, err
-	}
-	saved, _ := os.ReadFile(path) // the file is missing on the first run
-	m.ID = parseID(string(saved))
-	if _, listed := s.ByID(m.ID); m.ID == 0 || listed || !errors.Is(err, errNoMatch) {
-		return m, err
-	}
-	return m, nil
+	return m, err
 }
 
-// statePath returns a file name that is unique to the cluster and the arguments.
-func (a *app) statePath(s cluster.Snapshot, args []string, extension string) (path string, err error) {
-	dir := a.stateDir
-	if dir == "" {
-		dir, err = os.UserHomeDir()
-		dir = filepath.Join(dir, ".local", "state", "etcdjoin")
-	}
-	if err == nil {
-		err = os.MkdirAll(dir, 0o700)
-	}
-	if err != nil {
-		return "", usagef("%w. Next: set --state-dir to a writable directory", err)
-	}
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q", args))
-	return filepath.Join(dir, fmt.Sprintf("%s-%x%s", s.ClusterID, sum[:8], extension)), nil
+func isListed(s cluster.Snapshot, id cluster.ID) bool {
+	_, listed := s.ByID(id)
+	return listed
 }
 
 func (a *app) find(ctx context.Context, ref string) (cluster.Member, error) {
-	s, err := cluster.Look(ctx, a.client)
+	s, err := a.look(ctx)
 	if err != nil {
 		return cluster.Member{}, err
 	}
-	return resolve(s, ref)
+	m, err := resolve(s, ref)
+	if err != nil || isListed(s, m.ID) {
+		return m, err
+	}
+	return m, a.checkTypo(s, ref)
 }

@@ -82,6 +82,7 @@ func TestTerminalOutputMatchesGoldenFileAndHidesPassword(t *testing.T) {
 			time.Sleep(time.Minute)
 		}
 		enter(0, "join m4 "+newURL)
+		f.SetDatabase(30 << 20)
 		enter(0, "status --user root")
 		assert.Equal(t, "secret", f.dialled.Password)
 		enter(0, "remove m2")
@@ -100,6 +101,7 @@ func TestProgressBarMatchesGoldenFileAndIsErasedAtEnd(t *testing.T) {
 			{Receiving: true, Received: 300 << 20},
 			{Receiving: true, Received: 900 << 20},
 			{Receiving: true, Received: 100 << 20}, // the server has restarted
+			{Index: 2000, LeaderIndex: 9000},
 			{Index: 7000, LeaderIndex: 9000, Rate: 500},
 		} {
 			p.LeaderDB, p.Elapsed = 800<<20, time.Duration(i)*10*time.Second

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/manifest"
+)
+
+// initTimeout replaces a missing --timeout, because a founding has no progress to monitor.
+const initTimeout = 5 * time.Minute
+
+func (a *app) initCommand() *cobra.Command {
+	cmd := a.command("init NAME PEER-URL", "Create a new cluster with this host as its first member", 2, a.found)
+	cmd.Long = cmd.Short + ".\n\nRun it once, on one host. It refuses if a server responds at --endpoints, so list the other hosts there."
+	cmd.PreRun = func(*cobra.Command, []string) { a.anonymous, a.timeout = true, cmp.Or(a.timeout, initTimeout) }
+	cmd.Flags().BoolVar(&a.config.Rejoin, "rejoin", false, "archive the never-used data of an etcd that a package has started")
+	return cmd
+}
+
+func (a *app) found(ctx context.Context, args []string) error {
+	if !a.managesServer() {
+		return usagef("init starts etcd, so it needs %s", startFlags)
+	}
+	first := manifest.Founding{Name: args[0], PeerURLs: strings.Split(args[1], ",")}
+	if _, err := manifest.BuildInitialCluster(manifest.InitialMember{Name: first.Name, PeerURLs: first.PeerURLs}, nil); err != nil {
+		return usagef("%w", err)
+	}
+	if a.givenEndpoints() != "" { // the default endpoint is this host
+		first.Known = a.client
+	}
+	config, err := a.hostConfig(ctx)
+	if err != nil {
+		return err
+	}
+	isNew, err := first.Ensure(ctx, config)
+	if err != nil {
+		return err
+	}
+	data, err := config.DataDir.Inspect(ctx)
+	m := cluster.Member{ID: data.MemberID, Name: first.Name, PeerURLs: first.PeerURLs}
+	text := fmt.Sprintf("%s is serving; cluster %s already existed", m, data.ClusterID)
+	if isNew {
+		text = fmt.Sprintf("%s is serving as the first member of the new cluster %s", m, data.ClusterID)
+	}
+	return a.out.result(map[string]any{"member": m, "clusterID": data.ClusterID, "founded": isNew}, text, err)
+}

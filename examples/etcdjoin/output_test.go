@@ -1,0 +1,78 @@
+//go:build unix
+
+package main
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+)
+
+func TestVersionIsPrintedWithoutConnecting(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		assert.Regexp(t, `^etcdjoin version \S+\n$`, f.expect(0, "--version"))
+		assert.Zero(t, f.dialled)
+	})
+}
+
+func TestStatusShowsClientURLsAndDatabaseSizeInEtcdctlFormats(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.SetDatabase(30 << 20)
+		assert.Regexp(t, `\nm2 .* http://10.0.0.2:2379 +30 MiB\n`, f.expect(0, "status -w table"))
+		assert.Contains(t, f.expect(0, "status -w json"), `"dbSize":3145`)
+	})
+}
+
+func TestStatusWithoutQuorumHasNegativeMarginOnlyInJSON(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.Kill(2)
+		f.Kill(3)
+		time.Sleep(time.Minute)
+		assert.Contains(t, f.expect(1, "status"), "tolerated failures: 0 (")
+		assert.Contains(t, f.expect(1, "status -o json"), `"toleratedFailures":-2`)
+	})
+}
+
+func TestFailedReadShowsCauseAndHintWithoutGRPCText(t *testing.T) {
+	raw := errors.New(`rpc error: code = Unavailable desc = connection error: desc = "transport: Error while dialing: dial tcp: lookup m1: no such host"`)
+	withCluster(t, func(t *testing.T, f *fixture) {
+		for _, op := range []clustertest.Op{clustertest.OpList, clustertest.OpListAt, clustertest.OpStatus} {
+			f.Deny(op, raw)
+		}
+		for _, args := range []string{"status", "remove m2", "promote m2", "promoter --timeout 1m"} {
+			f.run(t.Context(), args)
+			assert.Regexp(t, "no such host.*Next: fix DNS", f.stderr.String())
+			assert.NotContains(t, f.stderr.String(), "desc =")
+		}
+	})
+}
+
+func TestSpeedExcludesTimeInWhichServerWasDown(t *testing.T) {
+	for want, report := range map[string]func(n int) cluster.Progress{
+		"200 MiB of 800 MiB, 100 MiB/s, 6s left": func(n int) cluster.Progress {
+			return cluster.Progress{Receiving: true, SnapshotBytes: int64(n) << 20, Received: uint64(n) << 20, LeaderDB: 800 << 20}
+		},
+		"200 of 800 entries, 100/s, 6s left": func(n int) cluster.Progress {
+			return cluster.Progress{Index: uint64(n), LeaderIndex: 800, Rate: 2}
+		},
+	} {
+		var m meter
+		var label string
+		for second := range 51 {
+			p := report(100 + second/50*100)
+			p.Elapsed = time.Duration(second) * time.Second
+			_, _, label = m.measure(p)
+		}
+		assert.Equal(t, want, label)
+	}
+}
+
+func TestStatusWarnsOfUnusedEndpoints(t *testing.T) {
+	r := statusReport{Snapshot: cluster.Snapshot{Unused: []string{"http://a:2379 is a proxy"}}}
+	assert.Contains(t, r.String(), "\nwarning: http://a:2379 is a proxy")
+}

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/member/statefile"
+)
+
+func (a *app) remove(ctx context.Context, args []string) error {
+	config, err := a.hostConfig(ctx)
+	if err != nil {
+		return err
+	}
+	s, err := a.look(ctx)
+	if err != nil {
+		return err
+	}
+	m, err := a.resolveForRemoval(s, args)
+	if err != nil {
+		return err
+	}
+	if err := config.MayRemove(ctx, m); err != nil { // confirm now: Remove moves the leadership before this hook
+		return err
+	}
+	remove, text := member.Remove, a.describeRemoval(s, m)
+	if a.managesServer() {
+		remove = member.Leave
+	}
+	err = finalIfOnlyVoter(s, remove(ctx, a.client, m.ID, config))
+	return a.out.result(map[string]any{"removed": m, "changed": isListed(s, m.ID)}, text, err)
+}
+
+func (a *app) replace(ctx context.Context, args []string) error {
+	s, err := a.look(ctx)
+	if err != nil {
+		return err
+	}
+	path, err := a.statePath(s, args, ".json")
+	if err != nil {
+		return err
+	}
+	old, err := a.resolveForRemoval(s, args)
+	if err != nil {
+		return err
+	}
+	atURL, _ := s.ByURLs(strings.Split(args[2], ","))
+	inPlace := old.Name == args[1] || old.ID == atURL.ID
+	if inPlace && old.ID != parseID(args[0]) {
+		return usagef("%s has the name or URL of the new member, so a repeated run could confuse them. Next: give its ID %s", args[0], old.ID)
+	}
+	a.config.State, a.config.MayRemove = statefile.File{Path: path}, a.confirmRemoval(s.Margin())
+	j, err := a.joiner(ctx, args[1])
+	if err != nil {
+		return err
+	}
+	if !a.wasMember(s, old.ID) {
+		a.out.note(member.Warned, "no member has the ID "+old.ID.String()+", so "+args[1]+" joins without a removal")
+	}
+	r, err := j.Replace(ctx, old.ID, args[2])
+	if inPlace {
+		err = finalIfOnlyVoter(s, err)
+	}
+	r.Changed = a.changed(r.Result)
+	return a.out.result(r, a.describeRemoval(s, old)+"\n"+summary(r.Result), err)
+}
+
+// describeRemoval returns the result line for m. before was read before the removal.
+func (a *app) describeRemoval(before cluster.Snapshot, m cluster.Member) string {
+	if !a.wasMember(before, m.ID) {
+		return m.ID.String() + " was not a member"
+	}
+	return m.String() + " is removed"
+}
+
+// finalIfOnlyVoter sets the exit code of a refusal to remove the only voter, because a retry cannot help.
+func finalIfOnlyVoter(s cluster.Snapshot, err error) error {
+	if len(s.Voters()) == 1 && errors.Is(err, member.ErrQuorumAtRisk) {
+		return exitError{err, exitOperator}
+	}
+	return err
+}

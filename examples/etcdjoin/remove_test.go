@@ -1,0 +1,92 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"os/user"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+func TestMistypedIDIsRefusedBeforeAnyWrite(t *testing.T) {
+	for name, typed := range map[string]string{
+		"wrong digit": "e9e05c52164694e", "missing digit": "e9e05c5216469d", "extra digit": "e9e05c521646944d",
+		"swapped digits": "9ee05c52164694d", "upper case": "E9E05C52164694E", "padded": "0e9e05c52164694e",
+	} {
+		t.Run(name, func(t *testing.T) {
+			withCluster(t, func(t *testing.T, f *fixture) {
+				f.AddRaw(cluster.Member{ID: 0xe9e05c52164694d, PeerURLs: []string{"http://10.0.0.9:2380"}, Learner: true})
+				for _, args := range []string{"remove " + typed, "replace " + typed + " m4 " + newURL, "plan --replace " + typed + " m4 " + newURL} {
+					f.expect(2, args+" --yes --timeout 1m")
+					assert.Contains(t, f.stderr.String(), "learner e9e05c52164694d")
+				}
+				assert.Empty(t, f.Writes())
+			})
+		})
+	}
+}
+
+func TestSimilarIDIsAcceptedIfSavedStateNamesIt(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.expect(0, "remove --yes m2")
+		assert.Equal(t, "member 2 is removed\n", f.expect(0, "remove 0000000000000002"))
+		f.expect(2, "remove 0000000000000002 --state-dir "+t.TempDir())
+	})
+}
+
+func TestUnknownIDIsReportedAsNotAMember(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		for range 2 {
+			assert.Equal(t, "8e9e05c52164694d was not a member\n", f.expect(0, "remove 8e9e05c52164694d"))
+		}
+		assert.Contains(t, f.expect(0, "remove -o json 8e9e05c52164694d"), `"changed":false`)
+		f.startWhenAdded()
+		assert.Contains(t, f.expect(0, "replace 8e9e05c52164694d m4 "+newURL), "8e9e05c52164694d was not a member\n")
+		assert.Regexp(t, "(?s)joins without a removal.*adding", f.stderr.String())
+	})
+}
+
+func TestRemovalOfOnlyVoterNeedsAnOperator(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.Removed(2)
+		f.Removed(3)
+		for _, args := range []string{"remove m1", "remove --yes m1"} {
+			f.expect(1, args)
+			assert.Contains(t, f.stderr.String(), "is the only voter")
+		}
+		f.expect(1, "replace --yes 1 m1 http://10.0.0.1:2380")
+		f.expect(1, "plan --replace 1 m1 http://10.0.0.1:2380")
+	})
+}
+
+func TestRemoveWorksWithoutHOME(t *testing.T) {
+	defer func() { currentUser = user.Current }()
+	withCluster(t, func(t *testing.T, f *fixture) {
+		home := os.Getenv("HOME")
+		os.Unsetenv("HOME")
+		currentUser = func() (*user.User, error) { return &user.User{HomeDir: home}, nil }
+		f.expect(0, "remove --yes m2")
+		f.expect(0, "remove m2")
+		assert.DirExists(t, filepath.Join(home, ".local/state/etcdjoin"))
+
+		currentUser = func() (*user.User, error) { return nil, user.UnknownUserIdError(1234) }
+		f.expect(0, "remove --yes m3")
+		assert.Contains(t, f.stderr.String(), "--state-dir")
+		assert.Equal(t, []string{"m1"}, f.voters())
+	})
+}
+
+func TestRemoveWithUnitStopsAndDisablesIt(t *testing.T) {
+	dir := fakeSystemd(t, "")
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.expect(75, "join --timeout 10s --unit sample m4 "+newURL)
+		f.expect(0, "remove --unit sample "+newURL)
+		assert.Contains(t, readFile(t, dir+"/calls"), "disable --now sample")
+		assert.Len(t, f.Members(), 3)
+	})
+}

@@ -1,0 +1,86 @@
+package main
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+const idExtension = ".id"
+
+// currentUser is a variable so that tests stay out of the real home directory.
+var currentUser = user.Current
+
+func (a *app) stateDirectory() (string, error) {
+	if a.stateDir != "" {
+		return a.stateDir, nil
+	}
+	home, err := os.UserHomeDir()
+	if err != nil { // systemd services and cloud-init run without $HOME
+		if u, lookupErr := currentUser(); lookupErr == nil && u.HomeDir != "" {
+			home, err = u.HomeDir, nil
+		}
+	}
+	return filepath.Join(home, ".local", "state", "etcdjoin"), err
+}
+
+// statePath returns a file name that is unique to the cluster and the arguments.
+func (a *app) statePath(s cluster.Snapshot, args []string, extension string) (string, error) {
+	dir, err := a.stateDirectory()
+	if err == nil {
+		err = os.MkdirAll(dir, 0o700)
+	}
+	if err != nil {
+		return "", usagef("%w. Next: set --state-dir to a writable directory", err)
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", args))
+	return filepath.Join(dir, fmt.Sprintf("%s-%x%s", s.ClusterID, sum[:8], extension)), nil
+}
+
+// saveID records which member the arguments refer to. A failure is only a warning, because a full
+// or broken disk may be the reason for the removal.
+func (a *app) saveID(s cluster.Snapshot, args []string, id cluster.ID) {
+	path, err := a.statePath(s, args, idExtension)
+	if err == nil {
+		_, err = manifest.WriteFile(path, []byte(id.String()))
+	}
+	if err != nil {
+		a.out.note(member.Warned, fmt.Sprintf("a repeated run needs the ID %s, which cannot be saved: %v", id, err))
+	}
+}
+
+// savedID returns the ID that an earlier run with these arguments saved; 0 if there is none.
+func (a *app) savedID(s cluster.Snapshot, args []string) cluster.ID {
+	path, err := a.statePath(s, args, idExtension)
+	if err != nil {
+		return 0
+	}
+	return readID(path)
+}
+
+// wasMember reports whether id is listed, or was saved for this cluster by a run with any arguments.
+func (a *app) wasMember(s cluster.Snapshot, id cluster.ID) bool {
+	dir, err := a.stateDirectory()
+	if listed := isListed(s, id); listed || err != nil {
+		return listed
+	}
+	files, _ := os.ReadDir(dir) // the directory is missing on the first run
+	return slices.ContainsFunc(files, func(file os.DirEntry) bool {
+		name := file.Name()
+		return strings.HasPrefix(name, s.ClusterID.String()+"-") && filepath.Ext(name) == idExtension && readID(filepath.Join(dir, name)) == id
+	})
+}
+
+// readID returns 0 if the file is missing or holds no ID.
+func readID(path string) cluster.ID {
+	saved, _ := os.ReadFile(path)
+	return parseID(strings.TrimSpace(string(saved)))
+}

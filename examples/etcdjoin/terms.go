@@ -1,0 +1,156 @@
+package main
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// commandTerms rewrites the library's messages, which name Go fields and functions, for users of the
+// command. If two patterns match at the same position, the earlier one applies. A pattern that is an
+// ordinary word includes its context, so that member names and paths are kept.
+var commandTerms = strings.NewReplacer(slices.Concat(etcdTerms, connectionTerms, hookTerms, optionTerms, callTerms)...)
+
+// jsonMessage matches the JSON values that hold messages.
+var jsonMessage = regexp.MustCompile(`"(?:text|hint|doubts)":\[?(?:"(?:[^"\\]|\\.)*"(?:,"(?:[^"\\]|\\.)*")*\]|"(?:[^"\\]|\\.)*")`)
+
+const (
+	startFlags     = "--manifest, --unit or --exec"
+	clientTLSFlags = "--cacert/--cert/--key"
+	peerTLSFlags   = "--peer-cacert/--peer-cert/--peer-key"
+)
+
+var callTerms = []string{
+	"call Join", "run etcdjoin join",
+	"call Abort", "run etcdjoin abort",
+	"call Remove or Replace", "run etcdjoin remove or etcdjoin replace",
+	"call Remove", "run etcdjoin remove",
+	"call Replace", "run etcdjoin replace",
+	"member.Remove", "etcdjoin remove",
+	"learner.Promote", "etcdjoin promote",
+	"until Join or Abort", "until etcdjoin join or etcdjoin abort",
+	"the next Join", "the next etcdjoin join",
+	"which Remove needs", "which a removal needs",
+	"give Join more time", "raise --timeout",
+	"give Replace more time", "raise --timeout",
+	"retry with more time", "retry with a longer --timeout",
+	"give this call more than", "set --timeout to more than",
+	"repeat the call", "run the command again",
+	"call again", "run the command again",
+	"use the joiner that added it", "start its server, or run etcdjoin remove and join again",
+	", which LearnerJoiner avoids", "",
+	"peerURL ", "PEER-URL ",
+}
+
+var optionTerms = []string{
+	"Config.AcceptHazards", "--accept-hazards",
+	"Config.AcceptNoMargin", "--accept-no-margin",
+	"Config.ArchiveNewerData", "--archive-newer-data",
+	"Config.MetricsURL", "--metrics-url",
+	"Config.ReadWithin", "--read-within",
+	"Config.Rejoin", "--rejoin",
+	"Config.UpdateAddress", "--update-address",
+	" (Config.ServerVersion)", "",
+	"Set Config.ServerVersion", "Use " + startFlags,
+	"Config.DataDir detects", startFlags + " detects",
+	"Config.DataDir", "the data directory",
+}
+
+var hookTerms = []string{
+	"the Start hook must return while etcd runs: use cmd.Start instead of cmd.Run, and do not wait for a script that keeps etcd in the foreground",
+	"check etcd's log, then run the command again",
+	"; if the hook is only slow, raise Config.StartTimeout", "",
+	"Config.Start has not returned", "the start of etcd has not finished",
+	"while the Start hook was running", "while etcd was being started",
+	"the Start hook failed", "cannot start etcd",
+	"Start was called again", "etcd was started again",
+	"from StartSpec", "that etcdjoin add prints",
+	"the Stop hook returned", "etcd on this host",
+	"there is no Stop hook", "this command cannot stop it",
+	"set Config.StopMember", "stop it, or pass " + startFlags,
+	"because Config.Stop is not set", "because stopping it needs " + startFlags,
+	"because Config.StopMember is not set", "or pass " + startFlags,
+	"after the Stop hook", "after the stop",
+	"; an automatic removal needs the Alive hook", "",
+	"start or stop hook", "start or stop",
+	"the Archive hook", "archiving",
+	"the MayAdd hook", "the check of this host",
+	"the MayPromote hook", "the preparation of this host",
+	"the MayRemove hook", "the confirmation",
+	"a hook returned an error", "a step on this host failed",
+	"fix the hook's error", "fix that problem, then run the command again",
+}
+
+var connectionTerms = []string{
+	"DialConfig.Endpoints", "--endpoints",
+	"DialConfig.Username", "--user",
+	"DialConfig.ClientTLS.TrustedCAFile", "--cacert",
+	"DialConfig.ClientTLS.CertFile", "--cert",
+	"DialConfig.ClientTLS.KeyFile", "--key",
+	"DialConfig.ClientTLS", clientTLSFlags,
+	"DialConfig.PeerTLS.TrustedCAFile", "--peer-cacert",
+	"DialConfig.PeerTLS.CertFile", "--peer-cert",
+	"DialConfig.PeerTLS.KeyFile", "--peer-key",
+	"DialConfig.PeerTLS", peerTLSFlags,
+	"ClientConfig.ClientTLS", clientTLSFlags,
+	"ClientConfig.PeerTLS", peerTLSFlags,
+	"ClientTLS", clientTLSFlags,
+	"PeerTLS", peerTLSFlags,
+	"check Endpoints", "check --endpoints",
+	"check Username", "check --user",
+	"set Username", "set --user",
+	"and Password", "and the password",
+	"Founding.Known", "--endpoints and " + clientTLSFlags,
+	" (with SkipPeer: its client port)", "",
+	", or unset ClientConfig.SkipPeer", "",
+	", or set ClientConfig.Dialer", "",
+	": with SkipPeer the", ": the",
+}
+
+// etcdTerms replaces the fields of a manifest.Spec with etcd's own flags.
+var etcdTerms = []string{
+	"set TreatAs to a known version with the same flags", "upgrade etcdjoin, or start etcd yourself between etcdjoin add and etcdjoin promote",
+	"; use Spec.For, or Spec.Found for a first member", "; use etcdjoin init for a first member",
+	", here or by the StartSpec given to For", "",
+	"match the StartSpec", "match the arguments",
+	"put it into Unknown", "start etcd with --unit or --manifest",
+	"write the Spec by hand", "start etcd yourself between etcdjoin add and etcdjoin promote",
+	"a Spec cannot hold", "this command cannot pass on",
+	", or use Founding.Ensure", "",
+	"its own unit (Spec.Systemd)", "its own unit, and use --unit instead of --exec",
+	", or Read and Render this one", "",
+	"AdvertisePeerURLs", "--initial-advertise-peer-urls",
+	"AdvertiseClientURLs", "--advertise-client-urls",
+	"ListenPeerURLs", "--listen-peer-urls",
+	"ListenClientURLs", "--listen-client-urls",
+	"MetricsURLs", "--listen-metrics-urls",
+	"InitialClusterState", "--initial-cluster-state",
+	"InitialCluster", "--initial-cluster",
+	"WALDir", "--wal-dir",
+	" DataDir", " --data-dir",
+	" Name: ", " --name: ",
+	": Version: ", ": ",
+	" Settings[", " flag [",
+	"ClientTLS: must", "etcd's client port must",
+	"PeerTLS: must", "etcd's peer port must",
+	"ClientTLS.CertFile", "--cert-file",
+	"ClientTLS.KeyFile", "--key-file",
+	"ClientTLS.TrustedCAFile", "--trusted-ca-file",
+	"ClientTLS.ClientCertAuth", "--client-cert-auth",
+	"ClientTLS.ClientCertFile", "--client-cert-file",
+	"ClientTLS.ClientKeyFile", "--client-key-file",
+	"ClientTLS.Auto", "--auto-tls",
+	"PeerTLS.CertFile", "--peer-cert-file",
+	"PeerTLS.KeyFile", "--peer-key-file",
+	"PeerTLS.TrustedCAFile", "--peer-trusted-ca-file",
+	"PeerTLS.ClientCertAuth", "--peer-client-cert-auth",
+	"PeerTLS.ClientCertFile", "--peer-client-cert-file",
+	"PeerTLS.ClientKeyFile", "--peer-client-key-file",
+	"PeerTLS.Auto", "--peer-auto-tls",
+	"set CertFile and KeyFile", "set --cert-file and --key-file, or for a peer URL --peer-cert-file and --peer-key-file",
+	" ClientCertFile", " a client certificate",
+	" ClientKeyFile", " its key",
+	" CertFile", " a certificate",
+	" KeyFile", " its key",
+	" TrustedCAFile", " a trusted CA file",
+}
