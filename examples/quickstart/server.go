@@ -69,9 +69,14 @@ func (s *server) start(initialCluster, state string) error {
 func (s *server) stop() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.etcd != nil {
-		s.etcd.Server.HardStop() // Close alone waits until the server is ready
-		s.etcd.Close()
-		s.etcd = nil
+	if s.etcd == nil {
+		return
 	}
+	select {
+	case <-s.etcd.Server.ReadyNotify(): // Close ends the requests first: a stopped etcd 3.7 panics on a status request
+	default:
+		s.etcd.Server.HardStop() // otherwise Close waits until the server is ready
+	}
+	s.etcd.Close()
+	s.etcd = nil
 }

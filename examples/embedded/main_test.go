@@ -1,0 +1,179 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+)
+
+// asProgram is the environment variable that makes the test binary run main.
+const asProgram = "EMBEDDED_AS_PROGRAM"
+
+func TestMain(m *testing.M) {
+	if os.Getenv(asProgram) != "" {
+		main()
+		return
+	}
+	goleak.VerifyTestMain(m)
+}
+
+// host runs the program as a child process, with the ports and the directory of an unstarted server.
+type host struct {
+	*etcdtest.Server
+	t         *testing.T
+	cluster   *etcdtest.Cluster
+	endpoints string
+
+	log  string
+	kill func()
+	done chan struct{}
+}
+
+func newHosts(t *testing.T, n int) (hosts []*host) {
+	if n > 1 && os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" {
+		t.Skip("needs ETCDJOIN_ALL_VERSIONS=1")
+	}
+	t.Parallel()
+	c := etcdtest.Start(t, 0)
+	var urls []string
+	for i := range n {
+		s := c.NewServer(fmt.Sprint("host-", i))
+		hosts, urls = append(hosts, &host{Server: s, t: t, cluster: c}), append(urls, s.ClientURL)
+	}
+	for _, h := range hosts {
+		h.endpoints = strings.Join(urls, ",")
+	}
+	return hosts
+}
+
+func (h *host) start(args ...string) *host {
+	log, err := os.Create(filepath.Join(h.t.TempDir(), "log"))
+	require.NoError(h.t, err)
+	defer log.Close()
+	ctx, cancel := context.WithTimeout(h.t.Context(), 5*time.Minute)
+	flags := []string{"-name", h.Name, "-peer-url", h.PeerURL, "-client-url", h.ClientURL, "-endpoints", h.endpoints, "-dir", h.Dir}
+	cmd, done := exec.CommandContext(ctx, os.Args[0], append(flags, args...)...), make(chan struct{})
+	cmd.Env, cmd.Stderr = append(os.Environ(), asProgram+"=1"), log
+	require.NoError(h.t, cmd.Start())
+	go func() {
+		defer close(done)
+		cmd.Wait()
+		text, _ := os.ReadFile(log.Name())
+		os.WriteFile(log.Name(), fmt.Appendln(text, cmd.ProcessState), 0o600)
+	}()
+	h.log, h.done, h.kill = log.Name(), done, func() { cancel(); <-done }
+	h.t.Cleanup(h.kill)
+	return h
+}
+
+// await waits until the log, which ends with the exit status, contains text.
+func (h *host) await(text string) *host {
+	h.t.Helper()
+	for ended := false; ; {
+		log, _ := os.ReadFile(h.log)
+		if strings.Contains(string(log), text) {
+			return h
+		}
+		require.False(h.t, ended, "%s has ended without %q:\n%s", h.Name, text, log)
+		select {
+		case <-h.done:
+			ended = true
+		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+const ready, succeeded, failed = "ready as voter", "exit status 0", "exit status 1"
+
+func (h *host) context() context.Context {
+	ctx, cancel := context.WithTimeout(h.t.Context(), time.Minute)
+	h.t.Cleanup(cancel)
+	return ctx
+}
+
+func (h *host) putKey() {
+	_, err := h.cluster.ClientAt(h.ClientURL).Put(h.context(), "key", "value")
+	require.NoError(h.t, err)
+}
+
+func (h *host) assertHasKey() {
+	h.t.Helper()
+	response, err := h.cluster.ClientAt(h.ClientURL).Get(h.context(), "key")
+	require.NoError(h.t, err)
+	assert.Len(h.t, response.Kvs, 1, h.Name)
+}
+
+func TestFounderWithoutItsDataRefusesToFoundAgain(t *testing.T) {
+	h := newHosts(t, 1)[0]
+	h.start("found").await(succeeded)
+	require.NoError(t, os.RemoveAll(filepath.Join(h.Dir, "data")))
+	h.start("found").await(failed).await("data lost")
+}
+
+// This is the recipe of docs/choosing.md. Two hosts boot before the cluster exists.
+func TestIdenticalHostsFormOneClusterAndSurvivePowerCut(t *testing.T) {
+	hosts := newHosts(t, 3)
+	for _, h := range hosts[1:] {
+		h.start("run")
+	}
+	for _, h := range hosts[1:] {
+		h.await("no endpoint responds")
+		require.NoDirExists(t, filepath.Join(h.Dir, "data", "member"))
+	}
+	hosts[0].start("found").await(succeeded).start("run")
+	for _, h := range hosts {
+		h.await(ready)
+	}
+	hosts[0].putKey()
+	for _, h := range hosts {
+		h.kill()
+	}
+	for _, h := range hosts {
+		h.start("run")
+	}
+	for _, h := range hosts {
+		h.await(ready).assertHasKey()
+	}
+}
+
+func TestReinstalledFounderIsRefusedUntilItRejoins(t *testing.T) {
+	hosts := newHosts(t, 3)
+	founder := hosts[0].start("found").await(succeeded)
+	for _, h := range hosts {
+		h.start("run").await(ready)
+	}
+	founder.putKey()
+	founder.kill()
+	require.NoError(t, os.RemoveAll(founder.Dir))
+
+	founder.start("found").await(failed).await("a cluster already exists")
+	founder.start("run").await(failed).await("data lost")
+	founder.start("-rejoin", "run").await(ready).assertHasKey()
+}
+
+// No other host responds, so nothing prevents the second founding.
+func TestMemberKeepsItsDataIfReinstalledFounderFoundsAgain(t *testing.T) {
+	hosts := newHosts(t, 2)
+	founder := hosts[0].start("found").await(succeeded).start("run").await(ready)
+	other := hosts[1].start("run").await(ready)
+	other.kill()
+	founder.kill()
+	require.NoError(t, os.RemoveAll(founder.Dir))
+
+	founder.start("found").await(succeeded).start("run").await(ready)
+	other.start("-rejoin", "run").await(failed).await("data of another cluster")
+	assert.DirExists(t, filepath.Join(other.Dir, "data", "member", "wal"))
+}
