@@ -23,7 +23,7 @@ func main() {
 	ctx := context.Background() // Join fails by itself after a visible stall of five minutes
 	client := must(etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: strings.Split(*endpoints, ",")}))
 	defer client.Close()
-	etcd := &manifest.Process{Program: *program, Log: *name + ".log"} // outlives this program
+	etcd := &manifest.Process{Program: *program, Log: *name + ".log"} // keeps running after this program
 	spec := manifest.Spec{Version: must(etcd.Version(ctx)), DataDir: *name + ".etcd", AdvertiseClientURLs: []string{*clientURL}}
 	spec.Without = []string{"listen-metrics-urls"} // members on one machine cannot share the default port
 	config := spec.Process(*name+".yaml", etcd)

@@ -29,16 +29,16 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// The program in the README must equal main.go. The test builds it and joins a member to a real
+// The program in docs/usage.md must equal main.go. The test builds it and joins a member to a real
 // cluster with it.
-func TestReadmeProgramEqualsMainGoAndJoinsRealCluster(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
+func TestUsageProgramEqualsMainGoAndJoinsRealCluster(t *testing.T) {
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "usage.md"))
 	if errors.Is(err, fs.ErrNotExist) {
-		t.Skip("the README is not part of this module:", err)
+		t.Skip("docs/usage.md is not part of this module:", err)
 	}
 	require.NoError(t, err)
 	_, printed, found := strings.Cut(string(page), "```go\npackage main\n")
-	require.True(t, found, "the README shows no program")
+	require.True(t, found, "docs/usage.md shows no program")
 	printed, _, _ = strings.Cut("package main\n"+printed, "```\n")
 	here, err := os.ReadFile("main.go")
 	require.NoError(t, err)

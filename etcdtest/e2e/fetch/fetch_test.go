@@ -103,11 +103,11 @@ func TestEmbeddedServerWorksIfServerAndClientModuleVersionsMatch(t *testing.T) {
 	}
 }
 
-func TestReadmeCommandsBuildReadmeProgram(t *testing.T) {
+func TestUsageCommandsBuildUsageProgram(t *testing.T) {
 	needsInstallSwitch(t)
 	block := func(language string) string {
-		_, rest, found := strings.Cut(inRepo(t).read("README.md"), "```"+language+"\n")
-		require.True(t, found, "README.md has no %s block", language)
+		_, rest, found := strings.Cut(inRepo(t).read("docs/usage.md"), "```"+language+"\n")
+		require.True(t, found, "docs/usage.md has no %s block", language)
 		text, _, _ := strings.Cut(rest, "```")
 		return text
 	}

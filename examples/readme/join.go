@@ -1,0 +1,24 @@
+package installer
+
+import (
+	"context"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+func Join(ctx context.Context, etcd *clientv3.Client, name, peerURL, dataDir string, start func(string) error) (member.Result, error) {
+	client := cluster.NewClient(etcd, cluster.ClientConfig{}) // with https, set ClientTLS and PeerTLS
+	defer client.Close()
+	joiner, err := learner.NewJoiner(client, name, member.Config{ // a LearnerJoiner, which implements member.Joiner
+		DataDir: manifest.DataDir{Dir: dataDir}, // detects lost data, and allows a restart after a power cut
+		Start:   func(_ context.Context, s member.StartSpec) error { return start(s.InitialCluster) },
+	})
+	if err != nil {
+		return member.Result{}, err
+	}
+	return joiner.Join(ctx, peerURL)
+}

@@ -1,0 +1,103 @@
+package installer
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(leakWaiter{m})
+}
+
+// leakWaiter delays the leak check, because connections between embedded servers remain for five
+// seconds after etcd has stopped.
+type leakWaiter struct{ *testing.M }
+
+func (w leakWaiter) Run() int {
+	code := w.M.Run()
+	for end := time.Now().Add(time.Minute); goleak.Find() != nil && time.Now().Before(end); {
+	}
+	return code
+}
+
+// fromRepository returns a file of the repository. It skips the test in a downloaded module.
+func fromRepository(t *testing.T, path string) string {
+	if _, err := os.Stat("../../go.work"); errors.Is(err, fs.ErrNotExist) {
+		t.Skip("the README is not part of this module:", err)
+	}
+	text, err := os.ReadFile("../../" + path)
+	require.NoError(t, err)
+	return string(text)
+}
+
+func TestReadmeShowsTheseFilesUnchanged(t *testing.T) {
+	for _, name := range []string{"join.go", "gate.go", "join_test.go"} {
+		assert.Contains(t, fromRepository(t, "README.md"), "```go\n"+fromRepository(t, "examples/readme/"+name)+"```\n")
+	}
+}
+
+func TestIndexListsEveryExample(t *testing.T) {
+	entries, err := os.ReadDir("..")
+	require.NoError(t, err)
+	for _, entry := range entries {
+		if entry.IsDir() {
+			assert.Contains(t, fromRepository(t, "examples/README.md"), "]("+entry.Name()+")")
+		}
+	}
+}
+
+func TestExamplesInPackageCommentsSetDataDir(t *testing.T) {
+	for _, path := range []string{"doc.go", "member/doc.go"} {
+		assert.Regexp(t, `\n//\t.*DataDir: +manifest.DataDir\{`, fromRepository(t, path))
+	}
+}
+
+func TestJoinRestartsMemberWhileNoEndpointResponds(t *testing.T) {
+	etcd := etcdtest.Start(t, 1)
+	node, client := etcd.Servers()[0], etcd.Client()
+	node.Kill()
+	result, err := Join(t.Context(), client, node.Name, node.PeerURL, node.Dir, node.Start)
+	require.NoError(t, err)
+	assert.Equal(t, 1, result.Voters)
+}
+
+func TestFailedStartLeavesVoterOnlyIfGateIsOff(t *testing.T) {
+	for gates, members := range map[string]int{"": 1, "EtcdLearnerMode=true": 1, "EtcdLearnerMode=false": 2} {
+		synctest.Test(t, func(t *testing.T) {
+			fake, failure := clustertest.New("http://a:2380"), errors.New("no image")
+			joiner, err := NewJoiner(gates, fake, "b", member.Config{Start: func(context.Context, member.StartSpec) error { return failure }})
+			require.NoError(t, err)
+			_, err = joiner.Join(t.Context(), "http://b:2380")
+			require.ErrorIs(t, err, failure)
+			assert.Len(t, fake.Members(), members, gates)
+			assert.Equal(t, members == 1, fake.HasQuorum(), gates)
+		})
+	}
+}
+
+func TestGuardRefusesOldServerWithErrorFromReadme(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New("http://a:2380")
+		fake.SetVersion(1, "3.3.27")
+		joiner, err := NewJoiner("", fake, "b", member.Config{})
+		require.NoError(t, err)
+		_, err = joiner.Join(t.Context(), "http://b:2380")
+		require.ErrorIs(t, err, version.ErrLearnerUnsupported)
+		assert.Empty(t, fake.Writes())
+		assert.Contains(t, fromRepository(t, "README.md"), version.ErrLearnerUnsupported.Error())
+	})
+}
