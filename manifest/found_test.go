@@ -232,3 +232,10 @@ func TestFoundOnRefusesReleaseThatCannotReadData(t *testing.T) {
 		assert.ErrorIs(t, err, want)
 	}
 }
+
+func TestFoundOnWritesNothingWithoutMetricsURL(t *testing.T) {
+	spec, path := hookSpec(t), filepath.Join(t.TempDir(), "etcd.yaml")
+	spec.Without = []string{"listen-metrics-urls"}
+	require.ErrorContains(t, spec.FoundOn(t.Context(), first, func(s Spec) member.Config { return s.StaticPod(path) }), "MetricsURLs")
+	assert.NoFileExists(t, path)
+}

@@ -113,7 +113,7 @@ func (h *hostFile) sealPod(files service, dir DataDir, server hostfile.Server) e
 	case !runs && server == hostfile.MayBeDown:
 		return files.writeAll()
 	case server != hostfile.MayRestart:
-		return errors.New("that would restart the pod")
+		return hostfile.ErrNeedsRestart
 	case !runs: // the old server could pass the promotion check just before the kubelet stops it
 		return fmt.Errorf("the pod's restart cannot be observed, because %s is not locked", dir.database())
 	}

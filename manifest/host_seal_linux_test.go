@@ -173,7 +173,7 @@ func TestJoinWarnsInsteadOfRestartingPodIfDeadlineIsShort(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		defer cancel()
 		h.join(ctx)
-		h.expect(false, 1, "would restart the pod")
+		h.expect(false, 1, "the deadline leaves less than 25s")
 	})
 }
 

@@ -55,8 +55,7 @@ func (h *host) sealBefore(ctx context.Context, d decision) decide.Act {
 	file, state := h.file(), &h.journal.Entry.Sealing
 	switch due := h.joining() && h.verb != VerbAdd && !h.config.SkipSeal && decide.NeedsSeal(d.facts, d.act); {
 	case due && file != nil:
-		server := h.serverForSeal(ctx, d)
-		h.endSealing(ctx, hook.Do(ctx, func(ctx context.Context) error { return file.Seal(ctx, d.act.Member, server) }))
+		h.endSealing(ctx, h.seal(ctx, file, d))
 	case due && *state != decide.SealUnknown: // an earlier Step got the file from its Start hook
 		h.endSealing(ctx, errors.New("this Step cannot seal etcd's file, because Config.HostFile is nil"))
 	}
@@ -69,11 +68,16 @@ func (h *host) sealBefore(ctx context.Context, d decision) decide.Act {
 	return wait
 }
 
-func (h *host) serverForSeal(ctx context.Context, d decision) hostfile.Server {
-	if decide.MayRestartForSeal(d.facts, d.act) && h.hasTime(ctx, restartNeeds) {
-		return hostfile.MayRestart
+func (h *host) seal(ctx context.Context, file hostfile.File, d decision) error {
+	server, mayRestart := hostfile.KeepRunning, decide.MayRestartForSeal(d.facts, d.act)
+	if mayRestart && h.hasTime(ctx, restartNeeds) {
+		server = hostfile.MayRestart
 	}
-	return hostfile.KeepRunning
+	err := hook.Do(ctx, func(ctx context.Context) error { return file.Seal(ctx, d.act.Member, server) })
+	if mayRestart && errors.Is(err, hostfile.ErrNeedsRestart) {
+		return fmt.Errorf("%w, and the deadline leaves less than %s", err, restartNeeds)
+	}
+	return err
 }
 
 // hasTime reports whether the operation may last for d. The deadline of a Step limits only that Step.

@@ -8,6 +8,7 @@ package hostfile
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -30,6 +31,9 @@ type File interface {
 	// Restore ends that restart at once, and lets the supervisor run the server.
 	Restore(ctx context.Context) error
 }
+
+// ErrNeedsRestart is returned by [File.Seal] for the pod of a server that must keep running.
+var ErrNeedsRestart = errors.New("that would restart the pod")
 
 // Server says what sealing may do to the member's server.
 type Server int

@@ -188,7 +188,24 @@ func newMachine(t *testing.T, s *etcdtest.Server, template manifest.Spec, form s
 		}
 		m.powerCut()
 	})
+	if form == "static pod" {
+		var wg sync.WaitGroup
+		wg.Go(func() { m.stopWhileHidden(t.Context()) })
+		t.Cleanup(wg.Wait)
+	}
 	return m
+}
+
+// stopWhileHidden stops etcd when its pod file disappears, and starts it when the file is back.
+func (m *machine) stopWhileHidden(ctx context.Context) {
+	for stopped := false; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+		runs := m.p.Running()
+		if _, err := os.Stat(m.file); err != nil && runs {
+			stopped = assert.NoError(m.t, m.p.Stop(ctx))
+		} else if err == nil && stopped {
+			stopped = !assert.NoError(m.t, m.boot(ctx))
+		}
+	}
 }
 
 // config returns the join configuration for the machine's form.
@@ -281,4 +298,53 @@ func (m *machine) assertStateExisting() {
 	reading, err := manifest.Read(form, m.file, data)
 	require.NoError(m.t, err)
 	assert.Equal(m.t, "existing", reading.Spec.InitialClusterState)
+	assert.Equal(m.t, m.Name+"="+m.PeerURL, reading.Spec.InitialCluster)
+}
+
+func TestEnsureFoundsOnPackagedUnitAfterArchivingUnusedData(t *testing.T) {
+	t.Parallel()
+	kit.SkipUnlessAllVersions(t)
+	ports, ctx := etcdtest.Start(t, 0), kit.Within(t, 5*time.Minute)
+	m := newMachine(t, ports.NewServer("first"), manifest.Spec{Unit: manifest.Unit{Program: etcdtest.Binary(t, "3.4.13")}}, "systemd")
+	require.NoError(t, os.WriteFile(m.unit, fmt.Appendf(nil, "[Service]\nEnvironmentFile=%s\nExecStart=%s\n", m.file, m.spec.Unit.Program), 0o600))
+	require.NoError(t, os.WriteFile(m.file, fmt.Appendf(nil, "ETCD_DATA_DIR=%s\nETCD_LISTEN_PEER_URLS=%s\nETCD_LISTEN_CLIENT_URLS=%s\nETCD_ADVERTISE_CLIENT_URLS=%[3]s\n", m.Dir, m.PeerURL, m.ClientURL), 0o600))
+	require.NoError(t, m.boot(ctx))
+	require.Eventually(t, func() bool {
+		history, _ := manifest.DataDir{Dir: m.Dir}.History(ctx)
+		return history.NeverUsed
+	}, time.Minute, 100*time.Millisecond)
+	config, err := manifest.ExistingUnit(ctx, m.unit, m.systemctl)
+	require.NoError(t, err)
+	config.Stop, config.Exited = m.p.Stop, m.p.Exited
+	founding := manifest.Founding{Name: m.Name, PeerURLs: []string{m.PeerURL}}
+	_, err = founding.Ensure(ctx, config)
+	require.ErrorContains(t, err, "never used")
+
+	config.Rejoin = true
+	for _, want := range []bool{true, false} {
+		founded, err := founding.Ensure(ctx, config)
+		require.NoError(t, err)
+		assert.Equal(t, want, founded)
+		m.assertStateExisting()
+	}
+	m.powerCut()
+	require.NoError(t, os.RemoveAll(m.Dir))
+	_, err = founding.Ensure(ctx, config)
+	require.ErrorIs(t, err, member.ErrDataLost)
+}
+
+func TestFoundRefusesIfKnownMemberRunsWithoutQuorum(t *testing.T) {
+	t.Parallel()
+	kit.SkipUnlessAllVersions(t)
+	ports, ctx := etcdtest.Start(t, 0), kit.Within(t, 5*time.Minute)
+	spec := manifest.Spec{Version: etcdversion.MustParse("3.5.37"), Unit: manifest.Unit{Program: etcdtest.Binary(t, "3.5.37")}}
+	other, own := newMachine(t, ports.NewServer("other"), spec, "process"), newMachine(t, ports.NewServer("own"), spec, "process")
+	require.NoError(t, other.p.Start(ctx, "--name=other", "--data-dir="+other.Dir, "--initial-cluster=other="+other.PeerURL+",own="+own.PeerURL,
+		"--listen-peer-urls="+other.PeerURL, "--initial-advertise-peer-urls="+other.PeerURL, "--listen-client-urls="+other.ClientURL, "--advertise-client-urls="+other.ClientURL))
+	require.Eventually(t, func() bool { return getOK(other.PeerURL+"/members") == nil }, time.Minute, 100*time.Millisecond)
+	for _, skipPeer := range []bool{false, true} {
+		known := cluster.NewClient(newClient(t, other.ClientURL), cluster.ClientConfig{SkipPeer: skipPeer})
+		_, _, err := own.spec.Found(ctx, manifest.Founding{Name: own.Name, PeerURLs: []string{own.PeerURL}, Known: known})
+		require.ErrorIs(t, err, manifest.ErrClusterExists)
+	}
 }

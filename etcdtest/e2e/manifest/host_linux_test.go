@@ -101,7 +101,8 @@ func (h *host) join() (member.Result, error) {
 		DataDir:       manifest.DataDir{Dir: h.Dir},
 		MetricsURL:    h.MetricsURL,
 		ServerVersion: h.release.Version(),
-		AcceptHazards: []string{"inconsistent-index"}, // this etcd bug affects 3.5.0 after a crash
+		AcceptHazards: []string{"inconsistent-index"},        // this etcd bug affects 3.5.0 after a crash
+		SkipSeal:      strings.HasSuffix(h.form.name, "pod"), // the simulated kubelet reads the file only in the Start hook
 		Observe:       kit.LogEvents(h.t),
 	})
 	require.NoError(h.t, err)
