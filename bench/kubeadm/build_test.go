@@ -15,6 +15,7 @@ import (
 	// The adapter imports these packages. A change in them must invalidate cached test results.
 	_ "github.com/etcdjoin/etcdjoin"
 	_ "github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	_ "github.com/etcdjoin/etcdjoin/manifest"
 )
 
 // execPatched builds these tests with the adapter and replaces the process with the result.

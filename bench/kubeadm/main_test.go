@@ -21,7 +21,7 @@ const (
 )
 
 var (
-	update  = flag.Bool("update", false, "write the comparison to README.md")
+	update  = flag.Bool("update", false, "write the comparison to docs/kubeadm.md")
 	program = flag.String("program", "", "build kubeadm with the adapter to this `path`, and run no tests")
 )
 

@@ -19,12 +19,14 @@ package etcd
 import (
 	"context"
 	"log/slog"
+	"os"
 	"strings"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/go-logr/logr"
 
@@ -32,6 +34,7 @@ import (
 	"k8s.io/klog/v2"
 
 	kubeadmapi "k8s.io/kubernetes/cmd/kubeadm/app/apis/kubeadm"
+	"k8s.io/kubernetes/cmd/kubeadm/app/constants"
 	"k8s.io/kubernetes/cmd/kubeadm/app/util/errors"
 )
 
@@ -41,6 +44,7 @@ type Member = member.Peer
 // Client reads and changes the membership of an etcd cluster.
 type Client struct {
 	Endpoints []string
+	added     string // the peer URL of the last AddMemberAsLearner; "" if there was none
 	dial      func(endpoints []string) (client cluster.Client, closeClient func(), err error)
 }
 
@@ -64,6 +68,23 @@ func config() member.Config {
 		log = logr.Discard() // otherwise warnings and errors would appear at level 0
 	}
 	return member.Config{StallTimeout: apiTimeout(), Logger: slog.New(logr.ToSlogHandler(log))}
+}
+
+// podConfig lets a promotion seal the learner's static pod, and end with etcd's error if the pod
+// cannot start. It ignores the pod of any other member than the one that this client has added.
+func (c *Client) podConfig() member.Config {
+	result, path := config(), constants.GetStaticPodFilepath(constants.Etcd, constants.GetStaticPodDirectory())
+	if text, err := os.ReadFile(path); err != nil || c.added == "" || !strings.Contains(string(text), "advertise-peer-urls="+c.added) {
+		klog.V(1).Infof("[etcd] the learner's pod is not sealed, because it was not found in %s", path)
+		return result
+	}
+	pod, err := manifest.ExistingPod(path)
+	if err != nil {
+		klog.Warningf("[etcd] the learner's pod is not sealed: %v", err)
+		return result
+	}
+	result.HostFile, result.Exited = pod.HostFile, pod.Exited
+	return result
 }
 
 // call runs one request on a new connection.
@@ -108,6 +129,7 @@ func (c *Client) GetMemberID(peerURL string) (uint64, error) {
 
 // AddMemberAsLearner adds a learner, unless it exists, and returns its initial cluster.
 func (c *Client) AddMemberAsLearner(name, peerURL string) ([]Member, error) {
+	c.added = peerURL
 	return call(c, apiTimeout(), func(ctx context.Context, client cluster.Client) ([]Member, error) {
 		spec, err := learner.Add(ctx, client, name, peerURL, config())
 		return spec.Peers(), err
@@ -117,7 +139,7 @@ func (c *Client) AddMemberAsLearner(name, peerURL string) ([]Member, error) {
 // MemberPromote waits until a learner has caught up and promotes it, which counts as two requests.
 func (c *Client) MemberPromote(id uint64) error {
 	result, err := call(c, 2*apiTimeout(), func(ctx context.Context, client cluster.Client) (member.Result, error) {
-		return learner.Promote(ctx, client, cluster.ID(id), config())
+		return learner.Promote(ctx, client, cluster.ID(id), c.podConfig())
 	})
 	c.Endpoints = sets.List(sets.New(c.Endpoints...).Insert(result.Member.ClientURLs...))
 	return err
