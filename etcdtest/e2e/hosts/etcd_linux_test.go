@@ -144,6 +144,7 @@ func (s *site) startWrites(hosts ...*host) (stop func() []string) {
 			}
 		})
 	}
+	s.t.Cleanup(writers.Wait)
 	return func() []string {
 		cancel()
 		writers.Wait()

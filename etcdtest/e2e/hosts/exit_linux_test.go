@@ -36,7 +36,7 @@ func TestJoinGivesHintWhileImageIsMissing(t *testing.T) {
 	onSite(t, kubelet, func(s *site) {
 		a, b := s.founder(), s.host()
 		b.spec.Pod.Image = imageRepository + "/missing:" + etcdRelease
-		b.install("join", options{CancelAt: "image"}).fails("(waiting|warning): .*image", "error .*context canceled")
+		b.install("join", options{CancelAt: "image"}).fails("(waiting|warning): .*image", "error .*canceled")
 		s.requireCluster(a)
 	})
 }

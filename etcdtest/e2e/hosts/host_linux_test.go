@@ -45,6 +45,7 @@ func (s *site) bareHost() *host {
 		if s.t.Failed() && h.init != nil {
 			h.printLogs()
 		}
+		h.closeClient()
 	})
 	h.powerOn()
 	return h

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"go.uber.org/goleak"
 )
 
 var (
@@ -30,5 +32,8 @@ func TestMain(m *testing.M) {
 		defer stop()
 		removeAbandonedCgroups()
 	}
-	m.Run()
+	if inSite() { // runs no code of the library, and its connections lead to hosts that may be off
+		os.Exit(m.Run())
+	}
+	goleak.VerifyTestMain(m, goleak.IgnoreCurrent())
 }

@@ -77,7 +77,7 @@ func TestProcessStartedInsideServiceEndsWithItAfterWarning(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		a, b := s.founder(), s.host()
 		join := b.commandLine(a, "join $SELF --exec /usr/local/bin/etcd -- --data-dir="+dataDir+" "+tlsFlags)
-		b.try("systemd-run --quiet --wait --pipe --unit installer " + join).succeeds(`installer\.service`)
+		b.try("systemd-run --quiet --wait --pipe --unit installer " + join).succeeds(`(?s)installer\.service.*use --unit.*\nadding`)
 		b.await("! pidof etcd")
 
 		require.NotContains(t, b.run("systemd-run --quiet --scope "+join), ".service")
