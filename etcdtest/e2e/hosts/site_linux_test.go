@@ -47,6 +47,9 @@ const (
 
 var siteCount atomic.Int32
 
+// slots limits the sites that run at the same time. kubeadm's test takes longest, so it never waits.
+var slots = [...]chan struct{}{systemd: make(chan struct{}, 3), kubelet: make(chan struct{}, 4), kubeadm: make(chan struct{}, 1)}
+
 func inSite() bool { return os.Getpid() == 1 && os.Getenv(siteVariable) != "" }
 
 // onSite runs test in a new site, in parallel with other tests.
@@ -61,6 +64,8 @@ func onSite(t *testing.T, n needs, test func(*site)) {
 	default:
 		buildLayer(t, n) // before any host runs, so that compilers do not slow the servers down
 		t.Parallel()
+		slots[n] <- struct{}{}
+		defer func() { <-slots[n] }()
 		runSiteProcess(t)
 	}
 }
