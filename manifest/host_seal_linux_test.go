@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -254,5 +255,18 @@ func TestSealedFileOfStoppedMemberIsUnchangedByNextStart(t *testing.T) {
 		require.NoError(t, os.Remove(path))
 		require.NoError(t, config.Start(t.Context(), start))
 		assert.Equal(t, sealed, read(t, path), "after the file was lost")
+	}
+}
+
+func TestPromoteUsesExitedOnlyOnLearnersHost(t *testing.T) {
+	for _, peerURL := range []string{sealedURL, "http://10.0.0.13:2380"} {
+		synctest.Test(t, func(t *testing.T) {
+			fake, config, exit := clustertest.New("http://10.0.0.11:2380"), hosts(t, hookSpec(t))["static pod"], &cluster.ExitError{Code: 2}
+			require.NoError(t, config.Start(t.Context(), startOf(twoMembers)))
+			config.StallTimeout, config.Exited = 10*time.Second, func(context.Context) *cluster.ExitError { return exit }
+			_, err := learners.Promote(t.Context(), fake, fake.AddRaw(cluster.Member{PeerURLs: []string{peerURL}, Learner: true}), config)
+			require.Error(t, err)
+			assert.Equal(t, peerURL == sealedURL, errors.Is(err, exit), err)
+		})
 	}
 }

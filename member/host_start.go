@@ -102,7 +102,11 @@ func (h *host) callStart(ctx context.Context, s cluster.Snapshot, m cluster.Memb
 	defer flush()
 	err := h.config.runStart(h.offered.In(ctx), spec, hook.Start{
 		Slow: func(elapsed time.Duration) {
-			h.report.emit(waitEvent(m, fmt.Errorf("%w; %s", startStillRuns(elapsed), foregroundHint)))
+			why := startStillRuns(elapsed)
+			if h.file() == nil || elapsed > 30*time.Second { // systemctl can take several seconds in a ready-made hook
+				why = fmt.Errorf("%w; %s", why, foregroundHint)
+			}
+			h.report.emit(waitEvent(m, why))
 		},
 		MayCancel: func() bool {
 			learner, _ := h.ask.StillLearner(ctx, s, m)
