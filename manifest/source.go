@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -12,7 +13,7 @@ import (
 )
 
 // A source is a parsed file of any type ([Form]), reduced to its settings. [Read], [Edit] and
-// [Migrate] work on sources; only the form_*.go files know the syntax of each file type.
+// [Migrate] work on sources; only the scan functions know the syntax of each file type.
 type source struct {
 	*buffer
 	form     Form
@@ -197,4 +198,27 @@ func mapped[T, U any](all []T, convert func(T) U) []U {
 		out[i] = convert(v)
 	}
 	return out
+}
+
+// templates matches the placeholders of an unrendered template.
+var templates = regexp.MustCompile(`\{\{.*?\}\}|\{%.*?%\}|<%.*?%>`)
+
+// template returns an error text if text contains a template placeholder, otherwise "".
+func template(text string) string {
+	if placeholder := templates.FindString(text); placeholder != "" {
+		return "contains the placeholder " + placeholder + ": render the template first"
+	}
+	return ""
+}
+
+// unexpanded returns a hint for an invalid value that contains an unexpanded variable, otherwise
+// "".
+func unexpanded(value string) string {
+	switch {
+	case strings.Contains(value, "$("):
+		return ": only the kubelet expands $(NAME), from the container's variables"
+	case strings.Contains(value, "$"):
+		return ": no shell expands the $ here"
+	}
+	return ""
 }

@@ -1,0 +1,200 @@
+package manifest
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+
+	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// A renderedFile is a file that the start hook renders from a Spec.
+type renderedFile struct {
+	location
+	spec     Spec
+	unitFile string // the unit that is rendered with an environment file; "" if there is none
+}
+
+// renderedAt returns the host file that is rendered from s.
+func (s Spec) renderedAt(form Form, path string, run func(context.Context, bool) error) *hostFile {
+	at := location{form, path}
+	return &hostFile{location: at, content: renderedFile{location: at, spec: s}, run: run}
+}
+
+func (r renderedFile) filesFor(ctx context.Context, start member.StartSpec) (service, error) {
+	data, err := r.spec.fileFor(ctx, r.form, r.path, start)
+	files := service{{r.path, data, fileMode}}
+	if err != nil || r.unitFile == "" {
+		return files, err
+	}
+	unit, err := r.spec.UnitFile()
+	return append(files, managedFile{r.unitFile, unit, unitMode}), err
+}
+
+func (r renderedFile) preview(ctx context.Context, files service) (hostSettings, error) {
+	settings, err := r.location.preview(ctx, files)
+	if err != nil { // Render accepts more than Read, such as a program with another name
+		warnf(ctx, "cannot check the TLS files and volumes: %v", err)
+		return hostSettings{}, nil
+	}
+	if r.unitFile != "" {
+		return withDropIns(ctx, r.unitFile, files, settings)
+	}
+	return settings, nil
+}
+
+// sealed returns the bytes that the next start renders, so that this start causes no restart. If
+// the file differs from the Spec, it is edited instead: sealing must not apply other settings.
+func (r renderedFile) sealed(own InitialMember) (service, error) {
+	old, _ := r.bytes() // location.sealed reports this error
+	file := readMemberFile(r.form, r.path)
+	s := r.spec.withToken(file.token)
+	start := member.StartSpec{Name: own.Name, PeerURLs: own.PeerURLs, MemberID: file.memberID, InitialCluster: file.initialCluster}
+	s.founds = file.state == "new"
+	if same, err := s.renderFor(r.form, start); err != nil || !bytes.Equal(same, old) {
+		return r.location.sealed(own)
+	}
+	s.founds, start.InitialCluster = false, onlySelf(start)
+	data, err := s.renderFor(r.form, start)
+	return service{{r.current(), data, keepMode}}, err
+}
+
+// fileFor renders the file that replaces the one at path. A member with data keeps its initial
+// cluster: etcd ignores that setting, so later membership changes should not cause a restart.
+func (s Spec) fileFor(ctx context.Context, form Form, path string, start member.StartSpec) ([]byte, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if token := foundingToken(ctx); token != nil {
+		s = s.withToken(*token)
+		s.founds = true
+	}
+	old, _ := location{form, path}.load() // a missing or unreadable file is replaced
+	s, start = s.keepingToken(old.memberFile(), start)
+	hasData := holdsMember(ctx, s.dataDirIn(form), start.MemberID)
+	start.InitialCluster = cmp.Or(old.initialClusterFor(ctx, start, hasData), only(hasData, onlySelf(start)))
+	data, err := s.renderFor(form, start)
+	return data, cmp.Or(err, s.refuseSecondFounding(form, path))
+}
+
+// renderFor renders the file that starts etcd as this member. The file includes the member ID.
+func (s Spec) renderFor(form Form, start member.StartSpec) ([]byte, error) {
+	s, err := s.For(start)
+	if err != nil {
+		return nil, err
+	}
+	if form == StaticPod {
+		s.Pod = s.Pod.annotated(memberKey, start.MemberID.String())
+		return s.Render(form)
+	}
+	data, err := s.Render(form)
+	return append([]byte("# "+memberKey+": "+start.MemberID.String()+"\n"), data...), err
+}
+
+// dataDir returns the data directory, with defaults applied.
+func (s Spec) dataDir() DataDir {
+	s = s.withDefaults()
+	return DataDir{Dir: s.DataDir, WALDir: s.WALDir}
+}
+
+// StaticPodStart returns a start hook for [member.Config] that writes the static pod of spec to
+// path. path must be in the directory that the kubelet watches.
+//
+// The hook overwrites manual changes; see [EditStart] for hand-maintained files. It leaves an
+// identical file untouched, so that the pod keeps running. The member ID is in an annotation, so a
+// new ID restarts the pod. Once the member has data, the file keeps its initial cluster, unless the
+// member's name or peer URLs have changed.
+func StaticPodStart(path string, spec Spec) func(context.Context, member.StartSpec) error {
+	return spec.renderedAt(StaticPod, path, nil).start
+}
+
+// StaticPodStop is the stop hook that belongs to [StaticPodStart]: it removes
+// the file, and the kubelet stops the pod soon after. It does not wait for that;
+// [DataDir.Archive] does. A missing file is ignored. If the library calls
+// the hook, a file that starts another member than the removed one is kept.
+func StaticPodStop(path string) func(context.Context) error {
+	return guardStop(StaticPod, path, func(context.Context) error {
+		return errors.Join(atomicfile.Remove(sealingName(path)), atomicfile.Remove(path))
+	})
+}
+
+// annotated returns a copy of p with an additional annotation.
+func (p Pod) annotated(key, value string) Pod {
+	all := maps.Clone(p.Annotations)
+	if all == nil {
+		all = map[string]string{}
+	}
+	all[key] = value
+	p.Annotations = all
+	return p
+}
+
+// ConfigFileStart returns a start hook for [member.Config]. The hook writes spec as a config file
+// to path and calls run, which must start etcd with --config-file=path. etcd must be able to read a
+// file that the caller owns, with mode 0600.
+//
+// If restart is true, the file has changed and run must restart a running etcd. Otherwise run only
+// has to ensure that etcd runs. The hook returns an error from run. restart stays true until run
+// succeeds, even across crashes: the file .NAME.restart beside path records it.
+//
+// The file is updated as described for [StaticPodStart]. As the stop hook, use your own function
+// that stops etcd.
+func ConfigFileStart(path string, spec Spec, run func(ctx context.Context, restart bool) error) func(context.Context, member.StartSpec) error {
+	return spec.renderedAt(ConfigFile, path, run).start
+}
+
+// A service lists the configuration files of one etcd process.
+type service []managedFile
+
+// start writes the files and calls run. It records a pending restart on disk before changing any
+// file, so that the restart survives a crash.
+func (s service) start(ctx context.Context, run func(ctx context.Context, restart bool) error) error {
+	restart, err := s.markRestart()
+	if err != nil {
+		return err
+	}
+	if err := whileLocked(ctx, s[0].path, s.writeAll); err != nil { // waits for a running stop hook
+		return err
+	}
+	if err := run(ctx, restart); err != nil {
+		return err
+	}
+	return atomicfile.Remove(s.restartMarker())
+}
+
+// writeAll writes the files. The caller holds the lock of the first one.
+func (s service) writeAll() error {
+	for _, f := range s {
+		if _, err := f.write(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkWritable returns an error if writeAll would fail for lack of a permission or a directory.
+func (s service) checkWritable() error {
+	return errors.Join(mapped(s, func(f managedFile) error { return atomicfile.CheckWrite(f.path, f.mode) })...)
+}
+
+// markRestart reports whether a restart is needed, and records that on disk.
+func (s service) markRestart() (bool, error) {
+	for _, f := range s {
+		upToDate, err := f.upToDate()
+		if err != nil {
+			return false, err
+		}
+		if !upToDate {
+			_, err := WriteFile(s.restartMarker(), nil)
+			return true, err
+		}
+	}
+	marker, err := atomicfile.Stat(s.restartMarker())
+	return marker != nil, err
+}
+
+// restartMarker returns the path of the marker file for a pending restart.
+func (s service) restartMarker() string { return hiddenName(s[0].path, "restart") }
