@@ -37,14 +37,17 @@ func (h *host) onOtherHost() bool {
 	return h.goal.Only != 0 && h.config.HostFile != nil && !h.config.HostFile.Starts(h.goal.PeerURLs)
 }
 
-// sealAfterStart seals the file of a voter that was down, because it needs no restart now. The end
-// of the join reports a failure.
+// sealAfterStart seals the file of a voter or standby that was down, because it needs no restart now.
+// The end of the join reports a failure.
 func (h *host) sealAfterStart(ctx context.Context, c decide.Case, m cluster.Member) {
 	file := h.file()
-	if seen, _ := c.Snapshot.ByID(m.ID); file == nil || h.config.SkipSeal || seen.Liveness == cluster.Alive {
+	if file == nil || h.config.SkipSeal {
 		return
 	}
-	if h.journal.Entry.Sealing = decide.SealDue; c.HasDataOf(m.ID) && !m.Learner {
+	if !m.Started() || !m.Learner { // Start is also called for a learner that runs already
+		h.journal.Entry.Sealing = decide.SealDue
+	}
+	if seen, _ := c.Snapshot.ByID(m.ID); c.HasDataOf(m.ID) && seen.Liveness != cluster.Alive && (!m.Learner || h.config.ReturnAt == CaughtUp) {
 		_ = hook.Do(ctx, func(ctx context.Context) error { return file.Seal(ctx, m, hostfile.MayBeDown) })
 	}
 }
