@@ -17,13 +17,13 @@ func TestJoinEndsWithEtcdsOwnLineIfServerCannotStart(t *testing.T) {
 		} else { // etcd ignores unknown variables
 			b.write(unitFile+".d/flag.conf", "[Service]\nExecStart=\nExecStart=/usr/local/bin/etcd --no-such-flag\n")
 		}
-		b.install("join", options{}).fails("(?m)^error .*flag provided but not defined: -no-such-flag")
+		b.install("join", options{}).fails("etcd exited.*flag provided but not defined: -no-such-flag")
 		s.requireCluster(a)
 		b.run("rm -rf " + unitFile + ".d; systemctl daemon-reload")
 
 		b.spec = correct
 		b.spec.PeerTLS.CertFile += ".missing"
-		b.install("join", options{}).fails("(?m)^error .*peer.crt.missing: no such file")
+		b.install("join", options{}).fails("etcd exited.*peer.crt.missing: no such file")
 		s.requireCluster(a)
 
 		b.spec = correct

@@ -199,7 +199,7 @@ func (h *host) importImages(names string) {
 
 func (h *host) startKubelet() {
 	h.t.Helper()
-	h.importImages("{pause,etcd}")
+	h.importImages("etcd")
 	h.run("systemctl -q enable --now kubelet")
 	h.await("busybox wget -qO- http://127.0.0.1:10248/healthz")
 }

@@ -7,7 +7,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"testing"
 
@@ -50,8 +49,7 @@ func addEtcd(t *testing.T) {
 
 func addKubelet(t *testing.T) {
 	mustRun(t, "install", lookPath(t, "kubelet"), layer("usr/local/bin/kubelet"))
-	addImage(t, "pause:1", filepath.Join(debianRoot, "bin/busybox"), "sleep", "999999")
-	addImage(t, "etcd:"+etcdRelease, layer("usr/local/bin/etcd"))
+	addImage(t, "etcd", "pause:1", "etcd:"+etcdRelease)
 }
 
 // addKubeadm tags the control plane's images with kubeadm's version, even if their programs are older.
@@ -59,9 +57,12 @@ func addKubeadm(t *testing.T) {
 	program := layer("usr/local/bin/kubeadm")
 	mustRun(t, "go", "-C", repository+"/bench", "test", "-vet=off", "-count=1", "-timeout=0", "./kubeadm", "-program", program)
 	tag := mustRun(t, program, "version", "-o", "short")
+	var tags []string
 	for _, name := range []string{"kube-apiserver", "kube-controller-manager", "kube-scheduler"} {
-		addImage(t, name+":"+tag, lookPath(t, name))
+		mustRun(t, "install", lookPath(t, name), layer("usr/local/bin"))
+		tags = append(tags, name+":"+tag)
 	}
+	addImage(t, "control-plane", tags...)
 	t.Logf("kubeadm %s; kubelet and control plane: %s", tag, mustRun(t, "kube-apiserver", "--version"))
 }
 
@@ -71,12 +72,15 @@ func lookPath(t *testing.T, program string) string {
 	return path
 }
 
-// addImage writes /opt/images/NAME.tar, which holds the program and the C library.
-func addImage(t *testing.T, nameAndTag, program string, args ...string) {
+// addImage writes /opt/images/NAME.tar, which holds only busybox and the C library. Containers
+// get their programs from the host, because importing them would take most of the tests' CPU time.
+func addImage(t *testing.T, name string, tags ...string) {
+	for i, tag := range tags {
+		tags[i] = imageRepository + "/" + tag
+	}
 	dir := t.TempDir()
-	defer os.RemoveAll(dir)
 	libraries := debianRoot + "/usr/lib/x86_64-linux-gnu/"
-	mustRun(t, "install", "-Dt", dir+"/root/bin", program)
+	mustRun(t, "install", "-Dt", dir+"/root/bin", debianRoot+"/bin/busybox")
 	mustRun(t, "install", "-Dt", dir+"/root/lib64", libraries+"ld-linux-x86-64.so.2")
 	mustRun(t, "install", "-Dt", dir+"/root/lib", libraries+"libc.so.6", libraries+"libdl.so.2", libraries+"libpthread.so.0", libraries+"libresolv.so.2")
 	mustRun(t, "tar", "-C", dir+"/root", "-cf", dir+"/files.tar", ".")
@@ -85,10 +89,10 @@ func addImage(t *testing.T, nameAndTag, program string, args ...string) {
 
 	type object = map[string]any
 	for file, value := range map[string]any{
-		"manifest.json": []object{{"Config": "config.json", "RepoTags": []string{imageRepository + "/" + nameAndTag}, "Layers": []string{"files.tar"}}},
+		"manifest.json": []object{{"Config": "config.json", "RepoTags": tags, "Layers": []string{"files.tar"}}},
 		"config.json": object{
 			"architecture": "amd64", "os": "linux",
-			"config": object{"Env": []string{"PATH=/bin"}, "Entrypoint": append([]string{filepath.Base(program)}, args...)},
+			"config": object{"Env": []string{"PATH=/usr/local/bin:/bin"}, "Entrypoint": []string{"busybox", "sleep", "999999"}},
 			"rootfs": object{"type": "layers", "diff_ids": []string{fmt.Sprintf("sha256:%x", sha256.Sum256(files))}},
 		},
 	} {
@@ -96,7 +100,6 @@ func addImage(t *testing.T, nameAndTag, program string, args ...string) {
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(filepath.Join(dir, file), text, 0o644))
 	}
-	name, _, _ := strings.Cut(nameAndTag, ":")
 	require.NoError(t, os.MkdirAll(layer("opt/images"), 0o755))
 	mustRun(t, "tar", "-C", dir, "-cf", layer("opt/images/"+name+".tar"), "files.tar", "config.json", "manifest.json")
 }
