@@ -27,7 +27,7 @@ func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 		info, statErr := os.Stat(path)
 		settings, err := location{StaticPod, path}.load()
 		if statErr != nil || err != nil {
-			return nil
+			return nil //nolint:nilerr // the state of a stopped or unreadable pod is unknown
 		}
 		dir := settings.pod.logDir(logsDir)
 		file, restarts := newestLog(dir)
