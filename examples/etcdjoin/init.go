@@ -11,6 +11,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // initTimeout replaces a missing --timeout, because a founding has no progress to monitor.
@@ -39,7 +40,7 @@ func (a *app) found(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	isNew, err := first.Ensure(ctx, config)
+	isNew, err := first.Ensure(ctx, withFoundingEvents(config))
 	if err != nil {
 		return err
 	}
@@ -50,4 +51,18 @@ func (a *app) found(ctx context.Context, args []string) error {
 		text = fmt.Sprintf("%s is serving as the first member of the new cluster %s", m, data.ClusterID)
 	}
 	return a.out.result(map[string]any{"member": m, "clusterID": data.ClusterID, "founded": isNew}, text, err)
+}
+
+// withFoundingEvents reports archived data and each start, because a founding emits only warnings.
+func withFoundingEvents(config member.Config) member.Config {
+	start, known := config.Start, newestArchive(config.DataDir)
+	config.Start = func(ctx context.Context, s member.StartSpec) error {
+		if newest := newestArchive(config.DataDir); newest != known {
+			known = newest
+			config.Observe(member.Event{At: time.Now(), Kind: member.Archived, Text: "the data was never used"})
+		}
+		config.Observe(member.Event{At: time.Now(), Kind: member.Starting, Member: &cluster.Member{ID: s.MemberID, Name: s.Name, PeerURLs: s.PeerURLs}})
+		return start(ctx, s)
+	}
+	return config
 }

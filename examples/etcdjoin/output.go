@@ -131,16 +131,23 @@ func (o *output) progress(p cluster.Progress) {
 
 // withArchivePath adds the new location of the data to an Archived event.
 func withArchivePath(e member.Event, data member.DataDir) member.Event {
-	dir, ok := data.(manifest.DataDir)
-	if !ok || e.Kind != member.Archived {
+	if e.Kind != member.Archived {
 		return e
 	}
+	if path := newestArchive(data); path != "" {
+		e.Text = "moved to " + path + ": " + e.Text
+	}
+	return e
+}
+
+// newestArchive returns the path of the data that was archived last; "" if there is none.
+func newestArchive(data member.DataDir) string {
+	dir, _ := data.(manifest.DataDir)
 	entries, _ := os.ReadDir(dir.Dir) // sorted by name, and an archive's name ends with its time
 	for _, entry := range slices.Backward(entries) {
 		if strings.HasPrefix(entry.Name(), "member-archived-") {
-			e.Text = strings.TrimSuffix("moved to "+filepath.Join(dir.Dir, entry.Name())+": "+e.Text, ": ")
-			break
+			return filepath.Join(dir.Dir, entry.Name())
 		}
 	}
-	return e
+	return ""
 }

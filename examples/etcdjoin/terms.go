@@ -58,7 +58,7 @@ var optionTerms = []string{
 
 var hookTerms = []string{
 	"the Start hook must return while etcd runs: use cmd.Start instead of cmd.Run, and do not wait for a script that keeps etcd in the foreground",
-	"check etcd's log, then run the command again",
+	"if this lasts, check the logs of etcd and its supervisor",
 	"; if the hook is only slow, raise Config.StartTimeout", "",
 	"Config.Start has not returned", "the start of etcd has not finished",
 	"while the Start hook was running", "while etcd was being started",
@@ -103,7 +103,8 @@ var connectionTerms = []string{
 	"Founding.Known", "--endpoints and " + clientTLSFlags,
 	" (with SkipPeer: its client port)", "",
 	", or unset ClientConfig.SkipPeer", "",
-	", or set ClientConfig.Dialer", "",
+	" (for a tunnel: ClientConfig.Dialer)", "",
+	"ClientConfig.EndpointTimeout and ", "",
 	": with SkipPeer the", ": the",
 }
 
