@@ -150,8 +150,8 @@ func stagger[T any](ctx context.Context, delay time.Duration, final func(error) 
 		var next <-chan time.Time
 		if i := started; i < len(attempts) {
 			go func() {
-				v, err := attempts[i](ctx)
-				results <- result{i, v, err}
+				got, err := attempts[i](ctx)
+				results <- result{i, got, err}
 			}()
 			started, next = i+1, time.After(delay)
 		}

@@ -1,6 +1,7 @@
 package member_test
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 const firstClientURL = "http://10.0.0.1:2379"
@@ -49,6 +51,13 @@ func TestJoinIgnoresOwnServerThatHasFoundedItsOwnCluster(t *testing.T) {
 	})
 }
 
+// dataOfSecondMember is a data directory that has recorded the members 1 and 2.
+type dataOfSecondMember struct{ member.DataDir }
+
+func (dataOfSecondMember) History(context.Context) (cluster.DataHistory, error) {
+	return cluster.DataHistory{Members: []cluster.Member{{ID: 1}, {ID: 2}}, Founder: 1}, nil
+}
+
 func TestJoinAtRebootUsesOwnServerThatHasReplacedTheOnlyEndpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(1)
@@ -57,7 +66,7 @@ func TestJoinAtRebootUsesOwnServerThatHasReplacedTheOnlyEndpoint(t *testing.T) {
 		fake.Kill(1)
 		fake.Kill(2)
 		fake.OwnEndpoints(firstClientURL)
-		_, err = joinerAt(t, fake, "m2", hostURL(2)).Join(t.Context(), hostURL(2))
+		_, err = joinerAt(t, fake, "m2", hostURL(2), func(c *member.Config) { c.DataDir = dataOfSecondMember{c.DataDir} }).Join(t.Context(), hostURL(2))
 		assert.NoError(t, err)
 	})
 }

@@ -35,8 +35,8 @@ func (c *Cluster) listWithFallback(from []cluster.Target, at time.Time, w *wait,
 		w.until(at)
 		return list, err
 	}
-	if list, seenErr := c.listOfSeen(request); seenErr == nil || errors.Is(seenErr, errWait) {
-		return list, seenErr
+	if fromSeen, seenErr := c.listOfSeen(request); seenErr == nil || errors.Is(seenErr, errWait) {
+		return fromSeen, seenErr
 	}
 	return list, err
 }
