@@ -27,7 +27,7 @@ func repository(t *testing.T) string {
 	return root
 }
 
-func TestEveryTestCitedInSafetyDocExists(t *testing.T) {
+func TestEveryTestCitedInDocsExists(t *testing.T) {
 	root := repository(t)
 	defined := map[string]bool{}
 	declared := regexp.MustCompile(`(?m)^func (Test\w+)\(`)
@@ -41,9 +41,17 @@ func TestEveryTestCitedInSafetyDocExists(t *testing.T) {
 		}
 		return err
 	}))
-	page, err := os.ReadFile(filepath.Join(root, "docs", "safety.md"))
+	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
 	require.NoError(t, err)
-	named := regexp.MustCompile("`(Test\\w+)`").FindAllSubmatch(page, -1)
+	var named [][][]byte
+	for _, page := range pages {
+		if filepath.Base(page) == "rules.md" { // package rules generates and checks it
+			continue
+		}
+		text, err := os.ReadFile(page)
+		require.NoError(t, err)
+		named = append(named, regexp.MustCompile("`(Test\\w+)`").FindAllSubmatch(text, -1)...)
+	}
 	require.Greater(t, len(named), 50)
 	for _, m := range named {
 		assert.True(t, defined[string(m[1])], "no test is named %s", m[1])
