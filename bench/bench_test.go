@@ -26,7 +26,7 @@ func TestRunWritesFiguresForEachMethod(t *testing.T) {
 	written, err := os.ReadFile(readme)
 	require.NoError(t, err)
 	t.Logf("%s", written)
-	assert.Regexp(t, `(?s)^before\n.*\| empty cluster: from add to promotion, ms( \| [0-9.]+){5} \|  \|\n.*after\n$`, string(written))
+	assert.Regexp(t, `(?s)^before\n.*\| empty cluster: from the call until it serves, ms( \| [0-9.]+){4} \|  \|\n.*after\n$`, string(written))
 	assert.NotContains(t, string(written), "old\n"+toHere)
 }
 

@@ -13,17 +13,17 @@ type goal struct {
 }
 
 var goals = []goal{
-	{emptyCluster, promotionTime, "median against the raw oracle's", "×", compared(raw, sample.median, 1.3)},
-	{emptyCluster, promotionTime, "p90 against the raw oracle's", "×", compared(raw, sample.p90, 2)},
-	{"MiB", promotionTime, "against the safe oracle, median of the pairs", "×", paired(safe, 1.10)},
-	{"", serveTime, "median", "×", absolute(sample.median, 1.02)},
-	{"", longestStall, "100 ms, or twice as long as without a join", "ms", stallAllowed},
+	{emptyCluster, serveTime, "against the safe oracle", "×", paired(safe, 1.15)},
+	{"MiB", serveTime, "against the safe oracle", "×", paired(safe, 1.05)},
+	{smallKeys, serveTime, "against the safe oracle", "×", paired(safe, 1.05)},
+	{"", serveTime, "against kubeadm", "×", paired(kubeadm, 1.05)},
+	{"", longestStall, "against the safe oracle", "×", paired(safe, 1.2)},
 	{"", failedWrites, "none", "", absolute(sample.most, 0)},
-	{"four joiners", allVoting, "against the safe oracle, median of the pairs", "×", paired(safe, 1.05)},
+	{"four joiners", allVoting, "against the safe oracle", "×", paired(safe, 1.05)},
 	{"", firstRead, "all of them cost one timeout, once", "×", absolute(sample.most, 1.2)},
 	{"", leaderCalls, "in all", "", absolute(sample.most, 700)},
 	{"busy cluster", leaderProposals, "none", "", absolute(sample.most, 0)},
-	{"1000 joins", memoryEach, "in all", "KiB", absolute(sample.most, 128)},
+	{"1000 joins", memoryEach, "in all", "KiB", absolute(sample.most, 64)},
 }
 
 // absolute compares a statistic of the library's sample with a fixed limit.
@@ -37,17 +37,6 @@ func absolute(statistic func(sample) float64, limit float64) func(*figure) (floa
 	}
 }
 
-// compared divides a statistic of the library's sample by that of another method.
-func compared(other method, statistic func(sample) float64, limit float64) func(*figure) (float64, float64, bool) {
-	return func(f *figure) (float64, float64, bool) {
-		s, o := f.Samples[ours.name], f.Samples[other.name]
-		if len(s) == 0 || len(o) == 0 {
-			return 0, 0, false
-		}
-		return statistic(s) / statistic(o), limit, true
-	}
-}
-
 // paired divides the library's value by another method's in each round, and takes the median.
 func paired(other method, limit float64) func(*figure) (float64, float64, bool) {
 	return func(f *figure) (float64, float64, bool) {
@@ -57,14 +46,6 @@ func paired(other method, limit float64) func(*figure) (float64, float64, bool) 
 		}
 		return ratios.median(), limit, true
 	}
-}
-
-func stallAllowed(f *figure) (float64, float64, bool) {
-	s, without := f.Samples[ours.name], f.Samples[none.name]
-	if len(s) == 0 || len(without) == 0 {
-		return 0, 0, false
-	}
-	return s.most(), max(100, 2*without.most()), true
 }
 
 // A verdict is a goal with its measured value.

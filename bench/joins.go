@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -18,8 +20,7 @@ func ofSize(mib int) string { return fmt.Sprintf("%d MiB", mib) }
 // The figures of a join.
 const (
 	promotionTime = "from add to promotion"
-	callTime      = "from call to promotion"
-	serveTime     = "from add to serving, relative to the earliest possible time"
+	serveTime     = "from the call until it serves"
 
 	failedJoins = "joins that failed"
 )
@@ -42,7 +43,7 @@ func (b *bench) startToReuse(n int, opts ...etcdtest.Option) *etcdtest.Cluster {
 // runEmpty starts a new cluster for each join, which is faster than removing the joiner.
 // Adding a voter directly blocks writes for nine seconds, so that method gets only two rounds.
 func runEmpty(b *bench) {
-	methods := []method{ours, kubeadm, safe, raw, old}
+	methods := []method{ours, kubeadm, safe, old}
 	for round := range b.rounds(9, 30) {
 		if round == 2 {
 			methods = methods[:len(methods)-1]
@@ -66,7 +67,7 @@ func runData(b *bench) {
 			c.PutIndex(snapshotIndex)
 			warmUp := &bench{options: b.options, session: b.session, report: &report{}}
 			warmUp.joinAndLeave(ofSize(mib), safe, c)
-			methods := []method{ours, kubeadm, safe, raw}
+			methods := []method{ours, kubeadm, safe}
 			for round := range b.rounds(3, len(methods)) {
 				for i := range methods {
 					b.joinAndLeave(ofSize(mib), methods[(round+i)%len(methods)], c)
@@ -84,7 +85,7 @@ func runLink(b *bench) {
 	const rate = 2 << 20
 	c.Servers()[0].Link().Throttle(rate)
 	for range b.rounds(1, 2) {
-		for _, w := range []method{ours, kubeadm, safe, raw} {
+		for _, w := range []method{ours, kubeadm, safe} {
 			s := c.NewServer("joiner")
 			s.Link().Throttle(rate)
 			b.join("64 MiB at 2 MiB/s", w, c, s)
@@ -105,21 +106,28 @@ func (b *bench) join(scenario string, w method, c *etcdtest.Cluster, s *etcdtest
 	ctx, cancel := context.WithTimeout(b.Context(), 10*time.Minute)
 	defer cancel()
 	m, err := w.join(ctx, c, s)
+	if err == nil && !m.promoted.IsZero() && m.serving.IsZero() {
+		err = awaitServing(ctx, c, s)
+		m.serving = time.Now()
+	}
 	switch {
 	case err != nil:
 		b.lost(scenario, w, err)
-		return
 	case !m.promoted.IsZero():
+		b.report.add(scenario, serveTime, "ms", w, ms(m.serving.Sub(m.called)))
 		b.report.add(scenario, promotionTime, "ms", w, ms(m.promoted.Sub(m.added)))
-		b.report.add(scenario, callTime, "ms", w, ms(m.promoted.Sub(m.called)))
 	}
-	if !m.serving.IsZero() {
-		could := m.opened // the earliest time to serve as a voter: the port is open and the member is promoted
-		if m.promoted.After(could) {
-			could = m.promoted
-		}
-		b.report.add(scenario, serveTime, "×", w, m.serving.Sub(m.added).Seconds()/could.Sub(m.added).Seconds())
+}
+
+// newJoiner returns a server with its data in memory if the machine allows that. On the voters' disk, its
+// snapshot would delay their log, which cannot happen between two hosts.
+func (b *bench) newJoiner(c *etcdtest.Cluster) *etcdtest.Server {
+	s := c.NewServer("joiner")
+	if dir, err := os.MkdirTemp("/dev/shm", "etcdjoin-bench-"); err == nil {
+		b.Cleanup(func() { s.Kill(); _ = os.RemoveAll(dir) })
+		s.Dir = filepath.Join(dir, "data")
 	}
+	return s
 }
 
 // lost counts a failed join. A failure of this library ends the scenario.

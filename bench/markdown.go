@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 )
 
@@ -13,7 +14,7 @@ const (
 )
 
 // columns lists the methods in table order.
-var columns = []method{ours, kubeadm, safe, raw, old, none}
+var columns = []method{ours, kubeadm, safe, old, none}
 
 func (r *report) markdown() string {
 	var t strings.Builder
@@ -24,16 +25,16 @@ func (r *report) markdown() string {
 		t.WriteString(" " + w.name + " |")
 	}
 	t.WriteString("\n|---|" + strings.Repeat("--:|", len(columns)) + "\n")
-	for _, f := range r.Figures {
+	for _, f := range r.headlines() {
 		t.WriteString("| " + f.title() + " |")
 		for _, w := range columns {
 			t.WriteString(" " + f.cell(w) + " |")
 		}
 		t.WriteString("\n")
 	}
-	t.WriteString("\nCells with several rounds show the **median**, the 90th percentile and the range.\n\n")
+	t.WriteString("\nCells are medians. A ratio is the median of the ratios in each round. The goals list every miss, and the worst result otherwise.\n\n")
 	t.WriteString("| goal | measured | limit | |\n|---|--:|--:|---|\n")
-	for _, g := range r.Goals {
+	for _, g := range r.notableGoals() {
 		fmt.Fprintf(&t, "| %s: %s (%s) | %s | %s | %s |\n", g.Scenario, g.What, g.Text,
 			number(g.Value, g.Unit), number(g.Limit, g.Unit), map[bool]string{true: "reached", false: "**missed**"}[g.Reached])
 	}
@@ -48,14 +49,35 @@ func (f *figure) title() string {
 }
 
 func (f *figure) cell(w method) string {
-	s := f.Samples[w.name]
-	switch len(s) {
-	case 0:
-		return ""
-	case 1:
-		return number(s[0], "")
+	if s := f.Samples[w.name]; len(s) > 0 {
+		return number(s.median(), "")
 	}
-	return fmt.Sprintf("**%s** %s, %s–%s", number(s.median(), ""), number(s.p90(), ""), number(s.least(), ""), number(s.most(), ""))
+	return ""
+}
+
+// headlines returns the figures of the table. The others are in the goals or only in -json.
+func (r *report) headlines() (figures []*figure) {
+	for _, what := range []string{serveTime, longestStall, allVoting, failedJoins, binarySize} {
+		for _, f := range r.Figures {
+			if f.What == what {
+				figures = append(figures, f)
+			}
+		}
+	}
+	return figures
+}
+
+// notableGoals returns the missed goals, and the worst scenario of each goal that was always reached.
+func (r *report) notableGoals() (notable []verdict) {
+	for _, v := range r.Goals {
+		switch i := slices.IndexFunc(notable, func(o verdict) bool { return o.What == v.What && o.Text == v.Text && o.Limit == v.Limit }); {
+		case i < 0, !v.Reached && !notable[i].Reached:
+			notable = append(notable, v)
+		case v.Value > notable[i].Value:
+			notable[i] = v
+		}
+	}
+	return notable
 }
 
 // number formats v, with two decimals if it is a fraction below 100.

@@ -3,9 +3,15 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"io"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
@@ -20,20 +26,14 @@ type method struct {
 }
 
 // moments holds the times of a join's steps; zero if the method does not report the step.
-type moments struct {
-	called, added, promoted time.Time
-	opened                  time.Time // the client port first responded to polling
-	serving                 time.Time // the join was done
-}
+type moments struct{ called, added, promoted, serving time.Time }
 
-// The methods alternate in each round. An oracle is a reference method that polls every millisecond to
-// find the earliest possible promotion. The raw oracle only requests the promotion, which etcd also grants
-// for a dead or lagging learner. The safe oracle first requires a linearizable read from the learner.
+// The methods alternate in each round. The safe oracle requires the same evidence for a promotion as the
+// library, and polls for it every millisecond.
 var (
 	ours    = method{"etcdjoin", joinWithLibrary}
 	kubeadm = method{"kubeadm", joinKubeadm}
 	safe    = method{"safe oracle", joinSafe}
-	raw     = method{"raw oracle", joinRaw}
 	old     = method{"direct voter", joinAsVoter}
 	none    = method{"no join", joinNone}
 )
@@ -42,12 +42,7 @@ func joinWithLibrary(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Serve
 	m := moments{called: time.Now()}
 	client := cluster.NewClient(c.Client(), cluster.ClientConfig{})
 	defer client.Close()
-	var opened chan time.Time
 	j, err := learner.NewJoiner(client, s.Name, member.Config{Start: func(_ context.Context, spec member.StartSpec) error {
-		if opened == nil {
-			opened = make(chan time.Time, 1)
-			defer func() { go reportFirstResponse(ctx, s, opened) }()
-		}
 		return s.Start(spec.InitialCluster)
 	}})
 	if err != nil {
@@ -58,39 +53,22 @@ func joinWithLibrary(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Serve
 		return m, err
 	}
 	m.added, m.promoted, m.serving = r.Added, r.Promoted, r.Serving
-	m.opened = <-opened
 	return m, ctx.Err()
 }
 
-// reportFirstResponse reports the time of the client port's first response.
-func reportFirstResponse(ctx context.Context, s *etcdtest.Server, at chan<- time.Time) {
-	_ = s.WaitServing(ctx) // the join reports the same failure
-	at <- time.Now()
-}
-
-func joinRaw(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
-	return joinOracle(ctx, c, s, func() bool { return true })
-}
-
-func joinSafe(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
-	defer http.DefaultClient.CloseIdleConnections()
-	return joinOracle(ctx, c, s, func() bool { return readSucceeds(ctx, s) })
-}
-
-// oracleMu serialises the oracles' adds, because etcd silently drops a membership change while
+// oracleMu serialises the oracle's adds, because etcd silently drops a membership change while
 // another one is pending.
 var oracleMu sync.Mutex
 
-func joinOracle(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, ready func() bool) (moments, error) {
+func joinSafe(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
+	defer http.DefaultClient.CloseIdleConnections()
 	oracleMu.Lock()
 	defer oracleMu.Unlock()
 	m := moments{called: time.Now()}
-	var id uint64
+	var added *clientv3.MemberAddResponse
 	err := eachMillisecond(ctx, func() bool { // etcd refuses until the voters have been connected for five seconds
-		added, err := c.Client().MemberAddAsLearner(ctx, []string{s.PeerURL})
-		if err == nil {
-			id = added.Member.ID
-		}
+		var err error
+		added, err = c.Client().MemberAddAsLearner(ctx, []string{s.PeerURL})
 		return err == nil
 	})
 	m.added = time.Now()
@@ -99,12 +77,15 @@ func joinOracle(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, re
 			if !s.Running() { // the server exits if it reads an outdated member list from a voter
 				_ = s.Start(c.InitialCluster(s))
 			}
-			return ready()
+			return get(ctx, s.PeerURL+"/downgrade/enabled") != "" // a linearizable read
 		})
 	}
 	if err == nil {
+		err = awaitFitness(ctx, c, s, added)
+	}
+	if err == nil {
 		err = eachMillisecond(ctx, func() bool {
-			_, err := c.Client().MemberPromote(ctx, id)
+			_, err := c.Client().MemberPromote(ctx, added.Member.ID)
 			return err == nil
 		})
 	}
@@ -112,20 +93,53 @@ func joinOracle(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, re
 	return m, err
 }
 
-// readSucceeds reports whether a linearizable read through the learner succeeds at once.
-func readSucceeds(ctx context.Context, s *etcdtest.Server) bool {
+// awaitFitness waits until every voter is connected to the learner, and a second member serves clients.
+func awaitFitness(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, added *clientv3.MemberAddResponse) error {
+	var wg sync.WaitGroup
+	await := func(url, text string) {
+		wg.Go(func() { _ = eachMillisecond(ctx, func() bool { return strings.Contains(get(ctx, url), text) }) })
+	}
+	for _, voter := range added.Members {
+		if len(voter.ClientURLs) > 0 {
+			await(voter.ClientURLs[0]+"/metrics", fmt.Sprintf(`active_peers{Local="%x",Remote="%x"} 1`, voter.ID, added.Member.ID))
+		}
+	}
+	if len(added.Members) == 2 {
+		await(s.ClientURL+"/version", "etcdserver")
+		_, _ = c.Client().Revoke(ctx, 1) // after a snapshot, the port opens only if another entry follows
+	}
+	wg.Wait()
+	return context.Cause(ctx)
+}
+
+// get returns the body of a fast, successful response; otherwise "".
+func get(ctx context.Context, url string) string {
 	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.PeerURL+"/downgrade/enabled", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
-		return false
+		return ""
 	}
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
-		return false
+		return ""
 	}
 	defer resp.Body.Close()
-	return resp.StatusCode == http.StatusOK
+	body, err := io.ReadAll(resp.Body)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		return ""
+	}
+	return string(body)
+}
+
+// awaitServing waits until the server responds to a linearizable request on its client port. A learner refuses it.
+func awaitServing(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) error {
+	cli := c.ClientFor(s)
+	defer cli.Close()
+	return eachMillisecond(ctx, func() bool {
+		_, err := pb.NewKVClient(cli.ActiveConnection()).Range(ctx, &pb.RangeRequest{Key: []byte("bench")}) // clientv3 would pause before a retry
+		return err == nil
+	})
 }
 
 func eachMillisecond(ctx context.Context, done func() bool) error {

@@ -25,21 +25,21 @@ func (r *report) draw(folder string) error {
 	}
 	return errors.Join(
 		savePlot(filepath.Join(folder, "join-time.png"), r.bySize(),
-			"From add to promotion", "MiB in the database", "seconds", func(p *plot.Plot) { p.Legend.Left = true }),
+			"From the call until the new member serves", "MiB in the database", "seconds", func(p *plot.Plot) { p.Legend.Left = true }),
 		savePlot(filepath.Join(folder, "write-latency.png"), r.aroundJoin(),
 			"Writes around a join, 1.6 million keys", "seconds since the join was called", "slowest write of each 0.1 s, ms", func(p *plot.Plot) {
 				p.Y.Scale, p.Y.Tick.Marker = plot.LogScale{}, plot.LogTicks{Prec: -1}
 			}))
 }
 
-// bySize returns the median time to promotion for each database size.
+// bySize returns the median time to serving for each database size.
 func (r *report) bySize() []line {
 	var lines []line
-	for _, w := range []method{ours, kubeadm, safe, raw} {
+	for _, w := range []method{ours, kubeadm, safe} {
 		l := line{method: w.name}
 		for _, f := range r.Figures {
 			mib, sized := f.size()
-			if s := f.Samples[w.name]; sized && f.What == promotionTime && len(s) > 0 {
+			if s := f.Samples[w.name]; sized && f.What == serveTime && len(s) > 0 {
 				l.points = append(l.points, plotter.XY{X: mib, Y: s.median() / 1000})
 			}
 		}
@@ -60,7 +60,7 @@ func (f *figure) size() (mib float64, sized bool) {
 // aroundJoin returns the write latencies in the first round of each method.
 func (r *report) aroundJoin() []line {
 	var lines []line
-	for _, w := range []method{none, ours, kubeadm, old} {
+	for _, w := range []method{none, ours, kubeadm, safe, old} {
 		for _, t := range r.Traces {
 			if t.Way != w.name || t.Scenario != smallKeys {
 				continue

@@ -10,7 +10,7 @@ import (
 const (
 	writers = 2
 	before  = 3 * time.Second // how long the writers run before the join
-	after   = 10 * time.Second
+	after   = 3 * time.Second // how long they continue after the new member serves
 
 	smallKeys    = "1.6 million small keys"
 	longestStall = "longest write stall"
@@ -27,12 +27,12 @@ func runThree(b *bench) {
 	c := b.startToReuse(3)
 	c.PutMiB(64)
 	c.PutIndex(snapshotIndex)
-	b.underWrites("3 to 4 members", c, 3)
+	b.underWrites("3 to 4 members, 64 MiB", c, 3)
 }
 
 func (b *bench) underWrites(scenario string, c *etcdtest.Cluster, rounds int) {
 	for range b.rounds(1, rounds) {
-		for _, w := range []method{none, ours, kubeadm, old} {
+		for _, w := range []method{none, ours, kubeadm, safe, old} {
 			b.joinUnderWrites(scenario, w, c)
 		}
 	}
@@ -41,7 +41,7 @@ func (b *bench) underWrites(scenario string, c *etcdtest.Cluster, rounds int) {
 // joinUnderWrites measures the effect of a join on writers. It waits for pending writes at
 // the end, because they may have the longest stalls.
 func (b *bench) joinUnderWrites(scenario string, w method, c *etcdtest.Cluster) {
-	s := c.NewServer("joiner")
+	s := b.newJoiner(c)
 	load := c.Writers(writers)
 	time.Sleep(before)
 	b.join(scenario, w, c, s)
