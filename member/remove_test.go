@@ -154,3 +154,13 @@ func TestRemovalIsNotSentIfLastMemberListFails(t *testing.T) {
 		assert.Empty(t, fake.Writes())
 	})
 }
+
+func TestCancelledRemovalReleasesLockAndBlamesNoVoter(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		cancelled, cancel := context.WithCancel(ctx)
+		fake.FaultNext("lock", clustertest.Fault{OnCall: cancel})
+		assert.EqualValues(t, "Canceled", member.ReasonOf(member.Remove(cancelled, fake, 3, member.Config{})))
+		assert.Empty(t, fake.Writes())
+		assert.NoError(t, fake.LockRemovals(ctx, cluster.Target{}, time.Second))
+	})
+}

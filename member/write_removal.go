@@ -36,7 +36,7 @@ func (w *writer) removeVoter(ctx context.Context, c decide.Case, act decide.Act)
 	default:
 		return w.afterError(ctx, c, act, fmt.Errorf("request for the lock: %w", err))
 	}
-	if last := decide.ConfirmRemoval(c, act, w.ask.Remaining(ctx, c.Snapshot, act.Member)); last.Do == DoWait {
+	if last := decide.ConfirmRemoval(c, act, w.ask.Remaining(ctx, c.Snapshot, act.Member)); last.Do == DoWait && ctx.Err() == nil { // send reports a cancellation
 		unlock()
 		w.report.decided(ctx, last)
 		return w.wait.because(last.Member, last.Why, afterError), nil

@@ -45,9 +45,10 @@ func ConfirmPromotion(c Case, promotion Act, f Fitness) Act {
 	young := func(limit time.Duration) bool { return f.InSyncFor < min(limit, c.Policy.StallTimeout*9/10) }
 	required := joinNeedsPort(c, m) && !f.HasHook && !errors.Is(f.PortErr, cluster.ErrNotOffered)
 	switch cutOff := slices.IndexFunc(f.Links, func(l Link) bool { return l.Err == nil && !l.Met && l.Voter.ID != c.Old }); {
-	case required && classify.Of(f.PortErr) == classify.Fatal && !classify.FromServer(f.PortErr):
+	case required && f.portRejects():
 		// The join would fail after the promotion, when it can no longer be undone.
-		return rule("the learner's client port rejects this host", refuse(m, fmt.Errorf("the client port of %s is unusable: %w", m, classify.Because(f.PortErr))))
+		return rule("the learner's client port rejects this host", refuse(m, reason.WithHint(
+			fmt.Errorf("the client port of %s is unusable: %w", m, classify.Because(f.PortErr)), portTLSHint)))
 	case f.portClosed() && required && quorumNeeds(c, m):
 		// etcd loads its client certificate when it begins to serve, and exits if that fails.
 		return rule("the quorum would need a server that does not serve", WaitFor(m, portError(m, f)))
@@ -103,6 +104,14 @@ func (f Fitness) portClosed() bool {
 	return err != nil && !errors.As(err, new(*cluster.WrongServerError)) && !classify.FromServer(err) && classify.Of(err) != classify.Fatal
 }
 
+// portRejects reports whether the learner's client port is open, but has the wrong TLS settings.
+func (f Fitness) portRejects() bool {
+	return classify.Of(f.PortErr) == classify.Fatal && !classify.FromServer(f.PortErr)
+}
+
+// portTLSHint names the learner's settings, because this host's have worked with a voter.
+const portTLSHint = "correct its --cert-file (addresses, dates, serverAuth), --trusted-ca-file and client URLs, then restart its etcd"
+
 func portError(m cluster.Member, f Fitness) error {
 	cause := ": " + f.PortErr.Error()
 	if !m.Started() || classify.IsDeadline(f.PortErr) {
@@ -114,7 +123,9 @@ func portError(m cluster.Member, f Fitness) error {
 
 // PromotionWarnings returns the risks that remain after ConfirmPromotion, and the checks that could not run.
 func PromotionWarnings(c Case, m cluster.Member, f Fitness) (lines []string) {
-	if f.PortErr != nil && !classify.FromServer(f.PortErr) && quorumNeeds(c, m) {
+	if f.portRejects() {
+		lines = append(lines, fmt.Sprintf("learner %s can be a voter, but its client port is unusable: %v. Next: %s", m.ID, f.PortErr, portTLSHint))
+	} else if f.PortErr != nil && !classify.FromServer(f.PortErr) && quorumNeeds(c, m) {
 		lines = append(lines, fmt.Sprintf("cannot check that learner %s serves clients, and its failure would cost the quorum: %v", m.ID, f.PortErr))
 	}
 	if i := slices.IndexFunc(f.Links, func(l Link) bool { return l.Err != nil }); i >= 0 {
