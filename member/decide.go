@@ -3,13 +3,14 @@ package member
 import (
 	"cmp"
 	"context"
+	"iter"
 
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 )
 
 // readAndDecide reads the cluster and decides. It then confirms the action with the checks that are too
 // expensive for every pass, which can turn it into another one.
-func (op *operation) readAndDecide(ctx context.Context, fresh bool) (decision, error) {
+func (op *operation) readAndDecide(ctx context.Context, fresh bool) (*decision, error) {
 	d, err := op.applyRules(ctx, fresh)
 	if err == nil && d.act.Do == DoPromote && !op.server.Fit() {
 		if d.act = op.confirmPromotion(ctx, d.facts, d.act); d.act.Do == DoPromote {
@@ -17,48 +18,61 @@ func (op *operation) readAndDecide(ctx context.Context, fresh bool) (decision, e
 		}
 		err = cmp.Or(err, ctx.Err())
 	}
-	switch c, m := d.facts, d.act.Member; {
+	switch m := d.act.Member; {
 	case err != nil:
 	case d.act.Do == DoStart && op.verb == VerbAdd:
-		d.act, err = decide.InsteadOfStart(d.act, op.host.startBlocked(ctx, c, m)), ctx.Err()
+		d.act, err = decide.InsteadOfStart(d.act, op.host.startBlocked(ctx, d.facts, m)), ctx.Err()
 	case d.act.RemovesVoter():
-		d.act, err = decide.ConfirmRemoval(c, d.act, op.ask.Remaining(ctx, c.Snapshot, m)), ctx.Err()
+		d.act, err = decide.ConfirmRemoval(d.facts, d.act, op.ask.Remaining(ctx, d.facts.Snapshot, m)), ctx.Err()
 	}
 	return d, err
 }
 
-// applyRules reads the cluster and decides. Before a write or a refusal it reads all voters
-// again, because their status may be from an earlier pass. Some actions need further facts.
-func (op *operation) applyRules(ctx context.Context, fresh bool) (decision, error) {
-	c, err := op.read.facts(ctx, fresh)
-	if err != nil {
-		return decision{}, err
-	}
-	act := op.rules(c)
-	if (act.Writes() || act.Do == DoRefuse) && !c.Snapshot.Fresh && !fresh {
-		return op.applyRules(ctx, true)
-	}
-	if decide.NeedsURLChecks(c, act) {
-		if c, err = op.read.withURLChecks(ctx, c); err != nil {
-			return decision{}, err
+// applyRules reads the cluster and decides, until the facts suffice for the action.
+func (op *operation) applyRules(ctx context.Context, fresh bool) (d *decision, err error) {
+	d = new(decision)
+	for again := true; again && err == nil; fresh = true {
+		if d.facts, err = op.read.facts(ctx, fresh); err == nil {
+			again, err = op.completeFacts(ctx, d, fresh)
 		}
-		act = op.rules(c)
 	}
-	if decide.NeedsProcessStarts(c, act) {
-		if c.ProcessStarts = op.ask.ProcessStarts(ctx, c.Snapshot); ctx.Err() != nil {
-			return decision{}, ctx.Err()
+	if err == nil {
+		known := op.read.conditions(ctx, d.facts, d.act)
+		d.decide(func(c decide.Case) decide.Act { return decide.Guard(c, d.act, known) })
+	}
+	return d, err
+}
+
+// completeFacts decides, and adds the facts that only some actions need. It reports whether all voters must
+// be read again: before a write or a refusal, their status must not be from an earlier pass.
+func (op *operation) completeFacts(ctx context.Context, d *decision, fresh bool) (readAgain bool, err error) {
+	if d.decide(op.rules); (d.act.Writes() || d.act.Do == DoRefuse) && !d.facts.Snapshot.Fresh && !fresh {
+		return true, nil
+	}
+	if decide.NeedsURLChecks(d.facts, d.act) {
+		if d.facts, err = op.read.withURLChecks(ctx, d.facts); err != nil {
+			return false, err
 		}
-		act = op.rules(c)
+		d.decide(op.rules)
 	}
-	if retry, err := op.looker.GhostCheck(); retry && err != nil && decide.MayRemoveGhost(c, act) {
-		return op.applyRules(ctx, true)
+	if decide.NeedsProcessStarts(d.facts, d.act) {
+		if d.facts.ProcessStarts = op.ask.ProcessStarts(ctx, d.facts.Snapshot); ctx.Err() != nil {
+			return false, ctx.Err()
+		}
+		d.decide(op.rules)
 	}
-	if found, err := op.read.findGhost(ctx, c, act); err != nil {
-		return decision{}, err
-	} else if found {
-		return op.applyRules(ctx, true)
+	if retry, err := op.looker.GhostCheck(); retry && err != nil && decide.MayRemoveGhost(d.facts, d.act) {
+		return true, nil
 	}
-	return decision{c, decide.Guard(c, act, op.read.conditions(ctx, c, act))}, nil
+	return op.read.findGhost(ctx, d.facts, d.act)
+}
+
+// decide sets the action. Each rule table copies the facts, so the rules need about 60 KiB of stack. They run
+// in a coroutine, because the caller's goroutine would keep that stack while it waits. A panic still reaches the caller.
+func (d *decision) decide(rules func(decide.Case) decide.Act) {
+	next, stop := iter.Pull(func(yield func(decide.Act) bool) { yield(rules(d.facts)) })
+	defer stop()
+	d.act, _ = next()
 }
 
 // confirmPromotion checks that the learner will work as a voter, and warns of the remaining risks.

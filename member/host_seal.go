@@ -54,7 +54,7 @@ func (h *host) sealAfterStart(ctx context.Context, c decide.Case, m cluster.Memb
 
 // sealBefore seals the file if the action is the promotion or the end of the join. While the
 // server restarts for that, it replaces every action by a wait.
-func (h *host) sealBefore(ctx context.Context, d decision) decide.Act {
+func (h *host) sealBefore(ctx context.Context, d *decision) decide.Act {
 	file, state := h.file(), &h.journal.Entry.Sealing
 	switch due := h.joining() && h.verb != VerbAdd && !h.config.SkipSeal && decide.NeedsSeal(d.facts, d.act); {
 	case due && file != nil:
@@ -71,7 +71,7 @@ func (h *host) sealBefore(ctx context.Context, d decision) decide.Act {
 	return wait
 }
 
-func (h *host) seal(ctx context.Context, file hostfile.File, d decision) error {
+func (h *host) seal(ctx context.Context, file hostfile.File, d *decision) error {
 	server, mayRestart := hostfile.KeepRunning, decide.MayRestartForSeal(d.facts, d.act)
 	if mayRestart && h.hasTime(ctx, restartNeeds) {
 		server = hostfile.MayRestart

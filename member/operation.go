@@ -80,7 +80,7 @@ type decision struct {
 }
 
 // run makes passes until the operation ends, and returns its last decision.
-func (op *operation) run(ctx context.Context) (decision, error) {
+func (op *operation) run(ctx context.Context) (*decision, error) {
 	defer op.host.abandonRestart(ctx)
 	d, _, err := op.runWhile(ctx, func(decide.Act) bool { return true })
 	return d, err
@@ -88,7 +88,7 @@ func (op *operation) run(ctx context.Context) (decision, error) {
 
 // runWhile is the library's one retry loop. It makes passes until the operation ends, or until more
 // returns false for the last action. It returns the result of the last pass.
-func (op *operation) runWhile(ctx context.Context, more func(decide.Act) bool) (decision, *wait, error) {
+func (op *operation) runWhile(ctx context.Context, more func(decide.Act) bool) (*decision, *wait, error) {
 	for {
 		d, w, err := op.pass(ctx, op.goal.Stepping() || op.server.CaughtUp())
 		if err != nil || d.act.Do == DoDone || !more(d.act) {
@@ -102,8 +102,9 @@ func (op *operation) runWhile(ctx context.Context, more func(decide.Act) bool) (
 
 // pass reads, decides and takes one action. It returns the wait before the next pass, nil for
 // none. An error is final.
-func (op *operation) pass(ctx context.Context, fresh bool) (d decision, w *wait, err error) {
+func (op *operation) pass(ctx context.Context, fresh bool) (d *decision, w *wait, err error) {
 	defer func() { op.wait.action = "" }()
+	d = new(decision)
 	op.prepare.reset()
 	op.host.advanceRestart(ctx)
 	if launch := &op.journal.Entry.Server; launch.Exit != nil && !launch.Exit.TooEarly() {
@@ -135,7 +136,7 @@ func (op *operation) pass(ctx context.Context, fresh bool) (d decision, w *wait,
 }
 
 // adopt records and reports a decision.
-func (op *operation) adopt(ctx context.Context, d decision) decision {
+func (op *operation) adopt(ctx context.Context, d *decision) *decision {
 	if op.mayRepeatStart(d.act) {
 		d.act = op.unlessRunning(ctx, d.facts, d.act)
 	}
@@ -265,7 +266,7 @@ func (op *operation) afterRemoval(ctx context.Context, s cluster.Snapshot, id cl
 }
 
 // finish completes an operation after its last decision. Only joins have a result.
-func (op *operation) finish(ctx context.Context, last decision) (result Result) {
+func (op *operation) finish(ctx context.Context, last *decision) (result Result) {
 	if op.joining() {
 		result = op.report.succeed(last.facts, last.act.Member)
 		op.host.clearState(ctx)
