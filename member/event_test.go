@@ -19,7 +19,7 @@ func TestFailedJoinWithKeepReportsKeptLearner(t *testing.T) {
 		events := eventTexts{}
 		_, err := etcdjoin.Join(ctx, fake, "m4", peerURL(4), member.Config{OnFailure: member.Keep, Observe: events.observe,
 			Start: func(context.Context, member.StartSpec) error { return assert.AnError }})
-		assert.ErrorContains(t, err, "holds a learner slot")
+		assert.ErrorIs(t, err, assert.AnError)
 		assert.Len(t, events[member.Kept], 1)
 	})
 }

@@ -35,7 +35,7 @@ func learnerResponses(s *fixture) {
 	assert.NotZero(s, st.DBSize)
 	assert.Equal(s, cluster.Status{
 		ID: e.ID, ClusterID: s.clusterID(), Version: s.reportedVersion().String(), Leader: leader.ID, Learner: true,
-		Term: st.Term, Index: st.Index, Applied: st.Applied, DBSize: st.DBSize, Quota: st.Quota,
+		Term: st.Term, Index: st.Index, Applied: st.Applied, Revision: st.Revision, DBSize: st.DBSize, Quota: st.Quota,
 	}, st)
 	s.untilTrue("the learner reaches the leader's index and term", func(ctx context.Context) bool {
 		leaderStatus, _ := s.Status(ctx, leader)

@@ -58,7 +58,7 @@ func singleVoterResponses(s *fixture) {
 	assert.Equal(s, s.reportedVersion().Can(version.DowngradeInfo), st.Quota != 0)
 	assert.Equal(s, cluster.Status{
 		ID: e.ID, ClusterID: l.ClusterID, Version: s.reportedVersion().String(), Leader: e.ID,
-		Term: st.Term, Index: st.Index, Applied: st.Applied, DBSize: st.DBSize, Quota: st.Quota,
+		Term: st.Term, Index: st.Index, Applied: st.Applied, Revision: st.Revision, DBSize: st.DBSize, Quota: st.Quota,
 	}, st)
 
 	for name, request := range map[string]func() (cluster.List, error){
