@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"time"
 )
 
 // Client is the interface through which the library accesses an etcd cluster. [NewClient] creates
@@ -73,4 +74,47 @@ type Client interface {
 	// connection (List.Conn). The entry revokes a random, nonexistent lease, which also works if
 	// the quota is exhausted. With authentication enabled, it needs a user but no role.
 	Barrier(ctx context.Context, via Target) (List, error)
+}
+
+// RaftReader is an optional interface of a [Client]. It lets the library recognise ghosts: listed
+// members that are absent from the raft configuration, see [Snapshot.Ghosts]. A client that wraps
+// another one should forward it.
+type RaftReader interface {
+	// RaftMembers returns the voters and learners in the leader's raft configuration, sorted by ID. It
+	// fails if the target is not the leader.
+	RaftMembers(ctx context.Context, leader Target) ([]ID, error)
+}
+
+// V2Reader is an optional interface of a [Client]. It lets the library detect the hazard
+// [version.V2Enabled]. A client that wraps another one should forward it.
+type V2Reader interface {
+	// ServesV2 reports whether the member runs with --enable-v2. It writes nothing to the log.
+	ServesV2(ctx context.Context, at Target) (bool, error)
+}
+
+// RemovalLocker is an optional interface of a [Client]. Its lock keeps two programs from removing voters
+// at the same moment, each relying on the voter that the other removes. The library holds it only for
+// the last check and the request. A client that wraps another one should forward it.
+type RemovalLocker interface {
+	// LockRemovals takes the cluster's lock, which expires after ttl. If another caller holds it, the
+	// error matches rpctypes.ErrLeaseExist.
+	LockRemovals(ctx context.Context, via Target, ttl time.Duration) error
+	// UnlockRemovals releases the lock.
+	UnlockRemovals(ctx context.Context, via Target) error
+}
+
+// endpointTimeout is the default of EndpointTimeout.
+const endpointTimeout = 2 * time.Second
+
+// Reach holds the connection settings of a [Client].
+type Reach struct {
+	// EndpointTimeout limits each read from an endpoint. Default: 2 s.
+	EndpointTimeout time.Duration
+	// ClusterID is the expected cluster ID; 0 accepts any.
+	ClusterID ID
+	// Alive reports the liveness of an unreachable member, see [ClientConfig]. If nil, that
+	// liveness is Unknown.
+	Alive func(context.Context, Member) (Liveness, error)
+	// Peer says whether reads through a member use its peer port.
+	Peer PeerAccess
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
@@ -244,3 +245,77 @@ func (s Snapshot) Lag(m Seen) (uint64, bool) {
 	}
 	return s.Index - min(s.Index, m.Status.Applied), true
 }
+
+// Ghosts returns the members that are in the member list but not in the raft
+// configuration. etcd 3.5 before 3.5.26 can keep the record of a removed member in its
+// database, and later releases list it again. On 3.6 a ghost does not count for the quorum,
+// but etcd's checks of membership changes and [Snapshot.Margin] count it as down.
+// etcd 3.7 turns ghosts into ordinary members that are down.
+//
+// A member with the peer URL of another, running member is always reported as a ghost.
+// Finding the others needs a [RaftReader].
+func (s Snapshot) Ghosts() []Seen { return s.where(func(m Seen) bool { return m.Ghost }) }
+
+// Corrupt lists the members with the CORRUPT alarm, or returns "" if there are none.
+func (s Snapshot) Corrupt() string { return s.describeMembers(s.membersWithAlarm("CORRUPT")) }
+
+// NoSpace lists the members with the NOSPACE alarm, or returns "" if there are none.
+func (s Snapshot) NoSpace() string { return s.describeMembers(s.OutOfSpace()) }
+
+// OutOfSpace returns the IDs of the members with a NOSPACE alarm. The alarm remains after its member is
+// removed.
+func (s Snapshot) OutOfSpace() []ID { return s.membersWithAlarm("NOSPACE") }
+
+// membersWithAlarm returns the members that have this alarm. An unparsable ID is returned as 0.
+func (s Snapshot) membersWithAlarm(alarm string) (ids []ID) {
+	for _, m := range s.Members { // each server reports the alarms of all members
+		for _, message := range m.Status.Errors {
+			var id uint64 // alarms print the ID in decimal
+			_, _ = fmt.Sscanf(message, "memberID:%d", &id)
+			if strings.Contains(message, alarm) && !slices.Contains(ids, ID(id)) {
+				ids = append(ids, ID(id))
+			}
+		}
+	}
+	return ids
+}
+
+func (s Snapshot) describeMembers(ids []ID) string {
+	names := make([]string, len(ids))
+	for i, id := range ids {
+		m, listed := s.ByID(id)
+		if names[i] = m.Member.String(); !listed {
+			names[i] = Member{ID: id}.String()
+		}
+	}
+	return strings.Join(names, " and ")
+}
+
+// Liveness is the known state of a member's process.
+type Liveness string
+
+const (
+	Unknown Liveness = ""      // unreachable from this host; that alone never justifies a removal
+	Alive   Liveness = "alive" // the member responded with its own ID
+	Dead    Liveness = "dead"  // a reliable source reports that the member is stopped
+)
+
+// Port is the source of the evidence that a member is alive.
+type Port string
+
+const (
+	ClientPort Port = "client" // a Status response with the member's ID
+	PeerPort   Port = "peer"   // a linearizable read on the member's peer port
+	HostsWord  Port = "hook"   // the ClientConfig.Alive hook
+)
+
+// Way describes whether the other members can open connections to a member. The member can vote
+// even if only its outgoing connections work. But it then receives no snapshots, and etcd refuses
+// later membership changes as "unhealthy".
+type Way string
+
+const (
+	WayUnproven Way = ""       // unknown
+	WayProven   Way = "proven" // the leader has connected to the member
+	WayBroken   Way = "broken" // the leader has failed to connect to the member
+)

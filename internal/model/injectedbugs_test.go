@@ -34,7 +34,7 @@ var injectedBugs = []injectedBug{
 	{"removal without the lock", []edit{{"member/write_removal.go",
 		"if !can {",
 		"if ACTIVE || !can {"}}},
-	{"failed first read chooses the cluster", []edit{{"cluster/look.go",
+	{"failed first read chooses the cluster", []edit{{"cluster/looker.go",
 		"l.Last, l.Of = Snapshot{}, expected",
 		"if ACTIVE {\nexpected = l.Of\n}\nl.Last, l.Of = Snapshot{}, expected"}}},
 	{"pause without a reason", []edit{{"member/prepare.go",

@@ -2,15 +2,19 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
 	"github.com/etcdjoin/etcdjoin/internal/pace"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -403,3 +407,51 @@ func queryMember[T any](ctx context.Context, at Target, urls []string, by func(T
 type otherResponse[T any] struct{ response T }
 
 func (*otherResponse[T]) Error() string { return "another member responded" }
+
+// explainScheme adds an explanation to err if the endpoint has the wrong scheme. gRPC reports
+// only a closed connection, as it does for a stopping server, so the port is probed with the
+// other scheme.
+func (e *EtcdClient) explainScheme(ctx context.Context, ep string, err error) error {
+	u, parseErr := url.Parse(ep)
+	switch {
+	case err == nil || parseErr != nil:
+	case u.Scheme == "http" && classify.NoPreface(err) && e.speaksTLS(ctx, u.Host):
+		return fmt.Errorf("%w: %w", classify.ErrSpeaksTLS, err)
+	case u.Scheme == "https" && classify.NoHandshake(err) && e.speaksPlain(ctx, u.Host):
+		return fmt.Errorf("%w: %w", classify.ErrSpeaksPlain, err)
+	}
+	return err
+}
+
+// speaksPlain reports whether the server responds without TLS. A TLS server returns status 400.
+func (e *EtcdClient) speaksPlain(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, min(e.cfg.EndpointTimeout, time.Second))
+	defer cancel()
+	_, err := get(ctx, e.plain, "http://"+address, "/version")
+	return err == nil
+}
+
+// speaksTLS reports whether the server responds to a TLS handshake, even if only with an alert.
+func (e *EtcdClient) speaksTLS(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, min(e.cfg.EndpointTimeout, time.Second))
+	defer cancel()
+	dial := e.cfg.Dialer
+	if dial == nil {
+		dial = new(net.Dialer).DialContext
+	}
+	conn, err := hook.Call(ctx, func(ctx context.Context) (net.Conn, error) {
+		conn, err := dial(ctx, "tcp", address)
+		if err == nil && ctx.Err() != nil { // a custom Dialer ignored the context, and the caller has returned
+			conn.Close()
+			return nil, ctx.Err()
+		}
+		return conn, err
+	})
+	if err != nil {
+		return false
+	}
+	defer conn.Close()
+	err = tls.Client(conn, &tls.Config{InsecureSkipVerify: true}).HandshakeContext(ctx) //nolint:gosec // no data is sent after the handshake
+	var alert tls.AlertError
+	return err == nil || errors.As(err, &alert) || strings.Contains(err.Error(), "remote error: tls:")
+}

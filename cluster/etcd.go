@@ -350,75 +350,31 @@ func (e *EtcdClient) statusOn(ctx context.Context, ep string, conn *grpc.ClientC
 	}, nil
 }
 
-// Add implements [Client].
-func (e *EtcdClient) Add(ctx context.Context, via Target, peerURLs []string, learner bool) (Member, error) {
-	var m Member
-	var t connTracker
-	err := e.write(ctx, via, func(ctx context.Context, conn *grpc.ClientConn) error {
-		resp, err := pb.NewClusterClient(conn).MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: peerURLs, IsLearner: learner}, t.options()...)
-		if resp.GetMember().GetID() == 0 {
-			return cmp.Or(err, errIncomplete)
-		}
-		m = fromProto([]*pb.Member{resp.Member})[0]
-		return nil
-	})
-	return m, t.wrapError(err)
-}
-
-// Promote implements [Client]. It sends the request only on an existing connection, because the
-// check of the learner could expire during a dial. For the same reason it skips the cluster ID
-// check. That is safe, because another cluster has no member with this ID.
-func (e *EtcdClient) Promote(ctx context.Context, via Target, id ID) error {
-	ep, existed, err := e.readyEndpoint(ctx, via, e.endpoints(via))
-	switch {
-	case err != nil:
-		return &WriteError{Err: err}
-	case !existed:
-		return &WriteError{Err: reason.Of(reason.ErrNotDone, "no connection to %s, so the promotion was not sent", via)}
+// Endpoints implements [Client].
+func (e *EtcdClient) Endpoints(ctx context.Context) ([]Endpoint, error) {
+	urls := e.endpoints(Target{})
+	responses := make([]Endpoint, len(urls))
+	var wg sync.WaitGroup
+	for i, url := range urls {
+		wg.Go(func() { responses[i] = e.endpoint(ctx, url) })
 	}
-	return e.call(clientv3.WithRequireLeader(ctx), ep, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := pb.NewClusterClient(conn).MemberPromote(ctx, &pb.MemberPromoteRequest{ID: uint64(id)})
-		return err
-	})
+	wg.Wait()
+	return responses, nil
 }
 
-// Remove implements [Client].
-func (e *EtcdClient) Remove(ctx context.Context, via Target, id ID) error {
-	return e.write(ctx, via, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := pb.NewClusterClient(conn).MemberRemove(ctx, &pb.MemberRemoveRequest{ID: uint64(id)})
-		return err
-	})
+func (e *EtcdClient) endpoint(ctx context.Context, url string) Endpoint {
+	st, err := e.statusFrom(ctx, url)
+	if errors.Is(err, classify.ErrUserInAddress) {
+		url = reason.ShownURL(url)
+	}
+	if err != nil {
+		return Endpoint{URL: url, Err: err}
+	}
+	list, err := e.listFrom(ctx, url, false)
+	if err != nil && (!st.Learner || classify.NoMember(err)) {
+		return Endpoint{URL: url, Err: err}
+	}
+	return Endpoint{URL: url, Status: st, List: list}
 }
 
-// Update implements [Client].
-func (e *EtcdClient) Update(ctx context.Context, via Target, id ID, peerURLs []string) error {
-	return e.write(ctx, via, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := pb.NewClusterClient(conn).MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: uint64(id), PeerURLs: peerURLs})
-		return err
-	})
-}
-
-// MoveLeader implements [Client].
-func (e *EtcdClient) MoveLeader(ctx context.Context, leader Target, to ID) error {
-	return e.write(ctx, leader, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := pb.NewMaintenanceClient(conn).MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: uint64(to)})
-		return err
-	})
-}
-
-// Disarm implements [Client].
-func (e *EtcdClient) Disarm(ctx context.Context, via Target, id ID) error {
-	return e.write(ctx, via, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := pb.NewMaintenanceClient(conn).Alarm(ctx, &pb.AlarmRequest{Action: pb.AlarmRequest_DEACTIVATE, MemberID: uint64(id), Alarm: pb.AlarmType_NOSPACE})
-		return err
-	})
-}
-
-// MayChange implements [Client]. It lists the users. Like a membership change, that needs the
-// root role if authentication is enabled (etcd's IsAdminPermitted).
-func (e *EtcdClient) MayChange(ctx context.Context, via Target) error {
-	return e.write(ctx, via, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := pb.NewAuthClient(conn).UserList(ctx, &pb.AuthUserListRequest{})
-		return err
-	})
-}
+func (e *EtcdClient) configuredEndpoints() []string { return e.endpoints(Target{}) }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
@@ -21,33 +20,6 @@ type Endpoint struct {
 	Status Status
 	List   List  // server's local member list; empty for a learner
 	Err    error // error of the request; if set, Status and List are invalid
-}
-
-// Endpoints implements [Client].
-func (e *EtcdClient) Endpoints(ctx context.Context) ([]Endpoint, error) {
-	urls := e.endpoints(Target{})
-	responses := make([]Endpoint, len(urls))
-	var wg sync.WaitGroup
-	for i, url := range urls {
-		wg.Go(func() { responses[i] = e.endpoint(ctx, url) })
-	}
-	wg.Wait()
-	return responses, nil
-}
-
-func (e *EtcdClient) endpoint(ctx context.Context, url string) Endpoint {
-	st, err := e.statusFrom(ctx, url)
-	if errors.Is(err, classify.ErrUserInAddress) {
-		url = reason.ShownURL(url)
-	}
-	if err != nil {
-		return Endpoint{URL: url, Err: err}
-	}
-	list, err := e.listFrom(ctx, url, false)
-	if err != nil && (!st.Learner || classify.NoMember(err)) {
-		return Endpoint{URL: url, Err: err}
-	}
-	return Endpoint{URL: url, Status: st, List: list}
 }
 
 // whyUnusable returns why the endpoint is unusable, or "" if it is a listed voter that knows a
@@ -330,8 +302,6 @@ func endpointWarnings(responses []Endpoint, s Snapshot) (warnings []string) {
 	}
 	return warnings
 }
-
-func (e *EtcdClient) configuredEndpoints() []string { return e.endpoints(Target{}) }
 
 // explainOwnEndpoints adds a hint to a "connection refused" error if all endpoints are on the joining
 // member's host.

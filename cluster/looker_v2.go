@@ -3,43 +3,13 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"sync"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/hook"
-	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/version"
 )
-
-// V2Reader is an optional interface of a [Client]. It lets the library detect the hazard
-// [version.V2Enabled]. A client that wraps another one should forward it.
-type V2Reader interface {
-	// ServesV2 reports whether the member runs with --enable-v2. It writes nothing to the log.
-	ServesV2(ctx context.Context, at Target) (bool, error)
-}
-
-// v2Path exists only with --enable-v2. It needs no authentication and no quorum.
-const v2Path = "/v2/stats/self"
-
-// ServesV2 implements [V2Reader].
-func (e *EtcdClient) ServesV2(ctx context.Context, at Target) (bool, error) {
-	return firstSuccess(ctx, e.httpEndpoints(at), func(ctx context.Context, url string) (bool, error) {
-		body, err := e.getFromClientPort(ctx, url, v2Path)
-		if errors.Is(err, errNoPath) {
-			return false, nil
-		}
-		return isV2Stats(body), err
-	})
-}
-
-// isV2Stats distinguishes etcd's response from that of a proxy that accepts every path.
-func isV2Stats(body []byte) bool {
-	var stats struct{ ID ID }
-	return json.Unmarshal(body, &stats) == nil && stats.ID != 0
-}
 
 // lastWithV2 reports whether the release is 3.5. It has the v2 API and can share a cluster with 3.6,
 // which panics on v2 requests.
@@ -105,22 +75,4 @@ func (c *v2Check) record(enabled bool, err error) {
 	default:
 		c.failure = cmp.Or(c.failure, err.Error())
 	}
-}
-
-// checkHarmless returns an error if a GET of path would write a v2 request to the log, as
-// /health does on the client port of etcd 3.5 with --enable-v2. That request stops every
-// member of 3.6 or later, also one that joins afterwards.
-func (l *httpConn) checkHarmless(ctx context.Context, path string) error {
-	if path != healthPath || !l.mayServeV2 {
-		return nil
-	}
-	x, err := l.get(ctx, v2Path, maxBodySize, nil)
-	if err != nil {
-		return err
-	}
-	if l.mayServeV2 = isV2Stats([]byte(x.body)); l.mayServeV2 {
-		return fmt.Errorf("%s runs with --enable-v2, so GET /health would write a log entry at which etcd 3.6 panics: "+
-			"set Config.MetricsURL to one of its --listen-metrics-urls, or unset ClientConfig.SkipPeer", reason.Shown(l.url))
-	}
-	return nil
 }

@@ -3,75 +3,13 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/version"
 )
-
-// RaftReader is an optional interface of a [Client]. It lets the library recognise ghosts: listed
-// members that are absent from the raft configuration, see [Snapshot.Ghosts]. A client that wraps
-// another one should forward it.
-type RaftReader interface {
-	// RaftMembers returns the voters and learners in the leader's raft configuration, sorted by ID. It
-	// fails if the target is not the leader.
-	RaftMembers(ctx context.Context, leader Target) ([]ID, error)
-}
-
-// RaftMembers implements [RaftReader] with GET /debug/vars on the leader's client URL.
-func (e *EtcdClient) RaftMembers(ctx context.Context, leader Target) ([]ID, error) {
-	return firstSuccess(ctx, e.httpEndpoints(leader), func(ctx context.Context, url string) ([]ID, error) {
-		body, err := e.getFromClientPort(ctx, url, "/debug/vars")
-		if err != nil {
-			return nil, err
-		}
-		return parseRaftMembers(body, leader.ID)
-	})
-}
-
-// parseRaftMembers checks the ID in the response, because all servers that are embedded
-// in one process report the raft status of the same server.
-func parseRaftMembers(body []byte, leader ID) ([]ID, error) {
-	var vars struct {
-		Raft struct {
-			ID       ID              `json:"id"`
-			Progress map[ID]struct{} `json:"progress"`
-		} `json:"raft.status"`
-	}
-	if err := json.Unmarshal(body, &vars); err != nil {
-		return nil, fmt.Errorf("/debug/vars: %w", err)
-	}
-	if _, leads := vars.Raft.Progress[leader]; !leads || vars.Raft.ID != leader {
-		return nil, fmt.Errorf("/debug/vars does not show member %s as the leader", leader)
-	}
-	return slices.Sorted(maps.Keys(vars.Raft.Progress)), nil
-}
-
-// Ghosts returns the members that are in the member list but not in the raft
-// configuration. etcd 3.5 before 3.5.26 can keep the record of a removed member in its
-// database, and later releases list it again. On 3.6 a ghost does not count for the quorum,
-// but etcd's checks of membership changes and [Snapshot.Margin] count it as down.
-// etcd 3.7 turns ghosts into ordinary members that are down.
-//
-// A member with the peer URL of another, running member is always reported as a ghost.
-// Finding the others needs a [RaftReader].
-func (s Snapshot) Ghosts() []Seen { return s.where(func(m Seen) bool { return m.Ghost }) }
-
-// SharedPeerURL returns a peer URL that two different members have in the same spelling,
-// or "" if there is none. etcd refuses to create such a pair, so one of them is a ghost.
-func (m Member) SharedPeerURL(other Member) string {
-	for _, url := range m.PeerURLs {
-		if m.ID != other.ID && slices.Contains(other.PeerURLs, url) {
-			return url
-		}
-	}
-	return ""
-}
 
 // ghostCheckAttempts limits the failed RaftMembers requests to one leader: if a firewall drops them,
 // each one delays a read of the cluster by an EndpointTimeout.
