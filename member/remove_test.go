@@ -8,13 +8,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func peerURL(n cluster.ID) string { return "http://10.0.0." + n.String() + ":2380" }
@@ -162,5 +161,20 @@ func TestCancelledRemovalReleasesLockAndBlamesNoVoter(t *testing.T) {
 		assert.EqualValues(t, "Canceled", member.ReasonOf(member.Remove(cancelled, fake, 3, member.Config{})))
 		assert.Empty(t, fake.Writes())
 		assert.NoError(t, fake.LockRemovals(ctx, cluster.Target{}, time.Second))
+	})
+}
+
+func TestRemoveAndListReturnsRemainingMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
+		want := fake.Members()[1:]
+		for _, state := range []string{"the member leads", "the member is already removed"} {
+			remaining, err := member.RemoveAndList(t.Context(), fake, 1, member.Config{})
+			require.NoError(t, err, state)
+			require.Equal(t, want, remaining, state)
+		}
+		remaining, err := member.RemoveAndList(t.Context(), fake, 2, member.Config{OnlyLearner: true})
+		require.Error(t, err)
+		require.Empty(t, remaining)
 	})
 }
