@@ -65,11 +65,11 @@ var coveredElsewhere = []struct {
 	file, test string
 }{
 	{regexp.MustCompile(`^reason: (Unsupported|Skew|Hazard|NoVersion|TLS|Denied|BadURL|Endpoint|Closed|OtherWay|Quota)$`), // these need another kind of server, client or join method
-		"learner/script_words_test.go", "TestEveryErrorReasonOccursInARecordedScenario"},
+		"internal/scenario/script_words_test.go", "TestEveryErrorReasonOccursInARecordedScenario"},
 	{regexp.MustCompile(`^reason: (OtherName|URLTaken|Removed|WrongCluster|RoleDisagrees|NotShown|TooSlow)$`), // these need other input, or are rare
-		"learner/script_words_test.go", "TestEveryErrorReasonOccursInARecordedScenario"},
+		"internal/scenario/script_words_test.go", "TestEveryErrorReasonOccursInARecordedScenario"},
 	{regexp.MustCompile(`^reason: Canceled$`), // a killed process reports nothing
-		"learner/ended_test.go", "TestJoinSendsNoAddAfterContextIsCancelled"},
+		"internal/scenario/ended_test.go", "TestJoinSendsNoAddAfterContextIsCancelled"},
 	{regexp.MustCompile(`^cell: a learner that never ran; data: (another member's|damaged)$`),
 		"internal/decide/decide_test.go", "TestJoinChoosesExpectedActionForEachMemberStateAndDataDir"},
 	{regexp.MustCompile(`^cell: a (voter that never ran|learner, stopped|voter, stopped); data: (a removed|another|damaged)`),

@@ -37,7 +37,7 @@ func TestDisablingAnyDecisionRuleMakesATestFail(t *testing.T) {
 		} else if i := slices.IndexFunc(candidates()[r.name], covers); i >= 0 {
 			tests[r.name] = candidates()[r.name][i]
 		} else {
-			t.Errorf("no test fails without the rule %q: add a scenario to learner/testdata, or delete the rule", r.name)
+			t.Errorf("no test fails without the rule %q: add a scenario to internal/scenario/testdata, or delete the rule", r.name)
 		}
 	}
 	if *update {
@@ -68,7 +68,7 @@ var row = regexp.MustCompile("(?m)^\\| ([^|]+) \\|.*\\| (?:\\[(\\S+)\\]\\S+|`(\\
 func listedTests(t *testing.T) map[string]test {
 	tests := map[string]test{}
 	for _, m := range row.FindAllStringSubmatch(readPage(t), -1) {
-		tests[m[1]] = test{cmp.Or(m[4], "learner"), cmp.Or(m[3], scenarioPrefix+m[2])}
+		tests[m[1]] = test{cmp.Or(m[4], "internal/scenario"), cmp.Or(m[3], scenarioPrefix+m[2])}
 	}
 	return tests
 }
@@ -101,7 +101,7 @@ func render(rules []rule, tests map[string]test) string {
 		}
 		by := fmt.Sprintf("`%s` in %s", tests[r.name].name, tests[r.name].pkg)
 		if name, ok := strings.CutPrefix(tests[r.name].name, scenarioPrefix); ok {
-			by = fmt.Sprintf("[%s](../learner/testdata/%[1]s.txt)", name)
+			by = fmt.Sprintf("[%s](../internal/scenario/testdata/%[1]s.txt)", name)
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", r.name, r.reason, by)
 	}

@@ -1,0 +1,154 @@
+package scenario_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+const fifthURL = "http://10.0.0.5:2380"
+
+// calls are all operations of the library. They expect three voters, and learner 4 at peer URL d.
+var calls = map[string]func(context.Context, *clustertest.Cluster, *learner.LearnerJoiner, member.Config) error{
+	"join": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
+		return verbs["join"](ctx, j, fifthURL)
+	},
+	"resume join": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
+		return verbs["join"](ctx, j, d)
+	},
+	"step": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
+		return verbs["step"](ctx, j, d)
+	},
+	"add": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
+		return verbs["add"](ctx, j, fifthURL)
+	},
+	"abort": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
+		return verbs["abort"](ctx, j, d)
+	},
+	"plan": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
+		_, err := j.Plan(ctx, d)
+		return err
+	},
+	"replace": func(ctx context.Context, _ *clustertest.Cluster, j *learner.LearnerJoiner, _ member.Config) error {
+		_, err := j.Replace(ctx, 3, fifthURL)
+		return err
+	},
+	"promote": func(ctx context.Context, fake *clustertest.Cluster, _ *learner.LearnerJoiner, c member.Config) error {
+		_, err := learner.Promote(ctx, fake, 4, c)
+		return err
+	},
+	"remove": func(ctx context.Context, fake *clustertest.Cluster, _ *learner.LearnerJoiner, c member.Config) error {
+		return member.Remove(ctx, fake, 1, c)
+	},
+	"leave": func(ctx context.Context, fake *clustertest.Cluster, _ *learner.LearnerJoiner, c member.Config) error {
+		return member.Leave(ctx, fake, 2, c)
+	},
+	"move leader": func(ctx context.Context, fake *clustertest.Cluster, _ *learner.LearnerJoiner, c member.Config) error {
+		_, err := member.MoveLeader(ctx, fake, 3, c)
+		return err
+	},
+}
+
+// Reason and hint must also survive a JSON round trip.
+func TestEveryErrorHasReasonAndHint(t *testing.T) {
+	t.Parallel()
+	ops := []clustertest.Op{clustertest.OpList, clustertest.OpListAt, clustertest.OpStatus, clustertest.OpWho, clustertest.OpRead, clustertest.OpEndpoints,
+		clustertest.OpAsk, clustertest.OpMetrics, clustertest.OpMayChange, clustertest.OpAdd, clustertest.OpPromote, clustertest.OpRemove, clustertest.OpMoveLeader, clustertest.OpBarrier}
+	names, n, played, failed := slices.Sorted(maps.Keys(calls)), 0, 0, 0
+	take := sampled(t, 3)
+	for _, injected := range slices.Sorted(maps.Keys(errs)) {
+		for _, op := range ops {
+			name := names[n%len(names)] // rotates the library's operations over the errors and request types
+			n++
+			if !take() {
+				continue
+			}
+			played++
+			var err error
+			synctest.Test(t, func(t *testing.T) { err = callWithError(t, calls[name], op, errs[injected]) })
+			if err != nil {
+				failed++
+				assertHint(t, err, "%s, when %s fails with %q", name, op, injected)
+			}
+		}
+	}
+	assert.Greater(t, failed, played/4)
+}
+
+func callWithError(t *testing.T, call func(context.Context, *clustertest.Cluster, *learner.LearnerJoiner, member.Config) error, op clustertest.Op, injected error) error {
+	t.Helper()
+	fake := clustertest.New(a, b, c)
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	fake.Restart(fake.AddRaw(cluster.Member{PeerURLs: []string{d}, Learner: true}))
+	time.Sleep(10 * time.Second)
+	fake.Deny(op, injected)
+	config := member.Config{StallTimeout: 5 * time.Second, Stop: func(context.Context) error { return injected }}
+	j, err := learner.NewJoiner(fake, "new", member.Config{StallTimeout: 5 * time.Second, Start: fake.Host(fifthURL).Start})
+	require.NoError(t, err)
+	return call(ctx, fake, j, config)
+}
+
+// assertHint checks the reason and the hint of err.
+func assertHint(t *testing.T, err error, what string, args ...any) {
+	t.Helper()
+	msgAndArgs := append([]any{what + ": %v"}, append(args, err)...)
+	var join *member.JoinError
+	require.ErrorAs(t, err, &join, msgAndArgs...)
+	word := member.ReasonOf(err)
+	assert.NotEqual(t, member.Reason("Unknown"), word, msgAndArgs...)
+	assert.NotEmpty(t, join.Hint, msgAndArgs...)
+	raw, marshalErr := json.Marshal(err)
+	require.NoError(t, marshalErr)
+	decoded := new(member.JoinError)
+	require.NoError(t, json.Unmarshal(raw, decoded))
+	assert.Equal(t, word, member.ReasonOf(decoded), msgAndArgs...)
+	assert.Equal(t, join.Hint, decoded.Hint, msgAndArgs...)
+	for _, row := range reason.All() {
+		if row.Word == word {
+			assert.True(t, errors.Is(err, row.Err) && errors.Is(decoded, row.Err), msgAndArgs...)
+		}
+	}
+}
+
+func TestPlanAndStepKeepReasonThroughJSON(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(a, b, c)
+		j, err := learner.NewJoiner(fake, "m2", member.Config{})
+		require.NoError(t, err)
+		plan, err := j.Plan(t.Context(), d)
+		require.NoError(t, err)
+		require.ErrorIs(t, plan.Why, member.ErrNameTaken)
+		raw, err := json.Marshal(plan)
+		require.NoError(t, err)
+		var decoded member.Plan
+		require.NoError(t, json.Unmarshal(raw, &decoded))
+		assert.ErrorIs(t, decoded.Why, member.ErrNameTaken)
+		assert.Equal(t, plan.String(), decoded.String())
+		fake.Kill(1)
+		fake.Kill(2)
+		time.Sleep(10 * time.Second)
+		step, err := j.Step(t.Context(), d, member.Memory{})
+		require.NoError(t, err)
+		raw, err = json.Marshal(step)
+		require.NoError(t, err)
+		var kept member.StepResult
+		require.NoError(t, json.Unmarshal(raw, &kept))
+		assert.Equal(t, member.Reason("NoQuorum"), member.ReasonOf(kept.Why))
+		assert.Equal(t, step.Memory, kept.Memory)
+	})
+}
