@@ -70,20 +70,23 @@ func config() member.Config {
 	return member.Config{StallTimeout: apiTimeout(), Logger: slog.New(logr.ToSlogHandler(log))}
 }
 
-// podConfig lets a promotion seal the learner's static pod, and end with etcd's error if the pod
-// cannot start. It ignores the pod of any other member than the one that this client has added.
+// podConfig lets a promotion end with etcd's error if the learner's static pod cannot start.
+// It ignores the pod of any other member than the one that this client has added.
+//
+// The pod is not sealed. A kubelet stops no pod before it has reached its API server, and the API
+// server of a joining node works only after the promotion.
 func (c *Client) podConfig() member.Config {
 	result, path := config(), constants.GetStaticPodFilepath(constants.Etcd, constants.GetStaticPodDirectory())
 	if text, err := os.ReadFile(path); err != nil || c.added == "" || !strings.Contains(string(text), "advertise-peer-urls="+c.added) {
-		klog.V(1).Infof("[etcd] the learner's pod is not sealed, because it was not found in %s", path)
+		klog.V(1).Infof("[etcd] exits of the learner are not reported, because its pod was not found in %s", path)
 		return result
 	}
 	pod, err := manifest.ExistingPod(path)
 	if err != nil {
-		klog.Warningf("[etcd] the learner's pod is not sealed: %v", err)
+		klog.Warningf("[etcd] exits of the learner are not reported: %v", err)
 		return result
 	}
-	result.HostFile, result.Exited = pod.HostFile, pod.Exited
+	result.HostFile, result.Exited, result.SkipSeal = pod.HostFile, pod.Exited, true
 	return result
 }
 

@@ -74,8 +74,8 @@ func TestKubeadmJoinsAndResetsAndSurvivesJoinerThatCannotStart(t *testing.T) {
 
 		s.logf("STAGE: two joins")
 		for _, h := range []*host{b, c} {
-			h.try(join).succeeds("etcdjoin: promoted")
-			h.requireSealed(podFile)
+			output := h.try(join).succeeds("etcdjoin: promoted")
+			require.NotContains(t, output, "its pod restarts", "the kubelet of a joining node does not stop a pod")
 		}
 		voters, _ = a.members()
 		require.ElementsMatch(t, []string{a.peerURL(), b.peerURL(), c.peerURL()}, voters)
