@@ -41,6 +41,7 @@ func buildLayer(t *testing.T, n needs) {
 }
 
 func addEtcd(t *testing.T) {
+	require.NoError(t, os.RemoveAll(layer(""))) // left by an earlier run of the same binary
 	require.NoError(t, os.CopyFS(layer("etc"), os.DirFS("testdata/etc")))
 	mustRun(t, "install", "-D", os.Args[0], layer("usr/local/bin/installer"))
 	mustRun(t, "install", etcdtest.Binary(t, etcdRelease), layer("usr/local/bin/etcd"))
