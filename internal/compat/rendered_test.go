@@ -70,7 +70,7 @@ func (c renderCase) render(t *testing.T) (all []byte) {
 	return fmt.Appendf(all, "-- unit --\n%s", unit)
 }
 
-// walVolumeUpgrade applies an upgrade step of CHANGELOG.md: a pod mounts the parent of WALDir.
+// walVolumeUpgrade applies a step of docs/upgrading.md: a pod mounts the parent of WALDir.
 var walVolumeUpgrade = strings.NewReplacer(`mountPath: "/fast/etcd wal"`, "mountPath: /fast", ` path: "/fast/etcd wal"`, " path: /fast")
 
 func TestSpecRendersSameBytesAsEarlierLibraryVersion(t *testing.T) {
@@ -80,7 +80,7 @@ func TestSpecRendersSameBytesAsEarlierLibraryVersion(t *testing.T) {
 			forEachVersion(t, "rendered-"+name+".txt", func() []byte { return rendered }, func(t *testing.T, recorded []byte) {
 				assert.Equal(t, walVolumeUpgrade.Replace(string(recorded)), string(rendered),
 					"A changed file restarts etcd at the installer's next run. If the change is needed, describe it in the "+
-						"upgrade steps of CHANGELOG.md, delete the recorded file, and record it for the new version.")
+						"steps of docs/upgrading.md, delete the recorded file, and record it for the new version.")
 			})
 		})
 	}
