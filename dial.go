@@ -2,6 +2,7 @@ package etcdjoin
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -119,10 +120,31 @@ func (c DialConfig) dialError(err error) error {
 	why, next := cluster.ErrUnreachable, "check Endpoints and ClientTLS, and that the cluster has a quorum"
 	if errors.Is(classify.Reason(err), cluster.ErrDenied) {
 		why, next = cluster.ErrDenied, "check Username and Password"
+	} else if tlsErr := c.checkTLS(); tlsErr != nil {
+		err, next = reason.WithText(errors.Join(tlsErr, err), reason.Shown(tlsErr.Error())), reason.Hint(tlsErr)
 	} else {
 		err = classify.WithProxy(c.Endpoints[0], err)
 	}
 	return fmt.Errorf("etcdjoin: connect to %s: %w: %w. Cluster not changed. Next: %s", c.shownEndpoints(), why, err, next)
+}
+
+// checkTLS returns the TLS error behind a failed login, or nil. etcd's client reports only a timeout.
+func (c DialConfig) checkTLS() error {
+	if c.Username == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), min(c.dialTimeout(), time.Second))
+	defer cancel()
+	c.Username, c.Password = "", ""
+	client, err := Dial(c)
+	if err == nil {
+		defer client.Close()
+		_, err = cluster.Look(ctx, client)
+	}
+	if errors.Is(err, cluster.ErrTLS) {
+		return err
+	}
+	return nil
 }
 
 func hasUnknownScheme(endpoint string) bool {

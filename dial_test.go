@@ -1,7 +1,11 @@
 package etcdjoin_test
 
 import (
+	"errors"
+	"io"
+	"log"
 	"net"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -97,4 +101,15 @@ func TestDialErrorsHideMisplacedSecrets(t *testing.T) {
 		require.ErrorAs(t, err, new(*member.InputError), "%+v", config)
 		assert.NotContains(t, err.Error(), "SECRET")
 	}
+}
+
+func TestFailedLoginNamesTLSError(t *testing.T) {
+	server := httptest.NewUnstartedServer(nil)
+	server.EnableHTTP2, server.Config.ErrorLog = true, log.New(io.Discard, "", 0)
+	server.StartTLS()
+	defer server.Close()
+	require.Eventually(t, func() bool { // on a busy machine, the handshake can exceed the timeout
+		_, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{server.URL}, Username: "root", Password: "secret", LoginTimeout: 500 * time.Millisecond})
+		return errors.Is(err, cluster.ErrTLS) && errors.Is(err, cluster.ErrUnreachable)
+	}, time.Minute, time.Millisecond)
 }

@@ -2,6 +2,7 @@ package member_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -45,5 +46,17 @@ func TestPromoterEmitsLastingWarningOnlyInFirstRound(t *testing.T) {
 			require.NoError(t, err)
 		}
 		assert.Len(t, events[member.Warned], 1)
+	})
+}
+
+func TestKeyInPlaceOfAnArgumentIsNotPrinted(t *testing.T) {
+	const key = "-----BEGIN EC PRIVATE KEY-----\nSECRET\n-----END EC PRIVATE KEY-----\n"
+	withVoters(t, 1, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		quotesKey := func(context.Context, member.StartSpec) error { return fmt.Errorf("open %q: no such file", key) }
+		for _, args := range [][2]string{{"m2", key}, {key, peerURL(2)}, {"m2", peerURL(2)}} {
+			_, err := etcdjoin.Join(ctx, fake, args[0], args[1], member.Config{Start: quotesKey})
+			require.Error(t, err)
+			assert.NotContains(t, err.Error(), "SECRET")
+		}
 	})
 }

@@ -21,8 +21,14 @@ func Shown(text string) string {
 	if strings.Contains(text, " ") { // skips plain URLs: all boilerplate contains a space
 		text = errorPrefix.ReplaceAllString(grpcDialError.ReplaceAllString(text, "$1"), "")
 	}
+	if strings.Contains(text, "-----BEGIN") || strings.Contains(text, "LS0tLS1CRUdJT") {
+		text = pemBlock.ReplaceAllString(text, "xxxxx")
+	}
 	return hideUsers(strings.ReplaceAll(text, "\n", "; "))
 }
+
+// pemBlock matches a whole PEM block, also in base64. A block without an end lasts until the end of the text.
+var pemBlock = regexp.MustCompile(`(?s)-----BEGIN.*?(-----END[^-]*-----|$)|LS0tLS1CRUdJT[\w+/=]*`)
 
 // bareUserInfo matches "user:password@" in an address without a scheme. An image with a tag and a
 // digest has the same form.
