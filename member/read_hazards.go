@@ -30,9 +30,24 @@ func (r *reader) conditions(ctx context.Context, c decide.Case, act decide.Act) 
 				act.Member, version.GhostRemovalPanic, known.GhostErr))
 		}
 	}
+	r.warnOfPlainDataDir(c, act)
 	r.report.warn(decide.V2Warning(c, act, known))
 	r.report.warn(decide.EvictionWarning(c))
 	return known
+}
+
+// warnOfPlainDataDir reports the checks before act that need an optional interface of Config.DataDir.
+func (r *reader) warnOfPlainDataDir(c decide.Case, act decide.Act) {
+	dir := r.config.DataDir
+	if _, can := dir.(cluster.FormatReader); !can && c.HasDataOf(act.Member.ID) && decide.NeedsFormat(c, act) {
+		r.report.warn("cannot check whether this etcd release can read the data: Config.DataDir does not report its format")
+	}
+	if _, can := dir.(IndexedDataDir); !can && act.Do == DoArchive {
+		r.report.warn("cannot check whether the data is newer than the cluster's: Config.DataDir does not report its raft index")
+	}
+	if _, can := dir.(cluster.HistoryReader); !can && act.Do == DoArchive {
+		r.report.warn("cannot check whether the data belongs to another cluster with the same ID: Config.DataDir does not report its history")
+	}
 }
 
 // findGhost checks a voter that act would remove, if the Looker cannot read the raft configuration. If

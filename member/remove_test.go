@@ -178,3 +178,14 @@ func TestRemoveAndListReturnsRemainingMembers(t *testing.T) {
 		require.Empty(t, remaining)
 	})
 }
+
+// Voter 2 is known only by its peer port, so only the last member list shows its removal.
+func TestRemovalDecidesAgainIfAnotherToolHasJustRemovedAVoter(t *testing.T) {
+	withVoters(t, 4, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		fake.Pause(4)
+		fake.Silent(2, true)
+		fake.FaultNext("lock", clustertest.Fault{OnCall: func() { fake.Removed(2) }})
+		assert.ErrorIs(t, member.Remove(ctx, fake, 3, member.Config{}), member.ErrQuorumAtRisk)
+		assert.Zero(t, fake.Count(clustertest.OpRemove))
+	})
+}
