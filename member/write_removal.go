@@ -15,8 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-var errLocked = reason.WithHint(reason.Of(reason.ErrQuorumAtRisk, "another removal of a voter holds the lock"),
-	"retry; the lock of a killed program expires after 30 seconds")
+var errLocked = reason.WithHint(reason.Of(reason.ErrQuorumAtRisk, "another removal of a voter holds the lock, which expires 30 seconds after a crash or an election"),
+	"retry when that removal has finished")
 
 // lockTTL returns the lifetime of the lock for removals. It covers all requests under the lock.
 func (s *scope) lockTTL() time.Duration {
