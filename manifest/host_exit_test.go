@@ -66,10 +66,32 @@ func TestUnitStateIsExitUnlessRestartMaySucceed(t *testing.T) {
 
 func FuzzSupervisorOutput(f *testing.F) {
 	f.Add("2026-01-02T03:04:05.6Z stderr F panic: x\nSubState=failed\nStateChangeTimestamp=Thu 1970-01-01 00:00:10 UTC")
+	f.Add(`{"MESSAGE":[97,10],"PRIORITY":"2","PACKAGE":"etcdmain"}`)
 	f.Fuzz(func(t *testing.T, text string) {
+		assert.LessOrEqual(t, len(journalText(text)), maxLogTail)
 		assert.LessOrEqual(t, len(parseContainerLog(text).output), len(text))
 		if exit := parseUnitState(text).exit(time.Now()); exit != nil {
 			assert.NotZero(t, exit.Ended)
 		}
 	})
+}
+
+func TestExitFromJournalQuotesCauseWithoutRoutineLines(t *testing.T) {
+	const before = `{"MESSAGE":"earlier run","PRIORITY":"2","PACKAGE":"etcdmain"}
+{"MESSAGE":"etcd Version: 3.4.23\n","PRIORITY":"6","PACKAGE":"etcdmain"}
+{"MESSAGE":"recognized and used environment variable","PRIORITY":"6","PACKAGE":"pkg/flags"}
+`
+	const after = `
+{"MESSAGE":"Main process exited","PRIORITY":"5","EXIT_CODE":"exited","COMMAND":"ExecStart"}
+{"MESSAGE":"Failed to start etcd.service","PRIORITY":"3","JOB_TYPE":"start"}`
+	for want, entry := range map[string]string{
+		"1970-01-01 00:00:01.000000 C | etcdmain: mkdir /srv/etcd: permission denied": `{"MESSAGE":"mkdir /srv/etcd: permission denied","PRIORITY":"2","PACKAGE":"etcdmain","__REALTIME_TIMESTAMP":"1000000"}`,
+		"1970-01-01 00:00:00.000000 E | etcdmain: no":                                 `{"MESSAGE":[110,111,13],"PRIORITY":"3","PACKAGE":"etcdmain"}`,
+
+		"from zap":            `{"MESSAGE":"{\"level\":\"fatal\",\"msg\":\"from zap\"}","PRIORITY":"2","PACKAGE":"etcdmain"}`,
+		"from stderr":         `{"MESSAGE":"from stderr","PRIORITY":"6"}`,
+		"Failed at step EXEC": `{"MESSAGE":"Failed at step EXEC","PRIORITY":"3"}`,
+	} {
+		assert.EqualError(t, &cluster.ExitError{Code: 1, Output: journalText(before + entry + after)}, "etcd exited with code 1: "+want)
+	}
 }

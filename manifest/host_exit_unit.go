@@ -33,8 +33,8 @@ func unitExited(unitFile string) func(context.Context) *cluster.ExitError {
 			return nil
 		}
 		since := cmp.Or(state.time("ExecMainStartTimestamp"), exit.Ended).Unix() - 1
-		exit.Output, err = commandOutput(ctx, "journalctl", "--unit="+name, "--since=@"+strconv.FormatInt(since, 10), "--lines=400", "--output=cat", "--all", "--quiet")
-		if err != nil || exit.Output == "" {
+		entries, err := commandOutput(ctx, "journalctl", "--unit="+name, "--since=@"+strconv.FormatInt(since, 10), "--lines=400", "--output=json", "--all", "--quiet")
+		if exit.Output = journalText(entries); err != nil || exit.Output == "" {
 			exit.Output = "systemd reports " + state["Result"] + " for " + name + ", and its journal is empty or unreadable"
 		}
 		return exit
@@ -47,14 +47,14 @@ func isSameFile(a, b string) bool {
 	return os.SameFile(infoA, infoB)
 }
 
-// commandOutput returns the end of a command's output, with times in UTC.
+// commandOutput returns a command's output, with times in UTC.
 func commandOutput(ctx context.Context, name string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, name, args...)
 	cmd.Env = append(os.Environ(), "TZ=UTC", "LC_ALL=C")
 	out, err := cmd.Output()
-	return string(out[max(len(out)-maxLogTail, 0):]), err
+	return string(out), cmp.Or(interruption(ctx, err), err)
 }
 
 // unitState holds the properties that systemctl show prints.

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -23,13 +24,28 @@ const unitMode = 0o644
 // A Runner runs a command and waits for it. An error describes the failure and includes the output.
 type Runner func(ctx context.Context, name string, args ...string) error
 
-// Exec is the [Runner] that starts processes.
+// Exec is the [Runner] that starts processes. If ctx ends first, the error wraps the context's error.
 func Exec(ctx context.Context, name string, args ...string) error {
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
+	if ended := interruption(ctx, err); ended != nil {
+		return fmt.Errorf("%s %s: %w", name, strings.Join(args, " "), ended)
+	}
 	if err != nil {
 		return fmt.Errorf("%s %s: %w: %s", name, strings.Join(args, " "), err, bytes.TrimSpace(out))
 	}
 	return nil
+}
+
+// interruption returns the context's error if a command failed with err and ctx has ended. Ctrl-C can
+// kill a child before this program cancels ctx, so it waits briefly after a signal.
+func interruption(ctx context.Context, err error) error {
+	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && !exit.Exited() {
+		select {
+		case <-ctx.Done():
+		case <-time.After(250 * time.Millisecond):
+		}
+	}
+	return onlyIf(err != nil, ctx.Err())
 }
 
 // SystemdStart returns a start hook for [member.Config]. The hook writes spec's environment file to

@@ -92,3 +92,24 @@ func TestMayAddHookRejectsInvalidSpecOrPath(t *testing.T) {
 	link(t, touch(t, filepath.Join(dir, "other")), filepath.Join(dir, "etcd.yaml"))
 	require.ErrorIs(t, hookSpec(t).StaticPod(filepath.Join(dir, "etcd.yaml")).MayAdd(t.Context(), joiner), ErrLink)
 }
+
+func TestMayAddRefusesOwnClientOrMetricsPortAsPeerURL(t *testing.T) {
+	spec := hookSpec(t)
+	spec.MetricsURLs = []string{"http://0.0.0.0:2381"}
+	spec.Settings = map[string]string{"listen-client-http-urls": "http://10.0.0.12:2382"}
+	all, path := hosts(t, spec), filepath.Join(t.TempDir(), "etcd.yaml")
+	require.NoError(t, spec.StaticPod(path).Start(t.Context(), startOf(twoMembers)))
+	var err error
+	all["existing pod"], err = ExistingPod(path)
+	require.NoError(t, err)
+	for name, config := range all {
+		for port, want := range map[string]string{"2379": "client port", "2381": "metrics port", "2382": "client port"} {
+			assert.ErrorContains(t, config.MayAdd(t.Context(), cluster.Member{Name: "cp-2", PeerURLs: []string{"http://10.0.0.12:" + port}}), want, name)
+		}
+	}
+
+	spec.ListenPeerURLs = []string{"http://0.0.0.0:2380"}
+	assert.Contains(t, warningsDuring(t, func(ctx context.Context) {
+		assert.NoError(t, spec.StaticPod(path).MayAdd(ctx, cluster.Member{Name: "cp-2", PeerURLs: []string{"http://203.0.113.9:2381"}}))
+	}), "unless it is forwarded")
+}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
@@ -52,6 +53,7 @@ func TestExistingUnitStartsAndSealsMemberWhereverItsSettingsAre(t *testing.T) {
 			config, err := ExistingUnit(t.Context(), unit, func(_ context.Context, _ string, args ...string) error { commands += args[0] + " "; return nil })
 			require.NoError(t, err)
 			assert.Equal(t, DataDir{Dir: dir + "/data"}, config.DataDir)
+			require.ErrorContains(t, config.MayAdd(t.Context(), cluster.Member{Name: "cp-2", PeerURLs: []string{"http://10.0.0.12:2379"}}), "client port")
 			require.NoError(t, config.MayAdd(t.Context(), joiner))
 			require.NoError(t, config.Start(t.Context(), start))
 			now, err := editedUnit{unit}.load()
@@ -168,4 +170,17 @@ func FuzzExistingUnit(f *testing.F) {
 			assert.Equal(t, twoMembers, after.spec.InitialCluster)
 		}
 	})
+}
+
+func TestInterruptedCommandIsCancellationOnlyIfContextEnds(t *testing.T) {
+	killed := Exec(t.Context(), "sh", "-c", "kill -TERM $$")
+	require.ErrorContains(t, killed, "signal: terminated")
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Millisecond, cancel)
+		require.ErrorIs(t, interruption(ctx, killed), context.Canceled)
+	})
+	ctx, cancel := context.WithCancel(t.Context())
+	time.AfterFunc(50*time.Millisecond, cancel)
+	require.EqualError(t, Exec(ctx, "sleep", "60"), "sleep 60: context canceled")
 }

@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -117,7 +118,7 @@ func (p *Process) Version(ctx context.Context) (version.Version, error) {
 	cmd.Env = append(withoutSettings(os.Environ()), p.Env...)
 	stdout, err := cmd.Output()
 	if err != nil {
-		return version.Version{}, fmt.Errorf("%s --version: %w", p.Program, err)
+		return version.Version{}, fmt.Errorf("%s --version: %w", p.Program, cmp.Or(interruption(ctx, err), err))
 	}
 	line, _, _ := strings.Cut(string(stdout), "\n")
 	_, number, _ := strings.Cut(line, "etcd Version: ")

@@ -88,7 +88,7 @@ func (e *JoinError) withHint() *JoinError {
 func shortenWarnings(warnings []string) []string {
 	var brief []string
 	for _, d := range warnings {
-		if name, _, ok := strings.Cut(d, "): "); ok && strings.HasSuffix(d, "]") {
+		if name, _, ok := strings.Cut(d, "): "); ok && isHazardWarning(d) {
 			d = name + ")"
 		}
 		if !strings.HasSuffix(d, decide.NoVersionSuffix) {
@@ -96,6 +96,19 @@ func shortenWarnings(warnings []string) []string {
 		}
 	}
 	return brief
+}
+
+// isHazardWarning reports whether a warning is about a known etcd bug. Such a warning ends with links.
+func isHazardWarning(text string) bool {
+	return strings.Contains(text, "): ") && strings.HasSuffix(text, "]")
+}
+
+// warningsToRepeat returns the earlier warnings, without etcd's bugs if its log shows a known cause.
+func (e *JoinError) warningsToRepeat() []string {
+	if exit := (*cluster.ExitError)(nil); errors.As(e.Err, &exit) && exit.Advice() != "" {
+		return slices.DeleteFunc(slices.Clone(e.Doubts), isHazardWarning)
+	}
+	return e.Doubts
 }
 
 // warningsRelevant reports whether the earlier warnings may explain the error.

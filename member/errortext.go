@@ -18,7 +18,7 @@ func (e *JoinError) Error() string {
 	if e.Last != nil && !e.lastRepeatsCause() {
 		text += "; last error: " + e.Last.Error()
 	}
-	if warnings := shortenWarnings(e.Doubts); len(warnings) > 0 && e.warningsRelevant() {
+	if warnings := shortenWarnings(e.warningsToRepeat()); len(warnings) > 0 && e.warningsRelevant() {
 		text += "; earlier warning: " + strings.Join(warnings, "; ")
 	}
 	text += ". " + e.clusterState(text)

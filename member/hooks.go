@@ -2,6 +2,7 @@ package member
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -71,6 +72,9 @@ func StopTarget(ctx context.Context) (spec StartSpec, ok bool) {
 
 // hookFailed wraps the error of a hook. The reason is [ErrHook] unless err has its own.
 func hookFailed(err error, what string, args ...any) error {
+	if errors.Is(err, context.Canceled) { // the hook has no fault to fix
+		err = reason.WithHint(err, reason.Hint(err))
+	}
 	return reason.Within(reason.ErrHook, fmt.Errorf("%s: %w", fmt.Sprintf(what, args...), err))
 }
 

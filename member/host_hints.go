@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -92,4 +93,58 @@ func (op *operation) warnOfShortDeadline(ctx context.Context, wait decide.Act) {
 		return
 	}
 	op.report.warn(fmt.Sprintf("the deadline is too short: proving that %s is dead takes %s, and each call starts over; allow more time", proof.Member, proof.Needs))
+}
+
+// warnOfOwnLearner names each learner that an Abort without effect may have been meant for. A learner
+// has no name until it starts, so its host counts too.
+func (op *operation) warnOfOwnLearner(s cluster.Snapshot) {
+	for _, m := range s.Members {
+		named := m.Name != "" && m.Name == op.goal.Name
+		if m.Learner && (named || m.ID == op.journal.Cleanup.Leftover.MemberID || !m.Started() && slices.ContainsFunc(m.PeerURLs, op.onOwnHost)) {
+			op.report.warn(fmt.Sprintf("%s was kept, because it has another peer URL; to abort its join, pass that URL", m.Member))
+		}
+	}
+}
+
+// onOwnHost reports whether a URL has the host of one of the joining member's peer URLs.
+func (s *scope) onOwnHost(raw string) bool {
+	return slices.ContainsFunc(s.goal.PeerURLs, func(peer string) bool { return parseAddress(peer).Host() == parseAddress(raw).Host() })
+}
+
+// parseAddress parses a URL or an endpoint without a scheme. The result is zero if it is invalid.
+func parseAddress(raw string) peerurl.URL {
+	if !strings.Contains(raw, "://") {
+		raw = "http://" + raw
+	}
+	u, _ := peerurl.Parse(strings.TrimSuffix(raw, "/"))
+	return u
+}
+
+// adviseOnOwnEndpoint names the endpoints on the joining host if only these belong to another
+// cluster. Debian's package starts such a cluster when it is installed.
+func (s *scope) adviseOnOwnEndpoint(err error) error {
+	var split *cluster.EndpointsError
+	if len(s.goal.PeerURLs) == 0 || !errors.As(err, &split) || !errors.Is(split, reason.ErrWrongCluster) {
+		return err
+	}
+	want := split.Want
+	for _, e := range split.Endpoints {
+		if s.onOwnHost(e.URL) || parseAddress(e.URL).Loopback() {
+			continue
+		}
+		if want != 0 && e.Status.ClusterID != want {
+			return err
+		}
+		want = e.Status.ClusterID
+	}
+	var own []string
+	for _, e := range split.Endpoints {
+		if e.Status.ClusterID != want {
+			own = append(own, reason.Shown(e.URL))
+		}
+	}
+	if len(own) == 0 || len(own) == len(split.Endpoints) {
+		return err
+	}
+	return reason.WithHint(err, "leave "+strings.Join(own, " and ")+" out of the endpoints: this member's host runs a separate cluster")
 }

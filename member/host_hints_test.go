@@ -1,6 +1,8 @@
 package member_test
 
 import (
+	"context"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -8,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -57,5 +60,41 @@ func TestErrorsHidePasswordInAddressWithoutScheme(t *testing.T) {
 			require.Error(t, err)
 			assert.NotContains(t, err.Error(), "SECRET")
 		}
+	})
+}
+
+func TestAbortWithOtherPeerURLWarnsOfMembersLearner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		warnsAt := func(name, peerURL string) (warned bool) {
+			observe := func(e member.Event) {
+				warned = warned || e.Kind == member.Warned && strings.Contains(e.Text, hostURL(4)+") was kept")
+			}
+			require.NoError(t, joinerAt(t, fake, name, peerURL, func(c *member.Config) { c.Observe = observe }).Abort(t.Context(), peerURL))
+			return warned
+		}
+		joiner := joinerAt(t, fake, "m4", hostURL(4), func(c *member.Config) {
+			c.MayPromote = func(context.Context, cluster.Member) error { return assert.AnError }
+		})
+		_, err := joiner.Add(t.Context(), hostURL(4))
+		require.NoError(t, err)
+		assert.True(t, warnsAt("m4", "http://10.0.0.4:2390"), "not started, same host")
+		assert.False(t, warnsAt("m5", hostURL(5)))
+		_, err = joiner.Join(t.Context(), hostURL(4))
+		require.ErrorIs(t, err, assert.AnError)
+		assert.True(t, warnsAt("m4", hostURL(5)), "same name")
+	})
+}
+
+func TestCancellationDuringStopHookAdvisesAnotherCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		fake := clusterOf(3)
+		require.NoError(t, member.Remove(ctx, fake, 3, member.Config{}))
+		_, err := joinerAt(t, fake, "m3", hostURL(3), func(c *member.Config) {
+			c.Rejoin, c.StopMember, c.Stop = true, nil, func(context.Context) error { cancel(); return ctx.Err() }
+		}).Join(ctx, hostURL(3))
+		assert.Regexp(t, "context canceled.*Next: call again to continue", err)
 	})
 }

@@ -21,7 +21,7 @@ const (
 	restartPoll    = 500 * time.Millisecond
 )
 
-var errRestarting = reason.Within(reason.ErrNotLive, errors.New("its pod restarts once with a sealed file"))
+var errRestarting = reason.Within(reason.ErrNotLive, errors.New("its pod restarts once with a sealed file, which keeps etcd from starting if its data is lost"))
 
 // file returns the file that starts the operation's member on this host; nil if it is unknown.
 func (h *host) file() hostfile.File {

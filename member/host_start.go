@@ -117,6 +117,8 @@ func (h *host) callStart(ctx context.Context, s cluster.Snapshot, m cluster.Memb
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(ctx.Err(), context.Canceled) && h.file() != nil: // a ready-made hook runs etcd in the background
+		return fmt.Errorf("%w, while the Start hook was running", ctx.Err())
 	case ctx.Err() != nil:
 		h.report.recordResult("start", err)
 		return reason.WithHint(fmt.Errorf("%w, while the Start hook was running", ctx.Err()), foregroundHint)

@@ -170,6 +170,7 @@ func waitEvent(m cluster.Member, why error) Event {
 
 // joinError adds the state of the operation to err.
 func (r *reporter) joinError(err error) *JoinError {
+	err = r.adviseOnOwnEndpoint(err)
 	entry := r.journal.Entry
 	e := &JoinError{
 		Verb: r.verb, PeerURL: r.peerURL, Name: r.goal.Name, MemberID: entry.ID, Old: r.goal.Old, About: r.subject.Shown(),

@@ -30,7 +30,7 @@ var causes = []struct{ phrase, hint string }{
 	{"certificate is valid for", "issue the certificate for this address"},
 	{"doesn't contain any IP SANs", "add the IP address to the certificate"},
 	{"incompatible key usage", "issue the certificate for both serverAuth and clientAuth"},
-	{"unknown authority", "compare its certificate with your CA file"},
+	{"unknown authority", "configure the CA file of its issuer"},
 	{"unknown certificate authority", "use a certificate from a CA that the server trusts" + tlsSettingsHint},
 	{"tls: expired certificate", "if the clocks are correct, renew the client certificate" + tlsSettingsHint},
 	{"certificate required", "configure a client certificate" + tlsSettingsHint},

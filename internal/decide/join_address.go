@@ -30,9 +30,8 @@ func joinMoved(c Case) Act {
 		// The update would drop a URL, probably by mistake.
 		return rule("the caller omitted a peer URL", refuse(m, reason.WithHint(reason.Of(why, "it also has %s", strings.Join(dropped, " and ")), "pass all of its peer URLs")))
 	case !c.Policy.UpdateAddress && moved.Liveness == cluster.Alive:
-		// The caller may be using one joiner for several members.
-		return rule("the data belongs to a running member", refuse(m, reason.WithHint(why,
-			"use one joiner, name and data directory per member")))
+		// The caller may have passed a wrong peer URL, or may be using one joiner for several members.
+		return rule("the data belongs to a running member", refuse(m, reason.WithHint(why, runningMemberHint(m, c.Name))))
 	case !c.Policy.UpdateAddress:
 		// The data may be a copy.
 		return rule("UpdateAddress is not set", refuse(m, why))
@@ -234,4 +233,12 @@ func orPlaceholder(c Case, id cluster.ID, urls []string) []string {
 		urls = peerurl.Without([]string{u.String()}, otherPeerURLs(c.Snapshot, id))
 	}
 	return urls
+}
+
+// runningMemberHint returns the hint for a join under name whose data belongs to the running member m.
+func runningMemberHint(m cluster.Member, name string) string {
+	if m.Name != name {
+		return "pass that member's name and peer URL; another member needs its own data directory"
+	}
+	return "correct the peer URL to " + reason.Shown(strings.Join(m.PeerURLs, ","))
 }

@@ -1,0 +1,55 @@
+package manifest
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// checkPeerPorts refuses a peer URL that leads to the member's client or metrics listener. It only
+// warns if a proxy may forward that URL to another port.
+func (h hostSettings) checkPeerPorts(ctx context.Context, peerURLs []string) error {
+	for _, port := range []struct{ kind, setting string }{{"client", listenClient}, {"client", "listen-client-http-urls"}, {"metrics", "listen-metrics-urls"}} {
+		for _, listener := range h.urls(port.setting) {
+			for _, peer := range mapped(peerURLs, tcpURL) {
+				if !accepts(listener, peer) {
+					continue
+				}
+				err := fmt.Errorf("%s is this member's %s port (%s has %s): pass a URL with its peer port, usually 2380", peer, port.kind, port.setting, listener)
+				if sameHost(listener, peer) || h.arrivesAtSamePort(peer) {
+					return err
+				}
+				warnf(ctx, "unless it is forwarded to another port, %v", err)
+			}
+		}
+	}
+	return nil
+}
+
+func (h hostSettings) urls(setting string) []*url.URL {
+	return mapped(splitList(h.spec.get(setting)), tcpURL)
+}
+
+// arrivesAtSamePort reports whether a connection to peer is known to reach this host at peer's port.
+func (h hostSettings) arrivesAtSamePort(peer *url.URL) bool {
+	local, _ := net.InterfaceAddrs() // after an error, the settings alone decide
+	return slices.ContainsFunc(h.urls(listenPeer), func(u *url.URL) bool { return sameHost(u, peer) || u.Port() == peer.Port() }) ||
+		slices.ContainsFunc(h.urls(advertiseClient), func(u *url.URL) bool { return accepts(u, peer) }) ||
+		slices.ContainsFunc(local, func(a net.Addr) bool {
+			network, ok := a.(*net.IPNet)
+			return ok && network.IP.Equal(net.ParseIP(peer.Hostname()))
+		})
+}
+
+// accepts reports whether a listener covers the address and port of u.
+func accepts(listener, u *url.URL) bool {
+	return u.Port() != "" && listener.Port() == u.Port() && (sameHost(listener, u) || net.ParseIP(listener.Hostname()).IsUnspecified())
+}
+
+func sameHost(a, b *url.URL) bool {
+	ip := net.ParseIP(a.Hostname())
+	return strings.EqualFold(a.Hostname(), b.Hostname()) || ip != nil && ip.Equal(net.ParseIP(b.Hostname()))
+}
