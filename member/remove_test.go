@@ -179,13 +179,16 @@ func TestRemoveAndListReturnsRemainingMembers(t *testing.T) {
 	})
 }
 
-// Voter 2 is known only by its peer port, so only the last member list shows its removal.
+// Voter 2 is known only by the Alive hook, so only the last member list shows its removal.
 func TestRemovalDecidesAgainIfAnotherToolHasJustRemovedAVoter(t *testing.T) {
 	withVoters(t, 4, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
 		fake.Pause(4)
 		fake.Silent(2, true)
 		fake.FaultNext("lock", clustertest.Fault{OnCall: func() { fake.Removed(2) }})
-		assert.ErrorIs(t, member.Remove(ctx, fake, 3, member.Config{}), member.ErrQuorumAtRisk)
+		client := fake.With(cluster.ClientConfig{Alive: func(_ context.Context, m cluster.Member) (cluster.Liveness, error) {
+			return map[bool]cluster.Liveness{true: cluster.Alive, false: cluster.Unknown}[m.ID == 2], nil
+		}})
+		assert.ErrorIs(t, member.Remove(ctx, client, 3, member.Config{}), member.ErrQuorumAtRisk)
 		assert.Zero(t, fake.Count(clustertest.OpRemove))
 	})
 }

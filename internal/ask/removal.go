@@ -47,8 +47,12 @@ func (a *Cluster) Remaining(ctx context.Context, s cluster.Snapshot, m cluster.M
 
 // caughtUp reports whether the voter serves a linearizable request.
 func (a *Cluster) caughtUp(ctx context.Context, s cluster.Snapshot, v cluster.Seen) bool {
-	if v.Way != cluster.ClientPort {
-		return true // its peer port or the Alive hook has just shown such a read
+	switch v.Way {
+	case cluster.HostsWord:
+		return true // the Alive hook has reported such a read, and no hook may run under the lock
+	case cluster.PeerPort:
+		_, err := a.Client.Read(ctx, v.Target)
+		return err == nil
 	}
 	list, err := a.Client.List(ctx, v.Target)
 	if err == nil && list.By != v.ID && list.By != 0 { // a load balancer chose another server

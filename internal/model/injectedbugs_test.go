@@ -26,8 +26,8 @@ type edit struct{ file, old, new string }
 
 var injectedBugs = []injectedBug{
 	{"removal ignores a voter that is far behind", []edit{{"internal/ask/removal.go",
-		"if v.Way != cluster.ClientPort {",
-		"if ACTIVE || v.Way != cluster.ClientPort {"}}},
+		"switch v.Way {",
+		"if ACTIVE {\nreturn true\n}\nswitch v.Way {"}}},
 	{"removal uses an old member list", []edit{{"internal/decide/remove_voter.go",
 		"	switch m := removal.Member; {\n",
 		"	switch m := removal.Member; {\ncase ACTIVE && len(c.Snapshot.Voters()) == 4:\n"}}},
