@@ -77,6 +77,9 @@ func draw(t *rapid.T) schedule {
 	if starts[s.start].rivals && oneIn(t, 2) {
 		s.verbs, s.urls = []string{pick(t, removingVerbs), pick(t, removingVerbs)}, []int{0, 1}
 	}
+	if v := starts[s.start].verb; v != "" && oneIn(t, 2) {
+		s.verbs[0] = v
+	}
 	if oneIn(t, 20) {
 		s.failures = append(s.failures, failure{what: reusedEndpoint}) // before the first request
 	}

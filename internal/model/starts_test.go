@@ -33,12 +33,14 @@ var starts = map[string]struct {
 	behind cluster.ID // the voter that is far behind until the repair
 	// rivals is true if each actor removes another voter.
 	rivals bool
+	// verb is the operation that half of the schedules run first; empty for any.
+	verb string
 }{
 	"four voters, one frozen": {voters: 4, rivals: true,
 		set: func(c *clustertest.Cluster) { c.Pause(2) }, repair: func(c *clustertest.Cluster) { c.Resume(2) }},
 	"three voters, one far behind": {voters: 3, behind: 2,
 		set: func(c *clustertest.Cluster) { c.Lag(2, 9000); c.Put(10_000) }, repair: func(c *clustertest.Cluster) { c.Lag(2, 0) }},
-	"three voters and own entry, and the leader applies nothing": {voters: 3, set: func(c *clustertest.Cluster) {
+	"three voters and own entry, and the leader applies nothing": {voters: 3, verb: "abort", set: func(c *clustertest.Cluster) {
 		c.AddRaw(cluster.Member{PeerURLs: actorURLs[:1], Learner: true})
 		c.LagApply(1, 9000)
 		c.Put(100)
