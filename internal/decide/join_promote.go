@@ -48,7 +48,7 @@ func ConfirmPromotion(c Case, promotion Act, f Fitness) Act {
 	case required && f.portRejects():
 		// The join would fail after the promotion, when it can no longer be undone.
 		return rule("the learner's client port rejects this host", refuse(m, reason.WithHint(
-			fmt.Errorf("the client port of %s is unusable: %w", m, classify.Because(f.PortErr)), portTLSHint)))
+			fmt.Errorf("the client port of %s is unusable: %w", m, classify.Because(f.PortErr)), f.portHint())))
 	case f.portClosed() && required && quorumNeeds(c, m):
 		// etcd loads its client certificate when it begins to serve, and exits if that fails.
 		return rule("the quorum would need a server that does not serve", WaitFor(m, portError(m, f)))
@@ -109,8 +109,13 @@ func (f Fitness) portRejects() bool {
 	return classify.Of(f.PortErr) == classify.Fatal && !classify.FromServer(f.PortErr)
 }
 
-// portTLSHint names the learner's settings, because this host's have worked with a voter.
-const portTLSHint = "correct its --cert-file (addresses, dates, serverAuth), --trusted-ca-file and client URLs, then restart its etcd"
+// portHint names the learner's settings, because this host's have worked with a voter.
+func (f Fitness) portHint() string {
+	if classify.ClientCertRejected(f.PortErr) {
+		return "correct its --trusted-ca-file, then restart its etcd"
+	}
+	return cmp.Or(classify.Advice(f.PortErr.Error()), "correct its --cert-file")
+}
 
 func portError(m cluster.Member, f Fitness) error {
 	cause := ": " + f.PortErr.Error()
@@ -124,7 +129,7 @@ func portError(m cluster.Member, f Fitness) error {
 // PromotionWarnings returns the risks that remain after ConfirmPromotion, and the checks that could not run.
 func PromotionWarnings(c Case, m cluster.Member, f Fitness) (lines []string) {
 	if f.portRejects() {
-		lines = append(lines, fmt.Sprintf("learner %s can be a voter, but its client port is unusable: %v. Next: %s", m.ID, f.PortErr, portTLSHint))
+		lines = append(lines, fmt.Sprintf("learner %s can be a voter, but its client port is unusable: %v. Next: %s", m.ID, f.PortErr, f.portHint()))
 	} else if f.PortErr != nil && !classify.FromServer(f.PortErr) && quorumNeeds(c, m) {
 		lines = append(lines, fmt.Sprintf("cannot check that learner %s serves clients, and its failure would cost the quorum: %v", m.ID, f.PortErr))
 	}

@@ -51,7 +51,7 @@ func (w *Server) readQuota(ctx context.Context, o *decide.Observation, m cluster
 
 // identifiedRead reads between two checks of the server's identity. It returns nil if one fails.
 func (w *Server) identifiedRead(ctx context.Context, url string, t cluster.Target) *decide.Proof {
-	bounded, cancel := context.WithTimeout(ctx, w.ask.Reach.EndpointTimeout)
+	bounded, cancel := context.WithTimeout(ctx, w.requestLimit())
 	defer cancel()
 	var p decide.Proof
 	var err error
@@ -66,7 +66,7 @@ func (w *Server) identifiedRead(ctx context.Context, url string, t cluster.Targe
 	}
 	p.Took = time.Since(p.Asked)
 	if p.Way != "hook" {
-		soon, stop := context.WithTimeout(ctx, w.ask.Reach.EndpointTimeout)
+		soon, stop := context.WithTimeout(ctx, w.requestLimit())
 		defer stop()
 		if p.After, err = w.ask.Client.Who(soon, p.URL, t.ClusterID, t.ID); err != nil {
 			return nil
@@ -76,13 +76,19 @@ func (w *Server) identifiedRead(ctx context.Context, url string, t cluster.Targe
 	return &p
 }
 
+// requestLimit limits each request of the promotion check. The caller may allow more than one EndpointTimeout,
+// and the first identity check must also open its connection.
+func (w *Server) requestLimit() time.Duration {
+	return max(w.ask.Reach.EndpointTimeout, 2*w.readWithin)
+}
+
 // timedRead also waits for a slow response, so that the error can say how slow it was. With an
 // Alive hook it waits only for ReadWithin, and falls back to the hook.
 func (w *Server) timedRead(ctx context.Context, t cluster.Target) (cluster.ReadAnswer, error) {
 	if w.ask.Reach.Alive != nil {
 		return w.quickRead(ctx, t)
 	}
-	bounded, cancel := context.WithTimeout(ctx, w.ask.Reach.EndpointTimeout)
+	bounded, cancel := context.WithTimeout(ctx, w.requestLimit())
 	defer cancel()
 	return w.ask.Client.Read(bounded, t)
 }

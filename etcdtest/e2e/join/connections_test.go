@@ -101,8 +101,7 @@ func TestJoinOnOldEtcd34RenewsExpiredToken(t *testing.T) {
 }
 
 func TestJoinOnOldEtcd34AdvisesRestartIfTokensAreRejectedAfterSnapshot(t *testing.T) {
-	kit.SkipUnlessAllVersions(t)
-	t.Parallel()
+	kit.SkipUnlessAllVersions(t) // not parallel: its requests need most of an EndpointTimeout
 	flags, index := kit.SnapshotSettings("3.4.13")
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.4.13"), flags, etcdtest.WithArgs("--bcrypt-cost=4"), kit.LongElectionTimeout)
 	c.PutIndex(index)
@@ -116,8 +115,7 @@ func TestJoinOnOldEtcd34AdvisesRestartIfTokensAreRejectedAfterSnapshot(t *testin
 }
 
 func TestJoinWithRoundTripOf500msNamesReadWithinThatSucceeds(t *testing.T) {
-	kit.SkipUnlessAllVersions(t)
-	t.Parallel()
+	kit.SkipUnlessAllVersions(t) // not parallel: its requests need most of an EndpointTimeout
 	c := etcdtest.Start(t, 1, kit.AsProcess, etcdtest.WithLinks(), kit.LongElectionTimeout, etcdtest.WithClientURLs(func(own string) []string {
 		link := etcdtest.NewLink(t, own)
 		link.Delay(250 * time.Millisecond)
