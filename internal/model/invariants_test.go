@@ -101,7 +101,11 @@ func (st *stage) checkStart(_ context.Context, p *process, spec member.StartSpec
 	if m, _ := st.cluster.Member(spec.MemberID); m.Started() && st.sinceLast() > 2*time.Second {
 		st.violated("%s started %s as a new member, although it has run and lost its data", p.lane, m)
 	}
+	statusFault := slices.ContainsFunc(st.failures, func(m failure) bool { return m.op == clustertest.OpStatus || m.what == "impostor" })
 	for _, v := range st.cluster.LiveVoters() {
+		if v.ID == starts[st.start].behind && statusFault {
+			continue // it serves no read either, so it counts as unreachable
+		}
 		if st.sinceLast() > 2*time.Second && !lists(st.cluster.ViewOf(v.ID), spec.MemberID) && !p.wasListedBy(spec.MemberID, v.ID) {
 			st.violated("%s started %s before voter %s listed it", p.lane, spec.MemberID, v.ID)
 		}
