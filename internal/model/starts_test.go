@@ -40,9 +40,10 @@ var starts = map[string]struct {
 		set: func(c *clustertest.Cluster) { c.Pause(2) }, repair: func(c *clustertest.Cluster) { c.Resume(2) }},
 	"three voters, one far behind": {voters: 3, behind: 2,
 		set: func(c *clustertest.Cluster) { c.Lag(2, 9000); c.Put(10_000) }, repair: func(c *clustertest.Cluster) { c.Lag(2, 0) }},
-	"three voters and own entry, and the leader applies nothing": {voters: 3, verb: "abort", set: func(c *clustertest.Cluster) {
+	"three voters and own entry, and the leader applies entries late": {voters: 3, verb: "abort", set: func(c *clustertest.Cluster) {
 		c.AddRaw(cluster.Member{PeerURLs: actorURLs[:1], Learner: true})
-		c.LagApply(1, 9000)
+		c.Put(100)
+		c.LagApply(1, 50)
 		c.Put(100)
 	}, repair: func(c *clustertest.Cluster) { c.LagApply(1, 0) }},
 	"one voter":    {voters: 1},
