@@ -168,7 +168,9 @@ func (w *Server) progress(s cluster.Snapshot, m cluster.Seen, onDisk int64) clus
 	w.target.Store(&m.Target)
 	if w.metrics != nil {
 		e.Metrics = w.metrics.Latest()
-		w.metrics.Request()
+		if !w.Booting() || e.Now.Sub(w.tracker.began) >= time.Second { // the first passes are frequent, and would meet a closed port
+			w.metrics.Request()
+		}
 	}
 	if !e.Read.Live(e.Timeout) || m.Voting() {
 		w.reader.Request()
