@@ -109,14 +109,21 @@ func TestOverlappingRemovalsKeepQuorumIfAVoterIsFrozen(t *testing.T) {
 func TestTwoReplacementsInPlaceKeepTwoVoters(t *testing.T) {
 	for _, apart := range []time.Duration{0, 500 * time.Millisecond} {
 		withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
-			var wg sync.WaitGroup
+			joiners := map[cluster.ID]*learner.LearnerJoiner{}
 			for _, id := range []cluster.ID{2, 3} {
 				host := fake.HostOf(id)
 				j, err := learner.NewJoiner(fake, "m"+id.String(), member.Config{Start: host.Start, StopMember: host.StopMember, DataDir: host, Rejoin: true,
 					Observe: func(member.Event) { assert.GreaterOrEqual(t, len(fake.LiveVoters()), 2, apart) }})
 				require.NoError(t, err)
+				_, err = j.Join(ctx, peerURL(id)) // as at the host's boot; the joiner remembers the members
+				require.NoError(t, err)
+				joiners[id] = j
+			}
+			time.Sleep(time.Minute)
+			var wg sync.WaitGroup
+			for _, id := range []cluster.ID{2, 3} {
 				wg.Go(func() {
-					_, err := j.Replace(ctx, id, peerURL(id))
+					_, err := joiners[id].Replace(ctx, id, peerURL(id))
 					assert.NoError(t, err, apart)
 				})
 				time.Sleep(apart)

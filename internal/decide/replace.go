@@ -24,6 +24,7 @@ const (
 // while, and gets its order with its first action. The member list shows which half is done.
 type Replacement struct {
 	Old          cluster.Member // the old member as last listed
+	Began        time.Time      // the time of the first member list with a quorum
 	Voters       int            // the number of voters at the beginning
 	BlockedSince time.Time      // since when missing voters have blocked the replacement; zero if they do not
 	Order        Order
@@ -33,7 +34,7 @@ type Replacement struct {
 // After returns the state of the replacement after a read of the cluster.
 func (r Replacement) After(c Case) Replacement {
 	if r.Voters == 0 && !c.Snapshot.NoQuorum {
-		r.Voters = len(c.Snapshot.Voters())
+		r.Began, r.Voters = c.Snapshot.At, len(c.Snapshot.Voters())
 	}
 	old, listed := c.Snapshot.ByID(c.Old)
 	if listed {
@@ -220,7 +221,7 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 	case liveVoter && !added && len(after.Snapshot.Learners()) > 0 && add(after).Do == DoAddLearner:
 		// etcd reveals its limit only by refusing an add, which would be after the remove.
 		return rule("another learner may hold the slot", awaitSlotBeforeRemove(after))
-	case liveVoter && f.VotersAfter == 1 && c.Mode != Planning && c.Snapshot.At.Sub(old.Since) < min(addFollowsWithin, c.Policy.StallTimeout/2):
+	case liveVoter && f.VotersAfter == 1 && c.Mode != Planning && c.Snapshot.At.Sub(c.Replacement.Began) < min(addFollowsWithin, c.Policy.StallTimeout/2):
 		// Another replacement may have removed a third voter just before this call, and adds its learner next.
 		return rule("the remove would leave one voter", WaitFor(old.Member, reason.Of(reason.ErrQuorumAtRisk, "one voter would remain; checking that no other replacement is in progress")))
 	}
