@@ -160,6 +160,18 @@ func TestSlowDiskInQuietClusterCausesWarning(t *testing.T) {
 	}
 }
 
+func TestDiskCheckThatCannotWriteCausesWarning(t *testing.T) {
+	withVoters(t, 1, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		events := eventTexts{}
+		_, err := etcdjoin.Join(ctx, fake, "m2", peerURL(2), member.Config{Observe: events.observe, Start: func(ctx context.Context, s member.StartSpec) error {
+			fake.FaultNext(clustertest.OpMayChange, clustertest.Fault{Before: assert.AnError})
+			return fake.Start(ctx, s)
+		}})
+		require.NoError(t, err)
+		assert.Contains(t, events.warnings(), "cannot check the disk of learner")
+	})
+}
+
 func TestOnlyOneOfTwoJoinersWithOneNameIsPromotedIfNamesArePublishedLate(t *testing.T) {
 	for _, publish := range []time.Duration{time.Second, 8 * time.Second, 20 * time.Second} {
 		for learners := 1; learners <= 2; learners++ {

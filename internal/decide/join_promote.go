@@ -22,6 +22,7 @@ type Fitness struct {
 	Links     []Link           // its connections that are missing or unproven
 	Unnamed   []cluster.Member // other members that may be running and have yet to publish their names
 	SlowWrite time.Duration    // how long it needed to apply a new entry; 0 if it was fast
+	WriteErr  error            // why no entry was written for that check; nil if one was, or none is needed
 }
 
 // Link is a missing or unproven connection between the learner and a voter.
@@ -153,6 +154,9 @@ func PromotionWarnings(c Case, m cluster.Member, f Fitness) (lines []string) {
 
 // DiskWarning returns the warning for a learner that applies entries slowly, or "".
 func DiskWarning(m cluster.Member, f Fitness) string {
+	if f.WriteErr != nil {
+		return fmt.Sprintf("cannot check the disk of learner %s: %v", m.ID, f.WriteErr)
+	}
 	if f.SlowWrite == 0 {
 		return ""
 	}

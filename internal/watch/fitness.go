@@ -19,7 +19,7 @@ func (w *Server) Fitness(ctx context.Context, c decide.Case, m cluster.Seen) dec
 	var wg sync.WaitGroup
 	needsPort := decide.NeedsClientPort(c, m.Member)
 	if w.inSyncAt.IsZero() && (needsPort || !w.clientsWrite()) {
-		wg.Go(func() { f.SlowWrite = w.slowWrite(ctx, c.Snapshot) })
+		wg.Go(func() { f.SlowWrite, f.WriteErr = w.slowWrite(ctx, c.Snapshot) })
 	}
 	if w.inSyncAt = cmp.Or(w.inSyncAt, time.Now()); needsPort {
 		wg.Go(func() { f.PortErr = w.clientPort(ctx, m) })
@@ -69,16 +69,18 @@ func (w *Server) clientPort(ctx context.Context, m cluster.Seen) error {
 // slowWrite returns how long the learner needs to apply a new entry if it is slow twice; otherwise 0. In
 // a quiet cluster, reads alone never wait for its disk. The entry is that of the permission check. It
 // also lets a learner of etcd 3.6 or 3.7 open its client port after a snapshot; see NudgeDue.
-func (w *Server) slowWrite(ctx context.Context, s cluster.Snapshot) (took time.Duration) {
+func (w *Server) slowWrite(ctx context.Context, s cluster.Snapshot) (took time.Duration, err error) {
 	for range 2 {
-		if w.ask.MayChange(ctx, s) != nil {
-			return 0 // the promotion fails for the same reason, and reports it
+		if err := w.ask.MayChange(ctx, s); classify.Of(err) == classify.Fatal {
+			return 0, nil // the promotion fails for the same reason, and reports it
+		} else if err != nil {
+			return 0, err
 		}
 		sentAt := time.Now()
 		_, err := w.timedRead(ctx, *w.target.Load())
 		if took = time.Since(sentAt); took <= w.readWithin || err != nil && !classify.IsDeadline(err) {
-			return 0
+			return 0, nil // a failed read also fails the promotion check, which repeats this check
 		}
 	}
-	return took
+	return took, nil
 }
