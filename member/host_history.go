@@ -18,7 +18,7 @@ func (h *host) addHistory(ctx context.Context, c *decide.Case) error {
 		return nil
 	}
 	var err error
-	if c.History, err = h.dataHistory(ctx); err != nil && ctx.Err() == nil && h.journal.Started() == 0 {
+	if c.History, err = dataHistory(ctx, h.config.DataDir); err != nil && ctx.Err() == nil && h.journal.Started() == 0 {
 		h.report.warn("cannot check whether the data belongs to a separate cluster with the same ID: " + err.Error())
 	}
 	c.Recognition = h.ask.Recognize(ctx, c.Snapshot, c.Data.MemberID, decide.IDsToRecognize(*c))
@@ -32,8 +32,8 @@ func (h *host) addHistory(ctx context.Context, c *decide.Case) error {
 }
 
 // dataHistory returns the history of the data; zero if Config.DataDir cannot report it.
-func (h *host) dataHistory(ctx context.Context) (cluster.DataHistory, error) {
-	dir, can := h.config.DataDir.(cluster.HistoryReader)
+func dataHistory(ctx context.Context, data DataDir) (cluster.DataHistory, error) {
+	dir, can := data.(cluster.HistoryReader)
 	if !can {
 		return cluster.DataHistory{}, nil
 	}
@@ -96,7 +96,7 @@ const exitAfterStop = time.Minute
 // cluster since the decision to archive its data.
 func (h *host) checkUnchanged(ctx context.Context, before cluster.DataHistory) error {
 	for began := time.Now(); ; {
-		switch now, err := h.dataHistory(ctx); {
+		switch now, err := dataHistory(ctx, h.config.DataDir); {
 		case err != nil:
 			return hookFailed(err, "cannot inspect the data directory after the Stop hook")
 		case now.NeverUsed != before.NeverUsed || len(now.Members) != len(before.Members):

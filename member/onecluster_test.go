@@ -61,6 +61,37 @@ func TestLeaveRefusesSameMemberIDInAnotherCluster(t *testing.T) {
 	})
 }
 
+type unreadableData struct{ member.DataDir }
+
+func (unreadableData) Inspect(context.Context) (cluster.DataInfo, error) {
+	return cluster.DataInfo{}, assert.AnError
+}
+
+func TestLeaveWarnsBeforeRemovalIfDataIsUnreadable(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		var warnings []string
+		require.NoError(t, member.Leave(ctx, fake, 3, member.Config{DataDir: unreadableData{}, Observe: func(e member.Event) {
+			if e.Kind == member.Warned && len(fake.Writes()) == 0 {
+				warnings = append(warnings, e.Text)
+			}
+		}}))
+		require.Len(t, warnings, 1)
+		assert.Contains(t, warnings[0], assert.AnError.Error())
+	})
+}
+
+func TestAbortKeepsRunningVoterIfDataBelongsToAnotherCluster(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		host := fake.Host(peerURL(4))
+		host.SetData(0xbeef, 3)
+		j, err := learner.NewJoiner(fake, "m3", member.Config{AlsoVoter: true, DataDir: host, StopMember: host.StopMember})
+		require.NoError(t, err)
+		assert.ErrorIs(t, j.Abort(ctx, peerURL(3)), member.ErrWrongCluster)
+		assert.Empty(t, fake.Writes())
+		assert.Zero(t, fake.Count(clustertest.OpStop))
+	})
+}
+
 func TestStepContinuesAfterMixedEndpointsAreCorrected(t *testing.T) {
 	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
 		fake.Stranger(peerURL(9))

@@ -61,7 +61,7 @@ func newOperation(ctx context.Context, client cluster.Client, h *history, verb V
 	op.report = &reporter{scope: s, step: StepCheck, reported: map[string]bool{}, recent: recent}
 	op.wait = newWaiter(s, op.report)
 	op.host = &host{scope: s, report: op.report, stops: &h.stops, offered: &h.file}
-	op.read = &reader{scope: s, report: op.report, host: op.host, wait: op.wait, onRemoved: op.afterRemoval, inRaft: map[cluster.ID]bool{}}
+	op.read = &reader{scope: s, report: op.report, host: op.host, wait: op.wait, onRemoved: op.afterRemoval, dataDir: config.DataDir, inRaft: map[cluster.ID]bool{}}
 	op.prepare = &preparer{scope: s, report: op.report, host: op.host, wait: op.wait}
 	op.write = &writer{scope: s, report: op.report, wait: op.wait}
 	return op

@@ -25,6 +25,7 @@ type reader struct {
 	wait   *waiter
 	// onRemoved is called when the member list confirms the operation's remove.
 	onRemoved func(context.Context, cluster.Snapshot, cluster.ID) error
+	dataDir   DataDir             // leads to this host's server if no endpoint responds; nil if unknown
 	memory    Memory              // the argument of a Step; otherwise zero
 	inRaft    map[cluster.ID]bool // the results of findGhost
 }

@@ -28,7 +28,7 @@ func (r *reader) readCluster(ctx context.Context, fresh bool) (cluster.Snapshot,
 // clusterOfOwnServer returns the voters that the server on this host's data lists, if they have a
 // quorum. It ignores a server that has always been alone, because a package may have founded its cluster.
 func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot, found bool) {
-	data, err := r.host.readData(ctx)
+	data, err := inspect(ctx, r.dataDir)
 	if err != nil || data.Kind != cluster.DataMember { // offlineFacts reports the error
 		return known, false
 	}
@@ -57,6 +57,6 @@ func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot
 
 // hadOtherMembers reports whether this host's data has ever recorded another member.
 func (r *reader) hadOtherMembers(ctx context.Context) bool {
-	history, err := r.host.dataHistory(ctx)
+	history, err := dataHistory(ctx, r.dataDir)
 	return err == nil && len(history.Members) > 1
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -38,6 +39,20 @@ func TestJoinAtRebootUsesOwnServerIfEndpointIsDown(t *testing.T) {
 		result, err := joinerAt(t, fake, "m3", hostURL(3)).Join(t.Context(), hostURL(3))
 		require.NoError(t, err)
 		assert.Equal(t, 3, result.Voters)
+	})
+}
+
+func TestLeaveAndAbortUseOwnServerIfEndpointIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(5)
+		fake.Kill(1)
+		time.Sleep(time.Minute)
+		fake.OwnEndpoints(firstClientURL)
+		host := fake.HostOf(3)
+		require.NoError(t, member.Leave(t.Context(), fake, 3, member.Config{DataDir: host, StopMember: host.StopMember}))
+		fake.OwnEndpoints(firstClientURL)
+		require.NoError(t, joinerAt(t, fake, "m4", hostURL(4), func(c *member.Config) { c.AlsoVoter = true }).Abort(t.Context(), hostURL(4)))
+		assert.Len(t, fake.Members(), 3)
 	})
 }
 
