@@ -4,6 +4,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -13,13 +15,21 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-// testdata/568afa6 holds unchanged copies of the examples and the README program of that
-// commit. The README program has fixed addresses, so it is only built.
+// The examples of 568afa6 come from the git history, and its README program from testdata. That
+// program has fixed addresses, so it is only built.
 func TestProgramsWrittenForEarlierLibraryVersionStillWork(t *testing.T) {
 	needsInstallSwitch(t)
 	const programs = "./etcdtest/e2e/fetch/testdata/568afa6/"
-	bin := t.TempDir()
-	inRepo(t).run("go", "build", "-o", bin, programs+"readme", programs+"minimal", programs+"quickstart")
+	bin, old := t.TempDir(), shell{t: t, dir: t.TempDir()}
+	inRepo(t).run("git", "archive", "-o", filepath.Join(old.dir, "examples.tar"), "568afa6", "examples/minimal", "examples/quickstart")
+	old.run("tar", "xf", "examples.tar")
+	inRepo(t).run("go", "build", "-o", bin, programs+"readme")
+	for _, name := range []string{"minimal", "quickstart"} {
+		files, err := filepath.Glob(filepath.Join(old.dir, "examples", name, "*.go"))
+		require.NoError(t, err)
+		files = slices.DeleteFunc(files, func(file string) bool { return strings.HasSuffix(file, "_test.go") })
+		inRepo(t).run("go", append([]string{"build", "-o", filepath.Join(bin, name)}, files...)...)
+	}
 
 	t.Run("quickstart", func(t *testing.T) {
 		assert.Contains(t, inRepo(t).run(filepath.Join(bin, "quickstart"), "-voters=2"), " 0 lost")
