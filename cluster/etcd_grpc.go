@@ -367,7 +367,7 @@ func race[E, T any](ctx context.Context, all []E, request func(context.Context, 
 		if isTemporary(r.err) {
 			d := pauses.NextBackOff()
 			go func() {
-				if pause(ctx, d) {
+				if pace.Sleep(ctx, d) {
 					try(r.index)
 				}
 			}()

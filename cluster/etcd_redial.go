@@ -8,6 +8,8 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
+
+	"github.com/etcdjoin/etcdjoin/internal/pace"
 )
 
 // This file removes gRPC connections from the pool: failed, unused and silently lost ones.
@@ -94,7 +96,7 @@ func (c *conns) retireIfLost(ep string, l *pooledConn) {
 		// A gRPC server rejects an unknown method at once, even without a quorum or a valid token.
 		_ = l.conn.Invoke(silent, "/etcdjoin.Connection/Check", &pb.StatusRequest{}, &pb.StatusResponse{})
 	}()
-	if pause(silent, c.timeout/4) && c.acceptsNew(silent, ep) && pause(silent, c.timeout/2) {
+	if pace.Sleep(silent, c.timeout/4) && c.acceptsNew(silent, ep) && pace.Sleep(silent, c.timeout/2) {
 		l.end(errConnLost)
 		c.retire(l)
 	}

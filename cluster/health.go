@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/internal/pace"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -74,7 +75,7 @@ func (l *Looker) recheckStatus(ctx context.Context, s Snapshot) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout/4)
 	defer cancel()
-	pause(ctx, l.Reach.EndpointTimeout/20)
+	pace.Sleep(ctx, l.Reach.EndpointTimeout/20)
 	for _, m := range suspects {
 		if again, err := l.byClientPort(ctx, m.Target, s.ClusterID); err == nil {
 			st := &s.Members[slices.IndexFunc(s.Members, func(v Seen) bool { return v.ID == m.ID })].Status

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/probe"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
@@ -140,7 +141,7 @@ func (l *Looker) readUntilOneLeader(ctx context.Context, fresh bool) (Snapshot, 
 		if waited >= maxStepDownTime {
 			return Snapshot{}, mismatch
 		}
-		if !pause(ctx, waited/10+5*time.Millisecond) {
+		if !pace.Sleep(ctx, waited/10+5*time.Millisecond) {
 			return Snapshot{}, ctx.Err()
 		}
 	}

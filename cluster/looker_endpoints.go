@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
@@ -250,7 +251,7 @@ func (l *Looker) awaitAgreement(ctx context.Context, followed ID) ([]Endpoint, e
 				committed = max(committed, e.Status.Index)
 			}
 		}
-		if !pause(ctx, agreementInterval) {
+		if !pace.Sleep(ctx, agreementInterval) {
 			return nil, ctx.Err()
 		}
 	}
@@ -328,16 +329,4 @@ func onHostOf(peerURLs []string, endpoint string) bool {
 		own, err := peerurl.Parse(raw)
 		return err == nil && (at.Host() == "localhost" || at.Loopback() && !own.Loopback() || at.Host() == own.Host())
 	})
-}
-
-// pause waits for d. It returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
 }

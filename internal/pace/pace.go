@@ -61,3 +61,15 @@ func Half(ctx context.Context) time.Duration {
 	}
 	return time.Until(deadline) / 2
 }
+
+// Sleep waits for d. It returns false if ctx ends first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-timer.C:
+		return true
+	}
+}

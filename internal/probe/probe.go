@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/cenkalti/backoff/v4"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
 )
 
 // Timeout is the time limit for one request of a probe.
@@ -64,7 +65,7 @@ func (p *Probe[T]) once(ctx context.Context) (again bool) {
 	}
 	p.recordResult(v, err)
 	if err != nil && p.retry != nil {
-		return pause(ctx, p.retry.NextBackOff())
+		return pace.Sleep(ctx, p.retry.NextBackOff())
 	}
 	return err != nil && time.Since(sentAt) > time.Second
 }
@@ -79,18 +80,6 @@ func (p *Probe[T]) send() time.Time {
 	}
 	p.last.SentAt = time.Now()
 	return p.last.SentAt
-}
-
-// pause waits for d. It returns false if ctx ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return false
-	case <-timer.C:
-		return true
-	}
 }
 
 func (p *Probe[T]) recordResult(v T, err error) {
