@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
@@ -101,8 +102,11 @@ func (h *hostFile) start(ctx context.Context, start member.StartSpec) error {
 	if err != nil {
 		return err
 	}
-	if _, err := h.content.preview(ctx, files); err != nil && !start.Restart { // another program may have added the member
-		return err
+	if _, err := h.content.preview(ctx, files); err != nil { // another program may have added the member
+		if !start.Restart || forcesNewCluster(err) {
+			return err
+		}
+		warnf(ctx, "etcd is restarted although its settings are faulty: %v", err) // the quorum may need it
 	}
 	if h.createsDir {
 		if err := createPublicDir(filepath.Dir(h.path)); err != nil {
@@ -119,6 +123,12 @@ func (h *hostFile) start(ctx context.Context, start member.StartSpec) error {
 		return err
 	}
 	return h.run(ctx, false)
+}
+
+// forcesNewCluster reports whether err has the fault with which a restart would split the cluster.
+func forcesNewCluster(err error) bool {
+	var faults Faults
+	return errors.As(err, &faults) && slices.ContainsFunc(faults, func(f *FieldError) bool { return f.Field == settingField("force-new-cluster") })
 }
 
 // writePod writes a hidden file before it restores it, so that the kubelet never starts the old content.
