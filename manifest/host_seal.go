@@ -34,7 +34,8 @@ func (h *hostFile) Starts(peerURLs []string) bool {
 
 // Seal implements [hostfile.File].
 func (h *hostFile) Seal(ctx context.Context, m cluster.Member, server hostfile.Server) error {
-	if _, err := os.Lstat(h.path); errors.Is(err, os.ErrNotExist) {
+	_, isUnit := h.content.(editedUnit) // a unit also runs without its optional environment file
+	if _, err := os.Lstat(h.path); errors.Is(err, os.ErrNotExist) && !isUnit {
 		return nil // the program starts etcd from another file, or the pod is restarting already
 	}
 	return h.notSealed(whileLocked(ctx, h.path, func() error { return h.seal(ctx, m, server) }))
