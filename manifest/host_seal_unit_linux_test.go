@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"errors"
 	"path/filepath"
 	"testing"
 
@@ -34,4 +35,20 @@ func TestUnitWithMissingEnvironmentFileIsSealedWithoutRestart(t *testing.T) {
 func TestUnitWithMissingEnvironmentDirectoryIsReportedAsUnsealed(t *testing.T) {
 	unit := unitWithFiles(t, map[string]string{"sample.service": packagedUnit + unsealedVariables + "EnvironmentFile=-DIR/missing/env\n"})
 	require.ErrorContains(t, sealUnit(t, unit, &systemctl{}), "missing/env is not sealed")
+}
+
+// A failed daemon-reload leaves the same files as a crash before it.
+func TestSealInterruptedBeforeReloadIsReloadedOnceByNextCall(t *testing.T) {
+	unit := unitWithFiles(t, map[string]string{"sample.service": "[Service]\nExecStart=DIR/etcd --data-dir=DIR/data\n" + unsealedVariables})
+	broken, fake := &systemctl{err: errors.New("no bus")}, &systemctl{}
+	require.ErrorIs(t, sealUnit(t, unit, broken), broken.err)
+	now, err := editedUnit{unit}.load()
+	require.NoError(t, err)
+	require.True(t, now.isSealed(), "the file is sealed, but systemd still has the old unit")
+
+	for _, want := range [][]string{{"systemctl daemon-reload"}, nil} {
+		require.NoError(t, sealUnit(t, unit, fake))
+		assert.Equal(t, want, fake.takeCalls())
+		assert.NoFileExists(t, hiddenName(unit, "reload"))
+	}
 }
