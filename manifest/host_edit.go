@@ -112,6 +112,9 @@ func (e editedFile) filesFor(ctx context.Context, start member.StartSpec) (servi
 	case err != nil:
 	case e.form != StaticPod:
 		data = withID(data, start.MemberID)
+		if e.form == SystemdUnit && port == openLocalPort {
+			warnOfLongSnapshot(ctx, e.path, start)
+		}
 	case port == openLocalPort: // an annotation alone must not restart a member that has its data
 		data = podWithID(ctx, data, start.MemberID)
 		if foundingToken(ctx) == nil {

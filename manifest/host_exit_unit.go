@@ -16,7 +16,7 @@ import (
 // unitRestartsWithin is how long a failed unit may wait for its first automatic restart.
 const unitRestartsWithin = 16 * time.Second
 
-const unitProperties = "FragmentPath,SubState,Result,Job,NRestarts,ExecMainCode,ExecMainStatus,ExecMainStartTimestamp,StateChangeTimestamp"
+const unitProperties = "FragmentPath,SubState,Result,Job,NRestarts,ExecMainCode,ExecMainStatus,ExecMainStartTimestamp,StateChangeTimestamp,TimeoutStartUSec"
 
 // unitExited returns the Exited hook for the unit at unitFile. It runs systemctl show and journalctl
 // itself, because a [Runner] returns no output.
@@ -28,8 +28,14 @@ func unitExited(unitFile string) func(context.Context) *cluster.ExitError {
 			warnf(ctx, "cannot check whether etcd has exited: systemctl show %s: %v", name, err)
 		}
 		state := parseUnitState(text)
+		if !isSameFile(state["FragmentPath"], unitFile) {
+			return nil
+		}
+		if state.nearsStartTimeout(time.Now()) {
+			warnOfStartTimeout(ctx, name, state["TimeoutStartUSec"])
+		}
 		exit := state.exit(time.Now())
-		if exit == nil || !isSameFile(state["FragmentPath"], unitFile) {
+		if exit == nil {
 			return nil
 		}
 		since := cmp.Or(state.time("ExecMainStartTimestamp"), exit.Ended).Unix() - 1
@@ -77,6 +83,17 @@ func (s unitState) number(name string) int {
 func (s unitState) time(name string) time.Time {
 	t, _ := time.Parse("Mon 2006-01-02 15:04:05 MST", s[name])
 	return t
+}
+
+// nearsStartTimeout reports whether the unit has used half of its start timeout, or all of it. Result
+// alone is not enough, because Debian's unit restarts after 100 ms, which resets Result.
+func (s unitState) nearsStartTimeout(now time.Time) bool {
+	limit, err := time.ParseDuration(strings.NewReplacer("min", "m", " ", "").Replace(s["TimeoutStartUSec"])) // "1min 30s" or "infinity"
+	return err == nil && (s["Result"] == "timeout" || s["SubState"] == "start" && now.Sub(s.time("StateChangeTimestamp")) > limit/2)
+}
+
+func warnOfStartTimeout(ctx context.Context, unit, limit string) {
+	warnf(ctx, "systemd stops %s if etcd is not ready within its start timeout (%s), even during a snapshot. Next: if the start can take longer, set TimeoutStartSec=infinity in a drop-in", unit, limit)
 }
 
 // exit returns the unit's exit without its output; nil if etcd runs or a restart may still succeed.

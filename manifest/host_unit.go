@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -130,6 +131,7 @@ func (e editedUnit) filesFor(ctx context.Context, start member.StartSpec) (servi
 	}
 	if port == openLocalPort { // a comment alone must not restart a member that has its data
 		files[0].data = withID(files[0].data, start.MemberID)
+		warnOfLongSnapshot(ctx, e.unitFile, start)
 	}
 	for _, f := range filter(files, func(f managedFile) bool { return isPackaged(f.path) }) {
 		warnf(ctx, "an upgrade of its package would undo the changes to %s. Next: copy the unit to /etc/systemd/system", f.path)
@@ -139,6 +141,22 @@ func (e editedUnit) filesFor(ctx context.Context, start member.StartSpec) (servi
 		err = &SourceError{File: e.unitFile, Rule: "must set a fixed data-dir: otherwise the location of the data depends on the member's name"}
 	}
 	return files, err
+}
+
+// largeDatabase is the size at which a snapshot at 100 Mbit/s takes about 90 s.
+const largeDatabase = 1 << 30
+
+// warnOfLongSnapshot warns if a new member's snapshot may exceed systemd's default start timeout.
+// For a smaller database or another timeout, the Exited hook warns during the start.
+func warnOfLongSnapshot(ctx context.Context, unitFile string, start member.StartSpec) {
+	unitFile, err := filepath.Abs(unitFile)
+	if err != nil || max(start.DBSize, hostfile.DBSize(ctx)) < largeDatabase {
+		return
+	}
+	u, err := openUnit(os.DirFS("/"), inRoot(unitFile))
+	if err == nil && strings.HasPrefix(u.last("Type").text, "notify") && u.last("TimeoutStartSec").text+u.last("TimeoutSec").text == "" {
+		warnOfStartTimeout(ctx, filepath.Base(unitFile), "90 s by default")
+	}
 }
 
 // edit returns the main file, followed by the other files that change.
