@@ -19,8 +19,8 @@ import (
 // the metrics URL.
 //
 // Its MayAdd hook checks the Spec before the member is added (see [Spec.Check]). If you replace
-// MayAdd, call the original from your hook. Set all other fields as needed. The same applies to
-// [Spec.Systemd], [Spec.ConfigFile] and [Spec.Process].
+// MayAdd, call the original from your hook; otherwise a failed check is only a warning. Set all other
+// fields as needed. The same applies to [Spec.Systemd], [Spec.ConfigFile] and [Spec.Process].
 //
 // A join seals the file before the promotion; see SkipSeal in [member.Config]. Exited reads the pod's
 // log in /var/log/pods. DataDir has the host's paths, which Pod.Volumes may mount elsewhere.

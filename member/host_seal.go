@@ -132,10 +132,11 @@ func (h *host) abandonRestart(ctx context.Context) {
 }
 
 // check returns an error if act prepares a start that would fail on this host. It passes warnings to warn.
+// If MayAdd is nil, that error is a warning too.
 func (h *host) check(ctx context.Context, act decide.Act, warn func(string)) error {
 	m := h.newMember()
 	switch {
-	case h.config.HostFile == nil || h.config.MayAdd == nil || !h.joining() || h.goal.Only != 0:
+	case h.config.HostFile == nil || !h.joining() || h.goal.Only != 0:
 		return nil
 	case act.Do == DoUpdate:
 		m.ID = h.memberInData(ctx)
@@ -146,5 +147,19 @@ func (h *host) check(ctx context.Context, act decide.Act, warn func(string)) err
 	}
 	ctx, flush := hook.WithWarnings(ctx, warn)
 	defer flush()
-	return hook.Do(ctx, func(ctx context.Context) error { return h.config.HostFile.Check(ctx, m) })
+	err := hook.Do(ctx, func(ctx context.Context) error { return h.config.HostFile.Check(ctx, m) })
+	if h.config.MayAdd == nil {
+		hook.Warn(ctx, hostWarning(ctx, err))
+		return nil
+	}
+	return err
+}
+
+// hostWarning describes a failed check that MayAdd has not reported; "" if there is none. The
+// operation continues, because the caller's Start hook may still prepare the host.
+func hostWarning(ctx context.Context, err error) string {
+	if err == nil || ctx.Err() != nil {
+		return ""
+	}
+	return fmt.Sprintf("%v. The cluster is changed nevertheless, because the MayAdd hook has not reported this. Next: correct the host, and let your program call the MayAdd hook of package manifest", err)
 }

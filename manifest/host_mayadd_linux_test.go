@@ -1,0 +1,55 @@
+package manifest
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestJoinWithOwnMayAddWarnsOfFaultyHostBeforeFirstChange(t *testing.T) {
+	for _, operation := range []string{"Join", "Rejoin", "Replace"} {
+		for _, mayAdd := range []string{"nil", "approves", "prepares host"} {
+			t.Run(operation+"/"+mayAdd, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					fake, url := clustertest.New("http://10.0.0.11:2380", sealedURL, "http://10.0.0.13:2380"), sealedURL
+					if operation == "Join" {
+						url = "http://10.0.0.14:2380"
+					} else {
+						fake.SetName(2, "cp-2")
+						fake.Kill(2)
+						fake.Wipe(2)
+					}
+					dir := filepath.Join(t.TempDir(), "missing")
+					h := &supervisedHost{t: t, cluster: fake, config: hookSpec(t).StaticPod(dir + "/etcd.yaml")}
+					h.config.Rejoin, h.config.Start, h.config.Exited = operation == "Rejoin", fake.Host(url).Start, nil // this Start works nevertheless
+					h.config.MayAdd = map[string]func(context.Context, cluster.Member) error{
+						"approves":      func(context.Context, cluster.Member) error { return nil },
+						"prepares host": func(context.Context, cluster.Member) error { return os.MkdirAll(dir, 0o700) },
+					}[mayAdd]
+					changed := false
+					h.config.Observe = func(e member.Event) {
+						changed = changed || e.Kind == member.Adding || e.Kind == member.Removing
+						h.warned += only(e.Kind == member.Warned && !changed, e.Text)
+					}
+					var err error
+					if operation == "Replace" {
+						_, err = h.joiner().Replace(t.Context(), 2, url)
+					} else {
+						_, err = h.joiner().Join(t.Context(), url)
+					}
+					require.NoError(t, err)
+					assert.Equal(t, mayAdd != "prepares host", strings.Contains(h.warned, "cannot be started on this host"), h.warned)
+				})
+			})
+		}
+	}
+}
