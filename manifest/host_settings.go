@@ -114,6 +114,10 @@ func (h hostSettings) initialClusterFor(ctx context.Context, start member.StartS
 	return initialClusterForRestart(h.spec.InitialCluster, start)
 }
 
+// sharedDirs lists system directories that also hold the files of other programs.
+var sharedDirs = strings.Fields(`/etc /etc/kubernetes /home /media /mnt /opt /root /run /srv /tmp /usr /usr/lib /usr/local
+	/var /var/cache /var/lib /var/lib/kubelet /var/local /var/log /var/opt /var/run /var/spool /var/tmp`)
+
 // checkMounts checks the volumes of a pod for a new member.
 func (h hostSettings) checkMounts(ctx context.Context) error {
 	if h.pod == nil {
@@ -123,8 +127,12 @@ func (h hostSettings) checkMounts(ctx context.Context) error {
 		warnf(ctx, "the pod has no hostPath volume for its data directory %s, so its data cannot be checked and is lost with the pod", h.spec.DataDir)
 	}
 	walDir := path.Clean(cmp.Or(h.spec.WALDir, h.spec.DataDir+"/member/wal"))
-	if m := innermost(h.pod.mounts(), walDir); m != nil && m.at() == walDir {
+	switch m := innermost(h.pod.mounts(), walDir); {
+	case m == nil:
+	case m.at() == walDir:
 		return fmt.Errorf("volume %s is mounted at %s, but etcd creates that directory by a rename: set wal-dir to a directory inside the volume", m.Name, walDir)
+	case m.Name == walVolume && slices.Contains(sharedDirs, path.Join(m.HostPath, m.subPath)):
+		warnf(ctx, "the pod can write to all of the host's %s, because it mounts the parent of wal-dir. Next: give wal-dir a parent of its own, such as %s/wal", m.HostPath, walDir)
 	}
 	return nil
 }
