@@ -52,8 +52,10 @@ var optionTerms = []string{
 	"Config.UpdateAddress", "--update-address",
 	" (Config.ServerVersion)", "",
 	"Set Config.ServerVersion", "Use " + startFlags,
-	"Config.DataDir detects", startFlags + " detects",
-	"Config.DataDir", "the data directory",
+	"if Config.DataDir and", "if the data directory and",
+	"Config.DataDir does not report", "the data directory does not report",
+	"set Config.DataDir", "pass " + startFlags,
+	"Config.DataDir", startFlags,
 }
 
 var hookTerms = []string{

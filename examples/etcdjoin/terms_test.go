@@ -165,3 +165,14 @@ func TestWarningOfExecInsideServicePointsToUnitFlag(t *testing.T) {
 	}
 	assert.Contains(t, shown.String(), "use --unit")
 }
+
+func TestHintsAboutMissingDataDirNameStartFlags(t *testing.T) {
+	hints := 0
+	for text := range readLibrary(t).messages {
+		if regexp.MustCompile(`(set|needs) Config\.DataDir|Config\.DataDir (with|detects)`).MatchString(text) {
+			hints++
+			assert.Contains(t, commandTerms.Replace(text), startFlags)
+		}
+	}
+	assert.NotZero(t, hints)
+}
