@@ -64,7 +64,7 @@ type ClientConfig struct {
 //
 // An EtcdClient can be kept while all members are replaced. If none of the caller's endpoints responds,
 // it requests the member list and new auth tokens from the members of its last list, and checks their
-// cluster ID. It replaces lost connections, and closes those to former members.
+// cluster ID before it sends the password. It replaces lost connections, and closes those to former members.
 //
 // If all endpoints use TLS, a client with a password or token ignores the http client URLs of members.
 type EtcdClient struct {

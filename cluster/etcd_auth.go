@@ -40,6 +40,7 @@ func (e *EtcdClient) dial(ep string) (*grpc.ClientConn, error) {
 func (e *EtcdClient) dialWithoutToken(ep string) (*grpc.ClientConn, error) {
 	c := shallowCopy(e.c)
 	*fieldOf[credentials.PerRPCCredentialsBundle](c) = nil
+	c.Username, c.Password = "", "" // otherwise clientv3 logs in before it opens a stream
 	return dialWith(c, ep)
 }
 
@@ -148,10 +149,14 @@ func (e *EtcdClient) login(ctx context.Context) (*clientv3.AuthenticateResponse,
 	return (*clientv3.AuthenticateResponse)(resp), nil
 }
 
-// loginAt returns a login at ep that fails if the server belongs to another cluster. 0 accepts any.
+// loginAt returns a login at ep. Unless clusterID is 0, it first checks the server's cluster ID, because
+// the address may have been reused, or may be a loopback URL of another host.
 func (e *EtcdClient) loginAt(ep string, clusterID ID) attempt[*pb.AuthenticateResponse] {
 	return func(ctx context.Context) (resp *pb.AuthenticateResponse, err error) {
 		err = e.logins.call(clientv3.WithRequireLeader(ctx), ep, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+			if err := checkClusterWithoutLogin(ctx, ep, conn, clusterID); err != nil {
+				return err
+			}
 			resp, err = pb.NewAuthClient(conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: e.c.Username, Password: e.c.Password})
 			return err
 		})
@@ -160,4 +165,27 @@ func (e *EtcdClient) loginAt(ep string, clusterID ID) attempt[*pb.AuthenticateRe
 		}
 		return resp, List{ClusterID: ID(resp.GetHeader().GetClusterId())}.checkClusterID(clusterID, ep)
 	}
+}
+
+// checkClusterWithoutLogin checks that the server on conn belongs to the cluster. 0 accepts any.
+//
+// Status and MemberList need a login since etcd 3.4.42, 3.5.28 and 3.6.9. So it requests a watch of an
+// empty range: etcd refuses that in a regular response, whose header has the cluster ID.
+func checkClusterWithoutLogin(ctx context.Context, ep string, conn *grpc.ClientConn, clusterID ID) error {
+	if clusterID == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := pb.NewWatchClient(conn).Watch(ctx)
+	if err != nil {
+		return err
+	}
+	empty := &pb.WatchCreateRequest{Key: []byte("a"), RangeEnd: []byte("a")}
+	_ = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: empty}}) // Recv returns the cause of a failure
+	resp, err := stream.Recv()
+	if err == nil && ID(resp.GetHeader().GetClusterId()) != clusterID {
+		err = reason.Of(reason.ErrWrongCluster, "the server at %s is not in cluster %s", reason.Shown(ep), clusterID)
+	}
+	return err
 }

@@ -51,3 +51,31 @@ func TestExpiredTokenIsRenewedAtSeenMemberWithOneLoginPerCall(t *testing.T) {
 	assert.ErrorIs(t, err, rpctypes.ErrInvalidAuthToken)
 	assert.Equal(t, before+1, auth.logins.Load())
 }
+
+func TestPasswordIsKeptFromOtherServerAtAddressOfSeenMember(t *testing.T) {
+	for name, watch := range map[string]func(grpc.ServerStream) error{
+		"another cluster": func(s grpc.ServerStream) error {
+			return s.SendMsg(&pb.WatchResponse{Header: &pb.ResponseHeader{ClusterId: uint64(clusterID) + 1}})
+		},
+		"no header":   func(s grpc.ServerStream) error { return s.SendMsg(&pb.WatchResponse{}) },
+		"no response": func(grpc.ServerStream) error { return nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			var auth, otherAuth tokens
+			otherAuth.valid.Store(7)
+			other := serve(t, &server{id: 2}, grpc.UnaryInterceptor(otherAuth.check),
+				grpc.StreamInterceptor(func(_ any, s grpc.ServerStream, _ *grpc.StreamServerInfo, _ grpc.StreamHandler) error {
+					return watch(s)
+				}))
+			first := serve(t, &server{members: other.members}, grpc.UnaryInterceptor(auth.check))
+			c := etcd(t, clientv3.Config{Endpoints: []string{first.url}, Username: "root", Password: "secret"})
+			e, ctx := cluster.NewClient(c, cluster.ClientConfig{EndpointTimeout: time.Minute}), within(t, 30*time.Second)
+			_, err := e.List(ctx, callerEndpoints)
+			require.NoError(t, err)
+			first.grpc.Stop()
+			_, err = e.Status(ctx, other.target())
+			assert.ErrorIs(t, err, rpctypes.ErrInvalidAuthToken)
+			assert.Zero(t, otherAuth.logins.Load())
+		})
+	}
+}

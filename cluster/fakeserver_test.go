@@ -41,6 +41,7 @@ type server struct {
 	pb.UnimplementedKVServer
 	pb.UnimplementedLeaseServer
 	pb.UnimplementedAuthServer
+	pb.UnimplementedWatchServer
 
 	id      uint64
 	version string
@@ -87,6 +88,7 @@ func serveOn(t *testing.T, l net.Listener, s *server, opts ...grpc.ServerOption)
 	pb.RegisterKVServer(s.grpc, s)
 	pb.RegisterLeaseServer(s.grpc, s)
 	pb.RegisterAuthServer(s.grpc, s)
+	pb.RegisterWatchServer(s.grpc, s)
 	go func() { _ = s.grpc.Serve(l) }()
 	t.Cleanup(s.grpc.Stop)
 	return s
@@ -240,6 +242,13 @@ func (s *server) LeaseRevoke(ctx context.Context, r *pb.LeaseRevokeRequest) (*pb
 
 func (s *server) UserList(ctx context.Context, r *pb.AuthUserListRequest) (*pb.AuthUserListResponse, error) {
 	return &pb.AuthUserListResponse{Header: s.header()}, s.handle(ctx, "user-list", r)
+}
+
+func (s *server) Watch(stream pb.Watch_WatchServer) error {
+	if _, err := stream.Recv(); err != nil {
+		return err
+	}
+	return stream.Send(&pb.WatchResponse{Header: s.header(), Created: true, Canceled: true})
 }
 
 // authority makes certificates for 127.0.0.1.
