@@ -88,7 +88,7 @@ func (a *app) planCommand() *cobra.Command {
 	var old string
 	cmd := a.command("plan NAME PEER-URL", "Show what join or replace would do", 2, func(ctx context.Context, args []string) error {
 		p, err := a.plan(ctx, old, args[0], args[1])
-		if err := a.out.result(p, commandTerms.Replace(p.String()), err); err != nil || p.Do != member.DoRefuse {
+		if err := a.out.result(p, a.out.reword(p.String()), err); err != nil || p.Do != member.DoRefuse {
 			return err
 		}
 		return finalIfOnlyVoter(p.Snapshot, p.Why)

@@ -89,6 +89,7 @@ func run(ctx context.Context, args []string, sys system) int {
 // command returns a subcommand that takes n arguments, connects to the cluster and runs do.
 func (a *app) command(use, short string, n int, do action) *cobra.Command {
 	return &cobra.Command{Use: use, Short: short, RunE: func(cmd *cobra.Command, args []string) error {
+		a.out.terms = termsOf(cmd)
 		if dash := cmd.ArgsLenAtDash(); dash >= 0 && a.host.program != "" {
 			args, a.host.etcdFlags = args[:dash], args[dash:]
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -24,6 +25,7 @@ import (
 type output struct {
 	stdout, stderr io.Writer
 	format         string
+	terms          *strings.Replacer // terms of the subcommand; nil if none runs yet
 
 	mu     sync.Mutex
 	bars   *mpb.Progress
@@ -44,7 +46,7 @@ func (o *output) event(e member.Event) {
 		if e.Member != nil && memberSuffices(e) {
 			e.Text = e.Member.String()
 		}
-		o.log(line(e.Kind, e.Text))
+		o.log(o.line(e.Kind, e.Text))
 	}
 }
 
@@ -54,8 +56,11 @@ func memberSuffices(e member.Event) bool {
 	return e.Text == "" || slices.Contains(kinds, e.Kind)
 }
 
-func line(kind member.Kind, text string) string {
-	return fmt.Sprintf("%-10s %s\n", kind, commandTerms.Replace(text))
+// reword rewrites a message of the library for the running subcommand.
+func (o *output) reword(text string) string { return cmp.Or(o.terms, commandTerms).Replace(text) }
+
+func (o *output) line(kind member.Kind, text string) string {
+	return fmt.Sprintf("%-10s %s\n", kind, o.reword(text))
 }
 
 // note reports an event of the command itself.
@@ -83,7 +88,7 @@ func (o *output) failure(e exitError) {
 		}
 		_ = o.json(map[string]any{"exitCode": e.code, "error": map[string]any{"reason": reason, "text": text}})
 	}
-	o.log("etcdjoin: " + commandTerms.Replace(text) + "\n")
+	o.log("etcdjoin: " + o.reword(text) + "\n")
 }
 
 func (o *output) json(value any) error {
@@ -91,7 +96,7 @@ func (o *output) json(value any) error {
 	if err != nil {
 		return err
 	}
-	return o.write(o.stdout, jsonMessage.ReplaceAllStringFunc(string(data), commandTerms.Replace)+"\n")
+	return o.write(o.stdout, jsonMessage.ReplaceAllStringFunc(string(data), o.reword)+"\n")
 }
 
 func (o *output) log(text string) { _ = o.write(o.stderr, text) }
@@ -116,7 +121,7 @@ func (o *output) progress(p cluster.Progress) {
 	if !isTerminal(o.stderr) {
 		if time.Since(o.logged) >= 10*time.Second {
 			o.logged = time.Now()
-			fmt.Fprint(o.stderr, line("progress", label))
+			fmt.Fprint(o.stderr, o.line("progress", label))
 		}
 		return
 	}

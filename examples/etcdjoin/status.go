@@ -43,7 +43,7 @@ func (a *app) status(ctx context.Context, _ []string) error {
 		r.Problems = append(r.Problems, "the cluster has no quorum")
 	}
 	for _, problem := range r.Ailing() {
-		r.Problems = append(r.Problems, commandTerms.Replace(problem.Error()))
+		r.Problems = append(r.Problems, a.out.reword(problem.Error()))
 	}
 	for _, m := range r.Learners() {
 		if !r.InContact(m) {

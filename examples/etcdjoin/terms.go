@@ -4,12 +4,42 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/spf13/cobra"
 )
 
 // commandTerms rewrites the library's messages, which name Go fields and functions, for users of the
 // command. If two patterns match at the same position, the earlier one applies. A pattern that is an
 // ordinary word includes its context, so that member names and paths are kept.
-var commandTerms = strings.NewReplacer(slices.Concat(etcdTerms, connectionTerms, hookTerms, optionTerms, callTerms)...)
+var commandTerms = strings.NewReplacer(allTerms...)
+
+var allTerms = slices.Concat(etcdTerms, connectionTerms, hookTerms, optionTerms, callTerms)
+
+var flagName = regexp.MustCompile(`--[a-z-]+`)
+
+// termsOf returns commandTerms for one subcommand. If it lacks a flag, the term names a subcommand that has it.
+func termsOf(cmd *cobra.Command) *strings.Replacer {
+	terms := slices.Clone(allTerms)
+	for i := 1; i < len(terms); i += 2 {
+		for _, at := range slices.Backward(flagName.FindAllStringIndex(terms[i], -1)) {
+			if owner := otherOwner(cmd, terms[i][at[0]+len("--"):at[1]]); owner != "" {
+				terms[i] = terms[i][:at[1]] + " (for etcdjoin " + owner + ")" + terms[i][at[1]:]
+				break // the flags of one term belong to the same subcommands
+			}
+		}
+	}
+	return strings.NewReplacer(terms...)
+}
+
+// otherOwner returns a subcommand that has the flag; "" if cmd has it, or if it is a flag of etcd.
+func otherOwner(cmd *cobra.Command, flag string) string {
+	for _, name := range []string{"promote", "join"} {
+		if other, _, _ := cmd.Root().Find([]string{name}); cmd.Flag(flag) == nil && other.Flag(flag) != nil {
+			return name
+		}
+	}
+	return ""
+}
 
 // jsonMessage matches the JSON values that hold messages.
 var jsonMessage = regexp.MustCompile(`"(?:text|hint|doubts)":\[?(?:"(?:[^"\\]|\\.)*"(?:,"(?:[^"\\]|\\.)*")*\]|"(?:[^"\\]|\\.)*")`)

@@ -13,7 +13,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -116,7 +118,7 @@ func TestEveryMessageOfLibraryIsPrintedWithoutGoNames(t *testing.T) {
 
 func TestRewrittenMessagesNameOnlyExistingFlagsAndSubcommands(t *testing.T) {
 	existing := "\n" + strings.Join(describeFlags(), "\n")
-	terms := strings.Join(slices.Concat(etcdTerms, connectionTerms, hookTerms, optionTerms, callTerms), "\n")
+	terms := strings.Join(allTerms, "\n")
 	for _, flag := range regexp.MustCompile(`--[a-z-]+`).FindAllString(terms, -1) {
 		if !strings.Contains(existing, " "+flag+" ") {
 			reading, _ := manifest.ReadArgs([]string{flag + "=true"}) // only a known flag can have an invalid value
@@ -175,4 +177,40 @@ func TestHintsAboutMissingDataDirNameStartFlags(t *testing.T) {
 		}
 	}
 	assert.NotZero(t, hints)
+}
+
+func TestMessagesOfEachSubcommandNameItsOwnFlagsOrTheSubcommandThatHasThem(t *testing.T) {
+	messages, root := readLibrary(t).messages, new(app).rootCommand()
+	has := func(name, flag string) bool {
+		cmd, _, err := root.Find([]string{name})
+		return err == nil && cmd.Flag(flag) != nil
+	}
+	mention := regexp.MustCompile(`--([a-z-]+)(?:(?:, | or | instead of )--[a-z]+)*(?: \(for etcdjoin (\w+)\))?`)
+	for _, cmd := range root.Commands() {
+		terms := termsOf(cmd)
+		for text := range messages {
+			for _, match := range mention.FindAllStringSubmatch(terms.Replace(text), -1) {
+				flag, named := match[1], match[2]
+				ofCommand := slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Flag(flag) != nil })
+				if ofCommand && isMessage.MatchString(text) && has(cmd.Name(), flag) == (named != "" && has(named, flag)) {
+					t.Errorf("%s prints %q", cmd.Name(), terms.Replace(text))
+				}
+			}
+		}
+	}
+}
+
+func TestPromoteOfRemovedLearnerNamesSubcommandThatHasRejoin(t *testing.T) {
+	for _, format := range []string{"-o text ", "-o json "} {
+		withCluster(t, func(t *testing.T, f *fixture) {
+			f.expect(0, "add m4 "+newURL)
+			for _, m := range f.Members() {
+				if m.Learner {
+					time.AfterFunc(5*time.Second, func() { f.Removed(m.ID) })
+				}
+			}
+			assert.NotContains(t, f.expect(exitRetry, format+"promote "+newURL), `--rejoin"`)
+			assert.Contains(t, f.stderr.String(), "retry with --rejoin (for etcdjoin join)")
+		})
+	}
 }
