@@ -1,5 +1,6 @@
 // Package controller keeps an etcd cluster at a desired set of members, as an operator does. It
 // grows, shrinks, replaces dead and wiped members, and restarts the desired members after a power cut.
+// If a live member keeps its name and gets a new peer URL, it is removed first, provided that [MayStop] passes.
 //
 // [Next] decides, as a pure function. [Controller.Reconcile] reads the cluster and acts through Step
 // and RemoveStep, which check the quorum again. [MayStop] is the check for a rolling restart.
@@ -67,6 +68,11 @@ func (c *Controller) Reconcile(ctx context.Context, desired []Member) (after tim
 		after, err = c.join(ctx, next.New)
 	case Remove:
 		after, err = c.remove(ctx, next, desired)
+	case Wait:
+		if old, blocked := s.ByID(next.Old); blocked {
+			err = fmt.Errorf("%s must be removed before its name can join at a new peer URL, but %w. It was kept. "+
+				"Next: choose another name, or run three or more healthy voters", old.Member, MayStop(s))
+		}
 	}
 	return cmp.Or(after, retryAfter), err
 }

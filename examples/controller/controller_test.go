@@ -34,6 +34,14 @@ func members(numbers ...int) (list []Member) {
 	return list
 }
 
+// moved returns the members with their old names and new peer URLs.
+func moved(numbers ...int) (list []Member) {
+	for _, n := range numbers {
+		list = append(list, Member{fmt.Sprint("m", n), peerURL(10 + n)})
+	}
+	return list
+}
+
 // scene is a cluster of the voters m1, m2, ... and its desired members.
 type scene struct {
 	voters       int
@@ -52,6 +60,9 @@ var scenes = map[string]scene{
 	"replace all":           {voters: 3, desired: members(4, 5, 6), fewest: 3, most: 4},
 	"replace all, one dead": {voters: 3, dead: []cluster.ID{3}, desired: members(4, 5, 6), fewest: 2, most: 4},
 	"power cut":             {voters: 3, dead: []cluster.ID{1, 2, 3}, desired: members(1, 2, 3), fewest: 3, most: 3},
+	"move live voter":       {voters: 3, desired: append(members(1, 2), moved(3)...), fewest: 2, most: 3},
+	"move all":              {voters: 3, desired: moved(1, 2, 3), fewest: 2, most: 3},
+	"move only voter, grow": {voters: 1, desired: append(moved(1), members(2, 3)...), fewest: 1, most: 3},
 	"stray learner":         {voters: 3, strayLearner: true, desired: members(1, 2, 4), fewest: 3, most: 4},
 }
 
@@ -179,6 +190,17 @@ func TestInvalidDesiredMembersAreRejectedBeforeAnyRequest(t *testing.T) {
 			_, err := newController(fake).Reconcile(t.Context(), desired)
 			require.Error(t, err)
 			assert.Empty(t, fake.Calls())
+		})
+	}
+}
+
+func TestMoveOfLiveVoterIsRefusedIfQuorumNeedsIt(t *testing.T) {
+	for _, desired := range [][]Member{moved(1), append(members(1), moved(2)...)} {
+		inVirtualTime(t, fmt.Sprint(len(desired), " voters"), func(t *testing.T) {
+			s := scene{voters: len(desired), desired: desired, fewest: len(desired), most: len(desired)}
+			fake := s.build()
+			require.ErrorContains(t, s.run(t, fake, 30500*time.Millisecond), "must be removed before its name can join at a new peer URL, but the quorum needs all")
+			assert.Empty(t, fake.Writes())
 		})
 	}
 }

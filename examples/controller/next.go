@@ -27,7 +27,7 @@ const (
 type Step struct {
 	Action Action
 	New    Member     // the member to add
-	Old    cluster.ID // the member to remove
+	Old    cluster.ID // the member to remove; with Wait, the member whose removal [MayStop] prevents, or 0
 }
 
 // Next returns the next safe step towards the desired members. joining is true if a desired member
@@ -35,6 +35,12 @@ type Step struct {
 func Next(s cluster.Snapshot, desired []Member, joining bool) Step {
 	missing, unwanted := compare(s, desired)
 	blocker := slices.IndexFunc(unwanted, func(m cluster.Seen) bool { return m.Learner || !s.InContact(m) })
+	namesakes := slices.DeleteFunc(slices.Clone(unwanted), func(m cluster.Seen) bool {
+		return !slices.ContainsFunc(missing, func(want Member) bool { return want.Name == m.Name })
+	})
+	addable := slices.IndexFunc(missing, func(want Member) bool {
+		return !slices.ContainsFunc(namesakes, func(m cluster.Seen) bool { return want.Name == m.Name })
+	})
 	switch {
 	case len(desired) == 0, s.NoQuorum, s.Leader == 0: // without a leader, every voter seems to be down
 		return Step{Action: Wait}
@@ -43,12 +49,21 @@ func Next(s cluster.Snapshot, desired []Member, joining bool) Step {
 	case joining:
 		return Step{Action: Wait}
 	case len(unwanted) > 0 && len(s.Voters()) > len(desired): // a live voter is kept until its successor serves
-		follower := slices.IndexFunc(unwanted, func(m cluster.Seen) bool { return m.ID != s.Leader })
-		return Step{Action: Remove, Old: unwanted[max(follower, 0)].ID} // the leader is last, so the leadership moves once
-	case len(missing) > 0:
-		return Step{Action: Add, New: missing[0]}
+		return Step{Action: Remove, Old: firstToRemove(s, unwanted)}
+	case addable >= 0:
+		return Step{Action: Add, New: missing[addable]}
+	case len(namesakes) > 0 && MayStop(s) == nil: // a member has moved, and its old entry holds the name
+		return Step{Action: Remove, Old: firstToRemove(s, namesakes)}
+	case len(namesakes) > 0:
+		return Step{Action: Wait, Old: firstToRemove(s, namesakes)}
 	}
 	return Step{Action: Done}
+}
+
+// firstToRemove chooses the leader last, so that the leadership moves once.
+func firstToRemove(s cluster.Snapshot, members []cluster.Seen) cluster.ID {
+	follower := slices.IndexFunc(members, func(m cluster.Seen) bool { return m.ID != s.Leader })
+	return members[max(follower, 0)].ID
 }
 
 // compare keeps the order of its arguments, so that two controllers choose the same member.
