@@ -11,5 +11,7 @@ func NewJoiner(gates string, client cluster.Client, name string, config member.C
 	if err := gate.Set(gates); err != nil {
 		return nil, err
 	}
-	return gate.NewJoiner(client, name, config) // a LearnerJoiner; with "EtcdLearnerMode=false", a VotingJoiner
+	// Returns a LearnerJoiner. With "EtcdLearnerMode=false", it returns a VotingJoiner and always sets
+	// Config.AcceptNoMargin: the add then proceeds even if a failure of the new voter would cost the quorum.
+	return gate.NewJoiner(client, name, config)
 }

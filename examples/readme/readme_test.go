@@ -101,3 +101,10 @@ func TestGuardRefusesOldServerWithErrorFromReadme(t *testing.T) {
 		assert.Contains(t, fromRepository(t, "README.md"), version.ErrLearnerUnsupported.Error())
 	})
 }
+
+func TestReadmeStatesWhatVotingJoinerLacks(t *testing.T) {
+	page := fromRepository(t, "README.md")
+	assert.Contains(t, page, "`VotingJoiner` lacks the first three guarantees")
+	assert.Regexp(t, `## Guarantees\n\n- \*\*Only a live.*\n- \*\*Promotion does not.*\n- \*\*No abandoned entries`, page)
+	assert.Contains(t, fromRepository(t, "examples/readme/gate.go"), "Config.AcceptNoMargin")
+}
