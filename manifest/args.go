@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -30,27 +31,27 @@ func (r *resolved) args() []string {
 
 // flags returns the values of all settings, keyed by the flag names of the etcd version.
 func (r *resolved) flags() map[string]string {
-	return r.spelled(spell, func(s spelling) string { return s.flag })
+	return r.spelled(setting.Spell, func(s setting.Spelling) string { return s.Flag })
 }
 
 // spelled returns the values of all settings, keyed by flag name or config file key. The value of
 // feature-gates lists the known gates, sorted, and then the unknown ones.
-func (r *resolved) spelled(spell func(string, version.Version) (spelling, bool), nameOf func(spelling) string) map[string]string {
+func (r *resolved) spelled(spell func(string, version.Version) (setting.Spelling, bool), nameOf func(setting.Spelling) string) map[string]string {
 	all := maps.Clone(r.Unknown)
 	var gates []string
 	for name, value := range r.values {
-		if s, ok := spell(name, r.table); s.gate != "" {
-			gates = append(gates, s.gate+"="+value)
+		if s, ok := spell(name, r.table); s.Gate != "" {
+			gates = append(gates, s.Gate+"="+value)
 		} else if ok {
 			all = withEntry(all, nameOf(s), value)
 		}
 	}
 	slices.Sort(gates)
-	if more := all[featureGates]; more != "" {
+	if more := all[setting.FeatureGates]; more != "" {
 		gates = append(gates, more)
 	}
-	if delete(all, featureGates); len(gates) > 0 {
-		all = withEntry(all, featureGates, strings.Join(gates, ","))
+	if delete(all, setting.FeatureGates); len(gates) > 0 {
+		all = withEntry(all, setting.FeatureGates, strings.Join(gates, ","))
 	}
 	return all
 }
@@ -90,7 +91,7 @@ func parseFlags(words []word) (flags []fileSetting, last []word, err error) {
 			return nil, nil, err
 		case f.name == "config-file":
 			return nil, nil, fault(f.line, "%s makes etcd ignore all its other flags: read %s instead", f.label, f.value)
-		case slices.Contains(notSettings, f.name):
+		case slices.Contains(setting.NotSettings, f.name):
 			return nil, nil, fault(f.line, "%s makes etcd print and exit", f.label)
 		}
 		flags, last, words = append(flags, f.inWords(words[:used])), append(last, words[used-1]), words[used:]
@@ -104,7 +105,7 @@ var secondFlag = regexp.MustCompile(` --[a-z0-9]`)
 func parseFlag(words []word) (f fileSetting, used int, err error) {
 	w := words[0]
 	name, value, joined := strings.Cut(strings.TrimLeft(w.text, "-"), "=")
-	f = fileSetting{rows: byFlag[name], name: name, label: "--" + name, value: value, line: w.line}
+	f = fileSetting{rows: setting.ByFlag[name], name: name, label: "--" + name, value: value, line: w.line}
 	switch space := strings.IndexAny(name, whiteSpace); {
 	case name == "" || w.text[0] != '-' || strings.HasPrefix(w.text, "---"):
 		err = fault(w.line, "%q is not a flag: etcd exits", w.text)
@@ -113,7 +114,7 @@ func parseFlag(words []word) (f fileSetting, used int, err error) {
 	case secondFlag.MatchString(value):
 		err = fault(w.line, "--%s has another flag in the same argument, which etcd reads as part of the value", name)
 	case joined:
-	case f.row().kind == boolean, !f.isKnown() && (len(words) == 1 || strings.HasPrefix(words[1].text, "-")):
+	case f.row().Kind == setting.Boolean, !f.isKnown() && (len(words) == 1 || strings.HasPrefix(words[1].text, "-")):
 		f.value = "true"
 	case len(words) == 1:
 		err = fault(w.line, "%s needs a value: etcd exits", f.label)

@@ -23,7 +23,7 @@
 // # Versions
 //
 // etcd exits on an unknown flag and ignores an unknown key in its config file. Names changed in
-// 3.5, 3.6 and 3.7, and patch releases added flags. The table in settings.go covers 3.4.0 to
+// 3.5, 3.6 and 3.7, and patch releases added flags. The table in internal/setting covers 3.4.0 to
 // 3.8.0-alpha.0. This package identifies a setting by its canonical name: the name of its newest
 // flag without "experimental-". A setting that the version lacks is an error that names both. An
 // unknown version is also an error, unless Spec.TreatAs names a known version to use instead.

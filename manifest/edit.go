@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -101,12 +102,12 @@ func editValues(set map[string]string) (map[string]string, error) {
 	values := map[string]string{}
 	var faults Faults
 	for _, name := range slices.Sorted(maps.Keys(set)) {
-		normal, err := normalValue(name, fileSetting{rows: byName[name]}.row().kind, set[name])
+		normal, err := setting.NormalValue(name, fileSetting{rows: setting.ByName[name]}.row().Kind, set[name])
 		faults.addIf(err != nil, fieldName(name), "%v", err)
 		values[name] = normal
 	}
 	faults.addIf(values["initial-cluster-state"] == "new", "InitialClusterState", "must be %q: with the state new, a joining member creates a separate cluster", existing)
-	checkCluster(values["initial-cluster"], values["name"], splitList(values[advertisePeer]), &faults)
+	checkCluster(values["initial-cluster"], values["name"], setting.SplitList(values[advertisePeer]), &faults)
 	return values, faults.err()
 }
 

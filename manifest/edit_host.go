@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 )
 
 const (
@@ -28,11 +30,11 @@ type hostMove struct {
 // moveHost adds to values the URLs that must change with the peer URLs. It skips
 // URLs that the caller sets, and URLs with references that the kubelet or systemd expands.
 func (e *editor) moveHost(values map[string]string, port localPort) {
-	h := hostMove{e, e.formerPeerURLs(), splitList(values[advertisePeer]), map[string][]string{}}
+	h := hostMove{e, e.formerPeerURLs(), setting.SplitList(values[advertisePeer]), map[string][]string{}}
 	free := filter(hostURLs, func(name string) bool { return values[name] == "" && !e.get(name).dynamic })
 	for _, name := range hostURLs {
 		f := e.get(name)
-		h.urls[name] = splitList(cmp.Or(values[name], f.value))
+		h.urls[name] = setting.SplitList(cmp.Or(values[name], f.value))
 		if slices.Contains(free, name) && !sameStrings(h.from, h.to) {
 			h.urls[name] = mapped(h.urls[name], func(raw string) string { return h.move(f, raw) })
 		}
@@ -46,7 +48,7 @@ func (e *editor) moveHost(values map[string]string, port localPort) {
 	if peer := firstURL(filter(h.to, isRemote)); peer != nil && port == openLocalPort && !e.get(listenClient).dynamic && !e.get(advertiseClient).dynamic {
 		h.openClientPort(peer.Hostname(), values)
 	}
-	for _, name := range filter(free, func(name string) bool { return !slices.Equal(h.urls[name], splitList(e.get(name).value)) }) {
+	for _, name := range filter(free, func(name string) bool { return !slices.Equal(h.urls[name], setting.SplitList(e.get(name).value)) }) {
 		values[name] = strings.Join(unique(h.urls[name]), ",")
 		if u := firstURL(filter(h.urls[name], hasHostName)); u != nil && name != advertiseClient {
 			f := e.get(name)
@@ -65,7 +67,7 @@ func withSpecificHost(raw, host string) string {
 
 // formerPeerURLs returns the peer URLs of the member that the file was written for.
 func (e *editor) formerPeerURLs() []string {
-	urls := splitList(e.get(advertisePeer).value)
+	urls := setting.SplitList(e.get(advertisePeer).value)
 	cluster, _ := ParseInitialCluster(e.get("initial-cluster").normal())
 	for _, m := range cluster {
 		if urls == nil && m.Name == e.get("name").value {

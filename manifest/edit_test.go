@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -134,11 +135,11 @@ func expectedAfter(t *testing.T, s Spec, form Form, to version.Version) []Settin
 	}
 	var left []Setting
 	for _, name := range slices.Sorted(maps.Keys(m)) {
-		_, ok := spell(name, to)
+		_, ok := setting.Spell(name, to)
 		if form == ConfigFile {
-			_, ok = spellInFile(name, to)
+			_, ok = setting.SpellInFile(name, to)
 		}
-		if c, _ := findChoice(name, m[name]); ok && c.in.Has(to) {
+		if c, _ := setting.FindChoice(name, m[name]); ok && c.In.Has(to) {
 			left = append(left, Setting{name, m[name]})
 		}
 	}

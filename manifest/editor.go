@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -53,22 +54,22 @@ func (e *editor) values() map[string]string {
 }
 
 // spell returns the name that release v uses for a setting in this type of file.
-func (e *editor) spell(name string, v version.Version) (spelling, bool) {
+func (e *editor) spell(name string, v version.Version) (setting.Spelling, bool) {
 	if e.form == ConfigFile {
-		return spellInFile(name, v)
+		return setting.SpellInFile(name, v)
 	}
-	return spell(name, v)
+	return setting.Spell(name, v)
 }
 
 // nameFor returns the gate, key or flag that this form uses for s.
-func (e *editor) nameFor(s spelling) string {
-	return cmp.Or(s.gate, only(e.form == ConfigFile, s.key), s.flag)
+func (e *editor) nameFor(s setting.Spelling) string {
+	return cmp.Or(s.Gate, only(e.form == ConfigFile, s.Key), s.Flag)
 }
 
 // set changes a setting by its canonical name, or adds it.
 func (e *editor) set(name, value string) {
 	e.refuseInVariable(func(f fileSetting) bool { return f.canonical() == name })
-	present, rows := e.named(name), byName[name]
+	present, rows := e.named(name), setting.ByName[name]
 	for _, f := range filter(present, func(f fileSetting) bool { return f.normal() != value }) {
 		e.write(f, f.name, value)
 	}
@@ -80,7 +81,7 @@ func (e *editor) set(name, value string) {
 		e.fail(fault(0, "etcd %s does not support %s", e.version, name).wrapping(ErrUnsupported))
 	case len(rows) != 1:
 		e.fail(fault(0, "the name of %s may depend on the etcd version, which this file does not specify: set it by hand", name))
-	case e.form == ConfigFile && rows[0].key == "":
+	case e.form == ConfigFile && rows[0].Key == "":
 		e.fail(fault(0, "the config file has no key for %s: use flags or variables", name).wrapping(ErrUnsupported))
 	default:
 		e.add(rows[0], value)
@@ -103,9 +104,9 @@ func (e *editor) write(f fileSetting, name, value string) {
 	}
 }
 
-func (e *editor) add(s spelling, value string) {
-	if s.gate != "" {
-		e.setGate(s.gate, value)
+func (e *editor) add(s setting.Spelling, value string) {
+	if s.Gate != "" {
+		e.setGate(s.Gate, value)
 	} else if name := e.nameFor(s); e.start(fileSetting{label: name}) {
 		e.want[name] = value
 		e.insert(name, value)
@@ -122,12 +123,12 @@ func (e *editor) remove(f fileSetting) {
 }
 
 // rename gives f another spelling. A flag can become a gate, and a gate a flag.
-func (e *editor) rename(f fileSetting, to spelling, value string) {
+func (e *editor) rename(f fileSetting, to setting.Spelling, value string) {
 	switch {
 	case f.gate:
 		e.remove(f)
 		e.add(to, value)
-	case to.gate != "":
+	case to.Gate != "":
 		e.gated = append(e.gated, f)
 		e.add(to, value)
 	default:
@@ -148,7 +149,7 @@ func (e *editor) setGate(name, value string) {
 // flag, a new one replaces the first setting that became a gate.
 func (e *editor) writeGates() {
 	pair := func(g fileSetting) string { return g.name + "=" + g.value }
-	pairs, places := mapped(e.gates, pair), append(e.named(featureGates), e.gated...)
+	pairs, places := mapped(e.gates, pair), append(e.named(setting.FeatureGates), e.gated...)
 	if slices.Equal(pairs, mapped(e.oldGates, pair)) {
 		return
 	}
@@ -156,11 +157,11 @@ func (e *editor) writeGates() {
 		if i > 0 || len(pairs) == 0 {
 			e.remove(f)
 		} else {
-			e.write(f, featureGates, strings.Join(pairs, ","))
+			e.write(f, setting.FeatureGates, strings.Join(pairs, ","))
 		}
 	}
 	if len(places) == 0 {
-		e.add(gatesFlag, strings.Join(pairs, ","))
+		e.add(setting.GatesFlag, strings.Join(pairs, ","))
 	}
 }
 
@@ -168,7 +169,7 @@ func (e *editor) writeGates() {
 // because lines that are uncommented later would otherwise join the block above.
 func (e *editor) fillEmptyBlock() bool {
 	if e.emptyBlock != nil && e.start(*e.emptyBlock) {
-		e.emptyBlock.write(peerTLS, "{}")
+		e.emptyBlock.write(setting.PeerTLS, "{}")
 	}
 	return e.emptyBlock != nil
 }

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 )
 
 // scanEnvironment finds the settings of an environment file.
@@ -14,8 +16,8 @@ func scanEnvironment(s *source) error {
 		return err
 	}
 	s.insert = func(flag, value string) {
-		at, line := len(s.data), variable(flag)+"="+envQuoted(value)
-		if i := neighbour(mapped(all, func(f fileSetting) string { return only(f.isVariable(), f.label) }), variable(flag)); i >= 0 {
+		at, line := len(s.data), setting.Variable(flag)+"="+envQuoted(value)
+		if i := neighbour(mapped(all, func(f fileSetting) string { return only(f.isVariable(), f.label) }), setting.Variable(flag)); i >= 0 {
 			at = s.nextLine(ends[i])
 		}
 		if s.leading(at) == "" {
@@ -34,8 +36,8 @@ func scanEnvironment(s *source) error {
 func (s *source) addFlagsIn(v fileSetting) {
 	for _, word := range strings.Fields(v.value) {
 		flag, _, _ := strings.Cut(strings.TrimLeft(word, "-"), "=")
-		if strings.HasPrefix(word, "-") && byFlag[flag] != nil {
-			s.inVariables = append(s.inVariables, fileSetting{rows: byFlag[flag], name: flag, label: v.label, line: v.line})
+		if strings.HasPrefix(word, "-") && setting.ByFlag[flag] != nil {
+			s.inVariables = append(s.inVariables, fileSetting{rows: setting.ByFlag[flag], name: flag, label: v.label, line: v.line})
 		}
 	}
 }
@@ -43,7 +45,7 @@ func (s *source) addFlagsIn(v fileSetting) {
 // refuseInVariable fails for each flag inside a variable that would have to change.
 func (s *source) refuseInVariable(mustChange func(fileSetting) bool) {
 	for _, f := range filter(s.inVariables, mustChange) {
-		s.fail(fault(f.line, "%s has --%s, which cannot be changed there: remove it, or move it to %s", f.label, f.name, variable(f.name)))
+		s.fail(fault(f.line, "%s has --%s, which cannot be changed there: remove it, or move it to %s", f.label, f.name, setting.Variable(f.name)))
 	}
 }
 
@@ -71,8 +73,8 @@ func (s *source) addVariables(all []fileSetting) error {
 func variableSetting(name, value string, line int) fileSetting {
 	f := fileSetting{label: name, value: value, line: line, none: value == ""}
 	flag := strings.ToLower(strings.ReplaceAll(strings.TrimPrefix(name, "ETCD_"), "_", "-"))
-	if variable(flag) == name {
-		f.name, f.rows = flag, byFlag[flag]
+	if setting.Variable(flag) == name {
+		f.name, f.rows = flag, setting.ByFlag[flag]
 	}
 	return f
 }
@@ -122,7 +124,7 @@ func parseAssignment(b *buffer, start, line int) (f fileSetting, end int, err er
 	}
 	f.remove = func() { b.removeLines(start, end) }
 	f.write = func(flag, newValue string) {
-		b.splice(start, start+len(name), variable(flag))
+		b.splice(start, start+len(name), setting.Variable(flag))
 		if newValue != value {
 			b.splice(from, end, requotedEnv(b.data[from:end], newValue))
 		}
@@ -189,7 +191,7 @@ func (r *resolved) environment() []byte {
 	flags := r.flags()
 	lines := make([]string, 0, len(flags))
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
-		lines = append(lines, variable(name)+"="+envQuoted(flags[name])+"\n")
+		lines = append(lines, setting.Variable(name)+"="+envQuoted(flags[name])+"\n")
 	}
 	slices.Sort(lines)
 	return []byte(environmentHeader + strings.Join(lines, ""))

@@ -1,6 +1,10 @@
 package manifest
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
+)
 
 // A field is a setting that has its own field in [Spec].
 type field struct {
@@ -26,7 +30,7 @@ func (f field) get(s *Spec) string {
 func (f field) set(s *Spec, value string) {
 	switch p := f.at(s).(type) {
 	case *[]string:
-		*p = splitList(value)
+		*p = setting.SplitList(value)
 	case *bool:
 		*p = value == "true"
 	case *string:
@@ -95,12 +99,4 @@ func fieldOf(name string) *field {
 		}
 	}
 	return nil
-}
-
-// splitList splits a comma-separated value and trims spaces, as etcd does for URLs.
-func splitList(v string) []string {
-	if v == "" {
-		return nil
-	}
-	return mapped(strings.Split(v, ","), strings.TrimSpace)
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 )
 
 // scanConfig finds the settings of a config file.
@@ -27,7 +29,7 @@ func scanConfig(s *source) error {
 // blocks contains the config file keys that have nested keys, such as peer-transport-security.
 var blocks = func() map[string]bool {
 	all := map[string]bool{}
-	for key := range byKey {
+	for key := range setting.ByKey {
 		for block, _ := cutBlock(key); block != ""; block, _ = cutBlock(block) {
 			all[block] = true
 		}
@@ -42,9 +44,9 @@ func cutBlock(key string) (block, name string) {
 }
 
 // withoutFlag contains the settings that exist only in the config file.
-var withoutFlag = map[string][]spelling{
-	clientTLS + ".allowed-cn":                   {{kind: list}},
-	clientTLS + ".skip-client-san-verification": {{kind: boolean}},
+var withoutFlag = map[string][]setting.Spelling{
+	setting.ClientTLS + ".allowed-cn":                   {{Kind: setting.List}},
+	setting.ClientTLS + ".skip-client-san-verification": {{Kind: setting.Boolean}},
 }
 
 const emptyBlockWhy = "has no value, so etcd 3.6 and later exit; an empty block must be {}"
@@ -52,7 +54,7 @@ const emptyBlockWhy = "has no value, so etcd 3.6 and later exit; an empty block 
 func (d *yamlDoc) scanKeys(block *yaml.Node, prefix string) {
 	for _, e := range entries(block) {
 		name := strings.ToLower(prefix + e.key.Value) // etcd ignores the case of keys
-		f := fileSetting{rows: byKey[name], name: name, label: "key " + name, line: e.key.Line}
+		f := fileSetting{rows: setting.ByKey[name], name: name, label: "key " + name, line: e.key.Line}
 		f.write = func(key, value string) { d.writeKey(e, f, key, value) }
 		f.remove = func() { d.delete(e.key) }
 		switch kind := typeOf(e.value); {
@@ -69,7 +71,7 @@ func (d *yamlDoc) scanKeys(block *yaml.Node, prefix string) {
 			d.scanKeys(e.value, name+".")
 		case kind != nothing:
 			d.fail(fault(f.line, "key %s must be a mapping, not %s", name, kind))
-		case name == peerTLS:
+		case name == setting.PeerTLS:
 			f.write = func(_, text string) { d.replace(e.value, text) }
 			d.emptyBlock, d.notes = &f, append(d.notes, Unplaced{f.line, name, emptyBlockWhy})
 		}
@@ -82,7 +84,7 @@ func ignoredKey(name string) string {
 	if oddSpace.MatchString(flag) {
 		return "is an unknown key, which etcd ignores: replace its no-break space or similar character with an ordinary space"
 	}
-	if key := (fileSetting{rows: byFlag[flag]}).row().key; key != "" && key != name {
+	if key := (fileSetting{rows: setting.ByFlag[flag]}).row().Key; key != "" && key != name {
 		return "is an unknown key, which etcd ignores: use " + key
 	}
 	return "is an unknown key, which etcd ignores"
@@ -91,22 +93,22 @@ func ignoredKey(name string) string {
 // decode sets f.value to n in the notation of a flag. It enforces etcd's types.
 func (f *fileSetting) decode(n *yaml.Node) error {
 	kind, value := typed(n)
-	want := f.row().kind
-	f.value, f.none = value, kind == nothing || value == "" && want != text && len(items(n)) == 0
+	want := f.row().Kind
+	f.value, f.none = value, kind == nothing || value == "" && want != setting.Text && len(items(n)) == 0
 	switch {
 	case kind == nothing:
 		return onlyIf(strings.HasPrefix(f.name, "experimental-"), fault(f.line, "%s must have a value: etcd 3.6 panics if an experimental key is null", f.label))
-	case want == list:
+	case want == setting.List:
 		return f.decodeList(n)
 	case kind == aList || kind == aMapping:
 		return f.must(false, "be a single value, not "+string(kind))
-	case want == duration:
+	case want == setting.Duration:
 		ns, err := strconv.ParseInt(value, 10, 64)
-		f.value = shortDuration(time.Duration(ns))
+		f.value = setting.ShortDuration(time.Duration(ns))
 		return f.must(err == nil && kind == aNumber, "be whole nanoseconds in a config file, as 5000000000 for 5s")
-	case want == boolean:
+	case want == setting.Boolean:
 		return f.must(kind == aBool, "be true or false without quotes")
-	case want.isNumber():
+	case want.IsNumber():
 		return f.must(kind == aNumber, "be a whole number without quotes")
 	}
 	return f.mustBeText(n)
@@ -140,7 +142,7 @@ func (f *fileSetting) mustBeText(n *yaml.Node) error {
 }
 
 func keyValue(key, value string) any {
-	return fileValue(fileSetting{rows: byKey[key]}.row().kind, value)
+	return fileValue(fileSetting{rows: setting.ByKey[key]}.row().Kind, value)
 }
 
 // writeKey changes the key and the value of e, which was read as f.
@@ -157,7 +159,7 @@ func (d *yamlDoc) writeKey(e yamlEntry, f fileSetting, key, value string) {
 	switch v := keyValue(key, value); {
 	case value == f.value:
 	case len(e.value.Content) > 0:
-		d.setList(e.value, splitList(value))
+		d.setList(e.value, setting.SplitList(value))
 	case v == any(value): // a string
 		d.setText(e.value, value)
 	default:

@@ -10,6 +10,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -70,7 +71,7 @@ func (h *hostFile) servesClients(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	urls := slices.Concat(splitList(now.spec.Settings["listen-client-http-urls"]), now.spec.ListenClientURLs, []string{"http://localhost:2379"})
+	urls := slices.Concat(setting.SplitList(now.spec.Settings["listen-client-http-urls"]), now.spec.ListenClientURLs, []string{"http://localhost:2379"})
 	return respondsAt(localURL(filter(urls, func(u string) bool { return hostOf(u) != "" })) + "/version")(ctx)
 }
 

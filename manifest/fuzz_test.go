@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -159,7 +160,7 @@ func FuzzYAMLScalar(f *testing.F) {
 		f.Add(v)
 	}
 	f.Fuzz(func(t *testing.T, v string) {
-		if v != "" && plainText(v) != nil {
+		if v != "" && setting.PlainText(v) != nil {
 			return
 		}
 		doc, err := loadAll(yamlMap{{"a", yamlSeq{v, yamlMap{{"k", v}}}}, {"b", "x"}}.bytes())
@@ -188,7 +189,7 @@ func FuzzEnvQuoted(f *testing.F) {
 		f.Add(v)
 	}
 	f.Fuzz(func(t *testing.T, v string) {
-		if plainText(v) != nil {
+		if setting.PlainText(v) != nil {
 			return
 		}
 		for _, old := range []string{"x", "'x'", `"x"`} {

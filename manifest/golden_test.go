@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -74,7 +75,7 @@ func goldenSpecs() map[string]Spec {
 		"compact-hash-check-enabled": "true", "auto-compaction-retention": "5m", "initial-cluster-token": `o'ne "two"`,
 		"peer-cert-allowed-hostname": "etcd.example", "socket-reuse-port": "true",
 	}
-	full.Unknown = map[string]string{"new-flag": "7", featureGates: "NewGate=false"}
+	full.Unknown = map[string]string{"new-flag": "7", setting.FeatureGates: "NewGate=false"}
 	full.PeerTLS.CertFile, full.PeerTLS.KeyFile = "/etc/peer/tls.crt", "/etc/peer/tls.key"
 	full.Pod.Limits = map[string]string{"memory": "8Gi"}
 	full.Pod.Labels = map[string]string{"team": "storage"}

@@ -145,13 +145,6 @@ func (s Spec) checkNoOrphan(path string, p *Process) error {
 	return fmt.Errorf("%w in %s; it was not started by this run of the program. Next: stop that process", ErrInUse, d.Dir)
 }
 
-func onlyIf(ok bool, err error) error {
-	if ok {
-		return err
-	}
-	return nil
-}
-
 // host returns the config for a file that is rendered from s.
 func (s Spec) host(h *hostFile, stop func(context.Context) error) member.Config {
 	if s.onFile != nil {

@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 )
 
 // checkPeerPorts refuses a peer URL that leads to the member's client or metrics listener. It only
@@ -29,8 +31,8 @@ func (h hostSettings) checkPeerPorts(ctx context.Context, peerURLs []string) err
 	return nil
 }
 
-func (h hostSettings) urls(setting string) []*url.URL {
-	return mapped(splitList(h.spec.get(setting)), tcpURL)
+func (h hostSettings) urls(name string) []*url.URL {
+	return mapped(setting.SplitList(h.spec.get(name)), tcpURL)
 }
 
 // arrivesAtSamePort reports whether a connection to peer is known to reach this host at peer's port.

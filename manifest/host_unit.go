@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -234,7 +235,7 @@ func (u *unitScan) refuseChangeInVariables() {
 	for i, w := range u.command {
 		if w.set == nil {
 			u.command[i].set = func(string, bool) {
-				u.fail(fault(w.line, "ExecStart= takes %s from a variable, and it cannot be changed there: move it to %s", u.subject.label, variable(u.subject.name)))
+				u.fail(fault(w.line, "ExecStart= takes %s from a variable, and it cannot be changed there: move it to %s", u.subject.label, setting.Variable(u.subject.name)))
 			}
 		}
 	}

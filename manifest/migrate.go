@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -85,14 +86,14 @@ func (m *migrator) run(to Migration) error {
 	m.fail(m.gatesErr)
 	m.refuseInVariable(func(f fileSetting) bool { return !f.knownTo(m.to) })
 	if since36.Has(m.to) && m.fillEmptyBlock() {
-		m.note(Replaced, *m.emptyBlock, peerTLS+": {}", "it "+emptyBlockWhy, false)
+		m.note(Replaced, *m.emptyBlock, setting.PeerTLS+": {}", "it "+emptyBlockWhy, false)
 	}
 	for _, f := range filter(m.all, func(f fileSetting) bool { return !f.none }) {
 		m.setting(f)
 	}
 	if needsCompactionMode(m.before, m.form, m.to) {
 		m.set(compactionMode, "periodic")
-		as := written(m.all[0], byName[compactionMode][0], "periodic")
+		as := written(m.all[0], setting.ByName[compactionMode][0], "periodic")
 		m.changes = append(m.changes, Change{Kind: Added, Setting: compactionMode, To: as, Why: "etcd " + m.to.String() + " needs an explicit value in this file"})
 	}
 	for _, u := range m.skipped {
@@ -118,18 +119,18 @@ func (m *migrator) run(to Migration) error {
 func (m *migrator) setting(f fileSetting) {
 	name, etcd := f.canonical(), "etcd "+m.to.String()
 	to, supported := m.spell(name, m.to)
-	c, listed := findChoice(name, f.value)
+	c, listed := setting.FindChoice(name, f.value)
 	switch {
 	case f.rows == nil:
 		m.unknown(f)
 	case m.isDuplicate(f, to):
 		m.drop(f, "the file also has this setting under another name", false)
 	case !supported && name == "debug" && f.normal() == "true" && len(m.named("log-level")) == 0:
-		m.change(Replaced, f, byName["log-level"][0], "debug", "debug was removed in 3.5.0, and log-level=debug replaces it")
+		m.change(Replaced, f, setting.ByName["log-level"][0], "debug", "debug was removed in 3.5.0, and log-level=debug replaces it")
 	case !supported:
-		m.drop(f, etcd+" does not support this "+cmp.Or(only(f.gate, "feature gate"), "setting in this file")+": it exists "+history(name), m.isLost(f))
-	case listed && !c.in.Has(m.to):
-		if why := etcd + " does not accept this value, which needs etcd " + c.in.String(); name == "logger" {
+		m.drop(f, etcd+" does not support this "+cmp.Or(only(f.gate, "feature gate"), "setting in this file")+": it exists "+setting.History(name), m.isLost(f))
+	case listed && !c.In.Has(m.to):
+		if why := etcd + " does not accept this value, which needs etcd " + c.In.String(); name == "logger" {
 			m.change(Replaced, f, to, "zap", why)
 		} else {
 			m.drop(f, why, m.isLost(f))
@@ -142,10 +143,10 @@ func (m *migrator) setting(f fileSetting) {
 }
 
 // respell gives a supported setting the name that the release uses.
-func (m *migrator) respell(f fileSetting, to spelling) {
-	if why := deprecatedIn(to.name, m.to); why != "" {
+func (m *migrator) respell(f fileSetting, to setting.Spelling) {
+	if why := deprecatedIn(to.Name, m.to); why != "" {
 		as := written(f, to, f.value)
-		m.changes = append(m.changes, Change{Kind: Deprecated, Setting: to.name, From: as, To: as, Why: "deprecated in etcd " + m.to.String() + ": " + why})
+		m.changes = append(m.changes, Change{Kind: Deprecated, Setting: to.Name, From: as, To: as, Why: "deprecated in etcd " + m.to.String() + ": " + why})
 	}
 	oldBlock, _ := cutBlock(f.name)
 	newBlock, _ := cutBlock(m.nameFor(to))
@@ -153,9 +154,9 @@ func (m *migrator) respell(f fileSetting, to spelling) {
 	case f.name == m.nameFor(to):
 	case f.gate:
 		m.change(Gated, f, to, value, "feature gates need etcd 3.6.0 or later")
-	case to.gate != "" && err != nil:
+	case to.Gate != "" && err != nil:
 		m.fail(fault(f.line, "%s %v%s", f.label, err, unexpanded(f.value)))
-	case to.gate != "":
+	case to.Gate != "":
 		m.change(Gated, f, to, value, "since 3.6.0 it is a feature gate")
 	case oldBlock != newBlock:
 		m.change(Moved, f, to, f.value, "etcd "+m.to.String()+" uses this name for the setting")
@@ -166,7 +167,7 @@ func (m *migrator) respell(f fileSetting, to spelling) {
 
 // isDuplicate reports whether the file also sets f under another name that is kept.
 // The name that the target release uses is preferred. Different values are an error.
-func (m *migrator) isDuplicate(f fileSetting, to spelling) bool {
+func (m *migrator) isDuplicate(f fileSetting, to setting.Spelling) bool {
 	all := filter(m.named(f.canonical()), func(o fileSetting) bool { return !o.none })
 	if f.normal() != all[0].normal() {
 		m.fail(givenTwice(all[0], f, " with another value: remove one of them"))
@@ -175,7 +176,7 @@ func (m *migrator) isDuplicate(f fileSetting, to spelling) bool {
 	return all[kept].name != f.name
 }
 
-// unknown reports a setting that is missing from the table in settings.go.
+// unknown reports a setting that is missing from setting.Table.
 func (m *migrator) unknown(f fileSetting) {
 	why := "unknown " + cmp.Or(only(f.gate, "feature gate"), "setting") + ": check whether etcd " + m.to.String() + " supports it"
 	switch {
@@ -183,14 +184,14 @@ func (m *migrator) unknown(f fileSetting) {
 		m.drop(f, "etcd "+m.to.String()+" has no --feature-gates", f.gate)
 	case f.isGates():
 	case f.gate:
-		m.note(Unknown, f, written(f, gatesFlag, f.name+"="+f.value), why, false)
+		m.note(Unknown, f, written(f, setting.GatesFlag, f.name+"="+f.value), why, false)
 	default:
 		why = cmp.Or(only(f.isVariable(), "unknown variable: if etcd does not support it, it only logs a warning"), why)
 		m.changes = append(m.changes, Change{Kind: Unknown, Setting: f.name, From: f.label, To: f.label, Why: why})
 	}
 }
 
-func (m *migrator) change(kind ChangeKind, f fileSetting, to spelling, value, why string) {
+func (m *migrator) change(kind ChangeKind, f fileSetting, to setting.Spelling, value, why string) {
 	m.note(kind, f, written(f, to, value), why, false)
 	m.rename(f, to, value)
 }
@@ -201,25 +202,25 @@ func (m *migrator) drop(f fileSetting, why string, lost bool) {
 }
 
 func (m *migrator) note(kind ChangeKind, f fileSetting, to, why string, lost bool) {
-	from := spelling{name: f.canonical(), flag: f.name, key: f.name, gate: only(f.gate, f.name)}
-	m.changes = append(m.changes, Change{kind, from.name, written(f, from, f.value), to, why, lost})
+	from := setting.Spelling{Name: f.canonical(), Flag: f.name, Key: f.name, Gate: only(f.gate, f.name)}
+	m.changes = append(m.changes, Change{kind, from.Name, written(f, from, f.value), to, why, lost})
 }
 
 // written formats a setting for a Change, in the same notation (flag, key or variable) as the setting "like".
-func written(like fileSetting, s spelling, value string) string {
+func written(like fileSetting, s setting.Spelling, value string) string {
 	switch {
-	case s.gate != "":
-		s, value = gatesFlag, s.gate+"="+value
-	case s.name == "discovery-password":
+	case s.Gate != "":
+		s, value = setting.GatesFlag, s.Gate+"="+value
+	case s.Name == "discovery-password":
 		value = "***"
 	}
 	switch {
 	case like.isKey():
-		return s.key + ": " + value
+		return s.Key + ": " + value
 	case like.isVariable():
-		return variable(s.flag) + "=" + value
+		return setting.Variable(s.Flag) + "=" + value
 	}
-	return "--" + s.flag + "=" + value
+	return "--" + s.Flag + "=" + value
 }
 
 // etcdDefaults holds etcd's defaults for settings that some versions lack. Dropping a setting that is

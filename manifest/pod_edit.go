@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/version"
 	"go.yaml.in/yaml/v4"
 )
@@ -19,7 +20,7 @@ import (
 var probeNames = []string{"livenessProbe", "readinessProbe", "startupProbe"}
 
 // pathSettings lists the settings that name a file or directory of the host.
-var pathSettings = filter(slices.Sorted(maps.Keys(byName)), func(name string) bool {
+var pathSettings = filter(slices.Sorted(maps.Keys(setting.ByName)), func(name string) bool {
 	return strings.HasSuffix(name, "-dir") || strings.HasSuffix(name, "-file")
 })
 
@@ -51,7 +52,7 @@ func (p *podScan) follow(values map[string]string) {
 	for _, probe := range probeNames {
 		p.followProbe(probe, moves)
 	}
-	before, after := firstURL(splitList(p.get("listen-metrics-urls").value)), firstURL(splitList(values["listen-metrics-urls"]))
+	before, after := firstURL(setting.SplitList(p.get("listen-metrics-urls").value)), firstURL(setting.SplitList(values["listen-metrics-urls"]))
 	for _, port := range items(child(p.container, "ports")) {
 		if nameOf(port) == probePort && before != nil && after != nil {
 			p.update(probePort, child(port, "containerPort"), targetAt(before, "/").port, targetAt(after, "/").port)
@@ -69,7 +70,7 @@ func (p *podScan) listenMoves(values map[string]string) (moves []urlMove) {
 		return err == nil && parsed.Loopback()
 	}
 	for _, name := range []string{"listen-metrics-urls", "listen-client-urls", advertiseClient, "listen-peer-urls"} {
-		before, after := splitList(p.get(name).value), splitList(values[name])
+		before, after := setting.SplitList(p.get(name).value), setting.SplitList(values[name])
 		dropped, added := peerurl.Without(before, after), peerurl.Without(after, before)
 		for i := range min(len(dropped), len(added)) {
 			if from, to := firstURL(dropped[i:]), firstURL(added[i:]); from != nil && to != nil && (name != advertiseClient || !local(from)) {
@@ -170,7 +171,7 @@ func (m *migrator) probe(name string) {
 	if !livezOrReadyz.MatchString(from) || m.to.Can(version.LivezReadyz) || !m.start(fileSetting{label: name, line: get.Line}) {
 		return
 	}
-	peer := firstURL(splitList(m.get(listenPeer).value))
+	peer := firstURL(setting.SplitList(m.get(listenPeer).value))
 	switch probe, i := m.pod.locate(get); {
 	case to != "":
 		m.pod.setText(child(get, "path"), to)

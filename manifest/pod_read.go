@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 )
 
 // A podScan is a static pod and its etcd container.
@@ -176,7 +178,7 @@ func (p *podScan) variable(item *yaml.Node) fileSetting {
 	f.none = f.none && !f.dynamic
 	f.remove = func() { p.delete(item) }
 	f.write = func(flag, value string) {
-		if p.setText(child(item, "name"), variable(flag)); value != w.text {
+		if p.setText(child(item, "name"), setting.Variable(flag)); value != w.text {
 			w.set(value, false)
 		}
 	}
@@ -190,9 +192,9 @@ func (p *podScan) insertSetting(flag, value string) {
 		return
 	}
 	env := resolveAlias(child(p.container, "env"))
-	item := yamlMap{{"name", variable(flag)}, {"value", escapeExpansion(value)}}
+	item := yamlMap{{"name", setting.Variable(flag)}, {"value", escapeExpansion(value)}}
 	names := mapped(items(env), func(n *yaml.Node) string { return only(isSettingVariable(n), nameOf(n)) })
-	p.insertAt(env, neighbour(names, variable(flag))+1, cmp.Or(only(env != nil && isFlow(env), flowText(item)), blockText(item)))
+	p.insertAt(env, neighbour(names, setting.Variable(flag))+1, cmp.Or(only(env != nil && isFlow(env), flowText(item)), blockText(item)))
 }
 
 // A mount is a volume mount of the etcd container.
@@ -301,7 +303,7 @@ func stringsOf(n *yaml.Node, omit func(key, value string) bool) (m map[string]st
 func isOwnVariable(item *yaml.Node) bool {
 	value := scalar(child(item, "value"))
 	return nameOf(item) != "" && child(item, "valueFrom") == nil && !isSettingVariable(item) &&
-		(value == "" || plainText(value) == nil)
+		(value == "" || setting.PlainText(value) == nil)
 }
 
 // placeVolumes adds the host path mounts that the Spec would not render by itself.

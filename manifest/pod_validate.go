@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -40,7 +41,7 @@ func (r *resolved) checkImage(faults *Faults) {
 		faults.add("Pod.Image", "must be set")
 		return
 	}
-	if err := plainText(r.Pod.Image); err != nil {
+	if err := setting.PlainText(r.Pod.Image); err != nil {
 		faults.add("Pod.Image", "%v", err)
 	}
 	v := imageVersion(r.Pod.Image)
@@ -72,15 +73,15 @@ func firstDifference(a, b version.Version) string {
 	if !inTables(a) || !inTables(b) || !a.SameMinor(b) {
 		return ""
 	}
-	for _, s := range table {
-		if s.in.Has(a) != s.in.Has(b) {
+	for _, s := range setting.Table {
+		if s.In.Has(a) != s.In.Has(b) {
 			return fmt.Sprintf(": only one of them has %s", s)
 		}
 	}
-	for name, all := range choices {
+	for name, all := range setting.Choices {
 		for _, c := range all {
-			if c.in.Has(a) != c.in.Has(b) {
-				return fmt.Sprintf(": only one of them accepts %s for %s", c.value, name)
+			if c.In.Has(a) != c.In.Has(b) {
+				return fmt.Sprintf(": only one of them accepts %s for %s", c.Value, name)
 			}
 		}
 	}
@@ -164,7 +165,7 @@ func (r *resolved) checkPodFields(faults *Faults) {
 
 func checkTexts(field string, m map[string]string, faults *Faults) {
 	for _, key := range slices.Sorted(maps.Keys(m)) {
-		faults.addIf(plainText(key) != nil || m[key] != "" && plainText(m[key]) != nil, fmt.Sprintf("%s[%q]", field, key), "must be one line of text")
+		faults.addIf(setting.PlainText(key) != nil || m[key] != "" && setting.PlainText(m[key]) != nil, fmt.Sprintf("%s[%q]", field, key), "must be one line of text")
 	}
 }
 
@@ -182,7 +183,7 @@ func checkEnv(env []EnvVar, faults *Faults) {
 		case e.Name == "ETCD_CONFIG_FILE":
 			faults.add(field+".Name", "makes etcd ignore all its flags")
 		}
-		faults.addIf(e.Value != "" && plainText(e.Value) != nil, field+".Value", "must be one line of text")
+		faults.addIf(e.Value != "" && setting.PlainText(e.Value) != nil, field+".Value", "must be one line of text")
 	}
 }
 

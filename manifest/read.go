@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -125,7 +126,7 @@ func (r *Reading) place(f fileSetting, v version.Version) error {
 	switch value, err := f.parse(); {
 	case f.isGates():
 	case f.rows == nil && f.gate:
-		r.Spec.Unknown = withEntry(r.Spec.Unknown, featureGates, strings.TrimPrefix(r.Spec.Unknown[featureGates]+","+f.name+"="+f.value, ","))
+		r.Spec.Unknown = withEntry(r.Spec.Unknown, setting.FeatureGates, strings.TrimPrefix(r.Spec.Unknown[setting.FeatureGates]+","+f.name+"="+f.value, ","))
 	case f.rows == nil && err == nil && flagName(f.name):
 		r.Spec.Unknown = withEntry(r.Spec.Unknown, f.name, f.value)
 	case f.rows == nil:
@@ -145,11 +146,11 @@ func (r *Reading) place(f fileSetting, v version.Version) error {
 // refusedBy returns the reason why release v refuses to start with setting f; "" if v starts.
 func (f fileSetting) refusedBy(v version.Version) string {
 	const rule = "etcd %s, the release of the image, does not support %s and exits: migrate the file or change the image"
-	switch c, ok := findChoice(f.canonical(), f.value); {
-	case v.IsZero() || f.gate && !gatesFlag.in.Has(v): // an unsupported --feature-gates is reported separately
+	switch c, ok := setting.FindChoice(f.canonical(), f.value); {
+	case v.IsZero() || f.gate && !setting.GatesFlag.In.Has(v): // an unsupported --feature-gates is reported separately
 	case !f.knownTo(v):
 		return only(f.gate || !f.isVariable(), fmt.Sprintf(rule, v, f.name))
-	case ok && !c.in.Has(v):
+	case ok && !c.In.Has(v):
 		return fmt.Sprintf(rule, v, "the value "+f.value)
 	}
 	return ""
@@ -160,7 +161,7 @@ func (f fileSetting) mayBeEmpty() bool {
 	if slices.Contains([]string{"cors", "discovery-fallback", "initial-cluster-state", "proxy", "v2-deprecation"}, f.canonical()) {
 		return f.isKey()
 	}
-	return slices.Contains([]valueKind{text, urls, commas, list}, f.row().kind)
+	return slices.Contains([]setting.Kind{setting.Text, setting.URLs, setting.Commas, setting.List}, f.row().Kind)
 }
 
 // checkCluster rejects an initial cluster that is invalid, repeats a URL, or merges this member

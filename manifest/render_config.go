@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 )
 
 // checkFile refuses settings that lack a config file key, because etcd silently ignores unknown keys.
@@ -14,8 +16,8 @@ func (r *resolved) checkFile(faults *Faults) {
 		*faults = releaseFaults(r.values, ConfigFile, r.table)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.values)) {
-		_, hasFlag := spell(name, r.table)
-		if _, hasKey := spellInFile(name, r.table); hasFlag && !hasKey {
+		_, hasFlag := setting.Spell(name, r.table)
+		if _, hasKey := setting.SpellInFile(name, r.table); hasFlag && !hasKey {
 			faults.addErr(ErrUnsupported, fieldName(name), "the config file of etcd %s has no %s: use flags or variables", r.Version, name)
 		}
 	}
@@ -25,7 +27,7 @@ func (r *resolved) checkFile(faults *Faults) {
 // flags and variables if it has a config file.
 func (r *resolved) fileTree() yamlMap {
 	values := make(map[string]any)
-	for key, value := range r.spelled(spellInFile, func(s spelling) string { return s.key }) {
+	for key, value := range r.spelled(setting.SpellInFile, func(s setting.Spelling) string { return s.Key }) {
 		if values[key] = keyValue(key, value); r.Unknown[key] != "" {
 			values[key] = untyped(value)
 		}
@@ -62,18 +64,18 @@ func nest(values map[string]any) yamlMap {
 }
 
 // fileValue converts a value to the type that its key has in etcd's embed.Config or configJSON.
-func fileValue(k valueKind, value string) any {
+func fileValue(k setting.Kind, value string) any {
 	switch k {
-	case number, number32, signed:
+	case setting.Number, setting.Number32, setting.Signed:
 		return rawScalar(value)
-	case boolean:
+	case setting.Boolean:
 		return value == "true"
-	case duration:
+	case setting.Duration:
 		d, _ := time.ParseDuration(value)
 		return rawScalar(strconv.FormatInt(int64(d), 10))
-	case list:
+	case setting.List:
 		var seq yamlSeq
-		for _, word := range splitList(value) {
+		for _, word := range setting.SplitList(value) {
 			seq = append(seq, word)
 		}
 		return seq

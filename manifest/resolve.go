@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -98,9 +99,9 @@ func (r *resolved) takeSettings(faults *Faults) {
 	for _, name := range slices.Sorted(maps.Keys(r.Settings)) {
 		value := r.Settings[name]
 		switch {
-		case name == featureGates:
+		case name == setting.FeatureGates:
 			r.takeGates(value, faults)
-		case byName[name] == nil:
+		case setting.ByName[name] == nil:
 			faults.add(settingField(name), "%s", r.unknownSetting(name))
 		default:
 			r.take(settingField(name), name, value, faults)
@@ -112,25 +113,25 @@ func (r *resolved) takeSettings(faults *Faults) {
 func (r *resolved) takeGates(value string, faults *Faults) {
 	gates, err := parseGates(value)
 	if err != nil {
-		faults.add(settingField(featureGates), "%v", err)
+		faults.add(settingField(setting.FeatureGates), "%v", err)
 		return
 	}
 	for _, g := range gates {
-		rows := byGate[g.Name]
+		rows := setting.ByGate[g.Name]
 		if rows == nil {
-			faults.add(settingField(featureGates), "has the unknown gate %s: put it into Unknown", g.Name)
+			faults.add(settingField(setting.FeatureGates), "has the unknown gate %s: put it into Unknown", g.Name)
 			continue
 		}
-		if _, twice := r.Settings[rows[0].name]; twice {
-			faults.add(settingField(rows[0].name), "is also given as gate %s", g.Name)
+		if _, twice := r.Settings[rows[0].Name]; twice {
+			faults.add(settingField(rows[0].Name), "is also given as gate %s", g.Name)
 			continue
 		}
-		r.take(settingField(featureGates), rows[0].name, g.Value, faults)
+		r.take(settingField(setting.FeatureGates), rows[0].Name, g.Value, faults)
 	}
 }
 
 func (r *resolved) take(field, name, value string, faults *Faults) {
-	normal, err := normalValue(name, byName[name][0].kind, value)
+	normal, err := setting.NormalValue(name, setting.ByName[name][0].Kind, value)
 	if err != nil {
 		faults.add(field, "%v", err)
 		return
@@ -148,7 +149,7 @@ func (r *resolved) takeDefaults() {
 		if given || slices.Contains(r.Without, d.Name) || !d.in.IsZero() && !d.in.Has(r.table) {
 			continue
 		}
-		if _, ok := spell(d.Name, r.table); ok {
+		if _, ok := setting.Spell(d.Name, r.table); ok {
 			r.values[d.Name] = d.Value
 		}
 	}
@@ -160,14 +161,14 @@ func (r *resolved) checkSupport(faults *Faults) {
 		return
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.values)) {
-		if _, ok := spell(name, r.table); !ok {
-			faults.addErr(ErrUnsupported, fieldName(name), "etcd %s has no %s: it exists %s", r.Version, name, history(name))
+		if _, ok := setting.Spell(name, r.table); !ok {
+			faults.addErr(ErrUnsupported, fieldName(name), "etcd %s has no %s: it exists %s", r.Version, name, setting.History(name))
 		}
 	}
 	for _, name := range r.Without {
 		switch {
-		case byName[name] != nil:
-		case byFlag[name] != nil, byGate[name] != nil:
+		case setting.ByName[name] != nil:
+		case setting.ByFlag[name] != nil, setting.ByGate[name] != nil:
 			faults.add("Without", "%q %s", name, r.unknownSetting(name))
 		default:
 			faults.add("Without", "%q is not an etcd setting: use a name from Defaults", name)
@@ -181,16 +182,16 @@ func (r *resolved) checkUnknown(faults *Faults) {
 		field := fmt.Sprintf("Unknown[%q]", name)
 		value := r.Unknown[name]
 		switch {
-		case name == featureGates:
+		case name == setting.FeatureGates:
 			r.checkUnknownGates(field, value, faults)
-		case byFlag[name] != nil || byName[name] != nil:
+		case setting.ByFlag[name] != nil || setting.ByName[name] != nil:
 			faults.add(field, "is known: use %s", fieldName(canonical(name)))
-		case slices.Contains(notSettings, name):
+		case slices.Contains(setting.NotSettings, name):
 			faults.add(field, "is not a setting: it selects the source of the settings")
 		case !flagName(name):
 			faults.add(field, "must be a flag's name: lowercase letters, digits and dashes")
 		default:
-			if err := plainText(value); err != nil {
+			if err := setting.PlainText(value); err != nil {
 				faults.add(field, "%v", err)
 			}
 		}
@@ -198,33 +199,33 @@ func (r *resolved) checkUnknown(faults *Faults) {
 }
 
 func (r *resolved) checkUnknownGates(field, value string, faults *Faults) {
-	if !gatesFlag.in.Has(r.table) && !r.table.IsZero() {
+	if !setting.GatesFlag.In.Has(r.table) && !r.table.IsZero() {
 		faults.addErr(ErrUnsupported, field, "etcd %s has no --feature-gates: the flag was added in 3.6.0", r.Version)
 	}
 	gates, err := parseGates(value)
 	faults.addIf(err != nil, field, "%v", err)
 	for _, g := range gates {
-		if rows := byGate[g.Name]; rows != nil {
-			faults.add(field, "gate %s is known: use %s", g.Name, settingField(rows[0].name))
+		if rows := setting.ByGate[g.Name]; rows != nil {
+			faults.add(field, "gate %s is known: use %s", g.Name, settingField(rows[0].Name))
 		}
 	}
 }
 
 // unknownSetting returns the error text for a name that is not canonical.
 func (r *resolved) unknownSetting(name string) string {
-	if rows := byFlag[name]; rows != nil {
-		return "is a former name: use " + rows[0].name
+	if rows := setting.ByFlag[name]; rows != nil {
+		return "is a former name: use " + rows[0].Name
 	}
-	if rows := byGate[name]; rows != nil {
-		return "is a gate's name: use " + rows[0].name
+	if rows := setting.ByGate[name]; rows != nil {
+		return "is a gate's name: use " + rows[0].Name
 	}
 	return fmt.Sprintf("no etcd from %s to %s has such a setting: if your release has it, put it into Unknown", oldest, newest)
 }
 
 // canonical returns the canonical name for a current or former flag.
 func canonical(flag string) string {
-	if rows := byFlag[flag]; rows != nil {
-		return rows[0].name
+	if rows := setting.ByFlag[flag]; rows != nil {
+		return rows[0].Name
 	}
 	return flag
 }

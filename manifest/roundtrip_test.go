@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -33,25 +34,25 @@ var fixedValues = map[string]string{
 	"client-cert-allowed-hostname": "a", "peer-cert-allowed-cn": "b", "enable-log-rotation": "false", "enable-v2": "false",
 }
 
-func randomValue(rnd *rand.Rand, s spelling) string {
-	if allowed := choices[s.name]; allowed != nil {
-		return allowed[0].value
+func randomValue(rnd *rand.Rand, s setting.Spelling) string {
+	if allowed := setting.Choices[s.Name]; allowed != nil {
+		return allowed[0].Value
 	}
-	if value, ok := fixedValues[s.name]; ok {
+	if value, ok := fixedValues[s.Name]; ok {
 		return value
 	}
-	switch s.kind {
-	case number, number32:
+	switch s.Kind {
+	case setting.Number, setting.Number32:
 		return fmt.Sprint(1 + rnd.IntN(1_000_000))
-	case signed:
+	case setting.Signed:
 		return fmt.Sprint(rnd.IntN(2_000_000) - 1_000_000)
-	case boolean:
+	case setting.Boolean:
 		return fmt.Sprint(rnd.IntN(2) == 0)
-	case duration:
+	case setting.Duration:
 		return fmt.Sprintf("%dms", 1+rnd.IntN(10_000_000))
-	case urls, origins:
+	case setting.URLs, setting.Origins:
 		return fmt.Sprintf("http://127.0.0.%d:%d", rnd.IntN(255), 1+rnd.IntN(60000))
-	case commas, list:
+	case setting.Commas, setting.List:
 		return fmt.Sprintf("w%d,v%d", rnd.IntN(10), rnd.IntN(10))
 	}
 	return hardToQuote[rnd.IntN(len(hardToQuote))]
@@ -77,9 +78,9 @@ func randomSpec(rnd *rand.Rand, v version.Version) Spec {
 	if rnd.IntN(3) == 0 {
 		s.WALDir = "/var/lib/wal " + hardToQuote[rnd.IntN(3)]
 	}
-	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		rows := byName[name]
-		_, has := spell(name, v)
+	for _, name := range slices.Sorted(maps.Keys(setting.ByName)) {
+		rows := setting.ByName[name]
+		_, has := setting.Spell(name, v)
 		if fieldOf(name) == nil && has && rnd.IntN(3) == 0 && !slices.Contains(neverRandom, name) {
 			s.Settings[name] = randomValue(rnd, rows[0])
 		}
@@ -220,7 +221,7 @@ func TestArgsUseOnlyFlagsThatVersionSupports(t *testing.T) {
 			for _, arg := range args {
 				flag, value, _ := strings.Cut(strings.TrimPrefix(arg, "--"), "=")
 				require.True(t, server["flag "+flag], "%s: %s", name, arg)
-				if flag == featureGates {
+				if flag == setting.FeatureGates {
 					gates, err := parseGates(value)
 					require.NoError(t, err)
 					for _, g := range gates {

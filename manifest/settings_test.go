@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -42,15 +43,15 @@ func TestSettingsTableMatchesEtcdSources(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			server, v := readServerSettings(t, file), version.MustParse(name)
 			inTable := map[string]bool{}
-			for _, s := range table {
-				if s.in.Has(v) {
-					inTable["flag "+s.flag] = true
+			for _, s := range setting.Table {
+				if s.In.Has(v) {
+					inTable["flag "+s.Flag] = true
 				}
-				if s.in.Has(v) && s.gate != "" {
-					inTable["gate "+s.gate] = true
+				if s.In.Has(v) && s.Gate != "" {
+					inTable["gate "+s.Gate] = true
 				}
-				if s.key != "" && s.in.Has(v) && s.keyIn.Has(v) {
-					inTable["key "+s.key] = true
+				if s.Key != "" && s.In.Has(v) && s.KeyIn.Has(v) {
+					inTable["key "+s.Key] = true
 				}
 			}
 			for line := range server {

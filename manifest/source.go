@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -68,9 +69,9 @@ func (s *source) get(name string) fileSetting {
 
 // A fileSetting is one occurrence of a setting in a file.
 type fileSetting struct {
-	rows    []spelling // table rows of the name, newest first; nil if unknown
-	name    string     // the flag, key or gate; for a variable, its flag
-	label   string     // for messages: "--name", "ETCD_NAME", "key name"
+	rows    []setting.Spelling // table rows of the name, newest first; nil if unknown
+	name    string             // the flag, key or gate; for a variable, its flag
+	label   string             // for messages: "--name", "ETCD_NAME", "key name"
 	value   string
 	line    int
 	none    bool  // etcd treats the setting as unset: an empty variable, a null key
@@ -83,15 +84,15 @@ type fileSetting struct {
 }
 
 // row returns the setting's newest row in the settings table. An unknown setting gets a row of kind text.
-func (f fileSetting) row() spelling {
+func (f fileSetting) row() setting.Spelling {
 	if f.rows == nil {
-		return spelling{name: f.name}
+		return setting.Spelling{Name: f.name}
 	}
 	return f.rows[0]
 }
 
-func (f fileSetting) canonical() string { return f.row().name }
-func (f fileSetting) isGates() bool     { return f.name == featureGates }
+func (f fileSetting) canonical() string { return f.row().Name }
+func (f fileSetting) isGates() bool     { return f.name == setting.FeatureGates }
 func (f fileSetting) isKnown() bool     { return f.rows != nil || f.isGates() }
 func (f fileSetting) isVariable() bool  { return strings.HasPrefix(f.label, "ETCD_") }
 func (f fileSetting) isKey() bool       { return strings.HasPrefix(f.label, "key ") }
@@ -99,22 +100,22 @@ func (f fileSetting) isKey() bool       { return strings.HasPrefix(f.label, "key
 // knownTo reports whether release v accepts this name. It is true if the release
 // or the setting is unknown.
 func (f fileSetting) knownTo(v version.Version) bool {
-	if !v.IsZero() && (f.gate || f.isGates()) && !gatesFlag.in.Has(v) {
+	if !v.IsZero() && (f.gate || f.isGates()) && !setting.GatesFlag.In.Has(v) {
 		return false
 	}
-	return v.IsZero() || f.rows == nil || slices.ContainsFunc(f.rows, func(s spelling) bool { return s.in.Has(v) })
+	return v.IsZero() || f.rows == nil || slices.ContainsFunc(f.rows, func(s setting.Spelling) bool { return s.In.Has(v) })
 }
 
 // parse returns the normalised value. Like etcd, it ignores white space around
 // URLs, such as the line break that ends a folded YAML scalar.
 func (f fileSetting) parse() (string, error) {
 	switch row := f.row(); {
-	case row.kind == urls:
-		f.value = strings.Join(splitList(f.value), ",")
-	case row.name == "initial-cluster":
+	case row.Kind == setting.URLs:
+		f.value = strings.Join(setting.SplitList(f.value), ",")
+	case row.Name == "initial-cluster":
 		f.value = strings.TrimRight(f.value, whiteSpace)
 	}
-	return normalValue(f.canonical(), f.row().kind, f.value)
+	return setting.NormalValue(f.canonical(), f.row().Kind, f.value)
 }
 
 // normal returns the normalised value, or the original value if that is invalid.
@@ -129,7 +130,7 @@ func (f fileSetting) normal() string {
 func checkDuplicates(all []fileSetting) error {
 	byLabel, bySetting := map[string]fileSetting{}, map[string]fileSetting{}
 	for _, f := range all {
-		if first, ok := byLabel[f.label]; ok && f.label != "--"+featureGates {
+		if first, ok := byLabel[f.label]; ok && f.label != "--"+setting.FeatureGates {
 			return fault(f.line, "%s is given twice, first in line %d", f.label, first.line)
 		}
 		if first, ok := bySetting[f.canonical()]; ok && f.isKnown() && first.isVariable() != f.isVariable() {
@@ -144,9 +145,6 @@ func givenTwice(first, f fileSetting, why string) error {
 	return fault(f.line, "%s is given twice, first as %s in line %d%s", f.label, first.label, first.line, why)
 }
 
-// gatesFlag is --feature-gates itself.
-var gatesFlag = row(featureGates, text, v36)
-
 // gatesOf finds the --feature-gates flags in the given settings and returns each gate as a separate setting.
 func gatesOf(all []fileSetting) ([]fileSetting, error) {
 	var gates []fileSetting
@@ -158,7 +156,7 @@ func gatesOf(all []fileSetting) ([]fileSetting, error) {
 		}
 		for _, g := range pairs {
 			if old, twice := seen[g.Name]; !twice {
-				gates = append(gates, fileSetting{rows: byGate[g.Name], name: g.Name, label: f.label, value: g.Value, line: f.line, gate: true})
+				gates = append(gates, fileSetting{rows: setting.ByGate[g.Name], name: g.Name, label: f.label, value: g.Value, line: f.line, gate: true})
 			} else if old != g.Value {
 				return nil, fault(f.line, "gate %s is given twice, as %s and as %s", g.Name, old, g.Value)
 			}
@@ -175,9 +173,9 @@ func parseGates(text string) ([]Setting, error) {
 	for _, pair := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' }) {
 		name, value, _ := strings.Cut(pair, "=")
 		name = strings.TrimSpace(name)
-		value, err := normalValue("", boolean, strings.TrimSpace(value))
+		value, err := setting.NormalValue("", setting.Boolean, strings.TrimSpace(value))
 		switch {
-		case err != nil || plainText(name) != nil:
+		case err != nil || setting.PlainText(name) != nil:
 			return nil, fmt.Errorf("must be a comma-separated list of Name=true or Name=false, not %q%s", text, unexpanded(text))
 		case seen[name] == "":
 			gates, seen[name] = append(gates, Setting{name, value}), value
@@ -190,14 +188,6 @@ func parseGates(text string) ([]Setting, error) {
 
 func filter[T any](all []T, keep func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(all), func(v T) bool { return !keep(v) })
-}
-
-func mapped[T, U any](all []T, convert func(T) U) []U {
-	out := make([]U, len(all))
-	for i, v := range all {
-		out[i] = convert(v)
-	}
-	return out
 }
 
 // templates matches the placeholders of an unrendered template.

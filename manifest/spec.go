@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -221,7 +222,7 @@ func (s Spec) Resolved() ([]Setting, error) {
 // SettingNames lists the canonical names that Spec.Settings takes, sorted.
 func SettingNames() []string {
 	var names []string
-	for name := range byName {
+	for name := range setting.ByName {
 		if fieldOf(name) == nil {
 			names = append(names, name)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -77,8 +78,8 @@ func TestDefaultSettingsDependOnEtcdVersion(t *testing.T) {
 
 func TestEveryDefaultIsASettingWithAReason(t *testing.T) {
 	for _, d := range Defaults() {
-		require.NotNil(t, byName[d.Name], d.Name)
-		normal, err := normalValue(d.Name, byName[d.Name][0].kind, d.Value)
+		require.NotNil(t, setting.ByName[d.Name], d.Name)
+		normal, err := setting.NormalValue(d.Name, setting.ByName[d.Name][0].Kind, d.Value)
 		require.NoError(t, err)
 		assert.Equal(t, normal, d.Value)
 		assert.NotEmpty(t, d.Why)

@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 )
 
 // A unitScan is a systemd service that starts etcd.
@@ -92,7 +94,7 @@ func (u *unitScan) setVariable(w word) error {
 		if len(u.envFiles) > 0 && newValue != value {
 			u.refuse("may be overridden by EnvironmentFile=" + u.envFiles[0])
 		}
-		w.set(variable(flag)+"="+newValue, w.dynamic && newValue == value)
+		w.set(setting.Variable(flag)+"="+newValue, w.dynamic && newValue == value)
 	}
 	u.env[name] = f
 	return nil

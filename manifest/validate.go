@@ -16,6 +16,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/internal/initialcluster"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -27,7 +28,7 @@ func (r *resolved) check(faults *Faults) {
 	r.checkListen("ListenPeerURLs", r.ListenPeerURLs, r.PeerTLS, faults)
 	r.checkListen("ListenClientURLs", r.ListenClientURLs, r.ClientTLS, faults)
 	r.checkListen("MetricsURLs", r.MetricsURLs, r.ClientTLS, faults)
-	r.checkListen(settingField("listen-client-http-urls"), splitList(r.values["listen-client-http-urls"]), r.ClientTLS, faults)
+	r.checkListen(settingField("listen-client-http-urls"), setting.SplitList(r.values["listen-client-http-urls"]), r.ClientTLS, faults)
 	r.checkAdvertised("AdvertisePeerURLs", r.AdvertisePeerURLs, faults)
 	r.checkAdvertised("AdvertiseClientURLs", r.AdvertiseClientURLs, faults)
 	checkTLS("ClientTLS", r.ClientTLS, faults)
@@ -58,7 +59,7 @@ func (r *resolved) checkRequired(faults *Faults) {
 // checkName rejects a name that is invalid in --initial-cluster.
 func (r *resolved) checkName(faults *Faults) {
 	var bad *initialcluster.Error
-	if errors.As(initialcluster.CheckName(r.Name), &bad) && plainText(r.Name) == nil {
+	if errors.As(initialcluster.CheckName(r.Name), &bad) && setting.PlainText(r.Name) == nil {
 		faults.add("Name", "%s", bad.Rule)
 	}
 }
@@ -162,9 +163,9 @@ func releaseFaults(values map[string]string, form Form, v version.Version) (faul
 		"log-outputs", "must be a single output for the default logger of etcd %s: set logger to zap")
 	refuse(form == ConfigFile && noValidityIn.Has(v) && (values["auto-tls"] == "true" || values["peer-auto-tls"] == "true"),
 		"auto-tls", "the config file of etcd %s has no "+certValidity+", and without it etcd exits: use flags or variables")
-	for _, name := range slices.Sorted(maps.Keys(choices)) {
-		c, ok := findChoice(name, values[name])
-		refuse(ok && !v.IsZero() && !c.in.Has(v), name, "must not be "+c.value+" for etcd %s: this value needs etcd "+c.in.String())
+	for _, name := range slices.Sorted(maps.Keys(setting.Choices)) {
+		c, ok := setting.FindChoice(name, values[name])
+		refuse(ok && !v.IsZero() && !c.In.Has(v), name, "must not be "+c.Value+" for etcd %s: this value needs etcd "+c.In.String())
 	}
 	return faults
 }
@@ -203,14 +204,14 @@ func settingFaults(values map[string]string, form Form, v version.Version) Fault
 	refuse(only13 && has("cipher-suites"), "cipher-suites", "must not be set if only TLS 1.3 is enabled")
 	refuse(has("peer-cert-allowed-cn") && has("peer-cert-allowed-hostname"), "peer-cert-allowed-cn", "must not be combined with peer-cert-allowed-hostname")
 	refuse(values[certValidity] == "0" && (on("auto-tls") || on("peer-auto-tls")), certValidity, "must be greater than 0")
-	for _, u := range splitList(values["listen-client-http-urls"]) {
-		refuse(slices.Contains(splitList(values[listenClient]), u), "listen-client-http-urls", "must not share %s with listen-client-urls", u)
+	for _, u := range setting.SplitList(values["listen-client-http-urls"]) {
+		refuse(slices.Contains(setting.SplitList(values[listenClient]), u), "listen-client-http-urls", "must not share %s with listen-client-urls", u)
 	}
 	return append(faults, logFaults(values)...)
 }
 
 func logFaults(values map[string]string) (faults Faults) {
-	outputs, field := splitList(values["log-outputs"]), settingField("log-outputs")
+	outputs, field := setting.SplitList(values["log-outputs"]), settingField("log-outputs")
 	for _, output := range outputs {
 		scheme, _, isURL := strings.Cut(output, "://")
 		faults.addIf(isURL && scheme != "file", field, "must have files, stdout, stderr or systemd/journal, not %s", output)

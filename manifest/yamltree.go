@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v4"
+
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 )
 
 // A yamlMap is an ordered mapping. Values are yamlMap, yamlSeq, string, rawScalar, int or bool.
@@ -88,7 +90,7 @@ var (
 // quoted formats a string in a style if that is safe, otherwise in double quotes.
 func quoted(style yaml.Style, text string, inFlow bool) string {
 	switch {
-	case style&yaml.SingleQuotedStyle != 0 && !strings.ContainsFunc(text, unprintable):
+	case style&yaml.SingleQuotedStyle != 0 && !strings.ContainsFunc(text, setting.Unprintable):
 		return "'" + strings.ReplaceAll(text, "'", "''") + "'"
 	case style&yaml.DoubleQuotedStyle != 0, !plainString.MatchString(text), strings.HasSuffix(text, ":"),
 		slices.Contains(yamlKeywords, strings.ToLower(text)), inFlow && strings.ContainsAny(text, ":(),?&"):
@@ -105,7 +107,7 @@ func doubleQuoted(v string) string {
 		switch {
 		case r == '"' || r == '\\':
 			b.WriteString(`\` + string(r))
-		case unprintable(r) || r == utf8.RuneError || r == '\u00a0':
+		case setting.Unprintable(r) || r == utf8.RuneError || r == '\u00a0':
 			fmt.Fprintf(&b, `\u%04x`, r)
 		default:
 			b.WriteRune(r)

@@ -1,4 +1,4 @@
-package manifest
+package setting
 
 import (
 	"cmp"
@@ -16,47 +16,54 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 )
 
-// normalValue validates a value like etcd and returns it in the form that is
+// NormalValue validates a value like etcd and returns it in the form that is
 // rendered, so that equal settings are equal strings: "5000ms" becomes "5s".
-func normalValue(name string, k valueKind, v string) (string, error) {
-	if err := plainText(v); err != nil {
+func NormalValue(name string, k Kind, v string) (string, error) {
+	if err := PlainText(v); err != nil {
 		return "", err
 	}
 	normal, want, err := parseValue(k, v)
 	if name == "log-level" { // the only enumerated setting for which etcd ignores case
 		normal = strings.ToLower(v)
 	}
-	switch _, ok := findChoice(name, normal); {
+	switch _, ok := FindChoice(name, normal); {
 	case !ok:
-		err = fmt.Errorf("must be one of %s, not %q", strings.Join(mapped(choices[name], func(c choice) string { return c.value }), ", "), v)
+		var values []string
+		for _, c := range Choices[name] {
+			values = append(values, c.Value)
+		}
+		err = fmt.Errorf("must be one of %s, not %q", strings.Join(values, ", "), v)
 	case err != nil && want != "":
 		err = fmt.Errorf("must be %s, not %q", want, v)
 	case err == nil && valueChecks[name] != nil:
 		err = valueChecks[name](normal)
 	}
-	return only(err == nil, normal), err
+	if err != nil {
+		return "", err
+	}
+	return normal, nil
 }
 
 // parseValue parses v as kind k. want describes a valid value for the error text; "" if err already does so.
-func parseValue(k valueKind, v string) (normal, want string, err error) {
+func parseValue(k Kind, v string) (normal, want string, err error) {
 	switch k {
-	case number:
+	case Number:
 		n, err := strconv.ParseUint(v, 0, 64)
 		return strconv.FormatUint(n, 10), "a whole number, not negative, of 64 bits", err
-	case number32:
+	case Number32:
 		n, err := strconv.ParseUint(v, 0, 32)
 		return strconv.FormatUint(n, 10), "a whole number, not negative, of 32 bits", err
-	case signed:
+	case Signed:
 		n, err := strconv.ParseInt(v, 0, 64)
 		return strconv.FormatInt(n, 10), "a whole number of 64 bits", err
-	case boolean:
+	case Boolean:
 		b, err := strconv.ParseBool(v)
 		return strconv.FormatBool(b), "true or false", err
-	case duration:
+	case Duration:
 		d, err := time.ParseDuration(v)
-		return shortDuration(d), "a duration such as 5s", err
-	case urls, origins, commas, list:
-		return strings.Join(splitList(v), ","), "", checkList(splitList(v), k == urls || k == origins && v != "*")
+		return ShortDuration(d), "a duration such as 5s", err
+	case URLs, Origins, Commas, List:
+		return strings.Join(SplitList(v), ","), "", checkList(SplitList(v), k == URLs || k == Origins && v != "*")
 	}
 	return v, "", nil
 }
@@ -64,14 +71,18 @@ func parseValue(k valueKind, v string) (normal, want string, err error) {
 // valueChecks has the checks that etcd makes only when the server starts.
 var valueChecks = map[string]func(string) error{
 	"auth-token": checkAuthToken,
-	compactionRetention: func(v string) error {
+	"auto-compaction-retention": func(v string) error {
 		_, notNumber := strconv.ParseUint(strings.TrimPrefix(v, "+"), 10, 63)
-		d, err := time.ParseDuration(v)
-		return onlyIf(notNumber != nil && (err != nil || d < 0), fmt.Errorf("must be a whole number of hours or revisions, or a duration such as 168h, not %q", v))
+		if d, err := time.ParseDuration(v); notNumber != nil && (err != nil || d < 0) {
+			return fmt.Errorf("must be a whole number of hours or revisions, or a duration such as 168h, not %q", v)
+		}
+		return nil
 	},
 	"cipher-suites": func(v string) error {
-		_, err := tlsutil.GetCipherSuites(splitList(v))
-		return onlyIf(err != nil, fmt.Errorf("must have the names that Go's crypto/tls uses: %w", err))
+		if _, err := tlsutil.GetCipherSuites(SplitList(v)); err != nil {
+			return fmt.Errorf("must have the names that Go's crypto/tls uses: %w", err)
+		}
+		return nil
 	},
 }
 
@@ -87,26 +98,28 @@ func checkAuthToken(v string) error {
 		options[name] = value
 	}
 	switch _, err := time.ParseDuration(cmp.Or(options["ttl"], "0")); {
+	case parts[0] == "simple" || parts[0] == "":
 	case parts[0] != "jwt":
-		return onlyIf(parts[0] != "simple" && parts[0] != "", errors.New("must start with the token type simple or jwt"))
+		return errors.New("must start with the token type simple or jwt")
 	case !signMethod.MatchString(options["sign-method"]):
 		return errors.New("needs the token option sign-method, such as RS256")
 	case options["priv-key"] == "" && (options["pub-key"] == "" || options["sign-method"][0] == 'H'):
 		return errors.New("needs the token option priv-key")
-	default:
-		return onlyIf(err != nil, errors.New("needs a duration such as 5m for the token option ttl"))
+	case err != nil:
+		return errors.New("needs a duration such as 5m for the token option ttl")
 	}
+	return nil
 }
 
-// plainText rejects values that some file type cannot represent, such as line breaks. This includes the
+// PlainText rejects values that some file type cannot represent, such as line breaks. This includes the
 // empty string, because etcd treats an empty variable as unset.
-func plainText(v string) error {
+func PlainText(v string) error {
 	switch {
 	case v == "":
 		return fmt.Errorf("must not be empty: etcd treats an empty variable as unset")
 	case !utf8.ValidString(v):
 		return fmt.Errorf("must be UTF-8")
-	case strings.ContainsFunc(v, unprintable):
+	case strings.ContainsFunc(v, Unprintable):
 		return fmt.Errorf("must not contain control characters or line breaks")
 	case strings.TrimSpace(v) != v:
 		return fmt.Errorf("must not have space around it")
@@ -114,14 +127,14 @@ func plainText(v string) error {
 	return nil
 }
 
-// unprintable reports whether r is a control character, a line break in YAML 1.1, a byte order
+// Unprintable reports whether r is a control character, a line break in YAML 1.1, a byte order
 // mark, U+FFFE or U+FFFF.
-func unprintable(r rune) bool {
+func Unprintable(r rune) bool {
 	return unicode.IsControl(r) || r == '\u2028' || r == '\u2029' || r == '\ufeff' || r == '\ufffe' || r == '\uffff'
 }
 
-// shortDuration formats d without trailing zero units: 5m instead of 5m0s.
-func shortDuration(d time.Duration) string {
+// ShortDuration formats d without trailing zero units: 5m instead of 5m0s.
+func ShortDuration(d time.Duration) string {
 	text := d.String()
 	if strings.HasSuffix(text, "m0s") {
 		text = strings.TrimSuffix(text, "0s")
@@ -148,15 +161,16 @@ func checkList(entries []string, areURLs bool) error {
 	return nil
 }
 
-// unique returns the entries without repetitions, in their order.
-func unique(entries []string) (all []string) {
-	seen := map[string]bool{}
-	for _, entry := range entries {
-		if !seen[entry] {
-			all, seen[entry] = append(all, entry), true
-		}
+// SplitList returns the entries of a comma-separated value, without surrounding space.
+func SplitList(v string) []string {
+	if v == "" {
+		return nil
 	}
-	return all
+	entries := strings.Split(v, ",")
+	for i, entry := range entries {
+		entries[i] = strings.TrimSpace(entry)
+	}
+	return entries
 }
 
 // badURL rewords a peer URL error so that it fits any kind of URL.

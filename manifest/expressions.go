@@ -1,0 +1,34 @@
+package manifest
+
+func only(ok bool, s string) string {
+	if ok {
+		return s
+	}
+	return ""
+}
+
+func onlyIf(ok bool, err error) error {
+	if ok {
+		return err
+	}
+	return nil
+}
+
+func mapped[T, U any](all []T, convert func(T) U) []U {
+	out := make([]U, len(all))
+	for i, v := range all {
+		out[i] = convert(v)
+	}
+	return out
+}
+
+// unique returns the entries without repetitions, in their order.
+func unique(entries []string) (all []string) {
+	seen := map[string]bool{}
+	for _, entry := range entries {
+		if !seen[entry] {
+			all, seen[entry] = append(all, entry), true
+		}
+	}
+	return all
+}
