@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"net"
 	"net/netip"
 	"net/url"
@@ -56,7 +57,7 @@ func (s Spec) withDefaults() Spec {
 	if s.Bare {
 		return s
 	}
-	s.DataDir = orElse(s.DataDir, defaultDataDir)
+	s.DataDir = cmp.Or(s.DataDir, defaultDataDir)
 	s.ClientTLS.ClientCertAuth = s.ClientTLS.ClientCertAuth || s.ClientTLS.TrustedCAFile != ""
 	s.PeerTLS.ClientCertAuth = s.PeerTLS.ClientCertAuth || s.PeerTLS.TrustedCAFile != ""
 	return s.withURLs()
@@ -146,12 +147,4 @@ func firstURL(raw []string) *url.URL {
 		return nil
 	}
 	return u
-}
-
-func orElse[T comparable](v, fallback T) T {
-	var zero T
-	if v == zero {
-		return fallback
-	}
-	return v
 }

@@ -1,5 +1,7 @@
 package manifest
 
+import "slices"
+
 func only(ok bool, s string) string {
 	if ok {
 		return s
@@ -12,6 +14,10 @@ func onlyIf(ok bool, err error) error {
 		return err
 	}
 	return nil
+}
+
+func filter[T any](all []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(v T) bool { return !keep(v) })
 }
 
 func mapped[T, U any](all []T, convert func(T) U) []U {

@@ -184,7 +184,7 @@ func foundedIDs(peerURLs []string, token string) (memberID, clusterID cluster.ID
 		}
 	}
 	slices.Sort(urls)
-	sum := sha1.Sum([]byte(strings.Join(urls, "") + orElse(token, "etcd-cluster")))
+	sum := sha1.Sum([]byte(strings.Join(urls, "") + cmp.Or(token, "etcd-cluster")))
 	memberID = cluster.ID(binary.BigEndian.Uint64(sum[:]))
 	return memberID, clusterIDOf(memberID)
 }

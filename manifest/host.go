@@ -3,14 +3,13 @@ package manifest
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
-	stophook "github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -79,7 +78,7 @@ func (s Spec) Process(path string, p *Process) member.Config {
 				return err
 			}
 		}
-		return p.start(ctx, false, []string{"--config-file=" + path}, markFor(path).variable())
+		return p.start(ctx, false, []string{"--config-file=" + path}, process.MarkFor(path).Variable())
 	}
 	stop := func(ctx context.Context) error {
 		if err := p.Stop(ctx); err != nil {
@@ -119,30 +118,6 @@ func (s Spec) unlessInUse(path string, p *Process, start func(context.Context, m
 		}
 		return start(ctx, spec)
 	}
-}
-
-// stopOrphans stops the etcd that an earlier run of the program started from path.
-func (s Spec) stopOrphans(ctx context.Context, path string, p *Process) error {
-	mark := markFor(path)
-	for _, pid := range mark.processes() {
-		if stophook.Replaced(ctx) {
-			return nil
-		}
-		if err := mark.stop(ctx, pid, orElse(p.StopWithin, defaultStopWithin)); err != nil {
-			return err
-		}
-		pollUntil(ctx, exitWithin, func() bool { return !locked(s.dataDir().database()) })
-	}
-	return s.checkNoOrphan(path, p)
-}
-
-// checkNoOrphan returns an error if another process than p's uses the data or was started from path.
-func (s Spec) checkNoOrphan(path string, p *Process) error {
-	d := s.dataDir()
-	if p.Running() || !locked(d.database()) && len(markFor(path).processes()) == 0 {
-		return nil
-	}
-	return fmt.Errorf("%w in %s; it was not started by this run of the program. Next: stop that process", ErrInUse, d.Dir)
 }
 
 // host returns the config for a file that is rendered from s.

@@ -86,7 +86,7 @@ func environmentFileOf(unitFile string) string {
 
 // renderedUnit returns the host file for a unit and an environment file that are rendered from s.
 func (s Spec) renderedUnit(unitFile string, run Runner) *hostFile {
-	at := location{Environment, orElse(s.Unit.EnvironmentFile, defaultEnvironmentFile)}
+	at := location{Environment, cmp.Or(s.Unit.EnvironmentFile, defaultEnvironmentFile)}
 	return &hostFile{
 		location: at, content: renderedFile{at, s, unitFile}, createsDir: true,
 		run: func(ctx context.Context, restart bool) error {
@@ -94,7 +94,7 @@ func (s Spec) renderedUnit(unitFile string, run Runner) *hostFile {
 			return run.systemctl(ctx, startCommands(filepath.Base(unitFile), restart))
 		},
 		checkMore: func(ctx context.Context) error {
-			_, missing := exec.LookPath(orElse(s.Unit.Program, defaultProgram))
+			_, missing := exec.LookPath(cmp.Or(s.Unit.Program, defaultProgram))
 			_, _, unknown := s.Unit.owner()
 			if err := cmp.Or(missing, unknown); err != nil {
 				warnf(ctx, "systemd may be unable to start etcd: %v", err)

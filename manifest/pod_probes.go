@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"net/netip"
 	"net/url"
 	"strconv"
@@ -37,7 +38,7 @@ type target struct {
 // never use a client port: with --enable-v2, /health there writes a log entry at which etcd 3.6
 // panics.
 func (r *resolved) probesFor() probes {
-	p := probes{startup: orElse(r.Pod.StartupSeconds, defaultStartupSeconds)}
+	p := probes{startup: cmp.Or(r.Pod.StartupSeconds, defaultStartupSeconds)}
 	if u := firstURL(r.MetricsURLs); u != nil && !r.table.IsZero() {
 		p.ready = targetAt(u, readyPath(r.table))
 		if path := livePath(r.table); path != "" {

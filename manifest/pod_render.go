@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -34,8 +35,8 @@ func (r *resolved) podMetadata() yamlMap {
 	return yamlMap{}.
 		with("annotations", stringMap(r.podAnnotations())).
 		with("labels", stringMap(r.podLabels())).
-		with("name", orElse(r.Pod.Name, podName)).
-		with("namespace", orElse(r.Pod.Namespace, podNamespace))
+		with("name", cmp.Or(r.Pod.Name, podName)).
+		with("namespace", cmp.Or(r.Pod.Namespace, podNamespace))
 }
 
 // podAnnotations includes the client URLs, which kubeadm uses to find the etcd endpoints.
@@ -62,7 +63,7 @@ func (r *resolved) podSpec() yamlMap {
 		spec = append(spec, yamlField{"priority", *priority})
 	}
 	return spec.
-		with("priorityClassName", orElse(r.Pod.PriorityClass, nodeCritical)).
+		with("priorityClassName", cmp.Or(r.Pod.PriorityClass, nodeCritical)).
 		with("securityContext", yamlMap{{"seccompProfile", yamlMap{{"type", "RuntimeDefault"}}}}).
 		with("volumes", r.volumes())
 }
@@ -70,7 +71,7 @@ func (r *resolved) podSpec() yamlMap {
 // priority returns the numeric priority. The kubelet needs it, because admission does not resolve
 // the priority class of a static pod.
 func (p Pod) priority() *int {
-	if p.Priority == nil && orElse(p.PriorityClass, nodeCritical) == nodeCritical {
+	if p.Priority == nil && cmp.Or(p.PriorityClass, nodeCritical) == nodeCritical {
 		number := nodeCriticalNumber
 		return &number
 	}
@@ -83,7 +84,7 @@ func (r *resolved) podContainer() yamlMap {
 		with("command", r.podCommand()).
 		with("env", envTree(r.Pod.Env)).
 		with("image", r.Pod.Image).
-		with("imagePullPolicy", orElse(r.Pod.ImagePullPolicy, "IfNotPresent")).
+		with("imagePullPolicy", cmp.Or(r.Pod.ImagePullPolicy, "IfNotPresent")).
 		with("livenessProbe", probes.livenessTree()).
 		with("name", podName).
 		with("ports", probes.ports()).
@@ -94,7 +95,7 @@ func (r *resolved) podContainer() yamlMap {
 }
 
 func (r *resolved) podCommand() yamlSeq {
-	command := yamlSeq{orElse(r.Pod.Program, "etcd")}
+	command := yamlSeq{cmp.Or(r.Pod.Program, "etcd")}
 	for _, arg := range r.args() {
 		command = append(command, escapeExpansion(arg))
 	}

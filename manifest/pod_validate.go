@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -146,7 +147,7 @@ func (r *resolved) checkPodFields(faults *Faults) {
 	if p := r.Pod.ImagePullPolicy; p != "" && !slices.Contains([]string{"IfNotPresent", "Always", "Never"}, p) {
 		faults.add("Pod.ImagePullPolicy", "must be IfNotPresent, Always or Never, not %q", p)
 	}
-	if p := r.Pod.Priority; p != nil && orElse(r.Pod.PriorityClass, nodeCritical) == nodeCritical && *p != nodeCriticalNumber {
+	if p := r.Pod.Priority; p != nil && cmp.Or(r.Pod.PriorityClass, nodeCritical) == nodeCritical && *p != nodeCriticalNumber {
 		faults.add("Pod.Priority", "must be %d, the number of %s, or nil", nodeCriticalNumber, nodeCritical)
 	}
 	for _, key := range []string{"component", "tier"} {

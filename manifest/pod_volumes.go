@@ -20,11 +20,11 @@ var hostPathTypes = []string{
 }
 
 // at returns the cleaned mount path in the container.
-func (v Volume) at() string { return path.Clean(orElse(v.MountPath, v.HostPath)) }
+func (v Volume) at() string { return path.Clean(cmp.Or(v.MountPath, v.HostPath)) }
 
 // source returns v without its mount options. Several mounts may share the result.
 func (v Volume) source() Volume {
-	return Volume{Name: v.Name, HostPath: path.Clean(v.HostPath), Type: orElse(v.Type, defaultHostPath)}
+	return Volume{Name: v.Name, HostPath: path.Clean(v.HostPath), Type: cmp.Or(v.Type, defaultHostPath)}
 }
 
 // allVolumes returns default volumes for the data and certificate directories that Pod.Volumes does
@@ -145,7 +145,7 @@ func checkVolumes(volumes []Volume, faults *Faults) {
 		field := fmt.Sprintf("Pod.Volumes[%d]", i)
 		faults.addIf(!dnsLabel.MatchString(v.Name), field+".Name", "must be lowercase letters, digits and dashes, not %q", v.Name)
 		checkAbsolute(field+".HostPath", v.HostPath, faults)
-		checkAbsolute(field+".MountPath", orElse(v.MountPath, v.HostPath), faults)
+		checkAbsolute(field+".MountPath", cmp.Or(v.MountPath, v.HostPath), faults)
 		faults.addIf(strings.Contains(v.at(), ":"), field+".MountPath", "must not contain a colon: %s", v.at())
 		faults.addIf(!slices.Contains(hostPathTypes, v.Type), field+".Type", "must be one of Kubernetes' hostPath types or UntypedHostPath, not %q", v.Type)
 		other, named := sources[v.Name]

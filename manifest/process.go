@@ -71,7 +71,7 @@ func (p *Process) start(ctx context.Context, restart bool, args []string, env ..
 		if !restart && slices.Equal(run.Args(), args) {
 			return nil
 		}
-		run.Stop(ctx, orElse(p.StopWithin, defaultStopWithin))
+		run.Stop(ctx, cmp.Or(p.StopWithin, defaultStopWithin))
 	}
 	command := process.Command{Program: p.Program, Log: p.Log, EndWithParent: p.EndWithParent}
 	run, err := command.Start(args, slices.Concat(withoutSettings(os.Environ()), p.Env, env))
@@ -95,7 +95,7 @@ func (p *Process) Stop(ctx context.Context) error {
 		return nil
 	}
 	if run := p.child.Load(); run.Running() {
-		run.Stop(ctx, orElse(p.StopWithin, defaultStopWithin))
+		run.Stop(ctx, cmp.Or(p.StopWithin, defaultStopWithin))
 	}
 	p.child.Store(nil)
 	return nil

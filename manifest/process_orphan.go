@@ -1,26 +1,34 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
-	"time"
+	"fmt"
 
+	stophook "github.com/etcdjoin/etcdjoin/internal/hook"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
 )
 
-// startedFrom identifies the processes that were started from one config file.
-type startedFrom struct{ mark process.Mark }
-
-func markFor(path string) startedFrom { return startedFrom{process.MarkFor(path)} }
-
-func (m startedFrom) variable() string { return m.mark.Variable() }
-func (m startedFrom) processes() []int { return m.mark.Processes() }
-
-func (m startedFrom) stop(ctx context.Context, pid int, grace time.Duration) error {
-	return m.mark.Stop(ctx, pid, grace)
+// stopOrphans stops the etcd that an earlier run of the program started from path.
+func (s Spec) stopOrphans(ctx context.Context, path string, p *Process) error {
+	mark := process.MarkFor(path)
+	for _, pid := range mark.Processes() {
+		if stophook.Replaced(ctx) {
+			return nil
+		}
+		if err := mark.Stop(ctx, pid, cmp.Or(p.StopWithin, defaultStopWithin)); err != nil {
+			return err
+		}
+		process.PollUntil(ctx, process.ExitWithin, func() bool { return !locked(s.dataDir().database()) })
+	}
+	return s.checkNoOrphan(path, p)
 }
 
-const exitWithin = process.ExitWithin
-
-func pollUntil(ctx context.Context, limit time.Duration, done func() bool) bool {
-	return process.PollUntil(ctx, limit, done)
+// checkNoOrphan returns an error if another process than p's uses the data or was started from path.
+func (s Spec) checkNoOrphan(path string, p *Process) error {
+	d := s.dataDir()
+	if p.Running() || !locked(d.database()) && len(process.MarkFor(path).Processes()) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w in %s; it was not started by this run of the program. Next: stop that process", ErrInUse, d.Dir)
 }

@@ -186,10 +186,6 @@ func parseGates(text string) ([]Setting, error) {
 	return gates, nil
 }
 
-func filter[T any](all []T, keep func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(all), func(v T) bool { return !keep(v) })
-}
-
 // templates matches the placeholders of an unrendered template.
 var templates = regexp.MustCompile(`\{\{.*?\}\}|\{%.*?%\}|<%.*?%>`)
 

@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"bytes"
+	"cmp"
 	"path"
 	"slices"
 	"strconv"
@@ -25,8 +26,8 @@ const (
 func (s Spec) UnitFile() ([]byte, error) {
 	var faults Faults
 	u := s.Unit
-	u.Program = orElse(u.Program, defaultProgram)
-	u.EnvironmentFile = orElse(u.EnvironmentFile, defaultEnvironmentFile)
+	u.Program = cmp.Or(u.Program, defaultProgram)
+	u.EnvironmentFile = cmp.Or(u.EnvironmentFile, defaultEnvironmentFile)
 	checkUnitWord("Unit.Program", u.Program, true, &faults)
 	checkUnitWord("Unit.EnvironmentFile", u.EnvironmentFile, true, &faults)
 	checkUnitWord("Unit.User", u.User, false, &faults)
