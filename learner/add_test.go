@@ -1,7 +1,10 @@
 package learner_test
 
 import (
+	"context"
 	"errors"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 
@@ -39,5 +42,36 @@ func TestAddRefusesClientURLOfMemberAsPeerURL(t *testing.T) {
 		_, err := learner.Add(t.Context(), fake, "new", fake.Members()[0].ClientURLs[0], member.Config{})
 		require.ErrorIs(t, err, member.ErrURLInUse)
 		require.Len(t, fake.Members(), 1)
+	})
+}
+
+// countingContext counts the contexts that are derived from it and have yet to be cancelled. Package context
+// registers each of them through AfterFunc.
+type countingContext struct {
+	context.Context
+	done        chan struct{}
+	total, open atomic.Int64
+}
+
+func (c *countingContext) Done() <-chan struct{} { return c.done }
+
+func (c *countingContext) AfterFunc(func()) (stop func() bool) {
+	c.total.Add(1)
+	c.open.Add(1)
+	return sync.OnceValue(func() bool { c.open.Add(-1); return true })
+}
+
+// A controller passes one context to all its calls, so each remaining registration would leak memory.
+func TestAddLeavesNothingOnTheCallersContext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(a, b, c)
+		ctx := &countingContext{Context: context.Background(), done: make(chan struct{})}
+		for range 3 { // only the first call adds the member
+			_, err := learner.Add(ctx, fake, "new", d, member.Config{})
+			require.NoError(t, err)
+			synctest.Wait()
+			require.Zero(t, ctx.open.Load(), "registrations after Add has returned")
+		}
+		require.NotZero(t, ctx.total.Load(), "the context must count the registrations of Add")
 	})
 }
