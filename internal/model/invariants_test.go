@@ -98,7 +98,8 @@ func (st *stage) checkStart(_ context.Context, p *process, spec member.StartSpec
 	if spec.Restart {
 		return
 	}
-	if m, _ := st.cluster.Member(spec.MemberID); m.Started() && st.sinceLast() > 2*time.Second {
+	// Another program on this host may have started the member since the last read. Its data is then intact.
+	if m, _ := st.cluster.Member(spec.MemberID); m.Started() && !st.intact(m.ID) && st.sinceLast() > 2*time.Second {
 		st.violated("%s started %s as a new member, although it has run and lost its data", p.lane, m)
 	}
 	statusFault := slices.ContainsFunc(st.failures, func(m failure) bool { return m.op == clustertest.OpStatus || m.what == "impostor" })
@@ -159,12 +160,14 @@ func (st *stage) checkEffects(a *actor) {
 	}
 	applied := a.by.applied()
 	m, listed := st.at(a.url)
+	// A Step undoes nothing, so it returns without checking whether its failed add is still pending.
+	undecided := errors.Is(join, member.ErrUndecided) || a.verb.name == "join by steps" && len(a.by.sent) > 0
 	switch {
 	case len(applied) > 0 && (!join.Changed || join.Step == member.StepCheck):
 		st.violated("%s: %v was applied, but the error reports no change: %v", a.by.lane, applied, oneLine(a.err))
 	case join.Changed && !a.by.triedWrite.Load():
 		st.violated("%s: no write was sent, but the error reports a change: %v", a.by.lane, oneLine(a.err))
-	case join.Changed && len(applied) == 0 && a.by.sentOnlyAdds() && !listed && join.MemberID == 0 && !errors.Is(join, member.ErrUndecided):
+	case join.Changed && len(applied) == 0 && a.by.sentOnlyAdds() && !listed && join.MemberID == 0 && !undecided:
 		st.violated("%s: no add is applied or pending, but the error reports a change: %v", a.by.lane, oneLine(a.err))
 	}
 	added := slices.ContainsFunc(applied, func(c clustertest.Call) bool { return c.Op == clustertest.OpAdd })
