@@ -3,6 +3,7 @@ package model
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -29,6 +30,25 @@ type actor struct {
 // mayChange reports whether the actor may change m. A promoter may change any learner.
 func (a *actor) mayChange(m cluster.Member) bool {
 	return a.id == m.ID || a.old == m.ID || a.st.cluster.HostOf(m.ID) == a.host || a.verb.name == "promoter" && m.Learner
+}
+
+// abortsVoter reports whether m is a voter that the actor's abort should remove.
+func (a *actor) abortsVoter(m cluster.Member) bool {
+	return a.verb.aborts() && a.st.alsoVoter && !m.Learner && slices.Contains(m.PeerURLs, a.url) && (m.Name == a.name || !m.Started())
+}
+
+// aimAt makes m the voter that the actor removes. An abort and a replacement in place run on the host of m,
+// with its name and peer URL.
+func (a *actor) aimAt(m cluster.Member) {
+	if a.verb.name == replaces {
+		a.old = m.ID
+	}
+	switch {
+	case a.verb.aborts() && a.st.alsoVoter, a.verb.name == replaces && a.st.inPlace:
+		a.url, a.name, a.host = m.PeerURLs[0], m.Name, a.st.cluster.HostOf(m.ID)
+	case !a.verb.aborts() && a.verb.name != replaces:
+		a.url, a.id, a.host = "", m.ID, a.st.cluster.HostOf(m.ID)
+	}
 }
 
 // maxProcesses is the number of killed processes after which an actor gives up.

@@ -154,3 +154,20 @@ func twoActors(t *testing.T) (schedules []schedule) {
 	}
 	return schedules
 }
+
+func TestInvariantsHoldIfAnyTwoOperationsRemoveDifferentVoters(t *testing.T) {
+	var schedules []schedule
+	for _, start := range slices.DeleteFunc(keys(starts), func(name string) bool { return !starts[name].rivals }) {
+		for _, one := range removingVerbs {
+			for _, other := range removingVerbs {
+				s := singleActor(start, one)
+				s.verbs, s.urls, s.alsoVoter = []string{one, other}, []int{0, 1}, true
+				schedules = append(schedules, s)
+				if s.inPlace = slices.Contains(s.verbs, replaces); s.inPlace {
+					schedules = append(schedules, s)
+				}
+			}
+		}
+	}
+	newTotal(t).runSample(t, schedules)
+}

@@ -221,7 +221,7 @@ func (p *process) reasonToKeep(id cluster.ID) string {
 	if listed && !m.Learner && p.st.needsVoterBehind(id) {
 		return "writes would wait for a voter that is far behind"
 	}
-	if !listed || a.id == id {
+	if !listed || a.id == id || a.abortsVoter(m) {
 		return ""
 	}
 	if a.old == id {
@@ -242,7 +242,7 @@ func (p *process) reasonToKeep(id cluster.ID) string {
 		return "the member belongs to another host"
 	case own && !m.Learner && intact && !panicked && !p.justSawLearner(id):
 		return "the member is a voter with intact data"
-	case own && m.Learner && (intact && host.Running() || !m.Started() && !panicked) && !strings.HasPrefix(a.verb.name, "abort") && !p.addedIDs[id] && !unanswered && a.st.policy != member.Undo:
+	case own && m.Learner && (intact && host.Running() || !m.Started() && !panicked) && !a.verb.aborts() && !p.addedIDs[id] && !unanswered && a.st.policy != member.Undo:
 		return "this call did not add the member"
 	}
 	return ""
@@ -256,7 +256,19 @@ func (a *actor) reasonToKeepOld(old cluster.Member) string {
 	if live && !conflicts && !joinComplete(a, nil) && a.st.sinceLast() > accidentDuration+5*time.Second {
 		return "the member is alive, and its replacement is not a voter yet"
 	}
+	if live && len(a.st.cluster.LiveVoters()) == 2 && a.rivalHasJustRemoved() {
+		return "one voter would remain during another replacement"
+	}
 	return ""
+}
+
+// rivalHasJustRemoved reports whether another replacement in place has removed its old member within the last
+// five seconds. After a longer time, the library cannot detect a replacement that has yet to add its learner.
+func (a *actor) rivalHasJustRemoved() bool {
+	return a.st.inPlace && slices.ContainsFunc(a.st.actors, func(o *actor) bool { return o != a && o.old != 0 }) &&
+		slices.ContainsFunc(a.st.cluster.Writes(), func(w clustertest.Call) bool {
+			return w.Op == clustertest.OpRemove && w.Applied && time.Since(w.When) < 5*time.Second
+		})
 }
 
 // hook calls f if the process is alive. Calling a hook with an ended context is a violation.
@@ -277,6 +289,7 @@ func (p *process) config() member.Config {
 	host := p.actor.host
 	c := member.Config{
 		OnFailure: p.st.policy, Rejoin: true, UpdateAddress: true, Observe: p.observe, DataDir: dir{p}, StallTimeout: 2 * time.Minute,
+		AlsoVoter: p.st.alsoVoter,
 		Start: func(ctx context.Context, spec member.StartSpec) error {
 			return p.hook(ctx, clustertest.OpStart, func(ctx context.Context) error {
 				p.st.checkStart(ctx, p, spec)

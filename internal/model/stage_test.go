@@ -80,8 +80,9 @@ func newStage(s schedule, traced bool) *stage {
 		a := &actor{st: st, index: i, verb: verbNamed(name), url: actorURLs[s.urls[i]], name: fmt.Sprintf("new%d", s.urls[i]), calls: map[string]int{}}
 		a.host = st.cluster.Host(a.url)
 		switch {
-		case starts[s.start].rivals && i == 1 && slices.Contains(removingVerbs, name):
-			a.url, a.id, a.host = "", 3, st.cluster.HostOf(3)
+		case starts[s.start].rivals && i < 2 && slices.Contains(removingVerbs, name):
+			target, _ := st.cluster.Member(aVoter(st.cluster) - cluster.ID(i))
+			a.aimAt(target)
 		case a.verb.name == replaces:
 			a.old = a.verb.about(st.cluster)
 		case a.verb.about != nil:

@@ -38,6 +38,7 @@ var starts = map[string]struct {
 }{
 	"four voters, one frozen": {voters: 4, rivals: true,
 		set: func(c *clustertest.Cluster) { c.Pause(2) }, repair: func(c *clustertest.Cluster) { c.Resume(2) }},
+	"three voters, two to be removed or replaced": {voters: 3, rivals: true},
 	"three voters, one far behind": {voters: 3, behind: 2,
 		set: func(c *clustertest.Cluster) { c.Lag(2, 9000); c.Put(10_000) }, repair: func(c *clustertest.Cluster) { c.Lag(2, 0) }},
 	"three voters and own entry, and the leader applies entries late": {voters: 3, verb: "abort", set: func(c *clustertest.Cluster) {

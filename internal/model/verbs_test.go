@@ -63,7 +63,10 @@ var verbs = []verb{
 	}), aborted},
 }
 
-var removingVerbs = []string{"remove", "remove by steps", "leave"}
+// removingVerbs are the verbs that can remove a voter. An abort needs Config.AlsoVoter for that.
+var removingVerbs = []string{"remove", "remove by steps", "leave", "abort", "abort by steps", replaces}
+
+func (v verb) aborts() bool { return strings.HasPrefix(v.name, "abort") }
 
 // joins reports whether the verb starts a server.
 func (v verb) joins() bool { return strings.Contains(v.name, "join") || v.name == replaces }
@@ -209,8 +212,13 @@ func isGone(err error) bool {
 	return errors.Is(err, member.ErrGone) || errors.Is(err, member.ErrNoMember)
 }
 
+// aborted reports whether an abort is complete. It accepts a refusal for a voter, but with
+// Config.AlsoVoter only for the last voter or for a voter with another name.
 func aborted(a *actor, err error) bool {
 	m, listed := a.st.at(a.url)
+	if listed && a.abortsVoter(m) {
+		return len(a.st.cluster.LiveVoters()) == 1 && errors.Is(err, member.ErrQuorumAtRisk)
+	}
 	return err == nil && !listed || errors.Is(err, member.ErrVoter) && listed && !m.Learner
 }
 
