@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -90,5 +92,43 @@ func TestRemoveOutwaitsLockOfKilledHolderAndWorksUnderNOSPACE(t *testing.T) {
 	var warned warnings
 	require.NoError(t, member.Remove(ctx, client, idOf(rest[1]), member.Config{Observe: warned.observe}))
 	assert.Contains(t, warned.String(), "without the lock")
+	kit.RequireWritableWith(t, cli)
+}
+
+// Both replacements decide on a member list with three voters before either removes its old member.
+func TestTwoReplacementsInPlaceKeepTwoVoters(t *testing.T) {
+	c := start(t, 3, kit.LongElectionTimeout)
+	rest, ctx := followers(c), kit.Within(t, 2*time.Minute)
+	cli := c.ClientFor(c.Leader())
+	countVoters := func() (voters int) {
+		list, err := cli.MemberList(ctx)
+		if assert.NoError(t, err) {
+			voters = len(slices.DeleteFunc(list.Members, (*pb.Member).GetIsLearner))
+		}
+		return voters
+	}
+	var decided, replaced sync.WaitGroup
+	decided.Add(len(rest))
+	for _, s := range rest {
+		old, done, config := idOf(s), sync.OnceFunc(decided.Done), kit.Config(t, s)
+		kit.OnDisk(s)(&config)
+		config.Rejoin = true
+		config.MayRemove = func(context.Context, cluster.Member) error { done(); decided.Wait(); return nil }
+		stop := config.Stop
+		config.Stop = func(ctx context.Context) error { // runs between the remove and the add
+			assert.Equal(t, 2, countVoters(), "voters after the removal of %s", s.Name)
+			return stop(ctx)
+		}
+		j, err := learner.NewJoiner(cluster.NewClient(cli, cluster.ClientConfig{}), s.Name, config)
+		require.NoError(t, err)
+		replaced.Go(func() {
+			defer done()
+			if _, err := j.Replace(ctx, old, s.PeerURL); assert.NoError(t, err, s.Name) {
+				assert.NotEqual(t, old, idOf(s))
+			}
+		})
+	}
+	replaced.Wait()
+	assert.Equal(t, 3, countVoters())
 	kit.RequireWritableWith(t, cli)
 }
