@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -162,9 +163,12 @@ func TestInvariantsHoldIfAnyTwoOperationsRemoveDifferentVoters(t *testing.T) {
 			for _, other := range removingVerbs {
 				s := singleActor(start, one)
 				s.verbs, s.urls, s.alsoVoter = []string{one, other}, []int{0, 1}, true
-				schedules = append(schedules, s)
-				if s.inPlace = slices.Contains(s.verbs, replaces); s.inPlace {
+				for _, s.apart = range []time.Duration{0, time.Second} {
+					s.inPlace = false
 					schedules = append(schedules, s)
+					if s.inPlace = slices.Contains(s.verbs, replaces); s.inPlace {
+						schedules = append(schedules, s)
+					}
 				}
 			}
 		}

@@ -28,6 +28,7 @@ type schedule struct {
 	observeDelay    time.Duration // duration of Observe for a Promoting event
 	alsoVoter       bool          // the value of Config.AlsoVoter
 	inPlace         bool          // a replacement keeps the host of its old member, if the start has rivals
+	apart           time.Duration // time between the starts of two actors
 }
 
 // failure is a fault at an actor's nth call of op, or an accident (a machine failure or a change by another
@@ -48,8 +49,8 @@ func (m failure) String() string {
 }
 
 func (s schedule) String() string {
-	return fmt.Sprintf("seed %d: %s; %s at %v within %s, on failure %q, evicts %q, also voter %t, in place %t, hooks take %s and %s; %v",
-		s.seed, s.start, strings.Join(s.verbs, " and "), s.urls, s.timeout, s.policy, s.evicts, s.alsoVoter, s.inPlace, s.mayPromoteDelay, s.observeDelay, s.failures)
+	return fmt.Sprintf("seed %d: %s; %s at %v, %s apart, within %s, on failure %q, evicts %q, also voter %t, in place %t, hooks take %s and %s; %v",
+		s.seed, s.start, strings.Join(s.verbs, " and "), s.urls, s.apart, s.timeout, s.policy, s.evicts, s.alsoVoter, s.inPlace, s.mayPromoteDelay, s.observeDelay, s.failures)
 }
 
 // singleActor returns a schedule with one actor and no failures.
@@ -79,6 +80,8 @@ func draw(t *rapid.T) schedule {
 	if starts[s.start].rivals && oneIn(t, 2) {
 		s.verbs, s.urls = []string{pick(t, removingVerbs), pick(t, removingVerbs)}, []int{0, 1}
 		s.alsoVoter, s.inPlace = true, oneIn(t, 2)
+		// Simultaneous callers compete for the lock. A later caller finds it free, but has an old member list.
+		s.apart = time.Duration(seededRandom(s.seed)%2) * time.Second
 	} else if slices.ContainsFunc(s.verbs, func(name string) bool { return verbNamed(name).aborts() }) {
 		s.alsoVoter = oneIn(t, 3)
 	}

@@ -124,7 +124,7 @@ func (st *stage) act(ctx context.Context) {
 	}
 	var all sync.WaitGroup
 	for i, a := range st.actors {
-		time.Sleep(time.Duration(i) * 541 * time.Nanosecond)
+		time.Sleep(time.Duration(i) * (st.apart + 541*time.Nanosecond))
 		all.Go(func() { a.act(ctx) })
 	}
 	all.Wait()
