@@ -204,7 +204,7 @@ func TestPasswordInArgumentsIsRefusedAndNotPrinted(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
 		for _, args := range []string{
 			"status --user root:secret", "-uroot:secret status", "--password secret status",
-			"status --endpoints http://root:secret@a:2379", "remove http://root:secret@a:2380",
+			"status --endpoints http://root:secret@a:2379", "remove http://root:secret@a:2380", "status --endpoints http://root:secret,x@a:2379",
 		} {
 			assert.NotContains(t, f.expect(2, "-o json "+args)+f.stderr.String(), "secret")
 			assert.Contains(t, f.stderr.String(), "--password-file")

@@ -35,7 +35,7 @@ func (a *app) dialConfig(ctx context.Context) (c etcdjoin.DialConfig, err error)
 	if c.Endpoints == nil {
 		c.Endpoints = strings.Split(cmp.Or(os.Getenv("ETCDCTL_ENDPOINTS"), defaultEndpoint), ",")
 	}
-	if err := refuseURLPasswords(c.Endpoints); err != nil {
+	if err := refuseURLPasswords([]string{strings.Join(c.Endpoints, ",")}); err != nil {
 		return c, err
 	}
 	c.ClientTLS.TrustedCAFile = cmp.Or(c.ClientTLS.TrustedCAFile, os.Getenv("ETCDCTL_CACERT"))

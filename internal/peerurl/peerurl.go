@@ -11,6 +11,7 @@
 package peerurl
 
 import (
+	"cmp"
 	"net"
 	"net/url"
 	"strings"
@@ -50,6 +51,10 @@ func ParseList(list string) ([]URL, error) {
 	for i, raw := range parts {
 		u, err := Parse(strings.TrimSpace(raw))
 		if err != nil {
+			if rest := strings.Join(parts[i:], ","); strings.Contains(rest, "@") { // raw may be the start of a password with a comma
+				_, whole := Parse(strings.TrimSpace(rest))
+				err = cmp.Or(whole, err)
+			}
 			return nil, err
 		}
 		if seen[u.String()] {

@@ -153,6 +153,14 @@ func TestErrorsHidePasswords(t *testing.T) {
 	}
 }
 
+func TestParseListHidesPasswordWithComma(t *testing.T) {
+	for _, list := range []string{"http://u:secret,x@a:2380", "http://b:2380,http://u:x,secret,y@a:2380", "u:secret,@a", "http://u:1,secret,x@a:2380"} {
+		_, err := ParseList(list)
+		require.Error(t, err)
+		assert.NotContains(t, err.Error(), "secret", list)
+	}
+}
+
 func TestParseListKeepsOrderAndRejectsInvalidOrDuplicateURLs(t *testing.T) {
 	urls, err := ParseList("https://B:2380, https://10.0.0.1:02380")
 	require.NoError(t, err)
