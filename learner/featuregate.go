@@ -2,6 +2,7 @@ package learner
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -39,9 +40,9 @@ func NewFeatureGate(stage Stage) (*FeatureGate, error) {
 }
 
 // Set parses "EtcdLearnerMode=true" or "=false" in any letter case, alone or in a comma-separated
-// list. It ignores other features. A boolean without the name is an error if it differs from the
-// gate's value. At GA, Set rejects "EtcdLearnerMode=false" and ignores all other spellings. After an
-// error the gate is unchanged.
+// list. It ignores other features. A boolean without the name, or a malformed entry such as
+// "EtcdLearnerMode:true", is an error if it differs from the gate's value. At GA, Set rejects
+// "EtcdLearnerMode=false" and ignores all other spellings. After an error the gate is unchanged.
 func (g *FeatureGate) Set(value string) error {
 	next := *g
 	for pair := range strings.SplitSeq(value, ",") {
@@ -59,13 +60,22 @@ func (g *FeatureGate) Set(value string) error {
 		next.set, next.on = true, on
 	}
 	for text := range strings.SplitSeq(value, ",") {
-		if on, err := parseBool(text); err == nil && on != next.Enabled() && g.stage != GA {
-			return &member.InputError{Field: FeatureName, Value: text, Rule: fmt.Sprintf("needs the feature's name: write %s=%t", FeatureName, on)}
+		word, rule := text, "needs the feature's name"
+		if name, _, _ := strings.Cut(text, "="); !strings.EqualFold(strings.TrimSpace(name), FeatureName) {
+			if match := malformed.FindStringSubmatch(text); match != nil {
+				word, rule = match[1], "is malformed"
+			}
+		}
+		if on, err := parseBool(word); err == nil && on != next.Enabled() && g.stage != GA {
+			return &member.InputError{Field: FeatureName, Value: text, Rule: fmt.Sprintf("%s: write %s=%t", rule, FeatureName, on)}
 		}
 	}
 	*g = next
 	return nil
 }
+
+// malformed matches the feature's name and value with quotes, a prefix or another separator.
+var malformed = regexp.MustCompile(`(?i)\b` + FeatureName + `\W+(\w+)`)
 
 func parseBool(text string) (bool, error) {
 	return strconv.ParseBool(strings.ToLower(strings.TrimSpace(text)))
