@@ -22,6 +22,9 @@ import (
 // [EditStop]. The data directory, version and metrics URL are read from the file, which may be hidden
 // as .NAME.stopped. Nothing is written before Start. For a first member, see [Founding.Ensure].
 func ExistingPod(path string) (member.Config, error) {
+	if strings.HasPrefix(filepath.Base(path), ".") {
+		return member.Config{}, &SourceError{File: path, Rule: "is hidden, so the kubelet ignores it: pass the name under which the pod runs, such as etcd.yaml for .etcd.yaml.stopped"}
+	}
 	h := editedAt(StaticPod, path, nil)
 	settings, err := h.content.load()
 	if err != nil {

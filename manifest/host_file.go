@@ -185,7 +185,7 @@ func (h *hostFile) checkFiles(ctx context.Context, m cluster.Member) error {
 	if m.ID == 0 && settings.spec.Name != "" { // the name is empty if the settings are unknown
 		var faults Faults
 		resolved{values: settings.spec.Settings}.checkQuota(hostfile.DBSize(ctx), &faults)
-		err = errors.Join(faults.err(), settings.checkMounts(ctx), settings.checkPeerPorts(ctx, m.PeerURLs))
+		err = errors.Join(faults.err(), settings.checkMounts(ctx), settings.checkPeerPorts(ctx, m.PeerURLs), settings.checkPeerScheme(ctx, m.PeerURLs))
 	}
 	if files[0].path = h.current(); h.createsDir {
 		files[0].path = firstMissing(h.path)

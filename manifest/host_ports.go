@@ -31,6 +31,23 @@ func (h hostSettings) checkPeerPorts(ctx context.Context, peerURLs []string) err
 	return nil
 }
 
+// checkPeerScheme refuses a peer URL whose port has only a listener with the other scheme. It only
+// warns if a proxy may add or remove TLS.
+func (h hostSettings) checkPeerScheme(ctx context.Context, peerURLs []string) error {
+	for _, peer := range mapped(peerURLs, tcpURL) {
+		listeners := filter(h.urls(listenPeer), func(u *url.URL) bool { return accepts(u, peer) })
+		if len(listeners) == 0 || slices.ContainsFunc(listeners, func(u *url.URL) bool { return u.Scheme == peer.Scheme }) {
+			continue
+		}
+		err := fmt.Errorf("%s and this member's %s %s have different schemes: correct one of them", peer, listenPeer, listeners[0])
+		if sameHost(listeners[0], peer) {
+			return err
+		}
+		warnf(ctx, "unless a proxy adds or removes TLS, %v", err)
+	}
+	return nil
+}
+
 func (h hostSettings) urls(name string) []*url.URL {
 	return mapped(setting.SplitList(h.spec.get(name)), tcpURL)
 }

@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -91,6 +92,23 @@ func TestMayAddHookRejectsInvalidSpecOrPath(t *testing.T) {
 	dir := t.TempDir()
 	link(t, touch(t, filepath.Join(dir, "other")), filepath.Join(dir, "etcd.yaml"))
 	require.ErrorIs(t, hookSpec(t).StaticPod(filepath.Join(dir, "etcd.yaml")).MayAdd(t.Context(), joiner), ErrLink)
+}
+
+func TestMayAddReportsPeerURLWithOtherSchemeThanItsListener(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "etcd")
+	check := func(ctx context.Context, listener string) error {
+		require.NoError(t, os.WriteFile(path, []byte("ETCD_DATA_DIR="+path+".data\nETCD_LISTEN_PEER_URLS="+listener+"\n"), 0o600))
+		return editedAt(Environment, path, nil).Check(ctx, cluster.Member{Name: "cp-2", PeerURLs: []string{"https://10.0.0.12:2380"}})
+	}
+	assert.ErrorContains(t, check(t.Context(), "http://10.0.0.12:2380"), "different schemes")
+	assert.Contains(t, warningsDuring(t, func(ctx context.Context) { assert.NoError(t, check(ctx, "http://0.0.0.0:2380")) }), "unless a proxy")
+}
+
+func TestExistingPodRefusesPathThatKubeletIgnores(t *testing.T) {
+	path := filepath.Join(t.TempDir(), ".etcd.yaml.stopped")
+	require.NoError(t, hookSpec(t).StaticPod(path).Start(t.Context(), startOf(twoMembers)))
+	_, err := ExistingPod(path)
+	assert.ErrorContains(t, err, "the kubelet ignores it")
 }
 
 func TestMayAddRefusesOwnClientOrMetricsPortAsPeerURL(t *testing.T) {
