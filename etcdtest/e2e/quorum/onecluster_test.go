@@ -29,7 +29,7 @@ func TestLeaveRefusesSameMemberIDInAnotherCluster(t *testing.T) {
 	config := kit.Config(t, s)
 	kit.OnDisk(s)(&config)
 	err := member.Leave(kit.Within(t, time.Minute), cluster.NewClient(cli, cluster.ClientConfig{}), id, config)
-	kit.RequireUnchangedError(t, err, member.ErrWrongCluster)
+	kit.RequireUnchangedError(t, err, cluster.ErrWrongCluster)
 	assert.Equal(t, before, kit.MemberStrings(t, cli))
 	require.True(t, s.Running())
 	kit.RequireWritableWith(t, second)
@@ -45,7 +45,7 @@ func TestStepContinuesAfterMixedEndpointsAreCorrected(t *testing.T) {
 	var err error
 	for range 8 { // the client alternates between its endpoints, so either cluster can respond first
 		r, err = member.RemoveStep(ctx, client, id, config, r.Memory)
-		kit.RequireUnchangedError(t, err, member.ErrWrongCluster)
+		kit.RequireUnchangedError(t, err, cluster.ErrWrongCluster)
 		assert.Zero(t, r.Memory.Cluster, "a step must store no cluster ID while the endpoints disagree")
 	}
 

@@ -51,7 +51,7 @@ func TestLearnerWithCertificateForAnotherAddressIsNotPromoted(t *testing.T) {
 			files := c.IssueClient(func(cert *x509.Certificate) { cert.IPAddresses = []net.IP{net.IPv4(192, 0, 2, 1)} })
 			s := c.NewServer("new", etcdtest.WithArgs(files.ClientFlags()...), etcdtest.WithElectionTimeout(time.Second))
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
-			require.ErrorIs(t, err, member.ErrTLS)
+			require.ErrorIs(t, err, cluster.ErrTLS)
 			assert.True(t, kit.MemberOf(t, c, s).IsLearner)
 		})
 	}
