@@ -414,7 +414,11 @@ func (*otherResponse[T]) Error() string { return "another member responded" }
 func (e *EtcdClient) explainScheme(ctx context.Context, ep string, err error) error {
 	u, parseErr := url.Parse(ep)
 	switch {
-	case err == nil || parseErr != nil:
+	case err == nil:
+	case !strings.Contains(ep, "://") && classify.NoPreface(err) && !classify.TLSRefused(err) && e.speaksTLS(ctx, ep):
+		// The client may use TLS for an address without a scheme, so the error stays temporary.
+		return fmt.Errorf("%w (this port uses TLS, which needs an https URL)", err)
+	case parseErr != nil:
 	case u.Scheme == "http" && classify.NoPreface(err) && e.speaksTLS(ctx, u.Host):
 		return fmt.Errorf("%w: %w", classify.ErrSpeaksTLS, err)
 	case u.Scheme == "https" && classify.NoHandshake(err) && e.speaksPlain(ctx, u.Host):

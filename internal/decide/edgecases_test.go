@@ -89,6 +89,12 @@ func TestAddIsRefusedIfMostListedVotersAreUnknownToRaft(t *testing.T) {
 	assert.NoError(t, refuses(reason.ErrHazard).differs(decide.Guard(c, decide.Joining(c), decide.Conditions{Joining: true})))
 }
 
+func TestJoinAdvisesAbortIfOwnLearnerRunsAtAnotherPeerURL(t *testing.T) {
+	c := joinCaseWith(*joiner(aLearner, at("https://10.0.0.9:2390")))
+	c.Data = cluster.DataInfo{Kind: cluster.DataMember, ClusterID: c.Snapshot.ClusterID, MemberID: joinerID}
+	assert.Contains(t, reason.Hint(decide.Joining(c).Why), "call Abort")
+}
+
 func TestReplaceKeepsOldVoterIfAnotherWasRemovedDuringJoin(t *testing.T) {
 	c := replacing(2, append(voters(2), *joiner())...)
 	c.Entry, c.Served, c.Replacement.Voters = launched(joinerID), true, 3

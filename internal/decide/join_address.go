@@ -31,7 +31,7 @@ func joinMoved(c Case) Act {
 		return rule("the caller omitted a peer URL", refuse(m, reason.WithHint(reason.Of(why, "it also has %s", strings.Join(dropped, " and ")), "pass all of its peer URLs")))
 	case !c.Policy.UpdateAddress && moved.Liveness == cluster.Alive:
 		// The caller may have passed a wrong peer URL, or may be using one joiner for several members.
-		return rule("the data belongs to a running member", refuse(m, reason.WithHint(why, runningMemberHint(m, c.Name))))
+		return rule("the data belongs to a running member", refuse(m, reason.WithHint(why, runningMemberHint(c, m))))
 	case !c.Policy.UpdateAddress:
 		// The data may be a copy.
 		return rule("UpdateAddress is not set", refuse(m, why))
@@ -235,10 +235,15 @@ func orPlaceholder(c Case, id cluster.ID, urls []string) []string {
 	return urls
 }
 
-// runningMemberHint returns the hint for a join under name whose data belongs to the running member m.
-func runningMemberHint(m cluster.Member, name string) string {
-	if m.Name != name {
+// runningMemberHint returns the hint for a join whose data belongs to the running member m.
+func runningMemberHint(c Case, m cluster.Member) string {
+	switch {
+	case len(c.Snapshot.Members) == 1 && peerurl.OnlyLocal(m.PeerURLs, c.PeerURLs):
+		return "pass the endpoints of the cluster to join: the current ones lead to this host's own cluster of one"
+	case m.Name != c.Name:
 		return "pass that member's name and peer URL; another member needs its own data directory"
+	case m.Learner:
+		return "call Abort with its peer URL if that is wrong; otherwise correct the peer URL to " + reason.Shown(strings.Join(m.PeerURLs, ","))
 	}
 	return "correct the peer URL to " + reason.Shown(strings.Join(m.PeerURLs, ","))
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -12,6 +13,17 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
+
+func TestErrorNamesTLSIfEndpointHasNoScheme(t *testing.T) {
+	t.Parallel()
+	address := strings.TrimPrefix(etcdtest.Start(t, 1, etcdtest.WithTLS()).Endpoints()[0], "https://")
+	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: []string{address}}), cluster.ClientConfig{})
+	t.Cleanup(client.Close)
+	assert.EventuallyWithT(t, func(c *assert.CollectT) {
+		_, err := cluster.Look(t.Context(), client)
+		assert.ErrorContains(c, err, "this port uses TLS")
+	}, time.Minute, 100*time.Millisecond)
+}
 
 func TestJoinRejectsEndpointWithWrongSchemeOrPeerPort(t *testing.T) {
 	t.Parallel()
