@@ -128,6 +128,7 @@ var connectionTerms = []string{
 	"ClientConfig.PeerTLS", peerTLSFlags,
 	"ClientTLS", clientTLSFlags,
 	"PeerTLS", peerTLSFlags,
+	"pass the endpoints of the cluster", "set --endpoints to the cluster",
 	"check Endpoints", "check --endpoints",
 	"check Username", "check --user",
 	"set Username", "set --user",
