@@ -136,7 +136,7 @@ type joinErrorJSON struct {
 
 // MarshalJSON encodes the error with its reason, text and hint. Passwords are hidden.
 func (e *JoinError) MarshalJSON() ([]byte, error) {
-	return json.Marshal(joinErrorJSON{e.Verb, reason.Shown(e.PeerURL), e.Name, e.Step, e.MemberID, e.Old, e.About.Shown(), e.Changed,
+	return json.Marshal(joinErrorJSON{e.Verb, reason.Shown(e.PeerURL), reason.Shown(e.Name), e.Step, e.MemberID, e.Old, e.About.Shown(), e.Changed,
 		reason.Shown(e.Undone), reason.Encode(e.Err), reason.Encode(e.Last), shownAll(e.Doubts), e.Hint})
 }
 

@@ -27,7 +27,7 @@ func Input(field, value, rule string) error {
 	if LooksLikeKey(value) {
 		value, rule = "xxxxx", strings.ReplaceAll(rule, value, "xxxxx")
 	}
-	return &InputError{Field: field, Value: hideUsers(value), Rule: rule}
+	return &InputError{Field: field, Value: hideUsers(value), Rule: hidePasswords(rule)}
 }
 
 // PeerURLs reads the caller's URLs by the rules of package peerurl.

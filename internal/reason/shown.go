@@ -34,7 +34,18 @@ var pemBlock = regexp.MustCompile(`(?s)-----BEGIN.*?(-----END[^-]*-----|$)|LS0tL
 // digest has the same form.
 var bareUserInfo = regexp.MustCompile(`(^|[\s",=(])[\w.-]+:[^\s"/][^\s"]*@(sha\d+:)?`)
 
+// passwordValue matches a password in a query, a flag or a variable.
+var passwordValue = regexp.MustCompile(`(?i)(password=)[^\s"]+`)
+
+func hidePasswords(text string) string {
+	if !strings.Contains(text, "=") {
+		return text
+	}
+	return passwordValue.ReplaceAllString(text, "${1}xxxxx")
+}
+
 func hideUsers(text string) string {
+	text = hidePasswords(text)
 	if !strings.Contains(text, "@") {
 		return text
 	}
@@ -48,6 +59,7 @@ func hideUsers(text string) string {
 
 // ShownURL hides the credentials in one URL or address, even if it is invalid or has no scheme.
 func ShownURL(raw string) string {
+	raw = hidePasswords(raw)
 	at := strings.LastIndexByte(raw, '@')
 	if at < 0 {
 		return raw
