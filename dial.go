@@ -120,16 +120,17 @@ func (c DialConfig) dialError(err error) error {
 	why, next := cluster.ErrUnreachable, "check Endpoints and ClientTLS, and that the cluster has a quorum"
 	if errors.Is(classify.Reason(err), cluster.ErrDenied) {
 		why, next = cluster.ErrDenied, "check Username and Password"
-	} else if tlsErr := c.checkTLS(); tlsErr != nil {
-		err, next = reason.WithText(errors.Join(tlsErr, err), reason.Shown(tlsErr.Error())), reason.Hint(tlsErr)
+	} else if cause := c.checkEndpoints(); cause != nil { // it comes first, so that the error is not retryable
+		err = reason.WithText(errors.Join(cause, why, err), reason.Shown(cause.Error()))
+		return fmt.Errorf("etcdjoin: connect to %s: %w. Cluster not changed. Next: %s", c.shownEndpoints(), err, reason.Hint(cause))
 	} else {
 		err = classify.WithProxy(c.Endpoints[0], err)
 	}
 	return fmt.Errorf("etcdjoin: connect to %s: %w: %w. Cluster not changed. Next: %s", c.shownEndpoints(), why, err, next)
 }
 
-// checkTLS returns the TLS error behind a failed login, or nil. etcd's client reports only a timeout.
-func (c DialConfig) checkTLS() error {
+// checkEndpoints returns the TLS error or wrong endpoint behind a failed login, or nil. etcd's client reports only a timeout.
+func (c DialConfig) checkEndpoints() error {
 	if c.Username == "" {
 		return nil
 	}
@@ -141,7 +142,7 @@ func (c DialConfig) checkTLS() error {
 		defer client.Close()
 		_, err = cluster.Look(ctx, client)
 	}
-	if errors.Is(err, cluster.ErrTLS) {
+	if errors.Is(err, cluster.ErrTLS) || errors.Is(err, cluster.ErrEndpoint) {
 		return err
 	}
 	return nil

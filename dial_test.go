@@ -1,6 +1,7 @@
 package etcdjoin_test
 
 import (
+	"encoding/json"
 	"errors"
 	"io"
 	"log"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -103,13 +105,28 @@ func TestDialErrorsHideMisplacedSecrets(t *testing.T) {
 	}
 }
 
-func TestFailedLoginNamesTLSError(t *testing.T) {
+func TestFailedLoginNamesTLSErrorOrWrongSchemeAndIsFinal(t *testing.T) {
 	server := httptest.NewUnstartedServer(nil)
 	server.EnableHTTP2, server.Config.ErrorLog = true, log.New(io.Discard, "", 0)
 	server.StartTLS()
 	defer server.Close()
-	require.Eventually(t, func() bool { // on a busy machine, the handshake can exceed the timeout
-		_, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{server.URL}, Username: "root", Password: "secret", LoginTimeout: 500 * time.Millisecond})
-		return errors.Is(err, cluster.ErrTLS) && errors.Is(err, cluster.ErrUnreachable)
-	}, time.Minute, time.Millisecond)
+	for url, want := range map[string]error{server.URL: cluster.ErrTLS, strings.Replace(server.URL, "https", "http", 1): cluster.ErrEndpoint} {
+		require.Eventually(t, func() bool { // on a busy machine, the handshake can exceed the timeout
+			_, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{url}, Username: "root", Password: "secret", LoginTimeout: 500 * time.Millisecond})
+			return errors.Is(err, want) && errors.Is(err, cluster.ErrUnreachable) && !member.Retryable(err)
+		}, time.Minute, time.Millisecond, url)
+	}
+}
+
+func TestErrorsHidePasswordInQueryFlagOrName(t *testing.T) {
+	url := unresponsive(t)[0]
+	_, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{url + "?password=SECRET"}, Username: "root", Password: "x", LoginTimeout: time.Millisecond})
+	require.Error(t, err)
+	assert.NotContains(t, err.Error(), "SECRET")
+	for name, peerURL := range map[string]string{"new": url + " --password=SECRET", "http://root:SECRET@a:2380": "new"} {
+		_, err := etcdjoin.Join(t.Context(), clustertest.New("http://a:2380"), name, peerURL, member.Config{})
+		require.Error(t, err)
+		encoded, _ := json.Marshal(err)
+		assert.NotContains(t, err.Error()+string(encoded), "SECRET")
+	}
 }
