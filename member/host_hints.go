@@ -98,6 +98,10 @@ func (op *operation) warnOfShortDeadline(ctx context.Context, wait decide.Act) {
 // warnOfOwnLearner names each learner that an Abort without effect may have been meant for. A learner
 // has no name until it starts, so its host counts too.
 func (op *operation) warnOfOwnLearner(s cluster.Snapshot) {
+	if data := op.journal.Cleanup.Leftover; data.ClusterID != 0 && s.ClusterID != 0 && data.ClusterID != s.ClusterID {
+		op.report.warn(fmt.Sprintf("this host's data belongs to member %s of cluster %s, but the endpoints lead to cluster %s; to abort that member's join, correct the endpoints",
+			data.MemberID, data.ClusterID, s.ClusterID))
+	}
 	for _, m := range s.Members {
 		named := m.Name != "" && m.Name == op.goal.Name
 		if m.Learner && (named || m.ID == op.journal.Cleanup.Leftover.MemberID || !m.Started() && slices.ContainsFunc(m.PeerURLs, op.onOwnHost)) {

@@ -92,6 +92,17 @@ func TestAbortKeepsRunningVoterIfDataBelongsToAnotherCluster(t *testing.T) {
 	})
 }
 
+func TestAbortWarnsIfItFindsNothingAndDataBelongsToAnotherCluster(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		host, events := fake.Host(peerURL(4)), eventTexts{}
+		host.SetData(0xbeef, 9)
+		j, err := learner.NewJoiner(fake, "m4", member.Config{DataDir: host, Observe: events.observe})
+		require.NoError(t, err)
+		require.NoError(t, j.Abort(ctx, peerURL(4)))
+		assert.Contains(t, events.warnings(), "correct the endpoints")
+	})
+}
+
 func TestStepContinuesAfterMixedEndpointsAreCorrected(t *testing.T) {
 	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
 		fake.Stranger(peerURL(9))
