@@ -193,7 +193,7 @@ func (w *waiter) sleep(ctx context.Context, next *wait) error {
 		return err
 	}
 	d, wake := w.next(next.pause), w.wake
-	if left, limited := w.timeLeft(); limited && (d > left || d+w.readTime > left+maxOvershoot) {
+	if left, limited := w.timeLeft(); limited && (d > left || d+w.readTime > left+maxOvershoot/2) { // the next read may take longer than the last
 		d = max(left, 0)
 	}
 	if !next.pause.interruptible() || errors.Is(next.why, reason.ErrNotShown) {
