@@ -42,7 +42,7 @@ func NewFeatureGate(stage Stage) (*FeatureGate, error) {
 // Set parses "EtcdLearnerMode=true" or "=false" in any letter case, alone or in a comma-separated
 // list. It ignores other features. A boolean without the name, or a malformed entry such as
 // "EtcdLearnerMode:true", is an error if it differs from the gate's value. At GA, Set rejects
-// "EtcdLearnerMode=false" and ignores all other spellings. After an error the gate is unchanged.
+// "EtcdLearnerMode=false" and ignores other spellings of the name. After an error the gate is unchanged.
 func (g *FeatureGate) Set(value string) error {
 	next := *g
 	for pair := range strings.SplitSeq(value, ",") {

@@ -239,11 +239,11 @@ func orPlaceholder(c Case, id cluster.ID, urls []string) []string {
 func runningMemberHint(c Case, m cluster.Member) string {
 	switch {
 	case len(c.Snapshot.Members) == 1 && peerurl.OnlyLocal(m.PeerURLs, c.PeerURLs):
-		return "pass the endpoints of the cluster to join: the current ones lead to this host's own cluster of one"
+		return "pass the endpoints of the cluster to join"
 	case m.Name != c.Name:
 		return "pass that member's name and peer URL; another member needs its own data directory"
 	case m.Learner:
-		return "call Abort with its peer URL if that is wrong; otherwise correct the peer URL to " + reason.Shown(strings.Join(m.PeerURLs, ","))
+		return "if that peer URL is wrong, call Abort with it"
 	}
 	return "correct the peer URL to " + reason.Shown(strings.Join(m.PeerURLs, ","))
 }

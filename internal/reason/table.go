@@ -103,7 +103,7 @@ var (
 		"use the joiner that added it")
 	ErrDataLost = declare("DataLost", Person,
 		"data lost",
-		"check the data directory's path and mount; if the loss is permanent, set Config.Rejoin")
+		"if the data's path and mount are correct, set Config.Rejoin")
 	ErrDataDamaged = declare("DataDamaged", Person,
 		"damaged data directory",
 		"if it cannot be repaired, archive it")
