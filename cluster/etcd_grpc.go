@@ -122,16 +122,18 @@ func (c *conns) connect(ep string, l *pooledConn) {
 // drop removes a failed connection from the pool. It keeps one that is still connecting, because
 // other calls may be waiting for it.
 func (c *conns) drop(ctx context.Context, l *pooledConn) {
-	conn := l.conn
-	if conn.GetState() == connectivity.Connecting {
-		// gRPC fails the calls before it changes the state. Wait briefly, otherwise the next call
-		// would get the same error.
-		brief, cancel := context.WithTimeout(ctx, 10*time.Millisecond)
-		conn.WaitForStateChange(brief, connectivity.Connecting)
-		cancel()
-	}
-	if hasFailed(conn.GetState()) {
+	if l.awaitState(ctx, 10*time.Millisecond); hasFailed(l.conn.GetState()) { // otherwise the next call would get the same error
 		c.retire(l)
+	}
+}
+
+// awaitState waits until the state shows the result of the dial. gRPC lets the waiting calls proceed or fail
+// before it changes the state.
+func (l *pooledConn) awaitState(ctx context.Context, limit time.Duration) {
+	if l.conn.GetState() == connectivity.Connecting {
+		ctx, cancel := context.WithTimeout(ctx, limit)
+		defer cancel()
+		l.conn.WaitForStateChange(ctx, connectivity.Connecting)
 	}
 }
 
@@ -187,7 +189,9 @@ func (c *conns) call(ctx context.Context, ep string, do func(context.Context, *g
 	began := time.Now()
 	err = classify.Normalise(ctx, l.do(ctx, do))
 	c.recordCall(ep, l, time.Since(began), classify.IsDeadline(err))
-	if err != nil && l.conn.GetState() != connectivity.Ready {
+	if err == nil {
+		l.awaitState(ctx, 200*time.Millisecond) // otherwise the next write could prefer a load balancer's connection
+	} else if l.conn.GetState() != connectivity.Ready {
 		c.drop(ctx, l)
 		return classify.WithProxy(ep, err)
 	}
