@@ -67,12 +67,17 @@ func (op *operation) completeFacts(ctx context.Context, d *decision, fresh bool)
 	return op.read.findGhost(ctx, d.facts, d.act)
 }
 
-// decide sets the action. Each rule table copies the facts, so the rules need about 60 KiB of stack. They run
-// in a coroutine, because the caller's goroutine would keep that stack while it waits. A panic still reaches the caller.
+// decide sets the action. Each rule table copies the facts, so the rules need about 60 KiB of stack, which
+// the pass would keep while it waits for the response to a write.
 func (d *decision) decide(rules func(decide.Case) decide.Act) {
-	next, stop := iter.Pull(func(yield func(decide.Act) bool) { yield(rules(d.facts)) })
+	onOwnStack(func() { d.act = rules(d.facts) })
+}
+
+// onOwnStack runs f in a coroutine, whose stack is freed when f returns. A panic still reaches the caller.
+func onOwnStack(f func()) {
+	next, stop := iter.Pull(func(func(struct{}) bool) { f() })
 	defer stop()
-	d.act, _ = next()
+	next()
 }
 
 // confirmPromotion checks that the learner will work as a voter, and warns of the remaining risks.

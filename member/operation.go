@@ -89,9 +89,10 @@ func (op *operation) run(ctx context.Context) (*decision, error) {
 
 // runWhile is the library's one retry loop. It makes passes until the operation ends, or until more
 // returns false for the last action. It returns the result of the last pass.
-func (op *operation) runWhile(ctx context.Context, more func(decide.Act) bool) (*decision, *wait, error) {
+func (op *operation) runWhile(ctx context.Context, more func(decide.Act) bool) (d *decision, w *wait, err error) {
 	for {
-		d, w, err := op.pass(ctx, op.goal.Stepping() || op.server.CaughtUp())
+		// A pass needs 32 KiB of stack or more, which this goroutine would keep while it sleeps.
+		onOwnStack(func() { d, w, err = op.pass(ctx, op.goal.Stepping() || op.server.CaughtUp()) })
 		if err != nil || d.act.Do == DoDone || !more(d.act) {
 			return d, w, err
 		}

@@ -1,9 +1,6 @@
 package peerurl
 
-import (
-	"maps"
-	"slices"
-)
+import "slices"
 
 // Normalize returns the normal form (canonical spelling) of a URL, for comparison only.
 func Normalize(raw string) (string, error) {
@@ -32,7 +29,7 @@ func SameSet(as, bs []string) bool { return SameSetAs(as)(bs) }
 
 // SameSetAs returns a function that compares a list with the given list, like SameSet.
 func SameSetAs(as []string) func(bs []string) bool {
-	var left map[string]bool
+	var left []string
 	return func(bs []string) bool {
 		if slices.Equal(as, bs) { // the common case
 			return true
@@ -40,7 +37,7 @@ func SameSetAs(as []string) func(bs []string) bool {
 		if left == nil {
 			left = keys(as)
 		}
-		return maps.Equal(left, keys(bs))
+		return slices.Equal(left, keys(bs))
 	}
 }
 
@@ -53,18 +50,20 @@ func key(raw string) string {
 	return raw
 }
 
-func keys(urls []string) map[string]bool {
-	set := make(map[string]bool, len(urls))
-	for _, u := range urls {
-		set[key(u)] = true
+// keys returns the keys of urls, sorted and without duplicates.
+func keys(urls []string) []string {
+	set := make([]string, len(urls))
+	for i, u := range urls {
+		set[i] = key(u)
 	}
-	return set
+	slices.Sort(set)
+	return slices.Compact(set)
 }
 
 // Without returns the urls that do not occur in others, in any spelling.
 func Without(urls, others []string) []string {
 	drop := keys(others)
-	return slices.DeleteFunc(slices.Clone(urls), func(u string) bool { return drop[key(u)] })
+	return slices.DeleteFunc(slices.Clone(urls), func(u string) bool { return slices.Contains(drop, key(u)) })
 }
 
 // Overlap reports whether both lists have a URL in common.

@@ -14,14 +14,17 @@ const Timeout = 20 * time.Second
 
 // Probe sends one request to one server on demand, one at a time, until its context ends. A caller
 // can wait for the next response, or read the last one and its age. So a dead or hung server does
-// not block callers, and a pending request completes as soon as the port opens.
+// not block callers, and a pending request completes as soon as the port opens. An idle probe has no goroutine.
 type Probe[T any] struct {
+	ctx     context.Context
+	wg      *sync.WaitGroup
 	request func(context.Context) (T, error)
 	changed func()          // called on a success after a failure
 	retry   backoff.BackOff // pauses for automatic retries; nil disables them
 
-	trigger chan struct{} // triggers the next request; capacity 1
 	mu      sync.Mutex
+	wanted  bool // Request was called after the last request ended
+	running bool // the goroutine exists
 	last    Answer[T]
 	done    chan struct{} // closed when the pending request, or the next one, ends
 }
@@ -35,24 +38,23 @@ type Answer[T any] struct {
 	Failures int       // requests that have failed since the last success
 }
 
-// New starts a probe that runs until ctx ends. wg tracks its goroutine.
+// New returns a probe that sends requests until ctx ends. wg tracks its goroutine.
 func New[T any](ctx context.Context, wg *sync.WaitGroup, changed func(), retry backoff.BackOff, request func(context.Context) (T, error)) *Probe[T] {
-	p := &Probe[T]{request: request, changed: changed, retry: retry, trigger: make(chan struct{}, 1), done: make(chan struct{})}
-	wg.Go(func() { p.run(ctx) })
-	return p
+	return &Probe[T]{ctx: ctx, wg: wg, request: request, changed: changed, retry: retry, done: make(chan struct{})}
 }
 
-func (p *Probe[T]) run(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-p.trigger:
-		}
-		for again := true; again && ctx.Err() == nil; {
-			again = p.once(ctx)
-		}
+func (p *Probe[T]) run() {
+	for again := false; p.continues(again); {
+		again = p.once(p.ctx)
 	}
+}
+
+// continues reports whether the goroutine makes another request.
+func (p *Probe[T]) continues(again bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.running = (again || p.wanted) && p.ctx.Err() == nil
+	return p.running
 }
 
 // once makes one request. A request that failed after a long wait is repeated immediately, because
@@ -74,11 +76,7 @@ func (p *Probe[T]) once(ctx context.Context) (again bool) {
 func (p *Probe[T]) send() time.Time {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	select {
-	case <-p.trigger:
-	default:
-	}
-	p.last.SentAt = time.Now()
+	p.wanted, p.last.SentAt = false, time.Now()
 	return p.last.SentAt
 }
 
@@ -104,11 +102,9 @@ func (p *Probe[T]) recordResult(v T, err error) {
 func (p *Probe[T]) Request() <-chan struct{} {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.last.SentAt.IsZero() {
-		select {
-		case p.trigger <- struct{}{}:
-		default:
-		}
+	if p.wanted = p.last.SentAt.IsZero(); !p.running && p.ctx.Err() == nil {
+		p.running = true
+		p.wg.Go(p.run)
 	}
 	return p.done
 }

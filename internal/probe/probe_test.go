@@ -40,3 +40,26 @@ func TestProbeMergesRequestWithScheduledRetry(t *testing.T) {
 		assert.EqualValues(t, 3, p.Latest().Value, "a later call must send a new request")
 	})
 }
+
+func TestIdleProbeHasNoGoroutine(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var wg sync.WaitGroup
+		p := probe.New(t.Context(), &wg, func() {}, nil, func(context.Context) (int, error) { return 1, nil })
+		for range 2 {
+			answered := p.Request()
+			wg.Wait() // synctest reports a deadlock if the goroutine remains
+			<-answered
+		}
+		assert.Equal(t, 1, p.Latest().Value)
+	})
+}
+
+func TestProbeSendsNoRequestAfterContextEnds(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var wg sync.WaitGroup
+	p := probe.New(ctx, &wg, func() {}, nil, func(context.Context) (int, error) { return 1, nil })
+	cancel()
+	p.Request()
+	wg.Wait()
+	assert.Zero(t, p.Latest())
+}
