@@ -284,7 +284,7 @@ func (r *reader) observeVoter(ctx context.Context, c *decide.Case, own cluster.S
 		if c.ServeErr = own.Err; !r.clientPortMayOpen(*c, own) {
 			c.ServeErr = r.ask.Serves(ctx, c.Snapshot, own)
 		}
-		c.Served = c.ServeErr == nil
+		c.Served, c.ServedAt = c.ServeErr == nil, time.Now()
 		r.report.recordResult("serve", c.ServeErr)
 	}
 	if lastPass := !own.Status.Learner || c.Policy.ReturnAt == Promoted; c.Served && lastPass && r.server != nil {

@@ -240,7 +240,7 @@ func (r *reporter) succeed(c decide.Case, m cluster.Member) Result {
 		WayBack: c.Way, Unproven: decide.Unproven(c, own), Added: c.AddedAt, Started: c.StartedAt, Promoted: c.PromotedAt,
 	}
 	if c.Served { // serving proves a quorum, even if a voter's status is late
-		result.Serving, result.Margin = time.Now(), max(result.Margin, 0)
+		result.Serving, result.Margin = c.ServedAt, max(result.Margin, 0)
 	}
 	affected := func(v version.Version) bool { return !v.Can(version.SafeMemberUpdateOfLearner) }
 	if result.Unproven && slices.ContainsFunc(s.ServerVersions(), affected) {

@@ -95,6 +95,7 @@ type Observation struct {
 
 	// For a voter.
 	Served       bool          // the voter served a linearizable member list, and all voters list it
+	ServedAt     time.Time     // when Served was checked
 	ServeErr     error         // why Served is false; nil if that was not checked
 	RoleMismatch time.Duration // how long the voter's metrics have reported it as a learner; 0 if they do not
 }

@@ -14,8 +14,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/probe"
 )
 
-// minScrapeInterval separates regular requests for metrics. Each costs the leader about 10 ms of CPU.
-const minScrapeInterval = 50 * time.Millisecond
+// The shortest intervals between regular requests for metrics. Each costs the leader about 10 ms of CPU, which
+// delays its writes while it also sends a snapshot.
+const (
+	minScrapeInterval     = 50 * time.Millisecond
+	catchUpScrapeInterval = 500 * time.Millisecond
+)
 
 // leaderView reads the leader's metrics in the background to see whether it can dial the member.
 // A promotion waits only if dialling is known to fail.
@@ -40,8 +44,8 @@ func newLeaderView(ctx context.Context, wg *sync.WaitGroup, a *ask.Cluster) *lea
 	return v
 }
 
-// observe evaluates the latest response and makes the next request.
-func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen) cluster.Way {
+// observe evaluates the latest response, and makes the next request if that response is older than interval.
+func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen, interval time.Duration) cluster.Way {
 	now := time.Now()
 	switch response := v.probe.Latest(); {
 	case response.At.After(v.latest) && response.Value.ServerID == s.Leader:
@@ -59,7 +63,7 @@ func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen) cluster.Way {
 	case now.Sub(v.latest) > 15*time.Second: // the last response is too old
 		v.way, v.receivingSince, v.sending = cluster.WayUnproven, time.Time{}, false
 	}
-	if leader, ok := s.ByID(s.Leader); ok && leader.Status.ID != 0 && leader.ID != m.ID && !now.Before(v.next) && now.Sub(v.latest) >= minScrapeInterval {
+	if leader, ok := s.ByID(s.Leader); ok && leader.Status.ID != 0 && leader.ID != m.ID && !now.Before(v.next) && now.Sub(v.latest) >= interval {
 		v.target.Store(&leader.Target)
 		v.next = now.Add(v.pace.NextBackOff())
 		v.probe.Request()
@@ -109,7 +113,7 @@ func (w *Server) FinalWay(ctx context.Context, s cluster.Snapshot, m cluster.See
 	v := w.leader
 	for v.way == cluster.WayUnproven && ctx.Err() == nil {
 		v.refresh(ctx, time.Now(), s, w.readWithin)
-		switch v.observe(s, m); {
+		switch v.observe(s, m, minScrapeInterval); {
 		case !v.dials.Unreached():
 			return v.way
 		case v.redialOverdue():

@@ -151,7 +151,11 @@ func (w *Server) Observe(ctx context.Context, o *decide.Observation, s cluster.S
 	if m.Learner && s.Fresh {
 		w.leader.refresh(ctx, w.reader.Latest().At, s, w.readWithin)
 	}
-	o.Way = w.leader.observe(s, m)
+	interval := minScrapeInterval
+	if m.Learner && !w.CaughtUp() {
+		interval = catchUpScrapeInterval
+	}
+	o.Way = w.leader.observe(s, m, interval)
 	o.Progress, o.Disconnected, o.Disconnects = w.progress(s, m, onDisk), w.leader.dials.Unreached(), w.leader.dials.lost
 	var wrong *cluster.WrongServerError
 	switch err := w.reader.Latest().Err; {
