@@ -24,6 +24,7 @@ var goals = []goal{
 	{"", leaderCalls, "in all", "", absolute(sample.most, 700)},
 	{"busy cluster", leaderProposals, "none", "", absolute(sample.most, 0)},
 	{"1000 joins", memoryEach, "in all", "KiB", absolute(sample.most, 64)},
+	{"1000 joins", memoryAtRest, "in all", "KiB", absolute(sample.most, 64)},
 }
 
 // absolute compares a statistic of the library's sample with a fixed limit.

@@ -14,6 +14,7 @@ import (
 
 const (
 	memoryEach     = "memory of each"
+	memoryAtRest   = "memory of each after etcd has refused every add"
 	goroutinesEach = "goroutines of each"
 
 	startInterval = 5 * time.Millisecond // starting all joins at once would overload the machine
@@ -37,32 +38,40 @@ func (b *bench) joinMany(n int) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer cancel()
-	waiting := make(chan error, 2*n)
+	adding, refused := make(chan error, 2*n), make(chan error, 2*n)
 	for i := range n {
-		j, err := learner.NewJoiner(client, fmt.Sprintf("joiner-%d", i), member.Config{Observe: once(member.Adding, func() { waiting <- nil })})
+		j, err := learner.NewJoiner(client, fmt.Sprintf("joiner-%d", i), member.Config{Observe: signalStages(adding, refused)})
 		b.must(err)
 		all.Go(func() {
 			_, err := j.Join(ctx, fmt.Sprintf("http://127.1.%d.%d:2380", i/256, i%256))
-			waiting <- err // the joins end with ctx, after the measurement
+			adding <- err // the joins end with ctx, after the measurement
+			refused <- err
 		})
 		time.Sleep(startInterval)
 	}
-	for range n {
-		b.must(<-waiting)
-	}
-	time.Sleep(2 * time.Second) // until etcd has refused the last add
-	heapNow, goroutinesNow := footprint()
 	scenario := fmt.Sprintf("%d joins that wait", n)
-	b.report.add(scenario, memoryEach, "KiB", ours, float64(heapNow-heap)/1024/float64(n))
-	b.report.add(scenario, goroutinesEach, "", ours, float64(goroutinesNow-goroutines)/float64(n))
+	measureAfter := func(stage <-chan error, what string) (goroutinesNow int) {
+		for range n {
+			b.must(<-stage)
+		}
+		time.Sleep(2 * time.Second)
+		heapNow, goroutinesNow := footprint()
+		b.report.add(scenario, what, "KiB", ours, float64(heapNow-heap)/1024/float64(n))
+		return goroutinesNow
+	}
+	// etcd drops simultaneous adds, so some joins may still wait for a response at the first measurement.
+	b.report.add(scenario, goroutinesEach, "", ours, float64(measureAfter(adding, memoryEach)-goroutines)/float64(n))
+	measureAfter(refused, memoryAtRest)
 }
 
-// once calls do at the first event of a kind.
-func once(kind member.Kind, do func()) func(member.Event) {
-	var first sync.Once
+// signalStages returns an Observe hook that signals a join's first add, and its first wait for the learner slot.
+func signalStages(adding, refused chan<- error) func(member.Event) {
+	added, waits := sync.OnceFunc(func() { adding <- nil }), sync.OnceFunc(func() { refused <- nil })
 	return func(e member.Event) {
-		if e.Kind == kind {
-			first.Do(do)
+		if e.Kind == member.Adding {
+			added()
+		} else if e.Kind == member.Slotted {
+			waits()
 		}
 	}
 }
