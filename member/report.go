@@ -186,7 +186,17 @@ func (r *reporter) joinError(err error) *JoinError {
 	if entry.Promotion.InFlight() && r.step == StepPromote && classify.IsDeadline(err) {
 		e.Hint = "call Join again to see if it was promoted"
 	}
+	if canceledEarly(err) {
+		e.Hint = reason.Hint(context.Canceled)
+	}
 	return e
+}
+
+// canceledEarly reports whether the caller canceled the wait for a server that has shown no fault yet.
+func canceledEarly(err error) bool {
+	const usualStart = 10 * time.Second
+	var stall *cluster.StallError
+	return errors.Is(err, context.Canceled) && errors.As(err, &stall) && stall.Progress.Still < usualStart && classify.Advice(stall.Progress.ReadError) == ""
 }
 
 // adviseOnDeadline suggests more time if the caller's deadline ended the wait for the

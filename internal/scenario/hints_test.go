@@ -152,3 +152,19 @@ func TestPlanAndStepKeepReasonThroughJSON(t *testing.T) {
 		assert.Equal(t, step.Memory, kept.Memory)
 	})
 }
+
+func TestHintAfterCancellationSuspectsServerOnlyAfterLongWait(t *testing.T) {
+	for after, hint := range map[time.Duration]string{time.Second: "call again to continue", 20 * time.Second: "check that etcd was started"} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer time.AfterFunc(after, cancel).Stop()
+			j, err := learner.NewJoiner(clustertest.New(a, b, c), "new", member.Config{Start: func(context.Context, member.StartSpec) error { return nil }})
+			require.NoError(t, err)
+			_, err = j.Join(ctx, d)
+			var join *member.JoinError
+			require.ErrorAs(t, err, &join)
+			assert.ErrorIs(t, err, context.Canceled)
+			assert.Contains(t, join.Hint, hint, "canceled after %s", after)
+		})
+	}
+}

@@ -60,6 +60,7 @@ func (s *site) voter() *host {
 
 type options struct {
 	Rejoin   bool
+	SkipSeal bool
 	ReturnAt member.Moment
 	Old      cluster.ID // the member to replace or remove
 	// AfterStart is a shell script that runs after the Start hook; "" for none.
@@ -178,7 +179,7 @@ func (r request) config(spec manifest.Spec, cancel func()) (config member.Config
 	} else {
 		config = spec.Systemd(unitFile, nil)
 	}
-	config.Rejoin, config.ReturnAt = r.Options.Rejoin, r.Options.ReturnAt
+	config.Rejoin, config.ReturnAt, config.SkipSeal = r.Options.Rejoin, r.Options.ReturnAt, r.Options.SkipSeal
 	// A program's own MayPromote must not switch off any guard of the ready-made host.
 	config.MayPromote = func(context.Context, cluster.Member) error { return nil }
 	began := time.Now()
