@@ -3,7 +3,6 @@ package member
 import (
 	"cmp"
 	"context"
-	"iter"
 
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 )
@@ -71,13 +70,6 @@ func (op *operation) completeFacts(ctx context.Context, d *decision, fresh bool)
 // the pass would keep while it waits for the response to a write.
 func (d *decision) decide(rules func(decide.Case) decide.Act) {
 	onOwnStack(func() { d.act = rules(d.facts) })
-}
-
-// onOwnStack runs f in a coroutine, whose stack is freed when f returns. A panic still reaches the caller.
-func onOwnStack(f func()) {
-	next, stop := iter.Pull(func(func(struct{}) bool) { f() })
-	defer stop()
-	next()
 }
 
 // confirmPromotion checks that the learner will work as a voter, and warns of the remaining risks.

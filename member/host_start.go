@@ -189,6 +189,9 @@ func (h *host) callExited(ctx context.Context) *cluster.ExitError {
 	if h.config.Exited == nil {
 		return nil
 	}
-	exit, _ := hook.Call(ctx, func(ctx context.Context) (*cluster.ExitError, error) { return h.config.Exited(ctx), nil })
+	exit, err := hook.Call(ctx, func(ctx context.Context) (*cluster.ExitError, error) { return h.config.Exited(ctx), nil })
+	if err != nil && ctx.Err() == nil {
+		h.warnUntilEnd("cannot check whether etcd has exited, because the Exited hook failed: " + err.Error())
+	}
 	return exit
 }
