@@ -60,8 +60,8 @@ func TestJoinAtLearnerLimitReportsAndKeepsOtherLearner(t *testing.T) {
 				assertHolderKept(t, err)
 			})
 			t.Run("the context ends", func(t *testing.T) {
-				ctx, cancelOnWait := kit.CancelWhenWaiting(t, member.ErrSlotTaken, 3*time.Second) // this wait does not count towards StallTimeout
-				_, err := kit.JoinLearner(t, ctx, c, s, kit.ForbidStart(t), cancelOnWait, func(c *member.Config) { c.StallTimeout = time.Second })
+				ctx, cancelOnWait := kit.CancelWhenWaiting(t, member.ErrSlotTaken, time.Second)
+				_, err := kit.JoinLearner(t, ctx, c, s, kit.ForbidStart(t), cancelOnWait)
 				e := assertHolderKept(t, err)
 				assert.ErrorIs(t, e, context.Canceled)
 				var slot *cluster.SlotError
