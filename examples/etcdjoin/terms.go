@@ -105,6 +105,7 @@ var hookTerms = []string{
 	"after the Stop hook", "after the stop",
 	"; an automatic removal needs the Alive hook", "",
 	"start or stop hook", "start or stop",
+	", because the Exited hook failed", "",
 	"the Archive hook", "archiving",
 	"the MayAdd hook", "the check of this host",
 	"the MayPromote hook", "the preparation of this host",
