@@ -2,6 +2,7 @@ package manifest_test
 
 import (
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	bolt "go.etcd.io/bbolt"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -134,6 +136,32 @@ func TestInspectNeverReportsInterruptedJoinerAsDamaged(t *testing.T) {
 		require.NoError(t, joiner.Start(""))
 		require.NoError(t, joiner.WaitServing(kit.Within(t, 5*time.Minute)))
 		assert.Equal(t, want, inspect(t, joiner.Dir), "serving")
+	})
+}
+
+// etcd creates the membership buckets and commits every 100 ms. A full disk can then keep it from creating its WAL.
+func TestDatabaseWithOnlyEmptyMembershipBucketsCountsAsEmpty(t *testing.T) {
+	t.Parallel()
+	eachDataDirVersion(t, func(t *testing.T, version string) {
+		c := startSynced(t, version)
+		joiner := c.NewServer("joiner")
+		require.NoError(t, joiner.Start(c.InitialCluster(joiner)))
+		<-joiner.Exited()
+		update := func(change func(*bolt.Tx) error) cluster.DataKind {
+			db, err := bolt.Open(filepath.Join(joiner.Dir, "member/snap/db"), 0o600, nil)
+			require.NoError(t, err)
+			require.NoError(t, errors.Join(db.Update(change), db.Close()))
+			return inspect(t, joiner.Dir).Kind
+		}
+		for _, name := range []string{"members", "members_removed", "cluster"} {
+			assert.Equal(t, cluster.DataEmpty, update(func(tx *bolt.Tx) error {
+				_, err := tx.CreateBucketIfNotExists([]byte(name))
+				return err
+			}))
+			assert.Equal(t, cluster.DataDamaged, update(func(tx *bolt.Tx) error { return tx.Bucket([]byte(name)).Put([]byte("1"), nil) }), name)
+			assert.Equal(t, cluster.DataEmpty, update(func(tx *bolt.Tx) error { return tx.Bucket([]byte(name)).Delete([]byte("1")) }))
+		}
+		joinAsLearner(t, c, joiner, manifest.DataDir{Dir: joiner.Dir})
 	})
 }
 

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 )
 
 // These types describe a bbolt file. It starts with two meta pages, and the newest valid one points
@@ -59,38 +60,38 @@ func usedDatabase(path string) (bool, error) {
 	return used, nil
 }
 
-// hasBuckets reports whether there is any bucket besides "meta".
+// membershipBuckets are created before the write-ahead log. If that log fails or is slow, for example on a
+// full disk, etcd 3.5.37 leaves them without entries.
+var membershipBuckets = []string{"cluster", "members", "members_removed"}
+
+// hasBuckets reports whether there is any bucket besides "meta" and empty membershipBuckets.
 func hasBuckets(r io.ReaderAt) (bool, error) {
 	meta, err := newestMeta(r)
 	if err != nil {
 		return false, err
 	}
-	at := int64(meta.Root) * int64(meta.PageSize)
-	var root boltPage
-	if err := readAt(r, at, &root); err != nil {
+	t := &tree{file: r, meta: meta}
+	root, err := t.page(meta.Root)
+	if err != nil {
 		return false, err
 	}
-	if root.ID != meta.Root {
-		return false, errors.New("the root page has the wrong page ID")
+	var head boltPage
+	if err := readAt(root, 0, &head); err != nil || head.Flags != boltLeafPage || int(head.Count) > 1+len(membershipBuckets) {
+		return err == nil, err
 	}
-	if root.Flags != boltLeafPage || root.Count > 1 {
-		return true, nil
+	buckets, err := t.entries(root)
+	for name := range buckets {
+		if name == "meta" {
+			continue
+		}
+		if !slices.Contains(membershipBuckets, name) {
+			return true, nil
+		}
+		if used, err := hasEntries(r, name); used || err != nil {
+			return err == nil, err
+		}
 	}
-	if root.Count == 0 {
-		return false, nil
-	}
-	name, err := firstKey(r, at+boltPageHead)
-	return err == nil && name != "meta", err
-}
-
-func firstKey(r io.ReaderAt, at int64) (string, error) {
-	var leaf boltLeaf
-	if err := readAt(r, at, &leaf); err != nil {
-		return "", err
-	}
-	key := make([]byte, min(leaf.KeySize, boltMaxPage))
-	err := readAt(r, at+int64(leaf.Pos), key)
-	return string(key), err
+	return false, err
 }
 
 // newestMeta returns the newest valid meta page. The offset of the second one is the page size,

@@ -86,7 +86,7 @@ func TestHasBucketsRejectsInvalidDatabase(t *testing.T) {
 		"file of one byte":        {good[:1], "truncated"},
 		"no root page":            {good[:2048], "truncated"},
 		"truncated bucket entry":  {good[:2048+20], "truncated"},
-		"root page with wrong ID": {moved, "wrong page ID"},
+		"root page with wrong ID": {moved, "wrong ID"},
 		"text":                    {bytes.Repeat([]byte("text"), 4096), "no valid bbolt header"},
 		"zeros":                   {make([]byte, 1<<17), "no valid bbolt header"},
 	} {
