@@ -16,7 +16,7 @@ func TestCostOfSealingPod(t *testing.T) {
 	}
 	for round := range 3 {
 		for _, skip := range []bool{false, true} {
-			t.Run(fmt.Sprintf("round=%d,SkipSeal=%t", round+1, skip), func(t *testing.T) { // ends before the next one starts
+			t.Run(fmt.Sprintf("round-%d-SkipSeal-%t", round+1, skip), func(t *testing.T) { // ends before the next one starts
 				t.Run("kubelet", func(t *testing.T) { onSite(t, kubelet, func(s *site) { s.timeJoin(skip) }) })
 			})
 		}
