@@ -6,7 +6,7 @@ import (
 	"runtime/debug"
 )
 
-// onOwnStack runs f in a coroutine, whose stack is freed when f returns. A panic or runtime.Goexit
+// onOwnStack runs f in a coroutine and then frees its stack. A panic or runtime.Goexit
 // still reaches the caller, and f uses the caller's locked thread.
 func onOwnStack(f func()) {
 	next, stop := iter.Pull(func(func(struct{}) bool) {
