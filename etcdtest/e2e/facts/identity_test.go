@@ -60,7 +60,7 @@ func TestDeadLearnerIsNotPromotedIfAnotherServerHasItsURL(t *testing.T) {
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, whenInSync(t, c, s, func() {
 				s.Kill()
 				tc.takeOverURL(t, c, s.Link())
-			}), func(c *member.Config) { c.StallTimeout, c.OnFailure = 10*time.Second, member.Keep }) // the client port can take 7 s to open
+			}), func(c *member.Config) { c.OnFailure = member.Keep })
 			require.ErrorIs(t, err, tc.wantErr)
 			assert.True(t, kit.MemberOf(t, c, s).IsLearner, "the dead learner was promoted")
 			kit.RequireWritable(t, c)

@@ -35,7 +35,8 @@ func TestLearnerKilledAtPromotingEventIsNotPromoted(t *testing.T) {
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	s := c.NewServer("dead")
 	dies := kit.OnEvent(member.Promoting, func(member.Event) { s.Kill() })
-	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, dies, func(cfg *member.Config) { cfg.StallTimeout = 3 * time.Second })
+	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.StartWaitsForRead(t, c, s), dies,
+		func(cfg *member.Config) { cfg.StallTimeout = 6 * time.Second })
 	require.ErrorIs(t, err, member.ErrNotLive)
 	kit.RequireWritable(t, c)
 }

@@ -26,7 +26,7 @@ func TestClusterGrowsFromOneToThreeVotersWithoutFailedWrites(t *testing.T) {
 			writers := c.WritersEvery(4, 50*time.Millisecond)
 			for i, name := range []string{"second", "third"} {
 				s := c.NewServer(name)
-				r, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
+				r, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, kit.NewPatientClient(c), s)
 				require.NoError(t, err)
 				assert.Equal(t, name, r.Member.Name)
 				assert.False(t, r.Member.Learner)

@@ -24,7 +24,7 @@ func TestJoinWorksIfAllMembersAdvertiseLoopbackClientURL(t *testing.T) {
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 			local := c.Servers()[0].ClientURL
 			advertise := etcdtest.WithClientURLs(func(string) []string { return []string{local} })
-			client := cluster.NewClient(c.Client(), cluster.ClientConfig{})
+			client := kit.NewPatientClient(c)
 			t.Cleanup(client.Close)
 			var last *etcdtest.Server
 			for i, name := range []string{"c2", "c3", "c4", "c5"} {

@@ -69,6 +69,13 @@ func TestJoinAtLearnerLimitReportsAndKeepsOtherLearner(t *testing.T) {
 				assert.Equal(t, started, slot.Holders[0].Lags, "the lag must be known exactly if the learner is running")
 				assert.Greater(t, slot.Holders[0].Seen, time.Duration(0))
 			})
+			t.Run("the wait outlasts StallTimeout", func(t *testing.T) {
+				kit.SkipUnlessAllVersions(t)
+				const stall = 10 * time.Second
+				ctx, cancelOnWait := kit.CancelWhenWaiting(t, member.ErrSlotTaken, stall+2*time.Second)
+				_, err := kit.JoinLearner(t, ctx, c, s, kit.ForbidStart(t), cancelOnWait, func(c *member.Config) { c.StallTimeout = stall })
+				assert.ErrorIs(t, assertHolderKept(t, err), context.Canceled)
+			})
 			t.Run("join succeeds after the other learner is removed", func(t *testing.T) {
 				events := &kit.Recorder{}
 				joined := make(chan error, 1)

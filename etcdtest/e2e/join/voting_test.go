@@ -35,8 +35,7 @@ func TestVotingJoinerAddsOnlyIfQuorumSurvivesFailedStart(t *testing.T) {
 		c := etcdtest.Start(t, 3)
 		fourth := c.NewServer("fourth")
 		events := &kit.Recorder{}
-		client := cluster.NewClient(c.Client(), cluster.ClientConfig{EndpointTimeout: time.Minute}) // a late status would lower the margin
-		r, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsVoter, client, fourth, func(c *member.Config) { c.Observe = events.Observe })
+		r, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsVoter, kit.NewPatientClient(c), fourth, func(c *member.Config) { c.Observe = events.Observe })
 		require.NoError(t, err)
 		assert.Equal(t, []int{4, 3, 1}, []int{r.Voters, r.Quorum, r.Margin})
 		assert.True(t, r.Promoted.IsZero(), "a member added as a voter must have no promotion time")

@@ -27,6 +27,12 @@ func NewClient(c *etcdtest.Cluster) *cluster.EtcdClient {
 	return cluster.NewClient(c.Client(), cluster.ClientConfig{PeerTLS: c.PeerTLS(), ClientTLS: c.ClientTLS()})
 }
 
+// NewPatientClient is NewClient for tests that assert a margin. On a busy machine, a voter can miss the
+// default EndpointTimeout, which lowers the margin.
+func NewPatientClient(c *etcdtest.Cluster) *cluster.EtcdClient {
+	return cluster.NewClient(c.Client(), cluster.ClientConfig{PeerTLS: c.PeerTLS(), ClientTLS: c.ClientTLS(), EndpointTimeout: 20 * time.Second})
+}
+
 // StartHook returns a start hook for s.
 func StartHook(s *etcdtest.Server) func(context.Context, member.StartSpec) error {
 	return func(_ context.Context, spec member.StartSpec) error { return s.Start(spec.InitialCluster) }
@@ -165,8 +171,8 @@ func WaitForRead(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) {
 // election.
 var LongElectionTimeout = etcdtest.WithElectionTimeout(5 * time.Second)
 
-// StartWaitsForRead makes the start hook wait until the learner serves reads, so that a slow start does not
-// use up a short StallTimeout.
+// StartWaitsForRead makes the start hook wait until the learner serves reads and has opened its client port.
+// Otherwise a slow start, or etcd's publish retry after 7 s, would use up a short StallTimeout.
 func StartWaitsForRead(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) func(*member.Config) {
 	return func(cfg *member.Config) {
 		start := cfg.Start
@@ -175,7 +181,7 @@ func StartWaitsForRead(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) fu
 				return err
 			}
 			WaitForRead(t, c, s)
-			return nil
+			return s.WaitServing(ctx)
 		}
 	}
 }
