@@ -33,6 +33,7 @@ type output struct {
 	label  atomic.Value // the string beside the bar
 	meter  meter
 	logged time.Time // when progress was last written as a line
+	last   string    // the text that was written last
 }
 
 func (o *output) event(e member.Event) {
@@ -46,8 +47,17 @@ func (o *output) event(e member.Event) {
 		if e.Member != nil && memberSuffices(e) {
 			e.Text = e.Member.String()
 		}
-		o.log(o.line(e.Kind, e.Text))
+		if line := o.line(e.Kind, e.Text); !o.repeats(line) {
+			o.log(line)
+		}
 	}
+}
+
+// repeats reports whether line equals the previous output.
+func (o *output) repeats(line string) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return line == o.last
 }
 
 // memberSuffices reports whether the event's line shows the member instead of the text.
@@ -105,6 +115,7 @@ func (o *output) log(text string) { _ = o.write(o.stderr, text) }
 func (o *output) write(w io.Writer, text string) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	o.last = text
 	if o.bar != nil {
 		o.bar.Abort(true)
 		o.bars.Wait()

@@ -4,6 +4,7 @@ package main
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 func TestVersionIsPrintedWithoutConnecting(t *testing.T) {
@@ -50,6 +52,22 @@ func TestFailedReadShowsCauseAndHintWithoutGRPCText(t *testing.T) {
 			assert.NotContains(t, f.stderr.String(), "desc =")
 		}
 	})
+}
+
+func TestEventLineIsOmittedIfItRepeatsPreviousLine(t *testing.T) {
+	var shown strings.Builder
+	o := output{stderr: &shown}
+	for _, text := range []string{"a", "a", "b", "a"} {
+		o.note(member.Proving, text)
+	}
+	assert.Equal(t, "proving    a\nproving    b\nproving    a\n", shown.String())
+}
+
+func TestErrorOfLeaveNamesSubcommandRemove(t *testing.T) {
+	var shown strings.Builder
+	o := output{stderr: &shown}
+	o.failure(exitError{&member.JoinError{Verb: member.VerbLeave, MemberID: 2, Err: member.ErrQuorumAtRisk}, exitOperator})
+	assert.Contains(t, shown.String(), "etcdjoin: remove member 2")
 }
 
 func TestSpeedExcludesTimeInWhichServerWasDown(t *testing.T) {

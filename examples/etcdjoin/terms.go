@@ -51,6 +51,7 @@ const (
 )
 
 var callTerms = []string{
+	"leave member ", "remove member ",
 	"call Join", "run etcdjoin join",
 	"call Abort", "run etcdjoin abort",
 	"call Remove or Replace", "run etcdjoin remove or etcdjoin replace",
