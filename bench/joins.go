@@ -84,7 +84,7 @@ func runLink(b *bench) {
 	c.PutIndex(snapshotIndex)
 	const rate = 2 << 20
 	c.Servers()[0].Link().Throttle(rate)
-	for range b.rounds(1, 1) { // the link determines the time
+	for range b.rounds(1, 1) { // a round takes almost four minutes
 		for _, w := range []method{ours, kubeadm, safe} {
 			s := c.NewServer("joiner")
 			s.Link().Throttle(rate)
