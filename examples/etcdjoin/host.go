@@ -40,8 +40,11 @@ func systemdHooks(ctx context.Context, name string) (member.Config, error) {
 		return member.Config{}, fmt.Errorf("systemctl show %s: %w", name, err)
 	}
 	unitFile := strings.TrimSpace(string(out))
-	if unitFile == "" || strings.Contains(name, "@") {
-		return member.Config{}, fmt.Errorf("unit %s must exist and must not come from a template", name)
+	switch {
+	case strings.Contains(name, "@"):
+		return member.Config{}, fmt.Errorf("unit %s comes from a template, which other units share. Next: give etcd a unit file of its own", name)
+	case unitFile == "":
+		return member.Config{}, fmt.Errorf("unit %s does not exist. Next: install it, or use --manifest or --exec", name)
 	}
 	return manifest.ExistingUnit(ctx, unitFile, nil)
 }

@@ -145,6 +145,8 @@ func exitCode(err error) int {
 		return exit.code
 	}
 	switch reason := member.ReasonOf(err); {
+	case errors.Is(err, context.Canceled) && errors.As(err, new(*cluster.SilenceError)):
+		return exitRetry
 	case reason == "Hook" && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)):
 		return exitRetry
 	case reason == "Hook", reason == "Unknown": // a fault on this host, such as a full disk

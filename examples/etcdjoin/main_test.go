@@ -84,7 +84,9 @@ func (f *fixture) expect(code int, args string) string {
 }
 
 // startWhenAdded acts as the program that starts the server of m4.
-func (f *fixture) startWhenAdded() {
+func (f *fixture) startWhenAdded() { f.startWhenAddedAs("m4", newURL) }
+
+func (f *fixture) startWhenAddedAs(name, peerURL string) {
 	go func() {
 		for {
 			select {
@@ -92,7 +94,7 @@ func (f *fixture) startWhenAdded() {
 				return
 			case <-time.After(300 * time.Millisecond):
 			}
-			spec := member.StartSpec{Name: "m4", PeerURLs: []string{newURL}, InitialCluster: "m4=" + newURL}
+			spec := member.StartSpec{Name: name, PeerURLs: []string{peerURL}, InitialCluster: name + "=" + peerURL}
 			for _, m := range f.Members() {
 				if m.Started() {
 					spec.InitialCluster += "," + m.Name + "=" + m.PeerURLs[0]

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"testing"
@@ -61,6 +62,12 @@ func TestEventLineIsOmittedIfItRepeatsPreviousLine(t *testing.T) {
 		o.note(member.Proving, text)
 	}
 	assert.Equal(t, "proving    a\nproving    b\nproving    a\n", shown.String())
+}
+
+func TestInterruptedLivenessCheckCanBeRetried(t *testing.T) {
+	wait := &cluster.SilenceError{Why: member.ErrDataLost, Needs: 30 * time.Second}
+	assert.Equal(t, exitRetry, exitCode(errors.Join(wait, context.Canceled)))
+	assert.Equal(t, exitOperator, exitCode(errors.Join(wait, context.DeadlineExceeded)), "the same --timeout would expire again")
 }
 
 func TestErrorOfLeaveNamesSubcommandRemove(t *testing.T) {

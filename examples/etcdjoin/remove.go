@@ -23,7 +23,8 @@ func (a *app) remove(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	if err := config.MayRemove(ctx, m); err != nil { // confirm now: Remove moves the leadership before this hook
+	// Confirm now, because Remove moves the leadership before this hook. Remove itself explains a risk to the quorum.
+	if err := config.MayRemove(ctx, m); err != nil && !errors.Is(err, member.ErrQuorumAtRisk) {
 		return err
 	}
 	remove, text := member.Remove, a.describeRemoval(s, m)
@@ -43,11 +44,11 @@ func (a *app) replace(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	old, err := a.resolveForRemoval(s, args)
+	atURL, _ := s.ByURLs(strings.Split(args[2], ","))
+	old, err := a.resolveReplaced(s, args, atURL.ID)
 	if err != nil {
 		return err
 	}
-	atURL, _ := s.ByURLs(strings.Split(args[2], ","))
 	inPlace := old.Name == args[1] || old.ID == atURL.ID
 	if inPlace && old.ID != parseID(args[0]) {
 		return usagef("%s has the name or URL of the new member, so a repeated run could confuse them. Next: give its ID %s", args[0], old.ID)

@@ -51,6 +51,34 @@ func TestUnknownIDIsReportedAsNotAMember(t *testing.T) {
 	})
 }
 
+func TestRepeatedReplaceKeepsLaterMemberWithOldName(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		const laterURL = "http://10.0.0.5:2380"
+		f.startWhenAdded()
+		f.expect(0, "replace m3 m4 "+newURL)
+		f.startWhenAddedAs("m3", laterURL)
+		f.expect(0, "join m3 "+laterURL)
+		assert.Contains(t, f.expect(0, "replace --yes m3 m4 "+newURL), "member 3 is removed")
+		assert.Regexp(t, `m3.* is kept`, f.stderr.String())
+		assert.ElementsMatch(t, []string{"m1", "m2", "m3", "m4"}, f.voters())
+
+		f.expect(0, "remove --yes m4")
+		f.Wipe(4)
+		f.startWhenAdded()
+		f.expect(0, "replace m3 m4 "+newURL)
+		assert.ElementsMatch(t, []string{"m1", "m2", "m4"}, f.voters(), "without the new member, the same arguments start a new replacement")
+	})
+}
+
+func TestUnsafeRemovalWithoutYesNamesVoterThatIsDown(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.Kill(3)
+		f.expect(75, "remove --timeout 1m m2")
+		assert.Regexp(t, "m3.*Cluster not changed. Next:", f.stderr.String())
+		assert.Empty(t, f.Writes())
+	})
+}
+
 func TestRemovalOfOnlyVoterNeedsAnOperator(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
 		f.Removed(2)

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // minIDDigits is the minimum length of an ID that is accepted although it is absent from the member list.
@@ -86,6 +87,18 @@ func (a *app) resolveForRemoval(s cluster.Snapshot, args []string) (cluster.Memb
 		err = a.checkTypo(s, args[0])
 	}
 	return m, err
+}
+
+// resolveReplaced is resolveForRemoval for a replacement whose new member has the ID replacement; 0 if it is
+// not listed. If an earlier run has removed the old member, a later member with its name or URL is kept.
+func (a *app) resolveReplaced(s cluster.Snapshot, args []string, replacement cluster.ID) (cluster.Member, error) {
+	removed := a.savedID(s, args)
+	later, err := resolve(s, args[0])
+	if err != nil || removed == 0 || isListed(s, removed) || replacement == 0 || later.ID == removed || later.ID == replacement {
+		return a.resolveForRemoval(s, args)
+	}
+	a.out.note(member.Warned, fmt.Sprintf("%s is kept, because an earlier run has already replaced %s (member %s)", later, args[0], removed))
+	return cluster.Member{ID: removed}, nil
 }
 
 func isListed(s cluster.Snapshot, id cluster.ID) bool {
