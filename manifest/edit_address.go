@@ -98,7 +98,7 @@ func (h hostMove) move(f fileSetting, raw string) string {
 	}
 	sameScheme := func(raw string) bool { return tcpURL(raw).Scheme == u.Scheme }
 	if f.canonical() == listenPeer && isRemote(raw) && slices.ContainsFunc(h.from, sameScheme) && !slices.ContainsFunc(h.to, sameScheme) {
-		h.fail(fault(f.line, "%s has %s, but the new peer URLs use another scheme: set %s, too", f.label, raw, listenPeer))
+		h.fail(fault(f.line, "%s has %s, but the new peer URLs use another scheme: correct their scheme, or set %s, too", f.label, raw, listenPeer))
 	}
 	return u.Scheme + "://" + net.JoinHostPort(host, port)
 }

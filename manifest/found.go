@@ -112,7 +112,7 @@ func (s Spec) prepareFounder(ctx context.Context, f Founding, at location) (Spec
 }
 
 func (f Founding) foreignData(dir string, data cluster.DataInfo) error {
-	return fmt.Errorf("%w: %s holds member %s of cluster %s, which is not the founder %q. Next: call Join to start that member",
+	return fmt.Errorf("%w: %s holds member %s of cluster %s, which did not found that cluster as %q. Next: call Join to start that member, or to rejoin if it was removed",
 		member.ErrForeignData, dir, data.MemberID, data.ClusterID, f.Name)
 }
 

@@ -189,6 +189,9 @@ func (r *reporter) joinError(err error) *JoinError {
 	if canceledEarly(err) {
 		e.Hint = reason.Hint(context.Canceled)
 	}
+	if silence := (*cluster.SilenceError)(nil); errors.Is(err, context.Canceled) && errors.As(err, &silence) && silence.Apart == 0 {
+		e.Hint = fmt.Sprintf("try again, and wait more than %s", silence.Needs)
+	}
 	return e
 }
 

@@ -223,7 +223,7 @@ func withLostVoter(c Case, own cluster.Seen, err error) error {
 	return reason.WithHint(err, `if its disk cannot be mounted again, follow "The quorum is lost permanently" in docs/runbook.md`)
 }
 
-const runsWithoutDataHint = "if Config.DataDir and the peer URL are correct, stop etcd, then join again with Config.Rejoin"
+const runsWithoutDataHint = "if Config.DataDir and the peer URL belong to this host, stop its etcd, then join again with Config.Rejoin"
 
 // movedOfflineHint returns the hint for data with other peer URLs while no endpoint responds.
 func movedOfflineHint(c Case) string {

@@ -168,3 +168,16 @@ func TestHintAfterCancellationSuspectsServerOnlyAfterLongWait(t *testing.T) {
 		})
 	}
 }
+
+func TestHintAfterCanceledLivenessCheckGivesTimeToWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		etcd := clustertest.New(a, b, c)
+		etcd.Kill(3)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer time.AfterFunc(5*time.Second, cancel).Stop()
+		j, err := learner.NewJoiner(etcd, "m3", member.Config{SameName: member.ReplaceIfDead})
+		require.NoError(t, err)
+		_, err = j.Join(ctx, d)
+		assert.ErrorContains(t, err, "Next: try again, and wait more than 30s")
+	})
+}
