@@ -117,7 +117,7 @@ func (h *host) callStart(ctx context.Context, s cluster.Snapshot, m cluster.Memb
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(ctx.Err(), context.Canceled) && h.file() != nil: // a ready-made hook runs etcd in the background
+	case errors.Is(ctx.Err(), context.Canceled) && (h.file() != nil || time.Since(launch.CalledAt) < hook.SlowAfter): // a ready-made hook runs etcd in the background
 		return fmt.Errorf("%w, while the Start hook was running", ctx.Err())
 	case ctx.Err() != nil:
 		h.report.recordResult("start", err)

@@ -126,6 +126,9 @@ func add(c Case) Act {
 func freeName(c Case, other cluster.Seen) Act {
 	taken := reason.Of(reason.ErrNameTaken, "%s", other.Member)
 	if c.Policy.SameName != ReplaceIfDead {
+		if other.Learner {
+			taken = reason.WithHint(taken, "if that learner's join has failed, call Abort with its peer URL; otherwise choose another name")
+		}
 		// Only Config.SameName allows its removal.
 		return rule("the member with the same name must be kept", refuse(other.Member, taken))
 	}

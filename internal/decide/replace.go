@@ -161,13 +161,21 @@ func replaceBlocked(c Case, old cluster.Seen, why error) Act {
 			"cannot add first (%v); cannot remove first, because %s is a healthy voter", why, old.Member)))
 	case mayUnblock(c):
 		// It may only be restarting.
-		return rule("the old member has just stopped responding", monitor(old.ID, old.Member, why))
+		return rule("the old member has just stopped responding", monitor(old.ID, old.Member, adviseOnRemoveFirst(c, old, why)))
 	case old.Silence.Sign != "":
 		// It is running, but unreachable from this host.
 		return rule("the old member shows signs of life", noSafeOrder(c, fmt.Sprintf("cannot add first (%v); cannot remove first, because %s is alive: %s", why, old.Member, old.Silence.Sign)))
 	}
 	// The quorum does not depend on it.
 	return rule("the old member is down", removeFirst(c, old, "it is disconnected, so etcd accepts no new member"))
+}
+
+// adviseOnRemoveFirst adds the required time to why if only the old member blocks the add.
+func adviseOnRemoveFirst(c Case, old cluster.Seen, why error) error {
+	if blocked(c.without(old)) != nil {
+		return why
+	}
+	return reason.WithHint(why, fmt.Sprintf("allow more than %s: the old member is removed first if it stays down that long", cluster.DeadAfter))
 }
 
 // addFirst continues the join, and removes the old member at its end.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"runtime"
 	"strings"
 	"time"
@@ -36,6 +37,9 @@ func Call[T any](ctx context.Context, f func(context.Context) (T, error)) (T, er
 			done <- a
 		}()
 		a.v, a.err = f(ctx)
+		if v := reflect.ValueOf(a.err); v.Kind() == reflect.Pointer && v.IsNil() { // its methods would panic
+			a.err = fmt.Errorf("it returned a nil %T instead of a nil error", a.err)
+		}
 	}()
 	select {
 	case a := <-done:

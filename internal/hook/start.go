@@ -9,9 +9,9 @@ import (
 // ErrTimeout is returned by [Start.Run] if the hook has not returned within its limit.
 var ErrTimeout = errors.New("the hook exceeded its time limit")
 
-// A start hook that is still running is reported after slowAfter, then every slowEvery.
+// A start hook that is still running is reported after SlowAfter, then every slowEvery.
 const (
-	slowAfter = 5 * time.Second
+	SlowAfter = 5 * time.Second
 	slowEvery = 30 * time.Second
 )
 
@@ -53,7 +53,7 @@ func (s Start) Run(ctx context.Context, f func(context.Context) error) error {
 // await returns the hook's result, and calls Slow until it arrives.
 func (s Start) await(done <-chan error) error {
 	began := time.Now()
-	slow := time.NewTimer(slowAfter)
+	slow := time.NewTimer(SlowAfter)
 	defer slow.Stop()
 	for {
 		select {

@@ -181,3 +181,72 @@ func TestHintAfterCanceledLivenessCheckGivesTimeToWait(t *testing.T) {
 		assert.ErrorContains(t, err, "Next: try again, and wait more than 30s")
 	})
 }
+
+func TestHintAfterCanceledStartHookSuspectsHookOnlyAfterLongWait(t *testing.T) {
+	for after, hint := range map[time.Duration]string{time.Second: "call again to continue", 20 * time.Second: "cmd.Start"} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithCancel(t.Context())
+			defer time.AfterFunc(after, cancel).Stop()
+			j, err := learner.NewJoiner(clustertest.New(a, b, c), "new", member.Config{Start: func(ctx context.Context, _ member.StartSpec) error {
+				<-ctx.Done()
+				return ctx.Err()
+			}})
+			require.NoError(t, err)
+			_, err = j.Join(ctx, d)
+			assert.ErrorContains(t, err, hint, "canceled after %s", after)
+		})
+	}
+}
+
+func TestHintOfReplaceWithShortDeadlineGivesTimeToWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		etcd := clustertest.New(a, b, c)
+		etcd.Kill(3)
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		defer cancel()
+		j, err := learner.NewJoiner(etcd, "new", member.Config{Start: etcd.Start})
+		require.NoError(t, err)
+		_, err = j.Replace(ctx, 3, d)
+		assert.ErrorContains(t, err, "Next: allow more than 30s")
+	})
+}
+
+func TestHintSuggestsAbortIfLearnerHasTheName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		etcd := clustertest.New(a, b, c)
+		etcd.AddRaw(cluster.Member{ID: 9, Name: "new", PeerURLs: []string{"http://d:2379"}, Learner: true})
+		j, err := learner.NewJoiner(etcd, "new", member.Config{Start: etcd.Start})
+		require.NoError(t, err)
+		_, err = j.Join(t.Context(), d)
+		assert.ErrorIs(t, err, member.ErrNameTaken)
+		assert.ErrorContains(t, err, "call Abort with its peer URL")
+	})
+}
+
+func TestErrorOmitsKeptIfAnotherClientAddedAndRemovedLearner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		etcd := clustertest.New(a, b, c)
+		j, err := learner.NewJoiner(etcd, "new", member.Config{
+			MayAdd: func(context.Context, cluster.Member) error {
+				etcd.AddRaw(cluster.Member{ID: 9, PeerURLs: []string{d}, Learner: true})
+				return nil
+			},
+			Start: func(context.Context, member.StartSpec) error { etcd.Removed(9); return nil },
+		})
+		require.NoError(t, err)
+		_, err = j.Join(t.Context(), d)
+		require.ErrorContains(t, err, "removed by another client")
+		assert.NotContains(t, err.Error(), "was kept")
+	})
+}
+
+func TestJoinIsUndoneIfStartHookReturnsNilPointerAsError(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		etcd := clustertest.New(a, b, c)
+		j, err := learner.NewJoiner(etcd, "new", member.Config{Start: func(context.Context, member.StartSpec) error { return (*cluster.SlotError)(nil) }})
+		require.NoError(t, err)
+		_, err = j.Join(t.Context(), d)
+		assert.ErrorContains(t, err, "it returned a nil *cluster.SlotError")
+		assert.Len(t, etcd.Members(), 3)
+	})
+}
