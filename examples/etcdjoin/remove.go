@@ -53,7 +53,12 @@ func (a *app) replace(ctx context.Context, args []string) error {
 	if inPlace && old.ID != parseID(args[0]) {
 		return usagef("%s has the name or URL of the new member, so a repeated run could confuse them. Next: give its ID %s", args[0], old.ID)
 	}
-	a.config.State, a.config.MayRemove = statefile.File{Path: path}, a.confirmRemoval(s.Margin())
+	state := statefile.File{Path: path}
+	if !a.yes && onlyRemoves(ctx, s, old, atURL, state) && old.ID != parseID(args[0]) {
+		return usagef("%s is already a voter, so this would only remove %s, which is running. Cluster not changed. Next: if that is intended, run etcdjoin remove %s",
+			atURL.Member, old, old.ID)
+	}
+	a.config.State, a.config.MayRemove = state, a.confirmRemoval(s.Margin())
 	j, err := a.joiner(ctx, args[1])
 	if err != nil {
 		return err
@@ -67,6 +72,14 @@ func (a *app) replace(ctx context.Context, args []string) error {
 	}
 	r.Changed = a.changed(r.Result)
 	return a.out.result(r, a.describeRemoval(s, old)+"\n"+summary(r.Result), err)
+}
+
+// onlyRemoves reports whether a replacement would remove a running voter in favour of a voter that no
+// unfinished run has added. That suggests swapped arguments, or an old command that is repeated.
+func onlyRemoves(ctx context.Context, s cluster.Snapshot, old cluster.Member, replacement cluster.Seen, state statefile.File) bool {
+	seen, _ := s.ByID(old.ID)
+	unfinished, _ := state.Pending(ctx) // Replace reports an unreadable file
+	return replacement.ID != 0 && replacement.ID != old.ID && !replacement.Learner && !old.Learner && s.InContact(seen) && !unfinished
 }
 
 // describeRemoval returns the result line for m. before was read before the removal.

@@ -70,6 +70,20 @@ func TestRepeatedReplaceKeepsLaterMemberWithOldName(t *testing.T) {
 	})
 }
 
+func TestReplaceByExistingVoterNeedsID(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.startWhenAdded()
+		f.expect(0, "join m4 "+newURL)
+		for _, old := range []string{"m3", "http://10.0.0.3:2380"} {
+			f.expect(2, "replace "+old+" m4 "+newURL)
+			assert.Contains(t, f.stderr.String(), "would only remove voter 3")
+		}
+		assert.Len(t, f.voters(), 4)
+		f.expect(0, "replace 3 m4 "+newURL)
+		assert.Len(t, f.voters(), 3)
+	})
+}
+
 func TestUnsafeRemovalWithoutYesNamesVoterThatIsDown(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
 		f.Kill(3)
