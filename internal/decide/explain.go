@@ -3,6 +3,7 @@ package decide
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -147,13 +148,13 @@ func addressTakenHint(other cluster.Member) string {
 }
 
 // stillAlive explains why a member is kept although the policy allows its removal.
-func stillAlive(why error, evidence string) error {
+func stillAlive(c Case, m cluster.Seen, why error, evidence string) error {
 	hint := "call Remove if you want to remove a live member"
 	switch {
 	case errors.Is(why, reason.ErrNameTaken):
 		hint = "choose another name"
 	case errors.Is(why, reason.ErrDataLost):
-		hint = runsWithoutDataHint
+		hint = runsWithoutDataHint(c, m)
 	case errors.Is(why, reason.ErrVoter):
 		hint = "if the peer URL is correct, retry when that member has started"
 	}
@@ -223,7 +224,23 @@ func withLostVoter(c Case, own cluster.Seen, err error) error {
 	return reason.WithHint(err, `if its disk cannot be mounted again, follow "The quorum is lost permanently" in docs/runbook.md`)
 }
 
-const runsWithoutDataHint = "if Config.DataDir and the peer URL belong to this host, stop its etcd, then join again with Config.Rejoin"
+// runsWithoutDataHint returns the hint for a running member whose data is missing from the data directory.
+// It suggests a stop only if the other voters keep the quorum.
+func runsWithoutDataHint(c Case, m cluster.Seen) string {
+	const ifCorrect = "if Config.DataDir and the peer URL belong to this host, "
+	const keep = "keep its etcd running, because the quorum needs it; " + ifCorrect
+	voters := len(c.Snapshot.Voters())
+	others := slices.DeleteFunc(c.Snapshot.VotersInContact(), func(v cluster.Seen) bool { return v.ID == m.ID })
+	switch {
+	case m.Learner || len(others) >= c.Snapshot.Quorum():
+		return ifCorrect + "stop its etcd, then join again with Config.Rejoin"
+	case voters == 1:
+		return keep + "save a snapshot with etcdctl"
+	case len(others) < voters-1:
+		return keep + "start the missing voters and try again"
+	}
+	return keep + "call Replace with its ID and Config.Rejoin"
+}
 
 // movedOfflineHint returns the hint for data with other peer URLs while no endpoint responds.
 func movedOfflineHint(c Case) string {

@@ -108,7 +108,7 @@ func joinUnstarted(c Case, own cluster.Seen) Act {
 		return rule("adding the unused voter again would fail", add(c))
 	case own.Liveness == cluster.Alive:
 		// Its server is starting and will publish its name.
-		return rule("an unnamed voter responds", refuse(own.Member, stillAlive(reason.Of(reason.ErrVoter, "%s", own.Member), "it responds")))
+		return rule("an unnamed voter responds", refuse(own.Member, stillAlive(c, own, reason.Of(reason.ErrVoter, "%s", own.Member), "it responds")))
 	}
 	// It counts as a failed voter, so it is removed and added again as a learner.
 	return rule("the entry is an unused voter", removeIfDead(c, own,

@@ -19,7 +19,7 @@ func joinWithSeparateData(c Case, next Act) Act {
 	case own.Liveness == cluster.Alive && !c.leadsSeparateCluster(own):
 		// Config.DataDir or the peer URL is wrong, and the Stop hook could stop the member.
 		return rule("the member runs beside the separate cluster's data", refuse(own.Member, reason.WithHint(
-			reason.Of(why, "%s responds", own.Member), runsWithoutDataHint)))
+			reason.Of(why, "%s responds", own.Member), runsWithoutDataHint(c, own))))
 	case !c.Policy.Rejoin:
 		// Only Config.Rejoin allows stopping a server and archiving its data.
 		return rule("the host has founded a cluster, and Rejoin is not set", refuse(own.Member, why))

@@ -155,7 +155,7 @@ func joinWithLostLog(c Case, own cluster.Seen) Act {
 	}
 	lost := reason.Of(reason.ErrDataLost, "%s has run, but %s", own.Member, sign)
 	if own.Liveness == cluster.Alive {
-		lost = reason.WithHint(lost, runsWithoutDataHint)
+		lost = reason.WithHint(lost, runsWithoutDataHint(c, own))
 	}
 	switch next := checkAndAdd(c); {
 	case !c.Policy.Rejoin:
@@ -168,7 +168,7 @@ func joinWithLostLog(c Case, own cluster.Seen) Act {
 		// Config.DataDir or the peer URL is wrong.
 		return rule("the voter runs on other data", refuse(own.Member, reason.WithHint(
 			reason.Of(reason.ErrVoter, "%s responds, but the data directory is empty", own.Member),
-			runsWithoutDataHint)))
+			runsWithoutDataHint(c, own))))
 	}
 	// It can only come back with a new ID.
 	return rule("the member must rejoin after its data loss", removeIfDead(c, own, lost))

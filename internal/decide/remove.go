@@ -98,7 +98,7 @@ func removeIfDead(c Case, m cluster.Seen, why error) Act {
 		return rule("the blocking member is a ghost", remove(m.Member, act.Text+": it is a ghost"))
 	case m.Liveness == cluster.Alive:
 		// Only the caller may remove a running member.
-		return rule("the blocking member responds", refuse(m.Member, stillAlive(why, "it responds")))
+		return rule("the blocking member responds", refuse(m.Member, stillAlive(c, m, why, "it responds")))
 	case dead && m.Started():
 		// It has been unresponsive to both this host and the leader for 30 seconds.
 		return rule("the blocking member is dead", remove(m.Member, act.Text+": it is dead"))
@@ -107,7 +107,7 @@ func removeIfDead(c Case, m cluster.Seen, why error) Act {
 		return rule("the blocking member never started", remove(m.Member, act.Text+": it is not running"))
 	case m.Silence.Sign != "":
 		// It is running, but unreachable from this host.
-		return rule("the blocking member shows signs of life", refuse(m.Member, stillAlive(why, "it is alive: "+m.Silence.Sign)))
+		return rule("the blocking member shows signs of life", refuse(m.Member, stillAlive(c, m, why, "it is alive: "+m.Silence.Sign)))
 	}
 	// It may be running and only unreachable from this host.
 	return rule("the blocking member may be alive", proveDead(c, m, why, needs))

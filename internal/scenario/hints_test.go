@@ -250,3 +250,44 @@ func TestJoinIsUndoneIfStartHookReturnsNilPointerAsError(t *testing.T) {
 		assert.Len(t, etcd.Members(), 3)
 	})
 }
+
+// emptyDir is a data directory with a mistyped path.
+type emptyDir struct{ member.DataDir }
+
+func (emptyDir) Inspect(context.Context) (cluster.DataInfo, error) {
+	return cluster.DataInfo{Kind: cluster.DataEmpty}, nil
+}
+
+func TestHintSuggestsStoppingVoterOnlyIfQuorumSurvives(t *testing.T) {
+	for hint, tc := range map[string]struct {
+		voters []string
+		down   cluster.ID
+	}{
+		"stop its etcd":            {voters: []string{a, b, c}},
+		"start the missing voters": {voters: []string{a, b, c}, down: 3},
+		"call Replace with its ID": {voters: []string{a, b}},
+		"save a snapshot":          {voters: []string{a}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			etcd := clustertest.New(tc.voters...)
+			if tc.down != 0 {
+				etcd.Kill(tc.down)
+			}
+			j, err := learner.NewJoiner(etcd, "m1", member.Config{Start: etcd.Start, DataDir: emptyDir{}})
+			require.NoError(t, err)
+			_, err = j.Join(t.Context(), a)
+			assert.ErrorContains(t, err, hint)
+		})
+	}
+}
+
+func TestFailedReplaceReportsThatOldMemberStaysRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		etcd := clustertest.New(a, b, c)
+		etcd.Kill(3)
+		j, err := learner.NewJoiner(etcd, "new", member.Config{Start: func(context.Context, member.StartSpec) error { return assert.AnError }})
+		require.NoError(t, err)
+		_, err = j.Replace(t.Context(), 3, d)
+		assert.ErrorContains(t, err, "the old member 3 stays removed")
+	})
+}
