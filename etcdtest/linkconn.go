@@ -63,7 +63,14 @@ func (l *Link) serve(from *net.TCPConn) {
 func (l *Link) register(c *linkConn) (target string, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	c.matchesFilter = l.fault.matchesSource(c)
+	// On a busy machine, finding the source takes seconds. Holding the lock would stall all connections.
+	for changed := (chan struct{})(nil); changed != l.changed; {
+		changed = l.changed
+		f := l.fault
+		l.mu.Unlock()
+		c.matchesFilter = f.matchesSource(c)
+		l.mu.Lock()
+	}
 	if l.isClosed() || l.target == "" || l.mustReset(c) {
 		c.reset()
 		return "", false
