@@ -28,7 +28,11 @@ func partitionedLearner(s *fixture) {
 	leader := s.leader()
 	e := s.joinLearner(m)
 	s.partition(m)
-	_, err := s.Read(kit.Within(s.T, 3*time.Second), machineTarget(m, e)) // etcd 3.4 fails the read after one second
+	limit := 3 * time.Second
+	if !s.can(version.ReadThroughPeer) {
+		limit = time.Minute // etcd 3.4 fails the read itself, after one second on an idle machine
+	}
+	_, err := s.Read(kit.Within(s.T, limit), machineTarget(m, e))
 	s.assertReadFailed(err)
 	st, err := s.Status(s.requestCtx(), listedTarget(e))
 	require.NoError(s, err)
