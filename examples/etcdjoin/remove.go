@@ -78,7 +78,7 @@ func (a *app) replace(ctx context.Context, args []string) error {
 // unfinished run has added. That suggests swapped arguments, or an old command that is repeated.
 func onlyRemoves(ctx context.Context, s cluster.Snapshot, old cluster.Member, replacement cluster.Seen, state statefile.File) bool {
 	seen, _ := s.ByID(old.ID)
-	unfinished, _ := state.Pending(ctx) // Replace reports an unreadable file
+	unfinished, _ := state.Pending(ctx) // an unreadable file is no evidence of an unfinished run
 	return replacement.ID != 0 && replacement.ID != old.ID && !replacement.Learner && !old.Learner && s.InContact(seen) && !unfinished
 }
 

@@ -89,8 +89,8 @@ func (a *app) resolveForRemoval(s cluster.Snapshot, args []string) (cluster.Memb
 	return m, err
 }
 
-// resolveReplaced is resolveForRemoval for a replacement whose new member has the ID replacement; 0 if it is
-// not listed. If an earlier run has removed the old member, a later member with its name or URL is kept.
+// resolveReplaced returns the member to replace. If an earlier run has removed it, a later member with its
+// name or URL is kept. replacement is the new member's ID; 0 if it is not listed.
 func (a *app) resolveReplaced(s cluster.Snapshot, args []string, replacement cluster.ID) (cluster.Member, error) {
 	removed := a.savedID(s, args)
 	later, err := resolve(s, args[0])

@@ -224,7 +224,7 @@ func withLostVoter(c Case, own cluster.Seen, err error) error {
 	return reason.WithHint(err, `if its disk cannot be mounted again, follow "The quorum is lost permanently" in docs/runbook.md`)
 }
 
-// runsWithoutDataHint returns the hint for a running member whose data is missing from the data directory.
+// runsWithoutDataHint returns the hint for a member that runs although the data directory lacks its data.
 // It suggests a stop only if the other voters keep the quorum.
 func runsWithoutDataHint(c Case, m cluster.Seen) string {
 	const ifCorrect = "if Config.DataDir and the peer URL belong to this host, "
