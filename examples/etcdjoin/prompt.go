@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -18,6 +19,25 @@ func isTerminal(stream any) bool {
 }
 
 func (a *app) interactive() bool { return isTerminal(a.stdin) && isTerminal(a.stderr) }
+
+// unconfirmed is the error of a removal that the user has not accepted.
+type unconfirmed struct {
+	error
+	advice string
+}
+
+func (u unconfirmed) Unwrap() error { return u.error }
+
+// Advice replaces the library's general hint for a failed hook.
+func (u unconfirmed) Advice() string { return u.advice }
+
+// withAdvice completes the error of a confirmation that took place before the library was called.
+func withAdvice(err error) error {
+	if u, ok := errors.AsType[unconfirmed](err); ok {
+		return fmt.Errorf("%w. Member not removed. Next: %s", err, u.advice)
+	}
+	return err
+}
 
 // confirmRemoval returns a MayRemove hook that requires the user's confirmation if a removal lowers the
 // number of tolerated failures below accepted. Adding or promoting a learner never lowers that number.
@@ -39,17 +59,25 @@ func (a *app) confirmRemoval(accepted int) func(context.Context, cluster.Member)
 		}
 		effect := fmt.Sprintf("removing %s lowers the tolerated failures from %d to %d", m, f.Margin, f.MarginAfter)
 		if !a.interactive() {
-			return usagef("%s. Member not removed. Next: pass --yes to accept that", effect)
+			return unconfirmed{usagef("%s", effect), "pass --yes to accept that"}
 		}
-		answer, err := a.ask(ctx, effect+". Continue? [y/N] ", func() ([]byte, error) {
-			return bufio.NewReader(a.stdin).ReadBytes('\n')
-		})
-		if answer = strings.ToLower(strings.TrimSpace(answer)); err != nil || answer != "y" && answer != "yes" {
-			return exitError{fmt.Errorf("the removal of %s was not confirmed", m), exitOperator}
+		if err := a.confirm(ctx, effect, m); err != nil {
+			return err
 		}
 		accepted = f.MarginAfter
 		return nil
 	}
+}
+
+// confirm prints the effect of removing m, and returns an error unless the user accepts it.
+func (a *app) confirm(ctx context.Context, effect string, m cluster.Member) error {
+	answer, err := a.ask(ctx, effect+". Continue? [y/N] ", func() ([]byte, error) {
+		return bufio.NewReader(a.stdin).ReadBytes('\n')
+	})
+	if answer = strings.ToLower(strings.TrimSpace(answer)); err != nil || answer != "y" && answer != "yes" {
+		return unconfirmed{exitError{fmt.Errorf("the removal of %s was not confirmed", m), exitOperator}, "to remove it, run the command again and confirm"}
+	}
+	return nil
 }
 
 func (a *app) askPassword(ctx context.Context) (string, error) {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -25,7 +26,7 @@ func (a *app) remove(ctx context.Context, args []string) error {
 	}
 	// Confirm now, because Remove moves the leadership before this hook. Remove itself explains a risk to the quorum.
 	if err := config.MayRemove(ctx, m); err != nil && !errors.Is(err, member.ErrQuorumAtRisk) {
-		return err
+		return withAdvice(err)
 	}
 	remove, text := member.Remove, a.describeRemoval(s, m)
 	if a.managesServer() {
@@ -54,9 +55,14 @@ func (a *app) replace(ctx context.Context, args []string) error {
 		return usagef("%s has the name or URL of the new member, so a repeated run could confuse them. Next: give its ID %s", args[0], old.ID)
 	}
 	state := statefile.File{Path: path}
-	if !a.yes && onlyRemoves(ctx, s, old, atURL, state) && old.ID != parseID(args[0]) {
-		return usagef("%s is already a voter, so this would only remove %s, which is running. Cluster not changed. Next: if that is intended, run etcdjoin remove %s",
-			atURL.Member, old, old.ID)
+	if !a.yes && onlyRemoves(ctx, s, old, atURL, state) {
+		// A script may be continuing a run without its state directory, so only a terminal gets a question.
+		effect := fmt.Sprintf("%s is already a voter, so this only removes %s, which is running", atURL.Member, old)
+		if !a.interactive() {
+			a.out.note(member.Warned, effect)
+		} else if err := a.confirm(ctx, effect, old); err != nil {
+			return withAdvice(err)
+		}
 	}
 	a.config.State, a.config.MayRemove = state, a.confirmRemoval(s.Margin())
 	j, err := a.joiner(ctx, args[1])
@@ -78,7 +84,7 @@ func (a *app) replace(ctx context.Context, args []string) error {
 // unfinished run has added. That suggests swapped arguments, or an old command that is repeated.
 func onlyRemoves(ctx context.Context, s cluster.Snapshot, old cluster.Member, replacement cluster.Seen, state statefile.File) bool {
 	seen, _ := s.ByID(old.ID)
-	unfinished, _ := state.Pending(ctx) // an unreadable file is no evidence of an unfinished run
+	unfinished, _ := state.Pending(ctx) // Replace reports an unreadable file
 	return replacement.ID != 0 && replacement.ID != old.ID && !replacement.Learner && !old.Learner && s.InContact(seen) && !unfinished
 }
 

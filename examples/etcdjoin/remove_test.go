@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -70,18 +71,24 @@ func TestRepeatedReplaceKeepsLaterMemberWithOldName(t *testing.T) {
 	})
 }
 
-func TestReplaceByExistingVoterNeedsID(t *testing.T) {
+func TestReplaceInScriptFinishesWithWarningIfStateWasLostAfterPromotion(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
 		f.startWhenAdded()
 		f.expect(0, "join m4 "+newURL)
-		for _, old := range []string{"m3", "http://10.0.0.3:2380"} {
-			f.expect(2, "replace "+old+" m4 "+newURL)
-			assert.Contains(t, f.stderr.String(), "would only remove voter 3")
-		}
-		assert.Len(t, f.voters(), 4)
-		f.expect(0, "replace 3 m4 "+newURL)
+		f.expect(0, "replace m3 m4 "+newURL)
+		assert.Contains(t, f.stderr.String(), "only removes voter 3")
 		assert.Len(t, f.voters(), 3)
 	})
+}
+
+func TestRemovalThatNeedsYesGivesOneHint(t *testing.T) {
+	for _, args := range []string{"remove m2", "replace 2 m2 http://10.0.0.2:2380"} {
+		withCluster(t, func(t *testing.T, f *fixture) {
+			f.expect(2, args)
+			_, hint, _ := strings.Cut(f.stderr.String(), "Next: ")
+			assert.Equal(t, "pass --yes to accept that\n", hint, &f.stderr)
+		})
+	}
 }
 
 func TestUnsafeRemovalWithoutYesNamesVoterThatIsDown(t *testing.T) {

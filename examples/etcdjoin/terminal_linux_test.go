@@ -93,6 +93,19 @@ func TestTerminalOutputMatchesGoldenFileAndHidesPassword(t *testing.T) {
 	golden(t, "testdata/screen.txt", erasedLine.ReplaceAllString(written, ""))
 }
 
+func TestReplaceByExistingVoterNeedsConfirmationOnTerminal(t *testing.T) {
+	written := onTerminal(t, []string{"", "n", "y"}, func(t *testing.T, f *fixture) {
+		f.startWhenAdded()
+		f.expect(0, "join m4 "+newURL)
+		f.expect(1, "replace m3 m4 "+newURL)
+		f.expect(1, "replace 3 m4 "+newURL)
+		assert.Len(t, f.voters(), 4)
+		f.expect(0, "replace m3 m4 "+newURL)
+		assert.Len(t, f.voters(), 3)
+	})
+	assert.Contains(t, written, "only removes voter 3")
+}
+
 func TestProgressBarMatchesGoldenFileAndIsErasedAtEnd(t *testing.T) {
 	written := onTerminal(t, nil, func(t *testing.T, f *fixture) {
 		o := output{stderr: f.terminal}
