@@ -140,11 +140,14 @@ func withMissingURLs(c Case, entry cluster.ID, err error) error {
 	return err
 }
 
-func addressTakenHint(other cluster.Member) string {
-	if other.Started() {
-		return "if the hosts have new addresses and this disk is not a copy, set Config.UpdateAddress"
+func addressTakenHint(c Case, moved cluster.Seen, other cluster.Member) string {
+	switch {
+	case !other.Started():
+		return "remove that entry if it is unused"
+	case moved.Name != c.Name && other.Name == c.Name:
+		return "pass the name and peer URL of this host; only if the hosts have exchanged both, set Config.UpdateAddress"
 	}
-	return "remove that entry if it is unused"
+	return "if the hosts have new addresses and this disk is not a copy, set Config.UpdateAddress"
 }
 
 // stillAlive explains why a member is kept although the policy allows its removal.

@@ -25,7 +25,7 @@ func joinMoved(c Case) Act {
 	switch _, conflictErr := conflict(c, moved); {
 	case taken && !exchanging(c):
 		// The disk may be in the wrong host.
-		return rule("the new address belongs to another entry", refuse(other.Member, reason.WithHint(reason.Of(why, "%s has the new URL", other.Member), addressTakenHint(other.Member))))
+		return rule("the new address belongs to another entry", refuse(other.Member, reason.WithHint(reason.Of(why, "%s has the new URL", other.Member), addressTakenHint(c, moved, other.Member))))
 	case len(dropped) > len(peerurl.Without(c.PeerURLs, m.PeerURLs)):
 		// The update would drop a URL, probably by mistake.
 		return rule("the caller omitted a peer URL", refuse(m, reason.WithHint(reason.Of(why, "it also has %s", strings.Join(dropped, " and ")), "pass all of its peer URLs")))

@@ -219,7 +219,8 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 		return rule("missing voters would still block the add", noSafeOrder(c, fmt.Sprintf("%s; the add would still fail after the removal: %v", why, blocked(after))))
 	case c.HasDataOf(old.ID) && !c.Policy.Rejoin:
 		// Archiving that data needs Config.Rejoin.
-		return rule("the old member's data must be kept", refuse(old.Member, reason.Of(reason.ErrRemoved, "the replacement would make the data of %s obsolete", old.Member)))
+		return rule("the old member's data must be kept", refuse(old.Member, reason.Within(reason.ErrRemoved,
+			fmt.Errorf("the replacement would make the data of %s obsolete", old.Member))))
 	case join.Do == DoRefuse || join.Do == DoWait && !added:
 		// A member is removed only if the join can succeed afterwards.
 		return rule("the join would fail or wait after the remove", join)

@@ -127,6 +127,17 @@ func TestJoinAtAnotherMembersAddressNeedsUpdateAddressAndNoConflictingServer(t *
 	}
 }
 
+func TestHintSuspectsWrongHostIfNameAndPeerURLBelongToAnotherMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterWithMovedMembers("abc")
+		j, err := learner.NewJoiner(fake, "m2", member.Config{Start: fake.Start, DataDir: fake.Host(hostURL('a'))})
+		require.NoError(t, err)
+		_, err = j.Join(t.Context(), hostURL('b'))
+		require.ErrorIs(t, err, member.ErrAddress)
+		assert.ErrorContains(t, err, "Next: pass the name and peer URL of this host")
+	})
+}
+
 func TestDataNewerThanClusterIsArchivedOnlyWithArchiveNewerData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, url := clusterWithMovedMembers("abc"), hostURL('b')
