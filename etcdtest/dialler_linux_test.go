@@ -3,6 +3,8 @@ package etcdtest
 import (
 	"context"
 	"net"
+	"runtime/pprof"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,7 +27,10 @@ func TestSlowSourceLookupDoesNotStallOpenConnections(t *testing.T) {
 	conn, err := net.Dial("tcp", link.Addr())
 	require.NoError(t, err)
 	defer conn.Close()
-	time.Sleep(200 * time.Millisecond) // lets the link begin its lookup
+	require.Eventually(t, func() bool {
+		var stacks strings.Builder
+		return pprof.Lookup("goroutine").WriteTo(&stacks, 1) == nil && strings.Contains(stacks.String(), "(*kernelTables).inode")
+	}, time.Minute, 10*time.Millisecond, "the link did not begin its lookup")
 	_, err = client.Get(ctx, "k")
 	require.NoError(t, err)
 }
