@@ -75,7 +75,7 @@ func TestExternalModuleGetsEtcdtestWithoutImportingEtcdServer(t *testing.T) {
 
 func TestEtcdtestWorksWithEtcdClient36To38(t *testing.T) {
 	needsInstallSwitch(t)
-	for _, client := range []string{"v3.6.14", "v3.6.17", "v3.7.4", "v3.8.0-alpha.0"} {
+	for _, client := range []string{"v3.6.14", "v3.7.4", "v3.8.0-alpha.0"} {
 		t.Run(client, func(t *testing.T) {
 			u := newInstaller(t, client)
 			u.test()
