@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -11,6 +12,18 @@ import (
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
+
+func TestEtcdExitsSoonAfterItsDataIsDeleted(t *testing.T) {
+	t.Parallel()
+	onEachRelease(t, "one voter", func(t *testing.T, release string) {
+		h := newSite(t, release, "", 1).hosts[0]
+		require.NoError(t, os.RemoveAll(filepath.Join(h.dir, "member")))
+		require.Eventually(t, func() bool { return !h.process.Running() }, 90*time.Second, 100*time.Millisecond)
+		log, err := os.ReadFile(h.process.Log)
+		require.NoError(t, err)
+		require.Contains(t, string(log), "failed to purge")
+	})
+}
 
 // The quorum needs both voters, so the server must keep running until its member is removed.
 func TestReplaceRecoversOneOfTwoVotersIfItsDataWasDeletedWhileItRuns(t *testing.T) {
