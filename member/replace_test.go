@@ -345,6 +345,17 @@ func TestReplaceInPlaceArchivesOldDataOnlyWithRejoin(t *testing.T) {
 	})
 }
 
+func TestReplaceOnOldHostKeepsOldMemberIfPeerURLBelongsToAnotherRunningMember(t *testing.T) {
+	for _, rejoin := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			fake := clusterOf(3)
+			_, err := joinerAt(t, fake, "m3", hostURL(1), func(c *member.Config) { c.Rejoin = rejoin }).Replace(t.Context(), 1, hostURL(3))
+			assert.ErrorContains(t, err, "Next: pass the name and peer URL of this host")
+			assert.Empty(t, fake.Writes())
+		})
+	}
+}
+
 func TestReplaceOnAnotherHostKeepsOldMemberIfNewServerNeverStarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)

@@ -55,10 +55,10 @@ func (a *app) replace(ctx context.Context, args []string) error {
 		return usagef("%s has the name or URL of the new member, so a repeated run could confuse them. Next: give its ID %s", args[0], old.ID)
 	}
 	state := statefile.File{Path: path}
-	if !a.yes && onlyRemoves(ctx, s, old, atURL, state) {
+	if onlyRemoves(ctx, s, old, atURL, state) {
 		// A script may be continuing a run without its state directory, so only a terminal gets a question.
 		effect := fmt.Sprintf("%s is already a voter, so this only removes %s, which is running", atURL.Member, old)
-		if !a.interactive() {
+		if a.yes || !a.interactive() {
 			a.out.note(member.Warned, effect)
 		} else if err := a.confirm(ctx, effect, old); err != nil {
 			return withAdvice(err)

@@ -183,7 +183,8 @@ func joinWithOldData(c Case, own cluster.Seen) Act {
 	why := reason.Of(reason.ErrRemoved, "found member %s, expected %s", c.Data.MemberID, entry)
 	if own.Started() && own.Liveness == cluster.Alive && c.Absent[c.Data.MemberID].Proven() {
 		// Config.DataDir or the peer URL is wrong.
-		return rule("the member runs on other data", refuse(own.Member, reason.Of(why, "it is running on another data directory")))
+		return rule("the member runs on other data", refuse(own.Member, reason.WithHint(reason.Of(why, "it is running on another data directory"),
+			"pass the peer URL and data directory of this host")))
 	}
 	// The new entry needs an empty directory.
 	return rule("old data blocks the start", archive(c, own.Member, why))

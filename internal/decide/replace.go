@@ -208,9 +208,14 @@ const addFollowsWithin = 7 * time.Second
 // removeFirst removes the old member if the rest keeps a quorum and the join can follow.
 func removeFirst(c Case, old cluster.Seen, why string) Act {
 	removal, after := removeMember(c, old.ID), c.without(old)
-	_, added := after.Own()
+	own, added := after.Own()
 	liveVoter := c.Snapshot.InContact(old) && !old.Learner
 	switch join, f := Joining(after), cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member); {
+	case c.HasDataOf(old.ID) && own.Started() && own.Liveness == cluster.Alive:
+		// The caller is on the old member's host, and passed the peer URL of another host.
+		return rule("the new member runs on another host", refuse(own.Member, reason.WithHint(
+			reason.Within(reason.ErrRemoved, fmt.Errorf("this host has the data of %s, and %s is running on another data directory", old.Member, own.Member)),
+			"pass the name and peer URL of this host")))
 	case removal.Do == DoRefuse:
 		// The remaining voters would lose the quorum.
 		return rule("the old member cannot be removed first", noSafeOrder(c, fmt.Sprintf("the old member must be removed first, because %s: %v", why, removal.Why)))
