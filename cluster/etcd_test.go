@@ -330,15 +330,13 @@ func TestClientErrorsMatchRPCTypesAndContextErrors(t *testing.T) {
 
 // By default, gRPC waits at least a second before it reconnects.
 func TestFirstCallAfterServerStartSucceedsDespiteEarlierFailedDials(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, l.Close())
-	e := clientOf(t, cluster.ClientConfig{}, "http://"+l.Addr().String())
+	url := deadURL(t)
+	e := clientOf(t, cluster.ClientConfig{}, url)
 	for range 5 {
-		_, err = e.List(within(t, time.Minute), callerEndpoints)
+		_, err := e.List(within(t, time.Minute), callerEndpoints)
 		require.Error(t, err)
 	}
-	l, err = net.Listen("tcp", l.Addr().String())
+	l, err := net.Listen("tcp", strings.TrimPrefix(url, "http://"))
 	require.NoError(t, err)
 	serveOn(t, l, &server{})
 	start := time.Now()

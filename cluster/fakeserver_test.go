@@ -66,9 +66,21 @@ type request struct {
 // serve starts a server on the loopback interface.
 func serve(t *testing.T, s *server, opts ...grpc.ServerOption) *server {
 	t.Helper()
+	return serveOn(t, listenReserved(t), s, opts...)
+}
+
+// listenReserved returns a listener on a port that stays reserved after Close, until the test ends. Otherwise
+// the kernel could give the port to another server. An open connection reserves it.
+func listenReserved(t *testing.T) net.Listener {
+	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	return serveOn(t, l, s, opts...)
+	dialled, err := net.Dial("tcp", l.Addr().String())
+	require.NoError(t, err)
+	accepted, err := l.Accept()
+	require.NoError(t, err)
+	t.Cleanup(func() { _, _ = dialled.Close(), accepted.Close() })
+	return l
 }
 
 func serveOn(t *testing.T, l net.Listener, s *server, opts ...grpc.ServerOption) *server {
@@ -97,8 +109,7 @@ func serveOn(t *testing.T, l net.Listener, s *server, opts ...grpc.ServerOption)
 // deadURL returns a URL that refuses connections.
 func deadURL(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
+	l := listenReserved(t)
 	require.NoError(t, l.Close())
 	return "http://" + l.Addr().String()
 }

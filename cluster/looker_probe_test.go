@@ -43,7 +43,7 @@ func TestAnyResponseAtPeerURLCountsAsSignOfLife(t *testing.T) {
 			server := httptest.NewServer(handler)
 			defer server.Close()
 			if handler == nil {
-				server.Close()
+				server.URL = "http://127.0.0.1:1"
 			}
 			c, err := clientv3.New(clientv3.Config{Endpoints: []string{"127.0.0.1:1"}})
 			require.NoError(t, err)

@@ -263,10 +263,7 @@ func TestPutTakesEffectIfResponseIsSwallowed(t *testing.T) {
 }
 
 func TestALinkToClosedPortResetsConnections(t *testing.T) {
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, lis.Close())
-	assert.ErrorIs(t, dialAndRead(etcdtest.NewLink(t, lis.Addr().String())), syscall.ECONNRESET)
+	assert.ErrorIs(t, dialAndRead(etcdtest.NewLink(t, "127.0.0.1:1")), syscall.ECONNRESET)
 }
 
 // startWithLearner starts one voter and one learner, each behind a link.
