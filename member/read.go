@@ -49,6 +49,7 @@ func (r *reader) facts(ctx context.Context, fresh bool) (c decide.Case, err erro
 	r.report.recordResult("read", nil)
 	r.report.warnOfWrongServers(s)
 	r.report.warn(decide.NameWarning(c))
+	r.report.warn(decide.WrongHostWarning(c))
 	r.report.warn(decide.RevisionWarning(c))
 	if removed := r.journal.RecordList(s, r.goal.PeerURLs); removed != 0 {
 		if err := r.onRemoved(ctx, s, removed); err != nil {

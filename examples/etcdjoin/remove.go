@@ -55,9 +55,9 @@ func (a *app) replace(ctx context.Context, args []string) error {
 		return usagef("%s has the name or URL of the new member, so a repeated run could confuse them. Next: give its ID %s", args[0], old.ID)
 	}
 	state := statefile.File{Path: path}
-	if onlyRemoves(ctx, s, old, atURL, state) {
+	if isListed(s, old.ID) && onlyRemoves(ctx, old, atURL, state) {
 		// A script may be continuing a run without its state directory, so only a terminal gets a question.
-		effect := fmt.Sprintf("%s is already a voter, so this only removes %s, which is running", atURL.Member, old)
+		effect := fmt.Sprintf("%s is already a voter, so this only removes %s", atURL.Member, old)
 		if a.yes || !a.interactive() {
 			a.out.note(member.Warned, effect)
 		} else if err := a.confirm(ctx, effect, old); err != nil {
@@ -80,12 +80,11 @@ func (a *app) replace(ctx context.Context, args []string) error {
 	return a.out.result(r, a.describeRemoval(s, old)+"\n"+summary(r.Result), err)
 }
 
-// onlyRemoves reports whether a replacement would remove a running voter in favour of a voter that no
+// onlyRemoves reports whether a replacement would remove a voter in favour of a voter that no
 // unfinished run has added. That suggests swapped arguments, or an old command that is repeated.
-func onlyRemoves(ctx context.Context, s cluster.Snapshot, old cluster.Member, replacement cluster.Seen, state statefile.File) bool {
-	seen, _ := s.ByID(old.ID)
+func onlyRemoves(ctx context.Context, old cluster.Member, replacement cluster.Seen, state statefile.File) bool {
 	unfinished, _ := state.Pending(ctx) // Replace reports an unreadable file
-	return replacement.ID != 0 && replacement.ID != old.ID && !replacement.Learner && !old.Learner && s.InContact(seen) && !unfinished
+	return replacement.ID != 0 && replacement.ID != old.ID && !replacement.Learner && !old.Learner && !unfinished
 }
 
 // describeRemoval returns the result line for m. before was read before the removal.

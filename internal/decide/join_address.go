@@ -240,6 +240,8 @@ func runningMemberHint(c Case, m cluster.Member) string {
 	switch {
 	case len(c.Snapshot.Members) == 1 && peerurl.OnlyLocal(m.PeerURLs, c.PeerURLs):
 		return "pass the endpoints of the cluster to join"
+	case m.Name != c.Name && c.Old != 0:
+		return "run the replacement on the new member's host"
 	case m.Name != c.Name:
 		return "pass that member's name and peer URL; another member needs its own data directory"
 	case m.Learner:

@@ -26,6 +26,7 @@ type Replacement struct {
 	Old          cluster.Member // the old member as last listed
 	Began        time.Time      // the time of the first member list with a quorum
 	Voters       int            // the number of voters at the beginning
+	OwnVoter     cluster.ID     // the voter with the new member's peer URLs at the beginning; 0 if there was none
 	BlockedSince time.Time      // since when missing voters have blocked the replacement; zero if they do not
 	Order        Order
 	Because      string // the reason for Order
@@ -35,6 +36,9 @@ type Replacement struct {
 func (r Replacement) After(c Case) Replacement {
 	if r.Voters == 0 && !c.Snapshot.NoQuorum {
 		r.Began, r.Voters = c.Snapshot.At, len(c.Snapshot.Voters())
+		if own, _ := c.Own(); own.Voting() {
+			r.OwnVoter = own.ID
+		}
 	}
 	old, listed := c.Snapshot.ByID(c.Old)
 	if listed {
@@ -189,7 +193,7 @@ func addFirst(c Case, old cluster.Seen) Act {
 	case join.Do != DoDone:
 		// The old member is kept until the new one serves clients.
 		return rule("the new member has yet to serve", join.inOrder(AddFirst, "the old member is kept until the new voter serves clients"))
-	case shrinks && c.Started() == join.Member.ID:
+	case shrinks && c.Started() == join.Member.ID && c.Replacement.OwnVoter == 0:
 		// Another replacement may be in progress.
 		return rule("another voter was removed during the join", awaitMissingVoter(c, old, f))
 	case shrinks:
@@ -209,12 +213,13 @@ const addFollowsWithin = 7 * time.Second
 func removeFirst(c Case, old cluster.Seen, why string) Act {
 	removal, after := removeMember(c, old.ID), c.without(old)
 	own, added := after.Own()
+	_, dataListed := c.Snapshot.ByID(c.Data.MemberID)
 	liveVoter := c.Snapshot.InContact(old) && !old.Learner
 	switch join, f := Joining(after), cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member); {
-	case c.HasDataOf(old.ID) && own.Started() && own.Liveness == cluster.Alive:
+	case c.HasDataOf(old.ID) && own.Started():
 		// The caller is on the old member's host, and passed the peer URL of another host.
 		return rule("the new member runs on another host", refuse(own.Member, reason.WithHint(
-			reason.Within(reason.ErrRemoved, fmt.Errorf("this host has the data of %s, and %s is running on another data directory", old.Member, own.Member)),
+			reason.Within(reason.ErrRemoved, fmt.Errorf("this host has the data of %s, and %s uses another data directory", old.Member, own.Member)),
 			"pass the name and peer URL of this host")))
 	case removal.Do == DoRefuse:
 		// The remaining voters would lose the quorum.
@@ -229,6 +234,9 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 	case join.Do == DoRefuse || join.Do == DoWait && !added:
 		// A member is removed only if the join can succeed afterwards.
 		return rule("the join would fail or wait after the remove", join)
+	case c.hasData() && !dataListed && !c.Absent[c.Data.MemberID].Proven():
+		// The join may refuse that data after the proof.
+		return rule("the data's member is unlisted before the remove", proveAbsent(c, c.Data.MemberID))
 	case liveVoter && f.VotersAfter < c.Replacement.Voters-1:
 		// Running voters are replaced one at a time.
 		return rule("another voter was removed first", awaitMissingVoter(c, old, f))

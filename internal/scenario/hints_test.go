@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
@@ -282,12 +283,17 @@ func TestHintSuggestsStoppingVoterOnlyIfQuorumSurvives(t *testing.T) {
 }
 
 func TestFailedReplaceReportsThatOldMemberStaysRemoved(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		etcd := clustertest.New(a, b, c)
-		etcd.Kill(3)
-		j, err := learner.NewJoiner(etcd, "new", member.Config{Start: func(context.Context, member.StartSpec) error { return assert.AnError }})
-		require.NoError(t, err)
-		_, err = j.Replace(t.Context(), 3, d)
-		assert.ErrorContains(t, err, "the old member 3 stays removed")
-	})
+	for _, addFails := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			etcd := clustertest.New(a, b, c)
+			etcd.Kill(3)
+			if addFails {
+				etcd.Fault(clustertest.OpAdd, 1, clustertest.Fault{Before: rpctypes.ErrPermissionDenied})
+			}
+			j, err := learner.NewJoiner(etcd, "new", member.Config{Start: func(context.Context, member.StartSpec) error { return assert.AnError }})
+			require.NoError(t, err)
+			_, err = j.Replace(t.Context(), 3, d)
+			assert.ErrorContains(t, err, "old member 3 stays removed")
+		})
+	}
 }
