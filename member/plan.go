@@ -137,7 +137,7 @@ func (op *operation) plan(ctx context.Context) (Plan, error) {
 
 // extraWarnings returns the warnings that are missing from the text of act.
 func extraWarnings(c decide.Case, act decide.Act) []string {
-	return slices.DeleteFunc(append(decide.Warnings(c), decide.EvenWarning(c, act)), func(line string) bool { return strings.Contains(act.Text, line) })
+	return slices.DeleteFunc(append(decide.Warnings(c), decide.EvenWarning(c, act), decide.WrongHostWarning(c)), func(line string) bool { return strings.Contains(act.Text, line) })
 }
 
 // promotionForecast returns the effect of the promotion on the quorum; zero if the member is a

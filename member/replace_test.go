@@ -361,6 +361,24 @@ func TestReplaceOnOldHostKeepsOldMemberIfPeerURLBelongsToAnotherMember(t *testin
 	}
 }
 
+func TestReplaceInPlaceKeepsRunningMemberIfHostHasDataOfRemovedMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		fake.Host(newPeerURL).SetData(clustertest.ClusterID, 9)
+		_, err := joinerAt(t, fake, "m2", newPeerURL, func(c *member.Config) { c.Rejoin = true }).Replace(t.Context(), 2, hostURL(2))
+		assert.ErrorContains(t, err, "Next: pass the name and peer URL of this host")
+		assert.Empty(t, fake.Writes())
+	})
+}
+
+func TestPlanReplaceWarnsIfHostLacksDataOfRunningMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		plan, err := joinerAt(t, clusterOf(3), "m2", newPeerURL).PlanReplace(t.Context(), 2, hostURL(2))
+		require.NoError(t, err)
+		assert.Contains(t, plan.String(), "check that this is the member's host")
+	})
+}
+
 func TestReplaceOnThirdMembersHostSuggestsNewHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, err := joinerAt(t, clusterOf(3), "new", hostURL(1)).Replace(t.Context(), 3, newPeerURL)

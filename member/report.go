@@ -184,7 +184,7 @@ func (r *reporter) joinError(err error) *JoinError {
 		e.Last = reason.Redacted(entry.Server.LastReport)
 	}
 	if entry.Promotion.InFlight() && r.step == StepPromote && classify.IsDeadline(err) {
-		e.Hint = "call Join again to see if it was promoted"
+		e.Hint = "call again to see if it was promoted"
 	}
 	if canceledEarly(err) {
 		e.Hint = reason.Hint(context.Canceled)

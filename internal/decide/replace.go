@@ -218,9 +218,7 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 	switch join, f := Joining(after), cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member); {
 	case c.HasDataOf(old.ID) && own.Started():
 		// The caller is on the old member's host, and passed the peer URL of another host.
-		return rule("the new member runs on another host", refuse(own.Member, reason.WithHint(
-			reason.Within(reason.ErrRemoved, fmt.Errorf("this host has the data of %s, and %s uses another data directory", old.Member, own.Member)),
-			"pass the name and peer URL of this host")))
+		return rule("the new member runs on another host", refuseWrongHost(c, own.Member))
 	case removal.Do == DoRefuse:
 		// The remaining voters would lose the quorum.
 		return rule("the old member cannot be removed first", noSafeOrder(c, fmt.Sprintf("the old member must be removed first, because %s: %v", why, removal.Why)))
@@ -234,6 +232,9 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 	case join.Do == DoRefuse || join.Do == DoWait && !added:
 		// A member is removed only if the join can succeed afterwards.
 		return rule("the join would fail or wait after the remove", join)
+	case c.hasData() && !dataListed && old.Liveness == cluster.Alive && peerurl.Overlap(old.PeerURLs, c.PeerURLs):
+		// The caller is on another host, which cannot listen on the old member's peer URL.
+		return rule("the old member runs on another host", refuseWrongHost(c, old.Member))
 	case c.hasData() && !dataListed && !c.Absent[c.Data.MemberID].Proven():
 		// The join may refuse that data after the proof.
 		return rule("the data's member is unlisted before the remove", proveAbsent(c, c.Data.MemberID))
@@ -249,6 +250,12 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 	}
 	// The join can follow at once.
 	return rule("the old member is removed first", removal.inOrder(RemoveFirst, why))
+}
+
+// refuseWrongHost refuses a replacement because m has the new member's peer URL, but not this host's data.
+func refuseWrongHost(c Case, m cluster.Member) Act {
+	why := fmt.Errorf("this host has the data of member %s, and %s uses another data directory", c.Data.MemberID, m)
+	return refuse(m, reason.WithHint(reason.Within(reason.ErrRemoved, why), "pass the name and peer URL of this host"))
 }
 
 func awaitMissingVoter(c Case, old cluster.Seen, f cluster.Forecast) Act {

@@ -8,10 +8,35 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
+
+// replace calls Replace with Rejoin on h. It passes the name and peer URL of the host named.
+func (h *host) replace(old cluster.ID, named *host) error {
+	config := h.config(h.spec())
+	config.Observe, config.Rejoin = kit.LogEvents(h.t), true
+	j, err := learner.NewJoiner(h.client(), named.name, config)
+	if err == nil {
+		_, err = j.Replace(kit.Within(h.t, waitTimeout), old, named.address.PeerURL)
+	}
+	return err
+}
+
+func TestReplaceOnWrongHostKeepsAllVoters(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 3)
+	first, second, former := s.hosts[0], s.hosts[1], s.hosts[2]
+	require.NoError(t, member.Leave(kit.Within(t, waitTimeout), s.client(), former.data().MemberID, former.config(former.spec())))
+	s.hosts = s.hosts[:2]
+
+	const hint = "Next: pass the name and peer URL of this host"
+	require.ErrorContains(t, first.replace(first.data().MemberID, second), hint)
+	require.ErrorContains(t, former.replace(second.data().MemberID, second), hint)
+	s.requireHealthy()
+}
 
 func TestEtcdExitsSoonAfterItsDataIsDeleted(t *testing.T) {
 	t.Parallel()
@@ -37,12 +62,7 @@ func TestReplaceRecoversOneOfTwoVotersIfItsDataWasDeletedWhileItRuns(t *testing.
 		require.ErrorIs(t, err, member.ErrVoter)
 		require.ErrorContains(t, err, "call Replace with its ID and Config.Rejoin")
 
-		config := h.config(h.spec())
-		config.Observe, config.Rejoin = kit.LogEvents(t), true
-		j, err := learner.NewJoiner(h.client(), h.name, config)
-		require.NoError(t, err)
-		_, err = j.Replace(kit.Within(t, waitTimeout), old, h.address.PeerURL)
-		require.NoError(t, err)
+		require.NoError(t, h.replace(old, h))
 		require.NotEqual(t, old, h.data().MemberID)
 		s.requireHealthy()
 	})
