@@ -52,8 +52,8 @@ type Replacement struct {
 //
 // Replace can be called again after any failure or crash, and then does only what is missing.
 // If the new member is already a voter, only Config.State distinguishes it from a member that
-// existed before. Without State, Replace then removes old unless that lowers the number of tolerated
-// failures: it goes from four running voters to three and from two to one, but not from three to two.
+// existed before. Without a record in State, Replace then removes old unless that lowers the number of
+// tolerated failures: it goes from four running voters to three and from two to one, but not from three to two.
 //
 // If old is absent from the member list, Replace confirms that, which takes a second, and treats
 // the removal as done. This includes an ID that never existed. A failed join is undone as in

@@ -379,6 +379,15 @@ func TestPlanReplaceWarnsIfHostLacksDataOfRunningMember(t *testing.T) {
 	})
 }
 
+func TestReplaceWithOldNameOnAnotherVotersHostRefusesToShrinkCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		_, err := joinerAt(t, fake, "m3", hostURL(2)).Replace(t.Context(), 3, hostURL(2))
+		assert.ErrorContains(t, err, "is already a voter")
+		assert.Empty(t, fake.Writes())
+	})
+}
+
 func TestReplaceOnThirdMembersHostSuggestsNewHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, err := joinerAt(t, clusterOf(3), "new", hostURL(1)).Replace(t.Context(), 3, newPeerURL)

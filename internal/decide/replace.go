@@ -143,10 +143,10 @@ func unlessReplaced(c Case, next Act) Act {
 
 // whyRemoveFirst returns why the old member must be removed before the add; "" if it can be kept.
 func whyRemoveFirst(c Case, old cluster.Seen) string {
-	switch _, added := c.Own(); {
+	switch own, added := c.Own(); {
 	case peerurl.Overlap(old.PeerURLs, c.PeerURLs):
 		return "it has the new member's peer URL"
-	case c.Name != "" && old.Name == c.Name:
+	case c.Name != "" && old.Name == c.Name && (!own.Started() || own.Name == c.Name): // a member that has started has its own name
 		return "it has the new member's name"
 	case c.HasDataOf(old.ID):
 		return "it uses the new member's data directory"
