@@ -235,7 +235,7 @@ func orPlaceholder(c Case, id cluster.ID, urls []string) []string {
 	return urls
 }
 
-// runningMemberHint returns the hint for a join whose data belongs to the running member m.
+// runningMemberHint returns the hint if this host's data belongs to the running member m.
 func runningMemberHint(c Case, m cluster.Member) string {
 	switch {
 	case len(c.Snapshot.Members) == 1 && peerurl.OnlyLocal(m.PeerURLs, c.PeerURLs):

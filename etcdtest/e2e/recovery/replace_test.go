@@ -14,13 +14,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// replace calls Replace with Rejoin on h. It passes the name and peer URL of the host named.
-func (h *host) replace(old cluster.ID, named *host) error {
+// replace calls Replace with Rejoin on h, with the name and peer URL of target.
+func (h *host) replace(old cluster.ID, target *host) error {
 	config := h.config(h.spec())
 	config.Observe, config.Rejoin = kit.LogEvents(h.t), true
-	j, err := learner.NewJoiner(h.client(), named.name, config)
+	j, err := learner.NewJoiner(h.client(), target.name, config)
 	if err == nil {
-		_, err = j.Replace(kit.Within(h.t, waitTimeout), old, named.address.PeerURL)
+		_, err = j.Replace(kit.Within(h.t, waitTimeout), old, target.address.PeerURL)
 	}
 	return err
 }
@@ -54,8 +54,11 @@ func TestEtcdExitsSoonAfterItsDataIsDeleted(t *testing.T) {
 func TestReplaceRecoversOneOfTwoVotersIfItsDataWasDeletedWhileItRuns(t *testing.T) {
 	t.Parallel()
 	onEachRelease(t, "two voters", func(t *testing.T, release string) {
-		s := newSite(t, release, "", 2)
-		h := s.hosts[1]
+		s := newSite(t, release, "", 1)
+		h := s.addHost()
+		h.settings = map[string]string{"max-wals": "0", "max-snapshots": "0"} // otherwise etcd may exit before a slow test removes it
+		require.NoError(t, h.join())
+		s.write(1, s.hosts...)
 		old := h.data().MemberID
 		require.NoError(t, os.RemoveAll(filepath.Join(h.dir, "member")))
 		err := h.join(rejoin)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -48,6 +49,7 @@ type host struct {
 	name, dir, file string
 	address         *etcdtest.Server // never started; it only reserves the ports
 	process         *manifest.Process
+	settings        map[string]string // more flags of etcd; nil if there are none
 }
 
 // newSite founds a cluster, joins the other hosts and writes keys.
@@ -92,9 +94,10 @@ func (s *site) addHost() *host {
 
 func (h *host) spec() manifest.Spec {
 	spec := manifest.Spec{Version: version.MustParse(h.release), DataDir: h.dir, Without: []string{"initial-corrupt-check"},
-		AdvertiseClientURLs: []string{h.address.ClientURL}, MetricsURLs: []string{h.address.MetricsURL}}
+		AdvertiseClientURLs: []string{h.address.ClientURL}, MetricsURLs: []string{h.address.MetricsURL}, Settings: map[string]string{}}
+	maps.Copy(spec.Settings, h.settings)
 	if h.token != "" {
-		spec.Settings = map[string]string{"initial-cluster-token": h.token}
+		spec.Settings["initial-cluster-token"] = h.token
 	}
 	return spec
 }

@@ -1,0 +1,103 @@
+package member_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+func TestReplaceOnOldHostKeepsOldMemberIfPeerURLBelongsToAnotherMember(t *testing.T) {
+	for _, rejoin := range []bool{false, true} {
+		for _, down := range []bool{false, true} {
+			synctest.Test(t, func(t *testing.T) {
+				fake := clusterOf(5)
+				if down {
+					fake.Kill(3)
+				}
+				_, err := joinerAt(t, fake, "m3", hostURL(1), func(c *member.Config) { c.Rejoin = rejoin }).Replace(t.Context(), 1, hostURL(3))
+				assert.ErrorContains(t, err, "Next: pass the name and peer URL of this host")
+				assert.Empty(t, fake.Writes())
+			})
+		}
+	}
+}
+
+func TestReplaceInPlaceKeepsRunningMemberIfHostHasDataOfRemovedMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		fake.Host(newPeerURL).SetData(clustertest.ClusterID, 9)
+		_, err := joinerAt(t, fake, "m2", newPeerURL, func(c *member.Config) { c.Rejoin = true }).Replace(t.Context(), 2, hostURL(2))
+		assert.ErrorContains(t, err, "Next: pass the name and peer URL of this host")
+		assert.Empty(t, fake.Writes())
+	})
+}
+
+func TestPlanReplaceWarnsIfHostLacksDataOfRunningMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		plan, err := joinerAt(t, clusterOf(3), "m2", newPeerURL).PlanReplace(t.Context(), 2, hostURL(2))
+		require.NoError(t, err)
+		assert.Contains(t, plan.String(), "check that this is the member's host")
+	})
+}
+
+func TestReplaceWithOldNameOnAnotherVotersHostRefusesToShrinkCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		_, err := joinerAt(t, fake, "m3", hostURL(2)).Replace(t.Context(), 3, hostURL(2))
+		assert.ErrorContains(t, err, "is already a voter")
+		assert.Empty(t, fake.Writes())
+	})
+}
+
+func TestReplaceOnThirdMembersHostSuggestsNewHost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, err := joinerAt(t, clusterOf(3), "new", hostURL(1)).Replace(t.Context(), 3, newPeerURL)
+		assert.ErrorContains(t, err, "Next: run the replacement on the new member's host")
+	})
+}
+
+func TestReplaceInPlaceWarnsBeforeMayRemoveIfHostLacksDataOfRunningMember(t *testing.T) {
+	for host, warns := range map[string]bool{newPeerURL: true, hostURL(2): false} {
+		synctest.Test(t, func(t *testing.T) {
+			warned := false
+			_, err := joinerAt(t, clusterOf(3), "m2", host, func(c *member.Config) {
+				c.Rejoin = true
+				c.Observe = func(e member.Event) {
+					warned = warned || strings.Contains(e.Text, "check that this is the member's host")
+				}
+				c.MayRemove = func(context.Context, cluster.Member) error { return assert.AnError }
+			}).Replace(t.Context(), 2, hostURL(2))
+			require.ErrorIs(t, err, assert.AnError)
+			assert.Equal(t, warns, warned, host)
+		})
+	}
+}
+
+func TestReplaceKeepsOldMemberIfJoinWouldRefuseDataOfRemovedMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		fake.Kill(3)
+		fake.Host(newPeerURL).SetData(clustertest.ClusterID, 9)
+		_, err := joinerAt(t, fake, "new", newPeerURL).Replace(t.Context(), 3, newPeerURL)
+		assert.ErrorIs(t, err, member.ErrRemoved)
+		assert.Len(t, fake.Members(), 3)
+	})
+}
+
+func TestReplaceByStoppedVoterRestartsItAndRefusesToShrinkCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(5)
+		fake.Kill(5)
+		_, err := joinerAt(t, fake, "m5", hostURL(5)).Replace(t.Context(), 2, hostURL(5))
+		assert.ErrorContains(t, err, "is already a voter")
+		assert.Len(t, fake.LiveVoters(), 5)
+	})
+}
