@@ -101,6 +101,14 @@ func TestReplaceKeepsOldVoterIfAnotherWasRemovedDuringJoin(t *testing.T) {
 	assert.NoError(t, waitsFor(reason.ErrQuorumAtRisk).differs(decide.Replacing(c)))
 }
 
+func TestReplaceInPlaceKeepsRunningVoterIfAnotherWasRemovedFirst(t *testing.T) {
+	for atBeginning, next := range map[int]want{4: remove, 5: waitsFor(reason.ErrQuorumAtRisk)} {
+		c := replacing(2, voters(4)...)
+		c.PeerURLs, c.Replacement.Voters = seen(2).PeerURLs, atBeginning
+		assert.NoError(t, next.differs(decide.Replacing(c)), "%d voters at the beginning", atBeginning)
+	}
+}
+
 // Member 8 has moved to this host, and member 7 is still listed with this host's address.
 func TestMovedMemberTakesOverListedPeerURLOnlyAfterRespondingThere(t *testing.T) {
 	const oldURL, placeholder = "http://10.0.0.8:2380", "http://10.0.0.9:4"

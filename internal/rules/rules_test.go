@@ -28,8 +28,8 @@ func TestDisablingAnyDecisionRuleMakesATestFail(t *testing.T) {
 	b := build(t, rules)
 	candidates := sync.OnceValue(func() map[string][]test { return b.candidates(t) })
 	for _, r := range rules {
-		covers := func(by test) bool { return b.covers(t, by, r.name) }
-		if covers(tests[r.name]) {
+		covers := func(by test) bool { return b.alwaysCovers(t, by, r.name) }
+		if b.covers(t, tests[r.name], r.name) {
 			continue
 		}
 		if !*update {

@@ -70,6 +70,17 @@ func (b binaries) covers(t *testing.T, by test, rule string) bool {
 	return !passed
 }
 
+// alwaysCovers repeats covers 50 times or for 30 seconds, because the result of a test with
+// concurrent callers can depend on their order.
+func (b binaries) alwaysCovers(t *testing.T, by test, rule string) bool {
+	for runs, began := 0, time.Now(); runs < 50 && time.Since(began) < 30*time.Second; runs++ {
+		if !b.covers(t, by, rule) {
+			return false
+		}
+	}
+	return true
+}
+
 // candidates returns the tests that reach each rule: up to 30 scenarios, those that reach the fewest
 // rules first, then the other tests.
 func (b binaries) candidates(t *testing.T) map[string][]test {
