@@ -3,7 +3,7 @@ module github.com/etcdjoin/etcdjoin/manifest/podpatch
 go 1.26.0
 
 require (
-	github.com/etcdjoin/etcdjoin v0.0.0-20261226093237-a18c9b87e3ce
+	github.com/etcdjoin/etcdjoin v0.0.0-20261226101706-153faf781059
 	github.com/stretchr/testify v1.12.1
 	go.uber.org/goleak v1.3.0
 	gopkg.in/evanphx/json-patch.v4 v4.13.0
