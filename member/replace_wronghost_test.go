@@ -49,12 +49,19 @@ func TestPlanReplaceWarnsIfHostLacksDataOfRunningMember(t *testing.T) {
 }
 
 func TestReplaceWithOldNameOnAnotherVotersHostRefusesToShrinkCluster(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		fake := clusterOf(3)
-		_, err := joinerAt(t, fake, "m3", hostURL(2)).Replace(t.Context(), 3, hostURL(2))
-		assert.ErrorContains(t, err, "is already a voter")
-		assert.Empty(t, fake.Writes())
-	})
+	for _, down := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			fake := clusterOf(3)
+			if down {
+				fake.Kill(2) // it restarts under the old member's name
+			}
+			for range 2 {
+				_, err := joinerAt(t, fake, "m3", hostURL(2)).Replace(t.Context(), 3, hostURL(2))
+				assert.ErrorContains(t, err, "is already a voter", "down: %t", down)
+			}
+			assert.Empty(t, fake.Writes(), "down: %t", down)
+		})
+	}
 }
 
 func TestReplaceOnThirdMembersHostSuggestsNewHost(t *testing.T) {

@@ -146,7 +146,7 @@ func whyRemoveFirst(c Case, old cluster.Seen) string {
 	switch own, added := c.Own(); {
 	case peerurl.Overlap(old.PeerURLs, c.PeerURLs):
 		return "it has the new member's peer URL"
-	case c.Name != "" && old.Name == c.Name && (!own.Started() || own.Name == c.Name): // a member that has started under another name needs no free name
+	case c.Name != "" && old.Name == c.Name && (!own.Started() || own.Learner && own.Name == c.Name): // a shared name blocks only the first start and the promotion
 		return "it has the new member's name"
 	case c.HasDataOf(old.ID):
 		return "it uses the new member's data directory"
