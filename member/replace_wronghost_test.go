@@ -48,20 +48,36 @@ func TestPlanReplaceWarnsIfHostLacksDataOfRunningMember(t *testing.T) {
 	})
 }
 
-func TestReplaceWithOldNameOnAnotherVotersHostRefusesToShrinkCluster(t *testing.T) {
-	for _, down := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			fake := clusterOf(3)
-			if down {
-				fake.Kill(2) // it restarts under the old member's name
+func TestReplaceRefusesNameAndPeerURLOfDifferentMembers(t *testing.T) {
+	for voters := 3; voters <= 5; voters++ {
+		for _, name := range []string{"m1", "m3"} {
+			for _, down := range []cluster.ID{0, 2, 3} {
+				synctest.Test(t, func(t *testing.T) {
+					fake := clusterOf(voters)
+					if down != 0 {
+						fake.Kill(down)
+					}
+					before := fake.Members()
+					_, err := joinerAt(t, fake, name, hostURL(2)).Replace(t.Context(), 3, hostURL(2))
+					assert.ErrorIs(t, err, member.ErrOtherName, "%d voters, name %s, down: %s", voters, name, down)
+					assert.Equal(t, before, fake.Members())
+				})
 			}
-			for range 2 {
-				_, err := joinerAt(t, fake, "m3", hostURL(2)).Replace(t.Context(), 3, hostURL(2))
-				assert.ErrorContains(t, err, "is already a voter", "down: %t", down)
-			}
-			assert.Empty(t, fake.Writes(), "down: %t", down)
-		})
+		}
 	}
+}
+
+func TestReplaceKeepsOldMemberIfAnotherVoterAlreadyHasItsName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(3)
+		fake.Kill(2)
+		j := joinerAt(t, fake, "m3", hostURL(2))
+		_, err := j.Join(t.Context(), hostURL(2)) // restarts member 2 as m3
+		require.NoError(t, err)
+		_, err = j.Replace(t.Context(), 3, hostURL(2))
+		assert.ErrorContains(t, err, "is already a voter")
+		assert.Empty(t, fake.Writes())
+	})
 }
 
 func TestReplaceOnThirdMembersHostSuggestsNewHost(t *testing.T) {

@@ -189,7 +189,12 @@ func addFirst(c Case, old cluster.Seen) Act {
 	}
 	join, f := Joining(c), cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member)
 	shrinks := c.Saved.ID != join.Member.ID && f.VotersAfter < c.Replacement.Voters && f.MarginAfter < f.Margin
-	switch {
+	switch own, _ := c.Own(); {
+	case own.Voting() && own.Started() && own.Name != c.Name && c.memberWithSameName(own.ID).ID != 0:
+		// The arguments are mixed up. A join would accept that as a renamed host.
+		return rule("the name and the peer URL belong to different members", refuse(own.Member, reason.WithHint(
+			reason.Of(reason.ErrOtherName, "the peer URL belongs to %s, but the name to %s", own.Member, c.memberWithSameName(own.ID).Member),
+			"pass the name and peer URL of the new member, on its host")))
 	case join.Do != DoDone:
 		// The old member is kept until the new one serves clients.
 		return rule("the new member has yet to serve", join.inOrder(AddFirst, "the old member is kept until the new voter serves clients"))
