@@ -54,6 +54,8 @@ type Replacement struct {
 // If the new member is already a voter, only Config.State distinguishes it from a member that
 // existed before. Without a record in State, Replace then removes old unless that lowers the number of
 // tolerated failures: it goes from four running voters to three and from two to one, but not from three to two.
+// A stopped old member is removed at any cluster size, if the others keep a quorum. With a record of an
+// unfinished call, Replace does not compare old with that call's ID, so pass the same one.
 //
 // If old is absent from the member list, Replace confirms that, which takes a second, and treats
 // the removal as done. This includes an ID that never existed. A failed join is undone as in
