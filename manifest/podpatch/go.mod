@@ -3,7 +3,7 @@ module github.com/etcdjoin/etcdjoin/manifest/podpatch
 go 1.26.0
 
 require (
-	github.com/etcdjoin/etcdjoin v0.0.0-20261226120125-103a57ed4a60
+	github.com/etcdjoin/etcdjoin v0.0.0-20261226120313-16177d05c4cb
 	github.com/stretchr/testify v1.12.1
 	go.uber.org/goleak v1.3.0
 	gopkg.in/evanphx/json-patch.v4 v4.13.0
