@@ -2,15 +2,19 @@
 // versions of this library keep working. It uses only the public API.
 //
 // Each folder in testdata was written by the version it is named after and is never
-// updated. To add a version, check it out and run:
+// updated. It omits the files that are byte-identical to those of an earlier version.
+// To add a version, check it out and run:
 //
 //	go test ./internal/compat -record testdata/VERSION
 package compat_test
 
 import (
+	"bytes"
 	"flag"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -26,17 +30,38 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func forEachVersion(t *testing.T, name string, current func() []byte, check func(t *testing.T, recorded []byte)) {
 	t.Helper()
 	if *recordDir != "" {
-		path := filepath.Join(*recordDir, name)
-		require.NoFileExists(t, path, "recorded files must not change")
-		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
-		require.NoError(t, os.WriteFile(path, current(), 0o644))
+		record(t, name, current())
 	}
+	copies := readCopies(t, name)
+	require.NotEmpty(t, copies, "no version has recorded %s", name)
+	for _, version := range slices.Sorted(maps.Keys(copies)) {
+		t.Run(version, func(t *testing.T) { check(t, copies[version]) })
+	}
+}
+
+// record saves content as the named file of this version, unless an earlier version has the same.
+func record(t *testing.T, name string, content []byte) {
+	t.Helper()
+	path := filepath.Join(*recordDir, name)
+	require.NoFileExists(t, path, "recorded files must not change")
+	for _, earlier := range readCopies(t, name) {
+		if bytes.Equal(earlier, content) {
+			return
+		}
+	}
+	require.NoError(t, os.MkdirAll(*recordDir, 0o755))
+	require.NoError(t, os.WriteFile(path, content, 0o644))
+}
+
+// readCopies returns the content of the named file by version.
+func readCopies(t *testing.T, name string) map[string][]byte {
+	t.Helper()
 	paths, err := filepath.Glob(filepath.Join("testdata", "*", name))
 	require.NoError(t, err)
-	require.NotEmpty(t, paths, "no version has recorded %s", name)
+	copies := map[string][]byte{}
 	for _, path := range paths {
-		recorded, err := os.ReadFile(path)
+		copies[filepath.Base(filepath.Dir(path))], err = os.ReadFile(path)
 		require.NoError(t, err)
-		t.Run(filepath.Base(filepath.Dir(path)), func(t *testing.T) { check(t, recorded) })
 	}
+	return copies
 }
