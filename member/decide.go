@@ -37,7 +37,7 @@ func (op *operation) applyRules(ctx context.Context, fresh bool) (d *decision, e
 	}
 	if err == nil {
 		known := op.read.conditions(ctx, d.facts, d.act)
-		d.decide(func(c decide.Case) decide.Act { return decide.Guard(c, d.act, known) })
+		d.act = decide.Guard(d.facts, d.act, known)
 	}
 	return d, err
 }
@@ -45,31 +45,25 @@ func (op *operation) applyRules(ctx context.Context, fresh bool) (d *decision, e
 // completeFacts decides, and adds the facts that only some actions need. It reports whether all voters must
 // be read again: before a write or a refusal, their status must not be from an earlier pass.
 func (op *operation) completeFacts(ctx context.Context, d *decision, fresh bool) (readAgain bool, err error) {
-	if d.decide(op.rules); (d.act.Writes() || d.act.Do == DoRefuse) && !d.facts.Snapshot.Fresh && !fresh {
+	if d.act = op.rules(d.facts); (d.act.Writes() || d.act.Do == DoRefuse) && !d.facts.Snapshot.Fresh && !fresh {
 		return true, nil
 	}
 	if decide.NeedsURLChecks(d.facts, d.act) {
 		if d.facts, err = op.read.withURLChecks(ctx, d.facts); err != nil {
 			return false, err
 		}
-		d.decide(op.rules)
+		d.act = op.rules(d.facts)
 	}
 	if decide.NeedsProcessStarts(d.facts, d.act) {
 		if d.facts.ProcessStarts = op.ask.ProcessStarts(ctx, d.facts.Snapshot); ctx.Err() != nil {
 			return false, ctx.Err()
 		}
-		d.decide(op.rules)
+		d.act = op.rules(d.facts)
 	}
 	if retry, err := op.looker.GhostCheck(); retry && err != nil && decide.MayRemoveGhost(d.facts, d.act) {
 		return true, nil
 	}
 	return op.read.findGhost(ctx, d.facts, d.act)
-}
-
-// decide sets the action. Each rule table copies the facts, so the rules need about 60 KiB of stack, which
-// the pass would keep while it waits for the response to a write.
-func (d *decision) decide(rules func(decide.Case) decide.Act) {
-	onOwnStack(func() { d.act = rules(d.facts) })
 }
 
 // confirmPromotion checks that the learner will work as a voter, and warns of the remaining risks.

@@ -91,8 +91,7 @@ func (op *operation) run(ctx context.Context) (*decision, error) {
 // returns false for the last action. It returns the result of the last pass.
 func (op *operation) runWhile(ctx context.Context, more func(decide.Act) bool) (d *decision, w *wait, err error) {
 	for {
-		// A pass needs 32 KiB of stack or more, which this goroutine would keep while it sleeps.
-		onOwnStack(func() { d, w, err = op.pass(ctx, op.goal.Stepping() || op.server.CaughtUp()) })
+		d, w, err = op.pass(ctx, op.goal.Stepping() || op.server.CaughtUp())
 		if err != nil || d.act.Do == DoDone || !more(d.act) {
 			return d, w, err
 		}
