@@ -35,7 +35,9 @@ func Identity(start member.StartSpec) map[string]string {
 // If set has initial-advertise-peer-urls, Edit prepares the file to start that member:
 //
 //   - URLs of the former host move to the new one. An address of neither host is an
-//     error, and so is a host name if etcd needs an IP address to listen on.
+//     error, and so is a host name if etcd needs an IP address to listen on. Names are not
+//     resolved: if the file has no former host, its IP addresses are kept for a peer URL
+//     with a host name, and its host names for a peer URL with an IP address.
 //   - Peer and client URLs that are missing or only on localhost get the member's
 //     address, and so does an advertised 0.0.0.0.
 //     This opens the client port to the network; if only the peer port has
@@ -121,7 +123,9 @@ func (e *editor) prepareStart(values map[string]string, port localPort) {
 	}
 	e.moveHost(values, port)
 	e.fillEmptyBlock()
-	e.refuseInVariable(func(f fileSetting) bool { return f.name == "force-new-cluster" })
+	for _, f := range filter(e.inVariables, func(f fileSetting) bool { return f.name == "force-new-cluster" }) {
+		e.fail(fault(f.line, "%s has --%s, which creates a cluster that contains only this member: remove it; %s", f.label, f.name, rebuildAdvice))
+	}
 }
 
 // applyRules adds implied settings to values and returns the faults that the edit

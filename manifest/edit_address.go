@@ -88,7 +88,7 @@ func (h hostMove) move(f fileSetting, raw string) string {
 	case !isRemote(raw) || net.ParseIP(host).IsUnspecified() || slices.Contains(mapped(h.to, hostOf), host):
 	case i >= 0 && h.successor(i).Host != "":
 		host = h.successor(i).Hostname()
-	case !net.ParseIP(host).IsLoopback():
+	case !net.ParseIP(host).IsLoopback() && !h.mayBeNewHost(raw):
 		h.fail(fault(f.line, "%s has %s, which is an address of neither the old nor the new host: set %s, too", f.label, raw, f.canonical()))
 	}
 	// If the listen port differs from the advertised peer port, a proxy is in between: keep the port.
@@ -101,6 +101,13 @@ func (h hostMove) move(f fileSetting, raw string) string {
 		h.fail(fault(f.line, "%s has %s, but the new peer URLs use another scheme: correct their scheme, or set %s, too", f.label, raw, listenPeer))
 	}
 	return u.Scheme + "://" + net.JoinHostPort(host, port)
+}
+
+// mayBeNewHost reports whether a URL may be another spelling of the new host. Only DNS could relate a
+// host name to an IP address, so that is assumed unless the file was written for another host.
+func (h hostMove) mayBeNewHost(raw string) bool {
+	sameKind := func(peer string) bool { return hasHostName(peer) == hasHostName(raw) }
+	return localOnly(h.from) && !slices.ContainsFunc(h.to, sameKind)
 }
 
 // successor returns the peer URL that replaces h.from[i].

@@ -108,9 +108,12 @@ func checkCluster(value, name string, peerURLs []string, faults *Faults) {
 	faults.addIf(rule != "" && initialcluster.CheckName(name) == nil, "InitialCluster", "%s", rule)
 }
 
+// rebuildAdvice names the alternative to force-new-cluster.
+const rebuildAdvice = `to rebuild a cluster, follow "The quorum is lost permanently" in docs/runbook.md instead`
+
 // checkMembershipSettings refuses settings that keep a server from being an ordinary member.
 func checkMembershipSettings(values map[string]string, initialCluster string, faults *Faults) {
-	faults.addIf(values["force-new-cluster"] == "true", settingField("force-new-cluster"), "must not be set: it creates a cluster that contains only this member")
+	faults.addIf(values["force-new-cluster"] == "true", settingField("force-new-cluster"), "must not be set: it creates a cluster that contains only this member; "+rebuildAdvice)
 	if v := values["proxy"]; v != "" && v != "off" {
 		faults.add(settingField("proxy"), "must be off: a proxy is not a member")
 	}

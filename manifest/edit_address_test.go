@@ -1,0 +1,52 @@
+package manifest_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+const debianURLs = `ETCD_LISTEN_PEER_URLS=http://10.0.0.2:2380
+ETCD_LISTEN_CLIENT_URLS=http://10.0.0.2:2379,http://127.0.0.1:2379
+ETCD_ADVERTISE_CLIENT_URLS=http://10.0.0.2:2379
+`
+
+func editForPeerURL(file, peerURL string) (string, error) {
+	start := member.StartSpec{Name: "b", PeerURLs: []string{peerURL}, InitialCluster: "b=" + peerURL}
+	edited, err := manifest.Edit(manifest.Environment, "file", []byte(file), manifest.Identity(start))
+	return string(edited), err
+}
+
+func TestEditKeepsAddressesThatOnlyDNSRelatesToPeerURL(t *testing.T) {
+	for _, c := range []struct{ former, urls, peerURL string }{
+		{"", debianURLs, "http://b.example:2380"},
+		{"ETCD_INITIAL_ADVERTISE_PEER_URLS=http://localhost:2380\n", debianURLs, "http://b.example:2380"},
+		{"", "ETCD_LISTEN_CLIENT_URLS=http://0.0.0.0:2379\nETCD_ADVERTISE_CLIENT_URLS=http://b.example:2379\n", "http://10.0.0.2:2380"},
+	} {
+		edited, err := editForPeerURL(c.former+c.urls, c.peerURL)
+		require.NoError(t, err)
+		assert.Subset(t, strings.Fields(edited), strings.Fields(c.urls))
+	}
+}
+
+func TestEditRefusesAddressOfAnotherHost(t *testing.T) {
+	for former, peerURL := range map[string]string{
+		"": "http://10.0.0.3:2380",
+		"ETCD_INITIAL_ADVERTISE_PEER_URLS=http://a.example:2380\n": "http://b.example:2380",
+	} {
+		_, err := editForPeerURL(former+debianURLs, peerURL)
+		assert.ErrorContains(t, err, "neither the old nor the new host")
+	}
+}
+
+func TestRefusalOfForceNewClusterNamesRunbookRebuild(t *testing.T) {
+	for _, file := range []string{"ETCD_FORCE_NEW_CLUSTER=1\n", "DAEMON_ARGS=--force-new-cluster\n"} {
+		_, err := editForPeerURL(file, "http://10.0.0.2:2380")
+		assert.ErrorContains(t, err, `"The quorum is lost permanently" in docs/runbook.md`)
+	}
+}
