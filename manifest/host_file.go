@@ -28,6 +28,8 @@ type hostFile struct {
 	reload func(context.Context) error
 	// checkMore checks the rest of the host before a start; may be nil.
 	checkMore func(context.Context) error
+	// mismatches finds reasons why the supervisor may run etcd with other settings; may be nil.
+	mismatches mismatchFinder
 }
 
 // fileContent produces the files of a server: [renderedFile] from a Spec, [editedFile] and
@@ -98,6 +100,7 @@ func (h *hostFile) start(ctx context.Context, start member.StartSpec) error {
 		return err
 	}
 	hostfile.Offer(ctx, h)
+	h.mismatches.warn(ctx)
 	files, err := h.content.filesFor(ctx, start)
 	if err != nil {
 		return err
@@ -160,7 +163,7 @@ func (h *hostFile) config(s Spec, dir DataDir, stop func(context.Context) error)
 
 // Check implements [hostfile.File], and is the MayAdd hook.
 func (h *hostFile) Check(ctx context.Context, m cluster.Member) error {
-	err := h.checkFiles(ctx, m)
+	err := errors.Join(h.mismatches.check(ctx, m), h.checkFiles(ctx, m))
 	if h.checkMore != nil {
 		err = errors.Join(err, h.checkMore(ctx))
 	}
