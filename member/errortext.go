@@ -9,28 +9,22 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
 // Error returns one line: the problem, the state of the cluster, and "Next:" with the hint.
 func (e *JoinError) Error() string {
 	text := strings.TrimPrefix(fmt.Sprint(e.Err), "etcdjoin: ")
-	if e.Last != nil && !e.lastRepeatsCause() {
+	if e.Last != nil && !errors.Is(e.Err, e.Last) {
 		text += "; last error: " + e.Last.Error()
 	}
 	if warnings := shortenWarnings(e.warningsToRepeat()); len(warnings) > 0 && e.warningsRelevant() {
 		text += "; earlier warning: " + strings.Join(warnings, "; ")
 	}
-	text += ". " + e.clusterState(text)
+	text += ". " + e.clusterState()
 	if e.Hint != "" {
 		text += ". Next: " + e.Hint
 	}
-	return reason.Shown("etcdjoin: "+e.call()+": ") + e.withoutRepeats(reason.Shown(text))
-}
-
-// lastRepeatsCause reports whether the text of Err already covers Last.
-func (e *JoinError) lastRepeatsCause() bool {
-	return errors.Is(e.Err, e.Last) || errors.Is(e.Err, reason.ErrSlotTaken) && strings.Contains(e.Last.Error(), rpctypes.ErrTooManyLearners.Error())
+	return reason.Shown("etcdjoin: "+e.call()+": ") + shortenDialErrors(reason.Shown(text))
 }
 
 // call describes the failed call: its verb and its member.
@@ -51,16 +45,9 @@ func (e *JoinError) call() string {
 	return text
 }
 
-// clusterState describes what the call has left behind. It omits the member's ID if the problem
-// names that member and no other.
-func (e *JoinError) clusterState(problem string) string {
-	id, named := e.MemberID.String(), memberIDText.FindAllStringSubmatch(problem, -1)
-	known := len(named) == 1 && named[0][1] == id
-	switch subject := memberText.FindStringSubmatch(e.Undone); {
-	case known && subject != nil && strings.HasPrefix(e.Undone, subject[0]) && named[0][0] == subject[1]:
-		return "It" + strings.TrimPrefix(e.Undone, subject[0])
-	case known && strings.HasPrefix(e.Undone, "learner "+id+" holds"):
-		return "The learner" + strings.TrimPrefix(e.Undone, "learner "+id)
+// clusterState describes what the call has left behind.
+func (e *JoinError) clusterState() string {
+	switch {
 	case e.Undone != "":
 		sentence := []rune(e.Undone)
 		sentence[0] = unicode.ToUpper(sentence[0])
@@ -71,46 +58,17 @@ func (e *JoinError) clusterState(problem string) string {
 		return "The removal may have taken effect"
 	case e.Step == StepServe && errors.Is(e.Err, reason.ErrNotLive), e.Step == StepServe && errors.As(e.Err, new(*cluster.StallError)):
 		return "The member is a voter"
-	case e.MemberID != 0 && !known:
+	case e.MemberID != 0:
 		return fmt.Sprintf("Stopped at step %q (member %s)", e.Step, e.MemberID)
 	}
 	return fmt.Sprintf("Stopped at step %q", e.Step)
 }
 
 var (
-	memberText   = regexp.MustCompile(`(?i)\b((?:voter|learner) [0-9a-f]+) \(([^(),]*), ([^() ]*)\)`)
-	memberIDText = regexp.MustCompile(`\b(?:voter|learner|member) ([0-9a-f]+)\b`)
-	socketText   = regexp.MustCompile(`(?:read|write) tcp \S+->\S+: (?:read|write): `)
-	refusedText  = regexp.MustCompile(`: connection refused; ((?:https?://\S+ and )*https?://\S+: connection refused)`)
-	dialText     = regexp.MustCompile(`//(\S+): dial tcp (\S+): (?:connect: )?`)
+	socketText  = regexp.MustCompile(`(?:read|write) tcp \S+->\S+: (?:read|write): `)
+	refusedText = regexp.MustCompile(`: connection refused; ((?:https?://\S+ and )*https?://\S+: connection refused)`)
+	dialText    = regexp.MustCompile(`//(\S+): dial tcp (\S+): (?:connect: )?`)
 )
-
-// withoutRepeats drops names and addresses that the line has already shown.
-func (e *JoinError) withoutRepeats(text string) string {
-	text = shortenDialErrors(shortenMembers(text, e.Name, e.PeerURL))
-	if !strings.Contains(e.PeerURL, "://") { // the caller may have swapped name and URL
-		return text
-	}
-	return strings.NewReplacer(", "+e.PeerURL+": ", ", ", ": at "+e.PeerURL+", ", ": ", `peerURL "`+e.PeerURL+`" `, "peerURL ").Replace(text)
-}
-
-// shortenMembers reduces each repeated member to its role and ID. shownName and shownURLs
-// precede the text on the same line; they may be empty.
-func shortenMembers(text, shownName, shownURLs string) string {
-	shown := map[string]bool{}
-	return memberText.ReplaceAllStringFunc(text, func(match string) string {
-		parts, key := memberText.FindStringSubmatch(match), strings.ToLower(match)
-		roleAndID, name, urls := parts[1], parts[2], parts[3]
-		if shown[key] || urls == shownURLs && name == shownName {
-			return roleAndID
-		}
-		shown[key] = true
-		if urls == shownURLs {
-			return roleAndID + " (" + name + ")"
-		}
-		return match
-	})
-}
 
 // shortenDialErrors drops repeated addresses and causes, and the prefixes that Go and gRPC add.
 func shortenDialErrors(text string) string {

@@ -10,14 +10,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestJoinErrorShowsEachMemberAndAddressOnce(t *testing.T) {
+func TestJoinErrorTrimsOnlyTextsOfGoAndGRPC(t *testing.T) {
 	const refused = ": connection refused"
 	for _, tc := range []struct{ cause, want string }{
-		{"voter 4 (new, http://d:2380)", "voter 4"},
+		{"voter 4 (new, http://d:2380)", "voter 4 (new, http://d:2380)"},
 		{"transport: authentication handshake failed: tls: failed to verify certificate: x509: expired", "x509: expired"},
 		{"https://a:1: read tcp 10.0.0.4:50000->10.0.0.1:1: read: connection reset by peer", "https://a:1: connection reset by peer"},
-		{"voter 4 (old, http://d:2380)", "voter 4 (old)"},
-		{"voter 2 (m2, http://b:2380); voter 2 (m2, http://b:2380)", "voter 2 (m2, http://b:2380); voter 2"},
 		{"http://a:1: dial tcp a:1: connect" + refused, "http://a:1" + refused},
 		{"http://a:1: dial tcp 10.0.0.1:1: i/o timeout", "http://a:1: dial tcp 10.0.0.1:1: i/o timeout"},
 		{"http://a:1" + refused + "; http://b:1" + refused + "; http://c:1" + refused, "http://a:1 and http://b:1 and http://c:1" + refused},

@@ -64,10 +64,7 @@ func (r *reporter) emit(e Event) {
 	if e.Text == "" {
 		e.Text = defaultTexts[e.Kind]
 	}
-	e.Verb, e.At, e.Step, e.PeerURL, e.Name, e.Text = r.verb, time.Now(), r.step, r.peerURL, r.goal.Name, reason.Shown(e.Text)
-	if e.Kind != Failed { // JoinError has shortened its own text
-		e.Text = shortenDialErrors(shortenMembers(e.Text, "", ""))
-	}
+	e.Verb, e.At, e.Step, e.PeerURL, e.Name, e.Text = r.verb, time.Now(), r.step, r.peerURL, r.goal.Name, shortenDialErrors(reason.Shown(e.Text))
 	s := r.looker.Last
 	e.Voters, e.Margin = len(s.Voters()), s.Margin()
 	if e.Member != nil {
