@@ -91,7 +91,10 @@ func (e *SlotError) Error() string {
 	var b strings.Builder
 	b.WriteString(reason.ErrSlotTaken.Error())
 	for _, h := range e.Holders {
-		fmt.Fprintf(&b, ": %s, seen for %s", h.Member, h.Seen.Round(time.Millisecond))
+		fmt.Fprintf(&b, ": %s", h.Member)
+		if h.Seen >= time.Second {
+			fmt.Fprintf(&b, ", seen for %s", h.Seen.Round(time.Millisecond))
+		}
 		if h.Lags {
 			fmt.Fprintf(&b, ", %d entries behind", h.Lag)
 		}

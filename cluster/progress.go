@@ -156,6 +156,8 @@ func (p Progress) String() string {
 	switch still := p.Still.Round(time.Millisecond); {
 	case p.Phase == "":
 		text = "not checked yet"
+	case p.Phase == NotStarted && still < time.Second: // a server needs that long to open its ports
+		text = "no response yet"
 	case p.Phase == NotStarted && p.ReadError == errNoURL.Error(): // no URL can be queried, so the server may be running
 		return fmt.Sprintf("it has published no client URL for %s", still)
 	case p.Phase == NotStarted:
@@ -185,8 +187,8 @@ func (p Progress) String() string {
 	if p.Failed > 0 {
 		text += fmt.Sprintf(", failed snapshot transfers: %d", p.Failed)
 	}
-	if !p.ReadAt.IsZero() {
-		text += fmt.Sprintf(", last good read %s ago", time.Since(p.ReadAt).Round(time.Millisecond))
+	if age := time.Since(p.ReadAt); !p.ReadAt.IsZero() && (p.Phase != InSync || age >= time.Second) { // InSync implies a recent read
+		text += fmt.Sprintf(", last good read %s ago", age.Round(time.Millisecond))
 	}
 	if p.Pending > time.Second {
 		text += fmt.Sprintf(", read pending for %s", p.Pending.Round(time.Millisecond))

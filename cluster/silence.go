@@ -167,6 +167,9 @@ type SilenceError struct {
 
 func (e *SilenceError) Error() string {
 	text := fmt.Sprintf("%v: no response for %s (dead after %s)", e.Why, e.For.Round(time.Millisecond), e.Needs)
+	if e.For < time.Second { // the measurement has just begun, or the leader's metrics are unreadable
+		text = fmt.Sprintf("%v: not yet proven to be down (dead after %s without a response)", e.Why, e.Needs)
+	}
 	if e.Apart > 0 {
 		text += fmt.Sprintf(", if checked at least every %s (now every %s)", LongestGap, e.Apart.Round(time.Second))
 	}

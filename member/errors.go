@@ -9,6 +9,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 // Step is the furthest stage that an operation has reached.
@@ -83,32 +84,27 @@ func (e *JoinError) withHint() *JoinError {
 	return e
 }
 
-// shortenWarnings shortens each warning about a known etcd bug to the bug's name, and drops warnings about a
-// missing version. An event has already reported the details.
-func shortenWarnings(warnings []string) []string {
-	var brief []string
-	for _, d := range warnings {
-		if name, _, ok := strings.Cut(d, "): "); ok && isHazardWarning(d) {
-			d = name + ")"
-		}
-		if !strings.HasSuffix(d, decide.NoVersionSuffix) {
-			brief = append(brief, d)
-		}
-	}
-	return brief
+// knownBug returns the name of the etcd bug that a warning describes.
+func knownBug(warning string) (name string, ok bool) {
+	name, _, _ = strings.Cut(warning, " (")
+	return name, version.CheckAccepted([]string{name}) == nil
 }
 
-// isHazardWarning reports whether a warning is about a known etcd bug. Such a warning ends with links.
-func isHazardWarning(text string) bool {
-	return strings.Contains(text, "): ") && strings.HasSuffix(text, "]")
-}
-
-// warningsToRepeat returns the earlier warnings, without etcd's bugs if its log shows a known cause.
-func (e *JoinError) warningsToRepeat() []string {
-	if exit := (*cluster.ExitError)(nil); errors.As(e.Err, &exit) && exit.Advice() != "" {
-		return slices.DeleteFunc(slices.Clone(e.Doubts), isHazardWarning)
+// warningsToRepeat returns the earlier warnings, without those about a missing version. A known bug
+// keeps only its name and releases, and is omitted if etcd's log shows another cause.
+func (e *JoinError) warningsToRepeat() (warnings []string) {
+	var exit *cluster.ExitError
+	causeKnown := errors.As(e.Err, &exit) && exit.Advice() != ""
+	for _, text := range e.Doubts {
+		switch _, isBug := knownBug(text); {
+		case isBug && !causeKnown:
+			nameAndReleases, _, _ := strings.Cut(text, ": ")
+			warnings = append(warnings, nameAndReleases)
+		case !isBug && !strings.HasSuffix(text, decide.NoVersionSuffix):
+			warnings = append(warnings, text)
+		}
 	}
-	return e.Doubts
+	return warnings
 }
 
 // warningsRelevant reports whether the earlier warnings may explain the error.

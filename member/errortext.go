@@ -17,7 +17,7 @@ func (e *JoinError) Error() string {
 	if e.Last != nil && !errors.Is(e.Err, e.Last) {
 		text += "; last error: " + e.Last.Error()
 	}
-	if warnings := shortenWarnings(e.warningsToRepeat()); len(warnings) > 0 && e.warningsRelevant() {
+	if warnings := e.warningsToRepeat(); len(warnings) > 0 && e.warningsRelevant() {
 		text += "; earlier warning: " + strings.Join(warnings, "; ")
 	}
 	text += ". " + e.clusterState()

@@ -89,26 +89,41 @@ func (e *Event) UnmarshalJSON(raw []byte) error {
 	return err
 }
 
-func (k Kind) level() slog.Level {
-	switch k {
-	case Warned, Kept, Undecided:
-		return slog.LevelWarn
-	case Failed, UndoFailed:
-		return slog.LevelError
-	default:
-		return slog.LevelInfo
+// log writes the record of an event. Warnings of etcd's known bugs are logged at DEBUG, because they would
+// bury the other warnings. One record with their names precedes the next event.
+func (r *reporter) log(e Event) {
+	if name, isBug := knownBug(e.Text); isBug && e.Kind == Warned {
+		r.bugs = append(r.bugs, name)
+		r.logAt(slog.LevelDebug, e)
+		return
 	}
+	if len(r.bugs) > 0 {
+		summary := Event{Kind: Warned, At: e.At, Voters: e.Voters, Margin: e.Margin}
+		summary.Text, r.bugs = "known bugs of these etcd versions (see docs/hazards.md): "+strings.Join(r.bugs, ", "), nil
+		r.logAt(slog.LevelWarn, summary)
+	}
+	r.logAt(r.level(e), e)
 }
 
-// logEvent writes one log record. id is logged if the event names no member. The member's
-// name and URLs have their own field, so the text keeps only its role and ID.
-func logEvent(logger *slog.Logger, e Event, id cluster.ID, elapsed time.Duration) {
-	attrs := []any{"verb", string(e.Verb), "step", string(e.Step), "peerURL", e.PeerURL, "name", e.Name}
+func (r *reporter) level(e Event) slog.Level {
+	switch {
+	case oneOf(e.Kind, Failed, UndoFailed):
+		return slog.LevelError
+	case oneOf(e.Kind, Warned, Kept, Undecided, Archived),
+		e.Kind == NoMargin && e.Member.ID == 0,                         // the voter is about to be added and may never start
+		e.Kind == Removing && r.joining() && e.Member.ID != r.goal.Old: // the caller has not named this member
+		return slog.LevelWarn
+	case e.Kind == Progressed && e.Progress.Elapsed < time.Second: // it adds nothing to the record of the start
+		return slog.LevelDebug
+	}
+	return slog.LevelInfo
+}
+
+func (r *reporter) logAt(level slog.Level, e Event) {
+	attrs := []any{"text", e.Text, "verb", string(r.verb), "step", string(r.step), "peerURL", r.peerURL, "name", r.goal.Name}
+	id := r.journal.Entry.ID
 	if e.Member != nil {
-		id, attrs = e.Member.ID, append(attrs, "member", e.Member.String())
-		full := e.Member.String()
-		roleAndID, _, _ := strings.Cut(full, " (")
-		e.Text = strings.ReplaceAll(e.Text, full, roleAndID)
+		id, attrs = e.Member.ID, append(attrs, "member", strings.Replace(e.Member.String(), ", "+r.peerURL+")", ")", 1))
 	}
 	if id != 0 {
 		attrs = append(attrs, "memberID", id.String())
@@ -122,9 +137,6 @@ func logEvent(logger *slog.Logger, e Event, id cluster.ID, elapsed time.Duration
 	if e.Progress != nil && e.Progress.Index != 0 {
 		attrs = append(attrs, "lag", e.Progress.Lag())
 	}
-	attrs = append(attrs, "elapsed", elapsed.Round(time.Millisecond))
-	if e.Text != "" {
-		attrs = append(attrs, "text", e.Text)
-	}
-	logger.Log(context.Background(), e.Kind.level(), "etcdjoin: "+string(e.Kind), attrs...)
+	attrs = append(attrs, "elapsed", e.At.Sub(r.began).Round(time.Millisecond))
+	r.config.Logger.Log(context.Background(), level, "etcdjoin: "+string(e.Kind), attrs...)
 }

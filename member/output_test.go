@@ -27,21 +27,15 @@ func TestRetryableAcceptsOnlyKnownTemporaryErrors(t *testing.T) {
 }
 
 func TestLogHasLevelsAndFields(t *testing.T) {
-	for kind, level := range map[Kind]string{Waiting: "INFO", Warned: "WARN", Kept: "WARN", Undecided: "WARN", Failed: "ERROR", UndoFailed: "ERROR"} {
+	levels := map[Kind]string{Waiting: "INFO", Warned: "WARN", Kept: "WARN", Undecided: "WARN", Archived: "WARN", Failed: "ERROR", UndoFailed: "ERROR"}
+	for kind, level := range levels {
 		var out strings.Builder
-		e := Event{Kind: kind, Err: ErrStalled, Voters: 3, Margin: 1, Progress: &cluster.Progress{Index: 3, LeaderIndex: 10}}
-		logEvent(slog.New(slog.NewTextHandler(&out, nil)), e, 0xab, time.Second)
+		r := reporter{scope: &scope{config: Config{Logger: slog.New(slog.NewTextHandler(&out, nil))}}, began: time.Now()}
+		r.journal.Entry.ID = 0xab
+		r.log(Event{Kind: kind, At: r.began.Add(time.Second), Err: ErrStalled, Voters: 3, Margin: 1, Progress: &cluster.Progress{Index: 3, LeaderIndex: 10}})
 		assert.Contains(t, out.String(), "level="+level)
 		assert.Contains(t, out.String(), "memberID=ab reason=Stalled voters=3 margin=1 lag=7 elapsed=1s")
 	}
-}
-
-func TestLogRecordHasNameAndURLsOfMemberOnce(t *testing.T) {
-	var out strings.Builder
-	m := cluster.Member{ID: 2, Name: "m2", PeerURLs: []string{"http://b:2380"}}
-	logEvent(slog.New(slog.NewTextHandler(&out, nil)), Event{Kind: Waiting, Member: &m, Text: m.String() + " is down"}, 0, 0)
-	assert.Contains(t, out.String(), `member="voter 2 (m2, http://b:2380)"`)
-	assert.Contains(t, out.String(), `text="voter 2 is down"`)
 }
 
 func TestPlanJSONHasVersionRangesOfKnownBugsAndOldCapitalisedKeys(t *testing.T) {

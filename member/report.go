@@ -24,6 +24,7 @@ type reporter struct {
 	step     Step            // the furthest step reached
 	subject  cluster.Member  // the member that the last action or wait was about
 	warnings []string        // the warnings from before the first write
+	bugs     []string        // names of etcd's known bugs that the log has yet to list
 	reported map[string]bool // keys of emitOnce
 	recent   decide.Reported // events of a Promoter's earlier rounds; nil for other callers
 
@@ -71,7 +72,7 @@ func (r *reporter) emit(e Event) {
 		shown := e.Member.Shown()
 		e.Member = &shown
 	}
-	logEvent(r.config.Logger, e, r.journal.Entry.ID, e.At.Sub(r.began))
+	r.log(e)
 	if r.config.Observe != nil {
 		r.config.Observe(e)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 // output writes results to stdout, and events and errors to stderr. All JSON goes to stdout.
@@ -34,12 +35,14 @@ type output struct {
 	meter  meter
 	logged time.Time // when progress was last written as a line
 	last   string    // the text that was written last
+	bugs   []string  // names of etcd's known bugs that have yet to be written
 }
 
 func (o *output) event(e member.Event) {
 	switch {
 	case o.format == "json":
 		_ = o.json(e) // a broken stdout is reported when the result is written
+	case o.collectBugs(e):
 	case e.Kind == member.Progressed:
 		o.progress(*e.Progress)
 	case e.Kind == member.Found, e.Kind == member.Started, e.Kind == member.Failed: // other output has the same facts
@@ -51,6 +54,25 @@ func (o *output) event(e member.Event) {
 			o.log(line)
 		}
 	}
+}
+
+// collectBugs reports whether e warns of a known bug of etcd. The names of such bugs are written
+// as one line before the next event, because their details would bury the other warnings.
+func (o *output) collectBugs(e member.Event) (isBug bool) {
+	name, _, _ := strings.Cut(e.Text, " (")
+	isBug = e.Kind == member.Warned && slices.ContainsFunc(version.AllHazards(), func(h version.Hazard) bool { return h.Name == name })
+	var names []string
+	o.mu.Lock()
+	if isBug {
+		o.bugs = append(o.bugs, name)
+	} else {
+		names, o.bugs = o.bugs, nil
+	}
+	o.mu.Unlock()
+	if len(names) > 0 {
+		o.log(o.line(member.Warned, "known bugs of these etcd versions (see docs/hazards.md): "+strings.Join(names, ", ")))
+	}
+	return isBug
 }
 
 // repeats reports whether line equals the previous output.

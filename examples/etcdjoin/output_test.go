@@ -14,6 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 func TestVersionIsPrintedWithoutConnecting(t *testing.T) {
@@ -100,4 +101,19 @@ func TestSpeedExcludesTimeInWhichServerWasDown(t *testing.T) {
 func TestStatusWarnsOfUnusedEndpoints(t *testing.T) {
 	r := statusReport{Snapshot: cluster.Snapshot{Unused: []string{"http://a:2379 is a proxy"}}}
 	assert.Contains(t, r.String(), "\nwarning: http://a:2379 is a proxy")
+}
+
+func TestKnownBugsAreOneLineOfTextAndSeparateEventsInJSON(t *testing.T) {
+	for format, want := range map[string]string{
+		"text": `^warning +known bugs .*: promotion-not-saved, .*stale-reads.*\nwarning +the disk is slow \(2s\): check it \[sda\]\n$`,
+		"json": `(?s)"text":"promotion-not-saved \(.*"text":"stale-reads \(`,
+	} {
+		var shown strings.Builder
+		o := output{stdout: &shown, stderr: &shown, format: format}
+		for _, bug := range version.Hazards([]version.Version{version.MustParse("3.5.19")}, version.Version{}) {
+			o.note(member.Warned, bug.String())
+		}
+		o.note(member.Warned, "the disk is slow (2s): check it [sda]")
+		assert.Regexp(t, want, shown.String())
+	}
 }

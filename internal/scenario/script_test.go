@@ -163,11 +163,8 @@ func (s *script) flush() {
 
 func (s *script) formatEvent(e member.Event) string {
 	text := string(e.Kind)
-	if e.Member != nil && e.Kind != member.Failed { // the text of Failed already names the member
-		full := e.Member.String()
-		roleAndID, _, _ := strings.Cut(full, " (")
-		text += ": " + full
-		e.Text = strings.ReplaceAll(e.Text, full, roleAndID) // as in a log record
+	if e.Member != nil && e.Kind != member.Failed && !strings.Contains(e.Text, e.Member.String()) {
+		text += ": " + e.Member.String()
 	}
 	if e.Text != "" {
 		text += ": " + e.Text
