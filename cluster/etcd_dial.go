@@ -1,0 +1,107 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+)
+
+// This file opens gRPC connections that behave like those of the caller's client.
+
+// dialWith returns the connection of a new client that has the caller's dial settings, but no user.
+// The Dial method of the caller's client always adds the token, and races with SetEndpoints.
+func (e *EtcdClient) dialWith(ep string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
+	switch {
+	case e.c.Ctx().Err() != nil:
+		return nil, reason.ErrClosed
+	case len(e.c.Endpoints()) == 0: // clientv3's Dial panics without endpoints
+		return nil, reason.Of(reason.ErrUnreachable, "the client has no endpoints")
+	case classify.UserInAddress(ep): // gRPC would quote the password in its error
+		return nil, classify.ErrUserInAddress
+	case e.settings == nil:
+		return e.c.Dial(ep)
+	}
+	// The timeout limits only a blocking dial. As a setting, it makes some releases of clientv3 wait for the connection.
+	from := &e.settings.config
+	ctx, cancel := context.WithTimeout(e.c.Ctx(), cmp.Or(max(from.DialTimeout, 0), math.MaxInt64))
+	defer cancel()
+	if opts = append(opts, grpc.WithChainUnaryInterceptor(e.repeatRead)); !e.usesProxy(ep) {
+		opts = append(opts, grpc.WithNoProxy())
+	}
+	c, err := clientv3.New(clientv3.Config{
+		Endpoints: []string{ep}, Context: ctx, Logger: e.c.GetLogger(), TLS: from.TLS, DialOptions: slices.Concat(opts, from.DialOptions),
+		DialKeepAliveTime: from.DialKeepAliveTime, DialKeepAliveTimeout: from.DialKeepAliveTimeout, PermitWithoutStream: from.PermitWithoutStream,
+		MaxUnaryRetries: 1, // one attempt; otherwise clientv3 repeats writes, and sends a rejected token 100 times
+	})
+	if err != nil {
+		return nil, err
+	}
+	return c.ActiveConnection(), nil
+}
+
+// usesProxy reports whether connections to ep use the proxy of the environment. Like the caller's client,
+// they all bypass it if its first endpoint is a loopback address or is listed in NO_PROXY.
+func (e *EtcdClient) usesProxy(ep string) bool {
+	configured := e.c.Endpoints()
+	return len(configured) > 0 && classify.Proxied(configured[0]) && classify.Proxied(ep)
+}
+
+// explainProxy names the proxy in the error of a failed connection to ep, if that connection used it.
+func (e *EtcdClient) explainProxy(ep string, err error) error {
+	if !e.usesProxy(ep) || classify.BypassedProxy(ep, err) {
+		return err
+	}
+	return classify.WithProxy(ep, err)
+}
+
+// The defaults of clientv3 for MaxUnaryRetries and BackoffWaitBetween.
+const (
+	defaultAttempts = 100
+	defaultPause    = 25 * time.Millisecond
+)
+
+// repeatRead is a gRPC interceptor that repeats reads and logins after the same errors as the caller's
+// client, and for as long. That client pauses once per majority of its endpoints.
+func (e *EtcdClient) repeatRead(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	config := &e.settings.config
+	for left := cmp.Or(config.MaxUnaryRetries, defaultAttempts) - 1; ; left-- {
+		err := invoke(ctx, method, req, reply, conn, opts...)
+		if left == 0 || !isRepeatable(req) || !e.isTransient(err) {
+			return err
+		}
+		majority := time.Duration(quorum(len(e.c.Endpoints())))
+		if !pace.Sleep(ctx, cmp.Or(config.BackoffWaitBetween, defaultPause)/majority) {
+			return err
+		}
+	}
+}
+
+func isRepeatable(request any) bool {
+	switch request.(type) {
+	case *pb.StatusRequest, *pb.MemberListRequest, *pb.RangeRequest, *pb.AuthUserListRequest, *pb.AuthenticateRequest:
+		return true
+	}
+	return false
+}
+
+// isTransient reports whether clientv3 repeats a request after err, without a login.
+func (e *EtcdClient) isTransient(err error) bool {
+	switch {
+	case errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner): // the member may be applying its promotion
+		return len(e.c.Endpoints()) > 1
+	case classify.TokenOutdated(err):
+		return e.settings.token == nil
+	}
+	return classify.Interrupted(err)
+}

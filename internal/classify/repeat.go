@@ -1,0 +1,26 @@
+package classify
+
+import (
+	"errors"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// TokenRejected reports whether a server refused a request because its token is missing or outdated.
+func TokenRejected(err error) bool {
+	return TokenOutdated(err) || errors.Is(rpctypes.Error(err), rpctypes.ErrUserEmpty)
+}
+
+// TokenOutdated reports whether a request's token has expired, or predates a change of users or roles.
+// etcd also returns the second error for a user that is named by its client certificate.
+func TokenOutdated(err error) bool {
+	err = rpctypes.Error(err)
+	return errors.Is(err, rpctypes.ErrInvalidAuthToken) || errors.Is(err, rpctypes.ErrAuthOldRevision)
+}
+
+// Interrupted reports whether a gRPC call has timed out or was cancelled, by either side.
+func Interrupted(err error) bool {
+	return status.Code(err) == codes.DeadlineExceeded || status.Code(err) == codes.Canceled
+}
