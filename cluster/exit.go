@@ -154,8 +154,9 @@ func (e *ExitError) LostLog() bool { return strings.Contains(lastRun(e.Output), 
 // Is matches member.ErrNotLive.
 func (e *ExitError) Is(target error) bool { return target == reason.ErrNotLive }
 
-// lastRun is the output of the last run in a log that may hold several.
+// lastRun is the output of the last run in a log that may hold several, in etcd's default log format.
 func lastRun(output string) string {
+	output = consoleToJSON(output)
 	for _, marker := range []string{`"msg":"Running: "`, "etcdmain: etcd Version: "} { // startup message of 3.5 and later, and of older releases
 		if i := strings.LastIndex(output, marker); i >= 0 {
 			return output[strings.LastIndex(output[:i], "\n")+1:]
@@ -264,7 +265,7 @@ func (e *ExitError) cause() string {
 		return exitCause(e.Output)
 	}
 	var rest strings.Builder
-	for text := range strings.Lines(e.Output) {
+	for text := range strings.Lines(lastRun(e.Output)) {
 		if _, rank := parseLogLine(strings.TrimSpace(text)); rank != errorLine {
 			rest.WriteString(text)
 		}

@@ -30,8 +30,33 @@ func TestExitErrorShowsOnlyTheCause(t *testing.T) {
 	}
 }
 
+// consoleLog returns an entry of --log-format=console.
+func consoleLog(level, rest string) string {
+	return "2026-01-02T03:04:05.678901Z\t" + level + "\tetcdmain/etcd.go:204\t" + rest + "\n"
+}
+
+const consoleStack = "go.etcd.io/etcd/server/v3/etcdmain.Main\n\tgo.etcd.io/etcd/server/v3/etcdmain/main.go:40\nruntime.goexit\n\truntime/asm_amd64.s:1700\n"
+
+func TestExitInConsoleFormatIsExplainedAsInJSON(t *testing.T) {
+	start := consoleLog("fatal", "earlier run") + consoleLog("info", "Running: \t"+`{"args": ["etcd"]}`) +
+		consoleLog("info", "starting\t"+`{"listen-peer-urls": ["http://a:1", "http://a:2"], "listen-client-urls": ["http://a:3"]}`) +
+		consoleLog("error", "routine\t"+`{"error": "missing term"}`) + consoleStack
+	taken := &ExitError{Code: 1, Output: start + consoleLog("fatal", "discovery failed\t"+`{"error": "listen tcp a:2: bind: address already in use"}`) + consoleStack}
+	assert.EqualError(t, taken, "etcd exited with code 1: discovery failed: listen tcp a:2: bind: address already in use")
+	assert.Contains(t, taken.Advice(), "in listen-peer-urls;")
+
+	raft := &ExitError{Code: 2, Output: start + consoleLog("panic\traft", "tocommit(9) is out of range")}
+	assert.EqualError(t, raft, "etcd exited with code 2: tocommit(9) is out of range")
+
+	fromJournal := strings.ReplaceAll(start, "\n\t", "\n")
+	for _, output := range []string{start, fromJournal, strings.ReplaceAll(start, "\n", "\r\n")} {
+		assert.EqualError(t, &ExitError{Code: 137, Output: output}, (&ExitError{Code: 137}).Error())
+	}
+}
+
 func FuzzExitCauseIsShort(f *testing.F) {
 	f.Add(routineLog + "panic: cause")
+	f.Add(consoleLog("fatal", "failed\t"+`{"error": "cause"}`) + consoleStack)
 	f.Fuzz(func(t *testing.T, output string) {
 		assert.LessOrEqual(t, utf8.RuneCountInString(shortenCause(exitCause(output))), 300)
 	})

@@ -19,6 +19,19 @@ type journalEntry struct {
 	Command  string          `json:"COMMAND"`   // the option whose process exited, such as ExecStartPre
 }
 
+// entriesSince returns the lines of journalctl --output=json that follow the last entry before since.
+func entriesSince(entries string, since time.Time) string {
+	start, end := 0, 0
+	for line := range strings.Lines(entries) {
+		end += len(line)
+		var e journalEntry
+		if json.Unmarshal([]byte(line), &e) == nil && e.Micros != 0 && e.Micros < since.UnixMicro() {
+			start = end
+		}
+	}
+	return entries[start:]
+}
+
 // levelLetters maps the journal's priorities to the levels of etcd 3.4 that can explain an exit.
 var levelLetters = map[string]string{"2": "C", "3": "E", "4": "W"}
 

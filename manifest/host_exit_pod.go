@@ -3,6 +3,7 @@ package manifest
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"io"
 	"os"
 	"path/filepath"
@@ -97,24 +98,41 @@ type containerLog struct {
 	began, ended time.Time // of the first and the last line; zero if there is none
 }
 
-// parseContainerLog parses lines of the form "TIME STREAM F TEXT". P instead of F marks a partial line.
+// parseContainerLog parses the log file of a container. It skips lines in an unknown format.
 func parseContainerLog(text string) (run containerLog) {
 	var output strings.Builder
 	for line := range strings.Lines(text) {
-		fields := strings.SplitN(strings.TrimRight(line, "\r\n"), " ", 4)
-		if at, err := time.Parse(time.RFC3339Nano, fields[0]); err == nil && len(fields) == 4 {
+		if at, written := parseContainerLine(line); !at.IsZero() {
 			run.began, run.ended = cmp.Or(run.began, at), at
-			output.WriteString(fields[3] + only(fields[2] != "P", "\n"))
+			output.WriteString(written)
 		}
 	}
 	run.output = output.String()
 	return run
 }
 
+// parseContainerLine returns when and what a container wrote; zero if the format is unknown. Docker writes
+// JSON. Other runtimes write "TIME STREAM F TEXT", with P instead of F for a partial line.
+func parseContainerLine(line string) (at time.Time, written string) {
+	var docker struct {
+		Log  string    `json:"log"` // includes the line break, unless the line is partial
+		Time time.Time `json:"time"`
+	}
+	if json.Unmarshal([]byte(line), &docker) == nil {
+		return docker.Time, docker.Log
+	}
+	fields := strings.SplitN(strings.TrimRight(line, "\r\n"), " ", 4)
+	at, err := time.Parse(time.RFC3339Nano, fields[0])
+	if err != nil || len(fields) < 4 {
+		return time.Time{}, ""
+	}
+	return at, fields[3] + only(fields[2] != "P", "\n")
+}
+
 // The lines after which etcd exits with 2 and with 1.
 var (
 	crashOutput = regexp.MustCompile(`(?m)^(panic: |fatal error: |flag provided but not defined|flag needs an argument|bad flag syntax|invalid (boolean )?value )`)
-	fatalOutput = regexp.MustCompile(`(?m)^\{"level":"(fatal|panic)"|^\S+\t(fatal|panic)\t|^\S+ \S+ C \| |^exec \S+: |"msg":"failed to (verify flags|start)|etcdmain: error verifying flags`)
+	fatalOutput = regexp.MustCompile(`(?m)^\{"level":"(fatal|panic)"|^\S+\t(fatal|panic)\t|^\S+ \S+ C \| |^exec \S+: |("msg":"|\.go:\d+\t)failed to (verify flags|start)|etcdmain: error verifying flags`)
 )
 
 // exit returns how the run ended; nil if its output shows no end.

@@ -16,24 +16,30 @@ import (
 
 func TestPodExitedReportsOnlyRepeatedFailureOfCurrentPod(t *testing.T) {
 	const own, crash = "kube-system_etcd-node_1f/etcd/", "T stderr P flag provided but \nT stderr F not defined: -x\n"
+	const docker = `{"log":"flag provided but ","stream":"stderr","time":"T"}` + "\n" + `{"log":"not defined: -x\n","stream":"stderr","time":"T"}` + "\n"
+	const console = "T stderr F 2026-01-02T03:04:05.6Z\twarn\tetcdmain/etcd.go:75\tfailed to verify flags\t" + `{"error": "flag provided but not defined: -x"}`
 	for name, tc := range map[string]struct {
 		logs         map[string]string
 		age          time.Duration
 		exits, warns bool
 	}{
-		"second failure": {logs: map[string]string{own + "10.log": crash, own + "9.log": ""}, exits: true},
-		"first failure":  {logs: map[string]string{own + "0.log": crash}},
-		"reboot":         {logs: map[string]string{own + "0.log": crash, own + "1.log": "T stderr F ready\n"}},
-		"other pod":      {logs: map[string]string{own + "0.log": "T stderr F ready\n", "kube-system_etcd-events-node_2f/etcd/1.log": crash}},
-		"earlier pod":    {logs: map[string]string{own + "1.log": crash}, age: time.Hour, warns: true},
-		"missing image":  {warns: true},
+		"second failure":  {logs: map[string]string{own + "10.log": crash, own + "9.log": ""}, exits: true},
+		"first failure":   {logs: map[string]string{own + "0.log": crash}},
+		"reboot":          {logs: map[string]string{own + "0.log": crash, own + "1.log": "T stderr F ready\n"}},
+		"other pod":       {logs: map[string]string{own + "0.log": "T stderr F ready\n", "kube-system_etcd-events-node_2f/etcd/1.log": crash}},
+		"earlier pod":     {logs: map[string]string{own + "1.log": crash}, age: time.Hour, warns: true},
+		"Docker":          {logs: map[string]string{own + "1.log": docker}, exits: true},
+		"Docker, running": {logs: map[string]string{own + "1.log": `{"log":"ready\n","stream":"stderr","time":"T"}`}},
+		"console format":  {logs: map[string]string{own + "1.log": console}, exits: true},
+		"missing image":   {warns: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path, files := filepath.Join(t.TempDir(), "etcd.yaml"), map[string][]byte{}
 			require.NoError(t, StaticPodStart(path, hookSpec(t))(t.Context(), startOf(twoMembers)))
 			require.NoError(t, os.Chtimes(path, time.Time{}, time.Now().Add(-time.Minute)))
 			for file, text := range tc.logs {
-				files[file] = []byte(strings.ReplaceAll(text, "T ", time.Now().Add(-tc.age).Format(time.RFC3339Nano)+" "))
+				at := time.Now().Add(-tc.age).Format(time.RFC3339Nano)
+				files[file] = []byte(strings.NewReplacer("T ", at+" ", `"T"`, `"`+at+`"`).Replace(text))
 			}
 			var exit *cluster.ExitError
 			warned := warningsDuring(t, func(ctx context.Context) { exit = podExited(path, dirWithFiles(t, files))(ctx) })
@@ -67,9 +73,10 @@ func TestUnitStateIsExitUnlessRestartMaySucceed(t *testing.T) {
 func FuzzSupervisorOutput(f *testing.F) {
 	f.Add("2026-01-02T03:04:05.6Z stderr F panic: x\nSubState=failed\nStateChangeTimestamp=Thu 1970-01-01 00:00:10 UTC")
 	f.Add(`{"MESSAGE":[97,10],"PRIORITY":"2","PACKAGE":"etcdmain"}`)
+	f.Add(`{"log":"panic: x\n","stream":"stderr","time":"2026-01-02T03:04:05.6Z"}`)
 	f.Fuzz(func(t *testing.T, text string) {
-		assert.LessOrEqual(t, len(journalText(text)), maxLogTail)
-		assert.LessOrEqual(t, len(parseContainerLog(text).output), len(text))
+		assert.LessOrEqual(t, len(journalText(entriesSince(text, time.Unix(10, 0)))), maxLogTail)
+		assert.LessOrEqual(t, len(parseContainerLog(text).output), 3*len(text)) // JSON replaces an invalid byte with three
 		if exit := parseUnitState(text).exit(time.Now()); exit != nil {
 			assert.NotZero(t, exit.Ended)
 		}
@@ -94,4 +101,12 @@ func TestExitFromJournalQuotesCauseWithoutRoutineLines(t *testing.T) {
 	} {
 		assert.EqualError(t, &cluster.ExitError{Code: 1, Output: journalText(before + entry + after)}, "etcd exited with code 1: "+want)
 	}
+}
+
+func TestJournalOmitsEntriesOfEarlierRuns(t *testing.T) {
+	const entries = `{"MESSAGE":"panic: earlier run","__REALTIME_TIMESTAMP":"9999999"}
+{"MESSAGE":"this run","__REALTIME_TIMESTAMP":"10000000"}
+`
+	assert.Equal(t, "this run\n", journalText(entriesSince(entries, time.Unix(10, 0))))
+	assert.Empty(t, entriesSince(entries, time.Unix(11, 0)))
 }

@@ -38,9 +38,10 @@ func unitExited(unitFile string) func(context.Context) *cluster.ExitError {
 		if exit == nil {
 			return nil
 		}
-		since := cmp.Or(state.time("ExecMainStartTimestamp"), exit.Ended).Unix() - 1
-		entries, err := commandOutput(ctx, "journalctl", "--unit="+name, "--since=@"+strconv.FormatInt(since, 10), "--lines=400", "--output=json", "--all", "--quiet")
-		if exit.Output = journalText(entries); err != nil || exit.Output == "" {
+		since := cmp.Or(state.time("ExecMainStartTimestamp"), exit.Ended).Add(-time.Second)
+		// With --since, systemd up to 253 would return the first lines instead of the last.
+		entries, err := commandOutput(ctx, "journalctl", "--unit="+name, "--lines=1000", "--output=json", "--all", "--quiet")
+		if exit.Output = journalText(entriesSince(entries, since)); err != nil || exit.Output == "" {
 			exit.Output = "systemd reports " + state["Result"] + " for " + name + ", and its journal is empty or unreadable"
 		}
 		return exit

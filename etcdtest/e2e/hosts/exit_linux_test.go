@@ -14,8 +14,8 @@ func TestJoinEndsWithEtcdsOwnLineIfServerCannotStart(t *testing.T) {
 
 		if s.needs == kubelet {
 			b.spec.Unknown = map[string]string{"no-such-flag": "1"}
-		} else { // etcd ignores unknown variables
-			b.write(unitFile+".d/flag.conf", "[Service]\nExecStart=\nExecStart=/usr/local/bin/etcd --no-such-flag\n")
+		} else { // etcd ignores unknown variables; seq puts the cause at the end of a long journal
+			b.write(unitFile+".d/flag.conf", "[Service]\nExecStartPre=/usr/bin/seq 1100\nExecStart=\nExecStart=/usr/local/bin/etcd --no-such-flag\n")
 		}
 		b.install("join", options{}).fails("etcd exited.*flag provided but not defined: -no-such-flag")
 		s.requireCluster(a)

@@ -1,0 +1,28 @@
+package cluster
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"regexp"
+)
+
+// consoleEntry matches an entry of --log-format=console: time, level, optional logger name, caller, message
+// and optional fields, separated by tabs. An error is followed by its stack, with two lines per frame.
+var consoleEntry = regexp.MustCompile(`(?m)^\S+\t(debug|info|warn|error|dpanic|panic|fatal)\t(?:\S+\t)??\S+\.go:\d+\t(.*?)(?:\t(\{.*\}))?\r?$` +
+	`(?:\n\S+\r?\n\t?.+\.(?:go|s):\d+\r?$)*`)
+
+// consoleToJSON returns output with the entries of --log-format=console in etcd's default format, without
+// their stacks. Other lines are kept.
+func consoleToJSON(output string) string {
+	return consoleEntry.ReplaceAllStringFunc(output, func(entry string) string {
+		match := consoleEntry.FindStringSubmatch(entry)
+		message, _ := json.Marshal(match[2]) // never fails for a string
+		rest := "}"
+		var fields bytes.Buffer
+		if json.Compact(&fields, []byte(match[3])) == nil && fields.String() != "{}" {
+			rest = "," + fields.String()[1:]
+		}
+		return fmt.Sprintf(`{"level":%q,"msg":%s%s`, match[1], message, rest)
+	})
+}
