@@ -17,7 +17,8 @@ type Cluster struct {
 	Client cluster.Client
 	Reach  cluster.Reach
 
-	divergence divergence
+	divergence   divergence
+	peerVersions sync.Map // versions by member ID, see WithPeerVersions
 }
 
 func (a *Cluster) limit(ctx context.Context) (context.Context, context.CancelFunc) {

@@ -186,3 +186,12 @@ func onlyOwnServerResponds(c Case) bool {
 		return slices.ContainsFunc(k.Replies, func(r cluster.Reply) bool { return r.ClusterID != c.Snapshot.ClusterID.String() })
 	})
 }
+
+// NeedsPeerVersions reports whether a join may still add a learner, so that the version guard needs the
+// versions of voters whose client port does not respond. That add may follow the removal of the own entry.
+// If no server has reported a version, the guard keeps the join waiting for a client port.
+func NeedsPeerVersions(c Case) bool {
+	own, _ := c.Own()
+	mayAdd := !own.Started() && !own.Learner || own.ID == c.Old || c.Policy.Rejoin && !c.HasDataOf(own.ID)
+	return mayAdd && !c.AddsVoter() && c.Snapshot.Fresh && !c.Snapshot.NoQuorum && len(c.Snapshot.ServerVersions()) > 0
+}

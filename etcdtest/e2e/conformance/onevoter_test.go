@@ -124,10 +124,13 @@ func assertReadRoute(s *fixture, m machine, e cluster.Member) {
 		want := cluster.ReadAnswer{Way: way}
 		if s.can(version.ReadThroughPeer) {
 			want = cluster.ReadAnswer{Way: "peer", ClusterID: s.clusterID(), Version: identity.Version}
-			st, err := s.Status(s.requestCtx(), t)
-			require.NoError(s, err)
-			assert.Equal(s, st.Version, identity.Version, "the peer port must report the server's version")
 		}
+		st, err := s.Status(s.requestCtx(), t)
+		require.NoError(s, err)
+		atPeerPort, err := s.Who(s.requestCtx(), m.peerURL(), s.clusterID(), e.ID)
+		require.NoError(s, err)
+		assert.Equal(s, cluster.TheMember, atPeerPort.Identity)
+		assert.Equal(s, st.Version, atPeerPort.Version, "the peer port must report the server's version")
 		assert.Equal(s, cluster.TheMember, identity.Identity, identity)
 		answer.URL, answer.Conn = "", ""
 		assert.Equal(s, want, answer)

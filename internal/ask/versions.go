@@ -1,0 +1,44 @@
+package ask
+
+import (
+	"context"
+	"slices"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+// WithPeerVersions returns s with the versions of the voters that respond only on their peer port.
+//
+// The regular read gets these versions with a linearizable read, which peer ports offer since etcd 3.5.
+// The version guard also needs those of older voters, because an added learner makes etcd 3.3 panic.
+func (a *Cluster) WithPeerVersions(ctx context.Context, s cluster.Snapshot) cluster.Snapshot {
+	if !slices.ContainsFunc(s.Members, lacksVersion) {
+		return s
+	}
+	s.Members = all(s.Members, func(m cluster.Seen) cluster.Seen {
+		if lacksVersion(m) {
+			m.Status.Version = a.peerVersion(ctx, s, m)
+		}
+		return m
+	})
+	return s
+}
+
+func lacksVersion(m cluster.Seen) bool {
+	return m.Status.Version == "" && m.Voting() && m.Started() && !m.Ghost && m.Liveness != cluster.Dead
+}
+
+// peerVersion returns the version from the first peer URL at which m identifies itself; "" if there is none.
+// It remembers the version, because each request causes a warning in the server's log.
+func (a *Cluster) peerVersion(ctx context.Context, s cluster.Snapshot, m cluster.Seen) string {
+	if known, ok := a.peerVersions.Load(m.ID); ok {
+		return known.(string)
+	}
+	for _, answer := range all(m.PeerURLs, func(url string) cluster.Answer { return a.Identify(ctx, s, m.ID, url) }) {
+		if answer.Identity == cluster.TheMember && answer.Version != "" {
+			a.peerVersions.Store(m.ID, answer.Version)
+			return answer.Version
+		}
+	}
+	return ""
+}
