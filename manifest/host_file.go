@@ -170,6 +170,12 @@ func (h *hostFile) Check(ctx context.Context, m cluster.Member) error {
 	return onlyIf(err != nil, &reason.HostError{Err: err})
 }
 
+// WrittenFor implements [hostfile.Labelled].
+func (h *hostFile) WrittenFor() cluster.ID {
+	data, _ := h.bytes() // an unreadable file names no member
+	return memberIDIn(data)
+}
+
 // checkFiles produces the files for m as a trial. The other members are known only after the add.
 func (h *hostFile) checkFiles(ctx context.Context, m cluster.Member) error {
 	alone, err := BuildInitialCluster(InitialMember{Name: m.Name, PeerURLs: m.PeerURLs}, nil)

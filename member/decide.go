@@ -45,25 +45,30 @@ func (op *operation) applyRules(ctx context.Context, fresh bool) (d *decision, e
 // completeFacts decides, and adds the facts that only some actions need. It reports whether all voters must
 // be read again: before a write or a refusal, their status must not be from an earlier pass.
 func (op *operation) completeFacts(ctx context.Context, d *decision, fresh bool) (readAgain bool, err error) {
-	if d.act = op.rules(d.facts); (d.act.Writes() || d.act.Do == DoRefuse) && !d.facts.Snapshot.Fresh && !fresh {
+	if d.act = op.checkedRules(d.facts); (d.act.Writes() || d.act.Do == DoRefuse) && !d.facts.Snapshot.Fresh && !fresh {
 		return true, nil
 	}
 	if decide.NeedsURLChecks(d.facts, d.act) {
 		if d.facts, err = op.read.withURLChecks(ctx, d.facts); err != nil {
 			return false, err
 		}
-		d.act = op.rules(d.facts)
+		d.act = op.checkedRules(d.facts)
 	}
 	if decide.NeedsProcessStarts(d.facts, d.act) {
 		if d.facts.ProcessStarts = op.ask.ProcessStarts(ctx, d.facts.Snapshot); ctx.Err() != nil {
 			return false, ctx.Err()
 		}
-		d.act = op.rules(d.facts)
+		d.act = op.checkedRules(d.facts)
 	}
 	if retry, err := op.looker.GhostCheck(); retry && err != nil && decide.MayRemoveGhost(d.facts, d.act) {
 		return true, nil
 	}
 	return op.read.findGhost(ctx, d.facts, d.act)
+}
+
+// checkedRules applies the operation's rules, and refuses arguments that contradict each other.
+func (op *operation) checkedRules(c decide.Case) decide.Act {
+	return decide.CheckArguments(c, op.rules(c))
 }
 
 // confirmPromotion checks that the learner will work as a voter, and warns of the remaining risks.

@@ -22,9 +22,10 @@ type host struct {
 	offered    *hostfile.Slot // the file of the Start hook
 	restarting hostfile.File  // the file that the operation has seen hidden for sealing; nil if none
 
-	stored storedState
-	loaded Intent // content of Config.State at the beginning
-	saved  Do     // the action that was saved last
+	stored     storedState
+	loaded     Intent            // content of Config.State at the beginning
+	unfinished decide.Unfinished // the replacement that loaded records
+	saved      Do                // the action that was saved last
 }
 
 // storedState describes the content of Config.State.
@@ -92,14 +93,20 @@ func (h *host) loadState(ctx context.Context, s cluster.Snapshot) {
 		h.stored = stateEmpty
 	default:
 		h.stored, h.loaded, h.journal.Saved = stateInUse, intent, decide.ConfirmIntent(intent, s, h.goal.Name, h.goal.PeerURLs)
+		h.unfinished = decide.UnfinishedIn(intent, s, h.goal.Name, h.goal.PeerURLs)
 		h.report.warn(h.journal.Saved.Warning)
 	}
+}
+
+// lastCase returns the goal, the journal and the last member list, for use outside a pass.
+func (h *host) lastCase() decide.Case {
+	return decide.Case{Goal: h.goal, Journal: h.journal, Unfinished: h.unfinished, Snapshot: h.looker.Last}
 }
 
 // needsIntent reports whether act must first be saved in Config.State. A promotion is saved only once.
 func (h *host) needsIntent(act decide.Act) bool {
 	promoting := h.saved == DoPromote || h.loaded.Do == DoPromote && h.loaded.MemberID == act.Member.ID
-	return h.config.State != nil && act.Writes() && act.Do != DoMoveLeader && (act.Do != DoPromote || !promoting)
+	return h.config.State != nil && act.Writes() && (act.Do != DoMoveLeader || act.Retires.ID != 0) && (act.Do != DoPromote || !promoting)
 }
 
 // saveState saves an intent. After an error, the action must not be taken.
@@ -123,7 +130,8 @@ func (h *host) saveAddedID(ctx context.Context, did Do) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.ask.Reach.EndpointTimeout)
 	defer cancel()
-	intent := Intent{Do: did, Name: h.goal.Name, PeerURLs: h.goal.PeerURLs, ClusterID: h.looker.Last.ClusterID, MemberID: entry.ID, Added: true}
+	intent := Intent{Do: did, Name: h.goal.Name, PeerURLs: h.goal.PeerURLs, ClusterID: h.looker.Last.ClusterID, MemberID: entry.ID, Added: true,
+		Removing: h.lastCase().Replaces()}
 	if err := h.saveState(ctx, intent); err != nil {
 		h.report.warn("member " + entry.ID.String() + " was added, but saving the state failed: " + err.Error())
 	}

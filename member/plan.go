@@ -9,7 +9,6 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -116,7 +115,7 @@ func (op *operation) plan(ctx context.Context) (Plan, error) {
 		return Plan{}, op.report.joinError(c.ReadErr)
 	}
 	var hostWarnings []string
-	if err := op.host.check(hostfile.WithDBSize(ctx, leaderDBSize(c.Snapshot)), act, func(text string) { hostWarnings = append(hostWarnings, text) }); err != nil {
+	if err := op.host.check(forHostCheck(ctx, c, act), act, func(text string) { hostWarnings = append(hostWarnings, text) }); err != nil {
 		act.Do, act.Why, act.Text = DoRefuse, err, err.Error()
 	}
 	p := Plan{Order: act.Order, Because: reason.Shown(act.Because), Do: act.Do, Member: act.Member.Shown(), Text: reason.Shown(act.Text), Why: reason.Redacted(act.Why), Snapshot: c.Snapshot.Shown(),
@@ -137,7 +136,7 @@ func (op *operation) plan(ctx context.Context) (Plan, error) {
 
 // extraWarnings returns the warnings that are missing from the text of act.
 func extraWarnings(c decide.Case, act decide.Act) []string {
-	return slices.DeleteFunc(append(decide.Warnings(c), decide.EvenWarning(c, act), decide.WrongHostWarning(c)), func(line string) bool { return strings.Contains(act.Text, line) })
+	return slices.DeleteFunc(append(decide.Warnings(c), decide.EvenWarning(c, act), decide.ArgumentWarning(c, act)), func(line string) bool { return strings.Contains(act.Text, line) })
 }
 
 // promotionForecast returns the effect of the promotion on the quorum; zero if the member is a

@@ -42,14 +42,13 @@ func (r *reader) facts(ctx context.Context, fresh bool) (c decide.Case, err erro
 	}
 	r.markGhosts(s)
 	r.host.loadState(ctx, s)
-	c = decide.Case{Goal: r.currentGoal(s), Journal: r.journal, Snapshot: s}
+	c = decide.Case{Goal: r.currentGoal(s), Journal: r.journal, Unfinished: r.host.unfinished, Snapshot: s}
 	if err := r.addDetails(ctx, &c); err != nil {
 		return c, err
 	}
 	r.report.recordResult("read", nil)
 	r.report.warnOfWrongServers(s)
 	r.report.warn(decide.NameWarning(c))
-	r.report.warn(decide.WrongHostWarning(c))
 	r.report.warn(decide.RevisionWarning(c))
 	if removed := r.journal.RecordList(s, r.goal.PeerURLs); removed != 0 {
 		if err := r.onRemoved(ctx, s, removed); err != nil {
@@ -139,7 +138,7 @@ func (r *reader) addDetails(ctx context.Context, c *decide.Case) (err error) {
 	if c.Data, err = r.host.readData(ctx); err != nil {
 		return err
 	}
-	if r.joining() {
+	if c.Host = r.hostEvidence(ctx, *c); r.joining() {
 		if err := r.host.addHistory(ctx, c); err != nil {
 			return err
 		}

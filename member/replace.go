@@ -37,9 +37,11 @@ type Replacement struct {
 // In a replacement in place, old may have lost its disk or may still be running. After the
 // removal, Replace calls the stop hook and archives the data of old through Config.DataDir. If
 // such data exists, Config.Rejoin is required; otherwise Replace refuses before the first write.
+// If old is running, Replace also refuses if the data, or otherwise Config.HostFile, belongs to another member.
 //
 // A running voter can be removed first, too. A cluster of three then tolerates no failure until
-// the new member is promoted. That removal needs the approval of Config.MayAdd. It waits while
+// the new member is promoted. That removal needs the approval of Config.MayAdd, in which the
+// hosts of package manifest also try the new server's addresses. It waits while
 // another learner may hold the learner slot, and while another voter that was present at the
 // beginning is missing.
 //
@@ -54,12 +56,14 @@ type Replacement struct {
 // If the new member is already a voter, only Config.State distinguishes it from a member that
 // existed before. Without a record in State, Replace then removes old unless that lowers the number of
 // tolerated failures: it goes from four running voters to three and from two to one, but not from three to two.
-// A stopped old member is removed at any cluster size, if the others keep a quorum. With a record of an
-// unfinished call, Replace does not compare old with that call's ID, so pass the same one.
+// A stopped old member is removed at any cluster size, if the others keep a quorum. A [Warned] event
+// precedes such a removal. If State records an unfinished call, Replace refuses another old ID, unless
+// both members are listed or both are absent.
 //
 // If old is absent from the member list, Replace confirms that, which takes a second, and treats
 // the removal as done. This includes an ID that never existed. A failed join is undone as in
-// Join, but a removed member is never restored.
+// Join, but a removed member is never restored. The error then says that a voter is missing, and the
+// same call restores it.
 func (e *Engine) Replace(ctx context.Context, old cluster.ID, peerURL string) (Replacement, error) {
 	op, err := e.beginReplace(ctx, VerbReplace, old, peerURL)
 	if err != nil {

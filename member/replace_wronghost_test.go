@@ -115,12 +115,13 @@ func TestReplaceKeepsOldMemberIfJoinWouldRefuseDataOfRemovedMember(t *testing.T)
 	})
 }
 
-func TestReplaceByStoppedVoterRestartsItAndRefusesToShrinkCluster(t *testing.T) {
+func TestReplaceByStoppedVoterRefusesToShrinkClusterBeforeAnyChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(5)
 		fake.Kill(5)
 		_, err := joinerAt(t, fake, "m5", hostURL(5)).Replace(t.Context(), 2, hostURL(5))
 		assert.ErrorContains(t, err, "is already a voter")
-		assert.Len(t, fake.LiveVoters(), 5)
+		assert.Empty(t, fake.Writes())
+		assert.Zero(t, fake.Count(clustertest.OpStart))
 	})
 }

@@ -34,11 +34,12 @@ type Act struct {
 	Text   string         // explanation for a person
 	Rules  []string       // the rules that led to the action, outermost first
 
-	Absent   cluster.ID    // DoProve: the member that must be proven absent
-	Suspect  cluster.ID    // DoWait: the member to monitor for signs of life; 0 if none
-	After    time.Duration // DoWait: the shortest useful pause before the next Step
-	PeerURLs []string      // DoUpdate: temporary URLs; nil for the URLs of this host
-	Chosen   bool          // DoMoveLeader: the library chose the new leader
+	Absent   cluster.ID     // DoProve: the member that must be proven absent
+	Suspect  cluster.ID     // DoWait: the member to monitor for signs of life; 0 if none
+	After    time.Duration  // DoWait: the shortest useful pause before the next Step
+	PeerURLs []string       // DoUpdate: temporary URLs; nil for the URLs of this host
+	Chosen   bool           // DoMoveLeader: the library chose the new leader
+	Retires  cluster.Member // DoMoveLeader: the leader that is removed next; zero if there is none
 
 	Order   Order  // the order of a replacement; empty once the old member is removed
 	Because string // the reason for Order
@@ -50,6 +51,14 @@ func (a Act) Adds() bool { return a.Do == DoAddLearner || a.Do == DoAddVoter }
 // Writes reports whether the action changes the membership or the leader.
 func (a Act) Writes() bool {
 	return a.Adds() || a.Do == DoRemove || a.Do == DoUpdate || a.Do == DoPromote || a.Do == DoMoveLeader
+}
+
+// Removal returns the member that the action removes, or whose leadership it transfers for that; zero if there is none.
+func (a Act) Removal() cluster.Member {
+	if a.Do == DoRemove {
+		return a.Member
+	}
+	return a.Retires
 }
 
 // Is reports whether both actions do the same to the same member.

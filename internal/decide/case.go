@@ -10,6 +10,7 @@ import (
 type Case struct {
 	Goal
 	Journal
+	Unfinished Unfinished
 
 	// The facts of this pass (one round of reading the cluster, deciding and acting).
 	Observation
@@ -18,6 +19,8 @@ type Case struct {
 	Data      cluster.DataInfo // content of this host's data directory
 	DataIndex uint64           // raft index that Data has applied, if it may be archived; 0 if unknown
 	IndexErr  error            // why DataIndex could not be read; nil if it was read or is not needed
+
+	Host Host // zero unless Claimed returns a member
 
 	// Facts about the cluster that has written Data; zero if they are unknown or not needed.
 	History         cluster.DataHistory // see NeedsHistory
@@ -37,6 +40,7 @@ type Goal struct {
 	PeerURLs []string   // the member's peer URLs, as the caller spells them
 	Only     cluster.ID // the member to promote or remove; 0 if PeerURLs identify the member
 	Old      cluster.ID // the member to replace; 0 if this is not a replacement
+	Leaving  bool       // true if the caller states that Only runs on this host
 	Leader   cluster.ID // the voter to make leader; 0 to choose one
 	Cluster  cluster.ID // the expected cluster; 0 if unknown
 	Strategy Strategy

@@ -21,16 +21,29 @@ type Intent struct {
 	MemberID  cluster.ID   `json:"memberID,omitempty"` // this host's entry in the member list; 0 if its ID is unknown
 	Added     bool         `json:"added,omitempty"`    // this host added the entry
 	Started   bool         `json:"started,omitempty"`  // its server may have been started
-	Removing  cluster.ID   `json:"removing,omitempty"` // DoRemove: the member to remove
+	Removing  cluster.ID   `json:"removing,omitempty"` // in a replacement, the old voter; otherwise the voter of DoRemove
 	Before    []cluster.ID `json:"before,omitempty"`   // DoAddLearner, DoAddVoter: the members before the add
 }
 
 // None reports whether the intent is empty.
 func (n Intent) None() bool { return n.Do == "" }
 
-// IntentFor returns what is saved before act.
+// replaces returns the voter that the joining member replaces; 0 if there is none. The removal of an
+// entry that this host has added is the undo of a join.
+func (n Intent) replaces() cluster.ID {
+	if n.Added && n.Removing == n.MemberID {
+		return 0
+	}
+	return n.Removing
+}
+
+func (n Intent) ofOtherHost(name string, urls []string) bool {
+	return n.Name != name && !peerurl.SameSet(n.PeerURLs, urls)
+}
+
+// IntentFor returns what is saved before act. A leader's transfer counts as the removal that it prepares.
 func IntentFor(c Case, act Act) Intent {
-	n := Intent{Do: act.Do, Name: c.Name, PeerURLs: c.PeerURLs, ClusterID: c.Snapshot.ClusterID}
+	n := Intent{Do: act.Do, Name: c.Name, PeerURLs: c.PeerURLs, ClusterID: c.Snapshot.ClusterID, Removing: c.Replaces()}
 	if act.Adds() {
 		for _, m := range c.Snapshot.Members {
 			n.Before = append(n.Before, m.ID)
@@ -38,10 +51,12 @@ func IntentFor(c Case, act Act) Intent {
 		slices.Sort(n.Before)
 		return n
 	}
-	n.MemberID, n.Added = c.Entry.ID, c.Entry.AddedHere()
+	n.MemberID, n.Added = c.Entry.ID, c.Entry.AddedHere() && c.Entry.ID != c.Replaces()
 	n.Started = c.Started() != 0 || act.Do == DoStart || c.Saved.Started
-	if act.Do == DoRemove {
-		n.Removing = act.Member.ID
+	if m := act.Removal(); m.ID != 0 {
+		if n.Do = DoRemove; n.Removing == 0 && !m.Learner {
+			n.Removing = m.ID
+		}
 	}
 	return n
 }
@@ -69,7 +84,7 @@ func ConfirmIntent(n Intent, s cluster.Snapshot, name string, urls []string) (b 
 	case n.ClusterID != s.ClusterID:
 		b.Warning = fmt.Sprintf("ignoring the saved state: it belongs to cluster %s, the endpoints to cluster %s", n.ClusterID, s.ClusterID)
 		return b
-	case n.Name != name && !peerurl.SameSet(n.PeerURLs, urls):
+	case n.ofOtherHost(name, urls):
 		b.Warning = fmt.Sprintf("ignoring the saved state: it belongs to another host (%s at %s)", reason.Shown(n.Name), reason.Shown(strings.Join(n.PeerURLs, ",")))
 		return b
 	case n.MemberID != 0:
@@ -91,6 +106,7 @@ func ConfirmIntent(n Intent, s cluster.Snapshot, name string, urls []string) (b 
 
 func confirmSavedID(n Intent, s cluster.Snapshot) (b ConfirmedIntent) {
 	switch _, listed := s.ByID(n.MemberID); {
+	case !listed && n.replaces() != 0: // the record of the replacement is still valid
 	case !listed:
 		b.Warning = fmt.Sprintf("ignoring the saved state: its member %s is not in the member list", n.MemberID)
 	case n.Added:

@@ -46,7 +46,7 @@ func removeMember(c Case, id cluster.ID) Act {
 		return rule("TLS fails on the client ports of all other voters", refuse(m.Member, lockedOut(c, m)))
 	case c.Snapshot.Leader == id && m.Status.ID != 0 && next.ID != 0 && removeIfSafe(c, m.Member, requested).Do == DoRemove:
 		// An election would block writes. The request must reach the leader itself.
-		return rule("the member to remove is the leader", Act{Do: DoMoveLeader, Member: next.Member, Text: "the leader is about to be removed", Chosen: true})
+		return rule("the member to remove is the leader", Act{Do: DoMoveLeader, Member: next.Member, Retires: m.Member, Text: "the leader is about to be removed", Chosen: true})
 	}
 	// The remaining voters must keep a quorum.
 	return rule("the member to remove is a voter", removeIfSafe(c, m.Member, requested))

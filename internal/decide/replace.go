@@ -52,6 +52,9 @@ func (r Replacement) After(c Case) Replacement {
 	return r
 }
 
+// sawOld reports whether the old member was listed at some time during the call.
+func (r Replacement) sawOld() bool { return len(r.Old.PeerURLs) > 0 }
+
 func replacementBlocked(c Case, old cluster.Seen) bool {
 	if whyRemoveFirst(c, old) != "" {
 		return removeMember(c, old.ID).Do == DoRefuse || blocked(c.without(old)) != nil
@@ -117,7 +120,7 @@ const handoverTime = 30 * time.Second
 func unlessReplaced(c Case, next Act) Act {
 	r := c.Replacement
 	others := slices.DeleteFunc(c.Snapshot.Voters(), func(m cluster.Seen) bool { return m.ID == c.Old })
-	wasVoter := len(r.Old.PeerURLs) > 0 && !r.Old.Learner
+	wasVoter := r.sawOld() && !r.Old.Learner
 	inPlace := peerurl.Overlap(r.Old.PeerURLs, c.PeerURLs) // only this host can replace the old member at the same peer URL
 	if !wasVoter || inPlace || len(others) < r.Voters || !next.Adds() && next.Do != DoPromote {
 		return next
@@ -188,24 +191,13 @@ func addFirst(c Case, old cluster.Seen) Act {
 		c.Policy.ReturnAt = Serving
 	}
 	join, f := Joining(c), cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member)
-	shrinks := c.Saved.ID != join.Member.ID && f.VotersAfter < c.Replacement.Voters && f.MarginAfter < f.Margin
-	switch own, _ := c.Own(); {
-	case own.Voting() && own.Started() && own.Name != c.Name && c.memberWithSameName(own.ID).ID != 0:
-		// The arguments are mixed up. A join would accept that as a renamed host.
-		return rule("the name and the peer URL belong to different members", refuse(own.Member, reason.WithHint(
-			reason.Of(reason.ErrOtherName, "the peer URL belongs to %s, but the name to %s", own.Member, c.memberWithSameName(own.ID).Member),
-			"pass the name and peer URL of the new member, on its host")))
+	switch {
 	case join.Do != DoDone:
 		// The old member is kept until the new one serves clients.
 		return rule("the new member has yet to serve", join.inOrder(AddFirst, "the old member is kept until the new voter serves clients"))
-	case shrinks && c.Started() == join.Member.ID && c.Replacement.OwnVoter == 0:
+	case c.Unfinished.Entry != join.Member.ID && f.VotersAfter < c.Replacement.Voters && f.MarginAfter < f.Margin:
 		// Another replacement may be in progress.
 		return rule("another voter was removed during the join", awaitMissingVoter(c, old, f))
-	case shrinks:
-		// With a wrong URL or ID, three voters would become two.
-		return rule("the new member was already a voter", refuse(join.Member, reason.WithHint(
-			reason.Of(reason.ErrQuorumAtRisk, "%s is already a voter and may be unrelated to %s: %s", join.Member, old.Member, f),
-			"if the peer URL and the old member's ID are correct, call Remove")))
 	}
 	// The old member is no longer needed.
 	return rule("the new member serves", removeMember(c, old.ID).inOrder(AddFirst, "the new voter serves clients"))
@@ -217,13 +209,10 @@ const addFollowsWithin = 7 * time.Second
 // removeFirst removes the old member if the rest keeps a quorum and the join can follow.
 func removeFirst(c Case, old cluster.Seen, why string) Act {
 	removal, after := removeMember(c, old.ID), c.without(old)
-	own, added := after.Own()
+	_, added := after.Own()
 	_, dataListed := c.Snapshot.ByID(c.Data.MemberID)
 	liveVoter := c.Snapshot.InContact(old) && !old.Learner
 	switch join, f := Joining(after), cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member); {
-	case c.HasDataOf(old.ID) && own.Started():
-		// The caller is on the old member's host, and passed the peer URL of another host.
-		return rule("the new member runs on another host", refuseWrongHost(c, own.Member))
 	case removal.Do == DoRefuse:
 		// The remaining voters would lose the quorum.
 		return rule("the old member cannot be removed first", noSafeOrder(c, fmt.Sprintf("the old member must be removed first, because %s: %v", why, removal.Why)))
@@ -237,9 +226,6 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 	case join.Do == DoRefuse || join.Do == DoWait && !added:
 		// A member is removed only if the join can succeed afterwards.
 		return rule("the join would fail or wait after the remove", join)
-	case c.hasData() && !dataListed && old.Liveness == cluster.Alive && peerurl.Overlap(old.PeerURLs, c.PeerURLs):
-		// The caller is on another host, which cannot listen on the old member's peer URL.
-		return rule("the old member runs on another host", refuseWrongHost(c, old.Member))
 	case c.hasData() && !dataListed && !c.Absent[c.Data.MemberID].Proven():
 		// The join may refuse that data after the proof.
 		return rule("the data's member is unlisted before the remove", proveAbsent(c, c.Data.MemberID))
@@ -255,12 +241,6 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 	}
 	// The join can follow at once.
 	return rule("the old member is removed first", removal.inOrder(RemoveFirst, why))
-}
-
-// refuseWrongHost refuses a replacement because m has the new member's peer URL, but not this host's data.
-func refuseWrongHost(c Case, m cluster.Member) Act {
-	why := fmt.Errorf("this host has the data of member %s, and %s uses another data directory", c.Data.MemberID, m)
-	return refuse(m, reason.WithHint(reason.Within(reason.ErrRemoved, why), "pass the name and peer URL of this host"))
 }
 
 func awaitMissingVoter(c Case, old cluster.Seen, f cluster.Forecast) Act {

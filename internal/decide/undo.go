@@ -95,11 +95,6 @@ func Undoing(c Case) Act {
 	case u.Member == 0 && own.Learner && checkName(c, own) != nil:
 		// The caller may have passed the peer URL of another host.
 		return rule("the learner to undo has another name", refuse(own.Member, checkName(c, own)))
-	case removesVoter && c.Snapshot.InContact(own) && u.Leftover.ClusterID != 0 && u.Leftover.ClusterID != c.Snapshot.ClusterID:
-		// That voter runs on other data, so the endpoints lead to another cluster than this host's.
-		return rule("the voter to abort runs in another cluster", refuse(own.Member, reason.WithHint(reason.Of(reason.ErrWrongCluster,
-			"%s runs in cluster %s, but this host's data belongs to cluster %s", own.Member, c.Snapshot.ClusterID, u.Leftover.ClusterID),
-			"check the endpoints and the data directory")))
 	case removesVoter:
 		// Config.AlsoVoter is set, and the voter has this host's name or has yet to start.
 		return rule("Abort removes the voter", removeMember(c, own.ID))

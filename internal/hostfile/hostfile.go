@@ -32,6 +32,12 @@ type File interface {
 	Restore(ctx context.Context) error
 }
 
+// Labelled is a [File] that records the ID of its member.
+type Labelled interface {
+	// WrittenFor returns the member ID in the file; 0 if there is none.
+	WrittenFor() cluster.ID
+}
+
 // ErrNeedsRestart is returned by [File.Seal] for the pod of a server that must keep running.
 var ErrNeedsRestart = errors.New("that would restart the pod")
 
@@ -81,3 +87,28 @@ func DBSize(ctx context.Context) int64 {
 	bytes, _ := ctx.Value(dbSizeKey{}).(int64)
 	return bytes
 }
+
+type runningVoterKey struct{}
+
+// WithRunningVoter returns a context in which [File.Check] precedes the removal of the running voter m.
+// A failed start would then cost a voter, so the check also tries the new server's addresses.
+func WithRunningVoter(ctx context.Context, m cluster.Member) context.Context {
+	return context.WithValue(ctx, runningVoterKey{}, m)
+}
+
+// RunningVoter returns the member from [WithRunningVoter].
+func RunningVoter(ctx context.Context) (m cluster.Member, found bool) {
+	m, found = ctx.Value(runningVoterKey{}).(cluster.Member)
+	return m, found
+}
+
+type unwrappedKey struct{}
+
+// WithUnwrappedStart returns a context for a program that calls the ready-made Start hook directly, so
+// none of its code writes TLS files between [File.Check] and the start.
+func WithUnwrappedStart(ctx context.Context) context.Context {
+	return context.WithValue(ctx, unwrappedKey{}, true)
+}
+
+// UnwrappedStart reports whether ctx comes from [WithUnwrappedStart].
+func UnwrappedStart(ctx context.Context) bool { return ctx.Value(unwrappedKey{}) != nil }
