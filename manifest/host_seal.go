@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,7 +67,7 @@ func (h *hostFile) seal(ctx context.Context, m cluster.Member, server hostfile.S
 		return err
 	}
 	if h.form == StaticPod {
-		return h.sealPod(files, now.dataDir(), server)
+		return h.sealPod(ctx, files, now.dataDir(), server)
 	}
 	return h.writeAndReload(ctx, files)
 }
@@ -109,7 +110,7 @@ func (h *hostFile) finishReload(ctx context.Context) error {
 	return atomicfile.Remove(marker)
 }
 
-func (h *hostFile) sealPod(files service, dir DataDir, server hostfile.Server) error {
+func (h *hostFile) sealPod(ctx context.Context, files service, dir DataDir, server hostfile.Server) error {
 	switch runs := locked(dir.database()); {
 	case !runs && server == hostfile.MayBeDown:
 		return files.writeAll()
@@ -121,7 +122,8 @@ func (h *hostFile) sealPod(files service, dir DataDir, server hostfile.Server) e
 	if err := files.checkWritable(); err != nil {
 		return err
 	}
-	if err := beginWait(h.path); err != nil {
+	// On a slow disk, a cancelled call may have returned by now, and could not put the file back.
+	if err := cmp.Or(beginWait(h.path), ctx.Err()); err != nil {
 		return err
 	}
 	return atomicfile.Rename(h.path, sealingName(h.path))

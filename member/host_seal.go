@@ -21,11 +21,15 @@ const (
 	restartPoll    = 500 * time.Millisecond
 )
 
+const notRestored = "cannot put the pod's file back, so etcd stays stopped until the next Join"
+
 var errRestarting = reason.Within(reason.ErrNotLive, errors.New("its pod restarts once with a sealed file, which keeps etcd from starting if its data is lost"))
 
 // file returns the file that starts the operation's member on this host; nil if it is unknown.
+// A call by ID assumes this host until a member list shows the peer URLs. If the quorum needs a pod
+// that is stopped for sealing, that list arrives only after the restart.
 func (h *host) file() hostfile.File {
-	if !h.joining() || h.onOtherHost() {
+	if !h.joining() || h.goal.PeerURLs != nil && h.onOtherHost() {
 		return nil
 	}
 	return h.offered.Or(h.config.HostFile)
@@ -56,6 +60,10 @@ func (h *host) sealAfterStart(ctx context.Context, c decide.Case, m cluster.Memb
 // server restarts for that, it replaces every action by a wait.
 func (h *host) sealBefore(ctx context.Context, d *decision) decide.Act {
 	file, state := h.file(), &h.journal.Entry.Sealing
+	if file == nil && h.onOtherHost() { // a restart on this host belongs to another member's operation
+		*state, h.restarting = decide.SealUnknown, nil
+		return d.act
+	}
 	switch due := h.joining() && h.verb != VerbAdd && !h.config.SkipSeal && decide.NeedsSeal(d.facts, d.act); {
 	case due && file != nil:
 		h.endSealing(ctx, h.seal(ctx, file, d))
@@ -86,7 +94,18 @@ func (h *host) seal(ctx context.Context, file hostfile.File, d *decision) error 
 // hasTime reports whether the operation may last for d. The deadline of a Step limits only that Step.
 func (h *host) hasTime(ctx context.Context, d time.Duration) bool {
 	deadline, limited := ctx.Deadline()
-	return !limited || h.goal.Stepping() || time.Until(deadline) >= d
+	return !limited || h.leavesRestartToNextStep() || time.Until(deadline) >= d
+}
+
+// leavesRestartToNextStep reports whether the call may return while the pod is stopped. A Promoter
+// completes the restart within one round, because the next round may come much later, or never.
+func (h *host) leavesRestartToNextStep() bool {
+	return h.goal.Stepping() && h.goal.Strategy != decide.Tending{}
+}
+
+// mustCompleteRestart reports whether the call must make another pass before it returns.
+func (h *host) mustCompleteRestart() bool {
+	return h.restarting != nil && !h.leavesRestartToNextStep() && h.restarting.Restarting()
 }
 
 // endSealing records that the file is sealed, or warns that it remains unsealed because of err.
@@ -127,13 +146,33 @@ func (h *host) abandonRestart(ctx context.Context) {
 		return
 	}
 	if err := h.restarting.Restore(ctx); err != nil {
-		h.report.warn("cannot put the pod's file back, so etcd stays stopped until the next Join: " + err.Error())
+		h.report.warn(notRestored + ": " + err.Error())
+	}
+}
+
+// restorePod puts back the file that an earlier Step has hidden, for a Step that fails before its first
+// pass. It returns err, with the reason if the pod stays stopped.
+func restorePod(ctx context.Context, file hostfile.File, err error) error {
+	if file == nil || !file.Restarting() {
+		return err
+	}
+	if failed := file.Restore(ctx); failed != nil {
+		return fmt.Errorf("%w; %s: %w", err, notRestored, failed)
+	}
+	return err
+}
+
+// audit passes a warning about the settings in this host's file to warn, whatever the operation does next.
+func (h *host) audit(warn func(string)) {
+	if text := hostfile.Audit(h.file()); text != "" {
+		warn(text)
 	}
 }
 
 // check returns an error if act prepares a start that would fail on this host. It passes warnings to warn.
 // If MayAdd is nil, that error is a warning too.
 func (h *host) check(ctx context.Context, act decide.Act, warn func(string)) error {
+	h.audit(warn)
 	m := h.newMember()
 	switch {
 	case h.config.HostFile == nil || !h.joining() || h.goal.Only != 0:

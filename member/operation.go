@@ -90,6 +90,7 @@ func (op *operation) run(ctx context.Context) (*decision, error) {
 // runWhile is the library's one retry loop. It makes passes until the operation ends, or until more
 // returns false for the last action. It returns the result of the last pass.
 func (op *operation) runWhile(ctx context.Context, more func(decide.Act) bool) (d *decision, w *wait, err error) {
+	op.host.audit(op.report.warn)
 	for {
 		d, w, err = op.pass(ctx, op.goal.Stepping() || op.server.CaughtUp())
 		if err != nil || d.act.Do == DoDone || !more(d.act) {

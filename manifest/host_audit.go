@@ -1,0 +1,25 @@
+package manifest
+
+// Audit implements hostfile.Auditor. A running etcd shows no sign of force-new-cluster, and a seal
+// does not protect against it.
+func (h *hostFile) Audit() string {
+	const risk = " sets force-new-cluster, so the next start of etcd removes all other members and can lose acknowledged writes. Next: remove that setting now"
+	if unit, ok := h.unit(); ok && setsForceNewCluster(unit) {
+		return "the service " + unit.unitFile + " or one of its files" + risk
+	}
+	return only(setsForceNewCluster(h.content), h.path+risk)
+}
+
+// unit returns the service that starts etcd, with its drop-ins. ok is false if there is none.
+func (h *hostFile) unit() (_ editedUnit, ok bool) {
+	if rendered, ok := h.content.(renderedFile); ok {
+		return editedUnit{rendered.unitFile}, rendered.unitFile != ""
+	}
+	unit, ok := h.content.(editedUnit)
+	return unit, ok
+}
+
+func setsForceNewCluster(files fileContent) bool {
+	now, _ := files.load() // some errors come with the settings; Check and Start report them all
+	return now.spec.Settings["force-new-cluster"] == "true"
+}
