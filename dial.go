@@ -45,8 +45,11 @@ type Client struct {
 // unusable TLS file results in a [*github.com/etcdjoin/etcdjoin/member.InputError].
 //
 // Without a Username, Dial does not wait for a connection and succeeds even if the cluster
-// is down. With a Username it logs in, which needs a quorum; [cluster.NewClient] describes
-// how to boot a cluster that has none.
+// is down. With a Username it logs in, which needs a quorum, and otherwise returns
+// [cluster.ErrUnreachable]. At boot, the quorum may need this host's server. In that case, Dial
+// without a Username and call [Join] with Config.DataDir: it starts etcd on intact data, and returns
+// [cluster.ErrDenied] once a server requires a login. Then Dial again with the Username and with
+// this host's client URL among the Endpoints, and repeat Join.
 func Dial(config DialConfig) (*Client, error) {
 	config.Endpoints = slices.Clone(config.Endpoints)
 	for i, endpoint := range config.Endpoints {

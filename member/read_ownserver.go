@@ -7,6 +7,8 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/ask"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -17,20 +19,25 @@ func (r *reader) readCluster(ctx context.Context, fresh bool) (cluster.Snapshot,
 	if !errors.Is(err, reason.ErrUnreachable) || !r.looker.Last.At.IsZero() {
 		return s, err
 	}
-	known, found := r.clusterOfOwnServer(ctx)
-	if !found {
+	known, ownErr := r.clusterOfOwnServer(ctx)
+	switch {
+	case ownErr != nil && errors.Is(classify.Reason(ownErr), reason.ErrDenied):
+		return s, ownErr // the endpoints would refuse this user too
+	case ownErr != nil:
 		return s, r.adviseOnPowerCut(err)
 	}
 	r.looker.Last = known // the next read requests the member list from these voters
 	return r.looker.Look(ctx, fresh)
 }
 
-// clusterOfOwnServer returns the voters that the server on this host's data lists, if they have a
-// quorum. It ignores a server that has always been alone, because a package may have founded its cluster.
-func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot, found bool) {
+var errNoOwnServer = errors.New("no server of the cluster runs on this host's data")
+
+// clusterOfOwnServer returns the voters that the server on this host's data lists, if they have a quorum.
+// It ignores a server that has founded its cluster and stayed alone, because a package may have started it.
+func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot, err error) {
 	data, err := inspect(ctx, r.dataDir)
 	if err != nil || data.Kind != cluster.DataMember { // offlineFacts reports the error
-		return known, false
+		return known, errNoOwnServer
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.ask.Reach.EndpointTimeout)
 	defer cancel()
@@ -39,8 +46,11 @@ func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot
 		own = cluster.Member{ID: data.MemberID, PeerURLs: r.goal.PeerURLs}
 	}
 	list, err := r.ask.Client.PeerMembers(ctx, cluster.Target{Member: own, ClusterID: data.ClusterID})
-	if want := cmp.Or(r.ask.Reach.ClusterID, r.looker.Of, data.ClusterID); err != nil || list.ClusterID != want || len(list.Members) < 2 && !r.hadOtherMembers(ctx) {
-		return known, false
+	if want := cmp.Or(r.ask.Reach.ClusterID, r.looker.Of, data.ClusterID); err != nil || list.ClusterID != want {
+		return known, errNoOwnServer
+	}
+	if len(list.Members) < 2 && !r.wasRestored(ctx, data) && !r.hadOtherMembers(ctx) {
+		return known, errNoOwnServer
 	}
 	var voters []cluster.Target
 	for _, m := range list.Members {
@@ -52,11 +62,25 @@ func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot
 		}
 	}
 	_, err = r.ask.Client.List(ctx, voters...)
-	return known, err == nil
+	return known, err
 }
 
 // hadOtherMembers reports whether this host's data has ever recorded another member.
 func (r *reader) hadOtherMembers(ctx context.Context) bool {
 	history, err := dataHistory(ctx, r.dataDir)
 	return err == nil && len(history.Members) > 1
+}
+
+// firstSnapshotIndex is the lowest default of --snapshot-count in any etcd release.
+const firstSnapshotIndex = 10000
+
+// wasRestored reports whether "snapshot restore" has written this host's data. That command writes a raft
+// snapshot at the start of a new log, long before a server would write its first one.
+func (r *reader) wasRestored(ctx context.Context, data cluster.DataInfo) bool {
+	dir, can := r.dataDir.(IndexedDataDir)
+	if !can || !data.Snapshot {
+		return false
+	}
+	index, err := hook.Call(ctx, dir.AppliedIndex)
+	return err == nil && index > 0 && index < firstSnapshotIndex
 }

@@ -85,3 +85,29 @@ func TestJoinAtRebootUsesOwnServerThatHasReplacedTheOnlyEndpoint(t *testing.T) {
 		assert.NoError(t, err)
 	})
 }
+
+// dataWithSnapshot is a data directory that has a raft snapshot and has applied the given index.
+type dataWithSnapshot struct {
+	member.DataDir
+	index uint64
+}
+
+func (d dataWithSnapshot) Inspect(ctx context.Context) (cluster.DataInfo, error) {
+	info, err := d.DataDir.Inspect(ctx)
+	info.Snapshot = true
+	return info, err
+}
+
+func (d dataWithSnapshot) AppliedIndex(context.Context) (uint64, error) { return d.index, nil }
+
+func TestJoinUsesOwnServerThatIsAloneOnlyIfItWasRestored(t *testing.T) {
+	for index, want := range map[uint64]error{1: nil, 0: cluster.ErrUnreachable, 10001: cluster.ErrUnreachable} {
+		synctest.Test(t, func(t *testing.T) {
+			fake := clusterOf(1)
+			fake.Kill(1)
+			fake.OwnEndpoints("http://10.0.0.2:2379")
+			_, err := joinerAt(t, fake, "m1", hostURL(1), func(c *member.Config) { c.DataDir = dataWithSnapshot{c.DataDir, index} }).Join(t.Context(), hostURL(1))
+			assert.ErrorIs(t, err, want, "applied index %d", index)
+		})
+	}
+}
