@@ -3,7 +3,10 @@ package recovery_test
 import (
 	"context"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -29,12 +32,13 @@ func (s *site) stopAndBackUp() {
 }
 
 // growFrom follows steps 5 to 7 of the runbook's recovery: the other hosts join the rebuilt host.
+// In step 6, no endpoint responds.
 func (s *site) growFrom(rebuilt *host) {
 	others := slices.DeleteFunc(slices.Clone(s.hosts), func(h *host) bool { return h == rebuilt })
 	for _, h := range others {
 		h.run(procedure(s.t, "archive"))
 	}
-	require.NoError(s.t, rebuilt.join())
+	require.NoError(s.t, rebuilt.joinVia(others))
 	assert.Equal(s.t, 1, strings.Count(rebuilt.run(quoted(s.t, "etcdctl member list")), "started"))
 	for _, h := range others {
 		require.NoError(s.t, h.join())
@@ -60,16 +64,59 @@ func TestRunbookRestoresSnapshot(t *testing.T) {
 	}
 }
 
-func TestRunbookRebuildsFromSurvivor(t *testing.T) {
+// etcd syncs its log before it acknowledges a write, and its database only later. So a power cut leaves
+// an older database beside the complete log.
+func TestRunbookRebuildsFromSurvivorWithAllAcknowledgedWrites(t *testing.T) {
 	t.Parallel()
-	onEachRelease(t, "force-new-cluster", func(t *testing.T, release string) {
-		s := newSite(t, release, "", 3)
-		s.stopAndBackUp()
-		s.hosts[2].reinstall()
-		local := s.newAddress()
-		s.hosts[0].run(procedure(t, "force-new-cluster"), "LOCAL_CLIENT_URL="+local.ClientURL, "LOCAL_PEER_URL="+local.PeerURL)
-		s.growFrom(s.hosts[0])
-	})
+	kit.SkipUnlessAllVersions(t)
+	for _, release := range kit.ReleasesToTest(t) {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, release, "", 2)
+			survivor, lost := s.hosts[0], s.hosts[1]
+			survivor.stop()
+			older, err := os.ReadFile(survivor.database())
+			require.NoError(t, err)
+			require.NoError(t, survivor.join())
+			s.write(40, s.hosts...)
+			lost.reinstall()
+			survivor.stop()
+			require.NoError(t, os.WriteFile(survivor.database(), older, 0o600))
+			before := survivor.revision()
+
+			survivor.applyLog()
+			survivor.run(procedure(t, "back-up"))
+			require.GreaterOrEqual(t, survivor.revision(), before+40)
+			old := survivor.data().ClusterID
+			survivor.run(procedure(t, "force-new-cluster"))
+			require.NotEqual(t, old, survivor.data().ClusterID)
+			s.growFrom(survivor)
+		})
+	}
+}
+
+func (h *host) database() string { return filepath.Join(h.dir, "member", "snap", "db") }
+
+// revision returns the revision of a stopped server's database, from the table of step 3.
+func (h *host) revision() int {
+	table := h.run(procedure(h.t, "revision"))
+	row := regexp.MustCompile(`(?s)HASH\W+REVISION.*?\n[|│] +[0-9a-f]+ [|│] +(\d+) `).FindStringSubmatch(table)
+	require.NotNil(h.t, row, table)
+	revision, err := strconv.Atoi(row[1])
+	require.NoError(h.t, err)
+	return revision
+}
+
+// applyLog follows step 2 of the runbook's recovery after a power cut, and stops the server again.
+func (h *host) applyLog() {
+	require.NoError(h.t, os.Truncate(h.process.Log, 0))
+	require.NoError(h.t, h.process.Start(h.t.Context(), "--config-file="+h.file))
+	line := regexp.MustCompile(quoted(h.t, "failed to publish local member") + "|" + quoted(h.t, "publish error"))
+	require.Eventually(h.t, func() bool {
+		log, _ := os.ReadFile(h.process.Log)
+		return line.Match(log)
+	}, waitTimeout, 100*time.Millisecond)
+	h.stop()
 }
 
 func TestRunbookRestoresQuorumWithCopiedDisk(t *testing.T) {

@@ -34,6 +34,7 @@ func main() {
 		return
 	}
 	root := &cobra.Command{Use: "etcdutl"}
+	root.PersistentFlags().StringVarP(&etcdutl.OutputFormat, "write-out", "w", "simple", "")
 	root.AddCommand(etcdutl.NewSnapshotCommand())
 	if root.Execute() != nil {
 		os.Exit(1)

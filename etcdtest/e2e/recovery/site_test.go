@@ -108,13 +108,15 @@ func (h *host) found(known cluster.Client) error {
 	return h.spec().FoundOn(kit.Within(h.t, waitTimeout), manifest.Founding{Name: h.name, PeerURLs: []string{h.address.PeerURL}, Known: known}, h.config)
 }
 
-func (h *host) join(options ...func(*member.Config)) error {
+func (h *host) join(options ...func(*member.Config)) error { return h.joinVia(h.hosts, options...) }
+
+func (h *host) joinVia(endpoints []*host, options ...func(*member.Config)) error {
 	config := h.config(h.spec())
 	config.Observe, config.ReadWithin = kit.LogEvents(h.t), 2*time.Second
 	for _, option := range options {
 		option(&config)
 	}
-	j, err := learner.NewJoiner(h.client(), h.name, config)
+	j, err := learner.NewJoiner(h.clientOf(endpoints), h.name, config)
 	if err == nil {
 		_, err = j.Join(kit.Within(h.t, waitTimeout), h.address.PeerURL)
 	}
@@ -154,8 +156,10 @@ func (s *site) dial(hosts ...*host) *clientv3.Client {
 	return kit.Dial(s.t, config)
 }
 
-func (s *site) client() cluster.Client {
-	client := cluster.NewClient(s.dial(s.hosts...), cluster.ClientConfig{})
+func (s *site) client() cluster.Client { return s.clientOf(s.hosts) }
+
+func (s *site) clientOf(hosts []*host) cluster.Client {
+	client := cluster.NewClient(s.dial(hosts...), cluster.ClientConfig{})
 	s.t.Cleanup(client.Close)
 	return client
 }
