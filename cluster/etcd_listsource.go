@@ -1,0 +1,30 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+)
+
+// listSource is the server of a request for the member list. It is a value of the request's context.
+type listSource struct {
+	ep        string
+	clusterID ID // 0 if the caller accepts any cluster
+}
+
+type listSourceKey struct{}
+
+func withListSource(ctx context.Context, ep string, clusterID ID) context.Context {
+	return context.WithValue(ctx, listSourceKey{}, listSource{ep, clusterID})
+}
+
+// loginAtListSource returns a login at the server of the current request, if the client has not seen a
+// member list yet. If all endpoints are down, a join reaches the cluster only through this host's server.
+func (e *EtcdClient) loginAtListSource(ctx context.Context, seen seenCluster) []attempt[*pb.AuthenticateResponse] {
+	source, _ := ctx.Value(listSourceKey{}).(listSource)
+	if seen.ClusterID != 0 || source.clusterID == 0 || slices.Contains(e.c.Endpoints(), source.ep) {
+		return nil
+	}
+	return []attempt[*pb.AuthenticateResponse]{e.loginAt(source.ep, source.clusterID)}
+}

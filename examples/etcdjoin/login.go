@@ -1,0 +1,85 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/client/pkg/v3/transport"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+
+	"github.com/etcdjoin/etcdjoin"
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// firstLoginTimeout limits a login that can be repeated later.
+const firstLoginTimeout = 3 * time.Second
+
+// connect returns the client. A login needs a quorum, and that may need this host's server. So a run
+// with a start flag continues if no server can check the password yet.
+func (a *app) connect(config etcdjoin.DialConfig) (cluster.Client, func(), error) {
+	if config.Username == "" || !a.managesServer() {
+		return a.dial(config)
+	}
+	config.LoginTimeout = min(cmp.Or(a.timeout/4, firstLoginTimeout), firstLoginTimeout)
+	client, closeClient, err := a.dial(config)
+	if errors.Is(err, cluster.ErrUnreachable) && member.Retryable(err) {
+		return dialWithLaterLogin(config)
+	}
+	return client, closeClient, err
+}
+
+// dialWithLaterLogin returns a client with an invalid token. The library logs in as soon as a server
+// rejects that token, as it does for an expired one.
+func dialWithLaterLogin(config etcdjoin.DialConfig) (cluster.Client, func(), error) {
+	clientTLS, clientErr := loadTLS(config.ClientTLS)
+	peerTLS, peerErr := loadTLS(config.PeerTLS)
+	if err := errors.Join(clientErr, peerErr); err != nil {
+		return nil, nil, usagef("%w", err)
+	}
+	if config.PeerTLS == config.ClientTLS {
+		peerTLS = clientTLS // as in etcdjoin.Dial
+	}
+	var endpoints []string
+	for _, endpoint := range config.Endpoints {
+		endpoints = append(endpoints, strings.TrimSpace(endpoint))
+	}
+	etcd, err := clientv3.New(clientv3.Config{
+		Endpoints: endpoints, TLS: clientTLS, Username: config.Username, Password: config.Password, Logger: zap.NewNop(),
+		DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(skipFirstLogin())},
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	client := cluster.NewClient(etcd, cluster.ClientConfig{ClientTLS: clientTLS, PeerTLS: peerTLS})
+	return client, func() { client.Close(); _ = etcd.Close() }, nil
+}
+
+// skipFirstLogin returns an interceptor that responds to the login of clientv3.New without sending it.
+// The token is not empty, because etcd would then use the name in the client certificate.
+func skipFirstLogin() grpc.UnaryClientInterceptor {
+	var skipped atomic.Bool
+	return func(ctx context.Context, method string, request, response any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+		if login, is := response.(*pb.AuthenticateResponse); is && !skipped.Swap(true) {
+			login.Token = "none"
+			return nil
+		}
+		return invoke(ctx, method, request, response, conn, options...)
+	}
+}
+
+// loadTLS returns nil for the zero value.
+func loadTLS(files etcdjoin.TLSFiles) (*tls.Config, error) {
+	if files == (etcdjoin.TLSFiles{}) {
+		return nil, nil
+	}
+	return transport.TLSInfo{CertFile: files.CertFile, KeyFile: files.KeyFile, TrustedCAFile: files.TrustedCAFile}.ClientConfig()
+}
