@@ -32,7 +32,33 @@ jobs:
           key: nightly-${{ hashFiles('etcdtest/servers/**', '.ci/*') }}
       - name: Allow tests to create network namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+      - name: Install strace for the test of a slow disk
+        run: sudo apt-get update && sudo apt-get install -y strace
       - run: bash .ci/run
+
+  # The job above has no root, so it lists the step "hosts" as not run.
+  hosts:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+          cache: false # root has its own caches
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: sudo modprobe overlay
+      # The exit code 77 alone is no failure: these runners have only cgroup v2, so the tests with a kubelet are skipped.
+      - name: Run the test hosts, and fail if no test ran
+        shell: bash
+        run: |
+          sudo env "PATH=$PATH" bash .ci/hosts | tee "$RUNNER_TEMP/hosts.log" || [ $? = 77 ]
+          grep -q '^--- PASS' "$RUNNER_TEMP/hosts.log" || { echo "::error::no test ran on the test hosts" && exit 1; }
+          sed -n 's/^not run: /::warning::/p' "$RUNNER_TEMP/hosts.log"
 
   # Not a step of .ci/run, which contacts only package registries: govulncheck needs its database.
   vulnerabilities:
@@ -54,6 +80,9 @@ jobs:
           check-latest: true
           cache-dependency-path: "**/go.sum"
       - run: go install golang.org/x/vuln/cmd/govulncheck@latest
+      - name: Use the modules of this checkout, which the go.sum of the examples omits
+        if: matrix.module == 'examples'
+        run: go -C examples mod edit -replace github.com/etcdjoin/etcdjoin=.. -replace github.com/etcdjoin/etcdjoin/etcdtest=../etcdtest
       # etcdtest/embedded is omitted, because the user's module chooses the release of its server.
       - run: go list ./... | grep -v /etcdtest/embedded | xargs govulncheck
         shell: bash

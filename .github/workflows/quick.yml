@@ -32,4 +32,4 @@ jobs:
           key: quick-${{ hashFiles('etcdtest/servers/**', '.ci/*') }}
       - name: Allow tests to create network namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - run: bash .ci/run formatting all_modules tidy quickstart readme importers api lint
+      - run: bash .ci/run formatting all_modules tidy quickstart readme importers race api lint
