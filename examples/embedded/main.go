@@ -61,17 +61,17 @@ func run(ctx context.Context, verb string) error {
 		return err
 	}
 
-	etcd := &server{configFile: filepath.Join(*dir, "etcd.yaml")}
+	etcd := &server{configFile: filepath.Join(*dir, "etcd.yaml"), logFile: filepath.Join(*dir, "etcd.log")}
 	defer etcd.stop(ctx) //nolint:errcheck // always nil
 	spec := manifest.Spec{
 		Version: version.MustParse(etcdversion.Version), DataDir: filepath.Join(*dir, "data"),
 		AdvertiseClientURLs: []string{*clientURL}, ListenClientURLs: []string{*clientURL},
-		Settings: map[string]string{"log-outputs": filepath.Join(*dir, "etcd.log")},
+		Settings: map[string]string{"log-outputs": etcd.logFile},
 		Without:  []string{"listen-metrics-urls"}, // members on one machine cannot share the default port
 	}
 	state := statefile.File{Path: filepath.Join(*dir, "join.json")}
 	config := spec.ConfigFile(etcd.configFile, etcd.run, etcd.stop)
-	config.State, config.Rejoin, config.Logger = state, *rejoin, slog.Default()
+	config.Exited, config.State, config.Rejoin, config.Logger = etcd.exited, state, *rejoin, slog.Default()
 
 	if verb == "found" {
 		first := manifest.Founding{Name: *name, PeerURLs: []string{*peerURL}, Known: client, Pending: state}

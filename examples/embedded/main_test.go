@@ -16,7 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // asProgram is the environment variable that makes the test binary run main.
@@ -162,6 +165,35 @@ func TestReinstalledFounderIsRefusedUntilItRejoins(t *testing.T) {
 	founder.start("found").await(failed).await("a cluster already exists")
 	founder.start("run").await(failed).await("data lost")
 	founder.start("-rejoin", "run").await(ready).assertHasKey()
+}
+
+// The only running peer rejects the removed member, but has no quorum. So only the Exited hook can report the removal.
+func TestRemovedMemberLogsEtcdsMessageIfMemberListIsUnreadable(t *testing.T) {
+	hosts := newHosts(t, 3)
+	hosts[0].start("found").await(succeeded)
+	for _, h := range hosts {
+		h.start("run").await(ready)
+	}
+	removed := hosts[2]
+	removed.kill()
+	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{hosts[0].ClientURL}})
+	require.NoError(t, err)
+	defer client.Close()
+	data, err := manifest.DataDir{Dir: filepath.Join(removed.Dir, "data")}.Inspect(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, member.Remove(removed.context(), client, data.MemberID, member.Config{}))
+	hosts[1].kill()
+
+	removed.endpoints = removed.ClientURL
+	removed.start("run").await("the member has been permanently removed")
+}
+
+func TestLogTailReturnsShortLogAndEndOfLongLog(t *testing.T) {
+	path, long := filepath.Join(t.TempDir(), "log"), strings.Repeat("x", 16<<10)
+	for log, want := range map[string]string{"cause": "cause", "start" + long: long} {
+		require.NoError(t, os.WriteFile(path, []byte(log), 0o600))
+		assert.Equal(t, want, logTail(path))
+	}
 }
 
 // No other host responds, so nothing prevents the second founding.

@@ -3,7 +3,10 @@ package main
 import (
 	"context"
 	"errors"
+	"io"
+	"os"
 	"sync"
+	"time"
 
 	"go.etcd.io/etcd/server/v3/embed"
 
@@ -13,9 +16,11 @@ import (
 // server runs etcd from the configuration file that the library writes.
 type server struct {
 	configFile string
+	logFile    string
 
 	mu   sync.Mutex
-	etcd *embed.Etcd // nil if it is not running
+	etcd *embed.Etcd        // nil if it is not running
+	exit *cluster.ExitError // how the last server ended by itself; nil if it did not
 }
 
 // run starts etcd and returns before it is ready, because that may need the other members.
@@ -26,6 +31,7 @@ func (s *server) run(_ context.Context, restart bool) error {
 		return nil
 	}
 	s.close()
+	s.exit = nil
 	config, err := embed.ConfigFromFile(s.configFile)
 	if err != nil {
 		return err
@@ -34,6 +40,37 @@ func (s *server) run(_ context.Context, restart bool) error {
 		return &cluster.ExitError{Code: 1, Output: err.Error()} // the join repeats a start that was too early
 	}
 	return nil
+}
+
+// exited reports a server that has stopped by itself, for example because its member was removed.
+// Without this hook, a join sees only that the server does not respond.
+func (s *server) exited(context.Context) *cluster.ExitError {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.etcd == nil {
+		return s.exit
+	}
+	select {
+	case <-s.etcd.Server.StopNotify():
+	case <-s.etcd.Err(): // a listener has failed; etcd has logged the error
+	default:
+		return nil
+	}
+	s.exit = &cluster.ExitError{Code: 1, Output: logTail(s.logFile), Ended: time.Now()}
+	s.close() // frees the ports and the data directory for the next start
+	return s.exit
+}
+
+// logTail returns the end of etcd's log, in which the library finds the cause of an exit.
+func logTail(path string) string {
+	file, err := os.Open(path)
+	if err != nil {
+		return err.Error()
+	}
+	defer file.Close()
+	_, _ = file.Seek(-16<<10, io.SeekEnd) // fails for a shorter log, which is then read from its start
+	tail, _ := io.ReadAll(file)
+	return string(tail)
 }
 
 func (s *server) stop(context.Context) error {
