@@ -63,7 +63,7 @@ func (r *foundingRun) warn(text string) {
 	}
 	r.warned = append(r.warned, text)
 	if r.config.Logger != nil {
-		r.config.Logger.Warn("etcdjoin: "+string(member.Warned), "name", r.start.Name, "text", text)
+		r.config.Logger.Warn("etcdjoin: "+string(member.Warned), "text", text, "name", r.start.Name)
 	}
 	if r.config.Observe != nil {
 		r.config.Observe(member.Event{At: time.Now(), Kind: member.Warned, Step: member.StepStart, Name: r.start.Name, Text: text})
