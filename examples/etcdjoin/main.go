@@ -119,7 +119,7 @@ func (a *app) connectAndRun(ctx context.Context, do action, args []string) error
 		defer cancel()
 		config.LoginTimeout = min(a.timeout, 10*time.Second)
 	}
-	client, closeClient, err := a.dial(config)
+	client, closeClient, err := a.connect(config)
 	if err != nil {
 		return err
 	}
