@@ -78,7 +78,7 @@ func (s *stepper) save() Memory {
 		m.Silences[id] = silence.Plain()
 	}
 	if s.server != nil && m.Started != 0 {
-		m.Server = s.server.Save(now, s.config.StallTimeout)
+		m.Server = s.server.Save(now, max(s.config.StallTimeout, m.Wait.Limit)) // some waits have a longer limit
 	}
 	return m.Keep(s.given, s.config.StallTimeout, s.goal.Policy.MaxEvictionAge())
 }

@@ -263,8 +263,9 @@ func (w *waiter) connected() bool {
 	return !w.looker.Last.At.IsZero() || w.looker.Coming || w.goal.Stepping() && w.looker.Of != 0
 }
 
-// skip excludes a period from the wait.
+// skip excludes a period from the wait, and from the joining server's time without progress.
 func (w *waiter) skip(d time.Duration) {
+	w.server.Skip(d)
 	if w.current.why != nil {
 		w.current.since, w.current.idleSince = w.current.since.Add(d), w.current.idleSince.Add(d)
 	}
@@ -272,11 +273,7 @@ func (w *waiter) skip(d time.Duration) {
 
 // skipFreeze excludes the time in which this process did not run. The server may have been frozen
 // with it, and would otherwise count as stalled when both resume.
-func (w *waiter) skipFreeze() {
-	frozen := w.freeze.Frozen()
-	w.skip(frozen)
-	w.server.Skip(frozen)
-}
+func (w *waiter) skipFreeze() { w.skip(w.freeze.Frozen()) }
 
 // interrupted adds the current action or wait to the error of the caller's context.
 func (w *waiter) interrupted(err error) error {

@@ -101,11 +101,11 @@ type Transfer struct {
 	Process  int64     `json:"process,omitempty"` // start of the server's process, in Unix seconds
 }
 
-// LagSample is a server's distance from the leader at one time.
+// LagSample is the distance from the leader that a server must reduce to make progress.
 type LagSample struct {
 	At      time.Time `json:"at,omitzero"`
 	Entries uint64    `json:"entries,omitempty"`
-	Growth  uint64    `json:"growth,omitempty"` // entries per minute since the previous sample
+	Growth  uint64    `json:"growth,omitempty"` // entries per minute by which the server falls behind
 }
 
 // Of returns m unless it belongs to a joiner with other peer URLs. Then it returns an empty Memory,

@@ -58,15 +58,15 @@ func (t *Tracker) Skip(d time.Duration) {
 }
 
 // Observe returns the progress and the time since it last advanced. Phase, index and size count
-// only above their maximum, because a crash loop repeats them. Index and size do not count while
-// the server falls behind. For snapshots, see observeTransfer.
+// only above their maximum, because a crash loop repeats them. For the index, see observeLag,
+// and for snapshots observeTransfer. Neither index nor size opens the client port of a voter.
 func (t *Tracker) Observe(e Evidence) cluster.Progress {
 	p := t.read(e)
 	rank := slices.Index(phases, p.Phase)
 	t.observeTransfer(e, &p)
-	p.LagGrowth = t.lagGrowth(e.Now, p)
+	catchesUp := t.observeLag(e.Now, &p) || t.storesBacklog(p)
 	crashesInSync := p.Restarts >= failureLoop && t.best >= slices.Index(phases, cluster.InSync) // each start adds entries
-	if rank > t.best || !crashesInSync && p.LagGrowth == 0 && (p.Index > t.index || p.DBSize > t.size) {
+	if rank > t.best || catchesUp && !crashesInSync && t.best < slices.Index(phases, cluster.Silent) {
 		t.moved = e.Now
 	}
 	t.best, t.index, t.size = max(t.best, rank), max(t.index, p.Index), max(t.size, p.DBSize)
@@ -124,6 +124,8 @@ func (t *Tracker) phase(e Evidence, p cluster.Progress) cluster.Phase {
 	respondsNow := e.Member.Liveness == cluster.Alive || e.Metrics.Live(e.Timeout) || errors.As(e.Read.Err, &unready)
 	t.answered = t.answered || respondsNow || !e.Read.At.IsZero() || e.Member.Started() || classify.TLSRefused(e.Read.Err)
 	clientPortDown := e.Read.Live(e.Timeout) && e.Member.Voting() && e.Member.Liveness != cluster.Alive
+	peerCut := e.Member.Way == cluster.ClientPort && e.Read.Err != nil && !errors.As(e.Read.Err, &unready) &&
+		!errors.Is(e.Read.Err, cluster.ErrWrongServer) && !errors.Is(e.Read.Err, cluster.ErrWrongCluster)
 	switch {
 	case clientPortDown && e.Member.LeadsElsewhere():
 		return cluster.Elsewhere
@@ -131,7 +133,7 @@ func (t *Tracker) phase(e Evidence, p cluster.Progress) cluster.Phase {
 		return cluster.Silent
 	case e.Read.Live(e.Timeout):
 		return cluster.InSync
-	case respondsNow && p.Index > t.last.Index && t.last.Index > 0, p.Receiving, p.Lag() > 0:
+	case respondsNow && !peerCut && p.Index > t.last.Index && t.last.Index > 0, p.Receiving, p.Lag() > 0:
 		return cluster.CatchingUp
 	case respondsNow && p.Failed > 0:
 		return cluster.Fetching
@@ -139,7 +141,7 @@ func (t *Tracker) phase(e Evidence, p cluster.Progress) cluster.Phase {
 		return cluster.NoContact
 	case errors.As(e.Read.Err, &unready): // the server may lack a leader, or still be applying entries
 		return cluster.Answering
-	case e.Member.Way == cluster.ClientPort && e.Read.Err != nil && !errors.Is(e.Read.Err, cluster.ErrWrongServer) && !errors.Is(e.Read.Err, cluster.ErrWrongCluster):
+	case peerCut:
 		return cluster.PeerCut
 	case respondsNow:
 		return cluster.Answering
@@ -162,7 +164,7 @@ func (t *Tracker) Save(now time.Time, stall time.Duration) decide.Server {
 // Restore restores the state saved by an earlier Step.
 func (t *Tracker) Restore(m decide.Memory, now time.Time, stall time.Duration) {
 	s := m.Server
-	t.began, t.moved, t.received = decide.NotAfter(s.StartedAt, now), now.Add(-m.Grown(s.Still, stall, now)), s.Received
+	t.began, t.moved, t.received = decide.NotAfter(s.StartedAt, now), now.Add(-m.Grown(s.Still, max(stall, m.Wait.Limit), now)), s.Received
 	t.index, t.size, t.last.Index, t.firstIndex = s.Index, s.DBSize, s.Index, s.Index
 	t.best = max(slices.Index(phases, s.Phase), 0)
 	t.transfer, t.lag = s.Transfer, s.Lag

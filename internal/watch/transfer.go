@@ -4,13 +4,9 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/internal/decide"
 )
 
-const (
-	failureLoop = 3                // this many failed snapshots or restarts suggest that the next attempt fails too
-	lagWindow   = 10 * time.Second // between two samples of the lag
-)
+const failureLoop = 3 // this many failed snapshots or restarts suggest that the next attempt fails too
 
 // observeTransfer counts an advancing snapshot as progress, although it changes neither index nor
 // size (k3s #5070). In a failure loop (Talos #13710), that progress is revoked when the transfer
@@ -47,18 +43,4 @@ func (t *Tracker) observeProcess(began time.Time) {
 		t.transfer.Restarts++
 	}
 	t.transfer.Process = began.Unix()
-}
-
-// lagGrowth returns by how many entries per second a server that applies entries falls behind.
-// It returns 0 as soon as the lag shrinks, so that a burst of writes causes no stall.
-func (t *Tracker) lagGrowth(now time.Time, p cluster.Progress) float64 {
-	switch lag, age := p.Lag(), now.Sub(t.lag.At); {
-	case lag == 0 || p.Receiving || p.Phase != cluster.CatchingUp:
-		t.lag = decide.LagSample{}
-	case t.lag.At.IsZero() || lag < t.lag.Entries:
-		t.lag = decide.LagSample{At: now, Entries: lag}
-	case age >= lagWindow && p.Index > t.index:
-		t.lag = decide.LagSample{At: now, Entries: lag, Growth: uint64(float64(lag-t.lag.Entries) / age.Minutes())}
-	}
-	return float64(t.lag.Growth) / time.Minute.Seconds()
 }
