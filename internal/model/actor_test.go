@@ -71,9 +71,7 @@ func (a *actor) act(ctx context.Context) {
 // runProcess runs the operation in one process. It does not wait for a killed process.
 func (a *actor) runProcess(ctx context.Context) (*process, error) {
 	ctx, cancel := context.WithTimeout(ctx, a.st.timeout)
-	p := &process{st: a.st, actor: a, lane: fmt.Sprintf("%d.%d %s", a.index, a.processes, a.verb.name), cancel: cancel,
-		last: map[cluster.ID]read{}, localLists: map[cluster.ID]timedList{}, addedIDs: map[cluster.ID]bool{}, misroutedOps: map[clustertest.Op]bool{}}
-	a.processes++
+	p := a.newProcess(cancel)
 	done := make(chan error, 1)
 	killed := ctx.Done()
 	a.st.running.Go(func() {
@@ -92,4 +90,11 @@ func (a *actor) runProcess(ctx context.Context) (*process, error) {
 			killed = nil // the context timed out; wait for the cleanup
 		}
 	}
+}
+
+func (a *actor) newProcess(cancel context.CancelFunc) *process {
+	p := &process{st: a.st, actor: a, lane: fmt.Sprintf("%d.%d %s", a.index, a.processes, a.verb.name), cancel: cancel,
+		last: map[cluster.ID]read{}, localLists: map[cluster.ID]timedList{}, addedIDs: map[cluster.ID]bool{}, misroutedOps: map[clustertest.Op]bool{}}
+	a.processes++
+	return p
 }

@@ -12,6 +12,10 @@
 // records violations. At the end, all failures are repaired, and every verb is called again and
 // must finish.
 //
+// Two tables check that every operation ends without a deadline. One has continuous client writes
+// and one lasting fault. The other has a supervised host: the real hooks of a static pod with a
+// simulated kubelet. There, only a Step that requests another one may leave the pod's file hidden.
+//
 // Injected bugs test the model itself: they are patched into the library at build time,
 // and the random schedules must find each one. The model also reports how often it reached each
 // verb, start, fault, accident, decision table cell and reason.

@@ -68,6 +68,9 @@ func roundTrip[T any](ctx context.Context, p *process, op clustertest.Op, at clu
 	case ctx.Err() != nil:
 		return v, contextErr(ctx)
 	}
+	if p.st.onCall != nil {
+		p.st.onCall()
+	}
 	p.st.beforeCall(p, op)
 	began := time.Now()
 	v, err = call(clustertest.Apart(ctx, func() time.Duration { return p.nextDelay(lane + callKey) }))

@@ -288,8 +288,8 @@ func (p *process) hook(ctx context.Context, op clustertest.Op, f func(context.Co
 func (p *process) config() member.Config {
 	host := p.actor.host
 	c := member.Config{
-		OnFailure: p.st.policy, Rejoin: true, UpdateAddress: true, Observe: p.observe, DataDir: dir{p}, StallTimeout: 2 * time.Minute,
-		AlsoVoter: p.st.alsoVoter,
+		OnFailure: p.st.policy, Rejoin: true, UpdateAddress: true, Observe: p.observe, DataDir: dir{p}, StallTimeout: p.st.stallTimeout,
+		AlsoVoter: p.st.alsoVoter, MetricsURL: p.st.metricsURL,
 		Start: func(ctx context.Context, spec member.StartSpec) error {
 			return p.hook(ctx, clustertest.OpStart, func(ctx context.Context) error {
 				p.st.checkStart(ctx, p, spec)

@@ -25,6 +25,10 @@ type stage struct {
 	running sync.WaitGroup
 	traced  bool
 
+	onCall       func()        // runs before each request and hook; nil if there is nothing to run
+	metricsURL   string        // the value of Config.MetricsURL
+	stallTimeout time.Duration // the value of Config.StallTimeout
+
 	mu              sync.Mutex
 	faultsOff       bool      // faults are disabled
 	accidentsOff    bool      // no further accident (machine failure or change by another client) begins
@@ -37,6 +41,7 @@ type stage struct {
 	voted           map[cluster.ID]bool
 	others          map[cluster.ID]cluster.Member // members that the actors must leave alone
 	addedByOperator map[cluster.ID]bool           // learners that an operator has added
+	lastWait        error                         // the reason of the last reported wait
 	result
 }
 
@@ -73,7 +78,7 @@ func (s schedule) run(t *testing.T, traced bool) (r result) {
 }
 
 func newStage(s schedule, traced bool) *stage {
-	st := &stage{schedule: s, cluster: begin(s.start), traced: traced, voted: map[cluster.ID]bool{},
+	st := &stage{schedule: s, cluster: begin(s.start), traced: traced, stallTimeout: 2 * time.Minute, voted: map[cluster.ID]bool{},
 		others: map[cluster.ID]cluster.Member{}, misrouted: map[cluster.ID]bool{}, addedByOperator: map[cluster.ID]bool{}, result: result{reached: map[string]int{}}}
 	st.down = starts[s.start].repair != nil
 	for i, name := range s.verbs {
@@ -296,6 +301,9 @@ func (st *stage) recordEvent(p *process, e member.Event) {
 		st.count("cell: " + cell)
 	}
 	st.count("act: " + string(e.Kind))
+	if e.Kind == member.Waiting || e.Kind == member.Slotted {
+		st.lastWait = e.Err
+	}
 	if e.Err != nil {
 		st.count("reason: " + string(member.ReasonOf(e.Err)))
 	}

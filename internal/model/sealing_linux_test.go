@@ -1,0 +1,217 @@
+package model
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// caller is a process on a supervised host.
+type caller struct {
+	*supervisedHost
+	*learner.LearnerJoiner
+	process *process
+	config  member.Config
+	forgets bool // each Step gets a zero Memory, and each round a new Promoter
+}
+
+// sealingWays are the ways to make the member of a supervised host a voter.
+var sealingWays = map[string]struct {
+	call      func(context.Context, caller) error
+	byID      bool // Add and the Start hook come first
+	hasMemory bool
+}{
+	"Join": {call: func(ctx context.Context, c caller) error {
+		_, err := c.Join(ctx, c.url)
+		return c.returned("Join", err)
+	}},
+	"Step": {hasMemory: true, call: func(ctx context.Context, c caller) error {
+		return c.steps(ctx, func(m member.Memory) (member.StepResult, error) { return c.Step(ctx, c.url, m) })
+	}},
+	"Add, then Join": {byID: true, call: func(ctx context.Context, c caller) error {
+		_, err := c.Join(ctx, c.url)
+		return c.returned("Join", err)
+	}},
+	"Replace": {call: func(ctx context.Context, c caller) error {
+		_, err := c.Replace(ctx, c.old, c.url)
+		return c.returned("Replace", err)
+	}},
+	"Promote": {byID: true, call: func(ctx context.Context, c caller) error {
+		_, err := learner.Promote(ctx, link{c.process}, c.given.Load().MemberID, c.config)
+		return c.returned("Promote", err)
+	}},
+	"PromoteStep": {byID: true, hasMemory: true, call: func(ctx context.Context, c caller) error {
+		return c.steps(ctx, func(m member.Memory) (member.StepResult, error) {
+			return learner.PromoteStep(ctx, link{c.process}, c.given.Load().MemberID, c.config, m)
+		})
+	}},
+	"Promoter.Run":  {byID: true, call: runUntilPromoted},
+	"Promoter.Tend": {byID: true, hasMemory: true, call: tendUntilPromoted},
+}
+
+// steps calls next as long as it requests that, even after ctx has ended.
+func (c caller) steps(ctx context.Context, next func(member.Memory) (member.StepResult, error)) error {
+	for memory := (member.Memory{}); ; {
+		ended := ctx.Err() != nil
+		did, err := next(memory)
+		if err != nil || did.Did == member.DoDone || ended {
+			return c.returned("the last Step", err)
+		}
+		if time.Sleep(did.After); !c.forgets {
+			memory = did.Memory
+		}
+	}
+}
+
+func (c caller) isVoter() bool {
+	m, listed := c.st.at(c.url)
+	return listed && !m.Learner
+}
+
+func runUntilPromoted(ctx context.Context, c caller) error {
+	promoter, err := learner.NewPromoter(link{c.process}, 0, c.config)
+	if err != nil {
+		return err
+	}
+	run, stop := context.WithCancel(ctx)
+	c.st.running.Go(func() {
+		for defaultInterval := 10 * time.Second; run.Err() == nil && !c.isVoter(); {
+			time.Sleep(defaultInterval)
+		}
+		stop()
+	})
+	_ = c.returned("Run", promoter.Run(run)) // always the error of its context
+	return ctx.Err()
+}
+
+func tendUntilPromoted(ctx context.Context, c caller) (err error) {
+	for promoter := (*learner.Promoter)(nil); err == nil && !c.isVoter(); time.Sleep(time.Second) {
+		if promoter == nil || c.forgets {
+			if promoter, err = learner.NewPromoter(link{c.process}, 0, c.config); err != nil {
+				return err
+			}
+		}
+		_, err = promoter.Tend(ctx)
+		err = c.returned("Tend", err)
+	}
+	return err
+}
+
+// sealingCase is one join of a supervised host to a cluster with one voter.
+type sealingCase struct {
+	way             string
+	forgets, frozen bool
+	rival           bool // another host promotes the learner as soon as its file is hidden
+	cancelAt        int  // number of the call at which the context is cancelled; 0 for none
+}
+
+// run runs the case, and repeats the operation after a cancellation. The result has the calls before the repetition.
+func (s sealingCase) run(t *testing.T, traced bool) (r result) {
+	synctest.Test(t, func(t *testing.T) {
+		st := newStage(singleActor("one voter", "join"), traced)
+		h := newSupervisedHost(t, st.actors[0], s.frozen)
+		if s.way == "Replace" {
+			h.old = 1
+			clear(st.others)
+		}
+		ctx, stop := context.WithCancel(t.Context())
+		st.running.Go(func() { h.supervise(ctx, t) })
+		calls, err := s.attempt(ctx, h)
+		if s.cancelAt != 0 {
+			time.Sleep(10 * time.Second)
+			s.cancelAt = 0
+			_, err = s.attempt(ctx, h)
+		}
+		time.Sleep(10 * time.Second)
+		if !joinComplete(h.actor, err) {
+			st.violated("the member is no running voter: %v; members: %v", err, st.cluster.Members())
+		}
+		if !h.isSealed() && (!h.warned.Load() || !s.frozen) && !s.rival {
+			st.violated("the file is unsealed; warning: %t", h.warned.Load())
+		}
+		stop()
+		st.running.Wait()
+		r, r.calls = st.result, calls
+	})
+	return r
+}
+
+// attempt runs the operation in a new process, and returns how many calls it made.
+func (s sealingCase) attempt(ctx context.Context, h *supervisedHost) (int, error) {
+	var calls atomic.Int64
+	way := sealingWays[s.way]
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	h.st.onCall = func() {
+		if calls.Add(1) == int64(s.cancelAt) {
+			cancel()
+		}
+		if m, _ := h.st.at(h.url); s.rival && m.Learner && h.isHidden() {
+			h.st.operatorPromotes(m.ID)
+		}
+	}
+	ended, err := h.runWithoutDeadline(ctx, func(ctx context.Context, p *process) (err error) {
+		c := caller{supervisedHost: h, process: p, config: h.config(p), forgets: s.forgets}
+		if c.LearnerJoiner, err = learner.NewJoiner(link{p}, h.name, c.config); err != nil {
+			return err
+		}
+		if way.byID && h.given.Load() == nil {
+			if err := c.addAndStart(ctx); err != nil {
+				return err
+			}
+		}
+		return way.call(ctx, c)
+	})
+	if !ended {
+		h.st.violated("%s has not ended after %s", s.way, endless)
+	}
+	return int(calls.Load()), err
+}
+
+func (c caller) addAndStart(ctx context.Context) error {
+	spec, err := c.Add(ctx, c.url)
+	if c.returned("Add", err) != nil {
+		return err
+	}
+	return c.config.CallStart(ctx, spec)
+}
+
+// The invariants: every way ends, and only a Step that requests another one leaves the pod's file hidden.
+// A full run cancels each call, and the default run a sample.
+func TestEveryWayOnSupervisedHostEndsAndLeavesPodInPlace(t *testing.T) {
+	full := newTotal(t).n >= fullRun
+	for _, s := range sealingCases() {
+		t.Run(fmt.Sprintf("%s, forgets %t, frozen %t, rival %t", s.way, s.forgets, s.frozen, s.rival), func(t *testing.T) {
+			t.Parallel()
+			calls := requireNoViolation(t, s, s.run).calls
+			stride := calls/4 + 1
+			if full {
+				stride = 1
+			}
+			for s.cancelAt = stride; s.cancelAt <= calls && !s.rival; s.cancelAt += stride {
+				requireNoViolation(t, s, s.run)
+			}
+			require.Positive(t, calls)
+		})
+	}
+}
+
+func sealingCases() (all []sealingCase) {
+	for _, way := range keys(sealingWays) {
+		for _, s := range []sealingCase{{way: way}, {way: way, frozen: true}, {way: way, rival: true}} {
+			all = append(all, s)
+			if s.forgets = true; sealingWays[way].hasMemory {
+				all = append(all, s)
+			}
+		}
+	}
+	return all
+}
