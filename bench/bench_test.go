@@ -1,10 +1,12 @@
 package main
 
 import (
+	"context"
 	"io"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -26,7 +28,8 @@ func TestRunWritesFiguresForEachMethod(t *testing.T) {
 	written, err := os.ReadFile(readme)
 	require.NoError(t, err)
 	t.Logf("%s", written)
-	assert.Regexp(t, `(?s)^before\n.*\| empty cluster: from the call until it serves, ms( \| [0-9.]+){4} \|  \|\n.*after\n$`, string(written))
+	assert.Regexp(t, `(?s)^before\n.*\| empty cluster: time until it serves, [a-z ]+, ms( \| [0-9.]+){3} \|.*after\n$`, string(written))
+	assert.Contains(t, string(written), "| empty cluster: joins with the publish wait | 0 of 1 | 0 of 1 | 0 of 1 |")
 	assert.NotContains(t, string(written), "old\n"+toHere)
 }
 
@@ -42,4 +45,37 @@ func TestWriteStallLastsUntilNextAcknowledgedWrite(t *testing.T) {
 	assert.Equal(t, 1, failed)
 	_, failed = stalled(writes, 600)
 	assert.Zero(t, failed, "a failure before the measured period must not count")
+}
+
+func TestTraceHasNoAcknowledgementsDuringOutage(t *testing.T) {
+	const milli = time.Millisecond
+	writes := []etcdtest.Write{
+		{End: 450 * milli}, // before the measured period
+		{End: 500 * milli}, {End: 599 * milli},
+		{Begin: 599 * milli, End: 750 * milli, Err: io.EOF},
+		{Begin: 599 * milli, End: 810 * milli},
+		{End: 920 * milli}, // in the incomplete last step
+	}
+	assert.Equal(t, []int{2, 0, 0, 1}, acknowledged(writes, 500*milli))
+}
+
+// One of two members restarts without a quorum, so its first publish request times out.
+func TestRepeatedPublishRequestIsFoundInLog(t *testing.T) {
+	if os.Getenv("ETCDJOIN_ALL_VERSIONS") == "" {
+		t.Skip("waits for etcd's timeout of 7 s: set ETCDJOIN_ALL_VERSIONS=1")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	servers := etcdtest.Start(t, 2, etcdtest.WithVersion("3.7.4")).Servers()
+	first, second := servers[0], servers[1]
+	first.Kill()
+	second.Kill()
+	require.NoError(t, first.Start(""))
+	_, err := first.WaitLog(ctx, logPublishFailed)
+	require.NoError(t, err)
+	require.NoError(t, second.Start(""))
+
+	repeated, err := repeatedPublish(ctx, first)
+	require.NoError(t, err)
+	assert.True(t, repeated)
 }

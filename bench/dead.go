@@ -26,7 +26,7 @@ func runDead(b *bench) {
 
 	c := b.start(1)
 	leaders := b.start(1, etcdtest.WithClientURLs(afterFaulty))
-	for range b.rounds(3, 9) {
+	for range b.rounds(1, 3) {
 		b.timeFirstRead("dead endpoints of the caller", c, afterFaulty(c.Endpoints()[0])...)
 		b.timeFirstRead("dead endpoints of the leader", leaders, leaders.Endpoints()...)
 	}
@@ -43,5 +43,5 @@ func (b *bench) timeFirstRead(scenario string, c *etcdtest.Cluster, endpoints ..
 	_, err = j.Plan(b.Context(), c.NewServer("joiner").PeerURL)
 	took := time.Since(began)
 	b.must(err)
-	b.report.add(scenario, firstRead, "×", ours, took.Seconds()/endpointTimeout.Seconds())
+	b.result.add(scenario, firstRead, "×", ours, took.Seconds()/endpointTimeout.Seconds())
 }

@@ -17,7 +17,7 @@ const (
 // one only after all voters have been connected for five seconds.
 func runFour(b *bench) {
 	for range b.rounds(1, 3) {
-		for _, w := range []method{ours, kubeadm, safe} {
+		for _, w := range []method{ours, safe} {
 			b.apart(func(b *bench) { b.joinFour("four joiners at once", w) })
 		}
 	}
@@ -48,5 +48,5 @@ func (b *bench) joinFour(scenario string, w method) {
 			last = at
 		}
 	}
-	b.report.add(scenario, allVoting, "ms", w, ms(last.Sub(began)))
+	b.result.add(scenario, allVoting, "ms", w, ms(last.Sub(began)))
 }

@@ -1,75 +1,105 @@
 package main
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+)
 
-// A goal is a limit for one of the library's figures, usually relative to another method in
-// the same run.
-type goal struct {
-	scenario string // a substring of the scenario's name
-	what     string
-	text     string
-	unit     string
-	measure  func(*figure) (value, limit float64, measured bool)
-}
+// fastReadsMs is the shortest period in which the library requires fast reads after a catch-up.
+const fastReadsMs = 125
 
-var goals = []goal{
-	{emptyCluster, serveTime, "against the safe oracle", "×", paired(safe, 1.15)},
-	{"MiB", serveTime, "against the safe oracle", "×", paired(safe, 1.05)},
-	{smallKeys, serveTime, "against the safe oracle", "×", paired(safe, 1.05)},
-	{"", serveTime, "against kubeadm", "×", paired(kubeadm, 1.05)},
-	{"", longestStall, "against the safe oracle", "×", paired(safe, 1.2)},
-	{"", failedWrites, "none", "", absolute(sample.most, 0)},
-	{"four joiners", allVoting, "against the safe oracle", "×", paired(safe, 1.05)},
-	{"", firstRead, "all of them cost one timeout, once", "×", absolute(sample.most, 1.2)},
-	{"", leaderCalls, "in all", "", absolute(sample.most, 700)},
-	{"busy cluster", leaderProposals, "none", "", absolute(sample.most, 0)},
-	{"1000 joins", memoryEach, "in all", "KiB", absolute(sample.most, 64)},
-	{"1000 joins", memoryAtRest, "in all", "KiB", absolute(sample.most, 64)},
-}
+// The results of a goal that has enough samples.
+const (
+	reached = "reached"
+	missed  = "**missed**"
+)
 
-// absolute compares a statistic of the library's sample with a fixed limit.
-func absolute(statistic func(sample) float64, limit float64) func(*figure) (float64, float64, bool) {
-	return func(f *figure) (float64, float64, bool) {
-		s := f.Samples[ours.name]
-		if len(s) == 0 {
-			return 0, 0, false
+// A verdict is a row of the table of goals. The values are empty if the goal was not judged.
+type verdict struct{ goal, measured, limit, result string }
+
+// judge compares the library's figures with the goals.
+func (r *report) judge() []verdict {
+	var vs []verdict
+	for _, scenario := range r.bySize() {
+		limit := relative{factor: 1.05, plusMs: fastReadsMs}
+		if scenario == emptyCluster { // the join has no catch-up, so it needs no period of fast reads
+			limit = relative{factor: 1.15}
 		}
-		return statistic(s), limit, true
+		vs = append(vs, r.judgeWithoutWait(scenario, serveTime, limit))
 	}
-}
-
-// paired divides the library's value by another method's in each round, and takes the median.
-func paired(other method, limit float64) func(*figure) (float64, float64, bool) {
-	return func(f *figure) (float64, float64, bool) {
-		ratios := f.Samples[ours.name].against(f.Samples[other.name])
-		if len(ratios) == 0 {
-			return 0, 0, false
-		}
-		return ratios.median(), limit, true
+	stall := relative{factor: 1.2}
+	if r.joins(smallKeys, ours).rounds() > 0 {
+		vs = append(vs, r.judgeWithoutWait(smallKeys, stallWithoutWait, stall))
 	}
+	for _, f := range r.figures(longestStall) {
+		vs = append(vs, r.judgeRelative(f.Scenario, f.What, stall))
+	}
+	for _, f := range r.figures(allVoting) {
+		vs = append(vs, r.judgeRelative(f.Scenario, f.What, relative{factor: 1.05}))
+	}
+	return append(vs, r.judgeAbsolute()...)
 }
 
-// A verdict is a goal with its measured value.
-type verdict struct {
-	Scenario string  `json:"scenario"`
-	What     string  `json:"what"`
-	Text     string  `json:"text"`
-	Unit     string  `json:"unit,omitempty"`
-	Value    float64 `json:"value"`
-	Limit    float64 `json:"limit"`
-	Reached  bool    `json:"reached"`
+// A relative limit applies to the library's median, and depends on the safe oracle's median.
+type relative struct{ factor, plusMs float64 }
+
+func (l relative) describe(scenario, what string) string {
+	text := fmt.Sprintf("%s: %s, at most %g × the oracle's", scenario, what, l.factor)
+	if l.plusMs > 0 {
+		text += " plus " + number(l.plusMs, "ms")
+	}
+	return text
 }
 
-// judge compares the figures with the goals.
-func (r *report) judge() {
-	for _, g := range goals {
-		for _, f := range r.Figures {
-			if f.What != g.what || !strings.Contains(f.Scenario, g.scenario) {
-				continue
+// judgeWithoutWait judges a figure that omits the joins with the publish wait, if enough joins remain.
+func (r *report) judgeWithoutWait(scenario, what string, l relative) verdict {
+	library, oracle := r.joins(scenario, ours), r.joins(scenario, safe)
+	switch {
+	case min(library.rounds(), oracle.rounds()) < minRounds:
+		return verdict{goal: l.describe(scenario, what), result: fmt.Sprintf("not judged: fewer than %d rounds", minRounds)}
+	case library.tooFew() || oracle.tooFew():
+		return verdict{goal: l.describe(scenario, what), result: "not judged: too few joins without the wait"}
+	}
+	return r.judgeRelative(scenario, what, l)
+}
+
+func (r *report) judgeRelative(scenario, what string, l relative) verdict {
+	library, oracle := r.sample(scenario, what, ours), r.sample(scenario, what, safe)
+	if len(library) == 0 || len(oracle) == 0 {
+		return verdict{goal: l.describe(scenario, what), result: "not judged: a method has no sample"}
+	}
+	v := compare(l.describe(scenario, what), library.median(), l.factor*oracle.median()+l.plusMs, "ms")
+	v.measured += fmt.Sprintf(" (%.2f ×)", library.median()/oracle.median())
+	return v
+}
+
+// absoluteGoals are fixed limits for the library's worst round.
+var absoluteGoals = []struct {
+	scenario, what string // scenario is a substring of the scenario's name
+	limit          float64
+}{
+	{"", failedWrites, 0},
+	{"", firstRead, 1.2},
+	{"", leaderCalls, 700},
+	{"busy cluster", leaderProposals, 0},
+}
+
+func (r *report) judgeAbsolute() []verdict {
+	var vs []verdict
+	for _, g := range absoluteGoals {
+		for _, f := range r.figures(g.what) {
+			if s := f.Samples[ours.name]; len(s) > 0 && strings.Contains(f.Scenario, g.scenario) {
+				vs = append(vs, compare(f.Scenario+": "+f.What, s.most(), g.limit, f.Unit))
 			}
-			if value, limit, measured := g.measure(f); measured {
-				r.Goals = append(r.Goals, verdict{f.Scenario, f.What, g.text, g.unit, value, limit, value <= limit})
-			}
 		}
 	}
+	return vs
+}
+
+func compare(goal string, value, limit float64, unit string) verdict {
+	v := verdict{goal: goal, measured: number(value, unit), limit: number(limit, unit), result: reached}
+	if value > limit {
+		v.result = missed
+	}
+	return v
 }

@@ -66,8 +66,8 @@ func runImport(b *bench) {
 		b.goCommand(root, "build", "-overlay", overlay, "-trimpath", "-ldflags=-s -w", "-o", binary, "./importer")
 		built, err := os.Stat(binary)
 		b.must(err)
-		b.report.add("a program that imports it", importedPackages, "", p.method, float64(strings.Count(packages, "\n")))
-		b.report.add("a program that imports it", binarySize, "MiB", p.method, float64(built.Size())/(1<<20))
+		b.result.add("a program that imports it", importedPackages, "", p.method, float64(strings.Count(packages, "\n")))
+		b.result.add("a program that imports it", binarySize, "MiB", p.method, float64(built.Size())/(1<<20))
 	}
 }
 

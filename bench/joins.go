@@ -17,13 +17,15 @@ const emptyCluster = "empty cluster"
 
 func ofSize(mib int) string { return fmt.Sprintf("%d MiB", mib) }
 
-// The figures of a join.
+// The figures of a join. Each join has one of the two serving times.
 const (
-	promotionTime = "from add to promotion"
-	serveTime     = "from the call until it serves"
-
-	failedJoins = "joins that failed"
+	promotionTime     = "from add to promotion"
+	serveTime         = "time until it serves, without the publish wait"
+	serveTimeWithWait = "time until it serves, with the publish wait"
 )
+
+// minRounds is the number of rounds that a goal for the time of a join needs.
+const minRounds = 12
 
 // snapshotIndex is a raft index at which the leader has compacted its log, so a joiner needs a snapshot.
 const snapshotIndex = 12_000
@@ -40,13 +42,20 @@ func (b *bench) startToReuse(n int, opts ...etcdtest.Option) *etcdtest.Cluster {
 	return b.start(n, append(opts, etcdtest.WithArgs("--strict-reconfig-check=false"))...)
 }
 
+// inTurn returns the methods that every round compares. Each round begins with another one.
+func inTurn(round int) []method {
+	methods := []method{ours, kubeadm, safe}
+	first := round % len(methods)
+	return slices.Concat(methods[first:], methods[:first])
+}
+
 // runEmpty starts a new cluster for each join, which is faster than removing the joiner.
-// Adding a voter directly blocks writes for nine seconds, so that method gets only two rounds.
+// Adding a voter directly blocks writes for nine seconds, so that method gets only three rounds.
 func runEmpty(b *bench) {
-	methods := []method{ours, kubeadm, safe, old}
-	for round := range b.rounds(9, 30) {
-		if round == 2 {
-			methods = methods[:len(methods)-1]
+	for round := range b.rounds(minRounds, 20) {
+		methods := inTurn(round)
+		if round < 3 {
+			methods = append(methods, old)
 		}
 		for _, w := range methods {
 			b.apart(func(b *bench) {
@@ -57,39 +66,17 @@ func runEmpty(b *bench) {
 	}
 }
 
-// runData discards the first join, which is slower because the data has just been written. Each
-// round begins with another method.
-func runData(b *bench) {
-	for _, mib := range b.sizes {
-		b.apart(func(b *bench) {
-			c := b.startToReuse(1)
-			c.PutMiB(mib)
-			c.PutIndex(snapshotIndex)
-			warmUp := &bench{options: b.options, session: b.session, report: &report{}}
-			warmUp.joinAndLeave(ofSize(mib), safe, c)
-			methods := []method{ours, kubeadm, safe}
-			for round := range b.rounds(3, len(methods)) {
-				for i := range methods {
-					b.joinAndLeave(ofSize(mib), methods[(round+i)%len(methods)], c)
-				}
-			}
-		})
-	}
-}
-
-// runLink throttles both directions, because a learner also connects to the leader.
-func runLink(b *bench) {
-	c := b.startToReuse(1, etcdtest.WithLinks())
-	c.PutMiB(64)
+// runData loads the data once, because a join and a removal leave it unchanged. It discards the
+// first join, which is slower because the data has just been written.
+func runData(b *bench, mib int) {
+	c := b.startToReuse(1)
+	c.PutMiB(mib)
 	c.PutIndex(snapshotIndex)
-	const rate = 2 << 20
-	c.Servers()[0].Link().Throttle(rate)
-	for range b.rounds(1, 1) { // a round takes almost four minutes
-		for _, w := range []method{ours, kubeadm, safe} {
-			s := c.NewServer("joiner")
-			s.Link().Throttle(rate)
-			b.join("64 MiB at 2 MiB/s", w, c, s)
-			b.leave(c, s)
+	discarded := &bench{options: b.options, session: b.session, result: &result{}}
+	discarded.joinAndLeave(ofSize(mib), safe, c)
+	for round := range b.rounds(3, minRounds) {
+		for _, w := range inTurn(round) {
+			b.joinAndLeave(ofSize(mib), w, c)
 		}
 	}
 }
@@ -101,22 +88,38 @@ func (b *bench) joinAndLeave(scenario string, w method, c *etcdtest.Cluster) {
 	b.leave(c, s)
 }
 
-// join measures one join. Failures of the other methods are counted as a figure.
-func (b *bench) join(scenario string, w method, c *etcdtest.Cluster, s *etcdtest.Server) {
-	ctx, cancel := context.WithTimeout(b.Context(), 10*time.Minute)
+// An outcome describes a join that has ended.
+type outcome struct {
+	failed bool
+	serves time.Duration // the time from the call until the member served; 0 without a new member
+	waited bool          // whether the join had the publish wait
+}
+
+// join measures one join. Failures of the other methods are counted in the result.
+func (b *bench) join(scenario string, w method, c *etcdtest.Cluster, s *etcdtest.Server) outcome {
+	ctx, cancel := context.WithTimeout(b.Context(), 5*time.Minute)
 	defer cancel()
 	m, err := w.join(ctx, c, s)
-	if err == nil && !m.promoted.IsZero() && m.serving.IsZero() {
+	if err == nil && m.promoted.IsZero() {
+		return outcome{}
+	}
+	if err == nil && m.serving.IsZero() {
 		err = awaitServing(ctx, c, s)
 		m.serving = time.Now()
 	}
-	switch {
-	case err != nil:
+	if err != nil {
 		b.lost(scenario, w, err)
-	case !m.promoted.IsZero():
-		b.report.add(scenario, serveTime, "ms", w, ms(m.serving.Sub(m.called)))
-		b.report.add(scenario, promotionTime, "ms", w, ms(m.promoted.Sub(m.added)))
+		return outcome{failed: true}
 	}
+	waited, err := repeatedPublish(ctx, s)
+	b.must(err)
+	serves, what := m.serving.Sub(m.called), serveTime
+	if waited {
+		what = serveTimeWithWait
+	}
+	b.result.add(scenario, what, "ms", w, ms(serves))
+	b.result.add(scenario, promotionTime, "ms", w, ms(m.promoted.Sub(m.added)))
+	return outcome{serves: serves, waited: waited}
 }
 
 // newJoiner returns a server with its data in memory if the machine allows that. On the voters' disk, its
@@ -135,8 +138,7 @@ func (b *bench) lost(scenario string, w method, err error) {
 	if w.name == ours.name || b.Context().Err() != nil {
 		b.Fatalf("%s, %s: %w", scenario, w.name, err)
 	}
-	b.report.add(scenario, failedJoins, "", w, 1)
-	b.report.Lost = append(b.report.Lost, fmt.Sprintf("%s, %s: %v", scenario, w.name, err))
+	b.result.Lost = append(b.result.Lost, fmt.Sprintf("%s, %s: %v", scenario, w.name, err))
 }
 
 // leave removes a member and its server.

@@ -1,9 +1,9 @@
 // Command bench measures joins on real servers. It compares this library with kubeadm and
 // the other methods in README.md. Compare only figures from the same run.
 //
-//	go run . -short                              # five minutes on two idle cores
-//	go run .                                     # everything, half an hour
-//	go run . -markdown README.md -plot plots     # renews the table and the plots of the README
+//	go run . -short                                               # five minutes on two idle cores
+//	go run . -json samples.json -markdown README.md -plot plots   # everything, about 23 minutes
+//	go run . -from samples.json -markdown README.md -plot plots   # the table and the plots, without measuring
 //
 // The module is outside the workspace, because kubeadm would raise the dependency versions
 // of the other modules. Its tests check the library's static pod against the kubelet's

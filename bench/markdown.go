@@ -3,8 +3,8 @@ package main
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strings"
+	"time"
 )
 
 // The markers around the generated tables.
@@ -18,66 +18,69 @@ var columns = []method{ours, kubeadm, safe, old, none}
 
 func (r *report) markdown() string {
 	var t strings.Builder
-	fmt.Fprintf(&t, "Taken on %s with etcd %s in %s, on %s. Load average %s before, %s after.\n\n",
-		r.Began.UTC().Format("2 January 2006, 15:04 UTC"), r.Etcd, r.Took, r.Machine, r.LoadBefore, r.LoadAfter)
-	t.WriteString("| |")
-	for _, w := range columns {
-		t.WriteString(" " + w.name + " |")
+	t.WriteString(r.conditions() + "\n\n")
+	t.WriteString(row("median", func(w method) string { return w.name }))
+	t.WriteString("|---|" + strings.Repeat("--:|", len(columns)) + "\n")
+	for _, scenario := range r.bySize() {
+		t.WriteString(row(scenario+": "+serveTime+", ms", func(w method) string { return r.joins(scenario, w).timeCell() }))
+		t.WriteString(row(scenario+": joins with the publish wait", func(w method) string { return r.joins(scenario, w).waitCell() }))
 	}
-	t.WriteString("\n|---|" + strings.Repeat("--:|", len(columns)) + "\n")
-	for _, f := range r.headlines() {
-		t.WriteString("| " + f.title() + " |")
-		for _, w := range columns {
-			t.WriteString(" " + f.cell(w) + " |")
+	for _, what := range []string{longestStall, allVoting, binarySize} {
+		for _, f := range r.figures(what) {
+			t.WriteString(row(f.Scenario+": "+what+", "+f.Unit, func(w method) string { return f.Samples[w.name].cell() }))
 		}
-		t.WriteString("\n")
 	}
-	t.WriteString("\nCells are medians. A ratio is the median of the ratios in each round. The goals list every miss, and the worst result otherwise.\n\n")
-	t.WriteString("| goal | measured | limit | |\n|---|--:|--:|---|\n")
-	for _, g := range r.notableGoals() {
-		fmt.Fprintf(&t, "| %s: %s (%s) | %s | %s | %s |\n", g.Scenario, g.What, g.Text,
-			number(g.Value, g.Unit), number(g.Limit, g.Unit), map[bool]string{true: "reached", false: "**missed**"}[g.Reached])
+	t.WriteString("\n| goal | etcdjoin | limit | result |\n|---|--:|--:|---|\n")
+	for _, v := range r.judge() {
+		fmt.Fprintf(&t, "| %s | %s | %s | %s |\n", v.goal, v.measured, v.limit, v.result)
 	}
 	return t.String()
 }
 
-func (f *figure) title() string {
-	if f.Unit == "" {
-		return f.Scenario + ": " + f.What
-	}
-	return fmt.Sprintf("%s: %s, %s", f.Scenario, f.What, f.Unit)
-}
-
-func (f *figure) cell(w method) string {
-	if s := f.Samples[w.name]; len(s) > 0 {
-		return number(s.median(), "")
-	}
-	return ""
-}
-
-// headlines returns the figures of the table. The others are in the goals or only in -json.
-func (r *report) headlines() (figures []*figure) {
-	for _, what := range []string{serveTime, longestStall, allVoting, failedJoins, binarySize} {
-		for _, f := range r.Figures {
-			if f.What == what {
-				figures = append(figures, f)
-			}
+// conditions describes the run, including its incomplete scenarios and failed joins.
+func (r *report) conditions() string {
+	var took time.Duration
+	var gaps string
+	for _, res := range r.Results {
+		took += res.Took
+		if !res.Complete {
+			gaps += fmt.Sprintf(" The scenario `%s` is incomplete.", res.Name)
+		}
+		if len(res.Lost) > 0 {
+			gaps += fmt.Sprintf(" Failed joins of other methods in the scenario `%s`: %d.", res.Name, len(res.Lost))
 		}
 	}
-	return figures
+	return fmt.Sprintf("Measured on %s with etcd %s in %s, on %s. Load average at the start: %s.%s",
+		r.Began.UTC().Format("2 January 2006"), r.Etcd, took, r.Machine, strings.Join(r.Loads, "; when resumed: "), gaps)
 }
 
-// notableGoals returns the missed goals, and the worst scenario of each goal that was always reached.
-func (r *report) notableGoals() (notable []verdict) {
-	for _, v := range r.Goals {
-		switch i := slices.IndexFunc(notable, func(o verdict) bool { return o.What == v.What && o.Text == v.Text && o.Limit == v.Limit }); {
-		case i < 0, !v.Reached && !notable[i].Reached:
-			notable = append(notable, v)
-		case v.Value > notable[i].Value:
-			notable[i] = v
-		}
+func row(title string, cell func(method) string) string {
+	cells := []string{title}
+	for _, w := range columns {
+		cells = append(cells, cell(w))
 	}
-	return notable
+	return "| " + strings.Join(cells, " | ") + " |\n"
+}
+
+func (s sample) cell() string {
+	if len(s) == 0 {
+		return ""
+	}
+	return number(s.median(), "")
+}
+
+func (j joins) timeCell() string {
+	if j.tooFew() {
+		return "too few"
+	}
+	return j.withoutWait.cell()
+}
+
+func (j joins) waitCell() string {
+	if j.rounds() == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%d of %d", len(j.withWait), j.rounds())
 }
 
 // number formats v, with two decimals if it is a fraction below 100.
@@ -89,7 +92,7 @@ func number(v float64, unit string) string {
 	return strings.TrimSpace(fmt.Sprintf("%.*f %s", digits, v, unit))
 }
 
-// into replaces the text between the markers of a file with the tables.
+// into replaces the text between the markers of a file with the tables, and links the plots.
 func (r *report) into(file string) error {
 	raw, err := os.ReadFile(file)
 	if err != nil {
@@ -100,5 +103,14 @@ func (r *report) into(file string) error {
 	if !found || !ended {
 		return fmt.Errorf("%s must contain the lines %q and %q", file, fromHere, toHere)
 	}
-	return os.WriteFile(file, []byte(before+fromHere+"\n\n"+r.markdown()+"\n"+toHere+after), 0o644)
+	return os.WriteFile(file, []byte(before+fromHere+"\n\n"+r.markdown()+r.plotLinks()+"\n"+toHere+after), 0o644)
+}
+
+// plotLinks returns the links to the plots in the folder "plots" beside the file.
+func (r *report) plotLinks() string {
+	var links string
+	for _, p := range r.pictures() {
+		links += fmt.Sprintf("\n![%s](plots/%s)\n", p.title, p.file)
+	}
+	return links
 }

@@ -162,8 +162,9 @@ func joinAsVoter(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (
 	return m, err
 }
 
-// joinNone only waits as long as a fast join takes. It provides the baseline.
+// joinNone provides the baseline. It waits as long as most joins with data take, because a
+// shorter period would contain fewer slow writes.
 func joinNone(context.Context, *etcdtest.Cluster, *etcdtest.Server) (moments, error) {
-	time.Sleep(time.Second)
+	time.Sleep(7 * time.Second)
 	return moments{}, nil
 }

@@ -1,19 +1,69 @@
 package main
 
-// all lists the scenarios in table order.
-var all scenarios
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
 
-func init() {
-	all = scenarios{
-		{name: "empty", about: "an empty cluster, 1 to 2 members", run: runEmpty},
-		{name: "data", about: "data that is received as a snapshot, 1 to 2 members", run: runData},
-		{name: "writes", about: "1.6 million small keys and two writers, 1 to 2 members", run: runWrites},
-		{name: "four", about: "four joiners at once, 1 to 5 members", run: runFour},
-		{name: "dead", about: "a first read with endpoints that refuse connections, hang or drop packets", run: runDead},
-		{name: "wait", about: "a catch-up of ten minutes, in virtual time", run: runWait},
-		{name: "many", about: "joins that wait in one process", run: runMany},
-		{name: "import", about: "the size of a program that imports the library", run: runImport},
-		{name: "three", about: "64 MiB and two writers, 3 to 4 members", full: true, run: runThree},
-		{name: "link", about: "64 MiB over a link of 2 MiB/s, 1 to 2 members", full: true, run: runLink},
+// all lists the scenarios by importance, so that an interrupted run has the main figures.
+// The figures of the last two do not depend on the machine's load.
+var all = scenarios{
+	{name: "empty", about: "an empty cluster, 1 to 2 members", run: runEmpty},
+	{name: "writes", about: "1.6 million small keys and two writers, 1 to 2 members", run: runWrites},
+	{name: "data", about: "data that is received as a snapshot, 1 to 2 members", runSize: runData},
+	{name: "three", about: "64 MiB and two writers, 3 to 4 members", full: true, run: runThree},
+	{name: "four", about: "four joiners at once, 1 to 5 members", run: runFour},
+	{name: "dead", about: "a first read with endpoints that refuse connections, hang or drop packets", run: runDead},
+	{name: "wait", about: "a catch-up of ten minutes, in virtual time", run: runWait},
+	{name: "import", about: "the size of a program that imports the library", run: runImport},
+}
+
+// A scenario is a situation in which joins are measured.
+type scenario struct {
+	name, about string
+	full        bool // left out of a short run
+	run         func(*bench)
+	runSize     func(b *bench, mib int) // the alternative to run; nil if -sizes has no effect
+}
+
+type scenarios []scenario
+
+func (ss scenarios) names() []string {
+	var names []string
+	for _, s := range ss {
+		names = append(names, s.name)
 	}
+	return names
+}
+
+// chosen returns the named scenarios, or the default ones if the list is empty.
+func (ss scenarios) chosen(names string, short bool) (scenarios, error) {
+	if names == "" {
+		return slices.DeleteFunc(slices.Clone(ss), func(s scenario) bool { return short && s.full }), nil
+	}
+	var chosen scenarios
+	for name := range strings.SplitSeq(names, ",") {
+		i := slices.Index(ss.names(), name)
+		if i < 0 {
+			return nil, fmt.Errorf("-scenario: unknown scenario %q; choose from %s", name, strings.Join(ss.names(), ", "))
+		}
+		chosen = append(chosen, ss[i])
+	}
+	return chosen, nil
+}
+
+// withSizes makes each size a scenario of its own, so that its samples are saved separately.
+func (ss scenarios) withSizes(mibs []int) scenarios {
+	var sized scenarios
+	for _, s := range ss {
+		if s.runSize == nil {
+			sized = append(sized, s)
+			continue
+		}
+		for _, mib := range mibs {
+			sized = append(sized, scenario{name: fmt.Sprintf("%s-%d", s.name, mib), about: s.about, run: func(b *bench) { s.runSize(b, mib) }})
+		}
+	}
+	return sized
 }

@@ -27,6 +27,6 @@ func runWait(b *bench) {
 		n, err := strconv.ParseFloat(e.Value, 64)
 		b.must(err)
 		what := map[string]string{"calls": leaderCalls, "proposals": leaderProposals}[e.Key]
-		b.report.add("ten minutes of catch-up, "+path.Base(e.Test)+" cluster", what, "", ours, n)
+		b.result.add("ten minutes of catch-up, "+path.Base(e.Test)+" cluster", what, "", ours, n)
 	}
 }

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"context"
 	"path"
+	"slices"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
@@ -9,49 +11,73 @@ import (
 
 const (
 	writers = 2
-	before  = 3 * time.Second // how long the writers run before the join
-	after   = 3 * time.Second // how long they continue after the new member serves
+	warmUp  = 500 * time.Millisecond // how long the writers run before they are measured
+	before  = time.Second            // how long they are measured before the call
+	after   = 3 * time.Second        // how long they continue after the new member serves
 
-	smallKeys    = "1.6 million small keys"
-	longestStall = "longest write stall"
-	failedWrites = "writes that failed"
+	// roundsPerLoad limits the growth of the database, because each write adds a key.
+	roundsPerLoad = 4
+
+	smallKeys        = "1.6 million small keys"
+	longestStall     = "longest write stall"
+	stallWithoutWait = "longest write stall, without the publish wait"
+	failedWrites     = "writes that failed"
 )
 
+// runWrites measures the baseline and the direct voter once for each load of the data.
 func runWrites(b *bench) {
-	c := b.startToReuse(1)
-	c.PutSmall(1_600_000)
-	b.underWrites(smallKeys, c, 3)
+	rounds := b.rounds(1, minRounds)
+	for first := 0; first < rounds; first += roundsPerLoad {
+		b.apart(func(b *bench) {
+			c := b.startToReuse(1)
+			c.PutSmall(1_600_000)
+			b.underWrites(smallKeys, c, none)
+			for round := first; round < min(first+roundsPerLoad, rounds); round++ {
+				b.underWrites(smallKeys, c, inTurn(round)...)
+			}
+			b.underWrites(smallKeys, c, old)
+		})
+	}
 }
 
 func runThree(b *bench) {
 	c := b.startToReuse(3)
 	c.PutMiB(64)
 	c.PutIndex(snapshotIndex)
-	b.underWrites("3 to 4 members, 64 MiB", c, 3)
+	for round := range b.rounds(1, 3) {
+		b.underWrites("3 to 4 members, 64 MiB", c, slices.Concat([]method{none}, inTurn(round), []method{old})...)
+	}
 }
 
-func (b *bench) underWrites(scenario string, c *etcdtest.Cluster, rounds int) {
-	for range b.rounds(1, rounds) {
-		for _, w := range []method{none, ours, kubeadm, safe, old} {
-			b.joinUnderWrites(scenario, w, c)
-		}
+func (b *bench) underWrites(scenario string, c *etcdtest.Cluster, methods ...method) {
+	for _, w := range methods {
+		s := b.newJoiner(c)
+		b.joinUnderWrites(scenario, w, c, s)
+		b.leave(c, s)
 	}
 }
 
 // joinUnderWrites measures the effect of a join on writers. It waits for pending writes at
 // the end, because they may have the longest stalls.
-func (b *bench) joinUnderWrites(scenario string, w method, c *etcdtest.Cluster) {
-	s := b.newJoiner(c)
+func (b *bench) joinUnderWrites(scenario string, w method, c *etcdtest.Cluster, s *etcdtest.Server) {
 	load := c.Writers(writers)
-	time.Sleep(before)
-	b.join(scenario, w, c, s)
+	time.Sleep(warmUp + before)
+	joined := b.join(scenario, w, c, s)
 	time.Sleep(after)
 	writes := load.History()
-	stall, failed := stalled(writes, before-time.Second)
-	b.report.add(scenario, longestStall, "ms", w, ms(stall))
-	b.report.add(scenario, failedWrites, "", w, float64(failed))
-	b.report.trace(scenario, w, latencies(writes, before))
-	b.leave(c, s)
+	b.must(context.Cause(b.Context())) // Ctrl-C also stops the servers, which would count as a stall
+	if joined.failed {
+		return
+	}
+	stall, failed := stalled(writes, warmUp)
+	b.result.add(scenario, longestStall, "ms", w, ms(stall))
+	if !joined.waited {
+		b.result.add(scenario, stallWithoutWait, "ms", w, ms(stall))
+	}
+	b.result.add(scenario, failedWrites, "", w, float64(failed))
+	b.result.Traces = append(b.result.Traces, trace{
+		Scenario: scenario, Method: w.name, ServesMs: ms(joined.serves), StallMs: ms(stall), Acknowledged: acknowledged(writes, warmUp),
+	})
 }
 
 // stalled returns the longest time between two acknowledgements of one writer, and the number
@@ -72,23 +98,21 @@ func stalled(writes []etcdtest.Write, from time.Duration) (longest time.Duration
 	return longest, failed
 }
 
-// A Latency is the slowest write that began in one tenth of a second, counted from the
-// call of the join.
-type Latency struct {
-	Second float64 `json:"second"`
-	Ms     float64 `json:"ms"`
-}
+// traceStep is the period in which a trace counts acknowledgements.
+const traceStep = 100 * time.Millisecond
 
-func latencies(writes []etcdtest.Write, call time.Duration) []Latency {
-	const step = 100 * time.Millisecond
-	var slowest []Latency
+// acknowledged counts the acknowledgements in each traceStep after a given time. It omits the
+// last step, during which the writers stopped.
+func acknowledged(writes []etcdtest.Write, from time.Duration) []int {
+	end := from
 	for _, w := range writes {
-		at := (w.Begin.Truncate(step) - call).Seconds()
-		if n := len(slowest); n == 0 || slowest[n-1].Second < at {
-			slowest = append(slowest, Latency{Second: at})
-		}
-		last := &slowest[len(slowest)-1]
-		last.Ms = max(last.Ms, ms(w.End-w.Begin))
+		end = max(end, w.End)
 	}
-	return slowest
+	counts := make([]int, (end-from)/traceStep)
+	for _, w := range writes {
+		if step := int((w.End - from) / traceStep); w.Err == nil && w.End >= from && step < len(counts) {
+			counts[step]++
+		}
+	}
+	return counts
 }

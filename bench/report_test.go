@@ -1,0 +1,140 @@
+package main
+
+import (
+	"context"
+	"image/png"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// addJoins adds made-up joins: the given times without the publish wait, and others with it.
+func addJoins(res *result, scenario string, w method, withWait int, withoutWait ...float64) {
+	for _, took := range withoutWait {
+		res.add(scenario, serveTime, "ms", w, took)
+	}
+	for range withWait {
+		res.add(scenario, serveTimeWithWait, "ms", w, 7050)
+	}
+}
+
+func TestTablesSeparateJoinsWithPublishWait(t *testing.T) {
+	for name, c := range map[string]struct {
+		withWait          int
+		withoutWait       []float64
+		time, count, goal string
+	}{
+		"at the limit":      {9, []float64{1100, 1175, 1300}, "1175", "9 of 12", "1175 ms (1.18 ×) | 1175 ms | reached"},
+		"above the limit":   {9, []float64{1100, 1176, 1300}, "1176", "9 of 12", "1176 ms (1.18 ×) | 1175 ms | **missed**"},
+		"slow without wait": {9, []float64{7100, 7200, 7300}, "7200", "9 of 12", "7200 ms (7.20 ×) | 1175 ms | **missed**"},
+		"two without wait":  {10, []float64{900, 900}, "too few", "10 of 12", " |  | not judged: too few joins without the wait"},
+		"all with wait":     {12, nil, "too few", "12 of 12", " |  | not judged: too few joins without the wait"},
+		"eleven rounds":     {8, []float64{900, 900, 900}, "900", "8 of 11", " |  | not judged: fewer than 12 rounds"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			res := result{Complete: true}
+			addJoins(&res, ofSize(64), ours, c.withWait, c.withoutWait...)
+			addJoins(&res, ofSize(64), safe, 8, 900, 990, 1010, 1100)
+			tables := (&report{Results: []result{res}}).markdown()
+			assert.Contains(t, tables, "| 64 MiB: "+serveTime+", ms | "+c.time+" |  | 1000 |")
+			assert.Contains(t, tables, "| 64 MiB: joins with the publish wait | "+c.count+" |  | 8 of 12 |")
+			assert.Contains(t, tables, "1.05 × the oracle's plus 125 ms | "+c.goal+" |\n")
+		})
+	}
+}
+
+func TestStallGoalIsJudgedWithAndWithoutPublishWait(t *testing.T) {
+	var res result
+	for w, stall := range map[*method]float64{&ours: 37, &safe: 30} {
+		addJoins(&res, smallKeys, *w, 9, 6000, 6000, 6000)
+		res.add(smallKeys, stallWithoutWait, "ms", *w, 30)
+		res.add(smallKeys, longestStall, "ms", *w, stall)
+	}
+	res.add(smallKeys, longestStall, "ms", none, 20)
+	tables := (&report{Results: []result{res}}).markdown()
+	assert.Contains(t, tables, longestStall+", ms | 37 |  | 30 |  | 20 |")
+	assert.Contains(t, tables, stallWithoutWait+", at most 1.2 × the oracle's | 30 ms (1.00 ×) | 36 ms | reached |")
+	assert.Contains(t, tables, longestStall+", at most 1.2 × the oracle's | 37 ms (1.23 ×) | 36 ms | **missed** |")
+}
+
+func TestSizesAreSortedAndExcludeLargerClusters(t *testing.T) {
+	var res result
+	for _, scenario := range []string{smallKeys, ofSize(512), "3 to 4 members, 64 MiB", ofSize(64), emptyCluster} {
+		addJoins(&res, scenario, ours, 1, 900)
+	}
+	assert.Equal(t, []string{emptyCluster, ofSize(64), ofSize(512), smallKeys}, (&report{Results: []result{res}}).bySize())
+}
+
+func TestWritesPlotShowsJoinWithMedianStall(t *testing.T) {
+	var res result
+	for _, stall := range []float64{10, 90, 30, 20} {
+		res.Traces = append(res.Traces, trace{Scenario: smallKeys, Method: ours.name, StallMs: stall, Acknowledged: []int{1}})
+	}
+	strips := (&report{Results: []result{res}}).writesPicture().strips
+	require.Len(t, strips, 1)
+	assert.Equal(t, "etcdjoin: longest write stall 0.03 s", strips[0].Title.Text)
+}
+
+func TestSavedSamplesRenewTablesAndPlots(t *testing.T) {
+	dir := t.TempDir()
+	samples, readme := filepath.Join(dir, "samples.json"), filepath.Join(dir, "README.md")
+	res := result{Name: "writes", Traces: []trace{{Scenario: smallKeys, Method: kubeadm.name, Acknowledged: slices.Repeat([]int{90, 0}, 20)}}}
+	addJoins(&res, smallKeys, ours, 9, 5900, 6000, 6100)
+	saved := &report{Results: []result{res}}
+	require.NoError(t, saved.save(samples))
+	require.NoError(t, os.WriteFile(readme, []byte(fromHere+toHere), 0o600))
+
+	o, err := parse([]string{"-from", samples, "-markdown", readme, "-plot", dir})
+	require.NoError(t, err)
+	require.NoError(t, o.run(t.Context(), io.Discard))
+
+	written, err := os.ReadFile(readme)
+	require.NoError(t, err)
+	assert.Contains(t, string(written), saved.markdown())
+	assert.Contains(t, string(written), "The scenario `writes` is incomplete.")
+	for _, name := range []string{"writes.png", "join-time.png"} {
+		assert.Contains(t, string(written), "(plots/"+name+")")
+		image, err := os.Open(filepath.Join(dir, name))
+		require.NoError(t, err)
+		_, err = png.Decode(image)
+		require.NoError(t, err)
+		require.NoError(t, image.Close())
+	}
+}
+
+func TestResumeMeasuresOnlyIncompleteScenarios(t *testing.T) {
+	o := options{json: filepath.Join(t.TempDir(), "samples.json")}
+	ctx, interrupt := context.WithCancel(t.Context())
+	defer interrupt()
+	var ran []string
+	for _, name := range []string{"first", "second", "third"} {
+		o.scenarios = append(o.scenarios, scenario{name: name, run: func(b *bench) {
+			ran = append(ran, name)
+			b.result.add(name, serveTime, "ms", ours, float64(len(ran)))
+			if name == "second" {
+				saved, err := readReport(o.json)
+				b.must(err)
+				assert.True(t, saved.complete("first"), "a scenario must be saved before the next one starts")
+				interrupt()
+				b.must(b.Context().Err())
+			}
+		}})
+	}
+	require.ErrorIs(t, o.run(ctx, io.Discard), context.Canceled)
+
+	o.resume = true
+	require.NoError(t, o.run(t.Context(), io.Discard))
+	assert.Equal(t, []string{"first", "second", "second", "third"}, ran)
+	saved, err := readReport(o.json)
+	require.NoError(t, err)
+	assert.Equal(t, sample{1}, saved.sample("first", serveTime, ours))
+	assert.Equal(t, sample{3}, saved.sample("second", serveTime, ours))
+
+	o.etcd = "3.5.37"
+	assert.ErrorContains(t, o.run(t.Context(), io.Discard), "but this run has etcd 3.5.37")
+}
