@@ -71,16 +71,6 @@ func NameWarning(c Case) string {
 	return ""
 }
 
-// WrongHostWarning returns the warning for a replacement in place on a host that lacks the data of the
-// running old member, or "". A refusal would prevent the recovery from deleted data.
-func WrongHostWarning(c Case) string {
-	old, _ := c.Own()
-	if old.ID == 0 || old.ID != c.Old || old.Liveness != cluster.Alive || c.Data.Kind != cluster.DataEmpty {
-		return ""
-	}
-	return fmt.Sprintf("%s is running, but this host's data directory is empty: check that this is the member's host. If its data was deleted, etcd exits within 30 seconds", old.Member)
-}
-
 // RevisionWarning returns the warning for voters with different data, or "".
 func RevisionWarning(c Case) string {
 	for _, m := range c.Snapshot.VotersInContact() {
