@@ -45,8 +45,9 @@ func (p *podScan) follow(values map[string]string) {
 			p.followPath(mounts, name, values)
 		}
 	}
-	if urls := values[advertiseClient]; urls != "" {
-		p.update(clientURLsKey, child(p.root, "metadata", "annotations", clientURLsKey), p.get(advertiseClient).value, urls)
+	if urls := setting.SplitList(values[advertiseClient]); len(urls) > 0 && values[advertiseClient] != p.get(advertiseClient).normal() {
+		n := p.clientURLAnnotation()
+		p.update(clientURLsKey, n, scalar(n), urls[0])
 	}
 	moves := p.listenMoves(values)
 	for _, probe := range probeNames {

@@ -223,12 +223,15 @@ func (p *podScan) mounts() []mount {
 // complete fills Spec.Pod and the version, and reports what rendering the Spec would lose.
 func (p *podScan) complete(r *Reading) error {
 	s := &r.Spec
-	s.Pod = p.fields(strings.Join(s.AdvertiseClientURLs, ","))
+	s.Pod = p.fields()
 	s.Version = imageVersion(s.Pod.Image)
 	p.placeVolumes(s)
 	versioned := *s
 	if s.Version.IsZero() {
 		versioned.Version = newest // only old patch releases have other probes
+	}
+	if n := p.clientURLAnnotation(); n != nil { // both forms are equivalent
+		versioned.Pod = s.Pod.annotated(clientURLsKey, scalar(n))
 	}
 	full, _ := versioned.resolve()
 	podDiff{r, resolveAlias(p.container), strconv.Itoa(full.probesFor().ready.port)}.compare("", p.root, podTree(&full))
@@ -236,17 +239,29 @@ func (p *podScan) complete(r *Reading) error {
 	return nil
 }
 
+// clientURLAnnotation returns kubeadm's annotation if it has the first advertised client URL or all
+// of them; otherwise nil.
+func (p *podScan) clientURLAnnotation() *yaml.Node {
+	n := child(p.root, "metadata", "annotations", clientURLsKey)
+	annotated, urls := setting.SplitList(scalar(n)), setting.SplitList(p.get(advertiseClient).value)
+	if len(urls) > 0 && (slices.Equal(annotated, urls) || slices.Equal(annotated, urls[:1])) {
+		return n
+	}
+	return nil
+}
+
 // fields returns the fields of a Pod, except the volumes. Defaults are left empty.
-func (p *podScan) fields(clientURLs string) Pod {
+func (p *podScan) fields() Pod {
 	meta, spec := child(p.root, "metadata"), child(p.root, "spec")
 	none := func(_, _ string) bool { return false }
+	derived := p.clientURLAnnotation() != nil && !p.get(advertiseClient).dynamic
 	pod := Pod{
 		Image:           scalar(child(p.container, "image")),
 		ImagePullPolicy: notDefault(p.pullPolicy(), "IfNotPresent"),
 		Name:            notDefault(nameOf(meta), podName),
 		Namespace:       notDefault(cmp.Or(scalar(child(meta, "namespace")), "default"), podNamespace),
 		Labels:          stringsOf(child(meta, "labels"), func(k, _ string) bool { return k == "component" || k == "tier" }),
-		Annotations:     stringsOf(child(meta, "annotations"), func(k, v string) bool { return isKubeletAnnotation(k) || k == clientURLsKey && v == clientURLs }),
+		Annotations:     stringsOf(child(meta, "annotations"), func(k, _ string) bool { return isKubeletAnnotation(k) || k == clientURLsKey && derived }),
 		PriorityClass:   notDefault(scalar(child(spec, "priorityClassName")), nodeCritical),
 		Requests:        stringsOf(child(p.container, "resources", "requests"), none),
 		Limits:          stringsOf(child(p.container, "resources", "limits"), none),

@@ -39,11 +39,11 @@ func (r *resolved) podMetadata() yamlMap {
 		with("namespace", cmp.Or(r.Pod.Namespace, podNamespace))
 }
 
-// podAnnotations includes the client URLs, which kubeadm uses to find the etcd endpoints.
+// podAnnotations includes the first client URL, because kubeadm dials the whole value as one endpoint.
 func (r *resolved) podAnnotations() map[string]string {
 	all := map[string]string{}
-	if urls := strings.Join(r.AdvertiseClientURLs, ","); urls != "" {
-		all[clientURLsKey] = urls
+	if len(r.AdvertiseClientURLs) > 0 {
+		all[clientURLsKey] = r.AdvertiseClientURLs[0]
 	}
 	maps.Copy(all, r.Pod.Annotations)
 	return all

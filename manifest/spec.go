@@ -109,7 +109,7 @@ type Pod struct {
 	// Name and Namespace are etcd and kube-system if empty.
 	Name, Namespace string
 	// Labels and Annotations are added to those that kubeadm looks for:
-	// component=etcd, tier=control-plane and the advertised client URLs.
+	// component=etcd, tier=control-plane and the first advertised client URL.
 	Labels, Annotations map[string]string
 	// PriorityClass defaults to system-node-critical, with Priority 2000001000. With another class,
 	// a nil Priority is omitted.

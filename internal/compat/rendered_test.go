@@ -42,7 +42,10 @@ func renderCases() map[string]renderCase {
 	full.Pod.Env = []manifest.EnvVar{{Name: "GOGC", Value: "50"}}
 	full.Pod.Volumes = []manifest.Volume{{Name: "localtime", HostPath: "/etc/localtime", Type: "File", ReadOnly: true}}
 	full.Unit = manifest.Unit{Program: "/opt/etcd", EnvironmentFile: "/etc/default/etcd", User: "etcd", Group: "etcd"}
+	dualStack := plainSpec("3.7.3")
+	dualStack.AdvertiseClientURLs = []string{"http://10.0.0.2:2379", "http://[2001:db8::2]:2379"}
 	cases := map[string]renderCase{
+		"dual":  {dualStack, "http://10.0.0.2:2380"},
 		"plain": {plainSpec("3.7.3"), "http://10.0.0.2:2380"},
 		"bare":  {bare, "http://10.0.0.2:2380"},
 		"ipv6":  {tlsSpec("3.7.3"), "https://[2001:db8::2]:2380"},
@@ -70,15 +73,21 @@ func (c renderCase) render(t *testing.T) (all []byte) {
 	return fmt.Appendf(all, "-- unit --\n%s", unit)
 }
 
-// walVolumeUpgrade applies a step of docs/upgrading.md: a pod mounts the parent of WALDir.
-var walVolumeUpgrade = strings.NewReplacer(`mountPath: "/fast/etcd wal"`, "mountPath: /fast", ` path: "/fast/etcd wal"`, " path: /fast")
+// upgradeSteps applies the steps of docs/upgrading.md that change a rendered file.
+var upgradeSteps = strings.NewReplacer(
+	// A pod mounts the parent of WALDir.
+	`mountPath: "/fast/etcd wal"`, "mountPath: /fast", ` path: "/fast/etcd wal"`, " path: /fast",
+	// kubeadm's annotation has only the first client URL.
+	`kubeadm.kubernetes.io/etcd.advertise-client-urls: "http://10.0.0.2:2379,http://[2001:db8::2]:2379"`,
+	"kubeadm.kubernetes.io/etcd.advertise-client-urls: http://10.0.0.2:2379",
+)
 
 func TestSpecRendersSameBytesAsEarlierLibraryVersion(t *testing.T) {
 	for name, c := range renderCases() {
 		t.Run(name, func(t *testing.T) {
 			rendered := c.render(t)
 			forEachVersion(t, "rendered-"+name+".txt", func() []byte { return rendered }, func(t *testing.T, recorded []byte) {
-				assert.Equal(t, walVolumeUpgrade.Replace(string(recorded)), string(rendered),
+				assert.Equal(t, upgradeSteps.Replace(string(recorded)), string(rendered),
 					"A changed file restarts etcd at the installer's next run. If the change is needed, describe it in the "+
 						"steps of docs/upgrading.md, delete the recorded file, and record it for the new version.")
 			})
