@@ -149,8 +149,18 @@ func (p *podScan) warnOfProbes(ctx context.Context) {
 			n, _ := strconv.Atoi(scalar(child(probe, key)))
 			return cmp.Or(n, usual)
 		}
-		warnf(ctx, "the pod's %s uses %s, which a learner fails: the kubelet restarts etcd after about %d s, even during a snapshot. Next: if the join can take longer, use /livez or raise failureThreshold",
-			name, target, number("initialDelaySeconds", 0)+number("failureThreshold", 3)*number("periodSeconds", probePeriod))
+		warnf(ctx, "the pod's %s uses %s, which a learner fails: the kubelet restarts etcd after about %d s, even during a snapshot. Next: if the join can take longer, use %s or raise failureThreshold",
+			name, target, number("initialDelaySeconds", 0)+number("failureThreshold", 3)*number("periodSeconds", probePeriod), p.probeForLearner())
 		return
 	}
+}
+
+// probeForLearner describes a probe that a learner of the pod's release passes. The peer port also
+// suits an unknown release.
+func (p *podScan) probeForLearner() string {
+	const peerPort = "a tcpSocket probe of the peer port"
+	if v := imageVersion(scalar(child(p.container, "image"))); !v.IsZero() {
+		return cmp.Or(livePath(v), peerPort)
+	}
+	return peerPort
 }
