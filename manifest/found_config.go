@@ -21,7 +21,7 @@ import (
 // An existing file gets a random initial-cluster-token. If it has the state "existing" and the data
 // directory is empty, the error is [member.ErrDataLost]. Debian's package starts a cluster on
 // localhost when it is installed. With config.Rejoin, Ensure stops that server and archives its
-// data, if that was never used.
+// data, if that was never used. StopMember gets the MemberID and ClusterID of that data.
 func (f Founding) Ensure(ctx context.Context, config member.Config) (founded bool, err error) {
 	file, ok := config.HostFile.(*hostFile)
 	if !ok || config.Start == nil || config.DataDir == nil {
@@ -62,7 +62,7 @@ func (f Founding) nextStart(ctx context.Context, config member.Config, file *hos
 	if err := file.Check(ctx, cluster.Member{Name: f.Name, PeerURLs: f.PeerURLs}); err != nil {
 		return next, err
 	}
-	return next, archiveUnused(ctx, config)
+	return next, f.archiveUnused(ctx, config)
 }
 
 // servesClients checks the client port. It avoids /health, which writes a v2 entry with --enable-v2.
@@ -99,8 +99,8 @@ func (f Founding) prepareExisting(ctx context.Context, config member.Config, fil
 	case written.state == existing:
 		return s, start, fmt.Errorf("%w: the state %q in %s shows that this host was a member, but %s lacks its data. Next: join the cluster or restore the data; "+
 			"to create a new cluster, remove initial-cluster-state", member.ErrDataLost, existing, file.path, dir)
-	case data.Kind == cluster.DataMember && (!config.Rejoin || config.Stop == nil):
-		const hint = "set Config.Rejoin to archive it"
+	case data.Kind == cluster.DataMember && !mayArchive(config):
+		hint := cmp.Or(only(config.Rejoin, "set Config.StopMember"), "set Config.Rejoin") + " to archive it"
 		return s, start, reason.WithHint(fmt.Errorf("%w: %s holds a cluster that was never used, as after the installation of a package. Next: %s", member.ErrForeignData, dir, hint), hint)
 	}
 	return s, start, errors.Join(f.checkNoPendingJoin(ctx), f.checkNoClusterExists(ctx))
@@ -115,11 +115,11 @@ func (f Founding) isFounderOf(data cluster.DataInfo, written memberFile) bool {
 
 // archiveUnused stops the server and archives never-used data, if there is any. It checks the data
 // again after the stop, because the last writes reach the database only then.
-func archiveUnused(ctx context.Context, config member.Config) error {
-	if !config.Rejoin || config.Stop == nil || !neverUsed(ctx, config.DataDir) {
+func (f Founding) archiveUnused(ctx context.Context, config member.Config) error {
+	if !mayArchive(config) || !neverUsed(ctx, config.DataDir) {
 		return nil
 	}
-	if err := config.Stop(ctx); err != nil {
+	if err := f.stopServer(ctx, config); err != nil {
 		return reason.Within(reason.ErrHook, err)
 	}
 	for dir, local := config.DataDir.(DataDir); local && locked(dir.database()); {
@@ -131,6 +131,22 @@ func archiveUnused(ctx context.Context, config member.Config) error {
 		return fmt.Errorf("%w: a client has just written to this host's etcd, which is now stopped. No cluster was founded. Next: start it again, or move its data away", member.ErrForeignData)
 	}
 	return config.DataDir.Archive(ctx)
+}
+
+func mayArchive(config member.Config) bool {
+	return config.Rejoin && (config.StopMember != nil || config.Stop != nil)
+}
+
+// stopServer stops the server of the member in the data directory.
+func (f Founding) stopServer(ctx context.Context, config member.Config) error {
+	if config.StopMember == nil {
+		return config.Stop(ctx)
+	}
+	data, err := config.DataDir.Inspect(ctx)
+	if err != nil {
+		return err
+	}
+	return config.StopMember(ctx, member.StartSpec{Name: f.Name, PeerURLs: slices.Clone(f.PeerURLs), MemberID: data.MemberID, ClusterID: data.ClusterID})
 }
 
 // neverUsed reports whether dir holds a cluster of one to which no client has written.
