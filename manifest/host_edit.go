@@ -107,10 +107,7 @@ func (e editedFile) filesFor(ctx context.Context, start member.StartSpec) (servi
 	if err != nil {
 		return nil, err
 	}
-	data, err := e.bytes()
-	if err == nil {
-		data, err = editWith(e.form, e.path, data, values, port)
-	}
+	data, err := e.edited(ctx, values, port)
 	switch {
 	case err != nil:
 	case e.form != StaticPod:
@@ -125,6 +122,21 @@ func (e editedFile) filesFor(ctx context.Context, start member.StartSpec) (servi
 		}
 	}
 	return service{{e.path, data, keepMode}}, err
+}
+
+// edited returns the file with these values. A member with data may be needed for the quorum, so it
+// restarts from the unchanged file if a merge key prevents the edit.
+func (l location) edited(ctx context.Context, values map[string]string, port localPort) ([]byte, error) {
+	old, err := l.bytes()
+	if err != nil {
+		return nil, err
+	}
+	data, err := editWith(l.form, l.path, old, values, port)
+	if port == keepLocalPort && errors.Is(err, errOverriddenKey) {
+		warnf(ctx, "etcd is restarted with unchanged settings: %v", err)
+		return old, nil
+	}
+	return data, err
 }
 
 // changesFor returns the normalised settings that an edit must write for start.

@@ -114,7 +114,10 @@ func (e editedUnit) preview(_ context.Context, files service) (hostSettings, err
 }
 
 func (e editedUnit) sealed(own InitialMember) (service, error) {
-	return e.edit(sealSettings(own), keepLocalPort)
+	if _, at, err := e.readWith(nil); err == nil && at.form == ConfigFile {
+		return at.sealed(own)
+	}
+	return e.edit(context.Background(), sealSettings(own), keepLocalPort)
 }
 
 func (e editedUnit) filesFor(ctx context.Context, start member.StartSpec) (service, error) {
@@ -126,7 +129,7 @@ func (e editedUnit) filesFor(ctx context.Context, start member.StartSpec) (servi
 	if err != nil {
 		return nil, err
 	}
-	files, err := e.edit(values, port)
+	files, err := e.edit(ctx, values, port)
 	if err != nil {
 		return nil, err
 	}
@@ -161,17 +164,14 @@ func warnOfLongSnapshot(ctx context.Context, unitFile string, start member.Start
 }
 
 // edit returns the main file, followed by the other files that change.
-func (e editedUnit) edit(values map[string]string, port localPort) (service, error) {
+func (e editedUnit) edit(ctx context.Context, values map[string]string, port localPort) (service, error) {
 	u, err := openUnit(os.DirFS("/"), inRoot(e.unitFile))
 	if err != nil {
 		return nil, inFile(asSource(err), e.unitFile)
 	}
 	at := u.mainFile()
 	if at.form == ConfigFile {
-		data, err := at.bytes()
-		if err == nil {
-			data, err = editWith(ConfigFile, at.path, data, values, port)
-		}
+		data, err := at.edited(ctx, values, port)
 		return service{{at.path, data, keepMode}}, err
 	}
 	files, err := u.edit(at, values, port)

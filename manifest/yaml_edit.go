@@ -3,6 +3,7 @@ package manifest
 import (
 	"bytes"
 	"cmp"
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -62,10 +63,24 @@ func (d *yamlDoc) editable(n *yaml.Node) bool {
 	}
 	for _, a := range path {
 		if d.used[a] {
+			d.fail(d.overriddenKeyFault(path))
 			d.refuse("is shared through the anchor &" + a.Anchor)
 		}
 	}
 	return d.err == nil
+}
+
+// errOverriddenKey marks an edit that fails because a merge key overrides the setting.
+var errOverriddenKey = errors.New("a merge key overrides the setting")
+
+// overriddenKeyFault returns an error if a node of path overrides a key; otherwise nil.
+func (d *yamlDoc) overriddenKeyFault(path []*yaml.Node) error {
+	for _, n := range path {
+		if key := d.overrides[n]; key != nil {
+			return fault(key.Line, "%s %s", key.Value, overriddenWhy).wrapping(errOverriddenKey)
+		}
+	}
+	return nil
 }
 
 func isFlow(n *yaml.Node) bool { return n.Style&yaml.FlowStyle != 0 }

@@ -21,6 +21,8 @@ type yamlDoc struct {
 	used   map[*yaml.Node]bool // anchored nodes that an alias refers to
 	isJSON bool
 	edits  int
+
+	overrides map[*yaml.Node]*yaml.Node // by merged value: the key that it overrides
 }
 
 // parseYAML parses the data of s. reader names the program that the file is for.
@@ -38,9 +40,11 @@ func parseYAML(s *source, reader string) (*yamlDoc, error) {
 	for _, doc := range docs[1:] {
 		s.notes = append(s.notes, Unplaced{doc.Line, "additional YAML document", "is not read by " + reader + ", which uses only the first"})
 	}
-	d := &yamlDoc{source: s, root: docs[0], used: map[*yaml.Node]bool{}, isJSON: isJSON(s.data)}
+	d := &yamlDoc{source: s, root: docs[0], used: map[*yaml.Node]bool{}, isJSON: isJSON(s.data), overrides: map[*yaml.Node]*yaml.Node{}}
 	d.checkTree(d.root)
-	d.fail(checkAliases(d.root, reader))
+	if d.fail(checkAliases(d.root, reader)); d.err == nil {
+		d.findOverridden(d.root)
+	}
 	return d, d.err
 }
 
@@ -172,23 +176,52 @@ func typeOf(n *yaml.Node) yamlType {
 // A yamlEntry is a key of a mapping with its value.
 type yamlEntry struct{ key, value *yaml.Node }
 
-// entries returns the entries of a mapping, followed by those that "<<" merges in.
+// entries returns the entries of a mapping, including those that "<<" merges in. etcd and the
+// kubelet apply them from top to bottom, so a merge key overrides the keys above it, contrary to the
+// YAML specification. In a list of merged mappings, the first one has priority.
 func entries(n *yaml.Node) (all []yamlEntry) {
 	keys, visited := map[string]bool{}, map[*yaml.Node]bool{}
-	for queue := []*yaml.Node{n}; len(queue) > 0; {
-		var merged []*yaml.Node
-		n := resolveAlias(queue[0])
-		for i := 0; n != nil && !visited[n] && n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
+	var collect func(*yaml.Node)
+	collect = func(n *yaml.Node) {
+		if n = resolveAlias(n); n == nil || n.Kind != yaml.MappingNode || visited[n] {
+			return
+		}
+		visited[n] = true
+		for i := len(n.Content) - 2; i >= 0; i -= 2 {
 			if key, value := n.Content[i], n.Content[i+1]; key.Tag == "!!merge" {
-				merged = append(append(merged, value), items(value)...)
+				for _, merged := range append([]*yaml.Node{value}, items(value)...) {
+					collect(merged)
+				}
 			} else if !keys[key.Value] {
 				all, keys[key.Value] = append(all, yamlEntry{key, value}), true
 			}
 		}
-		queue, visited[n] = slices.Insert(queue[1:], 0, merged...), true
 	}
+	collect(n)
+	slices.Reverse(all)
 	return all
 }
+
+// findOverridden reports the keys in the tree of n that a merge key overrides, and fills d.overrides.
+func (d *yamlDoc) findOverridden(n *yaml.Node) {
+	if n.Kind == yaml.MappingNode && slices.ContainsFunc(n.Content, func(c *yaml.Node) bool { return c.Tag == "!!merge" }) {
+		inEffect := map[string]yamlEntry{}
+		for _, e := range entries(n) {
+			inEffect[e.key.Value] = e
+		}
+		for pair := range slices.Chunk(n.Content, 2) {
+			if e, found := inEffect[pair[0].Value]; found && e.key != pair[0] && pair[0].Tag != "!!merge" {
+				d.overrides[e.value] = pair[0]
+				d.notes = append(d.notes, Unplaced{pair[0].Line, pair[0].Value, overriddenWhy})
+			}
+		}
+	}
+	for _, c := range n.Content {
+		d.findOverridden(c)
+	}
+}
+
+const overriddenWhy = "is overridden by the merge key (<<) below it: move the merge key to the top of its mapping"
 
 // child returns the value at a path of keys, or nil.
 func child(n *yaml.Node, keys ...string) *yaml.Node {
