@@ -82,6 +82,9 @@ func (f Founding) prepareExisting(ctx context.Context, config member.Config, fil
 		return s, start, err
 	}
 	written, dir := now.memberFile(), now.dataDir().Dir
+	if !now.knowsDataDir() { // the check names the cause
+		return s, start, file.Check(ctx, cluster.Member{Name: f.Name, PeerURLs: f.PeerURLs})
+	}
 	s = s.withToken(cmp.Or(only(written.state == "new" && isRandomToken(written.token), written.token), randomToken()))
 	if start, err = s.founder(f); err != nil {
 		return s, start, err

@@ -21,6 +21,9 @@ import (
 // by another program. It has the same hooks and checks as [Spec.StaticPod], but uses [EditStart] and
 // [EditStop]. The data directory, version and metrics URL are read from the file, which may be hidden
 // as .NAME.stopped. Nothing is written before Start. For a first member, see [Founding.Ensure].
+//
+// The kubelet also reads copies such as etcd.yaml.bak, and runs the last file of a pod in sort order.
+// MayAdd refuses a new member if that is another file than path. Start and Stop warn of every copy.
 func ExistingPod(path string) (member.Config, error) {
 	if strings.HasPrefix(filepath.Base(path), ".") {
 		return member.Config{}, &SourceError{File: path, Rule: "is hidden, so the kubelet ignores it: pass the name under which the pod runs, such as etcd.yaml for .etcd.yaml.stopped"}
@@ -31,6 +34,9 @@ func ExistingPod(path string) (member.Config, error) {
 		return member.Config{}, err
 	}
 	config := h.config(settings.spec, settings.dataDir(), EditStop(path))
+	if !settings.knowsDataDir() {
+		config.DataDir = unknownDataDir{}
+	}
 	config.Exited = podExited(path, podLogsDir)
 	return config, nil
 }
@@ -58,7 +64,11 @@ func editedAt(form Form, path string, run func(context.Context, bool) error) *ho
 	}
 	at := location{form, path}
 	h := &hostFile{location: at, content: editedFile{at}, run: run}
-	if form == SystemdUnit {
+	switch form {
+	case StaticPod:
+		h.mismatches = podMismatches(path)
+	case SystemdUnit:
+		h.mismatches = editedUnitFileMismatches(path)
 		h.reload = func(ctx context.Context) error { return run(ctx, false) } // "systemctl enable" reloads the units
 	}
 	return h
@@ -68,14 +78,14 @@ func editedAt(form Form, path string, run func(context.Context, bool) error) *ho
 // to .NAME.stopped, which the kubelet ignores. The next start restores it. A missing file is
 // ignored.
 func EditStop(path string) func(context.Context) error {
-	return guardStop(StaticPod, path, func(context.Context) error {
+	return guardStop(StaticPod, path, podMismatches(path).before(func(context.Context) error {
 		current := location{StaticPod, path}.current()
 		if current == stoppedName(path) {
 			return nil
 		}
 		err := atomicfile.Rename(current, stoppedName(path))
 		return onlyIf(!errors.Is(err, fs.ErrNotExist), err)
-	})
+	}))
 }
 
 // An editedFile is an existing file that holds all of etcd's settings.
@@ -90,7 +100,7 @@ func (e editedFile) load() (hostSettings, error) {
 	case !filepath.IsAbs(s.DataDir) || !filepath.IsAbs(cmp.Or(s.WALDir, s.DataDir)):
 		err = &SourceError{File: e.path, Rule: "data-dir and wal-dir must be absolute paths, because etcd's working directory is unknown"}
 	case e.form == SystemdUnit:
-		err = checkDropIns(e.path)
+		err = checkDropIns(standalone(hostPath(e.path)), e.path)
 	}
 	return settings, err
 }
@@ -142,7 +152,7 @@ func (l location) edited(ctx context.Context, values map[string]string, port loc
 // changesFor returns the normalised settings that an edit must write for start.
 func (h hostSettings) changesFor(ctx context.Context, start member.StartSpec) (map[string]string, localPort, error) {
 	port := openLocalPort
-	if holdsMember(ctx, h.dataDir(), start.MemberID) {
+	if holdsMember(ctx, h.dataDir(), start.MemberID) || !h.knowsDataDir() && (start.Restart || hasRun(start)) {
 		port = keepLocalPort
 	}
 	start.InitialCluster = h.initialClusterFor(ctx, start, port == keepLocalPort)
@@ -188,15 +198,14 @@ func (p *podScan) setNested(parent *yaml.Node, keys []string, value string) {
 var overridesEtcd = regexp.MustCompile(`(?m)^\s*(ExecStart|EnvironmentFile|WorkingDirectory)\s*=|^[^#;\n]*\bETCD_`)
 
 // checkDropIns refuses a unit if a drop-in could override the edited settings.
-func checkDropIns(unit string) error {
+func checkDropIns(unit installedUnit, unitFile string) error {
 	root := os.DirFS("/")
-	abs, err := filepath.Abs(unit)
-	for _, name := range dropIns(root, inRoot(filepath.ToSlash(abs))) {
+	for _, name := range unit.dropIns(root) {
 		if b := readText(root, name); b.err != nil || overridesEtcd.Match(b.data) {
-			return cmp.Or(b.err, inFile(fault(0, "the drop-in /%s also configures etcd: move its settings into the unit", name), unit))
+			return cmp.Or(b.err, inFile(fault(0, "the drop-in /%s also configures etcd: move its settings into the unit", name), unitFile))
 		}
 	}
-	return err
+	return nil
 }
 
 // withID writes the member's ID as a comment in the first line, after a byte order mark.

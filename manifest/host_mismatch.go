@@ -43,3 +43,28 @@ func (find mismatchFinder) warn(ctx context.Context) {
 		warnf(ctx, "%v", found.err)
 	}
 }
+
+// before returns a stop hook that warns of the mismatches and then calls stop.
+func (find mismatchFinder) before(stop func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		find.warn(ctx)
+		return stop(ctx)
+	}
+}
+
+// knowsDataDir reports whether the files determine the host's paths of the data.
+func (h hostSettings) knowsDataDir() bool {
+	return h.spec.DataDir != "" && (h.pod == nil || h.pod.checkDataPaths() == nil)
+}
+
+// unknownDataDir is a data directory whose path only the supervisor knows. A guessed path would be
+// empty, and a join would report lost data.
+type unknownDataDir struct{}
+
+func (unknownDataDir) Inspect(ctx context.Context) (cluster.DataInfo, error) {
+	return cluster.DataInfo{Kind: cluster.DataUnknown}, ctx.Err()
+}
+
+func (unknownDataDir) Archive(context.Context) error {
+	return errors.New("the path of etcd's data is unknown, because only its supervisor can look it up")
+}

@@ -105,13 +105,17 @@ func (h hostSettings) isSealed() bool {
 // its seal without data too, because the join detects lost data only through Config.DataDir.
 func (h hostSettings) initialClusterFor(ctx context.Context, start member.StartSpec, hasData bool) string {
 	if !hasData {
-		hasRun := slices.ContainsFunc(start.Members, func(m cluster.Member) bool { return m.ID == start.MemberID && len(m.ClientURLs) > 0 })
-		if !hasRun || h.memberID != start.MemberID || !h.isSealed() {
+		if !hasRun(start) || h.memberID != start.MemberID || !h.isSealed() {
 			return start.InitialCluster
 		}
 		warnf(ctx, "member %s has run, but %s lacks its data, so etcd will exit. Next: restore the data, or set Config.DataDir and Config.Rejoin", start.MemberID, h.dataDir().Dir)
 	}
 	return initialClusterForRestart(h.spec.InitialCluster, start)
+}
+
+// hasRun reports whether the member list shows that the member has started before.
+func hasRun(start member.StartSpec) bool {
+	return slices.ContainsFunc(start.Members, func(m cluster.Member) bool { return m.ID == start.MemberID && len(m.ClientURLs) > 0 })
 }
 
 // sharedDirs lists system directories that also hold the files of other programs.

@@ -21,7 +21,11 @@ type renderedFile struct {
 // renderedAt returns the host file that is rendered from s.
 func (s Spec) renderedAt(form Form, path string, run func(context.Context, bool) error) *hostFile {
 	at := location{form, path}
-	return &hostFile{location: at, content: renderedFile{location: at, spec: s}, run: run}
+	h := &hostFile{location: at, content: renderedFile{location: at, spec: s}, run: run}
+	if form == StaticPod {
+		h.mismatches = s.podMismatches(path)
+	}
+	return h
 }
 
 func (r renderedFile) filesFor(ctx context.Context, start member.StartSpec) (service, error) {
@@ -116,9 +120,9 @@ func StaticPodStart(path string, spec Spec) func(context.Context, member.StartSp
 // [DataDir.Archive] does. A missing file is ignored. If the library calls
 // the hook, a file that starts another member than the removed one is kept.
 func StaticPodStop(path string) func(context.Context) error {
-	return guardStop(StaticPod, path, func(context.Context) error {
+	return guardStop(StaticPod, path, podMismatches(path).before(func(context.Context) error {
 		return errors.Join(atomicfile.Remove(sealingName(path)), atomicfile.Remove(path))
-	})
+	}))
 }
 
 // annotated returns a copy of p with an additional annotation.

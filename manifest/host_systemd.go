@@ -71,7 +71,7 @@ func SystemdStop(unitFile string, run Runner) func(context.Context) error {
 		if info, err := atomicfile.Stat(unitFile); err != nil || info == nil {
 			return err
 		}
-		return guardStop(Environment, environmentFileOf(unitFile), run.disable(filepath.Base(unitFile)))(ctx)
+		return guardStop(Environment, environmentFileOf(unitFile), fixedUnitMismatches(unitFile, run == nil).before(run.disable(unitFile)))(ctx)
 	}
 }
 
@@ -88,7 +88,7 @@ func environmentFileOf(unitFile string) string {
 func (s Spec) renderedUnit(unitFile string, run Runner) *hostFile {
 	at := location{Environment, cmp.Or(s.Unit.EnvironmentFile, defaultEnvironmentFile)}
 	return &hostFile{
-		location: at, content: renderedFile{at, s, unitFile}, createsDir: true,
+		location: at, content: renderedFile{at, s, unitFile}, createsDir: true, mismatches: fixedUnitMismatches(unitFile, run == nil),
 		run: func(ctx context.Context, restart bool) error {
 			s.createDataDirs(ctx)
 			return run.systemctl(ctx, startCommands(filepath.Base(unitFile), restart))
@@ -102,11 +102,6 @@ func (s Spec) renderedUnit(unitFile string, run Runner) *hostFile {
 			return nil
 		},
 	}
-}
-
-// disable returns a hook that stops and disables a unit.
-func (run Runner) disable(unit string) func(context.Context) error {
-	return func(ctx context.Context) error { return run.systemctl(ctx, [][]string{{"disable", "--now", unit}}) }
 }
 
 func startCommands(unit string, restart bool) [][]string {

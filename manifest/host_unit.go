@@ -22,13 +22,19 @@ import (
 // It reads the service like [ReadUnit]. Start changes each setting in the file that sets it: the
 // unit, a drop-in, an environment file or etcd's --config-file. If the service has an environment
 // file, new settings and overrides of Environment= are written there. Stop stops and disables the
-// service. ServerVersion is the output of etcd --version, and zero if that fails.
+// service, and keeps the link of a linked unit. ServerVersion is the output of etcd --version, and
+// zero if that fails.
+//
+// MayAdd refuses a new member if the path of the data depends on a value that only systemd can look
+// up, or if systemd runs a unit that cannot be read. Start and Stop only warn of that, and all three
+// warn of a masked unit.
 func ExistingUnit(ctx context.Context, unitFile string, run Runner) (member.Config, error) {
 	unitFile, err := filepath.Abs(unitFile)
 	if err != nil {
 		return member.Config{}, err
 	}
-	unit, name := editedUnit{unitFile}, filepath.Base(unitFile)
+	found, _ := findOnHost(unitFile)
+	unit, name := editedUnit{unitFile}, found.name()
 	if strings.HasSuffix(name, "@.service") {
 		return member.Config{}, &SourceError{File: unitFile, Rule: "is a template, which other instances share: give etcd a unit of its own"}
 	}
@@ -37,11 +43,15 @@ func ExistingUnit(ctx context.Context, unitFile string, run Runner) (member.Conf
 		return member.Config{}, err
 	}
 	h := &hostFile{location: at, content: unit, run: SystemdRun(name, run)}
+	h.mismatches = func() []mismatch { return unit.mismatches(run == nil) }
 	if at.form != ConfigFile {
 		h.reload = func(ctx context.Context) error { return run.systemctl(ctx, [][]string{{"daemon-reload"}}) }
 	}
-	config := h.config(settings.spec, settings.dataDir(), at.guardStop(unit.load, run.disable(name)))
-	config.Exited = unitExited(unitFile)
+	config := h.config(settings.spec, settings.dataDir(), at.guardStop(unit.load, h.mismatches.before(run.disable(unitFile))))
+	if !settings.knowsDataDir() {
+		config.DataDir = unknownDataDir{}
+	}
+	config.Exited = unitExited("/" + found.entry)
 	config.ServerVersion, err = (&Process{Program: settings.spec.Unit.Program}).Version(ctx)
 	if err != nil {
 		h.checkMore = func(ctx context.Context) error {
@@ -70,16 +80,39 @@ func (p plannedFS) file(name string) (data []byte, found bool) {
 	return nil, false
 }
 
+func (p plannedFS) ReadLink(name string) (string, error)   { return fs.ReadLink(p.FS, name) }
+func (p plannedFS) Lstat(name string) (fs.FileInfo, error) { return fs.Lstat(p.FS, name) }
+
+// scan reads the unit as if planned were written and the unit were enabled, as the Start hook does.
+// If that fails for a file that the search path adds, it reads the named unit alone, so that a
+// member can still restart and leave.
+func (e editedUnit) scan(planned service) (*unitScan, Reading, error) {
+	root := plannedFS{os.DirFS("/"), planned}
+	found, named := findUnit(root, inRoot(e.unitFile)).enabled(root), standalone(inRoot(e.unitFile))
+	u, reading, err := readUnit(root, found)
+	if err == nil {
+		return u, reading, nil
+	}
+	named.mask = found.mask
+	u, reading, namedErr := readUnit(root, named)
+	if namedErr != nil {
+		return nil, Reading{}, err
+	}
+	u.unreadable = err
+	return u, reading, nil
+}
+
 // readWith returns the merged settings as if planned were written, and the file for the member ID.
 func (e editedUnit) readWith(planned service) (hostSettings, location, error) {
-	root := plannedFS{os.DirFS("/"), planned}
-	u, err := openUnit(root, inRoot(e.unitFile))
+	u, reading, err := e.scan(planned)
 	if err != nil {
-		return hostSettings{}, location{}, inFile(asSource(err), e.unitFile)
+		return hostSettings{}, location{}, err
 	}
-	reading, err := ReadUnit(root, e.unitFile)
+	if u.get("wal-dir").dynamic { // without its log, the data would appear damaged
+		reading.Spec.DataDir = ""
+	}
 	at := u.mainFile()
-	return hostSettings{spec: reading.Spec, memberID: memberIDIn(readText(root, at.path).data)}, at, err
+	return hostSettings{spec: reading.Spec, memberID: memberIDIn(readText(u.root, at.path).data)}, at, nil
 }
 
 // mainFile returns the file that gets the member ID and new settings.
@@ -165,9 +198,9 @@ func warnOfLongSnapshot(ctx context.Context, unitFile string, start member.Start
 
 // edit returns the main file, followed by the other files that change.
 func (e editedUnit) edit(ctx context.Context, values map[string]string, port localPort) (service, error) {
-	u, err := openUnit(os.DirFS("/"), inRoot(e.unitFile))
+	u, _, err := e.scan(nil)
 	if err != nil {
-		return nil, inFile(asSource(err), e.unitFile)
+		return nil, err
 	}
 	at := u.mainFile()
 	if at.form == ConfigFile {
@@ -189,9 +222,6 @@ func (e editedUnit) edit(ctx context.Context, values map[string]string, port loc
 
 // edit applies values to the merged settings. Each setting writes to the buffer of its own file.
 func (u *unitScan) edit(at location, values map[string]string, port localPort) (service, error) {
-	if err := u.findSettings(); err != nil {
-		return nil, err
-	}
 	u.form, u.envFiles = SystemdUnit, nil // the environment files are merged, so they hide no setting
 	u.insert = func(name, value string) { u.lastWord().append("--" + name + "=" + value) }
 	if at.form == Environment {
@@ -245,11 +275,13 @@ func (u *unitScan) refuseChangeInVariables() {
 // drop-ins that would start another member.
 func withDropIns(ctx context.Context, unitFile string, files service, rendered hostSettings) (hostSettings, error) {
 	unitFile, err := filepath.Abs(unitFile)
-	all := dropIns(os.DirFS("/"), inRoot(unitFile))
-	if err != nil || len(all) == 0 {
+	unit, hidden := findOnHost(unitFile)
+	all := unit.dropIns(os.DirFS("/"))
+	if err != nil || len(all) == 0 || hidden {
 		return rendered, err
 	}
-	merged, _, err := editedUnit{unitFile}.readWith(service{files[0], {unitFile, files[1].data, unitMode}})
+	reading, err := ReadUnit(plannedFS{os.DirFS("/"), service{files[0], {"/" + unit.file, files[1].data, unitMode}}}, unitFile)
+	merged := hostSettings{spec: reading.Spec, memberID: rendered.memberID}
 	if err != nil {
 		warnf(ctx, "cannot check the drop-ins of the unit: %v", err)
 		return rendered, nil

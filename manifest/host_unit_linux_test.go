@@ -162,6 +162,8 @@ func TestSystemdCreatesDirectoriesForUnitUser(t *testing.T) {
 func FuzzExistingUnit(f *testing.F) {
 	f.Add("--name=a $DAEMON_ARGS", "DAEMON_ARGS=--initial-cluster-state new\nETCD_NAME=")
 	f.Add("--name ${A} \\\n--pre-vote", "A=b\r\nETCD_INITIAL_CLUSTER='a=http://a:1'")
+	f.Add("--wal-dir=${STATE_DIRECTORY}/wal --name ${HOME}\nStateDirectory=a:b\nUser=0\n[Install]\nAlias=other.service", "")
+	f.Add("$A --wal-dir $B\nPassEnvironment=A B ETCD_NAME\nExecStartPre=/systemctl set-environment C=1", "")
 	f.Fuzz(func(t *testing.T, flags, env string) {
 		unit := editedUnit{unitWithFiles(t, map[string]string{"sample.service": packagedUnit + "ExecStart=\nExecStart=/etcd " + flags, "sample": env})}
 		if files, err := unit.filesFor(t.Context(), startOf(twoMembers)); err == nil {

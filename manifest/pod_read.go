@@ -200,8 +200,8 @@ func (p *podScan) insertSetting(flag, value string) {
 // A mount is a volume mount of the etcd container.
 type mount struct {
 	Volume
-	mountPath, hostPath *yaml.Node // hostPath is nil for other types of volumes
-	subPath             string
+	mountPath, hostPath  *yaml.Node // hostPath is nil for other types of volumes
+	subPath, subPathExpr string
 }
 
 func (p *podScan) mounts() []mount {
@@ -212,6 +212,7 @@ func (p *podScan) mounts() []mount {
 	return mapped(items(child(p.container, "volumeMounts")), func(n *yaml.Node) mount {
 		source := sources[nameOf(n)]
 		m := mount{mountPath: cmp.Or(child(n, "mountPath"), n), hostPath: child(source, "path"), subPath: scalar(child(n, "subPath"))}
+		m.subPathExpr = scalar(child(n, "subPathExpr"))
 		_, readOnly := typed(child(n, "readOnly"))
 		m.Volume = Volume{Name: nameOf(n), HostPath: path.Clean(scalar(m.hostPath)), ReadOnly: readOnly == "true"}
 		m.Type = notDefault(cmp.Or(scalar(child(source, "type")), UntypedHostPath), defaultHostPath)

@@ -84,7 +84,7 @@ func checkUnitWord(field, word string, isPath bool, faults *Faults) {
 	}
 }
 
-// A unitOption is one assignment in the [Service] section of a unit file.
+// A unitOption is one assignment in a section of a unit file.
 type unitOption struct {
 	name, value string
 	file        string // "" for the unit itself
@@ -92,12 +92,18 @@ type unitOption struct {
 	words       []word // the value of an option that holds a list, before expansion
 }
 
+// texts returns the words of the value, before expansion.
+func (o unitOption) texts() []string {
+	words, _ := unitWords(o.value)
+	return mapped(words, func(s splice) string { return s.text })
+}
+
 // padding replaces the comments and line breaks inside a continued line, so that
 // offsets in the joined line match those in the file.
 const padding = "\x00"
 
-// parseUnit returns the options of the [Service] section.
-func parseUnit(b *buffer) (options []unitOption, err error) {
+// parseSection returns the options of one section, such as [Service].
+func parseSection(b *buffer, wanted string) (options []unitOption, err error) {
 	section, line := "", 1
 	for at := b.skip(0, byteOrderMark); at < len(b.data); {
 		joined, next := joinedLine(b, at)
@@ -107,7 +113,7 @@ func parseUnit(b *buffer) (options []unitOption, err error) {
 		switch {
 		case strings.HasPrefix(text, "["):
 			section, err = text, onlyIf(!strings.HasSuffix(text, "]"), fault(line, "has an invalid section header"))
-		case section != "[Service]":
+		case section != wanted:
 		case strings.HasPrefix(text, "-") || strings.HasSuffix(text, ` \`):
 			err = fault(line, "has a broken continuation line: each line except the last must end in a backslash, without space after it")
 		case o.value != "" && slices.Contains([]string{"ExecStart", "Environment", "UnsetEnvironment"}, o.name):

@@ -22,7 +22,11 @@ type unitScan struct {
 	specifiers map[string]string       // the known specifiers, such as "%n"
 	envFiles   []string
 	env        map[string]fileSetting
-	command    []word // the program and its arguments
+	supplied   map[string]fileSetting // the variables that systemd sets; env overrides them
+	command    []word                 // the program and its arguments
+
+	unit       installedUnit // zero if only the unit file is available
+	unreadable error         // why the unit that systemd loads cannot be read; nil if this is that unit
 
 	files     map[string]*buffer // the files that were read from root, by path
 	envNames  []string           // the paths of the environment files among them, in order
@@ -31,7 +35,7 @@ type unitScan struct {
 
 // apply adds the options of a unit file or drop-in. An empty value resets an option.
 func (u *unitScan) apply(b *buffer, file string) error {
-	options, err := parseUnit(b)
+	options, err := parseSection(b, "[Service]")
 	for _, o := range options {
 		o.file = file
 		if u.options = withEntry(u.options, o.name, append(u.options[o.name], o)); o.value == "" {
@@ -70,8 +74,9 @@ func (u *unitScan) load() error {
 	}
 	for _, o := range u.options["UnsetEnvironment"] {
 		for _, w := range o.words {
-			if name, value, exact := strings.Cut(u.expand(w, false).text, "="); !exact || u.env[name].value == value {
+			if name, value, exact := strings.Cut(u.expand(w, false).text, "="); !exact || u.variable(name).value == value {
 				delete(u.env, name)
+				delete(u.supplied, name)
 			}
 		}
 	}
@@ -114,7 +119,7 @@ func (u *unitScan) setCommand(words []word) error {
 		case w.text == ";":
 			return fault(w.line, "ExecStart= has two commands")
 		case ok && variables && envName.MatchString(name):
-			u.command = append(u.command, u.split(w, u.env[name])...)
+			u.command = append(u.command, u.split(w, u.variable(name))...)
 		default:
 			u.command = append(u.command, u.expand(w, variables))
 		}
@@ -124,7 +129,7 @@ func (u *unitScan) setCommand(words []word) error {
 
 // split expands the word $NAME to the words in the value of that variable.
 func (u *unitScan) split(w word, v fileSetting) []word {
-	if u.root != nil {
+	if u.root != nil && (!v.dynamic || v.value != "") {
 		parts, ok := unitWords(v.value)
 		u.fail(onlyIf(!ok, fault(w.line, "%s has an unclosed quote", w.text)))
 		return mapped(parts, func(s splice) word { return word{text: s.text, line: w.line, dynamic: v.dynamic} })
@@ -134,7 +139,8 @@ func (u *unitScan) split(w word, v fileSetting) []word {
 		w.dynamic = true
 		return []word{w}
 	}
-	u.skipped = append(u.skipped, Unplaced{w.line, w.text, "may hold more flags, which only ReadUnit reads"})
+	why := cmp.Or(only(u.root == nil, "may hold more flags, which only ReadUnit reads"), "may hold more flags, which only systemd can look up: write them instead")
+	u.skipped = append(u.skipped, Unplaced{w.line, w.text, why})
 	return nil
 }
 
@@ -147,7 +153,7 @@ func (u *unitScan) expand(raw word, variables bool) word {
 	w := raw
 	w.text = unitReference.ReplaceAllStringFunc(raw.text, func(ref string) string {
 		value, known := u.specifiers[ref]
-		switch v := u.env[strings.Trim(ref, "${}")]; {
+		switch v := u.variable(strings.Trim(ref, "${}")); {
 		case ref[0] == '%':
 		case !variables:
 			return ref
@@ -172,7 +178,7 @@ func (u *unitScan) findSettings() (err error) {
 	if u.settings, _, err = parseFlags(u.command[1:]); err != nil {
 		return err
 	}
-	return u.addVariables(slices.SortedFunc(maps.Values(u.env), func(a, b fileSetting) int { return cmp.Compare(a.label, b.label) }))
+	return u.addVariables(u.variables())
 }
 
 // last returns the value in effect for an option.
@@ -214,61 +220,107 @@ func (u *unitScan) complete(r *Reading) error {
 	return u.err
 }
 
-// unitDirs is systemd's search path for units and drop-ins, highest priority first.
-var unitDirs = strings.Fields(`etc/systemd/system.control run/systemd/system.control run/systemd/transient
-	run/systemd/generator.early etc/systemd/system etc/systemd/system.attached run/systemd/system
-	run/systemd/system.attached run/systemd/generator usr/local/lib/systemd/system lib/systemd/system
-	usr/lib/systemd/system run/systemd/generator.late`)
-
 // ReadUnit reads the settings with which systemd starts etcd from the service at
 // file. It follows drop-ins, ExecStart, Environment, EnvironmentFile,
 // UnsetEnvironment and etcd's --config-file. root is the host's file system,
 // os.DirFS("/") for this host; file is a path in it, with or without a leading slash.
 //
+// If file is in systemd's search path or linked there, ReadUnit reads the unit that systemd loads
+// under that name, such as a copy in /etc/systemd/system, with the drop-ins of its aliases. Links
+// are seen only if root implements [fs.ReadLinkFS]. Unplaced reports a mask, and another unit with
+// the name of a file outside the search path.
+//
 // Relative paths, including etcd's default data directory, are resolved against
 // WorkingDirectory. Spec.Unit gets the program, the user, the group, and the
 // environment file if there is exactly one. Specifiers for the unit's name and for
 // system directories are expanded; so are %H, %l and %m if root has their values.
+// The same applies to the variables that systemd sets: ${STATE_DIRECTORY} and the other
+// directories, ${HOME} and ${USER} from /etc/passwd, and those of DefaultEnvironment.
 //
 // Every error is a [*SourceError]. A setting that depends on another specifier is
-// an error, and so is a shell that starts etcd.
+// an error, and so is a shell that starts etcd. A variable that only systemd can look up is an error
+// in the paths of the data and in the member's identity; other such settings are in Unplaced.
 func ReadUnit(root fs.FS, file string) (Reading, error) {
-	r, err := readUnit(root, inRoot(file))
+	u, r, err := readUnit(root, findUnit(root, inRoot(file)))
+	if err == nil {
+		err = inFile(u.checkResolved(), "/"+u.unit.file)
+	}
 	if err != nil {
-		return Reading{}, inFile(asSource(err), "/"+inRoot(file))
+		return Reading{}, err
+	}
+	for _, m := range u.unit.mismatches(false) {
+		r.unplaced(0, u.unit.name(), "%v", m.err)
 	}
 	return r, nil
 }
 
+// decisiveSettings are the settings that a join must know and does not write.
+var decisiveSettings = []string{"data-dir", "wal-dir", "force-new-cluster"}
+
+// checkResolved returns an error if the Reading lacks a setting that describes the member.
+func (u *unitScan) checkResolved() error {
+	needed := append([]string{"name", advertisePeer, "initial-cluster", "initial-cluster-state"}, decisiveSettings...)
+	for _, f := range u.unresolved() {
+		if slices.Contains(needed, f.canonical()) || strings.Contains(f.value, "%") {
+			return unresolvedFault(f)
+		}
+	}
+	if len(u.skipped) > 0 {
+		return fault(u.skipped[0].Line, "%s %s", u.skipped[0].What, u.skipped[0].Why)
+	}
+	return nil
+}
+
+// unresolved returns the settings whose values only systemd can look up.
+func (u *unitScan) unresolved() []fileSetting {
+	return filter(u.settings, func(f fileSetting) bool { return f.dynamic && f.isKnown() })
+}
+
+func unresolvedFault(f fileSetting) error {
+	return fault(f.line, "%s has %s, which only systemd can look up: write the value instead", f.label, cmp.Or(f.value, "a value from systemd's own environment"))
+}
+
 func inRoot(file string) string { return strings.TrimPrefix(path.Clean("/"+file), "/") }
 
-// openUnit reads a unit with its drop-ins and environment files.
+// openUnit reads the unit that systemd loads for file, with its drop-ins and environment files.
 func openUnit(root fs.FS, file string) (*unitScan, error) {
-	u := &unitScan{source: &source{buffer: &buffer{}}, root: root, specifiers: specifiers(root, path.Base(file))}
-	for _, name := range append([]string{file}, dropIns(root, file)...) {
+	return openInstalled(root, findUnit(root, file))
+}
+
+func openInstalled(root fs.FS, unit installedUnit) (*unitScan, error) {
+	u := &unitScan{source: &source{buffer: &buffer{}}, root: root, unit: unit, specifiers: specifiers(root, unit.name())}
+	for _, name := range append([]string{unit.file}, unit.dropIns(root)...) {
 		if err := u.take(name); err != nil {
 			return nil, inFile(asSource(err), "/"+name)
 		}
 	}
+	u.supplyVariables()
 	return u, u.load()
 }
 
-func readUnit(root fs.FS, file string) (Reading, error) {
-	u, err := openUnit(root, file)
+// readUnit reads a unit. The Reading omits the settings that only systemd can look up.
+func readUnit(root fs.FS, unit installedUnit) (u *unitScan, r Reading, err error) {
+	if u, err = openInstalled(root, unit); err == nil {
+		r, err = u.reading()
+	}
 	if err != nil {
-		return Reading{}, err
+		return nil, Reading{}, inFile(asSource(err), "/"+unit.file)
+	}
+	return u, r, nil
+}
+
+func (u *unitScan) reading() (Reading, error) {
+	if f := u.configSetting(); f.dynamic {
+		return Reading{}, unresolvedFault(f)
 	}
 	if config := u.absolute(u.configFile()); config != "" { // etcd then ignores flags and variables
-		b := readText(root, config)
+		b := readText(u.root, config)
 		r, err := Read(ConfigFile, config, b.data)
 		err = cmp.Or(u.complete(&r), b.err, err)
 		return r, err
 	}
 	u.fail(u.findSettings())
 	u.fail(checkDuplicates(u.settings))
-	for _, f := range filter(u.settings, func(f fileSetting) bool { return f.dynamic && f.isKnown() }) {
-		u.fail(fault(f.line, "%s has %s, which only systemd can look up: write the value instead", f.label, f.value))
-	}
 	r, err := u.read()
 	return r, cmp.Or(u.err, err)
 }
@@ -295,37 +347,6 @@ func readText(root fs.FS, name string) *buffer {
 		return &buffer{err: err}
 	}
 	return &buffer{data: data}
-}
-
-// dropIns returns the drop-ins of a unit, sorted by file name. If two have the same
-// name, the directory's priority decides, then the more specific unit name.
-// service.d has the lowest priority.
-func dropIns(root fs.FS, file string) []string {
-	names := []string{path.Base(file)}
-	prefix, instance, isInstance := strings.Cut(strings.TrimSuffix(names[0], ".service"), "@")
-	if isInstance {
-		names = append(names, prefix+"@.service")
-	}
-	for i := strings.LastIndexByte(prefix, '-'); i > 0; i = strings.LastIndexByte(prefix[:i], '-') {
-		if names = append(names, prefix[:i+1]+".service"); isInstance {
-			names = append(names, prefix[:i+1]+"@"+instance+".service", prefix[:i+1]+"@.service")
-		}
-	}
-	var specific, general []string
-	for _, dir := range append(slices.Clone(unitDirs), path.Dir(file)) {
-		specific = append(specific, mapped(names, func(name string) string { return path.Join(dir, name+".d") })...)
-		general = append(general, path.Join(dir, "service.d"))
-	}
-	files := map[string]string{}
-	for _, dir := range append(specific, general...) {
-		list, _ := fs.ReadDir(root, dir) // most of these directories do not exist
-		for _, f := range list {
-			if name := f.Name(); path.Ext(name) == ".conf" && name[0] != '.' && files[name] == "" {
-				files[name] = path.Join(dir, name)
-			}
-		}
-	}
-	return mapped(slices.Sorted(maps.Keys(files)), func(name string) string { return files[name] })
 }
 
 // specifiers returns the values that follow from the unit's name and the host's files.
@@ -372,12 +393,17 @@ func (u *unitScan) readEnvironmentFile(o unitOption) error {
 }
 
 // configFile returns the value of --config-file or its variable, or "".
-func (u *unitScan) configFile() string {
-	file := ""
+func (u *unitScan) configFile() string { return u.configSetting().value }
+
+func (u *unitScan) configSetting() fileSetting {
+	var flag fileSetting
 	for i := range u.command {
-		if f, _, err := parseFlag(u.command[i:]); err == nil && f.name == "config-file" {
-			file = f.value
+		if f, used, err := parseFlag(u.command[i:]); err == nil && f.name == "config-file" {
+			flag = f.inWords(u.command[i : i+used])
 		}
 	}
-	return cmp.Or(file, u.env["ETCD_CONFIG_FILE"].value)
+	if flag.value == "" {
+		return u.variable("ETCD_CONFIG_FILE")
+	}
+	return flag
 }

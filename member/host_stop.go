@@ -111,6 +111,8 @@ func (h *host) stopServer(ctx context.Context, id cluster.ID) (kept string, err 
 // callStop calls the stop hook. Unlike StopMember, Config.Stop may stop any server, so it is cancelled as
 // soon as a replacement is listed. If that interrupts the hook, callStop returns the new member.
 func (h *host) callStop(ctx context.Context, spec StartSpec, before cluster.List) (cluster.Member, error) {
+	ctx, flush := hook.WithWarnings(ctx, h.report.warn)
+	defer flush()
 	stopping, cancel := context.WithCancelCause(context.WithValue(ctx, stopTargetKey{}, spec))
 	defer cancel(nil)
 	if h.config.StopMember != nil {

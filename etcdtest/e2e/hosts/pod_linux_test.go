@@ -50,5 +50,14 @@ func TestExistingPodJoinsAndChangesOnlyForNewMemberID(t *testing.T) {
 		require.NotEqual(t, file, b.read(podFile), "with the same bytes, the pod inherits the kubelet's back-off")
 		b.requireSealed(podFile)
 		s.requireCluster(a, b)
+
+		// The kubelet runs the last copy in sort order, although the other files are newer.
+		a.etcdjoin(a, "remove --yes "+b.name).succeeds()
+		b.run("systemctl stop kubelet; cd /etc/kubernetes/manifests; for copy in etcd.yaml.bak etcd.old; do " +
+			`sed "s,/var/lib/etcd,/var/$copy," etcd.yaml >$copy; done; touch etcd.yaml; systemctl start kubelet`)
+		b.await("test -d /var/etcd.yaml.bak")
+		b.run("test ! -e /var/etcd.old")
+		b.etcdjoin(a, join+" --rejoin").fails(`etcd\.yaml\.bak also describes the pod`)
+		s.requireCluster(a)
 	})
 }

@@ -11,6 +11,24 @@ import (
 	"github.com/etcdjoin/etcdjoin/manifest"
 )
 
+func TestReadMergesKeysLikeEtcdsParser(t *testing.T) {
+	t.Parallel()
+	const anchors = "a: &a {name: a}\nb: &b {name: b, <<: *a}\nc: &c {<<: *a, name: c}\nd: &d {<<: [*c, *b]}\n"
+	lines := []string{"", "<<: *a\n", "<<: *b\n", "<<: *c\n", "<<: *d\n", "<<: [*a, *c]\n", "<<: {name: inline}\n"}
+	for _, above := range lines {
+		for _, own := range []string{"", "name: own\n"} {
+			for _, below := range lines {
+				file := anchors + above + own + below
+				var want struct{ Name string }
+				require.NoError(t, yaml.Unmarshal([]byte(file), &want), file)
+				got, err := manifest.Read(manifest.ConfigFile, "", []byte(file))
+				require.NoError(t, err, file)
+				require.Equal(t, want.Name, got.Spec.Name, file)
+			}
+		}
+	}
+}
+
 // etcd and the kubelet convert their files with sigs.k8s.io/yaml.
 func TestReadRefusesSameAliasesAsEtcdsParser(t *testing.T) {
 	t.Parallel()

@@ -1,0 +1,194 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// assertMismatch asserts that each hook names the cause, and that only the add can be refused.
+func assertMismatch(t *testing.T, config member.Config, cause string, refusesAdd bool) {
+	t.Helper()
+	var err error
+	warned := warningsDuring(t, func(ctx context.Context) { err = config.MayAdd(ctx, joiner) })
+	if refusesAdd {
+		require.ErrorContains(t, err, cause)
+	} else {
+		require.NoError(t, err)
+		assert.Contains(t, warned, cause)
+	}
+	restart := startOf(twoMembers)
+	restart.Restart = true
+	for _, call := range []func(context.Context) error{
+		func(ctx context.Context) error {
+			return config.HostFile.Check(ctx, cluster.Member{ID: restart.MemberID, Name: joiner.Name, PeerURLs: joiner.PeerURLs})
+		},
+		func(ctx context.Context) error { return config.Start(ctx, restart) },
+		config.Stop,
+	} {
+		assert.Contains(t, warningsDuring(t, func(ctx context.Context) { require.NoError(t, call(ctx)) }), cause)
+	}
+}
+
+// withSearchPath writes files to dir, and uses its folders etc and lib as the search path of systemd.
+func withSearchPath(t *testing.T, files map[string]string) (dir string) {
+	t.Helper()
+	dir = filepath.Dir(unitWithFiles(t, files))
+	original := unitDirs
+	unitDirs = []string{inRoot(dir + "/etc"), inRoot(dir + "/lib")}
+	t.Cleanup(func() { unitDirs = original })
+	return dir
+}
+
+func TestUnitThatOnlySystemdCanReadRefusesOnlyAdd(t *testing.T) {
+	const start = "[Service]\nExecStart=DIR/etcd --data-dir=DIR/data"
+	for _, tc := range []struct {
+		cause, named, other   string
+		refusesAdd, knowsData bool
+	}{
+		{"${HOME}", start + "${HOME}\nUser=from-ldap", "", true, false},
+		{"--wal-dir has", start + " --wal-dir $WAL\nPassEnvironment=WAL", "", true, false},
+		{"$MORE may hold", start + " $MORE\nPassEnvironment=MORE", "", true, true},
+		{"through /bin/sh", start, "[Service]\nExecStart=/bin/sh -c etcd", true, true},
+		{"--log-outputs has", start + " --log-outputs=/${INVOCATION_ID}", "", false, true},
+		{"${SUFFIX}", start + "${SUFFIX}", "", false, true},
+		{"masks the unit", start, "-", false, true},
+	} {
+		t.Run(tc.cause, func(t *testing.T) {
+			files := map[string]string{"lib/sample.service": tc.named}
+			if tc.other != "" {
+				files["etc/sample.service"] = strings.TrimPrefix(tc.other, "-")
+			}
+			config, err := ExistingUnit(t.Context(), withSearchPath(t, files)+"/lib/sample.service", (&systemctl{}).run)
+			require.NoError(t, err)
+			data, err := config.DataDir.Inspect(t.Context())
+			require.NoError(t, err)
+			assert.Equal(t, tc.knowsData, data.Kind != cluster.DataUnknown)
+			if tc.refusesAdd {
+				_, err = Founding{Name: joiner.Name, PeerURLs: joiner.PeerURLs}.Ensure(t.Context(), config)
+				require.ErrorContains(t, err, tc.cause)
+			}
+			assertMismatch(t, config, tc.cause, tc.refusesAdd)
+		})
+	}
+}
+
+func TestHiddenUnitIsFollowedOrRefused(t *testing.T) {
+	dir := withSearchPath(t, map[string]string{
+		"lib/sample.service":         "[Service]\nExecStart=DIR/etcd --data-dir=DIR/packaged",
+		"etc/sample.service":         "[Service]\nExecStart=DIR/etcd\n[Install]\nAlias=alias.service",
+		"etc/alias.service.d/a.conf": "[Service]\nEnvironment=ETCD_DATA_DIR=DIR/data",
+	})
+	hidden, hiding, run := dir+"/lib/sample.service", dir+"/etc/sample.service", (&systemctl{}).run
+	config, err := ExistingUnit(t.Context(), hidden, run)
+	require.NoError(t, err)
+	assert.Equal(t, DataDir{Dir: dir + "/data"}, config.DataDir)
+	require.NoError(t, config.Start(t.Context(), startOf(twoMembers)))
+	assert.Contains(t, read(t, hiding), twoMembers)
+	assert.NotContains(t, read(t, hidden), twoMembers)
+
+	assert.Contains(t, warningsDuring(t, func(ctx context.Context) {
+		require.NoError(t, EditStart(SystemdUnit, hidden, nil)(ctx, startOf(twoMembers)))
+	}), "systemd runs "+hiding)
+	assertMismatch(t, hookSpec(t).Systemd(hidden, run), "systemd runs "+hiding, true)
+	assertMismatch(t, hookSpec(t).Systemd(dir+"/sample.service", run), "systemd runs "+hiding, false)
+}
+
+func TestStopRestoresLinkThatDisableDeletes(t *testing.T) {
+	dir := withSearchPath(t, map[string]string{"opt/v3.service": "[Service]\nExecStart=DIR/etcd --data-dir=DIR/data", "etc/other": ""})
+	link := dir + "/etc/sample.service"
+	require.NoError(t, os.Symlink("../opt/v3.service", link))
+	for _, failure := range []error{nil, context.Canceled} {
+		var verbs []string
+		config, err := ExistingUnit(t.Context(), link, func(_ context.Context, _ string, args ...string) error {
+			if verbs = append(verbs, args[0]); args[0] == "disable" {
+				require.NoError(t, os.Remove(link))
+			}
+			return failure
+		})
+		require.NoError(t, err)
+		require.NoError(t, config.MayAdd(t.Context(), joiner))
+		require.ErrorIs(t, config.Stop(t.Context()), failure)
+		assert.Equal(t, "disable"+only(failure == nil, " daemon-reload stop"), strings.Join(verbs, " "))
+		target, err := os.Readlink(link)
+		require.NoError(t, err)
+		assert.Equal(t, "../opt/v3.service", target)
+	}
+}
+
+func TestSecondFileOfPodRefusesAddIfKubeletRunsIt(t *testing.T) {
+	spec := hookSpec(t)
+	pod := []byte(handWrittenFiles(spec.DataDir)[StaticPod])
+	for other, refusesAdd := range map[string]bool{"etcd.yaml.bak": true, "etcd.yml": true, "etcd.bak": false} {
+		path := dirWithFiles(t, map[string][]byte{"etcd.yaml": pod, other: pod}) + "/etcd.yaml"
+		config, err := ExistingPod(path)
+		require.NoError(t, err)
+		assertMismatch(t, config, other+" also describes", refusesAdd)
+		assertMismatch(t, spec.StaticPod(path), other+" also describes", refusesAdd)
+	}
+
+	changed := func(from, to string) []byte { return []byte(strings.Replace(string(pod), from, to, 1)) }
+	dir := dirWithFiles(t, map[string][]byte{
+		"etcd.yaml": pod, ".hidden": pod, "folder/etcd.yaml": pod, "name": changed("{name: etcd", "{name: events"),
+		"namespace": changed(", namespace: kube-system", ""), "syntax": changed("spec:", "spec: ["), "type": changed("    - etcd", "    - 1"),
+	})
+	require.NoError(t, os.Symlink("etcd.yaml", dir+"/link"))
+	assert.Empty(t, podMismatches(dir+"/etcd.yaml")())
+}
+
+func TestPodWithVariableInPathOfDataRefusesOnlyAdd(t *testing.T) {
+	pod := handWrittenFiles(t.TempDir())[StaticPod]
+	for cause, text := range map[string]string{
+		"$(WAL)":  strings.Replace(pod, "    - etcd\n", "    - etcd\n    - --wal-dir=$(WAL)\n", 1),
+		"$(NODE)": strings.Replace(pod, "mountPath:", "subPathExpr: $(NODE), mountPath:", 1),
+	} {
+		config, err := ExistingPod(dirWithFiles(t, map[string][]byte{"etcd.yaml": []byte(text)}) + "/etcd.yaml")
+		require.NoError(t, err)
+		assert.Equal(t, unknownDataDir{}, config.DataDir)
+		assertMismatch(t, config, cause, true)
+	}
+}
+
+func TestLeaveWarnsOfSecondFileOfPod(t *testing.T) {
+	spec := hookSpec(t)
+	pod := []byte(handWrittenFiles(spec.DataDir)[StaticPod])
+	config, err := ExistingPod(dirWithFiles(t, map[string][]byte{"etcd.yaml": pod, "etcd.yaml.bak": pod}) + "/etcd.yaml")
+	require.NoError(t, err)
+	var events string
+	config.Observe = func(e member.Event) { events += e.Text + "\n" }
+	synctest.Test(t, func(t *testing.T) {
+		require.NoError(t, member.Leave(t.Context(), clustertest.New("http://10.0.0.11:2380", sealedURL, "http://10.0.0.13:2380"), 2, config))
+	})
+	assert.Contains(t, events, "etcd.yaml.bak")
+}
+
+func TestMergeKeyThatPreventsEditRefusesOnlyAdd(t *testing.T) {
+	spec := hookSpec(t)
+	text := "all: &all {initial-cluster-state: new}\n" + handWrittenFiles(spec.DataDir)[ConfigFile] + "<<: *all\n"
+	config, err := ExistingUnit(t.Context(), unitWithFiles(t, map[string]string{"sample.service": "[Service]\nExecStart=DIR/etcd --config-file DIR/etcd.yml", "etcd.yml": text}), (&systemctl{}).run)
+	require.NoError(t, err)
+	require.ErrorContains(t, config.MayAdd(t.Context(), joiner), "merge key")
+	withData(t, spec)
+	assert.Contains(t, warningsDuring(t, func(ctx context.Context) { require.NoError(t, config.Start(ctx, startOf(twoMembers))) }), "merge key")
+}
+
+func FuzzPodKey(f *testing.F) {
+	seedFiles(f, StaticPod)
+	f.Fuzz(func(t *testing.T, data []byte) {
+		key := podKey(data)
+		if r, err := Read(StaticPod, "", data); err == nil && key != "" {
+			require.True(t, strings.HasSuffix(key, "/"+cmp.Or(r.Spec.Pod.Name, podName)), key)
+		}
+	})
+}
