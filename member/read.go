@@ -147,6 +147,9 @@ func (r *reader) addDetails(ctx context.Context, c *decide.Case) (err error) {
 		c.RunsHere = decide.MayRunHere(*c) && r.ask.Responders(ctx, s, c.Data.MemberID, c.PeerURLs[:1])[c.PeerURLs[0]] == cluster.TheMember
 		c.Responders = r.ask.Responders(ctx, s, c.Data.MemberID, decide.URLsToIdentify(*c))
 	}
+	if r.joining() && decide.NeedsPeerVersions(*c) {
+		c.Snapshot = r.ask.WithPeerVersions(ctx, s)
+	}
 	if own, _ := c.Own(); s.Fresh && !s.NoQuorum && (!own.Started() || own.ID == c.Old) {
 		c.Survey = r.ask.Survey(ctx, s)
 		c.Survey.Ports.MetricsURL = r.config.MetricsURL

@@ -63,6 +63,21 @@ func TestJoinOnEtcd33RefusesLearnersButAddsVoters(t *testing.T) {
 		require.NoError(t, s.WaitServing(t.Context()))
 	}
 	refusesLearner(t, "third")
+
+	// The guard reads the version on the peer port if the client port does not respond to this host.
+	hung, _ := kit.HungURL(t)
+	client := cluster.NewClient(c.Client(), cluster.ClientConfig{Endpoints: func(m cluster.Member) []string {
+		if m.Name == "third" {
+			return []string{hung}
+		}
+		return m.ClientURLs
+	}})
+	defer client.Close()
+	e := kit.RequireRefused(t, list, member.ErrUnsupported, func(ctx context.Context) error {
+		_, err := kit.JoinWith(t, ctx, kit.AsLearner, client, c.NewServer("fourth"), kit.ForbidStart(t))
+		return err
+	})
+	assert.Regexp(t, "third.* runs 3.3.27", e)
 }
 
 func TestJoinRefusesToRestartVoterWithLostData(t *testing.T) {
