@@ -101,7 +101,7 @@ func waitingForPeers(c Case) error {
 	}
 	switch {
 	case inData.ID != 0 && !inData.Learner && len(others) == 0:
-		return reason.WithHint(err, "read etcd's log: this host is the only voter")
+		return reason.WithHint(err, "read etcd's log: this host is the only voter; if etcd runs, add its client URL to the endpoints")
 	case inData.ID != 0 && !peerurl.SameSet(inData.PeerURLs, c.PeerURLs):
 		return reason.WithHint(fmt.Errorf("%w, which list it at %s", err, strings.Join(inData.PeerURLs, " and ")),
 			"start a majority of the voters at their old addresses")
