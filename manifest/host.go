@@ -19,7 +19,8 @@ import (
 //
 // Its MayAdd hook checks the Spec before the member is added (see [Spec.Check]). If you replace
 // MayAdd, call the original from your hook; otherwise a failed check is only a warning. Set all other
-// fields as needed. The same applies to [Spec.Systemd], [Spec.ConfigFile] and [Spec.Process].
+// fields as needed. Before Replace removes a running voter first, the hook also tries the listen URLs
+// and the peer URL's port. The same applies to [Spec.Systemd], [Spec.ConfigFile] and [Spec.Process].
 //
 // A join seals the file before the promotion; see SkipSeal in [member.Config]. Exited reads the pod's
 // log in /var/log/pods. DataDir has the host's paths, which Pod.Volumes may mount elsewhere.
@@ -87,6 +88,7 @@ func (s Spec) Process(path string, p *Process) member.Config {
 		return s.stopOrphans(ctx, path, p)
 	}
 	h := s.renderedAt(ConfigFile, path, run)
+	h.program = p.Program
 	h.checkMore = func(ctx context.Context) error {
 		p.warn(ctx)
 		if _, err := exec.LookPath(p.Program); err != nil {

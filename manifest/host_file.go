@@ -26,6 +26,8 @@ type hostFile struct {
 	run func(ctx context.Context, restart bool) error
 	// reload makes the supervisor read the files again; nil if it reads them at every start.
 	reload func(context.Context) error
+	// program is the program that this process runs as etcd; "" if a supervisor starts etcd.
+	program string
 	// checkMore checks the rest of the host before a start; may be nil.
 	checkMore func(context.Context) error
 	// mismatches finds reasons why the supervisor may run etcd with other settings; may be nil.
@@ -195,6 +197,9 @@ func (h *hostFile) checkFiles(ctx context.Context, m cluster.Member) error {
 		var faults Faults
 		resolved{values: settings.spec.Settings}.checkQuota(hostfile.DBSize(ctx), &faults)
 		err = errors.Join(faults.err(), settings.checkMounts(ctx), settings.checkPeerPorts(ctx, m.PeerURLs), settings.checkPeerScheme(ctx, m.PeerURLs))
+		if old, removedFirst := hostfile.RunningVoter(ctx); removedFirst && err == nil {
+			err = h.checkTakeover(ctx, old, m, settings)
+		}
 	}
 	if files[0].path = h.current(); h.createsDir {
 		files[0].path = firstMissing(h.path)

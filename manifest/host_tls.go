@@ -4,8 +4,12 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
+	"io/fs"
+	"net/url"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
@@ -14,26 +18,62 @@ import (
 // warnOfTLSFiles warns of TLS files with which etcd would exit or be rejected. It never refuses,
 // because a wrapped Start hook or an init container may still write them.
 func (h hostSettings) warnOfTLSFiles(ctx context.Context) {
+	for _, f := range h.tlsFaults() {
+		warnf(ctx, "%v", f.err)
+	}
+}
+
+type tlsFault struct {
+	listener string // the setting with the URLs of the affected port
+	err      error
+}
+
+func (h hostSettings) tlsFaults() (faults []tlsFault) {
 	for _, port := range []struct {
-		prefix string
+		prefix, listener string
 		TLS
 		urls []string
-	}{{"", h.spec.ClientTLS, h.spec.AdvertiseClientURLs}, {"peer-", h.spec.PeerTLS, h.spec.AdvertisePeerURLs}} {
+	}{{"", listenClient, h.spec.ClientTLS, h.spec.AdvertiseClientURLs}, {"peer-", listenPeer, h.spec.PeerTLS, h.spec.AdvertisePeerURLs}} {
 		report := func(setting, file string, err error) {
 			if file != "" && err != nil {
-				warnf(ctx, "etcd's %s%s %s: %v", port.prefix, setting, file, err)
+				faults = append(faults, tlsFault{port.listener, fmt.Errorf("etcd's %s%s %s: %w", port.prefix, setting, file, err)})
 			}
 		}
 		report("cert-file", port.CertFile, h.checkKeyPair(port.CertFile, port.KeyFile, port.urls))
 		report("client-cert-file", port.ClientCertFile, h.checkKeyPair(port.ClientCertFile, port.ClientKeyFile, nil))
 		report("trusted-ca-file", port.TrustedCAFile, h.checkCAFile(port.TrustedCAFile))
 	}
+	return faults
 }
+
+// checkKeys returns the faults of the TLS files that etcd certainly cannot use on a TLS port.
+func (h hostSettings) checkKeys() error {
+	var faults []error
+	for _, f := range h.tlsFaults() {
+		usesTLS := slices.ContainsFunc(h.urls(f.listener), func(u *url.URL) bool { return u.Scheme == "https" })
+		rejected := errors.Is(f.err, errExpired) && f.listener == listenPeer && h.spec.PeerTLS.TrustedCAFile != ""
+		uncertain := errors.Is(f.err, errUnchecked) || errors.Is(f.err, fs.ErrPermission) || errors.As(f.err, new(certificateError)) && !rejected
+		if usesTLS && !uncertain {
+			faults = append(faults, f.err)
+		}
+	}
+	return errors.Join(faults...)
+}
+
+var (
+	errUnchecked = errors.New("cannot be checked")
+	errExpired   = errors.New("expired")
+)
+
+// A certificateError is a fault of a certificate that etcd loads, and that other servers may reject.
+type certificateError struct{ error }
+
+func (e certificateError) Unwrap() error { return e.error }
 
 func (h hostSettings) readTLSFile(name string) ([]byte, error) {
 	path, found := h.onHost(name)
 	if !found || !filepath.IsAbs(path) {
-		return nil, fmt.Errorf("cannot be checked, because the host's path for %q is unknown", name)
+		return nil, fmt.Errorf("%w, because the host's path for %q is unknown", errUnchecked, name)
 	}
 	return atomicfile.Read(path, maxFileSize)
 }
@@ -63,13 +103,14 @@ func (h hostSettings) checkKeyPair(certFile, keyFile string, urls []string) erro
 	if err != nil {
 		return err
 	}
-	return checkCertificate(leaf, urls)
+	err = checkCertificate(leaf, urls)
+	return onlyIf(err != nil, certificateError{err})
 }
 
 func checkCertificate(cert *x509.Certificate, urls []string) error {
 	switch now := time.Now(); {
 	case now.After(cert.NotAfter):
-		return fmt.Errorf("expired at %s", cert.NotAfter.Format(time.RFC3339))
+		return fmt.Errorf("%w at %s", errExpired, cert.NotAfter.Format(time.RFC3339))
 	case now.Before(cert.NotBefore):
 		return fmt.Errorf("is not valid before %s; check this host's clock", cert.NotBefore.Format(time.RFC3339))
 	}

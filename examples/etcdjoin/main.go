@@ -23,6 +23,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -75,7 +76,7 @@ func run(ctx context.Context, args []string, sys system) int {
 	root.SetErr(sys.stderr)
 	err := refuseURLPasswords(args)
 	if err == nil {
-		err = root.ExecuteContext(ctx)
+		err = root.ExecuteContext(hostfile.WithUnwrappedStart(ctx)) // the command writes no TLS files, so their faults are final
 	}
 	if err == nil {
 		return exitDone

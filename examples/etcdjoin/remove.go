@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/member/statefile"
 )
@@ -24,10 +25,11 @@ func (a *app) remove(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	// Confirm now, because Remove moves the leadership before this hook. Remove itself explains a risk to the quorum.
+	// Confirm now, so that a refusal has only the command's hint. Remove itself explains a risk to the quorum.
 	if err := config.MayRemove(ctx, m); err != nil && !errors.Is(err, member.ErrQuorumAtRisk) {
 		return withAdvice(err)
 	}
+	config.Observe = a.savingID(s, args, m.ID, config.Observe)
 	remove, text := member.Remove, a.describeRemoval(s, m)
 	if a.managesServer() {
 		remove = member.Leave
@@ -41,7 +43,7 @@ func (a *app) replace(ctx context.Context, args []string) error {
 	if err != nil {
 		return err
 	}
-	path, err := a.statePath(s, args, ".json")
+	state, err := a.progressFile(ctx, s, args[2])
 	if err != nil {
 		return err
 	}
@@ -54,17 +56,14 @@ func (a *app) replace(ctx context.Context, args []string) error {
 	if inPlace && old.ID != parseID(args[0]) {
 		return usagef("%s has the name or URL of the new member, so a repeated run could confuse them. Next: give its ID %s", args[0], old.ID)
 	}
-	state := statefile.File{Path: path}
-	if isListed(s, old.ID) && onlyRemoves(ctx, old, atURL, state) {
-		// A script may be continuing a run without its state directory, so only a terminal gets a question.
-		effect := fmt.Sprintf("%s is already a voter, so this only removes %s", atURL.Member, old)
-		if a.yes || !a.interactive() {
-			a.out.note(member.Warned, effect)
-		} else if err := a.confirm(ctx, effect, old); err != nil {
+	// A script may be continuing a run without its state directory, so it gets only the warning of Replace.
+	if isListed(s, old.ID) && onlyRemoves(ctx, old, atURL, state) && !a.yes && a.interactive() {
+		if err := a.confirm(ctx, fmt.Sprintf("%s is already a voter, so this only removes %s", atURL.Member, old), old); err != nil {
 			return withAdvice(err)
 		}
 	}
 	a.config.State, a.config.MayRemove = state, a.confirmRemoval(s.Margin())
+	a.config.Observe = a.savingID(s, args, old.ID, a.config.Observe)
 	j, err := a.joiner(ctx, args[1])
 	if err != nil {
 		return err
@@ -76,15 +75,27 @@ func (a *app) replace(ctx context.Context, args []string) error {
 	if inPlace {
 		err = finalIfOnlyVoter(s, err)
 	}
+	if input, ok := errors.AsType[*member.InputError](err); ok && input.Field == "old" {
+		a.out.note(member.Warned, "the saved state of the unfinished replacement is "+state.Path)
+	}
 	r.Changed = a.changed(r.Result)
-	return a.out.result(r, a.describeRemoval(s, old)+"\n"+summary(r.Result), err)
+	return a.out.result(r, a.describeRemoval(s, old)+"\n"+summary(r.Result), finalIfExitLeftVoterMissing(err))
+}
+
+// finalIfExitLeftVoterMissing sets the exit code of a replacement whose new server has exited after the
+// removal. A script that retries would hide that the cluster needs an operator.
+func finalIfExitLeftVoterMissing(err error) error {
+	if errors.Is(err, reason.ErrVoterMissing) && errors.As(err, new(*cluster.ExitError)) && exitCode(err) == exitRetry {
+		return exitError{err, exitOperator}
+	}
+	return err
 }
 
 // onlyRemoves reports whether a replacement would remove a voter in favour of a voter that no
 // unfinished run has added. That suggests swapped arguments, or an old command that is repeated.
 func onlyRemoves(ctx context.Context, old cluster.Member, replacement cluster.Seen, state statefile.File) bool {
-	unfinished, _ := state.Pending(ctx) // Replace reports an unreadable file
-	return replacement.ID != 0 && replacement.ID != old.ID && !replacement.Learner && !old.Learner && !unfinished
+	saved, _ := state.Load(ctx) // Replace reports an unreadable file
+	return replacement.ID != 0 && replacement.ID != old.ID && !replacement.Learner && !old.Learner && saved.MemberID != replacement.ID
 }
 
 // describeRemoval returns the result line for m. before was read before the removal.

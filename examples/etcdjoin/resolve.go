@@ -71,7 +71,7 @@ func oneEditApart(a, b string) bool {
 	return max(len(a), len(b)) == 1 || len(a) == 2 && b == a[1:]+a[:1]
 }
 
-// resolveForRemoval resolves args[0] and saves the ID. The name and URLs disappear with the
+// resolveForRemoval resolves args[0]. The name and URLs disappear with the
 // member, so a repeated run needs the saved ID to distinguish a finished removal from a typo.
 func (a *app) resolveForRemoval(s cluster.Snapshot, args []string) (cluster.Member, error) {
 	m, err := resolve(s, args[0])
@@ -80,10 +80,7 @@ func (a *app) resolveForRemoval(s cluster.Snapshot, args []string) (cluster.Memb
 		if id := a.savedID(s, args); id != 0 && !isListed(s, id) {
 			return cluster.Member{ID: id}, nil
 		}
-	case err != nil:
-	case isListed(s, m.ID):
-		a.saveID(s, args, m.ID)
-	default:
+	case err == nil && !isListed(s, m.ID):
 		err = a.checkTypo(s, args[0])
 	}
 	return m, err

@@ -57,6 +57,18 @@ func (a *app) saveID(s cluster.Snapshot, args []string, id cluster.ID) {
 	}
 }
 
+// savingID returns observe, extended to save the ID of the listed member old before the first request that
+// changes the membership. All checks and questions precede that event, so a refused run leaves no record.
+func (a *app) savingID(s cluster.Snapshot, args []string, old cluster.ID, observe func(member.Event)) func(member.Event) {
+	due := isListed(s, old)
+	return func(e member.Event) {
+		if observe(e); due && (e.Kind == member.Adding || e.Kind == member.Removing) {
+			due = false
+			a.saveID(s, args, old)
+		}
+	}
+}
+
 // savedID returns the ID that an earlier run with these arguments saved; 0 if there is none.
 func (a *app) savedID(s cluster.Snapshot, args []string) cluster.ID {
 	path, err := a.statePath(s, args, idExtension)

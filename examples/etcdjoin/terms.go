@@ -67,6 +67,7 @@ var callTerms = []string{
 	"retry with more time", "retry with a longer --timeout",
 	"give this call more than", "set --timeout to more than",
 	"repeat the call", "run the command again",
+	"the same call then", "the same command then",
 	"call again", "run the command again",
 	"use the joiner that added it", "start its server, or run etcdjoin remove and join again",
 	", which LearnerJoiner avoids", "",

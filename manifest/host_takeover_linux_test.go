@@ -1,0 +1,149 @@
+package manifest
+
+import (
+	"context"
+	"net"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// absentURL has an address that no host has. The check only binds it.
+const absentURL = "http://192.0.2.1:2379"
+
+// occupiedURL returns the URL of a listener that stays open until release or the end of the test.
+func occupiedURL(t *testing.T) (url string, release func()) {
+	t.Helper()
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	release = func() { _ = listener.Close() }
+	t.Cleanup(release)
+	return "http://" + listener.Addr().String(), release
+}
+
+// takeoverHosts returns, for each kind of host, a function that makes its hooks for the same files.
+func takeoverHosts(t *testing.T) map[string]func(Spec) member.Config {
+	t.Helper()
+	dir := t.TempDir()
+	return map[string]func(Spec) member.Config{
+		"pod":  func(s Spec) member.Config { return s.StaticPod(dir + "/etcd.yaml") },
+		"unit": func(s Spec) member.Config { return s.Systemd(dir+"/sample.service", (&systemctl{}).run) },
+		"config file": func(s Spec) member.Config {
+			return s.ConfigFile(dir+"/etcd.conf", func(context.Context, bool) error { return nil }, nil)
+		},
+	}
+}
+
+func TestMayAddTriesAddressesBeforeRemovalOfRunningVoter(t *testing.T) {
+	peer, _ := occupiedURL(t)
+	client, _ := occupiedURL(t)
+	metrics, _ := occupiedURL(t)
+	other, _ := occupiedURL(t)
+	hidden, releaseHidden := occupiedURL(t)
+	free, releaseFree := occupiedURL(t)
+	releaseHidden()
+	releaseFree()
+	for name, tc := range map[string]struct {
+		listensAt, oldURL, newURL string // the old server's peer listener and URL, and the new peer URL
+		clientURL                 string // an additional listener of the new server
+		refusal, warning          string
+	}{
+		"same settings":              {listensAt: peer, oldURL: peer, newURL: peer},
+		"free port":                  {listensAt: peer, oldURL: peer, newURL: peer, clientURL: free},
+		"address of another host":    {listensAt: peer, oldURL: peer, newURL: peer, clientURL: absentURL, refusal: "cannot assign requested address"},
+		"port of another program":    {listensAt: peer, oldURL: peer, newURL: peer, clientURL: other, refusal: "address already in use"},
+		"peer URL with a wrong port": {listensAt: peer, oldURL: peer, newURL: free, refusal: "nothing would listen at " + free},
+		"peer URL of a proxy":        {listensAt: peer, oldURL: peer, newURL: other, warning: "unless it is forwarded"},
+		"old server is forwarded":    {listensAt: peer, oldURL: free, newURL: free, warning: "unless it is forwarded"},
+		"other network namespace":    {listensAt: hidden, oldURL: hidden, newURL: free, clientURL: absentURL, warning: "cannot check etcd's addresses"},
+	} {
+		for kind, host := range takeoverHosts(t) {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				spec := hookSpec(t)
+				spec.ListenPeerURLs, spec.MetricsURLs, spec.Unit.Program = []string{tc.listensAt}, []string{metrics}, "/bin/true"
+				spec.ListenClientURLs, spec.AdvertiseClientURLs = []string{client}, []string{client}
+				old := cluster.Member{ID: 2, Name: "m2", PeerURLs: []string{tc.oldURL}, ClientURLs: []string{client}}
+				require.NoError(t, host(spec).Start(t.Context(), member.StartSpec{Name: "m2", MemberID: 2, PeerURLs: old.PeerURLs, InitialCluster: "m2=" + tc.oldURL}))
+				if tc.clientURL != "" {
+					spec.ListenClientURLs = append(spec.ListenClientURLs, tc.clientURL)
+				}
+				next := cluster.Member{Name: "m2", PeerURLs: []string{tc.newURL}}
+				require.NoError(t, host(spec).MayAdd(t.Context(), next), "an ordinary add tries no address")
+				var err error
+				warned := warningsDuring(t, func(ctx context.Context) { err = host(spec).MayAdd(hostfile.WithRunningVoter(ctx, old), next) })
+				if tc.refusal != "" {
+					require.ErrorContains(t, err, tc.refusal)
+					return
+				}
+				require.NoError(t, err)
+				assert.Contains(t, warned, tc.warning)
+				assert.Equal(t, tc.warning == "", warned == "", warned)
+			})
+		}
+	}
+}
+
+func TestMayAddRefusesUnusableKeyOnlyIfNothingCanWriteIt(t *testing.T) {
+	good, other := selfSignedFiles(t, "127.0.0.1", time.Hour), selfSignedFiles(t, "10.0.0.9", time.Hour)
+	missing := TLS{CertFile: good.CertFile, KeyFile: good.KeyFile + "x"}
+	url, _ := occupiedURL(t)
+	url = "https" + url[len("http"):]
+	flags := func(files TLS) string {
+		return " --name=m2 --data-dir=" + t.TempDir() + " --listen-peer-urls=" + url + " --initial-advertise-peer-urls=" + url +
+			" --listen-client-urls=unix://client:0 --advertise-client-urls=unix://client:0 --peer-cert-file=" + files.CertFile + " --peer-key-file=" + files.KeyFile
+	}
+	unit := func(files TLS, option, program string) member.Config {
+		path := unitWithFiles(t, map[string]string{"etcd": program, "sample.service": "[Service]\n" + option + "\nExecStart=DIR/etcd" + flags(files) + "\n"})
+		require.NoError(t, os.Chmod(filepath.Join(filepath.Dir(path), "etcd"), 0o700))
+		config, err := ExistingUnit(t.Context(), path, (&systemctl{}).run)
+		require.NoError(t, err)
+		return config
+	}
+	pod := func(files TLS, more string) member.Config {
+		spec := hookSpec(t)
+		spec.PeerTLS = files
+		spec.ListenClientURLs, spec.AdvertiseClientURLs = []string{"unix://client:0"}, []string{"unix://client:0"}
+		path := filepath.Join(t.TempDir(), "etcd.yaml")
+		require.NoError(t, spec.StaticPod(path).Start(t.Context(), member.StartSpec{Name: "m2", MemberID: 2, PeerURLs: []string{url}, InitialCluster: "m2=" + url}))
+		data, err := os.ReadFile(path)
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(path, append(data, more...), 0o600))
+		config, err := ExistingPod(path)
+		require.NoError(t, err)
+		return config
+	}
+	for name, tc := range map[string]struct {
+		config  member.Config
+		refusal string
+	}{
+		"usable key":             {config: unit(good, "", "")},
+		"missing key":            {config: unit(missing, "", ""), refusal: "no such file"},
+		"key of another":         {config: unit(TLS{CertFile: good.CertFile, KeyFile: other.KeyFile}, "", ""), refusal: "does not match"},
+		"other address":          {config: unit(other, "", "")},
+		"no directory is seen":   {config: unit(TLS{CertFile: good.CertFile + "x/cert", KeyFile: good.CertFile + "x/key"}, "", "")},
+		"ExecStartPre":           {config: unit(missing, "ExecStartPre=/bin/true", "")},
+		"script":                 {config: unit(missing, "", "#!/bin/sh\n")},
+		"pod with a missing key": {config: pod(missing, ""), refusal: "no such file"},
+		"init container":         {config: pod(missing, "  initContainers:\n  - {name: keys, image: keys}\n")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			next := cluster.Member{Name: "m2", PeerURLs: []string{url}}
+			beforeRemoval := hostfile.WithRunningVoter(t.Context(), cluster.Member{ID: 2, PeerURLs: next.PeerURLs})
+			require.NoError(t, tc.config.MayAdd(beforeRemoval, next), "a wrapped Start may write the key")
+			require.NoError(t, tc.config.MayAdd(hostfile.WithUnwrappedStart(t.Context()), next), "an ordinary add costs no voter")
+			if err := tc.config.MayAdd(hostfile.WithUnwrappedStart(beforeRemoval), next); tc.refusal == "" {
+				assert.NoError(t, err)
+			} else {
+				assert.ErrorContains(t, err, tc.refusal)
+			}
+		})
+	}
+}
