@@ -92,7 +92,8 @@ var versionMismatchLogs = []string{"is not compatible; too ", "than the minimal 
 var tlsAdvice = []struct{ message, hint string }{
 	{"tls: expired certificate", "check the dates of its peer certificate and both clocks"},
 	{"unknown certificate authority", "use a peer certificate from a CA that the members trust"},
-	{"tls: bad certificate", "check the host names and addresses in its peer certificate, and that it allows server and client usage"},
+	{"tls: bad certificate", "check the host names and addresses in its peer certificate, that it allows server and client usage, " +
+		"and its common name if the members set --peer-cert-allowed-cn"},
 	{"tls:", "check the certificates of the new server"},
 	{"x509:", "check the certificates of the new server"},
 }
@@ -107,6 +108,8 @@ func (e *ExitError) Advice() string {
 	}
 	output := lastRun(e.Output)
 	switch {
+	case e.damagedData():
+		return replaceDamaged
 	case e.lacksClusterVersion() && strings.Contains(output, undecided):
 		return "call Join again in a few seconds, when the new cluster has set its version"
 	case e.lacksClusterVersion():
@@ -151,8 +154,10 @@ func (e *ExitError) lacksClusterVersion() bool {
 // acknowledged. The log was lost or replaced by an old copy.
 func (e *ExitError) LostLog() bool { return strings.Contains(lastRun(e.Output), "tocommit(") }
 
-// Is matches member.ErrNotLive.
-func (e *ExitError) Is(target error) bool { return target == reason.ErrNotLive }
+// Is matches member.ErrNotLive, and member.ErrDataDamaged if the server exited on a damaged database or log.
+func (e *ExitError) Is(target error) bool {
+	return target == reason.ErrNotLive || target == reason.ErrDataDamaged && e.damagedData()
+}
 
 // lastRun is the output of the last run in a log that may hold several, in etcd's default log format.
 func lastRun(output string) string {

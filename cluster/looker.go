@@ -109,6 +109,9 @@ func (l *Looker) firstRead(ctx context.Context) (Snapshot, error) {
 	}
 	if err != nil {
 		l.Last, l.Of = Snapshot{}, expected // the list may have come from a wrong endpoint
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return Snapshot{}, withUnusableEndpoints(err, endpoints)
+		}
 		return Snapshot{}, l.explainOwnEndpoints(err)
 	}
 	if l.recordEndpoints(endpoints) {

@@ -43,6 +43,24 @@ func (e Endpoint) whyUnusable() string {
 	return ""
 }
 
+// withUnusableEndpoints adds the endpoints that failed or have no leader to the error of a read that the
+// caller's deadline has ended. The member list may be unknown then.
+func withUnusableEndpoints(err error, endpoints []Endpoint) error {
+	var problems []string
+	for _, e := range endpoints {
+		if e.Err != nil {
+			problems = append(problems, e.URL+": "+strings.TrimPrefix(e.Err.Error(), e.URL+": "))
+		} else if why := e.whyUnusable(); why != "" {
+			problems = append(problems, e.URL+" "+why)
+		}
+	}
+	if len(problems) == 0 {
+		return err
+	}
+	return reason.WithHint(reason.WithText(err, reason.Shown("the cluster did not respond in time: "+strings.Join(problems, "; "))),
+		"check these servers; a deadline of 10 seconds suffices to identify all missing voters")
+}
+
 // String returns the endpoint's URL and the cluster state that it reports.
 func (e Endpoint) String() string { return reason.Shown(e.URL) + " shows " + e.describeView() }
 
@@ -233,8 +251,11 @@ func (l *Looker) awaitAgreement(ctx context.Context, followed ID) ([]Endpoint, e
 		bounded, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout)
 		responses, requestErr := l.client.Endpoints(bounded)
 		cancel()
-		if requestErr != nil || ctx.Err() != nil {
+		if requestErr != nil {
 			return nil, ctx.Err() // a custom Client may not support Endpoints
+		}
+		if ctx.Err() != nil {
+			return responses, ctx.Err()
 		}
 		for i, e := range responses {
 			responses[i].Err = cmp.Or(e.Err, List{ClusterID: e.Status.ClusterID}.checkClusterID(followed, e.URL))

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/version"
@@ -270,9 +271,7 @@ func (s Snapshot) OutOfSpace() []ID { return s.membersWithAlarm("NOSPACE") }
 func (s Snapshot) membersWithAlarm(alarm string) (ids []ID) {
 	for _, m := range s.Members { // each server reports the alarms of all members
 		for _, message := range m.Status.Errors {
-			var id uint64 // alarms print the ID in decimal
-			_, _ = fmt.Sscanf(message, "memberID:%d", &id)
-			if strings.Contains(message, alarm) && !slices.Contains(ids, ID(id)) {
+			if id, found := classify.Alarmed(message, alarm); found && !slices.Contains(ids, ID(id)) {
 				ids = append(ids, ID(id))
 			}
 		}

@@ -2,9 +2,11 @@ package manifest
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/datadir"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -97,6 +99,12 @@ func (d DataDir) Format(ctx context.Context) (cluster.DataFormat, error) {
 // only reads, and may be called while the server runs. It fails unless Inspect reports a member.
 func (d DataDir) History(ctx context.Context) (cluster.DataHistory, error) {
 	return datadir.Dir(d).History(ctx)
+}
+
+// damagedData returns the error for a directory that Inspect has reported as damaged.
+func damagedData(info cluster.DataInfo) error {
+	err := reason.Damaged(info.Reason)
+	return fmt.Errorf("%w. Next: %s", err, reason.Hint(err))
 }
 
 func (d DataDir) database() string { return datadir.Dir(d).Database() }

@@ -97,7 +97,7 @@ func (s Spec) prepareFounder(ctx context.Context, f Founding, at location) (Spec
 	case s.founds:
 		err = errors.Join(f.checkNoPendingJoin(ctx), f.checkNoClusterExists(ctx))
 	case info.Kind != cluster.DataMember:
-		err = fmt.Errorf("%w: %s: %s", member.ErrDataDamaged, dir.Dir, info.Reason)
+		err = damagedData(info)
 	case (Spec{Settings: s.Settings, DataDir: dir.Dir}).owns(f, info, file):
 		start.MemberID, start.ClusterID, start.Restart = info.MemberID, info.ClusterID, true
 	default:

@@ -93,7 +93,7 @@ func (f Founding) prepareExisting(ctx context.Context, config member.Config, fil
 	case err != nil:
 		return s, start, err
 	case data.Kind == cluster.DataDamaged:
-		return s, start, fmt.Errorf("%w: %s: %s", member.ErrDataDamaged, dir, data.Reason)
+		return s, start, damagedData(data)
 	case f.isFounderOf(data, written):
 		start.MemberID, start.ClusterID, start.Restart = data.MemberID, data.ClusterID, true
 		return s, start, nil

@@ -25,11 +25,30 @@ func (op *operation) adviseOnStart(err error) error {
 	if down && errors.Is(err, reason.ErrNoQuorum) && op.startsWithoutDataDir() {
 		return reason.WithHint(err, "bring the missing voters back; to restart this one, set Config.DataDir")
 	}
-	return op.adviseOnClientPort(op.adviseOnOldData(op.adviseOnUnstarted(err)))
+	return op.adviseOnClientPort(op.adviseOnOldData(op.adviseOnLoopback(op.adviseOnUnstarted(err))))
 }
 
-// adviseOnClientPort explains a refusal that results from passing a member's client URL as the peer URL.
+// adviseOnLoopback explains a start that has failed because the new server cannot reach the only voter.
+func (op *operation) adviseOnLoopback(err error) error {
+	own, listed := op.looker.Last.ByID(op.journal.Entry.ID)
+	hint := decide.UnreachableLoopback(op.looker.Last, op.read.survey)
+	var exit *cluster.ExitError
+	switch {
+	case hint == "" || !listed || own.Started():
+	case errors.As(err, &exit) && exit.Advice() != "": // the server has failed for another cause first
+	case exit != nil, errors.Is(err, reason.ErrStalled):
+		return reason.WithHint(reason.Final(err), hint)
+	case errors.As(err, new(*cluster.StallError)): // the server may be slow, and in another network namespace than this program
+		return reason.WithHint(err, hint)
+	}
+	return err
+}
+
+// adviseOnClientPort explains an error that results from passing a member's client URL as the peer URL.
 func (op *operation) adviseOnClientPort(err error) error {
+	if own, _ := op.looker.Last.ByURLs(op.goal.PeerURLs); own.Learner && peerurl.Overlap(own.PeerURLs, own.ClientURLs) {
+		return reason.WithHint(err, "this peer URL may be the member's client port: call Abort with it, then join with the URL of its peer port")
+	}
 	if !errors.Is(err, reason.ErrURLInUse) && !errors.Is(err, reason.ErrNameTaken) && !errors.Is(err, reason.ErrAddress) {
 		return err
 	}

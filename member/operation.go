@@ -142,6 +142,9 @@ func (op *operation) adopt(ctx context.Context, d *decision) *decision {
 	if op.mayRepeatStart(d.act) {
 		d.act = op.unlessRunning(ctx, d.facts, d.act)
 	}
+	if op.joining() {
+		op.report.warn(decide.DataDirWarning(d.facts, d.act))
+	}
 	d.act = op.host.sealBefore(ctx, d)
 	op.report.decided(ctx, d.act)
 	if op.wait.action = d.act.Do; d.act.Do == DoWait {

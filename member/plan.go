@@ -121,6 +121,9 @@ func (op *operation) plan(ctx context.Context) (Plan, error) {
 	p := Plan{Order: act.Order, Because: reason.Shown(act.Because), Do: act.Do, Member: act.Member.Shown(), Text: reason.Shown(act.Text), Why: reason.Redacted(act.Why), Snapshot: c.Snapshot.Shown(),
 		Forecast: promotionForecast(c, act), Rules: act.Rules,
 		Hazards: version.Hazards(c.Snapshot.ServerVersions(), c.Policy.ServerVersion), Doubts: extraWarnings(c, act)}
+	if c.ReadErr != nil {
+		p.Doubts = append(p.Doubts, c.ReadErr.Error()+decide.NeededVoters(c))
+	}
 	if f := cluster.Foresee(c.Snapshot, cluster.ToAddLearner, cluster.Member{}); act.Do == decide.DoAddLearner && f.Refused != "" {
 		p.Doubts = append(p.Doubts, "etcd would refuse the add now: "+f.Refused)
 	}
@@ -140,9 +143,9 @@ func extraWarnings(c decide.Case, act decide.Act) []string {
 }
 
 // promotionForecast returns the effect of the promotion on the quorum; zero if the member is a
-// voter and remains one.
+// voter and remains one, or if the cluster cannot be read.
 func promotionForecast(c decide.Case, act decide.Act) cluster.Forecast {
-	if own, found := c.Own(); found && own.Voting() && act.Do != decide.DoRemove {
+	if own, found := c.Own(); c.ReadErr != nil || found && own.Voting() && act.Do != decide.DoRemove {
 		return cluster.Forecast{}
 	}
 	return cluster.Foresee(c.Snapshot, cluster.ToPromote, act.Member)

@@ -28,6 +28,7 @@ type reader struct {
 	dataDir   DataDir             // leads to this host's server if no endpoint responds; nil if unknown
 	memory    Memory              // the argument of a Step; otherwise zero
 	inRaft    map[cluster.ID]bool // the results of findGhost
+	survey    *decide.Survey      // the latest survey; nil if there was none
 }
 
 // facts reads the cluster, this host and the joining server. If fresh is set, it waits for the status of
@@ -152,7 +153,7 @@ func (r *reader) addDetails(ctx context.Context, c *decide.Case) (err error) {
 	}
 	if own, _ := c.Own(); s.Fresh && !s.NoQuorum && (!own.Started() || own.ID == c.Old) {
 		c.Survey = r.ask.Survey(ctx, s)
-		c.Survey.Ports.MetricsURL = r.config.MetricsURL
+		c.Survey.Ports.MetricsURL, r.survey = r.config.MetricsURL, c.Survey
 	}
 	if r.joining() && decide.NeedsV2(*c) {
 		ctx, flush := hook.WithWarnings(ctx, r.report.warn)

@@ -21,7 +21,7 @@ var (
 	ErrVoter         = reason.ErrVoter         // the operation needs a learner, but the member is a voter
 	ErrOtherWay      = reason.ErrOtherWay      // the member was added by the other join method (learner or voter)
 	ErrDataLost      = reason.ErrDataLost      // the member has run, but its data is missing; see Config.Rejoin
-	ErrDataDamaged   = reason.ErrDataDamaged   // the data directory is incomplete or unreadable
+	ErrDataDamaged   = reason.ErrDataDamaged   // the data directory is incomplete or unreadable, or etcd has exited on its damaged files
 	ErrForeignData   = reason.ErrForeignData   // the data belongs to another cluster, or is newer than the cluster's
 	ErrRemoved       = reason.ErrRemoved       // the data belongs to a removed member; see Config.Rejoin
 	ErrAddress       = reason.ErrAddress       // the member is listed with other peer URLs; see Config.UpdateAddress
@@ -70,10 +70,11 @@ func ReasonOf(err error) Reason { return reason.WordOf(err) }
 
 // Retryable reports whether the same call may succeed later without an operator. It is false
 // for nil and for unknown errors. It is true for an expired or cancelled context, so a retry
-// loop must check its own context, and should pause between calls.
+// loop must check its own context, and should pause between calls. It can be false for a reason
+// that is usually temporary, such as QuorumAtRisk if a VotingJoiner needs Config.AcceptNoMargin.
 func Retryable(err error) bool {
 	word := ReasonOf(err)
-	if errors.Is(err, ErrNoMember) { // final even if an add is pending: a repeated Replace would grow the cluster
+	if reason.IsFinal(err) || errors.Is(err, ErrNoMember) { // final even if an add is pending: a repeated Replace would grow the cluster
 		return false
 	}
 	return slices.ContainsFunc(reason.All(), func(row reason.Row) bool { return row.Word == word && row.Retry == RetryAgain })

@@ -222,8 +222,11 @@ func (r *reporter) adviseOnDeadline(ctx context.Context, err error) error {
 	var stall *cluster.StallError
 	mayBeBooting := errors.As(err, &stall) && oneOf(stall.Progress.Phase, cluster.NotStarted, cluster.Unreachable)
 	switch {
-	case mayBeBooting && classify.Advice(stall.Progress.ReadError) == "":
+	case mayBeBooting && classify.Advice(stall.Progress.ReadError) == "" && reason.Hint(err) == reason.Hint(stall):
 		hint = "if etcd's log shows a normal start, " + hint
+		if stall.Progress.Phase == cluster.NotStarted && r.config.Exited == nil { // the server may have exited at once
+			hint = "read etcd's log on this host; set Config.Exited, so that an exit ends the join with its cause"
+		}
 	case reason.Hint(err) != reason.Hint(context.DeadlineExceeded):
 		return err // the hint for a known cause is more useful
 	}

@@ -166,7 +166,11 @@ func (w *waiter) nudge(ctx context.Context, s cluster.Snapshot, m cluster.Member
 
 // afterFailedRead returns the wait after a failed read of the cluster, or a final error.
 func (w *waiter) afterFailedRead(ctx context.Context, err error) (*wait, error) {
-	if ctx.Err() != nil {
+	switch {
+	case ctx.Err() == nil:
+	case w.current.why == nil && w.action == "" && ReasonOf(err) == ReasonOf(ctx.Err()): // only the read itself can explain it
+		return nil, err
+	default:
 		return nil, w.interrupted(ctx.Err())
 	}
 	w.report.recordResult("read", err)

@@ -15,8 +15,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-var errLocked = reason.WithHint(reason.Of(reason.ErrQuorumAtRisk, "another removal of a voter holds the lock, which expires 30 seconds after a crash or an election"),
-	"retry when that removal has finished")
+// errLocked names no holder, because the lock is a lease without an owner. After a lost response it may
+// be this call's own, but releasing it could let two removals proceed.
+var errLocked = reason.WithHint(reason.Of(reason.ErrQuorumAtRisk, "the lock for removals is taken: a voter is being removed, or a lost response or a crash has left the lock"),
+	"allow more time: an unused lock expires after 30 seconds, which an election restarts")
 
 // lockTTL returns the lifetime of the lock for removals. It covers all requests under the lock.
 func (s *scope) lockTTL() time.Duration {

@@ -30,6 +30,7 @@ func (a *app) hostConfig(ctx context.Context) (member.Config, error) {
 	c.MayRemove, c.State, c.OnFailure = o.MayRemove, o.State, o.OnFailure
 	c.Rejoin, c.UpdateAddress, c.ArchiveNewerData = o.Rejoin, o.UpdateAddress, o.ArchiveNewerData
 	c.AcceptHazards, c.AcceptNoMargin, c.ReadWithin = o.AcceptHazards, o.AcceptNoMargin, o.ReadWithin
+	c.MayPromote = requireOwnData(c.DataDir)
 	c.MetricsURL = cmp.Or(o.MetricsURL, c.MetricsURL)
 	c.Observe = func(e member.Event) { o.Observe(withArchivePath(e, c.DataDir)) }
 	return c, nil

@@ -80,20 +80,20 @@ func (a *Cluster) ProcessStarts(ctx context.Context, s cluster.Snapshot) map[clu
 
 // WhyUnhealthy explains etcd's "unhealthy cluster". The leader must have been connected to the
 // voters for five seconds, and its metrics show the missing connections.
-func (a *Cluster) WhyUnhealthy(ctx context.Context, s cluster.Snapshot) (why string, namesVoters bool) {
+func (a *Cluster) WhyUnhealthy(ctx context.Context, s cluster.Snapshot) (why string, disconnected []cluster.Seen) {
 	leader, _ := s.ByID(s.Leader)
 	metrics, err := a.Metrics(ctx, leader.Target)
 	if err != nil {
-		return "etcd reports an unhealthy cluster, which is normal for 5 seconds after a membership change; the leader's metrics are unavailable", false
+		return "etcd reports an unhealthy cluster, which is normal for 5 seconds after a membership change; the leader's metrics are unavailable", nil
 	}
 	var missing []string
 	for _, v := range s.Voters() {
 		if v.ID != s.Leader && !metrics.Peers[v.ID].Active {
-			missing = append(missing, v.Member.String())
+			missing, disconnected = append(missing, v.Member.String()), append(disconnected, v)
 		}
 	}
 	if len(missing) == 0 {
-		return "etcd accepts the change once the voters have been connected for 5 seconds", false
+		return "etcd accepts the change once the voters have been connected for 5 seconds", nil
 	}
-	return "the leader is not connected to " + strings.Join(missing, " and ") + ", so etcd reports an unhealthy cluster", true
+	return "the leader is not connected to " + strings.Join(missing, " and ") + ", so etcd reports an unhealthy cluster", disconnected
 }

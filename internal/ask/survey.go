@@ -63,6 +63,7 @@ func (a *Cluster) tryPorts(ctx context.Context, s cluster.Snapshot) (downgrading
 		ports.PeerErr = a.rejectedByAll(s, func(m cluster.Seen) error {
 			answer, err := a.readPeerPort(ctx, m)
 			downgrading = downgrading || err == nil && answer.Downgrading
+			ports.LeaderClosed = ports.LeaderClosed || m.ID == s.Leader && classify.Refused(err)
 			return err
 		})
 	}

@@ -34,7 +34,7 @@ var causes = []struct{ phrase, hint string }{
 	{"unknown certificate authority", "use a certificate from a CA that the server trusts" + tlsSettingsHint},
 	{"tls: expired certificate", "if the clocks are correct, renew the client certificate" + tlsSettingsHint},
 	{"certificate required", "configure a client certificate from a CA that the server trusts" + tlsSettingsHint},
-	{"bad certificate", "check the client certificate's CA, dates and key usage" + tlsSettingsHint},
+	{"bad certificate", "check the client certificate's CA, dates and key usage, and its common name if the members set --peer-cert-allowed-cn" + tlsSettingsHint},
 	{"rpc not supported for learner", "use the endpoints of voters"},
 	{text(rpctypes.ErrMemberNotEnoughStarted), "start the members that have never run"},
 	{text(rpctypes.ErrUserEmpty), "set the client's user name and password"},

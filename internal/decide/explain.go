@@ -35,9 +35,9 @@ func atRisk(c Case, f cluster.Forecast) error {
 		return reason.WithHint(err, "let this host reach the client or peer port of these voters")
 	case missing != "":
 	case f.Change == cluster.ToAddVoter:
-		return reason.WithHint(err, "set Config.AcceptNoMargin if you accept this risk, which LearnerJoiner avoids")
+		return reason.WithHint(reason.Final(err), "set Config.AcceptNoMargin if you accept this risk, which LearnerJoiner avoids")
 	case f.Change == cluster.ToRemove:
-		return reason.WithHint(err, "add another member first")
+		return reason.WithHint(reason.Final(err), "add another member first")
 	}
 	return err
 }
@@ -85,28 +85,30 @@ func withWrongServers(c Case, err error) error {
 
 // waitingForPeers explains why the own server does not respond after a start on its data.
 func waitingForPeers(c Case) error {
-	var others []string
-	var inData cluster.Member
-	for _, m := range c.Data.Members {
-		switch {
-		case m.ID == c.Data.MemberID:
-			inData = m
-		case !m.Learner:
-			others = append(others, m.String())
-		}
-	}
-	err := fmt.Errorf("%w; etcd was started on its data", c.ReadErr)
-	if len(others) > 0 {
-		err = fmt.Errorf("%w, and needs a quorum with %s", err, strings.Join(others, "; "))
-	}
+	inData, others := memberInData(c), NeededVoters(c)
+	err := fmt.Errorf("%w; etcd was started on its data%s", c.ReadErr, others)
 	switch {
-	case inData.ID != 0 && !inData.Learner && len(others) == 0:
+	case inData.ID != 0 && !inData.Learner && others == "":
 		return reason.WithHint(err, "read etcd's log: this host is the only voter; if etcd runs, add its client URL to the endpoints")
 	case inData.ID != 0 && !peerurl.SameSet(inData.PeerURLs, c.PeerURLs):
 		return reason.WithHint(fmt.Errorf("%w, which list it at %s", err, strings.Join(inData.PeerURLs, " and ")),
 			"start a majority of the voters at their old addresses")
 	}
-	return reason.WithHint(err, "start the other members")
+	return reason.WithHint(err, "read this member's log, pass the other members as endpoints too, and start those that are down")
+}
+
+// NeededVoters describes the other voters that this host's data lists; "" if there are none.
+func NeededVoters(c Case) string {
+	var others []string
+	for _, m := range c.Data.Members {
+		if m.ID != c.Data.MemberID && !m.Learner {
+			others = append(others, m.String())
+		}
+	}
+	if len(others) == 0 {
+		return ""
+	}
+	return "; this member needs a quorum with " + strings.Join(others, "; ")
 }
 
 func oneWay(m cluster.Seen) error {
@@ -155,7 +157,7 @@ func stillAlive(c Case, m cluster.Seen, why error, evidence string) error {
 	hint := "call Remove if you want to remove a live member"
 	switch {
 	case errors.Is(why, reason.ErrNameTaken):
-		hint = "choose another name"
+		hint = reason.Hint(reason.ErrNameTaken)
 	case errors.Is(why, reason.ErrDataLost):
 		hint = runsWithoutDataHint(c, m)
 	case errors.Is(why, reason.ErrVoter):

@@ -50,7 +50,7 @@ func checkCaughtUp(c Case, m cluster.Seen) error {
 	case !m.Learner || !peerurl.SameSet(m.PeerURLs, c.PeerURLs):
 		return reason.Of(reason.ErrGone, "%s is not the learner that was added", m.Member)
 	case c.Snapshot.Corrupt() != "":
-		return reason.Of(reason.ErrCorrupt, "%s", c.Snapshot.Corrupt())
+		return corruptError(c)
 	case checkQuota(c, m) != nil:
 		return checkQuota(c, m)
 	case c.Way == cluster.WayBroken:

@@ -18,7 +18,7 @@ func Joining(c Case) Act {
 	switch other, conflictErr := conflict(c, own); {
 	case data == damagedData:
 		// etcd cannot start on it, and it may be the last copy of some writes.
-		return rule("the data directory is damaged", refuse(noMember, reason.Of(reason.ErrDataDamaged, "%s", c.Data.Reason)))
+		return rule("the data directory is damaged", refuse(noMember, reason.Damaged(c.Data.Reason)))
 	case c.ReadErr != nil:
 		// Only the data directory is known.
 		return rule("no endpoint responds", joinOffline(c))

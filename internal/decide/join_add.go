@@ -130,7 +130,7 @@ func freeName(c Case, other cluster.Seen) Act {
 			taken = reason.WithHint(taken, "if that learner's join has failed, call Abort with its peer URL; otherwise choose another name")
 		}
 		// Only Config.SameName allows its removal.
-		return rule("the member with the same name must be kept", refuse(other.Member, taken))
+		return rule("the member with the same name must be kept", refuse(other.Member, orReplace(other, taken)))
 	}
 	// Config.SameName is ReplaceIfDead.
 	return rule("the member with the same name may be replaced", removeIfDead(c, other, taken))

@@ -64,14 +64,14 @@ func joinMoved(c Case) Act {
 func unlessOriginalRuns(c Case, moved cluster.Seen, next Act) Act {
 	switch {
 	case moved.Liveness == cluster.Alive:
-		// This host has a copy of its disk.
-		return rule("the member responds at its old address", refuseCopy(moved.Member, respondsAtOldAddress))
+		// This host has a copy of its disk, or its own server still has the old settings.
+		return rule("the member responds at its old address", refuseCopy(c, moved.Member, respondsAtOldAddress))
 	case c.Responders.all(peerurl.Without(moved.PeerURLs, c.PeerURLs), cluster.AnotherMember, cluster.AnotherCluster):
 		// The member cannot be running there.
 		return rule("another etcd server has the old address", next)
 	case moved.Silence.Sign != "":
 		// It is running, but unreachable from this host.
-		return rule("the moved member shows signs of life", refuseCopy(moved.Member, moved.Silence.Sign))
+		return rule("the moved member shows signs of life", refuseCopy(c, moved.Member, moved.Silence.Sign))
 	case moved.Silence.Unheard(c.Snapshot.At) || !c.Snapshot.Dead(moved):
 		// It may be running and only unreachable from this host.
 		return rule("the moved member may be alive", proveDead(c, moved, movedError(moved.Member), cluster.DeadAfter))
@@ -84,8 +84,8 @@ func unlessOriginalRuns(c Case, moved cluster.Seen, next Act) Act {
 func joinMovedWithoutQuorum(c Case, moved cluster.Seen) Act {
 	switch {
 	case moved.Liveness == cluster.Alive && c.Started() != moved.ID && !respondsHere(c):
-		// This host has a copy of its disk.
-		return rule("the original runs without a quorum", refuseCopy(moved.Member, respondsAtOldAddress))
+		// This host has a copy of its disk, or its own server still has the old settings.
+		return rule("the original runs without a quorum", refuseCopy(c, moved.Member, respondsAtOldAddress))
 	case c.canRestart(moved):
 		// It dials the other members itself.
 		return rule("the moved member may restore the quorum", startMoved(c, moved.Member, restoresQuorum))
@@ -160,9 +160,9 @@ func movedError(m cluster.Member) error {
 
 const respondsAtOldAddress = "it still responds there"
 
-// refuseCopy refuses to use the data of a member that runs on another host.
-func refuseCopy(m cluster.Member, evidence string) Act {
-	return refuse(m, reason.WithHint(reason.Of(movedError(m), "%s", evidence), "if this data is a copy, archive it"))
+// refuseCopy refuses to use the data of a member that runs at its listed address.
+func refuseCopy(c Case, m cluster.Member, evidence string) Act {
+	return refuse(m, reason.WithHint(reason.Of(movedError(m), "%s", evidence), runsElsewhereHint(c)))
 }
 
 // startMoved starts the member with this host's peer URLs instead of the listed ones.

@@ -17,8 +17,8 @@ import (
 
 // preflight returns an error if the cluster must not get a new member.
 func preflight(c Case) error {
-	if text := c.Snapshot.Corrupt(); text != "" {
-		return reason.Of(reason.ErrCorrupt, "%s", text)
+	if err := corruptError(c); err != nil {
+		return err
 	}
 	if err := checkAccess(c.Snapshot); err != nil {
 		return err
@@ -62,6 +62,8 @@ type Ports struct {
 	PeerErr    error  // why all peer ports reject this host; nil if one may accept it
 	ClientErr  error  // the same for HTTP requests to client ports; set only if BypassPeer
 	MetricsURL string // of the joining member
+
+	LeaderClosed bool // the leader's peer port refuses connections from this host
 }
 
 // BypassPeer reports whether the promotion check will use the metrics or client port.

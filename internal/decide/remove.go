@@ -39,7 +39,7 @@ func removeMember(c Case, id cluster.ID) Act {
 			"unset Config.OnlyLearner to remove a voter")))
 	case len(c.Snapshot.Voters()) == 1:
 		// A cluster needs a voter.
-		return rule("the member is the only voter", refuse(m.Member, reason.WithHint(reason.Of(reason.ErrQuorumAtRisk, "%s is the only voter", m.Member),
+		return rule("the member is the only voter", refuse(m.Member, reason.WithHint(reason.Final(reason.Of(reason.ErrQuorumAtRisk, "%s is the only voter", m.Member)),
 			"add another member first")))
 	case lockedOut(c, m) != nil:
 		// Clients with this host's TLS settings would lose the cluster, and the removal could not be confirmed.

@@ -7,6 +7,7 @@ type Encoded struct {
 	Reason Word   `json:"reason"`
 	Text   string `json:"text"`
 	Hint   string `json:"hint,omitempty"`
+	Final  bool   `json:"final,omitempty"` // see [Final]
 }
 
 // Encode converts err to its JSON form, with passwords hidden. It returns nil for nil.
@@ -17,16 +18,16 @@ func Encode(err error) *Encoded {
 	if encoded := (*Encoded)(nil); errors.As(err, &encoded) && error(encoded) == err { //nolint:errorlint // a wrapped one has a different text
 		return encoded
 	}
-	return &Encoded{Reason: WordOf(err), Text: Shown(err.Error()), Hint: Hint(err)}
+	return &Encoded{Reason: WordOf(err), Text: Shown(err.Error()), Hint: Hint(err), Final: IsFinal(err)}
 }
 
 // Error returns the stored text.
 func (t *Encoded) Error() string { return t.Text }
 
-// Is reports whether target is the stored reason.
+// Is reports whether target is the stored reason, or the mark of [Final].
 func (t *Encoded) Is(target error) bool {
 	row := t.Reason.row()
-	return row.Err != nil && row.Err == target
+	return row.Err != nil && row.Err == target || t.Final && target == errFinal
 } //nolint:errorlint // a sentinel
 
 // Advice returns the stored hint.

@@ -106,7 +106,7 @@ var (
 		"if the data's path and mount are correct, set Config.Rejoin")
 	ErrDataDamaged = declare("DataDamaged", Person,
 		"damaged data directory",
-		"if it cannot be repaired, archive it")
+		"check the named file, its disk and its mount")
 	ErrForeignData = declare("ForeignData", Person,
 		"data of another cluster",
 		"check the endpoints and the data directory")
@@ -124,7 +124,7 @@ var (
 		"make the missing voters reachable")
 	ErrSlotTaken = declare("SlotTaken", Again,
 		"another learner is still joining",
-		"retry when that learner is promoted")
+		"retry when that learner is promoted; if that takes long, read its etcd log")
 	ErrNotLive = declare("NotLive", Again, // must be declared before ErrStalled, which also matches an unresponsive server
 		"member not ready",
 		"check its etcd log and network")
@@ -139,7 +139,7 @@ var (
 		"check its --listen-peer-urls, firewall and certificate, then restart its etcd")
 	ErrCorrupt = declare("Corrupt", Person,
 		"CORRUPT alarm",
-		"repair the corrupt member before any membership change")
+		"find the corrupt member with etcdctl endpoint hashkv, remove it, then run etcdctl alarm disarm")
 	ErrQuota = declare("Quota", Person,
 		"quota too small",
 		"raise its --quota-backend-bytes")
@@ -161,7 +161,7 @@ var (
 		"keep the client open until the last call returns")
 	ErrUnhealthy = declare("Unhealthy", Again,
 		"etcd reports an unhealthy cluster",
-		"retry when all voters are connected")
+		"retry in 5 seconds; if that fails too, check the connections between the voters")
 	ErrNotDone = declare("NotDone", Again,
 		"the request failed on every attempt",
 		"check the leader's log, disk and network")
@@ -173,7 +173,7 @@ var (
 		"use client URLs (port 2379, not 2380) with the right scheme")
 	ErrNotShown = declare("NotShown", Again,
 		"confirmed change is not in the member list",
-		"retry when the voters' member lists agree")
+		"compare the member list of each voter, then retry")
 	ErrHook = declare("Hook", Caller,
 		"a hook returned an error",
 		"fix the hook's error")
