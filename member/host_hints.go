@@ -72,6 +72,9 @@ func (op *operation) adviseOnOldData(err error) error {
 	if op.config.DataDir != nil || !listed || own.Started() || !errors.As(err, &exit) || !exit.Removed() && exit.Code != 0 {
 		return err
 	}
+	if !exit.Removed() { // an operator or a supervisor may have stopped it
+		return reason.WithHint(err, "read etcd's log; Config.DataDir would detect the data of a removed member")
+	}
 	return reason.WithHint(err, "archive the old data of the removed member; Config.DataDir with Config.Rejoin does that")
 }
 

@@ -233,7 +233,7 @@ func withLostVoter(c Case, own cluster.Seen, err error) error {
 // It suggests a stop only if the other voters keep the quorum. etcd lists its files every 30 seconds
 // to purge old ones, and exits if they are missing.
 func runsWithoutDataHint(c Case, m cluster.Seen) string {
-	const ifCorrect = "if Config.DataDir and the peer URL belong to this host, "
+	const ifCorrect = "if Config.DataDir and the peer URL match etcd's log on this host, "
 	const keep = "keep its etcd running, because the quorum needs it; " + ifCorrect + "etcd exits within 30 seconds, so immediately "
 	voters := len(c.Snapshot.Voters())
 	others := slices.DeleteFunc(c.Snapshot.VotersInContact(), func(v cluster.Seen) bool { return v.ID == m.ID })
