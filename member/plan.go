@@ -31,7 +31,7 @@ type Plan struct {
 	// already removed.
 	Order   Order  `json:"order,omitempty"`
 	Because string `json:"because,omitempty"`
-	// Rules names the rules that led to Do, outermost first; docs/rules.md explains them.
+	// Rules names the rules that led to Do, outermost first; internal/decide/rules.md explains them.
 	// The names are for people and can change in any version.
 	Rules []string `json:"rules,omitempty"`
 }

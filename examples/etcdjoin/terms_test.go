@@ -54,7 +54,7 @@ func readLibrary(t *testing.T) library {
 			case *ast.Field:
 				n.Tag = nil
 			case *ast.CallExpr:
-				if name, ok := n.Fun.(*ast.Ident); ok && name.Name == "rule" { // a rule's name is a key of docs/rules.md
+				if name, ok := n.Fun.(*ast.Ident); ok && name.Name == "rule" { // a rule's name is a key of internal/decide/rules.md
 					n.Args = n.Args[1:]
 				}
 			case ast.Expr:

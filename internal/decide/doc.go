@@ -9,7 +9,7 @@
 //
 // Each decision is an ordered switch of named rules; the first rule that applies decides.
 // A rule can hand over to another switch. The comment in a rule is its reason, and
-// docs/rules.md is generated from both.
+// rules.md is generated from both.
 //
 // An entry is a member in the member list. The "own" entry or server is that of the member
 // that the operation joins, promotes or removes.

@@ -45,9 +45,6 @@ func TestEveryTestCitedInDocsExists(t *testing.T) {
 	require.NoError(t, err)
 	var named [][][]byte
 	for _, page := range pages {
-		if filepath.Base(page) == "rules.md" { // package rules generates and checks it
-			continue
-		}
 		text, err := os.ReadFile(page)
 		require.NoError(t, err)
 		named = append(named, regexp.MustCompile("`(Test\\w+)`").FindAllSubmatch(text, -1)...)

@@ -16,9 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "find a test for each rule and rewrite docs/rules.md")
+var update = flag.Bool("update", false, "find a test for each rule and rewrite internal/decide/rules.md")
 
-const page = root + "/docs/rules.md"
+const page = root + "/internal/decide/rules.md"
 
 func TestDisablingAnyDecisionRuleMakesATestFail(t *testing.T) {
 	if !*update && os.Getenv("ETCDJOIN_SCHEDULES") == "" {
@@ -52,7 +52,7 @@ func TestRulesPageIsCurrent(t *testing.T) {
 		assert.False(t, names[r.name], "two rules are named %q", r.name)
 		names[r.name] = true
 	}
-	assert.True(t, readPage(t) == render(rules, tests) && len(tests) == len(rules), "docs/rules.md is out of date: run go test ./internal/rules -update")
+	assert.True(t, readPage(t) == render(rules, tests) && len(tests) == len(rules), "internal/decide/rules.md is out of date: run go test ./internal/rules -update")
 }
 
 func readPage(t *testing.T) string {
@@ -75,7 +75,7 @@ func listedTests(t *testing.T) map[string]test {
 
 const intro = `# Rules
 
-Each table is one function of [internal/decide](../internal/decide), and the first rule that applies decides. A rule can
+Each table is one function of this package, and the first rule that applies decides. A rule can
 hand over to another table. The five decisions begin at [Joining](#joining), [Replacing](#replacing), [Undoing](#undoing),
 [removeMember](#removemember) and [MovingLeader](#movingleader).
 
@@ -97,11 +97,11 @@ func render(rules []rule, tests map[string]test) string {
 	for _, r := range slices.SortedStableFunc(slices.Values(rules), func(a, b rule) int { return rank(a) - rank(b) }) {
 		if r.function != function {
 			function = r.function
-			fmt.Fprintf(&b, "\n## %s\n\n| rule in [%s](../internal/decide/%[2]s) | reason | test |\n|---|---|---|\n", function, filepath.Base(r.file))
+			fmt.Fprintf(&b, "\n## %s\n\n| rule in [%s](%[2]s) | reason | test |\n|---|---|---|\n", function, filepath.Base(r.file))
 		}
 		by := fmt.Sprintf("`%s` in %s", tests[r.name].name, tests[r.name].pkg)
 		if name, ok := strings.CutPrefix(tests[r.name].name, scenarioPrefix); ok {
-			by = fmt.Sprintf("[%s](../internal/scenario/testdata/%[1]s.txt)", name)
+			by = fmt.Sprintf("[%s](../scenario/testdata/%[1]s.txt)", name)
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s |\n", r.name, r.reason, by)
 	}
