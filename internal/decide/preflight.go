@@ -190,7 +190,7 @@ func onlyOwnServerResponds(c Case) bool {
 }
 
 // NeedsPeerVersions reports whether a join may still add a learner, so that the version guard needs the
-// versions of voters whose client port does not respond. That add may follow the removal of the own entry.
+// versions from the peer ports. That add may follow the removal of this host's entry.
 // If no server has reported a version, the guard keeps the join waiting for a client port.
 func NeedsPeerVersions(c Case) bool {
 	own, _ := c.Own()
