@@ -3,7 +3,7 @@ package model
 import (
 	"context"
 	"fmt"
-	"sync/atomic"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,10 +65,19 @@ func (c caller) steps(ctx context.Context, next func(member.Memory) (member.Step
 		if err != nil || did.Did == member.DoDone || ended {
 			return c.returned("the last Step", err)
 		}
-		if time.Sleep(did.After); !c.forgets {
+		time.Sleep(max(did.After, c.minPause()))
+		if c.st.onCall(); !c.forgets { // the context can also end between two Steps
 			memory = did.Memory
 		}
 	}
+}
+
+// minPause returns the shortest pause between Steps. It keeps the wait for a frozen kubelet cheap.
+func (c caller) minPause() time.Duration {
+	if c.frozen {
+		return 8 * time.Second
+	}
+	return time.Second
 }
 
 func (c caller) isVoter() bool {
@@ -113,8 +122,41 @@ type sealingCase struct {
 	cancelAt        int  // number of the call at which the context is cancelled; 0 for none
 }
 
-// run runs the case, and repeats the operation after a cancellation. The result has the calls before the repetition.
-func (s sealingCase) run(t *testing.T, traced bool) (r result) {
+// callCount counts the requests and hooks of one attempt. It skips the identical passes in the middle of the
+// wait for a frozen kubelet.
+type callCount struct {
+	mu          sync.Mutex
+	calls       int
+	firstHidden int // number of the first call while the pod's file was hidden
+	hiddenAt    time.Time
+}
+
+// next returns the number of a call; -1 if it is skipped.
+func (c *callCount) next(hidden bool) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if hidden && c.firstHidden == 0 {
+		c.firstHidden, c.hiddenAt = c.calls+1, time.Now()
+	}
+	if waited := time.Since(c.hiddenAt); hidden && waited > 5*time.Second && waited < 29*time.Second {
+		return -1
+	}
+	c.calls++
+	return c.calls
+}
+
+// check runs the case, requires both invariants, and returns the calls of its first attempt.
+func (s sealingCase) check(t *testing.T) (count *callCount) {
+	t.Helper()
+	requireNoViolation(t, s, func(t *testing.T, traced bool) result {
+		count = new(callCount)
+		return s.run(t, traced, count)
+	})
+	return count
+}
+
+// run runs the case, and repeats the operation after a cancellation.
+func (s sealingCase) run(t *testing.T, traced bool, count *callCount) (r result) {
 	synctest.Test(t, func(t *testing.T) {
 		st := newStage(singleActor("one voter", "join"), traced)
 		h := newSupervisedHost(t, st.actors[0], s.frozen)
@@ -124,11 +166,11 @@ func (s sealingCase) run(t *testing.T, traced bool) (r result) {
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		st.running.Go(func() { h.supervise(ctx, t) })
-		calls, err := s.attempt(ctx, h)
+		err := s.attempt(ctx, h, count)
 		if s.cancelAt != 0 {
 			time.Sleep(10 * time.Second)
 			s.cancelAt = 0
-			_, err = s.attempt(ctx, h)
+			err = s.attempt(ctx, h, new(callCount))
 		}
 		time.Sleep(10 * time.Second)
 		if !joinComplete(h.actor, err) {
@@ -139,19 +181,18 @@ func (s sealingCase) run(t *testing.T, traced bool) (r result) {
 		}
 		stop()
 		st.running.Wait()
-		r, r.calls = st.result, calls
+		r = st.result
 	})
 	return r
 }
 
-// attempt runs the operation in a new process, and returns how many calls it made.
-func (s sealingCase) attempt(ctx context.Context, h *supervisedHost) (int, error) {
-	var calls atomic.Int64
+// attempt runs the operation in a new process.
+func (s sealingCase) attempt(ctx context.Context, h *supervisedHost, count *callCount) error {
 	way := sealingWays[s.way]
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	h.st.onCall = func() {
-		if calls.Add(1) == int64(s.cancelAt) {
+		if count.next(h.isHidden()) == s.cancelAt {
 			cancel()
 		}
 		if m, _ := h.st.at(h.url); s.rival && m.Learner && h.isHidden() {
@@ -173,7 +214,7 @@ func (s sealingCase) attempt(ctx context.Context, h *supervisedHost) (int, error
 	if !ended {
 		h.st.violated("%s has not ended after %s", s.way, endless)
 	}
-	return int(calls.Load()), err
+	return err
 }
 
 func (c caller) addAndStart(ctx context.Context) error {
@@ -185,21 +226,21 @@ func (c caller) addAndStart(ctx context.Context) error {
 }
 
 // The invariants: every way ends, and only a Step that requests another one leaves the pod's file hidden.
-// A full run cancels each call, and the default run a sample.
+// A full run cancels each call, and the default run the first call during the restart.
 func TestEveryWayOnSupervisedHostEndsAndLeavesPodInPlace(t *testing.T) {
 	full := newTotal(t).n >= fullRun
 	for _, s := range sealingCases() {
 		t.Run(fmt.Sprintf("%s, forgets %t, frozen %t, rival %t", s.way, s.forgets, s.frozen, s.rival), func(t *testing.T) {
 			t.Parallel()
-			calls := requireNoViolation(t, s, s.run).calls
-			stride := calls/4 + 1
+			count := s.check(t)
+			require.Positive(t, count.firstHidden, "the pod was never restarted")
+			first, last := count.firstHidden, count.firstHidden
 			if full {
-				stride = 1
+				first, last = 1, count.calls
 			}
-			for s.cancelAt = stride; s.cancelAt <= calls && !s.rival; s.cancelAt += stride {
-				requireNoViolation(t, s, s.run)
+			for s.cancelAt = first; s.cancelAt <= last && !s.rival; s.cancelAt++ {
+				s.check(t)
 			}
-			require.Positive(t, calls)
 		})
 	}
 }

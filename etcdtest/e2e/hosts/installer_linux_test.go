@@ -86,7 +86,7 @@ type pod struct {
 }
 
 // install runs the installer on the host, with the other hosts as endpoints.
-// The verbs are found, join, replace and leave.
+// The verbs are found, join, promoter, replace and leave.
 func (h *host) install(verb string, o options) result {
 	var input strings.Builder
 	r := request{o, h.name, h.peerURL(), h.otherEndpoints(), h.spec, pod{h.spec.Pod.Image, h.spec.Pod.Volumes}}
@@ -154,6 +154,8 @@ func (r request) run(verb string) error {
 	switch verb {
 	case "join":
 		_, err = joiner.Join(ctx, r.PeerURL)
+	case "promoter":
+		err = r.joinThroughPromoter(ctx, client, joiner, config)
 	case "replace":
 		_, err = joiner.Replace(ctx, r.Options.Old, r.PeerURL)
 	case "leave":
@@ -162,6 +164,31 @@ func (r request) run(verb string) error {
 		err = fmt.Errorf("unknown verb %q", verb)
 	}
 	return err
+}
+
+// joinThroughPromoter adds and starts the member, and runs a Promoter until that member serves.
+func (r request) joinThroughPromoter(ctx context.Context, client cluster.Client, joiner *learner.LearnerJoiner, config member.Config) error {
+	start, err := joiner.Add(ctx, r.PeerURL)
+	if err == nil {
+		err = config.CallStart(ctx, start)
+	}
+	if err != nil {
+		return err
+	}
+	run, stop := context.WithCancel(ctx)
+	defer stop()
+	observe := config.Observe
+	config.Observe = func(e member.Event) {
+		if observe(e); e.Kind == member.Served {
+			stop()
+		}
+	}
+	promoter, err := learner.NewPromoter(client, 0, config)
+	if err != nil {
+		return err
+	}
+	_ = promoter.Run(run) // always the error of its context
+	return ctx.Err()
 }
 
 // dial returns nil if there are no other hosts.

@@ -85,6 +85,16 @@ func TestJoinThatReturnsAtCaughtUpHasSealed(t *testing.T) {
 	})
 }
 
+func TestPromoterOnLearnersHostSealsPodAndPromotes(t *testing.T) {
+	onSite(t, kubelet, func(s *site) {
+		a, b := s.founder(), s.host()
+		b.install("promoter", options{}).succeeds()
+		b.requireSealed(podFile)
+		require.Contains(t, b.run("ps -ww -o args= "+b.etcdPID()), "--initial-cluster="+b.name+"="+b.peerURL()+" ")
+		s.requireCluster(a, b)
+	})
+}
+
 func TestInterruptedSealingOfPodIsCompletedByNextJoin(t *testing.T) {
 	onSite(t, kubelet, func(s *site) {
 		a, b := s.founder(), s.host()
@@ -133,6 +143,9 @@ func TestJoinSealsFileOfRunningServiceWithoutRestart(t *testing.T) {
 		b.install("join", options{}).succeeds()
 		b.requireSealed(envFile)
 		require.Equal(t, pid, b.etcdPID())
+
+		b.run("echo ETCD_FORCE_NEW_CLUSTER=true >>" + envFile)
+		b.install("join", options{}).succeeds("warning: .*sets force-new-cluster")
 	})
 }
 
