@@ -2,6 +2,7 @@ package installer
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/learner"
@@ -14,6 +15,7 @@ func Join(ctx context.Context, etcd *clientv3.Client, name, peerURL, dataDir str
 	client := cluster.NewClient(etcd, cluster.ClientConfig{}) // with https, set ClientTLS and PeerTLS
 	defer client.Close()
 	joiner, err := learner.NewJoiner(client, name, member.Config{ // a LearnerJoiner, which implements member.Joiner
+		Logger:  slog.Default(),                 // shows each step, and the reason for each wait
 		DataDir: manifest.DataDir{Dir: dataDir}, // detects lost data, and allows a restart after a power cut
 		Start:   func(_ context.Context, s member.StartSpec) error { return start(s.InitialCluster) },
 	})
