@@ -32,8 +32,9 @@
 //
 // The pods follow kubeadm's, but allow a learner to catch up for hours. The startup and liveness
 // probes use /livez, which a learner passes. kubeadm's startup probe uses /readyz and restarts a
-// learner after four minutes. The readiness probe uses /readyz, which fails until the member is
-// promoted.
+// learner after four minutes. The readiness probe uses /readyz. From etcd 3.5.19, it fails until the
+// member is promoted. Before 3.5.19, a learner is ready as soon as it has caught up. Releases
+// before 3.4.29 and 3.5.11 lack both paths, and get other probes.
 //
 // Use Pod.Patch for pod fields that a Spec lacks. Module manifest/podpatch reads kubeadm's
 // --patches.

@@ -5,7 +5,8 @@
 //
 // The tests then need no etcd binary, and use the etcd server that your module requires.
 // etcd's server compiles only with a client of the same minor version. If your client is
-// newer than 3.6, require the matching server, for example:
+// newer than 3.6, the build fails with "not enough arguments in call to verify.Verify".
+// To fix that, require the server with your client's version, for example:
 //
 //	go get go.etcd.io/etcd/server/v3@v3.7.4
 package embedded
