@@ -52,7 +52,7 @@ func (s *server) exited(context.Context) *cluster.ExitError {
 	}
 	select {
 	case <-s.etcd.Server.StopNotify():
-	case <-s.etcd.Err(): // a listener has failed; etcd has logged the error
+	case <-s.etcd.Err(): //nolint:errcheck // a listener has failed, and etcd has logged the error
 	default:
 		return nil
 	}
