@@ -13,7 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Package hostfile explains sealing. With kubelet 1.34, a join with that restart took 6 to 20 s.
+// Package hostfile explains sealing. Its restart usually adds about 6 s (bench/README.md); these
+// limits allow for a slow kubelet.
 const (
 	restartNeeds   = 25 * time.Second // the time that the caller's deadline must leave for the restart
 	promotionNeeds = 10 * time.Second // the restart is abandoned when only this time is left
