@@ -12,7 +12,7 @@ func (h *hostFile) Audit() string {
 
 // unit returns the service that starts etcd, with its drop-ins. ok is false if there is none.
 func (h *hostFile) unit() (_ editedUnit, ok bool) {
-	if rendered, ok := h.content.(renderedFile); ok {
+	if rendered, isRendered := h.content.(renderedFile); isRendered {
 		return editedUnit{rendered.unitFile}, rendered.unitFile != ""
 	}
 	unit, ok := h.content.(editedUnit)

@@ -246,7 +246,7 @@ func TestStepsWithoutMemoryReportStall(t *testing.T) {
 func TestJoinWithShortDeadlineSuggestsOnFailureKeep(t *testing.T) {
 	onSecondHost(t, "deadline 10 s, boot 12 s", func(t *testing.T, h secondHost) {
 		h.fake.Timing.Boot = 12 * time.Second
-		config := member.Config{Start: h.Start, StopMember: h.StopMember, DataDir: h}
+		config := member.Config{Start: h.Start, StopMember: h.StopMember, DataDir: h, Exited: h.Exited}
 		require.ErrorContains(t, h.join(10*time.Second, config), "give Join more time")
 		config.OnFailure = member.Keep
 		require.ErrorIs(t, h.join(10*time.Second, config), context.DeadlineExceeded)
