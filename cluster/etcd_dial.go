@@ -3,7 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math"
 	"slices"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/pace"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 )
@@ -98,7 +96,7 @@ func isRepeatable(request any) bool {
 // isTransient reports whether clientv3 repeats a request after err, without a login.
 func (e *EtcdClient) isTransient(err error) bool {
 	switch {
-	case errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner): // the member may be applying its promotion
+	case classify.RefusedByLearner(err): // the member may be applying its promotion
 		return len(e.c.Endpoints()) > 1
 	case classify.TokenOutdated(err):
 		return e.settings.token == nil

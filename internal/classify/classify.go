@@ -8,6 +8,8 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // Class says how to react to a server's error. A write may have been applied whatever the class, so
@@ -169,6 +171,15 @@ func NoHost(err error) bool { return err != nil && strings.Contains(err.Error(),
 func IsDeadline(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
+
+// TimedOut reports whether either side has ended a gRPC call at its deadline. err must not be normalised.
+func TimedOut(err error) bool { return status.Code(err) == codes.DeadlineExceeded }
+
+// Interrupted is like [TimedOut], but also reports a cancellation.
+func Interrupted(err error) bool { return TimedOut(err) || status.Code(err) == codes.Canceled }
+
+// RefusedByLearner reports whether a learner has rejected a gRPC call. err must not be normalised.
+func RefusedByLearner(err error) bool { return errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner) }
 
 // Reason returns the reason for a server's error. It returns nil if the error has none, or only
 // requires reading the cluster again.

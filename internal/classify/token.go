@@ -4,8 +4,6 @@ import (
 	"errors"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 )
 
 // TokenRejected reports whether a server refused a request because its token is missing or outdated.
@@ -18,9 +16,4 @@ func TokenRejected(err error) bool {
 func TokenOutdated(err error) bool {
 	err = rpctypes.Error(err)
 	return errors.Is(err, rpctypes.ErrInvalidAuthToken) || errors.Is(err, rpctypes.ErrAuthOldRevision)
-}
-
-// Interrupted reports whether a gRPC call has timed out or was cancelled, by either side.
-func Interrupted(err error) bool {
-	return status.Code(err) == codes.DeadlineExceeded || status.Code(err) == codes.Canceled
 }
