@@ -224,3 +224,13 @@ func TestMayRemoveIsCalledOnceBeforeLeadersTransfer(t *testing.T) {
 		})
 	}
 }
+
+func TestReplaceKeepsAddressOfStoppedThirdVoterIfHostHasItsData(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clusterOf(5)
+		fake.Kill(2)
+		_, err := joinerAt(t, fake, "new", hostURL(2), func(c *member.Config) { c.UpdateAddress = true }).Replace(t.Context(), 3, newPeerURL)
+		assert.ErrorContains(t, err, "Next: run the replacement on the new member's host")
+		assert.Empty(t, fake.Writes())
+	})
+}
