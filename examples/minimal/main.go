@@ -20,7 +20,7 @@ func main() {
 	clientURL := flag.String("client-url", "http://127.0.0.1:2479", "client URL of the new member")
 	flag.Parse()
 
-	ctx := context.Background() // Join fails by itself after a visible stall of five minutes
+	ctx := context.Background() // Join fails after five minutes without progress; in production, also set a deadline
 	client := must(etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: strings.Split(*endpoints, ",")}))
 	defer client.Close()
 	etcd := &manifest.Process{Program: *program, Log: *name + ".log"} // keeps running after this program
