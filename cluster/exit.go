@@ -238,6 +238,8 @@ func exitCause(output string) string {
 		line, rank := parseLogLine(strings.TrimSpace(text))
 		if rank == plainLine {
 			plain = append(plain, line.Msg)
+		} else if worst == fatalLine && strings.HasPrefix("panic: "+cause, line.Msg+": ") { // the runtime repeats etcd's message without its error
+			cause, worst = "panic: "+cause, crashLine
 		} else if rank > worst || rank == errorLine && worst == errorLine {
 			cause, worst = line.String(), rank
 		}

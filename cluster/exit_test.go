@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 func TestExitErrorTooEarlyIsTrueOnlyForTemporaryStartFailures(t *testing.T) {
@@ -37,4 +38,10 @@ func TestExitErrorTooEarlyIsTrueOnlyForTemporaryStartFailures(t *testing.T) {
 			assert.Contains(t, exit.Advice(), tc.advice)
 		})
 	}
+}
+
+func TestExitErrorKeepsErrorThatRuntimePanicOmits(t *testing.T) {
+	exit := &cluster.ExitError{Code: 2, Output: `{"level":"panic","msg":"failed to open database","error":"cannot allocate memory"}` + "\npanic: failed to open database\n"}
+	assert.ErrorContains(t, exit, "panic: failed to open database: cannot allocate memory")
+	assert.NotErrorIs(t, exit, member.ErrDataDamaged)
 }

@@ -106,7 +106,7 @@ var (
 		"if the data's path and mount are correct, set Config.Rejoin")
 	ErrDataDamaged = declare("DataDamaged", Person,
 		"damaged data directory",
-		"check the named file, its disk and its mount")
+		"check the named file, its disk and its mount; if the file is damaged, move the data away and set Config.Rejoin")
 	ErrForeignData = declare("ForeignData", Person,
 		"data of another cluster",
 		"check the endpoints and the data directory")
@@ -136,7 +136,7 @@ var (
 		"raise Config.ReadWithin if writes may take that long")
 	ErrOneWay = declare("OneWay", Person,
 		"one-way connection",
-		"check its --listen-peer-urls, firewall and certificate, then restart its etcd")
+		"check its --listen-peer-urls, firewall and certificate, and whether the link is saturated, then restart its etcd")
 	ErrCorrupt = declare("Corrupt", Person,
 		"CORRUPT alarm",
 		"find the corrupt member with etcdctl endpoint hashkv, remove it, then run etcdctl alarm disarm")

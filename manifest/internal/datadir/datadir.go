@@ -81,7 +81,7 @@ func (d Dir) inspectWithoutLog() cluster.DataInfo {
 func (d Dir) missingLog(data string) cluster.DataInfo {
 	return damaged(errors.New(data + " holds data, but there is no write-ahead log in " + d.walDir() +
 		": etcd would start as a new member and serve this old data. " +
-		"Next: set WALDir if the log is elsewhere, otherwise move the data away"))
+		"Next: check WALDir, its links and its mount; only if the log is lost, move the data away"))
 }
 
 func damaged(err error) cluster.DataInfo {
