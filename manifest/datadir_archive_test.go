@@ -82,7 +82,7 @@ func TestArchiveNeverOverwrites(t *testing.T) {
 		require.NoError(t, d.Archive(t.Context()))
 	}
 	var contents []string
-	for _, content := range treeWithoutTimestamps(t, d.Dir) {
+	for _, content := range tree(t, d.Dir) {
 		contents = append(contents, content)
 	}
 	assert.ElementsMatch(t, []string{"1", "2", "3"}, contents)
