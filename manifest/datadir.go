@@ -69,8 +69,8 @@ func (d DataDir) Inspect(ctx context.Context) (cluster.DataInfo, error) {
 // completes the work. The log moves last, because only the log identifies the member.
 //
 // Stop the server first. If it still runs, Archive waits up to Release and then returns [ErrInUse].
-// If the member directory or WALDir is a symbolic link, Archive fails before moving anything. It
-// also fails if WALDir is a mount point, which etcd could not recreate either.
+// If the member directory or WALDir is a symbolic link or a mount point, Archive fails, because etcd
+// could not recreate it. On Linux it then moves nothing.
 func (d DataDir) Archive(ctx context.Context) error {
 	return datadir.Dir(d).Archive(ctx)
 }
@@ -106,6 +106,8 @@ func damagedData(info cluster.DataInfo) error {
 	err := reason.Damaged(info.Reason)
 	return fmt.Errorf("%w. Next: %s", err, reason.Hint(err))
 }
+
+func (d DataDir) checkArchive() error { return datadir.Dir(d).CheckArchive() }
 
 func (d DataDir) database() string { return datadir.Dir(d).Database() }
 

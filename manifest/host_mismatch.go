@@ -5,13 +5,32 @@ import (
 	"errors"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 )
 
 // A mismatch is a reason why etcd may run with other settings than the hooks read or write.
 type mismatch struct {
-	err error
-	// refusesAdd is true if the mismatch is certain, and a join depends on the affected settings.
-	refusesAdd bool
+	err    error
+	effect effect
+}
+
+// effect says what a mismatch prevents.
+type effect int
+
+const (
+	onlyWarns effect = iota
+	// refusesTakeover keeps a running voter, because the stop or the start after its removal would fail.
+	// It only warns if the caller may have wrapped the hooks, which can correct the host.
+	refusesTakeover
+	// refusesAdd applies if the mismatch is certain, and a join depends on the affected settings.
+	refusesAdd
+)
+
+func refusesAddIf(certain bool) effect {
+	if certain {
+		return refusesAdd
+	}
+	return onlyWarns
 }
 
 // A mismatchFinder returns the current mismatches of a host. Nil finds none.
@@ -24,15 +43,16 @@ func (find mismatchFinder) check(ctx context.Context, m cluster.Member) error {
 		find.warn(ctx)
 		return nil
 	}
-	var refusals []error
-	for _, found := range find() {
-		if found.refusesAdd {
-			refusals = append(refusals, found.err)
-		} else {
-			warnf(ctx, "%v", found.err)
-		}
+	return errors.Join(mapped(find(), func(found mismatch) error { return found.refusal(ctx) })...)
+}
+
+// refusal returns the mismatch if it refuses the add that ctx describes. Otherwise it warns.
+func (m mismatch) refusal(ctx context.Context) error {
+	if _, takeover := hostfile.RunningVoter(ctx); m.effect == refusesAdd || m.effect == refusesTakeover && takeover && hostfile.UnwrappedStart(ctx) {
+		return m.err
 	}
-	return errors.Join(refusals...)
+	warnf(ctx, "%v", m.err)
+	return nil
 }
 
 func (find mismatchFinder) warn(ctx context.Context) {

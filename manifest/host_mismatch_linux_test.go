@@ -14,6 +14,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -27,6 +28,10 @@ func assertMismatch(t *testing.T, config member.Config, cause string, refusesAdd
 	} else {
 		require.NoError(t, err)
 		assert.Contains(t, warned, cause)
+	}
+	if strings.Contains(cause, "masks") || strings.Contains(cause, "also describes") {
+		takeover := hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), joiner))
+		assert.ErrorContains(t, config.MayAdd(takeover, joiner), cause, "the running voter would be removed in vain")
 	}
 	restart := startOf(twoMembers)
 	restart.Restart = true

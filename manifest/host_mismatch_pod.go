@@ -22,7 +22,7 @@ func podMismatches(path string) mismatchFinder {
 		data, _ := location{StaticPod, path}.bytes() // the hooks report this error
 		all := otherFilesOfPod(path, podKey(data))
 		if s, err := scan(StaticPod, data); err == nil && s.pod.checkDataPaths() != nil {
-			all = append(all, mismatch{inFile(s.pod.checkDataPaths(), path), true})
+			all = append(all, mismatch{inFile(s.pod.checkDataPaths(), path), refusesAdd})
 		}
 		return all
 	}
@@ -82,7 +82,7 @@ func otherFilesOfPod(path, key string) (all []mismatch) {
 func secondPodFile(path, other, key string) mismatch {
 	wins := filepath.Base(other) > filepath.Base(path)
 	when := cmp.Or(only(wins, "because it is later in sort order"), "while that file is removed for a stop or for sealing")
-	return mismatch{fmt.Errorf("%s also describes the pod %s, and the kubelet runs it instead of %s %s. Next: move %[1]s out of that directory", other, key, path, when), wins}
+	return mismatch{fmt.Errorf("%s also describes the pod %s, and the kubelet runs it instead of %s %s. Next: move %[1]s out of that directory", other, key, path, when), max(refusesAddIf(wins), refusesTakeover)}
 }
 
 // leadsTo reports whether link is a symbolic link to path, and so always has the same content.

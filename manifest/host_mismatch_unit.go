@@ -12,13 +12,13 @@ import (
 // true if the hooks are known to control this host's systemd.
 func (u installedUnit) mismatches(systemctl bool) (all []mismatch) {
 	if u.mask != "" {
-		all = append(all, mismatch{err: fmt.Errorf("/%s masks the unit, so systemd cannot start etcd. Next: run systemctl unmask %s", u.mask, filepath.Base(u.mask))})
+		all = append(all, mismatch{fmt.Errorf("/%s masks the unit, so systemd cannot start etcd. Next: run systemctl unmask %s", u.mask, filepath.Base(u.mask)), refusesTakeover})
 	}
 	for _, file := range u.uncertain {
 		all = append(all, mismatch{err: fmt.Errorf("/%s is not read, but systemd may apply it once the linked unit is enabled with its alias. Next: move it to %s.d", file, u.name())})
 	}
 	if u.rival != "" {
-		all = append(all, mismatch{otherUnitRuns(u.rival, u.entry), systemctl})
+		all = append(all, mismatch{otherUnitRuns(u.rival, u.entry), refusesAddIf(systemctl)})
 	}
 	return all
 }
@@ -35,13 +35,13 @@ func (e editedUnit) mismatches(systemctl bool) []mismatch {
 	}
 	all := u.unit.mismatches(systemctl)
 	if u.unreadable != nil {
-		all = append(all, mismatch{fmt.Errorf("systemd runs etcd with other settings than those of %s, and they cannot be read: %w", e.unitFile, u.unreadable), true})
+		all = append(all, mismatch{fmt.Errorf("systemd runs etcd with other settings than those of %s, and they cannot be read: %w", e.unitFile, u.unreadable), refusesAdd})
 	}
 	for _, f := range u.unresolved() {
-		all = append(all, mismatch{inFile(unresolvedFault(f), e.unitFile), slices.Contains(decisiveSettings, f.canonical())})
+		all = append(all, mismatch{inFile(unresolvedFault(f), e.unitFile), refusesAddIf(slices.Contains(decisiveSettings, f.canonical()))})
 	}
 	for _, s := range u.skipped {
-		all = append(all, mismatch{inFile(fault(s.Line, "%s %s", s.What, s.Why), e.unitFile), true})
+		all = append(all, mismatch{inFile(fault(s.Line, "%s %s", s.What, s.Why), e.unitFile), refusesAdd})
 	}
 	for _, ref := range u.unsetInDataDirs() {
 		all = append(all, mismatch{err: fmt.Errorf("%s: the path of etcd's data has %s, which no file sets, so it is read as empty. Next: if systemd has a value for it, write that value instead", e.unitFile, ref)})
@@ -56,7 +56,7 @@ func fixedUnitMismatches(unitFile string, systemctl bool) mismatchFinder {
 		u, hidden := findOnHost(unitFile)
 		all := u.mismatches(systemctl)
 		if hidden {
-			all = append(all, mismatch{otherUnitRuns(u.entry, hostPath(unitFile)), true})
+			all = append(all, mismatch{otherUnitRuns(u.entry, hostPath(unitFile)), refusesAdd})
 		}
 		return all
 	}
@@ -68,7 +68,7 @@ func editedUnitFileMismatches(unitFile string) mismatchFinder {
 		all := fixedUnitMismatches(unitFile, false)()
 		if u, hidden := findOnHost(unitFile); !hidden {
 			if err := checkDropIns(u.enabled(os.DirFS("/")), unitFile); err != nil {
-				all = append(all, mismatch{err, true})
+				all = append(all, mismatch{err, refusesAdd})
 			}
 		}
 		return all

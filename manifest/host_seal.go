@@ -119,6 +119,11 @@ func (h *hostFile) sealPod(ctx context.Context, files service, dir DataDir, serv
 	case !runs: // the old server could pass the promotion check just before the kubelet stops it
 		return fmt.Errorf("the pod's restart cannot be observed, because %s is not locked", dir.database())
 	}
+	for _, found := range otherFilesOfPod(h.path, podKey(files[0].data)) {
+		if found.effect != onlyWarns { // the pod of that file could pass the promotion check, and be replaced afterwards
+			return found.err
+		}
+	}
 	if err := files.checkWritable(); err != nil {
 		return err
 	}

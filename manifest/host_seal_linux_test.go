@@ -270,3 +270,12 @@ func TestPromoteUsesExitedOnlyOnLearnersHost(t *testing.T) {
 		})
 	}
 }
+
+func TestJoinSkipsSealingIfKubeletWouldRunAnotherFileOfPod(t *testing.T) {
+	onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
+		require.NoError(t, os.WriteFile(filepath.Join(filepath.Dir(h.path), "backup.yaml"), []byte(handWrittenFiles(h.spec.DataDir)[StaticPod]), 0o600))
+		h.join(t.Context())
+		assert.Regexp(t, "is not sealed: .*backup.yaml also describes", h.warned)
+		assert.EqualValues(t, 1, h.starts.Load())
+	})
+}

@@ -44,6 +44,9 @@ func (h *hostFile) checkTakeover(ctx context.Context, old, m cluster.Member, nex
 		t.running = now
 	}
 	err := t.tryAddresses(ctx, m.PeerURLs)
+	if stuck := next.dataDir().checkArchive(); stuck != nil {
+		err = errors.Join(err, mismatch{stuck, refusesTakeover}.refusal(ctx))
+	}
 	if hostfile.UnwrappedStart(ctx) && !h.mayWriteFilesAtStart(next) && t.seesTLSFiles() {
 		err = errors.Join(err, next.checkKeys())
 	}
@@ -95,7 +98,14 @@ func (t takeover) mayBeReleased(setting string, u *url.URL) bool {
 
 // tryPeerURL refuses a peer URL of this host at which neither etcd nor a proxy would listen.
 func (t takeover) tryPeerURL(ctx context.Context, peer *url.URL) error {
-	if peer.Host == "" || t.next.spec.get(listenPeer) == "" || t.next.serves(peer) {
+	if peer.Host == "" || t.next.spec.get(listenPeer) == "" {
+		return nil
+	}
+	if t.next.serves(peer) { // a wildcard listener accepts only the addresses of this host
+		isNew := !peerurl.Overlap(t.running.own().PeerURLs, []string{peer.String()})
+		if isNew && t.next.listensOnWildcard() && errors.Is(bindListener(ctx, peer), syscall.EADDRNOTAVAIL) {
+			warnf(ctx, "unless it is forwarded, nothing would listen at %s, because this host lacks that address", peer.Redacted())
+		}
 		return nil
 	}
 	fault := fmt.Errorf("nothing would listen at %s, because %s is %s", peer.Redacted(), listenPeer, t.next.spec.get(listenPeer))
@@ -114,6 +124,10 @@ func (h hostSettings) serves(peer *url.URL) bool {
 		named := net.ParseIP(peer.Hostname()) == nil || net.ParseIP(u.Hostname()) == nil
 		return u.Scheme == peer.Scheme && (accepts(u, peer) || named && u.Port() == peer.Port())
 	})
+}
+
+func (h hostSettings) listensOnWildcard() bool {
+	return slices.ContainsFunc(h.urls(listenPeer), func(u *url.URL) bool { return net.ParseIP(u.Hostname()).IsUnspecified() })
 }
 
 // bindListener tries a listen URL without a DNS query. It returns errors.ErrUnsupported for a unix socket or a host name.

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -51,19 +52,22 @@ func TestMayAddTriesAddressesBeforeRemovalOfRunningVoter(t *testing.T) {
 	free, releaseFree := occupiedURL(t)
 	releaseHidden()
 	releaseFree()
+	wildcard, mistyped := strings.Replace(peer, "127.0.0.1", "0.0.0.0", 1), strings.Replace(peer, "127.0.0.1", "192.0.2.1", 1)
 	for name, tc := range map[string]struct {
 		listensAt, oldURL, newURL string // the old server's peer listener and URL, and the new peer URL
 		clientURL                 string // an additional listener of the new server
 		refusal, warning          string
 	}{
-		"same settings":              {listensAt: peer, oldURL: peer, newURL: peer},
-		"free port":                  {listensAt: peer, oldURL: peer, newURL: peer, clientURL: free},
-		"address of another host":    {listensAt: peer, oldURL: peer, newURL: peer, clientURL: absentURL, refusal: "cannot assign requested address"},
-		"port of another program":    {listensAt: peer, oldURL: peer, newURL: peer, clientURL: other, refusal: "address already in use"},
-		"peer URL with a wrong port": {listensAt: peer, oldURL: peer, newURL: free, refusal: "nothing would listen at " + free},
-		"peer URL of a proxy":        {listensAt: peer, oldURL: peer, newURL: other, warning: "unless it is forwarded"},
-		"old server is forwarded":    {listensAt: peer, oldURL: free, newURL: free, warning: "unless it is forwarded"},
-		"other network namespace":    {listensAt: hidden, oldURL: hidden, newURL: free, clientURL: absentURL, warning: "cannot check etcd's addresses"},
+		"same settings":               {listensAt: peer, oldURL: peer, newURL: peer},
+		"free port":                   {listensAt: peer, oldURL: peer, newURL: peer, clientURL: free},
+		"address of another host":     {listensAt: peer, oldURL: peer, newURL: peer, clientURL: absentURL, refusal: "cannot assign requested address"},
+		"port of another program":     {listensAt: peer, oldURL: peer, newURL: peer, clientURL: other, refusal: "address already in use"},
+		"peer URL with a wrong port":  {listensAt: peer, oldURL: peer, newURL: free, refusal: "nothing would listen at " + free},
+		"peer URL of a proxy":         {listensAt: peer, oldURL: peer, newURL: other, warning: "unless it is forwarded"},
+		"old server is forwarded":     {listensAt: peer, oldURL: free, newURL: free, warning: "unless it is forwarded"},
+		"wildcard with same address":  {listensAt: wildcard, oldURL: peer, newURL: peer},
+		"wildcard with wrong address": {listensAt: wildcard, oldURL: peer, newURL: mistyped, warning: "this host lacks that address"},
+		"other network namespace":     {listensAt: hidden, oldURL: hidden, newURL: free, clientURL: absentURL, warning: "cannot check etcd's addresses"},
 	} {
 		for kind, host := range takeoverHosts(t) {
 			t.Run(name+"/"+kind, func(t *testing.T) {
@@ -146,4 +150,18 @@ func TestMayAddRefusesUnusableKeyOnlyIfNothingCanWriteIt(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestMayAddRefusesTakeoverIfDataCannotBeArchived(t *testing.T) {
+	spec := hookSpec(t)
+	elsewhere := dirWithFiles(t, map[string][]byte{"wal/0000000000000000-0000000000000000.wal": nil})
+	require.NoError(t, os.MkdirAll(spec.DataDir, 0o700))
+	require.NoError(t, os.Symlink(elsewhere, filepath.Join(spec.DataDir, "member")))
+	peer, _ := occupiedURL(t)
+	config, next := takeoverHosts(t)["config file"](spec), cluster.Member{Name: "m2", PeerURLs: []string{peer}}
+	var err error
+	warned := warningsDuring(t, func(ctx context.Context) { err = config.MayAdd(hostfile.WithRunningVoter(ctx, next), next) })
+	require.NoError(t, err, "the caller may have replaced DataDir")
+	assert.Contains(t, warned, "symbolic link")
+	assert.ErrorContains(t, config.MayAdd(hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), next)), next), "symbolic link")
 }

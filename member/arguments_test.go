@@ -112,7 +112,7 @@ func TestReplaceKeepsRecordOfRemovedVoterUntilItHasASuccessor(t *testing.T) {
 		for range 2 {
 			_, err := joiner(failingStart).Replace(t.Context(), 5, newPeerURL)
 			require.ErrorIs(t, err, assert.AnError)
-			assert.Regexp(t, `a voter is missing\. Next: .*; the same call then restores the voter$`, err.Error())
+			assert.Regexp(t, `a voter is missing\. Next: .*; the same call then restores the voter, if its endpoints include a running voter$`, err.Error())
 		}
 		_, err := joiner(failingStart).Join(t.Context(), newPeerURL)
 		require.ErrorIs(t, err, assert.AnError)

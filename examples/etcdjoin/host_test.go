@@ -30,7 +30,8 @@ spec:
 		f.expect(0, "abort"+args)
 		assert.NoFileExists(t, path)
 		f.startWhenAdded()
-		f.expect(0, "join"+args)
+		f.expect(exitOperator, "join"+args) // the in-memory server writes no data, so its promotion is refused
+		assert.Contains(t, f.stderr.String(), "does not use the data directory")
 		assert.FileExists(t, path)
 	})
 }
@@ -59,7 +60,7 @@ func TestJoinChangesInitialClusterStateInExecStart(t *testing.T) {
 	dir := fakeSystemd(t, "--initial-cluster-state=new")
 	withCluster(t, func(t *testing.T, f *fixture) {
 		f.startWhenAdded()
-		f.expect(0, "join --unit sample m4 "+newURL)
+		f.expect(exitOperator, "join --unit sample m4 "+newURL) // the in-memory server writes no data, so its promotion is refused
 		assert.Contains(t, readFile(t, dir+"/sample.service"), "--initial-cluster-state=existing")
 		assert.Contains(t, readFile(t, dir+"/etcd.env"), "ETCD_INITIAL_CLUSTER=m4="+newURL+"\n")
 	})

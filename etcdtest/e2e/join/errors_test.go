@@ -195,5 +195,5 @@ func assertUnhealthyNamesVoter(t *testing.T, c *etcdtest.Cluster, dead *etcdtest
 	require.ErrorIs(t, e, cluster.ErrUnhealthy)
 	assert.Equal(t, before, kit.MemberStrings(t, c.Client()))
 	assert.Regexp(t, `request to leader [0-9a-f]+: the leader is not connected to voter [0-9a-f]+ \(`+dead.Name+`, [^)]*\), so etcd reports an unhealthy cluster`, e.Error())
-	assert.Contains(t, e.Error(), "retry when all voters are connected")
+	assert.Contains(t, e.Error(), "Next: bring the missing voters back")
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -30,18 +31,33 @@ func (d Dir) Archive(ctx context.Context) error {
 	return nil
 }
 
-func (d Dir) archive(ctx context.Context) error {
-	parts := d.parts()
-	for _, path := range parts {
+// CheckArchive returns an error if Archive would fail because a directory cannot be renamed.
+func (d Dir) CheckArchive() error {
+	if d.Dir == "" || d.inspect().Kind == cluster.DataEmpty {
+		return nil
+	}
+	for _, path := range d.parts() {
 		if err := refuseLink(path); err != nil {
 			return err
 		}
+		if isMountPoint(path) {
+			return &fs.PathError{Op: "rename", Path: path, Err: errMountPoint}
+		}
+	}
+	return nil
+}
+
+var errMountPoint = fmt.Errorf("%w: it is a mount point, which etcd cannot recreate. Next: use a directory inside that mount", syscall.EBUSY)
+
+func (d Dir) archive(ctx context.Context) error {
+	if err := d.CheckArchive(); err != nil {
+		return err
 	}
 	if err := d.awaitRelease(ctx); err != nil {
 		return err
 	}
 	stamp := time.Now().UTC().Format("20060102T150405Z")
-	for _, path := range parts {
+	for _, path := range d.parts() {
 		if err := renameToArchive(path, stamp); err != nil {
 			return err
 		}
