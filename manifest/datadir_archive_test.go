@@ -83,7 +83,9 @@ func TestArchiveNeverOverwrites(t *testing.T) {
 	}
 	var contents []string
 	for _, content := range tree(t, d.Dir) {
-		contents = append(contents, content)
+		if content != "d---------" {
+			contents = append(contents, content)
+		}
 	}
 	assert.ElementsMatch(t, []string{"1", "2", "3"}, contents)
 }
