@@ -197,7 +197,7 @@ func TestStepWithoutMemoryDetectsStallFromAddTimeInMemberID(t *testing.T) {
 	}
 }
 
-func TestJoinWithShortDeadlineAdvisesMoreTime(t *testing.T) {
+func TestJoinWithShortDeadlineAndWithoutExitedAdvisesReadingLog(t *testing.T) {
 	h := newHookHost(t, hookRelease)
 	j := h.joiner(member.Config{Start: func(ctx context.Context, s member.StartSpec) error {
 		h.launch(ctx, `sleep 600; exec "$@"`, s)
@@ -205,6 +205,6 @@ func TestJoinWithShortDeadlineAdvisesMoreTime(t *testing.T) {
 	}})
 	_, err := j.Join(kit.Within(t, 10*time.Second), h.s.PeerURL)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.ErrorContains(t, err, "give Join more time")
+	require.ErrorContains(t, err, "Next: read etcd's log on this host; set Config.Exited")
 	assert.Nil(t, kit.MemberOf(t, h.c, h.s))
 }
