@@ -186,8 +186,18 @@ func joinWithOldData(c Case, own cluster.Seen) Act {
 		return rule("the member runs on other data", refuse(own.Member, reason.WithHint(reason.Of(why, "it is running on another data directory"),
 			"pass the peer URL and data directory of this host")))
 	}
+	next := archive(c, own.Member, why)
+	if next.Do == DoArchive && c.Mode == Blocking && firstStatusPending(c, own) {
+		// A read of the cluster does not wait for learners. The response may show that it runs on another host.
+		return rule("the started member has yet to respond", WaitFor(own.Member, reason.Of(reason.ErrNotLive, "the status of %s is still unknown", own.Member)))
+	}
 	// The new entry needs an empty directory.
-	return rule("old data blocks the start", archive(c, own.Member, why))
+	return rule("old data blocks the start", next)
+}
+
+// firstStatusPending reports whether m is a started learner that may still respond to its first status request.
+func firstStatusPending(c Case, m cluster.Seen) bool {
+	return m.Learner && m.Started() && m.Liveness == cluster.Unknown && m.Err == nil && c.Snapshot.At.Sub(m.Since) < 2*time.Second
 }
 
 // archive decides whether the data of an unlisted member is archived.

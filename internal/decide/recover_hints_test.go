@@ -31,3 +31,14 @@ func TestHintMentionsRemovalIfAddedMemberIsNeverListed(t *testing.T) {
 		assert.Contains(t, reason.Hint(why), "removed")
 	}
 }
+
+func TestRejoinArchivesOldDataOnlyAfterStartedLearnerHasFailedToRespond(t *testing.T) {
+	for want, status := range map[decide.Do]error{decide.DoWait: nil, decide.DoArchive: reason.ErrUnreachable} {
+		own := joiner(aLearner, unreachable, fails(status), listedFor(0))
+		c := decide.Case{Snapshot: snapshot(append(voters(3), *own)...)}
+		c.Name, c.PeerURLs, c.Policy.Rejoin = own.Name, own.PeerURLs, true
+		c.Data = cluster.DataInfo{Kind: cluster.DataMember, ClusterID: c.Snapshot.ClusterID, MemberID: 77}
+		c.Absent = map[cluster.ID]decide.Absence{77: {Told: true}}
+		assert.Equal(t, want, decide.Joining(c).Do)
+	}
+}
