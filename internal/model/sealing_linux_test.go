@@ -236,7 +236,10 @@ func TestEveryWayOnSupervisedHostEndsAndLeavesPodInPlace(t *testing.T) {
 			require.Positive(t, count.firstHidden, "the pod was never restarted")
 			first, last := count.firstHidden, count.firstHidden
 			if full {
-				first, last = 1, count.calls
+				last = count.calls
+			}
+			if full && !s.frozen { // until the file is hidden, a frozen kubelet causes the same calls
+				first = 1
 			}
 			for s.cancelAt = first; s.cancelAt <= last && !s.rival; s.cancelAt++ {
 				s.check(t)
