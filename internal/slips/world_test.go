@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -26,19 +27,18 @@ func peerURL(machine int) string { return fmt.Sprintf("http://10.0.0.%d:2380", m
 // A machine has two addresses, one data directory and one server. It has no ready-made hooks.
 type machine struct {
 	*clustertest.Host
-	deleted bool // the server still runs, but its files are deleted
+	deleted atomic.Bool // the server still runs, but its files are deleted; a timer ends that
 }
 
 func (m *machine) Inspect(ctx context.Context) (cluster.DataInfo, error) {
-	if m.deleted {
+	if m.deleted.Load() {
 		return cluster.DataInfo{Kind: cluster.DataEmpty}, nil
 	}
 	return m.Host.Inspect(ctx)
 }
 
 func (m *machine) exitIfDeleted() {
-	if m.deleted {
-		m.deleted = false
+	if m.deleted.Swap(false) {
 		m.Wipe()
 	}
 }
@@ -76,7 +76,7 @@ func newWorld(voters int, condition string) *world {
 	for i := 1; i <= removedMachine; i++ {
 		w.machines[i] = &machine{Host: w.Host(peerURL(i))}
 	}
-	w.machines[w.old].deleted = condition == "deleted"
+	w.machines[w.old].deleted.Store(condition == "deleted")
 	time.AfterFunc(20*time.Second, w.machines[w.old].exitIfDeleted)
 	return w
 }
@@ -88,7 +88,7 @@ func (w *world) startLearner(machine int) {
 // count returns the listed voters, and the running ones that have their files.
 func (w *world) count() (voters, healthy int) {
 	learner := func(m cluster.Member) bool { return m.Learner }
-	doomed := func(m cluster.Member) bool { return int(m.ID) == w.old && w.machines[w.old].deleted }
+	doomed := func(m cluster.Member) bool { return int(m.ID) == w.old && w.machines[w.old].deleted.Load() }
 	return len(slices.DeleteFunc(w.Members(), learner)), len(slices.DeleteFunc(w.LiveVoters(), doomed))
 }
 
