@@ -52,7 +52,8 @@ func (e *editor) moveHost(values map[string]string, port localPort) {
 		values[name] = strings.Join(unique(h.urls[name]), ",")
 		if u := firstURL(filter(h.urls[name], hasHostName)); u != nil && name != advertiseClient {
 			f := e.get(name)
-			e.fail(fault(f.line, "%s needs an IP address to listen on, but the member has the host name %s: set %s, too", cmp.Or(f.label, name), u.Hostname(), name))
+			sameHost := only(!localOnly(h.from), ". If the file's addresses are this host's, write the new peer URL into its "+advertisePeer+" instead")
+			e.fail(fault(f.line, "%s needs an IP address to listen on, but the member has the host name %s: set %s, too%s", cmp.Or(f.label, name), u.Hostname(), name, sameHost))
 		}
 	}
 }

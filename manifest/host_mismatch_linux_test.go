@@ -197,3 +197,22 @@ func FuzzPodKey(f *testing.F) {
 		}
 	})
 }
+
+func TestRefusalOfDNSPeerURLNamesUnitAndWorkingRemedy(t *testing.T) {
+	const listen = "ETCD_LISTEN_PEER_URLS=http://10.0.0.2:2380\nETCD_LISTEN_CLIENT_URLS=http://10.0.0.2:2379\nETCD_ADVERTISE_CLIENT_URLS=http://10.0.0.2:2379\n"
+	named := cluster.Member{Name: "b", PeerURLs: []string{"http://b.example:2380"}}
+	mayAdd := func(peerURLInFile string) (unit string, _ error) {
+		unit = unitWithFiles(t, map[string]string{
+			"sample.service": "[Service]\nEnvironmentFile=DIR/env\nExecStart=DIR/etcd --data-dir=DIR/data",
+			"env":            listen + "ETCD_INITIAL_ADVERTISE_PEER_URLS=" + peerURLInFile + "\n",
+		})
+		config, err := ExistingUnit(t.Context(), unit, (&systemctl{}).run)
+		require.NoError(t, err)
+		return unit, config.MayAdd(t.Context(), named)
+	}
+	unit, err := mayAdd("http://10.0.0.2:2380")
+	require.ErrorContains(t, err, unit+": with its drop-ins and environment files, ETCD_LISTEN_CLIENT_URLS needs")
+	require.ErrorContains(t, err, "write the new peer URL into its initial-advertise-peer-urls")
+	_, err = mayAdd(named.PeerURLs[0])
+	assert.NoError(t, err)
+}

@@ -3,6 +3,7 @@ package manifest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -208,6 +209,9 @@ func (e editedUnit) edit(ctx context.Context, values map[string]string, port loc
 		return service{{at.path, data, keepMode}}, err
 	}
 	files, err := u.edit(at, values, port)
+	if source := (*SourceError)(nil); errors.As(err, &source) && source.File == "" { // its line can be in any of the files
+		return nil, &SourceError{File: e.unitFile, Rule: "with its drop-ins and environment files, " + source.Rule, Err: source.Err}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s with its drop-ins and environment files: %w", e.unitFile, err)
 	}
