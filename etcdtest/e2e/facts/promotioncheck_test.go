@@ -44,12 +44,13 @@ func TestLearnerKilledAtPromotingEventIsNotPromoted(t *testing.T) {
 func TestLearnerThatDiesAfterCatchUpIsNotPromoted(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		voters int
-		end    func(*etcdtest.Server)
+		voters       int
+		end          func(*etcdtest.Server)
+		stallTimeout time.Duration
 	}{
-		"killed, 1 to 2":  {1, (*etcdtest.Server).Kill},
-		"killed, 3 to 4":  {3, (*etcdtest.Server).Kill},
-		"stopped, 1 to 2": {1, (*etcdtest.Server).Pause},
+		"killed, 1 to 2":  {1, (*etcdtest.Server).Kill, 6 * time.Second},
+		"killed, 3 to 4":  {3, (*etcdtest.Server).Kill, 6 * time.Second},
+		"stopped, 1 to 2": {1, (*etcdtest.Server).Pause, 12 * time.Second}, // a paused server is noticed only after several timeouts
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -59,7 +60,7 @@ func TestLearnerThatDiesAfterCatchUpIsNotPromoted(t *testing.T) {
 			c := etcdtest.Start(t, tc.voters, etcdtest.WithVersion("3.7.4"))
 			c.PutIndex(500) // etcd requires 90 % of the log, so one missing entry must be negligible
 			s := c.NewServer("dead")
-			keep := func(c *member.Config) { c.OnFailure = member.Keep }
+			keep := func(c *member.Config) { c.OnFailure, c.StallTimeout = member.Keep, tc.stallTimeout }
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, whenInSync(t, c, s, func() { tc.end(s) }), keep)
 
 			require.ErrorIs(t, err, member.ErrNotLive)
