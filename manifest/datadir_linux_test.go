@@ -31,3 +31,14 @@ func TestArchiveFailsIfWALDirIsMountPoint(t *testing.T) {
 	require.ErrorContains(t, err, d.WALDir)
 	assert.Equal(t, cluster.DataMember, kind(t, d))
 }
+
+func TestArchiveKeepsDataIfMountIsBelowMemberDirectory(t *testing.T) {
+	d := DataDir{Dir: t.TempDir()}
+	wal := filepath.Join(d.Dir, "member", "wal")
+	require.NoError(t, os.MkdirAll(wal, 0o700))
+	require.NoError(t, syscall.Mount(tmpfs(t), wal, "", syscall.MS_BIND, ""))
+	t.Cleanup(func() { assert.NoError(t, syscall.Unmount(wal, 0)) })
+	withData(t, Spec{DataDir: d.Dir})
+	require.ErrorContains(t, d.Archive(t.Context()), wal+": ")
+	assert.Equal(t, cluster.DataMember, kind(t, d))
+}

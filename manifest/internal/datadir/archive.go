@@ -31,7 +31,8 @@ func (d Dir) Archive(ctx context.Context) error {
 	return nil
 }
 
-// CheckArchive returns an error if Archive would fail because a directory cannot be renamed.
+// CheckArchive returns an error if a link or a mount prevents Archive. A mount below a renamed directory
+// would move with it, and would cover the new member's files at the next boot.
 func (d Dir) CheckArchive() error {
 	if d.Dir == "" || d.inspect().Kind == cluster.DataEmpty {
 		return nil
@@ -40,14 +41,15 @@ func (d Dir) CheckArchive() error {
 		if err := refuseLink(path); err != nil {
 			return err
 		}
-		if isMountPoint(path) {
-			return &fs.PathError{Op: "rename", Path: path, Err: errMountPoint}
+		if mount := mountWithin(path); mount != "" {
+			return &fs.PathError{Op: "rename", Path: mount, Err: errMountPoint}
 		}
 	}
 	return nil
 }
 
-var errMountPoint = fmt.Errorf("%w: it is a mount point, which etcd cannot recreate. Next: use a directory inside that mount", syscall.EBUSY)
+var errMountPoint = fmt.Errorf("%w: it is a mount point, which etcd cannot recreate. "+
+	"Next: while etcd is stopped, move these files to a plain directory, which may be inside that mount, and adapt data-dir or wal-dir", syscall.EBUSY)
 
 func (d Dir) archive(ctx context.Context) error {
 	if err := d.CheckArchive(); err != nil {
@@ -78,7 +80,8 @@ func within(path, dir string) bool {
 	return err == nil && rel != ".." && !strings.HasPrefix(rel, ".."+string(filepath.Separator))
 }
 
-var errLink = errors.New("it is a symbolic link, which etcd would recreate as a plain directory. Next: move the data by hand")
+var errLink = errors.New("it is a symbolic link, which etcd would recreate as a plain directory. " +
+	"Next: while etcd is stopped, replace the link with its target, or change data-dir or wal-dir so that no link is needed")
 
 func refuseLink(path string) error {
 	info, err := os.Lstat(path)

@@ -6,21 +6,21 @@ import (
 	"strings"
 )
 
-var mountEscapes = strings.NewReplacer(" ", `\040`, "\t", `\011`, "\n", `\012`, `\`, `\134`)
+var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
 
-// isMountPoint reports whether Linux lists path as a mount point; false if that is unknown. Device
-// numbers would miss a bind mount, and would include a btrfs subvolume, which can be renamed.
-func isMountPoint(path string) bool {
-	path, _ = filepath.Abs(path)
-	path, err := filepath.EvalSymlinks(path)
+// mountWithin returns a mount point at or below dir; "" if Linux lists none. Device numbers would miss
+// a bind mount, and would include a btrfs subvolume, which can be renamed.
+func mountWithin(dir string) string {
+	dir, _ = filepath.Abs(dir)
+	dir, err := filepath.EvalSymlinks(dir)
 	if err != nil {
-		return false
+		return ""
 	}
 	table, _ := os.ReadFile("/proc/self/mountinfo") // other systems lack this file
 	for line := range strings.Lines(string(table)) {
-		if fields := strings.Split(line, " "); len(fields) > 4 && fields[4] == mountEscapes.Replace(path) {
-			return true
+		if fields := strings.Split(line, " "); len(fields) > 4 && within(mountEscapes.Replace(fields[4]), dir) {
+			return mountEscapes.Replace(fields[4])
 		}
 	}
-	return false
+	return ""
 }
