@@ -48,7 +48,7 @@ func (h *hostFile) checkTakeover(ctx context.Context, old, m cluster.Member, nex
 		err = errors.Join(err, mismatch{stuck, refusesTakeover}.refusal(ctx))
 	}
 	if hostfile.UnwrappedStart(ctx) && !h.mayWriteFilesAtStart(next) && t.seesTLSFiles() {
-		err = errors.Join(err, next.checkKeys())
+		err = errors.Join(err, next.checkKeys(old.PeerURLs))
 	}
 	return err
 }

@@ -152,6 +152,21 @@ func TestMayAddRefusesUnusableKeyOnlyIfNothingCanWriteIt(t *testing.T) {
 	}
 }
 
+func TestMayAddRefusesTakeoverIfPeerCertificateHasOnlyFormerAddress(t *testing.T) {
+	spec := hookSpec(t)
+	spec.PeerTLS = selfSignedFiles(t, "10.0.0.9", time.Hour)
+	listen, release := occupiedURL(t)
+	release()
+	spec.ListenPeerURLs, spec.ListenClientURLs, spec.AdvertiseClientURLs = []string{"https" + listen[len("http"):]}, []string{"unix://client:0"}, []string{"unix://client:0"}
+	config, next := spec.StaticPod(filepath.Join(t.TempDir(), "etcd.yaml")), cluster.Member{Name: "m2", PeerURLs: []string{"https://m2.example:2380"}}
+	mayReplace := func(formerURL string) error {
+		return config.MayAdd(hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), cluster.Member{ID: 2, PeerURLs: []string{formerURL}})), next)
+	}
+	require.ErrorContains(t, mayReplace("https://10.0.0.9:2380"), "lacks the address of https://m2.example:2380")
+	assert.NoError(t, mayReplace("https://proxy.example:2380"))
+	assert.NoError(t, mayReplace("http://10.0.0.8:2380"))
+}
+
 func TestMayAddRefusesTakeoverIfDataCannotBeArchived(t *testing.T) {
 	spec := hookSpec(t)
 	elsewhere := dirWithFiles(t, map[string][]byte{"wal/0000000000000000-0000000000000000.wal": nil})

@@ -46,18 +46,27 @@ func (h hostSettings) tlsFaults() (faults []tlsFault) {
 	return faults
 }
 
-// checkKeys returns the faults of the TLS files that etcd certainly cannot use on a TLS port.
-func (h hostSettings) checkKeys() error {
+// checkKeys returns the faults of the TLS files that etcd certainly cannot use on a TLS port, or that the
+// other members would reject. formerURLs are the peer URLs of the member that is replaced.
+func (h hostSettings) checkKeys(formerURLs []string) error {
 	var faults []error
 	for _, f := range h.tlsFaults() {
 		usesTLS := slices.ContainsFunc(h.urls(f.listener), func(u *url.URL) bool { return u.Scheme == "https" })
-		rejected := errors.Is(f.err, errExpired) && f.listener == listenPeer && h.spec.PeerTLS.TrustedCAFile != ""
+		rejected := (errors.Is(f.err, errExpired) || namesOnlyFormerHost(f.err, formerURLs)) && f.listener == listenPeer && h.spec.PeerTLS.TrustedCAFile != ""
 		uncertain := errors.Is(f.err, errUnchecked) || errors.Is(f.err, fs.ErrPermission) || errors.As(f.err, new(certificateError)) && !rejected
 		if usesTLS && !uncertain {
 			faults = append(faults, f.err)
 		}
 	}
 	return errors.Join(faults...)
+}
+
+// namesOnlyFormerHost reports whether err is about a certificate that lacks the new address, but has the
+// former one. If it has neither, a proxy with another certificate may be in between.
+func namesOnlyFormerHost(err error, formerURLs []string) bool {
+	var lacks x509.HostnameError
+	return errors.As(err, &lacks) && checkCertificate(lacks.Certificate, formerURLs) == nil &&
+		slices.ContainsFunc(formerURLs, func(raw string) bool { return tcpURL(raw).Scheme == "https" })
 }
 
 var (
