@@ -198,7 +198,7 @@ func FuzzPodKey(f *testing.F) {
 	})
 }
 
-func TestRefusalOfDNSPeerURLNamesUnitAndWorkingRemedy(t *testing.T) {
+func TestRefusalOfDNSPeerURLNamesFileAndWorkingRemedy(t *testing.T) {
 	const listen = "ETCD_LISTEN_PEER_URLS=http://10.0.0.2:2380\nETCD_LISTEN_CLIENT_URLS=http://10.0.0.2:2379\nETCD_ADVERTISE_CLIENT_URLS=http://10.0.0.2:2379\n"
 	named := cluster.Member{Name: "b", PeerURLs: []string{"http://b.example:2380"}}
 	mayAdd := func(peerURLInFile string) (unit string, _ error) {
@@ -211,8 +211,27 @@ func TestRefusalOfDNSPeerURLNamesUnitAndWorkingRemedy(t *testing.T) {
 		return unit, config.MayAdd(t.Context(), named)
 	}
 	unit, err := mayAdd("http://10.0.0.2:2380")
-	require.ErrorContains(t, err, unit+": with its drop-ins and environment files, ETCD_LISTEN_CLIENT_URLS needs")
+	require.ErrorContains(t, err, filepath.Dir(unit)+"/env:2: ETCD_LISTEN_CLIENT_URLS needs")
 	require.ErrorContains(t, err, "write the new peer URL into its initial-advertise-peer-urls")
 	_, err = mayAdd(named.PeerURLs[0])
 	assert.NoError(t, err)
+}
+
+func TestFaultOfUnitSettingNamesFileWithThatLine(t *testing.T) {
+	for want, dropIn := range map[string]string{
+		"/env:2: ":    "EnvironmentFile=DIR/env",
+		"/a.conf:2: ": "Environment=ETCD_QUOTA_BACKEND_BYTES=8G",
+		"/a.conf:3: ": "ExecStart=\nExecStart=DIR/etcd --quota-backend-bytes=8G",
+	} {
+		_, err := ReadUnit(os.DirFS("/"), unitWithFiles(t, map[string]string{
+			"sample.service": "[Service]\nExecStart=DIR/etcd", "sample.service.d/a.conf": "[Service]\n" + dropIn, "env": "\nETCD_QUOTA_BACKEND_BYTES=8G",
+		}))
+		assert.ErrorContains(t, err, want)
+	}
+}
+
+func TestAdviceForRuntimeMaskHasRuntimeFlag(t *testing.T) {
+	found := installedUnit{mask: "run/systemd/system/etcd.service"}.mismatches(true)
+	require.Len(t, found, 1)
+	assert.ErrorContains(t, found[0].err, "systemctl unmask --runtime etcd.service")
 }

@@ -82,7 +82,7 @@ func otherFilesOfPod(path, key string) (all []mismatch) {
 func secondPodFile(path, other, key string) mismatch {
 	wins := filepath.Base(other) > filepath.Base(path)
 	when := cmp.Or(only(wins, "because it is later in sort order"), "while that file is removed for a stop or for sealing")
-	return mismatch{fmt.Errorf("%s also describes the pod %s, and the kubelet runs it instead of %s %s. Next: move %[1]s out of that directory", other, key, path, when), max(refusesAddIf(wins), refusesTakeover)}
+	return mismatch{fmt.Errorf("%s also describes the pod %s, and the kubelet runs it instead of %s %s. Next: move %[1]s out of that directory, which can stop the running pod for 20 s", other, key, path, when), max(refusesAddIf(wins), refusesTakeover)}
 }
 
 // leadsTo reports whether link is a symbolic link to path, and so always has the same content.

@@ -6,13 +6,15 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // mismatches returns the effects of the search path that the hooks cannot follow. systemctl is
 // true if the hooks are known to control this host's systemd.
 func (u installedUnit) mismatches(systemctl bool) (all []mismatch) {
 	if u.mask != "" {
-		all = append(all, mismatch{fmt.Errorf("/%s masks the unit, so systemd cannot start etcd. Next: run systemctl unmask %s", u.mask, filepath.Base(u.mask)), refusesTakeover})
+		unmask := only(strings.HasPrefix(u.mask, "run/"), "--runtime ") + filepath.Base(u.mask)
+		all = append(all, mismatch{fmt.Errorf("/%s masks the unit, so systemd cannot start etcd. Next: run systemctl unmask %s", u.mask, unmask), refusesTakeover})
 	}
 	for _, file := range u.uncertain {
 		all = append(all, mismatch{err: fmt.Errorf("/%s is not read, but systemd may apply it once the linked unit is enabled with its alias. Next: move it to %s.d", file, u.name())})
@@ -38,7 +40,7 @@ func (e editedUnit) mismatches(systemctl bool) []mismatch {
 		all = append(all, mismatch{fmt.Errorf("systemd runs etcd with other settings than those of %s, and they cannot be read: %w", e.unitFile, u.unreadable), refusesAdd})
 	}
 	for _, f := range u.unresolved() {
-		all = append(all, mismatch{inFile(unresolvedFault(f), e.unitFile), refusesAddIf(slices.Contains(decisiveSettings, f.canonical()))})
+		all = append(all, mismatch{inFile(u.locate(unresolvedFault(f)), e.unitFile), refusesAddIf(slices.Contains(decisiveSettings, f.canonical()))})
 	}
 	for _, s := range u.skipped {
 		all = append(all, mismatch{inFile(fault(s.Line, "%s %s", s.What, s.Why), e.unitFile), refusesAdd})

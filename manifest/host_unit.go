@@ -3,7 +3,6 @@ package manifest
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -209,11 +208,8 @@ func (e editedUnit) edit(ctx context.Context, values map[string]string, port loc
 		return service{{at.path, data, keepMode}}, err
 	}
 	files, err := u.edit(at, values, port)
-	if source := (*SourceError)(nil); errors.As(err, &source) && source.File == "" { // its line can be in any of the files
-		return nil, &SourceError{File: e.unitFile, Rule: "with its drop-ins and environment files, " + source.Rule, Err: source.Err}
-	}
 	if err != nil {
-		return nil, fmt.Errorf("%s with its drop-ins and environment files: %w", e.unitFile, err)
+		return nil, fmt.Errorf("%s with its drop-ins and environment files: %w", e.unitFile, u.locate(err))
 	}
 	after, _, err := e.readWith(files)
 	for _, name := range slices.Sorted(maps.Keys(values)) {

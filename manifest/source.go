@@ -74,10 +74,11 @@ type fileSetting struct {
 	label   string             // for messages: "--name", "ETCD_NAME", "key name"
 	value   string
 	line    int
-	none    bool  // etcd treats the setting as unset: an empty variable, a null key
-	dynamic bool  // the kubelet or systemd expands the value at the start
-	gate    bool  // one gate inside --feature-gates
-	readErr error // why the value can be replaced but not read; nil if it can be read
+	file    string // for a variable of a unit, the file with that line; otherwise ""
+	none    bool   // etcd treats the setting as unset: an empty variable, a null key
+	dynamic bool   // the kubelet or systemd expands the value at the start
+	gate    bool   // one gate inside --feature-gates
+	readErr error  // why the value can be replaced but not read; nil if it can be read
 
 	write  func(name, value string) // changes the setting in its file
 	remove func()

@@ -66,7 +66,7 @@ func (u *unitScan) load() error {
 	u.env, u.source.complete = map[string]fileSetting{}, u.complete
 	for _, o := range u.options["Environment"] {
 		for _, w := range o.words {
-			u.fail(inFile(u.setVariable(u.expand(w, false)), o.file))
+			u.fail(inFile(u.setVariable(u.expand(w, false), o.file), o.file))
 		}
 	}
 	for _, o := range u.options["EnvironmentFile"] { // files override Environment=
@@ -88,13 +88,13 @@ func (u *unitScan) load() error {
 	return u.err
 }
 
-func (u *unitScan) setVariable(w word) error {
+func (u *unitScan) setVariable(w word, file string) error {
 	name, value, ok := strings.Cut(w.text, "=")
 	if !ok || !envName.MatchString(name) {
 		return fault(w.line, "Environment= must be NAME=value, not %q", name)
 	}
 	f := variableSetting(name, value, w.line)
-	f.dynamic, f.remove = w.dynamic, w.remove
+	f.file, f.dynamic, f.remove = file, w.dynamic, w.remove
 	f.write = func(flag, newValue string) {
 		if len(u.envFiles) > 0 && newValue != value {
 			u.refuse("may be overridden by EnvironmentFile=" + u.envFiles[0])
@@ -243,7 +243,7 @@ func (u *unitScan) complete(r *Reading) error {
 func ReadUnit(root fs.FS, file string) (Reading, error) {
 	u, r, err := readUnit(root, findUnit(root, inRoot(file)))
 	if err == nil {
-		err = inFile(u.checkResolved(), "/"+u.unit.file)
+		err = inFile(u.locate(u.checkResolved()), "/"+u.unit.file)
 	}
 	if err != nil {
 		return Reading{}, err
@@ -302,11 +302,26 @@ func openInstalled(root fs.FS, unit installedUnit) (*unitScan, error) {
 func readUnit(root fs.FS, unit installedUnit) (u *unitScan, r Reading, err error) {
 	if u, err = openInstalled(root, unit); err == nil {
 		r, err = u.reading()
+		err = u.locate(err)
 	}
 	if err != nil {
 		return nil, Reading{}, inFile(asSource(err), "/"+unit.file)
 	}
 	return u, r, nil
+}
+
+// locate adds the file name to a SourceError about a setting, which can be in a drop-in or an environment file.
+func (u *unitScan) locate(err error) error {
+	var source *SourceError
+	if !errors.As(err, &source) || source.Line == 0 {
+		return err
+	}
+	for _, f := range u.settings {
+		if f.line == source.Line && strings.Contains(source.Rule, f.label) {
+			return inFile(err, cmp.Or(f.file, u.options["ExecStart"][0].file))
+		}
+	}
+	return err
 }
 
 func (u *unitScan) reading() (Reading, error) {
@@ -386,7 +401,7 @@ func (u *unitScan) readEnvironmentFile(o unitOption) error {
 	u.files, u.envNames = withEntry(u.files, name, b), append(u.envNames, name)
 	all, _, err := parseEnvironment(b)
 	for _, f := range all {
-		f.readErr = inFile(f.readErr, name)
+		f.file, f.readErr = name, inFile(f.readErr, name)
 		u.env[f.label], u.inEnvFile = f, withEntry(u.inEnvFile, f.label, true)
 	}
 	return cmp.Or(b.err, inFile(err, name))

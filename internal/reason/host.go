@@ -10,4 +10,4 @@ func (e *HostError) Error() string { return "etcd cannot be started on this host
 func (e *HostError) Unwrap() []error { return []error{e.Err, ErrHook} }
 
 // Advice returns the hint.
-func (e *HostError) Advice() string { return "correct the named setting or file, then join again" }
+func (e *HostError) Advice() string { return "correct the named setting or file, then repeat the call" }

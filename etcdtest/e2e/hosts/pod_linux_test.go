@@ -1,6 +1,7 @@
 package hosts_test
 
 import (
+	"fmt"
 	_ "embed"
 	"testing"
 
@@ -49,6 +50,10 @@ func TestExistingPodJoinsAndChangesOnlyForNewMemberID(t *testing.T) {
 		b.etcdjoin(a, join+" --rejoin").succeeds()
 		require.NotEqual(t, file, b.read(podFile), "with the same bytes, the pod inherits the kubelet's back-off")
 		b.requireSealed(podFile)
+		s.requireCluster(a, b)
+
+		// The kubelet stops the pod when a copy of its file disappears, and starts it again at its next scan.
+		b.await(fmt.Sprintf("cp %[1]s %[1]s.tmp; sleep 2; rm %[1]s.tmp; sleep 2; ! kill -0 %[2]v", podFile, b.etcdPID()))
 		s.requireCluster(a, b)
 
 		// The kubelet runs the last copy in sort order, although the other files are newer.
