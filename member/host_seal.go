@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Package hostfile explains sealing. Its restart usually adds about 6 s (bench/README.md); these
+// Package hostfile explains sealing. Its restart usually adds about 4 s (bench/README.md); these
 // limits allow for a slow kubelet.
 const (
 	restartNeeds   = 25 * time.Second // the time that the caller's deadline must leave for the restart
