@@ -1,8 +1,8 @@
 package hosts_test
 
 import (
-	"fmt"
 	_ "embed"
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
