@@ -157,6 +157,10 @@ func TestFaultyUnitIsRefusedBeforeClusterChanges(t *testing.T) {
 		requireRefusal("read-only")
 		d.run("umount /etc/default")
 
+		d.run("systemctl mask --runtime etcd; systemctl unmask etcd") // without --runtime, the mask is kept
+		d.etcdjoin(a, "plan $SELF --unit etcd").prints("systemctl unmask --runtime etcd.service")
+		d.run("systemctl is-enabled etcd | grep masked-runtime && systemctl unmask --runtime etcd.service && systemctl is-enabled etcd")
+
 		d.run("chown etcd: " + debianFile + "; chmod 640 " + debianFile)
 		d.etcdjoin(a, replace).succeeds()
 		require.Equal(t, "etcd:etcd 640", d.run("stat -c '%U:%G %a' "+debianFile))

@@ -2,7 +2,6 @@ package hosts_test
 
 import (
 	_ "embed"
-	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -53,7 +52,13 @@ func TestExistingPodJoinsAndChangesOnlyForNewMemberID(t *testing.T) {
 		s.requireCluster(a, b)
 
 		// The kubelet stops the pod when a copy of its file disappears, and starts it again at its next scan.
-		b.await(fmt.Sprintf("cp %[1]s %[1]s.tmp; sleep 2; rm %[1]s.tmp; sleep 2; ! kill -0 %[2]v", podFile, b.etcdPID()))
+		pid = b.etcdPID()
+		b.run("systemctl stop kubelet; cd /etc/kubernetes/manifests; cp etcd.yaml etcd.bak; systemctl start kubelet")
+		b.await("journalctl _PID=$(pidof kubelet) | grep -q 'main sync loop'")
+		s.requireCluster(a, b)
+		require.Equal(t, pid, b.etcdPID())
+		b.run("rm /etc/kubernetes/manifests/etcd.bak")
+		b.await("! kill -0 " + pid)
 		s.requireCluster(a, b)
 
 		// The kubelet runs the last copy in sort order, although the other files are newer.
