@@ -229,7 +229,7 @@ func (u *unitScan) edit(at location, values map[string]string, port localPort) (
 		u.fail(scanEnvironment(env))
 		u.insert = env.insert
 		for i, f := range u.settings {
-			if f.isVariable() && !u.inEnvFile[f.label] {
+			if f.isVariable() && !slices.Contains(u.envNames, f.file) {
 				u.settings[i].write = env.insert
 			}
 		}

@@ -28,9 +28,8 @@ type unitScan struct {
 	unit       installedUnit // zero if only the unit file is available
 	unreadable error         // why the unit that systemd loads cannot be read; nil if this is that unit
 
-	files     map[string]*buffer // the files that were read from root, by path
-	envNames  []string           // the paths of the environment files among them, in order
-	inEnvFile map[string]bool    // the variables that an environment file sets
+	files    map[string]*buffer // the files that were read from root, by path
+	envNames []string           // the paths of the environment files among them, in order
 }
 
 // apply adds the options of a unit file or drop-in. An empty value resets an option.
@@ -402,7 +401,7 @@ func (u *unitScan) readEnvironmentFile(o unitOption) error {
 	all, _, err := parseEnvironment(b)
 	for _, f := range all {
 		f.file, f.readErr = name, inFile(f.readErr, name)
-		u.env[f.label], u.inEnvFile = f, withEntry(u.inEnvFile, f.label, true)
+		u.env[f.label] = f
 	}
 	return cmp.Or(b.err, inFile(err, name))
 }
