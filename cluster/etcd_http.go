@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptrace"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -48,18 +49,34 @@ type httpResponse struct {
 
 var connections atomic.Uint64
 
+// roundTrip sends req and also returns the connection that it used.
+//
+// With TLS 1.3 a server rejects a client certificate after the client's handshake has ended. If
+// net/http reads that alert before it writes the request, it closes the connection and may report only
+// the failed write. The closed connection still returns the alert.
+func roundTrip(c *http.Client, req *http.Request) (*http.Response, httptrace.GotConnInfo, error) {
+	var info httptrace.GotConnInfo
+	traced := httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { info = i }})
+	resp, err := c.Do(req.WithContext(traced))
+	var failed *url.Error
+	if conn, secure := info.Conn.(*tls.Conn); secure && !info.Reused && errors.Is(err, net.ErrClosed) && errors.As(err, &failed) {
+		if _, alert := conn.Read(make([]byte, 1)); classify.TLSRefused(alert) {
+			failed.Err = alert
+		}
+	}
+	return resp, info, err
+}
+
 // get requests path and limits the response body to limit bytes.
 func (l *httpConn) get(ctx context.Context, path string, limit int64, header map[string]string) (httpResponse, error) {
-	var info httptrace.GotConnInfo
-	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { info = i }})
-	req, err := http.NewRequestWithContext(traced, http.MethodGet, strings.TrimSuffix(l.url, "/")+path, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(l.url, "/")+path, nil)
 	if err != nil {
 		return httpResponse{}, err
 	}
 	for name, value := range header {
 		req.Header.Set(name, value)
 	}
-	resp, err := l.client.Do(req)
+	resp, info, err := roundTrip(l.client, req)
 	if err != nil {
 		return httpResponse{}, requestError(ctx, info, err)
 	}

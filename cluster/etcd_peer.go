@@ -148,7 +148,7 @@ func get(ctx context.Context, c *http.Client, base, path string) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	resp, err := c.Do(req)
+	resp, _, err := roundTrip(c, req)
 	if err != nil {
 		return nil, classify.Normalise(ctx, err)
 	}
@@ -268,7 +268,7 @@ func sendPeerRequest(ctx context.Context, c *http.Client, method, peerURL, path 
 	} {
 		req.Header.Set(name, value)
 	}
-	resp, err := c.Do(req)
+	resp, _, err := roundTrip(c, req)
 	if err != nil {
 		return Reply{}, classify.Normalise(ctx, err)
 	}
