@@ -65,7 +65,8 @@ func TestJoinReportsDeadVoterAndSucceedsAfterItsRemoval(t *testing.T) {
 		_, err = j.Join(kit.Within(t, 20*time.Second), s.PeerURL)
 		require.Error(t, err)
 		assert.ErrorContains(t, err, dead.Name)
-		assert.ErrorContains(t, err, "Cluster not changed")
+		assert.Regexp(t, "Cluster not changed|The add request was dropped", err.Error()) // the deadline may interrupt an add request
+		assert.Nil(t, kit.MemberOf(t, c, s))
 		kit.RequireWritable(t, c)
 		remove(t, c, dead)
 		r, err := j.Join(kit.Within(t, 2*time.Minute), s.PeerURL)
