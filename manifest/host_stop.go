@@ -61,14 +61,23 @@ func (l location) startsOtherMember(ctx context.Context, load func() (hostSettin
 // whileLocked calls f with the file at path locked against other start and stop hooks. If the
 // file is missing or cannot be locked on this system, f runs without the lock.
 func whileLocked(ctx context.Context, path string, f func() error) error {
+	unlock, ok := awaitLock(ctx, path, tryHookLock)
+	if !ok {
+		return &os.PathError{Op: "wait for another start or stop hook of", Path: path, Err: ctx.Err()}
+	}
+	defer unlock()
+	return f()
+}
+
+// awaitLock calls try until it has locked path. It returns false if ctx ends first.
+func awaitLock(ctx context.Context, path string, try func(path string) (unlock func(), ok bool)) (func(), bool) {
 	for {
-		if unlock, ok := tryHookLock(path); ok {
-			defer unlock()
-			return f()
+		if unlock, ok := try(path); ok {
+			return unlock, true
 		}
 		select {
 		case <-ctx.Done():
-			return &os.PathError{Op: "wait for another start or stop hook of", Path: path, Err: ctx.Err()}
+			return nil, false
 		case <-time.After(20 * time.Millisecond):
 		}
 	}

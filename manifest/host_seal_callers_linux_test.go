@@ -1,0 +1,159 @@
+package manifest
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	learners "github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// promotingCalls are the calls that can promote the learner of a supervised host. Steps keep their Memory in last.
+var promotingCalls = map[string]func(ctx context.Context, h *supervisedHost, last *member.StepResult) error{
+	"Join": func(ctx context.Context, h *supervisedHost, _ *member.StepResult) error {
+		_, err := h.joiner().Join(ctx, sealedURL)
+		return err
+	},
+	"Step": func(ctx context.Context, h *supervisedHost, last *member.StepResult) (err error) {
+		*last, err = h.joiner().Step(ctx, sealedURL, last.Memory)
+		return err
+	},
+	"Promote": func(ctx context.Context, h *supervisedHost, _ *member.StepResult) error {
+		_, err := learners.Promote(ctx, h.cluster, h.given.Load().MemberID, h.config)
+		return err
+	},
+	"PromoteStep": func(ctx context.Context, h *supervisedHost, last *member.StepResult) (err error) {
+		*last, err = learners.PromoteStep(ctx, h.cluster, h.given.Load().MemberID, h.config, last.Memory)
+		return err
+	},
+	"Tend": func(ctx context.Context, h *supervisedHost, _ *member.StepResult) error {
+		promoter, err := learners.NewPromoter(h.cluster, 0, h.config)
+		if err == nil {
+			_, err = promoter.Tend(ctx)
+		}
+		return err
+	},
+}
+
+// withTwoCallers runs both callers at the same time, on a host with a learner whose pod stops slowly.
+// If the kubelet stops that member after its promotion, the two voters lose their quorum, and the test fails.
+func withTwoCallers(t *testing.T, first, second func(*supervisedHost)) {
+	t.Helper()
+	onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
+		h.config.Observe, h.config.Exited = nil, nil
+		h.stopsIn.Store(int64(6 * time.Second))
+		h.cluster.FaultAll(clustertest.OpPromote, clustertest.Fault{Slow: 500 * time.Millisecond})
+		start, err := h.joiner().Add(t.Context(), sealedURL)
+		require.NoError(t, err)
+		require.NoError(t, h.config.CallStart(t.Context(), start))
+		time.Sleep(5 * time.Second)
+
+		var callers sync.WaitGroup
+		callers.Go(func() { first(h) })
+		callers.Go(func() { second(h) })
+		callers.Wait()
+		time.Sleep(10 * time.Second)
+		assert.Len(t, h.cluster.LiveVoters(), 2)
+		assert.Equal(t, []string{"etcd.yaml"}, names(t, filepath.Dir(h.path)))
+	})
+}
+
+// repeating returns a caller that begins after a delay, and repeats a call until the learner is a voter.
+func repeating(call string, delay, deadline time.Duration) func(*supervisedHost) {
+	return func(h *supervisedHost) {
+		time.Sleep(delay)
+		var last member.StepResult
+		for range 30 {
+			ctx, cancel := context.WithTimeout(h.t.Context(), deadline)
+			err := promotingCalls[call](ctx, h, &last)
+			assert.True(h.t, err == nil || ctx.Err() != nil, "%s failed before its deadline: %v", call, err)
+			cancel()
+			if len(h.cluster.LiveVoters()) == 2 {
+				return
+			}
+			time.Sleep(3 * time.Second)
+		}
+		h.t.Errorf("%s has not promoted the learner", call)
+	}
+}
+
+func TestSecondCallerWithShortDeadlineKeepsQuorumDuringRestart(t *testing.T) {
+	for call := range promotingCalls {
+		t.Run(call, func(t *testing.T) {
+			withTwoCallers(t, repeating("Join", 0, 2*time.Minute), repeating(call, time.Second, 2*time.Second))
+		})
+	}
+}
+
+func TestSecondCallerKeepsQuorumAfterCancelledRestart(t *testing.T) {
+	cancelled := func(h *supervisedHost) {
+		ctx, cancel := context.WithCancel(h.t.Context())
+		time.AfterFunc(2*time.Second, cancel)
+		_, err := h.joiner().Join(ctx, sealedURL)
+		assert.ErrorIs(h.t, err, context.Canceled)
+	}
+	for call := range promotingCalls {
+		t.Run(call, func(t *testing.T) {
+			withTwoCallers(t, cancelled, repeating(call, 3*time.Second, 35*time.Second))
+		})
+	}
+}
+
+// The first caller has too little time for a restart, so it promotes unsealed.
+func TestSecondCallerBeginsNoRestartDuringPromotion(t *testing.T) {
+	for call := range promotingCalls {
+		t.Run(call, func(t *testing.T) {
+			withTwoCallers(t, repeating("Promote", 0, 20*time.Second), repeating(call, 200*time.Millisecond, time.Minute))
+		})
+	}
+}
+
+func TestJoinWaitsWhileLockFileIsLocked(t *testing.T) {
+	for _, skipSeal := range []bool{false, true} {
+		onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
+			h.config.SkipSeal, h.config.StallTimeout, h.config.OnFailure = skipSeal, 20*time.Second, member.Keep
+			release := lock(t, touch(t, lockName(h.path)))
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+			defer cancel()
+			_, err := h.joiner().Join(ctx, sealedURL)
+			require.ErrorContains(t, err, "holds the lock on "+lockName(h.path))
+			require.NoError(t, ctx.Err(), "StallTimeout must limit the wait")
+			assert.Len(t, h.cluster.LiveVoters(), 1)
+			assert.EqualValues(t, 1, h.starts.Load())
+
+			time.AfterFunc(5*time.Second, release)
+			h.join(ctx)
+			assert.Equal(t, !skipSeal, h.isSealed())
+			assert.NoFileExists(t, lockName(h.path))
+		})
+	}
+}
+
+func TestJoinSealsPodIfInstallerHasLockedDirectory(t *testing.T) {
+	onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
+		dir, err := os.Open(filepath.Dir(h.path))
+		require.NoError(t, err)
+		defer dir.Close()
+		require.NoError(t, syscall.Flock(int(dir.Fd()), syscall.LOCK_EX))
+		h.join(t.Context())
+		h.expect(true, 2, "")
+	})
+}
+
+func TestJoinSealsPodIfLockFileCannotBeCreated(t *testing.T) {
+	onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
+		require.NoError(t, os.Mkdir(lockName(h.path), 0o700))
+		h.join(t.Context())
+		require.NoError(t, os.Remove(lockName(h.path)))
+		h.expect(true, 2, "")
+	})
+}
