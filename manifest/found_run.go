@@ -140,7 +140,7 @@ func (r *foundingRun) processStart(ctx context.Context) string {
 // waitUntilServing waits until the server responds; the data for a restart is then on disk. It also
 // checks the data directory, because the response could come from another etcd.
 func (r *foundingRun) waitUntilServing(ctx context.Context, began time.Time) error {
-	ctx, flush := libhook.WithWarnings(ctx, r.warn)
+	ctx, flush := libhook.WithWarnings(hostfile.WithStartTime(ctx, began), r.warn)
 	for {
 		err := r.serves(ctx)
 		if err == nil {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 )
 
 const (
@@ -33,8 +34,10 @@ func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 		dir := settings.pod.logDir(logsDir)
 		file, restarts := newestLog(dir)
 		run := parseContainerLog(tailOf(file))
-		if run.began.Before(info.ModTime()) { // the log is missing, or belongs to an earlier pod
-			if time.Since(info.ModTime()) > podStartsWithin && !locked(settings.dataDir().database()) {
+		if run.began.Before(info.ModTime()) { // the log is missing or empty, or belongs to an earlier pod
+			// A restart, as at boot, leaves the file unchanged.
+			overdue := min(time.Since(info.ModTime()), time.Since(hostfile.StartTime(ctx))) > podStartsWithin
+			if overdue && !containerIsStarting(dir, restarts) && !locked(settings.dataDir().database()) {
 				warnf(ctx, "the kubelet has not started etcd from %s: %s has no log of it. Next: check that the image %s and the pod's host paths exist, and read the kubelet's log",
 					path, cmp.Or(dir, logsDir), settings.spec.Pod.Image)
 			}
@@ -45,6 +48,22 @@ func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 		}
 		return run.exit()
 	}
+}
+
+// containerIsStarting reports whether the runtime has just created the log of this run, which it does before
+// etcd writes its first line. If the previous run has left an empty log too, the runtime cannot start etcd.
+func containerIsStarting(dir string, restarts int) bool {
+	created := emptyLogTime(dir, restarts)
+	return time.Since(created) < podStartsWithin && emptyLogTime(dir, restarts-1).IsZero()
+}
+
+// emptyLogTime returns when the log of a run was created; zero if it is missing or has output.
+func emptyLogTime(dir string, restarts int) time.Time {
+	info, err := os.Stat(filepath.Join(dir, strconv.Itoa(restarts)+".log"))
+	if dir == "" || err != nil || info.Size() > 0 {
+		return time.Time{}
+	}
+	return info.ModTime()
 }
 
 // logDir returns the etcd container's folder in the newest NAMESPACE_NAME-NODE_UID; "" if there is none.

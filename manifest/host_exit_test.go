@@ -7,9 +7,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	learners "github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -32,6 +36,9 @@ func TestPodExitedReportsOnlyRepeatedFailureOfCurrentPod(t *testing.T) {
 		"Docker, running": {logs: map[string]string{own + "1.log": `{"log":"ready\n","stream":"stderr","time":"T"}`}},
 		"console format":  {logs: map[string]string{own + "1.log": console}, exits: true},
 		"missing image":   {warns: true},
+
+		"reboot, before the first line": {logs: map[string]string{own + "0.log": "T stderr F ready\n", own + "1.log": ""}},
+		"repeated run without output":   {logs: map[string]string{own + "0.log": "", own + "1.log": ""}, warns: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			path, files := filepath.Join(t.TempDir(), "etcd.yaml"), map[string][]byte{}
@@ -47,6 +54,30 @@ func TestPodExitedReportsOnlyRepeatedFailureOfCurrentPod(t *testing.T) {
 			if require.Equal(t, tc.exits, exit != nil); tc.exits {
 				assert.ErrorContains(t, exit, "flag provided but not defined: -x")
 			}
+		})
+	}
+}
+
+// The logs are missing after a reboot if they are kept in memory.
+func TestJoinWarnsOfUnchangedPodWithoutLogOnlyAfterKubeletHadTime(t *testing.T) {
+	for boot, warns := range map[time.Duration]bool{podStartsWithin / 2: false, 2 * podStartsWithin: true} {
+		synctest.Test(t, func(t *testing.T) {
+			const url = "http://10.0.0.1:2380"
+			path := filepath.Join(t.TempDir(), "etcd.yaml")
+			require.NoError(t, StaticPodStart(path, hookSpec(t))(t.Context(), startOf(twoMembers)))
+			require.NoError(t, os.Chtimes(path, time.Time{}, time.Now().Add(-time.Hour)))
+			fake := clustertest.New(url)
+			fake.Kill(1)
+			fake.Timing.Boot = boot
+			var events strings.Builder
+			joiner, err := learners.NewJoiner(fake, "m1", member.Config{
+				DataDir: fake.Host(url), Start: fake.Host(url).Start, Exited: podExited(path, t.TempDir()),
+				Observe: func(e member.Event) { events.WriteString(e.Text) },
+			})
+			require.NoError(t, err)
+			_, err = joiner.Join(t.Context(), url)
+			require.NoError(t, err)
+			assert.Equal(t, warns, strings.Contains(events.String(), "has not started etcd"), boot)
 		})
 	}
 }
