@@ -61,6 +61,7 @@ type app struct {
 
 	client cluster.Client
 	config member.Config
+	order  string // the order of a replacement, with its reason; "" if none is chosen
 }
 
 // An action runs a subcommand with its positional arguments.

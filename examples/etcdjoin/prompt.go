@@ -58,6 +58,9 @@ func (a *app) confirmRemoval(accepted int) func(context.Context, cluster.Member)
 			return f.Err()
 		}
 		effect := fmt.Sprintf("removing %s lowers the tolerated failures from %d to %d", m, f.Margin, f.MarginAfter)
+		if a.order != "" {
+			effect += " (" + a.order + ")"
+		}
 		if !a.interactive() {
 			return unconfirmed{usagef("%s", effect), "pass --yes to accept that"}
 		}

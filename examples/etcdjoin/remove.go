@@ -63,7 +63,7 @@ func (a *app) replace(ctx context.Context, args []string) error {
 		}
 	}
 	a.config.State, a.config.MayRemove = state, a.confirmRemoval(s.Margin())
-	a.config.Observe = a.savingID(s, args, old.ID, a.config.Observe)
+	a.config.Observe = a.savingID(s, args, old.ID, a.recordingOrder(a.config.Observe))
 	j, err := a.joiner(ctx, args[1])
 	if err != nil {
 		return err
@@ -80,6 +80,16 @@ func (a *app) replace(ctx context.Context, args []string) error {
 	}
 	r.Changed = a.changed(r.Result)
 	return a.out.result(r, a.describeRemoval(s, old)+"\n"+summary(r.Result), finalIfExitLeftVoterMissing(err))
+}
+
+// recordingOrder wraps observe, so that the question before a removal can give the reason for the order.
+func (a *app) recordingOrder(observe func(member.Event)) func(member.Event) {
+	return func(e member.Event) {
+		if e.Kind == member.Ordering {
+			a.order = e.Text
+		}
+		observe(e)
+	}
 }
 
 // finalIfExitLeftVoterMissing sets the exit code of a replacement whose new server has exited after the

@@ -56,6 +56,26 @@ func TestUnconfirmedReplacementOfLeaderKeepsItsLeadership(t *testing.T) {
 	})
 }
 
+func TestPlanAndQuestionAdviseAnotherNameOnlyIfItLetsAddComeFirst(t *testing.T) {
+	const advice = "another name lets the add come first"
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.expect(0, "plan --replace 3 m3 "+newURL)
+		assert.Contains(t, f.stdout.String(), advice)
+		f.expect(2, "replace 3 m3 "+newURL)
+		assert.Regexp(t, "lowers the tolerated failures.*"+advice, f.stderr.String())
+		f.expect(0, "plan --replace 3 m4 "+newURL)
+		assert.Contains(t, f.stdout.String(), "order: add first")
+
+		f.expect(2, "replace 3 m3 http://10.0.0.3:2380")
+		assert.Regexp(t, "lowers the tolerated failures.*peer URL", f.stderr.String())
+		assert.NotContains(t, f.stderr.String(), advice)
+
+		f.Kill(3) // a dead voter blocks the add under any name
+		f.expect(0, "plan --replace 3 m3 "+newURL)
+		assert.NotContains(t, f.stdout.String(), advice)
+	})
+}
+
 func TestReplaceKeepsRunningVoterIfKeyOfUnitIsMissing(t *testing.T) {
 	const url, keys = "https://10.0.0.4:2380", " --peer-cert-file=%[1]s/cert --peer-key-file=%[1]s/key"
 	fakeSystemd(t, "--listen-client-urls=http://10.0.0.4:2379 --advertise-client-urls=http://10.0.0.4:2379 --listen-peer-urls="+url+fmt.Sprintf(keys, t.TempDir()))

@@ -159,6 +159,17 @@ func whyRemoveFirst(c Case, old cluster.Seen) string {
 	return ""
 }
 
+// otherNameAdvice returns an addition to whyRemoveFirst if only the shared name forces the order; otherwise "".
+func otherNameAdvice(c Case, old cluster.Seen) string {
+	own, _ := c.Own()
+	unnamed := c
+	unnamed.Name = ""
+	if own.Started() || whyRemoveFirst(unnamed, old) != "" || blocked(unnamed) != nil {
+		return ""
+	}
+	return "; another name lets the add come first"
+}
+
 // replaceBlocked decides whether the old member is removed first because voters are missing.
 func replaceBlocked(c Case, old cluster.Seen, why error) Act {
 	switch {
@@ -240,7 +251,7 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 		return rule("the remove would leave one voter", WaitFor(old.Member, reason.Of(reason.ErrQuorumAtRisk, "one voter would remain; checking that no other replacement is in progress")))
 	}
 	// The join can follow at once.
-	return rule("the old member is removed first", removal.inOrder(RemoveFirst, why))
+	return rule("the old member is removed first", removal.inOrder(RemoveFirst, why+otherNameAdvice(c, old)))
 }
 
 func awaitMissingVoter(c Case, old cluster.Seen, f cluster.Forecast) Act {
