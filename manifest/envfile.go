@@ -15,6 +15,9 @@ func scanEnvironment(s *source) error {
 	if err != nil {
 		return err
 	}
+	if other := otherForm(s.data, all); other != "" {
+		return fault(0, "is %s, but the lines of an environment file must be NAME=value", other)
+	}
 	s.insert = func(flag, value string) {
 		at, line := len(s.data), setting.Variable(flag)+"="+envQuoted(value)
 		if i := neighbour(mapped(all, func(f fileSetting) string { return only(f.isVariable(), f.label) }), setting.Variable(flag)); i >= 0 {
@@ -30,6 +33,26 @@ func scanEnvironment(s *source) error {
 		s.addFlagsIn(f)
 	}
 	return s.addVariables(all)
+}
+
+// otherForm describes data if it is another of etcd's files, and returns "" otherwise. Most of its lines
+// would be ignored, and an edit would damage it.
+func otherForm(data []byte, variables []fileSetting) string {
+	hasCommand := slices.ContainsFunc(variables, func(f fileSetting) bool { return f.label == "ExecStart" })
+	if hasCommand && bytes.Contains(data, []byte("[Service]")) {
+		return "a systemd unit"
+	}
+	if len(variables) > 0 {
+		return ""
+	}
+	for line := range strings.Lines(string(data)) {
+		key, _, isKey := strings.Cut(line, ":")
+		key = strings.Trim(key, whiteSpace+`{"`)
+		if isKey && (key == "apiVersion" || setting.ByKey[key] != nil) {
+			return "a YAML or JSON file"
+		}
+	}
+	return ""
 }
 
 // addFlagsIn records the flags in a variable that a unit passes to etcd, such as Debian's DAEMON_ARGS.
@@ -80,11 +103,9 @@ func variableSetting(name, value string, line int) fileSetting {
 }
 
 // parseEnvironment parses a file like systemd's EnvironmentFile=. It returns all
-// variables and the offsets at which they end.
+// variables and the offsets at which they end. Like systemd, it ignores lines without "=" and
+// assignments to invalid names.
 func parseEnvironment(b *buffer) (all []fileSetting, ends []int, err error) {
-	if b.has(0, byteOrderMark) {
-		return nil, nil, fault(1, "begins with a byte order mark, which systemd reads as part of the first variable name")
-	}
 	for line, start, end := 1, 0, 0; b.skip(end, whiteSpace) < len(b.data); {
 		next := b.skip(end, whiteSpace)
 		line += bytes.Count(b.data[start:next], []byte("\n"))
@@ -94,7 +115,9 @@ func parseEnvironment(b *buffer) (all []fileSetting, ends []int, err error) {
 			if f, end, err = parseAssignment(b, start, line); err != nil {
 				return nil, nil, err
 			}
-			all, ends = append(all, f), append(ends, end)
+			if envName.MatchString(f.label) {
+				all, ends = append(all, f), append(ends, end)
+			}
 		} else if b.data[end-1] == '\\' {
 			return nil, nil, fault(line, "has a comment that ends in a backslash, after which some systemd versions ignore the next line")
 		}
@@ -102,16 +125,20 @@ func parseEnvironment(b *buffer) (all []fileSetting, ends []int, err error) {
 	return all, ends, checkDuplicates(all)
 }
 
+// parseAssignment parses a line that is not a comment. f is zero if the line has no "=".
 func parseAssignment(b *buffer, start, line int) (f fileSetting, end int, err error) {
-	equals := b.until(start, "=\r\n")
+	equals := b.until(start+1, "=\r\n") // for systemd, a leading "=" is part of the name
 	name := strings.TrimRight(string(b.data[start:equals]), " \t")
+	wholeLine := string(b.data[start:b.until(start, "\r\n")])
 	switch words := strings.Fields(name); {
 	case len(words) > 1 && words[0] == "export":
 		return f, 0, fault(line, `starts with "export", so systemd ignores the line: remove that word`)
+	case strings.HasPrefix(name, byteOrderMark):
+		return f, 0, fault(line, "begins with a byte order mark, which systemd reads as part of the first variable name")
+	case !envName.MatchString(name) && template(wholeLine) != "":
+		return f, 0, fault(line, "%s", template(wholeLine))
 	case !b.has(equals, "="):
-		return f, 0, fault(line, "must be NAME=value")
-	case !envName.MatchString(name):
-		return f, 0, fault(line, "has an invalid variable name: %q", name)
+		return f, equals, nil
 	}
 	from := b.skip(equals+1, " \t")
 	value, end, comment := envValue(b, from)

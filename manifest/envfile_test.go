@@ -40,6 +40,21 @@ func TestParseEnvironmentMatchesSystemd(t *testing.T) {
 	}
 }
 
+func TestLinesThatSystemdIgnoresAreNotReadAndSurviveEdit(t *testing.T) {
+	for _, ignored := range []string{
+		"[Member]", " [Two words]\r", "[Service]", "name: x", "ETCD_DATA_DIR", "it's text", `continued \`, "=====", `="`, "é",
+		"ETCD-DATA-DIR=/no\nETCD-DATA-DIR=/no", "1A=b", "set ETCD_DATA_DIR=/no", "a.b='\nETCD_DATA_DIR=/no\n'", "a.b=\\\nETCD_DATA_DIR=/no",
+	} {
+		in := []byte(ignored + "\nETCD_NAME=a\n" + ignored)
+		r, err := Read(Environment, "", in)
+		require.NoError(t, err, ignored)
+		assert.Equal(t, Spec{Bare: true, Name: "a"}, r.Spec, ignored)
+		out, err := Edit(Environment, "", in, map[string]string{"name": "b"})
+		require.NoError(t, err, ignored)
+		assert.Equal(t, ignored+"\nETCD_NAME=b\n"+ignored, string(out))
+	}
+}
+
 func TestEditKeepsLineBreaks(t *testing.T) {
 	set := map[string]string{"name": "b", "initial-cluster-state": existing}
 	for form, files := range map[Form][2]string{
