@@ -224,6 +224,9 @@ func (e editedUnit) edit(ctx context.Context, values map[string]string, port loc
 func (u *unitScan) edit(at location, values map[string]string, port localPort) (service, error) {
 	u.form, u.envFiles = SystemdUnit, nil // the environment files are merged, so they hide no setting
 	u.insert = func(name, value string) { u.lastWord().append("--" + name + "=" + value) }
+	if u.inScript {
+		u.insert = u.insertVariable
+	}
 	if at.form == Environment {
 		env := &source{buffer: u.files[at.path]}
 		u.fail(scanEnvironment(env))

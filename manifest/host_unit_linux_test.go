@@ -36,16 +36,21 @@ func unitWithFiles(t *testing.T, files map[string]string) string {
 
 const packagedUnit = "[Service]\nEnvironment=DAEMON_ARGS=\nEnvironment=ETCD_NAME=%N\nEnvironment=ETCD_DATA_DIR=DIR/data\nEnvironmentFile=-DIR/%p\nExecStart=DIR/etcd $DAEMON_ARGS\n"
 
+const scriptUnit = "[Service]\nExecStart=/bin/bash -c \"GOMAXPROCS=$(nproc) /missing/etcd\"\n"
+
 func TestExistingUnitStartsAndSealsMemberWhereverItsSettingsAre(t *testing.T) {
 	for name, files := range map[string]map[string]string{
-		"package":          {"sample.service": packagedUnit, "sample": "# ETCD_NAME=x\r\nETCD_LISTEN_CLIENT_URLS=\"http://0.0.0.0:2379\"\r\nETCD_ADVERTISE_CLIENT_URLS=http://0.0.0.0:2379"},
-		"missing env file": {"sample.service": packagedUnit},
-		"flags":            {"sample.service": "[Service]\nExecStart=DIR/etcd \\\n  --data-dir DIR/data \\\n  --name old\n"},
-		"variables":        {"sample.service": "[Service]\nEnvironment=ETCD_NAME=old ETCD_DATA_DIR=DIR/data\nExecStart=DIR/etcd $MORE\n"},
-		"flags and proxy":  {"sample.service": "[Service]\nEnvironmentFile=DIR/proxy\nExecStart=DIR/etcd --data-dir=DIR/data --name=${HOST}\n", "proxy": "HOST=old\n"},
-		"drop-in":          {"sample.service": packagedUnit, "sample": "", "sample.service.d/a.conf": "[Service]\nExecStart=\nExecStart=DIR/etcd --initial-cluster-state=new\n"},
-		"two env files":    {"sample.service": packagedUnit + "EnvironmentFile=DIR/more\n", "sample": "ETCD_NAME=old\n", "more": "ETCD_INITIAL_CLUSTER_STATE=new\n"},
-		"config file":      {"sample.service": "[Service]\nExecStart=DIR/etcd --config-file DIR/etcd.yml\n", "etcd.yml": "name: old\ndata-dir: DIR/data\n"},
+		"package":             {"sample.service": packagedUnit, "sample": "# ETCD_NAME=x\r\nETCD_LISTEN_CLIENT_URLS=\"http://0.0.0.0:2379\"\r\nETCD_ADVERTISE_CLIENT_URLS=http://0.0.0.0:2379"},
+		"missing env file":    {"sample.service": packagedUnit},
+		"flags":               {"sample.service": "[Service]\nExecStart=DIR/etcd \\\n  --data-dir DIR/data \\\n  --name old\n"},
+		"variables":           {"sample.service": "[Service]\nEnvironment=ETCD_NAME=old ETCD_DATA_DIR=DIR/data\nExecStart=DIR/etcd $MORE\n"},
+		"flags and proxy":     {"sample.service": "[Service]\nEnvironmentFile=DIR/proxy\nExecStart=DIR/etcd --data-dir=DIR/data --name=${HOST}\n", "proxy": "HOST=old\n"},
+		"drop-in":             {"sample.service": packagedUnit, "sample": "", "sample.service.d/a.conf": "[Service]\nExecStart=\nExecStart=DIR/etcd --initial-cluster-state=new\n"},
+		"two env files":       {"sample.service": packagedUnit + "EnvironmentFile=DIR/more\n", "sample": "ETCD_NAME=old\n", "more": "ETCD_INITIAL_CLUSTER_STATE=new\n"},
+		"script":              {"sample.service": scriptUnit + "Environment=ETCD_NAME=old ETCD_DATA_DIR=DIR/data\n"},
+		"script, env file":    {"sample.service": scriptUnit + "EnvironmentFile=DIR/env\n", "env": "[Member]\nETCD_DATA_DIR=DIR/data\n[Cluster]"},
+		"script, config file": {"sample.service": scriptUnit + "Environment=ETCD_CONFIG_FILE=DIR/etcd.yml\n", "etcd.yml": "data-dir: DIR/data\n"},
+		"config file":         {"sample.service": "[Service]\nExecStart=DIR/etcd --config-file DIR/etcd.yml\n", "etcd.yml": "name: old\ndata-dir: DIR/data\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			unit, start, commands := unitWithFiles(t, files), startOf(twoMembers), ""
@@ -65,7 +70,7 @@ func TestExistingUnitStartsAndSealsMemberWhereverItsSettingsAre(t *testing.T) {
 			require.NoError(t, config.Start(t.Context(), start))
 			now, _ = editedUnit{unit}.load()
 			assert.True(t, now.isSealed())
-			assert.Equal(t, "daemon-reload enable restart "+only(name != "config file", "daemon-reload ")+"enable start ", commands)
+			assert.Equal(t, "daemon-reload enable restart "+only(files["etcd.yml"] == "", "daemon-reload ")+"enable start ", commands)
 			for file := range files {
 				assert.EqualValues(t, 0o644, mode(t, filepath.Join(dir, file)), file)
 			}
@@ -164,6 +169,7 @@ func FuzzExistingUnit(f *testing.F) {
 	f.Add("--name ${A} \\\n--pre-vote", "A=b\r\nETCD_INITIAL_CLUSTER='a=http://a:1'")
 	f.Add("--wal-dir=${STATE_DIRECTORY}/wal --name ${HOME}\nStateDirectory=a:b\nUser=0\n[Install]\nAlias=other.service", "")
 	f.Add("$A --wal-dir $B\nPassEnvironment=A B ETCD_NAME\nExecStartPre=/systemctl set-environment C=1", "")
+	f.Add("\nExecStart=\n"+scriptUnit, "[Member]\na.b='\n'")
 	f.Fuzz(func(t *testing.T, flags, env string) {
 		unit := editedUnit{unitWithFiles(t, map[string]string{"sample.service": packagedUnit + "ExecStart=\nExecStart=/etcd " + flags, "sample": env})}
 		if files, err := unit.filesFor(t.Context(), startOf(twoMembers)); err == nil {

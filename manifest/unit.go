@@ -90,6 +90,8 @@ type unitOption struct {
 	file        string // "" for the unit itself
 	line        int
 	words       []word // the value of an option that holds a list, before expansion
+
+	insertAbove func(line string) // adds a line to the option's file
 }
 
 // texts returns the words of the value, before expansion.
@@ -110,6 +112,8 @@ func parseSection(b *buffer, wanted string) (options []unitOption, err error) {
 		text := strings.TrimSpace(strings.ReplaceAll(joined, padding, ""))
 		name, value, _ := strings.Cut(text, "=")
 		o := unitOption{name: strings.TrimSpace(name), value: strings.TrimSpace(value), line: line}
+		start := at
+		o.insertAbove = func(added string) { b.splice(start, start, added+b.newline()) }
 		switch {
 		case strings.HasPrefix(text, "["):
 			section, err = text, onlyIf(!strings.HasSuffix(text, "]"), fault(line, "has an invalid section header"))

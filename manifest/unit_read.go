@@ -24,6 +24,7 @@ type unitScan struct {
 	env        map[string]fileSetting
 	supplied   map[string]fileSetting // the variables that systemd sets; env overrides them
 	command    []word                 // the program and its arguments
+	inScript   bool                   // a shell runs the command; see cpuCountScript
 
 	unit       installedUnit // zero if only the unit file is available
 	unreadable error         // why the unit that systemd loads cannot be read; nil if this is that unit
@@ -55,7 +56,11 @@ func scanUnit(s *source) error {
 		if len(s.skipped) > 0 { // etcd exits if a flag is also set as a variable
 			s.refuse("may also be set by " + s.skipped[0].What)
 		}
-		insertFlag(u.command, 1, name, value)
+		if u.inScript {
+			u.insertVariable(name, value)
+		} else {
+			insertFlag(u.command, 1, name, value)
+		}
 	}
 	return u.findSettings()
 }
@@ -110,6 +115,10 @@ func (u *unitScan) setCommand(words []word) error {
 	prefix := strings.TrimSuffix(words[0].text, program.text)
 	if strings.Contains(prefix, "@") && len(args) > 0 {
 		program.append, args = args[0].append, args[1:] // skip the process name
+	}
+	if etcd := u.etcdInScript(prefix, program, args); etcd != "" {
+		program.text, args, u.inScript = etcd, nil, true
+		u.notes = append(u.notes, Unplaced{program.line, "GOMAXPROCS", "is not an etcd setting"})
 	}
 	variables := !strings.Contains(prefix, ":")
 	u.command = []word{u.expand(program, variables)}
@@ -237,8 +246,11 @@ func (u *unitScan) complete(r *Reading) error {
 // directories, ${HOME} and ${USER} from /etc/passwd, and those of DefaultEnvironment.
 //
 // Every error is a [*SourceError]. A setting that depends on another specifier is
-// an error, and so is a shell that starts etcd. A variable that only systemd can look up is an error
-// in the paths of the data and in the member's identity; other such settings are in Unplaced.
+// an error. A variable that only systemd can look up is an error in the paths of the data and in the
+// member's identity; other such settings are in Unplaced. A shell that starts etcd results in
+// [ErrShell], except in this form, with any absolute path of etcd and without flags:
+//
+//	ExecStart=/bin/bash -c "GOMAXPROCS=$(nproc) [exec] /usr/bin/etcd"
 func ReadUnit(root fs.FS, file string) (Reading, error) {
 	u, r, err := readUnit(root, findUnit(root, inRoot(file)))
 	if err == nil {

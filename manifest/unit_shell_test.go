@@ -1,0 +1,42 @@
+package manifest
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func TestReadUnitReadsScriptOnlyIfItSetsGOMAXPROCSAndPassesNoFlags(t *testing.T) {
+	for command, readable := range map[string]bool{
+		`/bin/bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd"`:                  true,
+		`-/usr/bin/bash -c 'GOMAXPROCS=$(nproc) exec /usr/bin/etcd'`:        true,
+		"/bin/sh -c \"GOMAXPROCS=$$(nproc) \\\r\n\t/usr/bin/etcd \"":        true,
+		`/bin/bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd --name=b"`:         false,
+		`/bin/bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd ${FLAGS}"`:         false,
+		`/bin/bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd" --name=b`:         false,
+		`/bin/bash -c "GOMAXPROCS=$(nproc) ETCD_NAME=b /usr/bin/etcd"`:      false,
+		`/bin/bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd\n/usr/bin/etcd"`:   false,
+		`/bin/bash -c "GOMAXPROCS=$(nproc) /opt/*/etcd"`:                    false,
+		`/bin/bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd.sh"`:               false,
+		`/bin/bash -c "cd /srv; GOMAXPROCS=$(nproc) /usr/bin/etcd"`:         false,
+		`/bin/bash -lc "GOMAXPROCS=$(nproc) /usr/bin/etcd"`:                 false,
+		`@/bin/bash -bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd"`:           false,
+		"/bin/bash -c 'GOMAXPROCS=$(nproc) /etcd'\nEnvironment=BASH_ENV=/a": false,
+	} {
+		r, err := readService(t, "Environment=ETCD_NAME=a\nExecStart="+command, nil)
+		if !readable {
+			assert.ErrorIs(t, err, ErrShell, command)
+			continue
+		}
+		require.NoError(t, err, command)
+		assert.Equal(t, Spec{Bare: true, Name: "a", DataDir: "/a.etcd", Unit: Unit{Program: "/usr/bin/etcd"}}, r.Spec, command)
+	}
+}
+
+func TestEditAddsVariableInsteadOfFlagToUnitWithScript(t *testing.T) {
+	const command = "ExecStart=/bin/bash -c \"GOMAXPROCS=$(nproc) /usr/bin/etcd\"\r\n"
+	out, err := Edit(SystemdUnit, "", []byte("[Service]\r\n"+command), map[string]string{"data-dir": "/a b%n$c"})
+	require.NoError(t, err)
+	assert.Equal(t, "[Service]\r\nEnvironment=\"ETCD_DATA_DIR=/a b%%n$c\"\r\n"+command, string(out))
+}
