@@ -18,6 +18,9 @@ var unitDirs = strings.Fields(`etc/systemd/system.control run/systemd/system.con
 // maxLinks limits a chain of symbolic links or aliases, as Linux does.
 const maxLinks = 40
 
+// maxUnitName is systemd's limit for the name of a unit. Each dash in a name adds directories for drop-ins.
+const maxUnitName = 255
+
 // An installedUnit is a service as systemd finds it. Its paths have no leading slash.
 type installedUnit struct {
 	entry   string   // the file or link with the unit's main name
@@ -136,7 +139,7 @@ func (u installedUnit) installAliases(root fs.FS) (names []string) {
 			names = nil
 		}
 	}
-	return filter(names, func(name string) bool { return !strings.Contains(name, "/") })
+	return filter(names, func(name string) bool { return !strings.Contains(name, "/") && len(name) <= maxUnitName })
 }
 
 // dropIns returns the drop-ins of a unit, sorted by file name. If two have the same name, the main

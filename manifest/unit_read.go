@@ -31,6 +31,9 @@ type unitScan struct {
 
 	files    map[string]*buffer // the files that were read from root, by path
 	envNames []string           // the paths of the environment files among them, in order
+
+	loaded   textSize // the files, counted each time that the unit names them
+	expanded textSize // the values that have replaced variables and specifiers
 }
 
 // apply adds the options of a unit file or drop-in. An empty value resets an option.
@@ -74,7 +77,9 @@ func (u *unitScan) load() error {
 		}
 	}
 	for _, o := range u.options["EnvironmentFile"] { // files override Environment=
-		u.fail(inFile(u.readEnvironmentFile(o), o.file))
+		if u.withinLimits() {
+			u.fail(inFile(u.readEnvironmentFile(o), o.file))
+		}
 	}
 	for _, o := range u.options["UnsetEnvironment"] {
 		for _, w := range o.words {
@@ -137,6 +142,12 @@ func (u *unitScan) setCommand(words []word) error {
 
 // split expands the word $NAME to the words in the value of that variable.
 func (u *unitScan) split(w word, v fileSetting) []word {
+	if u.withinLimits() {
+		u.expanded.addArguments(v.value)
+	}
+	if !u.withinLimits() {
+		return nil
+	}
 	if u.root != nil && (!v.dynamic || v.value != "") {
 		parts, ok := unitWords(v.value)
 		u.fail(onlyIf(!ok, fault(w.line, "%s has an unclosed quote", w.text)))
@@ -171,7 +182,8 @@ func (u *unitScan) expand(raw word, variables bool) word {
 			value, known = v.value, u.root != nil && !v.dynamic
 		}
 		w.dynamic = w.dynamic || !known
-		return value
+		u.expanded.bytes += len(value)
+		return only(u.withinLimits(), value)
 	})
 	if w.dynamic {
 		w.text = raw.text
@@ -244,6 +256,8 @@ func (u *unitScan) complete(r *Reading) error {
 // system directories are expanded; so are %H, %l and %m if root has their values.
 // The same applies to the variables that systemd sets: ${STATE_DIRECTORY} and the other
 // directories, ${HOME} and ${USER} from /etc/passwd, and those of DefaultEnvironment.
+//
+// The limits of [Read] apply to the sum of the unit's files, and to the sum of the expanded values.
 //
 // Every error is a [*SourceError]. A setting that depends on another specifier is
 // an error. A variable that only systemd can look up is an error in the paths of the data and in the
@@ -354,6 +368,10 @@ func (u *unitScan) reading() (Reading, error) {
 func (u *unitScan) take(file string) error {
 	b := readText(u.root, file)
 	u.files = withEntry(u.files, "/"+file, b)
+	u.loaded.addFile(b.data)
+	if err := u.checkSize(); err != nil {
+		return err
+	}
 	return u.apply(b, "/"+file)
 }
 
@@ -410,6 +428,10 @@ func (u *unitScan) readEnvironmentFile(o unitOption) error {
 		b.err = nil
 	}
 	u.files, u.envNames = withEntry(u.files, name, b), append(u.envNames, name)
+	u.loaded.addFile(b.data)
+	if err := u.checkSize(); err != nil {
+		return err
+	}
 	all, _, err := parseEnvironment(b)
 	for _, f := range all {
 		f.file, f.readErr = name, inFile(f.readErr, name)
