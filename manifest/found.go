@@ -76,6 +76,9 @@ func (s Spec) Found(ctx context.Context, f Founding) (Spec, member.StartSpec, er
 }
 
 func (s Spec) prepareFounder(ctx context.Context, f Founding, at location) (Spec, member.StartSpec, error) {
+	if err := s.checkFounderSeesData(); err != nil {
+		return Spec{}, member.StartSpec{}, err
+	}
 	file := readMemberFile(at.form, at.path)
 	if at.form == "" { // the Spec may be used for a pod, with the data at another path of the host
 		if inPod, _ := s.dataDirIn(StaticPod).Inspect(ctx); inPod.Kind != cluster.DataEmpty {
@@ -149,7 +152,9 @@ func (s Spec) FoundOn(ctx context.Context, f Founding, host func(Spec) member.Co
 // if the data directory already held it. After an error, a cluster may exist in either case.
 func (s Spec) EnsureFounded(ctx context.Context, f Founding, host func(Spec) member.Config) (founded bool, err error) {
 	return new(foundingRun).run(ctx, func() (founderStart, error) {
-		founder, start, err := s.prepareFounder(ctx, f, s.fileOn(host))
+		var at location
+		at, s.view = s.fileOn(host)
+		founder, start, err := s.prepareFounder(ctx, f, at)
 		if err != nil {
 			return founderStart{}, err
 		}
@@ -259,11 +264,12 @@ func (h hostSettings) memberFile() memberFile {
 	return memberFile{h.spec.InitialClusterState, h.spec.Settings[tokenSetting], h.memberID, h.spec.InitialCluster}
 }
 
-// fileOn returns the location of the member's file. It learns the path when host calls Spec.StaticPod or a similar method.
-func (s Spec) fileOn(host func(Spec) member.Config) (at location) {
-	s.onFile = func(form Form, path string) { at = location{form, path} }
+// fileOn returns the location of the member's file and the view of its unit. It learns them when host
+// calls Spec.StaticPod or a similar method.
+func (s Spec) fileOn(host func(Spec) member.Config) (at location, view *unitView) {
+	s.onFile = func(l location, v *unitView) { at, view = l, v }
 	host(s)
-	return at
+	return at, view
 }
 
 // keepingToken returns s and start with the token of the existing file, unless the caller has set

@@ -81,6 +81,9 @@ func (f Founding) prepareExisting(ctx context.Context, config member.Config, fil
 	if err != nil {
 		return s, start, err
 	}
+	if err := now.spec.checkFounderSeesData(); err != nil {
+		return s, start, err
+	}
 	written, dir := now.memberFile(), now.dataDir().Dir
 	if !now.knowsDataDir() { // the check names the cause
 		return s, start, file.Check(ctx, cluster.Member{Name: f.Name, PeerURLs: f.PeerURLs})

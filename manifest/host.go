@@ -34,9 +34,14 @@ func (s Spec) StaticPod(path string) member.Config {
 
 // Systemd is like [Spec.StaticPod] for an etcd that systemd starts. It uses [SystemdStart] and
 // [SystemdStop]. A nil run means [Exec]. MayAdd also checks the unit's drop-ins. Exited runs
-// systemctl show and journalctl, without run.
+// systemctl show and journalctl, without run. DataDir follows the mounts of the drop-ins that exist at
+// this call; see [ExistingUnit].
 func (s Spec) Systemd(unitFile string, run Runner) member.Config {
+	s = s.inUnit(unitFile)
 	config := s.host(s.renderedUnit(unitFile, run), SystemdStop(unitFile, run))
+	if s.hiddenData() != nil {
+		config.DataDir = unknownDataDir{}
+	}
 	config.Exited = unitExited(unitFile)
 	return config
 }
@@ -125,7 +130,7 @@ func (s Spec) unlessInUse(path string, p *Process, start func(context.Context, m
 // host returns the config for a file that is rendered from s.
 func (s Spec) host(h *hostFile, stop func(context.Context) error) member.Config {
 	if s.onFile != nil {
-		s.onFile(h.form, h.path)
+		s.onFile(h.location, s.view)
 	}
 	return h.config(s, s.dataDirIn(h.form), stop)
 }

@@ -100,6 +100,7 @@ func (e editedFile) load() (hostSettings, error) {
 	case !filepath.IsAbs(s.DataDir) || !filepath.IsAbs(cmp.Or(s.WALDir, s.DataDir)):
 		err = &SourceError{File: e.path, Rule: "data-dir and wal-dir must be absolute paths, because etcd's working directory is unknown"}
 	case e.form == SystemdUnit:
+		settings.spec.view = viewOfUnit(e.path, nil)
 		err = checkDropIns(standalone(hostPath(e.path)), e.path)
 	}
 	return settings, err

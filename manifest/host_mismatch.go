@@ -74,7 +74,7 @@ func (find mismatchFinder) before(stop func(context.Context) error) func(context
 
 // knowsDataDir reports whether the files determine the host's paths of the data.
 func (h hostSettings) knowsDataDir() bool {
-	return h.spec.DataDir != "" && (h.pod == nil || h.pod.checkDataPaths() == nil)
+	return h.dataDir().Dir != "" && (h.pod == nil || h.pod.checkDataPaths() == nil)
 }
 
 // unknownDataDir is a data directory whose path only the supervisor knows. A guessed path would be

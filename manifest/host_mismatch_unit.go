@@ -31,11 +31,12 @@ func otherUnitRuns(runs, instead string) error {
 
 // mismatches returns the parts of an existing unit that only systemd can read.
 func (e editedUnit) mismatches(systemctl bool) []mismatch {
-	u, _, err := e.scan(nil)
+	u, reading, err := e.scan(nil)
 	if err != nil { // the hooks report this error
 		return nil
 	}
-	all := u.unit.mismatches(systemctl)
+	reading.Spec.view = u.view
+	all := append(u.unit.mismatches(systemctl), reading.Spec.hiddenDataMismatches()...)
 	if u.unreadable != nil {
 		all = append(all, mismatch{fmt.Errorf("systemd runs etcd with other settings than those of %s, and they cannot be read: %w", e.unitFile, u.unreadable), refusesAdd})
 	}

@@ -35,11 +35,12 @@ func memberIDIn(data []byte) (id cluster.ID) {
 	return id
 }
 
-// onHost returns the host's path for a path of etcd. If a pod has no host path volume for it, the
-// path is unchanged and found is false.
+// onHost returns the host's path for a path of etcd. If a pod has no host path volume for it, or a
+// unit hides it, the path is unchanged and found is false.
 func (h hostSettings) onHost(p string) (_ string, found bool) {
 	if h.pod == nil {
-		return p, true
+		onHost, err := h.spec.view.onHost(p)
+		return cmp.Or(onHost, p), err == nil
 	}
 	m := innermost(h.pod.mounts(), p)
 	if m == nil || m.hostPath == nil {
@@ -56,8 +57,12 @@ func (v Volume) onHost(subPath, p string) string {
 	return p
 }
 
-// dataDir returns the data directory with the host's paths.
+// dataDir returns the data directory with the host's paths; zero if a unit hides it.
 func (h hostSettings) dataDir() (d DataDir) {
+	if h.pod == nil {
+		d, _ = h.spec.view.dataDir(DataDir{Dir: h.spec.DataDir, WALDir: h.spec.WALDir}) // hiddenData reports this error
+		return d
+	}
 	d.Dir, _ = h.onHost(h.spec.DataDir)
 	d.WALDir, _ = h.onHost(h.spec.WALDir)
 	return d
@@ -67,6 +72,7 @@ func (h hostSettings) dataDir() (d DataDir) {
 func (s Spec) dataDirIn(form Form) DataDir {
 	d := s.dataDir()
 	if form != StaticPod {
+		d, _ = s.view.dataDir(d) // hiddenData reports this error
 		return d
 	}
 	if s.Pod.Patch != nil { // a patch can change the volumes

@@ -59,7 +59,7 @@ func interruption(ctx context.Context, err error) error {
 // The hook creates a missing directory of the environment file. It also creates a missing DataDir
 // and parent of WALDir, with Unit.User as their owner.
 func SystemdStart(unitFile string, spec Spec, run Runner) func(context.Context, member.StartSpec) error {
-	return spec.renderedUnit(unitFile, run).start
+	return spec.inUnit(unitFile).renderedUnit(unitFile, run).start
 }
 
 // SystemdStop is the stop hook that belongs to [SystemdStart]: it stops and
@@ -71,7 +71,8 @@ func SystemdStop(unitFile string, run Runner) func(context.Context) error {
 		if info, err := atomicfile.Stat(unitFile); err != nil || info == nil {
 			return err
 		}
-		return guardStop(Environment, environmentFileOf(unitFile), fixedUnitMismatches(unitFile, run == nil).before(run.disable(unitFile)))(ctx)
+		file := renderedFile{location{Environment, environmentFileOf(unitFile)}, Spec{}.inUnit(unitFile), unitFile}
+		return file.guardStop(file.load, fixedUnitMismatches(unitFile, run == nil).before(run.disable(unitFile)))(ctx)
 	}
 }
 
@@ -88,7 +89,10 @@ func environmentFileOf(unitFile string) string {
 func (s Spec) renderedUnit(unitFile string, run Runner) *hostFile {
 	at := location{Environment, cmp.Or(s.Unit.EnvironmentFile, defaultEnvironmentFile)}
 	return &hostFile{
-		location: at, content: renderedFile{at, s, unitFile}, createsDir: true, mismatches: fixedUnitMismatches(unitFile, run == nil),
+		location: at, content: renderedFile{at, s, unitFile}, createsDir: true,
+		mismatches: func() []mismatch {
+			return append(fixedUnitMismatches(unitFile, run == nil)(), s.hiddenDataMismatches()...)
+		},
 		run: func(ctx context.Context, restart bool) error {
 			s.createDataDirs(ctx)
 			return run.systemctl(ctx, startCommands(filepath.Base(unitFile), restart))

@@ -25,6 +25,9 @@ import (
 // service, and keeps the link of a linked unit. ServerVersion is the output of etcd --version, and
 // zero if that fails.
 //
+// DataDir has the host's paths, which BindPaths= or RootDirectory= may change. If the unit hides the
+// data, as PrivateTmp= or RootImage= can, DataDir reports an unknown state and the hooks warn.
+//
 // MayAdd refuses a new member if the path of the data depends on a value that only systemd can look
 // up, or if systemd runs a unit that cannot be read. Start and Stop only warn of that, and all three
 // warn of a masked unit.
@@ -52,7 +55,7 @@ func ExistingUnit(ctx context.Context, unitFile string, run Runner) (member.Conf
 		config.DataDir = unknownDataDir{}
 	}
 	config.Exited = unitExited("/" + found.entry)
-	config.ServerVersion, err = (&Process{Program: settings.spec.Unit.Program}).Version(ctx)
+	config.ServerVersion, err = unit.version(ctx)
 	if err != nil {
 		h.checkMore = func(ctx context.Context) error {
 			warnf(ctx, "cannot check the release of etcd: %v", err)
@@ -111,14 +114,15 @@ func (e editedUnit) readWith(planned service) (hostSettings, location, error) {
 	if u.get("wal-dir").dynamic { // without its log, the data would appear damaged
 		reading.Spec.DataDir = ""
 	}
+	reading.Spec.view = u.view
 	at := u.mainFile()
 	return hostSettings{spec: reading.Spec, memberID: memberIDIn(readText(u.root, at.path).data)}, at, nil
 }
 
 // mainFile returns the file that gets the member ID and new settings.
 func (u *unitScan) mainFile() location {
-	if config := u.absolute(u.configFile()); config != "" {
-		return location{ConfigFile, config}
+	if u.configPath != "" {
+		return location{ConfigFile, u.configPath}
 	}
 	usesFlags := slices.ContainsFunc(u.command[1:], func(w word) bool { return w.set != nil }) &&
 		!isPackaged(u.options["ExecStart"][0].file) && u.env["ETCD_NAME"].label == ""
@@ -174,7 +178,7 @@ func (e editedUnit) filesFor(ctx context.Context, start member.StartSpec) (servi
 		warnf(ctx, "an upgrade of its package would undo the changes to %s. Next: copy the unit to /etc/systemd/system", f.path)
 	}
 	after, err := e.preview(ctx, files)
-	if err == nil && after.dataDir() != before.dataDir() {
+	if err == nil && after.spec.dataDir() != before.spec.dataDir() {
 		err = &SourceError{File: e.unitFile, Rule: "must set a fixed data-dir: otherwise the location of the data depends on the member's name"}
 	}
 	return files, err
@@ -283,8 +287,11 @@ func withDropIns(ctx context.Context, unitFile string, files service, rendered h
 	if err != nil || len(all) == 0 || hidden {
 		return rendered, err
 	}
-	reading, err := ReadUnit(plannedFS{os.DirFS("/"), service{files[0], {"/" + unit.file, files[1].data, unitMode}}}, unitFile)
+	planned := service{files[0], {"/" + unit.file, files[1].data, unitMode}}
+	reading, err := ReadUnit(plannedFS{os.DirFS("/"), planned}, unitFile)
 	merged := hostSettings{spec: reading.Spec, memberID: rendered.memberID}
+	view := viewOfUnit(unitFile, planned)
+	merged.spec.view, rendered.spec.view = view, view
 	if err != nil {
 		warnf(ctx, "cannot check the drop-ins of the unit: %v", err)
 		return rendered, nil

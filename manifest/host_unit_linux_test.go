@@ -81,6 +81,58 @@ func TestExistingUnitStartsAndSealsMemberWhereverItsSettingsAre(t *testing.T) {
 	}
 }
 
+// mountingHosts returns the hooks of a rendered and an existing unit that have these options in a drop-in.
+func mountingHosts(t *testing.T, dataDir, options string) []member.Config {
+	t.Helper()
+	files := map[string]string{"sample.service.d/a.conf": "[Service]\n" + options}
+	spec := hookSpec(t)
+	spec.DataDir = dataDir
+	rendered := spec.Systemd(unitWithFiles(t, files), (&systemctl{}).run)
+	files["sample.service"] = "[Service]\nExecStart=DIR/etcd --data-dir=" + dataDir
+	edited, err := ExistingUnit(t.Context(), unitWithFiles(t, files), (&systemctl{}).run)
+	require.NoError(t, err)
+	return []member.Config{rendered, edited}
+}
+
+func TestHooksFindDataThatUnitMounts(t *testing.T) {
+	spec, seenByEtcd, start := hookSpec(t), t.TempDir(), startOf(twoMembers)
+	withData(t, spec)
+	for _, config := range mountingHosts(t, seenByEtcd, "BindPaths="+spec.DataDir+":"+seenByEtcd) {
+		assert.Equal(t, DataDir{Dir: spec.DataDir}, config.DataDir)
+		require.NoError(t, config.MayAdd(t.Context(), joiner))
+		require.NoError(t, config.Start(t.Context(), start))
+		require.NoError(t, config.HostFile.Seal(t.Context(), cluster.Member{ID: start.MemberID, PeerURLs: start.PeerURLs}, hostfile.MayBeDown))
+	}
+}
+
+func TestFoundingChecksDataThatUnitMounts(t *testing.T) {
+	spec, first := hookSpec(t), Founding{Name: "a", PeerURLs: []string{"http://127.0.0.1:1"}}
+	damaged := dirWithFiles(t, map[string][]byte{"member/wal/0000000000000000-0000000000000000.wal": []byte("text")})
+	option := "BindPaths=" + damaged + ":" + spec.DataDir
+	for _, config := range mountingHosts(t, spec.DataDir, option) {
+		_, err := first.Ensure(t.Context(), config)
+		assert.ErrorIs(t, err, member.ErrDataDamaged)
+	}
+	unit := unitWithFiles(t, map[string]string{"sample.service.d/a.conf": "[Service]\n" + option})
+	err := spec.FoundOn(t.Context(), first, func(s Spec) member.Config { return s.Systemd(unit, (&systemctl{}).run) })
+	assert.ErrorIs(t, err, member.ErrDataDamaged)
+}
+
+func TestUnitThatHidesDataWarnsAndRefusesOnlyFounding(t *testing.T) {
+	dir := t.TempDir()
+	for _, option := range []string{"TemporaryFileSystem=", "RootImage="} {
+		for _, config := range mountingHosts(t, dir, option+dir) {
+			data, err := config.DataDir.Inspect(t.Context())
+			require.NoError(t, err)
+			assert.Equal(t, cluster.DataUnknown, data.Kind)
+			_, err = Founding{Name: joiner.Name, PeerURLs: joiner.PeerURLs}.Ensure(t.Context(), config)
+			require.ErrorContains(t, err, option)
+			assert.Contains(t, warningsDuring(t, func(ctx context.Context) { require.NoError(t, config.MayAdd(ctx, joiner)) }), option)
+			require.NoError(t, config.Start(t.Context(), startOf(twoMembers)))
+		}
+	}
+}
+
 func TestFaultyUnitIsRefusedByPlanAndBeforeFirstChange(t *testing.T) {
 	for want, dropIn := range map[string]string{
 		"force-new-cluster":    "Environment=ETCD_FORCE_NEW_CLUSTER=true",

@@ -79,9 +79,10 @@ type Spec struct {
 	Unit Unit
 
 	founds bool // this Spec creates a new cluster; only Found sets it
-	// onFile receives the file type and path from Spec.StaticPod and similar methods. FoundOn sets it to
+	// onFile receives the file and the view from Spec.StaticPod and similar methods. FoundOn sets it to
 	// find the first member's file.
-	onFile func(form Form, path string)
+	onFile func(location, *unitView)
+	view   *unitView // the file system of etcd's unit; only the ready-made hooks set it
 }
 
 // TLS holds the certificate files of one port. Set CertFile and KeyFile together.

@@ -203,11 +203,16 @@ func linkTarget(root fs.FS, link string) string {
 }
 
 // realPath resolves the symbolic links in a path of root. The file may be missing.
-func realPath(root fs.FS, file string) (resolved string) {
+func realPath(root fs.FS, file string) string {
+	return followLinks(file, func(name string) (string, error) { return fs.ReadLink(root, name) })
+}
+
+// followLinks is realPath for the links that readLink reads.
+func followLinks(file string, readLink func(name string) (string, error)) (resolved string) {
 	rest := strings.Split(file, "/")
 	for links := 0; len(rest) > 0; {
 		next := inRoot(path.Join(resolved, rest[0]))
-		target, err := fs.ReadLink(root, next)
+		target, err := readLink(next)
 		if rest = rest[1:]; err != nil || links == maxLinks {
 			resolved = next
 			continue

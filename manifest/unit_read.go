@@ -28,6 +28,8 @@ type unitScan struct {
 
 	unit       installedUnit // zero if only the unit file is available
 	unreadable error         // why the unit that systemd loads cannot be read; nil if this is that unit
+	view       *unitView     // nil if etcd sees the host's files, or if only the unit file is available
+	configPath string        // the host's path of etcd's config file; "" if there is none
 
 	files    map[string]*buffer // the files that were read from root, by path
 	envNames []string           // the paths of the environment files among them, in order
@@ -43,6 +45,11 @@ func (u *unitScan) apply(b *buffer, file string) error {
 		o.file = file
 		if u.options = withEntry(u.options, o.name, append(u.options[o.name], o)); o.value == "" {
 			delete(u.options, o.name)
+		}
+		if o.value == "" && slices.Contains(bindOptions, o.name) { // these options share one list
+			for _, name := range bindOptions {
+				delete(u.options, name)
+			}
 		}
 	}
 	u.envFiles = mapped(u.options["EnvironmentFile"], func(o unitOption) string { return o.value })
@@ -94,6 +101,9 @@ func (u *unitScan) load() error {
 		return fault(0, "must have one ExecStart, not %d, in the section [Service]", len(starts))
 	}
 	u.fail(inFile(u.setCommand(starts[0].words), starts[0].file))
+	if u.root != nil {
+		u.view = u.findView()
+	}
 	return u.err
 }
 
@@ -114,10 +124,15 @@ func (u *unitScan) setVariable(w word, file string) error {
 	return nil
 }
 
+// commandPrefix returns the special characters before the program in ExecStart=.
+func commandPrefix(program word) string {
+	return strings.TrimSuffix(program.text, strings.TrimLeft(program.text, "@-:+!|"))
+}
+
 func (u *unitScan) setCommand(words []word) error {
 	program, args := words[0], words[1:]
-	program.text = strings.TrimLeft(program.text, "@-:+!|")
-	prefix := strings.TrimSuffix(words[0].text, program.text)
+	prefix := commandPrefix(program)
+	program.text = program.text[len(prefix):]
 	if strings.Contains(prefix, "@") && len(args) > 0 {
 		program.append, args = args[0].append, args[1:] // skip the process name
 	}
@@ -223,8 +238,8 @@ func (u *unitScan) absolute(p string) string {
 
 // complete fills Spec.Unit and makes all paths absolute.
 func (u *unitScan) complete(r *Reading) error {
-	if root := cmp.Or(u.last("RootDirectory").text, u.last("RootImage").text, "/"); root != "/" {
-		return fault(0, "runs etcd with the root directory %s, so its paths differ from the host's: write the Spec by hand", root)
+	if u.root == nil {
+		u.fail(u.checkHostRoot())
 	}
 	s := &r.Spec
 	s.Unit = Unit{Program: u.command[0].text, User: u.last("User").text, Group: u.last("Group").text}
@@ -257,6 +272,9 @@ func (u *unitScan) complete(r *Reading) error {
 // The same applies to the variables that systemd sets: ${STATE_DIRECTORY} and the other
 // directories, ${HOME} and ${USER} from /etc/passwd, and those of DefaultEnvironment.
 //
+// The Spec has the paths that etcd sees. Unplaced reports those that differ on the host, as with
+// BindPaths. RootDirectory and RootImage are errors; [ExistingUnit] accepts them.
+//
 // The limits of [Read] apply to the sum of the unit's files, and to the sum of the expanded values.
 //
 // Every error is a [*SourceError]. A setting that depends on another specifier is
@@ -268,13 +286,20 @@ func (u *unitScan) complete(r *Reading) error {
 func ReadUnit(root fs.FS, file string) (Reading, error) {
 	u, r, err := readUnit(root, findUnit(root, inRoot(file)))
 	if err == nil {
-		err = inFile(u.locate(u.checkResolved()), "/"+u.unit.file)
+		err = inFile(cmp.Or(u.checkHostRoot(), u.locate(u.checkResolved())), "/"+u.unit.file)
 	}
 	if err != nil {
 		return Reading{}, err
 	}
 	for _, m := range u.unit.mismatches(false) {
 		r.unplaced(0, u.unit.name(), "%v", m.err)
+	}
+	for _, name := range pathSettings {
+		if onHost, err := u.view.onHost(r.Spec.get(name)); err != nil {
+			r.unplaced(0, name, "%v", err)
+		} else if onHost != r.Spec.get(name) {
+			r.unplaced(0, name, "is mounted by the unit from the host's %s", onHost)
+		}
 	}
 	return r, nil
 }
@@ -354,8 +379,11 @@ func (u *unitScan) reading() (Reading, error) {
 		return Reading{}, unresolvedFault(f)
 	}
 	if config := u.absolute(u.configFile()); config != "" { // etcd then ignores flags and variables
-		b := readText(u.root, config)
-		r, err := Read(ConfigFile, config, b.data)
+		if err := u.findConfig(config); err != nil {
+			return Reading{}, err
+		}
+		b := readText(u.root, u.configPath)
+		r, err := Read(ConfigFile, u.configPath, b.data)
 		err = cmp.Or(u.complete(&r), b.err, err)
 		return r, err
 	}
@@ -363,6 +391,19 @@ func (u *unitScan) reading() (Reading, error) {
 	u.fail(checkDuplicates(u.settings))
 	r, err := u.read()
 	return r, cmp.Or(u.err, err)
+}
+
+// findConfig sets configPath for etcd's path config. If a mount may hide the host's file at that path,
+// the file is still used, but the paths in it count as unknown.
+func (u *unitScan) findConfig(config string) error {
+	onHost, err := u.view.onHost(config)
+	var hidden unknownPathError
+	if errors.As(err, &hidden) && u.ownRoot() == "" && u.exists(config) {
+		u.configPath, u.view = config, u.unknownView(hidden.option)
+		return nil
+	}
+	u.configPath = onHost
+	return err
 }
 
 func (u *unitScan) take(file string) error {
