@@ -55,7 +55,7 @@ func (h *hostFile) checkTakeover(ctx context.Context, old, m cluster.Member, nex
 
 func (t takeover) tryAddresses(ctx context.Context, peerURLs []string) error {
 	if !t.sharesNetwork(ctx) {
-		warnf(ctx, "cannot check etcd's addresses before the removal of %s, because this program may be in another network namespace: compare them with the host's addresses", t.old)
+		t.warnOfUnseenNetwork(ctx)
 		return nil
 	}
 	faults := t.tryListeners(ctx)
@@ -63,6 +63,20 @@ func (t takeover) tryAddresses(ctx context.Context, peerURLs []string) error {
 		faults = append(faults, t.tryPeerURL(ctx, peer))
 	}
 	return errors.Join(faults...)
+}
+
+// warnOfUnseenNetwork warns that the addresses are unchecked. On a new host, wrong addresses look the
+// same as another network namespace.
+func (t takeover) warnOfUnseenNetwork(ctx context.Context) {
+	missing := filter(t.next.listeners(), func(u *url.URL) bool { return errors.Is(bindListener(ctx, u), syscall.EADDRNOTAVAIL) })
+	if len(missing) == 0 {
+		warnf(ctx, "cannot check etcd's addresses before the removal of %s, because this program may be in another network namespace: "+
+			"compare them with the host's addresses", t.old)
+		return
+	}
+	warnf(ctx, "this host has none of the listen addresses %s, so etcd will exit after the removal of %s, "+
+		"unless this program is in another network namespace and cannot check etcd's addresses. "+
+		"Next: compare the listen URLs with the host's addresses", strings.Join(unique(mapped(missing, (*url.URL).Hostname)), ", "), t.old)
 }
 
 // sharesNetwork reports whether this program evidently sees the network of etcd. Every namespace has
@@ -161,7 +175,7 @@ func (t takeover) seesTLSFiles() bool {
 }
 
 // providesFiles lists the options with which a unit can create files, or show etcd other files than the host's.
-var providesFiles = strings.Fields(`ExecStartPre ExecCondition BindPaths BindReadOnlyPaths
+var providesFiles = strings.Fields(`ExecStartPre ExecCondition BindPaths BindReadOnlyPaths RootDirectory RootImage
 	LoadCredential LoadCredentialEncrypted SetCredential SetCredentialEncrypted ImportCredential`)
 
 // mayWriteFilesAtStart reports whether other code than etcd runs at its start, and may write its TLS files.
@@ -170,8 +184,13 @@ func (h *hostFile) mayWriteFilesAtStart(next hostSettings) bool {
 	case next.pod != nil:
 		return len(items(child(next.pod.root, "spec", "initContainers")))+len(items(child(next.pod.root, "spec", "containers"))) > 1
 	case isUnit:
-		u, err := openUnit(os.DirFS("/"), inRoot(unit.unitFile))
-		return err != nil || mayWrapEtcd(next.spec.Unit.Program) || slices.ContainsFunc(providesFiles, func(name string) bool { return len(u.options[name]) > 0 })
+		u, _, err := unit.scan(nil)
+		if err != nil {
+			return true
+		}
+		byOption := slices.ContainsFunc(providesFiles, func(name string) bool { return len(u.options[name]) > 0 })
+		files := mapped(filter(pathSettings, func(name string) bool { return strings.HasSuffix(name, "-file") }), next.spec.get)
+		return byOption || mayWrapEtcd(next.spec.Unit.Program) || u.startsOtherUnit(files)
 	}
 	return h.program == "" || mayWrapEtcd(h.program)
 }

@@ -67,7 +67,8 @@ func TestMayAddTriesAddressesBeforeRemovalOfRunningVoter(t *testing.T) {
 		"old server is forwarded":     {listensAt: peer, oldURL: free, newURL: free, warning: "unless it is forwarded"},
 		"wildcard with same address":  {listensAt: wildcard, oldURL: peer, newURL: peer},
 		"wildcard with wrong address": {listensAt: wildcard, oldURL: peer, newURL: mistyped, warning: "this host lacks that address"},
-		"other network namespace":     {listensAt: hidden, oldURL: hidden, newURL: free, clientURL: absentURL, warning: "cannot check etcd's addresses"},
+		"other network namespace":     {listensAt: hidden, oldURL: hidden, newURL: free, warning: "may be in another network namespace"},
+		"no listen address":           {listensAt: absentURL + "0", oldURL: peer, newURL: peer, warning: "none of the listen addresses 192.0.2.1,"},
 	} {
 		for kind, host := range takeoverHosts(t) {
 			t.Run(name+"/"+kind, func(t *testing.T) {
@@ -134,6 +135,11 @@ func TestMayAddRefusesUnusableKeyOnlyIfNothingCanWriteIt(t *testing.T) {
 		"other address":          {config: unit(other, "", "")},
 		"no directory is seen":   {config: unit(TLS{CertFile: good.CertFile + "x/cert", KeyFile: good.CertFile + "x/key"}, "", "")},
 		"ExecStartPre":           {config: unit(missing, "ExecStartPre=/bin/true", "")},
+		"required service":       {config: unit(missing, "[Unit]\nRequires=a.target certs.service\nRequires=\n[Service]", "")},
+		"wanted service":         {config: unit(missing, "[Unit]\nWants=certs.service\n[Service]", "")},
+		"required mount":         {config: unit(missing, "[Unit]\nRequiresMountsFor="+filepath.Dir(good.KeyFile)+"\n[Service]", "")},
+		"other mount":            {config: unit(missing, "[Unit]\nRequiresMountsFor=/other\n[Service]", ""), refusal: "no such file"},
+		"required target":        {config: unit(missing, "[Unit]\nRequires=a.target\nAfter=b.service\n[Service]", ""), refusal: "no such file"},
 		"script":                 {config: unit(missing, "", "#!/bin/sh\n")},
 		"pod with a missing key": {config: pod(missing, ""), refusal: "no such file"},
 		"init container":         {config: pod(missing, "  initContainers:\n  - {name: keys, image: keys}\n")},

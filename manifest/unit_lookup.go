@@ -145,15 +145,18 @@ func (u installedUnit) installAliases(root fs.FS) (names []string) {
 // dropIns returns the drop-ins of a unit, sorted by file name. If two have the same name, the main
 // name has priority over an alias. Then the directory's priority decides, then the more specific
 // unit name. service.d has the lowest priority.
-func (u installedUnit) dropIns(root fs.FS) []string {
+func (u installedUnit) dropIns(root fs.FS) []string { return confFiles(root, u.dirs(".d")) }
+
+// dirs returns the directories with this suffix that extend the unit, highest priority first.
+func (u installedUnit) dirs(suffix string) []string {
 	parents := append(slices.Clone(unitDirs), path.Dir(u.entry))
 	var dirs []string
 	for _, name := range slices.Concat([]string{u.name()}, u.aliases, []string{"service"}) {
 		for _, parent := range parents {
-			dirs = append(dirs, mapped(dropInNames(name), func(name string) string { return path.Join(parent, name+".d") })...)
+			dirs = append(dirs, mapped(dropInNames(name), func(name string) string { return path.Join(parent, name+suffix) })...)
 		}
 	}
-	return confFiles(root, dirs)
+	return dirs
 }
 
 // dropInNames returns the unit names whose drop-ins apply to a unit, the most specific one first.

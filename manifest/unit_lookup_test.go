@@ -165,3 +165,12 @@ func FuzzUnitSearchPath(f *testing.F) {
 		}
 	})
 }
+
+func TestDependencyIsFoundInDropInOrLink(t *testing.T) {
+	for file, want := range map[string]bool{".d/a.conf": true, ".requires/certs.service": true, ".wants/network.target": false} {
+		root := hostFiles(map[string]string{unitPath: "[Service]\nExecStart=/etcd", unitPath + file: "[Unit]\nBindsTo=certs.service"})
+		u, err := openUnit(root, inRoot(unitPath))
+		require.NoError(t, err)
+		assert.Equal(t, want, u.startsOtherUnit(nil), file)
+	}
+}
