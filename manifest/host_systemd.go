@@ -51,7 +51,8 @@ func interruption(ctx context.Context, err error) error {
 // SystemdStart returns a start hook for [member.Config]. The hook writes spec's environment file to
 // Unit.EnvironmentFile and its unit to unitFile, which must be in a directory that systemd reads.
 // Then it reloads systemd, and enables and starts the unit. It does not wait for etcd, because a
-// learner can take long to become ready. A nil run means [Exec].
+// learner can take long to become ready. A nil run means [Exec]. If the unit cannot be enabled, the
+// hook fails for a new member, and only warns for a restart.
 //
 // A running etcd is restarted if a file has changed. This includes a new member ID, which is stored
 // in a comment. After a crash, the next call performs a pending restart, like [ConfigFileStart].
@@ -95,7 +96,7 @@ func (s Spec) renderedUnit(unitFile string, run Runner) *hostFile {
 		},
 		run: func(ctx context.Context, restart bool) error {
 			s.createDataDirs(ctx)
-			return run.systemctl(ctx, startCommands(filepath.Base(unitFile), restart))
+			return run.start(ctx, filepath.Base(unitFile), restart)
 		},
 		checkMore: func(ctx context.Context) error {
 			_, missing := exec.LookPath(cmp.Or(s.Unit.Program, defaultProgram))
@@ -108,11 +109,30 @@ func (s Spec) renderedUnit(unitFile string, run Runner) *hostFile {
 	}
 }
 
-func startCommands(unit string, restart bool) [][]string {
-	if restart {
-		return [][]string{{"daemon-reload"}, {"enable", unit}, {"restart", "--no-block", unit}}
+type memberRestartKey struct{}
+
+// withMemberRestart returns the context for a run function, which records whether the member has run before.
+func withMemberRestart(ctx context.Context, start member.StartSpec) context.Context {
+	return context.WithValue(ctx, memberRestartKey{}, start.Restart || hasRun(start))
+}
+
+// start enables and starts the unit, or restarts it if its files have changed. A member that has run
+// before is started even if the unit cannot be enabled, because the quorum may need it.
+func (run Runner) start(ctx context.Context, unit string, changed bool) error {
+	verb := "start"
+	if changed {
+		verb = "restart"
+		if err := run.systemctl(ctx, [][]string{{"daemon-reload"}}); err != nil {
+			return err
+		}
 	}
-	return [][]string{{"enable", unit}, {"start", "--no-block", unit}}
+	if err := run.systemctl(ctx, [][]string{{"enable", unit}}); err != nil {
+		if isRestart, _ := ctx.Value(memberRestartKey{}).(bool); !isRestart || ctx.Err() != nil {
+			return err
+		}
+		warnf(ctx, "etcd may stay stopped after the next boot: %v. Next: correct the cause, and run systemctl enable %s", err, unit)
+	}
+	return run.systemctl(ctx, [][]string{{verb, "--no-block", unit}})
 }
 
 func (run Runner) systemctl(ctx context.Context, commands [][]string) error {
