@@ -45,7 +45,7 @@ WantedBy=multi-user.target
 	h.run("useradd --system etcd; install -d -o etcd -m 700 " + dataDir + "; systemctl daemon-reload")
 }
 
-func TestExistingUnitWithFlagsOrConfigFileJoinsAndStaysDownIfWiped(t *testing.T) {
+func TestExistingUnitWithFlagsConfigFileOrScriptJoinsAndStaysDownIfWiped(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		a, b, c := s.founder(), s.host(), s.host()
 		b.writeUnit(`--data-dir /var/lib/etcd --listen-peer-urls https://$ADDRESS:2380 \
@@ -70,7 +70,33 @@ client-transport-security:`+files+"peer-transport-security:"+files))
 			h.etcdjoin(a, joinByUnit+" --rejoin --yes").succeeds()
 		}
 		s.requireCluster(a, b, c)
+
+		c.etcdjoin(a, "remove --yes --unit etcd "+c.name).succeeds()
+		c.switchToScriptWithMountedData()
+		c.etcdjoin(a, joinByUnit).succeeds()
+		c.requireSealed("/etc/etcd.conf")
+		c.run("test -d /srv/disk/member; systemctl stop etcd")
+		c.etcdjoin(a, joinByUnit).succeeds() // the data is found, so the member restarts
+		require.Equal(t, c.etcdPID(), c.run("systemctl show --value --property MainPID etcd"))
+		s.requireCluster(a, b, c)
 	})
+}
+
+// switchToScriptWithMountedData lets a shell start etcd, from an environment file with headings.
+func (h *host) switchToScriptWithMountedData() {
+	h.write(unitFile+".d/script.conf", `[Service]
+EnvironmentFile=/etc/etcd.conf
+BindPaths=/srv/disk:/var/lib/etcd
+ExecStart=
+ExecStart=/bin/bash -c "GOMAXPROCS=$(nproc) /usr/local/bin/etcd"
+`)
+	settings := "[Member]\nETCD_DATA_DIR=/var/lib/etcd\n[Security]\n"
+	for flag := range strings.FieldsSeq(tlsFlags) {
+		name, value, _ := strings.Cut(strings.TrimPrefix(flag, "--"), "=")
+		settings += "ETCD_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_")) + "=" + value + "\n"
+	}
+	h.write("/etc/etcd.conf", settings)
+	h.run("install -d -o etcd -m 700 /srv/disk; systemctl daemon-reload")
 }
 
 func TestProcessStartedInsideServiceEndsWithItAfterWarning(t *testing.T) {

@@ -27,6 +27,7 @@ func (h *host) assertReadsLikeSystemd() {
 			"${STATE_DIRECTORY}${RUNTIME_DIRECTORY}${CACHE_DIRECTORY}${LOGS_DIRECTORY}${CONFIGURATION_DIRECTORY}"),
 		"user":    service("User=homed", "${HOME}/${USER}/${LOGNAME}"),
 		"manager": service("", "${DISK}${HOME}"),
+		"ignored": service("EnvironmentFile=/etc/ignored", "/${A}/${B}"),
 		"hidden":  service("", "/packaged"),
 		"linked":  service("", "/packaged"),
 		"aliased": service("", "/${A}/${B}") + "[Install]\nAlias=alias.service\n",
@@ -36,6 +37,7 @@ func (h *host) assertReadsLikeSystemd() {
 	}
 	for path, text := range map[string]string{
 		etc + "hidden.service":           service("", "/copy"),
+		"/etc/ignored":                   "[Member]\nit's text \\\nA=a\n='\nB=b\nB\nset B=no\nx.y='\nA=no\n'\n",
 		"/opt/other.service":             service("", "/link/%N${A}"),
 		"/opt/other.service.d/a.conf":    "[Service]\nEnvironment=A=beside\n",
 		etc + "alias.service.d/a.conf":   "[Service]\nEnvironment=A=alias\n",
@@ -53,10 +55,46 @@ func (h *host) assertReadsLikeSystemd() {
 	}
 }
 
+// assertFollowsMountsLikeSystemd starts units whose etcd only writes a damaged log. The command must
+// report that log, or that the host has no fixed path for it.
+func (h *host) assertFollowsMountsLikeSystemd() {
+	const log = "/member/wal/0000000000000000-0000000000000000.wal"
+	h.write("/usr/local/mark/etcd", "#!/bin/sh\n[ $# = 0 ] && mkdir -p $ETCD_DATA_DIR/member/wal && echo text >$ETCD_DATA_DIR"+log+"\n")
+	h.run("chmod 755 /usr/local/mark/etcd; mkdir -p /disk/{a:b,c,d,e} /jail/inner /srv/real")
+	h.run("ln -s usr/{bin,lib,lib64} /jail; ln -s /inner /jail/link; ln -s real /srv/link")
+	const jail = "RootDirectory=/jail\nBindReadOnlyPaths=/usr\n"
+	units := []struct{ options, dir, onHost string }{
+		{`BindPaths="/disk/a:b":/srv/link -/missing:/srv/real/a`, "/srv/real/a", "/disk/a:b/a"},
+		{"BindPaths=/disk/c:/srv\nBindReadOnlyPaths=", "/srv/reset", "/srv/reset"},
+		{"StateDirectory=same\nBindPaths=/disk/d:/var/lib/same", "/var/lib/same", "/disk/d"},
+		{"StateDirectory=inner\nBindPaths=/disk/e:/var/lib", "/var/lib/inner", "/var/lib/inner"},
+		{jail, "/link/a", "/jail/inner/a"},
+		{jail + "StateDirectory=jailed", "/var/lib/jailed", "/var/lib/jailed"},
+		{"DynamicUser=yes\nStateDirectory=dynamic", "/var/lib/dynamic", "/var/lib/dynamic"},
+		{"DynamicUser=yes", "/var/tmp/hidden", ""},
+		{"PrivateTmp=yes", "/tmp/hidden", ""},
+		{"TemporaryFileSystem=/srv", "/srv/hidden", ""},
+	}
+	for i, u := range units {
+		name := fmt.Sprint("mounts", i)
+		h.write("/etc/systemd/system/"+name+".service",
+			"[Service]\nType=oneshot\nExecStart=/usr/local/mark/etcd\nEnvironment=ETCD_DATA_DIR="+u.dir+"\n"+u.options+"\n")
+		h.run("systemctl start " + name)
+		founding := h.etcdjoin(h, "init $SELF --unit "+name)
+		if u.onHost == "" {
+			h.run("test ! -e " + u.dir)
+			founding.fails("path for " + u.dir + " is unknown")
+		} else {
+			founding.fails(" " + u.onHost + "/member/wal")
+		}
+	}
+}
+
 func TestUnitsAreReadLikeSystemdAndLinkedUnitSurvivesStop(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		a, b := s.founder(), s.host()
 		a.assertReadsLikeSystemd()
+		a.assertFollowsMountsLikeSystemd()
 
 		b.write("/opt/etcd/etcd.service", b.expand(strings.Join([]string{
 			"[Service]", "Type=notify", "StateDirectory=linked",
