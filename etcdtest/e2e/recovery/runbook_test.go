@@ -27,6 +27,9 @@ func (s *site) stopAndBackUp() {
 	inParallel(s.hosts[1:], (*host).stop)
 	survivor := s.hosts[0]
 	assert.Contains(s.t, survivor.run(procedure(s.t, "status")), "RAFT INDEX")
+	for _, name := range []string{"back-up", "revision", "force-new-cluster", "restore", "archive", "archive-wal"} {
+		assert.Regexp(s.t, "^etcd still runs.*\n$", survivor.run("! ("+procedure(s.t, name)+")"), name)
+	}
 	survivor.stop()
 	survivor.run(procedure(s.t, "back-up"))
 }
