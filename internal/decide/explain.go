@@ -85,10 +85,10 @@ func withWrongServers(c Case, err error) error {
 
 // waitingForPeers explains why the own server does not respond after a start on its data.
 func waitingForPeers(c Case) error {
-	inData, others := memberInData(c), NeededVoters(c)
-	err := fmt.Errorf("%w; etcd was started on its data%s", c.ReadErr, others)
+	inData := memberInData(c)
+	err := fmt.Errorf("%w; etcd was started on its data%s", c.ReadErr, NeededVoters(c))
 	switch {
-	case inData.ID != 0 && !inData.Learner && others == "":
+	case inData.ID != 0 && !inData.Learner && len(otherVotersInData(c)) == 0:
 		return reason.WithHint(err, "read etcd's log: this host is the only voter; if etcd runs, add its client URL to the endpoints")
 	case inData.ID != 0 && !peerurl.SameSet(inData.PeerURLs, c.PeerURLs):
 		return reason.WithHint(fmt.Errorf("%w, which list it at %s", err, strings.Join(inData.PeerURLs, " and ")),
@@ -97,18 +97,36 @@ func waitingForPeers(c Case) error {
 	return reason.WithHint(err, "read this member's log, pass the other members as endpoints too, and start those that are down")
 }
 
-// NeededVoters describes the other voters that this host's data lists; "" if there are none.
+// NeededVoters describes the other voters that this host's data lists; "" if there are none, or if
+// that list is outdated.
 func NeededVoters(c Case) string {
-	var others []string
+	others := otherVotersInData(c)
+	if len(others) == 0 || dataListIsOutdated(c) {
+		return ""
+	}
+	return "; this member needs a quorum with " + strings.Join(others, "; ")
+}
+
+func otherVotersInData(c Case) (others []string) {
 	for _, m := range c.Data.Members {
 		if m.ID != c.Data.MemberID && !m.Learner {
 			others = append(others, m.String())
 		}
 	}
-	if len(others) == 0 {
-		return ""
+	return others
+}
+
+// dataListIsOutdated reports whether the data's member list has a peer URL twice, or lacks its own member.
+// A restore with etcd 3.4 keeps the former members in the database, and a DataDir may report them.
+func dataListIsOutdated(c Case) bool {
+	var urls []string
+	for _, m := range c.Data.Members {
+		if peerurl.Overlap(urls, m.PeerURLs) {
+			return true
+		}
+		urls = append(urls, m.PeerURLs...)
 	}
-	return "; this member needs a quorum with " + strings.Join(others, "; ")
+	return memberInData(c).ID == 0
 }
 
 func oneWay(m cluster.Seen) error {
