@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/lifesign"
 	"github.com/etcdjoin/etcdjoin/internal/hook"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/probe"
@@ -262,14 +263,14 @@ func (l *Looker) leaderMetrics(ctx context.Context, s Snapshot) (Metrics, error)
 // declared dead.
 func (l *Looker) signOfLife(ctx context.Context, m Seen) string {
 	if m.Liveness == Alive {
-		return "it responds"
+		return string(lifesign.Running)
 	}
 	list, err := l.client.PeerMembers(ctx, m.Target)
 	switch {
 	case err == nil:
-		return fmt.Sprintf("its peer port responds (cluster %s)", list.ClusterID)
+		return lifesign.PeerPort.Text(fmt.Sprint("cluster ", list.ClusterID))
 	case isResponse(err):
-		return fmt.Sprintf("its peer port responds: %v", err)
+		return lifesign.PeerPort.Text(err.Error())
 	}
 	return ""
 }
