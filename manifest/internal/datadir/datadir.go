@@ -57,7 +57,7 @@ func (d Dir) inspectLog() cluster.DataInfo {
 		ClusterID: cluster.ID(id.ClusterID),
 		MemberID:  cluster.ID(id.MemberID),
 		Snapshot:  snapshot,
-		Members:   listedMembers(d.Database()),
+		Members:   d.withoutFormerMembers(listedMembers(d.Database()), id.MemberID),
 	}
 }
 

@@ -8,11 +8,30 @@ import (
 	"slices"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/wal"
 )
 
 // listedMembers returns the members stored in the database at path; nil if they are unreadable.
 func listedMembers(path string) []cluster.Member {
 	members, _ := readDatabase(path, membersIn)
+	return members
+}
+
+// withoutFormerMembers returns the listed members that raft knows; all of them if that cannot be
+// determined. A restore with etcd 3.4 keeps the members of the old cluster in the database permanently.
+func (d Dir) withoutFormerMembers(listed []cluster.Member, own uint64) (members []cluster.Member) {
+	var others []uint64
+	for _, m := range listed {
+		if uint64(m.ID) != own {
+			others = append(others, uint64(m.ID))
+		}
+	}
+	former := wal.NonMembers(d.walDir(), d.snapDir(), others)
+	for _, m := range listed {
+		if !slices.Contains(former, uint64(m.ID)) {
+			members = append(members, m)
+		}
+	}
 	return members
 }
 

@@ -95,17 +95,16 @@ func walNames(dir string) ([]string, error) {
 func segments(dir string) (paths []string, err error) {
 	names, err := walNames(dir)
 	for _, name := range names {
-		if isSegment(name) {
+		if _, isSegment := firstIndexOf(name); isSegment {
 			paths = append(paths, filepath.Join(dir, name))
 		}
 	}
 	return paths, err
 }
 
-// isSegment reports whether etcd reads a file of this name as a segment; it
-// ignores all others.
-func isSegment(name string) bool {
-	var seq, index uint64
+// firstIndexOf returns the raft index in the name of a segment. etcd ignores files with other names.
+func firstIndexOf(name string) (index uint64, isSegment bool) {
+	var seq uint64
 	_, err := fmt.Sscanf(name, "%016x-%016x.wal", &seq, &index)
-	return err == nil
+	return index, err == nil
 }
