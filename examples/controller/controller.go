@@ -5,6 +5,9 @@
 // [Next] decides, as a pure function. [Controller.Reconcile] reads the cluster and acts through Step
 // and RemoveStep, which check the quorum again. [MayStop] is the check for a rolling restart.
 //
+// [Controller] needs access to each member's disk and process. [PodController] is for an operator
+// without that access, such as the operator of a StatefulSet. docs/controllers.md explains both.
+//
 // The controller starts only desired members. Keep the server of an unwanted member running until
 // Reconcile returns 0, because the quorum may need it. Then delete its pod or machine.
 package controller
@@ -31,7 +34,7 @@ const retryAfter = time.Second
 type Controller struct {
 	// Etcd should have ClientConfig.ClusterID set, because all members of another cluster would count as unwanted.
 	Etcd cluster.Client
-	// Host returns the hooks of a member's pod or machine. Start and DataDir are required.
+	// Host returns the hooks of a member's pod or machine. Start and DataDir are required; without a DataDir, use [PodController].
 	Host func(Member) member.Config
 	// Memory has the state of each join by peer URL, and of the current removal by ID. An operator
 	// stores it in its object's status. Without it, a join takes longer and its stall goes unnoticed.
@@ -52,7 +55,7 @@ func (c *Controller) Reconcile(ctx context.Context, desired []Member) (after tim
 	for _, m := range desired {
 		if _, listed := m.in(s); listed || readErr != nil && c.hasData(ctx, m) {
 			pause, stepErr := c.join(ctx, m)
-			after, err = max(after, pause), errors.Join(err, stepErr)
+			after, err = sooner(after, pause), errors.Join(err, stepErr)
 		}
 	}
 	if readErr != nil {
@@ -69,12 +72,22 @@ func (c *Controller) Reconcile(ctx context.Context, desired []Member) (after tim
 	case Remove:
 		after, err = c.remove(ctx, next, desired)
 	case Wait:
-		if old, blocked := s.ByID(next.Old); blocked {
-			err = fmt.Errorf("%s must be removed before its name can join at a new peer URL, but %w. It was kept. "+
-				"Next: choose another name, or run three or more healthy voters", old.Member, MayStop(s))
-		}
+		err = cmp.Or(blockedMove(s, next), err)
 	}
 	return cmp.Or(after, retryAfter), err
+}
+
+// sooner returns the shorter of two delays. A delay of 0 requests no further call, so it is ignored.
+func sooner(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
+
+// blockedMove returns an error if the wait is for a removal that [MayStop] prevents.
+func blockedMove(s cluster.Snapshot, wait Step) error {
+	old, blocked := s.ByID(wait.Old)
+	if !blocked {
+		return nil
+	}
+	return fmt.Errorf("%s must be removed before its name can join at a new peer URL, but %w. It was kept. "+
+		"Next: choose another name, or run three or more healthy voters", old.Member, MayStop(s))
 }
 
 // validate rejects a list that is probably a mistake, because each omitted member would be removed.
@@ -96,7 +109,11 @@ func validate(desired []Member) error {
 }
 
 func (c *Controller) hasData(ctx context.Context, m Member) bool {
-	data, err := c.Host(m).DataDir.Inspect(ctx)
+	dir := c.Host(m).DataDir
+	if dir == nil {
+		return false
+	}
+	data, err := dir.Inspect(ctx)
 	return err == nil && data.Kind == cluster.DataMember
 }
 

@@ -181,6 +181,23 @@ func TestOneOrTwoControllersKilledAtRandomReachDesiredMembers(t *testing.T) {
 	}
 }
 
+func hang(fake *clustertest.Cluster, id cluster.ID) {
+	for _, op := range []clustertest.Op{
+		clustertest.OpRead, clustertest.OpWho, clustertest.OpStatus, clustertest.OpMetrics, clustertest.OpPeerMembers,
+	} {
+		fake.FaultAll(op, clustertest.Fault{At: id, Hang: true})
+	}
+}
+
+func TestControllerWithoutDataDirReportsUnreachableCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := scenes["power cut"].build()
+		c := Controller{Etcd: fake, Host: func(Member) member.Config { return member.Config{Start: fake.Start} }}
+		_, err := c.Reconcile(t.Context(), members(1, 2, 3))
+		require.ErrorIs(t, err, cluster.ErrUnreachable)
+	})
+}
+
 func TestInvalidDesiredMembersAreRejectedBeforeAnyRequest(t *testing.T) {
 	for name, desired := range map[string][]Member{
 		"empty": nil, "duplicate": members(1, 1), "no name": {{"", peerURL(1)}}, "no URL": {{"m1", "host-1"}},

@@ -3,7 +3,6 @@ package controller
 import (
 	"context"
 	"fmt"
-	"os"
 	"testing"
 	"time"
 
@@ -18,9 +17,7 @@ import (
 
 // The client's only endpoint is the first member, which is replaced too.
 func TestControllerGrowsReplacesAndRestartsRealClusterWithoutLostWrites(t *testing.T) {
-	if os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" {
-		t.Skip("needs ETCDJOIN_ALL_VERSIONS=1")
-	}
+	parallelWithRealServers(t)
 	etcd := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
 	all, byName := etcd.Servers(), map[string]*etcdtest.Server{}
 	for n := range 4 {
