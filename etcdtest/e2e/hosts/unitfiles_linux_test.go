@@ -71,7 +71,7 @@ func (h *host) assertFollowsMountsLikeSystemd() {
 		{jail, "/link/a", "/jail/inner/a"},
 		{jail + "StateDirectory=jailed", "/var/lib/jailed", "/var/lib/jailed"},
 		{"DynamicUser=yes\nStateDirectory=dynamic", "/var/lib/dynamic", "/var/lib/dynamic"},
-		{"DynamicUser=yes", "/var/tmp/hidden", ""},
+		{"DynamicUser=yes", "/var/tmp/private", ""},
 		{"PrivateTmp=yes", "/tmp/hidden", ""},
 		{"TemporaryFileSystem=/srv", "/srv/hidden", ""},
 	}
@@ -111,5 +111,11 @@ func TestUnitsAreReadLikeSystemdAndLinkedUnitSurvivesStop(t *testing.T) {
 		b.etcdjoin(a, "remove --yes --unit etcd "+b.name).succeeds()
 		b.try("systemctl is-enabled etcd").fails("^linked$")
 		b.try("pidof etcd").fails()
+
+		b.write(unitFile+".d/memory.conf", "[Service]\nTemporaryFileSystem=/var/lib/linked/data\n")
+		for range 2 { // the second call finds a healthy voter
+			b.etcdjoin(a, joinByUnit).succeeds()
+		}
+		s.requireCluster(a, b)
 	})
 }
