@@ -79,7 +79,7 @@ func checkReplacement(c Case, next Act) Act {
 		// The caller is on the old member's host, and passed the peer URL of another host.
 		return rule("the new member runs on another host", refuse(atURL.Member, usesOtherData(c.Old, atURL.Member)))
 	case atURL.ID == c.Old: // in place: the removed member has a successor of its own, so the saved state is irrelevant
-	case (oldListed || c.Unfinished.Old != 0) && c.wasVoter(atURL) && atURL.Name != c.Name:
+	case (oldListed || c.Unfinished.Old != 0) && c.isOtherHostsVoter(atURL):
 		// The arguments are mixed up. A join would accept that as a renamed host.
 		return rule("the peer URL belongs to a voter with another name", refuse(atURL.Member, reason.WithHint(
 			reason.Of(reason.ErrOtherName, "the peer URL belongs to %s", atURL.Member), "pass the name and peer URL of the new member, on its host")))
@@ -99,6 +99,13 @@ func checkReplacement(c Case, next Act) Act {
 
 // wasVoter reports whether m is at the new member's peer URLs, has started, and was a voter before the call.
 func (c Case) wasVoter(m cluster.Seen) bool { return m.Started() && m.ID == c.Replacement.OwnVoter }
+
+// isOtherHostsVoter reports whether m was a voter before the call, under another name than the caller's.
+// If the data and the saved state identify m as the new member, this host was only renamed.
+func (c Case) isOtherHostsVoter(m cluster.Seen) bool {
+	renamed := c.HasDataOf(m.ID) && c.Unfinished == Unfinished{Old: c.Old, Entry: m.ID}
+	return c.wasVoter(m) && m.Name != c.Name && !renamed
+}
 
 // onlyRemoves reports whether a replacement would remove the old member in favour of a voter that no
 // saved state names.
