@@ -60,6 +60,13 @@ func (op *operation) completeFacts(ctx context.Context, d *decision, fresh bool)
 		}
 		d.act = op.checkedRules(d.facts)
 	}
+	if decide.NeedsRunningLearner(d.facts, d.act) {
+		d.facts.RunningLearner = op.ask.RunningLearner(ctx, d.facts.Snapshot)
+		if ctx.Err() != nil {
+			return false, ctx.Err()
+		}
+		d.act = op.checkedRules(d.facts)
+	}
 	if retry, err := op.looker.GhostCheck(); retry && err != nil && decide.MayRemoveGhost(d.facts, d.act) {
 		return true, nil
 	}

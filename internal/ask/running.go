@@ -48,3 +48,19 @@ func (a *Cluster) MayRun(ctx context.Context, members []cluster.Seen) (mayRun []
 	}
 	return mayRun
 }
+
+// RunningLearner returns a learner that responds or is connected to the leader; 0 if there is none. The
+// snapshot is not enough, because a learner publishes its client URLs only after it has caught up.
+func (a *Cluster) RunningLearner(ctx context.Context, s cluster.Snapshot) cluster.ID {
+	if running := a.Running(ctx, s.Learners()); len(running) > 0 {
+		return running[0].ID
+	}
+	leader, _ := s.ByID(s.Leader)
+	peers, _ := a.peers(ctx, leader) // without the metrics, no connection is known
+	for _, m := range s.Learners() {
+		if m.Liveness == cluster.Alive || peers[m.ID].Active {
+			return m.ID
+		}
+	}
+	return 0
+}

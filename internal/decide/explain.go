@@ -34,10 +34,12 @@ func atRisk(c Case, f cluster.Forecast) error {
 	case f.Unseen:
 		return reason.WithHint(err, "let this host reach the client or peer port of these voters")
 	case missing != "":
+	case f.Voters > 1 && f.Refused != "": // all voters are connected, so etcd lacks only a name
+		return reason.WithHint(err, "retry when the new voter has published its name")
 	case f.Change == cluster.ToAddVoter:
-		return reason.WithHint(reason.Final(err), "set Config.AcceptNoMargin if you accept this risk, which LearnerJoiner avoids")
+		return needsSecondVoter(c, err, "set Config.AcceptNoMargin if you accept this risk, which LearnerJoiner avoids")
 	case f.Change == cluster.ToRemove:
-		return reason.WithHint(reason.Final(err), "add another member first")
+		return needsSecondVoter(c, err, "add another member first")
 	}
 	return err
 }

@@ -27,8 +27,8 @@ func MovingLeader(c Case) Act {
 		return rule("the leader has changed", done(leader.Member))
 	case c.Leader == 0 && len(s.Voters()) == 1:
 		// A transfer needs a second voter.
-		return rule("the leader is the only voter", refuse(leader.Member, reason.WithHint(
-			reason.Final(reason.Within(reason.ErrNotLive, fmt.Errorf("%s is the only voter", leader.Member))), "add another voter first")))
+		return rule("the leader is the only voter", refuse(leader.Member, needsSecondVoter(c,
+			reason.Within(reason.ErrNotLive, fmt.Errorf("%s is the only voter", leader.Member)), "add another voter first")))
 	case c.Leader == 0 && successor(c).ID == 0:
 		// A voter may reconnect.
 		return rule("no voter can take over", WaitFor(noMember, cannotLead("no other voter is in contact with the leader")))
