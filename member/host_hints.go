@@ -75,6 +75,9 @@ func (op *operation) adviseOnOldData(err error) error {
 	if !exit.Removed() { // an operator or a supervisor may have stopped it
 		return reason.WithHint(err, "read etcd's log; Config.DataDir would detect the data of a removed member")
 	}
+	if hint := decide.OutdatedListHint(op.looker.Last); hint != "" {
+		return reason.WithHint(err, "archive the data of the removed member, and "+hint)
+	}
 	return reason.WithHint(err, "archive the old data of the removed member; Config.DataDir with Config.Rejoin does that")
 }
 

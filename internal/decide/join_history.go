@@ -15,7 +15,7 @@ func joinWithSeparateData(c Case, next Act) Act {
 	switch why := separateDataError(c); {
 	case c.dataOrigin() == twinCluster:
 		// The endpoints may be wrong, and this host's server may be a voter in that cluster.
-		return rule("the data belongs to a twin cluster", refuse(noMember, why))
+		return rule("the data belongs to a twin cluster", refuse(noMember, adviseOnFounding(c, why)))
 	case own.Liveness == cluster.Alive && !c.leadsSeparateCluster(own):
 		// Config.DataDir or the peer URL is wrong, and the Stop hook could stop the member.
 		return rule("the member runs beside the separate cluster's data", refuse(own.Member, reason.WithHint(

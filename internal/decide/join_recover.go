@@ -16,8 +16,7 @@ func joinOffline(c Case) Act {
 	switch saved := memberInData(c); {
 	case c.hasData() && c.Cluster != 0 && c.Data.ClusterID != c.Cluster:
 		// The caller or an earlier pass has named the cluster.
-		return rule("the data is not of the expected cluster", refuse(noMember, reason.Of(reason.ErrForeignData,
-			"found member %s of cluster %s, expected cluster %s", c.Data.MemberID, c.Data.ClusterID, c.Cluster)))
+		return rule("the data is not of the expected cluster", refuse(noMember, foreignDataError(c, c.Cluster)))
 	case unstarted && saved.ID != 0 && !peerurl.SameSet(saved.PeerURLs, c.PeerURLs) && !c.Policy.UpdateAddress:
 		// It may be a copy of a running member. The data's member list can be out of date, so this is only a wait.
 		return rule("the data names other peer URLs", WaitFor(saved, reason.WithHint(fmt.Errorf("%w; %w", c.ReadErr, movedError(saved)),
@@ -119,7 +118,7 @@ func joinExited(c Case, own cluster.Seen) Act {
 		return rule("the server was started too early", startAgain(c, own))
 	}
 	// The same start would fail again.
-	return rule("the exit is final", refuse(own.Member, c.Entry.Server.Exit))
+	return rule("the exit is final", refuse(own.Member, adviseOnWrongID(c, c.Entry.Server.Exit)))
 }
 
 // startAgain repeats a start that came too early.
@@ -186,7 +185,12 @@ func joinWithOldData(c Case, own cluster.Seen) Act {
 		return rule("the member runs on other data", refuse(own.Member, reason.WithHint(reason.Of(why, "it is running on another data directory"),
 			"pass the peer URL and data directory of this host")))
 	}
+	why = adviseOnWrongID(c, why)
 	next := archive(c, own.Member, why)
+	if next.Do == DoArchive && c.startWentWrong() && c.Entry.Server.Starts > 1 {
+		// Each further start would only add an archive.
+		return rule("a repeated start took a wrong ID", refuse(own.Member, why))
+	}
 	if next.Do == DoArchive && c.Mode == Blocking && firstStatusPending(c, own) {
 		// A read of the cluster does not wait for learners. The response may show that it runs on another host.
 		return rule("the started member has yet to respond", WaitFor(own.Member, reason.Of(reason.ErrNotLive, "the status of %s is still unknown", own.Member)))

@@ -1,0 +1,62 @@
+package decide
+
+import (
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// This file explains data that the operation's own start has written for the wrong member or cluster.
+
+// startWentWrong reports whether the data of another member has appeared since this operation started a
+// new member.
+func (c Case) startWentWrong() bool {
+	startedNewMember := c.Started() != 0 && !c.Entry.Server.Restart
+	return startedNewMember && c.hasData() && c.Data.MemberID != c.Started()
+}
+
+// foreignDataError returns the error for data of another cluster than want.
+func foreignDataError(c Case, want cluster.ID) error {
+	err := reason.Of(reason.ErrForeignData,
+		"found member %s of cluster %s, expected cluster %s", c.Data.MemberID, c.Data.ClusterID, want)
+	return adviseOnFounding(c, err)
+}
+
+// adviseOnFounding replaces the hint of err if the operation's own start has founded the separate cluster.
+func adviseOnFounding(c Case, err error) error {
+	if !c.startWentWrong() {
+		return err
+	}
+	return reason.WithHint(err, "start etcd with --initial-cluster-state=existing, after stopping it and moving this new data away")
+}
+
+// adviseOnWrongID replaces the hint of err if the started server has taken an ID that is not listed. A new
+// server takes its ID from the first member that responds, and compares peer URLs by their IP addresses.
+func adviseOnWrongID(c Case, err error) error {
+	if !c.startWentWrong() || c.dataOwner(c.Started()) != removedData {
+		return err
+	}
+	hint := OutdatedListHint(c.Snapshot)
+	if hint == "" {
+		hint = "the new server took a wrong ID: check its --initial-cluster, and how its host resolves each peer URL"
+	}
+	if !c.Policy.Rejoin {
+		hint += "; then set Config.Rejoin"
+	}
+	return reason.WithHint(err, hint)
+}
+
+// OutdatedListHint names the voters that may have given a removed ID to a new server; "" if there are none.
+func OutdatedListHint(s cluster.Snapshot) string {
+	var voters []string
+	for _, m := range s.Voters() {
+		if !s.InContact(m) {
+			voters = append(voters, m.Member.String())
+		}
+	}
+	if len(voters) == 0 {
+		return ""
+	}
+	return "reconnect or stop " + strings.Join(voters, " and ") + ": a voter that is out of contact can give a removed ID to a new server"
+}
