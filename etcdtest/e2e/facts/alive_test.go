@@ -123,3 +123,31 @@ func TestJoinReplacesUnstartedVoterAfter30Seconds(t *testing.T) {
 	assert.NotEqual(t, cluster.ID(id), r.Member.ID)
 	assert.GreaterOrEqual(t, time.Since(began), cluster.DeadAfter)
 }
+
+// The proof of death relies on this to distinguish a crash loop from a voter that runs on other data.
+func TestWipedVoterPanicsBeforeLeaderReceivesItsTraffic(t *testing.T) {
+	t.Parallel()
+	kit.SkipUnlessAllVersions(t)
+	c := etcdtest.Start(t, 3, kit.AsProcess, kit.LongElectionTimeout)
+	leader, wiped := c.Leader(), c.Servers()[0]
+	if wiped == leader {
+		wiped = c.Servers()[1]
+	}
+	id, initial := cluster.ID(wiped.MemberID()), c.InitialCluster(wiped)
+	kit.RequireWritableWith(t, c.ClientFor(wiped))
+	received := func() float64 {
+		time.Sleep(time.Second) // for messages in flight
+		bytes, ok := leader.Metric("etcd_network_peer_received_bytes_total", "From", id.String())
+		require.True(t, ok)
+		return bytes
+	}
+	time.Sleep(time.Second) // the leader learns the voter's log position
+	wiped.Kill()
+	wiped.Wipe()
+	before := received()
+
+	require.NoError(t, wiped.Start(initial))
+	require.Eventually(t, func() bool { return !wiped.Running() }, time.Minute, 100*time.Millisecond)
+	assert.ErrorContains(t, wiped.Err(), "tocommit")
+	assert.Equal(t, before, received())
+}
