@@ -3,6 +3,7 @@ package manifest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -243,4 +244,39 @@ func TestInterruptedCommandIsCancellationOnlyIfContextEnds(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(50*time.Millisecond, cancel)
 	require.EqualError(t, Exec(ctx, "sleep", "60"), "sleep 60: context canceled")
+}
+
+func TestFailedEnablePreventsOnlyStartOfNewMember(t *testing.T) {
+	failure, fake := errors.New("the alias exists"), &systemctl{}
+	run := func(ctx context.Context, name string, args ...string) error {
+		return cmp.Or(onlyIf(args[0] == "enable", failure), fake.run(ctx, name, args...))
+	}
+	edited, err := ExistingUnit(t.Context(), unitWithFiles(t, map[string]string{"sample.service": packagedUnit}), run)
+	require.NoError(t, err)
+	for _, start := range []func(context.Context, member.StartSpec) error{
+		edited.Start,
+		SystemdStart(unitWithFiles(t, nil), hookSpec(t), run),
+		ConfigFileStart(t.TempDir()+"/etcd.yml", hookSpec(t), SystemdRun("sample.service", run)),
+	} {
+		spec := startOf(twoMembers)
+		require.ErrorIs(t, start(t.Context(), spec), failure)
+		assert.NotContains(t, fake.takeCalls(), "systemctl restart --no-block sample.service")
+		spec.Restart = true
+		for _, verb := range []string{"restart", "start"} {
+			assert.Contains(t, warningsDuring(t, func(ctx context.Context) { require.NoError(t, start(ctx, spec)) }), failure.Error())
+			assert.Contains(t, fake.takeCalls(), "systemctl "+verb+" --no-block sample.service")
+		}
+	}
+}
+
+func TestRestartWithHiddenDataReportsNoLoss(t *testing.T) {
+	dir := t.TempDir()
+	for _, config := range mountingHosts(t, dir, "TemporaryFileSystem="+dir) {
+		start := startOf(twoMembers)
+		own := cluster.Member{ID: start.MemberID, PeerURLs: start.PeerURLs, ClientURLs: []string{"http://10.0.0.12:2379"}}
+		require.NoError(t, config.Start(t.Context(), start))
+		require.NoError(t, config.HostFile.Seal(t.Context(), own, hostfile.KeepRunning))
+		start.Members = []cluster.Member{own}
+		assert.NotContains(t, warningsDuring(t, func(ctx context.Context) { require.NoError(t, config.Start(ctx, start)) }), "lacks its data")
+	}
 }
