@@ -74,7 +74,7 @@ var classes = map[string]meaning{
 func text(err error) string { return rpctypes.ErrorDesc(err) }
 
 // Of returns the class of err or of an error that it wraps. Network errors and deadlines are
-// temporary. TLS rejections, wrong endpoints and a closed client are fatal.
+// temporary. TLS rejections, wrong endpoints, an unusable token and a closed client are fatal.
 func Of(err error) Class {
 	err = decisiveError(err)
 	c, known := Retry, false
@@ -86,7 +86,7 @@ func Of(err error) Class {
 	switch {
 	case known:
 		return c
-	case errors.Is(err, reason.ErrClosed), TLSRefused(err), misdirected(err):
+	case errors.Is(err, reason.ErrClosed), errors.Is(err, ErrTokenUnusable), TLSRefused(err), misdirected(err):
 		return Fatal
 	}
 	return Retry
@@ -212,7 +212,7 @@ func Normalise(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
-	err = rpctypes.Error(err)
+	err = clientError(err)
 	if cause := ctx.Err(); cause != nil && !errors.Is(err, cause) {
 		return fmt.Errorf("%w: %w", cause, err)
 	}

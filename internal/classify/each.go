@@ -41,6 +41,9 @@ func (e each) firstTemporary() error {
 
 // decisiveError returns the part of err that determines its class.
 func decisiveError(err error) error {
+	if errors.Is(err, ErrTokenUnusable) {
+		return ErrTokenUnusable
+	}
 	var several each
 	if errors.As(err, &several) {
 		return several.firstTemporary()

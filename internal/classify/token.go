@@ -6,6 +6,10 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
+// ErrTokenUnusable reports a token without a password that all responding voters have rejected. It is
+// fatal even among the temporary errors of other servers, because these servers were tried too.
+var ErrTokenUnusable = errors.New("every responding voter rejects the token, and the client has no password for a new login")
+
 // TokenRejected reports whether a server refused a request because its token is missing or outdated.
 func TokenRejected(err error) bool {
 	return TokenOutdated(err) || errors.Is(rpctypes.Error(err), rpctypes.ErrUserEmpty)
@@ -14,6 +18,17 @@ func TokenRejected(err error) bool {
 // TokenOutdated reports whether a request's token has expired, or predates a change of users or roles.
 // etcd also returns the second error for a user that is named by its client certificate.
 func TokenOutdated(err error) bool {
-	err = rpctypes.Error(err)
+	err = clientError(err)
 	return errors.Is(err, rpctypes.ErrInvalidAuthToken) || errors.Is(err, rpctypes.ErrAuthOldRevision)
+}
+
+// oldRevisionText is the text of rpctypes.ErrAuthOldRevision in etcd up to 3.4.18.
+const oldRevisionText = "auth: revision in header is old"
+
+// clientError converts a server's error to its client-side value in rpctypes, if it has one.
+func clientError(err error) error {
+	if err != nil && text(err) == oldRevisionText {
+		return rpctypes.ErrAuthOldRevision
+	}
+	return rpctypes.Error(err)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/member"
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
@@ -34,4 +35,41 @@ func TestExpiredTokenIsRenewedAtTLSClientPortOfSeenMember(t *testing.T) {
 			}, time.Minute, time.Second)
 		})
 	}
+}
+
+// etcd 3.4.13 first checks the token at a key read, 3.5.16 at the permission check, and 3.7.4 at the member list.
+func TestJoinIsDeniedWithInvalidConfigTokenAndSucceedsWithNewOne(t *testing.T) {
+	t.Parallel()
+	for _, release := range []string{"3.4.13", "3.5.16", "3.7.4"} {
+		t.Run(release, func(t *testing.T) {
+			kit.SkipUnlessBuilt(t, release)
+			c := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithArgs("--bcrypt-cost=4"))
+			kit.EnableAuth(t, c)
+			s, ctx := c.NewServer("second"), kit.Within(t, time.Minute)
+			join := func(token string) error {
+				etcd := kit.Dial(t, clientv3.Config{Endpoints: append(c.Endpoints(), kit.DeadURL(c)), Token: token})
+				_, err := kit.JoinWith(t, ctx, kit.AsLearner, cluster.NewClient(etcd, cluster.ClientConfig{}), s)
+				return err
+			}
+			err := join("expired.1") // a server forgets a simple token when it expires
+			assert.Contains(t, kit.RequireUnchangedError(t, err, cluster.ErrDenied).Hint, "new token")
+			assert.False(t, member.Retryable(err))
+
+			login, err := c.Client().Authenticate(ctx, "root", "secret of root")
+			require.NoError(t, err)
+			require.NoError(t, join(login.Token))
+		})
+	}
+}
+
+func TestJoinRenewsJWTThatPredatesNewRoleOnOld34(t *testing.T) {
+	t.Parallel()
+	kit.SkipUnlessBuilt(t, "3.4.13")
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.4.13"), etcdtest.WithArgs(jwtFlag(t, "10m"), "--bcrypt-cost=4"))
+	kit.EnableAuth(t, c)
+	root, ctx := kit.AsUser(t, c, "root"), kit.Within(t, time.Minute)
+	_, err := root.RoleAdd(ctx, "another")
+	require.NoError(t, err)
+	_, err = kit.JoinWith(t, ctx, kit.AsLearner, cluster.NewClient(root, cluster.ClientConfig{}), c.NewServer("second"))
+	require.NoError(t, err)
 }

@@ -1,0 +1,61 @@
+package cluster
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+)
+
+// This file finds out whether a token that cannot be renewed is still usable.
+
+// hasFixedToken reports whether the caller has set clientv3.Config.Token, which excludes a password.
+func (e *EtcdClient) hasFixedToken() bool {
+	return e.settings != nil && e.settings.token != nil && e.c.Username == ""
+}
+
+// votersRejectToken reports whether all responding voters reject the token, after the server at rejectedAt
+// has done so. One rejection proves little: each member expires simple tokens on its own, and a
+// snapshot does not contain them.
+func (e *EtcdClient) votersRejectToken(ctx context.Context, rejectedAt string) bool {
+	seen := e.lastSeen()
+	eps := slices.Concat(e.configuredEndpoints(), e.fallbackURLs(seen))
+	if !slices.Contains(eps, rejectedAt) {
+		eps = append(eps, rejectedAt)
+	}
+	bounded, cancel := context.WithTimeout(ctx, e.cfg.EndpointTimeout/2)
+	defer cancel()
+	accepted := make([]bool, len(eps))
+	var wg sync.WaitGroup
+	for i, ep := range eps {
+		wg.Go(func() {
+			if e.voterAcceptsToken(bounded, ep, seen.ClusterID) {
+				accepted[i] = true
+				cancel()
+			}
+		})
+	}
+	wg.Wait()
+	return ctx.Err() == nil && !slices.Contains(accepted, true)
+}
+
+// voterAcceptsToken reports whether the server at ep accepts the token, and may be a voter of the cluster.
+// It makes a serializable read, which checks the token in every release and needs no quorum.
+func (e *EtcdClient) voterAcceptsToken(ctx context.Context, ep string, clusterID ID) bool {
+	var st Status
+	err := e.conns.call(ctx, ep, func(ctx context.Context, conn *grpc.ClientConn) error {
+		_, err := pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("\x00"), KeysOnly: true, Serializable: true})
+		if err == nil {
+			st, _ = e.statusOn(ctx, ep, conn) // a server with an unknown role counts as a voter
+		}
+		return err
+	})
+	if err != nil {
+		return classify.FromServer(err) && !classify.TokenOutdated(err) // for example, the user lacks the permission for this key
+	}
+	otherCluster := clusterID != 0 && st.ClusterID != 0 && st.ClusterID != clusterID
+	return !st.Learner && !otherCluster
+}
