@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,20 +26,22 @@ func (op *operation) adviseOnStart(err error) error {
 	if down && errors.Is(err, reason.ErrNoQuorum) && op.startsWithoutDataDir() {
 		return reason.WithHint(err, "bring the missing voters back; to restart this one, set Config.DataDir")
 	}
-	return op.adviseOnClientPort(op.adviseOnOldData(op.adviseOnLoopback(op.adviseOnUnstarted(err))))
+	return op.adviseOnClientPort(op.adviseOnOldData(op.adviseOnOnlyVoter(op.adviseOnUnstarted(err))))
 }
 
-// adviseOnLoopback explains a start that has failed because the new server cannot reach the only voter.
-func (op *operation) adviseOnLoopback(err error) error {
+// adviseOnOnlyVoter explains a start that has failed because the new server cannot reach the only voter.
+func (op *operation) adviseOnOnlyVoter(err error) error {
 	own, listed := op.looker.Last.ByID(op.journal.Entry.ID)
-	hint := decide.UnreachableLoopback(op.looker.Last, op.read.survey)
+	loopback := decide.UnreachableLoopback(op.looker.Last, op.read.survey)
+	hint := cmp.Or(loopback, decide.UnreachableVoter(op.looker.Last, op.read.survey))
 	var exit *cluster.ExitError
 	switch {
 	case hint == "" || !listed || own.Started():
 	case errors.As(err, &exit) && exit.Advice() != "": // the server has failed for another cause first
-	case exit != nil, errors.Is(err, reason.ErrStalled):
+	case loopback != "" && (exit != nil || errors.Is(err, reason.ErrStalled)):
 		return reason.WithHint(reason.Final(err), hint)
-	case errors.As(err, new(*cluster.StallError)): // the server may be slow, and in another network namespace than this program
+	case exit != nil, errors.As(err, new(*cluster.StallError)):
+		// The network may recover, or the server may be slow and in another network namespace than this program.
 		return reason.WithHint(err, hint)
 	}
 	return err

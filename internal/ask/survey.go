@@ -19,8 +19,8 @@ type divergence struct {
 	committed uint64 // the raft index at the first difference
 }
 
-// Survey compares the voters' member lists and tries their peer ports.
-func (a *Cluster) Survey(ctx context.Context, s cluster.Snapshot) *decide.Survey {
+// Survey compares the voters' member lists and tries their peer ports. old is the member to replace; 0 if none.
+func (a *Cluster) Survey(ctx context.Context, s cluster.Snapshot, old cluster.ID) *decide.Survey {
 	bounded, cancel := a.limit(ctx)
 	defer cancel()
 	var v decide.Survey
@@ -30,6 +30,10 @@ func (a *Cluster) Survey(ctx context.Context, s cluster.Snapshot) *decide.Survey
 	wg.Go(func() { lists, missing = a.localLists(bounded, s, 0) })
 	wg.Go(func() { v.Downgrading, v.Ports = a.tryPorts(bounded, s) })
 	wg.Wait()
+	leaderRemains := s.Leader != 0 && s.Leader != old
+	if !leaderRemains || classify.ExpiredCertificate(v.Ports.LeaderErr) != nil { // one remaining voter with a valid certificate suffices
+		v.Expired = a.expiredCertificates(ctx, s, old)
+	}
 	switch v.Diverged = decide.Diverged(lists); {
 	case v.Diverged == nil && missing != nil: // a missing list may differ
 		v.Diverged = reason.Of(reason.ErrNoList, "a connected voter did not return its list: %v", missing)
@@ -63,7 +67,9 @@ func (a *Cluster) tryPorts(ctx context.Context, s cluster.Snapshot) (downgrading
 		ports.PeerErr = a.rejectedByAll(s, func(m cluster.Seen) error {
 			answer, err := a.readPeerPort(ctx, m)
 			downgrading = downgrading || err == nil && answer.Downgrading
-			ports.LeaderClosed = ports.LeaderClosed || m.ID == s.Leader && classify.Refused(err)
+			if m.ID == s.Leader {
+				ports.LeaderErr = err
+			}
 			return err
 		})
 	}

@@ -32,6 +32,9 @@ func ClosedAfterHandshake(err error) bool { return errors.As(err, new(*ClosedAft
 // PeerRejects reports whether a peer port failed the TLS handshake or hung up right after it.
 func PeerRejects(err error) bool { return TLSRefused(err) || ClosedAfterHandshake(err) }
 
+// Unreachable reports whether an HTTP request failed to connect, or got no response in time.
+func Unreachable(err error) bool { return IsDeadline(err) || Refused(err) || mentions(err, "dial tcp") }
+
 // ConnectionClosed reports whether an HTTP request failed because its connection ended.
 func ConnectionClosed(err error) bool {
 	return connectionReset(err) || mentions(err, "EOF", "broken pipe", "server closed idle connection", "use of closed network connection")

@@ -77,7 +77,7 @@ func checkAndAdd(c Case) Act {
 	switch err := preflight(c); {
 	case errors.Is(err, version.ErrNoVersion):
 		// The compatibility check needs the version, and a server may still respond.
-		return rule("the cluster's version is unknown", WaitFor(noMember, err))
+		return rule("the cluster's version is unknown", WaitFor(noMember, explainNoVersion(c, err)))
 	case err != nil:
 		// It checks for corruption, missing permissions, a downgrade, version skew and hazards.
 		return rule("the preflight check fails", refuse(noMember, err))
@@ -110,7 +110,7 @@ func add(c Case) Act {
 	switch _, err := version.Guard(c.Snapshot.Versions()); {
 	case errors.Is(err, version.ErrNoVersion):
 		// A server may still report its version.
-		return rule("learner support is unknown", WaitFor(noMember, err))
+		return rule("learner support is unknown", WaitFor(noMember, explainNoVersion(c, err)))
 	case err != nil:
 		// etcd 3.3 would silently add a voter.
 		return rule("a server does not support learners", refuse(noMember, err))

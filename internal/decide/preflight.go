@@ -1,7 +1,9 @@
 package decide
 
 import (
+	"crypto/x509"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -26,6 +28,9 @@ func preflight(c Case) error {
 	if c.Survey != nil && c.Survey.Downgrading {
 		return reason.Of(reason.ErrDowngrading, "a server of the current version could not start")
 	}
+	if err := checkPeerCertificates(c); err != nil {
+		return err
+	}
 	servers := c.Snapshot.ServerVersions()
 	if err := version.Skew(c.Policy.ServerVersion, servers); err != nil {
 		return err
@@ -48,12 +53,36 @@ func checkAccess(s cluster.Snapshot) error {
 	return nil
 }
 
+// checkPeerCertificates returns an error if all voters present expired peer certificates. Their open
+// connections keep the cluster working, but a new server cannot read the member list from any of them.
+func checkPeerCertificates(c Case) error {
+	if c.Survey == nil {
+		return nil
+	}
+	var expired []string
+	for _, m := range c.Snapshot.Voters() {
+		if cert := c.Survey.Expired[m.ID]; cert != nil {
+			expired = append(expired, fmt.Sprintf("%q of %s at %s", cert.Subject, m.Member, cert.NotAfter.UTC().Format(time.RFC3339)))
+		} else if !m.Ghost {
+			return nil
+		}
+	}
+	if expired == nil {
+		return nil
+	}
+	return reason.WithHint(
+		reason.Of(reason.ErrTLS, "the new server could not connect to any voter, because their peer certificates have expired: %s",
+			strings.Join(expired, ", ")),
+		"if this host's clock is correct, renew the voters' peer certificates (--peer-cert-file); etcd reads them without a restart")
+}
+
 // Survey holds the results of extra requests that are made until the member has started.
 type Survey struct {
 	Diverged    error         // how the voters' member lists differ; nil if they agree
 	For         time.Duration // how long they have differed
 	Downgrading bool
 	Ports       Ports
+	Expired     map[cluster.ID]*x509.Certificate // the expired peer certificates that voters have presented, except self-signed ones
 }
 
 // Ports describes this host's access to the ports that the promotion check can use.
@@ -63,7 +92,7 @@ type Ports struct {
 	ClientErr  error  // the same for HTTP requests to client ports; set only if BypassPeer
 	MetricsURL string // of the joining member
 
-	LeaderClosed bool // the leader's peer port refuses connections from this host
+	LeaderErr error // the error of the request to the leader's peer port; nil if it succeeded or was not sent
 }
 
 // BypassPeer reports whether the promotion check will use the metrics or client port.

@@ -1,0 +1,39 @@
+package ask
+
+import (
+	"context"
+	"crypto/x509"
+	"slices"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+)
+
+// expiredCertificates returns the expired certificates that the voters present on their peer ports. It
+// stops at the first voter other than old that presents none, because that voter may suffice for a join.
+func (a *Cluster) expiredCertificates(ctx context.Context, s cluster.Snapshot, old cluster.ID) map[cluster.ID]*x509.Certificate {
+	if a.Reach.Peer == cluster.PeerSkipped {
+		return nil
+	}
+	ctx, cancel := a.limit(ctx)
+	defer cancel()
+	voters := slices.DeleteFunc(s.Voters(), func(m cluster.Seen) bool { return m.Ghost || !slices.ContainsFunc(m.PeerURLs, isHTTPS) })
+	certs := all(voters, func(m cluster.Seen) *x509.Certificate {
+		_, err := a.Client.PeerMembers(ctx, m.Target)
+		cert := classify.ExpiredCertificate(err)
+		if cert == nil && m.ID != old {
+			cancel()
+		}
+		return cert
+	})
+	expired := map[cluster.ID]*x509.Certificate{}
+	for i, cert := range certs {
+		if cert != nil {
+			expired[voters[i].ID] = cert
+		}
+	}
+	return expired
+}
+
+func isHTTPS(url string) bool { return strings.HasPrefix(strings.ToLower(url), "https://") }
