@@ -64,6 +64,8 @@ var exitAdvice = []struct{ message, hint string }{
 	{countMismatchLog, "call Join again: etcd started with an outdated member list"},
 	{"couldn't find local name", "start etcd with the name and initial cluster from StartSpec"},
 	{"has already been bootstrapped", "start etcd with --initial-cluster-state=existing and an empty data directory"},
+	{"bind: cannot assign requested address", "use addresses of the joining host in listen-peer-urls, listen-client-urls and " +
+		"listen-metrics-urls; behind NAT, they differ from the advertised URLs"},
 	{"no space left on device", "free disk space on the joining host"},
 	{"flag provided but not defined", "render the flags for the installed etcd version"},
 	{"permission denied", "let etcd's user write its data directory and read its files"},

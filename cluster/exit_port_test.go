@@ -13,3 +13,10 @@ func TestAdviceForOccupiedPortNamesItsSetting(t *testing.T) {
 		assert.Contains(t, exit.Advice(), "choose a free port in "+want+";")
 	}
 }
+
+func TestAdviceNamesListenURLsOnlyIfHostLacksListenAddress(t *testing.T) {
+	listen := &ExitError{Code: 1, Output: "listen tcp 192.0.2.1:2380: bind: cannot assign requested address"}
+	assert.Contains(t, listen.Advice(), "listen-peer-urls, listen-client-urls")
+	dial := &ExitError{Code: 1, Output: "dial tcp [2001:db8::1]:2380: connect: cannot assign requested address"}
+	assert.Empty(t, dial.Advice())
+}

@@ -26,6 +26,7 @@ const tlsSettingsHint = " (for a peer port: PeerTLS)"
 
 // causes maps error texts of servers, TLS libraries and gRPC to hints.
 var causes = []struct{ phrase, hint string }{
+	{ErrTokenUnusable.Error(), "create the client with a new token, or with a user name and password"},
 	{"expired or is not yet valid", "check the dates of the server's certificate and both clocks"},
 	{"certificate is valid for", "issue the certificate for this address"},
 	{"doesn't contain any IP SANs", "add the IP address to the certificate"},
@@ -51,7 +52,7 @@ var causes = []struct{ phrase, hint string }{
 	{ErrRejectsNewToken.Error(), "restart its etcd: an old 3.4 release rejects all tokens after a join by snapshot. With JWT, compare --auth-token and the clocks"},
 	{grpcUsesProxy, "add the hosts of all members to NO_PROXY"},
 	{httpIgnoresProxy, "let this host reach the members directly and add them to NO_PROXY (for a tunnel: ClientConfig.Dialer)"},
-	{"no such host", "fix DNS on this host"},
+	{"no such host", "fix DNS on this host if that member is running: a stopped pod behind a headless Service has no DNS record"},
 	{"network is unreachable", noRoute},
 	{"cannot assign requested address", noRoute},
 	{"no route to host", noRoute},

@@ -136,7 +136,8 @@ var (
 		"raise Config.ReadWithin if writes may take that long")
 	ErrOneWay = declare("OneWay", Person,
 		"one-way connection",
-		"check its --listen-peer-urls, firewall and certificate, and whether the link is saturated, then restart its etcd")
+		"check its --listen-peer-urls, firewall and certificate, the leader's proxy settings (NO_PROXY), "+
+			"and whether the link is saturated, then restart its etcd")
 	ErrCorrupt = declare("Corrupt", Person,
 		"CORRUPT alarm",
 		"find the corrupt member with etcdctl endpoint hashkv, remove it, then run etcdctl alarm disarm")

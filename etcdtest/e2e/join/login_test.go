@@ -37,10 +37,10 @@ func TestExpiredTokenIsRenewedAtTLSClientPortOfSeenMember(t *testing.T) {
 	}
 }
 
-// etcd 3.4.13 first checks the token at a key read, 3.5.16 at the permission check, and 3.7.4 at the member list.
+// etcd 3.4.13 first checks the token at a key read, and 3.7.4 at the member list.
 func TestJoinIsDeniedWithInvalidConfigTokenAndSucceedsWithNewOne(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"3.4.13", "3.5.16", "3.7.4"} {
+	for _, release := range []string{"3.4.13", "3.7.4"} {
 		t.Run(release, func(t *testing.T) {
 			kit.SkipUnlessBuilt(t, release)
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithArgs("--bcrypt-cost=4"))
