@@ -4,10 +4,10 @@ package manifest
 // does not protect against it.
 func (h *hostFile) Audit() string {
 	const risk = " sets force-new-cluster, so the next start of etcd removes all other members and can lose acknowledged writes. Next: remove that setting now"
-	if unit, ok := h.unit(); ok && setsForceNewCluster(unit) {
+	if unit, ok := h.unit(); ok && setsForceNewCluster(unit.load) {
 		return "the service " + unit.unitFile + " or one of its files" + risk
 	}
-	return only(setsForceNewCluster(h.content), h.path+risk)
+	return only(setsForceNewCluster(h.currentSettings), h.path+risk)
 }
 
 // unit returns the service that starts etcd, with its drop-ins. ok is false if there is none.
@@ -19,7 +19,7 @@ func (h *hostFile) unit() (_ editedUnit, ok bool) {
 	return unit, ok
 }
 
-func setsForceNewCluster(files fileContent) bool {
-	now, _ := files.load() // some errors come with the settings; Check and Start report them all
+func setsForceNewCluster(load func() (hostSettings, error)) bool {
+	now, _ := load() // some errors come with the settings; Check and Start report them all
 	return now.spec.Settings["force-new-cluster"] == "true"
 }
