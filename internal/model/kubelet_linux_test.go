@@ -91,8 +91,25 @@ func (h *supervisedHost) config(p *process) member.Config {
 	return config
 }
 
+func (h *supervisedHost) state() hostState {
+	hidden, path := h.isHidden(), h.pod
+	if hidden {
+		path = h.hiddenPod()
+	}
+	file, _ := os.ReadFile(path) // the file is missing before the first start
+	m, listed := h.st.at(h.url)
+	return hostState{
+		hidden: hidden, file: string(file), running: h.host.Running(),
+		listed: listed, started: m.Started(), voter: listed && !m.Learner,
+	}
+}
+
+func (h *supervisedHost) hiddenPod() string {
+	return filepath.Join(filepath.Dir(h.pod), ".etcd.yaml.sealing")
+}
+
 func (h *supervisedHost) isHidden() bool {
-	_, err := os.Lstat(filepath.Join(filepath.Dir(h.pod), ".etcd.yaml.sealing"))
+	_, err := os.Lstat(h.hiddenPod())
 	return err == nil
 }
 

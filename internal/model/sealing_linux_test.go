@@ -3,7 +3,7 @@ package model
 import (
 	"context"
 	"fmt"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -120,43 +120,12 @@ type sealingCase struct {
 	forgets, frozen bool
 	rival           bool // another host promotes the learner as soon as its file is hidden
 	cancelAt        int  // number of the call at which the context is cancelled; 0 for none
-}
 
-// callCount counts the requests and hooks of one attempt. It skips the identical passes in the middle of the
-// wait for a frozen kubelet.
-type callCount struct {
-	mu          sync.Mutex
-	calls       int
-	firstHidden int // number of the first call while the pod's file was hidden
-	hiddenAt    time.Time
-}
-
-// next returns the number of a call; -1 if it is skipped.
-func (c *callCount) next(hidden bool) int {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if hidden && c.firstHidden == 0 {
-		c.firstHidden, c.hiddenAt = c.calls+1, time.Now()
-	}
-	if waited := time.Since(c.hiddenAt); hidden && waited > 5*time.Second && waited < 29*time.Second {
-		return -1
-	}
-	c.calls++
-	return c.calls
-}
-
-// check runs the case, requires both invariants, and returns the calls of its first attempt.
-func (s sealingCase) check(t *testing.T) (count *callCount) {
-	t.Helper()
-	requireNoViolation(t, s, func(t *testing.T, traced bool) result {
-		count = new(callCount)
-		return s.run(t, traced, count)
-	})
-	return count
+	points *cancelPoints // receives each call; nil if the calls are known
 }
 
 // run runs the case, and repeats the operation after a cancellation.
-func (s sealingCase) run(t *testing.T, traced bool, count *callCount) (r result) {
+func (s sealingCase) run(t *testing.T, traced bool) (r result) {
 	synctest.Test(t, func(t *testing.T) {
 		st := newStage(singleActor("one voter", "join"), traced)
 		h := newSupervisedHost(t, st.actors[0], s.frozen)
@@ -166,11 +135,11 @@ func (s sealingCase) run(t *testing.T, traced bool, count *callCount) (r result)
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		st.running.Go(func() { h.supervise(ctx, t) })
-		err := s.attempt(ctx, h, count)
+		err := s.attempt(ctx, h)
 		if s.cancelAt != 0 {
 			time.Sleep(10 * time.Second)
 			s.cancelAt = 0
-			err = s.attempt(ctx, h, new(callCount))
+			err = s.attempt(ctx, h)
 		}
 		time.Sleep(10 * time.Second)
 		if !joinComplete(h.actor, err) {
@@ -187,15 +156,23 @@ func (s sealingCase) run(t *testing.T, traced bool, count *callCount) (r result)
 }
 
 // attempt runs the operation in a new process.
-func (s sealingCase) attempt(ctx context.Context, h *supervisedHost, count *callCount) error {
+func (s sealingCase) attempt(ctx context.Context, h *supervisedHost) error {
 	way := sealingWays[s.way]
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	var calls atomic.Int32
 	h.st.onCall = func() {
-		if count.next(h.isHidden()) == s.cancelAt {
+		call := int(calls.Add(1))
+		if s.points != nil {
+			s.points.record(call, h.state())
+		}
+		if call == s.cancelAt {
 			cancel()
 		}
-		if m, _ := h.st.at(h.url); s.rival && m.Learner && h.isHidden() {
+		if !s.rival {
+			return
+		}
+		if m, _ := h.st.at(h.url); m.Learner && h.isHidden() {
 			h.st.operatorPromotes(m.ID)
 		}
 	}
@@ -226,26 +203,36 @@ func (c caller) addAndStart(ctx context.Context) error {
 }
 
 // The invariants: every way ends, and only a Step that requests another one leaves the pod's file hidden.
-// A full run cancels each call, and the default run the first call during the restart.
 func TestEveryWayOnSupervisedHostEndsAndLeavesPodInPlace(t *testing.T) {
 	full := newTotal(t).n >= fullRun
 	for _, s := range sealingCases() {
 		t.Run(fmt.Sprintf("%s, forgets %t, frozen %t, rival %t", s.way, s.forgets, s.frozen, s.rival), func(t *testing.T) {
 			t.Parallel()
-			count := s.check(t)
-			require.Positive(t, count.firstHidden, "the pod was never restarted")
-			first, last := count.firstHidden, count.firstHidden
-			if full {
-				last = count.calls
-			}
-			if full && !s.frozen { // until the file is hidden, a frozen kubelet causes the same calls
-				first = 1
-			}
-			for s.cancelAt = first; s.cancelAt <= last && !s.rival; s.cancelAt++ {
-				s.check(t)
+			uncancelled := s
+			uncancelled.points = newCancelPoints()
+			requireNoViolation(t, s, uncancelled.run)
+			require.Positive(t, uncancelled.points.firstHidden, "the pod was never restarted")
+			for _, call := range s.callsToCancel(uncancelled.points, full) {
+				s.cancelAt = call
+				requireNoViolation(t, s, s.run)
 			}
 		})
 	}
+}
+
+// callsToCancel returns the calls of each situation in a full run, and otherwise the first call during the restart.
+func (s sealingCase) callsToCancel(points *cancelPoints, full bool) []int {
+	switch {
+	case s.rival:
+		return nil
+	case !full:
+		return []int{points.firstHidden}
+	case s.frozen: // until the file is hidden, a frozen kubelet causes the same calls
+		return points.from(points.firstHidden)
+	case sealingWays[s.way].byID && s.way != "Add, then Join": // these ways begin with the same Add
+		return points.from(points.lastWithoutFile)
+	}
+	return points.from(1)
 }
 
 func sealingCases() (all []sealingCase) {
