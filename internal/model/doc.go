@@ -16,6 +16,9 @@
 // and one lasting fault. The other has a supervised host: the real hooks of a static pod with a
 // simulated kubelet. There, only a Step that requests another one may leave the pod's file hidden.
 //
+// A third table checks the proof of death. Steps at any cadence, with leader changes and jumps of the
+// clock, must keep a voter that pauses for less than 25 seconds, and must remove it once it is dead.
+//
 // Injected bugs test the model itself: they are patched into the library at build time,
 // and the random schedules must find each one. The model also reports how often it reached each
 // verb, start, fault, accident, decision table cell and reason.
