@@ -66,7 +66,7 @@ func TestRepeatedPublishRequestIsFoundInLog(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	servers := etcdtest.Start(t, 2, etcdtest.WithVersion("3.7.4")).Servers()
+	servers := etcdtest.Start(t, 2, etcdtest.WithVersion("3.7.5")).Servers()
 	first, second := servers[0], servers[1]
 	first.Kill()
 	second.Kill()

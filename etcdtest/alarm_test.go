@@ -14,7 +14,7 @@ import (
 // forEachRelease runs f with embedded servers, 3.5 and 3.7.
 func forEachRelease(t *testing.T, f func(t *testing.T, version string)) {
 	t.Helper()
-	for name, version := range map[string]string{"embedded": "", "3.5": "3.5.37", "3.7": "3.7.4"} {
+	for name, version := range map[string]string{"embedded": "", "3.5": "3.5.37", "3.7": "3.7.5"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f(t, version)

@@ -20,7 +20,7 @@ import (
 )
 
 // processRelease is the release for tests that need a server process.
-const processRelease = "3.7.4"
+const processRelease = "3.7.5"
 
 func TestAFreshClusterTakesWrites(t *testing.T) {
 	t.Parallel()
@@ -169,7 +169,7 @@ func TestNegativeCountNilOptionOrEmptyURLListFailsTest(t *testing.T) {
 func TestStartFailureReportsWhichVoterExitedAndWhy(t *testing.T) {
 	t.Parallel()
 	message := fatalMessage(func(tb testing.TB) {
-		etcdtest.Start(tb, 2, etcdtest.WithVersion("3.7.4"), etcdtest.ForVoter(2, etcdtest.WithArgs("--no-such-flag")))
+		etcdtest.Start(tb, 2, etcdtest.WithVersion("3.7.5"), etcdtest.ForVoter(2, etcdtest.WithArgs("--no-such-flag")))
 	})
 	assert.Contains(t, message, "voter-2 does not serve")
 	assert.Contains(t, message, "no-such-flag")

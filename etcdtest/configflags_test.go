@@ -3,7 +3,6 @@ package etcdtest
 import (
 	"flag"
 	"net/url"
-	"slices"
 	"testing"
 	"time"
 
@@ -84,14 +83,14 @@ func TestDefaultServerIsProcessUnlessPackageEmbeddedIsImported(t *testing.T) {
 }
 
 func TestDefaultReleaseIsNewestStableUpToMinorVersionOfClient(t *testing.T) {
-	known := []string{"3.5.37", "3.6.0", "3.6.17", "3.7.4", "3.8.0-alpha.0"}
-	for client, want := range map[string]string{"3.6.0": "3.6.17", "3.7.0-beta.0": "3.7.4", "3.9.1": "3.7.4"} {
+	known := []string{"3.5.37", "3.6.0", "3.6.18", "3.7.5", "3.8.0-alpha.0"}
+	for client, want := range map[string]string{"3.6.0": "3.6.18", "3.7.0-beta.0": "3.7.5", "3.9.1": "3.7.5"} {
 		assert.Equal(t, want, defaultRelease(known, client), client)
 	}
 }
 
-func TestSupersededAndNewerPatchesAreAcceptedButOmittedFromVersions(t *testing.T) {
-	for _, release := range slices.Concat(superseded, newerPatches) {
+func TestSupersededPatchesAreAcceptedButOmittedFromVersions(t *testing.T) {
+	for _, release := range superseded {
 		_, err := recipe{version: release}.cacheDir()
 		assert.NoError(t, err)
 		assert.NotContains(t, Versions(), release)

@@ -13,7 +13,7 @@ import (
 
 // The test blocks all lookups of this process, so it must not be parallel.
 func TestSlowSourceLookupDoesNotStallOpenConnections(t *testing.T) {
-	cluster := Start(t, 1, WithVersion("3.7.4"))
+	cluster := Start(t, 1, WithVersion("3.7.5"))
 	link := NewLink(t, cluster.Leader().ClientURL)
 	link.Cut(OnlyFrom(cluster.Leader()))
 	client := cluster.ClientAt(link.URL())

@@ -13,7 +13,7 @@ import (
 func ExampleServer_Metric() {
 	t := newT() // in a test, use its *testing.T
 	defer t.end()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	leads, ok := cluster.Servers()[0].Metric("etcd_server_is_leader")
 	fmt.Println(leads, ok)
 	// Output: 1 true
@@ -23,7 +23,7 @@ func ExampleServer_Metric() {
 func ExampleServer_WaitLog() {
 	t := newT() // in a test, use its *testing.T
 	defer t.end()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	node := cluster.NewServer("node-2") // not in the member list
 	if err := node.Start(cluster.InitialCluster(node) + "," + node.Name + "=" + node.PeerURL); err != nil {
 		fmt.Println(err)
@@ -39,7 +39,7 @@ func ExampleServer_WaitLog() {
 func ExampleServer_CopyData() {
 	t := newT() // in a test, use its *testing.T
 	defer t.end()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	voter := cluster.Servers()[0]
 	voter.Stop()
 	clone := cluster.NewServer(voter.Name)
@@ -60,7 +60,7 @@ func ExampleServer_CopyData() {
 func ExampleCluster_IssuePeer() {
 	t := newT() // in a test, use its *testing.T
 	defer t.end()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithTLS(), etcdtest.WithVersion("3.7.4"))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithTLS(), etcdtest.WithVersion("3.7.5"))
 	early := cluster.IssuePeer(func(leaf *x509.Certificate) { leaf.NotBefore = time.Now().Add(time.Hour) })
 	node := cluster.NewServer("node-2")
 	cluster.AddLearner(node)
@@ -77,7 +77,7 @@ func ExampleCluster_IssuePeer() {
 func ExampleProgram() {
 	t := newT() // in a test, use its *testing.T
 	defer t.end()
-	bin := etcdtest.Program(t, "3.7.4", `package main
+	bin := etcdtest.Program(t, "3.7.5", `package main
 
 import (
 	"fmt"

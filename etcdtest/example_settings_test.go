@@ -99,7 +99,7 @@ func ExampleWithQuota() {
 func ExampleWithEnv() {
 	t := newT() // in a test, use its *testing.T
 	defer t.end()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"),
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"),
 		etcdtest.WithEnv("HTTPS_PROXY=http://127.0.0.1:1", "NO_PROXY="))
 	fmt.Println(cluster.Servers()[0].Running())
 	// Output: true

@@ -34,7 +34,7 @@ func ExampleStart() {
 func ExampleServer_Pause() {
 	t := newT() // in a test, use its *testing.T
 	defer t.end()
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	voter := cluster.Servers()[0]
 
 	voter.Pause()

@@ -20,13 +20,13 @@ func TestServersUseVarTmpIfTmpIsSmall(t *testing.T) {
 		if err := syscall.Mount("tmpfs", "/tmp", "tmpfs", 0, "size=100m"); err != nil { // too small for etcd's WAL
 			t.Skip(err)
 		}
-		assert.True(t, strings.HasPrefix(Start(t, 1, WithVersion("3.7.4")).Servers()[0].Dir, "/var/tmp/"))
+		assert.True(t, strings.HasPrefix(Start(t, 1, WithVersion("3.7.5")).Servers()[0].Dir, "/var/tmp/"))
 		return
 	}
 	if err := syscall.Access("/var/tmp", 2); err != nil || free("/var/tmp") < 1<<30 {
 		t.Skipf("/var/tmp is not writable or has less than 1 GiB free: %v", err)
 	}
-	if bin := Binary(t, "3.7.4"); strings.HasPrefix(bin, "/tmp/") { // the mount would hide the binary
+	if bin := Binary(t, "3.7.5"); strings.HasPrefix(bin, "/tmp/") { // the mount would hide the binary
 		t.Skipf("the server binary is in /tmp: %s", bin)
 	}
 	child := exec.Command(os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")

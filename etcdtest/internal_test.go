@@ -35,7 +35,7 @@ func TestVersionsAreOrdered(t *testing.T) {
 		{"3.5.9", "3.5.10", -1},
 		{"3.6.0", "3.5.37", 1},
 		{"3.8.0-alpha.0", "3.8.0", -1},
-		{"3.8.0-alpha.0", "3.7.4", 1},
+		{"3.8.0-alpha.0", "3.7.5", 1},
 		{"3.8.0-alpha.0", "3.8.0-beta.0", -1},
 		{"3.6.0", "3.6.0", 0},
 	} {
@@ -46,7 +46,7 @@ func TestVersionsAreOrdered(t *testing.T) {
 }
 
 func TestBuildErrorForUnknownVersionListsKnownVersions(t *testing.T) {
-	for _, version := range []string{"3.6.99", "", "*", "3.6.*", "../servers/3.6.17"} {
+	for _, version := range []string{"3.6.99", "", "*", "3.6.*", "../servers/3.6.18"} {
 		_, err := build(t.Context(), version)
 		require.Error(t, err, version)
 		for _, known := range Versions() {
@@ -57,23 +57,23 @@ func TestBuildErrorForUnknownVersionListsKnownVersions(t *testing.T) {
 
 func TestBuildErrorSuggestsEnvVariablesIfCacheDirIsUnusable(t *testing.T) {
 	t.Setenv("XDG_CACHE_HOME", os.DevNull)
-	_, err := build(t.Context(), "3.7.4")
+	_, err := build(t.Context(), "3.7.5")
 	assert.ErrorContains(t, err, "set HOME or XDG_CACHE_HOME")
 }
 
 // Tests of installers often set HOME to a temporary directory.
 func TestBuildKeepsCacheAfterHomeChanges(t *testing.T) {
-	before, err := build(t.Context(), "3.7.4")
+	before, err := build(t.Context(), "3.7.5")
 	require.NoError(t, err)
 	t.Setenv("HOME", t.TempDir())
-	after, err := build(t.Context(), "3.7.4")
+	after, err := build(t.Context(), "3.7.5")
 	require.NoError(t, err)
 	assert.Equal(t, before, after)
 }
 
 func TestProgramCompileErrorIncludesLineNumber(t *testing.T) {
-	_, err := recipe{version: "3.7.4", source: "package main\n\nfunc main() { return 1 }\n"}.build(t.Context())
-	require.ErrorContains(t, err, "build program of etcd 3.7.4")
+	_, err := recipe{version: "3.7.5", source: "package main\n\nfunc main() { return 1 }\n"}.build(t.Context())
+	require.ErrorContains(t, err, "build program of etcd 3.7.5")
 	assert.ErrorContains(t, err, "main.go:3")
 }
 
@@ -88,7 +88,7 @@ func TestConcurrentBuildsShareBinaryAndRemoveTemporaryFiles(t *testing.T) {
 
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	small := recipe{version: "3.7.4", source: "package main\n\nfunc main() { println(\"built\") }\n"} // builds faster than an etcd server
+	small := recipe{version: "3.7.5", source: "package main\n\nfunc main() { println(\"built\") }\n"} // builds faster than an etcd server
 	_, err = small.build(ended)
 	require.ErrorIs(t, err, context.Canceled)
 
@@ -263,7 +263,7 @@ func TestInvalidServerOptionsAreRejected(t *testing.T) {
 		"a host that is a name":            {WithHost("node-1.example")},
 		"a host with brackets":             {WithHost("[::1]")},
 		"a host without a certificate":     {WithTLS(), WithHost("127.0.1.1")},
-		"configuration for a process":      {WithVersion("3.7.4"), WithConfig(func(*embed.Config) {})},
+		"configuration for a process":      {WithVersion("3.7.5"), WithConfig(func(*embed.Config) {})},
 		"nil function for WithConfig":      {WithConfig[embed.Config](nil)},
 		"configuration of another type":    {WithConfig(func(*int) {})},
 		"a quota in MiB":                   {WithQuota(64)},
@@ -277,7 +277,7 @@ func TestInvalidServerOptionsAreRejected(t *testing.T) {
 		assert.ErrorContains(t, settings{server: defaults(), voters: map[int][]ServerOption{invalid: nil}}.check(1), "ForVoter")
 	}
 	process := defaults()
-	process.version, process.args, process.fsync = "3.6.17", []string{"--max-learners=2"}, true
+	process.version, process.args, process.fsync = "3.6.18", []string{"--max-learners=2"}, true
 	same, err := process.with([]ServerOption{WithArgs("--more")})
 	require.NoError(t, err)
 	assert.Equal(t, []string{"--max-learners=2", "--more"}, same.args)
@@ -290,7 +290,7 @@ func TestInvalidServerOptionsAreRejected(t *testing.T) {
 }
 
 func TestServersDoNotInheritProxyVariables(t *testing.T) {
-	Binary(t, "3.7.4") // build first, with the machine's real proxy settings
+	Binary(t, "3.7.5") // build first, with the machine's real proxy settings
 	for _, name := range []string{"HTTP_PROXY", "https_proxy", "NO_PROXY", "ALL_PROXY", "ETCD_NAME"} {
 		t.Setenv(name, "of-the-test")
 	}
@@ -301,7 +301,7 @@ func TestServersDoNotInheritProxyVariables(t *testing.T) {
 	assert.Contains(t, env, "PROXY_OF_ANOTHER_KIND=kept")
 	assert.Regexp(t, `(?s)^GOMAXPROCS=1\n.*GOMAXPROCS=3`, env, "the test's value must come last, so that it overrides the default")
 
-	s := Start(t, 1, WithVersion("3.7.4"), WithEnv("HTTP_PROXY=http://127.0.0.1:1", "X=1")).Servers()[0]
+	s := Start(t, 1, WithVersion("3.7.5"), WithEnv("HTTP_PROXY=http://127.0.0.1:1", "X=1")).Servers()[0]
 	assert.Equal(t, []string{"HTTP_PROXY=http://127.0.0.1:1", "X=1"}, s.run.(*process).cmd.Env[len(s.run.(*process).cmd.Env)-2:])
 }
 
@@ -310,7 +310,7 @@ func TestNoProcessOutlivesItsTest(t *testing.T) {
 	var servers []*Server
 	var c *Cluster
 	started := t.Run("a test", func(t *testing.T) {
-		c = Start(t, 1, WithVersion("3.7.4"))
+		c = Start(t, 1, WithVersion("3.7.5"))
 		joiner := c.NewServer("joiner")
 		c.AddLearner(joiner)
 		require.NoError(t, joiner.Start(c.InitialCluster(joiner)))
@@ -335,12 +335,12 @@ const orphanEnv = "ETCDTEST_ORPHAN"
 
 func TestNoProcessOutlivesAKilledTest(t *testing.T) {
 	if os.Getenv(orphanEnv) != "" {
-		s := Start(t, 1, WithVersion("3.7.4")).Servers()[0]
+		s := Start(t, 1, WithVersion("3.7.5")).Servers()[0]
 		fmt.Printf("pid %d\n", s.run.(*process).cmd.Process.Pid)
 		time.Sleep(time.Minute) // the parent test kills this process earlier
 		return
 	}
-	bin := Binary(t, "3.7.4")
+	bin := Binary(t, "3.7.5")
 	parent := exec.Command(os.Args[0], "-test.run=^TestNoProcessOutlivesAKilledTest$")
 	parent.Env = append(os.Environ(), orphanEnv+"=1", "TMPDIR="+t.TempDir())
 	out, err := parent.StdoutPipe()

@@ -75,16 +75,16 @@ func TestClusterMethodsWorkAfterFirstVoterIsReplaced(t *testing.T) {
 
 func TestJoinerCanRunNewerVersionThanCluster(t *testing.T) {
 	t.Parallel()
-	skipUnlessEnabled(t, "3.6.17")
+	skipUnlessEnabled(t, "3.6.18")
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.37"))
-	s := cluster.NewServer("newer", etcdtest.WithVersion("3.6.17"))
+	s := cluster.NewServer("newer", etcdtest.WithVersion("3.6.18"))
 	id := cluster.AddLearner(s)
 	require.NoError(t, s.Start(cluster.InitialCluster(s)))
 	require.NoError(t, s.WaitServing(t.Context()))
 	cluster.Promote(id)
 	status, err := cluster.ClientFor(s).Status(t.Context(), s.ClientURL)
 	require.NoError(t, err)
-	assert.Equal(t, "3.6.17", status.Version)
+	assert.Equal(t, "3.6.18", status.Version)
 }
 
 // A single-voter cluster loses its quorum from the add until the new voter runs. Joining as a

@@ -110,7 +110,7 @@ func TestServeUsesPeerCertificateOnTLSPort(t *testing.T) {
 // Link.Serve exists so that tests can reproduce this behaviour of etcd.
 func TestVoterExitsIfLearnerPeerURLReturns403(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.37", "3.7.4"} {
+	for _, version := range []string{"3.5.37", "3.7.5"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithLinks())
@@ -127,7 +127,7 @@ func TestVoterExitsIfLearnerPeerURLReturns403(t *testing.T) {
 
 func TestLeadToRedirectsPeerURLToAnotherMember(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.37", "3.7.4"} {
+	for _, version := range []string{"3.5.37", "3.7.5"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithLinks())
@@ -159,7 +159,7 @@ func TestOnlyFromCutsOneDirection(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]etcdtest.Option{
 		"3.5.37":     {etcdtest.WithVersion("3.5.37")},
-		"3.7.4, TLS": {etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS()},
+		"3.7.5, TLS": {etcdtest.WithVersion("3.7.5"), etcdtest.WithTLS()},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -181,7 +181,7 @@ func TestOnlyFromCutsOneDirection(t *testing.T) {
 
 func TestLearnerStillReadsIfRaftIsCutInOneDirection(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.37", "3.7.4"} {
+	for _, version := range []string{"3.5.37", "3.7.5"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			cluster, node := startWithLearner(t, etcdtest.WithVersion(version))

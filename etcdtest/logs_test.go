@@ -21,7 +21,7 @@ func (f *failing) Logf(format string, a ...any) {
 }
 
 func TestAFailedTestShowsTheLogs(t *testing.T) {
-	for _, version := range []string{"", "3.7.4"} {
+	for _, version := range []string{"", "3.7.5"} {
 		f := &failing{}
 		t.Run("etcd "+version, func(t *testing.T) {
 			f.TB = t
@@ -58,7 +58,7 @@ func TestFailedTestShowsLogOfFailedServerOrElseOfLastStarted(t *testing.T) {
 		f := &failing{}
 		t.Run(name, func(t *testing.T) {
 			f.TB = t
-			c := Start(f, 1, WithVersion("3.7.4"))
+			c := Start(f, 1, WithVersion("3.7.5"))
 			tc.do(c, c.NewServer("joiner"))
 		})
 		require.NotEmpty(t, f.logged)

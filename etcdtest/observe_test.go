@@ -18,7 +18,7 @@ import (
 
 func TestMetricsAreReadByNameAndLabels(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.37", "3.7.4"} {
+	for _, version := range []string{"3.5.37", "3.7.5"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version))

@@ -22,7 +22,7 @@ type ServerOption interface {
 }
 
 // WithVersion makes the server a process of this etcd release, such as
-// "3.6.17", built by [Binary] when it is first needed. Without it, or with "",
+// "3.6.18", built by [Binary] when it is first needed. Without it, or with "",
 // the test gets the default server that the package comment describes.
 func WithVersion(version string) ServerOption {
 	return serverOption(func(s *serverSettings) { s.version = version })

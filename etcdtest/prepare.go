@@ -13,7 +13,7 @@ import (
 // wait for it, and fail if it cannot be built. stop cancels unfinished builds.
 //
 //	func TestMain(m *testing.M) {
-//		stop := etcdtest.Prepare("3.7.4")
+//		stop := etcdtest.Prepare("3.7.5")
 //		code := m.Run()
 //		stop()
 //		os.Exit(code)

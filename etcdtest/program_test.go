@@ -39,7 +39,7 @@ func TestProgramBuildsWithPackagesOfRelease(t *testing.T) {
 	good, bad := filepath.Join(dir, "good.yaml"), filepath.Join(dir, "bad.yaml")
 	require.NoError(t, os.WriteFile(good, []byte("name: node-1\n"), 0o600))
 	require.NoError(t, os.WriteFile(bad, []byte("name: [node-1]\n"), 0o600))
-	for _, version := range []string{"3.5.37", "3.7.4"} {
+	for _, version := range []string{"3.5.37", "3.7.5"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			bin := etcdtest.Program(t, version, reader)

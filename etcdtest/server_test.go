@@ -135,8 +135,8 @@ func TestEmbeddedStartAndStopReturnIfJoinIsImpossible(t *testing.T) {
 
 func TestUseVersionChangesReleaseOfNextStart(t *testing.T) {
 	t.Parallel()
-	skipUnlessEnabled(t, "3.6.17")
-	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.6.17"))
+	skipUnlessEnabled(t, "3.6.18")
+	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.6.18"))
 	s := cluster.Servers()[0]
 	s.Stop()
 	s.UseVersion(processRelease)

@@ -38,7 +38,7 @@ func (s serverSettings) checkCanReadLog(of serverSettings) error {
 	return nil
 }
 
-// minor returns the minor version, such as 6 for "3.6.17".
+// minor returns the minor version, such as 6 for "3.6.18".
 func minor(version string) int {
 	if n := numbers(version); len(n) > 1 {
 		return n[1]

@@ -23,7 +23,7 @@ var (
 )
 
 // hazards lists the known problems around a join. The sources are etcd's change logs, issues and
-// code, and runs of real servers up to 3.5.37, 3.6.17, 3.7.4 and 3.8.0-alpha.0. docs/hazards.md
+// code, and runs of real servers up to 3.5.37, 3.6.18, 3.7.5 and 3.8.0-alpha.0. docs/hazards.md
 // says which entries are reproduced by tests.
 //
 // A range that begins with a branch, such as "3.5 to 3.5.25", includes its pre-releases.

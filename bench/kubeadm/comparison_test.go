@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-const etcdRelease = "3.7.4"
+const etcdRelease = "3.7.5"
 
 // A row is one line of the comparison between unchanged and patched kubeadm.
 type row int

@@ -16,7 +16,7 @@ import (
 // With two voters, each restart interrupts the quorum, so the phase must wait until the quorum is back.
 func TestUpgradePhaseUpgradesEachMember(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, options{release: "3.6.17"})
+	c := newCluster(t, options{release: "3.6.18"})
 	require.NoError(t, c.node().join())
 	for _, n := range c.nodes {
 		require.NoError(t, controlplane.CreateInitStaticPodManifestFiles(n.manifests(), "", n.cfg, false))

@@ -8,7 +8,7 @@
 // newer than 3.6, the build fails with "not enough arguments in call to verify.Verify".
 // To fix that, require the server with your client's version, for example:
 //
-//	go get go.etcd.io/etcd/server/v3@v3.7.4
+//	go get go.etcd.io/etcd/server/v3@v3.7.5
 package embedded
 
 import (

@@ -30,7 +30,7 @@ func (p realPod) ready(ctx context.Context) bool {
 }
 
 func realStatefulSet(t *testing.T, founders int) (*statefulSet, *etcdtest.Cluster, []*etcdtest.Server) {
-	etcd := etcdtest.Start(t, founders, etcdtest.WithVersion("3.7.4"))
+	etcd := etcdtest.Start(t, founders, etcdtest.WithVersion("3.7.5"))
 	servers := etcd.Servers()
 	for len(servers) < 5 {
 		servers = append(servers, etcd.NewServer(fmt.Sprint("pod-", len(servers))))

@@ -18,7 +18,7 @@ import (
 // The client's only endpoint is the first member, which is replaced too.
 func TestControllerGrowsReplacesAndRestartsRealClusterWithoutLostWrites(t *testing.T) {
 	parallelWithRealServers(t)
-	etcd := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	etcd := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	all, byName := etcd.Servers(), map[string]*etcdtest.Server{}
 	for n := range 4 {
 		all = append(all, etcd.NewServer(fmt.Sprint("new-", n)))

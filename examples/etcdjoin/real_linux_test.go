@@ -20,7 +20,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-const release = "3.7.4"
+const release = "3.7.5"
 
 // installCommand returns a directory in which the test binary has the name etcdjoin.
 func installCommand(t *testing.T) (dir string) {

@@ -22,7 +22,7 @@ const joinTimeout = 5 * time.Minute
 // the hooks for that server. The examples that depend most on etcd's behaviour use it.
 func oneVoter(t *testing.T, options ...etcdtest.ServerOption) (cluster.Client, *etcdtest.Server, member.Config) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	client := cluster.NewClient(c.Client(), cluster.ClientConfig{})
 	t.Cleanup(client.Close)
 	s := c.NewServer("second", options...)

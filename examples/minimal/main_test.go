@@ -53,7 +53,7 @@ func TestUsageProgramEqualsMainGoAndJoinsRealCluster(t *testing.T) {
 
 	c := etcdtest.Start(t, 1)
 	s := c.NewServer("cp-2")
-	cmd := exec.CommandContext(t.Context(), bin, "-endpoints", strings.Join(c.Endpoints(), ","), "-etcd", etcdWithCleanup(t, etcdtest.Binary(t, "3.7.4")),
+	cmd := exec.CommandContext(t.Context(), bin, "-endpoints", strings.Join(c.Endpoints(), ","), "-etcd", etcdWithCleanup(t, etcdtest.Binary(t, "3.7.5")),
 		"-name", s.Name, "-peer-url", s.PeerURL, "-client-url", s.ClientURL)
 	var stdout, stderr bytes.Buffer
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &stdout, &stderr

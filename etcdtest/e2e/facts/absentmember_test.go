@@ -127,7 +127,7 @@ func TestBarrierWithAuthNeedsUserButNoRole(t *testing.T) {
 // does not stop the server.
 func TestRemoveOfUnknownMemberSucceedsButLeaveAndPromoteFail(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	client := kit.NewClient(c)
 	t.Cleanup(client.Close)
 	before := index(t, c)
@@ -144,7 +144,7 @@ func TestRemoveOfUnknownMemberSucceedsButLeaveAndPromoteFail(t *testing.T) {
 // While Promote waits, an operator removes the learner and adds it again with the same URLs.
 func TestPromoteByIDIgnoresNewLearnerWithSameURLs(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("second")
 	first := c.AddLearner(s)
 	started := false

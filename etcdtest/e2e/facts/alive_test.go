@@ -45,7 +45,7 @@ func leaderAndFollowers(c *etcdtest.Cluster) (leader, one, other *etcdtest.Serve
 // the quorum may still need it. A join must keep this voter and its address.
 func TestJoinKeepsVoterWithBlockedIncomingConnections(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.7.4", "3.5.37", "3.4.13", "3.6.17"} {
+	for _, version := range []string{"3.7.5", "3.5.37", "3.4.13", "3.6.18"} {
 		for how, block := range map[string]func(*etcdtest.Link){
 			"refused": func(l *etcdtest.Link) { l.Refuse() },
 			"reset":   func(l *etcdtest.Link) { l.Cut() },
@@ -53,7 +53,7 @@ func TestJoinKeepsVoterWithBlockedIncomingConnections(t *testing.T) {
 			t.Run(version+"/"+how, func(t *testing.T) {
 				t.Parallel()
 				kit.SkipUnlessBuilt(t, version)
-				if version != "3.7.4" || how != "refused" {
+				if version != "3.7.5" || how != "refused" {
 					kit.SkipUnlessAllVersions(t)
 				}
 				c := etcdtest.Start(t, 3, etcdtest.WithVersion(version), etcdtest.WithLinks(), kit.LongElectionTimeout)
@@ -92,7 +92,7 @@ func TestJoinKeepsVoterWithBlockedIncomingConnections(t *testing.T) {
 // The voter resumes before the 30 seconds after which it would count as dead.
 func TestReplaceIfDeadKeepsBrieflySuspendedVoter(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))
 	_, victim, _ := leaderAndFollowers(c)
 	victim.Pause()
 	time.AfterFunc(12*time.Second, victim.Resume)

@@ -159,7 +159,7 @@ func TestCancelledAddAtFrozenLeaderIsUndoneOrReported(t *testing.T) {
 func TestCancelledAddBehindBacklogIsUndoneOrReported(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks(), etcdtest.WithArgs("--heartbeat-interval=100", "--election-timeout=5000"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"), etcdtest.WithLinks(), etcdtest.WithArgs("--heartbeat-interval=100", "--election-timeout=5000"))
 	waitUntilAddAllowed(t, c)
 	s, leader := c.NewServer("fourth"), c.Leader()
 	cli := c.ClientFor(leader)

@@ -30,7 +30,7 @@ func TestJoinWithMillionKeysDoesNotStallWrites(t *testing.T) {
 		return w
 	}
 	loaded := func(t *testing.T) *etcdtest.Cluster {
-		c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+		c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 		c.PutSmall(1_000_000)
 		return c
 	}
@@ -66,10 +66,10 @@ func TestJoinBySnapshotPromotesLearnerThenWaitsUntilItServesClients(t *testing.T
 		load    bool
 		opts    []etcdtest.Option
 	}{
-		"3.6, idle":             {version: "3.6.17"},
-		"3.6, under load, mTLS": {version: "3.6.17", load: true, opts: []etcdtest.Option{etcdtest.WithTLS()}},
-		"3.7, idle, mTLS":       {version: "3.7.4", opts: []etcdtest.Option{etcdtest.WithTLS()}},
-		"3.7, under load":       {version: "3.7.4", load: true},
+		"3.6, idle":             {version: "3.6.18"},
+		"3.6, under load, mTLS": {version: "3.6.18", load: true, opts: []etcdtest.Option{etcdtest.WithTLS()}},
+		"3.7, idle, mTLS":       {version: "3.7.5", opts: []etcdtest.Option{etcdtest.WithTLS()}},
+		"3.7, under load":       {version: "3.7.5", load: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -95,7 +95,7 @@ func TestJoinBySnapshotPromotesLearnerThenWaitsUntilItServesClients(t *testing.T
 // may hang indefinitely.
 func TestSnapshotJoinWithSkipPeerSucceedsOnIdleCluster(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.6.17", "3.7.4"} {
+	for _, version := range []string{"3.6.18", "3.7.5"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.SkipUnlessBuilt(t, version)
@@ -164,7 +164,7 @@ func TestFrozenSnapshotReturnsStallErrorWithProgress(t *testing.T) {
 }
 
 func slowLink(t *testing.T) (*etcdtest.Cluster, *etcdtest.Server) {
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks(),
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"), etcdtest.WithLinks(),
 		etcdtest.WithArgs("--snapshot-count=200", "--snapshot-catchup-entries=100")) // forces a snapshot
 	c.PutMiB(8)
 	s := c.NewServer("slow")

@@ -24,7 +24,7 @@ func TestJoinCountsVotersReachableOnlyByPeerPort(t *testing.T) {
 		l.Refuse()
 		return []string{"http://" + l.Addr()}
 	})
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.ForVoter(1, closed), etcdtest.ForVoter(2, closed))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"), etcdtest.ForVoter(1, closed), etcdtest.ForVoter(2, closed))
 	client := cluster.NewClient(c.ClientFor(c.Servers()[2]), cluster.ClientConfig{})
 	t.Cleanup(client.Close)
 	_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, c.NewServer("fourth"))
@@ -36,7 +36,7 @@ func TestJoinCountsVotersReachableOnlyByPeerPort(t *testing.T) {
 func TestJoinHintsAtExpiredClientPortCertificate(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"), etcdtest.WithTLS())
 	s := c.NewServer("joiner")
 	old := c.IssueClient(func(x *x509.Certificate) { x.NotAfter = time.Now().Add(-time.Minute) })
 	_, err := kit.JoinLearner(t, kit.Within(t, 15*time.Second), c, s, func(cfg *member.Config) {

@@ -129,7 +129,7 @@ func TestOperationsRefuseClusterSplitByForceNewCluster(t *testing.T) {
 // A learner rejects MemberList, so the other endpoints are used.
 func TestLearnerEndpointIsSkippedAndReported(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("learner")
 	id := c.AddLearner(s)
 	require.NoError(t, s.Start(c.InitialCluster(s)))

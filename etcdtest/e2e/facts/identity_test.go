@@ -36,18 +36,18 @@ func TestDeadLearnerIsNotPromotedIfAnotherServerHasItsURL(t *testing.T) {
 		takeOverURL func(*testing.T, *etcdtest.Cluster, *etcdtest.Link)
 		wantErr     error
 	}{
-		"the voter, 3.7": {"3.7.4", func(_ *testing.T, c *etcdtest.Cluster, l *etcdtest.Link) { l.LeadTo(c.Servers()[0].PeerURL) }, cluster.ErrWrongServer},
+		"the voter, 3.7": {"3.7.5", func(_ *testing.T, c *etcdtest.Cluster, l *etcdtest.Link) { l.LeadTo(c.Servers()[0].PeerURL) }, cluster.ErrWrongServer},
 		"the voter, 3.5": {"3.5.37", func(_ *testing.T, c *etcdtest.Cluster, l *etcdtest.Link) { l.LeadTo(c.Servers()[0].PeerURL) }, cluster.ErrWrongServer},
-		"the voter's client port": {"3.7.4", func(_ *testing.T, c *etcdtest.Cluster, l *etcdtest.Link) { l.LeadTo(c.Servers()[0].ClientURL) },
+		"the voter's client port": {"3.7.5", func(_ *testing.T, c *etcdtest.Cluster, l *etcdtest.Link) { l.LeadTo(c.Servers()[0].ClientURL) },
 			cluster.ErrWrongServer},
-		"another cluster's member": {"3.7.4", func(t *testing.T, _ *etcdtest.Cluster, l *etcdtest.Link) {
-			l.LeadTo(etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4")).Servers()[0].PeerURL)
+		"another cluster's member": {"3.7.5", func(t *testing.T, _ *etcdtest.Cluster, l *etcdtest.Link) {
+			l.LeadTo(etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5")).Servers()[0].PeerURL)
 		}, cluster.ErrWrongCluster},
-		"a web server that returns 200":    {"3.7.4", respondWith(200), cluster.ErrWrongServer},
-		"a web server that returns 404":    {"3.7.4", respondWith(404), cluster.ErrWrongServer},
-		"a web server with etcd's version": {"3.7.4", respondWith(200, "X-Server-Version", "3.7.4"), member.ErrNotLive},
-		"a load balancer without backends": {"3.7.4", respondWith(503), cluster.ErrWrongServer},
-		"an SSH server":                    {"3.7.4", func(_ *testing.T, _ *etcdtest.Cluster, l *etcdtest.Link) { l.Speak("SSH-2.0-OpenSSH_9.6\r\n") }, member.ErrNotLive},
+		"a web server that returns 200":    {"3.7.5", respondWith(200), cluster.ErrWrongServer},
+		"a web server that returns 404":    {"3.7.5", respondWith(404), cluster.ErrWrongServer},
+		"a web server with etcd's version": {"3.7.5", respondWith(200, "X-Server-Version", "3.7.5"), member.ErrNotLive},
+		"a load balancer without backends": {"3.7.5", respondWith(503), cluster.ErrWrongServer},
+		"an SSH server":                    {"3.7.5", func(_ *testing.T, _ *etcdtest.Cluster, l *etcdtest.Link) { l.Speak("SSH-2.0-OpenSSH_9.6\r\n") }, member.ErrNotLive},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -152,7 +152,7 @@ func TestHangingLeaderURLsDoNotDelayPromotion(t *testing.T) {
 	hung1, hung2 := etcdtest.NewLink(t, ""), etcdtest.NewLink(t, "")
 	hung1.Freeze()
 	hung2.Freeze()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	const timeout = 20 * time.Second // longer than a join takes, even on a busy machine
 	client := cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints()}), cluster.ClientConfig{
 		EndpointTimeout: timeout,

@@ -71,7 +71,7 @@ func forkCluster(t *testing.T, c *etcdtest.Cluster, source *etcdtest.Server) str
 
 func TestAddIsRefusedIfPeerURLIsInUse(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))
 	foreign := etcdtest.Start(t, 1)
 	before := kit.MemberStrings(t, c.Client())
 	voter := c.Servers()[1]
@@ -81,8 +81,8 @@ func TestAddIsRefusedIfPeerURLIsInUse(t *testing.T) {
 	for name, url := range map[string]string{
 		"200": webServer(t, 200), "204": webServer(t, 204), "301": webServer(t, 301, "Location", voter.PeerURL), "401": webServer(t, 401), "403": webServer(t, 403),
 		"404": webServer(t, 404), "410": webServer(t, 410), "412": webServer(t, 412), "500": webServer(t, 500),
-		"410 with etcd's version header":                  webServer(t, 410, "X-Server-Version", "3.7.4"),
-		"503 with etcd's version header":                  webServer(t, 503, "X-Server-Version", "3.7.4"),
+		"410 with etcd's version header":                  webServer(t, 410, "X-Server-Version", "3.7.5"),
+		"503 with etcd's version header":                  webServer(t, 503, "X-Server-Version", "3.7.5"),
 		"200 with an invalid version header":              webServer(t, 200, "X-Server-Version", "banana"),
 		"502 with a cluster ID header":                    webServer(t, 502, "X-Etcd-Cluster-ID", "cdf818194e3a8c32"),
 		"a server that requires a client certificate":     mutualTLSServer(t),
@@ -128,7 +128,7 @@ func TestAddIsRefusedIfPeerURLIsInUse(t *testing.T) {
 // one.
 func TestEtcdExitsIfListedPeerURLReturns403(t *testing.T) {
 	t.Parallel()
-	for _, v := range []string{"3.7.4", "3.5.37"} {
+	for _, v := range []string{"3.7.5", "3.5.37"} {
 		t.Run(v, func(t *testing.T) {
 			t.Parallel()
 			kit.SkipOlderInDefaultRun(t, v)
@@ -152,7 +152,7 @@ func TestEtcdExitsIfListedPeerURLReturns403(t *testing.T) {
 // must keep running and must not register a new peer.
 func TestPeerURLProbeHasNoEffectOnEtcd(t *testing.T) {
 	t.Parallel()
-	for _, v := range []string{"3.4.13", "3.5.16", "3.5.37", "3.6.0", "3.6.17", "3.7.4"} {
+	for _, v := range []string{"3.4.13", "3.5.16", "3.5.37", "3.6.0", "3.6.18", "3.7.5"} {
 		t.Run(v, func(t *testing.T) {
 			t.Parallel()
 			kit.SkipUnlessBuilt(t, v)
@@ -214,7 +214,7 @@ func TestWrongPeerTLSIsFoundBeforeTheAdd(t *testing.T) {
 // because the server starts late. The client must retry the URL that refused.
 func TestJoinSucceedsIfOnePeerURLHangs(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	other := etcdtest.NewLink(t, "")
 	s := c.NewServer("second", etcdtest.WithPeerURLs(func(own string) []string { return []string{own, other.URL()} }))
 	other.LeadTo(s.PeerURL) // the voter can reach the joiner at both URLs

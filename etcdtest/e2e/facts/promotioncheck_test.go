@@ -32,7 +32,7 @@ func whenInSync(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, do func()
 // The learner dies after the promotion check, while Observe handles the Promoting event.
 func TestLearnerKilledAtPromotingEventIsNotPromoted(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("dead")
 	dies := kit.OnEvent(member.Promoting, func(member.Event) { s.Kill() })
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.StartWaitsForRead(t, c, s), dies,
@@ -57,7 +57,7 @@ func TestLearnerThatDiesAfterCatchUpIsNotPromoted(t *testing.T) {
 			if tc.voters > 1 {
 				kit.SkipUnlessAllVersions(t)
 			}
-			c := etcdtest.Start(t, tc.voters, etcdtest.WithVersion("3.7.4"))
+			c := etcdtest.Start(t, tc.voters, etcdtest.WithVersion("3.7.5"))
 			c.PutIndex(500) // etcd requires 90 % of the log, so one missing entry must be negligible
 			s := c.NewServer("dead")
 			keep := func(c *member.Config) { c.OnFailure, c.StallTimeout = member.Keep, tc.stallTimeout }
@@ -92,7 +92,7 @@ func TestOnFailureDecidesWhetherDeadLearnerIsRemoved(t *testing.T) {
 			if !kept {
 				kit.SkipUnlessAllVersions(t)
 			}
-			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 			s := c.NewServer("dead")
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, whenInSync(t, c, s, s.Kill), func(c *member.Config) { c.OnFailure = policy })
 			require.ErrorIs(t, err, member.ErrNotLive)
@@ -107,7 +107,7 @@ func TestOnFailureDecidesWhetherDeadLearnerIsRemoved(t *testing.T) {
 
 func TestPartitionedLearnerIsPromotedOnlyAfterReconnect(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks())
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"), etcdtest.WithLinks())
 	s := c.NewServer("cut")
 	cut := make(chan time.Time, 1)
 	events := &kit.Recorder{}

@@ -29,7 +29,7 @@ func (f slowConn) Write(b []byte) (int, error) {
 // higher value. With a higher value, the learner is promoted.
 func TestErrTooSlowSuggestsValueForReadWithin(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("far")
 	client := cluster.NewClient(c.Client(), cluster.ClientConfig{Dialer: func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
@@ -60,7 +60,7 @@ func TestErrTooSlowSuggestsValueForReadWithin(t *testing.T) {
 // not claim that the learner has lost contact with the cluster.
 func TestJoinReportsPeerPortBlockedOnlyFromThisHost(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("behind")
 	var block atomic.Bool
 	block.Store(true)

@@ -18,7 +18,7 @@ import (
 // process resumes just before its server and must not count the pause as a stall.
 func TestJoinContinuesAfterHostWasSuspended(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("second")
 	var pid int
 	var frozen sync.WaitGroup

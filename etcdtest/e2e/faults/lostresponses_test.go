@@ -33,7 +33,7 @@ func TestJoinSucceedsAfterLostResponse(t *testing.T) {
 			if tc.call == "" {
 				kit.SkipUnlessAllVersions(t)
 			}
-			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 			voter := c.Servers()[0]
 			link := etcdtest.NewLink(t, voter.ClientURL)
 			through := link.URL()
@@ -65,7 +65,7 @@ func TestJoinSucceedsAfterLostResponse(t *testing.T) {
 
 func TestRemoveSucceedsAfterLostResponse(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	voter, s := c.Servers()[0], c.NewServer("second")
 	link := etcdtest.NewLink(t, voter.ClientURL)
 	through := link.URL()

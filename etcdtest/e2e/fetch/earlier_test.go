@@ -43,7 +43,7 @@ func TestProgramsWrittenForEarlierLibraryVersionStillWork(t *testing.T) {
 		defer log.Close()
 		cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "minimal"), "-endpoints", c.Endpoints()[0], "-name", s.Name,
 			"-peer-url", s.PeerURL, "--", "--listen-client-urls", s.ClientURL, "--advertise-client-urls", s.ClientURL)
-		cmd.Env = []string{"PATH=" + filepath.Dir(etcdtest.Binary(t, "3.7.4"))}
+		cmd.Env = []string{"PATH=" + filepath.Dir(etcdtest.Binary(t, "3.7.5"))}
 		cmd.Dir, cmd.Stdout, cmd.Stderr = work.dir, log, log
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 		require.NoError(t, cmd.Start())

@@ -75,7 +75,7 @@ func TestExternalModuleGetsEtcdtestWithoutImportingEtcdServer(t *testing.T) {
 
 func TestEtcdtestWorksWithEtcdClient36To38(t *testing.T) {
 	needsInstallSwitch(t)
-	for _, client := range []string{"v3.6.14", "v3.7.4", "v3.8.0-alpha.0"} {
+	for _, client := range []string{"v3.6.14", "v3.7.5", "v3.8.0-alpha.0"} {
 		t.Run(client, func(t *testing.T) {
 			u := newInstaller(t, client)
 			u.test()
@@ -91,7 +91,7 @@ func TestEtcdtestWorksWithEtcdClient36To38(t *testing.T) {
 
 func TestEmbeddedServerWorksIfServerAndClientModuleVersionsMatch(t *testing.T) {
 	needsInstallSwitch(t)
-	for _, release := range []string{"v3.6.0", "v3.7.0", "v3.7.4"} {
+	for _, release := range []string{"v3.6.0", "v3.7.0", "v3.7.5"} {
 		t.Run(release, func(t *testing.T) {
 			u := newInstaller(t, release)
 			u.write("embedded_test.go", importEmbedded)

@@ -101,9 +101,9 @@ func TestPinScriptRejectsCommitOutsideMain(t *testing.T) {
 func TestAddEtcdScriptWritesTemplateAndPrintsOnlyExistingPaths(t *testing.T) {
 	needsInstallSwitch(t)
 	origin := newUser(t).clone("HEAD")
-	origin.run("rm", "-r", "etcdtest/servers/3.7.4")
-	advice := origin.run("bash", ".ci/add-etcd", "3.7.4")
-	assert.Contains(t, origin.read("etcdtest/servers/3.7.4/go.sum.tmpl"), etcdServer+" v3.7.4 ")
+	origin.run("rm", "-r", "etcdtest/servers/3.7.5")
+	advice := origin.run("bash", ".ci/add-etcd", "3.7.5")
+	assert.Contains(t, origin.read("etcdtest/servers/3.7.5/go.sum.tmpl"), etcdServer+" v3.7.5 ")
 	assert.Contains(t, advice, "version/hazards.go")
 	for _, named := range regexp.MustCompile(`(?m)^  (\S+)`).FindAllStringSubmatch(advice, -1) {
 		origin.run("ls", named[1])

@@ -17,7 +17,7 @@ import (
 
 const (
 	repository  = "../../.."
-	etcdRelease = "3.7.4"
+	etcdRelease = "3.7.5"
 	// imageRepository is a reserved name. All images are built from local programs.
 	imageRepository = "test.invalid"
 )

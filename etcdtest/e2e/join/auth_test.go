@@ -44,8 +44,8 @@ func TestJoinRenewsExpiredAuthTokens(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
 	for name, tc := range map[string]struct{ version, flag string }{
-		"simple tokens, 3.7": {"3.7.4", "--auth-token-ttl=2"},
-		"JWT, 3.7":           {"3.7.4", jwtFlag(t, "2s")},
+		"simple tokens, 3.7": {"3.7.5", "--auth-token-ttl=2"},
+		"JWT, 3.7":           {"3.7.5", jwtFlag(t, "2s")},
 		"JWT, 3.5":           {"3.5.37", jwtFlag(t, "2s")},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -67,7 +67,7 @@ func TestJoinRenewsExpiredAuthTokens(t *testing.T) {
 func TestJoinAuthenticatesByCertificateCommonName(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS(), kit.LongElectionTimeout)
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"), etcdtest.WithTLS(), kit.LongElectionTimeout)
 	kit.EnableAuth(t, c)
 	const name = "etcdtest client" // the common name of the client certificate
 	admin := kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints(), TLS: c.ClientTLS(), Username: "root", Password: "secret of root"})
@@ -95,7 +95,7 @@ func TestJoinAuthenticatesByCertificateCommonName(t *testing.T) {
 // certificate.
 func TestJoinUsesRotatedPeerCertificate(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"), etcdtest.WithTLS())
 	const lifetime = 5 * time.Second // counted from each GetClientCertificate call
 	var ends atomic.Pointer[time.Time]
 	peer := c.PeerTLS()
@@ -130,7 +130,7 @@ func TestJoinUsesRotatedPeerCertificate(t *testing.T) {
 // with credentials succeeds.
 func TestJoinWithoutCredentialsRestartsServerAfterPowerCut(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	kit.EnableAuth(t, c)
 	s := c.Servers()[0]
 	s.Kill()

@@ -24,7 +24,7 @@ type joinTimes struct{ promoted, serving, opened time.Duration }
 func BenchmarkJoin(b *testing.B) {
 	for name, mib := range map[string]int{"empty": 0, "64MiB": 64} {
 		b.Run(name, func(b *testing.B) {
-			c := etcdtest.Start(b, 1, etcdtest.WithVersion("3.7.4"))
+			c := etcdtest.Start(b, 1, etcdtest.WithVersion("3.7.5"))
 			c.PutMiB(mib)
 			if mib > 0 {
 				c.PutIndex(12_000)

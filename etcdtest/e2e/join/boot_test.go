@@ -28,7 +28,7 @@ func TestJoinRestartsAllHostsAfterPowerCut(t *testing.T) {
 	t.Parallel()
 	for version, reach := range map[string]func(*testing.T, *etcdtest.Cluster, *etcdtest.Server) cluster.Client{
 		"3.5.37": clientOnHost,
-		"3.7.4":  func(_ *testing.T, c *etcdtest.Cluster, _ *etcdtest.Server) cluster.Client { return kit.NewClient(c) },
+		"3.7.5":  func(_ *testing.T, c *etcdtest.Cluster, _ *etcdtest.Server) cluster.Client { return kit.NewClient(c) },
 	} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
@@ -72,7 +72,7 @@ func TestJoinRestartsAllHostsAfterPowerCut(t *testing.T) {
 // servers are started first and connect to the unchanged third member.
 func TestJoinRestoresQuorumAfterTwoHostsChangeAddress(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))
 	kit.RequireWritable(t, c)
 	stays, endpoints := c.Servers()[0], []string{c.Servers()[0].ClientURL}
 	var moved []*etcdtest.Server

@@ -19,7 +19,7 @@ import (
 )
 
 // byIDReleases lists the releases for the tests in this file.
-var byIDReleases = []string{"3.5.37", "3.6.17", "3.7.4"}
+var byIDReleases = []string{"3.5.37", "3.6.18", "3.7.5"}
 
 // forEachByIDRelease runs test on the newest release, and on the others if kit.AllVersions is set.
 func forEachByIDRelease(t *testing.T, test func(*testing.T, string)) {

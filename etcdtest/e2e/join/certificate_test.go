@@ -20,7 +20,7 @@ import (
 // cluster-api #4304). The join error must include that reason.
 func TestJoinErrorExplainsInvalidPeerCertificate(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"), etcdtest.WithTLS())
 	for name, tc := range map[string]struct {
 		invalidate     func(*x509.Certificate)
 		wantText, hint string

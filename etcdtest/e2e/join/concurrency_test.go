@@ -36,7 +36,7 @@ func TestConcurrentJoinsSucceedWithoutCoordination(t *testing.T) {
 	for _, tc := range []struct{ from, to int }{{1, 3}, {1, 5}, {3, 7}} {
 		t.Run(fmt.Sprintf("%d to %d", tc.from, tc.to), func(t *testing.T) {
 			t.Parallel()
-			c := etcdtest.Start(t, tc.from, etcdtest.WithVersion("3.7.4"), kit.LongElectionTimeout)
+			c := etcdtest.Start(t, tc.from, etcdtest.WithVersion("3.7.5"), kit.LongElectionTimeout)
 			w := c.WritersEvery(2, 100*time.Millisecond)
 			var joiners []*etcdtest.Server
 			for i := tc.from; i < tc.to; i++ {
@@ -70,7 +70,7 @@ func TestConcurrentJoinsWithSameURLAddOneMember(t *testing.T) {
 
 func TestOneOfTwoConcurrentJoinsWithSameNameIsRefused(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	servers := []*etcdtest.Server{c.NewServer("same"), c.NewServer("same")}
 	errs := joinAll(t, kit.Within(t, 2*time.Minute), c, servers)
 	if errs[0] != nil {
@@ -108,7 +108,7 @@ func TestJoinAcceptsManualPromotionOrUpdateButFailsAfterManualRemoval(t *testing
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 			s := c.NewServer("second")
 			var operator sync.WaitGroup // the promotion waits for the operator
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnEvent(tc.when, func(member.Event) {
@@ -128,7 +128,7 @@ func TestJoinAcceptsManualPromotionOrUpdateButFailsAfterManualRemoval(t *testing
 
 func TestJoinWithAcceptNoMarginSucceedsIfLeaderDiesBeforePromotion(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("fourth")
 	r, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s,
 		kit.DelayPromotion(2*time.Second), func(c *member.Config) { c.AcceptNoMargin = true },
@@ -143,7 +143,7 @@ func TestJoinWithAcceptNoMarginSucceedsIfLeaderDiesBeforePromotion(t *testing.T)
 func TestPromotionWaitsUntilDeadVoterRestarts(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("fourth")
 	dead := c.Servers()[2]
 	var back time.Time

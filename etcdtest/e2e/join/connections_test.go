@@ -34,7 +34,7 @@ func TestJoinRefusesGRPCProxyUnlessAnotherEndpointIsAMember(t *testing.T) {
 	c := etcdtest.Start(t, 1, kit.AsProcess)
 	at, s := c.NewServer("proxy"), c.NewServer("second")
 	address := strings.TrimPrefix(at.ClientURL, "http://")
-	proxy := exec.CommandContext(t.Context(), etcdtest.Binary(t, "3.7.4"), "grpc-proxy", "start", "--endpoints="+c.Endpoints()[0],
+	proxy := exec.CommandContext(t.Context(), etcdtest.Binary(t, "3.7.5"), "grpc-proxy", "start", "--endpoints="+c.Endpoints()[0],
 		"--listen-addr="+address, "--advertise-client-url="+address, "--data-dir="+at.Dir)
 	require.NoError(t, proxy.Start())
 	t.Cleanup(func() { _ = proxy.Wait() })
@@ -62,7 +62,7 @@ func TestClientWithPasswordAndTLSEndpointsNeverDialsAdvertisedHTTPURL(t *testing
 func TestReplaceOfOnlyEndpointRenewsTokenThroughOtherVoters(t *testing.T) {
 	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
-	flags, index := kit.SnapshotSettings("3.7.4")
+	flags, index := kit.SnapshotSettings("3.7.5")
 	c := etcdtest.Start(t, 3, kit.AsProcess, flags)
 	c.PutIndex(index)
 	old, s := c.Servers()[0], c.NewServer("new")

@@ -18,7 +18,7 @@ import (
 func TestPlanWaitsForDeadAndHungEndpointsInParallel(t *testing.T) {
 	t.Parallel()
 	const timeout = 6 * time.Second // allows for a busy machine
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))
 	leader := c.Leader()
 	var live, stopped string
 	for _, s := range c.Servers() {

@@ -54,7 +54,7 @@ func TestJoinRestartsServerUntilClusterVersionIsDecided(t *testing.T) {
 		}},
 	} {
 		for _, v := range kit.ReleasesToTest(t) {
-			if name != "default hooks" && v != "3.7.4" { // the host's behaviour is independent of the release
+			if name != "default hooks" && v != "3.7.5" { // the host's behaviour is independent of the release
 				continue
 			}
 			t.Run(name+"/"+v, func(t *testing.T) {
@@ -136,7 +136,7 @@ func blockingStart(_, joiner *etcdtest.Server) func(*member.Config) {
 func TestJoinDelaysStartWhileAnotherLearnerHasOutdatedList(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks(), etcdtest.WithArgs("--max-learners=2"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"), etcdtest.WithLinks(), etcdtest.WithArgs("--max-learners=2"))
 	c.PutMiB(12)
 	slow := c.NewServer("slow")
 	for slow.PeerURL > c.Servers()[0].PeerURL { // the slow learner's URL must sort first

@@ -69,7 +69,7 @@ func TestJoinReturnsErrTLSIfPeerPortRejectsHandshake(t *testing.T) {
 
 func TestJoinWithAuthRequiresRootRole(t *testing.T) {
 	t.Parallel()
-	flags, index := kit.SnapshotSettings("3.7.4")
+	flags, index := kit.SnapshotSettings("3.7.5")
 	c := etcdtest.Start(t, 1, kit.AsProcess, flags)
 	c.PutIndex(index) // the joiner gets a snapshot, so it does not know earlier tokens
 	kit.EnableAuth(t, c)
@@ -154,7 +154,7 @@ func TestJoinReturnsErrUnreachableForDeadOrHungEndpoints(t *testing.T) {
 
 func TestJoinWithoutQuorumLeavesClusterUnchanged(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))
 	c.Servers()[1].Kill()
 	assertUnhealthyNamesVoter(t, c, c.Servers()[1])
 	c.Servers()[2].Kill()

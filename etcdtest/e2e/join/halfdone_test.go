@@ -76,7 +76,7 @@ func TestJoinResumesOrRefusesDependingOnExistingMemberAndData(t *testing.T) {
 			}},
 		"the data of another cluster is refused": {voters: 1, total: 1, err: member.ErrForeignData,
 			before: func(t *testing.T, w fixture) uint64 {
-				other := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+				other := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 				_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), other, w.s)
 				require.NoError(t, err)
 				w.s.Kill()
@@ -88,7 +88,7 @@ func TestJoinResumesOrRefusesDependingOnExistingMemberAndData(t *testing.T) {
 			if tc.long {
 				kit.SkipUnlessAllVersions(t)
 			}
-			c := etcdtest.Start(t, tc.voters, etcdtest.WithVersion("3.7.4"))
+			c := etcdtest.Start(t, tc.voters, etcdtest.WithVersion("3.7.5"))
 			w := fixture{c, c.NewServer("joiner")}
 			gone := tc.before(t, w)
 			time.Sleep(1100 * time.Millisecond) // within one second, etcd would generate the same ID
@@ -129,7 +129,7 @@ func removedWithData(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, id u
 // always looks correct.
 func TestRejoinReplacesLearnerThatPanicsAfterDataLoss(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("joiner")
 	old := wipedLearner(t, c, s)
 	// Without DataDir, only the process's exit shows the data loss.
@@ -149,7 +149,7 @@ func TestRejoinReplacesLearnerThatPanicsAfterDataLoss(t *testing.T) {
 func TestReplaceIfDeadReplacesDeadMemberWithSameName(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))
 	old, s := c.Servers()[2], c.NewServer("voter-3")
 	require.Equal(t, old.Name, s.Name)
 	replace := func(cfg *member.Config) { cfg.SameName = member.ReplaceIfDead }
@@ -168,7 +168,7 @@ func TestReplaceIfDeadReplacesDeadMemberWithSameName(t *testing.T) {
 func TestUpdateAddressKeepsIDAndDataOfMovedMember(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("joiner")
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
 	require.NoError(t, err)

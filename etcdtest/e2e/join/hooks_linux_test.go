@@ -36,7 +36,7 @@ func newHookHost(t *testing.T, release string) hookHost {
 	return hookHost{t, c, c.NewServer("second"), etcdtest.Binary(t, release)}
 }
 
-const hookRelease = "3.7.4"
+const hookRelease = "3.7.5"
 
 func (h hookHost) joiner(config member.Config) *learner.LearnerJoiner {
 	config.ReadWithin, config.Observe = 2*time.Second, kit.LogEvents(h.t)

@@ -29,7 +29,7 @@ func TestOperationsLeakNoGoroutinesOrFiles(t *testing.T) {
 	if !runInOwnProcess(t) {
 		return
 	}
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	second, third, dead := c.NewServer("second"), c.NewServer("third"), c.NewServer("dead")
 	kit.RequireWritable(t, c) // connects the test's own client before the goroutines are counted
 	others, files := goleak.IgnoreCurrent(), openFiles(t)

@@ -18,7 +18,7 @@ import (
 func TestExpiredTokenIsRenewedAtTLSClientPortOfSeenMember(t *testing.T) {
 	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
-	for _, release := range []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4"} {
+	for _, release := range []string{"3.4.13", "3.5.37", "3.6.18", "3.7.5"} {
 		t.Run(release, func(t *testing.T) {
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(release), etcdtest.WithSchemes("https", "https"), etcdtest.WithArgs("--auth-token-ttl=3", "--bcrypt-cost=4"))
 			kit.EnableAuth(t, c)

@@ -51,7 +51,7 @@ func TestJoinSucceedsIfCallerCannotUsePeerPorts(t *testing.T) {
 			}
 			t.Parallel()
 			// Embedded servers share their metrics, and with them the member ID.
-			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS())
+			c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"), etcdtest.WithTLS())
 			s, config := c.NewServer("new"), cluster.ClientConfig{ClientTLS: c.ClientTLS()}
 			var metricsURL string
 			switch method {

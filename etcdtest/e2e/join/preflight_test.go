@@ -26,9 +26,9 @@ func TestPlanRefusesIncompatibleVersions(t *testing.T) {
 		err    error
 	}{
 		"older than the cluster":         {"3.4.13", member.ErrSkew},
-		"two minor versions above":       {"3.7.4", member.ErrSkew},
+		"two minor versions above":       {"3.7.5", member.ErrSkew},
 		"same version is accepted":       {"3.5.37", nil},
-		"next minor version is accepted": {"3.6.17", nil},
+		"next minor version is accepted": {"3.6.18", nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := planOf(t, c, tc.joiner)
@@ -44,8 +44,8 @@ func TestPlanRefusesHazardUnlessAccepted(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessBuilt(t, "3.5.16") // the hazard (a known etcd bug): 3.5.16 omits members from the store that 3.6 reads
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.16"))
-	require.ErrorIs(t, planOf(t, c, "3.6.17").Why, member.ErrHazard)
-	p := planOf(t, c, "3.6.17", "unsaved-members-into-3.6")
+	require.ErrorIs(t, planOf(t, c, "3.6.18").Why, member.ErrHazard)
+	p := planOf(t, c, "3.6.18", "unsaved-members-into-3.6")
 	assert.Equal(t, member.DoAddLearner, p.Do)
 	assert.NotEmpty(t, p.Hazards)
 }
@@ -62,7 +62,7 @@ func planOf(t *testing.T, c *etcdtest.Cluster, joiner string, accepted ...string
 
 func TestJoinIsRefusedDuringDowngrade(t *testing.T) {
 	t.Parallel()
-	for from, to := range map[string]string{"3.5.37": "3.4.0", "3.6.17": "3.5.0", "3.7.4": "3.6.0"} {
+	for from, to := range map[string]string{"3.5.37": "3.4.0", "3.6.18": "3.5.0", "3.7.5": "3.6.0"} {
 		t.Run(from, func(t *testing.T) {
 			t.Parallel()
 			kit.SkipUnlessBuilt(t, from)
@@ -93,7 +93,7 @@ func TestJoinIsRefusedDuringDowngrade(t *testing.T) {
 func TestJoinRefusesVotersWithDifferentMemberLists(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), kit.LongElectionTimeout)
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"), kit.LongElectionTimeout)
 	second := c.NewServer("second", etcdtest.WithArgs("--max-learners=2"))
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, second)
 	require.NoError(t, err)
@@ -113,7 +113,7 @@ func TestJoinRefusesVotersWithDifferentMemberLists(t *testing.T) {
 func TestEvictStalledWaitsUntilLearnerCountsAsDead(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	holder, s := c.NewServer("holder"), c.NewServer("second")
 	id := cluster.ID(c.AddLearner(holder))
 	cfg := kit.Config(t, s)

@@ -141,7 +141,7 @@ func TestJoinDetectsTooSmallQuotaWithIncompleteInformation(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			kit.SkipUnlessAllVersions(t)
-			c := etcdtest.Start(t, tc.voters, append(tc.options, etcdtest.WithVersion("3.7.4"))...)
+			c := etcdtest.Start(t, tc.voters, append(tc.options, etcdtest.WithVersion("3.7.5"))...)
 			tc.prepare(t, c)
 			through := c.Client()
 			if tc.through != nil {
@@ -194,7 +194,7 @@ func addLearnerWithAlarm(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) 
 func TestRepeatedRemoveDisarmsAlarmOfRemovedMember(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	c.PutMiB(overQuotaMiB)
 	id, client := addLearnerWithAlarm(t, c, smallQuotaServer(c, "small-quota")), kit.NewClient(c)
 	_, err := member.RemoveStep(t.Context(), client, id, member.Config{}, member.Memory{})

@@ -30,7 +30,7 @@ func exitedHook(s *etcdtest.Server) func(context.Context) *cluster.ExitError {
 
 func TestJoinReportsCauseOfFailedStartAndRemovesLearner(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	const shortStall = 3 * time.Second
 	broken := errors.New("no disk left for the manifest")
 	hungURL, _ := kit.HungURL(t)
@@ -125,7 +125,7 @@ func phaseIs(phase cluster.Phase) func(*testing.T, *member.JoinError) {
 
 func TestJoinReusesLearnerKeptAfterFailedStart(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("kept")
 	keep := func(c *member.Config) { c.OnFailure = member.Keep }
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, keep, func(cfg *member.Config) {

@@ -19,7 +19,7 @@ import (
 // A controller knows one endpoint, and reaches the client ports as host:port through a tunnel.
 func TestSkipPeerJoinsAndRemovesWithoutDiallingPeerPorts(t *testing.T) {
 	t.Parallel()
-	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.4"), etcdtest.WithArgs("--strict-reconfig-check=false"))
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"), etcdtest.WithArgs("--strict-reconfig-check=false"))
 	first, second := c.Servers()[0], c.NewServer("second")
 	firstID := cluster.ID(first.MemberID())
 	client := cluster.NewClient(c.Client(), cluster.ClientConfig{

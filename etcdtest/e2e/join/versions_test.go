@@ -14,7 +14,7 @@ import (
 )
 
 // minors lists the newest available release of each minor version.
-var minors = []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4", "3.8.0-alpha.0"}
+var minors = []string{"3.4.13", "3.5.37", "3.6.18", "3.7.5", "3.8.0-alpha.0"}
 
 // The joiner must either become a running voter or be refused before any write. It must never end
 // in a crash loop.

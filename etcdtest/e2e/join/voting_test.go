@@ -102,7 +102,7 @@ func TestFeatureGateSelectsLearnerOrVoterJoinInAlphaBetaAndGA(t *testing.T) {
 func TestDeadVoterIsDetectedIfVotersShareClientURL(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"))
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))
 	one := c.Servers()[0].ClientURL
 	for _, s := range c.Servers()[1:] {
 		s.Stop()

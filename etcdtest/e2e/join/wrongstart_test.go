@@ -32,7 +32,7 @@ func TestJoinNamesClusterStateIfServerIsStartedAsNew(t *testing.T) {
 func TestRejoinNamesCutOffVoterThatStillListsRemovedID(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	c := etcdtest.Start(t, 5, etcdtest.WithVersion("3.7.4"), etcdtest.WithLinks())
+	c := etcdtest.Start(t, 5, etcdtest.WithVersion("3.7.5"), etcdtest.WithLinks())
 	servers := slices.SortedFunc(slices.Values(c.Servers()), func(a, b *etcdtest.Server) int { return strings.Compare(a.PeerURL, b.PeerURL) })
 	outdated, wiped := servers[0], servers[1]
 	for _, s := range servers[1:] {

@@ -26,7 +26,7 @@ import (
 
 // These tests compare the results of manifest.DataDir with the behaviour of real servers.
 
-var dataDirVersions = []string{"3.4.13", "3.5.16", "3.5.37", "3.6.17", "3.7.4", "3.8.0-alpha.0"}
+var dataDirVersions = []string{"3.4.13", "3.5.16", "3.5.37", "3.6.18", "3.7.5", "3.8.0-alpha.0"}
 
 func eachDataDirVersion(t *testing.T, test func(t *testing.T, version string)) {
 	for _, version := range dataDirVersions {

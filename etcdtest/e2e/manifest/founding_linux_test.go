@@ -28,11 +28,11 @@ import (
 // loses its disk, it must not create a second cluster.
 func TestOneSpecCreatesGrowsAndRestartsCluster(t *testing.T) {
 	t.Parallel()
-	for _, v := range []string{"3.4.13", "3.5.37", "3.6.17", "3.7.4"} {
+	for _, v := range []string{"3.4.13", "3.5.37", "3.6.18", "3.7.5"} {
 		for _, form := range []string{"static pod", "systemd", "config file", "process"} {
 			t.Run(v+" "+form, func(t *testing.T) {
 				t.Parallel()
-				if v != "3.7.4" || form != "static pod" {
+				if v != "3.7.5" || form != "static pod" {
 					kit.SkipUnlessAllVersions(t)
 				}
 				foundGrowAndRestart(t, v, form)

@@ -42,7 +42,7 @@ func TestMemberJoinsAndRestartsFromPodConfigFileUnitOrArguments(t *testing.T) {
 // inDefaultRun selects the cases of a default run: each way to start etcd once, alternating between 3.5
 // (old flag names) and 3.7.
 func inDefaultRun(r kit.Release, ports string, form int) bool {
-	return r.Name == "3.5.37" && ports == "TLS" && form%2 == 0 || r.Name == "3.7.4" && ports == "plain" && form%2 == 1
+	return r.Name == "3.5.37" && ports == "TLS" && form%2 == 0 || r.Name == "3.7.5" && ports == "plain" && form%2 == 1
 }
 
 func assertJoinsAndRestarts(h *host) {
@@ -130,7 +130,7 @@ spec:
 // etcd 3.7 exits if only the image is changed. The pod also needs Migrate and the EditStart hook.
 func TestPodManifestMigratedFromEtcd35StartsEtcd37(t *testing.T) {
 	t.Parallel()
-	r := kit.Releases[slices.IndexFunc(kit.Releases, func(r kit.Release) bool { return r.Name == "3.7.4" })]
+	r := kit.Releases[slices.IndexFunc(kit.Releases, func(r kit.Release) bool { return r.Name == "3.7.5" })]
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion(r.Name), etcdtest.WithTLS())
 	h := newHost(t, c, r, editedPod)
 	client, peer := c.Files()
@@ -145,7 +145,7 @@ func TestPodManifestMigratedFromEtcd35StartsEtcd37(t *testing.T) {
 		says      string
 	}{
 		{"3.5 accepts the flags and exits because it finds no cluster", old, 1, "cannot fetch cluster info from peer urls"},
-		{"3.7 rejects the flags of 3.5", strings.Replace(old, "3.5.37-0", "3.7.4-0", 1), 2, "flag provided but not defined: -experimental-"},
+		{"3.7 rejects the flags of 3.5", strings.Replace(old, "3.5.37-0", "3.7.5-0", 1), 2, "flag provided but not defined: -experimental-"},
 	} {
 		h.write(tc.pod)
 		require.NoError(t, h.run(false))
@@ -156,7 +156,7 @@ func TestPodManifestMigratedFromEtcd35StartsEtcd37(t *testing.T) {
 
 	migrated, changes, err := manifest.Migrate(manifest.StaticPod, h.file, []byte(old), manifest.Migration{
 		To:    etcdversion.MustParse(r.Name),
-		Image: "registry.k8s.io/etcd:3.7.4-0",
+		Image: "registry.k8s.io/etcd:3.7.5-0",
 	})
 	require.NoError(t, err)
 	for _, change := range changes {

@@ -16,12 +16,12 @@ import (
 )
 
 func TestGhostsAreKeptAndDeadVoterRemovedIfClientPortsServeOnlyGRPC(t *testing.T) {
-	c := start(t, 4, etcdtest.WithVersion("3.6.17"), etcdtest.WithTLS(), kit.OnlyGRPC("https"), etcdtest.WithElectionTimeout(3*time.Second))
+	c := start(t, 4, etcdtest.WithVersion("3.6.18"), etcdtest.WithTLS(), kit.OnlyGRPC("https"), etcdtest.WithElectionTimeout(3*time.Second))
 	ghosts := []cluster.Member{
 		{ID: 1, Name: "voter", PeerURLs: c.NewServer("voter").PeerURLs()},
 		{ID: 2, Name: "learner", PeerURLs: c.NewServer("learner").PeerURLs(), Learner: true},
 	}
-	kit.RestartWithGhosts(t, c, "3.6.17", ghosts...)
+	kit.RestartWithGhosts(t, c, "3.6.18", ghosts...)
 	dead := followers(c)[0]
 	id := idOf(dead)
 	client := cluster.NewClient(kit.RootClient(t, c, c.Leader()), cluster.ClientConfig{ClientTLS: c.ClientTLS(), PeerTLS: c.PeerTLS()})

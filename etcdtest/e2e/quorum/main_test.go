@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { kit.Main(m) }
 
-const release = "3.7.4"
+const release = "3.7.5"
 
 // start runs a slow test in parallel, on server processes.
 func start(t *testing.T, voters int, opts ...etcdtest.Option) *etcdtest.Cluster {

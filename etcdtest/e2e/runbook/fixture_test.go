@@ -20,7 +20,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-const release = "3.7.4"
+const release = "3.7.5"
 
 var (
 	exampleIDs = []string{"8e9e05c52164694d", "91bc3c398fb3c146", "fd422379fda50e48", "2b7a41d09c6e35f8", "c4d1f07a5b92e863", "5a03e6b8d7f1294c"}

@@ -171,7 +171,7 @@ func etcd35(f *fixture) {
 	f.start(1, etcdtest.WithVersion("3.5.16"))
 	s := f.newServer()
 	f.record("Skew", f.join(s, func(cfg *member.Config) { cfg.ServerVersion = version.MustParse(release) }))
-	f.record("Hazard", f.join(s, func(cfg *member.Config) { cfg.ServerVersion = version.MustParse("3.6.17") }))
+	f.record("Hazard", f.join(s, func(cfg *member.Config) { cfg.ServerVersion = version.MustParse("3.6.18") }))
 	f.record("RoleDisagrees", f.join(s, func(cfg *member.Config) {
 		cfg.AcceptHazards = []string{"promotion-not-saved"}
 		cfg.MayPromote = func(ctx context.Context, m cluster.Member) error {

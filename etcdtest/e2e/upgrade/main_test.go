@@ -18,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) { kit.Main(m) }
 
-const etcd35, etcd36, etcd37 = "3.5.37", "3.6.17", "3.7.4"
+const etcd35, etcd36, etcd37 = "3.5.37", "3.6.18", "3.7.5"
 
 // start marks the test as parallel and slow, and starts a cluster.
 func start(t *testing.T, voters int, release string, opts ...etcdtest.Option) *etcdtest.Cluster {

@@ -12,8 +12,8 @@ var Releases = []Release{
 	{Name: "3.5.16"},
 	{Name: "3.5.37"},
 	{Name: "3.6.0"},
-	{Name: "3.6.17"},
-	{Name: "3.7.4"},
+	{Name: "3.6.18"},
+	{Name: "3.7.5"},
 	{Name: "3.8.0-alpha.0", reported: "3.7.0-beta.0"},
 }
 
@@ -44,4 +44,4 @@ func SnapshotSettings(release string) (flags etcdtest.ServerOption, index uint64
 
 // AsProcess runs a server as a process. A Status request during its removal can cause a panic (etcd
 // PR #22205), which in an embedded server would end all tests.
-var AsProcess = etcdtest.WithVersion("3.7.4")
+var AsProcess = etcdtest.WithVersion("3.7.5")

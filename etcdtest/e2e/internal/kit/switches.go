@@ -19,7 +19,7 @@ const Faults = "ETCDJOIN_FAULTS"
 
 // DefaultReleases lists the releases of a default run: the newest, and 3.5 for its older flag names. Each
 // release takes almost a minute to build.
-var DefaultReleases = []string{"3.5.37", "3.7.4"}
+var DefaultReleases = []string{"3.5.37", "3.7.5"}
 
 // All reports whether [AllVersions] is set.
 func All() bool { return os.Getenv(AllVersions) == "1" }
@@ -28,7 +28,7 @@ func All() bool { return os.Getenv(AllVersions) == "1" }
 func ReleaseEnabled(version string) bool { return All() || slices.Contains(DefaultReleases, version) }
 
 // verifiedReleases lists the releases on which the library's assumptions about etcd were verified.
-var verifiedReleases = []string{"3.4.13", "3.5.16", "3.5.37", "3.6.0", "3.6.17", "3.7.4"}
+var verifiedReleases = []string{"3.4.13", "3.5.16", "3.5.37", "3.6.0", "3.6.18", "3.7.5"}
 
 // ReleasesToTest returns the releases on which to test an assumption about etcd: two in a default run.
 func ReleasesToTest(t *testing.T) []string {
