@@ -115,8 +115,7 @@ func (op *operation) plan(ctx context.Context) (Plan, error) {
 		return Plan{}, op.report.joinError(c.ReadErr)
 	}
 	var hostWarnings []string
-	warn := func(text string) { hostWarnings = append(hostWarnings, text) }
-	if err := op.host.check(op.forHostCheck(ctx, c, act), act, warn); err != nil {
+	if err := op.host.check(forHostCheck(ctx, c, act), act, func(text string) { hostWarnings = append(hostWarnings, text) }); err != nil {
 		act.Do, act.Why, act.Text = DoRefuse, err, err.Error()
 	}
 	p := Plan{Order: act.Order, Because: reason.Shown(act.Because), Do: act.Do, Member: act.Member.Shown(), Text: reason.Shown(act.Text), Why: reason.Redacted(act.Why), Snapshot: c.Snapshot.Shown(),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -11,11 +12,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/learner"
 )
 
 func TestReplaceWithMountedWALKeepsVoterUnlessCallersHookMayUnmount(t *testing.T) {
 	t.Parallel()
+	kit.SkipUnlessAllVersions(t)
 	s := newSite(t, toolsRelease, "", 3)
 	h, ctx := s.hosts[2], kit.Within(t, waitTimeout)
 	old, wal := h.data().MemberID, filepath.Join(h.dir, "member", "wal")
@@ -29,12 +32,13 @@ func TestReplaceWithMountedWALKeepsVoterUnlessCallersHookMayUnmount(t *testing.T
 
 	j, err := learner.NewJoiner(s.client(), h.name, config)
 	require.NoError(t, err)
-	_, err = j.Replace(ctx, old, h.address.PeerURL)
+	asCommand := hostfile.WithUnwrappedStart(ctx)
+	_, err = j.Replace(asCommand, old, h.address.PeerURL)
 	require.ErrorContains(t, err, "it is a mount point")
 	require.ErrorContains(t, err, "Cluster not changed")
 	plan, err := j.PlanReplace(ctx, old, h.address.PeerURL)
 	require.NoError(t, err)
-	require.ErrorContains(t, plan.Why, "it is a mount point")
+	require.Contains(t, strings.Join(plan.Warnings, "\n"), "it is a mount point")
 	s.requireHealthy()
 
 	stop := config.Stop
