@@ -78,6 +78,14 @@ func TestJoinWarnsOfUnchangedPodWithoutLogOnlyAfterKubeletHadTime(t *testing.T) 
 			_, err = joiner.Join(t.Context(), url)
 			require.NoError(t, err)
 			assert.Equal(t, warns, strings.Contains(events.String(), "has not started etcd"), boot)
+
+			fake.Kill(1)
+			events.Reset()
+			for step := (member.StepResult{}); step.Did != member.DoDone; time.Sleep(step.After) {
+				step, err = joiner.Step(t.Context(), url, step.Memory)
+				require.NoError(t, err)
+			}
+			assert.Equal(t, warns, strings.Contains(events.String(), "has not started etcd"), "Steps, %s", boot)
 		})
 	}
 }
