@@ -79,7 +79,7 @@ func checkAndAdd(c Case) Act {
 		// The compatibility check needs the version, and a server may still respond.
 		return rule("the cluster's version is unknown", WaitFor(noMember, explainNoVersion(c, err)))
 	case err != nil:
-		// It checks for corruption, missing permissions, a downgrade, version skew and hazards.
+		// It checks for corruption, missing permissions, a downgrade, expired peer certificates, version skew and hazards.
 		return rule("the preflight check fails", refuse(noMember, err))
 	case diverged && c.Survey.For < listsAgreeWithin:
 		// A voter may still be applying a change.

@@ -39,6 +39,9 @@ func joinOffline(c Case) Act {
 	return rule("there is no data to start", WaitFor(noMember, c.ReadErr))
 }
 
+// RestartsOffline reports whether a join or replacement starts this host's member although the cluster is unreadable.
+func RestartsOffline(c Case) bool { return !c.HasDataOf(c.Old) && joinOffline(c).Do == DoStart }
+
 // memberInData returns the data directory's own member as that data lists it; zero if unknown.
 func memberInData(c Case) cluster.Member {
 	for _, m := range c.Data.Members {

@@ -28,7 +28,7 @@ type expiringCluster struct {
 }
 
 func startExpiring(t *testing.T) expiringCluster {
-	c := expiringCluster{etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS()), map[*etcdtest.Server]etcdtest.TLSFiles{}}
+	c := expiringCluster{etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"), etcdtest.WithTLS()), map[*etcdtest.Server]etcdtest.TLSFiles{}}
 	_, shared := c.Files()
 	dialFlags := []string{"--peer-client-cert-file=" + shared.Cert, "--peer-client-key-file=" + shared.Key}
 	for _, s := range c.Servers() {
@@ -114,7 +114,7 @@ func TestJoinAndReplaceSucceedIfOneOfThreePeerCertificatesHasExpired(t *testing.
 func TestJoinAndReplaceSucceedIfCertificatesOfPeerAutoTLSHaveExpired(t *testing.T) {
 	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
-	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.4"), etcdtest.WithTLS(), etcdtest.WithArgs(
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"), etcdtest.WithTLS(), etcdtest.WithArgs(
 		"--peer-auto-tls", "--peer-cert-file=", "--peer-key-file=", "--peer-trusted-ca-file=", "--peer-client-cert-auth=false"))
 	for _, s := range c.Servers() {
 		expireSelfSigned(t, filepath.Join(s.Dir, "fixtures", "peer"))

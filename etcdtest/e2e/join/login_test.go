@@ -37,10 +37,10 @@ func TestExpiredTokenIsRenewedAtTLSClientPortOfSeenMember(t *testing.T) {
 	}
 }
 
-// etcd 3.4.13 first checks the token at a key read, and 3.7.4 at the member list.
+// etcd 3.4.13 first checks the token at a key read, and 3.7.5 at the member list.
 func TestJoinIsDeniedWithInvalidConfigTokenAndSucceedsWithNewOne(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"3.4.13", "3.7.4"} {
+	for _, release := range []string{"3.4.13", "3.7.5"} {
 		t.Run(release, func(t *testing.T) {
 			kit.SkipUnlessBuilt(t, release)
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithArgs("--bcrypt-cost=4"))
@@ -60,6 +60,18 @@ func TestJoinIsDeniedWithInvalidConfigTokenAndSucceedsWithNewOne(t *testing.T) {
 			require.NoError(t, join(login.Token))
 		})
 	}
+}
+
+func TestJoinRestartsMemberBeforeReportingInvalidConfigToken(t *testing.T) {
+	t.Parallel()
+	c := etcdtest.Start(t, 3, kit.AsProcess, etcdtest.WithArgs("--bcrypt-cost=4"))
+	kit.EnableAuth(t, c)
+	etcd := kit.Dial(t, clientv3.Config{Endpoints: c.Endpoints(), Token: "expired.1"})
+	s := c.Servers()[2]
+	s.Stop()
+	_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, cluster.NewClient(etcd, cluster.ClientConfig{}), s, kit.OnDisk(s))
+	assert.ErrorIs(t, err, cluster.ErrDenied)
+	assert.True(t, s.Running())
 }
 
 func TestJoinRenewsJWTThatPredatesNewRoleOnOld34(t *testing.T) {
