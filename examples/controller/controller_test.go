@@ -181,6 +181,17 @@ func TestOneOrTwoControllersKilledAtRandomReachDesiredMembers(t *testing.T) {
 	}
 }
 
+// Each read of the cluster waits for the address, so the Steps for that member are many seconds apart.
+func TestControllerReplacesWipedVoterWhoseAddressHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := scenes["wiped voter"]
+		fake := s.build()
+		hang(fake, 3)
+		require.NoError(t, s.run(t, fake, 10*time.Minute))
+		s.assertReached(t, fake)
+	})
+}
+
 func hang(fake *clustertest.Cluster, id cluster.ID) {
 	for _, op := range []clustertest.Op{
 		clustertest.OpRead, clustertest.OpWho, clustertest.OpStatus, clustertest.OpMetrics, clustertest.OpPeerMembers,

@@ -196,7 +196,7 @@ func (s *statefulSet) reconcileFor(limit time.Duration, replicas int) (done bool
 		if after == 0 {
 			return true, all
 		}
-		time.Sleep(max(after, s.minPause))
+		time.Sleep(max(min(after, s.restartEvery), s.minPause)) // the events of a pod also trigger a pass
 	}
 	return false, all
 }
