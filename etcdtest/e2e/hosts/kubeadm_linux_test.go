@@ -64,6 +64,9 @@ func TestKubeadmJoinsAndResetsAndSurvivesJoinerThatCannotStart(t *testing.T) {
 		a.run("kubeadm init --config /etc/kubeadm.yaml --upload-certs")
 		stopWrites := s.startWrites(a)
 
+		s.logf("STAGE: a changed ConfigMap")
+		a.requirePodReadsCurrentKey()
+
 		s.logf("STAGE: a second member that cannot start")
 		b.write("/etc/patches/etcd+json.yaml", "[{op: add, path: /spec/containers/0/command/-, value: --no-such-flag}]\n")
 		b.try(join).fails("flag provided but not defined: -no-such-flag")
