@@ -41,6 +41,8 @@ type demo struct {
 	servers []*server
 	client  cluster.Client
 	writers writers
+
+	promoted time.Time // time of the last promotion; zero once the wait after it has been explained
 }
 
 func (d *demo) run(ctx context.Context, voters, mib int) error {
@@ -94,16 +96,31 @@ func (d *demo) show(e member.Event) {
 	switch e.Kind {
 	case member.Added:
 		d.logf("%s: added: learner %s, which does not count for the quorum", e.Name, e.Member.ID)
-	case member.Started, member.Promoting, member.GotVote, member.Served, member.Undone, member.Kept:
+	case member.GotVote:
+		d.promoted = time.Now()
+		d.logf("%s: %s: %s", e.Name, e.Kind, e.Text)
+	case member.Started, member.Promoting, member.Served, member.Undone, member.Kept:
 		d.logf("%s: %s: %s", e.Name, e.Kind, e.Text)
 	case member.Progressed:
 		if e.Step == member.StepCatchUp {
 			d.logf("%s: catching up: the leader is at index %d", e.Name, e.Progress.LeaderIndex)
 		}
+		d.explainPublishWait(e)
 	case member.Waiting:
 		if errors.Is(e.Err, cluster.ErrUnhealthy) {
 			d.logf("%s: waiting: etcd accepts a new member 5 seconds after the last one", e.Name)
 		}
+		d.explainPublishWait(e)
+	}
+}
+
+// explainPublishWait prints one line if a new voter needs more than a second to serve clients.
+// etcd can lose the request with which a server publishes its name, and repeats it after a timeout.
+func (d *demo) explainPublishWait(e member.Event) {
+	overdue := !d.promoted.IsZero() && time.Since(d.promoted) >= time.Second
+	if e.Step == member.StepServe && overdue {
+		d.promoted = time.Time{}
+		d.logf("%s: waiting: etcd can take 7 seconds to publish a new member; writes continue", e.Name)
 	}
 }
 

@@ -8,10 +8,13 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 type writerFunc func(string)
@@ -69,6 +72,26 @@ func TestAbsentOrChangedAcknowledgedKeysCountAsLost(t *testing.T) {
 	})
 	require.EqualError(t, err, "2 acknowledged writes are lost")
 	assert.Regexp(t, `\nwrites: \d+ acknowledged, 2 lost\n$`, out)
+}
+
+func TestPublishWaitIsExplainedOncePerSlowMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out strings.Builder
+		d := &demo{out: &out}
+		for _, join := range []struct {
+			kind          member.Kind
+			events, lines int
+		}{{member.Progressed, 1, 0}, {member.Progressed, 6, 1}, {member.Waiting, 6, 1}} {
+			out.Reset()
+			d.show(member.Event{Kind: join.kind, Step: member.StepAdd})
+			d.show(member.Event{Kind: member.GotVote, Step: member.StepPromote})
+			for range join.events {
+				d.show(member.Event{Kind: join.kind, Step: member.StepServe})
+				time.Sleep(time.Second)
+			}
+			assert.Equal(t, join.lines, strings.Count(out.String(), "to publish"), "%+v", join)
+		}
+	})
 }
 
 func TestReservedPortIsAssignedToNoOtherListener(t *testing.T) {
