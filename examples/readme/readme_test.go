@@ -1,4 +1,4 @@
-package installer
+package main
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -45,7 +46,7 @@ func fromRepository(t *testing.T, path string) string {
 }
 
 func TestReadmeShowsTheseFilesUnchanged(t *testing.T) {
-	for _, name := range []string{"join.go", "gate.go", "join_test.go"} {
+	for _, name := range []string{"main.go", "join_test.go"} {
 		assert.Contains(t, fromRepository(t, "README.md"), "```go\n"+fromRepository(t, "examples/readme/"+name)+"```\n")
 	}
 }
@@ -70,7 +71,7 @@ func TestJoinRestartsMemberWhileNoEndpointResponds(t *testing.T) {
 	etcd := etcdtest.Start(t, 1)
 	node, client := etcd.Servers()[0], etcd.Client()
 	node.Kill()
-	result, err := Join(t.Context(), client, node.Name, node.PeerURL, node.Dir, node.Start)
+	result, err := joinWithOwnClient(t.Context(), client, node.Name, node.PeerURL, node.Dir, node.Start)
 	require.NoError(t, err)
 	assert.Equal(t, 1, result.Voters)
 }
@@ -79,7 +80,10 @@ func TestFailedStartLeavesVoterOnlyIfGateIsOff(t *testing.T) {
 	for gates, members := range map[string]int{"": 1, "EtcdLearnerMode=true": 1, "EtcdLearnerMode=false": 2} {
 		synctest.Test(t, func(t *testing.T) {
 			fake, failure := clustertest.New("http://a:2380"), errors.New("no image")
-			joiner, err := NewJoiner(gates, fake, "b", member.Config{Start: func(context.Context, member.StartSpec) error { return failure }})
+			gate, err := learner.NewFeatureGate(learner.Beta)
+			require.NoError(t, err)
+			require.NoError(t, gate.Set(gates))
+			joiner, err := gate.NewJoiner(fake, "b", member.Config{Start: func(context.Context, member.StartSpec) error { return failure }})
 			require.NoError(t, err)
 			_, err = joiner.Join(t.Context(), "http://b:2380")
 			require.ErrorIs(t, err, failure)
@@ -93,7 +97,7 @@ func TestGuardRefusesOldServerWithErrorFromReadme(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New("http://a:2380")
 		fake.SetVersion(1, "3.3.27")
-		joiner, err := NewJoiner("", fake, "b", member.Config{})
+		joiner, err := learner.NewJoiner(fake, "b", member.Config{})
 		require.NoError(t, err)
 		_, err = joiner.Join(t.Context(), "http://b:2380")
 		require.ErrorIs(t, err, version.ErrLearnerUnsupported)
@@ -106,5 +110,5 @@ func TestReadmeStatesWhatVotingJoinerLacks(t *testing.T) {
 	page := fromRepository(t, "README.md")
 	assert.Contains(t, page, "`VotingJoiner` lacks the first three guarantees")
 	assert.Regexp(t, `## Guarantees\n\n- \*\*Only a live.*\n- \*\*Promotion does not.*\n- \*\*No abandoned entries`, page)
-	assert.Contains(t, fromRepository(t, "examples/readme/gate.go"), "Config.AcceptNoMargin")
+	assert.Contains(t, fromRepository(t, "docs/safety.md"), "the feature gate always sets `Config.AcceptNoMargin`")
 }

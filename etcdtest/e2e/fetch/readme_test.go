@@ -1,6 +1,7 @@
 package fetch_test
 
 import (
+	"path/filepath"
 	"regexp"
 	"testing"
 
@@ -12,11 +13,14 @@ func TestReadmeBlocksPassInEmptyModule(t *testing.T) {
 	needsInstallSwitch(t)
 	page := inRepo(t).read("README.md")
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page, -1)
-	require.Len(t, blocks, 3)
+	require.Len(t, blocks, 2)
 	u := newUser(t)
 	u.publishCheckout()
-	for i, name := range []string{"join.go", "gate.go", "join_test.go"} {
-		u.write(name, blocks[i][1])
-	}
-	assert.Contains(t, u.run("sh", "-ec", regexp.MustCompile("go mod init [^`]*").FindString(page)), "PASS")
+
+	u.write("main.go", blocks[0][1])
+	u.run("sh", "-ec", regexp.MustCompile("go mod init [^`]*").FindString(page))
+	assert.FileExists(t, filepath.Join(u.dir, "join")) // examples/readme runs its code on free ports
+
+	u.write("join_test.go", blocks[1][1])
+	assert.Contains(t, u.run("sh", "-ec", regexp.MustCompile("go get "+etcdServer+"[^`]*").FindString(page)), "PASS")
 }

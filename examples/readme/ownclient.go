@@ -1,4 +1,4 @@
-package installer
+package main
 
 import (
 	"context"
@@ -11,7 +11,13 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-func Join(ctx context.Context, etcd *clientv3.Client, name, peerURL, dataDir string, start func(string) error) (member.Result, error) {
+// joinWithOwnClient joins with your etcd client and your own hook. start must launch etcd with the given
+// --initial-cluster and with --initial-cluster-state=existing, and leave a server alone that already runs with them.
+//
+// If etcd exits at once, this function waits five minutes. Set Config.Exited to get etcd's error immediately.
+func joinWithOwnClient(
+	ctx context.Context, etcd *clientv3.Client, name, peerURL, dataDir string, start func(initialCluster string) error,
+) (member.Result, error) {
 	client := cluster.NewClient(etcd, cluster.ClientConfig{}) // with https, set ClientTLS and PeerTLS
 	defer client.Close()
 	joiner, err := learner.NewJoiner(client, name, member.Config{ // a LearnerJoiner, which implements member.Joiner

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/manifest"
+)
+
+// The test needs Linux to stop a server that another manifest.Process has started.
+func TestProgramJoinsChildProcessAndCanBeRepeated(t *testing.T) {
+	etcd := etcdtest.Start(t, 1)
+	node := etcd.NewServer("node-2")
+	t.Setenv("PATH", filepath.Dir(etcdtest.Binary(t, "3.7.5")))
+	t.Chdir(t.TempDir())
+	hooks := manifest.Spec{DataDir: "node-2.etcd"}.Process("node-2.yaml", &manifest.Process{StopWithin: time.Second})
+	t.Cleanup(func() { assert.NoError(t, hooks.Stop(context.WithoutCancel(t.Context()))) })
+
+	for range 2 {
+		require.NoError(t, join(t.Context(), etcd.Endpoints()[0], node.PeerURL, node.ClientURL))
+	}
+	list, err := etcd.Client().MemberList(t.Context())
+	require.NoError(t, err)
+	require.Len(t, list.Members, 2)
+	for _, m := range list.Members {
+		assert.False(t, m.IsLearner)
+	}
+}
