@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"os/exec"
 	"path/filepath"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -68,23 +67,7 @@ func (s Spec) ConfigFile(path string, run func(ctx context.Context, restart bool
 // returns [ErrInUse]. So does Stop if the data is still in use afterwards.
 func (s Spec) Process(path string, p *Process) member.Config {
 	run := func(ctx context.Context, restart bool) error {
-		if inUse := s.checkNoOrphan(path, p); inUse != nil {
-			return onlyIf(restart, inUse)
-		}
-		if restart {
-			if err := ctx.Err(); err != nil {
-				return err
-			}
-			if err := p.Stop(ctx); err != nil {
-				return err
-			}
-			// etcd is stopped, so the restart marker can be removed. Remove it before the fork. Otherwise, after a
-			// crash, every later run of this program would treat the new server as outdated.
-			if err := atomicfile.Remove(service{{path: path}}.restartMarker()); err != nil {
-				return err
-			}
-		}
-		return p.start(ctx, false, []string{"--config-file=" + path}, process.MarkFor(path).Variable())
+		return s.runProcess(ctx, path, p, restart)
 	}
 	stop := func(ctx context.Context) error {
 		if err := p.Stop(ctx); err != nil {
@@ -94,32 +77,52 @@ func (s Spec) Process(path string, p *Process) member.Config {
 	}
 	h := s.renderedAt(ConfigFile, path, run)
 	h.program = p.Program
-	h.checkMore = func(ctx context.Context) error {
-		p.warn(ctx)
-		if _, err := exec.LookPath(p.Program); err != nil {
-			return err
-		}
-		if p.Log == "" {
-			return nil
-		}
-		return writable(p.Log)
-	}
+	h.checkMore = p.checkStart
 	config := s.host(h, guardStop(ConfigFile, path, stop))
-	config.Start, config.Exited = s.unlessInUse(path, p, h.start), p.Exited
+	config.Start = s.unlessInUse(path, p, h.start)
+	config.Exited = p.Exited
 	return config
 }
+
+// runProcess ensures that etcd runs with the config file at path. restart is true if that file has changed.
+func (s Spec) runProcess(ctx context.Context, path string, p *Process, restart bool) error {
+	if inUse := s.checkNoOrphan(path, p); inUse != nil {
+		if restart {
+			return inUse
+		}
+		return nil // the etcd of an earlier run of this program has the same settings
+	}
+	if restart {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := p.Stop(ctx); err != nil {
+			return err
+		}
+		// etcd is stopped, so the restart marker can be removed. Remove it before the fork. Otherwise, after a
+		// crash, every later run of this program would treat the new server as outdated.
+		if err := atomicfile.Remove(service{{path: path}}.restartMarker()); err != nil {
+			return err
+		}
+	}
+	return p.start(ctx, false, []string{"--config-file=" + path}, process.MarkFor(path).Variable())
+}
+
+// startHook is the type of Start in [member.Config].
+type startHook = func(context.Context, member.StartSpec) error
 
 // unlessInUse wraps start. It refuses to change the file while an etcd from an earlier run of this
 // program is running. Otherwise a restart would stay pending, even after the caller has restored the
 // old settings.
-func (s Spec) unlessInUse(path string, p *Process, start func(context.Context, member.StartSpec) error) func(context.Context, member.StartSpec) error {
+func (s Spec) unlessInUse(path string, p *Process, start startHook) startHook {
 	return func(ctx context.Context, spec member.StartSpec) error {
 		if inUse := s.checkNoOrphan(path, p); inUse != nil {
 			data, err := s.fileFor(ctx, ConfigFile, path, spec)
 			if err != nil {
 				return err
 			}
-			if same, err := (managedFile{path, data, fileMode}).upToDate(); !same {
+			wanted := managedFile{path, data, fileMode}
+			if same, err := wanted.upToDate(); !same {
 				return errors.Join(inUse, err)
 			}
 		}
@@ -164,8 +167,10 @@ func writable(path string) error {
 // member's address is still unknown.
 func (s Spec) metricsURL() string {
 	urls := s.withDefaults().MetricsURLs
-	if len(urls) == 0 && !s.Bare && len(s.AdvertisePeerURLs)+len(s.AdvertiseClientURLs) == 0 {
-		urls = Spec{Without: s.Without, AdvertiseClientURLs: []string{"http://127.0.0.1:2379"}}.withURLs().MetricsURLs
+	addressUnknown := len(s.AdvertisePeerURLs) == 0 && len(s.AdvertiseClientURLs) == 0
+	if len(urls) == 0 && !s.Bare && addressUnknown {
+		onIPv4 := Spec{Without: s.Without, AdvertiseClientURLs: []string{"http://127.0.0.1:2379"}}
+		urls = onIPv4.withURLs().MetricsURLs
 	}
 	return localURL(urls)
 }

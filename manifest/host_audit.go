@@ -3,11 +3,15 @@ package manifest
 // Audit implements hostfile.Auditor. A running etcd shows no sign of force-new-cluster, and a seal
 // does not protect against it.
 func (h *hostFile) Audit() string {
-	const risk = " sets force-new-cluster, so the next start of etcd removes all other members and can lose acknowledged writes. Next: remove that setting now"
+	const risk = " sets force-new-cluster, so the next start of etcd removes all other members and can lose acknowledged writes. " +
+		"Next: remove that setting now"
 	if unit, ok := h.unit(); ok && setsForceNewCluster(unit.load) {
 		return "the service " + unit.unitFile + " or one of its files" + risk
 	}
-	return only(setsForceNewCluster(h.currentSettings), h.path+risk)
+	if setsForceNewCluster(h.currentSettings) {
+		return h.path + risk
+	}
+	return ""
 }
 
 // unit returns the service that starts etcd, with its drop-ins. ok is false if there is none.

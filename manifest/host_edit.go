@@ -26,7 +26,9 @@ import (
 // MayAdd refuses a new member if that is another file than path. Start and Stop warn of every copy.
 func ExistingPod(path string) (member.Config, error) {
 	if strings.HasPrefix(filepath.Base(path), ".") {
-		return member.Config{}, &SourceError{File: path, Rule: "is hidden, so the kubelet ignores it: pass the name under which the pod runs, such as etcd.yaml for .etcd.yaml.stopped"}
+		const rule = "is hidden, so the kubelet ignores it: " +
+			"pass the name under which the pod runs, such as etcd.yaml for .etcd.yaml.stopped"
+		return member.Config{}, &SourceError{File: path, Rule: rule}
 	}
 	h := editedAt(StaticPod, path, nil)
 	settings, err := h.content.load()
@@ -58,6 +60,7 @@ func EditStart(form Form, path string, run func(ctx context.Context, restart boo
 	return editedAt(form, path, run).start
 }
 
+// editedAt returns the host file that edits the existing file at path.
 func editedAt(form Form, path string, run func(context.Context, bool) error) *hostFile {
 	if run == nil {
 		run = func(context.Context, bool) error { return nil }
@@ -78,14 +81,18 @@ func editedAt(form Form, path string, run func(context.Context, bool) error) *ho
 // to .NAME.stopped, which the kubelet ignores. The next start restores it. A missing file is
 // ignored.
 func EditStop(path string) func(context.Context) error {
-	return guardStop(StaticPod, path, podMismatches(path).before(func(context.Context) error {
+	hide := func(context.Context) error {
 		current := location{StaticPod, path}.current()
 		if current == stoppedName(path) {
 			return nil
 		}
 		err := atomicfile.Rename(current, stoppedName(path))
-		return onlyIf(!errors.Is(err, fs.ErrNotExist), err)
-	}))
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+		return err
+	}
+	return guardStop(StaticPod, path, podMismatches(path).warnBefore(hide))
 }
 
 // An editedFile is an existing file that holds all of etcd's settings.
@@ -93,8 +100,10 @@ type editedFile struct{ location }
 
 func (e editedFile) load() (hostSettings, error) {
 	settings, err := e.location.load()
+	if err != nil {
+		return settings, err
+	}
 	switch s := settings.spec; {
-	case err != nil:
 	case s.DataDir == "":
 		err = &SourceError{File: e.path, Rule: "must set data-dir: otherwise the location of the data depends on etcd's working directory"}
 	case !filepath.IsAbs(s.DataDir) || !filepath.IsAbs(cmp.Or(s.WALDir, s.DataDir)):
@@ -119,20 +128,23 @@ func (e editedFile) filesFor(ctx context.Context, start member.StartSpec) (servi
 		return nil, err
 	}
 	data, err := e.edited(ctx, values, port)
+	if err != nil {
+		return nil, err
+	}
+	isNewMember := port == openLocalPort
 	switch {
-	case err != nil:
 	case e.form != StaticPod:
 		data = withID(data, start.MemberID)
-		if e.form == SystemdUnit && port == openLocalPort {
+		if e.form == SystemdUnit && isNewMember {
 			warnOfLongSnapshot(ctx, e.path, start)
 		}
-	case port == openLocalPort: // an annotation alone must not restart a member that has its data
+	case isNewMember: // an annotation alone must not restart a member that has its data
 		data = podWithID(ctx, data, start.MemberID)
-		if foundingToken(ctx) == nil {
+		if foundingToken(ctx) == nil { // the first member is never a learner
 			before.pod.warnOfProbes(ctx)
 		}
 	}
-	return service{{e.path, data, keepMode}}, err
+	return service{{e.path, data, keepMode}}, nil
 }
 
 // edited returns the file with these values. A member with data may be needed for the quorum, so it
@@ -152,14 +164,18 @@ func (l location) edited(ctx context.Context, values map[string]string, port loc
 
 // changesFor returns the normalised settings that an edit must write for start.
 func (h hostSettings) changesFor(ctx context.Context, start member.StartSpec) (map[string]string, localPort, error) {
+	// If the path of the data is unknown, a member that restarts is assumed to have its data.
+	assumesData := isRestart(start) && !h.knowsDataDir()
+	hasData := holdsMember(ctx, h.dataDir(), start.MemberID) || assumesData
 	port := openLocalPort
-	if holdsMember(ctx, h.dataDir(), start.MemberID) || !h.knowsDataDir() && (start.Restart || hasRun(start)) {
+	if hasData {
 		port = keepLocalPort
 	}
-	start.InitialCluster = h.initialClusterFor(ctx, start, port == keepLocalPort)
+	start.InitialCluster = h.initialClusterFor(ctx, start, hasData)
 	values, err := editValues(Identity(start))
 	if token := foundingToken(ctx); token != nil {
-		values["initial-cluster-state"], values[tokenSetting] = "new", *token
+		values["initial-cluster-state"] = "new"
+		values[tokenSetting] = *token
 	}
 	return values, port, err
 }
@@ -202,8 +218,12 @@ var overridesEtcd = regexp.MustCompile(`(?m)^\s*(ExecStart|EnvironmentFile|Worki
 func checkDropIns(unit installedUnit, unitFile string) error {
 	root := os.DirFS("/")
 	for _, name := range unit.dropIns(root) {
-		if b := readText(root, name); b.err != nil || overridesEtcd.Match(b.data) {
-			return cmp.Or(b.err, inFile(fault(0, "the drop-in /%s also configures etcd: move its settings into the unit", name), unitFile))
+		dropIn := readText(root, name)
+		if dropIn.err != nil {
+			return dropIn.err
+		}
+		if overridesEtcd.Match(dropIn.data) {
+			return inFile(fault(0, "the drop-in /%s also configures etcd: move its settings into the unit", name), unitFile)
 		}
 	}
 	return nil
@@ -213,7 +233,7 @@ func checkDropIns(unit installedUnit, unitFile string) error {
 func withID(data []byte, id cluster.ID) []byte {
 	b := &buffer{data: data}
 	start := b.skip(0, byteOrderMark)
-	if b.has(b.skip(start, whiteSpace), "{") {
+	if b.has(b.skip(start, whiteSpace), "{") { // JSON has no comments
 		return data
 	}
 	if b.has(start, "# "+memberKey+": ") {

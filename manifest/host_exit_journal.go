@@ -41,7 +41,7 @@ func journalText(entries string) string {
 	var out strings.Builder
 	for line := range strings.Lines(entries) {
 		var e journalEntry
-		if json.Unmarshal([]byte(line), &e) != nil || e.JobType != "" || e.ExitCode != "" && e.Command == "ExecStart" {
+		if json.Unmarshal([]byte(line), &e) != nil || e.isStatusMessage() {
 			continue
 		}
 		text := strings.TrimSpace(e.text())
@@ -52,6 +52,13 @@ func journalText(entries string) string {
 		out.WriteString(text + "\n")
 	}
 	return out.String()[max(out.Len()-maxLogTail, 0):]
+}
+
+// isStatusMessage reports whether systemd only states that etcd starts or has ended, without a cause.
+// The exit of another command, such as ExecStartPre, is a cause.
+func (e journalEntry) isStatusMessage() bool {
+	etcdExited := e.ExitCode != "" && e.Command == "ExecStart"
+	return e.JobType != "" || etcdExited
 }
 
 // text returns the message. journalctl prints it as an array of bytes if it has control characters.

@@ -38,12 +38,13 @@ func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 			// A restart, as at boot, leaves the file unchanged.
 			overdue := min(time.Since(info.ModTime()), time.Since(hostfile.StartTime(ctx))) > podStartsWithin
 			if overdue && !containerIsStarting(dir, restarts) && !locked(settings.dataDir().database()) {
-				warnf(ctx, "the kubelet has not started etcd from %s: %s has no log of it. Next: check that the image %s and the pod's host paths exist, and read the kubelet's log",
+				warnf(ctx, "the kubelet has not started etcd from %s: %s has no log of it. "+
+					"Next: check that the image %s and the pod's host paths exist, and read the kubelet's log",
 					path, cmp.Or(dir, logsDir), settings.spec.Pod.Image)
 			}
 			return nil
 		}
-		if restarts == 0 {
+		if restarts == 0 { // the kubelet's first restart may still succeed
 			return nil
 		}
 		return run.exit()
@@ -53,8 +54,9 @@ func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 // containerIsStarting reports whether the runtime has just created the log of this run, which it does before
 // etcd writes its first line. If the previous run has left an empty log too, the runtime cannot start etcd.
 func containerIsStarting(dir string, restarts int) bool {
-	created := emptyLogTime(dir, restarts)
-	return time.Since(created) < podStartsWithin && emptyLogTime(dir, restarts-1).IsZero()
+	justCreated := time.Since(emptyLogTime(dir, restarts)) < podStartsWithin
+	previousIsEmpty := !emptyLogTime(dir, restarts-1).IsZero()
+	return justCreated && !previousIsEmpty
 }
 
 // emptyLogTime returns when the log of a run was created; zero if it is missing or has output.
@@ -71,18 +73,27 @@ func (p *podScan) logDir(logsDir string) (dir string) {
 	meta := child(p.root, "metadata")
 	prefix := cmp.Or(scalar(child(meta, "namespace")), "default") + "_" + nameOf(meta) + "-"
 	all, _ := os.ReadDir(logsDir) // the caller warns of a missing log
-	var newest time.Time
-	var node string
+	var bestTime time.Time
+	var bestNode string
 	for _, entry := range all {
 		rest, matches := strings.CutPrefix(entry.Name(), prefix)
-		name, uid, _ := strings.Cut(rest, "_")
 		info, err := entry.Info()
-		// Only the API server's UIDs have dashes. The pod NAME-events would have the node "events-NODE".
-		if !matches || err != nil || strings.Contains(uid, "-") && uid != scalar(child(meta, "uid")) || strings.HasSuffix(name, "-"+node) {
+		if !matches || err != nil {
 			continue
 		}
-		if info.ModTime().After(newest) || strings.HasSuffix(node, "-"+name) {
-			dir, newest, node = filepath.Join(logsDir, entry.Name(), nameOf(p.container)), info.ModTime(), name
+		node, uid, _ := strings.Cut(rest, "_")
+		// Only the API server's UIDs have dashes, unless the file sets its own UID.
+		fromAPIServer := strings.Contains(uid, "-") && uid != scalar(child(meta, "uid"))
+		// The pod NAME-events also matches the prefix, and appears to have the node "events-NODE".
+		isOtherPod := strings.HasSuffix(node, "-"+bestNode)
+		bestIsOtherPod := strings.HasSuffix(bestNode, "-"+node)
+		if fromAPIServer || isOtherPod {
+			continue
+		}
+		if info.ModTime().After(bestTime) || bestIsOtherPod {
+			dir = filepath.Join(logsDir, entry.Name(), nameOf(p.container))
+			bestTime = info.ModTime()
+			bestNode = node
 		}
 	}
 	return dir
@@ -122,7 +133,10 @@ func parseContainerLog(text string) (run containerLog) {
 	var output strings.Builder
 	for line := range strings.Lines(text) {
 		if at, written := parseContainerLine(line); !at.IsZero() {
-			run.began, run.ended = cmp.Or(run.began, at), at
+			if run.began.IsZero() {
+				run.began = at
+			}
+			run.ended = at
 			output.WriteString(written)
 		}
 	}
@@ -145,13 +159,24 @@ func parseContainerLine(line string) (at time.Time, written string) {
 	if err != nil || len(fields) < 4 {
 		return time.Time{}, ""
 	}
-	return at, fields[3] + only(fields[2] != "P", "\n")
+	tag, text := fields[2], fields[3]
+	if tag == "P" {
+		return at, text
+	}
+	return at, text + "\n"
 }
 
 // The lines after which etcd exits with 2 and with 1.
 var (
-	crashOutput = regexp.MustCompile(`(?m)^(panic: |fatal error: |flag provided but not defined|flag needs an argument|bad flag syntax|invalid (boolean )?value )`)
-	fatalOutput = regexp.MustCompile(`(?m)^\{"level":"(fatal|panic)"|^\S+\t(fatal|panic)\t|^\S+ \S+ C \| |^exec \S+: |("msg":"|\.go:\d+\t)failed to (verify flags|start)|etcdmain: error verifying flags`)
+	crashOutput = regexp.MustCompile(`(?m)^(panic: |fatal error: ` + // Go's runtime
+		`|flag provided but not defined|flag needs an argument|bad flag syntax|invalid (boolean )?value )`) // Go's flag package
+
+	fatalOutput = regexp.MustCompile(`(?m)^\{"level":"(fatal|panic)"` + // zap's JSON format
+		`|^\S+\t(fatal|panic)\t` + // zap's console format
+		`|^\S+ \S+ C \| ` + // the default logger of etcd 3.4
+		`|^exec \S+: ` + // the container runtime cannot run the program
+		`|("msg":"|\.go:\d+\t)failed to (verify flags|start)` + // a lower level in both formats of zap
+		`|etcdmain: error verifying flags`) // a lower level in the default logger of etcd 3.4
 )
 
 // exit returns how the run ended; nil if its output shows no end.

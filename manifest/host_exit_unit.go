@@ -16,7 +16,12 @@ import (
 // unitRestartsWithin is how long a failed unit may wait for its first automatic restart.
 const unitRestartsWithin = 16 * time.Second
 
-const unitProperties = "FragmentPath,SubState,Result,Job,NRestarts,ExecMainCode,ExecMainStatus,ExecMainStartTimestamp,StateChangeTimestamp,TimeoutStartUSec"
+// journalCompleteAfter is how long after an exit the journal is read. The journal needs a moment for
+// the last lines, and the time of the exit has whole seconds.
+const journalCompleteAfter = 2 * time.Second
+
+const unitProperties = "FragmentPath,SubState,Result,Job,NRestarts," +
+	"ExecMainCode,ExecMainStatus,ExecMainStartTimestamp,StateChangeTimestamp,TimeoutStartUSec"
 
 // unitExited returns the Exited hook for the unit at unitFile. It runs systemctl show and journalctl
 // itself, because a [Runner] returns no output.
@@ -28,7 +33,7 @@ func unitExited(unitFile string) func(context.Context) *cluster.ExitError {
 			warnf(ctx, "cannot check whether etcd has exited: systemctl show %s: %v", name, err)
 		}
 		state := parseUnitState(text)
-		if !isSameFile(state["FragmentPath"], unitFile) {
+		if !isSameFile(state["FragmentPath"], unitFile) { // the state is unknown, or belongs to another unit with this name
 			return nil
 		}
 		if state.nearsStartTimeout(time.Now()) {
@@ -41,7 +46,8 @@ func unitExited(unitFile string) func(context.Context) *cluster.ExitError {
 		since := cmp.Or(state.time("ExecMainStartTimestamp"), exit.Ended).Add(-time.Second)
 		// With --since, systemd up to 253 would return the first lines instead of the last.
 		entries, err := commandOutput(ctx, "journalctl", "--unit="+name, "--lines=1000", "--output=json", "--all", "--quiet")
-		if exit.Output = journalText(entriesSince(entries, since)); err != nil || exit.Output == "" {
+		exit.Output = journalText(entriesSince(entries, since))
+		if err != nil || exit.Output == "" {
 			exit.Output = "systemd reports " + state["Result"] + " for " + name + ", and its journal is empty or unreadable"
 		}
 		return exit
@@ -90,31 +96,62 @@ func (s unitState) time(name string) time.Time {
 // alone is not enough, because Debian's unit restarts after 100 ms, which resets Result.
 func (s unitState) nearsStartTimeout(now time.Time) bool {
 	limit, err := time.ParseDuration(strings.NewReplacer("min", "m", " ", "").Replace(s["TimeoutStartUSec"])) // "1min 30s" or "infinity"
-	return err == nil && (s["Result"] == "timeout" || s["SubState"] == "start" && now.Sub(s.time("StateChangeTimestamp")) > limit/2)
+	if err != nil {
+		return false
+	}
+	timedOut := s["Result"] == "timeout"
+	halfUsed := s["SubState"] == "start" && now.Sub(s.time("StateChangeTimestamp")) > limit/2
+	return timedOut || halfUsed
 }
 
 func warnOfStartTimeout(ctx context.Context, unit, limit string) {
-	warnf(ctx, "systemd stops %s if etcd is not ready within its start timeout (%s), even during a snapshot. Next: if the start can take longer, set TimeoutStartSec=infinity in a drop-in", unit, limit)
+	warnf(ctx, "systemd stops %s if etcd is not ready within its start timeout (%s), even during a snapshot. "+
+		"Next: if the start can take longer, set TimeoutStartSec=infinity in a drop-in", unit, limit)
 }
 
 // exit returns the unit's exit without its output; nil if etcd runs or a restart may still succeed.
 func (s unitState) exit(now time.Time) *cluster.ExitError {
-	exit := &cluster.ExitError{Code: s.number("ExecMainStatus"), Ended: s.time("StateChangeTimestamp")}
-	killed := s.number("ExecMainCode") > 1 // 1 is CLD_EXITED
-	if killed {
-		exit.Code += 128
-	} else if exit.Code == 0 && s["Result"] != "success" { // for example, a missing environment file
-		exit.Code = 1
-	}
-	var final bool
-	switch age := now.Sub(exit.Ended); s["SubState"] {
-	case "failed", "dead": // the journal needs a moment for the last lines, and Ended has whole seconds
-		final = s.number("Job") == 0 && age >= 2*time.Second
-	case "auto-restart":
-		final = !killed && (s.number("NRestarts") > 1 || s.number("NRestarts") == 1 && age >= 2*time.Second || age > unitRestartsWithin)
-	}
-	if !final || exit.Ended.IsZero() {
+	ended := s.time("StateChangeTimestamp")
+	if ended.IsZero() || !s.exitIsFinal(now.Sub(ended)) {
 		return nil
 	}
-	return exit
+	return &cluster.ExitError{Code: s.exitCode(), Ended: ended}
+}
+
+// exitIsFinal reports whether etcd has exited and waiting longer is useless. age is the time since
+// the unit's state has changed.
+func (s unitState) exitIsFinal(age time.Duration) bool {
+	journalComplete := age >= journalCompleteAfter
+	switch s["SubState"] {
+	case "failed", "dead":
+		jobPending := s.number("Job") != 0 // systemd may be about to start the unit
+		return !jobPending && journalComplete
+	case "auto-restart":
+		if s.killed() { // the signal may have come from another program, so the restart may succeed
+			return false
+		}
+		restarts := s.number("NRestarts")
+		failedTwice := restarts == 1 && journalComplete
+		keepsFailing := restarts > 1
+		restartOverdue := age > unitRestartsWithin
+		return failedTwice || keepsFailing || restartOverdue
+	}
+	return false
+}
+
+// killed reports whether a signal has ended etcd.
+func (s unitState) killed() bool {
+	return s.number("ExecMainCode") > 1 // 1 is CLD_EXITED
+}
+
+// exitCode returns the exit code as a shell would report it.
+func (s unitState) exitCode() int {
+	status := s.number("ExecMainStatus")
+	switch {
+	case s.killed(): // status is the number of the signal
+		return 128 + status
+	case status == 0 && s["Result"] != "success": // for example, a missing environment file
+		return 1
+	}
+	return status
 }

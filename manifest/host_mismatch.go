@@ -26,6 +26,19 @@ const (
 	refusesAdd
 )
 
+// refuses reports whether the effect prevents the add that ctx describes.
+func (e effect) refuses(ctx context.Context) bool {
+	switch e {
+	case refusesAdd:
+		return true
+	case refusesTakeover:
+		_, removesRunningVoter := hostfile.RunningVoter(ctx)
+		return removesRunningVoter && hostfile.UnwrappedStart(ctx)
+	default:
+		return false
+	}
+}
+
 func refusesAddIf(certain bool) effect {
 	if certain {
 		return refusesAdd
@@ -43,12 +56,16 @@ func (find mismatchFinder) check(ctx context.Context, m cluster.Member) error {
 		find.warn(ctx)
 		return nil
 	}
-	return errors.Join(mapped(find(), func(found mismatch) error { return found.refusal(ctx) })...)
+	var refusals []error
+	for _, found := range find() {
+		refusals = append(refusals, found.refusal(ctx))
+	}
+	return errors.Join(refusals...)
 }
 
 // refusal returns the mismatch if it refuses the add that ctx describes. Otherwise it warns.
 func (m mismatch) refusal(ctx context.Context) error {
-	if _, takeover := hostfile.RunningVoter(ctx); m.effect == refusesAdd || m.effect == refusesTakeover && takeover && hostfile.UnwrappedStart(ctx) {
+	if m.effect.refuses(ctx) {
 		return m.err
 	}
 	warnf(ctx, "%v", m.err)
@@ -64,8 +81,8 @@ func (find mismatchFinder) warn(ctx context.Context) {
 	}
 }
 
-// before returns a stop hook that warns of the mismatches and then calls stop.
-func (find mismatchFinder) before(stop func(context.Context) error) func(context.Context) error {
+// warnBefore returns a stop hook that warns of the mismatches and then calls stop.
+func (find mismatchFinder) warnBefore(stop func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		find.warn(ctx)
 		return stop(ctx)
@@ -74,7 +91,10 @@ func (find mismatchFinder) before(stop func(context.Context) error) func(context
 
 // knowsDataDir reports whether the files determine the host's paths of the data.
 func (h hostSettings) knowsDataDir() bool {
-	return h.dataDir().Dir != "" && (h.pod == nil || h.pod.checkDataPaths() == nil)
+	if h.dataDir().Dir == "" {
+		return false
+	}
+	return h.pod == nil || h.pod.checkDataPaths() == nil
 }
 
 // unknownDataDir is a data directory whose path only the supervisor knows. A guessed path would be

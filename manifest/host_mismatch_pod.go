@@ -21,8 +21,12 @@ func podMismatches(path string) mismatchFinder {
 	return func() []mismatch {
 		data, _ := location{StaticPod, path}.bytes() // the hooks report this error
 		all := otherFilesOfPod(path, podKey(data))
-		if s, err := scan(StaticPod, data); err == nil && s.pod.checkDataPaths() != nil {
-			all = append(all, mismatch{inFile(s.pod.checkDataPaths(), path), refusesAdd})
+		file, err := scan(StaticPod, data)
+		if err != nil {
+			return all
+		}
+		if err := file.pod.checkDataPaths(); err != nil {
+			all = append(all, mismatch{inFile(err, path), refusesAdd})
 		}
 		return all
 	}
@@ -48,10 +52,15 @@ func (s Spec) podMismatches(path string) mismatchFinder {
 		if s.Pod.Patch == nil {
 			return otherFilesOfPod(path, cmp.Or(s.Pod.Namespace, podNamespace)+"/"+cmp.Or(s.Pod.Name, podName))
 		}
-		r, _ := s.resolve()
-		patched, _ := s.Pod.Patch(podTree(&r).bytes()) // Render reports this error
-		return otherFilesOfPod(path, podKey(patched))
+		return otherFilesOfPod(path, podKey(s.patchedPod()))
 	}
+}
+
+// patchedPod returns the pod of s after Pod.Patch, which must be set. It ignores errors, because Render reports them.
+func (s Spec) patchedPod() []byte {
+	r, _ := s.resolve()
+	patched, _ := s.Pod.Patch(podTree(&r).bytes())
+	return patched
 }
 
 // otherFilesOfPod reports the files beside path that describe the pod with this key. The kubelet
@@ -59,10 +68,17 @@ func (s Spec) podMismatches(path string) mismatchFinder {
 func otherFilesOfPod(path, key string) (all []mismatch) {
 	dir, name := filepath.Split(path)
 	list, err := os.ReadDir(cmp.Or(dir, "."))
-	unread := []error{onlyIf(!errors.Is(err, fs.ErrNotExist), err)}
+	var unread []error
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		unread = append(unread, err)
+	}
 	for _, f := range list {
 		other := filepath.Join(dir, f.Name())
-		if key == "" || f.Name() == name || strings.HasPrefix(f.Name(), ".") || leadsTo(other, path) {
+		if key == "" || strings.HasPrefix(f.Name(), ".") {
+			continue
+		}
+		isOwnFile := f.Name() == name || leadsTo(other, path)
+		if isOwnFile {
 			continue
 		}
 		data, err := atomicfile.Read(other, maxPodFileSize+1)
@@ -74,15 +90,22 @@ func otherFilesOfPod(path, key string) (all []mismatch) {
 		}
 	}
 	if err := errors.Join(unread...); err != nil {
-		all = append(all, mismatch{err: fmt.Errorf("cannot check whether the kubelet runs another file instead of %s: %w", path, err)})
+		err = fmt.Errorf("cannot check whether the kubelet runs another file instead of %s: %w", path, err)
+		all = append(all, mismatch{err, onlyWarns})
 	}
 	return all
 }
 
+// secondPodFile returns the mismatch for the file other, which describes the same pod as path.
 func secondPodFile(path, other, key string) mismatch {
-	wins := filepath.Base(other) > filepath.Base(path)
-	when := cmp.Or(only(wins, "because it is later in sort order"), "while that file is removed for a stop or for sealing")
-	return mismatch{fmt.Errorf("%s also describes the pod %s, and the kubelet runs it instead of %s %s. Next: move %[1]s out of that directory, which can stop the running pod for 20 s", other, key, path, when), max(refusesAddIf(wins), refusesTakeover)}
+	runsInstead := func(when string) error {
+		return fmt.Errorf("%s also describes the pod %s, and the kubelet runs it instead of %s %s. "+
+			"Next: move %[1]s out of that directory, which can stop the running pod for 20 s", other, key, path, when)
+	}
+	if filepath.Base(other) > filepath.Base(path) {
+		return mismatch{runsInstead("because it is later in sort order"), refusesAdd}
+	}
+	return mismatch{runsInstead("while that file is removed for a stop or for sealing"), refusesTakeover}
 }
 
 // leadsTo reports whether link is a symbolic link to path, and so always has the same content.
@@ -101,7 +124,15 @@ func podKey(data []byte) string {
 	if len(docs) == 0 || checkAliases(docs[0], "the kubelet") != nil {
 		return ""
 	}
-	pod, meta := docs[0], child(docs[0], "metadata")
-	valid := checkKind(pod) == nil && checkPodType("", pod, podSchema) == nil && len(items(child(pod, "spec", "containers"))) > 0
-	return only(valid && nameOf(meta) != "", cmp.Or(scalar(child(meta, "namespace")), "default")+"/"+nameOf(meta))
+	pod := docs[0]
+	if checkKind(pod) != nil || checkPodType("", pod, podSchema) != nil {
+		return ""
+	}
+	meta := child(pod, "metadata")
+	containers := items(child(pod, "spec", "containers"))
+	if len(containers) == 0 || nameOf(meta) == "" {
+		return ""
+	}
+	namespace := cmp.Or(scalar(child(meta, "namespace")), "default")
+	return namespace + "/" + nameOf(meta)
 }

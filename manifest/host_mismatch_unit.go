@@ -13,11 +13,17 @@ import (
 // true if the hooks are known to control this host's systemd.
 func (u installedUnit) mismatches(systemctl bool) (all []mismatch) {
 	if u.mask != "" {
-		unmask := only(strings.HasPrefix(u.mask, "run/"), "--runtime ") + filepath.Base(u.mask)
-		all = append(all, mismatch{fmt.Errorf("/%s masks the unit, so systemd cannot start etcd. Next: run systemctl unmask %s", u.mask, unmask), refusesTakeover})
+		args := filepath.Base(u.mask)
+		if strings.HasPrefix(u.mask, "run/") {
+			args = "--runtime " + args
+		}
+		err := fmt.Errorf("/%s masks the unit, so systemd cannot start etcd. Next: run systemctl unmask %s", u.mask, args)
+		all = append(all, mismatch{err, refusesTakeover})
 	}
 	for _, file := range u.uncertain {
-		all = append(all, mismatch{err: fmt.Errorf("/%s is not read, but systemd may apply it once the linked unit is enabled with its alias. Next: move it to %s.d", file, u.name())})
+		err := fmt.Errorf("/%s is not read, but systemd may apply it once the linked unit is enabled with its alias. "+
+			"Next: move it to %s.d", file, u.name())
+		all = append(all, mismatch{err, onlyWarns})
 	}
 	if u.rival != "" {
 		all = append(all, mismatch{otherUnitRuns(u.rival, u.entry), refusesAddIf(systemctl)})
@@ -26,7 +32,8 @@ func (u installedUnit) mismatches(systemctl bool) (all []mismatch) {
 }
 
 func otherUnitRuns(runs, instead string) error {
-	return fmt.Errorf("systemd runs /%s instead of /%s. Next: use the first of these files, or remove it and run systemctl daemon-reload", runs, instead)
+	return fmt.Errorf("systemd runs /%s instead of /%s. "+
+		"Next: use the first of these files, or remove it and run systemctl daemon-reload", runs, instead)
 }
 
 // mismatches returns the parts of an existing unit that only systemd can read.
@@ -38,16 +45,22 @@ func (e editedUnit) mismatches(systemctl bool) []mismatch {
 	reading.Spec.view = u.view
 	all := append(u.unit.mismatches(systemctl), reading.Spec.hiddenDataMismatches()...)
 	if u.unreadable != nil {
-		all = append(all, mismatch{fmt.Errorf("systemd runs etcd with other settings than those of %s, and they cannot be read: %w", e.unitFile, u.unreadable), refusesAdd})
+		err := fmt.Errorf("systemd runs etcd with other settings than those of %s, and they cannot be read: %w", e.unitFile, u.unreadable)
+		all = append(all, mismatch{err, refusesAdd})
 	}
 	for _, f := range u.unresolved() {
-		all = append(all, mismatch{inFile(u.locate(unresolvedFault(f)), e.unitFile), refusesAddIf(slices.Contains(decisiveSettings, f.canonical()))})
+		err := inFile(u.locate(unresolvedFault(f)), e.unitFile)
+		joinDependsOnIt := slices.Contains(decisiveSettings, f.canonical())
+		all = append(all, mismatch{err, refusesAddIf(joinDependsOnIt)})
 	}
 	for _, s := range u.skipped {
-		all = append(all, mismatch{inFile(fault(s.Line, "%s %s", s.What, s.Why), e.unitFile), refusesAdd})
+		err := inFile(fault(s.Line, "%s %s", s.What, s.Why), e.unitFile)
+		all = append(all, mismatch{err, refusesAdd})
 	}
 	for _, ref := range u.unsetInDataDirs() {
-		all = append(all, mismatch{err: fmt.Errorf("%s: the path of etcd's data has %s, which no file sets, so it is read as empty. Next: if systemd has a value for it, write that value instead", e.unitFile, ref)})
+		err := fmt.Errorf("%s: the path of etcd's data has %s, which no file sets, so it is read as empty. "+
+			"Next: if systemd has a value for it, write that value instead", e.unitFile, ref)
+		all = append(all, mismatch{err, onlyWarns})
 	}
 	return all
 }
@@ -81,9 +94,13 @@ func editedUnitFileMismatches(unitFile string) mismatchFinder {
 // findOnHost returns the unit that this host's systemd loads for unitFile. hidden is true if that
 // unit has another file.
 func findOnHost(unitFile string) (u installedUnit, hidden bool) {
-	root, named := os.DirFS("/"), hostPath(unitFile)
+	root := os.DirFS("/")
+	named := hostPath(unitFile)
 	u = findUnit(root, named)
-	return u, u.mask != named && realPath(root, u.file) != realPath(root, named)
+	if u.mask == named { // a mask is a mismatch of its own
+		return u, false
+	}
+	return u, realPath(root, u.file) != realPath(root, named)
 }
 
 // hostPath returns the path of a file in os.DirFS("/").

@@ -12,6 +12,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/member"
+	"go.yaml.in/yaml/v4"
 )
 
 // hostSettings are the settings with which etcd starts on this host.
@@ -20,6 +21,9 @@ type hostSettings struct {
 	pod      *podScan   // nil for other forms
 	memberID cluster.ID // the member that the file was written for; 0 if unknown
 }
+
+// known reports whether the settings describe a member. Unknown settings have no name.
+func (h hostSettings) known() bool { return h.spec.Name != "" }
 
 // memberKey labels the member ID in a file, as an annotation or in a comment. A new member ID thus
 // changes the file and restarts etcd, even if all settings are the same.
@@ -76,9 +80,7 @@ func (s Spec) dataDirIn(form Form) DataDir {
 		return d
 	}
 	if s.Pod.Patch != nil { // a patch can change the volumes
-		r, _ := s.resolve()
-		patched, _ := s.Pod.Patch(podTree(&r).bytes()) // Render reports this error
-		if file, err := scan(StaticPod, patched); err == nil {
+		if file, err := scan(StaticPod, s.patchedPod()); err == nil {
 			return hostSettings{spec: s.withDefaults(), pod: file.pod}.dataDir()
 		}
 	}
@@ -111,10 +113,12 @@ func (h hostSettings) isSealed() bool {
 // its seal without data too, because the join detects lost data only through Config.DataDir.
 func (h hostSettings) initialClusterFor(ctx context.Context, start member.StartSpec, hasData bool) string {
 	if !hasData {
-		if !hasRun(start) || h.memberID != start.MemberID || !h.isSealed() {
+		keepsSeal := hasRun(start) && h.memberID == start.MemberID && h.isSealed()
+		if !keepsSeal {
 			return start.InitialCluster
 		}
-		warnf(ctx, "member %s has run, but %s lacks its data, so etcd will exit. Next: restore the data, or set Config.DataDir and Config.Rejoin", start.MemberID, h.dataDir().Dir)
+		warnf(ctx, "member %s has run, but %s lacks its data, so etcd will exit. "+
+			"Next: restore the data, or set Config.DataDir and Config.Rejoin", start.MemberID, h.dataDir().Dir)
 	}
 	return initialClusterForRestart(h.spec.InitialCluster, start)
 }
@@ -123,6 +127,9 @@ func (h hostSettings) initialClusterFor(ctx context.Context, start member.StartS
 func hasRun(start member.StartSpec) bool {
 	return slices.ContainsFunc(start.Members, func(m cluster.Member) bool { return m.ID == start.MemberID && len(m.ClientURLs) > 0 })
 }
+
+// isRestart reports whether the member has started before, according to the operation or the member list.
+func isRestart(start member.StartSpec) bool { return start.Restart || hasRun(start) }
 
 // sharedDirs lists system directories that also hold the files of other programs.
 var sharedDirs = strings.Fields(`/etc /etc/kubernetes /home /media /mnt /opt /root /run /srv /tmp /usr /usr/lib /usr/local
@@ -134,15 +141,21 @@ func (h hostSettings) checkMounts(ctx context.Context) error {
 		return nil
 	}
 	if _, found := h.onHost(h.spec.DataDir); !found {
-		warnf(ctx, "the pod has no hostPath volume for its data directory %s, so its data cannot be checked and is lost with the pod", h.spec.DataDir)
+		warnf(ctx, "the pod has no hostPath volume for its data directory %s, so its data cannot be checked and is lost with the pod",
+			h.spec.DataDir)
 	}
 	walDir := path.Clean(cmp.Or(h.spec.WALDir, h.spec.DataDir+"/member/wal"))
-	switch m := innermost(h.pod.mounts(), walDir); {
-	case m == nil:
-	case m.at() == walDir:
-		return fmt.Errorf("volume %s is mounted at %s, but etcd creates that directory by a rename: set wal-dir to a directory inside the volume", m.Name, walDir)
-	case m.Name == walVolume && slices.Contains(sharedDirs, path.Join(m.HostPath, m.subPath)):
-		warnf(ctx, "the pod can write to all of the host's %s, because it mounts the parent of wal-dir. Next: give wal-dir a parent of its own, such as %s/wal", m.HostPath, walDir)
+	m := innermost(h.pod.mounts(), walDir)
+	if m == nil {
+		return nil
+	}
+	if m.at() == walDir {
+		return fmt.Errorf("volume %s is mounted at %s, but etcd creates that directory by a rename: "+
+			"set wal-dir to a directory inside the volume", m.Name, walDir)
+	}
+	if m.Name == walVolume && slices.Contains(sharedDirs, path.Join(m.HostPath, m.subPath)) {
+		warnf(ctx, "the pod can write to all of the host's %s, because it mounts the parent of wal-dir. "+
+			"Next: give wal-dir a parent of its own, such as %s/wal", m.HostPath, walDir)
 	}
 	return nil
 }
@@ -152,17 +165,30 @@ func (p *podScan) warnOfProbes(ctx context.Context) {
 	for _, name := range []string{"startupProbe", "livenessProbe"} {
 		probe := child(p.container, name)
 		target := scalar(child(probe, "httpGet", "path"))
-		if !strings.HasPrefix(target, "/readyz") && (!strings.HasPrefix(target, "/health") || strings.Contains(target, "serializable=true")) {
-			continue
+		if learnerFailsProbe(target) {
+			warnf(ctx, "the pod's %s uses %s, which a learner fails: the kubelet restarts etcd after about %d s, even during a snapshot. "+
+				"Next: if the join can take longer, use %s or raise failureThreshold",
+				name, target, secondsUntilRestart(probe), p.probeForLearner())
+			return
 		}
-		number := func(key string, usual int) int {
-			n, _ := strconv.Atoi(scalar(child(probe, key)))
-			return cmp.Or(n, usual)
-		}
-		warnf(ctx, "the pod's %s uses %s, which a learner fails: the kubelet restarts etcd after about %d s, even during a snapshot. Next: if the join can take longer, use %s or raise failureThreshold",
-			name, target, number("initialDelaySeconds", 0)+number("failureThreshold", 3)*number("periodSeconds", probePeriod), p.probeForLearner())
-		return
 	}
+}
+
+// learnerFailsProbe reports whether a learner fails a probe with this HTTP path.
+func learnerFailsProbe(target string) bool {
+	if strings.HasPrefix(target, "/health") {
+		return !strings.Contains(target, "serializable=true")
+	}
+	return strings.HasPrefix(target, "/readyz")
+}
+
+// secondsUntilRestart returns how long the kubelet runs a container that always fails this probe.
+func secondsUntilRestart(probe *yaml.Node) int {
+	number := func(key string, byDefault int) int {
+		n, _ := strconv.Atoi(scalar(child(probe, key)))
+		return cmp.Or(n, byDefault)
+	}
+	return number("initialDelaySeconds", 0) + number("failureThreshold", 3)*number("periodSeconds", probePeriod)
 }
 
 // probeForLearner describes a probe that a learner of the pod's release passes. The peer port also

@@ -27,8 +27,9 @@ func (l location) guardStop(load func() (hostSettings, error), stop func(context
 		return nil
 	}
 	return func(ctx context.Context) error {
-		target, ok := member.StopTarget(ctx)
-		if !ok || ctx.Value(guardedKey{l.path}) != nil {
+		target, hasTarget := member.StopTarget(ctx)
+		alreadyGuarded := ctx.Value(guardedKey{l.path}) != nil
+		if !hasTarget || alreadyGuarded {
 			return stop(ctx)
 		}
 		return whileLocked(ctx, l.current(), func() error {

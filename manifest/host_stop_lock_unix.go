@@ -41,7 +41,8 @@ func tryTemporaryLock(path string) (unlock func(), ok bool) {
 // tryFlock locks f. It closes f instead if the file is locked, or is no longer at its path.
 func tryFlock(f *os.File) (unlock func(), ok bool) {
 	unlock = func() { _ = f.Close() }
-	busy := errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), syscall.EWOULDBLOCK)
+	err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	busy := errors.Is(err, syscall.EWOULDBLOCK)
 	opened, _ := f.Stat()
 	current, _ := os.Lstat(f.Name())
 	if busy || !os.SameFile(opened, current) {

@@ -24,6 +24,9 @@ const unitMode = 0o644
 // A Runner runs a command and waits for it. An error describes the failure and includes the output.
 type Runner func(ctx context.Context, name string, args ...string) error
 
+// isDefault reports whether run stands for [Exec], and so is known to control this host's systemd.
+func (run Runner) isDefault() bool { return run == nil }
+
 // Exec is the [Runner] that starts processes. If ctx ends first, the error wraps the context's error.
 func Exec(ctx context.Context, name string, args ...string) error {
 	out, err := exec.CommandContext(ctx, name, args...).CombinedOutput()
@@ -39,13 +42,18 @@ func Exec(ctx context.Context, name string, args ...string) error {
 // interruption returns the context's error if a command failed with err and ctx has ended. Ctrl-C can
 // kill a child before this program cancels ctx, so it waits briefly after a signal.
 func interruption(ctx context.Context, err error) error {
-	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && !exit.Exited() {
+	if err == nil {
+		return nil
+	}
+	var exit *exec.ExitError
+	killed := errors.As(err, &exit) && !exit.Exited()
+	if killed {
 		select {
 		case <-ctx.Done():
 		case <-time.After(250 * time.Millisecond):
 		}
 	}
-	return onlyIf(err != nil, ctx.Err())
+	return ctx.Err()
 }
 
 // SystemdStart returns a start hook for [member.Config]. The hook writes spec's environment file to
@@ -72,8 +80,14 @@ func SystemdStop(unitFile string, run Runner) func(context.Context) error {
 		if info, err := atomicfile.Stat(unitFile); err != nil || info == nil {
 			return err
 		}
-		file := renderedFile{location{Environment, environmentFileOf(unitFile)}, Spec{}.inUnit(unitFile), unitFile}
-		return file.guardStop(file.load, fixedUnitMismatches(unitFile, run == nil).before(run.disable(unitFile)))(ctx)
+		file := renderedFile{
+			location: location{Environment, environmentFileOf(unitFile)},
+			spec:     Spec{}.inUnit(unitFile),
+			unitFile: unitFile,
+		}
+		mismatches := fixedUnitMismatches(unitFile, run.isDefault())
+		stop := file.guardStop(file.load, mismatches.warnBefore(run.disable(unitFile)))
+		return stop(ctx)
 	}
 }
 
@@ -90,18 +104,21 @@ func environmentFileOf(unitFile string) string {
 func (s Spec) renderedUnit(unitFile string, run Runner) *hostFile {
 	at := location{Environment, cmp.Or(s.Unit.EnvironmentFile, defaultEnvironmentFile)}
 	return &hostFile{
-		location: at, content: renderedFile{at, s, unitFile}, createsDir: true,
+		location:   at,
+		content:    renderedFile{location: at, spec: s, unitFile: unitFile},
+		createsDir: true,
 		mismatches: func() []mismatch {
-			return append(fixedUnitMismatches(unitFile, run == nil)(), s.hiddenDataMismatches()...)
+			findInUnit := fixedUnitMismatches(unitFile, run.isDefault())
+			return append(findInUnit(), s.hiddenDataMismatches()...)
 		},
 		run: func(ctx context.Context, restart bool) error {
 			s.createDataDirs(ctx)
 			return run.start(ctx, filepath.Base(unitFile), restart)
 		},
 		checkMore: func(ctx context.Context) error {
-			_, missing := exec.LookPath(cmp.Or(s.Unit.Program, defaultProgram))
-			_, _, unknown := s.Unit.owner()
-			if err := cmp.Or(missing, unknown); err != nil {
+			_, programErr := exec.LookPath(cmp.Or(s.Unit.Program, defaultProgram))
+			_, _, ownerErr := s.Unit.owner()
+			if err := cmp.Or(programErr, ownerErr); err != nil {
 				warnf(ctx, "systemd may be unable to start etcd: %v", err)
 			}
 			return nil
@@ -113,7 +130,7 @@ type memberRestartKey struct{}
 
 // withMemberRestart returns the context for a run function, which records whether the member has run before.
 func withMemberRestart(ctx context.Context, start member.StartSpec) context.Context {
-	return context.WithValue(ctx, memberRestartKey{}, start.Restart || hasRun(start))
+	return context.WithValue(ctx, memberRestartKey{}, isRestart(start))
 }
 
 // start enables and starts the unit, or restarts it if its files have changed. A member that has run
@@ -122,29 +139,25 @@ func (run Runner) start(ctx context.Context, unit string, changed bool) error {
 	verb := "start"
 	if changed {
 		verb = "restart"
-		if err := run.systemctl(ctx, [][]string{{"daemon-reload"}}); err != nil {
+		if err := run.systemctl(ctx, "daemon-reload"); err != nil {
 			return err
 		}
 	}
-	if err := run.systemctl(ctx, [][]string{{"enable", unit}}); err != nil {
-		if isRestart, _ := ctx.Value(memberRestartKey{}).(bool); !isRestart || ctx.Err() != nil {
+	if err := run.systemctl(ctx, "enable", unit); err != nil {
+		memberHasRun, _ := ctx.Value(memberRestartKey{}).(bool)
+		if !memberHasRun || ctx.Err() != nil {
 			return err
 		}
 		warnf(ctx, "etcd may stay stopped after the next boot: %v. Next: correct the cause, and run systemctl enable %s", err, unit)
 	}
-	return run.systemctl(ctx, [][]string{{verb, "--no-block", unit}})
+	return run.systemctl(ctx, verb, "--no-block", unit)
 }
 
-func (run Runner) systemctl(ctx context.Context, commands [][]string) error {
-	if run == nil {
+func (run Runner) systemctl(ctx context.Context, args ...string) error {
+	if run.isDefault() {
 		run = Exec
 	}
-	for _, args := range commands {
-		if err := run(ctx, "systemctl", args...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return run(ctx, "systemctl", args...)
 }
 
 // createDataDirs creates the missing directories in which etcd writes, for the unit's user. etcd
@@ -152,7 +165,8 @@ func (run Runner) systemctl(ctx context.Context, commands [][]string) error {
 // may create the user or the directory.
 func (s Spec) createDataDirs(ctx context.Context) {
 	d := s.dataDir()
-	for _, dir := range filter([]string{d.Dir, filepath.Dir(filepath.Clean(d.WALDir))}, filepath.IsAbs) {
+	walParent := filepath.Dir(filepath.Clean(d.WALDir))
+	for _, dir := range filter([]string{d.Dir, walParent}, filepath.IsAbs) {
 		if err := s.Unit.createDir(filepath.Clean(dir)); err != nil {
 			warnf(ctx, "cannot create %s for etcd: %v", dir, err)
 		}

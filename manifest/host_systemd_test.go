@@ -95,6 +95,6 @@ func TestExecErrorIncludesCommandAndOutput(t *testing.T) {
 	require.EqualError(t, err, "sh -c echo no such unit >&2; exit 5: exit status 5: no such unit")
 
 	var none Runner
-	err = none.systemctl(t.Context(), [][]string{{"no-such-verb"}})
+	err = none.systemctl(t.Context(), "no-such-verb")
 	require.ErrorContains(t, err, "systemctl no-such-verb")
 }

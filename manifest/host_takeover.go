@@ -39,7 +39,12 @@ func (h hostSettings) listeners() []*url.URL { return slices.Concat(mapped(liste
 // checkTakeover returns the faults with which the server of m would certainly fail after the removal of old.
 func (h *hostFile) checkTakeover(ctx context.Context, old, m cluster.Member, next hostSettings) error {
 	now, _ := h.content.load() // a new host has no file yet
-	t := takeover{old: old, next: next, held: now.listeners(), child: h.program != "" && !mayWrapEtcd(h.program)}
+	t := takeover{
+		old:   old,
+		next:  next,
+		held:  now.listeners(),
+		child: h.runsEtcdDirectly(),
+	}
 	if peerurl.Overlap(now.own().PeerURLs, old.PeerURLs) {
 		t.running = now
 	}
@@ -47,12 +52,15 @@ func (h *hostFile) checkTakeover(ctx context.Context, old, m cluster.Member, nex
 	if stuck := next.dataDir().checkArchive(); stuck != nil {
 		err = errors.Join(err, mismatch{stuck, refusesTakeover}.refusal(ctx))
 	}
-	if hostfile.UnwrappedStart(ctx) && !h.mayWriteFilesAtStart(next) && t.seesTLSFiles() {
+	// A faulty TLS file is a certain failure only if no code can still write that file before etcd reads it.
+	tlsFilesAreFinal := hostfile.UnwrappedStart(ctx) && !h.mayWriteFilesAtStart(next)
+	if tlsFilesAreFinal && t.seesTLSFiles() {
 		err = errors.Join(err, next.checkKeys(old.PeerURLs))
 	}
 	return err
 }
 
+// tryAddresses returns the faults of the new server's listen URLs and peer URLs. It only warns if it cannot try them.
 func (t takeover) tryAddresses(ctx context.Context, peerURLs []string) error {
 	if !t.sharesNetwork(ctx) {
 		t.warnOfUnseenNetwork(ctx)
@@ -94,7 +102,9 @@ func (t takeover) tryListeners(ctx context.Context) (faults []error) {
 	for _, name := range listenSettings {
 		for _, u := range t.next.urls(name) {
 			err := bindListener(ctx, u)
-			if errors.Is(err, syscall.EADDRNOTAVAIL) || errors.Is(err, syscall.EADDRINUSE) && !t.mayBeReleased(name, u) {
+			missing := errors.Is(err, syscall.EADDRNOTAVAIL)
+			staysOccupied := errors.Is(err, syscall.EADDRINUSE) && !t.mayBeReleased(name, u)
+			if missing || staysOccupied {
 				faults = append(faults, fmt.Errorf("%s has %s: %w", name, u.Redacted(), err))
 			}
 		}
@@ -105,9 +115,12 @@ func (t takeover) tryListeners(ctx context.Context) (faults []error) {
 // mayBeReleased reports whether etcd may be able to listen on the occupied URL u of a setting after the removal.
 func (t takeover) mayBeReleased(setting string, u *url.URL) bool {
 	known := slices.Concat(t.held, mapped(slices.Concat(t.old.PeerURLs, t.old.ClientURLs), tcpURL))
-	unlisted := setting != listenPeer && setting != listenClient // the member list lacks these ports
-	return slices.ContainsFunc(known, func(held *url.URL) bool { return held.Port() == u.Port() }) ||
-		unlisted && t.running.spec.Name == "" || t.next.spec.get("socket-reuse-port") == "true"
+	heldByOldServer := slices.ContainsFunc(known, func(held *url.URL) bool { return held.Port() == u.Port() })
+	// The member list has only peer and client URLs. Without the old server's settings, its other ports are unknown.
+	inMemberList := setting == listenPeer || setting == listenClient
+	holderUnknown := !inMemberList && !t.running.known()
+	sharesPort := t.next.spec.get("socket-reuse-port") == "true"
+	return heldByOldServer || holderUnknown || sharesPort
 }
 
 // tryPeerURL refuses a peer URL of this host at which neither etcd nor a proxy would listen.
@@ -115,33 +128,60 @@ func (t takeover) tryPeerURL(ctx context.Context, peer *url.URL) error {
 	if peer.Host == "" || t.next.spec.get(listenPeer) == "" {
 		return nil
 	}
-	if t.next.serves(peer) { // a wildcard listener accepts only the addresses of this host
-		isNew := !peerurl.Overlap(t.running.own().PeerURLs, []string{peer.String()})
-		if isNew && t.next.listensOnWildcard() && errors.Is(bindListener(ctx, peer), syscall.EADDRNOTAVAIL) {
-			warnf(ctx, "unless it is forwarded, nothing would listen at %s, because this host lacks that address", peer.Redacted())
-		}
+	if t.next.serves(peer) {
+		t.warnOfMissingAddress(ctx, peer)
 		return nil
 	}
-	fault := fmt.Errorf("nothing would listen at %s, because %s is %s", peer.Redacted(), listenPeer, t.next.spec.get(listenPeer))
-	forwarded := slices.ContainsFunc(t.running.urls(advertisePeer), func(u *url.URL) bool { return !t.running.serves(u) })
-	byOldServer := slices.ContainsFunc(t.running.urls(listenPeer), func(u *url.URL) bool { return accepts(u, peer) })
-	if err := bind(ctx, peer.Host); !forwarded && (err == nil || byOldServer && errors.Is(err, syscall.EADDRINUSE)) {
-		return fault
+	err := fmt.Errorf("nothing would listen at %s, because %s is %s", peer.Redacted(), listenPeer, t.next.spec.get(listenPeer))
+	if t.isFreeAfterRemoval(ctx, peer) && !t.running.hasForwardedPeerURL() {
+		return err
 	}
-	warnf(ctx, "unless it is forwarded, %v", fault)
+	warnf(ctx, "unless it is forwarded, %v", err)
 	return nil
+}
+
+// warnOfMissingAddress warns if this host lacks the address of a new peer URL. A wildcard listener
+// accepts only the addresses of this host.
+func (t takeover) warnOfMissingAddress(ctx context.Context, peer *url.URL) {
+	usedByOldServer := peerurl.Overlap(t.running.own().PeerURLs, []string{peer.String()})
+	if usedByOldServer || !t.next.listensOnWildcard() {
+		return
+	}
+	if err := bindListener(ctx, peer); errors.Is(err, syscall.EADDRNOTAVAIL) {
+		warnf(ctx, "unless it is forwarded, nothing would listen at %s, because this host lacks that address", peer.Redacted())
+	}
+}
+
+// isFreeAfterRemoval reports whether peer is an address of this host that is free, or that the old server holds.
+func (t takeover) isFreeAfterRemoval(ctx context.Context, peer *url.URL) bool {
+	err := bind(ctx, peer.Host)
+	if errors.Is(err, syscall.EADDRINUSE) {
+		return slices.ContainsFunc(t.running.urls(listenPeer), func(u *url.URL) bool { return accepts(u, peer) })
+	}
+	return err == nil
+}
+
+// hasForwardedPeerURL reports whether an advertised peer URL lacks a listener, and so depends on a proxy or NAT.
+func (h hostSettings) hasForwardedPeerURL() bool {
+	return slices.ContainsFunc(h.urls(advertisePeer), func(u *url.URL) bool { return !h.serves(u) })
 }
 
 // serves reports whether a peer listener fits the peer URL. A host name may lead to any address.
 func (h hostSettings) serves(peer *url.URL) bool {
 	return slices.ContainsFunc(h.urls(listenPeer), func(u *url.URL) bool {
-		named := net.ParseIP(peer.Hostname()) == nil || net.ParseIP(u.Hostname()) == nil
-		return u.Scheme == peer.Scheme && (accepts(u, peer) || named && u.Port() == peer.Port())
+		if u.Scheme != peer.Scheme {
+			return false
+		}
+		usesHostName := net.ParseIP(peer.Hostname()) == nil || net.ParseIP(u.Hostname()) == nil
+		if usesHostName {
+			return u.Port() == peer.Port()
+		}
+		return accepts(u, peer)
 	})
 }
 
 func (h hostSettings) listensOnWildcard() bool {
-	return slices.ContainsFunc(h.urls(listenPeer), func(u *url.URL) bool { return net.ParseIP(u.Hostname()).IsUnspecified() })
+	return slices.ContainsFunc(h.urls(listenPeer), hasWildcardHost)
 }
 
 // bindListener tries a listen URL without a DNS query. It returns errors.ErrUnsupported for a unix socket or a host name.
@@ -166,8 +206,12 @@ func bind(ctx context.Context, address string) error {
 // seesTLSFiles reports whether a missing file is also missing for etcd. If this program sees no directory
 // of the files that the old server has loaded, it probably runs in a container.
 func (t takeover) seesTLSFiles() bool {
-	loaded := filter([]string{t.running.spec.PeerTLS.CertFile, t.running.spec.ClientTLS.CertFile}, func(name string) bool { return name != "" })
-	return t.child || len(loaded) == 0 || slices.ContainsFunc(loaded, func(name string) bool {
+	certFiles := []string{t.running.spec.PeerTLS.CertFile, t.running.spec.ClientTLS.CertFile}
+	loaded := filter(certFiles, func(name string) bool { return name != "" })
+	if t.child || len(loaded) == 0 {
+		return true
+	}
+	return slices.ContainsFunc(loaded, func(name string) bool {
 		path, _ := t.running.onHost(name)
 		_, err := os.Stat(filepath.Dir(path))
 		return err == nil
@@ -180,19 +224,33 @@ var providesFiles = strings.Fields(`ExecStartPre ExecCondition BindPaths BindRea
 
 // mayWriteFilesAtStart reports whether other code than etcd runs at its start, and may write its TLS files.
 func (h *hostFile) mayWriteFilesAtStart(next hostSettings) bool {
-	switch unit, isUnit := h.content.(editedUnit); {
-	case next.pod != nil:
-		return len(items(child(next.pod.root, "spec", "initContainers")))+len(items(child(next.pod.root, "spec", "containers"))) > 1
-	case isUnit:
-		u, _, err := unit.scan(nil)
-		if err != nil {
-			return true
-		}
-		byOption := slices.ContainsFunc(providesFiles, func(name string) bool { return len(u.options[name]) > 0 })
-		files := mapped(filter(pathSettings, func(name string) bool { return strings.HasSuffix(name, "-file") }), next.spec.get)
-		return byOption || mayWrapEtcd(next.spec.Unit.Program) || u.startsOtherUnit(files)
+	if next.pod != nil {
+		initContainers := items(child(next.pod.root, "spec", "initContainers"))
+		containers := items(child(next.pod.root, "spec", "containers"))
+		return len(initContainers)+len(containers) > 1
 	}
-	return h.program == "" || mayWrapEtcd(h.program)
+	if unit, isUnit := h.content.(editedUnit); isUnit {
+		return unit.mayProvideFiles(next)
+	}
+	return !h.runsEtcdDirectly()
+}
+
+// mayProvideFiles reports whether an option of the unit, a wrapper of etcd or another unit may provide
+// the files that next names. It is true for an unreadable unit.
+func (e editedUnit) mayProvideFiles(next hostSettings) bool {
+	u, _, err := e.scan(nil)
+	if err != nil {
+		return true
+	}
+	byOption := slices.ContainsFunc(providesFiles, func(name string) bool { return len(u.options[name]) > 0 })
+	fileFlags := filter(pathSettings, func(name string) bool { return strings.HasSuffix(name, "-file") })
+	files := mapped(fileFlags, next.spec.get)
+	return byOption || mayWrapEtcd(next.spec.Unit.Program) || u.startsOtherUnit(files)
+}
+
+// runsEtcdDirectly reports whether this program starts etcd as its child, without a wrapper.
+func (h *hostFile) runsEtcdDirectly() bool {
+	return h.program != "" && !mayWrapEtcd(h.program)
 }
 
 // mayWrapEtcd reports whether program is a script, or has another name than etcd.

@@ -28,12 +28,21 @@ type tlsFault struct {
 	err      error
 }
 
+// A tlsPort holds the TLS settings of the client port or the peer port.
+type tlsPort struct {
+	TLS
+	prefix   string   // the prefix of the TLS flags; "" for the client port
+	listener string   // the setting with the listen URLs
+	urls     []string // the advertised URLs, which the certificate must cover
+}
+
+// tlsFaults reads the TLS files of both ports, and returns their faults.
 func (h hostSettings) tlsFaults() (faults []tlsFault) {
-	for _, port := range []struct {
-		prefix, listener string
-		TLS
-		urls []string
-	}{{"", listenClient, h.spec.ClientTLS, h.spec.AdvertiseClientURLs}, {"peer-", listenPeer, h.spec.PeerTLS, h.spec.AdvertisePeerURLs}} {
+	ports := []tlsPort{
+		{TLS: h.spec.ClientTLS, listener: listenClient, urls: h.spec.AdvertiseClientURLs},
+		{TLS: h.spec.PeerTLS, prefix: "peer-", listener: listenPeer, urls: h.spec.AdvertisePeerURLs},
+	}
+	for _, port := range ports {
 		report := func(setting, file string, err error) {
 			if file != "" && err != nil {
 				faults = append(faults, tlsFault{port.listener, fmt.Errorf("etcd's %s%s %s: %w", port.prefix, setting, file, err)})
@@ -52,21 +61,36 @@ func (h hostSettings) checkKeys(formerURLs []string) error {
 	var faults []error
 	for _, f := range h.tlsFaults() {
 		usesTLS := slices.ContainsFunc(h.urls(f.listener), func(u *url.URL) bool { return u.Scheme == "https" })
-		rejected := (errors.Is(f.err, errExpired) || namesOnlyFormerHost(f.err, formerURLs)) && f.listener == listenPeer && h.spec.PeerTLS.TrustedCAFile != ""
-		uncertain := errors.Is(f.err, errUnchecked) || errors.Is(f.err, fs.ErrPermission) || errors.As(f.err, new(certificateError)) && !rejected
-		if usesTLS && !uncertain {
+		if usesTLS && h.certainlyFails(f, formerURLs) {
 			faults = append(faults, f.err)
 		}
 	}
 	return errors.Join(faults...)
 }
 
+// certainlyFails reports whether a fault on a TLS port makes etcd exit, or makes the other members reject it.
+func (h hostSettings) certainlyFails(f tlsFault, formerURLs []string) bool {
+	if errors.Is(f.err, errUnchecked) || errors.Is(f.err, fs.ErrPermission) {
+		return false // etcd may be able to read the file
+	}
+	etcdLoadsFile := errors.As(f.err, new(certificateError))
+	if !etcdLoadsFile {
+		return true
+	}
+	verifiedByPeers := f.listener == listenPeer && h.spec.PeerTLS.TrustedCAFile != ""
+	invalid := errors.Is(f.err, errExpired) || namesOnlyFormerHost(f.err, formerURLs)
+	return verifiedByPeers && invalid
+}
+
 // namesOnlyFormerHost reports whether err is about a certificate that lacks the new address, but has the
 // former one. If it has neither, a proxy with another certificate may be in between.
 func namesOnlyFormerHost(err error, formerURLs []string) bool {
-	var lacks x509.HostnameError
-	return errors.As(err, &lacks) && checkCertificate(lacks.Certificate, formerURLs) == nil &&
-		slices.ContainsFunc(formerURLs, func(raw string) bool { return tcpURL(raw).Scheme == "https" })
+	var wrongHost x509.HostnameError
+	if !errors.As(err, &wrongHost) {
+		return false
+	}
+	formerUsedTLS := slices.ContainsFunc(formerURLs, func(raw string) bool { return tcpURL(raw).Scheme == "https" })
+	return formerUsedTLS && checkCertificate(wrongHost.Certificate, formerURLs) == nil
 }
 
 var (
@@ -112,8 +136,10 @@ func (h hostSettings) checkKeyPair(certFile, keyFile string, urls []string) erro
 	if err != nil {
 		return err
 	}
-	err = checkCertificate(leaf, urls)
-	return onlyIf(err != nil, certificateError{err})
+	if err := checkCertificate(leaf, urls); err != nil {
+		return certificateError{err}
+	}
+	return nil
 }
 
 func checkCertificate(cert *x509.Certificate, urls []string) error {

@@ -37,20 +37,23 @@ func ExistingUnit(ctx context.Context, unitFile string, run Runner) (member.Conf
 		return member.Config{}, err
 	}
 	found, _ := findOnHost(unitFile)
-	unit, name := editedUnit{unitFile}, found.name()
+	name := found.name()
 	if strings.HasSuffix(name, "@.service") {
-		return member.Config{}, &SourceError{File: unitFile, Rule: "is a template, which other instances share: give etcd a unit of its own"}
+		const rule = "is a template, which other instances share: give etcd a unit of its own"
+		return member.Config{}, &SourceError{File: unitFile, Rule: rule}
 	}
+	unit := editedUnit{unitFile}
 	settings, at, err := unit.readWith(nil)
 	if err != nil {
 		return member.Config{}, err
 	}
 	h := &hostFile{location: at, content: unit, run: SystemdRun(name, run)}
-	h.mismatches = func() []mismatch { return unit.mismatches(run == nil) }
+	h.mismatches = func() []mismatch { return unit.mismatches(run.isDefault()) }
 	if at.form != ConfigFile {
-		h.reload = func(ctx context.Context) error { return run.systemctl(ctx, [][]string{{"daemon-reload"}}) }
+		h.reload = func(ctx context.Context) error { return run.systemctl(ctx, "daemon-reload") }
 	}
-	config := h.config(settings.spec, settings.dataDir(), at.guardStop(unit.load, h.mismatches.before(run.disable(unitFile))))
+	stop := at.guardStop(unit.load, h.mismatches.warnBefore(run.disable(unitFile)))
+	config := h.config(settings.spec, settings.dataDir(), stop)
 	if !settings.knowsDataDir() {
 		config.DataDir = unknownDataDir{}
 	}
@@ -91,11 +94,12 @@ func (p plannedFS) Lstat(name string) (fs.FileInfo, error) { return fs.Lstat(p.F
 // member can still restart and leave.
 func (e editedUnit) scan(planned service) (*unitScan, Reading, error) {
 	root := plannedFS{os.DirFS("/"), planned}
-	found, named := findUnit(root, inRoot(e.unitFile)).enabled(root), standalone(inRoot(e.unitFile))
+	found := findUnit(root, inRoot(e.unitFile)).enabled(root)
 	u, reading, err := readUnit(root, found)
 	if err == nil {
 		return u, reading, nil
 	}
+	named := standalone(inRoot(e.unitFile))
 	named.mask = found.mask
 	u, reading, namedErr := readUnit(root, named)
 	if namedErr != nil {
@@ -124,20 +128,39 @@ func (u *unitScan) mainFile() location {
 	if u.configPath != "" {
 		return location{ConfigFile, u.configPath}
 	}
-	usesFlags := slices.ContainsFunc(u.command[1:], func(w word) bool { return w.set != nil }) &&
-		!isPackaged(u.options["ExecStart"][0].file) && u.env["ETCD_NAME"].label == ""
-	for _, suits := range []func(*source) bool{
-		func(env *source) bool { return slices.ContainsFunc(env.settings, fileSetting.isKnown) },
-		func(env *source) bool { return !usesFlags && env.data != nil },
-		func(*source) bool { return !usesFlags },
-	} {
-		for _, name := range slices.Backward(u.envNames) {
-			if env := (&source{buffer: &buffer{data: u.files[name].data}}); scanEnvironment(env) == nil && suits(env) {
-				return location{Environment, name}
-			}
+	configuresEtcd := func(env *source) bool { return slices.ContainsFunc(env.settings, fileSetting.isKnown) }
+	if at, found := u.lastEnvironmentFile(configuresEtcd); found {
+		return at
+	}
+	if !u.prefersFlags() {
+		exists := func(env *source) bool { return env.data != nil }
+		if at, found := u.lastEnvironmentFile(exists); found {
+			return at
+		}
+		evenIfMissing := func(*source) bool { return true }
+		if at, found := u.lastEnvironmentFile(evenIfMissing); found {
+			return at
 		}
 	}
 	return location{SystemdUnit, u.options["ExecStart"][0].file}
+}
+
+// lastEnvironmentFile returns the last valid environment file that suits, because later files override earlier ones.
+func (u *unitScan) lastEnvironmentFile(suits func(env *source) bool) (_ location, found bool) {
+	for _, name := range slices.Backward(u.envNames) {
+		env := &source{buffer: &buffer{data: u.files[name].data}}
+		if err := scanEnvironment(env); err == nil && suits(env) {
+			return location{Environment, name}, true
+		}
+	}
+	return location{}, false
+}
+
+// prefersFlags reports whether new settings belong in ExecStart= instead of an unused environment file.
+func (u *unitScan) prefersFlags() bool {
+	hasEditableFlags := slices.ContainsFunc(u.command[1:], func(w word) bool { return w.set != nil })
+	namedByVariable := u.env["ETCD_NAME"].label != ""
+	return hasEditableFlags && !namedByVariable && !isPackaged(u.options["ExecStart"][0].file)
 }
 
 // isPackaged reports whether a file belongs to a package, which overwrites it at an upgrade.
@@ -170,16 +193,20 @@ func (e editedUnit) filesFor(ctx context.Context, start member.StartSpec) (servi
 	if err != nil {
 		return nil, err
 	}
-	if port == openLocalPort { // a comment alone must not restart a member that has its data
+	isNewMember := port == openLocalPort
+	if isNewMember { // a comment alone must not restart a member that has its data
 		files[0].data = withID(files[0].data, start.MemberID)
 		warnOfLongSnapshot(ctx, e.unitFile, start)
 	}
-	for _, f := range filter(files, func(f managedFile) bool { return isPackaged(f.path) }) {
-		warnf(ctx, "an upgrade of its package would undo the changes to %s. Next: copy the unit to /etc/systemd/system", f.path)
+	for _, f := range files {
+		if isPackaged(f.path) {
+			warnf(ctx, "an upgrade of its package would undo the changes to %s. Next: copy the unit to /etc/systemd/system", f.path)
+		}
 	}
 	after, err := e.preview(ctx, files)
 	if err == nil && after.spec.dataDir() != before.spec.dataDir() {
-		err = &SourceError{File: e.unitFile, Rule: "must set a fixed data-dir: otherwise the location of the data depends on the member's name"}
+		const rule = "must set a fixed data-dir: otherwise the location of the data depends on the member's name"
+		err = &SourceError{File: e.unitFile, Rule: rule}
 	}
 	return files, err
 }
@@ -195,7 +222,12 @@ func warnOfLongSnapshot(ctx context.Context, unitFile string, start member.Start
 		return
 	}
 	u, err := openUnit(os.DirFS("/"), inRoot(unitFile))
-	if err == nil && strings.HasPrefix(u.last("Type").text, "notify") && u.last("TimeoutStartSec").text+u.last("TimeoutSec").text == "" {
+	if err != nil {
+		return
+	}
+	waitsUntilReady := strings.HasPrefix(u.last("Type").text, "notify")
+	hasDefaultTimeout := u.last("TimeoutStartSec").text == "" && u.last("TimeoutSec").text == ""
+	if waitsUntilReady && hasDefaultTimeout {
 		warnOfStartTimeout(ctx, filepath.Base(unitFile), "90 s by default")
 	}
 }
@@ -215,42 +247,64 @@ func (e editedUnit) edit(ctx context.Context, values map[string]string, port loc
 	if err != nil {
 		return nil, fmt.Errorf("%s with its drop-ins and environment files: %w", e.unitFile, u.locate(err))
 	}
+	return files, e.checkEdit(files, values, at)
+}
+
+// checkEdit returns an error unless the values are in effect after files are written. at is the main file.
+func (e editedUnit) checkEdit(files service, values map[string]string, at location) error {
 	after, _, err := e.readWith(files)
+	if err != nil {
+		return err
+	}
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if err == nil && after.spec.get(name) != values[name] {
-			err = &SourceError{File: e.unitFile, Rule: "overrides or unsets " + name + " of " + at.path + ": set it in only one place"}
+		if after.spec.get(name) != values[name] {
+			return &SourceError{File: e.unitFile, Rule: "overrides or unsets " + name + " of " + at.path + ": set it in only one place"}
 		}
 	}
-	return files, err
+	return nil
 }
 
 // edit applies values to the merged settings. Each setting writes to the buffer of its own file.
 func (u *unitScan) edit(at location, values map[string]string, port localPort) (service, error) {
-	u.form, u.envFiles = SystemdUnit, nil // the environment files are merged, so they hide no setting
-	u.insert = func(name, value string) { u.lastWord().append("--" + name + "=" + value) }
-	if u.inScript {
+	u.form = SystemdUnit
+	u.envFiles = nil // the environment files are merged, so they hide no setting
+	switch {
+	case at.form == Environment:
+		u.insertIntoEnvironmentFile(at.path)
+	case u.inScript:
 		u.insert = u.insertVariable
-	}
-	if at.form == Environment {
-		env := &source{buffer: u.files[at.path]}
-		u.fail(scanEnvironment(env))
-		u.insert = env.insert
-		for i, f := range u.settings {
-			if f.isVariable() && !slices.Contains(u.envNames, f.file) {
-				u.settings[i].write = env.insert
-			}
-		}
+	default:
+		u.insert = func(name, value string) { u.lastWord().append("--" + name + "=" + value) }
 	}
 	u.refuseChangeInVariables()
 	e := &editor{source: u.source, all: u.settings, want: map[string]string{}}
 	if err := e.change(values, port); err != nil {
 		return nil, err
 	}
-	files := service{{at.path, nil, keepMode}}
+	return u.flushFiles(at.path)
+}
+
+// insertIntoEnvironmentFile makes an edit write new settings and overrides of Environment= to the file at path.
+func (u *unitScan) insertIntoEnvironmentFile(path string) {
+	env := &source{buffer: u.files[path]}
+	u.fail(scanEnvironment(env))
+	u.insert = env.insert
+	for i, f := range u.settings {
+		setInUnit := f.isVariable() && !slices.Contains(u.envNames, f.file)
+		if setInUnit {
+			u.settings[i].write = env.insert
+		}
+	}
+}
+
+// flushFiles applies the pending edits in memory. It returns the main file, followed by the other files that have changed.
+func (u *unitScan) flushFiles(mainPath string) (service, error) {
+	files := service{{mainPath, nil, keepMode}}
 	for _, name := range slices.Sorted(maps.Keys(u.files)) {
 		b := u.files[name]
 		old := string(b.data)
-		if b.flush(); name == at.path {
+		b.flush()
+		if name == mainPath {
 			files[0].data = b.data
 		} else if string(b.data) != old {
 			files = append(files, managedFile{name, b.data, keepMode})
@@ -264,7 +318,8 @@ func (u *unitScan) edit(at location, values map[string]string, port localPort) (
 func (u *unitScan) lastWord() word {
 	words := u.options["ExecStart"][0].words
 	prefix, _, _ := strings.Cut(words[0].text, "/")
-	return u.expand(words[len(words)-1], !strings.Contains(prefix, ":"))
+	expandsVariables := !strings.Contains(prefix, ":") // a colon before the program turns the expansion off
+	return u.expand(words[len(words)-1], expandsVariables)
 }
 
 // refuseChangeInVariables makes a change fail if its flag comes from a variable such as $DAEMON_ARGS.
@@ -272,7 +327,8 @@ func (u *unitScan) refuseChangeInVariables() {
 	for i, w := range u.command {
 		if w.set == nil {
 			u.command[i].set = func(string, bool) {
-				u.fail(fault(w.line, "ExecStart= takes %s from a variable, and it cannot be changed there: move it to %s", u.subject.label, setting.Variable(u.subject.name)))
+				u.fail(fault(w.line, "ExecStart= takes %s from a variable, and it cannot be changed there: move it to %s",
+					u.subject.label, setting.Variable(u.subject.name)))
 			}
 		}
 	}
@@ -283,29 +339,44 @@ func (u *unitScan) refuseChangeInVariables() {
 func withDropIns(ctx context.Context, unitFile string, files service, rendered hostSettings) (hostSettings, error) {
 	unitFile, err := filepath.Abs(unitFile)
 	unit, hidden := findOnHost(unitFile)
-	all := unit.dropIns(os.DirFS("/"))
-	if err != nil || len(all) == 0 || hidden {
+	dropIns := unit.dropIns(os.DirFS("/"))
+	if err != nil || len(dropIns) == 0 || hidden {
 		return rendered, err
 	}
-	planned := service{files[0], {"/" + unit.file, files[1].data, unitMode}}
-	reading, err := ReadUnit(plannedFS{os.DirFS("/"), planned}, unitFile)
-	merged := hostSettings{spec: reading.Spec, memberID: rendered.memberID}
+	envFile, renderedUnit := files[0], files[1]
+	planned := service{envFile, {"/" + unit.file, renderedUnit.data, unitMode}}
 	view := viewOfUnit(unitFile, planned)
-	merged.spec.view, rendered.spec.view = view, view
+	rendered.spec.view = view
+	reading, err := ReadUnit(plannedFS{os.DirFS("/"), planned}, unitFile)
 	if err != nil {
 		warnf(ctx, "cannot check the drop-ins of the unit: %v", err)
 		return rendered, nil
 	}
+	merged := hostSettings{spec: reading.Spec, memberID: rendered.memberID}
+	merged.spec.view = view
+	if faults := checkOverrides(ctx, unitFile, rendered.spec, merged.spec); len(faults) > 0 {
+		return merged, fmt.Errorf("with the drop-ins /%s: %w", strings.Join(dropIns, ", /"), faults)
+	}
+	return merged, nil
+}
+
+// checkOverrides compares the rendered settings with those after the drop-ins are merged. It returns the
+// overrides that would start another member, and warns of those that can defeat the seal or the check of the data.
+func checkOverrides(ctx context.Context, unitFile string, rendered, merged Spec) Faults {
 	var faults Faults
-	checkMembershipSettings(merged.spec.Settings, merged.spec.InitialCluster, &faults)
+	checkMembershipSettings(merged.Settings, merged.InitialCluster, &faults)
 	for _, name := range []string{"name", advertisePeer, "initial-cluster-state", "initial-cluster", "data-dir", "wal-dir"} {
-		switch was, is := rendered.spec.get(name), merged.spec.get(name); {
-		case was == is:
-		case name == advertisePeer || name == "initial-cluster-state":
-			faults.add(fieldName(name), "must be %s, not %s", was, cmp.Or(is, "unset"))
+		want, got := rendered.get(name), merged.get(name)
+		if got == want {
+			continue
+		}
+		switch name {
+		case advertisePeer, "initial-cluster-state":
+			faults.add(fieldName(name), "must be %s, not %s", want, cmp.Or(got, "unset"))
 		default:
-			warnf(ctx, "a drop-in of %s overrides %s, so the protection against lost data may fail. Next: set it only in the Spec", unitFile, name)
+			warnf(ctx, "a drop-in of %s overrides %s, so the protection against lost data may fail. "+
+				"Next: set it only in the Spec", unitFile, name)
 		}
 	}
-	return merged, onlyIf(len(faults) > 0, fmt.Errorf("with the drop-ins /%s: %w", strings.Join(all, ", /"), faults))
+	return faults
 }

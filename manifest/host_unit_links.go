@@ -21,16 +21,19 @@ func (run Runner) disable(unitFile string) func(context.Context) error {
 		unit, _ := findOnHost(unitFile)
 		links := unit.ownLinks(os.DirFS("/"), hostPath(unitFile))
 		if len(links) == 0 {
-			return run.systemctl(ctx, [][]string{{"disable", "--now", unit.name()}})
+			return run.systemctl(ctx, "disable", "--now", unit.name())
 		}
-		err := run.systemctl(ctx, [][]string{{"disable", "--no-reload", unit.name()}})
+		err := run.systemctl(ctx, "disable", "--no-reload", unit.name())
 		for _, link := range links { // also after an error, which may follow the deletion
 			err = errors.Join(err, run.restore(ctx, link))
 		}
 		if err != nil {
 			return err
 		}
-		return run.systemctl(ctx, [][]string{{"daemon-reload"}, {"stop", unit.name()}})
+		if err := run.systemctl(ctx, "daemon-reload"); err != nil {
+			return err
+		}
+		return run.systemctl(ctx, "stop", unit.name())
 	}
 }
 
@@ -38,9 +41,14 @@ func (run Runner) disable(unitFile string) func(context.Context) error {
 // if that is a link outside the directories that enable the unit.
 func (u installedUnit) ownLinks(root fs.FS, named string) (links []unitLink) {
 	byInstall := u.installAliases(root)
-	paths := []string{u.entry, only(path.Ext(path.Dir(named)) != ".wants", named)}
-	for _, name := range filter(u.aliases, func(name string) bool { return !slices.Contains(byInstall, name) }) {
-		paths = append(paths, "etc/systemd/system/"+name)
+	paths := []string{u.entry}
+	if path.Ext(path.Dir(named)) != ".wants" {
+		paths = append(paths, named)
+	}
+	for _, name := range u.aliases {
+		if !slices.Contains(byInstall, name) {
+			paths = append(paths, "etc/systemd/system/"+name)
+		}
 	}
 	for _, link := range unique(paths) {
 		if target, err := fs.ReadLink(root, link); err == nil {
@@ -57,10 +65,12 @@ func (run Runner) restore(ctx context.Context, link unitLink) error {
 		return nil
 	}
 	err := os.Symlink(link.target, link.path)
-	if errors.Is(err, fs.ErrPermission) && path.IsAbs(link.target) && path.Base(link.target) == path.Base(link.path) {
+	// "systemctl link" needs an absolute path, and gives the link the name of its target.
+	systemctlCanLink := path.IsAbs(link.target) && path.Base(link.target) == path.Base(link.path)
+	if errors.Is(err, fs.ErrPermission) && systemctlCanLink {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 		defer cancel()
-		return run.systemctl(ctx, [][]string{{"link", link.target}})
+		return run.systemctl(ctx, "link", link.target)
 	}
 	return err
 }

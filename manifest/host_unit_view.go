@@ -44,7 +44,8 @@ const hiddenDataAdvice = "Next: keep the data in one directory of the host, for 
 // hiddenDataMismatches returns the warning for hidden data. A join works without access to the data.
 func (s Spec) hiddenDataMismatches() []mismatch {
 	if err := s.hiddenData(); err != nil {
-		return []mismatch{{err: fmt.Errorf("etcd's data cannot be checked or archived: %w. %s", err, hiddenDataAdvice)}}
+		err = fmt.Errorf("etcd's data cannot be checked or archived: %w. %s", err, hiddenDataAdvice)
+		return []mismatch{{err, onlyWarns}}
 	}
 	return nil
 }

@@ -61,6 +61,7 @@ func (p *Process) Start(ctx context.Context, args ...string) error {
 	return p.start(ctx, false, args)
 }
 
+// start is like Start, and adds env to the child's environment. restart also replaces a child with the same arguments.
 func (p *Process) start(ctx context.Context, restart bool, args []string, env ...string) error {
 	p.change.Lock()
 	defer p.change.Unlock()
@@ -129,10 +130,23 @@ func (p *Process) Version(ctx context.Context) (version.Version, error) {
 	return v, nil
 }
 
+// checkStart checks that the program exists and that its log can be written.
+func (p *Process) checkStart(ctx context.Context) error {
+	p.warn(ctx)
+	if _, err := exec.LookPath(p.Program); err != nil {
+		return err
+	}
+	if p.Log == "" {
+		return nil
+	}
+	return writable(p.Log)
+}
+
 // warn warns if a child that should outlive this program would end with its systemd service.
 func (p *Process) warn(ctx context.Context) {
 	if unit := process.Service(); unit != "" && !p.EndWithParent {
-		stophook.Warn(ctx, "etcd runs inside the systemd service "+unit+", and by default systemd kills it when that service ends or restarts; give etcd its own unit (Spec.Systemd)")
+		warnf(ctx, "etcd runs inside the systemd service %s, and by default systemd kills it when that service ends or restarts; "+
+			"give etcd its own unit (Spec.Systemd)", unit)
 	}
 }
 
@@ -140,6 +154,7 @@ func (p *Process) warn(ctx context.Context) {
 func withoutSettings(env []string) []string {
 	return slices.DeleteFunc(env, func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
-		return strings.HasPrefix(name, "ETCDCTL_") || strings.HasPrefix(name, "ETCD_") && !slices.Contains(notFlags, name)
+		configuresEtcd := strings.HasPrefix(name, "ETCD_") && !slices.Contains(notFlags, name)
+		return configuresEtcd || strings.HasPrefix(name, "ETCDCTL_")
 	})
 }

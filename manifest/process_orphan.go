@@ -27,7 +27,11 @@ func (s Spec) stopOrphans(ctx context.Context, path string, p *Process) error {
 // checkNoOrphan returns an error if another process than p's uses the data or was started from path.
 func (s Spec) checkNoOrphan(path string, p *Process) error {
 	d := s.dataDir()
-	if p.Running() || !locked(d.database()) && len(process.MarkFor(path).Processes()) == 0 {
+	if p.Running() {
+		return nil
+	}
+	orphanRuns := locked(d.database()) || len(process.MarkFor(path).Processes()) > 0
+	if !orphanRuns {
 		return nil
 	}
 	return fmt.Errorf("%w in %s; it was not started by this run of the program. Next: stop that process", ErrInUse, d.Dir)
