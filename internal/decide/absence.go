@@ -63,7 +63,11 @@ func (a Absence) ProvenOn(on string) bool {
 // Settled reports whether more barriers are useless for an add that was sent on this connection:
 // the add is lost, or the connection is closed.
 func (a Absence) Settled(on string) bool {
-	return a.ProvenOn(on) || a.Proven() && (on == "" || a.On != on)
+	if a.ProvenOn(on) {
+		return true
+	}
+	barriersUseConn := on != "" && a.On == on
+	return a.Proven() && !barriersUseConn
 }
 
 // proveAbsent collects the evidence that a member is absent.
@@ -99,6 +103,7 @@ func (j *Journal) RecordBarrier(list cluster.List, id cluster.ID, ownURLs []stri
 		delete(j.Absent, id)
 		return Absence{}
 	}
+	// The same list is evidence about the member in the data that an interrupted Abort has left.
 	if left := j.Cleanup.Leftover.MemberID; left != 0 && left != id && !listed(left) {
 		j.Absent[left] = j.Absent[left].Again(now, list.Conn)
 	}

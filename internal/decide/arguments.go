@@ -19,21 +19,28 @@ type Host struct {
 
 // Claimed returns the running member that the caller wants removed as this host's member; zero if there is none.
 func (c Case) Claimed() cluster.Seen {
-	var m cluster.Seen
-	switch old, _ := c.Snapshot.ByID(c.Old); {
+	if m := c.localMemberToRemove(); m.Liveness == cluster.Alive {
+		return m
+	}
+	return cluster.Seen{}
+}
+
+// localMemberToRemove returns the member to remove if the call implies that it belongs to this host; otherwise zero.
+func (c Case) localMemberToRemove() cluster.Seen {
+	switch {
 	case c.Leaving:
-		m, _ = c.Snapshot.ByID(c.Only)
+		m, _ := c.Snapshot.ByID(c.Only)
+		return m
 	case c.Cleanup.Cause == Aborted:
 		if own, _ := c.Snapshot.ByURLs(c.PeerURLs); own.Voting() && c.Policy.AlsoVoter {
-			m = own
+			return own
 		}
-	case !c.InUndo() && peerurl.Overlap(old.PeerURLs, c.PeerURLs):
-		m = old
+	case !c.InUndo():
+		if old, _ := c.Snapshot.ByID(c.Old); peerurl.Overlap(old.PeerURLs, c.PeerURLs) { // a replacement in place
+			return old
+		}
 	}
-	if m.Liveness != cluster.Alive {
-		return cluster.Seen{}
-	}
-	return m
+	return cluster.Seen{}
 }
 
 // CheckLeave returns an error if the data belongs to another member than id. It needs no member list,
@@ -69,9 +76,12 @@ func checkReplacement(c Case, next Act) Act {
 	old, oldListed := c.Snapshot.ByID(c.Old)
 	atURL, _ := c.Own()
 	inData, _ := c.Snapshot.ByID(c.Data.MemberID)
+	// This host has the data of a listed member, but the new peer URLs lead to another entry or to none.
 	dataElsewhere := oldListed && c.HasDataOf(inData.ID) && c.dataOwner(atURL.ID) == movedData
+	dataOfThirdVoter := inData.Voting() && inData.ID != c.Old && inData.ID != c.Unfinished.Entry
+	incomplete := oldListed || c.Unfinished.Old != 0 // the removal or the join remains to be done
 	switch f := cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member); {
-	case dataElsewhere && inData.Voting() && inData.ID != c.Old && inData.ID != c.Unfinished.Entry:
+	case dataElsewhere && dataOfThirdVoter:
 		// The join would stop that voter or take its data.
 		return rule("this host has the data of a third voter", refuse(inData.Member, reason.WithHint(movedError(inData.Member),
 			"run the replacement on the new member's host")))
@@ -79,16 +89,18 @@ func checkReplacement(c Case, next Act) Act {
 		// The caller is on the old member's host, and passed the peer URL of another host.
 		return rule("the new member runs on another host", refuse(atURL.Member, usesOtherData(c.Old, atURL.Member)))
 	case atURL.ID == c.Old: // in place: the removed member has a successor of its own, so the saved state is irrelevant
-	case (oldListed || c.Unfinished.Old != 0) && c.isOtherHostsVoter(atURL):
+		return next
+	case incomplete && c.isOtherHostsVoter(atURL):
 		// The arguments are mixed up. A join would accept that as a renamed host.
 		return rule("the peer URL belongs to a voter with another name", refuse(atURL.Member, reason.WithHint(
-			reason.Of(reason.ErrOtherName, "the peer URL belongs to %s", atURL.Member), "pass the name and peer URL of the new member, on its host")))
+			reason.Of(reason.ErrOtherName, "the peer URL belongs to %s", atURL.Member),
+			"pass the name and peer URL of the new member, on its host")))
 	case c.continuesOtherReplacement():
 		// One new member would replace two voters, or the intended voter would be kept.
 		return rule("the saved state names another old member", refuse(old.Member, reason.WithHint(
 			reason.Input("old", c.Old.String(), "differs from the unfinished replacement of member "+c.Unfinished.Old.String()),
 			"pass that ID; if that replacement is obsolete, delete the saved state")))
-	case c.onlyRemoves() && f.VotersAfter < c.Replacement.Voters && f.MarginAfter < f.Margin:
+	case c.onlyRemoves() && c.Replacement.weakensCluster(f):
 		// With a wrong URL or ID, three voters would become two.
 		return rule("the new member was already a voter", refuse(atURL.Member, reason.WithHint(
 			reason.Of(reason.ErrQuorumAtRisk, "%s is already a voter and may be unrelated to %s: %s", atURL.Member, old.Member, f),
@@ -133,6 +145,7 @@ func (c Case) continuesOtherReplacement() bool {
 func checkHost(c Case, m cluster.Member, next Act) Act {
 	switch data, inFile := c.Host.Data, c.otherMemberInFile(m.ID); {
 	case c.HasSeparateData(): // a package may have started it, so it is like an empty directory
+		return next
 	case data.Kind == cluster.DataMember && data.ClusterID != c.Snapshot.ClusterID:
 		// That member runs on other data, so the endpoints lead to another cluster than this host's.
 		return rule("the member to remove runs in another cluster", refuse(m, reason.WithHint(reason.Of(reason.ErrWrongCluster,
@@ -164,8 +177,12 @@ func (c Case) otherMemberInFile(id cluster.ID) cluster.ID {
 	return c.Host.FileFor
 }
 
+// fileStarts reports whether the host's file starts this member. Its peer URLs take precedence over FileFor.
 func (h Host) fileStarts(id cluster.ID) bool {
-	return slices.Contains(h.FileStarts, id) || len(h.FileStarts) == 0 && h.FileFor == id
+	if len(h.FileStarts) > 0 {
+		return slices.Contains(h.FileStarts, id)
+	}
+	return h.FileFor == id
 }
 
 // usesOtherData returns the error for a replacement in which m has the new member's peer URL, but not this host's data.
@@ -185,15 +202,29 @@ func wrongHost(c Case, m cluster.Member, evidence string) error {
 // ArgumentWarning returns the warning for a removal whose arguments lack evidence, or "". A refusal
 // would prevent the recovery from deleted data, and break hooks that control another host.
 func ArgumentWarning(c Case, act Act) string {
-	old, _ := c.Snapshot.ByID(c.Old)
-	own, _ := c.Own()
-	switch m := c.Claimed(); {
-	case act.Do == DoRefuse || c.Snapshot.NoQuorum:
-	case !c.InUndo() && c.onlyRemoves():
-		return fmt.Sprintf("%s is already a voter, so this only removes %s: check the peer URL and the old member's ID", own.Member, old.Member)
-	case m.ID == 0, c.Leaving && c.Host.DataErr != nil: // Leave has reported that error
+	if act.Do == DoRefuse || c.Snapshot.NoQuorum {
+		return ""
+	}
+	if !c.InUndo() && c.onlyRemoves() {
+		old, _ := c.Snapshot.ByID(c.Old)
+		own, _ := c.Own()
+		return fmt.Sprintf("%s is already a voter, so this only removes %s: check the peer URL and the old member's ID",
+			own.Member, old.Member)
+	}
+	if m := c.Claimed(); m.ID != 0 {
+		return hostWarning(c, m)
+	}
+	return ""
+}
+
+// hostWarning returns a warning if this host lacks evidence that it runs m; otherwise "".
+func hostWarning(c Case, m cluster.Seen) string {
+	switch {
+	case c.Leaving && c.Host.DataErr != nil:
+		return "" // Leave has reported that error
 	case c.Host.Data.Kind == cluster.DataEmpty:
-		return fmt.Sprintf("%s is running, but this host's data directory is empty: check that this is the member's host. If its data was deleted, etcd exits within 30 seconds", m.Member)
+		return fmt.Sprintf("%s is running, but this host's data directory is empty: check that this is the member's host. "+
+			"If its data was deleted, etcd exits within 30 seconds", m.Member)
 	case c.Host.Data.Kind != cluster.DataMember && !c.Host.fileStarts(m.ID):
 		return fmt.Sprintf("%s is running, and this host's data is unknown: check that this is the member's host", m.Member)
 	}

@@ -23,9 +23,9 @@ func EntryAge(m cluster.Member, now time.Time) time.Duration {
 		return 0
 	}
 	input := []byte(strings.Join(slices.Sorted(slices.Values(m.PeerURLs)), ""))
-	urls := len(input)
+	urlsEnd := len(input)
 	for age := time.Duration(0); age <= 24*time.Hour; age += time.Second {
-		input = strconv.AppendInt(input[:urls], now.Add(-age).Unix(), 10)
+		input = strconv.AppendInt(input[:urlsEnd], now.Add(-age).Unix(), 10)
 		if sum := sha1.Sum(input); cluster.ID(binary.BigEndian.Uint64(sum[:])) == m.ID {
 			return age
 		}

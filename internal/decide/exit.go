@@ -10,15 +10,16 @@ import (
 // RecordExit records a report of the Exited hook. A supervisor may report an exit only once, and
 // may report the previous run for as long as the next one lives.
 func (l *Launch) RecordExit(exit *cluster.ExitError, sinceStart time.Duration) {
-	switch {
-	case exit == nil && l.ExitBefore != nil && !dated(*l.ExitBefore):
-		l.ExitBefore = nil // the old report has cleared, so an identical report would be a new exit
-	case exit == nil:
-	case l.fromEarlierRun(*exit, sinceStart):
-		l.LastReport = exit
-	default:
-		l.Exit, l.LastReport = exit, exit
+	if exit == nil {
+		if l.ExitBefore != nil && !dated(*l.ExitBefore) {
+			l.ExitBefore = nil // the old report has cleared, so an identical report would be a new exit
+		}
+		return
 	}
+	if !l.fromEarlierRun(*exit, sinceStart) {
+		l.Exit = exit
+	}
+	l.LastReport = exit
 }
 
 // supervisorDelay is how long a supervisor may take to notice a new run.
@@ -26,18 +27,26 @@ const supervisorDelay = 5 * time.Second
 
 // fromEarlierRun reports whether the exit happened before the last start.
 func (l *Launch) fromEarlierRun(exit cluster.ExitError, sinceStart time.Duration) bool {
-	before, called := l.ExitBefore, l.CalledAt
+	called := l.CalledAt
 	if exit.Ended.Nanosecond() == 0 { // the supervisor reports whole seconds
 		called = called.Truncate(time.Second)
 	}
-	same := before != nil && exit.Code == before.Code && exit.Output == before.Output && exit.Ended.Equal(before.Ended)
 	switch {
 	case !exit.Ended.IsZero() && exit.Ended.Before(called):
 		return true
-	case !same || exit.TooEarly() && exit.Ended.IsZero(): // a "too early" exit without a time counts as new: one more start is harmless
+	case !l.reportedBeforeStart(exit):
+		return false
+	case exit.TooEarly() && exit.Ended.IsZero(): // a "too early" exit without a time counts as new: one more start is harmless
 		return false
 	}
+	// A new run can fail with an identical report, unless the report contains a time.
 	return dated(exit) || sinceStart <= supervisorDelay
+}
+
+// reportedBeforeStart reports whether the Exited hook gave an identical report before the last start.
+func (l *Launch) reportedBeforeStart(exit cluster.ExitError) bool {
+	before := l.ExitBefore
+	return before != nil && exit.Code == before.Code && exit.Output == before.Output && exit.Ended.Equal(before.Ended)
 }
 
 // dated reports whether the report contains a time, which makes it unique to one run.

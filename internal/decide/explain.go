@@ -17,7 +17,9 @@ import (
 func noQuorum(c Case, what string) error {
 	missing := MissingVoters(c)
 	err := withWrongServers(c, reason.Of(reason.ErrNoQuorum, "%s%s", what, missing))
-	if own, _ := c.Own(); own.Voting() && own.Started() && own.Liveness != cluster.Alive && c.Data.Kind == cluster.DataEmpty {
+	own, _ := c.Own()
+	ownVoterDown := own.Voting() && own.Started() && own.Liveness != cluster.Alive
+	if ownVoterDown && c.Data.Kind == cluster.DataEmpty {
 		return withLostVoter(c, own, err)
 	}
 	if missing == "" {
@@ -34,6 +36,7 @@ func atRisk(c Case, f cluster.Forecast) error {
 	case f.Unseen:
 		return reason.WithHint(err, "let this host reach the client or peer port of these voters")
 	case missing != "":
+		return err // the default hint is about missing voters
 	case f.Voters > 1 && f.Refused != "": // all voters are connected, so etcd lacks only a name
 		return reason.WithHint(err, "retry when the new voter has published its name")
 	case f.Change == cluster.ToAddVoter:
@@ -48,28 +51,34 @@ func atRisk(c Case, f cluster.Forecast) error {
 func MissingVoters(c Case) string {
 	var missing []string
 	for _, m := range c.Snapshot.Voters() {
-		switch {
-		case c.Snapshot.InContact(m), c.Snapshot.NoQuorum && m.Liveness == cluster.Alive:
-		case m.Ghost:
-			missing = append(missing, m.Member.String()+" is a ghost")
-		case m.Liveness == cluster.Alive:
-			missing = append(missing, m.Member.String()+" is cut off from its peers")
-		case !m.Started() && len(m.ClientURLs) == 0:
-			missing = append(missing, m.Member.String()+" has not started")
-		case errors.As(m.Err, new(*cluster.Unready)):
-			missing = append(missing, m.Member.String()+" is running without a leader: "+m.Err.Error())
-		case m.Err != nil:
-			missing = append(missing, m.Member.String()+" does not respond: "+m.Err.Error())
-		case len(m.ClientURLs) == 0:
-			missing = append(missing, m.Member.String()+" has no client URL")
-		default:
-			missing = append(missing, m.Member.String()+" does not respond at "+strings.Join(m.ClientURLs, ","))
+		awaitsLeader := c.Snapshot.NoQuorum && m.Liveness == cluster.Alive
+		if !c.Snapshot.InContact(m) && !awaitsLeader {
+			missing = append(missing, m.Member.String()+" "+whyMissing(m))
 		}
 	}
 	if len(missing) == 0 {
 		return ""
 	}
 	return "; " + strings.Join(missing, "; ")
+}
+
+// whyMissing describes the state of a voter that is out of contact. The text follows the voter's name.
+func whyMissing(m cluster.Seen) string {
+	switch {
+	case m.Ghost:
+		return "is a ghost"
+	case m.Liveness == cluster.Alive:
+		return "is cut off from its peers"
+	case !m.Started() && len(m.ClientURLs) == 0:
+		return "has not started"
+	case errors.As(m.Err, new(*cluster.Unready)):
+		return "is running without a leader: " + m.Err.Error()
+	case m.Err != nil:
+		return "does not respond: " + m.Err.Error()
+	case len(m.ClientURLs) == 0:
+		return "has no client URL"
+	}
+	return "does not respond at " + strings.Join(m.ClientURLs, ",")
 }
 
 // withWrongServers adds the servers that respond instead of members, so that an operator checks
@@ -152,7 +161,8 @@ func describeLiveness(m cluster.Seen) string {
 func withMissingURLs(c Case, entry cluster.ID, err error) error {
 	for _, m := range c.Snapshot.Members {
 		missing := peerurl.Without(m.PeerURLs, c.PeerURLs)
-		if m.ID != entry && len(missing) > 0 && len(missing) < len(m.PeerURLs) {
+		onlySomePassed := len(missing) > 0 && len(missing) < len(m.PeerURLs)
+		if m.ID != entry && onlySomePassed {
 			if m.Started() && m.Name == c.Name {
 				err = reason.Within(reason.ErrURLTaken, fmt.Errorf("incomplete peer URLs for %q", c.Name))
 			}
@@ -190,23 +200,16 @@ func stillAlive(c Case, m cluster.Seen, why error, evidence string) error {
 func safeOrderHint(c Case) string {
 	var lines []string
 	for _, m := range c.Snapshot.Voters() {
-		switch {
-		case c.Snapshot.InContact(m):
-			continue
-		case m.ID == c.Old && m.Silence.Sign != "":
-			lines = append(lines, "let this host reach "+m.Member.String())
-			continue
-		case m.ID == c.Old:
-			continue
+		if hint := missingVoterHint(c, m); hint != "" {
+			lines = append(lines, hint)
 		}
-		line := "bring " + m.Member.String() + " back"
-		if cluster.Foresee(c.Snapshot, cluster.ToRemove, m.Member).Unseen {
-			line = "let this host reach " + m.Member.String()
-		}
-		lines = append(lines, line)
 	}
+	// This is the same replacement for a learner that shares nothing with the old member.
 	elsewhere := c
-	elsewhere.Name, elsewhere.PeerURLs, elsewhere.Data, elsewhere.Strategy = "", nil, cluster.DataInfo{}, Learning{}
+	elsewhere.Name = ""
+	elsewhere.PeerURLs = nil
+	elsewhere.Data = cluster.DataInfo{}
+	elsewhere.Strategy = Learning{}
 	old, _ := c.Snapshot.ByID(c.Old)
 	if whyRemoveFirst(c, old) != "" && blocked(elsewhere) == nil {
 		lines = append(lines, "give the new member its own name, peer URL and data directory, so that it can be added first")
@@ -214,11 +217,29 @@ func safeOrderHint(c Case) string {
 	return strings.Join(lines, "; ")
 }
 
+// missingVoterHint returns what a blocked replacement needs for the voter m; "" if it needs nothing.
+func missingVoterHint(c Case, m cluster.Seen) string {
+	switch {
+	case c.Snapshot.InContact(m):
+		return ""
+	case m.ID == c.Old && m.Silence.Sign == "": // the old member may stay down
+		return ""
+	case m.ID == c.Old, cluster.Foresee(c.Snapshot, cluster.ToRemove, m.Member).Unseen: // it may be running
+		return "let this host reach " + m.Member.String()
+	}
+	return "bring " + m.Member.String() + " back"
+}
+
 func slotError(c Case, learners ...cluster.Seen) *cluster.SlotError {
 	err := &cluster.SlotError{}
 	for _, m := range learners {
 		lag, known := c.Snapshot.Lag(m)
-		err.Holders = append(err.Holders, cluster.Holder{Member: m.Member.Shown(), Lag: lag, Lags: known, Seen: c.Snapshot.At.Sub(m.Since)})
+		err.Holders = append(err.Holders, cluster.Holder{
+			Member: m.Member.Shown(),
+			Lag:    lag,
+			Lags:   known,
+			Seen:   c.Snapshot.At.Sub(m.Since),
+		})
 	}
 	return err
 }

@@ -63,7 +63,8 @@ func checkCaughtUp(c Case, m cluster.Seen) error {
 	}
 	switch {
 	case c.Disconnected && c.Disconnects > 1: // a one-way connection is lost only once
-		return reason.Of(reason.ErrNotLive, "the leader has lost its connection to %s %d times, so its etcd may be restarting", m.Member, c.Disconnects)
+		return reason.Of(reason.ErrNotLive, "the leader has lost its connection to %s %d times, so its etcd may be restarting",
+			m.Member, c.Disconnects)
 	case c.Disconnected: // the learner has just responded to this host, but the leader has no connection to it
 		return oneWay(m)
 	case c.QuotaPending && exceedsDefaultQuota(c):
@@ -130,7 +131,8 @@ const defaultQuota = 2 << 30
 // member has raised the NOSPACE alarm, writes are blocked already, and the check passes.
 func checkQuota(c Case, m cluster.Seen) error {
 	leader, _ := c.Snapshot.ByID(c.Snapshot.Leader)
-	quota, dbSize := cmp.Or(m.Status.Quota, c.Progress.Quota), max(leader.Status.DBSize, m.Status.DBSize)
+	quota := cmp.Or(m.Status.Quota, c.Progress.Quota)
+	dbSize := max(leader.Status.DBSize, m.Status.DBSize)
 	var alarmed bool
 	for _, id := range c.Snapshot.OutOfSpace() {
 		if _, listed := c.Snapshot.ByID(id); listed && id != m.ID { // skips alarms that removed members have left behind

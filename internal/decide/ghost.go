@@ -30,11 +30,14 @@ func guardGhosts(c Case, act Act) Act {
 		}
 	case (act.Do == DoStart || act.Do == DoUpdate) && subject.Ghost:
 		// Raft has removed it, so no server can run under its ID.
-		return rule("this host's entry is a ghost", refuse(act.Member, ghostError(c, describeGhosts(subject)+"; no server can run as this member")))
+		return rule("this host's entry is a ghost", refuse(act.Member,
+			ghostError(c, describeGhosts(subject)+"; no server can run as this member")))
 	case act.Adds() && blockedByGhosts(c):
 		// etcd counts them as voters that are down.
-		return rule("ghosts block the add", refuse(ghosts[0].Member, ghostError(c, describeGhosts(ghosts...)+"; etcd counts ghosts as voters that are down, so the cluster cannot grow")))
-	case errors.Is(act.Why, reason.ErrHazard), strings.Contains(act.Text, ghostOrigin): // the error already explains the hazard or the ghosts
+		return rule("ghosts block the add", refuse(ghosts[0].Member,
+			ghostError(c, describeGhosts(ghosts...)+"; etcd counts ghosts as voters that are down, so the cluster cannot grow")))
+	case errors.Is(act.Why, reason.ErrHazard), strings.Contains(act.Text, ghostOrigin):
+		return act // the error already explains the hazard or the ghosts
 	case act.Why != nil && (subject.Ghost || errors.Is(act.Why, reason.ErrQuorumAtRisk)):
 		act.Why = reason.WithHint(fmt.Errorf("%w; %s", act.Why, describeGhosts(ghosts...)), ghostAdvice(c))
 		act.Text = act.Why.Error()
@@ -69,8 +72,13 @@ func NeedsGhostProbe(c Case, act Act) bool {
 // guardUncheckedLearner refuses to remove a learner that may be a ghost, if the servers' flags rule the check
 // out. Other causes only lead to a warning, because hosts without HTTP access must be able to remove members.
 func guardUncheckedLearner(c Case, act Act, why error) Act {
-	own := c.Only == 0 && peerurl.SameSet(act.Member.PeerURLs, c.PeerURLs) || act.Member.ID == c.Saved.ID
-	if own || !act.Member.Learner || !MayRemoveGhost(c, act) || !errors.Is(why, classify.ErrOnlyGRPC) {
+	atOwnURLs := c.Only == 0 && peerurl.SameSet(act.Member.PeerURLs, c.PeerURLs)
+	addedHere := act.Member.ID == c.Saved.ID
+	if atOwnURLs || addedHere {
+		return act
+	}
+	uncheckable := act.Member.Learner && MayRemoveGhost(c, act) && errors.Is(why, classify.ErrOnlyGRPC)
+	if !uncheckable {
 		return act
 	}
 	if err := hazardRefusal(c, ghostHazard(c), fmt.Sprintf("%s may be a ghost, and %v", act.Member, classify.ErrOnlyGRPC)); err != nil {
@@ -146,21 +154,31 @@ func duplicateError(c Case, a, b cluster.Seen, url string) error {
 	if a.Ghost || b.Ghost {
 		cause = describeGhosts(c.Snapshot.Ghosts()...)
 	}
-	return ghostError(c, fmt.Sprintf("members %s and %s have the same peer URL %s, so a new member cannot start; %s", a.ID, b.ID, reason.Shown(url), cause))
+	return ghostError(c, fmt.Sprintf("members %s and %s have the same peer URL %s, so a new member cannot start; %s",
+		a.ID, b.ID, reason.Shown(url), cause))
 }
 
 // Startable returns the snapshot with only the members that fit into one initial cluster
 // with own: etcd rejects a peer URL that occurs twice, even at a restart.
 func Startable(s cluster.Snapshot, own cluster.Member) cluster.Snapshot {
-	all := s.Members
-	s.Members = nil
-	for _, m := range all {
-		duplicate := func(other cluster.Seen) bool { return m.SharedPeerURL(other.Member) != "" }
-		unfit := len(m.PeerURLs) == 0 || m.SharedPeerURL(own) != "" ||
-			slices.ContainsFunc(s.Members, duplicate) || m.Ghost && slices.ContainsFunc(all, duplicate)
-		if m.ID == own.ID || !unfit {
-			s.Members = append(s.Members, m)
+	var kept []cluster.Seen
+	fits := func(m cluster.Seen) bool {
+		sharesURL := func(other cluster.Seen) bool { return m.SharedPeerURL(other.Member) != "" }
+		switch {
+		case len(m.PeerURLs) == 0:
+			return false
+		case m.SharedPeerURL(own) != "":
+			return false
+		case m.Ghost && slices.ContainsFunc(s.Members, sharesURL): // the other member keeps the URL
+			return false
+		}
+		return !slices.ContainsFunc(kept, sharesURL) // the first member with a URL keeps it
+	}
+	for _, m := range s.Members {
+		if m.ID == own.ID || fits(m) {
+			kept = append(kept, m)
 		}
 	}
+	s.Members = kept
 	return s
 }

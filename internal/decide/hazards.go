@@ -23,29 +23,42 @@ type Conditions struct {
 // Guard returns the act, or a refusal if the act would trigger a known defect of etcd.
 // It applies to the decisions of all operations.
 func Guard(c Case, act Act, known Conditions) Act {
-	act = guardUncheckedLearner(c, guardGhosts(c, act), known.GhostErr)
-	subject, _ := c.Snapshot.ByID(act.Member.ID)
-	var err error
-	switch {
-	case !known.Joining, subject.Ghost:
-	case isRestart(c, act):
-		err = checkRestart(c, act.Member, known)
-	case act.Do == DoStart && !subject.Started():
-		if err = unusableList(c); err == nil && act.Member.Learner {
-			err = checkRelease(c, known)
-		}
-	case act.Do == DoAddLearner, act.Do == DoAddVoter, act.Do == DoArchive, act.Do == DoMoveLeader && act.Order == RemoveFirst:
-		err = cmp.Or(unusableList(c), checkRelease(c, known))
-	case act.Do == DoRemove && act.Order != AddFirst && c.Only == 0: // the removal prepares an add
-		err = cmp.Or(unusableList(c.without(subject)), checkRelease(c, known))
-	case act.Do == DoPromote:
-		err = checkRelease(c, known)
-	}
-	if err != nil {
+	act = guardGhosts(c, act)
+	act = guardUncheckedLearner(c, act, known.GhostErr)
+	if err := checkJoinHazards(c, act, known); err != nil {
 		// The release is incompatible with the data, the running servers, v2 requests or this member list.
 		return rule("the server would fail because of a known defect", refuse(act.Member, err))
 	}
 	return act
+}
+
+// checkJoinHazards returns an error if act adds, starts or promotes a server that would fail, or prepares that.
+func checkJoinHazards(c Case, act Act, known Conditions) error {
+	subject, _ := c.Snapshot.ByID(act.Member.ID)
+	if !known.Joining || subject.Ghost {
+		return nil
+	}
+	firstStart := act.Do == DoStart && !subject.Started()
+	transferBeforeAdd := act.Do == DoMoveLeader && act.Order == RemoveFirst
+	removalBeforeAdd := act.Do == DoRemove && act.Order != AddFirst && c.Only == 0
+	switch {
+	case isRestart(c, act):
+		return checkRestart(c, act.Member, known)
+	case firstStart:
+		if err := unusableList(c); err != nil {
+			return err
+		}
+		if act.Member.Learner {
+			return checkRelease(c, known)
+		}
+	case act.Adds(), act.Do == DoArchive, transferBeforeAdd:
+		return cmp.Or(unusableList(c), checkRelease(c, known))
+	case removalBeforeAdd:
+		return cmp.Or(unusableList(c.without(subject)), checkRelease(c, known))
+	case act.Do == DoPromote:
+		return checkRelease(c, known)
+	}
+	return nil
 }
 
 // NeedsV2 reports whether a join needs Conditions.V2: the joining member is not a
@@ -62,8 +75,14 @@ func NeedsFormat(c Case, act Act) bool { return isRestart(c, act) && !c.Policy.S
 // isRestart reports whether the act starts a stopped member on existing data, or changes
 // its address for such a start.
 func isRestart(c Case, act Act) bool {
+	if act.Do != DoStart && act.Do != DoUpdate {
+		return false
+	}
 	m, _ := c.Snapshot.ByID(act.Member.ID)
-	return (act.Do == DoStart || act.Do == DoUpdate) && m.Liveness != cluster.Alive && (c.HasDataOf(act.Member.ID) || m.Started())
+	if m.Liveness == cluster.Alive {
+		return false
+	}
+	return c.HasDataOf(act.Member.ID) || m.Started()
 }
 
 // checkRestart returns an error if the release to start cannot read the member's data or
@@ -89,7 +108,8 @@ func checkRestart(c Case, m cluster.Member, known Conditions) error {
 		return nil
 	}
 	// A defect that the running servers have already must not prevent an upgrade.
-	added := slices.DeleteFunc(version.Hazards(servers, release), func(f version.Finding) bool { return !f.Together && len(f.Found) > 0 })
+	alreadyPresent := func(f version.Finding) bool { return !f.Together && len(f.Found) > 0 }
+	added := slices.DeleteFunc(version.Hazards(servers, release), alreadyPresent)
 	if err := version.Refusal(added, c.Policy.AcceptHazards); err != nil {
 		return err
 	}
@@ -100,7 +120,8 @@ func checkRestart(c Case, m cluster.Member, known Conditions) error {
 func CheckFormat(c Case, m cluster.Member, format cluster.DataFormat) error {
 	release, oldest := c.Policy.ServerVersion, format.Oldest
 	cause := fmt.Sprintf("etcd %s cannot read the data of %s", release, m)
-	if !oldest.IsZero() && !release.AtLeast(oldest) && !release.SameMinor(oldest) {
+	readable := oldest.IsZero() || release.AtLeast(oldest) || release.SameMinor(oldest)
+	if !readable {
 		minor := fmt.Sprintf("%d.%d", oldest.Major(), oldest.Minor())
 		return reason.WithHint(reason.Within(reason.ErrSkew, fmt.Errorf("%s, which is in the format of %s", cause, minor)),
 			"start it with etcd "+minor)
@@ -144,7 +165,7 @@ func describeV2(enabled []cluster.Member) string {
 // V2Warning returns the warning for an add if servers run with --enable-v2 and the new server's
 // release is unknown; otherwise "".
 func V2Warning(c Case, act Act, known Conditions) string {
-	if len(known.V2) == 0 || !joinerVersion(c).IsZero() || act.Do != DoAddLearner && act.Do != DoAddVoter {
+	if len(known.V2) == 0 || !joinerVersion(c).IsZero() || !act.Adds() {
 		return ""
 	}
 	return describeV2(known.V2) + ": a new member of etcd 3.6 or later would panic (hazard " + version.V2Enabled +

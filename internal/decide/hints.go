@@ -20,53 +20,65 @@ func orReplace(holder cluster.Seen, err error) error {
 	if !holder.Voting() || holder.Liveness == cluster.Alive {
 		return err
 	}
-	return reason.WithHint(err, fmt.Sprintf("%s; if the machine of member %s is gone, call Remove or Replace with that ID", reason.Hint(err), holder.ID))
+	return reason.WithHint(err, fmt.Sprintf("%s; if the machine of member %s is gone, call Remove or Replace with that ID",
+		reason.Hint(err), holder.ID))
 }
 
 // runsElsewhereHint returns the hint if the member in this host's data runs at its listed address.
 func runsElsewhereHint(c Case) string {
-	if c.History.Locked {
+	if c.dataInUse() {
 		return "stop etcd on this host, then repeat the call"
 	}
-	return "find out which host runs that member: if this host does, stop its etcd and repeat the call; on another host, do not start this copy of its data"
+	return "find out which host runs that member: if this host does, stop its etcd and repeat the call; " +
+		"on another host, do not start this copy of its data"
 }
 
 // corruptError returns ErrCorrupt if the cluster has a CORRUPT alarm; otherwise nil.
 func corruptError(c Case) error {
-	var alarmed []cluster.ID
-	for _, m := range c.Snapshot.Members {
-		for _, message := range m.Status.Errors {
-			if id, found := classify.Alarmed(message, "CORRUPT"); found {
-				alarmed = append(alarmed, cluster.ID(id))
-			}
-		}
+	alarmed := corruptAlarms(c.Snapshot)
+	if len(alarmed) == 0 {
+		return nil
 	}
 	suspects := slices.DeleteFunc(slices.Clone(alarmed), func(id cluster.ID) bool {
 		_, listed := c.Snapshot.ByID(id)
 		return !listed && id != 0 // an alarm without a member is about the whole cluster
 	})
-	switch err := reason.Of(reason.ErrCorrupt, "%s", c.Snapshot.Corrupt()); {
-	case len(alarmed) == 0:
-		return nil
+	onlyOldMember := c.Old != 0 && !slices.ContainsFunc(suspects, func(id cluster.ID) bool { return id != c.Old })
+	err := reason.Of(reason.ErrCorrupt, "%s", c.Snapshot.Corrupt())
+	switch {
 	case len(suspects) == 0:
 		return reason.WithHint(err, "that member is removed already: run etcdctl alarm disarm")
-	case c.Old != 0 && !slices.ContainsFunc(suspects, func(id cluster.ID) bool { return id != c.Old }):
+	case onlyOldMember:
 		return reason.WithHint(err, "call Remove with its ID, run etcdctl alarm disarm, then repeat the call")
 	default:
 		return err
 	}
 }
 
+// corruptAlarms returns the member ID of each CORRUPT alarm that a server reports.
+func corruptAlarms(s cluster.Snapshot) (alarmed []cluster.ID) {
+	for _, m := range s.Members {
+		for _, message := range m.Status.Errors {
+			if id, found := classify.Alarmed(message, "CORRUPT"); found {
+				alarmed = append(alarmed, cluster.ID(id))
+			}
+		}
+	}
+	return alarmed
+}
+
 // AdviseOnDisconnected adds the hint to etcd's refusal of a change, if the leader has no connection
 // to some voters.
 func AdviseOnDisconnected(disconnected []cluster.Seen, err error) error {
-	switch down := func(m cluster.Seen) bool { return m.Liveness != cluster.Alive }; {
+	down := func(m cluster.Seen) bool { return m.Liveness != cluster.Alive }
+	switch {
 	case len(disconnected) == 0:
 		return err
 	case slices.ContainsFunc(disconnected, down):
 		return reason.WithHint(err, "bring the missing voters back; if a machine is gone, call Remove or Replace with its member's ID")
 	}
-	return reason.WithHint(err, fmt.Sprintf("voter %s is running: check its peer network, and restart its etcd if this lasts", disconnected[0].ID))
+	return reason.WithHint(err,
+		fmt.Sprintf("voter %s is running: check its peer network, and restart its etcd if this lasts", disconnected[0].ID))
 }
 
 // UnreachableLoopback returns the hint for a failed start if the only voter is listed with loopback
@@ -77,8 +89,9 @@ func UnreachableLoopback(s cluster.Snapshot, survey *Survey) string {
 	if !closed || len(voters) != 1 || slices.ContainsFunc(voters[0].PeerURLs, peerurl.Routable) {
 		return ""
 	}
-	return fmt.Sprintf("the only voter is listed with %s, which does not respond on this host: let it listen on an address that this host reaches, "+
-		"and update its peer URL with etcdctl member update %s", reason.Shown(strings.Join(voters[0].PeerURLs, ",")), voters[0].ID)
+	return fmt.Sprintf("the only voter is listed with %s, which does not respond on this host: "+
+		"let it listen on an address that this host reaches, and update its peer URL with etcdctl member update %s",
+		reason.Shown(strings.Join(voters[0].PeerURLs, ",")), voters[0].ID)
 }
 
 // UnreachableVoter is like UnreachableLoopback for any address. That is weaker evidence, because a
@@ -114,16 +127,22 @@ func checkAddressHint(m cluster.Seen, subject string) string {
 // lacks its data, or "". A server writes its log before it serves a read or publishes its name.
 func DataDirWarning(c Case, act Act) string {
 	m := act.Member
-	caughtUp := act.Do == DoPromote || act.Do == DoDone && m.Started() && c.Started() == m.ID
-	content := "is empty"
-	switch {
-	case !caughtUp:
-		return ""
-	case c.hasData() && c.Data.MemberID != m.ID:
-		content = "belongs to member " + c.Data.MemberID.String()
-	case c.Data.Kind != cluster.DataEmpty:
+	startedAndDone := act.Do == DoDone && m.Started() && c.Started() == m.ID
+	caughtUp := act.Do == DoPromote || startedAndDone
+	if !caughtUp {
 		return ""
 	}
-	return fmt.Sprintf("member %s has caught up, but the data directory %s, so etcd uses another one: either Config.DataDir is wrong, or etcd's file was misread. "+
-		"The next Join would report lost data, and Config.Rejoin would remove this member. Next: compare that directory with the data-dir in etcd's log", m.ID, content)
+	var content string
+	switch {
+	case c.hasData() && c.Data.MemberID != m.ID:
+		content = "belongs to member " + c.Data.MemberID.String()
+	case c.Data.Kind == cluster.DataEmpty:
+		content = "is empty"
+	default:
+		return ""
+	}
+	return fmt.Sprintf("member %s has caught up, but the data directory %s, so etcd uses another one: "+
+		"either Config.DataDir is wrong, or etcd's file was misread. "+
+		"The next Join would report lost data, and Config.Rejoin would remove this member. "+
+		"Next: compare that directory with the data-dir in etcd's log", m.ID, content)
 }

@@ -33,14 +33,16 @@ const (
 	twinCluster                    // any other separate cluster with the same ID
 )
 
+// dataOrigin compares the history of this host's data with the member list.
 func (c Case) dataOrigin() dataOrigin {
+	if !c.hasData() || c.ReadErr != nil {
+		return asIDsSay
+	}
 	listed, _ := c.Snapshot.ByID(c.Data.MemberID)
 	sameID := c.Data.ClusterID == c.Snapshot.ClusterID
 	// If this call's own start has founded a cluster, the next start would do the same.
 	mayArchive := c.Started() == 0 || c.Started() == c.Data.MemberID
 	switch separate := c.separateClusterOfOne(); {
-	case !c.hasData() || c.ReadErr != nil:
-		return asIDsSay
 	case separate && sameID && listed.ID != 0 && peerurl.SameSet(listed.PeerURLs, c.PeerURLs):
 		return foundedAgain
 	case separate && c.History.NeverUsed && mayArchive:
@@ -54,11 +56,13 @@ func (c Case) dataOrigin() dataOrigin {
 // separateClusterOfOne reports whether the data's founder has always been alone, and the member list
 // contradicts that history. A founder records each add and update before any list can show it.
 func (c Case) separateClusterOfOne() bool {
-	if len(c.History.Members) != 1 || c.History.Founder != c.Data.MemberID {
+	alwaysAlone := len(c.History.Members) == 1 && c.History.Founder == c.Data.MemberID
+	if !alwaysAlone {
 		return false
 	}
 	m, listed := c.Snapshot.ByID(c.Data.MemberID)
-	neverHadURL := c.History.NeverUsed && !peerurl.Overlap(m.PeerURLs, c.History.Members[0].PeerURLs) // used data may have dropped former URLs
+	// Used data may have dropped former URLs.
+	neverHadURL := c.History.NeverUsed && !peerurl.Overlap(m.PeerURLs, c.History.Members[0].PeerURLs)
 	return c.Data.ClusterID != c.Snapshot.ClusterID || !listed || c.otherMemberStarted() || neverHadURL
 }
 
@@ -69,16 +73,28 @@ func (c Case) otherMemberStarted() bool {
 // unrelated reports whether the data and the cluster have only the founder's ID in common. Without a
 // usable response, that is assumed only for a running server: the server of a removed member exits.
 func (c Case) unrelated() bool {
-	return (c.Recognition == NoneKnown || c.Recognition == Inconclusive && c.History.Locked) && !c.sharesMember()
+	switch c.Recognition {
+	case NoneKnown:
+		return !c.sharesMember()
+	case Inconclusive:
+		return c.dataInUse() && !c.sharesMember()
+	}
+	return false
 }
+
+// dataInUse reports whether a running server has locked this host's data. It is false unless the history was read.
+func (c Case) dataInUse() bool { return c.History.Locked }
 
 // sharesMember reports whether the cluster lists a member of the data's history. A peer URL counts
 // too, because a restore assigns new IDs, except the URL at which this host is about to join.
 func (c Case) sharesMember() bool {
 	for _, known := range c.History.Members {
 		for _, m := range c.Snapshot.Members {
-			newEntry := known.ID == c.Data.MemberID && m.ID != known.ID
-			if m.ID == known.ID && m.ID != c.History.Founder || !newEntry && peerurl.Overlap(m.PeerURLs, known.PeerURLs) {
+			if m.ID == known.ID && m.ID != c.History.Founder { // twins have the same founder ID
+				return true
+			}
+			mayBeNewEntry := known.ID == c.Data.MemberID && m.ID != known.ID
+			if !mayBeNewEntry && peerurl.Overlap(m.PeerURLs, known.PeerURLs) {
 				return true
 			}
 		}
@@ -89,7 +105,14 @@ func (c Case) sharesMember() bool {
 // NeedsHistory reports whether Case.History can change a decision. It is false for a healthy
 // member, because reading the history can take as long as reading the whole log.
 func NeedsHistory(c Case) bool {
-	return c.hasData() && (!c.dataListedHere() || len(c.Data.Members) < 2 && c.otherMemberStarted())
+	if !c.hasData() {
+		return false
+	}
+	if !c.dataListedHere() {
+		return true
+	}
+	// The IDs match, but data that lists no other member may come from a new cluster of one.
+	return len(c.Data.Members) < 2 && c.otherMemberStarted()
 }
 
 // dataListedHere reports whether the data's member is listed with this host's peer URLs.
@@ -104,12 +127,10 @@ const maxRecognitionIDs = 16
 // IDsToRecognize returns the members for Case.Recognition, the data's own member first; nil if that
 // fact is not needed. It omits the founder, whose ID proves nothing.
 func IDsToRecognize(c Case) (ids []cluster.ID) {
-	own := c.Data.MemberID
-	_, listed := c.Snapshot.ByID(own)
-	caughtUp := slices.ContainsFunc(c.History.Members, func(m cluster.Member) bool { return m.ID == own })
-	if !caughtUp || c.Snapshot.NoQuorum || c.Data.ClusterID != c.Snapshot.ClusterID || c.dataListedHere() || c.sharesMember() && (listed || !c.History.Locked) {
+	if !needsRecognition(c) {
 		return nil
 	}
+	own := c.Data.MemberID
 	if own != c.History.Founder {
 		ids = append(ids, own)
 	}
@@ -121,9 +142,29 @@ func IDsToRecognize(c Case) (ids []cluster.ID) {
 	return ids
 }
 
+// needsRecognition reports whether Case.Recognition can change a decision.
+func needsRecognition(c Case) bool {
+	own := c.Data.MemberID
+	caughtUp := slices.ContainsFunc(c.History.Members, func(m cluster.Member) bool { return m.ID == own })
+	switch {
+	case !caughtUp, c.Snapshot.NoQuorum: // the history or the member list may be out of date
+		return false
+	case c.Data.ClusterID != c.Snapshot.ClusterID, c.dataListedHere(): // the IDs and peer URLs are enough
+		return false
+	case !c.sharesMember(): // the data may belong to a twin
+		return true
+	}
+	// A server that runs as an unlisted member was just removed, or serves in another cluster.
+	_, listed := c.Snapshot.ByID(own)
+	return !listed && c.dataInUse()
+}
+
 // MayServeElsewhere reports whether Case.ServesElsewhere is needed.
 func MayServeElsewhere(c Case) bool {
-	return c.History.Locked && c.Recognition != OwnRemoved && c.dataOwner(0) == removedData && c.dataOrigin() == asIDsSay
+	if !c.dataInUse() || c.Recognition == OwnRemoved {
+		return false
+	}
+	return c.dataOwner(0) == removedData && !c.HasSeparateData()
 }
 
 // TwinWarning returns a warning if the data may belong to a twin, and the check could not run; otherwise "".
@@ -131,5 +172,6 @@ func TwinWarning(c Case) string {
 	if c.Recognition != Inconclusive || c.sharesMember() || c.unrelated() {
 		return ""
 	}
-	return "cannot check whether the data belongs to a separate cluster with the same ID: none of its members is listed, and no voter responds on its peer port"
+	return "cannot check whether the data belongs to a separate cluster with the same ID: " +
+		"none of its members is listed, and no voter responds on its peer port"
 }

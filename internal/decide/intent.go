@@ -43,7 +43,13 @@ func (n Intent) ofOtherHost(name string, urls []string) bool {
 
 // IntentFor returns what is saved before act. A leader's transfer counts as the removal that it prepares.
 func IntentFor(c Case, act Act) Intent {
-	n := Intent{Do: act.Do, Name: c.Name, PeerURLs: c.PeerURLs, ClusterID: c.Snapshot.ClusterID, Removing: c.Replaces()}
+	n := Intent{
+		Do:        act.Do,
+		Name:      c.Name,
+		PeerURLs:  c.PeerURLs,
+		ClusterID: c.Snapshot.ClusterID,
+		Removing:  c.Replaces(),
+	}
 	if act.Adds() {
 		for _, m := range c.Snapshot.Members {
 			n.Before = append(n.Before, m.ID)
@@ -51,10 +57,12 @@ func IntentFor(c Case, act Act) Intent {
 		slices.Sort(n.Before)
 		return n
 	}
-	n.MemberID, n.Added = c.Entry.ID, c.Entry.AddedHere() && c.Entry.ID != c.Replaces()
+	n.MemberID = c.Entry.ID
+	n.Added = c.Entry.AddedHere() && c.Entry.ID != c.Replaces()
 	n.Started = c.Started() != 0 || act.Do == DoStart || c.Saved.Started
 	if m := act.Removal(); m.ID != 0 {
-		if n.Do = DoRemove; n.Removing == 0 && !m.Learner {
+		n.Do = DoRemove
+		if n.Removing == 0 && !m.Learner {
 			n.Removing = m.ID
 		}
 	}
@@ -77,40 +85,50 @@ type ConfirmedIntent struct {
 // such an entry, but never undoes it.
 //
 // A host can change its address or its name. If both differ, the intent came with a copied disk.
-func ConfirmIntent(n Intent, s cluster.Snapshot, name string, urls []string) (b ConfirmedIntent) {
+func ConfirmIntent(n Intent, s cluster.Snapshot, name string, urls []string) ConfirmedIntent {
+	adds := n.Do == DoAddLearner || n.Do == DoAddVoter
 	switch {
 	case n.None(), s.NoQuorum:
-		return b
+		return ConfirmedIntent{}
 	case n.ClusterID != s.ClusterID:
-		b.Warning = fmt.Sprintf("ignoring the saved state: it belongs to cluster %s, the endpoints to cluster %s", n.ClusterID, s.ClusterID)
-		return b
+		return unconfirmed("ignoring the saved state: it belongs to cluster %s, the endpoints to cluster %s", n.ClusterID, s.ClusterID)
 	case n.ofOtherHost(name, urls):
-		b.Warning = fmt.Sprintf("ignoring the saved state: it belongs to another host (%s at %s)", reason.Shown(n.Name), reason.Shown(strings.Join(n.PeerURLs, ",")))
-		return b
+		return unconfirmed("ignoring the saved state: it belongs to another host (%s at %s)",
+			reason.Shown(n.Name), reason.Shown(strings.Join(n.PeerURLs, ",")))
 	case n.MemberID != 0:
 		return confirmSavedID(n, s)
-	case n.Do != DoAddLearner && n.Do != DoAddVoter || !peerurl.SameSet(n.PeerURLs, urls):
-		return b
+	case adds && peerurl.SameSet(n.PeerURLs, urls):
+		return confirmSavedAdd(n, s, urls)
 	}
-	switch entry, listed := s.ByURLs(urls); {
-	case listed && slices.Contains(n.Before, entry.ID):
-		b.Warning = fmt.Sprintf("%s is older than the add in the saved state, so this host did not add it", entry.Member)
-	case listed:
-		b.Warning = fmt.Sprintf("%s may come from an unconfirmed add of this host or from another client; the join uses it, and keeps it on failure", entry.Member)
-	case s.At.Sub(n.At) < cluster.UnseenAfter:
-		b.AddPending = true
-		b.Warning = "an earlier add from this host got no response; etcd may still apply it"
-	}
-	return b
+	return ConfirmedIntent{}
 }
 
-func confirmSavedID(n Intent, s cluster.Snapshot) (b ConfirmedIntent) {
-	switch _, listed := s.ByID(n.MemberID); {
-	case !listed && n.replaces() != 0: // the record of the replacement is still valid
-	case !listed:
-		b.Warning = fmt.Sprintf("ignoring the saved state: its member %s is not in the member list", n.MemberID)
-	case n.Added:
-		b.ID, b.Started, b.Promoting = n.MemberID, n.Started, n.Do == DoPromote
+// confirmSavedAdd checks an intent that was saved before an add with an unknown result.
+func confirmSavedAdd(n Intent, s cluster.Snapshot, urls []string) ConfirmedIntent {
+	switch entry, listed := s.ByURLs(urls); {
+	case listed && slices.Contains(n.Before, entry.ID):
+		return unconfirmed("%s is older than the add in the saved state, so this host did not add it", entry.Member)
+	case listed:
+		return unconfirmed("%s may come from an unconfirmed add of this host or from another client; "+
+			"the join uses it, and keeps it on failure", entry.Member)
+	case s.At.Sub(n.At) < cluster.UnseenAfter:
+		return ConfirmedIntent{AddPending: true, Warning: "an earlier add from this host got no response; etcd may still apply it"}
 	}
-	return b
+	return ConfirmedIntent{}
+}
+
+// confirmSavedID checks an intent that has the ID of this host's entry.
+func confirmSavedID(n Intent, s cluster.Snapshot) ConfirmedIntent {
+	switch _, listed := s.ByID(n.MemberID); {
+	case !listed && n.replaces() == 0: // the record of a replacement stays valid without its member
+		return unconfirmed("ignoring the saved state: its member %s is not in the member list", n.MemberID)
+	case listed && n.Added:
+		return ConfirmedIntent{ID: n.MemberID, Started: n.Started, Promoting: n.Do == DoPromote}
+	}
+	return ConfirmedIntent{}
+}
+
+// unconfirmed returns a result that has only a warning.
+func unconfirmed(format string, args ...any) ConfirmedIntent {
+	return ConfirmedIntent{Warning: fmt.Sprintf(format, args...)}
 }

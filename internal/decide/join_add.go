@@ -16,7 +16,9 @@ import (
 // joinUnlisted decides for a member that has no entry in the member list.
 func joinUnlisted(c Case) Act {
 	obsolete := reason.Of(reason.ErrRemoved, "member %s is no longer listed", c.Data.MemberID)
-	switch next, stray := checkAndAdd(c), strayLearner(c); {
+	next := checkAndAdd(c)
+	stray := strayLearner(c)
+	switch {
 	case c.hasData() && (!c.Policy.Rejoin || NewerData(c) != nil):
 		// This refusal matters more to an operator than any other.
 		return rule("old data must be kept", archive(c, noMember, obsolete))
@@ -32,7 +34,8 @@ func joinUnlisted(c Case) Act {
 	case stray.ID != 0:
 		// It never started and would hold the learner slot permanently.
 		return rule("this host left a learner at a former address", removeIfSafe(c, stray, fmt.Sprintf(
-			"an earlier join from this host added it with %s, and it never ran", reason.Shown(cmp.Or(strings.Join(stray.PeerURLs, ","), "other peer URLs")))))
+			"an earlier join from this host added it with %s, and it never ran",
+			reason.Shown(cmp.Or(strings.Join(stray.PeerURLs, ","), "other peer URLs")))))
 	case c.hasData():
 		// A new member needs an empty directory.
 		return rule("old data blocks the add", archive(c, noMember, obsolete))
@@ -51,15 +54,19 @@ func joinUnlisted(c Case) Act {
 // impossible reports whether the result of checkAndAdd rules the join out for now. A risk to
 // the quorum does not, because removing a dead member can end it.
 func impossible(next Act) bool {
-	return next.Do == DoWait || next.Do == DoRefuse && !errors.Is(next.Why, reason.ErrQuorumAtRisk)
+	if next.Do == DoRefuse {
+		return !errors.Is(next.Why, reason.ErrQuorumAtRisk)
+	}
+	return next.Do == DoWait
 }
 
 // strayLearner returns a learner that this host added according to Config.State and that
 // certainly does not run; zero if there is none.
 func strayLearner(c Case) cluster.Member {
 	m, _ := c.Snapshot.ByID(c.Saved.ID)
-	idle := !c.Saved.Started || c.Data.Kind == cluster.DataEmpty
-	if m.Learner && !m.Started() && m.Liveness != cluster.Alive && idle && c.Policy.OnFailure != Keep {
+	unusedLearner := m.Learner && !m.Started() && m.Liveness != cluster.Alive
+	neverRanHere := !c.Saved.Started || c.Data.Kind == cluster.DataEmpty
+	if unusedLearner && neverRanHere && c.Policy.OnFailure != Keep {
 		return m.Member
 	}
 	return noMember
@@ -73,7 +80,8 @@ const (
 // checkAndAdd decides whether the cluster can accept a new member at the goal's peer URLs.
 func checkAndAdd(c Case) Act {
 	diverged := c.Survey != nil && c.Survey.Diverged != nil
-	inUse := urlsInUse(c) != nil && !(c.Policy.CanStop && onlyOwnServerResponds(c))
+	canFreeURLs := c.Policy.CanStop && onlyOwnServerResponds(c)
+	inUse := urlsInUse(c) != nil && !canFreeURLs
 	switch err := preflight(c); {
 	case errors.Is(err, version.ErrNoVersion):
 		// The compatibility check needs the version, and a server may still respond.
@@ -87,7 +95,7 @@ func checkAndAdd(c Case) Act {
 	case diverged:
 		// The new server could read the wrong list.
 		return rule("the voters' member lists keep differing", refuse(noMember, c.Survey.Diverged))
-	case inUse && min(c.Snapshot.At.Sub(c.Remove.At), c.Snapshot.At.Sub(c.StoppedAt)) < shutdownTime:
+	case inUse && c.serverMayBeStopping():
 		// This call has just removed or stopped a server.
 		return rule("the server at a peer URL is shutting down", WaitFor(noMember, urlsInUse(c)))
 	case inUse:
@@ -95,6 +103,12 @@ func checkAndAdd(c Case) Act {
 		return rule("another server listens on a peer URL", refuse(noMember, urlsInUse(c)))
 	}
 	return add(c)
+}
+
+// serverMayBeStopping reports whether the operation has removed a member or stopped a server within shutdownTime.
+func (c Case) serverMayBeStopping() bool {
+	now := c.Snapshot.At
+	return now.Sub(c.Remove.At) < shutdownTime || now.Sub(c.StoppedAt) < shutdownTime
 }
 
 // add decides how the join method adds the member.
@@ -140,13 +154,14 @@ func freeName(c Case, other cluster.Seen) Act {
 func awaitSlot(c Case) Act {
 	holders := c.Snapshot.Learners()
 	taken := slotTaken(c, holders)
-	switch i := slices.IndexFunc(holders, func(m cluster.Seen) bool { return abandoned(c, m) }); {
+	firstAbandoned := slices.IndexFunc(holders, func(m cluster.Seen) bool { return abandoned(c, m) })
+	switch {
 	case c.Policy.Slot == SlotFail:
 		// Config.Slot is SlotFail.
 		return rule("the caller does not wait for the slot", refuse(holders[0].Member, taken))
-	case i >= 0:
+	case firstAbandoned >= 0:
 		// Config.Slot allows its removal.
-		return rule("an abandoned learner holds the slot", evict(c, holders[i], taken))
+		return rule("an abandoned learner holds the slot", evict(c, holders[firstAbandoned], taken))
 	}
 	// The slot is free once that learner is promoted.
 	return rule("another join holds the slot", WaitFor(holders[0].Member, taken))
@@ -155,9 +170,9 @@ func awaitSlot(c Case) Act {
 // abandoned reports whether the eviction of a learner can begin. Proving that it is down
 // takes cluster.DeadAfter, so that begins before the learner is EvictAfter old.
 func abandoned(c Case, m cluster.Seen) bool {
-	allowed := c.Policy.Slot == EvictDead || c.Policy.Slot == EvictStalled && !m.Started()
-	return allowed && c.Snapshot.At.Sub(m.Since) >= c.Policy.evictionAge(m)-cluster.DeadAfter &&
-		removeIfDead(c, m, reason.ErrSlotTaken).Do != DoRefuse
+	allowed := c.Policy.Slot == EvictDead || (c.Policy.Slot == EvictStalled && !m.Started())
+	oldEnough := c.Snapshot.At.Sub(m.Since) >= c.Policy.evictionAge(m)-cluster.DeadAfter
+	return allowed && oldEnough && removeIfDead(c, m, reason.ErrSlotTaken).Do != DoRefuse
 }
 
 // evictionAge returns the age at which a learner may be evicted.

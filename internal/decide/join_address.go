@@ -18,17 +18,23 @@ import (
 // joinMoved decides what to do if the data belongs to a member that is listed with other peer URLs.
 func joinMoved(c Case) Act {
 	moved, _ := c.Snapshot.ByID(c.Data.MemberID)
-	m, why := moved.Member, movedError(moved.Member)
+	m := moved.Member
+	why := movedError(m)
 	other, taken := c.Snapshot.ByURLs(c.PeerURLs)
 	dropped := peerurl.Without(m.PeerURLs, c.PeerURLs)
+	gained := peerurl.Without(c.PeerURLs, m.PeerURLs)
 	update := Act{Do: DoUpdate, Member: m, Text: why.Error()}
 	switch _, conflictErr := conflict(c, moved); {
 	case taken && !exchanging(c):
 		// The disk may be in the wrong host.
-		return rule("the new address belongs to another entry", refuse(other.Member, reason.WithHint(reason.Of(why, "%s has the new URL", other.Member), addressTakenHint(c, moved, other.Member))))
-	case len(dropped) > len(peerurl.Without(c.PeerURLs, m.PeerURLs)):
+		return rule("the new address belongs to another entry", refuse(other.Member, reason.WithHint(
+			reason.Of(why, "%s has the new URL", other.Member),
+			addressTakenHint(c, moved, other.Member))))
+	case len(dropped) > len(gained):
 		// The update would drop a URL, probably by mistake.
-		return rule("the caller omitted a peer URL", refuse(m, reason.WithHint(reason.Of(why, "it also has %s", strings.Join(dropped, " and ")), "pass all of its peer URLs")))
+		return rule("the caller omitted a peer URL", refuse(m, reason.WithHint(
+			reason.Of(why, "it also has %s", strings.Join(dropped, " and ")),
+			"pass all of its peer URLs")))
 	case !c.Policy.UpdateAddress && moved.Liveness == cluster.Alive:
 		// The caller may have passed a wrong peer URL, or may be using one joiner for several members.
 		return rule("the data belongs to a running member", refuse(m, reason.WithHint(why, runningMemberHint(c, m))))
@@ -106,7 +112,9 @@ func joinExchanged(c Case, moved cluster.Seen) Act {
 	switch {
 	case slices.ContainsFunc(c.PeerURLs, func(u string) bool { return c.Responders[u] == cluster.AnotherMember }):
 		// The caller passed the peer URL of another host.
-		return rule("the other member still has the address", refuse(other.Member, reason.WithHint(reason.Of(taken, "another member responds there"), "pass the peer URL of this host")))
+		return rule("the other member still has the address", refuse(other.Member, reason.WithHint(
+			reason.Of(taken, "another member responds there"),
+			"pass the peer URL of this host")))
 	case c.Snapshot.NoQuorum:
 		// The servers are started first, and the addresses corrected afterwards.
 		return rule("addresses are exchanged, and there is no quorum", joinMovedWithoutQuorum(c, moved))
@@ -131,21 +139,22 @@ const releaseWithin = 15 * time.Second
 
 // releaseURL decides how this host's peer URL is taken out of another member's entry.
 func releaseURL(c Case, moved, other cluster.Seen, taken error) Act {
-	free := c.PeerURLs
+	free := c.PeerURLs // this host's URLs that no other entry has
 	for _, m := range c.Snapshot.Members {
 		if m.ID != moved.ID {
 			free = peerurl.Without(free, m.PeerURLs)
 		}
 	}
-	switch began := other.Silence.Began; {
+	switch monitoredSince := other.Silence.Began; {
 	case !updatable(c, other):
 		// The update would break its role (etcd #21694).
 		return rule("a learner with the address cannot be updated", refuse(other.Member, reason.WithHint(
-			reason.Of(taken, "the peer URL of a learner cannot be changed safely on etcd before 3.5.31 and 3.6.12"), "remove that learner, then call Join again")))
+			reason.Of(taken, "the peer URL of a learner cannot be changed safely on etcd before 3.5.31 and 3.6.12"),
+			"remove that learner, then call Join again")))
 	case !peerurl.SameSet(moved.PeerURLs, orPlaceholder(c, moved.ID, free)):
 		// The other host may be waiting for that address.
 		return rule("this host releases its former address first", setTemporaryURLs(c, moved, free))
-	case began.IsZero() || c.Snapshot.At.Sub(began) < releaseWithin:
+	case monitoredSince.IsZero() || c.Snapshot.At.Sub(monitoredSince) < releaseWithin:
 		// If two hosts update one entry at the same time, one update overwrites the other.
 		return rule("the other host may release the address", monitor(other.ID, moved.Member,
 			reason.WithHint(taken, fmt.Sprintf("give this call more than %s", releaseWithin))))
@@ -174,11 +183,17 @@ func startMoved(c Case, m cluster.Member, why string) Act {
 // updatable reports whether m keeps its role in an update (etcd #21694). Every server applies
 // the update, so a server of unknown version counts as affected.
 func updatable(c Case, m cluster.Seen) bool {
-	affected := func(other cluster.Seen) bool {
-		v, err := version.Parse(other.Status.Version)
-		return other.ID != m.ID && other.Started() && !other.Ghost && (err != nil || !v.Can(version.SafeMemberUpdateOfLearner))
+	if !m.Learner {
+		return true
 	}
-	return !m.Learner || len(c.Snapshot.ServerVersions()) > 0 && !slices.ContainsFunc(c.Snapshot.Members, affected)
+	affected := func(other cluster.Seen) bool {
+		if other.ID == m.ID || !other.Started() || other.Ghost {
+			return false
+		}
+		v, err := version.Parse(other.Status.Version)
+		return err != nil || !v.Can(version.SafeMemberUpdateOfLearner)
+	}
+	return len(c.Snapshot.ServerVersions()) > 0 && !slices.ContainsFunc(c.Snapshot.Members, affected)
 }
 
 // respondsHere reports whether the member in the data directory responds at all of this host's URLs.
@@ -188,15 +203,24 @@ func respondsHere(c Case) bool { return c.Responders.all(c.PeerURLs, cluster.The
 // a moved member may have no leader and respond only on its peer port.
 func MayRunHere(c Case) bool {
 	moved, ok := movedMember(c)
-	return ok && !c.Snapshot.NoQuorum && (moved.Liveness == cluster.Alive || c.Started() == moved.ID)
+	if !ok || c.Snapshot.NoQuorum {
+		return false
+	}
+	return moved.Liveness == cluster.Alive || c.Started() == moved.ID
 }
 
 // Responders holds, by peer URL, whether the server there is the member in the data directory.
 // A URL without a response is missing.
 type Responders map[string]cluster.Identity
 
+// all reports whether the server at each URL has one of these identities. It is false if urls is empty.
 func (r Responders) all(urls []string, among ...cluster.Identity) bool {
-	return len(urls) > 0 && !slices.ContainsFunc(urls, func(u string) bool { return !slices.Contains(among, r[u]) })
+	for _, u := range urls {
+		if !slices.Contains(among, r[u]) {
+			return false
+		}
+	}
+	return len(urls) > 0
 }
 
 // URLsToIdentify returns the URLs that Case.Responders must cover.
@@ -204,9 +228,9 @@ func URLsToIdentify(c Case) []string {
 	moved, ok := movedMember(c)
 	_, taken := urlHolder(c, moved.ID)
 	switch {
-	case ok && moved.Silence.Sign != "":
+	case ok && moved.Silence.Sign != "": // the sign of life may come from another server at the old address
 		return slices.Concat(c.PeerURLs, peerurl.Without(moved.PeerURLs, c.PeerURLs))
-	case ok && taken:
+	case ok && taken: // the hosts may have exchanged their addresses
 		return c.PeerURLs
 	}
 	return nil
@@ -216,8 +240,12 @@ func URLsToIdentify(c Case) []string {
 // raft through the connections that it opens itself.
 func setTemporaryURLs(c Case, m cluster.Seen, keep []string) Act {
 	urls := orPlaceholder(c, m.ID, keep)
-	return Act{Do: DoUpdate, Member: m.Member, PeerURLs: urls,
-		Text: fmt.Sprintf("releasing its former peer URL; it is listed with %s until its host sets the new one", reason.Shown(urls[0]))}
+	return Act{
+		Do:       DoUpdate,
+		Member:   m.Member,
+		PeerURLs: urls,
+		Text:     fmt.Sprintf("releasing its former peer URL; it is listed with %s until its host sets the new one", reason.Shown(urls[0])),
+	}
 }
 
 // orPlaceholder returns urls or, because an entry needs a URL, an unused one on this host. It has

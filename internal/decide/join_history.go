@@ -12,6 +12,8 @@ import (
 // operation's action for an empty directory.
 func joinWithSeparateData(c Case, next Act) Act {
 	own, _ := c.Own()
+	// A wait that monitors a member can end with its removal, which lets the join continue.
+	blockedByWait := next.Do == DoWait && next.Suspect == 0
 	switch why := separateDataError(c); {
 	case c.dataOrigin() == twinCluster:
 		// The endpoints may be wrong, and this host's server may be a voter in that cluster.
@@ -26,13 +28,15 @@ func joinWithSeparateData(c Case, next Act) Act {
 	case !c.History.NeverUsed && NewerData(c) != nil:
 		// Clients may have been using that cluster instead.
 		return rule("the separate cluster's data is newer", refuse(own.Member, reason.WithHint(
-			reason.Of(why, "clients have used it, and it may have more writes than this cluster"), "if these writes can be given up, set Config.ArchiveNewerData")))
-	case next.Do == DoRefuse || next.Do == DoWait && next.Suspect == 0:
+			reason.Of(why, "clients have used it, and it may have more writes than this cluster"),
+			"if these writes can be given up, set Config.ArchiveNewerData")))
+	case next.Do == DoRefuse || blockedByWait:
 		// Data is archived only if the join can succeed afterwards.
 		return rule("the join would fail or wait with an empty directory", next)
-	case c.History.Locked && !c.Policy.CanStop:
+	case c.dataInUse() && !c.Policy.CanStop:
 		// The data of a running server cannot be archived.
-		return rule("the separate cluster's server cannot be stopped", refuse(own.Member, reason.WithHint(why, "stop etcd first, because Config.StopMember is not set")))
+		return rule("the separate cluster's server cannot be stopped", refuse(own.Member, reason.WithHint(why,
+			"stop etcd first, because Config.StopMember is not set")))
 	default:
 		// With the same IDs, the leader would accept this server although it has other keys.
 		return rule("the separate cluster's data can be archived", Act{Do: DoArchive, Member: own.Member, Text: why.Error()})
@@ -44,7 +48,9 @@ func (c Case) HasSeparateData() bool { return c.dataOrigin() != asIDsSay }
 
 // leadsSeparateCluster reports whether the response for m came from the server on this host's data.
 func (c Case) leadsSeparateCluster(m cluster.Seen) bool {
-	return c.History.Locked && m.ID == c.Data.MemberID && m.Status.Leader == m.ID && c.Snapshot.Leader != m.ID
+	runsHere := c.dataInUse() && m.ID == c.Data.MemberID
+	leadsOtherCluster := m.Status.Leader == m.ID && c.Snapshot.Leader != m.ID
+	return runsHere && leadsOtherCluster
 }
 
 // withoutData returns the case as it will be after this host's server is stopped and its data archived.
@@ -56,9 +62,10 @@ func (c Case) withoutData() Case {
 		}
 	}
 	c.URLChecks = slices.DeleteFunc(slices.Clone(c.URLChecks), func(k URLCheck) bool {
-		return c.History.Locked && ClusterResponds([]URLCheck{k}, c.Data.ClusterID)
+		return c.dataInUse() && ClusterResponds([]URLCheck{k}, c.Data.ClusterID)
 	})
-	c.Data, c.Entry = cluster.DataInfo{Kind: cluster.DataEmpty}, Entry{}
+	c.Data = cluster.DataInfo{Kind: cluster.DataEmpty}
+	c.Entry = Entry{}
 	return c
 }
 
@@ -66,15 +73,19 @@ func separateDataError(c Case) error {
 	const twinHint = "check the endpoints; if they are correct, stop etcd on this host and move its data away"
 	switch own, _ := c.Own(); {
 	case c.dataOrigin() == foundedAgain:
-		return reason.Of(reason.ErrDataLost, "%s has run, but its data directory holds a new cluster of one with the same IDs, as after a reinstallation", own.Member)
+		return reason.Of(reason.ErrDataLost,
+			"%s has run, but its data directory holds a new cluster of one with the same IDs, as after a reinstallation", own.Member)
 	case c.dataOrigin() == neverUsed:
-		return reason.WithHint(reason.Of(reason.ErrForeignData, "etcd has founded a cluster of one on this host, as Debian's package does, and its data was never used"),
+		return reason.WithHint(reason.Of(reason.ErrForeignData,
+			"etcd has founded a cluster of one on this host, as Debian's package does, and its data was never used"),
 			"set Config.Rejoin to stop that server and archive its data")
 	case c.Recognition == Inconclusive:
-		return reason.WithHint(reason.Of(reason.ErrForeignData, "member %s is running and knows none of the listed members, so it probably belongs to a separate cluster with the same ID %s",
+		return reason.WithHint(reason.Of(reason.ErrForeignData,
+			"member %s is running and knows none of the listed members, so it probably belongs to a separate cluster with the same ID %s",
 			c.Data.MemberID, c.Data.ClusterID), twinHint)
 	}
-	return reason.WithHint(reason.Of(reason.ErrForeignData, "member %s belongs to a separate cluster with the same ID %s, which was founded with the same peer URL and token",
+	return reason.WithHint(reason.Of(reason.ErrForeignData,
+		"member %s belongs to a separate cluster with the same ID %s, which was founded with the same peer URL and token",
 		c.Data.MemberID, c.Data.ClusterID), twinHint)
 }
 
@@ -83,7 +94,8 @@ func stillServes(c Case) error {
 	if !c.ServesElsewhere {
 		return nil
 	}
-	return reason.WithHint(reason.Of(reason.ErrForeignData, "member %s is not listed, but serves linearizable reads in a separate cluster with the same ID %s",
+	return reason.WithHint(reason.Of(reason.ErrForeignData,
+		"member %s is not listed, but serves linearizable reads in a separate cluster with the same ID %s",
 		c.Data.MemberID, c.Data.ClusterID), "check the endpoints; if they are correct, stop etcd on this host and repeat the call")
 }
 

@@ -43,51 +43,74 @@ const (
 // ConfirmPromotion decides about a learner that has passed Gate.
 func ConfirmPromotion(c Case, promotion Act, f Fitness) Act {
 	m := promotion.Member
-	young := func(limit time.Duration) bool { return f.InSyncFor < min(limit, c.Policy.StallTimeout*9/10) }
-	required := joinNeedsPort(c, m) && !f.HasHook && !errors.Is(f.PortErr, cluster.ErrNotOffered)
-	switch cutOff := slices.IndexFunc(f.Links, func(l Link) bool { return l.Err == nil && !l.Met && l.Voter.ID != c.Old }); {
-	case required && f.portRejects():
+	// A limited wait must end before StallTimeout would fail the join.
+	mayWait := func(limit time.Duration) bool { return f.InSyncFor < min(limit, c.Policy.StallTimeout*9/10) }
+	portRequired := joinNeedsPort(c, m) && !f.HasHook && !errors.Is(f.PortErr, cluster.ErrNotOffered)
+	cutOff, anyCutOff := f.neverConnected(c.Old)
+	ownNameUnknown := c.Name == "" && !m.Started()
+	nameMayCollide := f.Unnamed != nil || ownNameUnknown
+	switch {
+	case portRequired && f.portRejects():
 		// The join would fail after the promotion, when it can no longer be undone.
 		return rule("the learner's client port rejects this host", refuse(m, reason.WithHint(
 			fmt.Errorf("the client port of %s is unusable: %w", m, classify.Because(f.PortErr)), f.portHint())))
-	case f.portClosed() && required && quorumNeeds(c, m):
+	case f.portClosed() && portRequired && quorumNeeds(c, m):
 		// etcd loads its client certificate when it begins to serve, and exits if that fails.
 		return rule("the quorum would need a server that does not serve", WaitFor(m, portError(m, f)))
-	case f.portClosed() && young(PortDelay):
+	case f.portClosed() && mayWait(PortDelay):
 		// The port may be unreachable from this host, so the wait is limited.
 		return rule("the learner's client port may still open", WaitFor(m, portError(m, f)))
-	case cutOff >= 0 && !c.Policy.AcceptNoMargin:
+	case anyCutOff && !c.Policy.AcceptNoMargin:
 		// It would raise the quorum, but could not take part in the election after the leader's failure.
 		return rule("a follower has never been connected to the learner", WaitFor(m, reason.WithHint(
-			reason.Of(reason.ErrQuorumAtRisk, "%s has no connection to %s, so a failure of the leader could stop all writes", f.Links[cutOff].Voter, m),
+			reason.Of(reason.ErrQuorumAtRisk, "%s has no connection to %s, so a failure of the leader could stop all writes", cutOff, m),
 			"check the firewall between them, and that each trusts the other's peer CA")))
-	case (f.Unnamed != nil || c.Name == "" && !m.Started()) && young(publishWithin):
+	case nameMayCollide && mayWait(publishWithin):
+		unnamed := m
+		if len(f.Unnamed) > 0 {
+			unnamed = f.Unnamed[0]
+		}
 		// Two voters with one name make later joins fail.
 		return rule("a member may still publish the same name", WaitFor(m, reason.Of(reason.ErrNotLive,
-			"%s has yet to publish its name, which must be unique", append(f.Unnamed, m)[0])))
+			"%s has yet to publish its name, which must be unique", unnamed)))
 	}
 	return promotion
+}
+
+// neverConnected returns a voter that has never had a connection to the learner, according to the metrics.
+// It ignores the voter that is being replaced.
+func (f Fitness) neverConnected(replaced cluster.ID) (voter cluster.Member, found bool) {
+	for _, l := range f.Links {
+		if l.Err == nil && !l.Met && l.Voter.ID != replaced {
+			return l.Voter, true
+		}
+	}
+	return noMember, false
 }
 
 // NeedsClientPort reports whether ConfirmPromotion needs Fitness.PortErr: the quorum will depend on the
 // learner, or a TLS error on that port would end the join.
 func NeedsClientPort(c Case, m cluster.Member) bool {
 	urls := m.ClientURLs
-	if !m.Started() {
+	if !m.Started() { // its client URLs are still unknown, and probably have the same scheme as the others
 		urls = c.Snapshot.ClientURLs()
 	}
 	usesTLS := slices.ContainsFunc(urls, func(url string) bool { return strings.HasPrefix(url, "https:") })
-	return quorumNeeds(c, m) || usesTLS && joinNeedsPort(c, m)
+	return quorumNeeds(c, m) || (usesTLS && joinNeedsPort(c, m))
 }
 
 // NameRivals returns the members that could publish the learner's name without noticing the conflict. A
 // server opens its client port only after it has published.
 func NameRivals(c Case, learner cluster.Member) []cluster.Seen {
 	return slices.DeleteFunc(slices.Clone(c.Snapshot.Members), func(m cluster.Seen) bool {
-		return m.ID == learner.ID || m.Started() || m.Ghost || m.Liveness == cluster.Dead || m.Answered() || m.Learner && learner.Started()
+		published := m.Started() || m.Answered()
+		cannotPublish := m.Ghost || m.Liveness == cluster.Dead
+		willNotice := m.Learner && learner.Started() // its join checks the published names before its promotion
+		return m.ID == learner.ID || published || cannotPublish || willNotice
 	})
 }
 
+// quorumNeeds reports whether a failure of m after its promotion would cost the quorum.
 func quorumNeeds(c Case, m cluster.Member) bool {
 	return !cluster.Foresee(c.Snapshot, cluster.ToPromote, m).Safe()
 }
@@ -95,14 +118,22 @@ func quorumNeeds(c Case, m cluster.Member) bool {
 // joinNeedsPort reports whether the operation can succeed only after this host has reached m's client port.
 func joinNeedsPort(c Case, m cluster.Member) bool {
 	awaitsServing := c.Only == 0 && (c.Policy.ReturnAt == Serving || c.Old != 0)
-	return awaitsServing && !(m.Started() && peerurl.OnlyLocal(m.ClientURLs, m.PeerURLs))
+	if !awaitsServing {
+		return false
+	}
+	servesOnlyLocally := m.Started() && peerurl.OnlyLocal(m.ClientURLs, m.PeerURLs)
+	return !servesOnlyLocally
 }
 
 // portClosed reports whether the learner may have yet to open its client port. A rejection shows that it
 // serves. If another server responds at its URL, waiting is useless.
 func (f Fitness) portClosed() bool {
 	err := f.PortErr
-	return err != nil && !errors.As(err, new(*cluster.WrongServerError)) && !classify.FromServer(err) && classify.Of(err) != classify.Fatal
+	if err == nil || errors.As(err, new(*cluster.WrongServerError)) {
+		return false
+	}
+	rejected := classify.FromServer(err) || classify.Of(err) == classify.Fatal
+	return !rejected
 }
 
 // portRejects reports whether the learner's client port is open, but has the wrong TLS settings.
@@ -123,31 +154,33 @@ func portError(m cluster.Member, f Fitness) error {
 	if !m.Started() || classify.IsDeadline(f.PortErr) {
 		cause = ""
 	}
-	return reason.WithHint(reason.Within(reason.ErrNotLive, fmt.Errorf("%s has caught up, but its client port does not respond%s", m, cause)),
-		cmp.Or(classify.Advice(cause), "check its etcd log, --cert-file, --listen-client-urls and firewall"))
+	err := fmt.Errorf("%s has caught up, but its client port does not respond%s", m, cause)
+	hint := cmp.Or(classify.Advice(cause), "check its etcd log, --cert-file, --listen-client-urls and firewall")
+	return reason.WithHint(reason.Within(reason.ErrNotLive, err), hint)
 }
 
 // PromotionWarnings returns the risks that remain after ConfirmPromotion, and the checks that could not run.
 func PromotionWarnings(c Case, m cluster.Member, f Fitness) (lines []string) {
+	warn := func(format string, args ...any) { lines = append(lines, fmt.Sprintf(format, args...)) }
 	if f.portRejects() {
-		lines = append(lines, fmt.Sprintf("learner %s can be a voter, but its client port is unusable: %v. Next: %s", m.ID, f.PortErr, f.portHint()))
+		warn("learner %s can be a voter, but its client port is unusable: %v. Next: %s", m.ID, f.PortErr, f.portHint())
 	} else if f.PortErr != nil && !classify.FromServer(f.PortErr) && quorumNeeds(c, m) {
-		lines = append(lines, fmt.Sprintf("cannot check that learner %s serves clients, and its failure would cost the quorum: %v", m.ID, f.PortErr))
+		warn("cannot check that learner %s serves clients, and its failure would cost the quorum: %v", m.ID, f.PortErr)
 	}
 	if i := slices.IndexFunc(f.Links, func(l Link) bool { return l.Err != nil }); i >= 0 {
-		lines = append(lines, fmt.Sprintf("cannot check that all voters are connected to learner %s, so the tolerated failures are unproven: metrics of voter %s: %v",
-			m.ID, f.Links[i].Voter.ID, f.Links[i].Err))
+		warn("cannot check that all voters are connected to learner %s, so the tolerated failures are unproven: metrics of voter %s: %v",
+			m.ID, f.Links[i].Voter.ID, f.Links[i].Err)
 	}
 	for _, l := range f.Links {
 		if l.Err == nil {
-			lines = append(lines, fmt.Sprintf("%s and learner %s are not connected in both directions, so the tolerated failures are unproven", l.Voter, m.ID))
+			warn("%s and learner %s are not connected in both directions, so the tolerated failures are unproven", l.Voter, m.ID)
 		}
 	}
 	for _, other := range f.Unnamed {
-		lines = append(lines, fmt.Sprintf("cannot check that the name of learner %s is unique: %s has published no name", m.ID, other))
+		warn("cannot check that the name of learner %s is unique: %s has published no name", m.ID, other)
 	}
 	if c.Progress.Quota == 0 && exceedsDefaultQuota(c) {
-		lines = append(lines, fmt.Sprintf("cannot check the quota of learner %s, and the database exceeds the default of 2 GiB: set Config.MetricsURL", m.ID))
+		warn("cannot check the quota of learner %s, and the database exceeds the default of 2 GiB: set Config.MetricsURL", m.ID)
 	}
 	return lines
 }
@@ -160,6 +193,7 @@ func DiskWarning(m cluster.Member, f Fitness) string {
 	if f.SlowWrite == 0 {
 		return ""
 	}
-	return fmt.Sprintf("learner %s needs %s to store an entry, so its disk may be slow: a write that needs this member for the quorum will take as long",
+	return fmt.Sprintf("learner %s needs %s to store an entry, so its disk may be slow: "+
+		"a write that needs this member for the quorum will take as long",
 		m.ID, f.SlowWrite.Round(time.Millisecond))
 }

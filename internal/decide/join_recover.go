@@ -13,17 +13,20 @@ import (
 func joinOffline(c Case) Act {
 	server := c.Entry.Server
 	unstarted := c.hasData() && c.Started() != c.Data.MemberID
-	switch saved := memberInData(c); {
+	saved := memberInData(c)
+	moved := saved.ID != 0 && !peerurl.SameSet(saved.PeerURLs, c.PeerURLs)
+	switch {
 	case c.hasData() && c.Cluster != 0 && c.Data.ClusterID != c.Cluster:
 		// The caller or an earlier pass has named the cluster.
 		return rule("the data is not of the expected cluster", refuse(noMember, foreignDataError(c, c.Cluster)))
-	case unstarted && saved.ID != 0 && !peerurl.SameSet(saved.PeerURLs, c.PeerURLs) && !c.Policy.UpdateAddress:
+	case unstarted && moved && !c.Policy.UpdateAddress:
 		// It may be a copy of a running member. The data's member list can be out of date, so this is only a wait.
 		return rule("the data names other peer URLs", WaitFor(saved, reason.WithHint(fmt.Errorf("%w; %w", c.ReadErr, movedError(saved)),
 			movedOfflineHint(c))))
 	case unstarted:
+		own := cluster.Member{ID: c.Data.MemberID, Name: c.Name, PeerURLs: c.PeerURLs}
 		// After a power failure all hosts are in this state, and one must start first.
-		return rule("intact data can be started first", start(cluster.Member{ID: c.Data.MemberID, Name: c.Name, PeerURLs: c.PeerURLs}, "its data is intact, and no endpoint responds"))
+		return rule("intact data can be started first", start(own, "its data is intact, and no endpoint responds"))
 	case server.failed():
 		// It would fail in a healthy cluster too.
 		return rule("the server failed while offline", refuse(noMember, server.Exit))
@@ -55,6 +58,7 @@ func memberInData(c Case) cluster.Member {
 // joinWithoutQuorum decides what to do if the cluster has no quorum. Only a start can help then.
 func joinWithoutQuorum(c Case, own cluster.Seen) Act {
 	unused := own.ID != 0 && !own.Started()
+	firstStartPossible := unused && c.Started() != own.ID && c.dataOwner(own.ID) != removedData
 	switch server := c.Entry.Server; {
 	case own.ID != 0 && c.canRestart(own):
 		// A member may restart at any time.
@@ -65,13 +69,14 @@ func joinWithoutQuorum(c Case, own cluster.Seen) Act {
 	case server.failed():
 		// It would fail in a healthy cluster too.
 		return rule("the server failed without a quorum", refuse(own.Member, server.Exit))
-	case !unused || c.Started() == own.ID || c.dataOwner(own.ID) == removedData:
+	case !firstStartPossible:
 		// Every other action needs a current member list.
 		return rule("this host cannot restore the quorum", WaitFor(own.Member,
 			noQuorum(c, fmt.Sprintf("%d of %d voters respond, without a leader", len(c.Snapshot.LiveVoters()), len(c.Snapshot.Voters())))))
 	case c.memberWithSameName(own.ID).ID != 0:
 		// The server would panic, and removing the other member needs a quorum.
-		return rule("the name is taken without a quorum", WaitFor(own.Member, reason.Of(reason.ErrNameTaken, "%s", c.memberWithSameName(own.ID).Member)))
+		return rule("the name is taken without a quorum", WaitFor(own.Member,
+			reason.Of(reason.ErrNameTaken, "%s", c.memberWithSameName(own.ID).Member)))
 	}
 	// A VotingJoiner that dies between add and start leaves a cluster of one in this state.
 	return rule("an unused entry may restore the quorum", start(own.Member, "it never ran, and the cluster has no quorum without it"))
@@ -90,7 +95,8 @@ func joinDisappeared(c Case) Act {
 	switch m, listed := c.Snapshot.ByID(gone.ID); {
 	case listed:
 		// The caller must decide which URLs are right.
-		return rule("another client changed the peer URLs", refuse(m.Member, reason.WithHint(reason.Of(reason.ErrAddress, "another client updated %s", m.Member),
+		return rule("another client changed the peer URLs", refuse(m.Member, reason.WithHint(
+			reason.Of(reason.ErrAddress, "another client updated %s", m.Member),
 			"call Join with the correct URLs")))
 	case !c.Absent[gone.ID].Proven():
 		// One member list can be out of date.
@@ -100,7 +106,8 @@ func joinDisappeared(c Case) Act {
 		return rule("the ID was never listed", refuse(gone, reason.ErrNoMember))
 	case c.Entry.Source == FromResponse && !c.Absent[gone.ID].Told:
 		// etcd accepted the add, so another client probably removed the entry at once. That removal is unconfirmed.
-		return rule("the added entry was never listed", refuse(gone, reason.WithHint(reason.Of(reason.ErrNotShown, "the add of member %s", gone.ID),
+		return rule("the added entry was never listed", refuse(gone, reason.WithHint(
+			reason.Of(reason.ErrNotShown, "the add of member %s", gone.ID),
 			"check whether another client removed it")))
 	}
 	// The next call may join again.
@@ -126,7 +133,9 @@ func joinExited(c Case, own cluster.Seen) Act {
 
 // startAgain repeats a start that came too early.
 func startAgain(c Case, own cluster.Seen) Act {
-	if c.Progress.Elapsed < time.Second<<max(0, c.Entry.Server.Starts-maxStarts) {
+	doublings := max(0, c.Entry.Server.Starts-maxStarts)
+	pause := time.Second << doublings
+	if c.Progress.Elapsed < pause {
 		// The exit may belong to the previous run, so the pause of 1 s doubles from the sixth start on.
 		return rule("the last start is too recent", WaitFor(own.Member, c.Entry.Server.Exit))
 	}
@@ -185,7 +194,8 @@ func joinWithOldData(c Case, own cluster.Seen) Act {
 	why := reason.Of(reason.ErrRemoved, "found member %s, expected %s", c.Data.MemberID, entry)
 	if own.Started() && own.Liveness == cluster.Alive && c.Absent[c.Data.MemberID].Proven() {
 		// Config.DataDir or the peer URL is wrong.
-		return rule("the member runs on other data", refuse(own.Member, reason.WithHint(reason.Of(why, "it is running on another data directory"),
+		return rule("the member runs on other data", refuse(own.Member, reason.WithHint(
+			reason.Of(why, "it is running on another data directory"),
 			"pass the peer URL and data directory of this host")))
 	}
 	why = adviseOnWrongID(c, why)
@@ -196,7 +206,8 @@ func joinWithOldData(c Case, own cluster.Seen) Act {
 	}
 	if next.Do == DoArchive && c.Mode == Blocking && firstStatusPending(c, own) {
 		// A read of the cluster does not wait for learners. The response may show that it runs on another host.
-		return rule("the started member has yet to respond", WaitFor(own.Member, reason.Of(reason.ErrNotLive, "the status of %s is still unknown", own.Member)))
+		return rule("the started member has yet to respond", WaitFor(own.Member,
+			reason.Of(reason.ErrNotLive, "the status of %s is still unknown", own.Member)))
 	}
 	// The new entry needs an empty directory.
 	return rule("old data blocks the start", next)
@@ -204,7 +215,9 @@ func joinWithOldData(c Case, own cluster.Seen) Act {
 
 // firstStatusPending reports whether m is a started learner that may still respond to its first status request.
 func firstStatusPending(c Case, m cluster.Seen) bool {
-	return m.Learner && m.Started() && m.Liveness == cluster.Unknown && m.Err == nil && c.Snapshot.At.Sub(m.Since) < 2*time.Second
+	noResultYet := m.Liveness == cluster.Unknown && m.Err == nil
+	justSeen := c.Snapshot.At.Sub(m.Since) < 2*time.Second
+	return m.Learner && m.Started() && noResultYet && justSeen
 }
 
 // archive decides whether the data of an unlisted member is archived.
@@ -232,14 +245,18 @@ func archive(c Case, m cluster.Member, why error) Act {
 // restored or reset, and the directory may hold the last copy of acknowledged writes.
 // An unreadable index may be higher too.
 func NewerData(c Case) error {
-	if c.IndexErr != nil && !c.Policy.ArchiveNewerData {
+	if c.Policy.ArchiveNewerData {
+		return nil
+	}
+	if c.IndexErr != nil {
 		return reason.WithHint(c.IndexErr, "if the cluster has all acknowledged writes, set Config.ArchiveNewerData")
 	}
-	if c.Policy.ArchiveNewerData || c.Snapshot.Index == 0 || c.DataIndex <= c.Snapshot.Index {
+	if c.Snapshot.Index == 0 || c.DataIndex <= c.Snapshot.Index {
 		return nil
 	}
 	return reason.WithHint(reason.Of(reason.ErrForeignData,
-		"the data of member %s is newer than the cluster's (raft index %d, cluster %d), so cluster %s was founded again, restored or reset and may lack acknowledged writes",
+		"the data of member %s is newer than the cluster's (raft index %d, cluster %d), "+
+			"so cluster %s was founded again, restored or reset and may lack acknowledged writes",
 		c.Data.MemberID, c.DataIndex, c.Snapshot.Index, c.Snapshot.ClusterID),
 		"recover the cluster from this data (Config.ArchiveNewerData would give up these writes)")
 }

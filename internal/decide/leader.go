@@ -18,29 +18,36 @@ func MovingLeader(c Case) Act {
 	s := c.Snapshot
 	target, listed := s.ByID(c.Leader)
 	leader, _ := s.ByID(s.Leader)
+	anyVoter := c.Leader == 0 // the caller has named no new leader
 	switch lag, lagKnown := s.Lag(target); {
 	case s.NoQuorum || s.Leader == 0:
 		// Only a leader can hand over.
 		return rule("there is no leader", WaitFor(noMember, noQuorum(c, "the cluster has no leader")))
-	case c.Leader == 0 && s.Leader != c.FirstLeader:
+	case anyVoter && s.Leader != c.FirstLeader:
 		// The caller accepts any other voter.
 		return rule("the leader has changed", done(leader.Member))
-	case c.Leader == 0 && len(s.Voters()) == 1:
+	case anyVoter && len(s.Voters()) == 1:
 		// A transfer needs a second voter.
 		return rule("the leader is the only voter", refuse(leader.Member, needsSecondVoter(c,
 			reason.Within(reason.ErrNotLive, fmt.Errorf("%s is the only voter", leader.Member)), "add another voter first")))
-	case c.Leader == 0 && successor(c).ID == 0:
+	case anyVoter && successor(c).ID == 0:
 		// A voter may reconnect.
 		return rule("no voter can take over", WaitFor(noMember, cannotLead("no other voter is in contact with the leader")))
-	case c.Leader == 0:
+	case anyVoter:
 		// The caller left the choice to the library.
-		return rule("the best voter takes over", Act{Do: DoMoveLeader, Member: successor(c).Member, Text: "it is the longest-serving of the most up-to-date voters", Chosen: true})
+		return rule("the best voter takes over", Act{
+			Do:     DoMoveLeader,
+			Member: successor(c).Member,
+			Text:   "it is the longest-serving of the most up-to-date voters",
+			Chosen: true,
+		})
 	case !listed:
 		// The caller passed a wrong ID.
 		return rule("the new leader is not listed", refuse(cluster.Member{ID: c.Leader}, reason.Of(reason.ErrNoMember, "%s", c.Leader)))
 	case target.Learner:
 		// Only voters can lead.
-		return rule("the new leader is a learner", refuse(target.Member, reason.Input("to", c.Leader.String(), "is a learner and cannot become the leader")))
+		return rule("the new leader is a learner", refuse(target.Member,
+			reason.Input("to", c.Leader.String(), "is a learner and cannot become the leader")))
 	case s.Leader == c.Leader:
 		// This is the normal end.
 		return rule("the named voter leads", done(target.Member))
@@ -58,7 +65,8 @@ func MovingLeader(c Case) Act {
 
 // cannotLead returns ErrNotLive with a hint about voters instead of a joining host.
 func cannotLead(format string, args ...any) error {
-	return reason.WithHint(reason.Of(reason.ErrNotLive, format, args...), "check the logs of the other voters and their connections to the leader")
+	return reason.WithHint(reason.Of(reason.ErrNotLive, format, args...),
+		"check the logs of the other voters and their connections to the leader")
 }
 
 // NeedsProcessStarts reports whether act must be decided again with Case.ProcessStarts.
@@ -76,10 +84,20 @@ func successor(c Case) (best cluster.Seen) {
 		newest = max(newest, m.Status.Applied)
 	}
 	for _, m := range candidates {
-		order := cmp.Or(m.Voted.Compare(best.Voted), c.ProcessStarts[m.ID].Compare(c.ProcessStarts[best.ID]), cmp.Compare(best.Status.Applied, m.Status.Applied))
-		if m.Status.Applied+sameIndex >= newest && (best.ID == 0 || order < 0) {
+		upToDate := m.Status.Applied+sameIndex >= newest
+		if upToDate && (best.ID == 0 || betterSuccessor(c, m, best)) {
 			best = m
 		}
 	}
 	return best
+}
+
+// betterSuccessor reports whether a is preferred to b as the next leader. The first difference decides.
+func betterSuccessor(c Case, a, b cluster.Seen) bool {
+	order := cmp.Or(
+		a.Voted.Compare(b.Voted),                             // the earlier promotion
+		c.ProcessStarts[a.ID].Compare(c.ProcessStarts[b.ID]), // the older process
+		cmp.Compare(b.Status.Applied, a.Status.Applied),      // the higher applied index
+	)
+	return order < 0
 }

@@ -31,9 +31,12 @@ type Policy struct {
 type OnFailure string
 
 const (
-	UndoUnstarted OnFailure = ""     // remove an entry that this call added if it never started; also a learner that blocks writes (ErrQuota)
-	Keep          OnFailure = "keep" // keep the entry; the next Join continues with it
-	Undo          OnFailure = "undo" // remove the learner even if it has started; also an earlier entry that this call started
+	// UndoUnstarted removes an entry that this call added if it never started; also a learner that blocks writes (ErrQuota).
+	UndoUnstarted OnFailure = ""
+	// Keep keeps the entry; the next Join continues with it.
+	Keep OnFailure = "keep"
+	// Undo removes the learner even if it has started; also an earlier entry that this call started.
+	Undo OnFailure = "undo"
 )
 
 // SameName is the policy for another member that has the joiner's name.

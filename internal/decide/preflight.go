@@ -97,7 +97,12 @@ type Ports struct {
 
 // BypassPeer reports whether the promotion check will use the metrics or client port.
 func (p Ports) BypassPeer() bool {
-	return p.Access == cluster.PeerSkipped || p.Access == cluster.PeerOptional && p.PeerErr != nil
+	return p.Access == cluster.PeerSkipped || (p.Access == cluster.PeerOptional && p.PeerErr != nil)
+}
+
+// otherPortUsable reports whether a client port may accept this host, or the metrics port works without TLS.
+func (p Ports) otherPortUsable() bool {
+	return p.ClientErr == nil || strings.HasPrefix(strings.ToLower(p.MetricsURL), "http://")
 }
 
 // peerTLSError returns an error if TLS leaves the promotion check no usable port.
@@ -107,7 +112,7 @@ func (s *Survey) peerTLSError() error {
 	}
 	refusal := func(err error, hint string) error { return reason.WithHint(reason.Because(reason.ErrTLS, err), hint) }
 	switch p := s.Ports; {
-	case p.BypassPeer() && (p.ClientErr == nil || strings.HasPrefix(strings.ToLower(p.MetricsURL), "http://")):
+	case p.BypassPeer() && p.otherPortUsable():
 		return nil
 	case p.Access == cluster.PeerSkipped:
 		return refusal(p.ClientErr, "correct ClientTLS: with SkipPeer the learner is checked on its client or metrics port")
@@ -122,15 +127,22 @@ func (s *Survey) peerTLSError() error {
 // Diverged compares the voters' member lists. They can differ permanently, because 3.5.1 to 3.5.19
 // did not save promotions (etcd #19557), or because of different --max-learners.
 func Diverged(lists map[cluster.ID]cluster.List) error {
+	checkSubset := func(a, b cluster.ID) error {
+		if extra := missingFrom(lists[b], lists[a]); len(extra.Members) > 0 {
+			return reason.Of(reason.ErrDiverged, "voter %s lists %s, unlike voter %s", a, extra, b)
+		}
+		return nil
+	}
 	var first cluster.ID
 	for _, id := range slices.Sorted(maps.Keys(lists)) {
 		if first == 0 {
 			first = id
 		}
-		for _, pair := range [][2]cluster.ID{{first, id}, {id, first}} {
-			if extra := missingFrom(lists[pair[1]], lists[pair[0]]); len(extra.Members) > 0 {
-				return reason.Of(reason.ErrDiverged, "voter %s lists %s, unlike voter %s", pair[0], extra, pair[1])
-			}
+		if err := checkSubset(first, id); err != nil {
+			return err
+		}
+		if err := checkSubset(id, first); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -166,7 +178,11 @@ func (k URLCheck) Conclusive() bool {
 // an invalid version stops them immediately.
 func NeedsURLChecks(c Case, act Act) bool {
 	_, listed := c.Snapshot.ByURLs(c.PeerURLs)
-	return !listed && c.URLChecks == nil && (act.Adds() || act.Do == DoRemove || act.Do == DoArchive || act.Do == DoUpdate)
+	if listed || c.URLChecks != nil {
+		return false
+	}
+	preparesAdd := act.Do == DoRemove || act.Do == DoArchive
+	return act.Adds() || preparesAdd || act.Do == DoUpdate
 }
 
 // harmless reports whether a reply comes from a load balancer without a backend.
@@ -190,14 +206,18 @@ func Occupied(k URLCheck) error {
 	return nil
 }
 
+// urlsInUse returns an error if a server listens on one of the goal's peer URLs; nil before they are checked.
 func urlsInUse(c Case) error {
+	if c.URLChecks == nil {
+		return nil
+	}
 	for _, k := range c.URLChecks {
 		if err := Occupied(k); err != nil {
 			return err
 		}
 	}
 	for _, m := range c.Snapshot.Members { // compares client URLs too: the HTTP check misses a client port with another CA
-		if c.URLChecks != nil && m.Way == cluster.ClientPort && peerurl.Overlap(c.PeerURLs, m.ClientURLs) {
+		if m.Way == cluster.ClientPort && peerurl.Overlap(c.PeerURLs, m.ClientURLs) {
 			return reason.Of(reason.ErrURLInUse, "it is a client URL of %s", m.Member)
 		}
 	}
@@ -213,16 +233,36 @@ func ClusterResponds(checks []URLCheck, id cluster.ID) bool {
 
 // onlyOwnServerResponds reports whether all replies may come from the server on this host's data.
 func onlyOwnServerResponds(c Case) bool {
-	return c.Data.Kind == cluster.DataMember && !slices.ContainsFunc(c.URLChecks, func(k URLCheck) bool {
-		return slices.ContainsFunc(k.Replies, func(r cluster.Reply) bool { return r.ClusterID != c.Snapshot.ClusterID.String() })
-	})
+	if !c.hasData() {
+		return false
+	}
+	for _, k := range c.URLChecks {
+		for _, r := range k.Replies {
+			if r.ClusterID != c.Snapshot.ClusterID.String() {
+				return false
+			}
+		}
+	}
+	return true
 }
 
 // NeedsPeerVersions reports whether a join may still add a learner, so that the version guard needs the
 // versions from the peer ports. That add may follow the removal of this host's entry.
 // If no server has reported a version, the guard keeps the join waiting for a client port.
 func NeedsPeerVersions(c Case) bool {
+	return mayAddLearner(c) && c.Snapshot.Fresh && !c.Snapshot.NoQuorum && len(c.Snapshot.ServerVersions()) > 0
+}
+
+// mayAddLearner reports whether the join may add a learner, now or after it has removed this host's entry.
+func mayAddLearner(c Case) bool {
 	own, _ := c.Own()
-	mayAdd := !own.Started() && !own.Learner || own.ID == c.Old || c.Policy.Rejoin && !c.HasDataOf(own.ID)
-	return mayAdd && !c.AddsVoter() && c.Snapshot.Fresh && !c.Snapshot.NoQuorum && len(c.Snapshot.ServerVersions()) > 0
+	switch {
+	case c.AddsVoter():
+		return false
+	case !own.Started() && !own.Learner: // the member is unlisted, or a voter that never ran
+		return true
+	case own.ID == c.Old: // a replacement in place
+		return true
+	}
+	return c.Policy.Rejoin && !c.HasDataOf(own.ID) // a member that has lost its data needs a new entry
 }

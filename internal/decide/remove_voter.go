@@ -50,11 +50,14 @@ func sameVoters(s cluster.Snapshot, list cluster.List) bool {
 	voters := slices.DeleteFunc(s.Voters(), func(m cluster.Seen) bool { return m.Ghost })
 	found := 0
 	for _, m := range list.Members {
-		if seen, _ := s.ByID(m.ID); !m.Learner && !seen.Ghost {
-			if found++; !seen.Voting() {
-				return false
-			}
+		seen, _ := s.ByID(m.ID)
+		if m.Learner || seen.Ghost {
+			continue
 		}
+		if !seen.Voting() {
+			return false
+		}
+		found++
 	}
 	return found == len(voters)
 }

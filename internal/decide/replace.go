@@ -34,8 +34,10 @@ type Replacement struct {
 
 // After returns the state of the replacement after a read of the cluster.
 func (r Replacement) After(c Case) Replacement {
-	if r.Voters == 0 && !c.Snapshot.NoQuorum {
-		r.Began, r.Voters = c.Snapshot.At, len(c.Snapshot.Voters())
+	begins := r.Voters == 0 && !c.Snapshot.NoQuorum // this is the first member list with a quorum
+	if begins {
+		r.Began = c.Snapshot.At
+		r.Voters = len(c.Snapshot.Voters())
 		if own, _ := c.Own(); own.Voting() {
 			r.OwnVoter = own.ID
 		}
@@ -44,7 +46,8 @@ func (r Replacement) After(c Case) Replacement {
 	if listed {
 		r.Old = old.Member
 	}
-	if !listed || c.Snapshot.NoQuorum || !replacementBlocked(c, old) {
+	blockedNow := listed && !c.Snapshot.NoQuorum && replacementBlocked(c, old)
+	if !blockedNow {
 		r.BlockedSince = time.Time{}
 	} else if r.BlockedSince.IsZero() {
 		r.BlockedSince = c.Snapshot.At
@@ -55,6 +58,13 @@ func (r Replacement) After(c Case) Replacement {
 // sawOld reports whether the old member was listed at some time during the call.
 func (r Replacement) sawOld() bool { return len(r.Old.PeerURLs) > 0 }
 
+// weakensCluster reports whether the removal would leave fewer voters than at the beginning of the
+// replacement, and would reduce the tolerated failures.
+func (r Replacement) weakensCluster(removal cluster.Forecast) bool {
+	return removal.VotersAfter < r.Voters && removal.MarginAfter < removal.Margin
+}
+
+// replacementBlocked reports whether the add would be refused, or a removal that must precede it.
 func replacementBlocked(c Case, old cluster.Seen) bool {
 	if whyRemoveFirst(c, old) != "" {
 		return removeMember(c, old.ID).Do == DoRefuse || blocked(c.without(old)) != nil
@@ -71,11 +81,13 @@ func replacementBlocked(c Case, old cluster.Seen) bool {
 //     directory, and the rest keeps a quorum. The cluster may tolerate no failure in the meantime.
 func Replacing(c Case) Act {
 	old, listed := c.Snapshot.ByID(c.Old)
-	switch own, _ := c.Own(); {
+	own, _ := c.Own()
+	newListed := own.ID != 0 && own.ID != c.Old
+	switch {
 	case c.ReadErr != nil && c.HasDataOf(c.Old):
 		// A start on this data would bring the old member back.
 		return rule("no endpoint responds, and the data is the old member's", WaitFor(noMember, c.ReadErr))
-	case listed && c.Snapshot.NoQuorum && (own.ID == 0 || own.ID == c.Old):
+	case listed && c.Snapshot.NoQuorum && !newListed:
 		// Every change of the member list needs a quorum.
 		return rule("a replacement needs a quorum", WaitFor(noMember, noQuorum(c, "cannot replace a member")))
 	case c.ReadErr != nil || c.Snapshot.NoQuorum:
@@ -122,7 +134,9 @@ func unlessReplaced(c Case, next Act) Act {
 	others := slices.DeleteFunc(c.Snapshot.Voters(), func(m cluster.Seen) bool { return m.ID == c.Old })
 	wasVoter := r.sawOld() && !r.Old.Learner
 	inPlace := peerurl.Overlap(r.Old.PeerURLs, c.PeerURLs) // only this host can replace the old member at the same peer URL
-	if !wasVoter || inPlace || len(others) < r.Voters || !next.Adds() && next.Do != DoPromote {
+	leadsToVoter := next.Adds() || next.Do == DoPromote
+	wouldGrow := leadsToVoter && len(others) >= r.Voters
+	if !wasVoter || inPlace || !wouldGrow {
 		return next
 	}
 	recent := func(m cluster.Seen) bool {
@@ -132,11 +146,13 @@ func unlessReplaced(c Case, next Act) Act {
 		"another host seems to have replaced %s: the cluster has %d voters without it", r.Old, len(others))),
 		"call Join only if the cluster should grow")
 	switch _, listed := c.Snapshot.ByID(c.Old); {
-	case r.Order == RemoveFirst && r.Voters%2 == 0: // continue: an even initial count suggests that another replacement had removed a voter
+	case r.Order == RemoveFirst && r.Voters%2 == 0:
+		return next // an even initial count suggests that another replacement had removed a voter
 	case slices.ContainsFunc(others, recent):
 		// The next remove shows which member it replaces.
 		return rule("another voter has just joined", WaitFor(r.Old, reason.WithHint(
-			reason.Within(reason.ErrQuorumAtRisk, fmt.Errorf("another voter has just joined and may be replacing %s", r.Old)), "call Replace again in 30 seconds")))
+			reason.Within(reason.ErrQuorumAtRisk, fmt.Errorf("another voter has just joined and may be replacing %s", r.Old)),
+			"call Replace again in 30 seconds")))
 	case !listed:
 		// Three voters would become four.
 		return rule("another host has replaced the old member", refuse(r.Old, why))
@@ -146,10 +162,15 @@ func unlessReplaced(c Case, next Act) Act {
 
 // whyRemoveFirst returns why the old member must be removed before the add; "" if it can be kept.
 func whyRemoveFirst(c Case, old cluster.Seen) string {
-	switch own, added := c.Own(); {
+	own, added := c.Own()
+	sameName := c.Name != "" && old.Name == c.Name
+	// A shared name blocks only the first start and the promotion.
+	awaitsPromotion := own.Learner && own.Name == c.Name
+	needsName := !own.Started() || awaitsPromotion
+	switch {
 	case peerurl.Overlap(old.PeerURLs, c.PeerURLs):
 		return "it has the new member's peer URL"
-	case c.Name != "" && old.Name == c.Name && (!own.Started() || own.Learner && own.Name == c.Name): // a shared name blocks only the first start and the promotion
+	case sameName && needsName:
 		return "it has the new member's name"
 	case c.HasDataOf(old.ID):
 		return "it uses the new member's data directory"
@@ -182,7 +203,8 @@ func replaceBlocked(c Case, old cluster.Seen, why error) Act {
 		return rule("the old member has just stopped responding", monitor(old.ID, old.Member, adviseOnRemoveFirst(c, old, why)))
 	case old.Silence.Sign != "":
 		// It is running, but unreachable from this host.
-		return rule("the old member shows signs of life", noSafeOrder(c, fmt.Sprintf("cannot add first (%v); cannot remove first, because %s is alive: %s", why, old.Member, old.Silence.Sign)))
+		return rule("the old member shows signs of life", noSafeOrder(c, fmt.Sprintf(
+			"cannot add first (%v); cannot remove first, because %s is alive: %s", why, old.Member, old.Silence.Sign)))
 	}
 	// The quorum does not depend on it.
 	return rule("the old member is down", removeFirst(c, old, "it is disconnected, so etcd accepts no new member"))
@@ -193,7 +215,8 @@ func adviseOnRemoveFirst(c Case, old cluster.Seen, why error) error {
 	if blocked(c.without(old)) != nil {
 		return why
 	}
-	return reason.WithHint(why, fmt.Sprintf("allow more than %s: the old member is removed first if it stays down that long", cluster.DeadAfter))
+	return reason.WithHint(why,
+		fmt.Sprintf("allow more than %s: the old member is removed first if it stays down that long", cluster.DeadAfter))
 }
 
 // addFirst continues the join, and removes the old member at its end.
@@ -201,12 +224,13 @@ func addFirst(c Case, old cluster.Seen) Act {
 	if c.Policy.ReturnAt == Promoted {
 		c.Policy.ReturnAt = Serving
 	}
-	join, f := Joining(c), cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member)
+	join := Joining(c)
+	f := cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member)
 	switch {
 	case join.Do != DoDone:
 		// The old member is kept until the new one serves clients.
 		return rule("the new member has yet to serve", join.inOrder(AddFirst, "the old member is kept until the new voter serves clients"))
-	case c.Unfinished.Entry != join.Member.ID && f.VotersAfter < c.Replacement.Voters && f.MarginAfter < f.Margin:
+	case c.Unfinished.Entry != join.Member.ID && c.Replacement.weakensCluster(f):
 		// Another replacement may be in progress.
 		return rule("another voter was removed during the join", awaitMissingVoter(c, old, f))
 	}
@@ -219,22 +243,28 @@ const addFollowsWithin = 7 * time.Second
 
 // removeFirst removes the old member if the rest keeps a quorum and the join can follow.
 func removeFirst(c Case, old cluster.Seen, why string) Act {
-	removal, after := removeMember(c, old.ID), c.without(old)
+	removal := removeMember(c, old.ID)
+	f := cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member)
+	after := c.without(old)
+	join := Joining(after)
 	_, added := after.Own()
 	_, dataListed := c.Snapshot.ByID(c.Data.MemberID)
 	liveVoter := c.Snapshot.InContact(old) && !old.Learner
-	switch join, f := Joining(after), cluster.Foresee(c.Snapshot, cluster.ToRemove, old.Member); {
+	addWouldWait := join.Do == DoWait && !added
+	switch {
 	case removal.Do == DoRefuse:
 		// The remaining voters would lose the quorum.
-		return rule("the old member cannot be removed first", noSafeOrder(c, fmt.Sprintf("the old member must be removed first, because %s: %v", why, removal.Why)))
+		return rule("the old member cannot be removed first", noSafeOrder(c, fmt.Sprintf(
+			"the old member must be removed first, because %s: %v", why, removal.Why)))
 	case blocked(after) != nil:
 		// The cluster would be left with one voter fewer.
-		return rule("missing voters would still block the add", noSafeOrder(c, fmt.Sprintf("%s; the add would still fail after the removal: %v", why, blocked(after))))
+		return rule("missing voters would still block the add", noSafeOrder(c, fmt.Sprintf(
+			"%s; the add would still fail after the removal: %v", why, blocked(after))))
 	case c.HasDataOf(old.ID) && !c.Policy.Rejoin:
 		// Archiving that data needs Config.Rejoin.
 		return rule("the old member's data must be kept", refuse(old.Member, reason.Within(reason.ErrRemoved,
 			fmt.Errorf("the replacement would make the data of %s obsolete", old.Member))))
-	case join.Do == DoRefuse || join.Do == DoWait && !added:
+	case join.Do == DoRefuse || addWouldWait:
 		// A member is removed only if the join can succeed afterwards.
 		return rule("the join would fail or wait after the remove", join)
 	case c.hasData() && !dataListed && !c.Absent[c.Data.MemberID].Proven():
@@ -243,15 +273,28 @@ func removeFirst(c Case, old cluster.Seen, why string) Act {
 	case liveVoter && f.VotersAfter < c.Replacement.Voters-1:
 		// Running voters are replaced one at a time.
 		return rule("another voter was removed first", awaitMissingVoter(c, old, f))
-	case liveVoter && !added && len(after.Snapshot.Learners()) > 0 && add(after).Do == DoAddLearner:
+	case liveVoter && !added && slotMayBeTaken(after):
 		// etcd reveals its limit only by refusing an add, which would be after the remove.
 		return rule("another learner may hold the slot", awaitSlotBeforeRemove(after))
-	case liveVoter && f.VotersAfter == 1 && c.Mode != Planning && c.Snapshot.At.Sub(c.Replacement.Began) < min(addFollowsWithin, c.Policy.StallTimeout/2):
+	case liveVoter && f.VotersAfter == 1 && otherAddMayFollow(c):
 		// Another replacement may have removed a third voter just before this call, and adds its learner next.
-		return rule("the remove would leave one voter", WaitFor(old.Member, reason.Of(reason.ErrQuorumAtRisk, "one voter would remain; checking that no other replacement is in progress")))
+		return rule("the remove would leave one voter", WaitFor(old.Member,
+			reason.Of(reason.ErrQuorumAtRisk, "one voter would remain; checking that no other replacement is in progress")))
 	}
 	// The join can follow at once.
 	return rule("the old member is removed first", removal.inOrder(RemoveFirst, why+otherNameAdvice(c, old)))
+}
+
+// slotMayBeTaken reports whether the join would add a learner while another learner is listed.
+func slotMayBeTaken(c Case) bool {
+	return len(c.Snapshot.Learners()) > 0 && add(c).Do == DoAddLearner
+}
+
+// otherAddMayFollow reports whether the replacement began so recently that another one may still be
+// between its remove and its add. Planning skips that wait.
+func otherAddMayFollow(c Case) bool {
+	limit := min(addFollowsWithin, c.Policy.StallTimeout/2)
+	return c.Mode != Planning && c.Snapshot.At.Sub(c.Replacement.Began) < limit
 }
 
 func awaitMissingVoter(c Case, old cluster.Seen, f cluster.Forecast) Act {
@@ -287,9 +330,16 @@ func noSafeOrder(c Case, why string) Act {
 // is needed if the Alive hook reports all missing voters dead. Planning skips the wait too.
 func mayUnblock(c Case) bool {
 	missing := slices.DeleteFunc(c.Snapshot.Voters(), c.Snapshot.InContact)
-	allDead := len(missing) > 0 && !slices.ContainsFunc(missing, func(m cluster.Seen) bool { return m.Liveness != cluster.Dead })
+	mayBeAlive := func(m cluster.Seen) bool { return m.Liveness != cluster.Dead }
+	allDead := len(missing) > 0 && !slices.ContainsFunc(missing, mayBeAlive)
+	if allDead {
+		return false
+	}
 	since := c.Replacement.BlockedSince
-	return !allDead && (since.IsZero() || c.Mode != Planning && c.Snapshot.At.Sub(since) < cluster.DeadAfter)
+	if since.IsZero() { // the wait has yet to begin
+		return true
+	}
+	return c.Mode != Planning && c.Snapshot.At.Sub(since) < cluster.DeadAfter
 }
 
 // inOrder marks the action as a part of a replacement.
@@ -309,7 +359,7 @@ func blocked(c Case) error {
 		return nil
 	case added:
 		return checkChange(c, cluster.ToPromote, own.Member)
-	case errors.Is(act.Why, reason.ErrQuorumAtRisk), act.Do == DoAddVoter:
+	case errors.Is(act.Why, reason.ErrQuorumAtRisk), act.Do == DoAddVoter: // the member is added as a voter
 		return checkChange(c, cluster.ToAddVoter, noMember)
 	case act.Do != DoAddLearner:
 		return nil // Joining reports the cause
@@ -332,7 +382,8 @@ func checkChange(c Case, change cluster.Change, m cluster.Member) error {
 // without returns the case as it will be after the removal of m.
 func (c Case) without(m cluster.Seen) Case {
 	if own, listed := c.Own(); listed && own.ID == m.ID {
-		c.Entry, c.URLChecks = Entry{}, nil // the server at this host's peer URLs will stop
+		c.Entry = Entry{}
+		c.URLChecks = nil // the server at this host's peer URLs will stop
 	}
 	c.Snapshot.Members = slices.DeleteFunc(slices.Clone(c.Snapshot.Members), func(other cluster.Seen) bool { return other.ID == m.ID })
 	return c

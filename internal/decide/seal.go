@@ -20,6 +20,10 @@ func NeedsSeal(c Case, act Act) bool {
 // a voter, and a standby that ran before the operation must keep running.
 func MayRestartForSeal(c Case, act Act) bool {
 	entry := c.Entry
-	return act.Member.Learner && entry.Promotion == NotPromoted && entry.Sealing != SealRestarted &&
-		(act.Do == DoPromote || entry.Sealing == SealDue || entry.AddedHere())
+	mayBeVoter := !act.Member.Learner || entry.Promotion != NotPromoted
+	if mayBeVoter || entry.Sealing == SealRestarted {
+		return false
+	}
+	newLearner := entry.Sealing == SealDue || entry.AddedHere() // the operation has started it, or this host has added it
+	return act.Do == DoPromote || newLearner
 }

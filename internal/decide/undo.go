@@ -43,10 +43,12 @@ func (j Journal) CleanupAfter(err error, policy OnFailure) (u Cleanup, needed bo
 	if errors.Is(err, reason.ErrQuota) {
 		u.Cause = QuotaTooSmall
 	}
-	if j.Entry.AddedHere() || j.Entry.Origin == Preexisting && j.Entry.Server.State != NotLaunched && policy == Undo {
-		u.Member, u.Add = j.Entry.ID, AddRequest{}
+	startedOlderEntry := j.Entry.Origin == Preexisting && j.Entry.Server.State != NotLaunched
+	if j.Entry.AddedHere() || (startedOlderEntry && policy == Undo) {
+		u.Member = j.Entry.ID
+		u.Add = AddRequest{}
 	}
-	if u.Member == j.Saved.ID && j.Saved.Started {
+	if u.Member == j.Saved.ID && j.Saved.Started { // an earlier call may have started the server
 		u.Server = max(u.Server, MaybeLaunched)
 	}
 	return u, u.Member != 0 || u.Add.Outcome == Pending
@@ -55,16 +57,19 @@ func (j Journal) CleanupAfter(err error, policy OnFailure) (u Cleanup, needed bo
 // After returns the state of the undo after a read of the cluster.
 func (u Cleanup) After(c Case) Cleanup {
 	if u.Cause == Aborted && u.Member == 0 { // Config.State may know a learner at a former address, or a pending add
-		there, listed := c.Snapshot.ByURLs(c.PeerURLs)
-		if m, _ := c.Snapshot.ByID(c.Saved.ID); m.Learner && (!listed || there.ID == m.ID) {
-			u.Member = m.ID
+		saved, _ := c.Snapshot.ByID(c.Saved.ID)
+		atURLs, listed := c.Snapshot.ByURLs(c.PeerURLs)
+		otherEntryAtURLs := listed && atURLs.ID != saved.ID
+		if saved.Learner && !otherEntryAtURLs {
+			u.Member = saved.ID
 		}
 		if c.Saved.AddPending {
 			u.Add.Outcome = Pending
 		}
 	}
-	if u.Add.Outcome == Pending && c.Entry.AddedNow() {
-		u.Member, u.Add = c.Entry.ID, AddRequest{}
+	if u.Add.Outcome == Pending && c.Entry.AddedNow() { // the pending add was applied
+		u.Member = c.Entry.ID
+		u.Add = AddRequest{}
 	}
 	return u
 }
@@ -81,7 +86,7 @@ func Undoing(c Case) Act {
 	keep := func(why string) Act {
 		return Act{Do: DoDone, Member: own.Member, Text: fmt.Sprintf("%s %s", own.Member, why)}
 	}
-	removesVoter := u.Cause == Aborted && c.Policy.AlsoVoter && !own.Learner && peerurl.SameSet(own.PeerURLs, c.PeerURLs) && (own.Name == c.Name || !own.Started())
+	keepsStartedLearner := u.Cause == JoinFailed && c.Policy.OnFailure != Undo
 	switch {
 	case c.removeUnconfirmed():
 		// The server is stopped only after a confirmed remove.
@@ -95,19 +100,20 @@ func Undoing(c Case) Act {
 	case u.Member == 0 && own.Learner && checkName(c, own) != nil:
 		// The caller may have passed the peer URL of another host.
 		return rule("the learner to undo has another name", refuse(own.Member, checkName(c, own)))
-	case removesVoter:
+	case abortRemovesVoter(c, own):
 		// Config.AlsoVoter is set, and the voter has this host's name or has yet to start.
 		return rule("Abort removes the voter", removeMember(c, own.ID))
 	case !own.Learner && c.Snapshot.NoQuorum:
 		// Only its start can restore the quorum.
-		return rule("the entry to undo is a voter without a quorum", keep("was kept: start its server to restore the quorum, which Remove needs too"))
+		return rule("the entry to undo is a voter without a quorum",
+			keep("was kept: start its server to restore the quorum, which Remove needs too"))
 	case !own.Learner:
 		// Removing a voter needs Remove or Config.AlsoVoter.
 		return rule("the entry to undo is a voter", keep("was kept"))
 	case u.Promotion.InFlight():
 		// It may be a voter by the time of the remove.
 		return rule("the promotion may still be applied", keep("was kept: it may already be a voter"))
-	case own.Started() && u.Cause == JoinFailed && c.Policy.OnFailure != Undo && checkQuota(c, own) == nil:
+	case own.Started() && keepsStartedLearner && checkQuota(c, own) == nil:
 		// The next join can use the data that it has received.
 		return rule("the learner has run", keep("has run and was kept"))
 	case c.Snapshot.NoQuorum:
@@ -121,10 +127,22 @@ func Undoing(c Case) Act {
 	return rule("the failed join's learner is removed", remove(own.Member, "the join failed"))
 }
 
+// abortRemovesVoter reports whether own is this host's voter, and the caller of Abort allows its removal.
+func abortRemovesVoter(c Case, own cluster.Seen) bool {
+	allowed := c.Cleanup.Cause == Aborted && c.Policy.AlsoVoter
+	if !allowed || own.Learner {
+		return false
+	}
+	nameFits := own.Name == c.Name || !own.Started()
+	return nameFits && peerurl.SameSet(own.PeerURLs, c.PeerURLs)
+}
+
 // undoUnlisted decides how an undo ends if the entry is missing from the member list.
 func undoUnlisted(c Case) Act {
 	u := c.Cleanup
-	switch absence, pending := c.Absent[u.Member], u.Add.Outcome == Pending; {
+	absence := c.Absent[u.Member]
+	pending := u.Add.Outcome == Pending
+	switch {
 	case c.Snapshot.NoQuorum:
 		// The member list may be out of date.
 		return rule("confirming the absence needs a quorum", WaitFor(noMember, noQuorum(c, "cannot remove a member")))

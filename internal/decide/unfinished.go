@@ -19,17 +19,23 @@ func UnfinishedIn(n Intent, s cluster.Snapshot, name string, urls []string) Unfi
 // Replaces returns the voter that this host's member replaces, also across calls; 0 if there is none.
 // A voter that an earlier call has removed takes precedence, because the caller's ID may be wrong.
 func (c Case) Replaces() cluster.ID {
-	old := c.Replacement.Old
-	_, savedListed := c.Snapshot.ByID(c.Unfinished.Old)
-	switch sawVoter := c.Replacement.sawOld() && !old.Learner; {
-	case sawVoter && old.ID == c.Replacement.OwnVoter:
-		return old.ID
-	case !c.Replacement.sawOld(), c.Unfinished.Old != 0 && !savedListed:
-		return c.Unfinished.Old
-	case sawVoter:
-		return old.ID
+	saved := c.Unfinished.Old
+	if !c.Replacement.sawOld() {
+		return saved
 	}
-	return 0
+	old := c.Replacement.Old
+	inPlace := !old.Learner && old.ID == c.Replacement.OwnVoter // the old voter has this host's peer URLs
+	_, savedListed := c.Snapshot.ByID(saved)
+	removedEarlier := saved != 0 && !savedListed
+	switch {
+	case inPlace:
+		return old.ID
+	case removedEarlier:
+		return saved
+	case old.Learner:
+		return 0
+	}
+	return old.ID
 }
 
 // Vacancy says whether a replacement has removed a voter that has no successor yet.
@@ -46,14 +52,16 @@ const (
 func (c Case) Vacancy() Vacancy {
 	id := c.Replaces()
 	own, _ := c.Snapshot.ByURLs(c.PeerURLs)
+	successorJoined := own.Voting() && own.Started() && own.ID != id
+	listedDuringCall := id == c.Old && c.Replacement.sawOld()
 	switch _, listed := c.Snapshot.ByID(id); {
-	case id == 0, own.Voting() && own.Started() && own.ID != id:
+	case id == 0, successorJoined:
 		return NoVacancy
 	case listed && c.Remove.ID == id && c.Effect == Changed:
 		return VacancyUnsure
 	case listed:
 		return NoVacancy
-	case id == c.Old && c.Replacement.sawOld() && !own.Voting() && len(c.Snapshot.Voters()) >= c.Replacement.Voters: // another host has replaced it
+	case listedDuringCall && !own.Voting() && len(c.Snapshot.Voters()) >= c.Replacement.Voters: // another host has replaced it
 		return NoVacancy
 	}
 	return Vacant

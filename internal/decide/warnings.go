@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -65,7 +66,8 @@ func NameWarning(c Case) string {
 	}
 	for _, other := range c.Snapshot.Members {
 		if other.Name == c.Name && other.ID != own.ID && other.ID != c.Old && !other.Ghost {
-			return fmt.Sprintf("member %s on this host is configured with the name %q, which member %s also has: give each member its own name", own.ID, c.Name, other.ID)
+			return fmt.Sprintf("member %s on this host is configured with the name %q, which member %s also has: "+
+				"give each member its own name", own.ID, c.Name, other.ID)
 		}
 	}
 	return ""
@@ -73,10 +75,17 @@ func NameWarning(c Case) string {
 
 // RevisionWarning returns the warning for voters with different data, or "".
 func RevisionWarning(c Case) string {
+	if !c.Snapshot.Fresh {
+		return ""
+	}
 	for _, m := range c.Snapshot.VotersInContact() {
 		for _, other := range c.Snapshot.VotersInContact() {
-			if a, b := m.Status, other.Status; c.Snapshot.Fresh && a.Applied == b.Applied && a.Applied != 0 && a.Revision != 0 && a.Revision < b.Revision {
-				return fmt.Sprintf("%s and %s have different revisions at the same raft index, so they hold different data: compare their keys before you remove either", m.Member, other.Member)
+			a, b := m.Status, other.Status
+			sameApplied := a.Applied != 0 && a.Applied == b.Applied
+			lowerRevision := a.Revision != 0 && a.Revision < b.Revision
+			if sameApplied && lowerRevision {
+				return fmt.Sprintf("%s and %s have different revisions at the same raft index, so they hold different data: "+
+					"compare their keys before you remove either", m.Member, other.Member)
 			}
 		}
 	}
@@ -87,7 +96,8 @@ func RevisionWarning(c Case) string {
 func EvictionWarning(c Case) string {
 	for _, m := range c.Snapshot.Learners() {
 		if metricsMoved(m) || m.Silence.Unheard(c.Snapshot.At) {
-			return fmt.Sprintf("cannot check whether %s is down, because the leader's metrics are unreadable: if it is down, call Remove", m.Member)
+			return fmt.Sprintf("cannot check whether %s is down, because the leader's metrics are unreadable: if it is down, call Remove",
+				m.Member)
 		}
 	}
 	return ""
@@ -97,7 +107,7 @@ func EvictionWarning(c Case) string {
 func EvenWarning(c Case, act Act) string {
 	voters := len(c.Snapshot.Voters()) + 1
 	entry, _ := c.Own()
-	if entry.Voting() || act.Do == DoRemove && !act.Member.Learner { // the number of voters stays the same
+	if entry.Voting() || act.RemovesVoter() { // the number of voters stays the same
 		voters--
 	}
 	if voters%2 != 0 || voters == 2 || c.Old != 0 {
@@ -143,13 +153,23 @@ func addressWarnings(c Case) (lines []string) {
 		}
 		lines = append(lines, text)
 	}
+	return slices.Concat(lines, severalHostsWarning(c, own), schemeWarning(own, others))
+}
+
+// severalHostsWarning returns a warning if the goal's peer URLs name different hosts; otherwise nil.
+func severalHostsWarning(c Case, own []peerurl.URL) []string {
 	hosts := map[string]bool{}
 	for _, u := range own {
 		hosts[u.Host()] = true
 	}
-	if len(hosts) > 1 {
-		lines = append(lines, fmt.Sprintf("peer URLs %s have %d hosts: all must lead to this member", strings.Join(c.PeerURLs, ","), len(hosts)))
+	if len(hosts) <= 1 {
+		return nil
 	}
+	return []string{fmt.Sprintf("peer URLs %s have %d hosts: all must lead to this member", strings.Join(c.PeerURLs, ","), len(hosts))}
+}
+
+// schemeWarning returns a warning if one of the goal's peer URLs has another scheme than a member's; otherwise nil.
+func schemeWarning(own []peerurl.URL, others []string) []string {
 	schemes := map[string]bool{}
 	for _, raw := range others {
 		if u, err := url.Parse(raw); err == nil {
@@ -157,9 +177,12 @@ func addressWarnings(c Case) (lines []string) {
 		}
 	}
 	for _, u := range own {
-		if len(schemes) > 0 && !schemes[u.Scheme()] || len(schemes) > 1 {
-			return append(lines, fmt.Sprintf("peer URL %s uses %s, unlike some members: if members cannot connect in both directions, etcd refuses later membership changes", u.Raw(), u.Scheme()))
+		for scheme := range schemes {
+			if scheme != u.Scheme() {
+				return []string{fmt.Sprintf("peer URL %s uses %s, unlike some members: "+
+					"if members cannot connect in both directions, etcd refuses later membership changes", u.Raw(), u.Scheme())}
+			}
 		}
 	}
-	return lines
+	return nil
 }
