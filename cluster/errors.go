@@ -69,7 +69,10 @@ func (e *WrongServerError) Error() string {
 
 // Is matches [ErrWrongServer] or [ErrWrongCluster].
 func (e *WrongServerError) Is(target error) bool {
-	return target == reason.ErrWrongServer && e.Cluster == e.GotOne || target == reason.ErrWrongCluster && e.Cluster != e.GotOne
+	if e.Cluster != e.GotOne {
+		return target == reason.ErrWrongCluster
+	}
+	return target == reason.ErrWrongServer
 }
 
 // Holder is a learner that occupies the learner slot. By default, etcd allows one learner at a

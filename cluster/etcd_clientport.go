@@ -17,10 +17,14 @@ import (
 // getFromClientPort requests a path from a client URL, and recognises a port that serves only gRPC.
 func (e *EtcdClient) getFromClientPort(ctx context.Context, url, path string) ([]byte, error) {
 	body, err := get(ctx, e.plain, url, path)
-	if err == nil || ctx.Err() != nil || classify.Refused(err) || errors.Is(err, errNoPath) || !e.servesOnlyGRPC(ctx, url) {
-		return body, err
+	if err == nil {
+		return body, nil
 	}
-	return nil, classify.ErrOnlyGRPC
+	causeKnown := ctx.Err() != nil || classify.Refused(err) || errors.Is(err, errNoPath)
+	if !causeKnown && e.servesOnlyGRPC(ctx, url) {
+		return nil, classify.ErrOnlyGRPC
+	}
+	return body, err
 }
 
 // servesOnlyGRPC requests /version by HTTP/2, which gRPC's server rejects with its own content type. The
@@ -29,7 +33,9 @@ func (e *EtcdClient) servesOnlyGRPC(ctx context.Context, url string) bool {
 	client := *e.plain
 	if transport, ok := client.Transport.(*http.Transport); ok {
 		transport = transport.Clone()
-		transport.Protocols, transport.TLSNextProto, transport.DisableKeepAlives = new(http.Protocols), nil, true
+		transport.DisableKeepAlives = true
+		transport.TLSNextProto = nil
+		transport.Protocols = new(http.Protocols)
 		transport.Protocols.SetHTTP2(true)
 		transport.Protocols.SetUnencryptedHTTP2(true)
 		client.Transport = transport
@@ -107,7 +113,8 @@ func (l *httpConn) checkHarmless(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	if l.mayServeV2 = isV2Stats([]byte(x.body)); l.mayServeV2 {
+	l.mayServeV2 = isV2Stats([]byte(x.body))
+	if l.mayServeV2 {
 		return fmt.Errorf("%s runs with --enable-v2, so GET /health would write a log entry at which etcd 3.6 panics: "+
 			"set Config.MetricsURL to one of its --listen-metrics-urls, or unset ClientConfig.SkipPeer", reason.Shown(l.url))
 	}

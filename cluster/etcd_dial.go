@@ -32,15 +32,26 @@ func (e *EtcdClient) dialWith(ep string, opts ...grpc.DialOption) (*grpc.ClientC
 	}
 	// The timeout limits only a blocking dial. As a setting, it makes some releases of clientv3 wait for the connection.
 	from := &e.settings.config
-	ctx, cancel := context.WithTimeout(e.c.Ctx(), cmp.Or(max(from.DialTimeout, 0), math.MaxInt64))
+	timeout := from.DialTimeout
+	if timeout <= 0 {
+		timeout = math.MaxInt64 // no limit
+	}
+	ctx, cancel := context.WithTimeout(e.c.Ctx(), timeout)
 	defer cancel()
-	if opts = append(opts, grpc.WithChainUnaryInterceptor(e.repeatRead)); !e.usesProxy(ep) {
+	opts = append(opts, grpc.WithChainUnaryInterceptor(e.repeatRead))
+	if !e.usesProxy(ep) {
 		opts = append(opts, grpc.WithNoProxy())
 	}
 	c, err := clientv3.New(clientv3.Config{
-		Endpoints: []string{ep}, Context: ctx, Logger: e.c.GetLogger(), TLS: from.TLS, DialOptions: slices.Concat(opts, from.DialOptions),
-		DialKeepAliveTime: from.DialKeepAliveTime, DialKeepAliveTimeout: from.DialKeepAliveTimeout, PermitWithoutStream: from.PermitWithoutStream,
-		MaxUnaryRetries: 1, // one attempt; otherwise clientv3 repeats writes, and sends a rejected token 100 times
+		Endpoints:            []string{ep},
+		Context:              ctx,
+		Logger:               e.c.GetLogger(),
+		TLS:                  from.TLS,
+		DialOptions:          slices.Concat(opts, from.DialOptions),
+		DialKeepAliveTime:    from.DialKeepAliveTime,
+		DialKeepAliveTimeout: from.DialKeepAliveTimeout,
+		PermitWithoutStream:  from.PermitWithoutStream,
+		MaxUnaryRetries:      1, // one attempt; otherwise clientv3 repeats writes, and sends a rejected token 100 times
 	})
 	if err != nil {
 		return nil, err
@@ -71,7 +82,9 @@ const (
 
 // repeatRead is a gRPC interceptor that repeats reads and logins after the same errors as the caller's
 // client, and for as long. That client pauses once per majority of its endpoints.
-func (e *EtcdClient) repeatRead(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+func (e *EtcdClient) repeatRead(
+	ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption,
+) error {
 	config := &e.settings.config
 	for left := cmp.Or(config.MaxUnaryRetries, defaultAttempts) - 1; ; left-- {
 		err := invoke(ctx, method, req, reply, conn, opts...)

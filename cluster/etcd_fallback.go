@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/pace"
@@ -29,9 +28,10 @@ func (e *EtcdClient) recordList(ep string, l List) {
 	l.Members = slices.Clone(l.Members) // the caller of List owns the original
 	e.mu.Lock()
 	before := e.seen
-	switch e.good = ep; {
+	e.good = ep
+	switch {
 	case before.ClusterID == 0, slices.Contains(configured, ep):
-		e.seen = seenCluster{l, configured}
+		e.seen = seenCluster{List: l, endpoints: configured}
 	case before.ClusterID == l.ClusterID:
 		e.seen.List = l
 	}
@@ -52,7 +52,8 @@ func (e *EtcdClient) disconnect(former Member, current seenCluster) {
 	}
 	urls := slices.Concat(former.ClientURLs, former.PeerURLs)
 	obsolete := func(url string, by ID) bool {
-		return (by == former.ID || slices.Contains(urls, url)) && !slices.Contains(inUse, url)
+		ledToFormer := by == former.ID || slices.Contains(urls, url)
+		return ledToFormer && !slices.Contains(inUse, url)
 	}
 	for _, pool := range []*conns{e.conns, e.logins} {
 		pool.retireIf(func(ep string, l *pooledConn) bool { return obsolete(ep, l.by) })
@@ -88,15 +89,18 @@ func (e *EtcdClient) fallbackURLs(seen seenCluster) []string {
 // withFallback returns the member list from request. If the targets stand for all of the caller's
 // endpoints and none responds in half of the time, it also requests the list from the seen members.
 func (e *EtcdClient) withFallback(ctx context.Context, from []Target, linearizable bool, request attempt[List]) (List, error) {
-	if len(from) != 1 || !from[0].Own() || len(from[0].Dialled()) > 0 {
+	fromAllEndpoints := len(from) == 1 && from[0].Own() && len(from[0].Dialled()) == 0
+	if !fromAllEndpoints {
 		return request(ctx)
 	}
 	seen := e.lastSeen()
-	if want := from[0].ClusterID; seen.ClusterID == 0 || want != 0 && want != seen.ClusterID {
+	wantsOtherCluster := from[0].ClusterID != 0 && from[0].ClusterID != seen.ClusterID
+	if seen.ClusterID == 0 || wantsOtherCluster {
 		return request(ctx)
 	}
-	l, errs := stagger(ctx, min(pace.Half(ctx), e.cfg.EndpointTimeout), classify.EndpointResponded, request,
-		func(ctx context.Context) (List, error) { return e.listOfSeen(ctx, seen, linearizable) })
+	fromSeen := func(ctx context.Context) (List, error) { return e.listOfSeen(ctx, seen, linearizable) }
+	delay := min(pace.Half(ctx), e.cfg.EndpointTimeout)
+	l, errs := stagger(ctx, delay, classify.EndpointResponded, request, fromSeen)
 	if errs != nil {
 		return List{}, errs[0]
 	}
@@ -121,51 +125,12 @@ func (e *EtcdClient) listOfSeen(ctx context.Context, seen seenCluster, lineariza
 		}
 		return l, nil
 	})
-	if alone := new(*otherResponse[List]); errors.As(err, alone) {
-		l, err = (*alone).response, nil
+	var alone *otherResponse[List]
+	if errors.As(err, &alone) {
+		l, err = alone.response, nil
 	}
 	if err == nil && linearizable {
 		e.recordList("", l)
 	}
 	return l, err
-}
-
-// An attempt is one of several ways to get a result.
-type attempt[T any] func(context.Context) (T, error)
-
-// stagger starts the attempts in order: the next one after delay, or as soon as one fails. Earlier
-// attempts continue, because a distant server may need longer than delay. It returns the first success.
-// Otherwise it returns the errors by attempt, when all have failed or the first has a final error.
-func stagger[T any](ctx context.Context, delay time.Duration, final func(error) bool, attempts ...attempt[T]) (v T, errs []error) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	type result struct {
-		index int
-		v     T
-		err   error
-	}
-	results := make(chan result, len(attempts))
-	errs = make([]error, len(attempts))
-	for started, failed := 0, 0; failed < len(attempts); {
-		var next <-chan time.Time
-		if i := started; i < len(attempts) {
-			go func() {
-				got, err := attempts[i](ctx)
-				results <- result{i, got, err}
-			}()
-			started, next = i+1, time.After(delay)
-		}
-		select {
-		case <-next:
-		case r := <-results:
-			if r.err == nil {
-				return r.v, nil
-			}
-			if errs[r.index] = r.err; r.index == 0 && final(r.err) {
-				return v, errs
-			}
-			failed++
-		}
-	}
-	return v, errs
 }

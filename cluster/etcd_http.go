@@ -40,6 +40,14 @@ type identityCheck struct {
 	cluster, member ID
 }
 
+// covers reports whether the check has a result that applies to t.
+func (c identityCheck) covers(t Target) bool {
+	if c.Identity == IdentityUnknown || c.member != t.ID {
+		return false
+	}
+	return c.Way != "peer" || c.cluster == t.ClusterID // only a peer port reports the cluster ID
+}
+
 // httpResponse is the response to a request, with the name of its connection.
 type httpResponse struct {
 	Reply
@@ -58,8 +66,10 @@ func roundTrip(c *http.Client, req *http.Request) (*http.Response, httptrace.Got
 	var info httptrace.GotConnInfo
 	traced := httptrace.WithClientTrace(req.Context(), &httptrace.ClientTrace{GotConn: func(i httptrace.GotConnInfo) { info = i }})
 	resp, err := c.Do(req.WithContext(traced))
+	conn, secure := info.Conn.(*tls.Conn)
+	closedAfterHandshake := secure && !info.Reused && errors.Is(err, net.ErrClosed)
 	var failed *url.Error
-	if conn, secure := info.Conn.(*tls.Conn); secure && !info.Reused && errors.Is(err, net.ErrClosed) && errors.As(err, &failed) {
+	if closedAfterHandshake && errors.As(err, &failed) {
 		if _, alert := conn.Read(make([]byte, 1)); classify.TLSRefused(alert) {
 			failed.Err = alert
 		}
@@ -85,26 +95,37 @@ func (l *httpConn) get(ctx context.Context, path string, limit int64, header map
 	if err != nil {
 		return httpResponse{}, classify.Normalise(ctx, err)
 	}
-	switch got := info.Conn; {
-	case got == nil: // a custom Transport without httptrace support
-		l.conn, l.name, l.checked = nil, "", identityCheck{}
-	case got != l.conn:
-		l.conn, l.name, l.checked = got, fmt.Sprintf("%s #%d", got.LocalAddr(), connections.Add(1)), identityCheck{}
-	}
+	l.recordConn(info.Conn)
 	return httpResponse{Reply: replyOf(resp), body: string(body), conn: l.name}, nil
+}
+
+// recordConn records the connection of a response. A new or unknown connection needs a new identity check.
+func (l *httpConn) recordConn(conn net.Conn) {
+	switch conn {
+	case nil: // a custom Transport without httptrace support
+		l.name = ""
+	case l.conn:
+		return
+	default:
+		l.name = fmt.Sprintf("%s #%d", conn.LocalAddr(), connections.Add(1))
+	}
+	l.conn = conn
+	l.checked = identityCheck{}
 }
 
 // getVerified is like get, but verifies that the response comes from member t. It checks the
 // identity once per connection.
-func (l *httpConn) getVerified(ctx context.Context, t Target, path string, identify func(context.Context) (Answer, error)) (httpResponse, Answer, error) {
-	for range 2 {
-		identity, justChecked := l.checked.Answer, false
-		if identity.Identity == IdentityUnknown || l.checked.cluster != t.ClusterID && identity.Way == "peer" || l.checked.member != t.ID {
+func (l *httpConn) getVerified(
+	ctx context.Context, t Target, path string, identify func(context.Context) (Answer, error),
+) (httpResponse, Answer, error) {
+	for range 2 { // repeats once if the connection changes between the check and the request
+		identity := l.checked.Answer
+		needsCheck := !l.checked.covers(t)
+		if needsCheck {
 			var err error
 			if identity, err = identify(ctx); err != nil {
 				return httpResponse{}, identity, err
 			}
-			justChecked = true
 		}
 		if err := identity.Err(cmp.Or(t.ClusterID, identity.clusterID()), t.ID); err != nil {
 			return httpResponse{}, identity, err
@@ -113,7 +134,7 @@ func (l *httpConn) getVerified(ctx context.Context, t Target, path string, ident
 			return httpResponse{}, identity, err
 		}
 		x, err := l.get(ctx, path, maxBodySize, nil)
-		if err != nil && justChecked {
+		if err != nil && needsCheck {
 			err = &followUpError{err}
 		}
 		if err != nil || x.conn == identity.Conn {
@@ -210,10 +231,11 @@ const (
 )
 
 func (c ClientConfig) peerAccess() PeerAccess {
+	hasOwnPeerTLS := c.PeerTLS != nil && c.PeerTLS != c.ClientTLS
 	switch {
 	case c.SkipPeer:
 		return PeerSkipped
-	case c.Transport == nil && (c.PeerTLS == nil || c.PeerTLS == c.ClientTLS):
+	case c.Transport == nil && !hasOwnPeerTLS:
 		return PeerOptional
 	}
 	return PeerRequired
@@ -225,7 +247,8 @@ func requestError(ctx context.Context, conn httptrace.GotConnInfo, err error) er
 		return classify.WithoutProxy(classify.Normalise(ctx, err))
 	}
 	_, secure := conn.Conn.(*tls.Conn)
-	if secure && !conn.Reused && ctx.Err() == nil && classify.ConnectionClosed(err) {
+	firstAfterHandshake := secure && !conn.Reused
+	if firstAfterHandshake && ctx.Err() == nil && classify.ConnectionClosed(err) {
 		return &classify.ClosedAfterHandshakeError{From: conn.Conn.LocalAddr(), Err: err}
 	}
 	return classify.Normalise(ctx, err)

@@ -68,9 +68,12 @@ func (e *EtcdClient) Who(ctx context.Context, url string, clusterID, m ID) (Answ
 	l := e.peerPool.take(url)
 	defer e.peerPool.putBack(l)
 	answer, err := l.checkPeerID(ctx, clusterID, m)
-	if err != nil && ctx.Err() != nil || err == nil && answer.Identity != NoEtcd {
+	isPeerPort := err == nil && answer.Identity != NoEtcd
+	outOfTime := err != nil && ctx.Err() != nil
+	if isPeerPort || outOfTime {
 		return answer, err
 	}
+	// The URL may be that of a client or metrics port.
 	if other, metricsErr := e.checkMetricsID(ctx, url, m); metricsErr == nil && other.Identity != NoEtcd {
 		return other, nil
 	}
@@ -96,7 +99,8 @@ func (e *EtcdClient) checkMetricsID(ctx context.Context, url string, m ID) (Answ
 func (l *httpConn) checkPeerID(ctx context.Context, clusterID, m ID) (Answer, error) {
 	for range 2 {
 		a, err := l.requestIdentity(ctx, clusterID, m)
-		if reported := a.clusterID(); clusterID == 0 && err == nil && reported != 0 { // any cluster is accepted: repeat with the server's cluster ID
+		reported := a.clusterID()
+		if clusterID == 0 && err == nil && reported != 0 { // any cluster is accepted: repeat with the server's cluster ID
 			a, err = l.requestIdentity(ctx, reported, m)
 			a.Identity = a.Judge(reported)
 		}
@@ -108,11 +112,11 @@ func (l *httpConn) checkPeerID(ctx context.Context, clusterID, m ID) (Answer, er
 		case err != nil:
 			return Answer{}, &followUpError{err}
 		case list.conn != a.Conn:
-			continue
+			continue // the list may come from another server
 		case !listsMember(list, m):
 			a.Identity = IdentityUnknown // the server is another member with a stale list, or is m and has not read its log yet
 		}
-		l.checked = identityCheck{a, clusterID, m}
+		l.checked = identityCheck{Answer: a, cluster: clusterID, member: m}
 		return a, nil
 	}
 	return Answer{}, l.noKeepAliveError(m)
@@ -126,8 +130,11 @@ func (l *httpConn) noKeepAliveError(m ID) error {
 
 func (l *httpConn) requestIdentity(ctx context.Context, clusterID, m ID) (Answer, error) {
 	x, err := l.get(ctx, "/raft/stream/message/"+m.String(), 512, map[string]string{
-		"X-Raft-To": m.String(), "X-Server-From": m.String(), "X-Etcd-Cluster-ID": clusterID.String(),
-		"X-Server-Version": "3.4.0", "X-Min-Cluster-Version": "3.0.0",
+		"X-Raft-To":             m.String(),
+		"X-Server-From":         m.String(),
+		"X-Etcd-Cluster-ID":     clusterID.String(),
+		"X-Server-Version":      "3.4.0",
+		"X-Min-Cluster-Version": "3.0.0",
 	})
 	a := Answer{Reply: x.Reply, URL: l.url, Way: "peer", Text: strings.TrimSpace(x.body), Conn: x.conn}
 	a.Identity = a.Judge(clusterID)
@@ -182,18 +189,19 @@ func (l *httpConn) checkMetricsID(ctx context.Context, m ID) (Answer, error) {
 	if err != nil {
 		return Answer{}, err
 	}
-	a := Answer{Reply: x.Reply, URL: l.url, Way: "metrics", Conn: x.conn, Identity: NoEtcd}
+	a := Answer{Reply: x.Reply, URL: l.url, Way: "metrics", Conn: x.conn}
 	if x.Status == http.StatusOK {
 		a.By = serverID(x.body)
 	}
 	switch a.By {
 	case 0:
+		a.Identity = NoEtcd
 	case m:
 		a.Identity = TheMember
 	default:
 		a.Identity = AnotherMember
 	}
-	l.checked = identityCheck{a, 0, m}
+	l.checked = identityCheck{Answer: a, member: m}
 	l.mayServeV2 = strings.Contains(x.body, `etcd_server_version{server_version="3.5.`)
 	return a, nil
 }

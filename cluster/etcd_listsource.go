@@ -23,7 +23,9 @@ func withListSource(ctx context.Context, ep string, clusterID ID) context.Contex
 // member list yet. If all endpoints are down, a join reaches the cluster only through this host's server.
 func (e *EtcdClient) loginAtListSource(ctx context.Context, seen seenCluster) []attempt[*pb.AuthenticateResponse] {
 	source, _ := ctx.Value(listSourceKey{}).(listSource)
-	if seen.ClusterID != 0 || source.clusterID == 0 || slices.Contains(e.c.Endpoints(), source.ep) {
+	hasSeenList := seen.ClusterID != 0
+	canCheckCluster := source.clusterID != 0 // otherwise the password could reach another cluster
+	if hasSeenList || !canCheckCluster || slices.Contains(e.c.Endpoints(), source.ep) {
 		return nil
 	}
 	return []attempt[*pb.AuthenticateResponse]{e.loginAt(source.ep, source.clusterID)}

@@ -38,7 +38,8 @@ func (e *EtcdClient) Metrics(ctx context.Context, at Target) (Metrics, error) {
 	if at.MetricsURL != "" {
 		from = []string{at.MetricsURL}
 	}
-	return queryMember(ctx, at, from, func(m Metrics) ID { return m.ServerID }, func(ctx context.Context, url string) (Metrics, error) {
+	exportedBy := func(m Metrics) ID { return m.ServerID }
+	return queryMember(ctx, at, from, exportedBy, func(ctx context.Context, url string) (Metrics, error) {
 		body, err := e.getFromClientPort(ctx, url, "/metrics")
 		return parseMetrics(string(body)), err
 	})
@@ -82,7 +83,10 @@ func (m *Metrics) addPeerSample(name, labels string, value float64) {
 		m.Received += uint64(value)
 		m.peer(labelID(labels, "From"), func(p *Peer) { p.Received += uint64(value) })
 	case "etcd_network_active_peers":
-		m.peer(labelID(labels, "Remote"), func(p *Peer) { p.Met, p.Active = true, p.Active || value > 0 })
+		m.peer(labelID(labels, "Remote"), func(p *Peer) {
+			p.Met = true
+			p.Active = p.Active || value > 0
+		})
 	case "etcd_network_disconnected_peers_total":
 		m.peer(labelID(labels, "Remote"), func(p *Peer) { p.Disconnected += uint64(value) })
 	case "etcd_network_snapshot_send_inflights_total":

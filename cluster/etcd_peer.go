@@ -52,7 +52,9 @@ func (e *EtcdClient) Read(ctx context.Context, through Target) (ReadAnswer, erro
 		answer, err := firstSuccess(ctx, through.PeerURLs, func(ctx context.Context, url string) (ReadAnswer, error) {
 			return e.readPeer(ctx, url, through)
 		})
-		if err != nil && !e.mayBypassPeer(err) || answer.Way != "" {
+		served := answer.Way != ""
+		finalError := err != nil && !e.mayBypassPeer(err)
+		if served || finalError {
 			return answer, err
 		}
 	}
@@ -83,7 +85,13 @@ func (e *EtcdClient) readPeer(ctx context.Context, url string, t Target) (ReadAn
 	case x.Status != http.StatusOK:
 		return ReadAnswer{}, &Unready{Status: x.Status, Text: x.body}
 	}
-	answer := ReadAnswer{Way: "peer", URL: url, Conn: x.conn, Version: identity.Version, Downgrading: strings.TrimSpace(x.body) == "true"}
+	answer := ReadAnswer{
+		Way:         "peer",
+		URL:         url,
+		Conn:        x.conn,
+		Version:     identity.Version,
+		Downgrading: strings.TrimSpace(x.body) == "true",
+	}
 	err = answer.ClusterID.UnmarshalText([]byte(x.ClusterID))
 	return answer, err
 }
@@ -102,11 +110,16 @@ func (e *EtcdClient) readHealth(ctx context.Context, way, url string, t Target) 
 	case x.Status == http.StatusNotFound:
 		return ReadAnswer{}, fmt.Errorf("%s/health: %w", url, errNoPath)
 	}
-	var health struct{ Health string }
-	if x.Status != http.StatusOK || json.Unmarshal([]byte(x.body), &health) != nil || health.Health != "true" {
+	if x.Status != http.StatusOK || !reportsHealthy(x.body) {
 		return ReadAnswer{}, &Unready{Status: x.Status, Text: x.body}
 	}
 	return ReadAnswer{Way: way, URL: url, Conn: x.conn}, nil
+}
+
+// reportsHealthy reports whether body is a positive response to /health.
+func reportsHealthy(body string) bool {
+	var response struct{ Health string }
+	return json.Unmarshal([]byte(body), &response) == nil && response.Health == "true"
 }
 
 // PeerMembers implements [Client].
@@ -122,23 +135,33 @@ func (e *EtcdClient) PeerMembers(ctx context.Context, at Target) (List, error) {
 		case x.Status != http.StatusOK:
 			return List{}, &Unready{Status: x.Status, Text: x.body}
 		}
-		var members []struct {
-			ID         uint64   `json:"id"`
-			Name       string   `json:"name"`
-			PeerURLs   []string `json:"peerURLs"`
-			ClientURLs []string `json:"clientURLs"`
-			IsLearner  bool     `json:"isLearner"`
-		}
-		if err := json.Unmarshal([]byte(x.body), &members); err != nil {
+		members, err := parsePeerMembers(x.body)
+		if err != nil {
 			return List{}, fmt.Errorf("%s/members: %w", peerURL, err)
 		}
-		l := List{By: at.ID}
-		for _, m := range members {
-			l.Members = append(l.Members, Member{ID: ID(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, Learner: m.IsLearner})
-		}
+		l := List{By: at.ID, Members: members}
 		err = l.ClusterID.UnmarshalText([]byte(x.ClusterID))
 		return l, err
 	})
+}
+
+// parsePeerMembers parses a peer port's response to /members.
+func parsePeerMembers(body string) ([]Member, error) {
+	var entries []struct {
+		ID         uint64   `json:"id"`
+		Name       string   `json:"name"`
+		PeerURLs   []string `json:"peerURLs"`
+		ClientURLs []string `json:"clientURLs"`
+		IsLearner  bool     `json:"isLearner"`
+	}
+	if err := json.Unmarshal([]byte(body), &entries); err != nil {
+		return nil, err
+	}
+	var members []Member
+	for _, m := range entries {
+		members = append(members, Member{ID: ID(m.ID), Name: m.Name, PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, Learner: m.IsLearner})
+	}
+	return members, nil
 }
 
 const maxBodySize = 8 << 20
@@ -204,11 +227,13 @@ func (e *EtcdClient) Ask(ctx context.Context, peerURL string) ([]Reply, error) {
 		return nil, ErrNotOffered
 	}
 	clients := e.eachAddress(ctx, peerURL)
-	replies, errs := make([][]Reply, len(clients)), make([]error, len(clients))
+	replies := make([][]Reply, len(clients))
+	errs := make([]error, len(clients))
 	var wg sync.WaitGroup
 	for i, c := range clients {
 		wg.Go(func() {
-			if replies[i], errs[i] = probePeerURL(ctx, c, peerURL); c != e.peer {
+			replies[i], errs[i] = probePeerURL(ctx, c, peerURL)
+			if c != e.peer { // the client was created for this call
 				c.CloseIdleConnections()
 			}
 		})
@@ -263,11 +288,11 @@ func sendPeerRequest(ctx context.Context, c *http.Client, method, peerURL, path 
 	if err != nil {
 		return Reply{}, err
 	}
-	for name, value := range map[string]string{
-		"X-Server-From": "0", "X-Server-Version": "3.5.0", "X-Min-Cluster-Version": "3.0.0", "X-Etcd-Cluster-ID": "0", "X-Raft-To": "0",
-	} {
-		req.Header.Set(name, value)
-	}
+	req.Header.Set("X-Server-From", "0")
+	req.Header.Set("X-Server-Version", "3.5.0")
+	req.Header.Set("X-Min-Cluster-Version", "3.0.0")
+	req.Header.Set("X-Etcd-Cluster-ID", "0")
+	req.Header.Set("X-Raft-To", "0")
 	resp, _, err := roundTrip(c, req)
 	if err != nil {
 		return Reply{}, classify.Normalise(ctx, err)
@@ -277,6 +302,10 @@ func sendPeerRequest(ctx context.Context, c *http.Client, method, peerURL, path 
 }
 
 func replyOf(resp *http.Response) Reply {
-	h := resp.Header
-	return Reply{Status: resp.StatusCode, Version: h.Get("X-Server-Version"), ClusterID: h.Get("X-Etcd-Cluster-ID"), Server: h.Get("Server")}
+	return Reply{
+		Status:    resp.StatusCode,
+		Version:   resp.Header.Get("X-Server-Version"),
+		ClusterID: resp.Header.Get("X-Etcd-Cluster-ID"),
+		Server:    resp.Header.Get("Server"),
+	}
 }

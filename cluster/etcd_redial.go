@@ -54,7 +54,8 @@ func (c *conns) retireIf(matches func(ep string, l *pooledConn) bool) {
 			continue
 		}
 		delete(c.open, ep)
-		if l.dropped = true; l.users == 0 {
+		l.dropped = true
+		if l.users == 0 {
 			l.close()
 		}
 	}
@@ -74,8 +75,10 @@ func (c *conns) recordCall(ep string, l *pooledConn, took time.Duration, timedOu
 		l.unanswered = unanswered{}
 		return
 	}
-	l.unanswered = unanswered{l.unanswered.calls + 1, l.unanswered.waited + took}
-	if l.unanswered.calls >= 2 && l.unanswered.waited >= c.timeout/2 && l.checking.CompareAndSwap(false, true) {
+	l.unanswered.calls++
+	l.unanswered.waited += took
+	mayBeLost := l.unanswered.calls >= 2 && l.unanswered.waited >= c.timeout/2
+	if mayBeLost && l.checking.CompareAndSwap(false, true) {
 		l.unanswered = unanswered{}
 		go c.retireIfLost(ep, l)
 	}
@@ -89,17 +92,25 @@ func (c *conns) recordCall(ep string, l *pooledConn, took time.Duration, timedOu
 // connection that sends pings while it is idle.
 func (c *conns) retireIfLost(ep string, l *pooledConn) {
 	defer l.checking.Store(false)
-	silent, responded := context.WithTimeout(l.life, 5*c.timeout)
-	defer responded()
+	// A response on l cancels ctx, which ends the check.
+	ctx, cancel := context.WithTimeout(l.life, 5*c.timeout)
+	defer cancel()
 	go func() {
-		defer responded()
+		defer cancel()
 		// A gRPC server rejects an unknown method at once, even without a quorum or a valid token.
-		_ = l.conn.Invoke(silent, "/etcdjoin.Connection/Check", &pb.StatusRequest{}, &pb.StatusResponse{})
+		_ = l.conn.Invoke(ctx, "/etcdjoin.Connection/Check", &pb.StatusRequest{}, &pb.StatusResponse{})
 	}()
-	if pace.Sleep(silent, c.timeout/4) && c.acceptsNew(silent, ep) && pace.Sleep(silent, c.timeout/2) {
-		l.end(errConnLost)
-		c.retire(l)
+	if !pace.Sleep(ctx, c.timeout/4) {
+		return
 	}
+	if !c.acceptsNew(ctx, ep) {
+		return // the server itself may be slow or frozen
+	}
+	if !pace.Sleep(ctx, c.timeout/2) { // a server that has just recovered needs time to respond on l too
+		return
+	}
+	l.end(errConnLost)
+	c.retire(l)
 }
 
 // acceptsNew reports whether the server completes the handshake of a new connection.
@@ -117,8 +128,11 @@ func awaitReady(ctx context.Context, conn *grpc.ClientConn) bool {
 	conn.Connect()
 	for {
 		state := conn.GetState()
-		if state == connectivity.Ready || hasFailed(state) || !conn.WaitForStateChange(ctx, state) {
-			return state == connectivity.Ready
+		if state == connectivity.Ready {
+			return true
+		}
+		if hasFailed(state) || !conn.WaitForStateChange(ctx, state) {
+			return false
 		}
 	}
 }

@@ -1,16 +1,12 @@
 package cluster
 
 import (
-	"cmp"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -59,7 +55,8 @@ var exitAdvice = []struct{ message, hint string }{
 	{"detected disallowed v2 WAL", v2Leftovers},
 	{"non-metadata legacy v2 request", v2Leftovers},
 	{"disallowed custom content in v2store", v2Leftovers},
-	{"unmarshal should never fail", "this release cannot read log entries of etcd 3.5: start the member with 3.6, or with 3.7.4 or a later 3.7"},
+	{"unmarshal should never fail", "this release cannot read log entries of etcd 3.5: " +
+		"start the member with 3.6, or with 3.7.4 or a later 3.7"},
 	{"invalid downgrade", "the data is from a newer minor release: start the member with that release"},
 	{countMismatchLog, "call Join again: etcd started with an outdated member list"},
 	{"couldn't find local name", "start etcd with the name and initial cluster from StartSpec"},
@@ -148,8 +145,11 @@ const countMismatchLog = "member count is unequal"
 func (e *ExitError) lacksClusterVersion() bool {
 	run := lastRun(e.Output)
 	contains := func(message string) bool { return strings.Contains(run, message) }
-	return contains("incompatible with current running cluster") && !slices.ContainsFunc(versionMismatchLogs, contains) &&
-		(contains(undecided) || contains("failed to get version") || contains("cannot get the version"))
+	// etcd logs the same fatal message for a missing version and for a real mismatch.
+	if !contains("incompatible with current running cluster") || slices.ContainsFunc(versionMismatchLogs, contains) {
+		return false
+	}
+	return contains(undecided) || contains("failed to get version") || contains("cannot get the version")
 }
 
 // LostLog reports whether the server exited because its raft log lacks entries that it had
@@ -158,103 +158,10 @@ func (e *ExitError) LostLog() bool { return strings.Contains(lastRun(e.Output), 
 
 // Is matches member.ErrNotLive, and member.ErrDataDamaged if the server exited on a damaged database or log.
 func (e *ExitError) Is(target error) bool {
-	return target == reason.ErrNotLive || target == reason.ErrDataDamaged && e.damagedData()
-}
-
-// lastRun is the output of the last run in a log that may hold several, in etcd's default log format.
-func lastRun(output string) string {
-	output = consoleToJSON(output)
-	for _, marker := range []string{`"msg":"Running: "`, "etcdmain: etcd Version: "} { // startup message of 3.5 and later, and of older releases
-		if i := strings.LastIndex(output, marker); i >= 0 {
-			return output[strings.LastIndex(output[:i], "\n")+1:]
-		}
+	if target == reason.ErrDataDamaged {
+		return e.damagedData()
 	}
-	return output
-}
-
-// severity ranks log lines by how well they explain an exit.
-type severity int
-
-const (
-	routineLine severity = iota
-	plainLine            // not in etcd's log format, for example from a shell
-	errorLine
-	fatalLine
-	crashLine // from the Go runtime or the flag parser
-)
-
-// logLine is one line of a server's output.
-type logLine struct{ Level, Msg, Error, Panic string }
-
-func parseLogLine(text string) (logLine, severity) {
-	var line logLine
-	if json.Unmarshal([]byte(text), &line) != nil {
-		return logLine{Msg: text}, textSeverity(text)
-	}
-	switch {
-	case line.Level == "fatal", line.Level == "panic":
-		return line, fatalLine
-	case line.Level == "info", line.Level == "debug", line.rejectsClient():
-		return line, routineLine
-	case line.Level == "error", line.Error != "":
-		return line, errorLine
-	}
-	return line, routineLine
-}
-
-// textSeverity ranks a line that is not JSON. etcd 3.4 marks the level with a letter, as in " E | ".
-func textSeverity(text string) severity {
-	switch {
-	case strings.HasPrefix(text, "panic: "), strings.HasPrefix(text, "fatal error: "), strings.HasPrefix(text, "flag provided but not defined"), strings.HasPrefix(text, "invalid value "):
-		return crashLine
-	case strings.Contains(text, " C | "):
-		return fatalLine
-	case strings.Contains(text, " E | "):
-		return errorLine
-	case text == "", strings.Contains(text, " I | "), strings.HasSuffix(text, "}"): // the output can begin inside a JSON line
-		return routineLine
-	}
-	return plainLine
-}
-
-func (l logLine) rejectsClient() bool { return strings.HasPrefix(l.Msg, "rejected connection") }
-
-func (l logLine) String() string {
-	if detail := cmp.Or(l.Error, l.Panic); detail != "" {
-		return l.Msg + ": " + detail
-	}
-	return l.Msg
-}
-
-// exitCause returns the line that explains an exit: the first panic or fatal line, otherwise the
-// last error, otherwise the plain text. Since 3.6, a panic is followed by another without the cause.
-func exitCause(output string) string {
-	run := lastRun(output)
-	if strings.Contains(run, wasRemoved) {
-		return wasRemoved
-	}
-	var cause, outgoingTLS, incomingTLS string
-	var plain []string
-	worst := errorLine
-	for text := range strings.Lines(run) {
-		line, rank := parseLogLine(strings.TrimSpace(text))
-		if rank == plainLine {
-			plain = append(plain, line.Msg)
-		} else if worst == fatalLine && strings.HasPrefix("panic: "+cause, line.Msg+": ") { // the runtime repeats etcd's message without its error
-			cause, worst = "panic: "+cause, crashLine
-		} else if rank > worst || rank == errorLine && worst == errorLine {
-			cause, worst = line.String(), rank
-		}
-		if refused := classify.TLSRefused(errors.New(line.Error)); refused && line.rejectsClient() {
-			incomingTLS = line.Error
-		} else if refused {
-			outgoingTLS = line.Error
-		}
-	}
-	if why := cmp.Or(outgoingTLS, incomingTLS); why != "" && strings.Contains(cause, "cluster info") {
-		cause += "; before that: " + why // the fatal line omits why no peer responded
-	}
-	return cmp.Or(cause, strings.Join(plain, "; "))
+	return target == reason.ErrNotLive
 }
 
 // shortenCause limits text to 300 characters. It keeps the end, where a wrapped error has its cause.
@@ -270,7 +177,8 @@ func shortenCause(text string) string {
 // cause returns the output that explains the exit. If a signal killed the server, error-level lines are
 // ignored, because etcd logs some during every healthy start.
 func (e *ExitError) cause() string {
-	if killed := e.Code == -1 || e.Code == 137 || e.Code == 143; !killed || e.Removed() {
+	killed := e.Code == -1 || e.Code == 137 || e.Code == 143
+	if !killed || e.Removed() {
 		return exitCause(e.Output)
 	}
 	var rest strings.Builder
@@ -293,7 +201,9 @@ func portAdvice(output string) string {
 	if port := takenPort.FindStringSubmatch(output); port != nil {
 		var named []string
 		for _, name := range append(settings, "listen-client-http-urls") {
-			if regexp.MustCompile(name + `(":\[("[^"]*",)*"|=)[^"]*:` + port[1] + `[",]`).MatchString(output) {
+			// The log shows a setting as name":["URL","URL"] or as name=URL,URL.
+			withPort := regexp.MustCompile(name + `(":\[("[^"]*",)*"|=)[^"]*:` + port[1] + `[",]`)
+			if withPort.MatchString(output) {
 				named = append(named, name)
 			}
 		}

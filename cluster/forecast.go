@@ -30,7 +30,7 @@ type Forecast struct {
 	QuorumAfter int    `json:"quorumAfter"`
 	Live        int    `json:"live"`
 	LiveAfter   int    `json:"liveAfter"`             // live voters after the change if the new voter fails
-	Margin      int    `json:"margin"`                // further failures tolerated; negative if fewer voters than the quorum are live or reachable
+	Margin      int    `json:"margin"`                // further failures tolerated; negative without a quorum of live, reachable voters
 	Unseen      bool   `json:"unseen,omitempty"`      // the cluster has a quorum, but this host reaches fewer voters than that
 	MarginAfter int    `json:"marginAfter"`           // Margin after the change if the new member is alive
 	Worst       int    `json:"worst"`                 // Margin after the change if the new member fails; negative if the quorum is lost
@@ -70,7 +70,8 @@ func (f Forecast) String() string {
 	default:
 		text += fmt.Sprintf("tolerated failures: %d", f.Worst)
 	}
-	if f.Refused != "" && (f.Change != ToRemove || f.Safe()) { // for an unsafe removal, the text already has the cause
+	unsafeRemoval := f.Change == ToRemove && !f.Safe() // the text already has the cause
+	if f.Refused != "" && !unsafeRemoval {
 		text += "; etcd will refuse: " + f.Refused
 	}
 	return text
@@ -85,22 +86,32 @@ func Foresee(s Snapshot, change Change, m Member) Forecast {
 	if change == ToRemove && subject.Ghost { // the member is absent from raft, so raft's voters stay the same
 		n = len(s.where(func(v Seen) bool { return v.Voting() && !v.Ghost }))
 	}
-	f := Forecast{Change: change, Voters: n, VotersAfter: n, Quorum: quorum(n), Live: live, LiveAfter: live, Margin: live - quorum(n)}
+	f := Forecast{
+		Change:      change,
+		Voters:      n,
+		VotersAfter: n,
+		Quorum:      quorum(n),
+		Live:        live,
+		LiveAfter:   live,
+		Margin:      live - quorum(n),
+	}
 	f.Unseen = f.Margin < 0 && !s.NoQuorum
-	after := live
+	newVoters := 0
 	switch change {
 	case ToAddVoter, ToPromote:
-		f.VotersAfter, after = n+1, live+1
+		newVoters = 1
+		f.VotersAfter++
 	case ToRemove:
 		if !m.Learner && !subject.Ghost {
-			f.VotersAfter = n - 1
+			f.VotersAfter--
 			if s.InContact(subject) {
-				f.LiveAfter, after = live-1, live-1
+				f.LiveAfter--
 			}
 		}
 	}
 	f.QuorumAfter = quorum(f.VotersAfter)
-	f.MarginAfter, f.Worst = after-f.QuorumAfter, f.LiveAfter-f.QuorumAfter
+	f.Worst = f.LiveAfter - f.QuorumAfter
+	f.MarginAfter = f.Worst + newVoters
 	f.Refused, f.RemoveFirst = serverRefuses(s, change, m)
 	return f
 }
@@ -113,7 +124,8 @@ func serverRefuses(s Snapshot, change Change, m Member) (why string, removeFirst
 	started := len(s.where(func(v Seen) bool { return !v.Learner && v.Started() }))
 	switch change {
 	case ToAddVoter:
-		if started < quorum(n+1) && !(n == 1 && started == 1) {
+		onlyVoter := n == 1 && started == 1 // etcd always lets such a cluster add its second voter
+		if started < quorum(n+1) && !onlyVoter {
 			return fmt.Sprintf("started voters: %d, required: %d", started, quorum(n+1)), false
 		}
 		return disconnected(s, n, live)
@@ -136,7 +148,8 @@ func disconnected(s Snapshot, n, live int) (why string, removeFirst bool) {
 	if s.leaderVersion().Can(version.QuorumAddCheck) {
 		need = min(n, quorum(n+1))
 	}
-	if live >= need || live < quorum(n) && !s.NoQuorum { // enough voters, or this host reaches too few to judge
+	reachesTooFewToJudge := live < quorum(n) && !s.NoQuorum // the quorum proves that more voters are connected
+	if live >= need || reachesTooFewToJudge {
 		return "", false
 	}
 	why = fmt.Sprintf("%d of %d voters are connected, etcd requires %d", live, n, need)

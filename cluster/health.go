@@ -55,21 +55,31 @@ func (s Snapshot) checkLag(m Seen) error {
 // most of those voters agree with m. The majority is not always right: it may have lost a write.
 func (s Snapshot) checkRevision(m Seen) error {
 	st := m.Status
-	peers := s.where(func(v Seen) bool {
-		return v.Voting() && s.InContact(v) && v.Status.Revision != 0 && v.Status.Applied == st.Applied
-	})
-	others := slices.DeleteFunc(slices.Clone(peers), func(v Seen) bool { return v.Status.Revision == st.Revision })
-	if st.Revision == 0 || st.Applied == 0 || len(others) == 0 || 2*len(others) < len(peers) {
+	if st.Revision == 0 || st.Applied == 0 { // not reported
 		return nil
 	}
-	return fmt.Errorf("%s holds different data than %s: revision %d instead of %d at raft index %d", m, others[0], st.Revision, others[0].Status.Revision, st.Applied)
+	atSameIndex := s.where(func(v Seen) bool {
+		return v.Voting() && s.InContact(v) && v.Status.Revision != 0 && v.Status.Applied == st.Applied
+	})
+	differing := slices.DeleteFunc(slices.Clone(atSameIndex), func(v Seen) bool { return v.Status.Revision == st.Revision })
+	mostAgree := 2*len(differing) < len(atSameIndex)
+	if len(differing) == 0 || mostAgree {
+		return nil
+	}
+	return fmt.Errorf("%s holds different data than %s: revision %d instead of %d at raft index %d",
+		m, differing[0], st.Revision, differing[0].Status.Revision, st.Applied)
 }
 
 // recheckStatus requests the status of voters again that seem to lag or to hold different data. Both can be
 // an effect of timing: voters respond at different times, and read their revision before their index.
 func (l *Looker) recheckStatus(ctx context.Context, s Snapshot) {
-	differ := s.checkVoters(s.checkRevision) != nil
-	suspects := s.where(func(m Seen) bool { return m.Voting() && m.Way == ClientPort && (differ || s.checkLag(m) != nil) })
+	revisionsDiffer := s.checkVoters(s.checkRevision) != nil
+	suspects := s.where(func(m Seen) bool {
+		if !m.Voting() || m.Way != ClientPort {
+			return false
+		}
+		return revisionsDiffer || s.checkLag(m) != nil
+	})
 	if len(suspects) == 0 {
 		return
 	}
@@ -77,9 +87,14 @@ func (l *Looker) recheckStatus(ctx context.Context, s Snapshot) {
 	defer cancel()
 	pace.Sleep(ctx, l.Reach.EndpointTimeout/20)
 	for _, m := range suspects {
-		if again, err := l.byClientPort(ctx, m.Target, s.ClusterID); err == nil {
-			st := &s.Members[slices.IndexFunc(s.Members, func(v Seen) bool { return v.ID == m.ID })].Status
-			st.Index, st.Applied, st.Revision = again.status.Index, again.status.Applied, again.status.Revision
+		again, err := l.byClientPort(ctx, m.Target, s.ClusterID)
+		if err != nil {
+			continue
 		}
+		i := slices.IndexFunc(s.Members, func(v Seen) bool { return v.ID == m.ID })
+		st := &s.Members[i].Status // shared with the caller's snapshot
+		st.Index = again.status.Index
+		st.Applied = again.status.Applied
+		st.Revision = again.status.Revision
 	}
 }

@@ -67,8 +67,18 @@ type memberProbe struct {
 // before the first Look. The caller must call Close.
 func NewLooker(ctx context.Context, client Client, wake func()) *Looker {
 	ctx, cancel := context.WithCancel(ctx)
-	l := &Looker{Reach: client.Reach(), client: client, wake: wake, ctx: ctx, cancel: cancel, probes: map[ID]*memberProbe{}, led: map[ID]bool{}, voted: map[ID]time.Time{}}
-	l.ghosts, l.v2 = ghostCheck{ghost: map[ID]bool{}, failures: map[ID]int{}}, map[ID]*v2Check{}
+	l := &Looker{
+		Reach:  client.Reach(),
+		client: client,
+		wake:   wake,
+		ctx:    ctx,
+		cancel: cancel,
+		probes: map[ID]*memberProbe{},
+		led:    map[ID]bool{},
+		voted:  map[ID]time.Time{},
+		ghosts: ghostCheck{ghost: map[ID]bool{}, failures: map[ID]int{}},
+		v2:     map[ID]*v2Check{},
+	}
 	l.Reach.EndpointTimeout = cmp.Or(l.Reach.EndpointTimeout, endpointTimeout)
 	return l
 }
@@ -82,23 +92,29 @@ func (l *Looker) Close() {
 // Look reads the cluster once. If fresh is true, it waits for all voters, up to one EndpointTimeout
 // in total. The first read is always fresh.
 func (l *Looker) Look(ctx context.Context, fresh bool) (Snapshot, error) {
-	if l.Last.At.IsZero() {
+	if !l.hasSnapshot() {
 		return l.firstRead(ctx)
 	}
 	return l.readUntilOneLeader(ctx, fresh)
 }
 
+// hasSnapshot reports whether Last holds the result of an earlier read.
+func (l *Looker) hasSnapshot() bool { return !l.Last.At.IsZero() }
+
 // firstRead performs the first read. In parallel, it checks that all of the caller's endpoints
 // belong to one cluster, because all later requests rely on that.
 func (l *Looker) firstRead(ctx context.Context) (Snapshot, error) {
-	readCtx, stop := context.WithCancel(ctx)
-	defer stop()
-	compareCtx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	expected, awaitComparison := l.Of, l.compareEndpoints(compareCtx, stop)
+	readCtx, stopRead := context.WithCancel(ctx)
+	defer stopRead()
+	compareCtx, stopComparison := context.WithCancel(ctx)
+	defer stopComparison()
+	expected := l.Of
+	awaitComparison := l.compareEndpoints(compareCtx, stopRead)
 	_, err := l.readUntilOneLeader(readCtx, true)
-	if err != nil && readCtx.Err() == nil && !errors.Is(err, reason.ErrWrongCluster) {
-		cancel()
+	// The comparison has the better error if it has stopped the read, or if a wrong cluster has responded.
+	needsComparison := err == nil || readCtx.Err() != nil || errors.Is(err, reason.ErrWrongCluster)
+	if !needsComparison {
+		stopComparison()
 	}
 	endpoints, mismatch := awaitComparison()
 	if mismatch != nil && compareCtx.Err() == nil {
@@ -114,7 +130,8 @@ func (l *Looker) firstRead(ctx context.Context) (Snapshot, error) {
 		}
 		return Snapshot{}, l.explainOwnEndpoints(err)
 	}
-	if l.recordEndpoints(endpoints) {
+	gainedAccess := l.recordEndpoints(endpoints)
+	if gainedAccess {
 		if _, err := l.readUntilOneLeader(ctx, true); err != nil {
 			return Snapshot{}, err
 		}
@@ -130,7 +147,8 @@ func (l *Looker) firstRead(ctx context.Context) (Snapshot, error) {
 // another history of the cluster.
 func (l *Looker) readUntilOneLeader(ctx context.Context, fresh bool) (Snapshot, error) {
 	before := l.Last
-	for began := time.Now(); ; fresh = true {
+	began := time.Now()
+	for {
 		s, err := l.readOnce(ctx, fresh)
 		if err != nil {
 			return s, err
@@ -147,6 +165,7 @@ func (l *Looker) readUntilOneLeader(ctx context.Context, fresh bool) (Snapshot, 
 		if !pace.Sleep(ctx, waited/10+5*time.Millisecond) {
 			return Snapshot{}, ctx.Err()
 		}
+		fresh = true
 	}
 }
 
@@ -171,10 +190,11 @@ func checkSingleLeader(s Snapshot) error {
 	return reason.WithHint(reason.Of(reason.ErrDiverged, "the cluster has split: %s", strings.Join(reports, "; ")), splitClusterHint)
 }
 
+// readOnce reads the member list and the members' status, and stores the snapshot in l.Last.
 func (l *Looker) readOnce(ctx context.Context, fresh bool) (Snapshot, error) {
 	l.Coming = false
 	list, listErr := l.list(ctx)
-	if list.ClusterID == 0 {
+	if list.ClusterID == 0 { // no server has returned a list
 		return Snapshot{}, listErr
 	}
 	switch {
@@ -185,17 +205,20 @@ func (l *Looker) readOnce(ctx context.Context, fresh bool) (Snapshot, error) {
 	}
 	l.Of = list.ClusterID
 	l.syncProbes(list)
-	if fresh || listErr != nil || !l.statusReusable() {
+	linearizable := listErr == nil
+	if fresh || !linearizable || !l.statusReusable() {
 		l.awaitStatus(ctx, list, fresh)
 	}
 	if err := ctx.Err(); err != nil {
 		return Snapshot{}, err
 	}
 	l.Last = l.snapshot(list, fresh)
-	if l.Coming = listErr != nil && l.Last.led(); l.Coming {
+	if !linearizable && l.Last.led() {
+		l.Coming = true
 		return Snapshot{}, reason.Because(reason.ErrNoList, listErr)
 	}
-	if l.Last.NoQuorum = listErr != nil; fresh {
+	l.Last.NoQuorum = !linearizable
+	if fresh {
 		l.recheckStatus(ctx, l.Last)
 	}
 	l.markGhosts(ctx, &l.Last, list.By)
@@ -234,7 +257,7 @@ func (l *Looker) list(ctx context.Context) (List, error) {
 func (l *Looker) listSources() []Target {
 	var targets []Target
 	for _, m := range l.Last.Witnesses() {
-		if m.Started() && m.Status.ID != 0 {
+		if m.Started() && m.hasStatus() {
 			targets = append(targets, m.Target)
 		}
 	}
@@ -251,18 +274,18 @@ func (l *Looker) syncProbes(list List) {
 	for _, m := range list.Members {
 		listed[m.ID] = true
 		t := l.Target(m)
-		w, ok := l.probes[m.ID]
-		if ok && sameTarget(w.target, t) {
-			w.target.Member = m
+		old, running := l.probes[m.ID]
+		if running && sameTarget(old.target, t) {
+			old.target.Member = m
 			continue
 		}
 		since, seen := l.Since[m.ID]
 		if !seen {
 			since = time.Now()
 		}
-		if ok {
-			since = w.since
-			w.stop()
+		if running {
+			since = old.since
+			old.stop()
 		}
 		l.probes[m.ID] = l.startProbe(t, list.ClusterID, since)
 	}
@@ -275,7 +298,11 @@ func (l *Looker) syncProbes(list List) {
 }
 
 func sameTarget(a, b Target) bool {
-	return a.ClusterID == b.ClusterID && slices.Equal(a.ClientURLs, b.ClientURLs) && a.MetricsURL == b.MetricsURL && slices.Equal(a.PeerURLs, b.PeerURLs) && slices.Equal(a.Known, b.Known)
+	return a.ClusterID == b.ClusterID &&
+		a.MetricsURL == b.MetricsURL &&
+		slices.Equal(a.ClientURLs, b.ClientURLs) &&
+		slices.Equal(a.PeerURLs, b.PeerURLs) &&
+		slices.Equal(a.Known, b.Known)
 }
 
 // Target returns m with the URLs to dial for it.
@@ -286,16 +313,23 @@ func (l *Looker) Target(m Member) Target {
 	} else if onlyLocal(m) {
 		t.Known = l.known[m.ID]
 	}
-	if peerurl.SameSet(m.PeerURLs, l.Ours) {
+	if l.onThisHost(m) {
 		t.MetricsURL = l.MetricsURL
 	}
 	return t
 }
 
+// onThisHost reports whether m has the peer URLs of this host's member.
+func (l *Looker) onThisHost(m Member) bool { return peerurl.SameSet(m.PeerURLs, l.Ours) }
+
 func (l *Looker) startProbe(t Target, cluster ID, since time.Time) *memberProbe {
 	ctx, stop := context.WithCancel(l.ctx)
-	return &memberProbe{target: t, since: since, stop: stop,
-		status: probe.New(ctx, &l.wg, l.wake, nil, l.lifeProbe(t, cluster))}
+	return &memberProbe{
+		target: t,
+		since:  since,
+		stop:   stop,
+		status: probe.New(ctx, &l.wg, l.wake, nil, l.lifeProbe(t, cluster)),
+	}
 }
 
 // statusReusable reports whether a leader is known and every status is younger than ReuseStatus.
@@ -317,13 +351,15 @@ func (l *Looker) awaitStatus(ctx context.Context, list List, fresh bool) {
 	pending := map[ID]<-chan struct{}{}
 	for _, m := range list.Members {
 		w := l.probes[m.ID]
-		w.requested, pending[m.ID] = time.Now(), w.status.Request()
+		w.requested = time.Now()
+		pending[m.ID] = w.status.Request()
 	}
 	if fresh {
 		for _, m := range list.Members {
-			if done := pending[m.ID]; done != nil && !m.Learner && !l.ownPortPending(m) && !l.hung(m.ID) {
-				wait(bounded, done)
+			if m.Learner || l.ownPortPending(m) || l.hung(m.ID) {
+				continue
 			}
+			wait(bounded, pending[m.ID])
 		}
 		return
 	}
@@ -343,7 +379,7 @@ func (l *Looker) hung(id ID) bool {
 // the background probe waits for that port.
 func (l *Looker) ownPortPending(m Member) bool {
 	last, known := l.Last.ByID(m.ID)
-	return known && !last.Answered() && peerurl.SameSet(m.PeerURLs, l.Ours)
+	return known && !last.Answered() && l.onThisHost(m)
 }
 
 func wait(ctx context.Context, done <-chan struct{}) {
@@ -351,77 +387,6 @@ func wait(ctx context.Context, done <-chan struct{}) {
 	case <-ctx.Done():
 	case <-done:
 	}
-}
-
-func (l *Looker) snapshot(list List, fresh bool) Snapshot {
-	s := Snapshot{At: time.Now(), ClusterID: list.ClusterID, Fresh: fresh, Unused: l.Last.Unused, usable: l.Last.usable}
-	for _, m := range list.Members {
-		s.Members = append(s.Members, l.seen(m))
-	}
-	s.Leader = leaderOf(s)
-	s.Index = indexOf(s)
-	l.led[s.Leader] = true
-	for i, m := range s.Members {
-		s.Members[i].Led, s.Members[i].Voted = l.led[m.ID], l.becameVoter(m.Member, s.At)
-	}
-	return s
-}
-
-// becameVoter returns when m was first seen as a voter after being a learner or unlisted. It
-// returns zero if m was already a voter at the first read.
-func (l *Looker) becameVoter(m Member, now time.Time) time.Time {
-	at, known := l.voted[m.ID]
-	switch {
-	case m.Learner:
-		delete(l.voted, m.ID)
-	case !known && !l.Last.At.IsZero():
-		at = now
-		fallthrough
-	default:
-		l.voted[m.ID] = at
-	}
-	return at
-}
-
-func (l *Looker) seen(m Member) Seen {
-	w := l.probes[m.ID]
-	a := w.status.Latest()
-	s := Seen{Member: m, Target: w.target, Since: w.since, Status: a.Value.status, At: a.Value.respondedAt, Err: a.Err}
-	if a.Live(l.Reach.EndpointTimeout) {
-		s.Liveness, s.Way, s.Err = a.Value.liveness, a.Value.way, a.Value.clientErr
-	}
-	return s
-}
-
-// led reports whether the cluster has a leader, even an unidentified one. A voter found alive by
-// its peer port or the hook has just served a linearizable read, which needs a leader.
-func (s Snapshot) led() bool {
-	return s.Leader != 0 || slices.ContainsFunc(s.LiveVoters(), func(m Seen) bool { return m.Way != ClientPort })
-}
-
-// leaderOf returns the leader reported by the live voter with the highest term.
-func leaderOf(s Snapshot) ID {
-	var leader ID
-	var term uint64
-	for _, m := range s.LiveVoters() {
-		if m.Status.Leader != 0 && m.Status.Term >= term {
-			leader, term = m.Status.Leader, m.Status.Term
-		}
-	}
-	return leader
-}
-
-// indexOf returns the leader's commit index or, if the leader is unreachable, the highest one among
-// the voters.
-func indexOf(s Snapshot) uint64 {
-	var highest uint64
-	for _, m := range s.Witnesses() {
-		if m.ID == s.Leader && m.Status.ID != 0 {
-			return m.Status.Index
-		}
-		highest = max(highest, m.Status.Index)
-	}
-	return highest
 }
 
 // Revive restarts the Looker with a new context, so that a rollback can read the cluster after the

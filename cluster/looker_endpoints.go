@@ -57,8 +57,9 @@ func withUnusableEndpoints(err error, endpoints []Endpoint) error {
 	if len(problems) == 0 {
 		return err
 	}
-	return reason.WithHint(reason.WithText(err, reason.Shown("the cluster did not respond in time: "+strings.Join(problems, "; "))),
-		"check these servers; a deadline of 10 seconds suffices to identify all missing voters")
+	text := reason.Shown("the cluster did not respond in time: " + strings.Join(problems, "; "))
+	hint := "check these servers; a deadline of 10 seconds suffices to identify all missing voters"
+	return reason.WithHint(reason.WithText(err, text), hint)
 }
 
 // String returns the endpoint's URL and the cluster state that it reports.
@@ -79,30 +80,45 @@ func (e Endpoint) describeView() string {
 // list is ignored until it has applied the index committed: the commit index at which the endpoints
 // first differed.
 func checkOneCluster(responses []Endpoint, want ID, committed uint64) error {
-	var all, inContact []Endpoint
+	var responding, inContact []Endpoint
 	for _, e := range responses {
-		switch {
-		case e.Err != nil:
-		case e.whyUnusable() == "":
+		if e.Err != nil {
+			continue
+		}
+		responding = append(responding, e)
+		if e.whyUnusable() == "" {
 			inContact = append(inContact, e)
-			fallthrough
-		default:
-			all = append(all, e)
 		}
 	}
-	for _, e := range all {
-		if id := e.Status.ClusterID; id != all[0].Status.ClusterID || want != 0 && id != want {
-			return &EndpointsError{Endpoints: redactEndpoints(all), Want: want, why: reason.ErrWrongCluster}
+	if err := checkOneClusterID(responding, want); err != nil {
+		return err
+	}
+	return checkOneHistory(inContact, committed)
+}
+
+// checkOneClusterID checks that all endpoints report the cluster ID want or, if want is 0, the same ID.
+func checkOneClusterID(responding []Endpoint, want ID) error {
+	for _, e := range responding {
+		if e.Status.ClusterID != cmp.Or(want, responding[0].Status.ClusterID) {
+			return &EndpointsError{Endpoints: redactEndpoints(responding), Want: want, why: reason.ErrWrongCluster}
 		}
 	}
-	list := ""
+	return nil
+}
+
+// checkOneHistory checks that the endpoints report the same leader and, if they have applied the index
+// committed, the same member list.
+func checkOneHistory(inContact []Endpoint, committed uint64) error {
+	firstList := ""
 	for _, e := range inContact {
-		behind := e.Status.Behind(committed)
-		if !behind && list == "" {
-			list = e.List.String()
+		caughtUp := !e.Status.Behind(committed)
+		if caughtUp && firstList == "" {
+			firstList = e.List.String()
 		}
 		twin := slices.ContainsFunc(inContact, func(other Endpoint) bool { return e.isTwinOf(other, committed) })
-		if twin || e.Status.Leader != inContact[0].Status.Leader || !behind && e.List.String() != list {
+		otherLeader := e.Status.Leader != inContact[0].Status.Leader
+		otherList := caughtUp && e.List.String() != firstList
+		if twin || otherLeader || otherList {
 			return &EndpointsError{Endpoints: redactEndpoints(inContact), why: reason.ErrDiverged, twins: twin}
 		}
 	}
@@ -118,14 +134,15 @@ func (e Endpoint) isTwinOf(other Endpoint, committed uint64) bool {
 		return false
 	}
 	if st.ID == st.Leader { // a leader's commit index is the highest of its cluster
-		if committed == 0 && other.Status.ID == st.ID {
+		if committed == 0 && other.Status.ID == st.ID { // both endpoints claim to be the leader
 			committed = other.Status.Index
 		}
 		return st.Index != 0 && st.Index < committed
 	}
 	// A follower that only lags is listed by the others, or at least knows the same leader.
 	own, others := e.leaderURLs(), other.leaderURLs()
-	return !other.List.has(st.ID) && own != nil && others != nil && !slices.Equal(own, others)
+	leaderURLsDiffer := own != nil && others != nil && !slices.Equal(own, others)
+	return leaderURLsDiffer && !other.List.has(st.ID)
 }
 
 // leaderURLs returns the leader's peer URLs in the endpoint's member list; nil if it is not listed.
@@ -146,7 +163,8 @@ func redactEndpoints(responses []Endpoint) []Endpoint {
 		for j, m := range members {
 			members[j] = m.Shown()
 		}
-		shown[i].URL, shown[i].List.Members = reason.Shown(e.URL), members
+		shown[i].URL = reason.Shown(e.URL)
+		shown[i].List.Members = members
 	}
 	return shown
 }
@@ -156,7 +174,8 @@ func redactEndpoints(responses []Endpoint) []Endpoint {
 func sameCluster(endpoints []Endpoint, listed ID) error {
 	for _, e := range endpoints {
 		if e.Err == nil && e.Status.ClusterID != listed {
-			return reason.Of(reason.ErrWrongCluster, "%s belongs to cluster %s, but the member list came from cluster %s", reason.Shown(e.URL), e.Status.ClusterID, listed)
+			return reason.Of(reason.ErrWrongCluster, "%s belongs to cluster %s, but the member list came from cluster %s",
+				reason.Shown(e.URL), e.Status.ClusterID, listed)
 		}
 	}
 	return nil
@@ -202,9 +221,11 @@ func (e *EndpointsError) Error() string {
 // oneLeader reports whether the endpoints agree on the leader and differ only in their member
 // lists.
 func (e *EndpointsError) oneLeader() bool {
-	return errors.Is(e.why, reason.ErrDiverged) && !e.twins && !slices.ContainsFunc(e.Endpoints, func(ep Endpoint) bool {
-		return ep.Status.Leader != e.Endpoints[0].Status.Leader
-	})
+	if !errors.Is(e.why, reason.ErrDiverged) || e.twins {
+		return false
+	}
+	hasOtherLeader := func(ep Endpoint) bool { return ep.Status.Leader != e.Endpoints[0].Status.Leader }
+	return !slices.ContainsFunc(e.Endpoints, hasOtherLeader)
 }
 
 // Is matches [ErrWrongCluster] or [ErrDiverged].
@@ -228,10 +249,12 @@ const splitClusterHint = "choose the cluster to keep, stop the others, and use o
 func (l *Looker) compareEndpoints(ctx context.Context, onMismatch func()) func() ([]Endpoint, error) {
 	var responses []Endpoint
 	var err error
-	done, followed := make(chan struct{}), l.Last.ClusterID
+	followed := l.Last.ClusterID
+	done := make(chan struct{})
 	l.wg.Go(func() {
 		defer close(done)
-		if responses, err = l.awaitAgreement(ctx, followed); err != nil && ctx.Err() == nil {
+		responses, err = l.awaitAgreement(ctx, followed)
+		if err != nil && ctx.Err() == nil {
 			onMismatch()
 		}
 	})
@@ -258,19 +281,21 @@ func (l *Looker) awaitAgreement(ctx context.Context, followed ID) ([]Endpoint, e
 			return responses, ctx.Err()
 		}
 		for i, e := range responses {
-			responses[i].Err = cmp.Or(e.Err, List{ClusterID: e.Status.ClusterID}.checkClusterID(followed, e.URL))
+			responses[i].Err = cmp.Or(e.Err, checkClusterID(e.Status.ClusterID, followed, e.URL))
 		}
 		err := checkOneCluster(responses, l.Reach.ClusterID, committed)
 		switch {
 		case err == nil:
 			return responses, nil
-		case errors.Is(err, reason.ErrWrongCluster), !since.IsZero() && time.Since(since) >= l.Reach.EndpointTimeout:
+		case errors.Is(err, reason.ErrWrongCluster): // waiting does not change a cluster ID
 			return nil, err
 		case since.IsZero():
 			since = time.Now()
 			for _, e := range responses {
 				committed = max(committed, e.Status.Index)
 			}
+		case time.Since(since) >= l.Reach.EndpointTimeout:
+			return nil, err
 		}
 		if !pace.Sleep(ctx, agreementInterval) {
 			return nil, ctx.Err()
@@ -295,7 +320,8 @@ func splitUsable(responses []Endpoint) (unused, usable []string) {
 			continue
 		}
 		if classify.NoClientPort(e.Err) {
-			unused = append(unused, fmt.Sprintf("endpoint %s does not respond like an etcd client port: it may be a web server or a peer port, or have the wrong scheme", reason.Shown(e.URL)))
+			unused = append(unused, fmt.Sprintf("endpoint %s does not respond like an etcd client port: "+
+				"it may be a web server or a peer port, or have the wrong scheme", reason.Shown(e.URL)))
 		}
 		usable = append(usable, e.URL)
 		anyInContact = anyInContact || e.Err == nil
@@ -315,12 +341,15 @@ func endpointWarnings(responses []Endpoint, s Snapshot) (warnings []string) {
 		case e.Err != nil:
 			failed = append(failed, reason.ShownURL(e.URL))
 		case !listed && e.List.has(e.Status.ID):
-			warnings = append(warnings, fmt.Sprintf("endpoint %s is member %s, which this cluster does not list: it was removed, or belongs to another cluster with the same ID",
-				reason.Shown(e.URL), e.Status.ID))
+			warnings = append(warnings, fmt.Sprintf("endpoint %s is member %s, which this cluster does not list: "+
+				"it was removed, or belongs to another cluster with the same ID", reason.Shown(e.URL), e.Status.ID))
 		}
 	}
-	if len(failed) > 0 && len(failed) == len(responses) && !slices.ContainsFunc(s.LiveVoters(), func(m Seen) bool { return peerurl.Overlap(m.ClientURLs, failed) }) {
-		return []string{"no endpoint reports its status (" + strings.Join(failed, ", ") + "); update the endpoints if their members were replaced"}
+	allFailed := len(failed) > 0 && len(failed) == len(responses)
+	hasFailedEndpoint := func(m Seen) bool { return peerurl.Overlap(m.ClientURLs, failed) }
+	if allFailed && !slices.ContainsFunc(s.LiveVoters(), hasFailedEndpoint) { // the endpoint of a live voter needs no update
+		urls := strings.Join(failed, ", ")
+		return []string{"no endpoint reports its status (" + urls + "); update the endpoints if their members were replaced"}
 	}
 	return warnings
 }
@@ -337,7 +366,8 @@ func (l *Looker) explainOwnEndpoints(err error) error {
 			return err
 		}
 	}
-	return fmt.Errorf("%w; every endpoint is on this member's host. Check the port; endpoints are those of the running cluster, not of a new member", err)
+	return fmt.Errorf("%w; every endpoint is on this member's host. "+
+		"Check the port; endpoints are those of the running cluster, not of a new member", err)
 }
 
 // onHostOf reports whether an endpoint leads to the local member with these peer URLs.
@@ -346,8 +376,18 @@ func onHostOf(peerURLs []string, endpoint string) bool {
 		endpoint = "http://" + endpoint
 	}
 	at, err := peerurl.Parse(endpoint)
-	return err == nil && slices.ContainsFunc(peerURLs, func(raw string) bool {
+	if err != nil {
+		return false
+	}
+	return slices.ContainsFunc(peerURLs, func(raw string) bool {
 		own, err := peerurl.Parse(raw)
-		return err == nil && (at.Host() == "localhost" || at.Loopback() && !own.Loopback() || at.Host() == own.Host())
+		if err != nil {
+			return false
+		}
+		if at.Host() == "localhost" || at.Host() == own.Host() {
+			return true
+		}
+		// If the member itself has a loopback address, the other loopback addresses can belong to other members.
+		return at.Loopback() && !own.Loopback()
 	})
 }

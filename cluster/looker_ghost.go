@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -23,11 +22,18 @@ type ghostCheck struct {
 	err      error       // error of the last request; nil if no member is left to check
 }
 
+// checked reports whether there is a result for the member.
+func (c *ghostCheck) checked(id ID) bool {
+	_, checked := c.ghost[id]
+	return checked
+}
+
 // GhostCheck returns why the last read could not check whether the unreachable members are ghosts (see
 // [Snapshot.Ghosts]), and whether the next fresh read tries again. The error is nil if the check
 // succeeded or was not needed, or if the client is not a [RaftReader].
 func (l *Looker) GhostCheck() (retry bool, err error) {
-	return l.ghosts.err != nil && l.ghosts.failures[l.Last.Leader] < ghostCheckAttempts, l.ghosts.err
+	attemptsLeft := l.ghosts.failures[l.Last.Leader] < ghostCheckAttempts
+	return l.ghosts.err != nil && attemptsLeft, l.ghosts.err
 }
 
 // markGhosts sets Seen.Ghost. It sends no request while all members respond.
@@ -36,24 +42,34 @@ func (l *Looker) markGhosts(ctx context.Context, s *Snapshot, listedBy ID) {
 	if !slices.ContainsFunc(s.ServerVersions(), version.MembersInV3Store.Range().Has) {
 		return
 	}
+	l.inferGhosts(*s)
+	l.checkRaftMembers(ctx, *s, listedBy)
+	for i, m := range s.Members {
+		if l.ghosts.ghost[m.ID] {
+			s.Members[i].Ghost = true
+			s.Members[i].Liveness = Unknown
+		}
+	}
+}
+
+// inferGhosts records the results that need no request. A member that responds or was just added is in the
+// raft configuration. A member with the peer URL of another, responding member is a ghost.
+func (l *Looker) inferGhosts(s Snapshot) {
 	for _, m := range s.Members {
 		// The Alive hook cannot prove that this member ID is running: the hook may identify members by
 		// name.
 		responds := s.InContact(m) && m.Way != HostsWord
-		justAdded := m.Since.After(l.ghosts.began) && !m.Started() && peerurl.SameSet(m.PeerURLs, l.Ours)
-		if responds || justAdded && !l.ghosts.ghost[m.ID] {
+		justAdded := m.Since.After(l.ghosts.began) && !m.Started() && l.onThisHost(m.Member)
+		switch {
+		case responds:
 			l.ghosts.ghost[m.ID] = false
-		}
-		for _, other := range s.Members {
-			if responds && m.SharedPeerURL(other.Member) != "" {
-				l.ghosts.ghost[other.ID] = true
+			for _, other := range s.Members {
+				if m.SharedPeerURL(other.Member) != "" {
+					l.ghosts.ghost[other.ID] = true
+				}
 			}
-		}
-	}
-	l.checkRaftMembers(ctx, *s, listedBy)
-	for i, m := range s.Members {
-		if l.ghosts.ghost[m.ID] {
-			s.Members[i].Ghost, s.Members[i].Liveness = true, Unknown
+		case justAdded && !l.ghosts.checked(m.ID):
+			l.ghosts.ghost[m.ID] = false
 		}
 	}
 }
@@ -61,7 +77,7 @@ func (l *Looker) markGhosts(ctx context.Context, s *Snapshot, listedBy ID) {
 // checkRaftMembers looks up the unchecked members in the leader's raft configuration.
 func (l *Looker) checkRaftMembers(ctx context.Context, s Snapshot, listedBy ID) {
 	reader, can := l.client.(RaftReader)
-	unchecked := s.where(func(m Seen) bool { _, checked := l.ghosts.ghost[m.ID]; return !checked })
+	unchecked := s.where(func(m Seen) bool { return !l.ghosts.checked(m.ID) })
 	if !can || len(unchecked) == 0 {
 		l.ghosts.err = nil
 		return
@@ -101,8 +117,7 @@ func (l *Looker) findGhosts(ctx context.Context, reader RaftReader, leader, list
 		}
 	}
 	for _, m := range members {
-		listed := slices.ContainsFunc(after.Members, func(a Member) bool { return a.ID == m.ID })
-		l.ghosts.ghost[m.ID] = listed && !slices.Contains(inRaft, m.ID)
+		l.ghosts.ghost[m.ID] = after.has(m.ID) && !slices.Contains(inRaft, m.ID)
 	}
 	return nil
 }

@@ -4,12 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"sync"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
-	"github.com/etcdjoin/etcdjoin/internal/lifesign"
 	"github.com/etcdjoin/etcdjoin/internal/hook"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/probe"
@@ -33,7 +30,7 @@ const never = time.Hour
 // the peer port only if their client URLs are unusable from this host.
 func (l *Looker) lifeProbe(t Target, cluster ID) func(context.Context) (lifeCheck, error) {
 	defaultDelay := l.Reach.EndpointTimeout / 2
-	if !t.Started() || peerurl.SameSet(t.PeerURLs, l.Ours) {
+	if !t.Started() || l.onThisHost(t.Member) {
 		defaultDelay = never
 	}
 	peerDelay := defaultDelay
@@ -42,7 +39,8 @@ func (l *Looker) lifeProbe(t Target, cluster ID) func(context.Context) (lifeChec
 		v, err := l.lifeCheck(ctx, t, cluster, peerDelay)
 		switch {
 		case err == nil && v.way == ClientPort:
-			respondedAt, peerDelay = time.Now(), defaultDelay
+			respondedAt = time.Now()
+			peerDelay = defaultDelay
 		case errors.Is(v.clientErr, errNoResponse): // try the peer port sooner next time; a recovered client port still responds first
 			peerDelay = defaultDelay / 50
 		}
@@ -62,32 +60,36 @@ func (l *Looker) lifeCheck(ctx context.Context, t Target, cluster ID, peerDelay 
 	defer cancel()
 	var fromPeer lifeCheck
 	var peerErr error
-	done := make(chan struct{})
-	read := func() {
-		defer close(done)
-		if fromPeer, peerErr = l.byPeerPort(bounded, t, cluster); peerErr == nil || isResponse(peerErr) {
+	peerDone := make(chan struct{})
+	readPeerPort := func() {
+		defer close(peerDone)
+		fromPeer, peerErr = l.byPeerPort(bounded, t, cluster)
+		if peerErr == nil || isResponse(peerErr) {
 			cancel()
 		}
 	}
-	timer := time.AfterFunc(peerDelay, read)
-	v, clientErr := l.byClientPort(bounded, t, cluster)
+	timer := time.AfterFunc(peerDelay, readPeerPort)
+	fromClient, clientErr := l.byClientPort(bounded, t, cluster)
 	if clientErr == nil {
 		cancel()
 	}
-	switch early := timer.Stop(); {
-	case !early:
-		<-done
-	case clientErr != nil && (peerDelay < never || misrouted(t, clientErr)):
-		read()
+	peerStarted := !timer.Stop()
+	switch {
+	case peerStarted:
+		<-peerDone
+	case clientErr == nil:
+		return fromClient, nil
+	case peerDelay < never, misrouted(t, clientErr): // the client port has failed early, so the rest of the delay is skipped
+		readPeerPort()
 	default:
-		return v, clientErr
+		return fromClient, clientErr
 	}
 	if errors.Is(clientErr, context.Canceled) {
 		clientErr = errNoResponse
 	}
 	switch {
 	case clientErr == nil:
-		return v, nil
+		return fromClient, nil
 	case peerErr != nil:
 		return lifeCheck{}, joinPortErrors(t, clientErr, peerErr)
 	}
@@ -101,7 +103,8 @@ var errNoResponse = reason.Within(context.DeadlineExceeded, errors.New("no respo
 // joinPortErrors combines the errors of the client port and the peer port. It
 // includes the latter only if the peer port responded or is the only usable port.
 func joinPortErrors(t Target, clientErr, peerErr error) error {
-	if isResponse(peerErr) || misrouted(t, clientErr) && !errors.Is(peerErr, errNoPath) {
+	onlyUsablePort := misrouted(t, clientErr) && !errors.Is(peerErr, errNoPath)
+	if isResponse(peerErr) || onlyUsablePort {
 		return fmt.Errorf("%w; on its peer port: %w", clientErr, peerErr)
 	}
 	return clientErr
@@ -111,11 +114,11 @@ func joinPortErrors(t Target, clientErr, peerErr error) error {
 // advertise 127.0.0.1, so one server could otherwise count as three healthy voters.
 func (l *Looker) byClientPort(ctx context.Context, t Target, cluster ID) (lifeCheck, error) {
 	st, err := l.client.Status(ctx, t)
-	if err == nil && (st.ID != t.ID || st.ClusterID != cluster) {
-		err = &WrongServerError{Want: t.ID, Got: st.ID, Cluster: cluster, GotOne: st.ClusterID}
-	}
 	if err != nil {
 		return lifeCheck{}, err
+	}
+	if st.ID != t.ID || st.ClusterID != cluster {
+		return lifeCheck{}, &WrongServerError{Want: t.ID, Got: st.ID, Cluster: cluster, GotOne: st.ClusterID}
 	}
 	return lifeCheck{liveness: Alive, way: ClientPort, status: st}, nil
 }
@@ -148,10 +151,12 @@ func (l *Looker) byPeerPort(ctx context.Context, t Target, cluster ID) (lifeChec
 	t.ClientURLs, t.Known, t.MetricsURL = nil, nil, ""
 	answer, err := l.client.Read(ctx, t)
 	switch {
-	case errors.Is(err, reason.ErrUnreachable), err == nil && (answer.Way != string(PeerPort) || answer.ClusterID != cluster):
+	case errors.Is(err, reason.ErrUnreachable):
 		return lifeCheck{}, errNoPath
 	case err != nil:
 		return lifeCheck{}, err
+	case answer.Way != string(PeerPort), answer.ClusterID != cluster:
+		return lifeCheck{}, errNoPath
 	}
 	return lifeCheck{liveness: Alive, way: PeerPort, status: Status{Version: answer.Version}}, nil
 }
@@ -177,7 +182,9 @@ func (l *Looker) recordEndpoints(endpoints []Endpoint) (gainedAccess bool) {
 		id := e.Status.ID
 		l.known[id] = append(l.known[id], e.URL)
 		m, listed := l.Last.ByID(id)
-		gainedAccess = gainedAccess || listed && onlyLocal(m.Member) && m.Status.ID == 0
+		if listed && onlyLocal(m.Member) && !m.hasStatus() {
+			gainedAccess = true
+		}
 	}
 	return gainedAccess
 }
@@ -188,95 +195,12 @@ func (s Seen) LeadsElsewhere() bool {
 	return errors.As(s.Err, &wrong)
 }
 
-const (
-	observeInterval = 900 * time.Millisecond // minimum interval between two checks of whether a member is down
-	observeTimeout  = 2 * time.Second        // time limit per check; together with the following pause, it is below LongestGap
-)
-
-// Suspect makes all later reads monitor whether the member is down, see [Silence]. Call it for a member
-// that should be removed if it is dead or has never run.
-func (l *Looker) Suspect(id ID) {
-	if l.Silences == nil {
-		l.Silences = map[ID]Silence{}
-	}
-	if _, known := l.Silences[id]; !known {
-		l.Silences[id] = Silence{}
-	}
-}
-
-// observeSuspects updates the Silence of each member passed to Suspect, from the leader's metrics and a
-// request to the member's peer port.
-func (l *Looker) observeSuspects(ctx context.Context, s *Snapshot) {
-	maps.DeleteFunc(l.Silences, func(id ID, _ Silence) bool { _, listed := s.ByID(id); return !listed })
-	var due []*Seen
-	for i := range s.Members {
-		m := &s.Members[i]
-		silence, suspected := l.Silences[m.ID]
-		m.Silence = silence
-		if age := s.At.Sub(silence.Newest); suspected && (age < 0 || age >= observeInterval) {
-			due = append(due, m)
-		}
-	}
-	if len(due) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, min(l.Reach.EndpointTimeout, observeTimeout))
-	defer cancel()
-	var wg sync.WaitGroup
-	var metrics Metrics
-	var metricsErr error
-	wg.Go(func() { metrics, metricsErr = l.leaderMetrics(ctx, *s) })
-	signs := make([]string, len(due))
-	for i, m := range due {
-		wg.Go(func() { signs[i] = l.signOfLife(ctx, *m) })
-	}
-	wg.Wait()
-	leader, _ := s.ByID(s.Leader)
-	for i, m := range due {
-		observed := observation{At: s.At, Leader: s.Leader, Term: leader.Status.Term, Bytes: metrics.Peers[m.ID].Received, Sign: signs[i]}
-		if metricsErr != nil {
-			observed.Deaf = metricsErr.Error()
-		}
-		m.Silence = l.Silences[m.ID].withObservation(observed)
-		l.Silences[m.ID] = m.Silence
-	}
-}
-
-// leaderMetrics returns the leader's metrics, after checking their server ID.
-func (l *Looker) leaderMetrics(ctx context.Context, s Snapshot) (Metrics, error) {
-	leader, ok := s.ByID(s.Leader)
-	if !ok || s.NoQuorum || leader.Liveness != Alive || leader.Status.ID == 0 {
-		return Metrics{}, errors.New("the leader's client port is unreachable")
-	}
-	m, err := l.client.Metrics(ctx, leader.Target)
-	if err == nil && m.ServerID != leader.ID {
-		err = &WrongServerError{Want: leader.ID, Got: m.ServerID, Cluster: s.ClusterID, GotOne: s.ClusterID}
-	}
-	if err != nil {
-		return Metrics{}, fmt.Errorf("cannot read the metrics of leader %s: %w", leader.ID, err)
-	}
-	return m, nil
-}
-
-// signOfLife describes a response from one of the member's ports, or returns "" if there was
-// none. Any server that responds at its peer URLs counts, and prevents the member from being
-// declared dead.
-func (l *Looker) signOfLife(ctx context.Context, m Seen) string {
-	if m.Liveness == Alive {
-		return string(lifesign.Running)
-	}
-	list, err := l.client.PeerMembers(ctx, m.Target)
-	switch {
-	case err == nil:
-		return lifesign.PeerPort.Text(fmt.Sprint("cluster ", list.ClusterID))
-	case isResponse(err):
-		return lifesign.PeerPort.Text(err.Error())
-	}
-	return ""
-}
-
 // isResponse reports whether err results from an HTTP or TLS response.
 func isResponse(err error) bool {
-	return errors.As(err, new(*WrongServerError)) || errors.As(err, new(*Unready)) || errors.As(err, new(*followUpError)) ||
-		errors.Is(err, errUnidentified) || errors.Is(err, reason.ErrGone) || classify.TLSRefused(err)
+	return errors.As(err, new(*WrongServerError)) ||
+		errors.As(err, new(*Unready)) ||
+		errors.As(err, new(*followUpError)) ||
+		errors.Is(err, errUnidentified) ||
+		errors.Is(err, reason.ErrGone) ||
+		classify.TLSRefused(err)
 }

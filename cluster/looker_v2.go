@@ -30,8 +30,11 @@ func (l *Looker) CheckV2(ctx context.Context) {
 		if l.v2[m.ID] == nil {
 			l.v2[m.ID] = &v2Check{attemptsLeft: 3}
 		}
-		switch check := l.v2[m.ID]; {
-		case check.attemptsLeft == 0:
+		check := l.v2[m.ID]
+		if check.attemptsLeft == 0 {
+			continue
+		}
+		switch {
 		case !can:
 			check.failure = "the client is not a cluster.V2Reader"
 		case m.Way != ClientPort:
@@ -43,7 +46,8 @@ func (l *Looker) CheckV2(ctx context.Context) {
 	wg.Wait()
 	for _, m := range servers {
 		if why := l.v2[m.ID].failure; why != "" {
-			hook.Warn(ctx, "cannot check that --enable-v2 is off on the etcd 3.5 servers, which a member of 3.6 or later needs (hazard "+version.V2Enabled+"): "+why)
+			hook.Warn(ctx, "cannot check that --enable-v2 is off on the etcd 3.5 servers, "+
+				"which a member of 3.6 or later needs (hazard "+version.V2Enabled+"): "+why)
 		}
 	}
 }
@@ -66,13 +70,15 @@ type v2Check struct {
 	failure      string // why the result is unknown; "" if it is known
 }
 
+// record stores the result of a request. A success, or a port that serves only gRPC, ends the attempts.
 func (c *v2Check) record(enabled bool, err error) {
-	switch c.attemptsLeft--; {
+	switch {
 	case err == nil:
 		*c = v2Check{enabled: enabled}
 	case errors.Is(err, classify.ErrOnlyGRPC):
 		*c = v2Check{failure: classify.ErrOnlyGRPC.Error()}
 	default:
+		c.attemptsLeft--
 		c.failure = cmp.Or(c.failure, err.Error())
 	}
 }

@@ -34,13 +34,11 @@ func (m Member) Role() string {
 // String returns the role, ID, name and peer URLs, as far as they are known. A member without a
 // name may already be running and waiting to publish it.
 func (m Member) String() string {
-	name, id := m.Name, " "+m.ID.String()
-	switch {
-	case m.Name == "" && len(m.PeerURLs) == 0:
+	id := " " + m.ID.String()
+	if m.Name == "" && len(m.PeerURLs) == 0 {
 		return "member" + id
-	case m.Name == "":
-		name = "no name yet"
 	}
+	name := cmp.Or(m.Name, "no name yet")
 	if m.ID == 0 { // the member has not been added yet
 		id = ""
 	}
@@ -122,13 +120,13 @@ func (l List) String() string {
 	return "[" + strings.Join(texts, "; ") + "]"
 }
 
-// checkClusterID returns an error if the list's cluster ID differs from want. If want is 0, any
-// cluster is accepted.
-func (l List) checkClusterID(want ID, url string) error {
-	if want == 0 || l.ClusterID == want {
+// checkClusterID returns an error if the server at url has reported another cluster ID than want. If want
+// is 0, any cluster is accepted.
+func checkClusterID(got, want ID, url string) error {
+	if want == 0 || got == want {
 		return nil
 	}
-	return reason.Of(reason.ErrWrongCluster, "cluster %s responds at %s, expected %s", l.ClusterID, reason.Shown(url), want)
+	return reason.Of(reason.ErrWrongCluster, "cluster %s responds at %s, expected %s", got, reason.Shown(url), want)
 }
 
 // Status is one server's status response.

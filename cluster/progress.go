@@ -16,7 +16,10 @@ func (e *StallError) Error() string { return e.Progress.String() }
 
 // Is matches ErrStalled, and also ErrNotLive if the process did not respond.
 func (e *StallError) Is(target error) bool {
-	return target == reason.ErrStalled || target == reason.ErrNotLive && !e.Progress.Phase.Answers()
+	if target == reason.ErrNotLive {
+		return !e.Progress.Phase.Answers()
+	}
+	return target == reason.ErrStalled
 }
 
 // SlowError reports that linearizable reads on a learner are too slow for its promotion.
@@ -49,7 +52,8 @@ func (e *StallError) Advice() string {
 	case e.Progress.LagGrowth > 0:
 		return "reduce the write load until the member has caught up"
 	case e.Progress.Restarts > 1:
-		return "find out what restarts the server: a startup or liveness probe that allows too little time for a snapshot, or its memory limit"
+		return "find out what restarts the server: " +
+			"a startup or liveness probe that allows too little time for a snapshot, or its memory limit"
 	case e.Progress.Failed > 0:
 		return "check the joining host's free disk space, MTU and etcd log"
 	case e.Progress.Phase == OurWay, e.Progress.Phase == PeerCut:
@@ -57,7 +61,8 @@ func (e *StallError) Advice() string {
 	case e.Progress.Phase == NotStarted:
 		return cmp.Or(classify.Advice(e.Progress.ReadError), "check that etcd was started, and its log")
 	case e.Progress.Phase == InSync && e.Progress.ReadError == "": // reads succeed, but the promotion check times out
-		return "check its disk and network; for a distant member, set ClientConfig.EndpointTimeout and Config.ReadWithin to five round trips"
+		return "check its disk and network; " +
+			"for a distant member, set ClientConfig.EndpointTimeout and Config.ReadWithin to five round trips"
 	case e.Progress.Phase == Elsewhere:
 		return "check its client URLs, DNS and proxies"
 	case e.Progress.Phase == Silent:
@@ -142,7 +147,8 @@ func (p Progress) Lag() uint64 {
 // Estimate returns the remaining time to catch up at the current rate, or 0 if it is unknown.
 func (p Progress) Estimate() time.Duration {
 	if p.SnapshotRate > 0 {
-		return time.Duration(float64(max(p.LeaderDB-p.SnapshotBytes, 0)) / p.SnapshotRate * float64(time.Second))
+		bytesLeft := max(p.LeaderDB-p.SnapshotBytes, 0)
+		return time.Duration(float64(bytesLeft) / p.SnapshotRate * float64(time.Second))
 	}
 	if p.LagGrowth > 0 || p.Rate <= 0 || p.Index == 0 {
 		return 0
@@ -167,6 +173,12 @@ func (p Progress) String() string {
 	case still >= time.Second:
 		text += fmt.Sprintf(", no progress for %s", still)
 	}
+	return text + p.describeCounters() + p.describeRequests()
+}
+
+// describeCounters lists the known counters, each after a comma.
+func (p Progress) describeCounters() string {
+	var text string
 	if p.Index > 0 {
 		text += fmt.Sprintf(", applied %d of %d", p.Index, p.LeaderIndex)
 	}
@@ -187,7 +199,15 @@ func (p Progress) String() string {
 	if p.Failed > 0 {
 		text += fmt.Sprintf(", failed snapshot transfers: %d", p.Failed)
 	}
-	if age := time.Since(p.ReadAt); !p.ReadAt.IsZero() && (p.Phase != InSync || age >= time.Second) { // InSync implies a recent read
+	return text
+}
+
+// describeRequests lists the results of the last requests to the server, each after a comma.
+func (p Progress) describeRequests() string {
+	var text string
+	age := time.Since(p.ReadAt)
+	impliedByPhase := p.Phase == InSync && age < time.Second // InSync implies a recent read
+	if !p.ReadAt.IsZero() && !impliedByPhase {
 		text += fmt.Sprintf(", last good read %s ago", age.Round(time.Millisecond))
 	}
 	if p.Pending > time.Second {

@@ -16,15 +16,21 @@ import (
 // Via returns the target for a write and a description of it. It prefers the leader, then another
 // reachable voter, then the caller's endpoints.
 func (s Snapshot) Via() (Target, string) {
-	if m, ok := s.ByID(s.Leader); ok && m.Liveness == Alive && m.Status.ID != 0 {
+	if m, ok := s.reachableLeader(); ok {
 		return m.Target, "leader " + m.ID.String()
 	}
 	for _, m := range s.Witnesses() {
-		if m.Status.ID != 0 {
+		if m.hasStatus() {
 			return m.Target, fmt.Sprintf("voter %s (leader %s is unreachable)", m.ID, s.Leader)
 		}
 	}
 	return s.own(), "the caller's endpoints (no voter is reachable directly)"
+}
+
+// reachableLeader returns the leader, and whether it responds on its client port.
+func (s Snapshot) reachableLeader() (Seen, bool) {
+	leader, listed := s.ByID(s.Leader)
+	return leader, listed && leader.Liveness == Alive && leader.hasStatus()
 }
 
 // Seen is a member with its observed state.
@@ -71,6 +77,10 @@ func (s Seen) Voting() bool { return s.ID != 0 && !s.Learner }
 // Answered reports whether the member's client port has ever responded to this Looker.
 func (s Seen) Answered() bool { return !s.At.IsZero() }
 
+// hasStatus reports whether Status is a response from the member's client port. The peer port and the
+// Alive hook provide no raft state.
+func (s Seen) hasStatus() bool { return s.Status.ID != 0 }
+
 // Snapshot is the result of one read of the cluster. All decisions are pure functions of it.
 type Snapshot struct {
 	At        time.Time `json:"at"`
@@ -94,7 +104,9 @@ type Snapshot struct {
 func (s Snapshot) Shown() Snapshot {
 	s.Members = slices.Clone(s.Members)
 	for i, m := range s.Members {
-		m.Member, m.Target.Member, m.Err = m.Member.Shown(), m.Target.Member.Shown(), reason.Redacted(m.Err)
+		m.Member = m.Member.Shown()
+		m.Err = reason.Redacted(m.Err)
+		m.Target.Member = m.Target.Member.Shown()
 		m.Target.Known = shownAll(m.Target.Known)
 		s.Members[i] = m
 	}
@@ -122,7 +134,13 @@ func (s Snapshot) Strangers() []Seen {
 // responds, but reports an old leader or none. A positive result of the Alive hook satisfies both
 // conditions.
 func (s Snapshot) InContact(m Seen) bool {
-	return m.Liveness == Alive && (m.Status.ID == 0 || m.Status.Leader == s.Leader && s.Leader != 0)
+	if m.Liveness != Alive {
+		return false
+	}
+	if !m.hasStatus() {
+		return true // the peer port or the hook has shown a linearizable read, which needs the leader
+	}
+	return s.Leader != 0 && m.Status.Leader == s.Leader
 }
 
 // VotersInContact returns the voters that contribute to the quorum. It excludes partitioned voters.
@@ -168,7 +186,8 @@ func (s Snapshot) where(keep func(Seen) bool) []Seen {
 // find returns the first match. It returns a ghost only if no other member matches.
 func (s Snapshot) find(matches func(Seen) bool) (match Seen, found bool) {
 	for _, m := range s.Members {
-		if (!found || match.Ghost && !m.Ghost) && matches(m) {
+		replacesGhost := match.Ghost && !m.Ghost
+		if (!found || replacesGhost) && matches(m) {
 			match, found = m, true
 		}
 	}
@@ -282,8 +301,9 @@ func (s Snapshot) membersWithAlarm(alarm string) (ids []ID) {
 func (s Snapshot) describeMembers(ids []ID) string {
 	names := make([]string, len(ids))
 	for i, id := range ids {
-		m, listed := s.ByID(id)
-		if names[i] = m.Member.String(); !listed {
+		if m, listed := s.ByID(id); listed {
+			names[i] = m.Member.String()
+		} else {
 			names[i] = Member{ID: id}.String()
 		}
 	}

@@ -1,0 +1,121 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/internal/lifesign"
+)
+
+// This file collects the evidence that a member is down.
+
+const (
+	observeInterval = 900 * time.Millisecond // minimum interval between two checks of whether a member is down
+	observeTimeout  = 2 * time.Second        // time limit per check; together with the following pause, it is below LongestGap
+)
+
+// Suspect makes all later reads monitor whether the member is down, see [Silence]. Call it for a member
+// that should be removed if it is dead or has never run.
+func (l *Looker) Suspect(id ID) {
+	if l.Silences == nil {
+		l.Silences = map[ID]Silence{}
+	}
+	if _, known := l.Silences[id]; !known {
+		l.Silences[id] = Silence{}
+	}
+}
+
+// observeSuspects updates the Silence of each member passed to Suspect, from the leader's metrics and a
+// request to the member's peer port.
+func (l *Looker) observeSuspects(ctx context.Context, s *Snapshot) {
+	maps.DeleteFunc(l.Silences, func(id ID, _ Silence) bool {
+		_, listed := s.ByID(id)
+		return !listed
+	})
+	var due []*Seen
+	for i := range s.Members {
+		m := &s.Members[i]
+		silence, suspected := l.Silences[m.ID]
+		m.Silence = silence
+		if suspected && silence.observationDue(s.At) {
+			due = append(due, m)
+		}
+	}
+	if len(due) > 0 {
+		l.observe(ctx, *s, due)
+	}
+}
+
+// observationDue reports whether the member must be checked again.
+func (s Silence) observationDue(now time.Time) bool {
+	age := now.Sub(s.Newest)
+	clockWentBack := age < 0
+	return clockWentBack || age >= observeInterval
+}
+
+// observe adds one observation to the Silence of each due member. It sends all requests in parallel.
+func (l *Looker) observe(ctx context.Context, s Snapshot, due []*Seen) {
+	ctx, cancel := context.WithTimeout(ctx, min(l.Reach.EndpointTimeout, observeTimeout))
+	defer cancel()
+	var wg sync.WaitGroup
+	var metrics Metrics
+	var metricsErr error
+	wg.Go(func() { metrics, metricsErr = l.leaderMetrics(ctx, s) })
+	signs := make([]string, len(due))
+	for i, m := range due {
+		wg.Go(func() { signs[i] = l.signOfLife(ctx, *m) })
+	}
+	wg.Wait()
+	leader, _ := s.ByID(s.Leader)
+	for i, m := range due {
+		observed := observation{
+			At:     s.At,
+			Leader: s.Leader,
+			Term:   leader.Status.Term,
+			Bytes:  metrics.Peers[m.ID].Received,
+			Sign:   signs[i],
+		}
+		if metricsErr != nil {
+			observed.Deaf = metricsErr.Error()
+		}
+		m.Silence = l.Silences[m.ID].withObservation(observed)
+		l.Silences[m.ID] = m.Silence
+	}
+}
+
+// leaderMetrics returns the leader's metrics, after checking their server ID.
+func (l *Looker) leaderMetrics(ctx context.Context, s Snapshot) (Metrics, error) {
+	leader, reachable := s.reachableLeader()
+	if !reachable || s.NoQuorum {
+		return Metrics{}, errors.New("the leader's client port is unreachable")
+	}
+	m, err := l.client.Metrics(ctx, leader.Target)
+	if err == nil && m.ServerID != leader.ID {
+		err = &WrongServerError{Want: leader.ID, Got: m.ServerID, Cluster: s.ClusterID, GotOne: s.ClusterID}
+	}
+	if err != nil {
+		return Metrics{}, fmt.Errorf("cannot read the metrics of leader %s: %w", leader.ID, err)
+	}
+	return m, nil
+}
+
+// signOfLife describes a response from one of the member's ports, or returns "" if there was
+// none. Any server that responds at its peer URLs counts, and prevents the member from being
+// declared dead.
+func (l *Looker) signOfLife(ctx context.Context, m Seen) string {
+	if m.Liveness == Alive {
+		return string(lifesign.Running)
+	}
+	list, err := l.client.PeerMembers(ctx, m.Target)
+	switch {
+	case err == nil:
+		return lifesign.PeerPort.Text(fmt.Sprint("cluster ", list.ClusterID))
+	case isResponse(err):
+		return lifesign.PeerPort.Text(err.Error())
+	}
+	return ""
+}
