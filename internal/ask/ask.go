@@ -61,19 +61,22 @@ func (a *Cluster) Metrics(ctx context.Context, t cluster.Target) (cluster.Metric
 	defer cancel()
 	m, err := a.Client.Metrics(ctx, t)
 	if err == nil && m.ServerID != t.ID {
-		return cluster.Metrics{}, &cluster.WrongServerError{Want: t.ID, Got: m.ServerID, Cluster: t.ClusterID, GotOne: t.ClusterID, URL: t.MetricsURL}
+		wrong := &cluster.WrongServerError{Want: t.ID, Got: m.ServerID, Cluster: t.ClusterID, GotOne: t.ClusterID, URL: t.MetricsURL}
+		return cluster.Metrics{}, wrong
 	}
 	return m, err
 }
 
 // ProcessStarts returns when the connected voters' processes started; zero if a request fails.
 func (a *Cluster) ProcessStarts(ctx context.Context, s cluster.Snapshot) map[cluster.ID]time.Time {
-	voters, starts := s.VotersInContact(), map[cluster.ID]time.Time{}
-	for i, began := range all(voters, func(m cluster.Seen) time.Time {
+	voters := s.VotersInContact()
+	began := all(voters, func(m cluster.Seen) time.Time {
 		metrics, _ := a.Metrics(ctx, m.Target)
 		return metrics.Began
-	}) {
-		starts[voters[i].ID] = began
+	})
+	starts := map[cluster.ID]time.Time{}
+	for i, m := range voters {
+		starts[m.ID] = began[i]
 	}
 	return starts
 }
@@ -84,12 +87,14 @@ func (a *Cluster) WhyUnhealthy(ctx context.Context, s cluster.Snapshot) (why str
 	leader, _ := s.ByID(s.Leader)
 	metrics, err := a.Metrics(ctx, leader.Target)
 	if err != nil {
-		return "etcd reports an unhealthy cluster, which is normal for 5 seconds after a membership change; the leader's metrics are unavailable", nil
+		return "etcd reports an unhealthy cluster, which is normal for 5 seconds after a membership change; " +
+			"the leader's metrics are unavailable", nil
 	}
 	var missing []string
 	for _, v := range s.Voters() {
 		if v.ID != s.Leader && !metrics.Peers[v.ID].Active {
-			missing, disconnected = append(missing, v.Member.String()), append(disconnected, v)
+			missing = append(missing, v.Member.String())
+			disconnected = append(disconnected, v)
 		}
 	}
 	if len(missing) == 0 {

@@ -24,22 +24,31 @@ func (a *Cluster) Recognize(ctx context.Context, s cluster.Snapshot, own cluster
 		}
 		return result
 	})
-	return slices.Max(append(results, decide.Inconclusive))
+	return slices.Max(append(results, decide.Inconclusive)) // every usable result is greater than Inconclusive
 }
 
 // recognizeAt uses the voter's peer port, which responds with 410 for a removed ID and with 404
 // for an ID that it has never known.
-func (a *Cluster) recognizeAt(ctx context.Context, s cluster.Snapshot, voter cluster.Member, own cluster.ID, ids []cluster.ID) decide.Recognition {
-	if len(voter.PeerURLs) == 0 || a.Identify(ctx, s, voter.ID, voter.PeerURLs[0]).Identity != cluster.TheMember {
+func (a *Cluster) recognizeAt(
+	ctx context.Context, s cluster.Snapshot, voter cluster.Member, own cluster.ID, ids []cluster.ID,
+) decide.Recognition {
+	if len(voter.PeerURLs) == 0 {
+		return decide.Inconclusive
+	}
+	url := voter.PeerURLs[0]
+	voterCheck := a.Identify(ctx, s, voter.ID, url)
+	if voterCheck.Identity != cluster.TheMember {
 		return decide.Inconclusive
 	}
 	for _, id := range ids {
-		switch answer := a.Identify(ctx, s, id, voter.PeerURLs[0]); {
+		answer := a.Identify(ctx, s, id, url)
+		neverKnown := answer.Identity == cluster.IdentityUnknown && answer.Status == http.StatusNotFound
+		switch {
 		case answer.Identity == cluster.WasRemoved && id == own:
 			return decide.OwnRemoved
 		case answer.Identity == cluster.WasRemoved:
 			return decide.OtherRemoved
-		case answer.Identity != cluster.IdentityUnknown || answer.Status != http.StatusNotFound:
+		case !neverKnown:
 			return decide.Inconclusive
 		}
 	}

@@ -40,7 +40,8 @@ func (a *Cluster) checkURL(ctx context.Context, url string) decide.URLCheck {
 		wg.Go(send)
 	case <-halfTime.C:
 		wg.Go(send)
-		if first = <-results; first.Conclusive() {
+		first = <-results
+		if first.Conclusive() {
 			return first
 		}
 	}
@@ -52,8 +53,9 @@ func (a *Cluster) checkURL(ctx context.Context, url string) decide.URLCheck {
 
 // Responders finds out whether the servers at peer URLs are the member with this ID.
 func (a *Cluster) Responders(ctx context.Context, s cluster.Snapshot, id cluster.ID, urls []string) decide.Responders {
+	answers := all(urls, func(url string) cluster.Answer { return a.Identify(ctx, s, id, url) })
 	found := decide.Responders{}
-	for i, answer := range all(urls, func(url string) cluster.Answer { return a.Identify(ctx, s, id, url) }) {
+	for i, answer := range answers {
 		if answer.Way == string(cluster.PeerPort) {
 			found[urls[i]] = answer.Identity
 		}
@@ -89,5 +91,6 @@ func (a *Cluster) LeaderConfirmsRemoval(ctx context.Context, s cluster.Snapshot,
 		return false
 	}
 	leaderCheck := a.Identify(ctx, s, leader.ID, leader.PeerURLs[0])
-	return leaderCheck.Identity == cluster.TheMember && leaderCheck.Conn == memberCheck.Conn && leaderCheck.Conn != ""
+	sameConn := leaderCheck.Conn != "" && leaderCheck.Conn == memberCheck.Conn
+	return sameConn && leaderCheck.Identity == cluster.TheMember
 }

@@ -14,9 +14,12 @@ import (
 // Links returns the connections between the learner and the followers that are missing or unproven. It reads
 // each follower's metrics, and falls back to the learner's.
 func (a *Cluster) Links(ctx context.Context, s cluster.Snapshot, learner cluster.Seen) []decide.Link {
-	followers := slices.DeleteFunc(s.VotersInContact(), func(m cluster.Seen) bool { return m.ID == s.Leader || len(s.Voters()) == 1 })
+	if len(s.Voters()) == 1 {
+		return nil // the only voter is the leader, even if s.Leader is unknown
+	}
+	followers := slices.DeleteFunc(s.VotersInContact(), func(m cluster.Seen) bool { return m.ID == s.Leader })
 	learnersView := sync.OnceValues(func() (map[cluster.ID]cluster.Peer, error) { return a.peers(ctx, learner) })
-	return slices.Concat(all(followers, func(m cluster.Seen) []decide.Link {
+	missing := all(followers, func(m cluster.Seen) []decide.Link {
 		peers, err := a.peers(ctx, m)
 		peer := peers[learner.ID]
 		if err != nil {
@@ -28,7 +31,8 @@ func (a *Cluster) Links(ctx context.Context, s cluster.Snapshot, learner cluster
 			return nil
 		}
 		return []decide.Link{{Voter: m.Member, Met: peer.Met, Err: err}}
-	})...)
+	})
+	return slices.Concat(missing...)
 }
 
 // peers returns the metrics of a member about its connections.

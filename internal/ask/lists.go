@@ -53,26 +53,39 @@ func (a *Cluster) listedByLearners(ctx context.Context, s cluster.Snapshot, id c
 	if a.Reach.Peer == cluster.PeerSkipped {
 		return nil // a server that reads a stale list exits, and is started again
 	}
-	var voters []string
+	var voterURLs []string
 	for _, v := range s.Witnesses() {
-		voters = append(voters, v.PeerURLs...)
+		voterURLs = append(voterURLs, v.PeerURLs...)
 	}
-	for _, l := range s.Learners() {
-		for _, u := range l.PeerURLs {
-			if l.ID == id || len(voters) == 0 || u > slices.Min(voters) {
-				continue
-			}
-			answer, err := a.Client.Who(ctx, u, s.ClusterID, l.ID)
-			if err != nil {
-				continue // the new server will skip this learner too
-			}
-			list, err := a.Client.PeerMembers(ctx, l.Target)
-			if _, listed := Find(list, id); answer.Identity != cluster.TheMember || err == nil && !listed {
-				return reason.Of(reason.ErrNotListed, "%s does not list the new member yet, and the new server would contact it first", l.Member)
+	if len(voterURLs) == 0 {
+		return nil
+	}
+	firstVoterURL := slices.Min(voterURLs)
+	for _, learner := range s.Learners() {
+		if learner.ID == id {
+			continue
+		}
+		for _, url := range learner.PeerURLs {
+			contactedFirst := url <= firstVoterURL
+			if contactedFirst && a.servesStaleList(ctx, s, learner, url, id) {
+				return reason.Of(reason.ErrNotListed,
+					"%s does not list the new member yet, and the new server would contact it first", learner.Member)
 			}
 		}
 	}
 	return nil
+}
+
+// servesStaleList reports whether a new server could get a member list without id from this URL of the learner.
+func (a *Cluster) servesStaleList(ctx context.Context, s cluster.Snapshot, learner cluster.Seen, url string, id cluster.ID) bool {
+	answer, err := a.Client.Who(ctx, url, s.ClusterID, learner.ID)
+	if err != nil {
+		return false // the new server will skip this learner too
+	}
+	list, err := a.Client.PeerMembers(ctx, learner.Target)
+	_, listed := Find(list, id)
+	lacksMember := err == nil && !listed
+	return lacksMember || answer.Identity != cluster.TheMember
 }
 
 // Serves returns an error unless the voter serves a linearizable member list and the other voters
@@ -134,14 +147,25 @@ func (a *Cluster) localLists(ctx context.Context, s cluster.Snapshot, except clu
 	return lists, errors.Join(errs...)
 }
 
+// listRequest is a method of [cluster.Client] that reads a member list.
+type listRequest func(context.Context, cluster.Target) (cluster.List, error)
+
 // listOf reads a member list from one voter, and fails if another server responds. A custom client
 // may leave List.By empty.
-func listOf(ctx context.Context, request func(context.Context, cluster.Target) (cluster.List, error), v cluster.Seen, clusterID cluster.ID) (cluster.List, error) {
+func listOf(ctx context.Context, request listRequest, v cluster.Seen, clusterID cluster.ID) (cluster.List, error) {
 	list, err := request(ctx, v.Target)
-	if err == nil && (list.ClusterID != clusterID || list.By != v.ID && list.By != 0) {
-		err = &cluster.WrongServerError{Want: v.ID, Got: list.By, Cluster: clusterID, GotOne: list.ClusterID}
+	if err != nil {
+		return list, err
 	}
-	return list, err
+	if list.ClusterID != clusterID || sentByOther(list, v.ID) {
+		return list, &cluster.WrongServerError{Want: v.ID, Got: list.By, Cluster: clusterID, GotOne: list.ClusterID}
+	}
+	return list, nil
+}
+
+// sentByOther reports whether the list is known to come from another member than id.
+func sentByOther(list cluster.List, id cluster.ID) bool {
+	return list.By != 0 && list.By != id
 }
 
 // StillLearner reports whether m is a learner and a new member list does not show it as a voter.
@@ -150,6 +174,9 @@ func (a *Cluster) StillLearner(ctx context.Context, s cluster.Snapshot, m cluste
 		return false, nil
 	}
 	list, err := a.List(ctx, s)
+	if err != nil {
+		return false, err
+	}
 	current, listed := Find(list, m.ID)
-	return err == nil && (!listed || current.Learner), err
+	return !listed || current.Learner, nil
 }

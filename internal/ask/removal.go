@@ -16,33 +16,52 @@ import (
 // member list. Raft indexes cannot show that, because they always differ while clients write.
 func (a *Cluster) Remaining(ctx context.Context, s cluster.Snapshot, m cluster.Member) (r decide.Remaining) {
 	voters := slices.DeleteFunc(s.VotersInContact(), func(v cluster.Seen) bool { return v.ID == m.ID })
-	bounded, cancel := a.limit(ctx)
-	defer cancel()
-	var missing atomic.Int64
-	missing.Store(int64(cluster.Foresee(s, cluster.ToRemove, m).QuorumAfter))
+	quorum := cluster.Foresee(s, cluster.ToRemove, m).QuorumAfter
+	caughtUp, others := a.splitCaughtUp(ctx, s, voters, quorum)
+	if len(caughtUp) < quorum && len(others) > 0 {
+		return decide.Remaining{Behind: others}
+	}
 	var sources []cluster.Target
-	for i, caughtUp := range all(voters, func(v cluster.Seen) bool {
-		ok := a.caughtUp(bounded, s, v)
-		if ok && missing.Add(-1) == 0 {
-			cancel()
-		}
-		return ok
-	}) {
-		if v := voters[i]; !caughtUp && missing.Load() > 0 {
-			r.Behind = append(r.Behind, v)
-		} else if caughtUp && v.Way == cluster.ClientPort {
+	for _, v := range caughtUp {
+		if v.Way == cluster.ClientPort {
 			sources = append(sources, v.Target)
 		}
 	}
-	if via, _ := s.Via(); sources == nil {
+	if len(sources) == 0 {
+		via, _ := s.Via()
 		sources = append(sources, via)
 	}
-	if r.Behind == nil {
-		ctx, cancel := a.limit(ctx)
-		defer cancel()
-		r.List, r.ListErr = a.Client.List(ctx, sources...)
-	}
+	ctx, cancel := a.limit(ctx)
+	defer cancel()
+	r.List, r.ListErr = a.Client.List(ctx, sources...)
 	return r
+}
+
+// splitCaughtUp checks in parallel which voters have caught up. As soon as those form the quorum, it cancels
+// the requests to the others.
+func (a *Cluster) splitCaughtUp(
+	ctx context.Context, s cluster.Snapshot, voters []cluster.Seen, quorum int,
+) (caughtUp, others []cluster.Seen) {
+	ctx, cancel := a.limit(ctx)
+	defer cancel()
+	var count atomic.Int64
+	passed := all(voters, func(v cluster.Seen) bool {
+		if !a.caughtUp(ctx, s, v) {
+			return false
+		}
+		if count.Add(1) == int64(quorum) {
+			cancel()
+		}
+		return true
+	})
+	for i, v := range voters {
+		if passed[i] {
+			caughtUp = append(caughtUp, v)
+		} else {
+			others = append(others, v)
+		}
+	}
+	return caughtUp, others
 }
 
 // caughtUp reports whether the voter serves a linearizable request.
@@ -55,7 +74,7 @@ func (a *Cluster) caughtUp(ctx context.Context, s cluster.Snapshot, v cluster.Se
 		return err == nil
 	}
 	list, err := a.Client.List(ctx, v.Target)
-	if err == nil && list.By != v.ID && list.By != 0 { // a load balancer chose another server
+	if err == nil && sentByOther(list, v.ID) { // a load balancer chose another server
 		return !decide.Lags(s, v)
 	}
 	return err == nil
@@ -67,10 +86,14 @@ func (a *Cluster) InRaft(ctx context.Context, s cluster.Snapshot, voter cluster.
 	ctx, cancel := a.limit(ctx)
 	defer cancel()
 	via, _ := s.Via()
-	switch err := a.Client.Promote(ctx, via, voter); {
+	err := a.Client.Promote(ctx, via, voter)
+	switch {
 	case errors.Is(err, rpctypes.ErrMemberNotFound):
 		return false, nil
-	case err == nil, errors.Is(err, rpctypes.ErrMemberNotLearner), errors.Is(err, rpctypes.ErrMemberLearnerNotReady), errors.Is(err, rpctypes.ErrMemberNotEnoughStarted):
+	case err == nil,
+		errors.Is(err, rpctypes.ErrMemberNotLearner),
+		errors.Is(err, rpctypes.ErrMemberLearnerNotReady),
+		errors.Is(err, rpctypes.ErrMemberNotEnoughStarted):
 		return true, nil
 	default:
 		return false, err

@@ -10,14 +10,15 @@ import (
 // Running returns the members that respond with their own member and cluster ID. It also tries the peer
 // port, because a server opens its client port only after it has reached a quorum.
 func (a *Cluster) Running(ctx context.Context, members []cluster.Seen) (running []cluster.Member) {
-	for i, responds := range all(members, func(m cluster.Seen) bool {
+	responds := all(members, func(m cluster.Seen) bool {
 		bounded, cancel := a.limit(ctx)
 		defer cancel()
 		_, err := listOf(bounded, a.Client.PeerMembers, m, m.Target.ClusterID)
 		return err == nil || a.ClientPort(ctx, m.Target) == nil
-	}) {
-		if responds {
-			running = append(running, members[i].Member)
+	})
+	for i, m := range members {
+		if responds[i] {
+			running = append(running, m.Member)
 		}
 	}
 	return running
@@ -28,20 +29,24 @@ func (a *Cluster) ClientPort(ctx context.Context, t cluster.Target) error {
 	ctx, cancel := a.limit(ctx)
 	defer cancel()
 	st, err := a.Client.Status(ctx, t)
-	if err == nil && (st.ID != t.ID || st.ClusterID != t.ClusterID) {
-		err = &cluster.WrongServerError{Want: t.ID, Got: st.ID, Cluster: t.ClusterID, GotOne: st.ClusterID}
+	if err != nil {
+		return err
 	}
-	return err
+	if st.ID != t.ID || st.ClusterID != t.ClusterID {
+		return &cluster.WrongServerError{Want: t.ID, Got: st.ID, Cluster: t.ClusterID, GotOne: st.ClusterID}
+	}
+	return nil
 }
 
 // MayRun returns the members with a peer port that is open, or that this host cannot check.
 func (a *Cluster) MayRun(ctx context.Context, members []cluster.Seen) (mayRun []cluster.Member) {
 	ctx, cancel := a.limit(ctx)
 	defer cancel()
-	for i, err := range all(members, func(m cluster.Seen) error {
+	errs := all(members, func(m cluster.Seen) error {
 		_, err := a.Client.PeerMembers(ctx, m.Target)
 		return err
-	}) {
+	})
+	for i, err := range errs {
 		if !classify.Refused(err) {
 			mayRun = append(mayRun, members[i].Member)
 		}

@@ -3,6 +3,7 @@ package ask
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -34,16 +35,23 @@ func (a *Cluster) Survey(ctx context.Context, s cluster.Snapshot, old cluster.ID
 	if !leaderRemains || classify.ExpiredCertificate(v.Ports.LeaderErr) != nil { // one remaining voter with a valid certificate suffices
 		v.Expired = a.expiredCertificates(ctx, s, old)
 	}
-	switch v.Diverged = decide.Diverged(lists); {
-	case v.Diverged == nil && missing != nil: // a missing list may differ
+	v.Diverged = decide.Diverged(lists)
+	switch {
+	case v.Diverged != nil:
+		a.recordDivergence(s, &v)
+	case missing != nil: // a missing list may differ
 		v.Diverged = reason.Of(reason.ErrNoList, "a connected voter did not return its list: %v", missing)
-		return &v
-	case v.Diverged == nil:
+	default:
 		a.divergence = divergence{}
-		return &v
 	}
+	return &v
+}
+
+// recordDivergence sets v.For to how long the lists have differed, and adds the voters that are catching up
+// to v.Diverged.
+func (a *Cluster) recordDivergence(s cluster.Snapshot, v *decide.Survey) {
 	if a.divergence.since.IsZero() {
-		a.divergence = divergence{time.Now(), s.Index}
+		a.divergence = divergence{since: time.Now(), committed: s.Index}
 	}
 	// A voter has an old list for as long as it catches up, so that time does not count.
 	for _, m := range s.Witnesses() {
@@ -53,20 +61,20 @@ func (a *Cluster) Survey(ctx context.Context, s cluster.Snapshot, old cluster.ID
 		}
 	}
 	v.For = time.Since(a.divergence.since)
-	return &v
 }
 
 // tryPorts tries on the voters the ports that the promotion check needs. If all voters reject this
 // host's TLS, the learner will too, unless the Alive hook replaces the read. On etcd 3.5 the peer
 // port also reveals a downgrade; later releases report that in their status.
 func (a *Cluster) tryPorts(ctx context.Context, s cluster.Snapshot) (downgrading bool, ports decide.Ports) {
-	for _, m := range s.Members {
-		downgrading = downgrading || m.Status.Downgrading
-	}
-	if ports.Access = a.Reach.Peer; ports.Access != cluster.PeerSkipped {
+	downgrading = slices.ContainsFunc(s.Members, func(m cluster.Seen) bool { return m.Status.Downgrading })
+	ports.Access = a.Reach.Peer
+	if ports.Access != cluster.PeerSkipped {
 		ports.PeerErr = a.rejectedByAll(s, func(m cluster.Seen) error {
 			answer, err := a.readPeerPort(ctx, m)
-			downgrading = downgrading || err == nil && answer.Downgrading
+			if err == nil && answer.Downgrading {
+				downgrading = true
+			}
 			if m.ID == s.Leader {
 				ports.LeaderErr = err
 			}

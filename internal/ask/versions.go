@@ -24,8 +24,10 @@ func (a *Cluster) WithPeerVersions(ctx context.Context, s cluster.Snapshot) clus
 	return s
 }
 
+// lacksVersion reports whether m is a voter that may be running an unknown version.
 func lacksVersion(m cluster.Seen) bool {
-	return m.Status.Version == "" && m.Voting() && m.Started() && !m.Ghost && m.Liveness != cluster.Dead
+	mayRun := m.Started() && !m.Ghost && m.Liveness != cluster.Dead
+	return m.Voting() && mayRun && m.Status.Version == ""
 }
 
 // peerVersion returns the version from the first peer URL at which m identifies itself; "" if there is none.
@@ -34,7 +36,8 @@ func (a *Cluster) peerVersion(ctx context.Context, s cluster.Snapshot, m cluster
 	if known, ok := a.peerVersions.Load(m.ID); ok {
 		return known.(string)
 	}
-	for _, answer := range all(m.PeerURLs, func(url string) cluster.Answer { return a.Identify(ctx, s, m.ID, url) }) {
+	answers := all(m.PeerURLs, func(url string) cluster.Answer { return a.Identify(ctx, s, m.ID, url) })
+	for _, answer := range answers {
 		if answer.Identity == cluster.TheMember && answer.Version != "" {
 			a.peerVersions.Store(m.ID, answer.Version)
 			return answer.Version
