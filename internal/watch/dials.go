@@ -42,15 +42,22 @@ func (d *Dials) Receives() bool { return d.receives }
 func (d *Dials) Way(now time.Time, leader cluster.ID, p cluster.Peer, added time.Time) cluster.Way {
 	unreached := p.Met && !p.Active
 	sentData := d.sampled && d.leader == leader && p.Received > d.bytes
-	broken := sentData && d.unreached && unreached && p.Disconnected == d.lost
-	if p.Broken > 0 && (p.RoundTrips > 0 || now.Sub(added) < 2*proberDelay) {
-		broken = false
+	stayedDisconnected := d.unreached && unreached && p.Disconnected == d.lost
+	proberSucceeded := p.RoundTrips > 0
+	proberFailed := !proberSucceeded && now.Sub(added) >= 2*proberDelay
+	explainedBySnapshot := p.Broken > 0 && !proberFailed
+	*d = Dials{
+		leader:    leader,
+		sampled:   true,
+		unreached: unreached,
+		receives:  sentData && p.Active,
+		bytes:     p.Received,
+		lost:      p.Disconnected,
 	}
-	*d = Dials{leader, true, unreached, sentData && p.Active, p.Received, p.Disconnected}
 	switch {
-	case broken:
+	case sentData && stayedDisconnected && !explainedBySnapshot:
 		return cluster.WayBroken
-	case p.RoundTrips > 0 && !unreached && now.Sub(added) >= proberDelay:
+	case proberSucceeded && !unreached && now.Sub(added) >= proberDelay:
 		return cluster.WayProven
 	}
 	return cluster.WayUnproven

@@ -9,38 +9,53 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
-	"github.com/etcdjoin/etcdjoin/internal/hook"
 	"github.com/etcdjoin/etcdjoin/internal/pace"
 )
 
 // Fitness examines a learner that has passed the promotion check.
 func (w *Server) Fitness(ctx context.Context, c decide.Case, m cluster.Seen) decide.Fitness {
-	f := decide.Fitness{HasHook: w.ask.Reach.Alive != nil}
+	f := decide.Fitness{HasHook: w.hasAliveHook()}
 	var wg sync.WaitGroup
 	needsPort := decide.NeedsClientPort(c, m.Member)
-	if w.inSyncAt.IsZero() && (needsPort || !w.clientsWrite()) {
+	justCaughtUp := w.inSyncAt.IsZero()
+	needsWrite := needsPort || !w.clientsWrite() // slowWrite gives the reasons
+	if justCaughtUp && needsWrite {
 		wg.Go(func() { f.SlowWrite, f.WriteErr = w.slowWrite(ctx, c.Snapshot) })
 	}
-	if w.inSyncAt = cmp.Or(w.inSyncAt, time.Now()); needsPort {
+	w.inSyncAt = cmp.Or(w.inSyncAt, time.Now())
+	if needsPort {
 		wg.Go(func() { f.PortErr = w.clientPort(ctx, m) })
 	}
 	wg.Go(func() { f.Unnamed = w.ask.MayRun(ctx, decide.NameRivals(c, m.Member)) })
 	f.Links = w.ask.Links(ctx, c.Snapshot, m)
 	wg.Wait()
-	if leader, _ := c.Snapshot.ByID(c.Snapshot.Leader); w.leader.unreadable() != nil {
+	if w.leader.unreadable() != nil {
+		leader, _ := c.Snapshot.ByID(c.Snapshot.Leader)
 		f.Links = append(f.Links, decide.Link{Voter: leader.Member, Err: w.leader.unreadable()})
 	}
-	if f.InSyncFor = time.Since(w.inSyncAt); c.Mode == decide.StepWithoutMemory && c.Strategy != (decide.Tending{}) {
-		// The next Step may lack its Memory too, so the member's age must limit the waits.
-		f.InSyncFor = cmp.Or(decide.EntryAge(m.Member, time.Now().Add(time.Second)), time.Hour) - decide.PortDelay
-	}
+	f.InSyncFor = w.inSyncFor(c, m.Member)
 	return f
+}
+
+// inSyncFor returns how long the learner counts as ready for promotion.
+func (w *Server) inSyncFor(c decide.Case, m cluster.Member) time.Duration {
+	addedByOtherProgram := c.Strategy == decide.Tending{}
+	if c.Mode != decide.StepWithoutMemory || addedByOtherProgram {
+		return time.Since(w.inSyncAt)
+	}
+	// The next Step may lack its Memory too, so the member's age must limit the waits.
+	age := decide.EntryAge(m, time.Now().Add(time.Second))
+	if age == 0 { // an unknown age must not make the waits endless
+		age = time.Hour
+	}
+	return age - decide.PortDelay
 }
 
 // clientsWrite reports whether the cluster keeps committing entries. The reads of the promotion check then
 // wait for the learner's disk.
 func (w *Server) clientsWrite() bool {
-	return w.advances-w.nudges > 10 && time.Since(w.idleSince) < 5*time.Second
+	byClients := w.advances - w.nudges // each barrier of NudgeDue advances the index too
+	return byClients > 10 && time.Since(w.idleSince) < 5*time.Second
 }
 
 // MarkFit records that the last Fitness allows the promotion.
@@ -56,10 +71,11 @@ func (w *Server) InSyncAt() time.Time { return w.inSyncAt }
 func (w *Server) clientPort(ctx context.Context, m cluster.Seen) error {
 	ctx, cancel := context.WithTimeout(ctx, w.ask.Reach.EndpointTimeout)
 	defer cancel()
-	if alive := w.ask.Reach.Alive; alive != nil {
+	if w.hasAliveHook() {
 		half, cancel := context.WithTimeout(ctx, pace.Half(ctx))
 		defer cancel()
-		if state, err := hook.Call(half, func(ctx context.Context) (cluster.Liveness, error) { return alive(ctx, m.Member) }); err == nil && state == cluster.Alive {
+		state, err := w.callAliveHook(half, m.Member)
+		if err == nil && state == cluster.Alive {
 			return nil
 		}
 	}
@@ -71,14 +87,18 @@ func (w *Server) clientPort(ctx context.Context, m cluster.Seen) error {
 // also lets a learner of etcd 3.6 or 3.7 open its client port after a snapshot; see NudgeDue.
 func (w *Server) slowWrite(ctx context.Context, s cluster.Snapshot) (took time.Duration, err error) {
 	for range 2 {
-		if err := w.ask.MayChange(ctx, s); classify.Of(err) == classify.Fatal {
+		err = w.ask.MayChange(ctx, s)
+		if classify.Of(err) == classify.Fatal {
 			return 0, nil // the promotion fails for the same reason, and reports it
-		} else if err != nil {
+		}
+		if err != nil {
 			return 0, err
 		}
 		sentAt := time.Now()
-		_, err := w.timedRead(ctx, *w.target.Load())
-		if took = time.Since(sentAt); took <= w.readWithin || err != nil && !classify.IsDeadline(err) {
+		_, err = w.timedRead(ctx, *w.target.Load())
+		took = time.Since(sentAt)
+		failed := err != nil && !classify.IsDeadline(err)
+		if took <= w.readWithin || failed {
 			return 0, nil // a failed read also fails the promotion check, which repeats this check
 		}
 	}

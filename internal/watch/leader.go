@@ -40,30 +40,27 @@ type leaderView struct {
 
 func newLeaderView(ctx context.Context, wg *sync.WaitGroup, a *ask.Cluster) *leaderView {
 	v := &leaderView{pace: pace.NewProportional(minScrapeInterval, 5*time.Second)}
-	v.probe = probe.New(ctx, wg, func() {}, nil, func(ctx context.Context) (cluster.Metrics, error) { return a.Metrics(ctx, *v.target.Load()) })
+	v.probe = probe.New(ctx, wg, func() {}, nil, func(ctx context.Context) (cluster.Metrics, error) {
+		return a.Metrics(ctx, *v.target.Load())
+	})
 	return v
 }
 
 // observe evaluates the latest response, and makes the next request if that response is older than interval.
 func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen, interval time.Duration) cluster.Way {
 	now := time.Now()
-	switch response := v.probe.Latest(); {
+	response := v.probe.Latest()
+	switch {
 	case response.At.After(v.latest) && response.Value.ServerID == s.Leader:
-		peer := response.Value.Peers[m.ID]
-		v.way, v.receivingSince = v.dials.Way(response.At, s.Leader, peer, m.Since), time.Time{}
-		if v.dials.Receives() {
-			v.receivingSince = v.latest
-		}
-		v.latest, v.failedSnapshots, v.sending = response.At, peer.Broken, peer.Sending
-		if v.unreachedSince = cmp.Or(v.unreachedSince, response.At); !v.dials.Unreached() {
-			v.unreachedSince = time.Time{}
-		} else if !m.Learner && !v.redialOverdue() {
-			v.way = cluster.WayUnproven
-		}
+		v.recordSample(response.At, response.Value, m)
 	case now.Sub(v.latest) > 15*time.Second: // the last response is too old
-		v.way, v.receivingSince, v.sending = cluster.WayUnproven, time.Time{}, false
+		v.way = cluster.WayUnproven
+		v.receivingSince = time.Time{}
+		v.sending = false
 	}
-	if leader, ok := s.ByID(s.Leader); ok && leader.Status.ID != 0 && leader.ID != m.ID && !now.Before(v.next) && now.Sub(v.latest) >= interval {
+	leader, reachable := leaderWithStatus(s)
+	due := !now.Before(v.next) && now.Sub(v.latest) >= interval
+	if due && reachable && leader.ID != m.ID {
 		v.target.Store(&leader.Target)
 		v.next = now.Add(v.pace.NextBackOff())
 		v.probe.Request()
@@ -71,10 +68,39 @@ func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen, interval time.D
 	return v.way
 }
 
+// recordSample evaluates what the leader's metrics, read at the given time, report about m.
+func (v *leaderView) recordSample(at time.Time, metrics cluster.Metrics, m cluster.Seen) {
+	peer := metrics.Peers[m.ID]
+	v.way = v.dials.Way(at, metrics.ServerID, peer, m.Since)
+	v.receivingSince = time.Time{}
+	if v.dials.Receives() {
+		v.receivingSince = v.latest // the data has arrived after the previous sample
+	}
+	v.latest = at
+	v.failedSnapshots = peer.Broken
+	v.sending = peer.Sending
+	if !v.dials.Unreached() {
+		v.unreachedSince = time.Time{}
+		return
+	}
+	v.unreachedSince = cmp.Or(v.unreachedSince, at)
+	if !m.Learner && !v.redialOverdue() { // the voter may have just restarted or moved
+		v.way = cluster.WayUnproven
+	}
+}
+
+// leaderWithStatus returns the leader, and whether it has reported its status on its client port.
+func leaderWithStatus(s cluster.Snapshot) (cluster.Seen, bool) {
+	leader, _ := s.ByID(s.Leader)
+	return leader, leader.Status.ID != 0
+}
+
 // unreadable returns why the leader's metrics have never been read, or nil. It ignores the response of
 // another server, because servers that are embedded in one process share their metrics.
 func (v *leaderView) unreadable() error {
-	if last := v.probe.Latest(); last.At.IsZero() && !errors.As(last.Err, new(*cluster.WrongServerError)) {
+	last := v.probe.Latest()
+	neverRead := last.At.IsZero()
+	if neverRead && !errors.As(last.Err, new(*cluster.WrongServerError)) {
 		return last.Err
 	}
 	return nil
@@ -89,9 +115,13 @@ func (v *leaderView) prefetch() {
 
 // refresh waits briefly for metrics that are newer than since.
 func (v *leaderView) refresh(ctx context.Context, since time.Time, s cluster.Snapshot, within time.Duration) {
-	leader, _ := s.ByID(s.Leader)
+	leader, reachable := leaderWithStatus(s)
+	if !reachable || since.IsZero() {
+		return
+	}
 	response := v.probe.Latest()
-	if leader.Status.ID == 0 || since.IsZero() || response.At.After(since) && response.Value.ServerID == s.Leader {
+	upToDate := response.At.After(since) && response.Value.ServerID == s.Leader
+	if upToDate {
 		return
 	}
 	v.target.Store(&leader.Target)
@@ -113,7 +143,8 @@ func (w *Server) FinalWay(ctx context.Context, s cluster.Snapshot, m cluster.See
 	v := w.leader
 	for v.way == cluster.WayUnproven && ctx.Err() == nil {
 		v.refresh(ctx, time.Now(), s, w.readWithin)
-		switch v.observe(s, m, minScrapeInterval); {
+		v.observe(s, m, minScrapeInterval)
+		switch {
 		case !v.dials.Unreached():
 			return v.way
 		case v.redialOverdue():

@@ -24,13 +24,16 @@ func (w *Server) Prove(ctx context.Context, o *decide.Observation, m cluster.See
 	if last.Way == "peer" {
 		t.PeerURLs = []string{last.URL}
 	}
-	if o.Proof = w.identifiedRead(ctx, last.URL, t); o.Proof != nil && last.URL == "" && o.Proof.URL != "" {
+	o.Proof = w.identifiedRead(ctx, last.URL, t)
+	if o.Proof != nil && last.URL == "" && o.Proof.URL != "" {
 		o.Proof = w.identifiedRead(ctx, o.Proof.URL, t) // a port has just begun to respond, and was not identified before the read
 	}
 	if o.Proof == nil {
 		w.inSyncAt, w.fitAt = time.Time{}, time.Time{} // the server may have restarted
 		w.reader.Request()
-	} else if slow := w.steady.slowRead; slow > o.Proof.Whole {
+		return
+	}
+	if slow := w.steady.slowRead; slow > o.Proof.Whole { // a slow read counts until CheckSteady passes again
 		o.Proof.Took, o.Proof.Whole = slow, slow
 	}
 }
@@ -46,7 +49,8 @@ func (w *Server) readQuota(ctx context.Context, o *decide.Observation, m cluster
 			w.quota = metrics.Quota
 		}
 	}
-	o.Progress.Quota, o.QuotaPending = w.quota, w.quota == 0 && time.Since(w.quotaSince) < decide.PortDelay
+	o.Progress.Quota = w.quota
+	o.QuotaPending = w.quota == 0 && time.Since(w.quotaSince) < decide.PortDelay
 }
 
 // identifiedRead reads between two checks of the server's identity. It returns nil if one fails.
@@ -56,19 +60,22 @@ func (w *Server) identifiedRead(ctx context.Context, url string, t cluster.Targe
 	var p decide.Proof
 	var err error
 	if url != "" {
-		if p.Before, err = w.ask.Client.Who(bounded, url, t.ClusterID, t.ID); err != nil && w.ask.Reach.Alive == nil {
+		p.Before, err = w.ask.Client.Who(bounded, url, t.ClusterID, t.ID)
+		if err != nil && !w.hasAliveHook() { // the hook can still replace the read
 			return nil
 		}
 	}
 	p.Asked = time.Now()
-	if p.ReadAnswer, err = w.timedRead(ctx, t); err != nil {
+	p.ReadAnswer, err = w.timedRead(ctx, t)
+	if err != nil {
 		return nil
 	}
 	p.Took = time.Since(p.Asked)
 	if p.Way != "hook" {
 		soon, stop := context.WithTimeout(ctx, w.requestLimit())
 		defer stop()
-		if p.After, err = w.ask.Client.Who(soon, p.URL, t.ClusterID, t.ID); err != nil {
+		p.After, err = w.ask.Client.Who(soon, p.URL, t.ClusterID, t.ID)
+		if err != nil {
 			return nil
 		}
 	}
@@ -85,7 +92,7 @@ func (w *Server) requestLimit() time.Duration {
 // timedRead also waits for a slow response, so that the error can say how slow it was. With an
 // Alive hook it waits only for ReadWithin, and falls back to the hook.
 func (w *Server) timedRead(ctx context.Context, t cluster.Target) (cluster.ReadAnswer, error) {
-	if w.ask.Reach.Alive != nil {
+	if w.hasAliveHook() {
 		return w.quickRead(ctx, t)
 	}
 	bounded, cancel := context.WithTimeout(ctx, w.requestLimit())
@@ -107,7 +114,7 @@ func (w *Server) quickRead(ctx context.Context, t cluster.Target) (cluster.ReadA
 
 // read makes a linearizable read through the member, and falls back to the Alive hook.
 func (w *Server) read(ctx context.Context, t cluster.Target) (cluster.ReadAnswer, error) {
-	if w.ask.Reach.Alive == nil {
+	if !w.hasAliveHook() {
 		return w.ask.Client.Read(ctx, t)
 	}
 	half, cancel := context.WithTimeout(ctx, pace.Half(ctx)) // leaves time for the hook if packets are dropped
@@ -116,9 +123,15 @@ func (w *Server) read(ctx context.Context, t cluster.Target) (cluster.ReadAnswer
 	if err == nil {
 		return answer, nil
 	}
-	state, hookErr := hook.Call(ctx, func(ctx context.Context) (cluster.Liveness, error) { return w.ask.Reach.Alive(ctx, t.Member) })
+	state, hookErr := w.callAliveHook(ctx, t.Member)
 	if hookErr != nil || state != cluster.Alive {
 		return cluster.ReadAnswer{}, errors.Join(err, hookErr)
 	}
 	return cluster.ReadAnswer{Way: "hook"}, nil
+}
+
+func (w *Server) hasAliveHook() bool { return w.ask.Reach.Alive != nil }
+
+func (w *Server) callAliveHook(ctx context.Context, m cluster.Member) (cluster.Liveness, error) {
+	return hook.Call(ctx, func(ctx context.Context) (cluster.Liveness, error) { return w.ask.Reach.Alive(ctx, m) })
 }

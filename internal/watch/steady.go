@@ -29,6 +29,7 @@ func (w *Server) CheckSteady(ctx context.Context) {
 	if waited < w.readWithin && w.steady.slowRead == 0 {
 		return
 	}
+	// The period grows with the delays that the learner has caused.
 	period := min(max(waited/50, minSteady, w.steady.slowRead/4), maxSteady)
 	slow, err := w.findSlowRead(ctx, period)
 	if slow > 0 && err == nil { // one burst of writes can delay a healthy learner too
@@ -36,7 +37,8 @@ func (w *Server) CheckSteady(ctx context.Context) {
 	}
 	// From now on the measured delay sets the period. After a long catch-up it would otherwise stay
 	// at maxSteady, and never fit between two regular bursts of writes.
-	if w.steady.slowRead = slow; err == nil {
+	w.steady.slowRead = slow
+	if err == nil {
 		w.steady.waited.Store(0)
 	}
 }
@@ -54,8 +56,10 @@ func (w *Server) findSlowRead(ctx context.Context, period time.Duration) (time.D
 		}
 		sentAt := time.Now()
 		_, err := w.timedRead(ctx, *w.target.Load())
+		took := time.Since(sentAt)
 		// The first read only waits for the end of a freeze or backlog.
-		if took := time.Since(sentAt); took > w.readWithin && (i > 0 || err != nil) {
+		mayBeSlow := i == 0 && err == nil
+		if took > w.readWithin && !mayBeSlow {
 			return took, err
 		}
 		if err != nil {

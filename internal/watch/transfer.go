@@ -12,24 +12,35 @@ const failureLoop = 3 // this many failed snapshots or restarts suggest that the
 // size (k3s #5070). In a failure loop (Talos #13710), that progress is revoked when the transfer
 // fails. The loop therefore ends at a failure, and never during a transfer that may succeed.
 func (t *Tracker) observeTransfer(e Evidence, p *cluster.Progress) {
-	before, current := t.transfer, &t.transfer
+	before := t.transfer
 	traffic := p.Received == 0 // without a counter, assume that data arrives
-	if m := e.Metrics.Value; e.Metrics.Live(e.Timeout) {
+	if e.Metrics.Live(e.Timeout) {
+		m := e.Metrics.Value
 		traffic = traffic || m.Received != t.received
 		t.received = m.Received
 		t.observeProcess(m.Began)
 	}
-	current.Bytes, current.Failed, p.Restarts = e.OnDisk, p.Failed, current.Restarts
-	switch looping := p.Failed >= failureLoop || p.Restarts >= failureLoop; {
-	case looping && (p.Failed > before.Failed || p.Restarts > before.Restarts):
-		current.MovedAt = time.Time{}
-	case !p.Receiving:
-	case e.OnDisk != before.Bytes, e.OnDisk == 0 && traffic:
-		if current.MovedAt = e.Now; !looping {
-			t.moved = e.Now
+	t.transfer.Bytes = e.OnDisk
+	t.transfer.Failed = p.Failed
+	p.Restarts = t.transfer.Restarts
+
+	looping := p.Failed >= failureLoop || p.Restarts >= failureLoop
+	failedAgain := p.Failed > before.Failed || p.Restarts > before.Restarts
+	fileChanged := e.OnDisk != before.Bytes
+	trafficWithoutFile := e.OnDisk == 0 && traffic // traffic includes heartbeats, so a visible file is the better evidence
+	switch {
+	case looping && failedAgain:
+		t.transfer.MovedAt = time.Time{}
+	case p.Receiving && (fileChanged || trafficWithoutFile):
+		t.transfer.MovedAt = e.Now
+		if !looping {
+			t.moved = e.Now // a later failure does not revoke this progress
 		}
 	}
-	if before.Bytes > 0 && e.OnDisk > before.Bytes && !before.MovedAt.IsZero() && e.Now.After(before.MovedAt) {
+
+	fileGrew := before.Bytes > 0 && e.OnDisk > before.Bytes
+	intervalKnown := !before.MovedAt.IsZero() && e.Now.After(before.MovedAt)
+	if fileGrew && intervalKnown {
 		p.SnapshotRate = float64(e.OnDisk-before.Bytes) / e.Now.Sub(before.MovedAt).Seconds()
 	}
 }
