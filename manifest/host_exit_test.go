@@ -81,7 +81,7 @@ func TestJoinWarnsOfUnchangedPodWithoutLogOnlyAfterKubeletHadTime(t *testing.T) 
 
 			fake.Kill(1)
 			events.Reset()
-			for step := (member.StepResult{}); step.Did != member.DoDone; time.Sleep(step.After) {
+			for step := (member.StepResult{}); step.Did != member.DoDone; time.Sleep(time.Second) {
 				step, err = joiner.Step(t.Context(), url, step.Memory)
 				require.NoError(t, err)
 			}
