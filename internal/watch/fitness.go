@@ -29,9 +29,9 @@ func (w *Server) Fitness(ctx context.Context, c decide.Case, m cluster.Seen) dec
 	wg.Go(func() { f.Unnamed = w.ask.MayRun(ctx, decide.NameRivals(c, m.Member)) })
 	f.Links = w.ask.Links(ctx, c.Snapshot, m)
 	wg.Wait()
-	if w.leader.unreadable() != nil {
+	if err := w.leader.unreadable(); err != nil {
 		leader, _ := c.Snapshot.ByID(c.Snapshot.Leader)
-		f.Links = append(f.Links, decide.Link{Voter: leader.Member, Err: w.leader.unreadable()})
+		f.Links = append(f.Links, decide.Link{Voter: leader.Member, Err: err})
 	}
 	f.InSyncFor = w.inSyncFor(c, m.Member)
 	return f
