@@ -132,8 +132,21 @@ type joinErrorJSON struct {
 
 // MarshalJSON encodes the error with its reason, text and hint. Passwords are hidden.
 func (e *JoinError) MarshalJSON() ([]byte, error) {
-	return json.Marshal(joinErrorJSON{e.Verb, reason.Shown(e.PeerURL), reason.Shown(e.Name), e.Step, e.MemberID, e.Old, e.About.Shown(), e.Changed,
-		reason.Shown(e.Undone), reason.Encode(e.Err), reason.Encode(e.Last), shownAll(e.Doubts), e.Hint})
+	return json.Marshal(joinErrorJSON{
+		Verb:     e.Verb,
+		PeerURL:  reason.Shown(e.PeerURL),
+		Name:     reason.Shown(e.Name),
+		Step:     e.Step,
+		MemberID: e.MemberID,
+		Old:      e.Old,
+		About:    e.About.Shown(),
+		Changed:  e.Changed,
+		Undone:   reason.Shown(e.Undone),
+		Err:      reason.Encode(e.Err),
+		Last:     reason.Encode(e.Last),
+		Doubts:   shownAll(e.Doubts),
+		Hint:     e.Hint,
+	})
 }
 
 // UnmarshalJSON decodes the output of MarshalJSON. errors.Is and [ReasonOf] still find the
@@ -143,7 +156,21 @@ func (e *JoinError) UnmarshalJSON(raw []byte) error {
 	if err := json.Unmarshal(raw, &k); err != nil {
 		return err
 	}
-	*e = JoinError{k.Verb, k.PeerURL, k.Name, k.Step, k.MemberID, k.Old, k.About, k.Changed, k.Undone, k.Err.Err(), k.Last.Err(), k.Doubts, k.Hint}
+	*e = JoinError{
+		Verb:     k.Verb,
+		PeerURL:  k.PeerURL,
+		Name:     k.Name,
+		Step:     k.Step,
+		MemberID: k.MemberID,
+		Old:      k.Old,
+		About:    k.About,
+		Changed:  k.Changed,
+		Undone:   k.Undone,
+		Err:      k.Err.Err(),
+		Last:     k.Last.Err(),
+		Doubts:   k.Doubts,
+		Hint:     k.Hint,
+	}
 	return nil
 }
 

@@ -47,6 +47,7 @@ func (e *JoinError) call() string {
 
 // clusterState describes what the call has left behind.
 func (e *JoinError) clusterState() string {
+	notServing := errors.Is(e.Err, reason.ErrNotLive) || errors.As(e.Err, new(*cluster.StallError))
 	switch {
 	case e.Undone != "":
 		sentence := []rune(e.Undone)
@@ -56,7 +57,7 @@ func (e *JoinError) clusterState() string {
 		return "Cluster not changed"
 	case e.Verb == VerbRemove && e.Step == StepRemove:
 		return "The removal may have taken effect"
-	case e.Step == StepServe && errors.Is(e.Err, reason.ErrNotLive), e.Step == StepServe && errors.As(e.Err, new(*cluster.StallError)):
+	case e.Step == StepServe && notServing:
 		return "The member is a voter"
 	case e.MemberID != 0:
 		return fmt.Sprintf("Stopped at step %q (member %s)", e.Step, e.MemberID)
@@ -89,6 +90,7 @@ var transportTexts = strings.NewReplacer(
 	"transport: authentication handshake failed: x509: ", "x509: ",
 	"tls: failed to verify certificate: ", "",
 	"context deadline exceeded: context deadline exceeded", "context deadline exceeded",
-	"error reading server preface: http2: failed reading the frame payload: http2: frame too large, note that the frame header looked like an HTTP/1.1 header",
+	"error reading server preface: http2: failed reading the frame payload: "+
+		"http2: frame too large, note that the frame header looked like an HTTP/1.1 header",
 	"it responds with HTTP/1.1 instead of gRPC",
 )

@@ -99,7 +99,8 @@ func (r *reporter) log(e Event) {
 	}
 	if len(r.bugs) > 0 {
 		summary := Event{Kind: Warned, At: e.At, Voters: e.Voters, Margin: e.Margin}
-		summary.Text, r.bugs = "known bugs of these etcd versions (see docs/hazards.md): "+strings.Join(r.bugs, ", "), nil
+		summary.Text = "known bugs of these etcd versions (see docs/hazards.md): " + strings.Join(r.bugs, ", ")
+		r.bugs = nil
 		r.logAt(slog.LevelWarn, summary)
 	}
 	r.logAt(r.level(e), e)
@@ -123,7 +124,9 @@ func (r *reporter) logAt(level slog.Level, e Event) {
 	attrs := []any{"text", e.Text, "verb", string(r.verb), "step", string(r.step), "peerURL", r.peerURL, "name", r.goal.Name}
 	id := r.journal.Entry.ID
 	if e.Member != nil {
-		id, attrs = e.Member.ID, append(attrs, "member", strings.Replace(e.Member.String(), ", "+r.peerURL+")", ")", 1))
+		id = e.Member.ID
+		withoutOwnURL := strings.Replace(e.Member.String(), ", "+r.peerURL+")", ")", 1) // the record has that URL already
+		attrs = append(attrs, "member", withoutOwnURL)
 	}
 	if id != 0 {
 		attrs = append(attrs, "memberID", id.String())

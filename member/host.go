@@ -54,7 +54,7 @@ func (h *host) readData(ctx context.Context) (cluster.DataInfo, error) {
 	if err != nil {
 		return cluster.DataInfo{}, hookFailed(err, "cannot inspect the data directory")
 	}
-	if data.Kind == cluster.DataDamaged && h.journal.Started() != 0 { // a new server creates its database before its log
+	if data.Kind == cluster.DataDamaged && h.launched() { // a new server creates its database before its log
 		return cluster.DataInfo{}, nil
 	}
 	return data, nil
@@ -63,7 +63,12 @@ func (h *host) readData(ctx context.Context) (cluster.DataInfo, error) {
 // dataIndex returns the applied index of the data if it may have to be archived.
 func (h *host) dataIndex(ctx context.Context, c decide.Case) (uint64, error) {
 	dir, ok := h.config.DataDir.(IndexedDataDir)
-	if _, listed := c.Snapshot.ByID(c.Data.MemberID); !ok || listed && !c.HasSeparateData() || c.Data.Kind != cluster.DataMember {
+	if !ok || c.Data.Kind != cluster.DataMember {
+		return 0, nil
+	}
+	_, listed := c.Snapshot.ByID(c.Data.MemberID)
+	mayBeArchived := !listed || c.HasSeparateData()
+	if !mayBeArchived {
 		return 0, nil
 	}
 	index, err := hook.Call(ctx, dir.AppliedIndex)
@@ -84,15 +89,19 @@ func (h *host) loadState(ctx context.Context, s cluster.Snapshot) {
 		return
 	}
 	intent, err := hook.Call(ctx, h.config.State.Load)
+	if ctx.Err() != nil {
+		return
+	}
 	switch {
-	case ctx.Err() != nil:
 	case err != nil:
 		h.stored = stateInUse
 		h.report.warn("ignoring the saved state, which cannot be read: " + err.Error())
 	case intent.None():
 		h.stored = stateEmpty
 	default:
-		h.stored, h.loaded, h.journal.Saved = stateInUse, intent, decide.ConfirmIntent(intent, s, h.goal.Name, h.goal.PeerURLs)
+		h.stored = stateInUse
+		h.loaded = intent
+		h.journal.Saved = decide.ConfirmIntent(intent, s, h.goal.Name, h.goal.PeerURLs)
 		h.unfinished = decide.UnfinishedIn(intent, s, h.goal.Name, h.goal.PeerURLs)
 		h.report.warn(h.journal.Saved.Warning)
 	}
@@ -105,8 +114,18 @@ func (h *host) lastCase() decide.Case {
 
 // needsIntent reports whether act must first be saved in Config.State. A promotion is saved only once.
 func (h *host) needsIntent(act decide.Act) bool {
-	promoting := h.saved == DoPromote || h.loaded.Do == DoPromote && h.loaded.MemberID == act.Member.ID
-	return h.config.State != nil && act.Writes() && (act.Do != DoMoveLeader || act.Retires.ID != 0) && (act.Do != DoPromote || !promoting)
+	if h.config.State == nil {
+		return false
+	}
+	switch act.Do {
+	case DoMoveLeader:
+		return act.Retires.ID != 0 // the transfer begins a removal
+	case DoPromote:
+		savedByThisCall := h.saved == DoPromote
+		savedByEarlierCall := h.loaded.Do == DoPromote && h.loaded.MemberID == act.Member.ID
+		return !savedByThisCall && !savedByEarlierCall
+	}
+	return act.Writes()
 }
 
 // saveState saves an intent. After an error, the action must not be taken.
@@ -118,7 +137,8 @@ func (h *host) saveState(ctx context.Context, intent Intent) error {
 	if err := hook.Do(ctx, func(ctx context.Context) error { return h.config.State.Save(ctx, intent) }); err != nil {
 		return cmp.Or(ctx.Err(), hookFailed(err, "cannot save the state before the change"))
 	}
-	h.stored, h.saved = stateInUse, intent.Do
+	h.stored = stateInUse
+	h.saved = intent.Do
 	return nil
 }
 
@@ -130,8 +150,15 @@ func (h *host) saveAddedID(ctx context.Context, did Do) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.ask.Reach.EndpointTimeout)
 	defer cancel()
-	intent := Intent{Do: did, Name: h.goal.Name, PeerURLs: h.goal.PeerURLs, ClusterID: h.looker.Last.ClusterID, MemberID: entry.ID, Added: true,
-		Removing: h.lastCase().Replaces()}
+	intent := Intent{
+		Do:        did,
+		Name:      h.goal.Name,
+		PeerURLs:  h.goal.PeerURLs,
+		ClusterID: h.looker.Last.ClusterID,
+		MemberID:  entry.ID,
+		Added:     true,
+		Removing:  h.lastCase().Replaces(),
+	}
 	if err := h.saveState(ctx, intent); err != nil {
 		h.report.warn("member " + entry.ID.String() + " was added, but saving the state failed: " + err.Error())
 	}

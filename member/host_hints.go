@@ -22,11 +22,15 @@ func (op *operation) adviseOnStart(err error) error {
 		return reason.WithHint(err, classify.Advice(last.Error()))
 	}
 	own, _ := op.looker.Last.ByURLs(op.goal.PeerURLs)
-	down := own.Voting() && own.Started() && classify.Refused(own.Err) && op.journal.Started() == 0
-	if down && errors.Is(err, reason.ErrNoQuorum) && op.startsWithoutDataDir() {
+	voterIsDown := own.Voting() && own.Started() && classify.Refused(own.Err)
+	notRestarted := !op.launched() && op.startsWithoutDataDir()
+	if voterIsDown && notRestarted && errors.Is(err, reason.ErrNoQuorum) {
 		return reason.WithHint(err, "bring the missing voters back; to restart this one, set Config.DataDir")
 	}
-	return op.adviseOnClientPort(op.adviseOnOldData(op.adviseOnOnlyVoter(op.adviseOnUnstarted(err))))
+	err = op.adviseOnUnstarted(err)
+	err = op.adviseOnOnlyVoter(err)
+	err = op.adviseOnOldData(err)
+	return op.adviseOnClientPort(err)
 }
 
 // adviseOnOnlyVoter explains a start that has failed because the new server cannot reach the only voter.
@@ -34,13 +38,17 @@ func (op *operation) adviseOnOnlyVoter(err error) error {
 	own, listed := op.looker.Last.ByID(op.journal.Entry.ID)
 	loopback := decide.UnreachableLoopback(op.looker.Last, op.read.survey)
 	hint := cmp.Or(loopback, decide.UnreachableVoter(op.looker.Last, op.read.survey))
+	if hint == "" || !listed || own.Started() {
+		return err
+	}
 	var exit *cluster.ExitError
+	exited := errors.As(err, &exit)
 	switch {
-	case hint == "" || !listed || own.Started():
-	case errors.As(err, &exit) && exit.Advice() != "": // the server has failed for another cause first
-	case loopback != "" && (exit != nil || errors.Is(err, reason.ErrStalled)):
+	case exited && exit.Advice() != "": // the server has failed for another cause first
+		return err
+	case loopback != "" && (exited || errors.Is(err, reason.ErrStalled)):
 		return reason.WithHint(reason.Final(err), hint)
-	case exit != nil, errors.As(err, new(*cluster.StallError)):
+	case exited, errors.As(err, new(*cluster.StallError)):
 		// The network may recover, or the server may be slow and in another network namespace than this program.
 		return reason.WithHint(err, hint)
 	}
@@ -50,32 +58,46 @@ func (op *operation) adviseOnOnlyVoter(err error) error {
 // adviseOnClientPort explains an error that results from passing a member's client URL as the peer URL.
 func (op *operation) adviseOnClientPort(err error) error {
 	if own, _ := op.looker.Last.ByURLs(op.goal.PeerURLs); own.Learner && peerurl.Overlap(own.PeerURLs, own.ClientURLs) {
-		return reason.WithHint(err, "this peer URL may be the member's client port: call Abort with it, then join with the URL of its peer port")
+		return reason.WithHint(err,
+			"this peer URL may be the member's client port: call Abort with it, then join with the URL of its peer port")
 	}
-	if !errors.Is(err, reason.ErrURLInUse) && !errors.Is(err, reason.ErrNameTaken) && !errors.Is(err, reason.ErrAddress) {
+	conflict := errors.Is(err, reason.ErrURLInUse) || errors.Is(err, reason.ErrNameTaken) || errors.Is(err, reason.ErrAddress)
+	if !conflict {
 		return err
 	}
 	for _, m := range op.looker.Last.Members {
-		switch {
-		case !peerurl.Overlap(op.goal.PeerURLs, m.ClientURLs):
-		case m.Name == op.goal.Name:
-			return reason.WithHint(err, "this is the member's client port: pass its peer URL, "+reason.Shown(strings.Join(m.PeerURLs, ",")))
-		default:
-			return reason.WithHint(err, fmt.Sprintf("this is the client port of %q: pass the peer URL of the joining member", m.Name))
+		if !peerurl.Overlap(op.goal.PeerURLs, m.ClientURLs) {
+			continue
 		}
+		if m.Name == op.goal.Name {
+			return reason.WithHint(err, "this is the member's client port: pass its peer URL, "+reason.Shown(strings.Join(m.PeerURLs, ",")))
+		}
+		return reason.WithHint(err, fmt.Sprintf("this is the client port of %q: pass the peer URL of the joining member", m.Name))
 	}
 	return err
+}
+
+// launchedButNeverJoined reports whether the server was started, but the member list shows its member as not started.
+func (s *scope) launchedButNeverJoined() bool {
+	own, listed := s.looker.Last.ByID(s.journal.Started())
+	return listed && !own.Started()
 }
 
 // adviseOnOldData names the data directory if the started server has run as a removed member. With
 // Config.DataDir, the rules find such data before the start.
 func (op *operation) adviseOnOldData(err error) error {
-	own, listed := op.looker.Last.ByID(op.journal.Started())
-	var exit *cluster.ExitError
-	if op.config.DataDir != nil || !listed || own.Started() || !errors.As(err, &exit) || !exit.Removed() && exit.Code != 0 {
+	if op.config.DataDir != nil || !op.launchedButNeverJoined() {
 		return err
 	}
-	if !exit.Removed() { // an operator or a supervisor may have stopped it
+	var exit *cluster.ExitError
+	if !errors.As(err, &exit) {
+		return err
+	}
+	if !exit.Removed() {
+		if exit.Code != 0 {
+			return err
+		}
+		// Exit code 0 fits a removed member, but an operator or a supervisor may also have stopped the server.
 		return reason.WithHint(err, "read etcd's log; Config.DataDir would detect the data of a removed member")
 	}
 	if hint := decide.OutdatedListHint(op.looker.Last); hint != "" {
@@ -99,13 +121,17 @@ func (s *scope) startsWithoutDataDir() bool {
 
 // adviseOnUnstarted adds likely causes to the error's text if a started server never joined.
 func (op *operation) adviseOnUnstarted(err error) error {
-	own, listed := op.looker.Last.ByID(op.journal.Started())
+	if op.config.Start == nil || !op.launchedButNeverJoined() {
+		return err
+	}
 	stalled := errors.As(err, new(*cluster.StallError))
-	if !listed || own.Started() || op.config.Start == nil || !stalled && !strings.Contains(err.Error(), "member count is unequal") {
+	outdatedInitialCluster := strings.Contains(err.Error(), "member count is unequal")
+	if !stalled && !outdatedInitialCluster {
 		return err
 	}
 	if launch := op.journal.Entry.Server; launch.Starts > 1 {
-		err = fmt.Errorf("%w; Start was called again, last with the initial cluster %s, and must replace a server that has another one", err, reason.Shown(launch.InitialCluster))
+		err = fmt.Errorf("%w; Start was called again, last with the initial cluster %s, and must replace a server that has another one",
+			err, reason.Shown(launch.InitialCluster))
 	}
 	if stalled && op.config.DataDir == nil {
 		err = fmt.Errorf("%w; a reused volume may hold the data of a removed member (Config.DataDir detects that)", err)
@@ -115,24 +141,38 @@ func (op *operation) adviseOnUnstarted(err error) error {
 
 // warnOfShortDeadline warns if ctx ends before a member can be proven dead.
 func (op *operation) warnOfShortDeadline(ctx context.Context, wait decide.Act) {
-	var proof *cluster.SilenceError
 	deadline, limited := ctx.Deadline()
-	if !limited || op.goal.Stepping() || !errors.As(wait.Why, &proof) || !proof.Member.Started() || time.Until(deadline) >= proof.Needs-proof.For {
+	if !limited || op.goal.Stepping() { // the next Step continues the proof
 		return
 	}
-	op.report.warn(fmt.Sprintf("the deadline is too short: proving that %s is dead takes %s, and each call starts over; allow more time", proof.Member, proof.Needs))
+	var proof *cluster.SilenceError
+	if !errors.As(wait.Why, &proof) || !proof.Member.Started() {
+		return
+	}
+	if remaining := proof.Needs - proof.For; time.Until(deadline) >= remaining {
+		return
+	}
+	op.report.warn(fmt.Sprintf("the deadline is too short: proving that %s is dead takes %s, and each call starts over; allow more time",
+		proof.Member, proof.Needs))
 }
 
 // warnOfOwnLearner names each learner that an Abort without effect may have been meant for. A learner
 // has no name until it starts, so its host counts too.
 func (op *operation) warnOfOwnLearner(s cluster.Snapshot) {
-	if data := op.journal.Cleanup.Leftover; data.ClusterID != 0 && s.ClusterID != 0 && data.ClusterID != s.ClusterID {
-		op.report.warn(fmt.Sprintf("this host's data belongs to member %s of cluster %s, but the endpoints lead to cluster %s; to abort that member's join, correct the endpoints",
+	data := op.journal.Cleanup.Leftover
+	if data.ClusterID != 0 && s.ClusterID != 0 && data.ClusterID != s.ClusterID {
+		op.report.warn(fmt.Sprintf("this host's data belongs to member %s of cluster %s, but the endpoints lead to cluster %s; "+
+			"to abort that member's join, correct the endpoints",
 			data.MemberID, data.ClusterID, s.ClusterID))
 	}
 	for _, m := range s.Members {
-		named := m.Name != "" && m.Name == op.goal.Name
-		if m.Learner && (named || m.ID == op.journal.Cleanup.Leftover.MemberID || !m.Started() && slices.ContainsFunc(m.PeerURLs, op.onOwnHost)) {
+		if !m.Learner {
+			continue
+		}
+		sameName := m.Started() && m.Name == op.goal.Name
+		sameHost := !m.Started() && slices.ContainsFunc(m.PeerURLs, op.onOwnHost)
+		ownsData := m.ID == data.MemberID
+		if sameName || sameHost || ownsData {
 			op.report.warn(fmt.Sprintf("%s was kept, because it has another peer URL; to abort its join, pass that URL", m.Member))
 		}
 	}
@@ -159,15 +199,9 @@ func (s *scope) adviseOnOwnEndpoint(err error) error {
 	if len(s.goal.PeerURLs) == 0 || !errors.As(err, &split) || !errors.Is(split, reason.ErrWrongCluster) {
 		return err
 	}
-	want := split.Want
-	for _, e := range split.Endpoints {
-		if s.onOwnHost(e.URL) || parseAddress(e.URL).Loopback() {
-			continue
-		}
-		if want != 0 && e.Status.ClusterID != want {
-			return err
-		}
-		want = e.Status.ClusterID
+	want, agree := s.clusterOfOtherHosts(split)
+	if !agree {
+		return err
 	}
 	var own []string
 	for _, e := range split.Endpoints {
@@ -179,4 +213,20 @@ func (s *scope) adviseOnOwnEndpoint(err error) error {
 		return err
 	}
 	return reason.WithHint(err, "leave "+strings.Join(own, " and ")+" out of the endpoints: this member's host runs a separate cluster")
+}
+
+// clusterOfOtherHosts returns the cluster ID of the endpoints on other hosts. agree is false if they
+// differ from each other or from the expected cluster.
+func (s *scope) clusterOfOtherHosts(split *cluster.EndpointsError) (id cluster.ID, agree bool) {
+	id = split.Want
+	for _, e := range split.Endpoints {
+		if s.onOwnHost(e.URL) || parseAddress(e.URL).Loopback() {
+			continue
+		}
+		if id != 0 && e.Status.ClusterID != id {
+			return 0, false
+		}
+		id = e.Status.ClusterID
+	}
+	return id, true
 }

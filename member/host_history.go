@@ -18,7 +18,8 @@ func (h *host) addHistory(ctx context.Context, c *decide.Case) error {
 		return nil
 	}
 	var err error
-	if c.History, err = dataHistory(ctx, h.config.DataDir); err != nil && ctx.Err() == nil && h.journal.Started() == 0 {
+	c.History, err = dataHistory(ctx, h.config.DataDir)
+	if err != nil && ctx.Err() == nil && !h.launched() {
 		h.report.warn("cannot check whether the data belongs to a separate cluster with the same ID: " + err.Error())
 	}
 	c.Recognition = h.ask.Recognize(ctx, c.Snapshot, c.Data.MemberID, decide.IDsToRecognize(*c))
@@ -66,11 +67,13 @@ func (h *host) clearData(ctx context.Context, c decide.Case, started bool, why s
 	return nil
 }
 
+// stillHolds reports whether the data directory still belongs to the member and cluster in data.
 func (h *host) stillHolds(ctx context.Context, data cluster.DataInfo) (bool, error) {
 	now, err := h.readData(ctx)
 	return now.MemberID == data.MemberID && now.ClusterID == data.ClusterID, err
 }
 
+// stopSeparateServer calls the stop hook for the separate cluster that has written data.
 func (h *host) stopSeparateServer(ctx context.Context, data cluster.DataInfo) error {
 	if h.config.Stop == nil {
 		return nil
@@ -78,7 +81,8 @@ func (h *host) stopSeparateServer(ctx context.Context, data cluster.DataInfo) er
 	h.stops.Add(1)
 	defer h.stops.Add(-1)
 	spec := StartSpec{Name: h.goal.Name, MemberID: data.MemberID, ClusterID: data.ClusterID, PeerURLs: slices.Clone(h.goal.PeerURLs)}
-	switch next, err := h.callStop(ctx, spec, h.currentMembers(ctx)); {
+	next, err := h.callStop(ctx, spec, h.currentMembers(ctx))
+	switch {
 	case err != nil:
 		return err
 	case next.ID != 0:
@@ -95,17 +99,21 @@ const exitAfterStop = time.Minute
 // checkUnchanged waits for the server's exit. It returns an error if a client has used the separate
 // cluster since the decision to archive its data.
 func (h *host) checkUnchanged(ctx context.Context, before cluster.DataHistory) error {
-	for began := time.Now(); ; {
-		switch now, err := dataHistory(ctx, h.config.DataDir); {
+	began := time.Now()
+	for {
+		now, err := dataHistory(ctx, h.config.DataDir)
+		switch {
 		case err != nil:
 			return hookFailed(err, "cannot inspect the data directory after the Stop hook")
 		case now.NeverUsed != before.NeverUsed || len(now.Members) != len(before.Members):
-			return reason.WithHint(reason.Of(reason.ErrForeignData, "the separate cluster on this host was used just before its server was stopped, so its data was kept"),
-				"start etcd again if that cluster is needed")
+			used := reason.Of(reason.ErrForeignData,
+				"the separate cluster on this host was used just before its server was stopped, so its data was kept")
+			return reason.WithHint(used, "start etcd again if that cluster is needed")
 		case !now.Locked:
 			return nil
 		case time.Since(began) > exitAfterStop:
-			return reason.WithHint(reason.Of(reason.ErrHook, "etcd still uses the data %s after the Stop hook", exitAfterStop), "stop etcd, then join again")
+			running := reason.Of(reason.ErrHook, "etcd still uses the data %s after the Stop hook", exitAfterStop)
+			return reason.WithHint(running, "stop etcd, then join again")
 		}
 		select {
 		case <-ctx.Done():

@@ -17,11 +17,11 @@ import (
 // join. It leaves the server and data of any other member alone. started says that this call
 // started the server. The result continues the sentence "the entry was removed".
 func (h *host) retire(ctx context.Context, id cluster.ID, started bool, why string) (did string, err error) {
-	switch owner, err := h.otherOwner(ctx, id); {
-	case started:
-	case err != nil:
+	owner, err := h.otherOwner(ctx, id)
+	if !started && err != nil {
 		return "", hookFailed(err, "member %s was removed, but its server was not stopped: cannot inspect the data directory", id)
-	case owner != "":
+	}
+	if !started && owner != "" {
 		did = "server and data were left unchanged, because the data directory holds " + owner
 		h.report.emit(Event{Kind: Kept, Text: did})
 		return "; " + did, nil
@@ -38,7 +38,8 @@ func (h *host) retire(ctx context.Context, id cluster.ID, started bool, why stri
 		h.report.emit(Event{Kind: Stopped})
 		did = ", etcd stopped"
 	}
-	if h.config.DataDir == nil || started && h.config.Stop == nil {
+	mayStillRun := started && h.config.Stop == nil
+	if h.config.DataDir == nil || mayStillRun {
 		return did, nil
 	}
 	moved, err := h.archive(ctx, id)
@@ -75,7 +76,8 @@ func (h *host) archive(ctx context.Context, id cluster.ID) (moved bool, err erro
 	if err := hook.Do(ctx, h.config.DataDir.Archive); err != nil {
 		return false, err
 	}
-	if data, err = inspect(ctx, h.config.DataDir); err == nil && h.isDataOf(data, id) {
+	data, err = inspect(ctx, h.config.DataDir)
+	if err == nil && h.isDataOf(data, id) {
 		err = errors.New("the Archive hook left the data in place")
 	}
 	return true, err
@@ -95,8 +97,9 @@ func (h *host) checkLeftover(ctx context.Context, c decide.Case) (bool, error) {
 func (h *host) stopServer(ctx context.Context, id cluster.ID) (kept string, err error) {
 	h.stops.Add(1) // first, so that this joiner starts no server between ReplacedBy and the hook
 	defer h.stops.Add(-1)
-	held, listed := h.memberInData(ctx), h.currentMembers(ctx)
-	next, replaced := decide.ReplacedBy(listed.Members, id, held, h.goal.PeerURLs)
+	inData := h.memberInData(ctx)
+	listed := h.currentMembers(ctx)
+	next, replaced := decide.ReplacedBy(listed.Members, id, inData, h.goal.PeerURLs)
 	if !replaced {
 		next, err = h.callStop(ctx, h.stopSpec(id), listed)
 	}
@@ -135,7 +138,7 @@ func (h *host) callStop(ctx context.Context, spec StartSpec, before cluster.List
 		next, replaced := decide.ReplacedBy(h.currentMembers(ctx).Members, spec.MemberID, 0, h.goal.PeerURLs)
 		if _, known := ask.Find(before, next.ID); replaced && !known {
 			cancel(hook.ErrReplaced)
-			if <-done == nil {
+			if err := <-done; err == nil { // the hook has stopped the server nevertheless
 				return cluster.Member{}, nil
 			}
 			return next, nil

@@ -56,7 +56,8 @@ func (p *Plan) UnmarshalJSON(raw []byte) error {
 		Hazards []hazardJSON    `json:"hazards"`
 	}{plain: (*plain)(p)}
 	err := json.Unmarshal(raw, &decoded)
-	p.Why, p.Hazards = decoded.Why.Err(), decodeHazards(decoded.Hazards)
+	p.Why = decoded.Why.Err()
+	p.Hazards = decodeHazards(decoded.Hazards)
 	return err
 }
 
@@ -115,37 +116,59 @@ func (op *operation) plan(ctx context.Context) (Plan, error) {
 		return Plan{}, op.report.joinError(c.ReadErr)
 	}
 	var hostWarnings []string
-	if err := op.host.check(forHostCheck(ctx, c, act), act, func(text string) { hostWarnings = append(hostWarnings, text) }); err != nil {
-		act.Do, act.Why, act.Text = DoRefuse, err, err.Error()
+	collect := func(text string) { hostWarnings = append(hostWarnings, text) }
+	if err := op.host.check(forHostCheck(ctx, c, act), act, collect); err != nil {
+		act.Do = DoRefuse
+		act.Why = err
+		act.Text = err.Error()
 	}
-	p := Plan{Order: act.Order, Because: reason.Shown(act.Because), Do: act.Do, Member: act.Member.Shown(), Text: reason.Shown(act.Text), Why: reason.Redacted(act.Why), Snapshot: c.Snapshot.Shown(),
-		Forecast: promotionForecast(c, act), Rules: act.Rules,
-		Hazards: version.Hazards(c.Snapshot.ServerVersions(), c.Policy.ServerVersion), Doubts: extraWarnings(c, act)}
-	if c.ReadErr != nil {
-		p.Doubts = append(p.Doubts, c.ReadErr.Error()+decide.NeededVoters(c))
+	return newPlan(c, act, hostWarnings), nil
+}
+
+// newPlan describes a decision to the caller.
+func newPlan(c decide.Case, act decide.Act, hostWarnings []string) Plan {
+	p := Plan{
+		Do:       act.Do,
+		Member:   act.Member.Shown(),
+		Text:     reason.Shown(act.Text),
+		Why:      reason.Redacted(act.Why),
+		Forecast: promotionForecast(c, act),
+		Hazards:  version.Hazards(c.Snapshot.ServerVersions(), c.Policy.ServerVersion),
+		Snapshot: c.Snapshot.Shown(),
+		Doubts:   shownAll(append(extraWarnings(c, act), hostWarnings...)),
+		Order:    act.Order,
+		Because:  reason.Shown(act.Because),
+		Rules:    act.Rules,
 	}
-	if f := cluster.Foresee(c.Snapshot, cluster.ToAddLearner, cluster.Member{}); act.Do == decide.DoAddLearner && f.Refused != "" {
-		p.Doubts = append(p.Doubts, "etcd would refuse the add now: "+f.Refused)
-	}
-	p.Doubts = shownAll(append(p.Doubts, hostWarnings...))
 	if act.Writes() || act.Do == decide.DoArchive || act.Do == decide.DoProve {
 		p.Unasked = []string{"whether the caller may change the membership"}
 	}
 	if own, found := c.Snapshot.ByID(act.Member.ID); found && act.Do == decide.DoDone {
 		p.Unproven = decide.Unproven(decide.Case{}, own)
 	}
-	return p, nil
+	return p
 }
 
 // extraWarnings returns the warnings that are missing from the text of act.
 func extraWarnings(c decide.Case, act decide.Act) []string {
-	return slices.DeleteFunc(append(decide.Warnings(c), decide.EvenWarning(c, act), decide.ArgumentWarning(c, act)), func(line string) bool { return strings.Contains(act.Text, line) })
+	warnings := append(decide.Warnings(c), decide.EvenWarning(c, act), decide.ArgumentWarning(c, act))
+	warnings = slices.DeleteFunc(warnings, func(line string) bool { return line == "" || strings.Contains(act.Text, line) })
+	if c.ReadErr != nil {
+		warnings = append(warnings, c.ReadErr.Error()+decide.NeededVoters(c))
+	}
+	forecast := cluster.Foresee(c.Snapshot, cluster.ToAddLearner, cluster.Member{})
+	if act.Do == decide.DoAddLearner && forecast.Refused != "" {
+		warnings = append(warnings, "etcd would refuse the add now: "+forecast.Refused)
+	}
+	return warnings
 }
 
 // promotionForecast returns the effect of the promotion on the quorum; zero if the member is a
 // voter and remains one, or if the cluster cannot be read.
 func promotionForecast(c decide.Case, act decide.Act) cluster.Forecast {
-	if own, found := c.Own(); c.ReadErr != nil || found && own.Voting() && act.Do != decide.DoRemove {
+	own, found := c.Own()
+	remainsVoter := found && own.Voting() && act.Do != decide.DoRemove
+	if remainsVoter || c.ReadErr != nil {
 		return cluster.Forecast{}
 	}
 	return cluster.Foresee(c.Snapshot, cluster.ToPromote, act.Member)
@@ -171,8 +194,20 @@ type hazardJSON struct {
 
 func encodeHazards(findings []version.Finding) (hazards []hazardJSON) {
 	for _, f := range findings {
-		hazards = append(hazards, hazardJSON{f, f.Name, f.Severity, f.Servers.String(), f.Joiner.String(),
-			f.Together, f.What, f.Do, f.Issues, f.Condition, f.Found, f.By})
+		hazards = append(hazards, hazardJSON{
+			Finding:     f,
+			Name:        f.Name,
+			Severity:    f.Severity,
+			ServerRange: f.Servers.String(),
+			JoinerRange: f.Joiner.String(),
+			Together:    f.Together,
+			What:        f.What,
+			Do:          f.Do,
+			Issues:      f.Issues,
+			Condition:   f.Condition,
+			Found:       f.Found,
+			By:          f.By,
+		})
 	}
 	return hazards
 }

@@ -15,25 +15,35 @@ import (
 func (r *reader) conditions(ctx context.Context, c decide.Case, act decide.Act) decide.Conditions {
 	known := decide.Conditions{Joining: r.joining(), V2: r.looker.V2Servers()}
 	if dir, can := r.config.DataDir.(cluster.FormatReader); can && decide.NeedsFormat(c, act) {
-		if format, err := hook.Call(ctx, dir.Format); err == nil {
+		format, err := hook.Call(ctx, dir.Format)
+		if err == nil {
 			known.Format = format
 		} else if ctx.Err() == nil {
 			r.report.warn(fmt.Sprintf("cannot check whether etcd %s can read the data: %v", c.Policy.ServerVersion, err))
 		}
 	}
-	if _, known.GhostErr = r.looker.GhostCheck(); decide.MayRemoveGhost(c, act) && !r.inRaft[act.Member.ID] {
-		if _, can := r.ask.Client.(cluster.RaftReader); !can && !c.Entry.AddedHere() {
-			known.GhostErr = errors.New("the client is not a cluster.RaftReader")
-		}
-		if known.GhostErr != nil {
-			r.report.warn(fmt.Sprintf("cannot check whether %s is a ghost (hazard %s), which needs GET /debug/vars on the leader's client URL: %v",
-				act.Member, version.GhostRemovalPanic, known.GhostErr))
-		}
-	}
+	known.GhostErr = r.ghostCheckError(c, act)
 	r.warnOfPlainDataDir(c, act)
 	r.report.warn(decide.V2Warning(c, act, known))
 	r.report.warn(decide.EvictionWarning(c))
 	return known
+}
+
+// ghostCheckError returns why the check for ghosts could not run, and warns if act may remove one.
+// A ghost is in the member list, but missing from the raft configuration.
+func (r *reader) ghostCheckError(c decide.Case, act decide.Act) error {
+	_, err := r.looker.GhostCheck()
+	if !decide.MayRemoveGhost(c, act) || r.inRaft[act.Member.ID] {
+		return err
+	}
+	if _, can := r.ask.Client.(cluster.RaftReader); !can && !c.Entry.AddedHere() {
+		err = errors.New("the client is not a cluster.RaftReader")
+	}
+	if err != nil {
+		r.report.warn(fmt.Sprintf("cannot check whether %s is a ghost (hazard %s), "+
+			"which needs GET /debug/vars on the leader's client URL: %v", act.Member, version.GhostRemovalPanic, err))
+	}
+	return err
 }
 
 // warnOfPlainDataDir reports the checks before act that need an optional interface of Config.DataDir.
@@ -46,7 +56,8 @@ func (r *reader) warnOfPlainDataDir(c decide.Case, act decide.Act) {
 		r.report.warn("cannot check whether the data is newer than the cluster's: Config.DataDir does not report its raft index")
 	}
 	if _, can := dir.(cluster.HistoryReader); !can && act.Do == DoArchive {
-		r.report.warn("cannot check whether the data belongs to another cluster with the same ID: Config.DataDir does not report its history")
+		r.report.warn("cannot check whether the data belongs to another cluster with the same ID: " +
+			"Config.DataDir does not report its history")
 	}
 }
 
@@ -69,7 +80,8 @@ func (r *reader) findGhost(ctx context.Context, c decide.Case, act decide.Act) (
 func (r *reader) markGhosts(s cluster.Snapshot) {
 	for i, m := range s.Members {
 		if inRaft, checked := r.inRaft[m.ID]; checked && !inRaft {
-			s.Members[i].Ghost, s.Members[i].Liveness = true, cluster.Unknown
+			s.Members[i].Ghost = true
+			s.Members[i].Liveness = cluster.Unknown
 		}
 	}
 }

@@ -15,8 +15,11 @@ func (r *reader) hostEvidence(ctx context.Context, c decide.Case) (h decide.Host
 	}
 	if r.joining() {
 		h.Data = c.Data
-	} else if h.Data, h.DataErr = inspect(ctx, r.dataDir); h.DataErr != nil { // a broken disk may be the reason for the removal
-		h.Data = cluster.DataInfo{}
+	} else {
+		h.Data, h.DataErr = inspect(ctx, r.dataDir)
+		if h.DataErr != nil { // a broken disk may be the reason for the removal
+			h.Data = cluster.DataInfo{}
+		}
 	}
 	file := r.config.HostFile
 	if file == nil {

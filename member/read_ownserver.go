@@ -16,7 +16,7 @@ import (
 // this host's server lists.
 func (r *reader) readCluster(ctx context.Context, fresh bool) (cluster.Snapshot, error) {
 	s, err := r.looker.Look(ctx, fresh)
-	if !errors.Is(err, reason.ErrUnreachable) || !r.looker.Last.At.IsZero() {
+	if !errors.Is(err, reason.ErrUnreachable) || r.hasReadCluster() {
 		return s, err
 	}
 	known, ownErr := r.clusterOfOwnServer(ctx)
@@ -46,10 +46,12 @@ func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot
 		own = cluster.Member{ID: data.MemberID, PeerURLs: r.goal.PeerURLs}
 	}
 	list, err := r.ask.Client.PeerMembers(ctx, cluster.Target{Member: own, ClusterID: data.ClusterID})
-	if want := cmp.Or(r.ask.Reach.ClusterID, r.looker.Of, data.ClusterID); err != nil || list.ClusterID != want {
+	want := cmp.Or(r.ask.Reach.ClusterID, r.looker.Of, data.ClusterID)
+	if err != nil || list.ClusterID != want {
 		return known, errNoOwnServer
 	}
-	if len(list.Members) < 2 && !r.wasRestored(ctx, data) && !r.hadOtherMembers(ctx) {
+	aloneSinceFounding := len(list.Members) < 2 && !r.wasRestored(ctx, data) && !r.hadOtherMembers(ctx)
+	if aloneSinceFounding {
 		return known, errNoOwnServer
 	}
 	var voters []cluster.Target
@@ -58,10 +60,11 @@ func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot
 			t := r.looker.Target(m)
 			t.ClusterID = data.ClusterID
 			voters = append(voters, t)
-			known.Members = append(known.Members, cluster.Seen{Member: m, Target: t, Liveness: cluster.Alive, Status: cluster.Status{ID: m.ID}})
+			seen := cluster.Seen{Member: m, Target: t, Liveness: cluster.Alive, Status: cluster.Status{ID: m.ID}}
+			known.Members = append(known.Members, seen)
 		}
 	}
-	_, err = r.ask.Client.List(ctx, voters...)
+	_, err = r.ask.Client.List(ctx, voters...) // succeeds only with a quorum
 	return known, err
 }
 

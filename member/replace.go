@@ -94,8 +94,11 @@ func (e *Engine) beginReplace(ctx context.Context, verb Verb, old cluster.ID, pe
 		return nil, reason.Input("old", "0", "must not be 0")
 	}
 	op, err := e.begin(ctx, verb, peerURL)
-	if err == nil {
-		op.rules, op.goal.Old, op.journal.Replacement.Old.ID = decide.Replacing, old, old
+	if err != nil {
+		return nil, err
 	}
-	return op, err
+	op.rules = decide.Replacing
+	op.goal.Old = old
+	op.journal.Replacement.Old.ID = old
+	return op, nil
 }

@@ -65,9 +65,14 @@ func (r *reporter) emit(e Event) {
 	if e.Text == "" {
 		e.Text = defaultTexts[e.Kind]
 	}
-	e.Verb, e.At, e.Step, e.PeerURL, e.Name, e.Text = r.verb, time.Now(), r.step, r.peerURL, r.goal.Name, shortenDialErrors(reason.Shown(e.Text))
-	s := r.looker.Last
-	e.Voters, e.Margin = len(s.Voters()), s.Margin()
+	e.At = time.Now()
+	e.Verb = r.verb
+	e.Step = r.step
+	e.PeerURL = r.peerURL
+	e.Name = r.goal.Name
+	e.Text = shortenDialErrors(reason.Shown(e.Text))
+	e.Voters = len(r.looker.Last.Voters())
+	e.Margin = r.looker.Last.Margin()
 	if e.Member != nil {
 		shown := e.Member.Shown()
 		e.Member = &shown
@@ -97,7 +102,11 @@ func (r *reporter) warn(text string) {
 func (r *reporter) decided(ctx context.Context, act decide.Act) {
 	r.subject = act.Member
 	if r.config.Logger.Enabled(ctx, slog.LevelDebug) {
-		r.config.Logger.DebugContext(ctx, "etcdjoin: decided", "verb", string(r.verb), "peerURL", r.peerURL, "do", string(act.Do), "rules", strings.Join(act.Rules, ruleSeparator))
+		r.config.Logger.DebugContext(ctx, "etcdjoin: decided",
+			"verb", string(r.verb),
+			"peerURL", r.peerURL,
+			"do", string(act.Do),
+			"rules", strings.Join(act.Rules, ruleSeparator))
 	}
 }
 
@@ -108,8 +117,13 @@ func (r *reporter) reached(s Step) {
 	if s == StepRemove && r.step == StepServe {
 		s = StepRetire
 	}
-	if s = furthest(r.step, s); s != r.step && (!r.verb.removesMember() || s == StepRemove) {
-		r.step, r.lastErr = s, nil
+	s = furthest(r.step, s)
+	if r.verb.removesMember() && s != StepRemove {
+		return
+	}
+	if s != r.step {
+		r.step = s
+		r.lastErr = nil
 	}
 }
 
@@ -131,7 +145,8 @@ func (r *reporter) warnOfWrongServers(s cluster.Snapshot) {
 	}
 	for _, m := range s.Members {
 		if text := misrouted(m); text != "" {
-			r.emitOnce(m.ID.String()+" misrouted", Event{Kind: Warned, Member: &m.Member, Text: text + "; using its peer port instead", Err: reason.Redacted(m.Err)})
+			text += "; using its peer port instead"
+			r.emitOnce(m.ID.String()+" misrouted", Event{Kind: Warned, Member: &m.Member, Text: text, Err: reason.Redacted(m.Err)})
 		}
 	}
 	for _, m := range s.Strangers() {
@@ -146,7 +161,8 @@ func misrouted(s cluster.Seen) string {
 		return ""
 	}
 	why := reason.Shown(s.Err.Error())
-	if wrong := (*cluster.WrongServerError)(nil); errors.As(s.Err, &wrong) && wrong.Got != 0 {
+	var wrong *cluster.WrongServerError
+	if errors.As(s.Err, &wrong) && wrong.Got != 0 {
 		why = "member " + wrong.Got.String() + " responds there"
 		if wrong.Cluster != wrong.GotOne {
 			why = "a server of cluster " + wrong.GotOne.String() + " responds there"
@@ -157,7 +173,7 @@ func misrouted(s cluster.Seen) string {
 
 func waitEvent(m cluster.Member, why error) Event {
 	e := Event{Kind: Waiting, Text: why.Error(), Err: reason.Redacted(why)}
-	if errors.As(why, new(*cluster.SlotError)) {
+	if waitsForSlot(why) {
 		e.Kind = Slotted
 	}
 	if m.ID != 0 {
@@ -171,9 +187,18 @@ func (r *reporter) joinError(err error) *JoinError {
 	err = r.adviseOnOwnEndpoint(err)
 	entry := r.journal.Entry
 	e := &JoinError{
-		Verb: r.verb, PeerURL: r.peerURL, Name: r.goal.Name, MemberID: entry.ID, Old: r.goal.Old, About: r.subject.Shown(),
-		Step: r.step, Changed: r.journal.MayHaveChanged(),
-		Err: reason.Redacted(err), Last: reason.Redacted(r.lastErr), Doubts: shownAll(r.warnings), Hint: reason.Hint(err),
+		Verb:     r.verb,
+		PeerURL:  r.peerURL,
+		Name:     r.goal.Name,
+		Step:     r.step,
+		MemberID: entry.ID,
+		Old:      r.goal.Old,
+		About:    r.subject.Shown(),
+		Changed:  r.journal.MayHaveChanged(),
+		Err:      reason.Redacted(err),
+		Last:     reason.Redacted(r.lastErr),
+		Doubts:   shownAll(r.warnings),
+		Hint:     r.hintFor(err),
 	}
 	if r.lastErr == context.DeadlineExceeded { //nolint:errorlint // without further text it would look like the caller's deadline
 		e.Last = nil
@@ -181,30 +206,54 @@ func (r *reporter) joinError(err error) *JoinError {
 	if e.Last == nil && entry.Server.LastReport != nil && errors.Is(err, reason.ErrStalled) {
 		e.Last = reason.Redacted(entry.Server.LastReport)
 	}
-	if entry.Promotion.InFlight() && r.step == StepPromote && classify.IsDeadline(err) {
-		e.Hint = "call again to see if it was promoted"
-	}
-	if canceledEarly(err) {
-		e.Hint = reason.Hint(context.Canceled)
-	}
-	if silence := (*cluster.SilenceError)(nil); errors.Is(err, context.Canceled) && errors.As(err, &silence) && silence.Apart == 0 {
-		e.Hint = fmt.Sprintf("try again, and wait more than %s", silence.Needs)
-	}
 	return e
+}
+
+// hintFor returns the hint of err, or a more exact one if a cancellation or a deadline has ended the operation.
+func (r *reporter) hintFor(err error) string {
+	var proof *cluster.SilenceError
+	canceledProofOfDeath := errors.Is(err, context.Canceled) && errors.As(err, &proof)
+	promoting := r.journal.Entry.Promotion.InFlight() && r.step == StepPromote
+	switch {
+	case canceledProofOfDeath && proof.Apart == 0: // if Steps were too far apart, the hint of err says so
+		return fmt.Sprintf("try again, and wait more than %s", proof.Needs)
+	case canceledEarly(err):
+		return reason.Hint(context.Canceled)
+	case promoting && classify.IsDeadline(err):
+		return "call again to see if it was promoted"
+	}
+	return reason.Hint(err)
 }
 
 // canceledEarly reports whether the caller canceled the wait for a server that has shown no fault yet.
 func canceledEarly(err error) bool {
 	const usualStart = 10 * time.Second
 	var stall *cluster.StallError
-	return errors.Is(err, context.Canceled) && errors.As(err, &stall) && stall.Progress.Still < usualStart && classify.Advice(stall.Progress.ReadError) == ""
+	if !errors.Is(err, context.Canceled) || !errors.As(err, &stall) {
+		return false
+	}
+	knownFault := classify.Advice(stall.Progress.ReadError) != ""
+	return stall.Progress.Still < usualStart && !knownFault
+}
+
+// mayBeBooting reports whether err is the wait for a server that has not responded yet and shows no
+// known fault. It also returns the phase of that server.
+func mayBeBooting(err error) (cluster.Phase, bool) {
+	var stall *cluster.StallError
+	if !errors.As(err, &stall) || !oneOf(stall.Progress.Phase, cluster.NotStarted, cluster.Unreachable) {
+		return "", false
+	}
+	knownFault := classify.Advice(stall.Progress.ReadError) != ""
+	hasOwnHint := reason.Hint(err) != reason.Hint(stall)
+	return stall.Progress.Phase, !knownFault && !hasOwnHint
 }
 
 // adviseOnDeadline suggests more time if the caller's deadline ended the wait for the
 // joining member. A retry with the same deadline would add and remove the member forever.
 func (r *reporter) adviseOnDeadline(ctx context.Context, err error) error {
 	expired := errors.Is(ctx.Err(), context.DeadlineExceeded) && errors.Is(err, context.DeadlineExceeded)
-	if !expired || r.journal.Entry.ID == 0 || r.config.OnFailure == Keep || !oneOf(r.step, StepAdd, StepStart, StepCatchUp) {
+	awaitsMember := r.journal.Entry.ID != 0 && oneOf(r.step, StepAdd, StepStart, StepCatchUp)
+	if !expired || !awaitsMember || r.config.OnFailure == Keep {
 		return err
 	}
 	if errors.Is(err, reason.ErrNoQuorum) || errors.Is(err, reason.ErrQuorumAtRisk) {
@@ -219,14 +268,12 @@ func (r *reporter) adviseOnDeadline(ctx context.Context, err error) error {
 	default:
 		return err
 	}
-	var stall *cluster.StallError
-	mayBeBooting := errors.As(err, &stall) && oneOf(stall.Progress.Phase, cluster.NotStarted, cluster.Unreachable)
+	phase, booting := mayBeBooting(err)
 	switch {
-	case mayBeBooting && classify.Advice(stall.Progress.ReadError) == "" && reason.Hint(err) == reason.Hint(stall):
+	case booting && phase == cluster.NotStarted && r.config.Exited == nil: // the server may have exited at once
+		hint = "read etcd's log on this host; set Config.Exited, so that an exit ends the join with its cause"
+	case booting:
 		hint = "if etcd's log shows a normal start, " + hint
-		if stall.Progress.Phase == cluster.NotStarted && r.config.Exited == nil { // the server may have exited at once
-			hint = "read etcd's log on this host; set Config.Exited, so that an exit ends the join with its cause"
-		}
 	case reason.Hint(err) != reason.Hint(context.DeadlineExceeded):
 		return err // the hint for a known cause is more useful
 	}
@@ -250,15 +297,26 @@ func (r *reporter) succeed(c decide.Case, m cluster.Member) Result {
 	s := c.Snapshot
 	own, _ := s.ByID(m.ID)
 	result := Result{
-		Member: m, Voters: len(s.Voters()), Quorum: s.Quorum(), Margin: s.Margin(), Changed: c.MayHaveChanged(),
-		WayBack: c.Way, Unproven: decide.Unproven(c, own), Added: c.AddedAt, Started: c.StartedAt, Promoted: c.PromotedAt,
+		Member:   m,
+		Voters:   len(s.Voters()),
+		Quorum:   s.Quorum(),
+		Margin:   s.Margin(),
+		Changed:  c.MayHaveChanged(),
+		WayBack:  c.Way,
+		Unproven: decide.Unproven(c, own),
+		Added:    c.AddedAt,
+		Started:  c.StartedAt,
+		Promoted: c.PromotedAt,
 	}
-	if c.Served { // serving proves a quorum, even if a voter's status is late
-		result.Serving, result.Margin = c.ServedAt, max(result.Margin, 0)
+	if c.Served {
+		result.Serving = c.ServedAt
+		result.Margin = max(result.Margin, 0) // serving proves a quorum, even if a voter's status is late
 	}
 	affected := func(v version.Version) bool { return !v.Can(version.SafeMemberUpdateOfLearner) }
 	if result.Unproven && slices.ContainsFunc(s.ServerVersions(), affected) {
-		r.emit(Event{Kind: Warned, Member: &m, Text: "cannot verify that it is a voter in raft until it has been the leader: before etcd 3.5.31 and 3.6.12, a learner with updated URLs is wrongly listed as a voter"})
+		text := "cannot verify that it is a voter in raft until it has been the leader: " +
+			"before etcd 3.5.31 and 3.6.12, a learner with updated URLs is wrongly listed as a voter"
+		r.emit(Event{Kind: Warned, Member: &m, Text: text})
 	}
 	last := Event{Kind: Served, Member: &m}
 	if m.Learner {

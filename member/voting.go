@@ -21,7 +21,8 @@ var _ Joiner = (*VotingJoiner)(nil)
 // results in an [*InputError].
 func NewVotingJoiner(client cluster.Client, name string, config Config) (*VotingJoiner, error) {
 	if config.ReturnAt == decide.CaughtUp {
-		return nil, reason.Input("Config.ReturnAt", string(config.ReturnAt), "is not supported by VotingJoiner, which adds a voter directly")
+		return nil, reason.Input("Config.ReturnAt", string(config.ReturnAt),
+			"is not supported by VotingJoiner, which adds a voter directly")
 	}
 	e, err := New(client, name, config, decide.Voting{})
 	if err != nil {

@@ -74,43 +74,69 @@ type waiting struct {
 }
 
 func newWaiter(s *scope, report *reporter) *waiter {
-	return &waiter{scope: s, report: report, freeze: pace.NewFreezeDetector(), backOff: pace.Faults(),
-		polling: pace.NewProportional(5*time.Millisecond, 3*time.Second), watching: pace.NewProportional(25*time.Millisecond, 3*time.Second)}
+	return &waiter{
+		scope:    s,
+		report:   report,
+		freeze:   pace.NewFreezeDetector(),
+		backOff:  pace.Faults(),
+		polling:  pace.NewProportional(5*time.Millisecond, 3*time.Second),
+		watching: pace.NewProportional(25*time.Millisecond, 3*time.Second),
+	}
 }
+
+// active reports whether this call has had a reason to wait since its last action.
+func (w *waiter) active() bool { return w.current.why != nil }
+
+// waitsForSlot reports whether the reason for a wait is another learner in the learner slot.
+func waitsForSlot(why error) bool { return errors.As(why, new(*cluster.SlotError)) }
 
 // because records and reports why the operation waits for m, which may be zero.
 func (w *waiter) because(m cluster.Member, why error, p pause) *wait {
-	now, current := time.Now(), &w.current
+	now := time.Now()
+	current := &w.current
 	next := wait{kind: kindOf(why), why: why, limit: w.limitFor(why), pause: p}
 	if current.kind != next.kind {
 		current.since = now
 	}
-	w.report.subject, current.wait, current.longest = m, next, max(current.longest, next.limit)
+	w.report.subject = m
+	current.wait = next
+	current.longest = max(current.longest, next.limit)
 	current.idleSince = cmp.Or(current.idleSince, now)
 	if moved := lastProgress(why, now); moved.After(current.idleSince) {
 		current.idleSince = moved
 	}
-	if current.reportDue(now) || w.goal.Stepping() && current.reported == nil { // a Step reports at once, because the next Step may come much later
+	due := current.reportDue(now)
+	reportsAtOnce := w.goal.Stepping() && current.reported == nil // the next Step may come much later
+	if due || reportsAtOnce {
 		w.report.emit(waitEvent(m, beforeStall(why)))
 	}
 	return &next
 }
 
 // reportDue reports whether to emit an event for the wait: after one second, because most waits are shorter,
-// and then every 30 s. Short waits that alternate are reported too.
+// and then every 30 s. Short waits that alternate are reported too. It records the time of a due event.
 func (w *waiting) reportDue(now time.Time) bool {
-	const lasts, again = time.Second, 30 * time.Second
+	const (
+		firstAfter = time.Second
+		interval   = 30 * time.Second
+	)
 	if w.lastReport.IsZero() {
 		w.lastReport = now
 	}
-	last, reported := w.reported[w.kind]
-	if reported && now.Sub(last) < again || !reported && now.Sub(w.since) < lasts && now.Sub(w.lastReport) < again {
+	var due bool
+	if last, reported := w.reported[w.kind]; reported {
+		due = now.Sub(last) >= interval
+	} else {
+		due = now.Sub(w.since) >= firstAfter || now.Sub(w.lastReport) >= interval
+	}
+	if !due {
 		return false
 	}
 	if w.reported == nil {
 		w.reported = map[waitKind]time.Time{}
 	}
-	w.reported[w.kind], w.lastReport = now, now
+	w.reported[w.kind] = now
+	w.lastReport = now
 	return true
 }
 
@@ -130,7 +156,7 @@ func kindOf(why error) waitKind {
 func lastProgress(why error, now time.Time) time.Time {
 	var stall *cluster.StallError
 	switch {
-	case errors.As(why, new(*cluster.SlotError)): // the wait for another learner never counts as stalled
+	case waitsForSlot(why): // the wait for another learner never counts as stalled
 		return now
 	case !errors.As(why, &stall):
 		return time.Time{}
@@ -142,10 +168,11 @@ func lastProgress(why error, now time.Time) time.Time {
 
 // asDecided returns the wait that the rules chose.
 func (w *waiter) asDecided(ctx context.Context, c decide.Case, act decide.Act) *wait {
-	if ctx.Err() != nil && w.current.why != nil && w.current.kind != kindOf(act.Why) {
+	if ctx.Err() != nil && w.active() && w.current.kind != kindOf(act.Why) {
 		return &w.current.wait // act.Why results from the cancellation, so the earlier reason is kept
 	}
-	if own, _ := c.Own(); act.Suspect != 0 {
+	own, _ := c.Own()
+	if act.Suspect != 0 {
 		w.looker.Suspect(act.Suspect)
 	} else if w.server.Of(own.ID) && !c.Snapshot.NoQuorum {
 		if idle, due := w.server.NudgeDue(own, c.Progress); due {
@@ -159,18 +186,19 @@ func (w *waiter) asDecided(ctx context.Context, c decide.Case, act decide.Act) *
 func (w *waiter) nudge(ctx context.Context, s cluster.Snapshot, m cluster.Member, why string) {
 	via, _ := s.Via()
 	_, err := w.ask.Barrier(ctx, s, via, w.ask.Reach.EndpointTimeout)
-	if w.report.recordResult("barrier", err); err == nil {
+	w.report.recordResult("barrier", err)
+	if err == nil {
 		w.report.emit(Event{Kind: Nudged, Member: &m, Text: why})
 	}
 }
 
 // afterFailedRead returns the wait after a failed read of the cluster, or a final error.
 func (w *waiter) afterFailedRead(ctx context.Context, err error) (*wait, error) {
-	switch {
-	case ctx.Err() == nil:
-	case w.current.why == nil && w.action == "" && ReasonOf(err) == ReasonOf(ctx.Err()): // only the read itself can explain it
-		return nil, err
-	default:
+	if ctx.Err() != nil {
+		onlyReading := !w.active() && w.action == ""
+		if onlyReading && ReasonOf(err) == ReasonOf(ctx.Err()) { // only the read itself can explain it
+			return nil, err
+		}
 		return nil, w.interrupted(ctx.Err())
 	}
 	w.report.recordResult("read", err)
@@ -196,10 +224,8 @@ func (w *waiter) sleep(ctx context.Context, next *wait) error {
 	if err := w.expired(); err != nil {
 		return err
 	}
-	d, wake := w.next(next.pause), w.wake
-	if left, limited := w.timeLeft(); limited && (d > left || d+w.readTime > left+maxOvershoot/2) { // the next read may take longer than the last
-		d = max(left, 0)
-	}
+	d := w.fitToLimit(w.next(next.pause))
+	wake := w.wake
 	if !next.pause.interruptible() || errors.Is(next.why, reason.ErrNotShown) {
 		wake = nil
 	}
@@ -217,6 +243,19 @@ func (w *waiter) sleep(ctx context.Context, next *wait) error {
 	return nil
 }
 
+// fitToLimit returns d, or the time that is left if a pause of d and the next read would overshoot the time limit.
+func (w *waiter) fitToLimit(d time.Duration) time.Duration {
+	left, limited := w.timeLeft()
+	if !limited {
+		return d
+	}
+	readEndsLate := d+w.readTime > left+maxOvershoot/2 // only half, because the next read may take longer than the last
+	if d > left || readEndsLate {
+		return max(left, 0)
+	}
+	return d
+}
+
 // expired returns the reason for the wait once its time is up.
 func (w *waiter) expired() error {
 	w.skipFreeze()
@@ -231,12 +270,14 @@ func (w *waiter) expired() error {
 func (w *waiter) timeLeft() (left time.Duration, limited bool) {
 	var stall *cluster.StallError
 	switch why := w.current.why; {
-	case why == nil, errors.As(why, new(*cluster.SlotError)):
+	case why == nil, waitsForSlot(why):
 		return 0, false
 	case errors.As(why, &stall):
 		return w.current.limit - stall.Progress.Still, stall.Progress.Stalls()
 	}
-	return min(w.current.limit-time.Since(w.current.since), 2*w.current.longest-time.Since(w.current.idleSince)), true
+	forThisKind := w.current.limit - time.Since(w.current.since)
+	forAllKinds := 2*w.current.longest - time.Since(w.current.idleSince)
+	return min(forThisKind, forAllKinds), true
 }
 
 // limitFor returns StallTimeout, or more if the wait is known to take longer. Until the
@@ -264,14 +305,17 @@ func (w *waiter) limitFor(why error) time.Duration {
 
 // connected reports whether an endpoint has responded to this operation or to an earlier Step.
 func (w *waiter) connected() bool {
-	return !w.looker.Last.At.IsZero() || w.looker.Coming || w.goal.Stepping() && w.looker.Of != 0
+	foundLeader := w.looker.Coming
+	knownFromEarlierStep := w.goal.Stepping() && w.looker.Of != 0
+	return w.hasReadCluster() || foundLeader || knownFromEarlierStep
 }
 
 // skip excludes a period from the wait, and from the joining server's time without progress.
 func (w *waiter) skip(d time.Duration) {
 	w.server.Skip(d)
-	if w.current.why != nil {
-		w.current.since, w.current.idleSince = w.current.since.Add(d), w.current.idleSince.Add(d)
+	if w.active() {
+		w.current.since = w.current.since.Add(d)
+		w.current.idleSince = w.current.idleSince.Add(d)
 	}
 }
 
@@ -308,7 +352,8 @@ func contextEnd(err error) string {
 
 // beforeStall replaces ErrStalled with ErrNotLive, for a wait that still has time left.
 func beforeStall(why error) error {
-	if stall := (*cluster.StallError)(nil); errors.As(why, &stall) {
+	var stall *cluster.StallError
+	if errors.As(why, &stall) {
 		return reason.Within(reason.ErrNotLive, notStalled{stall})
 	}
 	return why

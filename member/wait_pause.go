@@ -64,7 +64,8 @@ func (w *waiter) pauseFor(c decide.Case, act decide.Act) pause {
 		return forCluster
 	case c.Progress.Phase == cluster.NotStarted && !w.server.NeedsClientURLs() && !w.goal.Stepping():
 		// The server's first response ends the pause, so frequent passes would only load the voters.
-		return pause{atMost, max(min(4*c.Progress.Elapsed, 1500*time.Millisecond), w.next(forServer))}
+		growing := min(4*c.Progress.Elapsed, 1500*time.Millisecond)
+		return pause{atMost, max(growing, w.next(forServer))}
 	}
 	return forServer
 }
@@ -81,8 +82,10 @@ func (w *waiter) competing(d time.Duration) pause {
 // untilConnected returns the pause after "unhealthy cluster". It grows with the wait, but is short
 // about five seconds after the newest member was added, when most of these waits end.
 func (w *waiter) untilConnected() pause {
-	away := (connectedFor - time.Since(w.newestMember)).Abs()
-	return w.competing(min(max(min(time.Since(w.current.since)/2, away/4), shortPause), 3*time.Second))
+	fromLikelyEnd := (connectedFor - time.Since(w.newestMember)).Abs()
+	waited := time.Since(w.current.since)
+	d := min(waited/2, fromLikelyEnd/4, 3*time.Second)
+	return w.competing(max(d, shortPause))
 }
 
 // slotPause returns a pause that grows with the age of the learner in the slot; 0 for other waits.

@@ -17,7 +17,9 @@ import (
 
 // errLocked names no holder, because the lock is a lease without an owner. After a lost response it may
 // be this call's own, but releasing it could let two removals proceed.
-var errLocked = reason.WithHint(reason.Of(reason.ErrQuorumAtRisk, "the lock for removals is taken: a voter is being removed, or a lost response or a crash has left the lock"),
+var errLocked = reason.WithHint(
+	reason.Of(reason.ErrQuorumAtRisk,
+		"the lock for removals is taken: a voter is being removed, or a lost response or a crash has left the lock"),
 	"allow more time: an unused lock expires after 30 seconds, which an election restarts")
 
 // lockTTL returns the lifetime of the lock for removals. It covers all requests under the lock.
@@ -29,16 +31,19 @@ func (s *scope) lockTTL() time.Duration {
 // Events follow after the lock is released, because Config.Observe can block.
 func (w *writer) removeVoter(ctx context.Context, c decide.Case, act decide.Act) (*wait, error) {
 	unlock, err := w.lock(ctx, c.Snapshot, act.Member.ID)
-	switch {
-	case err == nil:
-	case errors.Is(err, rpctypes.ErrLeaseExist):
-		return w.wait.because(act.Member, errLocked, afterError), nil
-	case errors.Is(err, cluster.ErrNotOffered), classify.NoLeases(err): // a removal may be the way to end an alarm
-		w.report.warn("removing a voter without the lock against simultaneous removals: " + err.Error())
-	default:
-		return w.afterError(ctx, c, act, fmt.Errorf("request for the lock: %w", err))
+	if err != nil {
+		switch {
+		case errors.Is(err, rpctypes.ErrLeaseExist):
+			return w.wait.because(act.Member, errLocked, afterError), nil
+		case errors.Is(err, cluster.ErrNotOffered), classify.NoLeases(err): // a removal may be the way to end an alarm
+			w.report.warn("removing a voter without the lock against simultaneous removals: " + err.Error())
+		default:
+			return w.afterError(ctx, c, act, fmt.Errorf("request for the lock: %w", err))
+		}
 	}
-	if last := decide.ConfirmRemoval(c, act, w.ask.Remaining(ctx, c.Snapshot, act.Member)); last.Do == DoWait && ctx.Err() == nil { // send reports a cancellation
+	remaining := w.ask.Remaining(ctx, c.Snapshot, act.Member)
+	last := decide.ConfirmRemoval(c, act, remaining)
+	if last.Do == DoWait && ctx.Err() == nil { // send reports a cancellation
 		unlock()
 		w.report.decided(ctx, last)
 		return w.wait.because(last.Member, last.Why, afterError), nil
@@ -58,16 +63,19 @@ func (w *writer) lock(ctx context.Context, s cluster.Snapshot, removed cluster.I
 	expires := time.Now().Add(w.lockTTL())
 	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.config.WriteTimeout)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(w.ask.Reach.EndpointTimeout, cancel) })()
+	cancelLater := func() { time.AfterFunc(w.ask.Reach.EndpointTimeout, cancel) }
+	stop := context.AfterFunc(ctx, cancelLater)
+	defer stop()
 	if err := locker.LockRemovals(bounded, via, w.lockTTL()); err != nil {
 		return func() {}, err
 	}
+	// The lock is released after the removal, so that request must go to a remaining member.
 	s.Members = slices.DeleteFunc(slices.Clone(s.Members), func(m cluster.Seen) bool { return m.ID == removed })
 	via, _ = s.Via()
 	return func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.ask.Reach.EndpointTimeout)
 		defer cancel()
-		if time.Now().Before(expires) {
+		if time.Now().Before(expires) { // later, the lock may belong to another caller
 			_ = locker.UnlockRemovals(ctx, via) // after an error, the lock expires
 		}
 	}, nil
