@@ -80,8 +80,8 @@ const (
 	defaultPause    = 25 * time.Millisecond
 )
 
-// repeatRead is a gRPC interceptor that repeats reads and logins after the same errors as the caller's
-// client, and for as long. That client pauses once per majority of its endpoints.
+// repeatRead is a gRPC interceptor that repeats reads and logins after a transient error, for as long as
+// the caller's client would. That client pauses once per majority of its endpoints.
 func (e *EtcdClient) repeatRead(
 	ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption,
 ) error {
@@ -106,7 +106,8 @@ func isRepeatable(request any) bool {
 	return false
 }
 
-// isTransient reports whether clientv3 repeats a request after err, without a login.
+// isTransient reports whether a request is repeated after err, without a login. Unlike in clientv3, most
+// Unavailable errors are excluded: the operation reads the cluster again instead.
 func (e *EtcdClient) isTransient(err error) bool {
 	switch {
 	case classify.RefusedByLearner(err): // the member may be applying its promotion
