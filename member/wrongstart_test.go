@@ -94,8 +94,13 @@ func TestJoinNamesCutOffVoterIfServerTakesWrongID(t *testing.T) {
 		fake.CutPeer(2)
 		time.Sleep(10 * time.Second)
 		starts := &wrongStarts{host: fake.Host(newPeerURL), left: 10}
-		err := join(starts.configure)
+		err := join(starts.configure, func(c *member.Config) {
+			c.Exited = func(context.Context) *cluster.ExitError {
+				return &cluster.ExitError{Code: 1, Output: "the member has been permanently removed from the cluster", Ended: time.Now()}
+			}
+		})
 		require.ErrorContains(t, err, "reconnect or stop voter 2 ")
+		assert.False(t, member.Retryable(err), "each retry would add an archive")
 		assert.NotContains(t, err.Error(), "Config.Rejoin")
 	})
 }

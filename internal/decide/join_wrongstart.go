@@ -16,6 +16,11 @@ func (c Case) startWentWrong() bool {
 	return startedNewMember && c.hasData() && c.Data.MemberID != c.Started()
 }
 
+// tookWrongID reports whether the started server has written the data of an unlisted member of this cluster.
+func (c Case) tookWrongID() bool {
+	return c.startWentWrong() && c.dataOwner(c.Started()) == removedData
+}
+
 // foreignDataError returns the error for data of another cluster than want.
 func foreignDataError(c Case, want cluster.ID) error {
 	err := reason.Of(reason.ErrForeignData,
@@ -34,7 +39,7 @@ func adviseOnFounding(c Case, err error) error {
 // adviseOnWrongID replaces the hint of err if the started server has taken an ID that is not listed. A new
 // server takes its ID from the first member that responds, and compares peer URLs by their IP addresses.
 func adviseOnWrongID(c Case, err error) error {
-	if !c.startWentWrong() || c.dataOwner(c.Started()) != removedData {
+	if !c.tookWrongID() {
 		return err
 	}
 	hint := OutdatedListHint(c.Snapshot)
