@@ -92,7 +92,7 @@ func (a *app) planCommand() *cobra.Command {
 		if err := a.out.result(p, a.out.reword(p.String()), err); err != nil || p.Do != member.DoRefuse {
 			return err
 		}
-		return finalIfOnlyVoter(p.Snapshot, p.Why)
+		return p.Why
 	})
 	cmd.Flags().StringVar(&old, "replace", "", "plan the replacement of `MEMBER`")
 	return cmd

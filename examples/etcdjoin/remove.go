@@ -34,7 +34,7 @@ func (a *app) remove(ctx context.Context, args []string) error {
 	if a.managesServer() {
 		remove = member.Leave
 	}
-	err = finalIfOnlyVoter(s, remove(ctx, a.client, m.ID, config))
+	err = remove(ctx, a.client, m.ID, config)
 	return a.out.result(map[string]any{"removed": m, "changed": isListed(s, m.ID)}, text, err)
 }
 
@@ -72,9 +72,6 @@ func (a *app) replace(ctx context.Context, args []string) error {
 		a.out.note(member.Warned, "no member has the ID "+old.ID.String()+", so "+args[1]+" joins without a removal")
 	}
 	r, err := j.Replace(ctx, old.ID, args[2])
-	if inPlace {
-		err = finalIfOnlyVoter(s, err)
-	}
 	if input, ok := errors.AsType[*member.InputError](err); ok && input.Field == "old" {
 		a.out.note(member.Warned, "the saved state of the unfinished replacement is "+state.Path)
 	}
@@ -114,12 +111,4 @@ func (a *app) describeRemoval(before cluster.Snapshot, m cluster.Member) string 
 		return m.ID.String() + " was not a member"
 	}
 	return m.String() + " is removed"
-}
-
-// finalIfOnlyVoter sets the exit code of a refusal to remove the only voter, because a retry cannot help.
-func finalIfOnlyVoter(s cluster.Snapshot, err error) error {
-	if len(s.Voters()) == 1 && errors.Is(err, member.ErrQuorumAtRisk) {
-		return exitError{err, exitOperator}
-	}
-	return err
 }

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
@@ -100,7 +101,7 @@ func TestUnsafeRemovalWithoutYesNamesVoterThatIsDown(t *testing.T) {
 	})
 }
 
-func TestRemovalOfOnlyVoterNeedsAnOperator(t *testing.T) {
+func TestRemovalOfOnlyVoterNeedsAnOperatorUnlessLearnerRuns(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
 		f.Removed(2)
 		f.Removed(3)
@@ -110,6 +111,11 @@ func TestRemovalOfOnlyVoterNeedsAnOperator(t *testing.T) {
 		}
 		f.expect(1, "replace --yes 1 m1 http://10.0.0.1:2380")
 		f.expect(1, "plan --replace 1 m1 http://10.0.0.1:2380")
+
+		f.Restart(f.AddRaw(cluster.Member{Name: "m4", PeerURLs: []string{"http://10.0.0.4:2380"}, Learner: true}))
+		time.Sleep(10 * time.Second)
+		f.expect(75, "remove --yes m1")
+		f.expect(75, "replace --yes 1 m1 http://10.0.0.1:2380")
 	})
 }
 

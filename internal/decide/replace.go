@@ -317,6 +317,9 @@ func noSafeOrder(c Case, why string) Act {
 	if hint := safeOrderHint(c); hint != "" {
 		err = reason.WithHint(err, hint)
 	}
+	if voters := c.Snapshot.Voters(); len(voters) == 1 && c.Snapshot.InContact(voters[0]) {
+		err = needsSecondVoter(c, err, reason.Hint(err))
+	}
 	if mayUnblock(c) {
 		// They may only be restarting.
 		return rule("the missing voters may come back", WaitFor(noMember, err))
