@@ -18,6 +18,8 @@ type host struct {
 	report    *reporter
 	stops     *atomic.Int32 // positive while this joiner is stopping a server
 	lastStart StartSpec     // argument of the last call of Start; zero if there was none
+	// dataHidden is true if Config.DataDir is set, but its last report was DataUnknown.
+	dataHidden bool
 
 	offered    *hostfile.Slot // the file of the Start hook
 	restarting hostfile.File  // the file that the operation has seen hidden for sealing; nil if none
@@ -54,6 +56,7 @@ func (h *host) readData(ctx context.Context) (cluster.DataInfo, error) {
 	if err != nil {
 		return cluster.DataInfo{}, hookFailed(err, "cannot inspect the data directory")
 	}
+	h.dataHidden = h.config.DataDir != nil && data.Kind == cluster.DataUnknown
 	if data.Kind == cluster.DataDamaged && h.launched() { // a new server creates its database before its log
 		return cluster.DataInfo{}, nil
 	}

@@ -30,7 +30,25 @@ func (op *operation) adviseOnStart(err error) error {
 	err = op.adviseOnUnstarted(err)
 	err = op.adviseOnOnlyVoter(err)
 	err = op.adviseOnOldData(err)
+	err = op.adviseOnHiddenData(err)
 	return op.adviseOnClientPort(err)
+}
+
+// adviseOnHiddenData names the step that the operator must take, because Config.DataDir cannot read the data.
+func (op *operation) adviseOnHiddenData(err error) error {
+	if !op.host.dataHidden {
+		return err
+	}
+	const because = ", because the library cannot read its data directory"
+	var exit *cluster.ExitError
+	clusterIsDown := errors.Is(err, reason.ErrNoQuorum) || errors.Is(err, reason.ErrUnreachable)
+	switch {
+	case errors.As(err, &exit) && exit.Removed() && op.launchedButNeverJoined():
+		return reason.WithHint(err, "move etcd's old data away yourself"+because)
+	case clusterIsDown && op.verb == VerbJoin && !op.launched():
+		return reason.WithHint(err, reason.Hint(err)+"; if this host's member is down, start etcd yourself"+because)
+	}
+	return err
 }
 
 // adviseOnOnlyVoter explains a start that has failed because the new server cannot reach the only voter.

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -48,6 +49,30 @@ func TestJoinAfterPowerCutWithoutDataDirNamesThatField(t *testing.T) {
 			assert.NotContains(t, err.Error(), "network")
 		})
 	}
+}
+
+// hiddenData is a data directory that a unit's mounts hide from this program.
+type hiddenData struct{ member.DataDir }
+
+func (hiddenData) Inspect(context.Context) (cluster.DataInfo, error) {
+	return cluster.DataInfo{Kind: cluster.DataUnknown}, nil
+}
+
+func TestJoinWithHiddenDataLeavesArchiveAndRestartToOperator(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		join := func(id cluster.ID) error {
+			hide := func(c *member.Config) { c.DataDir, c.Rejoin = hiddenData{}, true }
+			_, err := joinerAt(t, fake, "m"+id.String(), peerURL(id), hide).Join(ctx, peerURL(id))
+			return err
+		}
+		require.NoError(t, member.Remove(ctx, fake, 3, member.Config{}))
+		time.Sleep(time.Minute)
+		assert.ErrorContains(t, join(3), "Next: move etcd's old data away yourself")
+		fake.Kill(2)
+		assert.ErrorContains(t, join(2), "start etcd yourself")
+		fake.Kill(1)
+		assert.ErrorContains(t, join(2), "start etcd yourself")
+	})
 }
 
 func TestErrorsHidePasswordInAddressWithoutScheme(t *testing.T) {
