@@ -120,6 +120,24 @@ func TestPodControllerReplacesTwoOfFiveVotersWhoseAddressesHang(t *testing.T) {
 	})
 }
 
+func TestPodControllerShrinksToMemberThatHasLostItsVolume(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := fakeStatefulSet(t, 3)
+		s.deleteVolumes(s.members[0])
+		assert.Equal(t, []cluster.ID{4}, s.scale(1))
+	})
+}
+
+func TestPodControllerKeepsUnwantedVoterWhileDesiredMemberCannotJoin(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, fake := fakeStatefulSet(t, 3)
+		s.controller.Discard = nil
+		fake.Removed(1)
+		s.reconcileFor(12*time.Minute, 2)
+		assert.Len(t, fake.LiveVoters(), 2)
+	})
+}
+
 func TestJoinOnKeptVolumeWithoutDiscardStallsUntilVolumeIsDeleted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, _ := fakeStatefulSet(t, 3)
