@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -99,4 +100,21 @@ func TestStartHookOfNewMemberWaitsForStopHookOfRemovedMember(t *testing.T) {
 		}))
 		assert.Equal(t, []string{"stopped", "started"}, []string{<-order, <-order})
 	})
+}
+
+func TestSimultaneousStartsRestoreStoppedPodAndLeaveNoCopy(t *testing.T) {
+	at := location{StaticPod, filepath.Join(t.TempDir(), "etcd.yaml")}
+	for range 10 {
+		require.NoError(t, os.WriteFile(stoppedName(at.path), []byte("old"), fileMode))
+		var starts sync.WaitGroup
+		for range 4 {
+			starts.Go(func() { assert.NoError(t, at.writePod(t.Context(), managedFile{at.path, []byte("new"), fileMode})) })
+		}
+		starts.Wait()
+		data, err := at.bytes()
+		require.NoError(t, err)
+		require.Equal(t, "new", string(data))
+		require.NoFileExists(t, stoppedName(at.path))
+		require.NoError(t, os.Remove(at.path))
+	}
 }
