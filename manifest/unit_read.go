@@ -34,6 +34,8 @@ type unitScan struct {
 	files    map[string]*buffer // the files that were read from root, by path
 	envNames []string           // the paths of the environment files among them, in order
 
+	mountSpecifiers map[string]string // the specifiers for the paths of mounts; nil until a path needs them
+
 	loaded   textSize // the files, counted each time that the unit names them
 	expanded textSize // the values that have replaced variables and specifiers
 }

@@ -63,6 +63,8 @@ func (h *host) assertFollowsMountsLikeSystemd() {
 	h.run("chmod 755 /usr/local/mark/etcd; mkdir -p /disk/{a:b,c,d,e} /jail/inner /srv/real")
 	h.run("ln -s usr/{bin,lib,lib64} /jail; ln -s /inner /jail/link; ln -s real /srv/link")
 	const jail = "RootDirectory=/jail\nBindReadOnlyPaths=/usr\n"
+	const dynamic, privileged = "DynamicUser=yes\nUser=nobody\n", "ExecStart=\nExecStart=+/usr/local/mark/etcd\n"
+	h.run("install -d -o nobody /disk/f; . /etc/os-release; mkdir -p /disk/root-0-x86-64-$ID")
 	units := []struct{ options, dir, onHost string }{
 		{`BindPaths="/disk/a:b":/srv/link -/missing:/srv/real/a`, "/srv/real/a", "/disk/a:b/a"},
 		{"BindPaths=/disk/c:/srv\nBindReadOnlyPaths=", "/srv/reset", "/srv/reset"},
@@ -74,6 +76,20 @@ func (h *host) assertFollowsMountsLikeSystemd() {
 		{"DynamicUser=yes", "/var/tmp/private", ""},
 		{"PrivateTmp=yes", "/tmp/hidden", ""},
 		{"TemporaryFileSystem=/srv", "/srv/hidden", ""},
+		{dynamic + "StateDirectory=p\nTemporaryFileSystem=/var:ro", "/var/lib/private/p", "/var/lib/private/p"},
+		{dynamic + "CacheDirectory=q\nTemporaryFileSystem=/var:ro", "/var/cache/q", "/var/cache/q"},
+		{dynamic + "StateDirectory=r\nBindPaths=/disk/f:/var/lib/private/r", "/var/lib/r", "/disk/f"},
+		{"TemporaryFileSystem=%T %V %h /var/lib/%b /var/lib/%v", "/var/lib/beside", "/var/lib/beside"},
+		{"BindPaths=/disk/%u-%U-%a-%o:%V", "/var/tmp/a", "/disk/root-0-x86-64-debian/a"},
+		{"ProtectHome=tmpfs\nBindPaths=-/home/x\nExecStartPre=+/bin/mkdir -p /home/x", "/home/x", "/home/x"},
+		{"ProtectHome=tmpfs\nBindPaths=/home", "/home/bound", "/home/bound"},
+		{"PrivateTmp=yes\nBindPaths=/var/tmp", "/var/tmp/bound", "/var/tmp/bound"},
+		{"TemporaryFileSystem=/var/lib/s\nStateDirectory=s", "/var/lib/s", "/var/lib/s"},
+		{"TemporaryFileSystem=/srv\nReadWritePaths=/srv", "/srv/writable", "/srv/writable"},
+		{"TemporaryFileSystem=/srv\nReadOnlyPaths=/srv\nReadWritePaths=/srv/real", "/srv/real/b", "/srv/real/b"},
+		{privileged + "PrivateTmp=yes", "/var/tmp/plus", "/var/tmp/plus"},
+		{privileged + "ProtectHome=tmpfs", "/home/plus", "/home/plus"},
+		{privileged + "TemporaryFileSystem=/srv", "/srv/plus", ""},
 	}
 	for i, u := range units {
 		name := fmt.Sprint("mounts", i)
