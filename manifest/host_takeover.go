@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,7 +50,7 @@ func (h *hostFile) checkTakeover(ctx context.Context, old, m cluster.Member, nex
 		t.running = now
 	}
 	err := t.tryAddresses(ctx, m.PeerURLs)
-	if stuck := next.dataDir().checkArchive(); stuck != nil {
+	if stuck := cmp.Or(next.dataDir().checkArchive(), t.checkHiddenData(ctx, now)); stuck != nil {
 		err = errors.Join(err, mismatch{stuck, refusesTakeover}.refusal(ctx))
 	}
 	// A faulty TLS file is a certain failure only if no code can still write that file before etcd reads it.
@@ -58,6 +59,36 @@ func (h *hostFile) checkTakeover(ctx context.Context, old, m cluster.Member, nex
 		err = errors.Join(err, next.checkKeys(old.PeerURLs))
 	}
 	return err
+}
+
+// checkHiddenData returns an error if the new server would start on data of the old server that the unit
+// hides. now holds the settings in this host's files.
+func (t takeover) checkHiddenData(ctx context.Context, now hostSettings) error {
+	hidden, dir := now.spec.hiddenData(), now.spec.dataDir()
+	if hidden == nil {
+		return nil
+	}
+	reusesData := dir.Dir == t.next.spec.dataDir().Dir && !now.spec.view.discards(dir)
+	if !reusesData || !now.runs(ctx, t.old) {
+		return nil
+	}
+	return fmt.Errorf("etcd would start on the data of %s after its removal, and that data cannot be archived: %w. "+
+		"Next: stop etcd, move its data away, and repeat the call", t.old, hidden)
+}
+
+// runs reports whether the running member m uses these settings. A new host may have a copy of the
+// member's files, but then its peer address is free or missing.
+func (h hostSettings) runs(ctx context.Context, m cluster.Member) bool {
+	unused := func(u *url.URL) bool {
+		err := bindListener(ctx, u)
+		return err == nil || errors.Is(err, syscall.EADDRNOTAVAIL)
+	}
+	if h.memberID != m.ID && !peerurl.Overlap(h.own().PeerURLs, m.PeerURLs) {
+		return false
+	}
+	// The files may already have the new server's listen URLs, so the member's URLs count too.
+	occupied := func(peer string) bool { return errors.Is(bindListener(ctx, tcpURL(peer)), syscall.EADDRINUSE) }
+	return slices.ContainsFunc(m.PeerURLs, occupied) || !slices.ContainsFunc(h.urls(listenPeer), unused)
 }
 
 // tryAddresses returns the faults of the new server's listen URLs and peer URLs. It only warns if it cannot try them.

@@ -186,3 +186,39 @@ func TestMayAddRefusesTakeoverIfDataCannotBeArchived(t *testing.T) {
 	assert.Contains(t, warned, "symbolic link")
 	assert.ErrorContains(t, config.MayAdd(hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), next)), next), "symbolic link")
 }
+
+func TestMayAddRefusesTakeoverOnlyIfHiddenDataOfOldVoterSurvives(t *testing.T) {
+	const image = "MountImages=/a.raw:"
+	peer, _ := occupiedURL(t)
+	free, release := occupiedURL(t)
+	release()
+	for name, tc := range map[string]struct {
+		option, inFile, oldURL string
+		refused                bool
+	}{
+		"in place":                   {image, peer, peer, true},
+		"temporary data":             {"TemporaryFileSystem=", peer, peer, false},
+		"new host":                   {image, free, peer, false},
+		"new host with copied files": {image, free, free, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			spec, run := hookSpec(t), (&systemctl{}).run
+			spec.ListenPeerURLs, spec.MetricsURLs = []string{tc.inFile}, []string{"http://127.0.0.1:1"}
+			spec.ListenClientURLs, spec.AdvertiseClientURLs = []string{"unix://client:0"}, []string{"unix://client:0"}
+			unit := unitWithFiles(t, map[string]string{"sample.service.d/a.conf": "[Service]\n" + tc.option + spec.DataDir})
+			old, next := cluster.Member{ID: 2, PeerURLs: []string{tc.oldURL}}, cluster.Member{Name: "m2", PeerURLs: []string{tc.inFile}}
+			rendered := spec.Systemd(unit, run)
+			start := member.StartSpec{Name: "m2", MemberID: 3, PeerURLs: next.PeerURLs, InitialCluster: "m2=" + tc.inFile}
+			require.NoError(t, rendered.Start(t.Context(), start))
+			edited, err := ExistingUnit(t.Context(), unit, run)
+			require.NoError(t, err)
+			for _, config := range []member.Config{rendered, edited} {
+				warned := warningsDuring(t, func(ctx context.Context) { err = config.MayAdd(hostfile.WithRunningVoter(ctx, old), next) })
+				require.NoError(t, err)
+				assert.Equal(t, tc.refused, strings.Contains(warned, "would start on the data"), warned)
+				err = config.MayAdd(hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), old)), next)
+				assert.Equal(t, tc.refused, err != nil, err)
+			}
+		})
+	}
+}
