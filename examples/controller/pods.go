@@ -77,7 +77,7 @@ func (c *PodController) read(ctx context.Context) (cluster.Snapshot, error) {
 		return s, err
 	}
 	if s.NoQuorum || s.Leader == 0 {
-		return s, fmt.Errorf("%w. Cluster and storage not changed. Next: if this lasts, read the logs of the voters", member.ErrNoQuorum)
+		return s, fmt.Errorf("%w. Cluster and storage not changed. Next: if this lasts, read the logs of the voters", cluster.ErrNoQuorum)
 	}
 	for _, m := range s.Voters() {
 		if !s.InContact(m) {

@@ -22,7 +22,7 @@ func join(ctx context.Context, clusterURL, peerURL, clientURL string) error {
 		return err
 	}
 	defer client.Close()
-	etcd := &manifest.Process{Program: "etcd", Log: "node-2.log"} // keeps running after this program
+	etcd := &manifest.Process{Program: "etcd", Log: "node-2.log"} // runs until config.Stop, or until you kill it
 	version, err := etcd.Version(ctx)
 	if err != nil {
 		return err
