@@ -60,8 +60,8 @@ func (a Absence) ProvenOn(on string) bool {
 	return on != "" && a.On == on && !a.OnSince.IsZero() && a.Last.Sub(a.OnSince) >= barrierGap
 }
 
-// Settled reports whether more barriers are useless for an add that was sent on this connection:
-// the add is lost, or the connection is closed.
+// Settled reports whether more barriers are useless for an add that was sent on the connection on. Either the
+// add is proven lost, or the member is absent and the barriers use another connection, which proves nothing about the add.
 func (a Absence) Settled(on string) bool {
 	if a.ProvenOn(on) {
 		return true
@@ -70,7 +70,7 @@ func (a Absence) Settled(on string) bool {
 	return a.Proven() && !barriersUseConn
 }
 
-// proveAbsent collects the evidence that a member is absent.
+// proveAbsent returns the next action of the proof that a member is absent: a barrier, or the wait between two barriers.
 func proveAbsent(c Case, id cluster.ID) Act {
 	what := "member " + id.String()
 	if id == AtOwnURLs {

@@ -127,8 +127,9 @@ func (c Case) onlyRemoves() bool {
 	return oldListed && own.ID != c.Old && c.wasVoter(own) && own.ID != c.Unfinished.Entry
 }
 
-// continuesOtherReplacement reports whether the saved state has another old member, and exactly one of
-// the two is removed. If both were listed, the caller has corrected the ID in time.
+// continuesOtherReplacement reports whether the saved state names another old member than the caller does,
+// and exactly one of the two is removed. If both are listed, the caller has corrected the ID in time.
+// That stays true after this call has removed c.Old, so the check uses sawOld.
 func (c Case) continuesOtherReplacement() bool {
 	if c.Unfinished.Old == 0 || c.Unfinished.Old == c.Old {
 		return false

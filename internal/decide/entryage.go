@@ -33,8 +33,9 @@ func EntryAge(m cluster.Member, now time.Time) time.Duration {
 	return 0
 }
 
-// StartPause returns how long a server gets to come up before a Step without Memory starts
-// it again. The pause equals the time since the add, so it doubles with each start, up to the stall timeout.
+// StartPause returns how long a server gets to come up before a Step without Memory starts it again.
+// The pause equals age, the time since the add, so it doubles with each start, up to the stall timeout.
+// It is at least 30 seconds and a tenth of that timeout.
 func StartPause(age, stall time.Duration) time.Duration {
 	return max(30*time.Second, stall/fraction, min(age, stall))
 }

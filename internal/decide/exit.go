@@ -7,8 +7,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// RecordExit records a report of the Exited hook. A supervisor may report an exit only once, and
-// may report the previous run for as long as the next one lives.
+// RecordExit records a report of the Exited hook, and sets Exit if the report is about the current run. A supervisor
+// may keep reporting the previous run. It may also report an exit only once, so a nil report leaves Exit set.
 func (l *Launch) RecordExit(exit *cluster.ExitError, sinceStart time.Duration) {
 	if exit == nil {
 		if l.ExitBefore != nil && !dated(*l.ExitBefore) {

@@ -82,7 +82,7 @@ func whyMissing(m cluster.Seen) string {
 }
 
 // withWrongServers adds the servers that respond instead of members, so that an operator checks
-// the right host. For voters, MissingVoters already has the text.
+// the right host. A voter's error is wrapped without its text, which MissingVoters already gives.
 func withWrongServers(c Case, err error) error {
 	for _, m := range c.Snapshot.Strangers() {
 		if m.Learner {

@@ -15,7 +15,8 @@ type Following struct {
 	Reported Reported
 }
 
-// Seed returns Known as the value of Looker.Last before the first read.
+// Seed returns Known as the value of Looker.Last before the first read. It clears At, because a time
+// there would mean that this operation has read the cluster itself.
 func (f Following) Seed() cluster.Snapshot {
 	f.Known.At = time.Time{}
 	return f.Known

@@ -97,7 +97,7 @@ func checkProof(c Case, m cluster.Seen) error {
 }
 
 // checkIdentity requires that the member identified itself before and after the read, on the same
-// connection. If its URL leads to another server, a learner still receives data, but can die unnoticed.
+// connection. Otherwise the learner's URL could lead to another server, whose response would hide a dead learner.
 func checkIdentity(p *Proof, clusterID, m cluster.ID) error {
 	for _, identity := range []cluster.Answer{p.Before, p.After} {
 		switch err := identity.Err(clusterID, m); {

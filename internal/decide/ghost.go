@@ -69,8 +69,9 @@ func NeedsGhostProbe(c Case, act Act) bool {
 	return act.RemovesVoter() && MayRemoveGhost(c, act) && c.Mode != Planning && leader.Way == cluster.ClientPort
 }
 
-// guardUncheckedLearner refuses to remove a learner that may be a ghost, if the servers' flags rule the check
-// out. Other causes only lead to a warning, because hosts without HTTP access must be able to remove members.
+// guardUncheckedLearner refuses to remove a learner that may be a ghost, if the check for ghosts has failed
+// because the client port serves only gRPC. why is the error of that check. Other errors only lead to a warning,
+// because hosts without HTTP access must be able to remove members. This host's own learner is exempt.
 func guardUncheckedLearner(c Case, act Act, why error) Act {
 	atOwnURLs := c.Only == 0 && peerurl.SameSet(act.Member.PeerURLs, c.PeerURLs)
 	addedHere := act.Member.ID == c.Saved.ID

@@ -94,8 +94,8 @@ func UnreachableLoopback(s cluster.Snapshot, survey *Survey) string {
 		reason.Shown(strings.Join(voters[0].PeerURLs, ",")), voters[0].ID)
 }
 
-// UnreachableVoter is like UnreachableLoopback for any address. That is weaker evidence, because a
-// network can recover.
+// UnreachableVoter returns the hint for a failed start if this host cannot reach the peer port of the only
+// voter; otherwise "". That is weaker evidence than in UnreachableLoopback, because a network can recover.
 func UnreachableVoter(s cluster.Snapshot, survey *Survey) string {
 	voters := s.Voters()
 	if survey == nil || !classify.Unreachable(survey.Ports.LeaderErr) || len(voters) != 1 {

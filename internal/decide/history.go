@@ -70,8 +70,8 @@ func (c Case) otherMemberStarted() bool {
 	return slices.ContainsFunc(c.Snapshot.Members, func(m cluster.Seen) bool { return m.ID != c.Data.MemberID && m.Started() })
 }
 
-// unrelated reports whether the data and the cluster have only the founder's ID in common. Without a
-// usable response, that is assumed only for a running server: the server of a removed member exits.
+// unrelated reports whether the data and the cluster have only the founder's ID in common. If no voter gave a usable
+// response, it also requires that a server runs on the data, because the server of a removed member would have exited.
 func (c Case) unrelated() bool {
 	switch c.Recognition {
 	case NoneKnown:
@@ -85,8 +85,9 @@ func (c Case) unrelated() bool {
 // dataInUse reports whether a running server has locked this host's data. It is false unless the history was read.
 func (c Case) dataInUse() bool { return c.History.Locked }
 
-// sharesMember reports whether the cluster lists a member of the data's history. A peer URL counts
-// too, because a restore assigns new IDs, except the URL at which this host is about to join.
+// sharesMember reports whether the cluster lists a member of the data's history. A matching peer URL counts
+// too, because a restore assigns new IDs. The URL of the data's own member is the exception: an entry with that URL
+// and another ID may come from this host's join.
 func (c Case) sharesMember() bool {
 	for _, known := range c.History.Members {
 		for _, m := range c.Snapshot.Members {
@@ -167,7 +168,8 @@ func MayServeElsewhere(c Case) bool {
 	return c.dataOwner(0) == removedData && !c.HasSeparateData()
 }
 
-// TwinWarning returns a warning if the data may belong to a twin, and the check could not run; otherwise "".
+// TwinWarning returns a warning if the data may belong to a separate cluster with the same ID (a twin), and
+// the check could not run; otherwise "".
 func TwinWarning(c Case) string {
 	if c.Recognition != Inconclusive || c.sharesMember() || c.unrelated() {
 		return ""

@@ -167,8 +167,8 @@ func awaitSlot(c Case) Act {
 	return rule("another join holds the slot", WaitFor(holders[0].Member, taken))
 }
 
-// abandoned reports whether the eviction of a learner can begin. Proving that it is down
-// takes cluster.DeadAfter, so that begins before the learner is EvictAfter old.
+// abandoned reports whether the eviction of a learner can begin. The proof that the learner is down takes
+// cluster.DeadAfter, so the eviction begins that long before the learner reaches its eviction age.
 func abandoned(c Case, m cluster.Seen) bool {
 	allowed := c.Policy.Slot == EvictDead || (c.Policy.Slot == EvictStalled && !m.Started())
 	oldEnough := c.Snapshot.At.Sub(m.Since) >= c.Policy.evictionAge(m)-cluster.DeadAfter

@@ -199,8 +199,9 @@ func updatable(c Case, m cluster.Seen) bool {
 // respondsHere reports whether the member in the data directory responds at all of this host's URLs.
 func respondsHere(c Case) bool { return c.Responders.all(c.PeerURLs, cluster.TheMember) }
 
-// MayRunHere reports whether a pass must fill in Observation.RunsHere. Until its entry is updated,
-// a moved member may have no leader and respond only on its peer port.
+// MayRunHere reports whether a pass must fill in Observation.RunsHere: the moved member is alive, or this call
+// has started it. The start is enough, because until its entry is updated, the member may have no leader and
+// respond only on its peer port.
 func MayRunHere(c Case) bool {
 	moved, ok := movedMember(c)
 	if !ok || c.Snapshot.NoQuorum {
@@ -248,9 +249,9 @@ func setTemporaryURLs(c Case, m cluster.Seen, keep []string) Act {
 	}
 }
 
-// orPlaceholder returns urls or, because an entry needs a URL, an unused one on this host. It has
-// one of the unassigned ports 4, 6, 8 and so on. A host name that does not resolve would block the
-// start of new members.
+// orPlaceholder returns urls or, if that is empty, a placeholder URL, because an entry needs a URL. The placeholder
+// has the first of the unassigned ports 4, 6, 8 and so on that no other member is listed with. It has this host's
+// address, because a host name that does not resolve would block the start of new members.
 func orPlaceholder(c Case, id cluster.ID, urls []string) []string {
 	u, err := url.Parse(c.PeerURLs[0])
 	if len(urls) > 0 || err != nil {

@@ -99,8 +99,8 @@ func NeedsClientPort(c Case, m cluster.Member) bool {
 	return quorumNeeds(c, m) || (usesTLS && joinNeedsPort(c, m))
 }
 
-// NameRivals returns the members that could publish the learner's name without noticing the conflict. A
-// server opens its client port only after it has published.
+// NameRivals returns the members that could publish the learner's name without noticing the conflict. A member
+// that has reported its status counts as published, because a server opens its client port only after publishing.
 func NameRivals(c Case, learner cluster.Member) []cluster.Seen {
 	return slices.DeleteFunc(slices.Clone(c.Snapshot.Members), func(m cluster.Seen) bool {
 		published := m.Started() || m.Answered()
@@ -141,7 +141,8 @@ func (f Fitness) portRejects() bool {
 	return classify.Of(f.PortErr) == classify.Fatal && !classify.FromServer(f.PortErr)
 }
 
-// portHint names the learner's settings, because this host's have worked with a voter.
+// portHint returns the hint for a TLS error on the learner's client port. It names the learner's settings,
+// because this host's settings have worked with a voter.
 func (f Fitness) portHint() string {
 	if classify.ClientCertRejected(f.PortErr) {
 		return "correct its --trusted-ca-file, then restart its etcd"

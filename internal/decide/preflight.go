@@ -38,7 +38,7 @@ func preflight(c Case) error {
 	return version.Refusal(version.Hazards(servers, c.Policy.ServerVersion), c.Policy.AcceptHazards)
 }
 
-// checkAccess returns the servers' error if they all reject even a status request.
+// checkAccess returns the first fatal error of a status request, unless some member has responded or is known to be alive.
 func checkAccess(s cluster.Snapshot) error {
 	for _, m := range s.Members {
 		if m.Answered() || m.Liveness == cluster.Alive {

@@ -221,6 +221,7 @@ func adviseOnRemoveFirst(c Case, old cluster.Seen, why error) error {
 
 // addFirst continues the join, and removes the old member at its end.
 func addFirst(c Case, old cluster.Seen) Act {
+	// DoDone leads to the removal below, so the join must last until the new voter serves clients.
 	if c.Policy.ReturnAt == Promoted {
 		c.Policy.ReturnAt = Serving
 	}
@@ -303,6 +304,8 @@ func awaitMissingVoter(c Case, old cluster.Seen, f cluster.Forecast) Act {
 		"retry when the other replacement has finished"))
 }
 
+// awaitSlotBeforeRemove is awaitSlot for a replacement that removes first; after is the case without the old member.
+// The learner limit is still unknown, so the hint says that any other learner blocks the removal.
 func awaitSlotBeforeRemove(after Case) Act {
 	act := awaitSlot(after)
 	if errors.Is(act.Why, reason.ErrSlotTaken) {
@@ -355,6 +358,7 @@ func (a Act) inOrder(o Order, because string) Act {
 }
 
 // blocked returns an error if missing voters keep the new member from becoming a voter.
+// It checks the changes that remain: the promotion of a listed learner; otherwise the add too.
 func blocked(c Case) error {
 	own, added := c.Own()
 	switch act := add(c); {

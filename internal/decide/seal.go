@@ -16,8 +16,8 @@ func NeedsSeal(c Case, act Act) bool {
 	return (act.Do == DoPromote || act.Do == DoDone) && c.Entry.Sealing != SealEnded
 }
 
-// MayRestartForSeal reports whether sealing may restart the server before act. The quorum may need
-// a voter, and a standby that ran before the operation must keep running.
+// MayRestartForSeal reports whether sealing may restart the server before act. Only a learner is restarted,
+// and only once, because the quorum may need a voter. A learner that stays unpromoted is restarted only if it is new.
 func MayRestartForSeal(c Case, act Act) bool {
 	entry := c.Entry
 	mayBeVoter := !act.Member.Learner || entry.Promotion != NotPromoted
