@@ -85,6 +85,7 @@ func (op *operation) completeFacts(ctx context.Context, d *decision, fresh bool)
 		}
 		d.act = op.checkedRules(d.facts)
 	}
+	// The check for ghosts has failed, and another fresh read repeats it before the removal.
 	if retry, err := op.looker.GhostCheck(); retry && err != nil && decide.MayRemoveGhost(d.facts, d.act) {
 		return true, nil
 	}

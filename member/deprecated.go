@@ -105,8 +105,8 @@ func Foresee(s cluster.Snapshot, change cluster.Change, m cluster.Member) cluste
 	return cluster.Foresee(s, change, m)
 }
 
-// applyDeprecated sets on l the fields that have moved to [cluster.ClientConfig]. A wrapper around the
-// client would hide the client's optional interfaces.
+// applyDeprecated copies the fields that have moved to [cluster.ClientConfig] into l. Applying them through a
+// wrapper around the client would hide the client's optional interfaces.
 func (c Config) applyDeprecated(l *cluster.Looker) {
 	l.Endpoints = c.Endpoints
 	l.Reach.EndpointTimeout = cmp.Or(c.EndpointTimeout, l.Reach.EndpointTimeout)

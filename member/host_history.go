@@ -45,7 +45,8 @@ func dataHistory(ctx context.Context, data DataDir) (cluster.DataHistory, error)
 	return history, nil
 }
 
-// clearData carries out DoArchive for the data in c.
+// clearData carries out DoArchive: it stops the server that uses c.Data, and archives that data. started says
+// that this call started the server, and why is the text of the event.
 func (h *host) clearData(ctx context.Context, c decide.Case, started bool, why string) error {
 	if !c.HasSeparateData() {
 		_, err := h.retire(ctx, c.Data.MemberID, started, why)

@@ -144,6 +144,7 @@ func newPlan(c decide.Case, act decide.Act, hostWarnings []string) Plan {
 		p.Unasked = []string{"whether the caller may change the membership"}
 	}
 	if own, found := c.Snapshot.ByID(act.Member.ID); found && act.Do == decide.DoDone {
+		// The Case is empty because a plan has added and promoted nothing.
 		p.Unproven = decide.Unproven(decide.Case{}, own)
 	}
 	return p

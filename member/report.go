@@ -47,7 +47,8 @@ var defaultTexts = map[Kind]string{
 	Ready:     "it remains a learner",
 }
 
-// repeatsRound reports whether a Promoter would emit the event in each of its rounds.
+// repeatsRound reports whether to drop an event that a Promoter would emit in each of its rounds. Found and
+// Progressed are always dropped; a wait, a failure or a warning only if it was emitted recently.
 func (r *reporter) repeatsRound(e Event) bool {
 	switch e.Kind {
 	case Found, Progressed:
@@ -248,8 +249,8 @@ func mayBeBooting(err error) (cluster.Phase, bool) {
 	return stall.Progress.Phase, !knownFault && !hasOwnHint
 }
 
-// adviseOnDeadline suggests more time if the caller's deadline ended the wait for the
-// joining member. A retry with the same deadline would add and remove the member forever.
+// adviseOnDeadline suggests more time if the caller's deadline ended the wait for the joining member. Unless
+// Config.OnFailure is Keep, each retry with the same deadline would add the member and remove it again.
 func (r *reporter) adviseOnDeadline(ctx context.Context, err error) error {
 	expired := errors.Is(ctx.Err(), context.DeadlineExceeded) && errors.Is(err, context.DeadlineExceeded)
 	awaitsMember := r.journal.Entry.ID != 0 && oneOf(r.step, StepAdd, StepStart, StepCatchUp)

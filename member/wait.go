@@ -140,6 +140,8 @@ func (w *waiting) reportDue(now time.Time) bool {
 	return true
 }
 
+// kindOf returns the kind of a wait: the server's phase, the learner in the slot, or otherwise the reason word.
+// A new phase or another learner therefore begins a new wait.
 func kindOf(why error) waitKind {
 	var stall *cluster.StallError
 	var slot *cluster.SlotError
