@@ -64,8 +64,8 @@ func (e *EtcdClient) RaftMembers(ctx context.Context, leader Target) ([]ID, erro
 	})
 }
 
-// parseRaftMembers checks the ID in the response, because all servers that are embedded
-// in one process report the raft status of the same server.
+// parseRaftMembers returns the sorted IDs of the raft configuration in the leader's /debug/vars. It checks the
+// ID in the response, because all servers that are embedded in one process report the raft status of the same server.
 func parseRaftMembers(body []byte, leader ID) ([]ID, error) {
 	var vars struct {
 		Raft struct {

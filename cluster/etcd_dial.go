@@ -17,8 +17,8 @@ import (
 
 // This file opens gRPC connections that behave like those of the caller's client.
 
-// dialWith returns the connection of a new client that has the caller's dial settings, but no user.
-// The Dial method of the caller's client always adds the token, and races with SetEndpoints.
+// dialWith returns the connection of a new client that has the caller's dial settings, but no user. It falls
+// back to e.c.Dial only if those settings are unknown: that method always adds the token, and races with SetEndpoints.
 func (e *EtcdClient) dialWith(ep string, opts ...grpc.DialOption) (*grpc.ClientConn, error) {
 	switch {
 	case e.c.Ctx().Err() != nil:
@@ -30,7 +30,8 @@ func (e *EtcdClient) dialWith(ep string, opts ...grpc.DialOption) (*grpc.ClientC
 	case e.settings == nil:
 		return e.c.Dial(ep)
 	}
-	// The timeout limits only a blocking dial. As a setting, it makes some releases of clientv3 wait for the connection.
+	// The caller's DialTimeout is passed as the deadline of ctx, which limits only a blocking dial (grpc.WithBlock).
+	// With Config.DialTimeout, clientv3.New would always wait for the connection in some releases.
 	from := &e.settings.config
 	timeout := from.DialTimeout
 	if timeout <= 0 {
@@ -81,7 +82,8 @@ const (
 )
 
 // repeatRead is a gRPC interceptor that repeats reads and logins after a transient error, for as long as
-// the caller's client would. That client pauses once per majority of its endpoints.
+// the caller's client would. That client pauses only after it has tried a majority of its endpoints.
+// repeatRead pauses after every attempt, so it divides the pause by that majority.
 func (e *EtcdClient) repeatRead(
 	ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption,
 ) error {
@@ -113,6 +115,8 @@ func (e *EtcdClient) isTransient(err error) bool {
 	case classify.RefusedByLearner(err): // the member may be applying its promotion
 		return len(e.c.Endpoints()) > 1
 	case classify.TokenOutdated(err):
+		// A user that is named by its certificate gets this error after a change of users or roles.
+		// If there is a token, renewToken handles the error.
 		return e.settings.token == nil
 	}
 	return classify.Interrupted(err)

@@ -173,6 +173,7 @@ func (p *httpPool) take(url string) *httpConn {
 	return &httpConn{url: url, client: p.make()}
 }
 
+// putBack returns l to the pool, or closes l if the pool is full or closed. It also closes expired idle connections.
 func (p *httpPool) putBack(l *httpConn) {
 	p.closeIf(func(l *httpConn) bool { return time.Since(l.idleSince) > idleConnTimeout })
 	l.idleSince = time.Now()

@@ -128,6 +128,7 @@ func (l *httpConn) noKeepAliveError(m ID) error {
 	return fmt.Errorf("the server at %s %w %s: it closes the connection after each response", l.url, errUnidentified, m)
 }
 
+// requestIdentity sends the stream request that checkPeerID describes, and classifies the response.
 func (l *httpConn) requestIdentity(ctx context.Context, clusterID, m ID) (Answer, error) {
 	x, err := l.get(ctx, "/raft/stream/message/"+m.String(), 512, map[string]string{
 		"X-Raft-To":             m.String(),

@@ -19,8 +19,9 @@ func withListSource(ctx context.Context, ep string, clusterID ID) context.Contex
 	return context.WithValue(ctx, listSourceKey{}, listSource{ep, clusterID})
 }
 
-// loginAtListSource returns a login at the server of the current request, if the client has not seen a
-// member list yet. If all endpoints are down, a join reaches the cluster only through this host's server.
+// loginAtListSource returns a login at the listSource in ctx, if that server is not among the caller's endpoints
+// and the client has no member list yet; otherwise nil. A join needs this login if all endpoints are down: it
+// then requests the list from this host's server.
 func (e *EtcdClient) loginAtListSource(ctx context.Context, seen seenCluster) []attempt[*pb.AuthenticateResponse] {
 	source, _ := ctx.Value(listSourceKey{}).(listSource)
 	hasSeenList := seen.ClusterID != 0

@@ -74,7 +74,7 @@ func (e *EtcdClient) fromPeer(ctx context.Context, url string, t Target, path st
 	return l.getVerified(ctx, t, path, func(ctx context.Context) (Answer, error) { return l.checkPeerID(ctx, t.ClusterID, t.ID) })
 }
 
-// readPeer returns an empty Way if the member's peer port offers no linearizable read.
+// readPeer makes a linearizable read through a peer URL. The result has an empty Way if the port offers no such read.
 func (e *EtcdClient) readPeer(ctx context.Context, url string, t Target) (ReadAnswer, error) {
 	x, identity, err := e.fromPeer(ctx, url, t, "/downgrade/enabled")
 	switch {
@@ -268,6 +268,8 @@ func (e *EtcdClient) eachAddress(ctx context.Context, peerURL string) []*http.Cl
 	return clients
 }
 
+// probePeerURL sends the stream request of [EtcdClient.Ask]. If a server other than etcd responds, it also
+// sends the raft message.
 func probePeerURL(ctx context.Context, c *http.Client, peerURL string) ([]Reply, error) {
 	stream, err := sendPeerRequest(ctx, c, http.MethodGet, peerURL, "/raft/stream/message/1")
 	if err != nil {

@@ -20,8 +20,8 @@ const unusedConnTimeout = 10 * time.Minute
 
 var errConnLost = errors.New("the connection was lost without notice; the next request opens a new one")
 
-// retireWhenUseless retires l when it has failed or is unused. Otherwise gRPC would dial the address
-// of a former member forever.
+// retireWhenUseless waits until l fails, l is unused for unusedConnTimeout, or the pool is closed. Then it removes
+// l from the pool. Otherwise gRPC would dial the address of a former member forever.
 func (c *conns) retireWhenUseless(l *pooledConn) {
 	for state := l.conn.GetState(); !hasFailed(state) && c.life.Err() == nil; state = l.conn.GetState() {
 		c.mu.Lock()

@@ -164,7 +164,7 @@ func (e *ExitError) Is(target error) bool {
 	return target == reason.ErrNotLive
 }
 
-// shortenCause limits text to 300 characters. It keeps the end, where a wrapped error has its cause.
+// shortenCause limits text to 300 characters. It cuts the middle, because a wrapped error has its cause at the end.
 func shortenCause(text string) string {
 	const half = 150
 	runes := []rune(text)

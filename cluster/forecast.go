@@ -159,6 +159,8 @@ func disconnected(s Snapshot, n, live int) (why string, removeFirst bool) {
 	return why + "; start or remove the others first", true
 }
 
+// removeRefused returns why etcd will refuse the removal of m, or "". n, live and started count all,
+// connected and started voters before the removal.
 func removeRefused(s Snapshot, m Member, n, live, started int) string {
 	seen, ok := s.ByID(m.ID)
 	if !ok || seen.Learner || seen.Ghost { // a ghost is listed but absent from raft: its removal is safe, and etcd's check may be off

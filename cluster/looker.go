@@ -157,6 +157,7 @@ func (l *Looker) readUntilOneLeader(ctx context.Context, fresh bool) (Snapshot, 
 		if mismatch == nil {
 			return s, nil
 		}
+		// listSources uses l.Last, so this makes the retry query the same servers.
 		l.Last = before
 		waited := time.Since(began)
 		if waited >= maxStepDownTime {
@@ -213,6 +214,7 @@ func (l *Looker) readOnce(ctx context.Context, fresh bool) (Snapshot, error) {
 		return Snapshot{}, err
 	}
 	l.Last = l.snapshot(list, fresh)
+	// If there is a leader, the failed list does not prove a lost quorum. So the read fails instead of setting NoQuorum.
 	if !linearizable && l.Last.led() {
 		l.Coming = true
 		return Snapshot{}, reason.Because(reason.ErrNoList, listErr)

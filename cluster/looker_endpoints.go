@@ -106,8 +106,9 @@ func checkOneClusterID(responding []Endpoint, want ID) error {
 	return nil
 }
 
-// checkOneHistory checks that the endpoints report the same leader and, if they have applied the index
-// committed, the same member list.
+// checkOneHistory returns an error if the endpoints report different leaders or member lists, or are twins:
+// servers of separate clusters with equal IDs (see isTwinOf). It ignores the list of a server that is still
+// catching up to committed, the commit index at which the endpoints first differed.
 func checkOneHistory(inContact []Endpoint, committed uint64) error {
 	firstList := ""
 	for _, e := range inContact {
@@ -139,7 +140,7 @@ func (e Endpoint) isTwinOf(other Endpoint, committed uint64) bool {
 		}
 		return st.Index != 0 && st.Index < committed
 	}
-	// A follower that only lags is listed by the others, or at least knows the same leader.
+	// e is a follower, and may just be lagging. So it is a twin only if the URLs of the leader differ and other does not list e.
 	own, others := e.leaderURLs(), other.leaderURLs()
 	leaderURLsDiffer := own != nil && others != nil && !slices.Equal(own, others)
 	return leaderURLsDiffer && !other.List.has(st.ID)
@@ -264,9 +265,10 @@ func (l *Looker) compareEndpoints(ctx context.Context, onMismatch func()) func()
 	}
 }
 
-// awaitAgreement polls the endpoints until they agree, or until they have disagreed for one
-// EndpointTimeout. followed is the cluster with voters that the Looker already knows, or 0. Requests go
-// to those voters, so an endpoint that another cluster has taken over only counts as failed.
+// awaitAgreement polls the endpoints until they agree, or until they have disagreed for one EndpointTimeout.
+//
+// followed is the cluster ID in l.Last; 0 if there is none. If it is set, the Looker sends its requests to the
+// known voters. An endpoint of another cluster then counts as failed instead of as a disagreement.
 func (l *Looker) awaitAgreement(ctx context.Context, followed ID) ([]Endpoint, error) {
 	var since time.Time  // when the endpoints first disagreed
 	var committed uint64 // highest commit index when the endpoints first disagreed

@@ -36,7 +36,8 @@ func (l *Looker) GhostCheck() (retry bool, err error) {
 	return l.ghosts.err != nil && attemptsLeft, l.ghosts.err
 }
 
-// markGhosts sets Seen.Ghost. It sends no request while all members respond.
+// markGhosts sets Seen.Ghost if a server runs a release that can list ghosts (see [Snapshot.Ghosts]). listedBy
+// is the server that sent the member list. markGhosts sends no request while all members respond.
 func (l *Looker) markGhosts(ctx context.Context, s *Snapshot, listedBy ID) {
 	l.ghosts.began = cmp.Or(l.ghosts.began, s.At)
 	if !slices.ContainsFunc(s.ServerVersions(), version.MembersInV3Store.Range().Has) {
@@ -94,9 +95,8 @@ func (l *Looker) checkRaftMembers(ctx context.Context, s Snapshot, listedBy ID) 
 	}
 }
 
-// findGhosts reads the raft configuration between two linearizable member lists. The first
-// makes the leader apply a recent add, and the second reveals a concurrent removal.
-// Either change would otherwise look like a ghost.
+// findGhosts records which of the members are ghosts: listed by lister, but absent from the leader's raft
+// configuration. One request suffices if that configuration has all of them.
 func (l *Looker) findGhosts(ctx context.Context, reader RaftReader, leader, lister Target, members []Seen) error {
 	ctx, cancel := context.WithTimeout(ctx, l.Reach.EndpointTimeout)
 	defer cancel()
@@ -106,6 +106,8 @@ func (l *Looker) findGhosts(ctx context.Context, reader RaftReader, leader, list
 	}
 	var after List
 	if slices.ContainsFunc(members, func(m Seen) bool { return !slices.Contains(inRaft, m.ID) }) {
+		// The absent member may have just been added or removed, so the configuration is read again between two
+		// linearizable lists. The first list makes the leader apply an add, and the second reveals a removal.
 		if _, err = l.client.List(ctx, leader); err != nil {
 			return err
 		}
@@ -122,8 +124,8 @@ func (l *Looker) findGhosts(ctx context.Context, reader RaftReader, leader, list
 	return nil
 }
 
-// lister returns the server that sent the member list, or fallback if it is unknown.
-// A ghost may be in the databases of some servers only.
+// lister returns the target of member id, which has sent the member list, or fallback if its client port is
+// unreachable. findGhosts needs the same server again, because only some servers may list a ghost.
 func (s Snapshot) lister(id ID, fallback Seen) Target {
 	if m, ok := s.ByID(id); ok && m.Way == ClientPort {
 		return m.Target

@@ -141,13 +141,13 @@ func (l *Looker) byClientPortOrHook(ctx context.Context, t Target, cluster ID) (
 	return lifeCheck{liveness: state, way: HostsWord}, nil
 }
 
-// byPeerPort performs a linearizable read on the member's peer port. Success proves that it is
-// alive and in contact with the leader. The fallback for 3.4, /health, is disabled here because it
-// writes to the raft log.
+// byPeerPort performs a linearizable read on the member's peer port. Success proves that the member is
+// alive and in contact with the leader. The error is errNoPath if such a read is unavailable.
 func (l *Looker) byPeerPort(ctx context.Context, t Target, cluster ID) (lifeCheck, error) {
 	if l.Reach.Peer == PeerSkipped {
 		return lifeCheck{}, errNoPath
 	}
+	// Clearing these URLs disables Read's fallback to /health, which writes to the raft log on etcd 3.4.
 	t.ClientURLs, t.Known, t.MetricsURL = nil, nil, ""
 	answer, err := l.client.Read(ctx, t)
 	switch {

@@ -248,7 +248,8 @@ func (s Snapshot) ServerVersions() []version.Version {
 	return out
 }
 
-// leaderVersion returns the version of the server that a write will be sent to.
+// leaderVersion returns the version of the leader, which receives the writes. If that is unknown, it
+// returns the lowest version of any member.
 func (s Snapshot) leaderVersion() version.Version {
 	if m, ok := s.ByID(s.Leader); ok {
 		if v, err := version.Parse(m.Status.Version); err == nil {
