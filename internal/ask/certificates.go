@@ -10,8 +10,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 )
 
-// expiredCertificates returns the expired certificates that the voters present on their peer ports. It
-// stops at the first voter other than old that presents none, because that voter may suffice for a join.
+// expiredCertificates returns the expired certificates that the voters present on their peer ports. old is the
+// member to replace; 0 if none. Any other result from a voter except old cancels the remaining requests,
+// because that voter may suffice for a join.
 func (a *Cluster) expiredCertificates(ctx context.Context, s cluster.Snapshot, old cluster.ID) map[cluster.ID]*x509.Certificate {
 	if a.Reach.Peer == cluster.PeerSkipped {
 		return nil

@@ -27,8 +27,8 @@ func (a *Cluster) Recognize(ctx context.Context, s cluster.Snapshot, own cluster
 	return slices.Max(append(results, decide.Inconclusive)) // every usable result is greater than Inconclusive
 }
 
-// recognizeAt uses the voter's peer port, which responds with 410 for a removed ID and with 404
-// for an ID that it has never known.
+// recognizeAt is Recognize for one voter. It verifies the voter's identity, and then sends an identity check for
+// each ID to the same peer port. That port responds with 410 for a removed ID and with 404 for an unknown ID.
 func (a *Cluster) recognizeAt(
 	ctx context.Context, s cluster.Snapshot, voter cluster.Member, own cluster.ID, ids []cluster.ID,
 ) decide.Recognition {

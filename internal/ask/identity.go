@@ -16,8 +16,8 @@ func (a *Cluster) CheckURLs(ctx context.Context, urls []string) []decide.URLChec
 	return all(urls, func(url string) decide.URLCheck { return a.checkURL(ctx, url) })
 }
 
-// checkURL makes a second request if the first fails or takes half of the time limit. One lost
-// response must not hide a server that the members would reach.
+// checkURL finds out whether a server listens on url. It makes a second request if the first is inconclusive or
+// takes half of the time limit. One lost response must not hide a server that the members would reach.
 func (a *Cluster) checkURL(ctx context.Context, url string) decide.URLCheck {
 	ctx, cancel := context.WithCancel(ctx)
 	results := make(chan decide.URLCheck, 2)

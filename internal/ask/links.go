@@ -35,7 +35,8 @@ func (a *Cluster) Links(ctx context.Context, s cluster.Snapshot, learner cluster
 	return slices.Concat(missing...)
 }
 
-// peers returns the metrics of a member about its connections.
+// peers returns the metrics of a member about its connections. It fails unless they show the state of at
+// least one connection. Otherwise a missing metric would make all peers appear disconnected.
 func (a *Cluster) peers(ctx context.Context, m cluster.Seen) (map[cluster.ID]cluster.Peer, error) {
 	if m.Way != cluster.ClientPort && m.Target.MetricsURL == "" {
 		return nil, errors.New("its client port is unreachable")

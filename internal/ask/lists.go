@@ -47,8 +47,9 @@ func (a *Cluster) Listed(ctx context.Context, s cluster.Snapshot, m cluster.Memb
 	return a.listedByLearners(bounded, s, m.ID)
 }
 
-// listedByLearners checks the learners that a new server would contact before any voter. It tries
-// the peer URLs in sorted order, and a learner that lags knows only its own initial cluster.
+// listedByLearners returns an error if the new server of member id could get a stale list from another learner.
+// A new server tries the peer URLs in sorted order, so only URLs before the first voter's URL matter. A learner
+// that lags knows only its own initial cluster.
 func (a *Cluster) listedByLearners(ctx context.Context, s cluster.Snapshot, id cluster.ID) error {
 	if a.Reach.Peer == cluster.PeerSkipped {
 		return nil // a server that reads a stale list exits, and is started again

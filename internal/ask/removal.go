@@ -12,8 +12,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 )
 
-// Remaining finds out whether a quorum of the voters other than m has caught up, and then reads the
-// member list. Raft indexes cannot show that, because they always differ while clients write.
+// Remaining finds out whether a quorum of the voters other than m has caught up and, if so, reads the member
+// list. It tests each voter with a linearizable request, because raft indexes always differ while clients write.
 func (a *Cluster) Remaining(ctx context.Context, s cluster.Snapshot, m cluster.Member) (r decide.Remaining) {
 	voters := slices.DeleteFunc(s.VotersInContact(), func(v cluster.Seen) bool { return v.ID == m.ID })
 	quorum := cluster.Foresee(s, cluster.ToRemove, m).QuorumAfter
@@ -68,7 +68,7 @@ func (a *Cluster) splitCaughtUp(
 func (a *Cluster) caughtUp(ctx context.Context, s cluster.Snapshot, v cluster.Seen) bool {
 	switch v.Way {
 	case cluster.HostsWord:
-		return true // the Alive hook has reported such a read, and no hook may run under the lock
+		return true // the Alive hook has reported such a read, and no hook may run under the lock of cluster.RemovalLocker
 	case cluster.PeerPort:
 		_, err := a.Client.Read(ctx, v.Target)
 		return err == nil

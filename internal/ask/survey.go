@@ -90,7 +90,8 @@ func (a *Cluster) tryPorts(ctx context.Context, s cluster.Snapshot) (downgrading
 	return downgrading, ports
 }
 
-// rejectedByAll returns the leader's error if every connected voter rejects this host's TLS.
+// rejectedByAll calls request for the leader, and returns its error if every connected voter rejects this host's
+// TLS. With an Alive hook it returns nil, because the hook can replace the read of the promotion check.
 func (a *Cluster) rejectedByAll(s cluster.Snapshot, request func(cluster.Seen) error) error {
 	leader, ok := s.ByID(s.Leader)
 	if !ok {
@@ -111,8 +112,9 @@ func (a *Cluster) rejectedByAll(s cluster.Snapshot, request func(cluster.Seen) e
 	return fmt.Errorf("%s: %w", leader.Target, err)
 }
 
-// readPeerPort reads through a voter's peer port. On etcd 3.4 that would write to the raft log, so
-// the member list is requested instead. The list also shows a rejection that Read would bypass.
+// readPeerPort reads through a voter's peer port. On etcd 3.4, Read would write to the raft log, so only the
+// member list is requested. With PeerOptional the list is requested before the read, because Read would hide
+// a TLS rejection by using another port.
 func (a *Cluster) readPeerPort(ctx context.Context, m cluster.Seen) (cluster.ReadAnswer, error) {
 	v, err := version.Parse(m.Status.Version)
 	listOnly := err == nil && !v.Can(version.ReadThroughPeer)
