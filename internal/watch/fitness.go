@@ -12,7 +12,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/pace"
 )
 
-// Fitness examines a learner that has passed the promotion check.
+// Fitness collects the evidence for [decide.ConfirmPromotion] about a learner that has passed the promotion check:
+// its write speed, client port and connections, and the members that could publish the same name.
 func (w *Server) Fitness(ctx context.Context, c decide.Case, m cluster.Seen) decide.Fitness {
 	f := decide.Fitness{HasHook: w.hasAliveHook()}
 	var wg sync.WaitGroup
@@ -37,13 +38,15 @@ func (w *Server) Fitness(ctx context.Context, c decide.Case, m cluster.Seen) dec
 	return f
 }
 
-// inSyncFor returns how long the learner counts as ready for promotion.
+// inSyncFor returns how long the learner counts as ready for promotion. [decide.ConfirmPromotion] limits
+// its waits by this time.
 func (w *Server) inSyncFor(c decide.Case, m cluster.Member) time.Duration {
 	addedByOtherProgram := c.Strategy == decide.Tending{}
 	if c.Mode != decide.StepWithoutMemory || addedByOtherProgram {
 		return time.Since(w.inSyncAt)
 	}
-	// The next Step may lack its Memory too, so the member's age must limit the waits.
+	// Without a Memory, inSyncAt starts again at every Step, and those waits would never end. So the learner
+	// counts as ready from PortDelay after its add.
 	age := decide.EntryAge(m, time.Now().Add(time.Second))
 	if age == 0 { // an unknown age must not make the waits endless
 		age = time.Hour
@@ -82,9 +85,11 @@ func (w *Server) clientPort(ctx context.Context, m cluster.Seen) error {
 	return w.ask.ClientPort(ctx, m.Target)
 }
 
-// slowWrite returns how long the learner needs to apply a new entry if it is slow twice; otherwise 0. In
-// a quiet cluster, reads alone never wait for its disk. The entry is that of the permission check. It
-// also lets a learner of etcd 3.6 or 3.7 open its client port after a snapshot; see NudgeDue.
+// slowWrite commits a raft entry with MayChange, and times a read through the learner, which must apply that entry
+// first. It returns the duration if two attempts both exceed ReadWithin; otherwise 0.
+//
+// Without a new entry, reads in a quiet cluster never wait for the learner's disk. The entry also lets a learner
+// of etcd 3.6 or 3.7 open its client port after a snapshot; see NudgeDue.
 func (w *Server) slowWrite(ctx context.Context, s cluster.Snapshot) (took time.Duration, err error) {
 	for range 2 {
 		err = w.ask.MayChange(ctx, s)

@@ -46,7 +46,8 @@ func newLeaderView(ctx context.Context, wg *sync.WaitGroup, a *ask.Cluster) *lea
 	return v
 }
 
-// observe evaluates the latest response, and makes the next request if that response is older than interval.
+// observe returns whether the leader can dial m, according to its latest metrics. It requests new metrics if
+// those are older than interval and the pause after the last request has ended.
 func (v *leaderView) observe(s cluster.Snapshot, m cluster.Seen, interval time.Duration) cluster.Way {
 	now := time.Now()
 	response := v.probe.Latest()

@@ -21,6 +21,7 @@ func (w *Server) Prove(ctx context.Context, o *decide.Observation, m cluster.See
 	if last.Way == "" { // the background read has no response yet, which is usual in a single Step
 		last, _ = w.quickRead(ctx, t)
 	}
+	// The read must use the URL at which identifiedRead checks the server's identity.
 	if last.Way == "peer" {
 		t.PeerURLs = []string{last.URL}
 	}
@@ -38,7 +39,8 @@ func (w *Server) Prove(ctx context.Context, o *decide.Observation, m cluster.See
 	}
 }
 
-// readQuota reads the learner's quota once its client port is open, which may never happen.
+// readQuota sets the learner's quota in o, and requests its metrics if the quota is still unknown. That needs the
+// client port, which may never open, so o.QuotaPending is true for at most PortDelay.
 func (w *Server) readQuota(ctx context.Context, o *decide.Observation, m cluster.Seen) {
 	w.quotaSince = cmp.Or(w.quotaSince, time.Now())
 	w.quota = cmp.Or(o.Progress.Quota, m.Status.Quota, w.quota)
@@ -53,7 +55,8 @@ func (w *Server) readQuota(ctx context.Context, o *decide.Observation, m cluster
 	o.QuotaPending = w.quota == 0 && time.Since(w.quotaSince) < decide.PortDelay
 }
 
-// identifiedRead reads between two checks of the server's identity. It returns nil if one fails.
+// identifiedRead reads through t between two checks of the server's identity, and returns nil if a required request
+// fails. It skips the first check if url is empty, and the second if the Alive hook has replaced the read.
 func (w *Server) identifiedRead(ctx context.Context, url string, t cluster.Target) *decide.Proof {
 	bounded, cancel := context.WithTimeout(ctx, w.requestLimit())
 	defer cancel()
@@ -83,14 +86,15 @@ func (w *Server) identifiedRead(ctx context.Context, url string, t cluster.Targe
 	return &p
 }
 
-// requestLimit limits each request of the promotion check. The caller may allow more than one EndpointTimeout,
-// and the first identity check must also open its connection.
+// requestLimit returns the time limit for the identity checks of identifiedRead, and for timedRead without an Alive
+// hook. It depends on ReadWithin, because the caller may set that above EndpointTimeout. The factor 2 leaves time
+// for the first identity check to open its connection.
 func (w *Server) requestLimit() time.Duration {
 	return max(w.ask.Reach.EndpointTimeout, 2*w.readWithin)
 }
 
-// timedRead also waits for a slow response, so that the error can say how slow it was. With an
-// Alive hook it waits only for ReadWithin, and falls back to the hook.
+// timedRead makes a read whose duration the caller measures. It waits beyond ReadWithin, so that the caller can
+// report how slow the read was. With an Alive hook it waits only for ReadWithin, and falls back to the hook.
 func (w *Server) timedRead(ctx context.Context, t cluster.Target) (cluster.ReadAnswer, error) {
 	if w.hasAliveHook() {
 		return w.quickRead(ctx, t)

@@ -35,8 +35,8 @@ func (w *Server) CheckSteady(ctx context.Context) {
 	if slow > 0 && err == nil { // one burst of writes can delay a healthy learner too
 		slow, err = w.findSlowRead(ctx, period)
 	}
-	// From now on the measured delay sets the period. After a long catch-up it would otherwise stay
-	// at maxSteady, and never fit between two regular bursts of writes.
+	// waited is reset, so that slowRead sets the next period. After a long catch-up, waited would otherwise keep
+	// the period at maxSteady, which may never fit between two regular bursts of writes.
 	w.steady.slowRead = slow
 	if err == nil {
 		w.steady.waited.Store(0)

@@ -9,8 +9,10 @@ import (
 const failureLoop = 3 // this many failed snapshots or restarts suggest that the next attempt fails too
 
 // observeTransfer counts an advancing snapshot as progress, although it changes neither index nor
-// size (k3s #5070). In a failure loop (Talos #13710), that progress is revoked when the transfer
-// fails. The loop therefore ends at a failure, and never during a transfer that may succeed.
+// size (k3s #5070). It also sets p.Restarts and p.SnapshotRate.
+//
+// After failureLoop failures or restarts (Talos #13710), that progress is kept only in transfer.MovedAt, which the
+// next failure clears. A stall is therefore reported at a failure, and never during a transfer that may succeed.
 func (t *Tracker) observeTransfer(e Evidence, p *cluster.Progress) {
 	before := t.transfer
 	traffic := p.Received == 0 // without a counter, assume that data arrives
