@@ -111,9 +111,9 @@ func (s Spec) runProcess(ctx context.Context, path string, p *Process, restart b
 // startHook is the type of Start in [member.Config].
 type startHook = func(context.Context, member.StartSpec) error
 
-// unlessInUse wraps start. It refuses to change the file while an etcd from an earlier run of this
-// program is running. Otherwise a restart would stay pending, even after the caller has restored the
-// old settings.
+// unlessInUse returns a start hook that refuses to change the file while an etcd from an earlier run of this
+// program is running. runProcess refuses that too, but only after start has written the restart marker. The
+// restart would then stay pending, even after the caller has restored the old settings.
 func (s Spec) unlessInUse(path string, p *Process, start startHook) startHook {
 	return func(ctx context.Context, spec member.StartSpec) error {
 		if inUse := s.checkNoOrphan(path, p); inUse != nil {

@@ -1,7 +1,7 @@
 package manifest
 
-// Audit implements hostfile.Auditor. A running etcd shows no sign of force-new-cluster, and a seal
-// does not protect against it.
+// Audit implements hostfile.Auditor. It returns a warning if the files set force-new-cluster; otherwise "".
+// A running etcd shows no sign of that setting, and a seal does not protect against it.
 func (h *hostFile) Audit() string {
 	const risk = " sets force-new-cluster, so the next start of etcd removes all other members and can lose acknowledged writes. " +
 		"Next: remove that setting now"

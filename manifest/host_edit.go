@@ -147,8 +147,8 @@ func (e editedFile) filesFor(ctx context.Context, start member.StartSpec) (servi
 	return service{{e.path, data, keepMode}}, nil
 }
 
-// edited returns the file with these values. A member with data may be needed for the quorum, so it
-// restarts from the unchanged file if a merge key prevents the edit.
+// edited returns the file with these values. If a YAML merge key prevents the edit and the member has data
+// (port is keepLocalPort), it warns and returns the unchanged file, because the quorum may need that member.
 func (l location) edited(ctx context.Context, values map[string]string, port localPort) ([]byte, error) {
 	old, err := l.bytes()
 	if err != nil {
@@ -162,7 +162,8 @@ func (l location) edited(ctx context.Context, values map[string]string, port loc
 	return data, err
 }
 
-// changesFor returns the normalised settings that an edit must write for start.
+// changesFor returns the normalised settings that an edit must write for start. It also returns keepLocalPort
+// if the member has data, and openLocalPort for a new member.
 func (h hostSettings) changesFor(ctx context.Context, start member.StartSpec) (map[string]string, localPort, error) {
 	// If the path of the data is unknown, a member that restarts is assumed to have its data.
 	assumesData := isRestart(start) && !h.knowsDataDir()

@@ -22,8 +22,9 @@ const (
 	maxLogTail      = 64 << 10
 )
 
-// podExited returns the Exited hook for the pod at path. It reports a container that has failed
-// again after a restart. The kubelet's log shows neither an exit code nor a kill.
+// podExited returns the Exited hook for the pod at path. The hook reports a container that has failed again after
+// a restart, and warns if the kubelet has not started the pod. It infers an exit from etcd's output, because
+// the container's log shows neither an exit code nor a kill.
 func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 	return func(ctx context.Context) *cluster.ExitError {
 		info, statErr := os.Stat(path)
@@ -35,7 +36,7 @@ func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 		file, restarts := newestLog(dir)
 		run := parseContainerLog(tailOf(file))
 		if run.began.Before(info.ModTime()) { // the log is missing or empty, or belongs to an earlier pod
-			// A restart, as at boot, leaves the file unchanged.
+			// The time since the start counts too, because a restart, as at boot, keeps the file's old modification time.
 			overdue := min(time.Since(info.ModTime()), time.Since(hostfile.StartTime(ctx))) > podStartsWithin
 			if overdue && !containerIsStarting(dir, restarts) && !locked(settings.dataDir().database()) {
 				warnf(ctx, "the kubelet has not started etcd from %s: %s has no log of it. "+

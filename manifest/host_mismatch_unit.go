@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// mismatches returns the effects of the search path that the hooks cannot follow. systemctl is
-// true if the hooks are known to control this host's systemd.
+// mismatches reports what systemd's search path has besides the unit: a mask, drop-ins that may apply later, or
+// another unit that runs instead. systemctl is true if the hooks are known to control this host's systemd.
 func (u installedUnit) mismatches(systemctl bool) (all []mismatch) {
 	if u.mask != "" {
 		args := filepath.Base(u.mask)
@@ -65,8 +65,8 @@ func (e editedUnit) mismatches(systemctl bool) []mismatch {
 	return all
 }
 
-// fixedUnitMismatches returns the finder for a unit whose hooks write only unitFile, and so cannot
-// follow a unit that hides it.
+// fixedUnitMismatches returns the finder for hooks that always write unitFile. It also refuses an add if
+// systemd loads the unit from another file, because the written file would then have no effect.
 func fixedUnitMismatches(unitFile string, systemctl bool) mismatchFinder {
 	return func() []mismatch {
 		u, hidden := findOnHost(unitFile)
@@ -78,7 +78,8 @@ func fixedUnitMismatches(unitFile string, systemctl bool) mismatchFinder {
 	}
 }
 
-// editedUnitFileMismatches is fixedUnitMismatches for [EditStart], which reads no drop-ins.
+// editedUnitFileMismatches is fixedUnitMismatches for [EditStart]. That hook edits only unitFile, so a drop-in
+// that configures etcd also refuses an add.
 func editedUnitFileMismatches(unitFile string) mismatchFinder {
 	return func() []mismatch {
 		all := fixedUnitMismatches(unitFile, false)()

@@ -103,14 +103,16 @@ func (h hostSettings) own() InitialMember {
 	return InitialMember{Name: cmp.Or(h.spec.Name, "default"), PeerURLs: h.spec.AdvertisePeerURLs}
 }
 
-// isSealed reports whether etcd would exit on an empty data directory.
+// isSealed reports whether the initial cluster has one member and the state "existing". With these settings,
+// etcd exits on an empty data directory.
 func (h hostSettings) isSealed() bool {
 	all, err := ParseInitialCluster(h.spec.InitialCluster)
 	return err == nil && len(all) == 1 && h.spec.InitialClusterState == existing
 }
 
-// initialClusterFor returns the initial cluster to write for start. A member that has run keeps
-// its seal without data too, because the join detects lost data only through Config.DataDir.
+// initialClusterFor returns the initial cluster to write: that of a restart if the member has data, otherwise
+// that of start. The sealed file of a member that has lost its data stays sealed, so that etcd exits. The join
+// itself detects that loss only if Config.DataDir is set.
 func (h hostSettings) initialClusterFor(ctx context.Context, start member.StartSpec, hasData bool) string {
 	if !hasData {
 		keepsSeal := hasRun(start) && h.memberID == start.MemberID && h.isSealed()

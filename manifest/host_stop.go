@@ -21,7 +21,7 @@ func guardStop(form Form, path string, stop func(context.Context) error) func(co
 	return at.guardStop(at.load, stop)
 }
 
-// guardStop is the function guardStop for settings that load reads.
+// guardStop is like the function guardStop, but reads the settings with load, because those of a unit span several files.
 func (l location) guardStop(load func() (hostSettings, error), stop func(context.Context) error) func(context.Context) error {
 	if stop == nil {
 		return nil
@@ -43,7 +43,7 @@ func (l location) guardStop(load func() (hostSettings, error), stop func(context
 
 // startsOtherMember reports whether the file starts a member other than id. It is false if the
 // file was written for id. Otherwise the member ID in the data directory decides, because etcd uses
-// that ID.
+// that ID. Without readable data, the ID in the file decides.
 func (l location) startsOtherMember(ctx context.Context, load func() (hostSettings, error), id cluster.ID) bool {
 	data, _ := l.bytes() // an unreadable file names no member
 	written := memberIDIn(data)

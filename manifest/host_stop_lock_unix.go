@@ -11,8 +11,8 @@ import (
 // openForLock opens a file without following a link or waiting for a pipe.
 const openForLock = os.O_RDONLY | syscall.O_NOFOLLOW | syscall.O_NONBLOCK
 
-// tryHookLock locks the file at path. ok is false if another hook holds the lock, or has
-// replaced the file since it was opened.
+// tryHookLock locks the file at path. ok is false if another hook holds the lock, or has replaced the file
+// since it was opened. If the file cannot be opened, tryHookLock succeeds without a lock.
 func tryHookLock(path string) (unlock func(), ok bool) {
 	f, err := os.OpenFile(path, openForLock, 0)
 	if err != nil {

@@ -76,8 +76,8 @@ func (t takeover) checkHiddenData(ctx context.Context, now hostSettings) error {
 		"Next: stop etcd, move its data away, and repeat the call", t.old, hidden)
 }
 
-// runs reports whether the running member m uses these settings. A new host may have a copy of the
-// member's files, but then its peer address is free or missing.
+// runs reports whether the running member m uses these settings. A matching ID or peer URL is not enough, because
+// a new host may have a copy of m's files. So runs also binds the peer addresses: on a new host they are free or missing.
 func (h hostSettings) runs(ctx context.Context, m cluster.Member) bool {
 	unused := func(u *url.URL) bool {
 		err := bindListener(ctx, u)

@@ -115,7 +115,9 @@ func (e editedUnit) readWith(planned service) (hostSettings, location, error) {
 	if err != nil {
 		return hostSettings{}, location{}, err
 	}
-	if u.get("wal-dir").dynamic { // without its log, the data would appear damaged
+	if u.get("wal-dir").dynamic {
+		// Only systemd knows the path of the WAL, and without the WAL the data would appear damaged.
+		// An empty DataDir marks the location of the data as unknown, see knowsDataDir.
 		reading.Spec.DataDir = ""
 	}
 	reading.Spec.view = u.view
@@ -123,7 +125,8 @@ func (e editedUnit) readWith(planned service) (hostSettings, location, error) {
 	return hostSettings{spec: reading.Spec, memberID: memberIDIn(readText(u.root, at.path).data)}, at, nil
 }
 
-// mainFile returns the file that gets the member ID and new settings.
+// mainFile returns the file that gets the member ID and new settings. It prefers etcd's config file, then an
+// environment file with etcd settings, then any environment file (see prefersFlags), then the file with ExecStart=.
 func (u *unitScan) mainFile() location {
 	if u.configPath != "" {
 		return location{ConfigFile, u.configPath}

@@ -37,8 +37,8 @@ func (run Runner) disable(unitFile string) func(context.Context) error {
 	}
 }
 
-// ownLinks returns the links to the unit that do not come from Alias=, and the caller's path named
-// if that is a link outside the directories that enable the unit.
+// ownLinks returns the links to the unit that "systemctl enable" would not create again, so it omits those from
+// Alias=. named is the caller's path of the unit, and is included if it is a link outside a .wants directory.
 func (u installedUnit) ownLinks(root fs.FS, named string) (links []unitLink) {
 	byInstall := u.installAliases(root)
 	paths := []string{u.entry}
