@@ -121,6 +121,7 @@ func TestClientIsTheSameAtEachCall(t *testing.T) {
 func TestClusterMethodsWorkWithOneVoterUnavailable(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 3, etcdtest.WithVersion(processRelease), etcdtest.WithLinks(), etcdtest.WithQuota(1<<20),
+		etcdtest.WithArgs("--strict-reconfig-check=false"),          // etcd refuses an add once it has noticed the pause
 		etcdtest.ForVoter(1, etcdtest.WithSchemes("https", "http"))) // the other voters use plain HTTP
 	first := cluster.Servers()[0]
 	first.Pause()
