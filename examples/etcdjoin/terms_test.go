@@ -87,7 +87,7 @@ var (
 	// isMessage matches several words, or the name of a field in an InputError.
 	isMessage = regexp.MustCompile(` |^\w+\.[A-Z]`)
 	// foreignName matches the terms of etcd, systemd and Kubernetes that are also Go names.
-	foreignName = regexp.MustCompile(`\w+=|\[\w+\]|etcd Version|Go's|On ON|EnvironmentFile|ExecStart|\bURLs\b|\bIDs\b|\bNext:`)
+	foreignName = regexp.MustCompile(`\w+=|\[\w+\]|etcd Version|headless Service|Go's|On ON|EnvironmentFile|ExecStart|\bURLs\b|\bIDs\b|\bNext:`)
 	// candidate matches a selector, a word with two humps, a capitalised word within a sentence, and "hook".
 	candidate = regexp.MustCompile(`\w\.([A-Z][a-z]\w*)|\b([A-Z]\w*[a-z][A-Z]\w*|[A-Z]{2,}[a-z]\w*)|[^.] ([A-Z][a-z]+)\b|\b(hook)`)
 )
