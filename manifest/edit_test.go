@@ -17,6 +17,7 @@ import (
 
 // The inputs are rendered files with random comments and blank lines.
 func TestEditPreservesUnrelatedLines(t *testing.T) {
+	t.Parallel()
 	rnd := rand.New(rand.NewPCG(5, 6))
 	for range 150 {
 		v := version.MustParse(everyVersion[rnd.IntN(len(everyVersion))])
@@ -97,6 +98,7 @@ func TestEditRefusesBadValues(t *testing.T) {
 }
 
 func TestMigrateKeepsSettingsThatTargetVersionSupports(t *testing.T) {
+	t.Parallel()
 	rnd := rand.New(rand.NewPCG(7, 8))
 	for range 150 {
 		from := version.MustParse(everyVersion[rnd.IntN(len(everyVersion))])

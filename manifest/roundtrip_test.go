@@ -160,6 +160,7 @@ func rereadAll(t *testing.T, s Spec) map[string]Reading {
 }
 
 func TestRenderThenReadPreservesKnownSettingsInEveryFileType(t *testing.T) {
+	t.Parallel()
 	rnd := rand.New(rand.NewPCG(1, 2))
 	files := 0
 	for _, name := range everyVersion {

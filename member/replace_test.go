@@ -51,6 +51,7 @@ func joinerAt(t *testing.T, fake *clustertest.Cluster, name, url string, change 
 // The clusters have one, three or five voters, and up to two are dead. A live or dead member is
 // replaced, on another host or in place.
 func TestReplaceSucceedsOrRefusesWithoutHarmingCluster(t *testing.T) {
+	t.Parallel()
 	worked, refused := 0, 0
 	for _, v := range []string{"3.5.16", "3.7.3"} { // an add needs all voters in 3.5.16, and only a quorum in 3.7.3
 		for _, n := range []int{1, 3, 5} {
@@ -171,6 +172,7 @@ var readOps = []clustertest.Op{clustertest.OpListAt, clustertest.OpStatus, clust
 	clustertest.OpPeerMembers, clustertest.OpEndpoints, clustertest.OpAsk, clustertest.OpMetrics, clustertest.OpMayChange}
 
 func TestRepeatedReplaceFinishesAfterAnySingleFault(t *testing.T) {
+	t.Parallel()
 	all := fullRun(t)
 	for name, s := range replaceScenarios {
 		counts := map[clustertest.Op]int{}
@@ -360,6 +362,7 @@ func TestReplaceOnAnotherHostKeepsOldMemberIfNewServerNeverStarts(t *testing.T) 
 
 // The process is killed at every point, with and without a State.
 func TestReplaceResumesAfterCrash(t *testing.T) {
+	t.Parallel()
 	for name, s := range replaceScenarios {
 		for _, withState := range []bool{false, true} {
 			state := func() *member.MemoryState {

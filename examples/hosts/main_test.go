@@ -2,6 +2,7 @@ package hosts
 
 import (
 	"context"
+	"flag"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	_ = flag.Set("test.parallel", "8") // the tests mostly wait for servers; the command line overrides this
 	goleak.VerifyTestMain(m)
 }
 

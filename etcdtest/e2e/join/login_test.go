@@ -63,6 +63,7 @@ func TestJoinIsDeniedWithInvalidConfigTokenAndSucceedsWithNewOne(t *testing.T) {
 }
 
 func TestJoinRestartsMemberBeforeReportingInvalidConfigToken(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	c := etcdtest.Start(t, 3, kit.AsProcess, etcdtest.WithArgs("--bcrypt-cost=4"))
 	kit.EnableAuth(t, c)
