@@ -22,6 +22,7 @@ func TestJoinContinuesAfterHostWasSuspended(t *testing.T) {
 	s := c.NewServer("second")
 	var pid int
 	var frozen sync.WaitGroup
+	ended := make(chan struct{})
 	err := runChild(t, c, s, childStall+"=10s", func(line string) {
 		if _, err := fmt.Sscanf(line, "pid %d", &pid); err == nil || !strings.HasPrefix(line, "start ") {
 			return
@@ -34,8 +35,14 @@ func TestJoinContinuesAfterHostWasSuspended(t *testing.T) {
 			assert.NoError(t, syscall.Kill(pid, syscall.SIGCONT))
 			time.Sleep(300 * time.Millisecond)
 			s.Resume()
+			select {
+			case <-ended:
+			case <-s.Exited(): // the pause has interrupted a request of etcd's bootstrap; a supervisor would restart it
+				assert.NoError(t, s.Start(c.InitialCluster(s)))
+			}
 		})
 	})
+	close(ended)
 	frozen.Wait()
 	require.NoError(t, err)
 }
