@@ -15,9 +15,9 @@ const (
 // runWait gets its figures from a test on the in-memory cluster, because virtual time is
 // available only in tests.
 func runWait(b *bench) {
-	events := b.goCommand("..", "test", "-count=1", "-json", "-run", "^TestACatchUpOfTenMinutesIsCheapForTheLeader$", "./internal/scenario")
+	events := b.goCommand("..", "test", "-count=1", "-json", "-run", "^TestACatchUpOfTenMinutesIsCheapForTheLeader$", "./internal/tests/scenario")
 	if !strings.Contains(events, `"Action":"attr"`) {
-		b.Fatalf("the test in ./internal/scenario reported no figures; check its name in wait.go")
+		b.Fatalf("the test in ./internal/tests/scenario reported no figures; check its name in wait.go")
 	}
 	for line := range strings.Lines(events) {
 		var e struct{ Action, Test, Key, Value string }

@@ -67,7 +67,7 @@ func describeRuns(t *testing.T) (lines []string) {
 			for line := range strings.Lines(f.stdout.String()) {
 				var object map[string]any
 				require.NoError(t, json.Unmarshal([]byte(line), &object))
-				if object["kind"] == nil { // internal/compat checks the keys of events
+				if object["kind"] == nil { // internal/tests/compat checks the keys of events
 					lines = append(lines, jsonKeys(args+": ", object)...)
 				}
 			}

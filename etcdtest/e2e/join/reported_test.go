@@ -1,5 +1,5 @@
 // These tests reproduce on real servers the join failures that users reported to etcd and its installers.
-// The scripts in internal/scenario/testdata cover the same cases on the fake cluster in every run.
+// The scripts in internal/tests/scenario/testdata cover the same cases on the fake cluster in every run.
 package join_test
 
 import (

@@ -20,7 +20,7 @@ import (
 // nested modules.
 func repository(t *testing.T) string {
 	t.Helper()
-	root := filepath.Join("..", "..")
+	root := filepath.Join("..", "..", "..")
 	if _, err := os.Stat(filepath.Join(root, "etcdtest", "e2e")); err != nil {
 		t.Skip("the other modules are not in this copy of the module:", err)
 	}
@@ -56,16 +56,16 @@ func TestEveryTestCitedInDocsExists(t *testing.T) {
 }
 
 func TestReadmeHasAtMost150Lines(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "..", "README.md"))
 	require.NoError(t, err)
 	assert.LessOrEqual(t, strings.Count(string(text), "\n"), 150)
 }
 
 // An example must compile when it is copied from the documentation.
 func TestExamplesOutsideEtcdtestAreSelfContained(t *testing.T) {
-	files, err := filepath.Glob("../../*/example*_test.go")
+	files, err := filepath.Glob("../../../*/example*_test.go")
 	require.NoError(t, err)
-	more, err := filepath.Glob("../../cluster/clustertest/example*_test.go")
+	more, err := filepath.Glob("../../../cluster/clustertest/example*_test.go")
 	require.NoError(t, err)
 	shown := 0
 	for _, name := range append(files, more...) {

@@ -94,8 +94,8 @@ func TestEveryEventKindOccursInARecordedScenarioAndIsDocumented(t *testing.T) {
 	for _, outcome := range outcomes(t) {
 		all.WriteString(outcome)
 	}
-	kinds := declared(t, "../../member/event.go", "")
-	rows := regexp.MustCompile("(?m)^\\| `([^`]+)` \\| `([^`]+)` \\|").FindAllStringSubmatch(read(t, "../../docs/events.md"), -1)
+	kinds := declared(t, "../../../member/event.go", "")
+	rows := regexp.MustCompile("(?m)^\\| `([^`]+)` \\| `([^`]+)` \\|").FindAllStringSubmatch(read(t, "../../../docs/events.md"), -1)
 	documented := map[string]string{}
 	for _, row := range rows {
 		documented[row[2]] = row[1]
@@ -108,14 +108,14 @@ func TestEveryEventKindOccursInARecordedScenarioAndIsDocumented(t *testing.T) {
 
 func TestRunbookHasEntryForEveryReason(t *testing.T) {
 	var documented []string
-	for _, heading := range regexp.MustCompile("(?m)^### .*`(Err[A-Za-z]+)`").FindAllStringSubmatch(read(t, "../../docs/runbook.md"), -1) {
+	for _, heading := range regexp.MustCompile("(?m)^### .*`(Err[A-Za-z]+)`").FindAllStringSubmatch(read(t, "../../../docs/runbook.md"), -1) {
 		documented = append(documented, heading[1])
 	}
 	assert.ElementsMatch(t, reasonNames(), documented)
 }
 
 func TestRunbookTableMatchesReasonTable(t *testing.T) {
-	const file = "../../docs/runbook.md"
+	const file = "../../../docs/runbook.md"
 	var table strings.Builder
 	table.WriteString("| word | retry | meaning | what to do |\n|---|---|---|---|\n")
 	for _, row := range reason.All() {

@@ -65,11 +65,11 @@ var coveredElsewhere = []struct {
 	file, test string
 }{
 	{regexp.MustCompile(`^reason: (Unsupported|Skew|Hazard|NoVersion|TLS|Denied|BadURL|Endpoint|Closed|OtherWay|Quota)$`), // these need another kind of server, client or join method
-		"internal/scenario/script_words_test.go", "TestEveryErrorReasonOccursInARecordedScenario"},
+		"internal/tests/scenario/script_words_test.go", "TestEveryErrorReasonOccursInARecordedScenario"},
 	{regexp.MustCompile(`^reason: (OtherName|URLTaken|Removed|WrongCluster|RoleDisagrees|NotShown|TooSlow)$`), // these need other input, or are rare
-		"internal/scenario/script_words_test.go", "TestEveryErrorReasonOccursInARecordedScenario"},
+		"internal/tests/scenario/script_words_test.go", "TestEveryErrorReasonOccursInARecordedScenario"},
 	{regexp.MustCompile(`^reason: Canceled$`), // a killed process reports nothing
-		"internal/scenario/ended_test.go", "TestJoinSendsNoAddAfterContextIsCancelled"},
+		"internal/tests/scenario/ended_test.go", "TestJoinSendsNoAddAfterContextIsCancelled"},
 	{regexp.MustCompile(`^cell: a learner that never ran; data: (another member's|damaged)$`),
 		"internal/decide/decide_test.go", "TestJoinChoosesExpectedActionForEachMemberStateAndDataDir"},
 	{regexp.MustCompile(`^cell: a (voter that never ran|learner, stopped|voter, stopped); data: (a removed|another|damaged)`),
@@ -122,7 +122,7 @@ func checkReached(t *testing.T, reached map[string]int) {
 
 func TestCoverageExceptionsReferToExistingTests(t *testing.T) {
 	for _, e := range coveredElsewhere {
-		raw, err := os.ReadFile("../../" + e.file)
+		raw, err := os.ReadFile("../../../" + e.file)
 		require.NoError(t, err)
 		assert.Contains(t, string(raw), "func "+e.test+"(")
 		assert.True(t, slices.ContainsFunc(reachable(), e.what.MatchString), "%s matches no coverage target", e.what)

@@ -17,7 +17,7 @@ import (
 )
 
 // packages have the tests that can cover a rule.
-var packages = []string{"internal/scenario", "internal/decide", "member", "learner"}
+var packages = []string{"internal/tests/scenario", "internal/decide", "member", "learner"}
 
 // test is a top-level test or one recorded scenario.
 type test struct{ pkg, name string }

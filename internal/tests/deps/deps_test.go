@@ -88,7 +88,7 @@ func standard(path string) bool {
 // dependencies returns the dependencies of each package of the module, and of the etcd client.
 func dependencies(t *testing.T) map[string][]string {
 	t.Helper()
-	out := runGo(t, filepath.Join("..", ".."), nil, "list", "-f", `{{.ImportPath}}:{{join .Deps " "}}`, "./...", "go.etcd.io/etcd/client/v3")
+	out := runGo(t, filepath.Join("..", "..", ".."), nil, "list", "-f", `{{.ImportPath}}:{{join .Deps " "}}`, "./...", "go.etcd.io/etcd/client/v3")
 	deps := map[string][]string{}
 	for line := range strings.Lines(out) {
 		path, list, _ := strings.Cut(line, ":")

@@ -5,7 +5,7 @@
 // updated. It omits the files that are byte-identical to those of an earlier version.
 // To add a version, check it out and run:
 //
-//	go test ./internal/compat -record testdata/VERSION
+//	go test ./internal/tests/compat -record testdata/VERSION
 package compat_test
 
 import (

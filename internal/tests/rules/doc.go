@@ -3,5 +3,5 @@
 //
 // After adding, renaming or explaining a rule, run
 //
-//	go test ./internal/rules -update
+//	go test ./internal/tests/rules -update
 package rules

@@ -19,7 +19,7 @@ import (
 // godoc returns the documentation of a package and all examples in its files.
 func godoc(t *testing.T, dir string) (*doc.Package, []*doc.Example) {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join("..", "..", dir, "*.go"))
+	paths, err := filepath.Glob(filepath.Join("..", "..", "..", dir, "*.go"))
 	require.NoError(t, err)
 	fset, files := token.NewFileSet(), make([]*ast.File, len(paths))
 	for i, path := range paths {

@@ -17,7 +17,7 @@ import (
 // only this test notices.
 func TestRootModuleRequiresMinimumSupportedVersions(t *testing.T) {
 	const client = "go.etcd.io/etcd/client/v3"
-	root := filepath.Join("..", "..")
+	root := filepath.Join("..", "..", "..")
 	page, err := os.ReadFile(filepath.Join(root, "README.md"))
 	require.NoError(t, err)
 	minimums := regexp.MustCompile(`needs Go (\S+) and etcd's\s+client (\S+) or later`).FindStringSubmatch(string(page))
@@ -33,7 +33,7 @@ func TestRootModuleRequiresMinimumSupportedVersions(t *testing.T) {
 }
 
 func TestRootModuleRequiresVersionsThatFixPublishedAdvisories(t *testing.T) {
-	own := requirements(t, filepath.Join("..", ".."))[strings.TrimSuffix(modulePrefix, "/")]
+	own := requirements(t, filepath.Join("..", "..", ".."))[strings.TrimSuffix(modulePrefix, "/")]
 	for path, fixed := range map[string]string{
 		"go.etcd.io/etcd/client/v3": "3.6.14", "google.golang.org/grpc": "1.82.1", "golang.org/x/net": "0.55.0", "golang.org/x/text": "0.39.0",
 	} {

@@ -162,7 +162,7 @@ func patchedSources(t *testing.T) map[string]string {
 	for _, r := range slices.Concat(injectedBugs, proofBugs) {
 		for _, e := range r.edits {
 			if texts[e.file] == "" {
-				raw, err := os.ReadFile(filepath.Join("../..", e.file))
+				raw, err := os.ReadFile(filepath.Join("../../..", e.file))
 				require.NoError(t, err)
 				texts[e.file] = string(raw)
 			}
@@ -181,7 +181,7 @@ func build(t *testing.T) (binary string) {
 	dir := t.TempDir()
 	replace := map[string]string{}
 	for file, text := range patchedSources(t) {
-		there, err := filepath.Abs(filepath.Join("../..", file))
+		there, err := filepath.Abs(filepath.Join("../../..", file))
 		require.NoError(t, err)
 		replace[there] = filepath.Join(dir, strings.ReplaceAll(file, "/", "_"))
 		require.NoError(t, os.WriteFile(replace[there], []byte(text), 0o600))

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const root = "../.."
+const root = "../../.."
 
 // rule is one statement "return rule(name, …)" in package decide.
 type rule struct {
