@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"regexp"
@@ -62,6 +63,7 @@ type deathCase struct {
 	hidden   bool // the suspect refuses this host's connections; otherwise they hang while it pauses
 	steady   bool // the suspect never pauses
 	slow     bool // some of the leader's metrics arrive late
+	failing  bool // some requests for the leader's metrics fail while the suspect is alive
 }
 
 // newDeathCase returns the case of a seed. Consecutive seeds have every pair of cadence and leader change.
@@ -69,7 +71,7 @@ func newDeathCase(seed int) deathCase {
 	r := rand.New(rand.NewPCG(uint64(seed), 0))
 	return deathCase{
 		seed: uint64(seed), cadence: cadences[seed%len(cadences)], leader: leaderChanges[seed/len(cadences)%len(leaderChanges)],
-		sameName: r.IntN(2) == 0, hidden: r.IntN(3) > 0, steady: r.IntN(10) == 0, slow: r.IntN(3) == 0,
+		sameName: r.IntN(2) == 0, hidden: r.IntN(3) > 0, steady: r.IntN(10) == 0, slow: r.IntN(3) == 0, failing: r.IntN(3) == 0,
 	}
 }
 
@@ -80,6 +82,9 @@ type deathRun struct {
 	random *rand.Rand // only for the goroutine that makes the Steps
 	memory member.Memory
 	jumped atomic.Int64 // nanoseconds by which the caller's clock has jumped since the last Step began
+
+	approval error // the result of MayRemove
+	asked    bool  // MayRemove was called
 }
 
 func (c deathCase) run(t *testing.T, traced bool) (r result) {
@@ -88,6 +93,7 @@ func (c deathCase) run(t *testing.T, traced bool) (r result) {
 		d.st.cluster.SetName(suspect, firstActorName)
 		d.st.cluster.Hide(suspect, c.hidden)
 		d.expectKeptWhileAlive(t)
+		d.expectKeptAfterRecovery(t)
 		d.expectRemovedWhenDead(t)
 		r = d.st.result
 	})
@@ -109,19 +115,53 @@ func (d *deathRun) expectKeptWhileAlive(t *testing.T) {
 	})
 	time.Sleep(time.Millisecond) // the first pause begins
 	for steps, began := 0, time.Now(); steps < stepsPerProof || time.Since(began) < 3*safePause; steps++ {
+		if d.failing && d.random.IntN(4) == 0 {
+			d.failMetrics()
+		}
 		d.step(t)
-		if d.st.cluster.Count(clustertest.OpRemove) > 0 {
+		if d.removed() {
 			d.st.violated("%s: the Steps remove a voter that pauses for less than %s", violation, safePause)
 			return
 		}
 	}
 }
 
-// expectRemovedWhenDead shows that only the suspect's traffic has prevented its removal. The proof
+// expectKeptAfterRecovery proves the suspect dead, but approves its removal only after it has recovered. The
+// first Steps after that pause cannot read the leader's metrics.
+func (d *deathRun) expectKeptAfterRecovery(t *testing.T) {
+	d.approval = errors.New("not approved yet")
+	d.stepWhileDead(t, func() bool { return d.asked })
+	d.st.trace("the suspect recovers")
+	d.st.cluster.Resume(suspect)
+	pauses := []time.Duration{2 * time.Second, time.Minute, time.Hour}
+	time.Sleep(pauses[d.random.IntN(len(pauses))])
+
+	d.approval = nil
+	for range d.random.IntN(4) {
+		d.failMetrics()
+		d.step(t)
+	}
+	d.step(t)
+	if d.removed() {
+		d.st.violated("%s: the Steps remove a voter that has recovered since the proof", violation)
+	}
+}
+
+// failMetrics makes the metrics unreadable for the next Step.
+func (d *deathRun) failMetrics() {
+	d.st.cluster.Deny(clustertest.OpMetrics, errors.New("connection reset by peer"))
+}
+
+func (d *deathRun) removed() bool { return d.st.cluster.Count(clustertest.OpRemove) > 0 }
+
+// expectRemovedWhenDead shows that only the suspect's traffic has prevented its removal.
+func (d *deathRun) expectRemovedWhenDead(t *testing.T) { d.stepWhileDead(t, d.removed) }
+
+// stepWhileDead pauses the suspect, and makes Steps until done reports that the proof has had its effect. The proof
 // can begin a minute late, because Memory stores the traffic of a running member only every 30 seconds.
-func (d *deathRun) expectRemovedWhenDead(t *testing.T) {
+func (d *deathRun) stepWhileDead(t *testing.T, done func() bool) {
 	d.st.cluster.Pause(suspect)
-	for steps, began := 0, time.Now(); d.st.cluster.Count(clustertest.OpRemove) == 0; steps++ {
+	for steps, began := 0, time.Now(); !done(); steps++ {
 		if steps > 2*stepsPerProof && time.Since(began) > 5*cluster.DeadAfter {
 			d.st.violated("the dead voter is still listed after %d Steps in %s", steps, time.Since(began))
 			return
@@ -187,6 +227,10 @@ func (d *deathRun) swapLeader() {
 func (d *deathRun) step(t *testing.T) {
 	host, url := d.st.cluster.Host(actorURLs[0]), initialURLs[suspect-1]
 	config := member.Config{Start: host.Start, StopMember: host.StopMember, DataDir: host, Rejoin: true}
+	config.MayRemove = func(context.Context, cluster.Member) error {
+		d.asked = true
+		return d.approval
+	}
 	if d.sameName {
 		config.SameName, url = member.ReplaceIfDead, actorURLs[0]
 	}
@@ -194,8 +238,8 @@ func (d *deathRun) step(t *testing.T) {
 	require.NoError(t, err)
 	if d.slow && d.random.IntN(3) == 0 {
 		d.st.cluster.FaultAll(clustertest.OpMetrics, clustertest.Fault{Slow: between(d.random, time.Second, 2500*time.Millisecond)})
-		defer d.st.cluster.ClearFaults()
 	}
+	defer d.st.cluster.ClearFaults()
 	did, err := joiner.Step(t.Context(), url, afterJump(t, d.memory, time.Duration(d.jumped.Swap(0))))
 	d.st.trace("Step: %s: %v", did.Did, cmp.Or(err, did.Why))
 	d.memory = did.Memory
