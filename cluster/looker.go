@@ -363,10 +363,30 @@ func (l *Looker) awaitStatus(ctx context.Context, list List, fresh bool) {
 			}
 			wait(bounded, pending[m.ID])
 		}
+		if probe.AwaitsLearners(ctx) {
+			l.awaitLearners(ctx, list, pending)
+		}
 		return
 	}
 	if done := pending[l.Last.Leader]; done != nil {
 		wait(bounded, done)
+	}
+}
+
+// awaitLearners waits for the pending status of the started learners, until EndpointTimeout after its request.
+// It leaves half of the caller's time, so that a hung learner cannot fail the read.
+func (l *Looker) awaitLearners(ctx context.Context, list List, pending map[ID]<-chan struct{}) {
+	if _, limited := ctx.Deadline(); limited {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, pace.Half(ctx))
+		defer cancel()
+	}
+	for _, m := range list.Members {
+		if m.Learner && m.Started() && !l.hung(m.ID) {
+			bounded, cancel := context.WithDeadline(ctx, l.probes[m.ID].requested.Add(l.Reach.EndpointTimeout))
+			wait(bounded, pending[m.ID])
+			cancel()
+		}
 	}
 }
 

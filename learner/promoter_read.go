@@ -9,6 +9,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/ask"
+	"github.com/etcdjoin/etcdjoin/internal/probe"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -28,7 +29,7 @@ func (p *Promoter) read(ctx context.Context) (s cluster.Snapshot, err error) {
 		s, err = looker.Look(ctx, true)
 	}
 	if s.At.IsZero() || s.NoQuorum {
-		s, err = cluster.Look(ctx, p.client)
+		s, err = cluster.Look(probe.AwaitLearners(ctx, false), p.client) // a hung learner would delay the round
 	}
 	if err == nil && known.ClusterID != 0 && s.ClusterID != known.ClusterID {
 		err = p.follow(ctx, &ask.Cluster{Client: p.client, Reach: looker.Reach}, s.ClusterID)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/probe"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -104,7 +105,7 @@ func (e *Engine) Plan(ctx context.Context, peerURL string) (Plan, error) {
 
 func (op *operation) plan(ctx context.Context) (Plan, error) {
 	op.goal.Mode = decide.Planning
-	d, err := op.readAndDecide(ctx, true)
+	d, err := op.readAndDecide(probe.AwaitLearners(ctx, true), true) // the plan shows each member
 	c, act := d.facts, d.act
 	if err != nil {
 		if _, final := op.wait.afterFailedRead(ctx, err); final != nil {
