@@ -2,6 +2,7 @@ package hosts
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -35,14 +36,16 @@ type MemberStopper interface {
 
 // Add returns when the machine's member is a voter and serves clients. After an error, it undoes
 // its changes in the cluster and on the machine. The error reports anything that remains.
+//
+// If another learner blocks the add, Add first promotes or removes it. So do not combine a Manager with a standby.
 func (m Manager) Add(ctx context.Context, name, peerURL string, agent Agent) (member.Result, error) {
-	backup := func(ctx context.Context, _ cluster.Member) error { return m.Backup(ctx) }
 	config := member.Config{
 		Logger: slog.Default(),
 		Start:  agent.Start, Stop: agent.Stop, Exited: agent.Exited, DataDir: agent,
-		MayAdd: backup, MayRemove: backup,
+		MayAdd: m.backup, MayRemove: m.backup,
 		OnFailure: member.Undo,          // the manager does not retry a failed machine
 		SameName:  member.ReplaceIfDead, // a new machine may reuse a dead member's name
+		Slot:      member.SlotFail,      // the default would wait for a join that no program continues
 	}
 	if stopper, ok := agent.(MemberStopper); ok {
 		config.StopMember = stopper.StopMember
@@ -51,5 +54,26 @@ func (m Manager) Add(ctx context.Context, name, peerURL string, agent Agent) (me
 	if err != nil {
 		return member.Result{}, err
 	}
-	return j.Join(ctx, peerURL)
+	for {
+		result, err := j.Join(ctx, peerURL)
+		var slot *cluster.SlotError
+		if !errors.As(err, &slot) {
+			return result, err
+		}
+		if err := m.endJoin(ctx, slot.Holders[0].ID); err != nil {
+			return result, err
+		}
+	}
 }
+
+// endJoin promotes a learner that a killed manager has left, or removes it if the promotion fails.
+func (m Manager) endJoin(ctx context.Context, id cluster.ID) error {
+	config := member.Config{Logger: slog.Default(), MayRemove: m.backup, OnlyLearner: true}
+	_, err := learner.Promote(ctx, m.Etcd, id, config)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	return member.Remove(ctx, m.Etcd, id, config)
+}
+
+func (m Manager) backup(ctx context.Context, _ cluster.Member) error { return m.Backup(ctx) }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -30,6 +31,28 @@ func TestManagerAddsMachineAndUndoesFailedJoin(t *testing.T) {
 		assert.Len(t, fake.Members(), 4)
 		assert.Equal(t, 3, backups, "expected one more backup before the add and one before its undo")
 	})
+}
+
+func TestManagerEndsJoinOfKilledPredecessor(t *testing.T) {
+	for server, voters := range map[string]int{"never started": 4, "has died": 4, "runs": 5} {
+		synctest.Test(t, func(t *testing.T) {
+			fake := clustertest.New(a, b, c)
+			spec, err := learner.Add(t.Context(), fake, "m4", d, member.Config{})
+			require.NoError(t, err)
+			if server != "never started" {
+				require.NoError(t, fake.Start(t.Context(), spec))
+				time.Sleep(time.Second)
+			}
+			if server == "has died" {
+				fake.Kill(spec.MemberID)
+			}
+			m := Manager{Etcd: fake, Backup: func(context.Context) error { return nil }}
+			r, err := m.Add(within(t, time.Hour), "m5", e, fake.Host(e))
+			require.NoError(t, err, server)
+			assert.Equal(t, voters, r.Voters, server)
+			assert.Len(t, fake.Members(), voters, server)
+		})
+	}
 }
 
 // failing is an agent with a Start method that always fails.
