@@ -48,9 +48,9 @@ type Client interface {
 	// Metrics reads the member's metrics from its metrics URL if that is known, otherwise from its
 	// client URL.
 	Metrics(ctx context.Context, at Target) (Metrics, error)
-	// MayChange returns nil if the caller is permitted to change the membership. It sends a
-	// read-only request that needs the same permission. If authentication is disabled, every caller
-	// is permitted.
+	// MayChange returns nil if the caller is permitted to change the membership. It sends a request
+	// that needs the same permission. That request changes no data, but writes one entry to the raft log,
+	// which the check of a learner's disk relies on. If authentication is disabled, every caller is permitted.
 	MayChange(ctx context.Context, via Target) error
 
 	// Add adds a member with exactly the given peer URLs and returns the new member. The error may be a

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -65,6 +66,12 @@ func (e *EtcdClient) Who(ctx context.Context, url string, clusterID, m ID) (Answ
 	if e.cfg.SkipPeer {
 		return e.checkMetricsID(ctx, url, m)
 	}
+	if e.rejected.has(url) { // a client or metrics port with other certificates than the peer ports
+		if answer, err := e.checkMetricsID(ctx, url, m); err == nil && answer.Identity != NoEtcd {
+			e.rejected.record(url)
+			return answer, nil
+		}
+	}
 	l := e.peerPool.take(url)
 	defer e.peerPool.putBack(l)
 	answer, err := l.checkPeerID(ctx, clusterID, m)
@@ -75,6 +82,9 @@ func (e *EtcdClient) Who(ctx context.Context, url string, clusterID, m ID) (Answ
 	}
 	// The URL may be that of a client or metrics port.
 	if other, metricsErr := e.checkMetricsID(ctx, url, m); metricsErr == nil && other.Identity != NoEtcd {
+		if classify.PeerRejects(err) {
+			e.rejected.record(url)
+		}
 		return other, nil
 	}
 	return answer, err

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/probe"
 )
 
 // newHTTP returns a client that contacts only the server in the URL. It ignores redirects and the
@@ -48,7 +49,8 @@ var errNoPath = errors.New("the server does not know this path")
 // It falls back to /health on the metrics or client URL if the peer port passes the identity check but
 // lacks /downgrade/enabled, as on etcd 3.4, and in the cases described at [PeerAccess].
 func (e *EtcdClient) Read(ctx context.Context, through Target) (ReadAnswer, error) {
-	if !e.cfg.SkipPeer {
+	bypassesPeer := e.bypassesPeer(ctx, through)
+	if !e.cfg.SkipPeer && !bypassesPeer {
 		answer, err := firstSuccess(ctx, through.PeerURLs, func(ctx context.Context, url string) (ReadAnswer, error) {
 			return e.readPeer(ctx, url, through)
 		})
@@ -57,14 +59,38 @@ func (e *EtcdClient) Read(ctx context.Context, through Target) (ReadAnswer, erro
 		if served || finalError {
 			return answer, err
 		}
+		if err != nil {
+			e.rejected.record(through.PeerURLs...)
+		}
 	}
-	way, urls := "client", e.httpEndpoints(through)
-	if through.MetricsURL != "" {
-		way, urls = "metrics", []string{through.MetricsURL}
-	}
-	return firstSuccess(ctx, urls, func(ctx context.Context, url string) (ReadAnswer, error) {
+	way, urls := e.healthURLs(ctx, through)
+	answer, err := firstSuccess(ctx, urls, func(ctx context.Context, url string) (ReadAnswer, error) {
 		return e.readHealth(ctx, way, url, through)
 	})
+	if err == nil && bypassesPeer {
+		e.rejected.record(through.PeerURLs...)
+	}
+	return answer, err
+}
+
+// bypassesPeer reports whether the member's peer ports are known to reject this host, and a read may use another port.
+func (e *EtcdClient) bypassesPeer(ctx context.Context, t Target) bool {
+	if e.cfg.peerAccess() != PeerOptional || !e.rejected.has(t.PeerURLs...) {
+		return false
+	}
+	_, urls := e.healthURLs(ctx, t)
+	return len(urls) > 0
+}
+
+// healthURLs returns the URLs for the fallback of [EtcdClient.Read], and the kind of their port.
+func (e *EtcdClient) healthURLs(ctx context.Context, t Target) (way string, urls []string) {
+	switch {
+	case probe.UsesOnlyPeerPort(ctx):
+		return "", nil
+	case t.MetricsURL != "":
+		return "metrics", []string{t.MetricsURL}
+	}
+	return "client", e.httpEndpoints(t)
 }
 
 // fromPeer requests path from the member's peer port and verifies the server's identity.
@@ -103,8 +129,11 @@ const healthPath = "/health?exclude=NOSPACE"
 func (e *EtcdClient) readHealth(ctx context.Context, way, url string, t Target) (ReadAnswer, error) {
 	l := e.plainPool.take(url)
 	defer e.plainPool.putBack(l)
+	ctx, connected := traceConnection(ctx)
 	x, _, err := l.getVerified(ctx, t, healthPath, func(ctx context.Context) (Answer, error) { return l.checkMetricsID(ctx, t.ID) })
 	switch {
+	case err != nil && connected():
+		return ReadAnswer{}, classify.OnOpenPort(err)
 	case err != nil:
 		return ReadAnswer{}, err
 	case x.Status == http.StatusNotFound:

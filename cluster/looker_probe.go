@@ -147,9 +147,10 @@ func (l *Looker) byPeerPort(ctx context.Context, t Target, cluster ID) (lifeChec
 	if l.Reach.Peer == PeerSkipped {
 		return lifeCheck{}, errNoPath
 	}
-	// Clearing these URLs disables Read's fallback to /health, which writes to the raft log on etcd 3.4.
+	// Read's fallback to /health writes to the raft log on etcd 3.4. The context disables it for a client
+	// with an Endpoints hook, and the cleared URLs for other implementations of Client.
 	t.ClientURLs, t.Known, t.MetricsURL = nil, nil, ""
-	answer, err := l.client.Read(ctx, t)
+	answer, err := l.client.Read(probe.OnlyPeerPort(ctx), t)
 	switch {
 	case errors.Is(err, reason.ErrUnreachable):
 		return lifeCheck{}, errNoPath

@@ -87,6 +87,7 @@ func (c *Cluster) peerMetrics(p *process) map[cluster.ID]cluster.Peer {
 		}
 		if to := c.proc(id); to != nil && p.id == c.leader {
 			peer.Broken = to.failed
+			peer.Sending = to.up() && to.snap.arriving()
 		}
 		peers[id] = peer
 	}

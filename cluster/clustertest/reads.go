@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -188,10 +190,15 @@ func (c *Cluster) statusErrors(p *process) []string {
 // Read implements [cluster.Client].
 func (c *Cluster) Read(ctx context.Context, through cluster.Target) (cluster.ReadAnswer, error) {
 	call := Call{Op: OpRead, At: through.ID}
-	return do(c, ctx, call, func(r *record, f Fault) responder[cluster.ReadAnswer] {
-		o := &reading{c: c, r: r, through: through, stale: f.Stale, pending: map[*process]*indexRead{}}
+	var portWaits atomic.Bool
+	answer, err := do(c, ctx, call, func(r *record, f Fault) responder[cluster.ReadAnswer] {
+		o := &reading{c: c, r: r, through: through, stale: f.Stale, pending: map[*process]*indexRead{}, portWaits: &portWaits}
 		return o.step
 	})
+	if portWaits.Load() {
+		err = classify.OnOpenPort(err)
+	}
+	return answer, err
 }
 
 // reading is one linearizable read on a member. Like the real client, it prefers the peer port,
@@ -202,6 +209,8 @@ type reading struct {
 	through cluster.Target
 	stale   bool
 	pending map[*process]*indexRead // pending read of each server
+
+	portWaits *atomic.Bool // a client port has accepted the connection before its server serves
 }
 
 func (o *reading) step(w *wait) (cluster.ReadAnswer, error) {
@@ -218,6 +227,7 @@ func (o *reading) step(w *wait) (cluster.ReadAnswer, error) {
 	return first(c.endpoints(t), func(u string) (cluster.ReadAnswer, error) {
 		p := c.onClientURL(u)
 		if p != nil && !c.serves(p) && c.webs[hostPortOf(u)] == (Web{}) {
+			o.portWaits.Store(!c.knob(p.id).hidden)
 			return cluster.ReadAnswer{}, errWait
 		}
 		return o.healthAt("client", u, w, p)

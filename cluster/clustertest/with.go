@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/probe"
 )
 
 // With returns a client for the cluster that uses Endpoints, Alive and EndpointTimeout of config,
@@ -49,6 +50,9 @@ func (v configuredClient) Status(ctx context.Context, at cluster.Target) (cluste
 }
 
 func (v configuredClient) Read(ctx context.Context, through cluster.Target) (cluster.ReadAnswer, error) {
+	if probe.UsesOnlyPeerPort(ctx) {
+		return v.Cluster.Read(ctx, through)
+	}
 	return v.Cluster.Read(ctx, v.at(through))
 }
 

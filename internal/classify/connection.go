@@ -32,6 +32,23 @@ func ClosedAfterHandshake(err error) bool { return errors.As(err, new(*ClosedAft
 // PeerRejects reports whether a peer port failed the TLS handshake or hung up right after it.
 func PeerRejects(err error) bool { return TLSRefused(err) || ClosedAfterHandshake(err) }
 
+// portWaitsError marks a timeout on a port that has accepted the connection.
+type portWaitsError struct{ error }
+
+func (e *portWaitsError) Unwrap() error { return e.error }
+
+// OnOpenPort marks the error of a request whose connection was accepted, for [PortWaits].
+func OnOpenPort(err error) error {
+	if IsDeadline(err) || mentions(err, "TLS handshake timeout") {
+		return &portWaitsError{err}
+	}
+	return err
+}
+
+// PortWaits reports whether a client or metrics port has accepted the connection, and then let the request time out.
+// etcd's client port does that until its server has caught up. A firewall prevents the connection instead.
+func PortWaits(err error) bool { return errors.As(err, new(*portWaitsError)) }
+
 // Unreachable reports whether an HTTP request failed to connect, or got no response in time.
 func Unreachable(err error) bool { return IsDeadline(err) || Refused(err) || mentions(err, "dial tcp") }
 

@@ -1,0 +1,38 @@
+package watch
+
+import (
+	"errors"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+// loadsUnseen reports whether the server is still loading its data, although none of its ports responds to this
+// host. That is normal without access to the peer port, because the client port serves only after the catch-up.
+//
+// The leader must receive data from the server. A paused server also stays connected and keeps its ports open.
+func (t *Tracker) loadsUnseen(e Evidence) bool {
+	responds := e.Member.Liveness == cluster.Alive || e.Metrics.Live(e.Timeout) || errors.As(e.Read.Err, new(*cluster.Unready))
+	if responds || e.Read.Live(e.Timeout) {
+		return false
+	}
+	lacksURL := !e.Member.Started() && errors.Is(e.Read.Err, cluster.ErrUnreachable)
+	isBehind := e.Member.Learner && !t.hasReached(cluster.InSync)
+	awaitsData := isBehind && (lacksURL || e.PortWaits)
+	return e.LeaderReceives && (e.Sending || awaitsData)
+}
+
+// observeUnseen restarts the stall time while the server loads its data unseen. Otherwise one missing sample of
+// the leader's metrics would end a long wait. Failed snapshots and crash loops still stall.
+func (t *Tracker) observeUnseen(e Evidence) {
+	if t.loadsUnseen(e) && e.Broken < failureLoop && e.Disconnects < failureLoop {
+		t.moved = e.Now
+	}
+}
+
+// leaderReceives reports whether the leader has received data from the server between its last two samples. A Step
+// has only one sample, and compares it with the count in the Memory.
+func (w *Server) leaderReceives() bool {
+	bytes := w.leader.dials.bytes
+	sinceLastStep := w.savedBytes != 0 && bytes > w.savedBytes
+	return !w.leader.receivingSince.IsZero() || sinceLastStep
+}
