@@ -4,6 +4,7 @@ import (
 	"context"
 	"log"
 	"log/slog"
+	"time"
 
 	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/manifest"
@@ -17,6 +18,8 @@ func main() {
 }
 
 func join(ctx context.Context, clusterURL, peerURL, clientURL string) error {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Minute)
+	defer cancel()
 	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{clusterURL}})
 	if err != nil {
 		return err
