@@ -51,11 +51,19 @@ func (e *editor) moveHost(values map[string]string, port localPort) {
 	for _, name := range filter(free, func(name string) bool { return !slices.Equal(h.urls[name], setting.SplitList(e.get(name).value)) }) {
 		values[name] = strings.Join(unique(h.urls[name]), ",")
 		if u := firstURL(filter(h.urls[name], hasHostName)); u != nil && name != advertiseClient {
-			f := e.get(name)
-			sameHost := only(!localOnly(h.from), ". If the file's addresses are this host's, write the new peer URL into its "+advertisePeer+" instead")
-			e.fail(fault(f.line, "%s needs an IP address to listen on, but the member has the host name %s: set %s, too%s", cmp.Or(f.label, name), u.Hostname(), name, sameHost))
+			h.refuseHostName(name, u.Hostname())
 		}
 	}
+}
+
+// refuseHostName records that the listen URLs of a setting would get a host name.
+func (h hostMove) refuseHostName(name, host string) {
+	f := h.get(name)
+	err := fault(f.line, "%s needs an IP address to listen on, but the member has the host name %s: set %s, too", cmp.Or(f.label, name), host, name)
+	if !localOnly(h.from) {
+		err.Rule += ". If the file's addresses are this host's, write the new peer URL into its " + advertisePeer + " instead"
+	}
+	h.fail(err)
 }
 
 // withSpecificHost replaces 0.0.0.0 or :: in a URL, which other hosts cannot dial.
@@ -123,12 +131,13 @@ func (h hostMove) successor(i int) *url.URL {
 // openClientPort makes client URLs that are missing or on localhost reachable at host.
 func (h hostMove) openClientPort(host string, values map[string]string) {
 	hasTLS := func(prefix string) bool {
-		return cmp.Or(values[prefix+"cert-file"], h.get(prefix+"cert-file").value) != "" || cmp.Or(values[prefix+"auto-tls"], h.get(prefix+"auto-tls").normal()) == "true"
+		certFile := cmp.Or(values[prefix+"cert-file"], h.get(prefix+"cert-file").value)
+		autoTLS := cmp.Or(values[prefix+"auto-tls"], h.get(prefix+"auto-tls").normal())
+		return certFile != "" || autoTLS == "true"
 	}
 	listen := h.urls[listenClient]
 	if len(listen) == 0 {
-		listen = []string{"http" + only(hasTLS(""), "s") + "://" + net.JoinHostPort(loopbackFor(host), "2379")}
-		listen = append(listenClientURLs(h.urls[advertiseClient]), listen...)[:1]
+		listen = []string{h.defaultClientListener(host, hasTLS(""))}
 	}
 	u := firstURL(append(filter(listen, isRemote), listen...))
 	if u == nil || strings.HasPrefix(u.Scheme, "unix") || values[listenClient] != "" && localOnly(listen) {
@@ -143,10 +152,24 @@ func (h hostMove) openClientPort(host string, values map[string]string) {
 	// If the advertised scheme differs, a proxy terminates TLS and must not be bypassed.
 	advertised := filter(h.urls[advertiseClient], func(raw string) bool { return isRemote(raw) && tcpURL(raw).Scheme == u.Scheme })
 	if localOnly(listen) && len(advertised) > 0 {
-		h.fail(onlyIf(u.Scheme == "http" && hasTLS("peer-"), fault(h.get(listenClient).line,
-			"serves clients only on localhost and without TLS, although peers use TLS: set %s and %s to URLs that other hosts can reach", listenClient, advertiseClient)))
+		if u.Scheme == "http" && hasTLS("peer-") {
+			h.fail(fault(h.get(listenClient).line,
+				"serves clients only on localhost and without TLS, although peers use TLS: set %s and %s to URLs that other hosts can reach", listenClient, advertiseClient))
+		}
 		h.urls[listenClient] = slices.Concat(listen, advertised)
 	}
+}
+
+// defaultClientListener returns the URL to listen on for a file without listen-client-urls.
+func (h hostMove) defaultClientListener(host string, hasTLS bool) string {
+	if derived := listenClientURLs(h.urls[advertiseClient]); len(derived) > 0 {
+		return derived[0]
+	}
+	address := net.JoinHostPort(loopbackFor(host), "2379")
+	if hasTLS {
+		return "https://" + address
+	}
+	return "http://" + address
 }
 
 // tcpURL parses a URL. The result is empty for a Unix socket or an invalid URL.

@@ -20,7 +20,9 @@ func (f field) get(s *Spec) string {
 	case *[]string:
 		return strings.Join(*p, ",")
 	case *bool:
-		return only(*p, "true")
+		if *p {
+			return "true"
+		}
 	case *string:
 		return *p
 	}
@@ -49,18 +51,20 @@ func (s *Spec) get(name string) string {
 func (s *Spec) set(name, value string) {
 	if f := fieldOf(name); f != nil {
 		f.set(s, value)
-	} else {
-		s.Settings = withEntry(s.Settings, name, value)
+		return
 	}
+	if s.Settings == nil {
+		s.Settings = map[string]string{}
+	}
+	s.Settings[name] = value
 }
 
-// withEntry sets a key in a map that may be nil.
-func withEntry[V any](m map[string]V, key string, value V) map[string]V {
-	if m == nil {
-		m = map[string]V{}
+// setUnknown stores a setting that is missing from the settings table.
+func (s *Spec) setUnknown(name, value string) {
+	if s.Unknown == nil {
+		s.Unknown = map[string]string{}
 	}
-	m[key] = value
-	return m
+	s.Unknown[name] = value
 }
 
 // fields is in the order in which validation errors are reported.

@@ -1,7 +1,6 @@
 package manifest
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -88,7 +87,11 @@ func (f Founding) prepareExisting(ctx context.Context, config member.Config, fil
 	if !now.knowsDataDir() { // the check names the cause
 		return s, start, file.Check(ctx, cluster.Member{Name: f.Name, PeerURLs: f.PeerURLs})
 	}
-	s = s.withToken(cmp.Or(only(written.state == "new" && isRandomToken(written.token), written.token), randomToken()))
+	token := randomToken()
+	if written.state == "new" && isRandomToken(written.token) { // an earlier call has begun the founding
+		token = written.token
+	}
+	s = s.withToken(token)
 	if start, err = s.founder(f); err != nil {
 		return s, start, err
 	}
@@ -106,7 +109,10 @@ func (f Founding) prepareExisting(ctx context.Context, config member.Config, fil
 		return s, start, fmt.Errorf("%w: the state %q in %s shows that this host was a member, but %s lacks its data. Next: join the cluster or restore the data; "+
 			"to create a new cluster, remove initial-cluster-state", member.ErrDataLost, existing, file.path, dir)
 	case data.Kind == cluster.DataMember && !mayArchive(config):
-		hint := cmp.Or(only(config.Rejoin, "set Config.StopMember"), "set Config.Rejoin") + " to archive it"
+		hint := "set Config.Rejoin to archive it"
+		if config.Rejoin {
+			hint = "set Config.StopMember to archive it"
+		}
 		return s, start, reason.WithHint(fmt.Errorf("%w: %s holds a cluster that was never used, as after the installation of a package. Next: %s", member.ErrForeignData, dir, hint), hint)
 	}
 	return s, start, errors.Join(f.checkNoPendingJoin(ctx), f.checkNoClusterExists(ctx))

@@ -1,7 +1,6 @@
 package manifest
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -38,7 +37,10 @@ func (f Founding) checkNoClusterExists(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cannot check whether a cluster exists: %w. No cluster was founded. Next: correct Founding.Known", err)
 	}
-	return cmp.Or(f.checkNoMemberWaits(ctx, endpoints), ctx.Err())
+	if err := f.checkNoMemberWaits(ctx, endpoints); err != nil {
+		return err
+	}
+	return ctx.Err()
 }
 
 func clusterExists(format string, args ...any) error {
@@ -58,13 +60,16 @@ func (f Founding) checkNoMemberWaits(ctx context.Context, endpoints []cluster.En
 		}
 	}
 	wg.Wait()
-	return cmp.Or(found...)
+	return firstFailure(found)
 }
 
 // checkSilentEndpoint sends requests to the endpoint and to the founder's peer ports on its host.
 // The other hosts' peer URLs are unknown, so a connection that stays open also counts as a member.
 func (f Founding) checkSilentEndpoint(ctx context.Context, endpoint string) error {
-	at := tcpURL(only(!strings.Contains(endpoint, "://"), "http://") + endpoint)
+	if !strings.Contains(endpoint, "://") {
+		endpoint = "http://" + endpoint
+	}
+	at := tcpURL(endpoint)
 	if at.Host == "" {
 		return nil
 	}
@@ -83,5 +88,21 @@ func (f Founding) checkSilentEndpoint(ctx context.Context, endpoint string) erro
 	_, err := f.Known.Who(httptrace.WithClientTrace(ctx, trace), "http://"+at.Host, 0, 1)
 	hangs := err != nil && ctx.Err() != nil && connected.Load()
 	wg.Wait()
-	return cmp.Or(cmp.Or(found...), onlyIf(hangs, clusterExists("%s accepts connections and does not respond, like a member without a quorum", at.Host)))
+	if err := firstFailure(found); err != nil {
+		return err
+	}
+	if hangs {
+		return clusterExists("%s accepts connections and does not respond, like a member without a quorum", at.Host)
+	}
+	return nil
+}
+
+// firstFailure returns the first error among the results of parallel checks; nil if all have passed.
+func firstFailure(results []error) error {
+	for _, err := range results {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -8,11 +8,12 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/member"
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
 func TestJoinWithOwnMayAddWarnsOfFaultyHostBeforeFirstChange(t *testing.T) {
@@ -38,7 +39,9 @@ func TestJoinWithOwnMayAddWarnsOfFaultyHostBeforeFirstChange(t *testing.T) {
 					changed := false
 					h.config.Observe = func(e member.Event) {
 						changed = changed || e.Kind == member.Adding || e.Kind == member.Removing
-						h.warned += only(e.Kind == member.Warned && !changed, e.Text)
+						if e.Kind == member.Warned && !changed {
+							h.warned += e.Text
+						}
 					}
 					var err error
 					if operation == "Replace" {

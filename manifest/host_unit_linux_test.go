@@ -13,12 +13,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
 // unitWithFiles writes files with mode 0644, in which DIR stands for their directory. It returns the
@@ -71,7 +72,11 @@ func TestExistingUnitStartsAndSealsMemberWhereverItsSettingsAre(t *testing.T) {
 			require.NoError(t, config.Start(t.Context(), start))
 			now, _ = editedUnit{unit}.load()
 			assert.True(t, now.isSealed())
-			assert.Equal(t, "daemon-reload enable restart "+only(files["etcd.yml"] == "", "daemon-reload ")+"enable start ", commands)
+			want := "daemon-reload enable restart daemon-reload enable start "
+			if files["etcd.yml"] != "" { // sealing a config file needs no reload
+				want = "daemon-reload enable restart enable start "
+			}
+			assert.Equal(t, want, commands)
 			for file := range files {
 				assert.EqualValues(t, 0o644, mode(t, filepath.Join(dir, file)), file)
 			}
@@ -249,7 +254,11 @@ func TestInterruptedCommandIsCancellationOnlyIfContextEnds(t *testing.T) {
 func TestFailedEnablePreventsOnlyStartOfNewMember(t *testing.T) {
 	failure, fake := errors.New("the alias exists"), &systemctl{}
 	run := func(ctx context.Context, name string, args ...string) error {
-		return cmp.Or(onlyIf(args[0] == "enable", failure), fake.run(ctx, name, args...))
+		err := fake.run(ctx, name, args...)
+		if args[0] == "enable" {
+			return failure
+		}
+		return err
 	}
 	edited, err := ExistingUnit(t.Context(), unitWithFiles(t, map[string]string{"sample.service": packagedUnit}), run)
 	require.NoError(t, err)

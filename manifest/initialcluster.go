@@ -52,7 +52,10 @@ func ownEntryProblem(cluster InitialCluster, name string, urls []string) string 
 // the value in the file, to avoid a restart, unless the member's name or peer URLs have changed.
 func initialClusterForRestart(inFile string, start member.StartSpec) string {
 	if inFile == "" {
-		return only(start.InitialCluster != "", onlySelf(start))
+		if start.InitialCluster == "" {
+			return ""
+		}
+		return onlySelf(start)
 	}
 	if old, err := ParseInitialCluster(inFile); err != nil || ownEntryProblem(old, start.Name, start.PeerURLs) == "" {
 		return inFile // a value that does not parse can be a reference to a variable

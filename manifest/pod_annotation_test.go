@@ -18,18 +18,22 @@ func TestReadAndEditRecogniseAnnotationWithFirstOrAllClientURLs(t *testing.T) {
 	require.Contains(t, string(rendered), clientURLsKey+": "+first+"\n")
 
 	for annotation, derived := range map[string]bool{first: true, all: true, "http://proxy:2379": false} {
+		inSpec, afterMove := annotation, annotation
+		if derived {
+			inSpec, afterMove = "", "http://a:1"
+		}
 		pod := strings.Replace(string(rendered), clientURLsKey+": "+first, clientURLsKey+": "+annotation, 1)
 		r, err := Read(StaticPod, "", []byte(pod))
 		require.NoError(t, err)
 		assert.Empty(t, r.Unplaced)
-		assert.Equal(t, only(!derived, annotation), r.Spec.Pod.Annotations[clientURLsKey])
+		assert.Equal(t, inSpec, r.Spec.Pod.Annotations[clientURLsKey])
 
 		same, err := Edit(StaticPod, "", []byte(pod), map[string]string{advertiseClient: all})
 		require.NoError(t, err)
 		assert.Equal(t, pod, string(same), "a change would restart the pod")
 		moved, err := Edit(StaticPod, "", []byte(pod), map[string]string{advertiseClient: "http://a:1,http://b:1"})
 		require.NoError(t, err)
-		assert.Contains(t, string(moved), clientURLsKey+": "+only(derived, "http://a:1")+only(!derived, annotation)+"\n")
+		assert.Contains(t, string(moved), clientURLsKey+": "+afterMove+"\n")
 	}
 }
 

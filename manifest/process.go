@@ -118,8 +118,11 @@ func (p *Process) Version(ctx context.Context) (version.Version, error) {
 	cmd := exec.CommandContext(ctx, p.Program, "--version")
 	cmd.Env = append(withoutSettings(os.Environ()), p.Env...)
 	stdout, err := cmd.Output()
+	if ended := interruption(ctx, err); ended != nil {
+		err = ended
+	}
 	if err != nil {
-		return version.Version{}, fmt.Errorf("%s --version: %w", p.Program, cmp.Or(interruption(ctx, err), err))
+		return version.Version{}, fmt.Errorf("%s --version: %w", p.Program, err)
 	}
 	line, _, _ := strings.Cut(string(stdout), "\n")
 	_, number, _ := strings.Cut(line, "etcd Version: ")

@@ -145,7 +145,8 @@ func (t *tree) entries(root *io.SectionReader) (map[string][]byte, error) {
 }
 
 func (t *tree) appendChildren(pages []*io.SectionReader, branch io.ReaderAt, count uint16) ([]*io.SectionReader, error) {
-	if t.spent += int64(count) * int64(max(t.meta.PageSize, 1<<10)); t.spent > maxBucketBytes {
+	t.spent += int64(count) * int64(max(t.meta.PageSize, 1<<10))
+	if t.spent > maxBucketBytes {
 		return nil, errTooLarge
 	}
 	children := make([]boltBranch, count)
@@ -169,7 +170,8 @@ func (t *tree) readLeaf(page io.ReaderAt, count uint16, values map[string][]byte
 	}
 	for i, leaf := range leaves {
 		size := int64(leaf.KeySize) + int64(leaf.ValueSize)
-		if t.spent += boltEntrySize + size; t.spent > maxBucketBytes {
+		t.spent += boltEntrySize + size
+		if t.spent > maxBucketBytes {
 			return errTooLarge
 		}
 		if leaf.KeySize == 0 {

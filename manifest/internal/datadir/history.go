@@ -1,7 +1,6 @@
 package datadir
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha1"
 	"encoding/binary"
@@ -75,18 +74,30 @@ func (d Dir) readRecords(ctx context.Context, own uint64) (records, error) {
 }
 
 func recordsIn(r io.ReaderAt) (records, error) {
-	members, membersErr := membersIn(r)
-	removed, removedErr := smallBucket(r, "members_removed")
+	members, err := membersIn(r)
+	if err != nil {
+		return records{}, err
+	}
+	removed, err := smallBucket(r, "members_removed")
+	if err != nil {
+		return records{}, err
+	}
 	used, err := hasClientData(r)
+	if err != nil {
+		return records{}, err
+	}
 	all := records{members: map[uint64][]string{}, mayBeUsed: used}
 	for key := range removed {
-		id, parseErr := strconv.ParseUint(key, 16, 64)
-		all.members[id], err = nil, cmp.Or(err, parseErr)
+		id, err := strconv.ParseUint(key, 16, 64)
+		if err != nil {
+			return records{}, err
+		}
+		all.members[id] = nil
 	}
 	for _, m := range members {
 		all.members[uint64(m.ID)] = m.PeerURLs
 	}
-	return all, cmp.Or(membersErr, removedErr, err)
+	return all, nil
 }
 
 // hasClientData reports whether the database has, or had, a key, lease, user or role.

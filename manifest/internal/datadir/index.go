@@ -1,11 +1,9 @@
 package datadir
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 
@@ -30,8 +28,12 @@ func (d Dir) AppliedIndex(ctx context.Context) (uint64, error) {
 		return 0, nil
 	case err == nil && !log.Damaged && (log.Commit > 0 || noIndexYet):
 		return log.Commit, nil
+	case dbErr != nil:
+		return 0, reason.Of(reason.ErrDataDamaged, "%v", dbErr)
+	case err != nil:
+		return 0, reason.Of(reason.ErrDataDamaged, "%v", err)
 	}
-	return 0, reason.Of(reason.ErrDataDamaged, "%v", cmp.Or(dbErr, err, fmt.Errorf("the log in %s has a damaged record", d.walDir())))
+	return 0, reason.Of(reason.ErrDataDamaged, "the log in %s has a damaged record", d.walDir())
 }
 
 // appliedIndexIn returns the index in a database; 0 if it has none.

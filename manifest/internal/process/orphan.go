@@ -63,10 +63,12 @@ func (m Mark) Stop(ctx context.Context, pid int, grace time.Duration) error {
 	if exited() { // the PID may have been reused before FindProcess
 		return nil
 	}
-	if terminate(orphan); PollUntil(ctx, grace, exited) {
+	terminate(orphan)
+	if PollUntil(ctx, grace, exited) {
 		return nil
 	}
-	if _ = orphan.Kill(); PollUntil(context.WithoutCancel(ctx), ExitWithin, exited) {
+	_ = orphan.Kill()
+	if PollUntil(context.WithoutCancel(ctx), ExitWithin, exited) {
 		return nil
 	}
 	return fmt.Errorf("%w: process %d cannot be killed", datadir.ErrInUse, pid)

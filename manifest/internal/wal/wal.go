@@ -7,7 +7,6 @@
 package wal
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -53,8 +52,11 @@ func readSegments[T any](dir string, read func(paths []string) (T, error)) (resu
 	var previous []string
 	for {
 		paths, listErr := segments(dir)
-		if listErr != nil || err != nil && slices.Equal(paths, previous) {
-			return result, cmp.Or(listErr, err)
+		if listErr != nil {
+			return result, listErr
+		}
+		if err != nil && slices.Equal(paths, previous) {
+			return result, err
 		}
 		if result, err = read(paths); !errors.Is(err, fs.ErrNotExist) {
 			return result, err

@@ -2,20 +2,6 @@ package manifest
 
 import "slices"
 
-func only(ok bool, s string) string {
-	if ok {
-		return s
-	}
-	return ""
-}
-
-func onlyIf(ok bool, err error) error {
-	if ok {
-		return err
-	}
-	return nil
-}
-
 func filter[T any](all []T, keep func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(all), func(v T) bool { return !keep(v) })
 }
@@ -33,7 +19,8 @@ func unique(entries []string) (all []string) {
 	seen := map[string]bool{}
 	for _, entry := range entries {
 		if !seen[entry] {
-			all, seen[entry] = append(all, entry), true
+			seen[entry] = true
+			all = append(all, entry)
 		}
 	}
 	return all
