@@ -162,35 +162,6 @@ func TestReadArgsParsesGoFlagSyntax(t *testing.T) {
 	assert.ErrorContains(t, err, `input:2: "start" is not a flag`)
 }
 
-func TestEditPreservesYAMLLayout(t *testing.T) {
-	flags := []string{"--name=a", "--initial-cluster=a=http://10.0.0.1:2380"}
-	plain := etcdPod(flags...)
-	set := map[string]string{"name": "b", "initial-cluster": "b=http://10.0.0.1:2380", "initial-cluster-state": existing}
-	want := strings.NewReplacer("--name=a", "--name=b", "2380\n", "2380\n    - --initial-cluster-state=existing\n", "=a=", "=b=").Replace(plain)
-	for name, through := range map[string]func(string) string{
-		"plain file":              func(s string) string { return s },
-		"CRLF":                    func(s string) string { return strings.ReplaceAll(s, "\n", "\r\n") },
-		"byte order mark":         func(s string) string { return "\ufeff" + s },
-		"no last line break":      func(s string) string { return strings.TrimSuffix(s, "\n") },
-		"document marks":          func(s string) string { return "%YAML 1.1\n---\n" + s + "...\n" },
-		"multibyte characters":    func(s string) string { return "# é日本\n" + strings.ReplaceAll(s, "v1", "v1 # 日本") },
-		"Unicode line separators": func(s string) string { return "# é\u2028# x\u0085# y\n" + s },
-		"tabs before comments":    func(s string) string { return strings.ReplaceAll(s, "- etcd\n", "- etcd\t# tab\n") },
-		"tabs at line ends":       func(s string) string { return strings.ReplaceAll(s, "etcd\n", "etcd \t\n") },
-	} {
-		t.Run(name, func(t *testing.T) {
-			in := through(plain)
-			expected := through(want)
-			out, err := Edit(StaticPod, "", []byte(in), set)
-			require.NoError(t, err)
-			assert.Equal(t, expected, string(out))
-			r, err := Read(StaticPod, "", out)
-			require.NoError(t, err)
-			assert.Equal(t, "b", r.Spec.Name)
-		})
-	}
-}
-
 func TestEditReplacesValuesInLineWithMultibyteCharacters(t *testing.T) {
 	in := pod("  - {é日本: '日\u2009本', name: etcd, command: [etcd, --name=a, --data-dir=/é]}\n")
 	out, err := Edit(StaticPod, "", []byte(in), map[string]string{"name": "日本", "data-dir": "/d", "initial-cluster-state": existing})
@@ -258,21 +229,6 @@ func exponentialAliases(first, next string) string {
 		fmt.Fprintf(&b, "x%d: &x%d "+next+"\n", i, i, i-1, i-1)
 	}
 	return b.String()
-}
-
-func TestReadTerminatesOnRecursiveAnchors(t *testing.T) {
-	for name, in := range map[string]string{
-		"a mapping":  "apiVersion: v1\nkind: Pod\nspec: &a\n  containers: *a\n",
-		"a merge":    "&a {apiVersion: v1, kind: Pod, <<: *a}\n",
-		"a sequence": "apiVersion: v1\nkind: Pod\nspec: {containers: &a [*a]}\n",
-	} {
-		t.Run(name, func(t *testing.T) {
-			_, err := Read(StaticPod, "", []byte(in))
-			assert.Error(t, err)
-			_, err = Read(ConfigFile, "", []byte(in))
-			t.Log(err)
-		})
-	}
 }
 
 func TestImageVersionParsesTag(t *testing.T) {

@@ -1,0 +1,31 @@
+package systemd
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
+
+func TestServiceFailsIfItExpandsTooFar(t *testing.T) {
+	large := strings.Repeat("x", 50_000)
+	host := map[string]string{"/etc/hostname": large, "/env": "A=" + large, "/comment": "#" + strings.Repeat(large, 20)}
+	for name, tc := range map[string]struct{ start, repeated string }{
+		"in one word":      {"EnvironmentFile=/env\nExecStart=/etcd --name=", "${A}"},
+		"in many words":    {"EnvironmentFile=/env\nExecStart=/etcd", " --feature-gates=${A}=true"},
+		"split":            {"Environment=A=--feature-gates=" + large + "=true\nExecStart=/etcd", " $A"},
+		"many short words": {"Environment='A=" + strings.Repeat(" --feature-gates=", 100) + "'\nExecStart=/etcd", " $A"},
+		"specifier":        {"ExecStart=/etcd\nEnvironment=A=", "%H"},
+		"environment file": {"ExecStart=/etcd", "\nEnvironmentFile=/comment"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			expand := func(times int) error {
+				s := serviceWith(t, tc.start+strings.Repeat(tc.repeated, times), host)
+				argumentsOf(s)
+				return s.Err()
+			}
+			assert.NoError(t, expand(3))
+			assert.ErrorContains(t, expand(10_000), "is too large")
+		})
+	}
+}
