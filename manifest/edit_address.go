@@ -59,7 +59,7 @@ func (e *editor) moveHost(values map[string]string, port localPort) {
 // refuseHostName records that the listen URLs of a setting would get a host name.
 func (h hostMove) refuseHostName(name, host string) {
 	f := h.get(name)
-	err := fault(f.line, "%s needs an IP address to listen on, but the member has the host name %s: set %s, too", cmp.Or(f.label, name), host, name)
+	err := f.fault("%s needs an IP address to listen on, but the member has the host name %s: set %s, too", cmp.Or(f.label, name), host, name)
 	if !localOnly(h.from) {
 		err.Rule += ". If the file's addresses are this host's, write the new peer URL into its " + advertisePeer + " instead"
 	}
@@ -98,7 +98,7 @@ func (h hostMove) move(f fileSetting, raw string) string {
 	case i >= 0 && h.successor(i).Host != "":
 		host = h.successor(i).Hostname()
 	case !net.ParseIP(host).IsLoopback() && !h.mayBeNewHost(raw):
-		h.fail(fault(f.line, "%s has %s, which is an address of neither the old nor the new host: set %s, too", f.label, raw, f.canonical()))
+		h.fail(f.fault("%s has %s, which is an address of neither the old nor the new host: set %s, too", f.label, raw, f.canonical()))
 	}
 	// If the listen port differs from the advertised peer port, a proxy is in between: keep the port.
 	samePort := func(raw string) bool { return tcpURL(raw).Port() == port }
@@ -107,7 +107,7 @@ func (h hostMove) move(f fileSetting, raw string) string {
 	}
 	sameScheme := func(raw string) bool { return tcpURL(raw).Scheme == u.Scheme }
 	if f.canonical() == listenPeer && isRemote(raw) && slices.ContainsFunc(h.from, sameScheme) && !slices.ContainsFunc(h.to, sameScheme) {
-		h.fail(fault(f.line, "%s has %s, but the new peer URLs use another scheme: correct their scheme, or set %s, too", f.label, raw, listenPeer))
+		h.fail(f.fault("%s has %s, but the new peer URLs use another scheme: correct their scheme, or set %s, too", f.label, raw, listenPeer))
 	}
 	return u.Scheme + "://" + net.JoinHostPort(host, port)
 }
@@ -153,7 +153,7 @@ func (h hostMove) openClientPort(host string, values map[string]string) {
 	advertised := filter(h.urls[advertiseClient], func(raw string) bool { return isRemote(raw) && tcpURL(raw).Scheme == u.Scheme })
 	if localOnly(listen) && len(advertised) > 0 {
 		if u.Scheme == "http" && hasTLS("peer-") {
-			h.fail(fault(h.get(listenClient).line,
+			h.fail(h.get(listenClient).fault(
 				"serves clients only on localhost and without TLS, although peers use TLS: set %s and %s to URLs that other hosts can reach", listenClient, advertiseClient))
 		}
 		h.urls[listenClient] = slices.Concat(listen, advertised)
