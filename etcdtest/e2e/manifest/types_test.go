@@ -3,6 +3,7 @@ package manifest_test
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 // releases returns the default releases, or all if kit.AllVersions is set.
@@ -59,9 +61,31 @@ func TestReadAcceptsSameYAMLTypesAsEtcd(t *testing.T) {
 					}
 					// etcd's other errors concern values, which [manifest.Spec] checks.
 					if strings.Contains(parsed.refused, "JSON") || strings.Contains(parsed.refused, "panic") {
+						if err == nil { // a key that later releases ignore is refused only for a known release
+							_, _, err = manifest.Migrate(manifest.ConfigFile, "", []byte(doc), manifest.Migration{To: version.MustParse(release)})
+						}
 						assert.Error(t, err, "etcd: %s\n%s", parsed.refused, doc)
 					}
 				}
+			}
+		})
+	}
+}
+
+func TestFormerKeyWithWrongTypeIsAcceptedExactlyIfEtcdIgnoresIt(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
+	current := registered(t, "3.7.5", "key")
+	former := slices.Concat(registered(t, "3.4.13", "key"), registered(t, "3.5.37", "key"), registered(t, "3.6.18", "key"))
+	former = slices.DeleteFunc(former, func(key string) bool { return slices.Contains(current, key) })
+	for _, release := range []string{"3.4.13", "3.5.37", "3.6.18", "3.7.5"} {
+		t.Run(release, func(t *testing.T) {
+			etcd, path := newEtcdReader(t, release), filepath.Join(t.TempDir(), "etcd.yaml")
+			for _, key := range former {
+				doc := []byte("name: a\n" + nestedYAML(key, "{a: b}"))
+				require.NoError(t, os.WriteFile(path, doc, 0o600))
+				refused := etcd.parse(readerInput{Args: []string{"--config-file=" + path}}).refused
+				_, _, err := manifest.Migrate(manifest.ConfigFile, "", doc, manifest.Migration{To: version.MustParse(release)})
+				assert.Equal(t, refused == "", err == nil, "%s: etcd: %s; Migrate: %v", key, refused, err)
 			}
 		})
 	}

@@ -1,0 +1,90 @@
+package manifest
+
+import (
+	"fmt"
+	"os"
+	"strings"
+
+	"go.yaml.in/yaml/v4"
+
+	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/yamltext"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// A faultyFormerKey is a key that the newest etcd ignores, with a value that is invalid for the releases
+// that read it. An example is "log-output: default" from etcd 3.3: 3.4 needs a list, and 3.5 ignores the key.
+// A config file does not show its release, so the fault counts only if the release is known by other means.
+type faultyFormerKey struct {
+	fileSetting
+	err *SourceError
+}
+
+// addKey decodes the value n of a known key, and records the setting or its fault.
+func (d *yamlDoc) addKey(f fileSetting, n *yaml.Node) {
+	err := f.decode(n)
+	isFormer := f.rows != nil && !f.row().KeyIn.Has(newest)
+	if !isFormer || yamltext.TypeOf(n) == yamltext.Null {
+		d.fail(err)
+		d.settings = append(d.settings, f)
+		return
+	}
+	if err == nil {
+		err = f.checkNumberOrChoice()
+	}
+	if err == nil {
+		d.settings = append(d.settings, f)
+		return
+	}
+	f.value = yamltext.Scalar(n) // as it is written, for the list of changes
+	key := faultyFormerKey{f, asSource(err)}
+	d.formerKeys = append(d.formerKeys, key)
+	d.notes = append(d.notes, Unplaced{f.line, f.name, key.explain()})
+}
+
+// checkNumberOrChoice refuses a number that is out of range, and a value that is missing from a setting's choices.
+func (f fileSetting) checkNumberOrChoice() error {
+	isRestricted := f.row().Kind.IsNumber() || setting.Choices[f.canonical()] != nil
+	if _, err := f.parse(); err != nil && isRestricted && f.value != "" {
+		return f.fault("%s %v", f.label, err)
+	}
+	return nil
+}
+
+func (k faultyFormerKey) isReadBy(v version.Version) bool { return k.row().KeyIn.Has(v) }
+
+// explain describes the fault for an unknown release.
+func (k faultyFormerKey) explain() string {
+	rule := strings.TrimSuffix(k.err.Rule, etcdExits)
+	return fmt.Sprintf("%s; only etcd %s reads this key, and later releases ignore it: correct or remove it", rule, k.row().KeyIn)
+}
+
+// dropFormerKeys removes the faulty keys that the target release ignores, and refuses the others.
+func (m *migrator) dropFormerKeys() {
+	for _, k := range m.formerKeys {
+		if k.isReadBy(m.to) {
+			m.fail(k.err)
+		} else {
+			m.drop(k.fileSetting, "etcd "+m.to.String()+" ignores this key, and its value is invalid for etcd "+k.row().KeyIn.String(), false)
+		}
+	}
+}
+
+// formerKeyMismatches returns the faulty keys in a config file that release v may read. v is zero if it is unknown.
+func formerKeyMismatches(path string, v version.Version) (all []mismatch) {
+	data, _ := systemd.ReadFile(os.DirFS("/"), hostPath(path))
+	file, err := scan(ConfigFile, data)
+	if err != nil { // the hooks report an unreadable or faulty file
+		return nil
+	}
+	for _, k := range file.formerKeys {
+		switch {
+		case v.IsZero():
+			all = append(all, mismatch{inFile(k.fault("%s", k.explain()), path), refusesTakeover})
+		case k.isReadBy(v):
+			all = append(all, mismatch{inFile(k.err, path), refusesAdd})
+		}
+	}
+	return all
+}
