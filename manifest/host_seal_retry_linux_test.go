@@ -1,0 +1,56 @@
+package manifest
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// interruptSealing cancels a join as soon as it has hidden the pod's file.
+func (h *supervisedHost) interruptSealing() {
+	ctx, cancel := context.WithCancel(h.t.Context())
+	go func() {
+		defer cancel()
+		for ctx.Err() == nil && !h.config.HostFile.Restarting() {
+			time.Sleep(time.Millisecond)
+		}
+	}()
+	_, err := h.joiner().Join(ctx, sealedURL)
+	require.ErrorIs(h.t, err, context.Canceled)
+}
+
+func TestRetryAfterInterruptedSealingSealsPodIfItHasOneMinute(t *testing.T) {
+	for _, call := range []string{"Join", "Promote"} {
+		for deadline, seals := range map[time.Duration]bool{45 * time.Second: false, time.Minute: true} {
+			onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
+				h.interruptSealing()
+				ctx, cancel := context.WithTimeout(t.Context(), deadline)
+				defer cancel()
+				require.NoError(t, promotingCalls[call](ctx, h, new(member.StepResult)))
+				assert.Equal(t, seals, h.isSealed(), "%s: %s", call, h.warned)
+				assert.Equal(t, !seals, strings.Contains(h.warned, "is not sealed"), h.warned)
+			})
+		}
+	}
+}
+
+func TestRetriesAfterInterruptedSealingEndAndKeepQuorumIfKubeletIsSlow(t *testing.T) {
+	for call := range promotingCalls {
+		for deadline, pause := range map[time.Duration]time.Duration{41 * time.Second: 15 * time.Second, time.Minute: 0} {
+			onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
+				h.stopsIn.Store(int64(28 * time.Second))
+				h.interruptSealing()
+				repeating(call, pause, deadline)(h)
+				time.Sleep(time.Minute)
+				assert.Len(t, h.cluster.LiveVoters(), 2, call)
+				assert.FileExists(t, h.path)
+			})
+		}
+	}
+}
