@@ -72,8 +72,8 @@ func Binary(tb testing.TB, version string) string {
 //
 // The source is one file of package main. It may import the standard library and every package that
 // the release's server uses: go.etcd.io/etcd/server/v3/… since 3.5, go.etcd.io/etcd/… for 3.4,
-// github.com/coreos/etcd/… for 3.3. For 3.7.4 and 3.7.5 it may also import the packages of etcdctl and
-// etcdutl.
+// github.com/coreos/etcd/… for 3.3. For 3.6.18, 3.7.4 and 3.7.5 it may also import the packages of etcdctl
+// and etcdutl, for 3.5.37 those of etcdutl, and for 3.4.13 those of etcdctl.
 //
 // The program is built once and cached next to the servers of [Binary], under etcdjoin/programs.
 // Program fails the test in the same cases as Binary, and if the source does not compile.
