@@ -33,7 +33,7 @@ func (a *app) hostConfig(ctx context.Context) (member.Config, error) {
 	c.MayPromote = requireOwnData(c.DataDir)
 	c.MetricsURL = cmp.Or(o.MetricsURL, c.MetricsURL)
 	c.Observe = func(e member.Event) { o.Observe(withArchivePath(e, c.DataDir)) }
-	return c, nil
+	return excludingRebuild(c)
 }
 
 // managesServer reports whether a flag says how etcd is started and stopped.
@@ -57,6 +57,11 @@ func (a *app) join(ctx context.Context, args []string) error {
 	j, err := a.joiner(ctx, args[0])
 	if err != nil {
 		return err
+	}
+	if a.oldCluster != "" {
+		if err := a.archiveOldCluster(ctx, args); err != nil {
+			return err
+		}
 	}
 	r, err := j.Join(ctx, args[1])
 	r.Changed = a.changed(r)

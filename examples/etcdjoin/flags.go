@@ -24,9 +24,11 @@ func (a *app) rootCommand() *cobra.Command {
 	abort := a.command("abort NAME PEER-URL", "Undo a join that has not reached the promotion", 2, a.abort)
 	remove := a.command("remove MEMBER", "Remove a member if the others keep the quorum", 1, a.remove)
 	replace := a.command("replace MEMBER NAME PEER-URL", "Replace a member with a new one", 3, a.replace)
-	root.AddCommand(status, found, plan, join, add, promote, abort, remove, replace, promoter)
+	rebuild := a.rebuildCommand()
+	root.AddCommand(status, found, plan, join, add, promote, abort, remove, replace, rebuild, promoter)
+	join.Flags().StringVar(&a.oldCluster, "archive-cluster", "", "after a rebuild: stop etcd and archive its data if that is of the cluster `OLD-ID`")
 
-	for _, cmd := range []*cobra.Command{found, plan, join, abort, remove, replace} {
+	for _, cmd := range []*cobra.Command{found, plan, join, abort, remove, replace, rebuild} {
 		f := cmd.Flags()
 		f.StringVar(&a.host.manifest, "manifest", "", "etcd is the static pod in `FILE`")
 		f.StringVar(&a.host.unit, "unit", "", "etcd is the systemd unit `NAME`")
@@ -77,6 +79,6 @@ func (a *app) globalFlags(root *cobra.Command) {
 	f.DurationVar(&a.timeout, "timeout", 0, "give up after this time (default: no limit while there is progress)")
 	f.StringVarP(&a.out.format, "output", "o", "text", "`FORMAT`: text or json")
 	f.StringVarP(&a.out.format, "write-out", "w", "text", "etcdctl's name for --output `FORMAT`; simple and table mean text")
-	f.BoolVarP(&a.yes, "yes", "y", false, "allow a change that lowers the number of tolerated failures")
+	f.BoolVarP(&a.yes, "yes", "y", false, "allow a rebuild, or a change that lowers the number of tolerated failures")
 	f.StringSliceVar(&a.config.AcceptHazards, "accept-hazards", nil, "`NAMES` of known etcd bugs to accept")
 }

@@ -2,7 +2,8 @@
 //
 //	etcdjoin --endpoints http://10.0.0.1:2379 join node-2 http://10.0.0.2:2380 --unit etcd
 //
-// The subcommands in commands.go, init.go, remove.go and status.go call the library. The other files
+// The subcommands in commands.go, init.go, remove.go and status.go call the library. rebuild.go and
+// archivecluster.go move data themselves, with the library's hooks. The other files
 // turn flags into a client (connect.go) and hooks (host.go), and events into output (output.go).
 // README.md is the manual.
 package main
@@ -58,10 +59,12 @@ type app struct {
 	timeout      time.Duration
 	yes          bool
 	stateDir     string
+	oldCluster   string
 
-	client cluster.Client
-	config member.Config
-	order  string // the order of a replacement, with its reason; "" if none is chosen
+	dialled etcdjoin.DialConfig // connection, completed with etcdctl's variables
+	client  cluster.Client
+	config  member.Config
+	order   string // the order of a replacement, with its reason; "" if none is chosen
 }
 
 // An action runs a subcommand with its positional arguments.
@@ -126,7 +129,7 @@ func (a *app) connectAndRun(ctx context.Context, do action, args []string) error
 		return err
 	}
 	defer closeClient()
-	a.client = client
+	a.client, a.dialled = client, config
 	return do(ctx, args)
 }
 

@@ -74,13 +74,19 @@ func (a *app) confirmRemoval(accepted int) func(context.Context, cluster.Member)
 
 // confirm prints the effect of removing m, and returns an error unless the user accepts it.
 func (a *app) confirm(ctx context.Context, effect string, m cluster.Member) error {
-	answer, err := a.ask(ctx, effect+". Continue? [y/N] ", func() ([]byte, error) {
-		return bufio.NewReader(a.stdin).ReadBytes('\n')
-	})
-	if answer = strings.ToLower(strings.TrimSpace(answer)); err != nil || answer != "y" && answer != "yes" {
+	if !a.agrees(ctx, effect) {
 		return unconfirmed{exitError{fmt.Errorf("the removal of %s was not confirmed", m), exitOperator}, "to remove it, run the command again and confirm"}
 	}
 	return nil
+}
+
+// agrees prints an effect, and reports whether the user accepts it.
+func (a *app) agrees(ctx context.Context, effect string) bool {
+	answer, err := a.ask(ctx, effect+". Continue? [y/N] ", func() ([]byte, error) {
+		return bufio.NewReader(a.stdin).ReadBytes('\n')
+	})
+	answer = strings.ToLower(strings.TrimSpace(answer))
+	return err == nil && (answer == "y" || answer == "yes")
 }
 
 func (a *app) askPassword(ctx context.Context) (string, error) {

@@ -8,30 +8,45 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/etcdtools"
 )
 
 const (
 	asRoot     = "export ETCDCTL_USER=root:example; "
+	enableAuth = "etcdctl user add root:example; etcdctl user grant-role root root; etcdctl auth enable"
 	planByUnit = "plan $SELF --unit etcd"
 )
 
-// saveProcedure writes a block of commands of docs/runbook.md to the host, and returns the command that runs it.
-func (h *host) saveProcedure(name string) string {
-	h.t.Helper()
+// procedure returns a command of docs/runbook.md, with the addresses of the test hosts.
+func (s *site) procedure(name string) string {
+	s.t.Helper()
 	text, err := os.ReadFile(repository + "/docs/runbook.md")
-	require.NoError(h.t, err)
+	require.NoError(s.t, err)
 	block := regexp.MustCompile("(?s)<!-- procedure: " + name + " -->\\s*```sh\r?\n(.*?)```").FindSubmatch(text)
-	require.NotNil(h.t, block, "the runbook has no procedure %s", name)
-	h.write("/tmp/"+name, string(block[1]))
-	// Like an operator's shell, sh continues after a failed command.
-	return fmt.Sprintf("env -C /tmp NAME=%s PEER_URL=%s ETCDCTL_ENDPOINTS=%s SNAPSHOT=/var/tmp/snapshot JOIN_UNIT=join sh -u %s",
-		h.name, h.peerURL(), h.clientURL(), name)
+	require.NotNil(s.t, block, "the runbook has no procedure %s", name)
+	return strings.NewReplacer("node-", "host", "10.0.0.", subnet).Replace(strings.TrimSpace(string(block[1])))
 }
 
-// procedure runs a block of commands as the owner of Debian's data, with Debian's programs.
-func (h *host) procedure(name string) result {
+// buildEtcdutl must run before onSite, because a site cannot download modules.
+func buildEtcdutl(t *testing.T) {
+	if debianRoot != "" {
+		etcdtools.Restorer(t, etcdRelease)
+	}
+}
+
+func (h *host) installEtcdutl() {
 	h.t.Helper()
-	return h.try("PATH=/usr/bin:/bin DATA_DIR=" + dataDir + "/default setpriv --reuid etcd --regid etcd --init-groups " + h.saveProcedure(name))
+	mustRun(h.t, "install", "-D", etcdtools.Restorer(h.t, etcdRelease), h.disk("/var/opt/etcdutl"))
+	h.run("ln -s /var/opt/etcdutl /usr/local/bin")
+}
+
+// printedJoin returns the command for this host from the output of a rebuild.
+func (h *host) printedJoin(output string) string {
+	h.t.Helper()
+	match := regexp.MustCompile(`etcdjoin join NAME PEER-URL (.*)`).FindStringSubmatch(output)
+	require.NotNil(h.t, match)
+	return fmt.Sprintf("etcdjoin join %s %s %s", h.name, h.peerURL(), match[1])
 }
 
 // joinAtBoot enables a service that repeats the command until it succeeds.
@@ -56,24 +71,6 @@ func (h *host) awaitJoinService() {
 	h.await("systemctl show -P SubState join | grep -x exited")
 }
 
-// stopUnits follows step 3 of the rebuild.
-func (h *host) stopUnits() {
-	h.t.Helper()
-	h.run(h.saveProcedure("stop-join"))
-	h.run(h.saveProcedure("stop-unit"))
-}
-
-// requireDataKeptInPlace requires that each block that copies or moves data refuses, because etcd runs.
-func (h *host) requireDataKeptInPlace(procedure func(name string) result) {
-	h.t.Helper()
-	const listDirs = "find " + dataDir + " -type d -printf '%i %p\\n' | sort"
-	before := h.run(listDirs)
-	for _, name := range []string{"back-up", "revision", "force-new-cluster", "restore", "archive", "archive-wal"} {
-		procedure(name).fails("^etcd still runs")
-	}
-	require.Equal(h.t, before, h.run(listDirs))
-}
-
 func (h *host) cyclePower() {
 	h.t.Helper()
 	h.powerCut()
@@ -91,41 +88,43 @@ func TestRunbookRebuildsDebianClusterWithAuthAfterPowerCut(t *testing.T) {
 		}
 		joinB := asRoot + b.commandLine(a, "join "+b.name+" http://second.test:2380 --unit etcd --rejoin")
 		a.etcdjoin(a, "init $SELF --unit etcd --rejoin").succeeds()
-		a.run("etcdctl user add root:example; etcdctl user grant-role root root; etcdctl auth enable")
+		a.run(enableAuth)
 		b.run(joinB)
 		a.joinAtBoot(asRoot + a.commandLine(b, joinByUnit))
 		b.joinAtBoot(joinB)
-		a.run(asRoot + "etcdctl snapshot save /var/tmp/snapshot; chown etcd /var/tmp/snapshot")
+		a.run(asRoot + "etcdctl snapshot save /var/tmp/snapshot")
 		a.run(asRoot + "etcdctl put last acknowledged")
 		a.await("grep -q acknowledged " + dataDir + "/default/member/snap/db")
 		a.powerCut()
 		b.powerCut()
 
 		a.powerOn()
+		rebuild := s.procedure("rebuild")
 		a.await("journalctl -qa -u etcd | grep -q 'publish error'")
-		a.run("systemctl stop etcd; systemctl restart join") // the next attempt of the service starts etcd again
-		a.await("! flock -ns " + dataDir + "/default/member/snap/db true")
-		a.requireDataKeptInPlace(a.procedure)
-		a.stopUnits()
+		a.try(rebuild).fails(`drops +voter \w+ \(host2`, "needs a confirmation. Nothing was changed")
+		a.write("/tmp/killer", "#!/bin/sh\ncase $* in *--data-dir*) kill -KILL $PPID ;; esac\nexec etcdctl \"$@\"\n")
+		a.try("chmod +x /tmp/killer; " + rebuild + " --yes --etcdutl /tmp/killer").fails("restoring")
 		a.cyclePower()
-		a.await("systemctl is-active multi-user.target")
-		a.try("pidof etcd etcdjoin").fails()
-		a.procedure("back-up").succeeds()
-		a.procedure("revision").succeeds("REVISION")
-		a.procedure("force-new-cluster").succeeds()
-		require.NotContains(t, a.etcdjoin(b, planByUnit).succeeds(), "needs a quorum")
+		a.await("journalctl -qa -u join | grep -q 'a rebuild of this host is unfinished'")
+		a.try(a.commandLine(b, joinByUnit) + " || echo exit $?").succeeds("exit 75")
+		a.try("systemctl is-active etcd").fails("inactive")
+		output := a.try(rebuild+" --yes").succeeds("applies its log", "restart all clients that watch", "keys: 1\n")
+		a.requireSealed(debianFile)
+		a.awaitJoinService()
 		a.try("ETCDCTL_USER=root:wrong " + a.commandLine(b, joinByUnit+" -o json")).fails(`"reason": ?"Denied"`)
 		a.run("systemctl stop etcd")
 		require.NotContains(t, a.etcdjoin(b, planByUnit).succeeds(), "needs a quorum")
 		a.try(asRoot + a.commandLine(b, joinByUnit)).succeeds("voters: 1")
 
 		b.powerOn() // a host that comes back later
-		b.stopUnits()
-		b.procedure("archive").succeeds()
-		b.run(joinB)
+		printed := b.printedJoin(output)
+		require.Regexp(t, "^"+strings.Replace(s.procedure("join-rebuilt"), "OLD-ID", `\w+`, 1)+"$", printed)
+		b.try(asRoot + printed).fails("settings start the member host2 http://second.test:2380")
+		printed = strings.Replace(printed, b.address, "second.test", 1)
+		b.try(printed).fails("permission denied")
+		b.try(asRoot+printed).succeeds("archived", "voters: 2")
 		a.run(asRoot + "etcdctl put after rebuild")
 		for _, h := range s.hosts {
-			h.run(h.saveProcedure("start-join"))
 			h.run("systemctl is-enabled etcd")
 			h.cyclePower()
 		}
@@ -139,45 +138,91 @@ func TestRunbookRebuildsDebianClusterWithAuthAfterPowerCut(t *testing.T) {
 		b.try(joinB).succeeds("voters: 2")
 
 		b.powerCut()
-		a.stopUnits()
+		a.run("systemctl stop etcd")
 		a.etcdjoin(a, planByUnit).succeeds(`needs a quorum with voter \w+ \(host2, [^;]*\)\n`) // the database lists four voters
-		a.procedure("restore").succeeds()
+		a.try(rebuild + " --yes --snapshot /var/tmp/snapshot").succeeds("keys: 0\n")
 		a.try(asRoot + a.commandLine(a, joinByUnit)).succeeds("voters: 1")
 		require.Empty(t, a.run(asRoot+"etcdctl get last"))
 	})
 }
 
-// The pod runs Debian's etcd, because the hosts have only Debian's program for the restore.
-func TestRunbookRebuildsPodWithSeparateWALAndJoinAtBoot(t *testing.T) {
+func TestRebuildOfPodsWithAuthSeparateWALAndJoinAtBootAfterPowerCut(t *testing.T) {
+	buildEtcdutl(t)
 	onSite(t, kubelet, func(s *site) {
-		const join = "join $SELF --manifest " + podFile
-		a := s.host()
-		procedure := func(name string) result {
-			return a.try("MANIFEST=" + podFile + " DATA_DIR=" + dataDir + " WAL_DIR=" + dataDir + "/log " + a.saveProcedure(name))
+		const join, rebuild = "join $SELF --manifest " + podFile, "rebuild $SELF --yes --manifest " + podFile
+		a, b := s.host(), s.host()
+		changes := strings.NewReplacer("- etcd\n", "- etcd\n    - --wal-dir=/data/log\n", "\nspec:\n", "\nspec:\n  terminationGracePeriodSeconds: 2\n")
+		for _, h := range s.hosts {
+			h.write(stoppedPodFile, h.expand(changes.Replace(existingPod)))
 		}
-		a.run("dpkg -x /opt/etcd-server_*.deb /tmp/package; install /tmp/package/usr/bin/etcd /usr/local/bin")
-		release := a.run("etcd --version | sed -n 's/^etcd Version: //p'")
-		a.run("ctr -n k8s.io images tag " + a.spec.Pod.Image + " " + imageRepository + "/etcd:" + release)
-		changes := strings.NewReplacer("$RELEASE", release, "/readyz", "/health", "- etcd\n", "- etcd\n    - --wal-dir=/data/log\n")
-		a.write(stoppedPodFile, a.expand(changes.Replace(existingPod)))
+		etcdctlAt := func(h *host) string {
+			return fmt.Sprintf("export ETCDCTL_ENDPOINTS=%s ETCDCTL_CACERT=%s ETCDCTL_CERT=%s ETCDCTL_KEY=%s ETCDCTL_DIAL_TIMEOUT=30s; ",
+				h.clientURL(), caFile, certFile, keyFile)
+		}
 		a.etcdjoin(a, "init $SELF --manifest "+podFile).succeeds()
-		a.joinAtBoot(a.commandLine(a, join))
+		b.etcdjoin(a, join).succeeds()
 		a.put("before")
-		old := a.memberID()
+		a.run(etcdctlAt(a) + enableAuth)
+		readKey := asRoot + "etcdctl get test/before -w fields | grep -E 'ModRevision|Version'"
+		before := a.run(etcdctlAt(a) + readKey)
+		a.try("etcdjoin rebuild host1 "+a.peerURL()+" --yes --manifest "+podFile).fails("cannot check whether", "--cacert")
+		a.joinAtBoot(asRoot + a.commandLine(a, join))
+		a.powerCut()
+		b.powerCut()
 
-		a.requireDataKeptInPlace(procedure)
-		for _, name := range []string{"stop-join", "stop-pod", "back-up", "archive-wal", "force-new-cluster"} {
-			procedure(name).succeeds()
-		}
-		a.etcdjoin(a, join).succeeds("voters: 1")
-		procedure("start-join").succeeds()
-		a.put("after")
+		a.powerOn()
+		a.awaitPeerPort()
+		a.etcdjoin(a, rebuild).fails("Nothing was changed. Next: install the etcdutl of etcd 3.7")
+		a.etcdjoin(a, rebuild+" --etcdutl etcdctl").fails("etcdctl has the release 3.4")
+		a.installEtcdutl()
+		output := a.etcdjoin(a, rebuild).succeeds(dataDir+"/log-archived-", "keys: 1\n")
+		a.requireSealed(podFile)
 
+		b.powerOn()
+		b.awaitPeerPort()
+		b.try(asRoot+b.printedJoin(output)).succeeds("archived", "voters: 2")
 		a.run("touch -d '1 hour ago' " + podFile)
 		a.cyclePower()
 		a.awaitJoinService()
-		require.NotContains(t, a.run("journalctl -qa -u join"), "has not started etcd")
-		require.NotEqual(t, old, a.memberID())
-		require.Equal(t, []string{"after", "before"}, a.keys())
+		for _, h := range s.hosts {
+			h.await(etcdctlAt(h) + readKey)
+			require.Equal(t, before, h.run(etcdctlAt(h)+readKey))
+		}
+		require.NotContains(t, a.run("journalctl -qa _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID join)"), "has not started etcd")
+	})
+}
+
+func TestRebuildContinuesAfterFullDiskAndStartOfEtcdDuringSwap(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		const (
+			rebuild   = "rebuild $SELF --unit etcd --yes --snapshot /var/tmp/snapshot"
+			stagedWAL = dataDir + "/log-etcdjoin-restore/new/log"
+			readKey   = "etcdctl get key -w fields | grep -E 'ModRevision|Version'"
+		)
+		a := s.debianHost()
+		a.run("systemctl stop etcd; mount -t tmpfs -o size=400m,uid=etcd,mode=700 tmpfs " + dataDir)
+		a.run("echo ETCD_WAL_DIR=" + dataDir + "/log >>" + debianFile)
+		a.etcdjoin(a, "init $SELF --unit etcd").succeeds()
+		a.run("etcdctl put key value; etcdctl snapshot save /var/tmp/snapshot")
+		before := a.run(readKey)
+		a.run("systemctl stop etcd; ! cat /dev/zero >" + dataDir + "/filler")
+		a.etcdjoin(a, rebuild).fails("no space left on device. Nothing was changed")
+		a.run("truncate -s -1M " + dataDir + "/filler")
+		a.etcdjoin(a, rebuild).fails("no space left on device", "no data was moved")
+		a.run("rm " + dataDir + "/filler")
+
+		// A mount point cannot be renamed, so the swap ends before its last move.
+		a.write("/tmp/tool", fmt.Sprintf("#!/bin/sh -e\netcdctl \"$@\"\n[ ! -d %s ] || mount --bind %[1]s %[1]s\n", stagedWAL))
+		a.run("chmod +x /tmp/tool")
+		a.etcdjoin(a, rebuild+" --etcdutl /tmp/tool").fails("old data was moved to")
+		a.run("umount " + stagedWAL)
+		a.try("systemctl start etcd").fails()
+		a.etcdjoin(a, "rebuild $SELF --unit etcd --yes").fails("finish it with the arguments .* --snapshot /var/tmp/snapshot")
+		a.etcdjoin(a, rebuild).succeeds("keys: 1\n")
+		require.Equal(t, before, a.run(readKey))
+
+		a.run("systemctl stop etcd; rm -r " + dataDir + "/*") // only the unit still names the owner
+		a.etcdjoin(a, rebuild).succeeds("keys: 1\n")
+		require.Empty(t, a.run("find "+dataDir+" ! -user etcd ! -name etcdjoin-rebuilt.json"))
 	})
 }

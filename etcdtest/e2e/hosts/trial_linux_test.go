@@ -10,7 +10,7 @@ import (
 )
 
 const trialHelp = `Host N is called hostN and has the address ` + subnet + `N. Commands, one per line:
-  new plain     boots a host with etcd, etcdctl and etcdjoin in PATH, and certificates beside ` + caFile + `
+  new plain     boots a host with etcd, etcdctl, etcdutl and etcdjoin in PATH, and certificates beside ` + caFile + `
   new kubelet   the same, with a kubelet and an example pod in ` + stoppedPodFile + `
   new debian    boots a host with Debian's etcd package, and sets its URLs
   N SCRIPT      runs a shell script on host N
@@ -26,6 +26,7 @@ func TestTrial(t *testing.T) {
 	if onlyCgroupV2() {
 		n = systemd
 	}
+	buildEtcdutl(t)
 	onSite(t, n, func(s *site) {
 		fmt.Println(trialHelp)
 		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); s.logf("done") {
@@ -45,11 +46,14 @@ func TestTrial(t *testing.T) {
 func (s *site) addTrialHost(kind string) {
 	switch {
 	case kind == "plain":
-		s.bareHost().installCertificates()
+		h := s.bareHost()
+		h.installCertificates()
+		h.installEtcdutl()
 	case kind == "debian":
 		s.debianHost()
 	case kind == "kubelet" && s.needs == kubelet:
 		h := s.host()
+		h.installEtcdutl()
 		h.write(stoppedPodFile, h.expand(existingPod))
 	default:
 		fmt.Println("the kinds are plain, debian and, with cgroup v1, kubelet")

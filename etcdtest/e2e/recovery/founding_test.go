@@ -33,7 +33,7 @@ func TestFoundOnAfterReinstallOfFirstHostLosesNoWrite(t *testing.T) {
 		s.requireKeys(behind, current)
 
 		founder.stop()
-		founder.run(procedure(t, "archive"))
+		founder.archive()
 		require.NoError(t, founder.join(rejoin))
 		s.requireHealthy()
 	})

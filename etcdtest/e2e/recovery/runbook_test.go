@@ -5,9 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -22,95 +19,28 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// stopAndBackUp causes a quorum loss and follows steps 2 and 3 of the runbook's recovery.
-func (s *site) stopAndBackUp() {
-	inParallel(s.hosts[1:], (*host).stop)
-	survivor := s.hosts[0]
-	assert.Contains(s.t, survivor.run(procedure(s.t, "status")), "RAFT INDEX")
-	for _, name := range []string{"back-up", "revision", "force-new-cluster", "restore", "archive", "archive-wal"} {
-		assert.Regexp(s.t, "^etcd still runs.*\n$", survivor.run("! ("+procedure(s.t, name)+")"), name)
-	}
-	survivor.stop()
-	survivor.run(procedure(s.t, "back-up"))
-}
+func TestRunbookRebuildsWithOwnHooks(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, defaultToken, 2)
+	survivor, other := s.hosts[0], s.hosts[1]
+	old := survivor.data().ClusterID
+	seen := s.cutPowerWithUnappliedLog(survivor)
 
-// growFrom follows steps 5 to 7 of the runbook's recovery: the other hosts join the rebuilt host.
-// In step 6, no endpoint responds.
-func (s *site) growFrom(rebuilt *host) {
-	others := slices.DeleteFunc(slices.Clone(s.hosts), func(h *host) bool { return h == rebuilt })
-	for _, h := range others {
-		h.run(procedure(s.t, "archive"))
-	}
-	require.NoError(s.t, rebuilt.joinVia(others))
-	assert.Equal(s.t, 1, strings.Count(rebuilt.run(quoted(s.t, "etcdctl member list")), "started"))
-	for _, h := range others {
-		require.NoError(s.t, h.join())
-	}
+	survivor.applyLog()
+	survivor.archive()
+	source := filepath.Join(survivor.archives()[0], "snap", "db")
+	survivor.run(quoted(t, "etcdutl snapshot status") + " " + source)
+	survivor.run(procedure(t, "restore"), "SOURCE="+source)
+	require.NotEqual(t, old, survivor.data().ClusterID)
+	require.NoError(t, survivor.joinVia([]*host{other}), "the join finds its own server through the peer port")
+	require.ErrorIs(t, other.join(rejoin), member.ErrForeignData)
+	other.archive()
+	require.NoError(t, other.join())
 	s.requireHealthy()
+	s.requireWatchCompacted(seen)
 }
 
-func TestRunbookRestoresSnapshot(t *testing.T) {
-	t.Parallel()
-	for i, where := range []string{"founding host", "another host", "reinstalled host"} {
-		t.Run(where, func(t *testing.T) {
-			t.Parallel()
-			s := newSite(t, toolsRelease, defaultToken, 3)
-			rebuilt := s.hosts[i]
-			old := rebuilt.data().ClusterID
-			rebuilt.saveSnapshot()
-			s.stopAndBackUp()
-			s.hosts[2].reinstall()
-			rebuilt.run(procedure(t, "restore"))
-			require.NotEqual(t, old, rebuilt.data().ClusterID)
-			s.growFrom(rebuilt)
-		})
-	}
-}
-
-// etcd syncs its log before it acknowledges a write, and its database only later. So a power cut leaves
-// an older database beside the complete log.
-func TestRunbookRebuildsFromSurvivorWithAllAcknowledgedWrites(t *testing.T) {
-	t.Parallel()
-	kit.SkipUnlessAllVersions(t)
-	for _, release := range kit.ReleasesToTest(t) {
-		t.Run(release, func(t *testing.T) {
-			t.Parallel()
-			s := newSite(t, release, "", 2)
-			survivor, lost := s.hosts[0], s.hosts[1]
-			survivor.stop()
-			older, err := os.ReadFile(survivor.database())
-			require.NoError(t, err)
-			require.NoError(t, survivor.join())
-			s.write(40, s.hosts...)
-			lost.reinstall()
-			survivor.stop()
-			require.NoError(t, os.WriteFile(survivor.database(), older, 0o600))
-			before := survivor.revision()
-
-			survivor.applyLog()
-			survivor.run(procedure(t, "back-up"))
-			require.GreaterOrEqual(t, survivor.revision(), before+40)
-			old := survivor.data().ClusterID
-			survivor.run(procedure(t, "force-new-cluster"))
-			require.NotEqual(t, old, survivor.data().ClusterID)
-			s.growFrom(survivor)
-		})
-	}
-}
-
-func (h *host) database() string { return filepath.Join(h.dir, "member", "snap", "db") }
-
-// revision returns the revision of a stopped server's database, from the table of step 3.
-func (h *host) revision() int {
-	table := h.run(procedure(h.t, "revision"))
-	row := regexp.MustCompile(`(?s)HASH\W+REVISION.*?\n[|│] +[0-9a-f]+ [|│] +(\d+) `).FindStringSubmatch(table)
-	require.NotNil(h.t, row, table)
-	revision, err := strconv.Atoi(row[1])
-	require.NoError(h.t, err)
-	return revision
-}
-
-// applyLog follows step 2 of the runbook's recovery after a power cut, and stops the server again.
+// applyLog follows the runbook after a power cut, and stops the server again.
 func (h *host) applyLog() {
 	require.NoError(h.t, os.Truncate(h.process.Log, 0))
 	require.NoError(h.t, h.process.Start(h.t.Context(), "--config-file="+h.file))

@@ -11,36 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/etcdtools"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
-
-// tools is the source of a program that acts as etcdctl or "etcdutl snapshot", depending on its file
-// name. One binary in the server's module shares the server's compiled packages and is linked once.
-const tools = `package main
-
-import (
-	"os"
-	"path/filepath"
-
-	"github.com/spf13/cobra"
-	"go.etcd.io/etcd/etcdctl/v3/ctlv3"
-	"go.etcd.io/etcd/etcdutl/v3/etcdutl"
-)
-
-func main() {
-	if filepath.Base(os.Args[0]) == "etcdctl" {
-		ctlv3.MustStart()
-		return
-	}
-	root := &cobra.Command{Use: "etcdutl"}
-	root.PersistentFlags().StringVarP(&etcdutl.OutputFormat, "write-out", "w", "simple", "")
-	root.AddCommand(etcdutl.NewSnapshotCommand())
-	if root.Execute() != nil {
-		os.Exit(1)
-	}
-}
-`
 
 func runbook(t *testing.T) string {
 	t.Helper()
@@ -67,15 +40,15 @@ func quoted(t *testing.T, command string) string {
 // run runs a script with the runbook's variables for this host and returns its output.
 func (h *host) run(script string, env ...string) string {
 	h.t.Helper()
-	bin, program := h.t.TempDir(), etcdtest.Program(h.t, toolsRelease, tools)
-	for name, target := range map[string]string{"etcd": h.process.Program, "etcdctl": program, "etcdutl": program} {
+	bin := h.t.TempDir()
+	for name, target := range map[string]string{"etcdctl": etcdtools.Etcdctl(h.t, toolsRelease), "etcdutl": etcdtools.Restorer(h.t, toolsRelease)} {
 		require.NoError(h.t, os.Symlink(target, filepath.Join(bin, name)))
 	}
 	cmd := exec.CommandContext(kit.Within(h.t, waitTimeout), "sh", "-euc", script)
 	cmd.Dir = bin
 	cmd.Env = append([]string{
 		"PATH=" + bin + ":" + os.Getenv("PATH"), "NAME=" + h.name, "PEER_URL=" + h.address.PeerURL, "DATA_DIR=" + h.dir,
-		"SNAPSHOT=" + h.hosts[0].file + ".snapshot", "ETCDCTL_ENDPOINTS=" + h.address.ClientURL,
+		"SNAPSHOT=" + h.snapshot(), "ETCDCTL_ENDPOINTS=" + h.address.ClientURL,
 		"ETCDCTL_DIAL_TIMEOUT=30s", "ETCDCTL_COMMAND_TIMEOUT=30s",
 	}, env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -84,6 +57,8 @@ func (h *host) run(script string, env ...string) string {
 	require.NoError(h.t, err, "%s\n%s", script, out)
 	return string(out)
 }
+
+func (s *site) snapshot() string { return s.hosts[0].file + ".snapshot" }
 
 // saveSnapshot saves a snapshot and then writes keys that a restore loses.
 func (h *host) saveSnapshot() {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"runtime"
 	"sync"
 	"testing"
@@ -47,6 +46,7 @@ type site struct {
 type host struct {
 	*site
 	name, dir, file string
+	walDir          string           // "" for etcd's default
 	address         *etcdtest.Server // never started; it only reserves the ports
 	process         *manifest.Process
 	settings        map[string]string // more flags of etcd; nil if there are none
@@ -78,10 +78,11 @@ func onEachRelease(t *testing.T, name string, test func(t *testing.T, release st
 
 func (s *site) newAddress() *etcdtest.Server { return s.ports.NewServer(rand.Text()) }
 
+// addHost uses the paths of "etcdjoin --exec", so that the command and the library can manage the same server.
 func (s *site) addHost() *host {
-	address, files := s.newAddress(), s.t.TempDir()
-	h := &host{site: s, name: fmt.Sprint("m", len(s.hosts)+1), dir: address.Dir, file: filepath.Join(files, "etcd.yaml"), address: address,
-		process: &manifest.Process{Program: etcdtest.Binary(s.t, s.release), Log: filepath.Join(files, "log"), StopWithin: 2 * time.Second, EndWithParent: runtime.GOOS == "linux"}}
+	address := s.newAddress()
+	h := &host{site: s, name: fmt.Sprint("m", len(s.hosts)+1), dir: address.Dir, file: address.Dir + ".etcdjoin.yaml", address: address,
+		process: &manifest.Process{Program: etcdtest.Binary(s.t, s.release), Log: address.Dir + ".etcdjoin.log", StopWithin: 2 * time.Second, EndWithParent: runtime.GOOS == "linux"}}
 	s.hosts = append(s.hosts, h)
 	s.t.Cleanup(func() {
 		if log, _ := os.ReadFile(h.process.Log); s.t.Failed() {
@@ -93,7 +94,7 @@ func (s *site) addHost() *host {
 }
 
 func (h *host) spec() manifest.Spec {
-	spec := manifest.Spec{Version: version.MustParse(h.release), DataDir: h.dir, Without: []string{"initial-corrupt-check"},
+	spec := manifest.Spec{Version: version.MustParse(h.release), DataDir: h.dir, WALDir: h.walDir, Without: []string{"initial-corrupt-check"},
 		AdvertiseClientURLs: []string{h.address.ClientURL}, MetricsURLs: []string{h.address.MetricsURL}, Settings: map[string]string{}}
 	maps.Copy(spec.Settings, h.settings)
 	if h.token != "" {
@@ -126,7 +127,7 @@ func (h *host) joinVia(endpoints []*host, options ...func(*member.Config)) error
 func rejoin(c *member.Config)        { c.Rejoin = true }
 func updateAddress(c *member.Config) { c.UpdateAddress = true }
 
-func (h *host) stop() { assert.NoError(h.t, h.process.Stop(context.Background())) }
+func (h *host) stop() { assert.NoError(h.t, h.config(h.spec()).Stop(context.Background())) }
 
 func (h *host) reinstall() {
 	h.stop()
@@ -134,8 +135,12 @@ func (h *host) reinstall() {
 	require.NoError(h.t, os.Remove(h.file))
 }
 
+func (h *host) dataDir() manifest.DataDir { return manifest.DataDir{Dir: h.dir, WALDir: h.walDir} }
+
+func (h *host) archive() { require.NoError(h.t, h.dataDir().Archive(h.t.Context())) }
+
 func (h *host) data() cluster.DataInfo {
-	info, err := manifest.DataDir{Dir: h.dir}.Inspect(h.t.Context())
+	info, err := h.dataDir().Inspect(h.t.Context())
 	require.NoError(h.t, err)
 	return info
 }

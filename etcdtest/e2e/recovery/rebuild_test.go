@@ -1,0 +1,203 @@
+package recovery_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/etcdtools"
+	"github.com/etcdjoin/etcdjoin/manifest"
+)
+
+// onEachMinorRelease runs a parallel subtest for each release whose restore tool can be built.
+func onEachMinorRelease(t *testing.T, test func(t *testing.T, release string)) {
+	t.Parallel()
+	for _, release := range []string{"3.4.13", "3.5.37", "3.6.18", toolsRelease} {
+		t.Run(release, func(t *testing.T) {
+			t.Parallel()
+			test(t, release)
+		})
+	}
+}
+
+func TestRebuildAfterPowerCutKeepsEachWriteOnceAndNotifiesWatchers(t *testing.T) {
+	onEachMinorRelease(t, func(t *testing.T, release string) {
+		s := newSite(t, release, defaultToken, 2)
+		survivor, other := s.hosts[0], s.hosts[1]
+		survivor.separateWAL()
+		s.retry(func(ctx context.Context) error {
+			_, err := s.dial(survivor).Delete(ctx, fmt.Sprint("key/", s.keys))
+			return err
+		})
+		s.keys--
+		before, old := s.readAll(survivor).Kvs[s.keys/2], survivor.data().ClusterID
+		seen := s.cutPowerWithUnappliedLog(survivor)
+
+		survivor.expectRefusal(2, `raft index \d+, revision \d+ or more.*drops +voter \w+ \(m2.*must stay off`, survivor.rebuildArgs())
+		out := survivor.expect(0, "--archive-cluster "+old.String()+" --endpoints "+survivor.address.ClientURL, survivor.rebuildArgs("--yes"))
+		all := s.readAll(survivor)
+		require.Contains(t, out, fmt.Sprintf("cluster %x; restored revision: %d, keys: %d", all.Header.ClusterId, all.Header.Revision, all.Count))
+		require.NotEqual(t, old, survivor.data().ClusterID)
+		require.Contains(t, fmt.Sprint(all.Kvs), fmt.Sprint(before), "the revision and version of an old key")
+		archives := survivor.archives()
+		require.Len(t, archives, 2)
+		archived, err := manifest.DataDir{Dir: t.TempDir(), WALDir: archives[1]}.Inspect(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, old, archived.ClusterID)
+
+		other.expectRefusal(1, survivor.address.ClientURL+" has a quorum", other.rebuildArgs("--yes"))
+		other.expect(0, "archived .*voters: 2", other.joinArgs(survivor, old))
+		s.requireHealthy()
+		other.expect(0, "voters: 2", other.joinArgs(survivor, old))
+		require.Len(t, other.archives(), 1)
+		survivor.expect(0, `"changed":false`, survivor.rebuildArgs("--yes", "-o", "json"))
+		require.Equal(t, archives, survivor.archives())
+		if strings.HasPrefix(release, "3.4.") {
+			require.Contains(t, out, "restart all clients that watch")
+			return
+		}
+		s.requireWatchCompacted(seen)
+	})
+}
+
+func TestRebuildWithoutLoginRefusesQuorumAndKeepsAuth(t *testing.T) {
+	onEachMinorRelease(t, func(t *testing.T, release string) {
+		s := newSite(t, release, "", 2)
+		survivor := s.hosts[1]
+		survivor.run("etcdctl user add root:example; etcdctl user grant-role root root; etcdctl auth enable")
+		survivor.expectRefusal(1, "has a quorum. Nothing was changed", survivor.rebuildArgs("--yes"))
+		s.hosts[0].stop()
+		s.retry(func(context.Context) error { // a status request would need a login
+			if out, _ := survivor.command(survivor.rebuildArgs()).CombinedOutput(); !strings.Contains(string(out), "needs a confirmation") {
+				return fmt.Errorf("%s", out)
+			}
+			return nil
+		})
+		survivor.expect(0, "is serving", survivor.rebuildArgs("--yes"))
+		require.Contains(t, survivor.run("! etcdctl get key/1"), "user name is empty")
+		require.Contains(t, survivor.run("etcdctl --user root:example get key/1"), "key/1")
+	})
+}
+
+func TestRebuildFromSameSnapshotTwiceRaisesRevisionTwice(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, defaultToken, 2)
+	other, reinstalled := s.hosts[0], s.hosts[1]
+	other.saveSnapshot()
+	seen, old := s.readAll(other).Header.Revision, other.data().ClusterID
+	reinstalled.reinstall()
+	other.awaitNoLeader()
+	restore := reinstalled.rebuildArgs("--yes", "--snapshot", s.snapshot())
+
+	reinstalled.expectRefusal(1, "holds no data", reinstalled.rebuildArgs("--yes"))
+	reinstalled.expect(0, "add --archive-cluster with the ID", restore)
+	reinstalled.expect(0, "Nothing was changed", restore)
+	other.expectRefusal(1, old.String(), other.joinArgs(reinstalled, old+1))
+	other.expectRefusal(2, "already has that name", reinstalled.joinArgs(reinstalled, old))
+	other.expect(0, "stopped .*archived .*voters: 2", other.joinArgs(reinstalled, old))
+	s.requireKeys(s.hosts...)
+	s.requireWatchCompacted(seen)
+
+	saved := s.keys
+	s.requireHealthy()
+	seen = s.readAll(other).Header.Revision
+	inParallel(s.hosts, (*host).stop)
+	reinstalled.expect(0, "has the higher revision.*is serving", restore)
+	s.hosts, s.keys = []*host{reinstalled}, saved
+	s.requireHealthy()
+	s.requireWatchCompacted(seen)
+	reinstalled.stop()
+	reinstalled.expectRefusal(1, "has already created cluster", restore)
+	reinstalled.expectRefusal(1, "is the only voter", reinstalled.rebuildArgs("--yes"))
+}
+
+// Each kill that may hit the swap has a cluster of its own, because the next run skips the finished steps.
+func TestRebuildContinuesAfterKillAtEachStep(t *testing.T) {
+	t.Parallel()
+	for name, lines := range map[string][]string{
+		"preparation":     {"^starting", "^waiting", "^stopped", "^restoring"},
+		"restored":        {"^restored"},
+		"log archived":    {"^archived .*-wal-"},
+		"all archived":    {"^archived .*/member-"},
+		"member in place": {"^installed .*/member$"},
+		"all in place":    {"^installed .*-wal$"},
+		"start":           {"^starting .*as cluster"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, toolsRelease, "", 2)
+			survivor := s.hosts[0]
+			survivor.separateWAL()
+			inParallel(s.hosts, (*host).stop)
+			for _, line := range lines {
+				survivor.killAt(line, survivor.rebuildArgs("--yes"))
+				if _, err := os.Stat(filepath.Join(survivor.dir, "etcdjoin-rebuilt.json")); err != nil {
+					survivor.expectRefusal(75, "a rebuild of this host is unfinished", []string{"join", survivor.name, survivor.address.PeerURL})
+				}
+			}
+			survivor.expect(0, "restored revision", survivor.rebuildArgs("--yes"))
+			s.hosts = s.hosts[:1]
+			s.requireHealthy()
+			require.Len(t, survivor.archives(), 2)
+		})
+	}
+}
+
+// The steps share one cluster, which must keep its ID and its keys.
+func TestRebuildWithWrongHostsAndArgumentsKeepsCluster(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 3)
+	a, b, c := s.hosts[0], s.hosts[1], s.hosts[2]
+	id := a.data().ClusterID
+	a.run(`etcdctl snapshot save "$SNAPSHOT"; head -c 8192 "$SNAPSHOT" >"$SNAPSHOT.short"`)
+	a.expectRefusal(1, "has a quorum", a.rebuildArgs("--yes"))
+	a.expectRefusal(2, "names as the old one", a.joinArgs(b, id))
+	a.stop()
+	s.write(1, b, c)
+	a.expectRefusal(1, "has a quorum", a.rebuildArgs("--yes"))
+	spare := s.addHost()
+	s.hosts = s.hosts[:3]
+	spare.expectRefusal(1, "has a quorum", spare.rebuildArgs("--yes", "--snapshot", s.snapshot()))
+
+	c.stop()
+	b.awaitNoLeader()
+	b.expectRefusal(2, fmt.Sprintf(`revision %d\n`, b.localRevision()), b.rebuildArgs())
+	a.expectRefusal(1, "settings start the member m1", b.rebuildArgs("--yes"))
+	a.expectRefusal(1, "cannot check whether", a.rebuildArgs("--yes", "--endpoints", b.address.MetricsURL))
+	a.expectRefusal(2, "truncated", a.rebuildArgs("--yes", "--snapshot", s.snapshot()+".short"))
+	a.expectRefusal(1, "cannot run the restore tool", a.rebuildArgs("--yes", "--etcdutl", filepath.Join(a.dir, "missing")))
+	a.expectRefusal(1, "has the release 3.4", a.rebuildArgs("--yes", "--etcdutl", etcdtools.Etcdctl(t, "3.4.13")))
+	a.expectRefusal(1, "cannot restore", a.rebuildArgs("--yes", "--etcdutl", etcdtools.Etcdctl(t, toolsRelease)))
+
+	a.expect(1, "cancelled.*has a quorum. The data is in place, and etcd runs", a.rebuildArgs("--yes"))
+	a.expect(0, "is serving", []string{"join", a.name, a.address.PeerURL})
+	require.NoError(t, c.join())
+	s.requireHealthy()
+	require.Equal(t, id, a.data().ClusterID)
+	require.Empty(t, a.archives())
+}
+
+func (h *host) localRevision() int64 {
+	response, err := h.dial(h).Get(h.t.Context(), "key", clientv3.WithSerializable())
+	require.NoError(h.t, err)
+	return response.Header.Revision
+}
+
+func TestRebuildWithLostLogNeedsOwnDatabaseAsSnapshot(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 2)
+	survivor := s.hosts[0]
+	s.hosts[1].stop()
+	survivor.awaitNoLeader()
+	survivor.stop()
+	require.NoError(t, os.RemoveAll(filepath.Join(survivor.dir, "member", "wal")))
+	survivor.expectRefusal(1, "no write-ahead log", survivor.rebuildArgs("--yes"))
+	survivor.expect(0, "without the writes that are only in its log", survivor.rebuildArgs("--yes", "--snapshot", survivor.database()))
+	s.requireKeys(survivor)
+}

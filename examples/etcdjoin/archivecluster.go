@@ -1,0 +1,72 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// archiveOldCluster implements join --archive-cluster. Any other data is left to the checks of the join.
+func (a *app) archiveOldCluster(ctx context.Context, args []string) error {
+	old := parseID(a.oldCluster)
+	if old == 0 {
+		return usagef("--archive-cluster needs the hexadecimal ID of the old cluster. " +
+			"Next: copy it from the output of etcdjoin rebuild, or from the error of a join without this flag")
+	}
+	h, ctx, err := a.openHost(ctx, args)
+	if err != nil {
+		return withState(err, nothingChanged)
+	}
+	data, err := h.paths.Inspect(ctx)
+	if err != nil || data.ClusterID != old {
+		return err
+	}
+	s, err := a.look(ctx)
+	if err != nil {
+		return err
+	}
+	if err := h.checkSuccessor(ctx, s, old); err != nil {
+		return withState(err, nothingChanged)
+	}
+	if err := h.stopServer(ctx); err != nil {
+		return withState(err, "The data is in place")
+	}
+	return h.archiveIfOf(ctx, old)
+}
+
+// checkSuccessor returns an error unless this host can leave the old cluster for the cluster s.
+func (h *dataHost) checkSuccessor(ctx context.Context, s cluster.Snapshot, old cluster.ID) error {
+	if s.ClusterID == old {
+		return usagef("the endpoints belong to cluster %s, which --archive-cluster names as the old one. "+
+			"Next: check the ID, and list only the rebuilt host in --endpoints", old)
+	}
+	if s.NoQuorum {
+		return fmt.Errorf("cluster %s at the endpoints has %w. Next: bring its voters back", s.ClusterID, cluster.ErrNoQuorum)
+	}
+	for _, m := range s.Members {
+		if m.Started() && (m.Name == h.self.Name || m.SharedPeerURL(h.self) != "") {
+			return usagef("%s of cluster %s already has that name or URL. Next: pass this host's own NAME and PEER-URL", m.Shown(), s.ClusterID)
+		}
+	}
+	via, _ := s.Via()
+	if err := h.client.MayChange(ctx, via); err != nil {
+		return fmt.Errorf("cannot change cluster %s: %w. Next: check the endpoints, and that --user has the root role", s.ClusterID, err)
+	}
+	_, err := h.file.Installation(ctx, h.self)
+	return err
+}
+
+// archiveIfOf reads the data again, because another run may have archived it during the stop.
+func (h *dataHost) archiveIfOf(ctx context.Context, old cluster.ID) error {
+	data, err := h.paths.Inspect(ctx)
+	if err != nil || data.ClusterID != old {
+		return err
+	}
+	if err := h.paths.Archive(ctx); err != nil {
+		return withState(err, "etcd is stopped")
+	}
+	h.out.note(member.Archived, fmt.Sprintf("moved to %s: the data of cluster %s", newestArchive(h.paths.DataDir), old))
+	return nil
+}

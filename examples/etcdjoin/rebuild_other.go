@@ -1,0 +1,15 @@
+//go:build !(darwin || dragonfly || freebsd || linux || netbsd || openbsd)
+
+package main
+
+import (
+	"io/fs"
+	"os"
+)
+
+// canRebuild is false because this system lacks flock, which shows whether etcd uses its data.
+const canRebuild = false
+
+func tryLock(*os.File) bool     { return false }
+func (layout) inUse() bool      { return true }
+func ownerOf(fs.FileInfo) owner { return owner{-1, -1} }

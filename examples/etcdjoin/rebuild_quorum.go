@@ -1,0 +1,165 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+const leaderRequestTimeout = 3 * time.Second
+
+// A verdict is what one request shows about a server. If the server has several URLs, the highest applies.
+type verdict int
+
+const (
+	noResponse verdict = iota // the server is down or unreachable, or has had no quorum since its start
+	unchecked                 // the connection has failed for another reason, such as TLS
+	noLeader                  // the server reports no leader, or is a learner
+	hasLeader                 // a leader steps down when it loses its quorum, so the cluster has one
+)
+
+// A finding is the result of a request to one client URL.
+type finding struct {
+	url     string
+	verdict verdict
+	err     error
+}
+
+func (f finding) hasLeader() bool { return f.verdict == hasLeader }
+func (f finding) failedTLS() bool { return f.verdict == unchecked && classify.TLSRefused(f.err) }
+
+var errHasQuorum = errors.New("has a quorum")
+
+// verdictOf classifies the result of a request that requires a leader. etcd checks that requirement before
+// the permission, so a demand for a login shows a leader too.
+func verdictOf(err error) verdict {
+	etcdErr := rpctypes.Error(err)
+	// etcd 3.4 and 3.5 send this text with another code.
+	isLearner := status.Convert(err).Message() == rpctypes.ErrorDesc(rpctypes.ErrGRPCNotSupportedForLearner)
+	switch {
+	case err == nil, errors.Is(classify.Reason(etcdErr), cluster.ErrDenied):
+		return hasLeader
+	case errors.Is(etcdErr, rpctypes.ErrNoLeader), isLearner:
+		return noLeader
+	case classify.TimedOut(err), classify.Unreachable(err):
+		return noResponse
+	}
+	return unchecked
+}
+
+// requestLeader requests the member list without a login, on a new connection.
+func requestLeader(ctx context.Context, url string, clientTLS *tls.Config) error {
+	ctx, cancel := context.WithTimeout(ctx, leaderRequestTimeout)
+	defer cancel()
+	etcd, err := clientv3.New(clientv3.Config{
+		Endpoints: []string{url}, TLS: clientTLS, Logger: zap.NewNop(), MaxUnaryRetries: 1,
+		DialOptions: []grpc.DialOption{grpc.WithNoProxy()}, // a failed proxy would hide a healthy server
+	})
+	if err != nil {
+		return err
+	}
+	defer etcd.Close()
+	_, err = pb.NewClusterClient(etcd.ActiveConnection()).MemberList(clientv3.WithRequireLeader(ctx), &pb.MemberListRequest{})
+	return err
+}
+
+// probe sends a request to each URL of each server, and returns one finding per server that has a URL.
+func (r *rebuild) probe(ctx context.Context, servers ...[]string) (findings []finding) {
+	byURL := map[string]*finding{}
+	var requests sync.WaitGroup
+	for _, url := range slices.Concat(servers...) {
+		if byURL[url] != nil {
+			continue
+		}
+		f := &finding{url: url}
+		byURL[url] = f
+		requests.Go(func() {
+			f.err = requestLeader(ctx, url, r.clientTLS)
+			f.verdict = verdictOf(f.err)
+		})
+	}
+	requests.Wait()
+	for _, urls := range servers {
+		if len(urls) > 0 {
+			best := slices.MaxFunc(urls, func(a, b string) int { return cmp.Compare(byURL[a].verdict, byURL[b].verdict) })
+			findings = append(findings, *byURL[best])
+		}
+	}
+	return findings
+}
+
+// ownURLs returns the client URLs of this host's server. Its certificate may have only the advertised names.
+func (r *rebuild) ownURLs() []string {
+	return slices.Concat(r.server.LocalClientURLs, r.server.ClientURLs)
+}
+
+// requireNoQuorum fails if this host's server, an endpoint or one of the members has a quorum, or
+// cannot be checked. The cluster ID is ignored, because another host may have been rebuilt already.
+func (r *rebuild) requireNoQuorum(ctx context.Context, members []cluster.Member) error {
+	servers := [][]string{r.ownURLs()}
+	for endpoint := range strings.SplitSeq(r.givenEndpoints(), ",") {
+		servers = append(servers, strings.Fields(endpoint))
+	}
+	for _, m := range members {
+		servers = append(servers, likelyClientURLs(m, r.server.ClientURLs))
+	}
+	findings := r.probe(ctx, servers...)
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return refusalFor(findings)
+}
+
+// likelyClientURLs returns the client URLs of m. If the database lacks them, or has only URLs on localhost,
+// it assumes that m has the schemes and ports of this host's URLs own.
+func likelyClientURLs(m cluster.Member, own []string) (urls []string) {
+	if len(m.ClientURLs) > 0 && !peerurl.OnlyLocal(m.ClientURLs, m.PeerURLs) {
+		return m.ClientURLs
+	}
+	peers, _ := peerurl.ParseList(strings.Join(m.PeerURLs, ",")) // etcd has accepted both lists
+	clients, _ := peerurl.ParseList(strings.Join(own, ","))
+	for _, peer := range peers {
+		for _, client := range clients {
+			_, port, err := net.SplitHostPort(client.HostPort())
+			if err == nil && !peer.Unix() && !client.Unix() {
+				urls = append(urls, client.Scheme()+"://"+net.JoinHostPort(peer.Host(), port))
+			}
+		}
+	}
+	return urls
+}
+
+func refusalFor(findings []finding) (refusal error) {
+	for _, f := range findings {
+		switch f.verdict {
+		case hasLeader:
+			return fmt.Errorf("the server at %s %w. Next: use etcdjoin join or etcdjoin replace to repair single hosts; "+
+				"if that server was rebuilt, use join --archive-cluster; to discard its cluster, first stop all its servers",
+				reason.ShownURL(f.url), errHasQuorum)
+		case unchecked:
+			refusal = fmt.Errorf("cannot check whether %s has a quorum: %s. "+
+				"Next: check %s, and list only etcd's own client URLs in --endpoints; if it is a dropped member, you can also stop it",
+				reason.ShownURL(f.url), reason.Shown(status.Convert(f.err).Message()), clientTLSFlags)
+		}
+	}
+	return refusal
+}

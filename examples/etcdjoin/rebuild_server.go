@@ -1,0 +1,169 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+const (
+	// startTimeout exceeds the 5 minutes for which the kubelet can delay the restart of a pod.
+	startTimeout = 10 * time.Minute
+	stopTimeout  = 3 * time.Minute
+	// unobservedStart is the time that etcd gets to load its data if its ports reject this command.
+	unobservedStart = time.Minute
+)
+
+// pause waits between two checks, and returns the cause if ctx has ended.
+func pause(ctx context.Context) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(250 * time.Millisecond):
+	}
+	return context.Cause(ctx)
+}
+
+// startAndAwait ensures that etcd runs on the data in place, and waits until ready reports true.
+func (r *rebuild) startAndAwait(ctx context.Context, purpose string, ready func(context.Context) (bool, error)) error {
+	// An exit has its time in whole seconds, so the start must be in a later second than the last stop.
+	began := time.Now().Truncate(time.Second).Add(time.Second)
+	time.Sleep(min(time.Until(began), time.Second))
+	ctx, cancel := context.WithTimeout(hostfile.WithStartTime(ctx, began), startTimeout)
+	defer cancel()
+	if !r.paths.inUse() {
+		r.out.note(member.Starting, "etcd, "+purpose)
+		start := member.StartSpec{
+			Name: r.self.Name, PeerURLs: r.self.PeerURLs, MemberID: r.data.MemberID, ClusterID: r.data.ClusterID, Restart: true,
+		}
+		if err := r.hooks.Start(ctx, start); err != nil {
+			return fmt.Errorf("start etcd: %w", err)
+		}
+	}
+	for {
+		r.flushWarnings()
+		if r.paths.inUse() {
+			if done, err := ready(ctx); done || err != nil {
+				return err
+			}
+		}
+		if exit := r.hooks.Exited(ctx); exit != nil && !cmp.Or(exit.Ended, began).Before(began) {
+			return exitError{exit, exitOperator}
+		}
+		if err := pause(ctx); err != nil {
+			return fmt.Errorf("etcd does not respond: %w. Next: read its log, and run the same command again", err)
+		}
+	}
+}
+
+// startOldServer returns when etcd has loaded the old data, and so has begun to apply its log. Without a
+// quorum, only the metrics and peer ports respond.
+func (r *rebuild) startOldServer(ctx context.Context) error {
+	var firstRejection time.Time
+	return r.startAndAwait(ctx, "so that it applies its log", func(ctx context.Context) (bool, error) {
+		responds, rejects := r.requestOwnPorts(ctx)
+		if rejects && firstRejection.IsZero() {
+			firstRejection = time.Now()
+		}
+		if responds || !rejects || time.Since(firstRejection) < unobservedStart {
+			return responds, nil
+		}
+		r.out.note(member.Warned, "cannot check that etcd has loaded its data, because its peer port needs "+peerTLSFlags)
+		return true, nil
+	})
+}
+
+// requestOwnPorts reports whether this host's server responds, or otherwise whether TLS prevents that.
+func (r *rebuild) requestOwnPorts(ctx context.Context) (responds, rejects bool) {
+	ctx, cancel := context.WithTimeout(ctx, leaderRequestTimeout)
+	defer cancel()
+	if r.hooks.MetricsURL != "" {
+		metrics, err := r.client.Metrics(ctx, cluster.Target{MetricsURL: r.hooks.MetricsURL})
+		if err == nil && metrics.ServerID == r.data.MemberID {
+			return true, false
+		}
+	}
+	for _, url := range slices.Concat(r.server.LocalPeerURLs, r.self.PeerURLs) {
+		replies, err := r.client.Ask(ctx, url)
+		if slices.ContainsFunc(replies, cluster.Reply.Etcd) {
+			return true, false
+		}
+		rejects = rejects || err != nil && classify.PeerRejects(err) && ctx.Err() == nil
+	}
+	return false, rejects
+}
+
+// awaitQuiet waits until the host's database has stopped changing, and fails if a quorum appears.
+// The wait is long enough for several elections. The database's index cannot show that the log is
+// applied, because etcd stores it only with a change of the data.
+func (r *rebuild) awaitQuiet(ctx context.Context) error {
+	quiet := 5*time.Second + 5*r.server.ElectionTimeout
+	r.out.note(member.Waiting, fmt.Sprintf("%s, to confirm that no leader is elected and that the data has stopped changing", quiet))
+	for applied, since := r.appliedIndex(), time.Now(); time.Since(since) < quiet; {
+		if err := r.requireNoQuorum(ctx, r.record.Dropped); err != nil {
+			return err
+		}
+		if err := pause(ctx); err != nil {
+			return err
+		}
+		if now := r.appliedIndex(); now != applied {
+			applied, since = now, time.Now()
+		}
+		if r.snapshot == "" && !r.paths.inUse() {
+			return fmt.Errorf("etcd has stopped, and may not have applied its log. Next: %s", r.adviceForFailedLog())
+		}
+	}
+	return nil
+}
+
+func (r *rebuild) adviceForFailedLog() string {
+	return "read etcd's log, correct the cause, and run the same command again; if only the write-ahead log is damaged, " +
+		"add --snapshot " + r.paths.database()
+}
+
+// appliedIndex returns 0 if the host's database is missing or unreadable.
+func (r *rebuild) appliedIndex() uint64 {
+	db, _ := r.file.ReadDatabase(r.paths.database())
+	return db.Applied
+}
+
+// stopServer stops etcd, also across a reboot, and waits until it has released its data.
+func (h *dataHost) stopServer(ctx context.Context) error {
+	if h.paths.inUse() {
+		h.out.note(member.Waiting, "for etcd to stop; without a quorum, that can take 90 seconds")
+	}
+	if err := h.hooks.Stop(ctx); err != nil {
+		return fmt.Errorf("stop etcd: %w", err)
+	}
+	h.flushWarnings()
+	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	defer cancel()
+	for h.paths.inUse() {
+		if err := pause(ctx); err != nil {
+			return fmt.Errorf("a process still uses %s: %w. Next: stop it, and run the same command again", h.paths.database(), err)
+		}
+	}
+	h.out.note(member.Stopped, "etcd")
+	return nil
+}
+
+// startNewServer returns when the rebuilt server has a quorum.
+func (r *rebuild) startNewServer(ctx context.Context) error {
+	rejections := 0 // one URL can fail TLS while the request to a suitable URL has just timed out
+	return r.startAndAwait(ctx, "as cluster "+r.data.ClusterID.String(), func(ctx context.Context) (bool, error) {
+		findings := r.probe(ctx, r.ownURLs())
+		if slices.ContainsFunc(findings, finding.failedTLS) {
+			rejections++
+		}
+		if rejections > 3 {
+			return false, refusalFor(findings)
+		}
+		return slices.ContainsFunc(findings, finding.hasLeader), nil
+	})
+}

@@ -1,0 +1,172 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"go.etcd.io/bbolt"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+)
+
+// A source is the database from which the cluster is rebuilt.
+type source struct {
+	hostfile.Database
+	path     string
+	checksum string // SHA-256 of a snapshot; "" for the host's database
+	commit   uint64 // commit index in the host's log; 0 if the log is not used
+	// replaced is the database on this host; zero if it is missing or unreadable.
+	replaced hostfile.Database
+}
+
+// bump returns by how much the revision is raised. It must exceed the lost writes, because clients may
+// have seen their revisions. An earlier rebuild can have raised the host's revision far above a snapshot's.
+func (s source) bump() int64 {
+	const maxLostWrites = 1_000_000_000
+	return maxLostWrites + max(0, s.replaced.Revision-s.Revision)
+}
+
+// readSource reads the snapshot, or otherwise the host's data.
+func (r *rebuild) readSource(ctx context.Context) (source, error) {
+	own, err := r.readOwnDatabase()
+	if r.snapshot != "" {
+		return r.readSnapshot(own)
+	}
+	const otherSource = "use another survivor, or pass --snapshot FILE"
+	switch {
+	case r.data.Kind == cluster.DataEmpty:
+		return source{}, fmt.Errorf("%s holds no data. Next: check its mount, %s", r.paths.Dir, otherSource)
+	case r.data.Kind != cluster.DataMember:
+		problem, _ := cutAdvice(r.data.Reason)
+		return source{}, fmt.Errorf("%s. Next: check the paths and their mounts, %s", problem, otherSource)
+	case err != nil:
+		return source{}, fmt.Errorf("%w. Next: %s", err, otherSource)
+	case r.neverUsed(ctx):
+		return source{}, fmt.Errorf("%s holds a cluster that was never used, as after the installation of a package. Next: %s",
+			r.paths.Dir, otherSource)
+	case isOnlyVoter(r.data):
+		return source{}, errors.New("this host is the only voter of its cluster, so it has a quorum whenever its etcd runs. " +
+			"Next: start it with etcdjoin join; to return to a snapshot, pass --snapshot FILE")
+	}
+	commit, err := r.file.CommitIndex(ctx, r.paths.wal())
+	return source{Database: own, path: r.paths.database(), commit: commit, replaced: own}, err
+}
+
+// readOwnDatabase omits the members that etcd 3.4 has kept from before a restore.
+func (r *rebuild) readOwnDatabase() (hostfile.Database, error) {
+	db, err := r.file.ReadDatabase(r.paths.database())
+	if r.data.Members != nil {
+		db.Members = slices.DeleteFunc(db.Members, func(m cluster.Member) bool {
+			return !slices.ContainsFunc(r.data.Members, func(current cluster.Member) bool { return current.ID == m.ID })
+		})
+	}
+	return db, err
+}
+
+func (r *rebuild) neverUsed(ctx context.Context) bool {
+	history, err := r.paths.History(ctx)
+	return err == nil && history.NeverUsed
+}
+
+func isOnlyVoter(data cluster.DataInfo) bool {
+	voters := slices.DeleteFunc(slices.Clone(data.Members), func(m cluster.Member) bool { return m.Learner })
+	return len(voters) == 1 && voters[0].ID == data.MemberID
+}
+
+// readSnapshot also accepts the host's own database, for a survivor whose log is lost or damaged.
+func (r *rebuild) readSnapshot(replaced hostfile.Database) (s source, err error) {
+	s = source{path: r.snapshot, replaced: replaced}
+	if !isSameFile(r.snapshot, r.paths.database()) {
+		s.checksum, err = verifySnapshot(r.snapshot)
+	}
+	if err == nil {
+		s.Database, err = r.file.ReadDatabase(r.snapshot)
+	}
+	if err != nil {
+		return s, usagef("--snapshot: %w. Next: pass a complete file from etcdctl snapshot save", err)
+	}
+	return s, nil
+}
+
+func isSameFile(a, b string) bool {
+	infoA, _ := os.Stat(a)
+	infoB, _ := os.Stat(b)
+	return os.SameFile(infoA, infoB)
+}
+
+// verifySnapshot checks and returns the checksum that etcd appends to a snapshot.
+func verifySnapshot(path string) (string, error) {
+	info, err := os.Stat(path)
+	if err != nil {
+		return "", err
+	}
+	const sector = 512 // the size of a database is a multiple of it
+	if !info.Mode().IsRegular() || info.Size()%sector != sha256.Size {
+		return "", fmt.Errorf("%s does not end with a checksum, so it is truncated, compressed or another kind of file", path)
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close()
+	computed, stored := sha256.New(), make([]byte, sha256.Size)
+	if _, err := io.CopyN(computed, file, info.Size()-sha256.Size); err != nil {
+		return "", err
+	}
+	if _, err := io.ReadFull(file, stored); err != nil {
+		return "", err
+	}
+	if !bytes.Equal(stored, computed.Sum(nil)) {
+		return "", fmt.Errorf("%s has a wrong checksum", path)
+	}
+	return hex.EncodeToString(stored), nil
+}
+
+// countKeys returns the number of keys in a database that no server uses. A request would need a login,
+// and "snapshot status" of older releases also counts former values.
+func countKeys(path string) (count int, err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if cause := recover(); cause != nil { // bbolt panics on a damaged page
+			err = fmt.Errorf("the database is damaged: %v", cause)
+		}
+	}()
+	db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: time.Minute})
+	if err != nil {
+		return 0, err
+	}
+	defer db.Close()
+	keys := keySet{}
+	err = db.View(func(tx *bbolt.Tx) error { return tx.Bucket([]byte("key")).ForEach(keys.apply) })
+	return len(keys), err
+}
+
+type keySet map[string]struct{}
+
+// apply updates the set with one entry of etcd's history.
+func (s keySet) apply(revision, value []byte) error {
+	const tombstoneSize = 18 // the revision of a deletion has one more byte
+	var entry mvccpb.KeyValue
+	if err := proto.Unmarshal(value, &entry); err != nil {
+		return fmt.Errorf("the database is damaged: %w", err)
+	}
+	switch {
+	case len(revision) == tombstoneSize:
+		delete(s, string(entry.Key))
+	case len(entry.Key) > 0: // --bump-revision writes an entry without a key
+		s[string(entry.Key)] = struct{}{}
+	}
+	return nil
+}
