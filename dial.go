@@ -120,7 +120,7 @@ func (c DialConfig) dialTimeout() time.Duration {
 
 // dialError adds a reason and the next step to an error of etcd's client.
 func (c DialConfig) dialError(err error) error {
-	why, next := cluster.ErrUnreachable, "check Endpoints and ClientTLS, and that the cluster has a quorum"
+	why, next := cluster.ErrUnreachable, "check that etcd is running; then check Endpoints and ClientTLS, and that the cluster has a quorum"
 	if errors.Is(classify.Reason(err), cluster.ErrDenied) {
 		why, next = cluster.ErrDenied, "check Username and Password"
 	} else if cause := c.checkEndpoints(); cause != nil { // it comes first, so that the error is not retryable

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -24,7 +25,7 @@ var (
 	ErrUnhealthy    = reason.ErrUnhealthy
 )
 
-var errNoURL = reason.Within(reason.ErrUnreachable, errors.New("the server has no known URL"))
+var errNoURL = reason.Within(reason.ErrUnreachable, errors.New(classify.NoURL))
 
 // Unready is the error of [Client.Read] if the member responded but could not serve the read. It
 // has no contact with the leader, or is still restoring or applying data.

@@ -38,10 +38,12 @@ func (e Endpoint) whyUnusable() string {
 	case !listed:
 		return "was removed from the cluster"
 	case e.Status.Leader == 0:
-		return "has no leader: it is starting or cut off from its peers"
+		return lacksLeader
 	}
 	return ""
 }
+
+const lacksLeader = "has no leader: it is starting or cut off from its peers"
 
 // withUnusableEndpoints adds the endpoints that failed or have no leader to the error of a read that the
 // caller's deadline has ended. The member list may be unknown then.
@@ -311,8 +313,13 @@ const agreementInterval = 93 * time.Millisecond
 // unreachable ones. If no endpoint is in contact with a leader, usable is nil, which means all: any
 // of them may recover first.
 func splitUsable(responses []Endpoint) (unused, usable []string) {
-	anyInContact := false
+	anyInContact := slices.ContainsFunc(responses, func(e Endpoint) bool { return e.Err == nil && e.whyUnusable() == "" })
 	for _, e := range responses {
+		if !anyInContact && e.Err == nil && e.whyUnusable() == lacksLeader {
+			unused = append(unused, fmt.Sprintf("endpoint %s: member %s has no leader until a majority of the voters is running and connected",
+				reason.Shown(e.URL), e.Status.ID))
+			continue
+		}
 		if why := e.whyUnusable(); e.Err == nil && why != "" {
 			unused = append(unused, fmt.Sprintf("endpoint %s is not used: member %s %s", reason.Shown(e.URL), e.Status.ID, why))
 			continue
@@ -326,7 +333,6 @@ func splitUsable(responses []Endpoint) (unused, usable []string) {
 				"it may be a web server or a peer port, or have the wrong scheme", reason.Shown(e.URL)))
 		}
 		usable = append(usable, e.URL)
-		anyInContact = anyInContact || e.Err == nil
 	}
 	if !anyInContact {
 		usable = nil
@@ -368,11 +374,16 @@ func (l *Looker) explainOwnEndpoints(err error) error {
 			return err
 		}
 	}
-	return fmt.Errorf("%w; every endpoint is on this member's host. "+
-		"Check the port; endpoints are those of the running cluster, not of a new member", err)
+	hint := "check that etcd is running on this host, then the port"
+	if len(l.Ours) > 0 {
+		hint += "; a new member needs the endpoints of other members"
+		err = fmt.Errorf("%w; every endpoint is on this member's host, and must belong to the running cluster", err)
+	}
+	return reason.WithHint(err, hint)
 }
 
-// onHostOf reports whether an endpoint leads to the local member with these peer URLs.
+// onHostOf reports whether an endpoint leads to the local member with these peer URLs, or without
+// peer URLs to this host.
 func onHostOf(peerURLs []string, endpoint string) bool {
 	if !strings.Contains(endpoint, "://") {
 		endpoint = "http://" + endpoint
@@ -380,6 +391,9 @@ func onHostOf(peerURLs []string, endpoint string) bool {
 	at, err := peerurl.Parse(endpoint)
 	if err != nil {
 		return false
+	}
+	if len(peerURLs) == 0 {
+		return at.Loopback()
 	}
 	return slices.ContainsFunc(peerURLs, func(raw string) bool {
 		own, err := peerurl.Parse(raw)

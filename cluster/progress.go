@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
@@ -49,8 +50,10 @@ func (e *SlowError) Advice() string {
 // Advice returns the next step for the operator, or "" if the cause is unknown.
 func (e *StallError) Advice() string {
 	switch {
+	case strings.Contains(e.Progress.ReadError+e.Progress.PortError, classify.ResolvesToLoopback):
+		return classify.Advice(classify.ResolvesToLoopback)
 	case e.Progress.LagGrowth > 0:
-		return "reduce the write load until the member has caught up"
+		return "reduce the write load until the member has caught up, and check its disk and its link to the leader"
 	case e.Progress.Restarts > 1:
 		return "find out what restarts the server: " +
 			"a startup or liveness probe that allows too little time for a snapshot, or its memory limit"
@@ -132,7 +135,7 @@ type Progress struct {
 	// Restarts counts the observed restarts of the server. It needs member.Config.MetricsURL.
 	Restarts int `json:"restarts,omitempty"`
 	// LagGrowth is how many more entries per second the leader commits than the server applies.
-	// It is 0 unless the server is falling behind.
+	// It is 0 unless the server is falling behind, and during the first fifth of member.Config.StallTimeout.
 	LagGrowth float64 `json:"lagGrowth,omitempty"`
 }
 
@@ -158,13 +161,13 @@ func (p Progress) Estimate() time.Duration {
 
 // String describes the phase, the counters and the result of the last read.
 func (p Progress) String() string {
-	text := cmp.Or(phaseTexts[p.Phase], string(p.Phase))
+	text := p.describePhase()
 	switch still := p.Still.Round(time.Millisecond); {
 	case p.Phase == "":
 		text = "not checked yet"
 	case p.Phase == NotStarted && still < time.Second: // a server needs that long to open its ports
 		text = "no response yet"
-	case p.Phase == NotStarted && p.ReadError == errNoURL.Error(): // no URL can be queried, so the server may be running
+	case p.Phase == NotStarted && p.ReadError == classify.NoURL: // no URL can be queried, so the server may be running
 		return fmt.Sprintf("it has published no client URL for %s", still)
 	case p.Phase == NotStarted:
 		text += fmt.Sprintf(" for %s", still)
@@ -176,20 +179,28 @@ func (p Progress) String() string {
 	return text + p.describeCounters() + p.describeRequests()
 }
 
+// describePhase returns the text of the phase, unless the error of the last read contradicts it.
+func (p Progress) describePhase() string {
+	switch {
+	case p.Phase == PeerCut && p.ReadError == classify.NoURL: // no request was sent, so the port may be reachable
+		return phaseTexts[Answering]
+	case p.Phase == Answering && strings.Contains(p.ReadError, "dial tcp"): // the server may be serving reads
+		return phaseTexts[PeerCut]
+	}
+	return cmp.Or(phaseTexts[p.Phase], string(p.Phase))
+}
+
 // describeCounters lists the known counters, each after a comma.
 func (p Progress) describeCounters() string {
 	var text string
 	if p.Index > 0 {
-		text += fmt.Sprintf(", applied %d of %d", p.Index, p.LeaderIndex)
+		text += fmt.Sprintf(", applied %d of %d", p.Index, max(p.Index, p.LeaderIndex)) // the leader may have been read first
 	}
-	if p.DBSize > 0 && p.LeaderDB > 0 {
+	if p.DBSize > 0 && p.DBSize <= p.LeaderDB {
 		text += fmt.Sprintf(", %s of %s", reason.Size(p.DBSize), reason.Size(p.LeaderDB))
 	}
 	if p.Receiving {
-		text += ", receiving a snapshot"
-	}
-	if p.Receiving && p.Received > 0 {
-		text += fmt.Sprintf(" (%s of about %s)", reason.Size(p.Received), reason.Size(p.LeaderDB))
+		text += ", receiving a snapshot" + p.describeSnapshot()
 	}
 	if p.Restarts == 1 {
 		text += ", restarted once"
@@ -200,6 +211,18 @@ func (p Progress) describeCounters() string {
 		text += fmt.Sprintf(", failed snapshot transfers: %d", p.Failed)
 	}
 	return text
+}
+
+// describeSnapshot returns how much of the current snapshot has arrived; "" if that is unknown. Received is
+// unsuitable, because it includes earlier snapshots and log entries.
+func (p Progress) describeSnapshot() string {
+	switch {
+	case p.SnapshotBytes == 0:
+		return ""
+	case p.SnapshotBytes > p.LeaderDB:
+		return fmt.Sprintf(" (%s so far)", reason.Size(p.SnapshotBytes))
+	}
+	return fmt.Sprintf(" (%s of about %s)", reason.Size(p.SnapshotBytes), reason.Size(p.LeaderDB))
 }
 
 // describeRequests lists the results of the last requests to the server, each after a comma.
@@ -213,7 +236,9 @@ func (p Progress) describeRequests() string {
 	if p.Pending > time.Second {
 		text += fmt.Sprintf(", read pending for %s", p.Pending.Round(time.Millisecond))
 	}
-	if p.ReadError != "" {
+	if p.ReadError == classify.NoURL {
+		text += ", waiting for its client URL"
+	} else if p.ReadError != "" {
 		text += ", " + p.ReadError
 	}
 	if p.PortError != "" {

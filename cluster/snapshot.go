@@ -216,7 +216,16 @@ func (s Snapshot) Quorum() int { return quorum(len(s.Voters())) }
 // Margin returns how many more voter failures the cluster tolerates. A voter that does not know the
 // leader counts as failed. The result is negative if the quorum is lost, or if this host reaches
 // too few voters; NoQuorum distinguishes the two.
-func (s Snapshot) Margin() int { return len(s.VotersInContact()) - s.Quorum() }
+//
+// Without a leader, the result is minus the number of voters that must come back for an election, and -1 at most.
+func (s Snapshot) Margin() int {
+	margin := len(s.VotersInContact()) - s.Quorum()
+	leaderless := s.NoQuorum || s.Leader == 0
+	if margin < 0 && leaderless {
+		return min(len(s.LiveVoters())-s.Quorum(), -1)
+	}
+	return margin
+}
 
 // Versions returns the versions of the members that responded, and lists the started members that
 // did not.

@@ -3,6 +3,7 @@ package member
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -97,6 +98,7 @@ func (e *JoinError) warningsToRepeat() (warnings []string) {
 	causeKnown := errors.As(e.Err, &exit) && exit.Advice() != ""
 	for _, text := range e.Doubts {
 		switch _, isBug := knownBug(text); {
+		case strings.Contains(fmt.Sprint(e.Err), text): // the error has this finding already
 		case isBug && !causeKnown:
 			nameAndReleases, _, _ := strings.Cut(text, ": ")
 			warnings = append(warnings, nameAndReleases)

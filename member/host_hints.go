@@ -28,7 +28,7 @@ func (op *operation) adviseOnStart(err error) error {
 		return reason.WithHint(err, "bring the missing voters back; to restart this one, set Config.DataDir")
 	}
 	err = op.adviseOnUnstarted(err)
-	err = op.adviseOnOnlyVoter(err)
+	err = op.adviseOnPeerPorts(err)
 	err = op.adviseOnOldData(err)
 	err = op.adviseOnHiddenData(err)
 	return op.adviseOnClientPort(err)
@@ -51,24 +51,41 @@ func (op *operation) adviseOnHiddenData(err error) error {
 	return err
 }
 
-// adviseOnOnlyVoter explains a start that has failed because the new server cannot reach the only voter.
-func (op *operation) adviseOnOnlyVoter(err error) error {
+// warnOfNetwork warns of this host's network before the first change, and before a hook approves that change.
+func (op *operation) warnOfNetwork(ctx context.Context, d *decision) {
+	startsLearner := d.act.Do == DoStart && d.act.Member.Learner
+	changes := d.act.Writes() || d.act.Do == DoArchive || startsLearner
+	if !changes || d.facts.Effect != decide.NothingSent || ctx.Err() != nil {
+		return
+	}
+	for _, text := range decide.NetworkWarnings(d.facts) {
+		op.report.warn(text)
+	}
+}
+
+// adviseOnPeerPorts explains a start that has failed because the new server cannot reach the voters.
+func (op *operation) adviseOnPeerPorts(err error) error {
 	own, listed := op.looker.Last.ByID(op.journal.Entry.ID)
-	loopback := decide.UnreachableLoopback(op.looker.Last, op.read.survey)
-	hint := cmp.Or(loopback, decide.UnreachableVoter(op.looker.Last, op.read.survey))
-	if hint == "" || !listed || own.Started() {
+	problem, hint := decide.UnreachablePeerPort(op.looker.Last, op.read.survey)
+	if problem == "" || !listed || own.Started() {
 		return err
 	}
+	loopback := decide.UnreachableLoopback(op.looker.Last, op.read.survey)
+	explained := fmt.Errorf("%w; %s", err, problem)
 	var exit *cluster.ExitError
+	var stall *cluster.StallError
 	exited := errors.As(err, &exit)
+	stalled := errors.As(err, &stall)
 	switch {
 	case exited && exit.Advice() != "": // the server has failed for another cause first
 		return err
+	case stalled && oneOf(stall.Progress.Phase, cluster.CatchingUp, cluster.Fetching, cluster.OurWay): // it has reached the leader
+		return err
 	case loopback != "" && (exited || errors.Is(err, reason.ErrStalled)):
-		return reason.WithHint(reason.Final(err), hint)
-	case exited, errors.As(err, new(*cluster.StallError)):
+		return reason.WithHint(reason.Final(explained), loopback)
+	case exited, stalled:
 		// The network may recover, or the server may be slow and in another network namespace than this program.
-		return reason.WithHint(err, hint)
+		return reason.WithHint(explained, cmp.Or(loopback, hint))
 	}
 	return err
 }
@@ -130,7 +147,11 @@ func (r *reader) adviseOnPowerCut(err error) error {
 	if !r.startsWithoutDataDir() {
 		return err
 	}
-	return reason.WithHint(err, "check the endpoints; a restart after a power cut needs Config.DataDir")
+	hint := reason.Hint(err)
+	if hint == reason.Hint(reason.ErrUnreachable) {
+		hint = "check the endpoints"
+	}
+	return reason.WithHint(err, hint+"; a restart after a power cut needs Config.DataDir")
 }
 
 func (s *scope) startsWithoutDataDir() bool {
@@ -230,7 +251,11 @@ func (s *scope) adviseOnOwnEndpoint(err error) error {
 	if len(own) == 0 || len(own) == len(split.Endpoints) {
 		return err
 	}
-	return reason.WithHint(err, "leave "+strings.Join(own, " and ")+" out of the endpoints: this member's host runs a separate cluster")
+	hint := "leave " + strings.Join(own, " and ") + " out of the endpoints: this member's host runs a separate cluster"
+	if s.joining() {
+		hint += "; if the new member replaces that etcd, also stop it and move its data away"
+	}
+	return reason.WithHint(err, hint)
 }
 
 // clusterOfOtherHosts returns the cluster ID of the endpoints on other hosts. agree is false if they

@@ -25,6 +25,7 @@ type reporter struct {
 	subject  cluster.Member  // the member that the last action or wait was about
 	warnings []string        // the warnings from before the first write
 	bugs     []string        // names of etcd's known bugs that the log has yet to list
+	served   bool            // the joined voter has served a linearizable request
 	reported map[string]bool // keys of emitOnce
 	recent   decide.Reported // events of a Promoter's earlier rounds; nil for other callers
 
@@ -37,7 +38,7 @@ var defaultTexts = map[Kind]string{
 	Found:     "it is in the member list",
 	Adding:    "sending the request",
 	Added:     "it is in the member list",
-	Starting:  "etcd can start now",
+	Starting:  "starting etcd on this member's host",
 	Started:   "waiting for etcd to respond",
 	Stopped:   "the Stop hook returned",
 	Promoting: "it has caught up",
@@ -73,7 +74,7 @@ func (r *reporter) emit(e Event) {
 	e.Name = r.goal.Name
 	e.Text = shortenDialErrors(reason.Shown(e.Text))
 	e.Voters = len(r.looker.Last.Voters())
-	e.Margin = r.looker.Last.Margin()
+	e.Margin = r.margin(r.looker.Last)
 	if e.Member != nil {
 		shown := e.Member.Shown()
 		e.Member = &shown
@@ -82,6 +83,14 @@ func (r *reporter) emit(e Event) {
 	if r.config.Observe != nil {
 		r.config.Observe(e)
 	}
+}
+
+// margin returns the tolerated failures for an event or the result.
+func (r *reporter) margin(s cluster.Snapshot) int {
+	if r.served { // serving proves a quorum, even if a voter's status is late
+		return max(s.Margin(), 0)
+	}
+	return s.Margin()
 }
 
 // emitOnce emits the event unless one with the same key was emitted before.
@@ -174,6 +183,10 @@ func misrouted(s cluster.Seen) string {
 
 func waitEvent(m cluster.Member, why error) Event {
 	e := Event{Kind: Waiting, Text: why.Error(), Err: reason.Redacted(why)}
+	var stall *cluster.StallError
+	if errors.As(why, &stall) {
+		e.Text = progressText(stall.Progress)
+	}
 	if waitsForSlot(why) {
 		e.Kind = Slotted
 	}
@@ -185,7 +198,7 @@ func waitEvent(m cluster.Member, why error) Event {
 
 // joinError adds the state of the operation to err.
 func (r *reporter) joinError(err error) *JoinError {
-	err = r.adviseOnOwnEndpoint(err)
+	err = r.adviseOnCatchUp(r.adviseOnOwnEndpoint(err))
 	entry := r.journal.Entry
 	e := &JoinError{
 		Verb:     r.verb,
@@ -228,7 +241,6 @@ func (r *reporter) hintFor(err error) string {
 
 // canceledEarly reports whether the caller canceled the wait for a server that has shown no fault yet.
 func canceledEarly(err error) bool {
-	const usualStart = 10 * time.Second
 	var stall *cluster.StallError
 	if !errors.Is(err, context.Canceled) || !errors.As(err, &stall) {
 		return false
@@ -269,6 +281,7 @@ func (r *reporter) adviseOnDeadline(ctx context.Context, err error) error {
 	default:
 		return err
 	}
+	err = r.adviseOnCatchUp(err)
 	phase, booting := mayBeBooting(err)
 	switch {
 	case booting && phase == cluster.NotStarted && r.config.Exited == nil: // the server may have exited at once
@@ -297,11 +310,12 @@ func (r *reporter) failWith(e *JoinError) error {
 func (r *reporter) succeed(c decide.Case, m cluster.Member) Result {
 	s := c.Snapshot
 	own, _ := s.ByID(m.ID)
+	r.served = c.Served
 	result := Result{
 		Member:   m,
 		Voters:   len(s.Voters()),
 		Quorum:   s.Quorum(),
-		Margin:   s.Margin(),
+		Margin:   r.margin(s),
 		Changed:  c.MayHaveChanged(),
 		WayBack:  c.Way,
 		Unproven: decide.Unproven(c, own),
@@ -311,12 +325,11 @@ func (r *reporter) succeed(c decide.Case, m cluster.Member) Result {
 	}
 	if c.Served {
 		result.Serving = c.ServedAt
-		result.Margin = max(result.Margin, 0) // serving proves a quorum, even if a voter's status is late
 	}
 	affected := func(v version.Version) bool { return !v.Can(version.SafeMemberUpdateOfLearner) }
 	if result.Unproven && slices.ContainsFunc(s.ServerVersions(), affected) {
-		text := "cannot verify that it is a voter in raft until it has been the leader: " +
-			"before etcd 3.5.31 and 3.6.12, a learner with updated URLs is wrongly listed as a voter"
+		text := "cannot verify that it is a voter in raft until it has been the leader. This matters only if its peer URL " +
+			"was updated while it was a learner: etcd before 3.5.31 and 3.6.12 then lists it as a voter by mistake"
 		r.emit(Event{Kind: Warned, Member: &m, Text: text})
 	}
 	last := Event{Kind: Served, Member: &m}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
@@ -13,6 +12,9 @@ import (
 // speedWindow is the time over which the speed is averaged.
 const speedWindow = 5 * time.Second
 
+// usualStart is how long a healthy server may need until it serves its first read.
+const usualStart = 10 * time.Second
+
 // meter computes the current speed. An average since the start would include the time in which the
 // server was down.
 type meter struct{ recent []cluster.Progress }
@@ -22,16 +24,22 @@ func (m *meter) measure(p cluster.Progress) (done, total uint64, label string) {
 	done, speed := amount(p), m.speed(p)
 	var perSecond string
 	switch {
+	case p.Receiving && done == 0: // only the data directory shows how much has arrived
+		return 0, 1, "receiving a snapshot"
 	case p.Receiving:
 		total, perSecond = max(done, uint64(p.LeaderDB)), humanize.IBytes(speed)
 		label = fmt.Sprintf("%s of %s", humanize.IBytes(done), humanize.IBytes(total))
 	case p.Index > 0:
 		total, perSecond = max(done, p.LeaderIndex), fmt.Sprint(speed)
 		label = fmt.Sprintf("%d of %d entries", done, total)
+	case p.Elapsed < usualStart && p.ReadAt.IsZero(): // a starting server opens its ports one after another
+		return 0, 1, "waiting for etcd"
 	default:
 		return 0, 1, cluster.Progress{Phase: p.Phase, Still: p.Still.Round(time.Second)}.String()
 	}
-	if speed > 0 {
+	if p.LagGrowth > 0 {
+		label += ", falling behind"
+	} else if speed > 0 {
 		label += fmt.Sprintf(", %s/s, %s left", perSecond, time.Duration((total-done)/speed)*time.Second)
 	}
 	return done, total, label
@@ -52,13 +60,13 @@ func (m *meter) speed(p cluster.Progress) uint64 {
 
 // continues reports whether p shows an advance of the same counter as the report before it.
 func continues(before, p cluster.Progress) bool {
-	return before.Receiving == p.Receiving && before.Restarts == p.Restarts && (before.SnapshotBytes > 0) == (p.SnapshotBytes > 0) &&
+	return before.Receiving == p.Receiving && before.Restarts == p.Restarts &&
 		0 < amount(before) && amount(before) < amount(p)
 }
 
 func amount(p cluster.Progress) uint64 {
 	if p.Receiving {
-		return cmp.Or(uint64(p.SnapshotBytes), p.Received)
+		return uint64(p.SnapshotBytes)
 	}
 	return p.Index
 }

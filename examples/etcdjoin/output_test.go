@@ -38,7 +38,7 @@ func TestStatusWithoutQuorumHasNegativeMarginOnlyInJSON(t *testing.T) {
 		f.Kill(3)
 		time.Sleep(time.Minute)
 		assert.Contains(t, f.expect(1, "status"), "tolerated failures: 0 (")
-		assert.Contains(t, f.expect(1, "status -o json"), `"toleratedFailures":-2`)
+		assert.Contains(t, f.expect(1, "status -o json"), `"toleratedFailures":-1`)
 	})
 }
 

@@ -110,10 +110,10 @@ func TestProgressBarMatchesGoldenFileAndIsErasedAtEnd(t *testing.T) {
 	written := onTerminal(t, nil, func(t *testing.T, f *fixture) {
 		o := output{stderr: f.terminal}
 		for i, p := range []cluster.Progress{
-			{Receiving: true, Received: 100 << 20},
-			{Receiving: true, Received: 300 << 20},
-			{Receiving: true, Received: 900 << 20},
-			{Receiving: true, Received: 100 << 20}, // the server has restarted
+			{Receiving: true, SnapshotBytes: 100 << 20},
+			{Receiving: true, SnapshotBytes: 300 << 20},
+			{Receiving: true, SnapshotBytes: 900 << 20},
+			{Receiving: true, SnapshotBytes: 100 << 20}, // the server has restarted
 			{Index: 2000, LeaderIndex: 9000},
 			{Index: 7000, LeaderIndex: 9000, Rate: 500},
 		} {

@@ -18,6 +18,7 @@ type Cluster struct {
 	Reach  cluster.Reach
 
 	divergence   divergence
+	resolution   resolution
 	peerVersions sync.Map // versions by member ID, see WithPeerVersions
 }
 

@@ -77,6 +77,7 @@ func (a *Cluster) tryPorts(ctx context.Context, s cluster.Snapshot) (downgrading
 			}
 			if m.ID == s.Leader {
 				ports.LeaderErr = err
+				ports.LeaderURLs = m.PeerURLs
 			}
 			return err
 		})

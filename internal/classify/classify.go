@@ -167,6 +167,9 @@ func Refused(err error) bool {
 // NoHost reports whether a host name failed to resolve.
 func NoHost(err error) bool { return err != nil && strings.Contains(err.Error(), "no such host") }
 
+// LookupFailed is like [NoHost], but also reports a DNS server that fails or is unreachable.
+func LookupFailed(err error) bool { return NoHost(err) || mentions(err, "dial tcp: lookup ") }
+
 // IsDeadline reports whether a context has expired or was cancelled.
 func IsDeadline(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)

@@ -3,11 +3,9 @@ package decide
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
-	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -79,48 +77,6 @@ func AdviseOnDisconnected(disconnected []cluster.Seen, err error) error {
 	}
 	return reason.WithHint(err,
 		fmt.Sprintf("voter %s is running: check its peer network, and restart its etcd if this lasts", disconnected[0].ID))
-}
-
-// UnreachableLoopback returns the hint for a failed start if the only voter is listed with loopback
-// peer URLs that do not respond on this host; otherwise "". A new server must reach a voter to start.
-func UnreachableLoopback(s cluster.Snapshot, survey *Survey) string {
-	voters := s.Voters()
-	closed := survey != nil && classify.Refused(survey.Ports.LeaderErr)
-	if !closed || len(voters) != 1 || slices.ContainsFunc(voters[0].PeerURLs, peerurl.Routable) {
-		return ""
-	}
-	return fmt.Sprintf("the only voter is listed with %s, which does not respond on this host: "+
-		"let it listen on an address that this host reaches, and update its peer URL with etcdctl member update %s",
-		reason.Shown(strings.Join(voters[0].PeerURLs, ",")), voters[0].ID)
-}
-
-// UnreachableVoter returns the hint for a failed start if this host cannot reach the peer port of the only
-// voter; otherwise "". That is weaker evidence than in UnreachableLoopback, because a network can recover.
-func UnreachableVoter(s cluster.Snapshot, survey *Survey) string {
-	voters := s.Voters()
-	if survey == nil || !classify.Unreachable(survey.Ports.LeaderErr) || len(voters) != 1 {
-		return ""
-	}
-	return checkAddressHint(voters[0], "the only voter's peer URL")
-}
-
-// explainNoVersion names the URLs of the only voter if it is unreachable although an endpoint has returned
-// the member list. A founder may be listed with an address that no other host has used yet.
-func explainNoVersion(c Case, err error) error {
-	voters := c.Snapshot.Voters()
-	if len(voters) != 1 || classify.FromServer(voters[0].Err) {
-		return err
-	}
-	m := voters[0]
-	text := fmt.Sprintf("%s is the only voter, and does not report its version at its listed URLs", m.Member)
-	urls := fmt.Sprintf("its client URL %s and its peer URL", reason.Shown(strings.Join(m.ClientURLs, ",")))
-	return reason.WithHint(reason.WithText(err, text), checkAddressHint(m, urls))
-}
-
-// checkAddressHint returns the hint for an unreachable voter. The text of subject precedes its peer URLs.
-func checkAddressHint(m cluster.Seen, subject string) string {
-	return fmt.Sprintf("check that this host reaches %s %s; if that peer URL is wrong, correct it with etcdctl member update %s",
-		subject, reason.Shown(strings.Join(m.PeerURLs, ",")), m.ID)
 }
 
 // DataDirWarning returns the warning for a server that has caught up although the data directory

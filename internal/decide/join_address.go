@@ -268,7 +268,7 @@ func orPlaceholder(c Case, id cluster.ID, urls []string) []string {
 func runningMemberHint(c Case, m cluster.Member) string {
 	switch {
 	case len(c.Snapshot.Members) == 1 && peerurl.OnlyLocal(m.PeerURLs, c.PeerURLs):
-		return "pass the endpoints of the cluster to join"
+		return defaultClusterHint
 	case m.Name != c.Name && c.Old != 0:
 		return "run the replacement on the new member's host"
 	case m.Name != c.Name:
@@ -276,5 +276,14 @@ func runningMemberHint(c Case, m cluster.Member) string {
 	case m.Learner:
 		return "if that peer URL is wrong, call Abort with it"
 	}
-	return "correct the peer URL to " + reason.Shown(strings.Join(m.PeerURLs, ","))
+	correct := "correct the peer URL to " + reason.Shown(strings.Join(m.PeerURLs, ","))
+	if c.dataInUse() || peerurl.ShareHost(m.ClientURLs, c.PeerURLs) { // the member runs on this host
+		return "if etcd now listens at the new peer URL, as after a restore, set Config.UpdateAddress; if it does not, " + correct
+	}
+	return correct
 }
+
+// defaultClusterHint applies if the endpoints lead to a cluster of one with a loopback peer URL, and this
+// host's data has its IDs. All servers with etcd's default peer URL have the same IDs, so it may run on any host.
+const defaultClusterHint = "to join another host's cluster, pass the endpoints of the cluster, stop this host's own etcd and move its data away; " +
+	"to keep this host's cluster, let its etcd listen at the new peer URL and set Config.UpdateAddress"

@@ -25,6 +25,9 @@ func (c Case) tookWrongID() bool {
 func foreignDataError(c Case, want cluster.ID) error {
 	err := reason.Of(reason.ErrForeignData,
 		"found member %s of cluster %s, expected cluster %s", c.Data.MemberID, c.Data.ClusterID, want)
+	if len(c.Data.Members) == 1 { // a package's etcd founds such a cluster
+		err = reason.WithHint(err, reason.Hint(err)+"; if both are correct, stop this host's own etcd and move its data away")
+	}
 	return adviseOnFounding(c, err)
 }
 

@@ -92,7 +92,8 @@ type Ports struct {
 	ClientErr  error  // the same for HTTP requests to client ports; set only if BypassPeer
 	MetricsURL string // of the joining member
 
-	LeaderErr error // the error of the request to the leader's peer port; nil if it succeeded or was not sent
+	LeaderErr  error    // the error of the request to the leader's peer port; nil if it succeeded or was not sent
+	LeaderURLs []string // the peer URLs that were requested
 }
 
 // BypassPeer reports whether the promotion check will use the metrics or client port.

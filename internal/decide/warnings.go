@@ -46,7 +46,7 @@ func Warnings(c Case) (lines []string) {
 			lines = append(lines, text)
 		}
 	}
-	lines = append(lines, addressWarnings(c)...)
+	lines = slices.Concat(lines, addressWarnings(c), NetworkWarnings(c))
 	entry, _ := c.Own()
 	for _, s := range c.Snapshot.Versions().Silent {
 		if s.Member == uint64(entry.ID) {
@@ -145,8 +145,9 @@ func addressWarnings(c Case) (lines []string) {
 	}
 	entry, _ := c.Own()
 	others := otherPeerURLs(c.Snapshot, entry.ID)
-	notes, _ := peerurl.Check(own, others) // the function conflict reports the errors
-	if len(notes) > 0 {
+	notes, _ := peerurl.Check(own, others)                             // the function conflict reports the errors
+	onOneMachine := !slices.ContainsFunc(c.PeerURLs, peerurl.Routable) // all members of such a cluster must share their host
+	if len(notes) > 0 && !onOneMachine {
 		text := notes[0].String()
 		if more := len(notes) - 1; more > 0 {
 			text += fmt.Sprintf("; the same applies to %d more", more)

@@ -68,3 +68,13 @@ func Without(urls, others []string) []string {
 
 // Overlap reports whether both lists have a URL in common.
 func Overlap(as, bs []string) bool { return len(Without(as, bs)) < len(as) }
+
+// ShareHost reports whether a URL in as has the host of a URL in bs.
+func ShareHost(as, bs []string) bool {
+	for _, a := range parseValid(as) {
+		if slices.ContainsFunc(parseValid(bs), func(b URL) bool { return sameHost(a, b) }) {
+			return true
+		}
+	}
+	return false
+}

@@ -136,7 +136,8 @@ var (
 		"raise Config.ReadWithin if writes may take that long")
 	ErrOneWay = declare("OneWay", Person,
 		"one-way connection",
-		"check its --listen-peer-urls, firewall and certificate, the leader's proxy settings (NO_PROXY), "+
+		"check that its peer URL has an address that the leader can reach (if it is wrong, call Abort with it); "+
+			"check its --listen-peer-urls, firewall and certificate, the leader's proxy settings (NO_PROXY), "+
 			"and whether the link is saturated, then restart its etcd")
 	ErrCorrupt = declare("Corrupt", Person,
 		"CORRUPT alarm",

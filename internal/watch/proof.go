@@ -80,6 +80,7 @@ func (w *Server) identifiedRead(ctx context.Context, url string, t cluster.Targe
 		return nil
 	}
 	p.Took = time.Since(p.Asked)
+	w.checkedAt = time.Now()
 	if p.Way != "hook" {
 		soon, stop := context.WithTimeout(ctx, w.requestLimit())
 		defer stop()

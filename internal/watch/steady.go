@@ -57,6 +57,9 @@ func (w *Server) findSlowRead(ctx context.Context, period time.Duration) (time.D
 		sentAt := time.Now()
 		_, err := w.timedRead(ctx, *w.target.Load())
 		took := time.Since(sentAt)
+		if err == nil {
+			w.checkedAt = time.Now()
+		}
 		// The first read only waits for the end of a freeze or backlog.
 		mayBeSlow := i == 0 && err == nil
 		if took > w.readWithin && !mayBeSlow {

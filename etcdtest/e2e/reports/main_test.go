@@ -1,0 +1,9 @@
+package reports_test
+
+import (
+	"testing"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+)
+
+func TestMain(m *testing.M) { kit.Main(m) }

@@ -1,0 +1,12 @@
+// Package resolver gives the library access to the name resolution of a cluster.Client, which is
+// no part of the exported API.
+package resolver
+
+import "context"
+
+// Lookup returns the IP addresses of a host name.
+type Lookup func(ctx context.Context, host string) (addresses []string, err error)
+
+// Of returns the Lookup in a cluster.Reach; nil if that client may resolve names in its own way, as a
+// tunnel or an in-memory cluster does. Package cluster sets it.
+var Of func(reach any) Lookup

@@ -1,0 +1,64 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/internal/watch"
+)
+
+// usualStart is how long a healthy server may need until it serves its first read.
+const usualStart = 10 * time.Second
+
+// progressText describes p for an event. During a normal start it omits the failed requests, because a server
+// opens its ports one after another.
+func progressText(p cluster.Progress) string {
+	hasFault := p.Failed > 0 || p.Restarts > 0 || !classify.UsualAtStart(p.ReadError) || !classify.UsualAtStart(p.PortError)
+	if p.Elapsed >= usualStart || !p.ReadAt.IsZero() || hasFault {
+		return p.String()
+	}
+	switch p.Phase {
+	case cluster.NotStarted, cluster.Unreachable, cluster.OurWay:
+		return "no response yet"
+	case cluster.Answering, cluster.PeerCut:
+		return "etcd is running; waiting for its first read"
+	}
+	return p.String()
+}
+
+const loadAndLink = "the write load and the bandwidth of the link to the leader"
+
+// courseHints are the hints at a deadline for a catch-up that more time may never complete.
+var courseHints = map[watch.Course]string{
+	watch.LagUnknown:       "its lag is unknown: check " + loadAndLink,
+	watch.LagPersists:      "it is not gaining on the leader: check its disk, " + loadAndLink,
+	watch.FirstSnapshot:    "a snapshot is still in transit: check " + loadAndLink + ", and that the deadline covers the transfer",
+	watch.SnapshotRepeated: "it needs more than one snapshot: check " + loadAndLink,
+}
+
+// adviseOnCatchUp names the write load and the link if the deadline has ended a catch-up, unless the lag was falling.
+func (r *reporter) adviseOnCatchUp(err error) error {
+	var stall *cluster.StallError
+	watchedWholeWait := r.server != nil && !r.goal.Stepping()
+	if !watchedWholeWait || !errors.Is(err, context.DeadlineExceeded) || !errors.As(err, &stall) {
+		return err
+	}
+	p, course := stall.Progress, r.server.Course()
+	catchesUp := oneOf(p.Phase, cluster.Answering, cluster.CatchingUp, cluster.Fetching, cluster.NoContact)
+	justStarted := course == watch.LagUnknown && p.Elapsed < usualStart
+	if !catchesUp || justStarted || course == watch.LagFalls {
+		return err
+	}
+	causeKnown := p.LagGrowth > 0 || p.Restarts > 1 || classify.Advice(p.ReadError) != ""
+	switch hint := reason.Hint(err); {
+	case hint == reason.Hint(context.DeadlineExceeded):
+		return reason.WithHint(err, courseHints[course])
+	case hint == stall.Advice() && !causeKnown:
+		return reason.WithHint(err, courseHints[course]+"; also "+hint)
+	}
+	return err
+}
