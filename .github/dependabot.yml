@@ -8,7 +8,7 @@ updates:
     open-pull-requests-limit: 0
 
   - package-ecosystem: gomod
-    directories: ["/examples", "/etcdtest/e2e"]
+    directories: ["/examples", "/examples/operator", "/etcdtest/e2e"]
     schedule:
       interval: monthly
     ignore:

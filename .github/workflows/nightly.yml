@@ -67,7 +67,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        module: [".", etcdtest, examples, manifest/podpatch]
+        module: [".", etcdtest, examples, examples/operator, manifest/podpatch]
     env:
       GOWORK: "off" # checks the versions that each module requires, which users get
     steps:

@@ -6,7 +6,8 @@
 // and RemoveStep, which check the quorum again. [MayStop] is the check for a rolling restart.
 //
 // [Controller] needs access to each member's disk and process. [PodController] is for an operator
-// without that access, such as the operator of a StatefulSet. docs/controllers.md explains both.
+// without that access, such as the operator of a StatefulSet. docs/controllers.md explains both,
+// and examples/operator runs PodController on Kubernetes.
 //
 // The controller starts only desired members. Keep the server of an unwanted member running until
 // Reconcile returns 0, because the quorum may need it. Then delete its pod or machine.

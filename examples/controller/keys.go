@@ -20,7 +20,7 @@ type Key struct {
 	InitialCluster      string
 }
 
-// KeyStore holds one [Key] per member name.
+// KeyStore holds one [Key] per member name. It must store all fields, because a key that differs is saved again at each pass.
 type KeyStore interface {
 	// List returns the current keys. It must bypass caches.
 	List(context.Context) ([]Key, error)

@@ -27,6 +27,7 @@ type PodController struct {
 	Dead func(ctx context.Context, m Member, outOfContact time.Duration) bool
 	// Discard deletes the storage and the pod of a member after its removal is confirmed. It must be safe to
 	// call twice. If Discard is nil, the storage is kept, and a join on it stalls until a person deletes it.
+	// It may instead mark the storage, if the caller deletes that before the next add, as examples/operator does.
 	Discard func(context.Context, Member) error
 	Status  PodStatus
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -123,7 +124,9 @@ func TestInstallableModulesHaveNoReplaceDirective(t *testing.T) {
 		if err != nil || d.Name() != "go.mod" {
 			return err
 		}
-		outside := strings.HasPrefix(path, filepath.Join(repo, "bench")) || strings.HasPrefix(path, filepath.Join(repo, "manifest", "podpatch"))
+		outside := slices.ContainsFunc([]string{"bench", "examples/operator", "manifest/podpatch"}, func(dir string) bool {
+			return strings.HasPrefix(path, filepath.Join(repo, dir))
+		})
 		out, err := exec.CommandContext(t.Context(), "go", "mod", "edit", "-json", path).Output()
 		require.NoError(t, err)
 		var mod struct{ Replace []any }

@@ -73,6 +73,19 @@ func TestExamplesBuildWithLibraryVersionInTheirGoMod(t *testing.T) {
 	require.NoError(t, err, pinAdvice)
 }
 
+// The copy is not compiled, because Kubernetes' packages would take minutes with this user's flags.
+func TestCopyOfOperatorFindsAllItsImports(t *testing.T) {
+	needsInstallSwitch(t)
+	u := newUser(t)
+	origin := u.clone("HEAD")
+	u.run("sh", "-c", `cp "$0"/examples/operator/*.go "$0"/examples/operator/go.* .`, origin.dir)
+	_, section, _ := strings.Cut(origin.read("examples/operator/README.md"), "## Copy the code")
+	commands := regexp.MustCompile("(?s)```sh\n(.*?)```").FindStringSubmatch(section)
+	require.NotNil(t, commands)
+	_, err := u.fromGit(origin).try("sh", "-ec", commands[1]+"go list -deps -test")
+	require.NoError(t, err, pinAdvice)
+}
+
 func TestReleaseScriptTagsInstallableModules(t *testing.T) {
 	needsInstallSwitch(t)
 	const version = "v0.999.0"

@@ -36,6 +36,14 @@ func TestPublicPackagesHaveNoForbiddenDependencies(t *testing.T) {
 	}
 }
 
+func TestWorkspaceRequiresNoKubernetesClient(t *testing.T) {
+	for _, module := range []string{".", "etcdtest", "etcdtest/e2e", "examples"} {
+		text, err := os.ReadFile(filepath.Join(repository(t), module, "go.mod"))
+		require.NoError(t, err)
+		assert.NotRegexp(t, `k8s\.io/(api|client-go)`, string(text), module)
+	}
+}
+
 func TestParsersOfManifestDependOnNoOtherPartOfLibrary(t *testing.T) {
 	const prefix = modulePrefix + "manifest/internal/"
 	parsers := []string{"fspath", "textfile", "yamltext", "kubelet", "systemd"}

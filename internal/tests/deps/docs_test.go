@@ -90,7 +90,7 @@ func TestDocsLinkToExistingFilesAndExportedNames(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)#: ]+)[^): ]*\)`)
 	name := regexp.MustCompile("`(\\w+)\\.([A-Z]\\w*)")
 	links, names := 0, 0
-	for _, page := range append(pages, filepath.Join(root, "README.md"), filepath.Join(root, "CONTRIBUTING.md")) {
+	for _, page := range append(pages, filepath.Join(root, "README.md"), filepath.Join(root, "CONTRIBUTING.md"), filepath.Join(root, "examples", "operator", "README.md")) {
 		text, err := os.ReadFile(page)
 		require.NoError(t, err)
 		for _, m := range link.FindAllSubmatch(text, -1) {

@@ -1,0 +1,35 @@
+#!/bin/sh
+# Creates the two Secrets, with certificates for one year: sh certificates.sh NAMESPACE
+# The authority is kept in ./tls, so a second run renews the certificates.
+set -eu
+namespace=${1:?usage: sh certificates.sh NAMESPACE}
+umask 077
+mkdir -p tls
+
+new_key() { openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "tls/$1.key"; }
+
+# issue NAME EXTENSION...
+issue() {
+	name=$1
+	shift
+	printf '%s\n' "$@" >"tls/$name.ext"
+	new_key "$name"
+	openssl req -new -key "tls/$name.key" -subj "/CN=$name" |
+		openssl x509 -req -CA tls/ca.crt -CAkey tls/ca.key -CAcreateserial -days 365 -extfile "tls/$name.ext" -out "tls/$name.crt"
+	kubectl -n "$namespace" create secret generic "$name-tls" --dry-run=client -o yaml \
+		--from-file=tls/ca.crt --from-file="tls.crt=tls/$name.crt" --from-file="tls.key=tls/$name.key" |
+		kubectl apply --server-side -f -
+}
+
+existing=$(kubectl -n "$namespace" get secret etcd-member-tls --ignore-not-found -o 'go-template={{index .data "ca.crt" | base64decode}}')
+if [ -n "$existing" ] && [ "$existing" != "$(cat tls/ca.crt 2>/dev/null)" ]; then
+	echo "The Secret etcd-member-tls has another authority than ./tls, so running members would reject the new certificates." >&2
+	echo "Secrets not changed. Next: run this script in the folder of its first run." >&2
+	exit 1
+fi
+if [ ! -e tls/ca.crt ]; then
+	new_key ca
+	openssl req -x509 -key tls/ca.key -subj /CN=etcd-ca -days 3650 -out tls/ca.crt
+fi
+issue etcd-member extendedKeyUsage=serverAuth,clientAuth "subjectAltName=DNS:*.etcd.$namespace.svc,DNS:*.etcd.$namespace.svc.cluster.local"
+issue etcd-operator extendedKeyUsage=clientAuth

@@ -1,0 +1,47 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/examples/controller"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// reconcileMembers makes one pass of PodController, and returns its state for the next pass.
+func (o *operator) reconcileMembers(ctx context.Context, w *world, etcd cluster.Client, p plan, state controller.PodStatus) (controller.PodStatus, error) {
+	c := controller.PodController{
+		Etcd:   etcd,
+		Keys:   keyStore{o, w.input},
+		Status: state,
+		Config: func(m controller.Member) member.Config {
+			return member.Config{
+				MetricsURL:    o.names(m.Name).metricsURL(),
+				ServerVersion: w.input.version,
+				Logger:        slog.Default(),
+				MayAdd:        func(context.Context, cluster.Member) error { return checkPlanned(p, m) },
+			}
+		},
+		Dead: func(_ context.Context, m controller.Member, outOfContact time.Duration) bool {
+			return mayReplace(w.input, w.slotOf(m.Name), outOfContact)
+		},
+		Discard: func(ctx context.Context, m controller.Member) error { return o.retireClaim(ctx, w.slotOf(m.Name)) },
+	}
+	desired := w.desired()
+	if p.action == keepMembers {
+		desired = w.filter(slot.listed)
+	}
+	_, err := c.Reconcile(ctx, membersOf(desired))
+	return c.Status, err
+}
+
+// checkPlanned prevents an add for an unprepared pod. PodController reads the cluster again, so it can choose another step than the plan.
+func checkPlanned(p plan, m controller.Member) error {
+	if p.target != m.Name {
+		return fmt.Errorf("the cluster changed during this pass, so a later pass adds %s", m.Name)
+	}
+	return nil
+}

@@ -1,0 +1,298 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/examples/controller"
+)
+
+// A plan is the next action, with the reason and message for the status. The zero plan means that a rule does not apply.
+type plan struct {
+	action  action
+	target  string // the name of a pod
+	reason  reason
+	message string
+}
+
+type action string
+
+const (
+	wait          action = "wait"
+	scale         action = "set the replicas"
+	found         action = "write the founder's key"
+	restoreKey    action = "write a sealed key"
+	rewriteKey    action = "rewrite the key"
+	retireKey     action = "delete the key"
+	markTemplate  action = "annotate the pod template"
+	deletePod     action = "delete the pod"
+	discardClaim  action = "delete the claim"
+	changeMembers action = "change the members" // one pass of PodController, which may add only the target
+	keepMembers   action = "keep the members"   // one pass of PodController with the listed members as the desired ones
+)
+
+func newPlan(a action, target string, r reason, format string, args ...any) plan {
+	return plan{action: a, target: target, reason: r, message: fmt.Sprintf(format, args...)}
+}
+
+// decide returns the plan of the first rule that applies.
+func decide(w *world) plan {
+	rules := []func(*world) plan{
+		refuseInvalidInput, spreadSettings, replaceIdlePod, restoreKeys, setReplicas, foundCluster,
+		awaitQuorum, retireRestoredKeys, addMember, convergeMembers, awaitPods, updatePod,
+	}
+	for _, rule := range rules {
+		if p := rule(w); p != (plan{}) {
+			return p
+		}
+	}
+	return newPlan(changeMembers, "", reasonDone, "all members are voters, ready and up to date")
+}
+
+func refuseInvalidInput(w *world) plan {
+	if w.inputErr == nil {
+		return plan{}
+	}
+	return newPlan(wait, "", reasonInvalidInput, "%v. Cluster not changed. Next: correct that object", w.inputErr)
+}
+
+// spreadSettings changes the template after the keys, so each pod of the new template reads the new
+// settings. It needs no quorum, because the earlier settings may prevent one.
+func spreadSettings(w *world) plan {
+	for _, s := range w.withKeys() {
+		if file, err := w.input.render(s.names, s.key); err != nil || file != s.file {
+			return newPlan(rewriteKey, s.name, reasonUpdating, "the key of %s gets the current settings", s.name)
+		}
+	}
+	if w.settingsDigest != w.input.settingsDigest() {
+		return newPlan(markTemplate, "", reasonUpdating, "the settings have changed")
+	}
+	if !w.setObserved {
+		return newPlan(wait, "", reasonUpdating, "Kubernetes has yet to process the last change of the StatefulSet")
+	}
+	return plan{}
+}
+
+// replaceIdlePod lets a corrected template reach a pod that cannot start. It spares the other
+// members while the current template may be the faulty one.
+func replaceIdlePod(w *world) plan {
+	templateUnproven := slices.ContainsFunc(w.withKeys(), func(s slot) bool { return s.pod.idle() && !s.pod.outdated })
+	for _, s := range w.slots {
+		spared := templateUnproven && s.key.exists()
+		if s.pod.outdated && s.pod.idle() && !spared {
+			return newPlan(deletePod, s.name, reasonUpdating, "the outdated pod %s has no running etcd and is replaced", s.name)
+		}
+	}
+	return plan{}
+}
+
+// restoreKeys starts the members on kept claims. It needs no quorum, because a sealed key starts only an intact member.
+func restoreKeys(w *world) plan {
+	for _, s := range w.slots {
+		if s.claim.state == memberData && !s.key.exists() {
+			return newPlan(restoreKey, s.name, reasonStarting, "%s starts on the kept claim %s", s.name, s.claimName())
+		}
+	}
+	return plan{}
+}
+
+func setReplicas(w *world) plan {
+	if neededReplicas(w) == w.replicas {
+		return plan{}
+	}
+	return newPlan(scale, "", reasonScaling, "the number of pods changes from %d to %d", w.replicas, neededReplicas(w))
+}
+
+// neededReplicas creates a pod before its member is added, and keeps it until the removal is confirmed.
+func neededReplicas(w *world) int {
+	if len(w.withKeys()) == 0 {
+		return max(w.replicas, 1)
+	}
+	needed := w.input.size
+	for ordinal, s := range w.slots {
+		if s.key.exists() || s.listed() {
+			needed = max(needed, ordinal+1)
+		}
+	}
+	if !w.hasQuorum() {
+		return max(needed, w.replicas)
+	}
+	return needed
+}
+
+// foundCluster accepts only one claim: the new claim that the StatefulSet has created for its first pod.
+func foundCluster(w *world) plan {
+	if len(w.withKeys()) > 0 {
+		return plan{}
+	}
+	first := w.slots[0]
+	kept := w.filter(func(s slot) bool {
+		return s.claim.state == removedData || s.claim.state != claimMissing && s.name != first.name
+	})
+	switch {
+	case w.clusterID != 0:
+		return newPlan(wait, "", reasonBlocked, "cluster %s has lost all keys and claims. No cluster was founded. "+
+			"Next: restore the claims, or uninstall and install again for an empty cluster", w.clusterID)
+	case len(kept) > 0:
+		return newPlan(wait, "", reasonBlocked, "claims of an earlier cluster exist: %s. No cluster was founded. "+
+			"Next: restore the claims of its members; for an empty cluster, uninstall, delete all claims and install again", claimNames(kept))
+	}
+	return cmp.Or(preparePod(first, wait, reasonStarting), newPlan(found, first.name, reasonStarting, "%s founds the cluster", first.name))
+}
+
+// preparePod applies until the pod waits for its key on a new claim, and has its DNS record. A server
+// that starts earlier exits, and the kubelet delays each further start.
+func preparePod(s slot, whileWaiting action, r reason) plan {
+	podExists := s.pod.phase != podMissing && s.pod.phase != podTerminating
+	hadKey := s.pod.phase == podStopped || s.pod.phase == podRunning || s.pod.phase == podReady
+	switch {
+	case s.claim.state == claimTerminating && podExists:
+		return newPlan(deletePod, s.name, r, "the pod %s is replaced, which releases its deleted claim", s.name)
+	case hadKey:
+		return newPlan(deletePod, s.name, r, "the pod %s has run an earlier member and is replaced", s.name)
+	case s.pod.phase != podWaiting || s.claim.state != claimNew:
+		return newPlan(whileWaiting, "", r, "the pod %s %s. Next: if this lasts, describe the pod and the claim %s", s.name, s.pod.phase, s.claimName())
+	case !s.pod.inDNS:
+		return newPlan(whileWaiting, "", r, "waiting for the DNS record of %s. Next: if this lasts, check the Service %s", s.host(), setName)
+	}
+	return plan{}
+}
+
+func awaitQuorum(w *world) plan {
+	if w.hasQuorum() {
+		return plan{}
+	}
+	r := reasonUnavailable
+	if w.slots[0].key.Token != "" {
+		r = reasonStarting
+	}
+	causes := []string{w.etcdErr.Error()}
+	for _, s := range w.withKeys() {
+		causes = append(causes, fmt.Sprintf("the pod %s %s", s.name, s.pod.phase))
+	}
+	return newPlan(wait, "", r, "%s. Members and storage are kept. Next: if this lasts, read the logs of the pods", strings.Join(causes, "; "))
+}
+
+// retireRestoredKeys handles a kept claim whose member turns out to be removed. PodController retires only keys with an ID.
+func retireRestoredKeys(w *world) plan {
+	for _, s := range w.withKeys() {
+		if s.key.MemberID == 0 && !s.listed() {
+			return newPlan(retireKey, s.name, reasonScaling, "the kept claim %s belongs to no member", s.claimName())
+		}
+	}
+	return plan{}
+}
+
+// addMember applies if the next change of the member list is an add.
+func addMember(w *world) plan {
+	next := nextStep(w)
+	s := w.slotOf(next.New.Name)
+	switch {
+	case next.Action != controller.Add:
+		return plan{}
+	case s.key.exists():
+		return newPlan(keepMembers, "", reasonScaling, "confirming the removal of %s", s.name)
+	case s.claim.state == removedData && w.input.discard:
+		return newPlan(discardClaim, s.name, reasonScaling, "the claim %s of a removed member is discarded", s.claimName())
+	case s.claim.state == removedData:
+		kept := slices.DeleteFunc(slices.Clone(w.desired()), func(s slot) bool { return s.claim.state != removedData })
+		return newPlan(keepMembers, "", reasonBlocked, "%s cannot join on the data of a removed member. No member was added. "+
+			"Next: set discard to \"true\", or run: kubectl -n %s delete pvc %s", s.name, s.namespace, claimNames(kept))
+	}
+	return cmp.Or(preparePod(s, keepMembers, reasonScaling), newPlan(changeMembers, s.name, reasonScaling, "adding %s as a learner", s.name))
+}
+
+// nextStep predicts the step of PodController.
+func nextStep(w *world) controller.Step {
+	joining := slices.ContainsFunc(w.desired(), func(s slot) bool { return s.entry.Learner })
+	voterDown := len(w.etcd.VotersInContact()) < len(w.etcd.Voters())
+	return controller.Next(w.etcd, membersOf(w.desired()), joining || voterDown)
+}
+
+// convergeMembers applies until the desired members are the only voters. PodController chooses the change, and this rule describes it.
+func convergeMembers(w *world) plan {
+	if old, listed := w.etcd.ByID(nextStep(w).Old); listed {
+		return newPlan(changeMembers, "", reasonScaling, "removing %s", old.Member)
+	}
+	for _, s := range w.desired() {
+		if s.entry.Voting() && !w.etcd.InContact(s.entry) {
+			return newPlan(changeMembers, "", reasonDegraded, "%s is out of contact, and its pod %s. Updates and joins wait. %s", s.name, s.pod.phase, outlook(w, s))
+		}
+	}
+	for _, s := range w.desired() {
+		if s.entry.Learner {
+			return newPlan(changeMembers, "", reasonScaling, "%s is a learner, and its pod %s. Next: if this lasts, read the pod's log", s.name, s.pod.phase)
+		}
+	}
+	if len(w.withKeys()) > w.input.size {
+		return newPlan(changeMembers, "", reasonScaling, "confirming a removal")
+	}
+	return plan{}
+}
+
+// awaitPods delays updates for the causes that etcd cannot report.
+func awaitPods(w *world) plan {
+	for _, s := range w.desired() {
+		switch {
+		case s.pod.phase == podTerminating:
+			return newPlan(changeMembers, "", reasonDegraded, "the pod %s is terminating. Updates wait", s.name)
+		case s.claim.state == claimTerminating:
+			return newPlan(changeMembers, "", reasonBlocked, "the claim %s is deleted, so %s loses its data when its pod is deleted. Updates wait. "+
+				"Next: make sure that three or more voters are ready, then delete that pod", s.claimName(), s.name)
+		case !w.serves(s) || s.key.MemberID != s.entry.ID:
+			return newPlan(changeMembers, "", reasonStarting, "waiting for the probes of %s. Next: if this lasts, describe the pod, and list etcd's alarms", s.name)
+		}
+	}
+	return plan{}
+}
+
+func outlook(w *world, s slot) string {
+	if mayReplace(w.input, s, w.input.replaceAfter) {
+		return fmt.Sprintf("It is replaced after %s without contact", w.input.replaceAfter)
+	}
+	return fmt.Sprintf("Next: if this lasts, read the pod's log; if its data is lost, delete the claim %s and then the pod", s.claimName())
+}
+
+// mayReplace reports whether to remove a voter that is out of contact. Without the opt-in, its claim must be
+// lost already. Otherwise the removal would prevent its return, and its successor would have no volume.
+func mayReplace(in input, s slot, outOfContact time.Duration) bool {
+	volumeAvailable := in.discard || s.claim.state != memberData
+	return outOfContact >= in.replaceAfter && s.pod.phase != podReady && volumeAvailable
+}
+
+// updatePod restarts one outdated pod. It chooses the leader last, so that the leadership moves once.
+func updatePod(w *world) plan {
+	outdated := w.filter(func(s slot) bool { return s.listed() && s.pod.outdated })
+	if len(outdated) == 0 {
+		return plan{}
+	}
+	follower := slices.IndexFunc(outdated, func(s slot) bool { return s.entry.ID != w.etcd.Leader })
+	s := outdated[max(follower, 0)]
+	switch err := controller.MayStop(w.etcd); {
+	case err == nil:
+		return newPlan(deletePod, s.name, reasonUpdating, "the outdated pod %s is replaced", s.name)
+	case w.input.size < 3:
+		return newPlan(changeMembers, "", reasonBlocked, "the pod %s is outdated, but the quorum needs it. It keeps running. "+
+			"Next: raise the size to 3, or delete the pod and accept an outage", s.name)
+	default:
+		return newPlan(changeMembers, "", reasonDegraded, "the update of %s waits: %v", s.name, err)
+	}
+}
+
+func membersOf(slots []slot) (members []controller.Member) {
+	for _, s := range slots {
+		members = append(members, s.member())
+	}
+	return members
+}
+
+func claimNames(slots []slot) string {
+	var claims []string
+	for _, s := range slots {
+		claims = append(claims, s.claimName())
+	}
+	return strings.Join(claims, " ")
+}

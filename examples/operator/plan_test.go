@@ -1,0 +1,205 @@
+package main
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// A scene begins as a healthy cluster whose leader is etcd-0. The ID of a member is its ordinal plus one.
+type scene struct {
+	*world
+	t    *testing.T
+	fake *clustertest.Cluster // nil before the founding
+}
+
+func newScene(t *testing.T, voters int) *scene {
+	s := &scene{t: t, world: &world{setObserved: true, input: input{replaceAfter: time.Minute, version: version.MustParse("3.7.5")}}}
+	for i := range s.slots {
+		s.slots[i].names = namesOf("db", i)
+	}
+	s.resize(max(voters, 1))
+	var peerURLs []string
+	for i := range voters {
+		k := restartKey(s.slots[i].names)
+		k.ClusterID, k.MemberID = clustertest.ClusterID, cluster.ID(i+1)
+		s.setKey(i, k)
+		s.slots[i].pod.phase, s.slots[i].claim.state = podReady, memberData
+		peerURLs = append(peerURLs, k.PeerURL)
+	}
+	if voters > 0 {
+		s.fake = clustertest.NewInstant(peerURLs...)
+	}
+	return s
+}
+
+// resize also creates the missing pods and claims.
+func (s *scene) resize(size int) {
+	s.input.size = size
+	for ; s.replicas < size; s.replicas++ {
+		s.slots[s.replicas].pod = pod{phase: podWaiting, inDNS: true}
+		s.slots[s.replicas].claim.state = claimNew
+	}
+}
+
+func (s *scene) setKey(ordinal int, k key) {
+	file, err := s.input.render(s.slots[ordinal].names, k)
+	require.NoError(s.t, err)
+	s.slots[ordinal].key, s.slots[ordinal].file = k, file
+}
+
+func (s *scene) read() *world {
+	s.etcdErr = errors.New("no etcd server runs")
+	if s.fake != nil {
+		s.etcdErr = s.readEtcd(s.t.Context(), s.fake)
+	}
+	return s.world
+}
+
+type change func(*scene)
+
+func size(n int) change                  { return func(s *scene) { s.resize(n) } }
+func replicas(n int) change              { return func(s *scene) { s.replicas = n } }
+func podIs(i int, phase podPhase) change { return func(s *scene) { s.slots[i].pod.phase = phase } }
+func claimIs(i int, state claimState) change {
+	return func(s *scene) { s.slots[i].claim.state = state }
+}
+func outdated(i int) change    { return func(s *scene) { s.slots[i].pod.outdated = true } }
+func notInDNS(i int) change    { return func(s *scene) { s.slots[i].pod.inDNS = false } }
+func removed(i int) change     { return func(s *scene) { s.fake.Removed(cluster.ID(i + 1)) } }
+func keyLost(i int) change     { return func(s *scene) { s.slots[i].key = key{} } }
+func keyRestored(i int) change { return func(s *scene) { s.setKey(i, restartKey(s.slots[i].names)) } }
+func discard(s *scene)         { s.input.discard = true }
+func invalid(s *scene)         { s.inputErr = errors.New("size is 0") }
+func otherClusterID(s *scene)  { s.clusterID = clustertest.ClusterID + 1 }
+func newSettings(s *scene)     { s.input.settings = map[string]string{"log-level": "warn"} }
+func unobserved(s *scene)      { s.setObserved = false }
+func alarm(s *scene)           { s.fake.SetAlarm(1, "NOSPACE") }
+func learner(s *scene) {
+	s.fake.AddRaw(cluster.Member{PeerURLs: []string{s.slots[1].peerURL()}, Learner: true})
+}
+
+func down(i int) change {
+	return func(s *scene) {
+		s.fake.Kill(cluster.ID(i + 1))
+		s.slots[i].pod.phase = podStopped
+		time.Sleep(time.Minute)
+	}
+}
+
+func TestDecideChoosesSafeNextAction(t *testing.T) {
+	type with = []change
+	for name, tc := range map[string]struct {
+		voters  int
+		changes with
+		want    plan // with a part of the message
+	}{
+		"healthy":       {3, nil, plan{changeMembers, "", reasonDone, ""}},
+		"invalid input": {3, with{invalid, outdated(1), keyLost(2), size(0)}, plan{wait, "", reasonInvalidInput, "size is 0"}},
+		"other cluster": {3, with{otherClusterID, size(1)}, plan{wait, "", reasonUnavailable, "responds instead of"}},
+
+		"installation":                        {0, nil, plan{found, "etcd-0", reasonStarting, ""}},
+		"installation before DNS":             {0, with{notInDNS(0)}, plan{wait, "", reasonStarting, "DNS"}},
+		"installation without a volume":       {0, with{podIs(0, podPending)}, plan{wait, "", reasonStarting, "volume"}},
+		"reinstallation":                      {0, with{claimIs(0, memberData)}, plan{restoreKey, "etcd-0", reasonStarting, ""}},
+		"reinstallation without first claim":  {0, with{claimIs(2, memberData)}, plan{restoreKey, "etcd-2", reasonStarting, ""}},
+		"reinstallation with a smaller size":  {0, with{keyRestored(2)}, plan{scale, "", reasonScaling, "1 to 3"}},
+		"reinstallation over a removed claim": {0, with{discard, claimIs(1, removedData)}, plan{wait, "", reasonBlocked, "data-etcd-1"}},
+		"all keys and claims lost":            {0, with{otherClusterID}, plan{wait, "", reasonBlocked, "No cluster was founded"}},
+		"restored key of a removed member":    {3, with{removed(2), keyRestored(2)}, plan{retireKey, "etcd-2", reasonScaling, ""}},
+		"lost key without a quorum":           {3, with{down(1), down(2), keyLost(2)}, plan{restoreKey, "etcd-2", reasonStarting, ""}},
+
+		"scale-up without pods":      {1, with{size(3), replicas(1)}, plan{scale, "", reasonScaling, "1 to 3"}},
+		"scale-up before DNS":        {1, with{size(3), notInDNS(1)}, plan{keepMembers, "", reasonScaling, "DNS"}},
+		"scale-up":                   {1, with{size(3)}, plan{changeMembers, "etcd-1", reasonScaling, ""}},
+		"scale-up with a learner":    {1, with{size(3), learner}, plan{changeMembers, "", reasonScaling, "etcd-1 is a learner"}},
+		"scale-up on a used pod":     {1, with{size(3), podIs(1, podStopped)}, plan{deletePod, "etcd-1", reasonScaling, ""}},
+		"scale-up on deleted claim":  {1, with{size(3), claimIs(1, claimTerminating)}, plan{deletePod, "etcd-1", reasonScaling, ""}},
+		"scale-up on kept claims":    {1, with{size(3), claimIs(1, removedData), claimIs(2, removedData)}, plan{keepMembers, "", reasonBlocked, "data-etcd-1 data-etcd-2"}},
+		"discard":                    {1, with{size(3), claimIs(1, removedData), discard}, plan{discardClaim, "etcd-1", reasonScaling, ""}},
+		"discard without a quorum":   {2, with{size(3), claimIs(2, removedData), discard, down(1)}, plan{wait, "", reasonUnavailable, "etcd-1 has no running etcd"}},
+		"discard with a voter down":  {3, with{size(4), claimIs(3, removedData), discard, down(1)}, plan{changeMembers, "", reasonDegraded, "replaced after 1m"}},
+		"discard before its use":     {1, with{claimIs(1, removedData), discard}, plan{changeMembers, "", reasonDone, ""}},
+		"discard of a listed member": {3, with{claimIs(1, removedData), discard}, plan{changeMembers, "", reasonDone, ""}},
+		"unconfirmed removal":        {3, with{removed(1), claimIs(1, removedData), discard}, plan{keepMembers, "", reasonScaling, "confirming"}},
+
+		"scale-down":                  {3, with{size(1)}, plan{changeMembers, "", reasonScaling, "removing"}},
+		"scale-down with a key left":  {3, with{size(2), removed(2)}, plan{changeMembers, "", reasonScaling, "confirming"}},
+		"scale-down after removals":   {1, with{replicas(3)}, plan{scale, "", reasonScaling, "3 to 1"}},
+		"scale-down without a quorum": {2, with{replicas(3), down(1)}, plan{wait, "", reasonUnavailable, ""}},
+		"replicas lowered by a user":  {3, with{replicas(1), down(1), down(2)}, plan{scale, "", reasonScaling, "1 to 3"}},
+
+		"new settings without a quorum":  {2, with{newSettings, down(1)}, plan{rewriteKey, "etcd-0", reasonUpdating, ""}},
+		"new settings in all keys":       {1, with{newSettings, keyRestored(0)}, plan{markTemplate, "", reasonUpdating, ""}},
+		"update with an old revision":    {3, with{outdated(1), unobserved}, plan{wait, "", reasonUpdating, ""}},
+		"update of a follower":           {3, with{outdated(0), outdated(2)}, plan{deletePod, "etcd-2", reasonUpdating, ""}},
+		"update of the leader":           {3, with{outdated(0)}, plan{deletePod, "etcd-0", reasonUpdating, ""}},
+		"update with a voter down":       {3, with{outdated(2), down(1)}, plan{changeMembers, "", reasonDegraded, "delete the claim data-etcd-1"}},
+		"update with a terminating pod":  {3, with{outdated(2), podIs(1, podTerminating)}, plan{changeMembers, "", reasonDegraded, "terminating"}},
+		"update with an unready pod":     {3, with{outdated(2), podIs(1, podRunning)}, plan{changeMembers, "", reasonStarting, "etcd-1"}},
+		"update with a deleted claim":    {3, with{outdated(2), claimIs(2, claimTerminating)}, plan{changeMembers, "", reasonBlocked, "loses its data"}},
+		"update with an alarm":           {3, with{outdated(2), alarm}, plan{changeMembers, "", reasonDegraded, "etcd-2 waits"}},
+		"update of two voters":           {2, with{outdated(1)}, plan{changeMembers, "", reasonBlocked, "quorum needs it"}},
+		"update of the stopped pod":      {3, with{outdated(1), outdated(2), down(2)}, plan{deletePod, "etcd-2", reasonUpdating, ""}},
+		"update to an unproven template": {3, with{down(1), outdated(2), down(2)}, plan{wait, "", reasonUnavailable, ""}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newScene(t, tc.voters)
+				for _, apply := range tc.changes {
+					apply(s)
+				}
+				got := decide(s.read())
+				assert.Contains(t, got.message, tc.want.message)
+				tc.want.message = got.message
+				assert.Equal(t, tc.want, got)
+			})
+		})
+	}
+}
+
+func TestVoterIsReplacedOnlyAfterTimeLimitAndIfItsSuccessorGetsVolume(t *testing.T) {
+	keep, optIn := input{replaceAfter: time.Minute}, input{replaceAfter: time.Minute, discard: true}
+	intact, lost := slot{claim: claim{state: memberData}}, slot{claim: claim{state: claimNew}}
+	assert.True(t, mayReplace(keep, lost, time.Minute))
+	assert.True(t, mayReplace(optIn, intact, time.Minute))
+	assert.False(t, mayReplace(keep, intact, time.Hour))
+	assert.False(t, mayReplace(optIn, lost, 59*time.Second))
+	assert.False(t, mayReplace(optIn, slot{pod: pod{phase: podReady}}, time.Hour))
+}
+
+// The operator has no Kubernetes client, so any request would panic.
+func TestClaimAndKeyAreKeptIfClusterChangesAfterDecision(t *testing.T) {
+	for _, a := range []action{discardClaim, retireKey} {
+		for _, since := range []change{learner, down(0)} {
+			synctest.Test(t, func(t *testing.T) {
+				s := newScene(t, 1)
+				w := s.read()
+				since(s)
+				assert.ErrorContains(t, new(operator).apply(t.Context(), w, s.fake, plan{action: a, target: "etcd-1"}), "Its claim is kept")
+			})
+		}
+	}
+}
+
+func TestStatusIsReadyOnlyWithQuorumAndReadyPod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		after := func(voters int, apply change) status {
+			s := newScene(t, voters)
+			apply(s)
+			return statusOf(s.read(), plan{}, memory{})
+		}
+		assert.Equal(t, "false", after(1, podIs(0, podRunning)).ready, "the founder may lack its seal")
+		assert.Equal(t, "false", after(2, down(1)).ready)
+		assert.Equal(t, "true", after(1, invalid).ready)
+		assert.Equal(t, []string{"https://etcd-0.etcd.db.svc:2379", "https://etcd-2.etcd.db.svc:2379"}, after(3, down(1)).endpoints)
+	})
+}
