@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The hosts have no network plugin, so their nodes stay NotReady and get no add-ons.
+// The hosts have no pod network, so their nodes stay NotReady and get no add-ons.
 const (
 	kubeadmNode = `apiVersion: kubeadm.k8s.io/v1beta4
 nodeRegistration: {imagePullPolicy: Never, ignorePreflightErrors: [SystemVerification]}
@@ -42,6 +42,11 @@ controlPlane: {certificateKey: ` + certificateKey + `, localAPIEndpoint: {advert
 // for join on the others.
 func (s *site) kubeadmHost() *host {
 	h := s.bareHost()
+	h.prepareKubeadm()
+	return h
+}
+
+func (h *host) prepareKubeadm() {
 	h.scheme = "https"
 	h.importImages("*")
 	h.write("/etc/default/kubelet", "FLAGS=--config=/var/lib/kubelet/config.yaml --kubeconfig=/etc/kubernetes/kubelet.conf --bootstrap-kubeconfig=/etc/kubernetes/bootstrap-kubelet.conf\n")
@@ -49,11 +54,10 @@ func (s *site) kubeadmHost() *host {
 	config := kubeadmJoin
 	if h.number == 1 {
 		config = strings.ReplaceAll(kubeadmInit, "$KUBERNETES", h.run("kubeadm version -o short")) + h.read("/etc/kubelet.yaml")
-		h.write(caFile, s.ca.cert)
-		h.write(caKeyFile, s.ca.key)
+		h.write(caFile, h.site.ca.cert)
+		h.write(caKeyFile, h.site.ca.key)
 	}
 	h.write("/etc/kubeadm.yaml", h.expand(config))
-	return h
 }
 
 // This is the end-to-end test of KEP-3614, on kubeadm with the adapter of bench/kubeadm.

@@ -14,7 +14,7 @@ import (
 
 var (
 	brief = flag.Bool("brief", false, "print only the logs of failed tests")
-	trial = flag.Bool("trial", false, "let TestTrial read commands from standard input")
+	trial = flag.Bool("trial", false, "let a trial read commands from standard input")
 
 	// debianRoot is the root file system that .ci/hosts has installed; "" if the tests are disabled.
 	debianRoot = os.Getenv("ETCDJOIN_HOSTS")
