@@ -3,8 +3,8 @@
 //	etcdjoin --endpoints http://10.0.0.1:2379 join node-2 http://10.0.0.2:2380 --unit etcd
 //
 // The subcommands in commands.go, init.go, remove.go and status.go call the library. rebuild.go and
-// archivecluster.go move data themselves, with the library's hooks. The other files
-// turn flags into a client (connect.go) and hooks (host.go), and events into output (output.go).
+// archivecluster.go move data themselves, with the library's hooks. The other files turn flags into
+// a client (connect.go) and hooks (host.go), and events into output (output.go).
 // README.md is the manual.
 package main
 

@@ -137,6 +137,12 @@ func TestRebuildRefusesBadInputBeforeAnyRequest(t *testing.T) {
 	})
 }
 
+func TestArchiveClusterRefusesSuccessorWithoutQuorum(t *testing.T) {
+	err := new(dataHost).checkSuccessor(t.Context(), cluster.Snapshot{ClusterID: 2, NoQuorum: true}, 1)
+	require.ErrorIs(t, err, cluster.ErrNoQuorum)
+	assert.Equal(t, exitRetry, exitCode(withState(err, nothingChanged)))
+}
+
 func TestRebuildWaitsForLockOfOtherRun(t *testing.T) {
 	dir, err := os.Open(t.TempDir())
 	require.NoError(t, err)

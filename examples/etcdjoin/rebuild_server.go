@@ -16,6 +16,7 @@ import (
 const (
 	// startTimeout exceeds the 5 minutes for which the kubelet can delay the restart of a pod.
 	startTimeout = 10 * time.Minute
+	noteInterval = 20 * time.Second
 	stopTimeout  = 3 * time.Minute
 	// unobservedStart is the time that etcd gets to load its data if its ports reject this command.
 	unobservedStart = time.Minute
@@ -46,8 +47,12 @@ func (r *rebuild) startAndAwait(ctx context.Context, purpose string, ready func(
 			return fmt.Errorf("start etcd: %w", err)
 		}
 	}
-	for {
+	for nextNote := began.Add(noteInterval); ; {
 		r.flushWarnings()
+		if time.Now().After(nextNote) {
+			nextNote = time.Now().Add(noteInterval)
+			r.out.note(member.Waiting, fmt.Sprintf("etcd has not responded for %s", time.Since(began).Round(time.Second)))
+		}
 		if r.paths.inUse() {
 			if done, err := ready(ctx); done || err != nil {
 				return err

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/etcdtools"
@@ -187,6 +188,23 @@ func (h *host) localRevision() int64 {
 	response, err := h.dial(h).Get(h.t.Context(), "key", clientv3.WithSerializable())
 	require.NoError(h.t, err)
 	return response.Header.Revision
+}
+
+func TestRebuildWithAlarmRefusesQuorumAndWarnsOfBlockedWrites(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 2)
+	survivor, lost := s.hosts[0], s.hosts[1]
+	s.retry(func(ctx context.Context) error {
+		_, err := pb.NewMaintenanceClient(s.dial(survivor).ActiveConnection()).Alarm(ctx,
+			&pb.AlarmRequest{Action: pb.AlarmRequest_ACTIVATE, MemberID: uint64(lost.data().MemberID), Alarm: pb.AlarmType_NOSPACE})
+		return err
+	})
+	survivor.expectRefusal(1, "has a quorum", survivor.rebuildArgs("--yes"))
+	lost.stop()
+	survivor.awaitNoLeader()
+	survivor.expect(0, "the source has an alarm", survivor.rebuildArgs("--yes"))
+	require.Contains(t, survivor.run("! etcdctl put key value"), "database space exceeded")
+	survivor.run("etcdctl alarm disarm; etcdctl put key value")
 }
 
 func TestRebuildWithLostLogNeedsOwnDatabaseAsSnapshot(t *testing.T) {
