@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/hook"
 	"github.com/etcdjoin/etcdjoin/internal/pace"
@@ -22,9 +21,8 @@ func (w *Server) Prove(ctx context.Context, o *decide.Observation, m cluster.See
 	if last.Way == "" { // the background read has no response yet, which is usual in a single Step
 		var err error
 		last, err = w.quickRead(ctx, t)
-		if classify.PortWaits(err) && !o.Progress.Phase.Answers() { // a Step ends before the background read times out
-			w.evidence.PortWaits = true
-			o.Progress = w.tracker.Observe(w.evidence)
+		if err != nil {
+			w.addFailedRead(&o.Progress, err)
 		}
 	}
 	// The read must use the URL at which identifiedRead checks the server's identity.

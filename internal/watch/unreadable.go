@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
 // loadsUnseen reports whether the server is still loading its data, although none of its ports responds to this
@@ -17,8 +19,18 @@ func (t *Tracker) loadsUnseen(e Evidence) bool {
 	}
 	lacksURL := !e.Member.Started() && errors.Is(e.Read.Err, cluster.ErrUnreachable)
 	isBehind := e.Member.Learner && !t.hasReached(cluster.InSync)
-	awaitsData := isBehind && (lacksURL || e.PortWaits)
+	awaitsData := isBehind && (lacksURL || e.PortWaits) && t.mayStillLoad(e)
 	return e.LeaderReceives && (e.Sending || awaitsData)
+}
+
+// slowestLoad is the lowest expected speed of a catch-up, in bytes per second.
+const slowestLoad = 100 << 10
+
+// mayStillLoad reports whether the size of the database can explain the wait so far. Without this limit, a stuck
+// proxy in front of the client port would make the wait endless.
+func (t *Tracker) mayStillLoad(e Evidence) bool {
+	leader, _ := e.Snapshot.ByID(e.Snapshot.Leader)
+	return e.Now.Sub(t.began).Seconds() < float64(leader.Status.DBSize)/slowestLoad
 }
 
 // observeUnseen restarts the stall time while the server loads its data unseen. Otherwise one missing sample of
@@ -35,4 +47,19 @@ func (w *Server) leaderReceives() bool {
 	bytes := w.leader.dials.bytes
 	sinceLastStep := w.savedBytes != 0 && bytes > w.savedBytes
 	return !w.leader.receivingSince.IsZero() || sinceLastStep
+}
+
+// addFailedRead adds the error of a read to the progress of a server that has not responded. A Step needs that,
+// because its background read begins without the client URLs, and is cancelled before it times out.
+func (w *Server) addFailedRead(p *cluster.Progress, err error) {
+	if p.Phase.Answers() {
+		return
+	}
+	if classify.PortWaits(err) {
+		w.evidence.PortWaits = true
+		*p = w.tracker.Observe(w.evidence)
+	}
+	if p.ReadError == classify.NoURL {
+		p.ReadError = reason.Shown(err.Error())
+	}
 }

@@ -86,6 +86,7 @@ func TestCatchUpWithoutPeerAccessStallsOnlyIfServerFails(t *testing.T) {
 		"server never starts": {func(c *clustertest.Cluster) { c.Timing.Boot = time.Hour }, member.ErrStalled},
 		"server dies":         {func(c *clustertest.Cluster) { later(c.Kill) }, member.ErrStalled},
 		"server hangs":        {func(c *clustertest.Cluster) { later(c.Pause) }, member.ErrStalled},
+		"client port hangs":   {func(c *clustertest.Cluster) { c.Timing.CatchUp, c.Timing.Serve = time.Second, time.Hour }, member.ErrStalled},
 		"firewall":            {func(c *clustertest.Cluster) { c.Timing.CatchUp = time.Second; c.Hide(unseenID, true) }, member.ErrStalled},
 		"snapshots fail":      {func(c *clustertest.Cluster) { c.Timing.CatchUp = 10 * time.Second; c.BreakSnapshots(unseenID, -1) }, member.ErrStalled},
 	} {
@@ -94,6 +95,7 @@ func TestCatchUpWithoutPeerAccessStallsOnlyIfServerFails(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					c := clustertest.New("http://a:2380", "http://b:2380", "http://c:2380")
 					c.Put(1000)
+					c.SetDatabase(20 << 20)
 					c.NoPeerRead(true)
 					c.SnapshotJoin(true)
 					c.Timing.CatchUp = 3 * unseenStall
@@ -103,7 +105,11 @@ func TestCatchUpWithoutPeerAccessStallsOnlyIfServerFails(t *testing.T) {
 					require.NoError(t, err)
 					ctx, cancel := context.WithTimeout(t.Context(), 10*unseenStall)
 					defer cancel()
-					require.ErrorIs(t, call(ctx, unseenJoin{c, joiner, config}), tc.want)
+					err = call(ctx, unseenJoin{c, joiner, config})
+					require.ErrorIs(t, err, tc.want)
+					if name == "firewall" {
+						require.NotContains(t, err.Error(), "its client URL", "the learner has published one")
+					}
 				})
 			})
 		}
