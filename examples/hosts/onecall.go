@@ -66,14 +66,18 @@ func (m Manager) Add(ctx context.Context, name, peerURL string, agent Agent) (me
 	}
 }
 
-// endJoin promotes a learner that a killed manager has left, or removes it if the promotion fails.
+// endJoin promotes a learner that a killed manager has left, or removes it if it makes no progress.
 func (m Manager) endJoin(ctx context.Context, id cluster.ID) error {
 	config := member.Config{Logger: slog.Default(), MayRemove: m.backup, OnlyLearner: true}
 	_, err := learner.Promote(ctx, m.Etcd, id, config)
-	if err == nil || ctx.Err() != nil {
-		return err
+	if errors.Is(err, member.ErrStalled) {
+		err = member.Remove(ctx, m.Etcd, id, config)
 	}
-	return member.Remove(ctx, m.Etcd, id, config)
+	endedByOtherClient := errors.Is(err, member.ErrGone) || errors.Is(err, member.ErrNoMember) || errors.Is(err, member.ErrVoter)
+	if endedByOtherClient {
+		return nil
+	}
+	return err
 }
 
 func (m Manager) backup(ctx context.Context, _ cluster.Member) error { return m.Backup(ctx) }
