@@ -21,9 +21,8 @@ type faultyFormerKey struct {
 	err *SourceError
 }
 
-// addKey decodes the value n of a known key, and records the setting or its fault.
-func (d *yamlDoc) addKey(f fileSetting, n *yaml.Node) {
-	err := f.decode(n)
+// addKey records a known key with the value n, or its fault. err is the result of decoding n into f.
+func (d *yamlDoc) addKey(f fileSetting, n *yaml.Node, err error) {
 	isFormer := f.rows != nil && !f.row().KeyIn.Has(newest)
 	if !isFormer || yamltext.TypeOf(n) == yamltext.Null {
 		d.fail(err)

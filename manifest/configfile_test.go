@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -60,4 +61,11 @@ func TestFaultyFormerKeyIsErrorOnlyForReleaseThatReadsIt(t *testing.T) {
 			assert.Equal(t, 3, sourceError(t, err).Line)
 		})
 	}
+}
+
+func TestMigrateKeepsNotationOfValueIfItRenamesKey(t *testing.T) {
+	const in = "experimental-compact-hash-check-time: &t 60_000_000_000\nexperimental-corrupt-check-time: *t\nexperimental-memory-mlock: yes\n"
+	out, _, err := Migrate(ConfigFile, "", []byte(in), Migration{To: version.MustParse("3.7.3")})
+	require.NoError(t, err)
+	assert.Equal(t, strings.ReplaceAll(in, "experimental-", ""), string(out))
 }
