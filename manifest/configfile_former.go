@@ -15,7 +15,7 @@ import (
 
 // A faultyFormerKey is a key that the newest etcd ignores, with a value that is invalid for the releases
 // that read it. An example is "log-output: default" from etcd 3.3: 3.4 needs a list, and 3.5 ignores the key.
-// A config file does not show its release, so the fault counts only if the release is known by other means.
+// A config file does not show its release, so Read only reports the fault.
 type faultyFormerKey struct {
 	fileSetting
 	err *SourceError
@@ -53,10 +53,17 @@ func (f fileSetting) checkNumberOrChoice() error {
 
 func (k faultyFormerKey) isReadBy(v version.Version) bool { return k.row().KeyIn.Has(v) }
 
+// rule returns the broken rule without its consequence, which depends on the release.
+func (k faultyFormerKey) rule() string { return strings.TrimSuffix(k.err.Rule, etcdExits) }
+
 // explain describes the fault for an unknown release.
 func (k faultyFormerKey) explain() string {
-	rule := strings.TrimSuffix(k.err.Rule, etcdExits)
-	return fmt.Sprintf("%s; only etcd %s reads this key, and later releases ignore it: correct or remove it", rule, k.row().KeyIn)
+	return fmt.Sprintf("%s: correct or remove it. Older releases of etcd read this key (%s), and later releases ignore it", k.rule(), k.row().KeyIn)
+}
+
+// isReadAfter34 reports whether 3.5 or 3.6 reads the key. A host with an unknown release is likely to run one of them.
+func (k faultyFormerKey) isReadAfter34() bool {
+	return k.isReadBy(version.MustParse("3.5.0")) || k.isReadBy(version.MustParse("3.6.0"))
 }
 
 // dropFormerKeys removes the faulty keys that the target release ignores, and refuses the others.
@@ -65,7 +72,7 @@ func (m *migrator) dropFormerKeys() {
 		if k.isReadBy(m.to) {
 			m.fail(k.err)
 		} else {
-			m.drop(k.fileSetting, "etcd "+m.to.String()+" ignores this key, and its value is invalid for etcd "+k.row().KeyIn.String(), false)
+			m.drop(k.fileSetting, "etcd "+m.to.String()+" ignores this key, and its value is invalid: "+k.rule(), false)
 		}
 	}
 }
@@ -79,6 +86,8 @@ func formerKeyMismatches(path string, v version.Version) (all []mismatch) {
 	}
 	for _, k := range file.formerKeys {
 		switch {
+		case v.IsZero() && k.isReadAfter34():
+			all = append(all, mismatch{inFile(k.fault("%s", k.explain()), path), refusesAdd})
 		case v.IsZero():
 			all = append(all, mismatch{inFile(k.fault("%s", k.explain()), path), refusesTakeover})
 		case k.isReadBy(v):
