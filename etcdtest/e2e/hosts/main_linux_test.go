@@ -13,7 +13,7 @@ import (
 )
 
 var (
-	brief = flag.Bool("brief", false, "print only the logs of failed tests")
+	brief = flag.Bool("brief", false, "print only measured figures and the logs of failed tests")
 	trial = flag.Bool("trial", false, "let a trial read commands from standard input")
 
 	// debianRoot is the root file system that .ci/hosts has installed; "" if the tests are disabled.
