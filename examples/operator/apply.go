@@ -15,7 +15,7 @@ import (
 
 // apply makes the plan's change in Kubernetes.
 func (o *operator) apply(ctx context.Context, w *world, etcd cluster.Client, p plan) error {
-	s, keys := w.slotOf(p.target), keyStore{o, w.input}
+	s, keys := w.slotOf(p.target), keyStore{o, w}
 	switch p.action {
 	case scale:
 		return patch(ctx, o.sets, setName, fields{"spec": fields{"replicas": neededReplicas(w)}})

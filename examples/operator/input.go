@@ -115,6 +115,8 @@ func checkPolicies(set apps.StatefulSetSpec) error {
 		return errors.New("podManagementPolicy must be Parallel, because a pod needs a quorum to become ready")
 	case retention != nil && retention.WhenScaled == apps.DeletePersistentVolumeClaimRetentionPolicyType:
 		return errors.New("whenScaled must be Retain, because Delete discards storage without the opt-in")
+	case retention != nil && retention.WhenDeleted == apps.DeletePersistentVolumeClaimRetentionPolicyType:
+		return errors.New("whenDeleted must be Retain, because otherwise an uninstallation deletes all data")
 	}
 	return nil
 }

@@ -76,6 +76,7 @@ func TestUnsafeStatefulSetIsRefused(t *testing.T) {
 		"updateStrategy":      {"OnDelete", "RollingUpdate"},
 		"podManagementPolicy": {"Parallel", "OrderedReady"},
 		"whenScaled":          {"whenScaled: Retain", "whenScaled: Delete"},
+		"whenDeleted":         {"whenDeleted: Retain", "whenDeleted: Delete"},
 		"etcd:latest":         {"image: etcd\n", "image: etcd:latest\n"},
 		"no container":        {"- name: etcd", "- name: server"},
 	} {

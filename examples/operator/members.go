@@ -15,7 +15,7 @@ import (
 func (o *operator) reconcileMembers(ctx context.Context, w *world, etcd cluster.Client, p plan, state controller.PodStatus) (controller.PodStatus, error) {
 	c := controller.PodController{
 		Etcd:   etcd,
-		Keys:   keyStore{o, w.input},
+		Keys:   keyStore{o, w},
 		Status: state,
 		Config: func(m controller.Member) member.Config {
 			return member.Config{
@@ -26,7 +26,7 @@ func (o *operator) reconcileMembers(ctx context.Context, w *world, etcd cluster.
 			}
 		},
 		Dead: func(_ context.Context, m controller.Member, outOfContact time.Duration) bool {
-			return mayReplace(w.input, w.slotOf(m.Name), outOfContact)
+			return mayReplace(w, w.slotOf(m.Name), outOfContact)
 		},
 		Discard: func(ctx context.Context, m controller.Member) error { return o.retireClaim(ctx, w.slotOf(m.Name)) },
 	}

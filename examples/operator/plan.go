@@ -42,7 +42,8 @@ func newPlan(a action, target string, r reason, format string, args ...any) plan
 func decide(w *world) plan {
 	rules := []func(*world) plan{
 		refuseInvalidInput, spreadSettings, replaceIdlePod, restoreKeys, setReplicas, foundCluster,
-		awaitQuorum, retireRestoredKeys, addMember, convergeMembers, awaitPods, updatePod,
+		awaitQuorum, retireRestoredKeys, replaceUnreadyPod, addMember, keepSpareVoters, convergeMembers,
+		reportDeletedClaim, reportFullDatabase, awaitPods, updatePod,
 	}
 	for _, rule := range rules {
 		if p := rule(w); p != (plan{}) {
@@ -56,37 +57,7 @@ func refuseInvalidInput(w *world) plan {
 	if w.inputErr == nil {
 		return plan{}
 	}
-	return newPlan(wait, "", reasonInvalidInput, "%v. Cluster not changed. Next: correct that object", w.inputErr)
-}
-
-// spreadSettings changes the template after the keys, so each pod of the new template reads the new
-// settings. It needs no quorum, because the earlier settings may prevent one.
-func spreadSettings(w *world) plan {
-	for _, s := range w.withKeys() {
-		if file, err := w.input.render(s.names, s.key); err != nil || file != s.file {
-			return newPlan(rewriteKey, s.name, reasonUpdating, "the key of %s gets the current settings", s.name)
-		}
-	}
-	if w.settingsDigest != w.input.settingsDigest() {
-		return newPlan(markTemplate, "", reasonUpdating, "the settings have changed")
-	}
-	if !w.setObserved {
-		return newPlan(wait, "", reasonUpdating, "Kubernetes has yet to process the last change of the StatefulSet")
-	}
-	return plan{}
-}
-
-// replaceIdlePod lets a corrected template reach a pod that cannot start. It spares the other
-// members while the current template may be the faulty one.
-func replaceIdlePod(w *world) plan {
-	templateUnproven := slices.ContainsFunc(w.withKeys(), func(s slot) bool { return s.pod.idle() && !s.pod.outdated })
-	for _, s := range w.slots {
-		spared := templateUnproven && s.key.exists()
-		if s.pod.outdated && s.pod.idle() && !spared {
-			return newPlan(deletePod, s.name, reasonUpdating, "the outdated pod %s has no running etcd and is replaced", s.name)
-		}
-	}
-	return plan{}
+	return newPlan(wait, "", reasonInvalidInput, "%v. Cluster not changed, and all repairs wait. Next: correct that object", w.inputErr)
 }
 
 // restoreKeys starts the members on kept claims. It needs no quorum, because a sealed key starts only an intact member.
@@ -218,7 +189,7 @@ func convergeMembers(w *world) plan {
 		return newPlan(changeMembers, "", reasonScaling, "removing %s", old.Member)
 	}
 	for _, s := range w.desired() {
-		if s.entry.Voting() && !w.etcd.InContact(s.entry) {
+		if w.voterDown(s) {
 			return newPlan(changeMembers, "", reasonDegraded, "%s is out of contact, and its pod %s. Updates and joins wait. %s", s.name, s.pod.phase, outlook(w, s))
 		}
 	}
@@ -233,53 +204,42 @@ func convergeMembers(w *world) plan {
 	return plan{}
 }
 
-// awaitPods delays updates for the causes that etcd cannot report.
-func awaitPods(w *world) plan {
+// keepSpareVoters stops a scale-down to voters that are about to lose their data.
+func keepSpareVoters(w *world) plan {
+	old, listed := w.etcd.ByID(nextStep(w).Old)
+	if listed && old.Voting() && w.etcd.InContact(old) {
+		return reportDeletedClaim(w)
+	}
+	return plan{}
+}
+
+func reportDeletedClaim(w *world) plan {
 	for _, s := range w.desired() {
-		switch {
-		case s.pod.phase == podTerminating:
-			return newPlan(changeMembers, "", reasonDegraded, "the pod %s is terminating. Updates wait", s.name)
-		case s.claim.state == claimTerminating:
-			return newPlan(changeMembers, "", reasonBlocked, "the claim %s is deleted, so %s loses its data when its pod is deleted. Updates wait. "+
+		if s.listed() && s.claim.state == claimTerminating {
+			return newPlan(keepMembers, "", reasonBlocked, "the claim %s is deleted, so %s loses its data when its pod is deleted. Updates and removals wait. "+
 				"Next: make sure that three or more voters are ready, then delete that pod", s.claimName(), s.name)
-		case !w.serves(s) || s.key.MemberID != s.entry.ID:
-			return newPlan(changeMembers, "", reasonStarting, "waiting for the probes of %s. Next: if this lasts, describe the pod, and list etcd's alarms", s.name)
 		}
 	}
 	return plan{}
 }
 
 func outlook(w *world, s slot) string {
-	if mayReplace(w.input, s, w.input.replaceAfter) {
+	switch {
+	case mayReplace(w, s, w.input.replaceAfter):
 		return fmt.Sprintf("It is replaced after %s without contact", w.input.replaceAfter)
+	case s.pod.restarted:
+		return fmt.Sprintf("Next: read the pod's log; if its data is lost, delete the claim %s and then the pod", s.claimName())
 	}
-	return fmt.Sprintf("Next: if this lasts, read the pod's log; if its data is lost, delete the claim %s and then the pod", s.claimName())
+	return "Next: if this lasts, describe the pod"
 }
 
 // mayReplace reports whether to remove a voter that is out of contact. Without the opt-in, its claim must be
 // lost already. Otherwise the removal would prevent its return, and its successor would have no volume.
-func mayReplace(in input, s slot, outOfContact time.Duration) bool {
-	volumeAvailable := in.discard || s.claim.state != memberData
-	return outOfContact >= in.replaceAfter && s.pod.phase != podReady && volumeAvailable
-}
-
-// updatePod restarts one outdated pod. It chooses the leader last, so that the leadership moves once.
-func updatePod(w *world) plan {
-	outdated := w.filter(func(s slot) bool { return s.listed() && s.pod.outdated })
-	if len(outdated) == 0 {
-		return plan{}
-	}
-	follower := slices.IndexFunc(outdated, func(s slot) bool { return s.entry.ID != w.etcd.Leader })
-	s := outdated[max(follower, 0)]
-	switch err := controller.MayStop(w.etcd); {
-	case err == nil:
-		return newPlan(deletePod, s.name, reasonUpdating, "the outdated pod %s is replaced", s.name)
-	case w.input.size < 3:
-		return newPlan(changeMembers, "", reasonBlocked, "the pod %s is outdated, but the quorum needs it. It keeps running. "+
-			"Next: raise the size to 3, or delete the pod and accept an outage", s.name)
-	default:
-		return newPlan(changeMembers, "", reasonDegraded, "the update of %s waits: %v", s.name, err)
-	}
+// If only outdated pods are ready, the update may be at fault, and a successor would fail too.
+func mayReplace(w *world, s slot, outOfContact time.Duration) bool {
+	templateWorks := slices.ContainsFunc(w.slots[:], func(other slot) bool { return other.pod.phase == podReady && !other.pod.outdated })
+	dataExpendable := s.claim.state != memberData || w.input.discard && templateWorks
+	return outOfContact >= w.input.replaceAfter && s.pod.phase != podReady && dataExpendable
 }
 
 func membersOf(slots []slot) (members []controller.Member) {

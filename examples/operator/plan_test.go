@@ -83,6 +83,11 @@ func otherClusterID(s *scene)  { s.clusterID = clustertest.ClusterID + 1 }
 func newSettings(s *scene)     { s.input.settings = map[string]string{"log-level": "warn"} }
 func unobserved(s *scene)      { s.setObserved = false }
 func alarm(s *scene)           { s.fake.SetAlarm(1, "NOSPACE") }
+func farBehind(s *scene) {
+	s.fake.Put(100000)
+	s.fake.LagApply(2, 90000)
+}
+
 func learner(s *scene) {
 	s.fake.AddRaw(cluster.Member{PeerURLs: []string{s.slots[1].peerURL()}, Learner: true})
 }
@@ -131,25 +136,33 @@ func TestDecideChoosesSafeNextAction(t *testing.T) {
 		"discard of a listed member": {3, with{claimIs(1, removedData), discard}, plan{changeMembers, "", reasonDone, ""}},
 		"unconfirmed removal":        {3, with{removed(1), claimIs(1, removedData), discard}, plan{keepMembers, "", reasonScaling, "confirming"}},
 
-		"scale-down":                  {3, with{size(1)}, plan{changeMembers, "", reasonScaling, "removing"}},
-		"scale-down with a key left":  {3, with{size(2), removed(2)}, plan{changeMembers, "", reasonScaling, "confirming"}},
-		"scale-down after removals":   {1, with{replicas(3)}, plan{scale, "", reasonScaling, "3 to 1"}},
-		"scale-down without a quorum": {2, with{replicas(3), down(1)}, plan{wait, "", reasonUnavailable, ""}},
-		"replicas lowered by a user":  {3, with{replicas(1), down(1), down(2)}, plan{scale, "", reasonScaling, "1 to 3"}},
+		"scale-down":                    {3, with{size(1)}, plan{changeMembers, "", reasonScaling, "removing"}},
+		"scale-down with a key left":    {3, with{size(2), removed(2)}, plan{changeMembers, "", reasonScaling, "confirming"}},
+		"scale-down to a deleted claim": {3, with{size(1), claimIs(0, claimTerminating)}, plan{keepMembers, "", reasonBlocked, "data-etcd-0"}},
+		"scale-down of a deleted claim": {3, with{size(1), claimIs(2, claimTerminating)}, plan{changeMembers, "", reasonScaling, "removing"}},
+		"scale-down after removals":     {1, with{replicas(3)}, plan{scale, "", reasonScaling, "3 to 1"}},
+		"scale-down without a quorum":   {2, with{replicas(3), down(1)}, plan{wait, "", reasonUnavailable, ""}},
+		"replicas lowered by a user":    {3, with{replicas(1), down(1), down(2)}, plan{scale, "", reasonScaling, "1 to 3"}},
 
-		"new settings without a quorum":  {2, with{newSettings, down(1)}, plan{rewriteKey, "etcd-0", reasonUpdating, ""}},
-		"new settings in all keys":       {1, with{newSettings, keyRestored(0)}, plan{markTemplate, "", reasonUpdating, ""}},
-		"update with an old revision":    {3, with{outdated(1), unobserved}, plan{wait, "", reasonUpdating, ""}},
-		"update of a follower":           {3, with{outdated(0), outdated(2)}, plan{deletePod, "etcd-2", reasonUpdating, ""}},
-		"update of the leader":           {3, with{outdated(0)}, plan{deletePod, "etcd-0", reasonUpdating, ""}},
-		"update with a voter down":       {3, with{outdated(2), down(1)}, plan{changeMembers, "", reasonDegraded, "delete the claim data-etcd-1"}},
-		"update with a terminating pod":  {3, with{outdated(2), podIs(1, podTerminating)}, plan{changeMembers, "", reasonDegraded, "terminating"}},
-		"update with an unready pod":     {3, with{outdated(2), podIs(1, podRunning)}, plan{changeMembers, "", reasonStarting, "etcd-1"}},
-		"update with a deleted claim":    {3, with{outdated(2), claimIs(2, claimTerminating)}, plan{changeMembers, "", reasonBlocked, "loses its data"}},
-		"update with an alarm":           {3, with{outdated(2), alarm}, plan{changeMembers, "", reasonDegraded, "etcd-2 waits"}},
-		"update of two voters":           {2, with{outdated(1)}, plan{changeMembers, "", reasonBlocked, "quorum needs it"}},
-		"update of the stopped pod":      {3, with{outdated(1), outdated(2), down(2)}, plan{deletePod, "etcd-2", reasonUpdating, ""}},
-		"update to an unproven template": {3, with{down(1), outdated(2), down(2)}, plan{wait, "", reasonUnavailable, ""}},
+		"new settings without a quorum":   {2, with{newSettings, down(1)}, plan{rewriteKey, "etcd-0", reasonUpdating, ""}},
+		"new settings in all keys":        {1, with{newSettings, keyRestored(0)}, plan{markTemplate, "", reasonUpdating, ""}},
+		"update with an old revision":     {3, with{outdated(1), unobserved}, plan{wait, "", reasonUpdating, ""}},
+		"update of a follower":            {3, with{outdated(0), outdated(2)}, plan{deletePod, "etcd-2", reasonUpdating, ""}},
+		"update of the leader":            {3, with{outdated(0)}, plan{deletePod, "etcd-0", reasonUpdating, ""}},
+		"update with a voter down":        {3, with{outdated(2), down(1)}, plan{changeMembers, "", reasonDegraded, "describe the pod"}},
+		"update with a terminating pod":   {3, with{outdated(2), podIs(1, podTerminating)}, plan{changeMembers, "", reasonDegraded, "terminating"}},
+		"update with an unready pod":      {3, with{outdated(2), podIs(1, podRunning)}, plan{changeMembers, "", reasonStarting, "etcd-1"}},
+		"update with a deleted claim":     {3, with{outdated(2), claimIs(2, claimTerminating)}, plan{keepMembers, "", reasonBlocked, "loses its data"}},
+		"update with an alarm":            {3, with{outdated(2), alarm}, plan{changeMembers, "", reasonBlocked, "delete the pod etcd-2"}},
+		"alarm after the update":          {3, with{alarm}, plan{changeMembers, "", reasonBlocked, "disarm"}},
+		"update with a voter far behind":  {3, with{outdated(2), farBehind}, plan{changeMembers, "", reasonDegraded, "etcd-2 waits"}},
+		"update of the unready pod":       {3, with{outdated(1), podIs(1, podRunning)}, plan{deletePod, "etcd-1", reasonUpdating, ""}},
+		"update of the hanging pod":       {3, with{outdated(1), down(1), podIs(1, podRunning)}, plan{deletePod, "etcd-1", reasonUpdating, ""}},
+		"update of a needed unready pod":  {3, with{outdated(1), podIs(1, podRunning), down(2)}, plan{changeMembers, "", reasonDegraded, "etcd-2"}},
+		"update of the only, unready pod": {1, with{outdated(0), podIs(0, podRunning)}, plan{changeMembers, "", reasonDegraded, "outage"}},
+		"update of two voters":            {2, with{outdated(1)}, plan{changeMembers, "", reasonBlocked, "quorum needs it"}},
+		"update of the stopped pod":       {3, with{outdated(1), outdated(2), down(2)}, plan{deletePod, "etcd-2", reasonUpdating, ""}},
+		"update to an unproven template":  {3, with{down(1), outdated(2), down(2)}, plan{wait, "", reasonUnavailable, ""}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -166,14 +179,22 @@ func TestDecideChoosesSafeNextAction(t *testing.T) {
 	}
 }
 
-func TestVoterIsReplacedOnlyAfterTimeLimitAndIfItsSuccessorGetsVolume(t *testing.T) {
-	keep, optIn := input{replaceAfter: time.Minute}, input{replaceAfter: time.Minute, discard: true}
-	intact, lost := slot{claim: claim{state: memberData}}, slot{claim: claim{state: claimNew}}
-	assert.True(t, mayReplace(keep, lost, time.Minute))
-	assert.True(t, mayReplace(optIn, intact, time.Minute))
-	assert.False(t, mayReplace(keep, intact, time.Hour))
-	assert.False(t, mayReplace(optIn, lost, 59*time.Second))
-	assert.False(t, mayReplace(optIn, slot{pod: pod{phase: podReady}}, time.Hour))
+func TestVoterIsReplacedOnlyAfterTimeLimitAndIfItsSuccessorCanStart(t *testing.T) {
+	replaced := func(outOfContact time.Duration, changes ...change) bool {
+		s := newScene(t, 3)
+		s.slots[1].pod.phase = podStopped
+		for _, apply := range changes {
+			apply(s)
+		}
+		return mayReplace(s.world, s.slots[1], outOfContact)
+	}
+	assert.True(t, replaced(time.Minute, claimIs(1, claimNew)))
+	assert.True(t, replaced(time.Minute, claimIs(1, claimNew), outdated(0), outdated(2)))
+	assert.True(t, replaced(time.Minute, discard, outdated(0)))
+	assert.False(t, replaced(time.Hour))
+	assert.False(t, replaced(59*time.Second, discard))
+	assert.False(t, replaced(time.Hour, discard, podIs(1, podReady)))
+	assert.False(t, replaced(time.Hour, discard, outdated(0), outdated(2)), "the update may be at fault")
 }
 
 // The operator has no Kubernetes client, so any request would panic.
@@ -199,6 +220,7 @@ func TestStatusIsReadyOnlyWithQuorumAndReadyPod(t *testing.T) {
 		}
 		assert.Equal(t, "false", after(1, podIs(0, podRunning)).ready, "the founder may lack its seal")
 		assert.Equal(t, "false", after(2, down(1)).ready)
+		assert.Equal(t, "unknown", after(1, func(s *scene) { s.fake.Hide(1, true) }).ready)
 		assert.Equal(t, "true", after(1, invalid).ready)
 		assert.Equal(t, []string{"https://etcd-0.etcd.db.svc:2379", "https://etcd-2.etcd.db.svc:2379"}, after(3, down(1)).endpoints)
 	})

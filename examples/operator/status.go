@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -66,6 +68,11 @@ func statusOf(w *world, p plan, before memory) status {
 		result.endpoints = append(result.endpoints, s.clientURL())
 	}
 	result.ready = strconv.FormatBool(len(result.endpoints) > 0)
+	unread := !w.hasQuorum() && !errors.Is(w.etcdErr, cluster.ErrNoQuorum)
+	probesPass := slices.ContainsFunc(w.slots[:], func(s slot) bool { return s.pod.phase == podReady })
+	if unread && probesPass { // the operator's own network or certificate may be at fault
+		result.ready = "unknown"
+	}
 	return result
 }
 

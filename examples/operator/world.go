@@ -51,6 +51,10 @@ func (w *world) withKeys() []slot {
 	return w.filter(func(s slot) bool { return s.key.exists() })
 }
 
+func (w *world) outdated() []slot {
+	return w.filter(func(s slot) bool { return s.listed() && s.pod.outdated })
+}
+
 func (w *world) slotOf(name string) slot {
 	for _, s := range w.slots {
 		if s.name == name {
@@ -60,19 +64,22 @@ func (w *world) slotOf(name string) slot {
 	return slot{}
 }
 
+func (w *world) voterDown(s slot) bool { return s.entry.Voting() && !w.etcd.InContact(s.entry) }
+
 // serves reports whether clients may use the member.
 func (w *world) serves(s slot) bool {
 	return s.pod.phase == podReady && s.entry.Voting() && w.etcd.InContact(s.entry)
 }
 
 type pod struct {
-	uid      types.UID
-	phase    podPhase
-	outdated bool // created from an earlier template
-	seesSeal bool // the sidecar's readiness probe passes
-	address  string
-	since    time.Time // the start of the sidecar
-	inDNS    bool      // the name resolves to the address; read only for a waiting pod without a key
+	uid       types.UID
+	phase     podPhase
+	outdated  bool // created from an earlier template
+	restarted bool // etcd has exited in this pod
+	seesSeal  bool // the sidecar's readiness probe passes
+	address   string
+	since     time.Time // the start of the sidecar
+	inDNS     bool      // the name resolves to the address; read only for a waiting pod without a key
 }
 
 // podPhase completes the sentence "the pod ...".
@@ -97,18 +104,20 @@ func (p pod) idle() bool {
 
 func podFrom(object core.Pod, set *apps.StatefulSet) pod {
 	sidecar := containerStatus(object.Status.InitContainerStatuses, sidecarName)
+	etcd := containerStatus(object.Status.ContainerStatuses, containerName)
 	p := pod{
-		uid:      object.UID,
-		address:  object.Status.PodIP,
-		seesSeal: sidecar.Ready,
-		outdated: object.Labels[apps.StatefulSetRevisionLabel] != set.Status.UpdateRevision,
+		uid:       object.UID,
+		address:   object.Status.PodIP,
+		seesSeal:  sidecar.Ready,
+		restarted: etcd.RestartCount > 0,
+		outdated:  object.Labels[apps.StatefulSetRevisionLabel] != set.Status.UpdateRevision,
 	}
 	switch {
 	case object.DeletionTimestamp != nil:
 		p.phase = podTerminating
 	case hasCondition(object, core.PodReady):
 		p.phase = podReady
-	case containerStatus(object.Status.ContainerStatuses, containerName).State.Running != nil:
+	case etcd.State.Running != nil:
 		p.phase = podRunning
 	case hasCondition(object, core.PodInitialized):
 		p.phase = podStopped

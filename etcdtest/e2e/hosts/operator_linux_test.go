@@ -36,10 +36,10 @@ func TestOperatorRecoversFromRareFaults(t *testing.T) {
 		c.grow("1 to 3 voters with a DNS cache")
 		h.run("sed -i '/cache/d' /etc/Corefile; systemctl restart coredns")
 		c.changeCertificateNames()
-		c.correctFaultyImage()
+		c.correctFaultyUpdates()
 		c.loseKeysAndStatus()
 		c.killOperatorsAfterNextApply()
-		c.reinstall()
+		c.reinstallWithoutFirstClaim()
 		c.scaleToFiveAndDeleteKeptClaim()
 		c.wipeOneVolumeAndThenTwo()
 		c.requireOneActiveOperator()
@@ -168,12 +168,19 @@ func (c operated) changeCertificateNames() {
 	c.deleteAllPods()
 }
 
-func (c operated) correctFaultyImage() {
-	c.site.logf("STAGE: a faulty image")
+func (c operated) correctFaultyUpdates() {
+	c.site.logf("STAGE: a faulty image and a faulty probe")
 	ids := c.requireVoters(3)
+	c.run(`kubectl patch configmap etcd-cluster -p '{"data": {"discard": "true", "replaceAfter": "10s"}}'`)
 	const patch = `kubectl patch statefulset etcd -p '{"spec": {"template": {"spec": {"containers": [%s]}}}}'`
 	c.run(fmt.Sprintf(patch, `{"name": "etcd", "imagePullPolicy": "Never", "image": "`+imageRepository+"/missing:"+etcdRelease+`"}`))
 	c.awaitMessage("Degraded", "has no running etcd")
+	c.requireUnchanged(func() { time.Sleep(20 * time.Second) })
+	c.apply()
+	require.Equal(c.t, ids, c.requireVoters(3))
+
+	c.run(fmt.Sprintf(patch, `{"name": "etcd", "readinessProbe": {"httpGet": {"path": "/missing"}}}`))
+	c.awaitMessage("Starting", "waiting for the probes")
 	c.requireUnchanged(c.awaitWrite)
 	c.apply()
 	require.Equal(c.t, ids, c.requireVoters(3))
@@ -187,6 +194,15 @@ func (c operated) loseKeysAndStatus() {
 	c.requireVoters(3)
 	require.Equal(c.t, keys, c.get("configmap etcd-keys", "{.data}"))
 	require.Equal(c.t, pods, c.podUIDs("-l app=etcd"))
+}
+
+func (c operated) reinstallWithoutFirstClaim() {
+	c.site.logf("STAGE: a reinstallation without the first claim")
+	before := c.requireVoters(3)
+	c.uninstall()
+	c.run("kubectl delete pvc data-etcd-0")
+	c.set("replaceAfter", "10s")
+	c.requireFirstReplaced(before)
 }
 
 // The reinstallation finds a claim without a label, whose member is removed.
