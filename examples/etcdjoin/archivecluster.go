@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -54,8 +55,23 @@ func (h *dataHost) checkSuccessor(ctx context.Context, s cluster.Snapshot, old c
 	if err := h.client.MayChange(ctx, via); err != nil {
 		return fmt.Errorf("cannot change cluster %s: %w. Next: check the endpoints, and that --user has the root role", s.ClusterID, err)
 	}
-	_, err := h.file.Installation(ctx, h.self)
-	return err
+	if err := h.readInstallation(ctx); err != nil {
+		return err
+	}
+	return h.confirmIfServing(ctx, old)
+}
+
+// confirmIfServing protects a member of a healthy cluster from a command with wrong endpoints. It only asks,
+// because dropped members that return together also regain their quorum.
+func (h *dataHost) confirmIfServing(ctx context.Context, old cluster.ID) error {
+	if h.yes || !slices.ContainsFunc(h.probe(ctx, h.ownURLs()), finding.hasLeader) {
+		return nil
+	}
+	effect := fmt.Sprintf("this host's cluster %s has a quorum, and would lose this member", old)
+	if h.interactive() && h.agrees(ctx, effect) {
+		return nil
+	}
+	return usagef("%s. Next: check the host and the endpoints; if that cluster is obsolete, pass --yes", effect)
 }
 
 // archiveIfOf reads the data again, because another run may have archived it during the stop.

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"runtime"
@@ -25,6 +26,10 @@ type dataHost struct {
 	file          hostfile.Restorable
 	paths         layout
 	flushWarnings func() // prints the new warnings of the hooks
+
+	// readInstallation sets these fields.
+	clientTLS *tls.Config
+	server    hostfile.Installation
 }
 
 // openHost reads the host's files for the arguments NAME and PEER-URL. The hooks need the returned context.
@@ -56,6 +61,17 @@ func (a *app) openHost(ctx context.Context, args []string) (*dataHost, context.C
 		}
 	})
 	return &dataHost{app: a, self: self, hooks: hooks, file: file, paths: layout{dir}, flushWarnings: flush}, ctx, nil
+}
+
+// readInstallation reads how to reach this host's server, and compares its settings with the arguments.
+func (h *dataHost) readInstallation(ctx context.Context) (err error) {
+	h.clientTLS, err = loadTLS(h.dialled.ClientTLS)
+	if err != nil {
+		return usagef("%w", err)
+	}
+	defer h.flushWarnings()
+	h.server, err = h.file.Installation(ctx, h.self)
+	return err
 }
 
 func parseMember(name, peerURLs string) (cluster.Member, error) {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,7 +15,6 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -25,9 +23,7 @@ import (
 // and starts etcd. The [rebuildState] says at which of these steps a run begins.
 type rebuild struct {
 	*dataHost
-	snapshot, etcdutl string // the flags
-	clientTLS         *tls.Config
-	server            hostfile.Installation
+	snapshot, etcdutl string           // the flags
 	lock              *os.File         // the locked data directory; nil while it is missing
 	data              cluster.DataInfo // the data in place
 	record            rebuildRecord
@@ -90,17 +86,11 @@ func (r *rebuild) run(ctx context.Context) error {
 	return r.report(true)
 }
 
-func (r *rebuild) checkHost(ctx context.Context) (err error) {
+func (r *rebuild) checkHost(ctx context.Context) error {
 	if err := r.lockDataDir(ctx); err != nil {
 		return err
 	}
-	r.clientTLS, err = loadTLS(r.dialled.ClientTLS)
-	if err != nil {
-		return usagef("%w", err)
-	}
-	defer r.flushWarnings()
-	r.server, err = r.file.Installation(ctx, r.self)
-	return err
+	return r.readInstallation(ctx)
 }
 
 // lockDataDir excludes other runs, if the data directory exists.

@@ -83,7 +83,7 @@ func requestLeader(ctx context.Context, url string, clientTLS *tls.Config) error
 }
 
 // probe sends a request to each URL of each server, and returns one finding per server that has a URL.
-func (r *rebuild) probe(ctx context.Context, servers ...[]string) (findings []finding) {
+func (h *dataHost) probe(ctx context.Context, servers ...[]string) (findings []finding) {
 	byURL := map[string]*finding{}
 	var requests sync.WaitGroup
 	for _, url := range slices.Concat(servers...) {
@@ -93,7 +93,7 @@ func (r *rebuild) probe(ctx context.Context, servers ...[]string) (findings []fi
 		f := &finding{url: url}
 		byURL[url] = f
 		requests.Go(func() {
-			f.err = requestLeader(ctx, url, r.clientTLS)
+			f.err = requestLeader(ctx, url, h.clientTLS)
 			f.verdict = verdictOf(f.err)
 		})
 	}
@@ -108,8 +108,8 @@ func (r *rebuild) probe(ctx context.Context, servers ...[]string) (findings []fi
 }
 
 // ownURLs returns the client URLs of this host's server. Its certificate may have only the advertised names.
-func (r *rebuild) ownURLs() []string {
-	return slices.Concat(r.server.LocalClientURLs, r.server.ClientURLs)
+func (h *dataHost) ownURLs() []string {
+	return slices.Concat(h.server.LocalClientURLs, h.server.ClientURLs)
 }
 
 // requireNoQuorum fails if this host's server, an endpoint or one of the members has a quorum, or

@@ -184,6 +184,16 @@ func TestRebuildWithWrongHostsAndArgumentsKeepsCluster(t *testing.T) {
 	require.Empty(t, a.archives())
 }
 
+func TestArchiveClusterNeedsConfirmationIfOldClusterHasQuorum(t *testing.T) {
+	t.Parallel()
+	voter := newSite(t, toolsRelease, "", 2).hosts[1]
+	other := newSite(t, toolsRelease, "", 1).hosts[0]
+	args := voter.joinArgs(other, voter.data().ClusterID)
+	voter.expectRefusal(2, "has a quorum, and would lose this member", args)
+	voter.expect(0, "is serving", append(args, "--yes"))
+	require.Equal(t, other.data().ClusterID, voter.data().ClusterID)
+}
+
 func (h *host) localRevision() int64 {
 	response, err := h.dial(h).Get(h.t.Context(), "key", clientv3.WithSerializable())
 	require.NoError(h.t, err)
