@@ -12,6 +12,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -65,8 +66,8 @@ func (r *rebuild) checkAndRestore(ctx context.Context) error {
 func (r *rebuild) otherMembers(from source) (others []cluster.Member) {
 	own, _ := r.readOwnDatabase() // a host may lack data
 	for _, m := range slices.Concat(own.Members, from.Members) {
-		sameHost := func(other cluster.Member) bool { return m.SharedPeerURL(other) != "" }
-		if !sameHost(r.self) && !slices.ContainsFunc(others, sameHost) {
+		sameEntry := func(other cluster.Member) bool { return peerurl.SameSet(m.PeerURLs, other.PeerURLs) }
+		if m.SharedPeerURL(r.self) == "" && !slices.ContainsFunc(others, sameEntry) {
 			others = append(others, m)
 		}
 	}

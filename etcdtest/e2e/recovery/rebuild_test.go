@@ -169,6 +169,7 @@ func TestRebuildWithWrongHostsAndArgumentsKeepsCluster(t *testing.T) {
 	c.stop()
 	b.awaitNoLeader()
 	b.expectRefusal(2, fmt.Sprintf(`revision %d\n`, b.localRevision()), b.rebuildArgs())
+	require.Equal(t, 2, strings.Count(b.expect(2, "needs a confirmation", b.rebuildArgs()), "drops "))
 	a.expectRefusal(1, "settings start the member m1", b.rebuildArgs("--yes"))
 	a.expectRefusal(1, "cannot check whether", a.rebuildArgs("--yes", "--endpoints", b.address.MetricsURL))
 	a.expectRefusal(2, "truncated", a.rebuildArgs("--yes", "--snapshot", s.snapshot()+".short"))
