@@ -117,6 +117,4 @@ type Reach struct {
 	Alive func(context.Context, Member) (Liveness, error)
 	// Peer says whether reads through a member use its peer port.
 	Peer PeerAccess
-
-	lookup func(ctx context.Context, host string) ([]string, error) // nil unless the client uses this host's resolver
 }

@@ -3,9 +3,12 @@ package cluster
 import "github.com/etcdjoin/etcdjoin/internal/resolver"
 
 func init() {
-	resolver.Of = func(reach any) resolver.Lookup {
-		r, _ := reach.(Reach)
-		return r.lookup
+	resolver.Of = func(client any) resolver.Lookup {
+		// The interface also matches a type that embeds *EtcdClient.
+		if e, ok := client.(interface{ directLookup() resolver.Lookup }); ok {
+			return e.directLookup()
+		}
+		return nil
 	}
 }
 

@@ -23,7 +23,7 @@ type resolution struct {
 // LoopbackName returns a host name of the peer URLs in own that resolves only to loopback addresses, although
 // one of the URLs in others leads to another host. The result is zero if there is no such name.
 func (a *Cluster) LoopbackName(ctx context.Context, own, others []string) decide.LoopbackName {
-	lookup := resolver.Of(a.Reach)
+	lookup := resolver.Of(a.Client)
 	if lookup != nil && time.Since(a.resolution.at) >= resolvedFor {
 		// This host defines such a name itself, so waiting for a slow DNS server is unnecessary.
 		ctx, cancel := context.WithTimeout(ctx, a.Reach.EndpointTimeout/10)

@@ -7,6 +7,6 @@ import "context"
 // Lookup returns the IP addresses of a host name.
 type Lookup func(ctx context.Context, host string) (addresses []string, err error)
 
-// Of returns the Lookup in a cluster.Reach; nil if that client may resolve names in its own way, as a
+// Of returns the Lookup of a cluster.Client; nil if that client may resolve names in its own way, as a
 // tunnel or an in-memory cluster does. Package cluster sets it.
-var Of func(reach any) Lookup
+var Of func(client any) Lookup
