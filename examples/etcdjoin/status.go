@@ -47,7 +47,7 @@ func (a *app) status(ctx context.Context, _ []string) error {
 	}
 	for _, m := range r.Learners() {
 		if !r.InContact(m) {
-			r.Problems = append(r.Problems, m.String()+" has not started, is down, or has no contact with the leader")
+			r.Problems = append(r.Problems, m.String()+" has not started, is down, is unreachable from this host, or has no contact with the leader")
 		}
 	}
 	if err := a.out.result(r, r.String(), nil); err != nil || len(r.Problems) == 0 {
