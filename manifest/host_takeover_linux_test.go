@@ -222,3 +222,16 @@ func TestMayAddRefusesTakeoverOnlyIfHiddenDataOfOldVoterSurvives(t *testing.T) {
 		})
 	}
 }
+
+func TestTakeoverRefusesOnlyNewNameThatDoesNotResolve(t *testing.T) {
+	// The empty labels make each lookup fail without a DNS query.
+	old := cluster.Member{ID: 1, PeerURLs: []string{"http://old..name:2380"}}
+	ownHooks := hostfile.WithRunningVoter(t.Context(), old)
+	command := hostfile.WithUnwrappedStart(ownHooks)
+	next := takeover{old: old}
+	assert.ErrorContains(t, next.tryName(command, "new..name"), "/etc/hosts")
+	assert.NoError(t, next.tryName(ownHooks, "new..name"))
+	for _, host := range []string{"old..name", "localhost", "192.0.2.1", "::1", ""} {
+		assert.NoError(t, next.tryName(command, host), host)
+	}
+}
