@@ -28,8 +28,9 @@ type supervisedHost struct {
 	database string // path of the file that a running server locks
 	frozen   bool   // the kubelet ignores changes while the pod runs
 
-	given  atomic.Pointer[member.StartSpec] // argument of the last start
-	warned atomic.Bool                      // a warning has reported an unsealed file
+	given   atomic.Pointer[member.StartSpec] // argument of the last start
+	started atomic.Bool                      // addAndStart has succeeded
+	warned  atomic.Bool                      // a warning has reported an unsealed file
 }
 
 // kubeletPeriod is how often the kubelet reads the pod's file. It never coincides with the library's pauses.

@@ -181,7 +181,7 @@ func (s sealingCase) attempt(ctx context.Context, h *supervisedHost) error {
 		if c.LearnerJoiner, err = learner.NewJoiner(link{p}, h.name, c.config); err != nil {
 			return err
 		}
-		if way.byID && h.given.Load() == nil {
+		if way.byID && !h.started.Load() {
 			if err := c.addAndStart(ctx); err != nil {
 				return err
 			}
@@ -199,7 +199,9 @@ func (c caller) addAndStart(ctx context.Context) error {
 	if c.returned("Add", err) != nil {
 		return err
 	}
-	return c.config.CallStart(ctx, spec)
+	err = c.config.CallStart(ctx, spec)
+	c.started.Store(err == nil) // a cancelled hook may have written no file
+	return err
 }
 
 // The invariants: every way ends, and only a Step that requests another one leaves the pod's file hidden.
