@@ -168,12 +168,21 @@ func extraWarnings(c decide.Case, act decide.Act) []string {
 // promotionForecast returns the effect of the promotion on the quorum; zero if the member is a
 // voter and remains one, or if the cluster cannot be read.
 func promotionForecast(c decide.Case, act decide.Act) cluster.Forecast {
+	var removed cluster.ID // the member whose removal precedes the promotion
+	switch {
+	case act.Order == decide.RemoveFirst:
+		removed = c.Old
+	case act.Do == decide.DoRemove:
+		removed = act.Member.ID
+	}
 	own, found := c.Own()
-	remainsVoter := found && own.Voting() && act.Do != decide.DoRemove
+	remainsVoter := found && own.Voting() && own.ID != removed
 	if remainsVoter || c.ReadErr != nil {
 		return cluster.Forecast{}
 	}
-	return cluster.Foresee(c.Snapshot, cluster.ToPromote, act.Member)
+	atPromotion := c.Snapshot
+	atPromotion.Members = slices.DeleteFunc(slices.Clone(c.Snapshot.Members), func(m cluster.Seen) bool { return m.ID == removed })
+	return cluster.Foresee(atPromotion, cluster.ToPromote, act.Member)
 }
 
 // hazardJSON is a known etcd bug in the JSON of a Plan. The embedded Finding yields the capitalised keys.
