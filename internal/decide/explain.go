@@ -296,5 +296,9 @@ func movedOfflineHint(c Case) string {
 			return "if this host has moved and its disk is not a copy, set Config.UpdateAddress and start the other members"
 		}
 	}
+	if peerurl.OnlyLocal(memberInData(c).PeerURLs, c.PeerURLs) { // as after the installation of Debian's package
+		return "check the endpoints and that their servers run, because this host's data is a separate cluster on localhost; " +
+			"only to keep that cluster instead, set Config.UpdateAddress"
+	}
 	return "it is the only voter: if this host has moved, set Config.UpdateAddress"
 }

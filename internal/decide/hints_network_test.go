@@ -45,3 +45,11 @@ func TestWaitNamesHostsFileOnlyIfConnectionToLoopbackHasFailed(t *testing.T) {
 	}
 	assert.NotContains(t, explain(cluster.Progress{Phase: cluster.CatchingUp}).Error(), "/etc/hosts")
 }
+
+func TestHintWithoutEndpointBeginsWithEndpointsIfDataIsOfDefaultCluster(t *testing.T) {
+	for saved, hint := range map[string]string{"http://localhost:2380": "^check the endpoints", "http://a:2380": "if this host has moved"} {
+		c := Case{Data: cluster.DataInfo{MemberID: 1, Members: []cluster.Member{{ID: 1, PeerURLs: []string{saved}}}}}
+		c.PeerURLs = []string{"http://b:2380"}
+		assert.Regexp(t, hint, movedOfflineHint(c))
+	}
+}
