@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
@@ -47,6 +48,7 @@ func (f Founding) nextStart(ctx context.Context, config member.Config, file *hos
 	if err != nil {
 		return next, err
 	}
+	config.MetricsURL = hostfile.MetricsURL(file, config.MetricsURL, next.start.PeerURLs)
 	next.config, next.serves = config, file.servesClients
 	if config.MetricsURL != "" {
 		next.serves = respondsAt(config.MetricsURL + "/health")

@@ -44,3 +44,12 @@ func TestEnsureStopsUnusedServerWithStopMember(t *testing.T) {
 		assert.Equal(t, []member.StartSpec{{Name: joiner.Name, PeerURLs: joiner.PeerURLs, MemberID: 1, ClusterID: 2}}, stopped)
 	}
 }
+
+func TestEnsureChecksFounderWithIPv6AddressOnIPv6Loopback(t *testing.T) {
+	spec := Spec{Version: hookSpec(t).Version, DataDir: t.TempDir()}
+	config := spec.ConfigFile(filepath.Join(t.TempDir(), "etcd.yaml"), func(context.Context, bool) error { return nil }, nil)
+	founding := Founding{Name: "m1", PeerURLs: []string{"http://[2001:db8::1]:2380"}}
+	next, err := founding.nextStart(t.Context(), config, config.HostFile.(*hostFile))
+	require.NoError(t, err)
+	assert.Equal(t, "http://[::1]:2381", next.config.MetricsURL)
+}

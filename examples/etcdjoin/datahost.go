@@ -53,6 +53,7 @@ func (a *app) openHost(ctx context.Context, args []string) (*dataHost, context.C
 	if !knowsDir || !knowsFile {
 		return nil, nil, errors.New("the path of etcd's data on this host is unknown. Next: set data-dir and wal-dir to plain paths of the host")
 	}
+	hooks.MetricsURL = hostfile.MetricsURL(hooks.HostFile, hooks.MetricsURL, self.PeerURLs)
 	warned := map[string]bool{}
 	ctx, flush := hook.WithWarnings(ctx, func(text string) {
 		if !warned[text] {

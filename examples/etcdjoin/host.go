@@ -18,7 +18,6 @@ import (
 type host struct {
 	manifest, unit, program string
 	etcdFlags               []string
-	peerURLs                []string // the argument PEER-URL; nil if the subcommand has none
 }
 
 // hooks returns the hooks that the flags select, or the zero Config if another program starts etcd. It
@@ -30,7 +29,7 @@ func (h host) hooks(ctx context.Context) (member.Config, error) {
 	case h.unit != "":
 		return systemdHooks(ctx, h.unit)
 	case h.program != "":
-		return processHooks(ctx, h.program, h.etcdFlags, h.peerURLs)
+		return processHooks(ctx, h.program, h.etcdFlags)
 	}
 	return member.Config{}, nil
 }
@@ -50,7 +49,7 @@ func systemdHooks(ctx context.Context, name string) (member.Config, error) {
 	return manifest.ExistingUnit(ctx, unitFile, nil)
 }
 
-func processHooks(ctx context.Context, program string, flags, peerURLs []string) (member.Config, error) {
+func processHooks(ctx context.Context, program string, flags []string) (member.Config, error) {
 	reading, err := manifest.ReadArgs(flags)
 	spec := reading.Spec
 	switch {
@@ -67,10 +66,5 @@ func processHooks(ctx context.Context, program string, flags, peerURLs []string)
 	process := &manifest.Process{Program: program, Log: base + ".log"}
 	spec.Bare = false // derive missing URLs from the peer URL
 	spec.Version, err = process.Version(ctx)
-	config := spec.Process(base+".yaml", process)
-	if len(spec.AdvertisePeerURLs) == 0 { // the default metrics URL has the IP family of the member's address
-		spec.AdvertisePeerURLs = peerURLs
-		config.MetricsURL = spec.Process(base+".yaml", process).MetricsURL
-	}
-	return config, err
+	return spec.Process(base+".yaml", process), err
 }

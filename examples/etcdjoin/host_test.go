@@ -65,16 +65,3 @@ func TestJoinChangesInitialClusterStateInExecStart(t *testing.T) {
 		assert.Contains(t, readFile(t, dir+"/etcd.env"), "ETCD_INITIAL_CLUSTER=m4="+newURL+"\n")
 	})
 }
-
-func TestExecReadsMetricsInIPFamilyOfPeerURL(t *testing.T) {
-	program := writeFile(t, t.TempDir(), "etcd", "#!/bin/sh\necho etcd Version: 3.6.16\n")
-	for peerURL, want := range map[string]string{
-		"http://[2001:db8::1]:2380": "http://[::1]:2381",
-		"http://192.0.2.1:2380":     "http://127.0.0.1:2381",
-		"http://node-1:2380":        "http://127.0.0.1:2381",
-	} {
-		config, err := processHooks(t.Context(), program, []string{"--data-dir=" + t.TempDir()}, []string{peerURL})
-		assert.NoError(t, err)
-		assert.Equal(t, want, config.MetricsURL)
-	}
-}

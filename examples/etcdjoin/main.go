@@ -17,7 +17,6 @@ import (
 	"os"
 	"os/signal"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -26,7 +25,6 @@ import (
 	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
-	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -107,10 +105,6 @@ func (a *app) command(use, short string, n int, do action) *cobra.Command {
 			return usagef("--output must be text or json")
 		case a.timeout < 0:
 			return usagef("--timeout must not be negative")
-		}
-		if strings.HasSuffix(use, "PEER-URL") {
-			urls, _ := peerurl.ParseList(args[n-1]) // the subcommand reports an invalid URL
-			a.host.peerURLs = peerurl.Strings(urls)
 		}
 		if err := a.connectAndRun(cmd.Context(), do, args); err != nil {
 			return exitError{err, exitCode(err)}
