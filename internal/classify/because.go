@@ -57,6 +57,7 @@ var causes = []struct{ phrase, hint string }{
 	{"network is unreachable", noRoute},
 	{"cannot assign requested address", noRoute},
 	{"no route to host", noRouteOrFirewall},
+	{"connect: permission denied", "check that its IPv6 firewall admits this host, and that this process may open the connection"},
 	{"socket operation was attempted to an unreachable host", noRouteOrFirewall}, // Windows
 	{"socket operation was attempted to an unreachable", noRoute},                // Windows
 	{"frame too large", "use the client port (2379, not 2380)"},

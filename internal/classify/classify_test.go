@@ -236,6 +236,7 @@ func TestAdviceReturnsHintForErrorText(t *testing.T) {
 		"dial tcp: lookup a: no such host":                                                                                   "DNS",
 		"dial tcp [fd00::1]:2379: connect: network is unreachable":                                                           "IPv6",
 		"error reading server preface: http2: frame too large":                                                               "not 2380",
+		"dial tcp [2001:db8::1]:2379: connect: permission denied":                                                            "firewall",
 		"connection refused": "",
 	} {
 		if hint := Advice(message); want == "" {
