@@ -70,6 +70,9 @@ func (h *dataHost) readInstallation(ctx context.Context) (err error) {
 	if err != nil {
 		return usagef("%w", err)
 	}
+	if err := h.paths.checkLockReadable(); err != nil {
+		return err
+	}
 	defer h.flushWarnings()
 	h.server, err = h.file.Installation(ctx, h.self)
 	return err

@@ -85,6 +85,19 @@ func (l layout) wal() string {
 	return filepath.Clean(l.WALDir)
 }
 
+// checkLockReadable fails if [layout.inUse] could miss a running etcd.
+func (l layout) checkLockReadable() error {
+	file, err := os.Open(l.database())
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("cannot check whether etcd uses its data: %w. Next: run the command as root; "+
+			"if that file is damaged, stop etcd and move %s away", err, l.member())
+	}
+	return file.Close()
+}
+
 // walInMember returns the path of the log relative to the member directory, if it is inside.
 func (l layout) walInMember() (path string, inside bool) {
 	path, err := filepath.Rel(string(l.member()), l.wal())

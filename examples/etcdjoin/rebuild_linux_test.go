@@ -94,6 +94,19 @@ func fakeStartFlag(t *testing.T, dir string) string {
 	return " --exec " + writeFile(t, t.TempDir(), "etcd", "#!/bin/sh\necho etcd Version: 3.6.16\n") + " -- --data-dir=" + dir
 }
 
+func TestRebuildRefusesIfLockOfDatabaseIsUnreadable(t *testing.T) {
+	l := layout{manifest.DataDir{Dir: t.TempDir()}}
+	require.NoError(t, l.checkLockReadable(), "a host without data")
+	require.NoError(t, os.MkdirAll(filepath.Dir(l.database()), 0o700))
+	require.NoError(t, os.Symlink("db", l.database())) // a loop is unreadable also for root
+	start := fakeStartFlag(t, l.Dir)
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.expect(1, "rebuild --yes m4 "+newURL+start)
+		assert.Contains(t, f.stderr.String(), "cannot check whether etcd uses its data")
+	})
+	assert.NoFileExists(t, l.marker())
+}
+
 func TestMarkerMakesOtherSubcommandsExitWith75(t *testing.T) {
 	l := layout{manifest.DataDir{Dir: t.TempDir()}}
 	require.NoError(t, rebuildRecord{}.write(l.marker()))
