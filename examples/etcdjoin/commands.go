@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -64,6 +65,9 @@ func (a *app) join(ctx context.Context, args []string) error {
 		}
 	}
 	r, err := j.Join(ctx, args[1])
+	if a.oldCluster != "" && errors.Is(err, member.ErrForeignData) {
+		a.out.note(member.Warned, "--archive-cluster had no effect, because this host's data has another cluster ID")
+	}
 	r.Changed = a.changed(r)
 	return a.out.result(r, summary(r), err)
 }

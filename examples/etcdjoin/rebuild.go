@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -74,7 +73,7 @@ func (r *rebuild) run(ctx context.Context) error {
 	case state == installed:
 		steps = append(steps, r.checkContinuation, r.finish)
 	case state == notBegun && r.repeatsFinishedRun(ctx):
-		return r.reportFinishedRun()
+		return r.reportFinishedRun(ctx)
 	default:
 		steps = append(steps, r.prepare, r.swap, r.finish)
 	}
@@ -83,7 +82,7 @@ func (r *rebuild) run(ctx context.Context) error {
 			return err
 		}
 	}
-	return r.report(true)
+	return r.report(ctx, true)
 }
 
 func (r *rebuild) checkHost(ctx context.Context) error {
@@ -146,12 +145,12 @@ func (r *rebuild) repeatsFinishedRun(ctx context.Context) bool {
 	if checksum, err := verifySnapshot(r.snapshot); err == nil && checksum != r.record.Checksum {
 		return false
 	}
-	return isOnlyVoter(r.data) || slices.ContainsFunc(r.probe(ctx, r.ownURLs()), finding.hasLeader)
+	return isOnlyVoter(r.data) || r.keepsLeader(ctx)
 }
 
-func (r *rebuild) reportFinishedRun() error {
+func (r *rebuild) reportFinishedRun(ctx context.Context) error {
 	if r.paths.inUse() {
-		return r.report(false)
+		return r.report(ctx, false)
 	}
 	return fmt.Errorf("the same command has already created cluster %s at %s, and its etcd is stopped. "+
 		"Next: start it with etcdjoin join; to restore a snapshot again, first delete %s",

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -228,4 +229,18 @@ func TestPrintedWordsStayTextInShell(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, text, string(out))
 	}
+}
+
+func TestServerThatStopsDuringRequestCountsAsDown(t *testing.T) {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer listener.Close()
+	go func() {
+		if connection, err := listener.Accept(); err == nil {
+			_ = listener.Close()
+			_ = connection.Close()
+		}
+	}()
+	f := new(dataHost).probeURL(t.Context(), "http://"+listener.Addr().String())
+	assert.Equal(t, noResponse, f.verdict, "%v", f.err)
 }

@@ -39,9 +39,10 @@ const (
 
 // A finding is the result of a request to one client URL.
 type finding struct {
-	url     string
-	verdict verdict
-	err     error
+	url       string
+	verdict   verdict
+	err       error
+	clusterID cluster.ID // 0 if the request has failed, for example because it needs a login
 }
 
 func (f finding) hasLeader() bool { return f.verdict == hasLeader }
@@ -66,8 +67,8 @@ func verdictOf(err error) verdict {
 	return unchecked
 }
 
-// requestLeader requests the member list without a login, on a new connection.
-func requestLeader(ctx context.Context, url string, clientTLS *tls.Config) error {
+// requestLeader requests the member list without a login, on a new connection. It returns the server's cluster ID.
+func requestLeader(ctx context.Context, url string, clientTLS *tls.Config) (cluster.ID, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderRequestTimeout)
 	defer cancel()
 	etcd, err := clientv3.New(clientv3.Config{
@@ -75,11 +76,21 @@ func requestLeader(ctx context.Context, url string, clientTLS *tls.Config) error
 		DialOptions: []grpc.DialOption{grpc.WithNoProxy()}, // a failed proxy would hide a healthy server
 	})
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer etcd.Close()
-	_, err = pb.NewClusterClient(etcd.ActiveConnection()).MemberList(clientv3.WithRequireLeader(ctx), &pb.MemberListRequest{})
-	return err
+	list, err := pb.NewClusterClient(etcd.ActiveConnection()).MemberList(clientv3.WithRequireLeader(ctx), &pb.MemberListRequest{})
+	return cluster.ID(list.GetHeader().GetClusterId()), err
+}
+
+// probeURL repeats a request whose connection was closed. A server that is stopping does that only
+// once: systemd restarts an etcd without a quorum every 90 seconds.
+func (h *dataHost) probeURL(ctx context.Context, url string) finding {
+	id, err := requestLeader(ctx, url, h.clientTLS)
+	if classify.ConnectionClosed(err) && pause(ctx) == nil {
+		id, err = requestLeader(ctx, url, h.clientTLS)
+	}
+	return finding{url: url, verdict: verdictOf(err), err: err, clusterID: id}
 }
 
 // probe sends a request to each URL of each server, and returns one finding per server that has a URL.
@@ -90,12 +101,9 @@ func (h *dataHost) probe(ctx context.Context, servers ...[]string) (findings []f
 		if byURL[url] != nil {
 			continue
 		}
-		f := &finding{url: url}
+		f := new(finding)
 		byURL[url] = f
-		requests.Go(func() {
-			f.err = requestLeader(ctx, url, h.clientTLS)
-			f.verdict = verdictOf(f.err)
-		})
+		requests.Go(func() { *f = h.probeURL(ctx, url) })
 	}
 	requests.Wait()
 	for _, urls := range servers {
@@ -112,6 +120,18 @@ func (h *dataHost) ownURLs() []string {
 	return slices.Concat(h.server.LocalClientURLs, h.server.ClientURLs)
 }
 
+// keepsLeader reports whether this host's server has a lasting leader. After the loss of the quorum, a
+// leader steps down within two election timeouts, and its followers need up to two more to notice.
+func (h *dataHost) keepsLeader(ctx context.Context) bool {
+	end := time.Now().Add(5 * h.server.ElectionTimeout)
+	for slices.ContainsFunc(h.probe(ctx, h.ownURLs()), finding.hasLeader) && pause(ctx) == nil {
+		if time.Now().After(end) {
+			return true
+		}
+	}
+	return false
+}
+
 // requireNoQuorum fails if this host's server, an endpoint or one of the members has a quorum, or
 // cannot be checked. The cluster ID is ignored, because another host may have been rebuilt already.
 func (r *rebuild) requireNoQuorum(ctx context.Context, members []cluster.Member) error {
@@ -125,6 +145,11 @@ func (r *rebuild) requireNoQuorum(ctx context.Context, members []cluster.Member)
 	findings := r.probe(ctx, servers...)
 	if err := ctx.Err(); err != nil {
 		return err
+	}
+	runsPackageCluster := slices.ContainsFunc(findings, finding.hasLeader) && r.paths.inUse() && isOnlyVoter(r.data) && r.neverUsed(ctx)
+	if runsPackageCluster {
+		return fmt.Errorf("this host's etcd %w in a cluster that was never used, as after the installation of a package. "+
+			"Next: to restore a snapshot on this host, first stop its etcd", errHasQuorum)
 	}
 	return refusalFor(findings)
 }
@@ -153,11 +178,12 @@ func refusalFor(findings []finding) (refusal error) {
 		switch f.verdict {
 		case hasLeader:
 			return fmt.Errorf("the server at %s %w. Next: use etcdjoin join or etcdjoin replace to repair single hosts; "+
+				"if voters have just failed, try again in 10 seconds; "+
 				"if that server was rebuilt, use join --archive-cluster; to discard its cluster, first stop all its servers",
 				reason.ShownURL(f.url), errHasQuorum)
 		case unchecked:
 			refusal = fmt.Errorf("cannot check whether %s has a quorum: %s. "+
-				"Next: check %s, and list only etcd's own client URLs in --endpoints; if it is a dropped member, you can also stop it",
+				"Next: check %s, and list only etcd's own client URLs in --endpoints; stop that server only if you know that it has no quorum",
 				reason.ShownURL(f.url), reason.Shown(status.Convert(f.err).Message()), clientTLSFlags)
 		}
 	}

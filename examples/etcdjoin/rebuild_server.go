@@ -151,7 +151,8 @@ func (h *dataHost) stopServer(ctx context.Context) error {
 	defer cancel()
 	for h.paths.inUse() {
 		if err := pause(ctx); err != nil {
-			return fmt.Errorf("a process still uses %s: %w. Next: stop it, and run the same command again", h.paths.database(), err)
+			return fmt.Errorf("a process still uses %s: %w. Next: stop it, or check that the kubelet runs if it is a pod; "+
+				"then run the same command again", h.paths.database(), err)
 		}
 	}
 	h.out.note(member.Stopped, "etcd")

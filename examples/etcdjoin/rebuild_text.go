@@ -18,6 +18,10 @@ func (r *rebuild) showPlan(from source, tool restoreTool) {
 	}
 	r.out.note(member.Warned, "the other members must stay off until they join the new cluster. A network partition looks the same as a loss: "+
 		"if they still have a quorum, there will be two clusters")
+	if from.checksum != "" && r.givenEndpoints() == "" {
+		r.out.note(member.Warned, "members that joined after the snapshot may be unknown here, so their quorum cannot be checked. "+
+			"Next: list all hosts of the old cluster in --endpoints")
+	}
 	if from.replaced.Revision > from.Revision {
 		r.out.note(member.Warned, fmt.Sprintf("this host's data has the higher revision %d; the new cluster will lack its later writes",
 			from.replaced.Revision))
@@ -68,8 +72,8 @@ func (r *rebuild) confirmPlan(ctx context.Context) error {
 
 // explain adds the state of the host to the error of a run, which may be nil.
 func (r *rebuild) explain(ctx context.Context, err error) error {
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, errTwoClusters) {
+		return err
 	}
 	server := "etcd is stopped"
 	if r.paths.inUse() {
@@ -91,8 +95,11 @@ func (r *rebuild) explain(ctx context.Context, err error) error {
 		". This host cannot join until you finish it or delete "+r.paths.marker())
 }
 
-// report prints the result. changed is false if an earlier run has done all the work.
-func (r *rebuild) report(changed bool) error {
+// report prints the result, unless a second cluster is serving. changed is false if an earlier run has done all the work.
+func (r *rebuild) report(ctx context.Context, changed bool) error {
+	if err := r.requireOnlyCluster(ctx); err != nil {
+		return err
+	}
 	result := struct {
 		rebuildRecord
 		Changed     bool   `json:"changed"`

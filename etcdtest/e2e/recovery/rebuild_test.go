@@ -99,7 +99,7 @@ func TestRebuildFromSameSnapshotTwiceRaisesRevisionTwice(t *testing.T) {
 	reinstalled.expectRefusal(1, "holds no data", reinstalled.rebuildArgs("--yes"))
 	reinstalled.expect(0, "add --archive-cluster with the ID", restore)
 	reinstalled.expect(0, "Nothing was changed", restore)
-	other.expectRefusal(1, old.String(), other.joinArgs(reinstalled, old+1))
+	other.expectRefusal(1, "had no effect.*"+old.String(), other.joinArgs(reinstalled, old+1))
 	other.expectRefusal(2, "already has that name", reinstalled.joinArgs(reinstalled, old))
 	other.expect(0, "stopped .*archived .*voters: 2", other.joinArgs(reinstalled, old))
 	s.requireKeys(s.hosts...)
@@ -193,6 +193,37 @@ func TestArchiveClusterNeedsConfirmationIfOldClusterHasQuorum(t *testing.T) {
 	voter.expectRefusal(2, "has a quorum, and would lose this member", args)
 	voter.expect(0, "is serving", append(args, "--yes"))
 	require.Equal(t, other.data().ClusterID, voter.data().ClusterID)
+}
+
+// The first cluster is stopped during the second rebuild, so that both pass their checks.
+func TestRebuildOfTwoSurvivorsReportsBothClusters(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 2)
+	a, b := s.hosts[0], s.hosts[1]
+	inParallel(s.hosts, (*host).stop)
+	a.expect(0, "is serving", a.rebuildArgs("--yes"))
+	a.stop()
+	b.expect(0, "is serving", b.rebuildArgs("--yes"))
+	a.expect(0, "is serving", []string{"join", a.name, a.address.PeerURL})
+
+	kept, givenUp := a.data().ClusterID, b.data().ClusterID
+	b.expectRefusal(1, fmt.Sprintf("two clusters are serving.*%s.*%s", givenUp, kept), b.rebuildArgs("--yes"))
+	b.expect(0, "voters: 2", append(b.joinArgs(a, givenUp), "--yes"))
+	a.expect(0, "Nothing was changed", a.rebuildArgs("--yes"))
+	s.requireHealthy()
+}
+
+// The survivor still reports a leader when the command begins.
+func TestRebuildRightAfterSecondLossIsNoRepetition(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 2)
+	survivor, other := s.hosts[0], s.hosts[1]
+	old := survivor.data().ClusterID
+	inParallel(s.hosts, (*host).stop)
+	survivor.expect(0, "is serving", survivor.rebuildArgs("--yes"))
+	other.expect(0, "voters: 2", other.joinArgs(survivor, old))
+	other.stop()
+	survivor.expectRefusal(2, "needs a confirmation", survivor.rebuildArgs())
 }
 
 func (h *host) localRevision() int64 {
