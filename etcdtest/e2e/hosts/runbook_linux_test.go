@@ -140,7 +140,7 @@ func TestRunbookRebuildsDebianClusterWithAuthAfterPowerCut(t *testing.T) {
 		b.powerCut()
 		a.run("systemctl stop etcd")
 		a.etcdjoin(a, planByUnit).succeeds(`needs a quorum with voter \w+ \(host2, [^;]*\)\n`) // the database lists four voters
-		a.try(rebuild + " --yes --snapshot /var/tmp/snapshot").succeeds("keys: 0\n")
+		a.try(rebuild+" --yes --snapshot /var/tmp/snapshot").succeeds("joined after the snapshot", "keys: 0\n")
 		a.try(asRoot + a.commandLine(a, joinByUnit)).succeeds("voters: 1")
 		require.Empty(t, a.run(asRoot+"etcdctl get last"))
 	})
@@ -200,6 +200,7 @@ func TestRebuildContinuesAfterFullDiskAndStartOfEtcdDuringSwap(t *testing.T) {
 			readKey   = "etcdctl get key -w fields | grep -E 'ModRevision|Version'"
 		)
 		a := s.debianHost()
+		a.etcdjoin(a, rebuild).fails("never used.*first stop its etcd")
 		a.run("systemctl stop etcd; mount -t tmpfs -o size=400m,uid=etcd,mode=700 tmpfs " + dataDir)
 		a.run("echo ETCD_WAL_DIR=" + dataDir + "/log >>" + debianFile)
 		a.etcdjoin(a, "init $SELF --unit etcd").succeeds()
