@@ -1,7 +1,11 @@
 package etcdtest_test
 
 import (
+	"context"
 	"errors"
+	"io"
+	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -93,10 +97,26 @@ func TestDirectlyAddedVoterRestoresQuorumWhenStarted(t *testing.T) {
 	t.Parallel() // takes 10 s: the joiner waits 7 s for a request that needs a quorum
 	cluster := etcdtest.Start(t, 1)
 	s := cluster.NewServer("joiner")
+	// A joiner exits if the cluster has no version yet, and deciding that version needs the quorum.
+	require.Eventually(t, func() bool { return hasClusterVersion(t.Context(), cluster.Servers()[0]) }, longWait, shortWait)
 	cluster.AddVoter(s)
 	require.NoError(t, s.Start(cluster.InitialCluster(s)))
 	require.NoError(t, s.WaitServing(t.Context()))
 	assertWritable(t, cluster.Client())
+}
+
+func hasClusterVersion(ctx context.Context, s *etcdtest.Server) bool {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.PeerURL+"/version", nil)
+	if err != nil {
+		return false
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return false
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	return err == nil && strings.Contains(string(body), `"etcdcluster":"3.`)
 }
 
 // A member that lost its data panics, so this test needs server processes.
