@@ -235,3 +235,9 @@ func TestTakeoverRefusesOnlyNewNameThatDoesNotResolve(t *testing.T) {
 		assert.NoError(t, next.tryName(command, host), host)
 	}
 }
+
+func TestTimeoutOfDNSIsReportedAsFailedCheck(t *testing.T) {
+	timeout := &net.DNSError{Name: "node-4", Err: "i/o timeout", IsTimeout: true}
+	assert.ErrorContains(t, explainLookup(timeout), "cannot check")
+	assert.ErrorIs(t, explainLookup(timeout), timeout)
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -40,8 +41,8 @@ func (r *metricsRecorder) take() (urls []any) {
 	return urls
 }
 
-// The pod never starts, so each call reads the metrics until it stalls.
-func TestJoinAndPromoteReadDefaultMetricsInIPFamilyOfPeerURL(t *testing.T) {
+// The pod never starts, so each call reads the metrics, and the blocking calls stall.
+func TestCallsAndStepsReadDefaultMetricsInIPFamilyOfPeerURL(t *testing.T) {
 	for _, tc := range []struct{ peerURL, configured, want string }{
 		{"http://[2001:db8::1]:2380", "", "http://[::1]:2381"},
 		{"http://[2001:db8::1]:2380", "http://127.0.0.1:9000", "http://127.0.0.1:9000"},
@@ -68,6 +69,17 @@ func TestJoinAndPromoteReadDefaultMetricsInIPFamilyOfPeerURL(t *testing.T) {
 			_, err = learner.Promote(t.Context(), client, added.MemberID, config)
 			require.Error(t, err)
 			assert.Equal(t, []any{tc.want}, client.take(), "Promote")
+
+			start, err := joiner.Step(t.Context(), tc.peerURL, member.Memory{})
+			require.NoError(t, err)
+			require.Equal(t, member.DoStart, start.Did)
+			_, err = joiner.Step(t.Context(), tc.peerURL, start.Memory)
+			require.NoError(t, err)
+			assert.Equal(t, []any{tc.want}, client.take(), "Step")
+
+			_, err = learner.PromoteStep(t.Context(), client, added.MemberID, config, member.Memory{})
+			require.NoError(t, err)
+			assert.Equal(t, []any{tc.want}, client.take(), "PromoteStep")
 		})
 	}
 }

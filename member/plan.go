@@ -168,7 +168,7 @@ func extraWarnings(c decide.Case, act decide.Act) []string {
 // promotionForecast returns the effect of the promotion on the quorum; zero if the member is a
 // voter and remains one, or if the cluster cannot be read.
 func promotionForecast(c decide.Case, act decide.Act) cluster.Forecast {
-	var removed cluster.ID // the member whose removal precedes the promotion
+	var removed cluster.ID // the member that is removed before the promotion; 0 if there is none
 	switch {
 	case act.Order == decide.RemoveFirst:
 		removed = c.Old

@@ -46,6 +46,7 @@ type finding struct {
 }
 
 func (f finding) hasLeader() bool { return f.verdict == hasLeader }
+func (f finding) cause() string   { return reason.Shown(status.Convert(f.err).Message()) }
 func (f finding) failedTLS() bool { return f.verdict == unchecked && classify.TLSRefused(f.err) }
 
 var errHasQuorum = errors.New("has a quorum")
@@ -83,11 +84,12 @@ func requestLeader(ctx context.Context, url string, clientTLS *tls.Config) (clus
 	return cluster.ID(list.GetHeader().GetClusterId()), err
 }
 
-// probeURL repeats a request whose connection was closed. A server that is stopping does that only
-// once: systemd restarts an etcd without a quorum every 90 seconds.
+// probeURL returns the finding for one URL. If the server closes the connection, it repeats the request
+// once, because the server may have been stopping.
 func (h *dataHost) probeURL(ctx context.Context, url string) finding {
 	id, err := requestLeader(ctx, url, h.clientTLS)
-	if classify.ConnectionClosed(err) && pause(ctx) == nil {
+	if classify.ConnectionClosed(err) {
+		_ = pause(ctx) // the request reports the end of ctx
 		id, err = requestLeader(ctx, url, h.clientTLS)
 	}
 	return finding{url: url, verdict: verdictOf(err), err: err, clusterID: id}
@@ -124,12 +126,19 @@ func (h *dataHost) ownURLs() []string {
 // leader steps down within two election timeouts, and its followers need up to two more to notice.
 func (h *dataHost) keepsLeader(ctx context.Context) bool {
 	end := time.Now().Add(5 * h.server.ElectionTimeout)
-	for slices.ContainsFunc(h.probe(ctx, h.ownURLs()), finding.hasLeader) && pause(ctx) == nil {
-		if time.Now().After(end) {
+	for {
+		requested := time.Now()
+		findings := h.probe(ctx, h.ownURLs())
+		if !slices.ContainsFunc(findings, finding.hasLeader) {
+			return false
+		}
+		if requested.After(end) {
 			return true
 		}
+		if err := pause(ctx); err != nil {
+			return false
+		}
 	}
-	return false
 }
 
 // requireNoQuorum fails if this host's server, an endpoint or one of the members has a quorum, or
@@ -146,7 +155,8 @@ func (r *rebuild) requireNoQuorum(ctx context.Context, members []cluster.Member)
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	runsPackageCluster := slices.ContainsFunc(findings, finding.hasLeader) && r.paths.inUse() && isOnlyVoter(r.data) && r.neverUsed(ctx)
+	ownHasLeader := func(f finding) bool { return f.hasLeader() && slices.Contains(r.ownURLs(), f.url) }
+	runsPackageCluster := slices.ContainsFunc(findings, ownHasLeader) && isOnlyVoter(r.data) && r.neverUsed(ctx)
 	if runsPackageCluster {
 		return fmt.Errorf("this host's etcd %w in a cluster that was never used, as after the installation of a package. "+
 			"Next: to restore a snapshot on this host, first stop its etcd", errHasQuorum)
@@ -184,7 +194,7 @@ func refusalFor(findings []finding) (refusal error) {
 		case unchecked:
 			refusal = fmt.Errorf("cannot check whether %s has a quorum: %s. "+
 				"Next: check %s, and list only etcd's own client URLs in --endpoints; stop that server only if you know that it has no quorum",
-				reason.ShownURL(f.url), reason.Shown(status.Convert(f.err).Message()), clientTLSFlags)
+				reason.ShownURL(f.url), f.cause(), clientTLSFlags)
 		}
 	}
 	return refusal

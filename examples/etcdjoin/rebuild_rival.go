@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -24,16 +25,33 @@ func (r *rebuild) requireOnlyCluster(ctx context.Context) error {
 		r.out.note(member.Warned, "cannot check whether a dropped member serves another cluster. Next: run the same command again")
 	}
 	for _, f := range findings {
-		url := reason.ShownURL(f.url)
-		switch {
-		case f.hasLeader() && f.clusterID == 0 && isOnlyVoter(r.data):
-			r.out.note(member.Warned, fmt.Sprintf("the dropped member at %s has a quorum, so two clusters are probably serving; "+
-				"its cluster ID needs a login. Next: keep the clients stopped, and compare etcdjoin status on both hosts", url))
-		case f.clusterID != 0 && f.clusterID != r.record.ClusterID:
-			return fmt.Errorf("%w: the rebuilt cluster %s on this host, and cluster %s at %s. Next: keep the clients stopped, "+
-				"choose the cluster to give up, and run etcdjoin join --archive-cluster with its ID on its hosts",
-				errTwoClusters, r.record.ClusterID, f.clusterID, url)
+		warning, err := checkDroppedMember(f, r.data)
+		if err != nil {
+			return err
+		}
+		if warning != "" {
+			r.out.note(member.Warned, warning)
 		}
 	}
 	return nil
+}
+
+// checkDroppedMember compares the finding of a dropped member with the rebuilt data on this host.
+func checkDroppedMember(f finding, rebuilt cluster.DataInfo) (warning string, err error) {
+	const compare = "Next: compare the cluster IDs in etcdjoin status of both hosts"
+	url := reason.ShownURL(f.url)
+	switch {
+	case f.verdict == unchecked:
+		return fmt.Sprintf("cannot check whether %s serves another cluster: %s. %s", url, f.cause(), compare), nil
+	case !f.hasLeader(), f.clusterID == rebuilt.ClusterID:
+		return "", nil
+	case f.clusterID != 0:
+		return "", fmt.Errorf("%w: the rebuilt cluster %s on this host, and cluster %s at %s. Next: keep the clients stopped, "+
+			"choose the cluster to give up, and run etcdjoin join --archive-cluster with its ID on its hosts",
+			errTwoClusters, rebuilt.ClusterID, f.clusterID, url)
+	case isOnlyVoter(rebuilt):
+		return fmt.Sprintf("the dropped member at %s has a quorum, so two clusters are probably serving; "+
+			"its cluster ID needs a login. %s, before you start the clients", url, compare), nil
+	}
+	return fmt.Sprintf("cannot check whether %s has joined this cluster, because its cluster ID needs a login. %s", url, compare), nil
 }

@@ -18,9 +18,9 @@ func (r *rebuild) showPlan(from source, tool restoreTool) {
 	}
 	r.out.note(member.Warned, "the other members must stay off until they join the new cluster. A network partition looks the same as a loss: "+
 		"if they still have a quorum, there will be two clusters")
-	if from.checksum != "" && r.givenEndpoints() == "" {
-		r.out.note(member.Warned, "members that joined after the snapshot may be unknown here, so their quorum cannot be checked. "+
-			"Next: list all hosts of the old cluster in --endpoints")
+	if from.checksum != "" {
+		r.out.note(member.Warned, "members that joined after the snapshot may be unknown here. "+
+			"Next: make sure that --endpoints lists all hosts of the old cluster, so that their quorum is checked")
 	}
 	if from.replaced.Revision > from.Revision {
 		r.out.note(member.Warned, fmt.Sprintf("this host's data has the higher revision %d; the new cluster will lack its later writes",

@@ -1,6 +1,6 @@
 package hostfile
 
-// MetricsLocator is a [File] whose default metrics URL depends on the IP family of the member's address.
+// MetricsLocator is a [File] that derives its default metrics URL from the IP family of the member's address.
 type MetricsLocator interface {
 	// DefaultMetricsURL returns the local metrics URL of the member with these peer URLs. For nil, it
 	// returns the URL in the ready-made config.

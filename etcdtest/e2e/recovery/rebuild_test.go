@@ -213,6 +213,21 @@ func TestRebuildOfTwoSurvivorsReportsBothClusters(t *testing.T) {
 	s.requireHealthy()
 }
 
+func TestRebuildOfTwoSurvivorsWithAuthWarnsOfSecondCluster(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 2)
+	a, b := s.hosts[0], s.hosts[1]
+	a.run("etcdctl user add root:example; etcdctl user grant-role root root; etcdctl auth enable")
+	inParallel(s.hosts, (*host).stop)
+	a.expect(0, "is serving", a.rebuildArgs("--yes"))
+	a.stop()
+	b.expect(0, "is serving", b.rebuildArgs("--yes"))
+	password := filepath.Join(t.TempDir(), "password")
+	require.NoError(t, os.WriteFile(password, []byte("example"), 0o600))
+	a.expect(0, "is serving", []string{"join", a.name, a.address.PeerURL, "--user", "root", "--password-file", password})
+	b.expect(0, "two clusters are probably serving", b.rebuildArgs("--yes"))
+}
+
 // The survivor still reports a leader when the command begins.
 func TestRebuildRightAfterSecondLossIsNoRepetition(t *testing.T) {
 	t.Parallel()
