@@ -18,13 +18,13 @@ const (
 	planByUnit = "plan $SELF --unit etcd"
 )
 
-// procedure returns a command of docs/runbook.md, with the addresses of the test hosts.
+// procedure returns a command of docs/recovery.md, with the addresses of the test hosts.
 func (s *site) procedure(name string) string {
 	s.t.Helper()
-	text, err := os.ReadFile(repository + "/docs/runbook.md")
+	text, err := os.ReadFile(repository + "/docs/recovery.md")
 	require.NoError(s.t, err)
 	block := regexp.MustCompile("(?s)<!-- procedure: " + name + " -->\\s*```sh\r?\n(.*?)```").FindSubmatch(text)
-	require.NotNil(s.t, block, "the runbook has no procedure %s", name)
+	require.NotNil(s.t, block, "docs/recovery.md has no procedure %s", name)
 	return strings.NewReplacer("node-", "host", "10.0.0.", subnet).Replace(strings.TrimSpace(string(block[1])))
 }
 

@@ -1,5 +1,5 @@
 // Package recovery_test founds, moves and restores real servers through the hooks of package
-// manifest, and runs the commands of docs/runbook.md, including etcdjoin rebuild.
+// manifest, and runs the commands of docs/runbook.md and docs/recovery.md.
 package recovery_test
 
 import (

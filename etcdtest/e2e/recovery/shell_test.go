@@ -15,10 +15,15 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
 
+// runbook returns the runbook, followed by its page on recovery.
 func runbook(t *testing.T) string {
 	t.Helper()
-	text, err := os.ReadFile("../../../docs/runbook.md")
-	require.NoError(t, err)
+	var text []byte
+	for _, name := range []string{"runbook.md", "recovery.md"} {
+		page, err := os.ReadFile("../../../docs/" + name)
+		require.NoError(t, err)
+		text = append(text, page...)
+	}
 	return strings.ReplaceAll(string(text), "\r\n", "\n")
 }
 
