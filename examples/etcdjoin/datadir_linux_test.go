@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/examples/etcdjoin/internal/exitcode"
 )
 
 func TestJoinRefusesPromotionIfEtcdUsesAnotherDataDir(t *testing.T) {
@@ -26,7 +27,7 @@ exec ./etcd --config-file=actual.yaml
 	out, _ := join.CombinedOutput()
 	t.Logf("%s", out)
 
-	assert.Equal(t, exitOperator, join.ProcessState.ExitCode())
+	assert.Equal(t, exitcode.Operator, join.ProcessState.ExitCode())
 	assert.Regexp(t, "(?s)etcd's file was misread.*does not use the data directory", string(out))
 	list, err := c.Client().MemberList(t.Context())
 	require.NoError(t, err)

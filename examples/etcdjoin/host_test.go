@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/etcdjoin/etcdjoin/examples/etcdjoin/internal/exitcode"
 )
 
 func TestManifestIsActivatedByJoinAndHiddenByAbort(t *testing.T) {
@@ -30,7 +32,7 @@ spec:
 		f.expect(0, "abort"+args)
 		assert.NoFileExists(t, path)
 		f.startWhenAdded()
-		f.expect(exitOperator, "join"+args) // the in-memory server writes no data, so its promotion is refused
+		f.expect(exitcode.Operator, "join"+args) // the in-memory server writes no data, so its promotion is refused
 		assert.Contains(t, f.stderr.String(), "does not use the data directory")
 		assert.FileExists(t, path)
 	})
@@ -60,7 +62,7 @@ func TestJoinChangesInitialClusterStateInExecStart(t *testing.T) {
 	dir := fakeSystemd(t, "--initial-cluster-state=new")
 	withCluster(t, func(t *testing.T, f *fixture) {
 		f.startWhenAdded()
-		f.expect(exitOperator, "join --unit sample m4 "+newURL) // the in-memory server writes no data, so its promotion is refused
+		f.expect(exitcode.Operator, "join --unit sample m4 "+newURL) // the in-memory server writes no data, so its promotion is refused
 		assert.Contains(t, readFile(t, dir+"/sample.service"), "--initial-cluster-state=existing")
 		assert.Contains(t, readFile(t, dir+"/etcd.env"), "ETCD_INITIAL_CLUSTER=m4="+newURL+"\n")
 	})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/examples/etcdjoin/internal/exitcode"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -67,14 +68,14 @@ func TestEventLineIsOmittedIfItRepeatsPreviousLine(t *testing.T) {
 
 func TestInterruptedLivenessCheckCanBeRetried(t *testing.T) {
 	wait := &cluster.SilenceError{Why: member.ErrDataLost, Needs: 30 * time.Second}
-	assert.Equal(t, exitRetry, exitCode(errors.Join(wait, context.Canceled)))
-	assert.Equal(t, exitOperator, exitCode(errors.Join(wait, context.DeadlineExceeded)), "the same --timeout would expire again")
+	assert.Equal(t, exitcode.Retry, exitCode(errors.Join(wait, context.Canceled)))
+	assert.Equal(t, exitcode.Operator, exitCode(errors.Join(wait, context.DeadlineExceeded)), "the same --timeout would expire again")
 }
 
 func TestErrorOfLeaveNamesSubcommandRemove(t *testing.T) {
 	var shown strings.Builder
 	o := output{stderr: &shown}
-	o.failure(exitError{&member.JoinError{Verb: member.VerbLeave, MemberID: 2, Err: member.ErrQuorumAtRisk}, exitOperator})
+	o.failure(exitcode.With(&member.JoinError{Verb: member.VerbLeave, MemberID: 2, Err: member.ErrQuorumAtRisk}, exitcode.Operator))
 	assert.Contains(t, shown.String(), "etcdjoin: remove member 2")
 }
 

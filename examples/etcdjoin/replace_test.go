@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/examples/etcdjoin/internal/exitcode"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -90,7 +91,7 @@ func TestReplaceKeepsRunningVoterIfKeyOfUnitIsMissing(t *testing.T) {
 
 func TestExitOfEtcdNeedsAnOperatorOnlyIfVoterIsMissing(t *testing.T) {
 	exited := reason.Within(member.ErrNotLive, &cluster.ExitError{Code: 1})
-	assert.Equal(t, exitOperator, exitCode(finalIfExitLeftVoterMissing(reason.Within(reason.ErrVoterMissing, exited))))
-	assert.Equal(t, exitRetry, exitCode(finalIfExitLeftVoterMissing(exited)))
-	assert.Equal(t, exitRetry, exitCode(finalIfExitLeftVoterMissing(reason.Within(reason.ErrVoterMissing, member.ErrNotLive))))
+	assert.Equal(t, exitcode.Operator, exitCode(finalIfExitLeftVoterMissing(reason.Within(reason.ErrVoterMissing, exited))))
+	assert.Equal(t, exitcode.Retry, exitCode(finalIfExitLeftVoterMissing(exited)))
+	assert.Equal(t, exitcode.Retry, exitCode(finalIfExitLeftVoterMissing(reason.Within(reason.ErrVoterMissing, member.ErrNotLive))))
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/examples/etcdjoin/internal/exitcode"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -209,7 +210,7 @@ func TestPromoteOfRemovedLearnerNamesSubcommandThatHasRejoin(t *testing.T) {
 					time.AfterFunc(5*time.Second, func() { f.Removed(m.ID) })
 				}
 			}
-			assert.NotContains(t, f.expect(exitRetry, format+"promote "+newURL), `--rejoin"`)
+			assert.NotContains(t, f.expect(exitcode.Retry, format+"promote "+newURL), `--rejoin"`)
 			assert.Contains(t, f.stderr.String(), "retry with --rejoin (for etcdjoin join)")
 		})
 	}
