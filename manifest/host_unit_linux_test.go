@@ -52,6 +52,7 @@ func TestExistingUnitStartsAndSealsMemberWhereverItsSettingsAre(t *testing.T) {
 		"script":              {"sample.service": scriptUnit + "Environment=ETCD_NAME=old ETCD_DATA_DIR=DIR/data\n"},
 		"script, env file":    {"sample.service": scriptUnit + "EnvironmentFile=DIR/env\n", "env": "[Member]\nETCD_DATA_DIR=DIR/data\n[Cluster]"},
 		"script, config file": {"sample.service": scriptUnit + "Environment=ETCD_CONFIG_FILE=DIR/etcd.yml\n", "etcd.yml": "data-dir: DIR/data\n"},
+		"script with flag":    {"sample.service": strings.Replace(scriptUnit, "/etcd", "/etcd --config-file DIR/etcd.yml", 1), "etcd.yml": "data-dir: DIR/data\n"},
 		"config file":         {"sample.service": "[Service]\nExecStart=DIR/etcd --config-file DIR/etcd.yml\n", "etcd.yml": "name: old\ndata-dir: DIR/data\n"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -34,6 +34,42 @@ func TestReadUnitReadsScriptOnlyIfItSetsGOMAXPROCSAndPassesNoFlags(t *testing.T)
 	}
 }
 
+func TestReadUnitFollowsConfigFileInScriptOnlyIfItIsLiteral(t *testing.T) {
+	files := map[string]string{"etc/etcd.yaml": "name: b\n", "etc/my etcd.yaml": "name: b\n"}
+	for args, readable := range map[string]bool{
+		`--config-file /etc/etcd.yaml`:           true,
+		`--config-file=/etc/etcd.yaml`:           true,
+		`-config-file  /etc/etcd.yaml `:          true,
+		`-config-file=etc/etcd.yaml`:             true,
+		`--config-file=\"/etc/etcd.yaml\"`:       true,
+		`--config-file '/etc/my etcd.yaml'`:      true,
+		"--config-file \\\r\n /etc/etcd.yaml":    true,
+		`--config-file`:                          false,
+		`--config-file=`:                         false,
+		`--config-file ${FILE}`:                  false,
+		`--config-file \"$FILE\"`:                false,
+		`--config-file ~/etcd.yaml`:              false,
+		`--config-file /etc/*.yaml`:              false,
+		`--config-file /etc/%N.yaml`:             false,
+		`--config-file /etc/etcd.yaml;true`:      false,
+		`--config-file=/etc/etcd.yaml --version`: false,
+	} {
+		r, err := readService(t, "Environment=ETCD_NAME=a\n"+`ExecStart=/bin/bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd `+args+`"`, files)
+		if !readable {
+			assert.ErrorIs(t, err, ErrShell, args)
+			continue
+		}
+		require.NoError(t, err, args)
+		assert.Equal(t, "b", r.Spec.Name, args)
+	}
+}
+
+func TestEditOfScriptWithConfigFileNamesThatFile(t *testing.T) {
+	const unit = "[Service]\nExecStart=/bin/sh -c 'GOMAXPROCS=$(nproc) /usr/bin/etcd --config-file /etc/etcd.yaml'\n"
+	_, err := Edit(SystemdUnit, "", []byte(unit), map[string]string{"name": "b"})
+	assert.ErrorContains(t, err, "read /etc/etcd.yaml instead")
+}
+
 func TestEditAddsVariableInsteadOfFlagToUnitWithScript(t *testing.T) {
 	const command = "ExecStart=/bin/bash -c \"GOMAXPROCS=$(nproc) /usr/bin/etcd\"\r\n"
 	out, err := Edit(SystemdUnit, "", []byte("[Service]\r\n"+command), map[string]string{"data-dir": "/a b%n$c"})

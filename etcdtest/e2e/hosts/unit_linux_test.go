@@ -72,6 +72,12 @@ client-transport-security:`+files+"peer-transport-security:"+files))
 		s.requireCluster(a, b, c)
 
 		c.etcdjoin(a, "remove --yes --unit etcd "+c.name).succeeds()
+		c.write(unitFile+".d/script.conf", vendorScript)
+		c.run("systemctl daemon-reload")
+		c.etcdjoin(a, joinByUnit).succeeds()
+		s.requireCluster(a, b, c)
+
+		c.etcdjoin(a, "remove --yes --unit etcd "+c.name).succeeds()
 		c.switchToScriptWithMountedData()
 		c.etcdjoin(a, joinByUnit).succeeds()
 		c.requireSealed("/etc/etcd.conf")
@@ -81,6 +87,11 @@ client-transport-security:`+files+"peer-transport-security:"+files))
 		s.requireCluster(a, b, c)
 	})
 }
+
+const vendorScript = `[Service]
+ExecStart=
+ExecStart=/bin/bash -c "GOMAXPROCS=$(nproc) /usr/local/bin/etcd --config-file /etc/etcd.yaml"
+`
 
 // switchToScriptWithMountedData lets a shell start etcd, from an environment file with headings.
 func (h *host) switchToScriptWithMountedData() {
