@@ -3,6 +3,7 @@ package member_test
 import (
 	"context"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -43,13 +44,21 @@ func (r *metricsRecorder) take() (urls []any) {
 
 // The pod never starts, so each call reads the metrics, and the blocking calls stall.
 func TestCallsAndStepsReadDefaultMetricsInIPFamilyOfPeerURL(t *testing.T) {
-	for _, tc := range []struct{ peerURL, configured, want string }{
-		{"http://[2001:db8::1]:2380", "", "http://[::1]:2381"},
-		{"http://[2001:db8::1]:2380", "http://127.0.0.1:9000", "http://127.0.0.1:9000"},
-		{"http://192.0.2.1:2380", "", "http://127.0.0.1:2381"},
+	for _, tc := range []struct {
+		peerURL, configured, want string
+		inSpec                    bool
+	}{
+		{"http://[2001:db8::1]:2380", "", "http://[::1]:2381", false},
+		{"http://[2001:db8::1]:2380", "http://127.0.0.1:9000", "http://127.0.0.1:9000", false},
+		{"http://192.0.2.1:2380", "", "http://127.0.0.1:2381", false},
+		{"http://[2001:db8::1]:2380,http://192.0.2.1:2380", "", "http://127.0.0.1:2381", false},
+		{"http://[2001:db8::1]:2380,http://192.0.2.1:2380", "", "http://127.0.0.1:2381", true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			spec := manifest.Spec{Version: version.MustParse("3.6.16"), DataDir: t.TempDir(), Pod: manifest.Pod{Image: "etcd:3.6.16"}}
+			if tc.inSpec {
+				spec.AdvertisePeerURLs = strings.Split(tc.peerURL, ",")
+			}
 			config := spec.StaticPod(filepath.Join(t.TempDir(), "etcd.yaml"))
 			config.StallTimeout = 20 * time.Second
 			if tc.configured != "" {
