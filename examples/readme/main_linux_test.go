@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 // The test needs Linux to stop a server that another manifest.Process has started.
@@ -30,5 +32,18 @@ func TestProgramJoinsChildProcessAndCanBeRepeated(t *testing.T) {
 	require.Len(t, list.Members, 2)
 	for _, m := range list.Members {
 		assert.False(t, m.IsLearner)
+	}
+}
+
+func TestProgramGetsErrorOfVersionGuardFromEtcd33(t *testing.T) {
+	if os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" {
+		t.Skip("etcd 3.3 is built only with ETCDJOIN_ALL_VERSIONS=1")
+	}
+	etcd := etcdtest.Start(t, 1, etcdtest.WithVersion("3.3.27"))
+	node := etcd.NewServer("node-2")
+	for _, installed := range []string{etcdtest.Binary(t, "3.3.27"), etcdtest.Binary(t, "3.7.5")} {
+		t.Setenv("PATH", filepath.Dir(installed))
+		t.Chdir(t.TempDir())
+		assert.ErrorIs(t, join(t.Context(), etcd.Endpoints()[0], node.PeerURL, node.ClientURL), version.ErrLearnerUnsupported, installed)
 	}
 }

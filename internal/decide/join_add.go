@@ -86,6 +86,9 @@ func checkAndAdd(c Case) Act {
 	case errors.Is(err, version.ErrNoVersion):
 		// The compatibility check needs the version, and a server may still respond.
 		return rule("the cluster's version is unknown", WaitFor(noMember, explainNoVersion(c, err)))
+	case blamesRelease(err) && errors.Is(add(c).Why, version.ErrLearnerUnsupported):
+		// Another release for the new server would fail too, so the error of the version guard takes precedence.
+		return rule("no release can join as a learner", refuse(noMember, reason.Within(err, add(c).Why)))
 	case err != nil:
 		// It checks for corruption, missing permissions, a downgrade, expired peer certificates, version skew and hazards.
 		return rule("the preflight check fails", refuse(noMember, err))
@@ -103,6 +106,11 @@ func checkAndAdd(c Case) Act {
 		return rule("another server listens on a peer URL", refuse(noMember, urlsInUse(c)))
 	}
 	return add(c)
+}
+
+// blamesRelease reports whether an error of preflight advises another etcd release.
+func blamesRelease(err error) bool {
+	return errors.Is(err, version.ErrSkew) || errors.Is(err, version.ErrHazard)
 }
 
 // serverMayBeStopping reports whether the operation has removed a member or stopped a server within shutdownTime.
