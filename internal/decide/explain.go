@@ -251,6 +251,8 @@ func slotTaken(c Case, holders []cluster.Seen) error {
 		err.EvictAfter = c.Policy.evictionAge(holders[0])
 	}
 	switch {
+	case hasCaughtUp(c.Snapshot, holders[0]):
+		return reason.WithHint(err, "retry when that learner is promoted; it has caught up, so if its join has ended, promote it (learner.Promote)")
 	case c.Policy.Slot == EvictDead:
 		return reason.WithHint(err, fmt.Sprintf("wait longer: it is evicted after %s if it is dead", err.EvictAfter))
 	case holders[0].Started():
@@ -259,6 +261,13 @@ func slotTaken(c Case, holders []cluster.Seen) error {
 		return reason.WithHint(err, fmt.Sprintf("wait longer: it is evicted after %s", err.EvictAfter))
 	}
 	return reason.WithHint(err, "if its join was abandoned, call Abort with its peer URL")
+}
+
+// hasCaughtUp reports whether the status of a running member shows at most the lag of a healthy follower under load.
+func hasCaughtUp(s cluster.Snapshot, m cluster.Seen) bool {
+	const usualLag = 100
+	lag, known := s.Lag(m)
+	return s.InContact(m) && known && lag <= usualLag
 }
 
 // withLostVoter adds to err that this host's member is a missing voter and cannot be restarted.
