@@ -20,6 +20,7 @@ type Cleanup struct {
 	Server    LaunchState      // the entry's server when the undo began
 	Removed   cluster.ID       // the member that the undo removes; 0 before that
 	Leftover  cluster.DataInfo // data that an interrupted Abort may have left
+	InData    cluster.ID       // the member in this host's data when the undo began; 0 if unknown, or unless NeedsData
 }
 
 // Cause is the reason for an undo.
@@ -54,6 +55,14 @@ func (j Journal) CleanupAfter(err error, policy OnFailure) (u Cleanup, needed bo
 	return u, u.Member != 0 || u.Add.Outcome == Pending
 }
 
+// keepsStartedLearner reports whether the undo spares a learner whose server has run.
+func (u Cleanup) keepsStartedLearner(p Policy) bool {
+	return u.Cause == JoinFailed && p.OnFailure != Undo
+}
+
+// NeedsData reports whether Undoing needs InData. With a stop hook, the undo archives the data instead.
+func (u Cleanup) NeedsData(p Policy) bool { return u.keepsStartedLearner(p) && !p.CanStop }
+
 // After returns the state of the undo after a read of the cluster.
 func (u Cleanup) After(c Case) Cleanup {
 	if u.Cause == Aborted && u.Member == 0 { // Config.State may know a learner at a former address, or a pending add
@@ -86,7 +95,7 @@ func Undoing(c Case) Act {
 	keep := func(why string) Act {
 		return Act{Do: DoDone, Member: own.Member, Text: fmt.Sprintf("%s %s", own.Member, why)}
 	}
-	keepsStartedLearner := u.Cause == JoinFailed && c.Policy.OnFailure != Undo
+	keepsStartedLearner := u.keepsStartedLearner(c.Policy) && checkQuota(c, own) == nil
 	switch {
 	case c.removeUnconfirmed():
 		// The server is stopped only after a confirmed remove.
@@ -113,9 +122,12 @@ func Undoing(c Case) Act {
 	case u.Promotion.InFlight():
 		// It may be a voter by the time of the remove.
 		return rule("the promotion may still be applied", keep("was kept: it may already be a voter"))
-	case own.Started() && keepsStartedLearner && checkQuota(c, own) == nil:
+	case own.Started() && keepsStartedLearner:
 		// The next join can use the data that it has received.
 		return rule("the learner has run", keep("has run and was kept"))
+	case own.ID == u.InData && keepsStartedLearner:
+		// Archiving that data needs a stop hook, and after a removal it would block the next join.
+		return rule("the learner has created its data", keep("has created its data and was kept"))
 	case c.Snapshot.NoQuorum:
 		// Every change of the member list needs a quorum.
 		return rule("the undo needs a quorum", WaitFor(own.Member, noQuorum(c, "cannot remove a member")))
