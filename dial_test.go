@@ -20,6 +20,7 @@ import (
 	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -84,6 +85,11 @@ func TestJoinRejectsNilOrZeroClient(t *testing.T) {
 		assert.ErrorAs(t, err, new(*member.InputError))
 		client.Close()
 	}
+}
+
+func TestNewJoinerRejectsNilClient(t *testing.T) {
+	_, err := learner.NewJoiner((*etcdjoin.Client)(nil), "second", member.Config{})
+	assert.ErrorAs(t, err, new(*member.InputError))
 }
 
 func TestDialErrorsHideMisplacedSecrets(t *testing.T) {

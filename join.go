@@ -15,7 +15,7 @@ import (
 // member is a voter and serves clients, ctx ends, or waiting cannot help. [member.ReasonOf]
 // classifies its errors, and [member.Retryable] reports whether another call can help.
 func Join(ctx context.Context, client cluster.Client, name, peerURL string, config member.Config) (member.Result, error) {
-	if c, ok := client.(*Client); ok && (c == nil || c.EtcdClient == nil) {
+	if c, ok := client.(*Client); ok && c != nil && c.EtcdClient == nil {
 		client = nil // NewJoiner rejects it
 	}
 	joiner, err := learner.NewJoiner(client, name, config)
