@@ -58,6 +58,9 @@ func (j LearnerJoiner) Plan(ctx context.Context, peerURL string) (member.Plan, e
 // Add is the first half of a join. It adds the member, waits until every reachable voter lists
 // it, and returns the settings to start its server with. Join, from any process, does the
 // rest. Config.OnFailure applies after an error.
+//
+// Call Join or [Promote] without waiting until the server is ready. On an idle cluster, it may become
+// ready only after the empty log entry that these calls commit.
 func (j LearnerJoiner) Add(ctx context.Context, peerURL string) (member.StartSpec, error) {
 	return j.Engine.Add(ctx, peerURL)
 }

@@ -153,3 +153,8 @@ func TestReplaceAtSamePeerURLContinuesAfterUnrelatedJoin(t *testing.T) {
 	c.Absent = map[cluster.ID]decide.Absence{3: {Told: true}}
 	assert.Equal(t, decide.DoAddLearner, decide.Replacing(c).Do)
 }
+
+func TestBlockedStartHookGetsBarrierOnlyWithQuorum(t *testing.T) {
+	assert.Equal(t, decide.DoProve, decide.DuringStart(cluster.Snapshot{}, joiner().Member).Do)
+	assert.Equal(t, decide.DoWait, decide.DuringStart(cluster.Snapshot{NoQuorum: true}, joiner().Member).Do)
+}
