@@ -16,6 +16,7 @@ type Dials struct {
 	sampled   bool
 	unreached bool
 	receives  bool
+	probed    bool   // the prober has had a response
 	bytes     uint64 // received from the member
 	lost      uint64 // how often the connection was lost
 }
@@ -51,6 +52,7 @@ func (d *Dials) Way(now time.Time, leader cluster.ID, p cluster.Peer, added time
 		sampled:   true,
 		unreached: unreached,
 		receives:  sentData && p.Active,
+		probed:    proberSucceeded,
 		bytes:     p.Received,
 		lost:      p.Disconnected,
 	}

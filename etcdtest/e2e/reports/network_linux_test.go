@@ -46,7 +46,7 @@ func newHosts(t *testing.T, programs string, n int) []*host {
 }
 
 // buildPrograms returns a directory with etcd and etcdjoin. It skips the test if this machine cannot run hosts.
-func buildPrograms(t *testing.T) string {
+func buildPrograms(t *testing.T, release string) string {
 	t.Helper()
 	kit.SkipUnlessAllVersions(t)
 	check := exec.CommandContext(t.Context(), "unshare", "--net", "--mount", "sh", "-ec", "ip link add lan type bridge; nft list ruleset")
@@ -54,7 +54,7 @@ func buildPrograms(t *testing.T) string {
 		t.Skipf("needs root, iproute2 and nftables: %v: %s", err, out)
 	}
 	dir := t.TempDir()
-	require.NoError(t, os.Symlink(etcdtest.Binary(t, "3.7.5"), filepath.Join(dir, "etcd")))
+	require.NoError(t, os.Symlink(etcdtest.Binary(t, release), filepath.Join(dir, "etcd")))
 	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", dir, "github.com/etcdjoin/etcdjoin/examples/etcdjoin").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	return dir
@@ -131,8 +131,17 @@ func (h *host) setNames(lines ...string) {
 // reject refuses the matching packets as firewalld does by default.
 func (h *host) reject(match string) {
 	h.t.Helper()
-	h.run("nft 'table ip firewall { chain input { type filter hook input priority 0; " +
-		match + " reject with icmp type host-prohibited; }; }'")
+	h.filterInput(match + " reject with icmp type host-prohibited")
+}
+
+func (h *host) drop(match string) {
+	h.t.Helper()
+	h.filterInput(match + " drop")
+}
+
+func (h *host) filterInput(rule string) {
+	h.t.Helper()
+	h.run("nft 'table ip firewall { chain input { type filter hook input priority 0; " + rule + "; }; }'")
 }
 
 func (h *host) openFirewall() {

@@ -17,7 +17,7 @@ const (
 var allNames = []string{"192.0.2.1 node-1", "192.0.2.2 node-2", "192.0.2.3 node-3"}
 
 func TestCommandNamesFaultOfNetwork(t *testing.T) {
-	programs := buildPrograms(t)
+	programs := buildPrograms(t, "3.7.5")
 	for name, test := range map[string]func(*testing.T, []*host){
 		"own name resolves to loopback":           ownNameIsLoopback,
 		"etcd listens on all addresses":           listensOnAllAddresses,
@@ -31,6 +31,15 @@ func TestCommandNamesFaultOfNetwork(t *testing.T) {
 			test(t, newHosts(t, programs, 3))
 		})
 	}
+}
+
+// On etcd 3.4, the promotion check needs the metrics port. Its address depends on the first URL in the member list.
+func TestJoinFindsMetricsIfIPv6URLPrecedesIPv4URL(t *testing.T) {
+	t.Parallel()
+	hosts := newHosts(t, buildPrograms(t, "3.4.13"), 2)
+	formCluster(hosts[0])
+	hosts[1].run("ip address add 2001:db8::2/64 dev eth0 nodad")
+	hosts[1].run(etcdjoin + join + " node-2 'http://[2001:db8::2]:2380,http://192.0.2.2:2380' --exec etcd -- --data-dir=$PWD/data")
 }
 
 func formCluster(voters ...*host) {
