@@ -12,6 +12,10 @@ import (
 //
 // It refuses the add if a failure of the new voter would cost the quorum, unless
 // [Config.AcceptNoMargin] is set. Adding a second member always needs that.
+//
+// Let a new cluster decide its version first: /version then reports a number as "etcdcluster". A second
+// voter that is added earlier cannot start, and the cluster stays down.
+//
 // See [Engine] for the methods.
 type VotingJoiner struct{ *Engine }
 
