@@ -15,6 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/internal/tlsfiles"
 )
 
 // DialConfig describes how to connect to a cluster. Only Endpoints is required. For other
@@ -58,11 +59,11 @@ func Dial(config DialConfig) (*Client, error) {
 	if err := config.check(); err != nil {
 		return nil, err
 	}
-	clientTLS, err := config.ClientTLS.load("DialConfig.ClientTLS")
+	clientTLS, err := tlsfiles.Files(config.ClientTLS).Load("DialConfig.ClientTLS")
 	if err != nil {
 		return nil, err
 	}
-	peerTLS, err := config.PeerTLS.load("DialConfig.PeerTLS")
+	peerTLS, err := tlsfiles.Files(config.PeerTLS).Load("DialConfig.PeerTLS")
 	if err != nil {
 		return nil, err
 	}

@@ -23,11 +23,12 @@ func TestJoinWithPasswordStartsServerThatQuorumNeeds(t *testing.T) {
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithTLS())
 	enableAuth(t, c, "s3cret")
 	client, peer := c.Files()
+	caWithBOM := writeFile(t, dir, "ca.crt", "\ufeff"+readFile(t, client.CA))
 	s, data := c.NewServer("node-2"), manifest.DataDir{Dir: filepath.Join(dir, "data")}
 	join := func(endpoint, password string) (string, error) {
 		cmd := exec.Command(dir+"/etcdjoin", slices.Concat([]string{
 			"join", s.Name, s.PeerURL, "--timeout=3m", "--endpoints", endpoint,
-			"--cacert", client.CA, "--cert", client.Cert, "--key", client.Key, "--peer-cacert", peer.CA, "--peer-cert", peer.Cert, "--peer-key", peer.Key,
+			"--cacert", caWithBOM, "--cert", client.Cert, "--key", client.Key, "--peer-cacert", peer.CA, "--peer-cert", peer.Cert, "--peer-key", peer.Key,
 			"--exec", dir + "/etcd", "--", "--data-dir=" + data.Dir, "--advertise-client-urls=" + s.ClientURL, "--listen-metrics-urls=" + s.MetricsURL,
 		}, client.ClientFlags(), peer.PeerFlags())...)
 		cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "ETCDCTL_USER=root:" + password}

@@ -1,14 +1,18 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
 // Package etcdtest/e2e/recovery runs the rebuild on real servers.
@@ -75,4 +79,18 @@ func TestRebuildWaitsForLockOfOtherRun(t *testing.T) {
 		f.expect(75, "rebuild --timeout 1m m4 "+newURL+start)
 		assert.Equal(t, 1, strings.Count(f.stderr.String(), "another rebuild"))
 	})
+}
+
+func TestRebuildFindsQuorumWithByteOrderMarkInCAFile(t *testing.T) {
+	c := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithTLS())
+	client, _ := c.Files()
+	ca := writeFile(t, t.TempDir(), "ca.crt", "\ufeff"+readFile(t, client.CA))
+	s := etcdtest.Start(t, 0).NewServer("m2")
+	args := fmt.Sprintf("rebuild m2 %s --endpoints %s --cacert %s --cert %s --key %s", s.PeerURL, c.Endpoints()[0], ca, client.Cert, client.Key)
+	args += fakeStartFlag(t, s.Dir) + " --advertise-client-urls=" + s.ClientURL + " --listen-metrics-urls=" + s.MetricsURL
+	require.EventuallyWithT(t, func(attempt *assert.CollectT) { // a request can time out on a busy machine
+		var out strings.Builder
+		run(t.Context(), strings.Fields(args), system{nil, &out, &out, dial})
+		assert.Contains(attempt, out.String(), "the server at "+c.Endpoints()[0]+" has a quorum")
+	}, time.Minute, 100*time.Millisecond)
 }
