@@ -274,5 +274,7 @@ func TestRebuildWithLostLogNeedsOwnDatabaseAsSnapshot(t *testing.T) {
 	require.NoError(t, os.RemoveAll(filepath.Join(survivor.dir, "member", "wal")))
 	survivor.expectRefusal(1, "no write-ahead log", survivor.rebuildArgs("--yes"))
 	survivor.expect(0, "without the writes that are only in its log", survivor.rebuildArgs("--yes", "--snapshot", survivor.database()))
+	s.write(1, survivor)
+	survivor.expect(0, "Nothing was changed", survivor.rebuildArgs("--yes", "--snapshot", survivor.database()))
 	s.requireKeys(survivor)
 }

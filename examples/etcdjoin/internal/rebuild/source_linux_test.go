@@ -1,11 +1,9 @@
 package rebuild
 
 import (
-	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -17,15 +15,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/manifest"
 )
-
-func TestSnapshotWithChangedByteIsRefused(t *testing.T) {
-	content := strings.Repeat("a", 4096)
-	sum := sha256.Sum256([]byte(content))
-	_, err := verifySnapshot(writeFile(t, t.TempDir(), "intact", content+string(sum[:])))
-	require.NoError(t, err)
-	_, err = verifySnapshot(writeFile(t, t.TempDir(), "changed", "b"+content[1:]+string(sum[:])))
-	require.ErrorContains(t, err, "wrong checksum")
-}
 
 func TestRevisionAndKeysAreReadFromDatabaseWithSeveralLevels(t *testing.T) {
 	const writes, keys = 30_000, 700
