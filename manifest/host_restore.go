@@ -80,11 +80,13 @@ func (h hostSettings) checkReplaceableData() error {
 func (h hostSettings) installation() hostfile.Installation {
 	const defaultElectionTimeout = 1000
 	milliseconds, _ := strconv.Atoi(h.spec.get("election-timeout"))
+	enablesV2, _ := strconv.ParseBool(h.spec.get("enable-v2"))
 	uid, gid := h.owner()
 	return hostfile.Installation{
 		ClientURLs:      h.spec.AdvertiseClientURLs,
 		LocalClientURLs: dialledLocally(h.spec.ListenClientURLs, "http://localhost:2379"),
 		LocalPeerURLs:   dialledLocally(h.spec.ListenPeerURLs, "http://localhost:2380"),
+		ServesV2:        enablesV2,
 		ElectionTimeout: time.Duration(cmp.Or(milliseconds, defaultElectionTimeout)) * time.Millisecond,
 		UID:             uid,
 		GID:             gid,

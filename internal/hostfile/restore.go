@@ -26,6 +26,7 @@ type Installation struct {
 	ClientURLs      []string // advertised client URLs
 	LocalClientURLs []string // client listeners, as this host dials them
 	LocalPeerURLs   []string // peer listeners, as this host dials them
+	ServesV2        bool     // --enable-v2
 	ElectionTimeout time.Duration
 	UID, GID        int // user and group of the server; -1 if unset or unknown
 }

@@ -49,6 +49,9 @@ func (h *host) command(args []string) *exec.Cmd {
 	if h.walDir != "" {
 		args = append(args, "--wal-dir="+h.walDir)
 	}
+	for name, value := range h.settings {
+		args = append(args, "--"+name+"="+value)
+	}
 	cmd := exec.CommandContext(kit.Within(h.t, waitTimeout), program, args...)
 	cmd.Env = []string{"ETCDCTL_ENDPOINTS=" + h.address.ClientURL, "PATH=" + os.Getenv("PATH")}
 	return cmd

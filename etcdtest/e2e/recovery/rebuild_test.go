@@ -142,7 +142,7 @@ func TestRebuildContinuesAfterKillAtEachStep(t *testing.T) {
 					survivor.expectRefusal(75, "a rebuild of this host is unfinished", []string{"join", survivor.name, survivor.address.PeerURL})
 				}
 			}
-			survivor.expect(0, "restored revision", survivor.rebuildArgs("--yes"))
+			survivor.expect(0, "is serving|has already created", survivor.rebuildArgs("--yes"))
 			s.hosts = s.hosts[:1]
 			s.requireHealthy()
 			require.Len(t, survivor.archives(), 2)
