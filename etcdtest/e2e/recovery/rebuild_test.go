@@ -74,12 +74,7 @@ func TestRebuildWithoutLoginRefusesQuorumAndKeepsAuth(t *testing.T) {
 		survivor.run("etcdctl user add root:example; etcdctl user grant-role root root; etcdctl auth enable")
 		survivor.expectRefusal(1, "has a quorum. Nothing was changed", survivor.rebuildArgs("--yes"))
 		s.hosts[0].stop()
-		s.retry(func(context.Context) error { // a status request would need a login
-			if out, _ := survivor.command(survivor.rebuildArgs()).CombinedOutput(); !strings.Contains(string(out), "needs a confirmation") {
-				return fmt.Errorf("%s", out)
-			}
-			return nil
-		})
+		survivor.awaitPlan("source") // a status request would need a login
 		survivor.expect(0, "is serving", survivor.rebuildArgs("--yes"))
 		require.Contains(t, survivor.run("! etcdctl get key/1"), "user name is empty")
 		require.Contains(t, survivor.run("etcdctl --user root:example get key/1"), "key/1")
