@@ -31,7 +31,8 @@ func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 			overdue := min(time.Since(info.ModTime()), time.Since(hostfile.StartTime(ctx))) > podStartsWithin
 			if overdue && !kubelet.IsStarting(dir, run.Restarts, podStartsWithin) && !locked(settings.dataDir().database()) {
 				warnf(ctx, "the kubelet has not started etcd from %s: %s has no log of it. "+
-					"Next: check that the image %s and the pod's host paths exist, and read the kubelet's log",
+					"Next: restart the kubelet if it has not reached an API server since its start; "+
+					"otherwise check that the image %s and the pod's host paths exist, and read the kubelet's log",
 					path, cmp.Or(dir, logsDir), settings.spec.Pod.Image)
 			}
 			return nil

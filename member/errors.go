@@ -112,6 +112,9 @@ func (e *JoinError) warningsToRepeat() (warnings []string) {
 // warningsRelevant reports whether the earlier warnings may explain the error.
 func (e *JoinError) warningsRelevant() bool {
 	related := []error{reason.ErrNotLive, reason.ErrStalled, reason.ErrUnhealthy, reason.ErrOneWay, reason.ErrTLS, reason.ErrNotDone}
+	if !e.Changed { // after a restart, the missing server can be that of this host
+		related = append(related, reason.ErrNoQuorum, reason.ErrUnreachable)
+	}
 	return slices.ContainsFunc(related, func(why error) bool { return errors.Is(e.Err, why) })
 }
 
