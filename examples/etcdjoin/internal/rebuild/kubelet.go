@@ -1,0 +1,99 @@
+package rebuild
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// A kubelet that has not reached an API server since its start stops no static pod, and therefore starts no
+// successor of that name. Each kubeadm node is in that state after it boots without etcd's quorum.
+// After a restart, the kubelet starts the successor, but it leaves the old etcd running.
+
+const (
+	// podStopsWithin is the kubelet's scan interval of 20 seconds plus a pod's default grace period.
+	podStopsWithin = 50 * time.Second
+	// podStartsWithin is the scan interval plus the start of a container.
+	podStartsWithin = 30 * time.Second
+	// podReturnsWithin is the time in which a restarted kubelet replaces an ended container.
+	podReturnsWithin = 15 * time.Second
+	systemctlTimeout = 30 * time.Second
+
+	kubeletNotice = "if the kubelet fails to stop or start etcd's pod, this command restarts the kubelet, and ends the old etcd itself"
+)
+
+func (c *Command) managesPod() bool { return c.StartFlag == "manifest" }
+
+// restartKubelet announces and performs a restart, at most once for a stop and the following start. If that
+// is impossible, it advises the operator.
+func (c *Command) restartKubelet(ctx context.Context, problem string) {
+	if c.triedKubeletRestart.Swap(true) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
+	defer cancel()
+	const advice = "Next: restart the kubelet while this command waits"
+	problem += ", possibly because it has not reached an API server since its start"
+	if err := exec.CommandContext(ctx, "systemctl", "is-active", "kubelet").Run(); err != nil {
+		c.Note(member.Warned, fmt.Sprintf("%s, and systemctl reports no active unit kubelet (%v). %s", problem, err, advice))
+		return
+	}
+	c.Note(member.Warned, problem+": restarting the kubelet")
+	if err := exec.CommandContext(ctx, "systemctl", "try-restart", "kubelet").Run(); err != nil {
+		c.Note(member.Warned, fmt.Sprintf("systemctl try-restart kubelet: %v. %s", err, advice))
+	}
+}
+
+// WatchPodStart returns hooks that restart the kubelet if it fails to start etcd. It extends the Exited hook,
+// because that is called repeatedly after each start.
+func (c *Command) WatchPodStart(hooks member.Config) member.Config {
+	dir, knowsDir := hooks.DataDir.(manifest.DataDir)
+	if !c.managesPod() || !knowsDir {
+		return hooks
+	}
+	exited, missingSince := hooks.Exited, time.Now()
+	hooks.Exited = func(ctx context.Context) *cluster.ExitError {
+		exit, started := exited(ctx), hostfile.StartTime(ctx)
+		hasRun := layout{dir}.inUse() || exit != nil && exit.Ended.After(started)
+		if hasRun || !exists(c.StartValue) { // a join hides the file while it seals the pod
+			missingSince = time.Now()
+		}
+		if min(time.Since(missingSince), time.Since(started)) > podStartsWithin {
+			c.restartKubelet(ctx, "the kubelet has not started etcd")
+		}
+		return exit
+	}
+	return hooks
+}
+
+// ensurePodStops ends etcd if the kubelet ignores that the pod's file is hidden.
+func (h *dataHost) ensurePodStops(ctx context.Context) error {
+	h.triedKubeletRestart.Store(false)
+	if await(ctx, podStopsWithin, h.paths.isReleased) || ctx.Err() != nil {
+		return nil //nolint:nilerr // the caller reports a database that stays locked
+	}
+	etcd := findEtcd(h.paths.database())
+	if etcd == nil {
+		h.Note(member.Warned, "cannot find a process named etcd that locks "+h.paths.database()+
+			". Next: while this command waits, end the process that uses this file")
+		return nil
+	}
+	defer etcd.Release() //nolint:errcheck // only closes a handle
+	h.restartKubelet(ctx, "the kubelet has not stopped etcd")
+	if err := h.endEtcd(ctx, etcd); err != nil {
+		return err
+	}
+	// If another file starts this etcd, it would return on an empty data directory after the archiving.
+	h.Note(member.Waiting, fmt.Sprintf("%s, to confirm that etcd stays stopped", podReturnsWithin))
+	if await(ctx, podReturnsWithin, h.paths.inUse) {
+		return fmt.Errorf("etcd has started again although %s is hidden. Next: check that --manifest names the file that starts etcd, "+
+			"and move copies of it out of the kubelet's directory; then run the command again", h.StartValue)
+	}
+	return ctx.Err()
+}
