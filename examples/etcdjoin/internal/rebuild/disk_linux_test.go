@@ -70,3 +70,14 @@ func TestSwapIsNotContinuedIfRestoredPartWasDeleted(t *testing.T) {
 		assert.Equal(t, preparing, l.state(marker, 0))
 	}
 }
+
+func TestMarkerOfEarlierVersionContinuesSwapAndKeepsItsKeys(t *testing.T) {
+	const recorded = "testdata/marker-f5f81994.json"
+	marker, err := readRecord(recorded)
+	require.NoError(t, err)
+	l, _ := restoredLayout(t, "")
+	require.NoError(t, os.Rename(l.Dir+"/member", l.Dir+"/member-archived-20261228T040306Z"))
+	assert.Equal(t, swapping, l.state(marker, 0))
+	require.NoError(t, marker.write(l.finished()))
+	assert.JSONEq(t, readFile(t, recorded), readFile(t, l.finished()))
+}

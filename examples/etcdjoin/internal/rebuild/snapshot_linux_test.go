@@ -2,6 +2,7 @@ package rebuild
 
 import (
 	"crypto/sha256"
+	"encoding/hex"
 	"os"
 	"path/filepath"
 	"strings"
@@ -18,8 +19,10 @@ import (
 func TestSnapshotWithChangedByteIsRefused(t *testing.T) {
 	content := strings.Repeat("a", 4096)
 	sum := sha256.Sum256([]byte(content))
-	_, _, err := checksumOf(writeFile(t, t.TempDir(), "intact", content+string(sum[:])))
+	checksum, saved, err := checksumOf(writeFile(t, t.TempDir(), "intact", content+string(sum[:])))
 	require.NoError(t, err)
+	assert.True(t, saved)
+	assert.Equal(t, hex.EncodeToString(sum[:]), checksum, "the value in records of earlier versions")
 	_, _, err = checksumOf(writeFile(t, t.TempDir(), "changed", "b"+content[1:]+string(sum[:])))
 	require.ErrorContains(t, err, "wrong checksum")
 }
