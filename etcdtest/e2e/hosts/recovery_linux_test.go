@@ -36,13 +36,13 @@ func (s *site) podsWithoutAPIServer(count int) {
 	s.hosts[0].put("commits the first write")
 }
 
-// bootWithoutData powers on a host that has lost etcd's data, and waits until its etcd has failed.
+// bootWithoutData powers on a host that has lost etcd's data. It returns at the beginning of a long pause between
+// two starts of its etcd, because a join could mistake the old pod's exit for that of the new pod.
 func (h *host) bootWithoutData() {
 	h.t.Helper()
 	h.wipe(dataDir + "/member")
-	h.wipe("/var/log/pods")
 	h.powerOn()
-	h.awaitLog(`"level":"fatal"`)
+	h.await("journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID kubelet) | grep -q 'back-off 20s .*container=etcd'")
 }
 
 // The survivor's old etcd keeps running, and the other host's etcd fails at each start.

@@ -30,12 +30,9 @@ const (
 
 func (c *Command) managesPod() bool { return c.StartFlag == "manifest" }
 
-// restartKubelet announces and performs a restart, at most once for a stop and the following start. If that
-// is impossible, it advises the operator.
+// restartKubelet announces and performs a restart. If that is impossible, it advises the operator.
 func (c *Command) restartKubelet(ctx context.Context, problem string) {
-	if c.triedKubeletRestart.Swap(true) {
-		return
-	}
+	c.triedKubeletRestart = true
 	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
 	defer cancel()
 	const advice = "Next: restart the kubelet while this command waits"
@@ -51,21 +48,30 @@ func (c *Command) restartKubelet(ctx context.Context, problem string) {
 }
 
 // WatchPodStart returns hooks that restart the kubelet if it fails to start etcd. It extends the Exited hook,
-// because that is called repeatedly after each start.
+// because that is called repeatedly after each start. A stop and the following start cause at most one restart.
 func (c *Command) WatchPodStart(hooks member.Config) member.Config {
 	dir, knowsDir := hooks.DataDir.(manifest.DataDir)
 	if !c.managesPod() || !knowsDir {
 		return hooks
 	}
 	exited, missingSince := hooks.Exited, time.Now()
+	var restarted time.Time
 	hooks.Exited = func(ctx context.Context) *cluster.ExitError {
-		exit, started := exited(ctx), hostfile.StartTime(ctx)
+		started := hostfile.StartTime(ctx)
+		if started.IsZero() { // a join also calls the hook before the start
+			return exited(ctx)
+		}
+		if restarted.After(started) { // otherwise the hook would at once advise another restart
+			ctx = hostfile.WithStartTime(ctx, restarted)
+		}
+		exit := exited(ctx)
 		hasRun := layout{dir}.inUse() || exit != nil && exit.Ended.After(started)
 		if hasRun || !exists(c.StartValue) { // a join hides the file while it seals the pod
 			missingSince = time.Now()
 		}
-		if min(time.Since(missingSince), time.Since(started)) > podStartsWithin {
+		if min(time.Since(missingSince), time.Since(started)) > podStartsWithin && !c.triedKubeletRestart {
 			c.restartKubelet(ctx, "the kubelet has not started etcd")
+			restarted = time.Now()
 		}
 		return exit
 	}
@@ -74,7 +80,7 @@ func (c *Command) WatchPodStart(hooks member.Config) member.Config {
 
 // ensurePodStops ends etcd if the kubelet ignores that the pod's file is hidden.
 func (h *dataHost) ensurePodStops(ctx context.Context) error {
-	h.triedKubeletRestart.Store(false)
+	h.triedKubeletRestart = false
 	if await(ctx, podStopsWithin, h.paths.isReleased) || ctx.Err() != nil {
 		return nil //nolint:nilerr // the caller reports a database that stays locked
 	}

@@ -51,6 +51,7 @@ func (h *podHost) watchStart(t *testing.T, change func()) {
 	synctest.Test(t, func(t *testing.T) {
 		hooks := h.WatchPodStart(member.Config{DataDir: h.paths.DataDir, Exited: func(context.Context) *cluster.ExitError { return nil }})
 		time.Sleep(time.Hour) // the time before the start is ignored
+		hooks.Exited(t.Context())
 		for began := time.Now(); time.Since(began) < 2*time.Minute; time.Sleep(time.Second) {
 			if time.Since(began) == podStartsWithin-time.Second {
 				change()
@@ -94,4 +95,21 @@ func TestKubeletIsKeptIfPodStopsLateOrOtherProgramLocksDatabase(t *testing.T) {
 		assert.Regexp(t, notes, h.notes.String())
 		assert.Empty(t, readFile(t, h.calls))
 	}
+}
+
+func TestRestartedKubeletGetsTimeBeforeNextWarning(t *testing.T) {
+	h := newPodHost(t, "0")
+	synctest.Test(t, func(t *testing.T) {
+		var waited time.Duration
+		hooks := h.WatchPodStart(member.Config{DataDir: h.paths.DataDir, Exited: func(ctx context.Context) *cluster.ExitError {
+			waited = time.Since(hostfile.StartTime(ctx))
+			return nil
+		}})
+		ctx := hostfile.WithStartTime(t.Context(), time.Now())
+		for _, pause := range []time.Duration{time.Minute, time.Second} {
+			time.Sleep(pause)
+			hooks.Exited(ctx)
+			assert.Equal(t, pause, waited)
+		}
+	})
 }
