@@ -12,11 +12,11 @@ import (
 )
 
 // reconcileMembers makes one pass of PodController, and returns its state for the next pass.
-func (o *operator) reconcileMembers(ctx context.Context, w *world, etcd cluster.Client, p plan, state controller.PodStatus) (controller.PodStatus, error) {
+func (o *operator) reconcileMembers(ctx context.Context, w *world, etcd cluster.Client, p plan, before memory) (controller.PodStatus, error) {
 	c := controller.PodController{
 		Etcd:   etcd,
 		Keys:   keyStore{o, w},
-		Status: state,
+		Status: before.Pods,
 		Config: func(m controller.Member) member.Config {
 			return member.Config{
 				MetricsURL:    o.names(m.Name).metricsURL(),
@@ -25,8 +25,9 @@ func (o *operator) reconcileMembers(ctx context.Context, w *world, etcd cluster.
 				MayAdd:        func(context.Context, cluster.Member) error { return checkPlanned(p, m) },
 			}
 		},
-		Dead: func(_ context.Context, m controller.Member, outOfContact time.Duration) bool {
-			return mayReplace(w, w.slotOf(m.Name), outOfContact)
+		Dead: func(_ context.Context, m controller.Member, _ time.Duration) bool {
+			s := w.slotOf(m.Name)
+			return mayReplace(w, s, before.outOfContact(s.entry.ID))
 		},
 		Discard: func(ctx context.Context, m controller.Member) error { return o.retireClaim(ctx, w.slotOf(m.Name)) },
 	}

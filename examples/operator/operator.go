@@ -59,7 +59,9 @@ func (o *operator) reconcile(ctx context.Context) (reason, error) {
 	if err != nil {
 		return reasonError, readError(err)
 	}
+	began := time.Now()
 	result := o.pass(ctx, parseMemory(object.Data))
+	result.memory = result.memory.paused(began, time.Now())
 	return result.reason, o.writeStatus(ctx, object, result)
 }
 
@@ -82,7 +84,7 @@ func (o *operator) pass(ctx context.Context, before memory) status {
 	p := decide(w)
 	result := statusOf(w, p, before)
 	if p.action == changeMembers || p.action == keepMembers {
-		result.memory.Pods, err = o.reconcileMembers(ctx, w, etcd, p, before.Pods)
+		result.memory.Pods, err = o.reconcileMembers(ctx, w, etcd, p, before)
 	} else {
 		err = o.apply(ctx, w, etcd, p)
 	}
