@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,6 +34,7 @@ func newScene(t *testing.T, voters int) *scene {
 		k.ClusterID, k.MemberID = clustertest.ClusterID, cluster.ID(i+1)
 		s.setKey(i, k)
 		s.slots[i].pod.phase, s.slots[i].claim.state = podReady, memberData
+		s.slots[i].pod.node = fmt.Sprint("node-", i)
 		peerURLs = append(peerURLs, k.PeerURL)
 	}
 	if voters > 0 {
@@ -144,6 +146,13 @@ func TestDecideChoosesSafeNextAction(t *testing.T) {
 		"scale-down without a quorum":   {2, with{replicas(3), down(1)}, plan{wait, "", reasonUnavailable, ""}},
 		"replicas lowered by a user":    {3, with{replicas(1), down(1), down(2)}, plan{scale, "", reasonScaling, "1 to 3"}},
 
+		"replacement behind a terminating pod": {3, with{removed(2), keyLost(2), claimIs(2, claimTerminating), podIs(2, podTerminating)}, plan{keepMembers, "", reasonScaling, "is terminating"}},
+		"replacement behind a stuck pod":       {3, with{removed(2), keyLost(2), claimIs(2, claimTerminating), podIs(2, podStuck)}, plan{keepMembers, "", reasonDegraded, "node-2"}},
+		"stuck pod of a voter":                 {3, with{down(2), podIs(2, podStuck)}, plan{changeMembers, "", reasonDegraded, "wait. Next: check the node node-2"}},
+		"stuck pod with discard":               {3, with{down(2), podIs(2, podStuck), discard}, plan{changeMembers, "", reasonDegraded, "without contact. Next: check the node node-2"}},
+		"stuck pod whose etcd runs":            {3, with{outdated(1), podIs(2, podStuck)}, plan{changeMembers, "", reasonDegraded, "kubelet of the node node-2"}},
+		"stuck pod without a quorum":           {3, with{down(1), down(2), podIs(2, podStuck)}, plan{wait, "", reasonUnavailable, "node-2"}},
+
 		"new settings without a quorum":   {2, with{newSettings, down(1)}, plan{rewriteKey, "etcd-0", reasonUpdating, ""}},
 		"new settings in all keys":        {1, with{newSettings, keyRestored(0)}, plan{markTemplate, "", reasonUpdating, ""}},
 		"update with an old revision":     {3, with{outdated(1), unobserved}, plan{wait, "", reasonUpdating, ""}},
@@ -165,18 +174,63 @@ func TestDecideChoosesSafeNextAction(t *testing.T) {
 		"update to an unproven template":  {3, with{down(1), outdated(2), down(2)}, plan{wait, "", reasonUnavailable, ""}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				s := newScene(t, tc.voters)
-				for _, apply := range tc.changes {
-					apply(s)
-				}
-				got := decide(s.read())
-				assert.Contains(t, got.message, tc.want.message)
-				tc.want.message = got.message
-				assert.Equal(t, tc.want, got)
-			})
+			got := decideAfter(t, tc.voters, tc.changes...)
+			assert.Contains(t, got.message, tc.want.message)
+			tc.want.message = got.message
+			assert.Equal(t, tc.want, got)
 		})
 	}
+}
+
+func decideAfter(t *testing.T, voters int, changes ...change) (p plan) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, voters)
+		for _, apply := range changes {
+			apply(s)
+		}
+		p = decide(s.read())
+	})
+	return p
+}
+
+func TestMessageNamesNodeOnlyIfItsLossCostsQuorumOfThreeOrMoreVoters(t *testing.T) {
+	onNodes := func(letters string) change {
+		return func(s *scene) {
+			for i, letter := range letters {
+				s.slots[i].pod.node = string(letter)
+			}
+		}
+	}
+	for _, nodes := range []string{"a", "aa", "abc", "abcd", "aabbc"} {
+		assert.Equal(t, doneMessage, decideAfter(t, len(nodes), onNodes(nodes)).message, nodes)
+	}
+	for nodes, want := range map[string]string{
+		"aaa":   "node a runs 3 of 3 .* delete the pod etcd-2",
+		"abb":   "node b runs 2 of 3 .* delete the pod etcd-2",
+		"aabc":  "node a runs 2 of 4 .* delete the pod etcd-1",
+		"abbba": "node b runs 3 of 5 .* delete the pod etcd-3",
+	} {
+		got := decideAfter(t, len(nodes), onNodes(nodes))
+		assert.Regexp(t, want, got.message)
+		assert.Equal(t, plan{changeMembers, "", reasonDone, got.message}, got)
+	}
+	assert.Equal(t, doneMessage, decideAfter(t, 3, onNodes("abca"), podIs(3, podTerminating)).message, "the fourth pod has no member")
+	assert.NotContains(t, decideAfter(t, 3, onNodes("aab"), down(2)).message, "delete the pod", "the quorum needs both pods")
+}
+
+func TestMessageAdvisesCheckOfKeptClaimsOnlyWithoutSignOfCluster(t *testing.T) {
+	const hint = "uninstall, check that each claim holds no data"
+	message := func(changes ...change) string {
+		crashLoop := []change{size(3), claimIs(0, memberData), keyRestored(0), podIs(0, podStopped)}
+		return decideAfter(t, 0, append(crashLoop, changes...)...).message
+	}
+	assert.Contains(t, message(), hint)
+	assert.Contains(t, message(keyRestored(1), podIs(1, podStopped), keyRestored(2), podIs(2, podPending)), hint, "a third installation")
+	assert.NotContains(t, message(podIs(0, podWaiting)), hint)
+	assert.NotContains(t, message(keyRestored(1), podIs(1, podRunning)), hint)
+	assert.NotContains(t, message(otherClusterID), hint)
+	assert.NotContains(t, message(func(s *scene) { s.setKey(0, founderKey(s.slots[0].names, "token")) }), hint)
+	assert.NotContains(t, decideAfter(t, 1, down(0)).message, hint, "the key has a member's ID")
 }
 
 func TestVoterIsReplacedOnlyAfterTimeLimitAndIfItsSuccessorCanStart(t *testing.T) {

@@ -68,6 +68,9 @@ func reportFullDatabase(w *world) plan {
 func awaitPods(w *world) plan {
 	for _, s := range w.desired() {
 		switch {
+		case s.pod.phase == podStuck:
+			return newPlan(changeMembers, "", reasonDegraded, "the pod %s %s, and its etcd still runs. Updates wait. "+
+				"Next: check the kubelet of the node %s", s.name, s.pod.phase, s.pod.node)
 		case s.pod.phase == podTerminating:
 			return newPlan(changeMembers, "", reasonDegraded, "the pod %s is terminating. Updates wait", s.name)
 		case !w.serves(s) && s.pod.outdated:

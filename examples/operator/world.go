@@ -74,9 +74,10 @@ func (w *world) serves(s slot) bool {
 type pod struct {
 	uid       types.UID
 	phase     podPhase
-	outdated  bool // created from an earlier template
-	restarted bool // etcd has exited in this pod
-	seesSeal  bool // the sidecar's readiness probe passes
+	outdated  bool   // created from an earlier template
+	restarted bool   // etcd has exited in this pod
+	seesSeal  bool   // the sidecar's readiness probe passes
+	node      string // "" if the pod is not scheduled
 	address   string
 	since     time.Time // the start of the sidecar
 	inDNS     bool      // the name resolves to the address; read only for a waiting pod without a key
@@ -93,7 +94,12 @@ const (
 	podRunning     podPhase = "is not ready"
 	podReady       podPhase = "is ready"
 	podTerminating podPhase = "is terminating"
+	podStuck       podPhase = "is stuck terminating"
 )
+
+// stuckAfter is the time that a kubelet gets to confirm the end of a pod. It begins at the pod's
+// deletion time, which is the end of the grace period.
+const stuckAfter = time.Minute
 
 func (p podPhase) String() string { return cmp.Or(string(p), "does not exist") }
 
@@ -107,12 +113,15 @@ func podFrom(object core.Pod, set *apps.StatefulSet) pod {
 	etcd := containerStatus(object.Status.ContainerStatuses, containerName)
 	p := pod{
 		uid:       object.UID,
+		node:      object.Spec.NodeName,
 		address:   object.Status.PodIP,
 		seesSeal:  sidecar.Ready,
 		restarted: etcd.RestartCount > 0,
 		outdated:  object.Labels[apps.StatefulSetRevisionLabel] != set.Status.UpdateRevision,
 	}
 	switch {
+	case object.DeletionTimestamp != nil && p.node != "" && time.Since(object.DeletionTimestamp.Time) > stuckAfter:
+		p.phase = podStuck
 	case object.DeletionTimestamp != nil:
 		p.phase = podTerminating
 	case hasCondition(object, core.PodReady):

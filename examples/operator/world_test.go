@@ -2,11 +2,14 @@ package main
 
 import (
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	apps "k8s.io/api/apps/v1"
 	core "k8s.io/api/core/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 )
 
@@ -41,4 +44,14 @@ func TestPodPhaseFollowsKubeletStatus(t *testing.T) {
 	} {
 		assert.Equal(t, want, podFrom(decode[core.Pod](t, text), &apps.StatefulSet{}).phase)
 	}
+}
+
+func TestPodIsStuckOnlyWellAfterItsDeletionTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for sinceDeletion, want := range map[time.Duration]podPhase{-time.Hour: podTerminating, stuckAfter: podTerminating, stuckAfter + time.Second: podStuck} {
+			object := decode[core.Pod](t, "spec: {nodeName: a}")
+			object.DeletionTimestamp = &meta.Time{Time: time.Now().Add(-sinceDeletion)}
+			assert.Equal(t, pod{phase: want, node: "a"}, podFrom(object, &apps.StatefulSet{}), sinceDeletion)
+		}
+	})
 }
