@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -37,6 +38,20 @@ func TestDeployedFilesAreValidAndLeaveReplicasToOperator(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, input{size: 3, replaceAfter: 5 * time.Minute, version: version.MustParse("3.7.5")}, in)
 	assert.Nil(t, deployedSet(t).Spec.Replicas)
+}
+
+// The host tests check Pod Security, with a real API server.
+func TestEachContainerRequestsCPUAndMemory(t *testing.T) {
+	for _, spec := range []core.PodSpec{
+		deployedSet(t).Spec.Template.Spec,
+		readLastObject[apps.Deployment](t, "operator.yaml").Spec.Template.Spec,
+		readLastObject[core.Pod](t, "../check-claim.yaml").Spec,
+	} {
+		for _, container := range slices.Concat(spec.InitContainers, spec.Containers) {
+			assert.Contains(t, container.Resources.Requests, core.ResourceCPU, container.Name)
+			assert.Contains(t, container.Resources.Requests, core.ResourceMemory, container.Name)
+		}
+	}
 }
 
 func TestInvalidFieldIsRefusedByName(t *testing.T) {

@@ -3,6 +3,8 @@ kind: Kustomization
 # The namespace itself is not a resource here, because "kubectl delete" would then delete the claims too.
 namespace: etcd
 resources: [cluster.yaml, etcd.yaml, operator.yaml]
+# With three or more nodes, enable the next line. README.md explains it under "Nodes".
+# patches: [{path: spread.yaml}]
 images:
 - name: etcd
   newName: gcr.io/etcd-development/etcd
