@@ -1,5 +1,5 @@
 # This pod prints whether a claim holds data. README.md has the commands that enter the claim's name and run it.
-# Each member has a write-ahead log. A failed start leaves at most an empty database, which is smaller than 64 KiB.
+# A failed start of etcd 3.7 leaves a database of 16 MiB in which about 70 bytes are not zero. A member's database has more than 1000 such bytes.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -14,12 +14,16 @@ spec:
     command: [busybox, sh, -c]
     args:
     - |
-      if ! files=$(busybox find /data -name lost+found -prune -o -type f '(' -name '*.wal' -o -size +64k ')' -print); then
-        echo "CLAIM could not be read. Keep it."
-      elif [ -n "$files" ]; then
+      set -o pipefail
+      files() { busybox find /data -name lost+found -prune -o -type f "$@"; }
+      if [ -n "$(files -name '*.wal' -print)" ]; then
         echo "CLAIM HOLDS DATA. Keep it."
-      else
+      elif ! bytes=$(files -print0 | busybox xargs -0r busybox cat | busybox tr -d '\000' | busybox wc -c); then
+        echo "CLAIM could not be read. Keep it."
+      elif [ "$bytes" -lt 500 ]; then
         echo "CLAIM is empty."
+      else
+        echo "CLAIM HOLDS DATA, but no write-ahead log. Keep it."
       fi
     securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
     resources:
