@@ -12,28 +12,42 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
+const createNamespace = "kubectl create namespace etcd"
+
 // operated is the cluster of examples/operator on a node.
 type operated struct {
 	*host
 	writer *podWriter
 }
 
-// installOperator runs the commands of the example's README, with the size 1.
-func (h *host) installOperator() operated {
+// prepareOperator creates a namespace that admits only restricted pods.
+func (h *host) prepareOperator() operated {
 	c := operated{host: h}
 	h.t.Cleanup(func() {
 		if h.t.Failed() {
-			h.try("set +e; kubectl get pods,pvc --show-labels; kubectl get configmap etcd-status -o yaml; kubectl logs -l app=etcd-operator --tail=80; journalctl -qn5 -u coredns")
+			h.try("set +e; kubectl get pods,pvc -o wide --show-labels; kubectl get configmap etcd-status -o yaml; kubectl logs -l app=etcd-operator --tail=80; journalctl -qn5 -u coredns")
 		}
 	})
-	_, commands, found := strings.Cut(h.read(operatorDir+"/README.md"), "```sh\n")
-	require.True(h.t, found)
-	commands, _, _ = strings.Cut(commands, "```")
 	h.run("kubectl config set-context --current --namespace=etcd")
-	c.edit("size", "1")
-	h.try("cd " + operatorDir + "\n" + strings.Replace(commands, "'=3", "'=1", 1)).succeeds("started, etcd-0")
-	c.writer = h.startPodWriter()
+	h.run(createNamespace + "; kubectl label namespace etcd pod-security.kubernetes.io/enforce=restricted")
 	return c
+}
+
+// install runs the other commands of the README's installation, with the size 1.
+func (c operated) install() operated {
+	c.edit("size", "1")
+	c.try(strings.NewReplacer(createNamespace, "", "'=3", "'=1").Replace(c.readmeScript("Install"))).succeeds("started, etcd-0")
+	c.writer = c.startPodWriter()
+	return c
+}
+
+// readmeScript returns the first shell block after a heading of the example's README.
+func (c operated) readmeScript(heading string) string {
+	_, section, _ := strings.Cut(c.read(operatorDir+"/README.md"), "## "+heading+"\n")
+	_, commands, found := strings.Cut(section, "```sh\n")
+	require.True(c.t, found, heading)
+	commands, _, _ = strings.Cut(commands, "```")
+	return "cd " + operatorDir + "\n" + commands
 }
 
 // edit changes a field of one line in cluster.yaml.

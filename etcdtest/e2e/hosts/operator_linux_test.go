@@ -12,7 +12,7 @@ import (
 
 func TestOperatorKeepsAcknowledgedWritesThroughChangesAndFaults(t *testing.T) {
 	onSite(t, operator, func(s *site) {
-		c := s.kubernetesNode().installOperator()
+		c := s.kubernetesNode().prepareOperator().install()
 		c.grow("1 to 3 voters")
 		c.refuseSizeZero()
 		c.updateWithMemberDown()
@@ -25,14 +25,18 @@ func TestOperatorKeepsAcknowledgedWritesThroughChangesAndFaults(t *testing.T) {
 	})
 }
 
-func TestOperatorRecoversFromRareFaults(t *testing.T) {
+func needsLongSwitch(t *testing.T) {
 	if os.Getenv("ETCDJOIN_OPERATOR_LONG") == "" {
 		t.Skip("set ETCDJOIN_OPERATOR_LONG=1")
 	}
+}
+
+func TestOperatorRecoversFromRareFaults(t *testing.T) {
+	needsLongSwitch(t)
 	onSite(t, operator, func(s *site) {
 		h := s.kubernetesNode()
 		h.run("sed -i 's/# cache/cache/' /etc/Corefile; systemctl restart coredns")
-		c := h.installOperator()
+		c := h.prepareOperator().install()
 		c.grow("1 to 3 voters with a DNS cache")
 		h.run("sed -i '/cache/d' /etc/Corefile; systemctl restart coredns")
 		c.changeCertificateNames()

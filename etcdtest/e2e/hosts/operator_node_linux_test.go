@@ -6,17 +6,18 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 const (
 	operatorDir      = "/root/operator"
 	unchangedKubeadm = "/opt/unchanged/kubeadm"
-	podSubnet        = "10.78.0.0/16"
 	apiService       = "10.96.0.1" // kubeadm's default
 	uncachedDNS      = subnet + "1:5353"
 
 	podNetwork = `{"cniVersion": "0.4.0", "name": "pods", "plugins": [{"type": "bridge", "bridge": "cni0", "isDefaultGateway": true,
-  "ipam": {"type": "host-local", "subnet": "` + podSubnet + `"}}]}`
+  "ipam": {"type": "host-local", "subnet": "%s"}}]}`
 
 	// As with kubeadm's settings, the names of the cluster are not cached. All other names are denied instead of forwarded.
 	corefile = `(cluster) {
@@ -62,15 +63,13 @@ spec:
 
 // kubernetesNode boots a cluster of one node, with a pod network, DNS, volumes and the images of examples/operator.
 func (s *site) kubernetesNode() *host {
-	h := s.bareHost()
-	h.run("ln -sf " + unchangedKubeadm + " /usr/local/bin; cp /usr/bin/etcdctl /usr/local/bin")
-	h.prepareKubeadm()
+	require.NoError(s.t, os.Mkdir(s.disks+"/volumes", 0o755)) // boot.sh mounts it on each host
+	h := s.nodeHost()
 	const withoutLease = `: {extraArgs: [{name: leader-elect, value: "false"}]}` + "\n" // a busy machine would lose it
 	h.write("/etc/kubeadm.yaml", strings.NewReplacer(
 		"nodeRegistration: {", "nodeRegistration: {taints: [], ",
 		"kind: ClusterConfiguration\n", "kind: ClusterConfiguration\nscheduler"+withoutLease+"controllerManager"+withoutLease,
 	).Replace(h.read("/etc/kubeadm.yaml"))+h.expand("clusterDNS: [$ADDRESS]\n"))
-	h.write("/etc/cni/net.d/pods.conflist", podNetwork)
 	h.exec("kubeadm init --config /etc/kubeadm.yaml --skip-token-print; install -Dm600 /etc/kubernetes/admin.conf /root/.kube/config", "").succeeds()
 
 	h.write("/etc/Corefile", h.expand(corefile))
@@ -78,11 +77,47 @@ func (s *site) kubernetesNode() *host {
 	// The node has no kube-proxy, and pods need only the API server's service address.
 	h.run("ip addr add " + apiService + "/32 dev lo")
 	h.run("systemd-run -q -u api --socket-property=ListenStream=" + apiService + ":443 /lib/systemd/systemd-socket-proxyd " + apiEndpoint)
-	s.ip("route add %s via %s", podSubnet, h.address)
 
 	h.addVolumes(50)
 	h.run("sed -i 's#newName: .*/#newName: " + imageRepository + "/#; s#newTag: v[^ ]*#newTag: v" + etcdRelease + "#' " + operatorDir + "/deploy/kustomization.yaml")
+	h.run("sed -i 's#image: .*#image: " + imageRepository + "/pause:1#' " + operatorDir + "/check-claim.yaml")
 	return h
+}
+
+// workerNode adds a node to the cluster of kubernetesNode.
+func (s *site) workerNode() *host {
+	h := s.nodeHost()
+	h.exec("sed -i /^controlPlane/d /etc/kubeadm.yaml; kubeadm join --config /etc/kubeadm.yaml", "").succeeds()
+	s.hosts[0].run("kubectl wait node/" + h.name + " --for=condition=Ready --timeout=5m")
+	return h
+}
+
+// nodeHost boots a host with kubeadm's configuration and its part of the pod network.
+func (s *site) nodeHost() *host {
+	h := s.bareHost()
+	h.run("ln -sf " + unchangedKubeadm + " /usr/local/bin; cp /usr/bin/etcdctl /usr/local/bin")
+	h.prepareKubeadm()
+	h.write("/etc/cni/net.d/pods.conflist", fmt.Sprintf(podNetwork, h.podSubnet()))
+	s.ip("route add %s via %s", h.podSubnet(), h.address)
+	s.routePods()
+	return h
+}
+
+func (h *host) podSubnet() string { return fmt.Sprintf("10.78.%d.0/24", h.number) }
+
+// routePods connects each running node to the other nodes' pods and to the API server. A power cut deletes a node's routes.
+func (s *site) routePods() {
+	for _, from := range s.hosts {
+		for _, to := range s.hosts {
+			if from == to || from.init == nil {
+				continue
+			}
+			from.exec("ip route replace "+to.podSubnet()+" via "+to.address, "").succeeds()
+			if to.number == 1 {
+				from.exec("ip route replace "+apiService+" via "+to.address, "").succeeds()
+			}
+		}
+	}
 }
 
 // addVolumes creates volumes that each serve one claim, and are never used again.
@@ -96,7 +131,8 @@ func (h *host) addVolumes(count int) {
 
 const kubernetesTrialHelp = `The node is ready. Each line of input runs on it as a shell script, for at most six minutes.
 Scripts start in a copy of examples/operator. The images exist, and deploy/kustomization.yaml names them.
-The volumes are in /var/volumes. Only headless Services work. The end of the input removes the node.`
+The volumes are in /var/volumes. Only headless Services work. The end of the input removes all nodes.
+The line "new node" adds host2, host3 and so on. "host2 off" and "host2 on" cut and restore the power of an added node.`
 
 // TestKubernetesTrial is the entry point of "bash .ci/hosts cluster".
 func TestKubernetesTrial(t *testing.T) {
@@ -104,16 +140,31 @@ func TestKubernetesTrial(t *testing.T) {
 		t.Skip("run bash .ci/hosts cluster")
 	}
 	onSite(t, operator, func(s *site) {
-		h := s.kubernetesNode()
+		s.kubernetesNode()
 		fmt.Println(kubernetesTrialHelp)
 		script := ""
 		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
 			script += lines.Text() + "\n"
 			if !strings.HasSuffix(lines.Text(), `\`) {
-				h.try("cd " + operatorDir + "; " + script)
+				s.runKubernetesTrialCommand(strings.TrimSpace(script))
 				s.logf("done")
 				script = ""
 			}
 		}
 	})
+}
+
+func (s *site) runKubernetesTrialCommand(script string) {
+	if script == "new node" {
+		s.workerNode()
+		return
+	}
+	for _, worker := range s.hosts[1:] {
+		if command, found := strings.CutPrefix(script, worker.name+" "); found {
+			worker.runTrialCommand(command)
+			s.routePods()
+			return
+		}
+	}
+	s.hosts[0].try("cd " + operatorDir + "; " + script)
 }

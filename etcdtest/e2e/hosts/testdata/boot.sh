@@ -16,6 +16,10 @@ mkdir -p "$disk"/{upper,work,root}
 mount -t overlay overlay -o "lowerdir=$layer:$debian,upperdir=$disk/upper,workdir=$disk/work" "$disk/root"
 cd "$disk/root"
 mount --bind "$disk/var" var
+if [ -d "$disk/../volumes" ]; then # storage that all hosts of the site share
+	mkdir -p var/volumes
+	mount --bind "$disk/../volumes" var/volumes
+fi
 mount -t tmpfs -o mode=755 tmpfs run
 
 mount -t tmpfs -o mode=755 tmpfs dev
