@@ -18,9 +18,9 @@ func withOnlyClientTLS(c *etcdtest.Cluster) cluster.Client {
 	return cluster.NewClient(c.Client(), cluster.ClientConfig{ClientTLS: c.ClientTLS()})
 }
 
-// The metrics of this process have the IDs of all servers, and at most one of the learners comes first.
+// The metrics of this process have the IDs of all its servers. This test and the next run before the parallel
+// tests, whose hundreds of servers make the metrics too slow for a promotion check.
 func TestEmbeddedLearnersJoinWithoutPeerCertificate(t *testing.T) {
-	t.Parallel()
 	for _, port := range []string{"client", "metrics"} {
 		c := etcdtest.Start(t, 1, etcdtest.WithTLS())
 		s := c.NewServer("new")
@@ -35,7 +35,6 @@ func TestEmbeddedLearnersJoinWithoutPeerCertificate(t *testing.T) {
 
 // The metrics of the voter keep the ID of the dead learner.
 func TestDeadEmbeddedLearnerIsNotPromotedIfItsURLLeadsToVoter(t *testing.T) {
-	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
 	for _, port := range []string{"client", "metrics"} {
 		for _, dies := range []string{"before the call", "in MayPromote"} {
