@@ -123,6 +123,7 @@ func TestWithSchemesAppliesPerServer(t *testing.T) {
 
 func TestTLSLearnerCatchesUpFromVoterWithoutTLS(t *testing.T) {
 	t.Parallel()
+	skipUnlessEnabled(t, "3.5.37")
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.37"))
 	assert.Nil(t, cluster.PeerTLS())
 	node := cluster.NewServer("node-2", etcdtest.WithTLS())

@@ -17,6 +17,7 @@ func forEachRelease(t *testing.T, f func(t *testing.T, version string)) {
 	for name, version := range map[string]string{"embedded": "", "3.5": "3.5.37", "3.7": "3.7.5"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
+			skipUnlessEnabled(t, version)
 			f(t, version)
 		})
 	}

@@ -1,7 +1,6 @@
 package etcdtest_test
 
 import (
-	"os"
 	"slices"
 	"testing"
 
@@ -15,13 +14,13 @@ import (
 var reportedVersions = map[string]string{"3.8.0-alpha.0": "3.7.0-beta.0"}
 
 // defaultReleases lists the releases of a default test run; "" is the embedded server.
-// Each release takes almost a minute to build.
-var defaultReleases = []string{"", "3.5.37", processRelease}
+// Any other release takes almost a minute to build.
+var defaultReleases = []string{"", processRelease}
 
 // skipUnlessEnabled skips the test unless the release is in defaultReleases or all releases are enabled.
 func skipUnlessEnabled(t *testing.T, version string) {
 	t.Helper()
-	if !slices.Contains(defaultReleases, version) && os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" {
+	if !slices.Contains(defaultReleases, version) && etcdtest.IsDefaultRun() {
 		t.Skipf("set ETCDJOIN_ALL_VERSIONS=1 to test with etcd %s", version)
 	}
 }

@@ -119,6 +119,7 @@ func TestClientIsTheSameAtEachCall(t *testing.T) {
 
 // Cluster methods must work while one of three voters is paused or partitioned.
 func TestClusterMethodsWorkWithOneVoterUnavailable(t *testing.T) {
+	etcdtest.SkipInDefaultRun(t)
 	t.Parallel()
 	cluster := etcdtest.Start(t, 3, etcdtest.WithVersion(processRelease), etcdtest.WithLinks(), etcdtest.WithQuota(1<<20),
 		etcdtest.WithArgs("--strict-reconfig-check=false"),          // etcd refuses an add once it has noticed the pause
@@ -182,6 +183,7 @@ func TestEmbeddedServerRefusesClusterOrDataTwoMinorVersionsOlder(t *testing.T) {
 	if strings.HasPrefix(version.Version, "3.6.") {
 		t.Skip("the embedded server is etcd 3.6, which can read the log of 3.5")
 	}
+	skipUnlessEnabled(t, "3.5.37")
 	old := etcdtest.WithVersion("3.5.37")
 	cluster := etcdtest.Start(t, 1, old)
 	joiner := cluster.NewServer("joiner", etcdtest.WithVersion(""))

@@ -412,6 +412,7 @@ func TestRetryTimeoutIncludesLastRefusal(t *testing.T) {
 }
 
 func TestRequestsUseFollowerIfEtcdtestDidNotStartLeader(t *testing.T) {
+	SkipInDefaultRun(t)
 	t.Parallel()
 	c := Start(t, 3)
 	leader := c.Leader()

@@ -341,6 +341,7 @@ func assertWritable(t *testing.T, cli *clientv3.Client) {
 }
 
 func TestThrottleDelaysLearnerCatchUp(t *testing.T) {
+	etcdtest.SkipInDefaultRun(t)
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithLinks())
 	cluster.PutMiB(4)

@@ -113,6 +113,7 @@ func TestVoterExitsIfLearnerPeerURLReturns403(t *testing.T) {
 	for _, version := range []string{"3.5.37", "3.7.5"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
+			skipUnlessEnabled(t, version)
 			cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithLinks())
 			node := cluster.NewServer("node-2")
 			cluster.AddLearner(node) // add first, otherwise the voter may exit before it responds
@@ -130,6 +131,7 @@ func TestLeadToRedirectsPeerURLToAnotherMember(t *testing.T) {
 	for _, version := range []string{"3.5.37", "3.7.5"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
+			skipUnlessEnabled(t, version)
 			cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithLinks())
 			other := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 			node := cluster.NewServer("node-2")
@@ -157,13 +159,11 @@ func body(t *testing.T, url string) string {
 
 func TestOnlyFromCutsOneDirection(t *testing.T) {
 	t.Parallel()
-	for name, opts := range map[string][]etcdtest.Option{
-		"3.5.37":     {etcdtest.WithVersion("3.5.37")},
-		"3.7.5, TLS": {etcdtest.WithVersion("3.7.5"), etcdtest.WithTLS()},
-	} {
-		t.Run(name, func(t *testing.T) {
+	for version, opts := range map[string][]etcdtest.Option{"3.5.37": nil, "3.7.5": {etcdtest.WithTLS()}} {
+		t.Run(version, func(t *testing.T) {
 			t.Parallel()
-			cluster := etcdtest.Start(t, 1, append(opts, etcdtest.WithLinks())...)
+			skipUnlessEnabled(t, version)
+			cluster := etcdtest.Start(t, 1, append(opts, etcdtest.WithVersion(version), etcdtest.WithLinks())...)
 			voter, node := cluster.Servers()[0], cluster.NewServer("node-2")
 			cluster.AddLearner(node)
 			voter.Link().Cut(etcdtest.OnlyFrom(node))
@@ -184,6 +184,7 @@ func TestLearnerStillReadsIfRaftIsCutInOneDirection(t *testing.T) {
 	for _, version := range []string{"3.5.37", "3.7.5"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
+			skipUnlessEnabled(t, version)
 			cluster, node := startWithLearner(t, etcdtest.WithVersion(version))
 			voter := cluster.Servers()[0]
 			require.Eventually(t, func() bool { return canRead(t, node) }, longWait, shortWait)

@@ -21,6 +21,7 @@ func TestMetricsAreReadByNameAndLabels(t *testing.T) {
 	for _, version := range []string{"3.5.37", "3.7.5"} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
+			skipUnlessEnabled(t, version)
 			cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version))
 			voter, node := cluster.Servers()[0], cluster.NewServer("node-2")
 			joinAsLearner(t, cluster, node)

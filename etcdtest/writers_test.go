@@ -12,6 +12,7 @@ import (
 )
 
 func TestWritersLoseNothingWhenALeaderIsKilled(t *testing.T) {
+	etcdtest.SkipInDefaultRun(t)
 	t.Parallel()
 	cluster := etcdtest.Start(t, 3, etcdtest.WithVersion(processRelease))
 	writers := cluster.WritersEvery(4, time.Millisecond)
@@ -49,6 +50,7 @@ func TestCheckDetectsLostWrite(t *testing.T) {
 }
 
 func TestPutSmallPutMiBAndPutIndexWriteAtLeastRequestedAmounts(t *testing.T) {
+	etcdtest.SkipInDefaultRun(t)
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1)
 	cli := cluster.Client()

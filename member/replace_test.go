@@ -18,6 +18,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -172,6 +173,7 @@ var readOps = []clustertest.Op{clustertest.OpListAt, clustertest.OpStatus, clust
 	clustertest.OpPeerMembers, clustertest.OpEndpoints, clustertest.OpAsk, clustertest.OpMetrics, clustertest.OpMayChange}
 
 func TestRepeatedReplaceFinishesAfterAnySingleFault(t *testing.T) {
+	slow.Skip(t)
 	t.Parallel()
 	all := fullRun(t)
 	for name, s := range replaceScenarios {
@@ -362,6 +364,7 @@ func TestReplaceOnAnotherHostKeepsOldMemberIfNewServerNeverStarts(t *testing.T) 
 
 // The process is killed at every point, with and without a State.
 func TestReplaceResumesAfterCrash(t *testing.T) {
+	slow.Skip(t)
 	t.Parallel()
 	for name, s := range replaceScenarios {
 		for _, withState := range []bool{false, true} {

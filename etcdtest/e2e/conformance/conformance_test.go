@@ -84,15 +84,12 @@ func TestFakeClusterPassesConformanceCases(t *testing.T) {
 }
 
 func TestRealEtcdPassesConformanceCases(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
 	for _, r := range kit.Releases {
 		t.Run(r.Name, func(t *testing.T) {
 			t.Parallel()
-			kit.SkipOlderInDefaultRun(t, r.Name)
 			forEachGroup(t, r, func(t *testing.T, c caseGroup) {
 				t.Parallel()
-				if c.voters > 1 { // these clusters are the most expensive
-					kit.SkipUnlessAllVersions(t)
-				}
 				runOnEtcd(t, r, c)
 			})
 		})

@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
 
 const (
@@ -67,6 +69,7 @@ func (u user) versionOf(module string) string {
 }
 
 func TestExternalModuleGetsEtcdtestWithoutImportingEtcdServer(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
 	u := newInstaller(t, "v3.6.14")
 	u.run("go", "mod", "tidy")
 	assert.NotContains(t, u.run("go", "list", "-deps", "-test", "./..."), etcdServer)

@@ -71,6 +71,7 @@ func TestJoinRestartsAllHostsAfterPowerCut(t *testing.T) {
 // Two of three hosts restart with new addresses. Updating an address needs a quorum, so their
 // servers are started first and connect to the unchanged third member.
 func TestJoinRestoresQuorumAfterTwoHostsChangeAddress(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))
 	kit.RequireWritable(t, c)

@@ -127,6 +127,7 @@ func TestJoinAcceptsManualPromotionOrUpdateButFailsAfterManualRemoval(t *testing
 }
 
 func TestJoinWithAcceptNoMarginSucceedsIfLeaderDiesBeforePromotion(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("fourth")

@@ -16,6 +16,7 @@ import (
 )
 
 func TestPlanWaitsForDeadAndHungEndpointsInParallel(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	const timeout = 6 * time.Second // allows for a busy machine
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))

@@ -138,6 +138,7 @@ func assertWaitsOnTemporaryError(t *testing.T, wantErr error, list func() []stri
 }
 
 func TestJoinReturnsErrUnreachableForDeadOrHungEndpoints(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	c := etcdtest.Start(t, 1)
 	hung, _ := kit.HungURL(t)
@@ -153,6 +154,7 @@ func TestJoinReturnsErrUnreachableForDeadOrHungEndpoints(t *testing.T) {
 }
 
 func TestJoinWithoutQuorumLeavesClusterUnchanged(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"))
 	c.Servers()[1].Kill()

@@ -67,6 +67,7 @@ func replaceInPlace(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, peerT
 }
 
 func TestReplaceIsRefusedUntilExpiredPeerCertificatesOfRemainingVotersAreRenewed(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	c := startExpiring(t)
 	leader, followers := leaderAndFollowers(c.Cluster)

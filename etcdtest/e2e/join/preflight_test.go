@@ -20,6 +20,7 @@ import (
 
 func TestPlanRefusesIncompatibleVersions(t *testing.T) {
 	t.Parallel()
+	kit.SkipUnlessBuilt(t, "3.5.37")
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.5.37"))
 	for name, tc := range map[string]struct {
 		joiner string

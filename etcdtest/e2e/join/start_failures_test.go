@@ -29,6 +29,7 @@ func exitedHook(s *etcdtest.Server) func(context.Context) *cluster.ExitError {
 }
 
 func TestJoinReportsCauseOfFailedStartAndRemovesLearner(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	const shortStall = 3 * time.Second

@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestMain(m *testing.M) { kit.Main(m) }
+func TestMain(m *testing.M) { kit.SlowMain(m) }
 
 const release = "3.7.5"
 

@@ -14,6 +14,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"testing"
 
@@ -23,7 +24,10 @@ import (
 
 var recordDir = flag.String("record", "", "write the files of this version to a new `folder` in testdata")
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(400) // the heap is small, so the default collects very often
+	goleak.VerifyTestMain(m)
+}
 
 // forEachVersion runs check on every version's copy of the named file. With -record, it
 // first saves the result of current as the copy of this version.

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 )
 
 // possibleFaults runs s without faults and returns each call with each applicable fault. It includes only
@@ -48,6 +49,7 @@ func (all *total) runSample(t *testing.T, schedules []schedule) {
 // fault at each call for all joins, and for other operations in their usual initial state.
 // The default run tests a random sample.
 func TestInvariantsHoldWithAnyFaultAtAnyCall(t *testing.T) {
+	slow.Skip(t)
 	all := newTotal(t)
 	all.runEach(t, anyFault(t, all.n >= fullRun))
 }

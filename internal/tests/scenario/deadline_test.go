@@ -11,6 +11,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -46,6 +47,7 @@ func joinLoaded(t *testing.T, fake *clustertest.Cluster, deadline time.Duration,
 }
 
 func TestDeadlineAdvisesMoreTimeOnlyIfLagHasFallen(t *testing.T) {
+	slow.Skip(t)
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		perSecond, batch int // a batch is written every two minutes

@@ -13,6 +13,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -127,6 +128,7 @@ func TestForwardClockJumpAddsAtMostTenthOfEvictAfterToLearnerAge(t *testing.T) {
 }
 
 func TestStepMemoryChangesAboutTenTimesWhileWaitingForQuorum(t *testing.T) {
+	slow.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
@@ -207,6 +209,7 @@ func TestStepsFinishJoinSoonAfterEtcdRefusedAddForFiveSeconds(t *testing.T) {
 // Every Step must report ErrSlotTaken. Memory changes about ten times in 15 minutes, even with a short
 // StallTimeout. The join continues soon after the other learner is removed.
 func TestMemoryChangesRarelyWhileWaitingForLearnerSlot(t *testing.T) {
+	slow.Skip(t)
 	t.Parallel()
 	for _, config := range []member.Config{{}, {StallTimeout: 10 * time.Second}, {Slot: member.EvictStalled}} {
 		synctest.Test(t, func(t *testing.T) {

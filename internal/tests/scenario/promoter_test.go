@@ -15,6 +15,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -31,6 +32,7 @@ func runPromoter(t *testing.T, client cluster.Client, every time.Duration, confi
 }
 
 func TestPromoterPromotesEvictsOrReportsLearnerByState(t *testing.T) {
+	slow.Skip(t)
 	t.Parallel()
 	evicting := member.Config{Slot: member.EvictStalled}
 	for name, tc := range map[string]struct {
@@ -101,6 +103,7 @@ func TestPromoterPromotesEvictsOrReportsLearnerByState(t *testing.T) {
 }
 
 func TestPromoterSuppressesRepeatedEvents(t *testing.T) {
+	slow.Skip(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -190,6 +191,7 @@ var triggers = []clustertest.Op{
 // During the operation, a wrong server takes over a member's URL, temporarily or permanently. It must not
 // cause a quorum loss or a wrong removal, stop or promotion. Errors that it causes must identify it.
 func TestOperationsStaySafeIfWrongServerResponds(t *testing.T) {
+	slow.Skip(t)
 	take := sampled(t, 120)
 	for _, verb := range sorted(operationCases) {
 		for _, at := range sorted(places) {

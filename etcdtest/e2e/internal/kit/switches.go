@@ -17,9 +17,14 @@ const AllVersions = "ETCDJOIN_ALL_VERSIONS"
 // Faults names the environment variable that enables the random fault test and sets its duration.
 const Faults = "ETCDJOIN_FAULTS"
 
-// DefaultReleases lists the releases of a default run: the newest, and 3.5 for its older flag names. Each
-// release takes almost a minute to build.
-var DefaultReleases = []string{"3.5.37", "3.7.5"}
+// DefaultReleases lists the releases of a test that names none: the newest, and with [AllVersions] also 3.5 for
+// its older flag names. The newest shares its compiled packages with the tests. Any other takes almost a minute to build.
+var DefaultReleases = func() []string {
+	if All() {
+		return []string{"3.5.37", "3.7.5"}
+	}
+	return []string{"3.7.5"}
+}()
 
 // All reports whether [AllVersions] is set.
 func All() bool { return os.Getenv(AllVersions) == "1" }
@@ -30,7 +35,7 @@ func ReleaseEnabled(version string) bool { return All() || slices.Contains(Defau
 // verifiedReleases lists the releases on which the library's assumptions about etcd were verified.
 var verifiedReleases = []string{"3.4.13", "3.5.16", "3.5.37", "3.6.0", "3.6.18", "3.7.5"}
 
-// ReleasesToTest returns the releases on which to test an assumption about etcd: two in a default run.
+// ReleasesToTest returns the releases on which to test an assumption about etcd: one in a default run.
 func ReleasesToTest(t *testing.T) []string {
 	t.Helper()
 	if All() {
@@ -49,8 +54,7 @@ func SkipUnlessAllVersions(t *testing.T) {
 	}
 }
 
-// SkipOlderInDefaultRun skips all releases except the newest in a default run. Other tests cover the
-// differences between the releases of [DefaultReleases].
+// SkipOlderInDefaultRun skips all releases except the newest in a default run.
 func SkipOlderInDefaultRun(t *testing.T, version string) {
 	t.Helper()
 	if version != DefaultReleases[len(DefaultReleases)-1] {
