@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"regexp"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -21,6 +22,10 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	invalidInUnit := regexp.MustCompile(`[^\w./:@+-]`) // the installer's test writes temporary paths into a systemd unit
+	if invalidInUnit.MatchString(os.TempDir() + os.Getenv("GOTMPDIR")) {
+		_ = errors.Join(os.Setenv("TMPDIR", "/tmp"), os.Unsetenv("GOTMPDIR"))
+	}
 	goleak.VerifyTestMain(leakWaiter{m})
 }
 
