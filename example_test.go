@@ -5,12 +5,34 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"time"
 
 	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
 )
+
+// An installer runs this program on a new host, and again at every boot. systemd starts etcd.
+// Package manifest has examples for a static pod with TLS, a child process and the first member.
+func Example() {
+	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
+	defer cancel()
+	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{"http://10.0.0.1:2379"}})
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer client.Close()
+
+	spec := manifest.Spec{Version: version.MustParse("3.7.5")} // the release of /usr/local/bin/etcd
+	config := spec.Systemd("/etc/systemd/system/etcd.service", nil)
+	config.Logger = slog.Default()
+	if _, err := etcdjoin.Join(ctx, client, "node-2", "http://10.0.0.2:2380", config); err != nil {
+		log.Fatal(err)
+	}
+}
 
 // This example joins an in-memory cluster. A real program gets its client from Dial.
 func ExampleJoin() {

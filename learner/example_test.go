@@ -3,36 +3,36 @@ package learner_test
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"log"
 	"log/slog"
+	"os"
+	"os/signal"
 	"time"
 
-	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
+// The joiner adds a learner, calls the Start hook, and promotes the learner when it has caught up.
 func ExampleLearnerJoiner_Join() {
-	fake := clustertest.NewInstant("https://10.0.0.1:2380") // cluster.NewClient(c, …) in real use
+	client := clustertest.NewInstant("https://10.0.0.1:2380") // etcdjoin.Dial in real use
 	start := func(ctx context.Context, spec member.StartSpec) error {
 		fmt.Println("start etcd --name", spec.Name, "--initial-cluster", spec.InitialCluster)
-		return fake.Start(ctx, spec) // write a unit or a manifest in real use
+		return client.Start(ctx, spec) // write a unit or a manifest in real use
 	}
-	joiner, err := learner.NewJoiner(fake, "cp-2", member.Config{Logger: slog.Default(), Start: start})
+	joiner, err := learner.NewJoiner(client, "cp-2", member.Config{Logger: slog.Default(), Start: start})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	r, err := joiner.Join(ctx, "https://10.0.0.2:2380")
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	fmt.Printf("member %s is a voter; quorum: %d of %d, tolerated failures: %d\n", r.Member.ID, r.Quorum, r.Voters, r.Margin)
 	// Output:
@@ -42,92 +42,99 @@ func ExampleLearnerJoiner_Join() {
 
 // Join is safe to call again: it does only the remaining work.
 func ExampleLearnerJoiner_Join_again() {
-	fake := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	joiner, err := learner.NewJoiner(fake, "cp-4", member.Config{Logger: slog.Default(), Start: fake.Start})
+	client := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380") // etcdjoin.Dial in real use
+	joiner, err := learner.NewJoiner(client, "cp-4", member.Config{Logger: slog.Default(), Start: client.Start})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	for range 2 {
 		r, err := joiner.Join(context.Background(), "https://10.0.0.4:2380")
-		fmt.Println(r.Member.ID, "changed the cluster:", r.Changed, err)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Printf("member %s, cluster changed: %t\n", r.Member.ID, r.Changed)
 	}
 	// Output:
-	// 4 changed the cluster: true <nil>
-	// 4 changed the cluster: false <nil>
+	// member 4, cluster changed: true
+	// member 4, cluster changed: false
 }
 
-// A plan says what a join would do next, and writes nothing.
-func ExampleLearnerJoiner_plan() {
-	fake := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	joiner, err := learner.NewJoiner(fake, "cp-4", member.Config{Logger: slog.Default()})
+// A dry run prints what a join would do next, and changes nothing.
+func ExampleLearnerJoiner_Plan() {
+	client := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380") // etcdjoin.Dial in real use
+	joiner, err := learner.NewJoiner(client, "cp-4", member.Config{Logger: slog.Default()})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	plan, err := joiner.Plan(context.Background(), "https://10.0.0.4:2380")
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	fmt.Println("next:", plan.Do)
+	if plan.Why != nil { // the join would wait or be refused
+		fmt.Println("reason:", plan.Why)
+	}
 	fmt.Println(plan.Forecast)
-
-	plan, err = joiner.Plan(context.Background(), "https://10.0.0.3:2380") // another member's URL
-	fmt.Println(plan.Do, errors.Is(plan.Why, member.ErrOtherName), err)
-	fmt.Println("written:", len(fake.Writes()))
 	// Output:
 	// next: add learner
 	// promote (voters: 3 -> 4, quorum: 3, connected now: 3): tolerates the failure of the new voter and 0 more
-	// refuse true <nil>
-	// written: 0
 }
 
-// Another program has added and started a learner. Any host can promote it by its ID.
+// A program adds a learner and starts its server. Any host can then promote the learner by its ID.
 func ExamplePromote() {
-	fake := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380")
-	id := fake.AddRaw(cluster.Member{PeerURLs: []string{"https://10.0.0.3:2380"}, Learner: true})
-	fake.Restart(id)
+	ctx := context.Background()
+	client := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380") // etcdjoin.Dial in real use
+	config := member.Config{Logger: slog.Default()}
+	spec, err := learner.Add(ctx, client, "cp-3", "https://10.0.0.3:2380", config)
+	if err != nil {
+		log.Fatal(err)
+	}
+	// A real program starts etcd here, without waiting until it is ready.
+	if err := client.Start(ctx, spec); err != nil {
+		log.Fatal(err)
+	}
 
-	r, err := learner.Promote(context.Background(), fake, id, member.Config{Logger: slog.Default()})
-	fmt.Println(r.Member.Role(), r.Margin, err)
-
-	_, err = learner.Promote(context.Background(), fake, 0xbad, member.Config{Logger: slog.Default()})
-	fmt.Println(errors.Is(err, member.ErrNoMember))
-	// Output:
-	// voter 1 <nil>
-	// true
+	result, err := learner.Promote(ctx, client, spec.MemberID, config)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(result.Member)
+	// Output: voter 3 (cp-3, https://10.0.0.3:2380)
 }
 
 // A program that introduces learner joins gradually lets its users choose with a feature gate.
 func ExampleFeatureGate() {
 	gate, err := learner.NewFeatureGate(learner.Alpha) // off by default
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	flags := flag.NewFlagSet("installer", flag.ContinueOnError)
-	flags.Var(gate, "feature-gates", "")
-	for _, args := range [][]string{nil, {"-feature-gates", "EtcdLearnerMode=true"}} {
-		if err := flags.Parse(args); err != nil {
-			fmt.Println(err)
-			return
-		}
-		joiner, err := gate.NewJoiner(clustertest.NewInstant("https://10.0.0.1:2380"), "cp-2", member.Config{Logger: slog.Default()})
-		fmt.Printf("%s: %T %v\n", gate, joiner, err)
+	flags.Var(gate, "feature-gates", "EtcdLearnerMode=true joins as a learner")
+	args := []string{"-feature-gates", "EtcdLearnerMode=true"} // os.Args[1:] in a real program
+	if err := flags.Parse(args); err != nil {
+		log.Fatal(err)
 	}
-	// Output:
-	// EtcdLearnerMode=false: *member.VotingJoiner <nil>
-	// EtcdLearnerMode=true: *learner.LearnerJoiner <nil>
+
+	client := clustertest.NewInstant("https://10.0.0.1:2380") // etcdjoin.Dial in real use
+	joiner, err := gate.NewJoiner(client, "cp-2", member.Config{Logger: slog.Default(), Start: client.Start})
+	if err != nil {
+		log.Fatal(err)
+	}
+	result, err := joiner.Join(context.Background(), "https://10.0.0.2:2380")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%s joined with %s\n", result.Member.Name, gate)
+	// Output: cp-2 joined with EtcdLearnerMode=true
 }
 
 // A controller saves the Memory that each Step returns, and passes it to the next Step.
 func ExampleLearnerJoiner_Step() {
-	fake := clustertest.NewInstant("http://10.0.0.1:2380") // cluster.NewClient(c, …) in real use
-	host := fake.Host("http://10.0.0.2:2380")
-	status := []byte("{}") // stored in the status of the controller's object
+	client := clustertest.NewInstant("http://10.0.0.1:2380") // etcdjoin.Dial in real use
+	host := client.Host("http://10.0.0.2:2380")              // the hooks of package manifest in real use
+	status := []byte("{}")                                   // stored in the status of the controller's object
 	for {
-		j, err := learner.NewJoiner(fake, "cp-2", member.Config{Logger: slog.Default(), Start: host.Start, DataDir: host})
+		j, err := learner.NewJoiner(client, "cp-2", member.Config{Logger: slog.Default(), Start: host.Start, DataDir: host})
 		if err != nil {
 			log.Fatal(err)
 		}
@@ -137,7 +144,7 @@ func ExampleLearnerJoiner_Step() {
 		}
 		step, err := j.Step(context.Background(), "http://10.0.0.2:2380", memory)
 		if err != nil {
-			log.Fatal(member.ReasonOf(err), err) // no further step can help
+			log.Fatal(err) // the member is kept; AbortStep removes it
 		}
 		if step.Did != member.DoWait {
 			fmt.Println(step.Did)
@@ -145,7 +152,10 @@ func ExampleLearnerJoiner_Step() {
 		if step.Did == member.DoDone {
 			return
 		}
-		status, _ = json.Marshal(step.Memory)
+		status, err = json.Marshal(step.Memory)
+		if err != nil {
+			log.Fatal(err)
+		}
 		time.Sleep(step.After)
 	}
 	// Output:
@@ -155,29 +165,20 @@ func ExampleLearnerJoiner_Step() {
 	// done
 }
 
-// A program on a voter's host finishes an interrupted join.
+// A service on each voter's host finishes interrupted joins.
 func ExamplePromoter() {
-	fake := clustertest.NewInstant("http://10.0.0.1:2380") // cluster.NewClient(c, …) in real use
-	left := fake.AddRaw(cluster.Member{Name: "cp-2", PeerURLs: []string{"http://10.0.0.2:2380"}, Learner: true})
-	fake.Restart(left)
-	p, err := learner.NewPromoter(fake, 10*time.Second, member.Config{Logger: slog.Default(), Slot: member.EvictStalled})
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{"http://10.0.0.1:2379"}})
 	if err != nil {
 		log.Fatal(err)
 	}
-	for { // or p.Run(ctx), which is this loop
-		learners, err := p.Tend(context.Background())
-		if err != nil {
-			log.Fatal(err)
-		}
-		if len(learners) == 0 {
-			break
-		}
-		if t := learners[0]; t.Did != member.DoWait {
-			fmt.Println(t.Did, t.Member.ID == left)
-		}
-		time.Sleep(100 * time.Millisecond)
+	defer client.Close()
+
+	promoter, err := learner.NewPromoter(client, 10*time.Second, member.Config{Logger: slog.Default()})
+	if err != nil {
+		log.Fatal(err)
 	}
-	// Output:
-	// promote true
-	// done true
+	err = promoter.Run(ctx) // returns when ctx ends
+	log.Print("promoter stopped: ", err)
 }

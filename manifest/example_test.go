@@ -1,7 +1,9 @@
 package manifest_test
 
 import (
+	"errors"
 	"fmt"
+	"log"
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/manifest"
@@ -9,13 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// start is what a join gives to its Start hook.
-var start = member.StartSpec{
-	Name:           "cp-2",
-	PeerURLs:       []string{"https://10.0.0.2:2380"},
-	InitialCluster: "cp-1=https://10.0.0.1:2380,cp-2=https://10.0.0.2:2380",
-}
-
+// A Start hook of your own gets etcd's flags from a Spec.
 func ExampleSpec_Args() {
 	spec := manifest.Spec{
 		Version:   version.MustParse("3.7.3"),
@@ -23,15 +19,18 @@ func ExampleSpec_Args() {
 		PeerTLS:   manifest.TLS{CertFile: "/pki/peer.crt", KeyFile: "/pki/peer.key", TrustedCAFile: "/pki/ca.crt"},
 		Settings:  map[string]string{"quota-backend-bytes": "8589934592", "compact-hash-check-enabled": "true"},
 	}
+	start := member.StartSpec{ // a join passes this to its Start hook
+		Name:           "cp-2",
+		PeerURLs:       []string{"https://10.0.0.2:2380"},
+		InitialCluster: "cp-1=https://10.0.0.1:2380,cp-2=https://10.0.0.2:2380",
+	}
 	spec, err := spec.For(start)
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	args, err := spec.Args()
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	fmt.Println(strings.Join(args, "\n"))
 	// Output:
@@ -58,14 +57,23 @@ func ExampleSpec_Args() {
 	// --watch-progress-notify-interval=5s
 }
 
-func ExampleSpec_Validate() {
+// The error of an invalid Spec lists all its faults.
+func ExampleFaults() {
 	spec := manifest.Spec{
 		Version:  version.MustParse("3.5.35"),
 		Settings: map[string]string{"max-learners": "2", "experimental-corrupt-check-time": "5"},
 	}
+	start := member.StartSpec{ // a join passes this to its Start hook
+		Name:           "cp-2",
+		PeerURLs:       []string{"https://10.0.0.2:2380"},
+		InitialCluster: "cp-1=https://10.0.0.1:2380,cp-2=https://10.0.0.2:2380",
+	}
 	_, err := spec.For(start)
-	for _, fault := range err.(manifest.Faults) {
-		fmt.Println(fault)
+	var faults manifest.Faults
+	if errors.As(err, &faults) {
+		for _, fault := range faults {
+			fmt.Println(fault)
+		}
 	}
 	// Output:
 	// Settings["experimental-corrupt-check-time"]: is a former name: use corrupt-check-time
@@ -73,6 +81,7 @@ func ExampleSpec_Validate() {
 	// ListenPeerURLs[0]: is https, which needs a certificate: set CertFile and KeyFile
 }
 
+// Edit adapts a copied static pod to the joining member, and keeps its comments.
 func ExampleEdit() {
 	const file = `apiVersion: v1
 kind: Pod
@@ -88,8 +97,16 @@ spec:
     - --initial-advertise-peer-urls=https://10.0.0.9:2380
     - --initial-cluster=cp-9=https://10.0.0.9:2380
 `
+	start := member.StartSpec{ // a join passes this to its Start hook
+		Name:           "cp-2",
+		PeerURLs:       []string{"https://10.0.0.2:2380"},
+		InitialCluster: "cp-1=https://10.0.0.1:2380,cp-2=https://10.0.0.2:2380",
+	}
 	edited, err := manifest.Edit(manifest.StaticPod, "etcd.yaml", []byte(file), manifest.Identity(start))
-	fmt.Print(string(edited), err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Print(string(edited))
 	// Output:
 	// apiVersion: v1
 	// kind: Pod
@@ -108,9 +125,9 @@ spec:
 	//     - --listen-client-urls=https://127.0.0.1:2379,https://10.0.0.2:2379
 	//     - --listen-peer-urls=https://10.0.0.2:2380
 	//     - --advertise-client-urls=https://10.0.0.2:2379
-	// <nil>
 }
 
+// Migrate prepares an environment file for an upgrade of etcd.
 func ExampleMigrate() {
 	const file = `ETCD_NAME=cp-1
 ETCD_EXPERIMENTAL_INITIAL_CORRUPT_CHECK=true
@@ -119,11 +136,13 @@ ETCD_ENABLE_V2=false
 `
 	to := manifest.Migration{To: version.MustParse("3.7.3")}
 	migrated, changes, err := manifest.Migrate(manifest.Environment, "etcd.env", []byte(file), to)
+	if err != nil {
+		log.Fatal(err)
+	}
 	fmt.Print(string(migrated))
 	for _, c := range changes {
 		fmt.Printf("%s: %s\n", c.Setting, c.Why)
 	}
-	fmt.Println(err)
 	// Output:
 	// ETCD_NAME=cp-1
 	// ETCD_FEATURE_GATES=InitialCorruptCheck=true
@@ -131,9 +150,9 @@ ETCD_ENABLE_V2=false
 	// initial-corrupt-check: since 3.6.0 it is a feature gate
 	// corrupt-check-time: etcd 3.7.3 uses this name for the setting
 	// enable-v2: etcd 3.7.3 does not support this setting in this file: it exists in 3.4 to 3.5 as --enable-v2
-	// <nil>
 }
 
+// Read returns the settings of a config file, and the content that a Spec cannot hold.
 func ExampleRead() {
 	const file = `name: cp-1
 data-dir: /var/lib/etcd
@@ -142,11 +161,18 @@ client-transport-security: {cert-file: /pki/server.crt, key-file: /pki/server.ke
 my-own: {a: 1}
 `
 	r, err := manifest.Read(manifest.ConfigFile, "etcd.yaml", []byte(file))
-	fmt.Println(r.Spec.Name, r.Spec.ClientTLS.CertFile, r.Spec.Settings, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("name:", r.Spec.Name)
+	fmt.Println("certificate:", r.Spec.ClientTLS.CertFile)
+	fmt.Println("settings:", r.Spec.Settings)
 	for _, u := range r.Unplaced {
 		fmt.Println(u)
 	}
 	// Output:
-	// cp-1 /pki/server.crt map[watch-progress-notify-interval:5s] <nil>
+	// name: cp-1
+	// certificate: /pki/server.crt
+	// settings: map[watch-progress-notify-interval:5s]
 	// line 5: my-own: is an unknown key, which etcd ignores
 }

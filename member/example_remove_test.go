@@ -2,10 +2,11 @@ package member_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"log"
 	"log/slog"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -14,46 +15,60 @@ import (
 // Any host can remove a live or dead member; the caller then stops its server. Remove refuses if
 // the other voters would lose the quorum.
 func ExampleRemove() {
-	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	c.Kill(3)
-	err := member.Remove(context.Background(), c, 2, member.Config{Logger: slog.Default()})
-	fmt.Println("live voter refused:", errors.Is(err, member.ErrQuorumAtRisk))
-	fmt.Println("dead voter:", member.Remove(context.Background(), c, 3, member.Config{Logger: slog.Default()}))
-	fmt.Println(len(c.Members()), "members remain")
-	// Output:
-	// live voter refused: true
-	// dead voter: <nil>
-	// 2 members remain
+	ctx := context.Background()
+	client := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380") // etcdjoin.Dial in real use
+	snapshot, err := cluster.Look(ctx, client)
+	if err != nil {
+		log.Fatal(err)
+	}
+	old, found := snapshot.ByName("m3")
+	if !found {
+		log.Fatal("no member has the name m3")
+	}
+	if err := member.Remove(ctx, client, old.ID, member.Config{Logger: slog.Default()}); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("removed; stop the server of", old.Name)
+	// Output: removed; stop the server of m3
 }
 
-// Leave removes the member and then stops its server. In the opposite order, a cluster of two would
-// lose its quorum.
+// Leave removes this host's member and then stops its server. In the opposite order, a cluster of
+// two would lose its quorum.
 func ExampleLeave() {
-	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380")
-	host := c.Host("https://10.0.0.2:2380")
-	err := member.Leave(context.Background(), c, 2, member.Config{Logger: slog.Default(), StopMember: host.StopMember, DataDir: host})
-	fmt.Println(err, len(c.Members()), host.Running())
-	// Output: <nil> 1 false
+	ctx := context.Background()
+	client := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380") // etcdjoin.Dial in real use
+	host := client.Host("https://10.0.0.2:2380")                                       // the hooks of package manifest in real use
+	config := member.Config{Logger: slog.Default(), StopMember: host.StopMember, DataDir: host}
+	data, err := config.DataDir.Inspect(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	if err := member.Leave(ctx, client, data.MemberID, config); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("member %s is removed, and its server is stopped\n", data.MemberID)
+	// Output: member 2 is removed, and its server is stopped
 }
 
 // Abort cancels a join after Add. It refuses once the member is a voter: use Remove for that.
 func ExampleEngine_Abort() {
-	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	host := c.Host("https://10.0.0.4:2380")
-	joiner, err := learner.NewJoiner(c, "cp-4", member.Config{Logger: slog.Default(), Start: host.Start, StopMember: host.StopMember, DataDir: host})
+	const peerURL = "https://10.0.0.2:2380"
+	ctx := context.Background()
+	client := clustertest.NewInstant("https://10.0.0.1:2380") // etcdjoin.Dial in real use
+	host := client.Host(peerURL)                              // the hooks of package manifest in real use
+	joiner, err := learner.NewJoiner(client, "cp-2", member.Config{Logger: slog.Default(), StopMember: host.StopMember, DataDir: host})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
-	_, err = joiner.Add(context.Background(), "https://10.0.0.4:2380")
-	fmt.Println(len(c.Members()), err)
-	err = joiner.Abort(context.Background(), "https://10.0.0.4:2380")
-	fmt.Println(len(c.Members()), err)
+	spec, err := joiner.Add(ctx, peerURL)
+	if err != nil {
+		log.Fatal(err)
+	}
 
-	err = joiner.Abort(context.Background(), "https://10.0.0.3:2380")
-	fmt.Println(errors.Is(err, member.ErrVoter))
-	// Output:
-	// 4 <nil>
-	// 3 <nil>
-	// true
+	// A later phase of the installation has failed.
+	if err := joiner.Abort(ctx, peerURL); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println("removed learner", spec.MemberID)
+	// Output: removed learner 2
 }

@@ -3,6 +3,7 @@ package member_test
 import (
 	"context"
 	"fmt"
+	"log"
 	"log/slog"
 
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
@@ -13,22 +14,19 @@ import (
 // One machine replaces another. The plan and the result report whether the add or the removal comes
 // first, and why.
 func ExampleEngine_Replace() {
-	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	joiner, err := learner.NewJoiner(c, "cp-4", member.Config{Logger: slog.Default(), Start: c.Start})
+	client := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380") // etcdjoin.Dial in real use
+	joiner, err := learner.NewJoiner(client, "cp-4", member.Config{Logger: slog.Default(), Start: client.Start})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	plan, err := joiner.PlanReplace(context.Background(), 3, "https://10.0.0.4:2380")
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	fmt.Printf("%s: %s\n", plan.Order, plan.Because)
 	r, err := joiner.Replace(context.Background(), 3, "https://10.0.0.4:2380")
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	fmt.Printf("%s replaced %s\n", r.Member, r.Old)
 	fmt.Printf("%d voters; stop the server of %s now\n", r.Voters, r.Old.Name)
@@ -40,27 +38,32 @@ func ExampleEngine_Replace() {
 
 // A reinstalled machine joins with its former URL, so its old member is removed first.
 func ExampleEngine_Replace_inPlace() {
-	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	c.Wipe(3)
-	host := c.Host("https://10.0.0.3:2380")
-	joiner, err := learner.NewJoiner(c, "m3", member.Config{Logger: slog.Default(), Start: host.Start, DataDir: host})
+	client := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380") // etcdjoin.Dial in real use
+	client.Wipe(3)                                                                                              // simulates the reinstallation
+	host := client.Host("https://10.0.0.3:2380")                                                                // the hooks of package manifest in real use
+	joiner, err := learner.NewJoiner(client, "m3", member.Config{Logger: slog.Default(), Start: host.Start, DataDir: host})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	r, err := joiner.Replace(context.Background(), 3, "https://10.0.0.3:2380")
-	fmt.Printf("%s: %s (%v)\n", r.Order, r.Because, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Printf("%s: %s\n", r.Order, r.Because)
 	fmt.Println(r.Member)
 	// Output:
-	// remove first: it has the new member's peer URL (<nil>)
+	// remove first: it has the new member's peer URL
 	// voter 4 (m3, https://10.0.0.3:2380)
 }
 
 // Transfer leadership before you drain the leader's host.
 func ExampleMoveLeader() {
-	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	leader, err := member.MoveLeader(context.Background(), c, 3, member.Config{Logger: slog.Default()}) // ID 0 would select the best candidate
-	fmt.Println(leader, err)
+	client := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380") // etcdjoin.Dial in real use
+	leader, err := member.MoveLeader(context.Background(), client, 3, member.Config{Logger: slog.Default()})    // ID 0 would select the best candidate
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(leader)
 	// Output:
-	// voter 3 (m3, https://10.0.0.3:2380) <nil>
+	// voter 3 (m3, https://10.0.0.3:2380)
 }

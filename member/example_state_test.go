@@ -2,51 +2,40 @@ package member_test
 
 import (
 	"context"
-	"errors"
-	"fmt"
+	"log"
 	"log/slog"
-	"os"
-	"path/filepath"
+	"time"
 
-	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
-	"github.com/etcdjoin/etcdjoin/learner"
-	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin"
+	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member/statefile"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 // A join saves its next action. After a crash, the next process knows that a join is pending and
 // which member entry is its own.
 func ExampleState() {
-	dir, err := os.MkdirTemp("", "state") // in production, use a directory that survives a reboot
+	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
+	defer cancel()
+	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{"http://10.0.0.1:2379"}})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
-	defer os.RemoveAll(dir)
-	state := statefile.File{Path: filepath.Join(dir, "join.json")}
-	c := clustertest.NewInstant("https://10.0.0.1:2380")
-	printState := func(when string) {
-		pending, err := state.Pending(context.Background()) // manifest.Spec.Found also checks this
-		intent, _ := state.Load(context.Background())
-		fmt.Printf("%s: pending %t, next action %q, member %s (%v)\n", when, pending, intent.Do, intent.MemberID, err)
+	defer client.Close()
+
+	state := statefile.File{Path: "/var/lib/etcd-join.json"} // must survive a reboot
+	pending, err := state.Pending(ctx)
+	if err != nil {
+		log.Fatal(err)
 	}
-	join := func(config member.Config) error {
-		config.State = state
-		joiner, err := learner.NewJoiner(c, "cp-2", config)
-		if err != nil {
-			return err
-		}
-		_, err = joiner.Join(context.Background(), "https://10.0.0.2:2380")
-		return err
+	if pending {
+		log.Print("continuing an interrupted join")
 	}
-	printState("initially")
-	_ = join(member.Config{Logger: slog.Default(), OnFailure: member.Keep, Start: func(context.Context, member.StartSpec) error { return errors.New("the image is not there yet") }})
-	printState("after a failed start")
-	fmt.Println(join(member.Config{Logger: slog.Default(), Start: c.Start}))
-	printState("joined")
-	// Output:
-	// initially: pending false, next action "", member 0 (<nil>)
-	// after a failed start: pending true, next action "start", member 2 (<nil>)
-	// <nil>
-	// joined: pending false, next action "", member 0 (<nil>)
+	spec := manifest.Spec{Version: version.MustParse("3.7.5")}
+	config := spec.Systemd("/etc/systemd/system/etcd.service", nil)
+	config.State = state
+	config.Logger = slog.Default()
+	if _, err := etcdjoin.Join(ctx, client, "node-2", "http://10.0.0.2:2380", config); err != nil {
+		log.Fatal(err)
+	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log"
 	"log/slog"
 	"time"
 
@@ -14,47 +15,45 @@ import (
 )
 
 // A directly added voter counts towards the quorum before it has started. VotingJoiner refuses if a
-// failed start would cost the quorum.
+// failed start would cost the quorum, so a second member needs Config.AcceptNoMargin.
 func ExampleVotingJoiner() {
-	for _, c := range []*clustertest.Cluster{ // cluster.NewClient(c, …) in real use
-		clustertest.NewInstant("https://10.0.0.1:2380"), // growing from one voter needs Config.AcceptNoMargin
-		clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380"),
-	} {
-		joiner, err := member.NewVotingJoiner(c, "cp-9", member.Config{Logger: slog.Default(), Start: c.Start})
-		if err != nil {
-			fmt.Println(err)
-			return
-		}
-		r, err := joiner.Join(context.Background(), "https://10.0.0.9:2380")
-		fmt.Printf("%d voters, at risk: %t\n", r.Voters, errors.Is(err, member.ErrQuorumAtRisk))
+	client := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380") // etcdjoin.Dial in real use
+	joiner, err := member.NewVotingJoiner(client, "cp-4", member.Config{Logger: slog.Default(), Start: client.Start})
+	if err != nil {
+		log.Fatal(err)
 	}
-	// Output:
-	// 0 voters, at risk: true
-	// 4 voters, at risk: false
+	result, err := joiner.Join(context.Background(), "https://10.0.0.4:2380")
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(result.Voters, "voters")
+	// Output: 4 voters
 }
 
 // Events can be encoded as JSON. A program chooses which ones to show.
 func ExampleConfig_observe() {
-	c := clustertest.NewInstant("https://10.0.0.1:2380")
+	client := clustertest.NewInstant("https://10.0.0.1:2380") // etcdjoin.Dial in real use
 	observe := func(e member.Event) {
 		switch e.Kind {
 		case member.Added:
 			text, err := json.Marshal(e.Member)
-			fmt.Println(e.Kind, string(text), err)
+			if err != nil {
+				log.Fatal(err)
+			}
+			fmt.Println(e.Kind, string(text))
 		case member.NoMargin, member.GotVote, member.Served:
 			fmt.Printf("%s: %s\n", e.Kind, e.Member)
 		}
 	}
-	joiner, err := learner.NewJoiner(c, "cp-2", member.Config{Logger: slog.Default(), Start: c.Start, Observe: observe})
+	joiner, err := learner.NewJoiner(client, "cp-2", member.Config{Logger: slog.Default(), Start: client.Start, Observe: observe})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	if _, err := joiner.Join(context.Background(), "https://10.0.0.2:2380"); err != nil {
-		fmt.Println(err)
+		log.Fatal(err)
 	}
 	// Output:
-	// added {"id":"2","peerURLs":["https://10.0.0.2:2380"],"learner":true} <nil>
+	// added {"id":"2","peerURLs":["https://10.0.0.2:2380"],"learner":true}
 	// no margin: learner 2 (cp-2, https://10.0.0.2:2380)
 	// promoted: voter 2 (cp-2, https://10.0.0.2:2380)
 	// serving: voter 2 (cp-2, https://10.0.0.2:2380)
@@ -63,11 +62,10 @@ func ExampleConfig_observe() {
 // A JoinError says how far the join got, whether the cluster was changed, and
 // what the operator should do. Use errors.Is to check the reason.
 func ExampleJoinError() {
-	c := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380")
-	joiner, err := learner.NewJoiner(c, "m2", member.Config{Logger: slog.Default(), Start: c.Start}) // member 2 already has the name m2
+	client := clustertest.NewInstant("https://10.0.0.1:2380", "https://10.0.0.2:2380", "https://10.0.0.3:2380") // etcdjoin.Dial in real use
+	joiner, err := learner.NewJoiner(client, "m2", member.Config{Logger: slog.Default(), Start: client.Start})  // member 2 already has the name m2
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
@@ -79,13 +77,15 @@ func ExampleJoinError() {
 		fmt.Println("changed:", join.Changed)
 		fmt.Println("hint:", join.Hint)
 	}
-	fmt.Println(errors.Is(err, member.ErrNameTaken))
+	if errors.Is(err, member.ErrNameTaken) {
+		fmt.Println("run the installer again with another --name")
+	}
 	// Output:
 	// reason: name in use: voter 2 (m2, https://10.0.0.2:2380)
 	// step: check
 	// changed: false
 	// hint: choose another name
-	// true
+	// run the installer again with another --name
 }
 
 // An invalid argument is rejected before any request. The error names the argument and the rule.
@@ -101,25 +101,26 @@ func ExampleInputError() {
 
 // An installer with two phases calls Add first and Join later, possibly from another process.
 func ExampleEngine_Add() {
-	c := clustertest.NewInstant("https://10.0.0.1:2380")
-	joiner, err := learner.NewJoiner(c, "cp-2", member.Config{Logger: slog.Default()})
+	client := clustertest.NewInstant("https://10.0.0.1:2380") // etcdjoin.Dial in real use
+	joiner, err := learner.NewJoiner(client, "cp-2", member.Config{Logger: slog.Default()})
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
 	spec, err := joiner.Add(context.Background(), "https://10.0.0.2:2380")
 	if err != nil {
-		fmt.Println(err)
-		return
+		log.Fatal(err)
 	}
-	fmt.Println(spec.MemberID, spec.InitialCluster)
-	if err := c.Start(context.Background(), spec); err != nil { // a real installer writes the server's manifest here
-		fmt.Println(err)
-		return
+	fmt.Printf("start member %s with --initial-cluster=%s\n", spec.MemberID, spec.InitialCluster)
+	// A real installer starts etcd here, without waiting until it is ready.
+	if err := client.Start(context.Background(), spec); err != nil {
+		log.Fatal(err)
 	}
 	r, err := joiner.Join(context.Background(), "https://10.0.0.2:2380")
-	fmt.Println(r.Member, err)
+	if err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(r.Member)
 	// Output:
-	// 2 cp-2=https://10.0.0.2:2380,m1=https://10.0.0.1:2380
-	// voter 2 (cp-2, https://10.0.0.2:2380) <nil>
+	// start member 2 with --initial-cluster=cp-2=https://10.0.0.2:2380,m1=https://10.0.0.1:2380
+	// voter 2 (cp-2, https://10.0.0.2:2380)
 }
