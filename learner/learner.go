@@ -32,12 +32,9 @@ func NewJoiner(client cluster.Client, name string, config member.Config) (*Learn
 	return &LearnerJoiner{e}, nil
 }
 
-// Join makes the etcd server that will listen on peerURL a voting member. peerURL may be a
-// comma-separated list. Join blocks until the member is a voter and serves clients, ctx ends,
-// or waiting cannot help. The clean-up after a failure can take Config.UndoWithin longer.
-//
-// It can be called again after any failure or crash, and then does only what is missing. Every
-// error is a [*member.JoinError]; see also [member.Retryable].
+// Join makes the etcd server that will listen on peerURL a voting member. It implements
+// [member.Joiner], and every error is a [*member.JoinError]. See [github.com/etcdjoin/etcdjoin.Join]
+// for time limits, repeated calls and the clean-up after a failure.
 func (j LearnerJoiner) Join(ctx context.Context, peerURL string) (member.Result, error) {
 	return j.Engine.Join(ctx, peerURL)
 }

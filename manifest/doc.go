@@ -2,6 +2,15 @@
 // file, an environment file with a systemd unit, or command-line flags. All are rendered from one
 // [Spec] and match the chosen etcd version.
 //
+// # Start here
+//
+//   - [Spec.Systemd], [Spec.StaticPod] and [Spec.Process] return the member.Config for a join. Each
+//     has an example to copy.
+//   - [ExistingUnit] and [ExistingPod] return that config for files that you maintain.
+//   - [Founding.Ensure] starts the first member with such a config.
+//
+// # Files
+//
 // The installer provides the [Spec]: version, directories, TLS files, image and settings. A join
 // provides the [member.StartSpec]: name, peer URLs and initial cluster. [Spec.For] combines them.
 //
@@ -54,8 +63,7 @@
 //
 // # The first member
 //
-// Only [Spec.Found], [Spec.FoundOn] and [Founding.Ensure] set initial-cluster-state to "new".
-// A joining member that
+// Only [Founding.Ensure] and its variants set initial-cluster-state to "new". A joining member that
 // starts with "new" creates a separate cluster, and its data must be wiped. The first member's file
 // also changes to "existing" once it serves clients, so that a lost disk cannot create a second
 // cluster.

@@ -14,14 +14,37 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// Ensure is [Spec.EnsureFounded] for a ready-made config, including those of [ExistingPod] and
-// [ExistingUnit]. A wrapped Start hook must pass its context on. Without a metrics URL, Ensure waits
-// for the client port. Warnings are passed to the config's Logger and Observe.
+// Ensure founds a cluster with this host as its first member. config is a ready-made config, for
+// example from [Spec.Systemd], [Spec.StaticPod] or [ExistingUnit]. Ensure returns once the member
+// serves clients and its file has the state "existing". The change from "new" to "existing" restarts
+// a static pod once.
 //
-// An existing file gets a random initial-cluster-token. If it has the state "existing" and the data
-// directory is empty, the error is [member.ErrDataLost]. Debian's package starts a cluster on
-// localhost when it is installed. With config.Rejoin, Ensure stops that server and archives its
-// data, if that was never used. StopMember gets the MemberID and ClusterID of that data.
+// Call Ensure again after any failure or crash; after an error, a cluster may already exist. Do not
+// call it at every boot: on a reinstalled host it founds a second, empty cluster unless a host of
+// Known responds. Found once, and call Join from then on.
+//
+// The result depends on the data directory:
+//
+//   - Empty: etcd founds the cluster, and founded is true. See [Founding] for the checks before that.
+//   - Empty, but the member's file has the state "existing": the error is [member.ErrDataLost].
+//   - Data of the cluster that this host founded: etcd is started unless it runs, and founded is false.
+//   - Data of another cluster, or damaged data: the error is [member.ErrForeignData] or
+//     [member.ErrDataDamaged].
+//
+// etcd derives the IDs of a new cluster from the peer URLs and initial-cluster-token only. If a
+// reinstalled host founded a cluster with the same IDs, the old members would accept its empty
+// server and lose acknowledged writes. So Ensure sets a random token, which the start hooks keep in
+// the file. A token in Spec.Settings is used as it is and must be new for every founding.
+//
+// With a config from a Spec, a founder with a new address or name is recognised by its data. Ensure
+// does not change the member list: call Join with Config.UpdateAddress for that.
+//
+// Debian's package starts a cluster on localhost when it is installed. With config.Rejoin and a config
+// from [ExistingUnit] or [ExistingPod], Ensure stops that server and archives its data, if that was
+// never used. StopMember gets the MemberID and ClusterID of that data.
+//
+// A wrapped Start hook must pass its context on. Ensure checks the server at the config's MetricsURL,
+// or at the client port if that URL is empty. Warnings are passed to the config's Logger and Observe.
 func (f Founding) Ensure(ctx context.Context, config member.Config) (founded bool, err error) {
 	file, ok := config.HostFile.(*hostFile)
 	if !ok || config.Start == nil || config.DataDir == nil {

@@ -15,7 +15,7 @@ import (
 // Choose it if each machine manages its own membership. The state must survive a reboot, for
 // example in a statefile.File.
 //
-// Every machine calls Boot, including the first. Call manifest's Spec.FoundOn only once, when the
+// Every machine calls Boot, including the first. Call manifest's Founding.Ensure only once, when the
 // operator creates the cluster, with this state as Pending and this client as Known. At boot, an
 // empty disk does not show that the cluster is new: the disk may have been replaced.
 func Boot(ctx context.Context, etcd cluster.Client, name, peerURL string, host member.Config, state member.State) (member.Result, error) {

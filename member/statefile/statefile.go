@@ -26,7 +26,7 @@ var ErrDamaged = errors.New("the state file is damaged")
 //
 // Save fails on Windows, because files cannot be replaced atomically there.
 //
-// The method manifest.Spec.Found can use a File to check for a pending join.
+// The method manifest.Founding.Ensure can use a File to check for a pending join.
 type File struct {
 	Path string
 }
