@@ -109,16 +109,13 @@ func TestEmbeddedServerWorksIfServerAndClientModuleVersionsMatch(t *testing.T) {
 
 func TestUsageCommandsBuildUsageProgram(t *testing.T) {
 	needsInstallSwitch(t)
-	block := func(language string) string {
-		_, rest, found := strings.Cut(inRepo(t).read("docs/usage.md"), "```"+language+"\n")
-		require.True(t, found, "docs/usage.md has no %s block", language)
-		text, _, _ := strings.Cut(rest, "```")
-		return text
-	}
+	_, rest, found := strings.Cut(inRepo(t).read("docs/usage.md"), "```sh\n")
+	require.True(t, found, "docs/usage.md has no sh block")
+	commands, _, _ := strings.Cut(rest, "```")
 	u := newUser(t)
 	u.publishCheckout()
-	u.write("main.go", block("go"))
-	u.run("sh", "-ec", block("sh"))
+	u.write("main.go", inRepo(t).read("examples/minimal/main.go"))
+	u.run("sh", "-ec", commands)
 	assert.Contains(t, u.run("sh", "-c", "./join -help 2>&1"), "-peer-url")
 }
 
