@@ -44,9 +44,20 @@ func hazardTable() string {
 			links = append(links, fmt.Sprintf("[%s](%s)", path.Base(url), url))
 		}
 		fmt.Fprintf(&table, "| `%s` | %s | %s | %s | %s | %s |\n",
-			h.Name, h.Severity, escape(describeAffected(h)), escape(h.What), escape(h.Do), strings.Join(links, ", "))
+			h.Name, h.Severity, escape(describeAffected(h)), escape(h.What), escape(describeRemedy(h, hazards)), strings.Join(links, ", "))
 	}
 	return table.String()
+}
+
+// describeRemedy returns the remedy of h. If it ends with the numbered steps of another hazard, it names that hazard instead.
+func describeRemedy(h version.Hazard, all []version.Hazard) string {
+	for _, other := range all {
+		intro, repeats := strings.CutSuffix(h.Do, other.Do)
+		if repeats && intro != "" && strings.HasPrefix(other.Do, "(1)") {
+			return intro + "follow the steps of `" + other.Name + "`"
+		}
+	}
+	return h.Do
 }
 
 func describeAffected(h version.Hazard) string {

@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -116,13 +117,17 @@ func TestRunbookHasEntryForEveryReason(t *testing.T) {
 
 func TestRunbookTableMatchesReasonTable(t *testing.T) {
 	const file = "../../../docs/runbook.md"
-	var table strings.Builder
-	table.WriteString("| word | retry | meaning | what to do |\n|---|---|---|---|\n")
+	text := read(t, file)
+	words := map[reason.Retry][]string{}
 	for _, row := range reason.All() {
-		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n", row.Word, row.Retry, row.Err, row.Hint)
+		words[row.Retry] = append(words[row.Retry], linkToSection(text, row.Word))
+	}
+	var table strings.Builder
+	table.WriteString("| retry | words |\n|---|---|\n")
+	for _, retry := range slices.Sorted(maps.Keys(words)) {
+		fmt.Fprintf(&table, "| %s | %s |\n", retry, strings.Join(words[retry], ", "))
 	}
 	between := regexp.MustCompile(`(?s)(<!-- reasons: [^\n]*-->\n).*(<!-- /reasons -->)`)
-	text := read(t, file)
 	rewritten := between.ReplaceAllString(text, "${1}"+table.String()+"${2}")
 	require.Contains(t, rewritten, table.String())
 	if *update {
@@ -130,4 +135,14 @@ func TestRunbookTableMatchesReasonTable(t *testing.T) {
 		return
 	}
 	assert.Equal(t, rewritten, text)
+}
+
+// linkToSection returns the word as a link to its section of the runbook, or only the word if it has no section.
+func linkToSection(runbook string, word reason.Word) string {
+	heading := regexp.MustCompile("(?m)^### (.*`(?:Err|context\\.)" + string(word) + "`.*)").FindStringSubmatch(runbook)
+	if heading == nil {
+		return fmt.Sprintf("`%s`", word)
+	}
+	title := regexp.MustCompile(`[^\w -]`).ReplaceAllString(strings.ToLower(heading[1]), "")
+	return fmt.Sprintf("[`%s`](#%s)", word, strings.ReplaceAll(title, " ", "-"))
 }
