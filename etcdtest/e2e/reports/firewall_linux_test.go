@@ -1,6 +1,7 @@
 package reports_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -34,6 +35,22 @@ func TestLearnerBehindFirewallIsPromotedOnlyAfterItsPeerPortIsOpened(t *testing.
 			assert.Regexp(t, `(?m)^promoting`, h.run(h.command(tc.subcommand)))
 		})
 	}
+}
+
+// The leader has probed the learner before its reboot, and keeps reporting that round trip.
+func TestLearnerThatRebootsBehindFirewallIsNotPromoted(t *testing.T) {
+	t.Parallel()
+	hosts := newHosts(t, buildPrograms(t, "3.7.5"), 2)
+	formCluster(hosts[0])
+	h := hosts[1]
+	h.reject("tcp dport 2379") // keeps the member a learner
+	h.fail(h.command(shortJoin))
+	h.run("kill -KILL $(pidof etcd)")
+	h.openFirewall()
+	h.drop(incomingPeerPort)
+	h.run(`printf '#!/bin/sh\n[ "$1" = --version ] || sleep 6\nexec etcd "$@"\n' >slow-etcd; chmod +x slow-etcd`)
+	slowJoin := strings.Replace(h.command(join+" --timeout=45s"), "--exec etcd", "--exec $PWD/slow-etcd", 1)
+	assert.Contains(t, h.fail(slowJoin), "one-way connection")
 }
 
 // The sidecar receives all incoming peer connections, so the socket table looks as it does behind a firewall.

@@ -24,9 +24,10 @@ const verdictDelay = 9 * time.Second
 // networkedHost is a client on the learner's host.
 type networkedHost struct {
 	*clustertest.Cluster
-	port   sockets.Port
-	scrape func(context.Context) error // precedes each request for metrics; nil if they work
-	began  time.Time
+	port     sockets.Port
+	scrape   func(context.Context) error // precedes each request for metrics; nil if they work
+	rebooted bool                        // the leader has probed the learner before began
+	began    time.Time
 }
 
 func (h *networkedHost) PeerPort() sockets.Port { return h.port }
@@ -40,6 +41,9 @@ func (h *networkedHost) Metrics(ctx context.Context, at cluster.Target) (cluster
 	m, err := h.Cluster.Metrics(ctx, at)
 	if peer, met := m.Peers[newID]; met && time.Since(h.began) < verdictDelay {
 		peer.Active, peer.Disconnected = true, 0
+		if h.rebooted {
+			peer.Disconnected, peer.RoundTrips = 1, 0.001
+		}
 		m.Peers[newID] = peer
 	}
 	return m, err
@@ -72,6 +76,20 @@ func TestLearnerBehindFirewallIsPromotedOnlyAfterItIsOpened(t *testing.T) {
 				h.OneWay(newID, false)
 				h.port = sockets.Dialled
 				require.NoError(t, call(within(t, 2*time.Minute), caller))
+			})
+		})
+	}
+}
+
+func TestRebootedLearnerWithOldRoundTripIsPromotedOnlyWithoutFirewall(t *testing.T) {
+	for name, want := range map[string]error{"firewall": member.ErrOneWay, "sidecar": nil} {
+		t.Run(name, func(t *testing.T) {
+			forEntryPoints(t, entryPoints, func(t *testing.T, call entryPoint) {
+				h := newNetworkedHost(sockets.Undialled)
+				h.rebooted = true
+				h.OneWay(newID, want != nil)
+				caller := newProgram(t, h, member.Config{Start: h.Start, StallTimeout: 30 * time.Second})
+				require.ErrorIs(t, call(within(t, time.Hour), caller), want)
 			})
 		})
 	}
