@@ -95,6 +95,7 @@ var optionTerms = []string{
 var hookTerms = []string{
 	"the Start hook must return while etcd runs: use cmd.Start instead of cmd.Run, and do not wait for a script that keeps etcd in the foreground",
 	"if this lasts, check the logs of etcd and its supervisor",
+	"; if it waits until etcd is ready, check etcd's log and", ", and check",
 	"; if the hook is only slow, raise Config.StartTimeout", "",
 	"Config.Start has not returned", "the start of etcd has not finished",
 	"while the Start hook was running", "while etcd was being started",

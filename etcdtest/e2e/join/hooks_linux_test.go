@@ -111,6 +111,7 @@ func TestJoinFailsAtStartTimeoutIfHookRunsEtcdInForeground(t *testing.T) {
 			}})
 			require.ErrorIs(t, err, member.ErrHook)
 			require.ErrorContains(t, err, "use cmd.Start instead of cmd.Run")
+			require.ErrorContains(t, err, "firewall")
 			kit.RequireWritable(t, h.c)
 		})
 	}
