@@ -100,7 +100,6 @@ var hookTerms = []string{
 	"Config.Start has not returned", "the start of etcd has not finished",
 	"while the Start hook was running", "while etcd was being started",
 	"the Start hook failed", "cannot start etcd",
-	"the Start hook may be waiting", "the supervisor may be waiting",
 	"; set Config.Exited, so that an exit ends the join with its cause", "",
 	"Start was called again", "etcd was started again",
 	"from StartSpec", "that etcdjoin add prints",
