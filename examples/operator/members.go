@@ -36,7 +36,15 @@ func (o *operator) reconcileMembers(ctx context.Context, w *world, etcd cluster.
 		desired = w.filter(slot.listed)
 	}
 	_, err := c.Reconcile(ctx, membersOf(desired))
+	resetUnscheduledTimers(w, c.Status.DownSince)
 	return c.Status, err
+}
+
+// resetUnscheduledTimers gives a voter the full time to start after its pod gets a node.
+func resetUnscheduledTimers(w *world, timers map[cluster.ID]time.Time) {
+	for _, s := range w.filter(slot.awaitsNode) {
+		delete(timers, s.entry.ID)
+	}
 }
 
 // checkPlanned prevents an add for an unprepared pod. PodController reads the cluster again, so it can choose another step than the plan.

@@ -75,6 +75,7 @@ func claimIs(i int, state claimState) change {
 	return func(s *scene) { s.slots[i].claim.state = state }
 }
 func outdated(i int) change    { return func(s *scene) { s.slots[i].pod.outdated = true } }
+func unscheduled(i int) change { return func(s *scene) { s.slots[i].pod = pod{phase: podPending} } }
 func notInDNS(i int) change    { return func(s *scene) { s.slots[i].pod.inDNS = false } }
 func removed(i int) change     { return func(s *scene) { s.fake.Removed(cluster.ID(i + 1)) } }
 func keyLost(i int) change     { return func(s *scene) { s.slots[i].key = key{} } }
@@ -148,6 +149,7 @@ func TestDecideChoosesSafeNextAction(t *testing.T) {
 
 		"replacement behind a terminating pod": {3, with{removed(2), keyLost(2), claimIs(2, claimTerminating), podIs(2, podTerminating)}, plan{keepMembers, "", reasonScaling, "is terminating"}},
 		"replacement behind a stuck pod":       {3, with{removed(2), keyLost(2), claimIs(2, claimTerminating), podIs(2, podStuck)}, plan{keepMembers, "", reasonDegraded, "node-2"}},
+		"unscheduled pod with discard":         {3, with{down(2), unscheduled(2), discard}, plan{changeMembers, "", reasonDegraded, "kept while its pod has no node"}},
 		"stuck pod of a voter":                 {3, with{down(2), podIs(2, podStuck)}, plan{changeMembers, "", reasonDegraded, "wait. Next: check the node node-2"}},
 		"stuck pod with discard":               {3, with{down(2), podIs(2, podStuck), discard}, plan{changeMembers, "", reasonDegraded, "without contact. Next: check the node node-2"}},
 		"stuck pod whose etcd runs":            {3, with{outdated(1), podIs(2, podStuck)}, plan{changeMembers, "", reasonDegraded, "kubelet of the node node-2"}},
@@ -249,6 +251,21 @@ func TestVoterIsReplacedOnlyAfterTimeLimitAndIfItsSuccessorCanStart(t *testing.T
 	assert.False(t, replaced(59*time.Second, discard))
 	assert.False(t, replaced(time.Hour, discard, podIs(1, podReady)))
 	assert.False(t, replaced(time.Hour, discard, outdated(0), outdated(2)), "the update may be at fault")
+	assert.False(t, replaced(time.Hour, discard, unscheduled(1)))
+	assert.False(t, replaced(time.Hour, discard, unscheduled(1), podIs(1, podMissing)))
+	assert.True(t, replaced(time.Minute, unscheduled(1), claimIs(1, claimMissing)))
+}
+
+func TestTimerOfVoterWithDataIsResetWhileItsPodHasNoNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newScene(t, 3)
+		for _, apply := range []change{unscheduled(1), unscheduled(2), claimIs(2, claimNew)} {
+			apply(s)
+		}
+		timers := map[cluster.ID]time.Time{1: {}, 2: {}, 3: {}}
+		resetUnscheduledTimers(s.read(), timers)
+		assert.Equal(t, map[cluster.ID]time.Time{1: {}, 3: {}}, timers)
+	})
 }
 
 // The operator has no Kubernetes client, so any request would panic.

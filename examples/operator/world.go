@@ -40,6 +40,9 @@ type slot struct {
 
 func (s slot) listed() bool { return s.entry.ID != 0 }
 
+// awaitsNode reports whether the member has its data, but no scheduled pod.
+func (s slot) awaitsNode() bool { return s.claim.state == memberData && s.pod.node == "" }
+
 func (w *world) desired() []slot { return w.slots[:w.input.size] }
 func (w *world) hasQuorum() bool { return w.etcdErr == nil }
 
