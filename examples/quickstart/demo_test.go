@@ -39,8 +39,9 @@ func runDemo(t *testing.T, text string, act func(d *demo, interrupt func())) (ou
 	return out, err
 }
 
+// The test is serial, because the parallel tests start child processes. Until its exec, a child holds a copy of
+// the listener that has reserved a port, so etcd could not listen there.
 func TestInterruptedJoinIsUndoneUnlessPromoted(t *testing.T) {
-	t.Parallel()
 	for event, voters := range map[string]string{"added": "member-1", "started": "member-1", "promoted": "member-1 member-2"} {
 		t.Run(event, func(t *testing.T) {
 			out, err := runDemo(t, "member-2: "+event, func(_ *demo, interrupt func()) { interrupt() })
