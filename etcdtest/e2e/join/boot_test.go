@@ -32,6 +32,7 @@ func TestJoinRestartsAllHostsAfterPowerCut(t *testing.T) {
 	} {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
+			kit.SkipUnlessBuilt(t, version)
 			options := []etcdtest.Option{etcdtest.WithVersion(version)}
 			if version == "3.5.37" {
 				options = append(options, etcdtest.WithClientURLs(func(string) []string { return []string{sharedClientURL} }))

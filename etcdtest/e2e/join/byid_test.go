@@ -141,12 +141,10 @@ func TestAbortStepRemovesLearnerAndStopsServer(t *testing.T) {
 // Two Promoters run. One joining program dies just after it has started its server. Its learner
 // must still be promoted, and all members must be kept.
 func TestPromotersPromoteLearnerOfAbandonedJoin(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	forEachByIDRelease(t, func(t *testing.T, version string) {
-		joiners := 2
-		if kit.All() {
-			joiners = 4
-		}
+		const joiners = 4
 		c := etcdtest.Start(t, 1, etcdtest.WithVersion(version), kit.LongElectionTimeout)
 		w := c.WritersEvery(2, 100*time.Millisecond)
 		ctx, stop := context.WithCancel(t.Context())
