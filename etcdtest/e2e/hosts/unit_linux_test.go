@@ -74,7 +74,7 @@ client-transport-security:`+files+"peer-transport-security:"+files))
 		c.etcdjoin(a, "remove --yes --unit etcd "+c.name).succeeds()
 		c.write(unitFile+".d/script.conf", vendorScript)
 		c.run("systemctl daemon-reload")
-		c.etcdjoin(a, joinByUnit).succeeds()
+		c.etcdjoin(a, joinByUnit+" --rejoin --yes").succeeds()
 		s.requireCluster(a, b, c)
 
 		c.etcdjoin(a, "remove --yes --unit etcd "+c.name).succeeds()
