@@ -82,6 +82,20 @@ func Advice(text string) string {
 	return ""
 }
 
+// FatalAdvice returns the hint for the first fatal error among those that [Each] has joined; "" if there is none.
+func FatalAdvice(err error) string {
+	var several each
+	if !errors.As(err, &several) {
+		return ""
+	}
+	for _, one := range several {
+		if Of(one) == Fatal {
+			return reason.Hint(Because(one))
+		}
+	}
+	return ""
+}
+
 // ReadFailure adds a reason and a hint to the error of a failed cluster read, and reports whether the
 // error is permanent.
 func ReadFailure(err error) (explained error, final bool) {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
@@ -98,14 +99,19 @@ func withWrongServers(c Case, err error) error {
 func waitingForPeers(c Case) error {
 	inData := memberInData(c)
 	err := fmt.Errorf("%w; etcd was started on its data%s", c.ReadErr, NeededVoters(c))
+	hint := "read this member's log, pass the other members as endpoints too, and start those that are down"
 	switch {
 	case inData.ID != 0 && !inData.Learner && len(otherVotersInData(c)) == 0:
-		return reason.WithHint(err, "read etcd's log: this host is the only voter; if etcd runs, add its client URL to the endpoints")
+		hint = "read etcd's log: this host is the only voter; if etcd runs, add its client URL to the endpoints"
 	case inData.ID != 0 && !peerurl.SameSet(inData.PeerURLs, c.PeerURLs):
-		return reason.WithHint(fmt.Errorf("%w, which list it at %s", err, strings.Join(inData.PeerURLs, " and ")),
-			"start a majority of the voters at their old addresses")
+		err = fmt.Errorf("%w, which list it at %s", err, strings.Join(inData.PeerURLs, " and "))
+		hint = "start a majority of the voters at their old addresses"
 	}
-	return reason.WithHint(err, "read this member's log, pass the other members as endpoints too, and start those that are down")
+	if advice := classify.FatalAdvice(c.ReadErr); advice != "" {
+		// A server runs at one endpoint, so its refusal is the more likely cause.
+		hint = advice + "; otherwise " + hint
+	}
+	return reason.WithHint(err, hint)
 }
 
 // NeededVoters describes the other voters that this host's data lists; "" if there are none, or if

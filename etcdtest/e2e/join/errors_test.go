@@ -45,6 +45,27 @@ func TestJoinFailsImmediatelyIfTLSIsRejected(t *testing.T) {
 	}
 }
 
+// The TLS error is not final, because the other endpoint may still respond.
+func TestRestartWithWrongCAAdvisesCAFileWhileOtherEndpointIsDown(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
+	t.Parallel()
+	c := etcdtest.Start(t, 1, etcdtest.WithTLS(), kit.AsProcess)
+	s := c.Servers()[0]
+	s.Stop()
+	endpoints := []string{kit.DeadURL(c), s.ClientURL}
+	restart := func(limit time.Duration, tlsConfig *tls.Config) error {
+		cli := kit.Dial(t, clientv3.Config{Endpoints: endpoints, TLS: tlsConfig})
+		client := cluster.NewClient(cli, cluster.ClientConfig{PeerTLS: c.PeerTLS()})
+		_, err := kit.JoinWith(t, kit.Within(t, limit), kit.AsLearner, client, s, kit.OnDisk(s))
+		return err
+	}
+
+	otherCA := c.ClientTLS()
+	otherCA.RootCAs = c.PeerTLS().RootCAs
+	require.ErrorContains(t, restart(20*time.Second, otherCA), "Next: configure the CA file of its issuer")
+	require.NoError(t, restart(time.Minute, c.ClientTLS()))
+}
+
 // A TLS rejection shows that the server is running, so Join must fail without waiting.
 func TestJoinReturnsErrTLSIfPeerPortRejectsHandshake(t *testing.T) {
 	t.Parallel()
