@@ -240,7 +240,9 @@ func TestProcessHooksRefuseStopAndNewConfigIfOtherEtcdLocksData(t *testing.T) {
 	release = lock(t, db)
 	changed := spec
 	changed.DataDir += "/"
-	require.ErrorIs(t, changed.Process(path, p).Start(t.Context(), startOf(twoMembers)), ErrInUse)
+	err := changed.Process(path, p).Start(t.Context(), startOf(twoMembers))
+	require.ErrorIs(t, err, ErrInUse)
+	require.ErrorContains(t, err, "the new settings for "+path+" need a restart")
 	require.NoError(t, config.Start(t.Context(), startOf(twoMembers)), "Start must accept the running etcd if the file is unchanged")
 	assert.False(t, p.Running())
 	require.ErrorIs(t, config.Stop(t.Context()), ErrInUse)

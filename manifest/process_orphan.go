@@ -36,3 +36,8 @@ func (s Spec) checkNoOrphan(path string, p *Process) error {
 	}
 	return fmt.Errorf("%w in %s; it was not started by this run of the program. Next: stop that process", ErrInUse, d.Dir)
 }
+
+// needsRestart adds to an error of checkNoOrphan why the running etcd is not accepted.
+func needsRestart(path string, inUse error) error {
+	return fmt.Errorf("the new settings for %s need a restart, but %w", path, inUse)
+}
