@@ -49,6 +49,7 @@ const (
 	MayBeDown   Server = iota // it has not responded; it must keep running if it runs
 	KeepRunning               // it responds and must keep running
 	MayRestart                // it responds and may be restarted
+	BeforeStart               // it has not responded, and the Start hook is called next
 )
 
 // Slot receives the file of a Start hook. The context carries it, so that it also works for a
@@ -74,6 +75,14 @@ func Offer(ctx context.Context, file File) {
 		s.file.Store(&file)
 	}
 }
+
+type joinKey struct{}
+
+// WithJoin returns the context in which a join calls the Start hook. A join seals the file itself, or warns.
+func WithJoin(ctx context.Context) context.Context { return context.WithValue(ctx, joinKey{}, true) }
+
+// InJoin reports whether ctx comes from [WithJoin].
+func InJoin(ctx context.Context) bool { return ctx.Value(joinKey{}) != nil }
 
 type dbSizeKey struct{}
 

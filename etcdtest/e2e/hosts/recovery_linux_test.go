@@ -84,6 +84,40 @@ func TestRejoinAdvisesRestartOfKubeletThatHasNotReachedAPIServer(t *testing.T) {
 	})
 }
 
+// The files are unsealed, as kubeadm writes them. Only a file that is hidden from the kubelet may change.
+func TestJoinRestartsUnsealedVotersIfKubeletHasNotReachedAPIServer(t *testing.T) {
+	onSite(t, kubelet, func(s *site) {
+		s.podsWithoutAPIServer(2)
+		a, b := s.hosts[0], s.hosts[1]
+		a.run("systemctl stop kubelet; sed -i '/--initial-cluster-state=/d; /--initial-cluster-token=/d' " + podFile)
+		b.run("systemctl stop kubelet; sed -i 's|--initial-cluster=|&host1=" + a.peerURL() + ",|' " + podFile)
+		a.cyclePower()
+		b.cyclePower()
+
+		for _, h := range s.hosts {
+			h.joinDuringBackOff()
+		}
+
+		b.run("mv " + podFile + " " + stoppedPodFile)
+		b.cyclePower()
+		require.NotContains(t, b.etcdjoin(a, "join $SELF --manifest "+podFile).succeeds("voters: 2"), "not sealed")
+		b.requireSealed(podFile)
+		require.Contains(t, s.requireCluster(a, b), "before")
+	})
+}
+
+// joinDuringBackOff kills the etcd of an unsealed pod, and joins while the kubelet delays its next start.
+func (h *host) joinDuringBackOff() {
+	h.t.Helper()
+	file, all := h.read(podFile), h.site.hosts
+	for range 2 {
+		h.site.requireCluster(all...)
+		h.run("kill -KILL " + h.etcdPID())
+	}
+	h.etcdjoin(all[0], "join $SELF --manifest "+podFile).succeeds("starting", "warning .*is not sealed")
+	require.Equal(h.t, file, h.read(podFile))
+}
+
 // Without its data, the first node creates an empty cluster with the old ID, and the third node's etcd fails at each start.
 func TestKubeadmClusterRecoversFromOneOfThreeNodesAfterPowerCut(t *testing.T) {
 	if os.Getenv("ETCDJOIN_KUBEADM_RECOVERY") == "" {
@@ -100,6 +134,8 @@ func TestKubeadmClusterRecoversFromOneOfThreeNodesAfterPowerCut(t *testing.T) {
 		}
 		first, survivor, third := s.hosts[0], s.hosts[1], s.hosts[2]
 		first.run(kubectl + "create configmap before")
+		first.joinDuringBackOff()
+		third.joinDuringBackOff()
 		survivor.put("commits the ConfigMap")
 		survivor.installEtcdutl()
 		for _, h := range s.hosts {
