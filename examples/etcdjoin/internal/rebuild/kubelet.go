@@ -33,17 +33,21 @@ func (c *Command) managesPod() bool { return c.StartFlag == "manifest" }
 // restartKubelet announces and performs a restart. If that is impossible, it advises the operator.
 func (c *Command) restartKubelet(ctx context.Context, problem string) {
 	c.triedKubeletRestart = true
-	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
+	limited, cancel := context.WithTimeout(ctx, systemctlTimeout)
 	defer cancel()
-	const advice = "Next: restart the kubelet while this command waits"
+	advise := func(failure string) {
+		if ctx.Err() == nil { // an interrupted command waits no longer
+			c.Note(member.Warned, failure+". Next: restart the kubelet while this command waits")
+		}
+	}
 	problem += ", possibly because it has not reached an API server since its start"
-	if err := exec.CommandContext(ctx, "systemctl", "is-active", "kubelet").Run(); err != nil {
-		c.Note(member.Warned, fmt.Sprintf("%s, and systemctl reports no active unit kubelet (%v). %s", problem, err, advice))
+	if err := exec.CommandContext(limited, "systemctl", "is-active", "kubelet").Run(); err != nil {
+		advise(fmt.Sprintf("%s, and systemctl reports no active unit kubelet (%v)", problem, err))
 		return
 	}
 	c.Note(member.Warned, problem+": restarting the kubelet")
-	if err := exec.CommandContext(ctx, "systemctl", "try-restart", "kubelet").Run(); err != nil {
-		c.Note(member.Warned, fmt.Sprintf("systemctl try-restart kubelet: %v. %s", err, advice))
+	if err := exec.CommandContext(limited, "systemctl", "try-restart", "kubelet").Run(); err != nil {
+		advise(fmt.Sprintf("systemctl try-restart kubelet: %v", err))
 	}
 }
 
@@ -81,8 +85,12 @@ func (c *Command) WatchPodStart(hooks member.Config) member.Config {
 // ensurePodStops ends etcd if the kubelet ignores that the pod's file is hidden.
 func (h *dataHost) ensurePodStops(ctx context.Context) error {
 	h.triedKubeletRestart = false
-	if await(ctx, podStopsWithin, h.paths.isReleased) || ctx.Err() != nil {
-		return nil //nolint:nilerr // the caller reports a database that stays locked
+	if await(ctx, podStopsWithin, h.paths.isReleased) {
+		return nil
+	}
+	if err := ctx.Err(); err != nil {
+		return fmt.Errorf("the kubelet has yet to stop etcd: %w. %s is hidden, so etcd stays down after a reboot. "+
+			"Next: run the same command again, and allow it five minutes", err, h.StartValue)
 	}
 	etcd := findEtcd(h.paths.database())
 	if etcd == nil {

@@ -113,3 +113,24 @@ func TestRestartedKubeletGetsTimeBeforeNextWarning(t *testing.T) {
 		}
 	})
 }
+
+func TestDeadlineDuringStopOfPodReportsHiddenFile(t *testing.T) {
+	h := newPodHost(t, "0")
+	h.lockDatabase(t)
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), podStopsWithin/2)
+		defer cancel()
+		err := h.ensurePodStops(ctx)
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		assert.ErrorContains(t, err, "etcd.yaml is hidden")
+	})
+	assert.Empty(t, readFile(t, h.calls))
+}
+
+func TestInterruptedRestartOfKubeletGivesNoAdvice(t *testing.T) {
+	h := newPodHost(t, "0")
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	h.restartKubelet(ctx, "the kubelet has not stopped etcd")
+	assert.Empty(t, h.notes.String())
+}
