@@ -41,8 +41,8 @@ func (c operated) stopOperatorWithVoterDown() {
 	ids, claims := c.requireVoters(3), c.claimUIDs()
 	c.edit("discard", "true")
 	c.set("replaceAfter", replaceAfter.String())
-	c.run(`kubectl patch deployment etcd-operator -p '{"spec": {"template": {"spec": {"nodeName": "` + c.name + `"}}}}'`) // ignores the cordon
-	c.run("kubectl rollout status deployment etcd-operator; kubectl cordon " + c.name + "; kubectl delete pod etcd-1")
+	pid := c.run("for pid in $(pidof etcd); do if grep -qzx HOSTNAME=etcd-1 /proc/$pid/environ; then echo $pid; fi; done")
+	c.run("kill -STOP " + pid) // the pod must keep its node, otherwise its voter is never replaced
 	c.awaitMessage("Degraded", "etcd-1 is out of contact.*It is replaced")
 	c.run("kubectl scale deployment etcd-operator --replicas=0")
 	time.Sleep(replaceAfter)
@@ -50,7 +50,7 @@ func (c operated) stopOperatorWithVoterDown() {
 		c.run(`kubectl patch configmap etcd-status -p '{"data": {"reason": ""}}'; kubectl scale deployment etcd-operator --replicas=1`)
 		c.awaitStatus("reason", "Degraded")
 	})
-	c.run("kubectl uncordon " + c.name)
+	c.run("kill -CONT " + pid)
 	require.Equal(c.t, ids, c.requireVoters(3))
 	require.Equal(c.t, claims, c.claimUIDs())
 }
