@@ -15,7 +15,7 @@ import (
 const podStartsWithin = 20 * time.Second
 
 // podExited returns the Exited hook for the pod at path. The hook reports a container that has failed again after
-// a restart, and warns if the kubelet has not started the pod. It infers an exit from etcd's output, because
+// a restart, and warns if the kubelet has not started or restarted the pod. It infers an exit from etcd's output, because
 // the container's log shows neither an exit code nor a kill.
 func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 	return func(ctx context.Context) *cluster.ExitError {
@@ -37,11 +37,26 @@ func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 			}
 			return nil
 		}
+		if restartIsOverdue(ctx, run, settings) {
+			warnf(ctx, "the kubelet has not restarted etcd from %s: after repeated exits, it waits up to five minutes. "+
+				"Next: wait, or restart the kubelet", path)
+		}
 		if run.Restarts == 0 { // the kubelet's first restart may still succeed
 			return nil
 		}
 		return exitOf(run)
 	}
+}
+
+// restartIsOverdue reports whether etcd has stayed down for podStartsWithin after the call of the Start hook.
+func restartIsOverdue(ctx context.Context, last kubelet.Run, settings hostSettings) bool {
+	started := hostfile.StartTime(ctx)
+	if !last.Ended.Before(started) || time.Since(started) <= podStartsWithin {
+		return false
+	}
+	database := settings.dataDir().database()
+	_, err := os.Stat(database) // without the lock as evidence, etcd may be running without output
+	return err == nil && !locked(database)
 }
 
 // The lines after which etcd exits with 2 and with 1.

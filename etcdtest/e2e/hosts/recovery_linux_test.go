@@ -106,6 +106,22 @@ func TestJoinRestartsUnsealedVotersIfKubeletHasNotReachedAPIServer(t *testing.T)
 	})
 }
 
+// After the fifth exit, the kubelet waits 80 seconds.
+func TestJoinAdvisesRestartOfKubeletDuringLongBackOff(t *testing.T) {
+	onSite(t, kubelet, func(s *site) {
+		const join = "join $SELF --timeout 35s --manifest " + podFile
+		s.podsWithoutAPIServer(1)
+		h := s.hosts[0]
+		for range 5 {
+			s.requireCluster(h)
+			h.run("kill -KILL " + h.etcdPID())
+		}
+		h.etcdjoin(h, join).fails("etcdjoin: .*Next: wait, or restart the kubelet")
+		h.run("systemctl restart kubelet")
+		h.etcdjoin(h, join).succeeds("voters: 1")
+	})
+}
+
 // joinDuringBackOff kills the etcd of an unsealed pod, and joins while the kubelet delays its next start.
 func (h *host) joinDuringBackOff() {
 	h.t.Helper()
