@@ -217,6 +217,22 @@ func TestProcessDropsInheritedEtcdSettings(t *testing.T) {
 	assert.Contains(t, env, "ETCD_QUOTA=ours")
 }
 
+func TestProcessStopHookWaitsForLockThatOutlivesItsChild(t *testing.T) {
+	spec, p := hookSpec(t), newShell(t)
+	db := spec.dataDir().database()
+	require.NoError(t, os.MkdirAll(filepath.Dir(db), 0o700))
+	release := lock(t, touch(t, db))
+	p.script(t, forever)
+
+	stopped := make(chan error, 1)
+	config := spec.Process(filepath.Join(t.TempDir(), "etcd.yaml"), p)
+	go func() { stopped <- config.Stop(t.Context()) }()
+	p.waitForExit(t)
+	time.Sleep(200 * time.Millisecond)
+	release()
+	require.NoError(t, <-stopped)
+}
+
 // The test locks the database like an etcd that the hooks cannot stop. Start succeeds only if the
 // config file is up to date. Stop returns ErrInUse.
 func TestProcessHooksRefuseStopAndNewConfigIfOtherEtcdLocksData(t *testing.T) {

@@ -9,8 +9,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
 )
 
-// stopOrphans stops the etcd that an earlier run of the program started from path.
-func (s Spec) stopOrphans(ctx context.Context, path string, p *Process) error {
+// stopProcesses stops p, and the etcd that an earlier run of the program started from path.
+func (s Spec) stopProcesses(ctx context.Context, path string, p *Process) error {
+	wasRunning := p.Running()
+	if err := p.Stop(ctx); err != nil {
+		return err
+	}
 	mark := process.MarkFor(path)
 	for _, pid := range mark.Processes() {
 		if stophook.Replaced(ctx) {
@@ -19,7 +23,10 @@ func (s Spec) stopOrphans(ctx context.Context, path string, p *Process) error {
 		if err := mark.Stop(ctx, pid, cmp.Or(p.StopWithin, defaultStopWithin)); err != nil {
 			return err
 		}
-		process.PollUntil(ctx, process.ExitWithin, func() bool { return !locked(s.dataDir().database()) })
+		wasRunning = true
+	}
+	if wasRunning { // the kernel can release the lock of a killed process after its exit
+		process.PollUntil(ctx, process.ExitWithin, func() bool { return p.Running() || !locked(s.dataDir().database()) })
 	}
 	return s.checkNoOrphan(path, p)
 }
