@@ -150,7 +150,8 @@ func TestPromotersPromoteLearnerOfAbandonedJoin(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		var promoters sync.WaitGroup
 		for range 2 {
-			p, err := learner.NewPromoter(kit.NewClient(c), time.Second, member.Config{Slot: member.EvictStalled, Observe: kit.LogEvents(t)})
+			config := member.Config{Slot: member.EvictStalled, Observe: kit.LogEvents(t), ReadWithin: 2 * time.Second}
+			p, err := learner.NewPromoter(kit.NewClient(c), time.Second, config)
 			require.NoError(t, err)
 			promoters.Go(func() { assert.ErrorIs(t, p.Run(ctx), context.Canceled) })
 		}
