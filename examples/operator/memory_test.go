@@ -44,6 +44,14 @@ func TestMemoryWithoutWatchedTimeLosesOnlyItsTimers(t *testing.T) {
 	assert.Equal(t, memory{ClusterID: 0xa7, Pods: controller.PodStatus{Stalled: 3}}, parseMemory(map[string]string{"memory": stored}))
 }
 
+// The text is that of fdcec477, the first version with the key "watched".
+func TestStoredWatchedTimeContinuesTimers(t *testing.T) {
+	const stored = `{"clusterID":"a7","pods":{"downSince":{"2":"1999-12-31T23:56:00Z"}},"watched":"2000-01-01T00:00:00Z"}`
+	synctest.Test(t, func(t *testing.T) { // the clock starts at 2000-01-01
+		assert.Equal(t, 4*time.Minute, parseMemory(map[string]string{"memory": stored}).outOfContact(2))
+	})
+}
+
 func TestMemoryWithoutTimersIsUnchangedByPass(t *testing.T) {
 	m := memory{ClusterID: 7}
 	assert.Equal(t, m, m.resumed(time.Now()).paused(time.Now(), time.Now()))

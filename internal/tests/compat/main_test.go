@@ -2,7 +2,8 @@
 // versions of this library keep working. It uses only the public API.
 //
 // Each folder in testdata was written by the version it is named after and is never
-// updated. It omits the files that are byte-identical to those of an earlier version.
+// updated. It omits the files that are byte-identical to those of an earlier version, so
+// fdcec477 has no folder: the earlier folders hold all of its files.
 // To add a version, check it out and run:
 //
 //	go test ./internal/tests/compat -record testdata/VERSION
