@@ -83,7 +83,9 @@ func TestMayAddTriesAddressesBeforeRemovalOfRunningVoter(t *testing.T) {
 				next := cluster.Member{Name: "m2", PeerURLs: []string{tc.newURL}}
 				require.NoError(t, host(spec).MayAdd(t.Context(), next), "an ordinary add tries no address")
 				var err error
-				warned := warningsDuring(t, func(ctx context.Context) { err = host(spec).MayAdd(hostfile.WithRunningVoter(ctx, old), next) })
+				warned := warningsDuring(t, func(ctx context.Context) {
+					err = host(spec).MayAdd(hostfile.WithRunningVoter(ctx, cluster.Seen{Member: old}), next)
+				})
 				if tc.refusal != "" {
 					require.ErrorContains(t, err, tc.refusal)
 					return
@@ -146,7 +148,7 @@ func TestMayAddRefusesUnusableKeyOnlyIfNothingCanWriteIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			next := cluster.Member{Name: "m2", PeerURLs: []string{url}}
-			beforeRemoval := hostfile.WithRunningVoter(t.Context(), cluster.Member{ID: 2, PeerURLs: next.PeerURLs})
+			beforeRemoval := hostfile.WithRunningVoter(t.Context(), cluster.Seen{Member: cluster.Member{ID: 2, PeerURLs: next.PeerURLs}})
 			require.NoError(t, tc.config.MayAdd(beforeRemoval, next), "a wrapped Start may write the key")
 			require.NoError(t, tc.config.MayAdd(hostfile.WithUnwrappedStart(t.Context()), next), "an ordinary add costs no voter")
 			if err := tc.config.MayAdd(hostfile.WithUnwrappedStart(beforeRemoval), next); tc.refusal == "" {
@@ -166,7 +168,7 @@ func TestMayAddRefusesTakeoverIfPeerCertificateHasOnlyFormerAddress(t *testing.T
 	spec.ListenPeerURLs, spec.ListenClientURLs, spec.AdvertiseClientURLs = []string{"https" + listen[len("http"):]}, []string{"unix://client:0"}, []string{"unix://client:0"}
 	config, next := spec.StaticPod(filepath.Join(t.TempDir(), "etcd.yaml")), cluster.Member{Name: "m2", PeerURLs: []string{"https://m2.example:2380"}}
 	mayReplace := func(formerURL string) error {
-		return config.MayAdd(hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), cluster.Member{ID: 2, PeerURLs: []string{formerURL}})), next)
+		return config.MayAdd(hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), cluster.Seen{Member: cluster.Member{ID: 2, PeerURLs: []string{formerURL}}})), next)
 	}
 	require.ErrorContains(t, mayReplace("https://10.0.0.9:2380"), "lacks the address of https://m2.example:2380")
 	assert.NoError(t, mayReplace("https://proxy.example:2380"))
@@ -181,10 +183,12 @@ func TestMayAddRefusesTakeoverIfDataCannotBeArchived(t *testing.T) {
 	peer, _ := occupiedURL(t)
 	config, next := takeoverHosts(t)["config file"](spec), cluster.Member{Name: "m2", PeerURLs: []string{peer}}
 	var err error
-	warned := warningsDuring(t, func(ctx context.Context) { err = config.MayAdd(hostfile.WithRunningVoter(ctx, next), next) })
+	warned := warningsDuring(t, func(ctx context.Context) {
+		err = config.MayAdd(hostfile.WithRunningVoter(ctx, cluster.Seen{Member: next}), next)
+	})
 	require.NoError(t, err, "the caller may have replaced DataDir")
 	assert.Contains(t, warned, "symbolic link")
-	assert.ErrorContains(t, config.MayAdd(hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), next)), next), "symbolic link")
+	assert.ErrorContains(t, config.MayAdd(hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), cluster.Seen{Member: next})), next), "symbolic link")
 }
 
 func TestMayAddRefusesTakeoverOnlyIfHiddenDataOfOldVoterSurvives(t *testing.T) {
@@ -213,10 +217,12 @@ func TestMayAddRefusesTakeoverOnlyIfHiddenDataOfOldVoterSurvives(t *testing.T) {
 			edited, err := ExistingUnit(t.Context(), unit, run)
 			require.NoError(t, err)
 			for _, config := range []member.Config{rendered, edited} {
-				warned := warningsDuring(t, func(ctx context.Context) { err = config.MayAdd(hostfile.WithRunningVoter(ctx, old), next) })
+				warned := warningsDuring(t, func(ctx context.Context) {
+					err = config.MayAdd(hostfile.WithRunningVoter(ctx, cluster.Seen{Member: old}), next)
+				})
 				require.NoError(t, err)
 				assert.Equal(t, tc.refused, strings.Contains(warned, "would start on the data"), warned)
-				err = config.MayAdd(hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), old)), next)
+				err = config.MayAdd(hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), cluster.Seen{Member: old})), next)
 				assert.Equal(t, tc.refused, err != nil, err)
 			}
 		})
@@ -226,7 +232,7 @@ func TestMayAddRefusesTakeoverOnlyIfHiddenDataOfOldVoterSurvives(t *testing.T) {
 func TestTakeoverRefusesOnlyNewNameThatDoesNotResolve(t *testing.T) {
 	// The empty labels make each lookup fail without a DNS query.
 	old := cluster.Member{ID: 1, PeerURLs: []string{"http://old..name:2380"}}
-	ownHooks := hostfile.WithRunningVoter(t.Context(), old)
+	ownHooks := hostfile.WithRunningVoter(t.Context(), cluster.Seen{Member: old})
 	command := hostfile.WithUnwrappedStart(ownHooks)
 	next := takeover{old: old}
 	assert.ErrorContains(t, next.tryName(command, "new..name"), "/etc/hosts")

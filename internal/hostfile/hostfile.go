@@ -9,6 +9,7 @@ package hostfile
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -19,6 +20,8 @@ type File interface {
 	// Check returns an error if the server of m could not be started. It changes nothing. The ID
 	// of m is 0 for a new member.
 	Check(ctx context.Context, m cluster.Member) error
+	// Name returns the member's name in the file; "" if there is none.
+	Name() string
 	// Starts reports whether the file starts the member with these peer URLs.
 	Starts(peerURLs []string) bool
 	// Seal seals the file of m, or begins the restart that this needs. An error says why the file
@@ -40,6 +43,13 @@ type Labelled interface {
 
 // ErrNeedsRestart is returned by [File.Seal] for the pod of a server that must keep running.
 var ErrNeedsRestart = errors.New("that would restart the pod")
+
+// Unsealed returns the warning for a file that remains unsealed because of err.
+func Unsealed(err error) error {
+	return fmt.Errorf("%w. If its data is lost, etcd restarts empty and can lose acknowledged writes. "+
+		"Next: when etcd may restart, set initial-cluster to only this member and its state to existing; "+
+		"change a pod only after its kubelet has reached the API server", err)
+}
 
 // Server says what sealing may do to the member's server.
 type Server int
@@ -101,13 +111,13 @@ type runningVoterKey struct{}
 
 // WithRunningVoter returns a context in which [File.Check] precedes the removal of the running voter m.
 // A failed start would then cost a voter, so the check also tries the new server's addresses.
-func WithRunningVoter(ctx context.Context, m cluster.Member) context.Context {
+func WithRunningVoter(ctx context.Context, m cluster.Seen) context.Context {
 	return context.WithValue(ctx, runningVoterKey{}, m)
 }
 
 // RunningVoter returns the member from [WithRunningVoter].
-func RunningVoter(ctx context.Context) (m cluster.Member, found bool) {
-	m, found = ctx.Value(runningVoterKey{}).(cluster.Member)
+func RunningVoter(ctx context.Context) (m cluster.Seen, found bool) {
+	m, found = ctx.Value(runningVoterKey{}).(cluster.Seen)
 	return m, found
 }
 
@@ -121,3 +131,13 @@ func WithUnwrappedStart(ctx context.Context) context.Context {
 
 // UnwrappedStart reports whether ctx comes from [WithUnwrappedStart].
 func UnwrappedStart(ctx context.Context) bool { return ctx.Value(unwrappedKey{}) != nil }
+
+type sealKey struct{}
+
+// WithSealOfStoppedPod returns a context in which the Start hook first seals a pod that its stop hook has hidden.
+func WithSealOfStoppedPod(ctx context.Context) context.Context {
+	return context.WithValue(ctx, sealKey{}, true)
+}
+
+// SealsStoppedPod reports whether ctx comes from [WithSealOfStoppedPod].
+func SealsStoppedPod(ctx context.Context) bool { return ctx.Value(sealKey{}) != nil }

@@ -41,6 +41,12 @@ var (
 	fromVoter   = line("192.0.2.2:2380", "192.0.2.1:4000", established)
 )
 
+func TestReadIgnoresConnectionFromPrimaryToSecondaryAddress(t *testing.T) {
+	proc := procWith(listener+fromVoter, "")
+	assert.Equal(t, Undialled, Read(t.Context(), proc, peerPorts, netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")))
+	assert.Equal(t, Dialled, Read(t.Context(), proc, peerPorts, netip.MustParseAddr("192.0.2.2")))
+}
+
 func TestReadCountsOnlyIncomingConnectionsOfOtherHosts(t *testing.T) {
 	const timeWait = "06"
 	for name, tc := range map[string]struct {

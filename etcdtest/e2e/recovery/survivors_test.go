@@ -41,6 +41,7 @@ func TestRebuildOnLaggingSurvivorNamesNewerOne(t *testing.T) {
 		newer.awaitNoLeader()
 		warning := fmt.Sprintf(`%s\) has newer data: revision %d,`, regexp.QuoteMeta(newer.address.PeerURL), newer.localRevision())
 		lagging.awaitPlan(warning)
+		require.Contains(t, runbook(t), "grep -E 'newer data|cannot compare'", "a script finds both warnings")
 
 		newer.stop()
 		lagging.awaitPlan(`cannot compare the data of \w+ ` + newer.data().MemberID.String() + `.* does not respond`)

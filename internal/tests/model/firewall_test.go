@@ -110,6 +110,22 @@ func TestStepThatMissesMetricsAfterVerdictKeepsLearnerBehindFirewall(t *testing.
 	})
 }
 
+func TestPromoterKeepsLearnerBehindFirewallIfMetricsFailInFirstRound(t *testing.T) {
+	promoters := map[string]entryPoint{"one Promoter": promoterRounds(false), "new Promoters": promoterRounds(true)}
+	forEntryPoints(t, promoters, func(t *testing.T, call entryPoint) {
+		h := newNetworkedHost(sockets.Undialled)
+		h.OneWay(newID, true)
+		h.scrape = func(context.Context) error {
+			if time.Since(h.began) < 5*time.Second {
+				return errors.New("connection reset by peer")
+			}
+			return nil
+		}
+		require.Error(t, call(within(t, time.Minute), newProgram(t, h, member.Config{Start: h.Start})))
+		assert.True(t, h.Members()[3].Learner)
+	})
+}
+
 func TestReachableLearnerIsPromotedWhateverSocketTableShows(t *testing.T) {
 	for name, tc := range map[string]struct {
 		port    sockets.Port
@@ -121,7 +137,7 @@ func TestReachableLearnerIsPromotedWhateverSocketTableShows(t *testing.T) {
 		"direct":              {sockets.Dialled, nil, allEntryPoints(), 2 * time.Second, false},
 		"no table":            {sockets.Unknown, nil, allEntryPoints(), 2 * time.Second, false},
 		"sidecar":             {sockets.Undialled, nil, allEntryPoints(), 8 * time.Second, false},
-		"sidecar, no metrics": {sockets.Undialled, noMetrics, entryPoints, 20 * time.Second, true},
+		"sidecar, no metrics": {sockets.Undialled, noMetrics, allEntryPoints(), 20 * time.Second, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			forEntryPoints(t, tc.entries, func(t *testing.T, call entryPoint) {

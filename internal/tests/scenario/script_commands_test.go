@@ -16,6 +16,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
@@ -213,6 +214,8 @@ var errs = map[string]error{
 	"no-ipv6":        errors.New("http://[fd00::1]:2379: dial tcp [fd00::1]:2379: connect: network is unreachable"),
 	"x509-expired":   errors.New("transport: authentication handshake failed: x509: certificate has expired or is not yet valid: current time 2026-12-17T07:00:00Z is after 2026-12-01T00:00:00Z"),
 	"x509-host":      errors.New("transport: authentication handshake failed: x509: certificate is valid for a.example, not a"),
+	"down-and-alert": classify.Each(errors.New("https://d:2379: connection refused"), errors.New("https://a:2379: remote error: tls: certificate required")),
+	"down-and-x509":  classify.Each(errors.New("https://d:2379: connection refused"), errors.New("https://old:2379: x509: certificate signed by unknown authority")),
 	"x509":           errors.New("transport: authentication handshake failed: x509: certificate signed by unknown authority"),
 }
 

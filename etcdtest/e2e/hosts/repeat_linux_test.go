@@ -1,0 +1,34 @@
+package hosts_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// The founder's file has no initial-cluster-state, like that of "kubeadm init". The quorum of two needs the founder.
+func TestRepeatedOrMistypedCallKeepsRunningFounder(t *testing.T) {
+	underBoth(t, func(t *testing.T, s *site) {
+		a := s.founder()
+		start, file := " --unit etcd", a.settingsFile()
+		if s.needs == kubelet {
+			start = " --manifest " + podFile
+			former := a.etcdPID()
+			a.run("sed -i /initial-cluster-state/d " + podFile)
+			a.await("pidof etcd | grep -vqw " + former)
+		}
+		b := s.voter()
+		pid, content := a.etcdPID(), a.read(file)
+		mistyped, keepsName := "mistyped "+a.peerURL()+start, `runs as "`+a.name+`"`
+
+		a.etcdjoin(b, "init $SELF"+start).succeeds("already existed")
+		a.etcdjoin(b, "init "+mistyped).succeeds(keepsName, a.name+".* is serving")
+		down := &host{site: s, scheme: a.scheme, address: subnet + "254"} // the bridge has no server
+		a.etcdjoin(down, "join "+mistyped).succeeds(a.name + ".* is serving")
+		b.etcdjoin(a, "init $SELF"+start).fails("did not found that cluster")
+
+		require.Equal(t, content, a.read(file))
+		require.Equal(t, pid, a.etcdPID())
+		s.requireCluster(a, b)
+	})
+}

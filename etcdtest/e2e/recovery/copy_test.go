@@ -1,0 +1,132 @@
+package recovery_test
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin"
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// diskCopy is a copy of the data of a running member, on a host with another address.
+type diskCopy struct {
+	t        *testing.T
+	cluster  *etcdtest.Cluster
+	original *etcdtest.Server
+	copy     *etcdtest.Server
+}
+
+func newDiskCopy(t *testing.T) diskCopy {
+	t.Parallel()
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion(toolsRelease), etcdtest.WithTLS())
+	d := diskCopy{t: t, cluster: c, original: c.Servers()[2], copy: c.NewServer("copy")}
+	d.copy.CopyData(d.original)
+	kit.RequireWritable(t, c)
+	return d
+}
+
+// starts reports whether the first step of a join with UpdateAddress calls the start hook.
+func (d diskCopy) starts(endpoints string, clientTLS etcdjoin.TLSFiles) (started bool) {
+	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: strings.Split(endpoints, ","), ClientTLS: clientTLS})
+	require.NoError(d.t, err)
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(d.t.Context(), 10*time.Second)
+	defer cancel()
+	config := member.Config{DataDir: manifest.DataDir{Dir: d.copy.Dir}, UpdateAddress: true, Start: func(context.Context, member.StartSpec) error {
+		started = true
+		cancel()
+		return errors.New("not started")
+	}}
+	j, err := learner.NewJoiner(client, d.original.Name, config)
+	require.NoError(d.t, err)
+	_, _ = j.Step(ctx, d.copy.PeerURL, member.Memory{}) // a refusal and a wait are both correct
+	return started
+}
+
+func (d diskCopy) clientFiles(certificate etcdtest.TLSFiles) etcdjoin.TLSFiles {
+	own, _ := d.cluster.Files()
+	return etcdjoin.TLSFiles{TrustedCAFile: own.CA, CertFile: certificate.Cert, KeyFile: certificate.Key}
+}
+
+// The cluster has a quorum and the original runs, so the copy would be a second server with the same member ID.
+// With TLS 1.3, the client sees the rejection as an alert or only as a closed connection, so one attempt is not enough.
+func TestUpdateAddressKeepsCopyOffIfClusterRejectsClientCertificate(t *testing.T) {
+	d := newDiskCopy(t)
+	endpoint := d.cluster.Endpoints()[0]
+	own, ofOtherCA := d.cluster.Files()
+	require.False(t, d.starts(endpoint, d.clientFiles(own)), "with the right certificate")
+	expired := d.cluster.IssueClient(func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) })
+	for name, certificate := range map[string]etcdtest.TLSFiles{"missing": {}, "other CA": ofOtherCA, "expired": expired} {
+		const attempts = 100
+		started := 0
+		for range attempts {
+			if d.starts(endpoint, d.clientFiles(certificate)) {
+				started++
+			}
+		}
+		assert.Zero(t, started, "certificate %s: starts of the copy in %d attempts", name, attempts)
+	}
+}
+
+func TestUpdateAddressKeepsCopyOffIfEndpointLacksSchemeAndTLSSettings(t *testing.T) {
+	d := newDiskCopy(t)
+	for range 100 {
+		require.False(t, d.starts(strings.TrimPrefix(d.cluster.Endpoints()[0], "https://"), etcdjoin.TLSFiles{}), "the copy was started")
+	}
+}
+
+// The endpoints name all hosts. That of this host refuses connections, and the other ones reject the client.
+func TestUpdateAddressKeepsCopyOffIfOnlyOneEndpointIsDown(t *testing.T) {
+	d := newDiskCopy(t)
+	endpoints := strings.Join(append(d.cluster.Endpoints(), d.copy.ClientURL), ",")
+	own, ofOtherCA := d.cluster.Files()
+	for name, files := range map[string]etcdjoin.TLSFiles{
+		"no certificate": d.clientFiles(etcdtest.TLSFiles{}),
+		"wrong CA file":  {TrustedCAFile: ofOtherCA.CA, CertFile: own.Cert, KeyFile: own.Key},
+	} {
+		const attempts = 30
+		started := 0
+		for range attempts {
+			if d.starts(endpoints, files) {
+				started++
+			}
+		}
+		assert.Zero(t, started, "%s: starts of the copy in %d attempts", name, attempts)
+	}
+}
+
+func TestUpdateAddressStartsCopyIfClusterIsDown(t *testing.T) {
+	d := newDiskCopy(t)
+	endpoint := d.cluster.Endpoints()[0]
+	balancer := etcdtest.NewLink(t, endpoint)
+	for _, s := range d.cluster.Servers() {
+		s.Kill()
+	}
+	own, _ := d.cluster.Files()
+	for _, url := range []string{endpoint, balancer.URL(), strings.Join(d.cluster.Endpoints(), ",")} {
+		assert.True(t, d.starts(url, d.clientFiles(own)), url)
+		assert.True(t, d.starts(url, d.clientFiles(etcdtest.TLSFiles{})), "%s, without a certificate", url)
+		assert.True(t, d.starts(strings.ReplaceAll(url, "https://", ""), etcdjoin.TLSFiles{}), "%s, without its scheme", url)
+	}
+}
+
+// A wrong certificate must not keep a voter down that has stayed at its address.
+func TestJoinRestartsUnmovedVoterIfOtherEndpointsRejectClient(t *testing.T) {
+	d := newDiskCopy(t)
+	d.original.Kill()
+	d.copy = d.original
+	for range 10 {
+		assert.True(t, d.starts(strings.Join(d.cluster.Endpoints(), ","), d.clientFiles(etcdtest.TLSFiles{})))
+	}
+}

@@ -1,0 +1,43 @@
+package classify
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// This file distinguishes a server that is down from one that rejects this host; see the table in docs/safety.md.
+
+// ErrNeedsTLS reports a TLS server at an endpoint without a scheme, for a client without TLS settings.
+// It is temporary, so that a join still restarts this host's member.
+var ErrNeedsTLS = errors.New("this port uses TLS, which needs an https URL")
+
+// Rejects reports whether err comes from a running server that does not accept this host's settings.
+func Rejects(err error) bool { return err != nil && (Of(err) == Fatal || errors.Is(err, ErrNeedsTLS)) }
+
+// Down reports whether err shows that no server accepts connections at an endpoint, or that none responds in time.
+// After any other error, a server may be running there.
+func Down(err error) bool {
+	return Unreachable(err) && !LookupFailed(err) && !mentions(err, grpcUsesProxy)
+}
+
+// RejectionByCluster returns the errors in err which show that the cluster runs and rejects this host; nil if
+// there are none. A single endpoint may be out of date and lead to any server. So its error counts only if it
+// is etcd's own, or if a server that this host trusts has rejected the client certificate.
+//
+// A rejected token never counts, because a new one may need this host's server.
+func RejectionByCluster(err error) error {
+	if errors.Is(err, ErrTokenUnusable) {
+		return nil
+	}
+	several := each{err}
+	errors.As(err, &several)
+	rejections := slices.DeleteFunc(slices.Clone(several), func(e error) bool { return !Rejects(e) })
+	fromMember := func(e error) bool { return ClientCertRejected(e) || errors.Is(Reason(e), reason.ErrDenied) }
+	fromMost := 2*len(rejections) > len(several)
+	if !fromMost && !slices.ContainsFunc(rejections, fromMember) {
+		return nil
+	}
+	return Each(rejections...)
+}
