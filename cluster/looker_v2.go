@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
@@ -46,8 +47,8 @@ func (l *Looker) CheckV2(ctx context.Context) {
 	wg.Wait()
 	for _, m := range servers {
 		if why := l.v2[m.ID].failure; why != "" {
-			hook.Warn(ctx, "cannot check that --enable-v2 is off on the etcd 3.5 servers, "+
-				"which a member of 3.6 or later needs (hazard "+version.V2Enabled+"): "+why)
+			hook.Warn(ctx, fmt.Errorf("cannot check that --enable-v2 is off on the etcd 3.5 servers, "+
+				"which a member of 3.6 or later needs (hazard %s): %s", version.V2Enabled, why))
 		}
 	}
 }

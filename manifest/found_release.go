@@ -20,7 +20,7 @@ func checkRelease(ctx context.Context, config member.Config, start member.StartS
 	goal := decide.Goal{Policy: decide.Policy{ServerVersion: config.ServerVersion, AcceptHazards: config.AcceptHazards}}
 	founder := cluster.Member{ID: start.MemberID, Name: start.Name, PeerURLs: start.PeerURLs}
 	if err := decide.CheckFormat(decide.Case{Goal: goal}, founder, format); err != nil {
-		return fmt.Errorf("%w. etcd was not started. Next: %s", err, reason.Hint(err))
+		return reason.Advise(fmt.Errorf("%w. etcd was not started", err), reason.Hint(err))
 	}
 	return nil
 }

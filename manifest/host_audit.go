@@ -1,17 +1,25 @@
 package manifest
 
-// Audit implements hostfile.Auditor. It returns a warning if the files set force-new-cluster; otherwise "".
+import (
+	"errors"
+
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// Audit implements hostfile.Auditor. It returns a warning if the files set force-new-cluster; otherwise nil.
 // A running etcd shows no sign of that setting, and a seal does not protect against it.
-func (h *hostFile) Audit() string {
-	const risk = " sets force-new-cluster, so the next start of etcd removes all other members and can lose acknowledged writes. " +
-		"Next: remove that setting now"
+func (h *hostFile) Audit() error {
+	risk := func(subject string) error {
+		return reason.Advise(errors.New(subject+" sets force-new-cluster, so the next start of etcd removes all other members "+
+			"and can lose acknowledged writes"), "remove that setting now")
+	}
 	if unit, ok := h.unit(); ok && setsForceNewCluster(unit.load) {
-		return "the service " + unit.unitFile + " or one of its files" + risk
+		return risk("the service " + unit.unitFile + " or one of its files")
 	}
 	if setsForceNewCluster(h.currentSettings) {
-		return h.path + risk
+		return risk(h.path)
 	}
-	return ""
+	return nil
 }
 
 // unit returns the service that starts etcd, with its drop-ins. ok is false if there is none.

@@ -3,6 +3,7 @@ package manifest
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"reflect"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -37,7 +38,8 @@ func (h *hostFile) keepsName(ctx context.Context, start member.StartSpec, next h
 	if data.MemberID != start.MemberID || name == start.Name {
 		return false
 	}
-	warnf(ctx, "etcd runs as %q, and keeps that name. Next: correct the name; to rename the member to %q, first stop etcd", name, start.Name)
+	advise(ctx, fmt.Errorf("etcd runs as %q, and keeps that name", name),
+		fmt.Sprintf("correct the name; to rename the member to %q, first stop etcd", start.Name))
 	return true
 }
 

@@ -32,7 +32,7 @@ func (h hostSettings) checkPeerPorts(ctx context.Context, peerURLs []string) err
 				if sameHost(listener, peer) || h.arrivesAtSamePort(peer) {
 					return err
 				}
-				warnf(ctx, "unless it is forwarded to another port, %v", err)
+				warnf(ctx, "unless it is forwarded to another port, %w", err)
 			}
 		}
 	}
@@ -52,7 +52,7 @@ func (h hostSettings) checkPeerScheme(ctx context.Context, peerURLs []string) er
 		if sameHost(listeners[0], peer) {
 			return err
 		}
-		warnf(ctx, "unless a proxy adds or removes TLS, %v", err)
+		warnf(ctx, "unless a proxy adds or removes TLS, %w", err)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/datadir"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/wal"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/yamltext"
@@ -63,15 +64,14 @@ func (h hostSettings) checkIdentity(path string, m cluster.Member) error {
 	if peerurl.SameSet(own.PeerURLs, m.PeerURLs) && cmp.Or(h.spec.Name, m.Name) == m.Name {
 		return nil
 	}
-	return fmt.Errorf("this host's settings start the member %s %s, not %s %s. "+
-		"Next: check that this is the right host; then correct the arguments, or %s",
-		own.Name, strings.Join(own.PeerURLs, ","), m.Name, strings.Join(m.PeerURLs, ","), path)
+	return reason.Advise(fmt.Errorf("this host's settings start the member %s %s, not %s %s", own.Name, strings.Join(own.PeerURLs, ","), m.Name, strings.Join(m.PeerURLs, ",")),
+		"check that this is the right host; then correct the arguments, or "+path)
 }
 
 func (h hostSettings) checkReplaceableData() error {
 	for _, dir := range []string{h.spec.DataDir, cmp.Or(h.spec.WALDir, h.spec.DataDir)} {
 		if _, found := h.onHost(dir); !found {
-			return fmt.Errorf("etcd's directory %s has no path on this host. Next: keep it in a hostPath volume", dir)
+			return reason.Advise(fmt.Errorf("etcd's directory %s has no path on this host", dir), "keep it in a hostPath volume")
 		}
 	}
 	return datadir.Dir(h.dataDir()).CheckReplace()

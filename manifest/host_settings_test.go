@@ -22,7 +22,7 @@ import (
 // warningsDuring returns the warnings that a hook emits.
 func warningsDuring(t *testing.T, call func(context.Context)) (all string) {
 	t.Helper()
-	ctx, flush := libhook.WithWarnings(t.Context(), func(text string) { all += text + "\n" })
+	ctx, flush := libhook.WithWarnings(t.Context(), func(warning error) { all += warning.Error() + "\n" })
 	call(ctx)
 	flush()
 	return all

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	stophook "github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
 )
 
@@ -41,7 +42,7 @@ func (s Spec) checkNoOrphan(path string, p *Process) error {
 	if !orphanRuns {
 		return nil
 	}
-	return fmt.Errorf("%w in %s; it was not started by this run of the program. Next: stop that process", ErrInUse, d.Dir)
+	return reason.Advise(fmt.Errorf("%w in %s; it was not started by this run of the program", ErrInUse, d.Dir), "stop that process")
 }
 
 // needsRestart adds to an error of checkNoOrphan why the running etcd is not accepted.

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -42,9 +43,10 @@ func systemdHooks(ctx context.Context, name string) (member.Config, error) {
 	unitFile := strings.TrimSpace(string(out))
 	switch {
 	case strings.Contains(name, "@"):
-		return member.Config{}, fmt.Errorf("unit %s comes from a template, which other units share. Next: give etcd a unit file of its own", name)
+		return member.Config{}, reason.Advise(fmt.Errorf("unit %s comes from a template, which other units share", name),
+			"give etcd a unit file of its own")
 	case unitFile == "":
-		return member.Config{}, fmt.Errorf("unit %s does not exist. Next: install it, or use --manifest or --exec", name)
+		return member.Config{}, reason.Advise(fmt.Errorf("unit %s does not exist", name), "install it, or use --manifest or --exec")
 	}
 	return manifest.ExistingUnit(ctx, unitFile, nil)
 }

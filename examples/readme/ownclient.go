@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"log/slog"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -14,11 +15,15 @@ import (
 // joinWithOwnClient joins with your etcd client and your own hook. start must launch etcd with the given
 // --initial-cluster and with --initial-cluster-state=existing, and leave a server alone that already runs with them.
 //
+// clientTLS is the TLS configuration of your etcd client, and peerTLS has a peer certificate of this host.
+// Both are nil for a cluster without TLS.
+//
 // If etcd exits at once, this function waits five minutes. Set Config.Exited to get etcd's error immediately.
 func joinWithOwnClient(
-	ctx context.Context, etcd *clientv3.Client, name, peerURL, dataDir string, start func(initialCluster string) error,
+	ctx context.Context, etcd *clientv3.Client, clientTLS, peerTLS *tls.Config,
+	name, peerURL, dataDir string, start func(initialCluster string) error,
 ) (member.Result, error) {
-	client := cluster.NewClient(etcd, cluster.ClientConfig{}) // with https, set ClientTLS and PeerTLS
+	client := cluster.NewClient(etcd, cluster.ClientConfig{ClientTLS: clientTLS, PeerTLS: peerTLS})
 	defer client.Close()
 	joiner, err := learner.NewJoiner(client, name, member.Config{ // a LearnerJoiner, which implements member.Joiner
 		Logger:  slog.Default(),                 // shows each step, and the reason for each wait

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
 // File is the configuration that a ready-made Start hook writes. Its methods do not wait for the server.
@@ -46,9 +47,9 @@ var ErrNeedsRestart = errors.New("that would restart the pod")
 
 // Unsealed returns the warning for a file that remains unsealed because of err.
 func Unsealed(err error) error {
-	return fmt.Errorf("%w. If its data is lost, etcd restarts empty and can lose acknowledged writes. "+
-		"Next: when etcd may restart, set initial-cluster to only this member and its state to existing; "+
-		"change a pod only after its kubelet has reached the API server", err)
+	return reason.Advise(fmt.Errorf("%w. If its data is lost, etcd restarts empty and can lose acknowledged writes", err),
+		"when etcd may restart, set initial-cluster to only this member and its state to existing; "+
+			"change a pod only after its kubelet has reached the API server")
 }
 
 // Server says what sealing may do to the member's server.

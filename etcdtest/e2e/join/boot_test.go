@@ -117,3 +117,27 @@ func clientOnHost(t *testing.T, _ *etcdtest.Cluster, s *etcdtest.Server) cluster
 	t.Cleanup(client.Close)
 	return client
 }
+
+// A voter boots, and fetches the entries that it has missed over a slow link. All its ports are reachable.
+func TestRestartedVoterWithBacklogIsReportedAsCatchingUp(t *testing.T) {
+	t.Parallel()
+	kit.SkipUnlessAllVersions(t)
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion("3.7.5"), etcdtest.WithLinks())
+	_, followers := leaderAndFollowers(c)
+	s := followers[0]
+	s.Stop()
+	c.PutMiB(8)
+	for _, each := range c.Servers() {
+		each.Link().Throttle(1 << 20)
+	}
+	phases := map[cluster.Phase]int{}
+	_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, kit.OnDisk(s), func(config *member.Config) { config.MetricsURL = s.MetricsURL },
+		onEachEvent(func(e member.Event) {
+			if e.Kind == member.Progressed {
+				phases[e.Progress.Phase]++
+			}
+		}))
+	require.NoError(t, err)
+	t.Log(phases)
+	assert.Less(t, phases[cluster.PeerCut], 3)
+}

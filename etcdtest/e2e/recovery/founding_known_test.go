@@ -176,3 +176,11 @@ func TestInitNamesAllUndecidedEndpointsInOneWarning(t *testing.T) {
 	assert.Regexp(t, balancer+": .*"+unknownName+": ", warnings[0])
 	assert.NotContains(t, warnings[0], down+":")
 }
+
+func TestInitBesideClusterWithPasswordAdvisesJoin(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 1)
+	s.enableRootPassword()
+	known, h := s.hosts[0], s.addHost()
+	h.expect(1, "already exists.*Next: run etcdjoin join", []string{"init", h.name, h.address.PeerURL, "--endpoints", known.address.ClientURL})
+}

@@ -26,6 +26,7 @@ func (a *actor) runWithoutDeadline(ctx context.Context, call func(context.Contex
 	defer cancel()
 	limit := time.AfterFunc(endless, cancel)
 	err = call(ctx, a.newProcess(cancel))
+	a.st.checkHint(err)
 	return limit.Stop(), err
 }
 

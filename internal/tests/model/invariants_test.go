@@ -9,6 +9,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/hints"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -126,15 +127,13 @@ func (st *stage) checkError(a *actor) {
 	if err == nil {
 		return
 	}
+	st.checkHint(err)
 	if !errors.As(err, &join) {
 		if a.verb.name == "leave" && a.dataState(a.id) == "another cluster's" && errors.As(err, new(*member.InputError)) {
 			return
 		}
 		st.violated("the error is not a JoinError: %v", err)
 		return
-	}
-	if join.Hint == "" {
-		st.violated("no hint: %v", err)
 	}
 	if strings.Contains(join.Undone, "the entry was removed") {
 		if m, listed := st.cluster.Member(join.MemberID); listed {
@@ -148,6 +147,12 @@ func (st *stage) checkError(a *actor) {
 	_, listed := st.cluster.Member(data.MemberID)
 	if word := member.ReasonOf(err); (word == member.ReasonOf(member.ErrRemoved)) && listed {
 		st.violated("the reason is %q, but %s is listed", word, data.MemberID)
+	}
+}
+
+func (st *stage) checkHint(err error) {
+	if wrong := hints.Check(err); wrong != nil {
+		st.violated("%v", wrong)
 	}
 }
 

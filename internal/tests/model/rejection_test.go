@@ -47,7 +47,7 @@ func TestMovedMemberIsStartedOnlyIfClusterDoesNotRejectItsHost(t *testing.T) {
 			forEntryPoints(t, joiningEntryPoints(), func(t *testing.T, call entryPoint) {
 				c := threeVoters()
 				c.Host(newURL).SetData(clustertest.ClusterID, 2)
-				for _, op := range []clustertest.Op{clustertest.OpList, clustertest.OpStatus, clustertest.OpEndpoints} {
+				for _, op := range []clustertest.Op{clustertest.OpList, clustertest.OpListAt, clustertest.OpEndpoints} {
 					c.Deny(op, tc.listErr)
 				}
 				started := false

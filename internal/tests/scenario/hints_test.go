@@ -155,7 +155,7 @@ func TestPlanAndStepKeepReasonThroughJSON(t *testing.T) {
 }
 
 func TestHintAfterCancellationSuspectsServerOnlyAfterLongWait(t *testing.T) {
-	for after, hint := range map[time.Duration]string{time.Second: "call again to continue", 20 * time.Second: "check that etcd was started"} {
+	for after, hint := range map[time.Duration]string{time.Second: "call again", 20 * time.Second: "check that etcd was started"} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer time.AfterFunc(after, cancel).Stop()
@@ -184,7 +184,7 @@ func TestHintAfterCanceledLivenessCheckGivesTimeToWait(t *testing.T) {
 }
 
 func TestHintAfterCanceledStartHookSuspectsHookOnlyAfterLongWait(t *testing.T) {
-	for after, hint := range map[time.Duration]string{time.Second: "call again to continue", 20 * time.Second: "cmd.Start"} {
+	for after, hint := range map[time.Duration]string{time.Second: "call again", 20 * time.Second: "cmd.Start"} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer time.AfterFunc(after, cancel).Stop()

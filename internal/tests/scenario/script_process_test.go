@@ -14,6 +14,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/hints"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -174,6 +175,9 @@ func errorFields(err error) string {
 	var exit *cluster.ExitError
 	if errors.As(err, &exit) {
 		names = append(names, "ExitError")
+	}
+	if wrong := hints.Check(err); wrong != nil {
+		panic(wrong) // -update would otherwise record it
 	}
 	var join *member.JoinError
 	if !errors.As(err, &join) {

@@ -2,6 +2,7 @@ package scenario_test
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -13,6 +14,7 @@ func TestErrorMessagesInGoldenFilesEndWithOneHint(t *testing.T) {
 	for name, outcome := range outcomes(t) {
 		for _, match := range failure.FindAllStringSubmatch(outcome, -1) {
 			assert.Regexp(t, `\. [A-Z].*\. Next: \S`, match[1], name)
+			assert.Equal(t, 1, strings.Count(match[1], "Next:"), name)
 			assert.NotRegexp(t, `Next: .*[,;] (or|otherwise) `, match[1], "%s: a hint must have one instruction", name)
 			count++
 		}

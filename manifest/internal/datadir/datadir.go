@@ -80,8 +80,7 @@ func (d Dir) inspectWithoutLog() cluster.DataInfo {
 
 func (d Dir) missingLog(data string) cluster.DataInfo {
 	return damaged(errors.New(data + " holds data, but there is no write-ahead log in " + d.walDir() +
-		": etcd would start as a new member and serve this old data. " +
-		"Next: check WALDir, its links and its mount; only if the log is lost, move the data away"))
+		" (WALDir): etcd would start as a new member and serve this old data"))
 }
 
 func damaged(err error) cluster.DataInfo {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -17,7 +18,7 @@ import (
 // CheckArchive, it also checks directories without data.
 func (d Dir) CheckReplace() error {
 	if within(d.Dir, d.walDir()) {
-		return fmt.Errorf("wal-dir %s contains the data directory. Next: give the log a directory of its own", d.WALDir)
+		return reason.Advise(fmt.Errorf("wal-dir %s contains the data directory", d.WALDir), "give the log a directory of its own")
 	}
 	for _, path := range d.parts() {
 		if err := refuseLink(path); err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/etcdjoin/etcdjoin/examples/etcdjoin/internal/exitcode"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -29,7 +30,7 @@ func checkNoRebuild(data member.DataDir) error {
 // begin while a join waits for the quorum.
 func Exclude(c member.Config) (member.Config, error) {
 	if err := checkNoRebuild(c.DataDir); err != nil {
-		return c, fmt.Errorf("%w. %s. Next: %s", err, nothingChanged, unfinishedRebuild{}.Advice())
+		return c, reason.Advise(fmt.Errorf("%w. %s", err, nothingChanged), unfinishedRebuild{}.Advice())
 	}
 	if start := c.Start; start != nil {
 		c.Start = func(ctx context.Context, s member.StartSpec) error {

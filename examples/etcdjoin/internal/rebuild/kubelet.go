@@ -8,6 +8,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -89,8 +90,8 @@ func (h *dataHost) ensurePodStops(ctx context.Context) error {
 		return nil
 	}
 	if err := ctx.Err(); err != nil {
-		return fmt.Errorf("the kubelet has yet to stop etcd: %w. %s is hidden, so etcd stays down after a reboot. "+
-			"Next: run the same command again, and allow it five minutes", err, h.StartValue)
+		return reason.Advise(fmt.Errorf("the kubelet has yet to stop etcd: %w. %s is hidden, so etcd stays down after a reboot", err, h.StartValue),
+			"run the same command again, and allow it five minutes")
 	}
 	etcd := findEtcd(h.paths.database())
 	if etcd == nil {
@@ -106,8 +107,9 @@ func (h *dataHost) ensurePodStops(ctx context.Context) error {
 	// If another file starts this etcd, it would return on an empty data directory after the archiving.
 	h.Note(member.Waiting, fmt.Sprintf("%s, to confirm that etcd stays stopped", podReturnsWithin))
 	if await(ctx, podReturnsWithin, h.paths.inUse) {
-		return fmt.Errorf("etcd has started again although %s is hidden. Next: check that --manifest names the file that starts etcd, "+
-			"and move copies of it out of the kubelet's directory; then run the command again", h.StartValue)
+		return reason.Advise(fmt.Errorf("etcd has started again although %s is hidden", h.StartValue),
+			"check that --manifest names the file that starts etcd, and move copies of it out of the kubelet's directory; "+
+				"then run the command again")
 	}
 	return ctx.Err()
 }

@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -72,11 +73,13 @@ func (h *dataHost) endEtcd(ctx context.Context, etcd *os.Process) error {
 		}
 		h.Note(member.Warned, fmt.Sprintf("sending %s to the old etcd, process %d", step.name, etcd.Pid))
 		if err := etcd.Signal(step.signal); err != nil && !errors.Is(err, os.ErrProcessDone) {
-			return fmt.Errorf("cannot end etcd: %w. Next: end process %d, and run the same command again", err, etcd.Pid)
+			return reason.Advise(fmt.Errorf("cannot end etcd: %w", err),
+				fmt.Sprintf("end process %d, and run the same command again", etcd.Pid))
 		}
 		if await(ctx, step.limit, hasEnded) {
 			return nil
 		}
 	}
-	return cmp.Or(ctx.Err(), fmt.Errorf("process %d still runs after SIGKILL. Next: check its disk, and run the same command again", etcd.Pid))
+	return cmp.Or(ctx.Err(), reason.Advise(fmt.Errorf("process %d still runs after SIGKILL", etcd.Pid),
+		"check its disk, and run the same command again"))
 }

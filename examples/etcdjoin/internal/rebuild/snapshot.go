@@ -21,7 +21,8 @@ import (
 func (r *rebuild) readSnapshot(replaced hostfile.Database) (s source, err error) {
 	s = source{path: r.snapshot, replaced: replaced}
 	if r.paths.inWorkDir(s.path) {
-		return s, exitcode.Usagef("--snapshot is in a directory that the rebuild deletes. Next: move %s to another directory", s.path)
+		return s, exitcode.Misuse(errors.New("--snapshot is in a directory that the rebuild deletes"),
+			fmt.Sprintf("move %s to another directory", s.path))
 	}
 	s.checksum, s.saved, err = r.identifySnapshot()
 	if err == nil {
@@ -31,7 +32,8 @@ func (r *rebuild) readSnapshot(replaced hostfile.Database) (s source, err error)
 		err = checkCopy(s.path)
 	}
 	if err != nil {
-		return s, exitcode.Usagef("--snapshot: %w. Next: pass a complete file from etcdctl snapshot save, or a complete copy of member/snap/db", err)
+		return s, exitcode.Misuse(fmt.Errorf("--snapshot: %w", err),
+			"pass a complete file from etcdctl snapshot save, or a complete copy of member/snap/db")
 	}
 	return s, nil
 }

@@ -1,0 +1,65 @@
+package main
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/manifest"
+)
+
+// programWithTLS returns main.go with the README's lines for mutual TLS, in the places that the README names.
+func programWithTLS(t *testing.T) string {
+	block := regexp.MustCompile("(?s)With mutual TLS.*?```go\n(.*?)```").FindStringSubmatch(fromRepository(t, "README.md"))
+	require.NotNil(t, block)
+	lines := slices.Collect(strings.Lines(block[1]))
+	require.Len(t, lines, 5)
+	var program strings.Builder
+	for line := range strings.Lines(fromRepository(t, "examples/readme/main.go")) {
+		switch {
+		case strings.Contains(line, "etcdjoin.Dial("):
+			line = strings.Join(lines[:3], "")
+		case strings.Contains(line, "spec.Process("):
+			line = strings.Join(lines[3:], "") + line
+		}
+		program.WriteString(line)
+	}
+	return program.String()
+}
+
+func TestProgramWithLinesForTLSJoinsClusterWithMutualTLS(t *testing.T) {
+	if os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" {
+		t.Skip("the test builds a program, so it needs ETCDJOIN_ALL_VERSIONS=1")
+	}
+	etcd, dir := etcdtest.Start(t, 0, etcdtest.WithVersion("3.7.5"), etcdtest.WithTLS()), t.TempDir()
+	first, node := etcd.NewServer("first"), etcd.NewServer("node-2")
+	_, files := etcd.Files() // as with kubeadm, one CA serves both ports
+	require.NoError(t, first.StartArgs(first.Name+"="+first.PeerURL, append(files.ClientFlags(), "--initial-cluster-state=new")...))
+	for name, source := range map[string]string{"ca.crt": files.CA, "peer.crt": files.Cert, "peer.key": files.Key, "server.crt": files.Cert, "server.key": files.Key} {
+		require.NoError(t, os.Symlink(source, filepath.Join(dir, name)))
+	}
+	program := strings.NewReplacer("/etc/kubernetes/pki/etcd", dir,
+		"http://127.0.0.1:2379", first.ClientURL, "http://127.0.0.1:2480", node.PeerURL, "http://127.0.0.1:2479", node.ClientURL).Replace(programWithTLS(t))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(program), 0o600))
+	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(dir, "join"), filepath.Join(dir, "main.go")).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	t.Setenv("PATH", filepath.Dir(etcdtest.Binary(t, "3.7.5")))
+	t.Chdir(dir)
+	hooks := manifest.Spec{DataDir: "node-2.etcd"}.Process("node-2.yaml", &manifest.Process{StopWithin: time.Second})
+	t.Cleanup(func() { assert.NoError(t, hooks.Stop(context.WithoutCancel(t.Context()))) })
+	out, err = exec.CommandContext(t.Context(), "./join").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	assert.Contains(t, string(out), "the join is complete")
+	assert.NotContains(t, string(out), "cannot check")
+}
