@@ -4,6 +4,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 	"testing"
 	"time"
 
@@ -16,12 +17,12 @@ import (
 
 // withClosedClientPorts returns a cluster whose client ports refuse other hosts, as if they listened on localhost or
 // a firewall admitted only the peer ports. It also returns an empty host, and the arguments that restore a snapshot there.
-func withClosedClientPorts(t *testing.T) (c *etcdtest.Cluster, h *host, args []string) {
+func withClosedClientPorts(t *testing.T, voters int) (c *etcdtest.Cluster, h *host, args []string) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
 	s := &site{t: t, release: toolsRelease, ports: etcdtest.Start(t, 0)}
 	closed := etcdtest.WithClientURLs(func(string) []string { return []string{s.newAddress().ClientURL} })
-	c = etcdtest.Start(t, 3, etcdtest.WithVersion(toolsRelease), closed)
+	c = etcdtest.Start(t, voters, etcdtest.WithVersion(toolsRelease), closed)
 	kit.RequireWritable(t, c)
 	for _, voter := range c.Servers() {
 		kit.WaitForRead(t, c, voter)
@@ -39,18 +40,23 @@ func withClosedClientPorts(t *testing.T) (c *etcdtest.Cluster, h *host, args []s
 
 // Each peer port serves linearizable reads to this host, which proves the quorum.
 func TestRebuildRefusesIfOnlyPeerPortsShowQuorum(t *testing.T) {
-	c, h, args := withClosedClientPorts(t)
-	cmd := h.command(args)
-	out, _ := cmd.CombinedOutput()
-	t.Logf("%s", out)
-	kit.RequireWritable(t, c)
-	require.NoDirExists(t, filepath.Join(h.dir, "member"), "a second cluster serves beside the first one")
-	assert.Equal(t, 1, cmd.ProcessState.ExitCode())
-	assert.Regexp(t, "(?s)has a quorum.*Next:", string(out))
+	t.Parallel()
+	for _, voters := range []int{1, 3} {
+		t.Run(strconv.Itoa(voters), func(t *testing.T) {
+			c, h, args := withClosedClientPorts(t, voters)
+			cmd := h.command(args)
+			out, _ := cmd.CombinedOutput()
+			t.Logf("%s", out)
+			kit.RequireWritable(t, c)
+			require.NoDirExists(t, filepath.Join(h.dir, "member"), "a second cluster serves beside the first one")
+			assert.Equal(t, 1, cmd.ProcessState.ExitCode())
+			assert.Regexp(t, "(?s)has a quorum.*Next:", string(out))
+		})
+	}
 }
 
 func TestRebuildSucceedsIfPeerPortRespondsWithoutQuorum(t *testing.T) {
-	c, h, args := withClosedClientPorts(t)
+	c, h, args := withClosedClientPorts(t, 3)
 	for _, lost := range c.Servers()[1:] {
 		lost.Kill()
 	}
