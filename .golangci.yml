@@ -27,8 +27,6 @@ linters:
   exclusions:
     presets: [std-error-handling]  # Close, Flush, Fprint: their errors cannot be handled
     rules:
-      - text: 'SA1019: .*member\.(New|Finish|FinishStep) is deprecated'
-        linters: [staticcheck]  # they are deprecated for users, and package learner is built on them
       - path: _test\.go
         linters:
           - funlen        # a table may be long

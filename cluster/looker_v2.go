@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
-	"github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/probe"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -47,7 +47,7 @@ func (l *Looker) CheckV2(ctx context.Context) {
 	wg.Wait()
 	for _, m := range servers {
 		if why := l.v2[m.ID].failure; why != "" {
-			hook.Warn(ctx, fmt.Errorf("cannot check that --enable-v2 is off on the etcd 3.5 servers, "+
+			probe.ReportSkippedCheck(ctx, fmt.Sprintf("cannot check that --enable-v2 is off on the etcd 3.5 servers, "+
 				"which a member of 3.6 or later needs (hazard %s): %s", version.V2Enabled, why))
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Audit implements hostfile.Auditor. It returns a warning if the files set force-new-cluster; otherwise nil.
+// Audit implements [hostfile.File]. It returns a warning if the files set force-new-cluster; otherwise nil.
 // A running etcd shows no sign of that setting, and a seal does not protect against it.
 func (h *hostFile) Audit() error {
 	risk := func(subject string) error {

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -50,14 +49,14 @@ func TestForceNewClusterIsFoundInEveryFileOfService(t *testing.T) {
 	} {
 		config, err := ExistingUnit(t.Context(), unitWithFiles(t, files), (&systemctl{}).run)
 		require.NoError(t, err, name)
-		assert.Contains(t, hostfile.Audit(config.HostFile), "sample.service", name)
+		assert.ErrorContains(t, config.HostFile.Audit(), "sample.service", name)
 	}
 
 	unit := filepath.Join(t.TempDir(), "etcd.service")
 	config := hookSpec(t).Systemd(unit, (&systemctl{}).run)
 	require.NoError(t, config.Start(t.Context(), startOf(twoMembers)))
-	require.Empty(t, hostfile.Audit(config.HostFile))
+	require.NoError(t, config.HostFile.Audit())
 	require.NoError(t, os.Mkdir(unit+".d", 0o700))
 	require.NoError(t, os.WriteFile(unit+".d/a.conf", []byte(dropIn), 0o600))
-	assert.Contains(t, hostfile.Audit(config.HostFile), unit, "drop-in of a rendered unit")
+	assert.ErrorContains(t, config.HostFile.Audit(), unit, "drop-in of a rendered unit")
 }

@@ -22,7 +22,7 @@ func (h *hostFile) Name() string {
 // It then warns, because a mistyped name is more likely than a wish to rename a running member.
 func (h *hostFile) keepsName(ctx context.Context, start member.StartSpec, next hostSettings) bool {
 	own, _ := ask.Find(cluster.List{Members: start.Members}, start.MemberID)
-	if !hostfile.InJoin(ctx) || own.Learner {
+	if !hostfile.CallOf(ctx).KeepsMember || own.Learner {
 		return false
 	}
 	now, err := h.currentSettings()

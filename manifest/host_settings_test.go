@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	libhook "github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -22,7 +22,7 @@ import (
 // warningsDuring returns the warnings that a hook emits.
 func warningsDuring(t *testing.T, call func(context.Context)) (all string) {
 	t.Helper()
-	ctx, flush := libhook.WithWarnings(t.Context(), func(warning error) { all += warning.Error() + "\n" })
+	ctx, flush := hostfile.WithWarnings(t.Context(), func(warning error) { all += warning.Error() + "\n" })
 	call(ctx)
 	flush()
 	return all

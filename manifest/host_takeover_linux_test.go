@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"os"
@@ -84,7 +85,7 @@ func TestMayAddTriesAddressesBeforeRemovalOfRunningVoter(t *testing.T) {
 				require.NoError(t, host(spec).MayAdd(t.Context(), next), "an ordinary add tries no address")
 				var err error
 				warned := warningsDuring(t, func(ctx context.Context) {
-					err = host(spec).MayAdd(hostfile.WithRunningVoter(ctx, cluster.Seen{Member: old}), next)
+					err = host(spec).MayAdd(beforeRemovalOf(ctx, old), next)
 				})
 				if tc.refusal != "" {
 					require.ErrorContains(t, err, tc.refusal)
@@ -148,10 +149,10 @@ func TestMayAddRefusesUnusableKeyOnlyIfNothingCanWriteIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			next := cluster.Member{Name: "m2", PeerURLs: []string{url}}
-			beforeRemoval := hostfile.WithRunningVoter(t.Context(), cluster.Seen{Member: cluster.Member{ID: 2, PeerURLs: next.PeerURLs}})
+			beforeRemoval := beforeRemovalOf(t.Context(), cluster.Member{ID: 2, PeerURLs: next.PeerURLs})
 			require.NoError(t, tc.config.MayAdd(beforeRemoval, next), "a wrapped Start may write the key")
-			require.NoError(t, tc.config.MayAdd(hostfile.WithUnwrappedStart(t.Context()), next), "an ordinary add costs no voter")
-			if err := tc.config.MayAdd(hostfile.WithUnwrappedStart(beforeRemoval), next); tc.refusal == "" {
+			require.NoError(t, tc.config.MayAdd(asCommand(t.Context()), next), "an ordinary add costs no voter")
+			if err := tc.config.MayAdd(asCommand(beforeRemoval), next); tc.refusal == "" {
 				assert.NoError(t, err)
 			} else {
 				assert.ErrorContains(t, err, tc.refusal)
@@ -168,7 +169,7 @@ func TestMayAddRefusesTakeoverIfPeerCertificateHasOnlyFormerAddress(t *testing.T
 	spec.ListenPeerURLs, spec.ListenClientURLs, spec.AdvertiseClientURLs = []string{"https" + listen[len("http"):]}, []string{"unix://client:0"}, []string{"unix://client:0"}
 	config, next := spec.StaticPod(filepath.Join(t.TempDir(), "etcd.yaml")), cluster.Member{Name: "m2", PeerURLs: []string{"https://m2.example:2380"}}
 	mayReplace := func(formerURL string) error {
-		return config.MayAdd(hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), cluster.Seen{Member: cluster.Member{ID: 2, PeerURLs: []string{formerURL}}})), next)
+		return config.MayAdd(asCommand(beforeRemovalOf(t.Context(), cluster.Member{ID: 2, PeerURLs: []string{formerURL}})), next)
 	}
 	require.ErrorContains(t, mayReplace("https://10.0.0.9:2380"), "lacks the address of https://m2.example:2380")
 	assert.NoError(t, mayReplace("https://proxy.example:2380"))
@@ -184,11 +185,11 @@ func TestMayAddRefusesTakeoverIfDataCannotBeArchived(t *testing.T) {
 	config, next := takeoverHosts(t)["config file"](spec), cluster.Member{Name: "m2", PeerURLs: []string{peer}}
 	var err error
 	warned := warningsDuring(t, func(ctx context.Context) {
-		err = config.MayAdd(hostfile.WithRunningVoter(ctx, cluster.Seen{Member: next}), next)
+		err = config.MayAdd(beforeRemovalOf(ctx, next), next)
 	})
 	require.NoError(t, err, "the caller may have replaced DataDir")
 	assert.Contains(t, warned, "symbolic link")
-	assert.ErrorContains(t, config.MayAdd(hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), cluster.Seen{Member: next})), next), "symbolic link")
+	assert.ErrorContains(t, config.MayAdd(asCommand(beforeRemovalOf(t.Context(), next)), next), "symbolic link")
 }
 
 func TestMayAddRefusesTakeoverOnlyIfHiddenDataOfOldVoterSurvives(t *testing.T) {
@@ -218,11 +219,11 @@ func TestMayAddRefusesTakeoverOnlyIfHiddenDataOfOldVoterSurvives(t *testing.T) {
 			require.NoError(t, err)
 			for _, config := range []member.Config{rendered, edited} {
 				warned := warningsDuring(t, func(ctx context.Context) {
-					err = config.MayAdd(hostfile.WithRunningVoter(ctx, cluster.Seen{Member: old}), next)
+					err = config.MayAdd(beforeRemovalOf(ctx, old), next)
 				})
 				require.NoError(t, err)
 				assert.Equal(t, tc.refused, strings.Contains(warned, "would start on the data"), warned)
-				err = config.MayAdd(hostfile.WithUnwrappedStart(hostfile.WithRunningVoter(t.Context(), cluster.Seen{Member: old})), next)
+				err = config.MayAdd(asCommand(beforeRemovalOf(t.Context(), old)), next)
 				assert.Equal(t, tc.refused, err != nil, err)
 			}
 		})
@@ -232,8 +233,8 @@ func TestMayAddRefusesTakeoverOnlyIfHiddenDataOfOldVoterSurvives(t *testing.T) {
 func TestTakeoverRefusesOnlyNewNameThatDoesNotResolve(t *testing.T) {
 	// The empty labels make each lookup fail without a DNS query.
 	old := cluster.Member{ID: 1, PeerURLs: []string{"http://old..name:2380"}}
-	ownHooks := hostfile.WithRunningVoter(t.Context(), cluster.Seen{Member: old})
-	command := hostfile.WithUnwrappedStart(ownHooks)
+	ownHooks := beforeRemovalOf(t.Context(), old)
+	command := asCommand(ownHooks)
 	next := takeover{old: old}
 	assert.ErrorContains(t, next.tryName(command, "new..name"), "/etc/hosts")
 	assert.NoError(t, next.tryName(ownHooks, "new..name"))
@@ -246,4 +247,14 @@ func TestTimeoutOfDNSIsReportedAsFailedCheck(t *testing.T) {
 	timeout := &net.DNSError{Name: "node-4", Err: "i/o timeout", IsTimeout: true}
 	assert.ErrorContains(t, explainLookup(timeout), "cannot check")
 	assert.ErrorIs(t, explainLookup(timeout), timeout)
+}
+
+// beforeRemovalOf returns the context of a check that precedes the removal of the running voter old.
+func beforeRemovalOf(ctx context.Context, old cluster.Member) context.Context {
+	old.ID = cmp.Or(old.ID, 2)
+	return hostfile.With(ctx, func(c *hostfile.Call) { c.RunningVoter = cluster.Seen{Member: old} })
+}
+
+func asCommand(ctx context.Context) context.Context {
+	return hostfile.With(ctx, func(c *hostfile.Call) { c.Unwrapped = true })
 }

@@ -25,6 +25,9 @@ type fileOf struct {
 
 func (f fileOf) Check(context.Context, cluster.Member) error                 { return nil }
 func (f fileOf) Seal(context.Context, cluster.Member, hostfile.Server) error { return nil }
+func (f fileOf) InTurn(_ context.Context, do func() error) error             { return do() }
+func (f fileOf) Audit() error                                                { return nil }
+func (f fileOf) DefaultMetricsURL([]string) string                           { return "" }
 func (f fileOf) Restarting() bool                                            { return false }
 func (f fileOf) Starts(urls []string) bool                                   { return slices.Contains(urls, f.url) }
 func (f fileOf) WrittenFor() cluster.ID                                      { return f.id }

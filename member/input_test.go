@@ -385,3 +385,11 @@ func TestVotingJoinerRejectsReturnAtCaughtUp(t *testing.T) {
 	require.ErrorAs(t, err, &input)
 	assert.Equal(t, "Config.ReturnAt", input.Field)
 }
+
+func TestConfigWithSeveralFaultsReportsSameOneEachTime(t *testing.T) {
+	config := member.Config{ReadWithin: -1, StallTimeout: -1, UndoWithin: -1}
+	for range 50 {
+		_, err := member.New(clustertest.New(firstURL), "a", config, decide.Learning{})
+		require.ErrorContains(t, err, "Config.ReadWithin")
+	}
+}

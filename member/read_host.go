@@ -5,7 +5,6 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 )
 
 // hostEvidence reads which member runs on this host, if the caller wants a running one removed as this host's.
@@ -25,9 +24,7 @@ func (r *reader) hostEvidence(ctx context.Context, c decide.Case) (h decide.Host
 	if file == nil {
 		return h
 	}
-	if labelled, can := file.(hostfile.Labelled); can {
-		h.FileFor = labelled.WrittenFor()
-	}
+	h.FileFor = file.WrittenFor()
 	for _, m := range c.Snapshot.Members {
 		if file.Starts(m.PeerURLs) {
 			h.FileStarts = append(h.FileStarts, m.ID)

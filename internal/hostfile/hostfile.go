@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
@@ -21,6 +20,13 @@ type File interface {
 	// Check returns an error if the server of m could not be started. It changes nothing. The ID
 	// of m is 0 for a new member.
 	Check(ctx context.Context, m cluster.Member) error
+	// Audit returns a warning about dangerous settings; nil if there are none, or if the file is unreadable.
+	Audit() error
+	// WrittenFor returns the member ID in the file; 0 if there is none.
+	WrittenFor() cluster.ID
+	// DefaultMetricsURL returns the local metrics URL of the member with these peer URLs, which depends on their
+	// IP family. For nil, it returns the URL in the ready-made config.
+	DefaultMetricsURL(peerURLs []string) string
 	// Name returns the member's name in the file; "" if there is none.
 	Name() string
 	// Starts reports whether the file starts the member with these peer URLs.
@@ -34,13 +40,17 @@ type File interface {
 	Advance(ctx context.Context) error
 	// Restore ends that restart at once, and lets the supervisor run the server.
 	Restore(ctx context.Context) error
+	// InTurn calls f while no other call of InTurn runs on this host. Restarts and promotions both go through it,
+	// so that they exclude each other. It returns ErrBusy instead if such a call outlasts a short wait, and
+	// ErrStopping if a restart has begun whose stop may still follow, even after Restore.
+	InTurn(ctx context.Context, f func() error) error
 }
 
-// Labelled is a [File] that records the ID of its member.
-type Labelled interface {
-	// WrittenFor returns the member ID in the file; 0 if there is none.
-	WrittenFor() cluster.ID
-}
+// The reasons why [File.InTurn] has not called its function. Both are temporary.
+var (
+	ErrStopping = errors.New("the kubelet may be about to stop the pod")
+	ErrBusy     = errors.New("another call on this host is sealing or promoting it")
+)
 
 // ErrNeedsRestart is returned by [File.Seal] for the pod of a server that must keep running.
 var ErrNeedsRestart = errors.New("that would restart the pod")
@@ -63,82 +73,11 @@ const (
 	BeforeStart               // it has not responded, and the Start hook is called next
 )
 
-// Slot receives the file of a Start hook. The context carries it, so that it also works for a
-// program that has copied or wrapped the hook. The zero value is empty.
-type Slot struct{ file atomic.Pointer[File] }
-
-type slotKey struct{}
-
-// In returns the context for a Start hook.
-func (s *Slot) In(ctx context.Context) context.Context { return context.WithValue(ctx, slotKey{}, s) }
-
-// Or returns the file that was offered last, or fallback if there is none.
-func (s *Slot) Or(fallback File) File {
-	if file := s.file.Load(); file != nil {
-		return *file
+// MetricsURL returns the local metrics URL of the member with these peer URLs. It keeps the configured
+// URL if the caller has changed it. file may be nil.
+func MetricsURL(file File, configured string, peerURLs []string) string {
+	if file == nil || configured != file.DefaultMetricsURL(nil) {
+		return configured
 	}
-	return fallback
+	return file.DefaultMetricsURL(peerURLs)
 }
-
-// Offer passes the file of a Start hook to the operation that called the hook.
-func Offer(ctx context.Context, file File) {
-	if s, ok := ctx.Value(slotKey{}).(*Slot); ok {
-		s.file.Store(&file)
-	}
-}
-
-type joinKey struct{}
-
-// WithJoin returns the context in which a join calls the Start hook. A join seals the file itself, or warns.
-func WithJoin(ctx context.Context) context.Context { return context.WithValue(ctx, joinKey{}, true) }
-
-// InJoin reports whether ctx comes from [WithJoin].
-func InJoin(ctx context.Context) bool { return ctx.Value(joinKey{}) != nil }
-
-type dbSizeKey struct{}
-
-// WithDBSize returns a context in which [File.Check] compares the quota with this database size.
-func WithDBSize(ctx context.Context, bytes int64) context.Context {
-	return context.WithValue(ctx, dbSizeKey{}, bytes)
-}
-
-// DBSize returns the size from [WithDBSize]; 0 if it is unknown.
-func DBSize(ctx context.Context) int64 {
-	bytes, _ := ctx.Value(dbSizeKey{}).(int64)
-	return bytes
-}
-
-type runningVoterKey struct{}
-
-// WithRunningVoter returns a context in which [File.Check] precedes the removal of the running voter m.
-// A failed start would then cost a voter, so the check also tries the new server's addresses.
-func WithRunningVoter(ctx context.Context, m cluster.Seen) context.Context {
-	return context.WithValue(ctx, runningVoterKey{}, m)
-}
-
-// RunningVoter returns the member from [WithRunningVoter].
-func RunningVoter(ctx context.Context) (m cluster.Seen, found bool) {
-	m, found = ctx.Value(runningVoterKey{}).(cluster.Seen)
-	return m, found
-}
-
-type unwrappedKey struct{}
-
-// WithUnwrappedStart returns a context for a program that calls the ready-made Start hook directly, so
-// none of its code writes TLS files between [File.Check] and the start.
-func WithUnwrappedStart(ctx context.Context) context.Context {
-	return context.WithValue(ctx, unwrappedKey{}, true)
-}
-
-// UnwrappedStart reports whether ctx comes from [WithUnwrappedStart].
-func UnwrappedStart(ctx context.Context) bool { return ctx.Value(unwrappedKey{}) != nil }
-
-type sealKey struct{}
-
-// WithSealOfStoppedPod returns a context in which the Start hook first seals a pod that its stop hook has hidden.
-func WithSealOfStoppedPod(ctx context.Context) context.Context {
-	return context.WithValue(ctx, sealKey{}, true)
-}
-
-// SealsStoppedPod reports whether ctx comes from [WithSealOfStoppedPod].
-func SealsStoppedPod(ctx context.Context) bool { return ctx.Value(sealKey{}) != nil }

@@ -32,7 +32,7 @@ func TestReplaceWithMountedWALKeepsVoterUnlessCallersHookMayUnmount(t *testing.T
 
 	j, err := learner.NewJoiner(s.client(), h.name, config)
 	require.NoError(t, err)
-	asCommand := hostfile.WithUnwrappedStart(ctx)
+	asCommand := hostfile.With(ctx, func(c *hostfile.Call) { c.Unwrapped = true })
 	_, err = j.Replace(asCommand, old, h.address.PeerURL)
 	require.ErrorContains(t, err, "it is a mount point")
 	require.ErrorContains(t, err, "Cluster not changed")

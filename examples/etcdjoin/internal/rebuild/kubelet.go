@@ -62,12 +62,12 @@ func (c *Command) WatchPodStart(hooks member.Config) member.Config {
 	exited, missingSince := hooks.Exited, time.Now()
 	var restarted time.Time
 	hooks.Exited = func(ctx context.Context) *cluster.ExitError {
-		started := hostfile.StartTime(ctx)
+		started := hostfile.CallOf(ctx).StartTime
 		if started.IsZero() { // a join also calls the hook before the start
 			return exited(ctx)
 		}
 		if restarted.After(started) { // otherwise the hook would at once advise another restart
-			ctx = hostfile.WithStartTime(ctx, restarted)
+			ctx = hostfile.With(ctx, func(call *hostfile.Call) { call.StartTime = restarted })
 		}
 		exit := exited(ctx)
 		hasRun := layout{dir}.inUse() || exit != nil && exit.Ended.After(started)
