@@ -18,7 +18,7 @@ import (
 // reports the joiner as disconnected. The error must mention failed snapshots and a full disk.
 func TestJoinHintsAtFullDiskIfSnapshotsFail(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.37", "3.7.5"} {
+	for _, version := range kit.Repetitions("3.5.37", "3.7.5") {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.SkipUnlessAllVersions(t)

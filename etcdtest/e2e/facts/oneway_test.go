@@ -39,7 +39,7 @@ func expectOneWay(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, change 
 func TestJoinFailsOrLeavesConnectionUnprovenIfLeaderCannotDialJoiner(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	for _, version := range []string{"3.5.37", "3.7.5"} {
+	for _, version := range kit.Repetitions("3.5.37", "3.7.5") {
 		t.Run(version+"/log", func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithLinks())

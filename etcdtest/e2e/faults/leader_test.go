@@ -57,7 +57,7 @@ func removeLeader(ctx context.Context, client cluster.Client, leader cluster.ID)
 // prevent this, so the test only logs it.
 func TestRemovingLeaderUnderLoadFailsFewWritesAndLosesNone(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.37", "3.6.18", "3.7.5"} {
+	for _, version := range kit.Repetitions("3.5.37", "3.6.18", "3.7.5") {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.SkipUnlessAllVersions(t)

@@ -42,7 +42,7 @@ func idOf(s *etcdtest.Server) cluster.ID { return cluster.ID(s.MemberID()) }
 // each on its own host.
 func TestReplaceAddsFirstOnNewHostAndRemovesFirstOnSameHost(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.16", "3.5.37", "3.6.18", "3.7.5"} {
+	for _, version := range kit.Repetitions("3.5.16", "3.5.37", "3.6.18", "3.7.5") {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.SkipOlderInDefaultRun(t, version)
@@ -90,7 +90,7 @@ func follower(c *etcdtest.Cluster, leader *etcdtest.Server) *etcdtest.Server {
 func TestReplaceRemovesDeadMemberFirst(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	for _, version := range []string{"3.5.16", "3.5.37", "3.6.18", "3.7.5"} {
+	for _, version := range kit.Repetitions("3.5.16", "3.5.37", "3.6.18", "3.7.5") {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(version))
@@ -111,7 +111,7 @@ func TestReplaceRemovesDeadMemberFirst(t *testing.T) {
 // One of three voters is dead, and the caller tries to replace a live one.
 func TestReplaceRefusesLiveVoterWhileAnotherIsDead(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.37", "3.6.18", "3.7.5"} {
+	for _, version := range kit.Repetitions("3.5.37", "3.6.18", "3.7.5") {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			kit.SkipUnlessAllVersions(t)
@@ -131,7 +131,7 @@ func TestReplaceRefusesLiveVoterWhileAnotherIsDead(t *testing.T) {
 // The process that replaces the only voter is killed.
 func TestAnotherProcessCompletesKilledReplace(t *testing.T) {
 	t.Parallel()
-	for _, version := range []string{"3.5.37", "3.6.18", "3.7.5"} {
+	for _, version := range kit.Repetitions("3.5.37", "3.6.18", "3.7.5") {
 		for i, diesAt := range []member.Kind{member.Removing, member.GotVote, member.Added, member.Adding, member.Started, member.Promoting, member.Moving, member.Removed} {
 			t.Run(version+", killed when "+string(diesAt), func(t *testing.T) {
 				t.Parallel()

@@ -18,7 +18,7 @@ import (
 func TestExpiredTokenIsRenewedAtTLSClientPortOfSeenMember(t *testing.T) {
 	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
-	for _, release := range []string{"3.4.13", "3.5.37", "3.6.18", "3.7.5"} {
+	for _, release := range kit.Repetitions("3.4.13", "3.5.37", "3.6.18", "3.7.5") {
 		t.Run(release, func(t *testing.T) {
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(release), etcdtest.WithSchemes("https", "https"), etcdtest.WithArgs("--auth-token-ttl=3", "--bcrypt-cost=4"))
 			kit.EnableAuth(t, c)
@@ -40,7 +40,7 @@ func TestExpiredTokenIsRenewedAtTLSClientPortOfSeenMember(t *testing.T) {
 // etcd 3.4.13 first checks the token at a key read, and 3.7.5 at the member list.
 func TestJoinIsDeniedWithInvalidConfigTokenAndSucceedsWithNewOne(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"3.4.13", "3.7.5"} {
+	for _, release := range kit.Repetitions("3.4.13", "3.7.5") {
 		t.Run(release, func(t *testing.T) {
 			kit.SkipUnlessBuilt(t, release)
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithArgs("--bcrypt-cost=4"))

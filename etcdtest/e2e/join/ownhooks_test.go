@@ -26,7 +26,7 @@ const (
 func TestStartHookThatAwaitsReadinessJoinsIdleClusterBySnapshot(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	for _, release := range []string{"3.6.18", "3.7.5"} {
+	for _, release := range kit.Repetitions("3.6.18", "3.7.5") {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(release))

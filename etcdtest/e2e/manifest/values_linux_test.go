@@ -25,7 +25,7 @@ func onEachMinor(t *testing.T, test func(t *testing.T, release string)) {
 	t.Helper()
 	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
-	for _, release := range []string{"3.5.37", "3.6.18", "3.7.5"} {
+	for _, release := range kit.Repetitions("3.5.37", "3.6.18", "3.7.5") {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			test(t, release)

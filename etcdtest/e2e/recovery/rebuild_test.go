@@ -13,13 +13,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/etcdtools"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 	"github.com/etcdjoin/etcdjoin/manifest"
 )
 
 // onEachMinorRelease runs a parallel subtest for each release whose restore tool can be built.
 func onEachMinorRelease(t *testing.T, test func(t *testing.T, release string)) {
 	t.Parallel()
-	for _, release := range []string{"3.4.13", "3.5.37", "3.6.18", toolsRelease} {
+	for _, release := range kit.Repetitions("3.4.13", "3.5.37", "3.6.18", toolsRelease) {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			test(t, release)

@@ -14,6 +14,24 @@ import (
 // .ci/run. A default run builds and tests only [DefaultReleases].
 const AllVersions = "ETCDJOIN_ALL_VERSIONS"
 
+// OneRelease names the environment variable with which a test that repeats one scenario on several releases
+// uses only one of them; see [Repetitions].
+const OneRelease = "ETCDJOIN_ONE_RELEASE"
+
+const newestRelease = "3.7.5"
+
+// Repetitions returns the releases on which to repeat one scenario. With [OneRelease], that is only the newest
+// release, or the last one if the list lacks it.
+func Repetitions(releases ...string) []string {
+	switch {
+	case os.Getenv(OneRelease) != "1":
+		return releases
+	case slices.Contains(releases, newestRelease):
+		return []string{newestRelease}
+	}
+	return releases[len(releases)-1:]
+}
+
 // Faults names the environment variable that enables the random fault test and sets its duration.
 const Faults = "ETCDJOIN_FAULTS"
 
@@ -21,9 +39,9 @@ const Faults = "ETCDJOIN_FAULTS"
 // its older flag names. The newest shares its compiled packages with the tests. Any other takes almost a minute to build.
 var DefaultReleases = func() []string {
 	if All() {
-		return []string{"3.5.37", "3.7.5"}
+		return Repetitions("3.5.37", newestRelease)
 	}
-	return []string{"3.7.5"}
+	return []string{newestRelease}
 }()
 
 // All reports whether [AllVersions] is set.
@@ -39,7 +57,7 @@ var verifiedReleases = []string{"3.4.13", "3.5.16", "3.5.37", "3.6.0", "3.6.18",
 func ReleasesToTest(t *testing.T) []string {
 	t.Helper()
 	if All() {
-		return verifiedReleases
+		return Repetitions(verifiedReleases...)
 	}
 	t.Logf("testing only etcd %v; to test %v, set %s=1", DefaultReleases, verifiedReleases, AllVersions)
 	return DefaultReleases
