@@ -13,9 +13,37 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  nightly:
+  # One job for each step of .ci/run. Unlike a plain run, they repeat each scenario on all of its etcd releases.
+  step:
+    name: ${{ matrix.step }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 90
+    strategy:
+      fail-fast: false
+      matrix:
+        step:
+          - formatting
+          - all_modules
+          - tidy
+          - quickstart
+          - readme
+          - importers
+          - newest
+          - race
+          - beside
+          - servers versions # the first step builds the servers for the second
+          - servers storm
+          - race_real
+          - command_line
+          - installation
+          - lint
+          - api
+          - alerts
+          - tables
+          - model
+    env:
+      ETCDJOIN_ONE_RELEASE: "0"
+      STORM_DURATION: 4m
     steps:
       - uses: actions/checkout@v5
         with:
@@ -29,14 +57,14 @@ jobs:
         uses: actions/cache@v4
         with:
           path: ~/.cache/etcdjoin
-          key: nightly-${{ hashFiles('etcdtest/servers/**', '.ci/*') }}
+          key: nightly-${{ matrix.step }}-${{ hashFiles('etcdtest/servers/**', '.ci/*') }}
       - name: Allow tests to create network namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - name: Install strace for the test of a slow disk
         run: sudo apt-get update && sudo apt-get install -y strace
-      - run: bash .ci/run
+      - run: bash .ci/run ${{ matrix.step }}
 
-  # The job above has no root, so it lists the step "hosts" as not run.
+  # The step "hosts" needs root.
   hosts:
     runs-on: ubuntu-24.04
     timeout-minutes: 45
