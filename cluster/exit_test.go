@@ -45,3 +45,8 @@ func TestExitErrorKeepsErrorThatRuntimePanicOmits(t *testing.T) {
 	assert.ErrorContains(t, exit, "panic: failed to open database: cannot allocate memory")
 	assert.NotErrorIs(t, exit, member.ErrDataDamaged)
 }
+
+func TestExitOnMissingFileAdvisesCorrectingItsPath(t *testing.T) {
+	exit := &cluster.ExitError{Code: 1, Output: `{"level":"fatal","msg":"discovery failed","error":"open /pki/servr.crt: no such file or directory"}`}
+	assert.Contains(t, exit.Advice(), "correct the path")
+}

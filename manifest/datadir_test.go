@@ -104,7 +104,7 @@ func TestInspectNeedsWALDirToFindSeparateLog(t *testing.T) {
 	got, err = DataDir{Dir: dir}.Inspect(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, cluster.DataDamaged, got.Kind, "without WALDir, the directory must be reported as damaged")
-	assert.Contains(t, got.Reason, "check WALDir")
+	assert.Contains(t, got.Reason, "(WALDir)")
 }
 
 func TestInspectFollowsALinkToTheDirectory(t *testing.T) {

@@ -3,11 +3,11 @@ package manifest
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"reflect"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/ask"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -38,8 +38,7 @@ func (h *hostFile) keepsName(ctx context.Context, start member.StartSpec, next h
 	if data.MemberID != start.MemberID || name == start.Name {
 		return false
 	}
-	advise(ctx, fmt.Errorf("etcd runs as %q, and keeps that name", name),
-		fmt.Sprintf("correct the name; to rename the member to %q, first stop etcd", start.Name))
+	hostfile.Warn(ctx, decide.KeptName(name, start.Name))
 	return true
 }
 

@@ -114,3 +114,15 @@ func TestMayAddWarnsOfUnusableTLSFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestMayAddWarnsIfClientPortHasCAButUsesHTTP(t *testing.T) {
+	for clientURL, warns := range map[string]bool{"http://10.0.0.12:2379": true, "https://10.0.0.12:2379": false} {
+		spec := hookSpec(t)
+		spec.ClientTLS, spec.AdvertiseClientURLs = selfSignedFiles(t, "10.0.0.12", time.Hour), []string{clientURL}
+		config := spec.StaticPod(filepath.Join(t.TempDir(), "etcd.yaml"))
+		warned := warningsDuring(t, func(ctx context.Context) {
+			require.NoError(t, config.MayAdd(ctx, cluster.Member{Name: "m2", PeerURLs: []string{"http://10.0.0.12:2380"}}))
+		})
+		assert.Equal(t, warns, strings.Contains(warned, "any client"), warned)
+	}
+}

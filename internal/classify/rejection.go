@@ -13,18 +13,28 @@ import (
 // It is temporary, so that a join still restarts this host's member.
 var ErrNeedsTLS = errors.New("this port uses TLS, which needs an https URL")
 
-// Rejects reports whether err comes from a running server that does not accept this host's settings.
-func Rejects(err error) bool { return err != nil && (Of(err) == Fatal || errors.Is(err, ErrNeedsTLS)) }
+// Rejects reports whether err shows that this host's settings are wrong for an endpoint, so that a server
+// could be running there without ever responding.
+func Rejects(err error) bool {
+	return err != nil && (Of(err) == Fatal || errors.Is(err, ErrNeedsTLS) || Malformed(err))
+}
+
+// malformedTexts are the errors of package net for an address that it cannot dial.
+var malformedTexts = []string{"missing port in address", "too many colons in address", "missing ']' in address", "invalid port", "unknown port"}
+
+// Malformed reports whether no connection was tried, because an endpoint is not one host with a port.
+func Malformed(err error) bool { return mentions(err, malformedTexts...) }
 
 // Down reports whether err shows that no server accepts connections at an endpoint, or that none responds in time.
 // After any other error, a server may be running there.
 func Down(err error) bool {
-	return Unreachable(err) && !LookupFailed(err) && !mentions(err, grpcUsesProxy)
+	return Unreachable(err) && !LookupFailed(err) && !Malformed(err) && !mentions(err, grpcUsesProxy)
 }
 
 // RejectionByCluster returns the errors in err which show that the cluster runs and rejects this host; nil if
 // there are none. A single endpoint may be out of date and lead to any server. So its error counts only if it
-// is etcd's own, or if a server that this host trusts has rejected the client certificate.
+// is etcd's own, or if a server that this host trusts has rejected the client certificate. A malformed
+// endpoint counts too, because it hides its server.
 //
 // A rejected token never counts, because a new one may need this host's server.
 func RejectionByCluster(err error) error {
@@ -34,9 +44,11 @@ func RejectionByCluster(err error) error {
 	several := each{err}
 	errors.As(err, &several)
 	rejections := slices.DeleteFunc(slices.Clone(several), func(e error) bool { return !Rejects(e) })
-	fromMember := func(e error) bool { return ClientCertRejected(e) || errors.Is(Reason(e), reason.ErrDenied) }
+	countsAlone := func(e error) bool {
+		return ClientCertRejected(e) || Malformed(e) || errors.Is(Reason(e), reason.ErrDenied)
+	}
 	fromMost := 2*len(rejections) > len(several)
-	if !fromMost && !slices.ContainsFunc(rejections, fromMember) {
+	if !fromMost && !slices.ContainsFunc(rejections, countsAlone) {
 		return nil
 	}
 	return Each(rejections...)

@@ -24,6 +24,7 @@ func TestRejectionByClusterIgnoresSingleUnknownServer(t *testing.T) {
 		"wrong CA file":        {Each(refused, untrusted, untrusted), true},
 		"rejected certificate": {Each(refused, refused, alert), true},
 		"missing user":         {Each(refused, rpctypes.ErrUserEmpty), true},
+		"missing port":         {Each(refused, refused, errors.New("dial tcp: address a: missing port in address")), true},
 		"missing scheme":       {ErrNeedsTLS, true},
 	} {
 		assert.Equal(t, tc.rejects, RejectionByCluster(tc.err) != nil, name)

@@ -24,7 +24,7 @@ func TestRepeatedOrMistypedCallKeepsRunningFounder(t *testing.T) {
 		a.etcdjoin(b, "init $SELF"+start).succeeds("already existed")
 		a.etcdjoin(b, "init "+mistyped).succeeds(keepsName, a.name+".* is serving")
 		down := &host{site: s, scheme: a.scheme, address: subnet + "254"} // the bridge has no server
-		a.etcdjoin(down, "join "+mistyped).succeeds(a.name + ".* is serving")
+		a.etcdjoin(down, "join "+mistyped).succeeds(keepsName, a.name+".* is serving")
 		b.etcdjoin(a, "init $SELF"+start).fails("did not found that cluster")
 
 		require.Equal(t, content, a.read(file))

@@ -86,6 +86,14 @@ func TestUpdateAddressKeepsCopyOffIfEndpointLacksSchemeAndTLSSettings(t *testing
 	}
 }
 
+func TestUpdateAddressKeepsCopyOffIfEndpointIsMalformed(t *testing.T) {
+	d := newDiskCopy(t)
+	own, _ := d.cluster.Files()
+	for _, endpoints := range []string{"https://127.0.0.1", "127.0.0.1", strings.Join(d.cluster.Endpoints(), " "), d.copy.ClientURL + ",127.0.0.1"} {
+		assert.False(t, d.starts(endpoints, d.clientFiles(own)), endpoints)
+	}
+}
+
 // The endpoints name all hosts. That of this host refuses connections, and the other ones reject the client.
 func TestUpdateAddressKeepsCopyOffIfOnlyOneEndpointIsDown(t *testing.T) {
 	d := newDiskCopy(t)

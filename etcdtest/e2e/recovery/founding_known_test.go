@@ -184,3 +184,11 @@ func TestInitBesideClusterWithPasswordAdvisesJoin(t *testing.T) {
 	known, h := s.hosts[0], s.addHost()
 	h.expect(1, "already exists.*Next: run etcdjoin join", []string{"init", h.name, h.address.PeerURL, "--endpoints", known.address.ClientURL})
 }
+
+func TestInitRefusesMalformedEndpoint(t *testing.T) {
+	h := emptyHost(t)
+	down := h.newAddress().ClientURL
+	for _, endpoints := range []string{"http://127.0.0.1", down + " " + down, down + ";" + down} {
+		h.expect(1, "No cluster was founded.*with its port", []string{"init", h.name, h.address.PeerURL, "--endpoints", endpoints})
+	}
+}
