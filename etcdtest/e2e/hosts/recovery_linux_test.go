@@ -116,7 +116,7 @@ func TestJoinAdvisesRestartOfKubeletDuringLongBackOff(t *testing.T) {
 			s.requireCluster(h)
 			h.run("kill -KILL " + h.etcdPID())
 		}
-		h.etcdjoin(h, join).fails("etcdjoin: .*Next: wait, or restart the kubelet")
+		h.etcdjoin(h, join).fails("etcdjoin: .*Next: restart the kubelet")
 		h.run("systemctl restart kubelet")
 		h.etcdjoin(h, join).succeeds("voters: 1")
 	})
