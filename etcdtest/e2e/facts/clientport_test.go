@@ -46,5 +46,5 @@ func TestJoinHintsAtExpiredClientPortCertificate(t *testing.T) {
 	})
 	var e *member.JoinError
 	require.ErrorAs(t, err, &e)
-	assert.Contains(t, e.Hint, "check the dates of the server's certificate")
+	assert.Contains(t, e.Hint, "check the dates of the new server's certificate")
 }
