@@ -84,7 +84,7 @@ func TestRemovingLeaderUnderLoadFailsFewWritesAndLosesNone(t *testing.T) {
 // skips dead voters.
 func TestMoveLeaderPrefersLongerUptimeAndSkipsDeadVoters(t *testing.T) {
 	t.Parallel()
-	for _, r := range kit.Releases {
+	for _, r := range kit.RepeatedReleases() {
 		if !kit.ReleaseEnabled(r.Name) {
 			continue
 		}

@@ -1,6 +1,8 @@
 package kit
 
 import (
+	"slices"
+
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -15,6 +17,11 @@ var Releases = []Release{
 	{Name: "3.6.18"},
 	{Name: "3.7.5"},
 	{Name: "3.8.0-alpha.0", reported: "3.7.0-beta.0"},
+}
+
+// RepeatedReleases is [Repetitions] for all of [Releases].
+func RepeatedReleases() []Release {
+	return slices.DeleteFunc(slices.Clone(Releases), func(r Release) bool { return !slices.Contains(Repetitions(r.Name, newestRelease), r.Name) })
 }
 
 type Release struct {
