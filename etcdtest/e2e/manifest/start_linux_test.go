@@ -24,6 +24,10 @@ func TestMemberJoinsAndRestartsFromPodConfigFileUnitOrArguments(t *testing.T) {
 			t.Run(r.Name+" "+ports, func(t *testing.T) {
 				t.Parallel()
 				for i, f := range forms {
+					plainJoin := ports == "plain" && i == 0 // it runs on every release
+					if !plainJoin && !slices.Contains(kit.RepeatedReleases(), r) {
+						continue
+					}
 					t.Run(f.name, func(t *testing.T) {
 						t.Parallel()
 						if !inDefaultRun(r, ports, i) {

@@ -27,7 +27,7 @@ func releases(t *testing.T) []string {
 	if len(names) < len(kit.Releases) {
 		t.Logf("testing only etcd %s; set %s=1 for all releases", strings.Join(names, " and "), kit.AllVersions)
 	}
-	return names
+	return kit.Repetitions(names...)
 }
 
 // spellings lists YAML 1.1 scalars and collections. Each is tried for every key.
