@@ -167,7 +167,9 @@ func TestInitFoundsBehindProxyAndTCPBalancerWithoutBackend(t *testing.T) {
 func TestInitNamesAllUndecidedEndpointsInOneWarning(t *testing.T) {
 	h := emptyHost(t)
 	down := h.newAddress().ClientURL
-	balancer := etcdtest.NewLink(t, down).URL()
+	closes := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+	defer closes.Close()
+	balancer := closes.URL
 	const unknownName = "http://no..name:2379" // an invalid name fails without a DNS query
 	out, err := h.command([]string{"init", h.name, h.address.PeerURL, "--endpoints", down + "," + balancer + "," + unknownName}).CombinedOutput()
 	require.NoError(t, err, "%s", out)

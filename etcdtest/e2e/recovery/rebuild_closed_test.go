@@ -68,11 +68,11 @@ func TestRebuildSucceedsBesideReinstalledFounderWithClosedClientPort(t *testing.
 	t.Parallel()
 	s := newSite(t, toolsRelease, defaultToken, 2)
 	founder, survivor := s.hosts[0], s.hosts[1]
+	survivor.stop() // otherwise the empty founder could elect it
 	founder.reinstall()
-	survivor.awaitNoLeader()
 	at := s.newAddress()
 	at.PeerURL = founder.address.PeerURL
 	founder.installPackage(at)
-	survivor.expect(0, "is serving", survivor.rebuildArgs("--yes"))
+	survivor.expect(0, "(?s)cluster of one.*is serving", survivor.rebuildArgs("--yes"))
 	s.requireKeys(survivor)
 }
