@@ -20,6 +20,7 @@ func (h *host) addAddressToLoopback() { h.run("ip address add " + h.ip + "/32 de
 
 // The learner is healthy and every other host reaches it. Only its own host cannot use the public address.
 func TestHostBehindNATWithoutHairpinIsAdvisedToAddItsAddress(t *testing.T) {
+	t.Parallel()
 	hosts := newHosts(t, buildPrograms(t, "3.7.5"), 3)
 	formCluster(hosts[0])
 	h := hosts[1]
@@ -40,6 +41,7 @@ func withAddress(address string) func(*x509.Certificate) {
 
 // The learner rejects the leader, and logs why. The certificate to correct is the leader's.
 func TestOneWayAdviceLeadsToLeadersCertificateThatLacksSourceAddress(t *testing.T) {
+	t.Parallel()
 	hosts, ca, _ := hostsWithTLS(t, 2, 1)
 	leader, h := hosts[0], hosts[1]
 	leader.useSourceAddress("192.0.2.101", h)
@@ -52,6 +54,7 @@ func TestOneWayAdviceLeadsToLeadersCertificateThatLacksSourceAddress(t *testing.
 }
 
 func TestWarningOfClosedClientPortNamesItsMember(t *testing.T) {
+	t.Parallel()
 	hosts := newHosts(t, buildPrograms(t, "3.7.5"), 3)
 	formCluster(hosts[:2]...)
 	hosts[1].drop("iif eth0 tcp dport 2379")
@@ -62,6 +65,7 @@ func TestWarningOfClosedClientPortNamesItsMember(t *testing.T) {
 
 // The flags name the right files in each case, so the advice must say what to look for in them.
 func TestRejectionAtPeerPortNamesWhatToCheckInCertificate(t *testing.T) {
+	t.Parallel()
 	hosts, ca, _ := hostsWithTLS(t, 2, 1)
 	h := hosts[1]
 	issuing, forServers := ca.intermediate("issuing", nil), ca.intermediate("for servers", onlyServerAuth)
@@ -86,6 +90,7 @@ func TestRejectionAtPeerPortNamesWhatToCheckInCertificate(t *testing.T) {
 }
 
 func TestEncryptedKeyIsCalledEncrypted(t *testing.T) {
+	t.Parallel()
 	hosts, ca, _ := hostsWithTLS(t, 2, 1)
 	h := hosts[1]
 	encrypted := string(pem.EncodeToMemory(&pem.Block{Type: "ENCRYPTED PRIVATE KEY", Bytes: []byte("unreadable without the passphrase")}))

@@ -11,6 +11,7 @@ import (
 
 // etcd resolves the names in a certificate before it responds on a peer port. The voters' name server is unreachable.
 func TestJoinWithOnlyClientCertificateWorksIfVotersCannotResolveItsName(t *testing.T) {
+	t.Parallel()
 	hosts, ca, _ := hostsWithTLS(t, 2, 1)
 	for _, h := range hosts {
 		h.drop("udp dport 53")
@@ -26,6 +27,7 @@ func TestJoinWithOnlyClientCertificateWorksIfVotersCannotResolveItsName(t *testi
 // The peer certificates come from a CA of the system, and the client ports have their own CA.
 // A firewall hides the client port of one voter.
 func TestJoinWithoutPeerTLSTrustsSystemCAsOnPeerPorts(t *testing.T) {
+	t.Parallel()
 	hosts := newHosts(t, buildPrograms(t, "3.7.5"), 3)
 	system := newAuthority(t, "system")
 	newAuthority(t, "clients").equip(hosts...)
@@ -43,6 +45,7 @@ func TestJoinWithoutPeerTLSTrustsSystemCAsOnPeerPorts(t *testing.T) {
 
 // The client certificate is from the members' CA, but for another address. So a peer port closes the connection.
 func TestJoinWithOnlyClientCertificateReportsServerAtItsPeerURL(t *testing.T) {
+	t.Parallel()
 	hosts, ca, _ := hostsWithTLS(t, 3, 1)
 	h, other := hosts[1], hosts[2]
 	other.run(strings.Replace(other.commandWithTLS("init"), "//192.0.2.1:", "//192.0.2.3:", 1))

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -55,9 +56,26 @@ func buildPrograms(t *testing.T, release string) string {
 	}
 	dir := t.TempDir()
 	require.NoError(t, os.Symlink(etcdtest.Binary(t, release), filepath.Join(dir, "etcd")))
-	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", dir, "github.com/etcdjoin/etcdjoin/examples/etcdjoin").CombinedOutput()
-	require.NoError(t, err, "%s", out)
+	installCommand(t, filepath.Join(dir, "etcdjoin"))
 	return dir
+}
+
+// lastCommand is the path of the command in the latest test's directory.
+var lastCommand struct {
+	sync.Mutex
+	path string
+}
+
+// installCommand builds the command, unless it can link to that of a test that still runs.
+func installCommand(t *testing.T, path string) {
+	t.Helper()
+	lastCommand.Lock()
+	defer lastCommand.Unlock()
+	if os.Link(lastCommand.path, path) != nil {
+		out, err := exec.CommandContext(t.Context(), "go", "build", "-o", path, "github.com/etcdjoin/etcdjoin/examples/etcdjoin").CombinedOutput()
+		require.NoError(t, err, "%s", out)
+	}
+	lastCommand.path = path
 }
 
 func isolate(t *testing.T, programs string) *host {

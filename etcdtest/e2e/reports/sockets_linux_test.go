@@ -17,6 +17,7 @@ const waitForFirewall = `leader has yet to confirm|cannot check that the leader 
 // Linux gives a connection to a secondary address the primary address as its source. So the join's own
 // connection to the learner has different addresses at its ends.
 func TestLearnerAtSecondaryAddressBehindFirewallIsNotPromoted(t *testing.T) {
+	t.Parallel()
 	hosts := newHosts(t, buildPrograms(t, "3.7.5"), 2)
 	formCluster(hosts[0])
 	h := hosts[1]
@@ -30,6 +31,7 @@ func TestLearnerAtSecondaryAddressBehindFirewallIsNotPromoted(t *testing.T) {
 
 // Both members run on one host, each under its own name or address.
 func TestMembersOnOneHostJoinWithoutWaitForFirewall(t *testing.T) {
+	t.Parallel()
 	programs := buildPrograms(t, "3.7.5")
 	for name, second := range map[string]struct{ advertises, listens string }{
 		"name":    {"node-2", "192.0.2.1"},
@@ -69,6 +71,7 @@ const withoutMetrics = "--listen-client-http-urls=http://127.0.0.1:2382"
 
 // The caller's host, such as the control plane of a management cluster, has an etcd of its own on port 2380.
 func TestPromoteFromHostWithUnrelatedEtcdDoesNotWaitForFirewall(t *testing.T) {
+	t.Parallel()
 	hosts := newHosts(t, buildPrograms(t, "3.7.5"), 3)
 	startClusterOfOne(hosts[0], withoutMetrics)
 	startClusterOfOne(hosts[2], "")
@@ -112,6 +115,7 @@ func main() {
 
 // Without the leader's metrics there is no verdict. A call then waits at most 15 s, warns, and promotes.
 func TestSingleRoundsOfPromoterPromoteLearnerBehindProxyWithoutMetrics(t *testing.T) {
+	t.Parallel()
 	programs := buildPrograms(t, "3.7.5")
 	source := filepath.Join(t.TempDir(), "main.go")
 	require.NoError(t, os.WriteFile(source, []byte(singleRound), 0o600))
@@ -143,6 +147,7 @@ func putBehindNAT(h, router *host) {
 
 // The host reaches its public address through a local rule, and a firewall keeps the voters from its peer port.
 func TestLearnerBehindNATAndFirewallIsNotPromoted(t *testing.T) {
+	t.Parallel()
 	hosts := newHosts(t, buildPrograms(t, "3.7.5"), 3)
 	formCluster(hosts[0])
 	h := hosts[1]

@@ -11,6 +11,7 @@ func withoutPeerFlags(command string) string { return strings.Replace(command, p
 
 // A renewed certificate can lack clientAuth. The running voter keeps its connections, but a new server cannot dial.
 func TestReplaceInPlaceKeepsVoterIfNewServerWouldFailWithItsCertificates(t *testing.T) {
+	t.Parallel()
 	hosts, ca, joined := hostsWithTLS(t, 3, 3)
 	h := hosts[2]
 	replace := withoutPeerFlags(h.commandWithTLS(replaceInPlace(t, joined)))
