@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -72,6 +73,9 @@ func TestEveryErrorHasReasonAndHint(t *testing.T) {
 	names, n, played, failed := slices.Sorted(maps.Keys(calls)), 0, 0, 0
 	take := sampled(t, 3)
 	for _, injected := range slices.Sorted(maps.Keys(errs)) {
+		if strings.HasPrefix(injected, "down-and-") { // these combine the errors of several endpoints
+			continue
+		}
 		for _, op := range ops {
 			name := names[n%len(names)] // rotates the library's operations over the errors and request types
 			n++
