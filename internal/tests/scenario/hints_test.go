@@ -6,7 +6,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,9 +72,6 @@ func TestEveryErrorHasReasonAndHint(t *testing.T) {
 	names, n, played, failed := slices.Sorted(maps.Keys(calls)), 0, 0, 0
 	take := sampled(t, 3)
 	for _, injected := range slices.Sorted(maps.Keys(errs)) {
-		if strings.HasPrefix(injected, "down-and-") { // these combine the errors of several endpoints
-			continue
-		}
 		for _, op := range ops {
 			name := names[n%len(names)] // rotates the library's operations over the errors and request types
 			n++
@@ -92,6 +88,19 @@ func TestEveryErrorHasReasonAndHint(t *testing.T) {
 		}
 	}
 	assert.Greater(t, failed, played/4)
+}
+
+// etcd reports a full learner slot only for an add, but clustertest can return that error for any request.
+func TestOtherRequestThanAddEndsIfSlotIsReportedFull(t *testing.T) {
+	for name, op := range map[string]clustertest.Op{
+		"promote":     clustertest.OpPromote,
+		"remove":      clustertest.OpRemove,
+		"move leader": clustertest.OpMoveLeader,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			assert.ErrorIs(t, callWithError(t, calls[name], op, rpctypes.ErrTooManyLearners), rpctypes.ErrTooManyLearners, name)
+		})
+	}
 }
 
 func callWithError(t *testing.T, call func(context.Context, *clustertest.Cluster, *learner.LearnerJoiner, member.Config) error, op clustertest.Op, injected error) error {
