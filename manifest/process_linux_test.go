@@ -323,3 +323,20 @@ func TestProcessStartHookAcceptsRunningEtcdIfParentCrashedAfterFork(t *testing.T
 	defer lock(t, touch(t, db))()
 	require.NoError(t, config.Start(t.Context(), startOf(twoMembers)))
 }
+
+func TestProcessStartHookAcceptsChildOfConcurrentCall(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "etcd")
+	require.NoError(t, os.WriteFile(program, []byte("#!/bin/sh\nexec sleep 600"), 0o700))
+	for range 30 {
+		p := newShell(t)
+		p.Program = program
+		config := hookSpec(t).Process(filepath.Join(t.TempDir(), "etcd.yaml"), p)
+		var calls sync.WaitGroup
+		for range 4 {
+			calls.Go(func() { assert.NoError(t, config.Start(t.Context(), startOf(twoMembers))) })
+		}
+		calls.Wait()
+		assert.True(t, p.Running())
+		require.NoError(t, config.Stop(t.Context()))
+	}
+}

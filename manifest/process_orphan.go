@@ -38,8 +38,10 @@ func (s Spec) checkNoOrphan(path string, p *Process) error {
 	if p.Running() {
 		return nil
 	}
-	orphanRuns := locked(d.database()) || len(process.MarkFor(path).Processes()) > 0
-	if !orphanRuns {
+	p.change.Lock() // otherwise a child that a concurrent call starts would count as another process
+	defer p.change.Unlock()
+	inUse := locked(d.database()) || len(process.MarkFor(path).Processes()) > 0
+	if !inUse || p.Running() {
 		return nil
 	}
 	return reason.Advise(fmt.Errorf("%w in %s; it was not started by this run of the program", ErrInUse, d.Dir), "stop that process")

@@ -132,7 +132,7 @@ func Remove(path string) error {
 	if err != nil || info == nil {
 		return err
 	}
-	if err := os.Remove(path); err != nil {
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) { // a concurrent call may have removed it
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
