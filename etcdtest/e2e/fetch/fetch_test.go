@@ -79,7 +79,8 @@ func TestExternalModuleGetsEtcdtestWithoutImportingEtcdServer(t *testing.T) {
 
 func TestEtcdtestWorksWithEtcdClient36To38(t *testing.T) {
 	needsInstallSwitch(t)
-	for _, client := range []string{"v3.6.14", "v3.7.5", "v3.8.0-alpha.0"} {
+	for _, release := range kit.Repetitions("3.6.14", "3.7.5", "3.8.0-alpha.0") {
+		client := "v" + release
 		t.Run(client, func(t *testing.T) {
 			u := newInstaller(t, client)
 			u.test()
@@ -95,13 +96,14 @@ func TestEtcdtestWorksWithEtcdClient36To38(t *testing.T) {
 
 func TestEmbeddedServerWorksIfServerAndClientModuleVersionsMatch(t *testing.T) {
 	needsInstallSwitch(t)
-	for _, release := range []string{"v3.6.0", "v3.7.0", "v3.7.5"} {
-		t.Run(release, func(t *testing.T) {
-			u := newInstaller(t, release)
+	for _, release := range kit.Repetitions("3.6.0", "3.7.0", "3.7.5") {
+		server := "v" + release
+		t.Run(server, func(t *testing.T) {
+			u := newInstaller(t, server)
 			u.write("embedded_test.go", importEmbedded)
-			u.run("go", "get", etcdServer+"@"+release)
+			u.run("go", "get", etcdServer+"@"+server)
 			u.run("go", "mod", "tidy")
-			require.Equal(t, release, u.versionOf(etcdServer))
+			require.Equal(t, server, u.versionOf(etcdServer))
 			u.test()
 		})
 	}

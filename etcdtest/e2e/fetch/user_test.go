@@ -21,6 +21,10 @@ const (
 	repo       = "../../.."
 )
 
+// quickBuild has the flags that shorten a user's builds. With -trimpath, all users share compiled packages.
+// Without inlining and debug information, the compiler needs a third less time.
+const quickBuild = "-trimpath -vet=off -ldflags=-w '-gcflags=all=-l -dwarf=false'"
+
 // needsInstallSwitch skips the test unless ETCDJOIN_INSTALL=1. Such tests compile for minutes or need the
 // git history.
 func needsInstallSwitch(t *testing.T) {
@@ -92,7 +96,7 @@ func newUser(t *testing.T) user {
 	u.shell = shell{t, t.TempDir(), []string{
 		"HOME=" + u.home, "XDG_CONFIG_HOME=", "GOENV=off", "GOWORK=off", "GOPRIVATE=", "GONOPROXY=", "GOSUMDB=off",
 		"GOMODCACHE=" + modCache, "GOCACHE=" + goEnv("GOCACHE"), "GOBIN=" + u.home,
-		"GOFLAGS=-trimpath -modcacherw -buildvcs=false", // -trimpath lets all users share compiled packages
+		"GOFLAGS=-modcacherw -buildvcs=false " + quickBuild,
 		"GOPROXY=" + fileURL(u.proxy.dir) + "," + strings.TrimSuffix(goEnv("GOPROXY"), ",direct"),
 		"GIT_CONFIG_GLOBAL=" + filepath.Join(u.home, ".gitconfig"), "GIT_CONFIG_NOSYSTEM=1", "GIT_ALLOW_PROTOCOL=file",
 	}}

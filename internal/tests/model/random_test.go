@@ -28,7 +28,7 @@ type total struct {
 	reached          map[string]int
 }
 
-// schedulesVar sets the number of random schedules. The nightly job sets it to fullRun, which also
+// schedulesVar sets the number of random schedules. .ci/run sets it to fullRun, which also
 // injects faults at every call.
 const (
 	schedulesVar        = "ETCDJOIN_SCHEDULES"
