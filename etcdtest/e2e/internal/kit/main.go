@@ -14,21 +14,16 @@ import (
 	_ "github.com/etcdjoin/etcdjoin/etcdtest/embedded" // runs the default servers in this process
 )
 
-// parallel returns how many tests of a package run at once: they wait for etcd far more than they compute.
-// The default servers share the test's process. On a busy machine, those of 16 tests delayed requests by 10 s.
-func parallel() string {
-	if All() {
-		return "16"
-	}
-	return "8"
-}
+// parallel is how many tests of a package run at once: they wait for etcd more than they compute.
+// With 16, two packages overloaded two cores, and requests took up to 10 s.
+const parallel = "8"
 
 // Main is the shared TestMain. It builds the default servers in the background, runs the tests and
 // checks for leaked goroutines.
 func Main(m *testing.M) {
 	flag.Parse()
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
-		_ = f.Value.Set(parallel())
+		_ = f.Value.Set(parallel)
 	}
 	// The heaps of tests and servers are small, and garbage collection took a sixth of the time.
 	debug.SetGCPercent(400)
