@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/internal/tests/hints"
 	learners "github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -52,6 +54,22 @@ func TestStalledJoinEndsWithAdviceOnKubeletIfPodNeverStarts(t *testing.T) {
 
 func TestJoinWithShortDeadlineEndsWithAdviceOnTimeBeforePodIsOverdue(t *testing.T) {
 	assert.Regexp(t, "more time|longer", hintOfUnstartedPod(t, 10*time.Second, member.UndoUnstarted))
+}
+
+func TestFoundingEndsWithAdviceOnKubeletIfPodNeverStarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "etcd.yaml")
+		require.NoError(t, StaticPodStart(path, hookSpec(t))(t.Context(), startOf(twoMembers)))
+		require.NoError(t, os.Chtimes(path, time.Time{}, time.Now()))
+		var founding foundingRun
+		founding.config.Exited = podExited(path, t.TempDir())
+		founding.serves = func(context.Context) error { return syscall.ECONNREFUSED }
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		err := reason.WithAdviceLast(founding.waitUntilServing(ctx, time.Now()))
+		require.ErrorContains(t, err, "Next: restart the kubelet")
+		require.NoError(t, hints.Check(err))
+	})
 }
 
 // exitOfPodFrom returns the report for a pod that has just failed again. Its file was written a minute ago, and the

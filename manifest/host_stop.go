@@ -3,15 +3,13 @@ package manifest
 import (
 	"context"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 )
-
-// guardedKey marks the context of a stop hook that holds the lock of a file, so that a nested stop
-// hook for the same file does not wait for that lock.
-type guardedKey struct{ path string }
 
 // guardStop returns stop, restricted to the member that [member.StopTarget] names: it does
 // nothing if the file at path starts another member. The file is locked while stop runs, so
@@ -28,7 +26,7 @@ func (l location) guardStop(load func() (hostSettings, error), stop func(context
 	}
 	return func(ctx context.Context) error {
 		target, hasTarget := member.StopTarget(ctx)
-		alreadyGuarded := ctx.Value(guardedKey{l.path}) != nil
+		alreadyGuarded := slices.Contains(hostfile.CallOf(ctx).LockedFiles, l.path)
 		if !hasTarget || alreadyGuarded {
 			return stop(ctx)
 		}
@@ -36,7 +34,7 @@ func (l location) guardStop(load func() (hostSettings, error), stop func(context
 			if l.startsOtherMember(ctx, load, target.MemberID) {
 				return nil
 			}
-			return stop(context.WithValue(ctx, guardedKey{l.path}, true))
+			return stop(hostfile.With(ctx, func(c *hostfile.Call) { c.LockedFiles = slices.Concat(c.LockedFiles, []string{l.path}) }))
 		})
 	}
 }
