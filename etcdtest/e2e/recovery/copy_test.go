@@ -43,7 +43,9 @@ func (d diskCopy) starts(endpoints string, clientTLS etcdjoin.TLSFiles) (started
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(d.t.Context(), 10*time.Second)
 	defer cancel()
+	began := time.Now()
 	config := member.Config{DataDir: manifest.DataDir{Dir: d.copy.Dir}, UpdateAddress: true, Start: func(context.Context, member.StartSpec) error {
+		d.t.Logf("started after %s; an endpoint counts as down if it does not respond within 2 s", time.Since(began))
 		started = true
 		cancel()
 		return errors.New("not started")
