@@ -20,7 +20,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// hintOfUnstartedPod returns the hint of a join whose pod stays unstarted until the time limit.
+// hintOfUnstartedPod returns the hint of a join if the kubelet does not start the pod within the time limit.
 func hintOfUnstartedPod(t *testing.T, limit time.Duration, onFailure member.OnFailure) (hint string) {
 	synctest.Test(t, func(t *testing.T) {
 		const url = "http://10.0.0.4:2380"

@@ -90,8 +90,8 @@ func TestEveryErrorHasReasonAndHint(t *testing.T) {
 	assert.Greater(t, failed, played/4)
 }
 
-// etcd reports a full learner slot only for an add, but clustertest can return that error for any request.
-func TestOtherRequestThanAddEndsIfSlotIsReportedFull(t *testing.T) {
+// A user's test can let clustertest return any error for any request.
+func TestPromoteRemoveAndMoveLeaderEndIfRequestReturnsTooManyLearners(t *testing.T) {
 	for name, op := range map[string]clustertest.Op{
 		"promote":     clustertest.OpPromote,
 		"remove":      clustertest.OpRemove,

@@ -14,8 +14,8 @@ import (
 	_ "github.com/etcdjoin/etcdjoin/etcdtest/embedded" // runs the default servers in this process
 )
 
-// parallel is how many tests of a package run at once: they wait for etcd more than they compute.
-// With 16, two packages overloaded two cores, and requests took up to 10 s.
+// parallel is how many tests of a package run at once, because they often wait for etcd.
+// More tests would overload two cores, and correct calls would time out.
 const parallel = "8"
 
 // Main is the shared TestMain. It builds the default servers in the background, runs the tests and
