@@ -14,6 +14,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -117,4 +118,16 @@ func TestSimultaneousStartsRestoreStoppedPodAndLeaveNoCopy(t *testing.T) {
 		require.NoFileExists(t, stoppedName(at.path))
 		require.NoError(t, os.Remove(at.path))
 	}
+}
+
+func TestNestedStopHookDoesNotWaitForLockOfOuterHook(t *testing.T) {
+	path, start := filepath.Join(t.TempDir(), "etcd.yaml"), startOf(twoMembers)
+	require.NoError(t, StaticPodStart(path, hookSpec(t))(t.Context(), start))
+	stopped := false
+	inner := guardStop(StaticPod, path, func(context.Context) error { stopped = true; return nil })
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	ctx = hostfile.With(ctx, func(c *hostfile.Call) { c.StopTarget = start })
+	require.NoError(t, guardStop(StaticPod, path, inner)(ctx))
+	assert.True(t, stopped)
 }
