@@ -149,3 +149,14 @@ func TestLookAndAwaitReturnTypedErrorsAndFailFastOnPermanentOnes(t *testing.T) {
 		})
 	}
 }
+
+func TestLookerKeepsURLsOfEndpointsHookInEveryRead(t *testing.T) {
+	l := cluster.NewLooker(t.Context(), clustertest.NewInstant("http://a:2380"), func() {})
+	defer l.Close()
+	l.Endpoints = func(m cluster.Member) []string { return append([]string{"http://tunnel:1"}, m.ClientURLs...) }
+	for read := range 3 {
+		s, err := l.Look(t.Context(), true)
+		require.NoError(t, err)
+		require.Contains(t, s.Members[0].Target.Dialled(), "http://tunnel:1", "read %d", read)
+	}
+}
