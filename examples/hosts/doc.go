@@ -12,5 +12,6 @@
 //   - standby.go: a learner keeps a copy of the data until it is needed as a voter.
 //
 // The hooks of a [member.Config] start etcd. Package manifest provides them for a kubelet, systemd,
-// a supervisor and a child process.
+// a supervisor and a child process. Your own hooks must include DataDir: without it, a member that has
+// lost its data is started under its old ID, and etcd panics.
 package hosts

@@ -60,3 +60,36 @@ func postJoin(t *testing.T, api http.Handler, body string) (int, member.StartSpe
 	}
 	return response.Code, start
 }
+
+// An interrupted installer runs again from its beginning. Its etcd may run by then.
+func TestJoinAPIReturnsSameMemberForRepeatedRequest(t *testing.T) {
+	const request, local = `{"Name":"m2","PeerURL":"http://b:2380"}`, "http://127.0.0.1:2379"
+	for _, state := range []string{"not started", "receiving a snapshot", "running learner", "running voter"} {
+		t.Run(state, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fake := clustertest.New(a)
+				fake.SetClientURLs(1, local)
+				fake.SetClientURLs(2, local)
+				fake.Route(local, 1)
+				if state == "receiving a snapshot" {
+					fake.SnapshotJoin(true)
+					fake.Put(100_000)
+					fake.ReceiveRate(2, 10)
+				}
+				status, first := postJoin(t, JoinAPI{Etcd: fake}, request)
+				require.Equal(t, http.StatusOK, status)
+				if state != "not started" {
+					require.NoError(t, fake.Start(t.Context(), first))
+				}
+				if state == "running voter" {
+					_, err := learner.Promote(t.Context(), fake, first.MemberID, member.Config{})
+					require.NoError(t, err)
+				}
+				time.Sleep(time.Minute)
+				status, again := postJoin(t, JoinAPI{Etcd: fake}, request)
+				assert.Equal(t, http.StatusOK, status)
+				assert.Equal(t, first.MemberID, again.MemberID)
+			})
+		})
+	}
+}

@@ -38,7 +38,8 @@ type Reconciler struct {
 	Etcd cluster.Client
 	// Pod returns the hooks for the member's pod. Start labels the pod with the member ID.
 	// StopMember deletes only a pod with that label, because the next leader may already
-	// have created a pod of the same name for another member.
+	// have created a pod of the same name for another member. DataDir must report an empty
+	// directory if the pod's volume is lost.
 	Pod func(EtcdMember) member.Config
 }
 
