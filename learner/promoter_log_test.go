@@ -1,6 +1,7 @@
 package learner_test
 
 import (
+	"bytes"
 	"context"
 	"log/slog"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -32,5 +34,29 @@ func TestPromoterLogsDeadLearnerAndItsRemovalInFewLines(t *testing.T) {
 		require.Less(t, strings.Count(log.String(), "\n"), 10, log.String())
 		require.Contains(t, log.String(), "has held the learner slot")
 		require.Contains(t, log.String(), "etcdjoin: removed")
+	})
+}
+
+func TestNewPromoterLogsUnreachableClusterAsErrorOnlyAfterFiveMinutes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New("http://a:2380")
+		fake.Kill(1)
+		var log bytes.Buffer
+		p, err := learner.NewPromoter(fake, 0, member.Config{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		require.NoError(t, err)
+		runFor := func(d time.Duration) string {
+			ctx, cancel := context.WithTimeout(t.Context(), d)
+			defer cancel()
+			log.Reset()
+			_ = p.Run(ctx)
+			return log.String()
+		}
+		assert.Regexp(t, `^[^\n]*level=WARN[^\n]*\n$`, runFor(4*time.Minute))
+		assert.Contains(t, runFor(2*time.Minute), "level=ERROR")
+
+		fake.Restart(1)
+		runFor(time.Minute)
+		fake.Kill(1)
+		assert.Contains(t, runFor(time.Minute), "level=ERROR", "an outage after the first read")
 	})
 }

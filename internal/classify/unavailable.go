@@ -17,3 +17,6 @@ func NoLeases(err error) bool {
 
 // FromServer reports whether err is the response of an etcd server.
 func FromServer(err error) bool { return hasServerError(err) }
+
+// ErrSharedURL reports that only another member has responded, at a client URL that both members advertise.
+var ErrSharedURL = errors.New("at a client URL that both members advertise")

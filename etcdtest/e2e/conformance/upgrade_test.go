@@ -26,7 +26,7 @@ func (w *fakeBackend) addGhost(_ *fixture, m cluster.Member) { w.AddGhost(m) }
 func (w *fakeBackend) enableV2(*fixture) { w.EnableV2(1, true) }
 
 func (w *realBackend) addGhost(s *fixture, m cluster.Member) {
-	kit.RestartWithGhosts(s.T, w.c, w.release, m)
+	kit.RestartWithGhosts(s.T, w.c, "", m)
 }
 
 func (w *realBackend) enableV2(s *fixture) {

@@ -70,6 +70,7 @@ func init() {
 		"snapshots":          func(s *script, _ []string) { s.cluster.SnapshotJoin(true) },                               // joiners get a snapshot
 		"supervised":         func(s *script, _ []string) { s.cluster.Supervised(true) },                                 // the Start hook succeeds even if the server exits
 		"no-peer-read":       func(s *script, _ []string) { s.cluster.NoPeerRead(true) },                                 //
+		"only-grpc":          (*script).onlyGRPC,                                                                         // --listen-client-http-urls
 		"drop-uncommitted":   func(s *script, _ []string) { s.cluster.DropUncommitted(true) },                            // uncommitted writes are dropped when the quorum is lost
 		"timing":             (*script).timing,                                                                           // boot|catch-up|commit|election|notice|restore <duration>
 		"fault":              (*script).fault,                                                                            // <call> <nth>|all <kind> [error]
@@ -95,6 +96,7 @@ func init() {
 		"promote":           (*script).promote,                                 // <id> [option=value]...
 		"remove":            func(s *script, a []string) { s.leave(a, false) }, // <id> [option=value]...
 		"leave":             func(s *script, a []string) { s.leave(a, true) },  // <id> [option=value]...
+		"move-leader":       (*script).moveLeader,                              // <id>|0 [option=value]...
 		"replace":           (*script).replace,                                 // <id> <name> <peerURL> [option=value]...
 		"plan-replace":      (*script).planReplace,                             // as replace
 		"join-concurrently": (*script).joinConcurrently,                        // <name>@<peerURL>... [option=value]...
@@ -322,6 +324,12 @@ func (s *script) operator(a []string) {
 		require.NoError(s.t, s.cluster.Update(s.t.Context(), cluster.Target{Member: leader}, id, a[2:]))
 	default:
 		s.t.Fatalf("unknown operator action: %s", a[0])
+	}
+}
+
+func (s *script) onlyGRPC([]string) {
+	for _, op := range []clustertest.Op{clustertest.OpMetrics, clustertest.OpRaftMembers, clustertest.OpServesV2} {
+		s.cluster.Deny(op, classify.ErrOnlyGRPC)
 	}
 }
 

@@ -62,6 +62,12 @@ func (s *script) leave(a []string, stopServer bool) {
 	p.end("removed", err)
 }
 
+func (s *script) moveLeader(a []string) {
+	p, id := s.byID(a)
+	leader, err := member.MoveLeader(p.ctx, p.client(), id, p.config)
+	p.end(fmt.Sprintf("the leader is %s", leader), err)
+}
+
 func (s *script) replace(a []string) {
 	old := s.id(a, 0)
 	p := s.begin(a[1:])

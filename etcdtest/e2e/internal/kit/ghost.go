@@ -15,12 +15,16 @@ import (
 
 // RestartWithGhosts stops all voters, writes ghosts into their databases, and starts the voters with the
 // given release. A ghost is the record of a removed member that etcd 3.5 leaves behind.
+//
+// A change of the release drops a server's flags, so the release "" keeps both.
 func RestartWithGhosts(t *testing.T, c *etcdtest.Cluster, release string, ghosts ...cluster.Member) {
 	t.Helper()
 	for _, s := range c.Servers() {
 		s.Stop()
 		writeMembers(t, s, ghosts)
-		s.UseVersion(release)
+		if release != "" {
+			s.UseVersion(release)
+		}
 	}
 	for _, s := range c.Servers() {
 		require.NoError(t, s.Start(""))

@@ -1,0 +1,176 @@
+package member_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+const loopbackClientURL = "http://127.0.0.1:2379"
+
+// advertiseLoopback lets every member advertise 127.0.0.1, and puts the caller on the host of one of them.
+func advertiseLoopback(fake *clustertest.Cluster, host cluster.ID) {
+	for _, m := range fake.Members() {
+		fake.SetClientURLs(m.ID, loopbackClientURL)
+	}
+	fake.Route(loopbackClientURL, host)
+	fake.OwnEndpoints(loopbackClientURL)
+}
+
+// The request has no effect, and then this host loses the only client port that it can reach.
+func TestLeaveStopsNoListedMemberIfOnlyClientPortHangs(t *testing.T) {
+	faults := map[string]clustertest.Fault{
+		"refused": {Before: rpctypes.ErrUnhealthy}, "lost": {Hang: true}, "acknowledged without effect": {Idle: true},
+	}
+	for name, fault := range faults {
+		for _, delay := range []time.Duration{0, 3 * time.Second} {
+			t.Run(fmt.Sprint(name, "/", delay), func(t *testing.T) {
+				withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+					advertiseLoopback(fake, 3)
+					fault.OnCall = func() { time.AfterFunc(delay, func() { fake.Silent(3, true) }) }
+					fake.FaultAll(clustertest.OpRemove, fault)
+					stopped := false
+					err := member.Leave(timeLimit(t, time.Minute), fake, 3, member.Config{
+						StopMember: func(context.Context, member.StartSpec) error { stopped = true; return nil },
+					})
+					require.True(t, isListed(fake, 3))
+					assert.Error(t, err)
+					assert.False(t, stopped)
+				})
+			})
+		}
+	}
+}
+
+func TestLeaveReportsAlarmThatItCannotDisarmWithoutClientPort(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		advertiseLoopback(fake, 3)
+		fake.SetAlarm(3, "NOSPACE")
+		events := eventTexts{}
+		require.NoError(t, member.Leave(ctx, fake, 3, member.Config{Observe: events.observe}))
+		assert.Contains(t, events.warnings(), "until you disarm it")
+	})
+}
+
+// slowElection drops the requests that need a leader, from the removal of the leader to the next election.
+type slowElection struct {
+	*clustertest.Cluster
+	takes time.Duration
+	ends  time.Time
+}
+
+func (c *slowElection) Remove(ctx context.Context, via cluster.Target, id cluster.ID) error {
+	if id == c.Leader() {
+		c.ends = time.Now().Add(c.takes)
+	}
+	return c.Cluster.Remove(ctx, via, id)
+}
+
+func (c *slowElection) dropped(ctx context.Context) error {
+	if time.Now().Before(c.ends) {
+		<-ctx.Done() // etcd never responds to a request that was forwarded to the removed leader
+	}
+	return ctx.Err()
+}
+
+func (c *slowElection) UnlockRemovals(ctx context.Context, via cluster.Target) error {
+	if err := c.dropped(ctx); err != nil {
+		return err
+	}
+	return c.Cluster.UnlockRemovals(ctx, via)
+}
+
+func (c *slowElection) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
+	if err := c.dropped(ctx); err != nil {
+		return cluster.List{}, err
+	}
+	return c.Cluster.List(ctx, from...)
+}
+
+// The leadership cannot be transferred first, because the leader's client port is out of reach.
+func TestRemovalOfLeaderThroughFollowerReleasesLock(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		advertiseLoopback(fake, 2)
+		client := &slowElection{Cluster: fake, takes: 1500 * time.Millisecond}
+		require.NoError(t, member.Remove(ctx, client, 1, member.Config{}))
+		time.Sleep(7 * time.Second)
+		assert.NoError(t, member.Remove(timeLimit(t, 10*time.Second), client, 3, member.Config{}))
+	})
+}
+
+func TestRemovalOfLeaderThroughFollowerKeepsDeadlineDuringSlowElection(t *testing.T) {
+	calls := map[string]func(context.Context, cluster.Client){
+		"Remove": func(ctx context.Context, c cluster.Client) { _ = member.Remove(ctx, c, 1, member.Config{}) },
+		"RemoveStep": func(ctx context.Context, c cluster.Client) {
+			_, _ = member.RemoveStep(ctx, c, 1, member.Config{}, member.Memory{})
+		},
+	}
+	for name, call := range calls {
+		for _, limit := range []time.Duration{3 * time.Second, 5 * time.Second} {
+			withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+				advertiseLoopback(fake, 2)
+				began := time.Now()
+				call(timeLimit(t, limit), &slowElection{Cluster: fake, takes: 8 * time.Second})
+				require.False(t, isListed(fake, 1), name)
+				assert.LessOrEqual(t, time.Since(began), limit+100*time.Millisecond, name)
+			})
+		}
+	}
+}
+
+func TestMoveLeaderIsRefusedOnlyIfAllClientURLsOfLeaderLeadToAnotherMember(t *testing.T) {
+	const service = "http://service:2379"
+	advertise := func(fake *clustertest.Cluster, urls func(cluster.Member) []string) {
+		for _, m := range fake.Members() {
+			fake.SetClientURLs(m.ID, urls(m)...)
+		}
+		fake.Route(service, 2)
+	}
+	onlyService := func(cluster.Member) []string { return []string{service} }
+	hideBriefly := func(fake *clustertest.Cluster) {
+		fake.Hide(1, true)
+		time.AfterFunc(20*time.Second, func() { fake.Hide(1, false) })
+	}
+	for name, tc := range map[string]struct {
+		set          func(*clustertest.Cluster)
+		refusedAfter time.Duration // 0 if the call succeeds
+	}{
+		"loopback":                 {func(fake *clustertest.Cluster) { advertiseLoopback(fake, 2) }, time.Second},
+		"loopback, leader's host":  {func(fake *clustertest.Cluster) { advertiseLoopback(fake, 1) }, 0},
+		"wrong route":              {func(fake *clustertest.Cluster) { fake.Route("http://10.0.0.1:2379", 2) }, time.Second},
+		"balancer that keeps to 2": {func(fake *clustertest.Cluster) { advertise(fake, onlyService) }, 15 * time.Second},
+		"balancer that alternates": {func(fake *clustertest.Cluster) {
+			advertise(fake, onlyService)
+			time.AfterFunc(2*time.Second, func() { fake.Route(service, 1) })
+		}, 0},
+		"unreachable": {hideBriefly, 0},
+		"unreachable beside a balancer": {func(fake *clustertest.Cluster) {
+			advertise(fake, func(m cluster.Member) []string { return []string{m.ClientURLs[0], service} })
+			hideBriefly(fake)
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+				tc.set(fake)
+				began := time.Now()
+				_, err := member.MoveLeader(ctx, fake, 2, member.Config{})
+				if tc.refusedAfter == 0 {
+					require.NoError(t, err)
+					return
+				}
+				assert.ErrorIs(t, err, cluster.ErrWrongServer)
+				assert.Regexp(t, "Next: .*on the leader's host", err)
+				assert.Less(t, time.Since(began), tc.refusedAfter)
+			})
+		})
+	}
+}
