@@ -1,3 +1,4 @@
-// Package reports_test runs the etcdjoin command on hosts with common faults of firewalls, names and addresses.
-// The tests check the message, and then follow its advice. They need Linux, root, ip and nft.
+// Package reports_test runs on hosts with their own networks. Most tests run the etcdjoin command with common faults
+// of firewalls, names and addresses: they check the message, and then follow its advice. The files deployments_* run
+// a cluster's life with the settings of real deployments. All need Linux, root, ip and nft.
 package reports_test
