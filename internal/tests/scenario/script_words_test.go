@@ -122,6 +122,8 @@ func TestRunbookTableMatchesReasonTable(t *testing.T) {
 	for _, row := range reason.All() {
 		words[row.Retry] = append(words[row.Retry], linkToSection(text, row.Word))
 	}
+	badInput := reason.WordOf(&reason.InputError{}) // reason.All omits it, because it has no error variable
+	words[badInput.Retry()] = append(words[badInput.Retry()], linkToSection(text, badInput))
 	var table strings.Builder
 	table.WriteString("| retry | words |\n|---|---|\n")
 	for _, retry := range slices.Sorted(maps.Keys(words)) {
@@ -139,7 +141,7 @@ func TestRunbookTableMatchesReasonTable(t *testing.T) {
 
 // linkToSection returns the word as a link to its section of the runbook, or only the word if it has no section.
 func linkToSection(runbook string, word reason.Word) string {
-	heading := regexp.MustCompile("(?m)^### (.*`(?:Err|context\\.)" + string(word) + "`.*)").FindStringSubmatch(runbook)
+	heading := regexp.MustCompile("(?m)^### (.*`(?:Err|context\\.)?" + string(word) + "`.*)").FindStringSubmatch(runbook)
 	if heading == nil {
 		return fmt.Sprintf("`%s`", word)
 	}
