@@ -11,41 +11,43 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// Kind is the type of an [Event]. docs/events.md describes each.
+// Kind is the type of an [Event]. docs/events.md gives the meaning of each kind, and what to do.
+// The comments on the constants list what Event.Member and Event.Text hold. The joiner is the
+// entry of the joining member. If a comment omits Text, it is a fixed phrase.
 type Kind string
 
 const (
-	Found      Kind = "found"         // the cluster was read; Member is the joining member, if it is listed
-	Waiting    Kind = "waiting"       // nothing can be done now; Text says why
-	Ordering   Kind = "order"         // Text says whether a replacement adds or removes first, and why
-	Adding     Kind = "adding"        // an add is sent
-	Added      Kind = "added"         // the member list shows the new member
-	Removing   Kind = "removing"      // a remove is sent
-	Removed    Kind = "removed"       // the member is no longer in the list
-	Updating   Kind = "updating"      // a change of peer URLs is sent
-	Moving     Kind = "moving leader" // leadership is moved away from a member to be removed
-	Disarming  Kind = "disarming"     // the NOSPACE alarm of a removed member is being disarmed
-	Stopped    Kind = "stopped"       // the Stop hook returned
-	Archived   Kind = "archived"      // the data directory was archived
-	Starting   Kind = "starting"      // the Start hook is called
-	Started    Kind = "started"       // the Start hook returned
-	Progressed Kind = "progressed"    // the learner is catching up; see Progress
-	Promoting  Kind = "promoting"     // the learner is about to be checked and promoted
-	GotVote    Kind = "promoted"      // the member list shows the member as a voter
-	Served     Kind = "serving"       // the new voter serves clients
-	Ready      Kind = "caught up"     // the learner has all the data, and stays a learner
-	Slotted    Kind = "slot taken"    // another learner holds the learner slot; Text names it
-	NoMargin   Kind = "no margin"     // the quorum is lost if one more voter fails
-	OneWay     Kind = "one way"       // the leader cannot dial the member; Text names its URLs
-	Nudged     Kind = "nudged"        // an empty log entry was committed, so that the new server begins to serve
-	Warned     Kind = "warning"       // Text is a warning; the operation continues
-	Undone     Kind = "undone"        // what this call did was undone
-	Kept       Kind = "kept"          // the join failed, and its member is kept; Text says why
-	UndoFailed Kind = "undo failed"   // Text says what is left
-	Proving    Kind = "proving"       // an empty log entry is committed to confirm that a member is absent
-	Undecided  Kind = "undecided"     // an add without a response may still take effect
-	Succeeded  Kind = "succeeded"     // the last event of a successful Add, Abort, Remove, Leave or MoveLeader
-	Failed     Kind = "failed"        // the operation failed; Text is the error
+	Found      Kind = "found"         // Member: the joiner, if it is listed; Text: whether it is absent
+	Waiting    Kind = "waiting"       // Member: the awaited member; Text: the reason
+	Ordering   Kind = "order"         // Member: the replaced member; Text: the order and its reason
+	Adding     Kind = "adding"        // Member: the joiner, without an ID
+	Added      Kind = "added"         // Member: the joiner
+	Removing   Kind = "removing"      // Member: the member to remove; Text: the reason
+	Removed    Kind = "removed"       // Text: the ID of the removed member
+	Updating   Kind = "updating"      // Member: the joiner, with the old URLs; Text: the reason
+	Moving     Kind = "moving leader" // Member: the next leader; Text: the reason
+	Disarming  Kind = "disarming"     // Text: the removed member
+	Stopped    Kind = "stopped"       // no details
+	Archived   Kind = "archived"      // Text: the reason
+	Starting   Kind = "starting"      // Member: the joiner
+	Started    Kind = "started"       // Member: the joiner
+	Progressed Kind = "progressed"    // Member: the joiner; Text: the progress
+	Promoting  Kind = "promoting"     // Member: the joiner
+	GotVote    Kind = "promoted"      // Member: the joiner
+	Served     Kind = "serving"       // Member: the joiner; Text: a note if its client URL leads elsewhere, so that its peer port was checked
+	Ready      Kind = "caught up"     // Member: the joiner
+	Slotted    Kind = "slot taken"    // Member: the other learner; Text: that learner, its age and its lag
+	NoMargin   Kind = "no margin"     // Member: the joiner, or the member to remove; Text: the effect on the quorum
+	OneWay     Kind = "one way"       // Member: the joiner; Text: the unreachable URLs
+	Nudged     Kind = "nudged"        // Member: the joiner
+	Warned     Kind = "warning"       // Text: the finding
+	Undone     Kind = "undone"        // Text: what was done
+	Kept       Kind = "kept"          // Text: the reason
+	UndoFailed Kind = "undo failed"   // Text: what is left
+	Proving    Kind = "proving"       // Text: the absent member
+	Undecided  Kind = "undecided"     // Text: what to check
+	Succeeded  Kind = "succeeded"     // Member: the affected member
+	Failed     Kind = "failed"        // Member: the member that the error concerns; Text: the error
 )
 
 // Event reports one thing that happened in an operation. It contains no secrets and can be
