@@ -13,7 +13,7 @@ import (
 
 // Kind is the type of an [Event]. docs/events.md gives the meaning of each kind, and what to do.
 // The comments on the constants list what Event.Member and Event.Text hold. The joiner is the
-// entry of the joining member. If a comment omits Text, it is a fixed phrase.
+// entry of the joining member.
 type Kind string
 
 const (
@@ -46,7 +46,7 @@ const (
 	UndoFailed Kind = "undo failed"   // Text: what is left
 	Proving    Kind = "proving"       // Text: the absent member
 	Undecided  Kind = "undecided"     // Text: what to check
-	Succeeded  Kind = "succeeded"     // Member: the affected member
+	Succeeded  Kind = "succeeded"     // Member: the affected member, if there is one
 	Failed     Kind = "failed"        // Member: the member that the error concerns; Text: the error
 )
 
