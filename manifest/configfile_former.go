@@ -2,13 +2,11 @@ package manifest
 
 import (
 	"fmt"
-	"os"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
 	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
-	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/yamltext"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -75,24 +73,4 @@ func (m *migrator) dropFormerKeys() {
 			m.drop(k.fileSetting, "etcd "+m.to.String()+" ignores this key, and its value is invalid: "+k.rule(), false)
 		}
 	}
-}
-
-// formerKeyMismatches returns the faulty keys in a config file that release v may read. v is zero if it is unknown.
-func formerKeyMismatches(path string, v version.Version) (all []mismatch) {
-	data, _ := systemd.ReadFile(os.DirFS("/"), hostPath(path))
-	file, err := scan(ConfigFile, data)
-	if err != nil { // the hooks report an unreadable or faulty file
-		return nil
-	}
-	for _, k := range file.formerKeys {
-		switch {
-		case v.IsZero() && k.isReadAfter34():
-			all = append(all, mismatch{inFile(k.fault("%s", k.explain()), path), refusesAdd})
-		case v.IsZero():
-			all = append(all, mismatch{inFile(k.fault("%s", k.explain()), path), refusesTakeover})
-		case k.isReadBy(v):
-			all = append(all, mismatch{inFile(k.err, path), refusesAdd})
-		}
-	}
-	return all
 }

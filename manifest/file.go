@@ -46,3 +46,9 @@ func (f managedFile) write() (changed bool, err error) {
 }
 
 func (f managedFile) upToDate() (bool, error) { return atomicfile.UpToDate(f.path, f.data, f.mode) }
+
+// A location is the path and the type of a file.
+type location struct {
+	form Form
+	path string
+}
