@@ -13,7 +13,8 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  # One job for each step of .ci/run. Unlike a plain run, they repeat each scenario on all of its etcd releases.
+  # One job for each step of .ci/run. Unlike a plain run, they repeat each scenario on all of its etcd releases,
+  # and play the largest tables completely.
   step:
     name: ${{ matrix.step }}
     runs-on: ubuntu-24.04
@@ -43,6 +44,7 @@ jobs:
           - model
     env:
       ETCDJOIN_ONE_RELEASE: "0"
+      ETCDJOIN_QUARTER: all
       STORM_DURATION: 4m
     steps:
       - uses: actions/checkout@v5

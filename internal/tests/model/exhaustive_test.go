@@ -1,6 +1,7 @@
 package model
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -33,7 +34,7 @@ func (s schedule) possibleFaults(t *testing.T) (all []failure) {
 	return all
 }
 
-// runSample runs all schedules in a full run, and otherwise a repeatable sample.
+// runSample runs all schedules of the selected quarters in a full run, and otherwise a repeatable sample.
 func (all *total) runSample(t *testing.T, schedules []schedule) {
 	t.Helper()
 	r := rand.New(rand.NewPCG(4, uint64(len(schedules))))
@@ -41,14 +42,20 @@ func (all *total) runSample(t *testing.T, schedules []schedule) {
 		schedules[i].seed = uint64(i + 1)
 	}
 	possible := len(schedules)
-	all.runEach(t, slices.DeleteFunc(schedules, func(schedule) bool { return all.n < fullRun && r.IntN(possible) >= all.n/3 }))
+	inQuarter := slow.Quarter(t)
+	all.runEach(t, slices.DeleteFunc(schedules, func(s schedule) bool {
+		if all.n < fullRun {
+			return r.IntN(possible) >= all.n/3
+		}
+		return !inQuarter(fmt.Sprint(s.seed))
+	}))
 	t.Logf("%d schedules are possible", possible)
 }
 
-// A full run tests every operation from every initial state with random faults. It injects each
-// fault at each call for all joins, and for other operations in their usual initial state.
+// A full run tests every operation from every initial state with random faults. It injects each fault at each of the
+// first three calls of a type for all joins, and for other operations in their usual initial state.
 // The default run tests a random sample.
-func TestInvariantsHoldWithAnyFaultAtAnyCall(t *testing.T) {
+func TestInvariantsHoldWithOneFaultAtFirstThreeCallsOfEachType(t *testing.T) {
 	slow.Skip(t)
 	all := newTotal(t)
 	all.runEach(t, anyFault(t, all.n >= fullRun))
@@ -109,7 +116,7 @@ func oneForEach(r *rand.Rand, possibleFaults []failure) (sample []failure) {
 
 // A join or a replacement runs in a cluster of one or three voters. Each of the two faults affects the first
 // call of a request type or hook.
-func TestInvariantsHoldWithTwoFaultsInJoinOrReplace(t *testing.T) {
+func TestInvariantsHoldWithTwoFaultsAtFirstCallsOfJoinOrReplace(t *testing.T) {
 	newTotal(t).runSample(t, anyTwoFaults(t))
 }
 

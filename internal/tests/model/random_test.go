@@ -29,7 +29,7 @@ type total struct {
 }
 
 // schedulesVar sets the number of random schedules. .ci/run sets it to fullRun, which also
-// injects faults at every call.
+// selects the complete tables of faults.
 const (
 	schedulesVar        = "ETCDJOIN_SCHEDULES"
 	defaultRun, fullRun = 40, 3000

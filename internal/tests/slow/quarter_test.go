@@ -1,0 +1,30 @@
+package slow
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func TestEachCaseBelongsToExactlyOneQuarter(t *testing.T) {
+	const cases = 1000
+	played := map[int]int{}
+	for _, quarter := range []string{"1", "2", "3", "4", "all"} {
+		t.Setenv(QuarterVar, quarter)
+		plays, count := Quarter(t), 0
+		for i := range cases {
+			if plays(fmt.Sprint("case ", i)) {
+				played[i]++
+				count++
+			}
+		}
+		assert.Greater(t, count, cases/5, quarter)
+	}
+	for i := range cases {
+		assert.Equal(t, 2, played[i], "case %d is in its quarter and in the complete table", i)
+	}
+}
