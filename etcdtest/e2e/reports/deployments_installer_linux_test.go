@@ -133,14 +133,7 @@ func (i *installer) hooks(r request) member.Config {
 	spec := manifest.Spec{
 		Version: version.MustParse(m.Release), DataDir: filepath.Join(m.Dir, "data"), Settings: m.Settings,
 		ListenPeerURLs: m.ListenPeer, AdvertiseClientURLs: m.Client, ListenClientURLs: m.ListenClient, MetricsURLs: m.Metrics,
-		ClientTLS: m.ClientTLS, PeerTLS: m.PeerTLS,
-	}
-	for _, d := range manifest.Defaults() {
-		_, isSet := m.Settings[d.Name]
-		isMetricsPort := d.Name == "listen-metrics-urls" && len(m.Metrics) > 0
-		if !isSet && !isMetricsPort {
-			spec.Without = append(spec.Without, d.Name)
-		}
+		ClientTLS: m.ClientTLS, PeerTLS: m.PeerTLS, Bare: true,
 	}
 	if !r.Remote {
 		return spec.Process(filepath.Join(m.Dir, "etcd.yaml"), i.etcd)

@@ -98,6 +98,7 @@ var deployments = map[string]deployment{
 		release: "3.7.5", peer: "https://IP:2380,https://IP6:2380", listenPeer: "https://[::]:2380",
 		client: "https://IP:2379,https://IP6:2379", listenClient: "https://[::]:2379",
 		settings: "listen-client-http-urls=https://[::]:2383 tls-min-version=TLS1.3 feature-gates=InitialCorruptCheck=true,CompactHashCheck=true",
+		warns:    []string{linksUnchecked},
 	},
 	"OpenShift": {
 		release: "3.6.18", peer: "https://IP:2380", listenPeer: "https://0.0.0.0:2380", client: "https://IP:2379",

@@ -120,8 +120,8 @@ func (s *site) issueCertificates(n *node, authority *etcdtest.Cluster, endpoints
 		server = issueForClientPort(validFor(slices.Concat(endpoints, n.member.Client)))
 		client = issueForClientPort(validFor(nil))
 	}
-	n.member.ClientTLS = manifest.TLS{TrustedCAFile: server.CA, CertFile: server.Cert, KeyFile: server.Key}
-	n.member.PeerTLS = manifest.TLS{TrustedCAFile: peer.CA, CertFile: peer.Cert, KeyFile: peer.Key}
+	n.member.ClientTLS = manifest.TLS{TrustedCAFile: server.CA, CertFile: server.Cert, KeyFile: server.Key, ClientCertAuth: true}
+	n.member.PeerTLS = manifest.TLS{TrustedCAFile: peer.CA, CertFile: peer.Cert, KeyFile: peer.Key, ClientCertAuth: true}
 	n.dial.ClientTLS = library.TLSFiles{TrustedCAFile: client.CA, CertFile: client.Cert, KeyFile: client.Key}
 	switch s.peerAccess {
 	case peerCertificate:
