@@ -6,12 +6,17 @@ import (
 	"go/doc/comment"
 	"go/parser"
 	"go/token"
+	"os"
 	"path/filepath"
+	"reflect"
+	"regexp"
 	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin"
 )
 
 func TestPackageCommentsBeginWithLinksToTenNames(t *testing.T) {
@@ -37,5 +42,16 @@ func TestPackageCommentsBeginWithLinksToTenNames(t *testing.T) {
 			}
 		}
 		assert.Len(t, names, 10, dir)
+	}
+}
+
+func TestUsagePageNamesOnlyExistingFieldsOfDialConfig(t *testing.T) {
+	page, err := os.ReadFile("docs/usage.md")
+	require.NoError(t, err)
+	sentence := regexp.MustCompile("In `DialConfig`, (.*?)\\.\\s").FindSubmatch(page)
+	require.NotNil(t, sentence)
+	for _, name := range regexp.MustCompile("`(\\w+)`").FindAllSubmatch(sentence[1], -1) {
+		_, exists := reflect.TypeFor[etcdjoin.DialConfig]().FieldByName(string(name[1]))
+		assert.True(t, exists, "DialConfig has no field %s", name[1])
 	}
 }
