@@ -14,6 +14,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 )
 
 // A kind is a harm that the library cannot prevent. docs/safety.md states each one.
@@ -27,8 +29,14 @@ const (
 	deletedFiles  kind = "a slip while a voter runs on deleted files costs the quorum"
 )
 
-// maxHarmful is the number of harmful trials in the complete matrix.
-const maxHarmful = 271
+// maxHarmful returns the number of harmful trials in the selected quarter, or otherwise in the complete matrix.
+func maxHarmful(complete bool) int {
+	inQuarter := map[string]int{"1": 61, "2": 80, "3": 56, "4": 74}
+	if n, selected := inQuarter[os.Getenv(slow.QuarterVar)]; selected && complete {
+		return n
+	}
+	return 271
+}
 
 // kindOf returns the known kind of a harmful outcome; "" if there is none.
 func kindOf(tr trial, o outcome) kind {
@@ -61,10 +69,13 @@ func runMatrix(t *testing.T, operation string, complete bool, check func(trial, 
 	if !complete {
 		sizes, conditions, earlierCalls = []int{3}, []string{"leader", "deleted"}, []string{"none", "remove"}
 	}
+	inQuarter := slow.Quarter(t)
 	for _, voters := range sizes {
 		for _, condition := range conditions {
 			for _, earlier := range earlierCalls {
-				runSlips(t, trial{operation, voters, condition, earlier, noSlip}, check)
+				if tr := (trial{operation, voters, condition, earlier, noSlip}); !complete || inQuarter(tr.String()) {
+					runSlips(t, tr, check)
+				}
 			}
 		}
 	}
@@ -90,16 +101,17 @@ func runSlips(t *testing.T, tr trial, check func(trial, outcome)) {
 func TestSingleSlipCausesOnlyKnownHarm(t *testing.T) {
 	failing, err := os.ReadFile("testdata/failing.txt")
 	require.NoError(t, err)
+	complete := os.Getenv("ETCDJOIN_SCHEDULES") != ""
 	var mu sync.Mutex
 	counts, trials, harmful := map[kind]int{}, 0, 0
 	t.Cleanup(func() {
 		t.Logf("%d of %d trials are harmful: %v", harmful, trials, counts)
-		assert.LessOrEqual(t, harmful, maxHarmful)
+		assert.LessOrEqual(t, harmful, maxHarmful(complete))
 	})
 	for operation := range arguments {
 		t.Run(operation, func(t *testing.T) {
 			t.Parallel()
-			runMatrix(t, operation, os.Getenv("ETCDJOIN_SCHEDULES") != "", func(tr trial, o outcome) {
+			runMatrix(t, operation, complete, func(tr trial, o outcome) {
 				if tr.slip == noSlip {
 					line := regexp.MustCompile(fmt.Sprintf(`(?m)^%s, %s, %s: \d*%d`, tr.operation, tr.condition, tr.earlier, tr.voters))
 					assert.True(t, o.err == nil || line.Match(failing), "%s: newly refused: %v", tr, o.err)
