@@ -44,6 +44,20 @@ func TestEditRefusesAddressOfAnotherHost(t *testing.T) {
 	}
 }
 
+func TestEditRefusesPlaceholderInClientURLUnlessCallerSetsThatURL(t *testing.T) {
+	const file = "initial-advertise-peer-urls: http://${ADDRESS}:2380\nlisten-peer-urls: http://0.0.0.0:2380\n" +
+		"listen-client-urls: http://0.0.0.0:2379\nadvertise-client-urls: http://${ADDRESS}:2379\n"
+	const peerURL = "http://10.0.0.2:2380"
+	change := manifest.Identity(member.StartSpec{Name: "b", PeerURLs: []string{peerURL}, InitialCluster: "b=" + peerURL})
+	_, err := manifest.Edit(manifest.ConfigFile, "file", []byte(file), change)
+	require.ErrorContains(t, err, "no shell expands the $ here; set advertise-client-urls, too")
+
+	change["advertise-client-urls"] = "http://10.0.0.2:2379"
+	edited, err := manifest.Edit(manifest.ConfigFile, "file", []byte(file), change)
+	require.NoError(t, err)
+	assert.NotContains(t, string(edited), "$")
+}
+
 func TestRefusalOfForceNewClusterNamesRunbookRebuild(t *testing.T) {
 	for _, file := range []string{"ETCD_FORCE_NEW_CLUSTER=1\n", "DAEMON_ARGS=--force-new-cluster\n"} {
 		_, err := editForPeerURL(file, "http://10.0.0.2:2380")
