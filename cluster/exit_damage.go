@@ -17,7 +17,7 @@ var damageLogs = []string{
 }
 
 const replaceDamaged = "if the other voters have a quorum, call Replace with this member's ID and Config.Rejoin; " +
-	"if it is the only voter, restore a snapshot as docs/runbook.md describes"
+	"if it is the only voter, restore a snapshot as docs/recovery.md describes"
 
 // damagedData reports whether the server exited because its database or log is damaged. Only a crash
 // or a fatal line counts, because a server also logs errors about the data of its peers.

@@ -50,3 +50,22 @@ func TestExitOnMissingFileAdvisesCorrectingItsPath(t *testing.T) {
 	exit := &cluster.ExitError{Code: 1, Output: `{"level":"fatal","msg":"discovery failed","error":"open /pki/servr.crt: no such file or directory"}`}
 	assert.Contains(t, exit.Advice(), "correct the path")
 }
+
+func TestExitErrorAdviceNamesFaultyDiskOrTLSSetting(t *testing.T) {
+	fatal := func(cause string) string { return `{"level":"fatal","msg":"failed","error":"` + cause + `"}` }
+	const loggedDiskError = `{"level":"warn","msg":"failed to purge","error":"input/output error"}` + "\n"
+	for output, want := range map[string]string{
+		fatal("input/output error"):                                                                    "disk and kernel log",
+		fatal("mkdir /data: read-only file system"):                                                    "mounted for writing",
+		fatal("disk quota exceeded"):                                                                   "disk quota",
+		fatal("remote error: tls: protocol version not supported"):                                     "--tls-max-version",
+		fatal("remote error: tls: handshake failure"):                                                  "peer certificate, and one of the members' --cipher-suites",
+		fatal("http2: TLSConfig.CipherSuites is missing an HTTP/2-required AES_128_GCM_SHA256 cipher"): "--cipher-suites",
+		fatal("invalid database"):                                                                      "docs/recovery.md",
+
+		fatal("remote error: tls: bad certificate"):         "host names and addresses",
+		loggedDiskError + fatal("couldn't find local name"): "name and initial cluster",
+	} {
+		assert.Contains(t, (&cluster.ExitError{Code: 1, Output: output}).Advice(), want, output)
+	}
+}

@@ -3,6 +3,7 @@ package join_test
 import (
 	"context"
 	"crypto/x509"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -53,6 +54,22 @@ func TestJoinNamesAllowedCommonNameIfPeersRejectCertificate(t *testing.T) {
 	s := c.NewServer("new", etcdtest.WithArgs(files.PeerFlags()...))
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnDisk(s))
 	assert.Contains(t, nextStep(t, err), "--peer-cert-allowed-cn")
+}
+
+// The certificates are correct, and have ECDSA keys.
+func TestJoinNamesTLSVersionOrCipherSuiteIfEtcdExitsOnIt(t *testing.T) {
+	t.Parallel()
+	kit.SkipUnlessAllVersions(t)
+	c := etcdtest.Start(t, 1, kit.AsProcess, etcdtest.WithTLS(), etcdtest.ForVoter(1, etcdtest.WithArgs("--tls-max-version=TLS1.2")))
+	for i, tc := range []struct{ flag, want string }{
+		{"--tls-min-version=TLS1.3", "--tls-min-version"},
+		{"--cipher-suites=TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256", "the members' --cipher-suites"},
+		{"--cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384", "named suites"}, // HTTP/2 needs another suite
+	} {
+		s := c.NewServer(fmt.Sprint("new-", i), etcdtest.WithArgs(tc.flag))
+		_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnDisk(s))
+		assert.Contains(t, nextStep(t, err), tc.want, tc.flag)
+	}
 }
 
 func TestJoinAdvisesAbortIfPeerURLIsOwnClientURL(t *testing.T) {
