@@ -42,3 +42,25 @@ func TestArchiveKeepsDataIfMountIsBelowMemberDirectory(t *testing.T) {
 	require.ErrorContains(t, d.Archive(t.Context()), wal+": ")
 	assert.Equal(t, cluster.DataMember, kind(t, d))
 }
+
+func TestFreeSpaceOfMissingDirectoriesIsThatOfTheirParent(t *testing.T) {
+	parent := t.TempDir()
+	for _, walDir := range []string{"", filepath.Join(parent, "wal")} {
+		data, log, err := DataDir{Dir: filepath.Join(parent, "new", "data"), WALDir: walDir}.FreeSpace(t.Context())
+		require.NoError(t, err)
+		assert.Positive(t, data)
+		assert.EqualValues(t, -1, log)
+	}
+}
+
+func TestFreeSpaceReportsSeparateDiskOfLog(t *testing.T) {
+	data, log, err := DataDir{Dir: t.TempDir(), WALDir: filepath.Join(tmpfs(t), "wal")}.FreeSpace(t.Context())
+	require.NoError(t, err)
+	assert.EqualValues(t, 64<<10, log)
+	assert.Greater(t, data, log)
+}
+
+func TestFreeSpaceFailsIfParentIsFile(t *testing.T) {
+	_, _, err := DataDir{Dir: filepath.Join(dirWithFiles(t, map[string][]byte{"file": nil}), "file", "data")}.FreeSpace(t.Context())
+	assert.ErrorIs(t, err, syscall.ENOTDIR)
+}
