@@ -2,9 +2,11 @@ package member
 
 import (
 	"context"
+	"errors"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hook"
 )
 
 // hostEvidence reads which member runs on this host, if the caller wants a running one removed as this host's.
@@ -31,4 +33,26 @@ func (r *reader) hostEvidence(ctx context.Context, c decide.Case) (h decide.Host
 		}
 	}
 	return h
+}
+
+// spaceReader is a [DataDir] that reports its free space, as manifest.DataDir does.
+type spaceReader interface {
+	FreeSpace(context.Context) (data, log int64, err error)
+}
+
+// diskSpace reads the free space of Config.DataDir; nil if its type or this system does not report it.
+func (r *reader) diskSpace(ctx context.Context) *decide.DiskSpace {
+	dir, can := r.config.DataDir.(spaceReader)
+	if !can {
+		return nil
+	}
+	space, err := hook.Call(ctx, func(ctx context.Context) (space decide.DiskSpace, err error) {
+		space.Data, space.Log, err = dir.FreeSpace(ctx)
+		return space, err
+	})
+	if errors.Is(err, errors.ErrUnsupported) || ctx.Err() != nil {
+		return nil
+	}
+	space.Err = err
+	return &space
 }

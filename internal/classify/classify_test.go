@@ -247,6 +247,13 @@ func TestAdviceReturnsHintForErrorText(t *testing.T) {
 	}
 }
 
+// A client needs no ClientTLS for a certificate from one of the system's CAs.
+func TestAdviceWithoutClientTLSNamesThatFieldUnlessCertificateHasExpired(t *testing.T) {
+	unset := " (" + ErrNoClientTLS.Error() + ")"
+	assert.Contains(t, AdviceOnNewServer("x509: certificate has expired or is not yet valid"+unset), "check the dates")
+	assert.Contains(t, AdviceOnNewServer("x509: certificate signed by unknown authority"+unset), "ClientConfig.ClientTLS")
+}
+
 func TestErrorsCombinedByEachAreFatalOnlyIfAllAreFatal(t *testing.T) {
 	refused, distrusted := errors.New("dial tcp 10.0.0.1:2379: connect: connection refused"), x509.UnknownAuthorityError{}
 	for name, tc := range map[string]struct {

@@ -1,0 +1,53 @@
+package ask
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
+	"github.com/etcdjoin/etcdjoin/internal/probe"
+)
+
+// UndecidedEndpoints reads the client's endpoints, and returns the result of [Cluster.Undecided] for them.
+func (a *Cluster) UndecidedEndpoints(ctx context.Context, own []string) string {
+	ctx, cancel := context.WithTimeout(ctx, min(a.Reach.EndpointTimeout, pace.Half(ctx)))
+	defer cancel()
+	reading, cancel := context.WithTimeout(ctx, pace.Half(ctx))
+	defer cancel()
+	endpoints, _ := a.Client.Endpoints(reading) // a custom client may know no endpoints
+	return a.Undecided(ctx, endpoints, own)
+}
+
+// FormerPort requests the member list at the former peer URLs of a moved member. A former address often drops
+// all packets, so the request leaves most of the caller's time to the Start hook.
+func (a *Cluster) FormerPort(ctx context.Context, former cluster.Target) (decide.FormerPort, cluster.List) {
+	limit := a.Reach.EndpointTimeout
+	if deadline, limited := ctx.Deadline(); limited {
+		limit = min(limit, time.Until(deadline)/4)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	ctx, connected := probe.TraceConnection(ctx)
+	list, err := a.Client.PeerMembers(ctx, former)
+	switch {
+	case err == nil:
+		return decide.MemberResponds, list
+	case connected() && !errors.As(err, new(*cluster.WrongServerError)):
+		return decide.OnlyAccepts, cluster.List{}
+	}
+	return decide.NoSignOfMember, cluster.List{}
+}
+
+// RunningOfData returns the result of [Cluster.Running] for the members that both the data and list have.
+func (a *Cluster) RunningOfData(ctx context.Context, data cluster.DataInfo, list cluster.List) []cluster.Member {
+	var shared []cluster.Seen
+	for _, saved := range data.Members {
+		if m, listed := Find(list, saved.ID); listed {
+			shared = append(shared, cluster.Seen{Member: m, Target: cluster.Target{Member: m, ClusterID: data.ClusterID}})
+		}
+	}
+	return a.Running(ctx, shared)
+}

@@ -1,0 +1,77 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// This file has the warnings about the joining host's disk space and the members' quota.
+
+// logBytes is the size of the two log files that etcd allocates. It starts with space for only one, and exits when that is full.
+const logBytes = 2 * 64_000_000
+
+// DiskSpace is the free space for the joining member, in bytes.
+type DiskSpace struct {
+	Data int64 // on the disk of the data directory
+	Log  int64 // on the disk of the write-ahead log; negative if the log shares the disk of the data
+	Err  error // why the free space is unreadable; nil if it was read
+}
+
+// NeedsDiskSpace reports whether the rules need Case.DiskSpace: a new member is about to start on this host.
+func NeedsDiskSpace(c Case) bool {
+	own, _ := c.Own()
+	_, dataIsListed := c.Snapshot.ByID(c.Data.MemberID)
+	keepsData := dataIsListed && c.HasDataOf(c.Data.MemberID) && c.Data.MemberID != c.Old
+	keepsRunning := own.Liveness == cluster.Alive && own.ID != c.Old
+	hasBegun := c.Effect != NothingSent || c.Started() != 0
+	return c.Only == 0 && !keepsData && !keepsRunning && !hasBegun
+}
+
+// DiskSpaceWarnings returns a warning for each disk that is too small for a new member. The join continues,
+// because a hook may still free or mount a disk.
+func DiskSpaceWarnings(c Case) (lines []string) {
+	require := func(disk string, free, needs int64) {
+		if free < needs {
+			lines = append(lines, fmt.Sprintf("the disk of the %s has %s free, and the new member needs at least %s: "+
+				"free disk space; archived data stays on that disk until you delete it", disk, reason.Size(free), reason.Size(needs)))
+		}
+	}
+	leader, _ := c.Snapshot.ByID(c.Snapshot.Leader)
+	switch space := c.DiskSpace; {
+	case space == nil:
+	case space.Err != nil:
+		return []string{fmt.Sprintf("cannot check the free disk space for the new member: %v", space.Err)}
+	case space.Log < 0:
+		require("data directory", space.Data, leader.Status.DBSize+logBytes)
+	default:
+		require("data directory", space.Data, leader.Status.DBSize)
+		require("write-ahead log", space.Log, logBytes)
+	}
+	return lines
+}
+
+// CatchUpWarnings returns the warning for a voter's NOSPACE alarm after the start of the joining server, or nil. The
+// join can cause that alarm: while the leader sends a snapshot, it reuses only the pages that were free before, so
+// writes make its database grow. Steps would repeat the warning, so they give it only through [Warnings].
+func CatchUpWarnings(c Case) []string {
+	isOtherVoter := func(id cluster.ID) bool {
+		m, listed := c.Snapshot.ByID(id)
+		return listed && m.Voting() && id != c.Started()
+	}
+	if c.Mode != Blocking || c.Started() == 0 || !slices.ContainsFunc(c.Snapshot.OutOfSpace(), isOtherVoter) {
+		return nil
+	}
+	return noSpaceWarnings(c)
+}
+
+// noSpaceWarnings returns the warning for a NOSPACE alarm, or nil.
+func noSpaceWarnings(c Case) []string {
+	alarmed := c.Snapshot.NoSpace()
+	if alarmed == "" {
+		return nil
+	}
+	return []string{alarmed + " has the NOSPACE alarm: etcd rejects writes until you free space and disarm it"}
+}

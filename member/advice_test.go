@@ -1,0 +1,262 @@
+package member_test
+
+import (
+	"context"
+	"crypto/sha1"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/internal/resolver"
+	"github.com/etcdjoin/etcdjoin/internal/tests/hints"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// hintOf returns the hint of a failed call.
+func hintOf(t *testing.T, err error) string {
+	t.Helper()
+	var failed *member.JoinError
+	require.ErrorAs(t, err, &failed)
+	require.NoError(t, hints.Check(err))
+	t.Log(err)
+	return failed.Hint
+}
+
+// joinWithin joins the host at newPeerURL with a deadline.
+func joinWithin(t *testing.T, fake *clustertest.Cluster, limit time.Duration, change ...func(*member.Config)) error {
+	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	defer cancel()
+	_, err := joinerAt(t, fake, "new", newPeerURL, change...).Join(ctx, newPeerURL)
+	return err
+}
+
+// stepsUntilEnd runs Steps for the host at newPeerURL until one fails or the join is complete.
+func stepsUntilEnd(t *testing.T, joiner *learner.LearnerJoiner) (err error) {
+	var did member.StepResult
+	for range 1000 {
+		did, err = joiner.Step(t.Context(), newPeerURL, did.Memory)
+		if err != nil || did.Did == member.DoDone {
+			return err
+		}
+		time.Sleep(did.After)
+	}
+	require.FailNow(t, "the Steps do not end", did.Why)
+	return nil
+}
+
+func startFailsWith(exit *cluster.ExitError) func(*member.Config) {
+	return func(c *member.Config) { c.Start = func(context.Context, member.StartSpec) error { return exit } }
+}
+
+// loseQuorumAfter kills the followers of a cluster of three.
+func loseQuorumAfter(fake *clustertest.Cluster, d time.Duration) {
+	time.AfterFunc(d, func() {
+		fake.Kill(2)
+		fake.Kill(3)
+	})
+}
+
+const bringVotersBack = "bring the missing voters back"
+
+// adviserCases has a failure for each adviser in which its symptom is present, but the earlier hint names the cause.
+var adviserCases = map[string]struct {
+	fail func(*testing.T, *clustertest.Cluster) error
+	want string // the start of the hint, as a regular expression
+	omit string // a hint that cannot help; "" if the adviser may append its guess
+}{
+	"Memory: another cluster's server has the peer URL": {func(t *testing.T, fake *clustertest.Cluster) error {
+		return stepsUntilEnd(t, joinerAt(t, fake, "new", newPeerURL, unsetDataDir, func(c *member.Config) {
+			c.Exited = nil
+			c.Start = func(context.Context, member.StartSpec) error {
+				fake.Stranger(newPeerURL)
+				return nil
+			}
+		}))
+	}, "[^;]*--initial-cluster-state", "discard the Memory"},
+
+	"Unstarted: the quorum is lost while another program starts etcd": {func(t *testing.T, fake *clustertest.Cluster) error {
+		loseQuorumAfter(fake, 5*time.Second)
+		return joinWithin(t, fake, 30*time.Second, func(c *member.Config) { c.Start, c.Stop, c.Exited = nil, nil, nil })
+	}, bringVotersBack, "Config.Start"},
+
+	"PeerPorts: the caller is outside the members' network, and the new host lacks etcd": {func(t *testing.T, fake *clustertest.Cluster) error {
+		fake.Deny(clustertest.OpRead, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED})
+		return joinWithin(t, fake, time.Minute, startFailsWith(&cluster.ExitError{Code: 127}))
+	}, "[^;]*etcd log", ""},
+
+	"OldData: etcd exits on a full disk, and its script returns 0": {func(t *testing.T, fake *clustertest.Cluster) error {
+		return joinWithin(t, fake, time.Minute, unsetDataDir, func(c *member.Config) {
+			c.Start = func(context.Context, member.StartSpec) error { return nil }
+			c.Exited = func(context.Context) *cluster.ExitError { return &cluster.ExitError{Output: "no space left on device"} }
+		})
+	}, "free disk space", "removed member"},
+
+	"HiddenData: other voters are down": {func(t *testing.T, fake *clustertest.Cluster) error {
+		loseQuorumAfter(fake, 0)
+		time.Sleep(time.Minute)
+		return joinWithin(t, fake, 20*time.Second, func(c *member.Config) { c.DataDir = hiddenData{} })
+	}, bringVotersBack, ""},
+
+	"ClientPort: a proxy serves both ports of the learner, and the quorum is lost": {func(t *testing.T, fake *clustertest.Cluster) error {
+		id := addStandby(t, fake, "new", newPeerURL)
+		fake.SetClientURLs(id, newPeerURL)
+		loseQuorumAfter(fake, 0)
+		time.Sleep(time.Minute)
+		return joinWithin(t, fake, 20*time.Second)
+	}, bringVotersBack, ""},
+
+	"Token: the new voter rejects the token, and the quorum is lost": {func(t *testing.T, fake *clustertest.Cluster) error {
+		fake.FaultAll(clustertest.OpList, clustertest.Fault{At: 4, Before: classify.ErrRejectsNewToken})
+		loseQuorumAfter(fake, 10*time.Second)
+		return joinWithin(t, fake, 30*time.Second)
+	}, bringVotersBack, "restart its etcd"},
+
+	"OwnVoter: another voter is down too": {func(t *testing.T, fake *clustertest.Cluster) error {
+		loseQuorumAfter(fake, 0)
+		time.Sleep(time.Minute)
+		_, err := joinerAt(t, fake, "m3", hostURL(3), unsetDataDir).Join(t.Context(), hostURL(3))
+		return err
+	}, bringVotersBack, ""},
+
+	"Defragmentation: the only voter is down": {func(t *testing.T, _ *clustertest.Cluster) error {
+		fake := clusterOf(1)
+		time.AfterFunc(10*time.Second, func() { fake.Kill(1) })
+		return joinWithin(t, fake, 30*time.Second, slowSnapshot(fake))
+	}, ".*start those that are down", "defragment"},
+
+	"OwnEndpoint: an endpoint on another host belongs to another cluster": {func(t *testing.T, fake *clustertest.Cluster) error {
+		fake.Stranger(hostURL(8))
+		fake.OwnEndpoints("http://10.0.0.1:2379", "http://10.0.0.8:2379")
+		return joinWithin(t, fake, time.Minute)
+	}, "[^;]*endpoints", "this member's host"},
+
+	"OwnAddress: a firewall hides the learner from a caller on another host": {func(t *testing.T, fake *clustertest.Cluster) error {
+		countAsHostNetwork(t)
+		fake.Hide(4, true)
+		return joinWithin(t, fake, time.Hour, func(c *member.Config) { c.StallTimeout = 30 * time.Second })
+	}, "let this host reach its peer port.*NAT", ""},
+
+	"CatchUp: the server restarts during each snapshot": {func(t *testing.T, fake *clustertest.Cluster) error {
+		for i := range time.Duration(3) {
+			time.AfterFunc((i+1)*5*time.Second, func() {
+				fake.Kill(4)
+				fake.Restart(4)
+			})
+		}
+		return joinWithin(t, fake, 20*time.Second, slowSnapshot(fake), func(c *member.Config) { c.MetricsURL = "http://10.0.0.9:2381" })
+	}, "find out what restarts the server", "write load"},
+
+	"Deadline: a firewall hides the learner": {func(t *testing.T, fake *clustertest.Cluster) error {
+		fake.Hide(4, true)
+		return joinWithin(t, fake, 20*time.Second)
+	}, "let this host reach its peer port", "more time"},
+
+	"Supervisor: the start nears its timeout, because the other voters are down": {func(t *testing.T, fake *clustertest.Cluster) error {
+		for id := range cluster.ID(3) {
+			fake.Kill(id + 1)
+		}
+		_, err := joinerAt(t, fake, "m3", hostURL(3), exitedWarnsOfTimeout).Join(t.Context(), hostURL(3))
+		return err
+	}, "[^;]*(start those that are down|" + bringVotersBack + ").*raise the start timeout", ""},
+
+	"Interruption: the deadline ends the wait for the quorum before the promotion": {func(t *testing.T, fake *clustertest.Cluster) error {
+		fake.Timing.CatchUp = time.Minute
+		loseQuorumAfter(fake, 5*time.Second)
+		return joinWithin(t, fake, 20*time.Second)
+	}, bringVotersBack, "call again"},
+}
+
+func TestAdviserKeepsEarlierHintThatNamesCause(t *testing.T) {
+	for name, tc := range adviserCases {
+		t.Run(name, func(t *testing.T) {
+			withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+				hint := hintOf(t, tc.fail(t, fake))
+				assert.Regexp(t, "^"+tc.want, hint)
+				if tc.omit != "" {
+					assert.NotContains(t, hint, tc.omit)
+				}
+			})
+		})
+	}
+}
+
+// countAsHostNetwork lets the in-memory cluster count as a client on this host's network, like that of etcdjoin.Dial.
+func countAsHostNetwork(t *testing.T) {
+	of := resolver.Of
+	t.Cleanup(func() { resolver.Of = of })
+	resolver.Of = func(any) resolver.Lookup {
+		return func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
+	}
+}
+
+func exitedWarnsOfTimeout(c *member.Config) {
+	c.Exited = func(ctx context.Context) *cluster.ExitError {
+		hostfile.Warn(ctx, reason.Advise(errors.New("the start takes long"), "raise the start timeout"))
+		return nil
+	}
+}
+
+func TestJoinWithSlowBootKeepsAdviceOfExitedHook(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		fake.Timing.Boot = time.Hour
+		assert.Contains(t, hintOf(t, joinWithin(t, fake, 5*time.Second, exitedWarnsOfTimeout)), "raise the start timeout")
+	})
+}
+
+// failEndpoints makes each request to the endpoints fail with err.
+func failEndpoints(fake *clustertest.Cluster, err error) {
+	for _, op := range []clustertest.Op{clustertest.OpList, clustertest.OpListAt} {
+		fake.Deny(op, err)
+	}
+}
+
+func TestJoinWithoutDataDirWhileHostsAreOffNamesRouteAndDataDir(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		failEndpoints(fake, errors.New("dial tcp 10.0.0.1:2379: connect: no route to host"))
+		assert.Regexp(t, "^check that its host is up.*power cut needs Config.DataDir", hintOf(t, joinWithin(t, fake, 5*time.Second, unsetDataDir)))
+	})
+}
+
+func TestRestartWithEndpointThatNeedsTLSAlsoAdvisesHTTPS(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		fake.Kill(3)
+		failEndpoints(fake, classify.ErrNeedsTLS)
+		_, err := joinerAt(t, fake, "m3", hostURL(3)).Join(ctx, hostURL(3))
+		assert.Regexp(t, "start those that are down.*use an https URL", hintOf(t, err))
+	})
+}
+
+// etcd derives the ID of a member from its peer URLs and the clock of the voter that adds it.
+func TestStepWithoutMemoryNamesClocksOnlyIfAgeComesFromMemberID(t *testing.T) {
+	for skew, namesClocks := range map[time.Duration]bool{20 * time.Minute: true, 0: false} {
+		withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			sum := sha1.Sum(fmt.Append(nil, newPeerURL, fmt.Sprint(time.Now().Add(-skew).Unix())))
+			fake.AddRaw(cluster.Member{ID: cluster.ID(binary.BigEndian.Uint64(sum[:])), PeerURLs: []string{newPeerURL}, Learner: true})
+			joiner := joinerAt(t, fake, "new", newPeerURL, func(c *member.Config) {
+				c.Start = func(context.Context, member.StartSpec) error { return nil }
+			})
+			var did member.StepResult
+			for !errors.Is(did.Why, member.ErrStalled) {
+				time.Sleep(did.After)
+				var err error
+				did, err = joiner.Step(ctx, newPeerURL, member.Memory{})
+				require.NoError(t, err)
+			}
+			assert.Equal(t, namesClocks, strings.Contains(reason.Hint(did.Why), "clocks"), "skew %s: %v", skew, did.Why)
+		})
+	}
+}

@@ -1,0 +1,128 @@
+package member_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// growingSnapshot is a data directory that receives 1 MiB of a snapshot per second.
+type growingSnapshot struct {
+	member.DataDir
+	since time.Time
+}
+
+func (d growingSnapshot) SnapshotBytes(context.Context) (int64, error) {
+	return int64(time.Since(d.since).Seconds() * (1 << 20)), nil
+}
+
+// slowSnapshot lets the joining member receive a snapshot for hours.
+func slowSnapshot(fake *clustertest.Cluster) func(*member.Config) {
+	fake.SnapshotJoin(true)
+	fake.Put(100_000)
+	return func(c *member.Config) {
+		start := c.Start
+		c.DataDir = growingSnapshot{c.DataDir, time.Now()}
+		c.Start = func(ctx context.Context, spec member.StartSpec) error {
+			defer fake.ReceiveRate(spec.MemberID, 10)
+			return start(ctx, spec)
+		}
+	}
+}
+
+func TestJoinNamesDefragmentationIfOnlyVoterHangsDuringSnapshot(t *testing.T) {
+	for release, blocked := range map[string][]clustertest.Op{
+		"3.5": {clustertest.OpList, clustertest.OpStatus, clustertest.OpRead, clustertest.OpListAt},
+		"3.7": {clustertest.OpList, clustertest.OpStatus, clustertest.OpRead},
+	} {
+		for name, join := range map[string]func(*testing.T, *learner.LearnerJoiner) error{
+			"Steps": stepsUntilEnd,
+			"Join": func(t *testing.T, joiner *learner.LearnerJoiner) error {
+				_, err := joiner.Join(t.Context(), newPeerURL)
+				return err
+			},
+		} {
+			t.Run(release+" "+name, func(t *testing.T) {
+				withVoters(t, 1, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+					time.AfterFunc(10*time.Second, func() {
+						for _, op := range blocked {
+							fake.FaultAll(op, clustertest.Fault{Hang: true})
+						}
+					})
+					hint := hintOf(t, join(t, joinerAt(t, fake, "new", newPeerURL, slowSnapshot(fake))))
+					assert.Contains(t, hint, "defragment")
+					assert.NotContains(t, hint, bringVotersBack)
+				})
+			})
+		}
+	}
+}
+
+// The former leader still responds, and still sends its snapshot.
+func TestJoinThatLosesFollowersDuringSnapshotAdvisesOnMissingVoters(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		loseQuorumAfter(fake, 10*time.Second)
+		hint := hintOf(t, joinWithin(t, fake, 30*time.Second, slowSnapshot(fake)))
+		assert.Contains(t, hint, bringVotersBack)
+		assert.NotContains(t, hint, "defragment")
+	})
+}
+
+func TestJoinWarnsOfNoSpaceAlarmAtMostOncePerChange(t *testing.T) {
+	for name, tc := range map[string]struct {
+		raisedAfter time.Duration
+		steps       bool
+		warnings    int
+	}{
+		"Join, new alarm":  {10 * time.Second, false, 1},
+		"Join, old alarm":  {0, false, 1},
+		"Steps, new alarm": {10 * time.Second, true, 1},
+		"Steps, old alarm": {0, true, 2}, // at the add and at the promotion
+	} {
+		t.Run(name, func(t *testing.T) {
+			withVoters(t, 1, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+				fake.Timing.CatchUp = 20 * time.Second
+				time.AfterFunc(tc.raisedAfter, func() { fake.SetAlarm(1, "NOSPACE") })
+				synctest.Wait()
+				var warnings []string
+				if tc.steps {
+					require.NoError(t, stepsUntilEnd(t, joinerAt(t, fake, "new", newPeerURL, collectWarnings(&warnings))))
+				} else {
+					require.NoError(t, joinWithin(t, fake, time.Minute, collectWarnings(&warnings)))
+				}
+				assert.Equal(t, tc.warnings, strings.Count(fmt.Sprint(warnings), "NOSPACE"), warnings)
+			})
+		})
+	}
+}
+
+func TestJoinWarnsOfNoSpaceAlarmWhileSnapshotIsInTransit(t *testing.T) {
+	withVoters(t, 1, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		time.AfterFunc(5*time.Second, func() { fake.SetAlarm(1, "NOSPACE") })
+		var warnings []string
+		require.ErrorIs(t, joinWithin(t, fake, 20*time.Second, slowSnapshot(fake), collectWarnings(&warnings)), context.DeadlineExceeded)
+		assert.Contains(t, fmt.Sprint(warnings), "NOSPACE")
+	})
+}
+
+func TestJoinOfIdleClusterNearQuotaGivesNoWarning(t *testing.T) {
+	withVoters(t, 1, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		fake.SetDatabase(2 << 30 / 100 * 91)
+		fake.SnapshotJoin(true)
+		fake.Put(20_000)
+		fake.Timing.CatchUp = 10 * time.Second
+		var warnings []string
+		require.NoError(t, joinWithin(t, fake, time.Hour, collectWarnings(&warnings), func(c *member.Config) { c.MetricsURL = "http://10.0.0.9:2381" }))
+		assert.Empty(t, warnings)
+	})
+}
