@@ -84,23 +84,11 @@ func TestLearnerThatOnlyTheLeaderTrustsIsNotPromoted(t *testing.T) {
 }
 
 func TestJoinWarnsOfSlowDiskInQuietCluster(t *testing.T) {
-	if _, err := exec.LookPath("strace"); err != nil {
-		t.Skip("needs strace to delay fdatasync")
-	}
 	c := start(t, 1, kit.LongElectionTimeout)
 	s := c.NewServer("new")
 	var warned warnings
-	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, warned.record, func(config *member.Config) {
-		config.ReadWithin = 0
-		config.Start = func(_ context.Context, spec member.StartSpec) error {
-			cmd := exec.CommandContext(t.Context(), "strace", "-D", "-f", "--seccomp-bpf", "-o", os.DevNull, "-e", "trace=fdatasync", "-e", "inject=fdatasync:delay_exit=600000",
-				etcdtest.Binary(t, release), "--name=new", "--election-timeout=5000", "--data-dir="+s.Dir,
-				"--listen-peer-urls="+s.PeerURL, "--initial-advertise-peer-urls="+s.PeerURL, "--listen-client-urls="+s.ClientURL,
-				"--advertise-client-urls="+s.ClientURL, "--initial-cluster-state=existing", "--initial-cluster="+spec.InitialCluster)
-			t.Cleanup(func() { _ = cmd.Wait() })
-			return cmd.Start()
-		}
-	})
+	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, warned.record, kit.WithDiskFault(t, s, kit.SlowDisk(600*time.Millisecond)),
+		func(config *member.Config) { config.ReadWithin = 0 })
 	require.NoError(t, err)
 	assert.Contains(t, warned.String(), "disk may be slow")
 }
