@@ -256,7 +256,7 @@ func TestStepWithoutMemoryNamesClocksOnlyIfAgeComesFromMemberID(t *testing.T) {
 				did, err = joiner.Step(ctx, newPeerURL, member.Memory{})
 				require.NoError(t, err)
 			}
-			assert.Equal(t, namesClocks, strings.Contains(reason.Hint(did.Why), "clocks"), "skew %s: %v", skew, did.Why)
+			assert.Equal(t, namesClocks, strings.Contains(did.Why.Error(), "clocks"), "skew %s: %v", skew, did.Why)
 		})
 	}
 }
