@@ -60,6 +60,13 @@ func TestFreeSpaceReportsSeparateDiskOfLog(t *testing.T) {
 	assert.Greater(t, data, log)
 }
 
+func TestFreeSpaceFailsOnReadOnlyDisk(t *testing.T) {
+	disk := tmpfs(t)
+	require.NoError(t, syscall.Mount("", disk, "", syscall.MS_REMOUNT|syscall.MS_RDONLY, ""))
+	_, _, err := DataDir{Dir: filepath.Join(disk, "data")}.FreeSpace(t.Context())
+	assert.ErrorIs(t, err, syscall.EROFS)
+}
+
 func TestFreeSpaceFailsIfParentIsFile(t *testing.T) {
 	_, _, err := DataDir{Dir: filepath.Join(dirWithFiles(t, map[string][]byte{"file": nil}), "file", "data")}.FreeSpace(t.Context())
 	assert.ErrorIs(t, err, syscall.ENOTDIR)

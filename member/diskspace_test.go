@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -53,13 +54,15 @@ func TestPlanAndJoinWarnBeforeAddOnlyIfDiskIsTooSmall(t *testing.T) {
 		database int64
 		want     string // "" for no warning
 	}{
-		"room for one log file":         {almostFullDisk, 0, "data directory has 70.0 MiB free"},
-		"room for both log files":       {sizedDisk{data: 130 * mib, log: -1}, 0, ""},
-		"no room for the database":      {sizedDisk{data: 200 * mib, log: -1}, 100 * mib, "data directory has 200.0 MiB free"},
-		"the log has its own disk":      {sizedDisk{data: 110 * mib, log: 130 * mib}, 100 * mib, ""},
-		"the disk of the log is full":   {sizedDisk{data: 200 * mib, log: 0}, 0, "write-ahead log has 0 B free"},
-		"the free space is unreadable":  {sizedDisk{err: assert.AnError}, 0, "cannot check the free disk space"},
-		"the system lacks that feature": {sizedDisk{err: errors.ErrUnsupported}, 0, ""},
+		"room for one log file":           {almostFullDisk, 0, "data directory has 70.0 MiB free"},
+		"no room for new writes":          {sizedDisk{data: 124 * mib, log: -1}, 0, "data directory has 124.0 MiB free"},
+		"room for the log and new writes": {sizedDisk{data: 160 * mib, log: -1}, 0, ""},
+		"the disk is read-only":           {sizedDisk{err: syscall.EROFS}, 0, "mount that disk for writing"},
+		"no room for the database":        {sizedDisk{data: 200 * mib, log: -1}, 100 * mib, "data directory has 200.0 MiB free"},
+		"the log has its own disk":        {sizedDisk{data: 140 * mib, log: 130 * mib}, 100 * mib, ""},
+		"the disk of the log is full":     {sizedDisk{data: 200 * mib, log: 0}, 0, "write-ahead log has 0 B free"},
+		"the free space is unreadable":    {sizedDisk{err: assert.AnError}, 0, "cannot check the free disk space"},
+		"the system lacks that feature":   {sizedDisk{err: errors.ErrUnsupported}, 0, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withVoters(t, 2, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
@@ -78,13 +81,19 @@ func TestPlanAndJoinWarnBeforeAddOnlyIfDiskIsTooSmall(t *testing.T) {
 	}
 }
 
-func TestReplaceInPlaceOnAlmostFullDiskWarnsOfArchiveBeforeRemoval(t *testing.T) {
+func TestReplaceInPlaceOnAlmostFullDiskWarnsOfArchiveBeforeMayRemove(t *testing.T) {
 	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
 		var warnings []string
-		rejoin := func(c *member.Config) { c.Rejoin = true }
+		rejoin := func(c *member.Config) {
+			c.Rejoin = true
+			c.MayRemove = func(context.Context, cluster.Member) error {
+				assert.Regexp(t, "70.0 MiB free.*archived data", warnings)
+				return nil
+			}
+		}
 		_, err := joinerAt(t, fake, "m3", hostURL(3), rejoin, almostFullDisk.configure, collectWarningsBeforeChange(fake, &warnings)).Replace(ctx, 3, hostURL(3))
 		require.NoError(t, err)
-		assert.Regexp(t, "70.0 MiB free.*archived data", warnings)
+		assert.Equal(t, 1, strings.Count(fmt.Sprint(warnings), "MiB free"), warnings)
 	})
 }
 

@@ -82,6 +82,26 @@ func TestUpdateAddressWithoutEndpointRefusesCopyIfOriginalRunsWithMajority(t *te
 	})
 }
 
+// oldCopy is a copy of a disk from before the third member was added.
+type oldCopy struct{ recordedData }
+
+func (d oldCopy) Inspect(ctx context.Context) (cluster.DataInfo, error) {
+	data, err := d.recordedData.Inspect(ctx)
+	data.Members = data.Members[:2]
+	return data, err
+}
+
+func TestUpdateAddressWithoutEndpointRefusesOldCopyIfOriginalHasMajorityWithNewerMember(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		h := newMovedHost(fake)
+		h.data = oldCopy{recordedData{DataDir: fake.Host(newPeerURL)}}
+		h.kill(2)
+		_, err := h.joiner(t).Join(ctx, newPeerURL)
+		require.ErrorIs(t, err, member.ErrAddress)
+		assert.False(t, h.started)
+	})
+}
+
 // acceptingPort accepts each connection to a peer port, and never responds.
 type acceptingPort struct{ cluster.Client }
 

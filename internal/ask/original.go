@@ -41,13 +41,11 @@ func (a *Cluster) FormerPort(ctx context.Context, former cluster.Target) (decide
 	return decide.NoSignOfMember, cluster.List{}
 }
 
-// RunningOfData returns the result of [Cluster.Running] for the members that both the data and list have.
-func (a *Cluster) RunningOfData(ctx context.Context, data cluster.DataInfo, list cluster.List) []cluster.Member {
-	var shared []cluster.Seen
-	for _, saved := range data.Members {
-		if m, listed := Find(list, saved.ID); listed {
-			shared = append(shared, cluster.Seen{Member: m, Target: cluster.Target{Member: m, ClusterID: data.ClusterID}})
-		}
+// RunningOf returns the result of [Cluster.Running] for the members of a list.
+func (a *Cluster) RunningOf(ctx context.Context, clusterID cluster.ID, members []cluster.Member) []cluster.Member {
+	var listed []cluster.Seen
+	for _, m := range members {
+		listed = append(listed, cluster.Seen{Member: m, Target: cluster.Target{Member: m, ClusterID: clusterID}})
 	}
-	return a.Running(ctx, shared)
+	return a.Running(ctx, listed)
 }

@@ -20,7 +20,8 @@ type Original struct {
 
 	// These are zero unless Port is MemberResponds.
 	History cluster.DataHistory // of this host's data, read after the response
-	Running []cluster.Member    // the responding members that both the data and that server list
+	Listed  []cluster.Member    // the member list of that server, which is newer than that of an old copy
+	Running []cluster.Member    // the members in Listed that respond
 }
 
 // FormerPort is the state of the peer port that a moved member had before.
@@ -57,13 +58,17 @@ func ConfirmMovedStart(c Case, act Act) Act {
 			"otherwise do not start this copy of its data")))
 }
 
-// originalHasMajority reports whether the member runs on other data, with a majority of the voters in this host's data.
+// originalHasMajority reports whether the member runs on other data, with a majority of the voters that it lists.
 func originalHasMajority(c Case) bool {
 	o := c.Original
 	usesOtherData := len(o.History.Members) > 0 && !o.History.Locked // without a history, the lock is unknown
 	stillRuns := slices.ContainsFunc(o.Running, func(m cluster.Member) bool { return m.ID == c.Data.MemberID })
-	mayBeTwin := len(o.Running) == 1 // a cluster that was founded again at that address has the founder's IDs
-	return usesOtherData && stillRuns && !mayBeTwin && 2*countVoters(o.Running) > countVoters(c.Data.Members)
+	// A cluster that was founded again at that address has the founder's IDs, but none of the other members.
+	sharesOtherMember := slices.ContainsFunc(o.Listed, func(m cluster.Member) bool {
+		inData := slices.ContainsFunc(c.Data.Members, func(saved cluster.Member) bool { return saved.ID == m.ID })
+		return inData && m.ID != c.Data.MemberID
+	})
+	return usesOtherData && stillRuns && sharesOtherMember && 2*countVoters(o.Running) > countVoters(o.Listed)
 }
 
 func countVoters(members []cluster.Member) (n int) {

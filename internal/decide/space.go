@@ -1,8 +1,10 @@
 package decide
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
@@ -13,11 +15,14 @@ import (
 // logBytes is the size of the two log files that etcd allocates. It starts with space for only one, and exits when that is full.
 const logBytes = 2 * 64_000_000
 
+// growthBytes is the space in which the database can grow. etcd extends that file in steps of 16 MiB.
+const growthBytes = 32 << 20
+
 // DiskSpace is the free space for the joining member, in bytes.
 type DiskSpace struct {
 	Data int64 // on the disk of the data directory
 	Log  int64 // on the disk of the write-ahead log; negative if the log shares the disk of the data
-	Err  error // why the free space is unreadable; nil if it was read
+	Err  error // why the free space is unreadable or unusable; nil if it was read
 }
 
 // NeedsDiskSpace reports whether the rules need Case.DiskSpace: a new member is about to start on this host.
@@ -30,7 +35,7 @@ func NeedsDiskSpace(c Case) bool {
 	return c.Only == 0 && !keepsData && !keepsRunning && !hasBegun
 }
 
-// DiskSpaceWarnings returns a warning for each disk that is too small for a new member. The join continues,
+// DiskSpaceWarnings returns a warning for each disk that is read-only or too small for a new member. The join continues,
 // because a hook may still free or mount a disk.
 func DiskSpaceWarnings(c Case) (lines []string) {
 	require := func(disk string, free, needs int64) {
@@ -40,14 +45,17 @@ func DiskSpaceWarnings(c Case) (lines []string) {
 		}
 	}
 	leader, _ := c.Snapshot.ByID(c.Snapshot.Leader)
+	database := leader.Status.DBSize + growthBytes
 	switch space := c.DiskSpace; {
 	case space == nil:
+	case errors.Is(space.Err, syscall.EROFS):
+		return []string{fmt.Sprintf("the new member cannot write its data (%v): mount that disk for writing", space.Err)}
 	case space.Err != nil:
 		return []string{fmt.Sprintf("cannot check the free disk space for the new member: %v", space.Err)}
 	case space.Log < 0:
-		require("data directory", space.Data, leader.Status.DBSize+logBytes)
+		require("data directory", space.Data, database+logBytes)
 	default:
-		require("data directory", space.Data, leader.Status.DBSize)
+		require("data directory", space.Data, database)
 		require("write-ahead log", space.Log, logBytes)
 	}
 	return lines
