@@ -3,6 +3,7 @@ package member_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -59,6 +60,37 @@ func TestLeaveReportsAlarmThatItCannotDisarmWithoutClientPort(t *testing.T) {
 		require.NoError(t, member.Leave(ctx, fake, 3, member.Config{Observe: events.observe}))
 		assert.Contains(t, events.warnings(), "until you disarm it")
 	})
+}
+
+func TestReplaceInPlaceIsRefusedOnlyIfOldMemberHasOnlyReachableClientPort(t *testing.T) {
+	const balancer = "http://127.0.0.1:6379"
+	for name, tc := range map[string]struct {
+		set     func(*clustertest.Cluster)
+		refused bool
+	}{
+		"own loopback URL":       {func(*clustertest.Cluster) {}, true},
+		"another voter's host":   {func(fake *clustertest.Cluster) { fake.Route(loopbackClientURL, 2) }, false},
+		"a voter is also public": {func(fake *clustertest.Cluster) { fake.SetClientURLs(2, "http://10.0.0.2:2379") }, false},
+		"a balancer on this host": {func(fake *clustertest.Cluster) {
+			fake.OwnEndpoints(balancer)
+			fake.Route(balancer, 3)
+			time.AfterFunc(2*time.Second, func() { fake.Route(balancer, 2) })
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+				advertiseLoopback(fake, 3)
+				tc.set(fake)
+				_, err := joinerAt(t, fake, "m3", peerURL(3), func(c *member.Config) { c.Rejoin = true }).Replace(ctx, 3, peerURL(3))
+				assert.Equal(t, tc.refused, isListed(fake, 3))
+				if tc.refused {
+					assert.Regexp(t, "Cluster not changed. Next: replace it from another voter's host", err)
+				} else {
+					assert.NoError(t, err)
+				}
+			})
+		})
+	}
 }
 
 // slowElection drops the requests that need a leader, from the removal of the leader to the next election.
@@ -167,8 +199,13 @@ func TestMoveLeaderIsRefusedOnlyIfAllClientURLsOfLeaderLeadToAnotherMember(t *te
 					require.NoError(t, err)
 					return
 				}
-				assert.ErrorIs(t, err, cluster.ErrWrongServer)
-				assert.Regexp(t, "Next: .*on the leader's host", err)
+				if strings.Contains(name, "balancer") {
+					assert.True(t, member.Retryable(err), err)
+					assert.Regexp(t, "Next: .*with a new client", err)
+				} else {
+					assert.ErrorIs(t, err, cluster.ErrWrongServer)
+					assert.Regexp(t, "Next: .*on the leader's host", err)
+				}
 				assert.Less(t, time.Since(began), tc.refusedAfter)
 			})
 		})

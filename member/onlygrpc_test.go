@@ -214,7 +214,7 @@ func TestPromoterKeepsLearnerThatRespondsSometimesIfClientPortsServeOnlyGRPC(t *
 	withOnlyGRPC(t, "3.7", "3.7.5", func(t *testing.T, fake *clustertest.Cluster) {
 		id := addCaughtUpLearner(t, fake)
 		runEvictor(t, fake)
-		for range 20 {
+		for range 60 { // the Promoter's pauses are random
 			fake.Hide(id, true)
 			time.Sleep(20 * time.Second)
 			fake.Hide(id, false)
