@@ -20,16 +20,19 @@ import (
 var recordAs = flag.String("record", "", "write the command's interface to testdata/compat, as that of this `version`")
 
 // Each file in testdata/compat was written by the version it is named after and is never updated.
+// A version has no file if an earlier version's is byte-identical: 71b2c256, for example, has that of f5f81994.
 func TestCommandKeepsSubcommandsFlagsExitCodesAndJSONKeys(t *testing.T) {
 	lines := slices.Compact(slices.Sorted(slices.Values(append(describeFlags(), describeRuns(t)...))))
-	if *recordAs != "" {
-		path := filepath.Join("testdata", "compat", *recordAs+".txt")
-		require.NoFileExists(t, path, "recorded files must not change")
-		require.NoError(t, os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o644))
-	}
 	paths, err := filepath.Glob("testdata/compat/*.txt")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
+	current := strings.Join(lines, "\n") + "\n"
+	isCurrent := func(path string) bool { return readFile(t, path) == current }
+	if *recordAs != "" && !slices.ContainsFunc(paths, isCurrent) {
+		path := filepath.Join("testdata", "compat", *recordAs+".txt")
+		require.NoFileExists(t, path, "recorded files must not change")
+		require.NoError(t, os.WriteFile(path, []byte(current), 0o644))
+	}
 	for _, path := range paths {
 		for line := range strings.Lines(readFile(t, path)) {
 			assert.True(t, slices.Contains(lines, strings.TrimSpace(line)), "%s: removed or changed: %s", path, line)
