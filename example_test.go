@@ -52,6 +52,36 @@ func ExampleJoin() {
 	// Output: 3 voters, of which 1 may fail
 }
 
+// The cluster is down during the first call, and is running again at the second.
+func ExampleJoin_retry() {
+	client := clustertest.NewInstant("http://a:2380")
+	client.Kill(1)
+	config := member.Config{Start: client.Start, ConnectTimeout: 100 * time.Millisecond}
+	config.Observe = func(e member.Event) {
+		if e.Kind == member.Failed {
+			client.Restart(1)
+		}
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute) // for all attempts together
+	defer cancel()
+	for attempt := 1; ; attempt++ {
+		result, err := etcdjoin.Join(ctx, client, "b", "http://b:2380", config)
+		if err == nil {
+			fmt.Println(result.Voters, "voters")
+			break
+		}
+		if !member.Retryable(err) || ctx.Err() != nil || attempt == 5 {
+			log.Fatal(err)
+		}
+		fmt.Println("retrying after", member.ReasonOf(err))
+		time.Sleep(time.Duration(attempt) * time.Second)
+	}
+	// Output:
+	// retrying after Unreachable
+	// 2 voters
+}
+
 // This example uses the certificates of a kubeadm control plane node.
 func ExampleDial() {
 	const pki = "/etc/kubernetes/pki/etcd/"

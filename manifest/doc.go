@@ -1,6 +1,6 @@
-// Package manifest generates the configuration that starts an etcd member: a static pod, a config
-// file, an environment file with a systemd unit, or command-line flags. All are rendered from one
-// [Spec] and match the chosen etcd version.
+// Package manifest has the ready-made hooks that start and stop etcd for a join, and generates the
+// configuration for that start: a static pod, a config file, an environment file with a systemd unit,
+// or command-line flags. All are rendered from one [Spec] and match the chosen etcd version.
 //
 // # Start here
 //

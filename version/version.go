@@ -3,8 +3,8 @@
 // which uses [Range].
 //
 //   - [Version] is a release; [Parse] reads the version that a server reports.
-//   - [Guard] checks that the cluster supports learners. Call it before the first
-//     write: etcd 3.3 adds a voter when asked to add a learner.
+//   - [Guard] checks that the cluster supports learners, because etcd 3.3 adds a voter
+//     instead. Join runs the guard itself; call it only before your own requests to etcd.
 //   - [Version.Can] reports whether a release has an [Ability]. Fixes are
 //     backported, so a [Range] names the first patch of each branch, as in
 //     "3.4.29+, 3.5.11+, 3.6+".

@@ -6,7 +6,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,23 +17,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/manifest"
 )
 
-// programWithTLS returns main.go with the README's lines for mutual TLS, in the places that the README names.
+// programWithTLS returns main.go with the README's lines for mutual TLS instead of its line with Dial.
 func programWithTLS(t *testing.T) string {
 	block := regexp.MustCompile("(?s)With mutual TLS.*?```go\n(.*?)```").FindStringSubmatch(fromRepository(t, "README.md"))
 	require.NotNil(t, block)
-	lines := slices.Collect(strings.Lines(block[1]))
-	require.Len(t, lines, 5)
-	var program strings.Builder
-	for line := range strings.Lines(fromRepository(t, "examples/readme/main.go")) {
-		switch {
-		case strings.Contains(line, "etcdjoin.Dial("):
-			line = strings.Join(lines[:3], "")
-		case strings.Contains(line, "spec.Process("):
-			line = strings.Join(lines[3:], "") + line
-		}
-		program.WriteString(line)
-	}
-	return program.String()
+	dial := regexp.MustCompile(`(?m)^.*etcdjoin\.Dial\(.*\n`)
+	return dial.ReplaceAllLiteralString(fromRepository(t, "examples/readme/main.go"), block[1])
 }
 
 func TestProgramWithLinesForTLSJoinsClusterWithMutualTLS(t *testing.T) {

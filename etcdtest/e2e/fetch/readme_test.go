@@ -13,7 +13,7 @@ func TestReadmeBlocksPassInEmptyModule(t *testing.T) {
 	needsInstallSwitch(t)
 	page := inRepo(t).read("README.md")
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page, -1)
-	require.Len(t, blocks, 3) // examples/readme runs the second one
+	require.Len(t, blocks, 2) // examples/readme runs the second one
 	u := newUser(t)
 	u.publishCheckout()
 
@@ -21,6 +21,6 @@ func TestReadmeBlocksPassInEmptyModule(t *testing.T) {
 	u.run("sh", "-ec", regexp.MustCompile("go mod init [^`]*").FindString(page))
 	assert.FileExists(t, filepath.Join(u.dir, "join")) // examples/readme runs its code on free ports
 
-	u.write("join_test.go", blocks[2][1])
+	u.write("join_test.go", inRepo(t).read("examples/readme/join_test.go"))
 	assert.Contains(t, u.run("sh", "-ec", regexp.MustCompile("go get "+etcdServer+"[^`]*").FindString(page)), "PASS")
 }
