@@ -78,13 +78,13 @@ var calls = []call{
 	{"Promoter", false, byPromoter},
 }
 
-// promote runs the call for up to 45 s.
+// promote runs the call for up to 90 s. A Step without Memory waits 30 s after its start.
 func (c call) promote(t *testing.T, l *links, changes ...func(*member.Config)) error {
 	config := l.config()
 	for _, change := range changes {
 		change(&config)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 45*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
 	defer cancel()
 	return c.run(ctx, t, l, config)
 }
