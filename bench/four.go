@@ -33,7 +33,7 @@ func (b *bench) joinFour(scenario string, w method) {
 	for i := range joiners {
 		s := c.NewServer(fmt.Sprintf("joiner-%d", i+1))
 		wg.Go(func() {
-			m, err := w.join(ctx, c, s)
+			m, err := w.join(ctx, nearby(c), s)
 			errs[i], voting[i] = err, m.promoted
 		})
 	}

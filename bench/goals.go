@@ -21,13 +21,13 @@ type verdict struct{ goal, measured, limit, result string }
 func (r *report) judge() []verdict {
 	var vs []verdict
 	for _, scenario := range r.bySize() {
-		limit := relative{factor: 1.05, plusMs: fastReadsMs}
+		limit := relative{to: safe, factor: 1.05, plusMs: fastReadsMs}
 		if scenario == emptyCluster { // the join has no catch-up, so it needs no period of fast reads
-			limit = relative{factor: 1.15}
+			limit = relative{to: safe, factor: 1.15}
 		}
 		vs = append(vs, r.judgeWithoutWait(scenario, serveTime, limit))
 	}
-	stall := relative{factor: 1.2}
+	stall := relative{to: safe, factor: 1.2}
 	if r.joins(smallKeys, ours).rounds() > 0 {
 		vs = append(vs, r.judgeWithoutWait(smallKeys, stallWithoutWait, stall))
 	}
@@ -35,16 +35,23 @@ func (r *report) judge() []verdict {
 		vs = append(vs, r.judgeRelative(f.Scenario, f.What, stall))
 	}
 	for _, f := range r.figures(allVoting) {
-		vs = append(vs, r.judgeRelative(f.Scenario, f.What, relative{factor: 1.05}))
+		vs = append(vs, r.judgeRelative(f.Scenario, f.What, relative{to: safe, factor: 1.05}))
+	}
+	if r.joins(distantThird, ours).rounds() > 0 {
+		vs = append(vs, r.judgeRelative(distantThird, serveTime, relative{to: kubeadm, factor: 1.45}))
 	}
 	return append(vs, r.judgeAbsolute()...)
 }
 
-// A relative limit applies to the library's median, and depends on the safe oracle's median.
-type relative struct{ factor, plusMs float64 }
+// A relative limit applies to the library's median, and depends on the median of another method.
+type relative struct {
+	to             method
+	factor, plusMs float64
+}
 
 func (l relative) describe(scenario, what string) string {
-	text := fmt.Sprintf("%s: %s, at most %g × the oracle's", scenario, what, l.factor)
+	other := strings.Replace(l.to.name, safe.name, "the oracle", 1)
+	text := fmt.Sprintf("%s: %s, at most %g × %s's", scenario, what, l.factor, other)
 	if l.plusMs > 0 {
 		text += " plus " + number(l.plusMs, "ms")
 	}
@@ -64,12 +71,12 @@ func (r *report) judgeWithoutWait(scenario, what string, l relative) verdict {
 }
 
 func (r *report) judgeRelative(scenario, what string, l relative) verdict {
-	library, oracle := r.sample(scenario, what, ours), r.sample(scenario, what, safe)
-	if len(library) == 0 || len(oracle) == 0 {
+	library, other := r.sample(scenario, what, ours), r.sample(scenario, what, l.to)
+	if len(library) == 0 || len(other) == 0 {
 		return verdict{goal: l.describe(scenario, what), result: "not judged: a method has no sample"}
 	}
-	v := compare(l.describe(scenario, what), library.median(), l.factor*oracle.median()+l.plusMs, "ms")
-	v.measured += fmt.Sprintf(" (%.2f ×)", library.median()/oracle.median())
+	v := compare(l.describe(scenario, what), library.median(), l.factor*other.median()+l.plusMs, "ms")
+	v.measured += fmt.Sprintf(" (%.2f ×)", library.median()/other.median())
 	return v
 }
 

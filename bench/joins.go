@@ -37,7 +37,7 @@ func (b *bench) start(n int, opts ...etcdtest.Option) *etcdtest.Cluster {
 
 // startToReuse starts a cluster that accepts a removal or an add right after a promotion.
 // By default, etcd requires five seconds of connection to all voters. That rule has no effect
-// on the measured join, which starts with one voter.
+// on the requests of a measured call.
 func (b *bench) startToReuse(n int, opts ...etcdtest.Option) *etcdtest.Cluster {
 	return b.start(n, append(opts, etcdtest.WithArgs("--strict-reconfig-check=false"))...)
 }
@@ -95,16 +95,21 @@ type outcome struct {
 	waited bool          // whether the join had the publish wait
 }
 
-// join measures one join. Failures of the other methods are counted in the result.
+// join measures one join of a nearby caller.
 func (b *bench) join(scenario string, w method, c *etcdtest.Cluster, s *etcdtest.Server) outcome {
+	return b.joinFrom(scenario, w, nearby(c), s)
+}
+
+// joinFrom measures one join. Failures of the other methods are counted in the result.
+func (b *bench) joinFrom(scenario string, w method, from caller, s *etcdtest.Server) outcome {
 	ctx, cancel := context.WithTimeout(b.Context(), 5*time.Minute)
 	defer cancel()
-	m, err := w.join(ctx, c, s)
+	m, err := w.join(ctx, from, s)
 	if err == nil && m.promoted.IsZero() {
 		return outcome{}
 	}
 	if err == nil && m.serving.IsZero() {
-		err = awaitServing(ctx, c, s)
+		err = awaitServing(ctx, from.cluster, s)
 		m.serving = time.Now()
 	}
 	if err != nil {

@@ -25,13 +25,10 @@ func init() {
 
 // joinKubeadm calls kubeadm's etcd package as the phase "control-plane-join etcd" does.
 // That package cannot be cancelled.
-func joinKubeadm(_ context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
+func joinKubeadm(_ context.Context, from caller, s *etcdtest.Server) (moments, error) {
 	m := moments{called: time.Now()}
-	cli, err := kubeadmetcd.New(c.Endpoints(), "", "", "")
+	cli, err := kubeadmClient(from)
 	if err != nil {
-		return m, err
-	}
-	if err := cli.Sync(); err != nil {
 		return m, err
 	}
 	members, err := cli.AddMemberAsLearner(s.Name, s.PeerURL)
@@ -53,4 +50,28 @@ func joinKubeadm(_ context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (mo
 	err = cli.MemberPromote(id)
 	m.promoted = time.Now()
 	return m, err
+}
+
+// removeKubeadm calls kubeadm's etcd package as the phase "reset remove-etcd-member" does.
+func removeKubeadm(_ context.Context, from caller, s *etcdtest.Server) error {
+	cli, err := kubeadmClient(from)
+	if err != nil {
+		return err
+	}
+	id, err := cli.GetMemberID(s.PeerURL)
+	if err != nil {
+		return err
+	}
+	_, err = cli.RemoveMember(id)
+	return err
+}
+
+// kubeadmClient returns kubeadm's client with the client URLs of the member list.
+func kubeadmClient(from caller) (*kubeadmetcd.Client, error) {
+	files, _ := from.cluster.Files()
+	cli, err := kubeadmetcd.New(from.endpoints, files.CA, files.Cert, files.Key)
+	if err != nil {
+		return nil, err
+	}
+	return cli, cli.Sync()
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 )
@@ -22,10 +23,18 @@ func (r *report) markdown() string {
 	t.WriteString(row("median", func(w method) string { return w.name }))
 	t.WriteString("|---|" + strings.Repeat("--:|", len(columns)) + "\n")
 	for _, scenario := range r.bySize() {
-		t.WriteString(row(scenario+": "+serveTime+", ms", func(w method) string { return r.joins(scenario, w).timeCell() }))
+		hasMedian := func(w method) bool { return r.joins(scenario, w).hasMedian() }
+		if slices.ContainsFunc(columns, hasMedian) {
+			t.WriteString(row(scenario+": "+serveTime+", ms", func(w method) string { return r.joins(scenario, w).timeCell() }))
+		}
 		t.WriteString(row(scenario+": joins with the publish wait", func(w method) string { return r.joins(scenario, w).waitCell() }))
 	}
-	for _, what := range []string{longestStall, allVoting, binarySize} {
+	for _, scenario := range []string{distantSecond, distantThird} {
+		if r.joins(scenario, ours).rounds() > 0 {
+			t.WriteString(row(scenario+": "+serveTime+", ms", func(w method) string { return r.joins(scenario, w).timeCell() }))
+		}
+	}
+	for _, what := range []string{removalTime, longestStall, allVoting, binarySize} {
 		for _, f := range r.figures(what) {
 			t.WriteString(row(f.Scenario+": "+what+", "+f.Unit, func(w method) string { return f.Samples[w.name].cell() }))
 		}
@@ -37,12 +46,16 @@ func (r *report) markdown() string {
 	return t.String()
 }
 
-// conditions describes the run, including its incomplete scenarios and failed joins.
+// conditions describes the run, including its incomplete scenarios, failed joins and other machines.
 func (r *report) conditions() string {
 	var took time.Duration
 	var gaps string
 	for _, res := range r.Results {
-		took += res.Took
+		if res.Machine == "" {
+			took += res.Took
+		} else {
+			gaps += fmt.Sprintf(" The scenario `%s` was measured later, on %s.", res.Name, res.Machine)
+		}
 		if !res.Complete {
 			gaps += fmt.Sprintf(" The scenario `%s` is incomplete.", res.Name)
 		}

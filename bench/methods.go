@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"strings"
 	"sync"
 	"time"
@@ -22,7 +20,7 @@ import (
 // A method joins a server to a cluster and returns when the server is a voter.
 type method struct {
 	name string
-	join func(context.Context, *etcdtest.Cluster, *etcdtest.Server) (moments, error)
+	join func(context.Context, caller, *etcdtest.Server) (moments, error)
 }
 
 // moments holds the times of a join's steps; zero if the method does not report the step.
@@ -38,9 +36,9 @@ var (
 	none    = method{"no join", joinNone}
 )
 
-func joinWithLibrary(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
+func joinWithLibrary(ctx context.Context, from caller, s *etcdtest.Server) (moments, error) {
 	m := moments{called: time.Now()}
-	client := cluster.NewClient(c.Client(), cluster.ClientConfig{})
+	client := cluster.NewClient(from.etcd, from.config)
 	defer client.Close()
 	j, err := learner.NewJoiner(client, s.Name, member.Config{Start: func(_ context.Context, spec member.StartSpec) error {
 		return s.Start(spec.InitialCluster)
@@ -60,32 +58,33 @@ func joinWithLibrary(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Serve
 // another one is pending.
 var oracleMu sync.Mutex
 
-func joinSafe(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
-	defer http.DefaultClient.CloseIdleConnections()
+func joinSafe(ctx context.Context, from caller, s *etcdtest.Server) (moments, error) {
+	defer from.peerPorts.CloseIdleConnections()
+	defer from.clientPorts.CloseIdleConnections()
 	oracleMu.Lock()
 	defer oracleMu.Unlock()
 	m := moments{called: time.Now()}
 	var added *clientv3.MemberAddResponse
 	err := eachMillisecond(ctx, func() bool { // etcd refuses until the voters have been connected for five seconds
 		var err error
-		added, err = c.Client().MemberAddAsLearner(ctx, []string{s.PeerURL})
+		added, err = from.etcd.MemberAddAsLearner(ctx, []string{s.PeerURL})
 		return err == nil
 	})
 	m.added = time.Now()
 	if err == nil {
 		err = eachMillisecond(ctx, func() bool {
 			if !s.Running() { // the server exits if it reads an outdated member list from a voter
-				_ = s.Start(c.InitialCluster(s))
+				_ = s.Start(from.cluster.InitialCluster(s))
 			}
-			return get(ctx, s.PeerURL+"/downgrade/enabled") != "" // a linearizable read
+			return get(ctx, from.peerPorts, s.ListenPeerURL+"/downgrade/enabled") != "" // a linearizable read
 		})
 	}
 	if err == nil {
-		err = awaitFitness(ctx, c, s, added)
+		err = awaitFitness(ctx, from, s, added)
 	}
 	if err == nil {
 		err = eachMillisecond(ctx, func() bool {
-			_, err := c.Client().MemberPromote(ctx, added.Member.ID)
+			_, err := from.etcd.MemberPromote(ctx, added.Member.ID)
 			return err == nil
 		})
 	}
@@ -94,10 +93,12 @@ func joinSafe(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (mom
 }
 
 // awaitFitness waits until every voter is connected to the learner, and a second member serves clients.
-func awaitFitness(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, added *clientv3.MemberAddResponse) error {
+func awaitFitness(ctx context.Context, from caller, s *etcdtest.Server, added *clientv3.MemberAddResponse) error {
 	var wg sync.WaitGroup
 	await := func(url, text string) {
-		wg.Go(func() { _ = eachMillisecond(ctx, func() bool { return strings.Contains(get(ctx, url), text) }) })
+		wg.Go(func() {
+			_ = eachMillisecond(ctx, func() bool { return strings.Contains(get(ctx, from.clientPorts, url), text) })
+		})
 	}
 	for _, voter := range added.Members {
 		if len(voter.ClientURLs) > 0 {
@@ -106,30 +107,10 @@ func awaitFitness(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server, 
 	}
 	if len(added.Members) == 2 {
 		await(s.ClientURL+"/version", "etcdserver")
-		_, _ = c.Client().Revoke(ctx, 1) // after a snapshot, the port opens only if another entry follows
+		_, _ = from.etcd.Revoke(ctx, 1) // after a snapshot, the port opens only if another entry follows
 	}
 	wg.Wait()
 	return context.Cause(ctx)
-}
-
-// get returns the body of a fast, successful response; otherwise "".
-func get(ctx context.Context, url string) string {
-	ctx, cancel := context.WithTimeout(ctx, 250*time.Millisecond)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return ""
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return ""
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != http.StatusOK {
-		return ""
-	}
-	return string(body)
 }
 
 // awaitServing waits until the server responds to a linearizable request on its client port. A learner refuses it.
@@ -153,18 +134,18 @@ func eachMillisecond(ctx context.Context, done func() bool) error {
 }
 
 // joinAsVoter adds the member directly as a voter and then starts it.
-func joinAsVoter(ctx context.Context, c *etcdtest.Cluster, s *etcdtest.Server) (moments, error) {
+func joinAsVoter(ctx context.Context, from caller, s *etcdtest.Server) (moments, error) {
 	m := moments{called: time.Now()}
-	c.AddVoter(s)
+	from.cluster.AddVoter(s)
 	m.added = time.Now()
-	err := errors.Join(s.Start(c.InitialCluster(s)), s.WaitServing(ctx))
+	err := errors.Join(s.Start(from.cluster.InitialCluster(s)), s.WaitServing(ctx))
 	m.promoted = time.Now()
 	return m, err
 }
 
 // joinNone provides the baseline. It waits as long as most joins with data take, because a
 // shorter period would contain fewer slow writes.
-func joinNone(context.Context, *etcdtest.Cluster, *etcdtest.Server) (moments, error) {
+func joinNone(context.Context, caller, *etcdtest.Server) (moments, error) {
 	time.Sleep(7 * time.Second)
 	return moments{}, nil
 }

@@ -27,7 +27,7 @@ func (r *report) writesPicture() picture {
 		}
 	}
 	for _, t := range traces {
-		strip := newStrip(fmt.Sprintf("%s: longest write stall %.2f s", t.Method, t.StallMs/1000), secondOf(0), secondOf(steps))
+		strip := newStrip(t.Method+": longest write stall "+seconds(t.StallMs)+" (median of all joins)", secondOf(0), secondOf(steps))
 		strip.Add(t)
 		strip.Y.Min, strip.Y.Max, strip.Y.Padding = 0, 1.05*float64(most), 0
 		strip.Y.Tick.Marker = plot.ConstantTicks{{Value: 0, Label: "0"}, {Value: float64(most), Label: fmt.Sprint(most)}}
@@ -37,13 +37,23 @@ func (r *report) writesPicture() picture {
 	return p
 }
 
-// medianTrace returns the join with the median stall, or the worse of the two middle joins.
+// seconds formats a duration as the README's table does.
+func seconds(milliseconds float64) string {
+	if milliseconds < 1000 {
+		return fmt.Sprintf("%.2f s", milliseconds/1000)
+	}
+	return fmt.Sprintf("%.1f s", milliseconds/1000)
+}
+
+// medianTrace returns the join with the median stall, or the worse of the two middle joins. Its StallMs is
+// the median of all joins, as in the tables.
 func (r *report) medianTrace(scenario string, w method) (_ trace, found bool) {
 	var traces []trace
+	var stalls sample
 	for _, res := range r.Results {
 		for _, t := range res.Traces {
 			if t.Scenario == scenario && t.Method == w.name && len(t.Acknowledged) > 0 {
-				traces = append(traces, t)
+				traces, stalls = append(traces, t), append(stalls, t.StallMs)
 			}
 		}
 	}
@@ -51,7 +61,9 @@ func (r *report) medianTrace(scenario string, w method) (_ trace, found bool) {
 		return trace{}, false
 	}
 	slices.SortStableFunc(traces, func(a, b trace) int { return cmp.Compare(a.StallMs, b.StallMs) })
-	return traces[len(traces)/2], true
+	middle := traces[len(traces)/2]
+	middle.StallMs = stalls.median()
+	return middle, true
 }
 
 // secondOf returns the beginning of a trace's step, in seconds since the call.

@@ -38,3 +38,5 @@ func (j joins) rounds() int { return len(j.withoutWait) + len(j.withWait) }
 
 // tooFew reports whether the publish wait has left too few joins for a median.
 func (j joins) tooFew() bool { return len(j.withWait) > 0 && len(j.withoutWait) < minWithoutWait }
+
+func (j joins) hasMedian() bool { return j.rounds() > 0 && !j.tooFew() }

@@ -24,6 +24,7 @@ type report struct {
 // A result holds the samples of one scenario.
 type result struct {
 	Name     string        `json:"name"`
+	Machine  string        `json:"machine,omitempty"` // "" unless -resume has measured it on another machine than the report's
 	Took     time.Duration `json:"took"`
 	Complete bool          `json:"complete"` // false if the scenario failed or was interrupted
 	Figures  []figure      `json:"figures"`

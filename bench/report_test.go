@@ -48,6 +48,25 @@ func TestTablesSeparateJoinsWithPublishWait(t *testing.T) {
 	}
 }
 
+func TestTableOmitsRowWithoutAnyMedian(t *testing.T) {
+	var res result
+	addJoins(&res, ofSize(512), ours, 10, 900, 900)
+	addJoins(&res, ofSize(512), safe, 12)
+	tables := (&report{Results: []result{res}}).markdown()
+	assert.NotContains(t, tables, "| too few |")
+	assert.Contains(t, tables, "| 512 MiB: joins with the publish wait | 10 of 12 |  | 12 of 12 |")
+}
+
+func TestGoalAtDistanceDependsOnKubeadm(t *testing.T) {
+	res := result{Name: "distance", Machine: "another machine"}
+	addJoins(&res, distantThird, ours, 0, 3000)
+	addJoins(&res, distantThird, kubeadm, 0, 2000)
+	addJoins(&res, distantThird, safe, 0, 1000)
+	tables := (&report{Results: []result{res}}).markdown()
+	assert.Contains(t, tables, "at most 1.45 × kubeadm's | 3000 ms (1.50 ×) | 2900 ms | **missed** |")
+	assert.Contains(t, tables, "The scenario `distance` was measured later, on another machine.")
+}
+
 func TestStallGoalIsJudgedWithAndWithoutPublishWait(t *testing.T) {
 	var res result
 	for w, stall := range map[*method]float64{&ours: 37, &safe: 30} {
@@ -72,12 +91,12 @@ func TestSizesAreSortedAndExcludeLargerClusters(t *testing.T) {
 
 func TestWritesPlotShowsJoinWithMedianStall(t *testing.T) {
 	var res result
-	for _, stall := range []float64{10, 90, 30, 20} {
+	for _, stall := range []float64{10, 90, 40, 20} {
 		res.Traces = append(res.Traces, trace{Scenario: smallKeys, Method: ours.name, StallMs: stall, Acknowledged: []int{1}})
 	}
 	strips := (&report{Results: []result{res}}).writesPicture().strips
 	require.Len(t, strips, 1)
-	assert.Equal(t, "etcdjoin: longest write stall 0.03 s", strips[0].Title.Text)
+	assert.Equal(t, "etcdjoin: longest write stall 0.03 s (median of all joins)", strips[0].Title.Text)
 }
 
 func TestSavedSamplesRenewTablesAndPlots(t *testing.T) {

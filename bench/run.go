@@ -41,8 +41,8 @@ func (o options) open() (*report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if r.Machine != machine() || r.Etcd != o.etcd {
-		return nil, fmt.Errorf("-resume: %s was measured with etcd %s on %s, but this run has etcd %s on %s", o.json, r.Etcd, r.Machine, o.etcd, machine())
+	if r.Etcd != o.etcd {
+		return nil, fmt.Errorf("-resume: %s was measured with etcd %s, but this run has etcd %s", o.json, r.Etcd, o.etcd)
 	}
 	r.Loads = append(r.Loads, load())
 	return r, nil
@@ -58,6 +58,9 @@ func (o options) measure(ctx context.Context, r *report, out io.Writer) error {
 		}
 		if !r.complete(s.name) {
 			res, err := o.runScenario(ctx, s, out)
+			if machine() != r.Machine { // each ratio is from one scenario, so it stays valid
+				res.Machine = machine()
+			}
 			r.put(res)
 			errs = append(errs, err, r.save(o.json))
 		}

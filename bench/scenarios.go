@@ -12,6 +12,7 @@ var all = scenarios{
 	{name: "empty", about: "an empty cluster, 1 to 2 members", run: runEmpty},
 	{name: "writes", about: "1.6 million small keys and two writers, 1 to 2 members", run: runWrites},
 	{name: "data", about: "data that is received as a snapshot, 1 to 2 members", runSize: runData},
+	{name: "distance", about: "a round trip of 100 ms, 1 to 3 members and a removal", run: runDistance},
 	{name: "three", about: "64 MiB and two writers, 3 to 4 members", full: true, run: runThree},
 	{name: "four", about: "four joiners at once, 1 to 5 members", run: runFour},
 	{name: "dead", about: "a first read with endpoints that refuse connections, hang or drop packets", run: runDead},
