@@ -1,5 +1,5 @@
-// Package facts_test checks the library's conclusions on real servers: which server responds at a
-// URL, whether a member is dead or removed, and whether a learner is ready for promotion.
+// Package facts_test checks the library's conclusions on real servers: which server and cluster respond at a URL,
+// whether a member is dead, removed or ailing, and whether a learner is ready for promotion, or why it is not.
 package facts_test
 
 import (

@@ -1,3 +1,5 @@
+// Package join_test calls the library as an installer with its own hooks does: joins, restarts and removals with
+// each kind of TLS, login and endpoint, and the errors and advice for wrong settings.
 package join_test
 
 import (

@@ -1,3 +1,5 @@
+// Package manifest_test compares package manifest with etcd: the files that it renders, reads and edits with etcd's
+// parser and with real servers, and its reading of a data directory with what the server reports.
 package manifest_test
 
 import (

@@ -17,18 +17,17 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
-	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // After a snapshot, the learner serves reads for seven seconds before it loads the file.
 func TestSecondMemberWithMissingCertificateFileIsNotPromoted(t *testing.T) {
-	snapshots, index := kit.SnapshotSettings(release)
-	c := start(t, 1, etcdtest.WithTLS(), snapshots)
+	snapshots, index := kit.SnapshotSettings(kit.NewestRelease)
+	c := kit.StartSlow(t, 1, etcdtest.WithTLS(), snapshots)
 	c.PutIndex(index)
 	s := c.NewServer("new", etcdtest.WithArgs("--cert-file=/missing.crt"))
-	var warned warnings
-	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, warned.record, func(config *member.Config) {
+	var warned kit.Warnings
+	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, warned.Record, func(config *member.Config) {
 		config.StallTimeout, config.MetricsURL = 12*time.Second, s.MetricsURL
 		config.Exited = func(context.Context) *cluster.ExitError { // acts as a supervisor
 			if !s.Running() && s.ExitCode() > 0 {
@@ -47,7 +46,7 @@ func TestSecondMemberWithMissingCertificateFileIsNotPromoted(t *testing.T) {
 func TestLearnerWithCertificateForAnotherAddressIsNotPromoted(t *testing.T) {
 	for _, voters := range []int{1, 2} {
 		t.Run(fmt.Sprint(voters, " voters"), func(t *testing.T) {
-			c := start(t, voters, etcdtest.WithTLS())
+			c := kit.StartSlow(t, voters, etcdtest.WithTLS())
 			files := c.IssueClient(func(cert *x509.Certificate) { cert.IPAddresses = []net.IP{net.IPv4(192, 0, 2, 1)} })
 			s := c.NewServer("new", etcdtest.WithArgs(files.ClientFlags()...), etcdtest.WithElectionTimeout(time.Second))
 			_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s)
@@ -59,19 +58,19 @@ func TestLearnerWithCertificateForAnotherAddressIsNotPromoted(t *testing.T) {
 
 // etcd reads its CA file only at the start. During a rotation, only the leader has been restarted.
 func TestLearnerThatOnlyTheLeaderTrustsIsNotPromoted(t *testing.T) {
-	c := start(t, 3, etcdtest.WithTLS(), etcdtest.WithElectionTimeout(3*time.Second))
+	c := kit.StartSlow(t, 3, etcdtest.WithTLS(), etcdtest.WithElectionTimeout(3*time.Second))
 	renewed, old := c.Files() // the client CA serves as the new peer CA
 	bundle, err := exec.Command("cat", old.CA, renewed.CA).Output()
 	require.NoError(t, err)
 	renewed.CA = filepath.Join(t.TempDir(), "bundle.pem")
 	require.NoError(t, os.WriteFile(renewed.CA, bundle, 0o600))
-	leader := followers(c)[0]
+	leader := kit.Followers(c)[0]
 	leader.Kill()
 	require.NoError(t, leader.StartArgs("", "--peer-trusted-ca-file="+renewed.CA))
 	require.NoError(t, leader.WaitServing(kit.Within(t, time.Minute)))
-	_, err = member.MoveLeader(kit.Within(t, time.Minute), kit.NewClient(c), idOf(leader), member.Config{})
+	_, err = member.MoveLeader(kit.Within(t, time.Minute), kit.NewClient(c), kit.IDOf(leader), member.Config{})
 	require.NoError(t, err)
-	rest := c.ClientFor(followers(c)...)
+	rest := c.ClientFor(kit.Followers(c)...)
 
 	peerTLS, err := renewed.Config()
 	require.NoError(t, err)
@@ -84,28 +83,11 @@ func TestLearnerThatOnlyTheLeaderTrustsIsNotPromoted(t *testing.T) {
 }
 
 func TestJoinWarnsOfSlowDiskInQuietCluster(t *testing.T) {
-	c := start(t, 1, kit.LongElectionTimeout)
+	c := kit.StartSlow(t, 1, kit.LongElectionTimeout)
 	s := c.NewServer("new")
-	var warned warnings
-	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, warned.record, kit.WithDiskFault(t, s, kit.SlowDisk(600*time.Millisecond)),
+	var warned kit.Warnings
+	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, warned.Record, kit.WithDiskFault(t, s, kit.SlowDisk(600*time.Millisecond)),
 		func(config *member.Config) { config.ReadWithin = 0 })
 	require.NoError(t, err)
 	assert.Contains(t, warned.String(), "disk may be slow")
-}
-
-func TestPromoterIgnoresLearnerOfAnotherClusterAtItsEndpoint(t *testing.T) {
-	own, other := start(t, 1), etcdtest.Start(t, 1, etcdtest.WithVersion(release))
-	ctx, cli := kit.Within(t, time.Minute), own.ClientFor(own.Servers()...)
-	p, err := learner.NewPromoter(cluster.NewClient(cli, cluster.ClientConfig{}), 0, member.Config{ReadWithin: 2 * time.Second})
-	require.NoError(t, err)
-	_, err = p.Tend(ctx)
-	require.NoError(t, err)
-
-	standby := other.NewServer("standby")
-	_, err = kit.JoinLearner(t, ctx, other, standby, func(c *member.Config) { c.ReturnAt = member.CaughtUp })
-	require.NoError(t, err)
-	cli.SetEndpoints(other.Endpoints()...)
-	tended, err := p.Tend(ctx)
-	require.NoError(t, err)
-	assert.Empty(t, tended)
 }

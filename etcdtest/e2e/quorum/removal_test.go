@@ -22,10 +22,10 @@ import (
 )
 
 func TestRemoveWaitsForVoterThatReceivesSnapshot(t *testing.T) {
-	snapshots, index := kit.SnapshotSettings(release)
-	c := start(t, 3, etcdtest.WithLinks(), snapshots, kit.LongElectionTimeout)
-	leader, rest := c.Leader(), followers(c)
-	slow, id := rest[0], idOf(rest[1])
+	snapshots, index := kit.SnapshotSettings(kit.NewestRelease)
+	c := kit.StartSlow(t, 3, etcdtest.WithLinks(), snapshots, kit.LongElectionTimeout)
+	leader, rest := c.Leader(), kit.Followers(c)
+	slow, id := rest[0], kit.IDOf(rest[1])
 	slow.Link().Cut()
 	for _, s := range []*etcdtest.Server{leader, rest[1]} {
 		s.Link().Cut(etcdtest.OnlyFrom(slow))
@@ -52,10 +52,10 @@ func TestRemoveWaitsForVoterThatReceivesSnapshot(t *testing.T) {
 }
 
 func TestSimultaneousRemovalsWithAuthKeepQuorumIfAVoterIsFrozen(t *testing.T) {
-	c := start(t, 4, etcdtest.WithTLS(), kit.LongElectionTimeout)
-	rest := followers(c)
+	c := kit.StartSlow(t, 4, etcdtest.WithTLS(), kit.LongElectionTimeout)
+	rest := kit.Followers(c)
 	root := kit.RootClient(t, c, c.Leader())
-	ids := []cluster.ID{idOf(rest[0]), idOf(rest[1])}
+	ids := []cluster.ID{kit.IDOf(rest[0]), kit.IDOf(rest[1])}
 	time.Sleep(5 * time.Second) // etcd refuses removals in the first seconds
 	rest[2].Pause()
 	var decided sync.WaitGroup
@@ -75,13 +75,13 @@ func TestSimultaneousRemovalsWithAuthKeepQuorumIfAVoterIsFrozen(t *testing.T) {
 }
 
 func TestRemoveOutwaitsLockOfKilledHolderAndWorksUnderNOSPACE(t *testing.T) {
-	c := start(t, 3, kit.LongElectionTimeout)
-	leader, rest, ctx := c.Leader(), followers(c), kit.Within(t, time.Minute)
+	c := kit.StartSlow(t, 3, kit.LongElectionTimeout)
+	leader, rest, ctx := c.Leader(), kit.Followers(c), kit.Within(t, time.Minute)
 	cli := c.ClientFor(leader)
 	client := cluster.NewClient(cli, cluster.ClientConfig{})
 	expires := time.Now().Add(8 * time.Second)
 	require.NoError(t, client.LockRemovals(ctx, cluster.Target{}, 8*time.Second))
-	require.NoError(t, member.Remove(ctx, client, idOf(rest[0]), member.Config{}))
+	require.NoError(t, member.Remove(ctx, client, kit.IDOf(rest[0]), member.Config{}))
 	assert.True(t, time.Now().After(expires))
 	leases, err := cli.Leases(ctx)
 	require.NoError(t, err)
@@ -89,16 +89,16 @@ func TestRemoveOutwaitsLockOfKilledHolderAndWorksUnderNOSPACE(t *testing.T) {
 
 	rest[0].Kill()
 	c.RaiseAlarm(rest[1], pb.AlarmType_NOSPACE)
-	var warned warnings
-	require.NoError(t, member.Remove(ctx, client, idOf(rest[1]), member.Config{Observe: warned.observe}))
+	var warned kit.Warnings
+	require.NoError(t, member.Remove(ctx, client, kit.IDOf(rest[1]), member.Config{Observe: warned.Observe}))
 	assert.Contains(t, warned.String(), "without the lock")
 	kit.RequireWritableWith(t, cli)
 }
 
 // Both replacements decide on a member list with three voters before either removes its old member.
 func TestTwoReplacementsInPlaceKeepTwoVoters(t *testing.T) {
-	c := start(t, 3, kit.LongElectionTimeout)
-	rest, ctx := followers(c), kit.Within(t, 2*time.Minute)
+	c := kit.StartSlow(t, 3, kit.LongElectionTimeout)
+	rest, ctx := kit.Followers(c), kit.Within(t, 2*time.Minute)
 	cli := c.ClientFor(c.Leader())
 	countVoters := func() (voters int) {
 		list, err := cli.MemberList(ctx)
@@ -110,7 +110,7 @@ func TestTwoReplacementsInPlaceKeepTwoVoters(t *testing.T) {
 	var decided, replaced sync.WaitGroup
 	decided.Add(len(rest))
 	for _, s := range rest {
-		old, done, config := idOf(s), sync.OnceFunc(decided.Done), kit.Config(t, s)
+		old, done, config := kit.IDOf(s), sync.OnceFunc(decided.Done), kit.Config(t, s)
 		kit.OnDisk(s)(&config)
 		config.Rejoin = true
 		config.MayRemove = func(context.Context, cluster.Member) error { done(); decided.Wait(); return nil }
@@ -124,7 +124,7 @@ func TestTwoReplacementsInPlaceKeepTwoVoters(t *testing.T) {
 		replaced.Go(func() {
 			defer done()
 			if _, err := j.Replace(ctx, old, s.PeerURL); assert.NoError(t, err, s.Name) {
-				assert.NotEqual(t, old, idOf(s))
+				assert.NotEqual(t, old, kit.IDOf(s))
 			}
 		})
 	}

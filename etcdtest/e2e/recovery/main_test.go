@@ -1,5 +1,5 @@
-// Package recovery_test founds, moves and restores real servers through the hooks of package
-// manifest, and runs the commands of docs/runbook.md and docs/recovery.md.
+// Package recovery_test founds, moves, replaces and restores members through the hooks of package manifest and the
+// etcdjoin command. It also runs the procedures of docs/runbook.md and docs/recovery.md.
 package recovery_test
 
 import (

@@ -47,7 +47,7 @@ func underStrace(t *testing.T, s *etcdtest.Server, fault string) (*manifest.Proc
 	t.Cleanup(func() { _ = etcd.Stop(context.WithoutCancel(t.Context())) })
 	return etcd, []string{
 		"-D", "-f", "--seccomp-bpf", "-o", os.DevNull, "-e", "trace=fdatasync", "-e", "inject=fdatasync:" + fault,
-		etcdtest.Binary(t, newestRelease), "--name=" + s.Name, "--election-timeout=5000", "--data-dir=" + s.Dir,
+		etcdtest.Binary(t, NewestRelease), "--name=" + s.Name, "--election-timeout=5000", "--data-dir=" + s.Dir,
 		"--listen-peer-urls=" + s.PeerURL, "--initial-advertise-peer-urls=" + s.PeerURL,
 		"--listen-client-urls=" + s.ClientURL, "--advertise-client-urls=" + s.ClientURL,
 	}

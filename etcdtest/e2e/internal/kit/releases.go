@@ -21,7 +21,7 @@ var Releases = []Release{
 
 // RepeatedReleases is [Repetitions] for all of [Releases].
 func RepeatedReleases() []Release {
-	return slices.DeleteFunc(slices.Clone(Releases), func(r Release) bool { return !slices.Contains(Repetitions(r.Name, newestRelease), r.Name) })
+	return slices.DeleteFunc(slices.Clone(Releases), func(r Release) bool { return !slices.Contains(Repetitions(r.Name, NewestRelease), r.Name) })
 }
 
 type Release struct {

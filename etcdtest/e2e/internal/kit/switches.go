@@ -18,7 +18,8 @@ const AllVersions = "ETCDJOIN_ALL_VERSIONS"
 // uses only one of them; see [Repetitions].
 const OneRelease = "ETCDJOIN_ONE_RELEASE"
 
-const newestRelease = "3.7.5"
+// NewestRelease is the release for a scenario that runs on only one.
+const NewestRelease = "3.7.5"
 
 // Repetitions returns the releases on which to repeat one scenario. With [OneRelease], that is only the newest
 // release, or the last one if the list lacks it.
@@ -26,8 +27,8 @@ func Repetitions(releases ...string) []string {
 	switch {
 	case os.Getenv(OneRelease) != "1":
 		return releases
-	case slices.Contains(releases, newestRelease):
-		return []string{newestRelease}
+	case slices.Contains(releases, NewestRelease):
+		return []string{NewestRelease}
 	}
 	return releases[len(releases)-1:]
 }
@@ -39,9 +40,9 @@ const Faults = "ETCDJOIN_FAULTS"
 // its older flag names. The newest shares its compiled packages with the tests. Any other takes almost a minute to build.
 var DefaultReleases = func() []string {
 	if All() {
-		return Repetitions("3.5.37", newestRelease)
+		return Repetitions("3.5.37", NewestRelease)
 	}
-	return []string{newestRelease}
+	return []string{NewestRelease}
 }()
 
 // All reports whether [AllVersions] is set.

@@ -1,4 +1,4 @@
-package quorum_test
+package facts_test
 
 import (
 	"context"
@@ -20,7 +20,7 @@ func withoutPeerAccess(t *testing.T, flag etcdtest.Option, test func(*testing.T,
 	t.Parallel()
 	for name, skipPeer := range map[string]bool{"SkipPeer": true, "no peer certificate": false} {
 		t.Run(name, func(t *testing.T) {
-			c := start(t, 1, etcdtest.WithTLS(), flag)
+			c := kit.StartSlow(t, 1, etcdtest.WithTLS(), flag)
 			test(t, c, cluster.ClientConfig{ClientTLS: c.ClientTLS(), SkipPeer: skipPeer})
 		})
 	}
@@ -29,13 +29,13 @@ func withoutPeerAccess(t *testing.T, flag etcdtest.Option, test func(*testing.T,
 func TestJoinNamesMissingSettingIfNoPortOfLearnerAllowsItsCheck(t *testing.T) {
 	withoutPeerAccess(t, kit.OnlyGRPC("https"), func(t *testing.T, c *etcdtest.Cluster, reach cluster.ClientConfig) {
 		client, s := cluster.NewClient(c.Client(), reach), c.NewServer("new")
-		var warned warnings
-		_, err := kit.JoinWith(t, kit.Within(t, 15*time.Second), kit.AsLearner, client, s, warned.record)
+		var warned kit.Warnings
+		_, err := kit.JoinWith(t, kit.Within(t, 15*time.Second), kit.AsLearner, client, s, warned.Record)
 		assert.Regexp(t, "--listen-client-http-urls like the voters.*Config.MetricsURL", warned.String())
 		require.Regexp(t, "--listen-client-http-urls.*Next: set Config.MetricsURL", err)
 
 		warned.Reset()
-		_, err = kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, warned.record,
+		_, err = kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, s, warned.Record,
 			func(c *member.Config) { c.MetricsURL = s.MetricsURL })
 		require.NoError(t, err)
 		assert.NotContains(t, warned.String(), "like the voters")
@@ -76,9 +76,45 @@ func TestJoinSucceedsWithoutPeerAccessAndMetricsURLIfItNeedsNoCheck(t *testing.T
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := start(t, 1, etcdtest.WithTLS(), kit.OnlyGRPC("https"))
+			c := kit.StartSlow(t, 1, etcdtest.WithTLS(), kit.OnlyGRPC("https"))
 			reach := cluster.ClientConfig{ClientTLS: c.ClientTLS(), SkipPeer: true}
 			assert.NoError(t, join(t, kit.Within(t, time.Minute), c, c.NewServer("new"), reach))
 		})
 	}
+}
+
+func TestGhostsAreKeptAndDeadVoterRemovedIfClientPortsServeOnlyGRPC(t *testing.T) {
+	c := kit.StartSlow(t, 4, etcdtest.WithVersion("3.6.18"), etcdtest.WithTLS(), kit.OnlyGRPC("https"), etcdtest.WithElectionTimeout(3*time.Second))
+	ghosts := []cluster.Member{
+		{ID: 1, Name: "voter", PeerURLs: c.NewServer("voter").PeerURLs()},
+		{ID: 2, Name: "learner", PeerURLs: c.NewServer("learner").PeerURLs(), Learner: true},
+	}
+	kit.RestartWithGhosts(t, c, "", ghosts...)
+	dead := kit.Followers(c)[0]
+	id := kit.IDOf(dead)
+	client := cluster.NewClient(kit.RootClient(t, c, c.Leader()), cluster.ClientConfig{ClientTLS: c.ClientTLS(), PeerTLS: c.PeerTLS()})
+	s, err := cluster.Look(kit.Within(t, time.Minute), client)
+	require.NoError(t, err)
+	require.Empty(t, s.Ghosts(), "the leader's raft status is unreadable")
+	for _, ghost := range ghosts {
+		require.ErrorIs(t, member.Remove(kit.Within(t, time.Minute), client, ghost.ID, member.Config{}), member.ErrHazard)
+	}
+	dead.Kill()
+	require.NoError(t, member.Remove(kit.Within(t, time.Minute), client, id, member.Config{}))
+	kit.RequireWritable(t, c)
+}
+
+func TestJoinNamesTheFlagAndRejoinSucceedsIfClientPortsServeOnlyGRPC(t *testing.T) {
+	c := kit.StartSlow(t, 2, etcdtest.WithVersion("3.5.37"), kit.OnlyGRPC("http"), etcdtest.WithElectionTimeout(3*time.Second))
+	s := c.NewServer("new")
+	var warned kit.Warnings
+	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, warned.Record)
+	require.NoError(t, err)
+	assert.Regexp(t, "--enable-v2.*--listen-client-http-urls", warned.String())
+	assert.Regexp(t, "unproven.*--listen-client-http-urls.*Config.MetricsURL", warned.String())
+
+	s.Kill()
+	s.Wipe()
+	_, err = kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, kit.OnDisk(s), func(c *member.Config) { c.Rejoin = true })
+	assert.NoError(t, err)
 }

@@ -1,4 +1,4 @@
-package quorum_test
+package join_test
 
 import (
 	"cmp"
@@ -16,7 +16,7 @@ import (
 // The members' own client URLs refuse this host. Their second URL is a Service, which leads to the first voter.
 func TestClusterGrowsIfCallerReachesOnlyTheService(t *testing.T) {
 	var service string
-	c := start(t, 1, etcdtest.WithClientURLs(func(own string) []string {
+	c := kit.StartSlow(t, 1, etcdtest.WithClientURLs(func(own string) []string {
 		service = cmp.Or(service, own)
 		listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 		require.NoError(t, err)

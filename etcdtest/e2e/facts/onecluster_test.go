@@ -1,4 +1,4 @@
-package quorum_test
+package facts_test
 
 import (
 	"testing"
@@ -10,21 +10,22 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // A voter has lost its data and founded a second cluster. etcd derives a founder's member ID from its peer
 // URLs and the token, so both clusters list that ID.
 func TestLeaveRefusesSameMemberIDInAnotherCluster(t *testing.T) {
-	c := start(t, 3, kit.LongElectionTimeout)
-	s, cli := followers(c)[0], c.ClientFor(c.Leader())
-	id, before := idOf(s), kit.MemberStrings(t, cli)
+	c := kit.StartSlow(t, 3, kit.LongElectionTimeout)
+	s, cli := kit.Followers(c)[0], c.ClientFor(c.Leader())
+	id, before := kit.IDOf(s), kit.MemberStrings(t, cli)
 	s.Kill()
 	s.Wipe()
 	require.NoError(t, s.StartArgs(s.Name+"="+s.PeerURL, "--initial-cluster-state=new"))
 	second := c.ClientFor(s)
 	kit.RequireWritableWith(t, second)
-	require.Equal(t, id, idOf(s))
+	require.Equal(t, id, kit.IDOf(s))
 
 	config := kit.Config(t, s)
 	kit.OnDisk(s)(&config)
@@ -36,8 +37,8 @@ func TestLeaveRefusesSameMemberIDInAnotherCluster(t *testing.T) {
 }
 
 func TestStepContinuesAfterMixedEndpointsAreCorrected(t *testing.T) {
-	own, other := start(t, 3, kit.LongElectionTimeout), etcdtest.Start(t, 1, etcdtest.WithVersion(release))
-	leader, id, ctx := own.Leader(), idOf(followers(own)[0]), kit.Within(t, time.Minute)
+	own, other := kit.StartSlow(t, 3, kit.LongElectionTimeout), etcdtest.Start(t, 1, etcdtest.WithVersion(kit.NewestRelease))
+	leader, id, ctx := own.Leader(), kit.IDOf(kit.Followers(own)[0]), kit.Within(t, time.Minute)
 	cli := own.ClientAt(other.Endpoints()[0], leader.ClientURL)
 	client := cluster.NewClient(cli, cluster.ClientConfig{EndpointTimeout: 30 * time.Second})
 	config := member.Config{Observe: kit.LogEvents(t)}
@@ -58,4 +59,21 @@ func TestStepContinuesAfterMixedEndpointsAreCorrected(t *testing.T) {
 	}
 	assert.Len(t, kit.MemberStrings(t, own.ClientFor(leader)), 2)
 	assert.Len(t, kit.MemberStrings(t, other.Client()), 1)
+}
+
+func TestPromoterIgnoresLearnerOfAnotherClusterAtItsEndpoint(t *testing.T) {
+	own, other := kit.StartSlow(t, 1), etcdtest.Start(t, 1, etcdtest.WithVersion(kit.NewestRelease))
+	ctx, cli := kit.Within(t, time.Minute), own.ClientFor(own.Servers()...)
+	p, err := learner.NewPromoter(cluster.NewClient(cli, cluster.ClientConfig{}), 0, member.Config{ReadWithin: 2 * time.Second})
+	require.NoError(t, err)
+	_, err = p.Tend(ctx)
+	require.NoError(t, err)
+
+	standby := other.NewServer("standby")
+	_, err = kit.JoinLearner(t, ctx, other, standby, func(c *member.Config) { c.ReturnAt = member.CaughtUp })
+	require.NoError(t, err)
+	cli.SetEndpoints(other.Endpoints()...)
+	tended, err := p.Tend(ctx)
+	require.NoError(t, err)
+	assert.Empty(t, tended)
 }

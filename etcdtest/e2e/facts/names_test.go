@@ -1,4 +1,4 @@
-package quorum_test
+package facts_test
 
 import (
 	"bytes"
@@ -25,7 +25,7 @@ import (
 // The first joiner is a voter, but its requests to publish its name are lost until the second joiner waits
 // for that name. With fewer than three other voters, the second joiner would wait for the quorum instead.
 func TestSecondJoinerWithSameNameIsNotPromotedIfFirstPublishesLate(t *testing.T) {
-	c := start(t, 3, etcdtest.WithLinks(), kit.LongElectionTimeout)
+	c := kit.StartSlow(t, 3, etcdtest.WithLinks(), kit.LongElectionTimeout)
 	// A server repeats the request after 5 seconds plus two election timeouts.
 	first, second := c.NewServer("twin", etcdtest.WithElectionTimeout(time.Second)), c.NewServer("twin")
 	var released atomic.Bool

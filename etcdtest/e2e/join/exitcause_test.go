@@ -1,4 +1,4 @@
-package quorum_test
+package join_test
 
 import (
 	"os/exec"
@@ -15,9 +15,10 @@ import (
 
 // The server exits because its initial cluster has no other member.
 func TestExitErrorQuotesSameCauseInBothLogFormats(t *testing.T) {
+	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
 	const url = "http://127.0.0.1:0"
-	program := etcdtest.Binary(t, release)
+	program := etcdtest.Binary(t, kit.NewestRelease)
 	exitIn := func(format string) error {
 		out, err := exec.CommandContext(kit.Within(t, time.Minute), program, "--log-format="+format, "--data-dir="+t.TempDir(), "--name=a",
 			"--listen-peer-urls="+url, "--initial-advertise-peer-urls="+url, "--initial-cluster=a="+url, "--initial-cluster-state=existing",
