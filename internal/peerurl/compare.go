@@ -71,10 +71,15 @@ func Overlap(as, bs []string) bool { return len(Without(as, bs)) < len(as) }
 
 // ShareHost reports whether a URL in as has the host of a URL in bs.
 func ShareHost(as, bs []string) bool {
-	for _, a := range parseValid(as) {
-		if slices.ContainsFunc(parseValid(bs), func(b URL) bool { return sameHost(a, b) }) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(parseValid(as), func(a URL) bool { return a.HostIn(bs) })
+}
+
+// HostIn reports whether one of urls has the host of u.
+func (u URL) HostIn(urls []string) bool {
+	return slices.ContainsFunc(parseValid(urls), func(other URL) bool { return sameHost(u, other) })
+}
+
+// PortIn reports whether one of urls has the port of u. All unix sockets count as one port.
+func (u URL) PortIn(urls []string) bool {
+	return slices.ContainsFunc(parseValid(urls), func(other URL) bool { return u.Unix() == other.Unix() && u.port == other.port })
 }

@@ -53,3 +53,21 @@ func TestSameSetIgnoresOrderSpellingAndDuplicates(t *testing.T) {
 		})
 	}
 }
+
+func TestEndpointMatchesHostAndPortInAnySpelling(t *testing.T) {
+	urls := []string{"https://A:2379", "unix:///run/etcd.sock"}
+	for endpoint, want := range map[string]struct{ host, port, localhost bool }{
+		"a:2379":                {true, true, false},
+		"http://a.:02379/":      {true, true, false},
+		"a:6379":                {true, false, false},
+		"127.0.0.1:2379":        {false, true, true},
+		"[::1]:1":               {false, false, true},
+		"LOCALHOST:1":           {false, false, true},
+		"127.0.0.2:1":           {false, false, false},
+		"unix:///run/etcd.sock": {true, true, false},
+		"a":                     {false, false, false},
+	} {
+		u := ParseEndpoint(endpoint)
+		assert.Equal(t, []bool{want.host, want.port, want.localhost}, []bool{u.HostIn(urls), u.PortIn(urls), u.Localhost()}, endpoint)
+	}
+}

@@ -97,6 +97,9 @@ func (u URL) Loopback() bool {
 	return u.Unix() || u.host == "localhost" || strings.HasSuffix(u.host, ".localhost")
 }
 
+// Localhost reports whether the host is localhost or one of its two addresses.
+func (u URL) Localhost() bool { return sameHost(u, URL{host: "localhost"}) }
+
 func (u URL) addr() (netip.Addr, bool) {
 	if u.Unix() {
 		return netip.Addr{}, false

@@ -42,6 +42,16 @@ func Parse(raw string) (URL, error) {
 	return URL{}, refuse(raw, RuleScheme, u.Scheme)
 }
 
+// ParseEndpoint is like [Parse] for a client's endpoint, which may lack its scheme or end with a slash.
+// The result is zero if the endpoint is invalid.
+func ParseEndpoint(raw string) URL {
+	if !strings.Contains(raw, "://") {
+		raw = "http://" + raw
+	}
+	u, _ := Parse(strings.TrimSuffix(raw, "/"))
+	return u
+}
+
 // ParseList reads a comma-separated list, as in etcd's flags. It ignores space
 // around a URL and rejects duplicates.
 func ParseList(list string) ([]URL, error) {
