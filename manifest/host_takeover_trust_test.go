@@ -1,0 +1,69 @@
+package manifest
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"log"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+// peerPortTrusting returns the URL of a server that requires a client certificate from one of the CA files.
+func peerPortTrusting(t *testing.T, maxVersion uint16, trusted ...TLS) string {
+	t.Helper()
+	pool := x509.NewCertPool()
+	for _, files := range trusted {
+		ca, err := os.ReadFile(files.TrustedCAFile)
+		require.NoError(t, err)
+		require.True(t, pool.AppendCertsFromPEM(ca))
+	}
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.TLS = &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: pool, MaxVersion: maxVersion}
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
+	server.StartTLS()
+	t.Cleanup(server.Close)
+	return server.URL
+}
+
+func TestTakeoverIsRefusedOnlyIfRemainingVoterRejectsNewPeerCertificate(t *testing.T) {
+	old, next := selfSignedFiles(t, "127.0.0.1", time.Hour), selfSignedFiles(t, "127.0.0.1", time.Hour)
+	current, stale := peerPortTrusting(t, tls.VersionTLS13, old, next), peerPortTrusting(t, tls.VersionTLS13, old)
+	stopped := httptest.NewTLSServer(nil)
+	stopped.Close()
+	dialsWithOld := TLS{CertFile: next.CertFile, KeyFile: next.KeyFile, ClientCertFile: old.CertFile, ClientKeyFile: old.KeyFile}
+
+	for name, tc := range map[string]struct {
+		files    TLS
+		peerURLs []string // of the second voter; the first one trusts both CAs
+		refuses  bool
+	}{
+		"voter has not read the new CA":      {next, []string{stale}, true},
+		"the same with TLS 1.2":              {next, []string{peerPortTrusting(t, tls.VersionTLS12, old)}, true},
+		"voter has read the new CA":          {next, []string{current}, false},
+		"certificate of the old CA":          {old, []string{stale}, false},
+		"client certificate of the old CA":   {dialsWithOld, []string{stale}, false},
+		"another URL of the voter accepts":   {next, []string{stale, current}, false},
+		"voter is unreachable":               {next, []string{stopped.URL}, false},
+		"new server has no certificate file": {TLS{}, []string{stale}, false},
+	} {
+		voters := []cluster.Seen{
+			{Member: cluster.Member{ID: 1, Name: "first", PeerURLs: []string{current}}},
+			{Member: cluster.Member{ID: 2, Name: "second", PeerURLs: tc.peerURLs}},
+		}
+		err := hostSettings{spec: Spec{PeerTLS: tc.files}}.checkPeerTrust(t.Context(), voters)
+		if tc.refuses {
+			assert.Regexp(t, "second.* rejects that certificate", err, name)
+		} else {
+			assert.NoError(t, err, name)
+		}
+	}
+}
