@@ -1,0 +1,148 @@
+package cluster_test
+
+import (
+	"context"
+	"runtime"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+// busyServer is a voter that delays or drops logins, with a client whose token has expired.
+type busyServer struct {
+	tokens
+	client  *cluster.EtcdClient
+	target  cluster.Target
+	net     *memoryNet
+	delay   atomic.Int64 // duration of each login
+	drops   atomic.Int64 // number of further logins that get no response
+	pending atomic.Int64 // number of logins in progress
+}
+
+func onBusyServer(t *testing.T, config cluster.ClientConfig, test func(*testing.T, *busyServer)) {
+	onMemoryNet(t, func(t *testing.T, n *memoryNet) {
+		s := &busyServer{net: n}
+		voter := n.voter(t, 1, 1, grpc.ChainUnaryInterceptor(s.delayLogin, s.check))
+		c, err := clientv3.New(clientv3.Config{
+			Endpoints: []string{voter.url}, Username: "root", Password: "secret", Logger: zap.NewNop(),
+			DialOptions: []grpc.DialOption{grpc.WithContextDialer(n.dial)},
+		})
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = c.Close() })
+		config.SkipPeer = true
+		s.client, s.target = cluster.NewClient(c, config), voter.target()
+		s.expireToken()
+		test(t, s)
+	})
+}
+
+func (s *busyServer) expireToken() { s.valid.Add(1) }
+
+func (s *busyServer) delayLogin(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	if _, login := req.(*pb.AuthenticateRequest); !login {
+		return handle(ctx, req)
+	}
+	s.pending.Add(1)
+	defer s.pending.Add(-1)
+	var hashed <-chan time.Time
+	if s.drops.Add(-1) < 0 {
+		hashed = time.After(time.Duration(s.delay.Load()))
+	}
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-hashed:
+		return handle(ctx, req)
+	}
+}
+
+// status sends a request with the default time limit of a read.
+func (s *busyServer) status(t *testing.T) error {
+	_, err := s.client.Status(within(t, 2*time.Second), s.target)
+	return err
+}
+
+// timeToSuccess repeats a request, as an operation does, and returns the virtual time until its success.
+func (s *busyServer) timeToSuccess(t *testing.T) time.Duration {
+	began := time.Now()
+	for err := s.status(t); err != nil; err = s.status(t) {
+		require.Less(t, time.Since(began), time.Minute, err)
+		time.Sleep(100 * time.Millisecond)
+	}
+	return time.Since(began)
+}
+
+func TestLoginThatOutlastsItsRequestServesLaterRequest(t *testing.T) {
+	onBusyServer(t, cluster.ClientConfig{}, func(t *testing.T, s *busyServer) {
+		s.delay.Store(int64(9 * time.Second))
+		assert.Less(t, s.timeToSuccess(t), 15*time.Second)
+	})
+}
+
+func TestLoginMayTakeAsLongAsItsRequestAllows(t *testing.T) {
+	onBusyServer(t, cluster.ClientConfig{EndpointTimeout: 200 * time.Millisecond}, func(t *testing.T, s *busyServer) {
+		s.delay.Store(int64(5 * time.Second))
+		assert.NoError(t, s.client.Remove(within(t, 10*time.Second), s.target, 9))
+	})
+}
+
+// etcd never responds to a login that it has forwarded to a leader that has just failed.
+func TestDroppedLoginFailsOnlyItsOwnRequestAndEnds(t *testing.T) {
+	onBusyServer(t, cluster.ClientConfig{}, func(t *testing.T, s *busyServer) {
+		s.drops.Store(1)
+		require.ErrorContains(t, s.status(t), "no voter has responded to a new login")
+		require.NoError(t, s.status(t))
+		time.Sleep(15 * time.Second)
+		assert.Zero(t, s.pending.Load())
+	})
+}
+
+// In the same idle minutes, the token expires and a NAT gateway forgets the connections.
+func TestSilentlyLostConnectionForLoginsIsDialledAgain(t *testing.T) {
+	onBusyServer(t, cluster.ClientConfig{}, func(t *testing.T, s *busyServer) {
+		require.NoError(t, s.status(t))
+		time.Sleep(6 * time.Minute)
+		s.expireToken()
+		s.net.epoch.Add(1)
+		assert.Less(t, s.timeToSuccess(t), 13*time.Second)
+	})
+}
+
+func TestCloseEndsLoginsThatOutlastTheirRequests(t *testing.T) {
+	onBusyServer(t, cluster.ClientConfig{}, func(t *testing.T, s *busyServer) {
+		s.drops.Store(1000)
+		var wg sync.WaitGroup
+		for range 20 {
+			wg.Go(func() { assert.Error(t, s.status(t)) })
+		}
+		wg.Wait()
+		require.NotZero(t, s.pending.Load())
+		s.client.Close()
+		synctest.Wait()
+		assert.Zero(t, s.pending.Load())
+		assert.Zero(t, goroutinesIn("EtcdClient).awaitLogin"))
+	})
+}
+
+// goroutinesIn returns how many goroutines run the function, or were started by it.
+func goroutinesIn(function string) (n int) {
+	stacks := make([]byte, 16<<20)
+	for stack := range strings.SplitSeq(string(stacks[:runtime.Stack(stacks, true)]), "\n\n") {
+		if strings.Contains(stack, function) {
+			n++
+		}
+	}
+	return n
+}
