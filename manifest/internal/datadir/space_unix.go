@@ -23,5 +23,5 @@ func fileSystemOf(dir string) (fileSystem, error) {
 	if system.Blocks == 0 { // ramfs and some FUSE file systems report no size
 		return fileSystem{}, errors.ErrUnsupported
 	}
-	return fileSystem{device: uint64(file.Dev), free: int64(system.Bavail) * int64(system.Bsize)}, nil
+	return fileSystem{device: uint64(file.Dev), free: int64(system.Bavail) * blockSize(&system)}, nil
 }
