@@ -57,7 +57,7 @@ func TestPlanAndJoinWarnBeforeAddOnlyIfDiskIsTooSmall(t *testing.T) {
 		"room for one log file":           {almostFullDisk, 0, "data directory has 70.0 MiB free"},
 		"no room for new writes":          {sizedDisk{data: 124 * mib, log: -1}, 0, "data directory has 124.0 MiB free"},
 		"room for the log and new writes": {sizedDisk{data: 160 * mib, log: -1}, 0, ""},
-		"the disk is read-only":           {sizedDisk{err: syscall.EROFS}, 0, "mount that disk for writing"},
+		"the disk is read-only":           {sizedDisk{err: syscall.EROFS}, 0, "if the disk is read-only for etcd too, mount it for writing"},
 		"no room for the database":        {sizedDisk{data: 200 * mib, log: -1}, 100 * mib, "data directory has 200.0 MiB free"},
 		"the log has its own disk":        {sizedDisk{data: 140 * mib, log: 130 * mib}, 100 * mib, ""},
 		"the disk of the log is full":     {sizedDisk{data: 200 * mib, log: 0}, 0, "write-ahead log has 0 B free"},

@@ -49,7 +49,9 @@ func DiskSpaceWarnings(c Case) (lines []string) {
 	switch space := c.DiskSpace; {
 	case space == nil:
 	case errors.Is(space.Err, syscall.EROFS):
-		return []string{fmt.Sprintf("the new member cannot write its data (%v): mount that disk for writing", space.Err)}
+		// The caller may run in a container or a service that has its own mounts.
+		return []string{fmt.Sprintf("the new member may be unable to write its data (%v): "+
+			"if the disk is read-only for etcd too, mount it for writing", space.Err)}
 	case space.Err != nil:
 		return []string{fmt.Sprintf("cannot check the free disk space for the new member: %v", space.Err)}
 	case space.Log < 0:
