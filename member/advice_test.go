@@ -203,6 +203,29 @@ func countAsHostNetwork(t *testing.T) {
 	}
 }
 
+// The first read through the learner fails only after 20 seconds.
+func TestJoinNamesNATWhileFirstReadIsPendingOnlyIfLearnerNeverResponded(t *testing.T) {
+	for name, hidden := range map[string]bool{"its ports drop packets": true, "it responds on its client port": false} {
+		t.Run(name, func(t *testing.T) {
+			withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+				countAsHostNetwork(t)
+				fake.Hide(4, hidden)
+				fake.FaultAll(clustertest.OpRead, clustertest.Fault{At: 4, Hang: true})
+				hint := hintOf(t, joinWithin(t, fake, 18*time.Second))
+				assert.Equal(t, hidden, strings.Contains(hint, "NAT"), hint)
+			})
+		})
+	}
+}
+
+// A restart helps only on an old 3.4 release, and other JWT settings cause the same rejection on every release.
+func TestJoinAdvisesOnJWTBeforeRestartIfNewVoterRejectsToken(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		fake.FaultAll(clustertest.OpList, clustertest.Fault{At: 4, Before: classify.ErrRejectsNewToken})
+		assert.Regexp(t, "^if the voters use JWT.*--auth-token.*; otherwise restart its etcd", hintOf(t, joinWithin(t, fake, time.Hour)))
+	})
+}
+
 func exitedWarnsOfTimeout(c *member.Config) {
 	c.Exited = func(ctx context.Context) *cluster.ExitError {
 		hostfile.Warn(ctx, reason.Advise(errors.New("the start takes long"), "raise the start timeout"))
