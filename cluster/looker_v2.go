@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/etcdjoin/etcdjoin/internal/classify"
@@ -12,11 +13,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// lastWithV2 reports whether the release is 3.5. It has the v2 API and can share a cluster with 3.6,
-// which panics on v2 requests.
+// lastWithV2 reports whether the release has the v2 API and can share a cluster with a release that
+// panics on v2 requests.
 func lastWithV2(release string) bool {
 	v, err := version.Parse(release)
-	return err == nil && v.Major() == 3 && v.Minor() == 5
+	affects := func(h version.Hazard) bool { return h.Name == version.V2Enabled && h.Servers.Has(v) }
+	return err == nil && slices.ContainsFunc(version.AllHazards(), affects)
 }
 
 // CheckV2 checks which etcd 3.5 members of the last read run with --enable-v2, see [Looker.V2Servers].

@@ -1,6 +1,6 @@
 // Package version describes the abilities and known bugs of etcd releases. It never contacts a
-// server. All version numbers of this module are here, except for manifest's table of settings,
-// which uses [Range].
+// server. All releases that a rule of this module depends on are here. Only manifest, for etcd's
+// settings and files, and clustertest, for its simulation, name further releases.
 //
 //   - [Version] is a release; [Parse] reads the version that a server reports.
 //   - [Guard] checks that the cluster supports learners, because etcd 3.3 adds a voter
