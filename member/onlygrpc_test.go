@@ -300,3 +300,25 @@ func TestJoinWithoutEvictionKeepsHiddenMemberIfClientPortsServeOnlyGRPC(t *testi
 		}
 	}
 }
+
+// docs/deployments.md advises this for k3s, whose wiped server gets a new name, and for a new machine of Talos.
+func TestReplaceSucceedsAfterRefusedJoinIfClientPortsServeOnlyGRPC(t *testing.T) {
+	for name, tc := range map[string]struct {
+		name, url string
+		refusal   error
+	}{
+		"new name":    {"m3-new", peerURL(3), member.ErrOtherName},
+		"new machine": {"m3", peerURL(9), member.ErrNameTaken},
+	} {
+		withOnlyGRPC(t, name, "3.6.18", func(t *testing.T, fake *clustertest.Cluster) {
+			fake.Wipe(3)
+			joiner, err := learner.NewJoiner(fake, tc.name, bootConfig(fake.Host(tc.url)))
+			require.NoError(t, err)
+			_, err = joiner.Join(timeLimit(t, 10*time.Minute), tc.url)
+			require.ErrorIs(t, err, tc.refusal)
+			_, err = joiner.Replace(timeLimit(t, 10*time.Minute), 3, tc.url)
+			require.NoError(t, err)
+			assert.False(t, isListed(fake, 3))
+		})
+	}
+}
