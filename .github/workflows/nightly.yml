@@ -66,6 +66,21 @@ jobs:
         run: sudo apt-get update && sudo apt-get install -y strace
       - run: bash .ci/run ${{ matrix.step }}
 
+  # The step "versions" skips etcdtest/e2e/network without root.
+  network:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+          cache: false # root has its own caches
+      - run: sudo apt-get update && sudo apt-get install -y iproute2 nftables curl
+      - run: sudo env "PATH=$PATH" ETCDJOIN_ONE_RELEASE=0 bash .ci/run network
+
   # The step "hosts" needs root.
   hosts:
     runs-on: ubuntu-24.04

@@ -1,4 +1,4 @@
-package reports_test
+package network_test
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-// Package reports_test runs on hosts with their own networks. Most tests run the etcdjoin command with common faults
+// Package network_test runs on hosts with their own networks. Most tests run the etcdjoin command with common faults
 // of firewalls, names and addresses: they check the message, and then follow its advice. The files deployments_* run
 // a cluster's life with the settings of real deployments. All need Linux, root, ip and nft.
-package reports_test
+package network_test
