@@ -21,56 +21,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/internal/resolver"
-	"github.com/etcdjoin/etcdjoin/internal/tests/hints"
-	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
-
-// hintOf returns the hint of a failed call.
-func hintOf(t *testing.T, err error) string {
-	t.Helper()
-	var failed *member.JoinError
-	require.ErrorAs(t, err, &failed)
-	require.NoError(t, hints.Check(err))
-	t.Log(err)
-	return failed.Hint
-}
-
-// joinWithin joins the host at newPeerURL with a deadline.
-func joinWithin(t *testing.T, fake *clustertest.Cluster, limit time.Duration, change ...func(*member.Config)) error {
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
-	defer cancel()
-	_, err := joinerAt(t, fake, "new", newPeerURL, change...).Join(ctx, newPeerURL)
-	return err
-}
-
-// stepsUntilEnd runs Steps for the host at newPeerURL until one fails or the join is complete.
-func stepsUntilEnd(t *testing.T, joiner *learner.LearnerJoiner) (err error) {
-	var did member.StepResult
-	for range 1000 {
-		did, err = joiner.Step(t.Context(), newPeerURL, did.Memory)
-		if err != nil || did.Did == member.DoDone {
-			return err
-		}
-		time.Sleep(did.After)
-	}
-	require.FailNow(t, "the Steps do not end", did.Why)
-	return nil
-}
 
 func startFailsWith(exit *cluster.ExitError) func(*member.Config) {
 	return func(c *member.Config) { c.Start = func(context.Context, member.StartSpec) error { return exit } }
 }
-
-// loseQuorumAfter kills the followers of a cluster of three.
-func loseQuorumAfter(fake *clustertest.Cluster, d time.Duration) {
-	time.AfterFunc(d, func() {
-		fake.Kill(2)
-		fake.Kill(3)
-	})
-}
-
-const bringVotersBack = "bring the missing voters back"
 
 // adviserCases has a failure for each adviser in which its symptom is present, but the earlier hint names the cause.
 var adviserCases = map[string]struct {
@@ -238,13 +194,6 @@ func TestJoinWithSlowBootKeepsAdviceOfExitedHook(t *testing.T) {
 		fake.Timing.Boot = time.Hour
 		assert.Contains(t, hintOf(t, joinWithin(t, fake, 5*time.Second, exitedWarnsOfTimeout)), "raise the start timeout")
 	})
-}
-
-// failEndpoints makes each request to the endpoints fail with err.
-func failEndpoints(fake *clustertest.Cluster, err error) {
-	for _, op := range []clustertest.Op{clustertest.OpList, clustertest.OpListAt} {
-		fake.Deny(op, err)
-	}
 }
 
 func TestJoinWithoutDataDirWhileHostsAreOffNamesRouteAndDataDir(t *testing.T) {

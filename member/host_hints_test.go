@@ -16,8 +16,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func unsetDataDir(c *member.Config) { c.DataDir = nil }
-
 func TestJoinWithClientURLAsPeerURLNamesClientPort(t *testing.T) {
 	for name, want := range map[string]string{"m2": "client port: pass its peer URL, " + hostURL(2), "new": `client port of "m2"`} {
 		for _, change := range []func(*member.Config){unsetDataDir, func(*member.Config) {}} {
@@ -49,13 +47,6 @@ func TestJoinAfterPowerCutWithoutDataDirNamesThatField(t *testing.T) {
 			assert.NotContains(t, err.Error(), "network")
 		})
 	}
-}
-
-// hiddenData is a data directory that a unit's mounts hide from this program.
-type hiddenData struct{ member.DataDir }
-
-func (hiddenData) Inspect(context.Context) (cluster.DataInfo, error) {
-	return cluster.DataInfo{Kind: cluster.DataUnknown}, nil
 }
 
 func TestJoinWithHiddenDataLeavesArchiveAndRestartToOperator(t *testing.T) {

@@ -16,17 +16,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-const loopbackClientURL = "http://127.0.0.1:2379"
-
-// advertiseLoopback lets every member advertise 127.0.0.1, and puts the caller on the host of one of them.
-func advertiseLoopback(fake *clustertest.Cluster, host cluster.ID) {
-	for _, m := range fake.Members() {
-		fake.SetClientURLs(m.ID, loopbackClientURL)
-	}
-	fake.Route(loopbackClientURL, host)
-	fake.OwnEndpoints(loopbackClientURL)
-}
-
 // The request has no effect, and then this host loses the only client port that it can reach.
 func TestLeaveStopsNoListedMemberIfOnlyClientPortHangs(t *testing.T) {
 	faults := map[string]clustertest.Fault{

@@ -20,14 +20,6 @@ import (
 
 // These tests pass mistaken arguments or another host's state. Other members must stay unharmed.
 
-// addStandby adds a permanent learner, which occupies the learner slot.
-func addStandby(t *testing.T, fake *clustertest.Cluster, name, url string) cluster.ID {
-	t.Helper()
-	r, err := joinerAt(t, fake, name, url, func(c *member.Config) { c.ReturnAt = member.CaughtUp }).Join(t.Context(), url)
-	require.NoError(t, err)
-	return r.Member.ID
-}
-
 func TestReplaceInPlaceKeepsVoterUntilLearnerSlotIsFree(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)

@@ -3,7 +3,6 @@ package member_test
 import (
 	"context"
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
@@ -15,12 +14,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
-
-// eventTexts collects the texts of events by their kind.
-type eventTexts map[member.Kind][]string
-
-func (e eventTexts) observe(event member.Event) { e[event.Kind] = append(e[event.Kind], event.Text) }
-func (e eventTexts) warnings() string           { return strings.Join(e[member.Warned], "\n") }
 
 func TestPromoterFollowsNewClusterIDOnlyAfterItsVotersAreGone(t *testing.T) {
 	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {

@@ -23,17 +23,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// withOnlyGRPC runs a subtest on three voters with --listen-client-http-urls. The first one leads.
-func withOnlyGRPC(t *testing.T, name, release string, test func(*testing.T, *clustertest.Cluster)) {
-	t.Run(name, func(t *testing.T) {
-		withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
-			fake.SetVersion(0, release)
-			serveOnlyGRPC(fake)
-			test(t, fake)
-		})
-	})
-}
-
 // learnerAddedAt returns a learner with the ID that etcd would give it at that time.
 func learnerAddedAt(n cluster.ID, added time.Time) cluster.Member {
 	sum := sha1.Sum(fmt.Append(nil, peerURL(n), added.Unix()))
@@ -47,17 +36,6 @@ func addCaughtUpLearner(t *testing.T, fake *clustertest.Cluster) cluster.ID {
 	require.NoError(t, fake.Start(t.Context(), spec))
 	time.Sleep(10 * time.Second)
 	return spec.MemberID
-}
-
-func isListed(fake *clustertest.Cluster, id cluster.ID) bool {
-	_, listed := fake.Member(id)
-	return listed
-}
-
-func timeLimit(t *testing.T, d time.Duration) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), d)
-	t.Cleanup(cancel)
-	return ctx
 }
 
 // runEvictor runs a Promoter that evicts dead learners and promotes none, until the test ends.
@@ -97,9 +75,6 @@ func (skipsPeer) Reach() cluster.Reach { return cluster.Reach{Peer: cluster.Peer
 func (skipsPeer) PeerMembers(context.Context, cluster.Target) (cluster.List, error) {
 	return cluster.List{}, cluster.ErrNotOffered
 }
-
-// onThisMachine is a client for which only the addresses of the test's machine count as this host's.
-type onThisMachine struct{ cluster.Client }
 
 func TestPromoterEvictsLearnerThatDiedIfClientPortsServeOnlyGRPC(t *testing.T) {
 	for _, release := range []string{"3.5.37", "3.6.18", "3.7.5"} {

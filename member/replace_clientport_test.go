@@ -13,12 +13,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// replaceThirdInPlace replaces the running voter 3 from its own host.
-func replaceThirdInPlace(ctx context.Context, t *testing.T, fake *clustertest.Cluster) error {
-	_, err := joinerAt(t, fake, "m3", peerURL(3), func(c *member.Config) { c.Rejoin = true }).Replace(ctx, 3, peerURL(3))
-	return err
-}
-
 // useEndpointOfThird gives the caller one endpoint, which leads to voter 3.
 func useEndpointOfThird(fake *clustertest.Cluster, endpoint string) {
 	fake.Route(endpoint, 3)

@@ -19,35 +19,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
-	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
-
-func hostURL(i int) string { return fmt.Sprintf("http://10.0.0.%d:2380", i) }
-
-// newPeerURL is the peer URL of the joining host.
-var newPeerURL = hostURL(9)
-
-func clusterOf(n int) *clustertest.Cluster {
-	var urls []string
-	for i := range n {
-		urls = append(urls, hostURL(i+1))
-	}
-	return clustertest.New(urls...)
-}
-
-// joinerAt returns a new joiner for the host at url.
-func joinerAt(t *testing.T, fake *clustertest.Cluster, name, url string, change ...func(*member.Config)) *learner.LearnerJoiner {
-	t.Helper()
-	host := fake.Host(url)
-	config := member.Config{Start: host.Start, Stop: host.Stop, Exited: host.Exited, DataDir: host, StallTimeout: time.Minute}
-	for _, f := range change {
-		f(&config)
-	}
-	j, err := learner.NewJoiner(fake, name, config)
-	require.NoError(t, err)
-	return j
-}
 
 // The clusters have one, three or five voters, and up to two are dead. A live or dead member is
 // replaced, on another host or in place.
@@ -127,17 +100,6 @@ func checkReplace(t *testing.T, v string, n, dead int, old cluster.ID, inPlace b
 		require.NoError(t, err)
 	}
 	return true
-}
-
-// replaceFaults are the faults that can be injected into one request or hook call.
-var replaceFaults = map[string]func(cancel func()) clustertest.Fault{
-	"error before":  func(func()) clustertest.Fault { return clustertest.Fault{Before: errors.New("connection refused")} },
-	"error after":   func(func()) clustertest.Fault { return clustertest.Fault{After: errors.New("connection reset")} },
-	"hang after":    func(func()) clustertest.Fault { return clustertest.Fault{HangAfter: true} },
-	"stale":         func(func()) clustertest.Fault { return clustertest.Fault{Stale: true} },
-	"late":          func(func()) clustertest.Fault { return clustertest.Fault{Late: 12 * time.Second} },
-	"killed before": func(cancel func()) clustertest.Fault { return clustertest.Fault{OnCall: cancel, Hang: true} },
-	"killed after":  func(cancel func()) clustertest.Fault { return clustertest.Fault{OnDone: cancel, HangAfter: true} },
 }
 
 // replaceScenarios are the replacements into which faults are injected.

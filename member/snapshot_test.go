@@ -16,30 +16,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// growingSnapshot is a data directory that receives 1 MiB of a snapshot per second.
-type growingSnapshot struct {
-	member.DataDir
-	since time.Time
-}
-
-func (d growingSnapshot) SnapshotBytes(context.Context) (int64, error) {
-	return int64(time.Since(d.since).Seconds() * (1 << 20)), nil
-}
-
-// slowSnapshot lets the joining member receive a snapshot for hours.
-func slowSnapshot(fake *clustertest.Cluster) func(*member.Config) {
-	fake.SnapshotJoin(true)
-	fake.Put(100_000)
-	return func(c *member.Config) {
-		start := c.Start
-		c.DataDir = growingSnapshot{c.DataDir, time.Now()}
-		c.Start = func(ctx context.Context, spec member.StartSpec) error {
-			defer fake.ReceiveRate(spec.MemberID, 10)
-			return start(ctx, spec)
-		}
-	}
-}
-
 func TestJoinNamesDefragmentationIfOnlyVoterHangsDuringSnapshot(t *testing.T) {
 	for release, blocked := range map[string][]clustertest.Op{
 		"3.5": {clustertest.OpList, clustertest.OpStatus, clustertest.OpRead, clustertest.OpListAt},

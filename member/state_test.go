@@ -35,13 +35,6 @@ func crashJoinAt(ctx context.Context, fake *clustertest.Cluster, state *member.M
 	return d.died()
 }
 
-func pending(t *testing.T, state *member.MemoryState) bool {
-	t.Helper()
-	p, err := state.Pending(t.Context())
-	require.NoError(t, err)
-	return p
-}
-
 // failStart makes the Start hook fail, so that Config.OnFailure applies.
 func failStart(c *member.Config) {
 	c.Start = func(context.Context, member.StartSpec) error { return errors.New("no such image") }
@@ -139,26 +132,6 @@ func TestFailedJoinUndoesEarlierAddOnlyIfIDWasSaved(t *testing.T) {
 				assert.Equal(t, tc.stops, fake.Count(clustertest.OpStop))
 			})
 		})
-	}
-}
-
-func findNewMember(fake *clustertest.Cluster) (cluster.Member, bool) {
-	for _, m := range fake.Members() {
-		if m.PeerURLs[0] == newPeerURL {
-			return m, true
-		}
-	}
-	return cluster.Member{}, false
-}
-
-// collectWarnings collects the warnings of a join in lines.
-func collectWarnings(lines *[]string) func(*member.Config) {
-	return func(c *member.Config) {
-		c.Observe = func(e member.Event) {
-			if e.Kind == member.Warned {
-				*lines = append(*lines, e.Text)
-			}
-		}
 	}
 }
 
