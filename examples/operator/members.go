@@ -36,14 +36,16 @@ func (o *operator) reconcileMembers(ctx context.Context, w *world, etcd cluster.
 		desired = w.filter(slot.listed)
 	}
 	_, err := c.Reconcile(ctx, membersOf(desired))
-	resetUnscheduledTimers(w, c.Status.DownSince)
+	resetTimersOfWaitingVoters(w, c.Status.DownSince)
 	return c.Status, err
 }
 
-// resetUnscheduledTimers gives a voter the full time to start after its pod gets a node.
-func resetUnscheduledTimers(w *world, timers map[cluster.ID]time.Time) {
-	for _, s := range w.filter(slot.awaitsNode) {
-		delete(timers, s.entry.ID)
+// resetTimersOfWaitingVoters gives a voter the full time to start after it gets a current pod on a node.
+func resetTimersOfWaitingVoters(w *world, timers map[cluster.ID]time.Time) {
+	for _, s := range w.slots {
+		if s.awaitsNode() || s.awaitsRestart() {
+			delete(timers, s.entry.ID)
+		}
 	}
 }
 

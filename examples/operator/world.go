@@ -43,6 +43,11 @@ func (s slot) listed() bool { return s.entry.ID != 0 }
 // awaitsNode reports whether the member has its data, but no scheduled pod.
 func (s slot) awaitsNode() bool { return s.claim.state == memberData && s.pod.node == "" }
 
+// awaitsRestart reports whether the member has its data, and an outdated pod that can be restarted.
+func (s slot) awaitsRestart() bool {
+	return s.claim.state == memberData && s.pod.outdated && s.pod.phase != podStuck
+}
+
 func (w *world) desired() []slot { return w.slots[:w.input.size] }
 func (w *world) hasQuorum() bool { return w.etcdErr == nil }
 
