@@ -81,9 +81,6 @@ func onlyUID(uid types.UID) meta.DeleteOptions {
 type fields = map[string]any
 
 func annotation(name, value string) fields {
-	if value == "" {
-		return fields{"metadata": fields{"annotations": fields{name: nil}}}
-	}
 	return fields{"metadata": fields{"annotations": fields{name: value}}}
 }
 
