@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -51,6 +52,8 @@ func dialPod(ctx context.Context, address string) (net.Conn, error) {
 // podWriter starts a write at each interval, even if earlier ones are pending. So a pause is
 // independent of the client's timeout.
 type podWriter struct {
+	client atomic.Pointer[clientv3.Client]
+
 	mu      sync.Mutex
 	keys    []string  // of the acknowledged writes
 	last    time.Time // of the last acknowledgement
@@ -59,12 +62,12 @@ type podWriter struct {
 
 func (h *host) startPodWriter() *podWriter {
 	w := &podWriter{last: time.Now()}
-	client := h.dialPods(0, 1, 2)
+	w.client.Store(h.dialPods(0, 1, 2))
 	var writes sync.WaitGroup
 	writes.Go(func() {
-		defer client.Close()
+		defer func() { w.client.Load().Close() }()
 		for n := 0; h.t.Context().Err() == nil; n++ {
-			writes.Go(func() { w.write(h.t.Context(), client, fmt.Sprint(keyPrefix, n)) })
+			writes.Go(func() { w.write(h.t.Context(), fmt.Sprint(keyPrefix, n)) })
 			time.Sleep(writeInterval)
 		}
 	})
@@ -72,10 +75,13 @@ func (h *host) startPodWriter() *podWriter {
 	return w
 }
 
-func (w *podWriter) write(ctx context.Context, client *clientv3.Client, key string) {
+// reloadWriterCertificates replaces the writer's client, which has read its files only once.
+func (c operated) reloadWriterCertificates() { c.writer.client.Swap(c.dialPods(0, 1, 2)).Close() }
+
+func (w *podWriter) write(ctx context.Context, key string) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	if _, err := client.Put(ctx, key, ""); err != nil {
+	if _, err := w.client.Load().Put(ctx, key, ""); err != nil {
 		return
 	}
 	w.mu.Lock()
