@@ -25,7 +25,7 @@ func (h *host) prepareOperator() operated {
 	c := operated{host: h}
 	h.t.Cleanup(func() {
 		if h.t.Failed() {
-			h.try("set +e; kubectl get pods,pvc -o wide --show-labels; kubectl get configmap etcd-status -o yaml; kubectl logs -l app=etcd-operator --tail=80; journalctl -qn5 -u coredns")
+			h.try("set +e; kubectl get pods,pvc -o wide --show-labels; kubectl get configmap etcd-status -o yaml; kubectl logs -l app=etcd-operator --tail=80; kubectl logs -l app=etcd --prefix --tail=5; journalctl -qn5 -u coredns")
 		}
 	})
 	h.run("kubectl config set-context --current --namespace=etcd")
