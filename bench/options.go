@@ -24,7 +24,7 @@ func parse(args []string) (options, error) {
 	var sizes, names string
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.StringVar(&o.etcd, "etcd", "3.7.5", "etcd release of the servers; 3.5 or later, and known to etcdtest")
-	f.BoolVar(&o.short, "short", false, "run the main scenarios with few rounds: five minutes on two idle cores")
+	f.BoolVar(&o.short, "short", false, "run the main scenarios with few rounds: six minutes on two idle cores")
 	f.IntVar(&o.runs, "runs", 0, "rounds of each scenario; 0 uses the scenario's default")
 	f.StringVar(&sizes, "sizes", "", "MiB of data to join with, such as 64,512 (default 64, and in a full run also 512)")
 	f.StringVar(&names, "scenario", "", "scenarios to run, such as empty,writes: "+strings.Join(all.names(), ", "))
