@@ -113,6 +113,37 @@ func TestHealthyDistantLearnerIsPromotedWithDefaults(t *testing.T) {
 	})
 }
 
+// The caller is on the leader's host, and the learner is at another site. Voter 3 is far from the leader in some layouts.
+func TestFarLearnerCausesWarningOnlyIfItEndsQuorumOfCloseVoters(t *testing.T) {
+	for name, tc := range map[string]struct {
+		sites layout
+		old   cluster.ID // 0 for a join
+		warns bool
+	}{
+		"join beside a far voter":             {"abaab", 0, true},
+		"join beside close voters":            {"abaaa", 0, false},
+		"join while writes are slow already":  {"ababb", 0, false},
+		"close voter is replaced":             {"abaab", 2, true},
+		"far voter is replaced":               {"abaab", 3, false},
+		"one of three close ones is replaced": {"abaaa", 2, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLinks(t, tc.sites, far, 3, func(t *testing.T, l *links) {
+				config := l.config()
+				config.ReadWithin = time.Second
+				var err error
+				if joiner := newJoiner(t, l, config); tc.old == 0 {
+					_, err = joiner.Join(t.Context(), newPeerURL)
+				} else {
+					_, err = joiner.Replace(t.Context(), tc.old, newPeerURL)
+				}
+				require.NoError(t, err)
+				assert.Equal(t, tc.warns, strings.Contains(strings.Join(l.warnings, "\n"), "far from the leader"), l.warnings)
+			})
+		})
+	}
+}
+
 var distanceHint = regexp.MustCompile(`if distance is the cause, set Config.ReadWithin to ([0-9.]+m?s)`)
 
 // firstSlowWait returns the first event that reports a slow promotion check.
