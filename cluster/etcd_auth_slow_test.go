@@ -91,6 +91,19 @@ func TestLoginThatOutlastsItsRequestServesLaterRequest(t *testing.T) {
 	})
 }
 
+func TestSimultaneousRequestsShareOneLogin(t *testing.T) {
+	onBusyServer(t, cluster.ClientConfig{}, func(t *testing.T, s *busyServer) {
+		s.delay.Store(int64(time.Second))
+		before := s.logins.Load()
+		var wg sync.WaitGroup
+		for range 6 {
+			wg.Go(func() { assert.NoError(t, s.status(t)) })
+		}
+		wg.Wait()
+		assert.Equal(t, before+1, s.logins.Load())
+	})
+}
+
 func TestLoginMayTakeAsLongAsItsRequestAllows(t *testing.T) {
 	onBusyServer(t, cluster.ClientConfig{EndpointTimeout: 200 * time.Millisecond}, func(t *testing.T, s *busyServer) {
 		s.delay.Store(int64(5 * time.Second))
@@ -132,7 +145,7 @@ func TestCloseEndsLoginsThatOutlastTheirRequests(t *testing.T) {
 		s.client.Close()
 		synctest.Wait()
 		assert.Zero(t, s.pending.Load())
-		assert.Zero(t, goroutinesIn("EtcdClient).awaitLogin"))
+		assert.Zero(t, goroutinesIn("EtcdClient).startLogin"))
 	})
 }
 
