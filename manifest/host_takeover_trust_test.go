@@ -18,6 +18,7 @@ import (
 )
 
 // peerPortTrusting returns the URL of a server that requires a client certificate from one of the CA files.
+// It presents the certificate of the first.
 func peerPortTrusting(t *testing.T, maxVersion uint16, trusted ...TLS) string {
 	t.Helper()
 	pool := x509.NewCertPool()
@@ -27,7 +28,9 @@ func peerPortTrusting(t *testing.T, maxVersion uint16, trusted ...TLS) string {
 		require.True(t, pool.AppendCertsFromPEM(ca))
 	}
 	server := httptest.NewUnstartedServer(http.NotFoundHandler())
-	server.TLS = &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: pool, MaxVersion: maxVersion}
+	own, err := tls.LoadX509KeyPair(trusted[0].CertFile, trusted[0].KeyFile)
+	require.NoError(t, err)
+	server.TLS = &tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: pool, MaxVersion: maxVersion}
 	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.StartTLS()
 	t.Cleanup(server.Close)
@@ -39,6 +42,7 @@ func TestTakeoverIsRefusedOnlyIfRemainingVoterRejectsNewPeerCertificate(t *testi
 	current, stale := peerPortTrusting(t, tls.VersionTLS13, old, next), peerPortTrusting(t, tls.VersionTLS13, old)
 	stopped := httptest.NewTLSServer(nil)
 	stopped.Close()
+	next.TrustedCAFile = bundleOf(t, old, next)
 	dialsWithOld := TLS{CertFile: next.CertFile, KeyFile: next.KeyFile, ClientCertFile: old.CertFile, ClientKeyFile: old.KeyFile}
 
 	for name, tc := range map[string]struct {
@@ -62,6 +66,40 @@ func TestTakeoverIsRefusedOnlyIfRemainingVoterRejectsNewPeerCertificate(t *testi
 		err := hostSettings{spec: Spec{PeerTLS: tc.files}}.checkPeerTrust(t.Context(), voters)
 		if tc.refuses {
 			assert.Regexp(t, "second.* rejects that certificate", err, name)
+		} else {
+			assert.NoError(t, err, name)
+		}
+	}
+}
+
+// bundleOf returns a file with the CAs of all arguments.
+func bundleOf(t *testing.T, all ...TLS) string {
+	var bundle []byte
+	for _, files := range all {
+		ca, err := os.ReadFile(files.TrustedCAFile)
+		require.NoError(t, err)
+		bundle = append(bundle, ca...)
+	}
+	return dirWithFiles(t, map[string][]byte{"ca": bundle}) + "/ca"
+}
+
+// The voter trusts both CAs, and still presents a certificate of the old one.
+func TestTakeoverIsRefusedOnlyIfNewServerLacksCAOfRemainingVoter(t *testing.T) {
+	old, next := selfSignedFiles(t, "127.0.0.1", time.Hour), selfSignedFiles(t, "127.0.0.1", time.Hour)
+	voters := []cluster.Seen{{Member: cluster.Member{ID: 1, Name: "first", PeerURLs: []string{peerPortTrusting(t, tls.VersionTLS13, old, next)}}}}
+	for name, tc := range map[string]struct {
+		caFile  string
+		refuses bool
+	}{
+		"old CA is dropped too early": {next.TrustedCAFile, true},
+		"both CAs":                    {bundleOf(t, next, old), false},
+		"system's CAs":                {"", false},
+		"file is unreadable":          {next.TrustedCAFile + ".missing", false},
+	} {
+		files := TLS{CertFile: next.CertFile, KeyFile: next.KeyFile, TrustedCAFile: tc.caFile}
+		err := hostSettings{spec: Spec{PeerTLS: files}}.checkPeerTrust(t.Context(), voters)
+		if tc.refuses {
+			assert.Regexp(t, "lacks the CA of the peer certificate of .*first", err, name)
 		} else {
 			assert.NoError(t, err, name)
 		}
