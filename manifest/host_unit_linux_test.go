@@ -166,6 +166,21 @@ func TestFaultyUnitIsRefusedByPlanAndBeforeFirstChange(t *testing.T) {
 	}
 }
 
+func TestPlanThatRefusesReplacementOfLeaderNamesThatLeader(t *testing.T) {
+	files := map[string]string{"sample.service": packagedUnit, "sample.service.d/a.conf": "[Service]\nEnvironment=ETCD_FORCE_NEW_CLUSTER=true"}
+	config, err := ExistingUnit(t.Context(), unitWithFiles(t, files), (&systemctl{}).run)
+	require.NoError(t, err)
+	config.Rejoin = true
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(sealedURL, "http://10.0.0.11:2380", "http://10.0.0.13:2380")
+		fake.SetName(1, "cp-2")
+		plan, err := (&supervisedHost{t: t, cluster: fake, config: config}).joiner().PlanReplace(t.Context(), 1, sealedURL)
+		require.NoError(t, err)
+		require.ErrorContains(t, plan.Why, "force-new-cluster")
+		assert.EqualValues(t, 1, plan.Member.ID)
+	})
+}
+
 func TestRejoinRefusesSmallQuotaBeforeRemoval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New("http://10.0.0.11:2380", sealedURL, "http://10.0.0.13:2380")

@@ -61,7 +61,7 @@ func awaitClientPort(after Case, old cluster.Member) Act {
 	return rule("the remaining voters serve only their own hosts", refuse(old, reason.WithHint(
 		reason.Within(reason.ErrEndpoint, fmt.Errorf(
 			"%s must be removed first, but the other voters serve clients only on their own hosts", old)),
-		"replace it from another voter's host")))
+		"replace it from another voter's host; then archive its data, and start the new etcd yourself with the settings that the call reports")))
 }
 
 // EndsWithoutClientPort reports whether act is the last change of an Abort or a replacement, and
