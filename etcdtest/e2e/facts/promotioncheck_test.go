@@ -132,7 +132,7 @@ func TestPartitionedLearnerIsPromotedOnlyAfterReconnect(t *testing.T) {
 	assert.True(t, kit.MemberOf(t, c, s).IsLearner)
 	st, err := c.ClientFor(s).Status(ctx, s.ClientURL)
 	t.Logf("for comparison: the learner's client port responds: %t (%v); it reports a leader: %t", err == nil, err, err == nil && st.Leader != 0)
-	assert.NotContains(t, events.Kinds(), string(member.Promoting))
+	assert.NotContains(t, events.Kinds(), string(member.GotVote))
 
 	c.Servers()[0].Link().Heal()
 	s.Link().Heal()
