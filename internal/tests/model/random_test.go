@@ -32,7 +32,7 @@ type total struct {
 // selects the complete tables of faults.
 const (
 	schedulesVar        = "ETCDJOIN_SCHEDULES"
-	defaultRun, fullRun = 40, 3000
+	defaultRun, fullRun = 40, 3200
 )
 
 // newTotal reads the number of schedules from the environment.
