@@ -31,10 +31,11 @@ func (m *move) correct(leader cluster.ID, p cluster.Peer) cluster.Peer {
 	return p
 }
 
-// RecordMove records that the member's peer URLs were updated. w may be nil.
+// RecordMove records that the member's peer URLs may have been updated. w may be nil.
 func (w *Server) RecordMove() {
 	if w != nil {
 		w.leader.move = new(move)
+		w.leader.way = cluster.WayUnproven
 	}
 }
 
