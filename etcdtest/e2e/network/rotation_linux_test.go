@@ -1,6 +1,7 @@
 package network_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -30,5 +31,19 @@ func TestCommandKeepsVoterUntilRemainingVotersHaveReadNewCA(t *testing.T) {
 	assert.Regexp(t, "node-2.* rejects that certificate.*Cluster not changed", out)
 
 	hosts[1].restartWithTLS()
+	h.run(replace)
+}
+
+func TestCommandKeepsVoterUntilNewServerTrustsCAOfClientCertificate(t *testing.T) {
+	t.Parallel()
+	hosts, ca, joined := hostsWithTLS(t, 3, 3)
+	h := hosts[2]
+	replace := strings.Replace(h.commandWithTLS(replaceInPlace(t, joined)), "--trusted-ca-file=$PWD/ca.crt", "--trusted-ca-file=$PWD/clients.crt", 1)
+	next := newAuthority(t, "next")
+
+	h.writeFile("clients.crt", next.pem())
+	assert.Regexp(t, "clients.crt, which lacks the CA of your certificate client.crt.*Cluster not changed", h.fail(replace))
+
+	h.writeFile("clients.crt", next.pem()+ca.pem())
 	h.run(replace)
 }
