@@ -54,12 +54,13 @@ func (f podFounding) ensure(limit time.Duration, change ...func(*member.Config))
 
 // logAfter writes the log of a run of etcd after d, in a pod that is podAge old by then.
 func (f podFounding) logAfter(d time.Duration, file, line string, podAge time.Duration) {
+	pod := filepath.Join(f.t.TempDir(), "kube-system_etcd-node_1f") // Ensure reads at the same instant, so the pod must appear at once
 	time.AfterFunc(d, func() {
-		pod := filepath.Join(f.logs, "kube-system_etcd-node_1f")
 		entry := time.Now().Format(time.RFC3339Nano) + " stderr F " + line + "\n"
 		assert.NoError(f.t, os.MkdirAll(filepath.Join(pod, "etcd"), 0o700))
 		assert.NoError(f.t, os.WriteFile(filepath.Join(pod, "etcd", file), []byte(entry), 0o600))
 		assert.NoError(f.t, os.Chtimes(pod, time.Time{}, time.Now().Add(-podAge)))
+		assert.NoError(f.t, os.Rename(pod, filepath.Join(f.logs, filepath.Base(pod))))
 	})
 }
 
