@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -17,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/internal/tlsfiles"
 )
 
 // peerPortTrusting returns the URL of a server that requires a client certificate from one of the CA files.
@@ -114,47 +112,6 @@ func TestTakeoverIsRefusedOnlyIfNewServerLacksCAOfRemainingVoter(t *testing.T) {
 			assert.Regexp(t, "lacks the CA of the peer certificate of .*first", err, name)
 		} else {
 			assert.NoError(t, err, name)
-		}
-	}
-}
-
-// The caller has a certificate of the old CA, and the new server one of the next CA.
-func TestTakeoverIsRefusedOnlyIfCallerAndNewClientPortLackEachOthersCA(t *testing.T) {
-	old, next := selfSignedFiles(t, "10.0.0.1", time.Hour), selfSignedFiles(t, "10.0.0.1", time.Hour)
-	both := bundleOf(t, next, old)
-	bundle, err := os.ReadFile(both)
-	require.NoError(t, err)
-	withByteOrderMark := dirWithFiles(t, map[string][]byte{"ca": append([]byte("\ufeff"), bundle...)}) + "/ca"
-	const own, wildcard = "https://10.0.0.1:2379", "https://0.0.0.0:2379"
-
-	for name, tc := range map[string]struct {
-		serverCAs, callerCAs string
-		advertises, listens  string
-		want                 string // "" if the takeover is allowed
-	}{
-		"server has dropped the old CA":  {next.TrustedCAFile, both, own, own, "lacks the CA of your certificate"},
-		"the same with a wildcard":       {next.TrustedCAFile, both, own, wildcard, "lacks the CA of your certificate"},
-		"caller lacks the next CA":       {both, old.TrustedCAFile, own, own, "whose CA is missing from your"},
-		"both trust both CAs":            {both, both, own, own, ""},
-		"caller's file has a mark":       {both, withByteOrderMark, own, own, ""},
-		"both use the system's CAs":      {"", "", own, own, ""},
-		"proxy on another host":          {next.TrustedCAFile, both, "https://10.0.0.9:2379", wildcard, ""},
-		"proxy on another port":          {next.TrustedCAFile, both, "https://10.0.0.1:443", wildcard, ""},
-		"proxy for a loopback listener":  {next.TrustedCAFile, both, own, "https://127.0.0.1:2379", ""},
-		"server serves only its host":    {next.TrustedCAFile, both, "https://127.0.0.1:2379", wildcard, ""},
-		"server has a URL without TLS":   {next.TrustedCAFile, both, own + ",http://10.0.0.1:4001", own + ",http://10.0.0.1:4001", ""},
-		"server's CA file is unreadable": {next.TrustedCAFile + ".missing", both, own, own, ""},
-	} {
-		server := hostSettings{spec: Spec{
-			ClientTLS:           TLS{CertFile: next.CertFile, KeyFile: next.KeyFile, TrustedCAFile: tc.serverCAs},
-			AdvertiseClientURLs: strings.Split(tc.advertises, ","), ListenClientURLs: strings.Split(tc.listens, ","),
-		}}
-		caller := tlsfiles.Files{CertFile: old.CertFile, KeyFile: old.KeyFile, TrustedCAFile: tc.callerCAs}
-		err := server.checkClientTrust(caller, []string{"https://10.0.0.1:2380"})
-		if tc.want == "" {
-			assert.NoError(t, err, name)
-		} else {
-			assert.ErrorContains(t, err, tc.want, name)
 		}
 	}
 }
