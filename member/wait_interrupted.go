@@ -25,8 +25,8 @@ func (w *waiter) resultsFromCancellation(ctx context.Context) bool {
 func (w *waiter) interrupted(err error) error {
 	why := w.current.why
 	switch stall, stalled := why.(*cluster.StallError); { //nolint:errorlint // it is stored unwrapped
-	case w.action != "":
-		return reason.WithText(err, fmt.Sprintf("%s during %q", contextEnd(err), w.action))
+	case w.action() != "":
+		return reason.WithText(err, fmt.Sprintf("%s during %q", contextEnd(err), w.action()))
 	case why == nil:
 		return err
 	case errors.Is(err, context.Canceled) && w.isUsual():

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -38,6 +39,7 @@ type process struct {
 	did          map[clustertest.Op]int
 	eventCounts  map[member.Kind]int
 	last         member.Event
+	log          debugLog
 }
 
 // begin creates a process from the arguments of a join: name, peer URL and options.
@@ -48,14 +50,14 @@ func (s *script) begin(args []string) *process {
 		host := s.cluster.Host(p.url)
 		p.config = member.Config{Start: p.start(host), Stop: p.stop(host), DataDir: disk{host, p}}
 	}
-	p.config.Observe = p.observe
+	p.config.Observe, p.config.Logger = p.observe, slog.New(&p.log)
 	for _, arg := range args[2:] {
 		option, value, _ := strings.Cut(arg, "=")
 		require.Contains(s.t, scriptOptions, option)
 		scriptOptions[option](p, value)
 	}
 	p.ctx, p.cancel = context.WithTimeout(s.t.Context(), p.within)
-	s.process = p
+	s.process, s.running = p, append(s.running, p)
 	return p
 }
 
@@ -74,6 +76,7 @@ func (p *process) done(op clustertest.Op, err error) error {
 func (p *process) start(h *clustertest.Host) func(context.Context, member.StartSpec) error {
 	return func(ctx context.Context, spec member.StartSpec) error {
 		p.initial[spec.MemberID] = spec.InitialCluster
+		p.log.starts++
 		if p.wipesOnNewID && p.s.startedAs[p.url] != spec.MemberID {
 			h.Wipe()
 		}
@@ -138,6 +141,7 @@ var kindOf = map[clustertest.Op]member.Kind{
 func (p *process) end(result string, err error) {
 	p.cancel()
 	p.s.writes()
+	p.checkLog()
 	switch {
 	case p.dead.Load():
 		p.s.printTimed("= killed")

@@ -45,6 +45,10 @@ func (s *script) step(begin func() *process, stepOnce func(*process, member.Memo
 		require.NoError(s.t, json.Unmarshal(kept, &memory))
 		r, err := stepOnce(p, memory)
 		p.cancel()
+		if err == nil && r.Did == member.DoWait && r.Why != nil {
+			s.checkPause(r.Why)
+		}
+		p.checkLog()
 		if r.Why != nil && (member.ReasonOf(r.Why) == "Unknown" || reason.Hint(r.Why) == "") {
 			s.violations = append(s.violations, "unknown reason or missing hint: "+r.Why.Error())
 		}

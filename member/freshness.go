@@ -1,0 +1,94 @@
+package member
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// This file decides whether the facts are recent enough for a change.
+//
+// The rule: a change rests only on facts that were read shortly before it. A request, a hook, Config.DataDir,
+// Config.State, Config.Observe and the logger can each stall, and members can fail or recover in that time. If the
+// facts have aged, the pass reads them again. Their age never causes a refusal. A delay that recurs never keeps a
+// call from ending, because each repetition either omits the slow part or accepts its delay.
+//
+//	check         when                              limit            what is repeated
+//	tookTooLong   after each stage of a preparation ReadWithin       the read, without that stage
+//	usualAge      before each request, stop or      two timeouts     the read; the same delay is then accepted
+//	              archive
+//	fitAt         after the read for a promotion    EndpointTimeout  decide.ConfirmPromotion, and the read
+//	keepsMargin   before the read through a learner EndpointTimeout  only the read of the voters
+//	proofExpired  before the promotion              ReadWithin       the pass
+//
+// TestNoWriteRestsOnOldFactsIfOneCallStalls measures the resulting bounds, and fails without any one of these checks.
+
+// errOutdated makes a pass read and decide again. It never ends a call.
+var errOutdated = errors.New("the facts are too old for the change")
+
+// tookTooLong reports whether a stage of a preparation has taken so long that the cluster must be read again.
+func (s *scope) tookTooLong(began time.Time) bool {
+	return time.Since(began) > s.readLimit()
+}
+
+// usualAge is the age that the facts had before they were read again; 0 if this is their first read.
+type usualAge time.Duration
+
+// exceeded reports whether facts are too old, and then takes their age as usual. It allows two timeouts
+// beyond the usual age, because one request that times out is normal beside a frozen member.
+func (u *usualAge) exceeded(readAt time.Time, timeout time.Duration) bool {
+	age := time.Since(readAt)
+	if age <= time.Duration(*u)+2*timeout {
+		return false
+	}
+	*u = usualAge(age)
+	return true
+}
+
+// outdated reports whether the cluster must be read again before a request that rests on this snapshot.
+func (w *writer) outdated(s cluster.Snapshot) bool {
+	return w.usualAge.exceeded(s.At, w.ask.ReadTimeout(w.readLimit()))
+}
+
+// readRecently reads this host's data before a stop or an archive. It repeats a read that has stalled, because
+// another call may have started a new member in that time.
+func readRecently[T any](s *scope, read func() (T, error)) (T, error) {
+	var usual usualAge
+	for {
+		began := time.Now()
+		result, err := read()
+		if err != nil || !usual.exceeded(began, s.ask.Reach.EndpointTimeout) {
+			return result, err
+		}
+	}
+}
+
+// fitAt reports whether decide.ConfirmPromotion has passed shortly before a read of the cluster began. The duration
+// of that read is left to keepsMargin and usualAge, because at a distance it can exceed EndpointTimeout every time.
+func (s *scope) fitAt(readBegan time.Time) bool {
+	return readBegan.Sub(s.server.FitAt()) < s.ask.Reach.EndpointTimeout
+}
+
+// keepsMargin reports whether the promotion of m is still as safe as in s. If s has aged, it reads only
+// the voters again, because a whole new pass could stall every time.
+func (r *reader) keepsMargin(ctx context.Context, s cluster.Snapshot, m cluster.Member) bool {
+	promotionMayFollow := !r.server.FitAt().IsZero()
+	if !promotionMayFollow || time.Since(s.At) < r.ask.Reach.EndpointTimeout {
+		return true
+	}
+	now, err := r.snapshot(ctx, true)
+	return err == nil && decide.PromotionIsAsSafe(now, s, m)
+}
+
+// proofExpired returns the reason to wait if the read through the learner is too old for a promotion; otherwise nil.
+func (s *scope) proofExpired(c decide.Case) error {
+	within := s.readLimit()
+	if c.Proof.Good(time.Now(), within) {
+		return nil
+	}
+	return reason.Of(reason.ErrNotLive, "the promotion check expired after %s, before the request was sent", within)
+}
