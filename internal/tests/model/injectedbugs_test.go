@@ -53,8 +53,8 @@ var injectedBugs = []injectedBug{
 			"p.stage = announced\n",
 			"p.stage = announced\nif ACTIVE {\nreturn true, nil, nil\n}\n"},
 		{"member/operation.go",
-			"!c.Proof.Good(",
-			"!ACTIVE && !c.Proof.Good("}}},
+			"op.proofExpired(c); why != nil",
+			"op.proofExpired(c); !ACTIVE && why != nil"}}},
 	{"hook between check and promotion", []edit{
 		{"member/operation.go",
 			"why, forServer), nil\n\t}\n",
@@ -162,7 +162,11 @@ const injectedBugVar = "ETCDJOIN_INJECTED_BUG"
 func patchedSources(t *testing.T) map[string]string {
 	t.Helper()
 	texts := map[string]string{}
-	for _, r := range slices.Concat(injectedBugs, proofBugs) {
+	bugs := slices.Concat(injectedBugs, proofBugs)
+	for _, test := range keys(freshnessBugs) {
+		bugs = append(bugs, freshnessBugs[test]...)
+	}
+	for _, r := range bugs {
 		for _, e := range r.edits {
 			if texts[e.file] == "" {
 				raw, err := os.ReadFile(filepath.Join("../../..", e.file))
@@ -207,6 +211,11 @@ func TestRandomSchedulesFindEveryInjectedBug(t *testing.T) {
 	t.Run("schedules", func(t *testing.T) { expectFound(t, binary, "TestRandomSchedulesAreSurvived", injectedBugs) })
 	t.Run("proof of death", func(t *testing.T) {
 		expectFound(t, binary, "TestStepsRemoveOnlyDeadVoterWithAnyCadenceLeaderChangeAndClockJump", proofBugs)
+	})
+	t.Run("freshness", func(t *testing.T) {
+		for _, test := range keys(freshnessBugs) {
+			expectFound(t, binary, test, freshnessBugs[test])
+		}
 	})
 }
 
