@@ -145,3 +145,19 @@ func TestRemoveWithUnitStopsAndDisablesIt(t *testing.T) {
 		assert.Len(t, f.Members(), 3)
 	})
 }
+
+// etcdctl's JSON has decimal IDs, which jq 1.6 and JavaScript round to a float.
+func TestRoundedIDIsRefusedAndExactIDIsRemoved(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.AddRaw(cluster.Member{ID: 0x61df19dab485abc8, PeerURLs: []string{"http://10.0.0.9:2380"}, Learner: true})
+		for _, rounded := range []string{"61df19dab485ab30", "61df19dab485ac00"} {
+			for _, args := range []string{"remove " + rounded, "replace " + rounded + " m4 " + newURL} {
+				f.expect(2, args+" --yes --timeout 1m")
+				assert.Regexp(t, "61df19dab485abc8.*jq", f.stderr.String())
+			}
+		}
+		assert.Empty(t, f.Writes())
+		assert.Contains(t, f.expect(0, "remove --yes 61df19dab485abc8"), "is removed")
+		f.expect(0, "remove --yes 61df19dab485abc8 --state-dir "+t.TempDir())
+	})
+}
