@@ -266,6 +266,22 @@ func TestProcessHooksRefuseStopAndNewConfigIfOtherEtcdLocksData(t *testing.T) {
 	require.NoError(t, config.Stop(t.Context()))
 }
 
+func TestProcessExitedHookNamesLockOnlyIfItsOwnEtcdDoesNotRun(t *testing.T) {
+	spec, p := hookSpec(t), newShell(t)
+	config := spec.Process(filepath.Join(t.TempDir(), "etcd.yaml"), p)
+	warnings := func() string {
+		return warningsDuring(t, func(ctx context.Context) { assert.Nil(t, config.Exited(ctx)) })
+	}
+	db := spec.dataDir().database()
+	require.NoError(t, os.MkdirAll(filepath.Dir(db), 0o700))
+	touch(t, db)
+	assert.Empty(t, warnings())
+	defer lock(t, db)()
+	assert.Contains(t, warnings(), "another process holds the lock of "+db)
+	p.script(t, forever)
+	assert.Empty(t, warnings())
+}
+
 // lock locks a file in the same way as a running etcd locks its database.
 func lock(t *testing.T, path string) (release func()) {
 	t.Helper()

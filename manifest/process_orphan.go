@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	stophook "github.com/etcdjoin/etcdjoin/internal/hook"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
 )
@@ -45,6 +46,17 @@ func (s Spec) checkNoOrphan(path string, p *Process) error {
 		return nil
 	}
 	return reason.Advise(fmt.Errorf("%w in %s; it was not started by this run of the program", ErrInUse, d.Dir), "stop that process")
+}
+
+// warnOfForeignLock warns if the Start hook has started nothing, because it took the holder of the database's lock
+// for an etcd of an earlier run. That holder can also be another program, such as a backup tool.
+func (s Spec) warnOfForeignLock(ctx context.Context, path string, p *Process) {
+	db := s.dataDir().database()
+	if p.Running() || !locked(db) || len(process.MarkFor(path).Processes()) > 0 {
+		return
+	}
+	problem := fmt.Errorf("no etcd was started, because another process holds the lock of %s", db)
+	advise(ctx, reason.Within(hostfile.ErrNotStarted, problem), "unless that process is this member's etcd, stop it and call again; fuser lists it")
 }
 
 // needsRestart adds to an error of checkNoOrphan why the running etcd is not accepted.

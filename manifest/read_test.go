@@ -252,3 +252,16 @@ func scanPod(data []byte) (*podScan, error) {
 	}
 	return s.pod, nil
 }
+
+func TestPlaceholderInCommandOfUnitIsCalledTemplate(t *testing.T) {
+	for flags, want := range map[string]string{
+		"--name {{ member }}":     "placeholder {{ member }}: render the template",
+		"--name={{ member }}":     "placeholder {{ member }}: render the template",
+		"--name {{member}}":       "placeholder {{member}}: render the template",
+		"{{ flags }} --name a":    "placeholder {{ flags }}: render the template",
+		"--name member 1 --debug": `"1" is not a flag`,
+	} {
+		_, err := Read(SystemdUnit, "sample.service", []byte("[Service]\nExecStart=/usr/bin/etcd --data-dir=/data "+flags+"\n"))
+		assert.ErrorContains(t, err, want, flags)
+	}
+}
