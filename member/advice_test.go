@@ -94,6 +94,20 @@ var adviserCases = map[string]struct {
 		return joinWithin(t, fake, 30*time.Second, slowSnapshot(fake))
 	}, ".*start those that are down", "defragment"},
 
+	"NarrowLink: all voters are down during the snapshot": {func(t *testing.T, fake *clustertest.Cluster) error {
+		time.AfterFunc(10*time.Second, func() { fake.Kill(1) })
+		loseQuorumAfter(fake, 10*time.Second)
+		return joinWithin(t, fake, 30*time.Second, slowSnapshot(fake))
+	}, ".*start those that are down", "EndpointTimeout"},
+
+	"LostServer: a voter that has run before this call never starts": {func(t *testing.T, fake *clustertest.Cluster) error {
+		fake.Kill(3)
+		_, err := joinerAt(t, fake, "m3", hostURL(3), func(c *member.Config) {
+			c.Start = func(context.Context, member.StartSpec) error { return nil }
+		}).Join(t.Context(), hostURL(3))
+		return err
+	}, "[^;]*etcd log", "memory limit"},
+
 	"OwnEndpoint: an endpoint on another host belongs to another cluster": {func(t *testing.T, fake *clustertest.Cluster) error {
 		fake.Stranger(hostURL(8))
 		fake.OwnEndpoints("http://10.0.0.1:2379", "http://10.0.0.8:2379")
@@ -231,4 +245,18 @@ func TestStepWithoutMemoryNamesClocksOnlyIfAgeComesFromMemberID(t *testing.T) {
 			assert.Equal(t, namesClocks, strings.Contains(did.Why.Error(), "clocks"), "skew %s: %v", skew, did.Why)
 		})
 	}
+}
+
+// A defragmentation blocks the only voter until the transfer ends, so the caller must learn of it long before.
+func TestJoinEndsIfOnlyVoterHangsWhileSnapshotGrows(t *testing.T) {
+	withVoters(t, 1, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		time.AfterFunc(10*time.Second, func() {
+			for _, op := range []clustertest.Op{clustertest.OpList, clustertest.OpStatus, clustertest.OpRead, clustertest.OpListAt} {
+				fake.FaultAll(op, clustertest.Fault{Hang: true})
+			}
+		})
+		began := time.Now()
+		assert.Error(t, joinWithin(t, fake, 20*time.Minute, slowSnapshot(fake)))
+		assert.Less(t, time.Since(began), 5*time.Minute)
+	})
 }

@@ -1,6 +1,7 @@
 package member_test
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 func TestPlanReplaceForecastsPromotionWithVotersOfThatTime(t *testing.T) {
@@ -29,6 +31,21 @@ func TestPlanReplaceForecastsPromotionWithVotersOfThatTime(t *testing.T) {
 			assert.Equal(t, tc.voters, plan.Forecast.Voters, plan)
 			assert.Equal(t, tc.voters, plan.Forecast.Live, plan)
 			assert.Equal(t, tc.then, plan.Forecast.VotersAfter, plan)
+		})
+	}
+}
+
+// A new member of etcd 3.6 would panic.
+func TestPlanForServerOfUnknownReleaseWarnsOnlyOfVoterWithV2(t *testing.T) {
+	for _, enabled := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			fake := clusterOf(3)
+			fake.SetVersion(0, "3.5.37")
+			fake.EnableV2(2, enabled)
+			plan, err := joinerAt(t, fake, "new", newPeerURL).Plan(t.Context(), newPeerURL)
+			require.NoError(t, err)
+			assert.Equal(t, member.DoAddLearner, plan.Do)
+			assert.Equal(t, enabled, strings.Contains(plan.String(), version.V2Enabled), plan)
 		})
 	}
 }

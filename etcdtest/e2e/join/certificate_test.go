@@ -1,9 +1,13 @@
 package join_test
 
 import (
+	"bytes"
 	"context"
 	"crypto/x509"
 	"net"
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -63,4 +67,41 @@ func exitedWithFullLog(s *etcdtest.Server) func(context.Context) *cluster.ExitEr
 		}
 		return nil
 	}
+}
+
+func TestJoinErrorNamesAllowedHostnameIfClientPortExcludesCaller(t *testing.T) {
+	c := kit.StartSlow(t, 1, kit.AsProcess, etcdtest.WithTLS())
+	s := c.NewServer("joiner")
+	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), c, s, func(cfg *member.Config) {
+		cfg.Start = func(_ context.Context, spec member.StartSpec) error {
+			return s.StartArgs(spec.InitialCluster, "--client-cert-allowed-hostname=another.example")
+		}
+	})
+	var join *member.JoinError
+	require.ErrorAs(t, err, &join)
+	assert.Contains(t, join.Hint, "--client-cert-allowed-hostname")
+	assert.NotContains(t, join.Hint, "trusted-ca-file")
+}
+
+// The check of a CA file before a removal relies on this.
+func TestEtcdExitsOnKeyInCAFileAndAcceptsOlderLabel(t *testing.T) {
+	c := kit.StartSlow(t, 1, kit.AsProcess, etcdtest.WithTLS())
+	s := c.Servers()[0]
+	_, peer := c.Files()
+	ca, err := os.ReadFile(peer.CA)
+	require.NoError(t, err)
+	key, err := os.ReadFile(peer.Key)
+	require.NoError(t, err)
+	startWith := func(content []byte) error {
+		s.Stop()
+		file := filepath.Join(t.TempDir(), "ca")
+		require.NoError(t, os.WriteFile(file, content, 0o600))
+		if err := s.StartArgs("", "--peer-trusted-ca-file="+file); err != nil {
+			return err
+		}
+		return s.WaitServing(kit.Within(t, time.Minute))
+	}
+	require.NoError(t, startWith(bytes.ReplaceAll(ca, []byte("CERTIFICATE"), []byte("X509 CERTIFICATE"))))
+	require.Error(t, startWith(slices.Concat(ca, key)))
+	assert.Contains(t, s.Log(), "x509: malformed")
 }
