@@ -66,6 +66,21 @@ jobs:
         run: sudo apt-get update && sudo apt-get install -y strace
       - run: bash .ci/run ${{ matrix.step }}
 
+  # The two commands of the README with the current Go release. The other jobs use the oldest one that the tests support.
+  current-go:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: stable
+          check-latest: true
+          cache-dependency-path: "**/go.sum"
+      - run: bash .ci/run quickstart readme
+
   # The step "versions" skips etcdtest/e2e/network without root.
   network:
     runs-on: ubuntu-24.04
