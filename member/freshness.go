@@ -1,6 +1,7 @@
 package member
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -49,20 +50,31 @@ func (u *usualAge) exceeded(readAt time.Time, timeout time.Duration) bool {
 	return true
 }
 
-// outdated reports whether the cluster must be read again before a request that rests on this snapshot.
-func (w *writer) outdated(s cluster.Snapshot) bool {
-	return w.usualAge.exceeded(s.At, w.ask.ReadTimeout(w.readLimit()))
+// outdated reports whether the cluster must be read again before the request for act. A learner cannot cost the
+// quorum, so only the check of its peer URLs must be recent.
+func (w *writer) outdated(c decide.Case, act decide.Act) bool {
+	readAt := c.Snapshot.At
+	if act.Do == DoAddLearner {
+		readAt = cmp.Or(c.URLsCheckedAt, readAt)
+	}
+	return w.usualAge.exceeded(readAt, w.ask.ReadTimeout(w.readLimit()))
 }
 
 // readRecently reads this host's data before a stop or an archive. It repeats a read that has stalled, because
-// another call may have started a new member in that time.
-func readRecently[T any](s *scope, read func() (T, error)) (T, error) {
+// another call may have started a new member in that time. After a repetition, the member list must confirm the result.
+func readRecently[T any](ctx context.Context, h *host, read func() (T, error)) (T, error) {
 	var usual usualAge
 	for {
 		began := time.Now()
 		result, err := read()
-		if err != nil || !usual.exceeded(began, s.ask.Reach.EndpointTimeout) {
+		switch {
+		case err != nil:
 			return result, err
+		case usual.exceeded(began, h.ask.Reach.EndpointTimeout):
+		case usual == 0:
+			return result, nil
+		default:
+			return result, decide.CheckNoNewMember(h.looker.Last, h.currentMembers(ctx), h.goal.PeerURLs)
 		}
 	}
 }

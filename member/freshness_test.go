@@ -64,3 +64,56 @@ func TestJoinSucceedsIfEveryReadStalls(t *testing.T) {
 		})
 	}
 }
+
+// Each inspection after the removal is slow, and another call joins this host during one of them.
+func TestAbortKeepsNewerVoterOfItsHostIfEveryInspectionStalls(t *testing.T) {
+	for nth := range 8 { // without a join for 0
+		t.Run(fmt.Sprint(nth), func(t *testing.T) {
+			withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+				standby, stalls, joined := addStandby(t, fake, "new", newPeerURL), 0, false
+				stall := func() {
+					if isListed(fake, standby) {
+						return
+					}
+					end := time.Now().Add(10 * time.Second)
+					stalls++
+					if stalls == nth {
+						joined = assert.NoError(t, joinWithin(t, fake, time.Minute, func(c *member.Config) { c.Rejoin = true }))
+					}
+					time.Sleep(time.Until(end))
+				}
+				host := fake.Host(newPeerURL)
+				err := joinerAt(t, fake, "new", newPeerURL, func(c *member.Config) { c.DataDir = lateResponse{host, stall} }).Abort(ctx, newPeerURL)
+				assert.True(t, joined || err == nil, err)
+				assert.Equal(t, joined, host.Running())
+				data, _ := host.Inspect(ctx)
+				assert.Equal(t, joined, data.Kind == cluster.DataMember)
+			})
+		})
+	}
+}
+
+// lateResponse is a data directory that calls after between each inspection and its result.
+type lateResponse struct {
+	member.DataDir
+	after func()
+}
+
+func (d lateResponse) Inspect(ctx context.Context) (cluster.DataInfo, error) {
+	defer d.after()
+	return d.DataDir.Inspect(ctx)
+}
+
+// The requests to the frozen voter and the disk together exceed the age at which a pass reads again.
+func TestStepWithDeadlineAddsLearnerBesideFrozenVoterAndSlowDisk(t *testing.T) {
+	withVoters(t, 5, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		fake.SetStrict(false)
+		fake.Pause(5)
+		j := joinerAt(t, fake, "new", newPeerURL, func(c *member.Config) {
+			c.DataDir = slowDisk{c.DataDir, func() { time.Sleep(2500 * time.Millisecond) }}
+		})
+		step, err := j.Step(timeLimit(t, 10*time.Second), newPeerURL, member.Memory{})
+		assert.NoError(t, err)
+		assert.Equal(t, member.DoAddLearner, step.Did)
+	})
+}

@@ -114,7 +114,7 @@ func TestStuckSnapshotOfUnreachableClusterEndsJoin(t *testing.T) {
 	withNewHost(t, 1, func(t *testing.T, j *newHost) {
 		narrowLink(j, time.Hour, 30*time.Second)
 		began := time.Now()
-		require.ErrorIs(t, j.join(j.ctx, t, j), member.ErrUnreachable)
+		require.ErrorIs(t, j.join(j.ctx, t, j), cluster.ErrUnreachable)
 		assert.Less(t, time.Since(began), 6*time.Minute+30*time.Second)
 		assert.Zero(t, j.Count(clustertest.OpPromote))
 	})

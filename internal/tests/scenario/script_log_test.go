@@ -30,6 +30,7 @@ func (*debugLog) Enabled(context.Context, slog.Level) bool { return true }
 func (l *debugLog) Handle(_ context.Context, r slog.Record) error {
 	attrs := map[string]string{}
 	r.Attrs(func(a slog.Attr) bool { attrs[a.Key] = a.Value.String(); return true })
+	delete(attrs, "deadlineIn") // it would distinguish the records of one wait
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch r.Message {
