@@ -18,13 +18,12 @@ import (
 // facts have aged, the pass reads them again. Their age never causes a refusal. A delay that recurs never keeps a
 // call from ending, because each repetition either omits the slow part or accepts its delay.
 //
-//	check         when                              limit            what is repeated
-//	tookTooLong   after each stage of a preparation ReadWithin       the read, without that stage
-//	usualAge      before each request, stop or      two timeouts     the read; the same delay is then accepted
-//	              archive
-//	fitAt         after the read for a promotion    EndpointTimeout  decide.ConfirmPromotion, and the read
-//	keepsMargin   before the read through a learner EndpointTimeout  only the read of the voters
-//	proofExpired  before the promotion              ReadWithin       the pass
+//	check         applies                              limit            repeats
+//	tookTooLong   after each stage of a preparation    ReadWithin       the read, without that stage
+//	usualAge      before a request, stop or archive    two timeouts     the read, and then accepts its delay
+//	fitAt         after the read for a promotion       EndpointTimeout  decide.ConfirmPromotion, and the read
+//	keepsMargin   before the read through the learner  EndpointTimeout  only the read of the voters
+//	proofExpired  before the promotion                 ReadWithin       the pass
 //
 // TestNoWriteRestsOnOldFactsIfOneCallStalls measures the resulting bounds, and fails without any one of these checks.
 
