@@ -13,7 +13,7 @@ func TestReadmeBlocksPassInEmptyModule(t *testing.T) {
 	needsInstallSwitch(t)
 	page := inRepo(t).read("README.md")
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page, -1)
-	require.Len(t, blocks, 2) // examples/readme runs the second one
+	require.Len(t, blocks, 3) // examples/readme runs the other two
 	u := newUser(t)
 	u.publishCheckout()
 
