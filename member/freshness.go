@@ -66,15 +66,18 @@ func readRecently[T any](ctx context.Context, h *host, read func() (T, error)) (
 	for {
 		began := time.Now()
 		result, err := read()
-		switch {
-		case err != nil:
+		if err != nil {
 			return result, err
-		case usual.exceeded(began, h.ask.Reach.EndpointTimeout):
-		case usual == 0:
-			return result, nil
-		default:
+		}
+		repeated := usual != 0
+		stalled := usual.exceeded(began, h.ask.Reach.EndpointTimeout)
+		switch {
+		case stalled:
+			continue
+		case repeated:
 			return result, decide.CheckNoNewMember(h.looker.Last, h.currentMembers(ctx), h.goal.PeerURLs)
 		}
+		return result, nil
 	}
 }
 

@@ -46,8 +46,8 @@ var freshnessBugs = map[string][]injectedBug{
 	},
 	stalled("stop_and_archive_by_Abort"): {
 		{"archive after an inspection of any duration", []edit{{"member/freshness.go",
-			"case usual.exceeded(",
-			"case !ACTIVE && usual.exceeded("}}},
+			"stalled := usual.exceeded(",
+			"stalled := !ACTIVE && usual.exceeded("}}},
 	},
 	"TestCallMakesItsWritesIfDelayRecurs$/^Promote$/^0s": {
 		{"no read after ConfirmPromotion", []edit{{"member/decide.go",
