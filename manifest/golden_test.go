@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -126,7 +127,7 @@ func TestUnitFileMatchesGoldenFiles(t *testing.T) {
 
 // Each file in testdata/files is a script. It starts with "form F", then "read", "set NAME VALUE"
 // or "migrate VERSION [IMAGE|keep]". The input follows "-- in --". The expected output follows "--
-// out --"; -update writes it.
+// out --"; -update writes it if it is missing, and otherwise renews only its messages.
 func TestReadEditAndMigrateMatchGoldenFiles(t *testing.T) {
 	files, err := filepath.Glob("testdata/files/*.txt")
 	require.NoError(t, err)
@@ -137,9 +138,42 @@ func TestReadEditAndMigrateMatchGoldenFiles(t *testing.T) {
 			require.NoError(t, err)
 			head, rest, ok := strings.Cut(string(data), "-- in --\n")
 			require.True(t, ok)
-			in, _, _ := strings.Cut(rest, "-- out --\n")
-			checkGolden(t, file, head+"-- in --\n"+in+"-- out --\n"+runScript(t, head, in))
+			in, recorded, _ := strings.Cut(rest, "-- out --\n")
+			out := runScript(t, head, in)
+			if recorded != "" {
+				require.Equal(t, withoutMessages(recorded), withoutMessages(out), "-update renews only messages: to accept this, delete the recorded output")
+			}
+			checkGolden(t, file, head+"-- in --\n"+in+"-- out --\n"+out)
 		})
+	}
+}
+
+var (
+	errorMessage    = regexp.MustCompile(`(?ms)^(error:) .*`)
+	unplacedMessage = regexp.MustCompile(`(?m)^(unplaced:) .*`)
+	changeMessage   = regexp.MustCompile(`( -> .*?) \(.*\)`)
+)
+
+// withoutMessages returns the output of a script without the wording of its errors and explanations.
+func withoutMessages(out string) string {
+	for _, message := range []*regexp.Regexp{errorMessage, unplacedMessage, changeMessage} {
+		out = message.ReplaceAllString(out, "$1")
+	}
+	return out
+}
+
+func TestUpdateRenewsOutputOfScriptOnlyIfMessagesDiffer(t *testing.T) {
+	for _, tc := range []struct {
+		recorded, out string
+		renews        bool
+	}{
+		{"error: wrong\n", "error: invalid\nand unknown\n", true},
+		{"removed a: 1 ->  (old)\n", "removed a: 1 ->  (obsolete)\n", true},
+		{"removed a: 1 ->  (old) LOST\n", "removed a: 1 ->  (old)\n", false},
+		{"error: wrong\n", "name: a\n", false},
+		{"initial-cluster-state: existing\n", "initial-cluster-state: new\n", false},
+	} {
+		assert.Equal(t, tc.renews, withoutMessages(tc.recorded) == withoutMessages(tc.out), "%q becomes %q", tc.recorded, tc.out)
 	}
 }
 

@@ -52,6 +52,22 @@ func TestStablePartsIgnoresDetailsAndNumbers(t *testing.T) {
 	assert.Equal(t, "etcdjoin: join: voter N is slow. Next: allow N", stableParts(line))
 }
 
+// matchesExample reports whether the error got fits the documented one. A renewal accepts any text, unless
+// the call has begun to change the cluster.
+func matchesExample(documented, got string, renews bool) bool {
+	if !renews {
+		return stableParts(documented) == stableParts(got)
+	}
+	const unchanged = "Cluster not changed"
+	return strings.Contains(got, unchanged) || !strings.Contains(documented, unchanged)
+}
+
+func TestUpdateKeepsExampleIfCallNowChangesCluster(t *testing.T) {
+	const documented = "etcdjoin: join: data lost. Cluster not changed. Next: rejoin"
+	assert.True(t, matchesExample(documented, "etcdjoin: join: no data. Cluster not changed. Next: join again", true))
+	assert.False(t, matchesExample(documented, "etcdjoin: join: data lost. The entry was removed. Next: rejoin", true))
+}
+
 // checkScenario requires each example of a scenario to occur in one of three attempts. On a busy
 // machine, a wait can end before the library has found the cause, so the timeout grows.
 func checkScenario(t *testing.T, scenario string) {
@@ -68,7 +84,7 @@ func checkScenario(t *testing.T, scenario string) {
 		})
 		for name, e := range got {
 			require.Contains(t, documented, name, "the runbook lacks this example")
-			if line, ok := missing[name]; ok && e.reasonMatches && (*update || stableParts(line) == stableParts(e.line)) {
+			if line, ok := missing[name]; ok && e.reasonMatches && matchesExample(line, e.line, *update) {
 				delete(missing, name)
 				if *update {
 					writeExample(t, scenario, name, e.line)
@@ -80,7 +96,7 @@ func checkScenario(t *testing.T, scenario string) {
 		}
 	}
 	for name, line := range missing {
-		t.Errorf("example %s has another reason or text; -update renews the text\nrunbook: %s\nservers: %s", name, line, got[name].line)
+		t.Errorf("example %s has another reason, effect or text; -update renews only the text\nrunbook: %s\nservers: %s", name, line, got[name].line)
 	}
 }
 
