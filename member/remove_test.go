@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
@@ -163,5 +164,17 @@ func TestRemovalDecidesAgainIfAnotherToolHasJustRemovedAVoter(t *testing.T) {
 		}})
 		assert.ErrorIs(t, member.Remove(ctx, client, 3, member.Config{}), member.ErrQuorumAtRisk)
 		assert.Zero(t, fake.Count(clustertest.OpRemove))
+	})
+}
+
+func TestFrozenRemovalKeepsLockOfNextCaller(t *testing.T) {
+	withVoters(t, 5, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		lock := func() error { return fake.LockRemovals(ctx, cluster.Target{}, time.Hour) }
+		fake.FaultNext(clustertest.OpRemove, clustertest.Fault{OnDone: func() {
+			time.Sleep(time.Minute)
+			assert.NoError(t, lock(), "the first lock has expired")
+		}})
+		require.NoError(t, member.Remove(ctx, fake, 5, member.Config{}))
+		assert.ErrorIs(t, lock(), rpctypes.ErrLeaseExist)
 	})
 }

@@ -98,3 +98,16 @@ func TestReplaceThatAddsFirstSucceedsIfOldMemberHadOnlyReachableClientPort(t *te
 		assert.False(t, isListed(fake, 3))
 	})
 }
+
+// Voter 3 advertises an address that its own host cannot reach, and a firewall hides the other client ports.
+func TestReplaceInPlaceKeepsVoterThatIsTheOnlyEndpoint(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		fake.Silent(1, true)
+		fake.Silent(2, true)
+		fake.SetClientURLs(3, "http://192.0.2.3:2379")
+		fake.Route("http://192.0.2.3:2379", 99)
+		fake.OwnEndpoints("http://10.0.0.3:2379")
+		require.Error(t, replaceThirdInPlace(timeLimit(t, time.Minute), t, fake))
+		assert.Empty(t, fake.Writes())
+	})
+}

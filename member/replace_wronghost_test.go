@@ -125,3 +125,18 @@ func TestReplaceByStoppedVoterRefusesToShrinkClusterBeforeAnyChange(t *testing.T
 		assert.Zero(t, fake.Count(clustertest.OpStart))
 	})
 }
+
+// The caller passes the ID, name and peer URL of voter 3 on a host that has the data of a former member.
+func TestReplaceOnWrongHostKeepsRunningVoterWithHiddenClientPort(t *testing.T) {
+	for name, hide := range hiddenPorts {
+		t.Run(name, func(t *testing.T) {
+			withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+				hide(fake)
+				fake.Host(joinerURL).SetData(clustertest.ClusterID, 77)
+				_, err := joinerAt(t, fake, "m3", joinerURL, func(c *member.Config) { c.Rejoin = true }).Replace(ctx, 3, peerURL(3))
+				require.Error(t, err)
+				assert.Empty(t, fake.Writes())
+			})
+		})
+	}
+}

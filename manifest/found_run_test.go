@@ -1,0 +1,148 @@
+package manifest
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// founderHost has a ready-made config whose Start hook also acts as etcd: it creates the log of the
+// cluster that the file describes, and then reports itself healthy.
+type founderHost struct {
+	spec    Spec
+	config  member.Config
+	states  []string // the file's state at each start
+	healthy atomic.Bool
+}
+
+var founderForms = []string{"static pod", "config file", "systemd", "existing pod"}
+
+func newFounderHost(t *testing.T, form string) *founderHost {
+	h := &founderHost{spec: hookSpec(t)}
+	configs := hosts(t, h.spec)
+	dir := dirWithFiles(t, map[string][]byte{"etcd.yaml": []byte(handWrittenFiles(h.spec.DataDir)[StaticPod])})
+	var err error
+	configs["existing pod"], err = ExistingPod(filepath.Join(dir, "etcd.yaml"))
+	require.NoError(t, err)
+	metrics := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if !h.healthy.Load() {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}))
+	t.Cleanup(metrics.Close)
+	h.config = configs[form]
+	h.config.MetricsURL, h.config.Exited = metrics.URL, nil
+	h.config.Start = func(ctx context.Context, start member.StartSpec) error {
+		if err := configs[form].Start(ctx, start); err != nil {
+			return err
+		}
+		file := h.file()
+		h.states = append(h.states, file.state)
+		if file.state == "new" {
+			writeFoundersLog(t, h.spec.DataDir, file.token)
+		}
+		h.healthy.Store(true)
+		return nil
+	}
+	return h
+}
+
+func (h *founderHost) file() memberFile {
+	file := h.config.HostFile.(*hostFile)
+	return readMemberFile(file.form, file.path)
+}
+
+func (h *founderHost) ensure(ctx context.Context) (founded bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	return Founding{Name: joiner.Name, PeerURLs: joiner.PeerURLs}.Ensure(ctx, h.config)
+}
+
+// writeFoundersLog writes the first two records of a write-ahead log, which identify the member and its cluster.
+func writeFoundersLog(t *testing.T, dataDir, token string) {
+	const metadataType, crcType = 1, 4
+	numbers := func(first, second uint64) []byte {
+		b := protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), first)
+		return protowire.AppendVarint(protowire.AppendTag(b, 2, protowire.VarintType), second)
+	}
+	memberID, clusterID := foundedIDs(joiner.PeerURLs, token)
+	ids := numbers(uint64(memberID), uint64(clusterID))
+	metadata := numbers(metadataType, uint64(crc32.Checksum(ids, crc32.MakeTable(crc32.Castagnoli))))
+	metadata = protowire.AppendBytes(protowire.AppendTag(metadata, 3, protowire.BytesType), ids)
+	var log []byte
+	for _, record := range [][]byte{numbers(crcType, 0), metadata} {
+		log = append(binary.LittleEndian.AppendUint64(log, uint64(len(record))), record...)
+	}
+	path := filepath.Join(dataDir, someWAL)
+	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+	require.NoError(t, os.WriteFile(path, log, 0o600))
+}
+
+func TestEnsureFoundsOneClusterAndRefusesAnotherAfterDataLoss(t *testing.T) {
+	for _, form := range founderForms {
+		t.Run(form, func(t *testing.T) {
+			h := newFounderHost(t, form)
+			founded, err := h.ensure(t.Context())
+			require.NoError(t, err)
+			assert.True(t, founded)
+			assert.Equal(t, []string{"new", existing}, h.states)
+			sealed := h.file()
+			assert.True(t, isRandomToken(sealed.token), sealed.token)
+
+			founded, err = h.ensure(t.Context())
+			require.NoError(t, err)
+			assert.False(t, founded)
+			assert.Equal(t, sealed, h.file())
+
+			require.NoError(t, os.RemoveAll(filepath.Join(h.spec.DataDir, "member")))
+			_, err = h.ensure(t.Context())
+			require.ErrorIs(t, err, member.ErrDataLost)
+			assert.Equal(t, sealed, h.file())
+		})
+	}
+}
+
+func TestEnsureReportsFailureOfEitherStartAndNextCallCompletesFounding(t *testing.T) {
+	exit := &cluster.ExitError{Code: 1}
+	for name, fail := range map[string]func(*founderHost) error{
+		"the hook fails":   func(*founderHost) error { return exit },
+		"the server exits": func(h *founderHost) error { h.healthy.Store(false); return nil },
+	} {
+		for _, nth := range []int{1, 2} {
+			t.Run(fmt.Sprintf("%s at start %d", name, nth), func(t *testing.T) {
+				h := newFounderHost(t, "existing pod")
+				start := h.config.Start
+				h.config.Exited = func(context.Context) *cluster.ExitError { return exit }
+				h.config.Start = func(ctx context.Context, spec member.StartSpec) error {
+					if err := start(ctx, spec); err != nil || len(h.states) != nth {
+						return err
+					}
+					return fail(h)
+				}
+				_, err := h.ensure(t.Context())
+				require.ErrorIs(t, err, exit)
+				token := h.file().token
+
+				_, err = h.ensure(t.Context())
+				require.NoError(t, err)
+				assert.Equal(t, existing, h.file().state)
+				assert.Equal(t, token, h.file().token)
+			})
+		}
+	}
+}

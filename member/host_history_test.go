@@ -1,0 +1,124 @@
+package member_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// packageServer is the cluster of one that a package has started on the joining host. Its hooks fail the test
+// if they would harm used data or another member.
+type packageServer struct {
+	*clustertest.Host
+	t       *testing.T
+	fake    *clustertest.Cluster
+	history cluster.DataHistory
+
+	beforeHook  func()
+	stopsAfter  time.Duration // a kubelet stops a pod after the hook has returned
+	stopErr     error
+	archiveErr  error
+	historyErr  error
+	wasArchived bool
+}
+
+func (p *packageServer) hasItsData() bool {
+	data, _ := p.Host.Inspect(p.t.Context())
+	return data.MemberID == clustertest.StrangerID
+}
+
+func (p *packageServer) Inspect(ctx context.Context) (cluster.DataInfo, error) {
+	p.beforeHook()
+	return p.Host.Inspect(ctx)
+}
+
+func (p *packageServer) History(context.Context) (cluster.DataHistory, error) {
+	p.beforeHook()
+	if !p.hasItsData() {
+		return cluster.DataHistory{}, nil
+	}
+	p.history.Locked = p.Running()
+	return p.history, p.historyErr
+}
+
+// stop stops whichever server runs, as "systemctl stop" does.
+func (p *packageServer) stop(ctx context.Context) error {
+	assert.True(p.t, p.hasItsData(), "another member's server was stopped")
+	p.beforeHook()
+	if p.stopErr == nil {
+		exit := time.AfterFunc(p.stopsAfter, func() { _ = p.StopMember(p.t.Context(), member.StartSpec{MemberID: clustertest.StrangerID}) })
+		p.t.Cleanup(func() { exit.Stop() })
+		pace.Sleep(ctx, time.Second)
+		return ctx.Err()
+	}
+	return p.stopErr
+}
+
+func (p *packageServer) Archive(ctx context.Context) error {
+	assert.True(p.t, p.hasItsData(), "another member's data was archived")
+	assert.True(p.t, p.history.NeverUsed, "used data was archived")
+	assert.False(p.t, p.Running(), "the data of a running server was archived")
+	if p.archiveErr != nil {
+		return p.archiveErr
+	}
+	p.wasArchived = true
+	return p.Host.Archive(ctx)
+}
+
+// Each change happens before the first hook call, then before the second one, and so on.
+func TestRejoinArchivesOnlyUnusedDataOfStoppedServerIfHostChanges(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(*packageServer)
+		joins  bool // at every moment of the change
+	}{
+		"nothing":                    {func(*packageServer) {}, true},
+		"the server stops by itself": {func(p *packageServer) { _ = p.StopMember(p.t.Context(), member.StartSpec{}) }, true},
+		"a client writes":            {func(p *packageServer) { p.history.NeverUsed = false }, false},
+		"the server ignores a stop":  {func(p *packageServer) { p.stopsAfter = time.Hour }, false},
+		"the stop fails":             {func(p *packageServer) { p.stopErr = assert.AnError }, false},
+		"the archive fails":          {func(p *packageServer) { p.archiveErr = assert.AnError }, false},
+		"the history is unreadable":  {func(p *packageServer) { p.historyErr = assert.AnError }, false},
+		"another call joins the host": {func(p *packageServer) {
+			p.Wipe()
+			p.fake.Restart(p.fake.AddRaw(cluster.Member{Name: joinerName, PeerURLs: []string{joinerURL}}))
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for nth, changed := 1, true; changed && !t.Failed(); nth++ {
+				withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+					fake.Stranger(joinerURL)
+					p := &packageServer{Host: fake.Host(joinerURL), t: t, fake: fake, stopsAfter: 1300 * time.Millisecond, history: cluster.DataHistory{
+						Founder: clustertest.StrangerID, Members: []cluster.Member{{ID: clustertest.StrangerID}}, NeverUsed: true}}
+					calls := 0
+					changed = false
+					p.beforeHook = func() {
+						calls++
+						if calls == nth && p.hasItsData() && p.Running() {
+							changed = true
+							tc.change(p)
+						}
+					}
+					events := eventTexts{}
+					_, err := joinerAt(t, fake, joinerName, joinerURL, func(c *member.Config) {
+						c.DataDir, c.Stop, c.Rejoin, c.Observe = p, p.stop, true, events.observe
+					}).Join(ctx, joinerURL)
+					require.NoError(t, ctx.Err(), "before hook %d", nth)
+					assert.Equal(t, p.wasArchived, events[member.Archived] != nil, "before hook %d", nth)
+					if tc.joins {
+						require.NoError(t, err, "before hook %d", nth)
+					} else if err != nil {
+						assert.Empty(t, fake.Writes(), "before hook %d: %v", nth, err)
+					}
+				})
+			}
+		})
+	}
+}

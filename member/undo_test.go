@@ -1,0 +1,54 @@
+package member_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// Even Undo removes an entry of another call only if that entry is older, and this call has started its server.
+func TestUndoKeepsLearnerOfAnotherCall(t *testing.T) {
+	entry := cluster.Member{Learner: true, PeerURLs: []string{joinerURL}}
+	for name, setup := range map[string]func(*clustertest.Cluster, *member.Config){
+		"it runs, and this host has other data": func(fake *clustertest.Cluster, c *member.Config) {
+			fake.Restart(fake.AddRaw(entry))
+			other := fake.Host(hostURL(8))
+			other.SetData(clustertest.StrangerClusterID, 77)
+			c.DataDir = other
+		},
+		"it is added just before this call's add": func(fake *clustertest.Cluster, c *member.Config) {
+			fake.FaultNext(clustertest.OpAdd, clustertest.Fault{OnCall: func() { fake.AddRaw(entry) }})
+			c.Start = func(context.Context, member.StartSpec) error { return errors.New("address already in use") }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+				require.Error(t, joinWithin(t, fake, time.Minute, func(c *member.Config) { c.OnFailure = member.Undo; setup(fake, c) }))
+				assert.True(t, isListed(fake, 4))
+				assert.Zero(t, fake.Count(clustertest.OpStop))
+			})
+		})
+	}
+}
+
+func TestFailedJoinFreesLearnerSlotIfDiskIsFull(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		state := new(failingState)
+		require.ErrorIs(t, joinWithin(t, fake, time.Minute, func(c *member.Config) {
+			c.State = state
+			c.Start = func(context.Context, member.StartSpec) error {
+				state.save, state.clear = assert.AnError, assert.AnError
+				return assert.AnError
+			}
+		}), assert.AnError)
+		assert.Len(t, fake.Members(), 3)
+	})
+}
