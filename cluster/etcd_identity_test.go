@@ -3,7 +3,9 @@ package cluster_test
 import (
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -146,4 +148,35 @@ func TestReadChecksIdentityOncePerConnection(t *testing.T) {
 	for at, times := range p.identityChecks {
 		assert.Equal(t, 1, times, "the connection from %s must have exactly one identity check", at)
 	}
+}
+
+// readAfterBadGateway reads twice through member 1. Its proxy returns 502 at first, and then leads to the server with this ID.
+func readAfterBadGateway(t *testing.T, id string) error {
+	var up atomic.Bool
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case !up.Load():
+			w.WriteHeader(http.StatusBadGateway)
+		case r.URL.Path == "/metrics":
+			_, _ = io.WriteString(w, `etcd_server_id{server_id="`+id+`"} 1`+"\n")
+		default:
+			_, _ = io.WriteString(w, `{"health":"true"}`)
+		}
+	}))
+	defer proxy.Close()
+	client := clientOf(t, cluster.ClientConfig{SkipPeer: true}, deadURL(t))
+	target := cluster.Target{Member: cluster.Member{ID: 1}, MetricsURL: proxy.URL}
+	_, err := client.Read(t.Context(), target)
+	require.Error(t, err)
+	up.Store(true)
+	_, err = client.Read(t.Context(), target)
+	return err
+}
+
+func TestReadSucceedsAfterBadGatewayOnSameConnection(t *testing.T) {
+	assert.NoError(t, readAfterBadGateway(t, "1"))
+}
+
+func TestOtherMemberAfterBadGatewayIsRefused(t *testing.T) {
+	assert.ErrorIs(t, readAfterBadGateway(t, "2"), cluster.ErrWrongServer)
 }

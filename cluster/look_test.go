@@ -13,6 +13,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
 func TestLookReportsLiveVotersWithoutWriting(t *testing.T) {
@@ -158,5 +159,16 @@ func TestLookerKeepsURLsOfEndpointsHookInEveryRead(t *testing.T) {
 		s, err := l.Look(t.Context(), true)
 		require.NoError(t, err)
 		require.Contains(t, s.Members[0].Target.Dialled(), "http://tunnel:1", "read %d", read)
+	}
+}
+
+func TestLookAndAwaitWithNilClientReturnInputError(t *testing.T) {
+	for _, client := range []cluster.Client{nil, cluster.NewClient(nil, cluster.ClientConfig{})} {
+		for _, read := range []func(context.Context, cluster.Client) (cluster.Snapshot, error){cluster.Look, cluster.Await, cluster.AwaitHealth} {
+			assert.NotPanics(t, func() {
+				_, err := read(within(t, time.Second), client)
+				assert.IsType(t, new(reason.InputError), err)
+			})
+		}
 	}
 }

@@ -116,3 +116,12 @@ func TestJoinWarnsBeforePromotionIfEtcdUsesAnotherDataDir(t *testing.T) {
 	require.NoError(t, err)
 	assert.True(t, warnedBeforePromotion)
 }
+
+func TestClientPortZeroIsNamedInHint(t *testing.T) {
+	t.Parallel()
+	kit.SkipUnlessAllVersions(t)
+	c := etcdtest.Start(t, 1)
+	s := c.NewServer("new", etcdtest.WithClientURLs(func(string) []string { return []string{"http://127.0.0.1:0"} }))
+	_, err := kit.JoinLearner(t, kit.Within(t, 10*time.Second), c, s)
+	assert.Contains(t, nextStep(t, err), "port 0")
+}

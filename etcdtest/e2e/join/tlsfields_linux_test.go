@@ -18,6 +18,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
@@ -49,29 +51,32 @@ func joinAsThird(t *testing.T, c *etcdtest.Cluster, etcdTLS *tls.Config, config 
 }
 
 // Client ports and peer ports have separate CAs.
-func TestJoinWithOnlyPeerTLSMakesAllChecksOrNamesClientTLS(t *testing.T) {
+func TestJoinWithOnlyPeerTLSMakesAllChecks(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
 	c := etcdtest.Start(t, 2, etcdtest.WithVersion("3.7.5"), etcdtest.WithTLS())
 	warnings, err := joinAsThird(t, c, c.ClientTLS(), cluster.ClientConfig{PeerTLS: c.PeerTLS()})
 	require.NoError(t, err)
-	for _, text := range warnings {
-		assert.Contains(t, text, "ClientTLS")
-	}
+	assert.Empty(t, warnings)
 }
 
-// Client ports and peer ports have separate CAs.
-func TestJoinWithoutTLSFieldsSucceedsOrNamesBoth(t *testing.T) {
+// The peer ports have another CA, and reject the client's certificate.
+func TestMutualTLSClientJoinsQuietlyWithEmptyClientConfig(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	c := etcdtest.Start(t, 2, etcdtest.WithVersion("3.7.5"), etcdtest.WithTLS())
-	warnings, err := joinAsThird(t, c, c.ClientTLS(), cluster.ClientConfig{})
-	if err != nil {
-		assert.Contains(t, hintOf(t, err), "PeerTLS")
-		assert.Contains(t, hintOf(t, err), "ClientTLS")
-		return
+	c := etcdtest.Start(t, 1, etcdtest.WithTLS())
+	core, logs := observer.New(zap.WarnLevel)
+	own, err := clientv3.New(clientv3.Config{Endpoints: c.Endpoints(), TLS: c.ClientTLS(), Logger: zap.New(core)})
+	require.NoError(t, err)
+	defer own.Close()
+	client := cluster.NewClient(own, cluster.ClientConfig{})
+	for _, name := range []string{"second", "third"} {
+		var warnings []string
+		_, err := kit.JoinWith(t, kit.Within(t, time.Minute), kit.AsLearner, client, c.NewServer(name), keepWarnings("PeerTLS", &warnings))
+		require.NoError(t, err)
+		assert.NotEmpty(t, warnings)
 	}
-	assert.Contains(t, strings.Join(warnings, "\n"), "PeerTLS", "the peer ports reject the client's certificate")
+	assert.Zero(t, logs.Len())
 }
 
 // The new server has a peer certificate for its own requests, so the join can succeed. Its peer port then accepts any client.
