@@ -125,3 +125,17 @@ func TestFeatureGateAppliesOrRefusesOtherSpellings(t *testing.T) {
 		assert.Equal(t, tt.on, gate.Enabled(), "%+v", tt)
 	}
 }
+
+func TestFeatureGateIsPflagValueWithTypeOfKubernetes(t *testing.T) {
+	var value interface {
+		flag.Value
+		Type() string
+	} = new(learner.FeatureGate)
+	assert.Equal(t, "mapStringBool", value.Type())
+}
+
+func TestZeroFeatureGateAddsVoter(t *testing.T) {
+	joiner, err := new(learner.FeatureGate).NewJoiner(clustertest.NewInstant(a), "b", member.Config{})
+	require.NoError(t, err)
+	assert.IsType(t, new(member.VotingJoiner), joiner)
+}
