@@ -119,3 +119,12 @@ func TestEditStartOnConfigFileSetsStateAndKeepsComments(t *testing.T) {
 	assert.Contains(t, string(edited), "\nheartbeat-interval: 250 # slow disks\n")
 	assert.Contains(t, string(edited), "\ninitial-cluster-state: existing\n")
 }
+
+func TestNilProcessIsRefusedBeforeAdd(t *testing.T) {
+	spec := manifest.Spec{Version: version.MustParse("3.7.5"), DataDir: t.TempDir()}
+	assert.NotPanics(t, func() {
+		config := spec.Process(filepath.Join(t.TempDir(), "etcd.yaml"), nil)
+		err := config.MayAdd(t.Context(), cluster.Member{Name: "b", PeerURLs: []string{"http://127.0.0.1:2380"}})
+		assert.ErrorContains(t, err, "the process is nil")
+	})
+}

@@ -137,6 +137,9 @@ func (p *Process) Version(ctx context.Context) (version.Version, error) {
 func (p *Process) checkStart(ctx context.Context) error {
 	p.warn(ctx)
 	if _, err := exec.LookPath(p.Program); err != nil {
+		if p.Program == "" {
+			return fmt.Errorf("the process is nil or names no program: %w", err)
+		}
 		return err
 	}
 	if p.Log == "" {
