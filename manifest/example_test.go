@@ -78,7 +78,7 @@ func ExampleFaults() {
 	// Output:
 	// Settings["experimental-corrupt-check-time"]: is a former name: use corrupt-check-time
 	// Settings["max-learners"]: etcd 3.5.35 has no max-learners: it exists in 3.6.0-rc.3+ as --max-learners
-	// ListenPeerURLs[0]: is https, which needs a certificate: set CertFile and KeyFile
+	// ListenPeerURLs[0]: is https, which needs a certificate: set PeerTLS.CertFile and PeerTLS.KeyFile; the client port is open to all clients unless you also set ClientTLS.CertFile, ClientTLS.KeyFile and ClientTLS.TrustedCAFile
 }
 
 // Edit adapts a copied static pod to the joining member, and keeps its comments.

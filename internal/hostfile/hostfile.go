@@ -52,6 +52,9 @@ var (
 	ErrBusy     = errors.New("another call on this host is sealing or promoting it")
 )
 
+// ErrOpenPort marks the warning of [File.Check] about a port that admits more clients than those of the voters.
+var ErrOpenPort = errors.New("any client can connect to this member")
+
 // ErrNeedsRestart is returned by [File.Seal] for the pod of a server that must keep running.
 var ErrNeedsRestart = errors.New("that would restart the pod")
 
