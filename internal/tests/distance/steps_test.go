@@ -66,3 +66,35 @@ func TestStepWithoutMemoryWaitsOnlyBrieflyForCloseLearnerThatCatchesUp(t *testin
 		})
 	}
 }
+
+// The Steps end with ErrTooSlow after StallTimeout, and the reconcile loop continues with the returned Memory.
+func TestStepsWithMemoryStartSlowLearnerOnlyOnce(t *testing.T) {
+	withLinks(t, "aaaaa", ms, 3, func(t *testing.T, l *links) {
+		l.disk, l.writes = 700*ms, true
+		var last member.StepResult
+		for began := time.Now(); time.Since(began) < 2*time.Minute; time.Sleep(max(last.After, time.Second)) {
+			last, _ = newJoiner(t, l, l.config()).Step(t.Context(), newPeerURL, last.Memory)
+		}
+		assert.Equal(t, 1, l.Count(clustertest.OpStart))
+	})
+}
+
+// The controller has crashed after the start, so its stored Memory is that of the add.
+func TestStepWithOlderMemoryKeepsDeadlineWhileLearnerCatchesUp(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, fake *clustertest.Cluster) {
+		l := &links{Cluster: fake}
+		added, err := newJoiner(t, fake, l.config()).Step(t.Context(), newPeerURL, member.Memory{})
+		require.NoError(t, err)
+		require.Equal(t, member.DoAddLearner, added.Did)
+		l.startLearner(t)
+		fake.ApplyRate(4, 1)
+		time.Sleep(time.Minute)
+		fake.Put(10_000)
+		for last, i := added, 0; i < 3; i++ {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			last, err = newJoiner(t, fake, l.config()).Step(ctx, newPeerURL, last.Memory)
+			cancel()
+			assert.NoError(t, err)
+		}
+	})
+}
