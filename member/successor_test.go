@@ -50,10 +50,7 @@ func TestSuccessorOfLeaderHasItsRevisions(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
-				time.Sleep(time.Minute)
-				fake.Kill(3)
-				fake.Restart(3)
-				time.Sleep(time.Minute)
+				makeThirdVoterYoungest(fake)
 				client := withRevisions{fake, tc.revisions, new(atomic.Bool), tc.leaderIsAhead}
 				confirmSlowly := func(context.Context, cluster.Member) error {
 					client.clientsWrite.Store(tc.writesBegin)
@@ -65,4 +62,52 @@ func TestSuccessorOfLeaderHasItsRevisions(t *testing.T) {
 			})
 		})
 	}
+}
+
+// position is the applied index and the revision of a voter, relative to a common start.
+type position struct{ applied, revision int }
+
+// atPositions reports a position for each of three voters.
+type atPositions struct {
+	*clustertest.Cluster
+	of [3]position
+}
+
+func (c atPositions) Status(ctx context.Context, at cluster.Target) (cluster.Status, error) {
+	status, err := c.Cluster.Status(ctx, at)
+	if err == nil {
+		status.Applied += uint64(c.of[status.ID-1].applied)
+		status.Revision = int64(100 + c.of[status.ID-1].revision)
+	}
+	return status, err
+}
+
+// Voter 2 is the usual successor of voter 1. A voter has surplus revisions if it has applied entries twice after a crash.
+func TestSuccessorIsPassedOverOnlyIfItLacksMoreRevisionsThanItsLagExplains(t *testing.T) {
+	for name, tc := range map[string]struct {
+		positions [3]position
+		want      cluster.ID
+	}{
+		"it only lags":                             {[3]position{{5, 5}, {2, 2}, {3, 3}}, 2},
+		"it lacks one revision of both others":     {[3]position{{5, 5}, {2, 1}, {3, 3}}, 3},
+		"it lacks two revisions of the leader":     {[3]position{{5, 5}, {4, 2}, {1, 1}}, 3},
+		"the leader reports a revision early":      {[3]position{{5, 6}, {2, 2}, {7, 7}}, 2},
+		"the other follower has surplus revisions": {[3]position{{1, 1}, {0, 0}, {0, 5}}, 2},
+		"the leader has surplus revisions":         {[3]position{{0, 5}, {0, 0}, {0, 0}}, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+				makeThirdVoterYoungest(fake)
+				require.NoError(t, member.Remove(ctx, atPositions{fake, tc.positions}, 1, member.Config{}))
+				assert.Equal(t, tc.want, fake.Leader())
+			})
+		})
+	}
+}
+
+func makeThirdVoterYoungest(fake *clustertest.Cluster) {
+	time.Sleep(time.Minute)
+	fake.Kill(3)
+	fake.Restart(3)
+	time.Sleep(time.Minute)
 }

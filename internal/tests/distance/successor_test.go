@@ -1,6 +1,7 @@
 package distance_test
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -38,5 +39,36 @@ func TestSuccessorOfLeaderIsCloseToIt(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// withPositions reports an applied index and a revision for each of three voters.
+type withPositions struct {
+	*links
+	applied, revision [3]int
+}
+
+func (c withPositions) Status(ctx context.Context, at cluster.Target) (cluster.Status, error) {
+	status, err := c.links.Status(ctx, at)
+	if err == nil {
+		status.Applied, status.Revision = uint64(c.applied[status.ID-1]), int64(c.revision[status.ID-1])
+	}
+	return status, err
+}
+
+// Clients write, and all data is intact. The distant voter 2 responds last.
+func TestCloseVoterLeadsIfRevisionsDifferOnlyByTiming(t *testing.T) {
+	for name, c := range map[string]withPositions{
+		"the leader has yet to record the index of its last revision": {applied: [3]int{105, 107, 103}, revision: [3]int{56, 57, 53}},
+		"etcd 3.3 reports no applied index":                           {revision: [3]int{55, 57, 50}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLinks(t, "aaaba", 100*ms, 3, func(t *testing.T, l *links) {
+				c.links = l
+				_, err := member.MoveLeader(t.Context(), c, 0, member.Config{})
+				require.NoError(t, err)
+				assert.Equal(t, cluster.ID(3), l.Leader())
+			})
+		})
 	}
 }
