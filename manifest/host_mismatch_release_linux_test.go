@@ -34,6 +34,8 @@ func TestRunningVoterIsKeptIfInstalledReleaseExitsOnSettingOfUnit(t *testing.T) 
 		{setting: "experimental-initial-corrupt-check", release: "3.7.5", flags: "--experimental-initial-corrupt-check=true"},
 		{setting: "capnslog", release: "3.5.37", variables: "ETCD_LOGGER=capnslog"},
 		{setting: "capnslog", release: "3.5.37", flags: "--config-file=DIR/etcd.yml", keys: "logger: capnslog"},
+		{setting: "not-yet", release: "3.7.5", flags: "--v2-deprecation=not-yet"},
+		{setting: "write-only-skip-check", release: "3.5.31", flags: "--config-file=DIR/etcd.yml", keys: "v2-deprecation: write-only-skip-check"},
 	} {
 		t.Run(tc.setting, func(t *testing.T) {
 			config := unitOfRelease(t, tc.release, tc.flags, tc.variables, tc.keys)
@@ -53,6 +55,8 @@ func TestSettingThatInstalledReleaseAcceptsOrIgnoresIsNotReported(t *testing.T) 
 		"unknown release":   {release: "9.9.9", flags: "--enable-v2=false"},
 		"ignored variables": {release: "3.7.5", variables: "ETCD_ENABLE_V2=true\nETCD_PROXY=off"},
 		"ignored keys":      {release: "3.7.5", flags: "--config-file=DIR/etcd.yml", keys: "enable-v2: true\ndiscovery-fallback: proxy"},
+		"overwritten value": {release: "3.7.5", flags: "--config-file=DIR/etcd.yml", keys: "v2-deprecation: not-yet"},
+		"variable and file": {release: "3.7.5", flags: "--config-file=DIR/etcd.yml", variables: "ETCD_LOGGER=capnslog"},
 		"key of the sample": {release: "3.6.18", flags: "--config-file=DIR/etcd.yml", keys: "discovery-fallback: proxy"},
 	} {
 		t.Run(name, func(t *testing.T) {
