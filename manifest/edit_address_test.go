@@ -64,3 +64,46 @@ func TestRefusalOfForceNewClusterNamesRunbookRebuild(t *testing.T) {
 		assert.ErrorContains(t, err, `"The quorum is lost permanently" in docs/runbook.md`)
 	}
 }
+
+func TestEditOfOwnFileWithSecondAddressNeedsItsPeerURL(t *testing.T) {
+	for name, tc := range map[string]struct{ peerURL, clientURLs string }{
+		"dual stack":     {"http://10.0.0.2:2380", "http://10.0.0.2:2379,http://[fd00::2]:2379"},
+		"client network": {"http://10.0.0.2:2380", "http://192.0.2.2:2379"},
+		"IPv6 spelling":  {"http://[fd00::2]:2380", "http://[fd00:0::2]:2379"},
+	} {
+		file := "ETCD_LISTEN_CLIENT_URLS=" + tc.clientURLs + "\nETCD_ADVERTISE_CLIENT_URLS=" + tc.clientURLs + "\n"
+		_, err := editForPeerURL(file, tc.peerURL)
+		assert.ErrorContains(t, err, "write the new peer URL into its initial-advertise-peer-urls", name)
+
+		edited, err := editForPeerURL(file+"ETCD_INITIAL_ADVERTISE_PEER_URLS="+tc.peerURL+"\n", tc.peerURL)
+		assert.NoError(t, err, name)
+		assert.Subset(t, strings.Fields(edited), strings.Fields(file), name)
+	}
+}
+
+func TestEditForStartRefusesInvalidURLUnlessItIsReplaced(t *testing.T) {
+	const peerURL = "http://10.0.0.2:2380"
+	for _, url := range []string{"__CLIENT_URL__", "10.0.0.2:2379", "http://10.0.0.2"} {
+		file := "ETCD_ADVERTISE_CLIENT_URLS=" + url + "\n"
+		_, readErr := manifest.Read(manifest.Environment, "file", []byte(file))
+		require.Error(t, readErr)
+		_, err := editForPeerURL(file, peerURL)
+		assert.EqualError(t, err, readErr.Error())
+
+		for _, change := range []map[string]string{
+			{"initial-advertise-peer-urls": peerURL, "advertise-client-urls": "http://10.0.0.2:2379"},
+			{"log-level": "debug"}, // prepares no start
+		} {
+			_, err = manifest.Edit(manifest.Environment, "file", []byte(file), change)
+			assert.NoError(t, err, url)
+		}
+	}
+}
+
+func TestEditKeepsUnusualURLThatEtcdAccepts(t *testing.T) {
+	for _, url := range []string{"http://:2381", "http://127.0.0.1:0", "http://127.0.0.1:2381,http://127.0.0.1:2381"} {
+		edited, err := editForPeerURL("ETCD_LISTEN_METRICS_URLS="+url+"\n", "http://10.0.0.2:2380")
+		assert.NoError(t, err)
+		assert.Contains(t, edited, url)
+	}
+}
