@@ -1,15 +1,21 @@
 package cluster_test
 
 import (
+	"context"
+	"net"
 	"net/http"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
 func TestLookReportsWebServerAsUnusedEndpoint(t *testing.T) {
@@ -58,5 +64,35 @@ func TestAddWithoutTargetIsSentToVoterEndpoint(t *testing.T) {
 		_, err = e.Add(ctx, cluster.Target{}, []string{joinerURL}, true)
 		require.NoError(t, err)
 		assert.Len(t, voter.got("add"), 1, roles)
+	}
+}
+
+func TestFirstReadNamesSlowLookupOnlyIfHostNameTimesOut(t *testing.T) {
+	hang := func(ctx context.Context, _ string) (net.Conn, error) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	refuse := func(context.Context, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
+	for _, tc := range []struct {
+		endpoint string
+		dial     func(context.Context, string) (net.Conn, error)
+		timeout  time.Duration
+		want     bool
+	}{
+		{"http://etcd.invalid:2379", hang, 100 * time.Millisecond, true},
+		{"http://etcd.invalid:2379", refuse, 10 * time.Second, false},
+		{"http://localhost:2379", hang, 100 * time.Millisecond, false},
+		{"http://192.0.2.1:2379", hang, 100 * time.Millisecond, false},
+	} {
+		c := etcd(t, clientv3.Config{Endpoints: []string{tc.endpoint}, DialOptions: []grpc.DialOption{grpc.WithContextDialer(tc.dial)}})
+		client := cluster.NewClient(c, cluster.ClientConfig{
+			EndpointTimeout: tc.timeout,
+			Dialer:          func(ctx context.Context, _, address string) (net.Conn, error) { return tc.dial(ctx, address) },
+		})
+		_, err := cluster.Look(within(t, time.Minute), client)
+		client.Close()
+		require.ErrorIs(t, err, cluster.ErrUnreachable)
+		assert.Contains(t, reason.Hint(err), "check endpoints and network")
+		assert.Equal(t, tc.want, strings.Contains(reason.Hint(err), "DNS"), err.Error())
 	}
 }
