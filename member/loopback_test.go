@@ -200,3 +200,25 @@ func TestMoveLeaderIsRefusedOnlyIfAllClientURLsOfLeaderLeadToAnotherMember(t *te
 		})
 	}
 }
+
+// delayedResult is a data directory that calls delay between each inspection and its result.
+type delayedResult struct {
+	member.DataDir
+	delay func()
+}
+
+func (d delayedResult) Inspect(ctx context.Context) (cluster.DataInfo, error) {
+	defer d.delay()
+	return d.DataDir.Inspect(ctx)
+}
+
+// The removed member was the only endpoint.
+func TestLeaveStopsServerOnSlowDiskIfListFails(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		advertiseLoopback(fake, 3)
+		host := fake.Host(peerURL(3))
+		slow := delayedResult{host, func() { time.Sleep(5 * time.Second) }}
+		assert.NoError(t, member.Leave(ctx, fake, 3, member.Config{Stop: host.Stop, DataDir: slow}))
+		assert.Equal(t, 1, fake.Count(clustertest.OpStop))
+	})
+}
