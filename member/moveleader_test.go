@@ -2,6 +2,7 @@ package member_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -149,5 +150,27 @@ func TestConcurrentMoveLeaderCallsBothSucceed(t *testing.T) {
 			assert.NoError(t, <-errs)
 		}
 		assert.Contains(t, []cluster.ID{2, 3}, fake.Leader())
+	})
+}
+
+// The members' names fail for three seconds. Then the two addresses of a load balancer change their members.
+func TestMoveLeaderReturnsToAdvertisedURLsAfterBriefOutage(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		const first, second = "http://192.0.2.1:2379", "http://192.0.2.2:2379"
+		route := func(a, b cluster.ID) {
+			fake.Route(first, a)
+			fake.Route(second, b)
+		}
+		route(1, 2)
+		fake.OwnEndpoints(first, second)
+		for _, op := range []clustertest.Op{clustertest.OpStatus, clustertest.OpRead} {
+			fake.Deny(op, errors.New("no such host"))
+		}
+		time.AfterFunc(3*time.Second, func() {
+			route(2, 3)
+			fake.ClearFaults()
+		})
+		_, err := member.MoveLeader(timeLimit(t, time.Minute), fake, 2, member.Config{})
+		assert.NoError(t, err)
 	})
 }

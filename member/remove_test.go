@@ -178,3 +178,21 @@ func TestFrozenRemovalKeepsLockOfNextCaller(t *testing.T) {
 		assert.ErrorIs(t, lock(), rpctypes.ErrLeaseExist)
 	})
 }
+
+func TestRemoveThroughTunnelsNeedsEndpointsOfClientConfig(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		tunnel := func(id cluster.ID) string { return "http://127.0.0.1:" + id.String() + "2379" }
+		for _, m := range fake.Members() {
+			fake.Route(m.ClientURLs[0], 99)
+			fake.Route(tunnel(m.ID), m.ID)
+		}
+		fake.Deny(clustertest.OpRead, errors.New("connection refused"))
+		fake.OwnEndpoints(tunnel(1), tunnel(2), tunnel(3))
+		err := member.Remove(timeLimit(t, time.Minute), fake, 3, member.Config{})
+		assert.Contains(t, hintOf(t, err), "ClientConfig.Endpoints")
+		assert.True(t, isListed(fake, 3))
+
+		mapped := fake.With(cluster.ClientConfig{Endpoints: func(m cluster.Member) []string { return []string{tunnel(m.ID)} }})
+		assert.NoError(t, member.Remove(ctx, mapped, 3, member.Config{}))
+	})
+}

@@ -257,3 +257,49 @@ func TestMayStopRefusesClustersThatPassAwaitHealth(t *testing.T) {
 		})
 	}
 }
+
+// unresolvedNames is a client on a host that reaches its endpoints, but cannot resolve the members' names.
+type unresolvedNames struct{ *clustertest.Cluster }
+
+var errNoSuchHost = errors.New("no such host")
+
+func (c unresolvedNames) Status(ctx context.Context, at cluster.Target) (cluster.Status, error) {
+	if !at.Own() && len(at.Known) == 0 {
+		return cluster.Status{}, errNoSuchHost
+	}
+	return c.Cluster.Status(ctx, at)
+}
+
+func (unresolvedNames) Read(context.Context, cluster.Target) (cluster.ReadAnswer, error) {
+	return cluster.ReadAnswer{}, errNoSuchHost
+}
+
+// No add works from such a host, so a removal would leave two voters.
+func TestControllerKeepsHealthyVotersIfOnlyEndpointsRespond(t *testing.T) {
+	for name, tc := range map[string]struct {
+		endpoints []cluster.ID
+		desired   []Member
+	}{
+		"two endpoints, replace one":   {[]cluster.ID{1, 2}, members(1, 2, 4)},
+		"load balancer, replace one":   {[]cluster.ID{1, 2, 2}, members(1, 2, 4)},
+		"three endpoints, replace one": {[]cluster.ID{1, 2, 3}, members(1, 2, 4)},
+		"three endpoints, move one":    {[]cluster.ID{1, 2, 3}, append(members(1, 2), moved(3)...)},
+		"three endpoints, move all":    {[]cluster.ID{1, 2, 3}, moved(1, 2, 3)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fake := scene{voters: 3}.build()
+				var urls []string
+				for i, id := range tc.endpoints {
+					urls = append(urls, fmt.Sprintf("http://192.0.2.%d:2379", i+1))
+					fake.Route(urls[i], id)
+				}
+				fake.OwnEndpoints(urls...)
+				c := newController(fake)
+				c.Etcd = unresolvedNames{fake}
+				err := converge(t.Context(), c, tc.desired, 2*time.Minute, func() {})
+				assert.Len(t, fake.LiveVoters(), 3, "%v", err)
+			})
+		})
+	}
+}

@@ -69,6 +69,8 @@ func (f *fixture) run(ctx context.Context, args string) int {
 	sys := system{nil, &f.stdout, f, func(c etcdjoin.DialConfig) (cluster.Client, func(), error) {
 		f.dialled = c
 		return f.Cluster, func() {}, nil
+	}, func(_ etcdjoin.DialConfig, clientURLs func(cluster.Member) []string) (cluster.Client, func(), error) {
+		return f.With(cluster.ClientConfig{Endpoints: clientURLs}), func() {}, nil
 	}}
 	if f.terminal != nil {
 		sys.stdin, sys.stdout, sys.stderr = f.terminal, f.terminal, f.terminal
