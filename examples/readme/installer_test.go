@@ -30,6 +30,7 @@ func install(ctx context.Context, endpoints []string, name, peerURL string, conf
 }
 
 func TestInstallerWithSystemdJoinsAndCanBeRepeated(t *testing.T) {
+	t.Parallel()
 	etcd := etcdtest.Start(t, 1)
 	node := etcd.NewServer("node-2")
 	dir := t.TempDir()
@@ -44,6 +45,7 @@ func TestInstallerWithSystemdJoinsAndCanBeRepeated(t *testing.T) {
 }
 
 func TestInstallerWithStaticPodJoinsAndCanBeRepeated(t *testing.T) {
+	t.Parallel()
 	etcd := etcdtest.Start(t, 1)
 	node := etcd.NewServer("node-2")
 	spec := specFor(t, etcd, node)

@@ -12,6 +12,7 @@ import (
 )
 
 func TestJoinAddsSecondVoter(t *testing.T) {
+	t.Parallel()
 	etcd := etcdtest.Start(t, 1)
 	node := etcd.NewServer("node-2")
 	gate, _ := learner.NewFeatureGate(learner.Beta) // on; gate.Set("EtcdLearnerMode=false") selects VotingJoiner

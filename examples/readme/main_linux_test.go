@@ -27,12 +27,7 @@ func TestProgramJoinsChildProcessAndCanBeRepeated(t *testing.T) {
 	for range 2 {
 		require.NoError(t, join(t.Context(), etcd.Endpoints()[0], node.PeerURL, node.ClientURL))
 	}
-	list, err := etcd.Client().MemberList(t.Context())
-	require.NoError(t, err)
-	require.Len(t, list.Members, 2)
-	for _, m := range list.Members {
-		assert.False(t, m.IsLearner)
-	}
+	assertOnlyVoters(t, etcd, 2)
 }
 
 func TestProgramGetsErrorOfVersionGuardFromEtcd33(t *testing.T) {

@@ -17,9 +17,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/manifest"
 )
 
-// programWithTLS returns main.go with the README's lines for mutual TLS instead of its line with Dial.
+// programWithTLS returns main.go with usage.md's lines for mutual TLS instead of its line with Dial.
 func programWithTLS(t *testing.T) string {
-	block := regexp.MustCompile("(?s)With mutual TLS.*?```go\n(.*?)```").FindStringSubmatch(fromRepository(t, "README.md"))
+	block := regexp.MustCompile("(?s)With mutual TLS.*?```go\n(.*?)```").FindStringSubmatch(fromRepository(t, "docs/usage.md"))
 	require.NotNil(t, block)
 	dial := regexp.MustCompile(`(?m)^.*etcdjoin\.Dial\(.*\n`)
 	return dial.ReplaceAllLiteralString(fromRepository(t, "examples/readme/main.go"), block[1])

@@ -9,18 +9,21 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestReadmeBlocksPassInEmptyModule(t *testing.T) {
+func TestCodeOfReadmeAndUsagePagePassesInEmptyModule(t *testing.T) {
 	needsInstallSwitch(t)
-	page := inRepo(t).read("README.md")
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page, -1)
-	require.Len(t, blocks, 3) // examples/readme runs the other two
+	readme, usage := inRepo(t).read("README.md"), inRepo(t).read("docs/usage.md")
+	program := regexp.MustCompile("(?s)```go\n(package main.*?)```").FindStringSubmatch(usage)
+	require.NotNil(t, program)
 	u := newUser(t)
 	u.publishCheckout()
 
-	u.write("main.go", blocks[0][1])
-	u.run("sh", "-ec", regexp.MustCompile("go mod init [^`]*").FindString(page))
+	u.write("main.go", program[1])
+	u.run("sh", "-ec", regexp.MustCompile("go mod init [^`]*").FindString(usage))
 	assert.FileExists(t, filepath.Join(u.dir, "join")) // examples/readme runs its code on free ports
 
-	u.write("join_test.go", inRepo(t).read("examples/readme/join_test.go"))
-	assert.Contains(t, u.run("sh", "-ec", regexp.MustCompile("go get "+etcdServer+"[^`]*").FindString(page)), "PASS")
+	// The first two files contain the README's blocks, as examples/readme checks.
+	for _, name := range []string{"ownclient.go", "variations.go", "embed_test.go", "join_test.go"} {
+		u.write(name, inRepo(t).read("examples/readme/"+name))
+	}
+	assert.Contains(t, u.run("sh", "-ec", regexp.MustCompile("go get "+etcdServer+"[^`]*").FindString(readme)), "PASS")
 }

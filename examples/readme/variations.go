@@ -1,0 +1,29 @@
+package main
+
+import (
+	"crypto/tls"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// This file has the README's variations of joinCluster.
+
+func votingJoiner(client cluster.Client, name string, config member.Config) (member.Joiner, error) {
+	config.AcceptNoMargin = true // needed for a second member
+	joiner, err := member.NewVotingJoiner(client, name, config)
+	return joiner, err
+}
+
+func gatedJoiner(client cluster.Client, name string, config member.Config) (member.Joiner, error) {
+	gate, _ := learner.NewFeatureGate(learner.Beta) // on by default
+	joiner, err := gate.NewJoiner(client, name, config)
+	return joiner, err
+}
+
+func clientWithPeerTLS(etcd *clientv3.Client, peerTLS *tls.Config) *cluster.EtcdClient {
+	client := cluster.NewClient(etcd, cluster.ClientConfig{PeerTLS: peerTLS})
+	return client
+}
