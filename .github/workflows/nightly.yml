@@ -81,6 +81,22 @@ jobs:
           cache-dependency-path: "**/go.sum"
       - run: bash .ci/run quickstart readme
 
+  # The README's test command as on a workstation: with proxy variables, core.autocrlf=true, and a user other than root.
+  workstation:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - run: git config --global core.autocrlf true
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+          cache-dependency-path: "**/go.sum"
+      - run: test "$(id -u)" != 0
+      - run: bash .ci/run proxied
+
   # The step "versions" skips etcdtest/e2e/network without root.
   network:
     runs-on: ubuntu-24.04

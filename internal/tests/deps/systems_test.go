@@ -1,13 +1,13 @@
 package deps
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
 	"go/types"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -23,53 +23,55 @@ func TestCodeTypeChecksForWindowsAndDarwin(t *testing.T) {
 	if os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" {
 		t.Skip("set ETCDJOIN_ALL_VERSIONS=1 to run this test")
 	}
-	for _, tc := range []struct{ module, system, arch string }{
-		{"", "windows", "386"}, // int has 32 bits
-		{"", "darwin", "arm64"},
-		{"etcdtest", "darwin", "arm64"},
-	} {
-		t.Run(filepath.Join(tc.module, tc.system), func(t *testing.T) {
-			checkTypes(t, filepath.Join(repository(t), tc.module), tc.system, tc.arch)
-		})
-	}
+	t.Run("library for windows", func(t *testing.T) {
+		checkTypes(t, "windows", "386", "./...") // int has 32 bits
+	})
+	t.Run("workspace and its tests for darwin", func(t *testing.T) {
+		checkTypes(t, "darwin", "arm64", "-test", "work")
+	})
 }
 
-// imported holds the packages checked so far. go list prints each package after its
-// dependencies.
-type imported map[string]*types.Package
+// listedPackage is a package in the output of go list.
+type listedPackage struct {
+	ImportPath, Dir string
+	GoFiles         []string
+	DepOnly         bool
+	ImportMap       map[string]string // the imports that lead to a vendored package or to a variant for a test
+}
 
-func (done imported) Import(path string) (*types.Package, error) {
+// importer resolves the imports of one package. go list prints each package after its dependencies.
+type importer struct {
+	checked   map[string]*types.Package
+	importMap map[string]string
+}
+
+func (i importer) Import(path string) (*types.Package, error) {
 	if path == "unsafe" {
 		return types.Unsafe, nil
 	}
-	if done[path] == nil {
-		return nil, errors.New("go list did not print this package before its importer")
+	if p := i.checked[cmp.Or(i.importMap[path], path)]; p != nil {
+		return p, nil
 	}
-	return done[path], nil
+	return nil, errors.New("go list did not print this package before its importer")
 }
 
-func checkTypes(t *testing.T, module, system, arch string) {
+func checkTypes(t *testing.T, system, arch string, listArgs ...string) {
 	t.Helper()
-	out := runGo(t, module, []string{"CGO_ENABLED=0", "GOOS=" + system, "GOARCH=" + arch},
-		"list", "-deps", "-json=ImportPath,Dir,GoFiles,DepOnly", "./...")
-	done, own := imported{}, 0
-	for list := json.NewDecoder(strings.NewReader(out)); ; {
-		var p struct {
-			ImportPath, Dir string
-			GoFiles         []string
-			DepOnly         bool
+	out := runGo(t, repository(t), []string{"GOWORK=auto", "CGO_ENABLED=0", "GOOS=" + system, "GOARCH=" + arch},
+		append([]string{"list", "-deps", "-json=ImportPath,Dir,GoFiles,DepOnly,ImportMap"}, listArgs...)...)
+	checked, own := map[string]*types.Package{}, 0
+	for list := json.NewDecoder(strings.NewReader(out)); list.More(); {
+		var p listedPackage
+		require.NoError(t, list.Decode(&p))
+		if strings.HasSuffix(p.ImportPath, ".test") {
+			continue // the generated main package of a test
 		}
-		if err := list.Decode(&p); errors.Is(err, io.EOF) {
-			break
-		} else {
-			require.NoError(t, err)
+		config := types.Config{
+			Importer: importer{checked, p.ImportMap}, IgnoreFuncBodies: p.DepOnly, Sizes: types.SizesFor("gc", arch),
+			Error: func(err error) { assert.True(t, p.DepOnly, "%v", err) },
 		}
-		config := types.Config{Importer: done, IgnoreFuncBodies: p.DepOnly, Sizes: types.SizesFor("gc", arch), Error: func(err error) {
-			assert.True(t, p.DepOnly, "%v", err)
-		}}
 		files := token.NewFileSet()
-		checked, _ := config.Check(p.ImportPath, files, parseFiles(t, files, p.Dir, p.GoFiles), nil)
-		done[strings.TrimPrefix(p.ImportPath, "vendor/")] = checked // the standard library vendors some packages
+		checked[p.ImportPath], _ = config.Check(p.ImportPath, files, parseFiles(t, files, p.Dir, p.GoFiles), nil)
 		if !p.DepOnly {
 			own++
 		}
