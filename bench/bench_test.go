@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"time"
 
@@ -28,9 +29,30 @@ func TestRunWritesFiguresForEachMethod(t *testing.T) {
 	written, err := os.ReadFile(readme)
 	require.NoError(t, err)
 	t.Logf("%s", written)
-	assert.Regexp(t, `(?s)^before\n.*\| empty cluster: time until it serves, [a-z ]+, ms( \| [0-9.]+){3} \|.*after\n$`, string(written))
-	assert.Contains(t, string(written), "| empty cluster: joins with the publish wait | 0 of 1 | 0 of 1 | 0 of 1 |")
+	assert.Regexp(t, `(?s)^before\n.*GOMAXPROCS=\d+.*\| empty cluster( \| [0-9.]+ \(0 of 1\)){3} \|.*after\n$`, string(written))
 	assert.NotContains(t, string(written), "old\n"+toHere)
+}
+
+func TestServersUseRuntimeDefaultsDespiteEnvironment(t *testing.T) {
+	runtime.SetDefaultGOMAXPROCS()
+	t.Setenv("GOMAXPROCS", "1")
+	t.Setenv("GOGC", "300")
+	o, err := parse(nil)
+	require.NoError(t, err)
+	defaults := map[string]int{"go_sched_gomaxprocs_threads": runtime.GOMAXPROCS(0), "go_gc_gogc_percent": 100}
+	require.NoError(t, runSession(t.Context(), func(on *session) {
+		b := &bench{options: o, session: on, result: &result{}}
+		c := b.start(1)
+		joiner := c.NewServer("joiner")
+		b.join(emptyCluster, ours, c, joiner)
+		for _, s := range append(c.Servers(), joiner) {
+			for metric, want := range defaults {
+				got, found := s.Metric(metric)
+				assert.True(t, found, metric)
+				assert.EqualValues(t, want, got, "%s of %s", metric, s.Name)
+			}
+		}
+	}))
 }
 
 // A stall is the time between two acknowledged writes of one writer. A failed write does not end it.

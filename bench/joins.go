@@ -30,9 +30,12 @@ const minRounds = 12
 // snapshotIndex is a raft index at which the leader has compacted its log, so a joiner needs a snapshot.
 const snapshotIndex = 12_000
 
-// start starts real etcd processes with fsync enabled, as in production.
+// start starts real etcd processes as in production: with fsync, and with the defaults of Go's runtime.
+// The empty variables override etcdtest's GOMAXPROCS=1 and this program's environment.
+// README.md lists the settings that still differ from etcd's defaults.
 func (b *bench) start(n int, opts ...etcdtest.Option) *etcdtest.Cluster {
-	return etcdtest.Start(b, n, append(opts, etcdtest.WithVersion(b.etcd), etcdtest.WithFsync())...)
+	runtimeDefaults := etcdtest.WithEnv("GOMAXPROCS=", "GOGC=", "GOMEMLIMIT=", "GODEBUG=")
+	return etcdtest.Start(b, n, append(opts, etcdtest.WithVersion(b.etcd), etcdtest.WithFsync(), runtimeDefaults)...)
 }
 
 // startToReuse starts a cluster that accepts a removal or an add right after a promotion.
@@ -42,11 +45,13 @@ func (b *bench) startToReuse(n int, opts ...etcdtest.Option) *etcdtest.Cluster {
 	return b.start(n, append(opts, etcdtest.WithArgs("--strict-reconfig-check=false"))...)
 }
 
-// inTurn returns the methods that every round compares. Each round begins with another one.
+// compared lists the methods that run in every round.
+var compared = []method{ours, kubeadm, safe}
+
+// inTurn returns the order of the methods in a round. Each round begins with another one.
 func inTurn(round int) []method {
-	methods := []method{ours, kubeadm, safe}
-	first := round % len(methods)
-	return slices.Concat(methods[first:], methods[:first])
+	first := round % len(compared)
+	return slices.Concat(compared[first:], compared[:first])
 }
 
 // runEmpty starts a new cluster for each join, which is faster than removing the joiner.

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// machine returns a short description of the hardware and the Go version.
+// machine returns a short description of the hardware and of Go's runtime.
 func machine() string {
 	words := []string{fmt.Sprintf("%d cores", runtime.NumCPU())}
 	if model := findInFile("/proc/cpuinfo", `model name\s*: (.*)`); model != "" {
@@ -18,7 +18,8 @@ func machine() string {
 	if kib, err := strconv.Atoi(findInFile("/proc/meminfo", `MemTotal:\s*(\d+)`)); err == nil {
 		words = append(words, fmt.Sprintf("%d GiB", (kib+1<<19)>>20))
 	}
-	return strings.Join(append(words, runtime.GOOS+"/"+runtime.GOARCH, runtime.Version()), ", ")
+	threads := fmt.Sprintf("GOMAXPROCS=%d", runtime.GOMAXPROCS(0))
+	return strings.Join(append(words, runtime.GOOS+"/"+runtime.GOARCH, runtime.Version(), threads), ", ")
 }
 
 // load returns the one-minute load average, if it is available.

@@ -1,8 +1,8 @@
 // Command bench measures joins on real servers. It compares this library with kubeadm and
 // the other methods in README.md. Compare only figures from the same run.
 //
-//	go run . -short                                               # five minutes on two idle cores
-//	go run . -json samples.json -markdown README.md -plot plots   # everything, about 23 minutes
+//	go run . -short                                               # six minutes on two idle cores
+//	go run . -json samples.json -markdown README.md -plot plots   # everything, about 40 minutes
 //	go run . -from samples.json -markdown README.md -plot plots   # the table and the plots, without measuring
 //
 // The module is outside the workspace, because kubeadm would raise the dependency versions
@@ -17,10 +17,12 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 )
 
 func main() {
+	runtime.SetDefaultGOMAXPROCS() // the servers use the default, and the report records it
 	o, err := parse(os.Args[1:])
 	if errors.Is(err, flag.ErrHelp) {
 		return

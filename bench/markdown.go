@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"time"
 )
@@ -14,36 +13,8 @@ const (
 	toHere   = "<!-- end of figures -->"
 )
 
-// columns lists the methods in table order.
-var columns = []method{ours, kubeadm, safe, old, none}
-
 func (r *report) markdown() string {
-	var t strings.Builder
-	t.WriteString(r.conditions() + "\n\n")
-	t.WriteString(row("median", func(w method) string { return w.name }))
-	t.WriteString("|---|" + strings.Repeat("--:|", len(columns)) + "\n")
-	for _, scenario := range r.bySize() {
-		hasMedian := func(w method) bool { return r.joins(scenario, w).hasMedian() }
-		if slices.ContainsFunc(columns, hasMedian) {
-			t.WriteString(row(scenario+": "+serveTime+", ms", func(w method) string { return r.joins(scenario, w).timeCell() }))
-		}
-		t.WriteString(row(scenario+": joins with the publish wait", func(w method) string { return r.joins(scenario, w).waitCell() }))
-	}
-	for _, scenario := range []string{distantSecond, distantThird} {
-		if r.joins(scenario, ours).rounds() > 0 {
-			t.WriteString(row(scenario+": "+serveTime+", ms", func(w method) string { return r.joins(scenario, w).timeCell() }))
-		}
-	}
-	for _, what := range []string{removalTime, longestStall, allVoting, binarySize} {
-		for _, f := range r.figures(what) {
-			t.WriteString(row(f.Scenario+": "+what+", "+f.Unit, func(w method) string { return f.Samples[w.name].cell() }))
-		}
-	}
-	t.WriteString("\n| goal | etcdjoin | limit | result |\n|---|--:|--:|---|\n")
-	for _, v := range r.judge() {
-		fmt.Fprintf(&t, "| %s | %s | %s | %s |\n", v.goal, v.measured, v.limit, v.result)
-	}
-	return t.String()
+	return r.conditions() + "\n" + r.servingTable() + r.stallTable() + r.otherTable() + r.libraryTable()
 }
 
 // conditions describes the run, including its incomplete scenarios, failed joins and other machines.
@@ -65,35 +36,6 @@ func (r *report) conditions() string {
 	}
 	return fmt.Sprintf("Measured on %s with etcd %s in %s, on %s. Load average at the start: %s.%s",
 		r.Began.UTC().Format("2 January 2006"), r.Etcd, took, r.Machine, strings.Join(r.Loads, "; when resumed: "), gaps)
-}
-
-func row(title string, cell func(method) string) string {
-	cells := []string{title}
-	for _, w := range columns {
-		cells = append(cells, cell(w))
-	}
-	return "| " + strings.Join(cells, " | ") + " |\n"
-}
-
-func (s sample) cell() string {
-	if len(s) == 0 {
-		return ""
-	}
-	return number(s.median(), "")
-}
-
-func (j joins) timeCell() string {
-	if j.tooFew() {
-		return "too few"
-	}
-	return j.withoutWait.cell()
-}
-
-func (j joins) waitCell() string {
-	if j.rounds() == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%d of %d", len(j.withWait), j.rounds())
 }
 
 // number formats v, with two decimals if it is a fraction below 100.

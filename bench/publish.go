@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
@@ -24,7 +25,7 @@ func repeatedPublish(ctx context.Context, s *etcdtest.Server) (bool, error) {
 	return len(s.LogLines(logPublishFailed)) > 0, nil
 }
 
-// minWithoutWait is the number of joins that a median needs if other joins had the publish wait.
+// minWithoutWait is the number of joins that a goal needs if other joins had the publish wait.
 const minWithoutWait = 3
 
 // joins holds the serving times of one method in one scenario.
@@ -36,7 +37,15 @@ func (r *report) joins(scenario string, w method) joins {
 
 func (j joins) rounds() int { return len(j.withoutWait) + len(j.withWait) }
 
-// tooFew reports whether the publish wait has left too few joins for a median.
+// tooFew reports whether the publish wait has left too few joins for a goal.
 func (j joins) tooFew() bool { return len(j.withWait) > 0 && len(j.withoutWait) < minWithoutWait }
 
-func (j joins) hasMedian() bool { return j.rounds() > 0 && !j.tooFew() }
+func (j joins) all() sample { return slices.Concat(j.withoutWait, j.withWait) }
+
+// waits returns how many of the joins had the publish wait.
+func (j joins) waits() string { return fmt.Sprintf("%d of %d", len(j.withWait), j.rounds()) }
+
+// someWaited reports whether a join of the library, kubeadm or the oracle had the publish wait.
+func (r *report) someWaited(scenario string) bool {
+	return slices.ContainsFunc(compared, func(w method) bool { return len(r.joins(scenario, w).withWait) > 0 })
+}

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -25,36 +26,51 @@ func addJoins(res *result, scenario string, w method, withWait int, withoutWait 
 
 func TestTablesSeparateJoinsWithPublishWait(t *testing.T) {
 	for name, c := range map[string]struct {
-		withWait          int
-		withoutWait       []float64
-		time, count, goal string
+		withWait        int
+		withoutWait     []float64
+		time, all, goal string
 	}{
-		"at the limit":      {9, []float64{1100, 1175, 1300}, "1175", "9 of 12", "1175 ms (1.18 ×) | 1175 ms | reached"},
-		"above the limit":   {9, []float64{1100, 1176, 1300}, "1176", "9 of 12", "1176 ms (1.18 ×) | 1175 ms | **missed**"},
-		"slow without wait": {9, []float64{7100, 7200, 7300}, "7200", "9 of 12", "7200 ms (7.20 ×) | 1175 ms | **missed**"},
-		"two without wait":  {10, []float64{900, 900}, "too few", "10 of 12", " |  | not judged: too few joins without the wait"},
-		"all with wait":     {12, nil, "too few", "12 of 12", " |  | not judged: too few joins without the wait"},
-		"eleven rounds":     {8, []float64{900, 900, 900}, "900", "8 of 11", " |  | not judged: fewer than 12 rounds"},
+		"at the limit":      {9, []float64{1100, 1175, 1300}, "1175", "7050 (9 of 12)", "1175 ms (1.18 ×) | 1175 ms | reached"},
+		"above the limit":   {9, []float64{1100, 1176, 1300}, "1176", "7050 (9 of 12)", "1176 ms (1.18 ×) | 1175 ms | **missed**"},
+		"slow without wait": {9, []float64{7100, 7200, 7300}, "7200", "7050 (9 of 12)", "7200 ms (7.20 ×) | 1175 ms | **missed**"},
+		"two without wait":  {10, []float64{900, 900}, "900", "7050 (10 of 12)", " |  | not judged: too few joins without the wait"},
+		"all with wait":     {12, nil, "", "7050 (12 of 12)", " |  | not judged: too few joins without the wait"},
+		"eleven rounds":     {8, []float64{900, 900, 900}, "900", "7050 (8 of 11)", " |  | not judged: fewer than 12 rounds"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			res := result{Complete: true}
 			addJoins(&res, ofSize(64), ours, c.withWait, c.withoutWait...)
 			addJoins(&res, ofSize(64), safe, 8, 900, 990, 1010, 1100)
-			tables := (&report{Results: []result{res}}).markdown()
-			assert.Contains(t, tables, "| 64 MiB: "+serveTime+", ms | "+c.time+" |  | 1000 |")
-			assert.Contains(t, tables, "| 64 MiB: joins with the publish wait | "+c.count+" |  | 8 of 12 |")
-			assert.Contains(t, tables, "1.05 × the oracle's plus 125 ms | "+c.goal+" |\n")
+			r := &report{Results: []result{res}}
+			assert.Contains(t, r.markdown(), "| 64 MiB | "+c.all+" |  | 7050 (8 of 12) |  |  | 1.00 |")
+			assert.Contains(t, r.markdown(), withoutWaitTitle+" | "+c.time+" |  | 1000 |")
+			assert.Contains(t, r.goalTable(), "1.05 × the oracle's plus 125 ms | "+c.goal+" |\n")
 		})
 	}
 }
 
-func TestTableOmitsRowWithoutAnyMedian(t *testing.T) {
+func TestScenarioHasOneRowIfAllOrNoJoinsHadPublishWait(t *testing.T) {
 	var res result
-	addJoins(&res, ofSize(512), ours, 10, 900, 900)
-	addJoins(&res, ofSize(512), safe, 12)
+	addJoins(&res, fourthMember, ours, 12)
+	addJoins(&res, emptyCluster, ours, 0, 140)
 	tables := (&report{Results: []result{res}}).markdown()
-	assert.NotContains(t, tables, "| too few |")
-	assert.Contains(t, tables, "| 512 MiB: joins with the publish wait | 10 of 12 |  | 12 of 12 |")
+	assert.Contains(t, tables, "| "+fourthMember+" | 7050 (12 of 12) |")
+	assert.Contains(t, tables, "| empty cluster | 140 (0 of 1) |")
+	assert.NotContains(t, tables, withoutWaitTitle)
+}
+
+func TestTablesCountFailedWritesAndCalls(t *testing.T) {
+	var res result
+	for _, failed := range []float64{0, 0, 2} {
+		res.add(smallKeys, longestStall, "ms", ours, 39)
+		res.add(smallKeys, failedWrites, "", ours, failed)
+		res.add(smallKeys, longestStall, "ms", kubeadm, 8000)
+		res.add(smallKeys, failedWrites, "", kubeadm, 2)
+	}
+	res.add("catch-up", leaderCalls, "", ours, 632)
+	tables := (&report{Results: []result{res}}).markdown()
+	assert.Contains(t, tables, "| 39 (2 in 3) | 8000 (6 in 3) |  |  |  | 0.0049 |  |")
+	assert.Contains(t, tables, "| catch-up: calls to the leader | 632 |")
 }
 
 func TestGoalAtDistanceDependsOnKubeadm(t *testing.T) {
@@ -62,9 +78,10 @@ func TestGoalAtDistanceDependsOnKubeadm(t *testing.T) {
 	addJoins(&res, distantThird, ours, 0, 3000)
 	addJoins(&res, distantThird, kubeadm, 0, 2000)
 	addJoins(&res, distantThird, safe, 0, 1000)
-	tables := (&report{Results: []result{res}}).markdown()
-	assert.Contains(t, tables, "at most 1.45 × kubeadm's | 3000 ms (1.50 ×) | 2900 ms | **missed** |")
-	assert.Contains(t, tables, "The scenario `distance` was measured later, on another machine.")
+	r := &report{Results: []result{res}}
+	assert.Contains(t, r.markdown(), "| 3000 (0 of 1) | 2000 (0 of 1) | 1000 (0 of 1) |  | 1.50 | 3.00 |")
+	assert.Contains(t, r.goalTable(), "at most 1.45 × kubeadm's | 3000 ms (1.50 ×) | 2900 ms | **missed** |")
+	assert.Contains(t, r.markdown(), "The scenario `distance` was measured later, on another machine.")
 }
 
 func TestStallGoalIsJudgedWithAndWithoutPublishWait(t *testing.T) {
@@ -73,17 +90,20 @@ func TestStallGoalIsJudgedWithAndWithoutPublishWait(t *testing.T) {
 		addJoins(&res, smallKeys, *w, 9, 6000, 6000, 6000)
 		res.add(smallKeys, stallWithoutWait, "ms", *w, 30)
 		res.add(smallKeys, longestStall, "ms", *w, stall)
+		res.add(smallKeys, failedWrites, "", *w, 0)
 	}
 	res.add(smallKeys, longestStall, "ms", none, 20)
-	tables := (&report{Results: []result{res}}).markdown()
-	assert.Contains(t, tables, longestStall+", ms | 37 |  | 30 |  | 20 |")
-	assert.Contains(t, tables, stallWithoutWait+", at most 1.2 × the oracle's | 30 ms (1.00 ×) | 36 ms | reached |")
-	assert.Contains(t, tables, longestStall+", at most 1.2 × the oracle's | 37 ms (1.23 ×) | 36 ms | **missed** |")
+	res.add(smallKeys, failedWrites, "", none, 0)
+	r := &report{Results: []result{res}}
+	assert.Contains(t, r.stallTable(), "| 37 (0 in 1) |  | 30 (0 in 1) |  | 20 (0 in 1) |  | 1.23 |")
+	assert.Contains(t, r.stallTable(), withoutWaitTitle+" | 30 |  | 30 |")
+	assert.Contains(t, r.goalTable(), stallWithoutWait+", at most 1.2 × the oracle's | 30 ms (1.00 ×) | 36 ms | reached |")
+	assert.Contains(t, r.goalTable(), longestStall+", at most 1.2 × the oracle's | 37 ms (1.23 ×) | 36 ms | **missed** |")
 }
 
 func TestSizesAreSortedAndExcludeLargerClusters(t *testing.T) {
 	var res result
-	for _, scenario := range []string{smallKeys, ofSize(512), "3 to 4 members, 64 MiB", ofSize(64), emptyCluster} {
+	for _, scenario := range []string{smallKeys, ofSize(512), fourthMember, ofSize(64), emptyCluster} {
 		addJoins(&res, scenario, ours, 1, 900)
 	}
 	assert.Equal(t, []string{emptyCluster, ofSize(64), ofSize(512), smallKeys}, (&report{Results: []result{res}}).bySize())
@@ -110,11 +130,14 @@ func TestSavedSamplesRenewTablesAndPlots(t *testing.T) {
 
 	o, err := parse([]string{"-from", samples, "-markdown", readme, "-plot", dir})
 	require.NoError(t, err)
-	require.NoError(t, o.run(t.Context(), io.Discard))
+	var printed strings.Builder
+	require.NoError(t, o.run(t.Context(), &printed))
+	assert.Contains(t, printed.String(), "| goal |")
 
 	written, err := os.ReadFile(readme)
 	require.NoError(t, err)
 	assert.Contains(t, string(written), saved.markdown())
+	assert.NotContains(t, string(written), "| goal |")
 	assert.Contains(t, string(written), "The scenario `writes` is incomplete.")
 	for _, name := range []string{"writes.png", "join-time.png"} {
 		assert.Contains(t, string(written), "(plots/"+name+")")

@@ -18,7 +18,7 @@ func (o options) run(ctx context.Context, out io.Writer) error {
 	if o.from == "" {
 		err = o.measure(ctx, r, out)
 	}
-	fmt.Fprintf(out, "\n%s", r.markdown())
+	fmt.Fprintf(out, "\n%s%s", r.markdown(), r.goalTable())
 	if o.markdown != "" {
 		err = errors.Join(err, r.into(o.markdown))
 	}

@@ -12,3 +12,10 @@ func (s sample) median() float64 {
 }
 
 func (s sample) most() float64 { return slices.Max(s) }
+
+func (s sample) sum() (total float64) {
+	for _, v := range s {
+		total += v
+	}
+	return total
+}

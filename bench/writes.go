@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"path"
-	"slices"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
@@ -19,33 +18,37 @@ const (
 	roundsPerLoad = 4
 
 	smallKeys        = "1.6 million small keys"
+	fourthMember     = "3 to 4 members, 64 MiB"
 	longestStall     = "longest write stall"
 	stallWithoutWait = "longest write stall, without the publish wait"
 	failedWrites     = "writes that failed"
 )
 
-// runWrites measures the baseline and the direct voter once for each load of the data.
 func runWrites(b *bench) {
-	rounds := b.rounds(1, minRounds)
-	for first := 0; first < rounds; first += roundsPerLoad {
-		b.apart(func(b *bench) {
-			c := b.startToReuse(1)
-			c.PutSmall(1_600_000)
-			b.underWrites(smallKeys, c, none)
-			for round := first; round < min(first+roundsPerLoad, rounds); round++ {
-				b.underWrites(smallKeys, c, inTurn(round)...)
-			}
-			b.underWrites(smallKeys, c, old)
-		})
-	}
+	b.roundsUnderWrites(smallKeys, 1, func(c *etcdtest.Cluster) { c.PutSmall(1_600_000) })
 }
 
 func runThree(b *bench) {
-	c := b.startToReuse(3)
-	c.PutMiB(64)
-	c.PutIndex(snapshotIndex)
-	for round := range b.rounds(1, 3) {
-		b.underWrites("3 to 4 members, 64 MiB", c, slices.Concat([]method{none}, inTurn(round), []method{old})...)
+	b.roundsUnderWrites(fourthMember, 3, func(c *etcdtest.Cluster) {
+		c.PutMiB(64)
+		c.PutIndex(snapshotIndex)
+	})
+}
+
+// roundsUnderWrites runs a scenario with writers. It measures the baseline and the direct voter once
+// for each load of the data.
+func (b *bench) roundsUnderWrites(scenario string, voters int, loadData func(*etcdtest.Cluster)) {
+	rounds := b.rounds(1, minRounds)
+	for first := 0; first < rounds; first += roundsPerLoad {
+		b.apart(func(b *bench) {
+			c := b.startToReuse(voters)
+			loadData(c)
+			b.underWrites(scenario, c, none)
+			for round := first; round < min(first+roundsPerLoad, rounds); round++ {
+				b.underWrites(scenario, c, inTurn(round)...)
+			}
+			b.underWrites(scenario, c, old)
+		})
 	}
 }
 

@@ -63,7 +63,8 @@ func reportComparison() error {
 
 // conditions describes the run, with a warning if the machine was overloaded.
 func conditions() string {
-	text := fmt.Sprintf("One run on %s with etcd %s and default timeouts, on %d cores.", time.Now().Format("2 January 2006"), etcdRelease, runtime.NumCPU())
+	text := fmt.Sprintf("One run on %s with etcd %s and default timeouts, on %d cores with the default GOMAXPROCS.",
+		time.Now().Format("2 January 2006"), etcdRelease, runtime.NumCPU())
 	raw, _ := os.ReadFile("/proc/loadavg")
 	var oneMinute, fiveMinutes float64
 	if _, err := fmt.Sscan(string(raw), &oneMinute, &fiveMinutes); err != nil {

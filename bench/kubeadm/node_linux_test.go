@@ -202,7 +202,7 @@ func (n *node) run(release string, command []string) {
 	}
 	defer log.Close()
 	s := &server{exec.Command(n.binaries[release], command[1:]...), release, make(chan struct{})}
-	s.Env = []string{"PATH=" + os.Getenv("PATH")}
+	s.Env = []string{"PATH=" + os.Getenv("PATH")} // as in a pod, GOMAXPROCS and GOGC have their defaults
 	s.Stdout, s.Stderr, s.SysProcAttr = log, log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := s.Start(); err != nil {
 		panic(err)
