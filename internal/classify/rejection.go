@@ -7,7 +7,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// This file distinguishes a server that is down from one that rejects this host; see the table in docs/safety.md.
+// This file distinguishes a server that is down from one that rejects this host; see the list in docs/checks.md.
 
 // ErrNeedsTLS reports a TLS server at an endpoint without a scheme, for a client without TLS settings.
 // It is temporary, so that a join still restarts this host's member.
