@@ -59,3 +59,21 @@ func TestJoinWithPasswordStartsServerThatQuorumNeeds(t *testing.T) {
 	require.Error(t, err, out)
 	require.Contains(t, out, "permission denied")
 }
+
+// The advertised client URL is a missing socket, and the command has no certificate for the peer ports.
+func TestRemoveWithPasswordWorksIfOnlyEndpointsRespond(t *testing.T) {
+	dir := installCommand(t)
+	hidden := etcdtest.WithClientURLs(func(string) []string { return []string{"unixs://missing:2379"} })
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion(release), etcdtest.WithTLS(), hidden)
+	leader := c.Leader()
+	enableAuth(t, c, "s3cret")
+	dead := slices.DeleteFunc(c.Servers(), func(s *etcdtest.Server) bool { return s == leader })[0]
+	dead.Kill()
+	client, _ := c.Files()
+	cmd := exec.Command(dir+"/etcdjoin", "remove", dead.Name, "--timeout=2m", "--endpoints", strings.Join(c.Endpoints(), ","),
+		"--cacert", client.CA, "--cert", client.Cert, "--key", client.Key)
+	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "ETCDCTL_USER=root:s3cret"}
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Regexp(t, "(?s)no voter responds.*is removed", string(out))
+}

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"encoding/json"
 	"errors"
 	"testing"
 	"time"
@@ -32,9 +33,10 @@ func (f *fixture) tunnelTo(voters ...cluster.ID) {
 func TestStatusThroughTunnelsReportsHealthyVoters(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
 		direct := f.expect(0, "status")
-		assert.Empty(t, f.stderr.String())
+		assert.NotContains(t, direct, "warning")
 		f.tunnelTo(1, 2, 3)
-		assert.Equal(t, direct, f.expect(0, "status"))
+		assert.Contains(t, f.expect(0, "status"), direct+"warning: no voter responds to this host at its advertised URLs")
+		assert.True(t, json.Valid([]byte(f.expect(0, "status -o json"))), "one object")
 	})
 }
 
