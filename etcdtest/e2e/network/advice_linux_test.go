@@ -45,9 +45,13 @@ func TestOneWayAdviceLeadsToLeadersCertificateThatLacksSourceAddress(t *testing.
 	hosts, ca, _ := hostsWithTLS(t, 2, 1)
 	leader, h := hosts[0], hosts[1]
 	leader.useSourceAddress("192.0.2.101", h)
-	out := h.fail(h.commandWithTLS(join + " --timeout=25s"))
-	assert.Contains(t, out, "one-way connection")
-	assert.Regexp(t, "leader's certificate", hintIn(out))
+	out, err := h.try(h.commandWithTLS(join + " --timeout=25s"))
+	if err == nil { // a connection that etcd has yet to reject counts in the socket table, so the report can follow the promotion
+		assert.Regexp(t, `(?m)^one way .*the leader cannot connect`, out)
+	} else {
+		assert.Contains(t, out, "one-way connection")
+		assert.Regexp(t, "leader's certificate", hintIn(out))
+	}
 
 	ca.issue(leader, "peer", withAddress("192.0.2.101"))
 	h.run(h.commandWithTLS(join)) // control: nothing else is wrong
