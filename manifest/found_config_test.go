@@ -183,3 +183,25 @@ func TestRepeatedEnsureAcceptsItsOwnServerThatStartsLate(t *testing.T) {
 	assert.Equal(t, []string{"start"}, h.actions)
 	assert.Equal(t, written, read(t, h.path))
 }
+
+// A change of the file restarts the pod.
+func TestEnsureChangesPodOfFounderOnlyWhileClusterIsUnused(t *testing.T) {
+	for name, tc := range map[string]struct {
+		used, rejoin bool
+		state        string
+	}{
+		"used":                {true, true, "new"},
+		"unused":              {false, false, "new"},
+		"unused, with Rejoin": {false, true, existing},
+	} {
+		h := newPackageHost(t)
+		now, err := location{StaticPod, h.path}.load()
+		require.NoError(t, err)
+		writeFoundersLog(t, now.dataDir().Dir, "")
+		h.data.MemberID, h.data.ClusterID = foundedIDs(joiner.PeerURLs, "")
+		h.used, h.config.Rejoin = tc.used, tc.rejoin
+		require.ErrorIs(t, h.ensure(t.Context()), errStartCalled, name)
+		assert.Equal(t, []string{"start"}, h.actions, name)
+		assert.Equal(t, tc.state, readMemberFile(StaticPod, h.path).state, name)
+	}
+}

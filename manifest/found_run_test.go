@@ -146,3 +146,21 @@ func TestEnsureReportsFailureOfEitherStartAndNextCallCompletesFounding(t *testin
 		}
 	}
 }
+
+// The kubelet replaces the pod some time after its file has changed, and the new server exits.
+func TestEnsureReportsExitAfterRestartAlthoughOldServerWasHealthy(t *testing.T) {
+	h, exit := newFounderHost(t, "static pod"), &cluster.ExitError{Code: 1}
+	var requestsAfterChange atomic.Int32
+	metrics := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if h.file().state == existing && requestsAfterChange.Add(1) > 2 {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprintln(w, "process_start_time_seconds 1")
+	}))
+	defer metrics.Close()
+	h.config.MetricsURL = metrics.URL
+	h.config.Exited = func(context.Context) *cluster.ExitError { return exit }
+	_, err := h.ensure(t.Context())
+	assert.ErrorIs(t, err, exit)
+}

@@ -239,3 +239,11 @@ func TestFoundOnWritesNothingWithoutMetricsURL(t *testing.T) {
 	require.ErrorContains(t, spec.FoundOn(t.Context(), first, func(s Spec) member.Config { return s.StaticPod(path) }), "MetricsURLs")
 	assert.NoFileExists(t, path)
 }
+
+func TestFoundRefusesDataInVolumeOfPod(t *testing.T) {
+	spec, onHost := hookSpec(t), hookSpec(t)
+	withData(t, onHost)
+	spec.Pod.Volumes = []Volume{{Name: "data", HostPath: onHost.DataDir, MountPath: spec.DataDir}}
+	_, _, err := spec.Found(t.Context(), first)
+	assert.ErrorIs(t, err, member.ErrForeignData)
+}

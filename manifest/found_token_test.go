@@ -1,6 +1,10 @@
 package manifest
 
 import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -61,14 +65,16 @@ func TestFirstMemberOwnsOnlyDataOfClusterThatItCreated(t *testing.T) {
 		file  memberFile
 		want  bool
 	}{
-		"file unknown":          {own, "", memberFile{}, true},
-		"moved, file unknown":   {founded(first.Name, elsewhere, "t"), "", memberFile{}, true},
-		"moved and renamed":     {other, "", memberFile{token: "t", memberID: other.MemberID}, true},
-		"joined again":          {cluster.DataInfo{ClusterID: own.ClusterID, MemberID: 7}, "", memberFile{token: "t", memberID: 7}, true},
-		"another founder":       {other, "", memberFile{}, false},
-		"an earlier founding":   {own, "", memberFile{token: "u", memberID: 7}, false},
-		"caller's token is new": {own, "u", memberFile{token: "t", memberID: own.MemberID}, false},
-		"a member that joined":  {cluster.DataInfo{ClusterID: 5, MemberID: 7}, "", memberFile{token: "", memberID: 7}, false},
+		"file unknown":           {own, "", memberFile{}, true},
+		"moved, file unknown":    {founded(first.Name, elsewhere, "t"), "", memberFile{}, true},
+		"moved and renamed":      {other, "", memberFile{token: "t", memberID: other.MemberID}, true},
+		"joined again":           {cluster.DataInfo{ClusterID: own.ClusterID, MemberID: 7}, "", memberFile{token: "t", memberID: 7}, true},
+		"renamed, file unknown":  {founded("other", first.PeerURLs[0], "t"), "", memberFile{}, true},
+		"another founder's peer": {cluster.DataInfo{ClusterID: other.ClusterID, MemberID: other.MemberID, Members: slices.Concat(own.Members, other.Members)}, "", memberFile{}, false},
+		"another founder":        {other, "", memberFile{}, false},
+		"an earlier founding":    {own, "", memberFile{token: "u", memberID: 7}, false},
+		"caller's token is new":  {own, "u", memberFile{token: "t", memberID: own.MemberID}, false},
+		"a member that joined":   {cluster.DataInfo{ClusterID: 5, MemberID: 7}, "", memberFile{token: "", memberID: 7}, false},
 	} {
 		assert.Equal(t, tc.want, hookSpec(t).withToken(tc.token).owns(first, tc.data, tc.file), name)
 	}
@@ -85,4 +91,27 @@ func TestFoundRefusesNewClusterIfExistingMemberResponds(t *testing.T) {
 			require.ErrorIs(t, err, want, "%d members are down", i+1)
 		}
 	})
+}
+
+// With the token of an earlier cluster, the members of that cluster would accept the empty server.
+func TestEnsureReplacesTokenOfEarlierCluster(t *testing.T) {
+	for name, settings := range map[string]string{
+		"a fixed token":                  "--initial-cluster-state=new\n    - --initial-cluster-token=earlier",
+		"the operator removed the state": "--initial-cluster-token=" + randomTokenPrefix + "earlier",
+	} {
+		h := newPackageHost(t)
+		require.NoError(t, os.WriteFile(h.path, []byte(strings.Replace(read(t, h.path), "--initial-cluster-state=new", settings, 1)), 0o600))
+		require.ErrorIs(t, h.ensure(t.Context()), errStartCalled, name)
+		assert.NotContains(t, readMemberFile(StaticPod, h.path).token, "earlier", name)
+	}
+}
+
+func TestFoundPrefersCallersTokenToThatOfUnfinishedFounding(t *testing.T) {
+	spec, path := hookSpec(t), filepath.Join(t.TempDir(), "etcd.yaml")
+	for _, token := range []string{"earlier", "later"} {
+		founder, start, err := spec.withToken(token).Found(t.Context(), first)
+		require.NoError(t, err)
+		require.NoError(t, StaticPodStart(path, founder)(t.Context(), start))
+		assert.Equal(t, token, readMemberFile(StaticPod, path).token)
+	}
 }

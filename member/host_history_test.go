@@ -11,6 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/internal/pace"
+	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -32,7 +33,7 @@ type packageServer struct {
 
 func (p *packageServer) hasItsData() bool {
 	data, _ := p.Host.Inspect(p.t.Context())
-	return data.MemberID == clustertest.StrangerID
+	return data.MemberID == clustertest.StrangerID && data.ClusterID == clustertest.StrangerClusterID
 }
 
 func (p *packageServer) Inspect(ctx context.Context) (cluster.DataInfo, error) {
@@ -86,6 +87,12 @@ func TestRejoinArchivesOnlyUnusedDataOfStoppedServerIfHostChanges(t *testing.T) 
 		"the stop fails":             {func(p *packageServer) { p.stopErr = assert.AnError }, false},
 		"the archive fails":          {func(p *packageServer) { p.archiveErr = assert.AnError }, false},
 		"the history is unreadable":  {func(p *packageServer) { p.historyErr = assert.AnError }, false},
+		"a backup replaces the data": {func(p *packageServer) {
+			p.SetData(clustertest.StrangerClusterID, 77)
+		}, false},
+		"a backup with the same member ID replaces the data": {func(p *packageServer) {
+			p.SetData(0xb2, clustertest.StrangerID)
+		}, false},
 		"another call joins the host": {func(p *packageServer) {
 			p.Wipe()
 			p.fake.Restart(p.fake.AddRaw(cluster.Member{Name: joinerName, PeerURLs: []string{joinerURL}}))
@@ -121,4 +128,68 @@ func TestRejoinArchivesOnlyUnusedDataOfStoppedServerIfHostChanges(t *testing.T) 
 			}
 		})
 	}
+}
+
+// dataWithHistory is a data directory that reports the given history.
+type dataWithHistory struct {
+	*clustertest.Host
+	history cluster.DataHistory
+}
+
+func (d dataWithHistory) Inspect(ctx context.Context) (cluster.DataInfo, error) {
+	data, err := d.Host.Inspect(ctx)
+	data.Members = d.history.Members
+	return data, err
+}
+
+func (d dataWithHistory) History(context.Context) (cluster.DataHistory, error) {
+	return d.history, nil
+}
+
+// formerCluster is a client for which member 77 serves reads, as it does in the cluster that a backup came from.
+type formerCluster struct{ *clustertest.Cluster }
+
+func (c formerCluster) Read(ctx context.Context, through cluster.Target) (cluster.ReadAnswer, error) {
+	if through.ID == 77 {
+		return cluster.ReadAnswer{ClusterID: clustertest.ClusterID}, nil
+	}
+	return c.Cluster.Read(ctx, through)
+}
+
+func TestRejoinKeepsDataOfUnlistedMemberOnlyIfItStillServes(t *testing.T) {
+	for _, serves := range []bool{true, false} {
+		withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			host, client := fake.Host(joinerURL), cluster.Client(fake)
+			host.SetData(clustertest.ClusterID, 77)
+			if serves {
+				client = formerCluster{fake}
+			}
+			config := bootConfig(host)
+			config.DataDir = dataWithHistory{host, cluster.DataHistory{Members: append(fake.Members(), cluster.Member{ID: 77}), Locked: true}}
+			j, err := learner.NewJoiner(client, joinerName, config)
+			require.NoError(t, err)
+			_, err = j.Join(ctx, joinerURL)
+			assert.Equal(t, serves, err != nil, err)
+			assert.Equal(t, serves, fake.Count(clustertest.OpStop)+fake.Count(clustertest.OpArchive) == 0)
+		})
+	}
+}
+
+// The host of voter 1 was reinstalled, and has founded a cluster with the same IDs. Rejoin may archive that
+// cluster even if it was used, but only while it has one member.
+func TestRejoinKeepsDataOfSeparateClusterThatGrowsDuringStop(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		fake.SetLeader(2)
+		host := fake.HostOf(1)
+		host.SetData(clustertest.ClusterID, 1)
+		data := &dataWithHistory{host, cluster.DataHistory{Founder: 1, Members: []cluster.Member{{ID: 1}}}}
+		stop := func(context.Context) error {
+			data.history.Members = append(data.history.Members, cluster.Member{ID: 77})
+			return nil
+		}
+		_, err := joinerAt(t, fake, "m1", peerURL(1), func(c *member.Config) { c.DataDir, c.Stop, c.Rejoin = data, stop, true }).Join(ctx, peerURL(1))
+		require.ErrorIs(t, err, member.ErrForeignData)
+		assert.Len(t, data.history.Members, 2)
+		assert.Zero(t, fake.Count(clustertest.OpArchive))
+	})
 }

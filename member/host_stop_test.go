@@ -3,9 +3,12 @@ package member_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -30,5 +33,41 @@ func TestJoinThatFailsBeforeItsStartStopsNoServer(t *testing.T) {
 		require.ErrorIs(t, err, context.Canceled)
 		assert.Equal(t, 1, fake.Count(clustertest.OpRemove))
 		assert.Zero(t, fake.Count(clustertest.OpStop))
+	})
+}
+
+func TestAbortStopsAndArchivesOnlyWhatBelongsToRemovedLearner(t *testing.T) {
+	unchanged := func(*clustertest.Host) {}
+	otherMember := func(h *clustertest.Host) { h.SetData(clustertest.ClusterID, 77) }
+	for name, tc := range map[string]struct {
+		atRemoval, atStop func(*clustertest.Host)
+		stops, archives   int
+	}{
+		"its own data":              {unchanged, unchanged, 1, 1},
+		"no data":                   {(*clustertest.Host).Wipe, unchanged, 1, 0},
+		"another member's data":     {otherMember, unchanged, 0, 0},
+		"another cluster's data":    {func(h *clustertest.Host) { h.SetData(clustertest.StrangerClusterID, 44) }, unchanged, 0, 0},
+		"damaged data":              {func(h *clustertest.Host) { h.Damage("bad magic") }, unchanged, 0, 0},
+		"other data after the stop": {unchanged, otherMember, 1, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				fake, host := clusterWithLearner()
+				fake.FaultNext(clustertest.OpRemove, clustertest.Fault{OnDone: func() { tc.atRemoval(host) }})
+				fake.FaultNext(clustertest.OpStop, clustertest.Fault{OnDone: func() { tc.atStop(host) }})
+				require.NoError(t, joinerAt(t, fake, joinerName, joinerURL).Abort(t.Context(), joinerURL))
+				assert.Equal(t, tc.stops, fake.Count(clustertest.OpStop))
+				assert.Equal(t, tc.archives, fake.Count(clustertest.OpArchive))
+			})
+		})
+	}
+}
+
+func TestUndoWithoutStopHookKeepsDataOfServerThatItStarted(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		fake.Deny(clustertest.OpPromote, rpctypes.ErrPermissionDenied)
+		require.Error(t, joinWithin(t, fake, time.Minute, func(c *member.Config) { c.Stop, c.OnFailure = nil, member.Undo }))
+		assert.Equal(t, 1, fake.Count(clustertest.OpRemove))
+		assert.Zero(t, fake.Count(clustertest.OpArchive))
 	})
 }

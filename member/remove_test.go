@@ -196,3 +196,16 @@ func TestRemoveThroughTunnelsNeedsEndpointsOfClientConfig(t *testing.T) {
 		assert.NoError(t, member.Remove(ctx, mapped, 3, member.Config{}))
 	})
 }
+
+// Up to etcd 3.5, disarming any alarm lets a corrupt cluster accept writes.
+func TestRemovalDisarmsAlarmOfMemberUnlessClusterIsCorrupt(t *testing.T) {
+	for otherAlarm, disarms := range map[string]int{"": 1, "CORRUPT": 0} {
+		withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			id := addStandby(t, fake, joinerName, joinerURL)
+			fake.SetAlarm(2, otherAlarm)
+			fake.SetAlarm(id, "NOSPACE")
+			require.NoError(t, member.Remove(ctx, fake, id, member.Config{}))
+			assert.Equal(t, disarms, fake.Count(clustertest.OpDisarm), otherAlarm)
+		})
+	}
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
@@ -50,5 +51,23 @@ func TestFailedJoinFreesLearnerSlotIfDiskIsFull(t *testing.T) {
 			}
 		}), assert.AnError)
 		assert.Len(t, fake.Members(), 3)
+	})
+}
+
+// The saved state keeps this host from founding a cluster, and lets the next call finish the work.
+func TestFailedCallKeepsSavedStateOfEarlierJoin(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		state := new(member.MemoryState)
+		withState := func(c *member.Config) { c.State = state }
+		require.True(t, crashJoinAt(ctx, fake, state, "save 2 after", joinerURL))
+
+		failEndpoints(fake, rpctypes.ErrPermissionDenied)
+		require.Error(t, joinWithin(t, fake, time.Minute, withState))
+		assert.True(t, pending(t, state), "after a Join without a member list")
+
+		fake.ClearFaults()
+		fake.Deny(clustertest.OpStop, assert.AnError)
+		require.ErrorIs(t, joinerAt(t, fake, joinerName, joinerURL, withState).Abort(ctx, joinerURL), member.ErrHook)
+		assert.True(t, pending(t, state), "after an Abort that has left the server")
 	})
 }

@@ -2,10 +2,13 @@ package decide_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
 // The member may have recovered since the leader's metrics were last read, and a firewall closes a port too.
@@ -21,5 +24,42 @@ func TestUnresponsiveVoterIsRemovedOnlyIfLastObservationSucceeded(t *testing.T) 
 		c := decide.Case{Snapshot: snapshot(append(voters(2), old)...),
 			Goal: decide.Goal{Name: joinerName, PeerURLs: []string{joinerURL}, Policy: withDefaults(decide.Policy{SameName: decide.ReplaceIfDead})}}
 		assert.Equal(t, tc.metricsErr == "", joining(c, decide.Learning{}).Do == decide.DoRemove, name)
+	}
+}
+
+func TestRemovalIsConfirmedOnlyByListWithSameVotersAndCluster(t *testing.T) {
+	for name, tc := range map[string]struct {
+		cluster cluster.ID
+		members []cluster.Seen
+		want    want
+	}{
+		"a new learner":    {clusterID, append(voters(3), seen(4, aLearner)), remove},
+		"a replaced voter": {clusterID, []cluster.Seen{seen(1), seen(3), seen(4)}, waitsFor(reason.ErrQuorumAtRisk)},
+		"another cluster":  {0xbad, voters(3), waitsFor(reason.ErrQuorumAtRisk)},
+	} {
+		c, list := decide.Case{Snapshot: snapshot(voters(3)...)}, cluster.List{ClusterID: tc.cluster}
+		for _, m := range tc.members {
+			list.Members = append(list.Members, m.Member)
+		}
+		assert.NoError(t, tc.want.differs(decide.ConfirmRemoval(c, removing(c, 3), decide.Remaining{List: list})), name)
+	}
+}
+
+// The voter was added a minute ago, and its server may still be starting.
+func TestUnstartedVoterIsRemovedEarlyOnlyIfItsOwnHostLacksItsData(t *testing.T) {
+	for name, tc := range map[string]struct {
+		urls    []string
+		data    cluster.DataKind
+		removes bool
+	}{
+		"empty directory": {[]string{joinerURL}, cluster.DataEmpty, true},
+		"unknown data":    {[]string{joinerURL}, cluster.DataUnknown, false},
+		"other peer URLs": {[]string{joinerURL, "http://10.0.1.9:2380"}, cluster.DataEmpty, false},
+	} {
+		c := decide.Case{Snapshot: snapshot(append(voters(3), *joiner(unstartedAndDead, listedFor(time.Minute), at(tc.urls...)))...),
+			Goal: decide.Goal{Name: joinerName, PeerURLs: []string{joinerURL}, Policy: withDefaults(decide.Policy{Rejoin: true})}}
+		c.Data.Kind = tc.data
+		act := joining(c, decide.Learning{})
+		assert.Equal(t, tc.removes, act.Do == decide.DoRemove, "%s: %s", name, act.Text)
 	}
 }

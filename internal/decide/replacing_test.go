@@ -44,6 +44,7 @@ func TestReplacingChoosesNextActionFromClusterState(t *testing.T) {
 	read := func(c *decide.Case) { c.Entry, c.Proof = launched(joinerID), proof() }
 	served := func(c *decide.Case) { c.Served = true }
 	noQuorum := func(c *decide.Case) { c.Snapshot.NoQuorum, c.Snapshot.Leader = true, 0 }
+	unreadable := func(c *decide.Case) { c.ReadErr = reason.ErrUnreachable }
 	const old3 = cluster.ID(3)
 	for name, tc := range map[string]struct {
 		old     cluster.ID
@@ -113,6 +114,14 @@ func TestReplacingChoosesNextActionFromClusterState(t *testing.T) {
 		"quorum needs the new voter":           {old: 2, members: []cluster.Seen{seen(1), *joiner(neverRan), seen(2, unreachable)}, change: []func(*decide.Case){noQuorum}, want: start},
 		"cluster unreachable, old data exists": {old: old3, change: []func(*decide.Case){oldData, func(c *decide.Case) { c.ReadErr = reason.ErrUnreachable }}, want: waitsFor(reason.ErrUnreachable)},
 		"cluster unreachable":                  {old: old3, change: []func(*decide.Case){func(c *decide.Case) { c.ReadErr = reason.ErrUnreachable }}, want: waitsFor(reason.ErrUnreachable)},
+
+		"cluster unreachable after the removal":         {old: 77, members: append(voters(2), *joiner()), change: []func(*decide.Case){unreadable, provenAbsent, served}, want: done},
+		"cluster unreachable, removal unconfirmed":      {old: 77, members: append(voters(2), *joiner()), change: []func(*decide.Case){unreadable, served}, want: waitsFor(reason.ErrUnreachable)},
+		"cluster unreachable, new voter has not served": {old: 77, members: append(voters(2), *joiner()), change: []func(*decide.Case){unreadable, provenAbsent}, want: waitsFor(reason.ErrUnreachable)},
+		"cluster unreachable, no new voter":             {old: 77, members: voters(2), change: []func(*decide.Case){unreadable, provenAbsent, served}, want: waitsFor(reason.ErrUnreachable)},
+
+		"live voter uses the data directory":      {old: old3, members: voters(3), change: []func(*decide.Case){oldData}, want: refuses(reason.ErrRemoved)},
+		"same name, new voter does not serve yet": {old: old3, members: append(voters(3), *joiner(named("m3"))), change: []func(*decide.Case){sameName}, want: waitsFor(reason.ErrNotLive), order: decide.AddFirst},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := replacing(tc.old, tc.members...)
@@ -193,5 +202,92 @@ func TestReplaceKeepsQuorumAndLowersFailureToleranceOnlyAtSamePeerURL(t *testing
 	}
 	for _, do := range []decide.Do{decide.DoRemove, decide.DoAddLearner, decide.DoRefuse, decide.DoWait, decide.DoMoveLeader} {
 		assert.Positive(t, acts[do], do)
+	}
+}
+
+// Two short restarts must not count as one long outage.
+func TestReplaceRemovesOldVoterFirstOnlyAfterUnbrokenOutage(t *testing.T) {
+	withoutQuorum := snapshot(live(3, 1)...)
+	withoutQuorum.NoQuorum = true
+	for name, tc := range map[string]struct {
+		between cluster.Snapshot
+		want    want
+	}{
+		"it stayed down":       {snapshot(live(3, 2)...), remove},
+		"it has run":           {snapshot(voters(3)...), waitsFor(reason.ErrQuorumAtRisk)},
+		"the cluster was down": {withoutQuorum, waitsFor(reason.ErrQuorumAtRisk)},
+	} {
+		c := replacing(3)
+		for _, c.Snapshot = range []cluster.Snapshot{tc.between, snapshot(live(3, 2)...)} {
+			c.Replacement = c.Replacement.After(c)
+		}
+		assert.NoError(t, tc.want.differs(decide.Replacing(c)), name)
+	}
+}
+
+// The number shows later whether another client has removed a voter.
+func TestReplacementCountsVotersOfFirstListWithQuorum(t *testing.T) {
+	var r decide.Replacement
+	for i, n := range []int{3, 5, 4} {
+		c := replacing(3, voters(n)...)
+		c.Snapshot.NoQuorum = i == 0
+		r = r.After(c)
+	}
+	assert.Equal(t, 5, r.Voters)
+}
+
+// Member 77 is removed, and the cluster has as many voters as at the beginning.
+func TestReplacePromotesNoSurplusVoterIfAnotherHostHasReplacedOldMember(t *testing.T) {
+	for _, tc := range []struct {
+		voters int
+		order  decide.Order
+		want   want
+	}{
+		{3, decide.RemoveFirst, refuses(reason.ErrNoMember)},
+		{4, decide.AddFirst, refuses(reason.ErrNoMember)},
+		{4, decide.RemoveFirst, does(decide.DoPromote)}, // two of five voters are being replaced
+	} {
+		c := replacing(77, append(voters(tc.voters), *joiner(aLearner))...)
+		c.Replacement = decide.Replacement{Old: seen(77).Member, Voters: tc.voters, Order: tc.order}
+		c.Entry, c.Proof, c.Absent = launched(joinerID), proof(), map[cluster.ID]decide.Absence{77: {Told: true}}
+		assert.NoError(t, tc.want.differs(decide.Replacing(c)), "%d voters, %s", tc.voters, tc.order)
+	}
+}
+
+func TestRemovalEndsCallWithoutConfirmationOnlyIfItIsLastChangeAndClosesLastClientPort(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(*decide.Case, *decide.Act)
+		want   bool
+	}{
+		"the end of a replacement":     {func(*decide.Case, *decide.Act) {}, true},
+		"the end of an Abort":          {func(c *decide.Case, a *decide.Act) { c.Cleanup.Cause, a.Order = decide.Aborted, "" }, true},
+		"the add follows":              {func(_ *decide.Case, a *decide.Act) { a.Order = decide.RemoveFirst }, false},
+		"the removal follows":          {func(_ *decide.Case, a *decide.Act) { a.Do = decide.DoMoveLeader }, false},
+		"another member is removed":    {func(c *decide.Case, _ *decide.Act) { c.Old = 2 }, false},
+		"the new voter has not served": {func(c *decide.Case, _ *decide.Act) { c.Served = false }, false},
+		"another client port responds": {func(c *decide.Case, _ *decide.Act) { c.Snapshot.Members[0].Way = cluster.ClientPort }, false},
+	} {
+		c := replacing(3, append(voters(3), *joiner())...)
+		c.Served = true
+		act := decide.Act{Do: decide.DoRemove, Member: seen(3).Member, Order: decide.AddFirst}
+		tc.change(&c, &act)
+		assert.Equal(t, tc.want, decide.EndsWithoutClientPort(c, act), name)
+	}
+}
+
+func TestReplaceInPlaceKeepsVoterWithOnlyReachableClientPort(t *testing.T) {
+	const advertised = "http://etcd-3:2379"
+	for name, tc := range map[string]struct {
+		endpoints []cluster.Endpoint
+		want      want
+	}{
+		"its client URL has another host than its peer URL": {[]cluster.Endpoint{{URL: advertised, Status: seen(3).Status}}, waitsFor(reason.ErrUnreachable)},
+		"no endpoint responds":                              {nil, waitsFor(reason.ErrUnreachable)},
+		"the endpoint leads to another voter":               {[]cluster.Endpoint{{URL: advertised, Status: seen(2).Status}}, remove},
+	} {
+		old := seen(3, func(m *cluster.Seen) { m.ClientURLs, m.Way = []string{advertised}, cluster.ClientPort })
+		c := replacing(3, append(voters(2), old)...)
+		c.PeerURLs, c.Endpoints = old.PeerURLs, tc.endpoints
+		assert.NoError(t, tc.want.differs(decide.Replacing(c)), name)
 	}
 }
