@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -69,5 +70,37 @@ func TestUndoWithoutStopHookKeepsDataOfServerThatItStarted(t *testing.T) {
 		require.Error(t, joinWithin(t, fake, time.Minute, func(c *member.Config) { c.Stop, c.OnFailure = nil, member.Undo }))
 		assert.Equal(t, 1, fake.Count(clustertest.OpRemove))
 		assert.Zero(t, fake.Count(clustertest.OpArchive))
+	})
+}
+
+func TestAbortStepsWithMemoryKeepServerOnDataOfAnotherCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake, host := clusterWithLearner()
+		fake.FaultNext(clustertest.OpRemove, clustertest.Fault{OnDone: func() { host.SetData(clustertest.StrangerClusterID, 77) }})
+		ctx, j := timeLimit(t, time.Minute), joinerAt(t, fake, joinerName, joinerURL)
+		for r := (member.StepResult{}); r.Did != member.DoDone; time.Sleep(r.After) {
+			var err error
+			r, err = j.AbortStep(ctx, joinerURL, r.Memory)
+			require.NoError(t, err)
+		}
+		assert.False(t, isListed(fake, 44))
+		assert.Zero(t, fake.Count(clustertest.OpStop))
+	})
+}
+
+// Another call joins this host again just after the removal. Its server has no data yet.
+func TestLeaveKeepsServerOfSuccessorIfLastMemberListFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake, host := clusterWithLearner()
+		fake.FaultNext(clustertest.OpRemove, clustertest.Fault{OnDone: func() {
+			host.Wipe()
+			fake.AddRaw(cluster.Member{Learner: true, PeerURLs: []string{joinerURL}})
+		}})
+		require.NoError(t, member.Leave(t.Context(), fake, 44, member.Config{Stop: host.Stop, DataDir: host, Observe: func(e member.Event) {
+			if e.Kind == member.Removed {
+				failEndpoints(fake, assert.AnError)
+			}
+		}}))
+		assert.Zero(t, fake.Count(clustertest.OpStop))
 	})
 }

@@ -71,3 +71,13 @@ func TestFailedCallKeepsSavedStateOfEarlierJoin(t *testing.T) {
 		assert.True(t, pending(t, state), "after an Abort that has left the server")
 	})
 }
+
+// The first add is delayed on a closed connection, so etcd can apply it after the undo of the second one.
+func TestFailedJoinReportsOlderAddThatMayStillBeApplied(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		fake.FaultNext(clustertest.OpAdd, clustertest.Fault{Late: 2 * time.Minute, Reconnect: true})
+		assert.ErrorIs(t, joinWithin(t, fake, time.Minute, failStart), member.ErrUndecided)
+		time.Sleep(3 * time.Minute)
+		assert.Len(t, fake.Members(), 4)
+	})
+}

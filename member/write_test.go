@@ -1,6 +1,7 @@
 package member_test
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -44,6 +45,15 @@ func TestWriteThatAnotherClusterHasAppliedEndsCallAndCountsAsChange(t *testing.T
 		var failed *member.JoinError
 		require.ErrorAs(t, member.Remove(t.Context(), fake, 44, member.Config{}), &failed)
 		assert.ErrorIs(t, failed, member.ErrWrongCluster)
+		assert.True(t, failed.Changed)
+	})
+}
+
+func TestJoinReportsChangedClusterIfPromotionIsDeniedAfterAdd(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		fake.Deny(clustertest.OpPromote, rpctypes.ErrPermissionDenied)
+		var failed *member.JoinError
+		require.ErrorAs(t, joinWithin(t, fake, time.Minute), &failed)
 		assert.True(t, failed.Changed)
 	})
 }

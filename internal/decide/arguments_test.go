@@ -44,3 +44,21 @@ func TestRunningVoterIsKeptIfHostsFileWasWrittenForAnotherMember(t *testing.T) {
 		assert.NoError(t, tc.want.differs(decide.CheckArguments(c, removing(c, 3))), name)
 	}
 }
+
+// The old member is removed, and the peer URL is that of voter 2. A start may restore the quorum.
+func TestContinuedReplaceRefusesPeerURLOfOtherVoterUnlessClusterIsDown(t *testing.T) {
+	for name, tc := range map[string]struct {
+		noQuorum bool
+		readErr  error
+		want     want
+	}{
+		"with a quorum": {want: refuses(reason.ErrOtherName)},
+		"no quorum":     {noQuorum: true, want: start},
+		"unreachable":   {readErr: reason.ErrUnreachable, want: start},
+	} {
+		c := replacing(3, voters(2)...)
+		c.PeerURLs, c.Unfinished.Old, c.Replacement.OwnVoter = seen(2).PeerURLs, 3, 2
+		c.Snapshot.NoQuorum, c.ReadErr = tc.noQuorum, tc.readErr
+		assert.NoError(t, tc.want.differs(decide.CheckArguments(c, decide.Act{Do: decide.DoStart})), name)
+	}
+}
