@@ -17,9 +17,10 @@ import (
 // panics on v2 requests.
 func lastWithV2(release string) bool {
 	v, err := version.Parse(release)
-	affects := func(h version.Hazard) bool { return h.Name == version.V2Enabled && h.Servers.Has(v) }
-	return err == nil && slices.ContainsFunc(version.AllHazards(), affects)
+	return err == nil && slices.ContainsFunc(v2Hazards, func(h version.Hazard) bool { return h.Servers.Has(v) })
 }
+
+var v2Hazards = slices.DeleteFunc(version.AllHazards(), func(h version.Hazard) bool { return h.Name != version.V2Enabled })
 
 // CheckV2 checks which etcd 3.5 members of the last read run with --enable-v2, see [Looker.V2Servers].
 // Later calls repeat only failed requests, twice at most.

@@ -42,7 +42,12 @@ func (v Version) Patch() int { return int(v.v.Patch) }
 // Compare returns -1 if v is older than w, 1 if it is newer, otherwise 0. A pre-release comes
 // before its release, build metadata and a vendor's suffix do not count, and an unknown version
 // comes before all others.
-func (v Version) Compare(w Version) int { return v.upstream().Compare(w.upstream()) }
+func (v Version) Compare(w Version) int {
+	if v.branch() != w.branch() || v.v.Patch != w.v.Patch { // the numbers decide, so the suffixes need no parsing
+		return v.v.Compare(w.v)
+	}
+	return v.upstream().Compare(w.upstream())
+}
 
 // preRelease matches the part of a suffix that names a pre-release of etcd.
 var preRelease = regexp.MustCompile(`(?i)^(alpha|beta|rc|pre|dev)(\.?[0-9]+)*\b`)

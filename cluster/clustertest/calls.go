@@ -115,12 +115,12 @@ func (c *Cluster) Writes() []Call {
 func (c *Cluster) recorded(keep func(Call) bool) []Call {
 	var calls []Call
 	c.with(func() {
-		for _, r := range c.records {
-			if keep(r.Call) {
-				call := r.Call
-				call.URLs = slices.Clone(call.URLs)
-				calls = append(calls, call)
-			}
+		kept := slices.DeleteFunc(slices.Clone(c.records), func(r *record) bool { return !keep(r.Call) })
+		calls = slices.Grow(calls, len(kept))
+		for _, r := range kept {
+			call := r.Call
+			call.URLs = slices.Clone(call.URLs)
+			calls = append(calls, call)
 		}
 	})
 	return calls

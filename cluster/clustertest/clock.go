@@ -52,7 +52,7 @@ func (c *Cluster) settle(now time.Time) {
 	if now.Year() < c.now.Year()-1 { // the clock of a synctest bubble starts in 2000
 		panic("clustertest: the cluster was created outside this synctest bubble: call clustertest.New inside synctest.Test")
 	}
-	for {
+	for now.After(c.now) { // the events up to c.now have already run
 		t, ok := c.next()
 		if !ok || t.After(now) {
 			break
