@@ -17,6 +17,7 @@ import (
 func TestPeerPortOfLearnerCountsAsClosedOnlyIfItsAddressIsKnown(t *testing.T) {
 	for url, want := range map[string]bool{"http://127.0.0.1:2380": true, "http://learner.invalid:2380": false} {
 		t.Run(url, func(t *testing.T) {
+			t.Parallel()
 			hang := func() error {
 				<-t.Context().Done()
 				return t.Context().Err()

@@ -62,5 +62,6 @@ func TestFillQuotaRaisesNoSpaceAlarm(t *testing.T) {
 }
 
 func TestFillQuotaFailsTestIfQuotaIsTooLarge(t *testing.T) {
+	t.Parallel()
 	assert.Contains(t, fatalMessage(func(tb testing.TB) { etcdtest.Start(tb, 1).FillQuota() }), "WithQuota")
 }

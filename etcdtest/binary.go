@@ -210,8 +210,8 @@ func (r recipe) buildInto(ctx context.Context, dir string) error {
 		return err
 	}
 	// Keep the go command's defaults for -trimpath and CGO_ENABLED, so that the build reuses the
-	// packages that were compiled for the tests.
-	cmd := exec.CommandContext(ctx, "go", "build", "-o", filepath.Join(out, r.name()), ".")
+	// packages that were compiled for the tests. -w shortens the link; stack traces and profiles still work.
+	cmd := exec.CommandContext(ctx, "go", "build", "-ldflags=-w", "-o", filepath.Join(out, r.name()), ".")
 	cmd.Dir = src
 	// Disable VCS stamping: the cache may be inside a repository that git refuses to read for this
 	// user.

@@ -72,6 +72,7 @@ func TestBuildKeepsCacheAfterHomeChanges(t *testing.T) {
 }
 
 func TestProgramCompileErrorIncludesLineNumber(t *testing.T) {
+	t.Parallel()
 	_, err := recipe{version: "3.7.5", source: "package main\n\nfunc main() { return 1 }\n"}.build(t.Context())
 	require.ErrorContains(t, err, "build program of etcd 3.7.5")
 	assert.ErrorContains(t, err, "main.go:3")
@@ -306,6 +307,7 @@ func TestServersDoNotInheritProxyVariables(t *testing.T) {
 }
 
 func TestNoProcessOutlivesItsTest(t *testing.T) {
+	t.Parallel()
 	var pids []int
 	var servers []*Server
 	var c *Cluster
@@ -334,6 +336,7 @@ func TestNoProcessOutlivesItsTest(t *testing.T) {
 const orphanEnv = "ETCDTEST_ORPHAN"
 
 func TestNoProcessOutlivesAKilledTest(t *testing.T) {
+	t.Parallel()
 	if os.Getenv(orphanEnv) != "" {
 		s := Start(t, 1, WithVersion("3.7.5")).Servers()[0]
 		fmt.Printf("pid %d\n", s.run.(*process).cmd.Process.Pid)

@@ -21,6 +21,7 @@ func (f *failing) Logf(format string, a ...any) {
 }
 
 func TestAFailedTestShowsTheLogs(t *testing.T) {
+	t.Parallel()
 	for _, version := range []string{"", "3.7.5"} {
 		f := &failing{}
 		t.Run("etcd "+version, func(t *testing.T) {
@@ -35,6 +36,7 @@ func TestAFailedTestShowsTheLogs(t *testing.T) {
 }
 
 func TestFailedTestShowsLogOfFailedServerOrElseOfLastStarted(t *testing.T) {
+	t.Parallel()
 	for name, tc := range map[string]struct {
 		do      func(*Cluster, *Server)
 		shows   string

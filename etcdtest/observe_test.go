@@ -107,6 +107,7 @@ func TestCopyDataKeepsClusterIDAndKeys(t *testing.T) {
 }
 
 func TestCopyDataRejectsRunningEmbeddedServerAsSource(t *testing.T) {
+	t.Parallel()
 	assert.Contains(t, fatalMessage(func(tb testing.TB) {
 		cluster := etcdtest.Start(tb, 1)
 		cluster.NewServer("clone").CopyData(cluster.Servers()[0])
@@ -145,5 +146,6 @@ func TestServerRejectsCertificatesWithWrongDatesOrAddress(t *testing.T) {
 }
 
 func TestIssuePeerFailsWithoutTLS(t *testing.T) {
+	t.Parallel()
 	assert.Contains(t, fatalMessage(func(tb testing.TB) { etcdtest.Start(tb, 1).IssuePeer(func(*x509.Certificate) {}) }), "has no CA")
 }

@@ -40,7 +40,17 @@ type library struct {
 	messages map[string]token.Position
 }
 
+// parsedLibrary is the result of the first readLibrary. The tests that use it are serial.
+var parsedLibrary library
+
 func readLibrary(t *testing.T) library {
+	if parsedLibrary.messages == nil {
+		parsedLibrary = parseLibrary(t)
+	}
+	return parsedLibrary
+}
+
+func parseLibrary(t *testing.T) library {
 	const format = `{{if and .Module (eq .Module.Path "github.com/etcdjoin/etcdjoin")}}{{range .GoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}{{end}}`
 	paths, err := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f", format).Output()
 	require.NoError(t, err)

@@ -35,7 +35,7 @@ func TestProgramHasAtMost40LinesAndJoinsRealCluster(t *testing.T) {
 	dir := t.TempDir()
 	source, bin := filepath.Join(dir, "main.go"), filepath.Join(dir, "minimal")
 	require.NoError(t, os.WriteFile(source, program, 0o600))
-	output, err := exec.CommandContext(t.Context(), "go", "build", "-o", bin, source).CombinedOutput()
+	output, err := exec.CommandContext(t.Context(), "go", "build", "-ldflags=-s -w", "-o", bin, source).CombinedOutput()
 	require.NoError(t, err, "%s", output)
 
 	c := etcdtest.Start(t, 1)

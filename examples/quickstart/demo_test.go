@@ -1,6 +1,6 @@
 package main
 
-// These tests must stay sequential. A child process of a parallel test would hold copies of their
+// The tests with runDemo must stay sequential. A child process of a parallel test would hold copies of their
 // listeners until its exec, and etcd would find its port in use.
 
 import (
@@ -37,6 +37,20 @@ func runDemo(t *testing.T, text string, act func(d *demo, interrupt func())) (ou
 	err = d.run(ctx, 2, 0)
 	t.Log(out)
 	return out, err
+}
+
+// This test comes first, so that its child process waits for etcd while the serial tests run.
+func TestJoinsTwoMembersUnderLoad(t *testing.T) {
+	wait := startProgram(t, "")
+	t.Parallel()
+	code, out, errOut := wait()
+	assert.Zero(t, code)
+	assert.Empty(t, errOut)
+	assertEnd(t, out, "member-1 member-2 member-3")
+	for _, name := range []string{"member-2", "member-3"} {
+		assert.Regexp(t, strings.ReplaceAll("(?s)N: added.*N: started.*N: promoted.*N: serving", "N", name), out)
+	}
+	assert.NotRegexp(t, `(?i)unhealthy|unavailable|refused|error|fail|warn|[ =]-\d`, out, "a healthy run must show no fault")
 }
 
 // The test is serial, because the parallel tests start child processes. Until its exec, a child holds a copy of

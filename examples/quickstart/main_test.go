@@ -40,26 +40,34 @@ func (p leakWaiter) Run() int {
 // runProgram runs main in a child process, and sends the signals when the preload begins.
 func runProgram(t *testing.T, args string, signals ...os.Signal) (code int, stdout, stderr string) {
 	t.Parallel()
+	wait := startProgram(t, args)
+	return wait(signals...)
+}
+
+// startProgram starts the child process of runProgram. The returned function does the rest.
+func startProgram(t *testing.T, args string) (wait func(...os.Signal) (code int, stdout, stderr string)) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
+	t.Cleanup(cancel)
 	var errOut strings.Builder
 	cmd, tmp := exec.CommandContext(ctx, os.Args[0], strings.Fields(args)...), t.TempDir()
 	cmd.Env, cmd.Stderr = append(os.Environ(), asProgram+"=1", "TMPDIR="+tmp), &errOut
 	pipe, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
-	for lines := bufio.NewScanner(pipe); lines.Scan(); {
-		if stdout += lines.Text() + "\n"; strings.Contains(lines.Text(), "preloading") {
-			for _, s := range signals {
-				assert.NoError(t, cmd.Process.Signal(s))
+	return func(signals ...os.Signal) (code int, stdout, stderr string) {
+		for lines := bufio.NewScanner(pipe); lines.Scan(); {
+			if stdout += lines.Text() + "\n"; strings.Contains(lines.Text(), "preloading") {
+				for _, s := range signals {
+					assert.NoError(t, cmd.Process.Signal(s))
+				}
 			}
 		}
+		t.Logf("%v\n%s%s", cmd.Wait(), stdout, &errOut)
+		left, err := os.ReadDir(tmp)
+		require.NoError(t, err)
+		assert.Empty(t, left)
+		return cmd.ProcessState.ExitCode(), stdout, errOut.String()
 	}
-	t.Logf("%v\n%s%s", cmd.Wait(), stdout, &errOut)
-	left, err := os.ReadDir(tmp)
-	require.NoError(t, err)
-	assert.Empty(t, left)
-	return cmd.ProcessState.ExitCode(), stdout, errOut.String()
 }
 
 var (
@@ -77,17 +85,6 @@ func assertEnd(t *testing.T, out, voters string) {
 	assert.Equal(t, voters, strings.Join(names, " "))
 	assert.NotRegexp(t, `learner +http`, out)
 	assert.Regexp(t, lastLine, out)
-}
-
-func TestJoinsTwoMembersUnderLoad(t *testing.T) {
-	code, out, errOut := runProgram(t, "")
-	assert.Zero(t, code)
-	assert.Empty(t, errOut)
-	assertEnd(t, out, "member-1 member-2 member-3")
-	for _, name := range []string{"member-2", "member-3"} {
-		assert.Regexp(t, strings.ReplaceAll("(?s)N: added.*N: started.*N: promoted.*N: serving", "N", name), out)
-	}
-	assert.NotRegexp(t, `(?i)unhealthy|unavailable|refused|error|fail|warn|[ =]-\d`, out, "a healthy run must show no fault")
 }
 
 func TestOneVoterNeedsNoJoin(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
 
+// The subtests are serial. Otherwise this long test would start after all other tests.
 func TestClusterGrowsFromOneToThreeVotersWithoutFailedWrites(t *testing.T) {
 	t.Parallel()
 	for name, opts := range map[string][]etcdtest.Option{
@@ -18,7 +19,6 @@ func TestClusterGrowsFromOneToThreeVotersWithoutFailedWrites(t *testing.T) {
 		"mTLS":  {etcdtest.WithTLS()},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			if name == "plain" { // the quickstart covers this case
 				kit.SkipUnlessAllVersions(t)
 			}

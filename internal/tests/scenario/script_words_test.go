@@ -86,7 +86,7 @@ func TestEveryErrorReasonOccursInARecordedScenario(t *testing.T) {
 		all.WriteString(outcome)
 	}
 	for _, name := range reasonNames() {
-		assert.Regexp(t, `(?m)^.*= error .* is .*\b`+name+`\b`, all.String())
+		assert.Regexp(t, `= error .* is .*\b`+name+`\b`, all.String())
 	}
 }
 
