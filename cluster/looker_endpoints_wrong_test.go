@@ -92,7 +92,7 @@ func TestFirstReadNamesSlowLookupOnlyIfHostNameTimesOut(t *testing.T) {
 		_, err := cluster.Look(within(t, time.Minute), client)
 		client.Close()
 		require.ErrorIs(t, err, cluster.ErrUnreachable)
-		assert.Contains(t, reason.Hint(err), "check endpoints and network")
+		assert.Regexp(t, "^(check endpoints and network|add the hosts of all members to NO_PROXY)", reason.Hint(err)) // the latter with HTTPS_PROXY
 		assert.Equal(t, tc.want, strings.Contains(reason.Hint(err), "DNS"), err.Error())
 	}
 }
