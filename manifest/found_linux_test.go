@@ -1,12 +1,18 @@
 package manifest
 
 import (
+	"context"
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // The founder's server runs, so sealing would hide the pod's file and stop it.
@@ -24,5 +30,30 @@ func TestEnsureKeepsRunningPodOfClusterThatIsInUse(t *testing.T) {
 		require.NoError(t, err, state)
 		assert.Equal(t, pod, read(t, path))
 		assert.NoFileExists(t, stoppingName(path))
+	}
+}
+
+// The kubelet stops a pod some time after the Stop hook has returned.
+func TestFoundingArchivesDataOnlyIfItIsStillUnusedAtExitOfServer(t *testing.T) {
+	for used, want := range map[bool]error{false: nil, true: member.ErrForeignData} {
+		synctest.Test(t, func(t *testing.T) {
+			spec := hookSpec(t)
+			writeFoundersLog(t, spec.DataDir, "")
+			exit := lockDatabase(t, spec)
+			require.NoError(t, os.WriteFile(spec.dataDir().database(), fixture(t, "refused-3.5.16.db.gz"), 0o600))
+			require.True(t, neverUsed(t.Context(), spec.dataDir()))
+			stop := func(context.Context) error {
+				time.AfterFunc(5*time.Second, func() {
+					if used {
+						assert.NoError(t, os.WriteFile(spec.dataDir().database(), fixture(t, "used-3.5.16.db.gz"), 0o600))
+					}
+					exit()
+				})
+				return nil
+			}
+			err := first.archiveUnused(t.Context(), member.Config{Rejoin: true, Stop: stop, DataDir: spec.dataDir()}, 0)
+			require.ErrorIs(t, err, want)
+			assert.Equal(t, used, kind(t, spec.dataDir()) != cluster.DataEmpty)
+		})
 	}
 }

@@ -73,21 +73,39 @@ func (h *founderHost) ensure(ctx context.Context) (founded bool, err error) {
 	return Founding{Name: joiner.Name, PeerURLs: joiner.PeerURLs}.Ensure(ctx, h.config)
 }
 
-// writeFoundersLog writes the first two records of a write-ahead log, which identify the member and its cluster.
-func writeFoundersLog(t *testing.T, dataDir, token string) {
-	const metadataType, crcType = 1, 4
-	numbers := func(first, second uint64) []byte {
-		b := protowire.AppendVarint(protowire.AppendTag(nil, 1, protowire.VarintType), first)
-		return protowire.AppendVarint(protowire.AppendTag(b, 2, protowire.VarintType), second)
+// protoMessage encodes numbers and bytes as the fields 1, 2 and so on.
+func protoMessage(fields ...any) (b []byte) {
+	for i, field := range fields {
+		number := protowire.Number(i + 1)
+		switch v := field.(type) {
+		case int:
+			b = protowire.AppendVarint(protowire.AppendTag(b, number, protowire.VarintType), uint64(v))
+		case uint64:
+			b = protowire.AppendVarint(protowire.AppendTag(b, number, protowire.VarintType), v)
+		case []byte:
+			b = protowire.AppendBytes(protowire.AppendTag(b, number, protowire.BytesType), v)
+		}
 	}
-	memberID, clusterID := foundedIDs(joiner.PeerURLs, token)
-	ids := numbers(uint64(memberID), uint64(clusterID))
-	metadata := numbers(metadataType, uint64(crc32.Checksum(ids, crc32.MakeTable(crc32.Castagnoli))))
-	metadata = protowire.AppendBytes(protowire.AppendTag(metadata, 3, protowire.BytesType), ids)
+	return b
+}
+
+// writeFoundersLog writes the write-ahead log of an unused cluster: its IDs, and the committed add of its founder.
+func writeFoundersLog(t *testing.T, dataDir, token string) {
+	const metadataType, entryType, stateType, crcType = 1, 2, 3, 4
+	const confChange, term, index = 1, 1, 1
 	var log []byte
-	for _, record := range [][]byte{numbers(crcType, 0), metadata} {
+	var sum uint32
+	add := func(kind int, data []byte) {
+		sum = crc32.Update(sum, crc32.MakeTable(crc32.Castagnoli), data)
+		record := protoMessage(kind, uint64(sum), data)
 		log = append(binary.LittleEndian.AppendUint64(log, uint64(len(record))), record...)
 	}
+	memberID, clusterID := foundedIDs(joiner.PeerURLs, token)
+	addFounder := protoMessage(0, 0, uint64(memberID), fmt.Appendf(nil, `{"peerURLs":%q}`, joiner.PeerURLs))
+	add(crcType, nil)
+	add(metadataType, protoMessage(uint64(memberID), uint64(clusterID)))
+	add(entryType, protoMessage(confChange, term, index, addFounder))
+	add(stateType, protoMessage(term, uint64(memberID), index))
 	path := filepath.Join(dataDir, someWAL)
 	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 	require.NoError(t, os.WriteFile(path, log, 0o600))
@@ -163,4 +181,22 @@ func TestEnsureReportsExitAfterRestartAlthoughOldServerWasHealthy(t *testing.T) 
 	h.config.Exited = func(context.Context) *cluster.ExitError { return exit }
 	_, err := h.ensure(t.Context())
 	assert.ErrorIs(t, err, exit)
+}
+
+func TestEnsureWithoutMetricsURLSucceedsOnlyIfClientPortResponds(t *testing.T) {
+	exit := &cluster.ExitError{Code: 1}
+	for status, want := range map[int]error{http.StatusOK: nil, http.StatusServiceUnavailable: exit} {
+		clientPort := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+		defer clientPort.Close()
+		h := newFounderHost(t, "existing pod")
+		path := h.config.HostFile.(*hostFile).path
+		pod, err := Edit(StaticPod, path, []byte(read(t, path)), map[string]string{"listen-client-urls": clientPort.URL, "advertise-client-urls": clientPort.URL})
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(path, pod, 0o600))
+		writeFoundersLog(t, h.spec.DataDir, "")
+		h.config.MetricsURL = ""
+		h.config.Exited = func(context.Context) *cluster.ExitError { return exit }
+		_, err = h.ensure(t.Context())
+		assert.ErrorIs(t, err, want, status)
+	}
 }

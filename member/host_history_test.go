@@ -193,3 +193,25 @@ func TestRejoinKeepsDataOfSeparateClusterThatGrowsDuringStop(t *testing.T) {
 		assert.Zero(t, fake.Count(clustertest.OpArchive))
 	})
 }
+
+// This data directory reports no lock, so only the hook's result shows that the server has stopped.
+func TestRejoinKeepsDataOfSeparateClusterIfStopFailsOrIsCancelled(t *testing.T) {
+	for name, stop := range map[string]func(context.Context, *clustertest.Cluster) error{
+		"the hook fails": func(context.Context, *clustertest.Cluster) error { return assert.AnError },
+		"another call joins the host": func(ctx context.Context, fake *clustertest.Cluster) error {
+			fake.AddRaw(cluster.Member{Learner: true, PeerURLs: []string{joinerURL}})
+			<-ctx.Done()
+			return ctx.Err()
+		},
+	} {
+		withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+			data := dataWithHistory{fake.Host(joinerURL), cluster.DataHistory{Founder: 77, Members: []cluster.Member{{ID: 77}}, NeverUsed: true}}
+			data.SetData(clustertest.StrangerClusterID, 77)
+			require.ErrorIs(t, joinWithin(t, fake, time.Minute, func(c *member.Config) {
+				c.DataDir, c.Rejoin = data, true
+				c.Stop = func(ctx context.Context) error { return stop(ctx, fake) }
+			}), member.ErrHook, name)
+			assert.Zero(t, fake.Count(clustertest.OpArchive), name)
+		})
+	}
+}

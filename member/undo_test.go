@@ -81,3 +81,13 @@ func TestFailedJoinReportsOlderAddThatMayStillBeApplied(t *testing.T) {
 		assert.Len(t, fake.Members(), 4)
 	})
 }
+
+func TestRefusedJoinKeepsSavedStateOfPendingAdd(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		state := new(member.MemoryState)
+		require.True(t, crashJoinAt(ctx, fake, state, "add 1 before", joinerURL))
+		fake.Host(joinerURL).Damage("bad magic")
+		require.ErrorIs(t, joinWithin(t, fake, time.Minute, func(c *member.Config) { c.State = state }), member.ErrDataDamaged)
+		assert.True(t, pending(t, state))
+	})
+}
