@@ -169,19 +169,21 @@ func TestEnsureArchivesOnlyUnusedDataOfStoppedServer(t *testing.T) {
 	}
 }
 
-// The first call ends before the kubelet has started the pod. The pod starts, and is used, during the second call.
+// The first call ends before the kubelet has started the pod. The pod starts during the second call.
 func TestRepeatedEnsureAcceptsItsOwnServerThatStartsLate(t *testing.T) {
-	h := newPackageHost(t)
-	require.ErrorIs(t, h.ensure(t.Context()), errStartCalled)
-	written := read(t, h.path)
-	h.actions = nil
-	h.duringChecks = func() {
-		h.data = cluster.DataInfo{Kind: cluster.DataMember, MemberID: h.started.MemberID, ClusterID: h.started.ClusterID}
-		h.write()
+	for _, tc := range []struct{ rejoin, used bool }{{true, true}, {false, true}, {false, false}} {
+		h := newPackageHost(t)
+		require.ErrorIs(t, h.ensure(t.Context()), errStartCalled)
+		written := read(t, h.path)
+		h.actions, h.config.Rejoin = nil, tc.rejoin
+		h.duringChecks = func() {
+			h.data = cluster.DataInfo{Kind: cluster.DataMember, MemberID: h.started.MemberID, ClusterID: h.started.ClusterID}
+			h.used = tc.used
+		}
+		require.ErrorIs(t, h.ensure(t.Context()), errStartCalled)
+		assert.Equal(t, []string{"start"}, h.actions, "%+v", tc)
+		assert.Equal(t, written, read(t, h.path))
 	}
-	require.ErrorIs(t, h.ensure(t.Context()), errStartCalled)
-	assert.Equal(t, []string{"start"}, h.actions)
-	assert.Equal(t, written, read(t, h.path))
 }
 
 // A change of the file restarts the pod.

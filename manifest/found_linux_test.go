@@ -57,3 +57,17 @@ func TestFoundingArchivesDataOnlyIfItIsStillUnusedAtExitOfServer(t *testing.T) {
 		})
 	}
 }
+
+// The founder has joined again with SkipSeal, so its rendered file lists another member.
+func TestEnsureKeepsRunningPodThatJoinHasLeftUnsealed(t *testing.T) {
+	h, start := newFounderHost(t, "static pod"), startOf(twoMembers)
+	start.MemberID, start.ClusterID = foundedIDs(joiner.PeerURLs, "")
+	require.NoError(t, h.config.Start(t.Context(), start))
+	writeFoundersLog(t, h.spec.DataDir, "")
+	defer lockDatabase(t, h.spec)()
+
+	_, err := h.ensure(t.Context())
+	require.NoError(t, err)
+	assert.Equal(t, twoMembers, h.file().initialCluster)
+	assert.NoFileExists(t, stoppingName(h.config.HostFile.(*hostFile).path))
+}
