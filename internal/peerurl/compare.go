@@ -1,9 +1,6 @@
 package peerurl
 
-import (
-	"slices"
-	"strings"
-)
+import "slices"
 
 // Normalize returns the normal form (canonical spelling) of a URL, for comparison only.
 func Normalize(raw string) (string, error) {
@@ -47,24 +44,10 @@ func SameSetAs(as []string) func(bs []string) bool {
 // key returns a URL's normal form, or raw if it is invalid. The two cannot collide, because every
 // normal form is a valid URL.
 func key(raw string) string {
-	if hasPlainSpelling(raw) { // the common case, which needs no parser
-		return raw
-	}
 	if normal, err := Normalize(raw); err == nil {
 		return normal
 	}
 	return raw
-}
-
-// hasPlainSpelling reports whether raw is an http or https URL with a host in lower case, no trailing dot,
-// and no leading zero in its port. Such a URL is either in normal form or invalid.
-func hasPlainSpelling(raw string) bool {
-	scheme, address, _ := strings.Cut(raw, "://")
-	host, port, _ := strings.Cut(address, ":")
-	notInHost := func(r rune) bool { return r != '.' && notInName(r) }
-	plainHost := !strings.ContainsFunc(host, notInHost) && !strings.HasSuffix(host, ".")
-	plainPort := strings.Trim(port, "0123456789") == "" && !strings.HasPrefix(port, "0")
-	return (scheme == "http" || scheme == "https") && plainHost && plainPort
 }
 
 // keys returns the keys of urls, sorted and without duplicates.
