@@ -62,3 +62,22 @@ func TestRemoveThroughOneTunnelKeepsVotersAndNamesEndpointsFlag(t *testing.T) {
 		assert.Len(t, f.Members(), 3)
 	})
 }
+
+func TestRemoveOfVoterWithoutTunnelNeedsConfirmationOnlyWhileItRuns(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.tunnelTo(2, 3)
+		f.expect(exitcode.Usage, "remove m1") // the leader
+		f.tunnelTo(1, 2)
+		f.expect(exitcode.Usage, "remove m3")
+		assert.Contains(t, f.stderr.String(), "may be running")
+		f.Deny(clustertest.OpMetrics, errors.New("connection refused"))
+		f.expect(exitcode.Usage, "remove m3")
+		f.ClearFaults()
+		f.tunnelTo(1, 2)
+		assert.Len(t, f.Members(), 3)
+		f.Kill(3)
+		time.Sleep(time.Minute)
+		f.expect(0, "remove m3")
+		assert.Len(t, f.Members(), 2)
+	})
+}
