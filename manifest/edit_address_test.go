@@ -83,7 +83,7 @@ func TestEditOfOwnFileWithSecondAddressNeedsItsPeerURL(t *testing.T) {
 
 func TestEditForStartRefusesInvalidURLUnlessItIsReplaced(t *testing.T) {
 	const peerURL = "http://10.0.0.2:2380"
-	for _, url := range []string{"__CLIENT_URL__", "10.0.0.2:2379", "http://10.0.0.2"} {
+	for _, url := range []string{"__CLIENT_URL__", "10.0.0.2:2379", "http://10.0.0.2", "http://:2379"} {
 		file := "ETCD_ADVERTISE_CLIENT_URLS=" + url + "\n"
 		_, readErr := manifest.Read(manifest.Environment, "file", []byte(file))
 		require.Error(t, readErr)
@@ -101,7 +101,7 @@ func TestEditForStartRefusesInvalidURLUnlessItIsReplaced(t *testing.T) {
 }
 
 func TestEditKeepsUnusualURLThatEtcdAccepts(t *testing.T) {
-	for _, url := range []string{"http://:2381", "http://127.0.0.1:0", "http://127.0.0.1:2381,http://127.0.0.1:2381"} {
+	for _, url := range []string{"http://127.0.0.1:0", "http://127.0.0.1:2381,http://127.0.0.1:2381"} {
 		edited, err := editForPeerURL("ETCD_LISTEN_METRICS_URLS="+url+"\n", "http://10.0.0.2:2380")
 		assert.NoError(t, err)
 		assert.Contains(t, edited, url)
