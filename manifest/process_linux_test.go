@@ -314,7 +314,9 @@ func TestProcessHooksAcceptAndStopEtcdStartedByEarlierProgramRun(t *testing.T) {
 			spec, dir, earlier := hookSpec(t), t.TempDir(), newShell(t)
 			path := filepath.Join(dir, "etcd.yaml")
 			earlier.Program = filepath.Join(dir, "etcd")
-			require.NoError(t, os.WriteFile(earlier.Program, []byte("#!/bin/sh\n"+prelude+forever), 0o700))
+			// The script blocks on a pipe. A child such as sleep would count as another etcd until its exec.
+			require.NoError(t, syscall.Mkfifo(earlier.Program+".pipe", 0o600))
+			require.NoError(t, os.WriteFile(earlier.Program, []byte("#!/bin/sh\n"+prelude+`echo ready; read line <"$0.pipe"`), 0o700))
 			require.NoError(t, spec.Process(path, earlier).Start(t.Context(), startOf(twoMembers)))
 			earlier.waitForLog(t, "ready")
 
