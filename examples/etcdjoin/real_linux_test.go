@@ -91,6 +91,41 @@ func TestShellScriptGrowsRealClusterWithTLSAndAuth(t *testing.T) {
 	assert.NotContains(t, string(out), "s3cret")
 }
 
+// The advertised client URLs refuse connections, and the command has no certificate for the peer ports.
+func TestRemoveOfRealVoterWithoutTunnelNeedsConfirmationOnlyWhileItRuns(t *testing.T) {
+	dir := installCommand(t)
+	unreachable := etcdtest.WithClientURLs(func(own string) []string {
+		link := etcdtest.NewLink(t, own)
+		link.Refuse()
+		return []string{link.URL()}
+	})
+	c := etcdtest.Start(t, 3, etcdtest.WithVersion(release), etcdtest.WithTLS(), etcdtest.WithElectionTimeout(5*time.Second), unreachable)
+	leader := c.Leader()
+	followers := slices.DeleteFunc(slices.Clone(c.Servers()), func(s *etcdtest.Server) bool { return s == leader })
+	hidden := followers[1]
+	files, _ := c.Files()
+	remove := func() (string, error) {
+		out, err := exec.CommandContext(t.Context(), dir+"/etcdjoin", "remove", hidden.Name,
+			"--endpoints", leader.ClientURL+","+followers[0].ClientURL, "--cacert", files.CA, "--cert", files.Cert, "--key", files.Key).CombinedOutput()
+		return string(out), err
+	}
+	requireMembers := func(want int) {
+		list, err := c.ClientFor(leader).MemberList(t.Context())
+		require.NoError(t, err)
+		require.Len(t, list.Members, want)
+	}
+
+	out, err := remove()
+	require.Error(t, err, out)
+	assert.Contains(t, out, "may be running")
+	requireMembers(3)
+
+	hidden.Kill()
+	out, err = remove()
+	require.NoError(t, err, out)
+	requireMembers(2)
+}
+
 func TestPromoterServesMetricsUntilSIGTERM(t *testing.T) {
 	dir := installCommand(t)
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion(release))

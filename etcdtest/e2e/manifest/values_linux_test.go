@@ -95,6 +95,23 @@ func TestValidateAcceptsFlagsExactlyIfEtcdStartsWithThem(t *testing.T) {
 	})
 }
 
+// etcd parses a URL such as http://:2379, but Edit refuses to keep it.
+func TestEtcdExitsOnURLWithoutHost(t *testing.T) {
+	onEachMinor(t, func(t *testing.T, release string) {
+		c := etcdtest.Start(t, 0, etcdtest.WithVersion(release))
+		for _, name := range []string{"advertise-client-urls", "listen-client-http-urls", "listen-client-urls", "listen-metrics-urls", "listen-peer-urls"} {
+			// With an invalid data directory, a release that accepts the URL would exit with another error.
+			s := c.NewServer(name)
+			cmd := exec.CommandContext(kit.Within(t, time.Minute), etcdtest.Binary(t, release), "--data-dir="+os.DevNull,
+				"--listen-peer-urls="+s.PeerURL, "--listen-client-urls="+s.ClientURL, "--advertise-client-urls="+s.ClientURL,
+				"--"+name+"=http://:2379")
+			output, err := cmd.CombinedOutput()
+			assert.Error(t, err, name)
+			assert.Regexp(t, `(expected IP in URL for binding|unexpected empty host) \(http://:2379\)`, string(output), name)
+		}
+	})
+}
+
 // localFiles make etcd listen only on localhost. The config file also has a byte order mark, a folded
 // YAML value, a compaction retention without a mode, and a null block.
 var localFiles = map[manifest.Form]string{
