@@ -15,6 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -84,7 +85,7 @@ func TestAliveHookReplacesClientPortOfSecondMember(t *testing.T) {
 }
 
 // wrongCertificate fails the TLS handshake with member 4 once its client port is open.
-type wrongCertificate struct{ *clustertest.Cluster }
+type wrongCertificate struct{ wrap.Cluster }
 
 func (c wrongCertificate) Status(ctx context.Context, at cluster.Target) (cluster.Status, error) {
 	st, err := c.Cluster.Status(ctx, at)
@@ -106,7 +107,7 @@ func TestTLSErrorOnClientPortEndsJoinBeforePromotion(t *testing.T) {
 
 // brokenLink changes the metrics about the connection between voter 3 and learner 4.
 type brokenLink struct {
-	*clustertest.Cluster
+	wrap.Cluster
 	link       cluster.Peer
 	unreadable []cluster.ID
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/internal/pace"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -147,7 +148,7 @@ func (d dataWithHistory) History(context.Context) (cluster.DataHistory, error) {
 }
 
 // formerCluster is a client for which member 77 serves reads, as it does in the cluster that a backup came from.
-type formerCluster struct{ *clustertest.Cluster }
+type formerCluster struct{ wrap.Cluster }
 
 func (c formerCluster) Read(ctx context.Context, through cluster.Target) (cluster.ReadAnswer, error) {
 	if through.ID == 77 {

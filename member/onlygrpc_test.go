@@ -18,6 +18,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
@@ -68,7 +69,7 @@ func rejoinFrom(t *testing.T, client cluster.Client, host *clustertest.Host, nam
 }
 
 // skipsPeer is a client with ClientConfig.SkipPeer.
-type skipsPeer struct{ *clustertest.Cluster }
+type skipsPeer struct{ wrap.Cluster }
 
 func (skipsPeer) Reach() cluster.Reach { return cluster.Reach{Peer: cluster.PeerSkipped} }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -90,7 +91,7 @@ func TestVoterThatIsDownIsRemovedFirstBesideStandby(t *testing.T) {
 }
 
 // staleGauge always counts voter 3 as connected. etcd can do that after it has received a snapshot from that voter.
-type staleGauge struct{ *clustertest.Cluster }
+type staleGauge struct{ wrap.Cluster }
 
 func (c staleGauge) Metrics(ctx context.Context, at cluster.Target) (cluster.Metrics, error) {
 	metrics, err := c.Cluster.Metrics(ctx, at)

@@ -11,12 +11,13 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // withRevisions reports a fixed revision for each member. While clients write, their applied indexes differ.
 type withRevisions struct {
-	*clustertest.Cluster
+	wrap.Cluster
 	of            map[cluster.ID]int64
 	clientsWrite  *atomic.Bool
 	leaderIsAhead bool
@@ -69,7 +70,7 @@ type position struct{ applied, revision int }
 
 // atPositions reports a position for each of three voters.
 type atPositions struct {
-	*clustertest.Cluster
+	wrap.Cluster
 	of [3]position
 }
 

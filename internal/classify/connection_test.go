@@ -13,3 +13,8 @@ func TestSocketErrorsOfWindowsAreRecognised(t *testing.T) {
 	assert.True(t, ConnectionClosed(reset))
 	assert.Equal(t, Retry, Of(reset))
 }
+
+func TestRequestWithoutResponseIsFailedConnection(t *testing.T) {
+	assert.True(t, NoConnection(`https://new:2380: Get "https://new:2380/members": context deadline exceeded`))
+	assert.True(t, NoConnection("https://new:2380: connection refused"))
+}

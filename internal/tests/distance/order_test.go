@@ -11,6 +11,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -45,12 +46,12 @@ func TestRemovalNoticesEarlierRemovalByOtherTool(t *testing.T) {
 
 // hookedList calls before when a member list is about to return.
 type hookedList struct {
-	*links
+	wrap.Cluster
 	before func()
 }
 
 func (c hookedList) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
-	list, err := c.links.List(ctx, from...)
+	list, err := c.Cluster.List(ctx, from...)
 	c.before()
 	return list, err
 }
@@ -73,7 +74,7 @@ func TestVoterThatDiesDuringLastMemberListPreventsPromotion(t *testing.T) {
 
 // withAliveHook is a client with an Alive hook.
 type withAliveHook struct {
-	*clustertest.Cluster
+	wrap.Cluster
 	alive func(context.Context, cluster.Member) (cluster.Liveness, error)
 }
 

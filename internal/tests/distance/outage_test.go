@@ -14,6 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/internal/pace"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -123,7 +124,7 @@ func TestStuckSnapshotOfUnreachableClusterEndsJoin(t *testing.T) {
 // staleMark is a cluster whose leader keeps reporting the new member as disconnected, although all streams work.
 // etcd does that if a message from the time of an outage fails after the streams are back (etcd #14523).
 type staleMark struct {
-	*clustertest.Cluster
+	wrap.Cluster
 	marked *atomic.Bool
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -44,12 +45,12 @@ func TestSuccessorOfLeaderIsCloseToIt(t *testing.T) {
 
 // withPositions reports an applied index and a revision for each of three voters.
 type withPositions struct {
-	*links
+	wrap.Cluster
 	applied, revision [3]int
 }
 
 func (c withPositions) Status(ctx context.Context, at cluster.Target) (cluster.Status, error) {
-	status, err := c.links.Status(ctx, at)
+	status, err := c.Cluster.Status(ctx, at)
 	if err == nil {
 		status.Applied, status.Revision = uint64(c.applied[status.ID-1]), int64(c.revision[status.ID-1])
 	}
@@ -64,7 +65,7 @@ func TestCloseVoterLeadsIfRevisionsDifferOnlyByTiming(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withLinks(t, "aaaba", 100*ms, 3, func(t *testing.T, l *links) {
-				c.links = l
+				c.Cluster = l
 				_, err := member.MoveLeader(t.Context(), c, 0, member.Config{})
 				require.NoError(t, err)
 				assert.Equal(t, cluster.ID(3), l.Leader())

@@ -10,12 +10,13 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // slowList calls during in the middle of the next member list, which takes more than a second.
 type slowList struct {
-	*links
+	wrap.Cluster
 	during chan func()
 }
 
@@ -27,7 +28,7 @@ func (c slowList) List(ctx context.Context, from ...cluster.Target) (cluster.Lis
 		time.Sleep(600 * ms)
 	default:
 	}
-	return c.links.List(ctx, from...)
+	return c.Cluster.List(ctx, from...)
 }
 
 func TestVoterThatDiesDuringSlowLastListPreventsPromotion(t *testing.T) {
@@ -71,7 +72,7 @@ func TestStatusOfEachVoterIsRecentAtPromotion(t *testing.T) {
 
 // slowVoter makes voter 2 respond one second late, with the member list from the time of the request.
 type slowVoter struct {
-	*clustertest.Cluster
+	wrap.Cluster
 	during chan func()
 }
 

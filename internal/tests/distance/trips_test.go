@@ -11,6 +11,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -148,7 +149,7 @@ func TestLearnerThatDiesInCallersCodeIsNotPromoted(t *testing.T) {
 }
 
 // unpublished omits the name of a learner from the member lists, as etcd does until the learner has published it.
-type unpublished struct{ *clustertest.Cluster }
+type unpublished struct{ wrap.Cluster }
 
 func (c unpublished) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
 	list, err := c.Cluster.List(ctx, from...)

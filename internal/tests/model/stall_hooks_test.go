@@ -67,45 +67,45 @@ func (s *stall) withAlive(reach cluster.Reach) cluster.Reach {
 
 type stallingLog struct {
 	slog.Handler
-	*stall
+	stall *stall
 }
 
 func (stallingLog) Enabled(context.Context, slog.Level) bool { return true }
 
 func (l stallingLog) Handle(_ context.Context, r slog.Record) error {
-	l.hook("Logger " + r.Message)
+	l.stall.hook("Logger " + r.Message)
 	return nil
 }
 
 type stallingState struct {
 	member.State
-	*stall
+	stall *stall
 }
 
 func (s stallingState) Load(ctx context.Context) (member.Intent, error) {
-	defer s.hook("State.Load")
+	defer s.stall.hook("State.Load")
 	return s.State.Load(ctx)
 }
 
 func (s stallingState) Save(ctx context.Context, n member.Intent) error {
-	defer s.hook("State.Save")
+	defer s.stall.hook("State.Save")
 	return s.State.Save(ctx, n)
 }
 
 // stallingHistory reports the data of [clustertest.Cluster.Stranger] as that of a cluster that was never used.
 type stallingHistory struct {
 	member.DataDir
-	*stall
+	stall *stall
 }
 
 func (d stallingHistory) History(ctx context.Context) (cluster.DataHistory, error) {
-	defer d.hook("History")
-	data, err := d.actor.host.Inspect(ctx)
+	defer d.stall.hook("History")
+	data, err := d.stall.actor.host.Inspect(ctx)
 	if data.MemberID != clustertest.StrangerID {
 		return cluster.DataHistory{}, err
 	}
-	founder := cluster.Member{ID: data.MemberID, PeerURLs: []string{d.hostURL}}
-	return cluster.DataHistory{Founder: founder.ID, Members: []cluster.Member{founder}, NeverUsed: true, Locked: d.actor.host.Running()}, err
+	founder := cluster.Member{ID: data.MemberID, PeerURLs: []string{d.stall.hostURL}}
+	return cluster.DataHistory{Founder: founder.ID, Members: []cluster.Member{founder}, NeverUsed: true, Locked: d.stall.actor.host.Running()}, err
 }
 
 // stallingFile is the file of a host that needs no restart for sealing.

@@ -11,12 +11,13 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // distantLearner delays the status of learners.
-type distantLearner struct{ *clustertest.Cluster }
+type distantLearner struct{ wrap.Cluster }
 
 func (d distantLearner) Status(ctx context.Context, at cluster.Target) (cluster.Status, error) {
 	if at.Learner {

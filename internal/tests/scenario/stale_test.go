@@ -15,6 +15,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -22,7 +23,7 @@ import (
 // staleReader omits a member from its first member lists. A barrier (a member list read after a write to
 // the raft log) still returns the current list.
 type staleReader struct {
-	*clustertest.Cluster
+	wrap.Cluster
 	without   cluster.ID
 	mu        sync.Mutex
 	first     int  // number of stale lists
@@ -191,7 +192,7 @@ func TestJoinKeepsDataIfRemovalIsConfirmedByAnotherCluster(t *testing.T) {
 	})
 }
 
-type foreignBarrier struct{ *clustertest.Cluster }
+type foreignBarrier struct{ wrap.Cluster }
 
 func (e foreignBarrier) Barrier(ctx context.Context, via cluster.Target) (cluster.List, error) {
 	b, err := e.Cluster.Barrier(ctx, via)
@@ -215,7 +216,7 @@ func TestJoinRejectsPeerMemberListFromWrongVoter(t *testing.T) {
 }
 
 // misroutedPeerList sends requests for member 3's list to member 1.
-type misroutedPeerList struct{ *clustertest.Cluster }
+type misroutedPeerList struct{ wrap.Cluster }
 
 func (m misroutedPeerList) PeerMembers(ctx context.Context, at cluster.Target) (cluster.List, error) {
 	if at.ID == 3 {

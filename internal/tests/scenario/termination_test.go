@@ -14,6 +14,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -93,7 +94,7 @@ func TestJoinPausesAndFailsIfAcceptedWriteHasNoEffect(t *testing.T) {
 
 // ignoredWrites reports success for a write without applying it.
 type ignoredWrites struct {
-	*clustertest.Cluster
+	wrap.Cluster
 	adds, promotes bool
 }
 

@@ -1,4 +1,4 @@
-package member_test
+package statefile_test
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 
 // A join saves its next action. After a crash, the next process knows that a join is pending and
 // which member entry is its own.
-func ExampleState() {
+func ExampleFile() {
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
 	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{"http://10.0.0.1:2379"}})

@@ -1,4 +1,4 @@
-package member_test
+package manifest_test
 
 import (
 	"context"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -22,7 +23,7 @@ import (
 
 // metricsRecorder records the metrics URLs of all requests.
 type metricsRecorder struct {
-	*clustertest.Cluster
+	wrap.Cluster
 	urls sync.Map
 }
 
@@ -64,7 +65,7 @@ func TestCallsAndStepsReadDefaultMetricsInIPFamilyOfPeerURL(t *testing.T) {
 			if tc.configured != "" {
 				config.MetricsURL = tc.configured
 			}
-			client := &metricsRecorder{Cluster: clusterOf(3)}
+			client := &metricsRecorder{Cluster: clustertest.New("http://10.0.0.1:2380", "http://10.0.0.2:2380", "http://10.0.0.3:2380")}
 			joiner, err := learner.NewJoiner(client, "new", config)
 			require.NoError(t, err)
 			added, err := joiner.Add(t.Context(), tc.peerURL)

@@ -1,4 +1,4 @@
-package classify_test
+package cluster_test
 
 import (
 	"testing"
@@ -16,9 +16,4 @@ func TestResponseOfLaggingLearnerIsNoFailedConnection(t *testing.T) {
 		response := &cluster.Unready{Status: 500, Text: text}
 		assert.False(t, classify.NoConnection("https://new:2380: "+response.Error()), text)
 	}
-}
-
-func TestRequestWithoutResponseIsFailedConnection(t *testing.T) {
-	assert.True(t, classify.NoConnection(`https://new:2380: Get "https://new:2380/members": context deadline exceeded`))
-	assert.True(t, classify.NoConnection("https://new:2380: connection refused"))
 }
