@@ -63,6 +63,7 @@ func failingTwice(t *testing.T, err error) *server {
 }
 
 func TestTransientErrorRepeatsReadsButNotWrites(t *testing.T) {
+	t.Parallel()
 	for name, transient := range map[string]error{
 		"deadline on the server": status.Error(codes.DeadlineExceeded, "context deadline exceeded"),
 		"cancelled by a proxy":   status.Error(codes.Canceled, "context canceled"),

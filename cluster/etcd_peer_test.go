@@ -250,6 +250,7 @@ func isUnready(err error) bool {
 // Unready means that the member responded but could not read. A hung read lasts until the deadline, and
 // a closed port fails immediately.
 func TestReadOfClosedOrHungPortFailsWithErrorOtherThanUnready(t *testing.T) {
+	t.Parallel()
 	release := make(chan struct{})
 	t.Cleanup(func() { close(release) })
 	peerPort, slow := listen(t, map[string]http.HandlerFunc{readPath: func(_ http.ResponseWriter, r *http.Request) {

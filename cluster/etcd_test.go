@@ -98,6 +98,7 @@ func TestListBeforeEtcd35StartsWithLinearizableRead(t *testing.T) {
 
 // If one endpoint responds, the others cause no delay.
 func TestDeadAndHungEndpointsCostOneTimeoutInTotal(t *testing.T) {
+	t.Parallel()
 	bad := []string{deadURL(t), hungURL(t), hungURL(t), deadURL(t), hungURL(t)}
 	for name, call := range map[string]func(*cluster.EtcdClient, context.Context, cluster.Target) error{
 		"list": func(e *cluster.EtcdClient, ctx context.Context, at cluster.Target) error {

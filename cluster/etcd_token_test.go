@@ -16,6 +16,7 @@ import (
 )
 
 func TestTokenWithoutPasswordIsDeniedOnlyIfAllRespondingVotersRejectIt(t *testing.T) {
+	t.Parallel()
 	rejecting := &server{id: 2, voter: true, fail: func(string) error { return rpctypes.ErrGRPCInvalidAuthToken }}
 	for name, tc := range map[string]struct {
 		other   string

@@ -55,6 +55,7 @@ func (o opaque) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // The server closes every connection, so the client uses the Dialer to probe for TLS.
 func TestCallReturnsAtDeadlineEvenIfDialerIgnoresContext(t *testing.T) {
+	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer l.Close()

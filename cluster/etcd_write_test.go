@@ -103,6 +103,7 @@ func TestNoWriteGoesToAnotherCluster(t *testing.T) {
 
 // A write that was sent must not be repeated on another endpoint, whatever its result.
 func TestAWriteIsSentOnce(t *testing.T) {
+	t.Parallel()
 	refusals := map[string]error{
 		"unhealthy":                           rpctypes.ErrGRPCUnhealthy,
 		"timed out":                           rpctypes.ErrGRPCTimeout,
@@ -175,6 +176,7 @@ func TestPromoteRequiresExistingConnection(t *testing.T) {
 }
 
 func TestAWriteSkipsDeadEndpoints(t *testing.T) {
+	t.Parallel()
 	brief := cluster.ClientConfig{EndpointTimeout: 200 * time.Millisecond}
 	for name, bad := range map[string][]string{"dead": {deadURL(t)}, "hung": {hungURL(t)}, "both": {deadURL(t), hungURL(t)}} {
 		t.Run(name, func(t *testing.T) {

@@ -135,7 +135,6 @@ func clientOf(t *testing.T, config cluster.ClientConfig, endpoints ...string) *c
 
 func etcd(t *testing.T, config clientv3.Config) *clientv3.Client {
 	t.Helper()
-	t.Setenv("ETCD_CLIENT_DEBUG", "fatal") // these tests cause client warnings on purpose
 	c, err := clientv3.New(config)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close() })

@@ -45,6 +45,7 @@ func hintOfUnstartedPod(t *testing.T, limit time.Duration, onFailure member.OnFa
 }
 
 func TestStalledJoinEndsWithAdviceOnKubeletIfPodNeverStarts(t *testing.T) {
+	t.Parallel()
 	for _, limit := range []time.Duration{2 * time.Minute, time.Hour} {
 		for _, onFailure := range []member.OnFailure{member.UndoUnstarted, member.Keep} {
 			assert.Contains(t, hintOfUnstartedPod(t, limit, onFailure), "restart the kubelet", "%s, %v", limit, onFailure)
@@ -57,6 +58,7 @@ func TestJoinWithShortDeadlineEndsWithAdviceOnTimeBeforePodIsOverdue(t *testing.
 }
 
 func TestFoundingEndsWithAdviceOnKubeletIfPodNeverStarts(t *testing.T) {
+	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "etcd.yaml")
 		require.NoError(t, StaticPodStart(path, hookSpec(t))(t.Context(), startOf(twoMembers)))

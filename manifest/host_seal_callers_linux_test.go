@@ -87,6 +87,7 @@ func repeating(call string, delay, deadline time.Duration) func(*supervisedHost)
 }
 
 func TestSecondCallerWithShortDeadlineKeepsQuorumDuringRestart(t *testing.T) {
+	t.Parallel()
 	for call := range promotingCalls {
 		t.Run(call, func(t *testing.T) {
 			withTwoCallers(t, repeating("Join", 0, 2*time.Minute), repeating(call, time.Second, 2*time.Second))
@@ -95,6 +96,7 @@ func TestSecondCallerWithShortDeadlineKeepsQuorumDuringRestart(t *testing.T) {
 }
 
 func TestSecondCallerKeepsQuorumAfterCancelledRestart(t *testing.T) {
+	t.Parallel()
 	cancelled := func(h *supervisedHost) {
 		ctx, cancel := context.WithCancel(h.t.Context())
 		time.AfterFunc(2*time.Second, cancel)

@@ -26,6 +26,7 @@ func (h *supervisedHost) interruptSealing() {
 }
 
 func TestRetryAfterInterruptedSealingSealsPodIfItHasOneMinute(t *testing.T) {
+	t.Parallel()
 	for _, call := range []string{"Join", "Promote"} {
 		for deadline, seals := range map[time.Duration]bool{45 * time.Second: false, time.Minute: true} {
 			onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
@@ -41,6 +42,7 @@ func TestRetryAfterInterruptedSealingSealsPodIfItHasOneMinute(t *testing.T) {
 }
 
 func TestRetriesAfterInterruptedSealingEndAndKeepQuorumIfKubeletIsSlow(t *testing.T) {
+	t.Parallel()
 	for call := range promotingCalls {
 		for deadline, pause := range map[time.Duration]time.Duration{41 * time.Second: 15 * time.Second, time.Minute: 0} {
 			onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {

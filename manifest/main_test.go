@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"errors"
+	"flag"
 	"os"
 	"runtime/debug"
 	"testing"
@@ -14,6 +15,9 @@ func TestMain(m *testing.M) {
 	if checkUnitWord("TMPDIR", os.TempDir()+os.Getenv("GOTMPDIR"), false, &faults); len(faults) > 0 { // systemd units could not refer to files in this directory
 		_ = errors.Join(os.Setenv("TMPDIR", "/tmp"), os.Unsetenv("GOTMPDIR"))
 	}
+	// The parallel tests often wait for the disk. They must start no process, because a child inherits
+	// the file locks of other tests until its exec.
+	_ = flag.Set("test.parallel", "4")
 	debug.SetGCPercent(400) // the heap is small, and garbage collection took a third of the test time
 	goleak.VerifyTestMain(m)
 }

@@ -125,6 +125,7 @@ func (op operation) resume(t *testing.T, past []entry) {
 func TestInterruptedOperationResumesFromStateOfEarlierLibraryVersion(t *testing.T) {
 	for name, op := range operations {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel() // each write of the state file waits for the disk
 			current := func() []byte { return []byte(encode(t, op.record(t))) }
 			forEachVersion(t, name+".json", current, func(t *testing.T, recorded []byte) {
 				var journal []entry
