@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -104,13 +105,15 @@ func TestRemoveOfRealVoterWithoutTunnelNeedsConfirmationOnlyWhileItRuns(t *testi
 	followers := slices.DeleteFunc(slices.Clone(c.Servers()), func(s *etcdtest.Server) bool { return s == leader })
 	hidden := followers[1]
 	files, _ := c.Files()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
 	remove := func() (string, error) {
-		out, err := exec.CommandContext(t.Context(), dir+"/etcdjoin", "remove", hidden.Name,
+		out, err := exec.CommandContext(ctx, dir+"/etcdjoin", "remove", hidden.Name,
 			"--endpoints", leader.ClientURL+","+followers[0].ClientURL, "--cacert", files.CA, "--cert", files.Cert, "--key", files.Key).CombinedOutput()
 		return string(out), err
 	}
 	requireMembers := func(want int) {
-		list, err := c.ClientFor(leader).MemberList(t.Context())
+		list, err := c.ClientFor(leader).MemberList(ctx)
 		require.NoError(t, err)
 		require.Len(t, list.Members, want)
 	}

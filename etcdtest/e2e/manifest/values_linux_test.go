@@ -95,14 +95,14 @@ func TestValidateAcceptsFlagsExactlyIfEtcdStartsWithThem(t *testing.T) {
 	})
 }
 
-// etcd parses a URL such as http://:2379, but Edit refuses to keep it.
+// Edit refuses to keep such a URL, although etcd's URL parser accepts it.
 func TestEtcdExitsOnURLWithoutHost(t *testing.T) {
 	onEachMinor(t, func(t *testing.T, release string) {
-		c := etcdtest.Start(t, 0, etcdtest.WithVersion(release))
+		etcd, ports := etcdtest.Binary(t, release), etcdtest.Start(t, 0)
 		for _, name := range []string{"advertise-client-urls", "listen-client-http-urls", "listen-client-urls", "listen-metrics-urls", "listen-peer-urls"} {
-			// With an invalid data directory, a release that accepts the URL would exit with another error.
-			s := c.NewServer(name)
-			cmd := exec.CommandContext(kit.Within(t, time.Minute), etcdtest.Binary(t, release), "--data-dir="+os.DevNull,
+			s := ports.NewServer(name)
+			// The data directory is invalid, so that etcd never serves, even if it accepts the URL.
+			cmd := exec.CommandContext(kit.Within(t, time.Minute), etcd, "--data-dir="+os.DevNull,
 				"--listen-peer-urls="+s.PeerURL, "--listen-client-urls="+s.ClientURL, "--advertise-client-urls="+s.ClientURL,
 				"--"+name+"=http://:2379")
 			output, err := cmd.CombinedOutput()
