@@ -90,7 +90,7 @@ func TestRebuildFindsQuorumWithByteOrderMarkInCAFile(t *testing.T) {
 	args += fakeStartFlag(t, s.Dir) + " --advertise-client-urls=" + s.ClientURL + " --listen-metrics-urls=" + s.MetricsURL
 	require.EventuallyWithT(t, func(attempt *assert.CollectT) { // a request can time out on a busy machine
 		var out strings.Builder
-		run(t.Context(), strings.Fields(args), system{nil, &out, &out, dial, dialWithLaterLogin})
+		run(t.Context(), strings.Fields(args), system{nil, &out, &out, dial, dialMapped})
 		assert.Contains(attempt, out.String(), "the server at "+c.Endpoints()[0]+" has a quorum")
 	}, time.Minute, 100*time.Millisecond)
 }

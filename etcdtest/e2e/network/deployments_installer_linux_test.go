@@ -159,8 +159,12 @@ func perform(ctx context.Context, r request, config member.Config, got *reply) e
 		return startService(ctx, r.Dirs)
 	case "enable auth", "keys", "list":
 		return useEtcdClient(ctx, r, got)
-	case "boot": // a login needs a quorum, so the restart comes first; see the comment of Dial
-		anonymous := r
+	case "boot":
+		r.Dial.LoginLater = true
+		if !r.Member.PeerTLS.Auto {
+			break
+		}
+		anonymous := r // auto-TLS needs cluster.NewClient, whose comment has this order
 		anonymous.Dial.Username, anonymous.Dial.Password = "", ""
 		if err := useLibrary(ctx, anonymous, config, got); r.Dial.Username == "" || !errors.Is(err, cluster.ErrDenied) {
 			return err

@@ -78,7 +78,7 @@ func (s *site) enableRootPassword() {
 	time.Sleep(time.Second) // the followers apply it
 }
 
-// etcdjoin.Dial describes this boot: Join without a user returns ErrDenied, and the program then logs in.
+// cluster.NewClient describes this boot: Join without a user returns ErrDenied, and the program then logs in.
 func TestMovedVoterBootsWithoutUserAndThenLogsIn(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, toolsRelease, "", 3)
@@ -89,6 +89,17 @@ func TestMovedVoterBootsWithoutUserAndThenLogsIn(t *testing.T) {
 	_, err := moved.joinMoved(etcdjoin.DialConfig{})
 	require.True(t, errors.Is(err, cluster.ErrDenied) && !errors.Is(err, context.DeadlineExceeded), "%v", err)
 	_, err = moved.joinMoved(etcdjoin.DialConfig{Username: "root", Password: "secret"})
+	require.NoError(t, err)
+}
+
+func TestMovedVoterWithLoginLaterBootsInOneCall(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 3)
+	s.enableRootPassword()
+	moved := s.hosts[0]
+	moved.stop()
+	moved.address = s.newAddress()
+	_, err := moved.joinMoved(etcdjoin.DialConfig{Username: "root", Password: "secret", LoginLater: true})
 	require.NoError(t, err)
 }
 
