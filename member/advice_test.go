@@ -88,6 +88,12 @@ var adviserCases = map[string]struct {
 		return err
 	}, bringVotersBack, ""},
 
+	"UnseenExit: the restarted voter exits, and another voter is down too": {func(t *testing.T, fake *clustertest.Cluster) error {
+		loseQuorumAfter(fake, 0)
+		time.Sleep(time.Minute)
+		_, err := joinerAt(t, fake, "m3", hostURL(3), startExitsUnseen).Join(t.Context(), hostURL(3))
+		return err
+	}, bringVotersBack, ""},
 	"Defragmentation: the only voter is down": {func(t *testing.T, _ *clustertest.Cluster) error {
 		fake := clusterOf(1)
 		time.AfterFunc(10*time.Second, func() { fake.Kill(1) })

@@ -225,7 +225,7 @@ func TestJoinStallsIfNewVotersClientPortIsUnreachable(t *testing.T) {
 		began := time.Now()
 		_, err := join(timeoutContext(t, time.Hour), fake, d, "new", func(c *member.Config) { c.StallTimeout = time.Minute })
 		require.ErrorIs(t, err, member.ErrStalled)
-		assert.ErrorContains(t, err, "check its --listen-client-urls")
+		assert.ErrorContains(t, err, "check its --advertise-client-urls, --listen-client-urls")
 		assert.Less(t, time.Since(began), 2*time.Minute)
 		m, _ := fake.Member(4)
 		assert.False(t, m.Learner, "the member must stay a voter")
