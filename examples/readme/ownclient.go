@@ -13,6 +13,7 @@ import (
 
 // joinCluster joins with your etcd client and your own hook. start must launch etcd with the given
 // --initial-cluster and with --initial-cluster-state=existing, and leave a server alone that already runs with them.
+// It must not wait for /readyz or a Get, which fail on a learner.
 //
 // If etcd exits at once, this function waits five minutes. Set Config.Exited to get etcd's error immediately.
 func joinCluster(ctx context.Context, etcd *clientv3.Client, name, peerURL, dataDir string, start func(string) error) error {

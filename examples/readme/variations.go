@@ -3,6 +3,7 @@ package main
 import (
 	"crypto/tls"
 
+	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -10,6 +11,11 @@ import (
 )
 
 // This file has the README's variations of joinCluster.
+
+func clientWithPassword(endpoints []string, password string) (*etcdjoin.Client, error) {
+	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: endpoints, Username: "root", Password: password, LoginLater: true})
+	return client, err
+}
 
 func votingJoiner(client cluster.Client, name string, config member.Config) (member.Joiner, error) {
 	config.AcceptNoMargin = true // needed for a second member

@@ -1,0 +1,225 @@
+package main
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// joinVaried is joinCluster with the two values that the README changes for a password and for --wal-dir.
+func joinVaried(ctx context.Context, client cluster.Client, name, peerURL string, dataDir manifest.DataDir, start func(string) error) error {
+	config := member.Config{
+		Start:   func(_ context.Context, s member.StartSpec) error { return start(s.InitialCluster) },
+		DataDir: dataDir,
+		Logger:  slog.Default(),
+	}
+	joiner, err := learner.NewJoiner(client, name, config) // a LearnerJoiner
+	if err != nil {
+		return err
+	}
+	_, err = joiner.Join(ctx, peerURL)
+	return err
+}
+
+func TestJoinVariedDiffersFromReadmeOnlyInClientAndDataDir(t *testing.T) {
+	body := regexp.MustCompile("(?s)\n\tconfig := .*?\n}\n").FindString(fromRepository(t, "README.md"))
+	require.NotEmpty(t, body)
+	varied := strings.Replace(body, "manifest.DataDir{Dir: dataDir}, // detects lost data", "dataDir,", 1)
+	assert.Contains(t, fromRepository(t, "examples/readme/life_test.go"), varied)
+}
+
+// A site is a cluster whose hosts run the README's program at every boot.
+type site struct {
+	*etcdtest.Cluster
+	setUp
+	t     *testing.T
+	hosts []*etcdtest.Server
+	wals  string // the parent of the separate WAL directories
+}
+
+type setUp struct {
+	mutualTLS, separateWAL bool
+	password               string
+}
+
+func TestProgramOfReadmeSurvivesLifeOfMember(t *testing.T) {
+	if os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" {
+		t.Skip("the test is slow, so it needs ETCDJOIN_ALL_VERSIONS=1")
+	}
+	t.Parallel()
+	for name, setUp := range map[string]setUp{
+		"plain":                  {},
+		"mutual TLS":             {mutualTLS: true},
+		"password":               {password: "secret"},
+		"separate WAL directory": {separateWAL: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := foundSite(t, setUp)
+			first, second, third := s.hosts[0], s.hosts[1], s.hosts[2]
+			s.boot("join of the second member", second)
+			s.reboot("reboot of one of two members", second)
+			s.boot("join of the third member", third)
+			ids := s.voterIDs()
+			require.Len(t, ids, 3)
+
+			s.boot("second call", s.hosts...)
+			s.reboot("reboot of one of three members", first)
+			s.reboot("power cut", s.hosts...)
+			require.Equal(t, ids, s.voterIDs())
+
+			third.Kill()
+			third.Wipe()
+			require.NoError(t, os.RemoveAll(s.walDir(third)))
+			require.ErrorIs(t, s.runProgram(third), member.ErrDataLost)
+			require.False(t, third.Running(), "a voter was started without its data")
+			require.Equal(t, ids, s.voterIDs())
+
+			client := cluster.NewClient(s.client(), cluster.ClientConfig{})
+			require.NoError(t, member.Remove(s.context(), client, ids[third.Name], member.Config{}))
+			s.boot("join after the wipe", third)
+			renewed := s.voterIDs()
+			require.Len(t, renewed, 3)
+			assert.NotEqual(t, ids[third.Name], renewed[third.Name])
+			for _, host := range s.hosts {
+				got, err := s.client(host).Get(s.context(), "key")
+				require.NoError(t, err)
+				assert.Len(t, got.Kvs, 1, host.Name)
+			}
+		})
+	}
+}
+
+// foundSite starts the first of three hosts, and writes a key.
+func foundSite(t *testing.T, setUp setUp) *site {
+	options := []etcdtest.Option{etcdtest.WithVersion("3.7.5")}
+	if setUp.mutualTLS {
+		options = append(options, etcdtest.WithTLS())
+	}
+	s := &site{t: t, setUp: setUp, wals: t.TempDir()}
+	s.Cluster = etcdtest.Start(t, 0, options...)
+	for _, name := range []string{"node-1", "node-2", "node-3"} {
+		s.hosts = append(s.hosts, s.NewServer(name))
+	}
+	first := s.hosts[0]
+	require.NoError(t, s.start(first, first.Name+"="+first.PeerURL, "new"))
+	require.NoError(t, first.WaitServing(s.context()))
+	etcd, ctx := s.ClientFor(first), s.context()
+	_, err := etcd.Put(ctx, "key", "value")
+	require.NoError(t, err)
+	if s.password != "" {
+		_, err = etcd.UserAdd(ctx, "root", s.password)
+		require.NoError(t, err)
+		_, err = etcd.UserGrantRole(ctx, "root", "root")
+		require.NoError(t, err)
+		_, err = etcd.AuthEnable(ctx)
+		require.NoError(t, err)
+	}
+	return s
+}
+
+func (s *site) context() context.Context {
+	ctx, cancel := context.WithTimeout(s.t.Context(), 3*time.Minute)
+	s.t.Cleanup(cancel)
+	return ctx
+}
+
+func (s *site) walDir(host *etcdtest.Server) string { return filepath.Join(s.wals, host.Name) }
+
+// start passes the flags itself, because etcdtest would replace an empty initial cluster.
+func (s *site) start(host *etcdtest.Server, initialCluster, state string) error {
+	flags := []string{"--initial-cluster=" + initialCluster, "--initial-cluster-state=" + state}
+	if s.separateWAL {
+		flags = append(flags, "--wal-dir="+s.walDir(host))
+	}
+	return host.StartArgs(initialCluster, flags...)
+}
+
+func clientURLs(hosts []*etcdtest.Server) (urls []string) {
+	for _, host := range hosts {
+		urls = append(urls, host.ClientURL)
+	}
+	return urls
+}
+
+// client returns a new client for these hosts, or for all. With a password, it needs a quorum.
+func (s *site) client(hosts ...*etcdtest.Server) *clientv3.Client {
+	if hosts == nil {
+		hosts = s.hosts
+	}
+	config := clientv3.Config{Endpoints: clientURLs(hosts), TLS: s.ClientTLS(), Logger: zap.NewNop()}
+	if s.password != "" {
+		config.Username, config.Password, config.DialTimeout = "root", s.password, time.Minute
+	}
+	etcd, err := clientv3.New(config)
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { _ = etcd.Close() })
+	return etcd
+}
+
+// runProgram runs the README's program on a host, with a new client.
+func (s *site) runProgram(host *etcdtest.Server) error {
+	start := func(initialCluster string) error { return s.start(host, initialCluster, "existing") }
+	switch {
+	case s.password != "":
+		client, err := clientWithPassword(clientURLs(s.hosts), s.password)
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		return joinVaried(s.context(), client, host.Name, host.PeerURL, manifest.DataDir{Dir: host.Dir}, start)
+	case s.separateWAL:
+		client := cluster.NewClient(s.client(), cluster.ClientConfig{})
+		return joinVaried(s.context(), client, host.Name, host.PeerURL, manifest.DataDir{Dir: host.Dir, WALDir: s.walDir(host)}, start)
+	}
+	return joinCluster(s.context(), s.client(), host.Name, host.PeerURL, host.Dir, start)
+}
+
+// boot runs the program on the hosts at the same time, and requires that it succeeds.
+func (s *site) boot(stage string, hosts ...*etcdtest.Server) {
+	errs := make([]error, len(hosts))
+	var programs sync.WaitGroup
+	for i, host := range hosts {
+		programs.Go(func() { errs[i] = s.runProgram(host) })
+	}
+	programs.Wait()
+	for i, host := range hosts {
+		require.NoError(s.t, errs[i], "%s: %s", stage, host.Name)
+		require.True(s.t, host.Running(), "%s: %s", stage, host.Name)
+	}
+}
+
+func (s *site) reboot(stage string, hosts ...*etcdtest.Server) {
+	for _, host := range hosts {
+		host.Kill()
+	}
+	s.boot(stage, hosts...)
+}
+
+// voterIDs returns the IDs of the voters by their names.
+func (s *site) voterIDs() map[string]cluster.ID {
+	snapshot, err := cluster.AwaitHealth(s.context(), cluster.NewClient(s.client(), cluster.ClientConfig{}))
+	require.NoError(s.t, err)
+	ids := map[string]cluster.ID{}
+	for _, m := range snapshot.Voters() {
+		ids[m.Name] = m.ID
+	}
+	return ids
+}
