@@ -30,6 +30,9 @@ func TestMain(m *testing.M) {
 		main()
 		return
 	}
+	if os.Getenv(childTest) != "" { // connections between embedded servers outlast them by five seconds
+		os.Exit(m.Run())
+	}
 	goleak.VerifyTestMain(m)
 }
 
