@@ -81,3 +81,62 @@ func TestRemoveOfVoterWithoutTunnelNeedsConfirmationOnlyWhileItRuns(t *testing.T
 		assert.Len(t, f.Members(), 2)
 	})
 }
+
+func TestStatusThroughOneTunnelShowsVoterThatResponds(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.tunnelTo(2)
+		out := f.expect(exitcode.Operator, "status")
+		assert.NotContains(t, out, "problem: voter 2")
+		assert.Contains(t, out, "problem: voter 3")
+	})
+}
+
+func TestStatusThroughTunnelsShowsSurvivorAfterQuorumLoss(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.tunnelTo(1, 2, 3)
+		f.Kill(1)
+		f.Kill(3)
+		time.Sleep(time.Minute)
+		out := f.expect(exitcode.Operator, "status")
+		assert.Contains(t, out, "the cluster has no quorum")
+		assert.NotRegexp(t, `voter 2 \S+ \S+ does not respond`, out)
+	})
+}
+
+// The only endpoint is a load balancer, which sends the next connection to member 3.
+func TestStatusThroughLoadBalancerPrintsTableAndNoWrongServer(t *testing.T) {
+	for _, isDown := range []bool{false, true} {
+		withCluster(t, func(t *testing.T, f *fixture) {
+			f.tunnelTo(1)
+			if isDown {
+				f.Kill(3)
+			}
+			f.Fault(clustertest.OpEndpoints, 2, clustertest.Fault{OnDone: func() { f.Route("http://127.0.0.1:12379", 3) }})
+			out := f.expect(exitcode.Operator, "status")
+			assert.Contains(t, out, "PEER URLS")
+			assert.NotContains(t, out, "instead of")
+		})
+	}
+}
+
+// Member 3 runs, so the quorum would survive the removal.
+func TestRemovalThatIsRefusedForMissingTunnelPredictsNoLostQuorum(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.tunnelTo(1, 2)
+		f.expect(exitcode.Retry, "remove --yes m2")
+		assert.Contains(t, f.stderr.String(), "this host finds too few remaining voters")
+		assert.Empty(t, f.Writes())
+	})
+}
+
+func TestRemovalOfAnyVoterThroughOneTunnelIsRefused(t *testing.T) {
+	for _, args := range []string{"m1", "m2", "m3", "--yes m1", "--yes m2", "--yes m3"} {
+		for _, tunnel := range []cluster.ID{1, 2} {
+			withCluster(t, func(t *testing.T, f *fixture) {
+				f.tunnelTo(tunnel)
+				f.expect(exitcode.Retry, "remove --timeout 1m "+args)
+				assert.Empty(t, f.Writes())
+			})
+		}
+	}
+}
