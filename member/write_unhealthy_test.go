@@ -15,17 +15,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// gaugeOfThird keeps etcd_network_active_peers above 0 for member 3, as etcd can after a join by snapshot.
-type gaugeOfThird struct{ cluster.Client }
-
-func (c gaugeOfThird) Metrics(ctx context.Context, at cluster.Target) (cluster.Metrics, error) {
-	metrics, err := c.Client.Metrics(ctx, at)
-	if err == nil {
-		metrics.Peers[3] = cluster.Peer{Met: true, Active: true}
-	}
-	return metrics, err
-}
-
 func TestHintForUnhealthyClusterNamesReplaceOnlyBesideMissingVoter(t *testing.T) {
 	for name, tc := range map[string]struct {
 		prepare    func(*clustertest.Cluster) cluster.Client
@@ -37,7 +26,7 @@ func TestHintForUnhealthyClusterNamesReplaceOnlyBesideMissingVoter(t *testing.T)
 		}, "call Remove or Replace", "5 seconds"},
 		"a voter is dead, and the gauge is stale": {func(fake *clustertest.Cluster) cluster.Client {
 			fake.Kill(3)
-			return gaugeOfThird{fake}
+			return staleGauge{fake}
 		}, "call Remove or Replace", ""},
 		"a voter is dead, and the metrics are unreadable": {func(fake *clustertest.Cluster) cluster.Client {
 			fake.Kill(3)
