@@ -70,8 +70,15 @@ func ReasonOf(err error) Reason { return reason.WordOf(err) }
 
 // Retryable reports whether the same call may succeed later without an operator. It is false
 // for nil and for unknown errors. It is true for an expired or cancelled context, so a retry
-// loop must check its own context, and should pause between calls. It can be false for a reason
-// that is usually temporary, such as QuorumAtRisk if a VotingJoiner needs Config.AcceptNoMargin.
+// loop must check its own context, and should pause between calls.
+//
+// It is false in these cases despite Reason.Retry, also for errors decoded from JSON:
+//
+//   - A VotingJoiner needs Config.AcceptNoMargin although all voters are in contact.
+//   - The only voter is to be removed, or to give up its leadership.
+//   - The start has failed, and the only voter is listed with a loopback peer URL that refuses connections on this host.
+//
+// The first two cases are retryable while a learner runs, because its promotion adds the missing voter.
 func Retryable(err error) bool {
 	word := ReasonOf(err)
 	if reason.IsFinal(err) || errors.Is(err, ErrNoMember) { // final even if an add is pending: a repeated Replace would grow the cluster
