@@ -69,3 +69,40 @@ func TestLookerRequestsFailingListOnce(t *testing.T) {
 		assert.Equal(t, 1, fake.Count(clustertest.OpList))
 	})
 }
+
+func TestLookDuringElectionReturnsNewLeader(t *testing.T) {
+	for _, delay := range []time.Duration{0, 500 * time.Millisecond} {
+		withLeaderAndTwoFollowers(t, func(t *testing.T, fake *clustertest.Cluster) {
+			fake.Kill(1)
+			time.Sleep(delay)
+			s, err := cluster.Look(t.Context(), fake)
+			require.NoError(t, err, "after %s", delay)
+			assert.EqualValues(t, 2, s.Leader)
+			assert.Zero(t, s.Margin())
+			require.Len(t, s.Ailing(), 1)
+		})
+	}
+}
+
+func TestLookFailsDuringLongElectionAndAwaitOutlastsIt(t *testing.T) {
+	withLeaderAndTwoFollowers(t, func(t *testing.T, fake *clustertest.Cluster) {
+		fake.Timing.Election = 10 * time.Second
+		fake.Kill(1)
+		_, err := cluster.Look(t.Context(), fake)
+		require.ErrorIs(t, err, cluster.ErrNoList)
+		s, err := cluster.Await(t.Context(), fake)
+		require.NoError(t, err)
+		assert.EqualValues(t, 2, s.Leader)
+	})
+}
+
+func TestLookReportsCancellationDuringSecondRead(t *testing.T) {
+	withLeaderAndTwoFollowers(t, func(t *testing.T, fake *clustertest.Cluster) {
+		fake.FaultAll(clustertest.OpList, clustertest.Fault{Hang: true})
+		fake.FaultNext(clustertest.OpList, clustertest.Fault{Before: rpctypes.ErrLeaderChanged})
+		ctx, cancel := context.WithCancel(t.Context())
+		time.AfterFunc(time.Second, cancel)
+		_, err := cluster.Look(ctx, fake)
+		assert.ErrorIs(t, err, context.Canceled)
+	})
+}

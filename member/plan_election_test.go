@@ -76,3 +76,30 @@ func TestPlanWithoutQuorumRequestsListOnce(t *testing.T) {
 		assert.Equal(t, 1, fake.Count(clustertest.OpList))
 	})
 }
+
+func TestPlanDuringElectionAddsLearner(t *testing.T) {
+	afterLeaderFails(t, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		plan, err := joinerAt(t, fake, "new", newPeerURL).Plan(ctx, newPeerURL)
+		require.NoError(t, err)
+		assert.Equal(t, member.DoAddLearner, plan.Do)
+		assert.Empty(t, fake.Writes())
+	})
+}
+
+func TestPlanReplaceOfLeaderDuringElectionRemovesFirst(t *testing.T) {
+	afterLeaderFails(t, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		plan, err := joinerAt(t, fake, "new", newPeerURL).PlanReplace(ctx, 1, newPeerURL)
+		require.NoError(t, err)
+		assert.Equal(t, member.RemoveFirst, plan.Order)
+		assert.Empty(t, fake.Writes())
+	})
+}
+
+// The host has a voter's data. If the plan lost the fact that a leader exists, it would propose a restart without a member list.
+func TestPlanForVoterReportsNoListIfDeadlineEndsSecondRead(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		fake.FaultAll(clustertest.OpList, clustertest.Fault{Hang: true})
+		_, err := joinerAt(t, fake, "m3", peerURL(3)).Plan(timeLimit(t, 3*time.Second), peerURL(3))
+		assert.ErrorIs(t, err, cluster.ErrNoList)
+	})
+}
