@@ -27,7 +27,9 @@ type Timing struct {
 	// StepDown is the time in which a leader notices that it has lost quorum.
 	StepDown time.Duration
 	// Notice is the time until peers count a paused or partitioned server as disconnected. Zero
-	// means never. Real servers still counted it as connected after 30 seconds.
+	// means never, and is the default. etcd 3.4.13, 3.5.37, 3.6.18 and 3.7.5 notice a paused peer after
+	// 3 to 5 seconds, and can then refuse an add; set 5 seconds to simulate them. 3.5.0, 3.5.16, 3.6.0 and
+	// 3.8.0-alpha.0 still count it as connected after 30 seconds.
 	Notice time.Duration
 }
 

@@ -89,6 +89,9 @@ func (w *realBackend) put(leader cluster.Target, n int) error {
 	return nil
 }
 
+// noticePauses does nothing, because the release determines whether a real server notices a pause.
+func (*realBackend) noticePauses() {}
+
 func (w *realBackend) forceSnapshots() { w.c.PutIndex(snapshotIndex) }
 
 // partition cuts raft on all links, also between joiners, so it only suits clusters with one voter.

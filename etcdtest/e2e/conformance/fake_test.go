@@ -54,6 +54,8 @@ func (w *fakeBackend) put(_ cluster.Target, n int) error {
 	return nil
 }
 
+func (w *fakeBackend) noticePauses() { w.Timing.Notice = peerReadTimeout }
+
 func (w *fakeBackend) forceSnapshots() {
 	w.Put(snapshotIndex)
 	w.SnapshotJoin(true)

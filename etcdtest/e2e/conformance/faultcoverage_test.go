@@ -25,7 +25,7 @@ type simulatedFault struct {
 var simulatedFaults = []simulatedFault{
 	{"servers exit, one by one or together, and restart with their data", "Kill Restart",
 		[]string{"etcd promotes a killed learner and loses the quorum", "only local reads succeed without a quorum", "TestJoinRestartsAllHostsAfterPowerCut"}, ""},
-	{"a paused process", "Pause Resume", []string{"paused learner is promoted only after it catches up"}, ""},
+	{"a paused process", "Pause Resume", []string{"paused learner is promoted only after it catches up", "paused voter blocks adds only on releases with a read timeout"}, ""},
 	{"a partitioned member", "CutPeer HealPeer", []string{"partitioned learner reports a leader but fails reads"}, ""},
 	{"a member with blocked incoming peer connections", "OneWay", []string{"member with blocked incoming connections still votes", "TestJoinNeverReportsBlockedLeaderDialsAsWorking"}, ""},
 	{"a member that is unreachable only for the caller", "Hide", []string{"TestJoinReportsPeerPortBlockedOnlyFromThisHost"}, ""},

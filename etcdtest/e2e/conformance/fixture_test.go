@@ -30,6 +30,7 @@ type backend interface {
 	machine() machine                 // a new machine outside the cluster
 	put(leader cluster.Target, n int) error
 	forceSnapshots()       // makes later joiners receive a snapshot
+	noticePauses()         // makes the servers disconnect from a paused peer
 	partition(machine)     // blocks the machine's peer traffic in both directions; needs clusterConfig.links
 	blockIncoming(machine) // blocks only the machine's incoming peer connections
 	repair(machine)        // undoes partition and blockIncoming

@@ -27,6 +27,7 @@ var threeVoterCases = []testCase{
 	{name: "only one of two concurrent adds succeeds", test: concurrentAdds},
 	{name: "timed-out add may be applied later", test: addWhileFollowersArePaused},
 	{name: "follower forwards membership changes", test: changesThroughFollower},
+	{name: "paused voter blocks adds only on releases with a read timeout", test: pausedVoter},
 	{name: "only local reads succeed without a quorum", test: noQuorum, ownCluster: true},
 	{name: "dead voter and leader can be removed", test: removingVoters, ownCluster: true},
 }
@@ -322,6 +323,37 @@ func deadVoter(s *fixture) {
 		return err
 	})
 	require.NoError(s, s.remove(e.ID))
+}
+
+// peerReadTimeout is etcd's limit for a read on a connection between peers.
+const peerReadTimeout = 5 * time.Second
+
+// withoutPeerReadTimeout lists the reported versions whose outgoing peer connections ignore that limit.
+// They set it in http.Transport.Dial, but DialContext takes precedence.
+var withoutPeerReadTimeout = []string{"3.5.0", "3.5.16", "3.6.0", "3.7.0-beta.0"}
+
+// pausedVoter logs how long the leader counts a paused follower as connected; see clustertest.Timing.Notice.
+func pausedVoter(s *fixture) {
+	leader, followers := s.leaderAndFollowers()
+	paused := followers[0]
+	// etcd checks the connections before the URL, so this add shows their state and changes nothing.
+	add := func(ctx context.Context) error {
+		_, err := s.Add(ctx, leader, leader.PeerURLs, false)
+		return err
+	}
+	s.untilTrue("all voters are connected", func(ctx context.Context) bool { return errors.Is(add(ctx), rpctypes.ErrPeerURLExist) })
+	began := time.Now()
+	s.host(paused).pause()
+	defer s.host(paused).resume()
+	if slices.Contains(withoutPeerReadTimeout, s.reportedVersion().String()) {
+		time.Sleep(peerReadTimeout + time.Second)
+		s.assertRefused(rpctypes.ErrPeerURLExist, add(s.requestCtx()), "the paused voter must still count as connected")
+		return
+	}
+	s.noticePauses()
+	s.waitDisconnected(leader, paused)
+	s.Logf("the leader has noticed the pause after %s", time.Since(began).Round(100*time.Millisecond))
+	s.assertRefused(rpctypes.ErrUnhealthy, add(s.requestCtx()))
 }
 
 func noQuorum(s *fixture) {
