@@ -88,6 +88,29 @@ func TestAbortFinishesInterruptedAbort(t *testing.T) {
 	}
 }
 
+// The Steps have removed the voter that lost its data, and have added a learner for its host.
+func TestAbortStepRemovesNewLearnerIfMemoryComesFromRejoin(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		const newLearner = 4
+		fake.Kill(3)
+		fake.Wipe(3)
+		j := joinerAt(t, fake, "m3", peerURL(3), func(c *member.Config) { c.Rejoin = true })
+		var step member.StepResult
+		var err error
+		for !isListed(fake, newLearner) {
+			time.Sleep(time.Second)
+			step, err = j.Step(ctx, peerURL(3), step.Memory)
+			require.NoError(t, err)
+		}
+		for step.Did != member.DoDone {
+			time.Sleep(time.Second)
+			step, err = j.AbortStep(ctx, peerURL(3), step.Memory)
+			require.NoError(t, err)
+		}
+		assert.False(t, isListed(fake, newLearner))
+	})
+}
+
 func assertAborted(t *testing.T, fake *clustertest.Cluster, host *clustertest.Host) {
 	t.Helper()
 	_, listed := findNewMember(fake)

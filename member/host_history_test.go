@@ -147,6 +147,27 @@ func (d dataWithHistory) History(context.Context) (cluster.DataHistory, error) {
 	return d.history, nil
 }
 
+// dataWithOnlyHistory is a data directory whose members appear in its history, but not in its DataInfo.
+type dataWithOnlyHistory struct{ dataWithHistory }
+
+func (d dataWithOnlyHistory) Inspect(ctx context.Context) (cluster.DataInfo, error) {
+	data, err := d.Host.Inspect(ctx)
+	data.Members = nil
+	return data, err
+}
+
+func TestRejoinRestartsFounderOnItsDataIfHistoryShowsOtherMembers(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		fake.SetLeader(2)
+		fake.Kill(1)
+		data := dataWithOnlyHistory{dataWithHistory{fake.HostOf(1), cluster.DataHistory{Founder: 1, Members: fake.Members()}}}
+		_, err := joinerAt(t, fake, "m1", peerURL(1), func(c *member.Config) { c.DataDir, c.Rejoin = data, true }).Join(ctx, peerURL(1))
+		require.NoError(t, err)
+		assert.Zero(t, fake.Count(clustertest.OpArchive))
+		assert.True(t, isListed(fake, 1))
+	})
+}
+
 // formerCluster is a client for which member 77 serves reads, as it does in the cluster that a backup came from.
 type formerCluster struct{ wrap.Cluster }
 

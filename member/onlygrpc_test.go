@@ -159,6 +159,36 @@ func TestPromoterKeepsGhostThatRanBeforeUpgradeIfClientPortsServeOnlyGRPC(t *tes
 	})
 }
 
+// The learner was added and removed just before the upgrade, so its ID is as recent as that of a new learner.
+func TestPromoterKeepsGhostWithRecentIDIfClientPortsServeOnlyGRPC(t *testing.T) {
+	withOnlyGRPC(t, "3.6", "3.6.18", func(t *testing.T, fake *clustertest.Cluster) {
+		ghost := learnerAddedAt(9, time.Now())
+		ghost.Name = "former"
+		time.Sleep(20 * time.Second)
+		fake.AddGhost(ghost)
+		runEvictor(t, fake)
+		time.Sleep(3 * time.Minute)
+		assert.Zero(t, fake.Count(clustertest.OpRemove))
+	})
+}
+
+// The hook finds a pod with the ghost's name until that pod is deleted.
+func TestPromoterKeepsGhostThatAliveHookHasReportedIfClientPortsServeOnlyGRPC(t *testing.T) {
+	withOnlyGRPC(t, "3.6", "3.6.18", func(t *testing.T, fake *clustertest.Cluster) {
+		fake.AddGhost(cluster.Member{Name: "former", PeerURLs: []string{peerURL(9)}, Learner: true})
+		deletedAt := time.Now().Add(25 * time.Second)
+		findPod := func(_ context.Context, m cluster.Member) (cluster.Liveness, error) {
+			if m.Name == "former" && time.Now().Before(deletedAt) {
+				return cluster.Alive, nil
+			}
+			return cluster.Unknown, nil
+		}
+		runEvictor(t, fake.With(cluster.ClientConfig{Alive: findPod}))
+		time.Sleep(3 * time.Minute)
+		assert.Zero(t, fake.Count(clustertest.OpRemove))
+	})
+}
+
 func TestRejoinKeepsGhostAtOwnURLIfClientPortsServeOnlyGRPC(t *testing.T) {
 	for role, isLearner := range map[string]bool{"learner": true, "voter": false} {
 		withOnlyGRPC(t, role, "3.6.18", func(t *testing.T, fake *clustertest.Cluster) {
