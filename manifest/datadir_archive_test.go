@@ -112,6 +112,15 @@ func TestArchiveMovesSeparateWALDir(t *testing.T) {
 	assert.Equal(t, cluster.DataEmpty, kind(t, d))
 }
 
+func TestArchiveMovesAbsoluteWALDirIfDataDirIsRelative(t *testing.T) {
+	d, root := withSeparateWAL(t)
+	t.Chdir(root)
+	d.Dir = "data"
+	require.NoError(t, d.Archive(t.Context()))
+	assert.NoDirExists(t, d.WALDir)
+	assert.Equal(t, cluster.DataEmpty, kind(t, d))
+}
+
 // Archive renames the member directory, then WALDir. After a crash in between, the WAL still has the
 // member ID.
 func TestArchiveResumesAfterCrash(t *testing.T) {

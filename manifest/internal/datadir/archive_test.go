@@ -3,6 +3,7 @@ package datadir
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -42,4 +43,18 @@ func TestWithinComparesWholePathElements(t *testing.T) {
 // Only the log identifies the member, so it must survive a crash between the two renames.
 func TestSeparateWALDirIsArchivedLast(t *testing.T) {
 	assert.Equal(t, []string{"/etcd/member", "/ssd"}, Dir{Dir: "/etcd", WALDir: "/ssd"}.parts())
+}
+
+// Even root cannot rename a path that ends with a dot. That path stands for a read-only disk or a missing permission.
+func TestRenameToArchiveReturnsErrorIfRenameFails(t *testing.T) {
+	assert.Error(t, renameToArchive(t.TempDir()+"/.", "stamp"))
+}
+
+// The suffix of the archive makes the name longer than the 255 bytes that file systems allow.
+func TestArchiveFailsIfWALDirCannotBeRenamed(t *testing.T) {
+	d := Dir{Dir: t.TempDir(), WALDir: filepath.Join(t.TempDir(), strings.Repeat("w", 250))}
+	require.NoError(t, os.Mkdir(d.WALDir, 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(d.WALDir, "0000000000000000-0000000000000000.wal"), fixture(t, "used-3.5.16.wal.gz"), 0o600))
+	require.Error(t, d.Archive(t.Context()))
+	assert.DirExists(t, d.WALDir)
 }
