@@ -1,0 +1,76 @@
+package decide_test
+
+import (
+	"crypto/sha1"
+	"encoding/binary"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/lifesign"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// peerPort makes a member unresponsive for 30 seconds, with only its peer port as evidence.
+func peerPort(port lifesign.Port) change {
+	return func(m *cluster.Seen) {
+		provenDead(m)
+		m.Silence.Deaf, m.Silence.PeerPort = "the leader serves only gRPC", string(port)
+	}
+}
+
+// A firewall can close the peer port of a running voter for this host alone.
+func TestPeerPortProvesVoterDeadOnlyIfClosedAndDataIsLostOnThisHost(t *testing.T) {
+	for name, tc := range map[string]struct {
+		voter *cluster.Seen
+		want  want
+	}{
+		"closed port of this host":    {joiner(peerPort(lifesign.Closed)), remove},
+		"unclear port of this host":   {joiner(peerPort(lifesign.Unclear)), waitsFor(reason.ErrDataLost)},
+		"closed port of another host": {joiner(peerPort(lifesign.Closed), at("http://10.0.0.4:2380")), refuses(reason.ErrNameTaken)},
+	} {
+		c := joinCaseWith(*tc.voter)
+		c.Data, c.OwnsAddress = dataDirs["empty"], true
+		c.Policy.Rejoin, c.Policy.SameName = true, decide.ReplaceIfDead
+		assert.NoError(t, tc.want.differs(decide.Joining(c)), name)
+	}
+}
+
+// addedAgo gives a member the ID that etcd derives from its peer URL and the time of the add.
+func addedAgo(age time.Duration) change {
+	return func(m *cluster.Seen) {
+		sum := sha1.Sum(fmt.Append(nil, m.PeerURLs[0], now.Add(-age).Unix()))
+		m.ID = cluster.ID(binary.BigEndian.Uint64(sum[:]))
+	}
+}
+
+// A real learner may be evicted without the check for ghosts. The removal of a ghost stops the servers of etcd 3.6.
+func TestLearnerCountsAsRealOnlyIfItRespondsOrWasAddedAfterUpgrade(t *testing.T) {
+	learner := func(changes ...change) cluster.Seen { return *joiner(append(changes, aLearner)...) }
+	recent := learner(neverRan, addedAgo(time.Second))
+	reportedByHook := func(m *cluster.Seen) { m.Way, m.Status = cluster.HostsWord, cluster.Status{} }
+	for name, tc := range map[string]struct {
+		previous []cluster.Seen
+		learner  cluster.Seen
+		isReal   bool
+	}{
+		"it responds":                         {voters(1), learner(), true},
+		"it was added between the reads":      {voters(1), recent, true},
+		"only the Alive hook reports it":      {voters(1), learner(reportedByHook), false},
+		"its ID shows no time":                {voters(1), learner(neverRan), false},
+		"its ID is older than the first read": {voters(1), learner(neverRan, addedAgo(10*time.Minute)), false},
+		"the first read has listed it":        {append(voters(1), recent), recent, false},
+		"the first read has found etcd 3.5":   {[]cluster.Seen{seen(1, runs("3.5.37"))}, recent, false},
+		"the first read has found no version": {live(1, 0), recent, false},
+	} {
+		previous := snapshot(tc.previous...)
+		previous.At = now.Add(-10 * time.Second)
+		known := decide.RealLearners{}
+		known.Record(previous, snapshot(seen(1), tc.learner))
+		assert.Equal(t, tc.isReal, known[tc.learner.ID], name)
+	}
+}
