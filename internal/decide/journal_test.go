@@ -31,6 +31,7 @@ func TestAddStaysPendingUntilResponseRulesItOut(t *testing.T) {
 		"lost, then refused":       {[]error{lostOn("a"), rpctypes.ErrUnhealthy}, pending("a")},
 		"lost on two connections":  {[]error{lostOn("a"), lostOn("b")}, decide.AddRequest{Outcome: decide.Pending, Overtaken: true}},
 		"lost, then accepted":      {[]error{lostOn("a"), nil}, decide.AddRequest{Overtaken: true}},
+		"overtaken, then accepted": {[]error{lostOn("a"), lostOn("b"), rpctypes.ErrPeerURLExist, nil}, decide.AddRequest{Overtaken: true}},
 		"lost, then exists":        {[]error{lostOn("a"), rpctypes.ErrPeerURLExist}, decide.AddRequest{Outcome: decide.AlreadyExists}},
 	} {
 		var j decide.Journal
@@ -39,6 +40,49 @@ func TestAddStaysPendingUntilResponseRulesItOut(t *testing.T) {
 		}
 		assert.Equal(t, tc.want, j.Add, name)
 	}
+}
+
+func TestAddStaysPendingIfResponseLacksMemberID(t *testing.T) {
+	var j decide.Journal
+	j.RecordAdd(0, cluster.Target{}, nil)
+	assert.Equal(t, pending(""), j.Add)
+}
+
+// After a confirmed remove, the operation stops the member's server and archives its data.
+func TestRemoveIsConfirmedOnlyIfAcceptedAndListWithQuorumLacksMember(t *testing.T) {
+	without := snapshot(voters(3)...)
+	leaderless := without
+	leaderless.NoQuorum = true
+	for name, tc := range map[string]struct {
+		response error
+		list     cluster.Snapshot
+		removed  cluster.ID
+	}{
+		"accepted, not listed":      {nil, without, joinerID},
+		"accepted, still listed":    {nil, snapshot(append(voters(3), *joiner())...), 0},
+		"accepted, no quorum":       {nil, leaderless, 0},
+		"response lost, not listed": {lostOn("a"), without, 0},
+	} {
+		j := decide.Journal{Absent: map[cluster.ID]decide.Absence{}}
+		j.RecordRemove(joinerID, now, tc.response)
+		assert.Equal(t, tc.removed, j.RecordList(tc.list, []string{joinerURL}), name)
+	}
+}
+
+// A pending add may still create an entry with this host's peer URL, so only barriers can rule that entry out.
+func TestConfirmedRemoveDoesNotProveOwnPeerURLAbsent(t *testing.T) {
+	j := decide.Journal{Absent: map[cluster.ID]decide.Absence{}}
+	j.RecordRemove(4, now, nil)
+	for range 2 {
+		j.RecordList(snapshot(voters(3)...), []string{joinerURL})
+	}
+	assert.False(t, j.Absent[decide.AtOwnURLs].Proven())
+}
+
+func TestProofThatOwnPeerURLIsAbsentEndsIfItIsListed(t *testing.T) {
+	j := decide.Journal{Absent: map[cluster.ID]decide.Absence{decide.AtOwnURLs: barriers(time.Second)}}
+	j.RecordList(snapshot(seen(1), *joiner()), []string{joinerURL})
+	assert.False(t, j.Absent[decide.AtOwnURLs].Proven())
 }
 
 func TestAcceptedPromotionCountsAsSuccessDespiteLaterErrors(t *testing.T) {
