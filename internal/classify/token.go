@@ -10,6 +10,13 @@ import (
 // fatal even among the temporary errors of other servers, because these servers were tried too.
 var ErrTokenUnusable = errors.New("every responding voter rejects the token, and the client has no password for a new login")
 
+// WrongPassword reports whether a server has rejected the user name or password. Like [ErrTokenUnusable], that is
+// fatal even among the temporary errors of other servers, because all members have the same users.
+func WrongPassword(err error) bool { return errors.Is(err, rpctypes.ErrAuthFailed) }
+
+// CannotLogIn reports whether the client has no way to get a valid token.
+func CannotLogIn(err error) bool { return errors.Is(err, ErrTokenUnusable) || WrongPassword(err) }
+
 // TokenRejected reports whether a server refused a request because its token is missing or outdated.
 func TokenRejected(err error) bool {
 	return TokenOutdated(err) || errors.Is(rpctypes.Error(err), rpctypes.ErrUserEmpty)

@@ -3,6 +3,7 @@ package join_test
 import (
 	"context"
 	"crypto/x509"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -100,6 +101,42 @@ func TestLoginLaterWithWrongPasswordRestoresQuorumAndIsDenied(t *testing.T) {
 		_, err := dialAndJoin(t, s, wrong)
 		assert.ErrorIs(t, err, cluster.ErrDenied)
 		assert.Len(t, kit.MemberStrings(t, kit.AsUser(t, c, "root")), 2)
+	})
+}
+
+func TestLoginLaterWithWrongPasswordIsDeniedBesideEndpointThatIsDown(t *testing.T) {
+	onReleasesWithLogin(t, 1, func(t *testing.T, c *etcdtest.Cluster) {
+		kit.EnableAuth(t, c)
+		s, running := c.NewServer("second"), c.Endpoints()[0]
+		frozen, _ := kit.HungURL(t)
+		for _, endpoints := range [][]string{{running, s.ClientURL}, {s.ClientURL, running}, {running, frozen}, {frozen, running}} {
+			wrong := laterLoginAsRoot(endpoints...)
+			wrong.Password = "wrong"
+			began := time.Now()
+			_, err := dialAndJoin(t, s, wrong)
+			assert.Contains(t, kit.RequireUnchangedError(t, err, cluster.ErrDenied).Hint, "password")
+			assert.Less(t, time.Since(began), time.Minute, "the join has waited for the endpoint")
+		}
+		_, err := dialAndJoin(t, s, laterLoginAsRoot(frozen, s.ClientURL, running))
+		require.NoError(t, err)
+	})
+}
+
+// The other voters have a quorum, so they reject the password before the restart.
+func TestLoginLaterWithOutdatedPasswordRestartsVoterAndIsDenied(t *testing.T) {
+	onReleasesWithLogin(t, 3, func(t *testing.T, c *etcdtest.Cluster) {
+		_, followers := leaderAndFollowers(c)
+		s := followers[0]
+		kit.EnableAuth(t, c)
+		others := slices.DeleteFunc(c.Endpoints(), func(url string) bool { return url == s.ClientURL })
+		for _, endpoints := range [][]string{c.Endpoints(), others} {
+			cutPower(s)
+			outdated := laterLoginAsRoot(endpoints...)
+			outdated.Password = "outdated"
+			_, err := dialAndJoin(t, s, outdated)
+			assert.ErrorIs(t, err, cluster.ErrDenied)
+			require.True(t, s.Running())
+		}
 	})
 }
 
