@@ -2,6 +2,7 @@ package member_test
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -91,5 +92,25 @@ func TestDatabaseThatPrecedesLogCausesNoWarning(t *testing.T) {
 			return info
 		}}
 		assert.Empty(t, join(member.Config{Start: fake.Start, DataDir: dir}))
+	})
+}
+
+// etcd 3.5.16 does not save a promotion in its database.
+func TestRestartAloneAdvisesStartOfMembersThatDataListsAsLearners(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		for id := range cluster.ID(3) {
+			fake.Kill(id + 1)
+		}
+		fake.OwnEndpoints("http://10.0.0.2:2379")
+		_, err := joinerAt(t, fake, "m1", peerURL(1), func(c *member.Config) {
+			c.DataDir = editedDataDir{c.DataDir, func(info cluster.DataInfo) cluster.DataInfo {
+				info.Members = slices.Clone(info.Members)
+				for i, m := range info.Members {
+					info.Members[i].Learner = m.ID != 1
+				}
+				return info
+			}}
+		}).Join(t.Context(), peerURL(1))
+		assert.Contains(t, hintOf(t, err), "start those that are down")
 	})
 }
