@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
@@ -24,6 +25,7 @@ import (
 type busyServer struct {
 	tokens
 	client  *cluster.EtcdClient
+	etcd    *clientv3.Client
 	target  cluster.Target
 	net     *memoryNet
 	delay   atomic.Int64 // duration of each login
@@ -41,7 +43,7 @@ func onBusyServer(t *testing.T, config cluster.ClientConfig, test func(*testing.
 		})
 		require.NoError(t, err)
 		t.Cleanup(func() { _ = c.Close() })
-		config.SkipPeer = true
+		config.SkipPeer, s.etcd = true, c
 		s.client, s.target = cluster.NewClient(c, config), voter.target()
 		s.expireToken()
 		test(t, s)
@@ -87,6 +89,19 @@ func (s *busyServer) timeToSuccess(t *testing.T) time.Duration {
 func TestLoginThatOutlastsItsRequestServesLaterRequest(t *testing.T) {
 	onBusyServer(t, cluster.ClientConfig{}, func(t *testing.T, s *busyServer) {
 		s.delay.Store(int64(9 * time.Second))
+		assert.Less(t, s.timeToSuccess(t), 15*time.Second)
+	})
+}
+
+// The second endpoint is outdated, and leads to a cluster with other users.
+func TestSlowLoginSucceedsBesideEndpointThatRejectsPassword(t *testing.T) {
+	onBusyServer(t, cluster.ClientConfig{}, func(t *testing.T, s *busyServer) {
+		reject := func(context.Context, any, *grpc.UnaryServerInfo, grpc.UnaryHandler) (any, error) {
+			return nil, rpctypes.ErrGRPCAuthFailed
+		}
+		s.etcd.SetEndpoints(memoryURL(1), s.net.voter(t, 2, 2, grpc.UnaryInterceptor(reject)).url)
+		s.delay.Store(int64(5 * time.Second))
+		assert.NotErrorIs(t, s.status(t), rpctypes.ErrAuthFailed)
 		assert.Less(t, s.timeToSuccess(t), 15*time.Second)
 	})
 }

@@ -31,13 +31,14 @@ func TestOwnHookIsWarnedOnlyIfNewMemberAloneAdvertisesHTTP(t *testing.T) {
 		clientURLs  []string
 		warned      bool
 	}{
-		"http among https":       {[]cluster.ID{1, 2, 3}, []string{"http://10.0.0.9:2379"}, true},
-		"both among https":       {[]cluster.ID{1, 2, 3}, []string{"https://10.0.0.9:2379", "http://10.0.0.9:2479"}, true},
-		"https among https":      {[]cluster.ID{1, 2, 3}, []string{"https://10.0.0.9:2379"}, false},
-		"http only on localhost": {[]cluster.ID{1, 2, 3}, []string{"https://10.0.0.9:2379", "http://localhost:2479"}, false},
-		"one voter has http too": {[]cluster.ID{1, 3}, []string{"http://10.0.0.9:2379"}, false},
-		"http among http":        {nil, []string{"http://10.0.0.9:2379"}, false},
-		"https among http":       {nil, []string{"https://10.0.0.9:2379"}, false},
+		"http among https":        {[]cluster.ID{1, 2, 3}, []string{"http://10.0.0.9:2379"}, true},
+		"unspecified among https": {[]cluster.ID{1, 2, 3}, []string{"https://10.0.0.9:2379", "http://0.0.0.0:2479"}, true},
+		"both among https":        {[]cluster.ID{1, 2, 3}, []string{"https://10.0.0.9:2379", "http://10.0.0.9:2479"}, true},
+		"https among https":       {[]cluster.ID{1, 2, 3}, []string{"https://10.0.0.9:2379"}, false},
+		"http only on localhost":  {[]cluster.ID{1, 2, 3}, []string{"https://10.0.0.9:2379", "http://localhost:2479"}, false},
+		"one voter has http too":  {[]cluster.ID{1, 3}, []string{"http://10.0.0.9:2379"}, false},
+		"http among http":         {nil, []string{"http://10.0.0.9:2379"}, false},
+		"https among http":        {nil, []string{"https://10.0.0.9:2379"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withEachConfiguredJoin(t, func(t *testing.T, fake *clustertest.Cluster, join func(member.Config) []string) {
