@@ -1,0 +1,64 @@
+// Package revision has all comparisons of the members' revisions. They show that two members hold different data.
+//
+// Members with the same data have the same revision at the same applied index, and a raft entry adds at most one
+// revision. But members respond at different times, and a status is not atomic: a busy server can report a
+// revision one entry before its index, or an index that is later than its revision. So one difference is only a
+// suspicion, which a later status must confirm.
+package revision
+
+import "slices"
+
+// Report is the part of a member's status that the comparisons need.
+type Report struct {
+	Committed uint64 // the raft index
+	Applied   uint64 // 0 if not reported
+	Revision  int64  // 0 if not reported
+}
+
+// Known reports whether r can be compared.
+func (r Report) Known() bool { return r.Applied != 0 && r.Revision != 0 }
+
+// AtSameIndex reports whether both members must have the same revision.
+func AtSameIndex(a, b Report) bool { return a.Known() && b.Known() && a.Applied == b.Applied }
+
+// Differ reports whether the members have different revisions at the same applied index.
+func Differ(a, b Report) bool { return Lower(a, b) || Lower(b, a) }
+
+// Lower reports whether m has a lower revision than other at the same applied index.
+func Lower(m, other Report) bool { return AtSameIndex(m, other) && m.Revision < other.Revision }
+
+// LacksOfLeader reports whether m lacks more revisions of the leader than its lag explains.
+func LacksOfLeader(m, leader Report, followers []Report) bool {
+	// At equal indexes, a fresh read has repeated its requests. Otherwise a follower must confirm a difference of one.
+	if missing(m, leader) == 1 && !AtSameIndex(m, leader) {
+		return slices.ContainsFunc(followers, func(f Report) bool { return missing(m, f) > 0 })
+	}
+	return missing(m, leader) > 0
+}
+
+// Lacks reports whether m lacks at least two revisions of other that its lag does not explain.
+func Lacks(m, other Report) bool { return missing(m, other) > 1 }
+
+// LacksRestored is like Lacks, but requires that only other has more revisions than its raft log can have created.
+// Those come from a restored database.
+func LacksRestored(m, other Report) bool {
+	otherIsRestored := other.Revision > int64(other.Committed) // the applied index is late while a snapshot is applied
+	fitsOwnLog := m.Revision <= int64(m.Applied)
+	return otherIsRestored && fitsOwnLog && Lacks(m, other)
+}
+
+// Refutes reports whether these reports end a suspicion of Lacks. If m has responded later than other, new writes
+// can hide its missing revisions, so each entry in between counts as a write.
+func Refutes(m, other Report) bool {
+	lead := max(int64(m.Applied)-int64(other.Applied), 0)
+	return m.Known() && other.Known() && missing(m, other)+lead <= 1
+}
+
+// missing returns a lower bound for the revisions of other that m will still lack after it has caught up; 0 if unknown.
+func missing(m, other Report) int64 {
+	if !m.Known() || !other.Known() {
+		return 0
+	}
+	lag := max(int64(other.Applied)-int64(m.Applied), 0)
+	return other.Revision - m.Revision - lag
+}

@@ -1,0 +1,120 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// onRestoredClusters runs test with each entry point, on one voter and on three. The new member lacks their revisions.
+// join returns the first failure that the entry point reports, because a Promoter returns none.
+func onRestoredClusters(t *testing.T, test func(t *testing.T, c *clustertest.Cluster, client *wrap.Revisions, join func() error)) {
+	entries := allEntryPoints()
+	delete(entries, "new Promoter for each round") // it remembers neither a wait nor a promotion
+	for _, voters := range []int{1, 3} {
+		t.Run(fmt.Sprint(voters, " voters"), func(t *testing.T) {
+			forEntryPoints(t, entries, func(t *testing.T, call entryPoint) {
+				c := threeVoters()
+				for id := range cluster.ID(3 - voters) { // the entry points expect the IDs 3 and 4
+					require.NoError(t, member.Remove(t.Context(), c, id+1, member.Config{AcceptNoMargin: true}))
+				}
+				c.Put(wrap.LogEntries)
+				client := &wrap.Revisions{Cluster: c, Of: append(slices.Repeat([]int64{wrap.Restored}, 3), wrap.Replayed)}
+				test(t, c, client, func() error {
+					var failures []error
+					config := member.Config{Start: c.Start, Observe: func(e member.Event) {
+						if e.Kind == member.Failed {
+							failures = append(failures, e.Err)
+						}
+					}}
+					err := call(within(t, 70*time.Second), newProgram(t, client, config))
+					return append(failures, err)[0]
+				})
+			})
+		})
+	}
+}
+
+// runLearner adds and starts the new member, and waits until its client port is open.
+func runLearner(t *testing.T, c *clustertest.Cluster) {
+	spec, err := newProgram(t, c, member.Config{}).joiner.Add(t.Context(), newURL)
+	require.NoError(t, err)
+	require.NoError(t, c.Start(t.Context(), spec))
+	time.Sleep(time.Minute)
+}
+
+// learnerRespondsFirst lets a learner's status arrive before those of the voters.
+func learnerRespondsFirst(s *cluster.Status) {
+	if !s.Learner {
+		time.Sleep(time.Millisecond)
+	}
+}
+
+func TestLearnerThatLacksRevisionsIsKeptUnpromoted(t *testing.T) {
+	for name, later := range map[string]func(*cluster.Status){
+		"steady":                        func(*cluster.Status) {},
+		"its status becomes unreadable": wrap.HideLearners,
+		"new writes hide the difference": func(s *cluster.Status) {
+			if s.Learner {
+				s.Applied += wrap.Restored
+				s.Revision += wrap.Restored
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onRestoredClusters(t, func(t *testing.T, c *clustertest.Cluster, client *wrap.Revisions, join func() error) {
+				runLearner(t, c)
+				began := time.Now()
+				client.Change = func(s *cluster.Status) {
+					learnerRespondsFirst(s)
+					if time.Since(began) > 15*time.Second {
+						later(s)
+					}
+				}
+				err := join()
+				require.ErrorIs(t, err, cluster.ErrDiverged)
+				assert.Regexp(t, `\. (The l|L)earner 4 (was kept|holds a learner slot)`, err)
+				assert.Zero(t, c.Count(clustertest.OpPromote))
+			})
+		})
+	}
+}
+
+func TestJoinFailsIfFirstStatusAfterPromotionLacksRevisions(t *testing.T) {
+	for name, response := range map[string]error{"accepted": nil, "lost response": errors.New("connection reset")} {
+		t.Run(name, func(t *testing.T) {
+			onRestoredClusters(t, func(t *testing.T, c *clustertest.Cluster, client *wrap.Revisions, join func() error) {
+				client.Change = wrap.HideLearners
+				c.Fault(clustertest.OpPromote, 1, clustertest.Fault{After: response})
+				require.ErrorIs(t, join(), cluster.ErrDiverged)
+				_, oldIsListed := c.Member(3)
+				assert.True(t, oldIsListed)
+			})
+		})
+	}
+}
+
+func TestJoinSucceedsIfDifferenceOfRevisionsPasses(t *testing.T) {
+	onRestoredClusters(t, func(t *testing.T, c *clustertest.Cluster, client *wrap.Revisions, join func() error) {
+		runLearner(t, c)
+		began := time.Now()
+		client.Change = func(s *cluster.Status) {
+			learnerRespondsFirst(s)
+			if time.Since(began) > 20*time.Second {
+				s.Revision = wrap.Restored
+			}
+		}
+		require.NoError(t, join())
+		assert.Equal(t, 1, c.Count(clustertest.OpPromote))
+	})
+}

@@ -1,0 +1,242 @@
+package member_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+const restored, replayed = wrap.Restored, wrap.Replayed
+
+// revisionSite is a cluster whose members report revisions, with the host at newPeerURL.
+type revisionSite struct {
+	t      *testing.T
+	fake   *clustertest.Cluster
+	client *wrap.Revisions
+	config member.Config
+	events eventTexts
+}
+
+// withRevisionsOf runs a subtest in virtual time. The last revision is the new member's, and the others are the voters'.
+func withRevisionsOf(t *testing.T, name string, revisions []int64, test func(*testing.T, context.Context, *revisionSite)) {
+	t.Run(name, func(t *testing.T) {
+		withVoters(t, cluster.ID(len(revisions)-1), func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			fake.Put(wrap.LogEntries)
+			s := &revisionSite{t: t, fake: fake, client: &wrap.Revisions{Cluster: fake, Of: revisions}, events: eventTexts{}}
+			s.config = member.Config{Start: fake.Start, Observe: s.events.observe}
+			test(t, ctx, s)
+		})
+	})
+}
+
+func (s *revisionSite) joiner(name string) *learner.LearnerJoiner {
+	j, err := learner.NewJoiner(s.client, name, s.config)
+	require.NoError(s.t, err)
+	return j
+}
+
+func (s *revisionSite) join(ctx context.Context) error {
+	_, err := s.joiner("new").Join(ctx, newPeerURL)
+	return err
+}
+
+// runLearner adds and starts the new member, and waits until its client port is open.
+func (s *revisionSite) runLearner(ctx context.Context) {
+	spec, err := s.joiner("new").Add(ctx, newPeerURL)
+	require.NoError(s.t, err)
+	require.NoError(s.t, s.fake.Start(ctx, spec))
+	time.Sleep(time.Minute)
+}
+
+// namesByOrder has the names with which a replacement of voter 3 takes each order.
+var namesByOrder = map[string]string{"add first": "new", "remove first": "m3"}
+
+func TestJoinSucceedsDespiteHarmlessDifferenceOfRevisions(t *testing.T) {
+	for name, revisions := range map[string][]int64{
+		"the voter reports a revision early":    {replayed + 1, replayed},
+		"only the leader has surplus revisions": {replayed + 50, replayed, replayed, replayed},
+		"the learner reports no revision":       {replayed, 0},
+		"the voter reports no revision":         {0, replayed},
+	} {
+		withRevisionsOf(t, name, revisions, func(t *testing.T, ctx context.Context, s *revisionSite) {
+			require.NoError(t, s.join(ctx))
+		})
+	}
+}
+
+func TestSingleVoterWithOtherRevisionsCanBeReplaced(t *testing.T) {
+	for name, revisions := range map[string][]int64{
+		"surplus":                 {replayed, replayed, replayed + 50, replayed},
+		"surplus after a restore": {restored, restored, restored + 50, restored},
+		"missing":                 {restored, restored, replayed, restored},
+	} {
+		for order, newName := range namesByOrder {
+			withRevisionsOf(t, name+"/"+order, revisions, func(t *testing.T, ctx context.Context, s *revisionSite) {
+				_, err := s.joiner(newName).Replace(ctx, 3, newPeerURL)
+				require.NoError(t, err)
+			})
+		}
+	}
+}
+
+func TestRemoveAcceptsLastVoterWithRestoredRevisions(t *testing.T) {
+	withRevisionsOf(t, "idle", []int64{replayed, replayed, restored, 0}, func(t *testing.T, ctx context.Context, s *revisionSite) {
+		require.NoError(t, member.Remove(ctx, s.client, 3, s.config))
+		assert.Contains(t, s.events.warnings(), "different revisions")
+	})
+}
+
+func TestJoinEndsEarlyAndKeepsLearnerThatLacksRevisions(t *testing.T) {
+	for name, revisions := range map[string][]int64{
+		"restored revisions of one voter": {replayed, replayed, restored, replayed},
+		"two revisions of all voters":     {replayed + 2, replayed + 2, replayed + 2, replayed},
+		"one voter reports no revision":   {0, replayed + 2, replayed + 2, replayed},
+	} {
+		withRevisionsOf(t, name, revisions, func(t *testing.T, ctx context.Context, s *revisionSite) {
+			s.client.Change = func(status *cluster.Status) {
+				if !status.Learner { // the learner's status arrives first
+					time.Sleep(10 * time.Millisecond)
+				}
+			}
+			s.runLearner(ctx)
+			began := time.Now()
+			err := s.join(ctx)
+			require.ErrorIs(t, err, cluster.ErrDiverged)
+			assert.Contains(t, hintOf(t, err), "--snapshot-count=1")
+			assert.False(t, member.Retryable(err))
+			assert.InDelta(t, 30, time.Since(began).Seconds(), 10)
+			kept, _ := s.fake.Member(4)
+			assert.True(t, kept.Learner)
+		})
+	}
+}
+
+func TestSecondMemberThatLacksRevisionsIsNotPromotedIfItsStatusIsLate(t *testing.T) {
+	withRevisionsOf(t, "by a second", []int64{restored, replayed}, func(t *testing.T, ctx context.Context, s *revisionSite) {
+		s.runLearner(ctx)
+		var requests atomic.Int64
+		s.client.Change = func(status *cluster.Status) {
+			if status.Learner && requests.Add(1) == 1 {
+				time.Sleep(time.Second)
+			}
+			time.Sleep(time.Millisecond)
+		}
+		require.ErrorIs(t, s.join(ctx), cluster.ErrDiverged)
+		assert.Zero(t, s.fake.Count(clustertest.OpPromote))
+	})
+}
+
+func TestCallFailsIfNewVoterLacksRevisions(t *testing.T) {
+	votingJoiner := func(s *revisionSite) *member.VotingJoiner {
+		j, err := member.NewVotingJoiner(s.client, "new", s.config)
+		require.NoError(s.t, err)
+		return j
+	}
+	for name, call := range map[string]func(context.Context, *revisionSite) error{
+		"Join": func(ctx context.Context, s *revisionSite) error { return s.join(ctx) },
+		"repeated Join with State": func(ctx context.Context, s *revisionSite) error {
+			s.config.State = new(member.MemoryState)
+			require.Error(s.t, s.join(ctx))
+			return s.join(ctx)
+		},
+		"Promote after Join": func(ctx context.Context, s *revisionSite) error {
+			require.Error(s.t, s.join(ctx))
+			_, err := learner.Promote(ctx, s.client, 4, s.config)
+			return err
+		},
+		"VotingJoiner": func(ctx context.Context, s *revisionSite) error {
+			_, err := votingJoiner(s).Join(ctx, newPeerURL)
+			return err
+		},
+		"Steps of VotingJoiner": func(ctx context.Context, s *revisionSite) (err error) {
+			for did := (member.StepResult{}); err == nil && did.Did != member.DoDone; time.Sleep(did.After) {
+				did, err = votingJoiner(s).Step(ctx, newPeerURL, did.Memory)
+			}
+			return err
+		},
+	} {
+		withRevisionsOf(t, name, []int64{restored, restored, restored, replayed}, func(t *testing.T, ctx context.Context, s *revisionSite) {
+			s.client.Change = wrap.HideLearners
+			err := call(ctx, s)
+			require.ErrorIs(t, err, cluster.ErrDiverged)
+			assert.Regexp(t, `\. (The v|V)oter 4 .*was kept\. Next`, err)
+		})
+	}
+}
+
+// Some statuses of the old voter have no revision, as if only its peer port had responded in time.
+func TestRepeatedReplaceKeepsLastVoterWithRestoredRevisions(t *testing.T) {
+	for order, newName := range namesByOrder {
+		withRevisionsOf(t, order, []int64{replayed, replayed, restored, replayed}, func(t *testing.T, ctx context.Context, s *revisionSite) {
+			for range 2 {
+				began := time.Now()
+				s.client.Change = func(status *cluster.Status) {
+					if status.Learner || status.ID == 3 && time.Since(began) > 20*time.Second {
+						status.Revision = 0
+					}
+				}
+				_, err := s.joiner(newName).Replace(ctx, 3, newPeerURL)
+				require.ErrorIs(t, err, cluster.ErrDiverged)
+				require.Zero(t, s.fake.Count(clustertest.OpRemove))
+			}
+		})
+	}
+}
+
+func TestReplaceContinuesAfterRemovalOfEitherMemberOfDifference(t *testing.T) {
+	for name, tc := range map[string]struct {
+		revisions []int64
+		newName   string
+	}{
+		"the voter with more revisions":  {[]int64{replayed, replayed, replayed, replayed, restored, replayed}, "new"},
+		"the voter with fewer revisions": {[]int64{restored, restored, restored, restored, replayed, restored}, "m3"},
+	} {
+		withRevisionsOf(t, name, tc.revisions, func(t *testing.T, ctx context.Context, s *revisionSite) {
+			time.AfterFunc(15*time.Second, func() { assert.NoError(t, member.Remove(ctx, s.fake, 5, member.Config{})) })
+			_, err := s.joiner(tc.newName).Replace(ctx, 3, newPeerURL)
+			assert.NotErrorIs(t, err, cluster.ErrDiverged) // it may wait for a successor of the removed voter
+			assert.Regexp(t, "lacks revisions", s.events[member.Waiting])
+		})
+	}
+}
+
+func TestRebootOfVoterThatLacksRevisionsOnlyWarns(t *testing.T) {
+	withRevisionsOf(t, "while clients write", []int64{restored, restored, replayed, 0}, func(t *testing.T, ctx context.Context, s *revisionSite) {
+		s.client.Change = func(status *cluster.Status) { status.Applied -= uint64(status.ID) }
+		s.fake.Kill(3)
+		_, err := s.joiner("m3").Join(ctx, peerURL(3))
+		require.NoError(t, err)
+		assert.Contains(t, s.events.warnings(), "different revisions")
+	})
+	withRevisionsOf(t, "after its failed join", []int64{restored, restored, restored, replayed}, func(t *testing.T, ctx context.Context, s *revisionSite) {
+		s.client.Change = wrap.HideLearners
+		s.config.State, s.config.DataDir = new(member.MemoryState), s.fake.Host(newPeerURL)
+		require.Error(t, s.join(ctx))
+		s.fake.Kill(4)
+		require.NoError(t, s.join(ctx))
+	})
+	withRevisionsOf(t, "with the Memory of its join", []int64{restored, restored, restored, restored}, func(t *testing.T, ctx context.Context, s *revisionSite) {
+		var memory member.Memory
+		for range 2 {
+			for did := (member.StepResult{}); did.Did != member.DoDone; time.Sleep(did.After) {
+				var err error
+				did, err = s.joiner("new").Step(ctx, newPeerURL, memory)
+				require.NoError(t, err)
+				memory = did.Memory
+			}
+			s.client.Of[3] = replayed
+			s.fake.Kill(4)
+		}
+		assert.Contains(t, s.events.warnings(), "different revisions")
+	})
+}
