@@ -29,7 +29,7 @@ func (h *hostFile) keepsName(ctx context.Context, start member.StartSpec, next h
 	if err != nil || now.own().Name == start.Name || !onlyNameDiffers(now.spec, next.spec) {
 		return false
 	}
-	if runs := h.current() == h.path && locked(now.dataDir().database()); !runs {
+	if !h.runs(now) {
 		return false
 	}
 	data, _ := now.dataDir().Inspect(ctx) // unreadable data names no member

@@ -8,6 +8,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/ask"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/hook"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
@@ -66,6 +67,21 @@ func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot
 	}
 	_, err = r.ask.Client.List(ctx, voters...) // succeeds only with a quorum
 	return known, err
+}
+
+// runsWithQuorum reports whether the member in this host's data runs, and the cluster has a quorum. It needs no token.
+func (r *reader) runsWithQuorum(ctx context.Context, c decide.Case) bool {
+	history, _ := dataHistory(ctx, r.config.DataDir)         // unreadable data shows no lock
+	if history.Locked && classify.WrongPassword(c.ReadErr) { // etcd checks a password only with a quorum
+		return true
+	}
+	own := cluster.Target{ClusterID: c.Data.ClusterID, MetricsURL: r.config.MetricsURL}
+	own.ID, own.PeerURLs = c.Data.MemberID, c.PeerURLs
+	if r.ask.ServesRead(ctx, own) {
+		return true
+	}
+	own.PeerURLs = nil // the peer port may reject this host too
+	return own.MetricsURL != "" && r.ask.ServesRead(ctx, own)
 }
 
 // hadOtherMembers reports whether this host's data has ever recorded another member.

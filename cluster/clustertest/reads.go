@@ -215,7 +215,7 @@ type reading struct {
 
 func (o *reading) step(w *wait) (cluster.ReadAnswer, error) {
 	c, t := o.c, o.through
-	if !c.noPeerRead {
+	if !c.noPeerRead && len(t.PeerURLs) > 0 {
 		answer, err := first(t.PeerURLs, func(u string) (cluster.ReadAnswer, error) { return o.peer(u, w) })
 		if err != nil || answer.Way != "" {
 			return answer, err

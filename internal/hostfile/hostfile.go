@@ -32,7 +32,7 @@ type File interface {
 	// Starts reports whether the file starts the member with these peer URLs.
 	Starts(peerURLs []string) bool
 	// Seal seals the file of m, or begins the restart that this needs. An error says why the file
-	// remains unsealed.
+	// remains unsealed. For a voter that responds, it also warns of requested settings that the file lacks.
 	Seal(ctx context.Context, m cluster.Member, server Server) error
 	// Restarting reports whether a restart is unfinished, even one of another process.
 	Restarting() bool
@@ -74,6 +74,7 @@ const (
 	KeepRunning               // it responds and must keep running
 	MayRestart                // it responds and may be restarted
 	BeforeStart               // it has not responded, and the Start hook is called next
+	KeepFile                  // it responds, and its file must stay unchanged
 )
 
 // MetricsURL returns the local metrics URL of the member with these peer URLs. It keeps the configured

@@ -1,13 +1,19 @@
 package compat_test
 
 import (
+	"context"
 	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
@@ -92,5 +98,36 @@ func TestSpecRendersSameBytesAsEarlierLibraryVersion(t *testing.T) {
 						"steps of docs/upgrading.md, delete the recorded file, and record it for the new version.")
 			})
 		})
+	}
+}
+
+// warnsOfRecorded returns for how many forms a join with the Spec of c warns of the recorded file.
+func (c renderCase) warnsOfRecorded(t *testing.T, recorded []byte) (warnings int) {
+	path := filepath.Join(t.TempDir(), "etcd")
+	files := regexp.MustCompile(`(?m)^-- .* --\n`).Split(string(recorded), -1)[1:]
+	c.spec.Unit.EnvironmentFile = path
+	unit := regexp.MustCompile(`EnvironmentFile=.*`).ReplaceAllLiteralString(files[3], "EnvironmentFile="+path)
+	require.NoError(t, os.WriteFile(path+".service", []byte(unit), 0o644))
+	for i, config := range []member.Config{
+		c.spec.StaticPod(path),
+		c.spec.ConfigFile(path, func(context.Context, bool) error { return nil }, nil),
+		c.spec.Systemd(path+".service", func(context.Context, string, ...string) error { return nil }),
+	} {
+		require.NoError(t, os.WriteFile(path, []byte(files[i]), 0o600))
+		ctx, flush := hostfile.WithWarnings(t.Context(), func(error) { warnings++ })
+		require.NoError(t, config.HostFile.Seal(ctx, cluster.Member{ID: 1, PeerURLs: []string{c.peerURL}}, hostfile.KeepFile))
+		flush()
+	}
+	return warnings
+}
+
+func TestFileOfEarlierLibraryVersionCausesWarningOnlyIfSpecHasChanged(t *testing.T) {
+	for name, c := range renderCases() {
+		for release, recorded := range readCopies(t, "rendered-"+name+".txt") {
+			assert.Zero(t, c.warnsOfRecorded(t, recorded), "%s of %s", name, release)
+			changed := c
+			changed.spec.Settings = map[string]string{"max-wals": "9"}
+			assert.Equal(t, 3, changed.warnsOfRecorded(t, recorded), "%s of %s", name, release)
+		}
 	}
 }

@@ -1,0 +1,91 @@
+package manifest
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+const applyHint = "to apply the new settings, stop etcd and call Join, on one member at a time"
+
+// warnOfUnappliedSpec warns if the file of the running voter m differs from the Spec. A join leaves that voter alone,
+// so the next power cut would apply the difference unplanned.
+func (h *hostFile) warnOfUnappliedSpec(ctx context.Context, m cluster.Member) {
+	r, rendered := h.content.(renderedFile)
+	if !rendered || m.Learner || !h.Starts(m.PeerURLs) {
+		return
+	}
+	now, _ := h.currentSettings() // Starts has read them
+	// The member list sorts the peer URLs, and defaults depend on their order. So the identity comes from the file.
+	start := member.StartSpec{Name: now.own().Name, MemberID: m.ID, PeerURLs: now.own().PeerURLs}
+	start.InitialCluster = onlySelf(start)
+	data, err := r.spec.renderFor(r.form, start)
+	if err != nil {
+		advise(ctx, fmt.Errorf("etcd runs, but a join could not restart it with the requested settings: %s", reason.Problem(err)),
+			"correct them before the next reboot")
+		return
+	}
+	next, err := r.parse(data)
+	if err != nil { // Render accepts more than Read
+		return
+	}
+	if names := r.differences(now.spec, next.spec); len(names) > 0 {
+		advise(ctx, fmt.Errorf("%s differs from the requested settings (%s), which a join applies only if etcd is down, as after a power cut",
+			h.path, strings.Join(names, ", ")), applyHint)
+	}
+}
+
+// differences returns the names of the settings that differ between the current file and the rendered one.
+func (r renderedFile) differences(now, next Spec) (names []string) {
+	a, b := r.settingsOf(now), r.settingsOf(next)
+	all := maps.Clone(a)
+	maps.Copy(all, b)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if a[name] != b[name] {
+			names = append(names, name)
+		}
+	}
+	if r.unitDiffers() {
+		names = append(names, "the unit")
+	}
+	return names
+}
+
+// settingsOf returns the settings of a file by name. It omits those that sealing, a founding or an upgrade of this
+// package can change, such as a pod's volumes and annotations.
+func (r renderedFile) settingsOf(s Spec) map[string]string {
+	values := map[string]string{
+		"the pod's image":     s.Pod.Image,
+		"the pod's resources": fmt.Sprint(s.Pod.Requests, s.Pod.Limits),
+		"the pod's variables": fmt.Sprint(s.Pod.Env),
+	}
+	maps.Copy(values, s.Settings)
+	maps.Copy(values, s.Unknown)
+	for _, f := range fields {
+		values[f.name] = f.get(&s)
+	}
+	for _, name := range []string{"initial-cluster", "initial-cluster-state", tokenSetting} {
+		delete(values, name)
+	}
+	if len(r.spec.ListenClientURLs) == 0 { // earlier versions had another default
+		delete(values, "listen-client-urls")
+	}
+	return values
+}
+
+// unitDiffers is false if there is no unit, or if it cannot be compared.
+func (r renderedFile) unitDiffers() bool {
+	unit, err := r.spec.UnitFile()
+	if r.unitFile == "" || err != nil {
+		return false
+	}
+	now, err := location{SystemdUnit, r.unitFile}.bytes()
+	return err == nil && !bytes.Equal(now, unit)
+}
