@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"net"
+	"net/http"
 	"net/http/httptest"
 	"slices"
 	"sync/atomic"
@@ -129,10 +130,13 @@ func TestIdleBalancerIsOnlyUnreachableThroughTunnel(t *testing.T) {
 		return new(net.Dialer).DialContext(ctx, "tcp", remote)
 	}
 	defer func() { assert.Zero(t, certificatesSeen.Load(), "client certificates sent outside the tunnel") }()
-	requireCountsAsDown(t, nil, clientv3.Config{
+	own := clientv3.Config{
 		Endpoints: []string{"https://" + startBalancer(t, other, func() {})}, TLS: client,
 		DialOptions: []grpc.DialOption{grpc.WithContextDialer(tunnel)},
-	})
+	}
+	requireCountsAsDown(t, nil, own)
+	withTransport := cluster.ClientConfig{ClientTLS: client, Transport: handlerTransport{http.NotFoundHandler()}}
+	require.Error(t, endpointError(t, clientWith(t, own, withTransport)))
 }
 
 func TestIdleBalancerIsOnlyUnreachableIfItRoutesByProtocol(t *testing.T) {

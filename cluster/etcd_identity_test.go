@@ -41,6 +41,9 @@ func TestIdentityCheckDistinguishesExpectedMemberFromOtherServers(t *testing.T) 
 		"expected text without version header":  {peer(404, "error sender not found", "", "c1"), listed, cluster.IdentityUnknown, nil},
 		"expected text without cluster ID":      {peer(404, "error sender not found", "3.6.16", ""), listed, cluster.IdentityUnknown, nil},
 		"expected text with status 200":         {peer(200, "error sender not found", "3.6.16", "c1"), listed, cluster.IdentityUnknown, nil},
+		"other text with status 404":            {peer(404, "invalid path", "3.6.16", "c1"), listed, cluster.IdentityUnknown, nil},
+		"member list with status 500":           {confirmed, respond(500, "c1", `[{"id":9}]`), cluster.IdentityUnknown, nil},
+		"status 410 without cluster ID":         {peer(410, "gone", "3.6.16", ""), listed, cluster.IdentityUnknown, nil},
 		"expected text from a web server":       {peer(404, "error sender not found", "", ""), listed, cluster.NoEtcd, cluster.ErrWrongServer},
 		"expected text from another cluster":    {peer(404, "error sender not found", "3.6.16", "bad"), listed, cluster.AnotherCluster, cluster.ErrWrongCluster},
 		"another member":                        {peer(412, "to field mismatch", "3.6.16", "c1"), listed, cluster.AnotherMember, cluster.ErrWrongServer},
@@ -179,4 +182,56 @@ func TestReadSucceedsAfterBadGatewayOnSameConnection(t *testing.T) {
 
 func TestOtherMemberAfterBadGatewayIsRefused(t *testing.T) {
 	assert.ErrorIs(t, readAfterBadGateway(t, "2"), cluster.ErrWrongServer)
+}
+
+func atPeerURLs(id cluster.ID, urls ...string) cluster.Target {
+	return cluster.Target{ClusterID: clusterID, Member: cluster.Member{ID: id, PeerURLs: urls}}
+}
+
+func TestIdentityCheckOfOneMemberDoesNotCoverAnother(t *testing.T) {
+	p, url := listen(t, map[string]http.HandlerFunc{readPath: respond(200, "c1", "false")})
+	p.peer = "3.6.16"
+	e := clientOf(t, cluster.ClientConfig{}, deadURL(t))
+	_, err := e.Read(within(t, time.Minute), atPeerURLs(9, url))
+	require.NoError(t, err)
+	_, err = e.Read(within(t, time.Minute), atPeerURLs(1, url))
+	assert.ErrorIs(t, err, cluster.ErrWrongServer)
+}
+
+// Behind a load balancer, each connection may lead to another server.
+func TestResponseOnOtherConnectionThanIdentityCheckIsRefused(t *testing.T) {
+	closingAfter := func(path string) cluster.Target {
+		p := &port{peer: "3.6.16", handlers: map[string]http.HandlerFunc{readPath: respond(200, "c1", "false")}}
+		return atPeerURLs(9, serveHTTP(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == path {
+				w.Header().Set("Connection", "close")
+			}
+			p.ServeHTTP(w, r)
+		}))
+	}
+	e := clientOf(t, cluster.ClientConfig{}, deadURL(t))
+	_, err := e.PeerMembers(within(t, time.Minute), closingAfter(identityPaths[0]))
+	assert.ErrorContains(t, err, "closes the connection")
+	_, err = e.Read(within(t, time.Minute), closingAfter(identityPaths[1]))
+	assert.ErrorContains(t, err, "closes the connection")
+}
+
+// handlerTransport passes requests to a handler, without a connection.
+type handlerTransport struct{ http.Handler }
+
+func (h handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	h.ServeHTTP(w, r)
+	return w.Result(), nil
+}
+
+func TestIdentityIsCheckedBeforeEachReadIfTransportHidesConnections(t *testing.T) {
+	p := &port{id: "9", handlers: map[string]http.HandlerFunc{healthPath: respond(200, "", healthy)}}
+	e := clientOf(t, cluster.ClientConfig{SkipPeer: true, Transport: handlerTransport{p}}, deadURL(t))
+	target := cluster.Target{Member: cluster.Member{ID: 9}, MetricsURL: deadURL(t)}
+	_, err := e.Read(t.Context(), target)
+	require.NoError(t, err)
+	p.id = "1"
+	_, err = e.Read(t.Context(), target)
+	assert.ErrorIs(t, err, cluster.ErrWrongServer)
 }

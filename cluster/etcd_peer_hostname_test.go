@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -59,4 +60,16 @@ func serveStatus(t *testing.T, l net.Listener, status int) {
 	s.Listener = l
 	s.Start()
 	t.Cleanup(s.Close)
+}
+
+// The peer URL is valid only at the end of the tunnel. On this host, another server has that address.
+func TestAskUsesDialerEvenIfHostnameHasSeveralAddresses(t *testing.T) {
+	local := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(local.Close)
+	errTunnel := errors.New("the tunnel is closed")
+	tunnel := func(context.Context, string, string) (net.Conn, error) { return nil, errTunnel }
+	e := NewClient(unconnected(t, clientv3.Config{Endpoints: []string{local.URL}}), ClientConfig{Dialer: tunnel})
+	e.lookup = func(context.Context, string) ([]string, error) { return []string{"127.0.0.1", "127.0.0.1"}, nil }
+	_, err := e.Ask(t.Context(), local.URL)
+	assert.ErrorIs(t, err, errTunnel)
 }

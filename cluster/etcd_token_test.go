@@ -27,6 +27,7 @@ func TestTokenWithoutPasswordIsDeniedOnlyIfAllRespondingVotersRejectIt(t *testin
 		"other voter rejects it": {serve(t, rejecting).url, time.Minute, true},
 		"other voter is down":    {deadURL(t), time.Minute, true},
 		"other voter hangs":      {hungURL(t), time.Second, true},
+		"other cluster accepts":  {serve(t, &server{id: 2, voter: true}, grpc.UnaryInterceptor(inOtherCluster)).url, time.Minute, true},
 		"a learner accepts it":   {serve(t, &server{id: 2}).url, time.Minute, true},
 	} {
 		t.Run(name, func(t *testing.T) {

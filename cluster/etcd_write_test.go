@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -324,4 +326,27 @@ func TestWritePrefersMembersOwnURLToLoadBalancer(t *testing.T) {
 	}
 	assert.Empty(t, balancer.got("move-leader"))
 	assert.Len(t, leader.got("move-leader"), 2)
+}
+
+// The repeated request may have used another connection. A list from there can lack a pending add, which Join would repeat.
+func TestBarrierFailsIfItsListRequestWasRepeated(t *testing.T) {
+	var auth tokens
+	s := serve(t, &server{fail: func(call string) error {
+		if call != "revoke" {
+			return nil
+		}
+		auth.valid.Add(1)
+		return rpctypes.ErrGRPCLeaseNotFound
+	}}, grpc.UnaryInterceptor(auth.check))
+	own := clientv3.Config{Endpoints: []string{s.url}, Username: "root", Password: "secret"}
+	_, err := clientWith(t, own, cluster.ClientConfig{EndpointTimeout: time.Minute}).Barrier(within(t, time.Minute), s.target())
+	assert.ErrorContains(t, err, "between the barrier and the member list")
+}
+
+// Promote omits the check of the cluster ID.
+func TestPromoteThroughEndpointsIsNotSentOnNewConnection(t *testing.T) {
+	s := serve(t, &server{voter: true})
+	err := clientOf(t, cluster.ClientConfig{}, s.url).Promote(within(t, time.Minute), callerEndpoints, 9)
+	assert.False(t, asWriteError(t, err).Sent)
+	assert.Empty(t, s.got("promote"))
 }
