@@ -157,10 +157,11 @@ func TestCloseEndsLoginsThatOutlastTheirRequests(t *testing.T) {
 		}
 		wg.Wait()
 		require.NotZero(t, s.pending.Load())
+		require.NotZero(t, goroutinesIn("Renewer).startLogin"))
 		s.client.Close()
 		synctest.Wait()
 		assert.Zero(t, s.pending.Load())
-		assert.Zero(t, goroutinesIn("EtcdClient).startLogin"))
+		assert.Zero(t, goroutinesIn("Renewer).startLogin"))
 	})
 }
 
