@@ -4,6 +4,8 @@ import (
 	"maps"
 	"sync"
 	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster/internal/transport"
 )
 
 // rejections holds the URLs at which a connection with PeerTLS was rejected. Each further attempt would cost up to
@@ -26,7 +28,7 @@ func (r *rejections) record(urls ...string) {
 	now := time.Now()
 	maps.DeleteFunc(r.expires, func(_ string, at time.Time) bool { return now.After(at) })
 	for _, url := range urls {
-		r.expires[url] = now.Add(idleConnTimeout)
+		r.expires[url] = now.Add(transport.IdleConnTimeout)
 	}
 }
 
