@@ -2,6 +2,7 @@ package classify
 
 import (
 	"errors"
+	"fmt"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
@@ -32,10 +33,21 @@ func TokenOutdated(err error) bool {
 // oldRevisionText is the text of rpctypes.ErrAuthOldRevision in etcd up to 3.4.18.
 const oldRevisionText = "auth: revision in header is old"
 
+// noPasswordText is the text of etcd's auth.ErrNoPasswordUser, which rpctypes lacks.
+const noPasswordText = "auth: authentication failed, password was given for no password user"
+
+var errNoPasswordUser = fmt.Errorf("%w (the user was created with --no-password, and needs a client certificate instead)", rpctypes.ErrAuthFailed)
+
 // clientError converts a server's error to its client-side value in rpctypes, if it has one.
 func clientError(err error) error {
-	if err != nil && text(err) == oldRevisionText {
+	if err == nil {
+		return nil
+	}
+	switch text(err) {
+	case oldRevisionText:
 		return rpctypes.ErrAuthOldRevision
+	case noPasswordText:
+		return errNoPasswordUser
 	}
 	return rpctypes.Error(err)
 }
