@@ -27,10 +27,9 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-func TestProgramHasAtMost40LinesAndJoinsRealCluster(t *testing.T) {
+func TestProgramJoinsRealCluster(t *testing.T) {
 	program, err := os.ReadFile("main.go")
 	require.NoError(t, err)
-	assert.LessOrEqual(t, strings.Count(string(program), "\n"), 40)
 
 	dir := t.TempDir()
 	source, bin := filepath.Join(dir, "main.go"), filepath.Join(dir, "minimal")

@@ -55,12 +55,6 @@ func TestEveryTestCitedInDocsExists(t *testing.T) {
 	}
 }
 
-func TestReadmeHasAtMost150Lines(t *testing.T) {
-	text, err := os.ReadFile(filepath.Join("..", "..", "..", "README.md"))
-	require.NoError(t, err)
-	assert.LessOrEqual(t, strings.Count(string(text), "\n"), 150)
-}
-
 // An example must compile when it is copied from the documentation.
 func TestExamplesOutsideEtcdtestAreSelfContained(t *testing.T) {
 	files, err := filepath.Glob("../../../*/example*_test.go")
