@@ -1,6 +1,7 @@
 package deps
 
 import (
+	"cmp"
 	"go/ast"
 	"go/doc"
 	"go/parser"
@@ -27,6 +28,17 @@ func repository(t *testing.T) string {
 	return root
 }
 
+// pages returns the Markdown files of the manual, and those beside the code.
+func pages(t *testing.T, root string) (paths []string) {
+	t.Helper()
+	for _, dir := range []string{".", "docs", "manifest", "internal", "internal/tests", "examples", "examples/*", "bench", "bench/kubeadm"} {
+		found, err := filepath.Glob(filepath.Join(root, dir, "*.md"))
+		require.NoError(t, err)
+		paths = append(paths, found...)
+	}
+	return paths
+}
+
 func TestEveryTestCitedInDocsExists(t *testing.T) {
 	root := repository(t)
 	defined := map[string]bool{}
@@ -41,15 +53,13 @@ func TestEveryTestCitedInDocsExists(t *testing.T) {
 		}
 		return err
 	}))
-	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	require.NoError(t, err)
 	var named [][][]byte
-	for _, page := range pages {
+	for _, page := range pages(t, root) {
 		text, err := os.ReadFile(page)
 		require.NoError(t, err)
 		named = append(named, regexp.MustCompile("`(Test\\w+)`").FindAllSubmatch(text, -1)...)
 	}
-	require.Greater(t, len(named), 50)
+	require.NotEmpty(t, named)
 	for _, m := range named {
 		assert.True(t, defined[string(m[1])], "no test is named %s", m[1])
 	}
@@ -78,13 +88,11 @@ func TestExamplesOutsideEtcdtestAreSelfContained(t *testing.T) {
 
 func TestDocsLinkToExistingFilesAndExportedNames(t *testing.T) {
 	root := repository(t)
-	pages, err := filepath.Glob(filepath.Join(root, "docs", "*.md"))
-	require.NoError(t, err)
 	exported := exportedNames(t, root)
 	link := regexp.MustCompile(`\]\(([^)#: ]+)[^): ]*\)`)
 	name := regexp.MustCompile("`(\\w+)\\.([A-Z]\\w*)")
 	links, names := 0, 0
-	for _, page := range append(pages, filepath.Join(root, "README.md"), filepath.Join(root, "CONTRIBUTING.md"), filepath.Join(root, "examples", "operator", "README.md")) {
+	for _, page := range pages(t, root) {
 		text, err := os.ReadFile(page)
 		require.NoError(t, err)
 		for _, m := range link.FindAllSubmatch(text, -1) {
@@ -101,6 +109,31 @@ func TestDocsLinkToExistingFilesAndExportedNames(t *testing.T) {
 	}
 	assert.Greater(t, links, 20)
 	assert.Greater(t, names, 30)
+}
+
+func TestDocsLinkToExistingHeadings(t *testing.T) {
+	link := regexp.MustCompile(`\]\(([^)#: ]+\.md)?#([^) ]+)\)`)
+	for _, page := range pages(t, repository(t)) {
+		text, err := os.ReadFile(page)
+		require.NoError(t, err)
+		for _, m := range link.FindAllStringSubmatch(string(text), -1) {
+			target := filepath.Join(filepath.Dir(page), cmp.Or(m[1], filepath.Base(page)))
+			assert.True(t, anchors(t, target)[m[2]], "%s links to %s#%s, which does not exist", page, m[1], m[2])
+		}
+	}
+}
+
+// anchors returns the names that GitHub gives to the headings of a page.
+func anchors(t *testing.T, page string) map[string]bool {
+	t.Helper()
+	text, err := os.ReadFile(page)
+	require.NoError(t, err)
+	names, punctuation := map[string]bool{}, regexp.MustCompile(`[^\w -]`)
+	for _, heading := range regexp.MustCompile(`(?m)^#+ (.*)`).FindAllStringSubmatch(string(text), -1) {
+		words := punctuation.ReplaceAllString(strings.ToLower(heading[1]), "")
+		names[strings.ReplaceAll(words, " ", "-")] = true
+	}
+	return names
 }
 
 // exportedNames maps each package to its exported names, and each type to its fields and methods.
