@@ -19,12 +19,15 @@ import (
 
 // All other tests run on Linux and skip the files for other systems. Type checking takes seconds;
 // compiling would take minutes.
-func TestCodeTypeChecksForWindowsAndDarwin(t *testing.T) {
+func TestCodeTypeChecksForOtherSystems(t *testing.T) {
 	if os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" {
 		t.Skip("set ETCDJOIN_ALL_VERSIONS=1 to run this test")
 	}
 	t.Run("library for windows", func(t *testing.T) {
 		checkTypes(t, "windows", "386", "./...") // int has 32 bits
+	})
+	t.Run("library for freebsd", func(t *testing.T) {
+		checkTypes(t, "freebsd", "amd64", "./...")
 	})
 	t.Run("workspace and its tests for darwin", func(t *testing.T) {
 		checkTypes(t, "darwin", "arm64", "-test", "work")
