@@ -11,9 +11,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// joinCluster joins with your etcd client and your own hook. start must launch etcd with the given
-// --initial-cluster and with --initial-cluster-state=existing, and leave a server alone that already runs with them.
-// It must not wait for /readyz or a Get, which fail on a learner.
+// joinCluster joins with your etcd client and your own hook. start launches etcd, and its argument is
+// the value of --initial-cluster. The comment of member.Config.Start lists the duties of that hook.
 //
 // If etcd exits at once, this function waits five minutes. Set Config.Exited to get etcd's error immediately.
 func joinCluster(ctx context.Context, etcd *clientv3.Client, name, peerURL, dataDir string, start func(string) error) error {
