@@ -19,7 +19,7 @@ const ms = time.Millisecond
 var roundTrips = []time.Duration{0, 100 * ms}
 
 // A bound is how long a fact may have been false when a write arrives, by the round trip from the caller.
-// docs/checks.md states these bounds.
+// member/freshness.go states these bounds.
 type bound map[time.Duration]time.Duration
 
 var (
