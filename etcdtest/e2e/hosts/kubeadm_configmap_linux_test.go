@@ -47,7 +47,7 @@ spec:
       - {name: out, hostPath: {path: /var/reader, type: DirectoryOrCreate}}
 `
 
-// requirePodReadsCurrentKey checks the claims of docs/controllers.md about a changed ConfigMap.
+// requirePodReadsCurrentKey checks the claims of examples/operator/design.md about a changed ConfigMap.
 func (h *host) requirePodReadsCurrentKey() {
 	const (
 		configMaps   = "/api/v1/namespaces/default/configmaps"
