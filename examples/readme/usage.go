@@ -1,0 +1,103 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin"
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// This file has the code of docs/usage.md for each step in a cluster's life.
+
+func prepareHost(clientURLsOfAllHosts []string) (*etcdjoin.Client, member.Config, error) {
+	spec := manifest.Spec{Version: version.MustParse("3.7.5"), DataDir: "/var/lib/etcd"}
+	config := spec.Systemd("/etc/systemd/system/etcd.service", nil) // nil: run the real systemctl
+	config.Logger = slog.Default()
+	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: clientURLsOfAllHosts})
+	return client, config, err
+}
+
+func foundCluster(ctx context.Context, client cluster.Client, name, peerURL string, config member.Config) error {
+	first := manifest.Founding{Name: name, PeerURLs: []string{peerURL}, Known: client}
+	_, err := first.Ensure(ctx, config)
+	return err
+}
+
+func joinWithRetries(ctx context.Context, client cluster.Client, name, peerURL string, config member.Config) error {
+	for attempt := 1; ; attempt++ {
+		_, err := etcdjoin.Join(ctx, client, name, peerURL, config)
+		if !member.Retryable(err) || ctx.Err() != nil || attempt == 5 {
+			return err // nil after a success
+		}
+		time.Sleep(time.Duration(attempt) * time.Second)
+	}
+}
+
+func joinAtBoot(ctx context.Context, client cluster.Client, name, peerURL string, config member.Config) error {
+	config.Rejoin = true // optional: join as a new member if this one was removed or has lost its data
+	_, err := etcdjoin.Join(ctx, client, name, peerURL, config)
+	return err
+}
+
+func applySpec(ctx context.Context, client cluster.Client, name, peerURL string, spec manifest.Spec, config member.Config) error {
+	self := cluster.Member{Name: name, PeerURLs: []string{peerURL}}
+	if err := spec.Check(manifest.Environment, self); err != nil { // Spec.Systemd writes an environment file
+		return err
+	}
+	state, err := cluster.Look(ctx, client) // reads the members and their health
+	if err != nil {
+		return err
+	}
+	if unhealthy := state.Ailing(); len(unhealthy) > 0 {
+		return errors.Join(unhealthy...)
+	}
+	if state.Margin() < 1 { // the number of voters that may fail
+		return errors.New("the quorum needs every voter")
+	}
+	if err := config.Stop(ctx); err != nil {
+		return err
+	}
+	_, err = etcdjoin.Join(ctx, client, name, peerURL, config) // writes the new settings and starts etcd
+	return err
+}
+
+func findID(ctx context.Context, client cluster.Client, name string) (cluster.ID, error) {
+	state, err := cluster.Look(ctx, client)
+	if err != nil {
+		return 0, err
+	}
+	m, listed := state.ByName(name) // use ByURLs if the member has never started
+	if !listed {
+		return 0, fmt.Errorf("no member is named %s", name)
+	}
+	return m.ID, nil
+}
+
+func replaceMember(ctx context.Context, client cluster.Client, oldID cluster.ID, name, peerURL string, config member.Config) error {
+	joiner, err := learner.NewJoiner(client, name, config)
+	if err != nil {
+		return err
+	}
+	_, err = joiner.Replace(ctx, oldID, peerURL)
+	return err
+}
+
+func leaveCluster(ctx context.Context, client cluster.Client, config member.Config) error {
+	data, err := config.DataDir.Inspect(ctx)
+	if err != nil {
+		return err
+	}
+	return member.Leave(ctx, client, data.MemberID, config)
+}
+
+func removeMember(ctx context.Context, client cluster.Client, id cluster.ID) error {
+	return member.Remove(ctx, client, id, member.Config{Logger: slog.Default()})
+}
