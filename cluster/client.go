@@ -16,6 +16,7 @@ import (
 //
 // A client should also implement [RaftReader] and [V2Reader]. They are needed to detect some
 // hazards of clusters that have run etcd 3.5. [RemovalLocker] protects against simultaneous removals.
+// A type that wraps a client must pass these methods on.
 type Client interface {
 	// Reach returns the client's connection settings. It sends no request.
 	Reach() Reach
