@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -69,6 +70,13 @@ type options struct {
 	CancelAt string
 	// WithoutPodFile is the action when the pod's file disappears: "crash", "cancel" or "".
 	WithoutPodFile string
+	// StartWhileLocked delays the first call of the Start hook until an etcd has locked the database.
+	StartWhileLocked bool
+	StallTimeout     time.Duration
+
+	Endpoints    []string // nil for the other hosts
+	Password     string   // of the user root; "" for no login
+	NoPeerAccess bool     // omits the certificate that the peer ports require
 }
 
 // request is the installer's input.
@@ -90,6 +98,9 @@ type pod struct {
 func (h *host) install(verb string, o options) result {
 	var input strings.Builder
 	r := request{o, h.name, h.peerURL(), h.otherEndpoints(), h.spec, pod{h.spec.Pod.Image, h.spec.Pod.Volumes}}
+	if o.Endpoints != nil {
+		r.Endpoints = o.Endpoints
+	}
 	require.NoError(h.t, json.NewEncoder(&input).Encode(r))
 	return h.execLogged("installer "+verb, input.String())
 }
@@ -197,7 +208,14 @@ func (r request) dial() (cluster.Client, error) {
 		return nil, nil
 	}
 	files := etcdjoin.TLSFiles{CertFile: certFile, KeyFile: keyFile, TrustedCAFile: caFile}
-	return etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: r.Endpoints, ClientTLS: files, PeerTLS: files})
+	config := etcdjoin.DialConfig{Endpoints: r.Endpoints, ClientTLS: files, PeerTLS: files}
+	if r.Options.NoPeerAccess {
+		config.PeerTLS = etcdjoin.TLSFiles{}
+	}
+	if r.Options.Password != "" {
+		config.Username, config.Password, config.LoginLater = "root", r.Options.Password, true
+	}
+	return etcdjoin.Dial(config)
 }
 
 func (r request) config(spec manifest.Spec, cancel func()) (config member.Config) {
@@ -207,6 +225,14 @@ func (r request) config(spec manifest.Spec, cancel func()) (config member.Config
 		config = spec.Systemd(unitFile, nil)
 	}
 	config.Rejoin, config.ReturnAt, config.SkipSeal = r.Options.Rejoin, r.Options.ReturnAt, r.Options.SkipSeal
+	config.StallTimeout = r.Options.StallTimeout
+	if r.Options.StartWhileLocked {
+		start, first := config.Start, new(sync.Once)
+		config.Start = func(ctx context.Context, s member.StartSpec) error {
+			first.Do(func() { awaitLockedDatabase(ctx) })
+			return start(ctx, s)
+		}
+	}
 	// A program's own MayPromote must not switch off any guard of the ready-made host.
 	config.MayPromote = func(context.Context, cluster.Member) error { return nil }
 	began := time.Now()
@@ -234,4 +260,13 @@ func afterPodFileDisappears(act func()) {
 	}
 	fmt.Println("the pod's file has disappeared")
 	act()
+}
+
+func awaitLockedDatabase(ctx context.Context) {
+	for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
+		if history, _ := (manifest.DataDir{Dir: dataDir}).History(ctx); history.Locked {
+			fmt.Println("the database is locked")
+			return
+		}
+	}
 }
