@@ -1,0 +1,143 @@
+// This program, etcd-boot, runs an etcd member under systemd. All hosts use the same binary.
+//
+//	etcd-boot         joins or restarts the member; etcd-boot.service runs it at every boot
+//	etcd-boot found   creates the cluster; once, on one host
+//	etcd-boot apply   restarts etcd with new settings or a new binary; on one host at a time
+//	etcd-boot leave   removes this host's member and keeps its data
+//
+// This file reads the configuration, and verbs.go has the commands. README.md shows the installation.
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"os"
+	"os/signal"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin"
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/member/statefile"
+)
+
+const (
+	program    = "/usr/local/bin/etcd"
+	unitDir    = "/etc/systemd/system"
+	stateDir   = "/var/lib/etcd-boot"
+	configFile = "/etc/etcd-boot/config.json"
+	caFile     = "/etc/etcd-boot/ca.crt"
+	certFile   = "/etc/etcd-boot/host.crt"
+	keyFile    = "/etc/etcd-boot/host.key"
+)
+
+// options holds the content of configFile. All verbs read that file, so a boot never undoes an apply.
+type options struct {
+	Name, IP     string            // of this host
+	Hosts        []string          // addresses of all hosts
+	Settings     map[string]string // etcd's flags, without the leading dashes
+	PasswordFile string            // file with the password of etcd's user root; "" for no login
+}
+
+func main() {
+	if err := run(strings.Join(os.Args[1:], " ")); err != nil {
+		fmt.Fprintln(os.Stderr, "etcd-boot:", err)
+		if member.Retryable(err) {
+			os.Exit(75) // etcd-boot.service tries again
+		}
+		os.Exit(1)
+	}
+}
+
+func run(args string) error {
+	verb, known := verbs[args]
+	if !known {
+		return errors.New("usage: etcd-boot [found | apply [--accept-outage] | leave]")
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM, os.Interrupt)
+	defer stop()
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Minute)
+	defer cancel()
+
+	o, err := readOptions(configFile)
+	if err != nil {
+		return err
+	}
+	dial, err := o.dialConfig()
+	if err != nil {
+		return err
+	}
+	client, err := etcdjoin.Dial(dial)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	h, err := newHost(ctx, o, client)
+	if err != nil {
+		return err
+	}
+	return verb(h, ctx)
+}
+
+func readOptions(path string) (o options, err error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return o, err
+	}
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&o); err != nil {
+		return o, fmt.Errorf("%s: %w", path, err)
+	}
+	if o.Name == "" || o.IP == "" || len(o.Hosts) == 0 {
+		return o, fmt.Errorf("%s must have name, ip and hosts", path)
+	}
+	return o, nil
+}
+
+func (o options) dialConfig() (etcdjoin.DialConfig, error) {
+	tls := etcdjoin.TLSFiles{TrustedCAFile: caFile, CertFile: certFile, KeyFile: keyFile}
+	// A login needs a quorum, which may be missing until this program has started etcd.
+	dial := etcdjoin.DialConfig{ClientTLS: tls, PeerTLS: tls, LoginLater: true}
+	for _, address := range o.Hosts {
+		dial.Endpoints = append(dial.Endpoints, "https://"+net.JoinHostPort(address, "2379"))
+	}
+	if o.PasswordFile == "" {
+		return dial, nil
+	}
+	password, err := os.ReadFile(o.PasswordFile)
+	if err != nil {
+		return dial, err
+	}
+	dial.Username, dial.Password = "root", strings.TrimRight(string(password), "\r\n")
+	if dial.Password == "" {
+		return dial, fmt.Errorf("%s is empty", o.PasswordFile)
+	}
+	return dial, nil
+}
+
+func newHost(ctx context.Context, o options, client *etcdjoin.Client) (host, error) {
+	installed, err := (&manifest.Process{Program: program}).Version(ctx)
+	if err != nil {
+		return host{}, err
+	}
+	tls := manifest.TLS{TrustedCAFile: caFile, CertFile: certFile, KeyFile: keyFile}
+	spec := manifest.Spec{Version: installed, ClientTLS: tls, PeerTLS: tls, Settings: o.Settings, Unit: manifest.Unit{Program: program}}
+	state := statefile.File{Path: stateDir + "/state.json"}
+
+	config := spec.Systemd(unitDir+"/etcd.service", nil)
+	config.Logger = slog.Default()
+	config.State = state
+	config.OnFailure = member.Keep // the next call continues with the same learner
+	return host{
+		name: o.Name, peerURL: "https://" + net.JoinHostPort(o.IP, "2380"),
+		client: client, spec: spec, config: config, state: state, exec: manifest.Exec,
+	}, os.MkdirAll(stateDir, 0o700)
+}

@@ -1,0 +1,120 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/etcdjoin/etcdjoin"
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+var verbs = map[string]func(host, context.Context) error{
+	"":                      host.boot,
+	"found":                 host.found,
+	"apply":                 func(h host, ctx context.Context) error { return h.apply(ctx, false) },
+	"apply --accept-outage": func(h host, ctx context.Context) error { return h.apply(ctx, true) },
+	"leave":                 host.leave,
+}
+
+type host struct {
+	name, peerURL string
+	client        cluster.Client
+	spec          manifest.Spec
+	config        member.Config
+	state         manifest.Pending
+	exec          manifest.Runner
+}
+
+// boot makes this host a voter. It never founds a cluster: a wiped founder cannot distinguish
+// a new installation from a cluster that is down, and would create a second one.
+func (h host) boot(ctx context.Context) error {
+	config := h.config
+	config.Rejoin = true                   // for a wiped disk
+	config.UpdateAddress = true            // for a new address
+	config.SameName = member.ReplaceIfDead // for both at once, as on a new machine
+	_, err := etcdjoin.Join(ctx, h.client, h.name, h.peerURL, config)
+	return err
+}
+
+// found starts the first member. It refuses to create a cluster if etcd responds on another host.
+func (h host) found(ctx context.Context) error {
+	first := manifest.Founding{Name: h.name, PeerURLs: []string{h.peerURL}, Known: h.client, Pending: h.state}
+	_, err := first.Ensure(ctx, h.config)
+	return err
+}
+
+// apply stops etcd before it calls Join, because Join leaves a running voter unchanged.
+// It omits Rejoin, which would add a host that has left.
+func (h host) apply(ctx context.Context, acceptOutage bool) error {
+	if err := h.mayStop(ctx, acceptOutage); err != nil {
+		return fmt.Errorf("etcd was not restarted: %w", err)
+	}
+	for _, unit := range []string{"etcd-boot", "etcd"} { // a waiting boot call still has the old settings
+		if err := h.exec(ctx, "systemctl", "stop", unit); err != nil {
+			return err
+		}
+	}
+	if _, err := etcdjoin.Join(ctx, h.client, h.name, h.peerURL, h.config); err != nil {
+		return fmt.Errorf("etcd may be down on this host, so leave the other hosts unchanged: %w", err)
+	}
+	return nil
+}
+
+// mayStop checks the Spec, the cluster's health, and that the quorum survives without this member.
+func (h host) mayStop(ctx context.Context, acceptOutage bool) error {
+	peerURLs := []string{h.peerURL}
+	if err := h.spec.Check(manifest.Environment, cluster.Member{Name: h.name, PeerURLs: peerURLs}); err != nil {
+		return err
+	}
+	// If a bad setting keeps etcd down, the checks below would prevent its repair. Only systemd can
+	// report that, because a wrong password or certificate makes a healthy server unreachable too.
+	if serves := h.exec(ctx, "systemctl", "is-active", "etcd") == nil; !serves {
+		return nil
+	}
+	s, err := cluster.Look(ctx, h.client)
+	if err != nil {
+		return err
+	}
+	self, listed := s.ByURLs(peerURLs)
+	switch ailing := errors.Join(s.Ailing()...); {
+	case !listed:
+		return fmt.Errorf("the cluster has no member at %s. Next: check ip and hosts in %s", h.peerURL, configFile)
+	case ailing != nil:
+		return fmt.Errorf("the cluster is unhealthy: %w. Next: repair these members first, or wait if they have just restarted", ailing)
+	case s.Margin() < 1 && !acceptOutage:
+		return errors.New("the quorum needs this voter. Next: grow the cluster to three voters, or run etcd-boot apply --accept-outage")
+	}
+	// For rejects a quota below the database's size, which would block writes on all members.
+	_, err = h.spec.For(member.StartSpec{Name: h.name, PeerURLs: peerURLs, InitialCluster: h.name + "=" + h.peerURL, DBSize: self.Status.DBSize})
+	return err
+}
+
+// leave disables the boot call, and then removes the member. In the opposite order, a power cut
+// between the two steps would let Rejoin add this host again.
+func (h host) leave(ctx context.Context) error {
+	if err := h.exec(ctx, "systemctl", "disable", "--now", "etcd-boot"); err != nil {
+		return err
+	}
+	if err := h.exec(ctx, "sync", "-f", unitDir); err != nil {
+		return err
+	}
+	if err := h.removeMember(ctx); err != nil { // a failed request may still have removed the member
+		return fmt.Errorf("%w\netcd-boot.service stays disabled. To keep this host in the cluster, enable it again", err)
+	}
+	return nil
+}
+
+// removeMember takes the ID from the data, because a repeated call finds no member with this name.
+func (h host) removeMember(ctx context.Context) error {
+	data, err := h.config.DataDir.Inspect(ctx)
+	if err != nil {
+		return err
+	}
+	if data.Kind != cluster.DataMember {
+		return fmt.Errorf("this host has no readable data of a member. Next: if the cluster lists %s, remove it with etcdjoin remove", h.name)
+	}
+	return member.Leave(ctx, h.client, data.MemberID, h.config)
+}
