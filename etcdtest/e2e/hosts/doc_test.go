@@ -11,6 +11,6 @@
 // that process and its hosts, and leads nowhere else. When the process ends, the kernel removes
 // the hosts, their disks and the network.
 //
-// The library runs on the hosts: in the etcdjoin command, in kubeadm, and in a copy of the test
-// binary that acts as an installer.
+// The library runs on the hosts: in the etcdjoin command, in examples/systemd, in kubeadm, and in
+// a copy of the test binary that acts as an installer.
 package hosts_test

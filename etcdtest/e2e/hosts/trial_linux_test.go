@@ -13,6 +13,7 @@ const trialHelp = `Host N is called hostN and has the address ` + subnet + `N. C
   new plain     boots a host with etcd, etcdctl, etcdutl and etcdjoin in PATH, and certificates beside ` + caFile + `
   new kubelet   the same, with a kubelet and an example pod in ` + stoppedPodFile + `
   new debian    boots a host with Debian's etcd package, and sets its URLs
+  new etcd-boot boots a host with examples/systemd, its files in ` + exampleDir + `, and etcd ` + formerRelease + `; see also /opt/etcd-*
   N SCRIPT      runs a shell script on host N
   N off, N on   cuts or restores the power
 The end of the input removes all hosts.`
@@ -49,6 +50,8 @@ func (s *site) addTrialHost(kind string) {
 		h := s.bareHost()
 		h.installCertificates()
 		h.installEtcdutl()
+	case kind == "etcd-boot":
+		s.exampleHost()
 	case kind == "debian":
 		s.debianHost()
 	case kind == "kubelet" && s.needs == kubelet:
@@ -56,7 +59,7 @@ func (s *site) addTrialHost(kind string) {
 		h.installEtcdutl()
 		h.write(stoppedPodFile, h.expand(existingPod))
 	default:
-		fmt.Println("the kinds are plain, debian and, with cgroup v1, kubelet")
+		fmt.Println("the kinds are plain, debian, etcd-boot and, with cgroup v1, kubelet")
 	}
 }
 
