@@ -41,8 +41,15 @@ func (h host) boot(ctx context.Context) error {
 
 // found starts the first member. It refuses to create a cluster if etcd responds on another host.
 func (h host) found(ctx context.Context) error {
+	config := h.config
+	config.Start = func(ctx context.Context, start member.StartSpec) error {
+		if start.Restart && h.serves(ctx) { // only apply may restart a running member with new settings
+			return nil
+		}
+		return h.config.Start(ctx, start)
+	}
 	first := manifest.Founding{Name: h.name, PeerURLs: []string{h.peerURL}, Known: h.client, Pending: h.state}
-	_, err := first.Ensure(ctx, h.config)
+	_, err := first.Ensure(ctx, config)
 	return err
 }
 
@@ -69,9 +76,7 @@ func (h host) mayStop(ctx context.Context, acceptOutage bool) error {
 	if err := h.spec.Check(manifest.Environment, cluster.Member{Name: h.name, PeerURLs: peerURLs}); err != nil {
 		return err
 	}
-	// If a bad setting keeps etcd down, the checks below would prevent its repair. Only systemd can
-	// report that, because a wrong password or certificate makes a healthy server unreachable too.
-	if serves := h.exec(ctx, "systemctl", "is-active", "etcd") == nil; !serves {
+	if !h.serves(ctx) { // if a bad setting keeps etcd down, the checks below would prevent its repair
 		return nil
 	}
 	s, err := cluster.Look(ctx, h.client)
@@ -90,6 +95,12 @@ func (h host) mayStop(ctx context.Context, acceptOutage bool) error {
 	// For rejects a quota below the database's size, which would block writes on all members.
 	_, err = h.spec.For(member.StartSpec{Name: h.name, PeerURLs: peerURLs, InitialCluster: h.name + "=" + h.peerURL, DBSize: self.Status.DBSize})
 	return err
+}
+
+// serves reports whether this host's etcd runs and has become ready. It uses systemd, because
+// a wrong password or certificate makes a healthy server unreachable too.
+func (h host) serves(ctx context.Context) bool {
+	return h.exec(ctx, "systemctl", "is-active", "etcd") == nil
 }
 
 // leave disables the boot call, and then removes the member. In the opposite order, a power cut

@@ -87,6 +87,8 @@ func TestSystemdExampleKeepsEveryAcknowledgedWrite(t *testing.T) {
 		a.run("etcd-boot found")
 		a.enableLogin("secret")
 		founder, pid := a.memberID(), a.etcdPID()
+		a.requireSealed("/etc/etcd/etcd.env")
+		a.configureExample("quota-backend-bytes", "2000000000")
 		a.run("etcd-boot found")
 		b.try("etcd-boot found").fails("No cluster was founded")
 		a.try("etcd-boot apply").fails("etcd was not restarted")
@@ -96,7 +98,7 @@ func TestSystemdExampleKeepsEveryAcknowledgedWrite(t *testing.T) {
 		for _, h := range s.hosts {
 			h.awaitBootCall()
 		}
-		require.Equal(t, pid, a.etcdPID())
+		require.Equal(t, pid, a.etcdPID(), "only an accepted apply may restart etcd")
 
 		s.logf("STAGE: power cut")
 		for _, step := range []func(*host){(*host).powerCut, (*host).powerOn, (*host).awaitBootCall} {
