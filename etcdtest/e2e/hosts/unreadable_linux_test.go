@@ -71,15 +71,18 @@ func TestCorrectedSpecRepairsOnlyVoterInCrashLoop(t *testing.T) {
 	})
 }
 
-// crashWithMissingFile restarts etcd with a wrong path in one setting, and waits for its first exit.
+// crashWithMissingFile restarts etcd with a wrong path in one setting, and waits for the pause between two crashes.
 // The setting is a pattern that matches the name of the flag and that of the variable.
 func (h *host) crashWithMissingFile(setting string) {
 	h.t.Helper()
 	missing := "missing-" + setting
-	h.run(fmt.Sprintf(`sed -Ei '/(--|ETCD_)%s=/I s/peer\.crt/%s/' %s`, setting, missing, h.settingsFile()))
+	// The kubelet would read the temporary file of sed -i as a second pod.
+	h.run(fmt.Sprintf(`sed -E '/(--|ETCD_)%s=/I s/peer\.crt/%s/' %s >/etc/edited; mv /etc/edited %[3]s`, setting, missing, h.settingsFile()))
 	if h.site.needs == systemd {
 		h.run("systemctl restart --no-block etcd")
+		h.awaitLog(missing + ": no such file")
+	} else { // the kubelet pauses only after the second exit
+		h.await("grep -qs '" + missing + ": no such file' /var/log/pods/*/etcd/[1-9].log")
 	}
-	h.awaitLog(missing + ": no such file")
 	h.await("! pidof etcd")
 }
