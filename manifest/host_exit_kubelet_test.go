@@ -74,13 +74,13 @@ func TestFoundingEndsWithAdviceOnKubeletIfPodNeverStarts(t *testing.T) {
 	})
 }
 
-// exitOfPodFrom returns the report for a pod that has just failed again. Its file was written a minute ago, and the
+// exitOfPodFrom returns the report for a pod that has just failed again. Its file has the given age, and the
 // kubelet has created its log directory at the given time.
-func exitOfPodFrom(t *testing.T, created time.Time) (exit *cluster.ExitError, warnings string) {
+func exitOfPodFrom(t *testing.T, created time.Time, fileAge time.Duration) (exit *cluster.ExitError, warnings string) {
 	const pod = "kube-system_etcd-node_1f"
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	require.NoError(t, StaticPodStart(path, hookSpec(t))(t.Context(), startOf(twoMembers)))
-	require.NoError(t, os.Chtimes(path, time.Time{}, time.Now().Add(-time.Minute)))
+	require.NoError(t, os.Chtimes(path, time.Time{}, time.Now().Add(-fileAge)))
 	crash := time.Now().Format(time.RFC3339Nano) + " stderr F flag provided but not defined: -x\n"
 	logs := dirWithFiles(t, map[string][]byte{pod + "/etcd/7.log": []byte(crash)})
 	require.NoError(t, os.Chtimes(filepath.Join(logs, pod), time.Time{}, created))
@@ -90,12 +90,18 @@ func exitOfPodFrom(t *testing.T, created time.Time) (exit *cluster.ExitError, wa
 
 // The kubelet has not reached its API server, so it ignores the corrected file and keeps restarting the former pod.
 func TestExitOfFormerPodLeadsToAdviceOnKubelet(t *testing.T) {
-	_, warnings := exitOfPodFrom(t, time.Now().Add(-time.Hour))
+	_, warnings := exitOfPodFrom(t, time.Now().Add(-time.Hour), time.Minute)
 	assert.Regexp(t, "former pod. Next: restart the kubelet", warnings)
 }
 
 func TestExitOfCurrentPodIsReportedWithoutAdviceOnKubelet(t *testing.T) {
-	exit, warnings := exitOfPodFrom(t, time.Now().Add(-50*time.Second))
+	exit, warnings := exitOfPodFrom(t, time.Now().Add(-50*time.Second), time.Minute)
 	assert.NotNil(t, exit)
+	assert.Empty(t, warnings)
+}
+
+func TestExitOfFormerPodIsIgnoredRightAfterChangeOfFile(t *testing.T) {
+	exit, warnings := exitOfPodFrom(t, time.Now().Add(-time.Hour), time.Second)
+	assert.Nil(t, exit)
 	assert.Empty(t, warnings)
 }
