@@ -91,6 +91,7 @@ func readOptions(path string) (o options, err error) {
 	if err != nil {
 		return o, err
 	}
+	text = bytes.TrimPrefix(text, []byte("\ufeff")) // some editors add a byte order mark
 	decoder := json.NewDecoder(bytes.NewReader(text))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(&o); err != nil {

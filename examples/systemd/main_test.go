@@ -23,7 +23,7 @@ func TestConfigFileWithMistypedOrMissingFieldIsRejected(t *testing.T) {
 	_, err = readOptions(fileWith(t, `{"name": "a", "hosts": ["::1"], "settings": {}}`))
 	require.ErrorContains(t, err, "must have name, ip and hosts")
 
-	o, err := readOptions(fileWith(t, `{"name": "a", "ip": "::1", "hosts": ["::1"], "settings": {}}`))
+	o, err := readOptions(fileWith(t, "\ufeff"+`{"name": "a", "ip": "::1", "hosts": ["::1"], "settings": {}}`))
 	require.NoError(t, err)
 	dial, err := o.dialConfig()
 	require.NoError(t, err)
