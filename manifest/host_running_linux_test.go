@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -96,4 +97,18 @@ func TestPendingRestartWaitsWhileClusterIsUnreadableAndEtcdHasLeader(t *testing.
 		b.call(t, renderedHosts["config file"](b.spec, b.path, func(restart bool) { restarts = append(restarts, restart) }))
 	}
 	assert.Equal(t, []bool{false, true}, restarts)
+}
+
+func TestAddressCountsAsChangedOnlyWithEvidence(t *testing.T) {
+	start := startOf(twoMembers)
+	h := hookSpec(t).renderedAt(StaticPod, filepath.Join(t.TempDir(), "etcd.yaml"), nil)
+	require.NoError(t, h.start(t.Context(), start))
+	now, err := h.currentSettings()
+	require.NoError(t, err)
+	dataWith := func(peerURLs ...string) cluster.DataInfo {
+		return cluster.DataInfo{Members: []cluster.Member{{ID: start.MemberID, PeerURLs: peerURLs}}}
+	}
+	assert.False(t, h.changesAddress(start, dataWith(start.PeerURLs...), now, now))
+	assert.False(t, h.changesAddress(start, dataWith(start.PeerURLs...), now, hostSettings{}), "the new settings are unreadable")
+	assert.True(t, h.changesAddress(start, dataWith("http://10.0.0.99:2380"), now, now))
 }

@@ -165,7 +165,7 @@ func TestCallFailsIfNewVoterLacksRevisions(t *testing.T) {
 			return err
 		},
 	} {
-		withRevisionsOf(t, name, []int64{restored, restored, restored, replayed}, func(t *testing.T, ctx context.Context, s *revisionSite) {
+		withRevisionsOf(t, name, []int64{replayed + 9, replayed + 9, replayed + 9, replayed}, func(t *testing.T, ctx context.Context, s *revisionSite) {
 			s.client.Change = wrap.HideLearners
 			err := call(ctx, s)
 			require.ErrorIs(t, err, cluster.ErrDiverged)
