@@ -24,9 +24,9 @@ import (
 )
 
 // joinVaried is joinCluster with the two values that the README changes for a password and for --wal-dir.
-func joinVaried(ctx context.Context, client cluster.Client, name, peerURL string, dataDir manifest.DataDir, start func(string) error) error {
+func joinVaried(ctx context.Context, client cluster.Client, name, peerURL string, dataDir manifest.DataDir, start func(member.StartSpec) error) error {
 	config := member.Config{
-		Start:   func(_ context.Context, s member.StartSpec) error { return start(s.InitialCluster) },
+		Start:   func(_ context.Context, s member.StartSpec) error { return start(s) },
 		DataDir: dataDir,
 		Logger:  slog.Default(),
 	}
@@ -184,12 +184,12 @@ func (s *site) runProgram(host *etcdtest.Server) error {
 			return err
 		}
 		defer client.Close()
-		return joinVaried(s.context(), client, host.Name, host.PeerURL, manifest.DataDir{Dir: host.Dir}, start)
+		return joinVaried(s.context(), client, host.Name, host.PeerURL, manifest.DataDir{Dir: host.Dir}, withSpec(start))
 	case s.separateWAL:
 		client := cluster.NewClient(s.client(), cluster.ClientConfig{})
-		return joinVaried(s.context(), client, host.Name, host.PeerURL, manifest.DataDir{Dir: host.Dir, WALDir: s.walDir(host)}, start)
+		return joinVaried(s.context(), client, host.Name, host.PeerURL, manifest.DataDir{Dir: host.Dir, WALDir: s.walDir(host)}, withSpec(start))
 	}
-	return joinCluster(s.context(), s.client(), host.Name, host.PeerURL, host.Dir, start)
+	return joinCluster(s.context(), s.client(), host.Name, host.PeerURL, host.Dir, withSpec(start))
 }
 
 // boot runs the program on the hosts at the same time, and requires that it succeeds.
@@ -222,4 +222,9 @@ func (s *site) voterIDs() map[string]cluster.ID {
 		ids[m.Name] = m.ID
 	}
 	return ids
+}
+
+// withSpec adapts a function that needs only the initial cluster.
+func withSpec(start func(initialCluster string) error) func(member.StartSpec) error {
+	return func(s member.StartSpec) error { return start(s.InitialCluster) }
 }

@@ -11,15 +11,15 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// joinCluster joins with your etcd client and your own hook. start launches etcd, and its argument is
-// the value of --initial-cluster. The comment of member.Config.Start lists the duties of that hook.
+// joinCluster joins with your etcd client and your own hook. start launches etcd with the values of its argument.
+// The comment of member.Config.Start lists the duties of that hook.
 //
 // If etcd exits at once, this function waits five minutes. Set Config.Exited to get etcd's error immediately.
-func joinCluster(ctx context.Context, etcd *clientv3.Client, name, peerURL, dataDir string, start func(string) error) error {
+func joinCluster(ctx context.Context, etcd *clientv3.Client, name, peerURL, dataDir string, start func(member.StartSpec) error) error {
 	client := cluster.NewClient(etcd, cluster.ClientConfig{})
 	defer client.Close()
 	config := member.Config{
-		Start:   func(_ context.Context, s member.StartSpec) error { return start(s.InitialCluster) },
+		Start:   func(_ context.Context, s member.StartSpec) error { return start(s) },
 		DataDir: manifest.DataDir{Dir: dataDir}, // detects lost data
 		Logger:  slog.Default(),
 	}
