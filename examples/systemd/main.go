@@ -49,7 +49,7 @@ type options struct {
 func main() {
 	if err := run(strings.Join(os.Args[1:], " ")); err != nil {
 		fmt.Fprintln(os.Stderr, "etcd-boot:", err)
-		if member.Retryable(err) {
+		if member.Retryable(err) || errors.Is(err, syscall.EADDRNOTAVAIL) { // at boot, the address can be late
 			os.Exit(75) // etcd-boot.service tries again
 		}
 		os.Exit(1)
@@ -68,6 +68,9 @@ func run(args string) error {
 
 	o, err := readOptions(configFile)
 	if err != nil {
+		return err
+	}
+	if err := o.checkAddress(ctx); err != nil {
 		return err
 	}
 	dial, err := o.dialConfig()
@@ -101,6 +104,15 @@ func readOptions(path string) (o options, err error) {
 		return o, fmt.Errorf("%s must have name, ip and hosts", path)
 	}
 	return o, nil
+}
+
+// checkAddress detects a file that was copied from another host. The verbs would take that host's member for their own.
+func (o options) checkAddress(ctx context.Context) error {
+	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", net.JoinHostPort(o.IP, "0"))
+	if err != nil {
+		return fmt.Errorf("%w. Nothing was changed. Next: set ip in %s to an address of this host", err, configFile)
+	}
+	return listener.Close()
 }
 
 func (o options) dialConfig() (etcdjoin.DialConfig, error) {

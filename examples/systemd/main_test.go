@@ -42,3 +42,8 @@ func TestMissingUnreadableOrEmptyPasswordFileIsRejected(t *testing.T) {
 	require.Equal(t, "root", dial.Username)
 	require.Equal(t, "ends with a space ", dial.Password)
 }
+
+func TestAddressMustBelongToThisHost(t *testing.T) {
+	require.NoError(t, options{IP: "127.0.0.1"}.checkAddress(t.Context()))
+	require.ErrorContains(t, options{IP: "203.0.113.77"}.checkAddress(t.Context()), "Next: set ip")
+}

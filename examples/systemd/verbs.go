@@ -32,9 +32,7 @@ type host struct {
 // a new installation from a cluster that is down, and would create a second one.
 func (h host) boot(ctx context.Context) error {
 	config := h.config
-	config.Rejoin = true                   // for a wiped disk
-	config.UpdateAddress = true            // for a new address
-	config.SameName = member.ReplaceIfDead // for both at once, as on a new machine
+	config.Rejoin = true // for a wiped disk
 	_, err := etcdjoin.Join(ctx, h.client, h.name, h.peerURL, config)
 	return err
 }
@@ -76,15 +74,21 @@ func (h host) mayStop(ctx context.Context, acceptOutage bool) error {
 	if err := h.spec.Check(manifest.Environment, cluster.Member{Name: h.name, PeerURLs: peerURLs}); err != nil {
 		return err
 	}
-	if !h.serves(ctx) { // if a bad setting keeps etcd down, the checks below would prevent its repair
-		return nil
+	if _, err := h.memberID(ctx); err != nil {
+		return fmt.Errorf("%w. Next: run systemctl restart etcd-boot, which joins with the new settings", err)
 	}
-	s, err := cluster.Look(ctx, h.client)
-	if err != nil {
+	s, readErr := cluster.Look(ctx, h.client)
+	leader, _ := s.ByID(s.Leader)
+	start := member.StartSpec{Name: h.name, PeerURLs: peerURLs, InitialCluster: h.name + "=" + h.peerURL, DBSize: leader.Status.DBSize}
+	if _, err := h.spec.For(start); err != nil { // a quota below the database's size would block writes on all members
 		return err
 	}
-	self, listed := s.ByURLs(peerURLs)
+	_, listed := s.ByURLs(peerURLs)
 	switch ailing := errors.Join(s.Ailing()...); {
+	case !h.serves(ctx): // if a bad setting keeps etcd down, the checks below would prevent its repair
+		return nil
+	case readErr != nil:
+		return readErr
 	case !listed:
 		return fmt.Errorf("the cluster has no member at %s. Next: check ip and hosts in %s", h.peerURL, configFile)
 	case ailing != nil:
@@ -92,9 +96,7 @@ func (h host) mayStop(ctx context.Context, acceptOutage bool) error {
 	case s.Margin() < 1 && !acceptOutage:
 		return errors.New("the quorum needs this voter. Next: grow the cluster to three voters, or run etcd-boot apply --accept-outage")
 	}
-	// For rejects a quota below the database's size, which would block writes on all members.
-	_, err = h.spec.For(member.StartSpec{Name: h.name, PeerURLs: peerURLs, InitialCluster: h.name + "=" + h.peerURL, DBSize: self.Status.DBSize})
-	return err
+	return nil
 }
 
 // serves reports whether this host's etcd runs and has become ready. It uses systemd, because
@@ -118,14 +120,19 @@ func (h host) leave(ctx context.Context) error {
 	return nil
 }
 
-// removeMember takes the ID from the data, because a repeated call finds no member with this name.
 func (h host) removeMember(ctx context.Context) error {
-	data, err := h.config.DataDir.Inspect(ctx)
+	id, err := h.memberID(ctx)
 	if err != nil {
-		return err
+		return fmt.Errorf("%w. Next: if the cluster lists %s, remove it with etcdjoin remove", err, h.name)
 	}
-	if data.Kind != cluster.DataMember {
-		return fmt.Errorf("this host has no readable data of a member. Next: if the cluster lists %s, remove it with etcdjoin remove", h.name)
+	return member.Leave(ctx, h.client, id, h.config)
+}
+
+// memberID takes the ID from the data, because a repeated leave finds no member with this name.
+func (h host) memberID(ctx context.Context) (cluster.ID, error) {
+	data, err := h.config.DataDir.Inspect(ctx)
+	if err == nil && data.Kind != cluster.DataMember {
+		err = errors.New("this host has no readable data of a member")
 	}
-	return member.Leave(ctx, h.client, data.MemberID, h.config)
+	return data.MemberID, err
 }

@@ -90,6 +90,8 @@ func TestApplyRefusesBadQuotaAndAcceptsCorrectedOne(t *testing.T) {
 		f.requireRefusal("apply", "quota-backend-bytes")
 		f.spec.Settings["quota-backend-bytes"] = "8"
 		f.requireRefusal("apply", "must exceed the database size")
+		f.fake.Kill(1)
+		f.requireRefusal("apply", "must exceed the database size")
 		f.spec.Settings["quota-backend-bytes"] = "8000000000"
 		f.requireRestart("apply")
 	})
@@ -144,6 +146,14 @@ func TestApplyChecksOnlySpecIfOwnEtcdIsDown(t *testing.T) {
 			f.requireRestart("apply")
 		})
 	}
+}
+
+func TestApplyWithoutDataKeepsBootCallRunning(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, f *fixture) {
+		f.machine.Wipe()
+		f.requireRefusal("apply", "systemctl restart etcd-boot")
+		require.Empty(t, f.commands)
+	})
 }
 
 func TestApplyDuringAlarmNeedsManualStop(t *testing.T) {
