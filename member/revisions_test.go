@@ -65,6 +65,8 @@ func TestJoinSucceedsDespiteHarmlessDifferenceOfRevisions(t *testing.T) {
 	for name, revisions := range map[string][]int64{
 		"the voter reports a revision early":    {replayed + 1, replayed},
 		"only the leader has surplus revisions": {replayed + 50, replayed, replayed, replayed},
+		"the learner reports a revision early":  {replayed, replayed + 1},
+		"only one voter lacks revisions":        {replayed + 50, replayed, replayed + 50, replayed + 50},
 		"the learner reports no revision":       {replayed, 0},
 		"the voter reports no revision":         {0, replayed},
 	} {

@@ -54,6 +54,10 @@ func Refutes(m, other Report) bool {
 	return m.Known() && other.Known() && missing(m, other)+lead <= 1
 }
 
+// RefutesSurplus reports whether these reports end the suspicion that m has more revisions than other. It is less strict
+// than Refutes, because a learner's status is usually the older one, and a healthy learner must be able to pass.
+func RefutesSurplus(m, other Report) bool { return m.Known() && other.Known() && !Lacks(other, m) }
+
 // missing returns a lower bound for the revisions of other that m will still lack after it has caught up; 0 if unknown.
 func missing(m, other Report) int64 {
 	if !m.Known() || !other.Known() {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
@@ -82,6 +83,21 @@ func TestReplaceKeepsOnlyVoterWithRestoredKeysWhileManyClientsWrite(t *testing.T
 	requireLacksRevisions(t, r.replace(r.Servers()[0], s, giveUpSoon))
 	s.Kill()
 	r.requireKeysAt(r.first())
+}
+
+// Each transaction fails on the voter, and creates a revision on a member that lacks the key.
+func TestReplaceKeepsOnlyVoterWithRestoredKeysIfNewMemberHasMoreRevisions(t *testing.T) {
+	r := newRestorable(t, "3.5.37", 1)
+	r.restore(withoutWALDir)
+	cli, ctx := r.first(), kit.Within(t, time.Minute)
+	for range savedKeys + 20 {
+		_, err := cli.Txn(ctx).If(clientv3.Compare(clientv3.Version("saved/0"), "=", 0)).Then(clientv3.OpPut("empty", "")).Commit()
+		require.NoError(t, err)
+	}
+	err := r.replace(r.Servers()[0], r.NewServer("new"), giveUpSoon)
+	require.ErrorIs(t, err, cluster.ErrDiverged)
+	require.ErrorContains(t, err, "has more revisions")
+	r.requireKeysAt(cli)
 }
 
 // Two of the three voters have no data from the restore, as if they had joined after it.

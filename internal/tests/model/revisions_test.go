@@ -118,3 +118,30 @@ func TestJoinSucceedsIfDifferenceOfRevisionsPasses(t *testing.T) {
 		assert.Equal(t, 1, c.Count(clustertest.OpPromote))
 	})
 }
+
+func TestLearnerWithMoreRevisionsThanAllVotersIsPromotedOnlyIfThatPasses(t *testing.T) {
+	for name, tc := range map[string]struct {
+		later int64 // the learner's revision after 15 seconds
+		want  error
+	}{
+		"it lasts":                      {wrap.Restored + 20, cluster.ErrDiverged},
+		"its status becomes unreadable": {0, cluster.ErrDiverged},
+		"it passes":                     {wrap.Restored, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			onRestoredClusters(t, func(t *testing.T, c *clustertest.Cluster, client *wrap.Revisions, join func() error) {
+				runLearner(t, c)
+				began := time.Now()
+				client.Of[newID-1] = wrap.Restored + 20
+				client.Change = func(s *cluster.Status) {
+					learnerRespondsFirst(s)
+					if s.ID == newID && time.Since(began) > 15*time.Second {
+						s.Revision = tc.later
+					}
+				}
+				require.ErrorIs(t, join(), tc.want)
+				assert.Equal(t, tc.want == nil, c.Count(clustertest.OpPromote) > 0)
+			})
+		})
+	}
+}
