@@ -187,18 +187,20 @@ func TestResourcesOfOneClientStayFlatOver200Replacements(t *testing.T) {
 	var members []*pb.Member
 	lists := editing(func(r *pb.MemberListResponse) { r.Members = members[current.Load():][:2] })
 	var first *server
-	for i := range warmUp + replacements + 1 {
+	// The list after the last replacement needs its two members too, because a cancelled request can still reach a server.
+	for i := range warmUp + replacements + 2 {
 		s, peer := serve(t, &server{id: uint64(i + 1), voter: true}, lists), httptest.NewServer(&port{peer: "3.6.16"})
 		t.Cleanup(peer.Close)
 		members = append(members, &pb.Member{ID: s.id, Name: "m", ClientURLs: []string{s.url}, PeerURLs: []string{peer.URL}})
 		first = cmp.Or(first, s)
 	}
 	e := clientOf(t, cluster.ClientConfig{}, first.url)
+	ctx := within(t, 5*time.Minute) // within keeps each context until the test ends, so one per call would count as growth
 	replace := func(times int) {
 		for range times {
-			s, err := cluster.Look(within(t, time.Minute), e)
+			s, err := cluster.Look(ctx, e)
 			require.NoError(t, err)
-			_, err = e.Who(within(t, time.Minute), s.Members[1].PeerURLs[0], clusterID, s.Members[1].ID)
+			_, err = e.Who(ctx, s.Members[1].PeerURLs[0], clusterID, s.Members[1].ID)
 			require.NoError(t, err)
 			current.Add(1)
 		}
