@@ -31,6 +31,14 @@ func TestConfigFileWithMistypedOrMissingFieldIsRejected(t *testing.T) {
 	require.Empty(t, dial.Username)
 }
 
+func TestConfigFileMayHaveOnlyWhiteSpaceAfterClosingBrace(t *testing.T) {
+	const complete = `{"name": "a", "ip": "::1", "hosts": ["::1"]}`
+	_, err := readOptions(fileWith(t, complete+`, "settings": {"quota-backend-bytes": "8589934592"}}`))
+	require.ErrorContains(t, err, "text after its closing brace")
+	_, err = readOptions(fileWith(t, complete+" \r\n\r\n"))
+	require.NoError(t, err)
+}
+
 func TestMissingUnreadableOrEmptyPasswordFileIsRejected(t *testing.T) {
 	for _, path := range []string{filepath.Join(t.TempDir(), "missing"), t.TempDir(), fileWith(t, "\n")} {
 		_, err := options{PasswordFile: path}.dialConfig()
