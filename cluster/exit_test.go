@@ -69,3 +69,16 @@ func TestExitErrorAdviceNamesFaultyDiskOrTLSSetting(t *testing.T) {
 		assert.Contains(t, (&cluster.ExitError{Code: 1, Output: output}).Advice(), want, output)
 	}
 }
+
+func TestExitOnIncompleteLogOrDifferentKeysAdvisesReplacement(t *testing.T) {
+	exitOn := func(cause string) *cluster.ExitError {
+		return &cluster.ExitError{Code: 1, Output: `{"level":"fatal","msg":"failed","error":"` + cause + `"}`}
+	}
+	for _, cause := range []string{"wal: file not found", "wal: slice bounds out of range"} {
+		assert.ErrorIs(t, exitOn(cause), member.ErrDataDamaged)
+		assert.Contains(t, exitOn(cause).Advice(), "call Replace")
+	}
+	differentKeys := exitOn("8e9e05c52164694d found data inconsistency with peers")
+	assert.Contains(t, differentKeys.Advice(), "call Replace")
+	assert.NotErrorIs(t, differentKeys, member.ErrDataDamaged, "the other member may be the damaged one")
+}

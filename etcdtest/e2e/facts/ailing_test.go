@@ -31,6 +31,6 @@ func TestAilingNamesVoterThatHasLostAWrite(t *testing.T) {
 		snapshot, err := cluster.AwaitHealth(ctx, client)
 		require.NoError(t, err)
 		require.Len(t, snapshot.Ailing(), 1)
-		assert.Regexp(t, s.Name+".* holds different data", snapshot.Ailing()[0])
+		assert.Regexp(t, s.Name+".* holds different data.*compare their keys", snapshot.Ailing()[0])
 	}, time.Minute, 100*time.Millisecond)
 }
