@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/backoff"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/writes"
 )
 
 const keyPrefix = "test/"
@@ -122,6 +123,15 @@ func (s *site) requireCluster(hosts ...*host) []string {
 		require.Equal(s.t, keys, h.keys(), "keys on %s and %s", hosts[0].name, h.name)
 	}
 	return keys
+}
+
+// requireWrites is requireCluster, and first requires that each host has the acknowledged keys.
+func (s *site) requireWrites(acknowledged []string, hosts ...*host) {
+	s.t.Helper()
+	for _, h := range hosts {
+		writes.RequireStored(s.t, acknowledged, h.keys())
+	}
+	s.requireCluster(hosts...)
 }
 
 // startWrites writes new keys to the hosts. The result stops that and returns the acknowledged keys.

@@ -67,9 +67,8 @@ func readKeys(ctx context.Context, etcd *clientv3.Client, got *reply) error {
 	if err != nil {
 		return err
 	}
-	got.Keys = map[string]bool{}
 	for _, kv := range stored.Kvs {
-		got.Keys[string(kv.Key)] = true
+		got.Keys = append(got.Keys, string(kv.Key))
 	}
 	return nil
 }

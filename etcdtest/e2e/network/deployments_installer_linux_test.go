@@ -80,7 +80,7 @@ type (
 		Warnings, Events []string
 		IDs              map[string]cluster.ID
 		Leader           string
-		Keys             map[string]bool
+		Keys             []string
 	}
 )
 
