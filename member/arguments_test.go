@@ -38,10 +38,10 @@ var removalsOfHostsMember = map[string]func(*testing.T, *clustertest.Cluster, me
 		return member.Leave(t.Context(), fake, 2, config)
 	},
 	"Abort": func(t *testing.T, fake *clustertest.Cluster, config member.Config) error {
-		return joinerAt(t, fake, "m2", hostURL(2), func(c *member.Config) { *c, c.AlsoVoter = config, true }).Abort(t.Context(), hostURL(2))
+		return joinerAt(t, fake, "m2", peerURL(2), func(c *member.Config) { *c, c.AlsoVoter = config, true }).Abort(t.Context(), peerURL(2))
 	},
 	"Replace": func(t *testing.T, fake *clustertest.Cluster, config member.Config) error {
-		_, err := joinerAt(t, fake, "m2", hostURL(2), func(c *member.Config) { *c = config }).Replace(t.Context(), 2, hostURL(2))
+		_, err := joinerAt(t, fake, "m2", peerURL(2), func(c *member.Config) { *c = config }).Replace(t.Context(), 2, peerURL(2))
 		return err
 	},
 }
@@ -53,13 +53,13 @@ func TestRemovalOfHostsMemberIsRefusedOnlyIfHostRunsAnotherOne(t *testing.T) {
 		down          bool
 		refused, warn bool
 	}{
-		"own data":                      {dataOf: hostURL(2)},
-		"own data and an obsolete file": {dataOf: hostURL(2), file: fileOf{url: hostURL(3), id: 3}},
-		"own file":                      {file: fileOf{url: hostURL(2)}},
-		"data of another voter":         {dataOf: hostURL(3), refused: true},
-		"file of another voter":         {dataOf: newPeerURL, file: fileOf{url: hostURL(3)}, refused: true},
+		"own data":                      {dataOf: peerURL(2)},
+		"own data and an obsolete file": {dataOf: peerURL(2), file: fileOf{url: peerURL(3), id: 3}},
+		"own file":                      {file: fileOf{url: peerURL(2)}},
+		"data of another voter":         {dataOf: peerURL(3), refused: true},
+		"file of another voter":         {dataOf: newPeerURL, file: fileOf{url: peerURL(3)}, refused: true},
 		"file with another voter's ID":  {file: fileOf{url: newPeerURL, id: 3}, refused: true},
-		"named member is down":          {dataOf: newPeerURL, file: fileOf{url: hostURL(3)}, down: true},
+		"named member is down":          {dataOf: newPeerURL, file: fileOf{url: peerURL(3)}, down: true},
 		"empty directory":               {dataOf: newPeerURL, warn: true},
 		"no evidence":                   {warn: true},
 	} {
@@ -94,8 +94,8 @@ func TestRemovalOfHostsMemberIsRefusedOnlyIfHostRunsAnotherOne(t *testing.T) {
 
 func TestPlanReplaceRefusesIfHostsFileStartsAnotherMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		j := joinerAt(t, clusterOf(3), "m2", newPeerURL, func(c *member.Config) { c.HostFile = fileOf{url: hostURL(3)} })
-		plan, err := j.PlanReplace(t.Context(), 2, hostURL(2))
+		j := joinerAt(t, clusterOf(3), "m2", newPeerURL, func(c *member.Config) { c.HostFile = fileOf{url: peerURL(3)} })
+		plan, err := j.PlanReplace(t.Context(), 2, peerURL(2))
 		require.NoError(t, err)
 		assert.Equal(t, member.DoRefuse, plan.Do)
 		assert.ErrorIs(t, plan.Why, member.ErrOtherName)
@@ -176,13 +176,13 @@ func TestReplaceWarnsBeforeRemovalIfNewMemberWasAlreadyAVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const warning = "is already a voter, so this only removes voter 2"
 		var events strings.Builder
-		j := joinerAt(t, clusterOf(4), "m4", hostURL(4), func(c *member.Config) {
+		j := joinerAt(t, clusterOf(4), "m4", peerURL(4), func(c *member.Config) {
 			c.Observe = func(e member.Event) { events.WriteString(string(e.Kind) + ": " + e.Text + "\n") }
 		})
-		plan, err := j.PlanReplace(t.Context(), 2, hostURL(4))
+		plan, err := j.PlanReplace(t.Context(), 2, peerURL(4))
 		require.NoError(t, err)
 		assert.Contains(t, plan.String(), warning)
-		_, err = j.Replace(t.Context(), 2, hostURL(4))
+		_, err = j.Replace(t.Context(), 2, peerURL(4))
 		require.NoError(t, err)
 		assert.Regexp(t, "(?s)"+warning+".*removing: ", events.String())
 	})
@@ -232,7 +232,7 @@ func TestReplaceKeepsAddressOfStoppedThirdVoterIfHostHasItsData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(5)
 		fake.Kill(2)
-		_, err := joinerAt(t, fake, "new", hostURL(2), func(c *member.Config) { c.UpdateAddress = true }).Replace(t.Context(), 3, newPeerURL)
+		_, err := joinerAt(t, fake, "new", peerURL(2), func(c *member.Config) { c.UpdateAddress = true }).Replace(t.Context(), 3, newPeerURL)
 		assert.ErrorContains(t, err, "Next: run the replacement on the new member's host")
 		assert.Empty(t, fake.Writes())
 	})

@@ -91,7 +91,7 @@ func TestReplaceInPlaceOnAlmostFullDiskWarnsOfArchiveBeforeMayRemove(t *testing.
 				return nil
 			}
 		}
-		_, err := joinerAt(t, fake, "m3", hostURL(3), rejoin, almostFullDisk.configure, collectWarningsBeforeChange(fake, &warnings)).Replace(ctx, 3, hostURL(3))
+		_, err := joinerAt(t, fake, "m3", peerURL(3), rejoin, almostFullDisk.configure, collectWarningsBeforeChange(fake, &warnings)).Replace(ctx, 3, peerURL(3))
 		require.NoError(t, err)
 		assert.Equal(t, 1, strings.Count(fmt.Sprint(warnings), "MiB free"), warnings)
 	})
@@ -115,7 +115,7 @@ func TestRestartOnAlmostFullDiskGivesNoWarning(t *testing.T) {
 	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
 		fake.Kill(3)
 		var warnings []string
-		_, err := joinerAt(t, fake, "m3", hostURL(3), almostFullDisk.configure, collectWarnings(&warnings)).Join(ctx, hostURL(3))
+		_, err := joinerAt(t, fake, "m3", peerURL(3), almostFullDisk.configure, collectWarnings(&warnings)).Join(ctx, peerURL(3))
 		require.NoError(t, err)
 		assert.Empty(t, warnings)
 	})

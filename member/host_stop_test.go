@@ -30,7 +30,7 @@ func TestJoinThatFailsBeforeItsStartStopsNoServer(t *testing.T) {
 	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
 		ctx, cancel := context.WithCancel(ctx)
 		fake.FaultNext(clustertest.OpAdd, clustertest.Fault{OnDone: cancel})
-		_, err := joinerAt(t, fake, joinerName, joinerURL, unsetDataDir).Join(ctx, joinerURL)
+		_, err := joinerAt(t, fake, joinerName, newPeerURL, unsetDataDir).Join(ctx, newPeerURL)
 		require.ErrorIs(t, err, context.Canceled)
 		assert.Equal(t, 1, fake.Count(clustertest.OpRemove))
 		assert.Zero(t, fake.Count(clustertest.OpStop))
@@ -56,7 +56,7 @@ func TestAbortStopsAndArchivesOnlyWhatBelongsToRemovedLearner(t *testing.T) {
 				fake, host := clusterWithLearner()
 				fake.FaultNext(clustertest.OpRemove, clustertest.Fault{OnDone: func() { tc.atRemoval(host) }})
 				fake.FaultNext(clustertest.OpStop, clustertest.Fault{OnDone: func() { tc.atStop(host) }})
-				require.NoError(t, joinerAt(t, fake, joinerName, joinerURL).Abort(t.Context(), joinerURL))
+				require.NoError(t, joinerAt(t, fake, joinerName, newPeerURL).Abort(t.Context(), newPeerURL))
 				assert.Equal(t, tc.stops, fake.Count(clustertest.OpStop))
 				assert.Equal(t, tc.archives, fake.Count(clustertest.OpArchive))
 			})
@@ -77,10 +77,10 @@ func TestAbortStepsWithMemoryKeepServerOnDataOfAnotherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, host := clusterWithLearner()
 		fake.FaultNext(clustertest.OpRemove, clustertest.Fault{OnDone: func() { host.SetData(clustertest.StrangerClusterID, 77) }})
-		ctx, j := timeLimit(t, time.Minute), joinerAt(t, fake, joinerName, joinerURL)
+		ctx, j := timeLimit(t, time.Minute), joinerAt(t, fake, joinerName, newPeerURL)
 		for r := (member.StepResult{}); r.Did != member.DoDone; time.Sleep(r.After) {
 			var err error
-			r, err = j.AbortStep(ctx, joinerURL, r.Memory)
+			r, err = j.AbortStep(ctx, newPeerURL, r.Memory)
 			require.NoError(t, err)
 		}
 		assert.False(t, isListed(fake, 44))
@@ -94,7 +94,7 @@ func TestLeaveKeepsServerOfSuccessorIfLastMemberListFails(t *testing.T) {
 		fake, host := clusterWithLearner()
 		fake.FaultNext(clustertest.OpRemove, clustertest.Fault{OnDone: func() {
 			host.Wipe()
-			fake.AddRaw(cluster.Member{Learner: true, PeerURLs: []string{joinerURL}})
+			fake.AddRaw(cluster.Member{Learner: true, PeerURLs: []string{newPeerURL}})
 		}})
 		require.NoError(t, member.Leave(t.Context(), fake, 44, member.Config{Stop: host.Stop, DataDir: host, Observe: func(e member.Event) {
 			if e.Kind == member.Removed {

@@ -25,7 +25,7 @@ func TestReplaceInPlaceKeepsVoterUntilLearnerSlotIsFree(t *testing.T) {
 		fake := clusterOf(3)
 		holder := addStandby(t, fake, "standby", newPeerURL)
 		replace := func(ctx context.Context) (member.Replacement, error) {
-			return joinerAt(t, fake, "new", hostURL(2), func(c *member.Config) { c.Rejoin = true }).Replace(ctx, 2, hostURL(2))
+			return joinerAt(t, fake, "new", peerURL(2), func(c *member.Config) { c.Rejoin = true }).Replace(ctx, 2, peerURL(2))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
@@ -49,15 +49,15 @@ func TestReplaceCallsMayAddBeforeRemovingOldMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		var hookArgs []cluster.Member
-		_, err := joinerAt(t, fake, "new", hostURL(2), func(c *member.Config) {
+		_, err := joinerAt(t, fake, "new", peerURL(2), func(c *member.Config) {
 			c.Rejoin = true
 			c.MayAdd = func(_ context.Context, m cluster.Member) error {
 				hookArgs = append(hookArgs, m)
 				return errors.New("not today")
 			}
-		}).Replace(t.Context(), 2, hostURL(2))
+		}).Replace(t.Context(), 2, peerURL(2))
 		require.ErrorContains(t, err, "not today")
-		assert.Equal(t, []cluster.Member{{Name: "new", PeerURLs: []string{hostURL(2)}, Learner: true}}, hookArgs)
+		assert.Equal(t, []cluster.Member{{Name: "new", PeerURLs: []string{peerURL(2)}, Learner: true}}, hookArgs)
 		assert.Len(t, fake.LiveVoters(), 3)
 		assert.Empty(t, fake.Writes())
 	})
@@ -66,14 +66,14 @@ func TestReplaceCallsMayAddBeforeRemovingOldMember(t *testing.T) {
 func TestReplaceRefusesAnotherVotersURLUnlessOldMemberIsDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
-		_, err := joinerAt(t, fake, "m3", hostURL(3)).Replace(t.Context(), 2, hostURL(3))
+		_, err := joinerAt(t, fake, "m3", peerURL(3)).Replace(t.Context(), 2, peerURL(3))
 		require.ErrorIs(t, err, member.ErrQuorumAtRisk)
 		assert.ErrorContains(t, err, "is already a voter and may be unrelated to voter 2")
 		assert.Empty(t, fake.Writes())
 
 		fake.Kill(2)
 		time.Sleep(10 * time.Second)
-		r, err := joinerAt(t, fake, "m3", hostURL(3)).Replace(t.Context(), 2, hostURL(3))
+		r, err := joinerAt(t, fake, "m3", peerURL(3)).Replace(t.Context(), 2, peerURL(3))
 		require.NoError(t, err, "removing a dead voter must be allowed")
 		assert.Equal(t, 2, r.Voters)
 	})
@@ -112,10 +112,10 @@ func TestResumingReplaceInClusterOfTwoRequiresState(t *testing.T) {
 func TestJoinAndAbortIgnoreSavedStateOfAnotherHost(t *testing.T) {
 	for name, do := range map[string]func(context.Context, *learner.LearnerJoiner) error{
 		"join": func(ctx context.Context, j *learner.LearnerJoiner) error {
-			_, err := j.Join(ctx, hostURL(8))
+			_, err := j.Join(ctx, peerURL(8))
 			return err
 		},
-		"abort": func(ctx context.Context, j *learner.LearnerJoiner) error { return j.Abort(ctx, hostURL(8)) },
+		"abort": func(ctx context.Context, j *learner.LearnerJoiner) error { return j.Abort(ctx, peerURL(8)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -128,7 +128,7 @@ func TestJoinAndAbortIgnoreSavedStateOfAnotherHost(t *testing.T) {
 						n, err := state.Load(ctx)
 						require.NoError(t, err)
 						require.NoError(t, copied.Save(ctx, n))
-						require.NoError(t, do(ctx, joinerAt(t, fake, "other", hostURL(8), func(c *member.Config) { c.State = copied })))
+						require.NoError(t, do(ctx, joinerAt(t, fake, "other", peerURL(8), func(c *member.Config) { c.State = copied })))
 						_, listed := fake.Member(spec.MemberID)
 						assert.True(t, listed)
 						return start(ctx, spec)
@@ -149,7 +149,7 @@ func TestStepsIgnoreMemoryOfAnotherJoiner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		fake.SetLearnerLimit(2)
-		one, other := newPeerURL, hostURL(8)
+		one, other := newPeerURL, peerURL(8)
 		steps := func(step func(member.Memory) (member.StepResult, error), memory member.Memory, until member.Do) member.Memory {
 			for range 100 {
 				s, err := step(memory)
@@ -204,7 +204,7 @@ func TestReplaceVoterRejectsLearnerOnlyOptions(t *testing.T) {
 		"ReturnAt CaughtUp": func(c *member.Config) { c.ReturnAt = member.CaughtUp },
 		"OnlyLearner":       func(c *member.Config) { c.OnlyLearner = true },
 	} {
-		for _, url := range []string{newPeerURL, hostURL(2)} {
+		for _, url := range []string{newPeerURL, peerURL(2)} {
 			t.Run(name+" "+url, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					fake := clusterOf(3)
@@ -213,7 +213,7 @@ func TestReplaceVoterRejectsLearnerOnlyOptions(t *testing.T) {
 					require.ErrorIs(t, err, member.ErrVoter)
 					assert.Empty(t, fake.Writes())
 
-					holder := addStandby(t, fake, "standby", hostURL(8))
+					holder := addStandby(t, fake, "standby", peerURL(8))
 					_, err = joinerAt(t, fake, "new", newPeerURL, rejoin, change).Replace(t.Context(), holder, newPeerURL)
 					require.NoError(t, err)
 					_, listed := fake.Member(holder)
@@ -295,9 +295,9 @@ func TestConcurrentReplaceWithSameNewMemberRemovesOneVoter(t *testing.T) {
 func TestConcurrentReplaceInPlaceRemovesOneVoterAtATime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake, errs, fewest := clusterOf(3), make(chan error), 3
-		for i := 1; i <= 3; i++ {
+		for id := cluster.ID(1); id <= 3; id++ {
 			go func() {
-				_, err := joinerAt(t, fake, "new"+hostURL(i)[len("http://10.0.0."):][:1], hostURL(i), func(c *member.Config) { c.Rejoin = true }).Replace(t.Context(), cluster.ID(i), hostURL(i))
+				_, err := joinerAt(t, fake, "new"+id.String(), peerURL(id), func(c *member.Config) { c.Rejoin = true }).Replace(t.Context(), id, peerURL(id))
 				errs <- err
 			}()
 		}

@@ -19,7 +19,7 @@ func joinWithObserver(t *testing.T, observe func(member.Event)) (recovered any, 
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		defer func() { recovered, trace = recover(), string(debug.Stack()) }()
-		_, err := joinerAt(t, clusterOf(3), "new", hostURL(4), func(c *member.Config) { c.Observe = observe }).Join(t.Context(), hostURL(4))
+		_, err := joinerAt(t, clusterOf(3), "new", peerURL(4), func(c *member.Config) { c.Observe = observe }).Join(t.Context(), peerURL(4))
 		assert.NoError(t, err)
 	})
 	return recovered, trace
@@ -41,9 +41,9 @@ func TestJoinSucceedsIfObserveKeepsItsThreadLocked(t *testing.T) {
 func TestPanicInExitedIsReportedAsWarning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var warnings []string
-		_, err := joinerAt(t, clusterOf(3), "new", hostURL(4), collectWarnings(&warnings), func(c *member.Config) {
+		_, err := joinerAt(t, clusterOf(3), "new", peerURL(4), collectWarnings(&warnings), func(c *member.Config) {
 			c.Exited = func(context.Context) *cluster.ExitError { panic("broken") }
-		}).Join(t.Context(), hostURL(4))
+		}).Join(t.Context(), peerURL(4))
 		require.NoError(t, err)
 		assert.Regexp(t, "the Exited hook failed: it panicked at .*: broken", warnings)
 	})

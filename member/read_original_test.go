@@ -123,7 +123,7 @@ func TestUpdateAddressWithoutEndpointStartsMemberUnlessOriginalIsProven(t *testi
 		"the former address drops all packets": {func(h *movedHost) {
 			h.client = cutOffHost{h.fake}
 		}, false},
-		"another cluster has the former address": {func(h *movedHost) { h.fake.Stranger(hostURL(1)) }, false},
+		"another cluster has the former address": {func(h *movedHost) { h.fake.Stranger(peerURL(1)) }, false},
 		"this host's server runs with its former settings": {func(h *movedHost) {
 			h.data = recordedData{h.fake.Host(newPeerURL), true}
 		}, false},
@@ -155,7 +155,7 @@ func TestUpdateAddressWithoutEndpointStartsMemberUnlessOriginalIsProven(t *testi
 type cutOffHost struct{ cluster.Client }
 
 func (c cutOffHost) PeerMembers(ctx context.Context, at cluster.Target) (cluster.List, error) {
-	if slices.Contains(at.PeerURLs, hostURL(1)) {
+	if slices.Contains(at.PeerURLs, peerURL(1)) {
 		<-ctx.Done()
 	}
 	return c.Client.PeerMembers(ctx, at)

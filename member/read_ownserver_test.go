@@ -20,8 +20,8 @@ func TestRollingReplacementContinuesAfterOnlyEndpointIsRemoved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(3)
 		fake.OwnEndpoints(firstClientURL)
-		for i := 4; i <= 6; i++ {
-			_, err := joinerAt(t, fake, fmt.Sprint("m", i), hostURL(i)).Replace(t.Context(), cluster.ID(i-3), hostURL(i))
+		for id := cluster.ID(4); id <= 6; id++ {
+			_, err := joinerAt(t, fake, fmt.Sprint("m", id), peerURL(id)).Replace(t.Context(), id-3, peerURL(id))
 			require.NoError(t, err)
 		}
 		fake.OwnEndpoints(firstClientURL)
@@ -36,7 +36,7 @@ func TestJoinAtRebootUsesOwnServerIfEndpointIsDown(t *testing.T) {
 		fake.OwnEndpoints(firstClientURL)
 		fake.Kill(1)
 		fake.Kill(3)
-		result, err := joinerAt(t, fake, "m3", hostURL(3)).Join(t.Context(), hostURL(3))
+		result, err := joinerAt(t, fake, "m3", peerURL(3)).Join(t.Context(), peerURL(3))
 		require.NoError(t, err)
 		assert.Equal(t, 3, result.Voters)
 	})
@@ -51,7 +51,7 @@ func TestLeaveAndAbortUseOwnServerIfEndpointIsDown(t *testing.T) {
 		host := fake.HostOf(3)
 		require.NoError(t, member.Leave(t.Context(), fake, 3, member.Config{DataDir: host, StopMember: host.StopMember}))
 		fake.OwnEndpoints(firstClientURL)
-		require.NoError(t, joinerAt(t, fake, "m4", hostURL(4), func(c *member.Config) { c.AlsoVoter = true }).Abort(t.Context(), hostURL(4)))
+		require.NoError(t, joinerAt(t, fake, "m4", peerURL(4), func(c *member.Config) { c.AlsoVoter = true }).Abort(t.Context(), peerURL(4)))
 		assert.Len(t, fake.Members(), 3)
 	})
 }
@@ -60,8 +60,8 @@ func TestJoinIgnoresOwnServerThatHasFoundedItsOwnCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(1)
 		fake.Kill(1)
-		fake.Stranger(hostURL(2))
-		_, err := joinerAt(t, fake, "m2", hostURL(2)).Join(t.Context(), hostURL(2))
+		fake.Stranger(peerURL(2))
+		_, err := joinerAt(t, fake, "m2", peerURL(2)).Join(t.Context(), peerURL(2))
 		assert.ErrorIs(t, err, cluster.ErrUnreachable)
 	})
 }
@@ -76,12 +76,12 @@ func (dataOfSecondMember) History(context.Context) (cluster.DataHistory, error) 
 func TestJoinAtRebootUsesOwnServerThatHasReplacedTheOnlyEndpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterOf(1)
-		_, err := joinerAt(t, fake, "m2", hostURL(2)).Replace(t.Context(), 1, hostURL(2))
+		_, err := joinerAt(t, fake, "m2", peerURL(2)).Replace(t.Context(), 1, peerURL(2))
 		require.NoError(t, err)
 		fake.Kill(1)
 		fake.Kill(2)
 		fake.OwnEndpoints(firstClientURL)
-		_, err = joinerAt(t, fake, "m2", hostURL(2), func(c *member.Config) { c.DataDir = dataOfSecondMember{c.DataDir} }).Join(t.Context(), hostURL(2))
+		_, err = joinerAt(t, fake, "m2", peerURL(2), func(c *member.Config) { c.DataDir = dataOfSecondMember{c.DataDir} }).Join(t.Context(), peerURL(2))
 		assert.NoError(t, err)
 	})
 }
@@ -106,7 +106,7 @@ func TestJoinUsesOwnServerThatIsAloneOnlyIfItWasRestored(t *testing.T) {
 			fake := clusterOf(1)
 			fake.Kill(1)
 			fake.OwnEndpoints("http://10.0.0.2:2379")
-			_, err := joinerAt(t, fake, "m1", hostURL(1), func(c *member.Config) { c.DataDir = dataWithSnapshot{c.DataDir, index} }).Join(t.Context(), hostURL(1))
+			_, err := joinerAt(t, fake, "m1", peerURL(1), func(c *member.Config) { c.DataDir = dataWithSnapshot{c.DataDir, index} }).Join(t.Context(), peerURL(1))
 			assert.ErrorIs(t, err, want, "applied index %d", index)
 		})
 	}
