@@ -44,3 +44,8 @@ func TestProbeWarningAdvisesProbeThatReleaseServes(t *testing.T) {
 		assert.Contains(t, warningsDuring(t, func(ctx context.Context) { s.pod.warnOfProbes(ctx) }), want)
 	}
 }
+
+func TestValidateRefusesMirrorPodAnnotation(t *testing.T) {
+	s := Spec{Version: newest, Bare: true, Pod: Pod{Annotations: map[string]string{"kubernetes.io/config.mirror": "1"}}}
+	assert.ErrorContains(t, s.Validate(), "kubelet does not start")
+}

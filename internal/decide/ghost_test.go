@@ -50,3 +50,14 @@ func TestStartableKeepsOwnMemberAndOneMemberForEachPeerURL(t *testing.T) {
 		assert.Equal(t, tc.want, kept, name)
 	}
 }
+
+func TestReplaceIfDeadRemovesSameNameMemberUnknownToRaftAtOnce(t *testing.T) {
+	c := joinCaseWith(seen(4, aGhost, named(joinerName)))
+	c.Policy.SameName = decide.ReplaceIfDead
+	assert.Equal(t, decide.DoRemove, decide.Joining(c).Do)
+}
+
+func TestAddIsRefusedIfMostListedVotersAreUnknownToRaft(t *testing.T) {
+	c := joinCaseWith(seen(4, aGhost), seen(5, aGhost), seen(6, aGhost), seen(7, aGhost))
+	assert.NoError(t, refuses(reason.ErrHazard).differs(decide.Guard(c, decide.Joining(c), decide.Conditions{})))
+}

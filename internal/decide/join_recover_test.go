@@ -59,3 +59,10 @@ func TestJoinWithoutQuorumStartsVoterOnItsData(t *testing.T) {
 		assert.Equal(t, joinerID, act.Member.ID, name)
 	}
 }
+
+func TestExitWithoutOutputIsRetriedIfMemberListChanged(t *testing.T) {
+	c := joinCaseWith(*joiner(aLearner, neverRan))
+	c.Entry, c.InitialCluster, c.Progress.Phase = launched(joinerID), "a,b,c", cluster.NotStarted
+	c.Entry.Server.InitialCluster, c.Entry.Server.Exit = "a,b", &cluster.ExitError{Code: 1}
+	assert.Equal(t, decide.DoStart, decide.Joining(c).Do)
+}

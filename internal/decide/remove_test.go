@@ -63,3 +63,13 @@ func TestUnstartedVoterIsRemovedEarlyOnlyIfItsOwnHostLacksItsData(t *testing.T) 
 		assert.Equal(t, tc.removes, act.Do == decide.DoRemove, "%s: %s", name, act.Text)
 	}
 }
+
+func TestUnconfirmedRemoveIsProvenBeforeNextChange(t *testing.T) {
+	c := joinCaseWith(*joiner(aLearner, neverRan))
+	c.Remove, c.Old = decide.RemoveRequest{ID: 77, Outcome: decide.Pending}, joinerID
+	c.Cleanup = decide.Cleanup{Cause: decide.JoinFailed, Member: joinerID}
+	for _, act := range []decide.Act{decide.Joining(c), decide.Replacing(c), decide.Undoing(c)} {
+		assert.Equal(t, decide.DoProve, act.Do, act.Rules)
+		assert.EqualValues(t, 77, act.Absent)
+	}
+}
