@@ -1,0 +1,76 @@
+package manifest
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// secondMemberBeside returns the first start of a member in a cluster of this release.
+func secondMemberBeside(release string) member.StartSpec {
+	first := cluster.Member{ID: 1, Name: "a", PeerURLs: []string{"http://127.0.0.1:1"}}
+	second := cluster.Member{ID: 2, Name: "b", PeerURLs: []string{"http://127.0.0.1:2"}, Learner: true}
+	return member.StartSpec{
+		Name: second.Name, MemberID: second.ID, ClusterID: 7, PeerURLs: second.PeerURLs, Members: []cluster.Member{first, second},
+		InitialCluster: "a=http://127.0.0.1:1,b=http://127.0.0.1:2", ServerVersion: version.MustParse(release),
+	}
+}
+
+func TestStartRefusesPodOfEtcd36OnlyBesideEtcd34(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "etcd.yaml")
+	podOf := func(release string) member.Config {
+		return Spec{Version: version.MustParse(release), DataDir: t.TempDir(), Pod: Pod{Image: "etcd:" + release}}.StaticPod(path)
+	}
+	require.ErrorIs(t, podOf("3.6.18").Start(t.Context(), secondMemberBeside("3.4.23")), member.ErrSkew)
+	require.NoFileExists(t, path)
+	require.NoError(t, podOf("3.5.37").Start(t.Context(), secondMemberBeside("3.4.23")))
+
+	// The image changes after ExistingPod has read the file.
+	existing, err := ExistingPod(path)
+	require.NoError(t, err)
+	require.NoError(t, podOf("3.6.18").Start(t.Context(), secondMemberBeside("3.5.37")))
+	require.ErrorIs(t, existing.Start(t.Context(), secondMemberBeside("3.4.23")), member.ErrSkew)
+}
+
+func TestCheckOfInstalledReleaseRunsNoScript(t *testing.T) {
+	dir := t.TempDir()
+	script := filepath.Join(dir, "etcd")
+	require.NoError(t, os.WriteFile(script, []byte("#!/bin/sh\ntouch \"$0.ran\"\n"), 0o700))
+	spec := Spec{Version: version.MustParse("3.4.23"), Unit: Unit{Program: script, EnvironmentFile: filepath.Join(dir, "env")}}
+	for _, config := range []member.Config{
+		spec.Process(filepath.Join(dir, "etcd.yaml"), &Process{Program: script}),
+		spec.Systemd(filepath.Join(dir, "under-test.service"), nil),
+	} {
+		assert.NoError(t, config.HostFile.(*hostFile).checkSpares34(t.Context(), secondMemberBeside("3.4.23")))
+		assert.NoFileExists(t, script+".ran")
+	}
+}
+
+func TestProgramOfUnitIsKnownOnlyIfLocalSystemdRunsItUnchanged(t *testing.T) {
+	for name, tc := range map[string]struct {
+		dropIn string
+		run    Runner
+		want   string
+	}{
+		"rendered unit":             {want: "/opt/a/etcd"},
+		"other program":             {dropIn: "ExecStart=\nExecStart=/opt/b/etcd", want: "/opt/b/etcd"},
+		"download before the start": {dropIn: "ExecStartPre=/opt/download"},
+		"own Runner":                {run: func(context.Context, string, ...string) error { return nil }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			unit := filepath.Join(t.TempDir(), "under-test.service")
+			require.NoError(t, os.Mkdir(unit+".d", 0o700))
+			require.NoError(t, os.WriteFile(unit+".d/own.conf", []byte("[Service]\n"+tc.dropIn+"\n"), 0o600))
+			spec := Spec{Version: version.MustParse("3.4.23"), Unit: Unit{Program: "/opt/a/etcd", EnvironmentFile: unit + ".env"}}
+			assert.Equal(t, tc.want, spec.renderedUnit(unit, tc.run).programOfUnit())
+		})
+	}
+}
