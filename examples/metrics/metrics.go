@@ -1,7 +1,7 @@
 // Package metrics exports the events of etcdjoin to Prometheus. Copy this file into your program:
 //
 //	collector := metrics.New(prometheus.DefaultRegisterer)
-//	config := member.Config{Logger: slog.Default(), Start: start, Observe: collector.Observe}
+//	config.Observe = collector.Observe // config is your member.Config
 //
 // docs/monitoring.md describes the metrics and has alert rules.
 package metrics

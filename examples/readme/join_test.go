@@ -9,6 +9,8 @@ import (
 	_ "github.com/etcdjoin/etcdjoin/etcdtest/embedded" // runs etcd inside the test process
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
+	etcdversion "go.etcd.io/etcd/api/v3/version"
 )
 
 func TestJoinAddsSecondVoter(t *testing.T) {
@@ -17,7 +19,8 @@ func TestJoinAddsSecondVoter(t *testing.T) {
 	node := etcd.NewServer("node-2")
 	gate, _ := learner.NewFeatureGate(learner.Beta) // on; gate.Set("EtcdLearnerMode=false") selects VotingJoiner
 	joiner, err := gate.NewJoiner(cluster.NewClient(etcd.Client(), cluster.ClientConfig{}), node.Name, member.Config{
-		Start: func(_ context.Context, s member.StartSpec) error { return node.Start(s.InitialCluster) },
+		ServerVersion: version.MustParse(etcdversion.Version), // the embedded server's release
+		Start:         func(_ context.Context, s member.StartSpec) error { return node.Start(s.InitialCluster) },
 	})
 	if err != nil {
 		t.Fatal(err)

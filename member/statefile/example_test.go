@@ -9,7 +9,6 @@ import (
 	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member/statefile"
-	"github.com/etcdjoin/etcdjoin/version"
 )
 
 // A join saves its next action. After a crash, the next process knows that a join is pending and
@@ -31,7 +30,11 @@ func ExampleFile() {
 	if pending {
 		log.Print("continuing an interrupted join")
 	}
-	spec := manifest.Spec{Version: version.MustParse("3.7.5")}
+	installed, err := (&manifest.Process{Program: "/usr/local/bin/etcd"}).Version(ctx)
+	if err != nil {
+		log.Fatal(err)
+	}
+	spec := manifest.Spec{Version: installed}
 	config := spec.Systemd("/etc/systemd/system/etcd.service", nil)
 	config.State = state
 	config.Logger = slog.Default()
