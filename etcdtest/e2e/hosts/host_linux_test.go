@@ -34,6 +34,8 @@ type host struct {
 	scheme string           // of etcd's URLs
 	spec   manifest.Spec    // the installer's settings
 	etcd   *clientv3.Client // nil before the first call of client
+
+	diskHidesData bool // the test expects hiddenDataWarning, which fails all other tests
 }
 
 // bareHost boots a host on which only systemd runs.
@@ -156,6 +158,9 @@ func (h *host) execLogged(script, input string) result {
 		h.site.logf("%s\n%v", r.output, r.err)
 	} else if r.output != "" {
 		h.site.logf("%s", r.output)
+	}
+	if strings.Contains(r.output, hiddenDataWarning) && !h.diskHidesData {
+		h.t.Errorf("%s has a correct set-up, but got the warning %q", h.name, hiddenDataWarning)
 	}
 	return r
 }

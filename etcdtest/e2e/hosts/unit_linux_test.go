@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 func TestSpecSystemdCreatesFoldersForUnitsUser(t *testing.T) {
@@ -83,8 +84,14 @@ client-transport-security:`+files+"peer-transport-security:"+files))
 		c.requireSealed("/etc/etcd.conf")
 		c.run("test -d /srv/disk/member; systemctl stop etcd")
 		c.etcdjoin(a, joinByUnit).succeeds() // the data is found, so the member restarts
+		require.NotContains(t, c.etcdjoin(a, joinByUnit).succeeds(), hiddenDataWarning)
 		require.Equal(t, c.etcdPID(), c.run("systemctl show --value --property MainPID etcd"))
 		s.requireCluster(a, b, c)
+
+		// This join ends before etcd has locked its database.
+		a.write(unitFile+".d/slow.conf", "[Service]\nExecStartPre=/bin/sleep 60\n")
+		a.run("systemctl daemon-reload; systemctl stop etcd")
+		require.NotContains(t, a.install("join", options{ReturnAt: member.Promoted}).succeeds(), hiddenDataWarning)
 	})
 }
 

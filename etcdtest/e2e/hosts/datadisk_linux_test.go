@@ -1,0 +1,119 @@
+package hosts_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// In these tests, a bind mount of dataDisk stands for a separate disk.
+const dataDisk = "/var/disk"
+
+// hiddenDataWarning is a part of the warning that etcd does not run on the data that the host shows.
+const hiddenDataWarning = "no process has locked"
+
+// slowAttachment delays a mount that requires it, like a cloud volume.
+const slowAttachment = `[Unit]
+DefaultDependencies=no
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/bin/sleep 15
+`
+
+func (h *host) copyDataToDisk() { h.run("cp -a " + dataDir + " " + dataDisk) }
+func (h *host) mountDataDisk()  { h.run("mount --bind " + dataDisk + " " + dataDir) }
+
+func (h *host) listDataDiskInFstab(mountOptions string) {
+	h.run("echo " + dataDisk + " " + dataDir + " none bind," + mountOptions + " >>/etc/fstab")
+}
+
+// moveDataToLateDisk leaves the original data of a stopped etcd below the mount point.
+func (h *host) moveDataToLateDisk() {
+	h.copyDataToDisk()
+	h.mountDataDisk()
+	h.write("/etc/systemd/system/attach.service", slowAttachment)
+	h.listDataDiskInFstab("nofail,x-systemd.requires=attach.service")
+}
+
+// joinAsOnlyMember repeats the join of a founder.
+func (h *host) joinAsOnlyMember() result {
+	return h.install("join", options{Endpoints: []string{h.clientURL()}})
+}
+
+// If etcd starts before the mount, it serves the old copy below the mount point.
+func TestSystemdExampleKeepsWritesIfDataDiskIsLate(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		h := s.exampleHost()
+		h.run("etcd-boot found; systemctl -q enable --now etcd-boot")
+		h.put("before the move")
+
+		h.run("systemctl stop etcd")
+		h.moveDataToLateDisk()
+		h.run("systemctl start etcd")
+		h.put("after the move")
+
+		h.powerCut()
+		h.powerOn()
+		h.awaitBootCall()
+		require.ElementsMatch(t, []string{"before the move", "after the move"}, h.keys())
+	})
+}
+
+func TestStaticPodKeepsWritesIfKubeletWaitsForLateDataDisk(t *testing.T) {
+	onSite(t, kubelet, func(s *site) {
+		h := s.founder()
+		h.write("/etc/systemd/system/kubelet.service.d/mounts.conf", "[Unit]\nRequiresMountsFor="+dataDir+"\n")
+		h.put("before the move")
+
+		h.run("mv " + podFile + " " + stoppedPodFile)
+		h.await("! pidof etcd")
+		h.moveDataToLateDisk()
+		h.joinAsOnlyMember().succeeds()
+		h.put("after the move")
+
+		h.powerCut()
+		h.powerOn()
+		require.ElementsMatch(t, []string{"before the move", "after the move"}, h.keys())
+	})
+}
+
+// Otherwise etcd-boot.service would later mount the empty disk over the founder's data.
+func TestSystemdExampleMountsDataDiskBeforeItCreatesCluster(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		h := s.exampleHost()
+		h.listDataDiskInFstab("nofail")
+		h.run("mkdir -p " + dataDisk + " " + dataDir + "; systemctl daemon-reload")
+		h.run("etcd-boot found")
+		h.run("test -d " + dataDisk + "/member/wal")
+	})
+}
+
+func TestJoinWarnsIfDiskIsMountedOverDataOfRunningMember(t *testing.T) {
+	underBoth(t, func(t *testing.T, s *site) {
+		h := s.founder()
+		h.put("key")
+		require.NotContains(t, h.joinAsOnlyMember().succeeds(), "warning")
+
+		h.copyDataToDisk()
+		h.mountDataDisk()
+		h.diskHidesData = true
+		h.joinAsOnlyMember().succeeds("warning.*" + hiddenDataWarning + " " + dataDir)
+	})
+}
+
+// The data has moved back to the root disk. RequiresMountsFor in the rendered unit would mount the old copy.
+func TestRenderedUnitLeavesRetiredDiskUnmounted(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		h := s.founder()
+		h.put("before the move")
+		h.copyDataToDisk()
+		h.listDataDiskInFstab("noauto")
+		h.put("after the move")
+
+		h.powerCut()
+		h.powerOn()
+		h.joinAsOnlyMember().succeeds()
+		require.ElementsMatch(t, []string{"before the move", "after the move"}, h.keys())
+	})
+}
