@@ -9,17 +9,20 @@ import (
 	"text/tabwriter"
 	"time"
 
+	etcdversion "go.etcd.io/etcd/api/v3/version"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 // join adds s as a learner, starts it, and promotes it when it has caught up.
 func (d *demo) join(ctx context.Context, s *server) error {
 	joiner, err := learner.NewJoiner(d.client, s.name, member.Config{
+		ServerVersion: version.MustParse(etcdversion.Version), // the release of the embedded etcd
 		Start: func(_ context.Context, spec member.StartSpec) error {
 			return s.start(spec.InitialCluster, embed.ClusterStateFlagExisting)
 		},
@@ -56,7 +59,7 @@ func (d *demo) run(ctx context.Context, voters, mib int) error {
 		d.servers = append(d.servers, s)
 	}
 	first := d.servers[0]
-	if err := first.start(first.name+"="+first.peerURL.String(), embed.ClusterStateFlagNew); err != nil {
+	if err := first.found(ctx); err != nil {
 		return err
 	}
 	etcd, err := dial(first.clientURL.String())

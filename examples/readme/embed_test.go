@@ -10,12 +10,14 @@ import (
 	"testing"
 	"time"
 
+	etcdversion "go.etcd.io/etcd/api/v3/version"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 func TestLearnerJoinerOnEmbeddedEtcdAddsSecondVoter(t *testing.T) {
@@ -38,12 +40,13 @@ func joinSecondMember(t *testing.T, newJoiner func(cluster.Client, string, membe
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	first, second := newEmbeddedServer(t, "node-1"), newEmbeddedServer(t, "node-2")
-	failOn(t, first.start(ctx, first.config.InitialClusterFromName("node-1"), embed.ClusterStateFlagNew))
+	failOn(t, first.found(ctx))
 	etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{first.config.AdvertiseClientUrls[0].String()}})
 	failOn(t, err)
 	defer etcd.Close()
 
 	joiner, err := newJoiner(cluster.NewClient(etcd, cluster.ClientConfig{}), "node-2", member.Config{
+		ServerVersion: version.MustParse(etcdversion.Version), // the release of the embedded etcd
 		Start: func(ctx context.Context, s member.StartSpec) error {
 			return second.start(ctx, s.InitialCluster, embed.ClusterStateFlagExisting)
 		},
@@ -75,13 +78,25 @@ func newEmbeddedServer(t *testing.T, name string) *embeddedServer {
 	return s
 }
 
+// found starts the first member, and waits until the cluster has a version. That can take four seconds,
+// and a member that starts earlier fails with "incompatible with current running cluster".
+func (s *embeddedServer) found(ctx context.Context) error {
+	if err := s.start(ctx, s.config.InitialClusterFromName(s.config.Name), embed.ClusterStateFlagNew); err != nil {
+		return err
+	}
+	for s.etcd.Server.ClusterVersion() == nil && ctx.Err() == nil {
+		time.Sleep(10 * time.Millisecond)
+	}
+	return ctx.Err()
+}
+
 // start starts etcd once, and waits until it is ready.
 func (s *embeddedServer) start(ctx context.Context, initialCluster, state string) error {
 	if s.etcd == nil {
 		s.config.InitialCluster, s.config.ClusterState = initialCluster, state
 		etcd, err := embed.StartEtcd(s.config)
 		if err != nil {
-			return &cluster.ExitError{Code: 1, Output: err.Error()} // the join repeats a start that was too early
+			return &cluster.ExitError{Code: 1, Output: err.Error()} // the join repeats the start if a peer had an outdated member list
 		}
 		s.etcd = etcd
 	}
