@@ -15,6 +15,11 @@ type Remaining struct {
 	ListErr error
 }
 
+// OthersInContact returns the voters other than m that contribute to the quorum.
+func OthersInContact(s cluster.Snapshot, m cluster.Member) []cluster.Seen {
+	return slices.DeleteFunc(s.VotersInContact(), func(v cluster.Seen) bool { return v.ID == m.ID })
+}
+
 // RemovesVoter reports whether the action must be confirmed by ConfirmRemoval.
 func (a Act) RemovesVoter() bool { return a.Do == DoRemove && !a.Member.Learner }
 

@@ -140,6 +140,8 @@ func (w *world) run(ctx context.Context, c *call) error {
 		err = member.Leave(ctx, w.Cluster, c.id, config)
 	case c.operation == "abort":
 		err = j.Abort(ctx, c.url)
+	case c.operation == "restart":
+		_, err = j.Restart(ctx, c.url)
 	case c.replaces():
 		_, err = j.Replace(ctx, c.id, c.url)
 	default:
