@@ -190,6 +190,8 @@ func useLibrary(ctx context.Context, r request, config member.Config, got *reply
 	switch peerURLs := strings.Join(r.Member.Peer, ","); r.Verb {
 	case "replace":
 		_, err = joiner.Replace(ctx, r.ID, peerURLs)
+	case "restart":
+		_, err = joiner.Restart(ctx, peerURLs)
 	case "remove":
 		err = member.Remove(ctx, client, r.ID, config)
 	case "leave":
