@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/writes"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -48,9 +49,9 @@ func TestWipedVoterStaysDownAndAcknowledgedWriteSurvives(t *testing.T) {
 		require.NoDirExists(t, c.disk(dataDir+"/member/wal"))
 
 		a.powerOn()
-		require.Contains(t, b.keys(), "acknowledged")
+		writes.RequireStored(t, []string{"acknowledged"}, b.keys())
 		c.install("join", options{Rejoin: true}).succeeds()
-		require.Contains(t, s.requireCluster(a, b, c), "acknowledged")
+		s.requireWrites([]string{"acknowledged"}, a, b, c)
 	})
 }
 

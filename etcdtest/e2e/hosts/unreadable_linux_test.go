@@ -67,7 +67,7 @@ func TestCorrectedSpecRepairsOnlyVoterInCrashLoop(t *testing.T) {
 		require.NotContains(t, a.read(a.settingsFile()), "missing")
 
 		require.Equal(t, id, a.memberID())
-		require.Contains(t, s.requireCluster(a), "before the crashes")
+		s.requireWrites([]string{"before the crashes"}, a)
 	})
 }
 

@@ -22,3 +22,11 @@ func RequireStored(t testing.TB, acknowledged, stored []string) {
 		t.Fatalf("%d acknowledged writes are lost, the first is %s", len(lost), lost[0])
 	}
 }
+
+// RequireCount is like RequireStored for a test that knows only the numbers of keys. They must be equal.
+func RequireCount(t testing.TB, acknowledged, stored int) {
+	t.Helper()
+	if stored != acknowledged {
+		t.Fatalf("acknowledged writes are lost, or others have appeared: %d keys instead of %d", stored, acknowledged)
+	}
+}
