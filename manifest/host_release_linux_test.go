@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -72,5 +73,31 @@ func TestProgramOfUnitIsKnownOnlyIfLocalSystemdRunsItUnchanged(t *testing.T) {
 			spec := Spec{Version: version.MustParse("3.4.23"), Unit: Unit{Program: "/opt/a/etcd", EnvironmentFile: unit + ".env"}}
 			assert.Equal(t, tc.want, spec.renderedUnit(unit, tc.run).programOfUnit())
 		})
+	}
+}
+
+func TestCheckWarnsOfRefusedStartOnlyIfThatWouldCostVoter(t *testing.T) {
+	spec := Spec{Version: version.MustParse("3.6.18"), DataDir: t.TempDir()}
+	file := spec.renderedAt(StaticPod, filepath.Join(t.TempDir(), "etcd.yaml"), nil)
+	for name, tc := range map[string]struct {
+		voters                       string
+		learner, removesFirst, warns bool
+	}{
+		"voter":                {"3.4.23", false, false, true},
+		"replacement in place": {"3.4.23", true, true, true},
+		"learner":              {"3.4.23", true, false, false},
+		"voter beside 3.5":     {"3.5.37", false, false, false},
+	} {
+		var warning error
+		ctx, flush := hostfile.WithWarnings(t.Context(), func(err error) { warning = err })
+		ctx = hostfile.With(ctx, func(call *hostfile.Call) {
+			call.Voters = []cluster.Seen{{Member: cluster.Member{ID: 1}, Status: cluster.Status{Version: tc.voters}}}
+			if tc.removesFirst {
+				call.RunningVoter = call.Voters[0]
+			}
+		})
+		file.warnOfRefusedStart(ctx, cluster.Member{Learner: tc.learner})
+		flush()
+		assert.Equal(t, tc.warns, warning != nil, name)
 	}
 }
