@@ -99,6 +99,9 @@ func TestJoinWarnsIfDiskIsMountedOverDataOfRunningMember(t *testing.T) {
 		h.mountDataDisk()
 		h.diskHidesData = true
 		h.joinAsOnlyMember().succeeds("warning.*" + hiddenDataWarning + " " + dataDir)
+
+		o := options{Endpoints: []string{h.clientURL()}, NoMargin: true, CancelAt: "outdated copy"}
+		h.install("restart", o).fails("outdated copy", "etcd was not restarted")
 	})
 }
 

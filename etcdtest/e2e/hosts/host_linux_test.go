@@ -159,7 +159,7 @@ func (h *host) execLogged(script, input string) result {
 	} else if r.output != "" {
 		h.site.logf("%s", r.output)
 	}
-	if strings.Contains(r.output, hiddenDataWarning) && !h.diskHidesData {
+	if strings.Contains(r.output, hiddenDataWarning) && !h.diskHidesData && !*trial {
 		h.t.Errorf("%s has a correct set-up, but got the warning %q", h.name, hiddenDataWarning)
 	}
 	return r
