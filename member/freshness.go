@@ -32,11 +32,13 @@ import (
 //	fact                                      bound                measured  at a round trip of 100 ms
 //	the learner runs and has caught up        ReadWithin           0.24 s    0.74 s
 //	a promotion or removal keeps the quorum,
+//	the other voters serve before a restart,
 //	and a learner to remove is still one      EndpointTimeout      2.0 s     2.3 s
 //	all others                                3 × EndpointTimeout  4.6 s     4.7 s
 //
-// The last row includes the facts about a voter that only the Alive hook reaches, and those before a stop or an
-// archive. A ReadWithin above half of EndpointTimeout raises the last two bounds. A start is exempt, and so is a
+// The last row includes the facts about a voter that only the Alive hook reaches, and those before the stop or
+// archive of a removed member.
+// A ReadWithin above half of EndpointTimeout raises the last two bounds. A start is exempt, and so is a
 // delay within the stop hook or Archive; Config.StopMember lets a late hook recognise its member.
 
 // errOutdated makes a pass read and decide again. It never ends a call.

@@ -44,6 +44,11 @@ var freshnessBugs = map[string][]injectedBug{
 			"return w.usualAge.exceeded(",
 			"return !ACTIVE && w.usualAge.exceeded("}}},
 	},
+	stalled("Restart"): {
+		{"stop without a check under the lock", []edit{{"member/restart.go",
+			"if why = check(); why == nil {",
+			"if why = check(); ACTIVE || why == nil {"}}},
+	},
 	stalled("stop_and_archive_by_Abort"): {
 		{"archive after an inspection of any duration", []edit{{"member/freshness.go",
 			"stalled := usual.exceeded(",

@@ -66,6 +66,8 @@ var stalledCalls = []stalledCall{
 	{"stop and archive by Leave", "three voters", "leave", func(s *stall) { s.clearsHost, s.hostURL = true, initialURLs[2] }},
 	{"stop and archive by Rejoin", "three voters, data of a removed member", "join", func(s *stall) { s.clearsHost = true }},
 	{"stop and archive of a separate cluster", "three voters", "join", func(s *stall) { s.clearsHost = true; s.Stranger(actorURLs[0]) }},
+	{"Restart", "three voters", restartVerb.name, nil},
+	{"Restart of the leader", "three voters", restartVerb.name, func(s *stall) { s.SetLeader(s.own()) }},
 }
 
 func (s *stall) addLearner() {

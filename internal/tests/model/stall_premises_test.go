@@ -59,7 +59,9 @@ var premises = []premise{
 	{clustertest.OpRemove, "the slot is free", oneRead, func(s *stall, m cluster.Member) bool {
 		return m.ID != s.actor.old || m.ID != s.own() || len(s.voters()) == len(s.Members())
 	}},
-	{clustertest.OpStop, "the host has no listed member", oneRead, (*stall).hostIsFree},
+	{clustertest.OpStop, "the other voters serve", oneRequest, func(s *stall, _ cluster.Member) bool { return !s.restarts() || s.othersServe() }},
+	{clustertest.OpStop, "the other peer ports are open", oneRead, func(s *stall, _ cluster.Member) bool { return s.oneWay == 0 }},
+	{clustertest.OpStop, "the host has no listed member", oneRead, func(s *stall, m cluster.Member) bool { return s.restarts() || s.hostIsFree(m) }},
 	{clustertest.OpArchive, "the host has no listed member", oneRead, (*stall).hostIsFree},
 }
 
@@ -80,6 +82,12 @@ var changes = map[string]func(s *stall){
 		if m, _ := s.Member(s.own()); m.Learner {
 			s.promoted = m.ID
 			s.Promoted(m.ID)
+		}
+	},
+	"the peer port of a voter closes": func(s *stall) {
+		if s.restarts() {
+			s.oneWay = s.bystander()
+			s.OneWay(s.oneWay, true)
 		}
 	},
 	"a server takes the peer URL": func(s *stall) {
@@ -107,6 +115,14 @@ var changes = map[string]func(s *stall){
 			s.Restart(s.AddRaw(cluster.Member{Name: "other", PeerURLs: []string{s.hostURL}}))
 		}
 	},
+}
+
+func (s *stall) restarts() bool { return s.actor.verb.name == "restart" }
+
+// othersServe reports whether there are at least two other voters, and all of them are ready.
+func (s *stall) othersServe() bool {
+	others := slices.DeleteFunc(s.voters(), func(v cluster.Member) bool { return v.ID == s.own() })
+	return len(others) >= 2 && !slices.ContainsFunc(others, func(v cluster.Member) bool { return !s.ready(v.ID) })
 }
 
 func (s *stall) urlIsFree(cluster.Member) bool { return !s.urlTaken }

@@ -37,6 +37,7 @@ type stall struct {
 	unfit     cluster.ID // the member that a change has frozen or left behind
 	promoted  cluster.ID // the learner that a change has promoted
 	portHangs cluster.ID // the learner whose client port a change has blocked
+	oneWay    cluster.ID // the voter whose peer port a change has closed
 	urlTaken  bool
 	writes    []sentWrite
 	stale     map[int]time.Duration // by index of the premise: how long it had been false at a write

@@ -1,0 +1,119 @@
+package member_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// beforeStart makes each start of the rollout call f first.
+func (r *rollout) beforeStart(f func(cluster.ID)) {
+	r.change = func(id cluster.ID, c *member.Config) {
+		start := c.Start
+		c.Start = func(ctx context.Context, s member.StartSpec) error { f(id); return start(ctx, s) }
+	}
+}
+
+func TestRolloutThatClosesPeerPortsEndsAfterOneVoter(t *testing.T) {
+	for _, voters := range []int{3, 5} {
+		withRollout(t, "", voters, func(t *testing.T, r *rollout) {
+			r.beforeStart(func(id cluster.ID) { r.OneWay(id, true) })
+			err := r.restartAll()
+			require.ErrorIs(t, err, member.ErrQuorumAtRisk)
+			assert.Regexp(t, "waits for voter .*peer port.*was not restarted.*Next: .*listen-peer-urls.*cancel the waiting calls", err)
+			assert.EqualValues(t, 1, r.stops.Load())
+		})
+	}
+}
+
+func TestRolloutRepairsVotersWithClosedPeerPorts(t *testing.T) {
+	for _, c := range []struct{ voters, closed int }{{3, 1}, {3, 2}, {5, 4}} {
+		withRollout(t, fmt.Sprint(c.closed), c.voters, func(t *testing.T, r *rollout) {
+			for i := range c.closed {
+				r.OneWay(cluster.ID(c.voters-i), true)
+			}
+			r.beforeStart(func(id cluster.ID) { r.OneWay(id, false) })
+			require.NoError(t, r.restartAll())
+			assert.False(t, r.QuorumLost())
+		})
+	}
+}
+
+func TestRestartProceedsIfOwnVoterIsUnreachableOrStopped(t *testing.T) {
+	for name, fault := range map[string]func(*rollout){
+		"one way":                        func(r *rollout) { r.OneWay(2, true) },
+		"cut off":                        func(r *rollout) { r.CutPeer(2); r.beforeStart(r.HealPeer) },
+		"stopped beside a one-way voter": func(r *rollout) { r.OneWay(3, true); r.Kill(2) },
+	} {
+		withRollout(t, name, 3, func(t *testing.T, r *rollout) {
+			fault(r)
+			time.Sleep(time.Minute)
+			assert.NoError(t, r.restart(t.Context(), 2))
+		})
+	}
+}
+
+func TestRestartChecksPeerPortsOnlyOfVotersAndOnlyByMetrics(t *testing.T) {
+	absent := []string{"http://192.0.2.9:2380"}
+	for name, prepare := range map[string]func(*rollout){
+		"ghost":              func(r *rollout) { r.AddGhost(cluster.Member{Name: "ghost", PeerURLs: absent}) },
+		"dead learner":       func(r *rollout) { r.AddRaw(cluster.Member{PeerURLs: absent, Learner: true}) },
+		"SkipPeer":           func(r *rollout) { r.NoPeerRead(true); r.Deny(clustertest.OpPeerMembers, cluster.ErrNotOffered) },
+		"caller is refused":  func(r *rollout) { r.Deny(clustertest.OpPeerMembers, errors.New("connect: connection refused")) },
+		"unreadable metrics": func(r *rollout) { r.Deny(clustertest.OpMetrics, errors.New("404")) },
+	} {
+		withRollout(t, name, 3, func(t *testing.T, r *rollout) {
+			prepare(r)
+			events := eventTexts{}
+			r.change = func(id cluster.ID, c *member.Config) {
+				if id == 2 {
+					c.Observe = events.observe
+				}
+			}
+			require.NoError(t, r.restartAll())
+			warned := strings.Contains(fmt.Sprint(events[member.Warned]), "cannot check the voters' peer ports")
+			assert.Equal(t, name == "unreadable metrics", warned)
+		})
+	}
+}
+
+// The config has no MetricsURL, so the server's own progress is unknown.
+func TestRestartAppliesStallTimeoutToCutOffServerButNotToBacklog(t *testing.T) {
+	const stallTimeout = 5 * time.Minute
+	withRollout(t, "cut off", 3, func(t *testing.T, r *rollout) {
+		r.beforeStart(r.CutPeer)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*stallTimeout)
+		defer cancel()
+		err := r.restart(ctx, 2)
+		require.NoError(t, ctx.Err())
+		assert.Regexp(t, "Next: the leader receives nothing.*peer settings.*cancel the waiting calls.*revert the settings on all hosts now", err)
+	})
+	withRollout(t, "backlog", 3, func(t *testing.T, r *rollout) {
+		r.beforeStart(func(id cluster.ID) { r.ApplyRate(id, 3); r.Put(2000) })
+		began := time.Now()
+		require.NoError(t, r.restart(t.Context(), 2))
+		assert.Greater(t, time.Since(began), 2*stallTimeout)
+	})
+}
+
+// The leader receives nothing from this server either.
+func TestRestartKeepsHintOfServerThatHasNotStarted(t *testing.T) {
+	withRollout(t, "", 3, func(t *testing.T, r *rollout) {
+		r.change = func(_ cluster.ID, c *member.Config) {
+			c.Start, c.Exited = func(context.Context, member.StartSpec) error { return nil }, nil
+		}
+		err := r.restart(t.Context(), 2)
+		require.ErrorContains(t, err, "cancel the waiting calls")
+		assert.NotRegexp(t, "peer settings|CA file", err)
+	})
+}
