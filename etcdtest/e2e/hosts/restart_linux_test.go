@@ -78,7 +78,7 @@ func (s *site) rollOutBadSetting() {
 	})
 	stopped := slices.DeleteFunc(results, func(r result) bool { return strings.Contains(r.fails(), "etcd was not restarted") })
 	require.Len(s.t, stopped, 1)
-	stopped[0].fails("etcd may be down.*call Restart again")
+	stopped[0].fails("etcd may be down.*cancel the waiting calls.*call Restart again")
 }
 
 // rollOutQuotaAndSecondCA makes the first step of a change of the CA.
@@ -118,7 +118,7 @@ func (s *site) restartDebianUnits() {
 	for _, h := range s.hosts {
 		h.run("printf 'ETCD_QUOTA_BACKEND_BYTES=1000000000\nETCD_LISTEN_METRICS_URLS=http://127.0.0.1:2381\n' >>" + debianFile)
 	}
-	s.restartAll(o)
+	s.keepsDependentUnits(func() { s.restartAll(o) })
 	for _, h := range s.hosts {
 		require.Equal(s.t, 1e9, h.metric("etcd_server_quota_backend_bytes"))
 	}

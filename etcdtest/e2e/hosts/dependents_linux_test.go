@@ -1,0 +1,68 @@
+package hosts_test
+
+import (
+	"strconv"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const sleeps = "[Service]\nExecStart=/bin/sleep infinity\n"
+
+// startUnitAfterEtcd starts a unit whose section [Unit] continues with text.
+func (h *host) startUnitAfterEtcd(name, text string) {
+	h.write("/etc/systemd/system/"+name+".service", "[Unit]\nAfter=etcd.service\n"+text)
+	h.run("systemctl daemon-reload; systemctl start " + name)
+}
+
+// keepsDependentUnits requires that the units with Requires= or PartOf= on etcd keep running on all hosts during f.
+func (s *site) keepsDependentUnits(f func()) {
+	const showPIDs = "systemctl is-active requires; systemctl show -P MainPID requires partof"
+	before := map[*host]string{}
+	for _, h := range s.hosts {
+		h.startUnitAfterEtcd("requires", "Requires=etcd.service\n"+sleeps+"ExecStop=/bin/sleep 120\nTimeoutStopSec=300\n")
+		h.startUnitAfterEtcd("partof", "PartOf=etcd.service\n"+sleeps)
+		before[h] = h.run(showPIDs)
+	}
+	f()
+	for _, h := range s.hosts {
+		require.Equal(s.t, before[h], h.run(showPIDs))
+		h.run("sed -i /ExecStop/d /etc/systemd/system/requires.service; systemctl daemon-reload; systemctl stop requires partof")
+	}
+}
+
+func TestRestartAppliesSettingsBesideUnitsThatDependOnEtcd(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		h, quota := s.exampleHost(), 1_000_000_000
+		h.run("etcd-boot found")
+		apply := func(prefix string) {
+			t.Helper()
+			quota += 100_000_000
+			h.configureExample("quota-backend-bytes", strconv.Itoa(quota))
+			h.run(prefix + "etcd-boot apply --accept-outage")
+			require.EqualValues(t, quota, h.metric("etcd_server_quota_backend_bytes"))
+		}
+
+		s.logf("STAGE: the caller's unit requires etcd, etcd requires a unit, and two units are bound to etcd")
+		h.startUnitAfterEtcd("bound", "BindsTo=etcd.service\n"+sleeps)
+		h.startUnitAfterEtcd("wanted", "BindsTo=etcd.service\n"+sleeps+"[Install]\nWantedBy=etcd.service\n")
+		h.run("systemctl -q enable wanted")
+		h.write("/etc/systemd/system/prepare.service", "[Service]\nType=oneshot\nExecStart=/bin/touch /run/prepared\n")
+		h.write(unitFile+".d/prepare.conf", "[Unit]\nRequires=prepare.service\nAfter=prepare.service\n")
+		apply("systemd-run -q --wait --pipe -p Requires=etcd.service -p After=etcd.service -p 'ExecStartPre=/bin/rm -f /run/prepared' ")
+		h.run("test -e /run/prepared")
+		h.await("systemctl is-active wanted")
+		h.try("systemctl is-active bound").fails()
+
+		s.logf("STAGE: another program starts etcd with the old files")
+		h.write("/opt/starter", "while systemctl show -P SubState etcd | grep -qv dead; do sleep .05; done; sleep .7; systemctl start --no-block etcd")
+		h.run("systemd-run -q sh /opt/starter")
+		apply("")
+
+		s.logf("STAGE: the automatic restart of a dependent unit cancels the stop")
+		h.write("/opt/app", "while systemctl -q is-active etcd; do sleep .1; done; exit 1")
+		h.startUnitAfterEtcd("app", "Requires=etcd.service\nStartLimitIntervalSec=0\n[Service]\nExecStart=/bin/sh /opt/app\nRestart=always\n")
+		h.client().Watch(t.Context(), "watched") // delays the exit
+		apply("")
+	})
+}
