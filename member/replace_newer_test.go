@@ -3,6 +3,7 @@ package member_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"testing"
 	"time"
 
@@ -92,6 +93,26 @@ func TestReplaceAcceptsDataOfListedMemberWithUnreadableIndex(t *testing.T) {
 		unreadable := func(context.Context) (uint64, error) { return 0, errors.New("input/output error") }
 		_, err := joinerAt(t, fake, "m3", peerURL(3), rejoinWithIndex(unreadable)).Replace(ctx, 3, peerURL(3))
 		require.NoError(t, err)
+	})
+}
+
+// Like bbolt.Open, the method ignores its context while etcd holds the lock of the database.
+func TestReplaceWarnsAndContinuesIfAppliedIndexAwaitsExitOfEtcd(t *testing.T) {
+	inEachStateOfThirdVoter(t, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		host, events := fake.HostOf(3), eventTexts{}
+		check := assert.NotContains
+		if host.Running() {
+			check = assert.Contains
+		}
+		afterExit := rejoinWithIndex(func(call context.Context) (uint64, error) {
+			for host.Running() && ctx.Err() == nil {
+				time.Sleep(10 * time.Millisecond)
+			}
+			return host.AppliedIndex(call)
+		})
+		_, err := joinerAt(t, fake, "m3", peerURL(3), afterExit, func(c *member.Config) { c.Observe = events.observe }).Replace(ctx, 3, peerURL(3))
+		require.NoError(t, err)
+		check(t, fmt.Sprint(events[member.Warned]), "whether the data is newer")
 	})
 }
 
