@@ -43,6 +43,26 @@ func TestJoinSucceedsAfterDialWithTLSFilesAndPassword(t *testing.T) {
 	assert.Equal(t, 2, result.Voters)
 }
 
+func TestJoinAfterDialWithClusterIDRefusesOnlyOtherCluster(t *testing.T) {
+	t.Parallel()
+	c := etcdtest.Start(t, 1, kit.AsProcess)
+	ctx, s := kit.Within(t, 2*time.Minute), c.NewServer("second")
+	dial := func(id cluster.ID) cluster.Client {
+		client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: c.Endpoints(), ClusterID: id})
+		require.NoError(t, err)
+		t.Cleanup(client.Close)
+		return client
+	}
+	state, err := cluster.Look(ctx, dial(0))
+	require.NoError(t, err)
+	config := member.Config{Start: func(_ context.Context, spec member.StartSpec) error { return s.Start(spec.InitialCluster) }}
+
+	_, err = etcdjoin.Join(ctx, dial(state.ClusterID+1), s.Name, s.PeerURL, config)
+	kit.RequireUnchangedError(t, err, cluster.ErrWrongCluster)
+	_, err = etcdjoin.Join(ctx, dial(state.ClusterID), s.Name, s.PeerURL, config)
+	require.NoError(t, err)
+}
+
 // withBOMAndCRLF returns the path of a copy of the file as a Windows editor saves it.
 func withBOMAndCRLF(t *testing.T, path string) string {
 	text, err := os.ReadFile(path)
