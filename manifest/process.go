@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -39,8 +40,9 @@ type Process struct {
 	// removed because they can hold passwords. HTTP_PROXY and HTTPS_PROXY are kept, and etcd uses them
 	// for its peers unless NO_PROXY lists their hosts.
 	Env []string
-	// StopWithin is how long Stop waits between SIGTERM and SIGKILL. In this time, etcd transfers
-	// the leadership and waits up to seven seconds for open streams. Zero means 30 seconds.
+	// StopWithin is how long Stop waits between SIGTERM and SIGKILL. Zero means 30 seconds.
+	// In this time, etcd waits for the open streams of each client listener, seven seconds by default, and then
+	// transfers the leadership. With an election timeout of 5 seconds, two listeners need the whole 30 seconds.
 	StopWithin time.Duration
 	// EndWithParent makes the kernel kill the child when this program exits or crashes. It works
 	// only on Linux; on other systems, Start fails.
@@ -113,10 +115,12 @@ func (p *Process) Exited(context.Context) *cluster.ExitError {
 func (p *Process) Running() bool { return p.child.Load().Running() }
 
 // Version runs Program with --version and returns the result. Use it for [Spec].Version if the
-// installed release is unknown.
+// installed release is unknown. On arm64, etcd 3.4 exits without the variable ETCD_UNSUPPORTED_ARCH.
+// Version sets it only for this command, so add it to the environment of the server yourself.
 func (p *Process) Version(ctx context.Context) (version.Version, error) {
 	cmd := exec.CommandContext(ctx, p.Program, "--version")
-	cmd.Env = append(withoutSettings(os.Environ()), p.Env...)
+	anyArchitecture := []string{"ETCD_UNSUPPORTED_ARCH=" + runtime.GOARCH}
+	cmd.Env = slices.Concat(anyArchitecture, withoutSettings(os.Environ()), p.Env)
 	stdout, err := cmd.Output()
 	if ended := interruption(ctx, err); ended != nil {
 		err = ended
@@ -124,8 +128,8 @@ func (p *Process) Version(ctx context.Context) (version.Version, error) {
 	if err != nil {
 		return version.Version{}, fmt.Errorf("%s --version: %w", p.Program, err)
 	}
-	line, _, _ := strings.Cut(string(stdout), "\n")
-	_, number, _ := strings.Cut(line, "etcd Version: ")
+	_, rest, _ := strings.Cut(string(stdout), "etcd Version: ") // a notice about the architecture can come first
+	number, _, _ := strings.Cut(rest, "\n")
 	v, err := version.Parse(number)
 	if err != nil {
 		return version.Version{}, fmt.Errorf("%s did not print an etcd version: %w", p.Program, err)

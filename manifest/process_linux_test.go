@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -357,4 +358,15 @@ func TestProcessStartHookAcceptsChildOfConcurrentCall(t *testing.T) {
 		assert.True(t, p.Running())
 		require.NoError(t, config.Stop(t.Context()))
 	}
+}
+
+// The script behaves like etcd 3.4 on arm64.
+func TestProcessReadsVersionOnUnsupportedArchitecture(t *testing.T) {
+	program := filepath.Join(t.TempDir(), "etcd")
+	script := "#!/bin/sh\necho 'a notice about the architecture'\n" +
+		"test x$ETCD_UNSUPPORTED_ARCH = x" + runtime.GOARCH + " || exit 1\necho 'etcd Version: 3.4.23'\necho 'Go Version: go1.19.8'\n"
+	require.NoError(t, os.WriteFile(program, []byte(script), 0o700))
+	release, err := (&Process{Program: program}).Version(t.Context())
+	require.NoError(t, err)
+	assert.Equal(t, "3.4.23", release.String())
 }
