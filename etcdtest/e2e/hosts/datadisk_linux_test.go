@@ -1,6 +1,7 @@
 package hosts_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -82,8 +83,13 @@ func TestStaticPodKeepsWritesIfKubeletWaitsForLateDataDisk(t *testing.T) {
 func TestSystemdExampleMountsDataDiskBeforeItCreatesCluster(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		h := s.exampleHost()
-		h.listDataDiskInFstab("nofail")
-		h.run("mkdir -p " + dataDisk + " " + dataDir + "; systemctl daemon-reload")
+		h.listDataDiskInFstab("nofail,x-systemd.requires=attach.service")
+		h.run("mkdir -p " + dataDisk + " " + dataDir)
+		h.write("/etc/systemd/system/attach.service", strings.Replace(slowAttachment, "sleep 15", "test -e /run/attached", 1))
+		h.run("systemctl daemon-reload")
+		h.try("etcd-boot found").fails("systemd did not start etcd, because a mount")
+
+		h.run("touch /run/attached")
 		h.run("etcd-boot found")
 		h.run("test -d " + dataDisk + "/member/wal")
 	})
