@@ -56,7 +56,7 @@ jobs:
           go-version: 1.26.x
           cache-dependency-path: "**/go.sum"
       - name: Cache etcd servers and tools
-        uses: actions/cache@v4
+        uses: actions/cache@v5
         with:
           path: ~/.cache/etcdjoin
           key: nightly-${{ matrix.step }}-${{ hashFiles('etcdtest/servers/**', '.ci/*') }}
@@ -124,7 +124,7 @@ jobs:
         with:
           go-version: 1.26.x
           cache: false # root has its own caches
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: sudo modprobe overlay

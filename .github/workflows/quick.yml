@@ -26,7 +26,7 @@ jobs:
           go-version: 1.26.x
           cache-dependency-path: "**/go.sum"
       - name: Cache etcd servers and tools
-        uses: actions/cache@v4
+        uses: actions/cache@v5
         with:
           path: ~/.cache/etcdjoin
           key: quick-${{ hashFiles('etcdtest/servers/**', '.ci/*') }}
