@@ -10,6 +10,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/internal/transport"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/probe"
+	"github.com/etcdjoin/etcdjoin/internal/readway"
 )
 
 // This file decides when a read or an identity check uses the metrics or client port instead of the peer port.
@@ -86,9 +87,9 @@ func (e *EtcdClient) healthURLs(ctx context.Context, t Target) (way string, urls
 	case probe.UsesOnlyPeerPort(ctx):
 		return "", nil
 	case t.MetricsURL != "":
-		return "metrics", []string{t.MetricsURL}
+		return readway.Metrics, []string{t.MetricsURL}
 	}
-	return "client", e.httpEndpoints(t)
+	return readway.Client, e.httpEndpoints(t)
 }
 
 // Who implements [Client].
