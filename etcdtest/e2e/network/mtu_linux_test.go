@@ -41,7 +41,7 @@ func TestJoinOfUsedClusterWithWrongMTUNamesIt(t *testing.T) {
 	voter.run(putLargeValue(voter))
 }
 
-// The log of a new cluster fits into small packets. This is a limit of guarantee 2 in docs/safety.md.
+// The log of a new cluster fits into small packets. docs/limits.md states this limit.
 func TestNewClusterWithWrongMTUGrowsAndHangsAtFirstLargeWrite(t *testing.T) {
 	voter, joiner := hostsWithWrongMTU(t)
 	joiner.run(joiner.command(join))

@@ -1,4 +1,4 @@
-// Package quorum_test plays the situations in which etcd accepts a promotion or a removal that stops or stalls all writes.
+// Package quorum_test plays the situations in which etcd accepts a promotion, a removal or a rollout that stops or stalls all writes.
 package quorum_test
 
 import (

@@ -35,7 +35,6 @@ type rollout struct {
 }
 
 func newRollout(t *testing.T, voters int, options ...etcdtest.Option) *rollout {
-	t.Parallel()
 	c := kit.StartSlow(t, voters, options...)
 	client := cluster.NewClient(c.Client(), cluster.ClientConfig{})
 	t.Cleanup(client.Close)
@@ -59,15 +58,18 @@ func (r *rollout) restart(ctx context.Context, s *etcdtest.Server, flags []strin
 	return err
 }
 
-// restartUnlessPortIsClosed cancels the call after it has waited two seconds for another voter's peer port.
+// restartUnlessPortIsClosed cancels the call when it waits for another voter's peer port.
 func (r *rollout) restartUnlessPortIsClosed(s *etcdtest.Server, flags []string) error {
 	ctx, cancel := context.WithCancel(kit.Within(r.t, 2*time.Minute))
 	defer cancel()
-	return r.restart(ctx, s, flags, kit.OnEvent(member.Waiting, func(e member.Event) {
-		if strings.Contains(e.Text, closedPeerPort) {
-			time.AfterFunc(2*time.Second, cancel)
+	return r.restart(ctx, s, flags, func(c *member.Config) {
+		log := c.Observe
+		c.Observe = func(e member.Event) {
+			if log(e); strings.Contains(e.Text, closedPeerPort) {
+				cancel()
+			}
 		}
-	}))
+	})
 }
 
 func (r *rollout) onAllHosts(call func(*etcdtest.Server) error) error {
@@ -98,8 +100,10 @@ func TestRolloutThatClosesPeerPortsEndsAfterOneVoterAndCanBeRepaired(t *testing.
 			t.Run(name+" "+release, func(t *testing.T) {
 				r := newRollout(t, 3, etcdtest.WithVersion(release), etcdtest.WithTLS())
 				writers := r.WritersEvery(1, 50*time.Millisecond)
-				err := r.onAllHosts(func(s *etcdtest.Server) error { return r.restartUnlessPortIsClosed(s, fault(r, s)) })
-				require.ErrorIs(t, err, context.Canceled)
+				for i, want := range []error{nil, context.Canceled, context.Canceled} {
+					s := r.Servers()[i]
+					require.ErrorIs(t, r.restartUnlessPortIsClosed(s, fault(r, s)), want)
+				}
 				require.EqualValues(t, 1, r.stops.Load())
 				kit.RequireWritable(t, r.Cluster)
 
@@ -152,17 +156,20 @@ func TestRestartNoticesClosedPeerPortOfVoterThatHasJustStarted(t *testing.T) {
 
 func TestRestartNamesReplacedCAAndPeerSettingsThatCutVoterOff(t *testing.T) {
 	r := newRollout(t, 3, kit.AsProcess, etcdtest.WithTLS())
-	ctx, s, trusted := kit.Within(t, 3*time.Minute), kit.Followers(r.Cluster)[0], r.client
+	ctx, s := kit.Within(t, 3*time.Minute), kit.Followers(r.Cluster)[0]
 	soon := func(c *member.Config) { c.StallTimeout = 10 * time.Second }
 
 	r.client = cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: r.Endpoints(), TLS: r.WrongTLS()}), cluster.ClientConfig{})
 	assert.Regexp(t, "was not restarted.*Next: .*replaced the CA file", r.restart(ctx, s, nil, soon))
 
-	r.client = trusted
+	// The new server trusts the wrong CA. It responds to the caller, which has a certificate of each CA, but no MetricsURL.
+	both := r.PeerTLS()
+	both.Certificates = append(both.Certificates, r.ClientTLS().Certificates...)
+	r.client = cluster.NewClient(r.Client(), cluster.ClientConfig{PeerTLS: both})
 	clientFiles, _ := r.Files()
 	err := r.restart(ctx, s, []string{"--peer-trusted-ca-file=" + clientFiles.CA}, soon)
 	require.NoError(t, ctx.Err())
-	assert.Regexp(t, "Next: .*peer.*cancel the waiting calls", err)
+	assert.Regexp(t, "Next: .*peer settings.*cancel the waiting calls", err)
 }
 
 func TestRestartWithOlderReleaseSucceedsAfterDowngradeThatItsHintNames(t *testing.T) {
