@@ -19,6 +19,11 @@ import (
 // Join blocks until the member is a voter and serves clients, ctx ends, or waiting cannot help. Most
 // waits end after config.StallTimeout without progress. Others end only with ctx, so give it a deadline.
 //
+// If this host cannot reach the new voter's client port, Join accepts a response on its peer port, and reports that.
+//
+// If peerURL is listed as a voter that has never started, Join removes it and adds it again as a learner. With
+// config.State, it also removes the learner that an earlier call has added at a former address.
+//
 // Call Join again after a failure or crash, and at every boot: it does only what is missing. A restart
 // without a quorum needs config.DataDir, which the ready-made configs set.
 //

@@ -36,10 +36,10 @@ import (
 //	and a learner to remove is still one      EndpointTimeout      2.0 s     2.3 s
 //	all others                                3 × EndpointTimeout  4.6 s     4.7 s
 //
-// The last row includes the facts about a voter that only the Alive hook reaches, and those before the stop or
-// archive of a removed member.
-// A ReadWithin above half of EndpointTimeout raises the last two bounds. A start is exempt, and so is a
-// delay within the stop hook or Archive; Config.StopMember lets a late hook recognise its member.
+// The last row includes the facts about a voter that only the Alive hook reaches, and those before a removed member's
+// stop or archive. A ReadWithin above half of EndpointTimeout raises the last two bounds. A start is exempt, and so is
+// a delay within the stop hook or Archive; Config.StopMember lets a late hook recognise its member.
+// If every read is slow, the deadline of a Step must cover two of them.
 
 // errOutdated makes a pass read and decide again. It never ends a call.
 var errOutdated = errors.New("the facts are too old for the change")

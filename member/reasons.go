@@ -76,6 +76,7 @@ func ReasonOf(err error) Reason { return reason.WordOf(err) }
 //
 //   - A VotingJoiner needs Config.AcceptNoMargin although all voters are in contact.
 //   - The only voter is to be removed, or to give up its leadership.
+//   - Restart needs Config.AcceptNoMargin, because the cluster has one or two voters.
 //   - The start has failed, and the only voter is listed with a loopback peer URL that refuses connections on this host.
 //
 // The first two cases are retryable while a learner runs, because its promotion adds the missing voter.

@@ -7,7 +7,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// This file distinguishes a server that is down from one that rejects this host; see the list in docs/checks.md.
+// This file distinguishes a server that is down from one that rejects this host. A refused connection or
+// a timeout counts as down. If a failure leaves both possible, the callers usually warn and continue.
 
 // ErrNeedsTLS reports a TLS server at an endpoint without a scheme, for a client without TLS settings.
 // It is temporary, so that a join still restarts this host's member.

@@ -12,6 +12,9 @@ import (
 
 // This file decides whether a moved member may start while the cluster is unreadable. Its data may be a copy, and
 // the original is then the server that still runs on the other copy. etcd panics if both run.
+//
+// The start is refused if the original runs with a majority. It is also refused if the cluster may only be hidden:
+// an endpoint is malformed or rejects this host, or most endpoints fail on TLS. Weaker signs cause a warning.
 
 // Original holds the signs that the original of this host's data runs.
 type Original struct {
