@@ -30,6 +30,9 @@ const forceSnapshot = `with --snapshot-count=1, write a few keys and wait for "s
 const clearV2 = "(1) delete all v2 keys; (2) one server at a time: restart it without --enable-v2; " +
 	"(3) one server at a time: restart it " + forceSnapshot + ", then restart it with its usual flags"
 
+// afterHealthOnly precedes clearV2 if /health of 3.4 can be the only source of the v2 requests.
+const afterHealthOnly = "(only step 3 if --enable-v2 was never set): "
+
 // conditional lists the hazards that have a Condition. Each is reproduced on real servers.
 var conditional = []Hazard{
 	{
@@ -61,8 +64,8 @@ var conditional = []Hazard{
 		Name: V2RequestsInLog, Severity: Refuse,
 		Condition: "the member's own log has requests of the v2 API after its last snapshot",
 		Joiner:    MustRange("3.6+"),
-		What:      "this release panics at each start when it replays a v2 request",
-		Do:        "start this member with 3.5, and before the upgrade: " + clearV2,
+		What:      "this release panics at each start when it replays a v2 request; on 3.4, joins and /health write such requests too",
+		Do:        "start this member with 3.5, and before the upgrade " + afterHealthOnly + clearV2,
 		Issues:    issues(20351, 20809),
 	},
 	{

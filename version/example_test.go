@@ -48,6 +48,7 @@ func ExampleHazards() {
 	// warn stale-reads [3.5.19]
 	// warn v2-leftovers [3.5.19 3.5.35]
 	// warn auth-off-during-alarm [3.5.19 3.5.35]
+	// warn transaction-permissions-differ [3.5.19]
 	// true
 	// false
 }
