@@ -87,7 +87,10 @@ func TestSystemdExampleMountsDataDiskBeforeItCreatesCluster(t *testing.T) {
 		h.run("mkdir -p " + dataDisk + " " + dataDir)
 		h.write("/etc/systemd/system/attach.service", strings.Replace(slowAttachment, "sleep 15", "test -e /run/attached", 1))
 		h.run("systemctl daemon-reload")
-		h.try("etcd-boot found").fails("systemd did not start etcd, because a mount")
+		h.run("systemd-run -q --unit founding etcd-boot found")
+		h.await("journalctl -u founding | grep 'a unit that it requires has failed'")
+		h.run("systemctl daemon-reload") // gives the unit the state of a service that has just exited with code 0
+		h.await("journalctl -u founding | grep 'systemd did not start etcd, because a mount'")
 
 		h.run("touch /run/attached")
 		h.run("etcd-boot found")

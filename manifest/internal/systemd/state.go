@@ -53,6 +53,12 @@ func (s State) NearsStartTimeout(now time.Time) bool {
 	return timedOut || halfUsed
 }
 
+// Idle reports whether the service is stopped, and systemd is not about to start it.
+func (s State) Idle() bool {
+	stopped := s["SubState"] == "failed" || s["SubState"] == "dead"
+	return stopped && s.number("Job") == 0
+}
+
 // Exit returns the exit code of the service and its time. exited is false if the service runs, or if a restart may still succeed.
 func (s State) Exit(now time.Time) (code int, ended time.Time, exited bool) {
 	ended = s.Time("StateChangeTimestamp")
@@ -68,8 +74,7 @@ func (s State) exitIsFinal(age time.Duration) bool {
 	journalComplete := age >= journalCompleteAfter
 	switch s["SubState"] {
 	case "failed", "dead":
-		jobPending := s.number("Job") != 0 // systemd may be about to start the unit
-		return !jobPending && journalComplete
+		return s.Idle() && journalComplete
 	case "auto-restart":
 		if s.killed() { // the signal may have come from another program, so the restart may succeed
 			return false
