@@ -23,14 +23,21 @@ func hasKey(t *testing.T, cli *clientv3.Client, key string, opts ...clientv3.OpO
 // limitGuest enables authentication, and allows the user guest only to write below own/.
 func limitGuest(t *testing.T, c *etcdtest.Cluster) (root *clientv3.Client) {
 	t.Helper()
-	kit.EnableAuth(t, c)
-	root = kit.AsUser(t, c, "root")
-	_, err := root.RoleAdd(requestCtx(t), "guest")
+	// All users are complete before authentication is enabled. Right after a change of a user,
+	// 3.5 can refuse a request of root with "permission denied".
+	cli, ctx := c.Client(), requestCtx(t)
+	_, err := cli.RoleAdd(ctx, "guest")
 	require.NoError(t, err)
-	_, err = root.UserGrantRole(requestCtx(t), "guest", "guest")
+	grant(t, cli, "own/", clientv3.PermissionType(clientv3.PermWrite))
+	for _, user := range []string{"guest", "root"} {
+		_, err = cli.UserAdd(ctx, user, "secret of "+user)
+		require.NoError(t, err)
+		_, err = cli.UserGrantRole(ctx, user, user)
+		require.NoError(t, err)
+	}
+	_, err = cli.AuthEnable(ctx)
 	require.NoError(t, err)
-	grant(t, root, "own/", clientv3.PermissionType(clientv3.PermWrite))
-	return root
+	return kit.AsUser(t, c, "root")
 }
 
 func grant(t *testing.T, root *clientv3.Client, prefix string, permission clientv3.PermissionType) {
