@@ -30,7 +30,7 @@ var libraryOnly = regexp.MustCompile(strings.Join([]string{
 	`ReturnAt|OnlyLearner|Evict|OnFailure|SameName|Config\.Slot|LoginTimeout|EndWithParent|with package embed`,
 	`\bPod\.|\bUnit\.|Migration|KeepImage|OverrideIdentity|DataDir\.Dir|must be StaticPod|Spec field|from Defaults|Cost: members`,
 	`by its tag|use Settings|stored in a Spec|UntypedHostPath|only ReadUnit|only in the Spec|must come from package|is not a cluster\.|Password separately`,
-	`before the restart, although|declares %s|Restart again|instead of Restart|the Stop hook (and|failed)`,
+	`before the restart, although|declares %s|Restart (again|on its host)|instead of Restart|the Stop hook (and|failed)`,
 	`^the hook exceeded its time limit$`, // the library replaces this error
 	`the %s hook`,                        // TestMessagesOfFailedRunsNameNoGoNames has the complete text
 }, "|"))
