@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -117,39 +116,58 @@ func TestRolloutThatClosesPeerPortsEndsAfterOneVoterAndCanBeRepaired(t *testing.
 // overtakenClient lets another voter restart between the first check of its caller and the lock.
 type overtakenClient struct {
 	*cluster.EtcdClient
-	other   *etcdtest.Server
 	restart func()
+	// firstContact holds the metrics in which a peer first showed that voter as connected; zero if none did.
+	firstContact cluster.Metrics
+	locked       time.Time
 }
 
-func (c overtakenClient) LockRemovals(ctx context.Context, via cluster.Target, ttl time.Duration) error {
-	defer c.restart()
+func (c *overtakenClient) LockRemovals(ctx context.Context, via cluster.Target, ttl time.Duration) error {
+	c.restart()
+	defer func() { c.locked = time.Now() }()
 	return c.EtcdClient.LockRemovals(ctx, via, ttl)
 }
 
-// List waits until the other voter serves, so that only its peer port can prevent the stop.
-func (c overtakenClient) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
-	_ = c.other.WaitServing(ctx) // the request fails too
-	return c.EtcdClient.List(ctx, from...)
+// Metrics responds with firstContact for one of etcd's dial intervals after the lock. A test cannot hit that moment otherwise.
+func (c *overtakenClient) Metrics(ctx context.Context, t cluster.Target) (cluster.Metrics, error) {
+	if t.ID == c.firstContact.ServerID && time.Since(c.locked) < 100*time.Millisecond {
+		return c.firstContact, nil
+	}
+	return c.EtcdClient.Metrics(ctx, t)
 }
 
 // Without its pause under the lock, Restart would read the metrics while the voter's own dial makes it look connected.
 func TestRestartNoticesClosedPeerPortOfVoterThatHasJustStarted(t *testing.T) {
 	r := newRollout(t, 3, kit.AsProcess)
-	followers := kit.Followers(r.Cluster)
+	ctx, followers := kit.Within(t, time.Minute), kit.Followers(r.Cluster)
 	fresh, own := followers[0], followers[1]
-	id, peers := kit.IDOf(fresh).String(), []*etcdtest.Server{r.Leader(), own}
-	showsConnection := func(peer *etcdtest.Server) bool {
-		active, _ := peer.Metric("etcd_network_active_peers", "Remote", id)
-		return active > 0
+	client := &overtakenClient{EtcdClient: kit.NewPatientClient(r.Cluster)}
+	state, err := cluster.Look(ctx, client)
+	require.NoError(t, err)
+	id := kit.IDOf(fresh)
+	looksConnected := func() bool {
+		for _, peer := range state.Members {
+			if peer.ID == id {
+				continue
+			}
+			if metrics, _ := client.EtcdClient.Metrics(ctx, peer.Target); metrics.Peers[id].Active {
+				client.firstContact = metrics
+				return true
+			}
+		}
+		client.firstContact = cluster.Metrics{}
+		return false
 	}
-	r.client = overtakenClient{kit.NewPatientClient(r.Cluster), fresh, sync.OnceFunc(func() {
+	client.restart = sync.OnceFunc(func() {
 		fresh.Stop()
-		assert.Eventually(t, func() bool { return !slices.ContainsFunc(peers, showsConnection) }, time.Minute, 10*time.Millisecond)
+		assert.Eventually(t, func() bool { return !looksConnected() }, time.Minute, 10*time.Millisecond)
 		assert.NoError(t, fresh.StartArgs("", r.listenElsewhere(fresh)...))
-		for wait := kit.Within(t, 5*time.Second); !slices.ContainsFunc(peers, showsConnection) && wait.Err() == nil; { // a busy machine misses that moment
+		for wait := kit.Within(t, 4*time.Second); !looksConnected() && wait.Err() == nil; { // a busy machine misses that moment
 			time.Sleep(time.Millisecond)
 		}
-	})}
+		assert.NoError(t, fresh.WaitServing(ctx))
+	})
+	r.client = client
 	require.ErrorIs(t, r.restartUnlessPortIsClosed(own, nil), context.Canceled)
 	assert.Zero(t, r.stops.Load())
 }
