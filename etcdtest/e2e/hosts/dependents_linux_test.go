@@ -54,6 +54,17 @@ func TestRestartAppliesSettingsBesideUnitsThatDependOnEtcd(t *testing.T) {
 		h.await("systemctl is-active wanted")
 		h.try("systemctl is-active bound").fails()
 
+		s.logf("STAGE: a signal kills systemctl during the stop, and the required unit fails")
+		s.keepsDependentUnits(func() {
+			h.write(unitFile+".d/signal.conf", "[Service]\nExecStop=-/usr/bin/pkill -INT -f '^systemctl stop'\n")
+			h.run("sed -i s/touch/false/ /etc/systemd/system/prepare.service; systemctl daemon-reload")
+			h.run("systemd-run -q --unit applying etcd-boot apply --accept-outage")
+			h.await("journalctl -u applying | grep 'unit that it requires has failed'")
+			h.run("sed -i s/false/touch/ /etc/systemd/system/prepare.service; rm " + unitFile + ".d/signal.conf")
+			h.run("systemctl daemon-reload; systemctl start etcd")
+			h.await("journalctl -u applying | grep 'the restart is complete' && ! systemctl is-active applying")
+		})
+
 		s.logf("STAGE: another program starts etcd with the old files")
 		h.write("/opt/starter", "while systemctl show -P SubState etcd | grep -qv dead; do sleep .05; done; sleep .7; systemctl start --no-block etcd")
 		h.run("systemd-run -q sh /opt/starter")
