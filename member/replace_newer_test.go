@@ -116,6 +116,22 @@ func TestReplaceWarnsAndContinuesIfAppliedIndexAwaitsExitOfEtcd(t *testing.T) {
 	})
 }
 
+func TestBlockedAppliedIndexLeavesReplaceMostOfShortDeadline(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		host := fake.HostOf(3)
+		blocked := rejoinWithIndex(func(ctx context.Context) (uint64, error) {
+			for host.Running() && ctx.Err() == nil {
+				time.Sleep(10 * time.Millisecond)
+			}
+			return host.AppliedIndex(ctx)
+		})
+		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+		defer cancel()
+		_, err := joinerAt(t, fake, "m3", peerURL(3), blocked).Replace(ctx, 3, peerURL(3))
+		require.NoError(t, err)
+	})
+}
+
 func TestReplaceAcceptsDataOfLeaderThatHasJustDied(t *testing.T) {
 	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
 		fake.SetLeader(3)
