@@ -123,6 +123,9 @@ func (f file) upToDate() (bool, error) {
 		return false, nil
 	}
 	old, err := os.ReadFile(f.path)
+	if errors.Is(err, fs.ErrNotExist) { // a concurrent call has removed it
+		return false, nil
+	}
 	return bytes.Equal(old, f.data), err
 }
 
