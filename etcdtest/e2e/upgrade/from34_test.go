@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 	"github.com/etcdjoin/etcdjoin/learner"
@@ -21,6 +22,12 @@ const removedFromCluster = "the member has been permanently removed from the clu
 // joinerFor returns a joiner whose Start hook installs a release on s and starts it with the flags in args.
 func joinerFor(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, release string, args []string, change ...func(*member.Config)) *learner.LearnerJoiner {
 	t.Helper()
+	return joinerWith(t, client(t, c), s, release, args, change...)
+}
+
+// joinerWith is like joinerFor with the given client.
+func joinerWith(t *testing.T, cli cluster.Client, s *etcdtest.Server, release string, args []string, change ...func(*member.Config)) *learner.LearnerJoiner {
+	t.Helper()
 	etcdtest.Binary(t, release) // a first build would exceed the deadline of the call
 	config := kit.Config(t, s)
 	kit.OnDisk(s)(&config)
@@ -32,7 +39,7 @@ func joinerFor(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, release st
 	for _, apply := range change {
 		apply(&config)
 	}
-	joiner, err := learner.NewJoiner(client(t, c), s.Name, config)
+	joiner, err := learner.NewJoiner(cli, s.Name, config)
 	require.NoError(t, err)
 	return joiner
 }

@@ -133,3 +133,15 @@ func within(t *testing.T, d time.Duration) context.Context {
 	t.Cleanup(cancel)
 	return ctx
 }
+
+// firstFailure runs the entry point, and returns the first failure that it reports, because a Promoter returns none.
+func firstFailure(t *testing.T, call entryPoint, c *clustertest.Cluster, client cluster.Client) error {
+	var failures []error
+	config := member.Config{Start: c.Start, Observe: func(e member.Event) {
+		if e.Kind == member.Failed {
+			failures = append(failures, e.Err)
+		}
+	}}
+	err := call(within(t, 70*time.Second), newProgram(t, client, config))
+	return append(failures, err)[0]
+}

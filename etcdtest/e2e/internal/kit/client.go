@@ -72,11 +72,11 @@ func BeforeFirstCall(method string, do func()) grpc.DialOption {
 func EnableAuth(t *testing.T, c *etcdtest.Cluster) {
 	t.Helper()
 	cli, ctx := c.Client(), Within(t, time.Minute)
-	for _, user := range []string{"root", "guest"} {
-		_, err := cli.UserAdd(ctx, user, "secret of "+user)
-		require.NoError(t, err)
-	}
-	_, err := cli.UserGrantRole(ctx, "root", "root")
+	_, err := cli.UserAdd(ctx, "root", "secret of root")
+	require.NoError(t, err)
+	_, err = cli.UserGrantRole(ctx, "root", "root") // before the second user, as docs/hazards.md advises for 3.5
+	require.NoError(t, err)
+	_, err = cli.UserAdd(ctx, "guest", "secret of guest")
 	require.NoError(t, err)
 	_, err = cli.AuthEnable(ctx)
 	require.NoError(t, err)
