@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -81,4 +82,16 @@ func TestExitOnIncompleteLogOrDifferentKeysAdvisesReplacement(t *testing.T) {
 	differentKeys := exitOn("8e9e05c52164694d found data inconsistency with peers")
 	assert.Contains(t, differentKeys.Advice(), "call Replace")
 	assert.NotErrorIs(t, differentKeys, member.ErrDataDamaged, "the other member may be the damaged one")
+}
+
+func TestExitErrorAdviceNamesCertificatesForTLSErrorButNotForHostName(t *testing.T) {
+	for cause, want := range map[string]bool{
+		"tls: private key does not match public key":                                         true,
+		"x509: malformed certificate":                                                        true,
+		"error validating peerURLs {PeerURLs:[http://lnx509:2380]}: member count is unequal": false,
+		"lookup etcd-tls: no such host":                                                      false,
+	} {
+		exit := &cluster.ExitError{Code: 1, Output: `{"level":"fatal","msg":"discovery failed","error":"` + cause + `"}`}
+		assert.Equal(t, want, strings.Contains(exit.Advice(), "certificate"), cause)
+	}
 }

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -90,5 +91,21 @@ func TestStateFileAfterFailedStartIsPendingUntilJoinSucceeds(t *testing.T) {
 		_, err = etcdjoin.Join(t.Context(), fake, "cp-2", "https://10.0.0.2:2380", member.Config{State: state, Start: fake.Start})
 		require.NoError(t, err)
 		checkState(false, "", 0)
+	})
+}
+
+func TestJoinRestartsAndRejoinsOnHostWhoseNameEndsInX509(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const url = "http://lnx509:2380"
+		alone := clustertest.New(url)
+		alone.Kill(1)
+		_, err := joinerAt(t, alone, "m1", url).Join(timeLimit(t, time.Hour), url)
+		require.NoError(t, err)
+
+		three := clustertest.New(peerURL(1), peerURL(2), url)
+		three.Kill(3)
+		three.Wipe(3)
+		_, err = joinerAt(t, three, "m3", url, func(c *member.Config) { c.Rejoin = true }).Join(timeLimit(t, time.Hour), url)
+		require.NoError(t, err)
 	})
 }
