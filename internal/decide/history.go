@@ -19,8 +19,7 @@ const (
 	NotAsked     Recognition = iota
 	Inconclusive             // no voter gave a usable response on its peer port
 	NoneKnown                // the cluster has never had any of these members
-	OtherRemoved             // the cluster has removed one of them, but not the data's own member
-	OwnRemoved               // the cluster has removed the data's own member
+	OneRemoved               // the cluster has removed one of them
 )
 
 // dataOrigin says which cluster has written this host's data.
@@ -152,20 +151,14 @@ func needsRecognition(c Case) bool {
 		return false
 	case c.Data.ClusterID != c.Snapshot.ClusterID, c.dataListedHere(): // the IDs and peer URLs are enough
 		return false
-	case !c.sharesMember(): // the data may belong to a twin
-		return true
 	}
-	// A server that runs as an unlisted member was just removed, or serves in another cluster.
-	_, listed := c.Snapshot.ByID(own)
-	return !listed && c.dataInUse()
+	return !c.sharesMember() // the data may belong to a twin
 }
 
-// MayServeElsewhere reports whether Case.ServesElsewhere is needed.
+// MayServeElsewhere reports whether Case.ServesElsewhere is needed. A confirmed removal does not rule that out,
+// because the removed member may have been started with --force-new-cluster.
 func MayServeElsewhere(c Case) bool {
-	if !c.dataInUse() || c.Recognition == OwnRemoved {
-		return false
-	}
-	return c.dataOwner(0) == removedData && !c.HasSeparateData()
+	return c.dataInUse() && c.dataOwner(0) == removedData && !c.HasSeparateData()
 }
 
 // TwinWarning returns a warning if the data may belong to a separate cluster with the same ID (a twin), and

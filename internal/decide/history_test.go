@@ -23,3 +23,15 @@ func TestUnlistedMemberIsNotArchivedWhileItServes(t *testing.T) {
 	_, err := decide.CheckLeftover(c)
 	require.ErrorIs(t, err, reason.ErrForeignData)
 }
+
+// The member may have been started with --force-new-cluster.
+func TestRunningServerIsCheckedAfterConfirmedRemoval(t *testing.T) {
+	c := decide.Case{
+		Snapshot:    snapshot(voters(1)...),
+		Data:        cluster.DataInfo{Kind: cluster.DataMember, ClusterID: clusterID, MemberID: joinerID},
+		Recognition: decide.OneRemoved,
+	}
+	require.False(t, decide.MayServeElsewhere(c))
+	c.History.Locked = true
+	require.True(t, decide.MayServeElsewhere(c))
+}
