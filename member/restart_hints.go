@@ -3,6 +3,7 @@ package member
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
@@ -25,6 +26,17 @@ func (op *operation) adviseOnReplacedCA(err error) error {
 	}
 	return reason.WithGuess(err, "if you have replaced the CA file, which etcd reads only at its start, "+
 		"restore the old files and change the CA in phases (docs/usage.md)")
+}
+
+// adviseOnMixedTokens explains a rollout that waits for a healthy voter, because each token is valid on only some voters.
+func (op *operation) adviseOnMixedTokens(err error) error {
+	rejects := func(m cluster.Seen) bool { return errors.Is(m.Err, classify.ErrRejectsNewToken) }
+	rejected := errors.Is(op.report.lastErr, classify.ErrRejectsNewToken) || slices.ContainsFunc(op.looker.Last.Voters(), rejects)
+	if !rejected || !errors.Is(err, reason.ErrQuorumAtRisk) {
+		return err
+	}
+	return reason.WithHint(err, "if this rollout changes --auth-token or upgrades from 3.5.2 or earlier, follow "+classify.TokenSteps+
+		"; otherwise "+reason.Hint(err))
 }
 
 // adviseOnCutOff names the peer settings if the new server runs, but does not reach the leader.

@@ -11,6 +11,9 @@ import (
 // fatal even among the temporary errors of other servers, because these servers were tried too.
 var ErrTokenUnusable = errors.New("every responding voter rejects the token, and the client has no password for a new login")
 
+// TokenSteps names the way out if each token is valid on only some members.
+const TokenSteps = `"Members reject each other's tokens" in docs/hazards.md`
+
 // WrongPassword reports whether a server has rejected the user name or password. Like [ErrTokenUnusable], that is
 // fatal even among the temporary errors of other servers, because all members have the same users.
 func WrongPassword(err error) bool { return errors.Is(err, rpctypes.ErrAuthFailed) }

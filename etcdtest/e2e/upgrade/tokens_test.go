@@ -1,0 +1,58 @@
+package upgrade_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// These tests run the steps of "Members reject each other's tokens" in docs/hazards.md.
+
+const tokenHint = `Next: .*"Members reject each other's tokens"`
+
+func giveUpSoon(config *member.Config) { config.StallTimeout = 10 * time.Second }
+
+func TestJoinNamesReleasesThatRejectEachOthersTokens(t *testing.T) {
+	c := start(t, 1, etcd34, cheapPasswords)
+	kit.EnableAuth(t, c)
+	err := joinAsRoot(t, c, c.NewServer("new", etcdtest.WithVersion(etcd35)), giveUpSoon)
+	assert.Regexp(t, tokenHint, err)
+}
+
+func TestRolloutThatChangesTokensSucceedsWithOwnStopOwnEndpointAndLoginLater(t *testing.T) {
+	t.Parallel()
+	key := filepath.Join(t.TempDir(), "jwt.key")
+	require.NoError(t, os.WriteFile(key, []byte("the key of this test"), 0o600))
+	for name, tc := range map[string]struct {
+		from string
+		args []string
+	}{
+		"upgrade": {etcd34, []string{"--snapshot-count=1"}},
+		"JWT":     {etcd35, []string{"--auth-token=jwt,sign-method=HS256,priv-key=" + key}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := start(t, 3, tc.from, cheapPasswords)
+			servers := c.Servers()
+			kit.RequireWritable(t, c)
+			kit.EnableAuth(t, c)
+			for i, s := range servers {
+				if i == 1 {
+					_, err := joinerWith(t, dialAsRoot(t, servers...), s, etcd35, tc.args, giveUpSoon).Restart(requestCtx(t), s.PeerURL)
+					assert.Regexp(t, tokenHint, err, "the usual call")
+				}
+				s.Stop()
+				_, err := joinerWith(t, dialAsRoot(t, s), s, etcd35, tc.args).Restart(requestCtx(t), s.PeerURL)
+				require.NoError(t, err, s.Name)
+			}
+			require.True(t, founderStoresWriteThrough(t, c, servers[2]))
+		})
+	}
+}
