@@ -79,7 +79,7 @@ func TestExternalModuleGetsEtcdtestWithoutImportingEtcdServer(t *testing.T) {
 
 func TestEtcdtestWorksWithEtcdClient36To38(t *testing.T) {
 	needsInstallSwitch(t)
-	for _, release := range kit.Repetitions("3.6.14", "3.7.5", "3.8.0-alpha.0") {
+	for _, release := range kit.Repetitions(t, "3.6.14", "3.7.5", "3.8.0-alpha.0") {
 		client := "v" + release
 		t.Run(client, func(t *testing.T) {
 			u := newInstaller(t, client)
@@ -96,7 +96,7 @@ func TestEtcdtestWorksWithEtcdClient36To38(t *testing.T) {
 
 func TestEmbeddedServerWorksIfServerAndClientModuleVersionsMatch(t *testing.T) {
 	needsInstallSwitch(t)
-	for _, release := range kit.Repetitions("3.6.0", "3.7.0", "3.7.5") {
+	for _, release := range kit.Repetitions(t, "3.6.0", "3.7.0", "3.7.5") {
 		server := "v" + release
 		t.Run(server, func(t *testing.T) {
 			u := newInstaller(t, server)

@@ -53,10 +53,11 @@ func TestJoinRestartsServerUntilClusterVersionIsDecided(t *testing.T) {
 			return func(cfg *member.Config) { cfg.AcceptNoMargin = true }
 		}},
 	} {
-		for _, v := range kit.ReleasesToTest(t) {
-			if name != "default hooks" && v != "3.7.5" { // the host's behaviour is independent of the release
-				continue
-			}
+		releases := []string{kit.NewestRelease} // the host's behaviour is independent of the release
+		if name == "default hooks" {
+			releases = kit.ReleasesToTest(t)
+		}
+		for _, v := range releases {
 			t.Run(name+"/"+v, func(t *testing.T) {
 				t.Parallel()
 				kit.SkipOlderInDefaultRun(t, v)

@@ -21,7 +21,7 @@ import (
 func onEachKindOfList(t *testing.T, test func(t *testing.T, release etcdtest.ServerOption)) {
 	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
-	for _, release := range kit.Repetitions("3.4.13", "3.5.37", kit.NewestRelease) {
+	for _, release := range kit.Repetitions(t, "3.4.13", "3.5.37", kit.NewestRelease) {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			test(t, etcdtest.WithVersion(release))

@@ -18,7 +18,7 @@ import (
 func TestJoinWorksIfAllMembersAdvertiseLoopbackClientURL(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	for _, version := range kit.DefaultReleases {
+	for _, version := range kit.Repetitions(t, kit.DefaultReleases...) {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))

@@ -7,18 +7,19 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 	"github.com/etcdjoin/etcdjoin/member"
-	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 // The client has no certificate for the peer ports, and the servers must report their cluster ID before the login.
 func TestExpiredTokenIsRenewedAtTLSClientPortOfSeenMember(t *testing.T) {
 	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
-	for _, release := range kit.Repetitions("3.4.13", "3.5.37", "3.6.18", "3.7.5") {
+	for _, release := range kit.Repetitions(t, "3.4.13", "3.5.37", "3.6.18", "3.7.5") {
 		t.Run(release, func(t *testing.T) {
 			c := etcdtest.Start(t, 3, etcdtest.WithVersion(release), etcdtest.WithSchemes("https", "https"), etcdtest.WithArgs("--auth-token-ttl=3", "--bcrypt-cost=4"))
 			kit.EnableAuth(t, c)
@@ -40,7 +41,7 @@ func TestExpiredTokenIsRenewedAtTLSClientPortOfSeenMember(t *testing.T) {
 // etcd 3.4.13 first checks the token at a key read, and 3.7.5 at the member list.
 func TestJoinIsDeniedWithInvalidConfigTokenAndSucceedsWithNewOne(t *testing.T) {
 	t.Parallel()
-	for _, release := range kit.Repetitions("3.4.13", "3.7.5") {
+	for _, release := range kit.Repetitions(t, "3.4.13", "3.7.5") {
 		t.Run(release, func(t *testing.T) {
 			kit.SkipUnlessBuilt(t, release)
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithArgs("--bcrypt-cost=4"))

@@ -24,7 +24,7 @@ import (
 func onReleasesWithLogin(t *testing.T, voters int, test func(*testing.T, *etcdtest.Cluster), options ...etcdtest.Option) {
 	kit.SkipUnlessAllVersions(t)
 	t.Parallel()
-	for _, release := range kit.Repetitions("3.4.13", "3.5.37", "3.6.18", "3.7.5") {
+	for _, release := range kit.Repetitions(t, "3.4.13", "3.5.37", "3.6.18", "3.7.5") {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			test(t, etcdtest.Start(t, voters, append([]etcdtest.Option{etcdtest.WithVersion(release)}, options...)...))

@@ -22,7 +22,7 @@ import (
 func TestJoinRefusesRemovedForeignAndDamagedData(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	for _, version := range kit.Repetitions("3.4.13", "3.5.37", "3.6.18", "3.7.5", "3.8.0-alpha.0") {
+	for _, version := range kit.Repetitions(t, "3.4.13", "3.5.37", "3.6.18", "3.7.5", "3.8.0-alpha.0") {
 		t.Run(version, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(version))

@@ -32,7 +32,7 @@ const (
 func TestStartHookThatAwaitsReadinessJoinsIdleClusterBySnapshot(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	for _, release := range kit.Repetitions("3.6.18", "3.7.5") {
+	for _, release := range kit.Repetitions(t, "3.6.18", "3.7.5") {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(release))
@@ -117,7 +117,7 @@ func TestJoinWarnsOfSeparateWALDirOnlyIfDataDirLacksIt(t *testing.T) {
 func TestJoinBySnapshotAndRestartCauseNoWarningOfDamagedData(t *testing.T) {
 	t.Parallel()
 	kit.SkipUnlessAllVersions(t)
-	for _, release := range kit.Repetitions("3.5.37", "3.6.18", "3.7.5") {
+	for _, release := range kit.Repetitions(t, "3.5.37", "3.6.18", "3.7.5") {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			flags, index := kit.SnapshotSettings(release)

@@ -76,7 +76,7 @@ func TestJoinByLongSnapshotReplaceAndRemoveWorkWithEachAccess(t *testing.T) {
 // These are the timed requests of the promotion check.
 func TestRepeatedReadAndIdentityCheckOpenNoConnectionWithEachAccess(t *testing.T) {
 	withEachAccess(t, func(t *testing.T, access func(*etcdtest.Cluster) cluster.ClientConfig) {
-		for _, release := range kit.Repetitions("3.4.13", "3.7.5") {
+		for _, release := range kit.Repetitions(t, "3.4.13", "3.7.5") {
 			c := etcdtest.Start(t, 1, etcdtest.WithVersion(release), etcdtest.WithTLS())
 			ctx := kit.Within(t, time.Minute)
 			s, err := cluster.Await(ctx, kit.NewPatientClient(c))

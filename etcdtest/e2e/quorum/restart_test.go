@@ -95,7 +95,7 @@ func TestRolloutThatClosesPeerPortsEndsAfterOneVoterAndCanBeRepaired(t *testing.
 		"listener":    (*rollout).listenElsewhere,
 		"certificate": (*rollout).certificateOnlyForClients,
 	} {
-		for _, release := range kit.Repetitions("3.4.13", "3.5.37", "3.6.18", kit.NewestRelease) {
+		for _, release := range kit.Repetitions(t, "3.4.13", "3.5.37", "3.6.18", kit.NewestRelease) {
 			t.Run(name+" "+release, func(t *testing.T) {
 				r := newRollout(t, 3, etcdtest.WithVersion(release), etcdtest.WithTLS())
 				writers := r.WritersEvery(1, 50*time.Millisecond)

@@ -20,7 +20,7 @@ import (
 // onEachMinorRelease runs a parallel subtest for each release whose restore tool can be built.
 func onEachMinorRelease(t *testing.T, test func(t *testing.T, release string)) {
 	t.Parallel()
-	for _, release := range kit.Repetitions("3.4.13", "3.5.37", "3.6.18", toolsRelease) {
+	for _, release := range kit.Repetitions(t, "3.4.13", "3.5.37", "3.6.18", toolsRelease) {
 		t.Run(release, func(t *testing.T) {
 			t.Parallel()
 			test(t, release)

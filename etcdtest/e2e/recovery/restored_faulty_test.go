@@ -60,7 +60,7 @@ func TestJoinAfterFaultyRestoreFailsAndItsAdviceHelps(t *testing.T) {
 		"one copied database":            {[]string{"3.4.13", "3.5.37"}, 1, byCopy, restoreAgain},
 		"three copied databases":         {[]string{"3.5.37"}, 3, byCopy, restoreAgain},
 	} {
-		for _, release := range kit.Repetitions(tc.releases...) {
+		for _, release := range kit.Repetitions(t, tc.releases...) {
 			t.Run(release+"/"+name, func(t *testing.T) {
 				r := newRestorable(t, release, tc.voters)
 				r.restore(tc.method)
@@ -103,7 +103,7 @@ func TestReplaceKeepsOnlyVoterWithRestoredKeysIfNewMemberHasMoreRevisions(t *tes
 // Two of the three voters have no data from the restore, as if they had joined after it.
 func TestRepeatedReplaceKeepsLastOfThreeVotersWithRestoredKeys(t *testing.T) {
 	t.Parallel()
-	for _, release := range kit.Repetitions("3.5.37", toolsRelease) {
+	for _, release := range kit.Repetitions(t, "3.5.37", toolsRelease) {
 		for _, order := range []string{"add first", "remove first"} {
 			t.Run(release+"/"+order, func(t *testing.T) {
 				r := newRestorable(t, release, 3)

@@ -17,7 +17,7 @@ const manyWriters = 16
 
 func TestRestoredClusterGrowsWhileManyClientsWrite(t *testing.T) {
 	t.Parallel()
-	for _, release := range kit.Repetitions("3.5.37", toolsRelease) {
+	for _, release := range kit.Repetitions(t, "3.5.37", toolsRelease) {
 		for name, method := range map[string]restoreMethod{
 			"same revision":   withWALDir(),
 			"raised revision": withWALDir("--bump-revision=1000000000", "--mark-compacted"),

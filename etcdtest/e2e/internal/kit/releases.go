@@ -2,6 +2,7 @@ package kit
 
 import (
 	"slices"
+	"testing"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/version"
@@ -20,8 +21,13 @@ var Releases = []Release{
 }
 
 // RepeatedReleases is [Repetitions] for all of [Releases].
-func RepeatedReleases() []Release {
-	return slices.DeleteFunc(slices.Clone(Releases), func(r Release) bool { return !slices.Contains(Repetitions(r.Name, NewestRelease), r.Name) })
+func RepeatedReleases(t *testing.T) []Release {
+	var names []string
+	for _, r := range Releases {
+		names = append(names, r.Name)
+	}
+	chosen := Repetitions(t, names...)
+	return slices.DeleteFunc(slices.Clone(Releases), func(r Release) bool { return !slices.Contains(chosen, r.Name) })
 }
 
 type Release struct {

@@ -1,9 +1,11 @@
 package kit
 
 import (
+	"crypto/sha256"
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -21,16 +23,27 @@ const OneRelease = "ETCDJOIN_ONE_RELEASE"
 // NewestRelease is the release for a scenario that runs on only one.
 const NewestRelease = "3.7.5"
 
-// Repetitions returns the releases on which to repeat one scenario. With [OneRelease], that is only the newest
-// release, or the last one if the list lacks it.
-func Repetitions(releases ...string) []string {
+// Repetitions returns the releases on which to repeat one scenario. With [OneRelease], the test's name chooses one of
+// them. Without [AllVersions], the newest is preferred, because any other would have to be built.
+func Repetitions(t *testing.T, releases ...string) []string {
 	switch {
 	case os.Getenv(OneRelease) != "1":
 		return releases
-	case slices.Contains(releases, NewestRelease):
+	case !All() && slices.Contains(releases, NewestRelease):
 		return []string{NewestRelease}
 	}
-	return releases[len(releases)-1:]
+	return []string{releaseFor(t.Name(), releases)}
+}
+
+// releaseFor makes a fixed choice. It chooses 3.5 for half of the names if it can, because many users run that release.
+func releaseFor(name string, releases []string) string {
+	hash := sha256.Sum256([]byte(name))
+	wants35 := hash[0]%2 == 0
+	candidates := slices.DeleteFunc(slices.Clone(releases), func(r string) bool { return strings.HasPrefix(r, "3.5.") != wants35 })
+	if len(candidates) == 0 {
+		candidates = releases
+	}
+	return candidates[int(hash[1])%len(candidates)]
 }
 
 // Faults names the environment variable that enables the random fault test and sets its duration.
@@ -40,7 +53,7 @@ const Faults = "ETCDJOIN_FAULTS"
 // its older flag names. The newest shares its compiled packages with the tests. Any other takes almost a minute to build.
 var DefaultReleases = func() []string {
 	if All() {
-		return Repetitions("3.5.37", NewestRelease)
+		return []string{"3.5.37", NewestRelease}
 	}
 	return []string{NewestRelease}
 }()
@@ -58,7 +71,7 @@ var verifiedReleases = []string{"3.4.13", "3.5.16", "3.5.37", "3.6.0", "3.6.18",
 func ReleasesToTest(t *testing.T) []string {
 	t.Helper()
 	if All() {
-		return Repetitions(verifiedReleases...)
+		return Repetitions(t, verifiedReleases...)
 	}
 	t.Logf("testing only etcd %v; to test %v, set %s=1", DefaultReleases, verifiedReleases, AllVersions)
 	return DefaultReleases
@@ -76,7 +89,7 @@ func SkipUnlessAllVersions(t *testing.T) {
 // SkipOlderInDefaultRun skips all releases except the newest in a default run.
 func SkipOlderInDefaultRun(t *testing.T, version string) {
 	t.Helper()
-	if version != DefaultReleases[len(DefaultReleases)-1] {
+	if version != NewestRelease {
 		SkipUnlessAllVersions(t)
 	}
 }
