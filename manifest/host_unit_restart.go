@@ -3,6 +3,10 @@ package manifest
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
 )
 
 // onlyThisUnit leaves the units with Requires= or PartOf= on etcd running. Otherwise systemd stops them first, for an
@@ -21,16 +25,51 @@ func (run Runner) stopAlone(ctx context.Context, unit string) error {
 	return run.systemctl(ctx, "stop", unit)
 }
 
-// restartAlone starts the unit with its changed files in a Restart. It needs try-restart, because another unit may
-// have started etcd with the old files. It also needs start, which pulls in what etcd requires, such as its disk.
-func (run Runner) restartAlone(ctx context.Context, unit string) error {
+// restartAlone starts the unit in a Restart, although another unit may have started it with the old files.
+// It ends with start, which pulls in what etcd requires, such as its disk.
+func (run Runner) restartAlone(ctx context.Context, unit string, changed bool) error {
+	state := showUnit(ctx, unit, "ActiveState,ConsistsOf,Requires,Wants")
+	parts := partsToRenew(ctx, state)
+	// try-restart skips a starting unit in systemd 244 to 251, and does not wait for the units that etcd requires.
+	// A stopped etcd gets no second stop, because that would wait for a slow unit with BindsTo=.
+	started := state["ActiveState"] == "active" || state["ActiveState"] == "activating"
+	if started && (changed || len(parts) > 0) {
+		_ = run.repeatAfterSignal(ctx, "stop", onlyThisUnit, unit) // try-restart covers a refused or cancelled stop
+	}
+	for _, part := range parts { // in this mode the stop begins at once, so etcd's start can follow it
+		if err := run.repeatAfterSignal(ctx, "stop", "--no-block", "--job-mode=ignore-dependencies", part); err != nil {
+			advise(ctx, fmt.Errorf("%s does not run again for the new server: %w", part, err), allowCommand)
+		}
+	}
 	verb := "start"
-	if err := run.repeatAfterSignal(ctx, "try-restart", "--no-block", onlyThisUnit, unit); err != nil && ctx.Err() == nil {
-		advise(ctx, fmt.Errorf("any running unit that requires etcd restarts too, because try-restart failed: %w", err),
-			"allow that command (docs/upgrading.md)")
-		verb = "restart"
+	if changed {
+		if err := run.repeatAfterSignal(ctx, "try-restart", "--no-block", onlyThisUnit, unit); err != nil && ctx.Err() == nil {
+			advise(ctx, fmt.Errorf("any running unit that requires etcd restarts too, because try-restart failed: %w", err), allowCommand)
+			verb = "restart"
+		}
 	}
 	return run.systemctl(ctx, verb, "--no-block", unit)
+}
+
+const allowCommand = "allow that command (docs/upgrading.md)"
+
+// partsToRenew returns the finished services with PartOf= on etcd that its start brings back, such as one that prepares
+// its variables. It omits those whose stop could take a disk away or end another unit.
+func partsToRenew(ctx context.Context, etcd systemd.State) []string {
+	pulledIn := strings.Fields(etcd["Requires"] + " " + etcd["Wants"])
+	return filter(strings.Fields(etcd["ConsistsOf"]), func(name string) bool {
+		if !strings.HasSuffix(name, ".service") || !slices.Contains(pulledIn, name) {
+			return false
+		}
+		part := showUnit(ctx, name, "SubState,ExecStop,ExecStopPost,BoundBy")
+		return part["SubState"] == "exited" && part["ExecStop"]+part["ExecStopPost"]+part["BoundBy"] == ""
+	})
+}
+
+// showUnit returns properties of one of this host's system units; none if they are unknown. A [Runner] returns no output.
+func showUnit(ctx context.Context, unit, properties string) systemd.State {
+	text, _ := commandOutput(ctx, "systemctl", "show", "--property="+properties, "--", unit) // the Exited hook reports an error
+	return systemd.ParseState(text)
 }
 
 // repeatAfterSignal runs systemctl once more if a signal has killed it. Ctrl-C reaches this child too, whereas the context

@@ -3,6 +3,7 @@ package manifest
 import (
 	"context"
 	"errors"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,8 +16,11 @@ import (
 )
 
 // restartUnitWithOnly calls both hooks as Restart does, with a changed Spec. It requires that they run exactly the
-// commands that a sudo rule allows, and returns their warnings.
-func restartUnitWithOnly(t *testing.T, allowed ...string) string {
+// commands that a sudo rule allows, and returns their warnings. show is a script in place of "systemctl show".
+func restartUnitWithOnly(t *testing.T, show string, allowed ...string) string {
+	programs := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(programs, "systemctl"), []byte("#!/bin/sh\n"+show), 0o700))
+	t.Setenv("PATH", programs)
 	spec, start, unit := hookSpec(t), startOf(twoMembers), filepath.Join(t.TempDir(), "etcd.service")
 	require.NoError(t, SystemdStart(unit, spec, (&systemctl{}).run)(t.Context(), start))
 	var ran []string
@@ -39,13 +43,31 @@ func restartUnitWithOnly(t *testing.T, allowed ...string) string {
 
 // docs/upgrading.md gives these commands. A Runner may rely on the verb being first, and the unit last.
 func TestRestartOfUnitRunsDocumentedCommands(t *testing.T) {
-	warnings := restartUnitWithOnly(t, "stop --job-mode=ignore-requirements etcd.service", "daemon-reload", "enable etcd.service",
+	warnings := restartUnitWithOnly(t, "exit 1", "stop --job-mode=ignore-requirements etcd.service", "daemon-reload", "enable etcd.service",
 		"try-restart --no-block --job-mode=ignore-requirements etcd.service", "start --no-block etcd.service")
 	assert.NotContains(t, warnings, "sudo")
 }
 
 func TestRestartOfUnitWarnsIfRunnerAllowsOnlyPlainCommands(t *testing.T) {
-	warnings := restartUnitWithOnly(t, "stop etcd.service", "daemon-reload", "enable etcd.service", "restart --no-block etcd.service")
+	warnings := restartUnitWithOnly(t, "exit 1", "stop etcd.service", "daemon-reload", "enable etcd.service", "restart --no-block etcd.service")
 	assert.Contains(t, warnings, "the units that require etcd are stopped too")
 	assert.Contains(t, warnings, "try-restart failed")
+}
+
+func TestRestartStopsStartingUnitAgainAndRenewsOnlyHarmlessParts(t *testing.T) {
+	const show = `echo SubState=exited
+wanted="refused.service disk.mount undoes.service bound.service running.service idle.service"
+case $4 in
+etcd.service) printf '%s\n' ActiveState=activating Requires=prepare.service "Wants=$wanted" "ConsistsOf=$wanted prepare.service unwanted.service" ;;
+undoes.service) echo ExecStop=umount ;;
+bound.service) echo BoundBy=app.service ;;
+running.service) echo SubState=running ;;
+idle.service) echo SubState=dead ;;
+esac`
+	const stop = "stop --job-mode=ignore-requirements etcd.service"
+	warnings := restartUnitWithOnly(t, show, stop, "daemon-reload", "enable etcd.service", stop,
+		"stop --no-block --job-mode=ignore-dependencies prepare.service",
+		"try-restart --no-block --job-mode=ignore-requirements etcd.service", "start --no-block etcd.service")
+	assert.Contains(t, warnings, "refused.service does not run again")
+	assert.Equal(t, 1, strings.Count(warnings, "sudo"), warnings)
 }

@@ -17,22 +17,22 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// An authSite is a cluster whose members report auth revisions, and the joiner of its next member.
-type authSite struct {
+// An authCluster is a cluster whose members report auth revisions, and the joiner of its next member.
+type authCluster struct {
 	fake   *clustertest.Cluster
 	client *wrap.AuthRevisions
 	joiner *learner.LearnerJoiner
 	events eventTexts
 }
 
-// withAuthRevisions runs a subtest in virtual time. The first revision is the leader's, and the last is the new member's.
-func withAuthRevisions(t *testing.T, name string, revisions []uint64, test func(*testing.T, context.Context, authSite)) {
+// withAuthCluster runs a subtest in virtual time. The first revision is the leader's, and the last is the new member's.
+func withAuthCluster(t *testing.T, name string, revisions []uint64, test func(*testing.T, context.Context, authCluster)) {
 	t.Run(name, func(t *testing.T) {
 		withVoters(t, cluster.ID(len(revisions)-1), func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
 			client, events := &wrap.AuthRevisions{Cluster: fake, Of: func(id cluster.ID) uint64 { return revisions[id-1] }}, eventTexts{}
 			joiner, err := learner.NewJoiner(client, joinerName, member.Config{Start: fake.Start, Observe: events.observe})
 			require.NoError(t, err)
-			test(t, ctx, authSite{fake, client, joiner, events})
+			test(t, ctx, authCluster{fake, client, joiner, events})
 		})
 	})
 }
@@ -44,7 +44,7 @@ func TestLearnerWithOtherAuthRevisionIsNotPromoted(t *testing.T) {
 		"no users":                 {8, 8, 8, 1},
 		"a follower is unreadable": {8, 0, 8, 7},
 	} {
-		withAuthRevisions(t, name, revisions, func(t *testing.T, ctx context.Context, s authSite) {
+		withAuthCluster(t, name, revisions, func(t *testing.T, ctx context.Context, s authCluster) {
 			_, err := s.joiner.Join(ctx, newPeerURL)
 			require.ErrorIs(t, err, cluster.ErrDiverged)
 			assert.False(t, member.Retryable(err))
@@ -54,7 +54,7 @@ func TestLearnerWithOtherAuthRevisionIsNotPromoted(t *testing.T) {
 }
 
 func TestAuthRevisionIsComparedIfLearnerPublishesLate(t *testing.T) {
-	withAuthRevisions(t, "by 3 s", []uint64{8, 8, 8, 7}, func(t *testing.T, ctx context.Context, s authSite) {
+	withAuthCluster(t, "by 3 s", []uint64{8, 8, 8, 7}, func(t *testing.T, ctx context.Context, s authCluster) {
 		s.fake.Timing.Publish = 3 * time.Second
 		_, err := s.joiner.Join(ctx, newPeerURL)
 		require.ErrorIs(t, err, cluster.ErrDiverged)
@@ -63,7 +63,7 @@ func TestAuthRevisionIsComparedIfLearnerPublishesLate(t *testing.T) {
 
 func TestUnconfirmedAuthRevisionDelaysPromotionWhileItDiffers(t *testing.T) {
 	revisions := []uint64{8, 7}
-	withAuthRevisions(t, "reads through the leader fail", revisions, func(t *testing.T, ctx context.Context, s authSite) {
+	withAuthCluster(t, "reads through the leader fail", revisions, func(t *testing.T, ctx context.Context, s authCluster) {
 		s.fake.FaultAll(clustertest.OpRead, clustertest.Fault{At: 1, Before: errors.New("connection refused")})
 		_, err := s.joiner.Join(timeLimit(t, 20*time.Second), newPeerURL)
 		require.ErrorContains(t, err, "another auth revision")
@@ -76,12 +76,12 @@ func TestUnconfirmedAuthRevisionDelaysPromotionWhileItDiffers(t *testing.T) {
 }
 
 func TestJoinWarnsIfAuthRevisionsAreUnreadable(t *testing.T) {
-	withAuthRevisions(t, "the learner's", []uint64{8, 8, 8, 0}, func(t *testing.T, ctx context.Context, s authSite) {
+	withAuthCluster(t, "the learner's", []uint64{8, 8, 8, 0}, func(t *testing.T, ctx context.Context, s authCluster) {
 		_, err := s.joiner.Join(ctx, newPeerURL)
 		require.NoError(t, err)
 		assert.Contains(t, s.events.warnings(), "cannot check that learner 4 has the voters' users")
 	})
-	withAuthRevisions(t, "the voters'", []uint64{0, 0, 0, 8}, func(t *testing.T, ctx context.Context, s authSite) {
+	withAuthCluster(t, "the voters'", []uint64{0, 0, 0, 8}, func(t *testing.T, ctx context.Context, s authCluster) {
 		_, err := s.joiner.Join(ctx, newPeerURL)
 		require.NoError(t, err)
 		assert.Contains(t, s.events.warnings(), "403 Forbidden")
@@ -89,7 +89,7 @@ func TestJoinWarnsIfAuthRevisionsAreUnreadable(t *testing.T) {
 }
 
 func TestJoinSucceedsWhileUsersKeepChanging(t *testing.T) {
-	withAuthRevisions(t, "each member lags by 10 ms", make([]uint64, 4), func(t *testing.T, ctx context.Context, s authSite) {
+	withAuthCluster(t, "each member lags by 10 ms", make([]uint64, 4), func(t *testing.T, ctx context.Context, s authCluster) {
 		began := time.Now()
 		s.client.Of = func(id cluster.ID) uint64 { return 1000 + uint64(time.Since(began).Milliseconds()) - 10*uint64(id) }
 		_, err := s.joiner.Join(ctx, newPeerURL)
@@ -111,7 +111,7 @@ func TestVoterWithOtherAuthRevisionCanBeReplaced(t *testing.T) {
 		"the leader is unreadable":  {revisions: []uint64{0, 7, 7, 8}, old: 3, warns: true},
 		"the new member repeats it": {revisions: []uint64{8, 8, 7, 7}, old: 3, err: cluster.ErrDiverged},
 	} {
-		withAuthRevisions(t, name, tc.revisions, func(t *testing.T, ctx context.Context, s authSite) {
+		withAuthCluster(t, name, tc.revisions, func(t *testing.T, ctx context.Context, s authCluster) {
 			_, err := s.joiner.Replace(ctx, tc.old, newPeerURL)
 			require.ErrorIs(t, err, tc.err)
 			assert.Equal(t, tc.warns, strings.Contains(s.events.warnings(), "auth revisions"), s.events.warnings())

@@ -132,7 +132,7 @@ jobs:
       - name: Run the test hosts, and fail if no test ran
         shell: bash
         run: |
-          sudo env "PATH=$PATH" bash .ci/hosts | tee "$RUNNER_TEMP/hosts.log" || [ $? = 77 ]
+          sudo env "PATH=$PATH" ETCDJOIN_ALL_VERSIONS=1 bash .ci/hosts | tee "$RUNNER_TEMP/hosts.log" || [ $? = 77 ]
           grep -q '^--- PASS' "$RUNNER_TEMP/hosts.log" || { echo "::error::no test ran on the test hosts" && exit 1; }
           sed -n 's/^not run: /::warning::/p' "$RUNNER_TEMP/hosts.log"
 

@@ -7,7 +7,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const sleeps = "[Service]\nExecStart=/bin/sleep infinity\n"
+// Parts of unit files.
+const (
+	sleeps       = "[Service]\nExecStart=/bin/sleep infinity\n"
+	oneshot      = "[Service]\nType=oneshot\nRemainAfterExit=yes\n"
+	partOfEtcd   = "PartOf=etcd.service\n"
+	wantedByEtcd = "[Install]\nWantedBy=etcd.service\n"
+)
+
+// enableUnit enables and starts a unit whose section [Unit] continues with text.
+func (h *host) enableUnit(name, text string) {
+	h.write("/etc/systemd/system/"+name, "[Unit]\n"+text)
+	h.run("systemctl -q enable --now " + name)
+}
 
 // startUnitAfterEtcd starts a unit whose section [Unit] continues with text.
 func (h *host) startUnitAfterEtcd(name, text string) {
@@ -43,14 +55,19 @@ func TestRestartAppliesSettingsBesideUnitsThatDependOnEtcd(t *testing.T) {
 			require.EqualValues(t, quota, h.metric("etcd_server_quota_backend_bytes"))
 		}
 
-		s.logf("STAGE: the caller's unit requires etcd, etcd requires a unit, and two units are bound to etcd")
+		s.logf("STAGE: the caller's unit requires etcd, etcd requires a unit, two units are bound to etcd, and two are its parts")
 		h.startUnitAfterEtcd("bound", "BindsTo=etcd.service\n"+sleeps)
 		h.startUnitAfterEtcd("wanted", "BindsTo=etcd.service\n"+sleeps+"[Install]\nWantedBy=etcd.service\n")
 		h.run("systemctl -q enable wanted")
 		h.write("/etc/systemd/system/prepare.service", "[Service]\nType=oneshot\nExecStart=/bin/touch /run/prepared\n")
 		h.write(unitFile+".d/prepare.conf", "[Unit]\nRequires=prepare.service\nAfter=prepare.service\n")
+		h.enableUnit("part.service", partOfEtcd+"Before=etcd.service\n"+oneshot+"ExecStart=/bin/sh -c 'echo >>/run/part'\n"+wantedByEtcd)
+		h.enableUnit("sidecar.service", partOfEtcd+sleeps+wantedByEtcd)
+		sidecar := h.run("systemctl show -P MainPID sidecar")
 		apply("systemd-run -q --wait --pipe -p Requires=etcd.service -p After=etcd.service -p 'ExecStartPre=/bin/rm -f /run/prepared' ")
 		h.run("test -e /run/prepared")
+		require.Equal(t, "2", h.run("wc -l </run/part"), "a finished part must run again")
+		require.Equal(t, sidecar, h.run("systemctl show -P MainPID sidecar"), "a running part must keep running")
 		h.await("systemctl is-active wanted")
 		h.try("systemctl is-active bound").fails()
 
@@ -65,10 +82,13 @@ func TestRestartAppliesSettingsBesideUnitsThatDependOnEtcd(t *testing.T) {
 			h.await("journalctl -u applying | grep 'the restart is complete' && ! systemctl is-active applying")
 		})
 
-		s.logf("STAGE: another program starts etcd with the old files")
+		s.logf("STAGE: another program starts etcd with the old files, and that start is slow")
+		h.write(unitFile+".d/slow.conf", "[Service]\nExecStartPost=/bin/sleep 4\n")
+		h.run("systemctl disable -q --now part")
 		h.write("/opt/starter", "while systemctl show -P SubState etcd | grep -qv dead; do sleep .05; done; sleep .7; systemctl start --no-block etcd")
 		h.run("systemd-run -q sh /opt/starter")
 		apply("")
+		h.run("rm " + unitFile + ".d/slow.conf; systemctl start etcd")
 
 		s.logf("STAGE: the automatic restart of a dependent unit cancels the stop")
 		h.write("/opt/app", "while systemctl -q is-active etcd; do sleep .1; done; exit 1")

@@ -112,6 +112,15 @@ func (h *host) killDuringRestart(via *host) {
 	})
 }
 
+// rewritePodBesideBusyKubelet requires that a Join after a stop and the program's own write returns with the new server.
+func (h *host) rewritePodBesideBusyKubelet() {
+	const signal = "systemctl kill --kill-who=main kubelet -s "
+	h.spec.Settings["snapshot-count"] = "200"
+	h.run(signal + "STOP")
+	h.install("rewrite-pod", options{BeforeOwnWrite: "(sleep 2; " + signal + "CONT) &"}).succeeds()
+	h.run("grep -q snapshot-count=200 /proc/$(pidof etcd)/cmdline")
+}
+
 // restartDebianUnits applies an edited file to each host, and requires that a wrong binary is refused before the stop.
 func (s *site) restartDebianUnits() {
 	o := options{ExistingUnit: "/lib/systemd/system/etcd.service"}
