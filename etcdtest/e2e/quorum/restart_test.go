@@ -113,6 +113,17 @@ func TestRolloutThatClosesPeerPortsEndsAfterOneVoterAndCanBeRepaired(t *testing.
 	}
 }
 
+// Without metrics, only the host itself can notice its closed port.
+func TestRestartWarnsOnlyIfItHasClosedItsOwnPeerPort(t *testing.T) {
+	r := newRollout(t, 3, kit.OnlyGRPC("http"))
+	s := kit.Followers(r.Cluster)[0]
+	for _, flags := range [][]string{nil, r.listenElsewhere(s)} {
+		var warnings kit.Warnings
+		require.NoError(t, r.restart(kit.Within(t, time.Minute), s, flags, warnings.Record))
+		assert.Equal(t, flags != nil, strings.Contains(warnings.String(), "cannot connect to its own peer port"), warnings.String())
+	}
+}
+
 // overtakenClient lets another voter restart between the first check of its caller and the lock.
 type overtakenClient struct {
 	*cluster.EtcdClient

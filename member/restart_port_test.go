@@ -1,0 +1,217 @@
+package member_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+var (
+	errDialRefuses   = errors.New("dial tcp: connect: connection refused")
+	errDialDrops     = context.DeadlineExceeded
+	errDialRejects   = errors.New("remote error: tls: certificate required")
+	errDialUntrusted = errors.New("tls: failed to verify certificate: x509: certificate signed by unknown authority")
+)
+
+// A peerView changes what its caller sees of the peer ports and of the voters' connections.
+type peerView struct {
+	*clustertest.Cluster
+	dials   sync.Map               // the error of a peer port, by ID
+	gauges  map[[2]cluster.ID]bool // whether the first voter reports the second as connected
+	atStart func(cluster.ID)
+	timeout time.Duration
+}
+
+func withPeerView(t *testing.T, name string, voters int, test func(*testing.T, *peerView)) {
+	withRollout(t, name, voters, func(t *testing.T, r *rollout) {
+		test(t, &peerView{Cluster: r.Cluster, gauges: map[[2]cluster.ID]bool{}, atStart: func(cluster.ID) {}})
+	})
+}
+
+func (c *peerView) setPorts(err error, ids ...cluster.ID) {
+	for _, id := range ids {
+		c.dials.Store(id, err)
+	}
+}
+
+func (c *peerView) report(of cluster.ID, connected bool, by ...cluster.ID) {
+	for _, id := range by {
+		c.gauges[[2]cluster.ID{id, of}] = connected
+	}
+}
+
+func (c *peerView) closePort(id cluster.ID) { c.OneWay(id, true); c.setPorts(errDialRefuses, id) }
+func (c *peerView) openPort(id cluster.ID)  { c.OneWay(id, false); c.setPorts(nil, id) }
+func (c *peerView) hideMetrics()            { c.Deny(clustertest.OpMetrics, errors.New("404")) }
+
+func (c *peerView) PeerMembers(ctx context.Context, at cluster.Target) (cluster.List, error) {
+	stored, _ := c.dials.Load(at.ID)
+	err, fails := stored.(error)
+	if !fails {
+		return c.Cluster.PeerMembers(ctx, at)
+	}
+	if errors.Is(err, errDialDrops) {
+		<-ctx.Done()
+	}
+	return cluster.List{}, err
+}
+
+func (c *peerView) Metrics(ctx context.Context, at cluster.Target) (cluster.Metrics, error) {
+	metrics, err := c.Cluster.Metrics(ctx, at)
+	for id, peer := range metrics.Peers {
+		if connected, set := c.gauges[[2]cluster.ID{at.ID, id}]; set {
+			peer.Active = connected
+		}
+		peer.RoundTrips = 0.001 // etcd keeps that sum when the peer restarts
+		metrics.Peers[id] = peer
+	}
+	return metrics, err
+}
+
+func (c *peerView) restart(ctx context.Context, id cluster.ID) (way cluster.Way, warnings string, err error) {
+	url, events := fmt.Sprintf("http://192.0.2.%d:2380", id), eventTexts{}
+	host := c.Host(url)
+	j, err := learner.NewJoiner(c, fmt.Sprint("m", id), member.Config{
+		Start:   func(ctx context.Context, s member.StartSpec) error { c.atStart(id); return host.Start(ctx, s) },
+		Stop:    func(context.Context) error { time.AfterFunc(7*time.Second, func() { c.Kill(id) }); return nil },
+		DataDir: host, Exited: host.Exited, Observe: events.observe, AcceptNoMargin: true, EndpointTimeout: c.timeout,
+	})
+	if err != nil {
+		return "", "", err
+	}
+	result, err := j.Restart(ctx, url)
+	return result.WayBack, fmt.Sprint(events[member.Warned]), err
+}
+
+func (c *peerView) restartAtOnce(ctx context.Context, ids ...cluster.ID) error {
+	errs := make([]error, len(ids))
+	var calls sync.WaitGroup
+	for i, id := range ids {
+		calls.Go(func() { _, _, errs[i] = c.restart(ctx, id) })
+	}
+	calls.Wait()
+	return errors.Join(errs...)
+}
+
+func TestRestartProceedsIfOnlySomeHostsMissPeerPort(t *testing.T) {
+	for name, tc := range map[string]struct {
+		voters  int
+		prepare func(*peerView)
+	}{
+		"one port refuses the caller":       {3, func(c *peerView) { c.setPorts(errDialRefuses, 3) }},
+		"the other port refuses the caller": {2, func(c *peerView) { c.setPorts(errDialRefuses, 1) }},
+		"its own port refuses the caller":   {3, func(c *peerView) { c.setPorts(errDialRefuses, 2) }},
+		"one refusal and no metrics":        {3, func(c *peerView) { c.setPorts(errDialRefuses, 3); c.hideMetrics() }},
+		"one firewall refuses this host":    {3, func(c *peerView) { c.setPorts(errDialRefuses, 3); c.report(3, false, 2) }},
+		"stale metric and no certificate":   {3, func(c *peerView) { c.setPorts(errDialRejects, 1, 2, 3); c.report(3, false, 1) }},
+		"stale metric and no route":         {3, func(c *peerView) { c.setPorts(errDialRefuses, 1, 3); c.report(3, false, 1) }},
+		"two stale metrics":                 {5, func(c *peerView) { c.report(3, false, 4, 5) }},
+		"dropped dials":                     {3, func(c *peerView) { c.setPorts(errDialDrops, 1, 2, 3) }},
+		"dropped dials and a long timeout":  {3, func(c *peerView) { c.setPorts(errDialDrops, 1, 2, 3); c.timeout = 30 * time.Second }},
+	} {
+		withPeerView(t, name, tc.voters, func(t *testing.T, c *peerView) {
+			tc.prepare(c)
+			_, warnings, err := c.restart(t.Context(), 2)
+			require.NoError(t, err)
+			assert.NotRegexp(t, "its own peer port", warnings)
+		})
+	}
+}
+
+func TestRolloutMayClosePeerPortsToItsCaller(t *testing.T) {
+	for _, after := range []error{errDialRejects, errDialRefuses, errDialDrops} {
+		withPeerView(t, after.Error(), 3, func(t *testing.T, c *peerView) {
+			c.atStart = func(id cluster.ID) { c.setPorts(after, id) }
+			assert.NoError(t, c.restartAtOnce(t.Context(), 1, 2, 3))
+		})
+	}
+}
+
+func TestCorrectRestartIsProvenWithoutWarning(t *testing.T) {
+	for name, port := range map[string]struct{ before, after error }{
+		"open":           {},
+		"tightened TLS":  {nil, errDialRejects},
+		"no certificate": {errDialRejects, errDialRejects},
+		"no CA":          {errDialUntrusted, errDialUntrusted},
+		"no route":       {errDialDrops, errDialDrops},
+		"SkipPeer":       {cluster.ErrNotOffered, cluster.ErrNotOffered},
+	} {
+		withPeerView(t, name, 3, func(t *testing.T, c *peerView) {
+			c.setPorts(port.before, 2)
+			c.atStart = func(id cluster.ID) { c.setPorts(port.after, id) }
+			way, warnings, err := c.restart(t.Context(), 2)
+			require.NoError(t, err)
+			assert.Equal(t, cluster.WayProven, way)
+			assert.NotContains(t, warnings, "peer port")
+		})
+	}
+}
+
+func TestRestartWarnsOfBrokenPeerPortThatMetricsMiss(t *testing.T) {
+	for name, port := range map[string]struct{ before, after error }{
+		"closed":                    {nil, errDialRefuses},
+		"hangs":                     {nil, errDialDrops},
+		"bad certificate":           {nil, errDialUntrusted},
+		"caller has no certificate": {errDialRejects, errDialRefuses},
+		"caller has no CA":          {errDialUntrusted, errDialRefuses},
+	} {
+		withPeerView(t, name, 3, func(t *testing.T, c *peerView) {
+			c.setPorts(port.before, 2)
+			c.report(2, true, 1, 3)
+			c.atStart = func(id cluster.ID) { c.OneWay(id, true); c.setPorts(port.after, id) }
+			way, warnings, err := c.restart(t.Context(), 2)
+			require.NoError(t, err)
+			assert.Equal(t, cluster.WayUnproven, way)
+			assert.Regexp(t, "its own peer port.*cancel the waiting calls", warnings)
+		})
+	}
+}
+
+func TestResponseOverrulesStaleMetricOfOneOfTwoVoters(t *testing.T) {
+	withPeerView(t, "", 2, func(t *testing.T, c *peerView) {
+		c.report(1, false, 2)
+		assert.NoError(t, c.restartAtOnce(t.Context(), 2))
+	})
+}
+
+func TestFailedDialOverrulesNoMetric(t *testing.T) {
+	for _, dial := range []error{errDialRefuses, errDialDrops, errDialRejects, errDialUntrusted, cluster.ErrNotOffered} {
+		withPeerView(t, dial.Error(), 2, func(t *testing.T, c *peerView) {
+			c.OneWay(1, true)
+			c.setPorts(dial, 1)
+			assert.ErrorIs(t, c.restartAtOnce(t.Context(), 2), member.ErrQuorumAtRisk)
+		})
+	}
+}
+
+func TestTwoClosedPeerPortsAreRepaired(t *testing.T) {
+	for name, prepare := range map[string]func(*peerView){
+		"correct metrics":    func(*peerView) {},
+		"no metrics":         (*peerView).hideMetrics,
+		"one counted twice":  func(c *peerView) { c.report(2, true, 1) },
+		"both counted twice": func(c *peerView) { c.report(2, true, 1); c.report(3, true, 1) },
+	} {
+		for _, voters := range []int{3, 5} {
+			withPeerView(t, name, voters, func(t *testing.T, c *peerView) {
+				prepare(c)
+				c.closePort(2)
+				c.closePort(3)
+				c.atStart = c.openPort
+				require.NoError(t, c.restartAtOnce(t.Context(), 2, 3))
+				require.NoError(t, c.restartAtOnce(t.Context(), 1))
+				assert.False(t, c.QuorumLost())
+			})
+		}
+	}
+}
