@@ -46,7 +46,9 @@ func (r *resolved) checkImage(faults *Faults) {
 		faults.add("Pod.Image", "%v", err)
 	}
 	v := imageVersion(r.Pod.Image)
-	if !v.IsZero() && !r.Version.IsZero() && !sameRendering(v, r.Version) {
+	// Earlier programs could not parse a tag such as v3.5.6_vmware.3, so their Version may be approximate.
+	comparesTag := !v.IsZero() && !strings.Contains(imageTag(r.Pod.Image), "_")
+	if comparesTag && !r.Version.IsZero() && !sameRendering(v, r.Version) {
 		faults.add("Pod.Image", "is etcd %s by its tag, but Version is %s%s", v, r.Version, firstDifference(v, r.Version))
 	}
 }
@@ -94,14 +96,18 @@ func firstDifference(a, b version.Version) string {
 
 // imageVersion returns the version in an image's tag; zero if the tag is not a version.
 func imageVersion(image string) version.Version {
-	image, _, _ = strings.Cut(image, "@")
-	name := image[strings.LastIndexByte(image, '/')+1:]
-	_, tag, _ := strings.Cut(name, ":")
-	v, err := version.Parse(tag)
+	v, err := version.Parse(imageTag(image))
 	if err != nil {
 		return version.Version{}
 	}
 	return v
+}
+
+func imageTag(image string) string {
+	image, _, _ = strings.Cut(image, "@")
+	name := image[strings.LastIndexByte(image, '/')+1:]
+	_, tag, _ := strings.Cut(name, ":")
+	return tag
 }
 
 func (r *resolved) checkProbes(faults *Faults) {

@@ -2,6 +2,7 @@ package version
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/coreos/go-semver/semver"
@@ -32,8 +33,11 @@ func (e *ParseError) Error() string {
 //     before the release.
 //   - Any other suffix names a vendor's build or a platform, as in "3.5.5-k3s1" and
 //     "3.4.20-arm64". It is printed, and the version compares equal to its release.
+//   - An image's tag has "_" instead of "+", so "v3.5.6_vmware.3" is printed "3.5.6+vmware.3".
+//     A digest after the tag, as in "3.5.21-0@sha256:…", is ignored.
 func Parse(text string) (Version, error) {
-	numbers, pre, meta := split(strings.TrimPrefix(text, "v"))
+	plain := fromImageTag(strings.TrimPrefix(text, "v"))
+	numbers, pre, meta := split(plain)
 	if err := checkNumbers(text, numbers); err != nil {
 		return Version{}, err
 	}
@@ -43,7 +47,7 @@ func Parse(text string) (Version, error) {
 	case !validSuffix(meta):
 		return Version{}, &ParseError{text, "build metadata", identifierRule}
 	}
-	v, err := semver.NewVersion(strings.TrimPrefix(text, "v"))
+	v, err := semver.NewVersion(plain)
 	if err != nil {
 		return Version{}, &ParseError{text, "version", "must be numbers that fit 64 bits: " + err.Error()}
 	}
@@ -60,6 +64,18 @@ func MustParse(text string) Version {
 		panic(err)
 	}
 	return v
+}
+
+var (
+	imageDigest   = regexp.MustCompile(`@sha\d+:[[:xdigit:]]+$`)
+	imageMetadata = regexp.MustCompile(`^([\d.]+)_`)
+)
+
+// fromImageTag removes a digest, and replaces the underscores, which semver forbids.
+func fromImageTag(text string) string {
+	text = imageDigest.ReplaceAllString(text, "")
+	text = imageMetadata.ReplaceAllString(text, "$1+")
+	return strings.ReplaceAll(text, "_", "-")
 }
 
 // split returns the numbers and the suffixes after "-" and "+". A missing suffix is nil.

@@ -22,6 +22,9 @@ func TestParseAcceptsReleasesPreReleasesAndImageTags(t *testing.T) {
 		"pre-release and metadata":              {"3.6.0-rc.1+build.7", "3.6.0-rc.1+build.7"},
 		"an image of Kubernetes":                {"3.5.24-0", "3.5.24+0"},
 		"an image with metadata":                {"v3.5.24-12+x", "3.5.24+12.x"},
+		"an image with an underscore":           {"v3.5.6_vmware.3", "3.5.6+vmware.3"},
+		"a platform with an underscore":         {"3.5.9-x86_64", "3.5.9-x86-64"},
+		"an image with a digest":                {"3.5.21-0@sha256:d58c035d", "3.5.21+0"},
 		"vendor suffix":                         {"v3.5.21-k3s1", "3.5.21-k3s1"},
 		"before there were learners":            {"3.3.27", "3.3.27"},
 		"numbers of two digits":                 {"13.24.35", "13.24.35"},
@@ -56,9 +59,10 @@ func TestParseRejectsInvalidVersions(t *testing.T) {
 		"too large":                    {"3.5.99999999999999999999", "version must be numbers that fit"},
 		"empty pre-release":            {"3.5.1-", "pre-release must be"},
 		"empty part of pre-release":    {"3.5.1-rc..1", "pre-release must be"},
-		"bad pre-release":              {"3.5.1-rc_1", "pre-release must be"},
+		"bad pre-release":              {"3.5.1-rc~1", "pre-release must be"},
 		"empty metadata":               {"3.5.1+", "build metadata must be"},
 		"bad metadata":                 {"3.5.1+a+b", "build metadata must be"},
+		"only a digest":                {"@sha256:d58c035d", "version must be three numbers"},
 		"all zeros":                    {"0.0.0", "0.0.0 is not a release"},
 		"all zeros with a pre-release": {"0.0.0-rc.1", "0.0.0 is not a release"},
 	} {
@@ -139,6 +143,7 @@ func TestVersionEncodesAsJSONString(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	for _, text := range []string{
 		"3.5.16", "v3.6.0-rc.3", "3.8.0-alpha.0+git", "3.5.24-0", "3.5.24-0+a.b", "3.5", "not_decided", "3.5.1--", "3.5.1-0-0", "1.2.3-00+-",
+		"v3.5.6_vmware.3", "3.5.21-0@sha256:d5",
 	} {
 		f.Add(text)
 	}
