@@ -7,7 +7,13 @@ import "context"
 // Lookup returns the IP addresses of a host name.
 type Lookup func(ctx context.Context, host string) (addresses []string, err error)
 
-// Of returns the Lookup of a cluster.Client; nil if that client may resolve names in its own way, as a
-// tunnel or an in-memory cluster does. Package cluster sets it, because a method or a field of Reach would
-// be an exported name of that package.
-var Of func(client any) Lookup
+func (l Lookup) embedded() Lookup { return l }
+
+// Of returns the Lookup that a cluster.Client embeds; nil if that client may resolve names in its own way, as a
+// tunnel or an in-memory cluster does.
+func Of(client any) Lookup {
+	if c, ok := client.(interface{ embedded() Lookup }); ok {
+		return c.embedded()
+	}
+	return nil
+}
