@@ -93,7 +93,7 @@ func (e *Event) UnmarshalJSON(raw []byte) error {
 
 // log writes the record of an event. Warnings of etcd's known bugs are logged at DEBUG, because they would
 // bury the other warnings. One record with their names precedes the next event.
-func (r *reporter) log(e Event) {
+func (r *reporter) log(level slog.Level, e Event) {
 	if name, isBug := knownBug(e.Text); isBug && e.Kind == Warned {
 		r.bugs = append(r.bugs, name)
 		r.logAt(slog.LevelDebug, e)
@@ -101,11 +101,11 @@ func (r *reporter) log(e Event) {
 	}
 	if len(r.bugs) > 0 {
 		summary := Event{Kind: Warned, At: e.At, Voters: e.Voters, Margin: e.Margin}
-		summary.Text = "known bugs of these etcd versions (see docs/hazards.md): " + strings.Join(r.bugs, ", ")
+		summary.Text = reason.KnownBugs(r.bugs)
 		r.bugs = nil
 		r.logAt(slog.LevelWarn, summary)
 	}
-	r.logAt(r.level(e), e)
+	r.logAt(level, e)
 }
 
 func (r *reporter) level(e Event) slog.Level {

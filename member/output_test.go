@@ -32,7 +32,8 @@ func TestLogHasLevelsAndFields(t *testing.T) {
 		var out strings.Builder
 		r := reporter{scope: &scope{config: Config{Logger: slog.New(slog.NewTextHandler(&out, nil))}}, began: time.Now()}
 		r.journal.Entry.ID = 0xab
-		r.log(Event{Kind: kind, At: r.began.Add(time.Second), Err: ErrStalled, Voters: 3, Margin: 1, Progress: &cluster.Progress{Index: 3, LeaderIndex: 10}})
+		e := Event{Kind: kind, At: r.began.Add(time.Second), Err: ErrStalled, Voters: 3, Margin: 1, Progress: &cluster.Progress{Index: 3, LeaderIndex: 10}}
+		r.log(r.level(e), e)
 		assert.Contains(t, out.String(), "level="+level)
 		assert.Contains(t, out.String(), "memberID=ab reason=Stalled voters=3 margin=1 lag=7 elapsed=1s")
 	}

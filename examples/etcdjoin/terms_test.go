@@ -121,7 +121,7 @@ func TestEveryMessageOfLibraryIsPrintedWithoutGoNames(t *testing.T) {
 			continue
 		}
 		rewritten++
-		if names := l.goNames(commandTerms.Replace(text)); len(names) > 0 {
+		if names := l.goNames(new(output).reword(text)); len(names) > 0 {
 			t.Errorf("%s:%d: %q names %s: add it to terms.go or libraryOnly", filepath.Base(at.Filename), at.Line, text, names)
 		}
 	}
