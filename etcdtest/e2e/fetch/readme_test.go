@@ -27,3 +27,15 @@ func TestCodeOfReadmeAndUsagePagePassesInEmptyModule(t *testing.T) {
 	}
 	assert.Contains(t, u.run("sh", "-ec", regexp.MustCompile("go get "+etcdServer+"[^`]*").FindString(readme)), "PASS")
 }
+
+func TestFirstExampleOfReadmeBuildsAfterItsGoGet(t *testing.T) {
+	needsInstallSwitch(t)
+	command := regexp.MustCompile(`(?m)^\$ (go get .*)`).FindStringSubmatch(inRepo(t).read("README.md"))
+	require.NotNil(t, command)
+	u := newUser(t)
+	u.publishCheckout()
+	u.run("go", "mod", "init", "example.org/installer")
+	u.run("sh", "-ec", command[1])
+	u.write("main.go", inRepo(t).read("examples/readme/ownclient.go")+"\nfunc main() {}\n")
+	u.run("go", "build")
+}
