@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
@@ -56,14 +57,25 @@ const allowCommand = "allow that command (docs/upgrading.md)"
 // partsToRenew returns the finished services with PartOf= on etcd that its start brings back, such as one that prepares
 // its variables. It omits those whose stop could take a disk away or end another unit.
 func partsToRenew(ctx context.Context, etcd systemd.State) []string {
-	pulledIn := strings.Fields(etcd["Requires"] + " " + etcd["Wants"])
-	return filter(strings.Fields(etcd["ConsistsOf"]), func(name string) bool {
+	pulledIn := unitNames(etcd["Requires"] + " " + etcd["Wants"])
+	return filter(unitNames(etcd["ConsistsOf"]), func(name string) bool {
 		if !strings.HasSuffix(name, ".service") || !slices.Contains(pulledIn, name) {
 			return false
 		}
 		part := showUnit(ctx, name, "SubState,ExecStop,ExecStopPost,BoundBy")
 		return part["SubState"] == "exited" && part["ExecStop"]+part["ExecStopPost"]+part["BoundBy"] == ""
 	})
+}
+
+// unitNames splits a list from showUnit. systemctl quotes a name that has a backslash.
+func unitNames(list string) []string {
+	names := strings.Fields(list)
+	for i, name := range names {
+		if unquoted, err := strconv.Unquote(name); err == nil {
+			names[i] = unquoted
+		}
+	}
+	return names
 }
 
 // showUnit returns properties of one of this host's system units; none if they are unknown. A [Runner] returns no output.

@@ -17,8 +17,8 @@ const (
 
 // enableUnit enables and starts a unit whose section [Unit] continues with text.
 func (h *host) enableUnit(name, text string) {
-	h.write("/etc/systemd/system/"+name, "[Unit]\n"+text)
-	h.run("systemctl -q enable --now " + name)
+	h.write("/opt/unit", "[Unit]\n"+text)
+	h.run("mv /opt/unit '/etc/systemd/system/" + name + "'; systemctl -q enable --now '" + name + "'")
 }
 
 // startUnitAfterEtcd starts a unit whose section [Unit] continues with text.
@@ -61,7 +61,7 @@ func TestRestartAppliesSettingsBesideUnitsThatDependOnEtcd(t *testing.T) {
 		h.run("systemctl -q enable wanted")
 		h.write("/etc/systemd/system/prepare.service", "[Service]\nType=oneshot\nExecStart=/bin/touch /run/prepared\n")
 		h.write(unitFile+".d/prepare.conf", "[Unit]\nRequires=prepare.service\nAfter=prepare.service\n")
-		h.enableUnit("part.service", partOfEtcd+"Before=etcd.service\n"+oneshot+"ExecStart=/bin/sh -c 'echo >>/run/part'\n"+wantedByEtcd)
+		h.enableUnit(`escaped\x2dpart.service`, partOfEtcd+"Before=etcd.service\n"+oneshot+"ExecStart=/bin/sh -c 'echo >>/run/part'\n"+wantedByEtcd)
 		h.enableUnit("sidecar.service", partOfEtcd+sleeps+wantedByEtcd)
 		sidecar := h.run("systemctl show -P MainPID sidecar")
 		apply("systemd-run -q --wait --pipe -p Requires=etcd.service -p After=etcd.service -p 'ExecStartPre=/bin/rm -f /run/prepared' ")
@@ -84,7 +84,7 @@ func TestRestartAppliesSettingsBesideUnitsThatDependOnEtcd(t *testing.T) {
 
 		s.logf("STAGE: another program starts etcd with the old files, and that start is slow")
 		h.write(unitFile+".d/slow.conf", "[Service]\nExecStartPost=/bin/sleep 4\n")
-		h.run("systemctl disable -q --now part")
+		h.run(`systemctl disable -q --now 'escaped\x2dpart.service'`)
 		h.write("/opt/starter", "while systemctl show -P SubState etcd | grep -qv dead; do sleep .05; done; sleep .7; systemctl start --no-block etcd")
 		h.run("systemd-run -q sh /opt/starter")
 		apply("")
