@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -80,5 +81,19 @@ func TestBootOfHealthyFollowerLogsUnprovenRoleAtInfo(t *testing.T) {
 		assert.Contains(t, events.warnings(), "a voter in raft")
 		assert.Regexp(t, "level=INFO.*a voter in raft", log.String())
 		assert.NotContains(t, log.String(), "level=WARN")
+	})
+}
+
+func TestCallThatUnstartedLearnerBlocksAdvisesAbort(t *testing.T) {
+	mistyped := cluster.Member{PeerURLs: []string{peerURL(44)}, Learner: true}
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		fake.AddRaw(mistyped)
+		assert.Contains(t, hintOf(t, replaceThirdInPlace(timeLimit(t, time.Minute), t, fake)), "call Abort")
+	})
+	synctest.Test(t, func(t *testing.T) {
+		onLoopback := clustertest.New("http://127.0.0.1:2380")
+		onLoopback.AddRaw(mistyped)
+		_, err := etcdjoin.Join(timeLimit(t, time.Minute), onLoopback, joinerName, "http://127.0.0.2:2380", member.Config{})
+		assert.Contains(t, hintOf(t, err), "call Abort")
 	})
 }

@@ -33,7 +33,7 @@ func (e *ParseError) Error() string {
 //     before the release.
 //   - Any other suffix names a vendor's build or a platform, as in "3.5.5-k3s1" and
 //     "3.4.20-arm64". It is printed, and the version compares equal to its release.
-//   - An image's tag has "_" instead of "+", so "v3.5.6_vmware.3" is printed "3.5.6+vmware.3".
+//   - An underscore in an image's tag counts as a dash, so "v3.5.6_vmware.3" is a vendor's build.
 //     A digest after the tag, as in "3.5.21-0@sha256:…", is ignored.
 func Parse(text string) (Version, error) {
 	plain := fromImageTag(strings.TrimPrefix(text, "v"))
@@ -66,15 +66,11 @@ func MustParse(text string) Version {
 	return v
 }
 
-var (
-	imageDigest   = regexp.MustCompile(`@sha\d+:[[:xdigit:]]+$`)
-	imageMetadata = regexp.MustCompile(`^([\d.]+)_`)
-)
+var imageDigest = regexp.MustCompile(`@sha\d+:[[:xdigit:]]+$`)
 
 // fromImageTag removes a digest, and replaces the underscores, which semver forbids.
 func fromImageTag(text string) string {
 	text = imageDigest.ReplaceAllString(text, "")
-	text = imageMetadata.ReplaceAllString(text, "$1+")
 	return strings.ReplaceAll(text, "_", "-")
 }
 

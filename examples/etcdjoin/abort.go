@@ -21,7 +21,8 @@ func (a *app) withAbortCommand(text, name string, why error) string {
 		{"--endpoints", strings.Join(c.Endpoints, ",")},
 		{"--cacert", c.ClientTLS.TrustedCAFile}, {"--cert", c.ClientTLS.CertFile}, {"--key", c.ClientTLS.KeyFile},
 		{"--peer-cacert", c.PeerTLS.TrustedCAFile}, {"--peer-cert", c.PeerTLS.CertFile}, {"--peer-key", c.PeerTLS.KeyFile},
-		{"--user", c.Username}, {"--password-file", a.passwordFile},
+		{"--user", a.connection.Username}, // omits the name in ETCDCTL_USER, because the flag would hide its password
+		{"--password-file", a.passwordFile},
 	} {
 		if flag[1] != "" {
 			words = append(words, flag[0], shellWord(flag[1]))

@@ -53,7 +53,7 @@ func TestWrongArgumentsOfExecAreNamed(t *testing.T) {
 }
 
 func TestErrorKeepsPathThatResemblesGoName(t *testing.T) {
-	for _, path := range []string{"/missing/ca.crt", "/missing/ClientTLS/ca.crt", "PeerTLS/ca.crt"} {
+	for _, path := range []string{"/missing/ca.crt", "/missing/ClientTLS/ca.crt", "PeerTLS/ca.crt", "PeerTLS.crt"} {
 		withCluster(t, func(t *testing.T, f *fixture) {
 			args := []string{"-o", "json", "--endpoints", "https://127.0.0.1:1", "--cacert", path, "status"}
 			require.NotZero(t, run(t.Context(), args, system{nil, &f.stdout, f, dial, dialMapped}))

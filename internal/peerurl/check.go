@@ -54,7 +54,7 @@ func checkReach(u URL, members []URL) error {
 	}
 	for _, m := range members {
 		if !m.Loopback() {
-			return refuse(u.raw, RuleLoopback, "a member listens on "+m.raw)
+			return refuse(u.raw, RuleLoopback, "a member has the peer URL "+m.raw)
 		}
 	}
 	return nil
