@@ -3,6 +3,7 @@ package member_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -61,6 +62,21 @@ func TestAuthRevisionIsComparedIfLearnerPublishesLate(t *testing.T) {
 	})
 }
 
+func TestAuthRevisionIsComparedIfFirstRequestForItTimesOut(t *testing.T) {
+	withAuthCluster(t, "the learner's port opens after 3 s", []uint64{8, 8, 8, 7}, func(t *testing.T, ctx context.Context, s authCluster) {
+		of, opens := s.client.Of, time.Now().Add(3*time.Second)
+		s.client.Of = func(id cluster.ID) uint64 {
+			if id == 4 && time.Now().Before(opens) {
+				time.Sleep(2100 * time.Millisecond)
+				return 0
+			}
+			return of(id)
+		}
+		_, err := s.joiner.Join(ctx, newPeerURL)
+		require.ErrorIs(t, err, cluster.ErrDiverged)
+	})
+}
+
 func TestUnconfirmedAuthRevisionDelaysPromotionWhileItDiffers(t *testing.T) {
 	revisions := []uint64{8, 7}
 	withAuthCluster(t, "reads through the leader fail", revisions, func(t *testing.T, ctx context.Context, s authCluster) {
@@ -88,14 +104,29 @@ func TestJoinWarnsIfAuthRevisionsAreUnreadable(t *testing.T) {
 	})
 }
 
-func TestJoinSucceedsWhileUsersKeepChanging(t *testing.T) {
+func TestJoinSucceedsWithWarningWhileUsersKeepChanging(t *testing.T) {
 	withAuthCluster(t, "each member lags by 10 ms", make([]uint64, 4), func(t *testing.T, ctx context.Context, s authCluster) {
 		began := time.Now()
 		s.client.Of = func(id cluster.ID) uint64 { return 1000 + uint64(time.Since(began).Milliseconds()) - 10*uint64(id) }
 		_, err := s.joiner.Join(ctx, newPeerURL)
 		require.NoError(t, err)
-		assert.NotContains(t, s.events.warnings(), "users")
+		assert.Contains(t, s.events.warnings(), "keep changing")
+		assert.NotContains(t, s.events.warnings(), "auth revisions")
 	})
+}
+
+func TestSkippedChangeIsFoundBetweenFurtherChangesOfUsers(t *testing.T) {
+	for skipped, want := range []error{nil, cluster.ErrDiverged} {
+		withAuthCluster(t, fmt.Sprint(skipped, " skipped"), make([]uint64, 2), func(t *testing.T, ctx context.Context, s authCluster) {
+			began := time.Now()
+			s.client.Of = func(id cluster.ID) uint64 {
+				return 8 + uint64(time.Since(began)/(100*time.Millisecond)) - uint64(id-1)*uint64(skipped)
+			}
+			_, err := s.joiner.Join(ctx, newPeerURL)
+			require.ErrorIs(t, err, want)
+			assert.NotContains(t, s.events.warnings(), "users")
+		})
+	}
 }
 
 func TestVoterWithOtherAuthRevisionCanBeReplaced(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 )
 
 func TestAuthRevisionsAreRequestedOnlyIfClusterHasHadUsers(t *testing.T) {
-	for revision, requests := range map[uint64]int{1: 0, 2: 2} {
+	for revision, requests := range map[uint64]int{1: 0, 2: 4} {
 		synctest.Test(t, func(t *testing.T) {
 			fake := clustertest.New("http://a:2380")
 			s, err := cluster.Look(t.Context(), fake)

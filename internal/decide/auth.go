@@ -36,6 +36,15 @@ func authMayDiffer(c Case, m cluster.Member, auth map[cluster.ID]revision.Auth) 
 	return checkAuthRevision(c, m, latest) != nil
 }
 
+// authMayFollow reports whether the learner's missing auth revision may become readable. A firewall causes a timeout
+// too, and each new Promoter would begin the wait for it again.
+func authMayFollow(c Case, m cluster.Member, auth map[cluster.ID]revision.Auth) bool {
+	if auth == nil || auth[m.ID].Known() {
+		return false
+	}
+	return !m.Started() || auth[m.ID].TimedOut && !c.firstRoundOfPromoter()
+}
+
 func authDifference(m, voter cluster.Member, auth map[cluster.ID]revision.Auth) error {
 	return fmt.Errorf("%s and %s have applied different changes of users or roles (auth revisions %d and %d), "+
 		"so one of them can drop acknowledged writes", m, voter, auth[m.ID].After, auth[voter.ID].After)
@@ -45,14 +54,14 @@ func authDifference(m, voter cluster.Member, auth map[cluster.ID]revision.Auth) 
 func authWarnings(c Case, m cluster.Member, auth map[cluster.ID]revision.Auth) (lines []string) {
 	compared := false
 	for _, v := range c.Snapshot.Voters() {
-		compared = compared || auth[m.ID].Known() && auth[v.ID].Known()
+		compared = compared || auth[m.ID].Steady() && auth[v.ID].Steady()
 		if v.ID != c.Old && auth[m.ID].Differs(auth[v.ID]) {
 			lines = append(lines, reason.Advise(authDifference(m, v.Member, auth), "stop the clients, and follow docs/runbook.md").Error())
 		}
 	}
 	if auth != nil && !compared {
-		problem := fmt.Errorf("cannot check that learner %s has the voters' users and roles, because a metric is unreadable", m.ID)
-		return []string{reason.Advise(problem, compareAuthHint).Error()}
+		problem := fmt.Errorf("cannot check that learner %s has the voters' users and roles, because they keep changing or a metric is unreadable", m.ID)
+		return append(lines, reason.Advise(problem, compareAuthHint).Error())
 	}
 	return lines
 }

@@ -96,7 +96,8 @@ func stillServes(c Case) error {
 	}
 	return reason.WithHint(reason.Of(reason.ErrForeignData,
 		"member %s is not listed, but serves linearizable reads in a separate cluster with the same ID %s",
-		c.Data.MemberID, c.Data.ClusterID), "check the endpoints; if they are correct, stop etcd on this host and repeat the call")
+		c.Data.MemberID, c.Data.ClusterID), "check the endpoints; if they are correct and you can give up that cluster's writes, "+
+		"stop etcd on this host and repeat the call")
 }
 
 // CheckLeftover reports whether Abort may stop the server of an unlisted member and archive its data.

@@ -1,6 +1,7 @@
 package upgrade_test
 
 import (
+	"context"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -38,8 +39,8 @@ func joinAsRoot(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, change ..
 }
 
 // foundWithUsers starts one voter, and sends the requests of the usual etcdctl commands. That voter saves each
-// change before the next one, as it does if a person types the commands.
-func foundWithUsers(t *testing.T, release string, rootGetsRoleFirst bool) *etcdtest.Cluster {
+// change before the next one, as it does if a person types the commands. A new member can skip the request last.
+func foundWithUsers(t *testing.T, release string, rootGetsRoleFirst bool, last func(context.Context, *clientv3.Client) error) *etcdtest.Cluster {
 	t.Helper()
 	c := start(t, 1, release, cheapPasswords, etcdtest.ForVoter(1, etcdtest.WithArgs("--backend-batch-limit=1")))
 	cli, ctx := c.Client(), requestCtx(t)
@@ -61,8 +62,13 @@ func foundWithUsers(t *testing.T, release string, rootGetsRoleFirst bool) *etcdt
 	root := kit.AsUser(t, c, "root")
 	must(root.RoleAdd(ctx, "app"))
 	must(root.UserGrantRole(ctx, "app", "app"))
-	must(root.RoleGrantPermission(ctx, "app", "key", "", clientv3.PermissionType(clientv3.PermReadWrite)))
+	must(nil, last(ctx, root))
 	return c
+}
+
+func grantPermission(ctx context.Context, root *clientv3.Client) error {
+	_, err := root.RoleGrantPermission(ctx, "app", "key", "", clientv3.PermissionType(clientv3.PermReadWrite))
+	return err
 }
 
 // newReplayingServer returns a server that saves its database rarely. On a busy machine, a save could
@@ -83,7 +89,7 @@ func founderStoresWriteThrough(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Se
 }
 
 func TestLearnerThatSkipsChangeOfUsersIsRefusedUntilVotersSaveSnapshot(t *testing.T) {
-	c := foundWithUsers(t, etcd35, false)
+	c := foundWithUsers(t, etcd35, false, grantPermission)
 	founder, s := c.Servers()[0], newReplayingServer(c)
 	err := joinAsRoot(t, c, s)
 	require.ErrorIs(t, err, cluster.ErrDiverged)
@@ -103,14 +109,25 @@ func TestLearnerThatSkipsChangeOfUsersIsRefusedUntilVotersSaveSnapshot(t *testin
 	require.True(t, founderStoresWriteThrough(t, c, s))
 }
 
+func TestLearnerThatSkipsOneWriteOfRootIsNotPromoted(t *testing.T) {
+	c := foundWithUsers(t, etcd35, false, func(ctx context.Context, root *clientv3.Client) error {
+		_, err := root.Put(ctx, "skipped", "value")
+		return err
+	})
+	err := joinAsRoot(t, c, newReplayingServer(c), giveUpSoon)
+	require.ErrorIs(t, err, cluster.ErrDiverged)
+	require.Regexp(t, "learner .* lacks revisions", err)
+}
+
 func acceptOutage(config *member.Config) { config.AcceptNoMargin = true }
 
 func TestFounderDropsWritesOfVoterThatHasSkippedChangeOfUsers(t *testing.T) {
-	c := foundWithUsers(t, etcd35, false)
+	c := foundWithUsers(t, etcd35, false, grantPermission)
 	s := newReplayingServer(c)
 	_, err := kit.JoinWith(t, requestCtx(t), kit.AsVoter, dialAsRoot(t, c.Servers()...), s, acceptOutage)
 	require.NoError(t, err)
-	restart(t, s) // saves the database, so that it accepts root again
+	s.Stop() // saves the database, so that it accepts root again
+	require.NoError(t, joinAsRoot(t, c, s))
 	require.False(t, founderStoresWriteThrough(t, c, s))
 }
 
@@ -118,7 +135,7 @@ func TestJoinKeepsWritesIfRootGetsItsRoleFirstOrReleaseIsNot35(t *testing.T) {
 	t.Parallel()
 	for _, release := range []string{etcd34, etcd35, etcd36} {
 		t.Run(release, func(t *testing.T) {
-			c := foundWithUsers(t, release, release == etcd35)
+			c := foundWithUsers(t, release, release == etcd35, grantPermission)
 			s := newReplayingServer(c)
 			var warnings kit.Warnings
 			require.NoError(t, joinAsRoot(t, c, s, warnings.Record))

@@ -51,6 +51,15 @@ func TestLearnerIsPromotedOnlyWithAuthRevisionOfVoters(t *testing.T) {
 	}
 }
 
+func TestLearnerIsPromotedIfRequestsForItsAuthRevisionAlwaysHang(t *testing.T) {
+	forEntryPoints(t, allEntryPoints(), func(t *testing.T, call entryPoint) {
+		c := threeVoters()
+		c.FaultAll(clustertest.OpMetrics, clustertest.Fault{At: newID, Hang: true})
+		require.NoError(t, firstFailure(t, call, c, wrap.AuthRevisions{Cluster: c, Of: func(cluster.ID) uint64 { return 8 }}))
+		assert.Equal(t, 1, c.Count(clustertest.OpPromote))
+	})
+}
+
 // cancelledAfter ends a Promoter before its deadline is so near that slow metrics become unreadable; see docs/limits.md.
 func cancelledAfter(d time.Duration, call entryPoint) entryPoint {
 	return func(ctx context.Context, p program) error {
