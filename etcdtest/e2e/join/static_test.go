@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/etcdtools"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
@@ -85,7 +86,7 @@ func TestAdvisedFirstStartGetsRestoredKeys(t *testing.T) {
 	b.Kill()
 	time.Sleep(3 * time.Second)
 	err = joinHost(t, kit.AsLearner, etcd, empty, func(c *member.Config) { c.StallTimeout = 10 * time.Second })
-	require.ErrorIs(t, err, member.ErrNoQuorum)
+	require.ErrorIs(t, err, cluster.ErrNoQuorum)
 	const state = "--initial-cluster-state=existing"
 	require.ErrorContains(t, err, "start it by hand instead, with "+state)
 	require.NoError(t, empty.StartArgs(initial, state))
