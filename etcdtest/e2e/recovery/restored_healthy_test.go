@@ -37,6 +37,28 @@ func TestRestoredClusterGrowsWhileManyClientsWrite(t *testing.T) {
 	}
 }
 
+func TestRestoredClusterOfOlderReleaseGrowsAfterCompactionAtDeletion(t *testing.T) {
+	kit.SkipUnlessNightly(t)
+	t.Parallel()
+	for _, release := range []string{"3.4.13", "3.6.18"} {
+		t.Run(release, func(t *testing.T) {
+			r := newRestorable(t, release, 1)
+			ctx := kit.Within(t, time.Minute)
+			_, err := r.Client().Put(ctx, "deleted", "")
+			require.NoError(t, err)
+			deleted, err := r.Client().Delete(ctx, "deleted")
+			require.NoError(t, err)
+			_, err = r.Client().Compact(ctx, deleted.Header.Revision, clientv3.WithCompactPhysical())
+			require.NoError(t, err)
+			r.restore(withWALDir())
+			require.NoError(t, r.join(r.NewServer("while-idle")))
+			r.WritersTo(manyWriters, 10*time.Millisecond, r.Servers()...)
+			require.NoError(t, r.join(r.NewServer("under-load")))
+			require.NotContains(t, r.warnings.String(), "keys")
+		})
+	}
+}
+
 func TestRebuiltClusterGrowsWhileManyClientsWrite(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, toolsRelease, "", 1)
