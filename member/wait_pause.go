@@ -56,6 +56,8 @@ func (w *waiter) pauseFor(c decide.Case, act decide.Act) pause {
 	switch {
 	case act.Suspect != 0:
 		return pause{atMost, time.Second}
+	case errors.Is(act.Why, decide.ErrOtherKeys): // each comparison delays the leader's writes
+		return pause{exactly, 2 * time.Second}
 	case errors.Is(act.Why, reason.ErrSlotTaken):
 		return w.competing(max(slotPause(act.Why), shortPause))
 	case c.ReadErr != nil:

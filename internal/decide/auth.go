@@ -12,6 +12,11 @@ import (
 
 const compareAuthHint = "check that the metric etcd_debugging_auth_revision is equal on all members"
 
+// rejoinByCopyHint is the way out for a learner that has replayed the log with another result than the voters.
+const rejoinByCopyHint = "call Remove for this learner, and stop its etcd; " +
+	"restart the voters one by one with --snapshot-count=1, and then without it, " +
+	"so that they send their database to new members; then join again with Config.Rejoin"
+
 // checkAuthRevision fails if the learner differs from the leader, and agrees with no voter that stays. So a copy of
 // the leader's database always passes, and can replace any other voter.
 func checkAuthRevision(c Case, m cluster.Member, auth map[cluster.ID]revision.Auth) error {
@@ -22,9 +27,7 @@ func checkAuthRevision(c Case, m cluster.Member, auth map[cluster.ID]revision.Au
 	if !auth[m.ID].Differs(auth[leader.ID]) || slices.ContainsFunc(c.Snapshot.Voters(), agrees) {
 		return nil
 	}
-	return reason.WithHint(reason.Within(reason.ErrDiverged, authDifference(m, leader.Member, auth)),
-		"call Remove for this learner, and stop its etcd; restart the voters one by one with --snapshot-count=1, and then without it, "+
-			"so that they send their database to new members; then join again with Config.Rejoin")
+	return reason.WithHint(reason.Within(reason.ErrDiverged, authDifference(m, leader.Member, auth)), rejoinByCopyHint)
 }
 
 // authMayDiffer is like checkAuthRevision, but uses a member's first value if its second one is missing.

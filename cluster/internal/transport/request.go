@@ -16,7 +16,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 )
 
-// RoundTrip sends a request without a body, and also returns the connection that it used.
+// RoundTrip sends a request, and also returns the connection that it used.
 //
 // With TLS 1.3 a server rejects a client certificate after the client's handshake has ended. If
 // net/http reads that alert before it writes the request, it closes the connection and may report only
@@ -25,9 +25,9 @@ import (
 // If the context ends during a DNS lookup, net/http reports only the context's error, as it does for a port that
 // ignores the connection. So RoundTrip adds the lookup to that error.
 func RoundTrip(
-	ctx context.Context, c *http.Client, method, base, path string, header map[string]string,
+	ctx context.Context, c *http.Client, method, base, path, body string, header map[string]string,
 ) (_ *http.Response, info httptrace.GotConnInfo, _ error) {
-	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(base, "/")+path, nil)
+	req, err := http.NewRequestWithContext(ctx, method, strings.TrimSuffix(base, "/")+path, strings.NewReader(body))
 	if err != nil {
 		return nil, info, err
 	}
@@ -80,7 +80,7 @@ const MaxBodySize = 8 << 20
 
 // Get requests path, and returns the status and the body of the response.
 func Get(ctx context.Context, c *http.Client, base, path string) (status int, body []byte, err error) {
-	resp, _, err := RoundTrip(ctx, c, http.MethodGet, base, path, nil)
+	resp, _, err := RoundTrip(ctx, c, http.MethodGet, base, path, "", nil)
 	if err != nil {
 		return 0, nil, classify.Normalise(ctx, err)
 	}
@@ -103,7 +103,7 @@ func ServesOnlyGRPC(ctx context.Context, shared *http.Client, url string) bool {
 		client.Transport = transport
 		defer transport.CloseIdleConnections()
 	}
-	resp, _, err := RoundTrip(ctx, &client, http.MethodGet, url, "/version", nil)
+	resp, _, err := RoundTrip(ctx, &client, http.MethodGet, url, "/version", "", nil)
 	if err != nil {
 		return false
 	}

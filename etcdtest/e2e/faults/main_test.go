@@ -54,7 +54,8 @@ func child() error {
 		return err
 	}
 	answers := bufio.NewScanner(os.Stdin)
-	client := &crashingClient{Client: cluster.NewClient(c, cluster.ClientConfig{}), dies: os.Getenv(childDiesAtCall), n: map[string]int{}}
+	etcd := cluster.NewClient(c, cluster.ClientConfig{})
+	client := &crashingClient{Client: etcd, KeyHasher: etcd, dies: os.Getenv(childDiesAtCall), n: map[string]int{}}
 	var state member.State
 	if path := os.Getenv(childState); path != "" {
 		state = statefile.File{Path: path}

@@ -1,0 +1,58 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+)
+
+// KeyHasher is an optional interface of a [Client]. It lets the library compare a learner's keys with those of
+// the voters before the promotion. A client that wraps another one should forward it.
+type KeyHasher interface {
+	// HashKeys returns etcd's hash of the member's keys up to a revision; 0 means its current one. The member applies no
+	// write until it responds. If it has yet to reach the revision, the error matches rpctypes.ErrFutureRev.
+	// Never request such a revision from etcd 3.4, because its handler panics.
+	HashKeys(ctx context.Context, at Target, revision int64) (KeyHash, error)
+}
+
+// KeyHash is the result of [KeyHasher.HashKeys].
+type KeyHash struct {
+	Sum       uint32 // covers the keys, their values and their history, but no users or roles
+	Compacted int64  // the revision of the last compaction; two sums are comparable only if this is equal
+	Revision  int64  // the member's current revision
+}
+
+// HashKeys implements [KeyHasher] with the request of etcd's corruption check. It uses the peer port, because a
+// learner refuses gRPC's HashKV.
+func (e *EtcdClient) HashKeys(ctx context.Context, at Target, revision int64) (KeyHash, error) {
+	if e.cfg.SkipPeer || e.bypassesPeer(ctx, at) {
+		return KeyHash{}, ErrNotOffered
+	}
+	return firstSuccess(ctx, at.PeerURLs, func(ctx context.Context, url string) (KeyHash, error) {
+		x, _, err := e.fromPeer(ctx, url, at, "/members/hashkv", fmt.Sprintf(`{"revision":%d}`, revision))
+		if err != nil {
+			return KeyHash{}, err
+		}
+		return parseKeyHash(x.Status, x.body)
+	})
+}
+
+func parseKeyHash(status int, body string) (KeyHash, error) {
+	if status == http.StatusBadRequest && strings.Contains(body, "future revision") {
+		return KeyHash{}, rpctypes.ErrFutureRev
+	}
+	var response struct {
+		Header    struct{ Revision int64 }
+		Hash      uint32
+		Compacted int64 `json:"compact_revision"`
+	}
+	err := json.Unmarshal([]byte(body), &response)
+	if status != http.StatusOK || err != nil || response.Header.Revision <= 0 {
+		return KeyHash{}, &Unready{Status: status, Text: body}
+	}
+	return KeyHash{Sum: response.Hash, Compacted: response.Compacted, Revision: response.Header.Revision}, nil
+}

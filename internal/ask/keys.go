@@ -1,0 +1,91 @@
+package ask
+
+import (
+	"context"
+	"errors"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
+)
+
+// maxHashedSize limits the time in which a voter applies no write, because it hashes its whole database. A larger
+// database rarely needs the check: its log is usually compacted, so the learner has received a copy.
+// The benchmark's scenario "young" measures the stall just below this size.
+const maxHashedSize = 8 << 20
+
+// SameKeys reports for each compared voter whether it has the keys of the learner. It compares the leader, and the other
+// voters only if the leader differs. The learner must have served a linearizable read after c.Snapshot was read.
+func (a *Cluster) SameKeys(ctx context.Context, c decide.Case, learner cluster.Seen) map[cluster.ID]bool {
+	leader, _ := c.Snapshot.ByID(c.Snapshot.Leader)
+	asLeader, known := a.compareKeys(ctx, c, learner, leader)
+	if !known {
+		return nil
+	}
+	same := map[cluster.ID]bool{leader.ID: asLeader}
+	if asLeader {
+		return same
+	}
+	for _, v := range decide.OthersInContact(c.Snapshot, leader.Member) {
+		if equal, known := a.compareKeys(ctx, c, learner, v); known {
+			same[v.ID] = equal
+		}
+	}
+	return same
+}
+
+func (a *Cluster) compareKeys(ctx context.Context, c decide.Case, learner, voter cluster.Seen) (equal, known bool) {
+	hasher, can := a.Client.(cluster.KeyHasher)
+	if !can || voter.Status.DBSize == 0 || voter.Status.DBSize > maxHashedSize {
+		return false, false
+	}
+	limit := a.Reach.EndpointTimeout
+	if _, limited := ctx.Deadline(); limited { // a port that drops packets must not use up each Step
+		limit = min(limit, pace.Half(ctx))
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for range 2 { // a compaction can come between the requests
+		own, err := hasher.HashKeys(ctx, learner.Target, 0)
+		if err != nil {
+			break
+		}
+		if own.Revision < voter.Status.Revision { // the hashes would not cover the missing writes
+			return false, true
+		}
+		revision := own.Revision
+		if revision == own.Compacted { // a request for that revision gets an error, or a hash from before the compaction
+			revision = 0
+		}
+		other, err := a.hashAt(ctx, hasher, voter, revision)
+		if errors.Is(err, rpctypes.ErrFutureRev) { // only a read distinguishes the voter's lag from a surplus of the learner
+			if _, err = a.Client.Read(ctx, voter.Target); err == nil {
+				other, err = a.hashAt(ctx, hasher, voter, revision)
+			}
+		}
+		if errors.Is(err, rpctypes.ErrFutureRev) {
+			return false, true
+		}
+		sameRevision := revision != 0 || own.Revision == other.Revision
+		if err == nil && sameRevision && own.Compacted == other.Compacted {
+			return decide.CompareHashes(c, own, other)
+		}
+	}
+	return false, false
+}
+
+// hashAt requests the voter's hash. If a future revision would make its handler panic, it first requests the status.
+func (a *Cluster) hashAt(ctx context.Context, hasher cluster.KeyHasher, voter cluster.Seen, revision int64) (cluster.KeyHash, error) {
+	if decide.HashMayPanic(voter, revision) {
+		status, err := a.ClientPort(ctx, voter.Target)
+		if err != nil {
+			return cluster.KeyHash{}, err
+		}
+		if status.Revision < revision {
+			return cluster.KeyHash{}, rpctypes.ErrFutureRev
+		}
+	}
+	return hasher.HashKeys(ctx, voter.Target, revision)
+}

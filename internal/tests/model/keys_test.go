@@ -1,0 +1,79 @@
+package model
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
+)
+
+func TestLearnerIsPromotedUnlessItsKeysAreKnownToDiffer(t *testing.T) {
+	type response func(ctx context.Context, id cluster.ID, request int32) (cluster.KeyHash, error)
+	sums := func(of ...uint32) response {
+		return func(_ context.Context, id cluster.ID, _ int32) (cluster.KeyHash, error) {
+			return cluster.KeyHash{Sum: of[id-1]}, nil
+		}
+	}
+	differsAtFirst := func(later error) response {
+		return func(_ context.Context, id cluster.ID, request int32) (cluster.KeyHash, error) {
+			if request <= 6 { // one comparison with each voter
+				return cluster.KeyHash{Sum: uint32(id)}, nil
+			}
+			return cluster.KeyHash{}, later
+		}
+	}
+	for name, tc := range map[string]struct {
+		respond  response
+		want     error
+		requests int32 // at most; 0 for any number
+	}{
+		"equal":                   {respond: sums(7, 7, 7, 7), requests: 2},
+		"only the leader differs": {respond: sums(9, 7, 7, 7)},
+		"a copy of the leader":    {respond: sums(9, 7, 7, 9), requests: 2},
+		"all voters differ":       {respond: sums(7, 7, 7, 9), want: cluster.ErrDiverged},
+		"the difference passes":   {respond: differsAtFirst(nil)},
+		"later requests fail":     {respond: differsAtFirst(errors.New("connection refused")), want: cluster.ErrDiverged},
+		"other compactions": {respond: func(_ context.Context, id cluster.ID, _ int32) (cluster.KeyHash, error) {
+			return cluster.KeyHash{Sum: uint32(id), Compacted: int64(id)}, nil
+		}},
+		"no response": {respond: func(ctx context.Context, _ cluster.ID, _ int32) (cluster.KeyHash, error) {
+			<-ctx.Done()
+			return cluster.KeyHash{}, ctx.Err()
+		}},
+		"no voter reaches its revision": {want: cluster.ErrDiverged, respond: func(_ context.Context, id cluster.ID, _ int32) (cluster.KeyHash, error) {
+			if id != newID {
+				return cluster.KeyHash{}, rpctypes.ErrFutureRev
+			}
+			return cluster.KeyHash{}, nil
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			entries := allEntryPoints()
+			if tc.want != nil {
+				delete(entries, "new Promoter for each round") // it remembers neither a wait nor a finding
+			}
+			forEntryPoints(t, entries, func(t *testing.T, call entryPoint) {
+				c := threeVoters()
+				c.SetDatabase(1 << 20)
+				var requests atomic.Int32
+				client := wrap.KeyHashes{Cluster: c, Of: func(ctx context.Context, id cluster.ID) (cluster.KeyHash, error) {
+					return tc.respond(ctx, id, requests.Add(1))
+				}}
+				require.ErrorIs(t, firstFailure(t, cancelledAfter(60*time.Second, call), c, client), tc.want)
+				assert.Equal(t, tc.want == nil, c.Count(clustertest.OpPromote) == 1)
+				if tc.requests > 0 {
+					assert.LessOrEqual(t, requests.Load(), tc.requests)
+				}
+			})
+		})
+	}
+}
