@@ -32,7 +32,11 @@ func (r *report) judge() []verdict {
 		vs = append(vs, r.judgeWithoutWait(smallKeys, stallWithoutWait, stall))
 	}
 	for _, f := range r.figures(longestStall) {
-		vs = append(vs, r.judgeRelative(f.Scenario, f.What, stall))
+		limit := stall
+		if f.Scenario == youngCluster { // the oracle compares no keys
+			limit = relative{to: none, factor: 5}
+		}
+		vs = append(vs, r.judgeRelative(f.Scenario, f.What, limit))
 	}
 	for _, f := range r.figures(allVoting) {
 		vs = append(vs, r.judgeRelative(f.Scenario, f.What, relative{to: safe, factor: 1.05}))

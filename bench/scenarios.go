@@ -14,6 +14,7 @@ var all = scenarios{
 	{name: "data", about: "data that is received as a snapshot, 1 to 2 members", runSize: runData},
 	{name: "distance", about: "a round trip of 100 ms, 1 to 3 members and a removal", run: runDistance},
 	{name: "three", about: "64 MiB and two writers, 3 to 4 members", full: true, run: runThree},
+	{name: "young", about: "tiny values just below the size limit for comparing keys, and two writers, 1 to 2 members", full: true, run: runYoung},
 	{name: "four", about: "four joiners at once, 1 to 5 members", run: runFour},
 	{name: "dead", about: "a first read with endpoints that refuse connections, hang or drop packets", run: runDead},
 	{name: "wait", about: "a catch-up of ten minutes, in virtual time", run: runWait},
