@@ -1,0 +1,41 @@
+package quorum_test
+
+import (
+	"context"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
+	"github.com/etcdjoin/etcdjoin/learner"
+)
+
+// The voter is killed soon after each start, and its unit has RestartSec=5.
+func TestReplaceRemovesVoterInCrashLoop(t *testing.T) {
+	kit.SkipUnlessNightly(t)
+	c := kit.StartSlow(t, 3, kit.LongElectionTimeout)
+	old, s := kit.Followers(c)[0], c.NewServer("new")
+	id := kit.IDOf(old)
+	joiner, err := learner.NewJoiner(kit.NewClient(c), s.Name, kit.Config(t, s))
+	require.NoError(t, err)
+	ctx, cancel := context.WithCancel(kit.Within(t, 2*time.Minute))
+	var crashes sync.WaitGroup
+	defer crashes.Wait()
+	defer cancel()
+	old.Kill()
+	crashes.Go(func() {
+		for pace.Sleep(ctx, 5*time.Second) {
+			_ = old.Start("") // fails after the removal
+			pace.Sleep(ctx, 3*time.Second)
+			old.Kill()
+		}
+	})
+	_, err = joiner.Replace(ctx, id, s.PeerURL)
+	require.NoError(t, err)
+	assert.Nil(t, kit.MemberOf(t, c, old))
+	kit.RequireWritableWith(t, c.ClientFor(s))
+}
