@@ -8,10 +8,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
+	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 	"github.com/etcdjoin/etcdjoin/internal/pace"
 	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // The voter is killed soon after each start, and its unit has RestartSec=5.
@@ -38,4 +41,17 @@ func TestReplaceRemovesVoterInCrashLoop(t *testing.T) {
 	require.NoError(t, err)
 	assert.Nil(t, kit.MemberOf(t, c, old))
 	kit.RequireWritableWith(t, c.ClientFor(s))
+}
+
+// During the alarm, the removal has no lock whose release would be the next entry.
+func TestLastVoterSurvivesCrashAfterRemovalDuringNOSPACE(t *testing.T) {
+	kit.SkipUnlessNightly(t)
+	c := kit.StartSlow(t, 2, etcdtest.WithVersion("3.5.37"), etcdtest.WithFsync())
+	last, removed := c.Leader(), kit.Followers(c)[0]
+	c.RaiseAlarm(last, pb.AlarmType_NOSPACE)
+	require.NoError(t, member.Remove(kit.Within(t, time.Minute), kit.NewClient(c), kit.IDOf(removed), member.Config{}))
+	removed.Kill()
+	last.Kill()
+	require.NoError(t, last.Start(""))
+	kit.WaitForRead(t, c, last)
 }
