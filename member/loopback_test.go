@@ -222,3 +222,13 @@ func TestLeaveStopsServerOnSlowDiskIfListFails(t *testing.T) {
 		assert.Equal(t, 1, fake.Count(clustertest.OpStop))
 	})
 }
+
+func TestRefusedLeaveThroughLocalhostOnEtcd34AdvisesOnlyClientPorts(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		fake.SetVersion(0, "3.4.13")
+		advertiseLoopback(fake, 3)
+		err := member.Leave(ctx, fake, 3, member.Config{Stop: fake.Host(peerURL(3)).Stop})
+		require.ErrorIs(t, err, member.ErrQuorumAtRisk)
+		assert.Contains(t, hintOf(t, err), "reach the client port of these voters")
+	})
+}

@@ -2,14 +2,19 @@ package member_test
 
 import (
 	"context"
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 func TestRemovalOfSecondVoterDuringNOSPACEIsFollowedByEntry(t *testing.T) {
@@ -20,6 +25,29 @@ func TestRemovalOfSecondVoterDuringNOSPACEIsFollowedByEntry(t *testing.T) {
 				require.NoError(t, remove(ctx, fake, 2, member.Config{Stop: fake.Host(peerURL(2)).Stop}))
 				later := fake.Calls()[firstApplied(fake, clustertest.OpRemove):]
 				assert.True(t, slices.ContainsFunc(later, func(c clustertest.Call) bool { return c.Op == clustertest.OpBarrier && c.At == 1 }))
+			})
+		})
+	}
+}
+
+func TestFailingHealthCheckIsBlamedOnNOSPACEOnlyBeforeEtcd3416(t *testing.T) {
+	for name, tc := range map[string]struct {
+		release, alarm string
+		deadline       time.Duration
+		blamed         bool
+	}{
+		"stall":         {"3.4.13", "NOSPACE", time.Hour, true},
+		"deadline":      {"3.4.13", "NOSPACE", 30 * time.Second, true},
+		"no alarm":      {"3.4.13", "", time.Hour, false},
+		"later release": {"3.4.16", "NOSPACE", time.Hour, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+				fake.SetVersion(0, tc.release)
+				fake.SetAlarm(1, tc.alarm)
+				fake.Deny(clustertest.OpRead, &cluster.Unready{Status: http.StatusServiceUnavailable, Text: `{"health":"false"}`})
+				err := joinWithin(t, fake, tc.deadline, func(c *member.Config) { c.ServerVersion = version.MustParse(tc.release) })
+				assert.Equal(t, tc.blamed, strings.Contains(hintOf(t, err), "alarm disarm"), err)
 			})
 		})
 	}

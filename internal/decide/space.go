@@ -4,10 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 // This file has the warnings about the joining host's disk space and the members' quota.
@@ -84,4 +87,14 @@ func noSpaceWarnings(c Case) []string {
 		return nil
 	}
 	return []string{alarmed + " has the NOSPACE alarm: etcd rejects writes until you free space and disarm it"}
+}
+
+// progressWithAlarm returns c.Progress. If the NOSPACE alarm fails the learner's health check, its read error names that cause.
+func progressWithAlarm(c Case) cluster.Progress {
+	p, release := c.Progress, joinerVersion(c)
+	ignoresExclude := !release.IsZero() && !release.Can(version.HealthExclude)
+	if ignoresExclude && c.Snapshot.NoSpace() != "" && strings.Contains(p.ReadError, classify.Unready) {
+		p.ReadError += "; " + classify.FailsDuringAlarm
+	}
+	return p
 }
