@@ -21,9 +21,9 @@ func ExampleRemove() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	old, found := snapshot.ByName("m3")
+	old, found := snapshot.ByURLs([]string{"https://10.0.0.3:2380"})
 	if !found {
-		log.Fatal("no member has the name m3")
+		log.Fatal("no member has that peer URL")
 	}
 	if err := member.Remove(ctx, client, old.ID, member.Config{Logger: slog.Default()}); err != nil {
 		log.Fatal(err)

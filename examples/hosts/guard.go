@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -81,6 +82,9 @@ func (g Guard) Release(ctx context.Context, name, successor string) error {
 	leaving, listed := snapshot.ByName(name)
 	if !listed {
 		return nil
+	}
+	if slices.ContainsFunc(snapshot.Members, func(m cluster.Seen) bool { return m.Name == name && m.ID != leaving.ID }) {
+		return fmt.Errorf("several members are named %s: use ReleaseStep, which takes an ID", name)
 	}
 	if err := cluster.Foresee(snapshot, cluster.ToRemove, leaving.Member).Err(); err != nil {
 		return err

@@ -79,3 +79,11 @@ func TestGuardReleaseTransfersLeadershipToSuccessor(t *testing.T) {
 		}
 	})
 }
+
+func TestGuardReleaseRefusesAmbiguousName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(a, b, c)
+		fake.SetName(3, "m2")
+		require.ErrorContains(t, Guard{Etcd: fake}.Release(t.Context(), "m2", ""), "several members")
+	})
+}
