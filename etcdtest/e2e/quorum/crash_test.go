@@ -53,5 +53,5 @@ func TestLastVoterSurvivesCrashAfterRemovalDuringNOSPACE(t *testing.T) {
 	removed.Kill()
 	last.Kill()
 	require.NoError(t, last.Start(""))
-	kit.WaitForRead(t, c, last)
+	require.NoError(t, last.WaitServing(kit.Within(t, time.Minute)))
 }

@@ -99,7 +99,9 @@ func TestLearnerThatAppliesRefusedTransactionIsNotPromotedAndAdviceHelps(t *test
 			restart(t, voter, "--snapshot-count=1")
 			restart(t, voter)
 			require.NoError(t, join(t, c, s, release, func(config *member.Config) { config.Rejoin = true }))
-			assert.False(t, hasKey(t, c.ClientFor(s), "refused"))
+			// 3.4 saves its applied index only with a key, so its restart has replayed the transaction too.
+			assert.Equal(t, release == etcd34, hasKey(t, c.ClientFor(voter), "refused"))
+			assert.Equal(t, release == etcd34, hasKey(t, c.ClientFor(s), "refused"))
 			assert.True(t, hasKey(t, c.ClientFor(s), "key/19"))
 		})
 	}
