@@ -161,6 +161,26 @@ func TestDeadlineAfterLostPromotionKeepsHintOfItsCause(t *testing.T) {
 	})
 }
 
+// lateMark is a staleMark whose leader's metrics arrive after all other responses.
+type lateMark struct{ staleMark }
+
+func (c lateMark) Metrics(ctx context.Context, at cluster.Target) (cluster.Metrics, error) {
+	if at.ID == 1 && !pace.Sleep(ctx, 100*time.Millisecond) {
+		return cluster.Metrics{}, ctx.Err()
+	}
+	return c.staleMark.Metrics(ctx, at)
+}
+
+func TestPromotionAfterOutageWaitsForNewMetricsOfLeader(t *testing.T) {
+	withNewHost(t, 2, func(t *testing.T, j *newHost) {
+		assert.ErrorIs(t, j.join(j.ctx, t, lateMark{dropAtPromotion(j, true)}), member.ErrOneWay)
+		assert.Equal(t, 1, j.Count(clustertest.OpPromote), "only the lost request")
+	})
+	withNewHost(t, 2, func(t *testing.T, j *newHost) {
+		assert.NoError(t, j.join(j.ctx, t, lateMark{dropAtPromotion(j, false)}))
+	})
+}
+
 func TestJoinContinuesAfterDropAtPromotion(t *testing.T) {
 	withNewHost(t, 2, func(t *testing.T, j *newHost) {
 		require.NoError(t, j.join(j.ctx, t, dropAtPromotion(j, false)))
