@@ -71,3 +71,9 @@ esac`
 	assert.Contains(t, warnings, "refused.service does not run again")
 	assert.Equal(t, 1, strings.Count(warnings, "sudo"), warnings)
 }
+
+func TestRestartStartsCrashedUnitBeforeSecondStop(t *testing.T) {
+	const stop, start = "stop --job-mode=ignore-requirements etcd.service", "start --no-block etcd.service"
+	restartUnitWithOnly(t, "echo ActiveState=activating; echo SubState=auto-restart", stop, "daemon-reload", "enable etcd.service",
+		start, stop, "try-restart --no-block --job-mode=ignore-requirements etcd.service", start)
+}

@@ -48,6 +48,20 @@ func TestRestartDoesNotWaitForSlowBoundSidecar(t *testing.T) {
 	})
 }
 
+// The crash has begun the stop of the sidecar. The long RestartSec= keeps etcd's unit in that state.
+func TestRestartAfterCrashDoesNotWaitForSlowBoundSidecar(t *testing.T) {
+	onRareHost(t, func(a *host) {
+		a.write(unitFile+".d/late.conf", "[Service]\nRestartSec=1000\n")
+		a.enableUnit("bound.service", "BindsTo=etcd.service\nAfter=etcd.service\n"+neverStops+wantedByEtcd)
+		a.enableUnit("requires.service", "Requires=etcd.service\nAfter=etcd.service\n"+sleeps)
+		pid := a.run("systemctl show -P MainPID requires")
+		a.run("systemctl kill -s KILL etcd")
+		a.await("systemctl show -P SubState etcd | grep auto-restart")
+		a.restartWithQuota("", 1e9)
+		assert.Equal(t, pid, a.run("systemctl show -P MainPID requires"))
+	})
+}
+
 // The end of a context does not end the child of such a Runner.
 func TestRestartThroughWrapperDoesNotWaitForSlowPart(t *testing.T) {
 	onRareHost(t, func(a *host) {
@@ -116,13 +130,31 @@ func TestRestartWorksWithEarlierSudoRulesAndWithoutLocalSystemctl(t *testing.T) 
 	})
 }
 
+// writeRestartRequest writes the input of "installer restart" to /run/request.
+func (h *host) writeRestartRequest() {
+	var input strings.Builder
+	r := request{Options: options{NoMargin: true}, Name: h.name, PeerURL: h.peerURL(), Endpoints: []string{h.clientURL()}, Spec: h.spec}
+	require.NoError(h.t, json.NewEncoder(&input).Encode(r))
+	h.write("/run/request", input.String())
+}
+
+// Both units count as exited, although a process still runs in each.
+func TestRestartSparesCallerInBackgroundOfFinishedPart(t *testing.T) {
+	onRareHost(t, func(a *host) {
+		const part = partOfEtcd + "Before=etcd.service\n" + oneshot
+		a.writeRestartRequest()
+		a.enableUnit("keys.service", part+"ExecStart=/bin/sh -c 'echo >>/run/runs; sleep infinity &'\n"+wantedByEtcd)
+		a.enableUnit("agent.service", part+"ExecStart=/bin/sh -c 'test -e /run/output || installer restart </run/request >/run/output &'\n"+wantedByEtcd)
+		a.await("grep starting /run/output && ! pidof installer")
+		a.try("cat /run/output; systemctl is-active etcd").succeeds("the restart is complete")
+		assert.Equal(t, "2", a.run("wc -l </run/runs"), "the other part must run again")
+	})
+}
+
 // As in a container, /proc/self/cgroup does not name the caller's unit.
 func TestRestartSparesCallerWithOwnCgroupNamespace(t *testing.T) {
 	onRareHost(t, func(a *host) {
-		var input strings.Builder
-		r := request{Options: options{NoMargin: true}, Name: a.name, PeerURL: a.peerURL(), Endpoints: []string{a.clientURL()}, Spec: a.spec}
-		require.NoError(t, json.NewEncoder(&input).Encode(r))
-		a.write("/run/request", input.String())
+		a.writeRestartRequest()
 		a.enableUnit("agent.service", partOfEtcd+"[Service]\nExecStart=/bin/sh -c 'unshare --cgroup installer restart </run/request >/run/output'\n"+wantedByEtcd)
 		a.await("! systemctl is-active agent")
 		a.try("cat /run/output; systemctl is-active etcd").succeeds("the restart is complete")
