@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -30,6 +32,7 @@ type peerView struct {
 	dials   sync.Map               // the error of a peer port, by ID
 	gauges  map[[2]cluster.ID]bool // whether the first voter reports the second as connected
 	atStart func(cluster.ID)
+	delay   time.Duration // of each request to a peer port
 	timeout time.Duration
 }
 
@@ -56,6 +59,9 @@ func (c *peerView) openPort(id cluster.ID)  { c.OneWay(id, false); c.setPorts(ni
 func (c *peerView) hideMetrics()            { c.Deny(clustertest.OpMetrics, errors.New("404")) }
 
 func (c *peerView) PeerMembers(ctx context.Context, at cluster.Target) (cluster.List, error) {
+	if c.delay > 0 && !pace.Sleep(ctx, c.delay) {
+		return cluster.List{}, ctx.Err()
+	}
 	stored, _ := c.dials.Load(at.ID)
 	err, fails := stored.(error)
 	if !fails {
@@ -175,6 +181,27 @@ func TestRestartWarnsOfBrokenPeerPortThatMetricsMiss(t *testing.T) {
 			assert.Equal(t, cluster.WayUnproven, way)
 			assert.Regexp(t, "its own peer port.*cancel the waiting calls", warnings)
 		})
+	}
+}
+
+func TestRestartFinishesCheckOfOwnPeerPortAfterDeadline(t *testing.T) {
+	for port, want := range map[error]cluster.Way{nil: cluster.WayProven, errDialDrops: cluster.WayUnproven} {
+		limit := time.Hour
+		for _, name := range []string{"measure the call", "end during its last request"} {
+			withPeerView(t, name, 3, func(t *testing.T, c *peerView) {
+				c.atStart = func(id cluster.ID) { c.setPorts(port, id) }
+				c.delay = time.Second
+				ctx, cancel := context.WithTimeout(t.Context(), limit)
+				defer cancel()
+				began := time.Now()
+				way, warnings, err := c.restart(ctx, 2)
+				require.NoError(t, err)
+				assert.Equal(t, want, way)
+				assert.Equal(t, port != nil, strings.Contains(warnings, "its own peer port"), warnings)
+				assert.Less(t, time.Since(began), limit+2*time.Second)
+				limit = time.Since(began) - c.delay/2
+			})
+		}
 	}
 }
 
