@@ -100,6 +100,7 @@ func TestHazardsWarnsAboutAffectedVersions(t *testing.T) {
 		"3.6.10 to 3.6.18":      {"3.6.10", "3.6.18", []string{"transaction-permissions-differ"}},
 		"3.5 to 3.6.10":         {"3.5.37", "3.6.10", []string{"snapshot-not-durable", "v2-leftovers", "transaction-permissions-differ"}},
 		"the last of 3.4":       {"3.4.45", "3.4.45", []string{"snapshot-not-durable", "auth-off-during-alarm"}},
+		"3.4 to 3.5":            {"3.4.45", "3.5.37", []string{"auth-off-during-alarm", "empty-passwords-on-3.4"}},
 		"an unknown joiner":     {"3.5.37", "", nil},
 		"3.5.23 into 3.5.19":    {"3.5.19", "3.5.23", []string{"promotion-not-saved", "unsaved-members-by-snapshot", "zombie-members", "stale-reads", "snapshot-not-durable", "auth-off-during-alarm", "transaction-permissions-differ"}},
 		"3.6.0":                 {"3.6.0", "3.6.16", []string{"repair-fails-at-start", "promote-panic", "stale-reads", "transaction-permissions-differ"}},

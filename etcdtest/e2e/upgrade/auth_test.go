@@ -80,12 +80,14 @@ func newReplayingServer(c *etcdtest.Cluster) *etcdtest.Server {
 // founderStoresWriteThrough reports whether the first member has a key whose write s has acknowledged.
 func founderStoresWriteThrough(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server) bool {
 	t.Helper()
-	at := func(s *etcdtest.Server) *clientv3.Client {
-		return kit.Dial(t, clientv3.Config{Endpoints: []string{s.ClientURL}, Username: "root", Password: "secret of root"})
-	}
-	_, err := at(s).Put(requestCtx(t), "key", "value")
+	_, err := rootAt(t, s).Put(requestCtx(t), "key", "value")
 	require.NoError(t, err)
-	return hasKey(t, at(c.Servers()[0]), "key")
+	return hasKey(t, rootAt(t, c.Servers()[0]), "key")
+}
+
+func rootAt(t *testing.T, s *etcdtest.Server) *clientv3.Client {
+	t.Helper()
+	return kit.Dial(t, clientv3.Config{Endpoints: []string{s.ClientURL}, Username: "root", Password: "secret of root"})
 }
 
 func TestLearnerThatSkipsChangeOfUsersIsRefusedUntilVotersSaveSnapshot(t *testing.T) {

@@ -8,6 +8,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
@@ -51,8 +54,32 @@ func TestRolloutThatChangesTokensSucceedsWithOwnStopOwnEndpointAndLoginLater(t *
 				s.Stop()
 				_, err := joinerWith(t, dialAsRoot(t, s), s, etcd35, tc.args).Restart(requestCtx(t), s.PeerURL)
 				require.NoError(t, err, s.Name)
+				if i == 0 {
+					setGuestPassword(t, s)
+				}
 			}
+			assert.Equal(t, tc.from == etcd34, acceptsEmptyPassword(t, servers[2]), "the hazard empty-passwords-on-3.4")
+			setGuestPassword(t, servers[0])
+			assert.False(t, acceptsEmptyPassword(t, servers[2]), "after the repair")
 			require.True(t, founderStoresWriteThrough(t, c, servers[2]))
 		})
 	}
+}
+
+func setGuestPassword(t *testing.T, through *etcdtest.Server) {
+	t.Helper()
+	_, err := rootAt(t, through).UserChangePassword(requestCtx(t), "guest", "new secret")
+	require.NoError(t, err)
+}
+
+// acceptsEmptyPassword logs in as guest. It uses gRPC, because etcd's client skips a login without a password.
+func acceptsEmptyPassword(t *testing.T, s *etcdtest.Server) bool {
+	t.Helper()
+	rootAt(t, s) // a login is a raft entry, so s has then applied all earlier changes
+	conn := kit.Dial(t, clientv3.Config{Endpoints: []string{s.ClientURL}}).ActiveConnection()
+	_, err := pb.NewAuthClient(conn).Authenticate(requestCtx(t), &pb.AuthenticateRequest{Name: "guest"})
+	if err != nil {
+		require.ErrorIs(t, rpctypes.Error(err), rpctypes.ErrAuthFailed)
+	}
+	return err == nil
 }
