@@ -82,3 +82,14 @@ func TestSettingIsRejectedBeforePatchReleaseThatAddedIt(t *testing.T) {
 		assert.NoError(t, err, tc)
 	}
 }
+
+func TestWrongNameOfSettingGetsItsCause(t *testing.T) {
+	for name, want := range map[string]string{
+		"snapshot_count":      "such as snapshot-count",
+		"ETCD_SNAPSHOT_COUNT": "such as snapshot-count",
+		"InitialCorruptCheck": "is a gate's name",
+		"vendor-option":       "put it into Unknown",
+	} {
+		assert.ErrorContains(t, Spec{Version: version.MustParse("3.6.5"), Settings: map[string]string{name: "1"}}.Validate(), want)
+	}
+}
