@@ -42,6 +42,8 @@ func TestShellReadsQuotedWordUnchanged(t *testing.T) {
 func TestWrongArgumentsOfExecAreNamed(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--data-dir=/data --rejoin":     "--rejoin is a flag of etcdjoin: put it before --",
+		"--data-dir=/data -y":           "-y is a flag of etcdjoin: put it before --",
+		"--data-dir=/data -x":           "unknown etcd flags: [x]",
 		"--timeout=1m --data-dir=/data": "--timeout is a flag of etcdjoin",
 		"--data-dir=data --name rejoin": "needs an absolute data directory",
 	} {
@@ -61,4 +63,21 @@ func TestErrorKeepsPathThatResemblesGoName(t *testing.T) {
 			assert.Contains(t, f.stdout.String(), path)
 		})
 	}
+}
+
+func TestRepeatedJoinOfHealthyFollowerPrintsNoteInsteadOfWarning(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		const join = "join m2 http://10.0.0.2:2380"
+		f.SetVersion(0, "3.5.21")
+		f.expect(exitcode.Done, join)
+		assert.Regexp(t, "note.*a voter in raft", f.stderr.String())
+		assert.NotContains(t, f.stderr.String(), "warning")
+		assert.Regexp(t, `"kind":"warning".*a voter in raft`, f.expect(exitcode.Done, "-o json "+join))
+	})
+}
+
+func TestHelpOfJoinNamesAdd(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		assert.Contains(t, f.expect(exitcode.Done, "join --help"), "etcdjoin add")
+	})
 }
