@@ -22,7 +22,7 @@ type KeyHasher interface {
 // KeyHash is the result of [KeyHasher.HashKeys].
 type KeyHash struct {
 	Sum       uint32 // covers the keys, their values and their history, but no users or roles
-	Compacted int64  // the revision of the last compaction; two sums are comparable only if this is equal
+	Compacted int64  // the revision of the last compaction, or 0; two sums are comparable only if this is equal
 	Revision  int64  // the member's current revision
 }
 
@@ -54,5 +54,6 @@ func parseKeyHash(status int, body string) (KeyHash, error) {
 	if status != http.StatusOK || err != nil || response.Header.Revision <= 0 {
 		return KeyHash{}, &Unready{Status: status, Text: body}
 	}
-	return KeyHash{Sum: response.Hash, Compacted: response.Compacted, Revision: response.Header.Revision}, nil
+	compacted := max(response.Compacted, 0) // after a compaction at revision 0, equal members can report 0 or -1
+	return KeyHash{Sum: response.Hash, Compacted: compacted, Revision: response.Header.Revision}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -134,4 +135,27 @@ func TestLearnerWithOtherKeysIsNotPromotedOnceItsUsersAgree(t *testing.T) {
 		data["users"] = agreeing
 		require.False(t, promotes())
 	})
+}
+
+func TestJoinWarnsOfLeadersKeysOnlyIfSecondComparisonDiffersToo(t *testing.T) {
+	for name, differences := range map[string]int{"a compaction ends": 1, "the leader is damaged": 2} {
+		t.Run(name, func(t *testing.T) {
+			withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+				fake.SetDatabase(1 << 20)
+				left, events := differences, eventTexts{}
+				client := wrap.KeyHashes{Cluster: fake, Of: func(_ context.Context, id cluster.ID) (cluster.KeyHash, error) {
+					if id != 1 || left == 0 {
+						return cluster.KeyHash{Sum: agreeing}, nil
+					}
+					left--
+					return cluster.KeyHash{Sum: differing}, nil
+				}}
+				joiner, err := learner.NewJoiner(client, "new", member.Config{Start: fake.Start, Observe: events.observe})
+				require.NoError(t, err)
+				_, err = joiner.Join(ctx, newPeerURL)
+				require.NoError(t, err)
+				require.Equal(t, differences > 1, strings.Contains(events.warnings(), "other keys"))
+			})
+		})
+	}
 }

@@ -3,6 +3,7 @@ package ask
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
@@ -19,19 +20,26 @@ const maxHashedSize = 8 << 20
 // SameKeys reports for each compared voter whether it has the keys of the learner. It compares the leader, and the other
 // voters only if the leader differs. The learner must have served a linearizable read after c.Snapshot was read.
 func (a *Cluster) SameKeys(ctx context.Context, c decide.Case, learner cluster.Seen) map[cluster.ID]bool {
-	leader, _ := c.Snapshot.ByID(c.Snapshot.Leader)
-	asLeader, known := a.compareKeys(ctx, c, learner, leader)
-	if !known {
-		return nil
+	same := map[cluster.ID]bool{}
+	compare := func(voters ...cluster.Seen) {
+		for _, v := range voters {
+			if equal, known := a.compareKeys(ctx, c, learner, v); known {
+				same[v.ID] = equal
+			}
+		}
 	}
-	same := map[cluster.ID]bool{leader.ID: asLeader}
-	if asLeader {
+	leader, _ := c.Snapshot.ByID(c.Snapshot.Leader)
+	compare(leader)
+	if equal, known := same[leader.ID]; equal || !known {
 		return same
 	}
-	for _, v := range decide.OthersInContact(c.Snapshot, leader.Member) {
-		if equal, known := a.compareKeys(ctx, c, learner, v); known {
-			same[v.ID] = equal
-		}
+	compare(decide.OthersInContact(c.Snapshot, leader.Member)...)
+	differing := slices.DeleteFunc(c.Snapshot.VotersInContact(), func(v cluster.Seen) bool {
+		equal, known := same[v.ID]
+		return equal || !known
+	})
+	if len(differing) < len(same) { // a voter agrees, so the learner may have just finished a compaction
+		compare(differing...)
 	}
 	return same
 }

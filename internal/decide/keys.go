@@ -47,7 +47,7 @@ func CompareHashes(c Case, own, other cluster.KeyHash) (equal, known bool) {
 		return keepsCompactedDeletion.Has(v) != learnerKeeps
 	})
 	equal = own.Sum == other.Sum
-	return equal, equal || !mixed || own.Compacted <= 0
+	return equal, equal || !mixed || own.Compacted == 0
 }
 
 // Difference returns the next value of Entry.Differs. As in checkAuthRevision, the learner passes if it agrees with

@@ -54,6 +54,7 @@ func TestLearnerWithOtherValueAtEqualRevisionIsNotPromoted(t *testing.T) {
 		t.Run(release, func(t *testing.T) {
 			c := start(t, 1, release, etcdtest.WithTLS())
 			putKeys(t, c)
+			compactAt(t, c, 0) // the voter forgets this compaction at its restart
 			changeLastValue(t, c, c.Servers()[0])
 			requireOtherKeys(t, c, client(t, c), c.NewServer("new"))
 		})
