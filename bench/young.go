@@ -9,7 +9,7 @@ import (
 const (
 	youngCluster = "young cluster, almost 8 MiB"
 	// youngKeys leaves room for the writers' keys, so that the database is still small enough for the comparison.
-	youngKeys = 85_000
+	youngKeys = 100_000
 )
 
 // runYoung measures the longest stall that the comparison of keys can cause: a hash takes longest with tiny values.
