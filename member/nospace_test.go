@@ -14,7 +14,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/member"
-	"github.com/etcdjoin/etcdjoin/version"
 )
 
 func TestRemovalOfSecondVoterDuringNOSPACEIsFollowedByEntry(t *testing.T) {
@@ -46,8 +45,8 @@ func TestFailingHealthCheckIsBlamedOnNOSPACEOnlyBeforeEtcd3416(t *testing.T) {
 				fake.SetVersion(0, tc.release)
 				fake.SetAlarm(1, tc.alarm)
 				fake.Deny(clustertest.OpRead, &cluster.Unready{Status: http.StatusServiceUnavailable, Text: `{"health":"false"}`})
-				err := joinWithin(t, fake, tc.deadline, func(c *member.Config) { c.ServerVersion = version.MustParse(tc.release) })
-				assert.Equal(t, tc.blamed, strings.Contains(hintOf(t, err), "alarm disarm"), err)
+				err := joinWithin(t, fake, tc.deadline)
+				assert.Equal(t, tc.blamed, strings.HasPrefix(hintOf(t, err), "free space"), err)
 			})
 		})
 	}

@@ -91,8 +91,11 @@ func noSpaceWarnings(c Case) []string {
 
 // progressWithAlarm returns c.Progress. If the NOSPACE alarm fails the learner's health check, its read error names that cause.
 func progressWithAlarm(c Case) cluster.Progress {
-	p, release := c.Progress, joinerVersion(c)
-	ignoresExclude := !release.IsZero() && !release.Can(version.HealthExclude)
+	p, releases := c.Progress, c.Snapshot.ServerVersions() // a learner of an unknown release probably has one of these
+	if own := joinerVersion(c); !own.IsZero() {
+		releases = []version.Version{own}
+	}
+	ignoresExclude := slices.ContainsFunc(releases, func(v version.Version) bool { return !v.Can(version.HealthExclude) })
 	if ignoresExclude && c.Snapshot.NoSpace() != "" && strings.Contains(p.ReadError, classify.Unready) {
 		p.ReadError += "; " + classify.FailsDuringAlarm
 	}
