@@ -13,6 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 func TestJoinWarnsOfSeveralHostsUnlessTheyBelongToOneMachine(t *testing.T) {
@@ -91,4 +92,20 @@ func TestJoinWarnsOfUnknownVersionOfVoterThatItKeeps(t *testing.T) {
 		assert.Regexp(t, `\(m4\) .* did not report its version`, events.warnings())
 		assert.NotRegexp(t, `\(m5\) .* did not report its version`, events.warnings())
 	})
+}
+
+func TestJoinThatUpgradesStoppedVoterOfEtcd34WarnsOfEmptyPasswords(t *testing.T) {
+	for release, warns := range map[string]bool{"3.5.37": true, "3.4.45": false} {
+		withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			fake.SetVersion(0, "3.4.45")
+			fake.Kill(3)
+			events := eventTexts{}
+			joiner := joinerAt(t, fake, "m3", peerURL(3), func(c *member.Config) {
+				c.ServerVersion, c.Observe = version.MustParse(release), events.observe
+			})
+			_, err := joiner.Join(ctx, peerURL(3))
+			require.NoError(t, err)
+			assert.Equal(t, warns, strings.Contains(events.warnings(), "empty password"), release)
+		})
+	}
 }
