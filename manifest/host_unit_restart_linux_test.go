@@ -72,8 +72,16 @@ esac`
 	assert.Equal(t, 1, strings.Count(warnings, "sudo"), warnings)
 }
 
-func TestRestartStartsCrashedUnitBeforeSecondStop(t *testing.T) {
-	const stop, start = "stop --job-mode=ignore-requirements etcd.service", "start --no-block etcd.service"
-	restartUnitWithOnly(t, "echo ActiveState=activating; echo SubState=auto-restart", stop, "daemon-reload", "enable etcd.service",
-		start, stop, "try-restart --no-block --job-mode=ignore-requirements etcd.service", start)
+func TestRestartStartsCrashedUnitBeforeSecondStopOnlyWhileSidecarStops(t *testing.T) {
+	const (
+		stop       = "stop --job-mode=ignore-requirements etcd.service"
+		start      = "start --no-block etcd.service"
+		tryRestart = "try-restart --no-block --job-mode=ignore-requirements etcd.service"
+	)
+	withSidecar := func(state string) string {
+		return `case "$*" in *sidecar.service) echo ActiveState=` + state + `; exit; esac
+			echo ActiveState=activating; echo SubState=auto-restart; echo BoundBy=sidecar.service`
+	}
+	restartUnitWithOnly(t, withSidecar("deactivating"), stop, "daemon-reload", "enable etcd.service", start, stop, tryRestart, start)
+	restartUnitWithOnly(t, withSidecar("inactive"), stop, "daemon-reload", "enable etcd.service", stop, tryRestart, start)
 }

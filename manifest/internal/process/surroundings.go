@@ -8,9 +8,18 @@ import (
 
 // Service returns the systemd service in which this program runs; "" if there is none. It reads the
 // control group, because a terminal can inherit variables such as INVOCATION_ID.
-func Service() string {
+func Service() string { return serviceIn(controlGroups()) }
+
+// RunsIn reports whether this program is in the control group of a systemd unit, or in a group below it.
+func RunsIn(unit string) bool { return hasGroup(controlGroups(), unit) }
+
+func controlGroups() string {
 	groups, _ := os.ReadFile("/proc/self/cgroup") // other systems have no such file
-	return serviceIn(string(groups))
+	return string(groups)
+}
+
+func hasGroup(groups, name string) bool {
+	return strings.Contains(groups, "/"+name+"\n") || strings.Contains(groups, "/"+name+"/")
 }
 
 var serviceGroup = regexp.MustCompile(`(?m)^\d+:(?:name=systemd)?:.*/([^/\n]+\.service)$`)

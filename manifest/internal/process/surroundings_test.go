@@ -19,6 +19,12 @@ func TestServiceIsFoundOnlyIfItIsTheInnermostGroup(t *testing.T) {
 	}
 }
 
+func TestUnitIncludesTheGroupsBelowIt(t *testing.T) {
+	for group, want := range map[string]bool{"agent.service": true, "agent.service/worker": true, "my-agent.service": false} {
+		assert.Equal(t, want, hasGroup("0::/system.slice/"+group+"\n", "agent.service"), group)
+	}
+}
+
 func TestProxyNoteNamesVariableForSchemeOfUnreachablePeer(t *testing.T) {
 	const plain, secure = "cannot fetch cluster info", "Get https://a:2380/members\ncannot fetch cluster info"
 	for _, tc := range []struct{ output, env, note string }{
