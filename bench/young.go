@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	youngCluster = "young cluster, almost 8 MiB"
+	youngCluster = "young cluster, almost 5 MiB"
 	// youngKeys leaves room for the writers' keys, so that the database is still small enough for the comparison.
-	youngKeys = 100_000
+	youngKeys = 58_000
 )
 
 // runYoung measures the longest stall that the comparison of keys can cause: a hash takes longest with tiny values.

@@ -15,7 +15,7 @@ import (
 // maxHashedSize limits the time in which a voter applies no write, because it hashes its whole database. A larger
 // database rarely needs the check: its log is usually compacted, so the learner has received a copy.
 // The benchmark's scenario "young" measures the stall just below this size.
-const maxHashedSize = 8 << 20
+const maxHashedSize = 5 << 20
 
 // SameKeys reports for each compared voter whether it has the keys of the learner. It compares the leader, and the other
 // voters only if the leader differs. The learner must have served a linearizable read after c.Snapshot was read.
