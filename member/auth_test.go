@@ -48,6 +48,7 @@ func TestLearnerWithOtherAuthRevisionIsNotPromoted(t *testing.T) {
 		withAuthCluster(t, name, revisions, func(t *testing.T, ctx context.Context, s authCluster) {
 			_, err := s.joiner.Join(ctx, newPeerURL)
 			require.ErrorIs(t, err, cluster.ErrDiverged)
+			assert.ErrorContains(t, err, "have applied different changes of users or roles")
 			assert.False(t, member.Retryable(err))
 			assert.Zero(t, s.fake.Count(clustertest.OpPromote))
 		})
