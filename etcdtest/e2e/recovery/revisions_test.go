@@ -136,7 +136,7 @@ func TestRebuildOnRefusedLearnerKeepsKeysThatVoterHasLost(t *testing.T) {
 	err := added.join(giveUpSoon)
 	require.ErrorIs(t, err, cluster.ErrDiverged)
 	require.ErrorContains(t, err, "if only the new member has all")
-	listKeys := quoted(t, `etcdctl get "" --prefix --keys-only --consistency=s`)
+	listKeys := quoted(t, `etcdctl get "" --prefix --consistency=s`)
 	require.NotContains(t, voter.run(listKeys), "key/20")
 	require.Contains(t, added.run(listKeys), "key/20")
 
