@@ -128,6 +128,26 @@ func TestSuccessorOfRefusedLearnerIsPromotedWithSameMemory(t *testing.T) {
 	}
 }
 
+func TestDifferenceIsRememberedIfAnotherOneIsRefuted(t *testing.T) {
+	for _, c := range []struct{ refuted, kept string }{
+		{"users", "keys"}, {"keys", "users"}, {"keys", "revisions"}, {"users", "revisions"},
+	} {
+		withRounds(t, c.kept+" after "+c.refuted, func(t *testing.T, fake *clustertest.Cluster, data learnerData, promotes func() bool) {
+			data[c.refuted] = differing
+			require.False(t, promotes())
+			data[c.kept] = differing
+			require.False(t, promotes())
+			fake.Kill(3)
+			require.False(t, promotes(), "during a wait for another reason")
+			data[c.refuted], data[c.kept] = agreeing, unreadable
+			fake.Restart(3)
+			require.False(t, promotes(), "without a comparison")
+			data[c.kept] = agreeing
+			require.True(t, promotes())
+		})
+	}
+}
+
 func TestLearnerWithOtherKeysIsNotPromotedOnceItsUsersAgree(t *testing.T) {
 	withRounds(t, "both have differed", func(t *testing.T, _ *clustertest.Cluster, data learnerData, promotes func() bool) {
 		data["keys"], data["users"] = differing, differing

@@ -11,11 +11,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
-// The values of Entry.Differs. Only a comparison that shows agreement ends such a finding; a failed request does not.
-const (
-	otherKeys  = "other-keys"
-	otherUsers = "other-users"
-)
+// Differences holds the parts of a learner's data that have differed from the voters'. Only a comparison that
+// shows agreement in that part ends such a finding; a failed request does not.
+type Differences struct {
+	Keys, Users bool
+}
+
+func (d Differences) found() bool { return d.Keys || d.Users }
 
 // ErrOtherKeys is the reason for a wait instead of a refusal, because the hashes of healthy members can differ
 // briefly: while no key exists, they include the revisions that a running compaction has yet to delete.
@@ -24,7 +26,7 @@ var ErrOtherKeys = errors.New("has other keys or values than the leader")
 // NeedsKeys reports whether ConfirmPromotion needs Fitness.SameKeys. A hash delays a voter's writes, so it
 // is repeated only after a difference. The Alive hook does not show that the learner has caught up.
 func NeedsKeys(c Case, justCaughtUp bool) bool {
-	return (justCaughtUp || c.Entry.Differs != "") && c.Proof != nil && c.Proof.Way != readway.Hook
+	return (justCaughtUp || c.Entry.Differs.found()) && c.Proof != nil && c.Proof.Way != readway.Hook
 }
 
 var (
@@ -52,19 +54,16 @@ func CompareHashes(c Case, own, other cluster.KeyHash) (equal, known bool) {
 
 // Difference returns the next value of Entry.Differs. As in checkAuthRevision, the learner passes if it agrees with
 // the leader or with a voter that stays.
-func Difference(c Case, m cluster.Member, f Fitness) string {
+func Difference(c Case, m cluster.Member, f Fitness) Differences {
 	_, keysCompared := f.SameKeys[c.Snapshot.Leader]
 	keysAgree := f.SameKeys[c.Snapshot.Leader] || slices.ContainsFunc(c.Snapshot.Voters(), func(v cluster.Seen) bool {
 		return v.ID != c.Old && f.SameKeys[v.ID]
 	})
 	usersCompared := f.Auth[m.ID].Steady() && f.Auth[c.Snapshot.Leader].Steady()
-	switch {
-	case checkAuthRevision(c, m, f.Auth) != nil, c.Entry.Differs == otherUsers && !usersCompared:
-		return otherUsers
-	case !keysAgree && (keysCompared || c.Entry.Differs == otherKeys):
-		return otherKeys
+	return Differences{
+		Keys:  !keysAgree && (keysCompared || c.Entry.Differs.Keys),
+		Users: checkAuthRevision(c, m, f.Auth) != nil || c.Entry.Differs.Users && !usersCompared,
 	}
-	return ""
 }
 
 func otherKeysError(m cluster.Member) error {
@@ -79,7 +78,7 @@ func otherUsersError(m cluster.Member) error {
 
 // KeyWarnings names each remaining voter whose keys differ from those of the learner m, if that learner has passed.
 func KeyWarnings(c Case, m cluster.Member, f Fitness) (lines []string) {
-	if Difference(c, m, f) != "" {
+	if Difference(c, m, f).found() {
 		return nil
 	}
 	for _, v := range c.Snapshot.Voters() {
