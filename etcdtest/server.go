@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
@@ -399,12 +400,20 @@ func (s *Server) WaitServing(ctx context.Context) error {
 	defer cli.Close()
 	err = poll(ctx, func(ctx context.Context) error {
 		_, err := cli.Status(ctx, s.ClientURL)
+		if rejectsUser(err) { // newer releases require a login for Status
+			return nil
+		}
 		return err
 	})
 	if err != nil {
 		return fmt.Errorf("etcdtest: %s does not serve: %w", s.Name, err)
 	}
 	return nil
+}
+
+// rejectsUser reports whether err is the response of a server that has authentication enabled.
+func rejectsUser(err error) bool {
+	return errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrUserNotFound) || errors.Is(err, rpctypes.ErrPermissionDenied)
 }
 
 // whyNotRunning returns why the server is not running.

@@ -161,6 +161,27 @@ func TestKillDoesNotWaitForOpenWatch(t *testing.T) {
 	assert.Less(t, time.Since(began), 14*time.Second, "Kill must not wait for a clean shutdown, which takes 15 s here")
 }
 
+// With TLS, etcd takes the user's name from the client certificate. 3.6.0 then returns another error.
+func TestWaitServingSucceedsWithAuthentication(t *testing.T) {
+	t.Parallel()
+	for _, scheme := range []string{"http", "https"} {
+		t.Run(scheme, func(t *testing.T) {
+			t.Parallel()
+			cluster := etcdtest.Start(t, 1, etcdtest.WithSchemes(scheme, scheme))
+			ctx, cancel := context.WithTimeout(t.Context(), longWait)
+			defer cancel()
+			cli := cluster.Client()
+			_, err := cli.UserAdd(ctx, "root", "secret")
+			require.NoError(t, err)
+			_, err = cli.UserGrantRole(ctx, "root", "root")
+			require.NoError(t, err)
+			_, err = cli.AuthEnable(ctx)
+			require.NoError(t, err)
+			require.NoError(t, cluster.Servers()[0].WaitServing(ctx))
+		})
+	}
+}
+
 // The delay simulates a busy machine.
 func TestWaitServingSucceedsOnSlowConnection(t *testing.T) {
 	t.Parallel()
