@@ -2,6 +2,7 @@ package member_test
 
 import (
 	"context"
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -100,12 +101,14 @@ func TestJoinThatUpgradesStoppedVoterOfEtcd34WarnsOfEmptyPasswords(t *testing.T)
 			fake.SetVersion(0, "3.4.45")
 			fake.Kill(3)
 			events := eventTexts{}
+			log, logger := newLog(slog.LevelWarn)
 			joiner := joinerAt(t, fake, "m3", peerURL(3), func(c *member.Config) {
-				c.ServerVersion, c.Observe = version.MustParse(release), events.observe
+				c.ServerVersion, c.Observe, c.Logger = version.MustParse(release), events.observe, logger
 			})
 			_, err := joiner.Join(ctx, peerURL(3))
 			require.NoError(t, err)
 			assert.Equal(t, warns, strings.Contains(events.warnings(), "empty password"), release)
+			assert.Equal(t, warns, strings.Contains(log.String(), "change no password"), release)
 		})
 	}
 }
