@@ -157,6 +157,33 @@ func TestLearnerWithOtherKeysIsNotPromotedOnceItsUsersAgree(t *testing.T) {
 	})
 }
 
+func TestStepsNameWayOutIfDatabaseOutgrowsComparisonAfterDifference(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		fake.Put(wrap.LogEntries)
+		fake.SetDatabase(1 << 20)
+		addStandby(t, fake, "new", newPeerURL)
+		data := learnerData{"keys": differing}
+		var did member.StepResult
+		stepUntilEnd := func() (err error) {
+			for err == nil && did.Did != member.DoDone {
+				did, err = learner.PromoteStep(ctx, data.client(fake), 4, member.Config{}, did.Memory)
+				time.Sleep(time.Second)
+			}
+			return err
+		}
+		require.ErrorContains(t, stepUntilEnd(), "call Remove for this learner")
+
+		data["keys"] = agreeing
+		fake.SetDatabase(6 << 20)
+		err := stepUntilEnd()
+		require.ErrorIs(t, err, member.ErrDiverged)
+		require.Regexp(t, "an earlier comparison.*discard the Memory", err.Error())
+
+		did.Memory = member.Memory{}
+		require.NoError(t, stepUntilEnd())
+	})
+}
+
 func TestJoinWarnsOfLeadersKeysOnlyIfSecondComparisonDiffersToo(t *testing.T) {
 	for name, differences := range map[string]int{"a compaction ends": 1, "the leader is damaged": 2} {
 		t.Run(name, func(t *testing.T) {

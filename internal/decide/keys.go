@@ -66,7 +66,12 @@ func Difference(c Case, m cluster.Member, f Fitness) Differences {
 	}
 }
 
-func otherKeysError(m cluster.Member) error {
+func otherKeysError(m cluster.Member, f Fitness) error {
+	if len(f.SameKeys) == 0 { // this is permanent once the database exceeds the size limit
+		stale := fmt.Errorf("%s %w, according to an earlier comparison that cannot be repeated now", m, ErrOtherKeys)
+		return reason.WithHint(reason.Within(reason.ErrDiverged, stale),
+			"compare the members' keys and values; if they are equal, start a new call or Promoter, or discard the Memory; otherwise follow docs/runbook.md")
+	}
 	return reason.WithHint(reason.Within(reason.ErrDiverged, fmt.Errorf("%s %w", m, ErrOtherKeys)),
 		"compare the members' keys and values; if only the learner's are right, keep its data and follow docs/runbook.md; otherwise "+rejoinByCopyHint)
 }
