@@ -1,4 +1,4 @@
-name: quick
+name: change
 
 on:
   pull_request:
@@ -13,9 +13,9 @@ concurrency:
   cancel-in-progress: true
 
 jobs:
-  quick:
+  check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
         with:
@@ -29,7 +29,9 @@ jobs:
         uses: actions/cache@v5
         with:
           path: ~/.cache/etcdjoin
-          key: quick-${{ hashFiles('etcdtest/servers/**', '.ci/*') }}
+          key: change-${{ hashFiles('etcdtest/servers/**', '.ci/*') }}
       - name: Allow tests to create network namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - run: bash .ci/run formatting all_modules tidy quickstart readme importers race api lint
+      - name: Install strace for the test of a slow disk
+        run: sudo apt-get update && sudo apt-get install -y strace
+      - run: bash .ci/run

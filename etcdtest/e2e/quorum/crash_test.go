@@ -19,7 +19,6 @@ import (
 
 // The voter is killed soon after each start, and its unit has RestartSec=5.
 func TestReplaceRemovesVoterInCrashLoop(t *testing.T) {
-	kit.SkipUnlessNightly(t)
 	c := kit.StartSlow(t, 3, kit.LongElectionTimeout)
 	old, s := kit.Followers(c)[0], c.NewServer("new")
 	id := kit.IDOf(old)
@@ -45,7 +44,6 @@ func TestReplaceRemovesVoterInCrashLoop(t *testing.T) {
 
 // During the alarm, the removal has no lock whose release would be the next entry.
 func TestLastVoterSurvivesCrashAfterRemovalDuringNOSPACE(t *testing.T) {
-	kit.SkipUnlessNightly(t)
 	c := kit.StartSlow(t, 2, etcdtest.WithVersion("3.5.37"), etcdtest.WithFsync())
 	last, removed := c.Leader(), kit.Followers(c)[0]
 	c.RaiseAlarm(last, pb.AlarmType_NOSPACE)
