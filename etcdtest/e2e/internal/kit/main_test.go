@@ -7,7 +7,10 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // Go's default is the number of cores.
 func TestExplicitParallelIsKeptEvenIfItEqualsNumberOfCores(t *testing.T) {
