@@ -25,6 +25,15 @@ func TestUnitIncludesTheGroupsBelowIt(t *testing.T) {
 	}
 }
 
+func TestEscapedGroupNameIsReadAsItsUnit(t *testing.T) {
+	for group, unit := range map[string]string{"_devices.service": "devices.service", "__prepare.service": "_prepare.service"} {
+		groups := "0::/system.slice/" + group + "\n"
+		assert.True(t, hasGroup(groups, unit), group)
+		assert.False(t, hasGroup(groups, "prepare.service"), group)
+		assert.Equal(t, unit, serviceIn(groups))
+	}
+}
+
 func TestProxyNoteNamesVariableForSchemeOfUnreachablePeer(t *testing.T) {
 	const plain, secure = "cannot fetch cluster info", "Get https://a:2380/members\ncannot fetch cluster info"
 	for _, tc := range []struct{ output, env, note string }{
