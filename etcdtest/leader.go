@@ -35,8 +35,8 @@ type request func(context.Context, *clientv3.Client) error
 
 // checkIsLeader returns nil if s is the leader.
 func (s *Server) checkIsLeader(ctx context.Context) error {
-	self, leader, err := s.leaderStatus(ctx)
-	if err == nil && self != leader {
+	isLeader, _, err := s.leaderStatus(ctx)
+	if err == nil && !isLeader {
 		err = errors.New("the server is not the leader")
 	}
 	return err
@@ -44,27 +44,33 @@ func (s *Server) checkIsLeader(ctx context.Context) error {
 
 // checkHasLeader returns nil if s has a leader.
 func (s *Server) checkHasLeader(ctx context.Context) error {
-	_, leader, err := s.leaderStatus(ctx)
-	if err == nil && leader == 0 {
+	_, hasLeader, err := s.leaderStatus(ctx)
+	if err == nil && !hasLeader {
 		err = errors.New("the server has no leader")
 	}
 	return err
 }
 
-// leaderStatus returns the IDs of the server and of its leader. It avoids Status on embedded servers,
+// leaderStatus reports whether the server is the leader, and whether it has one. It avoids Status on embedded servers,
 // because Status panics on a member that was just removed, which would end the test process.
-func (s *Server) leaderStatus(ctx context.Context) (self, leader uint64, err error) {
+func (s *Server) leaderStatus(ctx context.Context) (isLeader, hasLeader bool, err error) {
 	if r, ok := s.currentRun().(embedded); ok {
-		return r.Leader()
+		self, leader, err := r.Leader()
+		return self == leader, leader != 0, err
 	}
 	err = s.send(ctx, func(ctx context.Context, cli *clientv3.Client) error {
 		status, err := cli.Status(ctx, s.ClientURL)
 		if err == nil {
-			self, leader = status.Header.MemberId, status.Leader
+			isLeader, hasLeader = status.Header.MemberId == status.Leader, status.Leader != 0
 		}
 		return err
 	})
-	return self, leader, err
+	if rejectsUser(err) { // newer releases require a login for Status, but none for the metrics
+		is, _ := s.Metric("etcd_server_is_leader")
+		has, _ := s.Metric("etcd_server_has_leader")
+		return is == 1, has == 1, nil
+	}
+	return isLeader, hasLeader, err
 }
 
 var errNoServer = errors.New("no suitable server responded")
