@@ -12,7 +12,6 @@ import (
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -22,27 +21,13 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
 
-// buildCommand puts etcdjoin beside the test binary, so that both are deleted together.
-var buildCommand = sync.OnceValues(func() (string, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return "", err
-	}
-	program := filepath.Join(filepath.Dir(self), "etcdjoin")
-	build := exec.Command("go", "-C", "../../..", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", program, "./examples/etcdjoin")
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%w: %s", err, out)
-	}
-	return program, nil
-})
-
 // command returns etcdjoin with this host's start flag. Its default endpoint is this host.
 func (h *host) command(args []string) *exec.Cmd {
 	h.t.Helper()
 	if runtime.GOOS != "linux" {
 		h.t.Skip("only on Linux can a program stop the etcd that another program has started")
 	}
-	program, err := buildCommand()
+	program, err := kit.BuildCommand()
 	require.NoError(h.t, err)
 	args = append(slices.Clone(args), "--exec", h.process.Program, "--", "--data-dir="+h.dir,
 		"--advertise-client-urls="+h.address.ClientURL, "--listen-metrics-urls="+h.address.MetricsURL)
