@@ -104,3 +104,43 @@ func TestLeaveWithShortDeadlineStillStopsServerThatHangs(t *testing.T) {
 		})
 	})
 }
+
+// leaveUntilCancelled cancels a Leave 1.2 s after its removal. The server holds its lock for the given time after that removal.
+func leaveUntilCancelled(t *testing.T, lasts time.Duration, stop func(context.Context) error) (overrun time.Duration, err error) {
+	const cancelAfter = 1200 * time.Millisecond
+	withVoters(t, 3, func(_ *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		data := &slowExit{Host: fake.HostOf(3), lasts: lasts}
+		err = member.Leave(ctx, fake, 3, member.Config{DataDir: data, Stop: stop, Observe: func(e member.Event) {
+			if e.Kind == member.Removed {
+				data.removedAt = time.Now()
+				fake.FaultAll(clustertest.OpList, clustertest.Fault{Slow: 300 * time.Millisecond})
+				time.AfterFunc(cancelAfter, cancel)
+			}
+		}})
+		overrun = time.Since(data.removedAt) - cancelAfter
+	})
+	return overrun, err
+}
+
+// A program that supervises etcd cancels its context when that server ends, before or after the release of its lock.
+func TestLeaveCallsStopHookIfExitOfEtcdCancelsContext(t *testing.T) {
+	for _, lasts := range []time.Duration{time.Second, time.Hour} {
+		stopped := false
+		_, err := leaveUntilCancelled(t, lasts, func(ctx context.Context) error { stopped = true; return ctx.Err() })
+		assert.NoError(t, err, lasts)
+		assert.True(t, stopped, lasts)
+	}
+}
+
+func TestCancellationEndsLeaveSoonIfStopHookHangs(t *testing.T) {
+	for name, tc := range map[string]struct{ lasts, limit time.Duration }{
+		"during the wait": {time.Hour, 2500 * time.Millisecond},
+		"during the hook": {0, 500 * time.Millisecond},
+	} {
+		overrun, err := leaveUntilCancelled(t, tc.lasts, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
+		assert.ErrorIs(t, err, context.Canceled, name)
+		assert.Less(t, overrun, tc.limit, name)
+	}
+}

@@ -50,14 +50,18 @@ func TestJoinWithoutServerVersionRefusesToPromoteEtcd36IfV2APIIsEnabled(t *testi
 
 func TestJoinOfEtcd36FailsWithHintUntilV2DataIsDeleted(t *testing.T) {
 	t.Parallel()
-	for _, place := range []string{"log", "snapshot"} {
+	for _, place := range []string{"log", "snapshot", "empty directory"} {
 		t.Run(place, func(t *testing.T) {
 			c := start(t, 1, etcd35, etcdtest.WithArgs(enableV2))
 			first := c.Servers()[0]
 			key := first.ClientURL + "/v2/keys/old"
-			request(t, http.MethodPut, key+"?value=x")
+			content := "?value=x"
+			if place == "empty directory" {
+				content = "?dir=true"
+			}
+			request(t, http.MethodPut, key+content)
 			restart(t, first, disableV2)
-			if place == "snapshot" {
+			if place != "log" {
 				snapshotAndRestart(t, c, disableV2)
 			}
 			var failed *member.JoinError
@@ -66,7 +70,7 @@ func TestJoinOfEtcd36FailsWithHintUntilV2DataIsDeleted(t *testing.T) {
 			require.Contains(t, failed.Hint, "v2-leftovers")
 
 			restart(t, first, enableV2)
-			request(t, http.MethodDelete, key)
+			request(t, http.MethodDelete, key+"?recursive=true")
 			snapshotAndRestart(t, c, disableV2)
 			s := c.NewServer("new")
 			require.NoError(t, join(t, c, s, etcd36))

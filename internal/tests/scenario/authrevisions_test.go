@@ -1,4 +1,4 @@
-package ask_test
+package scenario_test
 
 import (
 	"testing"
