@@ -212,3 +212,17 @@ func TestPasswordInArgumentsIsRefusedAndNotPrinted(t *testing.T) {
 		}
 	})
 }
+
+func TestSettingsForStartByHandHaveWarningOnlyIfMemberHasRun(t *testing.T) {
+	const warning = "start it only on its data"
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.expect(0, "add m4 "+newURL)
+		assert.NotContains(t, f.stderr.String(), warning)
+		f.Kill(3)
+		f.Wipe(3)
+		for _, command := range []string{"add", "join --timeout 10s"} {
+			f.run(t.Context(), command+" m3 http://10.0.0.3:2380")
+			assert.Contains(t, f.stderr.String(), warning, command)
+		}
+	})
+}

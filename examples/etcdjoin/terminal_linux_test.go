@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"flag"
 	"io"
 	"os"
 	"regexp"
@@ -63,15 +62,6 @@ func echoes(terminal *os.File) bool {
 
 // erasedLine matches a line and the control codes that erase it.
 var erasedLine = regexp.MustCompile(".*\n\x1b\\[1A\x1b\\[J")
-
-var update = flag.Bool("update", false, "rewrite the golden files")
-
-func golden(t *testing.T, path, got string) {
-	if *update {
-		require.NoError(t, os.WriteFile(path, []byte(got), 0o644))
-	}
-	assert.Equal(t, readFile(t, path), got, "renew it with -update")
-}
 
 func TestTerminalOutputMatchesGoldenFileAndHidesPassword(t *testing.T) {
 	written := onTerminal(t, []string{"secret", "", "y"}, func(t *testing.T, f *fixture) {

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"errors"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -18,8 +19,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/examples/etcdjoin/internal/exitcode"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -223,6 +227,40 @@ func TestPromoteOfRemovedLearnerNamesSubcommandThatHasRejoin(t *testing.T) {
 			}
 			assert.NotContains(t, f.expect(exitcode.Retry, format+"promote "+newURL), `--rejoin"`)
 			assert.Contains(t, f.stderr.String(), "retry with --rejoin (for etcdjoin join)")
+		})
+	}
+}
+
+// A replacement can turn a correct sentence into a wrong one, so read each change of the golden file.
+func TestRewrittenMessagesMatchGoldenFile(t *testing.T) {
+	var lines []string
+	for text := range readLibrary(t).messages {
+		shown := new(output).reword(text)
+		if shown != text && shown != "" && strings.Contains(text, " ") && !libraryOnly.MatchString(text) {
+			lines = append(lines, strings.TrimSpace(shown)+"\n")
+		}
+	}
+	slices.Sort(lines)
+	golden(t, "testdata/terms.txt", strings.Join(slices.Compact(lines), ""))
+}
+
+func TestRemoveWithUnitOfOtherMemberAdvisesOmittingThatFlag(t *testing.T) {
+	fakeSystemd(t, "--name=m2 --initial-advertise-peer-urls=http://10.0.0.2:2380")
+	withCluster(t, func(t *testing.T, f *fixture) {
+		require.NotZero(t, f.run(t.Context(), "remove -y --unit sample m3"))
+		assert.Regexp(t, "etcdjoin: remove .*is configured to run member 2.*omit "+startFlags, f.stderr.String())
+		f.expect(0, "remove -y m3")
+	})
+}
+
+func TestRejectedJoinShowsFlagsWhileItWaits(t *testing.T) {
+	for rejection, flag := range map[error]string{classify.ErrSpeaksTLS: "--cacert", rpctypes.ErrUserEmpty: "--user"} {
+		withCluster(t, func(t *testing.T, f *fixture) {
+			for _, op := range []clustertest.Op{clustertest.OpList, clustertest.OpListAt, clustertest.OpEndpoints} {
+				f.Deny(op, classify.Each(rejection, errors.New("connection refused")))
+			}
+			require.NotZero(t, f.run(t.Context(), "join --timeout 3s m4 "+newURL))
+			assert.Regexp(t, "(?m)^waiting .*if this lasts, .*"+flag, f.stderr.String())
 		})
 	}
 }
