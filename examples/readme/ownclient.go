@@ -18,7 +18,8 @@ import (
 // release is the etcd release that start launches. Read it before each call: from the binary with
 // manifest.Process.Version, or from an image's tag with version.Parse.
 //
-// If etcd exits at once, this function waits five minutes. Set Config.Exited to get etcd's error immediately.
+// If etcd exits at once, this function waits five minutes. Set Config.Exited to get etcd's error immediately,
+// as ownhooks.go does.
 func joinCluster(ctx context.Context, etcd *clientv3.Client,
 	name, peerURL, dataDir string, release version.Version,
 	start func(member.StartSpec) error) error {
