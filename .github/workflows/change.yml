@@ -32,6 +32,6 @@ jobs:
           key: change-${{ hashFiles('etcdtest/servers/**', '.ci/*') }}
       - name: Allow tests to create network namespaces
         run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-      - name: Install strace for the test of a slow disk
-        run: sudo apt-get update && sudo apt-get install -y strace
+      - name: Install strace for the tests of slow and hung disks
+        run: sudo apt-get update && sudo apt-get install -y strace && sudo sysctl -w kernel.yama.ptrace_scope=0
       - run: bash .ci/run
