@@ -21,6 +21,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 )
 
 // balancerTLS returns the settings of a load balancer that requires a client certificate, and those of its client.
@@ -86,6 +87,7 @@ func TestIdleBalancerIsOnlyUnreachable(t *testing.T) {
 
 // With TLS 1.3, gRPC reports either the server's alert or only a closed connection.
 func TestServerThatRejectsCertificateIsReportedAtEveryCall(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	server, client := balancerTLS()
 	client.Certificates = nil

@@ -13,6 +13,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 )
 
 // memberEntry returns the server's entry in the member list.
@@ -45,6 +46,7 @@ func host(t *testing.T, raw string) string {
 }
 
 func TestWithHostSetsAddressOfAllURLs(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	for _, at := range []string{"::1", "127.0.0.2", "localhost"} {
 		t.Run(at, func(t *testing.T) {
@@ -74,6 +76,7 @@ func TestWithHostSetsAddressOfAllURLs(t *testing.T) {
 }
 
 func TestURLOptionsChangeURLsInMemberList(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, version string) {
 		dead := etcdtest.NewLink(t, "")

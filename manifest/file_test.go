@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 )
 
 func TestWriteFileReportsWhetherFileChanged(t *testing.T) {
@@ -94,6 +95,7 @@ func TestRemoveFileIgnoresMissingFileAndRefusesSymlink(t *testing.T) {
 }
 
 func TestWriteFileLeavesCompleteFileIfProcessIsKilled(t *testing.T) {
+	slow.SkipTable(t)
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
 	seen := map[string]int{}
 	for range 25 {

@@ -16,6 +16,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/internal/tests/hints"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	learners "github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -45,6 +46,7 @@ func hintOfUnstartedPod(t *testing.T, limit time.Duration, onFailure member.OnFa
 }
 
 func TestStalledJoinEndsWithAdviceOnKubeletIfPodNeverStarts(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	for _, limit := range []time.Duration{2 * time.Minute, time.Hour} {
 		for _, onFailure := range []member.OnFailure{member.UndoUnstarted, member.Keep} {
@@ -58,6 +60,7 @@ func TestJoinWithShortDeadlineEndsWithAdviceOnTimeBeforePodIsOverdue(t *testing.
 }
 
 func TestFoundingEndsWithAdviceOnKubeletIfPodNeverStarts(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "etcd.yaml")

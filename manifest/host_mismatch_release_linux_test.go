@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -29,6 +30,7 @@ func unitOfRelease(t *testing.T, release, flags, variables, keys string) member.
 
 // The package was upgraded, and the voter still runs the former program.
 func TestRunningVoterIsKeptIfInstalledReleaseExitsOnSettingOfUnit(t *testing.T) {
+	slow.SkipTable(t)
 	for _, tc := range []struct{ setting, release, flags, variables, keys string }{
 		{setting: "enable-v2", release: "3.6.18", flags: "--enable-v2=false"},
 		{setting: "experimental-initial-corrupt-check", release: "3.7.5", flags: "--experimental-initial-corrupt-check=true"},

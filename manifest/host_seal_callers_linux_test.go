@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	learners "github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -87,6 +88,7 @@ func repeating(call string, delay, deadline time.Duration) func(*supervisedHost)
 }
 
 func TestSecondCallerWithShortDeadlineKeepsQuorumDuringRestart(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	for call := range promotingCalls {
 		t.Run(call, func(t *testing.T) {
@@ -96,6 +98,7 @@ func TestSecondCallerWithShortDeadlineKeepsQuorumDuringRestart(t *testing.T) {
 }
 
 func TestSecondCallerKeepsQuorumAfterCancelledRestart(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	cancelled := func(h *supervisedHost) {
 		ctx, cancel := context.WithCancel(h.t.Context())

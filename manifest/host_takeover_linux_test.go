@@ -15,6 +15,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -100,6 +101,7 @@ func TestMayAddTriesAddressesBeforeRemovalOfRunningVoter(t *testing.T) {
 }
 
 func TestMayAddRefusesUnusableKeyOnlyIfNothingCanWriteIt(t *testing.T) {
+	slow.SkipTable(t)
 	good, other := selfSignedFiles(t, "127.0.0.1", time.Hour), selfSignedFiles(t, "10.0.0.9", time.Hour)
 	missing := TLS{CertFile: good.CertFile, KeyFile: good.KeyFile + "x"}
 	url, _ := occupiedURL(t)

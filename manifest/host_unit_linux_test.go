@@ -19,6 +19,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -41,6 +42,7 @@ const packagedUnit = "[Service]\nEnvironment=DAEMON_ARGS=\nEnvironment=ETCD_NAME
 const scriptUnit = "[Service]\nExecStart=/bin/bash -c \"GOMAXPROCS=$(nproc) /missing/etcd\"\n"
 
 func TestExistingUnitStartsAndSealsMemberWhereverItsSettingsAre(t *testing.T) {
+	slow.SkipTable(t)
 	for name, files := range map[string]map[string]string{
 		"package":             {"sample.service": packagedUnit, "sample": "# ETCD_NAME=x\r\nETCD_LISTEN_CLIENT_URLS=\"http://0.0.0.0:2379\"\r\nETCD_ADVERTISE_CLIENT_URLS=http://0.0.0.0:2379"},
 		"missing env file":    {"sample.service": packagedUnit},

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -173,6 +174,7 @@ func TestEditReplacesValuesInLineWithMultibyteCharacters(t *testing.T) {
 // 10 MB of text or 2 MB of YAML nodes take about one second. The time should be proportional to the
 // size for any content.
 func TestReadAndEditTerminateOnLargeOrDeeplyNestedFiles(t *testing.T) {
+	slow.SkipTable(t)
 	size := 1 << 20
 	if os.Getenv("ETCDJOIN_ALL_VERSIONS") == "1" {
 		size *= 10

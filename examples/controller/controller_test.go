@@ -19,6 +19,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -140,6 +141,7 @@ func inVirtualTime(t *testing.T, name string, test func(*testing.T)) {
 }
 
 func TestControllerReachesDesiredMembersInEveryScene(t *testing.T) {
+	slow.SkipTable(t)
 	for name, s := range scenes {
 		inVirtualTime(t, name, func(t *testing.T) {
 			fake := s.build()
@@ -155,6 +157,7 @@ func TestControllerReachesDesiredMembersInEveryScene(t *testing.T) {
 }
 
 func TestOneOrTwoControllersKilledAtRandomReachDesiredMembers(t *testing.T) {
+	slow.SkipTable(t)
 	seeds := uint64(4)
 	if os.Getenv("ETCDJOIN_ALL_VERSIONS") == "1" {
 		seeds = 10
@@ -276,6 +279,7 @@ func (unresolvedNames) Read(context.Context, cluster.Target) (cluster.ReadAnswer
 
 // No add works from such a host, so a removal would leave two voters.
 func TestControllerKeepsHealthyVotersIfOnlyEndpointsRespond(t *testing.T) {
+	slow.SkipTable(t)
 	for name, tc := range map[string]struct {
 		endpoints []cluster.ID
 		desired   []Member

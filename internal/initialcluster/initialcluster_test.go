@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.etcd.io/etcd/client/pkg/v3/types"
+
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 )
 
 func entry(name string, urls ...string) Entry { return Entry{Name: name, PeerURLs: urls} }
@@ -224,6 +226,7 @@ func urlSet(t *testing.T, raw []string) string {
 
 // The generated members often share a name, but never a host.
 func TestBuildIsValidForRandomMemberLists(t *testing.T) {
+	slow.SkipTable(t)
 	names := []string{"", "", "a", "b", "c", "unnamed-10.0.0.1-2380", "unnamed-10.0.0.1-2380-2", "8e9e05c52164694d", "x=y", "x,y", " a", "default"}
 	forms := []string{"http://10.0.0.%d:2380", "https://[fd00::%x]:2380", "http://host-%d:2380", "unix://sock%d:1", "HTTPS://Host%d.example.com.:02380"}
 	rnd := rand.New(rand.NewPCG(1, 2))

@@ -14,6 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -85,6 +86,7 @@ func TestOneOfTwoConcurrentJoinsWithSameNameIsRefused(t *testing.T) {
 }
 
 func TestJoinAcceptsManualPromotionOrUpdateButFailsAfterManualRemoval(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		when member.Kind

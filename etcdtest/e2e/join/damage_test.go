@@ -13,6 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -44,6 +45,7 @@ func damageFile(t *testing.T, s *etcdtest.Server, pattern string, change func([]
 }
 
 func TestJoinReportsDamagedDataIfEtcdExitsOnIt(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	for _, release := range kit.ReleasesToTest(t) {
 		t.Run(release, func(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -89,6 +90,7 @@ func TestJoinReturnsErrTLSIfPeerPortRejectsHandshake(t *testing.T) {
 }
 
 func TestJoinWithAuthRequiresRootRole(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	flags, index := kit.SnapshotSettings("3.7.5")
 	c := etcdtest.Start(t, 1, kit.AsProcess, flags)

@@ -13,12 +13,14 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
 func rejoin(c *member.Config) { c.Rejoin = true }
 
 func TestJoinResumesOrRefusesDependingOnExistingMemberAndData(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	type fixture struct {
 		c *etcdtest.Cluster

@@ -12,6 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -29,6 +30,7 @@ func holdSlot(t *testing.T, c *etcdtest.Cluster, started bool) (*etcdtest.Server
 }
 
 func TestJoinAtLearnerLimitReportsAndKeepsOtherLearner(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	for name, started := range map[string]bool{"never started": false, "started": true} {
 		t.Run(name, func(t *testing.T) {

@@ -48,7 +48,7 @@ type table struct {
 	only       func(*links) bool // nil for all situations
 }
 
-// play runs test in each situation. A default run has only one voter and the round trip far.
+// play runs test in each situation. Without ETCDJOIN_SCHEDULES, it has only one voter and the round trip far.
 func (tb table) play(t *testing.T, test func(*testing.T, *links, call)) {
 	for _, roundTrip := range tb.roundTrips {
 		for voters := cluster.ID(1); voters <= 3; voters++ {

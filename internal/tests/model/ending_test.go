@@ -137,7 +137,7 @@ func busyCases() (all []busyCase) {
 	return all
 }
 
-// The default run has each fault of the joining server in a Join and in Steps, and a sample of the other cases.
+// Without ETCDJOIN_SCHEDULES, it has each fault of the joining server in a Join and in Steps, and a sample of the other cases.
 func TestEveryCallEndsWhileClientsWriteAndOneFaultLasts(t *testing.T) {
 	full, r := newTotal(t).n >= fullRun, rand.New(rand.NewPCG(4, 0))
 	for _, b := range slices.DeleteFunc(busyCases(), func(b busyCase) bool {

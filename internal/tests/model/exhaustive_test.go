@@ -54,7 +54,7 @@ func (all *total) runSample(t *testing.T, schedules []schedule) {
 
 // A full run tests every operation from every initial state with random faults. It injects each fault at each of the
 // first three calls of a type for all joins, and for other operations in their usual initial state.
-// The default run tests a random sample.
+// Without ETCDJOIN_SCHEDULES, it tests a random sample.
 func TestInvariantsHoldWithOneFaultAtFirstThreeCallsOfEachType(t *testing.T) {
 	slow.Skip(t)
 	all := newTotal(t)

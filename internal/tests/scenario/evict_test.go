@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/stretchr/testify/require"
 )
 
 func TestShortEvictAfterAppliesOnlyToLearnersThatHaveRun(t *testing.T) {
+	slow.SkipTable(t)
 	for _, caller := range []string{"Promoter", "Join"} {
 		for _, tc := range []struct {
 			hasRun           bool

@@ -10,6 +10,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -35,6 +36,7 @@ func TestJoinReportsRoleMismatchDespiteFailedMetricsRequests(t *testing.T) {
 }
 
 func TestJoinReportsDivergedMemberListsDespiteFailedListRequests(t *testing.T) {
+	slow.SkipTable(t)
 	for from := 1; from <= 6; from++ {
 		synctest.Test(t, func(t *testing.T) {
 			fake := clustertest.New(a, b, c)

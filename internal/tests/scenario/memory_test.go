@@ -62,6 +62,7 @@ func clusterWithUnstartedLearner() *clustertest.Cluster {
 
 // The second synctest.Test restarts virtual time, so the clock jumps back by ten minutes.
 func TestLearnerAgeForEvictionIsKeptAfterBackwardClockJump(t *testing.T) {
+	slow.SkipTable(t)
 	evicting := member.Config{Slot: member.EvictStalled}
 	var kept []byte
 	synctest.Test(t, func(t *testing.T) {
@@ -87,6 +88,7 @@ func TestLearnerAgeForEvictionIsKeptAfterBackwardClockJump(t *testing.T) {
 }
 
 func TestLearnerAgeForEvictionIsKeptWhileClusterIsUnreachable(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		fake := clusterWithUnstartedLearner()
@@ -175,6 +177,7 @@ func TestStepReturnsErrGoneOnceAfterLearnerIsRemovedThenRejoins(t *testing.T) {
 }
 
 func TestStepBacksOffAfterRefusedAddEvenIfCalledEverySecond(t *testing.T) {
+	slow.SkipTable(t)
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.FaultAll(clustertest.OpAdd, clustertest.Fault{Before: cluster.ErrUnhealthy})
@@ -192,6 +195,7 @@ func TestStepBacksOffAfterRefusedAddEvenIfCalledEverySecond(t *testing.T) {
 // etcd refuses an add for five seconds after a promotion, so an operator meets this whenever it
 // grows a cluster.
 func TestStepsFinishJoinSoonAfterEtcdRefusedAddForFiveSeconds(t *testing.T) {
+	slow.SkipTable(t)
 	for range 20 { // pauses are jittered
 		synctest.Test(t, func(t *testing.T) {
 			fake := clustertest.New(a, b, c)

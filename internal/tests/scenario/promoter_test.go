@@ -159,6 +159,7 @@ func TestPromoterPromotesOneLearnerPerRound(t *testing.T) {
 
 // The cluster grows from one voter to five. One joiner crashes right after starting its server.
 func TestTwoPromotersAndFourJoinersFinishAllJoins(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	for seed := range 6 {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -228,6 +229,7 @@ func TestPromoterPromotesDespiteAnySingleFault(t *testing.T) {
 }
 
 func TestPromoterEvictsLearnerDespiteOneFaultUnlessLearnerStarts(t *testing.T) {
+	slow.SkipTable(t)
 	const startsLate = "learner starts during the removal"
 	take := sampled(t, 3)
 	for _, kind := range append(sorted(faults), startsLate) {

@@ -9,7 +9,11 @@ import (
 // Skip skips the test unless a variable enables the long tests. .ci/run tests each package with one of them.
 func Skip(tb testing.TB) {
 	tb.Helper()
-	if os.Getenv("ETCDJOIN_ALL_VERSIONS") != "1" && os.Getenv("ETCDJOIN_SCHEDULES") == "" {
+	if !enabled() {
 		tb.Skip("set ETCDJOIN_ALL_VERSIONS=1 or ETCDJOIN_SCHEDULES to run this test")
 	}
+}
+
+func enabled() bool {
+	return os.Getenv("ETCDJOIN_ALL_VERSIONS") == "1" || os.Getenv("ETCDJOIN_SCHEDULES") != ""
 }

@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 )
 
 func TestReadingCorruptDatabaseDoesNotPanic(t *testing.T) {
+	slow.SkipTable(t)
 	whole := fixture(t, "used-3.5.16.db.gz")
 	for at := 0; at < len(whole); at += 11 {
 		whole[at] ^= 0xff

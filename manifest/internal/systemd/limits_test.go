@@ -5,9 +5,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 )
 
 func TestServiceFailsIfItExpandsTooFar(t *testing.T) {
+	slow.SkipTable(t)
 	large := strings.Repeat("x", 50_000)
 	host := map[string]string{"/etc/hostname": large, "/env": "A=" + large, "/comment": "#" + strings.Repeat(large, 20)}
 	for name, tc := range map[string]struct{ start, repeated string }{
