@@ -107,6 +107,7 @@ func TestURLOptionsChangeURLsInMemberList(t *testing.T) {
 }
 
 func TestWithSchemesAppliesPerServer(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, version string) {
 		cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithSchemes("http", "https"))

@@ -51,6 +51,7 @@ func TestRunningVoterIsKeptIfInstalledReleaseExitsOnSettingOfUnit(t *testing.T) 
 }
 
 func TestSettingThatInstalledReleaseAcceptsOrIgnoresIsNotReported(t *testing.T) {
+	slow.SkipTable(t)
 	for name, tc := range map[string]struct{ release, flags, variables, keys string }{
 		"known flag":        {release: "3.5.37", flags: "--enable-v2=false"},
 		"flag of a vendor":  {release: "3.6.18", flags: "--vendor-option=1"},

@@ -123,6 +123,7 @@ func TestSecondCallerBeginsNoRestartDuringPromotion(t *testing.T) {
 }
 
 func TestJoinWaitsWhileLockFileIsLocked(t *testing.T) {
+	slow.SkipTable(t)
 	for _, skipSeal := range []bool{false, true} {
 		onSupervisedHost(t, StaticPod, func(t *testing.T, h *supervisedHost) {
 			h.config.SkipSeal, h.config.StallTimeout, h.config.OnFailure = skipSeal, 20*time.Second, member.Keep

@@ -46,6 +46,7 @@ func takeoverHosts(t *testing.T) map[string]func(Spec) member.Config {
 }
 
 func TestMayAddTriesAddressesBeforeRemovalOfRunningVoter(t *testing.T) {
+	slow.SkipTable(t)
 	peer, _ := occupiedURL(t)
 	client, _ := occupiedURL(t)
 	metrics, _ := occupiedURL(t)
@@ -195,6 +196,7 @@ func TestMayAddRefusesTakeoverIfDataCannotBeArchived(t *testing.T) {
 }
 
 func TestMayAddRefusesTakeoverOnlyIfHiddenDataOfOldVoterSurvives(t *testing.T) {
+	slow.SkipTable(t)
 	const image = "MountImages=/a.raw:"
 	peer, _ := occupiedURL(t)
 	free, release := occupiedURL(t)

@@ -143,6 +143,7 @@ func TestUnitThatHidesDataWarnsAndRefusesOnlyFounding(t *testing.T) {
 }
 
 func TestFaultyUnitIsRefusedByPlanAndBeforeFirstChange(t *testing.T) {
+	slow.SkipTable(t)
 	for want, dropIn := range map[string]string{
 		"force-new-cluster":    "Environment=ETCD_FORCE_NEW_CLUSTER=true",
 		"from a variable":      "Environment=DAEMON_ARGS=--initial-cluster-state=new",

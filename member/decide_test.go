@@ -125,6 +125,7 @@ func (c brokenLink) Metrics(ctx context.Context, at cluster.Target) (cluster.Met
 }
 
 func TestPromotionWaitsOnlyIfFollowerWasNeverConnected(t *testing.T) {
+	slow.SkipTable(t)
 	for _, tt := range []struct {
 		client  brokenLink
 		warning string // "" if the learner must be kept

@@ -22,6 +22,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -94,6 +95,7 @@ func TestJoinAuthenticatesByCertificateCommonName(t *testing.T) {
 // The peer certificate expires while the join waits. A new connection must load the new
 // certificate.
 func TestJoinUsesRotatedPeerCertificate(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"), etcdtest.WithTLS())
 	const lifetime = 5 * time.Second // counted from each GetClientCertificate call

@@ -57,6 +57,7 @@ func TestConcurrentJoinsSucceedWithoutCoordination(t *testing.T) {
 }
 
 func TestConcurrentJoinsWithSameURLAddOneMember(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	c := etcdtest.Start(t, 1)
 	s := c.NewServer("second")

@@ -130,6 +130,7 @@ func removedWithData(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, id u
 // A supervisor restarts a learner with an empty disk each time. The member list on its peer port
 // always looks correct.
 func TestRejoinReplacesLearnerThatPanicsAfterDataLoss(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("joiner")

@@ -12,6 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -40,6 +41,7 @@ func TestExpiredTokenIsRenewedAtTLSClientPortOfSeenMember(t *testing.T) {
 
 // etcd 3.4.13 first checks the token at a key read, and 3.7.5 at the member list.
 func TestJoinIsDeniedWithInvalidConfigTokenAndSucceedsWithNewOne(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	for _, release := range kit.Repetitions(t, "3.4.13", "3.7.5") {
 		t.Run(release, func(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -125,6 +126,7 @@ func phaseIs(phase cluster.Phase) func(*testing.T, *member.JoinError) {
 }
 
 func TestJoinReusesLearnerKeptAfterFailedStart(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	c := etcdtest.Start(t, 1, etcdtest.WithVersion("3.7.5"))
 	s := c.NewServer("kept")

@@ -203,6 +203,7 @@ func TestTwoPromotersAndFourJoinersFinishAllJoins(t *testing.T) {
 }
 
 func TestPromoterPromotesDespiteAnySingleFault(t *testing.T) {
+	slow.SkipTable(t)
 	t.Parallel()
 	take := sampled(t, 8)
 	for _, op := range []clustertest.Op{clustertest.OpList, clustertest.OpStatus, clustertest.OpRead, clustertest.OpWho, clustertest.OpPromote} {

@@ -9,7 +9,7 @@ import (
 
 const howToRunTables = "set " + QuarterVar + "=all, or pass -run, to run the long tables"
 
-// SkipTable skips a test with many cases in a default run. Unlike the tests behind [Skip], it runs in each step of
+// SkipTable skips a test with many cases or long waits in a default run. Unlike the tests behind [Skip], it runs in each step of
 // .ci/run, because that script always sets [QuarterVar].
 func SkipTable(tb testing.TB) {
 	tb.Helper()
