@@ -3,9 +3,12 @@ package etcdjoin
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/connectivity"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
@@ -13,8 +16,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/probe"
 )
 
-// secondLoginAfter is how long the login of etcd's client runs alone.
-const secondLoginAfter = 2 * time.Second
+const (
+	slowLogin = time.Second     // a longer login causes the search for a hung endpoint
+	hungRead  = 2 * time.Second // a connected server that needs longer for a read counts as hung
+)
 
 // connectOrDialVoter returns the result of connect, which creates etcd's client. That client logs in at one endpoint,
 // so dialVoter takes over if this endpoint is a learner or hangs.
@@ -43,13 +48,13 @@ func (c DialConfig) connectOrDialVoter(connect func(context.Context) (*Client, e
 	return first, err
 }
 
-// startSecondLogin calls dialVoter after a pause, if there are several endpoints. The first login continues until
-// onSuccess, because its server may only be slow. The channel gives the client; nil if there is none.
+// startSecondLogin calls dialVoter if the first login is slow and an endpoint hangs. Without that evidence, the server
+// may be hashing the password, and further logins would slow it down. The channel gives the client; nil if there is none.
 func (c DialConfig) startSecondLogin(ctx context.Context, onSuccess func()) <-chan *Client {
 	result := make(chan *Client, 1)
 	go func() {
 		defer close(result)
-		if len(c.Endpoints) == 1 || !pace.Sleep(ctx, min(secondLoginAfter, pace.Half(ctx))) {
+		if len(c.Endpoints) == 1 || !pace.Sleep(ctx, slowLogin) || !c.hasHungEndpoint(ctx) {
 			return
 		}
 		if client, err := c.dialVoter(ctx); err == nil {
@@ -58,6 +63,30 @@ func (c DialConfig) startSecondLogin(ctx context.Context, onSuccess func()) <-ch
 		}
 	}()
 	return result
+}
+
+// hasHungEndpoint reports whether a server accepts a connection, but ignores a linearizable read. That needs no login,
+// because etcd checks the user only after the read.
+func (c DialConfig) hasHungEndpoint(ctx context.Context) bool {
+	c.Username, c.Password = "", ""
+	anonymous, err := Dial(c)
+	if err != nil {
+		return false
+	}
+	defer anonymous.Close()
+	ctx, cancel := context.WithTimeout(ctx, hungRead)
+	defer cancel()
+	hangs := func(endpoint string) bool {
+		conn, err := anonymous.etcd.Dial(endpoint)
+		if err != nil {
+			return false
+		}
+		defer conn.Close()
+		_, err = pb.NewKVClient(conn).Range(ctx, &pb.RangeRequest{Key: []byte("\x00"), KeysOnly: true})
+		timedOut := classify.TimedOut(err) || errors.Is(ctx.Err(), context.DeadlineExceeded)
+		return timedOut && conn.GetState() == connectivity.Ready
+	}
+	return slices.Contains(probe.All(c.Endpoints, hangs), true)
 }
 
 // dialVoter logs in through package cluster, which tries all endpoints and skips learners. etcd's client skips
