@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
-	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // docs/faults.md has the results of this table.
@@ -45,7 +45,7 @@ func testRemoval(t *testing.T, fault breakage, r role) {
 func (b *brokenSite) removesHealthyVoter() bool {
 	s := b.healthyFollower()
 	if err := b.timed("Remove of a healthy voter", func() error { return b.remove(s, 15*time.Second) }); err != nil {
-		require.NotErrorIs(b.t, err, member.ErrDiverged)
+		require.NotErrorIs(b.t, err, cluster.ErrDiverged)
 		if _, listed := b.look().ByID(b.ids[s]); listed { // a slow disk can delay the confirmation beyond the deadline
 			return false
 		}
