@@ -13,7 +13,6 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
-	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 )
 
 // memberEntry returns the server's entry in the member list.
@@ -46,7 +45,7 @@ func host(t *testing.T, raw string) string {
 }
 
 func TestWithHostSetsAddressOfAllURLs(t *testing.T) {
-	slow.SkipTable(t)
+	etcdtest.SkipLongTest(t)
 	t.Parallel()
 	for _, at := range []string{"::1", "127.0.0.2", "localhost"} {
 		t.Run(at, func(t *testing.T) {
@@ -76,7 +75,7 @@ func TestWithHostSetsAddressOfAllURLs(t *testing.T) {
 }
 
 func TestURLOptionsChangeURLsInMemberList(t *testing.T) {
-	slow.SkipTable(t)
+	etcdtest.SkipLongTest(t)
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, version string) {
 		dead := etcdtest.NewLink(t, "")
@@ -107,7 +106,7 @@ func TestURLOptionsChangeURLsInMemberList(t *testing.T) {
 }
 
 func TestWithSchemesAppliesPerServer(t *testing.T) {
-	slow.SkipTable(t)
+	etcdtest.SkipLongTest(t)
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, version string) {
 		cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.WithSchemes("http", "https"))

@@ -9,7 +9,6 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
-	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 )
 
 // forEachRelease runs f with embedded servers, 3.5 and 3.7.
@@ -50,7 +49,7 @@ func TestAlarmsAreRaisedAndCleared(t *testing.T) {
 }
 
 func TestFillQuotaRaisesNoSpaceAlarm(t *testing.T) {
-	slow.SkipTable(t)
+	etcdtest.SkipLongTest(t)
 	t.Parallel()
 	forEachRelease(t, func(t *testing.T, version string) {
 		cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(version), etcdtest.ForVoter(1, etcdtest.WithQuota(4<<20)))

@@ -20,7 +20,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
-	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 )
 
 // echo starts an echo server behind a link.
@@ -313,7 +312,7 @@ func TestCutRaftBlocksLearnerReadsButKeepsPeerHTTP(t *testing.T) {
 }
 
 func TestCutPeerLinksBlockWritesUntilHealed(t *testing.T) {
-	slow.SkipTable(t)
+	etcdtest.SkipLongTest(t)
 	t.Parallel()
 	cluster := etcdtest.Start(t, 3, etcdtest.WithLinks(), etcdtest.WithVersion(processRelease))
 	leader := cluster.Leader()

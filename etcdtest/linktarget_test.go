@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
-	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 )
 
 func TestALinkRefusesConnectionsBetweenRefuseAndHeal(t *testing.T) {
@@ -181,7 +180,7 @@ func TestOnlyFromCutsOneDirection(t *testing.T) {
 }
 
 func TestLearnerStillReadsIfRaftIsCutInOneDirection(t *testing.T) {
-	slow.SkipTable(t)
+	etcdtest.SkipLongTest(t)
 	t.Parallel()
 	for _, version := range []string{"3.5.37", "3.7.5"} {
 		t.Run(version, func(t *testing.T) {

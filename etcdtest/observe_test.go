@@ -14,11 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
-	"github.com/etcdjoin/etcdjoin/internal/tests/slow"
 )
 
 func TestMetricsAreReadByNameAndLabels(t *testing.T) {
-	slow.SkipTable(t)
+	etcdtest.SkipLongTest(t)
 	t.Parallel()
 	for _, version := range []string{"3.5.37", "3.7.5"} {
 		t.Run(version, func(t *testing.T) {
@@ -88,7 +87,7 @@ func TestWaitLogFindsLinesSinceLastStart(t *testing.T) {
 
 // The copy starts with --force-new-cluster.
 func TestCopyDataKeepsClusterIDAndKeys(t *testing.T) {
-	slow.SkipTable(t)
+	etcdtest.SkipLongTest(t)
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.WithVersion(processRelease))
 	for _, key := range []string{"k", "next"} { // the commit index of an entry is saved with the next entry
