@@ -54,7 +54,7 @@ func TestSampleHooksReportWrongFlagAndJoinAfterItsCorrection(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.WithVersion(release))
 	node, client := etcd.NewServer("new"), cluster.NewClient(etcd.Client(), cluster.ClientConfig{})
 	defer client.Close()
-	config, setting := member.Config{DataDir: manifest.DataDir{Dir: node.Dir}}, "--log-levle=warn"
+	config, setting := member.Config{DataDir: manifest.DataDir{Dir: node.Dir}}, "--no-such-flag=warn"
 	kill := setHooks(&config, dir, func(s member.StartSpec) []string {
 		return []string{
 			setting, "--name=" + s.Name, "--data-dir=" + node.Dir, "--initial-cluster-state=existing", "--initial-cluster=" + s.InitialCluster,
@@ -67,7 +67,7 @@ func TestSampleHooksReportWrongFlagAndJoinAfterItsCorrection(t *testing.T) {
 	_, err := etcdjoin.Join(t.Context(), client, node.Name, node.PeerURL, config)
 	require.ErrorAs(t, err, new(*cluster.ExitError))
 	assert.NotErrorIs(t, err, member.ErrStalled)
-	assert.ErrorContains(t, err, "-log-levle")
+	assert.ErrorContains(t, err, "-no-such-flag")
 
 	setting = "--log-level=warn"
 	_, err = etcdjoin.Join(t.Context(), client, node.Name, node.PeerURL, config)
