@@ -2,6 +2,7 @@ package kubeadm
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"os"
 	"runtime"
@@ -56,7 +57,7 @@ func reportComparison() error {
 	case !*update:
 		return nil
 	case strings.Contains(table, missing):
-		return fmt.Errorf("-update needs all rows: run all tests with %s=both", modeVariable)
+		return errors.New("-update needs all rows: run all tests with ETCDJOIN_TESTS=all")
 	}
 	return replaceComparison("../../docs/kubeadm.md", table)
 }
@@ -79,7 +80,7 @@ func conditions() string {
 }
 
 func replaceComparison(file, table string) error {
-	const begin, end = "<!-- comparison: written by go test ./kubeadm -update -->", "<!-- end of comparison -->"
+	const begin, end = "<!-- comparison: written by the command below -->", "<!-- end of comparison -->"
 	raw, err := os.ReadFile(file)
 	if err != nil {
 		return err

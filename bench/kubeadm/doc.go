@@ -7,5 +7,5 @@
 //
 // To run unchanged kubeadm first and print a comparison (-update writes it to docs/kubeadm.md):
 //
-//	ETCDJOIN_KUBEADM=both go -C bench test -count=1 -v ./kubeadm
+//	ETCDJOIN_TESTS=all go -C bench test -count=1 -v ./kubeadm
 package kubeadm

@@ -13,6 +13,8 @@ import (
 
 	"go.uber.org/goleak"
 	"k8s.io/klog/v2"
+
+	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 )
 
 const (
@@ -36,11 +38,11 @@ func TestMain(m *testing.M) {
 		return
 	}
 	klog.SetSlogLogger(slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug})))
-	switch os.Getenv(modeVariable) {
-	case patchedMode:
+	switch {
+	case os.Getenv(modeVariable) == patchedMode:
 		os.Remove(os.Args[0]) // the temporary binary of execPatched
 		os.Remove(filepath.Dir(os.Args[0]))
-	case "both":
+	case level.Has(level.All):
 		original = true
 		log.Print("unchanged kubeadm:")
 		m.Run()

@@ -3,6 +3,7 @@ package deps
 import (
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -15,4 +16,15 @@ func TestCIScriptRunsNoStepIfOneNameIsMistyped(t *testing.T) {
 	require.Error(t, err, "%s", out)
 	assert.Contains(t, string(out), "no step is called lnt")
 	assert.NotContains(t, string(out), "=== formatting")
+}
+
+func TestCIStepFailsIfItsPatternSelectsNoSubtest(t *testing.T) {
+	for release, selected := range map[string]bool{"3.7.5": true, "v3.7.5": false} {
+		t.Run(release, func(t *testing.T) {
+			file := strings.Replace(testFile(`t.Run("`+release+`", func(*testing.T) {})`), "Test1", "TestEveryVersion", 1)
+			out, err := inStandIn(t, map[string]string{"etcdtest/binary_test.go": file}, "bash .ci/run main_servers")
+			assert.Equal(t, selected, err == nil)
+			assert.Equal(t, !selected, strings.Contains(out, "selects no test"))
+		})
+	}
 }
