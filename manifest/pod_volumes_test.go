@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -132,4 +133,16 @@ func TestReadKeepsKubernetesDefaultsForOmittedPodFields(t *testing.T) {
 	assert.Contains(t, string(data), "imagePullPolicy: Always\n")
 	assert.Contains(t, string(data), "namespace: default\n")
 	assert.NotContains(t, string(data), "requests")
+}
+
+func TestCertificatesInOrBelowDataDirAreMountedOnce(t *testing.T) {
+	for _, dir := range []string{"/var/lib/etcd", "/var/lib/etcd/pki"} {
+		spec := hookSpec(t)
+		spec.DataDir, spec.ClientTLS = "/var/lib/etcd", TLS{CertFile: dir + "/server.crt", KeyFile: dir + "/server.key"}
+		spec, err := spec.For(startOf(twoMembers))
+		require.NoError(t, err)
+		pod, err := spec.Render(StaticPod)
+		require.NoError(t, err)
+		assert.Equal(t, 1, strings.Count(string(pod), "mountPath: "+dir+"\n"), dir)
+	}
 }

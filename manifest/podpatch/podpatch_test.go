@@ -178,3 +178,14 @@ func ExamplePatches_Apply() {
 	fmt.Println(strings.Contains(string(pod), "  dnsPolicy: ClusterFirstWithHostNet\n"), err)
 	// Output: true <nil>
 }
+
+func TestDataDirFollowsJSONPatchOfVolumeAndProbe(t *testing.T) {
+	disk := t.TempDir()
+	patches := podpatch.Patches{{Type: podpatch.JSON, Data: []byte(`
+- {op: replace, path: /spec/volumes/0/hostPath/path, value: ` + disk + `}
+- {op: replace, path: /spec/containers/0/livenessProbe/timeoutSeconds, value: 30}`)}}
+	spec := manifest.Spec{Version: version.MustParse("3.7.3"), DataDir: t.TempDir(), Pod: manifest.Pod{Image: "etcd:3.7.3", Patch: patches.Apply}}
+	config := spec.StaticPod(t.TempDir() + "/etcd.yaml")
+	require.NoError(t, config.Start(t.Context(), start))
+	require.Equal(t, manifest.DataDir{Dir: disk}, config.DataDir)
+}

@@ -12,15 +12,38 @@ import (
 
 func TestSpecSystemdCreatesFoldersForUnitsUser(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
-		for _, verb := range []string{"found", "join"} {
+		for _, tc := range []struct{ verb, walDir string }{
+			{"found", "/var/fast/etcd/wal"},
+			{"join", "/var/fast/etcd/wal"},
+			{"join", "/var/new/etcd/wal"}, // etcd must write in the common parent
+		} {
 			h := s.host()
 			h.run("useradd --system etcd")
-			h.spec.DataDir, h.spec.WALDir = "/var/new/etcd/data", "/var/fast/etcd/wal"
+			h.spec.DataDir, h.spec.WALDir = "/var/new/etcd/data", tc.walDir
 			h.spec.Unit = manifest.Unit{User: "etcd", EnvironmentFile: "/etc/new/etcd/env"}
-			h.install(verb, options{}).succeeds()
+			h.install(tc.verb, options{}).succeeds()
 			require.Equal(t, "etcd 700", h.run("stat -c '%U %a' "+h.spec.DataDir))
 			require.Equal(t, "root 600", h.run("stat -c '%U %a' "+h.spec.Unit.EnvironmentFile))
 		}
+		s.requireCluster(s.hosts...)
+	})
+}
+
+// The installer and etcd have different working directories.
+func TestRejoinKeepsStoppedVoterWithRelativeDataDirInUnit(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		s.founder()
+		s.voter()
+		h := s.host()
+		h.spec.DataDir = "etcd-data"
+		h.run("mkdir -p " + unitFile + ".d")
+		h.write(unitFile+".d/own.conf", "[Service]\nWorkingDirectory=/var/lib\n")
+		h.install("join", options{}).succeeds()
+		id := h.memberID()
+		h.run("test -d /var/lib/etcd-data/member && systemctl stop etcd")
+
+		h.install("join", options{Rejoin: true}).succeeds()
+		require.Equal(t, id, h.memberID())
 		s.requireCluster(s.hosts...)
 	})
 }
