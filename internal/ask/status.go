@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
 )
 
 // WithNewStatus returns the members with a new status, which it requests in their order; nil if a request fails.
@@ -19,4 +20,17 @@ func (a *Cluster) WithNewStatus(ctx context.Context, members []cluster.Seen) (re
 		renewed = append(renewed, m)
 	}
 	return renewed
+}
+
+// MissedStatus repeats the request for the status of a working voter that has not responded on its client port.
+// It returns the zero value for other members, or if that request fails too. The time limit is short, because a
+// firewall at that port delays each pass by it.
+func (a *Cluster) MissedStatus(ctx context.Context, s cluster.Snapshot, m cluster.Seen) cluster.Status {
+	if !s.InContact(m) || m.Way == cluster.ClientPort {
+		return cluster.Status{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(a.Reach.EndpointTimeout, pace.Half(ctx))/4)
+	defer cancel()
+	status, _ := a.ClientPort(ctx, m.Target) // the call warns of an unreachable client port
+	return status
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -14,6 +15,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 func TestLearnerIsPromotedUnlessItsKeysAreKnownToDiffer(t *testing.T) {
@@ -74,6 +77,35 @@ func TestLearnerIsPromotedUnlessItsKeysAreKnownToDiffer(t *testing.T) {
 					assert.LessOrEqual(t, requests.Load(), tc.requests)
 				}
 			})
+		})
+	}
+}
+
+func TestKeysAreComparedAgainIfStepWasCancelledDuringComparison(t *testing.T) {
+	for name, step := range map[string]func(context.Context, program, member.Memory) (member.StepResult, error){
+		"Step": func(ctx context.Context, p program, m member.Memory) (member.StepResult, error) {
+			return p.joiner.Step(ctx, newURL, m)
+		},
+		"PromoteStep": func(ctx context.Context, p program, m member.Memory) (member.StepResult, error) {
+			return learner.PromoteStep(ctx, p.client, newID, p.config, m)
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c := threeVoters()
+			runLearner(t, c)
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			p := newProgram(t, wrap.KeyHashes{Cluster: c, Of: func(ctx context.Context, id cluster.ID) (cluster.KeyHash, error) {
+				cancel()
+				return cluster.KeyHash{Sum: uint32(id / newID)}, ctx.Err()
+			}}, member.Config{Start: c.Start})
+			did, _ := step(ctx, p, member.Memory{})
+			require.Error(t, ctx.Err(), "the first %s must begin the comparison", name)
+			for range 4 {
+				time.Sleep(time.Second)
+				did, _ = step(t.Context(), p, did.Memory)
+			}
+			assert.Zero(t, c.Count(clustertest.OpPromote), name)
 		})
 	}
 }

@@ -1,0 +1,184 @@
+package model
+
+import (
+	"context"
+	"errors"
+	"os"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/pace"
+	"github.com/etcdjoin/etcdjoin/internal/tests/level"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// Below level.All, only the first two requests of each type to each member get a fault.
+func TestNoFailedOrSlowRequestHidesBadState(t *testing.T) {
+	level.Need(t, level.Medium)
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // waking other threads costs CPU time
+	for stateName, state := range badStates {
+		for callName, call := range state.change.calls {
+			t.Run(stateName+"/"+callName+"/no deadline", func(t *testing.T) { state.check(t, call) })
+			t.Run(stateName+"/"+callName+"/deadline", func(t *testing.T) {
+				state.check(t, func(ctx context.Context, s *faultySite) error {
+					ctx, cancel := context.WithTimeout(ctx, time.Hour)
+					defer cancel()
+					return call(ctx, s)
+				})
+			})
+		}
+	}
+}
+
+func TestEachExceptionOfBadStatesIsDocumented(t *testing.T) {
+	limits, err := os.ReadFile("../../../docs/limits.md")
+	require.NoError(t, err)
+	for name, state := range badStates {
+		for _, e := range state.exceptions {
+			assert.True(t, strings.Contains(string(limits), e.limit), "%s: docs/limits.md lacks %q", name, e.limit)
+		}
+	}
+}
+
+// check makes the call without a fault, and then once for each fault of one of its requests.
+func (state badState) check(t *testing.T, call siteCall) {
+	control := state.play(t, call, requestFault{})
+	require.False(t, control.changed, "the change was made without a fault")
+	require.Error(t, control.err)
+	require.NotEmpty(t, control.requests)
+	for _, fault := range faultsOf(control.requests) {
+		isExcepted := func(e exception) bool { return e.op == fault.op && e.at == fault.at }
+		if slices.ContainsFunc(state.exceptions, isExcepted) {
+			continue
+		}
+		result := state.play(t, call, fault)
+		warned := state.warning != "" && strings.Contains(result.warnings, state.warning)
+		if result.changed && !warned {
+			t.Errorf("%+v hides the state; warnings: %q", fault, result.warnings)
+		}
+	}
+}
+
+// A requestFault lets one request fail, or delays it within EndpointTimeout.
+type requestFault struct {
+	op   clustertest.Op
+	at   cluster.ID
+	nth  int // counted from 1; 0 for no fault
+	slow bool
+}
+
+const (
+	opHash      clustertest.Op = "hash" // the in-memory cluster has no keys, so faultySite serves this request
+	slowRequest                = 1800 * time.Millisecond
+)
+
+var errConnectionReset = errors.New("read tcp: connection reset by peer")
+
+func faultsOf(requests []clustertest.Call) (faults []requestFault) {
+	counts := map[requestFault]int{}
+	for _, r := range requests {
+		kind := requestFault{op: r.Op, at: r.At}
+		counts[kind]++
+		if nth := counts[kind]; nth <= 2 || level.Has(level.All) {
+			faults = append(faults, requestFault{r.Op, r.At, nth, false}, requestFault{r.Op, r.At, nth, true})
+		}
+	}
+	return faults
+}
+
+func (f requestFault) inject(c *clustertest.Cluster) {
+	if f.nth == 0 {
+		return
+	}
+	c.FaultNext(f.op, slices.Repeat([]clustertest.Fault{{At: f.at}}, f.nth-1)...)
+	if f.slow {
+		c.FaultNext(f.op, clustertest.Fault{At: f.at, Slow: slowRequest})
+	} else {
+		c.FaultNext(f.op, clustertest.Fault{At: f.at, Before: errConnectionReset})
+	}
+}
+
+type siteResult struct {
+	err      error
+	changed  bool
+	warnings string
+	requests []clustertest.Call
+}
+
+func (state badState) play(t *testing.T, call siteCall, fault requestFault) (r siteResult) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := threeVoters()
+		s := &faultySite{t: t, fake: fake, client: fake, fault: fault}
+		s.config.Observe = func(e member.Event) {
+			if e.Kind == member.Warned {
+				r.warnings += e.Text + "\n"
+			}
+		}
+		state.cause(s)
+		time.Sleep(time.Second)
+		fake.ResetCalls()
+		fault.inject(fake)
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		defer time.AfterFunc(state.change.within, cancel).Stop()
+		r.err = call(ctx, s)
+		r.changed, r.requests = fake.Count(state.change.op) > 0, append(fake.Calls(), s.hashes...)
+	})
+	return r
+}
+
+// faultySite has three voters, and the arguments of one call.
+type faultySite struct {
+	t      *testing.T
+	fake   *clustertest.Cluster
+	client cluster.Client
+	config member.Config
+	fault  requestFault
+	hashes []clustertest.Call // the requests of the type opHash
+}
+
+func (s *faultySite) runLearner() { runLearner(s.t, s.fake) }
+
+func (s *faultySite) put(entries int) {
+	s.fake.Put(entries)
+	time.Sleep(time.Second)
+}
+
+func (s *faultySite) setRevisions(of ...int64) {
+	s.client = &wrap.Revisions{Cluster: s.fake, Of: of, Change: learnerRespondsFirst}
+}
+
+// otherKeys returns a client for which the learner has other keys than the voters.
+func (s *faultySite) otherKeys() wrap.KeyHashes {
+	counts := map[cluster.ID]int{}
+	return wrap.KeyHashes{Cluster: s.fake, Of: func(ctx context.Context, id cluster.ID) (cluster.KeyHash, error) {
+		counts[id]++
+		s.hashes = append(s.hashes, clustertest.Call{Op: opHash, At: id})
+		switch s.fault {
+		case requestFault{opHash, id, counts[id], false}:
+			return cluster.KeyHash{}, errConnectionReset
+		case requestFault{opHash, id, counts[id], true}:
+			pace.Sleep(ctx, slowRequest)
+		}
+		return cluster.KeyHash{Sum: uint32(id / newID)}, ctx.Err()
+	}}
+}
+
+func (s *faultySite) joiner(name, peerURL string) *learner.LearnerJoiner {
+	host, config := s.fake.Host(peerURL), s.config
+	config.Start, config.Stop, config.DataDir = host.Start, host.Stop, host
+	joiner, err := learner.NewJoiner(s.client, name, config)
+	require.NoError(s.t, err)
+	return joiner
+}

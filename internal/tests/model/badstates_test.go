@@ -1,0 +1,168 @@
+package model
+
+import (
+	"context"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
+)
+
+// A badState is a state of the cluster in which a guarantee forbids a change.
+type badState struct {
+	change     guardedChange
+	cause      func(*faultySite)
+	warning    string // words of the warning about this check, which allows the change; "" if there is none
+	exceptions []exception
+}
+
+// An exception is a request whose fault hides a bad state without a warning.
+type exception struct {
+	limit string // words of its row in docs/limits.md
+	op    clustertest.Op
+	at    cluster.ID
+}
+
+var (
+	lateStatusOfLeader = exception{"the leader's status is late or fails", clustertest.OpStatus, 1}
+	hookReplacesRead   = exception{"`Alive` hook replaces the learner's read", clustertest.OpRead, newID}
+	unreadRecords      = exception{"the request for its member list fails", clustertest.OpPeerMembers, newID}
+)
+
+var badStates = map[string]badState{
+	"learner has other keys": {change: promotion, exceptions: []exception{lateStatusOfLeader}, cause: func(s *faultySite) {
+		s.runLearner()
+		s.client = s.otherKeys()
+	}},
+	"learner has other keys, with Alive hook": {change: promotion, exceptions: []exception{lateStatusOfLeader, hookReplacesRead}, cause: func(s *faultySite) {
+		s.runLearner()
+		s.client = alwaysAlive{s.otherKeys()}
+	}},
+	"learner has other users": {change: promotion, warning: "roles", cause: func(s *faultySite) {
+		s.runLearner()
+		s.client = wrap.AuthRevisions{Cluster: s.fake, Of: func(id cluster.ID) uint64 { return 8 - uint64(id/newID) }}
+	}},
+	"learner has wrong member records": {change: promotion, exceptions: []exception{unreadRecords}, cause: func(s *faultySite) {
+		s.fake.SetVersion(0, "3.5.16")
+		s.runLearner()
+		s.fake.SetVersion(newID, "3.6.18")
+		s.client = learnerListClient{s.fake, cluster.Member{ID: 2, Name: "m2", PeerURLs: []string{"http://b:2380"}, Learner: true}, new(int)}
+	}},
+	"learner lacks revisions": {change: promotion, warning: "have different revisions", cause: func(s *faultySite) {
+		s.fake.Put(wrap.LogEntries)
+		s.runLearner()
+		s.setRevisions(wrap.Restored, wrap.Restored, wrap.Restored, wrap.Replayed)
+	}},
+	"follower has never reached learner": {change: promotion, cause: func(s *faultySite) {
+		s.runLearner()
+		s.client = unlinkedFollower{s.fake}
+	}},
+	"no voter can dial learner": {change: promotion, cause: func(s *faultySite) {
+		s.runLearner()
+		s.fake.OneWay(newID, true)
+	}},
+	"leader cannot dial learner": {change: promotion, cause: func(s *faultySite) {
+		s.runLearner()
+		s.client = firewalledLeader{s.fake}
+	}},
+	"learner's quota is too small": {change: promotion, cause: func(s *faultySite) {
+		s.fake.SetVersion(0, "3.5.37")
+		s.runLearner()
+		s.fake.SetDatabase(3 << 30)
+		s.setRevisions(0, 0, 0, 0)
+	}},
+	"learner lags": {change: promotion, cause: func(s *faultySite) {
+		s.runLearner()
+		s.put(500)
+		s.fake.LagApply(newID, 100)
+	}},
+	"learner is dead": {change: promotion, cause: func(s *faultySite) {
+		s.runLearner()
+		s.fake.Kill(newID)
+	}},
+	"promotion beside dead voter": {change: promotion, cause: func(s *faultySite) {
+		s.runLearner()
+		s.fake.Kill(3)
+	}},
+	"learner of 3.6 beside v2 API": {change: promotion, cause: func(s *faultySite) {
+		s.fake.SetVersion(0, "3.5.37")
+		s.runLearner()
+		s.fake.SetVersion(newID, "3.6.18")
+		s.fake.EnableV2(2, true)
+	}},
+
+	"removal beside dead voter":    {change: removalOf(3), cause: killSecondVoter},
+	"removal beside lagging voter": {change: removalOf(3), cause: delaySecondVoter},
+	"removal while lock is taken":  {change: removalOf(3), cause: takeLock},
+	"removal of ghost": {change: removalOf(newID), cause: func(s *faultySite) {
+		s.fake.SetVersion(0, "3.6.5")
+		s.fake.AddGhost(cluster.Member{Name: "g", PeerURLs: []string{"http://g:2380"}})
+	}},
+
+	"replacement during downgrade": {change: removalBeforeAdd, cause: func(s *faultySite) {
+		s.fake.SetVersion(0, "3.5.37")
+		s.fake.Downgrading(true)
+	}},
+	"replacement at taken peer URL": {change: removalBeforeAdd, cause: func(s *faultySite) { s.fake.Stranger(newURL) }},
+	"replacement of only voter with restored keys": {change: removalBeforeAdd, cause: func(s *faultySite) {
+		s.put(wrap.LogEntries)
+		s.setRevisions(wrap.Replayed, wrap.Replayed, wrap.Restored, wrap.Replayed)
+	}},
+
+	"restart beside dead voter":       {change: stopForRestart, cause: killSecondVoter},
+	"restart beside lagging voter":    {change: stopForRestart, cause: delaySecondVoter},
+	"restart while lock is taken":     {change: stopForRestart, cause: takeLock},
+	"restart beside closed peer port": {change: stopForRestart, cause: func(s *faultySite) { s.fake.OneWay(2, true) }},
+
+	"voter is hidden from this host": {change: removalOfDeadVoter, cause: func(s *faultySite) { s.fake.Hide(3, true) }},
+	"voter is down for only 20 seconds": {change: removalOfDeadVoter, cause: func(s *faultySite) {
+		s.fake.Hide(3, true)
+		s.fake.Kill(3)
+		time.AfterFunc(20*time.Second, func() { s.fake.Restart(3) })
+	}},
+}
+
+func killSecondVoter(s *faultySite) { s.fake.Kill(2) }
+
+func delaySecondVoter(s *faultySite) {
+	s.put(5000)
+	s.fake.Lag(2, 3000)
+}
+
+func takeLock(s *faultySite) {
+	require.NoError(s.t, s.fake.LockRemovals(s.t.Context(), cluster.Target{}, time.Minute))
+}
+
+// unlinkedFollower hides the connection between voter 2 and the learner.
+type unlinkedFollower struct{ wrap.Cluster }
+
+func (c unlinkedFollower) Metrics(ctx context.Context, at cluster.Target) (cluster.Metrics, error) {
+	m, err := c.Cluster.Metrics(ctx, at)
+	otherEnd := map[cluster.ID]cluster.ID{2: newID, newID: 2}
+	delete(m.Peers, otherEnd[at.ID])
+	return m, err
+}
+
+// firewalledLeader reports a firewall that keeps only the leader from dialling the learner.
+type firewalledLeader struct{ wrap.Cluster }
+
+func (c firewalledLeader) Metrics(ctx context.Context, at cluster.Target) (cluster.Metrics, error) {
+	m, err := c.Cluster.Metrics(ctx, at)
+	if peer, met := m.Peers[newID]; met && at.ID == 1 {
+		peer.Active, peer.Disconnected, peer.RoundTrips = false, 1, 0
+		m.Peers[newID] = peer
+	}
+	return m, err
+}
+
+// alwaysAlive has an Alive hook that reports every member alive.
+type alwaysAlive struct{ wrap.KeyHashes }
+
+func (c alwaysAlive) Reach() cluster.Reach {
+	reach := c.KeyHashes.Reach()
+	reach.Alive = func(context.Context, cluster.Member) (cluster.Liveness, error) { return cluster.Alive, nil }
+	return reach
+}
