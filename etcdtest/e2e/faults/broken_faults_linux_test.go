@@ -32,23 +32,28 @@ var (
 	logHangs = breakage{"log hangs", func(b *brokenSite) {
 		b.delaySyncs(time.Hour, "member/wal/0000000000000000-0000000000000000.wal")
 	}, [2]int{1, 0}}
+	diskHangs   = breakage{"disk hangs", func(b *brokenSite) { b.delaySyncs(time.Hour, "") }, [2]int{1, 0}}
+	linksCut    = breakage{"peer links cut", (*brokenSite).cutPeerLinks, [2]int{0, 0}}
+	inboundCut  = breakage{"inbound links cut", func(b *brokenSite) { b.broken.Link().Cut() }, [2]int{1, 1}}
 	dataDeleted = breakage{"data deleted", func(b *brokenSite) { require.NoError(b.t, os.RemoveAll(b.broken.Dir)) }, [2]int{1, 1}}
 	crashLoop   = breakage{"crash loop", (*brokenSite).crashRepeatedly, [2]int{1, 1}}
 )
 
 var breakages = []breakage{
-	crashLoop, logHangs, dataDeleted,
+	crashLoop, logHangs, diskHangs, linksCut, inboundCut, dataDeleted,
 	{"killed", func(b *brokenSite) { b.broken.Kill() }, [2]int{0, 0}},
 	{"frozen", func(b *brokenSite) { b.broken.Pause() }, [2]int{0, 0}},
-	{"disk hangs", func(b *brokenSite) { b.delaySyncs(time.Hour, "") }, [2]int{1, 0}},
 	{"database hangs", func(b *brokenSite) { b.delaySyncs(time.Hour, "member/snap/db") }, [2]int{1, 1}},
 	{"slow disk", func(b *brokenSite) { b.delaySyncs(2*time.Second, "") }, [2]int{1, 1}},
-	{"peer links cut", (*brokenSite).cutPeerLinks, [2]int{0, 0}},
-	{"inbound links cut", func(b *brokenSite) { b.broken.Link().Cut() }, [2]int{1, 1}},
 	{"no file descriptors", func(b *brokenSite) { require.NoError(b.t, b.tool("prlimit", "--nofile=3", "--pid", b.pid()).Run()) }, [2]int{1, 1}},
 }
 
 func (f breakage) needsLinks() bool { return strings.HasSuffix(f.name, "links cut") }
+
+// sendsNothing reports whether the voter responds to clients, while the leader receives nothing from it.
+func (f breakage) sendsNothing() bool {
+	return f.name == logHangs.name || f.name == diskHangs.name || f.name == linksCut.name
+}
 
 func (b *brokenSite) cutPeerLinks() {
 	b.broken.Link().Cut()
