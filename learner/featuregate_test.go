@@ -4,7 +4,10 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -138,4 +141,29 @@ func TestZeroFeatureGateAddsVoter(t *testing.T) {
 	joiner, err := new(learner.FeatureGate).NewJoiner(clustertest.NewInstant(a), "b", member.Config{})
 	require.NoError(t, err)
 	assert.IsType(t, new(member.VotingJoiner), joiner)
+}
+
+// embed.StartEtcd of a second voter waits seven seconds for the first member, which has no quorum.
+func TestStartHookIsBlamedOnlyIfItBlocksLongerThanUsualForItsJoinMethod(t *testing.T) {
+	for _, tc := range []struct {
+		stage  learner.Stage
+		blocks time.Duration
+		blamed bool
+	}{
+		{learner.Alpha, 7500 * time.Millisecond, false},
+		{learner.Alpha, time.Minute, true},
+		{learner.Beta, 7500 * time.Millisecond, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			fake, events := clustertest.New("http://a:2380"), ""
+			fake.FaultAll(clustertest.OpStart, clustertest.Fault{Slow: tc.blocks})
+			gate, err := learner.NewFeatureGate(tc.stage)
+			require.NoError(t, err)
+			joiner, err := gate.NewJoiner(fake, "b", member.Config{Start: fake.Start, Observe: func(e member.Event) { events += e.Text }})
+			require.NoError(t, err)
+			_, err = joiner.Join(t.Context(), "http://b:2380")
+			require.NoError(t, err)
+			assert.Equal(t, tc.blamed, strings.Contains(events, "cmd.Run"), "%+v", tc)
+		})
+	}
 }

@@ -188,7 +188,7 @@ func TestForecastStringShowsVotersQuorumAndRisk(t *testing.T) {
 		"add the second voter":          {voters(1), cluster.ToAddVoter, "add a voter (voters: 1 -> 2, quorum: 2, connected now: 1): the quorum is lost if the new voter fails"},
 		"promote the third voter":       {voters(2), cluster.ToPromote, "promote (voters: 2 -> 3, quorum: 2, connected now: 2): tolerates the failure of the new voter and 0 more"},
 		"remove, one voter unreachable": {live(3, 2), cluster.ToRemove, "remove (voters: 3 -> 2, quorum: 2, connected now: 2): this host finds too few remaining voters for a quorum"},
-		"add, one voter unreachable":    {live(3, 2), cluster.ToAddLearner, "add a learner (voters: 3 -> 3, quorum: 2, connected now: 2): tolerated failures: 0; etcd will refuse: 2 of 3 voters are connected, etcd requires 3; start or remove the others first"},
+		"add, one voter unreachable":    {live(3, 2), cluster.ToAddLearner, "add a learner (voters: 3 -> 3, quorum: 2, connected now: 2): tolerated failures: 0; etcd will refuse: 2 of 3 voters are connected, etcd requires 3; repair or remove the others first"},
 		"quorum exists, but this host reaches one of three voters": {live(3, 1), cluster.ToAddLearner,
 			"add a learner (voters: 3 -> 3, quorum: 2, reachable from this host: 1): the cluster has a quorum, but this host cannot verify that the change is safe"},
 	} {
