@@ -204,3 +204,23 @@ func fields(of ast.Expr) (names []string) {
 	}
 	return names
 }
+
+// go doc lists a constant under its type only if the declaration names that type.
+func TestReferenceOfMemberListsValuesOfEachOption(t *testing.T) {
+	set := token.NewFileSet()
+	var files []*ast.File
+	for _, name := range []string{"policy.go", "reasons.go"} {
+		file, err := parser.ParseFile(set, filepath.Join(repository(t), "member", name), nil, parser.ParseComments)
+		require.NoError(t, err)
+		files = append(files, file)
+	}
+	reference, err := doc.NewFromFiles(set, files, "member")
+	require.NoError(t, err)
+	var withValues []string
+	for _, typ := range reference.Types {
+		if len(typ.Consts) > 0 {
+			withValues = append(withValues, typ.Name)
+		}
+	}
+	assert.Subset(t, withValues, []string{"Do", "OnFailure", "SameName", "Slot", "Moment", "Order", "Retry"})
+}
