@@ -46,6 +46,21 @@ func TestSplitFailsEachCallWhateverItsDeadlineIs(t *testing.T) {
 	})
 }
 
+// The comparison waits for the endpoint that drops packets, so the deadline ends its first round.
+func TestSplitFailsLookWithShortDeadlineBesideUnreachableEndpoint(t *testing.T) {
+	forDurations(t, []time.Duration{1500 * time.Millisecond, 2 * time.Second, 3 * time.Second}, func(t *testing.T, fake *clustertest.Cluster, deadline time.Duration) {
+		fake.OwnEndpoints("http://a:2379", "http://b:2379", "http://c:2379")
+		fake.Silent(3, true)
+		_, err := cluster.Look(within(t, deadline), fake)
+		require.NoError(t, err, "before the split")
+
+		fake.Reset(1)
+		time.Sleep(time.Minute)
+		_, err = cluster.Look(within(t, deadline), fake)
+		assert.Error(t, err)
+	})
+}
+
 // One voter has yet to apply an add. An endpoint that drops packets leaves no time for a second comparison.
 func TestLookWithShortDeadlineToleratesLaggingMemberList(t *testing.T) {
 	forDurations(t, []time.Duration{3 * time.Second, time.Minute}, func(t *testing.T, fake *clustertest.Cluster, deadline time.Duration) {
