@@ -13,6 +13,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
@@ -177,5 +178,14 @@ func TestReplaceOfCutVoterIsRefusedSoonIfAnotherVoterIsHidden(t *testing.T) {
 }
 
 func TestReplaceOfVoterInCrashLoopNeedsNoCounterOfBytes(t *testing.T) {
+	level.Need(t, level.Medium)
 	assert.NoError(t, outage{cycles: []faultCycle{{id: 3, fault: crashFault, down: 5, up: 3}}, noBytes: true}.replace(t).err)
+}
+
+func TestReplaceReportsMissingEvidenceIfVoterAndLeadersMetricsAreUnreachable(t *testing.T) {
+	r := outage{cycles: lasting(3, hiddenFault), prepare: func(fake *clustertest.Cluster, _ *member.Config) {
+		fake.Deny(clustertest.OpMetrics, classify.ErrOnlyGRPC)
+	}}.replace(t)
+	require.NoError(t, r.err)
+	assert.Contains(t, r.Because, "may still run")
 }
