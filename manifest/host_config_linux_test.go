@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -139,6 +140,7 @@ func TestRelativeDataDirOfUnitBeginsAtWorkingDirectoryIfThatIsKnown(t *testing.T
 }
 
 func TestJoinWithOverrideIdentitySealsFileOrWarns(t *testing.T) {
+	level.Need(t, level.Medium)
 	for setting, value := range map[string]string{"initial-cluster": twoMembers, "listen-peer-urls": "http://0.0.0.0:2380"} {
 		for _, form := range []Form{StaticPod, ConfigFile} {
 			onSupervisedHost(t, form, func(t *testing.T, h *supervisedHost) {

@@ -9,11 +9,13 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // The library cannot see the data on other hosts. A voter that starts empty can erase acknowledged writes.
 func TestAdviceToBringVotersBackExcludesWipedOnes(t *testing.T) {
+	level.Need(t, level.Medium)
 	type call func(*testing.T, *clustertest.Cluster) error
 	joinOn := func(id cluster.ID) call {
 		return func(t *testing.T, fake *clustertest.Cluster) error {

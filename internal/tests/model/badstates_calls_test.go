@@ -9,6 +9,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -87,6 +88,7 @@ func stepEachSecond(step func(member.Memory) (member.StepResult, error)) error {
 
 // Otherwise the table of bad states would pass without any check.
 func TestGuardedChangeIsMadeInTimeIfStateAllowsIt(t *testing.T) {
+	level.Need(t, level.Medium)
 	healthy := func(*faultySite) {}
 	for _, state := range []badState{
 		{change: promotion, cause: (*faultySite).runLearner},

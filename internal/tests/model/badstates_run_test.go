@@ -3,6 +3,7 @@ package model
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"runtime"
 	"slices"
@@ -57,7 +58,7 @@ func (state badState) check(t *testing.T, call siteCall) {
 	require.False(t, control.changed, "the change was made without a fault")
 	require.Error(t, control.err)
 	require.NotEmpty(t, control.requests)
-	for _, fault := range faultsOf(control.requests) {
+	for _, fault := range faultsOf(t, control.requests) {
 		isExcepted := func(e exception) bool { return e.op == fault.op && e.at == fault.at }
 		if slices.ContainsFunc(state.exceptions, isExcepted) {
 			continue
@@ -85,12 +86,15 @@ const (
 
 var errConnectionReset = errors.New("read tcp: connection reset by peer")
 
-func faultsOf(requests []clustertest.Call) (faults []requestFault) {
+func faultsOf(t *testing.T, requests []clustertest.Call) (faults []requestFault) {
+	inQuarter := level.Quarter(t)
 	counts := map[requestFault]int{}
 	for _, r := range requests {
 		kind := requestFault{op: r.Op, at: r.At}
 		counts[kind]++
-		if nth := counts[kind]; nth <= 2 || level.Has(level.All) {
+		nth := counts[kind]
+		inCompleteTable := level.Has(level.All) && inQuarter(fmt.Sprint(t.Name(), kind, nth))
+		if nth <= 2 || inCompleteTable {
 			faults = append(faults, requestFault{r.Op, r.At, nth, false}, requestFault{r.Op, r.At, nth, true})
 		}
 	}

@@ -16,10 +16,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
 func TestRejectedLoginCallsStartOnlyIfMemberIsDown(t *testing.T) {
+	level.Need(t, level.Medium)
 	const downEndpoint = "http://down:2379"
 	entries := joiningEntryPoints()
 	entries["Step without Memory"] = func(ctx context.Context, c program) error {

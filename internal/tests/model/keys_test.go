@@ -14,12 +14,14 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
 func TestLearnerIsPromotedUnlessItsKeysAreKnownToDiffer(t *testing.T) {
+	level.Need(t, level.Medium)
 	type response func(ctx context.Context, id cluster.ID, request int32) (cluster.KeyHash, error)
 	sums := func(of ...uint32) response {
 		return func(_ context.Context, id cluster.ID, _ int32) (cluster.KeyHash, error) {

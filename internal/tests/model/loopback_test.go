@@ -14,6 +14,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -44,6 +45,7 @@ func removalsOf(id cluster.ID) map[string]entryPoint {
 
 // The removed server has the only client port that its host can reach.
 func TestRemovalOfOwnMemberIsConfirmedIfClientURLsAreLoopback(t *testing.T) {
+	level.Need(t, level.Medium)
 	for fault, f := range removalFaults {
 		for role, id := range map[string]cluster.ID{"leader": 1, "follower": 3} {
 			t.Run(fmt.Sprint(fault, "/", role), func(t *testing.T) {
@@ -112,6 +114,7 @@ func ownVoterProgram(t *testing.T, c *clustertest.Cluster, stops *int) program {
 }
 
 func TestAbortOfOwnVoterIsConfirmedIfClientURLsAreLoopback(t *testing.T) {
+	level.Need(t, level.Medium)
 	forRemovalFaults(t, abortsOfOwnVoter, func(t *testing.T, c *clustertest.Cluster, abort entryPoint) {
 		stops := 0
 		require.NoError(t, abort(within(t, time.Minute), ownVoterProgram(t, c, &stops)))
@@ -121,6 +124,7 @@ func TestAbortOfOwnVoterIsConfirmedIfClientURLsAreLoopback(t *testing.T) {
 }
 
 func TestReplaceFromHostOfOldVoterAddsFirstAndSucceedsIfClientURLsAreLoopback(t *testing.T) {
+	level.Need(t, level.Medium)
 	forRemovalFaults(t, map[string]entryPoint{"Replace": nil}, func(t *testing.T, c *clustertest.Cluster, _ entryPoint) {
 		result, err := newProgram(t, c, startOnLoopback(c)).joiner.Replace(within(t, 2*time.Minute), 3, newURL)
 		require.NoError(t, err)
@@ -158,6 +162,7 @@ func forRemovalFaults(t *testing.T, entries map[string]entryPoint, test func(*te
 
 // The request has no effect, and then the client port of the host's own server hangs.
 func TestAbortAndReplaceFailIfUnreachableOwnVoterIsStillListed(t *testing.T) {
+	level.Need(t, level.Medium)
 	calls := maps.Clone(abortsOfOwnVoter)
 	calls["Replace"] = entryPoints["Replace"]
 	for fault, f := range map[string]clustertest.Fault{"lost request": {Hang: true}, "without any effect": {Idle: true}} {

@@ -40,6 +40,7 @@ func TestLearnerIsPromotedBesideLargeDatabaseOnlyIfItsQuotaSuffices(t *testing.T
 }
 
 func TestPromoterKeepsRefusingTooSmallQuotaWhileMetricsAreSlow(t *testing.T) {
+	level.Need(t, level.Medium)
 	synctest.Test(t, func(t *testing.T) {
 		c, client := largeDatabase(t, "3.5.37", 2<<30)
 		time.AfterFunc(20*time.Second, func() {

@@ -16,6 +16,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -27,6 +28,7 @@ func joiningEntryPoints() map[string]entryPoint {
 
 // The host has a copy of the disk of voter 2, or that voter has moved to it.
 func TestMovedMemberIsStartedOnlyIfClusterDoesNotRejectItsHost(t *testing.T) {
+	level.Need(t, level.Medium)
 	var (
 		refused   = errors.New("http://d:2379: dial tcp d:2379: connect: connection refused")
 		untrusted = errors.New("https://a:2379: x509: certificate signed by unknown authority")
@@ -65,6 +67,7 @@ func TestMovedMemberIsStartedOnlyIfClusterDoesNotRejectItsHost(t *testing.T) {
 }
 
 func TestReplaceRemovesUnreachableLeaderFirstOnlyAfterItHasFailed(t *testing.T) {
+	level.Need(t, level.Medium)
 	for _, failed := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			c := threeVoters()

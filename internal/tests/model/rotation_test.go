@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -47,6 +48,7 @@ func TestJoinWarnsAndSucceedsIfLeaderRejectsOnlyCallersCertificate(t *testing.T)
 }
 
 func TestStalledJoinNamesPeerCAOnlyIfLeaderRejectsThisHost(t *testing.T) {
+	level.Need(t, level.Medium)
 	for name, rejecting := range map[string][]cluster.ID{"leader rejects": {1}, "all accept": nil} {
 		t.Run(name, func(t *testing.T) {
 			calls := map[string]entryPoint{"Join": entryPoints["Join"], "Replace": entryPoints["Replace"], "Step": entryPoints["Step"]}
@@ -63,6 +65,7 @@ func TestStalledJoinNamesPeerCAOnlyIfLeaderRejectsThisHost(t *testing.T) {
 }
 
 func TestReplaceWarnsBeforeRemovalOnlyIfRemainingVoterRejectsThisHost(t *testing.T) {
+	level.Need(t, level.Medium)
 	for _, rejecting := range []cluster.ID{1, 2, oldID} {
 		forRemovalsFirst(t, fmt.Sprint("voter ", rejecting), func(t *testing.T, c *rejectedClient, peerURL string) {
 			c.by = []cluster.ID{rejecting}

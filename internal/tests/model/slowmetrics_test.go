@@ -27,6 +27,7 @@ func TestLearnerThatLeaderCannotDialIsKeptIfLeadersMetricsAreSlow(t *testing.T) 
 }
 
 func TestHealthyLearnerIsPromotedIfLeadersMetricsHang(t *testing.T) {
+	level.Need(t, level.Medium)
 	forEntryPoints(t, allEntryPoints(), func(t *testing.T, call entryPoint) {
 		c := threeVoters()
 		c.FaultAll(clustertest.OpMetrics, clustertest.Fault{At: 1, Hang: true})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -82,6 +83,7 @@ func replaceAsAdvised(ctx context.Context, c program) error {
 }
 
 func TestFormerLeaderIsSecondClusterUnlessItIsStuck(t *testing.T) {
+	level.Need(t, level.Medium)
 	for name, tc := range map[string]struct {
 		respond   func(context.Context, *formerLeader) error
 		committed uint64
