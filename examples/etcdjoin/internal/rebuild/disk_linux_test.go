@@ -81,3 +81,9 @@ func TestMarkerOfEarlierVersionContinuesSwapAndKeepsItsKeys(t *testing.T) {
 	require.NoError(t, marker.write(l.finished()))
 	assert.JSONEq(t, readFile(t, recorded), readFile(t, l.finished()))
 }
+
+// A damaged marker does not show whether the data was swapped.
+func TestAdviceForDamagedMarkerWarnsOfSecondCluster(t *testing.T) {
+	_, err := readRecord(writeFile(t, t.TempDir(), "marker", "{"))
+	assert.ErrorContains(t, err, "only if the old cluster has no quorum")
+}
