@@ -71,3 +71,60 @@ etcd_network_peer_round_trip_time_seconds_sum{To="2"} 0
 		require.ErrorIs(t, err, cluster.ErrUnreachable)
 	})
 }
+
+// metricsOf requests the metrics of a member from a server that responds with body.
+func metricsOf(t *testing.T, id cluster.ID, body string) cluster.Metrics {
+	_, url := listen(t, map[string]http.HandlerFunc{"/metrics": respond(200, "", body)})
+	at := cluster.Target{Member: cluster.Member{ID: id}, MetricsURL: url}
+	m, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).Metrics(within(t, 10*time.Second), at)
+	require.NoError(t, err)
+	return m
+}
+
+// A process has embedded the servers 1, 2 and 3. Only server 3 is connected to server 2.
+const sharedMetrics = `etcd_network_active_peers{Local="1",Remote="2"} 0
+etcd_network_active_peers{Local="3",Remote="2"} 1
+etcd_network_disconnected_peers_total{Local="1",Remote="2"} 4
+etcd_network_peer_received_bytes_total{From="2"} 70
+etcd_server_id{server_id="1"} 1
+etcd_server_id{server_id="2"} 1
+etcd_server_id{server_id="3"} 1
+etcd_server_is_learner 1
+etcd_server_proposals_applied_total 9
+etcd_server_quota_backend_bytes 1000
+process_start_time_seconds 100
+`
+
+// Began is kept, because a voter without it counts as the oldest, and is preferred as the next leader.
+func TestSharedMetricsOmitSamplesOfOtherServers(t *testing.T) {
+	for id, peer := range map[cluster.ID]cluster.Peer{
+		1: {Met: true, Disconnected: 4, Received: 70},
+		3: {Met: true, Active: true, Received: 70},
+	} {
+		want := cluster.Metrics{ServerID: id, Peers: map[cluster.ID]cluster.Peer{2: peer}, Began: time.Unix(100, 0)}
+		assert.Equal(t, want, metricsOf(t, id, sharedMetrics))
+	}
+}
+
+func TestSharedMetricsWithoutRequestedServerNameAnotherServer(t *testing.T) {
+	assert.Contains(t, []cluster.ID{1, 2, 3}, metricsOf(t, 7, sharedMetrics).ServerID)
+}
+
+// The only server of a program has had the IDs 1 and 2, in either order. The leader 9 runs on another host.
+func TestMetricsOfSingleEmbeddedServerAreCompleteAfterRejoin(t *testing.T) {
+	const rejoined = `etcd_network_peer_received_bytes_total{From="9"} 70
+etcd_network_snapshot_receive_inflights_total{From="9"} 1
+etcd_server_id{server_id="1"} 1
+etcd_server_id{server_id="2"} 1
+etcd_server_is_learner 1
+etcd_server_proposals_applied_total 5
+etcd_server_quota_backend_bytes 1000
+process_start_time_seconds 100
+`
+	for _, id := range []cluster.ID{1, 2} {
+		assert.Equal(t, cluster.Metrics{
+			ServerID: id, Learner: true, Applied: 5, Received: 70, Receiving: true, Quota: 1000,
+			Peers: map[cluster.ID]cluster.Peer{9: {Received: 70}}, Began: time.Unix(100, 0),
+		}, metricsOf(t, id, rejoined))
+	}
+}
