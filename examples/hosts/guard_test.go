@@ -10,6 +10,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -85,5 +86,36 @@ func TestGuardReleaseRefusesAmbiguousName(t *testing.T) {
 		fake := clustertest.New(a, b, c)
 		fake.SetName(3, "m2")
 		require.ErrorContains(t, Guard{Etcd: fake}.Release(t.Context(), "m2", ""), "several members")
+	})
+}
+
+func TestGuardReleaseCanBeRepeatedBesideLearnerOfAnotherMachine(t *testing.T) {
+	for _, started := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			fake := clustertest.New(a, b, c)
+			g := Guard{Etcd: fake}
+			require.NoError(t, g.Release(within(t, time.Hour), "m3", ""))
+			spec, err := learner.Add(within(t, time.Hour), fake, "m4", d, member.Config{})
+			require.NoError(t, err)
+			if started {
+				require.NoError(t, fake.Start(t.Context(), spec))
+				time.Sleep(time.Minute)
+			}
+			require.NoError(t, g.Release(within(t, time.Hour), "m3", ""), "started: %t", started)
+			assert.Len(t, fake.Members(), 3, "started: %t", started)
+		})
+	}
+}
+
+func TestReleaseStepRemovesUnstartedMemberThatReleaseKeeps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake, g := guardedCluster()
+		spec, err := learner.Add(t.Context(), fake, "m4", d, member.Config{})
+		require.NoError(t, err)
+		require.NoError(t, g.Release(within(t, time.Hour), "m4", ""))
+		require.ErrorContains(t, g.MayGrow(t.Context()), "is still joining")
+
+		require.NoError(t, reconcileRelease(t, g, spec.MemberID))
+		require.NoError(t, g.MayGrow(t.Context()))
 	})
 }
