@@ -111,6 +111,88 @@ func TestAbortStepRemovesNewLearnerIfMemoryComesFromRejoin(t *testing.T) {
 	})
 }
 
+// A stepFunc is the method Step or AbortStep of a joiner.
+type stepFunc func(context.Context, string, member.Memory) (member.StepResult, error)
+
+// repeatStep calls step for the host at newPeerURL, with 30 seconds for each call, until it fails or is done.
+func repeatStep(t *testing.T, step stepFunc, memory member.Memory) (member.Memory, error) {
+	for range 1000 {
+		r, err := step(timeLimit(t, 30*time.Second), newPeerURL, memory)
+		if memory = r.Memory; err != nil || r.Did == member.DoDone {
+			return memory, err
+		}
+		time.Sleep(r.After)
+	}
+	return memory, errors.New("the Steps do not end")
+}
+
+// A controller begins to remove a member, wants it again, and later removes it permanently.
+func TestAbortStepRemovesMemberThatJoinedAfterUnfinishedAbort(t *testing.T) {
+	for _, returnAt := range []member.Moment{member.CaughtUp, member.Serving} {
+		withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			j := joinerAt(t, fake, joinerName, newPeerURL, func(c *member.Config) { c.AlsoVoter, c.ReturnAt = true, returnAt })
+			added, err := j.Step(ctx, newPeerURL, member.Memory{})
+			require.NoError(t, err)
+			removed, err := j.AbortStep(ctx, newPeerURL, added.Memory)
+			require.NoError(t, err)
+			memory, err := repeatStep(t, j.Step, removed.Memory)
+			require.NoError(t, err)
+
+			_, err = repeatStep(t, j.AbortStep, memory)
+			require.NoError(t, err)
+			assert.Len(t, fake.Members(), 3)
+		})
+	}
+}
+
+// beginAbortWithoutDataDir removes a running learner with one AbortStep, which does not stop its server yet.
+func beginAbortWithoutDataDir(t *testing.T, fake *clustertest.Cluster) (*learner.LearnerJoiner, member.Memory) {
+	addStandby(t, fake, joinerName, newPeerURL)
+	j := joinerAt(t, fake, joinerName, newPeerURL, unsetDataDir, unsetExited)
+	removed, err := j.AbortStep(t.Context(), newPeerURL, member.Memory{})
+	require.NoError(t, err)
+	require.Equal(t, member.DoRemove, removed.Did)
+	time.Sleep(10 * time.Second)
+	return j, removed.Memory
+}
+
+// The Step's deadline ends before the response to its add, so its Memory lacks the new learner.
+func TestAbortStepRemovesLearnerOfInterruptedAddAfterUnfinishedAbort(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		j, memory := beginAbortWithoutDataDir(t, fake)
+		fake.FaultNext(clustertest.OpAdd, clustertest.Fault{HangAfter: true})
+		added, _ := j.Step(timeLimit(t, 3*time.Second), newPeerURL, memory)
+		require.Len(t, fake.Members(), 4)
+
+		_, err := repeatStep(t, j.AbortStep, added.Memory)
+		require.NoError(t, err)
+		assert.Len(t, fake.Members(), 3)
+	})
+}
+
+// Without a DataDir, only the Memory shows that the server is the removed member's.
+func TestAbortStepStopsServerAfterStepThatCouldNotJoinAgain(t *testing.T) {
+	for name, fault := range map[string]func(*clustertest.Cluster){
+		"the cluster is unreadable": func(fake *clustertest.Cluster) { failEndpoints(fake, errors.New("connection refused")) },
+		"the stop hook fails":       func(fake *clustertest.Cluster) { fake.Deny(clustertest.OpStop, assert.AnError) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+				j, memory := beginAbortWithoutDataDir(t, fake)
+				fault(fake)
+				step, _ := j.Step(ctx, newPeerURL, memory)
+				require.Error(t, step.Why)
+				fake.ClearFaults()
+				fake.ResetCalls()
+
+				_, err := repeatStep(t, j.AbortStep, step.Memory)
+				require.NoError(t, err)
+				assert.Equal(t, 1, fake.Count(clustertest.OpStop))
+			})
+		})
+	}
+}
+
 func assertAborted(t *testing.T, fake *clustertest.Cluster, host *clustertest.Host) {
 	t.Helper()
 	_, listed := findNewMember(fake)
