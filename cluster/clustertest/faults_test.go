@@ -132,6 +132,35 @@ func TestFaultHooksRunBeforeAndAfterEffect(t *testing.T) {
 	})
 }
 
+func TestFaultAtMemberAffectsOnlyHooksForThatMember(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
+		for _, op := range []clustertest.Op{clustertest.OpStop, clustertest.OpStart, clustertest.OpArchive} {
+			c.FaultAll(op, clustertest.Fault{At: 3, Before: errInjected})
+		}
+		for id, want := range map[cluster.ID]error{2: nil, 3: errInjected} {
+			h := c.HostOf(id)
+			assert.ErrorIs(t, h.Stop(t.Context()), want)
+			assert.ErrorIs(t, h.Start(t.Context(), spec(c, id, "m"+id.String())), want)
+			assert.ErrorIs(t, h.Archive(t.Context()), want)
+		}
+	})
+}
+
+func TestLateRequestIsRefusedLikePromptRequest(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
+		ctx := within(t, time.Minute)
+		id := startLearner(t, c, url(4))
+		waitServing(t, c, id)
+		c.FaultNext(clustertest.OpRemove, clustertest.Fault{Late: time.Second})
+		assert.ErrorContains(t, c.Remove(ctx, at(c, id), 3), learnerRefusal)
+		assert.Len(t, c.Members(), 4)
+
+		c.FaultNext(clustertest.OpMoveLeader, clustertest.Fault{Late: time.Second})
+		assert.ErrorIs(t, c.MoveLeader(ctx, at(c, 2), 3), rpctypes.ErrNotLeader)
+		assert.Equal(t, cluster.ID(1), c.Leader())
+	})
+}
+
 func TestStaleFaultReturnsStateBeforeLastMembershipChange(t *testing.T) {
 	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
 		ctx := within(t, time.Hour)

@@ -154,6 +154,21 @@ func TestCallsFailForDeadOrMissingURLs(t *testing.T) {
 	})
 }
 
+func TestHiddenMemberRefusesCallerExceptAtSeparateMetricsURL(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
+		ctx, hidden := within(t, time.Minute), at(c, 2)
+		c.Hide(2, true)
+		_, err := c.Ask(ctx, url(2))
+		assert.ErrorIs(t, err, syscall.ECONNREFUSED)
+		_, err = c.Metrics(ctx, hidden)
+		assert.ErrorIs(t, err, syscall.ECONNREFUSED)
+
+		hidden.MetricsURL = "http://b:2381"
+		_, err = c.Metrics(ctx, hidden)
+		assert.NoError(t, err)
+	})
+}
+
 func TestReadChoosesPortByVersionAndSettings(t *testing.T) {
 	for name, tc := range map[string]struct {
 		version string

@@ -43,7 +43,7 @@ func (h *Host) start(spec member.StartSpec) *cluster.ExitError {
 		h.resume(spec.Name)
 		return nil
 	}
-	b := &bootstrap{c: h.c, h: h, spec: spec}
+	b := &bootstrap{c: h.c, h: h, spec: spec, version: h.c.versionOf(&process{host: h, id: spec.MemberID})}
 	if h.exit = b.check(); h.exit == nil {
 		h.c.spawn(h, spec.MemberID, spec.Name, b)
 	}
@@ -56,6 +56,7 @@ func (h *Host) resume(name string) {
 		h.data.name = name
 	}
 	b := &bootstrap{c: h.c, h: h, ends: h.c.now.Add(h.c.Timing.Boot), resumes: true}
+	b.version = h.c.versionOf(&process{host: h, id: h.data.id})
 	h.c.spawn(h, h.data.id, h.data.name, b)
 }
 
@@ -83,6 +84,7 @@ func (c *Cluster) bootAll() bool {
 
 // openPorts ends p's bootstrap and connects it to its peers.
 func (c *Cluster) openPorts(p *process) {
+	release := p.boot.version
 	p.boot = nil
 	p.linked, p.firstContact = c.now, c.now.Add(contactDelay)
 	c.at(p.firstContact, nil)
@@ -92,7 +94,7 @@ func (c *Cluster) openPorts(p *process) {
 		p.firstContact = c.now.Add(1 << 60) // never: the data belongs to another cluster, which is unreachable
 	case c.removed[p.id]:
 		c.exitIfConnected(p)
-	case c.tooNew(p.host):
+	case c.tooNew(release):
 		c.scheduleExit(p, 2, "panic: unmarshal should never fail")
 	}
 }
@@ -102,9 +104,9 @@ func (c *Cluster) notifyRemoved(p *process) {
 	c.scheduleExit(p, 0, "the member has been permanently removed from the cluster")
 }
 
-// tooNew reports whether h's release passes etcd's version check but panics on the publish entries
+// tooNew reports whether the joiner's release passes etcd's version check but panics on the publish entries
 // of 3.5, as 3.7.0 to 3.7.3 do.
-func (c *Cluster) tooNew(h *Host) bool {
-	joiner, current := c.hostVersion(h), c.clusterVersion()
+func (c *Cluster) tooNew(joiner version.Version) bool {
+	current := c.clusterVersion()
 	return !current.IsZero() && version.Observed(version.PublishInLog, nil, joiner) != nil && !current.AtLeast(version.MustParse("3.6.0-alpha.0"))
 }

@@ -38,6 +38,7 @@ func TestServerExitsAtStartIfEtcdBootstrapCheckFails(t *testing.T) {
 		"the first peer is dead": {before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(1); time.Sleep(3 * time.Second) }},
 		"all peers are down":     {before: func(_ *testing.T, c *clustertest.Cluster) { c.Kill(1); c.Kill(2); c.Kill(3) }, want: "cannot fetch cluster info from peer urls"},
 		"older minor version":    {before: func(_ *testing.T, c *clustertest.Cluster) { c.Host("http://d:2380").SetVersion("3.5.35") }, want: "incompatible with current running cluster"},
+		"older version by ID":    {before: func(_ *testing.T, c *clustertest.Cluster) { c.SetVersion(4, "3.5.35") }, want: "incompatible with current running cluster"},
 		"next minor version":     {before: func(_ *testing.T, c *clustertest.Cluster) { c.Host("http://d:2380").SetVersion("3.7.3") }},
 		"other patch version":    {before: func(_ *testing.T, c *clustertest.Cluster) { c.Host("http://d:2380").SetVersion("3.6.0") }},
 		"joiner matches the oldest voter": {before: func(_ *testing.T, c *clustertest.Cluster) {
@@ -180,14 +181,63 @@ func TestMemberPanicsIfRestartedWithEmptyDataDirectory(t *testing.T) {
 
 // etcd 3.7.3 passes the version check, but cannot read the publish entries of 3.5.
 func TestEtcd373PanicsWhenJoiningEtcd35Cluster(t *testing.T) {
-	bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
-		c.SetVersion(1, "3.5.35")
-		h := c.Host("http://b:2380")
-		h.SetVersion("3.7.3")
-		start(t, c, add(t, c, "http://b:2380", true))
-		time.Sleep(time.Second)
-		require.NotNil(t, h.Exited(t.Context()))
-		assert.Equal(t, 2, h.Exited(t.Context()).Code)
+	for name, setVersion := range map[string]func(*clustertest.Cluster){
+		"set for the host": func(c *clustertest.Cluster) { c.Host("http://b:2380").SetVersion("3.7.3") },
+		"set for the ID":   func(c *clustertest.Cluster) { c.SetVersion(2, "3.7.3") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, 1, func(t *testing.T, c *clustertest.Cluster) {
+				c.SetVersion(1, "3.5.35")
+				setVersion(c)
+				start(t, c, add(t, c, "http://b:2380", true))
+				time.Sleep(time.Second)
+				exit := c.Host("http://b:2380").Exited(t.Context())
+				require.NotNil(t, exit)
+				assert.Equal(t, 2, exit.Code)
+			})
+		})
+	}
+}
+
+func TestLearnerCrashesVotersOfEtcd34OnlyIfItIsSetTo36OrLater(t *testing.T) {
+	for name, tc := range map[string]struct {
+		voters  string
+		learner string // "" for the default release
+		crash   bool
+	}{
+		"3.6 into 3.4":     {"3.4.13", "3.6.18", true},
+		"3.5 into 3.4":     {"3.4.13", "3.5.37", false},
+		"3.6 into 3.5":     {"3.5.37", "3.6.18", false},
+		"default into 3.4": {"3.4.13", "", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
+				for _, m := range c.Members() {
+					c.SetVersion(m.ID, tc.voters)
+				}
+				if tc.learner != "" {
+					c.Host(url(4)).SetVersion(tc.learner)
+				}
+				start(t, c, add(t, c, url(4), true))
+				time.Sleep(time.Minute)
+				if !tc.crash {
+					assert.Len(t, c.LiveVoters(), 3)
+					return
+				}
+				assert.Empty(t, c.LiveVoters())
+				assert.ErrorContains(t, c.HostOf(1).Exited(t.Context()), "panic: not implemented")
+			})
+		})
+	}
+}
+
+func TestRestartOfVoterWithDefaultReleaseKeepsVoterOfEtcd34Running(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, c *clustertest.Cluster) {
+		c.SetVersion(2, "3.4.13")
+		c.Kill(3)
+		c.Restart(3)
+		time.Sleep(time.Minute)
+		assert.Len(t, c.LiveVoters(), 3)
 	})
 }
 
