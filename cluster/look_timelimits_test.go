@@ -113,6 +113,22 @@ func TestLookFindsVoterByPeerPortWithAnyEndpointTimeout(t *testing.T) {
 	})
 }
 
+func TestLookReportsFrozenVoterSoonWithAnyEndpointTimeout(t *testing.T) {
+	unknown := func(context.Context, cluster.Member) (cluster.Liveness, error) { return cluster.Unknown, nil }
+	for name, config := range map[string]cluster.ClientConfig{"no hook": {}, "Alive hook": {Alive: unknown}} {
+		t.Run(name, func(t *testing.T) {
+			forDurations(t, endpointTimeouts, func(t *testing.T, fake *clustertest.Cluster, timeout time.Duration) {
+				fake.OwnEndpoints("http://a:2379")
+				fake.Pause(3)
+				config.EndpointTimeout = timeout
+				s, err := cluster.Look(within(t, 30*time.Second), fake.With(config))
+				require.NoError(t, err)
+				assert.Len(t, s.Ailing(), 1)
+			})
+		})
+	}
+}
+
 func TestLookReportsLaggingVoterSoonWithAnyEndpointTimeout(t *testing.T) {
 	forDurations(t, endpointTimeouts, func(t *testing.T, fake *clustertest.Cluster, timeout time.Duration) {
 		fake.Lag(3, 1000)

@@ -8,8 +8,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/internal/tests/level"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
+	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -24,6 +27,34 @@ func TestLearnerThatLeaderCannotDialIsKeptIfLeadersMetricsAreSlow(t *testing.T) 
 			assert.Zero(t, c.Count(clustertest.OpPromote), delay)
 		})
 	}
+}
+
+// The call's deadline is not longer than EndpointTimeout.
+func TestLearnerThatLeaderCannotDialIsKeptIfEndpointTimeoutIsLong(t *testing.T) {
+	level.Need(t, level.Medium)
+	for _, timeout := range []time.Duration{30 * time.Second, 24 * time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			c := threeVoters()
+			runLearner(t, c)
+			c.FaultAll(clustertest.OpMetrics, clustertest.Fault{At: 1, Slow: 800 * time.Millisecond})
+			client := withEndpointTimeout{firewalledLeader{c}, timeout}
+			_, err := learner.Promote(within(t, 30*time.Second), client, newID, member.Config{})
+			assert.Error(t, err)
+			assert.Zero(t, c.Count(clustertest.OpPromote), timeout)
+		})
+	}
+}
+
+// Both followers fall back to the learner's metrics at the same time.
+func TestHealthyLearnerIsPromotedIfFollowersMetricsFailAndItsOwnAreSlow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := threeVoters()
+		runLearner(t, c)
+		c.FaultAll(clustertest.OpMetrics, clustertest.Fault{At: newID, Slow: 100 * time.Millisecond})
+		client := wrap.AuthRevisions{Cluster: c, Of: func(id cluster.ID) uint64 { return map[cluster.ID]uint64{1: 1, newID: 1}[id] }}
+		_, err := learner.Promote(within(t, time.Minute), client, newID, member.Config{})
+		assert.NoError(t, err)
+	})
 }
 
 func TestHealthyLearnerIsPromotedIfLeadersMetricsHang(t *testing.T) {
@@ -57,3 +88,10 @@ func TestShortStepsPromoteIfLeadersMetricsHang(t *testing.T) {
 		})
 	}
 }
+
+type withEndpointTimeout struct {
+	cluster.Client
+	timeout time.Duration
+}
+
+func (c withEndpointTimeout) Reach() cluster.Reach { return cluster.Reach{EndpointTimeout: c.timeout} }
