@@ -64,7 +64,7 @@ func (state badState) check(t *testing.T, call siteCall) {
 			continue
 		}
 		result := state.play(t, call, fault)
-		warned := state.warning != "" && strings.Contains(result.warnings, state.warning)
+		warned := slices.Contains(state.skippedBy, fault) && strings.Contains(result.warnings, state.warning)
 		if result.changed && !warned {
 			t.Errorf("%+v hides the state; warnings: %q", fault, result.warnings)
 		}

@@ -51,3 +51,15 @@ func TestPromoterKeepsRefusingTooSmallQuotaWhileMetricsAreSlow(t *testing.T) {
 		assert.Zero(t, c.Count(clustertest.OpPromote))
 	})
 }
+
+// etcd 3.5 reports its quota only in the metrics.
+func TestLearnerWithTooSmallQuotaIsKeptIfItsMetricsAreLate(t *testing.T) {
+	level.Need(t, level.Medium)
+	forEntryPoints(t, entryPoints, func(t *testing.T, call entryPoint) {
+		c, client := largeDatabase(t, "3.5.37", 2<<30)
+		c.FaultAll(clustertest.OpMetrics, clustertest.Fault{At: newID, Before: errConnectionReset})
+		time.AfterFunc(3*time.Second, c.ClearFaults)
+		assert.ErrorContains(t, firstFailure(t, call, c, client), "quota")
+		assert.Zero(t, c.Count(clustertest.OpPromote))
+	})
+}
