@@ -1,11 +1,12 @@
 package model
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"math"
 	"reflect"
 	"runtime"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -32,44 +33,124 @@ type timeSettings struct {
 	Promoter     struct{ Every time.Duration }
 }
 
+// A timedEnding is the reason of a call's error, and the members after the call.
+type timedEnding struct{ reason, voters, learners string }
+
+var (
+	endsJoined   = timedEnding{voters: "1 2 3 4"}
+	endsRemoved  = timedEnding{voters: "1 2"}
+	endsReplaced = timedEnding{voters: "1 2 4"}
+	endsAsBefore = timedEnding{voters: "1 2 3"}
+	stillWaits   = timedEnding{reason: "Canceled", voters: "1 2 3", learners: "4"}
+	hasPromoted  = timedEnding{reason: "Canceled", voters: "1 2 3 4"} // a Promoter runs until it is cancelled
+)
+
+type endings map[string]timedEnding // by call
+
 // A timedSituation makes time limits matter for some calls.
 type timedSituation struct {
-	calls []string
-	cause func(*clustertest.Cluster)
+	cause       func(*clustertest.Cluster)
+	want        endings
+	cancelAfter time.Duration // 0 for 45 seconds
+	removeFirst bool          // Replace removes voter 3 before the add
 }
 
 var timedSituations = map[string]timedSituation{
-	"healthy":    {[]string{"Join", "Step", "Promote", "Promoter", "Remove", "Replace", "Restart"}, func(*clustertest.Cluster) {}},
-	"dead voter": {[]string{"Remove", "Replace", "Restart"}, func(c *clustertest.Cluster) { c.Kill(3) }},
-	"firewalled learner": {[]string{"Join", "Step", "Promoter"}, func(c *clustertest.Cluster) {
-		c.FaultNext(clustertest.OpStart, clustertest.Fault{OnDone: func() { c.OneWay(newID, true) }})
-	}},
-	"crashing learner": {[]string{"Join", "Promote"}, func(c *clustertest.Cluster) {
-		c.FaultAll(clustertest.OpStart, clustertest.Fault{OnDone: func() { c.Kill(newID) }})
-	}},
-	"taken lock": {[]string{"Remove", "Replace", "Restart"}, func(c *clustertest.Cluster) {
-		_ = c.LockRemovals(context.Background(), cluster.Target{}, 10*time.Second)
-	}},
-	"taken slot": {[]string{"Join", "Step"}, func(c *clustertest.Cluster) {
-		c.AddRaw(cluster.Member{PeerURLs: []string{"http://other:2380"}, Learner: true})
-	}},
-	"slow metrics": {[]string{"Join", "Promoter", "Restart"}, func(c *clustertest.Cluster) {
-		c.FaultAll(clustertest.OpMetrics, clustertest.Fault{Slow: slowRequest})
-	}},
-	"refusals": {[]string{"Step", "Promote", "Promoter", "Replace"}, func(c *clustertest.Cluster) {
-		for _, op := range []clustertest.Op{clustertest.OpAdd, clustertest.OpPromote, clustertest.OpRemove} {
-			c.FaultNext(op, clustertest.Fault{Before: rpctypes.ErrUnhealthy})
-		}
-	}},
-	"booting cluster": {[]string{"Join", "Step", "Remove"}, func(c *clustertest.Cluster) {
-		for id := range cluster.ID(3) {
-			c.Kill(id + 1)
-			time.AfterFunc(3*time.Second, func() { c.Restart(id + 1) })
-		}
-	}},
+	"healthy": {
+		cause: func(*clustertest.Cluster) {},
+		want: endings{"Join": endsJoined, "Step": endsJoined, "Promote": endsJoined, "Promoter": hasPromoted,
+			"Remove": endsRemoved, "Replace": endsReplaced, "Restart": endsAsBefore},
+	},
+	"dead voter": {
+		cause:       func(c *clustertest.Cluster) { c.Kill(3) },
+		want:        endings{"Remove": endsRemoved, "Replace": endsReplaced, "Restart": endsAsBefore},
+		removeFirst: true,
+	},
+	"frozen voter": {
+		cause: func(c *clustertest.Cluster) {
+			c.OwnEndpoints("http://a:2379") // a frozen endpoint would delay each call by EndpointTimeout
+			c.Pause(3)
+		},
+		want:        endings{"Remove": endsRemoved, "Replace": endsReplaced},
+		cancelAfter: 2 * time.Minute,
+		removeFirst: true,
+	},
+	"voter dies after the add": { // only the promotion check prevents the promotion
+		cause: func(c *clustertest.Cluster) {
+			c.FaultNext(clustertest.OpStart, clustertest.Fault{OnCall: func() { c.Kill(2) }})
+		},
+		want:        endings{"Join": {reason: "QuorumAtRisk", voters: "1 2 3", learners: "4"}, "Step": stillWaits, "Promoter": stillWaits},
+		cancelAfter: 15 * time.Second,
+	},
+	"lagging learner": {
+		cause: func(c *clustertest.Cluster) {
+			c.Put(500)
+			c.LagApply(newID, 100)
+		},
+		want:        endings{"Join": stillWaits},
+		cancelAfter: 15 * time.Second,
+	},
+	"firewalled learner": { // without the host's sockets, Join and Step promote before the leader reports the firewall
+		cause: func(c *clustertest.Cluster) {
+			c.FaultNext(clustertest.OpStart, clustertest.Fault{OnDone: func() { c.OneWay(newID, true) }})
+		},
+		want: endings{"Join": endsJoined, "Step": endsJoined, "Promoter": stillWaits},
+	},
+	"crashing learner": {
+		cause: func(c *clustertest.Cluster) {
+			c.FaultAll(clustertest.OpStart, clustertest.Fault{OnDone: func() { c.Kill(newID) }})
+		},
+		want: endings{"Join": {reason: "NotLive", voters: "1 2 3"}, "Promote": {reason: "NotLive", voters: "1 2 3", learners: "4"}},
+	},
+	"taken lock": {
+		cause: func(c *clustertest.Cluster) {
+			_ = c.LockRemovals(context.Background(), cluster.Target{}, 10*time.Second)
+		},
+		want: endings{"Remove": endsRemoved, "Replace": endsReplaced, "Restart": endsAsBefore},
+	},
+	"taken slot": {
+		cause: func(c *clustertest.Cluster) {
+			c.AddRaw(cluster.Member{PeerURLs: []string{"http://other:2380"}, Learner: true})
+		},
+		want: endings{"Join": {reason: "SlotTaken", voters: "1 2 3", learners: "4"}, "Step": stillWaits},
+	},
+	"slow metrics": {
+		cause: func(c *clustertest.Cluster) { c.FaultAll(clustertest.OpMetrics, clustertest.Fault{Slow: slowRequest}) },
+		want:  endings{"Join": endsJoined, "Promoter": hasPromoted, "Restart": endsAsBefore},
+	},
+	"refusals": {
+		cause: func(c *clustertest.Cluster) {
+			for _, op := range []clustertest.Op{clustertest.OpAdd, clustertest.OpPromote, clustertest.OpRemove} {
+				c.FaultNext(op, clustertest.Fault{Before: rpctypes.ErrUnhealthy})
+			}
+		},
+		want: endings{"Step": endsJoined, "Promote": endsJoined, "Promoter": hasPromoted, "Replace": endsReplaced},
+	},
+	"booting cluster": {
+		cause: func(c *clustertest.Cluster) {
+			for id := range cluster.ID(3) {
+				c.Kill(id + 1)
+				time.AfterFunc(3*time.Second, func() { c.Restart(id + 1) })
+			}
+		},
+		want: endings{"Join": endsJoined, "Step": endsJoined, "Remove": endsRemoved},
+	},
 }
 
-func TestEachDurationGivesSameOutcomeAtAllLongValues(t *testing.T) {
+// wanted returns the expected ending of a call. Only a long Settle changes it, because it postpones the promotion.
+func (situation timedSituation) wanted(call string, s timeSettings) timedEnding {
+	want := situation.want[call]
+	if s.Config.Settle == 0 || !strings.HasSuffix(want.voters, "4") {
+		return want
+	}
+	want = stillWaits
+	if situation.removeFirst {
+		want.voters = "1 2"
+	}
+	return want
+}
+
+func TestCallEndsAsExpectedIfAnyDurationIsVeryLong(t *testing.T) {
 	level.Need(t, level.Medium)
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // waking other threads costs CPU time
 	for _, part := range reflect.VisibleFields(reflect.TypeFor[timeSettings]()) {
@@ -77,14 +158,11 @@ func TestEachDurationGivesSameOutcomeAtAllLongValues(t *testing.T) {
 			if field.Type != reflect.TypeFor[time.Duration]() || !field.IsExported() {
 				continue
 			}
-			with := func(d time.Duration) (s timeSettings) {
-				reflect.ValueOf(&s).Elem().FieldByName(part.Name).FieldByName(field.Name).SetInt(int64(d))
-				return s
-			}
 			forTimedCalls(t, part.Name+"."+field.Name, func(t *testing.T, situation timedSituation, call string) {
-				want := situation.outcome(t, call, with(24*time.Hour), false)
 				for _, d := range longestLimits {
-					assert.Equal(t, want, situation.outcome(t, call, with(d), false), d)
+					var s timeSettings
+					reflect.ValueOf(&s).Elem().FieldByName(part.Name).FieldByName(field.Name).SetInt(int64(d))
+					assert.Equal(t, situation.wanted(call, s), situation.outcome(t, call, s, false), d)
 				}
 			})
 		}
@@ -94,7 +172,21 @@ func TestEachDurationGivesSameOutcomeAtAllLongValues(t *testing.T) {
 func TestCallWithoutDeadlineEndsLikeCallWithLongDeadline(t *testing.T) {
 	level.Need(t, level.Medium)
 	forTimedCalls(t, "defaults", func(t *testing.T, situation timedSituation, call string) {
-		assert.Equal(t, situation.outcome(t, call, timeSettings{}, true), situation.outcome(t, call, timeSettings{}, false))
+		assert.Equal(t, situation.want[call], situation.outcome(t, call, timeSettings{}, true), "long deadline")
+		assert.Equal(t, situation.want[call], situation.outcome(t, call, timeSettings{}, false), "no deadline")
+	})
+}
+
+// Replace removes first because the name is the same, and requests the old voter's status once more before that.
+func TestLongEndpointTimeoutDoesNotDelayReplacementOfVoterWithHungClientPort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := threeVoters()
+		c.OwnEndpoints("http://a:2379")
+		c.Silent(3, true)
+		site := &faultySite{t: t, fake: c, client: c.With(cluster.ClientConfig{EndpointTimeout: time.Hour})}
+		began := time.Now()
+		require.NoError(t, replaceThirdVoterBy("m3")(t.Context(), site))
+		assert.Less(t, time.Since(began), 5*time.Minute)
 	})
 }
 
@@ -131,14 +223,14 @@ func TestLongStallTimeoutDoesNotDelayStepsWithoutMemoryForHours(t *testing.T) {
 
 func forTimedCalls(t *testing.T, prefix string, test func(*testing.T, timedSituation, string)) {
 	for name, situation := range timedSituations {
-		for _, call := range situation.calls {
+		for call := range situation.want {
 			t.Run(prefix+"/"+name+"/"+call, func(t *testing.T) { test(t, situation, call) })
 		}
 	}
 }
 
-// outcome returns the reason of a call that is cancelled after 45 seconds, and the members after it.
-func (situation timedSituation) outcome(t *testing.T, call string, s timeSettings, hasDeadline bool) (outcome string) {
+// outcome makes a call in the situation, and returns how it has ended.
+func (situation timedSituation) outcome(t *testing.T, call string, s timeSettings, hasDeadline bool) (outcome timedEnding) {
 	synctest.Test(t, func(t *testing.T) {
 		c := threeVoters()
 		situation.cause(c)
@@ -148,16 +240,22 @@ func (situation timedSituation) outcome(t *testing.T, call string, s timeSetting
 		}
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer time.AfterFunc(45*time.Second, cancel).Stop()
+		defer time.AfterFunc(cmp.Or(situation.cancelAfter, 45*time.Second), cancel).Stop()
 		c.Fault(clustertest.OpList, 1000, clustertest.Fault{OnCall: func() { // a busy loop would stop the virtual time
 			t.Error("the call reads the cluster in a busy loop")
 			c.Deny(clustertest.OpList, rpctypes.ErrPermissionDenied)
 			cancel()
 		}})
-		outcome = fmt.Sprintf("reason %q:", member.ReasonOf(s.call(ctx, t, c, call)))
+		reason := member.ReasonOf(s.call(ctx, t, c, call))
+		var voters, learners []string
 		for _, m := range c.Members() {
-			outcome += fmt.Sprintf(" %s %s", m.Role(), m.ID)
+			if m.Learner {
+				learners = append(learners, m.ID.String())
+			} else {
+				voters = append(voters, m.ID.String())
+			}
 		}
+		outcome = timedEnding{string(reason), strings.Join(voters, " "), strings.Join(learners, " ")}
 	})
 	return outcome
 }
