@@ -10,6 +10,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	appsclient "k8s.io/client-go/kubernetes/typed/apps/v1"
 	coreclient "k8s.io/client-go/kubernetes/typed/core/v1"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
 // The operator polls, because Kubernetes has no event for a change inside etcd.
@@ -80,9 +82,14 @@ func (o *operator) pass(ctx context.Context, before memory) status {
 		err = w.readEtcd(ctx, etcd)
 	}
 	w.etcdErr = err
+	return o.decideAndApply(ctx, w, etcd, before)
+}
 
+// decideAndApply chooses the next change, makes it, and returns the status.
+func (o *operator) decideAndApply(ctx context.Context, w *world, etcd cluster.Client, before memory) status {
 	p := decide(w)
 	result := statusOf(w, p, before)
+	var err error
 	if p.action == changeMembers || p.action == keepMembers {
 		result.memory.Pods, err = o.reconcileMembers(ctx, w, etcd, p, before)
 	} else {
