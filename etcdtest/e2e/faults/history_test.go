@@ -190,15 +190,22 @@ func (l *load) outage(from, to time.Time) time.Duration {
 // clientStats counts the clients' writes. lost is the number of keys with a history that is not linearizable.
 type clientStats struct{ writes, open, lost int }
 
-// check stops the clients, reads every key again to detect lost writes, and checks that the history
-// of each key is linearizable.
-func (l *load) check(t *testing.T, from *etcdtest.Server) (c clientStats) {
+// check stops the clients, reads every key again on each running voter to detect lost writes, and checks that
+// the history of each key is linearizable.
+func (l *load) check(t *testing.T, voters []*etcdtest.Server) (c clientStats) {
 	t.Helper()
 	l.end()
-	stub, end := l.stubOf(t, from)
-	defer end()
-	for key := range l.keys {
-		require.True(t, l.do(stub, clients, access{key: key}, 20*time.Second), "a key cannot be read at the end")
+	for _, s := range voters {
+		if !s.Running() {
+			continue
+		}
+		stub, end := l.stubOf(t, s)
+		t.Cleanup(end)
+		for key := range l.keys {
+			// The voter may still be recovering from the last fault, or may not have applied its promotion.
+			read := func() bool { return l.do(stub, clients, access{key: key}, 20*time.Second) }
+			require.Eventually(t, read, time.Minute, 100*time.Millisecond, "a key cannot be read on %s at the end", s.Name)
+		}
 	}
 	for _, ofKey := range registers.Partition(l.history) {
 		result := porcupine.CheckOperationsTimeout(registers, ofKey, checkTimeout)
