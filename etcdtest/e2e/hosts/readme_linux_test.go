@@ -1,6 +1,7 @@
 package hosts_test
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -28,8 +29,9 @@ func addReadmeProgram(t *testing.T) {
 func TestReadmesConfigForSystemdJoinsRestartsAndKeepsWipedVoterDown(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		a, b := s.bareHost(), s.bareHost()
-		a.run("systemd-run etcd --data-dir=" + dataDir + " --listen-peer-urls=" + a.peerURL() + " --initial-advertise-peer-urls=" + a.peerURL() +
-			" --listen-client-urls=" + a.clientURL() + " --advertise-client-urls=" + a.clientURL())
+		a.run(fmt.Sprintf("systemd-run --unit=etcd etcd --name=%[1]s --data-dir=%[2]s --initial-cluster=%[1]s=%[3]s "+
+			"--listen-peer-urls=%[3]s --initial-advertise-peer-urls=%[3]s --listen-client-urls=%[4]s --advertise-client-urls=%[4]s",
+			a.name, dataDir, a.peerURL(), a.clientURL()))
 		a.put("before the join")
 		join := "readme " + a.clientURL() + " " + b.clientURL()
 		b.try(join).succeeds("promoted")
