@@ -224,7 +224,7 @@ func TestLearnerCrashesVotersOfEtcd34OnlyIfItIsSetTo36OrLater(t *testing.T) {
 					assert.Len(t, c.LiveVoters(), 3)
 					return
 				}
-				assert.Empty(t, c.LiveVoters())
+				require.Empty(t, c.LiveVoters())
 				assert.ErrorContains(t, c.HostOf(1).Exited(t.Context()), "panic: not implemented")
 			})
 		})
