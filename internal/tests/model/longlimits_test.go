@@ -140,7 +140,7 @@ var timedSituations = map[string]timedSituation{
 // wanted returns the expected ending of a call. Only a long Settle changes it, because it postpones the promotion.
 func (situation timedSituation) wanted(call string, s timeSettings) timedEnding {
 	want := situation.want[call]
-	if s.Config.Settle == 0 || !strings.HasSuffix(want.voters, "4") {
+	if s.Config.Settle == 0 || !strings.HasSuffix(want.voters, "4") { //nolint:staticcheck // the deprecated field must keep working
 		return want
 	}
 	want = stillWaits
