@@ -111,10 +111,15 @@ func (s *Server) send(ctx context.Context, req request) error {
 	return req(ctx, cli)
 }
 
-// atLeader sends each attempt to the current leader, because other servers may be partitioned. If
+// atLeader sends each attempt to the server that [Cluster.withLeader] chooses.
+func (c *Cluster) atLeader(req request) func(context.Context) error {
+	return c.withLeader(func(s *Server, ctx context.Context) error { return s.send(ctx, req) })
+}
+
+// withLeader sends each attempt to the current leader, because other servers may be partitioned. If
 // it finds no leader for longer than an election takes, it uses a follower: the test may have
 // started the leader without this package.
-func (c *Cluster) atLeader(req request) func(context.Context) error {
+func (c *Cluster) withLeader(try func(*Server, context.Context) error) func(context.Context) error {
 	began := time.Now()
 	return func(ctx context.Context) error {
 		leader, err := c.firstServer(ctx, (*Server).checkIsLeader)
@@ -124,7 +129,7 @@ func (c *Cluster) atLeader(req request) func(context.Context) error {
 		if err != nil {
 			return err
 		}
-		return leader.send(ctx, req)
+		return try(leader, ctx)
 	}
 }
 
@@ -158,7 +163,7 @@ func retryWhile(ctx context.Context, wait error, try func(context.Context) error
 		}
 		return nil
 	})
-	return cmp.Or(err, result)
+	return withLoginAdvice(cmp.Or(err, result))
 }
 
 // outcomeUnknown reports whether err leaves the result of a request unknown: the leader was missing,

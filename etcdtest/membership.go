@@ -2,7 +2,9 @@ package etcdtest
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -107,20 +109,57 @@ func (c *Cluster) members() (list []*pb.Member, err error) {
 	ctx, cancel := context.WithTimeout(c.ctx, membershipTimeout)
 	defer cancel()
 	var opts []clientv3.OpOption
-	read := func(ctx context.Context, cli *clientv3.Client) error {
+	read := func(s *Server, ctx context.Context) (err error) {
+		list, err = s.members(ctx, opts...)
+		return err
+	}
+	err = withTimeout(ctx, attemptTimeout, func(ctx context.Context) error { return poll(ctx, c.withLeader(read)) })
+	if err == nil {
+		return list, nil
+	}
+	opts = append(opts, clientv3.WithSerializable())
+	err = poll(ctx, func(ctx context.Context) error {
+		_, err := c.firstServer(ctx, read)
+		return err
+	})
+	return list, err
+}
+
+// members returns the member list of s. If the client port requires a login, it reads the peer port.
+// That list is equally current, because etcd completes a linearizable read before it checks the user.
+func (s *Server) members(ctx context.Context, opts ...clientv3.OpOption) (list []*pb.Member, err error) {
+	err = s.send(ctx, func(ctx context.Context, cli *clientv3.Client) error {
 		resp, err := cli.MemberList(ctx, opts...)
 		if err == nil {
 			list = resp.Members
 		}
 		return err
-	}
-	err = withTimeout(ctx, attemptTimeout, func(ctx context.Context) error { return poll(ctx, c.atLeader(read)) })
-	if err == nil {
-		return list, nil
-	}
-	opts = append(opts, clientv3.WithSerializable())
-	return list, poll(ctx, func(ctx context.Context) error {
-		_, err := c.firstServer(ctx, func(s *Server, ctx context.Context) error { return s.send(ctx, read) })
-		return err
 	})
+	if rejectsUser(err) {
+		return s.membersAtPeerPort(ctx)
+	}
+	return list, err
+}
+
+// membersAtPeerPort returns the local member list of s, without a login. It bypasses the server's
+// link, because the test may have cut or redirected that link.
+func (s *Server) membersAtPeerPort(ctx context.Context) ([]*pb.Member, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.ListenPeerURL+"/members", nil)
+	if err != nil {
+		return nil, err
+	}
+	client := http.Client{Transport: &http.Transport{TLSClientConfig: s.c.PeerTLS(), DisableKeepAlives: true}}
+	resp, err := client.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("read %s: %s", req.URL, resp.Status)
+	}
+	var list []*pb.Member
+	if err := json.NewDecoder(resp.Body).Decode(&list); err != nil {
+		return nil, fmt.Errorf("read %s: %w", req.URL, err)
+	}
+	return list, nil
 }

@@ -413,7 +413,17 @@ func (s *Server) WaitServing(ctx context.Context) error {
 
 // rejectsUser reports whether err is the response of a server that has authentication enabled.
 func rejectsUser(err error) bool {
+	err = rpctypes.Error(err) // a raw request returns gRPC's form of the error
 	return errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrUserNotFound) || errors.Is(err, rpctypes.ErrPermissionDenied)
+}
+
+// withLoginAdvice adds the remedy to an error that [rejectsUser] matches. It returns other errors unchanged.
+func withLoginAdvice(err error) error {
+	if !rejectsUser(err) {
+		return err
+	}
+	return fmt.Errorf("%w. Authentication is enabled, and the clients of this package have no password. "+
+		`Next: start the cluster with WithTLS, and give the root role to the user "etcdtest client" before you enable authentication`, err)
 }
 
 // whyNotRunning returns why the server is not running.
