@@ -25,20 +25,33 @@ func TestOrdinaryCallsSucceedWithoutFalseWarningOnEmbeddedServers(t *testing.T) 
 	other := etcdtest.Start(t, 1)
 	_, err := kit.JoinLearner(t, kit.Within(t, time.Minute), other, other.NewServer("learner"), func(c *member.Config) { c.ReturnAt = member.CaughtUp })
 	require.NoError(t, err)
-	makeOrdinaryCalls(t)
+	makeOrdinaryCalls(t, allRows, newSite)
 }
 
 func TestOrdinaryCallsSucceedWithoutFalseWarningOnProcesses(t *testing.T) {
 	level.Need(t, level.Large)
-	makeOrdinaryCalls(t, etcdtest.WithVersion(etcdversion.Version))
+	t.Parallel()
+	makeOrdinaryCalls(t, allRows, newSite, etcdtest.WithVersion(etcdversion.Version))
 }
 
-// makeOrdinaryCalls gives each row of the table a new cluster.
-func makeOrdinaryCalls(t *testing.T, options ...etcdtest.Option) {
+// The servers are processes, because a join of an embedded server can warn that it cannot check users and roles.
+func TestOrdinaryCallsSucceedWithoutFalseWarningWithTLSAndPassword(t *testing.T) {
+	level.Need(t, level.Large)
+	t.Parallel()
+	makeOrdinaryCalls(t, level.Quarter(t), newSiteWithPassword, etcdtest.WithVersion(etcdversion.Version))
+}
+
+func allRows(string) bool { return true }
+
+// makeOrdinaryCalls gives each selected row of the table a new cluster.
+func makeOrdinaryCalls(t *testing.T, selects func(row string) bool, start func(*testing.T, ...etcdtest.Option) *site, options ...etcdtest.Option) {
 	for _, row := range ordinaryCalls {
+		if !selects(row.name) {
+			continue
+		}
 		t.Run(row.name, func(t *testing.T) {
 			t.Parallel()
-			s := newSite(t, options...)
+			s := start(t, options...)
 			row.call(s)
 			kit.RequireWritable(t, s.etcd)
 			voters, learners := kit.CountRoles(t, s.etcd)
@@ -65,6 +78,9 @@ var ordinaryCalls = []struct {
 	{"Rejoin in a cluster with reused IDs", 3, func(s *site) {
 		s.onEachVoter(wipe)
 		s.onEachVoter(func(v *etcdtest.Server) { assert.NoError(s, errors.Join(v.Start(""), v.WaitServing(s.ctx))) })
+		if s.hasPassword {
+			s.enableAuth() // the wipe has deleted the users
+		}
 		follower := kit.Followers(s.etcd)[0]
 		wipe(follower)
 		s.join(follower)

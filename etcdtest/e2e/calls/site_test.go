@@ -2,8 +2,10 @@ package calls_test
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"regexp"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	etcdversion "go.etcd.io/etcd/api/v3/version"
 
+	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
@@ -27,11 +30,35 @@ type site struct {
 	etcd            *etcdtest.Cluster
 	client          cluster.Client
 	follower, spare *etcdtest.Server
+	hasPassword     bool
 }
 
 func newSite(t *testing.T, options ...etcdtest.Option) *site {
 	etcd := etcdtest.Start(t, 3, options...)
-	return &site{t, kit.Within(t, time.Minute), etcd, kit.NewPatientClient(etcd), kit.Followers(etcd)[0], etcd.NewServer("new")}
+	return &site{t, kit.Within(t, time.Minute), etcd, kit.NewPatientClient(etcd), kit.Followers(etcd)[0], etcd.NewServer("new"), false}
+}
+
+func newSiteWithPassword(t *testing.T, options ...etcdtest.Option) *site {
+	s := newSite(t, slices.Concat(options, []etcdtest.Option{etcdtest.WithTLS()})...)
+	s.hasPassword = true
+	s.enableAuth()
+	return s
+}
+
+// enableAuth enables authentication, and gives the library a new client that logs in as root.
+// That client depends on its password, because the name in its certificate is unknown to etcd.
+func (s *site) enableAuth() {
+	kit.RootClient(s.T, s.etcd, s.etcd.Servers()...).Close() // keeps the clients of etcdtest working
+	own := s.etcd.IssueClient(func(*x509.Certificate) {})
+	_, peer := s.etcd.Files()
+	client, err := etcdjoin.Dial(etcdjoin.DialConfig{
+		Endpoints: s.etcd.Endpoints(), Username: "root", Password: "secret of root", LoginLater: true,
+		ClientTLS: etcdjoin.TLSFiles{TrustedCAFile: own.CA, CertFile: own.Cert, KeyFile: own.Key},
+		PeerTLS:   etcdjoin.TLSFiles{TrustedCAFile: peer.CA, CertFile: peer.Cert, KeyFile: peer.Key},
+	})
+	require.NoError(s, err)
+	s.Cleanup(client.Close)
+	s.client = client
 }
 
 // trueWarning matches the warning of an even number of voters, and those that a busy machine can cause:
