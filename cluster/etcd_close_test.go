@@ -3,15 +3,18 @@ package cluster_test
 import (
 	"context"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 	"weak"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -76,6 +79,71 @@ func TestCloseEndsPendingCallsWithoutRetries(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("calls are still pending a minute after Close")
 	}
+}
+
+// withContext returns clients for a new voter, and the function that ends their clientv3.Config.Context.
+func (n *memoryNet) withContext(t *testing.T) (*cluster.EtcdClient, *clientv3.Client, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(t.Context())
+	own := etcd(t, clientv3.Config{
+		Endpoints: []string{n.voter(t, 1, 1).url}, Context: ctx, Logger: zap.NewNop(),
+		DialOptions: []grpc.DialOption{grpc.WithContextDialer(n.dial)},
+	})
+	return cluster.NewClient(own, cluster.ClientConfig{}), own, cancel
+}
+
+// The undo of an interrupted join needs the client. But a program may end its calls only through that context.
+func TestClientWorksForOneMinuteAfterContextOfWrappedClientEnds(t *testing.T) {
+	onMemoryNet(t, func(t *testing.T, n *memoryNet) {
+		client, _, endContext := n.withContext(t)
+		endContext()
+		time.Sleep(59 * time.Second)
+		voter := cluster.Target{Member: cluster.Member{ID: 1, ClientURLs: []string{memoryURL(1)}}}
+		require.NoError(t, client.Remove(within(t, time.Second), voter, 9))
+
+		time.Sleep(2 * time.Second)
+		_, err := cluster.Await(t.Context(), client)
+		assert.ErrorIs(t, err, cluster.ErrClosed)
+	})
+}
+
+func TestEitherCloseTakesEffectAtOnceWhetherOrNotContextHasEnded(t *testing.T) {
+	for _, order := range [][]string{{"wrapped"}, {"context", "wrapped"}, {"wrapped", "context"}, {"context", "wrapper"}} {
+		onMemoryNet(t, func(t *testing.T, n *memoryNet) {
+			client, own, endContext := n.withContext(t)
+			requireListBy(t, 1, client)
+			ends := map[string]func(){"context": endContext, "wrapper": client.Close, "wrapped": func() { _ = own.Close() }}
+			for _, name := range order {
+				ends[name]()
+				synctest.Wait()
+			}
+			_, err := cluster.Await(within(t, time.Second), client)
+			assert.ErrorIs(t, err, cluster.ErrClosed, order)
+			assert.Zero(t, goroutinesIn("closeWithCaller"), order)
+			if slices.Contains(order, "wrapped") {
+				_, err = cluster.Await(within(t, time.Second), cluster.NewClient(own, cluster.ClientConfig{}))
+				assert.ErrorIs(t, err, cluster.ErrClosed, "a new client after %s", order)
+			}
+		})
+	}
+}
+
+// v3client.New returns such a client.
+func TestClientWithoutConnectionIsClosedWithItsContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	client := cluster.NewClient(clientv3.NewCtxClient(ctx), cluster.ClientConfig{})
+	cancel()
+	_, err := client.Status(within(t, time.Minute), cluster.Target{Member: cluster.Member{ID: 1, ClientURLs: []string{deadURL(t)}}})
+	assert.ErrorIs(t, err, cluster.ErrClosed)
+}
+
+// Only clientv3 3.6 blocks, because 3.7 ignores WithBlock.
+func TestCloseEndsBlockingDial(t *testing.T) {
+	blocking := []grpc.DialOption{grpc.WithBlock()} //nolint:staticcheck // callers still use it
+	client := cluster.NewClient(etcd(t, clientv3.Config{Endpoints: []string{serve(t, &server{}).url}, DialOptions: blocking}), cluster.ClientConfig{})
+	_, err := client.Status(within(t, 100*time.Millisecond), cluster.Target{Member: cluster.Member{ID: 2, ClientURLs: []string{deadURL(t)}}})
+	require.Error(t, err)
+	client.Close()
+	assert.Eventually(t, func() bool { return goroutinesIn("dialWith") == 0 }, time.Minute, 10*time.Millisecond)
 }
 
 // A controller keeps one clientv3.Client for years and creates an EtcdClient for each join.
