@@ -188,6 +188,21 @@ func atPeerURLs(id cluster.ID, urls ...string) cluster.Target {
 	return cluster.Target{ClusterID: clusterID, Member: cluster.Member{ID: id, PeerURLs: urls}}
 }
 
+func TestReadSucceedsOnlyAfterMemberHasTakenOverMetricsPortOfOtherServer(t *testing.T) {
+	var current atomic.Pointer[port]
+	address := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { current.Load().ServeHTTP(w, r) }))
+	defer address.Close()
+	client := clientOf(t, cluster.ClientConfig{SkipPeer: true}, deadURL(t))
+	readFrom := func(id string) error {
+		current.Store(&port{id: id, handlers: map[string]http.HandlerFunc{healthPath: respond(http.StatusOK, "", healthy)}})
+		_, err := client.Read(within(t, time.Minute), cluster.Target{Member: cluster.Member{ID: 9}, MetricsURL: address.URL})
+		return err
+	}
+	require.ErrorIs(t, readFrom("1"), cluster.ErrWrongServer)
+	require.ErrorIs(t, readFrom("1"), cluster.ErrWrongServer)
+	assert.NoError(t, readFrom("9"))
+}
+
 func TestIdentityCheckOfOneMemberDoesNotCoverAnother(t *testing.T) {
 	p, url := listen(t, map[string]http.HandlerFunc{readPath: respond(200, "c1", "false")})
 	p.peer = "3.6.16"
