@@ -67,7 +67,7 @@ func TestAddWithoutTargetIsSentToVoterEndpoint(t *testing.T) {
 	}
 }
 
-func TestFirstReadNamesSlowLookupOnlyIfHostNameTimesOut(t *testing.T) {
+func TestFirstReadNamesQuorumAfterTimeoutAndSlowLookupOnlyForHostName(t *testing.T) {
 	hang := func(ctx context.Context, _ string) (net.Conn, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -77,12 +77,13 @@ func TestFirstReadNamesSlowLookupOnlyIfHostNameTimesOut(t *testing.T) {
 		endpoint string
 		dial     func(context.Context, string) (net.Conn, error)
 		timeout  time.Duration
-		want     bool
+		dns      bool
+		quorum   bool
 	}{
-		{"http://etcd.invalid:2379", hang, 100 * time.Millisecond, true},
-		{"http://etcd.invalid:2379", refuse, 10 * time.Second, false},
-		{"http://localhost:2379", hang, 100 * time.Millisecond, false},
-		{"http://192.0.2.1:2379", hang, 100 * time.Millisecond, false},
+		{"http://etcd.invalid:2379", hang, 100 * time.Millisecond, true, true},
+		{"http://etcd.invalid:2379", refuse, 10 * time.Second, false, false},
+		{"http://localhost:2379", hang, 100 * time.Millisecond, false, true},
+		{"http://192.0.2.1:2379", hang, 100 * time.Millisecond, false, true},
 	} {
 		c := etcd(t, clientv3.Config{Endpoints: []string{tc.endpoint}, DialOptions: []grpc.DialOption{grpc.WithContextDialer(tc.dial)}})
 		client := cluster.NewClient(c, cluster.ClientConfig{
@@ -93,6 +94,8 @@ func TestFirstReadNamesSlowLookupOnlyIfHostNameTimesOut(t *testing.T) {
 		client.Close()
 		require.ErrorIs(t, err, cluster.ErrUnreachable)
 		assert.Regexp(t, "^(check endpoints and network|add the hosts of all members to NO_PROXY)", reason.Hint(err)) // the latter with HTTPS_PROXY
-		assert.Equal(t, tc.want, strings.Contains(reason.Hint(err), "DNS"), err.Error())
+		assert.Equal(t, tc.dns, strings.Contains(reason.Hint(err), "DNS"), err.Error())
+		assert.Equal(t, tc.quorum, strings.Contains(reason.Hint(err), "quorum"), err.Error())
+		assert.NotContains(t, reason.Hint(err), "recovery", "a firewall causes the same timeout")
 	}
 }
