@@ -31,6 +31,7 @@ func (h *host) settingsFile() string {
 
 // Only a and c have a write. If the wiped c started under its old ID, b and c would form a quorum without it.
 func TestWipedVoterStaysDownAndAcknowledgedWriteSurvives(t *testing.T) {
+	const bootIsComplete = "systemctl is-active multi-user.target"
 	underBoth(t, func(t *testing.T, s *site) {
 		a, b, c := s.founder(), s.voter(), s.voter()
 		for _, h := range s.hosts {
@@ -47,9 +48,17 @@ func TestWipedVoterStaysDownAndAcknowledgedWriteSurvives(t *testing.T) {
 		c.powerOn()
 		c.awaitLog(refusedBootstrap)
 		require.NoDirExists(t, c.disk(dataDir+"/member/wal"))
+		if s.needs == systemd { // an etcd without a quorum delays the boot, unless it exits; see docs/hosts.md
+			c.await(bootIsComplete)
+			b.try("systemctl list-jobs").succeeds(`etcd\.service +start +running`, `multi-user\.target +start +waiting`)
+			b.try("systemctl show --property After multi-user.target").succeeds(`\betcd\.service`)
+		}
 
 		a.powerOn()
 		writes.RequireStored(t, []string{"acknowledged"}, b.keys())
+		if s.needs == systemd {
+			b.await(bootIsComplete)
+		}
 		c.install("join", options{Rejoin: true}).succeeds()
 		s.requireWrites([]string{"acknowledged"}, a, b, c)
 	})
