@@ -28,8 +28,10 @@ func (r *report) judge() []verdict {
 		vs = append(vs, r.judgeWithoutWait(scenario, serveTime, limit))
 	}
 	stall := relative{to: safe, factor: 1.2}
-	if r.joins(smallKeys, ours).rounds() > 0 {
-		vs = append(vs, r.judgeWithoutWait(smallKeys, stallWithoutWait, stall))
+	for _, scenario := range bothLoads {
+		if r.joins(scenario, ours).rounds() > 0 {
+			vs = append(vs, r.judgeWithoutWait(scenario, stallWithoutWait, stall))
+		}
 	}
 	for _, f := range r.figures(longestStall) {
 		limit := stall

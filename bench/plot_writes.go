@@ -12,16 +12,16 @@ import (
 )
 
 // writesPicture has a strip of acknowledged writes for each method. All strips have the same scales.
-func (r *report) writesPicture() picture {
+func (r *report) writesPicture(scenario, file string) picture {
 	p := picture{
-		file: "writes.png", title: "Acknowledged writes per 0.1 s while one member becomes two",
-		note:   smallKeys + ", two writers. Dashed lines: the join is called, and the new member serves.",
+		file: file, title: "Acknowledged writes per 0.1 s while one member becomes two",
+		note:   scenario + ". Dashed lines: the join is called, and the new member serves.",
 		xLabel: "seconds since the call",
 	}
 	var traces []trace
 	steps, most := 1, 1
 	for _, w := range []method{ours, kubeadm, old} {
-		if t, found := r.medianTrace(smallKeys, w); found {
+		if t, found := r.medianTrace(scenario, w); found {
 			traces = append(traces, t)
 			steps, most = max(steps, len(t.Acknowledged)), max(most, slices.Max(t.Acknowledged))
 		}
@@ -48,17 +48,13 @@ func seconds(milliseconds float64) string {
 // medianTrace returns the join with the median stall, or the worse of the two middle joins. Its StallMs is
 // the median of all joins, as in the tables.
 func (r *report) medianTrace(scenario string, w method) (_ trace, found bool) {
-	var traces []trace
-	var stalls sample
-	for _, res := range r.Results {
-		for _, t := range res.Traces {
-			if t.Scenario == scenario && t.Method == w.name && len(t.Acknowledged) > 0 {
-				traces, stalls = append(traces, t), append(stalls, t.StallMs)
-			}
-		}
-	}
+	traces := r.traces(scenario, w)
 	if len(traces) == 0 {
 		return trace{}, false
+	}
+	var stalls sample
+	for _, t := range traces {
+		stalls = append(stalls, t.StallMs)
 	}
 	slices.SortStableFunc(traces, func(a, b trace) int { return cmp.Compare(a.StallMs, b.StallMs) })
 	middle := traces[len(traces)/2]

@@ -36,7 +36,11 @@ type picture struct {
 // pictures returns the pictures for which the report has samples.
 func (r *report) pictures() []picture {
 	var pictures []picture
-	for _, p := range []picture{r.writesPicture(), r.joinTimePicture()} {
+	for _, p := range []picture{
+		r.writesPicture(ordinaryLoad, "writes.png"),
+		r.writesPicture(saturatingLoad, "writes-saturating.png"),
+		r.joinTimePicture(),
+	} {
 		if len(p.strips) > 0 {
 			pictures = append(pictures, p)
 		}

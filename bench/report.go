@@ -90,6 +90,19 @@ func (r *report) sample(scenario, what string, w method) sample {
 	return nil
 }
 
+// traces returns the traces of one method, without empty ones.
+func (r *report) traces(scenario string, w method) []trace {
+	var traces []trace
+	for _, res := range r.Results {
+		for _, t := range res.Traces {
+			if t.Scenario == scenario && t.Method == w.name && len(t.Acknowledged) > 0 {
+				traces = append(traces, t)
+			}
+		}
+	}
+	return traces
+}
+
 // bySize returns the scenarios in which one member becomes two, with the shortest join first.
 func (r *report) bySize() []string {
 	var scenarios []string
@@ -109,7 +122,9 @@ func sizeRank(scenario string) int {
 	switch scenario {
 	case emptyCluster, ofSize(mib):
 		return mib
-	case smallKeys:
+	case ordinaryLoad:
+		return math.MaxInt - 1
+	case saturatingLoad:
 		return math.MaxInt
 	}
 	return -1

@@ -62,10 +62,10 @@ func TestScenarioHasOneRowIfAllOrNoJoinsHadPublishWait(t *testing.T) {
 func TestTablesCountFailedWritesAndCalls(t *testing.T) {
 	var res result
 	for _, failed := range []float64{0, 0, 2} {
-		res.add(smallKeys, longestStall, "ms", ours, 39)
-		res.add(smallKeys, failedWrites, "", ours, failed)
-		res.add(smallKeys, longestStall, "ms", kubeadm, 8000)
-		res.add(smallKeys, failedWrites, "", kubeadm, 2)
+		res.add(ordinaryLoad, longestStall, "ms", ours, 39)
+		res.add(ordinaryLoad, failedWrites, "", ours, failed)
+		res.add(ordinaryLoad, longestStall, "ms", kubeadm, 8000)
+		res.add(ordinaryLoad, failedWrites, "", kubeadm, 2)
 	}
 	res.add("catch-up", leaderCalls, "", ours, 632)
 	tables := (&report{Results: []result{res}}).markdown()
@@ -87,13 +87,13 @@ func TestGoalAtDistanceDependsOnKubeadm(t *testing.T) {
 func TestStallGoalIsJudgedWithAndWithoutPublishWait(t *testing.T) {
 	var res result
 	for w, stall := range map[*method]float64{&ours: 37, &safe: 30} {
-		addJoins(&res, smallKeys, *w, 9, 6000, 6000, 6000)
-		res.add(smallKeys, stallWithoutWait, "ms", *w, 30)
-		res.add(smallKeys, longestStall, "ms", *w, stall)
-		res.add(smallKeys, failedWrites, "", *w, 0)
+		addJoins(&res, ordinaryLoad, *w, 9, 6000, 6000, 6000)
+		res.add(ordinaryLoad, stallWithoutWait, "ms", *w, 30)
+		res.add(ordinaryLoad, longestStall, "ms", *w, stall)
+		res.add(ordinaryLoad, failedWrites, "", *w, 0)
 	}
-	res.add(smallKeys, longestStall, "ms", none, 20)
-	res.add(smallKeys, failedWrites, "", none, 0)
+	res.add(ordinaryLoad, longestStall, "ms", none, 20)
+	res.add(ordinaryLoad, failedWrites, "", none, 0)
 	r := &report{Results: []result{res}}
 	assert.Contains(t, r.stallTable(), "| 37 (0 in 1) |  | 30 (0 in 1) |  | 20 (0 in 1) |  | 1.23 |")
 	assert.Contains(t, r.stallTable(), withoutWaitTitle+" | 30 |  | 30 |")
@@ -101,20 +101,46 @@ func TestStallGoalIsJudgedWithAndWithoutPublishWait(t *testing.T) {
 	assert.Contains(t, r.goalTable(), longestStall+", at most 1.2 × the oracle's | 37 ms (1.23 ×) | 36 ms | **missed** |")
 }
 
+func TestBothLoadsHaveTheSameGoals(t *testing.T) {
+	goalsOf := func(scenario string) string {
+		var res result
+		for _, w := range compared {
+			addJoins(&res, scenario, w, 9, 6000, 6000, 6000)
+			for _, what := range []string{longestStall, stallWithoutWait, failedWrites} {
+				res.add(scenario, what, "ms", w, 30)
+			}
+		}
+		r := &report{Results: []result{res}}
+		require.Len(t, r.judge(), 4)
+		return strings.ReplaceAll(r.goalTable(), scenario, "")
+	}
+	assert.Equal(t, goalsOf(saturatingLoad), goalsOf(ordinaryLoad))
+}
+
+func TestWriteRateCoversOnlyTheJoinOrTheWholeTraceWithoutOne(t *testing.T) {
+	steps := slices.Concat(slices.Repeat([]int{20}, 10), []int{20, 0, 0, 0, 5}, slices.Repeat([]int{20}, 5))
+	res := result{Traces: []trace{
+		{Scenario: ordinaryLoad, Method: kubeadm.name, ServesMs: 450, Acknowledged: steps},
+		{Scenario: ordinaryLoad, Method: none.name, Acknowledged: slices.Repeat([]int{17}, 30)},
+	}}
+	res.add(ordinaryLoad, longestStall, "ms", kubeadm, 300)
+	assert.Contains(t, (&report{Results: []result{res}}).rateTable(), "| "+ordinaryLoad+" | 170 |  | 50 |  |  |")
+}
+
 func TestSizesAreSortedAndExcludeLargerClusters(t *testing.T) {
 	var res result
-	for _, scenario := range []string{smallKeys, ofSize(512), fourthMember, ofSize(64), emptyCluster} {
+	for _, scenario := range []string{saturatingLoad, ordinaryLoad, ofSize(512), fourthMember, ofSize(64), emptyCluster} {
 		addJoins(&res, scenario, ours, 1, 900)
 	}
-	assert.Equal(t, []string{emptyCluster, ofSize(64), ofSize(512), smallKeys}, (&report{Results: []result{res}}).bySize())
+	assert.Equal(t, []string{emptyCluster, ofSize(64), ofSize(512), ordinaryLoad, saturatingLoad}, (&report{Results: []result{res}}).bySize())
 }
 
 func TestWritesPlotShowsJoinWithMedianStall(t *testing.T) {
 	var res result
 	for _, stall := range []float64{10, 90, 40, 20} {
-		res.Traces = append(res.Traces, trace{Scenario: smallKeys, Method: ours.name, StallMs: stall, Acknowledged: []int{1}})
+		res.Traces = append(res.Traces, trace{Scenario: ordinaryLoad, Method: ours.name, StallMs: stall, Acknowledged: []int{1}})
 	}
-	strips := (&report{Results: []result{res}}).writesPicture().strips
+	strips := (&report{Results: []result{res}}).writesPicture(ordinaryLoad, "").strips
 	require.Len(t, strips, 1)
 	assert.Equal(t, "etcdjoin: longest write stall 0.03 s (median of all joins)", strips[0].Title.Text)
 }
@@ -122,8 +148,8 @@ func TestWritesPlotShowsJoinWithMedianStall(t *testing.T) {
 func TestSavedSamplesRenewTablesAndPlots(t *testing.T) {
 	dir := t.TempDir()
 	samples, readme := filepath.Join(dir, "samples.json"), filepath.Join(dir, "README.md")
-	res := result{Name: "writes", Traces: []trace{{Scenario: smallKeys, Method: kubeadm.name, Acknowledged: slices.Repeat([]int{90, 0}, 20)}}}
-	addJoins(&res, smallKeys, ours, 9, 5900, 6000, 6100)
+	res := result{Name: "writes", Traces: []trace{{Scenario: ordinaryLoad, Method: kubeadm.name, Acknowledged: slices.Repeat([]int{90, 0}, 20)}}}
+	addJoins(&res, ordinaryLoad, ours, 9, 5900, 6000, 6100)
 	saved := &report{Results: []result{res}}
 	require.NoError(t, saved.save(samples))
 	require.NoError(t, os.WriteFile(readme, []byte(fromHere+toHere), 0o600))

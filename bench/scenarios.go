@@ -10,7 +10,8 @@ import (
 // The figures of the last two do not depend on the machine's load.
 var all = scenarios{
 	{name: "empty", about: "an empty cluster, 1 to 2 members", run: runEmpty},
-	{name: "writes", about: "1.6 million small keys and two writers, 1 to 2 members", run: runWrites},
+	{name: "ordinary", about: "1.6 million small keys and two writers that pause 10 ms, 1 to 2 members", run: runOrdinary},
+	{name: "writes", about: "1.6 million small keys and two writers without a pause, 1 to 2 members", full: true, run: runWrites},
 	{name: "data", about: "data that is received as a snapshot, 1 to 2 members", runSize: runData},
 	{name: "distance", about: "a round trip of 100 ms, 1 to 3 members and a removal", run: runDistance},
 	{name: "three", about: "64 MiB and two writers, 3 to 4 members", full: true, run: runThree},

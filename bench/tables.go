@@ -37,6 +37,23 @@ func (r *report) stallTable() string {
 	return t.markdown("Longest write stall", "median in ms (failed writes in all rounds)")
 }
 
+func (r *report) rateTable() string {
+	methods := []method{none, ours, kubeadm, safe, old}
+	header := []string{"median in writes per second"}
+	for _, w := range methods {
+		header = append(header, w.name)
+	}
+	var rows [][]string
+	for _, f := range r.figures(longestStall) {
+		row := []string{f.Scenario}
+		for _, w := range methods {
+			row = append(row, cell{sample: r.writeRates(f.Scenario, w)}.String())
+		}
+		rows = append(rows, row)
+	}
+	return table("Write rate until the new member serves", header, rows)
+}
+
 func (r *report) otherTable() string {
 	t := comparison{methods: []method{ours, kubeadm, safe, none}}
 	for _, f := range r.figures(removalTime, allVoting, binarySize) {

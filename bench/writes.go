@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"math"
 	"path"
 	"time"
 
@@ -17,15 +18,32 @@ const (
 	// roundsPerLoad limits the growth of the database, because each write adds a key.
 	roundsPerLoad = 4
 
-	smallKeys        = "1.6 million small keys"
+	// ordinaryPause is each writer's pause after a write under the ordinary load. Under the saturating load, they never pause.
+	ordinaryPause = 10 * time.Millisecond
+
+	ordinaryLoad     = "1.6 million small keys, ordinary load"
+	saturatingLoad   = "1.6 million small keys, saturating load"
 	fourthMember     = "3 to 4 members, 64 MiB"
 	longestStall     = "longest write stall"
 	stallWithoutWait = "longest write stall, without the publish wait"
 	failedWrites     = "writes that failed"
 )
 
-func runWrites(b *bench) {
-	b.roundsUnderWrites(smallKeys, 1, func(c *etcdtest.Cluster) { c.PutSmall(1_600_000) })
+// bothLoads lists the scenarios with 1.6 million keys, which differ only in the writers' pause.
+var bothLoads = []string{ordinaryLoad, saturatingLoad}
+
+func runOrdinary(b *bench) { b.roundsUnderWrites(ordinaryLoad, 1, putSmallKeys) }
+
+func runWrites(b *bench) { b.roundsUnderWrites(saturatingLoad, 1, putSmallKeys) }
+
+func putSmallKeys(c *etcdtest.Cluster) { c.PutSmall(1_600_000) }
+
+// pauseIn returns each writer's pause after a write.
+func pauseIn(scenario string) time.Duration {
+	if scenario == ordinaryLoad {
+		return ordinaryPause
+	}
+	return 0
 }
 
 func runThree(b *bench) {
@@ -63,7 +81,7 @@ func (b *bench) underWrites(scenario string, c *etcdtest.Cluster, methods ...met
 // joinUnderWrites measures the effect of a join on writers. It waits for pending writes at
 // the end, because they may have the longest stalls.
 func (b *bench) joinUnderWrites(scenario string, w method, c *etcdtest.Cluster, s *etcdtest.Server) {
-	load := c.Writers(writers)
+	load := c.WritersEvery(writers, pauseIn(scenario))
 	time.Sleep(warmUp + before)
 	joined := b.join(scenario, w, c, s)
 	time.Sleep(after)
@@ -118,4 +136,23 @@ func acknowledged(writes []etcdtest.Write, from time.Duration) []int {
 		}
 	}
 	return counts
+}
+
+// writeRates returns the acknowledged writes per second in each trace of a method. For a join, it counts from the
+// call until the member serves. Without a join, it counts the whole trace.
+func (r *report) writeRates(scenario string, w method) sample {
+	var rates sample
+	for _, t := range r.traces(scenario, w) {
+		steps := t.Acknowledged
+		if t.ServesMs > 0 {
+			first := int(before / traceStep)
+			steps = steps[first : first+int(math.Ceil(t.ServesMs/ms(traceStep)))]
+		}
+		var count int
+		for _, n := range steps {
+			count += n
+		}
+		rates = append(rates, float64(count)/(float64(len(steps))*traceStep.Seconds()))
+	}
+	return rates
 }
