@@ -3,7 +3,6 @@ package cluster_test
 import (
 	"context"
 	"runtime"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -119,10 +118,8 @@ func TestEitherCloseTakesEffectAtOnceWhetherOrNotContextHasEnded(t *testing.T) {
 			_, err := cluster.Await(within(t, time.Second), client)
 			assert.ErrorIs(t, err, cluster.ErrClosed, order)
 			assert.Zero(t, goroutinesIn("closeWithCaller"), order)
-			if slices.Contains(order, "wrapped") {
-				_, err = cluster.Await(within(t, time.Second), cluster.NewClient(own, cluster.ClientConfig{}))
-				assert.ErrorIs(t, err, cluster.ErrClosed, "a new client after %s", order)
-			}
+			_, err = cluster.Await(within(t, time.Second), cluster.NewClient(own, cluster.ClientConfig{}))
+			assert.ErrorIs(t, err, cluster.ErrClosed, "a new client after %s", order)
 		})
 	}
 }
