@@ -73,7 +73,7 @@ func runImport(b *bench) {
 
 func (b *bench) goCommand(dir string, args ...string) string {
 	cmd := exec.CommandContext(b.Context(), "go", args...)
-	cmd.Dir, cmd.Env = dir, outsideOfWorkspaces()
+	cmd.Dir, cmd.Env = dir, append(outsideOfWorkspaces(), "ETCDJOIN_TESTS=medium") // the test of runWait needs that level
 	var stderr strings.Builder
 	cmd.Stderr = &stderr
 	stdout, err := cmd.Output()
