@@ -26,7 +26,7 @@ func withEachJoiner(t *testing.T, test func(*testing.T, kit.JoinMethod)) {
 	})
 }
 
-// joinHost joins s with the hooks that the README recommends.
+// joinHost joins s with the hooks that docs/hosts.md recommends.
 func joinHost(t *testing.T, method kit.JoinMethod, etcd *clientv3.Client, s *etcdtest.Server, changes ...func(*member.Config)) error {
 	client := cluster.NewClient(etcd, cluster.ClientConfig{})
 	defer client.Close()
