@@ -11,6 +11,9 @@ import (
 // its current file. Such a warning is valid only until the next call of that hook.
 var ErrNotStarted = errors.New("the supervisor has not started the server")
 
+// ErrNotStopped marks an error of the stop hook that has left etcd alone, because another supervisor runs that server.
+var ErrNotStopped = errors.New("the hook has stopped no server")
+
 // WithSupervisorHint adds the hint of the Exited hook's warning, which may be nil, to the error of a missing server.
 func WithSupervisorHint(err, warning error) error {
 	switch hint := reason.OwnHint(warning); {
