@@ -73,3 +73,20 @@ func TestUnconfirmedRemoveIsProvenBeforeNextChange(t *testing.T) {
 		assert.EqualValues(t, 77, act.Absent)
 	}
 }
+
+// The voters report their status at different moments of an election.
+func TestRefusedRemovalAdvisesRepetitionFirstOnlyIfRunningVoterLacksLeader(t *testing.T) {
+	follows := func(leader cluster.ID) change { return func(m *cluster.Seen) { m.Status.Leader = leader } }
+	for name, tc := range map[string]struct {
+		second, third change
+		hint          string
+	}{
+		"one voter has no leader":     {follows(0), follows(1), "^wait a few seconds and repeat the call.*make the missing voters reachable"},
+		"two voters have another one": {follows(2), follows(2), "^wait a few seconds and repeat the call.*let this host reach"},
+		"one voter is unreachable":    {unreachable, follows(1), "^make the missing voters reachable"},
+	} {
+		act := removing(decide.Case{Snapshot: snapshot(seen(1), seen(2, tc.second), seen(3, tc.third))}, 3)
+		assert.NoError(t, refuses(reason.ErrQuorumAtRisk).differs(act), name)
+		assert.Regexp(t, tc.hint, reason.Hint(act.Why), name)
+	}
+}
