@@ -25,7 +25,7 @@ func (l *Looker) Drain(ctx context.Context, id ID) {
 	if w == nil || len(w.target.ClientURLs) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, pace.Half(ctx))
+	ctx, cancel := context.WithTimeout(ctx, pace.HalfTimeLeft(ctx))
 	defer cancel()
 	bounded, stop := context.WithDeadline(ctx, w.requested.Add(drainTimeout))
 	defer stop()

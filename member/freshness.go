@@ -115,8 +115,8 @@ func (r *reader) keepsMargin(ctx context.Context, s cluster.Snapshot, m cluster.
 // proofExpired returns the reason to wait if the read through the learner is too old for a promotion; otherwise nil.
 func (s *scope) proofExpired(c decide.Case) error {
 	within := s.readLimit()
-	if c.Proof.Good(time.Now(), within) {
+	if c.Proof.IsRecent(time.Now(), within) {
 		return nil
 	}
-	return reason.Of(reason.ErrNotLive, "the promotion check expired after %s, before the request was sent", within)
+	return reason.Wrapf(reason.ErrNotLive, "the promotion check expired after %s, before the request was sent", within)
 }

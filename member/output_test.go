@@ -57,6 +57,6 @@ func TestPlanJSONHasVersionRangesOfKnownBugsAndOldCapitalisedKeys(t *testing.T) 
 }
 
 func TestErrNoMemberIsNotRetryableEvenWithPendingAdd(t *testing.T) {
-	assert.False(t, Retryable(reason.Because(ErrUndecided, ErrNoMember)))
-	assert.True(t, Retryable(reason.Because(ErrUndecided, ErrNotLive)))
+	assert.False(t, Retryable(reason.Wrap(ErrUndecided, ErrNoMember)))
+	assert.True(t, Retryable(reason.Wrap(ErrUndecided, ErrNotLive)))
 }

@@ -24,7 +24,7 @@ func (r *reader) keepIfLastFacts(d *decision) {
 func (r *reader) lastRemoval() cluster.ID {
 	switch {
 	case oneOf(r.verb, VerbRemove, VerbLeave):
-		return r.goal.Only
+		return r.goal.TargetID
 	case r.verb == VerbAbort:
 		return r.journal.Cleanup.Removed
 	case r.joining() && r.beforeRemoval != nil:

@@ -21,7 +21,7 @@ func (c *Cluster) recordList(p *process) {
 
 // fallbackTime returns when a request that begins now stops waiting for the caller's endpoints alone.
 func fallbackTime(ctx context.Context) time.Time {
-	return time.Now().Add(min(pace.Half(ctx), 2*time.Second))
+	return time.Now().Add(min(pace.HalfTimeLeft(ctx), 2*time.Second))
 }
 
 // listWithFallback requests a member list from the targets. If they stand for the caller's endpoints and

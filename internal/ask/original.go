@@ -13,9 +13,9 @@ import (
 
 // UndecidedEndpoints reads the client's endpoints, and returns the result of [Cluster.Undecided] for them.
 func (a *Cluster) UndecidedEndpoints(ctx context.Context, own []string) string {
-	ctx, cancel := context.WithTimeout(ctx, min(a.Reach.EndpointTimeout, pace.Half(ctx)))
+	ctx, cancel := context.WithTimeout(ctx, min(a.Reach.EndpointTimeout, pace.HalfTimeLeft(ctx)))
 	defer cancel()
-	reading, cancel := context.WithTimeout(ctx, pace.Half(ctx))
+	reading, cancel := context.WithTimeout(ctx, pace.HalfTimeLeft(ctx))
 	defer cancel()
 	endpoints, _ := a.Client.Endpoints(reading) // a custom client may know no endpoints
 	return a.Undecided(ctx, endpoints, own)

@@ -76,7 +76,7 @@ func proveAbsent(c Case, id cluster.ID) Act {
 	if id == AtOwnURLs {
 		what = "this peer URL"
 	}
-	why := reason.Of(reason.ErrUndecided, "verifying that %s is not in the member list", what)
+	why := reason.Wrapf(reason.ErrUndecided, "verifying that %s is not in the member list", what)
 	if last := c.Absent[id].Last; !last.IsZero() && c.Snapshot.At.Sub(last) < barrierGap {
 		// A proof needs two barriers that are one second apart.
 		return rule("the last barrier is too recent", WaitFor(noMember, why))

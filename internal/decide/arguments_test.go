@@ -29,7 +29,7 @@ func TestReplaceAcceptsVoterWithOtherNameOnlyIfDataAndSavedStateIdentifyIt(t *te
 }
 
 func TestRunningVoterIsKeptIfHostsFileWasWrittenForAnotherMember(t *testing.T) {
-	leave, replace := decide.Goal{Task: decide.ToLeave, Only: 3}, decide.Goal{Old: 3, PeerURLs: seen(3).PeerURLs}
+	leave, replace := decide.Goal{Task: decide.ToLeave, TargetID: 3}, decide.Goal{Old: 3, PeerURLs: seen(3).PeerURLs}
 	for name, tc := range map[string]struct {
 		goal    decide.Goal
 		fileFor cluster.ID

@@ -11,7 +11,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-func TestGuardRefusesChangeIfGhostOrUnusableListMakesItHarmful(t *testing.T) {
+func TestHazardCheckRefusesChangeIfGhostOrUnusableListMakesItHarmful(t *testing.T) {
 	for name, tc := range map[string]struct {
 		other cluster.Seen
 		do    decide.Do
@@ -26,7 +26,7 @@ func TestGuardRefusesChangeIfGhostOrUnusableListMakesItHarmful(t *testing.T) {
 		if !act.Adds() {
 			act.Member = tc.other.Member
 		}
-		act = decide.Guard(joinCaseWith(tc.other), act, decide.Conditions{GhostErr: classify.ErrOnlyGRPC})
+		act = decide.CheckHazards(joinCaseWith(tc.other), act, decide.Conditions{GhostErr: classify.ErrOnlyGRPC})
 		assert.NoError(t, tc.want.differs(act), name)
 	}
 }
@@ -59,5 +59,5 @@ func TestReplaceIfDeadRemovesSameNameMemberUnknownToRaftAtOnce(t *testing.T) {
 
 func TestAddIsRefusedIfMostListedVotersAreUnknownToRaft(t *testing.T) {
 	c := joinCaseWith(seen(4, aGhost), seen(5, aGhost), seen(6, aGhost), seen(7, aGhost))
-	assert.NoError(t, refuses(reason.ErrHazard).differs(decide.Guard(c, decide.Joining(c), decide.Conditions{})))
+	assert.NoError(t, refuses(reason.ErrHazard).differs(decide.CheckHazards(c, decide.Joining(c), decide.Conditions{})))
 }

@@ -40,7 +40,7 @@ func (c Case) dataOrigin() dataOrigin {
 	listed, _ := c.Snapshot.ByID(c.Data.MemberID)
 	sameID := c.Data.ClusterID == c.Snapshot.ClusterID
 	// If this call's own start has founded a cluster, the next start would do the same.
-	mayArchive := c.Started() == 0 || c.Started() == c.Data.MemberID
+	mayArchive := c.LaunchedID() == 0 || c.LaunchedID() == c.Data.MemberID
 	switch separate := c.separateClusterOfOne(); {
 	case separate && sameID && listed.ID != 0 && peerurl.SameSet(listed.PeerURLs, c.PeerURLs):
 		return foundedAgain

@@ -59,7 +59,7 @@ func IntentFor(c Case, act Act) Intent {
 	}
 	n.MemberID = c.Entry.ID
 	n.Added = c.Entry.AddedHere() && c.Entry.ID != c.Replaces()
-	n.Started = c.Started() != 0 || act.Do == DoStart || c.Saved.Started
+	n.Started = c.LaunchedID() != 0 || act.Do == DoStart || c.Saved.Started
 	if m := act.Removal(); m.ID != 0 {
 		n.Do = DoRemove
 		if n.Removing == 0 && !m.Learner {

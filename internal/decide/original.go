@@ -56,7 +56,7 @@ func ConfirmMovedStart(c Case, act Act) Act {
 	former := FormerMember(c)
 	// The quorum exists without this start, so the refusal never delays the recovery after a power cut.
 	return rule("the moved member runs at its former address", refuse(former, reason.WithHint(
-		reason.Of(movedError(former), respondsAtOldAddress),
+		reason.Wrapf(movedError(former), respondsAtOldAddress),
 		"find out which host runs that member: if this host does, stop its etcd and repeat the call; "+
 			"otherwise do not start this copy of its data")))
 }

@@ -32,11 +32,11 @@ func ConfirmRemoval(c Case, removal Act, r Remaining) Act {
 		return rule("a remaining voter has not caught up", WaitFor(m, behind(c, r.Behind[0])))
 	case r.ListErr != nil:
 		// Another client may have removed a voter.
-		return rule("the last member list is unavailable", WaitFor(m, reason.Because(reason.ErrNoList, r.ListErr)))
+		return rule("the last member list is unavailable", WaitFor(m, reason.Wrap(reason.ErrNoList, r.ListErr)))
 	case r.List.ClusterID != c.Snapshot.ClusterID || !sameVoters(c.Snapshot, r.List):
 		// The forecast counted other voters.
 		return rule("the voters have changed since the decision", WaitFor(m, reason.WithHint(
-			reason.Of(reason.ErrQuorumAtRisk, "another client is changing the voters"), "retry when that change has finished")))
+			reason.Wrapf(reason.ErrQuorumAtRisk, "another client is changing the voters"), "retry when that change has finished")))
 	}
 	return removal
 }
@@ -46,7 +46,7 @@ func behind(c Case, v cluster.Seen) error {
 	if lag, _ := c.Snapshot.Lag(v); lag > 0 {
 		state = fmt.Sprintf("is %d entries behind the leader", lag)
 	}
-	return reason.WithHint(reason.Of(reason.ErrQuorumAtRisk, "after the removal, writes would wait for %s, which %s", v.Member, state),
+	return reason.WithHint(reason.Wrapf(reason.ErrQuorumAtRisk, "after the removal, writes would wait for %s, which %s", v.Member, state),
 		"retry when that voter has caught up")
 }
 

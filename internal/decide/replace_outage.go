@@ -27,7 +27,7 @@ func NeedsLeaderPeers(c Case) bool {
 	old, _ := c.Snapshot.ByID(c.Old)
 	own, _ := c.Own()
 	monitored := !old.Silence.Began.IsZero() && old.Silence.Deaf == ""
-	startIsLate := c.Started() == 0 && !own.Started() && c.Replacement.Voters > 2 && c.Snapshot.At.Sub(c.Replacement.Began) > addFollowsWithin
+	startIsLate := c.LaunchedID() == 0 && !own.Started() && c.Replacement.Voters > 2 && c.Snapshot.At.Sub(c.Replacement.Began) > addFollowsWithin
 	return old.Voting() && !own.Voting() && (monitored || startIsLate && c.Snapshot.InContact(old))
 }
 
@@ -58,7 +58,7 @@ func (o Outage) After(c Case) Outage {
 // started and can be promoted continues beside that voter.
 func outageBlocksJoin(c Case) bool {
 	proven := c.LeaderPeers != nil && c.Replacement.Outage.lasts()
-	return proven && (c.Started() == 0 || blocked(c) != nil)
+	return proven && (c.LaunchedID() == 0 || blocked(c) != nil)
 }
 
 func (o Outage) lasts() bool { return o.At.Sub(o.Since) >= brokenAfter }

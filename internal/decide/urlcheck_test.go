@@ -50,7 +50,7 @@ func TestPeerURLIsOccupiedIfHTTPServerRespondsExceptProxyWithoutBackend(t *testi
 		"invalid etcd version header":          {replies(cluster.Reply{Status: 200, Version: "banana"}), true, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			err := Occupied(tc.check)
+			err := CheckURLFree(tc.check)
 			assert.Equal(t, tc.occupied, errors.Is(err, reason.ErrURLInUse), "%v", err)
 			assert.Equal(t, tc.warns, urlWarning(tc.check) != "", "whether the check warns")
 		})

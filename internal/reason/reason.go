@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// Of wraps a reason with formatted details.
-func Of(why error, format string, args ...any) error {
+// Wrapf wraps a reason with formatted details.
+func Wrapf(why error, format string, args ...any) error {
 	return fmt.Errorf("%w: %s", why, fmt.Sprintf(format, args...))
 }
 
-// Because wraps a reason and its cause. It omits the reason's text if err already contains it.
-func Because(why, err error) error {
+// Wrap wraps a reason and its cause. It omits the reason's text if err already contains it.
+func Wrap(why, err error) error {
 	if strings.Contains(err.Error(), why.Error()) {
 		return &within{err, []error{why, err}}
 	}

@@ -33,8 +33,8 @@ func TestEachReasonIsFoundHoweverItIsWrapped(t *testing.T) {
 	for _, row := range reason.All() {
 		for how, err := range map[string]error{
 			"bare":                row.Err,
-			"with details":        reason.Of(row.Err, "voter 2"),
-			"wrapped":             fmt.Errorf("asked the leader: %w", reason.Because(row.Err, errors.New("EOF"))),
+			"with details":        reason.Wrapf(row.Err, "voter 2"),
+			"wrapped":             fmt.Errorf("asked the leader: %w", reason.Wrap(row.Err, errors.New("EOF"))),
 			"joined":              errors.Join(errors.New("EOF"), row.Err),
 			"converted by Encode": reason.Encode(row.Err),
 		} {
@@ -53,7 +53,7 @@ func TestWordOfPrefersOutermostReasonOverContextError(t *testing.T) {
 		"nil":                    {nil, ""},
 		"error without a reason": {errors.New("EOF"), "Unknown"},
 		"invalid argument":       {fmt.Errorf("x: %w", reason.Input("name", "", "must not be empty")), "BadInput"},
-		"nested reasons":         {reason.Because(reason.ErrUnreachable, reason.ErrTLS), "Unreachable"},
+		"nested reasons":         {reason.Wrap(reason.ErrUnreachable, reason.ErrTLS), "Unreachable"},
 		"a deadline":             {fmt.Errorf("list: %w", context.DeadlineExceeded), "DeadlineExceeded"},
 		"deadline and reason":    {fmt.Errorf("%w, while waiting: %w", context.DeadlineExceeded, reason.ErrNoQuorum), "NoQuorum"},
 		"context cancelled":      {context.Canceled, "Canceled"},
@@ -72,14 +72,14 @@ func TestNilErrorHasEmptyRetryAndHint(t *testing.T) {
 }
 
 func TestWithHintOverridesDefaultHint(t *testing.T) {
-	err := fmt.Errorf("join: %w", reason.WithHint(reason.Of(reason.ErrTLS, "x509"), "set ClientConfig.PeerTLS"))
+	err := fmt.Errorf("join: %w", reason.WithHint(reason.Wrapf(reason.ErrTLS, "x509"), "set ClientConfig.PeerTLS"))
 	assert.Equal(t, "set ClientConfig.PeerTLS", reason.Hint(err))
 	assert.ErrorIs(t, err, reason.ErrTLS)
 	assert.Equal(t, "join: TLS refused: x509", err.Error())
 }
 
 func TestErrorKeepsReasonAndHintThroughJSON(t *testing.T) {
-	err := reason.WithHint(reason.Of(reason.ErrURLTaken, "http://u:secret@b:2380"), "choose another")
+	err := reason.WithHint(reason.Wrapf(reason.ErrURLTaken, "http://u:secret@b:2380"), "choose another")
 	raw, fault := json.Marshal(reason.Encode(err))
 	require.NoError(t, fault)
 	assert.JSONEq(t, `{"reason":"URLTaken","text":"peer URL taken: http://xxxxx@b:2380","hint":"choose another"}`, string(raw))

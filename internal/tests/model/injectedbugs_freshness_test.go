@@ -12,8 +12,8 @@ var freshnessBugs = map[string][]injectedBug{
 			"if !promotionMayFollow ||",
 			"if ACTIVE || !promotionMayFollow ||"}}},
 		{"duration of the read through the learner ignored", []edit{{"internal/watch/proof.go",
-			"	p.Took = time.Since(p.Asked)\n",
-			"if ACTIVE {\np.Asked = time.Now()\n}\np.Took = time.Since(p.Asked)\n"}}},
+			"	p.ReadDuration = time.Since(p.Asked)\n",
+			"if ACTIVE {\np.Asked = time.Now()\n}\np.ReadDuration = time.Since(p.Asked)\n"}}},
 	},
 	stalled("Join_of_the_second_voter"): {
 		{"fitness valid for 30 seconds", []edit{{"member/freshness.go",

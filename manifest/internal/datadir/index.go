@@ -29,11 +29,11 @@ func (d Dir) AppliedIndex(ctx context.Context) (uint64, error) {
 	case err == nil && !log.Damaged && (log.Commit > 0 || noIndexYet):
 		return log.Commit, nil
 	case dbErr != nil:
-		return 0, reason.Of(reason.ErrDataDamaged, "%v", dbErr)
+		return 0, reason.Wrapf(reason.ErrDataDamaged, "%v", dbErr)
 	case err != nil:
-		return 0, reason.Of(reason.ErrDataDamaged, "%v", err)
+		return 0, reason.Wrapf(reason.ErrDataDamaged, "%v", err)
 	}
-	return 0, reason.Of(reason.ErrDataDamaged, "the log in %s has a damaged record", d.walDir())
+	return 0, reason.Wrapf(reason.ErrDataDamaged, "the log in %s has a damaged record", d.walDir())
 }
 
 // appliedIndexIn returns the index in a database; 0 if it has none.

@@ -7,12 +7,12 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// Following is [Tending] for a caller that has read the cluster before. The member list is
+// PromoterRound is [Tending] for a caller that has read the cluster before. The member list is
 // requested from the voters in Known, because the client's endpoints may all have been replaced.
 //
 // It is passed as a Strategy because package learner reaches an operation only through member.FinishStep. Another
 // argument or function would change the exported API.
-type Following struct {
+type PromoterRound struct {
 	Tending
 	Known    cluster.Snapshot
 	Reported Reported
@@ -21,9 +21,9 @@ type Following struct {
 
 // Seed returns Known as the value of Looker.Last before the first read. It clears At, because a time
 // there would mean that this operation has read the cluster itself.
-func (f Following) Seed() cluster.Snapshot {
-	f.Known.At = time.Time{}
-	return f.Known
+func (r PromoterRound) Seed() cluster.Snapshot {
+	r.Known.At = time.Time{}
+	return r.Known
 }
 
 // Reported holds the time of each recent event of a Promoter, by a key that identifies repetitions.

@@ -18,8 +18,8 @@ type Proof struct {
 	cluster.ReadAnswer
 	Before, After cluster.Answer
 	Asked         time.Time     // when the read was sent
-	Took          time.Duration // until its response
-	Whole         time.Duration // until the response to the second identity check
+	ReadDuration  time.Duration // until its response
+	TotalDuration time.Duration // until the response to the second identity check
 	StatusErr     error         // why the learner did not report its status after the read; nil if it did, or unless SharesMetrics
 }
 
@@ -29,19 +29,19 @@ func (p *Proof) SharesMetrics() bool {
 	return p.After.Identity == cluster.TheMember && p.After.Way == readway.Metrics && p.After.By == 0
 }
 
-// Good reports whether the proof is recent enough for a promotion that is sent now.
-func (p *Proof) Good(now time.Time, within time.Duration) bool {
+// IsRecent reports whether the proof is recent enough for a promotion that is sent now.
+func (p *Proof) IsRecent(now time.Time, within time.Duration) bool {
 	return p != nil && now.Sub(p.Asked) <= within
 }
 
-// Gate is the promotion check. It returns nil if the learner may be promoted now.
+// CheckPromotion returns nil if the learner may be promoted now.
 //
 // A voter counts for the quorum, so its failure can stop all writes. etcd's own check only
 // compares log positions: it accepts a learner that was killed a second ago or has applied
-// nothing. Gate requires a linearizable read through the learner in this pass. That shows that
+// nothing. CheckPromotion requires a linearizable read through the learner in this pass. That shows that
 // it runs, is connected to the leader, and lags by at most ReadWithin. The quorum must also
 // survive if the new voter fails at once.
-func Gate(c Case, m cluster.Seen) error {
+func CheckPromotion(c Case, m cluster.Seen) error {
 	if err := checkCaughtUp(c, m); err != nil {
 		return err
 	}
@@ -54,29 +54,29 @@ func checkCaughtUp(c Case, m cluster.Seen) error {
 	case c.Snapshot.NoQuorum:
 		return noQuorum(c, "cannot promote")
 	case !c.Snapshot.Fresh:
-		return reason.Of(reason.ErrNotLive, "the status of some voters is outdated")
+		return reason.Wrapf(reason.ErrNotLive, "the status of some voters is outdated")
 	case !m.Learner || !peerurl.SameSet(m.PeerURLs, c.PeerURLs):
-		return reason.Of(reason.ErrGone, "%s is not the learner that was added", m.Member)
+		return reason.Wrapf(reason.ErrGone, "%s is not the learner that was added", m.Member)
 	case c.Snapshot.Corrupt() != "":
 		return corruptError(c)
 	case checkQuota(c, m) != nil:
 		return checkQuota(c, m)
-	case c.Way == cluster.WayBroken:
+	case c.LeaderDial == cluster.WayBroken:
 		return oneWay(m)
 	case clientPortClosed(m):
-		return reason.Of(reason.ErrNotLive, "its client port stopped responding: %v", m.Err)
+		return reason.Wrapf(reason.ErrNotLive, "its client port stopped responding: %v", m.Err)
 	}
 	if err := checkProof(c, m); err != nil {
 		return err
 	}
 	switch {
 	case c.Disconnected && c.Disconnects > 1: // a one-way connection is lost only once
-		return reason.Of(reason.ErrNotLive, "the leader has lost its connection to %s %d times, so its etcd may be restarting",
+		return reason.Wrapf(reason.ErrNotLive, "the leader has lost its connection to %s %d times, so its etcd may be restarting",
 			m.Member, c.Disconnects)
 	case c.Disconnected: // the learner has just responded to this host, but the leader has no connection to it
 		return oneWay(m)
 	case c.QuotaPending && exceedsDefaultQuota(c):
-		return reason.Of(reason.ErrNotLive, "the quota of %s is not known yet, and the database exceeds the default of 2 GiB", m.Member)
+		return reason.Wrapf(reason.ErrNotLive, "the quota of %s is not known yet, and the database exceeds the default of 2 GiB", m.Member)
 	}
 	return nil
 }
@@ -93,14 +93,14 @@ func checkProof(c Case, m cluster.Seen) error {
 	p, within := c.Proof, c.ReadLimit(c.Snapshot)
 	switch {
 	case p == nil:
-		return reason.Of(reason.ErrNotLive, "no linearizable read succeeded within %s", within)
+		return reason.Wrapf(reason.ErrNotLive, "no linearizable read succeeded within %s", within)
 	case p.ClusterID != 0 && p.ClusterID != c.Snapshot.ClusterID:
-		return reason.Of(reason.ErrWrongCluster, "a server of cluster %s responded", p.ClusterID)
+		return reason.Wrapf(reason.ErrWrongCluster, "a server of cluster %s responded", p.ClusterID)
 	case p.StatusErr != nil:
-		return reason.WithHint(reason.Of(reason.ErrNotLive,
+		return reason.WithHint(reason.Wrapf(reason.ErrNotLive,
 			"%s shares its metrics with other embedded servers, and its client port does not identify it: %v", m.Member, p.StatusErr),
 			"check that it runs, and its client URL; with PeerTLS, its peer port identifies it")
-	case max(p.Took, p.Whole) > within:
+	case max(p.ReadDuration, p.TotalDuration) > within:
 		return tooSlow(c, within)
 	case p.Way == readway.Hook:
 		return nil // the Alive hook reports on this very member, so an identity check is unnecessary
@@ -116,9 +116,9 @@ func checkIdentity(p *Proof, clusterID, m cluster.ID) error {
 		case err != nil:
 			return err
 		case identity.URL != p.URL || identity.Conn != p.Conn:
-			return reason.Of(reason.ErrNotLive, "the identity check and the read used different connections")
+			return reason.Wrapf(reason.ErrNotLive, "the identity check and the read used different connections")
 		case (identity.Way == readway.Peer) != (p.Way == readway.Peer):
-			return reason.Of(reason.ErrNotLive, "the identity check and the read used different ports")
+			return reason.Wrapf(reason.ErrNotLive, "the identity check and the read used different ports")
 		}
 	}
 	return nil
@@ -159,9 +159,9 @@ func checkQuota(c Case, m cluster.Seen) error {
 	}
 	switch {
 	case quota > 0 && quota <= dbSize:
-		return reason.Of(reason.ErrQuota, "%s allows %s, the database has %s", m.Member, reason.Size(quota), reason.Size(dbSize))
+		return reason.Wrapf(reason.ErrQuota, "%s allows %s, the database has %s", m.Member, reason.Size(quota), reason.Size(dbSize))
 	case alarmed:
-		return reason.Of(reason.ErrQuota, "%s raised NOSPACE", m.Member)
+		return reason.Wrapf(reason.ErrQuota, "%s raised NOSPACE", m.Member)
 	}
 	return nil
 }

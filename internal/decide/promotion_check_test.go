@@ -16,7 +16,7 @@ import (
 func TestPromotionCheckRequiresFastReadFromLearnerAndSafeQuorum(t *testing.T) {
 	corrupt, noSpace := alarmed("memberID:2 alarm:CORRUPT "), alarmed("memberID:2 alarm:NOSPACE ")
 	three := func() []cluster.Seen { return voters(3) }
-	took := func(d time.Duration) func(*decide.Case) { return func(c *decide.Case) { c.Proof.Took = d } }
+	took := func(d time.Duration) func(*decide.Case) { return func(c *decide.Case) { c.Proof.ReadDuration = d } }
 	beforeRead := func(change func(*cluster.Answer)) func(*decide.Case) {
 		return func(c *decide.Case) { change(&c.Proof.Before) }
 	}
@@ -76,11 +76,11 @@ func TestPromotionCheckRequiresFastReadFromLearnerAndSafeQuorum(t *testing.T) {
 		"CORRUPT alarm of an unreachable voter":     {voters: []cluster.Seen{seen(1), seen(2, corrupt, func(m *cluster.Seen) { m.Liveness = cluster.Unknown }), seen(3), seen(4)}, want: reason.ErrCorrupt},
 		"no read":                                   {voters: three(), change: func(c *decide.Case) { c.Proof = nil }, want: reason.ErrNotLive},
 		"a slow read":                               {voters: three(), change: took(251 * time.Millisecond), want: reason.ErrTooSlow},
-		"slow identity check after the read":        {voters: three(), change: func(c *decide.Case) { c.Proof.Whole = 251 * time.Millisecond }, want: reason.ErrTooSlow},
+		"slow identity check after the read":        {voters: three(), change: func(c *decide.Case) { c.Proof.TotalDuration = 251 * time.Millisecond }, want: reason.ErrTooSlow},
 		"another cluster responds":                  {voters: three(), change: from(0xbad), want: reason.ErrWrongCluster},
 		"status of the voters is outdated":          {voters: three(), change: func(c *decide.Case) { c.Snapshot.Fresh = false }, want: reason.ErrNotLive},
 		"there is no quorum":                        {voters: three(), change: noQuorum, want: reason.ErrNoQuorum},
-		"the leader cannot dial the learner":        {voters: three(), change: func(c *decide.Case) { c.Way = cluster.WayBroken }, want: reason.ErrOneWay},
+		"the leader cannot dial the learner":        {voters: three(), change: func(c *decide.Case) { c.LeaderDial = cluster.WayBroken }, want: reason.ErrOneWay},
 		"already a voter":                           {voters: three(), joiner: joiner(), want: reason.ErrGone},
 		"learner has another peer URL":              {voters: three(), joiner: joiner(aLearner, at("http://b9:2380")), want: reason.ErrGone},
 		"learner has an additional peer URL":        {voters: three(), joiner: joiner(aLearner, at(joinerURL, "http://b9:2380")), want: reason.ErrGone},
@@ -118,7 +118,7 @@ func TestPromotionCheckRequiresFastReadFromLearnerAndSafeQuorum(t *testing.T) {
 			if tc.change != nil {
 				tc.change(&c)
 			}
-			err := decide.Gate(c, *m)
+			err := decide.CheckPromotion(c, *m)
 			if tc.want == nil {
 				require.NoError(t, err)
 				return
@@ -131,7 +131,7 @@ func TestPromotionCheckRequiresFastReadFromLearnerAndSafeQuorum(t *testing.T) {
 
 func TestJoinWaitsOrFailsIfPromotionCheckFails(t *testing.T) {
 	slow := proof()
-	slow.Took = time.Second
+	slow.ReadDuration = time.Second
 	otherCluster := proof()
 	otherCluster.ClusterID = 0xbad
 	another := proof()
@@ -172,14 +172,14 @@ func TestPromotionCheckRejectsReadWithoutIdentityCheck(t *testing.T) {
 		Journal:     decide.Journal{Entry: launched(joinerID)},
 		Observation: decide.Observation{Proof: proof()}}
 	c.Proof.Before, c.Proof.After = cluster.Answer{}, cluster.Answer{}
-	require.ErrorContains(t, decide.Gate(c, *m), "does not confirm that it is member")
+	require.ErrorContains(t, decide.CheckPromotion(c, *m), "does not confirm that it is member")
 }
 
 func TestPromotionCheckExpiresAfterReadWithin(t *testing.T) {
 	p := proof()
-	assert.True(t, p.Good(now.Add(250*time.Millisecond), 250*time.Millisecond))
-	assert.False(t, p.Good(now.Add(251*time.Millisecond), 250*time.Millisecond))
-	assert.False(t, (*decide.Proof)(nil).Good(now, time.Hour))
+	assert.True(t, p.IsRecent(now.Add(250*time.Millisecond), 250*time.Millisecond))
+	assert.False(t, p.IsRecent(now.Add(251*time.Millisecond), 250*time.Millisecond))
+	assert.False(t, (*decide.Proof)(nil).IsRecent(now, time.Hour))
 }
 
 func TestPromotionIsLessSafeIfQuorumIsLostSinceCheck(t *testing.T) {
@@ -207,7 +207,7 @@ func TestPromotionOfUndialledLearnerWaitsForLeaderWithinLimits(t *testing.T) {
 		"probed, no Memory":  {mode: decide.StepWithoutMemory, fitness: decide.Fitness{Probed: true}, want: decide.DoPromote},
 	} {
 		c := decide.Case{Goal: decide.Goal{Mode: tc.mode, Policy: decide.Policy{StallTimeout: time.Minute}}}
-		c.Way = tc.way
+		c.LeaderDial = tc.way
 		tc.fitness.Undialled = true
 		promotion := decide.Act{Do: decide.DoPromote, Member: joiner(aLearner).Member}
 		assert.Equal(t, tc.want, decide.ConfirmPromotion(c, promotion, tc.fitness).Do, name)
