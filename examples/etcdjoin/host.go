@@ -59,6 +59,8 @@ func processHooks(ctx context.Context, program string, flags []string) (member.C
 		return member.Config{}, err
 	case len(reading.Unplaced) > 0:
 		return member.Config{}, fmt.Errorf("%s %s", reading.Unplaced[0].What, reading.Unplaced[0].Why)
+	case spec.Unknown["feature-gates"] != "": // the flag itself is known
+		return member.Config{}, fmt.Errorf("unknown feature gates of etcd: %s", spec.Unknown["feature-gates"])
 	case len(spec.Unknown) > 0: // etcd would ignore unknown settings in its config file
 		return member.Config{}, fmt.Errorf("unknown etcd flags: %s", slices.Sorted(maps.Keys(spec.Unknown)))
 	case !filepath.IsAbs(spec.DataDir):
