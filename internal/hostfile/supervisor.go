@@ -12,7 +12,7 @@ import (
 var ErrNotStarted = errors.New("the supervisor has not started the server")
 
 // ErrNotStopped marks an error of the stop hook that has left etcd alone, because another supervisor runs that server.
-var ErrNotStopped = errors.New("the hook has stopped no server")
+var ErrNotStopped = errors.New("no server was stopped")
 
 // WithSupervisorHint adds the hint of the Exited hook's warning, which may be nil, to the error of a missing server.
 func WithSupervisorHint(err, warning error) error {
