@@ -2,12 +2,14 @@ package etcdtest_test
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/server/v3/embed"
 	"google.golang.org/grpc"
 
@@ -75,7 +77,15 @@ func TestEmbeddedServerFailsRequestsThatCoincideWithItsRemoval(t *testing.T) {
 	_, err = s.WaitLog(ctx, "closing etcd server")
 	require.NoError(t, err)
 	release()
+	// A learner can stop before it has applied its removal. etcd itself then rejects HashKV.
+	byEtcd := 0
 	for range requests {
-		require.ErrorContains(t, <-results, "server stopped")
+		err := <-results
+		if errors.Is(err, rpctypes.ErrGRPCNotSupportedForLearner) {
+			byEtcd++
+			continue
+		}
+		require.ErrorContains(t, err, "server stopped")
 	}
+	require.LessOrEqual(t, byEtcd, 1)
 }
