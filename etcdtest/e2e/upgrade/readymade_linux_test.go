@@ -1,0 +1,87 @@
+package upgrade_test
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+	"github.com/etcdjoin/etcdjoin/internal/tests/level"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// These tests upgrade a voter with the ready-made hooks.
+
+// readyMadeJoiner returns a joiner that stops s, and starts a release on its data.
+func readyMadeJoiner(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, release string, endpoints ...*etcdtest.Server) *learner.LearnerJoiner {
+	t.Helper()
+	dir := t.TempDir()
+	etcd := &manifest.Process{Program: filepath.Join(dir, "etcd"), Log: filepath.Join(dir, "log"), StopWithin: 2 * time.Second}
+	require.NoError(t, os.Symlink(etcdtest.Binary(t, release), etcd.Program))
+	t.Cleanup(func() { _ = etcd.Stop(context.WithoutCancel(t.Context())) })
+	config := manifest.Spec{
+		Version: version.MustParse(release), DataDir: s.Dir, MetricsURLs: []string{s.MetricsURL},
+		AdvertiseClientURLs: []string{s.ClientURL}, ListenClientURLs: []string{s.ClientURL},
+	}.Process(filepath.Join(dir, "etcd.yaml"), etcd)
+	config.Observe, config.ReadWithin = kit.LogEvents(t), 2*time.Second
+	config.Stop = func(context.Context) error { s.Stop(); return nil }
+	cli := cluster.NewClient(c.ClientFor(endpoints...), cluster.ClientConfig{})
+	t.Cleanup(cli.Close)
+	joiner, err := learner.NewJoiner(cli, s.Name, config)
+	require.NoError(t, err)
+	return joiner
+}
+
+// requireEachWritable requires that each of the servers still runs, and accepts a write.
+func requireEachWritable(t *testing.T, c *etcdtest.Cluster, servers ...*etcdtest.Server) {
+	t.Helper()
+	for _, s := range servers {
+		require.True(t, s.Running(), "%s has exited: %s", s.Name, s.LastLines(3))
+		kit.RequireWritableWith(t, c.ClientFor(s))
+	}
+}
+
+func TestRestartRefusesEtcd36UntilVotersThatAreRecordedAsRemovedHaveNewIDs(t *testing.T) {
+	level.Need(t, level.Large)
+	c, servers := growOnEtcd34(t)
+	rollOut(t, c, servers, etcd35, "--snapshot-count=1")
+	zombies, first := loggedAsZombies(servers), servers[0]
+	require.NotEmpty(t, zombies)
+	kit.RequireWritable(t, c)
+	upgrade := func() error {
+		_, err := readyMadeJoiner(t, c, first, etcd36, servers...).Restart(kit.Within(t, 2*time.Minute), first.PeerURL)
+		return err
+	}
+
+	err := upgrade()
+	require.Regexp(t, kit.IDOf(zombies[0]).String()+".* as removed.*was not restarted. Next: install etcd 3.5 again", err)
+	require.False(t, member.Retryable(err))
+	requireEachWritable(t, c, servers...)
+
+	t.Log("the database now records the former IDs as removed, and is written during the check")
+	replaceInPlace(t, c, zombies)
+	writers := c.WritersEvery(1, 20*time.Millisecond)
+	require.NoError(t, upgrade())
+	requireEachWritable(t, c, servers[1:]...)
+	kit.RequireNoLostWrite(t, writers)
+}
+
+func TestRestartWithEtcd35AcceptsVotersThatAreRecordedAsRemoved(t *testing.T) {
+	level.Need(t, level.Large)
+	c, servers := growOnEtcd34(t)
+	rollOut(t, c, servers, etcd35, "--snapshot-count=1")
+	require.NotEmpty(t, loggedAsZombies(servers))
+	kit.RequireWritable(t, c)
+	_, err := readyMadeJoiner(t, c, servers[0], etcd35, servers...).Restart(requestCtx(t), servers[0].PeerURL)
+	require.NoError(t, err)
+	requireEachWritable(t, c, servers[1:]...)
+}
