@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -84,4 +85,43 @@ func TestRestartWithEtcd35AcceptsVotersThatAreRecordedAsRemoved(t *testing.T) {
 	_, err := readyMadeJoiner(t, c, servers[0], etcd35, servers...).Restart(requestCtx(t), servers[0].PeerURL)
 	require.NoError(t, err)
 	requireEachWritable(t, c, servers[1:]...)
+}
+
+// The only endpoint is the stopped voter's own, as with the command's default.
+func TestStartOfStoppedVoterRefusesEtcd36IfUnlistedServerRunsEtcd34(t *testing.T) {
+	level.Need(t, level.Large)
+	c := start(t, 3, etcd34)
+	kit.RequireWritable(t, c)
+	followers := kit.Followers(c)
+	s, others := followers[0], []*etcdtest.Server{followers[1], c.Leader()}
+	s.Stop()
+	assert.Zero(t, formatOf(t, s).Oldest)
+
+	joiner := readyMadeJoiner(t, c, s, etcd36, s)
+	for _, call := range []func(context.Context, string) (member.Result, error){joiner.Join, joiner.Restart} {
+		_, err := call(requestCtx(t), s.PeerURL)
+		require.ErrorIs(t, err, member.ErrSkew)
+		assert.Regexp(t, "runs 3.4.*Next: install etcd 3.5", err)
+		requireEachWritable(t, c, others...)
+	}
+	_, err := readyMadeJoiner(t, c, s, etcd35, s).Restart(requestCtx(t), s.PeerURL)
+	require.NoError(t, err)
+}
+
+func TestStartOfStoppedVoterWithEtcd36RestoresQuorumOfUnlistedServerOfEtcd35(t *testing.T) {
+	level.Need(t, level.Large)
+	c := start(t, 3, etcd35)
+	servers := c.Servers()
+	for _, s := range servers {
+		_, err := s.WaitLog(requestCtx(t), `"cluster-version":"3.5"`)
+		require.NoError(t, err)
+	}
+	kit.RequireWritable(t, c)
+	s := servers[0]
+	s.Stop()
+	servers[1].Stop()
+	assert.Zero(t, formatOf(t, s).Oldest)
+	_, err := readyMadeJoiner(t, c, s, etcd36, s).Join(kit.Within(t, 2*time.Minute), s.PeerURL)
+	require.NoError(t, err)
+	requireEachWritable(t, c, servers[2])
 }

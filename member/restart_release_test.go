@@ -1,0 +1,108 @@
+package member_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// dataInFormat is a data directory that reports its format.
+type dataInFormat struct {
+	*clustertest.Host
+	oldest version.Version
+}
+
+func (d dataInFormat) Format(context.Context) (cluster.DataFormat, error) {
+	return cluster.DataFormat{Oldest: d.oldest}, nil
+}
+
+// The values of DataFormat.Oldest.
+var beforeEtcd36, ofEtcd36 = version.Version{}, version.MustParse("3.6.0")
+
+// stoppedThird stops voter 3, which is the only endpoint, and returns its joiner. start replaces its Start hook.
+func (r *rollout) stoppedThird(release string, oldest version.Version, start func(context.Context)) *learner.LearnerJoiner {
+	r.Kill(3)
+	r.OwnEndpoints("http://192.0.2.3:2379")
+	failEndpoints(r.Cluster, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED})
+	return joinerAt(r.t, r.Cluster, "m3", r.urls[2], func(c *member.Config) {
+		c.ServerVersion, c.DataDir = version.MustParse(release), dataInFormat{r.HostOf(3), oldest}
+		c.Start = func(ctx context.Context, _ member.StartSpec) error { start(ctx); return nil }
+	})
+}
+
+func TestStartWithoutEndpointIsRefusedOnlyIfItWouldCrashPeerOfEtcd34(t *testing.T) {
+	for _, c := range []struct {
+		peers, release string
+		refused        bool
+	}{
+		{"3.4.45", "3.6.18", true},
+		{"3.4.45", "3.7.5", true},
+		{"3.4.45", "3.5.37", false},
+		{"3.5.37", "3.6.18", false},
+	} {
+		for name, call := range map[string]func(*learner.LearnerJoiner, context.Context, string) error{
+			"Join": func(j *learner.LearnerJoiner, ctx context.Context, url string) error {
+				return errorOf(j.Join(ctx, url))
+			},
+			"Restart": func(j *learner.LearnerJoiner, ctx context.Context, url string) error {
+				return errorOf(j.Restart(ctx, url))
+			},
+			"Step": func(j *learner.LearnerJoiner, ctx context.Context, url string) error {
+				return errorOf(j.Step(ctx, url, member.Memory{}))
+			},
+		} {
+			withRollout(t, name+"/"+c.release+" beside "+c.peers, 3, func(t *testing.T, r *rollout) {
+				r.SetVersion(0, c.peers)
+				r.Pause(1) // one response suffices
+				j := r.stoppedThird(c.release, beforeEtcd36, func(context.Context) { r.starts.Add(1) })
+				err := call(j, timeLimit(t, 30*time.Second), r.urls[2])
+				assert.Equal(t, c.refused, errors.Is(err, member.ErrSkew), err)
+				assert.Equal(t, c.refused, r.starts.Load() == 0)
+			})
+		}
+	}
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+// After a power cut, the other hosts drop all packets.
+func TestStartOnOlderDataWaitsAtMostOneTimeoutForPeers(t *testing.T) {
+	delays := map[version.Version]time.Duration{}
+	for _, oldest := range []version.Version{beforeEtcd36, ofEtcd36} {
+		withRollout(t, oldest.String(), 3, func(t *testing.T, r *rollout) {
+			r.Pause(1)
+			r.Pause(2)
+			ctx, cancel := context.WithCancel(t.Context())
+			began := time.Now()
+			j := r.stoppedThird("3.6.18", oldest, func(context.Context) { delays[oldest] = time.Since(began); cancel() })
+			require.ErrorIs(t, errorOf(j.Join(ctx, r.urls[2])), context.Canceled)
+		})
+	}
+	assert.Greater(t, delays[beforeEtcd36], delays[ofEtcd36], "data of 3.6 needs no request to the peers")
+	assert.LessOrEqual(t, delays[beforeEtcd36], delays[ofEtcd36]+2*time.Second)
+}
+
+func TestShortStepStartsEtcd36OnOlderDataIfNoPeerResponds(t *testing.T) {
+	for _, limit := range []time.Duration{3 * time.Second, 4500 * time.Millisecond, 10 * time.Second} {
+		withRollout(t, limit.String(), 3, func(t *testing.T, r *rollout) {
+			r.Pause(1)
+			r.Pause(2)
+			started := false
+			j := r.stoppedThird("3.6.18", beforeEtcd36, func(ctx context.Context) { started = ctx.Err() == nil })
+			_, err := j.Step(timeLimit(t, limit), r.urls[2], member.Memory{})
+			assert.True(t, started, err)
+		})
+	}
+}
