@@ -3,7 +3,9 @@ package member_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -103,6 +105,47 @@ func TestShortStepStartsEtcd36OnOlderDataIfNoPeerResponds(t *testing.T) {
 			j := r.stoppedThird("3.6.18", beforeEtcd36, func(ctx context.Context) { started = ctx.Err() == nil })
 			_, err := j.Step(timeLimit(t, limit), r.urls[2], member.Memory{})
 			assert.True(t, started, err)
+		})
+	}
+}
+
+func TestRestartWarnsIfNewServerRunsOtherReleaseThanDeclared(t *testing.T) {
+	for declared, warns := range map[string]bool{"3.6.16": false, "3.6.16-0": false, "3.6.18": true, "3.7.5": true} {
+		withRollout(t, declared, 3, func(t *testing.T, r *rollout) {
+			events := eventTexts{}
+			r.change = func(_ cluster.ID, c *member.Config) {
+				c.ServerVersion, c.Observe = version.MustParse(declared), events.observe
+			}
+			require.NoError(t, r.restart(t.Context(), 2))
+			assert.Equal(t, warns, strings.Contains(fmt.Sprint(events[member.Warned]), "restarted server runs etcd 3.6.16"))
+		})
+	}
+}
+
+// The Start hook returns when etcd serves, as with Type=notify. The new server's status arrives after the leader's.
+func TestRestartAfterSlowStartHookComparesDeclaredReleaseWithNewServer(t *testing.T) {
+	for name, c := range map[string]struct{ declared, installed, warning string }{
+		"upgrade":            {"3.7.5", "3.7.5", ""},
+		"undeclared upgrade": {"3.6.16", "3.7.5", "restarted server runs etcd 3.7.5"},
+		"missing upgrade":    {"3.7.5", "3.6.16", "restarted server runs etcd 3.6.16"},
+	} {
+		withRollout(t, name, 3, func(t *testing.T, r *rollout) {
+			host, events := r.HostOf(3), eventTexts{}
+			config := member.Config{DataDir: host, Stop: host.Stop, ServerVersion: version.MustParse(c.declared), Observe: events.observe}
+			var returned time.Time
+			config.Start = func(ctx context.Context, spec member.StartSpec) error {
+				host.SetVersion(c.installed)
+				err := host.Start(ctx, spec)
+				time.Sleep(3 * time.Second)
+				returned = time.Now()
+				return err
+			}
+			j, err := learner.NewJoiner(slowThird{r.Cluster}, "m3", config)
+			require.NoError(t, err)
+			require.NoError(t, errorOf(j.Restart(t.Context(), r.urls[2])))
+			assert.Equal(t, c.warning != "", strings.Contains(events.warnings(), "restarted server runs"), events.warnings())
+			assert.Contains(t, events.warnings(), c.warning)
+			assert.Less(t, time.Since(returned), 15*time.Second)
 		})
 	}
 }
