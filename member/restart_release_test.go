@@ -149,3 +149,22 @@ func TestRestartAfterSlowStartHookComparesDeclaredReleaseWithNewServer(t *testin
 		})
 	}
 }
+
+func TestRefusalOfSkippedReleaseNamesReleaseToInstall(t *testing.T) {
+	for _, c := range []struct{ running, declared, advised string }{{"3.5.37", "3.7.5", "3.6.18"}, {"3.7.5", "3.5.37", "3.7.5"}} {
+		withRollout(t, c.declared, 3, func(t *testing.T, r *rollout) {
+			r.SetVersion(0, c.running)
+			restartWith := func(release string) error {
+				r.change = func(_ cluster.ID, c *member.Config) { c.ServerVersion = version.MustParse(release) }
+				return r.restart(t.Context(), 3)
+			}
+			err := restartWith(c.declared)
+			require.ErrorIs(t, err, member.ErrSkew)
+			assert.ErrorAs(t, err, new(*version.SkewError))
+			assert.NotContains(t, err.Error(), "joiner")
+			assert.Regexp(t, "^install etcd "+c.advised[:len("3.6")], hintOf(t, err))
+			assert.Zero(t, r.stops.Load())
+			assert.NoError(t, restartWith(c.advised))
+		})
+	}
+}
