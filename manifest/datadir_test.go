@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"encoding/binary"
 	"io"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/lostdb"
 )
 
 // The fixtures are the beginnings of files from etcd 3.5.16: a voter's log and database, and the
@@ -59,6 +61,39 @@ func TestInspectRecognisesEmptyAndMemberDirectories(t *testing.T) {
 			require.NoError(t, err)
 			assert.Equal(t, tc.want, got)
 		})
+	}
+}
+
+// restoredLog returns the voter's log with the record of a restore: a raft snapshot at index 1 and term 1.
+func restoredLog(t *testing.T) []byte {
+	log, end := fixture(t, "used-3.5.16.wal.gz"), 0
+	for range 2 { // the checksum and the identity
+		size := binary.LittleEndian.Uint64(log[end:])
+		end += 8 + int(size&^(0xff<<56)) + int(size>>56&7)
+	}
+	const snapshotRecord = "\x08\x05\x1a\x04\x08\x01\x10\x01"
+	return append(binary.LittleEndian.AppendUint64(log[:end], uint64(len(snapshotRecord))), snapshotRecord...)
+}
+
+func TestInspectReportsLossOnlyIfRestoredLogLacksItsDatabase(t *testing.T) {
+	restored := restoredLog(t)
+	for name, tc := range map[string]struct {
+		files map[string][]byte
+		lost  bool
+	}{
+		"missing database":                 {map[string][]byte{someWAL: restored}, true},
+		"empty database file":              {map[string][]byte{someWAL: restored, database: nil}, true},
+		"database left by a refused start": {map[string][]byte{someWAL: restored, database: fixture(t, "refused-3.5.16.db.gz")}, true},
+		"used database":                    {map[string][]byte{someWAL: restored, database: fixture(t, "used-3.5.16.db.gz")}, false},
+		"unreadable database":              {map[string][]byte{someWAL: restored, database: []byte("x")}, false},
+		"log without a restore":            {map[string][]byte{someWAL: fixture(t, "used-3.5.16.wal.gz")}, false},
+	} {
+		ctx, lossOf := lostdb.Collect(t.Context())
+		got, err := DataDir{Dir: dirWithFiles(t, tc.files)}.Inspect(ctx)
+		require.NoError(t, err)
+		assert.Equal(t, cluster.DataMember, got.Kind, name)
+		assert.Empty(t, got.Reason, name)
+		assert.Equal(t, tc.lost, lossOf(got) != nil, name)
 	}
 }
 

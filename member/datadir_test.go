@@ -11,6 +11,8 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/lostdb"
+	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -44,6 +46,86 @@ func TestStepWarnsOfEmptyDataDirOnlyIfItIsEmptyAfterCatchUp(t *testing.T) {
 			if !warns {
 				require.NoError(t, err)
 			}
+		})
+	}
+}
+
+// amendedData changes each result of Inspect.
+type amendedData struct {
+	member.DataDir
+	amend func(context.Context, *cluster.DataInfo)
+}
+
+func (d amendedData) Inspect(ctx context.Context) (cluster.DataInfo, error) {
+	data, err := d.DataDir.Inspect(ctx)
+	d.amend(ctx, &data)
+	return data, err
+}
+
+// reportLoss acts like manifest.DataDir on the data of a restored member without a database.
+func reportLoss(ctx context.Context, data *cluster.DataInfo) {
+	if data.Kind == cluster.DataMember {
+		data.Members = nil
+		lostdb.Report(ctx, lostdb.Loss{Database: "/data/member/snap/db", ClusterID: data.ClusterID, MemberID: data.MemberID})
+	}
+}
+
+func TestEachCallRefusesToStartVoterWithoutItsRestoredDatabase(t *testing.T) {
+	for state, cause := range map[string]func(*rollout){
+		"stopped":   func(r *rollout) { r.Kill(2) },
+		"no quorum": func(r *rollout) { r.Kill(2); r.Kill(3) },
+		"all down":  func(r *rollout) { r.Kill(1); r.Kill(2); r.Kill(3) },
+	} {
+		for name, call := range startingCalls {
+			withRollout(t, state+"/"+name, 3, func(t *testing.T, r *rollout) {
+				cause(r)
+				j := joinerAt(t, r.Cluster, "m2", r.urls[1], func(c *member.Config) { c.DataDir, c.Rejoin = amendedData{c.DataDir, reportLoss}, true })
+				err := call(j, t.Context(), r.urls[1])
+				require.ErrorIs(t, err, member.ErrDataDamaged)
+				assert.Regexp(t, "/data/member/snap/db is missing.*Next: check the data's path and mount.*call Replace", err)
+				assert.False(t, r.HostOf(2).Running())
+				assert.Empty(t, r.Writes())
+			})
+		}
+	}
+}
+
+func TestRestartKeepsRunningVoterIfDataDirLacksRestoredDatabase(t *testing.T) {
+	withRollout(t, "mistyped path", 3, func(t *testing.T, r *rollout) {
+		r.change = func(_ cluster.ID, c *member.Config) { c.DataDir = amendedData{c.DataDir, reportLoss} }
+		require.ErrorIs(t, r.restart(t.Context(), 2), member.ErrDataDamaged)
+		assert.Zero(t, r.stops.Load())
+	})
+}
+
+func TestVoterStartsIfOwnDataDirGivesReasonOrHasInspectedOtherData(t *testing.T) {
+	afterLossOf := func(change func(*cluster.DataInfo)) func(context.Context, *cluster.DataInfo) {
+		return func(ctx context.Context, data *cluster.DataInfo) {
+			other := *data
+			change(&other)
+			reportLoss(ctx, &other)
+			data.Members = nil
+		}
+	}
+	for name, amend := range map[string]func(context.Context, *cluster.DataInfo){
+		"Reason": func(_ context.Context, data *cluster.DataInfo) {
+			data.Members, data.Reason = nil, (&lostdb.Loss{}).Refusal().Error()
+		},
+		"another member":  afterLossOf(func(other *cluster.DataInfo) { other.MemberID++ }),
+		"another cluster": afterLossOf(func(other *cluster.DataInfo) { other.ClusterID++ }),
+		"another data directory with the same log": func(ctx context.Context, data *cluster.DataInfo) {
+			first := *data
+			reportLoss(ctx, &first)
+		},
+	} {
+		withRollout(t, name, 3, func(t *testing.T, r *rollout) {
+			r.Kill(2)
+			r.Kill(3)
+			host := r.HostOf(2)
+			j, err := learner.NewJoiner(r.Cluster, "m2", member.Config{Start: host.Start, DataDir: amendedData{host, amend}})
+			require.NoError(t, err)
+			require.NoError(t, errorOf(j.Join(t.Context(), r.urls[1])))
+			assert.True(t, r.HasQuorum())
 		})
 	}
 }

@@ -54,17 +54,7 @@ func TestStartWithoutEndpointIsRefusedOnlyIfItWouldCrashPeerOfEtcd34(t *testing.
 		{"3.4.45", "3.5.37", false},
 		{"3.5.37", "3.6.18", false},
 	} {
-		for name, call := range map[string]func(*learner.LearnerJoiner, context.Context, string) error{
-			"Join": func(j *learner.LearnerJoiner, ctx context.Context, url string) error {
-				return errorOf(j.Join(ctx, url))
-			},
-			"Restart": func(j *learner.LearnerJoiner, ctx context.Context, url string) error {
-				return errorOf(j.Restart(ctx, url))
-			},
-			"Step": func(j *learner.LearnerJoiner, ctx context.Context, url string) error {
-				return errorOf(j.Step(ctx, url, member.Memory{}))
-			},
-		} {
+		for name, call := range startingCalls {
 			withRollout(t, name+"/"+c.release+" beside "+c.peers, 3, func(t *testing.T, r *rollout) {
 				r.SetVersion(0, c.peers)
 				r.Pause(1) // one response suffices
@@ -76,8 +66,6 @@ func TestStartWithoutEndpointIsRefusedOnlyIfItWouldCrashPeerOfEtcd34(t *testing.
 		}
 	}
 }
-
-func errorOf[T any](_ T, err error) error { return err }
 
 // After a power cut, the other hosts drop all packets.
 func TestStartOnOlderDataWaitsAtMostOneTimeoutForPeers(t *testing.T) {
