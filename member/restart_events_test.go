@@ -2,6 +2,7 @@ package member_test
 
 import (
 	"context"
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -46,5 +47,28 @@ func TestWaitForLockReadsAsWaitAndOnlyItsErrorAsRisk(t *testing.T) {
 		for _, text := range events[member.Waiting] {
 			assert.Regexp(t, "^waiting for its turn: ", text)
 		}
+	})
+}
+
+func TestRestartReportsRunningEtcdIfStopHookHasNoEffect(t *testing.T) {
+	withRollout(t, "", 3, func(t *testing.T, r *rollout) {
+		r.change = func(_ cluster.ID, c *member.Config) { c.Stop = func(context.Context) error { return nil } }
+		var failed, decoded *member.JoinError
+		require.ErrorAs(t, r.restart(t.Context(), 2), &failed)
+		assert.ErrorContains(t, failed, "etcd was not restarted, but may stop later")
+		assert.NotEqual(t, member.StepCheck, failed.Step, "the stop may still take effect")
+		text, err := json.Marshal(failed)
+		require.NoError(t, err)
+		require.NoError(t, json.Unmarshal(text, &decoded))
+		assert.Equal(t, failed.Error(), decoded.Error())
+	})
+}
+
+func TestRestartReportsThatEtcdMayBeDownIfStopHookHangs(t *testing.T) {
+	withRollout(t, "", 3, func(t *testing.T, r *rollout) {
+		r.change = func(id cluster.ID, c *member.Config) {
+			c.Stop = func(ctx context.Context) error { r.Kill(id); <-ctx.Done(); return ctx.Err() }
+		}
+		assert.ErrorContains(t, r.restart(t.Context(), 2), "etcd may be down")
 	})
 }
