@@ -58,6 +58,17 @@ func TestUnitIsStartedByJoinAndStoppedByAbort(t *testing.T) {
 	})
 }
 
+// A mistyped path looks like lost data.
+func TestErrorForLostDataNamesDataDirectory(t *testing.T) {
+	dir := fakeSystemd(t, "")
+	for subcommand, next := range map[string]string{"restart": "", "join": "--rejoin"} {
+		withCluster(t, func(t *testing.T, f *fixture) {
+			f.expect(exitcode.Operator, subcommand+" --unit sample m2 http://10.0.0.2:2380")
+			assert.Regexp(t, "data lost.*Next: check that etcd's data directory is "+dir+"/data; .*"+next, f.stderr.String())
+		})
+	}
+}
+
 func TestJoinChangesInitialClusterStateInExecStart(t *testing.T) {
 	dir := fakeSystemd(t, "--initial-cluster-state=new")
 	withCluster(t, func(t *testing.T, f *fixture) {
