@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -13,49 +14,91 @@ import (
 // forTestHosts converts the names and addresses of the docs.
 var forTestHosts = strings.NewReplacer("node-", "host", "10.0.0.", subnet)
 
-// addReadmeProgram builds the README's samples. Only the name and the address of the host are changed.
-func addReadmeProgram(t *testing.T) {
-	dir, build := t.TempDir(), []string{"build", "-buildvcs=false", "-ldflags=-s -w", "-o", layer("usr/local/bin/readme")}
-	for _, source := range []string{repository + "/examples/readme/ownclient.go", "testdata/readme/main.go"} {
-		code, err := os.ReadFile(source)
-		require.NoError(t, err)
-		path := filepath.Join(dir, filepath.Base(source))
-		require.NoError(t, os.WriteFile(path, []byte(forTestHosts.Replace(string(code))), 0o600))
-		build = append(build, path)
+// addReadmePrograms builds the README's installer, without and with the README's lines for mutual TLS.
+// Only the name and the addresses of the hosts are changed.
+func addReadmePrograms(t *testing.T) {
+	program, err := os.ReadFile(repository + "/examples/readme/installer/main.go")
+	require.NoError(t, err)
+	for name, code := range map[string]string{"readme": string(program), "readme-tls": withLinesForTLS(t, string(program))} {
+		source := filepath.Join(t.TempDir(), "main.go")
+		require.NoError(t, os.WriteFile(source, []byte(forTestHosts.Replace(code)), 0o600))
+		mustRun(t, "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", layer("usr/local/bin/"+name), source)
 	}
-	mustRun(t, "go", build...)
 }
 
-func TestReadmesConfigForSystemdJoinsRestartsAndKeepsWipedVoterDown(t *testing.T) {
+// withLinesForTLS changes the installer as the README's section "With mutual TLS" describes.
+func withLinesForTLS(t *testing.T, program string) string {
+	const dial = "\tclient, err := etcdjoin.Dial("
+	readme, err := os.ReadFile(repository + "/README.md")
+	require.NoError(t, err)
+	block := regexp.MustCompile("(?s)### With mutual TLS\n.*?```go\n(.*?)```").FindStringSubmatch(string(readme))
+	require.NotNil(t, block)
+	require.Contains(t, program, dial)
+	return strings.NewReplacer("http://", "https://", dial, block[1]+dial).Replace(program)
+}
+
+// startWithoutLibrary starts a cluster of one with plain etcd flags.
+func (h *host) startWithoutLibrary(flags string) {
+	h.run(fmt.Sprintf("systemd-run --unit=etcd etcd --name=%[1]s --data-dir=%[2]s --initial-cluster=%[1]s=%[3]s "+
+		"--listen-peer-urls=%[3]s --initial-advertise-peer-urls=%[3]s --listen-client-urls=%[4]s --advertise-client-urls=%[4]s %[5]s",
+		h.name, dataDir, h.peerURL(), h.clientURL(), flags))
+	h.put("before the join")
+}
+
+func TestReadmesInstallerJoinsRestartsAndKeepsWipedVoterDown(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		a, b := s.bareHost(), s.bareHost()
-		a.run(fmt.Sprintf("systemd-run --unit=etcd etcd --name=%[1]s --data-dir=%[2]s --initial-cluster=%[1]s=%[3]s "+
-			"--listen-peer-urls=%[3]s --initial-advertise-peer-urls=%[3]s --listen-client-urls=%[4]s --advertise-client-urls=%[4]s",
-			a.name, dataDir, a.peerURL(), a.clientURL()))
-		a.put("before the join")
-		join := "readme " + a.clientURL() + " " + b.clientURL()
-		b.try(join).succeeds("promoted")
+		a.startWithoutLibrary("")
+		b.try("readme").succeeds("promoted")
 		s.requireCluster(a, b)
 		b.requireSealed("/etc/etcd/etcd.env")
 
 		s.logf("STAGE: the same call with a running and with a stopped etcd")
 		id, pid := b.memberID(), b.etcdPID()
-		b.run(join)
+		b.run("readme")
 		require.Equal(t, pid, b.etcdPID())
 		b.run("systemctl stop etcd")
-		b.run(join)
+		b.run("readme")
 		require.Equal(t, id, b.memberID())
 
-		s.logf("STAGE: power cut")
+		s.logf("STAGE: power cut, and the call from the unit that the README links to")
+		b.run("ln -sf readme /usr/local/bin/etcd-boot && systemctl enable etcd-boot")
 		b.powerCut()
 		b.powerOn()
-		b.run(join)
+		b.awaitBootCall()
 		s.requireCluster(a, b)
 
 		s.logf("STAGE: wiped disk")
+		b.run("systemctl disable etcd-boot")
 		b.powerCut()
 		b.wipe(dataDir + "/member")
 		b.powerOn()
 		b.awaitLog("cannot fetch cluster info from peer urls")
+	})
+}
+
+func TestReadmesInstallerWithLinesForTLSJoinsAndRequiresCertificates(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b := s.bareHost(), s.bareHost()
+		a.installCertificates()
+		a.startWithoutLibrary(fmt.Sprintf("--client-cert-auth --trusted-ca-file=%[1]s --cert-file=%[2]s --key-file=%[3]s "+
+			"--peer-client-cert-auth --peer-trusted-ca-file=%[1]s --peer-cert-file=%[2]s --peer-key-file=%[3]s", caFile, certFile, keyFile))
+		pair := s.ca.issue(b.address)
+		b.write("/etc/etcd/ca.crt", s.ca.cert)
+		b.write("/etc/etcd/node.crt", pair.cert)
+		b.write("/etc/etcd/node.key", pair.key)
+		b.scheme = "https"
+		require.NotContains(t, b.try("readme-tls").succeeds("promoted"), "WARN")
+		s.requireCluster(a, b)
+
+		s.logf("STAGE: both ports of the new server reject a client without a certificate")
+		for _, port := range []string{"2379", "2380"} {
+			b.try("openssl s_client -quiet -CAfile /etc/etcd/ca.crt -connect " + b.address + ":" + port).fails("alert.*certificate")
+		}
+
+		s.logf("STAGE: the same call with a stopped etcd")
+		b.run("systemctl stop etcd")
+		b.run("readme-tls")
+		s.requireCluster(a, b)
 	})
 }
