@@ -5,11 +5,13 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
 // A pod's data directory often is a volume, which cannot be renamed.
@@ -41,6 +43,34 @@ func TestArchiveKeepsDataIfMountIsBelowMemberDirectory(t *testing.T) {
 	withData(t, Spec{DataDir: d.Dir})
 	require.ErrorContains(t, d.Archive(t.Context()), wal+": ")
 	assert.Equal(t, cluster.DataMember, kind(t, d))
+}
+
+// withoutDescriptors calls f while this process can open no file, as after a leak of connections. The test must not be parallel.
+func withoutDescriptors(t *testing.T, f func()) {
+	var limit syscall.Rlimit
+	require.NoError(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit))
+	require.NoError(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Max: limit.Max}))
+	defer func() { require.NoError(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit)) }()
+	f()
+}
+
+func TestIntactDataIsCalledUnreadableIfCallerLacksDescriptors(t *testing.T) {
+	d := DataDir{Dir: t.TempDir()}
+	withData(t, Spec{DataDir: d.Dir})
+	var info cluster.DataInfo
+	withoutDescriptors(t, func() { info, _ = d.Inspect(t.Context()) })
+	err := reason.Damaged(info.Reason)
+	assert.Regexp(t, "^cannot read the data directory: .*too many open files", err)
+	assert.Contains(t, reason.Hint(err), "limit of open files")
+}
+
+func TestArchiveKeepsLockedDataIfCallerLacksDescriptors(t *testing.T) {
+	d, stop := lockedDataDir(t)
+	defer stop()
+	d.Release = 20 * time.Millisecond
+	before := tree(t, d.Dir)
+	withoutDescriptors(t, func() { assert.ErrorIs(t, d.Archive(t.Context()), syscall.EMFILE) })
+	assert.Equal(t, before, tree(t, d.Dir))
 }
 
 func TestFreeSpaceOfMissingDirectoriesIsThatOfTheirParent(t *testing.T) {
