@@ -35,6 +35,28 @@ func TestStartOfStoppedVoterWarnsOnlyIfItChangesName(t *testing.T) {
 	}
 }
 
+// dataWithFormerName is data whose member list lacks the last rename of its member.
+type dataWithFormerName struct{ member.DataDir }
+
+func (d dataWithFormerName) Inspect(ctx context.Context) (cluster.DataInfo, error) {
+	info, err := d.DataDir.Inspect(ctx)
+	info.Members = []cluster.Member{{ID: info.MemberID, Name: "former"}}
+	return info, err
+}
+
+func TestStartUnderListedNameGivesNoWarningIfDataHasFormerName(t *testing.T) {
+	withRollout(t, "", 3, func(t *testing.T, r *rollout) {
+		r.Kill(3)
+		time.Sleep(time.Minute)
+		events := eventTexts{}
+		r.change = func(_ cluster.ID, c *member.Config) {
+			c.DataDir, c.Observe = dataWithFormerName{c.DataDir}, events.observe
+		}
+		require.NoError(t, r.restart(t.Context(), 3))
+		assert.NotContains(t, events.warnings(), "renames it")
+	})
+}
+
 func TestWaitForLockReadsAsWaitAndOnlyItsErrorAsRisk(t *testing.T) {
 	withRollout(t, "", 3, func(t *testing.T, r *rollout) {
 		events := eventTexts{}
