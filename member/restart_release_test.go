@@ -156,3 +156,14 @@ func TestRefusalOfSkippedReleaseNamesReleaseToInstall(t *testing.T) {
 		})
 	}
 }
+
+func TestRestartRefusesEtcd34IfOwnDataDirNeedsEtcd35(t *testing.T) {
+	withRollout(t, "", 3, func(t *testing.T, r *rollout) {
+		r.SetVersion(0, "3.5.37")
+		r.change = func(id cluster.ID, c *member.Config) {
+			c.ServerVersion, c.DataDir = version.MustParse("3.4.45"), dataInFormat{r.HostOf(id), version.MustParse("3.5.0")}
+		}
+		assert.ErrorIs(t, r.restart(t.Context(), 3), member.ErrSkew)
+		assert.Zero(t, r.stops.Load())
+	})
+}

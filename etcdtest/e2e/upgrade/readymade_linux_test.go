@@ -3,7 +3,9 @@ package upgrade_test
 import (
 	"context"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/etcdtools"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/learner"
@@ -124,4 +127,43 @@ func TestStartOfStoppedVoterWithEtcd36RestoresQuorumOfUnlistedServerOfEtcd35(t *
 	_, err := readyMadeJoiner(t, c, s, etcd36, s).Join(kit.Within(t, 2*time.Minute), s.PeerURL)
 	require.NoError(t, err)
 	requireEachWritable(t, c, servers[2])
+}
+
+// The snapshot records an ID as removed, and the restore gives that ID to a voter again.
+func TestRestartWithEtcd36AcceptsRestoredClusterWhoseIDsRepeat(t *testing.T) {
+	level.Need(t, level.Large)
+	c := start(t, 3, etcd35)
+	servers := c.Servers()
+	restoreFromFirst(t, servers)
+	id := kit.IDOf(servers[1])
+	replaceInPlace(t, c, servers[1:2])
+	restoreFromFirst(t, servers)
+	require.Equal(t, id, kit.IDOf(servers[1]))
+	_, err := readyMadeJoiner(t, c, servers[0], etcd36, servers...).Restart(kit.Within(t, 2*time.Minute), servers[0].PeerURL)
+	require.NoError(t, err)
+	requireEachWritable(t, c, servers[1:]...)
+}
+
+// restoreFromFirst restores all servers of 3.5 from the database of the first one.
+func restoreFromFirst(t *testing.T, servers []*etcdtest.Server) {
+	t.Helper()
+	var members []string
+	for _, s := range servers {
+		s.Stop()
+		members = append(members, s.Name+"="+s.PeerURL)
+	}
+	initialCluster, snapshot := strings.Join(members, ","), filepath.Join(t.TempDir(), "db")
+	data, err := os.ReadFile(filepath.Join(servers[0].Dir, "member", "snap", "db"))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(snapshot, data, 0o600))
+	for _, s := range servers {
+		require.NoError(t, os.RemoveAll(s.Dir))
+		out, err := exec.CommandContext(t.Context(), etcdtools.Restorer(t, etcd35), "snapshot", "restore", snapshot, "--skip-hash-check",
+			"--data-dir", s.Dir, "--name", s.Name, "--initial-cluster", initialCluster, "--initial-advertise-peer-urls", s.PeerURL).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		require.NoError(t, s.Start(initialCluster))
+	}
+	for _, s := range servers {
+		require.NoError(t, s.WaitServing(requestCtx(t)))
+	}
 }
