@@ -58,7 +58,11 @@ func TestIntactDataIsCalledUnreadableIfCallerLacksDescriptors(t *testing.T) {
 	d := DataDir{Dir: t.TempDir()}
 	withData(t, Spec{DataDir: d.Dir})
 	var info cluster.DataInfo
-	withoutDescriptors(t, func() { info, _ = d.Inspect(t.Context()) })
+	withoutDescriptors(t, func() {
+		info, _ = d.Inspect(t.Context())
+		_, err := d.AppliedIndex(t.Context())
+		assert.Regexp(t, "^cannot read the data directory", err)
+	})
 	err := reason.Damaged(info.Reason)
 	assert.Regexp(t, "^cannot read the data directory: .*too many open files", err)
 	assert.Contains(t, reason.Hint(err), "limit of open files")

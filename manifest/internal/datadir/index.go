@@ -29,9 +29,9 @@ func (d Dir) AppliedIndex(ctx context.Context) (uint64, error) {
 	case err == nil && !log.Damaged && (log.Commit > 0 || noIndexYet):
 		return log.Commit, nil
 	case dbErr != nil:
-		return 0, reason.Wrapf(reason.ErrDataDamaged, "%v", dbErr)
+		return 0, reason.Damaged(dbErr.Error())
 	case err != nil:
-		return 0, reason.Wrapf(reason.ErrDataDamaged, "%v", err)
+		return 0, reason.Damaged(err.Error())
 	}
 	return 0, reason.Wrapf(reason.ErrDataDamaged, "the log in %s has a damaged record", d.walDir())
 }
