@@ -61,7 +61,7 @@ func TestReadmesInstallerJoinsRestartsAndKeepsWipedVoterDown(t *testing.T) {
 		b.run("readme")
 		require.Equal(t, id, b.memberID())
 
-		s.logf("STAGE: power cut, and the call from the unit that the README links to")
+		s.logf("STAGE: power cut, and the call from the unit that the usage guide links to")
 		b.run("ln -sf readme /usr/local/bin/etcd-boot && systemctl enable etcd-boot")
 		b.powerCut()
 		b.powerOn()
