@@ -14,12 +14,26 @@ import (
 // forTestHosts converts the names and addresses of the docs.
 var forTestHosts = strings.NewReplacer("node-", "host", "10.0.0.", subnet)
 
-// addReadmePrograms builds the README's installer, without and with the README's lines for mutual TLS.
-// Only the name and the addresses of the hosts are changed.
+// asSecondEtcd gives the README's installer its own files, data and ports, as docs/hosts.md describes.
+var asSecondEtcd = strings.NewReplacer(
+	"/etcd.service", "/etcd-events.service",
+	"manifest.Unit{", `manifest.Unit{EnvironmentFile: "/etc/etcd/events.env", `,
+	`DataDir: "/var/lib/etcd"`, `DataDir: "/var/lib/etcd-events", `+
+		`AdvertiseClientURLs: []string{"http://10.0.0.2:2479"}, MetricsURLs: []string{"http://127.0.0.1:2481"}`,
+	"10.0.0.2:2379", "10.0.0.2:2479",
+	"10.0.0.2:2380", "10.0.0.2:2480",
+)
+
+// addReadmePrograms builds the README's installer: as written, with the README's lines for mutual TLS, and as
+// a second etcd. Only the name and the addresses of the hosts are changed too.
 func addReadmePrograms(t *testing.T) {
 	program, err := os.ReadFile(repository + "/examples/readme/installer/main.go")
 	require.NoError(t, err)
-	for name, code := range map[string]string{"readme": string(program), "readme-tls": withLinesForTLS(t, string(program))} {
+	for name, code := range map[string]string{
+		"readme":        string(program),
+		"readme-tls":    withLinesForTLS(t, string(program)),
+		"readme-second": asSecondEtcd.Replace(string(program)),
+	} {
 		source := filepath.Join(t.TempDir(), "main.go")
 		require.NoError(t, os.WriteFile(source, []byte(forTestHosts.Replace(code)), 0o600))
 		mustRun(t, "go", "build", "-buildvcs=false", "-ldflags=-s -w", "-o", layer("usr/local/bin/"+name), source)
@@ -100,5 +114,31 @@ func TestReadmesInstallerWithLinesForTLSJoinsAndRequiresCertificates(t *testing.
 		b.run("systemctl stop etcd")
 		b.run("readme-tls")
 		s.requireCluster(a, b)
+	})
+}
+
+// The installer's unit in /etc would hide the package's unit in /lib.
+func TestReadmesInstallerSparesDebiansUsedEtcdAndJoinsWithOwnPathsAndPorts(t *testing.T) {
+	const readsKey = "etcdctl --endpoints=127.0.0.1:2379 get other | grep cluster"
+	onSite(t, systemd, func(s *site) {
+		a, b := s.bareHost(), s.bareHost()
+		a.startWithoutLibrary("")
+		b.exec("dpkg -i /opt/etcd-server_*.deb; systemctl is-active etcd", "").succeeds()
+		b.await("etcdctl --endpoints=127.0.0.1:2379 put other cluster")
+		pid := b.etcdPID()
+
+		b.try("readme").fails(`would replace \S*/lib/systemd/system/etcd.service, which describes member `+debianFounderID, "Cluster not changed")
+		b.run("test ! -e " + unitFile + " && test ! -e /etc/etcd/etcd.env")
+		s.requireCluster(a)
+
+		s.logf("STAGE: its own paths and ports")
+		require.NotContains(t, b.try("readme-second").succeeds("promoted"), "WARN")
+		require.Equal(t, pid, b.run("systemctl show --property=MainPID --value etcd"))
+		b.run(readsKey)
+
+		s.logf("STAGE: both servers return after a power cut")
+		b.cyclePower()
+		b.await(readsKey)
+		b.await("etcdctl --endpoints=" + b.address + ":2479 get --prefix " + keyPrefix + " | grep 'before the join'")
 	})
 }
