@@ -163,7 +163,11 @@ func TestEnsureArchivesOnlyUnusedDataOfStoppedServer(t *testing.T) {
 			if tc.wasMember {
 				require.NoError(t, os.WriteFile(h.path, []byte(strings.Replace(read(t, h.path), "state=new", "state=existing", 1)), 0o600))
 			}
-			assert.ErrorIs(t, h.ensure(t.Context()), tc.want)
+			err := h.ensure(t.Context())
+			assert.ErrorIs(t, err, tc.want)
+			if tc.wasMember {
+				assert.ErrorContains(t, err, "Next: check its mount; if the data is lost, ")
+			}
 			assert.Equal(t, tc.actions, strings.Join(h.actions, " "))
 		})
 	}
