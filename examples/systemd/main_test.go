@@ -55,3 +55,10 @@ func TestAddressMustBelongToThisHost(t *testing.T) {
 	require.NoError(t, options{IP: "127.0.0.1"}.checkAddress(t.Context()))
 	require.ErrorContains(t, options{IP: "203.0.113.77"}.checkAddress(t.Context()), "Next: set ip")
 }
+
+// A Go program exits with 2 after a panic, and a repeated Join finishes its work.
+func TestBootUnitStopsRepeatingOnlyAfterExitCode1(t *testing.T) {
+	unit, err := os.ReadFile("etcd-boot.service")
+	require.NoError(t, err)
+	require.Regexp(t, `(?m)^RestartPreventExitStatus=1\r?$`, string(unit))
+}
