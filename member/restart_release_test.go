@@ -67,6 +67,20 @@ func TestStartWithoutEndpointIsRefusedOnlyIfItWouldCrashPeerOfEtcd34(t *testing.
 	}
 }
 
+// The endpoints have reported the releases, so the start needs no request to each peer in its data.
+func TestStartOfEtcd36NamesOldestServerIfEndpointsReportEtcd34(t *testing.T) {
+	withRollout(t, "3.6 beside 3.4", 3, func(t *testing.T, r *rollout) {
+		r.SetVersion(0, "3.4.45")
+		r.Kill(3)
+		j := joinerAt(t, r.Cluster, "m3", r.urls[2], func(c *member.Config) {
+			c.ServerVersion, c.DataDir = version.MustParse("3.6.18"), dataInFormat{r.HostOf(3), beforeEtcd36}
+		})
+		_, err := j.Join(timeLimit(t, time.Minute), r.urls[2])
+		require.ErrorIs(t, err, member.ErrSkew)
+		assert.ErrorContains(t, err, "the oldest server runs 3.4.45")
+	})
+}
+
 // After a power cut, the other hosts drop all packets.
 func TestStartOnOlderDataWaitsAtMostOneTimeoutForPeers(t *testing.T) {
 	delays := map[version.Version]time.Duration{}
