@@ -24,6 +24,10 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	if filepath.Base(os.Args[0]) == "join" { // the link of linkProgram
+		main()
+		return
+	}
 	goleak.VerifyTestMain(m)
 }
 

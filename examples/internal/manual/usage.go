@@ -1,4 +1,4 @@
-package main
+package manual
 
 import (
 	"context"
@@ -30,13 +30,13 @@ func prepareHost(spec manifest.Spec, clientURLsOfAllHosts []string) (*etcdjoin.C
 	return client, config, err
 }
 
-func foundCluster(ctx context.Context, client cluster.Client, name, peerURL string, config member.Config) error {
+func FoundCluster(ctx context.Context, client cluster.Client, name, peerURL string, config member.Config) error {
 	first := manifest.Founding{Name: name, PeerURLs: []string{peerURL}, Known: client}
 	_, err := first.Ensure(ctx, config)
 	return err
 }
 
-func joinWithRetries(ctx context.Context, client cluster.Client, name, peerURL string, config member.Config) error {
+func JoinWithRetries(ctx context.Context, client cluster.Client, name, peerURL string, config member.Config) error {
 	for attempt := 1; ; attempt++ {
 		_, err := etcdjoin.Join(ctx, client, name, peerURL, config)
 		if !member.Retryable(err) || ctx.Err() != nil || attempt == 5 {
@@ -46,13 +46,13 @@ func joinWithRetries(ctx context.Context, client cluster.Client, name, peerURL s
 	}
 }
 
-func joinAtBoot(ctx context.Context, client cluster.Client, name, peerURL string, config member.Config) error {
+func JoinAtBoot(ctx context.Context, client cluster.Client, name, peerURL string, config member.Config) error {
 	config.Rejoin = true // optional: join as a new member if this one was removed or has lost its data
 	_, err := etcdjoin.Join(ctx, client, name, peerURL, config)
 	return err
 }
 
-func applySpec(ctx context.Context, client cluster.Client, name, peerURL string, config member.Config) error {
+func ApplySpec(ctx context.Context, client cluster.Client, name, peerURL string, config member.Config) error {
 	joiner, err := learner.NewJoiner(client, name, config)
 	if err != nil {
 		return err
@@ -87,7 +87,7 @@ func replaceMember(ctx context.Context, client cluster.Client, oldID cluster.ID,
 	return err
 }
 
-func leaveCluster(ctx context.Context, client cluster.Client, config member.Config) error {
+func LeaveCluster(ctx context.Context, client cluster.Client, config member.Config) error {
 	data, err := config.DataDir.Inspect(ctx)
 	if err != nil {
 		return err

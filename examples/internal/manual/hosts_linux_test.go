@@ -1,16 +1,16 @@
-package main
+package manual
 
 import (
 	"context"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/examples/internal/fixture"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -19,9 +19,10 @@ import (
 var _, _ = existingUnitConfig, existingPodConfig
 
 func TestEachGoBlockOfHostsPageIsCompiledInThisPackage(t *testing.T) {
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(fromRepository(t, "docs/hosts.md"), -1)
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(fixture.FromRepository(t, "docs/hosts.md"), -1)
 	require.NotEmpty(t, blocks)
-	compiled := fromRepository(t, "examples/readme/hosts.go") + strings.ReplaceAll(fromRepository(t, "examples/readme/ownclient.go"), "\n\t", "\n")
+	code := fixture.FromRepository(t, "examples/internal/manual/hosts.go")
+	compiled := code + unindented(code)
 	for _, block := range blocks {
 		assert.Contains(t, compiled, block[1])
 	}

@@ -1,4 +1,6 @@
-package main
+// Package supervisord has the hooks of docs/hosts.md for supervisord. That page shows the program section that they need.
+// Copy this file into your program.
+package supervisord
 
 import (
 	"context"
@@ -10,8 +12,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 )
-
-// This file has the hooks of docs/hosts.md for supervisord. That page shows the program section that they need.
 
 // A supervisord controls the program "etcd" through supervisorctl.
 type supervisord struct {

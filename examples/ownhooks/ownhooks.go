@@ -1,6 +1,8 @@
 //go:build unix
 
-package main
+// Package ownhooks has hooks for a child process that follow the rules of "Your own hooks" in docs/hosts.md.
+// Copy this file into your program.
+package ownhooks
 
 import (
 	"context"
@@ -20,7 +22,8 @@ import (
 // stopWithin is how long a server gets to exit. etcd needs 7 seconds for each client port with an open watch.
 const stopWithin = 20 * time.Second
 
-// A childEtcd runs etcd as a child process. Its methods startEtcd, stopEtcd and etcdExited are the hooks of ownConfig in ownclient.go.
+// A childEtcd runs etcd as a child process. Its methods startEtcd, stopEtcd and etcdExited are the hooks
+// Start, StopMember and Exited of member.Config.
 //
 // These hooks leave the server of an earlier run of the program running. Unlike the hooks of package manifest,
 // they can neither stop that server nor report its exit. So Restart works only in the run that has started etcd.

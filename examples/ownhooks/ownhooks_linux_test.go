@@ -1,4 +1,4 @@
-package main
+package ownhooks
 
 import (
 	"context"
@@ -15,6 +15,8 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/examples/internal/fixture"
+	"github.com/etcdjoin/etcdjoin/examples/internal/manual"
 	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/manifest"
@@ -76,7 +78,7 @@ func TestSampleHookStartsServerOutsideProcessGroupOfProgram(t *testing.T) {
 	assert.NotEqual(t, syscall.Getpgrp(), group)
 }
 
-// sampleHost joins a cluster with ownConfig and the sample hooks. Its peer URL is a link.
+// sampleHost joins a cluster with manual.OwnConfig and the sample hooks. Its peer URL is a link.
 type sampleHost struct {
 	t       *testing.T
 	etcd    *etcdtest.Cluster
@@ -86,11 +88,9 @@ type sampleHost struct {
 	setting string // one more flag of etcd
 }
 
-const sampleRelease = "3.7.5"
-
 func newSampleHost(t *testing.T, voters int) *sampleHost {
 	t.Parallel()
-	etcd := etcdtest.Start(t, voters, etcdtest.WithVersion(sampleRelease))
+	etcd := etcdtest.Start(t, voters, etcdtest.WithVersion(fixture.Release))
 	client := cluster.NewClient(etcd.Client(), cluster.ClientConfig{})
 	t.Cleanup(client.Close)
 	node := etcd.NewServer("new")
@@ -105,7 +105,7 @@ type sampleRun struct {
 }
 
 func (h *sampleHost) newRun() *sampleRun {
-	child := &childEtcd{program: etcdtest.Binary(h.t, sampleRelease), data: manifest.DataDir{Dir: h.node.Dir}, logDir: h.t.TempDir()}
+	child := &childEtcd{program: etcdtest.Binary(h.t, fixture.Release), data: manifest.DataDir{Dir: h.node.Dir}, logDir: h.t.TempDir()}
 	child.flags = func(s member.StartSpec) []string {
 		return []string{
 			h.setting, "--name=" + s.Name, "--data-dir=" + h.node.Dir, "--initial-cluster-state=existing", "--initial-cluster=" + s.InitialCluster,
@@ -116,7 +116,7 @@ func (h *sampleHost) newRun() *sampleRun {
 	h.t.Cleanup(child.kill)
 	release, err := (&manifest.Process{Program: child.program}).Version(h.t.Context())
 	require.NoError(h.t, err)
-	config := ownConfig(release, h.node.Dir, child.startEtcd, child.stopEtcd, child.etcdExited)
+	config := manual.OwnConfig(release, h.node.Dir, child.startEtcd, child.stopEtcd, child.etcdExited)
 	config.ReadWithin = 2 * time.Second // for a busy machine
 	return &sampleRun{h, child, config}
 }
@@ -135,7 +135,7 @@ func (h *sampleHost) data() cluster.DataInfo {
 }
 
 func (r *sampleRun) join(limit time.Duration) error {
-	return joinCluster(r.within(limit), r.etcd.Client(), r.node.Name, r.link.URL(), r.config)
+	return fixture.Join(r.within(limit), r.etcd.Client(), r.node.Name, r.link.URL(), r.config)
 }
 
 func (r *sampleRun) joiner() *learner.LearnerJoiner {
@@ -153,18 +153,18 @@ func TestSampleHooksReportFailedStartAndJoinAfterItsCorrection(t *testing.T) {
 	program := run.child.program
 	run.child.program += "-missing"
 	require.ErrorIs(t, run.join(3*time.Minute), os.ErrNotExist)
-	assertOnlyVoters(t, run.etcd, 1)
+	fixture.AssertOnlyVoters(t, run.etcd, 1)
 
 	run.child.program, run.setting = program, "--no-such-flag=warn"
 	err := run.join(3 * time.Minute)
 	require.ErrorAs(t, err, new(*cluster.ExitError))
 	assert.NotErrorIs(t, err, member.ErrStalled)
 	assert.ErrorContains(t, err, "-no-such-flag")
-	assertOnlyVoters(t, run.etcd, 1)
+	fixture.AssertOnlyVoters(t, run.etcd, 1)
 
 	run.setting = "--log-level=warn"
 	require.NoError(t, run.join(3*time.Minute))
-	assertOnlyVoters(t, run.etcd, 2)
+	fixture.AssertOnlyVoters(t, run.etcd, 2)
 }
 
 // interruptedCatchUp returns a run that has ended while its learner receives the data over a slow link.
@@ -185,7 +185,7 @@ func TestSampleHooksContinueCatchUpOfEarlierRun(t *testing.T) {
 	first := interruptedCatchUp(t)
 	defer time.AfterFunc(12*time.Second, first.link.Heal).Stop()
 	require.NoError(t, first.newRun().join(3*time.Minute))
-	assertOnlyVoters(t, first.etcd, 2)
+	fixture.AssertOnlyVoters(t, first.etcd, 2)
 	assert.True(t, first.child.running.Load(), "the server of the first run")
 }
 
@@ -198,7 +198,7 @@ func TestSampleHooksAbortCatchUpOfEarlierRunAndJoinAgain(t *testing.T) {
 
 	second.link.Heal()
 	require.NoError(t, second.join(3*time.Minute))
-	assertOnlyVoters(t, second.etcd, 2)
+	fixture.AssertOnlyVoters(t, second.etcd, 2)
 }
 
 func TestSampleHooksReportTakenPortAndRestartCrashedVoter(t *testing.T) {
@@ -220,7 +220,7 @@ func TestSampleHooksReportTakenPortAndRestartCrashedVoter(t *testing.T) {
 	require.NoError(t, syscall.Flock(int(db.Fd()), syscall.LOCK_EX))
 	time.AfterFunc(8*time.Second, func() { _ = db.Close() })
 	require.NoError(t, h.newRun().join(3*time.Minute), "the next run")
-	assertOnlyVoters(t, h.etcd, 2)
+	fixture.AssertOnlyVoters(t, h.etcd, 2)
 }
 
 // thirdVoter returns a run that has joined two voters.
@@ -243,11 +243,11 @@ func TestSampleHooksRestartReplaceInPlaceAndLeave(t *testing.T) {
 	_, err = run.joiner().Replace(run.within(3*time.Minute), id, run.link.URL())
 	require.NoError(t, err)
 	assert.NotEqual(t, id, run.data().MemberID)
-	assertOnlyVoters(t, run.etcd, 3)
+	fixture.AssertOnlyVoters(t, run.etcd, 3)
 
 	require.NoError(t, run.leave())
 	assert.False(t, run.child.running.Load())
-	assertOnlyVoters(t, run.etcd, 2)
+	fixture.AssertOnlyVoters(t, run.etcd, 2)
 }
 
 func TestSampleHooksOfLaterRunFailRestartAndKeepServer(t *testing.T) {
@@ -264,11 +264,11 @@ func TestSampleHooksOfLaterRunReplaceInPlaceAndLeave(t *testing.T) {
 	second.config.Rejoin = true
 	_, err := second.joiner().Replace(second.within(3*time.Minute), id, second.link.URL())
 	require.NoError(t, err)
-	assertOnlyVoters(t, first.etcd, 3)
+	fixture.AssertOnlyVoters(t, first.etcd, 3)
 
 	require.NoError(t, first.newRun().leave())
 	assert.False(t, second.child.inUse(t.Context()))
-	assertOnlyVoters(t, first.etcd, 2)
+	fixture.AssertOnlyVoters(t, first.etcd, 2)
 }
 
 // The frozen server cannot learn of its removal.
@@ -277,7 +277,7 @@ func TestSampleHooksOfLaterRunReportRemovedServerThatKeepsRunning(t *testing.T) 
 	require.NoError(t, first.child.process.Signal(syscall.SIGSTOP))
 	second := first.newRun()
 	require.ErrorContains(t, second.leave(), "cannot stop the etcd of an earlier run")
-	assertOnlyVoters(t, first.etcd, 2)
+	fixture.AssertOnlyVoters(t, first.etcd, 2)
 
 	first.child.kill()
 	require.NoError(t, second.leave())

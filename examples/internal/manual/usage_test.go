@@ -1,4 +1,4 @@
-package main
+package manual
 
 import (
 	"testing"
@@ -27,6 +27,6 @@ func TestFindIDAcceptsOnlyUniqueName(t *testing.T) {
 func TestLeaveOnEmptyHostReportsMissingData(t *testing.T) {
 	fake := clustertest.NewInstant("http://a:2380")
 	host := fake.Host("http://b:2380")
-	err := leaveCluster(t.Context(), fake, member.Config{DataDir: host, Stop: host.Stop})
+	err := LeaveCluster(t.Context(), fake, member.Config{DataDir: host, Stop: host.Stop})
 	assert.ErrorContains(t, err, "this host has no data")
 }

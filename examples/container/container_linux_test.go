@@ -1,4 +1,4 @@
-package main
+package container
 
 import (
 	"context"
@@ -15,6 +15,8 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/examples/internal/fixture"
+	"github.com/etcdjoin/etcdjoin/examples/internal/manual"
 	"github.com/etcdjoin/etcdjoin/examples/internal/writes"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -77,27 +79,27 @@ func TestClusterInContainersGetsNewImageAndKeepsKeyAfterWipe(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 12*time.Minute)
 		defer cancel()
 
-		require.NoError(t, foundCluster(ctx, client, n1.Name, n1.PeerURL, n1.hooks()))
+		require.NoError(t, manual.FoundCluster(ctx, client, n1.Name, n1.PeerURL, n1.hooks()))
 		before := n1.do("inspect", "--format={{.ID}}")
 		require.NoError(t, n1.run(ctx, false))
 		require.Equal(t, before, n1.do("inspect", "--format={{.ID}}"), "the container must keep running")
 		writers := etcd.WritersTo(1, 100*time.Millisecond, n1.Server, n2.Server, n3.Server)
 		n2.spec.Settings = map[string]string{"auth-token": "jwt,sign-method=HS256,priv-key=/missing.key"} // the hooks do not open this file
 		n2.program = withLateLogs(t, program)
-		err := joinCluster(ctx, etcd.ClientFor(n1.Server), n2.Name, n2.PeerURL, n2.hooks())
+		err := fixture.Join(ctx, etcd.ClientFor(n1.Server), n2.Name, n2.PeerURL, n2.hooks())
 		require.ErrorAs(t, err, new(*cluster.ExitError))
 		assert.ErrorContains(t, err, "invalid auth options")
 		n2.program, n2.spec.Settings = program, nil
 		for _, h := range []*containerHost{n2, n3} {
-			require.NoError(t, joinWithRetries(ctx, client, h.Name, h.PeerURL, h.hooks()))
+			require.NoError(t, manual.JoinWithRetries(ctx, client, h.Name, h.PeerURL, h.hooks()))
 		}
 
 		for _, h := range []*containerHost{n1, n2, n3} {
-			h.image = imageOf(sampleRelease)
-			require.NoError(t, applySpec(ctx, client, h.Name, h.PeerURL, h.hooks()))
+			h.image = imageOf(fixture.Release)
+			require.NoError(t, manual.ApplySpec(ctx, client, h.Name, h.PeerURL, h.hooks()))
 			status, err := etcd.ClientFor(h.Server).Status(ctx, h.ClientURL)
 			require.NoError(t, err)
-			require.Equal(t, sampleRelease, status.Version)
+			require.Equal(t, fixture.Release, status.Version)
 		}
 
 		// Only n1 and n2 have the key. If the wiped n2 could start, it would elect n3, and n1 would drop the key.
@@ -116,9 +118,9 @@ func TestClusterInContainersGetsNewImageAndKeepsKeyAfterWipe(t *testing.T) {
 		read, err := etcd.ClientFor(n3.Server).Get(ctx, "key")
 		require.NoError(t, err)
 		writes.RequireStored(t, read, n3.Name)
-		require.NoError(t, joinAtBoot(ctx, client, n2.Name, n2.PeerURL, n2.hooks()))
+		require.NoError(t, manual.JoinAtBoot(ctx, client, n2.Name, n2.PeerURL, n2.hooks()))
 
-		require.NoError(t, leaveCluster(ctx, client, n3.hooks()))
+		require.NoError(t, manual.LeaveCluster(ctx, client, n3.hooks()))
 		left, err := n3.ctl(ctx, "ps", "--all", "--format={{.Names}}")
 		require.NoError(t, err)
 		assert.ElementsMatch(t, []string{"n1", "n2"}, strings.Fields(left))
@@ -134,7 +136,7 @@ func foundInContainer(t *testing.T, etcd *etcdtest.Cluster, program string) (*co
 	h := newContainerHost(t, etcd, program, "n1")
 	client := cluster.NewClient(etcd.ClientFor(h.Server), cluster.ClientConfig{})
 	t.Cleanup(client.Close)
-	require.NoError(t, foundCluster(fiveMinutes(t), client, h.Name, h.PeerURL, h.hooks()))
+	require.NoError(t, manual.FoundCluster(fiveMinutes(t), client, h.Name, h.PeerURL, h.hooks()))
 	return h, client
 }
 
@@ -149,7 +151,7 @@ func TestContainerBecomesVoterOnlyIfItsDataAndLogAreMounted(t *testing.T) {
 		etcd := etcdtest.Start(t, 0)
 		_, client := foundInContainer(t, etcd, program)
 		h := newContainerHost(t, etcd, program, "n2")
-		join := func() error { return joinAtBoot(fiveMinutes(t), client, h.Name, h.PeerURL, h.hooks()) }
+		join := func() error { return manual.JoinAtBoot(fiveMinutes(t), client, h.Name, h.PeerURL, h.hooks()) }
 		const disk = "/opt/disk" // isolate.sh discards the changes in /opt
 		require.NoError(t, os.Mkdir(disk, 0o700))
 		require.NoError(t, os.Mkdir(imageVolume, 0o700))
@@ -187,7 +189,7 @@ func TestRestartReplacesContainerOfHungEtcdAfterInterruptedStop(t *testing.T) {
 			assert.Error(t, h.stop(short))
 			return stop(ctx)
 		}
-		require.NoError(t, applySpec(fiveMinutes(t), client, h.Name, h.PeerURL, config))
+		require.NoError(t, manual.ApplySpec(fiveMinutes(t), client, h.Name, h.PeerURL, config))
 		assert.ErrorIs(t, syscall.Kill(pid, 0), syscall.ESRCH)
 	})
 }

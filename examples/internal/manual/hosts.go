@@ -1,7 +1,8 @@
-package main
+package manual
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/manifest"
@@ -55,6 +56,25 @@ func processConfig(ctx context.Context, program string) (member.Config, error) {
 	}
 	spec := manifest.Spec{Version: release, DataDir: "/var/lib/etcd"}
 	return spec.Process("/etc/etcd.conf.yaml", etcd), nil
+}
+
+// OwnConfig returns a config with your own hooks, which must follow the rules in docs/hosts.md.
+// The methods of childEtcd in examples/ownhooks implement all three.
+//
+// release is the etcd release that startEtcd launches. Read it before each call: from the binary with
+// manifest.Process.Version, or from an image's tag with version.Parse.
+func OwnConfig(release version.Version, dataDir string,
+	startEtcd, stopEtcd func(context.Context, member.StartSpec) error,
+	etcdExited func(context.Context) *cluster.ExitError) member.Config {
+	config := member.Config{
+		ServerVersion: release,                        // of the etcd that you start; an incompatible one is refused
+		DataDir:       manifest.DataDir{Dir: dataDir}, // detects lost data; add WALDir for a --wal-dir
+		Logger:        slog.Default(),                 // receives progress and warnings
+		Start:         startEtcd,                      // launches etcd
+		StopMember:    stopEtcd,                       // stops etcd and keeps its data
+		Exited:        etcdExited,                     // reports a crash, so that Join stops waiting
+	}
+	return config
 }
 
 // withSeal extends your own hooks. store saves a value of --initial-cluster for the supervisor's next start of etcd.

@@ -1,4 +1,4 @@
-package main
+package manual
 
 import (
 	"context"
@@ -14,16 +14,21 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/examples/internal/fixture"
 	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/manifest"
 )
 
-// programWithTLS returns main.go with usage.md's lines for mutual TLS instead of its line with Dial.
+// programWithTLS returns examples/minimal with usage.md's lines for mutual TLS instead of its call of Dial.
+// Those lines change spec, so they come directly before the config is built from it.
 func programWithTLS(t *testing.T) string {
-	block := regexp.MustCompile("(?s)With mutual TLS.*?```go\n(.*?)```").FindStringSubmatch(fromRepository(t, "docs/usage.md"))
+	block := regexp.MustCompile("(?s)With mutual TLS.*?```go\n(.*?)```").FindStringSubmatch(fixture.FromRepository(t, "docs/usage.md"))
 	require.NotNil(t, block)
-	dial := regexp.MustCompile(`(?m)^.*etcdjoin\.Dial\(.*\n`)
-	return dial.ReplaceAllLiteralString(fromRepository(t, "examples/readme/main.go"), block[1])
+	program := fixture.FromRepository(t, "examples/minimal/main.go")
+	parts := regexp.MustCompile(`(?s)(.*)\tclient := .*?client\.Close\(\)\n(.*)(\tconfig := .*)`).FindStringSubmatch(program)
+	require.NotNil(t, parts)
+	dial := `clusterURL, _, _ := strings.Cut(*endpoints, ",")` + "\n" + block[1] + "defer must(client, err).Close()\n"
+	return parts[1] + parts[2] + dial + parts[3]
 }
 
 func TestProgramWithLinesForTLSJoinsClusterWithMutualTLS(t *testing.T) {
@@ -38,8 +43,7 @@ func TestProgramWithLinesForTLSJoinsClusterWithMutualTLS(t *testing.T) {
 	} {
 		require.NoError(t, os.Symlink(source, filepath.Join(dir, name)))
 	}
-	program := strings.NewReplacer("/etc/kubernetes/pki/etcd", dir,
-		"http://127.0.0.1:2379", first.ClientURL, "http://127.0.0.1:2480", node.PeerURL, "http://127.0.0.1:2479", node.ClientURL).Replace(programWithTLS(t))
+	program := strings.ReplaceAll(programWithTLS(t), "/etc/kubernetes/pki/etcd", dir)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(program), 0o600))
 	out, err := exec.CommandContext(t.Context(), "go", "build", "-o", filepath.Join(dir, "join"), filepath.Join(dir, "main.go")).CombinedOutput()
 	require.NoError(t, err, "%s", out)
@@ -48,7 +52,8 @@ func TestProgramWithLinesForTLSJoinsClusterWithMutualTLS(t *testing.T) {
 	t.Chdir(dir)
 	hooks := manifest.Spec{DataDir: "node-2.etcd"}.Process("node-2.yaml", &manifest.Process{StopWithin: time.Second})
 	t.Cleanup(func() { assert.NoError(t, hooks.Stop(context.WithoutCancel(t.Context()))) })
-	out, err = exec.CommandContext(t.Context(), "./join").CombinedOutput()
+	out, err = exec.CommandContext(t.Context(), "./join",
+		"-endpoints", first.ClientURL, "-name", node.Name, "-peer-url", node.PeerURL, "-client-url", node.ClientURL).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	assert.Contains(t, string(out), "the join is complete")
 	assert.NotContains(t, string(out), "cannot check")

@@ -1,4 +1,4 @@
-package main
+package manual
 
 import (
 	"context"
@@ -17,6 +17,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/examples/internal/fixture"
 	"github.com/etcdjoin/etcdjoin/examples/internal/writes"
 	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/manifest"
@@ -25,9 +26,9 @@ import (
 )
 
 func TestEachGoBlockOfUsagePageIsCompiledInThisPackage(t *testing.T) {
-	steps := fromRepository(t, "examples/readme/usage.go") + fromRepository(t, "examples/readme/variations.go")
-	compiled := steps + unindented(steps) + fromRepository(t, "examples/readme/main.go") + programWithTLS(t)
-	for _, block := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(fromRepository(t, "docs/usage.md"), -1) {
+	steps := fixture.FromRepository(t, "examples/internal/manual/usage.go") + fixture.FromRepository(t, "examples/internal/manual/variations.go")
+	compiled := steps + unindented(steps) + programWithTLS(t)
+	for _, block := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(fixture.FromRepository(t, "docs/usage.md"), -1) {
 		assert.Contains(t, compiled, block[1])
 	}
 }
@@ -74,7 +75,7 @@ func TestStepsOfUsagePageKeepKeyFromFoundingToLastMember(t *testing.T) {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	defer cancel()
-	apply := func(h *processHost) error { return applySpec(ctx, client, h.Name, h.PeerURL, h.config) }
+	apply := func(h *processHost) error { return ApplySpec(ctx, client, h.Name, h.PeerURL, h.config) }
 	idOf := func(h *processHost) cluster.ID {
 		id, err := findID(ctx, client, h.Name)
 		require.NoError(t, err)
@@ -82,13 +83,13 @@ func TestStepsOfUsagePageKeepKeyFromFoundingToLastMember(t *testing.T) {
 	}
 
 	t.Log("found and join")
-	require.NoError(t, foundCluster(ctx, client, a.Name, a.PeerURL, a.config))
-	require.ErrorIs(t, foundCluster(ctx, client, b.Name, b.PeerURL, b.config), manifest.ErrClusterExists)
+	require.NoError(t, FoundCluster(ctx, client, a.Name, a.PeerURL, a.config))
+	require.ErrorIs(t, FoundCluster(ctx, client, b.Name, b.PeerURL, b.config), manifest.ErrClusterExists)
 	_, err = etcd.ClientAt(a.ClientURL).Put(ctx, "key", "value")
 	require.NoError(t, err)
-	require.NoError(t, joinWithRetries(ctx, client, b.Name, b.PeerURL, b.config))
+	require.NoError(t, JoinWithRetries(ctx, client, b.Name, b.PeerURL, b.config))
 	require.ErrorContains(t, apply(b), "the quorum needs every voter")
-	require.NoError(t, joinWithRetries(ctx, client, c.Name, c.PeerURL, c.config))
+	require.NoError(t, JoinWithRetries(ctx, client, c.Name, c.PeerURL, c.config))
 
 	t.Log("reboot all hosts")
 	for _, h := range voters {
@@ -96,7 +97,7 @@ func TestStepsOfUsagePageKeepKeyFromFoundingToLastMember(t *testing.T) {
 	}
 	var boots sync.WaitGroup
 	for _, h := range voters {
-		boots.Go(func() { assert.NoError(t, joinAtBoot(ctx, client, h.Name, h.PeerURL, h.config)) })
+		boots.Go(func() { assert.NoError(t, JoinAtBoot(ctx, client, h.Name, h.PeerURL, h.config)) })
 	}
 	boots.Wait()
 
@@ -128,11 +129,11 @@ func TestStepsOfUsagePageKeepKeyFromFoundingToLastMember(t *testing.T) {
 	require.NoError(t, replaceMember(ctx, client, idOf(a), spare.Name, spare.PeerURL, spare.config))
 	require.NoError(t, removeMember(ctx, client, idOf(b)))
 	for range 2 {
-		require.NoError(t, leaveCluster(ctx, client, c.config))
+		require.NoError(t, LeaveCluster(ctx, client, c.config))
 	}
 
 	t.Log("retire the last member")
-	require.ErrorIs(t, leaveCluster(ctx, client, spare.config), member.ErrQuorumAtRisk)
+	require.ErrorIs(t, LeaveCluster(ctx, client, spare.config), member.ErrQuorumAtRisk)
 	got, err := etcd.ClientAt(spare.ClientURL).Get(ctx, "key")
 	require.NoError(t, err)
 	writes.RequireStored(t, got, spare.Name)

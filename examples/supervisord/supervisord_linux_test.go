@@ -1,4 +1,4 @@
-package main
+package supervisord
 
 import (
 	"context"
@@ -17,6 +17,8 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/examples/internal/fixture"
+	"github.com/etcdjoin/etcdjoin/examples/internal/manual"
 	"github.com/etcdjoin/etcdjoin/examples/internal/writes"
 	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/manifest"
@@ -53,13 +55,13 @@ func newSupervisedHost(t *testing.T, etcd *etcdtest.Cluster, name string) *super
 	h := &supervisedHost{t: t, Server: etcd.NewServer(name), path: filepath.Join(dir, "etcd.yaml")}
 	h.conf = filepath.Join(dir, "supervisord.conf")
 	h.spec = manifest.Spec{
-		Version: version.MustParse(sampleRelease), DataDir: h.Dir,
+		Version: version.MustParse(fixture.Release), DataDir: h.Dir,
 		AdvertiseClientURLs: []string{h.ClientURL}, MetricsURLs: []string{h.MetricsURL},
 	}
-	section := regexp.MustCompile(`(?s)\[program:etcd\].*?\n\x60`).FindString(fromRepository(t, "docs/hosts.md"))
+	section := regexp.MustCompile(`(?s)\[program:etcd\].*?\n\x60`).FindString(fixture.FromRepository(t, "docs/hosts.md"))
 	require.NotEmpty(t, section)
 	section = strings.NewReplacer(
-		"/usr/local/bin/etcd", "setpriv --pdeathsig KILL "+etcdtest.Binary(t, sampleRelease), // etcd then dies with supervisord
+		"/usr/local/bin/etcd", "setpriv --pdeathsig KILL "+etcdtest.Binary(t, fixture.Release), // etcd then dies with supervisord
 		"/etc/etcd.conf.yaml", h.path, "/var/log", dir, "`", "",
 	).Replace(section)
 	require.NoError(t, os.WriteFile(h.conf, []byte(supervisordSettings+section), 0o600))
@@ -105,7 +107,7 @@ func (h *supervisedHost) ownHooks() member.Config {
 		return h.run(ctx, !s.Restart)
 	}
 	stop := func(ctx context.Context, _ member.StartSpec) error { return h.stop(ctx) }
-	config := withSeal(ownConfig(h.spec.Version, h.Dir, start, stop, h.exited), store)
+	config := manual.WithSeal(manual.OwnConfig(h.spec.Version, h.Dir, start, stop, h.exited), store)
 	config.Logger = nil
 	return config
 }
@@ -141,19 +143,19 @@ func TestWipedVoterUnderSupervisordStaysDownAndKeyIsKept(t *testing.T) {
 				require.NoError(t, n1.run(ctx, true))
 				require.NoError(t, n1.store("existing", "n1="+n1.PeerURL))
 			} else {
-				require.NoError(t, foundCluster(ctx, client, n1.Name, n1.PeerURL, configOf(n1)))
+				require.NoError(t, manual.FoundCluster(ctx, client, n1.Name, n1.PeerURL, configOf(n1)))
 			}
 			for _, h := range []*supervisedHost{n2, n3} {
-				require.NoError(t, joinWithRetries(ctx, client, h.Name, h.PeerURL, configOf(h)))
+				require.NoError(t, manual.JoinWithRetries(ctx, client, h.Name, h.PeerURL, configOf(h)))
 				file, err := os.ReadFile(h.path)
 				require.NoError(t, err)
 				assert.NotContains(t, string(file), n1.PeerURL, "the join must seal the file")
 			}
 			if tc.restart {
-				require.NoError(t, applySpec(ctx, client, n2.Name, n2.PeerURL, configOf(n2)))
+				require.NoError(t, manual.ApplySpec(ctx, client, n2.Name, n2.PeerURL, configOf(n2)))
 			} else {
 				require.NoError(t, n2.stop(ctx))
-				require.NoError(t, joinWithRetries(ctx, client, n2.Name, n2.PeerURL, configOf(n2)))
+				require.NoError(t, manual.JoinWithRetries(ctx, client, n2.Name, n2.PeerURL, configOf(n2)))
 			}
 
 			require.NoError(t, n3.stop(ctx))
@@ -177,20 +179,20 @@ func TestWipedVoterUnderSupervisordStaysDownAndKeyIsKept(t *testing.T) {
 
 func TestJoinUnderSupervisordShowsBadSettingAndSucceedsAfterItsCorrection(t *testing.T) {
 	level.Need(t, level.All)
-	etcd := etcdtest.Start(t, 1, etcdtest.WithVersion(sampleRelease))
+	etcd := etcdtest.Start(t, 1, etcdtest.WithVersion(fixture.Release))
 	h := newSupervisedHost(t, etcd, "n2")
 	bad := h.spec
 	bad.Settings = map[string]string{"auth-token": "jwt,sign-method=HS256,priv-key=/missing.key"} // the hooks do not open this file
-	err := joinCluster(t.Context(), etcd.Client(), h.Name, h.PeerURL, h.config(bad, h.path))
+	err := fixture.Join(t.Context(), etcd.Client(), h.Name, h.PeerURL, h.config(bad, h.path))
 	require.ErrorAs(t, err, new(*cluster.ExitError))
 	assert.ErrorContains(t, err, "invalid auth options")
-	assertOnlyVoters(t, etcd, 1)
+	fixture.AssertOnlyVoters(t, etcd, 1)
 
 	config := h.config(h.spec, h.path)
 	config.ReadWithin = 2 * time.Second // for a busy machine
 	for range 2 {
-		require.NoError(t, joinCluster(t.Context(), etcd.Client(), h.Name, h.PeerURL, config))
-		assertOnlyVoters(t, etcd, 2)
+		require.NoError(t, fixture.Join(t.Context(), etcd.Client(), h.Name, h.PeerURL, config))
+		fixture.AssertOnlyVoters(t, etcd, 2)
 		require.NoError(t, config.Stop(t.Context()))
 		h.awaitState("STOPPED")
 	}

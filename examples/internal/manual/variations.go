@@ -1,4 +1,4 @@
-package main
+package manual
 
 import (
 	"crypto/tls"
@@ -11,7 +11,7 @@ import (
 
 // This file has the code of docs/usage.md for other ways to connect.
 
-func clientWithPassword(endpoints []string, password string) (*etcdjoin.Client, error) {
+func ClientWithPassword(endpoints []string, password string) (*etcdjoin.Client, error) {
 	client, err := etcdjoin.Dial(etcdjoin.DialConfig{
 		Endpoints: endpoints, Username: "root", Password: password, LoginLater: true,
 	})

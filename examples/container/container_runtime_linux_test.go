@@ -1,4 +1,4 @@
-package main
+package container
 
 import (
 	"fmt"
@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/examples/internal/fixture"
 	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 )
 
@@ -51,7 +52,7 @@ func withEachRuntime(t *testing.T, test func(t *testing.T, program string)) {
 				t.Skip("needs root")
 			}
 			etcdtest.Binary(t, olderRelease) // the copy has no network for a build
-			etcdtest.Binary(t, sampleRelease)
+			etcdtest.Binary(t, fixture.Release)
 			only := "-test.run=^" + strings.ReplaceAll(t.Name(), "/", "$/^") + "$"
 			cmd := exec.Command("bash", "testdata/isolate.sh", os.Args[0], only, "-test.v", "-test.timeout=15m")
 			namesOtherRuntime := regexp.MustCompile(`^(DOCKER|CONTAINERS?)_`).MatchString
@@ -78,7 +79,7 @@ func startRuntime(t *testing.T, program, dir string) {
 	if program == "docker" {
 		startDockerd(t, dir)
 	}
-	for _, release := range []string{olderRelease, sampleRelease} {
+	for _, release := range []string{olderRelease, fixture.Release} {
 		// Like etcd's own image, this one has no shell. The binary may need the machine's C library.
 		const script = `tar --create --dereference --absolute-names --transform="s|^$1$|usr/local/bin/etcd|;s|^/||" \
 			"$1" $(ldd "$1" | grep -o '/[^ ]*') | "$0" import --change 'ENV PATH=/usr/local/bin' --change "VOLUME $3" - "$2"`

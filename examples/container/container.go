@@ -1,4 +1,5 @@
-package main
+// Package container has the hooks of docs/hosts.md for Docker and Podman. Copy this file into your program.
+package container
 
 import (
 	"context"
@@ -13,8 +14,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
-
-// This file has the hooks of docs/hosts.md for a container.
 
 // A container runs etcd with Docker or Podman.
 type container struct {

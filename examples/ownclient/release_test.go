@@ -1,4 +1,4 @@
-package main
+package ownclient
 
 import (
 	"context"
@@ -9,17 +9,15 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-	etcdversion "go.etcd.io/etcd/api/v3/version"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/examples/internal/fixture"
 	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
-
-var embeddedRelease = version.MustParse(etcdversion.Version)
 
 // releaseOfBinary reads the release of a test server's binary as the README advises.
 func releaseOfBinary(t *testing.T, name string) version.Version {
@@ -49,7 +47,7 @@ func TestJoinClusterRefusesEtcd36InClusterOf34AndUpgradesItTo35ByReplacement(t *
 	require.ErrorAs(t, join(successors[0], tooNew), &refusal)
 	require.ErrorIs(t, refusal, member.ErrSkew)
 	assert.False(t, refusal.Changed)
-	assertOnlyVoters(t, etcd, 3)
+	fixture.AssertOnlyVoters(t, etcd, 3)
 
 	writers := etcd.WritersTo(2, 20*time.Millisecond, all...)
 	for i, old := range etcd.Servers() {

@@ -1,4 +1,4 @@
-package main
+package ownclient
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/examples/internal/manual"
 	"github.com/etcdjoin/etcdjoin/examples/internal/writes"
 	"github.com/etcdjoin/etcdjoin/internal/tests/level"
 	"github.com/etcdjoin/etcdjoin/manifest"
@@ -161,7 +162,7 @@ func (s *site) runProgram(host *etcdtest.Server) error {
 	if s.password == "" {
 		return joinCluster(s.context(), s.client(), host.Name, host.PeerURL, config)
 	}
-	client, err := clientWithPassword(clientURLs(s.hosts), s.password)
+	client, err := manual.ClientWithPassword(clientURLs(s.hosts), s.password)
 	if err != nil {
 		return err
 	}
@@ -202,8 +203,8 @@ func (s *site) voterIDs() map[string]cluster.ID {
 	return ids
 }
 
-// configFor returns ownConfig for a test server. The tests of ownhooks.go cover StopMember and Exited.
+// configFor returns manual.OwnConfig for a test server. The tests of examples/ownhooks cover StopMember and Exited.
 func configFor(node *etcdtest.Server, release version.Version, start func(initialCluster string) error) member.Config {
 	hook := func(_ context.Context, s member.StartSpec) error { return start(s.InitialCluster) }
-	return ownConfig(release, node.Dir, hook, nil, nil)
+	return manual.OwnConfig(release, node.Dir, hook, nil, nil)
 }
