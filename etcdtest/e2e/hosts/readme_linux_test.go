@@ -27,7 +27,7 @@ var asSecondEtcd = strings.NewReplacer(
 // addReadmePrograms builds the README's installer: as written, with the README's lines for mutual TLS, and as
 // a second etcd. Only the name and the addresses of the hosts are changed too.
 func addReadmePrograms(t *testing.T) {
-	program, err := os.ReadFile(repository + "/examples/readme/installer/main.go")
+	program, err := os.ReadFile(repository + "/examples/readme/main.go")
 	require.NoError(t, err)
 	for name, code := range map[string]string{
 		"readme":        string(program),

@@ -25,9 +25,9 @@ func TestGoBlocksOfReadmeEqualTheirFiles(t *testing.T) {
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(fixture.FromRepository(t, "README.md"), -1)
 	require.Len(t, blocks, 4)
 	installer, joiner, test := blocks[0][1], blocks[2][1], blocks[3][1]
-	assert.Equal(t, fixture.FromRepository(t, "examples/readme/installer/main.go"), installer)
+	assert.Equal(t, fixture.FromRepository(t, "examples/readme/main.go"), installer)
 	assert.Contains(t, fixture.FromRepository(t, "member/joiner.go"), joiner)
-	assert.Contains(t, unindented(fixture.FromRepository(t, "examples/readme/installer/main_test.go")), "{\n"+test+"}\n")
+	assert.Contains(t, unindented(fixture.FromRepository(t, "examples/readme/main_test.go")), "{\n"+test+"}\n")
 }
 
 // unindented removes one level of indentation, as the pages do for the body of a function.
@@ -40,7 +40,7 @@ func TestReadmeShowsRecordedError(t *testing.T) {
 }
 
 func TestPackageCommentShowsReadmesConfigForSystemd(t *testing.T) {
-	installer := unindented(fixture.FromRepository(t, "examples/readme/installer/main.go"))
+	installer := unindented(fixture.FromRepository(t, "examples/readme/main.go"))
 	parts := regexp.MustCompile(`(?s)(const program .*?\n)\n.*(config := .*?slog.Default\(\)\n)`).FindStringSubmatch(installer)
 	require.NotNil(t, parts)
 	assert.Contains(t, strings.ReplaceAll(fixture.FromRepository(t, "doc.go"), "\n//\t", "\n"), parts[1]+parts[2])
