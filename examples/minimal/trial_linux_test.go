@@ -35,7 +35,7 @@ done
 kill "$other" || { echo "the commands have stopped another etcd" && exit 1; }
 `
 
-// The commands use etcd's default ports, so they get a network of their own. All of their processes end with unshare.
+// The commands use fixed ports, so they get a network of their own. All of their processes end with unshare.
 // etcdtest/e2e/fetch runs the first block, which builds the program.
 func TestCommandsOfUsagePageJoinSecondMemberAndLeaveNoServerOrFile(t *testing.T) {
 	_, section, _ := strings.Cut(fixture.FromRepository(t, "docs/usage.md"), "\n## A trial on one machine\n")
