@@ -26,9 +26,6 @@ var notCopiedAlone = map[string]string{
 	"examples/operator":              "is a module, which TestCopyOfOperatorFindsAllItsImports copies",
 }
 
-// onlyFunctions has the files of which the manual offers only these functions.
-var onlyFunctions = map[string][]string{"examples/systemd/verbs.go": {"keepVoterFiles", "hasMoved"}}
-
 // linkedCode maps each Go file and package in examples that the manual links to its files. A package comes without its tests.
 func linkedCode(t *testing.T) map[string][]string {
 	glob := func(pattern string) []string {
@@ -59,22 +56,6 @@ func offeredSamples(t *testing.T) map[string][]string {
 	return samples
 }
 
-// excerpt returns a Go file with these functions of code, and with the imports that they use.
-func excerpt(t *testing.T, code string, functions []string) string {
-	var imports, body string
-	for _, name := range functions {
-		function := regexp.MustCompile(`(?ms)^func ` + name + `\(.*?^}\n`).FindString(code)
-		require.NotEmpty(t, function, name)
-		body += function
-	}
-	for _, line := range regexp.MustCompile(`(?m)^\t"(?:\S+/)?(\w+)"\n`).FindAllStringSubmatch(code, -1) {
-		if regexp.MustCompile(`\b` + line[1] + `\.[A-Z]`).MatchString(body) {
-			imports += line[0]
-		}
-	}
-	return "package main\n\nimport (\n" + imports + ")\n\n" + body
-}
-
 // Each sample gets a package of its own, so it cannot use another one. The module can import nothing from examples.
 func TestEachSampleOfManualCompilesAloneInEmptyModule(t *testing.T) {
 	level.Need(t, level.All)
@@ -85,9 +66,6 @@ func TestEachSampleOfManualCompilesAloneInEmptyModule(t *testing.T) {
 		dir := strings.NewReplacer("/", "-", ".", "-").Replace(target)
 		for _, file := range files {
 			code := inRepo(t).read(file)
-			if functions := onlyFunctions[target]; functions != nil {
-				code = excerpt(t, code, functions)
-			}
 			require.NotContains(t, code, `"`+rootModule+"/examples/", file)
 			u.write(path.Join(dir, path.Base(file)), inPackage("sample", code))
 		}
@@ -104,5 +82,4 @@ func TestSamplesForEmptyModuleComeFromLinksOfManual(t *testing.T) {
 	})
 	linked := slices.Collect(maps.Keys(linkedCode(t)))
 	assert.Subset(t, linked, slices.Collect(maps.Keys(notCopiedAlone)), "an exception is outdated")
-	assert.Subset(t, linked, slices.Collect(maps.Keys(onlyFunctions)), "an exception is outdated")
 }
