@@ -127,7 +127,7 @@ func TestReadmesInstallerSparesDebiansUsedEtcdAndJoinsWithOwnPathsAndPorts(t *te
 		b.await("etcdctl --endpoints=127.0.0.1:2379 put other cluster")
 		pid := b.etcdPID()
 
-		b.try("readme").fails(`would replace \S*/lib/systemd/system/etcd.service, which describes member `+debianFounderID, "Cluster not changed")
+		b.try("readme").fails(`would replace or hide \S*/lib/systemd/system/etcd.service, which describes member `+debianFounderID, "Cluster not changed")
 		b.run("test ! -e " + unitFile + " && test ! -e /etc/etcd/etcd.env")
 		s.requireCluster(a)
 

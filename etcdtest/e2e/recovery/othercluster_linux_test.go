@@ -78,7 +78,7 @@ func TestCallsWithFileOfOtherClusterAreRefusedAndSucceedWithOwnFile(t *testing.T
 	h.writeToOtherCluster()
 	before, err := os.ReadFile(h.otherFile)
 	require.NoError(t, err)
-	refusal := "would replace " + h.otherFile
+	refusal := "would replace or hide " + h.otherFile
 	wrong, right := h.config(h.own, h.otherFile), h.config(h.own, h.ownFile)
 	wrong.AcceptNoMargin, right.AcceptNoMargin = true, true
 

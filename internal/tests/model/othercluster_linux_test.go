@@ -60,7 +60,7 @@ func TestEveryAddIsRefusedIfItsFileRunsMemberOfOtherCluster(t *testing.T) {
 		config := spec.ConfigFile(path,
 			func(context.Context, bool) error { t.Error("etcd was started"); return nil },
 			func(context.Context) error { t.Error("etcd was stopped"); return nil })
-		assert.ErrorContains(t, add(within(t, time.Minute), newProgram(t, c, config)), "would replace "+path)
+		assert.ErrorContains(t, add(within(t, time.Minute), newProgram(t, c, config)), "would replace or hide "+path)
 		assert.Empty(t, c.Writes())
 	})
 }
