@@ -24,14 +24,22 @@ var asSecondEtcd = strings.NewReplacer(
 	"10.0.0.2:2380", "10.0.0.2:2480",
 )
 
-// addReadmePrograms builds the README's installer: as written, with the README's lines for mutual TLS, and as
-// a second etcd. Only the name and the addresses of the hosts are changed too.
+// asStaticPod changes the README's installer as its section "Without systemd" describes. It also gives it its own
+// data directory, as the error for the data of another cluster advises.
+var asStaticPod = strings.NewReplacer(
+	`spec.Systemd("/etc/systemd/system/etcd.service", nil)`, `spec.StaticPod("`+podFile+`")`,
+	`DataDir: "/var/lib/etcd"`, `DataDir: "/var/lib/etcd-second", Pod: manifest.Pod{Image: "`+imageRepository+"/etcd:"+etcdRelease+`"}`,
+)
+
+// addReadmePrograms builds the README's installer: as written, with the README's lines for mutual TLS, with those
+// lines as a static pod, and as a second etcd. Only the name and the addresses of the hosts are changed too.
 func addReadmePrograms(t *testing.T) {
 	program, err := os.ReadFile(repository + "/examples/readme/main.go")
 	require.NoError(t, err)
 	for name, code := range map[string]string{
 		"readme":        string(program),
 		"readme-tls":    withLinesForTLS(t, string(program)),
+		"readme-pod":    asStaticPod.Replace(withLinesForTLS(t, string(program))),
 		"readme-second": asSecondEtcd.Replace(string(program)),
 	} {
 		source := filepath.Join(t.TempDir(), "main.go")
@@ -57,6 +65,21 @@ func (h *host) startWithoutLibrary(flags string) {
 		"--listen-peer-urls=%[3]s --initial-advertise-peer-urls=%[3]s --listen-client-urls=%[4]s --advertise-client-urls=%[4]s %[5]s",
 		h.name, dataDir, h.peerURL(), h.clientURL(), flags))
 	h.put("before the join")
+}
+
+func (h *host) startWithTLSWithoutLibrary() {
+	h.installCertificates()
+	h.startWithoutLibrary(fmt.Sprintf("--client-cert-auth --trusted-ca-file=%[1]s --cert-file=%[2]s --key-file=%[3]s "+
+		"--peer-client-cert-auth --peer-trusted-ca-file=%[1]s --peer-cert-file=%[2]s --peer-key-file=%[3]s", caFile, certFile, keyFile))
+}
+
+// installReadmesCertificates writes the files that the README's lines for mutual TLS name.
+func (h *host) installReadmesCertificates() {
+	pair := h.site.ca.issue(h.address)
+	h.write("/etc/etcd/ca.crt", h.site.ca.cert)
+	h.write("/etc/etcd/node.crt", pair.cert)
+	h.write("/etc/etcd/node.key", pair.key)
+	h.scheme = "https"
 }
 
 func TestReadmesInstallerJoinsRestartsAndKeepsWipedVoterDown(t *testing.T) {
@@ -94,14 +117,8 @@ func TestReadmesInstallerJoinsRestartsAndKeepsWipedVoterDown(t *testing.T) {
 func TestReadmesInstallerWithLinesForTLSJoinsAndRequiresCertificates(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		a, b := s.bareHost(), s.bareHost()
-		a.installCertificates()
-		a.startWithoutLibrary(fmt.Sprintf("--client-cert-auth --trusted-ca-file=%[1]s --cert-file=%[2]s --key-file=%[3]s "+
-			"--peer-client-cert-auth --peer-trusted-ca-file=%[1]s --peer-cert-file=%[2]s --peer-key-file=%[3]s", caFile, certFile, keyFile))
-		pair := s.ca.issue(b.address)
-		b.write("/etc/etcd/ca.crt", s.ca.cert)
-		b.write("/etc/etcd/node.crt", pair.cert)
-		b.write("/etc/etcd/node.key", pair.key)
-		b.scheme = "https"
+		a.startWithTLSWithoutLibrary()
+		b.installReadmesCertificates()
 		require.NotContains(t, b.try("readme-tls").succeeds("promoted"), "WARN")
 		s.requireCluster(a, b)
 
@@ -140,5 +157,68 @@ func TestReadmesInstallerSparesDebiansUsedEtcdAndJoinsWithOwnPathsAndPorts(t *te
 		b.cyclePower()
 		b.await(readsKey)
 		b.await("etcdctl --endpoints=" + b.address + ":2479 get --prefix " + keyPrefix + " | grep 'before the join'")
+	})
+}
+
+// podWithOwnCA has the pod name, ports and data directory of kubeadm's etcd.
+const podWithOwnCA = `apiVersion: v1
+kind: Pod
+metadata: {name: etcd, namespace: kube-system}
+spec:
+  hostNetwork: true
+  containers:
+  - name: etcd
+    image: test.invalid/etcd:$RELEASE
+    command:
+    - etcd
+    - --name=$NAME
+    - --data-dir=/var/lib/etcd
+    - --initial-advertise-peer-urls=https://$ADDRESS:2380
+    - --initial-cluster=$NAME=https://$ADDRESS:2380
+    - --listen-peer-urls=https://$ADDRESS:2380
+    - --advertise-client-urls=https://$ADDRESS:2379
+    - --listen-client-urls=https://$ADDRESS:2379
+    - --cert-file=/etc/other/peer.crt
+    - --key-file=/etc/other/peer.key
+    - --trusted-ca-file=/etc/other/ca.crt
+    - --peer-cert-file=/etc/other/peer.crt
+    - --peer-key-file=/etc/other/peer.key
+    - --peer-trusted-ca-file=/etc/other/ca.crt
+    volumeMounts:
+    - {name: data, mountPath: /var/lib/etcd}
+    - {name: pki, mountPath: /etc/other}
+  volumes:
+  - {name: data, hostPath: {path: /var/lib/etcd, type: DirectoryOrCreate}}
+  - {name: pki, hostPath: {path: /etc/other}}
+`
+
+// The installer cannot identify the server at its peer URL, because it does not trust that server's CA.
+func TestReadmesInstallerSparesPodWithOwnCAAndJoinsAfterThatPodIsStopped(t *testing.T) {
+	onSite(t, kubelet, func(s *site) {
+		a, b := s.bareHost(), s.bareHost()
+		a.startWithTLSWithoutLibrary()
+		b.installReadmesCertificates()
+		b.startKubelet()
+		ca := newAuthority(t)
+		pair := ca.issue(b.address)
+		b.write("/etc/other/ca.crt", ca.cert)
+		b.write("/etc/other/peer.crt", pair.cert)
+		b.write("/etc/other/peer.key", pair.key)
+		b.write(podFile, b.expand(podWithOwnCA))
+		etcdctl := "etcdctl --endpoints=" + b.clientURL() + " --cacert=/etc/other/ca.crt --cert=/etc/other/peer.crt --key=/etc/other/peer.key "
+		b.await(etcdctl + "put other cluster")
+		pid := b.etcdPID()
+
+		b.try("readme-pod").fails("would replace or hide "+podFile, "Cluster not changed")
+		require.Equal(t, b.expand(podWithOwnCA), b.read(podFile))
+		require.Equal(t, pid, b.etcdPID())
+		b.run(etcdctl + "get other | grep cluster")
+		s.requireCluster(a)
+
+		s.logf("STAGE: the new member replaces that etcd")
+		b.run("mv " + podFile + " /root")
+		b.await("! pidof etcd")
+		b.try("readme-pod").succeeds("promoted")
+		s.requireCluster(a, b)
 	})
 }

@@ -1,0 +1,21 @@
+package hostfile
+
+import (
+	"context"
+	"sync/atomic"
+)
+
+// WithStopReport returns a context for one call of the stop hook. stoppedNothing reports whether that hook
+// has called [ReportNothingStopped].
+func WithStopReport(ctx context.Context) (_ context.Context, stoppedNothing func() bool) {
+	reported := new(atomic.Bool) // a hook can outlast its call
+	return With(ctx, func(c *Call) { c.nothingStopped = reported }), reported.Load
+}
+
+// ReportNothingStopped records that a ready-made stop hook has found no file, or the file of another member.
+// It does nothing unless ctx comes from [WithStopReport].
+func ReportNothingStopped(ctx context.Context) {
+	if reported := CallOf(ctx).nothingStopped; reported != nil {
+		reported.Store(true)
+	}
+}

@@ -1,0 +1,196 @@
+package manifest
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	joins "github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+const secondFounderURL = "http://10.0.0.11:2382"
+
+// start returns the argument of the Start hook after another program has added the member.
+func (s *secondMember) start() member.StartSpec {
+	m := s.m
+	m.ID = 7
+	return member.StartSpec{
+		Name: m.Name, MemberID: m.ID, ClusterID: s.call.ClusterID, PeerURLs: m.PeerURLs,
+		InitialCluster: "first=" + secondFounderURL + "," + m.Name + "=" + m.PeerURLs[0],
+		Members:        []cluster.Member{{ID: 6, Name: "first", PeerURLs: []string{secondFounderURL}}, m},
+	}
+}
+
+func TestStartHookRefusesOnlyLearnerWhoseFileRunsMemberOfOtherCluster(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change  func(*secondMember)
+		refused bool
+	}{
+		"a learner":          {func(*secondMember) {}, true},
+		"the same peer URL":  {(*secondMember).takePeerURL, true},
+		"a voter":            {func(s *secondMember) { s.m.Learner = false }, false},
+		"the same cluster":   {func(s *secondMember) { s.call.ClusterID = voter.ClusterID }, false},
+		"an unknown cluster": {func(s *secondMember) { s.call.ClusterID = 0 }, false},
+		"etcd is stopped":    {func(s *secondMember) { s.takePeerURL(); s.unlock() }, false},
+		"a file of its own":  {func(s *secondMember) { s.path += "2"; s.spec.Pod.Name = "etcd-events" }, false},
+	} {
+		for kind, hooks := range renderedHosts {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				s := newSecondMember(t, hooks)
+				before, started := read(t, s.path), false
+				tc.change(s)
+				err := hooks(s.spec, s.path, func(bool) { started = true }).CallStart(t.Context(), s.start())
+				if tc.refused {
+					assert.ErrorContains(t, err, wouldDisplace+s.path)
+					assert.Equal(t, before, read(t, s.path))
+					assert.False(t, started)
+				} else {
+					assert.NoError(t, err)
+					assert.Contains(t, read(t, s.path), s.m.Name)
+				}
+			})
+		}
+	}
+}
+
+// After a power cut, the member may be a voter that the quorum needs.
+func TestStartHookWithoutMemberListSkipsCheckForOtherCluster(t *testing.T) {
+	s := newSecondMember(t, renderedHosts["pod"])
+	start := s.start()
+	start.Members = nil
+	assert.NoError(t, s.spec.StaticPod(s.path).CallStart(t.Context(), start))
+}
+
+// A repeated Join calls Start again. StaticPodStart has no config from which it could know its own data.
+func TestStartHookAcceptsOwnFileOfRunningLearner(t *testing.T) {
+	s := newSecondMember(t, renderedHosts["pod"])
+	s.spec.DataDir, s.call.ClusterID = s.other.Dir, voter.ClusterID
+	assert.NoError(t, s.spec.StaticPod(s.path).CallStart(t.Context(), s.start()))
+	assert.NoError(t, StaticPodStart(s.path, s.spec)(t.Context(), s.start()))
+}
+
+// inMemoryJoiner returns a joiner for the second member, without the hooks that need a real server.
+func (s *secondMember) inMemoryJoiner(t *testing.T, fake *clustertest.Cluster, config member.Config) *joins.LearnerJoiner {
+	config.DataDir, config.Exited, config.MetricsURL = nil, nil, ""
+	j, err := joins.NewJoiner(fake, s.m.Name, config)
+	require.NoError(t, err)
+	return j
+}
+
+func TestJoinAfterAddKeepsFileOfOtherClusterAndSucceedsWithOwnFile(t *testing.T) {
+	s := newSecondMember(t, renderedHosts["config file"])
+	before, fake := read(t, s.path), clustertest.NewInstant(secondFounderURL)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	start, err := joins.Add(ctx, fake, s.m.Name, s.m.PeerURLs[0], member.Config{})
+	require.NoError(t, err)
+	joinWithFile := func(path string) error {
+		run := func(ctx context.Context, _ bool) error { return fake.Start(ctx, start) }
+		stop := func(context.Context) error { t.Error("etcd was stopped"); return nil }
+		_, err := s.inMemoryJoiner(t, fake, s.spec.ConfigFile(path, run, stop)).Join(ctx, s.m.PeerURLs[0])
+		return err
+	}
+	require.ErrorContains(t, joinWithFile(s.path), wouldDisplace+s.path)
+	assert.Equal(t, before, read(t, s.path))
+	assert.NoError(t, joinWithFile(filepath.Join(t.TempDir(), "own.yaml")))
+}
+
+// handwrittenUnit returns the path of a unit without an environment file.
+func handwrittenUnit(t *testing.T, dataDir string) string {
+	return unitWithFiles(t, map[string]string{"sample.service": "[Service]\nExecStart=/usr/bin/etcd --data-dir=" + dataDir + "\n"})
+}
+
+func TestUndoAndAbortAfterRefusedStartStopNothingAndReportNoStop(t *testing.T) {
+	// Each function returns the config with the mistake, and the other cluster's file.
+	for name, mistake := range map[string]func(*testing.T, *systemctl) (*secondMember, member.Config, string){
+		"a handwritten unit": func(t *testing.T, commands *systemctl) (*secondMember, member.Config, string) {
+			s := newSecondMember(t, renderedHosts["config file"])
+			unit := handwrittenUnit(t, s.other.Dir)
+			return s, s.spec.Systemd(unit, commands.run), unit
+		},
+		"a shared environment file": func(t *testing.T, commands *systemctl) (*secondMember, member.Config, string) {
+			s := newSecondMember(t, renderedHosts["unit"])
+			s.spec.Unit.EnvironmentFile = s.path
+			return s, s.spec.Systemd(s.path+"-events.service", commands.run), s.path
+		},
+		"the same pod file": func(t *testing.T, _ *systemctl) (*secondMember, member.Config, string) {
+			s := newSecondMember(t, renderedHosts["pod"])
+			return s, s.spec.StaticPod(s.path), s.path
+		},
+		"the same pod name": func(t *testing.T, _ *systemctl) (*secondMember, member.Config, string) {
+			s := newSecondMember(t, renderedHosts["pod"])
+			return s, s.spec.StaticPod(filepath.Join(filepath.Dir(s.path), "events.yaml")), s.path
+		},
+	} {
+		for _, then := range []string{"undo", "Abort"} {
+			t.Run(name+"/"+then, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				commands, fake := new(systemctl), clustertest.NewInstant(secondFounderURL)
+				s, config, file := mistake(t, commands)
+				before, reports := read(t, file), ""
+				config.Observe = func(e member.Event) { reports += e.Text + "\n" }
+				config.MayAdd = func(context.Context, cluster.Member) error { return nil }
+				if then == "Abort" {
+					_, err := joins.Add(ctx, fake, s.m.Name, s.m.PeerURLs[0], member.Config{})
+					require.NoError(t, err)
+				}
+				j := s.inMemoryJoiner(t, fake, config)
+				_, err := j.Join(ctx, s.m.PeerURLs[0])
+				require.ErrorContains(t, err, wouldDisplace+file)
+				if then == "Abort" {
+					require.NoError(t, j.Abort(ctx, s.m.PeerURLs[0]))
+				}
+				assert.Contains(t, reports, "the entry was removed")
+				assert.NotContains(t, reports, "etcd stopped")
+				assert.Empty(t, commands.takeCalls())
+				assert.Equal(t, before, read(t, file))
+			})
+		}
+	}
+}
+
+func TestReadyMadeStopHookStopsAndReportsUnitOrPodOfRemovedMember(t *testing.T) {
+	used, unlock := lockedDataDir(t)
+	defer unlock()
+	stop := func(config member.Config, target any) {
+		t.Helper()
+		ctx, stoppedNothing := hostfile.WithStopReport(hostfile.With(t.Context(), func(c *hostfile.Call) { c.StopTarget = target }))
+		require.NoError(t, config.Stop(ctx))
+		assert.False(t, stoppedNothing())
+	}
+	for name, tc := range map[string]struct {
+		dataDir string
+		target  any
+	}{
+		"with its data":         {used.Dir, member.StartSpec{MemberID: voter.MemberID}},
+		"without data":          {t.TempDir(), member.StartSpec{MemberID: 7}},
+		"called by the program": {used.Dir, nil},
+	} {
+		commands := new(systemctl)
+		stop(hookSpec(t).Systemd(handwrittenUnit(t, tc.dataDir), commands.run), tc.target)
+		assert.Contains(t, strings.Join(commands.takeCalls(), "\n"), "disable", "a handwritten unit, %s", name)
+	}
+
+	// The hooks have written these files for member 7, so they stop it even on the data of another member.
+	spec, commands, start := hookSpec(t), new(systemctl), startOf(twoMembers)
+	spec.DataDir, start.MemberID = used.Dir, 7
+	pod := filepath.Join(t.TempDir(), "etcd.yaml")
+	for _, config := range []member.Config{spec.Systemd(filepath.Join(t.TempDir(), "etcd.service"), commands.run), spec.StaticPod(pod)} {
+		require.NoError(t, config.Start(t.Context(), start))
+		stop(config, start)
+	}
+	assert.Contains(t, strings.Join(commands.takeCalls(), "\n"), "disable")
+	_, err := os.Stat(pod)
+	assert.ErrorIs(t, err, os.ErrNotExist)
+}
