@@ -1,6 +1,7 @@
 package hosts_test
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -95,6 +96,63 @@ func TestSystemdExampleMountsDataDiskBeforeItCreatesCluster(t *testing.T) {
 		h.run("touch /run/attached")
 		h.run("etcd-boot found")
 		h.run("test -d " + dataDisk + "/member/wal")
+	})
+}
+
+// hideDebiansData mounts an empty disk over the cluster that Debian's package has created.
+func (h *host) hideDebiansData() {
+	h.run("systemctl stop etcd; install -d -o etcd -g etcd " + dataDisk)
+	h.mountDataDisk()
+}
+
+// If etcd starts before the mount, it serves the package's cluster at the member's URLs.
+func TestBootUnitOfCommandKeepsWritesIfDataDiskOverDebiansDataIsLate(t *testing.T) {
+	readme, err := os.ReadFile(repository + "/examples/etcdjoin/README.md")
+	require.NoError(t, err)
+	_, section, _ := strings.Cut(string(readme), "## Joining at every boot")
+	section, _, _ = strings.Cut(section, "\n## ")
+	require.Contains(t, section, "hosts.md#a-separate-data-disk", "this test takes those steps")
+
+	onSite(t, systemd, func(s *site) {
+		a, b := s.debianHost(), s.debianHost()
+		a.etcdjoin(a, "init $SELF --unit etcd --rejoin").succeeds()
+		b.hideDebiansData()
+		b.write("/etc/systemd/system/attach.service", slowAttachment)
+		b.listDataDiskInFstab("nofail,x-systemd.requires=attach.service")
+		b.write(unitFile+".d/mounts.conf", s.procedureIn("docs/hosts.md", "wait-for-disk")+"\n")
+		b.run("systemctl daemon-reload")
+		b.enableBootUnitOfCommand("").succeeds()
+
+		b.cyclePower()
+		b.await("etcdctl put " + keyPrefix + "late value")
+		b.awaitBootCall()
+		s.requireWrites([]string{"late"}, a, b)
+	})
+}
+
+// etcd runs on the package's cluster, and the disk is then mounted, so the path holds the voter's data.
+func TestHintsAfterLateMountKeepDataOfVoter(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b := s.debianHost(), s.debianHost()
+		a.etcdjoin(a, "init $SELF --unit etcd --rejoin").succeeds()
+		c := s.debianVoter(a)
+		b.hideDebiansData()
+		b.etcdjoin(a, joinByUnit).succeeds()
+		mountLate := func() {
+			b.run("systemctl stop etcd; umount " + dataDir + "; systemctl start etcd")
+			b.mountDataDisk()
+		}
+
+		mountLate()
+		require.NotContains(t, b.joinWithOwnEndpoint(a).fails("also stop it"), "move its data")
+		b.run("systemctl stop etcd")
+		b.etcdjoin(a, joinByUnit).succeeds()
+
+		mountLate()
+		b.etcdjoin(a, joinByUnit).fails("mount that disk and restart it")
+		b.run("systemctl restart etcd")
+		b.etcdjoin(a, joinByUnit).succeeds()
+		s.requireCluster(a, b, c)
 	})
 }
 
