@@ -28,6 +28,7 @@ func (h *host) assertReadsLikeSystemd() {
 		"user":    service("User=homed", "${HOME}/${USER}/${LOGNAME}"),
 		"manager": service("", "${DISK}${HOME}"),
 		"ignored": service("EnvironmentFile=/etc/ignored", "/${A}/${B}"),
+		"paths":   service("Environment=A=default\nEnvironmentFile=\"/etc/unread\"\nEnvironmentFile=etc/unread\nEnvironmentFile=/opt/../etc/unread", "/${A}"),
 		"hidden":  service("", "/packaged"),
 		"linked":  service("", "/packaged"),
 		"aliased": service("", "/${A}/${B}") + "[Install]\nAlias=alias.service\n",
@@ -38,6 +39,7 @@ func (h *host) assertReadsLikeSystemd() {
 	for path, text := range map[string]string{
 		etc + "hidden.service":           service("", "/copy"),
 		"/etc/ignored":                   "[Member]\nit's text \\\nA=a\n='\nB=b\nB\nset B=no\nx.y='\nA=no\n'\n",
+		"/etc/unread":                    "A=read\n",
 		"/opt/other.service":             service("", "/link/%N${A}"),
 		"/opt/other.service.d/a.conf":    "[Service]\nEnvironment=A=beside\n",
 		etc + "alias.service.d/a.conf":   "[Service]\nEnvironment=A=alias\n",
