@@ -194,3 +194,28 @@ func TestAdviceToDeleteOutdatedPodOfRunningLearnerFinishesJoin(t *testing.T) {
 		k.runUntilDone()
 	})
 }
+
+// A faulty setting has reached all pods, so each etcd runs but rejects its peers.
+func TestAdviceToDeleteOutdatedPodsRestoresQuorumAfterFaultySettingIsCorrected(t *testing.T) {
+	simulate(t, 3, func(t *testing.T, k *simulation) {
+		for i := range 3 {
+			k.fake.CutPeer(cluster.ID(i + 1))
+		}
+		k.changeSettings()
+		k.runFor(10 * time.Minute)
+
+		for i, name := range []string{"etcd-0", "etcd-1"} {
+			require.Equal(t, reasonUnavailable, k.status.reason, k.status.message)
+			require.Contains(t, k.status.message, "if the update is the remedy, delete the pod "+name)
+			s := k.slotOf(name)
+			s.deletePod()
+			for s.pod.DeletionTimestamp != nil {
+				k.runFor(idleInterval)
+			}
+			k.fake.HealPeer(cluster.ID(i + 1)) // the new pod has the corrected setting
+			k.runFor(30 * time.Second)
+		}
+		require.Equal(t, "true", k.status.ready, k.status.message)
+		assert.Zero(t, k.fake.Count(clustertest.OpRemove), "removals")
+	})
+}
