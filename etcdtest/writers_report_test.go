@@ -22,3 +22,10 @@ func TestWriteReportMeasuresStallPerWriter(t *testing.T) {
 	})
 	assert.Equal(t, WriteReport{Acknowledged: 3, Failed: 2, LongestStall: 4 * time.Second}, r)
 }
+
+// With GOARCH=386, an int holds at most 2.1 seconds in nanoseconds.
+func TestHistoryMergesWritersByStartTimeIfWritesAreSecondsApart(t *testing.T) {
+	first, second, third := Write{Begin: 0}, Write{Begin: 3 * time.Second}, Write{Begin: 6 * time.Second}
+	w := &Writers{stop: make(chan struct{}), done: [][]Write{{first, third}, {second}}}
+	assert.Equal(t, []Write{first, second, third}, w.History())
+}
