@@ -8,7 +8,7 @@ import (
 )
 
 // RequireStored requires that a read on the named member has found its key. It fails with the words of
-// etcdtest.Writers.Check, by which .ci/run recognises a failure that it must not retry.
+// etcdtest.Writers.Check, by which .ci/retries recognises a failure that it must not retry.
 func RequireStored(t testing.TB, read *clientv3.GetResponse, member string) {
 	t.Helper()
 	if read.Count == 0 {

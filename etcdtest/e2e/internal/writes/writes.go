@@ -5,7 +5,7 @@ package writes
 import "testing"
 
 // RequireStored requires that each acknowledged key is among the stored keys. It fails with the words of
-// etcdtest.Writers.Check, by which .ci/run and .ci/hosts recognise a failure that they must not retry.
+// etcdtest.Writers.Check, by which .ci/retries recognises a failure that it must not retry.
 func RequireStored(t testing.TB, acknowledged, stored []string) {
 	t.Helper()
 	isStored := map[string]bool{}
