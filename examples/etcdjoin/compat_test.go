@@ -20,7 +20,7 @@ import (
 var recordAs = flag.String("record", "", "write the command's interface to testdata/compat, as that of this `version`")
 
 // Each file in testdata/compat was written by the version it is named after and is never updated.
-// A version has no file if an earlier version's is byte-identical: 71b2c256, b9bf2fee, ff916f46, 6b3a9ced and 37606f2b, for example, have that of f5f81994.
+// A version has no file if an earlier version's is byte-identical.
 // A file is deleted once a later one has all of its lines.
 func TestCommandKeepsSubcommandsFlagsExitCodesAndJSONKeys(t *testing.T) {
 	lines := slices.Compact(slices.Sorted(slices.Values(append(describeFlags(), describeRuns(t)...))))

@@ -3,7 +3,7 @@
 //
 // Each folder in testdata was written by the version it is named after and is never
 // updated. It omits the files that are byte-identical to those of an earlier version, so
-// fdcec477, 71b2c256, ff916f46, 6b3a9ced and 37606f2b have no folder: the earlier folders hold all of their files.
+// a version has no folder if the earlier folders hold all of its files.
 // A types.txt is deleted once a later one has all of its lines. Stored data is always kept.
 // To add a version, check it out and run:
 //
