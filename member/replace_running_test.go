@@ -38,7 +38,7 @@ func TestReplaceInPlaceKeepsRunningVoterWithHiddenClientPortIfSlotIsTaken(t *tes
 			withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
 				addStandby(t, fake, "standby", peerURL(5))
 				hide(fake)
-				assert.Error(t, replaceThirdInPlace(timeLimit(t, time.Minute), t, fake))
+				assert.ErrorIs(t, replaceThirdInPlace(timeLimit(t, time.Minute), t, fake), member.ErrSlotTaken)
 				assert.True(t, isListed(fake, 3))
 			})
 		})

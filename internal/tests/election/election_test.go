@@ -136,6 +136,7 @@ func (c call) play(t *testing.T, voters int, f election.Failure) (end string) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 		defer cancel()
 		err := c.run(ctx, w)
+		require.NotEqualValues(t, "Unknown", member.ReasonOf(err), err)
 		end = fmt.Sprintf("error %q; result %q; %s", member.ReasonOf(err), w.result, election.Membership(w.fake))
 	})
 	return end

@@ -134,6 +134,17 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
+// waitsUntilContextEnds runs an entry point that never succeeds, and returns the reasons for which it has waited.
+func waitsUntilContextEnds(t *testing.T, call entryPoint, c *clustertest.Cluster, client cluster.Client) (waits string) {
+	config := member.Config{Start: c.Start, Observe: func(e member.Event) {
+		if e.Kind == member.Waiting {
+			waits += e.Text + "\n"
+		}
+	}}
+	require.Regexp(t, "canceled|timed out|deadline exceeded", call(within(t, 70*time.Second), newProgram(t, client, config)))
+	return waits
+}
+
 // firstFailure runs the entry point, and returns the first failure that it reports, because a Promoter returns none.
 func firstFailure(t *testing.T, call entryPoint, c *clustertest.Cluster, client cluster.Client) error {
 	var failures []error

@@ -30,7 +30,7 @@ func withLateLearner(t *testing.T, delay time.Duration) *clustertest.Cluster {
 func TestLearnerWithLateStatusIsKeptIfFollowerHasNeverReachedIt(t *testing.T) {
 	forEntryPoints(t, allEntryPoints(), func(t *testing.T, call entryPoint) {
 		c := withLateLearner(t, 10*time.Millisecond)
-		assert.Error(t, firstFailure(t, call, c, unlinkedFollower{c}))
+		assert.Contains(t, waitsUntilContextEnds(t, call, c, unlinkedFollower{c}), "has no connection to learner")
 		assert.Zero(t, c.Count(clustertest.OpPromote))
 	})
 }

@@ -23,7 +23,7 @@ func TestLearnerThatLeaderCannotDialIsKeptIfLeadersMetricsAreSlow(t *testing.T) 
 			c := threeVoters()
 			runLearner(t, c)
 			c.FaultAll(clustertest.OpMetrics, clustertest.Fault{At: 1, Slow: delay})
-			assert.Error(t, firstFailure(t, cancelledAfter(15*time.Second, call), c, firewalledLeader{c}))
+			assert.Contains(t, waitsUntilContextEnds(t, cancelledAfter(15*time.Second, call), c, firewalledLeader{c}), "one-way connection")
 			assert.Zero(t, c.Count(clustertest.OpPromote), delay)
 		})
 	}
@@ -39,7 +39,7 @@ func TestLearnerThatLeaderCannotDialIsKeptIfEndpointTimeoutIsLong(t *testing.T) 
 			c.FaultAll(clustertest.OpMetrics, clustertest.Fault{At: 1, Slow: 800 * time.Millisecond})
 			client := withEndpointTimeout{firewalledLeader{c}, timeout}
 			_, err := learner.Promote(within(t, 30*time.Second), client, newID, member.Config{})
-			assert.Error(t, err)
+			assert.ErrorIs(t, err, member.ErrOneWay)
 			assert.Zero(t, c.Count(clustertest.OpPromote), timeout)
 		})
 	}
