@@ -105,9 +105,10 @@ func TestJoinAfterAddKeepsFileOfOtherClusterAndSucceedsWithOwnFile(t *testing.T)
 	assert.NoError(t, joinWithFile(filepath.Join(t.TempDir(), "own.yaml")))
 }
 
-// handwrittenUnit returns the path of a unit without an environment file.
-func handwrittenUnit(t *testing.T, dataDir string) string {
-	return unitWithFiles(t, map[string]string{"sample.service": "[Service]\nExecStart=/usr/bin/etcd --data-dir=" + dataDir + "\n"})
+// handwrittenUnit returns the path of a unit that names its data directory in a flag.
+func handwrittenUnit(t *testing.T, dataDir string, options ...string) string {
+	text := "[Service]\nExecStart=/usr/bin/etcd --data-dir=" + dataDir + "\n" + strings.Join(options, "\n")
+	return unitWithFiles(t, map[string]string{"sample.service": text})
 }
 
 func TestUndoAndAbortAfterRefusedStartStopNothingAndReportNoStop(t *testing.T) {
@@ -116,6 +117,12 @@ func TestUndoAndAbortAfterRefusedStartStopNothingAndReportNoStop(t *testing.T) {
 		"a handwritten unit": func(t *testing.T, commands *systemctl) (*secondMember, member.Config, string) {
 			s := newSecondMember(t, renderedHosts["config file"])
 			unit := handwrittenUnit(t, s.other.Dir)
+			return s, s.spec.Systemd(unit, commands.run), unit
+		},
+		"a handwritten unit that reads the member's environment file": func(t *testing.T, commands *systemctl) (*secondMember, member.Config, string) {
+			s := newSecondMember(t, renderedHosts["config file"])
+			unit := handwrittenUnit(t, s.other.Dir, "EnvironmentFile="+s.spec.Unit.EnvironmentFile)
+			require.NoError(t, os.WriteFile(s.spec.Unit.EnvironmentFile, []byte("ETCD_LOG_LEVEL=info\n"), 0o600))
 			return s, s.spec.Systemd(unit, commands.run), unit
 		},
 		"a shared environment file": func(t *testing.T, commands *systemctl) (*secondMember, member.Config, string) {
