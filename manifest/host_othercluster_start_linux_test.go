@@ -201,3 +201,9 @@ func TestReadyMadeStopHookStopsAndReportsUnitOrPodOfRemovedMember(t *testing.T) 
 	_, err := os.Stat(pod)
 	assert.ErrorIs(t, err, os.ErrNotExist)
 }
+
+func TestEditStopReportsThatItHasStoppedNothingIfFileIsMissing(t *testing.T) {
+	ctx, stoppedNothing := hostfile.WithStopReport(t.Context())
+	require.NoError(t, EditStop(filepath.Join(t.TempDir(), "etcd.yaml"))(ctx))
+	assert.True(t, stoppedNothing())
+}
