@@ -24,10 +24,11 @@ const secondFounderURL = "http://10.0.0.11:2382"
 func (s *secondMember) start() member.StartSpec {
 	m := s.m
 	m.ID = 7
+	standby := cluster.Member{ID: 8, PeerURLs: []string{"http://10.0.0.13:2382"}, Learner: true}
 	return member.StartSpec{
 		Name: m.Name, MemberID: m.ID, ClusterID: s.call.ClusterID, PeerURLs: m.PeerURLs,
 		InitialCluster: "first=" + secondFounderURL + "," + m.Name + "=" + m.PeerURLs[0],
-		Members:        []cluster.Member{{ID: 6, Name: "first", PeerURLs: []string{secondFounderURL}}, m},
+		Members:        []cluster.Member{{ID: 6, Name: "first", PeerURLs: []string{secondFounderURL}}, m, standby},
 	}
 }
 
@@ -200,6 +201,10 @@ func TestReadyMadeStopHookStopsAndReportsUnitOrPodOfRemovedMember(t *testing.T) 
 	assert.Contains(t, strings.Join(commands.takeCalls(), "\n"), "disable")
 	_, err := os.Stat(pod)
 	assert.ErrorIs(t, err, os.ErrNotExist)
+
+	ctx := hostfile.With(t.Context(), func(c *hostfile.Call) { c.StopTarget = start })
+	require.NoError(t, spec.Systemd(handwrittenUnit(t, used.Dir), commands.run).Stop(ctx))
+	assert.Empty(t, commands.takeCalls(), "this unit does not read the file of member 7")
 }
 
 func TestEditStopReportsThatItHasStoppedNothingIfFileIsMissing(t *testing.T) {
