@@ -34,6 +34,9 @@ func (s Spec) UnitFile() ([]byte, error) {
 	return []byte(u.text()), nil
 }
 
+// unitSignature is a line of the units that all versions of this package have rendered.
+const unitSignature = "# A joiner exits until its peers know of it: never give up."
+
 func (u Unit) text() string {
 	lines := []string{
 		"[Unit]",
@@ -41,7 +44,7 @@ func (u Unit) text() string {
 		"Documentation=https://etcd.io/docs/",
 		"Wants=network-online.target",
 		"After=network-online.target",
-		"# A joiner exits until its peers know of it: never give up.",
+		unitSignature,
 		"StartLimitIntervalSec=0",
 		"",
 		"[Service]",

@@ -1,0 +1,46 @@
+package manifest
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
+// warnOfForeignSettings warns if the member id has its data on this host, but runs with settings from another tool, which
+// the hooks may be unable to seal. It is silent if it finds neither a server nor a file with those settings, because
+// that is normal on a new system disk.
+func (r renderedFile) warnOfForeignSettings(ctx context.Context, id cluster.ID, responds bool) {
+	if r.writtenByHooks() || r.Stopped() {
+		return
+	}
+	dir := r.spec.dataDirIn(r.form)
+	exists := func(f displacedFile) bool { _, err := os.Lstat(f.path); return err == nil }
+	hasOtherSettings := responds || locked(dir.database()) || slices.ContainsFunc(r.displacedFiles(), exists)
+	if !hasOtherSettings || !holdsMember(ctx, dir, id) {
+		return
+	}
+	advise(ctx, fmt.Errorf("this member has run with settings that etcdjoin has not written. If those are not sealed and its data is lost, "+
+		"etcd restarts empty and can lose acknowledged writes. A start by etcdjoin discards them, and uses %s", cmp.Or(r.unitFile, r.path)),
+		"to keep and seal a unit or pod, use manifest.ExistingUnit or manifest.ExistingPod; "+
+			"otherwise follow \"Taking over a running cluster\" in docs/usage.md")
+}
+
+// writtenByHooks reports whether the current files come from a Start hook, possibly with another Spec.
+func (r renderedFile) writtenByHooks() bool {
+	at := r.location
+	if r.unitFile != "" {
+		unit, _ := location{SystemdUnit, r.unitFile}.bytes() // an unreadable unit counts as another tool's
+		if !bytes.Contains(unit, []byte(unitSignature)) {
+			return false
+		}
+		at.path = environmentFileOf(r.unitFile) // the Spec may name a new file
+	}
+	data, _ := at.bytes()                                                      // an unreadable file names no member
+	mayLackID := r.form == StaticPod && r.spec.Pod.Patch != nil && data != nil // a patch can remove the member ID
+	return memberIDIn(data) != 0 || mayLackID
+}
