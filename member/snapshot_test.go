@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -101,4 +102,43 @@ func TestJoinOfIdleClusterNearQuotaGivesNoWarning(t *testing.T) {
 		require.NoError(t, joinWithin(t, fake, time.Hour, collectWarnings(&warnings), func(c *member.Config) { c.MetricsURL = "http://10.0.0.9:2381" }))
 		assert.Empty(t, warnings)
 	})
+}
+
+// lateDials reports the metrics of a leader that receives data from member 4, but cannot connect to it before opens.
+type lateDials struct {
+	*clustertest.Cluster
+	began time.Time
+	opens time.Duration
+}
+
+func (c lateDials) Metrics(ctx context.Context, at cluster.Target) (cluster.Metrics, error) {
+	metrics, err := c.Cluster.Metrics(ctx, at)
+	if peer, known := metrics.Peers[4]; known && time.Since(c.began) < c.opens {
+		peer.Met, peer.Active, peer.Disconnected, peer.RoundTrips = true, false, 1, 0
+		peer.Received = uint64(time.Since(c.began).Milliseconds())
+		metrics.Peers[4] = peer
+	}
+	return metrics, err
+}
+
+// After the leader has connected, the snapshots keep failing for another reason.
+func TestHintForFailedSnapshotsNamesPeerPortUntilLeaderHasConnected(t *testing.T) {
+	for opens, want := range map[time.Duration]string{
+		time.Hour:        "^the leader could not connect to its peer port to send a snapshot",
+		30 * time.Second: "^check the joining host's free disk space",
+	} {
+		withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			fake.SnapshotJoin(true)
+			fake.Put(100_000)
+			fake.BreakSnapshots(4, -1)
+			events := eventTexts{}
+			config := member.Config{Start: fake.Start, MetricsURL: "http://10.0.0.9:2381", StallTimeout: time.Minute, Observe: events.observe}
+			j, err := member.NewVotingJoiner(lateDials{fake, time.Now(), opens}, joinerName, config)
+			require.NoError(t, err)
+			_, err = j.Join(ctx, newPeerURL)
+			require.ErrorIs(t, err, member.ErrStalled)
+			require.NotEmpty(t, events[member.OneWay])
+			assert.Regexp(t, want, hintOf(t, err))
+		})
+	}
 }
