@@ -82,6 +82,19 @@ func TestTakeoverWarnsIfTrustOfRemainingVoterCannotBeChecked(t *testing.T) {
 	assert.Regexp(t, "cannot check that .*first.* peer CA.*refused", warned)
 }
 
+// All peer URLs were changed to https before the first server was restarted with TLS (etcd issue 7585).
+func TestTakeoverWarnsOfVoterWithPlainHTTPOnlyIfItsPeerURLHasHTTPS(t *testing.T) {
+	plain := httptest.NewServer(nil)
+	defer plain.Close()
+	server := hostSettings{spec: Spec{PeerTLS: selfSignedFiles(t, "127.0.0.1", time.Hour)}}
+	warningsAt := func(peerURL string) string {
+		voters := []cluster.Seen{{Member: cluster.Member{ID: 1, Name: "first", PeerURLs: []string{peerURL}}}}
+		return warningsDuring(t, func(ctx context.Context) { assert.NoError(t, server.checkPeerTrust(ctx, voters)) })
+	}
+	assert.Regexp(t, "first.* serves plain HTTP.*Next: .*member update.*docs/changes.md", warningsAt("https://"+plain.Listener.Addr().String()))
+	assert.Empty(t, warningsAt(plain.URL))
+}
+
 // bundleOf returns a file with the CAs of all arguments.
 func bundleOf(t *testing.T, all ...TLS) string {
 	var bundle []byte
