@@ -124,7 +124,7 @@ func (op *operation) join(ctx context.Context) (Result, error) {
 
 // Add is the first half of a join. It adds the member, waits until every reachable voter lists
 // it, and returns the settings to start its server with. Join, from any process, does the
-// rest. Config.OnFailure applies after an error. If you store these settings, follow the duties
+// rest. Config.OnFailure applies after an error. If you store these settings, follow the rules
 // of [Config.Start], because a repeated Add returns the whole member list for a voter too.
 //
 // Call Join or learner.Promote without waiting until the server is ready. On an idle cluster, it may become
