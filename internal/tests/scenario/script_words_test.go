@@ -115,6 +115,21 @@ func TestRunbookHasEntryForEveryReason(t *testing.T) {
 	assert.ElementsMatch(t, reasonNames(), documented)
 }
 
+// The runbook advises a search for the text of an error. A browser's search ignores the case of letters.
+func TestRunbookContainsTextOfEveryReason(t *testing.T) {
+	runbook := strings.ToLower(read(t, "../../../docs/runbook.md"))
+	texts := []string{ // calls print these instead of the text of a reason, or as a warning
+		"etcd cannot be started on this host", "hook refused", "is not sealed", "has caught up, but the data directory is empty",
+		"has run with settings that etcdjoin has not written",
+	}
+	for _, row := range reason.All() {
+		texts = append(texts, row.Err.Error())
+	}
+	for _, text := range texts {
+		assert.True(t, strings.Contains(runbook, strings.ToLower(text)), "a search of the runbook for %q finds nothing", text)
+	}
+}
+
 func TestRunbookTableMatchesReasonTable(t *testing.T) {
 	const file = "../../../docs/runbook.md"
 	text := read(t, file)
