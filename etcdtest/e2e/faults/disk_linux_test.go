@@ -21,6 +21,7 @@ func init() {
 }
 
 // mountSmallDisk gives a server its own small file system, if the test has permission to mount one.
+// The step "storm_as_root" of .ci/run fails if it finds the logged text.
 func mountSmallDisk(t *testing.T, s *etcdtest.Server) {
 	t.Helper()
 	require.NoError(t, os.MkdirAll(s.Dir, 0o700))

@@ -3,6 +3,7 @@ package deps
 import (
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -16,6 +17,24 @@ func TestCIScriptRunsNoStepIfOneNameIsMistyped(t *testing.T) {
 	require.Error(t, err, "%s", out)
 	assert.Contains(t, string(out), "no step is called lnt")
 	assert.NotContains(t, string(out), "=== formatting")
+}
+
+func TestCIStepForStormAsRootFailsOnlyIfMountOrTestHasFailed(t *testing.T) {
+	source := readText(t, filepath.Join(repository(t), "etcdtest", "e2e", "faults", "disk_linux_test.go"))
+	logsFailedMount := regexp.MustCompile(`t\.Logf\(".*mount failed.*", err\)`).FindString(source)
+	require.NotEmpty(t, logsFailedMount)
+	for name, tc := range map[string]struct{ body, want string }{
+		"mounted":      {"", ""},
+		"failed mount": {"err := os.ErrPermission; " + logsFailedMount, "this step needs root"},
+		"failed test":  {"t.Fail()", "--- FAIL: TestStorm"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := strings.Replace(testFile(tc.body), "Test1", "TestStorm", 1)
+			out, err := inStandIn(t, map[string]string{"etcdtest/e2e/faults/storm_test.go": file}, "bash .ci/run storm_as_root")
+			assert.Equal(t, tc.want == "", err == nil)
+			assert.Contains(t, out, tc.want)
+		})
+	}
 }
 
 func TestCIStepFailsIfItsPatternSelectsNoSubtest(t *testing.T) {
