@@ -93,6 +93,15 @@ func (h *host) memberList() (list *clientv3.MemberListResponse) {
 
 func (h *host) memberID() cluster.ID { return cluster.ID(h.memberList().Header.MemberId) }
 
+// memberIDs returns the member ID of each host.
+func (s *site) memberIDs() (ids []cluster.ID) {
+	s.t.Helper()
+	for _, h := range s.hosts {
+		ids = append(ids, h.memberID())
+	}
+	return ids
+}
+
 // members returns the peer URLs of the members that this host's etcd lists.
 func (h *host) members() (voters, learners []string) {
 	h.t.Helper()

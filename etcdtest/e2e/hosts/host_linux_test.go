@@ -101,6 +101,17 @@ func (h *host) powerCut() {
 	h.site.logf("%s is off", h.name)
 }
 
+// cyclePower cuts the power of all hosts, and then boots them.
+func (s *site) cyclePower() {
+	s.t.Helper()
+	for _, h := range s.hosts {
+		h.powerCut()
+	}
+	for _, h := range s.hosts {
+		h.powerOn()
+	}
+}
+
 // wipe deletes a folder below /var, or the whole disk, of a host that is off.
 func (h *host) wipe(path string) {
 	h.t.Helper()

@@ -123,7 +123,7 @@ func (h *host) rewritePodBesideBusyKubelet() {
 
 // restartDebianUnits applies an edited file to each host, and requires that a wrong binary is refused before the stop.
 func (s *site) restartDebianUnits() {
-	o := options{ExistingUnit: "/lib/systemd/system/etcd.service"}
+	o := options{ExistingUnit: debianUnit}
 	for _, h := range s.hosts {
 		h.run("printf 'ETCD_QUOTA_BACKEND_BYTES=1000000000\nETCD_LISTEN_METRICS_URLS=http://127.0.0.1:2381\n' >>" + debianFile)
 	}

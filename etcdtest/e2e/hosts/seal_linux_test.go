@@ -23,7 +23,7 @@ func (h *host) requireSealed(path string) {
 
 // settingsFile returns the file in which the installer writes etcd's settings.
 func (h *host) settingsFile() string {
-	if h.site.needs == systemd {
+	if h.spec.Pod.Image == "" {
 		return envFile
 	}
 	return podFile

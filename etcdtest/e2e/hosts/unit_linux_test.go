@@ -131,12 +131,7 @@ BindPaths=/srv/disk:/var/lib/etcd
 ExecStart=
 ExecStart=/bin/bash -c "GOMAXPROCS=$(nproc) /usr/local/bin/etcd"
 `)
-	settings := "[Member]\nETCD_DATA_DIR=/var/lib/etcd\n[Security]\n"
-	for flag := range strings.FieldsSeq(tlsFlags) {
-		name, value, _ := strings.Cut(strings.TrimPrefix(flag, "--"), "=")
-		settings += "ETCD_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_")) + "=" + value + "\n"
-	}
-	h.write("/etc/etcd.conf", settings)
+	h.write("/etc/etcd.conf", "[Member]\nETCD_DATA_DIR=/var/lib/etcd\n[Security]\n"+asVariables(tlsFlags))
 	h.run("install -d -o etcd -m 700 /srv/disk; systemctl daemon-reload")
 }
 
