@@ -152,6 +152,15 @@ func TestHintsAfterLateMountKeepDataOfVoter(t *testing.T) {
 		b.etcdjoin(a, joinByUnit).fails("mount that disk and restart it")
 		b.run("systemctl restart etcd")
 		b.etcdjoin(a, joinByUnit).succeeds()
+
+		// Without the disk, the package's data looks like that of a new host. Rejoin would replace the intact voter.
+		id := b.memberID()
+		b.run("systemctl stop etcd; umount " + dataDir + "; systemctl start etcd")
+		b.etcdjoin(a, joinByUnit).fails("Next: if this host's data disk is not mounted, mount it and restart etcd; otherwise .*--rejoin")
+		b.mountDataDisk()
+		b.run("systemctl restart etcd")
+		b.etcdjoin(a, joinByUnit).succeeds()
+		require.Equal(t, id, b.memberID())
 		s.requireCluster(a, b, c)
 	})
 }
