@@ -130,6 +130,56 @@ func TestBootUnitOfCommandKeepsWritesIfDataDiskOverDebiansDataIsLate(t *testing.
 	})
 }
 
+// moveDebiansData follows "Change a name or a data directory" in docs/changes.md. The script move puts the data on
+// dataDisk, and mounts that disk at dir. At the next boot, the disk is late.
+func (h *host) moveDebiansData(via *host, dir, move string) {
+	h.t.Helper()
+	h.await(h.commandLine(via, "status") + " | grep 'voters: 3, tolerated failures: 1'")
+	h.run("systemctl -q disable --now etcd-boot")
+	h.run("systemctl stop etcd")
+	h.run(move)
+
+	h.write("/etc/systemd/system/attach.service", slowAttachment)
+	h.run("echo " + dataDisk + " " + dir + " none bind,nofail,x-systemd.requires=attach.service >>/etc/fstab")
+	dropIn := strings.Replace(h.site.procedureIn("docs/hosts.md", "wait-for-disk"), dataDir, dir, 1) + "\n"
+	h.write(unitFile+".d/mounts.conf", dropIn)
+	h.write("/etc/systemd/system/etcd-boot.service.d/mounts.conf", dropIn)
+	h.run("systemctl daemon-reload")
+
+	h.etcdjoin(via, joinByUnit).succeeds()
+	h.run("systemctl -q enable --now etcd-boot")
+}
+
+func TestMoveToLateDiskKeepsVotersAndWritesAfterPowerCutWithRejoinAtBoot(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		const newDir = "/var/new"
+		a := s.debianHost()
+		a.etcdjoin(a, "init $SELF --unit etcd --rejoin").succeeds()
+		b, c := s.debianVoter(a), s.debianVoter(a)
+		for _, h := range s.hosts {
+			h.enableBootUnitOfCommand("--rejoin").succeeds()
+		}
+		ids, stopWrites := s.memberIDs(), s.startWrites(a, b, c)
+
+		const copyAndEmpty = "cp -a " + dataDir + " " + dataDisk + "; rm -r " + dataDir + "/*; "
+		b.moveDebiansData(a, dataDir, copyAndEmpty+"mount --bind "+dataDisk+" "+dataDir)
+		c.moveDebiansData(a, newDir, copyAndEmpty+"mount --mkdir --bind "+dataDisk+" "+newDir+
+			"; echo ETCD_DATA_DIR="+newDir+"/default >>"+debianFile)
+		c.put("after the move")
+
+		s.cyclePower()
+		for _, h := range s.hosts {
+			h.awaitBootCall()
+		}
+		s.requireWrites(append(stopWrites(), "after the move"), a, b, c)
+		require.Equal(t, ids, s.memberIDs())
+		for _, h := range []*host{b, c} {
+			h.run("find -L /proc/$(pidof etcd)/fd -maxdepth 1 -samefile " + dataDisk + "/default/member/snap/db | grep .")
+			require.NoDirExists(t, h.disk(debianData), "etcd must not start without its disk")
+		}
+	})
+}
+
 // etcd runs on the package's cluster, and the disk is then mounted, so the path holds the voter's data.
 func TestHintsAfterLateMountKeepDataOfVoter(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
