@@ -77,10 +77,15 @@ func (a *authority) clientConfig() *tls.Config {
 	return &tls.Config{RootCAs: pool, Certificates: []tls.Certificate{a.parse(a.issue(subnet + "254"))}}
 }
 
+// installCertificates writes the host's TLS files, and gives it https URLs.
 func (h *host) installCertificates() {
+	h.writeCertificates()
+	h.scheme = "https"
+}
+
+func (h *host) writeCertificates() {
 	pair := h.site.ca.issue(h.address)
 	h.write(caFile, h.site.ca.cert)
 	h.write(certFile, pair.cert)
 	h.write(keyFile, pair.key)
-	h.scheme = "https"
 }

@@ -1,6 +1,7 @@
 package hosts_test
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -21,7 +22,7 @@ import (
 
 const keyPrefix = "test/"
 
-func (h *host) peerURL() string   { return h.scheme + "://" + h.address + ":2380" }
+func (h *host) peerURL() string   { return cmp.Or(h.peerScheme, h.scheme) + "://" + h.address + ":2380" }
 func (h *host) clientURL() string { return h.scheme + "://" + h.address + ":2379" }
 
 func (s *site) dial(endpoints ...string) *clientv3.Client {
@@ -148,12 +149,14 @@ func (s *site) startWrites(hosts ...*host) (stop func() []string) {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	acknowledged := make([][]string, len(hosts))
 	var writers sync.WaitGroup
+	s.writeRounds++
+	round := s.writeRounds
 	for i, h := range hosts {
 		client := s.dial(h.clientURL())
 		writers.Go(func() {
 			defer client.Close()
 			for n := 0; ctx.Err() == nil; n++ {
-				key := fmt.Sprint(h.name, "/", n)
+				key := fmt.Sprint(h.name, "/", round, "/", n)
 				write, done := context.WithTimeout(s.t.Context(), 2*time.Second)
 				if _, err := client.Put(write, keyPrefix+key, ""); err == nil {
 					acknowledged[i] = append(acknowledged[i], key)

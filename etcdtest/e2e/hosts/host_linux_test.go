@@ -35,6 +35,8 @@ type host struct {
 	spec   manifest.Spec    // the installer's settings
 	etcd   *clientv3.Client // nil before the first call of client
 
+	peerScheme string // of the peer URL; "" if that is scheme
+
 	diskHidesData bool // the test expects hiddenDataWarning, which fails all other tests
 }
 
