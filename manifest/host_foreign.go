@@ -44,3 +44,16 @@ func (r renderedFile) writtenByHooks() bool {
 	mayLackID := r.form == StaticPod && r.spec.Pod.Patch != nil && data != nil // a patch can remove the member ID
 	return memberIDIn(data) != 0 || mayLackID
 }
+
+// warnOfForeignScript warns if the unit that is being sealed starts a script, and another tool has written its settings.
+// No start by the hooks has then shown that the script passes their edits on.
+func (h *hostFile) warnOfForeignScript(ctx context.Context, now hostSettings, id cluster.ID) {
+	_, isUnit := h.content.(editedUnit)
+	program := now.spec.Unit.Program
+	if !isUnit || now.memberID == id || !isScript(program) {
+		return
+	}
+	advise(ctx, fmt.Errorf("cannot check that the seal in %s takes effect, because the unit starts the script %s. "+
+		"If that script sets initial-cluster or initial-cluster-state, etcd ignores the seal, or exits at its next start", h.path, program),
+		"before that start, remove both settings from the script if it has them")
+}

@@ -115,6 +115,35 @@ func TestStartWithSpecWarnsOfHandwrittenUnitAlthoughItsFileHasMemberID(t *testin
 	})
 }
 
+func TestSealOfUnitFromOtherToolWarnsOnceIfItStartsScript(t *testing.T) {
+	const warning = "cannot check that the seal"
+	for name, tc := range map[string]struct {
+		program, header string
+		warns           bool
+	}{
+		"a script":                             {"#!/bin/sh\n", "", true},
+		"a binary":                             {"\x7fELF", "", false},
+		"a script that the hooks have started": {"#!/bin/sh\n", "# " + memberKey + ": " + voter.MemberID.String() + "\n", false},
+	} {
+		unit := unitWithFiles(t, map[string]string{
+			"sample.service": "[Service]\nEnvironmentFile=DIR/env\nExecStart=DIR/etcd\n",
+			"env":            tc.header + installedVariables,
+			"etcd":           tc.program,
+		})
+		dir := filepath.Dir(unit)
+		require.NoError(t, os.Chmod(dir+"/etcd", 0o700))
+		withData(t, Spec{DataDir: dir + "/data"})
+		config, err := ExistingUnit(t.Context(), unit, new(systemctl).run)
+		require.NoError(t, err)
+		seal := func(ctx context.Context) {
+			require.NoError(t, config.HostFile.Seal(ctx, cluster.Member{ID: voter.MemberID, PeerURLs: []string{ownInstalledURL}}, hostfile.KeepRunning))
+		}
+		assert.Equal(t, tc.warns, strings.Contains(warningsDuring(t, seal), warning), name)
+		assert.Contains(t, read(t, dir+"/env"), "ETCD_INITIAL_CLUSTER_STATE=existing", name)
+		assert.NotContains(t, warningsDuring(t, seal), warning, name)
+	}
+}
+
 // After a power cut, the old unit has started etcd, and a join starts the hooks' unit beside it.
 func TestStartWarnsIfOtherSupervisorHoldsData(t *testing.T) {
 	data, unlock := lockedDataDir(t)

@@ -17,6 +17,8 @@ import (
 const (
 	// foreignSettingsWarning matches the warning that a Spec would discard the settings of another tool.
 	foreignSettingsWarning = `warning.*settings that etcdjoin has not written`
+	// scriptWarning matches the warning that a unit's script can defeat the seal.
+	scriptWarning = `warning.*cannot check that the seal.*script /opt/bin/etcd`
 	// foreignQuota is a setting of the other tool, which the takeover must keep.
 	foreignQuota = "1000000000"
 )
@@ -58,11 +60,16 @@ func (r result) succeedsWithoutWarning() {
 	require.NotRegexp(r.t, `warning.*(seal|settings|data)`, r.succeeds())
 }
 
-// sealRunningUnit requires that join seals file without a restart, and that neither this call nor the next one warns.
-func (h *host) sealRunningUnit(file string, join func() result) {
+// sealRunningUnit requires that join seals file without a restart, and that the next call gives no warning.
+// The first call must print the given warnings, or none.
+func (h *host) sealRunningUnit(file string, join func() result, warnings ...string) {
 	h.t.Helper()
 	pid := h.etcdPID()
-	join().succeedsWithoutWarning()
+	if len(warnings) > 0 {
+		join().succeeds(warnings...)
+	} else {
+		join().succeedsWithoutWarning()
+	}
 	h.requireSealed(file)
 	join().succeedsWithoutWarning()
 	require.Equal(h.t, pid, h.etcdPID(), "etcd must keep running")
@@ -252,13 +259,19 @@ func TestTakeoverOfUnitsWithScriptOrContainerKeepsWritesAndWipedVotersStayDown(t
 		ids, stopWrites := s.memberIDs(), s.startWrites(a, b, c)
 
 		s.logf("STAGE: a container with all settings in the unit's environment file")
-		a.sealRunningUnit(envFile, func() result { return a.etcdjoin(b, joinByUnit) })
+		a.sealRunningUnit(envFile, func() result { return a.etcdjoin(b, joinByUnit) }, scriptWarning)
 
 		s.logf("STAGE: a flag in the script hides the data, so Rejoin would be unsafe")
 		b.etcdjoin(a, joinByUnit).fails("data lost", "check that etcd's data directory is /"+b.name+`\.etcd`)
-		b.write("/opt/bin/etcd", strings.Replace(script, dataFlag, "", 1))
 		b.write(envFile, b.read(envFile)+asVariables(dataFlag))
-		b.sealRunningUnit(envFile, func() result { return b.etcdjoin(a, joinByUnit) })
+
+		s.logf("STAGE: a flag in the script conflicts with the seal")
+		b.write("/opt/bin/etcd", strings.Replace(script, dataFlag, " --initial-cluster-state=new", 1))
+		b.sealRunningUnit(envFile, func() result { return b.etcdjoin(a, joinByUnit) }, scriptWarning)
+		b.run("systemctl restart etcd")
+		b.awaitLog("conflicting environment variable")
+		b.write("/opt/bin/etcd", strings.Replace(script, dataFlag, "", 1))
+		b.etcdjoin(a, joinByUnit).succeedsWithoutWarning()
 		b.enableBootUnitOfCommand("--rejoin").succeeds()
 
 		s.logf("STAGE: a script with another name needs a Spec")
