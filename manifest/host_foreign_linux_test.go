@@ -144,6 +144,15 @@ func TestSealOfUnitFromOtherToolWarnsOnceIfItStartsScript(t *testing.T) {
 	}
 }
 
+func TestWarningOfUnsealedFileWithoutDataDirNamesDefaultDirectory(t *testing.T) {
+	variables := strings.Replace(installedVariables, "ETCD_DATA_DIR=DIR/data\n", "", 1)
+	d := unitDeployment(hooksUnit, installedUnit(hooksEnvFile, " --data-dir=DIR/data"), "", hooksEnvFile, variables)
+	onDeployedHost(t, d, func(h *deployedHost) {
+		require.NoError(h.t, h.call("join", "Systemd"))
+		assert.Contains(h.t, h.warned, "is not sealed: its default data directory lacks the data")
+	})
+}
+
 // After a power cut, the old unit has started etcd, and a join starts the hooks' unit beside it.
 func TestStartWarnsIfOtherSupervisorHoldsData(t *testing.T) {
 	data, unlock := lockedDataDir(t)
