@@ -1,0 +1,74 @@
+package network_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+
+	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
+)
+
+// usePeerTLSAtOnce gives n the TLS files and an https peer URL in one step, which the procedure forbids.
+func (c *liveCluster) usePeerTLSAtOnce(n *liveNode) {
+	c.dial.PeerTLS, n.member.PeerTLS = callerFiles("peer"), n.serverFiles("peer")
+	n.member.Peer = urlsAt("https://%s:2380", n.ip)
+	n.member.ListenPeer = n.member.Peer
+}
+
+// One host moves to TLS before the others have the peer CA. It has missed so many writes that it needs a snapshot.
+func TestVoterThatLeaderCannotSendSnapshotToIsAdvisedToUndoItsPeerURL(t *testing.T) {
+	t.Parallel()
+	shortLog := map[string]string{"snapshot-count": "20", "snapshot-catchup-entries": "20"}
+	c := startLiveCluster(t, setup{tool: withCommand, release: kit.NewestRelease, settings: shortLog})
+	n := c.voters[2]
+	plain := n.member
+	n.signal("TERM")
+	for range 50 { // more entries than the leader keeps
+		c.app.awaitWrite()
+	}
+	c.usePeerTLSAtOnce(n)
+	hint := hintIn(n.fail(c.command(n, join+" --update-address --timeout=70s"))) // it first waits 30 s for the old server
+	assert.Regexp(t, "^Next: the leader could not connect to its peer port.*docs/changes.md", hint)
+
+	c.etcdctl(c.dial.Endpoints[:2], "member update "+n.id+" --peer-urls="+plain.Peer[0])
+	n.member = plain
+	c.call(n, "restart")
+	c.check()
+}
+
+// The operator has changed all peer URLs to https before the first restart.
+func TestRestartBesideVotersWithPlainHTTPAtHTTPSURLsAdvisesOldURLs(t *testing.T) {
+	t.Parallel()
+	c := startLiveCluster(t, setup{tool: withCommand, release: kit.NewestRelease})
+	n := c.voters[2]
+	plain := n.member
+	listAll := func(format string) {
+		for i, url := range c.voterURLs(format) {
+			c.etcdctl(c.dial.Endpoints[:2], "member update "+c.voters[i].id+" --peer-urls="+url)
+		}
+	}
+	listAll("https://%s:2380")
+	c.usePeerTLSAtOnce(n)
+	out := n.fail(c.command(n, "restart --timeout=30s"))
+	assert.Contains(t, out, "timed out. This host's etcd may be down")
+	assert.Regexp(t, `(?m)^warning .*serves plain HTTP at https://.*http peer URLs again.*docs/changes.md`, out)
+
+	listAll("http://%s:2380")
+	n.member = plain
+	c.call(n, "restart")
+	c.addTLSToPeerPorts()
+	c.check()
+}
+
+// The first client port gets TLS, and the operator has not passed its CA to the command.
+func TestRestartWithoutCAOfFirstClientPortWithTLSNamesFlag(t *testing.T) {
+	t.Parallel()
+	c := startLiveCluster(t, setup{tool: withCommand, release: kit.NewestRelease})
+	n := c.voters[2]
+	n.member.ClientTLS, n.member.Client = n.serverFiles("server"), urlsAt("https://%s:2379", n.ip)
+	n.member.ListenClient = n.member.Client
+	assert.Regexp(t, "^Next: if the other members serve clients without TLS, .*--cacert", hintIn(n.fail(c.command(n, "restart --timeout=40s"))))
+
+	c.dial.ClientTLS = callerFiles("client")
+	assert.Contains(t, n.run(c.command(n, "restart")), healthy)
+}
