@@ -142,3 +142,36 @@ func TestHintForFailedSnapshotsNamesPeerPortUntilLeaderHasConnected(t *testing.T
 		})
 	}
 }
+
+// failedSnapshots reports the metrics of a leader that has failed to send snapshots to member 3.
+type failedSnapshots struct {
+	*clustertest.Cluster
+	count uint64
+}
+
+func (c failedSnapshots) Metrics(ctx context.Context, at cluster.Target) (cluster.Metrics, error) {
+	metrics, err := c.Cluster.Metrics(ctx, at)
+	if peer, known := metrics.Peers[3]; known {
+		peer.Broken = c.count
+		metrics.Peers[3] = peer
+	}
+	return metrics, err
+}
+
+func TestRestartThatDoesNotCatchUpNamesChangeOfPeerURLOnlyIfSnapshotsFail(t *testing.T) {
+	for _, failures := range []uint64{0, 5} {
+		withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			fake.Kill(3)
+			fake.Lag(3, 9000)
+			fake.Put(10_000)
+			host := fake.HostOf(3)
+			config := member.Config{Start: host.Start, Stop: host.Stop, DataDir: host, StallTimeout: time.Minute}
+			j, err := learner.NewJoiner(failedSnapshots{fake, failures}, "m3", config)
+			require.NoError(t, err)
+			_, err = j.Restart(ctx, peerURL(3))
+			require.ErrorAs(t, err, new(*cluster.StallError))
+			hint := hintOf(t, err)
+			assert.Equal(t, failures > 0, strings.Contains(hint, "; after a change of the peer URL, the leader may be unable to connect"), hint)
+		})
+	}
+}

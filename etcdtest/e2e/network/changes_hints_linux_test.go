@@ -15,20 +15,49 @@ func (c *liveCluster) usePeerTLSAtOnce(n *liveNode) {
 	n.member.ListenPeer = n.member.Peer
 }
 
+var shortLog = map[string]string{"snapshot-count": "20", "snapshot-catchup-entries": "20"}
+
+// stopUntilLogIsCompacted stops the etcd of n, and waits for more writes than a leader with shortLog keeps.
+func (c *liveCluster) stopUntilLogIsCompacted(n *liveNode) {
+	c.t.Helper()
+	n.signal("TERM")
+	for range 50 {
+		c.app.awaitWrite()
+	}
+}
+
 // One host moves to TLS before the others have the peer CA. It has missed so many writes that it needs a snapshot.
 func TestVoterThatLeaderCannotSendSnapshotToIsAdvisedToUndoItsPeerURL(t *testing.T) {
 	t.Parallel()
-	shortLog := map[string]string{"snapshot-count": "20", "snapshot-catchup-entries": "20"}
 	c := startLiveCluster(t, setup{tool: withCommand, release: kit.NewestRelease, settings: shortLog})
 	n := c.voters[2]
 	plain := n.member
-	n.signal("TERM")
-	for range 50 { // more entries than the leader keeps
-		c.app.awaitWrite()
-	}
+	c.stopUntilLogIsCompacted(n)
 	c.usePeerTLSAtOnce(n)
 	hint := hintIn(n.fail(c.command(n, join+" --update-address --timeout=70s"))) // it first waits 30 s for the old server
 	assert.Regexp(t, "^Next: the leader could not connect to its peer port.*docs/changes.md", hint)
+
+	c.etcdctl(c.dial.Endpoints[:2], "member update "+n.id+" --peer-urls="+plain.Peer[0])
+	n.member = plain
+	c.call(n, "restart")
+	c.check()
+}
+
+// The leader has had responses from the old URL, so its metrics do not prove that it cannot connect.
+func TestRestartAfterUpdateThatLeaderCannotSendSnapshotToNamesPeerURL(t *testing.T) {
+	t.Parallel()
+	c := startLiveCluster(t, setup{tool: withCommand, release: kit.NewestRelease, settings: shortLog})
+	n := c.voters[2]
+	plain := n.member
+	c.avoidLeadership(n)
+	for _, other := range c.voters[:2] {
+		other.run(`timeout 120 sh -c 'until curl -s 127.0.0.1:2381/metrics | grep "^etcd_network_peer_round_trip_time_seconds_sum.*` + n.id +
+			`" | grep -qv " 0$"; do sleep 1; done'`)
+	}
+	c.stopUntilLogIsCompacted(n)
+	c.usePeerTLSAtOnce(n)
+	c.etcdctl(c.dial.Endpoints[:2], "member update "+n.id+" --peer-urls="+n.member.Peer[0])
+	assert.Regexp(t, "peer port.*docs/changes.md", hintIn(n.fail(c.command(n, "restart --timeout=30s"))))
 
 	c.etcdctl(c.dial.Endpoints[:2], "member update "+n.id+" --peer-urls="+plain.Peer[0])
 	n.member = plain
