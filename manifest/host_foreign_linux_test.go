@@ -214,6 +214,16 @@ func TestJoinGivesNoWarningIfPatchRemovesMemberIDFromPod(t *testing.T) {
 	})
 }
 
+func TestPatchOfPodHidesWarningOnlyIfHooksPodExists(t *testing.T) {
+	for kind, name := range map[string]string{"StaticPod": "pod with other name", "ConfigFile": "unit with config file"} {
+		onDeployedHost(t, deployments[name], func(h *deployedHost) {
+			h.spec.Pod.Patch = replacing(memberKey, "other")
+			require.NoError(h.t, h.call("join", kind))
+			assert.Contains(h.t, h.warned, foreignWarning, kind)
+		})
+	}
+}
+
 // A central program has no data of the voter, or has the data of another member.
 func TestJoinGivesNoWarningForVoterOfOtherHost(t *testing.T) {
 	other, unlock := lockedDataDir(t)
