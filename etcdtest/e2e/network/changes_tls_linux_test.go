@@ -39,3 +39,19 @@ func TestClusterThatGetsMutualTLSKeepsWritesAndVoters(t *testing.T) {
 		}
 	})
 }
+
+// Before 3.5.8, a race at etcd's start can break gRPC over http if https shares the port.
+func TestClusterOfEtcd34ThatGetsTLSOnAnotherClientPortKeepsWritesAndVoters(t *testing.T) {
+	t.Parallel()
+	c := startLiveCluster(t, setup{tool: withCommand, release: "3.4.13"})
+	c.dial.ClientTLS = callerFiles("client")
+	for _, n := range c.voters {
+		n.member.ClientTLS = n.serverFiles("server")
+	}
+	c.addClientURLs("https://%s:2479")
+	for _, old := range c.voterURLs("http://%s:2379") {
+		c.app.run("etcdctl --dial-timeout=30s --command-timeout=30s --endpoints=" + old + " endpoint health")
+	}
+	c.removeOldClientURLs("https://%s:2479")
+	c.check()
+}
