@@ -1,9 +1,11 @@
 package network_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
@@ -53,7 +55,10 @@ func TestWrongChangeOfPeerURLIsReportedAndCanBeUndone(t *testing.T) {
 	// Only this host resolves the new name.
 	n.setNames(n.ip + " third")
 	c.updatePeerURL(n, newURL, oldURL)
-	assert.Regexp(t, "(?m)^one way", n.run(c.command(n, "restart")))
+	// The member's own connection counts until the leader's next dial has failed, so a single restart can miss the fault.
+	for tries := 1; !strings.Contains(n.run(c.command(n, "restart")), "\none way"); tries++ {
+		require.Less(t, tries, 5, "no restart has reported the one-way connection")
+	}
 	c.updatePeerURL(n, oldURL, oldURL)
 	c.restart(n)
 	c.check()
