@@ -45,6 +45,21 @@ func (r renderedFile) writtenByHooks() bool {
 	return memberIDIn(data) != 0 || mayLackID
 }
 
+// warnOfUnsealingDropIn warns if the hooks have sealed their environment file, but a drop-in makes etcd start with
+// other settings. Such a drop-in can remain from another tool. A start warns of drop-ins that cannot be read.
+func (r renderedFile) warnOfUnsealingDropIn(ctx context.Context) {
+	if r.unitFile == "" || !r.writtenByHooks() {
+		return
+	}
+	own, _ := r.load() // an unreadable file is unsealed, which has its own warning
+	merged, err := editedUnit{"/" + hostPath(r.unitFile)}.load()
+	if err == nil && own.isSealed() && !merged.isSealed() {
+		advise(ctx, fmt.Errorf("%s is not sealed: a drop-in overrides the seal in %s. If its data is lost, "+
+			"etcd restarts empty and can lose acknowledged writes", r.unitFile, r.path),
+			"copy the settings from its drop-ins into the Spec, delete them there, and call Restart")
+	}
+}
+
 // warnOfForeignScript warns if the unit that is being sealed starts a script, and another tool has written its settings.
 // No start by the hooks has then shown that the script passes their edits on.
 func (h *hostFile) warnOfForeignScript(ctx context.Context, now hostSettings, id cluster.ID) {

@@ -153,6 +153,34 @@ func TestWarningOfUnsealedFileWithoutDataDirNamesDefaultDirectory(t *testing.T) 
 	})
 }
 
+// A Join at boot has replaced the unit of another tool, but not its drop-in.
+func TestJoinWithSpecWarnsOnlyOfDropInThatDefeatsSeal(t *testing.T) {
+	for name, tc := range map[string]struct {
+		options string
+		warns   bool
+	}{
+		"a config file":       {"ExecStart=\nExecStart=/usr/bin/etcd --config-file=DIR/other.yaml", true},
+		"an environment file": {"EnvironmentFile=DIR/other.env", true},
+		"another option":      {"Nice=-5", false},
+		"an unreadable unit":  {"EnvironmentFile=-DIR/*.more", false},
+	} {
+		d := deployment{runs: hooksUnit, files: map[string]string{
+			hooksUnit + ".d/old.conf": "[Service]\n" + tc.options + "\n", "other.yaml": installedKeys, "other.env": installedVariables,
+		}}
+		onDeployedHost(t, d, func(h *deployedHost) {
+			require.NoError(h.t, h.call("boot", "Systemd"))
+			for _, verb := range []string{"join", "steps"} {
+				require.NoError(h.t, h.call(verb, "Systemd"))
+				if tc.warns {
+					assert.Contains(h.t, h.warned, h.at(hooksUnit)+" is not sealed: a drop-in overrides the seal", name)
+				} else {
+					assert.Empty(h.t, h.warned, name)
+				}
+			}
+		})
+	}
+}
+
 // After a power cut, the old unit has started etcd, and a join starts the hooks' unit beside it.
 func TestStartWarnsIfOtherSupervisorHoldsData(t *testing.T) {
 	data, unlock := lockedDataDir(t)
