@@ -56,7 +56,7 @@ func (r renderedFile) warnOfUnsealingDropIn(ctx context.Context) {
 	if err == nil && own.isSealed() && !merged.isSealed() {
 		advise(ctx, fmt.Errorf("%s is not sealed: a drop-in overrides the seal in %s. If its data is lost, "+
 			"etcd restarts empty and can lose acknowledged writes", r.unitFile, r.path),
-			"copy the settings from its drop-ins into the Spec, delete them there, and call Restart")
+			"copy the settings from its drop-ins into the Spec, delete them there, run systemctl daemon-reload, and call Restart")
 	}
 }
 
