@@ -45,15 +45,6 @@ func readyMadeJoiner(t *testing.T, c *etcdtest.Cluster, s *etcdtest.Server, rele
 	return joiner
 }
 
-// requireEachWritable requires that each of the servers still runs, and accepts a write.
-func requireEachWritable(t *testing.T, c *etcdtest.Cluster, servers ...*etcdtest.Server) {
-	t.Helper()
-	for _, s := range servers {
-		require.True(t, s.Running(), "%s has exited: %s", s.Name, s.LastLines(3))
-		kit.RequireWritableWith(t, c.ClientFor(s))
-	}
-}
-
 func TestRestartRefusesEtcd36UntilVotersThatAreRecordedAsRemovedHaveNewIDs(t *testing.T) {
 	level.Need(t, level.Large)
 	c, servers := growOnEtcd34(t)
