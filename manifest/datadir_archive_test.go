@@ -128,7 +128,7 @@ func TestArchiveResumesAfterCrash(t *testing.T) {
 	require.NoError(t, os.Rename(filepath.Join(d.Dir, "member"), filepath.Join(d.Dir, "member-archived-20260102T150405Z")))
 	info, err := d.Inspect(t.Context())
 	require.NoError(t, err)
-	assert.Equal(t, voter, info)
+	assert.EqualExportedValues(t, voter, info)
 
 	require.NoError(t, d.Archive(t.Context()))
 	assert.Equal(t, cluster.DataEmpty, kind(t, d))

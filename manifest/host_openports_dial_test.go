@@ -14,6 +14,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -80,7 +81,7 @@ func TestComparisonOfPortsLeavesNoConnectionToFrozenVoter(t *testing.T) {
 	listener, url := frozenPort(t)
 	fake := clustertest.NewInstant("http://127.0.0.2:2380")
 	fake.SetClientURLs(fake.Leader(), url)
-	joiner, err := learner.NewJoiner(struct{ cluster.Client }{fake}, "new", hostWith(t, clientAutoTLS))
+	joiner, err := learner.NewJoiner(wrap.Networked{Cluster: fake}, "new", hostWith(t, clientAutoTLS))
 	require.NoError(t, err)
 	_, err = joiner.Plan(t.Context(), comparedPeerURL)
 	require.NoError(t, err)

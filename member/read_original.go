@@ -21,7 +21,7 @@ func (r *reader) original(ctx context.Context, c decide.Case) *decide.Original {
 		return &o
 	}
 	o.Listed = list.Members
-	o.History, _ = dataHistory(ctx, r.config.DataDir) // an unknown history only prevents the refusal
+	o.History, _ = dataHistory(ctx, r.config.DataDir, c.Data) // an unknown history only prevents the refusal
 	if !o.History.Locked {
 		// This includes the member itself, because this host's server may have responded and then released the lock.
 		o.Running = r.ask.RunningOf(ctx, c.Data.ClusterID, o.Listed)

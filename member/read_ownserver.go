@@ -7,6 +7,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/ask"
+	"github.com/etcdjoin/etcdjoin/internal/carry"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/hook"
@@ -51,7 +52,7 @@ func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot
 	if err != nil || list.ClusterID != want {
 		return known, errNoOwnServer
 	}
-	aloneSinceFounding := len(list.Members) < 2 && !r.wasRestored(ctx, data) && !r.hadOtherMembers(ctx)
+	aloneSinceFounding := len(list.Members) < 2 && !r.wasRestored(ctx, data) && !r.hadOtherMembers(ctx, data)
 	if aloneSinceFounding {
 		return known, errNoOwnServer
 	}
@@ -71,7 +72,7 @@ func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot
 
 // runsWithQuorum reports whether the member in this host's data runs, and the cluster has a quorum. It needs no token.
 func (r *reader) runsWithQuorum(ctx context.Context, c decide.Case) bool {
-	history, _ := dataHistory(ctx, r.config.DataDir)         // unreadable data shows no lock
+	history, _ := dataHistory(ctx, r.config.DataDir, c.Data) // unreadable data shows no lock
 	if history.Locked && classify.WrongPassword(c.ReadErr) { // etcd checks a password only with a quorum
 		return true
 	}
@@ -85,8 +86,8 @@ func (r *reader) runsWithQuorum(ctx context.Context, c decide.Case) bool {
 }
 
 // hadOtherMembers reports whether this host's data has ever recorded another member.
-func (r *reader) hadOtherMembers(ctx context.Context) bool {
-	history, err := dataHistory(ctx, r.dataDir)
+func (r *reader) hadOtherMembers(ctx context.Context, data cluster.DataInfo) bool {
+	history, err := dataHistory(ctx, r.dataDir, data)
 	return err == nil && len(history.Members) > 1
 }
 
@@ -96,7 +97,7 @@ const firstSnapshotIndex = 10000
 // wasRestored reports whether "snapshot restore" has written this host's data. That command writes a raft
 // snapshot at the start of a new log, long before a server would write its first one.
 func (r *reader) wasRestored(ctx context.Context, data cluster.DataInfo) bool {
-	dir, can := r.dataDir.(IndexedDataDir)
+	dir, can := carry.DataDirAs[IndexedDataDir](r.dataDir, data)
 	if !can || !data.Snapshot {
 		return false
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
@@ -26,7 +27,7 @@ func TestJoinWarnsOfSeveralHostsUnlessTheyBelongToOneMachine(t *testing.T) {
 	} {
 		withVoters(t, 2, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
 			urls := "http://" + strings.ReplaceAll(hosts, " ", ":2380,http://") + ":2380"
-			assert.Equal(t, warns, warnsOfHosts(t, ctx, onThisMachine{fake}, urls), hosts)
+			assert.Equal(t, warns, warnsOfHosts(t, ctx, wrap.Networked{Cluster: fake}, urls), hosts)
 			assert.Equal(t, strings.Contains(hosts, "example"), warnsOfHosts(t, ctx, fake, urls), "this host has all addresses of %s", hosts)
 		})
 	}

@@ -139,9 +139,9 @@ func TestHostHooksStopServerAndInspectAndArchiveItsData(t *testing.T) {
 			require.NoError(t, err)
 			return info
 		}
-		assert.Equal(t, cluster.DataInfo{Kind: cluster.DataEmpty}, inspect())
+		assert.EqualExportedValues(t, cluster.DataInfo{Kind: cluster.DataEmpty}, inspect())
 		id := startLearner(t, c, "http://b:2380")
-		assert.Equal(t, cluster.DataInfo{Kind: cluster.DataMember, ClusterID: clustertest.ClusterID, MemberID: id, Members: c.Members()}, inspect())
+		assert.EqualExportedValues(t, cluster.DataInfo{Kind: cluster.DataMember, ClusterID: clustertest.ClusterID, MemberID: id, Members: c.Members()}, inspect())
 		assert.True(t, h.Running())
 		require.NoError(t, h.Stop(ctx))
 		assert.False(t, h.Running())
@@ -149,9 +149,9 @@ func TestHostHooksStopServerAndInspectAndArchiveItsData(t *testing.T) {
 		require.NoError(t, h.Archive(ctx))
 		assert.Equal(t, cluster.DataEmpty, inspect().Kind)
 		h.Damage("torn")
-		assert.Equal(t, cluster.DataInfo{Kind: cluster.DataDamaged, Reason: "torn"}, inspect())
+		assert.EqualExportedValues(t, cluster.DataInfo{Kind: cluster.DataDamaged, Reason: "torn"}, inspect())
 		h.SetData(7, 8)
-		assert.Equal(t, cluster.DataInfo{Kind: cluster.DataMember, ClusterID: 7, MemberID: 8}, inspect())
+		assert.EqualExportedValues(t, cluster.DataInfo{Kind: cluster.DataMember, ClusterID: 7, MemberID: 8}, inspect())
 		assert.Same(t, h, c.Host("http://B:2380/x", "http://b:2380"))
 		calls := lines(c.Calls())
 		assert.Equal(t, []string{"stop 2", "archive 2"}, calls[len(calls)-2:])

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/carry"
 	"github.com/etcdjoin/etcdjoin/internal/probe"
 )
 
@@ -13,8 +14,11 @@ func (c *Cluster) With(config cluster.ClientConfig) cluster.Client {
 	return configuredClient{Cluster: c, config: config}
 }
 
-// Reach implements [cluster.Client]. It returns the zero value, so all defaults apply.
-func (c *Cluster) Reach() cluster.Reach { return cluster.Reach{} }
+// Reach implements [cluster.Client]. It sets no field, so all defaults apply.
+func (c *Cluster) Reach() (reach cluster.Reach) {
+	carry.Set(&reach, carry.Network{InMemory: true})
+	return reach
+}
 
 type configuredClient struct {
 	*Cluster
@@ -22,7 +26,9 @@ type configuredClient struct {
 }
 
 func (v configuredClient) Reach() cluster.Reach {
-	return cluster.Reach{EndpointTimeout: v.config.EndpointTimeout, ClusterID: v.config.ClusterID, Alive: v.config.Alive}
+	reach := v.Cluster.Reach()
+	reach.EndpointTimeout, reach.ClusterID, reach.Alive = v.config.EndpointTimeout, v.config.ClusterID, v.config.Alive
+	return reach
 }
 
 // at returns t with the client URLs from config.Endpoints, if that is set.

@@ -127,7 +127,11 @@ func sendGRPC[T any](ctx context.Context, l *links, id cluster.ID, onServer time
 	return send(ctx, l, connection{max(id, 1), clientPort}, handshakeTrips+grpcTrips, onServer, request)
 }
 
-func (l *links) Reach() cluster.Reach { return cluster.Reach{Peer: cluster.PeerOptional} }
+func (l *links) Reach() cluster.Reach {
+	reach := l.Cluster.Reach()
+	reach.Peer = cluster.PeerOptional
+	return reach
+}
 
 func (l *links) List(ctx context.Context, from ...cluster.Target) (cluster.List, error) {
 	id := cluster.ID(1)

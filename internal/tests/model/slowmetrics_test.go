@@ -94,4 +94,8 @@ type withEndpointTimeout struct {
 	timeout time.Duration
 }
 
-func (c withEndpointTimeout) Reach() cluster.Reach { return cluster.Reach{EndpointTimeout: c.timeout} }
+func (c withEndpointTimeout) Reach() cluster.Reach {
+	reach := c.Client.Reach()
+	reach.EndpointTimeout = c.timeout
+	return reach
+}

@@ -15,7 +15,6 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
-	"github.com/etcdjoin/etcdjoin/internal/sockets"
 	"github.com/etcdjoin/etcdjoin/internal/tests/hints"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -62,7 +61,7 @@ func (s *script) begin(args []string) *process {
 }
 
 func (p *process) client() cluster.Client {
-	return wire{sockets.InMemory{}, p.s.cluster.With(p.reach), p.extraLatency, &p.dead, newPendingCalls(), p.s.clusterAt, func(op clustertest.Op, err error) { _ = p.done(op, err) }}
+	return wire{p.s.cluster.With(p.reach), p.extraLatency, &p.dead, newPendingCalls(), p.s.clusterAt, func(op clustertest.Op, err error) { _ = p.done(op, err) }}
 }
 
 // done counts successful calls.
