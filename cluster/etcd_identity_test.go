@@ -34,7 +34,7 @@ func TestIdentityCheckDistinguishesExpectedMemberFromOtherServers(t *testing.T) 
 		want         cluster.Identity
 		wantErr      error
 	}{
-		"the member":                            {confirmed, listed, cluster.TheMember, nil},
+		"the member":                            {confirmed, listed, cluster.ExpectedMember, nil},
 		"member list lacks the member":          {confirmed, respond(200, "c1", `[{"id":1}]`), cluster.IdentityUnknown, nil},
 		"member list is not JSON":               {confirmed, respond(200, "c1", `<html>`), cluster.IdentityUnknown, nil},
 		"member list returns 404":               {confirmed, nil, cluster.IdentityUnknown, nil},
@@ -72,7 +72,7 @@ func TestIdentityCheckDistinguishesExpectedMemberFromOtherServers(t *testing.T) 
 			require.NoError(t, err)
 			assert.Equal(t, tc.want, identity.Identity)
 			assert.Equal(t, url, identity.URL)
-			if tc.want == cluster.TheMember {
+			if tc.want == cluster.ExpectedMember {
 				assert.NoError(t, identity.Err(0xc1, 9))
 				assert.NotEmpty(t, identity.Conn)
 				return

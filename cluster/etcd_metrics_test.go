@@ -35,8 +35,8 @@ etcd_network_peer_round_trip_time_seconds_bucket{To="8e9e05c52164694d",le="0.000
 etcd_network_peer_round_trip_time_seconds_sum{To="8e9e05c52164694d"} 0.00288709
 etcd_network_peer_round_trip_time_seconds_sum{To="2"} 0
 `, cluster.Metrics{ServerID: 9, Applied: 1234567, Received: 175, Peers: map[cluster.ID]cluster.Peer{
-			one: {Met: true, Active: true, Received: 100, RoundTrips: 0.00288709},
-			two: {Met: true, Received: 25, Disconnected: 3},
+			one: {EverActive: true, Active: true, Received: 100, RoundTrips: 0.00288709},
+			two: {EverActive: true, Received: 25, Disconnected: 3},
 		}}},
 		"a learner":            {"etcd_server_id{server_id=\"8e9e05c52164694d\"} 1\netcd_server_is_learner 1\n", cluster.Metrics{ServerID: one, Learner: true}},
 		"receiving a snapshot": {"etcd_network_snapshot_receive_inflights_total{From=\"2\"} 1\n", cluster.Metrics{Receiving: true}},
@@ -45,7 +45,7 @@ etcd_network_peer_round_trip_time_seconds_sum{To="2"} 0
 		"process start time":   {"process_start_time_seconds 1.76434567812e+09\n", cluster.Metrics{Began: time.UnixMilli(1764345678120)}},
 		"peer with bytes only": {"etcd_network_peer_received_bytes_total{From=\"2\"} 7\n", cluster.Metrics{Received: 7, Peers: map[cluster.ID]cluster.Peer{two: {Received: 7}}}},
 		"stale sample of an earlier member ID": {"etcd_network_active_peers{Local=\"9\",Remote=\"2\"} 1\netcd_network_active_peers{Local=\"8\",Remote=\"2\"} 0\n",
-			cluster.Metrics{Peers: map[cluster.ID]cluster.Peer{two: {Met: true, Active: true}}}},
+			cluster.Metrics{Peers: map[cluster.ID]cluster.Peer{two: {EverActive: true, Active: true}}}},
 		"labels with spaces": {"etcd_network_peer_received_bytes_total{From=\"a b\"} 7\n", cluster.Metrics{Received: 7}},
 		"unparsable samples": {"etcd_server_proposals_applied_total x\netcd_server_proposals_applied_total\n\n{} 1\n", cluster.Metrics{}},
 		"no etcd metrics":    {"go_goroutines 7\n", cluster.Metrics{}},
@@ -98,8 +98,8 @@ process_start_time_seconds 100
 // Began is kept, because a voter without it counts as the oldest, and is preferred as the next leader.
 func TestSharedMetricsOmitSamplesOfOtherServers(t *testing.T) {
 	for id, peer := range map[cluster.ID]cluster.Peer{
-		1: {Met: true, Disconnected: 4, Received: 70},
-		3: {Met: true, Active: true, Received: 70},
+		1: {EverActive: true, Disconnected: 4, Received: 70},
+		3: {EverActive: true, Active: true, Received: 70},
 	} {
 		want := cluster.Metrics{ServerID: id, Peers: map[cluster.ID]cluster.Peer{2: peer}, Began: time.Unix(100, 0)}
 		assert.Equal(t, want, metricsOf(t, id, sharedMetrics))

@@ -65,7 +65,7 @@ func TestLookerRequestsFailingListOnce(t *testing.T) {
 		defer looker.Close()
 		_, err := looker.Look(t.Context(), true)
 		require.ErrorIs(t, err, cluster.ErrNoList)
-		assert.True(t, looker.Coming)
+		assert.True(t, looker.AwaitsList)
 		assert.Equal(t, 1, fake.Count(clustertest.OpList))
 	})
 }

@@ -39,7 +39,7 @@ func TestErrorExplainsThatOnlyEndpointIsTheJoiningHost(t *testing.T) {
 		{dead, nil},
 	} {
 		l := cluster.NewLooker(t.Context(), clientOf(t, cluster.ClientConfig{}, tc.endpoint), func() {})
-		l.Ours = tc.joinerURLs
+		l.OwnPeerURLs = tc.joinerURLs
 		_, err := l.Look(within(t, time.Minute), true)
 		l.Close()
 		require.ErrorIs(t, err, cluster.ErrUnreachable)

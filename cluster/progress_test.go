@@ -19,7 +19,7 @@ func TestStallErrorSuggestsMetricsURLIfProgressIsUnreadableForOneMinute(t *testi
 		"unreadable for less than a minute": {59 * time.Second, false, ""},
 		"readable":                          {time.Minute, true, ""},
 	} {
-		err := cluster.StallError{Progress: cluster.Progress{Phase: cluster.Answering, Still: tc.still, Readable: tc.readable}}
+		err := cluster.StallError{Progress: cluster.Progress{Phase: cluster.Responding, Still: tc.still, Readable: tc.readable}}
 		assert.Equal(t, tc.want, err.Advice(), name)
 	}
 }

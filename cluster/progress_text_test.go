@@ -19,13 +19,13 @@ func TestProgressTextShowsNoPartAboveItsTotal(t *testing.T) {
 }
 
 func TestProgressTextReportsWaitIfClientURLIsUnknown(t *testing.T) {
-	p := Progress{Phase: PeerCut, ReadError: errNoURL.Error()}
+	p := Progress{Phase: PeerPortUnreachable, ReadError: errNoURL.Error()}
 	assert.Equal(t, "running but not serving reads, waiting for its client URL", p.String())
 }
 
 func TestAdviceForSilentVoterNamesRecoveryOnlyIfItIsAheadOfLeader(t *testing.T) {
 	advice := func(index, leaderIndex uint64) string {
-		return (&StallError{Progress: Progress{Phase: Silent, Index: index, LeaderIndex: leaderIndex}}).Advice()
+		return (&StallError{Progress: Progress{Phase: ClientPortUnreachable, Index: index, LeaderIndex: leaderIndex}}).Advice()
 	}
 	assert.Regexp(t, "firewall.*docs/recovery.md", advice(633, 344))
 	assert.NotContains(t, advice(344, 344), "recovery")

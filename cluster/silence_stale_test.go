@@ -15,9 +15,9 @@ func TestStoredSilenceIsEvidenceOnlyAfterSuccessfulObservation(t *testing.T) {
 		q = q.withObservation(observation{At: at, Leader: 1})
 	}
 	s := Snapshot{At: at.Add(time.Hour), Leader: 1}
-	q = q.Kept(at, s.At, 3*time.Second)
+	q = q.Restored(at, s.At, 3*time.Second)
 	for failure, proven := range map[string]bool{"": true, "connection reset": false} {
-		m := Seen{Member: Member{ID: 3}, Silence: q.withObservation(observation{At: s.At, Leader: 1, Deaf: failure})}
+		m := Seen{Member: Member{ID: 3}, Silence: q.withObservation(observation{At: s.At, Leader: 1, MetricsError: failure})}
 		assert.Equal(t, proven, s.Dead(m), failure)
 		assert.Equal(t, proven, s.NotRunning(m, true), failure)
 	}

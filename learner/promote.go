@@ -16,10 +16,10 @@ import (
 // unusable from this host, Promote succeeds with a warning event, so set Config.Logger. If the quorum
 // will need the member, that port first gets 7.5 seconds to open.
 func Promote(ctx context.Context, client cluster.Client, id cluster.ID, config member.Config) (member.Result, error) {
-	return member.Finish(ctx, client, id, config, decide.Learning{})
+	return member.RunPromote(ctx, client, id, config, decide.Learning{})
 }
 
 // PromoteStep is a non-blocking [Promote], used like [LearnerJoiner.Step].
 func PromoteStep(ctx context.Context, client cluster.Client, id cluster.ID, config member.Config, memory member.Memory) (member.StepResult, error) {
-	return member.FinishStep(ctx, client, id, config, decide.Learning{}, memory)
+	return member.RunPromoteStep(ctx, client, id, config, decide.Learning{}, memory)
 }

@@ -68,7 +68,7 @@ func TestComparisonOfPortsDialsNoVoterOfClustertest(t *testing.T) {
 		require.NoError(t, err)
 		plan, err := joiner.Plan(t.Context(), comparedPeerURL)
 		require.NoError(t, err)
-		require.NotContains(t, strings.Join(plan.Doubts, "\n"), "certificate")
+		require.NotContains(t, strings.Join(plan.Warnings, "\n"), "certificate")
 		assert.NotContains(t, warningsOfHookedJoin(t, fake, fake, clientAutoTLS, onlyStart), "certificate")
 	}
 	require.NoError(t, listener.SetDeadline(time.Now().Add(20*time.Millisecond)))

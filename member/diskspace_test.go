@@ -73,7 +73,7 @@ func TestPlanAndJoinWarnBeforeAddOnlyIfDiskIsTooSmall(t *testing.T) {
 				require.NoError(t, err)
 				_, err = joiner.Join(ctx, newPeerURL)
 				require.NoError(t, err)
-				assert.ElementsMatch(t, plan.Doubts, warnings)
+				assert.ElementsMatch(t, plan.Warnings, warnings)
 				assert.Equal(t, tc.want == "", len(warnings) == 0, warnings)
 				assert.Contains(t, fmt.Sprint(warnings), tc.want)
 			})

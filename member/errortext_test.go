@@ -27,7 +27,7 @@ func TestJoinErrorTrimsOnlyTextsOfGoAndGRPC(t *testing.T) {
 
 func TestJoinErrorOmitsHazardsIfCauseOfExitIsKnown(t *testing.T) {
 	for output, want := range map[string]string{"permission denied": "", "panic: x": "stale-reads (3.4.23); "} {
-		err := &member.JoinError{Err: &cluster.ExitError{Code: 1, Output: output}, Doubts: []string{"stale-reads (3.4.23): upgrade [link]", "no key"}}
+		err := &member.JoinError{Err: &cluster.ExitError{Code: 1, Output: output}, Warnings: []string{"stale-reads (3.4.23): upgrade [link]", "no key"}}
 		assert.ErrorContains(t, err, "earlier warning: "+want+"no key.")
 	}
 }

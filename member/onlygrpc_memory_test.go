@@ -58,7 +58,7 @@ func TestStepWithMemoryOfEarlierVersionRemovesVoterOnlyIfPeerPortIsStillClosed(t
 			time.Sleep(time.Minute)
 			now, began := time.Now(), time.Now().Add(-time.Minute)
 			did := member.StepResult{Memory: member.Memory{At: now, Silences: map[cluster.ID]cluster.Silence{
-				3: {Began: began, Since: began, Still: began, Newest: now, Looks: 60, Leader: 1, Term: 2, Deaf: deafWithClosedPort},
+				3: {Began: began, Since: began, Still: began, Newest: now, Observations: 60, Leader: 1, Term: 2, MetricsError: deafWithClosedPort},
 			}}}
 			joiner := rejoinerOfThird(t, fake)
 			for err := error(nil); err == nil && isListed(fake, 3) && time.Since(now) < 20*time.Second; time.Sleep(did.After) {

@@ -48,7 +48,7 @@ func (r *reader) clusterOfOwnServer(ctx context.Context) (known cluster.Snapshot
 		own = cluster.Member{ID: data.MemberID, PeerURLs: r.goal.PeerURLs}
 	}
 	list, err := r.ask.Client.PeerMembers(ctx, cluster.Target{Member: own, ClusterID: data.ClusterID})
-	want := cmp.Or(r.ask.Reach.ClusterID, r.looker.Of, data.ClusterID)
+	want := cmp.Or(r.ask.Reach.ClusterID, r.looker.ClusterID, data.ClusterID)
 	if err != nil || list.ClusterID != want {
 		return known, errNoOwnServer
 	}

@@ -64,7 +64,7 @@ func TestErrorRepeatsKnownBugsOnlyAfterUnexplainedExit(t *testing.T) {
 			var failed *member.JoinError
 			require.ErrorAs(t, err, &failed)
 			assert.Equal(t, repeats, strings.Contains(err.Error(), "stale-reads"), err)
-			assert.Regexp(t, "stale-reads", failed.Doubts)
+			assert.Regexp(t, "stale-reads", failed.Warnings)
 			assert.Regexp(t, "level=WARN.*stale-reads.*latest patch release", log.String())
 		})
 	}

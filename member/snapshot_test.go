@@ -114,7 +114,7 @@ type lateDials struct {
 func (c lateDials) Metrics(ctx context.Context, at cluster.Target) (cluster.Metrics, error) {
 	metrics, err := c.Cluster.Metrics(ctx, at)
 	if peer, known := metrics.Peers[4]; known && time.Since(c.began) < c.opens {
-		peer.Met, peer.Active, peer.Disconnected, peer.RoundTrips = true, false, 1, 0
+		peer.EverActive, peer.Active, peer.Disconnected, peer.RoundTrips = true, false, 1, 0
 		peer.Received = uint64(time.Since(c.began).Milliseconds())
 		metrics.Peers[4] = peer
 	}

@@ -38,7 +38,7 @@ func warnsOfHosts(t *testing.T, ctx context.Context, client cluster.Client, peer
 	require.NoError(t, err)
 	plan, err := j.Plan(ctx, peerURLs)
 	require.NoError(t, err)
-	return strings.Contains(strings.Join(plan.Doubts, "\n"), "hosts: all must lead to this member")
+	return strings.Contains(strings.Join(plan.Warnings, "\n"), "hosts: all must lead to this member")
 }
 
 func TestJoinWarnsOfLoopbackClientURLOnlyIfOtherMembersHaveRoutableOnes(t *testing.T) {
@@ -69,7 +69,7 @@ func TestDeadMemberBehindSharedURLIsNoWrongServer(t *testing.T) {
 		fake.Kill(3)
 		s, err := cluster.Look(ctx, fake)
 		require.NoError(t, err)
-		assert.Empty(t, s.Strangers())
+		assert.Empty(t, s.WrongServers())
 		require.Len(t, s.Ailing(), 1)
 		assert.NotErrorIs(t, s.Ailing()[0], cluster.ErrWrongServer)
 
@@ -77,7 +77,7 @@ func TestDeadMemberBehindSharedURLIsNoWrongServer(t *testing.T) {
 		fake.SetClientURLs(1, service)
 		s, err = cluster.Look(ctx, fake)
 		require.NoError(t, err)
-		assert.Len(t, s.Strangers(), 1)
+		assert.Len(t, s.WrongServers(), 1)
 	})
 }
 

@@ -196,7 +196,7 @@ func TestReadChoosesPortByVersionAndSettings(t *testing.T) {
 				assert.NotEmpty(t, answer.URL)
 				identity, err := c.Who(within(t, time.Second), answer.URL, clustertest.ClusterID, id)
 				require.NoError(t, err)
-				assert.Equal(t, cluster.TheMember, identity.Identity)
+				assert.Equal(t, cluster.ExpectedMember, identity.Identity)
 				assert.Equal(t, answer.Conn, identity.Conn)
 				answer.URL, answer.Conn = "", ""
 				assert.Equal(t, tc.want, answer)
@@ -330,7 +330,7 @@ func TestMetricsReportPeerConnections(t *testing.T) {
 		ctx := within(t, time.Minute)
 		m, err := c.Metrics(ctx, at(c, 1))
 		require.NoError(t, err)
-		assert.Equal(t, cluster.Metrics{ServerID: 1, Applied: 10, Received: 1000, Quota: 2 << 30, Began: time.Now().Add(-time.Hour), Peers: map[cluster.ID]cluster.Peer{2: {Met: true, Active: true, RoundTrips: 0.001}}}, m)
+		assert.Equal(t, cluster.Metrics{ServerID: 1, Applied: 10, Received: 1000, Quota: 2 << 30, Began: time.Now().Add(-time.Hour), Peers: map[cluster.ID]cluster.Peer{2: {EverActive: true, Active: true, RoundTrips: 0.001}}}, m)
 
 		id := startLearner(t, c, url(3))
 		c.AddRaw(cluster.Member{PeerURLs: []string{url(4)}})

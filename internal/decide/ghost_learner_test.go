@@ -25,7 +25,7 @@ func addedAgo(age time.Duration) change {
 func TestLearnerCountsAsRealOnlyIfItRespondsOrWasAddedAfterUpgrade(t *testing.T) {
 	learner := func(changes ...change) cluster.Seen { return *joiner(append(changes, aLearner)...) }
 	recent := learner(neverRan, addedAgo(time.Second))
-	reportedByHook := func(m *cluster.Seen) { m.Way, m.Status = cluster.HostsWord, cluster.Status{} }
+	reportedByHook := func(m *cluster.Seen) { m.Way, m.Status = cluster.AliveHook, cluster.Status{} }
 	for name, tc := range map[string]struct {
 		previous []cluster.Seen
 		learner  cluster.Seen

@@ -39,7 +39,7 @@ func TestWaitNamesHostsFileOnlyIfConnectionToLoopbackHasFailed(t *testing.T) {
 	explain := func(p cluster.Progress) error {
 		return WithLoopbackName(c, WaitFor(noMember, &cluster.StallError{Progress: p})).Why
 	}
-	for _, p := range []cluster.Progress{{Phase: cluster.OurWay, ReadError: refused}, {Phase: cluster.Silent, PortError: refused}} {
+	for _, p := range []cluster.Progress{{Phase: cluster.UnreachableFromHere, ReadError: refused}, {Phase: cluster.ClientPortUnreachable, PortError: refused}} {
 		assert.Contains(t, explain(p).Error(), "/etc/hosts")
 		assert.Contains(t, reason.Hint(explain(p)), "/etc/hosts")
 	}

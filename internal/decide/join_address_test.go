@@ -19,7 +19,7 @@ func TestJoinAdvisesAbortIfOwnLearnerRunsAtAnotherPeerURL(t *testing.T) {
 // Member 8 has moved to this host, and member 7 is still listed with this host's address.
 func TestMovedMemberTakesOverListedPeerURLOnlyAfterRespondingThere(t *testing.T) {
 	const oldURL, placeholder = "http://10.0.0.8:2380", "http://10.0.0.9:4"
-	here := decide.Responders{joinerURL: cluster.TheMember}
+	here := decide.Responders{joinerURL: cluster.ExpectedMember}
 	for name, tc := range map[string]struct {
 		moved, other []change
 		responders   decide.Responders

@@ -15,7 +15,7 @@ import (
 func peerPort(port lifesign.Port) change {
 	return func(m *cluster.Seen) {
 		provenDead(m)
-		m.Silence.Deaf, m.Silence.PeerPort = "the leader serves only gRPC", string(port)
+		m.Silence.MetricsError, m.Silence.PeerPort = "the leader serves only gRPC", string(port)
 	}
 }
 

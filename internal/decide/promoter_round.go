@@ -10,7 +10,7 @@ import (
 // PromoterRound is [Tending] for a caller that has read the cluster before. The member list is
 // requested from the voters in Known, because the client's endpoints may all have been replaced.
 //
-// It is passed as a Strategy because package learner reaches an operation only through member.FinishStep. Another
+// It is passed as a Strategy because package learner reaches an operation only through member.RunPromoteStep. Another
 // argument or function would change the exported API.
 type PromoterRound struct {
 	Tending

@@ -20,7 +20,7 @@ func TestUnresponsiveVoterIsRemovedOnlyIfLastObservationSucceeded(t *testing.T) 
 		"peer port hangs":     {"only gRPC", "unclear"},
 	} {
 		old := seen(3, named(joinerName), provenDead)
-		old.Silence.Deaf, old.Silence.PeerPort = tc.metricsErr, tc.peerPort
+		old.Silence.MetricsError, old.Silence.PeerPort = tc.metricsErr, tc.peerPort
 		c := decide.Case{Snapshot: snapshot(append(voters(2), old)...),
 			Goal: decide.Goal{Name: joinerName, PeerURLs: []string{joinerURL}, Policy: withDefaults(decide.Policy{SameName: decide.ReplaceIfDead})}}
 		assert.Equal(t, tc.metricsErr == "", joining(c, decide.Learning{}).Do == decide.DoRemove, name)

@@ -10,9 +10,11 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 )
 
-func applied(index uint64) change          { return func(m *cluster.Seen) { m.Status.Applied = index } }
-func promotedAgo(age time.Duration) change { return func(m *cluster.Seen) { m.Voted = now.Add(-age) } }
-func knowsLeader(id cluster.ID) change     { return func(m *cluster.Seen) { m.Status.Leader = id } }
+func applied(index uint64) change { return func(m *cluster.Seen) { m.Status.Applied = index } }
+func promotedAgo(age time.Duration) change {
+	return func(m *cluster.Seen) { m.PromotedAt = now.Add(-age) }
+}
+func knowsLeader(id cluster.ID) change { return func(m *cluster.Seen) { m.Status.Leader = id } }
 
 func TestNextLeaderIsOldestConnectedUpToDateVoter(t *testing.T) {
 	ago := func(d time.Duration) time.Time { return now.Add(-d) }

@@ -52,7 +52,7 @@ func (w *Server) leaderReceives() bool {
 // addFailedRead adds the error of a read to the progress of a server that has not responded. A Step needs that,
 // because its background read begins without the client URLs, and is cancelled before it times out.
 func (w *Server) addFailedRead(p *cluster.Progress, err error) {
-	if p.Phase.Answers() {
+	if p.Phase.Responds() {
 		return
 	}
 	if classify.PortWaits(err) {

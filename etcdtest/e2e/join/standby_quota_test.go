@@ -45,7 +45,7 @@ func TestStandbyAtItsQuotaRaisesAlarmAgainUntilItIsRemoved(t *testing.T) {
 	joiner, err := learner.NewJoiner(kit.NewClient(c), "next", member.Config{})
 	require.NoError(t, err)
 	plan, _ := joiner.Plan(ctx, c.NewServer("next").PeerURL)
-	assert.Contains(t, strings.Join(plan.Doubts, "\n"), "remove it or raise its quota")
+	assert.Contains(t, strings.Join(plan.Warnings, "\n"), "remove it or raise its quota")
 	require.NoError(t, member.Remove(ctx, kit.NewClient(c), result.Member.ID, member.Config{}))
 	kit.RequireWritable(t, c)
 }

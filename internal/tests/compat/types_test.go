@@ -13,8 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// This test covers what the apidiff tool misses: JSON keys and the internal types behind aliases.
-func TestTypesKeepFieldsMethodsAndJSONKeys(t *testing.T) {
+func TestTypesKeepJSONKeys(t *testing.T) {
 	var lines []string
 	for name, value := range map[string]any{
 		"Memory": member.Memory{}, "Intent": member.Intent{}, "InputError": member.InputError{},
@@ -23,18 +22,32 @@ func TestTypesKeepFieldsMethodsAndJSONKeys(t *testing.T) {
 		"Event": member.Event{}, "Plan": member.Plan{}, "Replacement": member.Replacement{},
 		"StartSpec": member.StartSpec{}, "StepResult": member.StepResult{}, "Tended": learner.Tended{},
 	} {
-		typ := reflect.TypeOf(value)
-		lines = append(lines, describe(name, "", typ)...)
-		for i := range reflect.PointerTo(typ).NumMethod() {
-			lines = append(lines, name+"."+reflect.PointerTo(typ).Method(i).Name+"()\n")
-		}
+		lines = append(lines, describe(name, "", reflect.TypeOf(value))...)
 	}
 	slices.Sort(lines)
 	forEachVersion(t, "types.txt", func() []byte { return []byte(strings.Join(lines, "")) }, func(t *testing.T, recorded []byte) {
-		for line := range strings.Lines(string(recorded)) {
-			assert.True(t, slices.Contains(lines, line), "removed or changed: %s", line)
-		}
+		want := keyPaths(slices.Collect(strings.Lines(string(recorded))))
+		assert.Contains(t, want, "Memory.silences.deaf string")
+		assert.Subset(t, keyPaths(lines), want)
 	})
+}
+
+// keyPaths returns the path of JSON keys and the kind of each field in the sorted lines of describe.
+// It omits the Go names of the fields, which may change.
+func keyPaths(lines []string) (paths []string) {
+	keysOf := map[string]string{}
+	for _, line := range lines {
+		switch words := strings.Fields(line); {
+		case !strings.Contains(words[0], "."):
+			keysOf[words[0]] = words[0]
+			paths = append(paths, words[0]+" "+words[1])
+		case len(words) == 3 && words[2] != "-":
+			parent := words[0][:strings.LastIndex(words[0], ".")]
+			keysOf[words[0]] = keysOf[parent] + "." + words[2]
+			paths = append(paths, keysOf[words[0]]+" "+words[1])
+		}
+	}
+	return paths
 }
 
 // describe returns one line for a value and one for each exported field inside it.

@@ -91,6 +91,6 @@ func TestPlanOfDistantClusterSucceedsOnNewConnectionsWithoutWarning(t *testing.T
 	withLinks(t, callerOnNewHost, 350*ms, 2, func(t *testing.T, l *links) {
 		plan, err := newJoiner(t, l, l.config()).Plan(t.Context(), newPeerURL)
 		require.NoError(t, err)
-		assert.Empty(t, plan.Doubts)
+		assert.Empty(t, plan.Warnings)
 	})
 }

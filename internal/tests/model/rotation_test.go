@@ -40,7 +40,7 @@ func TestJoinWarnsAndSucceedsIfLeaderRejectsOnlyCallersCertificate(t *testing.T)
 		p := newProgram(t, c, member.Config{Start: c.Start, Observe: warnings.observe})
 		plan, err := p.joiner.Plan(t.Context(), newURL)
 		require.NoError(t, err)
-		assert.Contains(t, strings.Join(plan.Doubts, "\n"), peerCAHint(1))
+		assert.Contains(t, strings.Join(plan.Warnings, "\n"), peerCAHint(1))
 
 		require.NoError(t, call(within(t, 5*time.Minute), p))
 		assert.Contains(t, warnings.text, peerCAHint(1))
@@ -75,7 +75,7 @@ func TestReplaceWarnsBeforeRemovalOnlyIfRemainingVoterRejectsThisHost(t *testing
 			require.NoError(t, err)
 			_, err = joiner.Replace(within(t, 5*time.Minute), oldID, peerURL)
 			require.NoError(t, err)
-			for _, text := range []string{strings.Join(plan.Doubts, "\n"), warnings.text} {
+			for _, text := range []string{strings.Join(plan.Warnings, "\n"), warnings.text} {
 				assert.Equal(t, rejecting != oldID, strings.Contains(text, peerCAHint(rejecting)), text)
 			}
 		})
