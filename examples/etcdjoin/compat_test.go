@@ -19,7 +19,8 @@ import (
 
 var recordAs = flag.String("record", "", "write the command's interface to testdata/compat, as that of this `version`")
 
-// Each file in testdata/compat was written by the version it is named after and is never updated.
+// Each file in testdata/compat was written by the version it is named after. A line is deleted only together
+// with an upgrade step in the changelog.
 // A version has no file if an earlier version's is byte-identical.
 // A file is deleted once a later one has all of its lines.
 func TestCommandKeepsSubcommandsFlagsExitCodesAndJSONKeys(t *testing.T) {
