@@ -146,10 +146,14 @@ func exportedNames(t *testing.T, root string) map[string]map[string]bool {
 		}
 		names[of][name] = true
 	}
-	for _, dir := range []string{".", "version", "cluster", "cluster/clustertest", "member", "member/statefile", "learner", "manifest", "etcdtest"} {
+	for _, dir := range []string{".", "version", "cluster", "cluster/clustertest", "member", "member/statefile", "learner", "manifest",
+		"manifest/podpatch", "etcdtest"} {
 		files, err := filepath.Glob(filepath.Join(root, dir, "*.go"))
 		require.NoError(t, err)
 		for _, path := range files {
+			if strings.HasSuffix(path, "_test.go") {
+				continue
+			}
 			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
 			require.NoError(t, err)
 			ast.Inspect(file, func(n ast.Node) bool {
