@@ -91,9 +91,9 @@ func TestCheckWarnsOfRefusedStartOnlyIfThatWouldCostVoter(t *testing.T) {
 		var warning error
 		ctx, flush := hostfile.WithWarnings(t.Context(), func(err error) { warning = err })
 		ctx = hostfile.With(ctx, func(call *hostfile.Call) {
-			call.Voters = []cluster.Seen{{Member: cluster.Member{ID: 1}, Status: cluster.Status{Version: tc.voters}}}
+			call.Voters.All = []cluster.Seen{{Member: cluster.Member{ID: 1}, Status: cluster.Status{Version: tc.voters}}}
 			if tc.removesFirst {
-				call.RunningVoter = call.Voters[0]
+				call.RunningVoter = call.Voters.All[0]
 			}
 		})
 		file.warnOfRefusedStart(ctx, cluster.Member{Learner: tc.learner})
