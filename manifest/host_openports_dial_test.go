@@ -22,7 +22,8 @@ import (
 
 const comparedPeerURL = "http://127.0.0.3:2380"
 
-var clientAutoTLS = manifest.Spec{ClientTLS: manifest.TLS{Auto: true}}
+// The library also tries the member's port on the voters' hosts, so this is a port that no other program uses.
+var clientAutoTLS = manifest.Spec{ClientTLS: manifest.TLS{Auto: true}, AdvertiseClientURLs: []string{"https://127.0.0.3:2"}}
 
 // frozenPort returns a port whose kernel accepts connections, and its URL.
 func frozenPort(t *testing.T) (*net.TCPListener, string) {
@@ -81,7 +82,7 @@ func TestComparisonOfPortsLeavesNoConnectionToFrozenVoter(t *testing.T) {
 	listener, url := frozenPort(t)
 	fake := clustertest.NewInstant("http://127.0.0.2:2380")
 	fake.SetClientURLs(fake.Leader(), url)
-	joiner, err := learner.NewJoiner(wrap.Networked{Cluster: fake}, "new", hostWith(t, clientAutoTLS))
+	joiner, err := learner.NewJoiner(asReal{fake}, "new", hostWith(t, clientAutoTLS))
 	require.NoError(t, err)
 	_, err = joiner.Plan(t.Context(), comparedPeerURL)
 	require.NoError(t, err)
@@ -95,8 +96,8 @@ func TestComparisonOfPortsLeavesNoConnectionToFrozenVoter(t *testing.T) {
 	assert.NoError(t, err, "the connection is still open")
 }
 
-// The hooks warn before the start, so the check of the advertised URL must add no second warning.
-func TestReadyMadeHooksWarnOnceOfPlainPort(t *testing.T) {
+// The client URLs of simulated voters are invented. The hooks compare them before the add and before the start.
+func TestPlainPortBesideSimulatedVotersCausesOnlyOneWarning(t *testing.T) {
 	for _, onlyStart := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			fake := clustertest.New("http://127.0.0.2:2380")

@@ -30,3 +30,18 @@ func TestBlockedStartHookGetsBarrierOnlyWithQuorum(t *testing.T) {
 	assert.Equal(t, decide.DoProve, decide.DuringStart(cluster.Snapshot{}, joiner().Member).Do)
 	assert.Equal(t, decide.DoWait, decide.DuringStart(cluster.Snapshot{NoQuorum: true}, joiner().Member).Do)
 }
+
+func TestBlockingJoinWaitsLimitedTimeForClientPortThatMayBeOpen(t *testing.T) {
+	c := joinCaseWith()
+	c.Policy.StallTimeout = time.Minute
+	pending := decide.Exposure{Pending: true}
+	for _, do := range []decide.Do{decide.DoPromote, decide.DoDone} {
+		act := decide.Act{Do: do}
+		c.Mode = decide.Blocking
+		assert.ErrorContains(t, decide.ConfirmClosed(c, act, pending, time.Second).Why, "whether it requires a certificate")
+		assert.Equal(t, act, decide.ConfirmClosed(c, act, pending, decide.PortDelay), "the port may be unreachable")
+		assert.Equal(t, act, decide.ConfirmClosed(c, act, decide.Exposure{}, time.Second))
+		c.Mode = decide.StepWithMemory
+		assert.Equal(t, act, decide.ConfirmClosed(c, act, pending, time.Second), "each Step would begin the wait again")
+	}
+}

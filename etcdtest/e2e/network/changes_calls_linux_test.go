@@ -79,8 +79,10 @@ func (n *liveNode) etcdFlags() string {
 	}
 	maps.Copy(flags, m.Settings)
 	for prefix, f := range map[string]manifest.TLS{"": m.ClientTLS, "peer-": m.PeerTLS} {
-		if f.CertFile != "" {
+		if f.TrustedCAFile != "" {
 			flags[prefix+"trusted-ca-file"], flags[prefix+"client-cert-auth"] = f.TrustedCAFile, "true"
+		}
+		if f.CertFile != "" {
 			flags[prefix+"cert-file"], flags[prefix+"key-file"] = f.CertFile, f.KeyFile
 		}
 	}
@@ -116,11 +118,36 @@ func (c *liveCluster) call(n *liveNode, subcommand string) (warnings []string) {
 		}
 		return warnings
 	}
+	got := c.callInstaller(n, subcommand)
+	require.Empty(c.t, got.Err)
+	return got.Warnings
+}
+
+func (c *liveCluster) callInstaller(n *liveNode, subcommand string) reply {
 	verb := map[string]string{"init": "found", join: "join", "restart": "restart"}[subcommand]
 	got := send(n.dir, request{Verb: verb, Member: n.member, Dial: c.dial, Within: 3 * time.Minute})
 	c.t.Logf("%s: %s: %s\n%s", n.name, verb, cmp.Or(got.Err, "ok"), strings.Join(got.Events, "\n"))
-	require.Empty(c.t, got.Err)
-	return got.Warnings
+	return got
+}
+
+// refusal runs join or "restart" with changed settings, and returns the error in one line. It then restores the settings.
+func (c *liveCluster) refusal(n *liveNode, subcommand string, change func(*liveNode)) string {
+	c.t.Helper()
+	defer func(before memberSettings) { n.member = before }(n.member)
+	change(n)
+	if c.tool == withCommand {
+		return strings.Join(strings.Fields(n.fail(c.command(n, subcommand))), " ")
+	}
+	return c.callInstaller(n, subcommand).Err
+}
+
+// serveAt lets the member advertise a URL for each format, and listen only there.
+func (n *liveNode) serveAt(formats ...string) {
+	n.member.Client = nil
+	for _, format := range formats {
+		n.member.Client = append(n.member.Client, urlsAt(format, n.ip)...)
+	}
+	n.member.ListenClient = n.member.Client
 }
 
 // restart requires a restart without a warning, after which the application can write.

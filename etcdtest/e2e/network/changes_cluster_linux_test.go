@@ -24,6 +24,8 @@ const (
 	// longestPause is the limit for the time between two acknowledged writes. It allows several elections on a busy machine.
 	longestPause = 30 * time.Second
 	healthy      = "voters: 3, tolerated failures: 1"
+	// oldestRelease cannot serve http and https on one port, and lacks listen-client-http-urls.
+	oldestRelease = "3.4.13"
 )
 
 // setup describes a liveCluster before its first change.
@@ -47,13 +49,13 @@ type liveCluster struct {
 	mostVoters     int                // the highest number of voters that the application may see
 }
 
-// withEachTool runs a test with the command and with a Spec, each on an old and a new release.
+// withEachTool runs a test with the command and with a Spec, each on old and new releases.
 func withEachTool(t *testing.T, test func(*testing.T, setup)) {
 	t.Parallel()
 	for _, each := range []tool{withCommand, withSpec} {
 		t.Run(string(each), func(t *testing.T) {
 			t.Parallel()
-			for _, release := range kit.Repetitions(t, "3.5.37", kit.NewestRelease) {
+			for _, release := range kit.Repetitions(t, oldestRelease, "3.5.37", kit.NewestRelease) {
 				t.Run(release, func(t *testing.T) {
 					t.Parallel()
 					test(t, setup{tool: each, release: release})

@@ -96,6 +96,7 @@ func TestRestartWithoutCAOfFirstClientPortWithTLSNamesFlag(t *testing.T) {
 	n := c.voters[2]
 	n.member.ClientTLS, n.member.Client = n.serverFiles("server"), urlsAt("https://%s:2379", n.ip)
 	n.member.ListenClient = n.member.Client
+	n.signal("TERM") // restart would refuse to close the only client URL of a running voter
 	assert.Regexp(t, "^Next: if the other members serve clients without TLS, .*--cacert", hintIn(n.fail(c.command(n, "restart --timeout=40s"))))
 
 	c.dial.ClientTLS = callerFiles("client")

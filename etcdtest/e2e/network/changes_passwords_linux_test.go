@@ -5,27 +5,17 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	library "github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
 
+// On a busy machine, the default cost of a login outlasts the application's timeout.
+var cheapLogin = map[string]string{"bcrypt-cost": "4"}
+
 func TestClusterThatGetsPasswordsKeepsWritesAndVoters(t *testing.T) {
 	t.Parallel()
-	cheapLogin := map[string]string{"bcrypt-cost": "4"} // on a busy machine, the default outlasts the application's timeout
 	c := startLiveCluster(t, setup{tool: withCommand, release: kit.NewestRelease, settings: cheapLogin})
-	for _, args := range []string{
-		"user add root:" + rootPassword, "user grant-role root root",
-		"user add app:other", "role add app", "role grant-permission app readwrite " + keyPrefix + " --prefix", "user grant-role app app",
-	} {
-		c.etcdctl(c.dial.Endpoints, args)
-	}
-	c.app.Dial.Username, c.app.Dial.Password = "app", "other"
-	c.app.reconnect()
-
-	c.dial.Username, c.dial.Password = "root", rootPassword
-	c.app.writeFile("password", rootPassword)
-	for _, n := range c.voters {
-		n.writeFile("password", rootPassword)
-	}
+	c.turnOnPasswords()
 	c.reboot(c.voters[1]) // authentication is still off
 
 	c.etcdctl(c.dial.Endpoints, "auth enable")
@@ -33,4 +23,27 @@ func TestClusterThatGetsPasswordsKeepsWritesAndVoters(t *testing.T) {
 	c.reboot(c.voters[2])
 	c.check()
 	assert.Contains(t, c.app.fail("etcdctl --command-timeout=30s --endpoints="+c.dial.Endpoints[0]+" get key"), "user name is empty")
+}
+
+func TestClusterThatReplacesCertificatesByPasswordsKeepsWritesAndVoters(t *testing.T) {
+	withEachTool(t, func(t *testing.T, s setup) {
+		s.mutualTLS, s.settings = true, cheapLogin
+		c := startLiveCluster(t, s)
+		c.turnOnPasswords()
+		c.etcdctl(c.dial.Endpoints, "auth enable")
+		assert.Contains(t, c.refusal(c.voters[0], "restart", dropClientCA), forceSection)
+
+		dropClientCA(c.voters[0])
+		assert.Contains(t, c.forceRestart(c.voters[0]), "any client can connect")
+		for _, n := range c.voters[1:] {
+			dropClientCA(n)
+			c.restart(n)
+		}
+		c.app.Dial.ClientTLS = library.TLSFiles{TrustedCAFile: "ca.crt"}
+		c.app.reconnect()
+		c.check()
+		for _, url := range c.dial.Endpoints {
+			assert.Contains(t, c.app.fail("etcdctl --command-timeout=30s --cacert=ca.crt --endpoints="+url+" get key"), "user name is empty")
+		}
+	})
 }

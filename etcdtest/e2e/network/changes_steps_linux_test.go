@@ -1,6 +1,11 @@
 package network_test
 
-import "slices"
+import (
+	"slices"
+	"strings"
+
+	"github.com/stretchr/testify/require"
+)
 
 // This file has the procedures of docs/changes.md that other procedures contain.
 
@@ -59,6 +64,35 @@ func (c *liveCluster) removeOldClientURLs(format string) {
 			n.member.ListenClient = listenURLs(format, n)
 		}
 		c.restart(n)
+	}
+}
+
+// forceRestart takes steps 3 to 6 of "Force a change of the ports", and returns the warnings.
+func (c *liveCluster) forceRestart(n *liveNode) string {
+	c.t.Helper()
+	c.avoidLeadership(n)
+	require.Contains(c.t, c.app.run(c.etcdjoin()+"status"), healthy)
+	n.signal("TERM")
+	warnings := c.call(n, "restart")
+	c.app.awaitWrite()
+	return strings.Join(warnings, "\n")
+}
+
+// turnOnPasswords takes steps 1 to 4 of the section of that name.
+func (c *liveCluster) turnOnPasswords() {
+	c.t.Helper()
+	for _, args := range []string{
+		"user add root:" + rootPassword, "user grant-role root root",
+		"user add app:other", "role add app", "role grant-permission app readwrite " + keyPrefix + " --prefix", "user grant-role app app",
+	} {
+		c.etcdctl(c.dial.Endpoints, args)
+	}
+	c.app.Dial.Username, c.app.Dial.Password = "app", "other"
+	c.app.reconnect()
+
+	c.dial.Username, c.dial.Password = "root", rootPassword
+	for _, h := range c.hosts() {
+		h.writeFile("password", rootPassword)
 	}
 }
 
