@@ -120,7 +120,8 @@ func (c *liveCluster) call(n *liveNode, subcommand string) (warnings []string) {
 	}
 	got := c.callInstaller(n, subcommand)
 	require.Empty(c.t, got.Err)
-	return got.Warnings
+	dependsOnlyOnRelease := func(warning string) bool { return strings.HasPrefix(warning, "cannot verify that it is a voter in raft") }
+	return slices.DeleteFunc(got.Warnings, dependsOnlyOnRelease)
 }
 
 func (c *liveCluster) callInstaller(n *liveNode, subcommand string) reply {

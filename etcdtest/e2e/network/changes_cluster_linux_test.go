@@ -141,7 +141,7 @@ func (c *liveCluster) avoidLeadership(n *liveNode) {
 	status := c.app.run(c.etcdjoin() + "status")
 	if regexp.MustCompile(`(?m)^` + n.member.Name + ` +\w+ +leader`).MatchString(status) {
 		other := c.voters[(slices.Index(c.voters, n)+2)%3]
-		c.etcdctl(c.dial.Endpoints, "move-leader "+other.id)
+		c.etcdctl(n.clientURLs()[:1], "move-leader "+other.id)
 	}
 }
 

@@ -33,8 +33,7 @@ func TestClusterThatReplacesCertificatesByPasswordsKeepsWritesAndVoters(t *testi
 		c.etcdctl(c.dial.Endpoints, "auth enable")
 		assert.Contains(t, c.refusal(c.voters[0], "restart", dropClientCA), forceSection)
 
-		dropClientCA(c.voters[0])
-		assert.Contains(t, c.forceRestart(c.voters[0]), "any client can connect")
+		assert.Contains(t, c.forceRestart(c.voters[0], dropClientCA), "any client can connect")
 		for _, n := range c.voters[1:] {
 			dropClientCA(n)
 			c.restart(n)

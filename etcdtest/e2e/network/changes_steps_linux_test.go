@@ -68,11 +68,12 @@ func (c *liveCluster) removeOldClientURLs(format string) {
 }
 
 // forceRestart takes steps 3 to 6 of "Force a change of the ports", and returns the warnings.
-func (c *liveCluster) forceRestart(n *liveNode) string {
+func (c *liveCluster) forceRestart(n *liveNode, change func(*liveNode)) string {
 	c.t.Helper()
 	c.avoidLeadership(n)
 	require.Contains(c.t, c.app.run(c.etcdjoin()+"status"), healthy)
 	n.signal("TERM")
+	change(n)
 	warnings := c.call(n, "restart")
 	c.app.awaitWrite()
 	return strings.Join(warnings, "\n")

@@ -114,8 +114,7 @@ func TestRestartThatWouldLockApplicationOutIsRefused(t *testing.T) {
 		if s.release == oldestRelease { // a race decides whether it serves http
 			return
 		}
-		sharePort(n)
-		assert.Contains(t, c.forceRestart(n), "shares its port with https")
+		assert.Contains(t, c.forceRestart(n, sharePort), "shares its port with https")
 		c.etcdctl(n.member.Client[1:], "endpoint health")
 		c.app.fail("etcdctl --endpoints=" + n.member.Client[0] + " endpoint health")
 	})
@@ -126,8 +125,7 @@ func TestForcedChangeOfAllClientURLsKeepsWritesAndVoters(t *testing.T) {
 		c := startLiveCluster(t, s)
 		c.useEndpoints(append(c.voterURLs("http://%s:2379"), c.voterURLs("http://%s:2479")...))
 		for _, n := range c.voters {
-			n.serveAt("http://%s:2479")
-			assert.Empty(t, c.forceRestart(n))
+			assert.Empty(t, c.forceRestart(n, func(n *liveNode) { n.serveAt("http://%s:2479") }))
 		}
 		c.useEndpoints(c.voterURLs("http://%s:2479"))
 		c.check()
