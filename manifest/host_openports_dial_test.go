@@ -82,7 +82,7 @@ func TestComparisonOfPortsLeavesNoConnectionToFrozenVoter(t *testing.T) {
 	listener, url := frozenPort(t)
 	fake := clustertest.NewInstant("http://127.0.0.2:2380")
 	fake.SetClientURLs(fake.Leader(), url)
-	joiner, err := learner.NewJoiner(asReal{fake}, "new", hostWith(t, clientAutoTLS))
+	joiner, err := learner.NewJoiner(wrap.Networked{Cluster: fake}, "new", hostWith(t, clientAutoTLS))
 	require.NoError(t, err)
 	_, err = joiner.Plan(t.Context(), comparedPeerURL)
 	require.NoError(t, err)
