@@ -68,6 +68,23 @@ func TestIntactDataIsCalledUnreadableIfCallerLacksDescriptors(t *testing.T) {
 	assert.Contains(t, reason.Hint(err), "limit of open files")
 }
 
+func TestDataDirIsReadWithoutWaitingIfItsFilesAreNamedPipes(t *testing.T) {
+	d := DataDir{Dir: t.TempDir()}
+	for _, name := range []string{"member/snap/db", "member/wal/0000000000000000-0000000000000000.wal"} {
+		path := filepath.Join(d.Dir, name)
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		require.NoError(t, syscall.Mkfifo(path, 0o600))
+	}
+	info, err := d.Inspect(t.Context())
+	require.NoError(t, err)
+	assert.Contains(t, info.Reason, ErrNotRegular.Error())
+	_, err = d.AppliedIndex(t.Context())
+	assert.ErrorContains(t, err, ErrNotRegular.Error())
+	_, err = d.Format(t.Context())
+	assert.ErrorIs(t, err, ErrNotRegular)
+	assert.False(t, locked(d.database()))
+}
+
 func TestArchiveKeepsLockedDataIfCallerLacksDescriptors(t *testing.T) {
 	d, stop := lockedDataDir(t)
 	defer stop()

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 	"github.com/etcdjoin/etcdjoin/member"
@@ -46,15 +45,11 @@ func (f File) Load(ctx context.Context) (member.Intent, error) {
 	if err != nil || info == nil {
 		return member.Intent{}, err
 	}
-	file, err := os.Open(f.Path)
+	raw, err := atomicfile.Read(f.Path, maxFileSize)
 	if errors.Is(err, fs.ErrNotExist) {
 		return member.Intent{}, nil
 	}
 	if err != nil {
-		return member.Intent{}, err
-	}
-	raw, err := io.ReadAll(io.LimitReader(file, maxFileSize))
-	if err := errors.Join(err, file.Close()); err != nil {
 		return member.Intent{}, err
 	}
 	intent, err := parse(raw)

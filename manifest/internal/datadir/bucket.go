@@ -6,7 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
+
+	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 )
 
 // boltBranch is an entry of a branch page.
@@ -28,7 +29,7 @@ var errTooLarge = errors.New("a bucket is too large, or its pages form a cycle")
 
 // readDatabase calls read for the database at path. It needs no lock, so the server may be running.
 func readDatabase[T any](path string, read func(io.ReaderAt) (T, error)) (result T, err error) {
-	f, err := os.Open(path)
+	f, err := atomicfile.Open(path)
 	if err != nil {
 		return result, err
 	}

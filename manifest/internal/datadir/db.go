@@ -7,8 +7,9 @@ import (
 	"hash/fnv"
 	"io"
 	"io/fs"
-	"os"
 	"slices"
+
+	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 )
 
 // These types describe a bbolt file. It starts with two meta pages, and the newest valid one points
@@ -42,7 +43,7 @@ const (
 // leaves a database with no bucket (3.4) or with an empty bucket "meta" (3.5 and later); a running
 // server creates about ten. A missing or empty file counts as unused.
 func usedDatabase(path string) (bool, error) {
-	f, err := os.Open(path)
+	f, err := atomicfile.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}

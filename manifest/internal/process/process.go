@@ -126,7 +126,7 @@ func (r *Child) output() string {
 	if r.log == "" {
 		return ""
 	}
-	f, err := os.Open(r.log)
+	f, err := atomicfile.Open(r.log)
 	if err != nil {
 		return err.Error()
 	}

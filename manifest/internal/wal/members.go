@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 )
 
 // maxMembersRead limits the bytes that NonMembers reads from a file, because it can run in every pass.
@@ -84,7 +86,7 @@ func summarizeAfter(dir string, index uint64) (_ Summary, complete bool) {
 	if first, _ := firstIndexOf(filepath.Base(path)); first > index+1 {
 		return Summary{}, false
 	}
-	f, err := os.Open(path)
+	f, err := atomicfile.Open(path)
 	if err != nil {
 		return Summary{}, false
 	}

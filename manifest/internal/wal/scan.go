@@ -7,7 +7,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"os"
+
+	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 )
 
 // scanFiles calls [scanSegment] for each file, and reports whether all of them were complete.
@@ -17,7 +18,7 @@ func scanFiles(ctx context.Context, paths []string, visit func(record)) (complet
 		if err := ctx.Err(); err != nil {
 			return false, err
 		}
-		f, err := os.Open(path)
+		f, err := atomicfile.Open(path)
 		if err != nil {
 			return false, err
 		}

@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 )
 
 // Identity holds the IDs from the first segment of a log.
@@ -66,7 +68,7 @@ func readSegments[T any](dir string, read func(paths []string) (T, error)) (resu
 }
 
 func identifyFile(path string) (Identity, error) {
-	f, err := os.Open(path)
+	f, err := atomicfile.Open(path)
 	if err != nil {
 		return Identity{}, err
 	}
