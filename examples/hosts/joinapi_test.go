@@ -3,6 +3,7 @@ package hosts
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -91,5 +92,29 @@ func TestJoinAPIReturnsSameMemberForRepeatedRequest(t *testing.T) {
 				assert.Equal(t, first.MemberID, again.MemberID)
 			})
 		})
+	}
+}
+
+func TestJoinAPIRefusesRequestAboveLimit(t *testing.T) {
+	response := httptest.NewRecorder()
+	body := strings.NewReader(`{"Name":"` + strings.Repeat("a", 2*maxBodySize) + `"}`)
+	JoinAPI{}.ServeHTTP(response, httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/join", body))
+	assert.Equal(t, http.StatusBadRequest, response.Code)
+	assert.Contains(t, response.Body.String(), "request body too large")
+}
+
+func TestAskEndsAlthoughResponseIsEndless(t *testing.T) {
+	for status, want := range map[int]string{http.StatusOK: "body too large", http.StatusConflict: "409 Conflict"} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.WriteHeader(status)
+			_, err := io.WriteString(w, `{"Name":"`)
+			for err == nil {
+				_, err = io.WriteString(w, strings.Repeat("a", 1<<10))
+			}
+		}))
+		_, err := Newcomer{Name: "m2", PeerURL: b}.Ask(t.Context(), server.URL)
+		server.Close()
+		require.ErrorContains(t, err, want)
+		assert.Less(t, len(err.Error()), 2*maxMessageSize)
 	}
 }

@@ -7,6 +7,7 @@ package ownhooks
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"sync"
@@ -122,9 +123,12 @@ func (c *childEtcd) inUse(ctx context.Context) bool {
 
 // endOfLog returns the last 64 KiB of a log, in which the library finds the cause of an exit.
 func endOfLog(path string) string {
-	log, err := os.ReadFile(path)
+	log, err := os.Open(path)
 	if err != nil {
 		return err.Error()
 	}
-	return string(log[max(0, len(log)-64<<10):])
+	defer log.Close()
+	_, _ = log.Seek(-64<<10, io.SeekEnd) // fails for a shorter log, which is then read from its start
+	end, _ := io.ReadAll(log)
+	return string(end)
 }
