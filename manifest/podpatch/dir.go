@@ -3,6 +3,7 @@ package podpatch
 import (
 	"bytes"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,7 +17,8 @@ var fileName = regexp.MustCompile(`^etcd[^.+\n]*(\+(strategic|merge|json)?)?.*\.
 // Dir reads the patches for etcd from a directory in the format of kubeadm's --patches. It reads
 // the files named etcd[SUFFIX][+strategic|+merge|+json].yaml or .json, sorted by name. The default
 // type is strategic, and a file may contain several documents. Other files and empty files are
-// skipped. Like kubeadm, Dir includes subdirectories. Every error names the file.
+// skipped. Like kubeadm, Dir includes subdirectories. It refuses a named pipe, and a file above the
+// limits of a [Patch]. Every error names the file.
 func Dir(dir string) (Patches, error) {
 	if info, err := os.Lstat(dir); err != nil {
 		return nil, err
@@ -53,7 +55,7 @@ func fromFile(path string) (Patch, error) {
 	case parts[1] != "":
 		return Patch{}, fmt.Errorf("%s: must have a type after the plus sign: strategic, merge or json", path)
 	}
-	data, err := os.ReadFile(path)
+	data, err := readFile(path)
 	if err != nil {
 		return Patch{}, err
 	}
@@ -62,4 +64,17 @@ func fromFile(path string) (Patch, error) {
 		return Patch{}, fmt.Errorf("%s: %w", path, err)
 	}
 	return patch, nil
+}
+
+// readFile returns the content of a file, or enough of it to show that it is too large.
+func readFile(path string) ([]byte, error) {
+	if info, err := os.Stat(path); err == nil && info.Mode()&fs.ModeNamedPipe != 0 { // opening it would wait for a writer
+		return nil, fmt.Errorf("%s: is a named pipe: replace it with a regular file", path)
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, maxPatchSize+1))
 }

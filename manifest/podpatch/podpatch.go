@@ -24,7 +24,9 @@ const (
 	JSON      Type = "json"      // RFC 6902: a list of operations
 )
 
-// A Patch is one change, in YAML or JSON.
+// A Patch is one change, in YAML or JSON. It may have up to 512 KiB and 5,000 keys and values,
+// including those that its aliases repeat. The patched pod must stay below 10 MiB, because
+// the kubelet skips larger files.
 type Patch struct {
 	Type Type
 	Data []byte
@@ -55,13 +57,16 @@ func (p Patch) apply(doc []byte) ([]byte, error) {
 	docs, err := p.documents()
 	for _, change := range docs {
 		if err == nil {
-			doc, err = p.Type.apply(doc, change)
+			doc, err = withinLimit(p.Type.apply(doc, change))
 		}
 	}
 	return doc, err
 }
 
 func (p Patch) documents() ([][]byte, error) {
+	if err := checkLimits(p.Data); err != nil {
+		return nil, err
+	}
 	var all [][]byte
 	reader := yamlreader.NewYAMLReader(bufio.NewReader(bytes.NewReader(p.Data)))
 	for {
@@ -89,11 +94,21 @@ func (t Type) apply(doc, change []byte) ([]byte, error) {
 	case Merge:
 		return jsonpatch.MergePatch(doc, change)
 	case JSON:
-		operations, err := jsonpatch.DecodePatch(change)
-		if err != nil {
-			return nil, err
-		}
-		return operations.Apply(doc)
+		return applyOperations(doc, change)
 	}
 	return nil, fmt.Errorf("must be %s, %s or %s, not %q", Strategic, Merge, JSON, t)
+}
+
+// applyOperations applies a JSON patch. It checks the size after each operation, because a copy can double the pod.
+func applyOperations(doc, change []byte) ([]byte, error) {
+	operations, err := jsonpatch.DecodePatch(change)
+	if err != nil {
+		return nil, err
+	}
+	for _, operation := range operations {
+		if doc, err = withinLimit(jsonpatch.Patch{operation}.Apply(doc)); err != nil {
+			return nil, err
+		}
+	}
+	return doc, nil
 }

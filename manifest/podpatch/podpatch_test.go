@@ -107,6 +107,70 @@ func TestRenderRejectsInvalidPatches(t *testing.T) {
 	}
 }
 
+// variables returns a strategic patch that gives etcd's container n variables.
+func variables(n int) []byte {
+	patch := "spec:\n  containers:\n  - name: etcd\n    env:\n"
+	for i := range n {
+		patch += fmt.Sprintf("    - {name: V%d, value: a}\n", i)
+	}
+	return []byte(patch)
+}
+
+// doublings returns a JSON patch that doubles the pod's metadata n times.
+func doublings(n int) []byte {
+	var patch []byte
+	for i := range n {
+		patch = fmt.Appendf(patch, "- {op: copy, from: /metadata, path: /metadata/copy%d}\n", i)
+	}
+	return patch
+}
+
+func TestApplyRefusesPatchBeyondLimits(t *testing.T) {
+	long := strings.Repeat("a", 200<<10)
+	for name, tc := range map[string]struct {
+		kind       podpatch.Type
+		data, want string
+	}{
+		"size":              {podpatch.Merge, "#" + strings.Repeat("a", 512<<10), "larger than 512 KiB"},
+		"long list":         {podpatch.Strategic, string(variables(1000)), "more than 5000 keys and values"},
+		"many documents":    {podpatch.Merge, strings.Repeat("a: b\n---\n", 2000), "more than 5000 keys and values"},
+		"recursive alias":   {podpatch.Merge, "a: &a [*a]", "more than 5000 keys and values"},
+		"aliases of a text": {podpatch.Merge, "a: [&a " + long + ", *a, *a]", "expand to more than 512 KiB"},
+		"copies":            {podpatch.JSON, string(doublings(60)), "so the kubelet skips it"},
+	} {
+		_, err := podpatch.Patches{{Type: tc.kind, Name: "p", Data: []byte(tc.data)}}.Apply([]byte("metadata: {name: " + long + "}"))
+		assert.ErrorContains(t, err, " patch p: ", name)
+		assert.ErrorContains(t, err, tc.want, name)
+	}
+}
+
+func TestApplyAcceptsPatchesWithinLimits(t *testing.T) {
+	pod, err := render(t, podpatch.Patches{
+		{Type: podpatch.Strategic, Data: variables(990)},
+		{Type: podpatch.Merge, Data: []byte("metadata: {annotations: {a: &a " + strings.Repeat("a", 64<<10) + ", b: *a}}")},
+		{Type: podpatch.JSON, Data: []byte("[{op: copy, from: /metadata/annotations/a, path: /metadata/annotations/c}]")},
+		{Type: podpatch.Merge, Data: []byte(strings.Repeat("#", 512<<10))},
+	})
+	require.NoError(t, err)
+	assert.Len(t, pod.Spec.Containers[0].Env, 990)
+	assert.Len(t, pod.Annotations["b"], 64<<10)
+	assert.Len(t, pod.Annotations["c"], 64<<10)
+}
+
+func FuzzApply(f *testing.F) {
+	for _, seed := range [][]byte{variables(2), doublings(2), []byte("a: &a [b]\nc: *a\n---\nspec: null\n")} {
+		f.Add(seed)
+	}
+	const pod = "metadata: {name: etcd}\nspec: {containers: [{name: etcd, command: [etcd], env: [{name: V0}]}]}"
+	f.Fuzz(func(t *testing.T, data []byte) {
+		for _, kind := range []podpatch.Type{podpatch.Strategic, podpatch.Merge, podpatch.JSON} {
+			if patched, err := (podpatch.Patches{{Type: kind, Data: data}}).Apply([]byte(pod)); err == nil {
+				require.NotEmpty(t, patched)
+			}
+		}
+	})
+}
+
 // write creates a directory of patch files. Each patch adds its file name to the pod as an annotation.
 func write(t *testing.T, files ...string) string {
 	t.Helper()
