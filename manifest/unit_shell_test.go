@@ -1,14 +1,21 @@
 package manifest
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-func TestReadUnitReadsScriptOnlyIfItSetsGOMAXPROCSAndPassesNoFlags(t *testing.T) {
+func TestReadUnitReadsScriptOnlyIfItOnlyStartsEtcd(t *testing.T) {
 	for command, readable := range map[string]bool{
+		`/bin/sh -c /usr/bin/etcd`:                                          true,
+		`/bin/bash -c 'exec /usr/bin/etcd'`:                                 true,
+		`/bin/sh -c "ETCD_NAME=b /usr/bin/etcd"`:                            false,
+		`/bin/sh -c "exec /usr/bin/etcd --name=b"`:                          false,
+		`/bin/sh -c "exec -c /usr/bin/etcd"`:                                false,
 		`/bin/bash -c "GOMAXPROCS=$(nproc) /usr/bin/etcd"`:                  true,
 		`-/usr/bin/bash -c 'GOMAXPROCS=$(nproc) exec /usr/bin/etcd'`:        true,
 		"/bin/sh -c \"GOMAXPROCS=$$(nproc) \\\r\n\t/usr/bin/etcd \"":        true,
@@ -31,6 +38,7 @@ func TestReadUnitReadsScriptOnlyIfItSetsGOMAXPROCSAndPassesNoFlags(t *testing.T)
 		}
 		require.NoError(t, err, command)
 		assert.Equal(t, Spec{Bare: true, Name: "a", DataDir: "/a.etcd", Unit: Unit{Program: "/usr/bin/etcd"}}, r.Spec, command)
+		assert.Equal(t, strings.Contains(command, "GOMAXPROCS"), strings.Contains(fmt.Sprint(r.Unplaced), "GOMAXPROCS"), command)
 	}
 }
 
