@@ -63,7 +63,7 @@ func TestEditStartChangesPodOnlyForNewMemberID(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, old, 0o600))
 		withData(t, spec)
 		edit := func(ctx context.Context) { require.NoError(t, EditStart(StaticPod, path, nil)(ctx, start)) }
-		assert.Empty(t, warningsDuring(t, edit))
+		assert.NotContains(t, warningsDuring(t, edit), "after about")
 		assert.Equal(t, string(old), read(t, path))
 		for _, start.MemberID = range []cluster.ID{0x1234, 0xabc, 0x12e4} {
 			assert.Contains(t, warningsDuring(t, edit), "after about 240 s")

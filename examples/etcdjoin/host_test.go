@@ -17,9 +17,11 @@ func TestManifestIsActivatedByJoinAndHiddenByAbort(t *testing.T) {
 	writeFile(t, dir, ".etcd.yaml.stopped", `# a comment
 apiVersion: v1
 kind: Pod
+metadata: {name: etcd}
 spec:
   containers:
   - name: etcd
+    image: etcd
     command:
     - etcd
     - --data-dir=`+dir+"/data\n")
