@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/etcdjoin/etcdjoin"
+	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
 // slowHasher is a healthy server that needs four seconds to check a password.
@@ -49,4 +50,27 @@ func TestDialSendsOneLoginIfServersAreSlowOrUnreachable(t *testing.T) {
 	require.NoError(t, err)
 	client.Close()
 	assert.EqualValues(t, 1, hasher.logins.Load())
+}
+
+func TestDialFailsIfServerRejectsPasswordAndSucceedsIfItCannotCheckIt(t *testing.T) {
+	t.Parallel()
+	for response, want := range map[error]error{
+		rpctypes.ErrGRPCAuthFailed:             cluster.ErrDenied,
+		rpctypes.ErrGRPCNoLeader:               nil,
+		rpctypes.ErrGRPCTimeout:                nil,
+		rpctypes.ErrGRPCNotSupportedForLearner: nil,
+	} {
+		server := grpc.NewServer(grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return response }))
+		defer server.Stop()
+		listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		go func() { _ = server.Serve(listener) }()
+		config := etcdjoin.DialConfig{Endpoints: []string{"http://" + listener.Addr().String()}, Username: "root", Password: "secret"}
+		if want == nil {
+			config.LoginTimeout = 500 * time.Millisecond
+		}
+		client, err := etcdjoin.Dial(config)
+		assert.ErrorIs(t, err, want, response)
+		client.Close()
+	}
 }

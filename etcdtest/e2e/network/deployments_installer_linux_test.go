@@ -161,7 +161,6 @@ func perform(ctx context.Context, r request, config member.Config, got *reply) e
 	case "enable auth", "keys", "list":
 		return useEtcdClient(ctx, r, got)
 	case "boot":
-		r.Dial.LoginLater = true
 		if !r.Member.PeerTLS.Auto {
 			break
 		}

@@ -13,7 +13,7 @@ import (
 
 func ClientWithPassword(endpoints []string, password string) (*etcdjoin.Client, error) {
 	client, err := etcdjoin.Dial(etcdjoin.DialConfig{
-		Endpoints: endpoints, Username: "root", Password: password, LoginLater: true,
+		Endpoints: endpoints, Username: "root", Password: password,
 	})
 	return client, err
 }
