@@ -120,7 +120,9 @@ func (c *liveCluster) call(n *liveNode, subcommand string) (warnings []string) {
 	}
 	got := c.callInstaller(n, subcommand)
 	require.Empty(c.t, got.Err)
-	dependsOnlyOnRelease := func(warning string) bool { return strings.HasPrefix(warning, "cannot verify that it is a voter in raft") }
+	dependsOnlyOnRelease := func(warning string) bool {
+		return strings.HasPrefix(warning, "cannot verify that it is a voter in raft")
+	}
 	return slices.DeleteFunc(got.Warnings, dependsOnlyOnRelease)
 }
 
