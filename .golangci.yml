@@ -39,6 +39,8 @@ linters:
         linters: [govet]
       - path: (^|/)(link|linkconn|linklistener|linktarget|ports|process)\.go$
         linters: [noctx]  # a test's servers and links end with the test, not with a call
+      - source: carry\.Field\[|^\t(network|origin)$
+        linters: [unused] # the generic functions of package carry use these embedded fields
       - path: (.+)\.go
         text: 'shadow: declaration of "(err|ctx|cancel|s|c|t|want)" shadows'
         linters: [govet]  # these names are commonly declared again in inner blocks
