@@ -30,6 +30,7 @@ func listenOn(t *testing.T, host string) net.Listener {
 // portOn returns the URL of a server with these TLS settings; nil for http.
 func portOn(t *testing.T, host string, config *tls.Config) string {
 	s := &httptest.Server{Listener: listenOn(t, host), TLS: config, Config: &http.Server{ErrorLog: log.New(io.Discard, "", 0)}}
+	s.Config.Handler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
 	if config == nil {
 		s.Start()
 	} else {

@@ -47,7 +47,9 @@ func serve(t *testing.T, address string, config *tls.Config, handler http.Handle
 	return s.URL
 }
 
-func plainAt(t *testing.T, address string) string { return serve(t, address, nil, http.NotFound) }
+func plainAt(t *testing.T, address string) string {
+	return serve(t, address, nil, func(http.ResponseWriter, *http.Request) {})
+}
 
 func tlsAt(t *testing.T, address string, policy tls.ClientAuthType) string {
 	return serve(t, address, &tls.Config{ClientAuth: policy}, http.NotFound)
@@ -77,6 +79,7 @@ func TestProbeDistinguishesOpenProtectedAndClosedPorts(t *testing.T) {
 		"optional certificate":    {tlsAt(t, anyPort, tls.RequestClientCert), openport.Open},
 		"https with only gRPC":    {serve(t, anyPort, new(tls.Config), abort), openport.Open},
 		"required certificate":    {protected, openport.Protected},
+		"http with only metrics":  {serve(t, anyPort, nil, http.NotFound), openport.Closed},
 		"http at a port for TLS":  {strings.Replace(protected, "https:", "http:", 1), openport.Closed},
 		"alert instead of HTTP":   {respondsWith(t, "\x15\x03\x01\x00\x02\x02\x46"), openport.Closed},
 		"closed without a byte":   {respondsWith(t, ""), openport.Closed},

@@ -22,7 +22,7 @@ type Access int
 // The responses.
 const (
 	Unknown   Access = iota // the request has timed out, or has failed for another reason
-	Closed                  // nothing listens there, or the http URL leads to a port that requires TLS
+	Closed                  // nothing listens there, or the http URL leads to a port that requires TLS or serves only metrics
 	Protected               // the server requires a certificate
 	Open
 )
@@ -59,7 +59,10 @@ func probeTLS(ctx context.Context, u *url.URL) (Access, error) {
 	return Unknown, err
 }
 
-var errRequiresTLS = errors.New("the port requires TLS")
+var (
+	errRequiresTLS  = errors.New("the port requires TLS")
+	errOtherService = errors.New("the port serves neither clients nor peers")
+)
 
 // probePlain reads the first bytes itself, because a port that serves only gRPC responds with a frame of HTTP/2.
 func probePlain(ctx context.Context, u *url.URL) (Access, error) {
@@ -77,6 +80,8 @@ func probePlain(ctx context.Context, u *url.URL) (Access, error) {
 		return Unknown, ctx.Err()
 	case len(start) == 0, start[0] == tlsAlert, bytes.HasSuffix(start, []byte(" 400")):
 		return Closed, errRequiresTLS
+	case bytes.HasSuffix(start, []byte(" 404")):
+		return Closed, errOtherService
 	}
 	return Open, nil
 }
