@@ -88,7 +88,13 @@ func TestJoinAndRestartWithLostTLSSettingsKeepClusterClosed(t *testing.T) {
 		voter.signal("KILL")
 		assert.Regexp(t, "etcd keeps the settings", c.call(voter, join), "the join at boot")
 		c.requireClosed(voter)
+
+		voter.signal("KILL")
+		voter.run("rm -f etcd.yaml data.etcdjoin.yaml")
+		assert.Regexp(t, "any client can connect", c.refusal(voter, join, dropClientCA), "a new system disk")
 		voter.member = intact
+		c.call(voter, join)
+		c.requireClosed(voter)
 		c.check()
 	})
 }
@@ -100,6 +106,12 @@ func TestRestartThatWouldLockApplicationOutIsRefused(t *testing.T) {
 		c.dial.ClientTLS, n.member.ClientTLS = callerFiles("client"), n.serverFiles("server")
 		onlyHTTPS := func(n *liveNode) { n.serveAt("https://%s:2379") }
 		assert.Regexp(t, "would lock out the applications.*was not restarted.*"+forceSection, c.refusal(n, "restart", onlyHTTPS))
+
+		lostListener := func(n *liveNode) {
+			n.serveAt("http://%s:2379", "https://%s:2479")
+			n.member.ListenClient = n.member.Client[1:]
+		}
+		assert.Regexp(t, "would lock out the applications.*was not restarted", c.refusal(n, "restart", lostListener))
 
 		sharePort := func(n *liveNode) {
 			n.serveAt("http://%s:2379", "https://%s:2379")
