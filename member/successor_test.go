@@ -99,7 +99,8 @@ func TestSuccessorIsPassedOverOnlyIfItLacksMoreRevisionsThanItsLagExplains(t *te
 		t.Run(name, func(t *testing.T) {
 			withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
 				makeThirdVoterYoungest(fake)
-				require.NoError(t, member.Remove(ctx, atPositions{fake, tc.positions}, 1, member.Config{}))
+				config := member.Config{AcceptHazards: []string{lastCopy}}
+				require.NoError(t, member.Remove(ctx, atPositions{fake, tc.positions}, 1, config))
 				assert.Equal(t, tc.want, fake.Leader())
 			})
 		})

@@ -15,6 +15,8 @@ func TestStoredDifferencesKeepTheirMeaning(t *testing.T) {
 		"":                  {},
 		"other-keys":        {differs: Differences{Keys: true}},
 		"other-users":       {differs: Differences{Users: true}},
+		"other-revisions":   {differs: Differences{Revisions: true}},
+		"uncompared":        {differs: Differences{Pending: true}},
 		"fewer-revisions 1": {shortfall: Shortfall{Member: 4, Voter: 1}},
 		"other-keys,other-users,more-revisions 1": {
 			Differences{Keys: true, Users: true}, Shortfall{Member: 4, Voter: 1, Surplus: true},

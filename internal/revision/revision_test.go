@@ -35,3 +35,43 @@ func TestComparisonsAllowForLagAndTiming(t *testing.T) {
 		assert.Equal(t, tc.want, got, name)
 	}
 }
+
+func TestSeriesFindsOneRevisionUnlessOtherEntriesHideIt(t *testing.T) {
+	for name, tc := range map[string]struct {
+		entries, writes int // between two reports
+		surplus         int64
+		want            Order
+	}{
+		"idle and equal":               {0, 0, 0, Equal},
+		"idle with one more":           {0, 0, 1, More},
+		"only writes and equal":        {3, 3, 0, Equal},
+		"only writes with one fewer":   {3, 3, -1, Fewer},
+		"no writes with one more":      {3, 0, 1, More},
+		"mixed entries and equal":      {3, 2, 0, Unknown},
+		"mixed entries with one fewer": {3, 2, -1, Unknown},
+		"mixed entries with two fewer": {3, 2, -2, Fewer},
+	} {
+		index, revision := uint64(100), int64(50)
+		next := func(surplus int64) Report {
+			index, revision = index+uint64(tc.entries), revision+int64(tc.writes)
+			return Report{index, index, revision + surplus}
+		}
+		var s Series
+		for range 20 {
+			s.Add(next(tc.surplus), next(0))
+		}
+		assert.Equal(t, tc.want, s.Order(), name)
+		assert.Equal(t, tc.want != Unknown, s.Complete(), name)
+	}
+}
+
+func TestSeriesTrustsNoSingleResult(t *testing.T) {
+	var s Series
+	s.Add(Report{100, 100, 50}, Report{100, 100, 50})
+	assert.Equal(t, Unknown, s.Order())
+	s.Add(Report{100, 100, 49}, Report{100, 100, 50})
+	assert.Equal(t, Unknown, s.Order())
+	s.Add(Report{100, 100, 49}, Report{100, 100, 50})
+	assert.Equal(t, Fewer, s.Order())
+	assert.False(t, s.Complete())
+}
