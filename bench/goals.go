@@ -8,6 +8,9 @@ import (
 // fastReadsMs is the shortest period in which the library requires fast reads after a catch-up.
 const fastReadsMs = 125
 
+// replayedStallMs is the goal for the stall while the only voter hashes the largest database that is compared.
+const replayedStallMs = 100
+
 // The results of a goal that has enough samples.
 const (
 	reached = "reached"
@@ -35,8 +38,12 @@ func (r *report) judge() []verdict {
 	}
 	for _, f := range r.figures(longestStall) {
 		limit := stall
-		if f.Scenario == youngCluster { // the oracle compares no keys
+		switch f.Scenario { // the oracle compares no keys
+		case youngCluster:
 			limit = relative{to: none, factor: 5}
+		case replayedCluster:
+			vs = append(vs, r.judgeFixed(f.Scenario, f.What, replayedStallMs))
+			continue
 		}
 		vs = append(vs, r.judgeRelative(f.Scenario, f.What, limit))
 	}
@@ -84,6 +91,16 @@ func (r *report) judgeRelative(scenario, what string, l relative) verdict {
 	v := compare(l.describe(scenario, what), library.median(), l.factor*other.median()+l.plusMs, "ms")
 	v.measured += fmt.Sprintf(" (%.2f ×)", library.median()/other.median())
 	return v
+}
+
+// judgeFixed compares the library's median with a number of milliseconds.
+func (r *report) judgeFixed(scenario, what string, limit float64) verdict {
+	goal := fmt.Sprintf("%s: %s, median", scenario, what)
+	library := r.sample(scenario, what, ours)
+	if len(library) == 0 {
+		return verdict{goal: goal, result: "not judged: a method has no sample"}
+	}
+	return compare(goal, library.median(), limit, "ms")
 }
 
 // absoluteGoals are fixed limits for the library's worst round.

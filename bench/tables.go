@@ -13,7 +13,7 @@ const withoutWaitTitle = "↳ only joins without the publish wait"
 // chance decides that median, so a second row compares the other joins.
 func (r *report) servingTable() string {
 	t := comparison{methods: []method{ours, kubeadm, safe, old}}
-	for _, scenario := range append(r.bySize(), fourthMember, distantSecond, distantThird) {
+	for _, scenario := range append(r.bySize(), fourthMember, replayedCluster, distantSecond, distantThird) {
 		of := func(w method) joins { return r.joins(scenario, w) }
 		t.add(scenario, func(w method) cell { return cell{of(w).all(), of(w).waits()} })
 		if r.someWaited(scenario) {
