@@ -13,7 +13,7 @@ import (
 // any host, and never starts a server or undoes a join.
 //
 // The checks protect the quorum. If the member is healthy on its peer port but its client port is
-// unusable from this host, Promote succeeds with a warning event, so set Config.Logger. If the quorum
+// unusable from this host, Promote succeeds with a warning event. If the quorum
 // will need the member, that port first gets 7.5 seconds to open.
 func Promote(ctx context.Context, client cluster.Client, id cluster.ID, config member.Config) (member.Result, error) {
 	return member.RunPromote(ctx, client, id, config, decide.Learning{})
