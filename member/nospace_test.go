@@ -45,7 +45,7 @@ func TestFailingHealthCheckIsBlamedOnNOSPACEOnlyBeforeEtcd3416(t *testing.T) {
 				fake.SetVersion(0, tc.release)
 				fake.SetAlarm(1, tc.alarm)
 				fake.Deny(clustertest.OpRead, &cluster.Unready{Status: http.StatusServiceUnavailable, Text: `{"health":"false"}`})
-				err := joinWithin(t, fake, tc.deadline)
+				err := joinWithin(t, fake, tc.deadline, acceptAnyRelease)
 				assert.Equal(t, tc.blamed, strings.HasPrefix(hintOf(t, err), "free space"), err)
 			})
 		})

@@ -163,6 +163,7 @@ func TestJoinWithSlowStartMakesAtMost25CallsOfEachKind(t *testing.T) {
 func TestJoinOnEtcd34NoticesServerStartPromptly(t *testing.T) {
 	forDurations(t, 100*time.Millisecond, []int{8, 23, 38}, func(t *testing.T, j *watchedJoin, d time.Duration) {
 		j.SetVersion(0, "3.4.13")
+		j.config.AcceptHazards = []string{"no-members-from-3.4"}
 		j.Timing.Boot, j.config.MetricsURL = d, ""
 		began := time.Now()
 		require.NoError(t, j.run(t))
