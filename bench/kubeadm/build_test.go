@@ -61,7 +61,7 @@ func goPatched(parent, command string, args ...string) (string, error) {
 		return "", err
 	}
 	defer os.RemoveAll(dir)
-	overlay, err := writeOverlay(dir, filepath.Join(source, "cmd/kubeadm/app/util/etcd"))
+	overlay, err := writeOverlay(dir, filepath.Join(source, "cmd/kubeadm/app"))
 	if err != nil {
 		return "", err
 	}

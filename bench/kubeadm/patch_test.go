@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"embed"
 	"encoding/json"
+	"fmt"
 	"go/ast"
 	"go/format"
 	"go/parser"
@@ -31,10 +32,33 @@ var replaced = map[string][]string{
 	},
 }
 
-// writeOverlay writes the patched files of the package in pkgDir to dir, and returns the
+// The phase that adds a member gets one more line, because kubeadm's client does not know the new member's image.
+const (
+	addLine      = "cluster, err = etcdClient.AddMemberAsLearner("
+	imageTagLine = "etcdClient.ImageTag = images.GetEtcdImageTag(cfg, kubeadmconstants.SupportedEtcdVersion)\n"
+)
+
+// writePhase writes the file original with imageTagLine to patched.
+func writePhase(patched, original string) error {
+	text, err := os.ReadFile(original)
+	if err != nil {
+		return err
+	}
+	before, after, found := strings.Cut(string(text), addLine)
+	if !found {
+		return fmt.Errorf("%s lacks %q", original, addLine)
+	}
+	return os.WriteFile(patched, []byte(before+imageTagLine+addLine+after), 0o644)
+}
+
+// writeOverlay writes the patched files of kubeadm's packages in appDir to dir, and returns the
 // file for the go command's -overlay flag.
-func writeOverlay(dir, pkgDir string) (string, error) {
-	overlay := map[string]string{}
+func writeOverlay(dir, appDir string) (string, error) {
+	pkgDir, phase := filepath.Join(appDir, "util/etcd"), filepath.Join(appDir, "phases/etcd/local.go")
+	overlay := map[string]string{phase: filepath.Join(dir, "local.go")}
+	if err := writePhase(overlay[phase], phase); err != nil {
+		return "", err
+	}
 	for name, declarations := range replaced {
 		kept, err := withoutDeclarations(filepath.Join(pkgDir, name), declarations)
 		if err != nil {

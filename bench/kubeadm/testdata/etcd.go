@@ -28,6 +28,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
 	"github.com/go-logr/logr"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -44,6 +45,7 @@ type Member = member.Peer
 // Client reads and changes the membership of an etcd cluster.
 type Client struct {
 	Endpoints []string
+	ImageTag  string // the tag of the etcd image that this node will run; "" if it is unknown
 	added     string // the peer URL of the last AddMemberAsLearner; "" if there was none
 	dial      func(endpoints []string) (client cluster.Client, closeClient func(), err error)
 }
@@ -133,8 +135,10 @@ func (c *Client) GetMemberID(peerURL string) (uint64, error) {
 // AddMemberAsLearner adds a learner, unless it exists, and returns its initial cluster.
 func (c *Client) AddMemberAsLearner(name, peerURL string) ([]Member, error) {
 	c.added = peerURL
+	declared := config()
+	declared.ServerVersion, _ = version.Parse(c.ImageTag) // after a tag such as "latest", only an add to etcd 3.4 is refused
 	return call(c, apiTimeout(), func(ctx context.Context, client cluster.Client) ([]Member, error) {
-		spec, err := learner.Add(ctx, client, name, peerURL, config())
+		spec, err := learner.Add(ctx, client, name, peerURL, declared)
 		return spec.Peers(), err
 	})
 }

@@ -82,6 +82,18 @@ func TestAdapterPromotesLearnerOnlyAfterItStarts(t *testing.T) {
 	})
 }
 
+func TestAdapterAddsLearnerToEtcd34OnlyIfImageTagNamesCompatibleRelease(t *testing.T) {
+	for tag, want := range map[string]error{"3.5.24-0": nil, "3.6.5-0": member.ErrSkew, "latest": member.ErrHazard} {
+		withThreeVoters(t, func(t *testing.T, fake *clustertest.Cluster, c *Client) {
+			fake.SetVersion(0, "3.4.45")
+			c.ImageTag = tag
+			_, err := c.AddMemberAsLearner(m4.Name, m4.PeerURL)
+			require.ErrorIs(t, err, want, tag)
+			require.Equal(t, want != nil, len(fake.Writes()) == 0, tag)
+		})
+	}
+}
+
 func TestAdapterRemovesMemberIdempotently(t *testing.T) {
 	withThreeVoters(t, func(t *testing.T, _ *clustertest.Cluster, c *Client) {
 		for range 2 {
