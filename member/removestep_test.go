@@ -51,8 +51,9 @@ func TestRemoveStepFinishesAfterRemovingTheOnlyEndpoint(t *testing.T) {
 }
 
 func TestRemoveStepFinishesWithoutMemory(t *testing.T) {
-	for _, id := range []cluster.ID{1, 3, 99} { // the leader, a follower, an unknown member
+	for _, id := range []cluster.ID{1, 3, 99} { // the leader, a follower, a removed member
 		onVotersABC(t, func(t *testing.T, fake *clustertest.Cluster) {
+			fake.Removed(fake.AddRaw(cluster.Member{ID: 99, Learner: true, PeerURLs: []string{newPeerURL}}))
 			_, done := reconcileRemoval(t, fake, id, false)
 			require.True(t, done, id)
 			_, listed := fake.Member(id)

@@ -119,3 +119,22 @@ func TestReleaseStepRemovesUnstartedMemberThatReleaseKeeps(t *testing.T) {
 		require.NoError(t, g.MayGrow(t.Context()))
 	})
 }
+
+// A restore from a snapshot has changed the IDs, and has kept only some of the machines.
+func TestReleaseStepWithIDFromBeforeRestoreFindsMemberByPeerURL(t *testing.T) {
+	for url, remaining := range map[string][]string{c: {"m1", "m2"}, d: {"m1", "m2", "m3"}} {
+		synctest.Test(t, func(t *testing.T) {
+			const formerID = 0x8e9e05c52164694d
+			fake := clustertest.New(a, b, c)
+			g := Guard{Etcd: fake}
+			require.ErrorIs(t, reconcileRelease(t, g, formerID), member.ErrNoMember, "without a peer URL")
+			ctx := within(t, time.Hour)
+			for status := (MachineStatus{MemberID: formerID, PeerURL: url}); !status.Released; {
+				after, err := g.ReleaseStep(ctx, &status)
+				require.NoError(t, err)
+				time.Sleep(after)
+			}
+			assert.Equal(t, remaining, voters(fake))
+		})
+	}
+}
