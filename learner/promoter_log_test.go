@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/stretchr/testify/assert"
@@ -59,4 +60,19 @@ func TestNewPromoterLogsUnreachableClusterAsErrorOnlyAfterFiveMinutes(t *testing
 		fake.Kill(1)
 		assert.Contains(t, runFor(time.Minute), "level=ERROR", "an outage after the first read")
 	})
+}
+
+func TestPromoterWarnsDefaultLoggerOnlyWithoutObserve(t *testing.T) {
+	for want, observe := range map[int]func(member.Event){1: nil, 0: func(member.Event) {}} {
+		synctest.Test(t, func(t *testing.T) {
+			log, fake := wrap.DefaultLog(t), clustertest.New(a)
+			fake.Kill(1)
+			p, err := learner.NewPromoter(fake, 0, member.Config{Observe: observe})
+			require.NoError(t, err)
+			ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+			defer cancel()
+			require.ErrorIs(t, p.Run(ctx), context.DeadlineExceeded)
+			assert.Equal(t, want, strings.Count(log.String(), "level=WARN"), log)
+		})
+	}
 }
