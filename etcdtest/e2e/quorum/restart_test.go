@@ -4,6 +4,9 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -222,4 +225,25 @@ func TestRestartWithOlderReleaseSucceedsAfterDowngradeThatItsHintNames(t *testin
 	require.NoError(t, err)
 	awaitFormat(older)
 	require.NoError(t, r.restart(ctx, s, nil, downgrade))
+}
+
+func TestRestartBehindWrappedDataDirKeepsServerWhoseDatabaseIsDeleted(t *testing.T) {
+	r := newRollout(t, 1, kit.AsProcess)
+	ctx, s := kit.Within(t, 2*time.Minute), r.Servers()[0]
+	wrapped := func(c *member.Config) { c.DataDir, c.AcceptNoMargin = struct{ member.DataDir }{c.DataDir}, true }
+	require.NoError(t, r.restart(ctx, s, nil, wrapped))
+	const value = "written before the deletion"
+	_, err := r.Client().Put(ctx, "key", value)
+	require.NoError(t, err)
+
+	require.NoError(t, os.Remove(filepath.Join(s.Dir, "member", "snap", "db")))
+	require.ErrorIs(t, r.restart(ctx, s, nil, wrapped), member.ErrDataDamaged)
+	require.EqualValues(t, 1, r.stops.Load())
+
+	snapshot, err := r.Client().Snapshot(ctx)
+	require.NoError(t, err)
+	defer snapshot.Close()
+	saved, err := io.ReadAll(snapshot)
+	require.NoError(t, err)
+	assert.True(t, strings.Contains(string(saved), value), "the snapshot that the hint advises lacks the key")
 }
