@@ -3,7 +3,6 @@ package member_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"strings"
 	"syscall"
@@ -111,25 +110,37 @@ func TestShortStepStartsEtcd36OnOlderDataIfNoPeerResponds(t *testing.T) {
 	}
 }
 
-func TestRestartWarnsIfNewServerRunsOtherReleaseThanDeclared(t *testing.T) {
-	for declared, warns := range map[string]bool{"3.6.16": false, "3.6.16-0": false, "3.6.18": true, "3.7.5": true} {
+func TestRestartFailsIfNewServerLacksDeclaredRelease(t *testing.T) {
+	for _, declared := range []string{"3.6.18", "3.7.5"} {
+		withRollout(t, declared, 3, func(t *testing.T, r *rollout) {
+			r.change = func(_ cluster.ID, c *member.Config) { c.ServerVersion = version.MustParse(declared) }
+			err := r.restart(t.Context(), 2)
+			require.ErrorIs(t, err, member.ErrSkew)
+			assert.Regexp(t, "runs etcd 3.6.16 instead of the declared release "+declared+".*keeps running. Next: check the installed binary", err)
+			assert.True(t, r.HostOf(2).Running())
+		})
+	}
+}
+
+func TestRestartAcceptsDeclaredReleaseAndWarnsOfNewerPatch(t *testing.T) {
+	for declared, warns := range map[string]bool{"3.6.16": false, "3.6.16-0": false, "3.6.15": true} {
 		withRollout(t, declared, 3, func(t *testing.T, r *rollout) {
 			events := eventTexts{}
 			r.change = func(_ cluster.ID, c *member.Config) {
 				c.ServerVersion, c.Observe = version.MustParse(declared), events.observe
 			}
 			require.NoError(t, r.restart(t.Context(), 2))
-			assert.Equal(t, warns, strings.Contains(fmt.Sprint(events[member.Warned]), "restarted server runs etcd 3.6.16"))
+			assert.Equal(t, warns, strings.Contains(events.warnings(), "restarted server runs etcd 3.6.16"))
 		})
 	}
 }
 
 // The Start hook returns when etcd serves, as with Type=notify. The new server's status arrives after the leader's.
 func TestRestartAfterSlowStartHookComparesDeclaredReleaseWithNewServer(t *testing.T) {
-	for name, c := range map[string]struct{ declared, installed, warning string }{
+	for name, c := range map[string]struct{ declared, installed, failure string }{
 		"upgrade":            {"3.7.5", "3.7.5", ""},
-		"undeclared upgrade": {"3.6.16", "3.7.5", "restarted server runs etcd 3.7.5"},
-		"missing upgrade":    {"3.7.5", "3.6.16", "restarted server runs etcd 3.6.16"},
+		"undeclared upgrade": {"3.6.16", "3.7.5", "runs etcd 3.7.5 instead"},
+		"missing upgrade":    {"3.7.5", "3.6.16", "runs etcd 3.6.16 instead"},
 	} {
 		withRollout(t, name, 3, func(t *testing.T, r *rollout) {
 			host, events := r.HostOf(3), eventTexts{}
@@ -144,9 +155,13 @@ func TestRestartAfterSlowStartHookComparesDeclaredReleaseWithNewServer(t *testin
 			}
 			j, err := learner.NewJoiner(slowThird{r.Cluster}, "m3", config)
 			require.NoError(t, err)
-			require.NoError(t, errorOf(j.Restart(t.Context(), r.urls[2])))
-			assert.Equal(t, c.warning != "", strings.Contains(events.warnings(), "restarted server runs"), events.warnings())
-			assert.Contains(t, events.warnings(), c.warning)
+			if _, err = j.Restart(t.Context(), r.urls[2]); c.failure == "" {
+				require.NoError(t, err)
+			} else {
+				require.ErrorIs(t, err, member.ErrSkew)
+				assert.ErrorContains(t, err, c.failure)
+			}
+			assert.NotContains(t, events.warnings(), "restarted server runs")
 			assert.Less(t, time.Since(returned), 15*time.Second)
 		})
 	}

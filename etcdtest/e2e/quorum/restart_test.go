@@ -247,3 +247,22 @@ func TestRestartBehindWrappedDataDirKeepsServerWhoseDatabaseIsDeleted(t *testing
 	require.NoError(t, err)
 	assert.True(t, strings.Contains(string(saved), value), "the snapshot that the hint advises lacks the key")
 }
+
+func TestRestartFailsIfVoterAdvertisesAnotherClusterAndCanRepairThat(t *testing.T) {
+	r := newRollout(t, 3, kit.AsProcess)
+	other := etcdtest.Start(t, 1, kit.AsProcess)
+	ctx, s := kit.Within(t, 3*time.Minute), kit.Followers(r.Cluster)[0]
+	err := r.restart(ctx, s, []string{"--advertise-client-urls=" + other.Endpoints()[0]})
+	require.ErrorIs(t, err, cluster.ErrWrongCluster)
+	assert.ErrorContains(t, err, "keeps running")
+	require.NoError(t, r.restart(ctx, s, nil))
+}
+
+func TestLearnerThatAdvertisesAnotherClusterIsNotPromoted(t *testing.T) {
+	c := kit.StartSlow(t, 1, kit.AsProcess)
+	other := etcdtest.Start(t, 1, kit.AsProcess)
+	s := c.NewServer("new", etcdtest.WithClientURLs(func(string) []string { return other.Endpoints() }))
+	_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s)
+	require.ErrorIs(t, err, cluster.ErrWrongCluster)
+	assert.True(t, kit.MemberOf(t, c, s).IsLearner)
+}
