@@ -172,7 +172,7 @@ func TestRefusalOfSkippedReleaseNamesReleaseToInstall(t *testing.T) {
 		withRollout(t, c.declared, 3, func(t *testing.T, r *rollout) {
 			r.SetVersion(0, c.running)
 			restartWith := func(release string) error {
-				r.change = func(_ cluster.ID, c *member.Config) { c.ServerVersion = version.MustParse(release) }
+				r.change = func(id cluster.ID, c *member.Config) { r.install(release, id, c) }
 				return r.restart(t.Context(), 3)
 			}
 			err := restartWith(c.declared)

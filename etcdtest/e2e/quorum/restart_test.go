@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -265,4 +266,22 @@ func TestLearnerThatAdvertisesAnotherClusterIsNotPromoted(t *testing.T) {
 	_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s)
 	require.ErrorIs(t, err, cluster.ErrWrongCluster)
 	assert.True(t, kit.MemberOf(t, c, s).IsLearner)
+}
+
+func TestRestartOnAllHostsStopsOneVoterAtATimeDuringNOSPACE(t *testing.T) {
+	r := newRollout(t, 3, kit.AsProcess)
+	r.RaiseAlarm(r.Leader(), pb.AlarmType_NOSPACE)
+	var down atomic.Int32
+	count := aroundRestart(func() { assert.EqualValues(t, 1, down.Add(1), "stopped voters") }, func() { down.Add(-1) })
+	require.NoError(t, r.onAllHosts(func(s *etcdtest.Server) error { return r.restart(kit.Within(t, 3*time.Minute), s, nil, count) }))
+	assert.EqualValues(t, 3, r.stops.Load())
+}
+
+// aroundRestart calls afterStop when the old server has ended, and afterStart when the new one is launched.
+func aroundRestart(afterStop, afterStart func()) func(*member.Config) {
+	return func(c *member.Config) {
+		stop, start := c.Stop, c.Start
+		c.Stop = func(ctx context.Context) error { defer afterStop(); return stop(ctx) }
+		c.Start = func(ctx context.Context, s member.StartSpec) error { defer afterStart(); return start(ctx, s) }
+	}
 }
