@@ -9,7 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/carry"
 )
+
+func withHeartbeats(bytes uint64, m cluster.Metrics) cluster.Metrics {
+	carry.Set(&m, carry.Streams{Heartbeats: bytes})
+	return m
+}
 
 func TestMetricsParsesKnownSamplesAndSkipsOthers(t *testing.T) {
 	const one, two = cluster.ID(0x8e9e05c52164694d), cluster.ID(2)
@@ -34,9 +40,18 @@ etcd_network_disconnected_peers_total{Local="9",Remote="2"} 3
 etcd_network_peer_round_trip_time_seconds_bucket{To="8e9e05c52164694d",le="0.0001"} 4
 etcd_network_peer_round_trip_time_seconds_sum{To="8e9e05c52164694d"} 0.00288709
 etcd_network_peer_round_trip_time_seconds_sum{To="2"} 0
-`, cluster.Metrics{ServerID: 9, Applied: 1234567, Received: 175, Peers: map[cluster.ID]cluster.Peer{
+`, withHeartbeats(50, cluster.Metrics{ServerID: 9, Applied: 1234567, Received: 175, Peers: map[cluster.ID]cluster.Peer{
 			one: {EverActive: true, Active: true, Received: 100, RoundTrips: 0.00288709},
 			two: {EverActive: true, Received: 25, Disconnected: 3},
+		}})},
+		"connections that a received snapshot may have left": {`etcd_network_snapshot_receive_success{From="2"} 1
+etcd_network_active_peers{Local="9",Remote="8e9e05c52164694d"} 2
+etcd_network_active_peers{Local="9",Remote="2"} 1
+etcd_network_active_peers{Local="9",Remote="3"} 0
+`, cluster.Metrics{Peers: map[cluster.ID]cluster.Peer{
+			one: {EverActive: true, Active: true},
+			two: {EverActive: true, Active: true, Doubtful: true},
+			3:   {EverActive: true},
 		}}},
 		"a learner":            {"etcd_server_id{server_id=\"8e9e05c52164694d\"} 1\netcd_server_is_learner 1\n", cluster.Metrics{ServerID: one, Learner: true}},
 		"receiving a snapshot": {"etcd_network_snapshot_receive_inflights_total{From=\"2\"} 1\n", cluster.Metrics{Receiving: true}},

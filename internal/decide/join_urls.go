@@ -50,3 +50,14 @@ func checkClientURLs(c Case, m cluster.Member, urlErr error) error {
 	return reason.WithHint(reason.Within(reason.ErrWrongCluster, err),
 		"correct its --advertise-client-urls and restart its etcd, because clients that follow the member list would write to that cluster")
 }
+
+// NeedsDialCheck reports whether act rests on a voter that serves, so that Case.Undialled can prevent it.
+func NeedsDialCheck(c Case, act Act) bool {
+	return c.Served && c.vouchesForURLs() && act.Do != DoWait && act.Do != DoRefuse
+}
+
+func undialledError(m cluster.Member) error {
+	return reason.WithHint(reason.Wrapf(reason.ErrOneWay, "%s%sno other voter can connect to its peer port", m, ServesBut),
+		"check its peer URL, --listen-peer-urls, firewall and peer certificate, "+
+			"and its log for a rejected connection (the leader's certificate must cover the address that it dials from)")
+}

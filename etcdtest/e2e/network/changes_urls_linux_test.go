@@ -1,7 +1,6 @@
 package network_test
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -55,10 +54,7 @@ func TestWrongChangeOfPeerURLIsReportedAndCanBeUndone(t *testing.T) {
 	// Only this host resolves the new name.
 	n.setNames(n.ip + " third")
 	c.updatePeerURL(n, newURL, oldURL)
-	// The member's own connection counts until the leader's next dial has failed, so a single restart can miss the fault.
-	for tries := 1; !strings.Contains(n.run(c.command(n, "restart")), "\none way"); tries++ {
-		require.Less(t, tries, 5, "no restart has reported the one-way connection")
-	}
+	assert.Regexp(t, "no other voter can connect to its peer port.*keeps running", n.fail(c.command(n, "restart")))
 	c.updatePeerURL(n, oldURL, oldURL)
 	c.restart(n)
 	c.check()

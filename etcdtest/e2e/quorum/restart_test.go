@@ -75,6 +75,8 @@ func (r *rollout) restartUnlessPortIsClosed(s *etcdtest.Server, flags []string) 
 	})
 }
 
+func failSoon(c *member.Config) { c.StallTimeout = 15 * time.Second }
+
 func (r *rollout) onAllHosts(call func(*etcdtest.Server) error) error {
 	errs := make([]error, len(r.Servers()))
 	var calls sync.WaitGroup
@@ -103,9 +105,10 @@ func TestRolloutThatClosesPeerPortsEndsAfterOneVoterAndCanBeRepaired(t *testing.
 			t.Run(name+" "+release, func(t *testing.T) {
 				r := newRollout(t, 3, etcdtest.WithVersion(release), etcdtest.WithTLS())
 				writers := r.WritersEvery(1, 50*time.Millisecond)
-				for i, want := range []error{nil, context.Canceled, context.Canceled} {
-					s := r.Servers()[i]
-					require.ErrorIs(t, r.restartUnlessPortIsClosed(s, fault(r, s)), want)
+				first := r.Servers()[0]
+				require.ErrorIs(t, r.restart(kit.Within(t, 2*time.Minute), first, fault(r, first), failSoon), member.ErrOneWay)
+				for _, s := range r.Servers()[1:] {
+					require.ErrorIs(t, r.restartUnlessPortIsClosed(s, fault(r, s)), context.Canceled)
 				}
 				require.EqualValues(t, 1, r.stops.Load())
 				kit.RequireWritable(t, r.Cluster)
@@ -190,17 +193,16 @@ func TestRestartNoticesClosedPeerPortOfVoterThatHasJustStarted(t *testing.T) {
 func TestRestartNamesReplacedCAAndPeerSettingsThatCutVoterOff(t *testing.T) {
 	r := newRollout(t, 3, kit.AsProcess, etcdtest.WithTLS())
 	ctx, s := kit.Within(t, 3*time.Minute), kit.Followers(r.Cluster)[0]
-	soon := func(c *member.Config) { c.StallTimeout = 10 * time.Second }
 
 	r.client = cluster.NewClient(kit.Dial(t, clientv3.Config{Endpoints: r.Endpoints(), TLS: r.WrongTLS()}), cluster.ClientConfig{})
-	assert.Regexp(t, "was not restarted.*Next: .*replaced the CA file", r.restart(ctx, s, nil, soon))
+	assert.Regexp(t, "was not restarted.*Next: .*replaced the CA file", r.restart(ctx, s, nil, failSoon))
 
 	// The new server trusts the wrong CA. It responds to the caller, which has a certificate of each CA, but no MetricsURL.
 	both := r.PeerTLS()
 	both.Certificates = append(both.Certificates, r.ClientTLS().Certificates...)
 	r.client = cluster.NewClient(r.Client(), cluster.ClientConfig{PeerTLS: both})
 	clientFiles, _ := r.Files()
-	err := r.restart(ctx, s, []string{"--peer-trusted-ca-file=" + clientFiles.CA}, soon)
+	err := r.restart(ctx, s, []string{"--peer-trusted-ca-file=" + clientFiles.CA}, failSoon)
 	require.NoError(t, ctx.Err())
 	assert.Regexp(t, "Next: .*peer settings.*cancel the waiting calls", err)
 }
@@ -253,7 +255,7 @@ func TestRestartFailsIfVoterAdvertisesAnotherClusterAndCanRepairThat(t *testing.
 	r := newRollout(t, 3, kit.AsProcess)
 	other := etcdtest.Start(t, 1, kit.AsProcess)
 	ctx, s := kit.Within(t, 3*time.Minute), kit.Followers(r.Cluster)[0]
-	err := r.restart(ctx, s, []string{"--advertise-client-urls=" + other.Endpoints()[0]})
+	err := r.restart(ctx, s, []string{"--advertise-client-urls=" + other.Endpoints()[0]}, failSoon)
 	require.ErrorIs(t, err, cluster.ErrWrongCluster)
 	assert.ErrorContains(t, err, "keeps running")
 	require.NoError(t, r.restart(ctx, s, nil))
@@ -263,7 +265,7 @@ func TestLearnerThatAdvertisesAnotherClusterIsNotPromoted(t *testing.T) {
 	c := kit.StartSlow(t, 1, kit.AsProcess)
 	other := etcdtest.Start(t, 1, kit.AsProcess)
 	s := c.NewServer("new", etcdtest.WithClientURLs(func(string) []string { return other.Endpoints() }))
-	_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s)
+	_, err := kit.JoinLearner(t, kit.Within(t, 2*time.Minute), c, s, failSoon)
 	require.ErrorIs(t, err, cluster.ErrWrongCluster)
 	assert.True(t, kit.MemberOf(t, c, s).IsLearner)
 }
