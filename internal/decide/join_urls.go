@@ -3,6 +3,7 @@ package decide
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -33,12 +34,12 @@ func (c Case) vouchesForURLs() bool {
 }
 
 // checkClientURLs returns an error if urlErr shows a server of another cluster at the client URLs of m. That is no
-// evidence for a loopback URL, or if the leader's URLs fail too, because this host may then see another network.
+// evidence for a loopback URL, or if the voters' URLs fail too, because this host may then see another network.
 func checkClientURLs(c Case, m cluster.Member, urlErr error) error {
 	var wrong *cluster.WrongServerError
 	otherCluster := errors.As(urlErr, &wrong) && wrong.GotCluster != 0 && wrong.GotCluster != wrong.Cluster
-	leader, _ := c.Snapshot.ByID(c.Snapshot.Leader)
-	sameNetwork := leader.Way == cluster.ClientPort && !peerurl.OnlyLocal(m.ClientURLs, m.PeerURLs)
+	reachesVoter := slices.ContainsFunc(otherVoters(c.Snapshot, m), cluster.Seen.Answered)
+	sameNetwork := reachesVoter && !peerurl.OnlyLocal(m.ClientURLs, m.PeerURLs)
 	if !otherCluster || !sameNetwork {
 		return nil
 	}

@@ -69,7 +69,7 @@ func TestFirstVoterInNewSubnetRejectsOthersUntilTheirCertificatesHaveNewAddresse
 	}
 	url := "https://" + inNewSubnet(n.ip) + ":2380"
 	c.updatePeerURL(n, url, url)
-	c.call(n, "restart") // it can miss the fault, because a connection counts until etcd has rejected it
+	assert.Contains(t, n.fail(c.command(n, "restart")), "no other voter can connect to its peer port")
 	n.run(`timeout 120 sh -c 'until grep -q "rejected connection.*198.51.100.[12].*does not match" data.etcdjoin.log; do sleep 0.1; done'`)
 
 	for _, h := range c.hosts() {

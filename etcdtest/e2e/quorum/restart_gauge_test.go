@@ -59,10 +59,11 @@ func TestClosedPeerPortReachesOnlyOneVoterOfClusterThatHasGrownBySnapshots(t *te
 	}
 }
 
-// A lateTimeout forwards connections to a peer port. While it drops packets, each new connection hangs until fail is closed.
+// A lateTimeout forwards connections to a peer port. While it drops packets, new connections fail.
+// The first one that carries a raft message instead of a stream hangs until fail is closed.
 type lateTimeout struct {
 	drops atomic.Bool
-	hung  atomic.Int32 // the number of hanging connections that carry a raft message instead of a stream
+	hangs atomic.Bool
 	fail  chan struct{}
 }
 
@@ -80,8 +81,8 @@ func (p *lateTimeout) forward(in net.Conn, target string) {
 	defer in.Close()
 	if p.drops.Load() {
 		method := make([]byte, len("POST"))
-		if _, _ = io.ReadFull(in, method); string(method) == "POST" {
-			p.hung.Add(1)
+		_, _ = io.ReadFull(in, method) // a failed read is no raft message either
+		if string(method) == "POST" && !p.hangs.Swap(true) {
 			<-p.fail
 		}
 		return
@@ -120,7 +121,7 @@ func TestRestartOfOneOfTwoVotersSucceedsIfLateTimeoutMarksItAsDisconnected(t *te
 			require.NoError(t, err)
 
 			aroundRestart(func() {
-				assert.Eventually(t, func() bool { return address.hung.Load() > 0 }, time.Minute, 10*time.Millisecond)
+				assert.Eventually(t, address.hangs.Load, time.Minute, 10*time.Millisecond)
 			}, func() {
 				address.drops.Store(false)
 				assert.NoError(t, s.WaitServing(ctx))

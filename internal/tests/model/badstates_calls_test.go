@@ -49,6 +49,7 @@ func removalOf(id cluster.ID) guardedChange {
 // Replace and Restart have no Steps.
 var (
 	removalBeforeAdd = guardedChange{clustertest.OpRemove, 6 * time.Second, map[string]siteCall{"Replace": replaceThirdVoterBy("m3")}}
+	removalAfterAdd  = guardedChange{clustertest.OpRemove, 6 * time.Second, map[string]siteCall{"Replace": replaceThirdVoterBy("new")}}
 	stopForRestart   = guardedChange{clustertest.OpStop, 6 * time.Second, map[string]siteCall{
 		"Restart": func(ctx context.Context, s *faultySite) error {
 			_, err := s.joiner("m3", "http://c:2380").Restart(ctx, "http://c:2380")
