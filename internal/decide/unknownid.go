@@ -75,7 +75,7 @@ func similarIDs(a, b cluster.ID) bool {
 
 // wasRestored reports whether the cluster's keys come from a snapshot.
 func wasRestored(s cluster.Snapshot) bool {
-	return slices.ContainsFunc(s.Members, func(m cluster.Seen) bool { return revision.Restored(revisionOf(m.Status)) })
+	return slices.ContainsFunc(s.Members, func(m cluster.Seen) bool { return revision.Restored(RevisionOf(m.Status)) })
 }
 
 // startsOwnVoter reports whether next starts this host's voter, or waits for that server. The quorum may need it.
