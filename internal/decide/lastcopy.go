@@ -38,6 +38,11 @@ func (s Surplus) found() (found, confirmed bool) {
 	return len(s.Orders) > 0, confirmed
 }
 
+// givesUpLastCopy reports whether the caller regards the data of a voter with more revisions as wrong.
+func (c Case) givesUpLastCopy() bool {
+	return slices.Contains(c.Policy.AcceptHazards, trait.LastCopyOfWrites)
+}
+
 // KeepLastCopy returns the act, unless it removes the only voter with some writes, or transfers the leadership for
 // that removal. That voter must stay the leader, because new members copy the leader's database.
 func KeepLastCopy(c Case, act Act, s Surplus) Act {
