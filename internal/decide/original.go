@@ -39,7 +39,9 @@ const (
 
 // MayStartCopy reports whether act starts a moved member although the cluster is unreadable. The rules then
 // need Case.Original.
-func MayStartCopy(c Case, act Act) bool { return act.Do == DoStart && c.ReadErr != nil && hasMoved(c) }
+func MayStartCopy(c Case, act Act) bool {
+	return act.Do == DoStart && c.ReadErr != nil && hasMoved(c) && !c.HasNotMoved
+}
 
 // FormerMember returns this host's member with the peer URLs that only its data lists.
 func FormerMember(c Case) cluster.Member {

@@ -102,3 +102,26 @@ func TestRestartWithoutCAOfFirstClientPortWithTLSNamesFlag(t *testing.T) {
 	c.dial.ClientTLS = callerFiles("client")
 	assert.Contains(t, n.run(c.command(n, "restart")), healthy)
 }
+
+// The call at boot still has an address from before a move, which no host has any more.
+func TestOutdatedPeerURLMovesNoVoterButRealMoveIsAccepted(t *testing.T) {
+	t.Parallel()
+	c := startLiveCluster(t, setup{tool: withCommand, release: kit.NewestRelease})
+	n, other := c.voters[2], "192.0.2.99"
+	listed, file := n.member.Peer[0], n.run("cat data.etcdjoin.yaml")
+	m := &n.member
+	m.Peer, m.Client = urlsAt("http://%s:2380", other), urlsAt("http://%s:2379", other)
+	m.ListenPeer, m.ListenClient = m.Peer, m.Client
+
+	assert.Regexp(t, "^Next: your peer URL is outdated.*pass "+listed, hintIn(n.fail(c.command(n, shortJoin))))
+	n.signal("KILL")
+	assert.Regexp(t, "^Next: your peer URL is outdated", hintIn(n.fail(c.command(n, join+" --update-address"))))
+	assert.Equal(t, file, n.run("cat data.etcdjoin.yaml"))
+	assert.NotContains(t, c.etcdctl(c.dial.Endpoints[:2], "member list"), other)
+
+	n.run("ip address delete " + n.ip + "/24 dev eth0; ip address add " + other + "/24 dev eth0")
+	n.ip = other
+	c.call(n, "join --update-address")
+	c.useEndpoints(c.voterURLs("http://%s:2379"))
+	c.check()
+}
