@@ -12,11 +12,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // The founder's server runs, so sealing would hide the pod's file and stop it.
-func TestEnsureKeepsRunningPodOfClusterThatIsInUse(t *testing.T) {
+func TestEnsureKeepsRunningPodOfClusterThatIsInUseAndFailsIfItIsUnsealed(t *testing.T) {
 	for _, state := range []string{"new", existing} {
 		h := newFounderHost(t, "existing pod")
 		path := h.config.HostFile.(*hostFile).path
@@ -27,6 +28,10 @@ func TestEnsureKeepsRunningPodOfClusterThatIsInUse(t *testing.T) {
 		defer lockDatabase(t, h.spec)()
 
 		_, err := h.ensure(t.Context())
+		require.ErrorIs(t, err, hostfile.ErrNeedsRestart, state)
+		assert.ErrorContains(t, err, "Next: call Restart")
+		h.config.SkipSeal = true
+		_, err = h.ensure(t.Context())
 		require.NoError(t, err, state)
 		assert.Equal(t, pod, read(t, path))
 		assert.NoFileExists(t, stoppingName(path))
@@ -67,7 +72,26 @@ func TestEnsureKeepsRunningPodThatJoinHasLeftUnsealed(t *testing.T) {
 	defer lockDatabase(t, h.spec)()
 
 	_, err := h.ensure(t.Context())
-	require.NoError(t, err)
+	require.ErrorIs(t, err, hostfile.ErrNeedsRestart)
 	assert.Equal(t, twoMembers, h.file().initialCluster)
 	assert.NoFileExists(t, stoppingName(h.config.HostFile.(*hostFile).path))
+}
+
+func TestRepeatedEnsureWithChangedSpecKeepsFilesOfFounderAndNamesRestart(t *testing.T) {
+	for _, form := range []string{"static pod", "config file", "systemd"} {
+		h := newFounderHost(t, form)
+		_, err := h.ensure(t.Context())
+		require.NoError(t, err)
+		file := h.config.HostFile.(*hostFile)
+		before, rendered := read(t, file.path), file.content.(renderedFile)
+		rendered.spec.Settings = map[string]string{"log-level": "debug"}
+		file.content = rendered
+		var warned string
+		h.config.Observe = func(e member.Event) { warned += e.Text }
+
+		_, err = h.ensure(t.Context())
+		require.NoError(t, err, form)
+		assert.Equal(t, before, read(t, file.path), form)
+		assert.Regexp(t, `\(log-level\).*until you call Restart`, warned, form)
+	}
 }

@@ -122,8 +122,9 @@ type deployedHost struct {
 	dir     string
 	spec    Spec
 	cluster *clustertest.Cluster
-	unlock  func() // nil while etcd is down
-	warned  string // the warnings of the last call
+	unlock  func()               // nil while etcd is down
+	change  func(*member.Config) // changes the config of each call; may be nil
+	warned  string               // the warnings of the last call
 }
 
 func onDeployedHost(t *testing.T, d deployment, test func(*deployedHost)) {
@@ -220,6 +221,9 @@ func (h *deployedHost) config(kind string) member.Config {
 		if e.Kind == member.Warned && !strings.HasPrefix(e.Text, "cannot check") { // the in-memory host has no format and no ports
 			h.warned += e.Text + "\n"
 		}
+	}
+	if h.change != nil {
+		h.change(&config)
 	}
 	return config
 }

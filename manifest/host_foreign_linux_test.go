@@ -2,6 +2,8 @@ package manifest
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,7 +18,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-const foreignWarning = "has run with settings that etcdjoin has not written"
+const (
+	foreignText  = "settings that etcdjoin has not written"
+	foreignQuota = "8589934592"
+)
 
 // forEachDeployment runs test for each pair of a deployment and a ready-made config.
 func forEachDeployment(t *testing.T, test func(h *deployedHost, kind string)) {
@@ -29,89 +34,186 @@ func forEachDeployment(t *testing.T, test func(h *deployedHost, kind string)) {
 	}
 }
 
-func TestJoinOfRunningVoterFromOtherToolSealsItOrWarns(t *testing.T) {
+// adoptSettings gives the Spec all settings of the deployments.
+func (h *deployedHost) adoptSettings() {
+	h.spec.Settings, h.spec.Unit.User = map[string]string{"quota-backend-bytes": foreignQuota}, "etcd"
+}
+
+// contents returns the content of each file of the host, including the hidden ones.
+func (h *deployedHost) contents() (all []string) {
+	require.NoError(h.t, filepath.WalkDir(h.dir, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type().IsRegular() {
+			all = append(all, read(h.t, path))
+		}
+		return err
+	}))
+	return all
+}
+
+// displaces reports whether that config would replace or hide the file from which the voter runs.
+func (h *deployedHost) displaces(kind string) bool {
+	_, hasConfigFile := h.files[hooksConfigFile]
+	return kind == "Systemd" && filepath.Base(h.runs) == "etcd.service" || kind == "StaticPod" && h.runs == hooksPod || kind == "ConfigFile" && hasConfigFile
+}
+
+func TestJoinOfRunningVoterFromOtherToolSealsItOrFails(t *testing.T) {
 	level.Need(t, level.Medium)
 	for _, verb := range []string{"join", "steps"} {
 		t.Run(verb, func(t *testing.T) {
 			forEachDeployment(t, func(h *deployedHost, kind string) {
 				require.False(h.t, h.nextSettings().isSealed())
-				require.NoError(h.t, h.call(verb, kind))
-				switch kind {
-				case "ExistingUnit":
-					assert.True(h.t, h.nextSettings().isSealed())
+				err := h.call(verb, kind)
+				assert.True(h.t, err != nil || h.nextSettings().isSealed())
+				switch {
+				case kind == "ExistingUnit":
+					require.NoError(h.t, err)
 					assert.Empty(h.t, h.warned)
-				case "ExistingPod":
-					assert.Contains(h.t, h.warned, "is not sealed")
-				default:
-					assert.Contains(h.t, h.warned, foreignWarning)
+				case kind == "ExistingPod":
+					assert.Regexp(h.t, "is not sealed.*Next: call Restart", err)
+				case err != nil:
+					assert.Regexp(h.t, foreignText+`.*Next: .*ExistingUnit.*"Taking over a running cluster"`, err)
 				}
+				assert.False(h.t, member.Retryable(err))
 				assert.Equal(h.t, h.runs != "", h.keepsQuota())
+				assert.NotNil(h.t, h.unlock, "the voter must keep running")
 			})
 		})
 	}
 }
 
-func TestStartWarnsIfItDiscardsSettingsOfOtherTool(t *testing.T) {
+func TestJoinWithSkipSealAcceptsUnsealedVoterOfOtherTool(t *testing.T) {
+	onDeployedHost(t, deployments["package"], func(h *deployedHost) {
+		h.change = func(c *member.Config) { c.SkipSeal = true }
+		require.NoError(h.t, h.call("join", "Systemd"))
+		assert.Contains(h.t, h.warned, "the Spec lacks: quota-backend-bytes, etcd's user")
+	})
+}
+
+func TestIncompleteSpecReplacesNoFileOfOtherToolButStartsItsVoter(t *testing.T) {
 	level.Need(t, level.Medium)
 	for _, verb := range []string{"boot", "restart"} {
 		t.Run(verb, func(t *testing.T) {
-			discarded := 0
 			forEachDeployment(t, func(h *deployedHost, kind string) {
-				err := h.call(verb, kind)
-				switch {
-				case strings.HasPrefix(kind, "Existing"):
-					require.NoError(h.t, err)
-					assert.NotContains(h.t, h.warned, foreignWarning)
-					assert.True(h.t, h.keepsQuota())
-				case h.runs != "" && !h.keepsQuota():
-					discarded++
-					assert.Contains(h.t, h.warned, foreignWarning)
+				if !h.displaces(kind) {
+					return
 				}
+				before, err := h.contents(), h.call(verb, kind)
+				if verb == "restart" {
+					require.ErrorIs(h.t, err, member.ErrHook)
+					assert.ErrorContains(h.t, err, "the Spec lacks: quota-backend-bytes")
+					assert.Equal(h.t, before, h.contents())
+				} else {
+					assert.Contains(h.t, h.warned, "the Spec lacks: quota-backend-bytes")
+					assert.Equal(h.t, err == nil, h.nextSettings().isSealed(), err)
+				}
+				assert.True(h.t, h.keepsQuota())
+				assert.NotNil(h.t, h.unlock, "the voter must run")
 			})
-			assert.NotZero(t, discarded)
 		})
 	}
 }
 
-func TestWarningOfForeignSettingsNamesUnitAndTakeover(t *testing.T) {
-	onDeployedHost(t, deployments["unit with flags"], func(h *deployedHost) {
-		before := read(h.t, h.at(hooksUnit))
-		require.NoError(h.t, h.call("join", "Systemd"))
-		assert.Contains(h.t, h.warned, "discards them, and uses "+h.at(hooksUnit))
-		assert.Regexp(h.t, `Next: .*ExistingUnit.*"Taking over a running cluster"`, h.warned)
-		assert.Equal(h.t, before, read(h.t, h.at(hooksUnit)))
+func TestCompleteSpecTakesVoterOverAndKeepsCopyOfEachFile(t *testing.T) {
+	level.Need(t, level.Medium)
+	for _, verb := range []string{"boot", "restart"} {
+		t.Run(verb, func(t *testing.T) {
+			forEachDeployment(t, func(h *deployedHost, kind string) {
+				stopsPackage := verb == "restart" && h.runs == "lib/etcd.service" // the hooks stop only the unit at their path
+				if !h.displaces(kind) || stopsPackage {
+					return
+				}
+				h.adoptSettings()
+				h.spec.Settings["log-level"] = "warn"
+				h.change = func(c *member.Config) { c.SkipSeal = true } // a seal before the start would edit the former file
+				before := h.contents()
+				require.NoError(h.t, h.call(verb, kind))
+				next := h.nextSettings()
+				assert.Equal(h.t, "warn", next.spec.get("log-level"))
+				assert.True(h.t, next.isSealed() && h.keepsQuota())
+				assert.Subset(h.t, h.contents(), before)
+			})
+		})
+	}
+}
 
-		require.NoError(h.t, h.call("join", "ExistingUnit"))
-		require.NoError(h.t, h.call("join", "Systemd"))
-		assert.Contains(h.t, h.warned, foreignWarning, "a start would also discard sealed settings")
+func TestLeaveWithSpecKeepsCopyOfPodOfOtherTool(t *testing.T) {
+	onDeployedHost(t, deployments["pod"], func(h *deployedHost) {
+		before := read(h.t, h.at(hooksPod))
+		require.NoError(h.t, member.Leave(h.t.Context(), h.cluster, voter.MemberID, h.config("StaticPod")))
+		assert.NoFileExists(h.t, h.at(hooksPod))
+		assert.Contains(h.t, h.contents(), before)
+	})
+}
 
-		require.NoError(h.t, h.call("boot", "Systemd"))
-		require.NoError(h.t, h.call("join", "Systemd"))
-		assert.Empty(h.t, h.warned, "the hooks have replaced the unit")
+func TestNewMemberIsRefusedIfItWouldOverwriteFileOfOtherTool(t *testing.T) {
+	for name, content := range map[string]string{
+		"only variables of Go": "GOGC=50\n",
+		"another etcd":         "ETCD_NAME=main\nETCD_DATA_DIR=main.etcd\n",
+		"a faulty file":        "ETCD_NAME=\"main\n",
+		"an empty file":        "",
+	} {
+		for kind, hooks := range renderedHosts {
+			path, start := filepath.Join(t.TempDir(), "etcd.yaml"), startOf(twoMembers)
+			require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
+			config := hooks(hookSpec(t), path, func(bool) {})
+			_, foundingErr := Founding{Name: start.Name, PeerURLs: start.PeerURLs}.nextStart(t.Context(), config, config.HostFile.(*hostFile))
+			addErr := config.MayAdd(t.Context(), cluster.Member{Name: start.Name, PeerURLs: start.PeerURLs, Learner: true})
+			startErr := config.Start(t.Context(), start)
+			if content == "" {
+				assert.NoError(t, errors.Join(addErr, startErr), kind)
+				continue
+			}
+			assert.ErrorContains(t, addErr, "would overwrite "+path, "%s, %s", name, kind)
+			assert.ErrorContains(t, startErr, "would overwrite "+path, "%s, %s", name, kind)
+			assert.Regexp(t, path+" shows that this host was a member|would overwrite "+path, foundingErr, "%s, %s", name, kind)
+			assert.Equal(t, content, read(t, path))
+		}
+	}
+}
+
+func TestNewMemberMayHideUnitOfNewlyInstalledPackage(t *testing.T) {
+	dir := withSearchPath(t, map[string]string{
+		"lib/etcd.service":  "[Service]\nUser=etcd\nEnvironment=ETCD_DATA_DIR=DIR/data/default\nExecStart=/missing/etcd\n",
+		"etc/other.service": "[Service]\n",
+	})
+	config := hookSpec(t).Systemd(dir+"/etc/etcd.service", new(systemctl).run)
+	assert.NoError(t, config.MayAdd(t.Context(), cluster.Member{Name: joiner.Name, PeerURLs: joiner.PeerURLs, Learner: true}))
+}
+
+func TestSpecLacksUnknownFlagAndUserOfPod(t *testing.T) {
+	pod := strings.NewReplacer("    - etcd\n", "    - etcd\n    - --vendor-flag=1\n", "  hostNetwork:", "  securityContext: {runAsUser: 7}\n  hostNetwork:")
+	onDeployedHost(t, deployment{runs: hooksPod, files: map[string]string{hooksPod: pod.Replace(installedPod)}}, func(h *deployedHost) {
+		h.spec.Settings = map[string]string{"quota-backend-bytes": foreignQuota}
+		require.ErrorContains(h.t, h.call("restart", "StaticPod"), "the Spec lacks: vendor-flag, etcd's user.")
+
+		h.spec.Unknown = map[string]string{"vendor-flag": "1"}
+		h.spec.Pod.Patch = replacing("  securityContext:\n", "  securityContext:\n    runAsUser: 7\n")
+		require.NoError(h.t, h.call("restart", "StaticPod"))
 	})
 }
 
 // The administrator has deleted the hooks' unit, or put the handwritten one back. The hooks' environment file is left.
-func TestJoinWarnsAfterReturnToUnitOfOtherTool(t *testing.T) {
+func TestJoinFailsAfterReturnToUnitOfOtherTool(t *testing.T) {
 	for _, name := range []string{"package", "unit with flags"} {
 		onDeployedHost(t, deployments[name], func(h *deployedHost) {
 			former := read(h.t, h.at(h.runs))
+			h.adoptSettings()
 			require.NoError(h.t, h.call("boot", "Systemd"))
 			require.NoError(h.t, os.Remove(h.at(hooksUnit)))
 			require.NoError(h.t, os.WriteFile(h.at(h.runs), []byte(former), 0o600))
-			require.NoError(h.t, h.call("join", "Systemd"))
-			assert.Contains(h.t, h.warned, foreignWarning, name)
+			assert.ErrorContains(h.t, h.call("join", "Systemd"), foreignText, name)
 		})
 	}
 }
 
 // ExistingUnit writes the ID of a new member into the environment file of the handwritten unit.
-func TestStartWithSpecWarnsOfHandwrittenUnitAlthoughItsFileHasMemberID(t *testing.T) {
+func TestStartWithSpecKeepsHandwrittenUnitAlthoughItsFileHasMemberID(t *testing.T) {
 	onDeployedHost(t, deployments["unit with default path"], func(h *deployedHost) {
 		withID := "# " + memberKey + ": " + voter.MemberID.String() + "\n" + read(h.t, h.at(hooksEnvFile))
 		require.NoError(h.t, os.WriteFile(h.at(hooksEnvFile), []byte(withID), 0o600))
 		require.NoError(h.t, h.call("boot", "Systemd"))
-		assert.Contains(h.t, h.warned, foreignWarning)
+		assert.Contains(h.t, h.warned, foreignText)
+		assert.Contains(h.t, read(h.t, h.at(hooksUnit)), "User=etcd")
 	})
 }
 
@@ -144,20 +246,19 @@ func TestSealOfUnitFromOtherToolWarnsOnceIfItStartsScript(t *testing.T) {
 	}
 }
 
-func TestWarningOfUnsealedFileWithoutDataDirNamesDefaultDirectory(t *testing.T) {
-	variables := strings.Replace(installedVariables, "ETCD_DATA_DIR=DIR/data\n", "", 1)
-	d := unitDeployment(hooksUnit, installedUnit(hooksEnvFile, " --data-dir=DIR/data"), "", hooksEnvFile, variables)
-	onDeployedHost(t, d, func(h *deployedHost) {
-		require.NoError(h.t, h.call("join", "Systemd"))
-		assert.Contains(h.t, h.warned, "is not sealed: its default data directory lacks the data")
-	})
+func TestErrorOfUnsealedFileWithoutDataDirNamesDefaultDirectory(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "etcd.yaml")
+	require.NoError(t, os.WriteFile(path, []byte(strings.Replace(installedKeys, "data-dir: DIR/data\n", "", 1)), 0o600))
+	file := renderedHosts["config file"](hookSpec(t), path, nil).HostFile
+	err := file.Seal(t.Context(), cluster.Member{ID: voter.MemberID, PeerURLs: []string{ownInstalledURL}}, hostfile.KeepRunning)
+	assert.ErrorContains(t, err, "is not sealed: its default data directory lacks the data")
 }
 
 // A Join at boot has replaced the unit of another tool, but not its drop-in.
-func TestJoinWithSpecWarnsOnlyOfDropInThatDefeatsSeal(t *testing.T) {
+func TestJoinWithSpecFailsOnlyIfDropInDefeatsSeal(t *testing.T) {
 	for name, tc := range map[string]struct {
 		options string
-		warns   bool
+		fails   bool
 	}{
 		"a config file":       {"ExecStart=\nExecStart=/usr/bin/etcd --config-file=DIR/other.yaml", true},
 		"an environment file": {"EnvironmentFile=DIR/other.env", true},
@@ -168,13 +269,11 @@ func TestJoinWithSpecWarnsOnlyOfDropInThatDefeatsSeal(t *testing.T) {
 			hooksUnit + ".d/old.conf": "[Service]\n" + tc.options + "\n", "other.yaml": installedKeys, "other.env": installedVariables,
 		}}
 		onDeployedHost(t, d, func(h *deployedHost) {
-			require.NoError(h.t, h.call("boot", "Systemd"))
-			for _, verb := range []string{"join", "steps"} {
-				require.NoError(h.t, h.call(verb, "Systemd"))
-				if tc.warns {
-					assert.Contains(h.t, h.warned, h.at(hooksUnit)+" is not sealed: a drop-in overrides the seal", name)
+			for _, verb := range []string{"boot", "join", "steps"} {
+				if err := h.call(verb, "Systemd"); tc.fails {
+					assert.ErrorContains(h.t, err, h.at(hooksUnit)+" is not sealed: a drop-in overrides the seal", name)
 				} else {
-					assert.Empty(h.t, h.warned, name)
+					assert.NoError(h.t, err, name)
 				}
 			}
 		})
@@ -190,7 +289,7 @@ func TestStartWarnsIfOtherSupervisorHoldsData(t *testing.T) {
 		spec.DataDir = data.Dir
 		config := hooks(spec, filepath.Join(t.TempDir(), "etcd.yaml"), func(bool) {})
 		warned := warningsDuring(t, func(ctx context.Context) { require.NoError(t, config.Start(ctx, startOf(twoMembers))) })
-		assert.Contains(t, warned, foreignWarning, kind)
+		assert.Contains(t, warned, foreignText, kind)
 	}
 }
 
@@ -211,13 +310,13 @@ func TestOwnUnitIsNotForeignIfSpecHasNewEnvironmentFile(t *testing.T) {
 		h.spec.Unit.EnvironmentFile, h.spec.Unit.User = h.at("other.env"), "root"
 		for _, verb := range []string{"join", "restart"} {
 			require.NoError(h.t, h.call(verb, "Systemd"))
-			assert.NotContains(h.t, h.warned, foreignWarning, verb)
+			assert.NotContains(h.t, h.warned, foreignText, verb)
 		}
 		assert.Equal(h.t, h.at("other.env"), environmentFileOf(h.at(hooksUnit)))
 	})
 }
 
-func TestJoinGivesNoWarningAfterStopHookHasDeletedPod(t *testing.T) {
+func TestJoinGivesNoWarningAfterStopHookHasHiddenPod(t *testing.T) {
 	for _, crashed := range []bool{false, true} {
 		onDeployedHost(t, deployment{runs: hooksPod}, func(h *deployedHost) {
 			require.NoError(h.t, h.call("boot", "StaticPod"))
@@ -242,12 +341,11 @@ func TestJoinGivesNoWarningIfPatchRemovesMemberIDFromPod(t *testing.T) {
 	})
 }
 
-func TestPatchOfPodHidesWarningOnlyIfHooksPodExists(t *testing.T) {
+func TestPatchOfPodMakesNoFileOfOtherToolCountAsOwn(t *testing.T) {
 	for kind, name := range map[string]string{"StaticPod": "pod with other name", "ConfigFile": "unit with config file"} {
 		onDeployedHost(t, deployments[name], func(h *deployedHost) {
 			h.spec.Pod.Patch = replacing(memberKey, "other")
-			require.NoError(h.t, h.call("join", kind))
-			assert.Contains(h.t, h.warned, foreignWarning, kind)
+			assert.ErrorContains(h.t, h.call("restart", kind), foreignText, kind)
 		})
 	}
 }

@@ -101,3 +101,22 @@ func TestCheckWarnsOfRefusedStartOnlyIfThatWouldCostVoter(t *testing.T) {
 		assert.Equal(t, tc.warns, warning != nil, name)
 	}
 }
+
+func TestSpecWithoutVersionTakesItFromBinaryOrTag(t *testing.T) {
+	dir := t.TempDir()
+	script := filepath.Join(dir, "etcd")
+	require.NoError(t, os.WriteFile(script, []byte("#!/bin/sh\necho etcd Version: 3.5.37\n"), 0o700))
+	pod := func(image string) member.Config {
+		return Spec{DataDir: dir + "/data", Pod: Pod{Image: image}}.StaticPod(dir + "/etcd.yaml")
+	}
+	assert.Equal(t, "3.6.18", pod("etcd:v3.6.18").ServerVersion.String())
+	m := cluster.Member{Name: joiner.Name, PeerURLs: joiner.PeerURLs, Learner: true}
+	require.NoError(t, pod("etcd:v3.6.18").MayAdd(t.Context(), m))
+	for name, unknown := range map[string]member.Config{
+		"latest":           pod("etcd:latest"),
+		"a script":         Spec{DataDir: dir + "/data"}.Process(dir+"/etcd.conf", &Process{Program: script}),
+		"a missing binary": Spec{DataDir: dir + "/data", Unit: Unit{Program: dir + "/missing/etcd"}}.Systemd(dir+"/etcd.service", new(systemctl).run),
+	} {
+		assert.ErrorContains(t, unknown.MayAdd(t.Context(), m), "Version: must be set", name)
+	}
+}

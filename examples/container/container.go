@@ -51,8 +51,7 @@ func requireDataOnHost(dir member.DataDir) func(context.Context, cluster.Member)
 }
 
 func (c container) run(ctx context.Context, restart bool) error {
-	label := "label=etcd=" + c.image + ":" + strings.Join(c.dirs, ":") // a change of these does not set restart
-	running, err := c.ctl(ctx, "ps", "--quiet", "--filter=name=^"+c.name+"$", "--filter=status=running", "--filter="+label)
+	running, err := c.ctl(ctx, "ps", "--quiet", "--filter=name=^"+c.name+"$", "--filter=status=running")
 	if err != nil || running != "" && !restart {
 		return err
 	}
@@ -60,7 +59,7 @@ func (c container) run(ctx context.Context, restart bool) error {
 		return err
 	}
 	args := []string{
-		"run", "--detach", "--name=" + c.name, "--" + label, "--network=host", "--restart=always",
+		"run", "--detach", "--name=" + c.name, "--network=host", "--restart=always",
 		"--stop-timeout=30", // a hung etcd is killed before Restart gives up, after one minute
 		"--read-only",       // etcd then exits if a mount is missing, instead of keeping its data in the container
 	}

@@ -1,5 +1,11 @@
 package decide
 
+import (
+	"slices"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+)
+
 // Sealing is the progress of sealing the file of the operation's member; see package hostfile.
 type Sealing string
 
@@ -8,13 +14,11 @@ const (
 	SealUnknown   Sealing = ""          // there is no such file, or its server ran before the operation
 	SealDue       Sealing = "due"       // the operation has started the server, or is restarting it
 	SealRestarted Sealing = "restarted" // the supervisor is starting the server from the sealed file
-	SealEnded     Sealing = "ended"     // the file is sealed, or a warning was emitted
+	SealEnded     Sealing = "ended"     // the file was sealed; in earlier versions, also after a warning
 )
 
 // NeedsSeal reports whether the file must be sealed before act.
-func NeedsSeal(c Case, act Act) bool {
-	return (act.Do == DoPromote || act.Do == DoDone) && c.Entry.Sealing != SealEnded
-}
+func NeedsSeal(act Act) bool { return act.Do == DoPromote || act.Do == DoDone }
 
 // MayRestartForSeal reports whether sealing may restart the server before act. Only a learner is restarted,
 // and only once, because the quorum may need a voter. A learner that stays unpromoted is restarted only if it is new.
@@ -26,4 +30,12 @@ func MayRestartForSeal(c Case, act Act) bool {
 	}
 	newLearner := entry.Sealing == SealDue || entry.AddedHere() // the operation has started it, or this host has added it
 	return act.Do == DoPromote || newLearner
+}
+
+// MayRestartNewVoter reports whether Restart could stop the member of act without a wait, once it is a voter.
+// An older voter is never restarted for its seal, because all hosts can call Join at once.
+func MayRestartNewVoter(c Case, act Act) bool {
+	others := slices.DeleteFunc(otherVoters(c.Snapshot, act.Member), func(v cluster.Seen) bool { return v.ID == c.Old })
+	allServe := !slices.ContainsFunc(others, func(v cluster.Seen) bool { return !servesClients(c, v) })
+	return c.Entry.Newcomer && !c.Restarts && allServe && (len(others) >= 2 || c.Policy.AcceptNoMargin)
 }

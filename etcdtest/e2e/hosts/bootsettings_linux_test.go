@@ -32,31 +32,35 @@ func (s *site) bootAfterPowerCut(o options) []result {
 	return results
 }
 
-// docs/hosts.md advises storing the settings only after a successful Restart.
-func TestPodsBootWithSettingsOfLastSuccessfulRestart(t *testing.T) {
-	onSite(t, kubelet, func(s *site) {
+// The outdated Spec listens on an address that no host has.
+func TestVotersBootWithSettingsOfLastSuccessfulRestartAlthoughSpecIsOutdated(t *testing.T) {
+	underBoth(t, func(t *testing.T, s *site) {
 		a, b, c := s.founder(), s.voter(), s.voter()
 		stopWrites := s.startWrites(a, b, c)
 
-		s.logf("STAGE: one host is killed before it stores a good setting, and another fails with a bad one")
-		newQuota := func() { a.spec.Settings["quota-backend-bytes"] = "1000000000" }
-		a.restartWithoutStoring(newQuota, options{}).succeeds()
+		s.logf("STAGE: one host gets a good setting, and another fails with a bad one")
+		a.restartWithoutStoring(func() { a.spec.Settings["quota-backend-bytes"] = "1000000000" }, options{}).succeeds()
 		b.restartWithoutStoring(func() { b.spec.Settings["log-outputs"] = dataDir + "/member" }, options{}).fails("etcd may be down")
 
 		s.logf("STAGE: power cut")
-		for _, r := range s.bootAfterPowerCut(options{}) {
-			r.succeeds()
+		files := map[*host]string{a: a.read(a.settingsFile()), c: c.read(c.settingsFile())}
+		for h := range files {
+			h.spec.ListenClientURLs = []string{h.clientURL(), h.scheme + "://" + subnet + "253:2379"}
 		}
-		require.NotContains(t, b.read(podFile), "log-outputs")
-
-		s.logf("STAGE: the killed host repeats its change")
-		a.restartWithoutStoring(newQuota, options{}).succeeds()
+		results := s.bootAfterPowerCut(options{})
+		results[0].succeeds("warning: .*listen-client-urls.*until you call Restart")
+		results[1].succeeds()
+		results[2].succeeds("warning: .*listen-client-urls.*until you call Restart")
+		for h, file := range files {
+			require.Equal(t, file, h.read(h.settingsFile()))
+		}
+		require.NotContains(t, b.read(b.settingsFile()), "outputs")
 		require.Equal(t, 1e9, a.metric("etcd_server_quota_backend_bytes"))
 		s.requireWrites(stopWrites(), a, b, c)
 	})
 }
 
-// The former release cannot read the data. Join may refuse, or find the new server running.
+// The former release cannot read the data.
 func TestPodKeepsNewReleaseAtBootIfUpgradeWasNotStored(t *testing.T) {
 	onSite(t, kubelet, func(s *site) {
 		h := s.host()
@@ -67,9 +71,7 @@ func TestPodKeepsNewReleaseAtBootIfUpgradeWasNotStored(t *testing.T) {
 		h.awaitLog("updated storage version.*3.7")
 		h.put("after the upgrade")
 
-		if r := s.bootAfterPowerCut(alone)[0]; r.err != nil {
-			r.fails("error Skew")
-		}
+		s.bootAfterPowerCut(alone)[0].succeeds("the pod's image")
 		require.Contains(t, h.read(podFile), "etcd:"+etcdRelease)
 		s.requireWrites([]string{"after the upgrade"}, h)
 	})

@@ -124,22 +124,31 @@ func TestInterruptedSealingOfPodIsCompletedByNextJoin(t *testing.T) {
 	})
 }
 
-// The kubelet is stopped after it has started the learner. The voter then has an unsealed file,
-// as after a join with an earlier version of the library.
-func TestUnresponsiveKubeletLeavesPodUnsealedAndRunningWithWarning(t *testing.T) {
+// The kubelet is stopped after it has started the learner.
+func TestUnresponsiveKubeletLeavesLearnerRunningUntilNextJoin(t *testing.T) {
 	onSite(t, kubelet, func(s *site) {
 		a, b := s.founder(), s.host()
 		const stopKubelet = "until pidof etcd; do sleep .2; done; systemctl stop kubelet"
-		b.install("join", options{AfterStart: stopKubelet}).succeeds("warning: .*seal")
-		file := b.read(podFile)
-		require.Contains(t, file, a.peerURL())
+		b.install("join", options{AfterStart: stopKubelet}).fails("error NotLive: .*is not sealed: the kubelet did not stop the pod")
+		require.Contains(t, b.read(podFile), a.peerURL())
+		_, learners := a.members()
+		require.Equal(t, []string{b.peerURL()}, learners)
 
 		b.startKubelet()
+		b.install("join", options{}).succeeds()
+		b.requireSealed(podFile)
 		s.requireCluster(a, b)
-		pid := b.etcdPID()
-		b.install("join", options{}).succeeds("warning: .*seal")
-		require.Equal(t, file, b.read(podFile))
-		require.Equal(t, pid, b.etcdPID())
+	})
+}
+
+func TestVotingJoinerSealsPodOfNewVoter(t *testing.T) {
+	onSite(t, kubelet, func(s *site) {
+		a, b, c := s.founder(), s.voter(), s.host()
+		stopWrites := s.startWrites(a, b)
+		c.install("join-as-voter", options{}).succeeds("the old server has ended")
+		c.requireSealed(podFile)
+		require.Contains(t, c.run("ps -ww -o args= "+c.etcdPID()), "--initial-cluster="+c.name+"="+c.peerURL()+" ")
+		s.requireWrites(stopWrites(), a, b, c)
 	})
 }
 

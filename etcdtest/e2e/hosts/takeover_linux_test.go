@@ -15,8 +15,8 @@ import (
 // These tests run the steps of "Taking over a running cluster" in docs/usage.md.
 
 const (
-	// foreignSettingsWarning matches the warning that a Spec would discard the settings of another tool.
-	foreignSettingsWarning = `warning.*settings that etcdjoin has not written`
+	// foreignSettings matches the errors for a voter that runs with the settings of another tool.
+	foreignSettings = `settings that etcdjoin has not written`
 	// scriptWarning matches the warning that a unit's script can defeat the seal.
 	scriptWarning = `warning.*cannot check that the seal.*script /opt/bin/etcd`
 	// foreignQuota is a setting of the other tool, which the takeover must keep.
@@ -79,7 +79,7 @@ func (h *host) sealRunningUnit(file string, join func() result, warnings ...stri
 func (h *host) switchToSpec(stop string) {
 	h.t.Helper()
 	h.spec.Settings = map[string]string{"quota-backend-bytes": foreignQuota}
-	h.install("join", options{}).succeeds(foreignSettingsWarning)
+	h.install("join", options{}).fails(foreignSettings)
 	h.run(stop)
 	h.await("! pidof etcd")
 	h.install("join", options{}).succeeds()
@@ -134,9 +134,8 @@ func TestTakeoverOfDebianPackageKeepsWritesAndWipedVotersStayDown(t *testing.T) 
 			Unit: manifest.Unit{Program: "/usr/bin/etcd", EnvironmentFile: envFile, User: "etcd"},
 		}
 		pid := c.etcdPID()
-		c.etcdjoin(a, "join $SELF --exec /usr/bin/etcd -- --data-dir="+debianData).succeeds(foreignSettingsWarning + ".*--unit")
-		// A Restart that stopped the package's unit would succeed, and discard its settings.
-		c.install("restart", options{}).fails(foreignSettingsWarning, "error Hook: .*etcd has not ended.*etcd was not restarted")
+		c.etcdjoin(a, "join $SELF --exec /usr/bin/etcd -- --data-dir="+debianData).fails(foreignSettings + ".*--unit")
+		c.install("restart", options{}).fails("error Hook: .*the Spec lacks: quota-backend-bytes.*etcd was not restarted")
 		c.leaveAsOtherMember(a)
 		require.Equal(t, pid, c.etcdPID())
 		c.run("systemctl is-enabled etcd")
@@ -196,6 +195,38 @@ func TestTakeoverOfHandwrittenUnitsWithTLSKeepsWritesAndWipedVotersStayDown(t *t
 	})
 }
 
+// Like that of the README, the Spec lacks the quota and the user of the handwritten units.
+func TestInstallerWithDefaultSpecKeepsUnitsOfOtherToolAndStartsThemAfterPowerCut(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b, c := s.host(), s.host(), s.host()
+		for _, h := range s.hosts {
+			h.writeUnit(h.foreignFlags() + " --data-dir=" + dataDir + " " + tlsFlags)
+			h.run("systemctl -q enable --now --no-block etcd")
+			h.spec.Version, h.spec.Settings = version.Version{}, nil
+		}
+		s.requireCluster(a, b, c)
+		ids, stopWrites := s.memberIDs(), s.startWrites(a, b, c)
+
+		unit, pid := a.read(unitFile), a.etcdPID()
+		a.install("restart", options{}).fails("the Spec lacks: quota-backend-bytes, etcd's user.*etcd was not restarted")
+		a.install("join", options{}).fails("error Hook: .*" + foreignSettings)
+		require.Equal(t, unit, a.read(unitFile))
+		require.Equal(t, pid, a.etcdPID())
+
+		s.logf("STAGE: a power cut, after which only the installer starts etcd")
+		for _, h := range s.hosts {
+			h.run("systemctl -q disable etcd")
+		}
+		for _, r := range s.bootAfterPowerCut(options{}) {
+			r.fails("error Hook: .*" + foreignSettings)
+		}
+		s.requireKeptMembers(ids, stopWrites())
+		for _, h := range s.hosts {
+			require.Equal(t, "etcd", h.run("ps -o user= -C etcd"))
+		}
+	})
+}
+
 func TestTakeoverOfStaticPodsKeepsWritesAndWipedVotersStayDown(t *testing.T) {
 	onSite(t, kubelet, func(s *site) {
 		a, b, c := s.host(), s.host(), s.host()
@@ -207,7 +238,7 @@ func TestTakeoverOfStaticPodsKeepsWritesAndWipedVotersStayDown(t *testing.T) {
 		ids, stopWrites := s.memberIDs(), s.startWrites(a, b, c)
 
 		const selfAsPod = " $SELF --manifest " + podFile
-		a.etcdjoin(b, "join"+selfAsPod).succeeds("warning.*is not sealed")
+		a.etcdjoin(b, "join"+selfAsPod).fails("is not sealed.*etcdjoin restart")
 		a.etcdjoin(b, "restart"+selfAsPod).succeeds()
 		a.requireSealed(podFile)
 		a.etcdjoin(b, "join"+selfAsPod).succeedsWithoutWarning()
@@ -216,7 +247,8 @@ func TestTakeoverOfStaticPodsKeepsWritesAndWipedVotersStayDown(t *testing.T) {
 
 		// The Spec's file has the path of the old one, so Restart replaces that pod too.
 		c.spec.Settings = b.spec.Settings
-		c.install("restart", options{}).succeeds(foreignSettingsWarning)
+		c.install("restart", options{}).succeeds()
+		c.run("grep -q initial-cluster-state=new /etc/kubernetes/manifests/.etcd.yaml.replaced-*")
 		c.requireSealed(podFile)
 		c.install("join", options{}).succeedsWithoutWarning()
 

@@ -26,24 +26,45 @@ type supervisedHost struct {
 	spec     manifest.Spec
 	pod      string // path of the pod's file
 	database string // path of the file that a running server locks
-	frozen   bool   // the kubelet ignores changes while the pod runs
+	kubelet  kubeletKind
+	began    time.Time
 
 	given   atomic.Pointer[member.StartSpec] // argument of the last start
 	started atomic.Bool                      // addAndStart has succeeded
-	warned  atomic.Bool                      // a warning has reported an unsealed file
 }
+
+// A kubeletKind says when the kubelet ignores changes of a running pod.
+type kubeletKind string
+
+const (
+	prompt  kubeletKind = "prompt"  // never
+	frozen  kubeletKind = "frozen"  // until thawsAfter
+	kubeadm kubeletKind = "kubeadm" // while the member is a learner, because its API server needs a voter
+
+	thawsAfter = 50 * time.Second
+)
+
+const apiServerPod = "{apiVersion: v1, kind: Pod, metadata: {name: kube-apiserver}, spec: {containers: [{name: api, image: api}]}}"
 
 // kubeletPeriod is how often the kubelet reads the pod's file. It never coincides with the library's pauses.
 const kubeletPeriod = 700*time.Millisecond + 13*time.Nanosecond
 
-func newSupervisedHost(t *testing.T, a *actor, frozen bool) *supervisedHost {
+func newSupervisedHost(t *testing.T, a *actor, kubelet kubeletKind) *supervisedHost {
 	t.Helper()
-	h := &supervisedHost{actor: a, frozen: frozen, pod: filepath.Join(t.TempDir(), "etcd.yaml"),
+	h := &supervisedHost{actor: a, kubelet: kubelet, began: time.Now(), pod: filepath.Join(t.TempDir(), "etcd.yaml"),
 		spec: manifest.Spec{Version: version.MustParse("3.7.3"), DataDir: t.TempDir(), Pod: manifest.Pod{Image: "registry.k8s.io/etcd:3.7.3"}}}
 	h.database = filepath.Join(h.spec.DataDir, "member", "snap", "db")
 	require.NoError(t, os.MkdirAll(filepath.Dir(h.database), 0o700))
 	require.NoError(t, os.WriteFile(h.database, nil, 0o600))
+	if kubelet == kubeadm {
+		require.NoError(t, os.WriteFile(filepath.Join(filepath.Dir(h.pod), "kube-apiserver.yaml"), []byte(apiServerPod), 0o600))
+	}
 	return h
+}
+
+func (h *supervisedHost) ignoresChanges() bool {
+	m, _ := h.st.at(h.url)
+	return h.isListed() && (h.kubelet == frozen && time.Since(h.began) < thawsAfter || h.kubelet == kubeadm && m.Learner)
 }
 
 // supervise stops the server when its file changes, and starts it if the file exists.
@@ -54,7 +75,7 @@ func (h *supervisedHost) supervise(ctx context.Context, t *testing.T) {
 	}
 	for running := ""; ctx.Err() == nil; time.Sleep(kubeletPeriod) {
 		data, _ := os.ReadFile(h.pod) // a missing file is no pod
-		if string(data) == running || h.frozen && running != "" && h.isListed() {
+		if string(data) == running || running != "" && h.ignoresChanges() {
 			continue
 		}
 		assert.NoError(t, h.host.Stop(ctx))
@@ -84,11 +105,6 @@ func (h *supervisedHost) config(p *process) member.Config {
 			return pod.Start(ctx, spec)
 		})
 	}
-	config.Observe = func(e member.Event) {
-		if p.observe(e); e.Kind == member.Warned && strings.Contains(e.Text, "is not sealed") {
-			h.warned.Store(true)
-		}
-	}
 	return config
 }
 
@@ -105,7 +121,11 @@ func (h *supervisedHost) state() hostState {
 	}
 }
 
+// hiddenPod returns the path of the pod's file during its sealing. Under kubeadm, a Restart seals it.
 func (h *supervisedHost) hiddenPod() string {
+	if h.kubelet == kubeadm {
+		return filepath.Join(filepath.Dir(h.pod), ".etcd.yaml.stopped")
+	}
 	return filepath.Join(filepath.Dir(h.pod), ".etcd.yaml.sealing")
 }
 

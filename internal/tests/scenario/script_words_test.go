@@ -120,7 +120,7 @@ func TestRunbookContainsTextOfEveryReason(t *testing.T) {
 	runbook := strings.ToLower(read(t, "../../../docs/runbook.md"))
 	texts := []string{ // calls print these instead of the text of a reason, or as a warning
 		"etcd cannot be started on this host", "hook refused", "is not sealed", "has caught up, but the data directory is empty",
-		"has run with settings that etcdjoin has not written", "cannot check that the seal",
+		"settings that etcdjoin has not written", "cannot check that the seal",
 	}
 	for _, row := range reason.All() {
 		texts = append(texts, row.Err.Error())

@@ -1,0 +1,180 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/ask"
+	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// Only Restart changes a voter's settings. After a power cut all hosts call Join at once, so one wrong Spec would
+// stop every voter. A join therefore starts a voter from the files that it has, and leaves a running one alone.
+// An exit of etcd is no exception, because an address that comes late would then replace all working files.
+
+// keptSettings returns the settings in the voter's files, and whether a join starts it from them.
+func (h *hostFile) keptSettings(ctx context.Context, start member.StartSpec) (now hostSettings, keeps bool) {
+	if !joinsVoter(ctx, start) {
+		return now, false
+	}
+	now, found := h.settingsOf(ctx, start)
+	own := now.own()
+	moved := len(own.PeerURLs) > 0 && !peerurl.SameSet(own.PeerURLs, start.PeerURLs)
+	restartIsPending := exists(restartName(h.path))
+	forcesNewCluster := h.Audit() != nil
+	if !found || moved || restartIsPending || forcesNewCluster {
+		return now, false
+	}
+	if h.runs(now) {
+		return now, true
+	}
+	r, rendered := h.content.(renderedFile)
+	switch {
+	case !rendered: // an edit changes only the member's identity and the seal
+		return now, false
+	case !r.writtenByHooks():
+		return now, h.checkAdopts(ctx, start) != nil
+	}
+	neverServed := exists(untriedName(h.path)) || now.memberFile().isUnfinishedFounding()
+	return now, own.Name == start.Name && !neverServed && !h.hasMovedData(ctx, now, start.MemberID)
+}
+
+// keptSettingsOf is keptSettings for a check before the start of m.
+func (h *hostFile) keptSettingsOf(ctx context.Context, m cluster.Member) (now hostSettings, keeps bool) {
+	ctx = hostfile.With(ctx, func(c *hostfile.Call) { c.KeepsMember = true })
+	start := startAlone(m)
+	start.Members, start.Restart = []cluster.Member{m}, true
+	return h.keptSettings(ctx, start)
+}
+
+// joinsVoter reports whether a join or a repeated founding starts a member that is not known to be a learner.
+func joinsVoter(ctx context.Context, start member.StartSpec) bool {
+	own, _ := ask.Find(cluster.List{Members: start.Members}, start.MemberID)
+	return hostfile.CallOf(ctx).KeepsMember && !inRestart(ctx) && !own.Learner
+}
+
+// settingsOf returns the settings with which the supervisor would start etcd now, if they name the data of that member.
+// If only the supervisor knows the path of the data, the ID in the file decides.
+func (h *hostFile) settingsOf(ctx context.Context, start member.StartSpec) (_ hostSettings, found bool) {
+	all := h.supervised()
+	i := slices.IndexFunc(all, func(now hostSettings) bool {
+		if !now.knowsDataDir() {
+			return now.memberID == start.MemberID && now.known() && isRestart(start)
+		}
+		return holdsMember(ctx, now.dataDir(), start.MemberID)
+	})
+	if i < 0 {
+		return hostSettings{}, false
+	}
+	return all[i], true
+}
+
+// supervised returns the settings from which the hooks' supervisor may start etcd now. Those of an unreadable file are zero.
+func (h *hostFile) supervised() (all []hostSettings) {
+	add := func(load func() (hostSettings, error)) {
+		now, _ := load()
+		all = append(all, now)
+	}
+	r, rendered := h.content.(renderedFile)
+	switch {
+	case !rendered:
+		add(h.currentSettings)
+	case r.unitFile == "":
+		for _, file := range r.displacedFiles() {
+			add(file.load)
+		}
+	default:
+		add(r.displacedUnit().load)
+		if r.writtenByHooks() && !all[0].known() { // the hooks accept units that Read refuses, as for a program with another name
+			add(location{Environment, environmentFileOf(r.unitFile)}.load)
+		}
+	}
+	return all
+}
+
+// hasMovedData reports whether the config has the member's data in another directory than the settings now.
+// An older copy is no move, because a voter that starts on it can lose writes.
+func (h *hostFile) hasMovedData(ctx context.Context, now hostSettings, id cluster.ID) bool {
+	if h.hasDataOf(now) || !holdsMember(ctx, h.data, id) {
+		return false
+	}
+	former, _ := now.dataDir().AppliedIndex(ctx) // an unreadable database counts as older
+	requested, _ := h.data.AppliedIndex(ctx)
+	return requested >= former
+}
+
+// startKept ensures that the voter runs with the settings now, and warns if the caller has requested others.
+func (h *hostFile) startKept(ctx context.Context, start member.StartSpec, now hostSettings) error {
+	h.warnOfUnappliedSpec(ctx, memberOf(start))
+	warnOfKeptName(ctx, start, now)
+	if hostfile.CallOf(ctx).ClusterUnreadable { // Check has not run
+		now.warnOfExpiry(ctx)
+	}
+	if h.form == StaticPod {
+		return h.resumePod(ctx)
+	}
+	return h.ensureRuns(ctx) // another program may hold the lock of the data
+}
+
+func memberOf(start member.StartSpec) cluster.Member {
+	return cluster.Member{ID: start.MemberID, Name: start.Name, PeerURLs: start.PeerURLs}
+}
+
+// warnOfKeptName warns if the voter keeps another name than the requested one.
+func warnOfKeptName(ctx context.Context, start member.StartSpec, now hostSettings) {
+	if now.own().Name == start.Name {
+		return
+	}
+	data, _ := now.dataDir().Inspect(ctx) // unreadable data names no member
+	saved, _ := ask.Find(cluster.List{Members: data.Members}, start.MemberID)
+	if name := cmp.Or(saved.Name, now.own().Name); name != start.Name { // the name in the file can be a variable
+		hostfile.Warn(ctx, decide.KeptName(name, start.Name))
+	}
+}
+
+// KeptRelease implements [hostfile.File].
+func (h *hostFile) KeptRelease(ctx context.Context, m cluster.Member) (_ version.Version, differs bool) {
+	r, rendered := h.content.(renderedFile)
+	now, keeps := h.keptSettingsOf(ctx, m)
+	program := cmp.Or(now.spec.Unit.Program, r.spec.Unit.Program, defaultProgram)
+	switch {
+	case !keeps || !rendered:
+	case r.form == StaticPod && now.spec.Pod.Image != r.spec.Pod.Image:
+		if !inTables(now.spec.Version) { // the tag may be a vendor's own number
+			return version.Version{}, true
+		}
+		return now.spec.Version, true
+	case r.unitFile != "" && program != cmp.Or(r.spec.Unit.Program, defaultProgram):
+		return releaseOf(ctx, &Process{Program: program}), true
+	}
+	return version.Version{}, false // a config file names no program, so the caller's release starts
+}
+
+// markUntried records that the files of a voter are about to get settings with which it has never served.
+func (h *hostFile) markUntried(ctx context.Context, start member.StartSpec, files service) error {
+	_, rendered := h.content.(renderedFile)
+	if !rendered || !joinsVoter(ctx, start) && !inRestart(ctx) {
+		return nil
+	}
+	files = slices.Clone(files)
+	files[0].path = h.current()
+	if changes, _ := files.needsRestart(); !changes { // the write reports an error
+		return nil
+	}
+	_, err := WriteFile(untriedName(h.path), nil)
+	return err
+}
+
+// Served implements [hostfile.File].
+func (h *hostFile) Served() {
+	if !exists(restartName(h.path)) { // otherwise the old server may have responded
+		_ = os.Remove(untriedName(h.path)) // the next join tries again
+	}
+}

@@ -1,0 +1,277 @@
+package manifest
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/tests/level"
+	"github.com/etcdjoin/etcdjoin/member"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// startByJoin calls the Start hook as a join does.
+func startByJoin(t *testing.T, config member.Config, start member.StartSpec) (warned string, file *hostFile, err error) {
+	warned = warningsDuring(t, func(ctx context.Context) {
+		err = config.Start(hostfile.With(ctx, func(c *hostfile.Call) { c.KeepsMember = true }), start)
+	})
+	return warned, config.HostFile.(*hostFile), err
+}
+
+// movedData renames a data directory, and returns its new path.
+func movedData(t *testing.T, dir string) string {
+	moved := filepath.Join(t.TempDir(), "data")
+	require.NoError(t, os.Rename(dir, moved))
+	return moved
+}
+
+// A servedVoter is a stopped voter that has served with the files of the hooks.
+type servedVoter struct {
+	t     *testing.T
+	spec  Spec
+	start member.StartSpec
+	path  string
+}
+
+func (v *servedVoter) run() { v.t.Cleanup(lockDatabase(v.t, v.spec)) }
+
+func (v *servedVoter) copyData() {
+	copied := filepath.Join(v.t.TempDir(), "data")
+	require.NoError(v.t, os.CopyFS(copied, os.DirFS(v.spec.DataDir)))
+	v.spec.DataDir = copied
+}
+
+func (v *servedVoter) write(path string, data []byte) {
+	require.NoError(v.t, os.MkdirAll(filepath.Dir(path), 0o700))
+	require.NoError(v.t, os.WriteFile(path, data, 0o600))
+}
+
+// situationsAtStart says whether a join applies a changed Spec.
+var situationsAtStart = map[string]struct {
+	change  func(*servedVoter)
+	applies bool
+}{
+	"stopped":             {func(*servedVoter) {}, false},
+	"running":             {(*servedVoter).run, false},
+	"a faulty Spec":       {func(v *servedVoter) { v.spec.Settings["max-wals"] = "many" }, false},
+	"no Config.DataDir":   {func(v *servedVoter) { v.start.Restart = false }, false},
+	"a missing file":      {func(v *servedVoter) { require.NoError(v.t, os.Remove(v.path)) }, true},
+	"a faulty file":       {func(v *servedVoter) { v.write(v.path, []byte("{\"\n")) }, true},
+	"a learner":           {func(v *servedVoter) { v.start.Members = []cluster.Member{{ID: voter.MemberID, Learner: true}} }, true},
+	"a new peer URL":      {func(v *servedVoter) { v.run(); v.start.PeerURLs = []string{"http://10.0.0.12:2390"} }, true},
+	"a pending restart":   {func(v *servedVoter) { v.run(); v.write(restartName(v.path), nil) }, true},
+	"a new name":          {func(v *servedVoter) { v.start.Name = "renamed" }, true},
+	"running and renamed": {func(v *servedVoter) { v.run(); v.start.Name = "renamed" }, false},
+	"untried files":       {func(v *servedVoter) { v.write(untriedName(v.path), nil) }, true},
+	"running and untried": {func(v *servedVoter) { v.run(); v.write(untriedName(v.path), nil) }, false},
+	"moved data":          {func(v *servedVoter) { v.spec.DataDir = movedData(v.t, v.spec.DataDir) }, true},
+	"copied data":         {(*servedVoter).copyData, true},
+	"an empty directory":  {func(v *servedVoter) { v.spec.DataDir = v.t.TempDir() }, false},
+	"an older copy": {func(v *servedVoter) {
+		v.write(v.spec.dataDir().database(), fixture(v.t, "used-3.5.16.db.gz"))
+		v.spec.DataDir = v.t.TempDir()
+		withData(v.t, v.spec)
+		require.NoError(v.t, os.Truncate(filepath.Join(v.spec.DataDir, someWAL), 512))
+	}, false},
+}
+
+func TestJoinAppliesSpecToVoterOnlyIfItsFilesCannotServe(t *testing.T) {
+	level.Need(t, level.Medium)
+	for name, tc := range situationsAtStart {
+		for kind, hooks := range renderedHosts {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				v := &servedVoter{t, hookSpec(t), startOf(""), filepath.Join(t.TempDir(), "etcd.yaml")}
+				v.start.Restart = true
+				withData(t, v.spec)
+				_, file, err := startByJoin(t, hooks(v.spec, v.path, func(bool) {}), v.start)
+				require.NoError(t, err)
+				file.Served()
+
+				v.spec.Settings = map[string]string{"log-level": "debug"}
+				tc.change(v)
+				var restarts []bool
+				warned, _, err := startByJoin(t, hooks(v.spec, v.path, func(restart bool) { restarts = append(restarts, restart) }), v.start)
+				require.NoError(t, err)
+				assert.Equal(t, tc.applies, strings.Contains(read(t, v.path), "debug"))
+				assert.Equal(t, !tc.applies, strings.Contains(warned, "call Restart"), warned)
+				if kind != "pod" { // the lock may be another program's, so etcd is always started
+					assert.Equal(t, []bool{tc.applies}, restarts)
+				}
+			})
+		}
+	}
+}
+
+// onOwnVoter runs test for a running voter whose files the hooks have written with foreignQuota.
+func onOwnVoter(t *testing.T, test func(h *deployedHost, kind, file string)) {
+	for kind, at := range map[string][2]string{"Systemd": {hooksUnit, hooksEnvFile}, "StaticPod": {hooksPod, hooksPod}, "ConfigFile": {"", hooksConfigFile}} {
+		t.Run(kind, func(t *testing.T) {
+			onDeployedHost(t, deployment{runs: at[0]}, func(h *deployedHost) {
+				h.adoptSettings()
+				require.NoError(h.t, h.call("boot", kind))
+				test(h, kind, h.at(at[1]))
+			})
+		})
+	}
+}
+
+func TestBootWithFormerSpecKeepsResultOfSuccessfulRestart(t *testing.T) {
+	onOwnVoter(t, func(h *deployedHost, kind, file string) {
+		for _, skipSeal := range []bool{false, true} {
+			h.change = func(c *member.Config) { c.SkipSeal = skipSeal }
+			h.spec.Settings = nil
+			require.NoError(h.t, h.call("restart", kind))
+			restarted := read(h.t, file)
+			require.NotContains(h.t, restarted, foreignQuota)
+			assert.Contains(h.t, strings.Join(h.contents(), ""), foreignQuota, "a copy must have the former settings")
+
+			h.adoptSettings()
+			require.NoError(h.t, h.call("boot", kind))
+			assert.Equal(h.t, restarted, read(h.t, file))
+			assert.Regexp(h.t, `\(quota-backend-bytes\).*until you call Restart`, h.warned)
+		}
+	})
+}
+
+func TestBootRepairsVoterAfterFailedRestart(t *testing.T) {
+	onOwnVoter(t, func(h *deployedHost, kind, file string) {
+		h.spec.Settings["log-outputs"] = "/missing/etcd.log"
+		hooks, err := h.readyMade(kind)
+		require.NoError(h.t, err)
+		h.change = func(c *member.Config) {
+			c.Start = func(ctx context.Context, s member.StartSpec) error {
+				return errors.Join(hooks.Start(ctx, s), assert.AnError)
+			}
+		}
+		require.ErrorIs(h.t, h.call("restart", kind), assert.AnError)
+		require.Contains(h.t, read(h.t, file), "/missing")
+
+		h.adoptSettings()
+		h.change = nil
+		require.NoError(h.t, h.call("boot", kind))
+		assert.NotContains(h.t, read(h.t, file), "/missing")
+		assert.NoFileExists(h.t, untriedName(file))
+	})
+}
+
+func TestCallsWithUnchangedSpecLeaveNoHiddenFile(t *testing.T) {
+	onOwnVoter(t, func(h *deployedHost, kind, file string) {
+		for _, verb := range []string{"join", "restart", "boot", "steps"} {
+			require.NoError(h.t, h.call(verb, kind))
+			hidden, _ := filepath.Glob(hiddenName(file, "*"))
+			assert.Empty(h.t, hidden, verb)
+		}
+	})
+}
+
+func TestJoinAfterStopHookStartsPodWithItsFormerSettings(t *testing.T) {
+	onDeployedHost(t, deployment{runs: hooksPod}, func(h *deployedHost) {
+		h.adoptSettings()
+		require.NoError(h.t, h.call("boot", "StaticPod"))
+		before := read(h.t, h.at(hooksPod))
+		require.NoError(h.t, h.config("StaticPod").Stop(h.t.Context()))
+		h.spec.Settings = nil
+		require.NoError(h.t, h.call("join", "StaticPod"))
+		assert.Equal(h.t, []string{"etcd.yaml"}, names(h.t, h.at("pods")))
+		assert.Equal(h.t, before, read(h.t, h.at(hooksPod)))
+	})
+}
+
+func TestBootKeepsOwnUnitWhoseProgramHasAnotherName(t *testing.T) {
+	onDeployedHost(t, deployment{runs: hooksUnit}, func(h *deployedHost) {
+		h.adoptSettings()
+		h.spec.Unit.Program = "/bin/true"
+		require.NoError(h.t, h.call("boot", "Systemd"))
+		h.spec.Settings = nil
+		require.NoError(h.t, h.call("boot", "Systemd"))
+		assert.Contains(h.t, read(h.t, h.at(hooksEnvFile)), foreignQuota)
+	})
+}
+
+func TestBootReplacesFileThatForcesNewCluster(t *testing.T) {
+	onDeployedHost(t, deployment{}, func(h *deployedHost) {
+		require.NoError(h.t, h.call("boot", "ConfigFile"))
+		file := h.at(hooksConfigFile)
+		require.NoError(h.t, os.WriteFile(file, []byte(read(h.t, file)+"force-new-cluster: true\n"), 0o600))
+		require.NoError(h.t, h.call("boot", "ConfigFile"))
+		assert.NotContains(h.t, read(h.t, file), "force-new-cluster")
+	})
+}
+
+func TestBootChecksReleaseInPodInsteadOfThatInSpec(t *testing.T) {
+	const old, current = "3.5.37", "3.7.3"
+	for inFile, inSpec := range map[string]string{current: old, old: current} {
+		onDeployedHost(t, deployment{runs: hooksPod}, func(h *deployedHost) {
+			use := func(release, ofVoters string) {
+				h.spec.Version, h.spec.Pod.Image = version.MustParse(release), "etcd:v"+release
+				for _, m := range h.cluster.Members() {
+					h.cluster.SetVersion(m.ID, ofVoters)
+				}
+			}
+			use(inFile, inFile)
+			require.NoError(h.t, h.call("boot", "StaticPod"))
+			use(inSpec, current)
+			if err := h.call("boot", "StaticPod"); inFile == old {
+				require.ErrorIs(h.t, err, member.ErrSkew)
+				assert.ErrorContains(h.t, err, "call Restart")
+				require.NoError(h.t, h.call("restart", "StaticPod"))
+			} else {
+				require.NoError(h.t, err)
+			}
+			assert.Contains(h.t, read(h.t, h.at(hooksPod)), current)
+		})
+	}
+}
+
+func TestPlanOfBootAcceptsFaultySpecIfVoterKeepsItsFiles(t *testing.T) {
+	onOwnVoter(t, func(h *deployedHost, kind, file string) {
+		h.stopEtcd()
+		h.spec.Settings["max-wals"] = "many"
+		plan, err := h.joiner(kind).Plan(h.t.Context(), ownInstalledURL)
+		require.NoError(h.t, err)
+		assert.Equal(h.t, member.DoStart, plan.Do)
+	})
+}
+
+// After a long power cut, no server completes its start, so no TLS error names the certificates.
+func TestStartWarnsOnlyOfExpiredCertificateAndOnlyIfClusterIsUnreadable(t *testing.T) {
+	for name, tc := range map[string]struct {
+		address  string
+		validFor time.Duration
+		readable bool
+		warns    bool
+	}{
+		"expired":                     {"10.0.0.12", -time.Hour, false, true},
+		"valid":                       {"10.0.0.12", time.Hour, false, false},
+		"for another address":         {"10.0.0.9", time.Hour, false, false},
+		"expired in readable cluster": {"10.0.0.12", -time.Hour, true, false},
+	} {
+		for kind, hooks := range renderedHosts {
+			spec, start := hookSpec(t), member.StartSpec{Name: "cp-2", MemberID: voter.MemberID, PeerURLs: []string{"https://10.0.0.12:2380"}, Restart: true}
+			withData(t, spec)
+			spec.PeerTLS = selfSignedFiles(t, tc.address, tc.validFor)
+			config := hooks(spec, filepath.Join(t.TempDir(), "etcd.yaml"), func(bool) {})
+			for _, files := range []string{"new files", "kept files"} {
+				warnings := warningsDuring(t, func(ctx context.Context) {
+					ctx = hostfile.With(ctx, func(c *hostfile.Call) { c.KeepsMember, c.ClusterUnreadable = true, !tc.readable })
+					require.NoError(t, config.Start(ctx, start))
+				})
+				config.HostFile.Served()
+				if tc.warns {
+					assert.Regexp(t, "peer-cert-file .*: expired at .*Next: check this host's clock, and renew", warnings, "%s with %s", kind, files)
+				} else {
+					assert.NotContains(t, warnings, "peer-cert-file", "%s with %s", name, kind)
+				}
+			}
+		}
+	}
+}
