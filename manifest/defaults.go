@@ -3,11 +3,11 @@ package manifest
 import (
 	"cmp"
 	"net"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/manifest/internal/address"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -83,7 +83,7 @@ func (s Spec) withURLs() Spec {
 
 // clientURLs returns port 2379 on the host of the first peer URL, like kubeadm.
 func clientURLs(peers []string, tls TLS) []string {
-	u := firstURL(peers)
+	u := address.First(peers)
 	if u == nil {
 		return nil
 	}
@@ -91,21 +91,21 @@ func clientURLs(peers []string, tls TLS) []string {
 	if tls.CertFile != "" || tls.Auto {
 		scheme = "https"
 	}
-	return []string{scheme + "://" + joinPort(u.Hostname(), "2379")}
+	return []string{scheme + "://" + address.JoinPort(u.Hostname(), "2379")}
 }
 
 // listenClientURLs returns the advertised URLs plus a loopback URL for local tools.
 func listenClientURLs(advertised []string) []string {
-	u := firstURL(advertised)
+	u := address.First(advertised)
 	if u == nil {
 		return nil
 	}
-	loopback := u.Scheme + "://" + joinPort(loopbackFor(u.Hostname()), u.Port())
+	loopback := u.Scheme + "://" + address.JoinPort(address.LoopbackFor(u.Hostname()), u.Port())
 	collides := func(other *url.URL) bool {
 		host := other.Hostname()
-		return other.Port() == u.Port() && (strings.EqualFold(host, "localhost") && loopbackFor(u.Hostname()) != "::1" || net.ParseIP(host).IsUnspecified())
+		return other.Port() == u.Port() && (strings.EqualFold(host, "localhost") && address.LoopbackFor(u.Hostname()) != "::1" || net.ParseIP(host).IsUnspecified())
 	}
-	if slices.Contains(advertised, loopback) || slices.ContainsFunc(mapped(advertised, tcpURL), collides) {
+	if slices.Contains(advertised, loopback) || slices.ContainsFunc(address.All(advertised), collides) {
 		return advertised
 	}
 	return append([]string{loopback}, advertised...)
@@ -114,37 +114,9 @@ func listenClientURLs(advertised []string) []string {
 // metricsURLs returns port 2381 on the loopback address, so that only this host can read the metrics.
 // The URL uses http because the kubelet's probes have no client certificate.
 func metricsURLs(advertised []string) []string {
-	u := firstURL(advertised)
+	u := address.First(advertised)
 	if u == nil {
 		return nil
 	}
-	return []string{"http://" + joinPort(loopbackFor(u.Hostname()), "2381")}
-}
-
-// loopbackFor returns the loopback address in the IP family of host. An IPv6-only node may lack
-// 127.0.0.1.
-func loopbackFor(host string) string {
-	if addr, err := netip.ParseAddr(host); err == nil && addr.Unmap().Is6() {
-		return "::1"
-	}
-	return "127.0.0.1"
-}
-
-func joinPort(host, port string) string {
-	if addr, err := netip.ParseAddr(host); err == nil && addr.Is6() {
-		host = "[" + host + "]"
-	}
-	return host + ":" + port
-}
-
-// firstURL parses the first URL. It returns nil unless that URL has a host and a port.
-func firstURL(raw []string) *url.URL {
-	if len(raw) == 0 {
-		return nil
-	}
-	u, err := url.Parse(raw[0])
-	if err != nil || u.Hostname() == "" || u.Port() == "" {
-		return nil
-	}
-	return u
+	return []string{"http://" + address.JoinPort(address.LoopbackFor(u.Hostname()), "2381")}
 }

@@ -107,3 +107,25 @@ func TestEditKeepsUnusualURLThatEtcdAccepts(t *testing.T) {
 		assert.Contains(t, edited, url)
 	}
 }
+
+func TestEditTreatsEverySpellingOfLoopbackAsLocal(t *testing.T) {
+	for _, host := range []string{"127.0.0.1", "localhost", "[::1]", "127.0.1.1", "[0:0:0:0:0:0:0:1]"} {
+		file := "ETCD_LISTEN_PEER_URLS=http://" + host + ":2380\nETCD_LISTEN_CLIENT_URLS=http://" + host + ":2379\n"
+		edited, err := editForPeerURL(file, "http://10.0.0.2:2380")
+		require.NoError(t, err, host)
+		assert.Subset(t, strings.Fields(edited), []string{
+			"ETCD_LISTEN_PEER_URLS=http://10.0.0.2:2380",
+			"ETCD_ADVERTISE_CLIENT_URLS=http://10.0.0.2:2379",
+		}, host)
+		assert.Contains(t, edited, "http://"+host+":2379", "local clients keep their listener")
+	}
+}
+
+func TestEditTellsMembersOnOneMachineApart(t *testing.T) {
+	const file = "ETCD_INITIAL_ADVERTISE_PEER_URLS=http://127.0.0.2:2380\nETCD_LISTEN_PEER_URLS=http://127.0.0.2:2380\n" +
+		"ETCD_LISTEN_CLIENT_URLS=http://127.0.0.2:2379\nETCD_ADVERTISE_CLIENT_URLS=http://127.0.0.2:2379\n"
+	edited, err := editForPeerURL(file, "http://127.0.0.3:2380")
+	require.NoError(t, err)
+	assert.Contains(t, edited, "ETCD_LISTEN_CLIENT_URLS=http://127.0.0.3:2379")
+	assert.NotContains(t, edited, "127.0.0.2")
+}

@@ -56,7 +56,7 @@ func TestParseRejectsInvalidVersions(t *testing.T) {
 		"hex":                          {"3.5.0x1", "patch must be a decimal number"},
 		"negative":                     {"3.-5.1", "version must be three numbers"},
 		"non-ASCII digits":             {"3.5.١", "patch must be a decimal number"},
-		"leading zero":                 {"3.05.1", "minor must not have leading zeros"},
+		"leading zero":                 {"3.05.1", "minor must be a decimal number without leading zeros"},
 		"too large":                    {"3.5.99999999999999999999", "version must be numbers that fit"},
 		"empty pre-release":            {"3.5.1-", "pre-release must be"},
 		"empty part of pre-release":    {"3.5.1-rc..1", "pre-release must be"},

@@ -1,6 +1,8 @@
 package peerurl
 
 import (
+	"cmp"
+	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -79,6 +81,12 @@ func normalPort(port string) (normal, fault string) {
 		return "", "must be from 1 to 65535"
 	}
 	return strconv.FormatUint(n, 10), ""
+}
+
+// OfHost returns a URL that has only this host, which lacks brackets. An invalid host is only converted to lower case.
+func OfHost(host string) URL {
+	normal, _ := normalHost(net.JoinHostPort(host, "1"))
+	return URL{host: cmp.Or(normal, strings.ToLower(host))}
 }
 
 // Unspecified reports whether the host means "all addresses of this machine". Other members cannot

@@ -3,7 +3,7 @@ package member
 import (
 	"context"
 	"errors"
-	"time"
+	"fmt"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
@@ -12,36 +12,48 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/watch"
 )
 
-// usualStart is how long a healthy server may need until it serves its first read.
-const usualStart = 10 * time.Second
+// This file has the advisers for a call that has run out of time.
 
-// progressText describes p for an event. During a normal start it omits the failed requests, because a server
-// opens its ports one after another.
-func progressText(p cluster.Progress) string {
-	hasFault := p.Failed > 0 || p.Restarts > 0 || !classify.UsualAtStart(p.ReadError) || !classify.UsualAtStart(p.PortError)
-	if p.Phase == cluster.ClientPortUnreachable && p.Still < usualStart && !hasFault { // see decide.PortDelay
-		return "etcd has caught up; waiting for its client port"
+// adviseOnDeadline suggests more time if the caller's deadline ended the wait for the joining member. Unless
+// Config.OnFailure is Keep, each retry with the same deadline would add the member and remove it again.
+func (r *reporter) adviseOnDeadline(err error) error {
+	awaitsMember := r.journal.Entry.ID != 0 && oneOf(r.step, StepAdd, StepStart, StepCatchUp)
+	if !errors.Is(err, context.DeadlineExceeded) || !awaitsMember || r.config.OnFailure == Keep {
+		return err
 	}
-	if p.Elapsed >= usualStart || !p.ReadAt.IsZero() || hasFault {
-		return p.String()
+	if errors.Is(err, reason.ErrNoQuorum) || errors.Is(err, reason.ErrQuorumAtRisk) {
+		return err // the other voters are the cause
 	}
-	switch p.Phase {
-	case cluster.NotStarted, cluster.Unreachable, cluster.UnreachableFromHere:
-		return "waiting for etcd's first response"
-	case cluster.Responding, cluster.PeerPortUnreachable:
-		return "etcd is running; waiting for its first read"
+	var hint string
+	switch r.verb {
+	case VerbJoin:
+		hint = "give Join more time"
+	case VerbReplace:
+		hint = "give Replace more time"
+	default:
+		return err
 	}
-	return p.String()
+	phase, booting := mayBeBooting(err)
+	switch {
+	case booting && phase == cluster.NotStarted && r.config.Exited == nil: // the server may have exited at once
+		hint = "read etcd's log on this host; " + setExited
+	case booting:
+		hint = "if etcd's log shows a normal start, " + hint
+	case !reason.HasDefaultHint(err, context.DeadlineExceeded):
+		return err // the hint for a known cause is more useful
+	}
+	return reason.WithHint(err, hint)
 }
 
-// unseenExitNote points to etcd's log if the started server does not respond, and no hook would report its exit;
-// otherwise it returns "". It is no warning, because an image pull or a long replay of the log has the same signs.
-func (s *scope) unseenExitNote(p cluster.Progress) string {
-	missing := oneOf(p.Phase, cluster.NotStarted, cluster.Unreachable) && p.Still >= usualStart
-	if !missing || !s.exitIsUnseen() {
-		return ""
+// mayBeBooting reports whether err is the wait for a server that has not responded yet and shows no
+// known fault. It also returns the phase of that server.
+func mayBeBooting(err error) (cluster.Phase, bool) {
+	var stall *cluster.StallError
+	if !errors.As(err, &stall) || !oneOf(stall.Progress.Phase, cluster.NotStarted, cluster.Unreachable) {
+		return "", false
 	}
-	return "; if it has exited, etcd's log has the cause, and Config.Exited would report it"
+	knownFault := classify.Advice(stall.Progress.ReadError) != ""
+	return stall.Progress.Phase, !knownFault && !reason.HintWasSet(err)
 }
 
 const loadAndLink = "the write load and the bandwidth of the link to the leader"
@@ -117,4 +129,18 @@ func (op *operation) adviseOnNarrowLink(err error) error {
 func (op *operation) hangsDuringSnapshot(err error) bool {
 	wasReceiving := op.read.memory.Server.Transfer.Bytes > 0 && !op.hasReadCluster() // in an earlier Step
 	return !classify.Refused(err) && (op.server.Receiving() || wasReceiving)
+}
+
+// adviseOnInterruption gives a more exact hint if a cancellation or a deadline has ended the operation.
+func (r *reporter) adviseOnInterruption(err error) error {
+	var proof *cluster.SilenceError
+	canceledProofOfDeath := errors.Is(err, context.Canceled) && errors.As(err, &proof)
+	promoting := r.journal.Entry.Promotion.InFlight() && r.step == StepPromote
+	switch {
+	case canceledProofOfDeath && proof.StepInterval == 0: // if Steps were too far apart, the hint of err says so
+		return reason.WithHint(err, fmt.Sprintf("try again, and wait more than %s", proof.Needs))
+	case promoting && classify.IsDeadline(err) && !errors.Is(err, reason.ErrOneWay):
+		return reason.WithHint(err, "call again to see if it was promoted")
+	}
+	return err
 }
