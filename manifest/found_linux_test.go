@@ -83,9 +83,10 @@ func TestRepeatedEnsureWithChangedSpecKeepsFilesOfFounderAndNamesRestart(t *test
 		_, err := h.ensure(t.Context())
 		require.NoError(t, err)
 		file := h.config.HostFile.(*hostFile)
-		before, rendered := read(t, file.path), file.content.(renderedFile)
-		rendered.spec.Settings = map[string]string{"log-level": "debug"}
-		file.content = rendered
+		before := read(t, file.path)
+		file.original.Settings = map[string]string{"log-level": "debug"}
+		file.rendered = file.rendered.withSpec(file.original)
+		file.content = file.rendered
 		var warned string
 		h.config.Observe = func(e member.Event) { warned += e.Text }
 

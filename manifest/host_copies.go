@@ -9,15 +9,14 @@ import (
 // keepCopies saves the files that the hooks are about to replace or delete, unless the Spec can render them again.
 // An edit needs no copy, because it keeps the rest of the file.
 func (h *hostFile) keepCopies() (err error) {
-	r, rendered := h.content.(renderedFile)
-	if !rendered {
+	if h.rendered == nil {
 		return nil
 	}
-	if now, _ := r.load(); !r.reproduces(now.own()) { // the Spec cannot render an unreadable file
-		err = r.keepCopy()
+	if now, _ := h.currentSettings(); !h.rendered.reproduces(now.own()) { // the Spec cannot render an unreadable file
+		err = h.keepCopy()
 	}
-	if r.unitDiffers() {
-		err = errors.Join(err, location{SystemdUnit, r.unitFile}.keepCopy())
+	if unit := h.changedUnit(); unit != "" {
+		err = errors.Join(err, location{SystemdUnit, unit}.keepCopy())
 	}
 	return err
 }

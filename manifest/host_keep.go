@@ -35,11 +35,10 @@ func (h *hostFile) keptSettings(ctx context.Context, start member.StartSpec) (no
 	if h.runs(now) {
 		return now, true
 	}
-	r, rendered := h.content.(renderedFile)
 	switch {
-	case !rendered: // an edit changes only the member's identity and the seal
+	case h.rendered == nil: // an edit changes only the member's identity and the seal
 		return now, false
-	case !r.writtenByHooks():
+	case !h.rendered.writtenByHooks():
 		return now, h.checkAdopts(ctx, start) != nil
 	}
 	neverServed := exists(untriedName(h.path)) || now.memberFile().isUnfinishedFounding()
@@ -57,13 +56,16 @@ func (h *hostFile) keptSettingsOf(ctx context.Context, m cluster.Member) (now ho
 // joinsVoter reports whether a join or a repeated founding starts a member that is not known to be a learner.
 func joinsVoter(ctx context.Context, start member.StartSpec) bool {
 	own, _ := ask.Find(cluster.List{Members: start.Members}, start.MemberID)
-	return hostfile.CallOf(ctx).KeepsMember && !inRestart(ctx) && !own.Learner
+	return hostfile.CallOf(ctx).KeepsMember && !hostfile.InRestart(ctx) && !own.Learner
 }
 
 // settingsOf returns the settings with which the supervisor would start etcd now, if they name the data of that member.
 // If only the supervisor knows the path of the data, the ID in the file decides.
 func (h *hostFile) settingsOf(ctx context.Context, start member.StartSpec) (_ hostSettings, found bool) {
-	all := h.supervised()
+	all := settingsFrom(h.currentSettings)
+	if h.rendered != nil {
+		all = h.rendered.supervised()
+	}
 	i := slices.IndexFunc(all, func(now hostSettings) bool {
 		if !now.knowsDataDir() {
 			return now.memberID == start.MemberID && now.known() && isRestart(start)
@@ -74,29 +76,6 @@ func (h *hostFile) settingsOf(ctx context.Context, start member.StartSpec) (_ ho
 		return hostSettings{}, false
 	}
 	return all[i], true
-}
-
-// supervised returns the settings from which the hooks' supervisor may start etcd now. Those of an unreadable file are zero.
-func (h *hostFile) supervised() (all []hostSettings) {
-	add := func(load func() (hostSettings, error)) {
-		now, _ := load()
-		all = append(all, now)
-	}
-	r, rendered := h.content.(renderedFile)
-	switch {
-	case !rendered:
-		add(h.currentSettings)
-	case r.unitFile == "":
-		for _, file := range r.displacedFiles() {
-			add(file.load)
-		}
-	default:
-		add(r.displacedUnit().load)
-		if r.writtenByHooks() && !all[0].known() { // the hooks accept units that Read refuses, as for a program with another name
-			add(location{Environment, environmentFileOf(r.unitFile)}.load)
-		}
-	}
-	return all
 }
 
 // hasMovedData reports whether the config has the member's data in another directory than the settings now.
@@ -115,12 +94,9 @@ func (h *hostFile) startKept(ctx context.Context, start member.StartSpec, now ho
 	h.warnOfUnappliedSpec(ctx, memberOf(start))
 	warnOfKeptName(ctx, start, now)
 	if hostfile.CallOf(ctx).ClusterUnreadable { // Check has not run
-		now.warnOfExpiry(ctx)
+		now.ports().WarnOfExpiry(ctx)
 	}
-	if h.form == StaticPod {
-		return h.resumePod(ctx)
-	}
-	return h.ensureRuns(ctx) // another program may hold the lock of the data
+	return h.supervisor.start(ctx, nil) // another program may hold the lock of the data
 }
 
 func memberOf(start member.StartSpec) cluster.Member {
@@ -141,26 +117,16 @@ func warnOfKeptName(ctx context.Context, start member.StartSpec, now hostSetting
 
 // KeptRelease implements [hostfile.File].
 func (h *hostFile) KeptRelease(ctx context.Context, m cluster.Member) (_ version.Version, differs bool) {
-	r, rendered := h.content.(renderedFile)
 	now, keeps := h.keptSettingsOf(ctx, m)
-	program := cmp.Or(now.spec.Unit.Program, r.spec.Unit.Program, defaultProgram)
-	switch {
-	case !keeps || !rendered:
-	case r.form == StaticPod && now.spec.Pod.Image != r.spec.Pod.Image:
-		if !inTables(now.spec.Version) { // the tag may be a vendor's own number
-			return version.Version{}, true
-		}
-		return now.spec.Version, true
-	case r.unitFile != "" && program != cmp.Or(r.spec.Unit.Program, defaultProgram):
-		return releaseOf(ctx, &Process{Program: program}), true
+	if !keeps || h.rendered == nil {
+		return version.Version{}, false
 	}
-	return version.Version{}, false // a config file names no program, so the caller's release starts
+	return h.rendered.otherRelease(ctx, now)
 }
 
 // markUntried records that the files of a voter are about to get settings with which it has never served.
 func (h *hostFile) markUntried(ctx context.Context, start member.StartSpec, files service) error {
-	_, rendered := h.content.(renderedFile)
-	if !rendered || !joinsVoter(ctx, start) && !inRestart(ctx) {
+	if h.rendered == nil || !joinsVoter(ctx, start) && !hostfile.InRestart(ctx) {
 		return nil
 	}
 	files = slices.Clone(files)

@@ -10,6 +10,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/openport"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/portcheck"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -18,58 +19,42 @@ import (
 // protectedFiles returns files, unless their settings next open a port that requires a certificate in the voter's
 // current file. That port then keeps its TLS settings, because a refusal could cost the quorum.
 func (h *hostFile) protectedFiles(ctx context.Context, start member.StartSpec, files service, next hostSettings) (service, hostSettings, error) {
-	r, rendered := h.content.(renderedFile)
-	if !rendered || !joinsVoter(ctx, start) {
+	if h.rendered == nil || !joinsVoter(ctx, start) {
 		return files, next, nil
 	}
 	now, found := h.settingsOf(ctx, start)
 	if !found && h.WrittenFor() == start.MemberID { // its data has moved
 		now, _ = h.currentSettings() // an unreadable file protects no port
 	}
-	opened := openedPorts(now, next)
+	opened := portcheck.OpenedPorts(now.ports(), next.ports())
 	if len(opened) == 0 {
 		return files, next, nil
 	}
+	spec := h.original
 	for _, port := range opened {
-		r.spec = r.spec.withTLSOf(port)
+		spec = spec.withTLSOf(port)
 	}
-	files, err := r.filesFor(ctx, start)
+	protected := h.rendered.withSpec(spec)
+	files, err := protected.filesFor(ctx, start)
 	if err == nil {
-		next, err = r.preview(ctx, files)
+		next, err = protected.preview(ctx, files)
 	}
 	problem := fmt.Errorf("with the requested settings, %w without a certificate", openport.Err)
-	const hint = "correct their TLS files and URLs; " + forceHint
-	if err != nil || len(openedPorts(now, next)) > 0 { // its peer URL has http, so the quorum cannot use this voter
+	const hint = "correct their TLS files and URLs; " + portcheck.ForceHint
+	if err != nil || len(portcheck.OpenedPorts(now.ports(), next.ports())) > 0 { // its peer URL has http, so the quorum cannot use this voter
 		return nil, next, reason.Advise(problem, hint)
 	}
-	advise(ctx, fmt.Errorf("etcd keeps the TLS settings in %s, because %w", h.path, problem), hint)
+	hostfile.Advise(ctx, fmt.Errorf("etcd keeps the TLS settings in %s, because %w", h.path, problem), hint)
 	return files, next, nil
 }
 
-// openedPorts returns the ports of now that require a certificate, and that next opens.
-func openedPorts(now, next hostSettings) (opened []comparedPort) {
-	after := next.comparedPorts()
-	for i, port := range now.comparedPorts() {
-		if port.TrustedCAFile != "" && !port.isOpen() && after[i].isOpen() {
-			opened = append(opened, port)
-		}
-	}
-	return opened
-}
-
-// isOpen reports whether a client without a certificate can connect from another host.
-func (p comparedPort) isOpen() bool {
-	verifies := p.CertFile != "" && (p.TrustedCAFile != "" || p.ClientCertAuth)
-	return len(openport.Plain(p.listeners)) > 0 || len(p.listeners) > 0 && !verifies
-}
-
 // withTLSOf returns s with the TLS files of that port, and with https in its URLs.
-func (s Spec) withTLSOf(port comparedPort) Spec {
+func (s Spec) withTLSOf(port portcheck.Port) Spec {
 	lists := []string{listenPeer}
-	if port.kind == openport.Peer {
-		s.PeerTLS = port.TLS
+	if port.Kind == openport.Peer {
+		s.PeerTLS = TLS(port.TLS)
 	} else {
-		s.ClientTLS = port.TLS
+		s.ClientTLS = TLS(port.TLS)
 		lists = []string{"advertise-client-urls", listenClient, "listen-client-http-urls"}
 	}
 	s.Settings = maps.Clone(s.Settings)
@@ -83,9 +68,9 @@ func (s Spec) withTLSOf(port comparedPort) Spec {
 // checkFirstFileOfMember compares next with the voters if a join writes the first file for a member with data, as in
 // a takeover or on a new system disk. It only warns while the quorum needs that member.
 func (h *hostFile) checkFirstFileOfMember(ctx context.Context, start member.StartSpec, next hostSettings) error {
-	if _, rendered := h.content.(renderedFile); !rendered || h.Starts(start.PeerURLs) {
+	if h.rendered == nil || h.Starts(start.PeerURLs) {
 		return nil
 	}
 	ctx = hostfile.With(ctx, func(c *hostfile.Call) { c.Voters = c.VotersBesideData })
-	return next.checkOpenPorts(ctx, hostfile.CallOf(ctx).HasQuorum)
+	return next.ports().CheckOpenPorts(ctx, hostfile.CallOf(ctx).HasQuorum)
 }

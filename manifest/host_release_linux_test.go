@@ -71,14 +71,14 @@ func TestProgramOfUnitIsKnownOnlyIfLocalSystemdRunsItUnchanged(t *testing.T) {
 			require.NoError(t, os.Mkdir(unit+".d", 0o700))
 			require.NoError(t, os.WriteFile(unit+".d/own.conf", []byte("[Service]\n"+tc.dropIn+"\n"), 0o600))
 			spec := Spec{Version: version.MustParse("3.4.23"), Unit: Unit{Program: "/opt/a/etcd", EnvironmentFile: unit + ".env"}}
-			assert.Equal(t, tc.want, spec.renderedUnit(unit, tc.run).programOfUnit())
+			assert.Equal(t, tc.want, spec.Systemd(unit, tc.run).HostFile.(*hostFile).supervisor.(renderedService).program())
 		})
 	}
 }
 
 func TestCheckWarnsOfRefusedStartOnlyIfThatWouldCostVoter(t *testing.T) {
 	spec := Spec{Version: version.MustParse("3.6.18"), DataDir: t.TempDir()}
-	file := spec.renderedAt(StaticPod, filepath.Join(t.TempDir(), "etcd.yaml"), nil)
+	file := spec.StaticPod(filepath.Join(t.TempDir(), "etcd.yaml")).HostFile.(*hostFile)
 	for name, tc := range map[string]struct {
 		voters                       string
 		learner, removesFirst, warns bool

@@ -173,7 +173,7 @@ func TestOnlyVisiblePodOfAPIServerCountsAsBesideEtcd(t *testing.T) {
 			pod = strings.ReplaceAll(pod, "apiserver", "scheduler")
 		}
 		path := filepath.Join(dirWithFiles(t, map[string][]byte{name: []byte(pod)}), "etcd.yaml")
-		assert.Equal(t, want, location{StaticPod, path}.BesideAPIServer(), name)
-		assert.False(t, location{ConfigFile, path}.BesideAPIServer(), name)
+		assert.Equal(t, want, editedPodAt(path, nil).BesideAPIServer(), name)
+		assert.False(t, editedAt(location{ConfigFile, path}, nil).BesideAPIServer(), name)
 	}
 }

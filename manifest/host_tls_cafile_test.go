@@ -25,7 +25,7 @@ func withNegativeSerial(t *testing.T, file []byte) []byte {
 	return pem.EncodeToMemory(block)
 }
 
-func TestTakeoverIsRefusedOnlyIfEtcdExitsOnCAFile(t *testing.T) {
+func TestSuccessionIsRefusedOnlyIfEtcdExitsOnCAFile(t *testing.T) {
 	files := selfSignedFiles(t, "127.0.0.1", time.Hour)
 	ca, err := os.ReadFile(files.TrustedCAFile)
 	require.NoError(t, err)
@@ -45,7 +45,7 @@ func TestTakeoverIsRefusedOnlyIfEtcdExitsOnCAFile(t *testing.T) {
 	} {
 		files.TrustedCAFile = dirWithFiles(t, map[string][]byte{"ca": tc.content}) + "/ca"
 		urls := []string{"https://127.0.0.1:2380"}
-		err := hostSettings{spec: Spec{PeerTLS: files, ListenPeerURLs: urls, AdvertisePeerURLs: urls}}.checkKeys(urls)
+		err := hostSettings{spec: Spec{PeerTLS: files, ListenPeerURLs: urls, AdvertisePeerURLs: urls}}.ports().CheckKeys(urls)
 		if tc.refusal == "" {
 			assert.NoError(t, err, name)
 		} else {
@@ -55,7 +55,7 @@ func TestTakeoverIsRefusedOnlyIfEtcdExitsOnCAFile(t *testing.T) {
 }
 
 // A CA file makes etcd require a client certificate, even without client-cert-auth.
-func TestTakeoverByCallerWithoutCertificateIsRefusedOnlyIfClientPortHasCAFile(t *testing.T) {
+func TestSuccessionByCallerWithoutCertificateIsRefusedOnlyIfClientPortHasCAFile(t *testing.T) {
 	files := selfSignedFiles(t, "127.0.0.1", time.Hour)
 	for _, hasCA := range []bool{true, false} {
 		text := "name: m3\nlisten-client-urls: https://127.0.0.1:2379\nadvertise-client-urls: https://127.0.0.1:2379\n" +
@@ -66,7 +66,7 @@ func TestTakeoverByCallerWithoutCertificateIsRefusedOnlyIfClientPortHasCAFile(t 
 		read, err := Read(ConfigFile, "etcd.yaml", []byte(text))
 		require.NoError(t, err)
 		caller := tlsfiles.Files{TrustedCAFile: files.TrustedCAFile}
-		err = hostSettings{spec: read.Spec}.checkClientTrust(t.Context(), caller, []string{"https://127.0.0.1:2380"})
+		err = hostSettings{spec: read.Spec}.ports().CheckClientTrust(t.Context(), caller, []string{"https://127.0.0.1:2380"})
 		assert.Equal(t, hasCA, err != nil, err)
 	}
 }

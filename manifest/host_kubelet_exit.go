@@ -63,12 +63,12 @@ func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 
 // kubeletIsLate reports whether a working kubelet would have started the changed pod at path within that time.
 func kubeletIsLate(path string, waited time.Duration) bool {
-	return waited > podStartsWithin+mirrorPodWait || waited > podStartsWithin && !location{StaticPod, path}.BesideAPIServer()
+	return waited > podStartsWithin+mirrorPodWait || waited > podStartsWithin && !besideAPIServer(path)
 }
 
 // adviseOnKubelet warns that the kubelet has not started the current pod.
 func adviseOnKubelet(ctx context.Context, problem error, hint string) {
-	advise(ctx, reason.Within(hostfile.ErrNotStarted, problem), hint)
+	hostfile.Advise(ctx, reason.Within(hostfile.ErrNotStarted, problem), hint)
 }
 
 const restartKubelet = "restart the kubelet if it has not reached an API server since its start"

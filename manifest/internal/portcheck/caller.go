@@ -1,4 +1,4 @@
-package manifest
+package portcheck
 
 import (
 	"context"
@@ -15,30 +15,30 @@ import (
 	"github.com/etcdjoin/etcdjoin/manifest/internal/address"
 )
 
-// checkClientTrust returns an error if TLS would fail between the caller and the new server's client port.
+// CheckClientTrust returns an error if TLS would fail between the caller and the new server's client port.
 // The join would then refuse the promotion. An unreadable file passes, and so does a caller without TLS files.
-func (h hostSettings) checkClientTrust(ctx context.Context, caller tlsfiles.Files, peerURLs []string) error {
-	advertised := h.spec.AdvertiseClientURLs
+func (s Server) CheckClientTrust(ctx context.Context, caller tlsfiles.Files, peerURLs []string) error {
+	advertised := s.ClientURLs
 	if caller == (tlsfiles.Files{}) || len(advertised) == 0 || peerurl.OnlyLocal(advertised, peerURLs) {
 		return nil
 	}
-	if slices.ContainsFunc(advertised, func(raw string) bool { return !h.terminatesTLS(ctx, address.TCP(raw)) }) {
+	if slices.ContainsFunc(advertised, func(raw string) bool { return !s.terminatesTLS(ctx, address.TCP(raw)) }) {
 		return nil
 	}
-	if err := h.checkCallerCertificate(caller.CertFile); err != nil {
+	if err := s.checkCallerCertificate(caller.CertFile); err != nil {
 		return err
 	}
-	return h.checkServerCertificate(caller.TrustedCAFile)
+	return s.checkServerCertificate(caller.TrustedCAFile)
 }
 
 // checkCallerCertificate returns an error if the new server would reject the caller's certificate, or the lack of one.
-func (h hostSettings) checkCallerCertificate(file string) error {
-	server := h.spec.ClientTLS
+func (s Server) checkCallerCertificate(file string) error {
+	server := s.ClientTLS
 	if file == "" && (server.ClientCertAuth || server.TrustedCAFile != "") { // either setting makes etcd require one
 		return reason.Advise(errors.New("the new server's client port would require a certificate, and this host presents none"),
 			"set DialConfig.ClientTLS.CertFile and DialConfig.ClientTLS.KeyFile")
 	}
-	authorities, _ := h.readTLSFile(server.TrustedCAFile) // checkKeys reports the error
+	authorities, _ := s.readTLSFile(server.TrustedCAFile) // CheckKeys reports the error
 	chain, _ := parseCertificates(tlsfiles.Reread(file))  // the file may also hold the key
 	if lacksAuthority(verifyChain(chain, authorities, "")) {
 		return reason.Advise(fmt.Errorf("the new server's client port would trust only %s, which lacks the CA of your certificate %s",
@@ -48,12 +48,15 @@ func (h hostSettings) checkCallerCertificate(file string) error {
 }
 
 // checkServerCertificate returns an error if the caller would reject the new server's certificate at each client URL.
-func (h hostSettings) checkServerCertificate(caFile string) error {
-	file := h.spec.ClientTLS.CertFile
-	data, _ := h.readTLSFile(file)      // checkKeys reports the error
+func (s Server) checkServerCertificate(caFile string) error {
+	file := s.ClientTLS.CertFile
+	data, _ := s.readTLSFile(file)      // CheckKeys reports the error
 	chain, _ := parseCertificates(data) // the file may also hold the key
 	authorities := tlsfiles.Reread(caFile)
-	errs := mapped(h.spec.AdvertiseClientURLs, func(raw string) error { return verifyChain(chain, authorities, address.Host(raw)) })
+	var errs []error
+	for _, raw := range s.ClientURLs {
+		errs = append(errs, verifyChain(chain, authorities, address.Host(raw)))
+	}
 	if slices.Contains(errs, nil) {
 		return nil
 	}
@@ -63,7 +66,7 @@ func (h hostSettings) checkServerCertificate(caFile string) error {
 
 // terminatesTLS reports whether a client URL leads to a TLS listener of etcd itself. Another host, address or
 // port may have a proxy with its own certificates.
-func (h hostSettings) terminatesTLS(ctx context.Context, u *url.URL) bool {
+func (s Server) terminatesTLS(ctx context.Context, u *url.URL) bool {
 	if u.Scheme != "https" {
 		return false
 	}
@@ -73,7 +76,7 @@ func (h hostSettings) terminatesTLS(ctx context.Context, u *url.URL) bool {
 	isElsewhere := func(ip string) bool { return !net.ParseIP(ip).IsLoopback() && !address.IsOwn(ip) }
 	listens := func(ip string) bool {
 		at := &url.URL{Host: net.JoinHostPort(ip, u.Port())}
-		return slices.ContainsFunc(h.urls(listenClient), func(l *url.URL) bool { return l.Scheme == "https" && address.Accepts(l, at) })
+		return slices.ContainsFunc(s.urls(listenClient), func(l *url.URL) bool { return l.Scheme == "https" && address.Accepts(l, at) })
 	}
 	return !slices.ContainsFunc(addresses, isElsewhere) && slices.ContainsFunc(addresses, listens)
 }

@@ -1,4 +1,4 @@
-package manifest
+package portcheck
 
 import (
 	"context"
@@ -18,36 +18,36 @@ import (
 // nonPeerPorts lists the settings of the listeners that serve no peers.
 var nonPeerPorts = []struct{ kind, setting string }{
 	{"client", listenClient},
-	{"client", "listen-client-http-urls"},
-	{"metrics", "listen-metrics-urls"},
+	{"client", listenClientHTTP},
+	{"metrics", listenMetrics},
 }
 
-// checkPeerPorts refuses a peer URL that leads to the member's client or metrics listener. It only
+// CheckPeerPorts refuses a peer URL that leads to the member's client or metrics listener. It only
 // warns if a proxy may forward that URL to another port.
-func (h hostSettings) checkPeerPorts(ctx context.Context, peerURLs []string) error {
+func (s Server) CheckPeerPorts(ctx context.Context, peerURLs []string) error {
 	for _, port := range nonPeerPorts {
-		for _, listener := range h.urls(port.setting) {
+		for _, listener := range s.urls(port.setting) {
 			for _, peer := range address.All(peerURLs) {
 				if !address.Accepts(listener, peer) {
 					continue
 				}
 				err := fmt.Errorf("%s is this member's %s port (%s has %s): pass a URL with its peer port, usually 2380",
 					peer, port.kind, port.setting, listener)
-				if address.SameHost(listener, peer) || h.arrivesAtSamePort(peer) {
+				if address.SameHost(listener, peer) || s.arrivesAtSamePort(peer) {
 					return err
 				}
-				warnf(ctx, "unless it is forwarded to another port, %w", err)
+				hostfile.Warnf(ctx, "unless it is forwarded to another port, %w", err)
 			}
 		}
 	}
 	return nil
 }
 
-// checkPeerScheme refuses a peer URL whose port has only a listener with the other scheme. It only
+// CheckPeerScheme refuses a peer URL whose port has only a listener with the other scheme. It only
 // warns if a proxy may add or remove TLS.
-func (h hostSettings) checkPeerScheme(ctx context.Context, peerURLs []string) error {
+func (s Server) CheckPeerScheme(ctx context.Context, peerURLs []string) error {
 	for _, peer := range address.All(peerURLs) {
-		listeners := filter(h.urls(listenPeer), func(u *url.URL) bool { return address.Accepts(u, peer) })
+		listeners := slices.DeleteFunc(s.urls(listenPeer), func(u *url.URL) bool { return !address.Accepts(u, peer) })
 		schemeMatches := slices.ContainsFunc(listeners, func(u *url.URL) bool { return u.Scheme == peer.Scheme })
 		if len(listeners) == 0 || schemeMatches {
 			continue
@@ -56,40 +56,34 @@ func (h hostSettings) checkPeerScheme(ctx context.Context, peerURLs []string) er
 		if address.SameHost(listeners[0], peer) {
 			return err
 		}
-		warnf(ctx, "unless a proxy adds or removes TLS, %w", err)
+		hostfile.Warnf(ctx, "unless a proxy adds or removes TLS, %w", err)
 	}
 	return nil
 }
 
-// checkListenersApart refuses a takeover if two listen URLs need the same address and port, because etcd would
+// CheckListenersApart refuses a [Succession] if two listen URLs need the same address and port, because etcd would
 // exit. Otherwise it warns. Other systems than Linux allow 0.0.0.0 beside a specific address.
-func (h hostSettings) checkListenersApart(ctx context.Context) error {
-	if runtime.GOOS != "linux" || h.mayReusePort() {
+func (s Server) CheckListenersApart(ctx context.Context) error {
+	if runtime.GOOS != "linux" || s.ReusesPort || s.MayReusePort {
 		return nil
 	}
 	running, _ := version.Parse(hostfile.CallOf(ctx).RunningVoter.Status.Version) // a stopped server has no status
 	var earlier []listenURL
 	for _, name := range listenSettings {
-		if _, known := setting.Spell(name, running); name == "listen-client-http-urls" && !known {
+		if _, known := setting.Spell(name, running); name == listenClientHTTP && !known {
 			continue // an old release ignores its variable and its key
 		}
-		for _, u := range h.urls(name) {
+		for _, u := range s.urls(name) {
 			next := listenURL{name, u}
 			if i := slices.IndexFunc(earlier, next.overlaps); i >= 0 {
 				err := reason.Advise(fmt.Errorf("%s overlaps %s, so etcd would exit with \"address already in use\"", next, earlier[i]),
 					"remove one of them, or give it another port; 0.0.0.0 and [::] each include all addresses of this host")
-				return mismatch{err, refusesTakeover}.refusal(ctx)
+				return hostfile.RefuseSuccession(ctx, err)
 			}
 			earlier = append(earlier, next)
 		}
 	}
 	return nil
-}
-
-// mayReusePort reports whether socket-reuse-port is set, or depends on a variable of the pod.
-func (h hostSettings) mayReusePort() bool {
-	const name = "socket-reuse-port"
-	return h.spec.get(name) == "true" || h.pod != nil && h.pod.get(name).dynamic
 }
 
 // A listenURL is one URL of a setting such as listen-client-urls.
@@ -108,15 +102,10 @@ func (l listenURL) overlaps(other listenURL) bool {
 	return !sharesListener && (address.Accepts(a, b) || address.Accepts(b, a) || sameLoopback)
 }
 
-// urls returns the URLs in a setting. An entry is empty for a Unix socket or an invalid URL.
-func (h hostSettings) urls(name string) []*url.URL {
-	return address.All(setting.SplitList(h.spec.get(name)))
-}
-
 // arrivesAtSamePort reports whether a connection to peer is known to reach this host at peer's port.
-func (h hostSettings) arrivesAtSamePort(peer *url.URL) bool {
+func (s Server) arrivesAtSamePort(peer *url.URL) bool {
 	sharesHostOrPort := func(u *url.URL) bool { return address.SameHost(u, peer) || u.Port() == peer.Port() }
-	matchesPeerListener := slices.ContainsFunc(h.urls(listenPeer), sharesHostOrPort)
-	advertisedToClients := slices.ContainsFunc(h.urls(advertiseClient), func(u *url.URL) bool { return address.Accepts(u, peer) })
+	matchesPeerListener := slices.ContainsFunc(s.urls(listenPeer), sharesHostOrPort)
+	advertisedToClients := slices.ContainsFunc(address.All(s.ClientURLs), func(u *url.URL) bool { return address.Accepts(u, peer) })
 	return matchesPeerListener || advertisedToClients || address.IsOwn(peer.Hostname())
 }

@@ -106,11 +106,10 @@ func findFilesOfPod(path, key string) ([]string, error) {
 }
 
 // BesideAPIServer implements [hostfile.File].
-func (l location) BesideAPIServer() bool {
-	if l.form != StaticPod {
-		return false
-	}
-	found, _ := findPods(l.path, func(key string) bool { return strings.HasSuffix(key, "kube-apiserver") }) // an unreadable file is no evidence
+func (k kubeletSupervisor) BesideAPIServer() bool { return besideAPIServer(k.path) }
+
+func besideAPIServer(path string) bool {
+	found, _ := findPods(path, func(key string) bool { return strings.HasSuffix(key, "kube-apiserver") }) // an unreadable file is no evidence
 	return len(found) > 0
 }
 
@@ -155,7 +154,7 @@ func secondPodFile(path, other, key string) mismatch {
 	if filepath.Base(other) > filepath.Base(path) {
 		return mismatch{runsInstead("because it is later in sort order"), refusesAdd}
 	}
-	return mismatch{runsInstead("while that file is removed for a stop or for sealing"), refusesTakeover}
+	return mismatch{runsInstead("while that file is removed for a stop or for sealing"), refusesSuccession}
 }
 
 // leadsTo reports whether link is a symbolic link to path, and so always has the same content.

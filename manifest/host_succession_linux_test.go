@@ -34,8 +34,8 @@ func occupiedURL(t *testing.T) (url string, release func()) {
 	return "http://" + listener.Addr().String(), release
 }
 
-// takeoverHosts returns, for each kind of host, a function that makes its hooks for the same files.
-func takeoverHosts(t *testing.T) map[string]func(Spec) member.Config {
+// successionHosts returns, for each kind of host, a function that makes its hooks for the same files.
+func successionHosts(t *testing.T) map[string]func(Spec) member.Config {
 	t.Helper()
 	dir := t.TempDir()
 	return map[string]func(Spec) member.Config{
@@ -75,7 +75,7 @@ func TestMayAddTriesAddressesBeforeRemovalOfRunningVoter(t *testing.T) {
 		"other network namespace":     {listensAt: hidden, oldURL: hidden, newURL: free, warning: "may be in another network namespace"},
 		"no listen address":           {listensAt: absentURL + "0", oldURL: peer, newURL: peer, warning: "none of the listen addresses 192.0.2.1,"},
 	} {
-		for kind, host := range takeoverHosts(t) {
+		for kind, host := range successionHosts(t) {
 			t.Run(name+"/"+kind, func(t *testing.T) {
 				spec := hookSpec(t)
 				spec.ListenPeerURLs, spec.MetricsURLs, spec.Unit.Program = []string{tc.listensAt}, []string{metrics}, "/bin/true"
@@ -166,7 +166,7 @@ func TestMayAddRefusesUnusableKeyOnlyIfNothingCanWriteIt(t *testing.T) {
 	}
 }
 
-func TestMayAddRefusesTakeoverIfPeerCertificateHasOnlyFormerAddress(t *testing.T) {
+func TestMayAddRefusesSuccessionIfPeerCertificateHasOnlyFormerAddress(t *testing.T) {
 	spec := hookSpec(t)
 	spec.PeerTLS = selfSignedFiles(t, "10.0.0.9", time.Hour)
 	listen, release := occupiedURL(t)
@@ -181,13 +181,13 @@ func TestMayAddRefusesTakeoverIfPeerCertificateHasOnlyFormerAddress(t *testing.T
 	assert.NoError(t, mayReplace("http://10.0.0.8:2380"))
 }
 
-func TestMayAddRefusesTakeoverIfDataCannotBeArchived(t *testing.T) {
+func TestMayAddRefusesSuccessionIfDataCannotBeArchived(t *testing.T) {
 	spec := hookSpec(t)
 	elsewhere := dirWithFiles(t, map[string][]byte{"wal/0000000000000000-0000000000000000.wal": nil})
 	require.NoError(t, os.MkdirAll(spec.DataDir, 0o700))
 	require.NoError(t, os.Symlink(elsewhere, filepath.Join(spec.DataDir, "member")))
 	peer, _ := occupiedURL(t)
-	config, next := takeoverHosts(t)["config file"](spec), cluster.Member{Name: "m2", PeerURLs: []string{peer}}
+	config, next := successionHosts(t)["config file"](spec), cluster.Member{Name: "m2", PeerURLs: []string{peer}}
 	var err error
 	warned := warningsDuring(t, func(ctx context.Context) {
 		err = config.MayAdd(beforeRemovalOf(ctx, next), next)
@@ -198,12 +198,12 @@ func TestMayAddRefusesTakeoverIfDataCannotBeArchived(t *testing.T) {
 }
 
 // The program runs in a sandbox that shows etcd's data read-only.
-func TestTakeoverOnReadOnlyDataIsRefusedByCommandAndCausesWarningInLibrary(t *testing.T) {
+func TestSuccessionOnReadOnlyDataIsRefusedByCommandAndCausesWarningInLibrary(t *testing.T) {
 	spec := hookSpec(t)
 	spec.DataDir = tmpfs(t)
 	withData(t, spec)
 	peer, _ := occupiedURL(t)
-	config, next := takeoverHosts(t)["config file"](spec), cluster.Member{Name: "m2", PeerURLs: []string{peer}}
+	config, next := successionHosts(t)["config file"](spec), cluster.Member{Name: "m2", PeerURLs: []string{peer}}
 	require.NoError(t, config.MayAdd(asCommand(beforeRemovalOf(t.Context(), next)), next))
 
 	require.NoError(t, syscall.Mount("", spec.DataDir, "", syscall.MS_REMOUNT|syscall.MS_RDONLY, ""))
@@ -212,7 +212,7 @@ func TestTakeoverOnReadOnlyDataIsRefusedByCommandAndCausesWarningInLibrary(t *te
 	assert.ErrorIs(t, config.MayAdd(asCommand(beforeRemovalOf(t.Context(), next)), next), syscall.EROFS)
 }
 
-func TestMayAddRefusesTakeoverOnlyIfHiddenDataOfOldVoterSurvives(t *testing.T) {
+func TestMayAddRefusesSuccessionOnlyIfHiddenDataOfOldVoterSurvives(t *testing.T) {
 	level.Need(t, level.Medium)
 	const image = "MountImages=/a.raw:"
 	peer, _ := occupiedURL(t)
@@ -253,25 +253,6 @@ func TestMayAddRefusesTakeoverOnlyIfHiddenDataOfOldVoterSurvives(t *testing.T) {
 	}
 }
 
-func TestTakeoverRefusesOnlyNewNameThatDoesNotResolve(t *testing.T) {
-	// The empty labels make each lookup fail without a DNS query.
-	old := cluster.Member{ID: 1, PeerURLs: []string{"http://old..name:2380"}}
-	ownHooks := beforeRemovalOf(t.Context(), old)
-	command := asCommand(ownHooks)
-	next := takeover{old: old}
-	assert.ErrorContains(t, next.tryName(command, "new..name"), "/etc/hosts")
-	assert.NoError(t, next.tryName(ownHooks, "new..name"))
-	for _, host := range []string{"old..name", "localhost", "192.0.2.1", "::1", ""} {
-		assert.NoError(t, next.tryName(command, host), host)
-	}
-}
-
-func TestTimeoutOfDNSIsReportedAsFailedCheck(t *testing.T) {
-	timeout := &net.DNSError{Name: "node-4", Err: "i/o timeout", IsTimeout: true}
-	assert.ErrorContains(t, explainLookup(timeout), "cannot check")
-	assert.ErrorIs(t, explainLookup(timeout), timeout)
-}
-
 func asCommand(ctx context.Context) context.Context {
 	return hostfile.With(ctx, func(c *hostfile.Call) { c.Unwrapped = true })
 }
@@ -300,7 +281,7 @@ func TestRunningVoterIsKeptIfListenURLsOverlap(t *testing.T) {
 		spec := hookSpec(t)
 		spec.ListenClientURLs, spec.MetricsURLs, spec.ClientTLS.Auto = withPort(tc.clients), withPort(tc.metrics), true
 		spec.Settings = map[string]string{"socket-reuse-port": strconv.FormatBool(tc.reusesPort)}
-		config := takeoverHosts(t)["config file"](spec)
+		config := successionHosts(t)["config file"](spec)
 		warned := warningsDuring(t, func(ctx context.Context) { require.NoError(t, config.MayAdd(ctx, joiner), name) })
 		assert.Equal(t, tc.overlaps, strings.Contains(warned, "overlaps"), "%s: %s", name, warned)
 		err := config.MayAdd(asCommand(beforeRemovalOf(t.Context(), joiner)), joiner)
@@ -325,6 +306,6 @@ func TestRunningVoterIsKeptIfOtherListenersThanThoseForClientsOverlap(t *testing
 		change(&spec)
 		running := cluster.Seen{Member: cluster.Member{ID: 2}, Status: cluster.Status{Version: "3.7.5"}}
 		ctx := hostfile.With(asCommand(t.Context()), func(c *hostfile.Call) { c.RunningVoter = running })
-		assert.ErrorContains(t, takeoverHosts(t)["config file"](spec).MayAdd(ctx, joiner), name+" overlaps")
+		assert.ErrorContains(t, successionHosts(t)["config file"](spec).MayAdd(ctx, joiner), name+" overlaps")
 	}
 }

@@ -1,4 +1,4 @@
-package manifest
+package portcheck
 
 import (
 	"cmp"
@@ -11,27 +11,28 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/openport"
 	"github.com/etcdjoin/etcdjoin/internal/probe"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
-// checkPeerTrust returns an error if one of the voters and the new server would reject each other's peer certificate.
+// CheckPeerTrust returns an error if one of the voters and the new server would reject each other's peer certificate.
 // It only warns of a voter that is unreachable or does not respond.
-func (h hostSettings) checkPeerTrust(ctx context.Context, voters []cluster.Seen) error {
-	file, cert := h.dialCertificate()
+func (s Server) CheckPeerTrust(ctx context.Context, voters []cluster.Seen) error {
+	file, cert := s.dialCertificate()
 	if cert == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	return cmp.Or(probe.All(voters, func(m cluster.Seen) error { return h.checkTrustOf(ctx, m.Member, file, cert) })...)
+	return cmp.Or(probe.All(voters, func(m cluster.Seen) error { return s.checkTrustOf(ctx, m.Member, file, cert) })...)
 }
 
 // checkTrustOf returns nil if TLS may work at one of the voter's peer URLs. file holds cert.
-func (h hostSettings) checkTrustOf(ctx context.Context, voter cluster.Member, file string, cert *tls.Certificate) (err error) {
-	caFile := h.spec.PeerTLS.TrustedCAFile
-	authorities, _ := h.readTLSFile(caFile) // checkKeys reports the error
+func (s Server) checkTrustOf(ctx context.Context, voter cluster.Member, file string, cert *tls.Certificate) (err error) {
+	caFile := s.PeerTLS.TrustedCAFile
+	authorities, _ := s.readTLSFile(caFile) // CheckKeys reports the error
 	for _, peerURL := range voter.PeerURLs {
 		switch chain, rejected, failed := openport.Handshake(ctx, peerURL, cert); {
 		case rejected:
@@ -42,12 +43,12 @@ func (h hostSettings) checkTrustOf(ctx context.Context, voter cluster.Member, fi
 			err = reason.Advise(fmt.Errorf("the new server would trust only %s, which lacks the CA of the peer certificate of %s", caFile, voter),
 				"keep that CA in the file until all voters have new certificates")
 		case errors.As(failed, new(tls.RecordHeaderError)):
-			advise(ctx, fmt.Errorf("%s serves plain HTTP at %s, so the new server cannot connect to it", voter, peerURL),
+			hostfile.Advise(ctx, fmt.Errorf("%s serves plain HTTP at %s, so the new server cannot connect to it", voter, peerURL),
 				"if the new server does not catch up, give all members their http peer URLs again with etcdctl member update, "+
 					"and follow docs/changes.md")
 			return nil
 		case failed != nil:
-			warnf(ctx, "cannot check that %s and the new server trust each other's peer CA: %s: %w", voter, peerURL, failed)
+			hostfile.Warnf(ctx, "cannot check that %s and the new server trust each other's peer CA: %s: %w", voter, peerURL, failed)
 			return nil
 		default:
 			return nil
@@ -59,7 +60,7 @@ func (h hostSettings) checkTrustOf(ctx context.Context, voter cluster.Member, fi
 // verifyChain verifies the certificates of a server at host, or of any holder if host is empty, with a CA file.
 // It returns nil if one of the two has no certificate.
 func verifyChain(chain []*x509.Certificate, authorities []byte, host string) error {
-	roots, _ := parseCertificates(authorities) // checkKeys reports the error
+	roots, _ := parseCertificates(authorities) // CheckKeys reports the error
 	if len(chain) == 0 || len(roots) == 0 {
 		return nil
 	}
@@ -94,12 +95,12 @@ func parseCertificates(data []byte) (all []*x509.Certificate, err error) {
 }
 
 // dialCertificate returns the certificate with which etcd dials its peers, and its file. The certificate is
-// nil if there is none, or if the files are faulty, which checkKeys reports.
-func (h hostSettings) dialCertificate() (file string, _ *tls.Certificate) {
-	files := h.spec.PeerTLS
+// nil if there is none, or if the files are faulty, which CheckKeys reports.
+func (s Server) dialCertificate() (file string, _ *tls.Certificate) {
+	files := s.PeerTLS
 	file = cmp.Or(files.ClientCertFile, files.CertFile)
-	cert, _ := h.readTLSFile(file)
-	key, _ := h.readTLSFile(cmp.Or(files.ClientKeyFile, files.KeyFile))
+	cert, _ := s.readTLSFile(file)
+	key, _ := s.readTLSFile(cmp.Or(files.ClientKeyFile, files.KeyFile))
 	pair, err := tls.X509KeyPair(cert, key)
 	if err != nil {
 		return file, nil

@@ -13,6 +13,29 @@ import (
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
+// A hostView is the host's own file system, with the mounts that a unit may add.
+type hostView struct{ spec Spec }
+
+func (v hostView) onHost(p string) (_ string, found bool) {
+	onHost, err := v.spec.view.OnHost(p)
+	if err != nil {
+		return p, false
+	}
+	return onHost, true
+}
+
+func (v hostView) dataDir() DataDir {
+	d, _ := dataDirOnHost(v.spec.view, DataDir{Dir: v.spec.DataDir, WALDir: v.spec.WALDir}) // hiddenData reports this error
+	return d
+}
+
+func (v hostView) knowsDataDir() bool                 { return v.dataDir().Dir != "" }
+func (v hostView) account() Unit                      { return v.spec.Unit }
+func (hostView) isVariable(string) bool               { return false }
+func (hostView) unknownFlags() []string               { return nil }
+func (hostView) warnOfUnmountedFiles(context.Context) {}
+func (hostView) checkMounts(context.Context) error    { return nil }
+
 // viewOfUnit returns the view of this host's unit at unitFile, as if planned were written. It is nil
 // for an unreadable unit, which the hooks report.
 func viewOfUnit(unitFile string, planned service) *systemd.View {
@@ -49,13 +72,6 @@ func (s Spec) inWorkDir(dir string) string {
 		return dir
 	}
 	return path.Join(s.workDir, dir)
-}
-
-// load returns the settings in the file, with the view of its unit.
-func (r renderedFile) load() (hostSettings, error) {
-	settings, err := r.location.load()
-	settings.spec.view = r.spec.view
-	return settings, err
 }
 
 // hiddenData returns the reason why the unit hides the data from this program; nil if it is visible.

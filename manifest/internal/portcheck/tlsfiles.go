@@ -1,4 +1,4 @@
-package manifest
+package portcheck
 
 import (
 	"context"
@@ -22,31 +22,31 @@ import (
 	"github.com/etcdjoin/etcdjoin/manifest/internal/textfile"
 )
 
-// warnOfTLSFiles warns of TLS files with which etcd would exit or be rejected. It never refuses,
+// WarnOfTLSFiles warns of TLS files with which etcd would exit or be rejected. It never refuses,
 // because a wrapped Start hook or an init container may still write them.
-func (h hostSettings) warnOfTLSFiles(ctx context.Context) {
-	for _, f := range h.tlsFaults() {
+func (s Server) WarnOfTLSFiles(ctx context.Context) {
+	for _, f := range s.tlsFaults() {
 		warning := f.err
 		if f.listener == listenPeer && errors.As(warning, new(x509.HostnameError)) {
 			warning = reason.Within(hostfile.ErrPeerAddress, warning)
 		}
 		hostfile.Warn(ctx, warning)
 	}
-	isPlain := func(u *url.URL) bool { return u.Scheme == "http" }
-	urls := h.urls(listenClient)
-	onlyPlain := len(urls) > 0 && len(filter(urls, isPlain)) == len(urls)
-	if onlyPlain && h.spec.ClientTLS.TrustedCAFile != "" {
-		advise(ctx, errors.New("etcd has a CA for client certificates, but its client URLs use http, so any client can read and write all keys"),
+	isOther := func(u *url.URL) bool { return u.Scheme != "http" }
+	urls := s.urls(listenClient)
+	onlyPlain := len(urls) > 0 && !slices.ContainsFunc(urls, isOther)
+	if onlyPlain && s.ClientTLS.TrustedCAFile != "" {
+		hostfile.Advise(ctx, errors.New("etcd has a CA for client certificates, but its client URLs use http, so any client can read and write all keys"),
 			"use https in the client URLs")
 	}
 }
 
-// warnOfExpiry warns of an expired certificate. etcd usually serves its client port only after it has reached a
+// WarnOfExpiry warns of an expired certificate. etcd usually serves its client port only after it has reached a
 // quorum, so no TLS error shows that cause to a program that starts the whole cluster.
-func (h hostSettings) warnOfExpiry(ctx context.Context) {
-	for _, f := range h.tlsFaults() {
+func (s Server) WarnOfExpiry(ctx context.Context) {
+	for _, f := range s.tlsFaults() {
 		if errors.Is(f.err, errExpired) {
-			advise(ctx, f.err, "check this host's clock, and renew the expired certificates on all hosts")
+			hostfile.Advise(ctx, f.err, "check this host's clock, and renew the expired certificates on all hosts")
 		}
 	}
 }
@@ -65,10 +65,10 @@ type tlsPort struct {
 }
 
 // tlsFaults reads the TLS files of both ports, and returns their faults.
-func (h hostSettings) tlsFaults() (faults []tlsFault) {
+func (s Server) tlsFaults() (faults []tlsFault) {
 	ports := []tlsPort{
-		{TLS: h.spec.ClientTLS, listener: listenClient, urls: h.spec.AdvertiseClientURLs},
-		{TLS: h.spec.PeerTLS, prefix: "peer-", listener: listenPeer, urls: h.spec.AdvertisePeerURLs},
+		{TLS: s.ClientTLS, listener: listenClient, urls: s.ClientURLs},
+		{TLS: s.PeerTLS, prefix: "peer-", listener: listenPeer, urls: s.PeerURLs},
 	}
 	for _, port := range ports {
 		report := func(setting, file string, err error) {
@@ -77,20 +77,20 @@ func (h hostSettings) tlsFaults() (faults []tlsFault) {
 			}
 		}
 		verifiesPeers := port.listener == listenPeer && port.TrustedCAFile != "" // etcd then requires a client certificate
-		report("cert-file", port.CertFile, h.checkKeyPair(port.CertFile, port.KeyFile, port.urls, verifiesPeers && port.ClientCertFile == ""))
-		report("client-cert-file", port.ClientCertFile, h.checkKeyPair(port.ClientCertFile, port.ClientKeyFile, nil, verifiesPeers))
-		report("trusted-ca-file", port.TrustedCAFile, h.checkCAFile(port.TrustedCAFile))
+		report("cert-file", port.CertFile, s.checkKeyPair(port.CertFile, port.KeyFile, port.urls, verifiesPeers && port.ClientCertFile == ""))
+		report("client-cert-file", port.ClientCertFile, s.checkKeyPair(port.ClientCertFile, port.ClientKeyFile, nil, verifiesPeers))
+		report("trusted-ca-file", port.TrustedCAFile, s.checkCAFile(port.TrustedCAFile))
 	}
 	return faults
 }
 
-// checkKeys returns the faults of the TLS files that etcd certainly cannot use on a TLS port, or that the
+// CheckKeys returns the faults of the TLS files that etcd certainly cannot use on a TLS port, or that the
 // other members would reject. formerURLs are the peer URLs of the member that is replaced.
-func (h hostSettings) checkKeys(formerURLs []string) error {
+func (s Server) CheckKeys(formerURLs []string) error {
 	var faults []error
-	for _, f := range h.tlsFaults() {
-		usesTLS := slices.ContainsFunc(h.urls(f.listener), func(u *url.URL) bool { return u.Scheme == "https" })
-		if usesTLS && h.certainlyFails(f, formerURLs) {
+	for _, f := range s.tlsFaults() {
+		usesTLS := slices.ContainsFunc(s.urls(f.listener), func(u *url.URL) bool { return u.Scheme == "https" })
+		if usesTLS && s.certainlyFails(f, formerURLs) {
 			faults = append(faults, f.err)
 		}
 	}
@@ -98,7 +98,7 @@ func (h hostSettings) checkKeys(formerURLs []string) error {
 }
 
 // certainlyFails reports whether a fault on a TLS port makes etcd exit, or makes the other members reject it.
-func (h hostSettings) certainlyFails(f tlsFault, formerURLs []string) bool {
+func (s Server) certainlyFails(f tlsFault, formerURLs []string) bool {
 	if errors.Is(f.err, errUnchecked) || errors.Is(f.err, fs.ErrPermission) {
 		return false // etcd may be able to read the file
 	}
@@ -106,7 +106,7 @@ func (h hostSettings) certainlyFails(f tlsFault, formerURLs []string) bool {
 	if !etcdLoadsFile {
 		return true
 	}
-	verifiedByPeers := f.listener == listenPeer && h.spec.PeerTLS.TrustedCAFile != ""
+	verifiedByPeers := f.listener == listenPeer && s.PeerTLS.TrustedCAFile != ""
 	invalid := errors.Is(f.err, errExpired) || errors.Is(f.err, errServerOnly) || namesOnlyFormerHost(f.err, formerURLs)
 	return verifiedByPeers && invalid
 }
@@ -133,16 +133,16 @@ type certificateError struct{ error }
 
 func (e certificateError) Unwrap() error { return e.error }
 
-func (h hostSettings) readTLSFile(name string) ([]byte, error) {
-	path, found := h.onHost(name)
+func (s Server) readTLSFile(name string) ([]byte, error) {
+	path, found := s.onHost(name)
 	if !found || !filepath.IsAbs(path) {
 		return nil, fmt.Errorf("%w, because the host's path for %q is unknown", errUnchecked, name)
 	}
 	return atomicfile.Read(path, textfile.MaxSize)
 }
 
-func (h hostSettings) checkCAFile(name string) error {
-	data, err := h.readTLSFile(name)
+func (s Server) checkCAFile(name string) error {
+	data, err := s.readTLSFile(name)
 	if err != nil {
 		return err
 	}
@@ -153,12 +153,12 @@ func (h hostSettings) checkCAFile(name string) error {
 	return err
 }
 
-func (h hostSettings) checkKeyPair(certFile, keyFile string, urls []string, dialsPeers bool) error {
-	cert, err := h.readTLSFile(certFile)
+func (s Server) checkKeyPair(certFile, keyFile string, urls []string, dialsPeers bool) error {
+	cert, err := s.readTLSFile(certFile)
 	if err != nil {
 		return err
 	}
-	key, err := h.readTLSFile(keyFile)
+	key, err := s.readTLSFile(keyFile)
 	if err != nil {
 		return fmt.Errorf("its key: %w", err)
 	}
@@ -208,7 +208,10 @@ func checkCertificate(cert *x509.Certificate, urls []string) error {
 func omittedAddresses(cert *x509.Certificate, host string) string {
 	kind, omitted := "names", cert.DNSNames
 	if net.ParseIP(host) == nil {
-		kind, omitted = "IP addresses", mapped(cert.IPAddresses, net.IP.String)
+		kind, omitted = "IP addresses", nil
+		for _, ip := range cert.IPAddresses {
+			omitted = append(omitted, ip.String())
+		}
 	}
 	if len(omitted) == 0 {
 		return ""

@@ -1,4 +1,4 @@
-package manifest
+package portcheck
 
 import (
 	"cmp"
@@ -17,25 +17,24 @@ import (
 
 // This file refuses the settings with which a rollout would lock the applications out.
 
-// checkKeepsClients returns an error if a Restart would close all client URLs at which the voter serves.
+// CheckKeepsClients returns an error if a Restart would close all client URLs at which the voter serves with the settings now.
 // No application can have moved to the new URLs, because they do not work yet.
-func (h *hostFile) checkKeepsClients(ctx context.Context, next hostSettings) error {
+func (s Server) CheckKeepsClients(ctx context.Context, now Server) error {
 	call := hostfile.CallOf(ctx)
 	old := call.RunningVoter
 	serves := old.Liveness == cluster.Alive && old.Way == cluster.ClientPort && len(old.ClientURLs) > 0
-	if !inRestart(ctx) || call.InMemory || !serves {
+	if !hostfile.InRestart(ctx) || call.InMemory || !serves {
 		return nil
 	}
-	now, _ := h.currentSettings() // an unreadable file shows no listener
 	isKept := func(clientURL string) bool {
-		mayUseLocalProxy := slices.Contains(next.spec.AdvertiseClientURLs, clientURL) && !now.listensForClientsAt(clientURL)
-		return mayUseLocalProxy || mayLeadElsewhere(clientURL, old.PeerURLs) || next.listensForClientsAt(clientURL)
+		mayUseLocalProxy := slices.Contains(s.ClientURLs, clientURL) && !now.listensForClientsAt(clientURL)
+		return mayUseLocalProxy || mayLeadElsewhere(clientURL, old.PeerURLs) || s.listensForClientsAt(clientURL)
 	}
 	if slices.ContainsFunc(slices.Concat(old.ClientURLs, old.Target.Known), isKept) {
 		return nil
 	}
 	return reason.Advise(fmt.Errorf("the new settings would lock out the applications that use %s", reason.Shown(strings.Join(old.ClientURLs, ","))),
-		`keep the old URLs beside the new ones, also in `+listenClient+`, as in "Change the client URLs"; `+forceHint)
+		`keep the old URLs beside the new ones, also in `+listenClient+`, as in "Change the client URLs"; `+ForceHint)
 }
 
 // mayLeadElsewhere reports whether a client URL of the member with these peer URLs may lead to a socket file, or to a proxy on another host.
@@ -47,9 +46,9 @@ func mayLeadElsewhere(clientURL string, peerURLs []string) bool {
 }
 
 // listensForClientsAt reports whether a listener may fit the client URL.
-func (h hostSettings) listensForClientsAt(clientURL string) bool {
+func (s Server) listensForClientsAt(clientURL string) bool {
 	u := address.TCP(clientURL)
-	return slices.ContainsFunc(h.urls(listenClient), func(l *url.URL) bool {
+	return slices.ContainsFunc(s.urls(listenClient), func(l *url.URL) bool {
 		mayBeSameHost := address.IsWildcard(l) || address.HasName(clientURL) || address.SameHost(l, u) || address.Dialled(l.Hostname()) == address.Dialled(u.Hostname())
 		return l.Scheme == u.Scheme && l.Port() == u.Port() && mayBeSameHost
 	})
@@ -59,10 +58,10 @@ func (h hostSettings) listensForClientsAt(clientURL string) bool {
 // their listener also serves https.
 var servesOneScheme = version.MustRange("3.4 to 3.4.24, 3.5 to 3.5.7")
 
-// checkBothSchemes refuses to give up a running voter for a server whose client port has http and https, but would
-// serve only https. For any other start it warns.
-func (h *hostFile) checkBothSchemes(ctx context.Context, next hostSettings) error {
-	listeners := next.urls(listenClient)
+// CheckBothSchemes refuses to give up a running voter for a server whose client port has http and https, but would
+// serve only https. For any other start it warns. release returns the release of that server; zero if it is unknown.
+func (s Server) CheckBothSchemes(ctx context.Context, release func(context.Context) version.Version) error {
+	listeners := s.urls(listenClient)
 	i := slices.IndexFunc(listeners, func(a *url.URL) bool {
 		return a.Scheme == "http" && slices.ContainsFunc(listeners, func(b *url.URL) bool { return b.Scheme == "https" && b.Host == a.Host })
 	})
@@ -70,15 +69,16 @@ func (h *hostFile) checkBothSchemes(ctx context.Context, next hostSettings) erro
 		return nil
 	}
 	running, _ := version.Parse(hostfile.CallOf(ctx).RunningVoter.Status.Version) // a stopped server has no status
-	onlyGRPC := len(next.urls("listen-client-http-urls")) > 0                     // etcd gives such a port only to its gRPC server for TLS
-	if !onlyGRPC && !servesOneScheme.Has(cmp.Or(h.releaseToStart(ctx), running)) {
+	onlyGRPC := len(s.urls(listenClientHTTP)) > 0                                 // etcd gives such a port only to its gRPC server for TLS
+	if !onlyGRPC && !servesOneScheme.Has(cmp.Or(release(ctx), running)) {
 		return nil
 	}
 	err := reason.Advise(fmt.Errorf("%s shares its port with https, which locks out the clients that use http: "+
 		"etcd serves both only from 3.4.25 and 3.5.8, and only without listen-client-http-urls", listenURL{listenClient, listeners[i]}),
 		"give https another port, or remove the http URL if no application uses it")
 	if running.IsZero() { // the quorum may need a stopped voter
-		return mismatch{err, onlyWarns}.refusal(ctx)
+		hostfile.Warn(ctx, err)
+		return nil
 	}
-	return mismatch{err, refusesTakeover}.refusal(ctx)
+	return hostfile.RefuseSuccession(ctx, err)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/tlsfiles"
 )
 
-func TestTakeoverIsRefusedOnlyIfTLSFailsBetweenCallerAndNewClientPort(t *testing.T) {
+func TestSuccessionIsRefusedOnlyIfTLSFailsBetweenCallerAndNewClientPort(t *testing.T) {
 	const own = "https://127.0.0.1:2379"
 	old, next := selfSignedFiles(t, "127.0.0.1", time.Hour), selfSignedFiles(t, "127.0.0.1", time.Hour)
 	expired, elsewhere := selfSignedFiles(t, "127.0.0.1", -time.Hour), selfSignedFiles(t, "192.0.2.9", time.Hour)
@@ -42,7 +42,7 @@ func TestTakeoverIsRefusedOnlyIfTLSFailsBetweenCallerAndNewClientPort(t *testing
 
 	for name, tc := range map[string]struct {
 		change func(*setUp)
-		want   string // "" if the takeover is allowed
+		want   string // "" if the succession is allowed
 	}{
 		"server has dropped the old CA":   {lacksOldCA(own, own), lacksCA},
 		"the same with a wildcard":        {lacksOldCA(own, "https://0.0.0.0:2379"), lacksCA},
@@ -73,7 +73,7 @@ func TestTakeoverIsRefusedOnlyIfTLSFailsBetweenCallerAndNewClientPort(t *testing
 		}
 		tc.change(&s)
 		spec := Spec{ClientTLS: s.server, AdvertiseClientURLs: strings.Split(s.advertises, ","), ListenClientURLs: strings.Split(s.listens, ",")}
-		err := hostSettings{spec: spec}.checkClientTrust(t.Context(), s.caller, []string{s.peerURL})
+		err := hostSettings{spec: spec}.ports().CheckClientTrust(t.Context(), s.caller, []string{s.peerURL})
 		if tc.want == "" {
 			assert.NoError(t, err, name)
 		} else {

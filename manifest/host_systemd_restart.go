@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
 )
@@ -22,7 +23,7 @@ func (run Runner) stopAlone(ctx context.Context, unit string) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	advise(ctx, fmt.Errorf("the stop of etcd alone has failed (%w), so the units that require etcd are stopped too", err),
+	hostfile.Advise(ctx, fmt.Errorf("the stop of etcd alone has failed (%w), so the units that require etcd are stopped too", err),
 		"start them again, if there are any")
 	return run.systemctl(ctx, "stop", unit)
 }
@@ -43,13 +44,13 @@ func (run Runner) restartAlone(ctx context.Context, unit string, changed bool) e
 	}
 	for _, part := range parts { // in this mode the stop begins at once, so etcd's start can follow it
 		if err := run.repeatAfterSignal(ctx, "stop", "--no-block", "--job-mode=ignore-dependencies", part); err != nil {
-			advise(ctx, fmt.Errorf("%s does not run again for the new server: %w", part, err), allowCommand)
+			hostfile.Advise(ctx, fmt.Errorf("%s does not run again for the new server: %w", part, err), allowCommand)
 		}
 	}
 	verb := "start"
 	if changed {
 		if err := run.repeatAfterSignal(ctx, "try-restart", "--no-block", onlyThisUnit, unit); err != nil && ctx.Err() == nil {
-			advise(ctx, fmt.Errorf("any running unit that requires etcd restarts too, because try-restart failed: %w", err), allowCommand)
+			hostfile.Advise(ctx, fmt.Errorf("any running unit that requires etcd restarts too, because try-restart failed: %w", err), allowCommand)
 			verb = "restart"
 		}
 	}

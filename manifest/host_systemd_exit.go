@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
 )
 
@@ -21,7 +22,7 @@ func unitExited(unitFile string) func(context.Context) *cluster.ExitError {
 	return func(ctx context.Context) *cluster.ExitError {
 		text, err := commandOutput(ctx, "systemctl", "show", "--property="+systemd.StateProperties, "--", name)
 		if err != nil && ctx.Err() == nil {
-			warnf(ctx, "cannot check whether etcd has exited: systemctl show %s: %w", name, err)
+			hostfile.Warnf(ctx, "cannot check whether etcd has exited: systemctl show %s: %w", name, err)
 		}
 		state := systemd.ParseState(text)
 		if !isSameFile(state["FragmentPath"], unitFile) { // the state is unknown, or belongs to another unit with this name
@@ -69,7 +70,7 @@ func commandOutput(ctx context.Context, name string, args ...string) (string, er
 }
 
 func warnOfStartTimeout(ctx context.Context, unit, limit string) {
-	advise(ctx, fmt.Errorf("systemd stops %s if etcd is not ready within its start timeout (%s), even during a snapshot", unit, limit),
+	hostfile.Advise(ctx, fmt.Errorf("systemd stops %s if etcd is not ready within its start timeout (%s), even during a snapshot", unit, limit),
 		"if the start can take longer, set TimeoutStartSec=infinity in a drop-in")
 }
 
@@ -79,6 +80,6 @@ func warnOfFailedDependency(ctx context.Context, unit string) {
 	line, _ := commandOutput(ctx, "journalctl", "--unit="+unit, "--lines=1", "--output=json", "--quiet") // only a hint depends on it
 	var last journalEntry
 	if json.Unmarshal([]byte(line), &last) == nil && last.dependencyFailed() {
-		advise(ctx, fmt.Errorf("%s is stopped, because a unit that it requires has failed", unit), "run systemctl list-dependencies "+unit)
+		hostfile.Advise(ctx, fmt.Errorf("%s is stopped, because a unit that it requires has failed", unit), "run systemctl list-dependencies "+unit)
 	}
 }

@@ -15,7 +15,7 @@ import (
 // searchPathMismatches gives each finding in systemd's search path its effect. systemctl is true if the hooks are known
 // to control this host's systemd.
 func searchPathMismatches(u systemd.Unit, systemctl bool) (all []mismatch) {
-	effects := map[findingKind]effect{unitMasked: refusesTakeover, dropInUncertain: onlyWarns, otherUnitFirst: refusesAddIf(systemctl)}
+	effects := map[findingKind]effect{unitMasked: refusesSuccession, dropInUncertain: onlyWarns, otherUnitFirst: refusesAddIf(systemctl)}
 	for _, f := range searchPathFindings(u) {
 		all = append(all, mismatch{f.err, effects[f.kind]})
 	}
@@ -73,34 +73,30 @@ func (u *unitScan) ignoredFileMismatches() []mismatch {
 	})
 }
 
-// fixedUnitMismatches returns the finder for hooks that always write unitFile. It also refuses an add if
+// fixedUnitMismatches returns the mismatches for hooks that always write unitFile. They also refuse an add if
 // systemd loads the unit from another file, because the written file would then have no effect.
-func fixedUnitMismatches(unitFile string, systemctl bool) mismatchFinder {
-	return func() []mismatch {
-		u, hidden := findOnHost(unitFile)
-		all := searchPathMismatches(u, systemctl)
-		if hidden {
-			all = append(all, mismatch{otherUnitRuns(u.Entry, hostPath(unitFile)), refusesAdd})
-		}
-		return all
+func fixedUnitMismatches(unitFile string, systemctl bool) []mismatch {
+	u, hidden := findOnHost(unitFile)
+	all := searchPathMismatches(u, systemctl)
+	if hidden {
+		all = append(all, mismatch{otherUnitRuns(u.Entry, hostPath(unitFile)), refusesAdd})
 	}
+	return all
 }
 
 // editedUnitFileMismatches is fixedUnitMismatches for [EditStart]. That hook edits only unitFile, so a drop-in
 // that configures etcd also refuses an add.
-func editedUnitFileMismatches(unitFile string) mismatchFinder {
-	return func() []mismatch {
-		all := fixedUnitMismatches(unitFile, false)()
-		if u, _, err := readUnit(os.DirFS("/"), systemd.Standalone(hostPath(unitFile))); err == nil {
-			all = append(all, u.unknownPathMismatches()...)
-		}
-		if u, hidden := findOnHost(unitFile); !hidden {
-			if err := checkDropIns(u.Enabled(os.DirFS("/")), unitFile); err != nil {
-				all = append(all, mismatch{err, refusesAdd})
-			}
-		}
-		return all
+func editedUnitFileMismatches(unitFile string) []mismatch {
+	all := fixedUnitMismatches(unitFile, false)
+	if u, _, err := readUnit(os.DirFS("/"), systemd.Standalone(hostPath(unitFile))); err == nil {
+		all = append(all, u.unknownPathMismatches()...)
 	}
+	if u, hidden := findOnHost(unitFile); !hidden {
+		if err := checkDropIns(u.Enabled(os.DirFS("/")), unitFile); err != nil {
+			all = append(all, mismatch{err, refusesAdd})
+		}
+	}
+	return all
 }
 
 // findOnHost returns the unit that this host's systemd loads for unitFile. hidden is true if that

@@ -38,7 +38,7 @@ func peerPortTrusting(t *testing.T, maxVersion uint16, trusted ...TLS) string {
 	return server.URL
 }
 
-func TestTakeoverIsRefusedOnlyIfRemainingVoterRejectsNewPeerCertificate(t *testing.T) {
+func TestSuccessionIsRefusedOnlyIfRemainingVoterRejectsNewPeerCertificate(t *testing.T) {
 	old, next := selfSignedFiles(t, "127.0.0.1", time.Hour), selfSignedFiles(t, "127.0.0.1", time.Hour)
 	current, stale := peerPortTrusting(t, tls.VersionTLS13, old, next), peerPortTrusting(t, tls.VersionTLS13, old)
 	stopped := httptest.NewTLSServer(nil)
@@ -64,7 +64,7 @@ func TestTakeoverIsRefusedOnlyIfRemainingVoterRejectsNewPeerCertificate(t *testi
 			{Member: cluster.Member{ID: 1, Name: "first", PeerURLs: []string{current}}},
 			{Member: cluster.Member{ID: 2, Name: "second", PeerURLs: tc.peerURLs}},
 		}
-		err := hostSettings{spec: Spec{PeerTLS: tc.files}}.checkPeerTrust(t.Context(), voters)
+		err := hostSettings{spec: Spec{PeerTLS: tc.files}}.ports().CheckPeerTrust(t.Context(), voters)
 		if tc.refuses {
 			assert.Regexp(t, "second.* rejects that certificate", err, name)
 		} else {
@@ -73,23 +73,23 @@ func TestTakeoverIsRefusedOnlyIfRemainingVoterRejectsNewPeerCertificate(t *testi
 	}
 }
 
-func TestTakeoverWarnsIfTrustOfRemainingVoterCannotBeChecked(t *testing.T) {
+func TestSuccessionWarnsIfTrustOfRemainingVoterCannotBeChecked(t *testing.T) {
 	stopped := httptest.NewTLSServer(nil)
 	stopped.Close()
 	voters := []cluster.Seen{{Member: cluster.Member{ID: 1, Name: "first", PeerURLs: []string{stopped.URL}}}}
 	server := hostSettings{spec: Spec{PeerTLS: selfSignedFiles(t, "127.0.0.1", time.Hour)}}
-	warned := warningsDuring(t, func(ctx context.Context) { assert.NoError(t, server.checkPeerTrust(ctx, voters)) })
+	warned := warningsDuring(t, func(ctx context.Context) { assert.NoError(t, server.ports().CheckPeerTrust(ctx, voters)) })
 	assert.Regexp(t, "cannot check that .*first.* peer CA.*refused", warned)
 }
 
 // All peer URLs were changed to https before the first server was restarted with TLS (etcd issue 7585).
-func TestTakeoverWarnsOfVoterWithPlainHTTPOnlyIfItsPeerURLHasHTTPS(t *testing.T) {
+func TestSuccessionWarnsOfVoterWithPlainHTTPOnlyIfItsPeerURLHasHTTPS(t *testing.T) {
 	plain := httptest.NewServer(nil)
 	defer plain.Close()
 	server := hostSettings{spec: Spec{PeerTLS: selfSignedFiles(t, "127.0.0.1", time.Hour)}}
 	warningsAt := func(peerURL string) string {
 		voters := []cluster.Seen{{Member: cluster.Member{ID: 1, Name: "first", PeerURLs: []string{peerURL}}}}
-		return warningsDuring(t, func(ctx context.Context) { assert.NoError(t, server.checkPeerTrust(ctx, voters)) })
+		return warningsDuring(t, func(ctx context.Context) { assert.NoError(t, server.ports().CheckPeerTrust(ctx, voters)) })
 	}
 	assert.Regexp(t, "first.* serves plain HTTP.*Next: .*member update.*docs/changes.md", warningsAt("https://"+plain.Listener.Addr().String()))
 	assert.Empty(t, warningsAt(plain.URL))
@@ -107,7 +107,7 @@ func bundleOf(t *testing.T, all ...TLS) string {
 }
 
 // The voter trusts both CAs, and still presents a certificate of the old one.
-func TestTakeoverIsRefusedOnlyIfNewServerLacksCAOfRemainingVoter(t *testing.T) {
+func TestSuccessionIsRefusedOnlyIfNewServerLacksCAOfRemainingVoter(t *testing.T) {
 	old, next := selfSignedFiles(t, "127.0.0.1", time.Hour), selfSignedFiles(t, "127.0.0.1", time.Hour)
 	voters := []cluster.Seen{{Member: cluster.Member{ID: 1, Name: "first", PeerURLs: []string{peerPortTrusting(t, tls.VersionTLS13, old, next)}}}}
 	for name, tc := range map[string]struct {
@@ -120,7 +120,7 @@ func TestTakeoverIsRefusedOnlyIfNewServerLacksCAOfRemainingVoter(t *testing.T) {
 		"file is unreadable":          {next.TrustedCAFile + ".missing", false},
 	} {
 		files := TLS{CertFile: next.CertFile, KeyFile: next.KeyFile, TrustedCAFile: tc.caFile}
-		err := hostSettings{spec: Spec{PeerTLS: files}}.checkPeerTrust(t.Context(), voters)
+		err := hostSettings{spec: Spec{PeerTLS: files}}.ports().CheckPeerTrust(t.Context(), voters)
 		if tc.refuses {
 			assert.Regexp(t, "lacks the CA of the peer certificate of .*first", err, name)
 		} else {

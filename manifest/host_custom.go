@@ -1,0 +1,52 @@
+package manifest
+
+import (
+	"context"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// A customSupervisor starts and stops etcd with the functions of a caller, and knows nothing else about it.
+type customSupervisor struct {
+	at   location
+	run  func(ctx context.Context, restart bool) error
+	stop func(context.Context) error // may be nil
+}
+
+func (customSupervisor) release(context.Context) version.Version            { return version.Version{} }
+func (customSupervisor) mismatches() []mismatch                             { return nil }
+func (customSupervisor) check(context.Context) error                        { return nil }
+func (customSupervisor) audit() error                                       { return nil }
+func (customSupervisor) launch(hostSettings) launch                         { return launch{mayWriteFiles: true} }
+func (customSupervisor) write(_ context.Context, files service) error       { return files.writeAll() }
+func (customSupervisor) seal(_ context.Context, s sealing) error            { return s.files.writeAll() }
+func (customSupervisor) exitHook() func(context.Context) *cluster.ExitError { return nil }
+
+func (c customSupervisor) start(ctx context.Context, files service) error {
+	if err := c.at.unhide(); err != nil { // the stop hook may be EditStop
+		return err
+	}
+	return files.start(ctx, c.run)
+}
+
+func (c customSupervisor) stopHook() func(context.Context) error {
+	return guardStop(c.at.form, c.at.path, c.stop)
+}
+
+// A customConfig is the customSupervisor of an existing config file.
+type customConfig struct{ customSupervisor }
+
+func (c customConfig) mismatches() []mismatch {
+	return configFileMismatches(c.at.path, version.Version{})
+}
+
+// A customUnit is the customSupervisor of a single unit file. Its run function enables the unit, which reloads it.
+type customUnit struct{ customSupervisor }
+
+func (c customUnit) mismatches() []mismatch                    { return editedUnitFileMismatches(c.at.path) }
+func (c customUnit) seal(ctx context.Context, s sealing) error { return c.write(ctx, s.files) }
+
+func (c customUnit) write(ctx context.Context, files service) error {
+	return files.writeAndReload(ctx, c.at.path, func(ctx context.Context) error { return c.run(ctx, false) })
+}

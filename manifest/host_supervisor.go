@@ -1,0 +1,98 @@
+package manifest
+
+import (
+	"context"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// A supervisor runs etcd from the files of a [hostFile]. It holds all that differs between the kubelet, systemd,
+// a child process and the functions of a caller. Only the constructors of the hooks choose one.
+type supervisor interface {
+	// release returns the release that a start would run now; zero if that is uncertain.
+	release(context.Context) version.Version
+	// mismatches returns the reasons why etcd may run with other settings than the hooks read or write.
+	mismatches() []mismatch
+	// check checks the rest of the host before a start.
+	check(context.Context) error
+	// audit returns a warning if a file that only the supervisor adds forces a new cluster.
+	audit() error
+	// launch describes a start with the settings next.
+	launch(next hostSettings) launch
+	// start writes the files, and ensures that etcd runs with them. Without files, etcd keeps the current ones.
+	start(context.Context, service) error
+	// write changes the files for the next start. Without files, it completes an interrupted write.
+	write(context.Context, service) error
+	// seal writes the sealed files, or begins the restart that this needs.
+	seal(context.Context, sealing) error
+	// stopHook and exitHook return the hooks of the config; nil if the supervisor has none.
+	stopHook() func(context.Context) error
+	exitHook() func(context.Context) *cluster.ExitError
+}
+
+// A launch describes how a supervisor starts etcd.
+type launch struct {
+	asChild       bool // this program runs etcd without a wrapper, so both see the same network and files
+	mayWriteFiles bool // other code runs before etcd, and may write its TLS files
+}
+
+// A sealing is the change that seals the files of a member.
+type sealing struct {
+	files  service
+	now    hostSettings
+	member cluster.ID
+	server hostfile.Server
+}
+
+// A restarter is the part of a supervisor that stops etcd when its file is taken away, and has to be awaited.
+// The exported methods are those of [hostfile.File] and [hostfile.Stoppable].
+type restarter interface {
+	InTurn(context.Context, func() error) error
+	Restarting() bool
+	Advance(context.Context) error
+	Restore(context.Context) error
+	Stopped() bool
+	BesideAPIServer() bool
+	// sealStopped seals the file that the stop hook has hidden. It ignores every other file.
+	sealStopped(context.Context, cluster.Member) error
+}
+
+// noRestarts is the restarter of a supervisor under which a changed file leaves etcd running.
+type noRestarts struct{}
+
+func (noRestarts) InTurn(_ context.Context, f func() error) error    { return f() }
+func (noRestarts) Restarting() bool                                  { return false }
+func (noRestarts) Advance(context.Context) error                     { return nil }
+func (noRestarts) Restore(context.Context) error                     { return nil }
+func (noRestarts) Stopped() bool                                     { return false }
+func (noRestarts) BesideAPIServer() bool                             { return false }
+func (noRestarts) sealStopped(context.Context, cluster.Member) error { return nil }
+
+// A view is the host as a supervisor shows it to an etcd with certain settings.
+type view interface {
+	// onHost returns the host's path for a path of etcd. If the host has none, the path is unchanged and found is false.
+	onHost(path string) (_ string, found bool)
+	// dataDir returns the data directory with the host's paths; zero if it is hidden.
+	dataDir() DataDir
+	// knowsDataDir reports whether the files determine those paths.
+	knowsDataDir() bool
+	// account returns the user and group of the server.
+	account() Unit
+	// isVariable reports whether the supervisor fills in the value of a setting.
+	isVariable(setting string) bool
+	// unknownFlags returns the flags that this package does not know. etcd ignores such a key or variable, but no flag.
+	unknownFlags() []string
+	// warnOfUnmountedFiles warns of the files that the settings name, and that etcd may not see.
+	warnOfUnmountedFiles(context.Context)
+	// checkMounts checks the mounts of the data for a new member.
+	checkMounts(context.Context) error
+}
+
+func (h hostSettings) view() view {
+	if h.pod != nil {
+		return podView{h.spec, h.pod}
+	}
+	return hostView{h.spec}
+}

@@ -1,0 +1,143 @@
+package portcheck
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"net/url"
+	"slices"
+
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/openport"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/address"
+)
+
+// ForceHint names the procedure for a change of the ports that Restart refuses.
+const ForceHint = `if the change is intended, follow "Force a change of the ports" in docs/changes.md`
+
+// A Port is the client port or the peer port of this host's member.
+type Port struct {
+	TLS
+	Kind       openport.Kind
+	listeners  []string // without those on localhost
+	advertised []string
+}
+
+func (s Server) ports() []Port {
+	isLocal := func(listener string) bool { return address.IsLocal(listener, s.PeerURLs) }
+	listeners := func(urls ...[]*url.URL) (all []string) {
+		for _, u := range slices.Concat(urls...) {
+			all = append(all, u.Redacted())
+		}
+		return slices.DeleteFunc(openport.OnNetwork(all), isLocal)
+	}
+	return []Port{
+		{s.ClientTLS, openport.Client, listeners(s.urls(listenClient), s.urls(listenClientHTTP)), s.ClientURLs},
+		{s.PeerTLS, openport.Peer, listeners(s.urls(listenPeer)), s.PeerURLs},
+	}
+}
+
+// CheckOpenPorts returns an error if a listener would admit clients that the voters keep out. If mayRefuse is false,
+// it warns instead.
+func (s Server) CheckOpenPorts(ctx context.Context, mayRefuse bool) error {
+	call := hostfile.CallOf(ctx)
+	voters := call.Voters
+	if hostfile.InRestart(ctx) {
+		voters.All = append(slices.Clone(call.RemainingVoters), call.RunningVoter)
+		mayRefuse = mayRefuse && call.MustStop // the quorum may need a stopped voter
+	}
+	mayRefuse = mayRefuse && !call.InMemory // simulated voters have invented client URLs
+	for _, port := range s.ports() {
+		for _, open := range []func(context.Context, Port, openport.Voters) error{plainListener, s.listenerWithoutCA} {
+			err := open(ctx, port, voters)
+			switch {
+			case err == nil:
+			case !mayRefuse:
+				hostfile.Warn(ctx, err)
+			case hostfile.InRestart(ctx):
+				return reason.Advise(err, reason.Hint(err)+"; "+ForceHint)
+			default:
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// plainListener returns an error if the port has an http listener that the voters lack. It warns if that is uncertain.
+func plainListener(ctx context.Context, port Port, voters openport.Voters) error {
+	listeners := openport.Plain(port.listeners)
+	if len(listeners) == 0 || !voters.RequireTLS(port.Kind) {
+		return nil
+	}
+	if len(openport.Plain(port.advertised)) == 0 {
+		return unadvertisedListener(ctx, port.Kind, listeners, voters)
+	}
+	// No default and no lost setting results in both schemes. They undo a move to TLS that has missed an application.
+	if hostfile.InRestart(ctx) && len(openport.Secure(openport.OnNetwork(port.advertised))) > 0 {
+		hostfile.Advise(ctx, openport.WithoutTLS(listeners[0]), "remove that URL when no application needs it")
+		return nil
+	}
+	return reason.Advise(openport.WithoutTLS(listeners[0]), "use https with "+port.Kind.Flags())
+}
+
+// unadvertisedListener returns an error unless the voters have each of these http listeners too, as they do behind a proxy.
+func unadvertisedListener(ctx context.Context, kind openport.Kind, listeners []string, voters openport.Voters) error {
+	for _, listener := range listeners {
+		open := reason.Advise(openport.WithoutTLS(listener), "remove that listener, limit it to localhost, or use https with "+kind.Flags())
+		if hostfile.CallOf(ctx).InMemory {
+			return open
+		}
+		switch access, err := voters.AccessLike(ctx, kind, listener); access {
+		case openport.Protected:
+			return open
+		case openport.Unknown:
+			hostfile.Warnf(ctx, "this member listens at %s without TLS; cannot check whether the voters do that too: %w", listener, err)
+		}
+	}
+	return nil
+}
+
+// listenerWithoutCA returns an error if the port has an https listener that requires no certificate, although the
+// voters do. It warns if that is uncertain.
+func (s Server) listenerWithoutCA(ctx context.Context, port Port, voters openport.Voters) error {
+	listeners := openport.Secure(port.listeners)
+	if len(listeners) == 0 || !voters.RequireTLS(port.Kind) || !s.admitsAnyClient(port.TLS) || hostfile.CallOf(ctx).InMemory {
+		return nil
+	}
+	switch access, err := voters.AccessLike(ctx, port.Kind, listeners[0]); access {
+	case openport.Protected:
+		return reason.Advise(openport.WithoutCertificate(listeners[0]), "set "+port.Kind.Flags())
+	case openport.Unknown:
+		hostfile.Warnf(ctx, "this member requires no certificate at %s; cannot check whether the voters require one: %w", listeners[0], err)
+	}
+	return nil
+}
+
+// admitsAnyClient reports whether an https port with these files accepts a client without a certificate.
+func (s Server) admitsAnyClient(files TLS) bool {
+	if files.CertFile == "" {
+		return files.Auto // etcd then ignores its CA file
+	}
+	_, err := s.readTLSFile(files.CertFile)
+	etcdWouldExit := errors.Is(err, fs.ErrNotExist) // WarnOfTLSFiles reports that
+	return !etcdWouldExit && files.TrustedCAFile == "" && !files.ClientCertAuth
+}
+
+// OpenedPorts returns the ports of now that require a certificate, and that next opens.
+func OpenedPorts(now, next Server) (opened []Port) {
+	after := next.ports()
+	for i, port := range now.ports() {
+		if port.TrustedCAFile != "" && !port.isOpen() && after[i].isOpen() {
+			opened = append(opened, port)
+		}
+	}
+	return opened
+}
+
+// isOpen reports whether a client without a certificate can connect from another host.
+func (p Port) isOpen() bool {
+	verifies := p.CertFile != "" && (p.TrustedCAFile != "" || p.ClientCertAuth)
+	return len(openport.Plain(p.listeners)) > 0 || len(p.listeners) > 0 && !verifies
+}
