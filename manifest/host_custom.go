@@ -18,6 +18,7 @@ func (customSupervisor) release(context.Context) version.Version            { re
 func (customSupervisor) mismatches() []mismatch                             { return nil }
 func (customSupervisor) check(context.Context) error                        { return nil }
 func (customSupervisor) audit() error                                       { return nil }
+func (customSupervisor) checkSeal() error                                   { return nil }
 func (customSupervisor) launch(hostSettings) launch                         { return launch{mayWriteFiles: true} }
 func (customSupervisor) write(_ context.Context, files service) error       { return files.writeAll() }
 func (customSupervisor) seal(_ context.Context, s sealing) error            { return s.files.writeAll() }

@@ -29,8 +29,6 @@ type rendering interface {
 	otherRelease(ctx context.Context, now hostSettings) (_ version.Version, differs bool)
 	// changedUnit returns the path of a unit that differs from the rendered one; "" if there is none.
 	changedUnit() string
-	// checkSeal returns an error if another file overrides the seal in the main file.
-	checkSeal() error
 }
 
 // A displacedFile is a file that a start overwrites, or that the supervisor ignores after that start.
@@ -58,7 +56,6 @@ func (r renderedFile) mainFile() location         { return r.location }
 func (r renderedFile) withSpec(s Spec) rendering  { return s.renderedConfig(r.path) }
 func (r renderedFile) supervised() []hostSettings { return settingsFrom(r.load) }
 func (renderedFile) changedUnit() string          { return "" }
-func (renderedFile) checkSeal() error             { return nil }
 
 func (renderedFile) otherRelease(context.Context, hostSettings) (_ version.Version, differs bool) {
 	return version.Version{}, false // a config file names no program, so the caller's release starts

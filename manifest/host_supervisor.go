@@ -27,6 +27,8 @@ type supervisor interface {
 	write(context.Context, service) error
 	// seal writes the sealed files, or begins the restart that this needs.
 	seal(context.Context, sealing) error
+	// checkSeal returns an error if the supervisor can start etcd without the seal in those files.
+	checkSeal() error
 	// stopHook and exitHook return the hooks of the config; nil if the supervisor has none.
 	stopHook() func(context.Context) error
 	exitHook() func(context.Context) *cluster.ExitError

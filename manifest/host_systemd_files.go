@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
-	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
@@ -117,20 +116,6 @@ func (r renderedUnit) changedUnit() string {
 		return r.unitFile
 	}
 	return ""
-}
-
-// checkSeal returns an error if the hooks have sealed their environment file, but a drop-in makes etcd start with
-// other settings. Such a drop-in can remain from another tool. A start warns of drop-ins that cannot be read.
-func (r renderedUnit) checkSeal() error {
-	if !r.writtenByHooks() {
-		return nil
-	}
-	own, _ := r.load() // an unreadable file is unsealed, which has its own error
-	if merged, err := (editedUnit{"/" + hostPath(r.unitFile)}).load(); err == nil && own.isSealed() && !merged.isSealed() {
-		return reason.Advise(fmt.Errorf("%s is not sealed: a drop-in overrides the seal in %s", r.unitFile, r.path),
-			"copy the settings from its drop-ins into the Spec, delete them there, run systemctl daemon-reload, and call Restart")
-	}
-	return nil
 }
 
 // withDropIns returns the settings of a rendered unit after its drop-ins are applied. It refuses

@@ -227,6 +227,19 @@ func TestInstallerWithDefaultSpecKeepsUnitsOfOtherToolAndStartsThemAfterPowerCut
 	})
 }
 
+func TestVoterOfUnitWithOtherNameGetsNoSecondSupervisor(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a := s.host()
+		a.writeUnit(a.foreignFlags() + " --data-dir=" + dataDir + " " + tlsFlags)
+		a.run("mv " + unitFile + " /etc/systemd/system/etcd3.service; systemctl daemon-reload; systemctl -q enable --now etcd3")
+		s.requireCluster(a)
+		a.run("systemctl stop etcd3")
+
+		a.install("join", options{Endpoints: []string{a.clientURL()}}).fails("etcd3.service also starts etcd on this data, and is not sealed")
+		a.run("systemctl -q is-active etcd3 && test ! -e " + unitFile)
+	})
+}
+
 func TestTakeoverOfStaticPodsKeepsWritesAndWipedVotersStayDown(t *testing.T) {
 	onSite(t, kubelet, func(s *site) {
 		a, b, c := s.host(), s.host(), s.host()
@@ -248,7 +261,7 @@ func TestTakeoverOfStaticPodsKeepsWritesAndWipedVotersStayDown(t *testing.T) {
 		// The Spec's file has the path of the old one, so Restart replaces that pod too.
 		c.spec.Settings = b.spec.Settings
 		c.install("restart", options{}).succeeds()
-		c.run("grep -q initial-cluster-state=new /etc/kubernetes/manifests/.etcd.yaml.replaced-*")
+		c.run("test -s /etc/kubernetes/manifests/.etcd.yaml.replaced-* && ! grep -q member-id /etc/kubernetes/manifests/.etcd.yaml.replaced-*")
 		c.requireSealed(podFile)
 		c.install("join", options{}).succeedsWithoutWarning()
 

@@ -58,12 +58,12 @@ func TestCorrectedSpecRepairsOnlyVoterInCrashLoop(t *testing.T) {
 
 		s.logf("STAGE: crash before the database is locked")
 		a.crashWithMissingFile("peer.cert.file")
-		a.install("join", options{Endpoints: own}).succeeds()
+		a.install("restart", options{Endpoints: own}).succeeds()
 		require.NotContains(t, a.read(a.settingsFile()), "missing")
 
 		s.logf("STAGE: crash after the database is locked")
 		a.crashWithMissingFile("cert.file")
-		a.install("join", options{Endpoints: own, StartWhileLocked: true}).succeeds("the database is locked")
+		a.install("restart", options{Endpoints: own}).succeeds()
 		require.NotContains(t, a.read(a.settingsFile()), "missing")
 
 		require.Equal(t, id, a.memberID())

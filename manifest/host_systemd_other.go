@@ -1,0 +1,74 @@
+package manifest
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"path"
+
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/fspath"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
+)
+
+// This file deals with a unit of another name that starts etcd on the same data. Two supervisors would restart etcd
+// endlessly after a boot, and a seal in one unit does not protect the other.
+
+// An otherUnit is such a unit. The zero value means that there is none.
+type otherUnit struct {
+	path   string
+	sealed bool
+	alone  bool // the hooks' own unit is not enabled
+}
+
+// otherUnit returns an enabled unit that starts etcd on the data. It ignores a unit that starts a script, because that
+// may be a backup with etcd's environment file.
+func (s systemdSupervisor) otherUnit() (other otherUnit) {
+	root, own := os.DirFS("/"), hostPath(s.unitFile)
+	ownIsEnabled := false
+	for _, u := range systemd.EnabledServices(root) {
+		if u.Name() == path.Base(own) || fspath.Real(root, u.File) == fspath.Real(root, own) {
+			ownIsEnabled = true
+			continue
+		}
+		if text, _ := systemd.ReadFile(root, u.File); !bytes.Contains(text, []byte("etcd")) { // saves the time to parse it
+			continue
+		}
+		now, _ := editedUnit{"/" + u.Entry}.load() // an unreadable unit names no data
+		if s.data.Dir != "" && now.dataDir().Dir != "" && now.dataDir().database() == s.data.database() && !mayWrapEtcd(now.spec.Unit.Program) {
+			other.path, other.sealed = "/"+u.Entry, now.isSealed()
+		}
+	}
+	other.alone = other.path != "" && !ownIsEnabled
+	return other
+}
+
+func (o otherUnit) err() error {
+	return reason.Advise(fmt.Errorf("the enabled unit %s also starts etcd on this data", o.path),
+		"to keep that unit, pass its path to manifest.ExistingUnit; otherwise disable it, as in \"Taking over a running cluster\" in docs/usage.md")
+}
+
+func (s systemdSupervisor) otherUnitMismatches() []mismatch {
+	if other := s.otherUnit(); other.path != "" {
+		return []mismatch{{other.err(), refusesAdd}}
+	}
+	return nil
+}
+
+// startUnlessOther writes the files and calls run, unless only the other unit supervises this member. It then starts that unit, because the
+// quorum may need the member.
+func (s systemdSupervisor) startUnlessOther(ctx context.Context, files service, run func(context.Context, bool) error) error {
+	if other := s.otherUnit(); other.alone && hostfile.CallOf(ctx).MemberHasRun {
+		return s.runner.systemctl(ctx, "start", "--no-block", path.Base(other.path))
+	}
+	return files.start(ctx, run)
+}
+
+func (s systemdSupervisor) checkSeal() error {
+	if other := s.otherUnit(); other.path != "" && !other.sealed {
+		return reason.Advise(fmt.Errorf("%w, and is not sealed", reason.WithoutAdvice(other.err())), reason.Hint(other.err()))
+	}
+	return nil
+}
