@@ -1,8 +1,10 @@
 package rebuild
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"time"
 
@@ -24,6 +26,8 @@ const (
 	podStartsWithin = 30 * time.Second
 	// podReturnsWithin is the time in which a restarted kubelet replaces an ended container.
 	podReturnsWithin = 15 * time.Second
+	// sealStopsWithin leaves time to end etcd, within the 30 seconds for which a join keeps a learner's pod hidden.
+	sealStopsWithin  = 8 * time.Second
 	systemctlTimeout = 30 * time.Second
 
 	kubeletNotice = "if the kubelet fails to stop or start etcd's pod, this command restarts the kubelet, and ends the old etcd itself"
@@ -52,8 +56,9 @@ func (c *Command) restartKubelet(ctx context.Context, problem string) {
 	}
 }
 
-// WatchPodStart returns hooks that restart the kubelet if it fails to start etcd. It extends the Exited hook,
-// because that is called repeatedly after each start. A stop and the following start cause at most one restart.
+// WatchPodStart returns hooks that restart the kubelet if it fails to start etcd, or to stop a learner for its seal.
+// It extends the Exited hook, because that is called repeatedly after each start. A stop and the following start cause
+// at most one restart.
 func (c *Command) WatchPodStart(hooks member.Config) member.Config {
 	dir, knowsDir := hooks.DataDir.(manifest.DataDir)
 	if !c.managesPod() || !knowsDir {
@@ -61,6 +66,7 @@ func (c *Command) WatchPodStart(hooks member.Config) member.Config {
 	}
 	exited, missingSince := hooks.Exited, time.Now()
 	var restarted time.Time
+	ensureSealStops := (&dataHost{Command: c, paths: layout{dir}}).watchSeal(hooks.HostFile)
 	hooks.Exited = func(ctx context.Context) *cluster.ExitError {
 		started := hostfile.CallOf(ctx).StartTime
 		if started.IsZero() { // a join also calls the hook before the start
@@ -69,6 +75,7 @@ func (c *Command) WatchPodStart(hooks member.Config) member.Config {
 		if restarted.After(started) { // otherwise the hook would at once advise another restart
 			ctx = hostfile.With(ctx, func(call *hostfile.Call) { call.StartTime = restarted })
 		}
+		ensureSealStops(ctx)
 		exit := exited(ctx)
 		hasRun := layout{dir}.inUse() || exit != nil && exit.Ended.After(started)
 		if hasRun || !exists(c.StartValue) { // a join hides the file while it seals the pod
@@ -81,6 +88,32 @@ func (c *Command) WatchPodStart(hooks member.Config) member.Config {
 		return exit
 	}
 	return hooks
+}
+
+// watchSeal returns a function for repeated calls. It ends a learner whose file a join has hidden for its seal, if the
+// kubelet ignores that. The join would otherwise refuse the promotion.
+func (h *dataHost) watchSeal(file hostfile.File) func(context.Context) {
+	var hiddenSince time.Time
+	return func(ctx context.Context) {
+		if file == nil || !file.Restarting() || !h.paths.inUse() {
+			hiddenSince = time.Time{}
+			return
+		}
+		if hiddenSince = cmp.Or(hiddenSince, time.Now()); time.Since(hiddenSince) < sealStopsWithin {
+			return
+		}
+		hiddenSince = time.Time{}
+		if etcd := findEtcd(h.paths.database()); etcd != nil {
+			hostfile.Warn(ctx, h.endIgnoredPod(ctx, etcd)) // the join reports a pod that keeps running
+		}
+	}
+}
+
+// endIgnoredPod ends the etcd of a hidden pod. It first restarts the kubelet, which would otherwise start that pod again.
+func (h *dataHost) endIgnoredPod(ctx context.Context, etcd *os.Process) error {
+	defer etcd.Release() //nolint:errcheck // only closes a handle
+	h.restartKubelet(ctx, "the kubelet has not stopped etcd")
+	return h.endEtcd(ctx, etcd)
 }
 
 // ensurePodStops ends etcd if the kubelet ignores that the pod's file is hidden.
@@ -99,9 +132,7 @@ func (h *dataHost) ensurePodStops(ctx context.Context) error {
 			". Next: while this command waits, end the process that uses this file")
 		return nil
 	}
-	defer etcd.Release() //nolint:errcheck // only closes a handle
-	h.restartKubelet(ctx, "the kubelet has not stopped etcd")
-	if err := h.endEtcd(ctx, etcd); err != nil {
+	if err := h.endIgnoredPod(ctx, etcd); err != nil {
 		return err
 	}
 	// If another file starts this etcd, it would return on an empty data directory after the archiving.
