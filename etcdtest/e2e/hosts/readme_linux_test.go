@@ -86,7 +86,7 @@ func TestReadmesInstallerJoinsRestartsAndKeepsWipedVoterDown(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		a, b := s.bareHost(), s.bareHost()
 		a.startWithoutLibrary("")
-		b.try("readme").succeeds("promoted")
+		b.try("readme").succeeds()
 		s.requireCluster(a, b)
 		b.requireSealed("/etc/etcd/etcd.env")
 
@@ -119,7 +119,7 @@ func TestReadmesInstallerWithLinesForTLSJoinsAndRequiresCertificates(t *testing.
 		a, b := s.bareHost(), s.bareHost()
 		a.startWithTLSWithoutLibrary()
 		b.installReadmesCertificates()
-		require.NotContains(t, b.try("readme-tls").succeeds("promoted"), "WARN")
+		require.NotContains(t, b.try("readme-tls").succeeds(), "WARN")
 		s.requireCluster(a, b)
 
 		s.logf("STAGE: both ports of the new server reject a client without a certificate")
@@ -149,7 +149,7 @@ func TestReadmesInstallerSparesDebiansUsedEtcdAndJoinsWithOwnPathsAndPorts(t *te
 		s.requireCluster(a)
 
 		s.logf("STAGE: its own paths and ports")
-		require.NotContains(t, b.try("readme-second").succeeds("promoted"), "WARN")
+		require.NotContains(t, b.try("readme-second").succeeds(), "WARN")
 		require.Equal(t, pid, b.run("systemctl show --property=MainPID --value etcd"))
 		b.run(readsKey)
 
@@ -218,7 +218,7 @@ func TestReadmesInstallerSparesPodWithOwnCAAndJoinsAfterThatPodIsStopped(t *test
 		s.logf("STAGE: the new member replaces that etcd")
 		b.run("mv " + podFile + " /root")
 		b.await("! pidof etcd")
-		b.try("readme-pod").succeeds("promoted")
+		b.try("readme-pod").succeeds()
 		s.requireCluster(a, b)
 	})
 }

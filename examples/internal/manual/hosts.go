@@ -12,32 +12,13 @@ import (
 
 // This file has the code of docs/hosts.md for each way to run etcd.
 
-func podConfig(repository, tag string, settings map[string]string) (member.Config, error) {
-	release, err := version.Parse(tag) // such as "v3.7.5" or "3.7.5-0"
-	if err != nil {
-		return member.Config{}, err
-	}
+func podConfig(image string, settings map[string]string) member.Config {
 	spec := manifest.Spec{
-		Version:  release,
 		DataDir:  "/var/lib/etcd",
 		Settings: settings, // further flags, such as {"snapshot-count": "5000"}
-		Pod:      manifest.Pod{Image: repository + ":" + tag},
+		Pod:      manifest.Pod{Image: image},
 	}
-	return spec.StaticPod("/etc/kubernetes/manifests/etcd.yaml"), nil
-}
-
-func unitConfig(ctx context.Context, program string) (member.Config, error) {
-	etcd := &manifest.Process{Program: program} // such as "/usr/local/bin/etcd"
-	release, err := etcd.Version(ctx)           // runs etcd --version
-	if err != nil {
-		return member.Config{}, err
-	}
-	spec := manifest.Spec{
-		Version: release,
-		DataDir: "/var/lib/etcd",
-		Unit:    manifest.Unit{Program: program},
-	}
-	return spec.Systemd("/etc/systemd/system/etcd.service", nil), nil
+	return spec.StaticPod("/etc/kubernetes/manifests/etcd.yaml")
 }
 
 func existingUnitConfig(ctx context.Context) (member.Config, error) {
@@ -48,14 +29,9 @@ func existingPodConfig() (member.Config, error) {
 	return manifest.ExistingPod("/etc/kubernetes/manifests/etcd.yaml")
 }
 
-func processConfig(ctx context.Context, program string) (member.Config, error) {
-	etcd := &manifest.Process{Program: program, Log: "/var/log/etcd.log"}
-	release, err := etcd.Version(ctx)
-	if err != nil {
-		return member.Config{}, err
-	}
-	spec := manifest.Spec{Version: release, DataDir: "/var/lib/etcd"}
-	return spec.Process("/etc/etcd.conf.yaml", etcd), nil
+func processConfig(program string) member.Config {
+	spec := manifest.Spec{DataDir: "/var/lib/etcd"}
+	return spec.Process("/etc/etcd.conf.yaml", &manifest.Process{Program: program, Log: "/var/log/etcd.log"})
 }
 
 // OwnConfig returns a config with your own hooks, which must follow the rules in docs/hosts.md.

@@ -1,8 +1,6 @@
 package manual
 
 import (
-	"context"
-	"path/filepath"
 	"regexp"
 	"testing"
 
@@ -11,7 +9,6 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/examples/internal/fixture"
-	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -30,22 +27,11 @@ func TestEachGoBlockOfHostsPageIsCompiledInThisPackage(t *testing.T) {
 
 func TestPodOfHostsPageTakesReleaseFromTag(t *testing.T) {
 	for tag, release := range map[string]string{"v3.7.5": "3.7.5", "3.7.5-0": "3.7.5", "3.6.18": "3.6.18"} {
-		config, err := podConfig("etcd", tag, nil)
-		require.NoError(t, err)
-		assert.Zero(t, config.ServerVersion.Compare(version.MustParse(release)), tag)
+		assert.Zero(t, podConfig("etcd:"+tag, nil).ServerVersion.Compare(version.MustParse(release)), tag)
 	}
-	_, err := podConfig("etcd", "latest", nil)
-	assert.ErrorContains(t, err, "latest")
+	assert.True(t, podConfig("etcd:latest", nil).ServerVersion.IsZero())
 }
 
-func TestUnitAndProcessOfHostsPageTakeReleaseFromBinary(t *testing.T) {
-	type constructor func(context.Context, string) (member.Config, error)
-	for name, newConfig := range map[string]constructor{"unit": unitConfig, "process": processConfig} {
-		config, err := newConfig(t.Context(), etcdtest.Binary(t, "3.7.5"))
-		require.NoError(t, err, name)
-		assert.Equal(t, "3.7.5", config.ServerVersion.String(), name)
-
-		_, err = newConfig(t.Context(), filepath.Join(t.TempDir(), "missing"))
-		assert.ErrorContains(t, err, "missing", name)
-	}
+func TestProcessOfHostsPageTakesReleaseFromBinary(t *testing.T) {
+	assert.Equal(t, "3.7.5", processConfig(etcdtest.Binary(t, "3.7.5")).ServerVersion.String())
 }

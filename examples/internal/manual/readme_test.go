@@ -41,7 +41,7 @@ func TestReadmeShowsRecordedError(t *testing.T) {
 
 func TestPackageCommentShowsReadmesConfigForSystemd(t *testing.T) {
 	installer := unindented(fixture.FromRepository(t, "examples/readme/main.go"))
-	parts := regexp.MustCompile(`(?s)(const program .*?\n)\n.*(config := .*?slog.Default\(\)\n)`).FindStringSubmatch(installer)
+	parts := regexp.MustCompile(`(?s)(spec := .*?\n).*(config := .*?config\)\n)`).FindStringSubmatch(installer)
 	require.NotNil(t, parts)
 	assert.Contains(t, strings.ReplaceAll(fixture.FromRepository(t, "doc.go"), "\n//\t", "\n"), parts[1]+parts[2])
 }

@@ -16,11 +16,8 @@ import (
 
 // This file has the code of docs/usage.md for each step in a cluster's life.
 
-func hostSpec(ctx context.Context, program string) (manifest.Spec, error) {
-	release, err := (&manifest.Process{Program: program}).Version(ctx)
-	spec := manifest.Spec{Version: release, DataDir: "/var/lib/etcd"}
-	spec.Unit.Program = program
-	return spec, err
+func hostSpec(program string) manifest.Spec {
+	return manifest.Spec{DataDir: "/var/lib/etcd", Unit: manifest.Unit{Program: program}}
 }
 
 func prepareHost(spec manifest.Spec, clientURLsOfAllHosts []string) (*etcdjoin.Client, member.Config, error) {
