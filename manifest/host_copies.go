@@ -24,7 +24,9 @@ func (h *hostFile) keepCopies() (err error) {
 // keepCopy writes the hidden file .NAME.replaced-HASH. Equal content gets the same name, so repeated calls add no file.
 func (l location) keepCopy() (err error) {
 	if data, _ := l.bytes(); len(data) > 0 { // a file that cannot be read cannot be replaced either
-		_, err = WriteFile(hiddenName(l.path, fmt.Sprintf("replaced-%08x", crc32.ChecksumIEEE(data))), data)
+		_, err = WriteFile(hiddenName(l.path, "replaced-"+checksum(data)), data)
 	}
 	return err
 }
+
+func checksum(data []byte) string { return fmt.Sprintf("%08x", crc32.ChecksumIEEE(data)) }

@@ -35,7 +35,11 @@ func (h *hostFile) checkKeepsSettings(ctx context.Context, id cluster.ID, next h
 		}
 		now, _ := file.load() // an unreadable file names no data
 		runsMember := h.hasDataOf(now) && holdsMember(ctx, now.dataDir(), id)
-		switch dropped := droppedSettings(now, h.original, next); {
+		dropped := droppedSettings(now, h.original, next)
+		if file.options != nil {
+			dropped = append(dropped, file.options()...)
+		}
+		switch {
 		case !file.overwritten && !runsMember: // such as the unit of a newly installed package
 		case !h.hasDataOf(now):
 			return reason.Advise(fmt.Errorf("this call would overwrite %s, which etcdjoin has not written", file.path),
@@ -94,15 +98,24 @@ func droppedSettings(old hostSettings, wanted Spec, next hostSettings) (names []
 	if !slices.Contains([]string{"", "root", "0"}, old.view().account().User) && cmp.Or(wanted.Unit.User, next.view().account().User) == "" {
 		names = append(names, "etcd's user")
 	}
-	return names
+	kept := next.spec.Pod.extras()
+	return append(names, filter(old.spec.Pod.extras(), func(name string) bool { return !slices.Contains(kept, name) })...)
+}
+
+// extras names the variables and limits of a pod.
+func (p Pod) extras() []string {
+	return slices.Concat(
+		mapped(p.Env, func(v EnvVar) string { return "the pod's variable " + v.Name }),
+		mapped(slices.Sorted(maps.Keys(p.Limits)), func(name string) string { return "the pod's limit of " + name }))
 }
 
 // checkSealedByOtherTool returns an error if the voter m has its data on this host, and runs with settings of another tool that show no seal.
 func (h *hostFile) checkSealedByOtherTool(ctx context.Context, m cluster.Member) error {
-	if h.rendered == nil || m.Learner || h.rendered.writtenByHooks() || h.Stopped() || !holdsMember(ctx, h.data, m.ID) {
+	if h.rendered == nil || m.Learner || h.rendered.writtenByHooks() || h.Stopped() {
 		return nil
 	}
-	if now, _ := h.settingsOf(ctx, member.StartSpec{MemberID: m.ID}); now.isSealed() {
+	now, found := h.settingsOf(ctx, member.StartSpec{MemberID: m.ID})
+	if now.isSealed() || !found && !holdsMember(ctx, h.data, m.ID) {
 		return nil
 	}
 	return errOtherTool

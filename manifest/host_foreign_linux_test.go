@@ -379,3 +379,32 @@ func TestPackagesVoterKeepsRunningDuringRemovalOfOtherMemberWithSpec(t *testing.
 		assert.NotNil(h.t, h.unlock, "etcd must still run")
 	})
 }
+
+func TestSpecReplacesUnitOrPodOnlyIfNoOptionIsLost(t *testing.T) {
+	const options = "IPAddressDeny=any\nEnvironment=GOMEMLIMIT=1GiB ETCD_LOG_LEVEL=info\n"
+	unit := installedUnit("", installedFlags) + "Restart=always\n" + options
+	pod := strings.Replace(installedPod, "    volumeMounts:", "    env: [{name: GOGC, value: '50'}]\n    resources: {limits: {memory: 1Gi}}\n    volumeMounts:", 1)
+	for _, tc := range []struct {
+		kind, lacks string
+		deployment
+		adopt func(*deployedHost)
+	}{
+		{"Systemd", "IPAddressDeny= (copy it into a drop-in), Environment= (copy it into a drop-in).", unitDeployment(hooksUnit, unit, ""), func(h *deployedHost) {
+			require.NoError(t, os.Mkdir(h.at(hooksUnit+".d"), 0o700))
+			require.NoError(t, os.WriteFile(h.at(hooksUnit+".d/own.conf"), []byte("[Service]\n"+options), 0o600))
+		}},
+		{"StaticPod", "the pod's variable GOGC, the pod's limit of memory.", deployment{hooksPod, map[string]string{hooksPod: pod}, ""}, func(h *deployedHost) {
+			h.spec.Pod.Env, h.spec.Pod.Limits = []EnvVar{{Name: "GOGC", Value: "50"}}, map[string]string{"memory": "1Gi"}
+		}},
+	} {
+		onDeployedHost(t, tc.deployment, func(h *deployedHost) {
+			h.adoptSettings()
+			h.spec.Settings["log-level"] = "info"
+			assert.ErrorContains(t, h.call("restart", tc.kind), "the Spec lacks: "+tc.lacks)
+			assert.ErrorIs(t, h.call("boot", tc.kind), member.ErrHook)
+			assert.NotContains(t, read(t, h.at(h.runs)), unitSignature)
+			tc.adopt(h)
+			assert.NoError(t, h.call("restart", tc.kind))
+		})
+	}
+}

@@ -3,7 +3,6 @@ package manifest
 import (
 	"cmp"
 	"context"
-	"os"
 	"slices"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
@@ -27,22 +26,23 @@ func (h *hostFile) keptSettings(ctx context.Context, start member.StartSpec) (no
 	now, found := h.settingsOf(ctx, start)
 	own := now.own()
 	moved := len(own.PeerURLs) > 0 && !peerurl.SameSet(own.PeerURLs, start.PeerURLs)
-	restartIsPending := exists(restartName(h.path))
-	forcesNewCluster := h.Audit() != nil
-	if !found || moved || restartIsPending || forcesNewCluster {
+	switch forcesNewCluster := h.Audit() != nil; {
+	case !found || forcesNewCluster:
 		return now, false
-	}
-	if h.runs(now) {
+	case h.leavesData(ctx, now, start.MemberID):
 		return now, true
-	}
-	switch {
+	case moved || exists(restartName(h.path)):
+		return now, false
+	case h.runs(now):
+		return now, true
 	case h.rendered == nil: // an edit changes only the member's identity and the seal
 		return now, false
 	case !h.rendered.writtenByHooks():
 		return now, h.checkAdopts(ctx, start) != nil
 	}
-	neverServed := exists(untriedName(h.path)) || now.memberFile().isUnfinishedFounding()
-	return now, own.Name == start.Name && !neverServed && !h.hasMovedData(ctx, now, start.MemberID)
+	neverServed := h.isUntried() || now.memberFile().isUnfinishedFounding()
+	hasMovedData := now.knowsDataDir() && h.data.Dir != "" && !h.hasDataOf(now)
+	return now, own.Name == start.Name && !neverServed && !hasMovedData
 }
 
 // keptSettingsOf is keptSettings for a check before the start of m.
@@ -62,10 +62,7 @@ func joinsVoter(ctx context.Context, start member.StartSpec) bool {
 // settingsOf returns the settings with which the supervisor would start etcd now, if they name the data of that member.
 // If only the supervisor knows the path of the data, the ID in the file decides.
 func (h *hostFile) settingsOf(ctx context.Context, start member.StartSpec) (_ hostSettings, found bool) {
-	all := settingsFrom(h.currentSettings)
-	if h.rendered != nil {
-		all = h.rendered.supervised()
-	}
+	all := h.supervised()
 	i := slices.IndexFunc(all, func(now hostSettings) bool {
 		if !now.knowsDataDir() {
 			return now.memberID == start.MemberID && now.known() && isRestart(start)
@@ -78,15 +75,12 @@ func (h *hostFile) settingsOf(ctx context.Context, start member.StartSpec) (_ ho
 	return all[i], true
 }
 
-// hasMovedData reports whether the config has the member's data in another directory than the settings now.
-// An older copy is no move, because a voter that starts on it can lose writes.
-func (h *hostFile) hasMovedData(ctx context.Context, now hostSettings, id cluster.ID) bool {
-	if h.hasDataOf(now) || !holdsMember(ctx, h.data, id) {
-		return false
+// supervised returns the settings from which the supervisor may start etcd now.
+func (h *hostFile) supervised() []hostSettings {
+	if h.rendered == nil {
+		return settingsFrom(h.currentSettings)
 	}
-	former, _ := now.dataDir().AppliedIndex(ctx) // an unreadable database counts as older
-	requested, _ := h.data.AppliedIndex(ctx)
-	return requested >= former
+	return h.rendered.supervised()
 }
 
 // startKept ensures that the voter runs with the settings now, and warns if the caller has requested others.
@@ -122,25 +116,4 @@ func (h *hostFile) KeptRelease(ctx context.Context, m cluster.Member) (_ version
 		return version.Version{}, false
 	}
 	return h.rendered.otherRelease(ctx, now)
-}
-
-// markUntried records that the files of a voter are about to get settings with which it has never served.
-func (h *hostFile) markUntried(ctx context.Context, start member.StartSpec, files service) error {
-	if h.rendered == nil || !joinsVoter(ctx, start) && !hostfile.InRestart(ctx) {
-		return nil
-	}
-	files = slices.Clone(files)
-	files[0].path = h.current()
-	if changes, _ := files.needsRestart(); !changes { // the write reports an error
-		return nil
-	}
-	_, err := WriteFile(untriedName(h.path), nil)
-	return err
-}
-
-// Served implements [hostfile.File].
-func (h *hostFile) Served() {
-	if !exists(restartName(h.path)) { // otherwise the old server may have responded
-		_ = os.Remove(untriedName(h.path)) // the next join tries again
-	}
 }

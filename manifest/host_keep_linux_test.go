@@ -76,12 +76,62 @@ var situationsAtStart = map[string]struct {
 	"moved data":          {func(v *servedVoter) { v.spec.DataDir = movedData(v.t, v.spec.DataDir) }, true},
 	"copied data":         {(*servedVoter).copyData, true},
 	"an empty directory":  {func(v *servedVoter) { v.spec.DataDir = v.t.TempDir() }, false},
-	"an older copy": {func(v *servedVoter) {
-		v.write(v.spec.dataDir().database(), fixture(v.t, "used-3.5.16.db.gz"))
-		v.spec.DataDir = v.t.TempDir()
-		withData(v.t, v.spec)
-		require.NoError(v.t, os.Truncate(filepath.Join(v.spec.DataDir, someWAL), 512))
-	}, false},
+	"an older copy":       {(*servedVoter).nameOlderCopy, false},
+
+	"an older copy and a new name":      {func(v *servedVoter) { v.nameOlderCopy(); v.start.Name = "renamed" }, false},
+	"an older copy and untried files":   {func(v *servedVoter) { v.nameOlderCopy(); v.write(untriedName(v.path), nil) }, false},
+	"an empty directory and a new name": {func(v *servedVoter) { v.spec.DataDir, v.start.Name = v.t.TempDir(), "renamed" }, false},
+	"untried files that were repaired":  {func(v *servedVoter) { v.write(untriedName(v.path), []byte(checksum(nil)+"\n")) }, false},
+}
+
+func (v *servedVoter) nameOlderCopy() {
+	v.write(v.spec.dataDir().database(), fixture(v.t, "used-3.5.16.db.gz"))
+	v.spec.DataDir = v.t.TempDir()
+	withData(v.t, v.spec)
+	require.NoError(v.t, os.Truncate(filepath.Join(v.spec.DataDir, someWAL), 512))
+}
+
+func TestRestartOfStoppedVoterRefusesOnlyOlderCopyOfItsData(t *testing.T) {
+	for refusal, change := range map[string]func(*servedVoter){"has an older copy": (*servedVoter).nameOlderCopy, "": (*servedVoter).copyData} {
+		for kind, hooks := range renderedHosts {
+			v := &servedVoter{t, hookSpec(t), startOf(""), filepath.Join(t.TempDir(), "etcd.yaml")}
+			v.start.Restart = true
+			withData(t, v.spec)
+			require.NoError(t, hooks(v.spec, v.path, func(bool) {}).Start(t.Context(), v.start))
+			change(v)
+			config, restart := hooks(v.spec, v.path, func(bool) {}), hostfile.With(t.Context(), func(c *hostfile.Call) { c.Restart = v.start })
+			for _, err := range []error{config.MayAdd(restart, memberOf(v.start)), config.Start(restart, v.start)} {
+				if refusal == "" {
+					assert.NoError(t, err, kind)
+				} else {
+					assert.ErrorContains(t, err, refusal, kind)
+				}
+			}
+			assert.Equal(t, refusal == "", strings.Contains(read(t, v.path), v.spec.DataDir), kind)
+		}
+	}
+}
+
+func TestRenamedVoterKeepsWhatRestrictsItsClients(t *testing.T) {
+	for kept, restrict := range map[string]func(*Spec){
+		"only-this-name":        func(s *Spec) { s.Settings = map[string]string{"peer-cert-allowed-cn": "only-this-name"} },
+		"http://127.0.0.1:2479": func(s *Spec) { s.ListenClientURLs = []string{"http://127.0.0.1:2479"} },
+	} {
+		for kind, hooks := range renderedHosts {
+			spec, start, path := hookSpec(t), startOf(""), filepath.Join(t.TempDir(), "etcd.yaml")
+			start.Restart = true
+			withData(t, spec)
+			former := spec
+			restrict(&former)
+			require.NoError(t, hooks(former, path, func(bool) {}).Start(t.Context(), start))
+			start.Name = "renamed"
+			warned, file, err := startByJoin(t, hooks(spec, path, func(bool) {}), start)
+			require.NoError(t, err, kind)
+			assert.Contains(t, warned, "admit further clients", kind)
+			assert.Contains(t, read(t, path), kept, kind)
+			assert.Equal(t, "renamed", file.Name(), kind)
+		}
+	}
 }
 
 func TestJoinAppliesSpecToVoterOnlyIfItsFilesCannotServe(t *testing.T) {

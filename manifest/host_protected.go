@@ -7,17 +7,20 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/ask"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/openport"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/address"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/portcheck"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-// This file keeps a voter's ports protected if a join has to apply a Spec that has lost its TLS settings.
+// This file keeps a voter's ports protected if a join has to apply a Spec that has lost that protection.
 
-// protectedFiles returns files, unless their settings next open a port that requires a certificate in the voter's
-// current file. That port then keeps its TLS settings, because a refusal could cost the quorum.
+// protectedFiles returns files, unless their settings next admit clients that the voter's current file keeps out.
+// The voter then keeps that protection, because a refusal could cost the quorum.
 func (h *hostFile) protectedFiles(ctx context.Context, start member.StartSpec, files service, next hostSettings) (service, hostSettings, error) {
 	if h.rendered == nil || !joinsVoter(ctx, start) {
 		return files, next, nil
@@ -26,26 +29,59 @@ func (h *hostFile) protectedFiles(ctx context.Context, start member.StartSpec, f
 	if !found && h.WrittenFor() == start.MemberID { // its data has moved
 		now, _ = h.currentSettings() // an unreadable file protects no port
 	}
-	opened := portcheck.OpenedPorts(now.ports(), next.ports())
-	if len(opened) == 0 {
-		return files, next, nil
+	spec, kept := h.original.withProtectionOf(now, next)
+	if plain := openport.Plain(next.spec.ListenClientURLs); !now.known() && len(openport.OnNetwork(plain)) > 0 && h.hasServedOnlyTLS(ctx, start) {
+		local := []string{"http://127.0.0.1:" + address.TCP(plain[0]).Port()}
+		spec.ListenClientURLs, spec.AdvertiseClientURLs, kept = local, local, "its clients on localhost"
 	}
-	spec := h.original
-	for _, port := range opened {
-		spec = spec.withTLSOf(port)
+	if kept == "" {
+		return files, next, nil
 	}
 	protected := h.rendered.withSpec(spec)
 	files, err := protected.filesFor(ctx, start)
 	if err == nil {
 		next, err = protected.preview(ctx, files)
 	}
-	problem := fmt.Errorf("with the requested settings, %w without a certificate", openport.Err)
 	const hint = "correct their TLS files and URLs; " + portcheck.ForceHint
 	if err != nil || len(portcheck.OpenedPorts(now.ports(), next.ports())) > 0 { // its peer URL has http, so the quorum cannot use this voter
-		return nil, next, reason.Advise(problem, hint)
+		return nil, next, reason.Advise(fmt.Errorf("with the requested settings, %w without a certificate", openport.Err), hint)
 	}
-	hostfile.Advise(ctx, fmt.Errorf("etcd keeps the TLS settings in %s, because %w", h.path, problem), hint)
+	hostfile.Advise(ctx, fmt.Errorf("etcd keeps %s in %s, because the requested settings admit further clients", kept, h.path), hint)
 	return files, next, nil
+}
+
+// admissionSettings restrict which certificates of the CA a port accepts.
+var admissionSettings = strings.Fields("client-cert-allowed-hostname client-crl-file peer-cert-allowed-cn peer-cert-allowed-hostname peer-crl-file")
+
+// withProtectionOf returns s with the protection of now that next lacks. kept describes it; "" if there is none.
+func (s Spec) withProtectionOf(now, next hostSettings) (_ Spec, kept string) {
+	s.Settings = maps.Clone(s.Settings)
+	if now.known() && now.ports().ServesOnlyLocalClients() && next.ports().OpensClientPort() {
+		local := []string{"http://localhost:2379"} // etcd's default
+		s.ClientTLS, s.ListenClientURLs, s.AdvertiseClientURLs = now.spec.ClientTLS, local, local
+		if len(now.spec.ListenClientURLs) > 0 {
+			s.ListenClientURLs, s.AdvertiseClientURLs = now.spec.ListenClientURLs, now.spec.AdvertiseClientURLs
+		}
+		kept = "its clients on localhost"
+	}
+	for _, port := range portcheck.OpenedPorts(now.ports(), next.ports()) {
+		s, kept = s.withTLSOf(port), "the TLS settings"
+	}
+	for _, name := range admissionSettings {
+		if value := now.spec.get(name); value != "" && next.spec.get(name) == "" {
+			s.set(name, value)
+			kept = "the TLS settings"
+		}
+	}
+	return s, kept
+}
+
+// hasServedOnlyTLS reports whether the voter's data lists only https client URLs for it, while no quorum can show that
+// the other voters lack TLS too.
+func (h *hostFile) hasServedOnlyTLS(ctx context.Context, start member.StartSpec) bool {
+	data, _ := h.data.Inspect(ctx) // unreadable data lists no member
+	own, _ := ask.Find(cluster.List{Members: data.Members}, start.MemberID)
+	return !hostfile.CallOf(ctx).HasQuorum && len(own.ClientURLs) > 0 && len(openport.Secure(own.ClientURLs)) == len(own.ClientURLs)
 }
 
 // withTLSOf returns s with the TLS files of that port, and with https in its URLs.
@@ -57,7 +93,6 @@ func (s Spec) withTLSOf(port portcheck.Port) Spec {
 		s.ClientTLS = TLS(port.TLS)
 		lists = []string{"advertise-client-urls", listenClient, "listen-client-http-urls"}
 	}
-	s.Settings = maps.Clone(s.Settings)
 	for _, name := range filter(lists, func(name string) bool { return s.get(name) != "" }) {
 		urls := strings.Split(strings.ReplaceAll(s.get(name), "http://", "https://"), ",")
 		s.set(name, strings.Join(slices.Compact(slices.Sorted(slices.Values(urls))), ","))

@@ -38,7 +38,8 @@ type displacedFile struct {
 	fix         string // the hint that keeps the file in use
 	foreign     bool   // no Start hook has written it
 	overwritten bool
-	mayBeShared bool // two units can read the same environment file
+	options     func() []string // returns the options of a unit that the rendered one would lack; nil for other files
+	mayBeShared bool            // two units can read the same environment file
 }
 
 // A renderedFile is a single file that the start hook renders from a Spec.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -80,8 +81,38 @@ func (r renderedUnit) displacedFiles() []displacedFile {
 			path: unit, load: editedUnit{unit}.load, fix: otherName, mayBeShared: true,
 			foreign:     len(text) > 0 && !bytes.Contains(text, []byte(unitSignature)),
 			overwritten: hostPath(unit) == hostPath(r.unitFile),
+			options:     func() []string { return r.droppedOptions(text) },
 		},
 	}
+}
+
+// replacedOptions are those that the rendered unit has too, or that only describe how the former one starts etcd.
+var replacedOptions = strings.Fields(`Description Documentation After Before Wants Conflicts StartLimitInterval StartLimitIntervalSec
+	StartLimitBurst Type NotifyAccess ExecStart EnvironmentFile WorkingDirectory User Group PermissionsStartOnly Restart RestartSec
+	TimeoutSec TimeoutStartSec LimitNOFILE WantedBy Alias`)
+
+var (
+	unitOption = regexp.MustCompile(`(?m)^[ \t]*([A-Z][A-Za-z]*[a-z][A-Za-z]*)[ \t]*=(.*)`)
+	// etcdVariable matches the variables that droppedSettings compares.
+	etcdVariable = regexp.MustCompile(`\b(ETCD_\w+|DAEMON_ARGS)=\S*`)
+)
+
+// droppedOptions returns the options in the text of another tool's unit that neither r nor a drop-in has, such as a
+// filter of addresses or the wait for a disk.
+func (r renderedUnit) droppedOptions(text []byte) (names []string) {
+	kept := slices.Clone(replacedOptions)
+	unit, _ := findOnHost(r.unitFile)
+	for _, name := range unit.DropIns(os.DirFS("/")) {
+		dropIn, _ := systemd.ReadFile(os.DirFS("/"), name) // a start warns of an unreadable drop-in
+		kept = append(kept, mapped(unitOption.FindAllSubmatch(dropIn, -1), func(match [][]byte) string { return string(match[1]) })...)
+	}
+	for _, match := range unitOption.FindAllStringSubmatch(string(text), -1) {
+		onlyForEtcd := match[1] == "Environment" && !strings.Contains(etcdVariable.ReplaceAllString(match[2], ""), "=")
+		if !onlyForEtcd && !slices.Contains(kept, match[1]) {
+			names = append(names, match[1]+"= (copy it into a drop-in)")
+		}
+	}
+	return unique(names)
 }
 
 // displacedUnit returns the unit that systemd runs now under the name of r's unit. That can be the unit of a package.

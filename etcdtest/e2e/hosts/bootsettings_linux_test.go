@@ -4,8 +4,11 @@ import (
 	"maps"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/manifest"
 )
 
 // restartWithoutStoring calls Restart with a changed Spec. The next call gets the former Spec again.
@@ -74,5 +77,18 @@ func TestPodKeepsNewReleaseAtBootIfUpgradeWasNotStored(t *testing.T) {
 		s.bootAfterPowerCut(alone)[0].succeeds("the pod's image")
 		require.Contains(t, h.read(podFile), "etcd:"+etcdRelease)
 		s.requireWrites([]string{"after the upgrade"}, h)
+	})
+}
+
+func TestOnlyVoterWithoutFileGetsNoPlainClientPortInPlaceOfTLS(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a := s.host()
+		a.install("found", options{}).succeeds()
+		a.put("stores the member's client URL")
+		a.run("systemctl stop etcd; rm " + a.settingsFile())
+		a.spec.ClientTLS = manifest.TLS{}
+		a.spec.AdvertiseClientURLs, a.spec.ListenClientURLs = []string{"http://" + a.address + ":2379"}, nil
+		a.install("join", options{Endpoints: []string{a.clientURL()}, StallTimeout: 10 * time.Second}).fails("keeps its clients on localhost")
+		require.Regexp(t, `ETCD_LISTEN_CLIENT_URLS="?http://127.0.0.1:2379"?\n`, a.read(a.settingsFile()))
 	})
 }

@@ -2,15 +2,18 @@ package recovery_test
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 	"github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -66,4 +69,31 @@ func TestVoterBootsFromFileOfFormerReleaseAndSpecReadsReleaseFromBinary(t *testi
 	_, err = j.Join(kit.Within(t, waitTimeout), h.address.PeerURL)
 	require.NoError(t, err)
 	s.write(1, h)
+}
+
+func TestVoterBootsOnItsDataAlthoughSpecNamesOtherDirectory(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, toolsRelease, "", 3)
+	founder, other := s.hosts[0], s.hosts[1]
+	for h, boot := range map[*host]func() error{
+		founder: func() error { return founder.found(nil) },
+		other:   func() error { return other.join(rejoin) },
+	} {
+		id, dir, outdated := h.data().MemberID, h.dir, filepath.Join(t.TempDir(), "data")
+		h.stop()
+		h.dir = outdated
+		require.NoError(t, boot())
+		h.dir = dir
+		s.write(1, h)
+		assert.Equal(t, id, h.data().MemberID)
+		assert.NoDirExists(t, outdated)
+	}
+
+	// A removed member's successor gets the directory of the Spec.
+	old := other.data().MemberID
+	require.NoError(t, member.Leave(kit.Within(t, waitTimeout), s.client(), old, other.config(other.spec())))
+	other.dir = filepath.Join(t.TempDir(), "data")
+	t.Cleanup(other.stop)
+	require.NoError(t, other.join(rejoin))
+	assert.NotContains(t, []cluster.ID{0, old}, other.data().MemberID)
 }

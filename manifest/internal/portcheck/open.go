@@ -141,3 +141,9 @@ func (p Port) isOpen() bool {
 	verifies := p.CertFile != "" && (p.TrustedCAFile != "" || p.ClientCertAuth)
 	return len(openport.Plain(p.listeners)) > 0 || len(p.listeners) > 0 && !verifies
 }
+
+// ServesOnlyLocalClients reports whether no other host can reach a client listener.
+func (s Server) ServesOnlyLocalClients() bool { return len(s.ports()[0].listeners) == 0 }
+
+// OpensClientPort reports whether a client without a certificate can connect from another host.
+func (s Server) OpensClientPort() bool { return s.ports()[0].isOpen() }
