@@ -79,7 +79,7 @@ func (h *host) sealRunningUnit(file string, join func() result, warnings ...stri
 func (h *host) switchToSpec(stop string) {
 	h.t.Helper()
 	h.spec.Settings = map[string]string{"quota-backend-bytes": foreignQuota}
-	h.install("join", options{}).fails(foreignSettings)
+	h.install("join", options{}).fails(foreignSettings + "|etcd3.service also starts etcd on this data")
 	h.run(stop)
 	h.await("! pidof etcd")
 	h.install("join", options{}).succeeds()

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -74,10 +75,20 @@ func TestVoterBootsFromFileOfFormerReleaseAndSpecReadsReleaseFromBinary(t *testi
 func TestVoterBootsOnItsDataAlthoughSpecNamesOtherDirectory(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, toolsRelease, "", 3)
-	founder, other := s.hosts[0], s.hosts[1]
+	founder, other, stepping := s.hosts[0], s.hosts[1], s.hosts[2]
 	for h, boot := range map[*host]func() error{
 		founder: func() error { return founder.found(nil) },
 		other:   func() error { return other.join(rejoin) },
+		stepping: func() error {
+			config := stepping.config(stepping.spec())
+			config.Rejoin = true
+			j, err := learner.NewJoiner(s.client(), stepping.name, config)
+			ctx := kit.Within(t, waitTimeout)
+			for step := (member.StepResult{}); err == nil && step.Did != member.DoDone; time.Sleep(step.After) {
+				step, err = j.Step(ctx, stepping.address.PeerURL, step.Memory)
+			}
+			return err
+		},
 	} {
 		id, dir, outdated := h.data().MemberID, h.dir, filepath.Join(t.TempDir(), "data")
 		h.stop()
