@@ -13,6 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/openport"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/address"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/datadir"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/portcheck"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -79,7 +80,7 @@ func (s Spec) withProtectionOf(now, next hostSettings) (_ Spec, kept string) {
 // hasServedOnlyTLS reports whether the voter's data lists only https client URLs for it, while no quorum can show that
 // the other voters lack TLS too.
 func (h *hostFile) hasServedOnlyTLS(ctx context.Context, start member.StartSpec) bool {
-	data, _ := h.data.Inspect(ctx) // unreadable data lists no member
+	data, _ := datadir.Describe(h.data.database()) // an unreadable database lists no member
 	own, _ := ask.Find(cluster.List{Members: data.Members}, start.MemberID)
 	return !hostfile.CallOf(ctx).HasQuorum && len(own.ClientURLs) > 0 && len(openport.Secure(own.ClientURLs)) == len(own.ClientURLs)
 }

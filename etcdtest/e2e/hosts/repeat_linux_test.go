@@ -20,11 +20,18 @@ func TestRepeatedOrMistypedCallKeepsRunningFounder(t *testing.T) {
 		b := s.voter()
 		pid, content := a.etcdPID(), a.read(file)
 		mistyped, keepsName := "mistyped "+a.peerURL()+start, `runs as "`+a.name+`"`
+		serves := func(r result, success string, output ...string) {
+			if s.needs == kubelet { // only a restart could seal the pod
+				r.fails(append(output, "is not sealed.*etcdjoin restart")...)
+			} else {
+				r.succeeds(append(output, success)...)
+			}
+		}
 
-		a.etcdjoin(b, "init $SELF"+start).succeeds("already existed")
-		a.etcdjoin(b, "init "+mistyped).succeeds(keepsName, a.name+".* is serving")
+		serves(a.etcdjoin(b, "init $SELF"+start), "already existed")
+		serves(a.etcdjoin(b, "init "+mistyped), a.name+".* is serving", keepsName)
 		down := &host{site: s, scheme: a.scheme, address: subnet + "254"} // the bridge has no server
-		a.etcdjoin(down, "join "+mistyped).succeeds(keepsName, a.name+".* is serving")
+		serves(a.etcdjoin(down, "join "+mistyped), a.name+".* is serving", keepsName)
 		b.etcdjoin(a, "init $SELF"+start).fails("did not found that cluster")
 
 		require.Equal(t, content, a.read(file))
