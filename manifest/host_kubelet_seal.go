@@ -10,6 +10,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/kubelet"
 )
 
@@ -48,7 +49,8 @@ func (k kubeletSupervisor) seal(ctx context.Context, s sealing) error {
 	case server != hostfile.MayRestart:
 		return hostfile.ErrNeedsRestart
 	case !runs: // the old server could pass the promotion check just before the kubelet stops it
-		return fmt.Errorf("the pod's restart cannot be observed, because %s is not locked", dir.database())
+		return reason.Advise(fmt.Errorf("the pod's restart cannot be observed, because %s is not locked", dir.database()),
+			"check that etcd uses that data directory, and that the pod keeps it in a hostPath volume")
 	}
 	for _, found := range otherFilesOfPod(k.path, kubelet.PodKey(files[0].data)) {
 		if found.effect != onlyWarns { // the pod of that file could pass the promotion check, and be replaced afterwards

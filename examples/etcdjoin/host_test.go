@@ -35,7 +35,7 @@ spec:
 		assert.NoFileExists(t, path)
 		f.startWhenAdded()
 		f.expect(exitcode.Operator, "join"+args) // the in-memory server writes no data, so its promotion is refused
-		assert.Contains(t, f.stderr.String(), "does not use the data directory")
+		assert.Contains(t, f.stderr.String(), "Next: check that etcd uses that data directory")
 		assert.FileExists(t, path)
 	})
 }
