@@ -37,8 +37,9 @@ func TestInitKeepsRunningFounderWithHandWrittenFile(t *testing.T) {
 		h.foundByHand()
 		assertUndisturbed := h.watch()
 		for _, name := range []string{"aplha", "alpha"} {
-			output := h.succeeds("init", name, h.PeerURL)
+			code, output := h.run("init", name, h.PeerURL)
 			assert.Equal(t, h.isPod, strings.Contains(output, "is not sealed"))
+			assert.Equal(t, h.isPod, code != 0)
 		}
 		assertUndisturbed()
 	})
@@ -54,7 +55,7 @@ func TestInitKeepsHandWrittenPodOfFounderThatIsDown(t *testing.T) {
 	require.NoError(t, h.pod.Stop(context.Background()))
 	file := readFile(t, h.file)
 	_, output := h.run("init", h.Name, h.PeerURL, "--timeout=5s")
-	assert.Contains(t, output, "is not sealed")
+	assert.Contains(t, output, "does not serve clients")
 	assert.Equal(t, file, readFile(t, h.file))
 }
 
