@@ -18,12 +18,12 @@ import (
 // checkSuccession returns the faults with which the server of m would certainly fail after the removal or stop of old.
 func (h *hostFile) checkSuccession(ctx context.Context, old cluster.Seen, m cluster.Member, next hostSettings) error {
 	now, _ := h.currentSettings() // a new host has no file yet
-	launch := h.supervisor.launch(next)
+	starts := h.supervisor.launch(next)
 	s := portcheck.Succession{
 		Old:              old.Member,
 		Next:             next.ports(),
 		Held:             now.ports().Listeners(),
-		Child:            launch.asChild,
+		Child:            starts.asChild,
 		ListensElsewhere: classify.Refused(old.Err),
 	}
 	if peerurl.Overlap(now.own().PeerURLs, old.PeerURLs) {
@@ -34,7 +34,7 @@ func (h *hostFile) checkSuccession(ctx context.Context, old cluster.Seen, m clus
 	if stuck := next.checkOldData(ctx, old.Member, now); stuck != nil && !restarts {
 		err = errors.Join(err, hostfile.RefuseSuccession(ctx, stuck))
 	}
-	if tlsFilesAreFinal := restarts || hostfile.CallOf(ctx).Unwrapped && !launch.mayWriteFiles; tlsFilesAreFinal {
+	if tlsFilesAreFinal := restarts || hostfile.CallOf(ctx).Unwrapped && !starts.mayWriteFiles; tlsFilesAreFinal {
 		err = errors.Join(err, s.CheckTLS(ctx, m.PeerURLs))
 	}
 	return err

@@ -128,7 +128,7 @@ func (s *site) cutPowerWithUnappliedLog(survivor *host) (revision int64) {
 	survivor.stop()
 	older, err := os.ReadFile(survivor.database())
 	require.NoError(s.t, err)
-	require.NoError(s.t, survivor.join())
+	require.NoError(s.t, survivor.restart())
 	s.write(40, s.hosts...)
 	revision = s.readAll(survivor).Header.Revision
 	inParallel(s.hosts, (*host).stop)
