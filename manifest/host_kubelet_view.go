@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/fspath"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/yamltext"
@@ -61,12 +62,16 @@ var sharedDirs = strings.Fields(`/etc /etc/kubernetes /home /media /mnt /opt /ro
 	/var /var/cache /var/lib /var/lib/kubelet /var/local /var/log /var/opt /var/run /var/spool /var/tmp`)
 
 func (v podView) checkMounts(ctx context.Context) error {
-	if _, found := v.onHost(v.spec.DataDir); !found {
-		hostfile.Warnf(ctx, "the pod has no hostPath volume for its data directory %s, so its data cannot be checked and is lost with the pod",
-			v.spec.DataDir)
-	}
 	walDir := path.Clean(cmp.Or(v.spec.WALDir, v.spec.DataDir+"/member/wal"))
 	m := innermost(v.pod.mounts(), walDir)
+	if path.IsAbs(walDir) && v.knowsDataDir() && (m == nil || m.temporary) {
+		return reason.Advise(fmt.Errorf("etcd would lose its data with the pod, because no lasting volume contains %s", walDir),
+			"mount a hostPath volume for data-dir and for any wal-dir")
+	}
+	if _, found := v.onHost(v.spec.DataDir); !found {
+		hostfile.Warnf(ctx, "the pod has no hostPath volume for its data directory %s, so its data cannot be checked, and may be lost with the pod",
+			v.spec.DataDir)
+	}
 	if m == nil {
 		return nil
 	}

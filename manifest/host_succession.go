@@ -47,7 +47,7 @@ func (h hostSettings) checkOldData(ctx context.Context, old cluster.Member, now 
 	if err := h.dataDir().checkArchive(); err != nil || hidden == nil {
 		return err
 	}
-	reusesData := fspath.Equal(h.spec.inWorkDir(dir.Dir), h.spec.inWorkDir(h.spec.dataDir().Dir)) && !discardsData(now.spec.view, dir)
+	reusesData := fspath.Equal(h.spec.inWorkDir(dir.Dir), h.spec.inWorkDir(h.spec.dataDir().Dir))
 	namesOld := now.memberID == old.ID || peerurl.Overlap(now.own().PeerURLs, old.PeerURLs)
 	if !reusesData || !namesOld || !now.ports().MayRun(ctx, old.PeerURLs) { // a new host may have a copy of the files
 		return nil

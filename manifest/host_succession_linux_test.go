@@ -223,7 +223,6 @@ func TestMayAddRefusesSuccessionOnlyIfHiddenDataOfOldVoterSurvives(t *testing.T)
 		refused                bool
 	}{
 		"in place":                   {image, peer, peer, true},
-		"temporary data":             {"TemporaryFileSystem=", peer, peer, false},
 		"new host":                   {image, free, peer, false},
 		"new host with copied files": {image, free, free, false},
 	} {

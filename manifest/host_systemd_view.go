@@ -34,7 +34,13 @@ func (v hostView) account() Unit                      { return v.spec.Unit }
 func (hostView) isVariable(string) bool               { return false }
 func (hostView) unknownFlags() []string               { return nil }
 func (hostView) warnOfUnmountedFiles(context.Context) {}
-func (hostView) checkMounts(context.Context) error    { return nil }
+
+func (v hostView) checkMounts(context.Context) error {
+	if d := v.spec.dataDir(); d.Dir != "" && discardsData(v.spec.view, d) {
+		return reason.Advise(fmt.Errorf("etcd would lose its data at each stop, because its unit makes %s temporary", d.Dir), hiddenDataAdvice)
+	}
+	return nil
+}
 
 // viewOfUnit returns the view of this host's unit at unitFile, as if planned were written. It is nil
 // for an unreadable unit, which the hooks report.

@@ -19,9 +19,11 @@ apiVersion: v1
 kind: Pod
 metadata: {name: etcd}
 spec:
+  volumes: [{name: data, hostPath: {path: `+dir+`}}]
   containers:
   - name: etcd
     image: etcd
+    volumeMounts: [{name: data, mountPath: `+dir+`}]
     command:
     - etcd
     - --data-dir=`+dir+"/data\n")
