@@ -2,7 +2,9 @@ package manifest
 
 import (
 	"context"
+	"errors"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -94,5 +96,35 @@ func TestRepeatedEnsureWithChangedSpecKeepsFilesOfFounderAndNamesRestart(t *test
 		require.NoError(t, err, form)
 		assert.Equal(t, before, read(t, file.path), form)
 		assert.Regexp(t, `\(log-level\).*until you call Restart`, warned, form)
+	}
+}
+
+func TestFoundingIsRefusedIfPortWithCAServesOtherHostsOnlyWithoutTLS(t *testing.T) {
+	const plain, secure, local = "http://10.0.0.12:2379", "https://10.0.0.12:2378", "http://127.0.0.1:2379"
+	files := TLS{TrustedCAFile: "/pki/ca.crt", CertFile: "/pki/node.crt", KeyFile: "/pki/node.key"}
+	for _, tc := range []struct {
+		client, peer TLS
+		clientURLs   []string
+		open         string
+	}{
+		{client: files, peer: files, open: first.PeerURLs[0]},
+		{client: files, clientURLs: []string{plain}, open: plain},
+		{client: files},
+		{client: files, clientURLs: []string{secure, local}},
+		{client: files, clientURLs: []string{secure, plain}},
+		{client: TLS{CertFile: files.CertFile, KeyFile: files.KeyFile}, clientURLs: []string{plain}},
+	} {
+		spec, path := hookSpec(t), filepath.Join(t.TempDir(), "etcd.yaml")
+		spec.ClientTLS, spec.PeerTLS, spec.AdvertiseClientURLs = tc.client, tc.peer, tc.clientURLs
+		errStarted := errors.New("started")
+		config := spec.ConfigFile(path, func(context.Context, bool) error { return errStarted }, nil)
+		config.Observe = func(member.Event) {} // the files are missing
+		if _, err := first.Ensure(t.Context(), config); tc.open == "" {
+			assert.ErrorIs(t, err, errStarted, tc)
+		} else {
+			assert.ErrorContains(t, err, "any client could connect at "+tc.open, tc)
+			assert.NoFileExists(t, path)
+		}
+		assert.NoError(t, config.MayAdd(t.Context(), joiner), "a cluster that moves to TLS has such members")
 	}
 }

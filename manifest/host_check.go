@@ -58,6 +58,9 @@ func (h *hostFile) checkFiles(ctx context.Context, m cluster.Member) error {
 	}
 	settings.ports().WarnOfTLSFiles(ctx)
 	settings.view().warnOfUnmountedFiles(ctx)
+	if err := settings.ports().CheckUsesCAs(); err != nil && hostfile.CallOf(ctx).Founds {
+		return err
+	}
 	if err := settings.ports().CheckOpenPorts(ctx, mayRefuse(ctx, m)); err != nil {
 		return err
 	}
