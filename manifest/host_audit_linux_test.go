@@ -13,7 +13,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestJoinAndPlanOfRunningVoterWarnOfForceNewCluster(t *testing.T) {
+func TestForceNewClusterOfRunningVoterFailsJoinUnlessSealIsSkipped(t *testing.T) {
 	const warning = "sets force-new-cluster, so the next start"
 	for _, skipSeal := range []bool{false, true} {
 		for form, edit := range map[Form]*strings.Replacer{
@@ -32,7 +32,12 @@ func TestJoinAndPlanOfRunningVoterWarnOfForceNewCluster(t *testing.T) {
 				require.NoError(t, err)
 				assert.Equal(t, member.DoDone, plan.Do)
 				assert.Equal(t, 1, strings.Count(plan.String(), warning), plan)
-				h.join(t.Context())
+				if _, err := h.joiner().Join(t.Context(), sealedURL); skipSeal {
+					require.NoError(t, err)
+				} else {
+					require.ErrorIs(t, err, member.ErrHook)
+					assert.Regexp(t, warning+".*Next: remove that setting now$", err.Error())
+				}
 				assert.Equal(t, 1, strings.Count(h.warned, warning), h.warned)
 				assert.Equal(t, !skipSeal, h.isSealed())
 			})

@@ -42,7 +42,9 @@ func (h *hostFile) checkFiles(ctx context.Context, m cluster.Member) error {
 	}
 	trial := member.StartSpec{Name: m.Name, MemberID: m.ID, PeerURLs: m.PeerURLs, InitialCluster: alone.String()}
 	if start, restarts := hostfile.CallOf(ctx).Restart.(member.StartSpec); restarts {
-		if err := cmp.Or(h.checkSpares34(ctx, start), h.checkDeclared(ctx), h.checkSparesVoters(ctx, start), h.checkKeepsData(ctx, start)); err != nil {
+		err := cmp.Or(h.checkSpares34(ctx, start), h.checkDeclared(ctx), h.checkSparesVoters(ctx, start),
+			h.checkKeepsData(ctx, start), checkNoNewerCovered(ctx, h.data, start.MemberID))
+		if err != nil {
 			return err
 		}
 		trial = start

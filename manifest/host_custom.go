@@ -2,8 +2,11 @@ package manifest
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -29,6 +32,17 @@ func (c customSupervisor) start(ctx context.Context, files service) error {
 		return err
 	}
 	return files.start(ctx, c.run)
+}
+
+func (c customSupervisor) checkServer(_ context.Context, database string) error {
+	if c.at.form != ConfigFile {
+		return nil
+	}
+	if other := process.OtherConfigFile(database, c.at.path); other != "" {
+		return reason.Advise(fmt.Errorf("etcd runs with the config file %s, so the settings and the seal in %s have no effect", reason.Shown(other), c.at.path),
+			"name the same file here and in the supervisor's command, and call Restart")
+	}
+	return nil
 }
 
 func (c customSupervisor) stopHook() func(context.Context) error {

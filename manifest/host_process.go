@@ -5,10 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	stophook "github.com/etcdjoin/etcdjoin/internal/hook"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
+	stophook "github.com/etcdjoin/etcdjoin/internal/hook"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/process"

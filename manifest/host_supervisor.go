@@ -29,6 +29,8 @@ type supervisor interface {
 	seal(context.Context, sealing) error
 	// checkSeal returns an error if the supervisor can start etcd without the seal in those files.
 	checkSeal() error
+	// checkServer returns an error if the server that holds this database was certainly started without those files.
+	checkServer(ctx context.Context, database string) error
 	// stopHook and exitHook return the hooks of the config; nil if the supervisor has none.
 	stopHook() func(context.Context) error
 	exitHook() func(context.Context) *cluster.ExitError

@@ -12,6 +12,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/fspath"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
 )
 
@@ -20,12 +21,11 @@ import (
 func unitExited(unitFile string) func(context.Context) *cluster.ExitError {
 	name := filepath.Base(unitFile)
 	return func(ctx context.Context) *cluster.ExitError {
-		text, err := commandOutput(ctx, "systemctl", "show", "--property="+systemd.StateProperties, "--", name)
+		state, err := unitState(ctx, unitFile)
 		if err != nil && ctx.Err() == nil {
 			hostfile.Warnf(ctx, "cannot check whether etcd has exited: systemctl show %s: %w", name, err)
 		}
-		state := systemd.ParseState(text)
-		if !isSameFile(state["FragmentPath"], unitFile) { // the state is unknown, or belongs to another unit with this name
+		if state == nil {
 			return nil
 		}
 		if state.NearsStartTimeout(time.Now()) {
@@ -50,10 +50,13 @@ func unitExited(unitFile string) func(context.Context) *cluster.ExitError {
 	}
 }
 
-func isSameFile(a, b string) bool {
-	infoA, _ := os.Stat(a)
-	infoB, _ := os.Stat(b)
-	return os.SameFile(infoA, infoB)
+// unitState returns the state of the unit at unitFile; nil if it is unknown, or if systemd has another unit with this name.
+func unitState(ctx context.Context, unitFile string) (systemd.State, error) {
+	text, err := commandOutput(ctx, "systemctl", "show", "--property="+systemd.StateProperties, "--", filepath.Base(unitFile))
+	if state := systemd.ParseState(text); fspath.SameFile(state["FragmentPath"], unitFile) {
+		return state, err
+	}
+	return nil, err
 }
 
 // commandOutput returns a command's output, with times in UTC.

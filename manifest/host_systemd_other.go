@@ -72,3 +72,17 @@ func (s systemdSupervisor) checkSeal() error {
 	}
 	return nil
 }
+
+// checkServer returns an error if a process holds the database while the unit has none. That finds a container, a pod, a
+// script or a disabled unit, which otherUnit misses.
+func (s systemdSupervisor) checkServer(ctx context.Context, database string) error {
+	if !locked(database) {
+		return nil
+	}
+	state, _ := unitState(ctx, s.unitFile)          // an unknown state is no evidence
+	if !state.HasNoProcess() || !locked(database) { // the unit's server may have ended in the meantime
+		return nil
+	}
+	return reason.Advise(fmt.Errorf("etcd runs, but %s has not started it, so another supervisor can restart it without the seal", s.unitFile),
+		"find that supervisor with systemctl status $(pidof etcd), and follow \"Taking over a running cluster\" in docs/usage.md")
+}

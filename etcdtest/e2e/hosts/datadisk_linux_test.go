@@ -80,6 +80,25 @@ func TestStaticPodKeepsWritesIfKubeletWaitsForLateDataDisk(t *testing.T) {
 	})
 }
 
+// No drop-in lets etcd wait for the disk, and the old data was left below the mount point.
+func TestVoterKeepsWritesIfDataDiskOverOldCopyIsLate(t *testing.T) {
+	underBoth(t, func(t *testing.T, s *site) {
+		h := s.founder()
+		h.put("before the move")
+		h.run("systemctl stop etcd || mv " + podFile + " " + stoppedPodFile)
+		h.await("! pidof etcd")
+		h.moveDataToLateDisk()
+		h.joinAsOnlyMember().succeeds("warning.*the old data below the mount at " + dataDir + " was archived")
+		h.put("after the move")
+
+		h.powerCut()
+		h.powerOn()
+		h.await("mountpoint " + dataDir)
+		h.joinAsOnlyMember().succeeds()
+		require.ElementsMatch(t, []string{"before the move", "after the move"}, h.keys())
+	})
+}
+
 // Otherwise etcd-boot.service would later mount the empty disk over the founder's data.
 func TestSystemdExampleMountsDataDiskBeforeItCreatesCluster(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
@@ -180,7 +199,8 @@ func TestMoveToLateDiskKeepsVotersAndWritesAfterPowerCutWithRejoinAtBoot(t *test
 	})
 }
 
-// etcd runs on the package's cluster, and the disk is then mounted, so the path holds the voter's data.
+// etcd runs on the package's cluster, and the disk is then mounted, so the path holds the voter's data. The test
+// undoes the archiving of that cluster, which a program without root omits.
 func TestHintsAfterLateMountKeepDataOfVoter(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		a, b := s.debianHost(), s.debianHost()
@@ -188,8 +208,9 @@ func TestHintsAfterLateMountKeepDataOfVoter(t *testing.T) {
 		c := s.debianVoter(a)
 		b.hideDebiansData()
 		b.etcdjoin(a, joinByUnit).succeeds()
+		const startWithoutDisk = "systemctl stop etcd; umount " + dataDir + "; mv " + debianData + "/member-archived-* " + debianData + "/member; systemctl start etcd"
 		mountLate := func() {
-			b.run("systemctl stop etcd; umount " + dataDir + "; systemctl start etcd")
+			b.run(startWithoutDisk)
 			b.mountDataDisk()
 		}
 
@@ -205,7 +226,7 @@ func TestHintsAfterLateMountKeepDataOfVoter(t *testing.T) {
 
 		// Without the disk, the package's data looks like that of a new host. Rejoin would replace the intact voter.
 		id := b.memberID()
-		b.run("systemctl stop etcd; umount " + dataDir + "; systemctl start etcd")
+		b.run(startWithoutDisk)
 		b.etcdjoin(a, joinByUnit).fails("Next: if this host's data disk is not mounted, mount it and restart etcd; otherwise .*--rejoin")
 		b.mountDataDisk()
 		b.run("systemctl restart etcd")
@@ -215,7 +236,7 @@ func TestHintsAfterLateMountKeepDataOfVoter(t *testing.T) {
 	})
 }
 
-func TestJoinWarnsIfDiskIsMountedOverDataOfRunningMember(t *testing.T) {
+func TestJoinFailsIfDiskIsMountedOverDataOfRunningMember(t *testing.T) {
 	underBoth(t, func(t *testing.T, s *site) {
 		h := s.founder()
 		h.put("key")
@@ -223,8 +244,7 @@ func TestJoinWarnsIfDiskIsMountedOverDataOfRunningMember(t *testing.T) {
 
 		h.copyDataToDisk()
 		h.mountDataDisk()
-		h.diskHidesData = true
-		h.joinAsOnlyMember().succeeds("warning.*" + hiddenDataWarning + " " + dataDir)
+		h.joinAsOnlyMember().fails("error Hook: .*runs on a copy of its data that the mount at " + dataDir + " hides")
 
 		o := options{Endpoints: []string{h.clientURL()}, NoMargin: true, CancelAt: "outdated copy"}
 		h.install("restart", o).fails("outdated copy", "etcd was not restarted")

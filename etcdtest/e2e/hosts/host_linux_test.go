@@ -37,7 +37,6 @@ type host struct {
 
 	peerScheme string // of the peer URL; "" if that is scheme
 
-	diskHidesData bool // the test expects hiddenDataWarning, which fails all other tests
 }
 
 // bareHost boots a host on which only systemd runs.
@@ -172,7 +171,7 @@ func (h *host) execLogged(script, input string) result {
 	} else if r.output != "" {
 		h.site.logf("%s", r.output)
 	}
-	if strings.Contains(r.output, hiddenDataWarning) && !h.diskHidesData && !*trial {
+	if strings.Contains(r.output, hiddenDataWarning) && !*trial {
 		h.t.Errorf("%s has a correct set-up, but got the warning %q", h.name, hiddenDataWarning)
 	}
 	return r

@@ -240,6 +240,19 @@ func TestVoterOfUnitWithOtherNameGetsNoSecondSupervisor(t *testing.T) {
 	})
 }
 
+func TestJoinFailsIfItsUnitIsInactiveCopyOfDisabledUnitThatRunsEtcd(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a := s.host()
+		a.writeUnit(a.foreignFlags() + " --data-dir=" + dataDir + " " + tlsFlags)
+		a.run("cp " + unitFile + " /etc/systemd/system/etcd3.service; systemctl daemon-reload; systemctl start etcd3")
+		s.requireCluster(a)
+
+		a.etcdjoin(a, "join $SELF --unit etcd").fails("etcd.service has not started it")
+		a.etcdjoin(a, "join $SELF --unit etcd3").succeeds()
+		a.requireSealed("/etc/systemd/system/etcd3.service")
+	})
+}
+
 func TestTakeoverOfStaticPodsKeepsWritesAndWipedVotersStayDown(t *testing.T) {
 	onSite(t, kubelet, func(s *site) {
 		a, b, c := s.host(), s.host(), s.host()

@@ -6,21 +6,49 @@ import (
 	"strings"
 )
 
+// A mount is a line of Linux's mount table.
+type mount struct {
+	id, parent string
+	device     string
+	point      string
+	fileSystem string // its type
+}
+
 var mountEscapes = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
+
+// mounts returns the mounts that this process sees; none on other systems than Linux.
+func mounts() (all []mount) {
+	table, _ := os.ReadFile("/proc/self/mountinfo") // other systems lack this file
+	for line := range strings.Lines(string(table)) {
+		before, after, _ := strings.Cut(line, " - ")
+		fileSystem, _, _ := strings.Cut(after, " ")
+		if f := strings.Split(before, " "); len(f) > 4 {
+			all = append(all, mount{id: f[0], parent: f[1], device: f[2], point: mountEscapes.Replace(f[4]), fileSystem: fileSystem})
+		}
+	}
+	return all
+}
 
 // mountWithin returns a mount point at or below dir; "" if Linux lists none. Device numbers would miss
 // a bind mount, and would include a btrfs subvolume, which can be renamed.
 func mountWithin(dir string) string {
-	dir, _ = filepath.Abs(dir)
-	dir, err := filepath.EvalSymlinks(dir)
+	dir, err := realPath(dir)
 	if err != nil {
 		return ""
 	}
-	table, _ := os.ReadFile("/proc/self/mountinfo") // other systems lack this file
-	for line := range strings.Lines(string(table)) {
-		if fields := strings.Split(line, " "); len(fields) > 4 && within(mountEscapes.Replace(fields[4]), dir) {
-			return mountEscapes.Replace(fields[4])
+	for _, m := range mounts() {
+		if within(m.point, dir) {
+			return m.point
 		}
 	}
 	return ""
+}
+
+// realPath returns the absolute path of an existing file, without symbolic links.
+func realPath(path string) (string, error) {
+	path, err := filepath.Abs(path)
+	if err != nil {
+		return "", err
+	}
+	return filepath.EvalSymlinks(path)
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/manifest/internal/datadir"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/fspath"
 )
 
 // Mark is the absolute path of a config file. manifest.Spec.Process puts it into etcd's
@@ -29,28 +30,33 @@ func (m Mark) Variable() string { return "ETCDJOIN_STARTED_FROM=" + string(m) }
 
 // matches reports whether the process is running and was started from this file.
 func (m Mark) matches(pid int) bool {
-	dir := filepath.Join("/proc", strconv.Itoa(pid))
+	dir := procDir(pid)
 	if args, _ := os.ReadFile(dir + "/cmdline"); !strings.Contains(string(args), "\x00--config-file=") {
 		return false
 	}
 	if env, _ := os.ReadFile(dir + "/environ"); !slices.Contains(strings.Split(string(env), "\x00"), m.Variable()) {
 		return false
 	}
-	here, _ := os.Stat(string(m))
-	there, _ := os.Stat(dir + "/root" + string(m)) // a container can have another file at this path
-	return os.SameFile(here, there)
+	return fspath.SameFile(string(m), dir+"/root"+string(m)) // a container can have another file at this path
 }
 
 // Processes returns the IDs of the matching processes; none on a system without Linux's /proc.
-func (m Mark) Processes() (pids []int) {
+func (m Mark) Processes() []int {
+	return slices.DeleteFunc(all(), func(pid int) bool { return !m.matches(pid) })
+}
+
+// all returns the IDs of all processes in /proc.
+func all() (pids []int) {
 	entries, _ := os.ReadDir("/proc")
 	for _, entry := range entries {
-		if pid, err := strconv.Atoi(entry.Name()); err == nil && m.matches(pid) {
+		if pid, err := strconv.Atoi(entry.Name()); err == nil {
 			pids = append(pids, pid)
 		}
 	}
 	return pids
 }
+
+func procDir(pid int) string { return "/proc/" + strconv.Itoa(pid) }
 
 // Stop sends SIGTERM, and SIGKILL after the grace period or when ctx ends. It waits for the exit.
 func (m Mark) Stop(ctx context.Context, pid int, grace time.Duration) error {

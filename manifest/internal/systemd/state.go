@@ -59,6 +59,9 @@ func (s State) Idle() bool {
 	return stopped && s.number("Job") == 0
 }
 
+// HasNoProcess reports whether the service is stopped, or waits for its automatic restart.
+func (s State) HasNoProcess() bool { return s.Idle() || s["SubState"] == "auto-restart" }
+
 // Exit returns the exit code of the service and its time. exited is false if the service runs, or if a restart may still succeed.
 func (s State) Exit(now time.Time) (code int, ended time.Time, exited bool) {
 	ended = s.Time("StateChangeTimestamp")

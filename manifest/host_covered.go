@@ -1,0 +1,83 @@
+package manifest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/datadir"
+)
+
+// If the mount of a data disk is late or fails, every supervisor starts etcd on the directory that this mount would hide.
+// A sealed etcd exits there unless it finds data. So the hooks archive hidden data if that loses no write.
+
+const keepBothCopies = `stop etcd, keep both copies, and follow "A mount hides other data" in docs/runbook.md`
+
+// archiveCovered archives the data that a mount hides from m, a member that responds. It fails if that data is a
+// copy of m's that is in use or newer.
+func archiveCovered(ctx context.Context, visible DataDir, m cluster.Member) error {
+	return datadir.Dir(visible).VisitCovered(func(c datadir.Covered) error {
+		hidden := DataDir(c.Dir)
+		own := holdsMember(ctx, hidden, m.ID)
+		inUse := !c.SharesDatabase && locked(hidden.database())
+		switch {
+		case !holdsMember(ctx, visible, m.ID): // the hidden data may be the only copy
+			return nil
+		case own && inUse:
+			return reason.Advise(fmt.Errorf("%s runs on a copy of its data that the mount at %s hides, so the data on that disk lacks its latest writes",
+				m, c.Mount), keepBothCopies)
+		case own && isNewer(ctx, hidden, visible):
+			return errNewerCovered(c)
+		case !own && (inUse || !neverUsed(ctx, hidden)):
+			warnOfCoveredCluster(ctx, c, visible)
+			return nil
+		}
+		switch err := c.Archive(); {
+		case errors.Is(err, syscall.EROFS): // etcd cannot start there either
+		case err != nil:
+			return reason.Advise(fmt.Errorf("etcd would start on old data if the mount at %s is late, and that data cannot be archived: %w", c.Mount, err),
+				keepBothCopies)
+		default:
+			hostfile.Warnf(ctx, "the old data below the mount at %s was archived there, because etcd would start on it if that mount is late", c.Mount)
+		}
+		return nil
+	})
+}
+
+// warnOfCoveredCluster warns of the hidden data of another cluster. The hooks leave it alone, because only this program
+// may have that mount. A former member of the same cluster is harmless, because it exits.
+func warnOfCoveredCluster(ctx context.Context, c datadir.Covered, visible DataDir) {
+	hidden, _ := c.Inspect(ctx) // unreadable data has no kind
+	own, _ := visible.Inspect(ctx)
+	if hidden.Kind == cluster.DataMember && hidden.ClusterID != own.ClusterID {
+		hostfile.Advise(ctx, fmt.Errorf("the mount at %s hides data of cluster %s, on which etcd would start if that mount is late", c.Mount, hidden.ClusterID),
+			`move that data away, as in "A mount hides other data" in docs/runbook.md`)
+	}
+}
+
+// checkNoNewerCovered refuses to start the member id on its visible data if a mount hides a newer copy.
+func checkNoNewerCovered(ctx context.Context, visible DataDir, id cluster.ID) error {
+	return datadir.Dir(visible).VisitCovered(func(c datadir.Covered) error {
+		if hidden := DataDir(c.Dir); holdsMember(ctx, hidden, id) && !c.SharesDatabase && isNewer(ctx, hidden, visible) {
+			return errNewerCovered(c)
+		}
+		return nil
+	})
+}
+
+func errNewerCovered(c datadir.Covered) error {
+	return reason.Advise(fmt.Errorf("the mount at %s hides a newer copy of this member's data, so the member can lose writes on that disk", c.Mount),
+		keepBothCopies)
+}
+
+// isNewer reports whether a has applied more entries than b. It is false if either is unreadable. It reads b last,
+// because a server may be running on b.
+func isNewer(ctx context.Context, a, b DataDir) bool {
+	indexA, errA := a.AppliedIndex(ctx)
+	indexB, errB := b.AppliedIndex(ctx)
+	return errA == nil && errB == nil && indexA > indexB
+}

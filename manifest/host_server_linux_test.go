@@ -1,0 +1,106 @@
+package manifest
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// sealRunningVoter lets the hooks start a voter whose database is then locked, and returns the result of its seal.
+func sealRunningVoter(t *testing.T, spec Spec, config member.Config) error {
+	start := startOf("")
+	start.Restart, start.InitialCluster = true, onlySelf(start)
+	withData(t, spec)
+	require.NoError(t, config.Start(t.Context(), start))
+	return config.HostFile.Seal(t.Context(), memberOf(start), hostfile.KeepRunning)
+}
+
+func TestSealFailsIfEtcdRunsWhileItsUnitHasNoProcess(t *testing.T) {
+	programs := dirWithFiles(t, map[string][]byte{"systemctl": []byte("#!/bin/sh\necho \"$UNIT_STATE\"")})
+	require.NoError(t, os.Chmod(programs+"/systemctl", 0o700))
+	t.Setenv("PATH", programs)
+	for state, fails := range map[string]bool{
+		"SubState=dead":                          true,
+		"SubState=failed":                        true,
+		"SubState=auto-restart":                  true,
+		"SubState=running":                       false,
+		"SubState=start":                         false,
+		"SubState=exited":                        false,
+		"SubState=dead\nJob=7":                   false,
+		"SubState=dead\nFragmentPath=/etc/other": false,
+	} {
+		spec, unit := hookSpec(t), filepath.Join(t.TempDir(), "etcd.service")
+		t.Setenv("UNIT_STATE", "FragmentPath="+unit+"\n"+state)
+		config := spec.Systemd(unit, (&systemctl{}).run)
+		require.NoError(t, sealRunningVoter(t, spec, config), "no server has locked the data")
+
+		unlock := lockDatabase(t, spec)
+		if err := sealRunningVoter(t, spec, config); fails {
+			require.ErrorIs(t, err, hostfile.ErrUnsafeStart, state)
+			assert.ErrorContains(t, err, unit+" has not started it")
+		} else {
+			assert.NoError(t, err, state)
+		}
+		unlock()
+	}
+}
+
+// runWithOpenFile runs a process that has these arguments, and has opened file. dir is its working directory.
+func runWithOpenFile(t *testing.T, dir, file string, args ...string) {
+	open, err := os.Open(file)
+	require.NoError(t, err)
+	defer open.Close()
+	cmd := exec.Command("/bin/sh", append([]string{"-c", "echo; read line", "etcd"}, args...)...)
+	cmd.Dir, cmd.ExtraFiles = dir, []*os.File{open}
+	input, err := cmd.StdinPipe()
+	require.NoError(t, err)
+	output, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	t.Cleanup(func() { _, _ = input.Close(), cmd.Wait() }) // the shell fails at the end of its input
+	_, err = output.Read(make([]byte, 1))
+	require.NoError(t, err)
+}
+
+func TestSealFailsIfEtcdRunsWithOtherConfigFile(t *testing.T) {
+	for _, tc := range []struct {
+		args             string
+		otherData, fails bool
+	}{
+		{args: "--config-file=DIR/other.yaml", fails: true},
+		{args: "--config-file other.yaml", fails: true},
+		{args: "-config-file=other.yaml", fails: true},
+		{args: "--config-file=DIR/other.yaml", otherData: true},
+		{args: "--config-file=DIR/etcd.yaml"},
+		{args: "--config-file etcd.yaml"},
+		{args: "--config-file=link.yaml"},
+		{args: "--config-file=other.yaml --config-file=etcd.yaml"},
+		{args: "--config-file=deleted.yaml"},
+		{args: "--config-file"},
+		{args: "--log-outputs=other.yaml"},
+	} {
+		spec, dir := hookSpec(t), dirWithFiles(t, map[string][]byte{"other.yaml": nil})
+		require.NoError(t, os.Symlink("etcd.yaml", dir+"/link.yaml"))
+		lockDatabase(t, spec)()
+		opened := spec.dataDir().database()
+		if tc.otherData {
+			opened = dir + "/other.yaml"
+		}
+		runWithOpenFile(t, dir, opened, strings.Fields(strings.ReplaceAll(tc.args, "DIR", dir))...)
+
+		if err := sealRunningVoter(t, spec, renderedHosts["config file"](spec, dir+"/etcd.yaml", func(bool) {})); tc.fails {
+			require.ErrorIs(t, err, hostfile.ErrUnsafeStart, tc.args)
+			assert.Regexp(t, "runs with the config file .*other.yaml", err.Error())
+		} else {
+			assert.NoError(t, err, tc.args)
+		}
+	}
+}

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package datadir
+
+func withoutMounts(string) (path string, release func()) { return "", nil }
