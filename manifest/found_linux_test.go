@@ -3,6 +3,8 @@ package manifest
 import (
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -127,4 +129,24 @@ func TestFoundingIsRefusedIfPortWithCAServesOtherHostsOnlyWithoutTLS(t *testing.
 		}
 		assert.NoError(t, config.MayAdd(t.Context(), joiner), "a cluster that moves to TLS has such members")
 	}
+}
+
+// The Spec has the default client port and a metrics port, and the unit has neither.
+func TestEnsureChecksFounderOfOtherToolAtClientPortOfItsUnit(t *testing.T) {
+	clientPort := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer clientPort.Close()
+	spec := hookSpec(t)
+	flags := " --name=" + first.Name + " --data-dir=" + spec.DataDir + " --initial-advertise-peer-urls=" + first.PeerURLs[0] +
+		" --listen-client-urls=" + clientPort.URL + " --advertise-client-urls=" + clientPort.URL
+	unit := unitWithFiles(t, map[string]string{"sample.service": installedUnit("", flags)})
+	writeLogOf(t, spec.DataDir, "", first.PeerURLs...)
+	defer lockDatabase(t, spec)()
+	config := spec.Systemd(unit, (&systemctl{}).run)
+	config.Exited, config.Observe = nil, func(member.Event) {}
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	_, err := first.Ensure(ctx, config)
+	require.ErrorIs(t, err, errOtherTool)
+	assert.ErrorContains(t, err, "serves, but")
 }

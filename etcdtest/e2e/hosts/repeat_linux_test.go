@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/version"
 )
 
 // The founder's file has no initial-cluster-state, like that of "kubeadm init". The quorum of two needs the founder.
@@ -37,5 +39,20 @@ func TestRepeatedOrMistypedCallKeepsRunningFounder(t *testing.T) {
 		require.Equal(t, content, a.read(file))
 		require.Equal(t, pid, a.etcdPID())
 		s.requireCluster(a, b)
+	})
+}
+
+// The Spec declares no release, and its program has been deleted after an upgrade.
+func TestRepeatedFoundingWithOutdatedProgramStartsFounderFromItsUnit(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a := s.founder()
+		a.put("key")
+		unit := a.read(unitFile)
+		a.run("systemctl stop etcd")
+
+		a.spec.Version, a.spec.Unit.Program = version.Version{}, "/missing/etcd"
+		a.install("found", options{}).succeeds()
+		require.Equal(t, unit, a.read(unitFile))
+		require.Equal(t, []string{"key"}, a.keys())
 	})
 }

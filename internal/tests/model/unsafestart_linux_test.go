@@ -51,17 +51,19 @@ func TestEveryPromotionIsRefusedOnlyIfServerRunsWithOtherConfigFile(t *testing.T
 				return errors.Join(writeFile(ctx, s), c.Start(ctx, s))
 			}
 			config.DataDir = c.Host(newURL)
+			var reported error // a Promoter reports its failure, and continues
+			config.Observe = func(e member.Event) { reported = errors.Join(reported, e.Err) }
 
-			err := join(within(t, 5*time.Minute), newProgram(t, c, config))
+			err := join(within(t, time.Minute), newProgram(t, c, config))
 			isVoter := slices.ContainsFunc(c.Members(), func(m cluster.Member) bool { return m.ID == newID && !m.Learner })
 			if serverReads == "etcd.yaml" {
 				require.NoError(t, err)
 				assert.True(t, isVoter)
 				return
 			}
-			require.ErrorIs(t, err, member.ErrHook)
-			assert.ErrorContains(t, err, "etcd runs with the config file")
 			assert.False(t, isVoter)
+			require.ErrorIs(t, errors.Join(err, reported), member.ErrHook)
+			assert.ErrorContains(t, errors.Join(err, reported), "etcd runs with the config file")
 		})
 	}
 }
