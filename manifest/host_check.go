@@ -60,7 +60,7 @@ func (h *hostFile) checkFiles(ctx context.Context, m cluster.Member) error {
 	}
 	settings.ports().WarnOfTLSFiles(ctx)
 	settings.view().warnOfUnmountedFiles(ctx)
-	if err := settings.ports().CheckUsesCAs(); err != nil && hostfile.CallOf(ctx).Founds {
+	if err := settings.ports().CheckFounder(hostfile.CallOf(ctx).Founder); err != nil {
 		return err
 	}
 	if err := settings.ports().CheckOpenPorts(ctx, mayRefuse(ctx, m)); err != nil {

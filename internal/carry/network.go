@@ -16,6 +16,8 @@ type Network struct {
 	Lookup Lookup
 	// Endpoints returns the client's configured endpoints; nil if they are unknown.
 	Endpoints func() []string
+	// HasCertificate is true if the client is known to present a certificate at client ports.
+	HasCertificate bool
 	// InMemory is true if the client uses no network.
 	InMemory bool
 	// PeerPort simulates this host's sockets in a test; otherwise nil.

@@ -3,7 +3,6 @@ package portcheck
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net/url"
 	"slices"
@@ -148,16 +147,3 @@ func (s Server) ServesOnlyLocalClients() bool { return len(s.ports()[0].listener
 
 // OpensClientPort reports whether a client without a certificate can connect from another host.
 func (s Server) OpensClientPort() bool { return s.ports()[0].isOpen() }
-
-// CheckUsesCAs returns an error if a port has a CA for its clients, but serves other hosts only without TLS. That is a
-// step of the move to TLS in a running cluster, so only the founder of a new one is checked.
-func (s Server) CheckUsesCAs() error {
-	for _, port := range s.ports() {
-		plain := openport.Plain(port.listeners)
-		if port.TrustedCAFile != "" && len(plain) > 0 && len(plain) == len(port.listeners) {
-			return reason.Advise(fmt.Errorf("any client could connect at %s without TLS, although etcd has a CA for that port", reason.Shown(plain[0])),
-				"use https in the URLs of that port; for a port without TLS, omit "+port.Kind.Flags())
-		}
-	}
-	return nil
-}
