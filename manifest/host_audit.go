@@ -7,6 +7,9 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
+const forcedClusterHint = "remove that setting now; if etcd has already started with it, as at a boot, " +
+	"the other hosts can have writes that this one lacks, so read docs/recovery.md before one of them joins again"
+
 // Audit implements [hostfile.File]. It returns a warning if the files set force-new-cluster; otherwise nil.
 // A running etcd shows no sign of that setting, and a seal does not protect against it.
 func (h *hostFile) Audit() error {
@@ -18,6 +21,6 @@ func checkNoNewCluster(subject string, load func() (hostSettings, error)) error 
 	if now.spec.Settings["force-new-cluster"] != "true" {
 		return nil
 	}
-	return reason.Advise(errors.New(subject+" sets force-new-cluster, so the next start of etcd removes all other members "+
-		"and can lose acknowledged writes"), "remove that setting now")
+	return reason.Advise(errors.New(subject+" sets force-new-cluster, so each start of etcd removes all other members "+
+		"and can lose acknowledged writes"), forcedClusterHint)
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func TestForceNewClusterOfRunningVoterFailsJoinUnlessSealIsSkipped(t *testing.T) {
-	const warning = "sets force-new-cluster, so the next start"
+	const warning = "sets force-new-cluster, so each start"
 	for _, skipSeal := range []bool{false, true} {
 		for form, edit := range map[Form]*strings.Replacer{
 			StaticPod:  strings.NewReplacer("- --name=", "- --force-new-cluster\n    - --name="),
@@ -36,7 +36,7 @@ func TestForceNewClusterOfRunningVoterFailsJoinUnlessSealIsSkipped(t *testing.T)
 					require.NoError(t, err)
 				} else {
 					require.ErrorIs(t, err, member.ErrHook)
-					assert.Regexp(t, warning+".*Next: remove that setting now$", err.Error())
+					assert.Regexp(t, warning+".*Next: remove that setting now; if etcd has already started", err.Error())
 				}
 				assert.Equal(t, 1, strings.Count(h.warned, warning), h.warned)
 				assert.Equal(t, !skipSeal, h.isSealed())

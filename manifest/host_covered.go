@@ -28,7 +28,7 @@ func archiveCovered(ctx context.Context, visible DataDir, m cluster.Member) erro
 		case !holdsMember(ctx, visible, m.ID): // the hidden data may be the only copy
 			return nil
 		case own && inUse:
-			return reason.Advise(fmt.Errorf("%s runs on a copy of its data that the mount at %s hides, so the data on that disk lacks its latest writes",
+			return reason.Advise(fmt.Errorf("%s runs on a copy of its data that the mount at %s hides, so each copy can have writes that the other lacks",
 				m, c.Mount), keepBothCopies)
 		case own && isNewer(ctx, hidden, visible):
 			return errNewerCovered(c)
@@ -57,6 +57,16 @@ func warnOfCoveredCluster(ctx context.Context, c datadir.Covered, visible DataDi
 		hostfile.Advise(ctx, fmt.Errorf("the mount at %s hides data of cluster %s, on which etcd would start if that mount is late", c.Mount, hidden.ClusterID),
 			`move that data away, as in "A mount hides other data" in docs/runbook.md`)
 	}
+}
+
+// checkDiskIsMounted returns an error if m runs on data over which the next boot mounts a disk.
+func checkDiskIsMounted(ctx context.Context, visible DataDir, m cluster.Member) error {
+	point := datadir.Dir(visible).MissingMount()
+	if point == "" || !holdsMember(ctx, visible, m.ID) {
+		return nil
+	}
+	return reason.Advise(fmt.Errorf("%s runs without the disk that /etc/fstab mounts at %s, and that disk can have other data", m, point),
+		"if that disk is retired, remove it from /etc/fstab; otherwise "+keepBothCopies)
 }
 
 // checkNoNewerCovered refuses to start the member id on its visible data if a mount hides a newer copy.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/datadir"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -161,7 +162,7 @@ func TestJoinFailsIfVoterRunsOnCopyBelowMount(t *testing.T) {
 
 	err := v.config.HostFile.Seal(t.Context(), memberOf(v.start), hostfile.KeepRunning)
 	require.ErrorIs(t, hostfile.Unsealed(err), member.ErrHook)
-	assert.Regexp(t, "runs on a copy of its data that the mount at .* hides, so .* writes. Next: stop etcd, keep both", hostfile.Unsealed(err).Error())
+	assert.Regexp(t, "runs on a copy of its data that the mount at .* hides, so .* lacks. Next: stop etcd, keep both", hostfile.Unsealed(err).Error())
 	unmount()
 	assert.Equal(t, cluster.DataMember, kind(t, v.spec.dataDir()))
 }
@@ -223,4 +224,24 @@ func TestOnlyLogBelowMountOfWALDiskIsArchived(t *testing.T) {
 	unmount()
 	assert.NoDirExists(t, v.spec.WALDir)
 	assert.FileExists(t, v.spec.dataDir().database())
+}
+
+func TestJoinFailsOnlyIfVoterRunsWithoutDiskOfFstab(t *testing.T) {
+	former := datadir.Fstab
+	defer func() { datadir.Fstab = former }()
+	datadir.Fstab = filepath.Join(t.TempDir(), "fstab")
+	v := newCoveredVoter(t, "unit", "etcd")
+	require.NoError(t, os.WriteFile(datadir.Fstab, []byte("/dev/b "+v.point+" ext4 nofail\n"), 0o600))
+	v.writeCurrentData()
+	_, err := v.join()
+	require.ErrorIs(t, err, hostfile.ErrUnsafeStart)
+	require.ErrorContains(t, err, "runs without the disk that /etc/fstab mounts at "+v.point)
+
+	for _, point := range []string{v.point, v.spec.DataDir} { // a container has only the second
+		v.point = point
+		unmount := v.mount("")
+		v.writeCurrentData()
+		require.NoError(t, checkDiskIsMounted(t.Context(), v.spec.dataDir(), memberOf(v.start)), point)
+		unmount()
+	}
 }

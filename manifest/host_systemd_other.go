@@ -67,8 +67,12 @@ func (s systemdSupervisor) startUnlessOther(ctx context.Context, files service, 
 }
 
 func (s systemdSupervisor) checkSeal() error {
-	if other := s.otherUnit(); other.path != "" && !other.sealed {
+	switch other := s.otherUnit(); {
+	case other.path != "" && !other.sealed:
 		return reason.Advise(fmt.Errorf("%w, and is not sealed", reason.WithoutAdvice(other.err())), reason.Hint(other.err()))
+	case other.alone && !exists(s.unitFile): // the unit's name is mistyped, so later calls would not reach etcd
+		return reason.Within(hostfile.ErrUnsafeStart, reason.Advise(
+			fmt.Errorf("%s does not exist, and the enabled unit %s starts etcd on this data", s.unitFile, other.path), "name that unit instead"))
 	}
 	return nil
 }

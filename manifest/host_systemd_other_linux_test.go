@@ -41,6 +41,8 @@ func TestStoppedVoterStartsFromEnabledUnitWithOtherName(t *testing.T) {
 		h.change = nil
 		assert.ErrorContains(t, h.call("restart", "Systemd"), alsoStartsEtcd)
 		assert.NoError(t, h.call("boot", "ExistingUnit"), "the hint works")
+		assert.Regexp(t, `etcd.service does not exist, and the enabled unit .*etcd3.service starts etcd on this data\. [^.]*\. Next: name that unit`,
+			h.call("join", "Systemd"))
 	})
 }
 

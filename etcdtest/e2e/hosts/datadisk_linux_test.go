@@ -99,6 +99,20 @@ func TestVoterKeepsWritesIfDataDiskOverOldCopyIsLate(t *testing.T) {
 	})
 }
 
+// The data was moved by hand, so no call has archived the old copy.
+func TestJoinFailsIfVoterRunsOnOldCopyWithoutItsDisk(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		h := s.founder()
+		h.run("systemctl stop etcd")
+		h.moveDataToLateDisk()
+		h.write("/etc/systemd/system/attach.service", strings.Replace(slowAttachment, "sleep 15", "false", 1))
+
+		h.powerCut()
+		h.powerOn()
+		h.joinAsOnlyMember().fails("error Hook: .*runs without the disk that /etc/fstab mounts at " + dataDir)
+	})
+}
+
 // Otherwise etcd-boot.service would later mount the empty disk over the founder's data.
 func TestSystemdExampleMountsDataDiskBeforeItCreatesCluster(t *testing.T) {
 	onSite(t, systemd, func(s *site) {

@@ -253,6 +253,16 @@ func TestJoinFailsIfItsUnitIsInactiveCopyOfDisabledUnitThatRunsEtcd(t *testing.T
 	})
 }
 
+func TestTakeoverOfDebiansClusterWithDefaultPeerURLSealsIt(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a := s.debianHost()
+		a.await("etcdctl --endpoints=http://localhost:2379 put key value")
+		a.run("etcdjoin join $(hostname) http://localhost:2380 --unit etcd --endpoints http://localhost:2379")
+		a.run("systemctl restart etcd; etcdctl --endpoints=http://localhost:2379 get key | grep value")
+		a.run("systemctl stop etcd; rm -r " + debianData + "/member; ! systemctl start etcd")
+	})
+}
+
 func TestTakeoverOfStaticPodsKeepsWritesAndWipedVotersStayDown(t *testing.T) {
 	onSite(t, kubelet, func(s *site) {
 		a, b, c := s.host(), s.host(), s.host()
