@@ -48,7 +48,8 @@ func (v *coveredVoter) mount(source string) (unmount func()) {
 	if err := syscall.Mount(cmp.Or(source, "tmpfs"), v.point, "tmpfs", flags, ""); err != nil {
 		v.t.Skipf("mounting a file system is not permitted here: %v", err)
 	}
-	unmount = sync.OnceFunc(func() { assert.NoError(v.t, syscall.Unmount(v.point, 0)) })
+	point := v.point // a test can change it
+	unmount = sync.OnceFunc(func() { assert.NoError(v.t, syscall.Unmount(point, 0)) })
 	v.t.Cleanup(unmount)
 	return unmount
 }
@@ -219,6 +220,7 @@ func TestOnlyLogBelowMountOfWALDiskIsArchived(t *testing.T) {
 	v.writeDatabase("used-3.5.16.db.gz")
 	defer lockDatabase(t, v.spec)()
 
+	require.NoError(t, checkNoNewerCovered(t.Context(), v.spec.dataDir(), v.start.MemberID))
 	require.NoError(t, archiveCovered(t.Context(), v.spec.dataDir(), memberOf(v.start)))
 	assert.Equal(t, cluster.DataMember, kind(t, v.spec.dataDir()))
 	unmount()
@@ -236,6 +238,7 @@ func TestJoinFailsOnlyIfVoterRunsWithoutDiskOfFstab(t *testing.T) {
 	_, err := v.join()
 	require.ErrorIs(t, err, hostfile.ErrUnsafeStart)
 	require.ErrorContains(t, err, "runs without the disk that /etc/fstab mounts at "+v.point)
+	require.NoError(t, checkDiskIsMounted(t.Context(), v.spec.dataDir(), cluster.Member{ID: 1}), "the data of another member")
 
 	for _, point := range []string{v.point, v.spec.DataDir} { // a container has only the second
 		v.point = point
@@ -244,4 +247,48 @@ func TestJoinFailsOnlyIfVoterRunsWithoutDiskOfFstab(t *testing.T) {
 		require.NoError(t, checkDiskIsMounted(t.Context(), v.spec.dataDir(), memberOf(v.start)), point)
 		unmount()
 	}
+}
+
+// Only a copy of this member's own data can make its disk outdated.
+func TestOtherClusterBelowMountWithHigherIndexOnlyWarns(t *testing.T) {
+	v := newCoveredVoter(t, "unit", ".")
+	v.writeOtherCluster("used-3.5.16.db.gz")
+	v.mount("")
+	v.writeOlderData()
+	_, err := v.join()
+	require.NoError(t, err)
+}
+
+func TestDiskWithUnreadableIndexCountsAsCurrent(t *testing.T) {
+	v := newCoveredVoter(t, "unit", ".")
+	v.writeCurrentData()
+	v.mount("")
+	withData(t, v.spec)
+	require.NoError(t, os.Truncate(filepath.Join(v.spec.DataDir, someWAL), 512))
+	assert.NoError(t, v.config.Start(t.Context(), v.start))
+}
+
+func TestCopyBelowBindMountOfSameFileSystemIsArchived(t *testing.T) {
+	v := newCoveredVoter(t, "unit", ".")
+	v.writeOlderData()
+	unmount := v.mount(t.TempDir())
+	v.writeCurrentData()
+	_, err := v.join()
+	require.NoError(t, err)
+	unmount()
+	assert.Equal(t, cluster.DataEmpty, kind(t, v.spec.dataDir()))
+}
+
+func TestCopyOnReadOnlyFileSystemBelowMountIsAccepted(t *testing.T) {
+	v := newCoveredVoter(t, "unit", "disk")
+	root := v.point
+	v.mount("")
+	v.writeOlderData()
+	require.NoError(t, syscall.Mount("", root, "", syscall.MS_REMOUNT|syscall.MS_RDONLY, ""))
+	v.point = v.spec.DataDir
+	v.mount("")
+	v.writeCurrentData()
+	warned, err := v.join()
+	require.NoError(t, err)
+	assert.Empty(t, warned)
 }

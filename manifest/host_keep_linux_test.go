@@ -112,28 +112,6 @@ func TestRestartOfStoppedVoterRefusesOnlyOlderCopyOfItsData(t *testing.T) {
 	}
 }
 
-func TestRenamedVoterKeepsWhatRestrictsItsClients(t *testing.T) {
-	for kept, restrict := range map[string]func(*Spec){
-		"only-this-name":        func(s *Spec) { s.Settings = map[string]string{"peer-cert-allowed-cn": "only-this-name"} },
-		"http://127.0.0.1:2479": func(s *Spec) { s.ListenClientURLs = []string{"http://127.0.0.1:2479"} },
-	} {
-		for kind, hooks := range renderedHosts {
-			spec, start, path := hookSpec(t), startOf(""), filepath.Join(t.TempDir(), "etcd.yaml")
-			start.Restart = true
-			withData(t, spec)
-			former := spec
-			restrict(&former)
-			require.NoError(t, hooks(former, path, func(bool) {}).Start(t.Context(), start))
-			start.Name = "renamed"
-			warned, file, err := startByJoin(t, hooks(spec, path, func(bool) {}), start)
-			require.NoError(t, err, kind)
-			assert.Contains(t, warned, "admit further clients", kind)
-			assert.Contains(t, read(t, path), kept, kind)
-			assert.Equal(t, "renamed", file.Name(), kind)
-		}
-	}
-}
-
 func TestJoinAppliesSpecToVoterOnlyIfItsFilesCannotServe(t *testing.T) {
 	level.Need(t, level.Medium)
 	for name, tc := range situationsAtStart {

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -101,6 +102,22 @@ func TestSealFailsIfEtcdRunsWithOtherConfigFile(t *testing.T) {
 			assert.Regexp(t, "runs with the config file .*other.yaml", err.Error())
 		} else {
 			assert.NoError(t, err, tc.args)
+		}
+	}
+}
+
+func TestUnitWithoutPeerURLIsSealedOnlyForEtcdsDefault(t *testing.T) {
+	for peerURL, seals := range map[string]bool{"http://localhost:2380": true, "http://10.0.0.12:2380": false} {
+		unit := unitWithFiles(t, map[string]string{"sample.service": packagedUnit, "sample": ""})
+		withData(t, Spec{DataDir: filepath.Join(filepath.Dir(unit), "data")})
+		config, err := ExistingUnit(t.Context(), unit, (&systemctl{}).run)
+		require.NoError(t, err)
+		err = config.HostFile.Seal(t.Context(), cluster.Member{ID: voter.MemberID, Name: "sample", PeerURLs: []string{peerURL}}, hostfile.KeepRunning)
+		if seals {
+			require.NoError(t, err)
+			assert.Contains(t, read(t, filepath.Join(filepath.Dir(unit), "sample")), "sample="+peerURL)
+		} else {
+			assert.ErrorContains(t, err, "differ from those of")
 		}
 	}
 }

@@ -31,6 +31,7 @@ func TestMountIsMissingOnlyIfBootMountsItOverData(t *testing.T) {
 		"/dev/b DIR/link ext4 nofail,noauto 0 2\n":              "",
 		"/dev/b DIR/link ext4 noauto\r\n":                       "",
 		"#/dev/b DIR/link ext4 defaults\n":                      "",
+		"/dev/a DIR/missing ext4\n/dev/b DIR/link ext4\n":       "/my disk",
 		"/dev/b DIR/my ext4 defaults\n":                         "",
 		"/dev/b DIR/missing ext4 defaults\n":                    "",
 		"/dev/a / ext4 defaults\n/dev/c none swap sw\n/dev/b\n": "",
