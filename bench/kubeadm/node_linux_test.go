@@ -177,8 +177,11 @@ func (n *node) kubelet(ctx context.Context) {
 		Annotations: map[string]string{constants.EtcdAdvertiseClientUrlsAnnotationKey: n.url()}}
 	for ; ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
 		manifest, err := staticpodutil.ReadStaticPodFromDisk(n.manifest())
-		if err != nil {
+		if _, missing := os.Stat(n.manifest()); missing != nil {
 			n.kill()
+			continue
+		}
+		if err != nil || len(manifest.Spec.Containers) == 0 { // kubeadm empties the file before it writes it again
 			continue
 		}
 		container := manifest.Spec.Containers[0]

@@ -131,6 +131,10 @@ func TestUnitsAreReadLikeSystemdAndLinkedUnitSurvivesStop(t *testing.T) {
 		b.try("pidof etcd").fails()
 
 		b.write(unitFile+".d/memory.conf", "[Service]\nTemporaryFileSystem=/var/lib/linked/data\n")
+		b.etcdjoin(a, joinByUnit).fails("would lose its data at each stop")
+
+		b.run("rm " + unitFile + ".d/memory.conf; mkdir /var/split")
+		b.write(unitFile+".d/split.conf", "[Service]\nBindPaths=/var/split:/var/lib/linked/data/member\n")
 		for range 2 { // the second call finds a healthy voter
 			b.etcdjoin(a, joinByUnit).succeeds()
 		}
