@@ -164,7 +164,8 @@ func TestJoinSealsFileOfRunningServiceWithoutRestart(t *testing.T) {
 		require.Equal(t, pid, b.etcdPID())
 
 		b.run("echo ETCD_FORCE_NEW_CLUSTER=true >>" + envFile)
-		b.install("join", options{}).succeeds("warning: .*sets force-new-cluster")
+		b.install("join", options{}).fails("error Hook: .*sets force-new-cluster")
+		require.Equal(t, pid, b.etcdPID())
 	})
 }
 
