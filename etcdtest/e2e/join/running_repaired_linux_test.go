@@ -3,6 +3,7 @@ package join_test
 import (
 	"os"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -13,7 +14,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
 )
 
-func TestPowerCutAppliesChangedSpec(t *testing.T) {
+func TestBootAfterPowerCutKeepsSettingsAndWarnsOfChangedSpec(t *testing.T) {
 	c, hosts := hostsAfterPowerCut(t, 2)
 	bootHosts(t, c, hosts...)
 	for _, h := range hosts {
@@ -21,11 +22,13 @@ func TestPowerCutAppliesChangedSpec(t *testing.T) {
 		h.changeSpec()
 	}
 	bootHosts(t, c, hosts...)
-	assert.Contains(t, hosts[0].read(hosts[0].file), changedQuota)
+	assert.NotContains(t, hosts[0].read(hosts[0].file), changedQuota)
+	assert.Contains(t, hosts[0].warnings.String(), "until you call Restart")
 	assert.NotContains(t, hosts[0].warnings.String(), "stop etcd")
 }
 
-func TestCorrectedCAFileRestoresQuorumOfRunningVoters(t *testing.T) {
+// The voters have never served with their files, so a join applies the Spec after their stop.
+func TestCorrectedCAFileRestoresQuorumOfStoppedVoters(t *testing.T) {
 	c, hosts := hostsAfterPowerCut(t, 3, etcdtest.WithTLS())
 	client, peer := c.Files()
 	for _, h := range hosts {
@@ -33,6 +36,9 @@ func TestCorrectedCAFileRestoresQuorumOfRunningVoters(t *testing.T) {
 		require.NoError(t, h.step(kit.NewClient(c), h.config()))
 		h.awaitLog("serving metrics")
 		h.spec.PeerTLS.TrustedCAFile = peer.CA
+	}
+	for _, h := range hosts {
+		h.stop()
 	}
 	bootHosts(t, c, hosts...)
 }
@@ -48,7 +54,7 @@ func TestCorrectedSpecStartsServerThatExited(t *testing.T) {
 	bootHosts(t, c, h)
 }
 
-func TestCorrectedClientPortRestartsVoterOfReadableCluster(t *testing.T) {
+func TestRestartCorrectsClientPortOfVoterInReadableCluster(t *testing.T) {
 	c, hosts := hostsAfterPowerCut(t, 3)
 	bootHosts(t, c, hosts[1:]...)
 	h := hosts[0]
@@ -56,11 +62,13 @@ func TestCorrectedClientPortRestartsVoterOfReadableCluster(t *testing.T) {
 	require.NoError(t, h.step(kit.NewClient(c), h.config()))
 	h.awaitLog("ready to serve client requests")
 	h.spec.ListenClientURLs = nil
-	bootHosts(t, c, h)
+	_, err := h.joiner(kit.NewClient(c), h.config()).Restart(kit.Within(t, time.Minute), h.peerURL)
+	require.NoError(t, err)
+	kit.RequireWritableWith(t, c.ClientFor(h.server))
 }
 
-// A new token needs a quorum, which may need the new settings.
-func TestExpiredTokenRestartsVoterWithoutQuorum(t *testing.T) {
+// A new token needs a quorum, so the Step cannot read the cluster.
+func TestExpiredTokenLeavesVoterWithoutQuorumRunning(t *testing.T) {
 	c, hosts := hostsAfterPowerCut(t, 2)
 	bootHosts(t, c, hosts...)
 	kit.EnableAuth(t, c)
@@ -69,9 +77,10 @@ func TestExpiredTokenRestartsVoterWithoutQuorum(t *testing.T) {
 	require.NoError(t, os.Truncate(h.process.Log, 0))
 	hosts[1].stop()
 	h.awaitLog("became pre-candidate")
+	file := h.read(h.file)
 	h.changeSpec()
 	require.NoError(t, h.step(callerWith(t, clientv3.Config{Endpoints: c.Endpoints(), Token: "expired.1"}, cluster.ClientConfig{}), h.config()))
-	assert.Contains(t, h.read(h.file), changedQuota)
+	h.assertUntouched(t, file)
 }
 
 func TestUpdateAddressRestartsRunningVoterWithoutQuorumOrMetrics(t *testing.T) {

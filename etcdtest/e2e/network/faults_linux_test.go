@@ -130,7 +130,9 @@ func voterHasNewAddress(t *testing.T, hosts []*host) {
 	h := hosts[0]
 	h.startEtcd("--initial-advertise-peer-urls=http://192.0.2.99:2380 --listen-peer-urls=http://192.0.2.1:2380")
 	assert.Regexp(t, "Next: .*--update-address", h.fail(h.command(join)))
-	assert.NotContains(t, h.run(h.command(join+" --update-address")), "peer ports")
+	out := h.fail(h.command(join + " --update-address")) // the command has not started this etcd, so it cannot seal it
+	assert.Regexp(t, `(?s)updating .*unsealed settings.*Stopped at step "serve"`, out)
+	assert.NotContains(t, out, "peer ports")
 }
 
 func localEtcdIsDown(t *testing.T, hosts []*host) {
