@@ -177,7 +177,8 @@ func TestLearnerOrProxyGetsTokenOnlyWithRequestForStatus(t *testing.T) {
 // The timeouts make the pool check the connection with a request of its own.
 func TestListedAddressThatIgnoresCheckGetsNoToken(t *testing.T) {
 	onListedAddress(t, func(t *testing.T, a *listedAddress) {
-		a.serve(t, func(s grpc.ServerStream) error { <-s.Context().Done(); return nil })
+		// A response at the request's own deadline could arrive before the client notices that deadline.
+		a.serve(t, func(grpc.ServerStream) error { <-t.Context().Done(); return nil })
 		for range 3 {
 			_, err := a.client.Status(within(t, 2*time.Second), a.target)
 			assert.ErrorIs(t, err, context.DeadlineExceeded)
