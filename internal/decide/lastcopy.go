@@ -24,15 +24,11 @@ func MayHaveSurplus(m cluster.Seen, others []cluster.Seen) bool {
 	return own.Known() && !slices.ContainsFunc(others, func(v cluster.Seen) bool { return revision.HasAll(RevisionOf(v.Status), own) })
 }
 
-// SeemsAheadOfLeader returns a follower whose status has a revision that the leader lacks.
-func SeemsAheadOfLeader(s cluster.Snapshot) (_ cluster.Seen, found bool) {
-	leader, _ := s.ByID(s.Leader)
-	for _, v := range OthersInContact(s, leader.Member) {
-		if revision.Exceeds(RevisionOf(v.Status), RevisionOf(leader.Status)) {
-			return v, true
-		}
-	}
-	return cluster.Seen{}, false
+// SeemAhead returns the other voters whose status has a revision that m lacks.
+func SeemAhead(s cluster.Snapshot, m cluster.Seen) []cluster.Seen {
+	return slices.DeleteFunc(OthersInContact(s, m.Member), func(v cluster.Seen) bool {
+		return !revision.Exceeds(RevisionOf(v.Status), RevisionOf(m.Status))
+	})
 }
 
 // found reports whether the voter has more revisions than all others. If a comparison has no result, the snapshot
