@@ -2,11 +2,9 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -23,14 +21,6 @@ func requireOwnData(dir member.DataDir) func(context.Context, cluster.Member) er
 		}
 		return err
 	}
-}
-
-// withDataPath puts the path of the data directory before the hint for lost data, because a mistyped path looks the same.
-func withDataPath(hint string, why error, data member.DataDir) string {
-	if dir, known := data.(manifest.DataDir); known && errors.Is(why, member.ErrDataLost) {
-		return fmt.Sprintf("check that etcd's data directory is %s; %s", dir.Dir, hint)
-	}
-	return hint
 }
 
 type wrongDataDir struct{ learner cluster.ID }

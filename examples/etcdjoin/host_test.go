@@ -68,7 +68,7 @@ func TestErrorForLostDataNamesDataDirectory(t *testing.T) {
 	for subcommand, next := range map[string]string{"restart": "", "join": "--rejoin"} {
 		withCluster(t, func(t *testing.T, f *fixture) {
 			f.expect(exitcode.Operator, subcommand+" --unit sample m2 http://10.0.0.2:2380")
-			assert.Regexp(t, "data lost.*Next: check that etcd's data directory is "+dir+"/data; .*"+next, f.stderr.String())
+			assert.Regexp(t, "data lost.*its data directory "+dir+"/data is empty.*Next: .*"+next, f.stderr.String())
 		})
 	}
 }

@@ -330,7 +330,7 @@ func TestTakeoverOfUnitsWithScriptOrContainerKeepsWritesAndWipedVotersStayDown(t
 		a.sealRunningUnit(envFile, func() result { return a.etcdjoin(b, joinByUnit) }, scriptWarning)
 
 		s.logf("STAGE: a flag in the script hides the data, so Rejoin would be unsafe")
-		b.etcdjoin(a, joinByUnit).fails("data lost", "check that etcd's data directory is /"+b.name+`\.etcd`)
+		b.etcdjoin(a, joinByUnit).fails("data lost", "its data directory /"+b.name+`\.etcd is empty`)
 		b.write(envFile, b.read(envFile)+asVariables(dataFlag))
 
 		s.logf("STAGE: a flag in the script conflicts with the seal")
