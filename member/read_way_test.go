@@ -21,6 +21,9 @@ func TestDowntimeOfVoterIsNoEvidenceThatLeaderCannotConnectToIt(t *testing.T) {
 		"the leader's metrics become slow": {func(fake *clustertest.Cluster) {
 			fake.FaultAll(clustertest.OpMetrics, clustertest.Fault{At: 1, Slow: 1500 * time.Millisecond})
 		}, false},
+		"the leader's metrics hang": {func(fake *clustertest.Cluster) {
+			fake.FaultAll(clustertest.OpMetrics, clustertest.Fault{At: 1, Hang: true})
+		}, false},
 		"its peer port stays closed": {func(fake *clustertest.Cluster) { fake.OneWay(3, true) }, true},
 	} {
 		t.Run(name, func(t *testing.T) {

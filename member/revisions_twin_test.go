@@ -20,14 +20,17 @@ func TestLearnerWithLateStatusIsNotPromotedIfItAgreesWithVoterThatLacksWrite(t *
 	for name, tc := range map[string]struct {
 		size    int64
 		hashing bool
+		copied  bool
 	}{
-		"its revisions equal the leader's": {1 << 30, false},
-		"its keys equal the leader's":      {1 << 20, true},
-		"its keys equal a follower's":      {10 << 20, true},
+		"its revisions equal the leader's":   {size: 1 << 30},
+		"its keys equal the leader's":        {size: 1 << 20, hashing: true},
+		"its keys equal a follower's":        {size: 10 << 20, hashing: true},
+		"it has a copy of the leader's data": {size: 1 << 30, copied: true},
 	} {
 		for thirds, want := range map[int64]error{replayed + 1: cluster.ErrDiverged, replayed: nil} {
 			withRevisionsOf(t, name, []int64{replayed, replayed, thirds, replayed}, func(t *testing.T, ctx context.Context, s *revisionSite) {
 				s.fake.SetDatabase(tc.size)
+				s.fake.SnapshotJoin(tc.copied)
 				var client cluster.Client = lateLearner{s.client}
 				if tc.hashing {
 					client = wrap.KeyHashes{Cluster: lateLearner{s.client}, Of: func(context.Context, cluster.ID) (cluster.KeyHash, error) {
