@@ -162,16 +162,19 @@ func (c *liveCluster) check() (acknowledged []string) {
 	attempts := c.app.attempts()
 	var voters []int
 	var pause time.Duration
-	last := attempts[0].Ended
+	last, failures := attempts[0].Ended, map[string]int{}
 	for _, a := range attempts {
 		if a.Voters > 0 {
 			voters = append(voters, a.Voters)
 		}
 		if a.Err == "" {
 			acknowledged, pause, last = append(acknowledged, a.Key), max(pause, a.Ended.Sub(last)), a.Ended
+		} else {
+			failures[a.Err]++
 		}
 	}
-	c.t.Logf("%d of %d writes were acknowledged, with a pause of at most %v", len(acknowledged), len(attempts), pause.Round(time.Millisecond))
+	c.t.Logf("%d of %d writes were acknowledged, with a pause of at most %v; errors: %v",
+		len(acknowledged), len(attempts), pause.Round(time.Millisecond), failures)
 	assert.Equal(c.t, 3, slices.Min(voters), "the lowest number of voters")
 	assert.LessOrEqual(c.t, slices.Max(voters), c.mostVoters, "the highest number of voters")
 	assert.Less(c.t, pause, longestPause, "the application had an outage")

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	library "github.com/etcdjoin/etcdjoin"
 	"github.com/etcdjoin/etcdjoin/etcdtest/e2e/internal/kit"
@@ -41,6 +42,9 @@ func TestClusterThatReplacesCertificatesByPasswordsKeepsWritesAndVoters(t *testi
 		c.app.Dial.ClientTLS = library.TLSFiles{TrustedCAFile: "ca.crt"}
 		c.app.reconnect()
 		c.check()
+		for _, a := range c.app.attempts() {
+			require.NotContains(t, a.Err, "permission denied")
+		}
 		for _, url := range c.dial.Endpoints {
 			assert.Contains(t, c.app.fail("etcdctl --command-timeout=30s --cacert=ca.crt --endpoints="+url+" get key"), "user name is empty")
 		}

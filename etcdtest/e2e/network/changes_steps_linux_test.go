@@ -88,6 +88,10 @@ func (c *liveCluster) turnOnPasswords() {
 	} {
 		c.etcdctl(c.dial.Endpoints, args)
 	}
+	if c.app.Dial.ClientTLS.CertFile != "" {
+		c.etcdctl(c.dial.Endpoints, "user add --no-password "+c.app.name)
+		c.etcdctl(c.dial.Endpoints, "user grant-role "+c.app.name+" app")
+	}
 	c.app.Dial.Username, c.app.Dial.Password = "app", "other"
 	c.app.reconnect()
 
