@@ -69,7 +69,7 @@ func checkDiskIsMounted(ctx context.Context, visible DataDir, m cluster.Member) 
 		"if that disk is retired, remove it from /etc/fstab; otherwise "+keepBothCopies)
 }
 
-// checkNoNewerCovered refuses to start the member id on its visible data if a mount hides a newer copy.
+// checkNoNewerCovered returns an error if a mount hides a newer copy of the visible data of the member id.
 func checkNoNewerCovered(ctx context.Context, visible DataDir, id cluster.ID) error {
 	return datadir.Dir(visible).VisitCovered(func(c datadir.Covered) error {
 		if hidden := DataDir(c.Dir); holdsMember(ctx, hidden, id) && !c.SharesDatabase && isNewer(ctx, hidden, visible) {

@@ -141,7 +141,8 @@ func TestVoterIsNotStartedOrStoppedIfMountHidesNewerCopy(t *testing.T) {
 	unmount := v.mount("")
 	v.writeOlderData()
 
-	require.ErrorContains(t, v.config.Start(t.Context(), v.start), newer)
+	besideQuorum := hostfile.With(t.Context(), func(c *hostfile.Call) { c.HasQuorum = true })
+	require.ErrorContains(t, v.config.Start(besideQuorum, v.start), newer)
 	restart := hostfile.With(t.Context(), func(c *hostfile.Call) { c.Restart = v.start })
 	require.ErrorContains(t, v.config.MayAdd(restart, memberOf(v.start)), newer)
 	err := v.config.HostFile.Seal(t.Context(), memberOf(v.start), hostfile.KeepRunning)
@@ -151,6 +152,23 @@ func TestVoterIsNotStartedOrStoppedIfMountHidesNewerCopy(t *testing.T) {
 	unmount()
 	_, err = v.join()
 	require.NoError(t, err, "the hidden copy is intact")
+}
+
+func TestVoterThatQuorumMayNeedIsStartedAlthoughMountHidesNewerCopy(t *testing.T) {
+	v := newCoveredVoter(t, "unit", ".")
+	started := false
+	v.config = renderedHosts["unit"](v.spec, filepath.Join(t.TempDir(), "etcd.yaml"), func(bool) { started = true })
+	v.writeCurrentData()
+	v.mount("")
+	v.writeOlderData()
+
+	warned := warningsDuring(t, func(ctx context.Context) { require.NoError(t, v.config.Start(ctx, v.start)) })
+	assert.True(t, started)
+	assert.Regexp(t, "hides a newer copy.* It is started nevertheless", warned)
+	defer lock(t, v.spec.dataDir().database())()
+	err := v.config.HostFile.Seal(t.Context(), memberOf(v.start), hostfile.KeepRunning)
+	require.ErrorIs(t, err, hostfile.ErrUnsafeStart)
+	require.ErrorContains(t, err, "hides a newer copy")
 }
 
 func TestJoinFailsIfVoterRunsOnCopyBelowMount(t *testing.T) {
