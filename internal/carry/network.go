@@ -18,6 +18,8 @@ type Network struct {
 	Endpoints func() []string
 	// HasCertificate is true if the client is known to present a certificate at client ports.
 	HasCertificate bool
+	// HasPassword is true if the client logs in with a password.
+	HasPassword bool
 	// InMemory is true if the client uses no network.
 	InMemory bool
 	// PeerPort simulates this host's sockets in a test; otherwise nil.

@@ -17,8 +17,11 @@ func TestFoundingFailsUntilItsTLSSettingsSuitItsClient(t *testing.T) {
 		h.spec.ClientTLS = manifest.TLS{}
 		found().fails("expects TLS, but etcd would admit any client")
 		h.spec = correct
-		h.spec.ClientTLS.TrustedCAFile, h.spec.PeerTLS.TrustedCAFile = "", ""
-		found().fails("presents a certificate at .*, but etcd would admit any client")
+		h.spec.ClientTLS.TrustedCAFile = ""
+		found().fails("presents a certificate, but etcd would admit any client at .*:2379")
+		h.spec = correct
+		h.spec.PeerTLS.TrustedCAFile = ""
+		found().fails("presents a certificate, but etcd would admit any client at .*:2380")
 		h.run("test ! -e " + unitFile)
 
 		h.spec = correct
@@ -30,5 +33,13 @@ func TestFoundingFailsUntilItsTLSSettingsSuitItsClient(t *testing.T) {
 		h.write(keyFile, key)
 		found().succeeds()
 		h.put("key")
+	})
+}
+
+func TestFounderNeedsNoClientCAIfItsClientHasPassword(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		h := s.host()
+		h.spec.ClientTLS.TrustedCAFile = ""
+		h.install("found", options{Endpoints: []string{h.clientURL()}, Password: "secret"}).succeeds()
 	})
 }

@@ -2,7 +2,6 @@ package portcheck
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/openport"
@@ -26,8 +25,6 @@ func (s Server) CheckFounder(caller *hostfile.Founder) error {
 				"use https in the URLs of that port; for a port without TLS, omit "+port.Kind.Flags())
 		}
 	}
-	// A certificate that one port requires may serve only that port, as if clients use passwords.
-	verifies := slices.ContainsFunc(ports, func(p Port) bool { return p.TrustedCAFile != "" || p.ClientCertAuth })
 	for _, endpoint := range openport.Secure(caller.Endpoints) {
 		serves := func(scheme string) bool {
 			return peerurl.Overlap(s.ClientURLs, []string{scheme + address.TCP(endpoint).Host})
@@ -36,9 +33,24 @@ func (s Server) CheckFounder(caller *hostfile.Founder) error {
 		case !servesTLS && serves("http://"):
 			return reason.Advise(fmt.Errorf("the endpoint %s expects TLS, but etcd would admit any client there without TLS", peerurl.Redact(endpoint)),
 				"use https with "+openport.Client.Flags()+"; for a cluster without TLS, use http endpoints")
-		case servesTLS && caller.HasCertificate && !verifies && len(openport.Secure(ports[0].listeners)) > 0:
-			return reason.Advise(fmt.Errorf("this host presents a certificate at %s, but etcd would admit any client there without one", peerurl.Redact(endpoint)),
-				"set trusted-ca-file and peer-trusted-ca-file; to admit any client, connect without a certificate")
+		case servesTLS && caller.HasCertificate:
+			if err := checkRequireCertificate(ports, caller.HasPassword); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// checkRequireCertificate returns an error if an https port has no CA. A password can replace the certificate at the
+// client port, and auto-tls chooses a peer port without one.
+func checkRequireCertificate(ports []Port, hasPassword bool) error {
+	for _, port := range ports {
+		intended := port.Kind == openport.Client && hasPassword || port.Kind == openport.Peer && port.CertFile == ""
+		secure := openport.Secure(port.listeners)
+		if len(secure) > 0 && port.TrustedCAFile == "" && !port.ClientCertAuth && !intended {
+			return reason.Advise(fmt.Errorf("this host presents a certificate, but etcd would admit any client at %s without one", reason.Shown(secure[0])),
+				"set "+port.Kind.Flags()+"; to admit any client, connect to the client port without a certificate")
 		}
 	}
 	return nil
