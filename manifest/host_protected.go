@@ -101,10 +101,10 @@ func (s Spec) withTLSOf(port portcheck.Port) Spec {
 	return s
 }
 
-// checkFirstFileOfMember compares next with the voters if a join writes the first file for a member with data, as in
-// a takeover or on a new system disk. It only warns while the quorum needs that member.
-func (h *hostFile) checkFirstFileOfMember(ctx context.Context, start member.StartSpec, next hostSettings) error {
-	if h.rendered == nil || h.Starts(start.PeerURLs) {
+// checkPortsBesideData compares next with the voters if a join starts a member with data on unchecked settings: an
+// existing unit or pod, or the first file from a Spec, as in a takeover. It only warns while the quorum needs that member.
+func (h *hostFile) checkPortsBesideData(ctx context.Context, start member.StartSpec, next hostSettings) error {
+	if hostfile.InRestart(ctx) || h.rendered != nil && h.Starts(start.PeerURLs) {
 		return nil
 	}
 	ctx = hostfile.With(ctx, func(c *hostfile.Call) { c.Voters = c.VotersBesideData })
