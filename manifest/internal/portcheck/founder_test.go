@@ -31,6 +31,7 @@ func TestFounderIsRefusedOnlyIfItAdmitsClientsThatItsCallerExpectsToKeepOut(t *t
 		"no peer CA":                 {urls: secure, endpoint: secure, client: withCA, peer: withoutCA, certificate: true, refusal: "any client at https://10.0.0.1:2380"},
 		"a password, and no CA":      {urls: secure, endpoint: secure, client: withoutCA, peer: withoutCA, certificate: true, password: true, refusal: "any client at https://10.0.0.1:2380"},
 		"a password for clients":     {urls: secure, endpoint: secure, client: withoutCA, peer: withCA, certificate: true, password: true},
+		"auto-tls for clients":       {urls: secure, endpoint: secure, client: TLS{Auto: true}, peer: withCA, certificate: true, refusal: "any client at " + secure},
 		"auto-tls for peers":         {urls: secure, endpoint: secure, client: withCA, peer: TLS{Auto: true}, certificate: true},
 		"the system's CAs":           {urls: secure, endpoint: secure, client: TLS{CertFile: "/node.crt", ClientCertAuth: true}, certificate: true},
 		"a client without any":       {urls: secure, endpoint: secure, client: withoutCA},
