@@ -110,3 +110,16 @@ func (h *hostFile) checkPortsBesideData(ctx context.Context, start member.StartS
 	ctx = hostfile.With(ctx, func(c *hostfile.Call) { c.Voters = c.VotersBesideData })
 	return next.ports().CheckOpenPorts(ctx, hostfile.CallOf(ctx).HasQuorum)
 }
+
+// checkPortsOfRunning compares an existing unit or pod with the voters while its member responds, because the
+// supervisor starts edited files before any call. A Spec is exempt: its program may be about to close the port by a Restart.
+func (h *hostFile) checkPortsOfRunning(ctx context.Context) error {
+	if h.rendered != nil {
+		return nil
+	}
+	now, _ := h.currentSettings() // an unreadable file names no port
+	if err := now.ports().CheckOpenPorts(ctx, true); err != nil {
+		return reason.Advise(fmt.Errorf("etcd is left running; with its current files, %w", reason.WithoutAdvice(err)), reason.Hint(err)+", and call Restart")
+	}
+	return nil
+}

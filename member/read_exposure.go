@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/carry"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/openport"
 )
@@ -46,4 +47,14 @@ func (s *scope) comparedVoters(c decide.Case, act decide.Act) openport.Voters {
 		voters.Leaving = s.formerVoter.ID
 	}
 	return voters
+}
+
+// votersBesideRunning returns the voters with which a Join compares the ports of id, a member that responds; zero if
+// there is nothing to compare. A new member has been compared before its start, and a Restart may force a change.
+func (s *scope) votersBesideRunning(c decide.Case, id cluster.ID) openport.Voters {
+	voters := c.Snapshot.Voters()
+	if s.verb != VerbJoin || c.Entry.Newcomer || len(voters) < 2 || carry.Get(s.ask.Reach).InMemory {
+		return openport.Voters{}
+	}
+	return openport.Voters{All: voters, Leaving: id}
 }

@@ -2,6 +2,8 @@ package hosts_test
 
 import "testing"
 
+const removeClientCA = "sed -i -E '/^ETCD_(TRUSTED_CA_FILE|CLIENT_CERT_AUTH)=/d' " + envFile
+
 func TestJoinStartsEditedUnitWithoutClientCAOnlyIfQuorumNeedsIt(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		_, other, h := s.founder(), s.voter(), s.voter()
@@ -9,12 +11,38 @@ func TestJoinStartsEditedUnitWithoutClientCAOnlyIfQuorumNeedsIt(t *testing.T) {
 		h.run("systemctl stop etcd")
 		h.install("join", existing).succeeds()
 
-		h.run("systemctl stop etcd; sed -i -E '/^ETCD_(TRUSTED_CA_FILE|CLIENT_CERT_AUTH)=/d' " + envFile)
+		h.run("systemctl stop etcd; " + removeClientCA)
 		h.install("join", existing).fails("error TLS: .*any client can connect")
 		h.run("! systemctl is-active etcd")
 
 		other.run("systemctl stop etcd")
-		h.install("join", existing).succeeds()
+		h.install("join", existing).fails(`error TLS: .*etcd is left running.*any client can connect.*Cluster not changed\. Next`)
 		h.put("key")
+	})
+}
+
+func TestJoinAfterBootReportsEditedUnitWithoutClientCAUntilItIsRepaired(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b, h := s.founder(), s.voter(), s.voter()
+		existing := options{ExistingUnit: unitFile}
+		h.install("join", existing).succeeds()
+
+		h.run("cp -p " + envFile + " /root/intact; " + removeClientCA + "; systemctl restart etcd")
+		h.install("join", existing).fails("error TLS: .*etcd is left running.*any client can connect.*trusted-ca-file, and call Restart")
+		s.requireCluster(a, b, h)
+
+		h.run("cp -p /root/intact " + envFile)
+		h.install("restart", existing).succeeds()
+		h.install("join", existing).succeeds()
+	})
+}
+
+func TestJoinAcceptsRunningUnitWithoutClientCAUnlessAllOtherVotersHaveOne(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b, _ := s.founder(), s.voter(), s.voter()
+		for _, h := range []*host{a, b} {
+			h.run(removeClientCA + "; systemctl restart etcd")
+		}
+		b.install("join", options{ExistingUnit: unitFile}).succeeds()
 	})
 }
