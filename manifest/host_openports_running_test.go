@@ -139,3 +139,20 @@ func TestOpenPortNeverCostsVoterThatHasServedBeforeJoin(t *testing.T) {
 		})
 	}
 }
+
+// "Force a change of the ports" in docs/changes.md relies on this.
+func TestRestartOfStoppedVoterSucceedsAlthoughItsExistingPodOpensPort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		v := newOpenVoter(t, twoOtherVoters...)
+		own, _ := v.cluster.Member(v.id)
+		v.cluster.Kill(v.id)
+		host := v.cluster.HostOf(v.id)
+		host.SetVersion("3.7.5")
+		v.config.Start, v.config.Stop, v.config.DataDir = host.Start, host.Stop, host
+		joiner, err := learner.NewJoiner(v.client, own.Name, v.config)
+		require.NoError(t, err)
+		_, err = joiner.Restart(t.Context(), openVoterURL)
+		require.NoError(t, err)
+		assert.Len(t, v.cluster.LiveVoters(), 3)
+	})
+}
