@@ -111,15 +111,18 @@ func (h *hostFile) checkPortsBesideData(ctx context.Context, start member.StartS
 	return next.ports().CheckOpenPorts(ctx, hostfile.CallOf(ctx).HasQuorum)
 }
 
-// checkPortsOfRunning compares an existing unit or pod with the voters while its member responds, because the
-// supervisor starts edited files before any call. A Spec is exempt: its program may be about to close the port by a Restart.
-func (h *hostFile) checkPortsOfRunning(ctx context.Context) error {
+// checkPortsOfRunning compares an existing unit or pod, and the server of m, with the voters. The supervisor starts
+// edited files before any call. A Spec is exempt: its program may be about to close the port by a Restart.
+func (h *hostFile) checkPortsOfRunning(ctx context.Context, m cluster.Member) error {
 	if h.rendered != nil {
 		return nil
 	}
 	now, _ := h.currentSettings() // an unreadable file names no port
 	if err := now.ports().CheckOpenPorts(ctx, true); err != nil {
 		return reason.Advise(fmt.Errorf("etcd is left running; with its current files, %w", reason.WithoutAdvice(err)), reason.Hint(err)+", and call Restart")
+	}
+	if err := hostfile.CallOf(ctx).Voters.CheckServing(ctx, m); err != nil { // the files were corrected after its start
+		return reason.Advise(fmt.Errorf("etcd is left running; %w", err), "call Restart, so that etcd reads its current files")
 	}
 	return nil
 }

@@ -173,3 +173,37 @@ func TestListenerIsComparedWithSamePortOnVotersHosts(t *testing.T) {
 		})
 	}
 }
+
+func TestCheckServingFailsOnlyIfMemberIsOpenAndVotersAreProtected(t *testing.T) {
+	open, protected := tlsAt(t, memberHost+":0", tls.NoClientCert), tlsAt(t, memberHost+":0", tls.RequireAnyClientCert)
+	openVoter, protectedVoter := tlsAt(t, voterHost+":0", tls.NoClientCert), tlsAt(t, voterHost+":0", tls.RequireAnyClientCert)
+	for name, tc := range map[string]struct {
+		clientURL, peerURL, voterURL string
+		fails                        bool
+	}{
+		"open client port":    {open, protected, protectedVoter, true},
+		"open peer port":      {protected, open, protectedVoter, true},
+		"protected":           {protected, protected, protectedVoter, false},
+		"a voter is open too": {open, open, openVoter, false},
+		"the voter is down":   {open, open, "https://" + unusedAddress(t), false},
+	} {
+		own := voter(2, tc.peerURL, tc.clientURL)
+		voters := openport.Voters{All: []cluster.Seen{voter(1, tc.voterURL, tc.voterURL), own}, Leaving: own.ID}
+		if err := voters.CheckServing(t.Context(), own.Member); tc.fails {
+			assert.ErrorIs(t, err, openport.Err, name)
+			assert.ErrorContains(t, err, open, name)
+		} else {
+			assert.NoError(t, err, name)
+		}
+	}
+	assert.NoError(t, openport.Voters{}.CheckServing(t.Context(), voter(2, open, open).Member), "no voters")
+}
+
+func TestCheckServingOfUnreachableMemberLeavesTimeForCaller(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+	defer cancel()
+	url := "https://" + hung(t, memberHost+":0").Addr().String()
+	own := voter(2, url, url)
+	assert.NoError(t, openport.Voters{All: []cluster.Seen{own}}.CheckServing(ctx, own.Member))
+	assert.NoError(t, ctx.Err())
+}

@@ -16,7 +16,7 @@ func TestJoinStartsEditedUnitWithoutClientCAOnlyIfQuorumNeedsIt(t *testing.T) {
 		h.run("! systemctl is-active etcd")
 
 		other.run("systemctl stop etcd")
-		h.install("join", existing).fails(`error TLS: .*etcd is left running.*any client can connect.*Cluster not changed\. Next`)
+		h.install("join", existing).fails(`error TLS: .*etcd is left running.*any client can connect.*Membership not changed\. Next`)
 		h.put("key")
 	})
 }
@@ -32,6 +32,7 @@ func TestJoinAfterBootReportsEditedUnitWithoutClientCAUntilItIsRepaired(t *testi
 		s.requireCluster(a, b, h)
 
 		h.run("cp -p /root/intact " + envFile)
+		h.install("join", existing).fails("error TLS: .*etcd is left running.*any client can connect.*Next: call Restart")
 		h.install("restart", existing).succeeds()
 		h.install("join", existing).succeeds()
 	})
