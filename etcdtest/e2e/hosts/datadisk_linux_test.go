@@ -1,6 +1,8 @@
 package hosts_test
 
 import (
+	"errors"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -256,6 +258,11 @@ func TestJoinFailsIfDiskIsMountedOverDataOfRunningMember(t *testing.T) {
 		h.put("key")
 		require.NotContains(t, h.joinAsOnlyMember().succeeds(), "warning")
 
+		// A snapshot makes etcd commit its batch. Otherwise the copy may lack the write, and Restart reports that instead.
+		snapshot, err := h.client().Snapshot(t.Context())
+		require.NoError(t, err)
+		_, err = io.Copy(io.Discard, snapshot)
+		require.NoError(t, errors.Join(err, snapshot.Close()))
 		h.copyDataToDisk()
 		h.mountDataDisk()
 		h.joinAsOnlyMember().fails("error Hook: .*runs on a copy of its data that the mount at " + dataDir + " hides")
