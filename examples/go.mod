@@ -5,8 +5,8 @@ go 1.26.0
 require (
 	github.com/creack/pty v1.1.24
 	github.com/dustin/go-humanize v1.0.1
-	github.com/etcdjoin/etcdjoin v0.0.0-20270106061550-d07a2776c67a
-	github.com/etcdjoin/etcdjoin/etcdtest v0.0.0-20270106061550-d07a2776c67a
+	github.com/etcdjoin/etcdjoin v0.0.0-20270106063220-accbcdb9aa4d
+	github.com/etcdjoin/etcdjoin/etcdtest v0.0.0-20270106063220-accbcdb9aa4d
 	github.com/prometheus/client_golang v1.23.2
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10
