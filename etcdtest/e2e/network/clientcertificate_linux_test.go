@@ -25,22 +25,29 @@ func TestJoinWithOnlyClientCertificateWorksIfVotersCannotResolveItsName(t *testi
 }
 
 // The peer certificates come from a CA of the system, and the client ports have their own CA.
-// A firewall hides the client port of one voter.
+// A firewall hides the client port of one voter. The peer ports admit any client, so only etcd itself founds this cluster.
 func TestJoinWithoutPeerTLSTrustsSystemCAsOnPeerPorts(t *testing.T) {
 	t.Parallel()
 	hosts := newHosts(t, buildPrograms(t, "3.7.5"), 3)
 	system := newAuthority(t, "system")
 	newAuthority(t, "clients").equip(hosts...)
-	run := func(h *host, subcommand string) string {
+	command := func(h *host, subcommand string) string {
 		system.issue(h, "peer", nil)
 		h.writeFile("system.crt", system.pem())
-		command := strings.Replace(withoutPeerFlags(h.commandWithTLS(subcommand)), "--peer-client-cert-auth --peer-trusted-ca-file=$PWD/ca.crt", "", 1)
-		return h.run("SSL_CERT_FILE=$PWD/system.crt " + command)
+		return "SSL_CERT_FILE=$PWD/system.crt " +
+			strings.Replace(withoutPeerFlags(h.commandWithTLS(subcommand)), "--peer-client-cert-auth --peer-trusted-ca-file=$PWD/ca.crt", "", 1)
 	}
-	run(hosts[0], "init")
-	assert.NotContains(t, run(hosts[1], join), "reject")
+	founder := hosts[0]
+	found := command(founder, "init")
+	assert.Contains(t, founder.fail(found), "would admit any client at https://192.0.2.1:2380")
+	_, flags, _ := strings.Cut(found, " -- ")
+	founder.run("SSL_CERT_FILE=$PWD/system.crt etcd --name=node-1 --initial-advertise-peer-urls=https://192.0.2.1:2380 " +
+		"--advertise-client-urls=https://192.0.2.1:2379 " + flags + ` >etcd.log 2>&1 &
+		timeout 120 sh -c 'until grep -qs "serving client traffic" etcd.log; do sleep 0.1; done'`)
+
+	assert.NotContains(t, hosts[1].run(command(hosts[1], join)), "reject")
 	hosts[1].drop("iif eth0 tcp dport 2379")
-	run(hosts[2], join+" --timeout=30s")
+	hosts[2].run(command(hosts[2], join+" --timeout=30s"))
 }
 
 // The client certificate is from the members' CA, but for another address. So a peer port closes the connection.
