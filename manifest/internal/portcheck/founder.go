@@ -49,8 +49,12 @@ func checkRequireCertificate(ports []Port, hasPassword bool) error {
 		intended := port.Kind == openport.Client && hasPassword || port.Kind == openport.Peer && port.CertFile == ""
 		secure := openport.Secure(port.listeners)
 		if len(secure) > 0 && port.TrustedCAFile == "" && !port.ClientCertAuth && !intended {
+			alternative := "connect to the client port without a certificate"
+			if port.Kind == openport.Peer { // the client port may require one
+				alternative = "use peer-auto-tls instead of those files"
+			}
 			return reason.Advise(fmt.Errorf("this host presents a certificate, but etcd would admit any client at %s without one", reason.Shown(secure[0])),
-				"set "+port.Kind.Flags()+"; to admit any client, connect to the client port without a certificate")
+				"set "+port.Kind.Flags()+"; to admit any client, "+alternative)
 		}
 	}
 	return nil
