@@ -5,8 +5,8 @@ go 1.26.0
 require (
 	github.com/creack/pty v1.1.24
 	github.com/dustin/go-humanize v1.0.1
-	github.com/etcdjoin/etcdjoin v0.0.0-20270106072017-b3d3fef33433
-	github.com/etcdjoin/etcdjoin/etcdtest v0.0.0-20270106072017-b3d3fef33433
+	github.com/etcdjoin/etcdjoin v0.0.0-20270106074733-6248289cf366
+	github.com/etcdjoin/etcdjoin/etcdtest v0.0.0-20270106074733-6248289cf366
 	github.com/prometheus/client_golang v1.23.2
 	github.com/spf13/cobra v1.10.2
 	github.com/spf13/pflag v1.0.10

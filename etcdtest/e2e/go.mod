@@ -3,8 +3,8 @@ module github.com/etcdjoin/etcdjoin/etcdtest/e2e
 go 1.26.0
 
 require (
-	github.com/etcdjoin/etcdjoin v0.0.0-20270106072017-b3d3fef33433
-	github.com/etcdjoin/etcdjoin/etcdtest v0.0.0-20270106072017-b3d3fef33433
+	github.com/etcdjoin/etcdjoin v0.0.0-20270106074733-6248289cf366
+	github.com/etcdjoin/etcdjoin/etcdtest v0.0.0-20270106074733-6248289cf366
 	github.com/stretchr/testify v1.12.1
 	go.etcd.io/etcd/api/v3 v3.7.5
 	go.etcd.io/etcd/client/v3 v3.7.5
