@@ -1,11 +1,19 @@
 version: 2
 updates:
-  # The requirements of these modules are their users' minimum versions, so they get only security updates.
+  # CONTRIBUTING.md explains why these modules keep their releases of etcd and Kubernetes.
   - package-ecosystem: gomod
     directories: ["/", "/etcdtest", "/manifest/podpatch"]
     schedule:
-      interval: weekly
-    open-pull-requests-limit: 0
+      interval: monthly
+    ignore:
+      - dependency-name: github.com/etcdjoin/* # .ci/pin updates them
+      - dependency-name: go.etcd.io/*
+        update-types: [version-update:semver-minor, version-update:semver-patch]
+      - dependency-name: k8s.io/*
+        update-types: [version-update:semver-minor]
+    groups:
+      go:
+        patterns: ["*"]
 
   - package-ecosystem: gomod
     directories: ["/examples", "/examples/operator", "/etcdtest/e2e"]
