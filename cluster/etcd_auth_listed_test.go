@@ -41,7 +41,7 @@ func onListedAddress(t *testing.T, test func(*testing.T, *listedAddress)) {
 			DialOptions: []grpc.DialOption{grpc.WithContextDialer(n.dial)},
 		})
 		a.client = cluster.NewClient(a.etcd, cluster.ClientConfig{SkipPeer: true, Dialer: noHTTP})
-		a.target = cluster.Target{ClusterID: clusterID, Member: cluster.Member{ID: 2, ClientURLs: []string{memoryURL(2)}}}
+		a.target = cluster.Target{ClusterID: clusterID, ID: 2, ClientURLs: []string{memoryURL(2)}}
 		test(t, a)
 	})
 }

@@ -37,7 +37,7 @@ func TestClientPortCountsAsOnlyGRPCUnlessItRejectsHostName(t *testing.T) {
 			port.Config.Protocols.SetUnencryptedHTTP2(true)
 			port.Start()
 			defer port.Close()
-			leader := cluster.Target{Member: cluster.Member{ID: 1, ClientURLs: []string{port.URL}}}
+			leader := cluster.Target{ID: 1, ClientURLs: []string{port.URL}}
 			_, err := clientOf(t, cluster.ClientConfig{}, port.URL).RaftMembers(within(t, time.Minute), leader)
 			require.Error(t, err)
 			assert.Equal(t, tc.onlyGRPC, errors.Is(err, classify.ErrOnlyGRPC), err)

@@ -28,7 +28,7 @@ func TestHealthOfEtcd35IsRequestedOnlyIfV2IsKnownToBeOff(t *testing.T) {
 				"/metrics": respond(200, "", metrics), "/v2/stats/self": tc.stats, healthPath: respond(200, "", healthy),
 			})
 			e := clientOf(t, cluster.ClientConfig{SkipPeer: true}, deadURL(t))
-			target := cluster.Target{Member: cluster.Member{ID: 9, ClientURLs: []string{url}}}
+			target := cluster.Target{ID: 9, ClientURLs: []string{url}}
 			_, err := e.Read(within(t, time.Minute), target)
 			assert.Equal(t, tc.harmless, err == nil, "%v", err)
 			assert.Equal(t, tc.harmless, slices.Contains(p.got(), healthPath+"?exclude=NOSPACE"))

@@ -77,7 +77,7 @@ func TestContextOfSlowSuccessfulDialStaysOpen(t *testing.T) {
 			}
 			return n.dial(ctx, "m1:2379")
 		}, memoryURL(1))
-		_, _ = e.PeerMembers(t.Context(), cluster.Target{Member: cluster.Member{ID: 1, PeerURLs: []string{"http://m1:2380"}}})
+		_, _ = e.PeerMembers(t.Context(), cluster.Target{ID: 1, PeerURLs: []string{"http://m1:2380"}})
 		time.Sleep(time.Minute)
 		assert.NoError(t, (<-dialled).Err())
 	})

@@ -33,8 +33,8 @@ func errorsOfPort(t *testing.T, handler http.HandlerFunc) map[string]error {
 	p, url := listen(t, handlers)
 	p.peer, p.id = "3.7.5", "9"
 	e, ctx := clientOf(t, cluster.ClientConfig{}, deadURL(t)), within(t, time.Minute)
-	peer := cluster.Target{ClusterID: clusterID, Member: cluster.Member{ID: 9, PeerURLs: []string{url}}}
-	client := cluster.Target{ClusterID: clusterID, Member: cluster.Member{ID: 9, ClientURLs: []string{url}}}
+	peer := cluster.Target{ClusterID: clusterID, ID: 9, PeerURLs: []string{url}}
+	client := cluster.Target{ClusterID: clusterID, ID: 9, ClientURLs: []string{url}}
 	errs := map[string]error{}
 	_, errs["Read on the peer port"] = e.Read(ctx, peer)
 	_, errs["Read on the client port"] = e.Read(ctx, client)

@@ -73,7 +73,7 @@ func TestRefusedURLIsRetriedWhileAnotherHangs(t *testing.T) {
 				cluster.ClientConfig{EndpointTimeout: time.Minute, Dialer: func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }})
 			t.Cleanup(e.Close)
 			urls := []string{hungURL(t), tc.url}
-			require.NoError(t, tc.call(within(t, 30*time.Second), e, cluster.Target{Member: cluster.Member{ID: 9, PeerURLs: urls, ClientURLs: urls}}))
+			require.NoError(t, tc.call(within(t, 30*time.Second), e, cluster.Target{ID: 9, PeerURLs: urls, ClientURLs: urls}))
 		})
 	}
 }
@@ -99,7 +99,7 @@ func TestReadOnEtcd34UsesClientPortDespiteHungPeerURL(t *testing.T) {
 	client, clientURL := listen(t, map[string]http.HandlerFunc{healthPath: respond(200, "", healthy)})
 	client.id = "9"
 	answer, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).Read(within(t, 30*time.Second), cluster.Target{ClusterID: 0xc1,
-		Member: cluster.Member{ID: 9, PeerURLs: []string{peerURL, hungURL(t)}, ClientURLs: []string{clientURL}}})
+		ID: 9, PeerURLs: []string{peerURL, hungURL(t)}, ClientURLs: []string{clientURL}})
 	require.NoError(t, err)
 	assert.Equal(t, "client", answer.Way)
 }

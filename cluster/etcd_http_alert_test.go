@@ -43,7 +43,7 @@ func TestRejectedClientCertIsReportedIfConnectionClosesBeforeRequestIsWritten(t 
 	c := clientOf(t, cluster.ClientConfig{Transport: lateWriter{&tls.Config{RootCAs: ca.pool()}}}, deadURL(t))
 
 	_, askErr := c.Ask(t.Context(), s.URL)
-	_, listErr := c.PeerMembers(t.Context(), cluster.Target{Member: cluster.Member{ID: 9, PeerURLs: []string{s.URL}}})
+	_, listErr := c.PeerMembers(t.Context(), cluster.Target{ID: 9, PeerURLs: []string{s.URL}})
 	for _, err := range []error{askErr, listErr} {
 		require.ErrorContains(t, err, s.URL)
 		assert.True(t, classify.ClientCertRejected(err), "%v", err)

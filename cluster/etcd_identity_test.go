@@ -113,7 +113,7 @@ func TestIdentityCheckAndReadShareConnection(t *testing.T) {
 	checkAndRead := func() (identity cluster.Answer, read cluster.ReadAnswer) {
 		identity, err := e.Who(within(t, time.Minute), url, 0xc1, 9)
 		require.NoError(t, err)
-		read, err = e.Read(within(t, time.Minute), cluster.Target{ClusterID: 0xc1, Member: cluster.Member{ID: 9, PeerURLs: []string{url}}})
+		read, err = e.Read(within(t, time.Minute), cluster.Target{ClusterID: 0xc1, ID: 9, PeerURLs: []string{url}})
 		require.NoError(t, err)
 		return identity, read
 	}
@@ -134,7 +134,7 @@ func TestReadChecksIdentityOncePerConnection(t *testing.T) {
 	p.peer = "3.6.16"
 	e := clientOf(t, cluster.ClientConfig{}, deadURL(t))
 	read := func() {
-		_, err := e.Read(within(t, time.Minute), cluster.Target{ClusterID: 0xc1, Member: cluster.Member{ID: 9, PeerURLs: []string{url}}})
+		_, err := e.Read(within(t, time.Minute), cluster.Target{ClusterID: 0xc1, ID: 9, PeerURLs: []string{url}})
 		assert.True(t, isUnready(err), "%v", err)
 	}
 	for range 5 {
@@ -143,7 +143,7 @@ func TestReadChecksIdentityOncePerConnection(t *testing.T) {
 	assert.Equal(t, identityPaths, p.got()[:2], "the identity check must precede the first read")
 	p.server.CloseClientConnections()
 	read()
-	_, err := e.PeerMembers(within(t, time.Minute), cluster.Target{ClusterID: 0xc1, Member: cluster.Member{ID: 9, PeerURLs: []string{url}}})
+	_, err := e.PeerMembers(within(t, time.Minute), cluster.Target{ClusterID: 0xc1, ID: 9, PeerURLs: []string{url}})
 	require.NoError(t, err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -168,7 +168,7 @@ func readAfterBadGateway(t *testing.T, id string) error {
 	}))
 	defer proxy.Close()
 	client := clientOf(t, cluster.ClientConfig{SkipPeer: true}, deadURL(t))
-	target := cluster.Target{Member: cluster.Member{ID: 1}, MetricsURL: proxy.URL}
+	target := cluster.Target{ID: 1, MetricsURL: proxy.URL}
 	_, err := client.Read(t.Context(), target)
 	require.Error(t, err)
 	up.Store(true)
@@ -185,7 +185,7 @@ func TestOtherMemberAfterBadGatewayIsRefused(t *testing.T) {
 }
 
 func atPeerURLs(id cluster.ID, urls ...string) cluster.Target {
-	return cluster.Target{ClusterID: clusterID, Member: cluster.Member{ID: id, PeerURLs: urls}}
+	return cluster.Target{ClusterID: clusterID, ID: id, PeerURLs: urls}
 }
 
 func TestReadSucceedsOnlyAfterMemberHasTakenOverMetricsPortOfOtherServer(t *testing.T) {
@@ -195,7 +195,7 @@ func TestReadSucceedsOnlyAfterMemberHasTakenOverMetricsPortOfOtherServer(t *test
 	client := clientOf(t, cluster.ClientConfig{SkipPeer: true}, deadURL(t))
 	readFrom := func(id string) error {
 		current.Store(&port{id: id, handlers: map[string]http.HandlerFunc{healthPath: respond(http.StatusOK, "", healthy)}})
-		_, err := client.Read(within(t, time.Minute), cluster.Target{Member: cluster.Member{ID: 9}, MetricsURL: address.URL})
+		_, err := client.Read(within(t, time.Minute), cluster.Target{ID: 9, MetricsURL: address.URL})
 		return err
 	}
 	require.ErrorIs(t, readFrom("1"), cluster.ErrWrongServer)
@@ -243,7 +243,7 @@ func (h handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestIdentityIsCheckedBeforeEachReadIfTransportHidesConnections(t *testing.T) {
 	p := &port{id: "9", handlers: map[string]http.HandlerFunc{healthPath: respond(200, "", healthy)}}
 	e := clientOf(t, cluster.ClientConfig{SkipPeer: true, Transport: handlerTransport{p}}, deadURL(t))
-	target := cluster.Target{Member: cluster.Member{ID: 9}, MetricsURL: deadURL(t)}
+	target := cluster.Target{ID: 9, MetricsURL: deadURL(t)}
 	_, err := e.Read(t.Context(), target)
 	require.NoError(t, err)
 	p.id = "1"

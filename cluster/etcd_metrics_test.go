@@ -82,7 +82,7 @@ etcd_network_active_peers{Local="9",Remote="3"} 0
 		})
 	}
 	t.Run("member has no URL", func(t *testing.T) {
-		_, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).Metrics(within(t, 10*time.Second), cluster.Target{Member: cluster.Member{ID: 9}})
+		_, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).Metrics(within(t, 10*time.Second), cluster.Target{ID: 9})
 		require.ErrorIs(t, err, cluster.ErrUnreachable)
 	})
 }
@@ -90,7 +90,7 @@ etcd_network_active_peers{Local="9",Remote="3"} 0
 // metricsOf requests the metrics of a member from a server that responds with body.
 func metricsOf(t *testing.T, id cluster.ID, body string) cluster.Metrics {
 	_, url := listen(t, map[string]http.HandlerFunc{"/metrics": respond(200, "", body)})
-	at := cluster.Target{Member: cluster.Member{ID: id}, MetricsURL: url}
+	at := cluster.Target{ID: id, MetricsURL: url}
 	m, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).Metrics(within(t, 10*time.Second), at)
 	require.NoError(t, err)
 	return m

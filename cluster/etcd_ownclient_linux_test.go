@@ -35,6 +35,6 @@ func TestMetricsAreReadIfOwnClientNamesAnotherServer(t *testing.T) {
 	own := etcd(t, clientv3.Config{Endpoints: []string{s.URL}, TLS: &tls.Config{ServerName: "balancer.example"}})
 	client := cluster.NewClient(own, cluster.ClientConfig{})
 	defer client.Close()
-	_, err := client.Metrics(t.Context(), cluster.Target{Member: cluster.Member{ID: 1, Name: "m1", ClientURLs: []string{s.URL}}})
+	_, err := client.Metrics(t.Context(), cluster.Target{ID: 1, Name: "m1", ClientURLs: []string{s.URL}})
 	require.NoError(t, err)
 }

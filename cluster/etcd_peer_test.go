@@ -139,7 +139,7 @@ func TestPeerPortReadSucceedsOnlyWithStatus200AndParsableClusterID(t *testing.T)
 			_, client := listen(t, map[string]http.HandlerFunc{healthPath: respond(200, "", healthy)})
 			e := clientOf(t, cluster.ClientConfig{}, deadURL(t))
 			p.peer = "3.6.16"
-			got, err := e.Read(within(t, time.Minute), cluster.Target{ClusterID: 0xc1, Member: cluster.Member{ID: 9, PeerURLs: []string{url}, ClientURLs: []string{client}}})
+			got, err := e.Read(within(t, time.Minute), cluster.Target{ClusterID: 0xc1, ID: 9, PeerURLs: []string{url}, ClientURLs: []string{client}})
 			if err == nil {
 				assert.Equal(t, url, got.URL)
 				assert.NotEmpty(t, got.Conn)
@@ -201,7 +201,7 @@ func TestReadUsesHealthEndpointIfPeerPortReadIsUnsupportedOrSkipped(t *testing.T
 		"member has no URL":                 {},
 	} {
 		t.Run(name, func(t *testing.T) {
-			target := cluster.Target{ClusterID: 0xc1, Member: cluster.Member{ID: 9}}
+			target := cluster.Target{ClusterID: 0xc1, ID: 9}
 			var ports []*port
 			for handlers, set := range map[*map[string]http.HandlerFunc]func(url string){
 				&tc.peer:    func(url string) { target.PeerURLs = []string{url} },
@@ -270,7 +270,7 @@ func TestReadOfClosedOrHungPortFailsWithErrorOtherThanUnready(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			start := time.Now()
-			_, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).Read(within(t, 200*time.Millisecond), cluster.Target{Member: cluster.Member{ID: 9, PeerURLs: []string{tc.url}}})
+			_, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).Read(within(t, 200*time.Millisecond), cluster.Target{ID: 9, PeerURLs: []string{tc.url}})
 			require.Error(t, err)
 			assert.False(t, isUnready(err))
 			if tc.pending {
@@ -283,7 +283,7 @@ func TestReadOfClosedOrHungPortFailsWithErrorOtherThanUnready(t *testing.T) {
 	t.Run("read succeeds despite a dead and a hung URL", func(t *testing.T) {
 		p, url := listen(t, map[string]http.HandlerFunc{readPath: respond(200, "c1", "false")})
 		p.peer = "3.6.16"
-		_, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).Read(within(t, time.Minute), cluster.Target{Member: cluster.Member{ID: 9, PeerURLs: []string{deadURL(t), hungURL(t), url}}})
+		_, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).Read(within(t, time.Minute), cluster.Target{ID: 9, PeerURLs: []string{deadURL(t), hungURL(t), url}})
 		require.NoError(t, err)
 	})
 }
@@ -308,7 +308,7 @@ func TestReadUsesTLSConfigOfEachPort(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			answer, err := clientOf(t, tc.config, deadURL(t)).Read(within(t, time.Minute),
-				cluster.Target{Member: cluster.Member{ID: 9, PeerURLs: []string{s.URL}, ClientURLs: []string{s.URL}}})
+				cluster.Target{ID: 9, PeerURLs: []string{s.URL}, ClientURLs: []string{s.URL}})
 			if tc.way == "" {
 				require.Error(t, err)
 				assert.False(t, isUnready(err))
@@ -341,7 +341,7 @@ func TestPeerMembersAcceptsListOnlyFromTargetMember(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, url := listen(t, map[string]http.HandlerFunc{"/raft/stream/message/9": tc.identity, "/members": tc.list})
 			l, err := clientOf(t, cluster.ClientConfig{}, deadURL(t)).PeerMembers(within(t, time.Minute),
-				cluster.Target{ClusterID: 0xc1, Member: cluster.Member{ID: 9, PeerURLs: []string{url}}})
+				cluster.Target{ClusterID: 0xc1, ID: 9, PeerURLs: []string{url}})
 			if tc.wantErr != nil || tc.err != "" {
 				require.ErrorContains(t, err, tc.err)
 				require.True(t, tc.wantErr == nil || errors.Is(err, tc.wantErr), "%v", err)

@@ -34,7 +34,7 @@ func TestPeerRequestsUseCustomDialerOrTransport(t *testing.T) {
 			transport.CloseIdleConnections()
 			before := dialled.Load()
 			e := clientOf(t, cfg, deadURL(t))
-			target := cluster.Target{Member: cluster.Member{ID: 9, PeerURLs: []string{"http://member-9.nowhere.invalid:2380"}}}
+			target := cluster.Target{ID: 9, PeerURLs: []string{"http://member-9.nowhere.invalid:2380"}}
 			l, err := e.PeerMembers(within(t, time.Minute), target)
 			require.NoError(t, err)
 			assert.EqualValues(t, 0xc1, l.ClusterID)

@@ -92,7 +92,7 @@ func ExampleNewClient_tls() {
 	etcd := cluster.NewClient(c, cluster.ClientConfig{PeerTLS: peerTLS})
 	defer etcd.Close()
 
-	list, err := etcd.PeerMembers(context.Background(), cluster.Target{Member: cluster.Member{ID: 1, PeerURLs: []string{peerURL}}})
+	list, err := etcd.PeerMembers(context.Background(), cluster.Target{ID: 1, PeerURLs: []string{peerURL}})
 	fmt.Println(list.Members, err)
 	// Output: [voter 1 (m1, https://10.0.0.1:2380)] <nil>
 }

@@ -11,6 +11,7 @@ import (
 	"crypto/x509/pkix"
 	"math/big"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -142,27 +143,18 @@ func etcd(t *testing.T, config clientv3.Config) *clientv3.Client {
 }
 
 func (s *server) target() cluster.Target {
-	return cluster.Target{Member: cluster.Member{ID: cluster.ID(s.id), ClientURLs: []string{s.url}}}
+	return cluster.Target{ID: cluster.ID(s.id), ClientURLs: []string{s.url}}
 }
 
 func (s *server) got(calls ...string) (got []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, r := range s.calls {
-		if len(calls) == 0 || contains(calls, r.call) {
+		if len(calls) == 0 || slices.Contains(calls, r.call) {
 			got = append(got, r.call)
 		}
 	}
 	return got
-}
-
-func contains(in []string, s string) bool {
-	for _, x := range in {
-		if x == s {
-			return true
-		}
-	}
-	return false
 }
 
 func (s *server) last(t *testing.T) request {
@@ -178,9 +170,9 @@ func (s *server) newest(t *testing.T, call string) any {
 	t.Helper()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for i := len(s.calls) - 1; i >= 0; i-- {
-		if s.calls[i].call == call {
-			return s.calls[i].message
+	for _, v := range slices.Backward(s.calls) {
+		if v.call == call {
+			return v.message
 		}
 	}
 	t.Fatalf("the server received no %s request", call)
@@ -191,7 +183,7 @@ func (s *server) newest(t *testing.T, call string) any {
 func (s *server) handle(ctx context.Context, call string, message any) error {
 	md, _ := metadata.FromIncomingContext(ctx)
 	s.mu.Lock()
-	s.calls = append(s.calls, request{call, message, contains(md[rpctypes.MetadataRequireLeaderKey], rpctypes.MetadataHasLeader)})
+	s.calls = append(s.calls, request{call, message, slices.Contains(md[rpctypes.MetadataRequireLeaderKey], rpctypes.MetadataHasLeader)})
 	fail, hang := s.fail, s.hang
 	s.mu.Unlock()
 	if hang != nil && hang(call) {

@@ -17,7 +17,7 @@ func TestStoredSilenceIsEvidenceOnlyAfterSuccessfulObservation(t *testing.T) {
 	s := Snapshot{At: at.Add(time.Hour), Leader: 1}
 	q = q.Restored(at, s.At, 3*time.Second)
 	for failure, proven := range map[string]bool{"": true, "connection reset": false} {
-		m := Seen{Member: Member{ID: 3}, Silence: q.withObservation(observation{At: s.At, Leader: 1, MetricsError: failure})}
+		m := Seen{ID: 3, Silence: q.withObservation(observation{At: s.At, Leader: 1, MetricsError: failure})}
 		assert.Equal(t, proven, s.Dead(m), failure)
 		assert.Equal(t, proven, s.NotRunning(m, true), failure)
 	}

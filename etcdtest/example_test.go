@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"testing"
 )
 
@@ -24,8 +25,8 @@ func newT() *exampleT {
 
 func (t *exampleT) end() {
 	t.cancel()
-	for i := len(t.undo) - 1; i >= 0; i-- {
-		t.undo[i]()
+	for _, undo := range slices.Backward(t.undo) {
+		undo()
 	}
 	for _, dir := range t.dirs {
 		_ = os.RemoveAll(dir)

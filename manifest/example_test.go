@@ -69,8 +69,7 @@ func ExampleFaults() {
 		InitialCluster: "cp-1=https://10.0.0.1:2380,cp-2=https://10.0.0.2:2380",
 	}
 	_, err := spec.For(start)
-	var faults manifest.Faults
-	if errors.As(err, &faults) {
+	if faults, ok := errors.AsType[manifest.Faults](err); ok {
 		for _, fault := range faults {
 			fmt.Println(fault)
 		}

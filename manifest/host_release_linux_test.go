@@ -91,7 +91,7 @@ func TestCheckWarnsOfRefusedStartOnlyIfThatWouldCostVoter(t *testing.T) {
 		var warning error
 		ctx, flush := hostfile.WithWarnings(t.Context(), func(err error) { warning = err })
 		ctx = hostfile.With(ctx, func(call *hostfile.Call) {
-			call.Voters.All = []cluster.Seen{{Member: cluster.Member{ID: 1}, Status: cluster.Status{Version: tc.voters}}}
+			call.Voters.All = []cluster.Seen{{ID: 1, Status: cluster.Status{Version: tc.voters}}}
 			if tc.removesFirst {
 				call.RunningVoter = call.Voters.All[0]
 			}

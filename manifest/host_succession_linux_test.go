@@ -303,7 +303,7 @@ func TestRunningVoterIsKeptIfOtherListenersThanThoseForClientsOverlap(t *testing
 		spec := hookSpec(t)
 		spec.ClientTLS.Auto, spec.PeerTLS.Auto = true, true
 		change(&spec)
-		running := cluster.Seen{Member: cluster.Member{ID: 2}, Status: cluster.Status{Version: "3.7.5"}}
+		running := cluster.Seen{ID: 2, Status: cluster.Status{Version: "3.7.5"}}
 		ctx := hostfile.With(asCommand(t.Context()), func(c *hostfile.Call) { c.RunningVoter = running })
 		assert.ErrorContains(t, successionHosts(t)["config file"](spec).MayAdd(ctx, joiner), name+" overlaps")
 	}

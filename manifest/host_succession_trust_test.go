@@ -61,8 +61,8 @@ func TestSuccessionIsRefusedOnlyIfRemainingVoterRejectsNewPeerCertificate(t *tes
 		"new server has no certificate file": {TLS{}, []string{stale}, false},
 	} {
 		voters := []cluster.Seen{
-			{Member: cluster.Member{ID: 1, Name: "first", PeerURLs: []string{current}}},
-			{Member: cluster.Member{ID: 2, Name: "second", PeerURLs: tc.peerURLs}},
+			{ID: 1, Name: "first", PeerURLs: []string{current}},
+			{ID: 2, Name: "second", PeerURLs: tc.peerURLs},
 		}
 		err := hostSettings{spec: Spec{PeerTLS: tc.files}}.ports().CheckPeerTrust(t.Context(), voters)
 		if tc.refuses {
@@ -76,7 +76,7 @@ func TestSuccessionIsRefusedOnlyIfRemainingVoterRejectsNewPeerCertificate(t *tes
 func TestSuccessionWarnsIfTrustOfRemainingVoterCannotBeChecked(t *testing.T) {
 	stopped := httptest.NewTLSServer(nil)
 	stopped.Close()
-	voters := []cluster.Seen{{Member: cluster.Member{ID: 1, Name: "first", PeerURLs: []string{stopped.URL}}}}
+	voters := []cluster.Seen{{ID: 1, Name: "first", PeerURLs: []string{stopped.URL}}}
 	server := hostSettings{spec: Spec{PeerTLS: selfSignedFiles(t, "127.0.0.1", time.Hour)}}
 	warned := warningsDuring(t, func(ctx context.Context) { assert.NoError(t, server.ports().CheckPeerTrust(ctx, voters)) })
 	assert.Regexp(t, "cannot check that .*first.* peer CA.*refused", warned)
@@ -88,7 +88,7 @@ func TestSuccessionWarnsOfVoterWithPlainHTTPOnlyIfItsPeerURLHasHTTPS(t *testing.
 	defer plain.Close()
 	server := hostSettings{spec: Spec{PeerTLS: selfSignedFiles(t, "127.0.0.1", time.Hour)}}
 	warningsAt := func(peerURL string) string {
-		voters := []cluster.Seen{{Member: cluster.Member{ID: 1, Name: "first", PeerURLs: []string{peerURL}}}}
+		voters := []cluster.Seen{{ID: 1, Name: "first", PeerURLs: []string{peerURL}}}
 		return warningsDuring(t, func(ctx context.Context) { assert.NoError(t, server.ports().CheckPeerTrust(ctx, voters)) })
 	}
 	assert.Regexp(t, "first.* serves plain HTTP.*Next: .*member update.*docs/changes.md", warningsAt("https://"+plain.Listener.Addr().String()))
@@ -109,7 +109,7 @@ func bundleOf(t *testing.T, all ...TLS) string {
 // The voter trusts both CAs, and still presents a certificate of the old one.
 func TestSuccessionIsRefusedOnlyIfNewServerLacksCAOfRemainingVoter(t *testing.T) {
 	old, next := selfSignedFiles(t, "127.0.0.1", time.Hour), selfSignedFiles(t, "127.0.0.1", time.Hour)
-	voters := []cluster.Seen{{Member: cluster.Member{ID: 1, Name: "first", PeerURLs: []string{peerPortTrusting(t, tls.VersionTLS13, old, next)}}}}
+	voters := []cluster.Seen{{ID: 1, Name: "first", PeerURLs: []string{peerPortTrusting(t, tls.VersionTLS13, old, next)}}}
 	for name, tc := range map[string]struct {
 		caFile  string
 		refuses bool

@@ -70,8 +70,7 @@ func ExampleJoinError() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	_, err = joiner.Join(ctx, "https://10.0.0.4:2380")
-	var join *member.JoinError
-	if errors.As(err, &join) {
+	if join, ok := errors.AsType[*member.JoinError](err); ok {
 		fmt.Println("reason:", join.Err)
 		fmt.Println("step:", join.Step)
 		fmt.Println("changed:", join.Changed)
@@ -91,8 +90,7 @@ func ExampleJoinError() {
 // An invalid argument is rejected before any request. The error names the argument and the rule.
 func ExampleInputError() {
 	_, err := member.NewVotingJoiner(clustertest.NewInstant("https://10.0.0.1:2380"), "cp=2", member.Config{Logger: slog.Default()})
-	var input *member.InputError
-	if errors.As(err, &input) {
+	if input, ok := errors.AsType[*member.InputError](err); ok {
 		fmt.Printf("%s %q %s\n", input.Field, input.Value, input.Rule)
 	}
 	// Output:

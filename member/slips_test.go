@@ -26,8 +26,8 @@ func TestEachMethodOfZeroJoinerNamesConstructors(t *testing.T) {
 		for i := range value.NumMethod() {
 			method := value.Method(i)
 			var in []reflect.Value
-			for j := range method.Type().NumIn() {
-				in = append(in, reflect.ValueOf(arguments[method.Type().In(j).Kind()]))
+			for parameter := range method.Type().Ins() {
+				in = append(in, reflect.ValueOf(arguments[parameter.Kind()]))
 			}
 			out := method.Call(in)
 			err, _ := out[len(out)-1].Interface().(error)

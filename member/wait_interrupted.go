@@ -83,8 +83,7 @@ func contextEnd(err error) string {
 
 // beforeStall replaces ErrStalled with ErrNotLive, for a wait that still has time left.
 func beforeStall(why error) error {
-	var stall *cluster.StallError
-	if errors.As(why, &stall) {
+	if stall, ok := errors.AsType[*cluster.StallError](why); ok {
 		return reason.Within(reason.ErrNotLive, notStalled{stall})
 	}
 	return why

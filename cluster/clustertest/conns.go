@@ -68,8 +68,7 @@ func (w *writeConn) injectDelay(f Fault) {
 }
 
 func (w *writeConn) wrapError(err error) error {
-	var known *cluster.WriteError
-	if errors.As(err, &known) {
+	if _, ok := errors.AsType[*cluster.WriteError](err); ok {
 		return err
 	}
 	return &cluster.WriteError{Sent: w.name != "", Conn: w.name, Err: err}

@@ -144,7 +144,7 @@ func TestCallsFailForDeadOrMissingURLs(t *testing.T) {
 		assert.ErrorIs(t, err, syscall.ECONNREFUSED)
 		_, err = c.Read(ctx, at(c, id))
 		assert.ErrorIs(t, err, syscall.ECONNREFUSED)
-		_, err = c.Status(ctx, cluster.Target{Member: cluster.Member{ID: id}})
+		_, err = c.Status(ctx, cluster.Target{ID: id})
 		assert.ErrorContains(t, err, "no known URL")
 		_, err = c.List(ctx)
 		assert.ErrorContains(t, err, "no known URL", "List needs at least one target")

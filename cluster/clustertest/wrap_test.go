@@ -14,8 +14,8 @@ import (
 // If wrap.Cluster lacked an optional interface, the library would skip a check in the tests that embed it.
 func TestWrappedClusterKeepsEachSimulatedMethodOfRealClient(t *testing.T) {
 	client := reflect.TypeFor[*cluster.EtcdClient]()
-	for i := range client.NumMethod() {
-		name := client.Method(i).Name
+	for method := range client.Methods() {
+		name := method.Name
 		_, simulated := reflect.TypeFor[*clustertest.Cluster]().MethodByName(name)
 		_, kept := reflect.TypeFor[wrap.Cluster]().MethodByName(name)
 		assert.Equal(t, simulated, kept, name)

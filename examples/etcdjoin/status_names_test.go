@@ -39,7 +39,7 @@ func TestStatusWarnsOfVoterOnPeerPortOnlyIfTLSFailsOnItsClientPort(t *testing.T)
 		errors.New("connection refused"):                                      false,
 		cluster.ErrWrongServer:                                                false,
 	} {
-		voter := cluster.Seen{Member: cluster.Member{ID: 1, Name: "m1"}, Way: cluster.PeerPort, Err: clientErr}
+		voter := cluster.Seen{ID: 1, Name: "m1", Way: cluster.PeerPort, Err: clientErr}
 		report := statusReport{Snapshot: cluster.Snapshot{Members: []cluster.Seen{voter}}.Shown()}
 		_, warning, warned := strings.Cut(report.String(), "\nwarning: ")
 		assert.Equal(t, warns, warned, clientErr)

@@ -73,8 +73,8 @@ func TestExposureNeedsEvidenceFromBothMemberAndVoters(t *testing.T) {
 		if !tc.proxy {
 			carry.Set(&reach, carry.Network{Lookup: func(context.Context, string) ([]string, error) { return nil, nil }})
 		}
-		m := cluster.Seen{Member: cluster.Member{ID: 2, Name: "new", ClientURLs: strings.Fields(tc.own)}}
-		voters := openport.Voters{All: []cluster.Seen{{Member: cluster.Member{ID: 1, ClientURLs: strings.Fields(tc.voter)}}}}
+		m := cluster.Seen{ID: 2, Name: "new", ClientURLs: strings.Fields(tc.own)}
+		voters := openport.Voters{All: []cluster.Seen{{ID: 1, ClientURLs: strings.Fields(tc.voter)}}}
 		got := (&Cluster{Reach: reach}).Exposure(t.Context(), c, m, voters)
 		if tc.refused {
 			assert.ErrorIs(t, got.Err, openport.Err, name)

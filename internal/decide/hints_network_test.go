@@ -13,8 +13,8 @@ import (
 
 func TestUnreachablePeerPortIsNamedForAnyNumberOfVoters(t *testing.T) {
 	voters := []cluster.Seen{
-		{Member: cluster.Member{ID: 1, Name: "m1", PeerURLs: []string{"http://a:2380"}}},
-		{Member: cluster.Member{ID: 2, Name: "m2", PeerURLs: []string{"http://b:2380"}}},
+		{ID: 1, Name: "m1", PeerURLs: []string{"http://a:2380"}},
+		{ID: 2, Name: "m2", PeerURLs: []string{"http://b:2380"}},
 	}
 	for _, tc := range []struct {
 		voters        int

@@ -63,7 +63,7 @@ func (e *Error) Error() string { return fmt.Sprintf("%s %q %s", e.Field, e.Value
 func Parse(value string) (Cluster, error) {
 	var c Cluster
 	at := map[string]int{} // index of each name in c
-	for _, pair := range strings.Split(value, ",") {
+	for pair := range strings.SplitSeq(value, ",") {
 		if pair == "" {
 			continue
 		}

@@ -105,7 +105,7 @@ func TestProbeOfHungPortGivesNoEvidence(t *testing.T) {
 }
 
 func voter(id cluster.ID, peerURL string, clientURLs ...string) cluster.Seen {
-	return cluster.Seen{Member: cluster.Member{ID: id, PeerURLs: strings.Fields(peerURL), ClientURLs: clientURLs}}
+	return cluster.Seen{ID: id, PeerURLs: strings.Fields(peerURL), ClientURLs: clientURLs}
 }
 
 func TestVotersRequireTLSUnlessOneServesOtherHostsWithoutIt(t *testing.T) {

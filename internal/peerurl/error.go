@@ -54,8 +54,7 @@ func refuse(raw string, rule Rule, detail string) *Error {
 
 // syntaxError returns net/url's error without the URL, which may hold a password.
 func syntaxError(raw string, err error) *Error {
-	var inner *url.Error
-	if errors.As(err, &inner) {
+	if inner, ok := errors.AsType[*url.Error](err); ok {
 		err = inner.Err
 	}
 	if _, host, _ := strings.Cut(raw, "//"); strings.Count(host, ":") > 1 && !strings.Contains(host, "[") {

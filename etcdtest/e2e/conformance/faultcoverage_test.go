@@ -79,7 +79,7 @@ const faultControls = "Fault FaultNext FaultAll ClearFaults ResetCalls At OnCall
 // Each fault of the fake cluster needs a test on real servers or other stated evidence.
 func TestEverySimulatedFaultHasEvidenceFromRealServers(t *testing.T) {
 	known, listed := realTestNames(t), map[string]bool{}
-	for _, control := range strings.Fields(faultControls) {
+	for control := range strings.FieldsSeq(faultControls) {
 		listed[control] = true
 	}
 	for _, n := range simulatedFaults {
@@ -87,7 +87,7 @@ func TestEverySimulatedFaultHasEvidenceFromRealServers(t *testing.T) {
 		for _, name := range n.realTests {
 			assert.True(t, known[name], "%s: no test or conformance case is named %q", n.what, name)
 		}
-		for _, control := range strings.Fields(n.controls) {
+		for control := range strings.FieldsSeq(n.controls) {
 			listed[control] = true
 		}
 	}
@@ -99,15 +99,15 @@ func TestEverySimulatedFaultHasEvidenceFromRealServers(t *testing.T) {
 func controls() map[string]bool {
 	all := map[string]bool{"AddRaw": true, "AddGhost": true}
 	for _, typ := range []reflect.Type{reflect.TypeFor[*clustertest.Cluster](), reflect.TypeFor[*clustertest.Host]()} {
-		for i := range typ.NumMethod() {
-			if m := typ.Method(i); m.Type.NumOut() == 0 {
+		for m := range typ.Methods() {
+			if m.Type.NumOut() == 0 {
 				all[m.Name] = true
 			}
 		}
 	}
 	fault := reflect.TypeFor[clustertest.Fault]()
-	for i := range fault.NumField() {
-		all[fault.Field(i).Name] = true
+	for field := range fault.Fields() {
+		all[field.Name] = true
 	}
 	return all
 }

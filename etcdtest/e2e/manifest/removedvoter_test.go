@@ -39,7 +39,7 @@ func dirThatRecordsRemoval(t *testing.T, id cluster.ID) string {
 // Only the upgrade from 3.5 gives such a record an effect, and the hint to install 3.5 would harm a newer cluster.
 func TestRestartWithEtcd36ChecksRecordsOfRemovalOnlyIfOldestServerRunsEtcd35(t *testing.T) {
 	own := cluster.Member{ID: 1, Name: "a", PeerURLs: []string{"http://127.0.0.1:2380"}}
-	other := cluster.Seen{Member: cluster.Member{ID: 2, Name: "b"}}
+	other := cluster.Seen{ID: 2, Name: "b"}
 	spec := manifest.Spec{Version: version.MustParse("3.6.18"), DataDir: dirThatRecordsRemoval(t, other.ID)}
 	config := spec.ConfigFile(filepath.Join(t.TempDir(), "etcd.yaml"), func(context.Context, bool) error { return nil }, nil)
 	for oldest, refused := range map[string]bool{"3.5.37": true, "3.6.16": false} {

@@ -109,7 +109,7 @@ func TestRestartOfOneOfTwoVotersSucceedsIfLateTimeoutMarksItAsDisconnected(t *te
 			s := r.NewServer("second", etcdtest.WithPeerURLs(func(string) []string { return []string{url} }))
 			go address.serve(l, strings.TrimPrefix(s.PeerURL, "http://"))
 			connected := func() bool {
-				metrics, _ := r.client.Metrics(ctx, cluster.Target{Member: cluster.Member{ID: kit.IDOf(leader)}, MetricsURL: leader.MetricsURL})
+				metrics, _ := r.client.Metrics(ctx, cluster.Target{ID: kit.IDOf(leader), MetricsURL: leader.MetricsURL})
 				return metrics.Peers[kit.IDOf(s)].Active
 			}
 			config := kit.Config(t, s)

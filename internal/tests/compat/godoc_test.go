@@ -56,8 +56,8 @@ func TestAliasCommentsListFieldsAndMethods(t *testing.T) {
 	for name, value := range map[string]any{"Reason": member.Reason(""), "InputError": member.InputError{}, "Intent": member.Intent{}} {
 		comment := p.Types[slices.IndexFunc(p.Types, func(typ *doc.Type) bool { return typ.Name == name })].Doc
 		typ := reflect.TypeOf(value)
-		for i := range reflect.PointerTo(typ).NumMethod() {
-			assert.Contains(t, comment, ") "+reflect.PointerTo(typ).Method(i).Name+"(")
+		for method := range reflect.PointerTo(typ).Methods() {
+			assert.Contains(t, comment, ") "+method.Name+"(")
 		}
 		if typ.Kind() == reflect.Struct {
 			for _, field := range reflect.VisibleFields(typ) {

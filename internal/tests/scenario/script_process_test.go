@@ -172,12 +172,10 @@ func errorFields(err error) string {
 		}
 	}
 	slices.Sort(names)
-	var input *member.InputError
-	if errors.As(err, &input) {
+	if _, ok := errors.AsType[*member.InputError](err); ok {
 		names = append(names, "InputError")
 	}
-	var exit *cluster.ExitError
-	if errors.As(err, &exit) {
+	if _, ok := errors.AsType[*cluster.ExitError](err); ok {
 		names = append(names, "ExitError")
 	}
 	if wrong := hints.Check(err); wrong != nil {
