@@ -45,13 +45,15 @@ etcd_network_peer_round_trip_time_seconds_sum{To="2"} 0
 			two: {EverActive: true, Received: 25, Disconnected: 3},
 		}})},
 		"connections that a received snapshot may have left": {`etcd_network_snapshot_receive_success{From="2"} 1
-etcd_network_active_peers{Local="9",Remote="8e9e05c52164694d"} 2
+etcd_network_active_peers{Local="9",Remote="8e9e05c52164694d"} 3
 etcd_network_active_peers{Local="9",Remote="2"} 1
 etcd_network_active_peers{Local="9",Remote="3"} 0
+etcd_network_active_peers{Local="9",Remote="4"} 2
 `, cluster.Metrics{Peers: map[cluster.ID]cluster.Peer{
 			one: {EverActive: true, Active: true},
 			two: {EverActive: true, Active: true, Doubtful: true},
 			3:   {EverActive: true},
+			4:   {EverActive: true, Active: true, Doubtful: true},
 		}}},
 		"a learner":            {"etcd_server_id{server_id=\"8e9e05c52164694d\"} 1\netcd_server_is_learner 1\n", cluster.Metrics{ServerID: one, Learner: true}},
 		"receiving a snapshot": {"etcd_network_snapshot_receive_inflights_total{From=\"2\"} 1\n", cluster.Metrics{Receiving: true}},
