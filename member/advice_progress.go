@@ -81,11 +81,15 @@ func (r *reporter) adviseOnCatchUp(err error) error {
 	}
 	onlyUnreachable := p.Phase == cluster.Responding && classify.Refused(errors.New(p.ReadError)) // it shows no lag
 	causeKnown := p.LagGrowth > 0 || p.Restarts > 1 || classify.Advice(p.ReadError) != "" || onlyUnreachable
+	hint := courseHints[course]
+	if classify.NoLeader(p.ReadError) && oneOf(course, watch.LagUnknown, watch.LagPersists) {
+		hint = "it has no contact with the leader: check its peer certificate, the firewalls, the MTU and its log"
+	}
 	switch {
 	case reason.HasDefaultHint(err, context.DeadlineExceeded):
-		return reason.WithHint(err, courseHints[course])
+		return reason.WithHint(err, hint)
 	case stall.Advice() != "" && !reason.HintWasSet(err) && !causeKnown:
-		return reason.WithHint(err, courseHints[course]+"; also "+stall.Advice())
+		return reason.WithHint(err, hint+"; also "+stall.Advice())
 	}
 	return err
 }
