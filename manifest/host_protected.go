@@ -121,7 +121,8 @@ func (h *hostFile) checkPortsOfRunning(ctx context.Context, m cluster.Member) er
 	if err := now.ports().CheckOpenPorts(ctx, true); err != nil {
 		return reason.Advise(fmt.Errorf("etcd is left running; with its current files, %w", reason.WithoutAdvice(err)), reason.Hint(err)+", and call Restart")
 	}
-	if err := hostfile.CallOf(ctx).Voters.CheckServing(ctx, m); err != nil { // the files were corrected after its start
+	warn := func(warning error) { hostfile.Warn(ctx, warning) }
+	if err := hostfile.CallOf(ctx).Voters.CheckServing(ctx, m, warn); err != nil { // the files were corrected after its start
 		return reason.Advise(fmt.Errorf("etcd is left running; %w", err), "call Restart, so that etcd reads its current files")
 	}
 	return nil

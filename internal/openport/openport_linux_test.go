@@ -177,6 +177,7 @@ func TestListenerIsComparedWithSamePortOnVotersHosts(t *testing.T) {
 func TestCheckServingFailsOnlyIfMemberIsOpenAndVotersAreProtected(t *testing.T) {
 	open, protected := tlsAt(t, memberHost+":0", tls.NoClientCert), tlsAt(t, memberHost+":0", tls.RequireAnyClientCert)
 	openVoter, protectedVoter := tlsAt(t, voterHost+":0", tls.NoClientCert), tlsAt(t, voterHost+":0", tls.RequireAnyClientCert)
+	noWarning := func(warning error) { t.Errorf("warning: %v", warning) }
 	for name, tc := range map[string]struct {
 		clientURL, peerURL, voterURL string
 		fails                        bool
@@ -186,24 +187,31 @@ func TestCheckServingFailsOnlyIfMemberIsOpenAndVotersAreProtected(t *testing.T) 
 		"protected":           {protected, protected, protectedVoter, false},
 		"a voter is open too": {open, open, openVoter, false},
 		"the voter is down":   {open, open, "https://" + unusedAddress(t), false},
+		"nothing listens":     {"https://" + unusedAddress(t), protected, protectedVoter, false},
 	} {
 		own := voter(2, tc.peerURL, tc.clientURL)
 		voters := openport.Voters{All: []cluster.Seen{voter(1, tc.voterURL, tc.voterURL), own}, Leaving: own.ID}
-		if err := voters.CheckServing(t.Context(), own.Member); tc.fails {
+		if err := voters.CheckServing(t.Context(), own.Member, noWarning); tc.fails {
 			assert.ErrorIs(t, err, openport.Err, name)
 			assert.ErrorContains(t, err, open, name)
 		} else {
 			assert.NoError(t, err, name)
 		}
 	}
-	assert.NoError(t, openport.Voters{}.CheckServing(t.Context(), voter(2, open, open).Member), "no voters")
+	assert.NoError(t, openport.Voters{}.CheckServing(t.Context(), voter(2, open, open).Member, noWarning), "no voters")
+
+	twoURLs := voter(2, protected, open, "https://"+hung(t, memberHost+":0").Addr().String())
+	openVoters := openport.Voters{All: []cluster.Seen{voter(1, protectedVoter, openVoter)}}
+	assert.NoError(t, openVoters.CheckServing(t.Context(), twoURLs.Member, noWarning), "one URL is open like a voter's")
 }
 
-func TestCheckServingOfUnreachableMemberLeavesTimeForCaller(t *testing.T) {
+func TestCheckServingOfUnreachableMemberWarnsAndLeavesTimeForCaller(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
 	url := "https://" + hung(t, memberHost+":0").Addr().String()
 	own := voter(2, url, url)
-	assert.NoError(t, openport.Voters{All: []cluster.Seen{own}}.CheckServing(ctx, own.Member))
+	var warning error
+	assert.NoError(t, openport.Voters{All: []cluster.Seen{own}}.CheckServing(ctx, own.Member, func(err error) { warning = err }))
+	assert.ErrorContains(t, warning, "cannot check whether this member's server requires a certificate: "+url)
 	assert.NoError(t, ctx.Err())
 }
