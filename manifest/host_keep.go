@@ -87,14 +87,16 @@ func (h *hostFile) supervised() []hostSettings {
 func (h *hostFile) startKept(ctx context.Context, start member.StartSpec, now hostSettings) error {
 	h.warnOfUnappliedSpec(ctx, memberOf(start))
 	warnOfKeptName(ctx, start, now)
-	if hostfile.CallOf(ctx).ClusterUnreadable { // Check has not run
-		now.ports().WarnOfExpiry(ctx)
-	}
+	now.ports().WarnOfInvalidCertificates(ctx, otherMembers(start))
 	return h.supervisor.start(ctx, nil) // another program may hold the lock of the data
 }
 
 func memberOf(start member.StartSpec) cluster.Member {
 	return cluster.Member{ID: start.MemberID, Name: start.Name, PeerURLs: start.PeerURLs}
+}
+
+func otherMembers(start member.StartSpec) []cluster.Member {
+	return filter(start.Members, func(m cluster.Member) bool { return m.ID != start.MemberID })
 }
 
 // warnOfKeptName warns if the voter keeps another name than the requested one.

@@ -3,6 +3,7 @@ package manifest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -270,34 +271,44 @@ func TestPlanOfBootAcceptsFaultySpecIfVoterKeepsItsFiles(t *testing.T) {
 	})
 }
 
-// After a long power cut, no server completes its start, so no TLS error names the certificates.
-func TestStartWarnsOnlyOfExpiredCertificateAndOnlyIfClusterIsUnreadable(t *testing.T) {
+// A server without a quorum serves no client, so no TLS error may name the certificate. If the cluster is readable,
+// Check warns before a start with new files.
+func TestStartOfVoterWarnsOnlyOfCertificateThatHasExpiredOrIsForAnotherMember(t *testing.T) {
+	const (
+		expired     = "peer-cert-file .*: expired at .*Next: check this host's clock, and renew"
+		otherMember = `peer-cert-file .*: lacks the address of https://10.0.0.12:2380.*Next: replace that file.* voter 1 \(cp-1, `
+	)
+	own := cluster.Member{ID: voter.MemberID, Name: "cp-2", PeerURLs: []string{"https://10.0.0.12:2380"}}
+	other := cluster.Member{ID: 1, Name: "cp-1", PeerURLs: []string{"https://10.0.0.11:2380"}}
 	for name, tc := range map[string]struct {
 		address  string
 		validFor time.Duration
-		readable bool
-		warns    bool
+		warning  string
 	}{
-		"expired":                     {"10.0.0.12", -time.Hour, false, true},
-		"valid":                       {"10.0.0.12", time.Hour, false, false},
-		"for another address":         {"10.0.0.9", time.Hour, false, false},
-		"expired in readable cluster": {"10.0.0.12", -time.Hour, true, false},
+		"expired":            {"10.0.0.12", -time.Hour, expired},
+		"for another member": {"10.0.0.11", time.Hour, otherMember},
+		"valid":              {"10.0.0.12", time.Hour, ""},
+		"behind a proxy":     {"10.0.0.9", time.Hour, ""},
 	} {
 		for kind, hooks := range renderedHosts {
-			spec, start := hookSpec(t), member.StartSpec{Name: "cp-2", MemberID: voter.MemberID, PeerURLs: []string{"https://10.0.0.12:2380"}, Restart: true}
-			withData(t, spec)
-			spec.PeerTLS = selfSignedFiles(t, tc.address, tc.validFor)
-			config := hooks(spec, filepath.Join(t.TempDir(), "etcd.yaml"), func(bool) {})
-			for _, files := range []string{"new files", "kept files"} {
-				warnings := warningsDuring(t, func(ctx context.Context) {
-					ctx = hostfile.With(ctx, func(c *hostfile.Call) { c.KeepsMember, c.ClusterUnreadable = true, !tc.readable })
-					require.NoError(t, config.Start(ctx, start))
-				})
-				config.HostFile.Served()
-				if tc.warns {
-					assert.Regexp(t, "peer-cert-file .*: expired at .*Next: check this host's clock, and renew", warnings, "%s with %s", kind, files)
-				} else {
-					assert.NotContains(t, warnings, "peer-cert-file", "%s with %s", name, kind)
+			for _, readable := range []bool{false, true} {
+				spec := hookSpec(t)
+				withData(t, spec)
+				spec.PeerTLS = selfSignedFiles(t, tc.address, tc.validFor)
+				config := hooks(spec, filepath.Join(t.TempDir(), "etcd.yaml"), func(bool) {})
+				start := member.StartSpec{Name: own.Name, MemberID: own.ID, PeerURLs: own.PeerURLs, Members: []cluster.Member{other, own}, Restart: true}
+				for _, keepsFiles := range []bool{false, true} {
+					warnings := warningsDuring(t, func(ctx context.Context) {
+						ctx = hostfile.With(ctx, func(c *hostfile.Call) { c.KeepsMember, c.ClusterUnreadable = true, !readable })
+						require.NoError(t, config.Start(ctx, start))
+					})
+					config.HostFile.Served()
+					situation := fmt.Sprintf("%s with %s, readable: %t, keeps its files: %t", name, kind, readable, keepsFiles)
+					if tc.warning != "" && (keepsFiles || !readable) {
+						assert.Regexp(t, tc.warning, warnings, situation)
+					} else {
+						assert.NotContains(t, warnings, "peer-cert-file", situation)
+					}
 				}
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
@@ -41,12 +42,16 @@ func (s Server) WarnOfTLSFiles(ctx context.Context) {
 	}
 }
 
-// WarnOfExpiry warns of an expired certificate. etcd usually serves its client port only after it has reached a
-// quorum, so no TLS error shows that cause to a program that starts the whole cluster.
-func (s Server) WarnOfExpiry(ctx context.Context) {
+// WarnOfInvalidCertificates warns of a certificate that has expired, or that is for another of these members. etcd usually
+// serves its client port only after it has reached a quorum, so no TLS error may show that cause to the program.
+func (s Server) WarnOfInvalidCertificates(ctx context.Context, members []cluster.Member) {
 	for _, f := range s.tlsFaults() {
-		if errors.Is(f.err, errExpired) {
+		owner := slices.IndexFunc(members, func(m cluster.Member) bool { return namesOnlyOtherHost(f.err, m.PeerURLs) })
+		switch {
+		case errors.Is(f.err, errExpired):
 			hostfile.Advise(ctx, f.err, "check this host's clock, and renew the expired certificates on all hosts")
+		case owner >= 0 && f.listener == listenPeer:
+			hostfile.Advise(ctx, f.err, fmt.Sprintf("replace that file and its key with those of this host; they are for %s", members[owner]))
 		}
 	}
 }
@@ -107,19 +112,19 @@ func (s Server) certainlyFails(f tlsFault, formerURLs []string) bool {
 		return true
 	}
 	verifiedByPeers := f.listener == listenPeer && s.PeerTLS.TrustedCAFile != ""
-	invalid := errors.Is(f.err, errExpired) || errors.Is(f.err, errServerOnly) || namesOnlyFormerHost(f.err, formerURLs)
+	invalid := errors.Is(f.err, errExpired) || errors.Is(f.err, errServerOnly) || namesOnlyOtherHost(f.err, formerURLs)
 	return verifiedByPeers && invalid
 }
 
-// namesOnlyFormerHost reports whether err is about a certificate that lacks the new address, but has the
-// former one. If it has neither, a proxy with another certificate may be in between.
-func namesOnlyFormerHost(err error, formerURLs []string) bool {
+// namesOnlyOtherHost reports whether err is about a certificate that lacks the server's address, but has that
+// of otherURLs. If it has neither, a proxy with another certificate may be in between.
+func namesOnlyOtherHost(err error, otherURLs []string) bool {
 	var wrongHost x509.HostnameError
 	if !errors.As(err, &wrongHost) {
 		return false
 	}
-	formerUsedTLS := slices.ContainsFunc(formerURLs, func(raw string) bool { return address.TCP(raw).Scheme == "https" })
-	return formerUsedTLS && checkCertificate(wrongHost.Certificate, formerURLs) == nil
+	otherUsesTLS := slices.ContainsFunc(otherURLs, func(raw string) bool { return address.TCP(raw).Scheme == "https" })
+	return otherUsesTLS && checkCertificate(wrongHost.Certificate, otherURLs) == nil
 }
 
 var (
