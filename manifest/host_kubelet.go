@@ -38,8 +38,6 @@ func (k kubeletSupervisor) release(context.Context) version.Version {
 func (k kubeletSupervisor) mismatches() []mismatch                     { return k.find() }
 func (kubeletSupervisor) check(context.Context) error                  { return nil }
 func (kubeletSupervisor) audit() error                                 { return nil }
-func (kubeletSupervisor) checkServer(context.Context, string) error    { return nil }
-func (kubeletSupervisor) checkSeal() error                             { return nil }
 func (kubeletSupervisor) write(_ context.Context, files service) error { return files.writeAll() }
 
 func (kubeletSupervisor) launch(next hostSettings) launch {

@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,6 +15,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/fspath"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/kubelet"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
 )
 
 // podMismatches returns the finder for the existing pod at path.
@@ -155,6 +157,35 @@ func secondPodFile(path, other, key string) mismatch {
 		return mismatch{runsInstead("because it is later in sort order"), refusesAdd}
 	}
 	return mismatch{runsInstead("while that file is removed for a stop or for sealing"), refusesSuccession}
+}
+
+// checkSeal returns an error if the kubelet runs an unsealed copy of the pod's file.
+func (k kubeletSupervisor) checkSeal() error {
+	data, _ := k.bytes() // a missing file has no copy
+	key := kubelet.PodKey(data)
+	others, _ := findFilesOfPod(k.path, key) // an unreadable file is no evidence
+	if len(others) == 0 {
+		return nil
+	}
+	last := others[len(others)-1]
+	found := secondPodFile(k.path, last, key)
+	if settings, _ := (location{StaticPod, last}).load(); found.effect != refusesAdd || settings.isSealed() {
+		return nil
+	}
+	return reason.Advise(fmt.Errorf("%w, and it is not sealed", reason.WithoutAdvice(found.err)), reason.Hint(found.err))
+}
+
+// checkServer returns an error if the file is sealed, but etcd runs without a seal. Each change of a pod restarts it,
+// so the kubelet has started that server from another file.
+func (k kubeletSupervisor) checkServer(_ context.Context, database string) error {
+	if now, _ := k.file.currentSettings(); !now.isSealed() { // Seal reports that
+		return nil
+	}
+	if initialCluster, state := process.Bootstrap(database); initialCluster == "" || isSeal(initialCluster, state) {
+		return nil
+	}
+	return reason.Advise(fmt.Errorf("%s is sealed, but etcd runs without a seal, so the kubelet has not started it from that file", k.path),
+		"name the file in the kubelet's staticPodPath, and call Restart; if that file has just been changed, call again in a minute")
 }
 
 // leadsTo reports whether link is a symbolic link to path, and so always has the same content.

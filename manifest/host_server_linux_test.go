@@ -106,6 +106,82 @@ func TestSealFailsIfEtcdRunsWithOtherConfigFile(t *testing.T) {
 	}
 }
 
+func TestSealOfPodFailsIfEtcdRunsWithoutSeal(t *testing.T) {
+	const alone, several = "--initial-cluster=a=http://a:2380", "--initial-cluster=a=http://a:2380,b=http://b:2380"
+	for _, tc := range []struct {
+		args, variable   string
+		otherData, fails bool
+	}{
+		{args: alone, fails: true},
+		{args: alone, variable: "new", fails: true},
+		{args: several + " --initial-cluster-state=existing", fails: true},
+		{args: alone + " --initial-cluster-state=existing"},
+		{args: alone + " --initial-cluster-state existing"},
+		{args: alone, variable: "existing"},
+		{args: alone, otherData: true},
+		{args: "snapshot status"},
+	} {
+		spec, dir := hookSpec(t), dirWithFiles(t, map[string][]byte{"other": nil})
+		lockDatabase(t, spec)()
+		opened := spec.dataDir().database()
+		if tc.otherData {
+			opened = dir + "/other"
+		}
+		t.Setenv("ETCD_INITIAL_CLUSTER_STATE", tc.variable)
+		runWithOpenFile(t, dir, opened, strings.Fields(tc.args)...)
+
+		if err := sealRunningVoter(t, spec, spec.StaticPod(dir+"/etcd.yaml")); tc.fails {
+			require.ErrorIs(t, err, hostfile.ErrUnsafeStart, "%+v", tc)
+			assert.Regexp(t, "etcd.yaml is sealed, but etcd runs without a seal.*staticPodPath", err.Error())
+		} else {
+			assert.NoError(t, err, "%+v", tc)
+		}
+	}
+}
+
+// With SkipSeal, the join only warns of faults.
+func TestUnsealedPodIsNotReportedAsUnusedFile(t *testing.T) {
+	onDeployedHost(t, deployments["pod"], func(h *deployedHost) {
+		runWithOpenFile(t, h.dir, h.spec.dataDir().database(), "--initial-cluster=cp-2="+ownInstalledURL)
+		h.change = func(c *member.Config) { c.SkipSeal = true }
+		require.NoError(t, h.call("join", "ExistingPod"))
+		assert.Empty(t, h.warned)
+	})
+}
+
+func TestJoinFailsOnlyIfKubeletRunsUnsealedCopyOfPod(t *testing.T) {
+	for name, tc := range map[string]struct {
+		sealed, unsealed string // the names of copies of etcd.yaml
+		fails            bool
+	}{
+		"later copy":                   {unsealed: "etcd.yaml.bak", fails: true},
+		"later copy after sealed one":  {sealed: "etcd.yaml.1", unsealed: "etcd.yaml.2", fails: true},
+		"later copy before sealed one": {unsealed: "etcd.yaml.1", sealed: "etcd.yaml.2"},
+		"sealed copy":                  {sealed: "etcd.yaml.bak"},
+		"earlier copy":                 {unsealed: "etcd.bak"},
+		"hidden copy":                  {unsealed: ".etcd.yaml.bak"},
+	} {
+		onDeployedHost(t, deployments["pod"], func(h *deployedHost) {
+			unsealed := read(t, h.at(hooksPod))
+			require.NoError(t, h.call("restart", "ExistingPod"))
+			for file, pod := range map[string]string{tc.unsealed: unsealed, tc.sealed: read(t, h.at(hooksPod))} {
+				if file != "" {
+					require.NoError(t, os.WriteFile(h.at("pods/"+file), []byte(pod), 0o600))
+				}
+			}
+			for _, verb := range []string{"join", "steps", "boot"} {
+				if err := h.call(verb, "ExistingPod"); tc.fails {
+					require.ErrorIs(t, err, member.ErrHook, name, verb)
+					assert.Regexp(t, tc.unsealed+" also describes the pod.*, and it is not sealed.*Next: if both files are for this member, move", err, verb)
+				} else {
+					assert.NoError(t, err, name, verb)
+				}
+				assert.Len(t, h.cluster.LiveVoters(), 3, name, verb)
+			}
+		})
+	}
+}
+
 func TestUnitWithoutPeerURLIsSealedOnlyForEtcdsDefault(t *testing.T) {
 	for peerURL, seals := range map[string]bool{"http://localhost:2380": true, "http://10.0.0.12:2380": false} {
 		unit := unitWithFiles(t, map[string]string{"sample.service": packagedUnit, "sample": ""})

@@ -29,6 +29,31 @@ func TestPodWithOtherHostPathAndSeparateWALKeepsMemberAfterReboot(t *testing.T) 
 	})
 }
 
+func TestJoinFailsWhileKubeletRunsOtherFileWithoutSeal(t *testing.T) {
+	onSite(t, kubelet, func(s *site) {
+		const (
+			join   = "join $SELF --manifest "
+			unseal = "sed s/--initial-cluster-state=existing/--initial-cluster-state=new/ /root/etcd.yaml >/root/unsealed; mv /root/unsealed "
+		)
+		a, b := s.founder(), s.host()
+		b.write(stoppedPodFile, b.expand(existingPod))
+		b.etcdjoin(a, join+podFile).succeeds()
+		b.run("cp " + podFile + " /root/etcd.yaml")
+
+		b.run(unseal + podFile + ".bak")
+		b.await("grep -qa -- --initial-cluster-state=new /proc/$(pidof etcd)/cmdline")
+		s.requireCluster(a, b)
+		b.etcdjoin(a, join+podFile).fails(`etcd\.yaml\.bak also describes the pod`)
+		b.etcdjoin(a, join+"/root/etcd.yaml").fails("etcd runs without a seal")
+		s.requireCluster(a, b)
+
+		b.run("rm " + podFile + ".bak")
+		b.await("grep -qa -- --initial-cluster-state=existing /proc/$(pidof etcd)/cmdline")
+		b.etcdjoin(a, join+podFile).succeeds()
+		s.requireCluster(a, b)
+	})
+}
+
 func TestExistingPodJoinsAndChangesOnlyForNewMemberID(t *testing.T) {
 	onSite(t, kubelet, func(s *site) {
 		const join = "join $SELF --manifest " + podFile
