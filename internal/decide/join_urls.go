@@ -13,10 +13,6 @@ import (
 
 // This file checks that the URLs of a running member lead to that member.
 
-// ServesBut is a part of each error about a voter that runs, but fails a last check. JoinError.Error looks for this
-// text, because a JoinError keeps only the text and the reason of its cause in JSON.
-const ServesBut = " serves, but "
-
 // ErrOtherClustersURL is the reason for a wait instead of a refusal. After a correction, the member list keeps the former
 // client URLs until the server has published the new ones.
 var ErrOtherClustersURL = errors.New("a server of another cluster responds at its client URLs")
@@ -43,7 +39,7 @@ func checkClientURLs(c Case, m cluster.Member, urlErr error) error {
 	if !otherCluster || !sameNetwork {
 		return nil
 	}
-	state := ServesBut
+	state := " serves, but "
 	if m.Learner {
 		state = " has caught up, but "
 	}
@@ -58,7 +54,7 @@ func NeedsDialCheck(c Case, act Act) bool {
 }
 
 func undialledError(m cluster.Member) error {
-	return reason.WithHint(reason.Wrapf(reason.ErrOneWay, "%s%sno other voter can connect to its peer port", m, ServesBut),
+	return reason.WithHint(reason.Wrapf(reason.ErrOneWay, "%s serves, but no other voter can connect to its peer port", m),
 		"check its peer URL, --listen-peer-urls, firewall and peer certificate, "+
 			"and its log for a rejected connection (the leader's certificate must cover the address that it dials from)")
 }
