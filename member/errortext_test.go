@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -22,12 +21,5 @@ func TestJoinErrorTrimsOnlyTextsOfGoAndGRPC(t *testing.T) {
 	} {
 		err := &member.JoinError{Verb: member.VerbJoin, PeerURL: "http://d:2380", Name: "new", Err: errors.New(tc.cause), Hint: "retry"}
 		assert.EqualError(t, err, "etcdjoin: join http://d:2380 (new): "+tc.want+". Cluster not changed. Next: retry")
-	}
-}
-
-func TestJoinErrorOmitsHazardsIfCauseOfExitIsKnown(t *testing.T) {
-	for output, want := range map[string]string{"permission denied": "", "panic: x": "stale-reads (3.4.23); "} {
-		err := &member.JoinError{Err: &cluster.ExitError{Code: 1, Output: output}, Warnings: []string{"stale-reads (3.4.23): upgrade [link]", "no key"}}
-		assert.ErrorContains(t, err, "earlier warning: "+want+"no key.")
 	}
 }

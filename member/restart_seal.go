@@ -26,7 +26,7 @@ func (op *operation) restartForSeal(ctx context.Context, voter cluster.Seen) err
 	inner.config.Logger = slog.New(slog.DiscardHandler)
 	inner.config.Observe = func(e Event) {
 		if e.Kind == Warned {
-			op.report.warn(e.Text)
+			op.report.emitOnce(e.Text, Event{Kind: Warned, Text: e.Text, knownBug: e.knownBug})
 		} else if !oneOf(e.Kind, Found, Served, Failed) {
 			op.report.emit(e)
 		}

@@ -84,11 +84,11 @@ func TestFailedCallReportsUnknownServerWithoutEvidenceThatItServes(t *testing.T)
 			fake.Kill(1)
 			fake.Kill(3)
 			return errorOf(joinerAt(t, fake, "m2", peerURL(2)).Join(timeLimit(t, time.Minute), peerURL(2)))
-		}, member.ErrNoQuorum},
+		}, cluster.ErrNoQuorum},
 		"voter that serves on another host": {func(t *testing.T, fake *clustertest.Cluster) error {
 			copied := func(c *member.Config) { c.DataDir = fake.Host(newPeerURL) }
-			return errorOf(joinerAt(t, fake, "m2", peerURL(2), withUnsealableFile(peerURL(2)), copied).Join(t.Context(), peerURL(2)))
-		}, assert.AnError},
+			return errorOf(joinerAt(t, fake, "m2", peerURL(2), copied).Join(t.Context(), peerURL(2)))
+		}, member.ErrDataLost},
 		"promotion by ID": {func(t *testing.T, fake *clustertest.Cluster) error {
 			return errorOf(learner.Promote(t.Context(), fake, 2, member.Config{HostFile: unsealable{fileOf{url: peerURL(2)}}}))
 		}, assert.AnError},
@@ -139,7 +139,7 @@ func TestFailedRestartReportsStateOfServerWhateverTheTextOfItsHook(t *testing.T)
 		},
 		"stop has no effect": {
 			func(_ *rollout, c *member.Config) { c.Stop = func(context.Context) error { return nil } },
-			member.ErrHook, member.ServerStopping, "may stop later",
+			member.ErrHook, member.ServerStopping, "was not restarted, but may stop later",
 		},
 		"start fails": {
 			func(_ *rollout, c *member.Config) {

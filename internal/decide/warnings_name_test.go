@@ -17,6 +17,6 @@ func TestRenameToAnotherMembersNameWarns(t *testing.T) {
 		c.Snapshot.Members[3].Learner = true
 		c.Name, c.PeerURLs = name, seen(2).PeerURLs
 		c.Data.Kind, c.Data.MemberID = cluster.DataMember, 2
-		assert.Equal(t, warns, strings.Contains(strings.Join(decide.Warnings(c), "\n"), "its own name"), name)
+		assert.Equal(t, warns, strings.Contains(strings.Join(decide.Texts(decide.Warnings(c)), "\n"), "its own name"), name)
 	}
 }
