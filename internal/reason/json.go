@@ -8,6 +8,8 @@ type Encoded struct {
 	Text   string `json:"text"`
 	Hint   string `json:"hint,omitempty"`
 	Final  bool   `json:"final,omitempty"` // see [Final]
+
+	Provisional bool `json:"provisional,omitempty"` // see [Provisional]; never set in a Memory
 }
 
 // Encode converts err to its JSON form, with passwords hidden. It returns nil for nil.
@@ -18,16 +20,16 @@ func Encode(err error) *Encoded {
 	if encoded := (*Encoded)(nil); errors.As(err, &encoded) && error(encoded) == err { //nolint:errorlint // a wrapped one has a different text
 		return encoded
 	}
-	return &Encoded{Reason: WordOf(err), Text: Shown(err.Error()), Hint: Hint(err), Final: IsFinal(err)}
+	return &Encoded{Reason: WordOf(err), Text: Shown(err.Error()), Hint: Hint(err), Final: IsFinal(err), Provisional: IsProvisional(err)}
 }
 
 // Error returns the stored text.
 func (t *Encoded) Error() string { return t.Text }
 
-// Is reports whether target is the stored reason, or the mark of [Final].
+// Is reports whether target is the stored reason, or the mark of [Final] or [Provisional].
 func (t *Encoded) Is(target error) bool {
 	row := t.Reason.row()
-	return row.Err != nil && row.Err == target || t.Final && target == errFinal
+	return row.Err != nil && row.Err == target || t.Final && target == errFinal || t.Provisional && target == errProvisional
 } //nolint:errorlint // a sentinel
 
 // Advice returns the stored hint.
