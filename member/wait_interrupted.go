@@ -70,11 +70,15 @@ func (u usualWait) As(target any) bool {
 
 // gaveUp joins the error of the caller's context and the cause of the wait. The text starts with the cause.
 //
-// The error is retryable whatever its cause, because an uninterrupted call would have kept waiting. If a pass finds
-// the cause after the time limit, sleep returns that cause alone.
+// The error is retryable, because an uninterrupted call would have kept waiting. If a pass finds the cause after the
+// time limit, sleep returns that cause alone.
 func gaveUp(ctxErr, cause error) error {
 	text := strings.TrimSuffix(cause.Error(), ": "+ctxErr.Error())
-	return reason.WithText(reason.Provisional(errors.Join(ctxErr, cause)), text+"; "+contextEnd(ctxErr))
+	err := reason.WithText(errors.Join(ctxErr, cause), text+"; "+contextEnd(ctxErr))
+	if errors.Is(ctxErr, context.DeadlineExceeded) && errors.As(cause, new(*cluster.SilenceError)) {
+		return err // each call begins the proof that a member is dead again, so the same deadline would end it too
+	}
+	return reason.Provisional(err)
 }
 
 func contextEnd(err error) string {

@@ -151,3 +151,17 @@ func TestRestartWithOneWayConnectionIsRetryableUntilItsVerdict(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckThatMemberIsDeadIsRetryableAfterCancellationButNotAfterDeadline(t *testing.T) {
+	for kind, endAfter := range contextEnds {
+		withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+			fake.Kill(3)
+			fake.Wipe(3)
+			joiner := joinerAt(t, fake, "m3", peerURL(3), func(c *member.Config) { c.Rejoin = true })
+			_, err := joiner.Join(endAfter(t, 5*time.Second), peerURL(3))
+			require.ErrorAs(t, err, new(*cluster.SilenceError))
+			require.ErrorIs(t, err, member.ErrDataLost)
+			assertRetryable(t, kind == "cancellation", err)
+		})
+	}
+}
