@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+
+	"github.com/etcdjoin/etcdjoin/internal/carry"
 )
 
 func TestProgressTextShowsNoPartAboveItsTotal(t *testing.T) {
@@ -20,6 +22,7 @@ func TestProgressTextShowsNoPartAboveItsTotal(t *testing.T) {
 
 func TestProgressTextReportsWaitIfClientURLIsUnknown(t *testing.T) {
 	p := Progress{Phase: PeerPortUnreachable, ReadError: errNoURL.Error()}
+	carry.Set(&p, carry.Progress{Read: carry.NoURL})
 	assert.Equal(t, "running but not serving reads, waiting for its client URL", p.String())
 }
 

@@ -52,7 +52,7 @@ func mayBeBooting(err error) (cluster.Phase, bool) {
 	if !errors.As(err, &stall) || !oneOf(stall.Progress.Phase, cluster.NotStarted, cluster.Unreachable) {
 		return "", false
 	}
-	knownFault := classify.Advice(stall.Progress.ReadError) != ""
+	knownFault := hasKnownCause(stall.Progress)
 	return stall.Progress.Phase, !knownFault && !reason.HintWasSet(err)
 }
 
@@ -80,7 +80,7 @@ func (r *reporter) adviseOnCatchUp(err error) error {
 		return err
 	}
 	onlyUnreachable := p.Phase == cluster.Responding && classify.Refused(errors.New(p.ReadError)) // it shows no lag
-	causeKnown := p.LagGrowth > 0 || p.Restarts > 1 || classify.Advice(p.ReadError) != "" || onlyUnreachable
+	causeKnown := p.LagGrowth > 0 || p.Restarts > 1 || hasKnownCause(p) || onlyUnreachable
 	hint := courseHints[course]
 	if classify.NoLeader(p.ReadError) && oneOf(course, watch.LagUnknown, watch.LagPersists) {
 		hint = "it has no contact with the leader: check its peer certificate, the firewalls, the MTU and its log"

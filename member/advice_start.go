@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/carry"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
@@ -239,9 +240,10 @@ func (r *reporter) adviseOnOwnAddress(err error) error {
 	runs := p.Phase.Responds() || p.Phase == cluster.UnreachableFromHere
 	// A read that gets no connection fails only after probe.Timeout. A read through a learner that lags is pending too.
 	firstReadHangs := p.ReadError == "" && p.Pending >= usualStart && p.Lag() == 0
-	neverResponded := own.Liveness != cluster.Alive && p.ReadAt.IsZero() && (classify.NoConnection(p.ReadError) || firstReadHangs)
+	noConnection := carry.Get(p).Read != carry.Unready && classify.NoConnection(p.ReadError)
+	neverResponded := own.Liveness != cluster.Alive && p.ReadAt.IsZero() && (noConnection || firstReadHangs)
 	catchesUp := p.Receiving || r.server != nil && r.server.Course() == watch.LagFalls
-	causeKnown := classify.Advice(p.ReadError) != ""
+	causeKnown := hasKnownCause(p)
 	if !runs || !neverResponded || catchesUp || causeKnown || !r.ask.MayBeBehindNAT(own.PeerURLs) {
 		return err
 	}

@@ -4,16 +4,23 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/carry"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 )
 
 // usualStart is how long a healthy server may need until it serves its first read.
 const usualStart = 10 * time.Second
 
+// hasKnownCause reports whether the failed requests to the server have a hint of their own.
+func hasKnownCause(p cluster.Progress) bool {
+	return carry.Get(p).LoopbackName || classify.Advice(p.ReadError) != ""
+}
+
 // progressText describes p for an event. During a normal start it omits the failed requests, because a server
 // opens its ports one after another.
 func progressText(p cluster.Progress) string {
-	hasFault := p.Failed > 0 || p.Restarts > 0 || !classify.UsualAtStart(p.ReadError) || !classify.UsualAtStart(p.PortError)
+	usualRead := carry.Get(p).Read == carry.NoURL || classify.UsualAtStart(p.ReadError)
+	hasFault := p.Failed > 0 || p.Restarts > 0 || hasKnownCause(p) || !usualRead || !classify.UsualAtStart(p.PortError)
 	if p.Phase == cluster.ClientPortUnreachable && p.Still < usualStart && !hasFault { // see decide.PortDelay
 		return "etcd has caught up; waiting for its client port"
 	}

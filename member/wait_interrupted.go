@@ -43,7 +43,7 @@ func (w *waiter) isUsual() bool {
 	var stall *cluster.StallError
 	switch {
 	case errors.As(why, &stall):
-		return stall.Progress.Still < usualStart && classify.Advice(stall.Progress.ReadError) == ""
+		return stall.Progress.Still < usualStart && !hasKnownCause(stall.Progress)
 	case errors.Is(why, errRestarting):
 		return true
 	}

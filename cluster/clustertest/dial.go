@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
@@ -110,7 +111,7 @@ func refused(url string) error {
 }
 
 var (
-	errNoURL  = reason.Within(cluster.ErrUnreachable, errors.New("the server has no known URL"))
+	errNoURL  = reason.Within(cluster.ErrUnreachable, classify.ErrNoURL)
 	errBroken = errors.New("error reading from server: EOF") // the server stopped during the call
 )
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/carry"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
@@ -25,9 +26,9 @@ func (n LoopbackName) warning() string {
 	if n.Host == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s %s (%s), so the join can check etcd only if it listens there or on 0.0.0.0: "+
+	return fmt.Sprintf("%s resolves only to loopback on this host (%s), so the join can check etcd only if it listens there or on 0.0.0.0: "+
 		"map that name to the host's network address in /etc/hosts",
-		n.Host, classify.ResolvesToLoopback, strings.Join(n.Addresses, ", "))
+		n.Host, strings.Join(n.Addresses, ", "))
 }
 
 // explains reports whether an error text has a failed connection to one of the addresses.
@@ -60,7 +61,7 @@ func WithLoopbackName(c Case, act Act) Act {
 	case errors.As(act.Why, &stall):
 		act.Why = &cluster.StallError{Progress: name.addTo(stall.Progress)}
 	case name.explains(act.Why.Error()), clientPortFails && errors.Is(act.Why, reason.ErrNotLive):
-		hint := reason.Hint(act.Why) + "; " + classify.Advice(name.warning())
+		hint := reason.Hint(act.Why) + "; " + classify.LoopbackNameHint
 		act.Why = reason.WithHint(fmt.Errorf("%w; %s", act.Why, name.warning()), hint)
 	default:
 		return act
@@ -76,6 +77,11 @@ func (n LoopbackName) addTo(p cluster.Progress) cluster.Progress {
 		p.PortError += "; " + n.warning()
 	case n.explains(p.ReadError) && p.ReadAt.IsZero(): // an earlier read shows that the server listened there
 		p.ReadError += "; " + n.warning()
+	default:
+		return p
 	}
+	findings := carry.Get(p)
+	findings.LoopbackName = true
+	carry.Set(&p, findings)
 	return p
 }

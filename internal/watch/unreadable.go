@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/carry"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
-	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
 // loadsUnseen reports whether the server is still loading its data, although none of its ports responds to this
@@ -59,7 +59,7 @@ func (w *Server) addFailedRead(p *cluster.Progress, err error) {
 		w.evidence.PortWaits = true
 		*p = w.tracker.Observe(w.evidence)
 	}
-	if p.ReadError == classify.NoURL {
-		p.ReadError = reason.Shown(err.Error())
+	if carry.Get(p).Read == carry.NoURL {
+		setReadError(p, err)
 	}
 }
