@@ -67,14 +67,14 @@ func TestUpdateAddressAcceptsOnlyAddressThatIsForwardedToThisHost(t *testing.T) 
 	}
 }
 
-// The voter's own server holds the peer port, so the call cannot listen there.
-func TestUpdateAddressOfRunningVoterToForwardedAddressWaitsForQuorum(t *testing.T) {
+// The voter's own server holds the peer port, so the call cannot listen there. The peer URL is not outdated nevertheless.
+func TestMoveOfRunningVoterToForwardedAddressWithoutQuorumAdvisesStop(t *testing.T) {
 	t.Parallel()
 	hosts := newHosts(t, buildPrograms(t, kit.NewestRelease), 2)
 	first, h := hosts[0], hosts[1]
 	formCluster(hosts...)
 	forwardTo(h, hosts)
 	first.killEtcd()
-	call := h.commandAt(updateAddress+" --timeout=30s", forwarded, h.ip)
-	assert.Regexp(t, "^Next: start a majority of the voters", hintIn(h.fail(strings.Replace(call, first.ip, h.ip, 1))))
+	call := h.commandAt(updateAddress, forwarded, h.ip)
+	assert.Regexp(t, "^Next: stop etcd on this host", hintIn(h.fail(strings.Replace(call, first.ip, h.ip, 1))))
 }
