@@ -182,18 +182,14 @@ func TestJoinFailsOnlyIfKubeletRunsUnsealedCopyOfPod(t *testing.T) {
 	}
 }
 
-func TestUnitWithoutPeerURLIsSealedOnlyForEtcdsDefault(t *testing.T) {
-	for peerURL, seals := range map[string]bool{"http://localhost:2380": true, "http://10.0.0.12:2380": false} {
+func TestUnitWithoutPeerURLIsSealedWithEtcdsDefault(t *testing.T) {
+	for _, peerURL := range []string{"http://localhost:2380", "http://10.0.0.12:2380"} {
 		unit := unitWithFiles(t, map[string]string{"sample.service": packagedUnit, "sample": ""})
 		withData(t, Spec{DataDir: filepath.Join(filepath.Dir(unit), "data")})
 		config, err := ExistingUnit(t.Context(), unit, (&systemctl{}).run)
 		require.NoError(t, err)
 		err = config.HostFile.Seal(t.Context(), cluster.Member{ID: voter.MemberID, Name: "sample", PeerURLs: []string{peerURL}}, hostfile.KeepRunning)
-		if seals {
-			require.NoError(t, err)
-			assert.Contains(t, read(t, filepath.Join(filepath.Dir(unit), "sample")), "sample="+peerURL)
-		} else {
-			assert.ErrorContains(t, err, "differ from those of")
-		}
+		require.NoError(t, err)
+		assert.Contains(t, read(t, filepath.Join(filepath.Dir(unit), "sample")), "sample=http://localhost:2380")
 	}
 }
