@@ -29,8 +29,12 @@ func listenOn(t *testing.T, host string) net.Listener {
 
 // portOn returns the URL of a server with these TLS settings; nil for http.
 func portOn(t *testing.T, host string, config *tls.Config) string {
+	return portWith(t, host, config, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, `{"etcdserver":"3.7.5"}`) })
+}
+
+func portWith(t *testing.T, host string, config *tls.Config, handler http.HandlerFunc) string {
 	s := &httptest.Server{Listener: listenOn(t, host), TLS: config, Config: &http.Server{ErrorLog: log.New(io.Discard, "", 0)}}
-	s.Config.Handler = http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	s.Config.Handler = handler
 	if config == nil {
 		s.Start()
 	} else {
@@ -46,6 +50,8 @@ func TestExposureNeedsEvidenceFromBothMemberAndVoters(t *testing.T) {
 	protectedVoter, openVoter, deadVoter := portOn(t, voterHost, mutual), portOn(t, voterHost, new(tls.Config)), "https://"+voterHost+":1"
 	protected, open, plain := portOn(t, ownHost, mutual), portOn(t, ownHost, new(tls.Config)), portOn(t, ownHost, nil)
 	hung, formerlyPlain := "https://"+listenOn(t, ownHost).Addr().String(), strings.Replace(protected, "https:", "http:", 1)
+	noBackend := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }
+	ingress, votersIngress := portWith(t, ownHost, new(tls.Config), noBackend), portWith(t, voterHost, new(tls.Config), noBackend)
 	for name, tc := range map[string]struct {
 		own, voter       string // client URLs, separated by spaces
 		restarted, proxy bool
@@ -58,6 +64,8 @@ func TestExposureNeedsEvidenceFromBothMemberAndVoters(t *testing.T) {
 		"the voter does not respond":     {own: open, voter: deadVoter},
 		"a shared URL leads to it":       {own: open, voter: protectedVoter + " " + open, refused: true},
 		"its port does not serve yet":    {own: hung, voter: protectedVoter, want: decide.Exposure{Pending: true}},
+		"its ingress has no backend":     {own: ingress, voter: protectedVoter},
+		"the voter's ingress has none":   {own: open, voter: protectedVoter + " " + votersIngress, refused: true},
 		"its port is closed":             {own: "https://" + ownHost + ":1", voter: protectedVoter},
 		"the client has its own dialler": {own: open, voter: protectedVoter, proxy: true, want: decide.Exposure{Settled: true}},
 		"it has restarted with https":    {own: formerlyPlain, voter: protectedVoter, restarted: true, want: decide.Exposure{Unpublished: true}},

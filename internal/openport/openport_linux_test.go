@@ -14,6 +14,11 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/status"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/openport"
@@ -47,12 +52,38 @@ func serve(t *testing.T, address string, config *tls.Config, handler http.Handle
 	return s.URL
 }
 
+func etcdVersion(w http.ResponseWriter, _ *http.Request) {
+	_, _ = io.WriteString(w, `{"etcdserver":"3.7.5","etcdcluster":"3.7.0"}`)
+}
+
+func withStatus(code int) http.HandlerFunc {
+	return func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(code) }
+}
+
+// onlyGRPC returns the address of a gRPC server that responds to each request with err. config is nil for no TLS.
+func onlyGRPC(t *testing.T, config *tls.Config, err error) string {
+	options := []grpc.ServerOption{grpc.UnknownServiceHandler(func(any, grpc.ServerStream) error { return err })}
+	if config != nil {
+		options = append(options, grpc.Creds(credentials.NewTLS(config)))
+	}
+	s, listener := grpc.NewServer(options...), hung(t, voterHost+":0")
+	go s.Serve(listener)
+	t.Cleanup(s.Stop)
+	return listener.Addr().String()
+}
+
+func withCertificate() *tls.Config {
+	s := httptest.NewTLSServer(nil)
+	defer s.Close()
+	return &tls.Config{Certificates: s.TLS.Certificates}
+}
+
 func plainAt(t *testing.T, address string) string {
-	return serve(t, address, nil, func(http.ResponseWriter, *http.Request) {})
+	return serve(t, address, nil, etcdVersion)
 }
 
 func tlsAt(t *testing.T, address string, policy tls.ClientAuthType) string {
-	return serve(t, address, &tls.Config{ClientAuth: policy}, http.NotFound)
+	return serve(t, address, &tls.Config{ClientAuth: policy}, etcdVersion)
 }
 
 // respondsWith returns the http URL of a server that sends these bytes and closes the connection.
@@ -74,10 +105,11 @@ func TestProbeDistinguishesOpenProtectedAndClosedPorts(t *testing.T) {
 		want openport.Access
 	}{
 		"http":                    {plainAt(t, anyPort), openport.Open},
-		"http with only gRPC":     {respondsWith(t, "\x00\x00\x06\x04\x00\x00\x00\x00\x00"), openport.Open},
+		"http with only gRPC":     {"http://" + onlyGRPC(t, nil, rpctypes.ErrGRPCNotSupportedForLearner), openport.Open},
 		"https":                   {tlsAt(t, anyPort, tls.NoClientCert), openport.Open},
 		"optional certificate":    {tlsAt(t, anyPort, tls.RequestClientCert), openport.Open},
-		"https with only gRPC":    {serve(t, anyPort, new(tls.Config), abort), openport.Open},
+		"https with only gRPC":    {"https://" + onlyGRPC(t, withCertificate(), rpctypes.ErrGRPCNotSupportedForLearner), openport.Open},
+		"gRPC requires a user":    {"https://" + onlyGRPC(t, withCertificate(), rpctypes.ErrGRPCUserEmpty), openport.Open},
 		"required certificate":    {protected, openport.Protected},
 		"http with only metrics":  {serve(t, anyPort, nil, http.NotFound), openport.Closed},
 		"http at a port for TLS":  {strings.Replace(protected, "https:", "http:", 1), openport.Closed},
@@ -91,6 +123,27 @@ func TestProbeDistinguishesOpenProtectedAndClosedPorts(t *testing.T) {
 	} {
 		got, err := openport.Probe(t.Context(), tc.url)
 		assert.Equal(t, tc.want, got, "%s: %v", name, err)
+	}
+}
+
+func TestResponseOfProxyShowsNoOpenPort(t *testing.T) {
+	const anyPort = voterHost + ":0"
+	abort := func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+	noBackend := status.Error(codes.Unavailable, "no healthy upstream")
+	for name, url := range map[string]string{
+		"https without a backend":    serve(t, anyPort, new(tls.Config), withStatus(http.StatusServiceUnavailable)),
+		"http without a backend":     serve(t, anyPort, nil, withStatus(http.StatusServiceUnavailable)),
+		"gRPC without a backend":     "https://" + onlyGRPC(t, withCertificate(), noBackend),
+		"plain gRPC without one":     "http://" + onlyGRPC(t, nil, noBackend),
+		"no route for the host":      serve(t, anyPort, new(tls.Config), http.NotFound),
+		"default page":               serve(t, anyPort, new(tls.Config), withStatus(http.StatusOK)),
+		"rejection by status":        serve(t, anyPort, &tls.Config{ClientAuth: tls.RequestClientCert}, withStatus(http.StatusBadRequest)),
+		"closed after the handshake": serve(t, anyPort, new(tls.Config), abort),
+		"another protocol":           respondsWith(t, "SSH-2.0-OpenSSH\r\n"),
+	} {
+		got, err := openport.Probe(t.Context(), url)
+		assert.Equal(t, openport.Unknown, got, name)
+		assert.Error(t, err, name)
 	}
 }
 
