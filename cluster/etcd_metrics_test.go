@@ -12,8 +12,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/carry"
 )
 
-func withHeartbeats(bytes uint64, m cluster.Metrics) cluster.Metrics {
-	carry.Set(&m, carry.Streams{Heartbeats: bytes})
+func withStreams(streams carry.Streams, m cluster.Metrics) cluster.Metrics {
+	carry.Set(&m, streams)
 	return m
 }
 
@@ -40,7 +40,7 @@ etcd_network_disconnected_peers_total{Local="9",Remote="2"} 3
 etcd_network_peer_round_trip_time_seconds_bucket{To="8e9e05c52164694d",le="0.0001"} 4
 etcd_network_peer_round_trip_time_seconds_sum{To="8e9e05c52164694d"} 0.00288709
 etcd_network_peer_round_trip_time_seconds_sum{To="2"} 0
-`, withHeartbeats(50, cluster.Metrics{ServerID: 9, Applied: 1234567, Received: 175, Peers: map[cluster.ID]cluster.Peer{
+`, withStreams(carry.Streams{Heartbeats: 50, Sent: map[uint64]uint64{2: 7}}, cluster.Metrics{ServerID: 9, Applied: 1234567, Received: 175, Peers: map[cluster.ID]cluster.Peer{
 			one: {EverActive: true, Active: true, Received: 100, RoundTrips: 0.00288709},
 			two: {EverActive: true, Received: 25, Disconnected: 3},
 		}})},
@@ -103,6 +103,7 @@ const sharedMetrics = `etcd_network_active_peers{Local="1",Remote="2"} 0
 etcd_network_active_peers{Local="3",Remote="2"} 1
 etcd_network_disconnected_peers_total{Local="1",Remote="2"} 4
 etcd_network_peer_received_bytes_total{From="2"} 70
+etcd_network_peer_sent_bytes_total{To="2"} 80
 etcd_server_id{server_id="1"} 1
 etcd_server_id{server_id="2"} 1
 etcd_server_id{server_id="3"} 1

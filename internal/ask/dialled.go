@@ -3,14 +3,10 @@ package ask
 import (
 	"context"
 	"slices"
-	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/internal/carry"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
-	"github.com/etcdjoin/etcdjoin/internal/pace"
-	"github.com/etcdjoin/etcdjoin/internal/probe"
 )
 
 // This file finds out whether the voters can connect to a voter's peer port. Their gauge etcd_network_active_peers
@@ -19,9 +15,9 @@ import (
 //   - A voter sends its messages as single requests while its peer is down. If the peer's address drops packets, such
 //     a request fails after the new streams have opened, and marks the peer as disconnected.
 //   - A voter that has received a snapshot keeps counting its former connections; see cluster.Peer.Doubtful.
-
-// heartbeatsWithin covers two heartbeats of a raft stream, which etcd sends every 1.7 s.
-const heartbeatsWithin = 4 * time.Second
+//
+// The heartbeats of the streams correct the gauge. A failed dial of this host counts only for a port that this host has
+// reached before, because it may lack a route that the voters have.
 
 // Undialled reports whether no other voter can connect to the peer port of m. known is false if the evidence is missing.
 // lostPort says that this host has reached that port earlier, and now fails. Without that, a failure of this host is
@@ -34,64 +30,34 @@ func (a *Cluster) Undialled(ctx context.Context, s cluster.Snapshot, m cluster.M
 		undialled, known = false, len(witnesses) > 0
 	case p.Unreached(m.ID) && (len(witnesses) > 1 || lostPort):
 		undialled, known = true, true
-	case len(witnesses) == 1:
+	case p.Unreached(m.ID):
 		undialled, known = a.hasNoStream(ctx, witnesses[0])
+	case lostPort || len(witnesses) == 1:
+		own, _ := s.ByID(m.ID)
+		streams := a.streamsTo(ctx, s, own, witnesses)
+		undialled, known = streams.showUndialled(lostPort), streams != unreadable || lostPort
 	default:
-		undialled, known = lostPort && slices.Contains(a.closedPeerPorts(ctx, s, m), m.ID), true
+		undialled, known = false, true
 	}
 	return undialled, known && ctx.Err() == nil
 }
 
 // SettleDoubts marks each voter as disconnected for which p has only doubtful reports, if other evidence refutes them.
-func (a *Cluster) SettleDoubts(ctx context.Context, s cluster.Snapshot, own cluster.Member, p decide.VoterPeers) {
+func (a *Cluster) SettleDoubts(ctx context.Context, s cluster.Snapshot, p decide.VoterPeers) {
 	doubted := slices.DeleteFunc(s.VotersInContact(), func(v cluster.Seen) bool { return !p.OnlyDoubtful(v.ID) })
-	if len(doubted) == 0 {
-		return
-	}
-	closed := a.closedPeerPorts(ctx, s, own)
-	for _, v := range doubted {
-		undialled := slices.Contains(closed, v.ID)
-		if witnesses := p.Witnesses(s, v.ID); !undialled && len(witnesses) == 1 {
-			undialled, _ = a.hasNoStream(ctx, witnesses[0])
-		}
-		if undialled {
-			p.Disconnect(v.ID)
-		}
+	for _, m := range passing(doubted, func(v cluster.Seen) bool {
+		_, reached := a.reachedPorts.Load(v.ID)
+		fails, witnesses := a.dialFails(ctx, v), p.Witnesses(s, v.ID)
+		worthWatching := fails || len(witnesses) == 1 // the wait for a heartbeat would delay each restart
+		return worthWatching && a.streamsTo(ctx, s, v, witnesses).showUndialled(reached && fails)
+	}) {
+		p.Disconnect(m.ID)
 	}
 }
 
-// closedPeerPorts returns the voters whose peer ports are unusable for this host. It returns nil unless the port of
-// another host's voter responds, because this host may lack the access to all peer ports.
-func (a *Cluster) closedPeerPorts(ctx context.Context, s cluster.Snapshot, own cluster.Member) (closed []cluster.ID) {
-	voters := s.VotersInContact()
-	hasAccess := false
-	for i, err := range probe.All(voters, func(v cluster.Seen) error { return a.DialPeerPort(ctx, v) }) {
-		hasAccess = hasAccess || err == nil && voters[i].ID != own.ID
-		if classify.Unreachable(err) || classify.TLSRefused(err) && !classify.ClientCertRejected(err) {
-			closed = append(closed, voters[i].ID)
-		}
-	}
-	if !hasAccess {
-		return nil
-	}
-	return closed
-}
-
-// hasNoStream reports whether the voter receives no heartbeat on any stream that it has dialled.
-// known is false if its metrics are unreadable, or if ctx ends first.
-func (a *Cluster) hasNoStream(ctx context.Context, v cluster.Seen) (none, known bool) {
-	first, err := a.Metrics(ctx, v.Target)
-	if err != nil {
-		return false, false
-	}
-	for began := time.Now(); time.Since(began) < heartbeatsWithin; {
-		if !pace.Sleep(ctx, heartbeatsWithin/8) {
-			return false, false
-		}
-		next, err := a.Metrics(ctx, v.Target)
-		if err != nil || carry.Get(next) != carry.Get(first) {
-			return false, err == nil
-		}
-	}
-	return true, true
+// dialFails reports whether the voter's peer port is unusable for this host. A port that rejects this host's
+// certificate works, because a correct setting can admit only the peers.
+func (a *Cluster) dialFails(ctx context.Context, v cluster.Seen) bool {
+	err := a.DialPeerPort(ctx, v)
+	return classify.Unreachable(err) || classify.TLSRefused(err) && !classify.ClientCertRejected(err)
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -22,9 +23,9 @@ import (
 )
 
 // growBySnapshots returns a cluster whose voters have received a snapshot, except for the first.
-func growBySnapshots(t *testing.T, release string, names ...string) (*rollout, []*etcdtest.Server) {
+func growBySnapshots(t *testing.T, release string, names []string, options ...etcdtest.Option) (*rollout, []*etcdtest.Server) {
 	flags, index := kit.SnapshotSettings(release)
-	r := newRollout(t, 1, etcdtest.WithVersion(release), flags)
+	r := newRollout(t, 1, append(options, etcdtest.WithVersion(release), flags)...)
 	r.PutIndex(index)
 	servers := []*etcdtest.Server{r.Leader()}
 	for _, name := range names {
@@ -46,7 +47,7 @@ func TestClosedPeerPortReachesOnlyOneVoterOfClusterThatHasGrownBySnapshots(t *te
 	for size, names := range map[string][]string{"two": {"second"}, "three": {"second", "third"}} {
 		for _, release := range kit.Repetitions(t, "3.5.37", kit.NewestRelease) {
 			t.Run(size+" "+release, func(t *testing.T) {
-				r, servers := growBySnapshots(t, release, names...)
+				r, servers := growBySnapshots(t, release, names)
 				ctx := kit.Within(t, 4*time.Minute)
 				require.ErrorIs(t, r.restart(ctx, servers[0], r.listenElsewhere(servers[0]), acceptOutage, failSoon), member.ErrOneWay)
 				require.ErrorContains(t, r.restart(ctx, servers[1], r.listenElsewhere(servers[1]), acceptOutage, failSoon), closedPeerPort)
@@ -57,6 +58,62 @@ func TestClosedPeerPortReachesOnlyOneVoterOfClusterThatHasGrownBySnapshots(t *te
 			})
 		}
 	}
+}
+
+// Only the calling program lacks a route to the founder's peer port.
+func TestRestartSucceedsIfProgramReachesOnlySomePeerPorts(t *testing.T) {
+	t.Parallel()
+	for _, release := range kit.Repetitions(t, "3.5.37", kit.NewestRelease) {
+		t.Run(release, func(t *testing.T) {
+			r, servers := growBySnapshots(t, release, []string{"second", "third"})
+			dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+				if servers[0].PeerURL == "http://"+address {
+					return nil, &net.OpError{Op: "dial", Net: network, Err: syscall.EHOSTUNREACH}
+				}
+				return new(net.Dialer).DialContext(ctx, network, address)
+			}
+			client := cluster.NewClient(r.ClientFor(servers...), cluster.ClientConfig{Dialer: dial})
+			t.Cleanup(client.Close)
+			r.client = client
+			ctx := kit.Within(t, 2*time.Minute)
+			require.NoError(t, r.restart(ctx, servers[2], nil, failSoon), "the founder leads")
+			require.NoError(t, r.restart(ctx, servers[0], nil, failSoon))
+			require.NoError(t, r.restart(ctx, servers[2], nil, failSoon), "the founder follows")
+		})
+	}
+}
+
+// recordTexts also passes the events to the earlier observer.
+func recordTexts(texts *strings.Builder) func(*member.Config) {
+	return func(c *member.Config) {
+		log := c.Observe
+		c.Observe = func(e member.Event) { log(e); texts.WriteString(e.Text + "\n") }
+	}
+}
+
+// etcd sends a stream's heartbeat after each third of --raft-read-timeout.
+func TestLongRaftReadTimeoutIsNotTakenForClosedPeerPort(t *testing.T) {
+	t.Parallel()
+	const long = "--raft-read-timeout=60s"
+	for name, before := range map[string]string{"cluster has it": long, "rollout sets it": "--raft-read-timeout=5s"} {
+		t.Run(name, func(t *testing.T) {
+			r, servers := growBySnapshots(t, kit.NewestRelease, []string{"second"}, etcdtest.WithArgs(before))
+			writers := r.WritersEvery(1, 50*time.Millisecond)
+			ctx := kit.Within(t, 4*time.Minute)
+			var texts strings.Builder
+			for _, s := range servers {
+				require.NoError(t, r.restart(ctx, s, []string{long}, acceptOutage, recordTexts(&texts)))
+			}
+			assert.NotContains(t, texts.String(), closedPeerPort)
+			kit.RequireNoLostWrite(t, writers)
+		})
+	}
+}
+
+func TestClosedPeerPortIsFoundDespiteLongRaftReadTimeout(t *testing.T) {
+	r, servers := growBySnapshots(t, kit.NewestRelease, []string{"second"}, etcdtest.WithArgs("--raft-read-timeout=60s"))
+	err := r.restart(kit.Within(t, 2*time.Minute), servers[0], r.listenElsewhere(servers[0]), acceptOutage, failSoon)
+	require.ErrorIs(t, err, member.ErrOneWay)
 }
 
 // A lateTimeout forwards connections to a peer port. While it drops packets, new connections fail.
