@@ -25,7 +25,7 @@ type Covered struct {
 var ownStorage = strings.Fields("btrfs ceph ext2 ext3 ext4 f2fs nfs nfs4 tmpfs xfs zfs")
 
 // VisitCovered calls visit for each mount that hides another write-ahead log than that of d. It finds none
-// unless this process may clone a mount, which needs Linux 5.2 and CAP_SYS_ADMIN.
+// unless this process may clone a mount, which needs Linux 5.2, CAP_SYS_ADMIN and no seccomp filter.
 func (d Dir) VisitCovered(visit func(Covered) error) error {
 	data, dataErr := realPath(d.Dir)
 	log, logErr := realPath(d.walDir())
