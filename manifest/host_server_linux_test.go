@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -54,12 +55,19 @@ func TestSealFailsIfEtcdRunsWhileItsUnitHasNoProcess(t *testing.T) {
 	}
 }
 
-// runWithOpenFile runs a process that has these arguments, and has opened file. dir is its working directory.
+// runWithOpenFile runs a process named etcd that has these arguments, and has opened file. dir is its working directory.
 func runWithOpenFile(t *testing.T, dir, file string, args ...string) {
-	open, err := os.Open(file)
+	runProgramWithOpenFile(t, "etcd", dir, file, os.O_RDONLY, args...)
+}
+
+func runProgramWithOpenFile(t *testing.T, name, dir, file string, flag int, args ...string) {
+	fd, err := syscall.Open(file, flag|syscall.O_CLOEXEC, 0) // os.OpenFile can stat the file
 	require.NoError(t, err)
+	open := os.NewFile(uintptr(fd), file)
 	defer open.Close()
-	cmd := exec.Command("/bin/sh", append([]string{"-c", "echo; read line", "etcd"}, args...)...)
+	cmd := exec.Command("/bin/sh", append([]string{"-c", "echo; read line", name}, args...)...)
+	cmd.Path = filepath.Join(t.TempDir(), name) // the name of the process
+	require.NoError(t, os.Symlink("/bin/sh", cmd.Path))
 	cmd.Dir, cmd.ExtraFiles = dir, []*os.File{open}
 	input, err := cmd.StdinPipe()
 	require.NoError(t, err)
@@ -102,6 +110,22 @@ func TestSealFailsIfEtcdRunsWithOtherConfigFile(t *testing.T) {
 			assert.Regexp(t, "runs with the config file .*other.yaml", err.Error())
 		} else {
 			assert.NoError(t, err, tc.args)
+		}
+	}
+}
+
+// A program that embeds etcd opens the database itself, and can have a flag of that name for its own settings.
+func TestConfigFileFlagCountsOnlyIfProgramIsEtcd(t *testing.T) {
+	for name, isEtcd := range map[string]bool{"etcd": true, "etcd-v3.6.16": true, "shop": false, "etcd-wrapper": false} {
+		spec, dir := hookSpec(t), dirWithFiles(t, map[string][]byte{"other.yaml": nil})
+		lockDatabase(t, spec)()
+		runProgramWithOpenFile(t, name, dir, spec.dataDir().database(), os.O_RDONLY, "--config-file=other.yaml")
+
+		if err := sealRunningVoter(t, spec, renderedHosts["config file"](spec, dir+"/etcd.yaml", func(bool) {})); isEtcd {
+			require.ErrorIs(t, err, hostfile.ErrUnsafeStart, name)
+			assert.ErrorContains(t, err, "runs with the config file other.yaml", name)
+		} else {
+			assert.NoError(t, err, name)
 		}
 	}
 }

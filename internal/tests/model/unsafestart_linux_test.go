@@ -27,6 +27,8 @@ func dataOfServerWith(t *testing.T, configFile string) string {
 	require.NoError(t, err)
 	defer database.Close()
 	server := exec.Command("/bin/sh", "-c", "read line", "etcd", "--config-file="+configFile)
+	server.Path = filepath.Join(t.TempDir(), "etcd") // the name of the process
+	require.NoError(t, os.Symlink("/bin/sh", server.Path))
 	server.ExtraFiles = []*os.File{database}
 	input, err := server.StdinPipe()
 	require.NoError(t, err)
