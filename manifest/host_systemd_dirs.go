@@ -16,9 +16,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 )
 
-// checkProgramAndOwner returns an error if this host lacks the program, the user or the group of u.
-func (u Unit) checkProgramAndOwner() error {
-	if _, err := exec.LookPath(cmp.Or(u.Program, defaultProgram)); err != nil {
+// checkProgramAndOwner returns an error if this host lacks the program, the user or the group of u. The program counts
+// only with the default Runner, because another Runner may start etcd in another way, as in a test.
+func (u Unit) checkProgramAndOwner(run Runner) error {
+	if _, err := exec.LookPath(cmp.Or(u.Program, defaultProgram)); err != nil && run.isDefault() {
 		return err
 	}
 	_, _, err := u.owner()
