@@ -171,6 +171,32 @@ func TestVoterThatQuorumMayNeedIsStartedAlthoughMountHidesNewerCopy(t *testing.T
 	require.ErrorContains(t, err, "hides a newer copy")
 }
 
+// An endingContext is cancelled after its method Err has been called a number of times.
+type endingContext struct {
+	context.Context
+	callsLeft int
+}
+
+func (c *endingContext) Err() error {
+	if c.callsLeft--; c.callsLeft < 0 {
+		return context.Canceled
+	}
+	return nil
+}
+
+func TestNewerCopyBelowMountIsKeptWheneverContextEnds(t *testing.T) {
+	v := newCoveredVoter(t, "unit", ".")
+	v.writeCurrentData()
+	v.mount("")
+	v.writeOlderData()
+	for calls, interrupted := 0, true; interrupted; calls++ {
+		ctx := &endingContext{t.Context(), calls}
+		_ = archiveCovered(ctx, v.spec.dataDir(), memberOf(v.start)) // the result depends on the moment
+		require.ErrorContains(t, checkNoNewerCovered(t.Context(), v.spec.dataDir(), v.start.MemberID), "hides a newer copy", calls)
+		interrupted = ctx.callsLeft < 0
+	}
+}
+
 func TestJoinFailsIfVoterRunsOnCopyBelowMount(t *testing.T) {
 	v := newCoveredVoter(t, "unit", ".")
 	v.writeCurrentData()
@@ -251,9 +277,13 @@ func TestJoinFailsOnlyIfVoterRunsWithoutDiskOfFstab(t *testing.T) {
 	defer func() { datadir.Fstab = former }()
 	datadir.Fstab = filepath.Join(t.TempDir(), "fstab")
 	v := newCoveredVoter(t, "unit", "etcd")
-	require.NoError(t, os.WriteFile(datadir.Fstab, []byte("/dev/b "+v.point+" ext4 nofail\n"), 0o600))
+	require.NoError(t, os.WriteFile(datadir.Fstab, []byte("LABEL=absent "+v.point+" ext4 nofail\n"), 0o600))
 	v.writeCurrentData()
 	_, err := v.join()
+	require.NoError(t, err, "this machine lacks the optional disk")
+
+	require.NoError(t, os.WriteFile(datadir.Fstab, []byte("/dev/null "+v.point+" ext4 nofail\n"), 0o600))
+	_, err = v.join()
 	require.ErrorIs(t, err, hostfile.ErrUnsafeStart)
 	require.ErrorContains(t, err, "runs without the disk that /etc/fstab mounts at "+v.point)
 	require.NoError(t, checkDiskIsMounted(t.Context(), v.spec.dataDir(), cluster.Member{ID: 1}), "the data of another member")

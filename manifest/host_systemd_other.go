@@ -4,11 +4,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"os"
 	"path"
 
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/datadir"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/fspath"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
 )
@@ -24,9 +24,11 @@ type otherUnit struct {
 }
 
 // otherUnit returns an enabled unit that starts etcd on the data. It ignores a unit that starts a script, because that
-// may be a backup with etcd's environment file.
+// may be a backup with etcd's environment file. It also ignores a unit that needs a file on a remote mount which etcd's
+// own files do not need, because that mount may hang.
 func (s systemdSupervisor) otherUnit() (other otherUnit) {
-	root, own := os.DirFS("/"), hostPath(s.unitFile)
+	own := hostPath(s.unitFile)
+	root := datadir.Dir(s.data).WithoutRemoteMounts(append([]string{own, hostPath(s.at.path)}, systemd.SearchPath...)...)
 	ownIsEnabled := false
 	for _, u := range systemd.EnabledServices(root) {
 		if u.Name() == path.Base(own) || fspath.Real(root, u.File) == fspath.Real(root, own) {
@@ -36,7 +38,7 @@ func (s systemdSupervisor) otherUnit() (other otherUnit) {
 		if text, _ := systemd.ReadFile(root, u.File); !bytes.Contains(text, []byte("etcd")) { // saves the time to parse it
 			continue
 		}
-		now, _ := editedUnit{"/" + u.Entry}.load() // an unreadable unit names no data
+		now, _, _ := editedUnit{"/" + u.Entry}.readIn(root) // an unreadable unit names no data
 		if s.data.Dir != "" && now.dataDir().Dir != "" && now.dataDir().database() == s.data.database() && !mayWrapEtcd(now.spec.Unit.Program) {
 			other.path, other.sealed = "/"+u.Entry, now.isSealed()
 		}

@@ -26,7 +26,7 @@ func missingMountWith(t *testing.T, fstab string) string {
 
 func TestMountIsMissingOnlyIfBootMountsItOverData(t *testing.T) {
 	for fstab, want := range map[string]string{
-		`/dev/b DIR/my\040disk ext4 nofail 0 2`:                 "/my disk",
+		`/dev/null DIR/my\040disk ext4 nofail 0 2`:              "/my disk",
 		"# data\r\n\r\n  /dev/b\tDIR/link/etcd/  xfs\r\n":       "/my disk/etcd",
 		"/dev/b DIR/link ext4 nofail,noauto 0 2\n":              "",
 		"/dev/b DIR/link ext4 noauto\r\n":                       "",
@@ -37,6 +37,37 @@ func TestMountIsMissingOnlyIfBootMountsItOverData(t *testing.T) {
 		"/dev/a / ext4 defaults\n/dev/c none swap sw\n/dev/b\n": "",
 	} {
 		assert.Equal(t, want, missingMountWith(t, fstab), fstab)
+	}
+}
+
+func TestOptionalMountIsMissingOnlyIfItsDeviceMayExist(t *testing.T) {
+	const bind = "DIR/my/etcd DIR/link none bind,nofail\n"
+	for fstab, missing := range map[string]bool{
+		"/dev/absent DIR/link ext4 defaults,nofail":                 false,
+		"UUID=absent DIR/link ext4 nofail":                          false,
+		"/dev/absent DIR/my ext4 nofail\n" + bind:                   false,
+		"/dev/absent DIR/link ext4 defaults":                        true,
+		"/dev/null DIR/link ext4 nofail":                            true,
+		"/dev/null DIR/my ext4 nofail\n" + bind:                     true,
+		"/dev/absent DIR/link ext4 nofail\n/dev/null DIR/link ext4": true,
+		"server:/export DIR/link nfs nofail":                        true,
+		bind:                                                        true, // systemd creates a missing source
+	} {
+		assert.Equal(t, missing, missingMountWith(t, fstab) != "", fstab)
+	}
+}
+
+func TestTagOfDeviceHasPathOfUdev(t *testing.T) {
+	for source, want := range map[string]string{
+		"UUID=0a-1B":        "/dev/disk/by-uuid/0a-1B",
+		`PARTUUID="0a-01"`:  "/dev/disk/by-partuuid/0a-01",
+		"LABEL=my dätä/1":   `/dev/disk/by-label/my\x20dätä\x2f1`,
+		"PARTLABEL=a=b":     "/dev/disk/by-partlabel/a=b",
+		"ID=wwn-0x5000":     "/dev/disk/by-id/wwn-0x5000",
+		"/dev/mapper/a=b":   "/dev/mapper/a=b",
+		"user@id.ceph=/etc": "user@id.ceph=/etc",
+	} {
+		assert.Equal(t, want, devicePath(source))
 	}
 }
 

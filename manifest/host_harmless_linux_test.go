@@ -1,0 +1,148 @@
+package manifest
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+	"unsafe"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/etcdjoin/etcdjoin/manifest/internal/datadir"
+)
+
+// These tests show that a check of the host neither kills nor blocks its caller.
+
+const ownMountsEnv = "ETCDJOIN_TEST_OWN_MOUNTS"
+
+// withOwnMounts runs test in a child process with its own mount namespace. The child's timeout shows where it blocks.
+func withOwnMounts(t *testing.T, test func()) {
+	if os.Getenv(ownMountsEnv) != "" {
+		test()
+		return
+	}
+	child := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=1m", "-test.v")
+	child.Env = append(os.Environ(), ownMountsEnv+"=1")
+	child.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+	output, err := child.CombinedOutput()
+	if child.Process == nil {
+		t.Skipf("a mount namespace is not permitted here: %v", err)
+	}
+	require.NoError(t, err, "%s", output)
+	if bytes.Contains(output, []byte("--- SKIP")) {
+		t.Skipf("%s", output)
+	}
+}
+
+// mountHung mounts a FUSE file system without a server at dir. Like a hard NFS mount whose server is down, it blocks each access.
+func mountHung(t *testing.T, dir string) string {
+	fd, err := syscall.Open("/dev/fuse", syscall.O_RDWR|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		t.Skipf("this machine has no FUSE: %v", err)
+	}
+	require.NoError(t, syscall.Mount("hung", dir, "fuse", 0, fmt.Sprintf("fd=%d,rootmode=40000,user_id=0,group_id=0", fd)))
+	t.Cleanup(func() {
+		assert.NoError(t, syscall.Close(fd)) // ends each blocked access
+		assert.NoError(t, syscall.Unmount(dir, syscall.MNT_DETACH))
+	})
+	return dir
+}
+
+// killAtOpenTree adds the filter that systemd before 258 sets for SystemCallFilter=@system-service, reduced to one call.
+func killAtOpenTree(t *testing.T) {
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_OPEN_TREE, Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_KILL_PROCESS},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+	}
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	_, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_TSYNC, uintptr(unsafe.Pointer(&program)))
+	require.Zero(t, errno)
+}
+
+// systemd mounts a directory on itself for StateDirectory= under ProtectSystem=strict.
+func TestJoinSucceedsUnderFilterThatKillsAtOpenTree(t *testing.T) {
+	withOwnMounts(t, func() {
+		v := newCoveredVoter(t, "unit", ".")
+		v.writeCurrentData()
+		v.mount(v.point)
+		killAtOpenTree(t)
+		warned, err := v.join()
+		require.NoError(t, err)
+		assert.Empty(t, warned)
+	})
+}
+
+func TestJoinFindsOnlyDataDiskInFstabBesideHungMount(t *testing.T) {
+	withOwnMounts(t, func() {
+		v, hung, links := newCoveredVoter(t, "unit", "etcd"), mountHung(t, t.TempDir()), t.TempDir()
+		v.writeCurrentData()
+		require.NoError(t, os.Symlink(hung, links+"/backup"))
+		require.NoError(t, os.Symlink(v.point, links+"/disk"))
+		datadir.Fstab = filepath.Join(t.TempDir(), "fstab")
+		unrelated := fmt.Sprintf("backup:/a %[1]s nfs nofail\nbackup:/b %[1]s/b nfs nofail\nbackup:/c %[2]s/backup/c nfs nofail\n%[1]s/d /d none bind,nofail\n", hung, links)
+
+		require.NoError(t, os.WriteFile(datadir.Fstab, []byte(unrelated), 0o600))
+		warned, err := v.join()
+		require.NoError(t, err)
+		assert.Empty(t, warned)
+
+		require.NoError(t, os.WriteFile(datadir.Fstab, []byte(unrelated+"/dev/null "+links+"/disk ext4 nofail\n"), 0o600))
+		_, err = v.join()
+		require.ErrorContains(t, err, "runs without the disk that /etc/fstab mounts at "+v.point)
+	})
+}
+
+func TestSealSucceedsIfOtherProcessesHaveFilesOnHungMount(t *testing.T) {
+	withOwnMounts(t, func() {
+		spec, dir, hung := hookSpec(t), t.TempDir(), mountHung(t, t.TempDir())
+		lockDatabase(t, spec)()
+		for _, name := range []string{"backup", "etcd"} { // that etcd belongs to another cluster
+			runProgramWithOpenFile(t, name, dir, hung, unix.O_PATH, "--config-file="+hung+"/config", "--initial-cluster=a=http://a:2380")
+		}
+		require.NoError(t, sealRunningVoter(t, spec, renderedHosts["config file"](spec, dir+"/etcd.yaml", func(bool) {})))
+		require.NoError(t, sealRunningVoter(t, spec, spec.StaticPod(dir+"/pod.yaml")))
+	})
+}
+
+func TestJoinFindsOnlySecondUnitOfEtcdBesideUnitsOnHungMount(t *testing.T) {
+	withOwnMounts(t, func() {
+		hung, own := mountHung(t, t.TempDir()), installedUnit("", installedFlags)
+		d := unitDeployment(hooksUnit, own, "", "etc/etcd3.service", own)
+		d.files["etc/backup.service"] = "[Service]\nEnvironmentFile=-" + hung + "/env\nExecStart=/missing/etcdctl snapshot save\n"
+		d.files["etc/sync.service"] = "[Service]\nBindPaths=-" + hung + ":/etcd\nExecStart=/missing/rsync\n"
+		d.files["etc/events.service"] = "[Service]\nExecStart=/missing/etcd --config-file=" + hung + "/events.yaml\n"
+		onDeployedHost(t, d, func(h *deployedHost) {
+			require.NoError(t, os.Symlink(hung+"/shop.service", h.at("etc/shop.service")))
+			require.NoError(t, os.Symlink(hung+"/shop.service", h.at("etc/store.service")))
+			h.enable("etcd.service", "backup.service", "sync.service", "events.service", "shop.service", "store.service")
+			for _, verb := range []string{"boot", "restart"} {
+				require.NoError(t, h.call(verb, "ExistingUnit"), verb)
+			}
+			require.NoError(t, h.call("boot", "Systemd"))
+
+			h.enable("etcd3.service")
+			assert.ErrorContains(t, h.call("join", "ExistingUnit"), alsoStartsEtcd)
+		})
+	})
+}
+
+func TestMayAddEndsWithContextIfOwnFileIsOnHungMount(t *testing.T) {
+	withOwnMounts(t, func() {
+		dir := t.TempDir()
+		config := renderedHosts["config file"](hookSpec(t), dir+"/etcd.yaml", func(bool) {})
+		mountHung(t, dir)
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		require.ErrorIs(t, config.MayAdd(ctx, joiner), context.DeadlineExceeded)
+	})
+}
