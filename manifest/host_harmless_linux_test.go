@@ -16,7 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	joins "github.com/etcdjoin/etcdjoin/learner"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/datadir"
+	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // These tests show that a check of the host neither kills nor blocks its caller.
@@ -144,5 +147,25 @@ func TestMayAddEndsWithContextIfOwnFileIsOnHungMount(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		require.ErrorIs(t, config.MayAdd(ctx, joiner), context.DeadlineExceeded)
+	})
+}
+
+func TestCallsEndWithContextIfOwnFileIsOnHungMount(t *testing.T) {
+	withOwnMounts(t, func() {
+		dir, c := t.TempDir(), clustertest.NewInstant(firstInstalledURL, ownInstalledURL, thirdInstalledURL)
+		config := hookSpec(t).ConfigFile(dir+"/etcd.yaml", func(context.Context, bool) error { return nil }, func(context.Context) error { return nil })
+		config.DataDir, config.MetricsURL = c.Host(ownInstalledURL), ""
+		j, err := joins.NewJoiner(c, "cp-2", config)
+		require.NoError(t, err)
+		mountHung(t, dir)
+		for name, call := range map[string]func(context.Context) error{
+			"Join":    func(ctx context.Context) error { _, err := j.Join(ctx, ownInstalledURL); return err },
+			"Restart": func(ctx context.Context) error { _, err := j.Restart(ctx, ownInstalledURL); return err },
+			"Leave":   func(ctx context.Context) error { return member.Leave(ctx, c, c.Members()[1].ID, config) },
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+			assert.ErrorIs(t, call(ctx), context.DeadlineExceeded, name)
+			cancel()
+		}
 	})
 }
