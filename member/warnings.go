@@ -22,6 +22,17 @@ func (op *operation) warnOfNetwork(ctx context.Context, d *decision) {
 	op.report.warnAll(decide.NetworkWarnings(d.facts))
 }
 
+// warnOfEvenVoters warns of an even number of voters if the request for act has made the joining member a voter.
+// Before that request the number is unknown, because a simultaneous join can come first.
+func (op *operation) warnOfEvenVoters(c decide.Case, act decide.Act) {
+	entry := op.journal.Entry
+	promoted := act.Do == DoPromote && entry.Promotion.InFlight()
+	added := act.Do == DoAddVoter && entry.AddedNow()
+	if promoted || added {
+		op.report.warn(decide.EvenWarning(c, act))
+	}
+}
+
 // warnOfShortDeadline warns if ctx ends before a member can be proven dead.
 func (op *operation) warnOfShortDeadline(ctx context.Context, wait decide.Act) {
 	deadline, limited := ctx.Deadline()

@@ -62,6 +62,7 @@ func TestWarningOfClosedClientPortNamesItsMember(t *testing.T) {
 	hosts := newHosts(t, buildPrograms(t, "3.7.5"), 3)
 	formCluster(hosts[:2]...)
 	hosts[1].drop("iif eth0 tcp dport 2379")
+	time.Sleep(20 * time.Second) // a voter that was just added counts as starting
 	out := hosts[2].run(hosts[2].command(join))
 	assert.Regexp(t, `(?m)^warning .*using its peer port`, out)
 	assert.Regexp(t, `(?m)^warning .*(node-2|192\.0\.2\.2)`, out)
