@@ -45,6 +45,7 @@ func TestWarningsGoToDefaultLoggerOnlyWithoutLoggerAndObserve(t *testing.T) {
 func TestDefaultLoggerGetsRepeatedWarningOnceInFiveMinutesForEachMember(t *testing.T) {
 	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
 		log, first, second := wrap.DefaultLog(t), unusedPeerURL(), unusedPeerURL()
+		fake.Silent(2, true)
 		declined := errors.New("declined")
 		warningsAfterJoin := func(url string) int {
 			_, err := joinerAt(t, fake, "new", url, func(c *member.Config) {
@@ -52,7 +53,7 @@ func TestDefaultLoggerGetsRepeatedWarningOnceInFiveMinutesForEachMember(t *testi
 				c.OnFailure = member.Undo
 			}).Join(ctx, url)
 			require.ErrorIs(t, err, declined)
-			return strings.Count(log.String(), "a cluster of 4 voters")
+			return strings.Count(log.String(), "cannot reach member m2")
 		}
 		assert.Equal(t, 1, warningsAfterJoin(first))
 		assert.Equal(t, 1, warningsAfterJoin(first))

@@ -128,3 +128,14 @@ func TestPlanWarnsOfFourVotersUnlessAnotherLearnerIsListed(t *testing.T) {
 		assert.NotContains(t, plan.Warnings, fourVotersWarning)
 	})
 }
+
+func TestReplaceWithOutdatedIDWarnsOfFourVotersBeforeAdd(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		require.NoError(t, replaceThirdInPlace(ctx, t, fake))
+		var warnings []string
+		fake.FaultNext(clustertest.OpAdd, clustertest.Fault{OnCall: func() { assert.Contains(t, warnings, fourVotersWarning) }})
+		_, err := joinerAt(t, fake, joinerName, newPeerURL, collectWarnings(&warnings)).Replace(ctx, 3, newPeerURL)
+		require.NoError(t, err)
+		assert.Len(t, fake.Members(), 4)
+	})
+}
