@@ -120,6 +120,12 @@ func TestRemovalReleasesLockIfLeaderFailsUnderIt(t *testing.T) {
 			"dies before its response": func(c *clustertest.Cluster) {
 				c.FaultNext(clustertest.OpRemove, clustertest.Fault{OnDone: func() { c.Kill(1) }, After: errors.New("connection reset by peer")})
 			},
+			"dies, and the election takes a second round": func(c *clustertest.Cluster) {
+				c.FaultNext(clustertest.OpRemove, clustertest.Fault{OnCall: func() {
+					c.Kill(1)
+					c.FaultNext(clustertest.OpList, clustertest.Fault{Before: rpctypes.ErrNoLeader})
+				}})
+			},
 			"freezes before the request": func(c *clustertest.Cluster) {
 				c.FaultNext(clustertest.OpRemove, clustertest.Fault{OnCall: func() { c.Pause(1) }})
 			},
