@@ -7,6 +7,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -54,6 +55,16 @@ func (m Metrics) Line(prefix string) string {
 
 // Process returns a text that identifies the server's process; "" if it is unknown. Package manifest stores that text.
 func (m Metrics) Process() string { return m.Line("process_start_time_seconds ") }
+
+// Indexes returns the raft indexes that the server has applied and committed; 0 if an index is unknown.
+func (m Metrics) Indexes() (applied, committed uint64) {
+	return m.number("etcd_server_proposals_applied_total "), m.number("etcd_server_proposals_committed_total ")
+}
+
+func (m Metrics) number(prefix string) uint64 {
+	value, _ := strconv.ParseFloat(strings.TrimPrefix(m.Line(prefix), prefix), 64) // large values have an exponent
+	return uint64(value)
+}
 
 const serverID = `etcd_server_id{server_id="`
 
