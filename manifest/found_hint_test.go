@@ -83,7 +83,7 @@ func TestEnsureThatTimesOutAfterSlowImagePullAdvisesReadingLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newPodFounding(t)
 		f.logAfter(slowImagePull, "0.log", "starting", 0)
-		err := f.ensure(slowImagePull + time.Second)
+		err := f.ensure(slowImagePull + 5*time.Second) // longer than a pause between two checks
 		assert.ErrorContains(t, err, "Next: read etcd's log")
 		assert.NotContains(t, err.Error(), "kubelet")
 	})

@@ -60,7 +60,7 @@ func TestFoundingArchivesDataOnlyIfItIsStillUnusedAtExitOfServer(t *testing.T) {
 				})
 				return nil
 			}
-			err := first.archiveUnused(t.Context(), member.Config{Rejoin: true, Stop: stop, DataDir: spec.dataDir()}, 0)
+			err := first.archiveUnused(t.Context(), member.Config{Rejoin: true, Stop: stop, DataDir: spec.dataDir()}, 0, func(string) {})
 			require.ErrorIs(t, err, want)
 			assert.Equal(t, used, kind(t, spec.dataDir()) != cluster.DataEmpty)
 		})
