@@ -161,7 +161,11 @@ func TestCallsEndWithContextIfOwnFileIsOnHungMount(t *testing.T) {
 		for name, call := range map[string]func(context.Context) error{
 			"Join":    func(ctx context.Context) error { _, err := j.Join(ctx, ownInstalledURL); return err },
 			"Restart": func(ctx context.Context) error { _, err := j.Restart(ctx, ownInstalledURL); return err },
-			"Leave":   func(ctx context.Context) error { return member.Leave(ctx, c, c.Members()[1].ID, config) },
+			"Ensure": func(ctx context.Context) error {
+				_, err := Founding{Name: "cp-2", PeerURLs: []string{ownInstalledURL}}.Ensure(ctx, config)
+				return err
+			},
+			"Leave": func(ctx context.Context) error { return member.Leave(ctx, c, c.Members()[1].ID, config) },
 		} {
 			ctx, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
 			assert.ErrorIs(t, call(ctx), context.DeadlineExceeded, name)

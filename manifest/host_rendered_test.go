@@ -57,18 +57,18 @@ func withData(t *testing.T, spec Spec) {
 	require.NoError(t, os.WriteFile(path, fixture(t, "used-3.5.16.wal.gz"), 0o600))
 }
 
-// A hook is one of the start hooks, with the file that it writes settings to.
-type hook struct {
+// A testedHook is one of the start hooks, with the file that it writes settings to.
+type testedHook struct {
 	form  Form
 	path  string
 	start func(context.Context, member.StartSpec) error
 }
 
-func hooks(t *testing.T, spec Spec) map[string]hook {
+func hooks(t *testing.T, spec Spec) map[string]testedHook {
 	t.Helper()
 	dir := t.TempDir()
 	pod, conf := filepath.Join(dir, "etcd.yaml"), filepath.Join(dir, "etcd.conf.yaml")
-	return map[string]hook{
+	return map[string]testedHook{
 		"static pod":  {StaticPod, pod, spec.StaticPod(pod).Start},
 		"config file": {ConfigFile, conf, spec.ConfigFile(conf, func(context.Context, bool) error { return nil }, nil).Start},
 		"systemd":     {Environment, spec.Unit.EnvironmentFile, spec.Systemd(filepath.Join(dir, "etcd.service"), (&systemctl{}).run).Start},
