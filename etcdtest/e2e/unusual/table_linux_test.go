@@ -1,0 +1,112 @@
+package unusual_test
+
+import (
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+var table = []row{
+	// If this row fails too, the cause is not an unusual host.
+	{name: "ordinary host"},
+	{
+		// systemd makes such a mount for StateDirectory= under ProtectSystem=strict.
+		name:    "hardened caller",
+		boot:    `mkdir -p -m 700 "$DATA"; mount --bind "$DATA" "$DATA"`,
+		program: killOutsideSystemService,
+	},
+	{
+		name:  "caller without root",
+		needs: requirement{"root, to become another user", "setpriv --reuid=65534 true"},
+		boot: `chown 65534:65534 "$DIR" "$DIR/disk"
+			set -- setpriv --reuid=65534 --regid=65534 --clear-groups "$@"`,
+	},
+	{
+		// A FUSE mount without a server blocks each access, like a hard NFS mount whose server is down.
+		name:  "hung mount without etcd data",
+		needs: requirement{"FUSE", hungMount + siteDir},
+		boot: `echo "backup:/export /run/backup nfs hard,nofail 0 0" >/etc/fstab
+			mkdir /run/backup; ` + hungMount + "/run/backup",
+	},
+	{
+		// The image lists a data disk that this kind of machine never has.
+		name: "nofail line for an absent disk",
+		boot: `echo "/dev/disk/by-label/absent $DIR/disk auto defaults,nofail 0 2" >/etc/fstab`,
+	},
+	{
+		name:    "embedded server in a program with its own config file",
+		boot:    `echo "colour = true" >/etc/program.toml; set -- "$@" --config-file=/etc/program.toml`,
+		program: embedEtcd,
+	},
+	{
+		name:    "Start hook that writes certificates",
+		host:    withTLS,
+		program: issueCertificatesInStartHook,
+	},
+	{
+		name: "ingress that responds with 503 until the member is ready",
+		host: func(h *host) {
+			withTLS(h)
+			h.clientURL = "https://" + h.ingressAddress() + ":2379"
+			h.spec.AdvertiseClientURLs = []string{h.clientURL}
+			h.spec.ListenClientURLs = []string{"https://" + h.address + ":2379"}
+			withMetricsOnAddress(h)
+		},
+		router:  startIngress,
+		program: func(p *program) error { return issue(p.spec.PeerTLS, p.address, p.ingressAddress()) },
+	},
+	{
+		// As in a cloud, each boot brings a new public address, which no interface of the host has.
+		name:  "NAT",
+		needs: requirement{"nftables with NAT", "nft 'table ip nat { chain out { type nat hook postrouting priority 100; masquerade; }; }'"},
+		host: func(h *host) {
+			h.spec.ListenPeerURLs, h.spec.ListenClientURLs = []string{h.peerURL}, []string{h.clientURL}
+			h.peerURL, h.clientURL = "http://"+h.publicAddress()+":2380", "http://"+h.publicAddress()+":2379"
+		},
+		router: forwardPublicAddress,
+		program: func(p *program) error {
+			p.adjust(func(_ call, config *member.Config) { config.UpdateAddress = true })
+			return nil
+		},
+	},
+	{
+		// A pod or a host with DHCP keeps only the name in its peer URL.
+		name: "new address at each boot",
+		host: func(h *host) {
+			h.setAddress(h.boot)
+			h.spec.ListenPeerURLs, h.spec.ListenClientURLs = []string{h.peerURL}, []string{h.clientURL}
+			h.spec.AdvertiseClientURLs = []string{h.clientURL}
+			h.peerURL = "http://" + h.name + ".test:2380"
+		},
+	},
+	{
+		name:    "caller in a container that lacks etcd's address",
+		host:    withMetricsOnAddress,
+		boot:    inContainer,
+		program: startEtcdInHostNetwork,
+	},
+	{
+		// The first host is in another site, which admits only the members to its peer port.
+		name:    "caller in a container that reaches only some peer ports",
+		needs:   requirement{"policy routing", "ip rule add ipproto tcp dport 2380 unreachable"},
+		host:    withMetricsOnAddress,
+		boot:    inContainer + `[ "$NAME" = host1 ] || ip -n container rule add to 10.77.1.0/24 ipproto tcp dport 2380 unreachable`,
+		program: startEtcdInHostNetwork,
+	},
+	{
+		name:    "Debian's package whose unit the Spec replaces",
+		needs:   requirement{"the directory /lib/systemd", "test -d /lib/systemd"},
+		boot:    installDebianPackage,
+		program: replaceDebianUnit,
+	},
+	{
+		name:    "Debian's package whose unit is kept",
+		needs:   requirement{"the directory /lib/systemd", "test -d /lib/systemd"},
+		boot:    installDebianPackage,
+		program: keepDebianUnit,
+	},
+}
+
+// hungMount is a shell command that lacks its last argument, the mount point.
+const hungMount = "exec 9<>/dev/fuse; mount -i -c -t fuse -o fd=9,rootmode=40000,user_id=0,group_id=0 backup "
+
+// withMetricsOnAddress serves the metrics on the host's address instead of localhost.
+func withMetricsOnAddress(h *host) { h.spec.MetricsURLs = []string{"http://" + h.address + ":2381"} }
