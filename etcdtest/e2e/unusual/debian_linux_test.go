@@ -37,7 +37,7 @@ func replaceDebianUnit(p *program) error {
 	p.hooks = func(_ call, spec manifest.Spec) (member.Config, error) {
 		return spec.Systemd(ownUnit, service.systemctl), nil
 	}
-	return service.boot(p.boot)
+	return service.boot(p)
 }
 
 // keepDebianUnit follows "An existing unit or pod" in docs/hosts.md.
@@ -48,18 +48,19 @@ func keepDebianUnit(p *program) error {
 		config.Rejoin = slices.Contains([]call{found, join, joinAsVoter, replace}, c) // archives the package's cluster
 		return config, err
 	}
-	return service.boot(p.boot)
+	return service.boot(p)
 }
 
 // A unitService runs etcd with the environment of etcd.service.
 type unitService struct{ shell *manifest.Process }
 
 // boot starts the unit if it is enabled. At the first boot, it waits until the package's cluster serves.
-func (u unitService) boot(number int) error {
+func (u unitService) boot(p *program) error {
+	p.adjust(func(_ call, config *member.Config) { config.Exited = u.shell.Exited }) // the ready-made hook runs the real systemctl
 	if _, err := os.Lstat(enabledLink); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	if err := u.start(context.Background()); err != nil || number > 1 {
+	if err := u.start(context.Background()); err != nil || p.boot > 1 {
 		return err
 	}
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
@@ -93,7 +94,10 @@ func (u unitService) systemctl(ctx context.Context, _ string, args ...string) er
 	case "enable":
 		return errors.Join(os.RemoveAll(enabledLink), os.Symlink(effectiveUnit(), enabledLink))
 	case "disable":
-		return os.RemoveAll(enabledLink)
+		if err := os.RemoveAll(enabledLink); err != nil || !slices.Contains(args, "--now") {
+			return err
+		}
+		return u.shell.Stop(ctx)
 	case "start":
 		return u.start(ctx)
 	case "stop":

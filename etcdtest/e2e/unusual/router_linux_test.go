@@ -30,6 +30,9 @@ func forwardPublicAddress(s *site, h host) {
 
 // startIngress passes TLS through to the host's client port while its /readyz succeeds, which excludes a learner.
 // Otherwise the ingress responds itself, with a trusted certificate and the status 503, and requires no client certificate.
+//
+// The ingress of the second host always forwards. The quorum of two depends on that member, so Join promotes it only
+// after its client port has responded.
 func startIngress(s *site, h host) {
 	if h.boot > 1 {
 		return // it still runs
@@ -42,7 +45,7 @@ func startIngress(s *site, h host) {
 	go func() {
 		for client, err := front.Accept(); err == nil; client, err = front.Accept() {
 			go func() {
-				if isReady(h.spec.MetricsURLs[0]) {
+				if h.number == 2 || isReady(h.spec.MetricsURLs[0]) {
 					forward(client, h.address+":2379")
 				} else {
 					forward(client, unavailable)

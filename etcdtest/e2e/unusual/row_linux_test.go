@@ -26,7 +26,7 @@ type row struct {
 
 	// omits has the reason for each call that does not fit these hosts.
 	omits map[call]string
-	// warns has the reason for each warning that is useful on these hosts. The key is a regular expression.
+	// warns has the reason for each warning that is useful on these hosts. The key is a regular expression for "CALL: TEXT".
 	warns map[string]string
 }
 

@@ -40,6 +40,9 @@ var table = []row{
 		name:    "Start hook that writes certificates",
 		host:    withTLS,
 		program: issueCertificatesInStartHook,
+		warns: map[string]string{
+			"^(found|join|replace).*cert-file .*: no such file": "the library cannot know that the hook will write the file",
+		},
 	},
 	{
 		name: "ingress that responds with 503 until the member is ready",
@@ -52,6 +55,10 @@ var table = []row{
 		},
 		router:  startIngress,
 		program: func(p *program) error { return issue(p.spec.PeerTLS, p.address, p.ingressAddress()) },
+		warns: map[string]string{
+			"^found: cannot check whether a cluster exists .* 503 ": "a member without a quorum would cause the same response",
+			"endpoint .* does not respond like an etcd client port": "the ingress of a host without a member looks like a mistyped endpoint",
+		},
 	},
 	{
 		// As in a cloud, each boot brings a new public address, which no interface of the host has.
@@ -59,12 +66,18 @@ var table = []row{
 		needs: requirement{"nftables with NAT", "nft 'table ip nat { chain out { type nat hook postrouting priority 100; masquerade; }; }'"},
 		host: func(h *host) {
 			h.spec.ListenPeerURLs, h.spec.ListenClientURLs = []string{h.peerURL}, []string{h.clientURL}
+			if h.number == 3 && h.boot == 1 {
+				return // this member joins with its private address, and the host keeps that address after the move
+			}
 			h.peerURL, h.clientURL = "http://"+h.publicAddress()+":2380", "http://"+h.publicAddress()+":2379"
 		},
 		router: forwardPublicAddress,
 		program: func(p *program) error {
 			p.adjust(func(_ call, config *member.Config) { config.UpdateAddress = true })
 			return nil
+		},
+		warns: map[string]string{
+			"^(restart|replace in place): unless it is forwarded, nothing would listen": "a mistyped listen URL looks the same",
 		},
 	},
 	{
@@ -82,14 +95,16 @@ var table = []row{
 		host:    withMetricsOnAddress,
 		boot:    inContainer,
 		program: startEtcdInHostNetwork,
+		warns:   warningsInContainer,
 	},
 	{
 		// The first host is in another site, which admits only the members to its peer port.
 		name:    "caller in a container that reaches only some peer ports",
-		needs:   requirement{"policy routing", "ip rule add ipproto tcp dport 2380 unreachable"},
+		needs:   requirement{"policy routing", "ip rule add dport 2380 unreachable"},
 		host:    withMetricsOnAddress,
-		boot:    inContainer + `[ "$NAME" = host1 ] || ip -n container rule add to 10.77.1.0/24 ipproto tcp dport 2380 unreachable`,
+		boot:    inContainer + `[ "$NAME" = host1 ] || ip -n container rule add to 10.77.1.0/24 dport 2380 unreachable`,
 		program: startEtcdInHostNetwork,
+		warns:   warningsInContainer,
 	},
 	{
 		name:    "Debian's package whose unit the Spec replaces",
@@ -103,6 +118,10 @@ var table = []row{
 		boot:    installDebianPackage,
 		program: keepDebianUnit,
 	},
+}
+
+var warningsInContainer = map[string]string{
+	"^(restart|replace in place): this host has none of the listen addresses": "a Spec with another host's address looks the same",
 }
 
 // hungMount is a shell command that lacks its last argument, the mount point.
