@@ -20,15 +20,12 @@ import (
 // its ID, unless the last call has added it. removed is the ID that this call has removed; 0 if there is none.
 func (s *site) checkVoters(removed cluster.ID) {
 	for m := range s.voters {
-		key := fmt.Sprint("key-", len(s.acknowledged))
+		s.write(m, 1)
 		var list *clientv3.MemberListResponse
 		s.request(m, func(ctx context.Context, etcd *clientv3.Client) (err error) {
-			if _, err = etcd.Put(ctx, key, ""); err == nil {
-				list, err = etcd.MemberList(ctx)
-			}
+			list, err = etcd.MemberList(ctx)
 			return err
 		})
-		s.acknowledged = append(s.acknowledged, key)
 		if s.voters[m] == 0 {
 			s.voters[m] = cluster.ID(list.Header.MemberId)
 		}
@@ -44,6 +41,21 @@ func (s *site) checkVoters(removed cluster.ID) {
 		}
 		require.ElementsMatch(s.t, want, got, "the member list of %s", m.name)
 	}
+}
+
+// write puts new keys through m.
+func (s *site) write(m *machine, keys int) {
+	wanted := len(s.acknowledged) + keys
+	s.request(m, func(ctx context.Context, etcd *clientv3.Client) error {
+		for len(s.acknowledged) < wanted {
+			key := fmt.Sprint("key-", len(s.acknowledged))
+			if _, err := etcd.Put(ctx, key, ""); err != nil {
+				return err
+			}
+			s.acknowledged = append(s.acknowledged, key)
+		}
+		return nil
+	})
 }
 
 func (s *site) requireNoLostWrite() {

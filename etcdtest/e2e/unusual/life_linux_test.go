@@ -22,11 +22,12 @@ func (s *site) live() {
 	a, b, c, d, e := s.machines[0], s.machines[1], s.machines[2], s.machines[3], s.machines[4]
 	s.step(found, a, adds(a))
 	s.step(boot, a)
+	s.write(a, 30) // outgrows the log of a row with a small snapshot-count
 	s.step(join, b, adds(b))
 	s.step(join, c, adds(c))
 	s.step(joinAgain, c)
-	s.step(boot, c)
 	s.step(restart, c)
+	s.step(boot, c)
 	s.step(replace, d, removes(b), adds(d))
 	s.step(replaceInPlace, c, removes(c), adds(c))
 	s.step(leave, c, removes(c))
@@ -50,7 +51,10 @@ func (s *site) step(c call, m *machine, changes ...change) {
 		m.powerOff()
 		s.powerOn(m)
 	}
-	r := request{Call: c, Endpoints: s.endpoints()}
+	if c == restart {
+		m.hasNewSettings = true
+	}
+	r := request{Call: c, Endpoints: s.endpoints(), NewSettings: m.hasNewSettings}
 	for _, change := range changes {
 		if change.removed != nil {
 			r.Old = s.voters[change.removed]

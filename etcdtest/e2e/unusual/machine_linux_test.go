@@ -32,6 +32,7 @@ const bootScript = `read -r connected
 type machine struct {
 	t *testing.T
 	host
+	hasNewSettings bool
 
 	init      *exec.Cmd // process 1
 	requests  io.Writer
@@ -61,7 +62,9 @@ func (m *machine) powerOn(r row, connect func(pid int)) {
 	connect(m.init.Process.Pid)
 	_, err = fmt.Fprintln(m.requests)
 	require.NoError(m.t, err)
-	require.Empty(m.t, m.receive("power on").Err)
+	if got := m.receive("power on"); got.Err != "" {
+		m.t.Fatalf("%s%s has not booted: %s", failureMark, m.name, got.Err)
+	}
 }
 
 // powerOff kills all processes of the host.

@@ -23,6 +23,8 @@ type request struct {
 	Call      call
 	Endpoints []string
 	Old       cluster.ID // the member to replace or remove; 0 if there is none
+	// NewSettings is true from the host's restart on.
+	NewSettings bool
 }
 
 type response struct {
@@ -80,8 +82,8 @@ func (p *program) adjust(change func(call, *member.Config)) {
 func (p *program) respond(r request) (got response) {
 	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
 	defer cancel()
-	if r.Call == restart {
-		p.spec.Settings = map[string]string{"snapshot-count": "5000"}
+	if r.NewSettings {
+		p.spec.Settings["auto-compaction-retention"] = "8h"
 	}
 	config, err := p.hooks(r.Call, p.spec)
 	if err != nil {

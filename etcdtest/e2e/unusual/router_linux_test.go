@@ -28,6 +28,19 @@ func forwardPublicAddress(s *site, h host) {
 	}"`)
 }
 
+// behindIngress advertises the ingress as the only client URL. The ingress reads the readiness from the metrics port.
+func behindIngress(h *host) {
+	withTLS(h)
+	withMetricsOnAddress(h)
+	h.spec.ListenClientURLs = []string{h.clientURL}
+	h.clientURL = "https://" + h.ingressAddress() + ":2379"
+	h.spec.AdvertiseClientURLs = []string{h.clientURL}
+}
+
+func issueCertificateForIngress(p *program) error {
+	return issue(p.spec.PeerTLS, p.address, p.ingressAddress())
+}
+
 // startIngress passes TLS through to the host's client port while its /readyz succeeds, which excludes a learner.
 // Otherwise the ingress responds itself, with a trusted certificate and the status 503, and requires no client certificate.
 //

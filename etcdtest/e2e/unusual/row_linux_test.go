@@ -54,7 +54,7 @@ type host struct {
 func (r row) hostAt(number, boot int) host {
 	h := host{number: number, boot: boot, name: fmt.Sprint("host", number)}
 	h.dir = siteDir + "/" + h.name
-	h.spec = manifest.Spec{Version: version.MustParse(kit.NewestRelease), DataDir: h.dir + "/disk/etcd"}
+	h.spec = manifest.Spec{Version: version.MustParse(kit.NewestRelease), DataDir: h.dir + "/disk/etcd", Settings: map[string]string{}}
 	h.setAddress(1)
 	if r.host != nil {
 		r.host(&h)

@@ -45,20 +45,21 @@ var table = []row{
 		},
 	},
 	{
-		name: "ingress that responds with 503 until the member is ready",
-		host: func(h *host) {
-			withTLS(h)
-			h.clientURL = "https://" + h.ingressAddress() + ":2379"
-			h.spec.AdvertiseClientURLs = []string{h.clientURL}
-			h.spec.ListenClientURLs = []string{"https://" + h.address + ":2379"}
-			withMetricsOnAddress(h)
-		},
+		name:    "ingress that responds with 503 until the member is ready",
+		host:    behindIngress,
 		router:  startIngress,
-		program: func(p *program) error { return issue(p.spec.PeerTLS, p.address, p.ingressAddress()) },
-		warns: map[string]string{
-			"^found: cannot check whether a cluster exists .* 503 ": "a member without a quorum would cause the same response",
-			"endpoint .* does not respond like an etcd client port": "the ingress of a host without a member looks like a mistyped endpoint",
+		program: issueCertificateForIngress,
+		warns:   warningsBehindIngress,
+	},
+	{
+		name:   "ingress and own hooks",
+		host:   behindIngress,
+		router: startIngress,
+		program: func(p *program) error {
+			useOwnHooks(p)
+			return issueCertificateForIngress(p)
 		},
+		warns: warningsBehindIngress,
 	},
 	{
 		// As in a cloud, each boot brings a new public address, which no interface of the host has.
@@ -95,16 +96,23 @@ var table = []row{
 		host:    withMetricsOnAddress,
 		boot:    inContainer,
 		program: startEtcdInHostNetwork,
-		warns:   warningsInContainer,
+		warns:   map[string]string{lacksAddress: "a Spec with another host's address looks the same"},
 	},
 	{
-		// The first host is in another site, which admits only the members to its peer port.
-		name:    "caller in a container that reaches only some peer ports",
-		needs:   requirement{"policy routing", "ip rule add dport 2380 unreachable"},
-		host:    withMetricsOnAddress,
+		// The first host is in another site, which admits only the members to its peer port. The others join from a
+		// snapshot, after which their metrics no longer prove their connections, so the library tries the ports itself.
+		name:  "caller in a container that reaches only some peer ports",
+		needs: requirement{"policy routing", "ip rule add dport 2380 unreachable"},
+		host: func(h *host) {
+			withMetricsOnAddress(h)
+			h.spec.Settings["snapshot-count"], h.spec.Settings["snapshot-catchup-entries"] = "10", "5"
+		},
 		boot:    inContainer + `[ "$NAME" = host1 ] || ip -n container rule add to 10.77.1.0/24 dport 2380 unreachable`,
 		program: startEtcdInHostNetwork,
-		warns:   warningsInContainer,
+		warns: map[string]string{
+			lacksAddress: "a Spec with another host's address looks the same",
+			lacksRoute:   "a firewall that also stops the new server looks the same",
+		},
 	},
 	{
 		name:    "Debian's package whose unit the Spec replaces",
@@ -120,9 +128,15 @@ var table = []row{
 	},
 }
 
-var warningsInContainer = map[string]string{
-	"^(restart|replace in place): this host has none of the listen addresses": "a Spec with another host's address looks the same",
+var warningsBehindIngress = map[string]string{
+	"^found: cannot check whether a cluster exists .* 503 ": "a member without a quorum would cause the same response",
+	"endpoint .* does not respond like an etcd client port": "the ingress of a host without a member looks like a mistyped endpoint",
 }
+
+const (
+	lacksAddress = "^(restart|replace in place): this host has none of the listen addresses"
+	lacksRoute   = "^(join|replace).*: the new server needs the voters' peer ports"
+)
 
 // hungMount is a shell command that lacks its last argument, the mount point.
 const hungMount = "exec 9<>/dev/fuse; mount -i -c -t fuse -o fd=9,rootmode=40000,user_id=0,group_id=0 backup "
