@@ -29,6 +29,7 @@ func (s *site) live() {
 	s.step(restart, c)
 	s.step(boot, c)
 	s.step(replace, d, removes(b), adds(d))
+	s.retireUnlessVoter(b)
 	s.step(replaceInPlace, c, removes(c), adds(c))
 	s.step(leave, c, removes(c))
 	s.step(joinAsVoter, e, adds(e))

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -67,6 +68,15 @@ func (s *site) powerOn(m *machine) {
 			ip link add "$NAME" up type veth peer name eth0 netns "$PID"
 			ip route add "$SUBNET.0/24" via "$ADDRESS" dev "$NAME" onlink`)
 	})
+}
+
+// retireUnlessVoter switches a replaced host off and drops its endpoint, as the manual advises. An embedded server
+// would otherwise keep its ports.
+func (s *site) retireUnlessVoter(m *machine) {
+	if _, isVoter := s.voters[m]; !isVoter {
+		m.powerOff()
+		s.machines = slices.DeleteFunc(s.machines, func(other *machine) bool { return other == m })
+	}
 }
 
 // publishNames lets the name of each host, with the suffix .test, resolve to its current address.
