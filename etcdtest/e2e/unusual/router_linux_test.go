@@ -16,13 +16,12 @@ import (
 
 // This file has the ways in which the router forwards another address to a host.
 
-func (h host) publicAddress() string  { return fmt.Sprint("198.51.100.", 10*h.number+h.boot) }
+func (h host) publicAddress() string  { return fmt.Sprint("198.51.100.", h.number) }
 func (h host) ingressAddress() string { return fmt.Sprint("203.0.113.", h.number) }
 
-// forwardPublicAddress translates between the host's address and its public one, and releases that of its previous boot.
-// The host can reach its own public address too.
+// forwardPublicAddress translates between the host's address and its public one. The host can reach its own public address too.
 func forwardPublicAddress(s *site, h host) {
-	s.onRouter(append(h.variables(), "PUBLIC="+h.publicAddress()), `nft "table ip $NAME; flush table ip $NAME; table ip $NAME {
+	s.onRouter(append(h.variables(), "PUBLIC="+h.publicAddress()), `nft "table ip $NAME {
 		chain in { type nat hook prerouting priority -100; ip daddr $PUBLIC dnat to $ADDRESS; }
 		chain out { type nat hook postrouting priority 100; ip saddr $ADDRESS snat to $PUBLIC; }
 	}"`)
@@ -47,9 +46,6 @@ func issueCertificateForIngress(p *program) error {
 // The ingress of the second host always forwards. The quorum of two depends on that member, so Join promotes it only
 // after its client port has responded.
 func startIngress(s *site, h host) {
-	if h.boot > 1 {
-		return // it still runs
-	}
 	s.onRouter(nil, "ip address add "+h.ingressAddress()+"/32 dev lo")
 	front, err := net.Listen("tcp", h.ingressAddress()+":2379")
 	require.NoError(s.t, err)

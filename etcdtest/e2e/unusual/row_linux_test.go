@@ -16,7 +16,7 @@ type row struct {
 
 	// host changes the addresses or the Spec of a host, for one boot.
 	host func(*host)
-	// router prepares the site's router, before each boot of a host.
+	// router prepares the site's router for a host, before its first boot.
 	router func(*site, host)
 	// boot has shell commands that run on each host at each boot, with the variables of [host.variables].
 	// "$@" is the command line of the program, which "set --" can change.

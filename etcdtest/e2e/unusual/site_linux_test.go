@@ -59,7 +59,7 @@ func (s *site) onRouter(variables []string, script string) {
 func (s *site) powerOn(m *machine) {
 	m.host = s.row.hostAt(m.number, m.boot+1)
 	s.publishNames()
-	if s.row.router != nil {
+	if s.row.router != nil && m.boot == 1 {
 		s.row.router(s, m.host)
 	}
 	m.powerOn(s.row, func(pid int) {
@@ -97,9 +97,9 @@ func (s *site) endpoints() (urls []string) {
 	return urls
 }
 
-// busyMachine matches the warnings that a busy machine can cause on any host: a slow round trip or disk, a request that
-// has timed out, an election, and a failed transfer of the leadership.
-var busyMachine = regexp.MustCompile("is overloaded|its disk may be slow|deadline exceeded|timed out|has no leader|leadership could not be transferred")
+// busyMachine matches the warnings that a busy machine can cause on any host: a slow round trip or disk, an election,
+// and a failed transfer of the leadership. It omits timeouts, because a check that hangs on an unusual host reports one too.
+var busyMachine = regexp.MustCompile("is overloaded|its disk may be slow|has no leader|leadership could not be transferred")
 
 func (s *site) checkResponse(c call, m *machine, got response) {
 	for _, warning := range got.Warnings {

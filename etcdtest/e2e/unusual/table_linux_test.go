@@ -62,15 +62,15 @@ var table = []row{
 		warns: warningsBehindIngress,
 	},
 	{
-		// As in a cloud, each boot brings a new public address, which no interface of the host has.
+		// No interface of a host has its public address. The founder moves to that address at its second boot, and keeps
+		// the private one. A later voter would wait 30 seconds before such a move, until it counts as dead.
 		name:  "NAT",
 		needs: requirement{"nftables with NAT", "nft 'table ip nat { chain out { type nat hook postrouting priority 100; masquerade; }; }'"},
 		host: func(h *host) {
 			h.spec.ListenPeerURLs, h.spec.ListenClientURLs = []string{h.peerURL}, []string{h.clientURL}
-			if h.number == 3 && h.boot == 1 {
-				return // this member joins with its private address, and the host keeps that address after the move
+			if h.number > 1 || h.boot > 1 {
+				h.peerURL, h.clientURL = "http://"+h.publicAddress()+":2380", "http://"+h.publicAddress()+":2379"
 			}
-			h.peerURL, h.clientURL = "http://"+h.publicAddress()+":2380", "http://"+h.publicAddress()+":2379"
 		},
 		router: forwardPublicAddress,
 		program: func(p *program) error {
