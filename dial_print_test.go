@@ -74,6 +74,17 @@ func TestPrintedDialConfigHidesMisplacedSecrets(t *testing.T) {
 }
 
 // A program can store its settings for the next boot.
+func TestPrintedClientLacksPassword(t *testing.T) {
+	endpoint := "unix://" + t.TempDir() + "/absent"
+	client, err := etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{endpoint}, Username: "root", Password: "SECRET", LoginLater: true})
+	require.NoError(t, err)
+	defer client.Close()
+	for _, verb := range []string{"%s", "%q", "%v", "%+v", "%#v"} {
+		assert.NotContains(t, fmt.Sprintf(verb, []any{client, *client, client.EtcdClient}), "SECRET", verb)
+		assert.NotContains(t, fmt.Sprintf(verb+verb, client, client.EtcdClient), "SECRET", verb)
+	}
+}
+
 func TestDialConfigKeepsPasswordInJSON(t *testing.T) {
 	stored, err := json.Marshal(configWithPassword("SECRET"))
 	require.NoError(t, err)
