@@ -28,6 +28,7 @@ func (h *hostFile) checkSuccession(ctx context.Context, old cluster.Seen, m clus
 	}
 	if peerurl.Overlap(now.own().PeerURLs, old.PeerURLs) {
 		s.Running = now.ports()
+		s.RunsHere = locked(now.dataDir().database()) && holdsMember(ctx, now.dataDir(), old.ID)
 	}
 	err := s.TryAddresses(ctx, m.PeerURLs)
 	restarts := hostfile.InRestart(ctx) // it keeps the data, and requires that the TLS files are in place

@@ -103,6 +103,39 @@ func TestMayAddTriesAddressesBeforeRemovalOfRunningVoter(t *testing.T) {
 	}
 }
 
+// This program lacks the address at which the voter is listed.
+func TestMissingAddressOfVoterCausesNoWarningOnlyIfItRunsHereWithSameListeners(t *testing.T) {
+	const listed = "http://192.0.2.1:2380"
+	private, _ := occupiedURL(t)
+	free, releaseFree := occupiedURL(t)
+	releaseFree()
+	for host, tc := range map[string]struct{ listensAt, warning string }{
+		"NAT":       {private, "unless it is forwarded"},
+		"container": {listed, "none of the listen addresses 192.0.2.1,"},
+	} {
+		for _, situation := range []string{"runs here", "runs elsewhere", "new listener"} {
+			t.Run(host+"/"+situation, func(t *testing.T) {
+				spec, config := hookSpec(t), successionHosts(t)["config file"]
+				spec.ListenPeerURLs, spec.ListenClientURLs = []string{tc.listensAt}, []string{free}
+				old := cluster.Member{ID: voter.MemberID, Name: "m2", PeerURLs: []string{listed}}
+				spec.Without = []string{"listen-metrics-urls"}
+				require.NoError(t, config(spec).Start(t.Context(), member.StartSpec{Name: "m2", MemberID: old.ID, PeerURLs: old.PeerURLs, InitialCluster: "m2=" + listed}))
+				withData(t, spec)
+				if situation != "runs elsewhere" {
+					t.Cleanup(lockDatabase(t, spec))
+				}
+				if situation == "new listener" {
+					spec.ListenClientURLs = []string{strings.Replace(free, "127.0.0.1", "127.0.0.2", 1)}
+				}
+				warned := warningsDuring(t, func(ctx context.Context) {
+					require.NoError(t, config(spec).MayAdd(beforeRemovalOf(ctx, old), cluster.Member{Name: "m2", PeerURLs: old.PeerURLs}))
+				})
+				assert.Equal(t, situation != "runs here", strings.Contains(warned, tc.warning), warned)
+			})
+		}
+	}
+}
+
 func TestMayAddRefusesUnusableKeyOnlyIfNothingCanWriteIt(t *testing.T) {
 	level.Need(t, level.Medium)
 	good, other := selfSignedFiles(t, "127.0.0.1", time.Hour), selfSignedFiles(t, "10.0.0.9", time.Hour)

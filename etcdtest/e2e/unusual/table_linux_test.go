@@ -77,9 +77,6 @@ var table = []row{
 			p.adjust(func(_ call, config *member.Config) { config.UpdateAddress = true })
 			return nil
 		},
-		warns: map[string]string{
-			"^(restart|replace in place): unless it is forwarded, nothing would listen": "a mistyped listen URL looks the same",
-		},
 	},
 	{
 		// A pod or a host with DHCP keeps only the name in its peer URL.
@@ -96,7 +93,6 @@ var table = []row{
 		host:    withMetricsOnAddress,
 		boot:    inContainer,
 		program: startEtcdInHostNetwork,
-		warns:   map[string]string{lacksAddress: "a Spec with another host's address looks the same"},
 	},
 	{
 		// The first host is in another site, which admits only the members to its peer port. The others join from a
@@ -110,8 +106,7 @@ var table = []row{
 		boot:    inContainer + `[ "$NAME" = host1 ] || ip -n container rule add to 10.77.1.0/24 dport 2380 unreachable`,
 		program: startEtcdInHostNetwork,
 		warns: map[string]string{
-			lacksAddress: "a Spec with another host's address looks the same",
-			lacksRoute:   "a firewall that also stops the new server looks the same",
+			"^(join|replace).*: the new server needs the voters' peer ports": "a firewall that also stops the new server looks the same",
 		},
 	},
 	{
@@ -132,11 +127,6 @@ var warningsBehindIngress = map[string]string{
 	"^found: cannot check whether a cluster exists .* 503 ": "a member without a quorum would cause the same response",
 	"endpoint .* does not respond like an etcd client port": "the ingress of a host without a member looks like a mistyped endpoint",
 }
-
-const (
-	lacksAddress = "^(restart|replace in place): this host has none of the listen addresses"
-	lacksRoute   = "^(join|replace).*: the new server needs the voters' peer ports"
-)
 
 // hungMount is a shell command that lacks its last argument, the mount point.
 const hungMount = "exec 9<>/dev/fuse; mount -i -c -t fuse -o fd=9,rootmode=40000,user_id=0,group_id=0 backup "
