@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -111,6 +112,36 @@ func TestJoinWarnsOfNewVoterWhoseClientPortStaysSilent(t *testing.T) {
 			events := eventTexts{}
 			require.NoError(t, join(t, ctx, fake, 5, func(c *member.Config) { c.Observe = events.observe }))
 			assert.Contains(t, events.warnings(), "cannot reach member m4 at its client URLs")
+		})
+	}
+}
+
+func TestJoinWarnsOfSilentClientPortOfOtherVoterUnlessBothMayBeBooting(t *testing.T) {
+	for _, boots := range []bool{true, false} {
+		withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			fake.Silent(2, true)
+			if boots {
+				fake.Kill(1)
+				fake.Kill(3)
+			}
+			var warnings []string
+			_, err := joinerAt(t, fake, "m3", peerURL(3), collectWarnings(&warnings)).Join(ctx, peerURL(3))
+			require.NoError(t, err)
+			assert.Equal(t, !boots, strings.Contains(fmt.Sprint(warnings), "cannot reach member m2"), warnings)
+		})
+	}
+}
+
+func TestJoinWarnsOfEndpointOfLearnerUnlessThatIsItsOwn(t *testing.T) {
+	for name, own := range map[string]bool{"standby": true, "m2": false} {
+		withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			standby, _ := fake.Member(addStandby(t, fake, "standby", newPeerURL))
+			fake.OwnEndpoints("http://10.0.0.1:2379", standby.ClientURLs[0])
+			url := map[bool]string{true: newPeerURL, false: peerURL(2)}[own]
+			var warnings []string
+			_, err := joinerAt(t, fake, name, url, collectWarnings(&warnings)).Join(ctx, url)
+			require.NoError(t, err)
+			assert.Equal(t, !own, strings.Contains(fmt.Sprint(warnings), "is not used"), warnings)
 		})
 	}
 }
