@@ -36,7 +36,9 @@ func (op *operation) restartForSeal(ctx context.Context, voter cluster.Seen) err
 	if !errors.As(err, &failed) {
 		return err
 	}
-	op.serverState = failed.Server
+	if failed.Server == ServerUnknown {
+		op.runningVoter = 0
+	}
 	// A repeated join never restarts this voter, so only Restart can continue.
 	problem := reason.Final(fmt.Errorf("it is a voter, but the restart that seals its pod has failed: %w", failed.Err))
 	return reason.WithHint(problem, "call Restart on this host, because a wiped voter with an unsealed pod can lose writes")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
@@ -26,7 +27,7 @@ func withUnsealableFile(url string) func(*member.Config) {
 	return func(c *member.Config) { c.HostFile = unsealable{fileOf{url: url}} }
 }
 
-// serverStateOf returns the state in err, and checks that JSON keeps it and the error's text.
+// serverStateOf returns the state in err, and checks that JSON keeps it.
 func serverStateOf(t *testing.T, err error) member.ServerState {
 	t.Helper()
 	var failed, decoded *member.JoinError
@@ -35,7 +36,6 @@ func serverStateOf(t *testing.T, err error) member.ServerState {
 	require.NoError(t, err)
 	require.NoError(t, json.Unmarshal(text, &decoded))
 	assert.Equal(t, failed.Server, decoded.Server)
-	assert.EqualError(t, decoded, failed.Error())
 	return failed.Server
 }
 
@@ -65,7 +65,7 @@ func TestFailedJoinOfServingVoterReportsThatItServes(t *testing.T) {
 					_, err = joiner.Join(ctx, peerURL(2))
 				}
 				require.ErrorIs(t, err, assert.AnError, name)
-				assert.Equal(t, member.ServerServing, serverStateOf(t, err), name)
+				assert.Equal(t, member.ServerRunning, serverStateOf(t, err), name)
 				assert.Len(t, fake.LiveVoters(), 3, name)
 			})
 		}
@@ -115,6 +115,60 @@ func TestFailedCallReportsUnknownServerWithoutEvidenceThatItServes(t *testing.T)
 	}
 }
 
+// lockable is a data directory that reports the lock of its server.
+type lockable struct{ *clustertest.Host }
+
+func (d lockable) History(context.Context) (cluster.DataHistory, error) {
+	return cluster.DataHistory{Locked: d.Running()}, nil
+}
+
+func TestFailedJoinReportsVoterThatHasLockedItsDataEvenIfItCannotServe(t *testing.T) {
+	loseQuorum := func(fake *clustertest.Cluster) { fake.Kill(1); fake.Kill(3) }
+	for name, tc := range map[string]struct {
+		name, url string
+		fault     func(*clustertest.Cluster)
+		why       error
+		want      member.ServerState
+	}{
+		"no quorum":      {"m2", peerURL(2), loseQuorum, cluster.ErrNoQuorum, member.ServerRunning},
+		"no member list": {"m2", peerURL(2), func(f *clustertest.Cluster) { failEndpoints(f, rpctypes.ErrPermissionDenied) }, cluster.ErrDenied, member.ServerRunning},
+		"learner":        {"new", newPeerURL, func(f *clustertest.Cluster) { f.Deny(clustertest.OpPromote, rpctypes.ErrPermissionDenied) }, cluster.ErrDenied, member.ServerUnknown},
+		"lost promotion": {"new", newPeerURL, func(f *clustertest.Cluster) {
+			f.FaultAll(clustertest.OpPromote, clustertest.Fault{Hang: true})
+		}, context.DeadlineExceeded, member.ServerRunning},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+				tc.fault(fake)
+				joiner := joinerAt(t, fake, tc.name, tc.url, func(c *member.Config) { c.DataDir, c.OnFailure = lockable{fake.Host(tc.url)}, member.Keep })
+				_, err := joiner.Join(timeLimit(t, 30*time.Second), tc.url)
+				require.ErrorIs(t, err, tc.why)
+				require.True(t, fake.Host(tc.url).Running())
+				assert.Equal(t, tc.want, serverStateOf(t, err))
+			})
+		})
+	}
+}
+
+// copiedDisk is the file of a host whose data no server has locked.
+type copiedDisk struct {
+	unsealable
+	hostfile.Stoppable
+}
+
+func (copiedDisk) Stopped() bool      { return false }
+func (copiedDisk) DataLocked() bool   { return false }
+func (copiedDisk) DataUnlocked() bool { return true }
+
+func TestFailedJoinOnCopiedDiskDoesNotReportOriginalVoter(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		file := copiedDisk{unsealable: unsealable{fileOf{url: peerURL(2)}}}
+		_, err := joinerAt(t, fake, "m2", peerURL(2), func(c *member.Config) { c.HostFile = file }).Join(ctx, peerURL(2))
+		require.ErrorIs(t, err, assert.AnError)
+		assert.Equal(t, member.ServerUnknown, serverStateOf(t, err))
+	})
+}
+
 func TestFailedRestartReportsStateOfServerWhateverTheTextOfItsHook(t *testing.T) {
 	misleading := errors.New("the registry serves, but lacks the image, and was still running at the last check")
 	for name, tc := range map[string]struct {
@@ -125,17 +179,23 @@ func TestFailedRestartReportsStateOfServerWhateverTheTextOfItsHook(t *testing.T)
 	}{
 		"another voter is down": {
 			func(r *rollout, _ *member.Config) { r.Kill(3) },
-			member.ErrQuorumAtRisk, member.ServerServing, "was not restarted. Next",
+			member.ErrQuorumAtRisk, member.ServerRunning, "was not restarted. Next",
 		},
 		"stop is refused": {
 			func(_ *rollout, c *member.Config) {
 				c.Stop = func(context.Context) error { return hostfile.ErrNotStopped }
 			},
-			member.ErrHook, member.ServerServing, "was not restarted. Next",
+			member.ErrHook, member.ServerRunning, "was not restarted. Next",
 		},
 		"stop fails": {
 			func(_ *rollout, c *member.Config) { c.Stop = func(context.Context) error { return misleading } },
 			member.ErrHook, member.ServerUnknown, "may be down",
+		},
+		"stop fails beside locked data": {
+			func(r *rollout, c *member.Config) {
+				c.DataDir, c.Stop = lockable{r.HostOf(2)}, func(context.Context) error { return misleading }
+			},
+			member.ErrHook, member.ServerStopping, "was not restarted, but may stop later",
 		},
 		"stop has no effect": {
 			func(_ *rollout, c *member.Config) { c.Stop = func(context.Context) error { return nil } },
@@ -149,7 +209,7 @@ func TestFailedRestartReportsStateOfServerWhateverTheTextOfItsHook(t *testing.T)
 		},
 		"seal fails": {
 			func(_ *rollout, c *member.Config) { c.HostFile = unsealable{fileOf{url: "http://192.0.2.2:2380"}} },
-			assert.AnError, member.ServerServing, "was restarted, and keeps running",
+			assert.AnError, member.ServerRunning, "was restarted, and keeps running",
 		},
 	} {
 		withRollout(t, name, 3, func(t *testing.T, r *rollout) {

@@ -21,7 +21,7 @@ func TestProgramKeepsServingIfJoinFailsBesideItsServingVoter(t *testing.T) {
 	}
 
 	h.launcher = withFstab
-	h.start("run").await("serving, but an operator must act").await("runs without the disk")
+	h.start("run").await(keepsRunning).await("runs without the disk")
 	h.putKey()
 	h.assertHasKey()
 }
