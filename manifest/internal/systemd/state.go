@@ -83,7 +83,8 @@ func (s State) exitIsFinal(age time.Duration) bool {
 			return false
 		}
 		restarts := s.number("NRestarts")
-		failedTwice := restarts == 1 && journalComplete
+		// systemd counts a restart when it queues its job, and keeps this state until that job runs.
+		failedTwice := restarts == 1 && s.number("Job") == 0 && journalComplete
 		keepsFailing := restarts > 1
 		restartOverdue := age > unitRestartsWithin
 		return failedTwice || keepsFailing || restartOverdue
