@@ -288,6 +288,10 @@ func TestJoinFailsOnlyIfVoterRunsWithoutDiskOfFstab(t *testing.T) {
 	require.ErrorContains(t, err, "runs without the disk that /etc/fstab mounts at "+v.point)
 	require.NoError(t, checkDiskIsMounted(t.Context(), v.spec.dataDir(), cluster.Member{ID: 1}), "the data of another member")
 
+	unmount := v.mount(v.point) // as for ReadWritePaths=
+	require.ErrorContains(t, checkDiskIsMounted(t.Context(), v.spec.dataDir(), memberOf(v.start)), "runs without the disk")
+	unmount()
+
 	for _, point := range []string{v.point, v.spec.DataDir} { // a container has only the second
 		v.point = point
 		unmount := v.mount("")

@@ -30,6 +30,7 @@ func TestMountIsMissingOnlyIfBootMountsItOverData(t *testing.T) {
 		"# data\r\n\r\n  /dev/b\tDIR/link/etcd/  xfs\r\n":       "/my disk/etcd",
 		"/dev/b DIR/link ext4 nofail,noauto 0 2\n":              "",
 		"/dev/b DIR/link ext4 noauto\r\n":                       "",
+		"DIR/link DIR/link/ none bind,noexec\n":                 "",
 		"#/dev/b DIR/link ext4 defaults\n":                      "",
 		"/dev/a DIR/missing ext4\n/dev/b DIR/link ext4\n":       "/my disk",
 		"/dev/b DIR/my ext4 defaults\n":                         "",

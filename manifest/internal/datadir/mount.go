@@ -3,6 +3,7 @@ package datadir
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -10,6 +11,7 @@ import (
 type mount struct {
 	id, parent string
 	device     string
+	root       string // the directory of the device that appears at point
 	point      string
 	fileSystem string // its type
 }
@@ -23,10 +25,22 @@ func mounts() (all []mount) {
 		before, after, _ := strings.Cut(line, " - ")
 		fileSystem, _, _ := strings.Cut(after, " ")
 		if f := strings.Split(before, " "); len(f) > 4 {
-			all = append(all, mount{id: f[0], parent: f[1], device: f[2], point: mountEscapes.Replace(f[4]), fileSystem: fileSystem})
+			all = append(all, mount{
+				id: f[0], parent: f[1], device: f[2], fileSystem: fileSystem,
+				root: mountEscapes.Replace(f[3]), point: mountEscapes.Replace(f[4]),
+			})
 		}
 	}
 	return all
+}
+
+// bindsItself reports whether m shows the same directory that it covers, as systemd's mount for ReadWritePaths= does.
+// It is false on Btrfs, because the mount of a nested subvolume looks the same.
+func (m mount) bindsItself(all []mount) bool {
+	return m.fileSystem != "btrfs" && slices.ContainsFunc(all, func(p mount) bool {
+		covered := filepath.Join(p.root, strings.TrimPrefix(m.point, p.point))
+		return p.id == m.parent && p.id != m.id && p.device == m.device && covered == m.root
+	})
 }
 
 // mountWithin returns a mount point at or below dir; "" if Linux lists none. Device numbers would miss
