@@ -3,6 +3,7 @@ package manifest
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -17,7 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 	joins "github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/address"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/datadir"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -59,12 +62,12 @@ func mountHung(t *testing.T, dir string) string {
 	return dir
 }
 
-// killAtOpenTree adds the filter that systemd before 258 sets for SystemCallFilter=@system-service, reduced to one call.
-func killAtOpenTree(t *testing.T) {
+// filterCall adds a seccomp filter for one system call, as systemd does for SystemCallFilter=.
+func filterCall(t *testing.T, call, action uint32) {
 	filter := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS},
-		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_OPEN_TREE, Jf: 1},
-		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_KILL_PROCESS},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: call, Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: action},
 		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
 	}
 	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
@@ -78,10 +81,56 @@ func TestJoinSucceedsUnderFilterThatKillsAtOpenTree(t *testing.T) {
 		v := newCoveredVoter(t, "unit", ".")
 		v.writeCurrentData()
 		v.mount(v.point)
-		killAtOpenTree(t)
+		filterCall(t, unix.SYS_OPEN_TREE, unix.SECCOMP_RET_KILL_PROCESS) // as for @system-service before systemd 258
 		warned, err := v.join()
 		require.NoError(t, err)
 		assert.Empty(t, warned)
+	})
+}
+
+// SystemCallFilter=~@privileged has that effect.
+func TestEditOfOwnFileSucceedsUnderFilterThatKillsAtChown(t *testing.T) {
+	withOwnMounts(t, func() {
+		path := touch(t, filepath.Join(t.TempDir(), "etcd.yml"))
+		filterCall(t, unix.SYS_FCHOWN, unix.SECCOMP_RET_KILL_PROCESS)
+		_, err := atomicfile.Write(path, []byte("new"), keepMode)
+		require.NoError(t, err)
+		assert.Equal(t, "new", read(t, path))
+	})
+}
+
+func TestEditWithoutChownFailsOnlyIfEtcdMayNeedGroupOfFile(t *testing.T) {
+	withOwnMounts(t, func() {
+		const etcdGroup = 123
+		files := map[os.FileMode]string{0o640: "", 0o664: "", 0o600: ""}
+		for mode := range files {
+			files[mode] = touch(t, filepath.Join(t.TempDir(), "etcd.yml"))
+			require.NoError(t, errors.Join(os.Chown(files[mode], -1, etcdGroup), os.Chmod(files[mode], mode)))
+		}
+		filterCall(t, unix.SYS_FCHOWN, unix.SECCOMP_RET_ERRNO|uint32(unix.EPERM))
+
+		_, err := atomicfile.Write(files[0o640], []byte("new"), keepMode)
+		require.ErrorIs(t, err, unix.EPERM)
+		assert.ErrorContains(t, err, "cannot keep its owner 0 and its group 123")
+		assert.Equal(t, "old", read(t, files[0o640]))
+		for before, after := range map[os.FileMode]os.FileMode{0o664: 0o644, 0o600: 0o600} {
+			_, err := atomicfile.Write(files[before], []byte("new"), keepMode)
+			require.NoError(t, err)
+			info, err := os.Stat(files[before])
+			require.NoError(t, err)
+			assert.Equal(t, after, info.Mode().Perm())
+		}
+	})
+}
+
+// RestrictAddressFamilies= can forbid the netlink socket that lists the addresses.
+func TestHostFindsItsAddressWithoutListingInterfaces(t *testing.T) {
+	withOwnMounts(t, func() {
+		filterCall(t, unix.SYS_SENDTO, unix.SECCOMP_RET_ERRNO|uint32(unix.EAFNOSUPPORT))
+		require.False(t, address.IsOwn("127.0.0.1"))
+		for host, want := range map[string]bool{"127.0.0.1": true, "192.0.2.1": false, "0.0.0.0": false, "localhost": false} {
+			assert.Equal(t, want, address.CanBind(host), host)
+		}
 	})
 }
 

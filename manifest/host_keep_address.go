@@ -38,7 +38,7 @@ func (h *hostFile) movedURLs(start member.StartSpec, now hostSettings) map[strin
 	}
 	requested := h.original.overridden(new(Faults)) // a fault in another setting must not keep the voter down
 	requested.AdvertisePeerURLs = start.PeerURLs
-	values := addressChange{now.spec, requested.withDefaults(), address.IsOwn}.settings()
+	values := addressChange{now.spec, requested.withDefaults(), address.CanBind}.settings()
 	file, _ := h.currentSettings() // an unreadable file has no URLs
 	for name := range values {
 		if file.spec.get(name) != now.spec.get(name) { // etcd takes it from another file, such as a drop-in

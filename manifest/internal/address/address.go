@@ -75,6 +75,17 @@ func IsOwn(host string) bool {
 	})
 }
 
+// CanBind reports whether host is an IP address on which this host can listen. Unlike IsOwn, it needs no netlink
+// socket, which a hardened unit may forbid.
+func CanBind(host string) bool {
+	ip, err := netip.ParseAddr(host)
+	if err != nil || ip.IsUnspecified() {
+		return false
+	}
+	socket, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(ip, 0)))
+	return err == nil && socket.Close() == nil
+}
+
 // Accepts reports whether a listener covers the address and port of u.
 func Accepts(listener, u *url.URL) bool {
 	samePort := u.Port() != "" && listener.Port() == u.Port()
