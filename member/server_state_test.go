@@ -150,6 +150,34 @@ func TestFailedJoinReportsVoterThatHasLockedItsDataEvenIfItCannotServe(t *testin
 	}
 }
 
+func TestFailedJoinReportsNoVoterIfLockedDataIsOfLearnerOrOtherCluster(t *testing.T) {
+	for name, prepare := range map[string]func(*testing.T, *clustertest.Cluster) (why error){
+		"learner without a member list": func(t *testing.T, fake *clustertest.Cluster) error {
+			addStandby(t, fake, "new", newPeerURL)
+			failEndpoints(fake, rpctypes.ErrPermissionDenied)
+			return cluster.ErrDenied
+		},
+		"ID of a voter in another cluster": func(_ *testing.T, fake *clustertest.Cluster) error {
+			fake.Host(newPeerURL).SetData(clustertest.ClusterID+1, 2)
+			return member.ErrForeignData
+		},
+	} {
+		withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+			why := prepare(t, fake)
+			locked := func(c *member.Config) { c.DataDir = alwaysLocked{fake.Host(newPeerURL)} }
+			_, err := joinerAt(t, fake, "new", newPeerURL, locked).Join(ctx, newPeerURL)
+			require.ErrorIs(t, err, why, name)
+			assert.Equal(t, member.ServerUnknown, serverStateOf(t, err), name)
+		})
+	}
+}
+
+type alwaysLocked struct{ member.DataDir }
+
+func (alwaysLocked) History(context.Context) (cluster.DataHistory, error) {
+	return cluster.DataHistory{Locked: true}, nil
+}
+
 // copiedDisk is the file of a host whose data no server has locked.
 type copiedDisk struct {
 	unsealable
