@@ -108,6 +108,13 @@ func (u URL) Loopback() bool {
 // Localhost reports whether the host is localhost or one of its two addresses.
 func (u URL) Localhost() bool { return sameHost(u, URL{host: "localhost"}) }
 
+// HasName reports whether a TCP URL has a host name that is not localhost, instead of an IP address.
+func HasName(raw string) bool {
+	u := ParseEndpoint(raw)
+	_, isAddress := u.addr()
+	return u.host != "" && !u.Unix() && !isAddress && !u.Loopback()
+}
+
 func (u URL) addr() (netip.Addr, bool) {
 	if u.Unix() {
 		return netip.Addr{}, false

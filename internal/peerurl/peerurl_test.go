@@ -9,6 +9,15 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 )
 
+func TestOnlyURLWithNameOfOtherHostHasName(t *testing.T) {
+	for raw, want := range map[string]bool{
+		"https://a.example:2380": true, "http://a:2380": true,
+		"http://10.0.0.1:2380": false, "http://[fd00::1]:2380": false, "http://LocalHost:2380": false, "unix://a:2380": false, "": false,
+	} {
+		assert.Equal(t, want, HasName(raw), raw)
+	}
+}
+
 func TestNormalizeReturnsCanonicalSpellingOfURL(t *testing.T) {
 	for name, tc := range map[string]struct{ raw, want string }{
 		"IPv4":                           {"http://10.0.0.1:2380", "http://10.0.0.1:2380"},

@@ -6,7 +6,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 )
 
-// This file corrects the leader's metrics about a member whose peer URLs have just been updated.
+// This file corrects the leader's metrics about a member whose peer URLs, or their addresses, have just changed.
 //
 // If the old address drops packets, the leader's pending dials to it time out after the update. Each timeout marks
 // the member as disconnected, even if all streams to the new address work. That mark can last until a stream
@@ -31,7 +31,7 @@ func (m *move) correct(leader cluster.ID, p cluster.Peer) cluster.Peer {
 	return p
 }
 
-// RecordMove records that the member's peer URLs may have been updated. w may be nil.
+// RecordMove records that the member's peer URLs may lead to a new address. w may be nil.
 func (w *Server) RecordMove() {
 	if w != nil {
 		w.leader.move = new(move)
