@@ -79,7 +79,7 @@ func TestRestartBesideVotersWithPlainHTTPAtHTTPSURLsAdvisesOldURLs(t *testing.T)
 	listAll("https://%s:2380")
 	c.usePeerTLSAtOnce(n)
 	out := n.fail(c.command(n, "restart --timeout=30s"))
-	assert.Contains(t, out, "timed out. This host's etcd may be down")
+	assert.Contains(t, out, "timed out. This host's etcd was restarted, and keeps running")
 	assert.Regexp(t, `(?m)^warning .*serves plain HTTP at https://.*http peer URLs again.*docs/changes.md`, out)
 
 	listAll("http://%s:2380")
