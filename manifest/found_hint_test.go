@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/tests/hints"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -114,7 +115,7 @@ func TestEnsureAfterStartTimeoutOfSystemdKeepsAdviceOnThatTimeout(t *testing.T) 
 	synctest.Test(t, func(t *testing.T) {
 		err := newPodFounding(t).ensure(time.Minute, func(c *member.Config) {
 			c.Exited = func(ctx context.Context) *cluster.ExitError {
-				warnOfStartTimeout(ctx, "etcd.service", "1min 30s")
+				hostfile.Warn(ctx, errStartTimeout("etcd.service", "1min 30s"))
 				return &cluster.ExitError{Code: 143}
 			}
 		})

@@ -143,8 +143,8 @@ func TestVoterIsNotStartedOrStoppedIfMountHidesNewerCopy(t *testing.T) {
 
 	besideQuorum := hostfile.With(t.Context(), func(c *hostfile.Call) { c.HasQuorum = true })
 	require.ErrorContains(t, v.config.Start(besideQuorum, v.start), newer)
-	restart := hostfile.With(t.Context(), func(c *hostfile.Call) { c.Restart = v.start })
-	require.ErrorContains(t, v.config.MayAdd(restart, memberOf(v.start)), newer)
+	restart := hostfile.With(t.Context(), func(c *hostfile.Call) { c.InRestart = true })
+	require.ErrorContains(t, v.config.HostFile.CheckRestart(restart, hostfile.StartSpec(v.start), false), newer)
 	err := v.config.HostFile.Seal(t.Context(), memberOf(v.start), hostfile.KeepRunning)
 	require.ErrorIs(t, err, hostfile.ErrUnsafeStart)
 	require.ErrorContains(t, err, newer)
@@ -191,7 +191,7 @@ func TestNewerCopyBelowMountIsKeptWheneverContextEnds(t *testing.T) {
 	v.writeOlderData()
 	for calls, interrupted := 0, true; interrupted; calls++ {
 		ctx := &endingContext{t.Context(), calls}
-		_ = archiveCovered(ctx, v.spec.dataDir(), memberOf(v.start)) // the result depends on the moment
+		_, _ = archiveCovered(ctx, v.spec.dataDir(), memberOf(v.start)) // the result depends on the moment
 		require.ErrorContains(t, checkNoNewerCovered(t.Context(), v.spec.dataDir(), v.start.MemberID), "hides a newer copy", calls)
 		interrupted = ctx.callsLeft < 0
 	}
@@ -245,7 +245,9 @@ func TestJoinKeepsDataThatMountStillShows(t *testing.T) {
 		}
 		defer func() { assert.NoError(t, syscall.Unmount(lower, 0)) }()
 		warned := warningsDuring(t, func(ctx context.Context) {
-			require.NoError(t, archiveCovered(ctx, v.spec.dataDir(), memberOf(v.start)))
+			doubts, err := archiveCovered(ctx, v.spec.dataDir(), memberOf(v.start))
+			require.NoError(t, err)
+			hostfile.Warn(ctx, doubts)
 		})
 		assert.Empty(t, warned)
 	})
@@ -265,7 +267,8 @@ func TestOnlyLogBelowMountOfWALDiskIsArchived(t *testing.T) {
 	defer lockDatabase(t, v.spec)()
 
 	require.NoError(t, checkNoNewerCovered(t.Context(), v.spec.dataDir(), v.start.MemberID))
-	require.NoError(t, archiveCovered(t.Context(), v.spec.dataDir(), memberOf(v.start)))
+	_, err := archiveCovered(t.Context(), v.spec.dataDir(), memberOf(v.start))
+	require.NoError(t, err)
 	assert.Equal(t, cluster.DataMember, kind(t, v.spec.dataDir()))
 	unmount()
 	assert.NoDirExists(t, v.spec.WALDir)

@@ -18,8 +18,8 @@ type customSupervisor struct {
 }
 
 func (customSupervisor) release(context.Context) version.Version            { return version.Version{} }
-func (customSupervisor) mismatches() []mismatch                             { return nil }
-func (customSupervisor) check(context.Context) error                        { return nil }
+func (customSupervisor) mismatches() []error                                { return nil }
+func (customSupervisor) check(hookCall) error                               { return nil }
 func (customSupervisor) audit() error                                       { return nil }
 func (customSupervisor) checkSeal() error                                   { return nil }
 func (customSupervisor) launch(hostSettings) launch                         { return launch{mayWriteFiles: true} }
@@ -27,11 +27,11 @@ func (customSupervisor) write(_ context.Context, files service) error       { re
 func (customSupervisor) seal(_ context.Context, s sealing) error            { return s.files.writeAll() }
 func (customSupervisor) exitHook() func(context.Context) *cluster.ExitError { return nil }
 
-func (c customSupervisor) start(ctx context.Context, files service) error {
+func (c customSupervisor) start(ctx context.Context, call hookCall) error {
 	if err := c.at.unhide(); err != nil { // the stop hook may be EditStop
 		return err
 	}
-	return files.start(ctx, c.run)
+	return call.files.start(ctx, c.run)
 }
 
 func (c customSupervisor) checkServer(_ context.Context, database string) error {
@@ -52,14 +52,14 @@ func (c customSupervisor) stopHook() func(context.Context) error {
 // A customConfig is the customSupervisor of an existing config file.
 type customConfig struct{ customSupervisor }
 
-func (c customConfig) mismatches() []mismatch {
+func (c customConfig) mismatches() []error {
 	return configFileMismatches(c.at.path, version.Version{})
 }
 
 // A customUnit is the customSupervisor of a single unit file. Its run function enables the unit, which reloads it.
 type customUnit struct{ customSupervisor }
 
-func (c customUnit) mismatches() []mismatch                    { return editedUnitFileMismatches(c.at.path) }
+func (c customUnit) mismatches() []error                       { return editedUnitFileMismatches(c.at.path) }
 func (c customUnit) seal(ctx context.Context, s sealing) error { return c.write(ctx, s.files) }
 
 func (c customUnit) write(ctx context.Context, files service) error {

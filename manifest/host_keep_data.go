@@ -8,7 +8,6 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
-	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // This file keeps a voter on its current data if the Spec names another directory.
@@ -27,10 +26,10 @@ func (h *hostFile) leavesData(ctx context.Context, now hostSettings, id cluster.
 	return requested < current && !h.hasDataOf(now)
 }
 
-// checkKeepsData refuses to write a Spec that takes the member of start from its current data to an older copy.
-func (h *hostFile) checkKeepsData(ctx context.Context, start member.StartSpec) error {
-	now, found := h.settingsOf(ctx, start)
-	if !found || !holdsMember(ctx, h.data, start.MemberID) || !h.leavesData(ctx, now, start.MemberID) {
+// checkKeepsData finds a Spec that takes the member from its current data to an older copy.
+func (h *hostFile) checkKeepsData(ctx context.Context, c hookCall) error {
+	now, found := h.settingsOf(ctx, c.start)
+	if !found || !holdsMember(ctx, h.data, c.member.ID) || !h.leavesData(ctx, now, c.member.ID) {
 		return nil
 	}
 	return reason.Advise(fmt.Errorf("%s has an older copy of this member's data than %s, so the member could lose writes there", h.data.Dir, now.dataDir().Dir),

@@ -26,6 +26,7 @@ const (
 // the container's log shows neither an exit code nor a kill.
 func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 	return func(ctx context.Context) *cluster.ExitError {
+		started := hostfile.CallOf(ctx).StartTime
 		info, statErr := os.Stat(path)
 		settings, err := location{StaticPod, path}.load()
 		if statErr != nil || err != nil {
@@ -35,14 +36,14 @@ func podExited(path, logsDir string) func(context.Context) *cluster.ExitError {
 		run := kubelet.LastRun(dir)
 		if run.Began.Before(info.ModTime()) { // the log is missing or empty, or belongs to an earlier pod
 			// The time since the start counts too, because a restart, as at boot, keeps the file's old modification time.
-			overdue := kubeletIsLate(path, min(time.Since(info.ModTime()), time.Since(hostfile.CallOf(ctx).StartTime)))
+			overdue := kubeletIsLate(path, min(time.Since(info.ModTime()), time.Since(started)))
 			if overdue && !kubelet.IsStarting(dir, run.Restarts, podStartsWithin) && !locked(settings.dataDir().database()) {
 				adviseOnKubelet(ctx, fmt.Errorf("the kubelet has not started etcd from %s: %s has no log of it", path, cmp.Or(dir, logsDir)),
 					restartKubelet+fmt.Sprintf("; otherwise check that the image %s and the pod's host paths exist, and read the kubelet's log", settings.spec.Pod.Image))
 			}
 			return nil
 		}
-		if restartIsOverdue(ctx, run, settings) {
+		if restartIsOverdue(started, run, settings) {
 			adviseOnKubelet(ctx, fmt.Errorf("the kubelet has not restarted etcd from %s: after repeated exits, it waits up to five minutes", path),
 				"restart the kubelet, or allow that time")
 		}
@@ -81,8 +82,7 @@ func podIsOlderThan(logDir string, at time.Time) bool {
 }
 
 // restartIsOverdue reports whether etcd has stayed down for podStartsWithin after the call of the Start hook.
-func restartIsOverdue(ctx context.Context, last kubelet.Run, settings hostSettings) bool {
-	started := hostfile.CallOf(ctx).StartTime
+func restartIsOverdue(started time.Time, last kubelet.Run, settings hostSettings) bool {
 	if !last.Ended.Before(started) || time.Since(started) <= podStartsWithin {
 		return false
 	}

@@ -61,21 +61,18 @@ func editedPodAt(path string, run func(context.Context, bool) error) *hostFile {
 	return underKubelet(kubeletSupervisor{location: at, find: podMismatches(path), run: run}, editedPod{editedFile{at}})
 }
 
-func (e editedPod) filesFor(ctx context.Context, start member.StartSpec) (service, error) {
-	edit, err := e.plan(ctx, start, e.load)
+func (e editedPod) filesFor(ctx context.Context, c hookCall) (service, error) {
+	edit, err := e.plan(ctx, c, e.load)
 	if err != nil {
 		return nil, err
 	}
-	if !edit.isNewMember() && e.keepsBootstrapSettings(ctx, edit.before, start) {
+	if !edit.isNewMember() && c.KeepsMember && e.keepsBootstrapSettings(edit.before, c.start) {
 		delete(edit.values, "initial-cluster")
 		delete(edit.values, "initial-cluster-state")
 	}
 	data, err := e.edited(ctx, edit.values, edit.port)
 	if err == nil && edit.isNewMember() { // an annotation alone must not restart a member that has its data
-		data = podWithID(ctx, data, start.MemberID)
-		if hostfile.CallOf(ctx).FoundingToken == nil { // the first member is never a learner
-			edit.before.pod.warnOfProbes(ctx)
-		}
+		data = podWithID(ctx, data, c.member.ID)
 	}
 	return service{{e.path, data, keepMode}}, err
 }
@@ -83,11 +80,11 @@ func (e editedPod) filesFor(ctx context.Context, start member.StartSpec) (servic
 // keepsBootstrapSettings reports whether a restart leaves the initial cluster and its state as they are. etcd ignores them
 // while it has data, and the kubelet may never start a changed pod (see kubeletSupervisor.seal). For example, the pod of
 // "kubeadm init" has no state.
-func (e editedPod) keepsBootstrapSettings(ctx context.Context, before hostSettings, start member.StartSpec) bool {
+func (e editedPod) keepsBootstrapSettings(before hostSettings, start member.StartSpec) bool {
 	own := before.own()
 	sameMember := own.Name == start.Name && peerurl.SameSet(own.PeerURLs, start.PeerURLs)
 	kubeletHasPod := e.current() == e.path
-	return sameMember && hostfile.CallOf(ctx).KeepsMember && kubeletHasPod && !before.memberFile().isUnfinishedFounding()
+	return sameMember && kubeletHasPod && !before.memberFile().isUnfinishedFounding()
 }
 
 // podWithID writes the member's ID as an annotation. The kubelet then sees a new pod, which does

@@ -2,28 +2,27 @@ package manifest
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
 
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/yamltext"
 )
 
-// warnOfProbes warns if the kubelet would restart a learner that needs long to catch up.
-func (p *podScan) warnOfProbes(ctx context.Context) {
+// checkProbes finds that the kubelet would restart a learner that needs long to catch up.
+func (p *podScan) checkProbes() error {
 	for _, name := range []string{"startupProbe", "livenessProbe"} {
 		probe := yamltext.Child(p.container, name)
 		target := yamltext.Scalar(probe, "httpGet", "path")
 		if learnerFailsProbe(target) {
-			hostfile.Advise(ctx, fmt.Errorf("the pod's %s uses %s, which a learner fails: the kubelet restarts etcd after about %d s, even during a snapshot", name, target, secondsUntilRestart(probe)),
+			return reason.Advise(fmt.Errorf("the pod's %s uses %s, which a learner fails: the kubelet restarts etcd after about %d s, even during a snapshot", name, target, secondsUntilRestart(probe)),
 				fmt.Sprintf("if the join can take longer, use %s or raise failureThreshold", p.probeForLearner()))
-			return
 		}
 	}
+	return nil
 }
 
 // learnerFailsProbe reports whether a learner fails a probe with this HTTP path.

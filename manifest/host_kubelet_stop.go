@@ -9,19 +9,18 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/finding"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/kubelet"
-	"github.com/etcdjoin/etcdjoin/member"
 )
 
 // stopHook returns a hook that hides the file, because the next start needs those settings. After a removal, the hook
 // deletes a rendered file.
 func (k kubeletSupervisor) stopHook() func(context.Context) error {
 	return func(ctx context.Context) error {
-		_, removed := hostfile.CallOf(ctx).StopTarget.(member.StartSpec)
-		switch {
-		case removed && k.file.rendered != nil:
-			return guardStop(StaticPod, k.path, podMismatches(k.path).warnBefore(k.remove))(ctx)
-		case removed || hostfile.InRestart(ctx):
+		switch call := hostfile.CallOf(ctx); {
+		case call.Removed != nil && k.file.rendered != nil:
+			return guardStop(StaticPod, k.path, warnBefore(podMismatches(k.path), k.remove))(ctx)
+		case call.Removed != nil || call.InRestart:
 			return EditStop(k.path)(ctx)
 		}
 		return k.stopMember(ctx)
@@ -51,10 +50,8 @@ func (k kubeletSupervisor) stopMember(ctx context.Context) error {
 	if runsFromThisFile := k.file.DataLocked() && data != nil; !runsFromThisFile {
 		return EditStop(k.path)(ctx)
 	}
-	for _, found := range otherFilesOfPod(k.path, kubelet.PodKey(data)) {
-		if found.effect == refusesAdd { // the kubelet would undo both the stop and the next start
-			return found.err
-		}
+	if preferred := finding.Faults(finding.All(otherFilesOfPod(k.path, kubelet.PodKey(data))...)); preferred != nil {
+		return preferred[0] // the kubelet would undo both the stop and the next start
 	}
 	wasStopped, server := k.Stopped(), k.runningServer(ctx)
 	if err := EditStop(k.path)(ctx); err != nil || wasStopped {
@@ -81,7 +78,7 @@ func (k kubeletSupervisor) stoppedServerIsReplaced(ctx context.Context) bool {
 	return old == "" || !slices.Contains([]string{"", old}, k.runningServer(ctx))
 }
 
-// Stopped implements [hostfile.Stoppable].
+// Stopped implements [hostfile.File].
 func (k kubeletSupervisor) Stopped() bool {
 	current := k.current()
 	return current == stoppedName(k.path) || !exists(current) && exists(stoppingName(k.path))

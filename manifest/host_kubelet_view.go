@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"io/fs"
 	"maps"
@@ -11,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/finding"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/fspath"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/setting"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/yamltext"
@@ -61,33 +60,33 @@ func (v podView) account() Unit {
 var sharedDirs = strings.Fields(`/etc /etc/kubernetes /home /media /mnt /opt /root /run /srv /tmp /usr /usr/lib /usr/local
 	/var /var/cache /var/lib /var/lib/kubelet /var/local /var/log /var/opt /var/run /var/spool /var/tmp`)
 
-func (v podView) checkMounts(ctx context.Context) error {
+func (v podView) checkMounts() error {
 	walDir := path.Clean(cmp.Or(v.spec.WALDir, v.spec.DataDir+"/member/wal"))
 	m := innermost(v.pod.mounts(), walDir)
 	if path.IsAbs(walDir) && v.knowsDataDir() && (m == nil || m.temporary) {
 		return reason.Advise(fmt.Errorf("etcd would lose its data with the pod, because no lasting volume contains %s", walDir),
 			"mount a hostPath volume for data-dir and for any wal-dir")
 	}
+	var unseen error
 	if _, found := v.onHost(v.spec.DataDir); !found {
-		hostfile.Warnf(ctx, "the pod has no hostPath volume for its data directory %s, so its data cannot be checked, and may be lost with the pod",
+		unseen = finding.Doubtf("the pod has no hostPath volume for its data directory %s, so its data cannot be checked, and may be lost with the pod",
 			v.spec.DataDir)
 	}
 	if m == nil {
-		return nil
+		return unseen
 	}
 	if m.at() == walDir {
 		return fmt.Errorf("volume %s is mounted at %s, but etcd creates that directory by a rename: "+
 			"set wal-dir to a directory inside the volume", m.Name, walDir)
 	}
 	if m.Name == walVolume && slices.Contains(sharedDirs, path.Join(m.HostPath, m.subPath)) {
-		hostfile.Advise(ctx, fmt.Errorf("the pod can write to all of the host's %s, because it mounts the parent of wal-dir", m.HostPath),
-			fmt.Sprintf("give wal-dir a parent of its own, such as %s/wal", walDir))
+		return finding.All(unseen, finding.Advise(fmt.Errorf("the pod can write to all of the host's %s, because it mounts the parent of wal-dir", m.HostPath),
+			fmt.Sprintf("give wal-dir a parent of its own, such as %s/wal", walDir)))
 	}
-	return nil
+	return unseen
 }
 
-// warnOfUnmountedFiles never refuses, because the image may have them.
-func (v podView) warnOfUnmountedFiles(ctx context.Context) {
+func (v podView) checkFilesAreMounted() (found error) {
 	mounts := v.pod.mounts()
 	check := func(name, file string) {
 		reportedAsTLSFile := fieldOf(name) != nil && innermost(mounts, file) == nil // see package portcheck
@@ -95,8 +94,8 @@ func (v podView) warnOfUnmountedFiles(ctx context.Context) {
 			return
 		}
 		if needed := resolveInPod(mounts, file); innermost(mounts, needed) == nil {
-			hostfile.Advise(ctx, fmt.Errorf("the pod has no volume for %s, which etcd needs for %s", needed, name),
-				"unless the image has that file, mount it at that path")
+			found = finding.All(found, finding.Advise(fmt.Errorf("the pod has no volume for %s, which etcd needs for %s", needed, name),
+				"unless the image has that file, mount it at that path"))
 		}
 	}
 	for _, name := range pathSettings {
@@ -109,6 +108,7 @@ func (v podView) warnOfUnmountedFiles(ctx context.Context) {
 			check("auth-token", file)
 		}
 	}
+	return found
 }
 
 // resolveInPod returns the container's path of a file after the symbolic links in its volumes.

@@ -10,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -50,7 +49,7 @@ func TestCheckOfInstalledReleaseRunsNoScript(t *testing.T) {
 		spec.Process(filepath.Join(dir, "etcd.yaml"), &Process{Program: script}),
 		spec.Systemd(filepath.Join(dir, "under-test.service"), nil),
 	} {
-		assert.NoError(t, config.HostFile.(*hostFile).checkSpares34(t.Context(), secondMemberBeside("3.4.23")))
+		assert.NoError(t, config.HostFile.(*hostFile).checkSpares34(t.Context(), hookCall{start: secondMemberBeside("3.4.23")}))
 		assert.NoFileExists(t, script+".ran")
 	}
 }
@@ -88,16 +87,12 @@ func TestCheckWarnsOfRefusedStartOnlyIfThatWouldCostVoter(t *testing.T) {
 		"learner":              {"3.4.23", true, false, false},
 		"voter beside 3.5":     {"3.5.37", false, false, false},
 	} {
-		var warning error
-		ctx, flush := hostfile.WithWarnings(t.Context(), func(err error) { warning = err })
-		ctx = hostfile.With(ctx, func(call *hostfile.Call) {
-			call.Voters.All = []cluster.Seen{{ID: 1, Status: cluster.Status{Version: tc.voters}}}
-			if tc.removesFirst {
-				call.RunningVoter = call.Voters.All[0]
-			}
-		})
-		file.warnOfRefusedStart(ctx, cluster.Member{Learner: tc.learner})
-		flush()
+		call := hookCall{member: cluster.Member{Learner: tc.learner}}
+		call.Voters.All = []cluster.Seen{{ID: 1, Status: cluster.Status{Version: tc.voters}}}
+		if tc.removesFirst {
+			call.RunningVoter = call.Voters.All[0]
+		}
+		warning := file.checkLaterStart(t.Context(), call)
 		assert.Equal(t, tc.warns, warning != nil, name)
 	}
 }

@@ -4,10 +4,10 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 
 	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -105,11 +105,10 @@ func (r renderedFile) mode() fs.FileMode {
 	return fileMode
 }
 
-func (r renderedFile) preview(ctx context.Context, files service) (hostSettings, error) {
-	settings, err := r.location.preview(ctx, files)
+func (r renderedFile) preview(files service) (hostSettings, error) {
+	settings, err := r.location.preview(files)
 	if err != nil { // Render accepts more than Read, such as a program with another name
-		hostfile.Warnf(ctx, "cannot check the TLS files and volumes: %w", err)
-		return hostSettings{}, nil
+		return hostSettings{doubts: fmt.Errorf("cannot check the TLS files and volumes: %w", err)}, nil
 	}
 	return settings, nil
 }
@@ -148,12 +147,12 @@ func (r renderedFile) reproduces(own InitialMember) bool {
 
 // filesFor renders the file that replaces the current one. A member with data keeps its initial
 // cluster: etcd ignores that setting, so later membership changes should not cause a restart.
-func (r renderedFile) filesFor(ctx context.Context, start member.StartSpec) (service, error) {
-	s := r.spec
+func (r renderedFile) filesFor(ctx context.Context, c hookCall) (service, error) {
+	s, start := r.spec, c.start
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if token := hostfile.CallOf(ctx).FoundingToken; token != nil {
+	if token := c.FoundingToken; token != nil {
 		s = s.withToken(*token)
 		s.founds = true
 	}
@@ -163,7 +162,7 @@ func (r renderedFile) filesFor(ctx context.Context, start member.StartSpec) (ser
 	}
 	s, start = s.keepingToken(old.memberFile(), start)
 	// If the unit hides the data, a member that restarts is assumed to have it.
-	assumesData := s.hiddenData() != nil && isRestart(start)
+	assumesData := s.hiddenData() != nil && resumes(start)
 	hasData := assumesData || holdsMember(ctx, s.dataDirIn(r.form), start.MemberID)
 	initialCluster := old.initialClusterFor(ctx, start, hasData)
 	if initialCluster == "" && hasData {

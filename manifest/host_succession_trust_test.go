@@ -64,7 +64,7 @@ func TestSuccessionIsRefusedOnlyIfRemainingVoterRejectsNewPeerCertificate(t *tes
 			{ID: 1, Name: "first", PeerURLs: []string{current}},
 			{ID: 2, Name: "second", PeerURLs: tc.peerURLs},
 		}
-		err := hostSettings{spec: Spec{PeerTLS: tc.files}}.ports().CheckPeerTrust(t.Context(), voters)
+		err := refusalOf(t.Context(), hostSettings{spec: Spec{PeerTLS: tc.files}}.ports().CheckPeerTrust(t.Context(), voters))
 		if tc.refuses {
 			assert.Regexp(t, "second.* rejects that certificate", err, name)
 		} else {
@@ -78,7 +78,9 @@ func TestSuccessionWarnsIfTrustOfRemainingVoterCannotBeChecked(t *testing.T) {
 	stopped.Close()
 	voters := []cluster.Seen{{ID: 1, Name: "first", PeerURLs: []string{stopped.URL}}}
 	server := hostSettings{spec: Spec{PeerTLS: selfSignedFiles(t, "127.0.0.1", time.Hour)}}
-	warned := warningsDuring(t, func(ctx context.Context) { assert.NoError(t, server.ports().CheckPeerTrust(ctx, voters)) })
+	warned := warningsDuring(t, func(ctx context.Context) {
+		assert.NoError(t, refusalOf(ctx, server.ports().CheckPeerTrust(ctx, voters)))
+	})
 	assert.Regexp(t, "cannot check that .*first.* peer CA.*refused", warned)
 }
 
@@ -89,7 +91,9 @@ func TestSuccessionWarnsOfVoterWithPlainHTTPOnlyIfItsPeerURLHasHTTPS(t *testing.
 	server := hostSettings{spec: Spec{PeerTLS: selfSignedFiles(t, "127.0.0.1", time.Hour)}}
 	warningsAt := func(peerURL string) string {
 		voters := []cluster.Seen{{ID: 1, Name: "first", PeerURLs: []string{peerURL}}}
-		return warningsDuring(t, func(ctx context.Context) { assert.NoError(t, server.ports().CheckPeerTrust(ctx, voters)) })
+		return warningsDuring(t, func(ctx context.Context) {
+			assert.NoError(t, refusalOf(ctx, server.ports().CheckPeerTrust(ctx, voters)))
+		})
 	}
 	assert.Regexp(t, "first.* serves plain HTTP.*Next: .*member update.*docs/changes.md", warningsAt("https://"+plain.Listener.Addr().String()))
 	assert.Empty(t, warningsAt(plain.URL))

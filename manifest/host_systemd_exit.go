@@ -12,6 +12,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/fspath"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
 )
@@ -29,7 +30,7 @@ func unitExited(unitFile string) func(context.Context) *cluster.ExitError {
 			return nil
 		}
 		if state.NearsStartTimeout(time.Now()) {
-			warnOfStartTimeout(ctx, name, state["TimeoutStartUSec"])
+			hostfile.Warn(ctx, errStartTimeout(name, state["TimeoutStartUSec"]))
 		}
 		if state.Idle() {
 			warnOfFailedDependency(ctx, name)
@@ -72,8 +73,8 @@ func commandOutput(ctx context.Context, name string, args ...string) (string, er
 	return string(out), err
 }
 
-func warnOfStartTimeout(ctx context.Context, unit, limit string) {
-	hostfile.Advise(ctx, fmt.Errorf("systemd stops %s if etcd is not ready within its start timeout (%s), even during a snapshot", unit, limit),
+func errStartTimeout(unit, limit string) error {
+	return reason.Advise(fmt.Errorf("systemd stops %s if etcd is not ready within its start timeout (%s), even during a snapshot", unit, limit),
 		"if the start can take longer, set TimeoutStartSec=infinity in a drop-in")
 }
 

@@ -12,9 +12,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/finding"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
-	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
@@ -34,8 +34,8 @@ func (s Spec) renderedUnit(unitFile string) renderedUnit {
 
 func (r renderedUnit) withSpec(s Spec) rendering { return s.renderedUnit(r.unitFile) }
 
-func (r renderedUnit) filesFor(ctx context.Context, start member.StartSpec) (service, error) {
-	files, err := r.renderedFile.filesFor(ctx, start)
+func (r renderedUnit) filesFor(ctx context.Context, c hookCall) (service, error) {
+	files, err := r.renderedFile.filesFor(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -43,13 +43,13 @@ func (r renderedUnit) filesFor(ctx context.Context, start member.StartSpec) (ser
 	return append(files, managedFile{r.unitFile, unit, unitMode}), err
 }
 
-func (r renderedUnit) preview(ctx context.Context, files service) (hostSettings, error) {
-	settings, err := r.renderedFile.preview(ctx, files)
+func (r renderedUnit) preview(files service) (hostSettings, error) {
+	settings, err := r.renderedFile.preview(files)
 	if !settings.known() {
 		return settings, err
 	}
 	settings.spec.workDir = r.spec.workDir
-	return withDropIns(ctx, r.unitFile, files, settings)
+	return withDropIns(r.unitFile, files, settings)
 }
 
 func (r renderedUnit) missingDir() string {
@@ -151,7 +151,7 @@ func (r renderedUnit) changedUnit() string {
 
 // withDropIns returns the settings of a rendered unit after its drop-ins are applied. It refuses
 // drop-ins that would start another member.
-func withDropIns(ctx context.Context, unitFile string, files service, rendered hostSettings) (hostSettings, error) {
+func withDropIns(unitFile string, files service, rendered hostSettings) (hostSettings, error) {
 	unitFile, err := filepath.Abs(unitFile)
 	unit, hidden := findOnHost(unitFile)
 	dropIns := unit.DropIns(os.DirFS("/"))
@@ -164,26 +164,26 @@ func withDropIns(ctx context.Context, unitFile string, files service, rendered h
 	rendered.spec.view = view
 	reading, err := ReadUnit(plannedFS{os.DirFS("/"), planned}, unitFile)
 	if err != nil {
-		hostfile.Warnf(ctx, "cannot check the drop-ins of the unit: %w", err)
+		rendered.doubts = fmt.Errorf("cannot check the drop-ins of the unit: %w", err)
 		return rendered, nil
 	}
+	merged := hostSettings{spec: reading.Spec, memberID: rendered.memberID}
 	for _, u := range reading.Unplaced {
 		if u.Why == ignoredByPath {
-			hostfile.Warnf(ctx, "in a drop-in of %s, %s %s", unitFile, u.What, u.Why)
+			merged.doubts = finding.All(merged.doubts, fmt.Errorf("in a drop-in of %s, %s %s", unitFile, u.What, u.Why))
 		}
 	}
-	merged := hostSettings{spec: reading.Spec, memberID: rendered.memberID}
 	merged.spec.view = view
-	if faults := checkOverrides(ctx, unitFile, rendered.spec, merged.spec); len(faults) > 0 {
+	faults, doubts := checkOverrides(unitFile, rendered.spec, merged.spec)
+	if merged.doubts = finding.All(merged.doubts, doubts); len(faults) > 0 {
 		return merged, fmt.Errorf("with the drop-ins /%s: %w", strings.Join(dropIns, ", /"), faults)
 	}
 	return merged, nil
 }
 
 // checkOverrides compares the rendered settings with those after the drop-ins are merged. It returns the
-// overrides that would start another member, and warns of those that can defeat the seal or the check of the data.
-func checkOverrides(ctx context.Context, unitFile string, rendered, merged Spec) Faults {
-	var faults Faults
+// overrides that would start another member, and as doubts those that can defeat the seal or the check of the data.
+func checkOverrides(unitFile string, rendered, merged Spec) (faults Faults, doubts error) {
 	checkMembershipSettings(merged.Settings, merged.InitialCluster, &faults)
 	for _, name := range []string{"name", advertisePeer, "initial-cluster-state", "initial-cluster", "data-dir", "wal-dir"} {
 		want, got := rendered.get(name), merged.get(name)
@@ -194,9 +194,9 @@ func checkOverrides(ctx context.Context, unitFile string, rendered, merged Spec)
 		case advertisePeer, "initial-cluster-state":
 			faults.add(fieldName(name), "must be %s, not %s", want, cmp.Or(got, "unset"))
 		default:
-			hostfile.Advise(ctx, fmt.Errorf("a drop-in of %s overrides %s, so the protection against lost data may fail", unitFile, name),
-				"set it only in the Spec")
+			doubts = finding.All(doubts, reason.Advise(fmt.Errorf("a drop-in of %s overrides %s, so the protection against lost data may fail", unitFile, name),
+				"set it only in the Spec"))
 		}
 	}
-	return faults
+	return faults, doubts
 }

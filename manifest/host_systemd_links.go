@@ -18,7 +18,7 @@ import (
 func (run Runner) disable(unitFile string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		unit, _ := findOnHost(unitFile)
-		if hostfile.InRestart(ctx) { // systemd must start etcd after a power cut
+		if hostfile.CallOf(ctx).InRestart { // systemd must start etcd after a power cut
 			return run.stopAlone(ctx, unit.Name())
 		}
 		links := unit.OwnLinks(os.DirFS("/"), hostPath(unitFile))

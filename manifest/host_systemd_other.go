@@ -52,20 +52,20 @@ func (o otherUnit) err() error {
 		"to keep that unit, pass its path to manifest.ExistingUnit; otherwise disable it, as in \"Taking over a running cluster\" in docs/usage.md")
 }
 
-func (s systemdSupervisor) otherUnitMismatches() []mismatch {
+func (s systemdSupervisor) otherUnitMismatches() []error {
 	if other := s.otherUnit(); other.path != "" {
-		return []mismatch{{other.err(), refusesAdd}}
+		return []error{other.err()}
 	}
 	return nil
 }
 
-// startUnlessOther writes the files and calls run, unless only the other unit supervises this member. It then starts that unit, because the
-// quorum may need the member.
-func (s systemdSupervisor) startUnlessOther(ctx context.Context, files service, run func(context.Context, bool) error) error {
-	if other := s.otherUnit(); other.alone && hostfile.CallOf(ctx).MemberHasRun {
+// startUnlessOther writes the files and calls run, unless only the other unit supervises this member.
+// It then starts that unit, if the member has run before.
+func (s systemdSupervisor) startUnlessOther(ctx context.Context, c hookCall, run func(context.Context, bool) error) error {
+	if other := s.otherUnit(); other.alone && c.Resumes {
 		return s.runner.systemctl(ctx, "start", "--no-block", path.Base(other.path))
 	}
-	return files.start(ctx, run)
+	return c.files.start(ctx, run)
 }
 
 func (s systemdSupervisor) checkSeal() error {

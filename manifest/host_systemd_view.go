@@ -8,6 +8,7 @@ import (
 	"path"
 
 	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/finding"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/fspath"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/systemd"
 	"github.com/etcdjoin/etcdjoin/version"
@@ -29,13 +30,13 @@ func (v hostView) dataDir() DataDir {
 	return d
 }
 
-func (v hostView) knowsDataDir() bool                 { return v.dataDir().Dir != "" }
-func (v hostView) account() Unit                      { return v.spec.Unit }
-func (hostView) isVariable(string) bool               { return false }
-func (hostView) unknownFlags() []string               { return nil }
-func (hostView) warnOfUnmountedFiles(context.Context) {}
+func (v hostView) knowsDataDir() bool        { return v.dataDir().Dir != "" }
+func (v hostView) account() Unit             { return v.spec.Unit }
+func (hostView) isVariable(string) bool      { return false }
+func (hostView) unknownFlags() []string      { return nil }
+func (hostView) checkFilesAreMounted() error { return nil }
 
-func (v hostView) checkMounts(context.Context) error {
+func (v hostView) checkMounts() error {
 	if d := v.spec.dataDir(); d.Dir != "" && discardsData(v.spec.view, d) {
 		return reason.Advise(fmt.Errorf("etcd would lose its data at each stop, because its unit makes %s temporary", d.Dir), hiddenDataAdvice)
 	}
@@ -89,10 +90,10 @@ func (s Spec) hiddenData() error {
 const hiddenDataAdvice = "keep the data in one directory of the host, for example with StateDirectory="
 
 // hiddenDataMismatches returns the warning for hidden data. A join works without access to the data.
-func (s Spec) hiddenDataMismatches() []mismatch {
+func (s Spec) hiddenDataMismatches() []error {
 	if err := s.hiddenData(); err != nil {
 		err = reason.Advise(fmt.Errorf("etcd's data cannot be checked or archived: %w", err), hiddenDataAdvice)
-		return []mismatch{{err, onlyWarns}}
+		return []error{finding.Doubt(err)}
 	}
 	return nil
 }

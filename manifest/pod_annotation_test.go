@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 )
 
 func TestReadAndEditRecogniseAnnotationWithFirstOrAllClientURLs(t *testing.T) {
@@ -41,7 +43,7 @@ func TestProbeWarningAdvisesProbeThatReleaseServes(t *testing.T) {
 	for tag, want := range map[string]string{"3.5.11-0": "use /livez", "3.5.10": "serializable=true or", "3.4.13-0": "use a tcpSocket", "mine": "use a tcpSocket"} {
 		s, err := scan(StaticPod, []byte("{apiVersion: v1, kind: Pod, spec: {containers: [{image: 'etcd:"+tag+"', command: [etcd], startupProbe: {httpGet: {path: /health}}}]}}"))
 		require.NoError(t, err)
-		assert.Contains(t, warningsDuring(t, func(ctx context.Context) { s.pod.warnOfProbes(ctx) }), want)
+		assert.Contains(t, warningsDuring(t, func(ctx context.Context) { hostfile.Warn(ctx, s.pod.checkProbes()) }), want)
 	}
 }
 

@@ -179,13 +179,8 @@ func (alwaysLocked) History(context.Context) (cluster.DataHistory, error) {
 }
 
 // copiedDisk is the file of a host whose data no server has locked.
-type copiedDisk struct {
-	unsealable
-	hostfile.Stoppable
-}
+type copiedDisk struct{ unsealable }
 
-func (copiedDisk) Stopped() bool      { return false }
-func (copiedDisk) DataLocked() bool   { return false }
 func (copiedDisk) DataUnlocked() bool { return true }
 
 func TestFailedJoinOnCopiedDiskDoesNotReportOriginalVoter(t *testing.T) {

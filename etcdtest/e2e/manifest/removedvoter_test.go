@@ -47,8 +47,8 @@ func TestRestartWithEtcd36ChecksRecordsOfRemovalOnlyIfOldestServerRunsEtcd35(t *
 			Name: own.Name, MemberID: own.ID, PeerURLs: own.PeerURLs, InitialCluster: "a=" + own.PeerURLs[0],
 			Restart: true, ServerVersion: version.MustParse(oldest),
 		}
-		ctx := hostfile.With(t.Context(), func(call *hostfile.Call) { call.Restart, call.RemainingVoters = start, []cluster.Seen{other} })
-		err := config.MayAdd(ctx, own)
+		ctx := hostfile.With(t.Context(), func(call *hostfile.Call) { call.InRestart, call.RemainingVoters = true, []cluster.Seen{other} })
+		err := config.HostFile.CheckRestart(ctx, hostfile.StartSpec(start), false)
 		assert.Equal(t, refused, strings.Contains(fmt.Sprint(err), "wrongly records"), "%s: %v", oldest, err)
 	}
 }

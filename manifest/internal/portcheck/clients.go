@@ -2,28 +2,25 @@ package portcheck
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/address"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/finding"
 	"github.com/etcdjoin/etcdjoin/version"
 )
 
 // This file refuses the settings with which a rollout would lock the applications out.
 
-// CheckKeepsClients returns an error if a Restart would close all client URLs at which the voter serves with the settings now.
+// CheckKeepsClients returns an error if a Restart would close all client URLs at which the voter old serves with the settings now.
 // No application can have moved to the new URLs, because they do not work yet.
-func (s Server) CheckKeepsClients(ctx context.Context, now Server) error {
-	call := hostfile.CallOf(ctx)
-	old := call.RunningVoter
+func (s Server) CheckKeepsClients(old cluster.Seen, now Server) error {
 	serves := old.Liveness == cluster.Alive && old.Way == cluster.ClientPort && len(old.ClientURLs) > 0
-	if !hostfile.InRestart(ctx) || call.InMemory || !serves {
+	if !serves {
 		return nil
 	}
 	isKept := func(clientURL string) bool {
@@ -58,9 +55,9 @@ func (s Server) listensForClientsAt(clientURL string) bool {
 // their listener also serves https.
 var servesOneScheme = version.MustRange("3.4 to 3.4.24, 3.5 to 3.5.7")
 
-// CheckBothSchemes refuses to give up a running voter for a server whose client port has http and https, but would
-// serve only https. For any other start it warns. release returns the release of that server; zero if it is unknown.
-func (s Server) CheckBothSchemes(ctx context.Context, release func(context.Context) version.Version) error {
+// CheckBothSchemes finds a client port that has http and https, but would serve only https. running is the release of
+// the voter that the server succeeds, and release returns its own; both are zero if they are unknown.
+func (s Server) CheckBothSchemes(running version.Version, release func() version.Version) error {
 	listeners := s.urls(listenClient)
 	i := slices.IndexFunc(listeners, func(a *url.URL) bool {
 		return a.Scheme == "http" && slices.ContainsFunc(listeners, func(b *url.URL) bool { return b.Scheme == "https" && b.Host == a.Host })
@@ -68,17 +65,12 @@ func (s Server) CheckBothSchemes(ctx context.Context, release func(context.Conte
 	if i < 0 {
 		return nil
 	}
-	running, _ := version.Parse(hostfile.CallOf(ctx).RunningVoter.Status.Version) // a stopped server has no status
-	onlyGRPC := len(s.urls(listenClientHTTP)) > 0                                 // etcd gives such a port only to its gRPC server for TLS
-	if !onlyGRPC && !servesOneScheme.Has(cmp.Or(release(ctx), running)) {
+	onlyGRPC := len(s.urls(listenClientHTTP)) > 0 // etcd gives such a port only to its gRPC server for TLS
+	if !onlyGRPC && !servesOneScheme.Has(cmp.Or(release(), running)) {
 		return nil
 	}
 	err := reason.Advise(fmt.Errorf("%s shares its port with https, which locks out the clients that use http: "+
 		"etcd serves both only from 3.4.25 and 3.5.8, and only without listen-client-http-urls", listenURL{listenClient, listeners[i]}),
 		"give https another port, or remove the http URL if no application uses it")
-	if running.IsZero() { // the quorum may need a stopped voter
-		hostfile.Warn(ctx, err)
-		return nil
-	}
-	return hostfile.RefuseSuccession(ctx, err)
+	return finding.CertainIf(!running.IsZero(), finding.As(finding.Repairable, err)) // a stopped voter has no clients to lose
 }

@@ -3,17 +3,23 @@ package portcheck
 import (
 	"fmt"
 
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/openport"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/address"
 )
 
+// Founder describes the client with which a program expects to reach its new cluster. It is zero if there is none.
+type Founder struct {
+	Endpoints      []string
+	HasCertificate bool // the client presents a certificate
+	HasPassword    bool
+}
+
 // CheckFounder returns an error if a new cluster would admit any client, although its settings or its caller expect TLS
 // or a certificate. A founder has no voters to compare with. A nil caller means another member, for which such settings
 // can be a step of the move to TLS.
-func (s Server) CheckFounder(caller *hostfile.Founder) error {
+func (s Server) CheckFounder(caller *Founder) error {
 	if caller == nil {
 		return nil
 	}

@@ -6,8 +6,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 )
 
 func TestFounderIsRefusedOnlyIfItAdmitsClientsThatItsCallerExpectsToKeepOut(t *testing.T) {
@@ -42,7 +40,7 @@ func TestFounderIsRefusedOnlyIfItAdmitsClientsThatItsCallerExpectsToKeepOut(t *t
 			PeerURLs: peer, ListenPeer: peer, ClientURLs: strings.Split(tc.urls, ","), ListenClient: strings.Split(cmp.Or(tc.listen, tc.urls), ","),
 			ClientTLS: tc.client, PeerTLS: tc.peer,
 		}
-		if err := s.CheckFounder(&hostfile.Founder{Endpoints: []string{tc.endpoint}, HasCertificate: tc.certificate, HasPassword: tc.password}); tc.refusal == "" {
+		if err := s.CheckFounder(&Founder{Endpoints: []string{tc.endpoint}, HasCertificate: tc.certificate, HasPassword: tc.password}); tc.refusal == "" {
 			assert.NoError(t, err, name)
 		} else {
 			assert.ErrorContains(t, err, tc.refusal, name)

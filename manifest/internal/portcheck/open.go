@@ -7,10 +7,10 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/openport"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/address"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/finding"
 )
 
 // ForceHint names the procedure for a change of the ports that Restart refuses.
@@ -38,35 +38,28 @@ func (s Server) ports() []Port {
 	}
 }
 
-// CheckOpenPorts returns an error if a listener would admit clients that the voters keep out. If mayRefuse is false,
-// it warns instead.
-func (s Server) CheckOpenPorts(ctx context.Context, mayRefuse bool) error {
-	call := hostfile.CallOf(ctx)
-	voters := call.Voters
-	if hostfile.InRestart(ctx) {
-		voters.All = append(slices.Clone(call.RemainingVoters), call.RunningVoter)
-		mayRefuse = mayRefuse && call.MustStop // the quorum may need a stopped voter
-	}
-	mayRefuse = mayRefuse && !call.InMemory // simulated voters have invented client URLs
-	for _, port := range s.ports() {
-		for _, open := range []func(context.Context, Port, openport.Voters) error{plainListener, s.listenerWithoutCA} {
-			err := open(ctx, port, voters)
-			switch {
-			case err == nil:
-			case !mayRefuse:
-				hostfile.Warn(ctx, err)
-			case hostfile.InRestart(ctx):
-				return reason.Advise(err, reason.Hint(err)+"; "+ForceHint)
-			default:
-				return err
-			}
-		}
-	}
-	return nil
+// A Comparison describes the voters with which a server's ports are compared.
+type Comparison struct {
+	openport.Voters
+	InMemory  bool // the voters are simulated: their client URLs are invented, and must not be dialled
+	InRestart bool
 }
 
-// plainListener returns an error if the port has an http listener that the voters lack. It warns if that is uncertain.
-func plainListener(ctx context.Context, port Port, voters openport.Voters) error {
+// CheckOpenPorts finds the listeners that would admit clients that the voters keep out.
+func (s Server) CheckOpenPorts(ctx context.Context, voters Comparison) (found error) {
+	for _, port := range s.ports() {
+		found = finding.All(found, plainListener(ctx, port, voters), s.listenerWithoutCA(ctx, port, voters))
+	}
+	return finding.Map(finding.CertainIf(!voters.InMemory, found), func(fault error, kind finding.Kind) error {
+		if kind == finding.Certain && voters.InRestart {
+			return reason.Advise(fault, reason.Hint(fault)+"; "+ForceHint)
+		}
+		return finding.As(kind, fault)
+	})
+}
+
+// plainListener finds an http listener of the port that the voters lack.
+func plainListener(ctx context.Context, port Port, voters Comparison) error {
 	listeners := openport.Plain(port.listeners)
 	if len(listeners) == 0 || !voters.RequireTLS(port.Kind) {
 		return nil
@@ -75,42 +68,40 @@ func plainListener(ctx context.Context, port Port, voters openport.Voters) error
 		return unadvertisedListener(ctx, port.Kind, listeners, voters)
 	}
 	// No default and no lost setting results in both schemes. They undo a move to TLS that has missed an application.
-	if hostfile.InRestart(ctx) && len(openport.Secure(openport.OnNetwork(port.advertised))) > 0 {
-		hostfile.Advise(ctx, openport.WithoutTLS(listeners[0]), "remove that URL when no application needs it")
-		return nil
+	if voters.InRestart && len(openport.Secure(openport.OnNetwork(port.advertised))) > 0 {
+		return finding.Advise(openport.WithoutTLS(listeners[0]), "remove that URL when no application needs it")
 	}
 	return reason.Advise(openport.WithoutTLS(listeners[0]), "use https with "+port.Kind.Flags())
 }
 
 // unadvertisedListener returns an error unless the voters have each of these http listeners too, as they do behind a proxy.
-func unadvertisedListener(ctx context.Context, kind openport.Kind, listeners []string, voters openport.Voters) error {
+func unadvertisedListener(ctx context.Context, kind openport.Kind, listeners []string, voters Comparison) (doubts error) {
 	for _, listener := range listeners {
 		open := reason.Advise(openport.WithoutTLS(listener), "remove that listener, limit it to localhost, or use https with "+kind.Flags())
-		if hostfile.CallOf(ctx).InMemory {
+		if voters.InMemory {
 			return open
 		}
 		switch access, err := voters.AccessLike(ctx, kind, listener); access {
 		case openport.Protected:
 			return open
 		case openport.Unknown:
-			hostfile.Warnf(ctx, "this member listens at %s without TLS; cannot check whether the voters do that too: %w", listener, err)
+			doubts = finding.All(doubts, finding.Doubtf("this member listens at %s without TLS; cannot check whether the voters do that too: %w", listener, err))
 		}
 	}
-	return nil
+	return doubts
 }
 
-// listenerWithoutCA returns an error if the port has an https listener that requires no certificate, although the
-// voters do. It warns if that is uncertain.
-func (s Server) listenerWithoutCA(ctx context.Context, port Port, voters openport.Voters) error {
+// listenerWithoutCA finds an https listener of the port that requires no certificate, although the voters do.
+func (s Server) listenerWithoutCA(ctx context.Context, port Port, voters Comparison) error {
 	listeners := openport.Secure(port.listeners)
-	if len(listeners) == 0 || !voters.RequireTLS(port.Kind) || !s.admitsAnyClient(port.TLS) || hostfile.CallOf(ctx).InMemory {
+	if len(listeners) == 0 || !voters.RequireTLS(port.Kind) || !s.admitsAnyClient(port.TLS) || voters.InMemory {
 		return nil
 	}
 	switch access, err := voters.AccessLike(ctx, port.Kind, listeners[0]); access {
 	case openport.Protected:
 		return reason.Advise(openport.WithoutCertificate(listeners[0]), "set "+port.Kind.Flags())
 	case openport.Unknown:
-		hostfile.Warnf(ctx, "this member requires no certificate at %s; cannot check whether the voters require one: %w", listeners[0], err)
+		return finding.Doubtf("this member requires no certificate at %s; cannot check whether the voters require one: %w", listeners[0], err)
 	}
 	return nil
 }
@@ -121,7 +112,7 @@ func (s Server) admitsAnyClient(files TLS) bool {
 		return files.Auto // etcd then ignores its CA file
 	}
 	_, err := s.readTLSFile(files.CertFile)
-	etcdWouldExit := errors.Is(err, fs.ErrNotExist) // WarnOfTLSFiles reports that
+	etcdWouldExit := errors.Is(err, fs.ErrNotExist) // CheckTLSFiles reports that
 	return !etcdWouldExit && files.TrustedCAFile == "" && !files.ClientCertAuth
 }
 

@@ -1,5 +1,5 @@
 // Package portcheck checks the ports and TLS files of this host's etcd before its start. It knows no form of file and
-// no supervisor. The context carries the voters and receives the warnings; see [hostfile.Call].
+// no supervisor. Each check returns findings; see package finding.
 package portcheck
 
 import (

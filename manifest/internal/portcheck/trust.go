@@ -11,14 +11,14 @@ import (
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
-	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/openport"
 	"github.com/etcdjoin/etcdjoin/internal/probe"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/finding"
 )
 
 // CheckPeerTrust returns an error if one of the voters and the new server would reject each other's peer certificate.
-// It only warns of a voter that is unreachable or does not respond.
+// A voter that is unreachable or does not respond results in a doubt.
 func (s Server) CheckPeerTrust(ctx context.Context, voters []cluster.Seen) error {
 	file, cert := s.dialCertificate()
 	if cert == nil {
@@ -26,7 +26,8 @@ func (s Server) CheckPeerTrust(ctx context.Context, voters []cluster.Seen) error
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	return cmp.Or(probe.All(voters, func(m cluster.Seen) error { return s.checkTrustOf(ctx, m.Member, file, cert) })...)
+	found := finding.All(probe.All(voters, func(m cluster.Seen) error { return s.checkTrustOf(ctx, m.Member, file, cert) })...)
+	return cmp.Or(cmp.Or(finding.Faults(found)...), found) // each voter would report the same fault
 }
 
 // checkTrustOf returns nil if TLS may work at one of the voter's peer URLs. file holds cert.
@@ -43,13 +44,11 @@ func (s Server) checkTrustOf(ctx context.Context, voter cluster.Member, file str
 			err = reason.Advise(fmt.Errorf("the new server would trust only %s, which lacks the CA of the peer certificate of %s", caFile, voter),
 				"keep that CA in the file until all voters have new certificates")
 		case errors.As(failed, new(tls.RecordHeaderError)):
-			hostfile.Advise(ctx, fmt.Errorf("%s serves plain HTTP at %s, so the new server cannot connect to it", voter, peerURL),
+			return finding.Advise(fmt.Errorf("%s serves plain HTTP at %s, so the new server cannot connect to it", voter, peerURL),
 				"if the new server does not catch up, give all members their http peer URLs again with etcdctl member update, "+
 					"and follow docs/changes.md")
-			return nil
 		case failed != nil:
-			hostfile.Warnf(ctx, "cannot check that %s and the new server trust each other's peer CA: %s: %w", voter, peerURL, failed)
-			return nil
+			return finding.Doubtf("cannot check that %s and the new server trust each other's peer CA: %s: %w", voter, peerURL, failed)
 		default:
 			return nil
 		}
