@@ -16,6 +16,8 @@ import (
 	"strings"
 
 	"go.etcd.io/etcd/client/pkg/v3/types"
+
+	"github.com/etcdjoin/etcdjoin/internal/oversize"
 )
 
 // Entry is a member's name with its peer URLs.
@@ -55,7 +57,9 @@ type Error struct {
 	Rule  string
 }
 
-func (e *Error) Error() string { return fmt.Sprintf("%s %q %s", e.Field, e.Value, e.Rule) }
+func (e *Error) Error() string {
+	return fmt.Sprintf("%s %q %s", e.Field, oversize.Cut(e.Value), oversize.Cut(e.Rule))
+}
 
 // Parse reads a value by etcd's rules (client/pkg/v3/types.NewURLsMap, the same in 3.4 to 3.7), but
 // keeps the order. Empty pairs are skipped, a repeated name adds a URL, "=" ends the name, and

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/etcdjoin/etcdjoin/internal/oversize"
 )
 
 // CheckName checks that a member name can be used in --initial-cluster, which splits at "," and
@@ -15,6 +17,8 @@ func CheckName(name string) error {
 	switch {
 	case name == "":
 		rule = "must not be empty"
+	case oversize.Is(name):
+		rule = oversize.Rule
 	case strings.ContainsAny(name, "=,"):
 		rule = `must not contain "=" or ",", which etcd's --initial-cluster splits at`
 	case strings.TrimSpace(name) != name:

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+
+	"github.com/etcdjoin/etcdjoin/internal/oversize"
 )
 
 // Rule is a requirement for peer URLs. Its text continues a sentence that begins with "peer URL".
@@ -13,6 +15,7 @@ type Rule string
 // The rules, those of [Parse] first, then [ParseList]'s and [Check]'s.
 const (
 	RuleEmpty       Rule = "must not be empty"
+	RuleLength      Rule = oversize.Rule
 	RuleSpace       Rule = "must not have space around it"
 	RuleComma       Rule = "must not contain a comma, which separates URLs in etcd's flags"
 	RuleSyntax      Rule = "must be a URL"
@@ -49,7 +52,7 @@ func refuse(raw string, rule Rule, detail string) *Error {
 	if strings.Contains(raw, "@") {
 		detail = ""
 	}
-	return &Error{URL: Redact(raw), Rule: rule, Detail: detail}
+	return &Error{URL: Redact(oversize.Cut(raw)), Rule: rule, Detail: detail}
 }
 
 // syntaxError returns net/url's error without the URL, which may hold a password.

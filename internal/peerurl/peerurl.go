@@ -15,6 +15,8 @@ import (
 	"net"
 	"net/url"
 	"strings"
+
+	"github.com/etcdjoin/etcdjoin/internal/oversize"
 )
 
 // URL is a peer URL. It is comparable, but == compares the raw forms as well;
@@ -55,6 +57,9 @@ func ParseEndpoint(raw string) URL {
 // ParseList reads a comma-separated list, as in etcd's flags. It ignores space
 // around a URL and rejects duplicates.
 func ParseList(list string) ([]URL, error) {
+	if oversize.Is(list) {
+		return nil, refuse(list, RuleLength, "")
+	}
 	parts := strings.Split(list, ",")
 	urls := make([]URL, len(parts))
 	seen := make(map[string]bool, len(parts))
@@ -114,6 +119,8 @@ func parseURL(raw string) (*url.URL, error) {
 	switch {
 	case raw == "":
 		return nil, refuse(raw, RuleEmpty, "")
+	case oversize.Is(raw):
+		return nil, refuse(raw, RuleLength, "")
 	case strings.TrimSpace(raw) != raw:
 		return nil, refuse(raw, RuleSpace, "")
 	case strings.Contains(raw, ","):
