@@ -24,6 +24,21 @@ func MayHaveSurplus(m cluster.Seen, others []cluster.Seen) bool {
 	return own.Known() && !slices.ContainsFunc(others, func(v cluster.Seen) bool { return revision.HasAll(RevisionOf(v.Status), own) })
 }
 
+// Outgoing returns the member whose revisions are compared before act; 0 if there is none. That is the member which
+// act removes. Before the add of a replacement it is the old voter, because a new member that lacks its writes is never
+// promoted. The removal repeats the comparison, so the add is delayed only if the snapshot shows a difference.
+func Outgoing(c Case, act Act) cluster.ID {
+	if !act.Adds() || act.Order != AddFirst {
+		return act.Removal().ID
+	}
+	old, _ := c.Snapshot.ByID(c.Old)
+	exceeded := func(v cluster.Seen) bool { return revision.Exceeds(RevisionOf(old.Status), RevisionOf(v.Status)) }
+	if slices.ContainsFunc(OthersInContact(c.Snapshot, old.Member), exceeded) {
+		return old.ID
+	}
+	return 0
+}
+
 // SeemAhead returns the other voters whose status has a revision that m lacks.
 func SeemAhead(s cluster.Snapshot, m cluster.Seen) []cluster.Seen {
 	return slices.DeleteFunc(OthersInContact(s, m.Member), func(v cluster.Seen) bool {
@@ -50,8 +65,8 @@ func (c Case) givesUpLastCopy() bool {
 	return slices.Contains(c.Policy.AcceptHazards, trait.LastCopyOfWrites)
 }
 
-// KeepLastCopy returns the act, unless it removes the only voter with some writes, or transfers the leadership for
-// that removal. That voter must stay the leader, because new members copy the leader's database.
+// KeepLastCopy returns the act, unless it removes the only voter with some writes, or prepares that removal by an add
+// or a transfer of the leadership. That voter must stay the leader, because new members copy the leader's database.
 func KeepLastCopy(c Case, act Act, s Surplus) Act {
 	found, confirmed := s.found()
 	if !found {
