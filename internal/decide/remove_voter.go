@@ -29,7 +29,7 @@ func ConfirmRemoval(c Case, removal Act, r Remaining) Act {
 	switch m := removal.Member; {
 	case r.Behind != nil:
 		// All writes would wait for it, for example until a snapshot has arrived.
-		return rule("a remaining voter has not caught up", WaitFor(m, behind(c, r.Behind[0])))
+		return rule("a remaining voter has not caught up", WaitFor(m, behind(c, "removal", r.Behind[0])))
 	case r.ListErr != nil:
 		// Another client may have removed a voter.
 		return rule("the last member list is unavailable", WaitFor(m, reason.Wrap(reason.ErrNoList, r.ListErr)))
@@ -41,12 +41,12 @@ func ConfirmRemoval(c Case, removal Act, r Remaining) Act {
 	return removal
 }
 
-func behind(c Case, v cluster.Seen) error {
+func behind(c Case, change string, v cluster.Seen) error {
 	state := "does not serve linearizable requests"
 	if lag, _ := c.Snapshot.Lag(v); lag > 0 {
 		state = fmt.Sprintf("is %d entries behind the leader", lag)
 	}
-	return reason.WithHint(reason.Wrapf(reason.ErrQuorumAtRisk, "after the removal, writes would wait for %s, which %s", v.Member, state),
+	return reason.WithHint(reason.Wrapf(reason.ErrQuorumAtRisk, "after the %s, writes would wait for %s, which %s", change, v.Member, state),
 		"retry when that voter has caught up")
 }
 
