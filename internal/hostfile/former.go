@@ -1,0 +1,19 @@
+package hostfile
+
+import "github.com/etcdjoin/etcdjoin/cluster"
+
+// Former is a [File] that remembers the host's last member after its data is lost.
+//
+// A host gives up that member if it removes the member itself, or begins to join under a new ID. It records that
+// first, because the cluster does not show which client has removed a member, and the process can die at any time.
+type Former interface {
+	File
+	// SealedFor returns the member ID in the file; 0 if there is none, or if the file is unsealed.
+	SealedFor() cluster.ID
+	// GiveUp records durably that this host gives up the member id. It replaces an earlier record.
+	GiveUp(id cluster.ID) error
+	// GivenUp returns the member in that record; 0 if there is none.
+	GivenUp() cluster.ID
+	// ForgetGivenUp deletes that record.
+	ForgetGivenUp() error
+}

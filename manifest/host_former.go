@@ -1,0 +1,46 @@
+package manifest
+
+import (
+	"strconv"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/atomicfile"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+)
+
+var _ hostfile.Former = (*hostFile)(nil)
+
+// SealedFor implements [hostfile.Former].
+func (h *hostFile) SealedFor() cluster.ID {
+	if now, _ := h.currentSettings(); !now.isSealed() { // an unreadable file is unsealed
+		return 0
+	}
+	return h.WrittenFor()
+}
+
+// GiveUp implements [hostfile.Former].
+func (h *hostFile) GiveUp(id cluster.ID) error {
+	_, err := WriteFile(givenUpName(h.path), []byte(id.String()+"\n"))
+	return err
+}
+
+// GivenUp implements [hostfile.Former].
+func (h *hostFile) GivenUp() cluster.ID {
+	record, _ := location{h.form, givenUpName(h.path)}.bytes() // an unreadable record names no member
+	id, err := strconv.ParseUint(strings.TrimSpace(string(record)), 16, 64)
+	if err != nil {
+		return 0
+	}
+	return cluster.ID(id)
+}
+
+// ForgetGivenUp implements [hostfile.Former].
+func (h *hostFile) ForgetGivenUp() error {
+	if !exists(givenUpName(h.path)) {
+		return nil
+	}
+	return atomicfile.Remove(givenUpName(h.path))
+}
+
+func givenUpName(path string) string { return hiddenName(path, "given-up") }
