@@ -192,7 +192,7 @@ func TestMoveToLateDiskKeepsVotersAndWritesAfterPowerCutWithRejoinAtBoot(t *test
 		a.etcdjoin(a, "init $SELF --unit etcd --rejoin").succeeds()
 		b, c := s.debianVoter(a), s.debianVoter(a)
 		for _, h := range s.hosts {
-			h.enableBootUnitOfCommand("--rejoin").succeeds()
+			h.enableBootUnitOfCommand("").succeeds()
 		}
 		ids, stopWrites := s.memberIDs(), s.startWrites(a, b, c)
 

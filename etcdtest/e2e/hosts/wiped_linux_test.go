@@ -28,7 +28,7 @@ func TestBootReturnsWipedHostAndKeepsReplacedHostOut(t *testing.T) {
 		d := s.host()
 		d.install("replace", options{Old: old}).succeeds()
 		c.powerOn()
-		staysOut := "error Removed: .*member " + old.String() + " was removed, so the host stays out"
+		staysOut := "error Removed: .*member " + old.String() + " is no longer listed, so the host stays out"
 		c.install("join", atBoot).fails(staysOut)
 		c.run("test -d " + dataDir + "/member/wal")
 
