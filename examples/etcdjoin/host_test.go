@@ -4,6 +4,7 @@ package main
 
 import (
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -65,12 +66,29 @@ func TestUnitIsStartedByJoinAndStoppedByAbort(t *testing.T) {
 // A mistyped path looks like lost data.
 func TestErrorForLostDataNamesDataDirectory(t *testing.T) {
 	dir := fakeSystemd(t, "")
-	for subcommand, next := range map[string]string{"restart": "", "join": "--rejoin"} {
+	for subcommand, next := range map[string]string{"restart": "", "join": "--rejoin-if-wiped"} {
 		withCluster(t, func(t *testing.T, f *fixture) {
 			f.expect(exitcode.Operator, subcommand+" --unit sample m2 http://10.0.0.2:2380")
 			assert.Regexp(t, "data lost.*its data directory "+dir+"/data is empty.*Next: .*"+next, f.stderr.String())
 		})
 	}
+}
+
+func TestRejoinIfWipedReplacesWipedMemberAndKeepsRemovedHostOut(t *testing.T) {
+	dir := fakeSystemd(t, "")
+	const join = "join --timeout 1m --rejoin-if-wiped --unit sample m2 http://10.0.0.2:2380"
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.Wipe(2)
+		f.expect(exitcode.Retry, join) // no server starts
+		_, listed := f.Member(2)
+		assert.False(t, listed)
+
+		sealed := "ETCD_INITIAL_CLUSTER=m2=http://10.0.0.2:2380"
+		env := regexp.MustCompile("(?m)^ETCD_INITIAL_CLUSTER=.*").ReplaceAllString(readFile(t, dir+"/etcd.env"), sealed)
+		writeFile(t, dir, "etcd.env", env)
+		f.expect(exitcode.Operator, join)
+		assert.Regexp(t, "stays out.*run etcdjoin join once with --rejoin\n", f.stderr.String())
+	})
 }
 
 func TestJoinChangesInitialClusterStateInExecStart(t *testing.T) {

@@ -334,3 +334,28 @@ func TestBootWithRejoinIfWipedArchivesDataThatOwnUndoHasLeft(t *testing.T) {
 		})
 	}
 }
+
+func TestFileIsNoEvidenceOfRemovalIfUnsealedOrOfAnotherHost(t *testing.T) {
+	t.Run("unsealed", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			h := withFile(t)
+			h.config.SkipSeal = true
+			h.joined().c.Removed(newID)
+			h.Wipe()
+			require.NoError(t, h.try(entryPoints["Join"]))
+			h.requireNewVoter()
+		})
+	})
+	t.Run("from the image of a removed host", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			const cloneURL = "http://e:2380"
+			h := withFile(t).joined()
+			h.c.Removed(newID)
+			config := h.config
+			config.DataDir = h.c.Host(cloneURL)
+			_, err := learner.Add(within(t, time.Minute), h.c, "clone", cloneURL, config)
+			require.NoError(t, err)
+			require.Len(t, h.c.Members(), 4)
+		})
+	})
+}
