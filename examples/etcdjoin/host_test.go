@@ -86,6 +86,7 @@ func TestRejoinIfWipedReplacesWipedMemberAndKeepsRemovedHostOut(t *testing.T) {
 		sealed := "ETCD_INITIAL_CLUSTER=m2=http://10.0.0.2:2380"
 		env := regexp.MustCompile("(?m)^ETCD_INITIAL_CLUSTER=.*").ReplaceAllString(readFile(t, dir+"/etcd.env"), sealed)
 		writeFile(t, dir, "etcd.env", env)
+		f.Removed(4)
 		f.expect(exitcode.Operator, join)
 		assert.Regexp(t, "stays out.*run etcdjoin join once with --rejoin\n", f.stderr.String())
 	})
