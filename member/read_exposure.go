@@ -34,7 +34,11 @@ func (r *reader) confirmClosed(ctx context.Context, c decide.Case, act decide.Ac
 	}
 	voters := r.comparedVoters(c, act)
 	voters.All = slices.DeleteFunc(voters.All, func(m cluster.Seen) bool { return m.ID == own.ID })
-	found := r.ask.Exposure(ctx, c, own, voters)
+	exposure := r.ask.Exposure
+	if c.Stepping() && act.Do == DoPromote { // a blocking call waits in its next passes
+		exposure = r.ask.AwaitExposure
+	}
+	found := exposure(ctx, c, own, voters)
 	r.exposure.settled = found.Settled
 	return decide.ConfirmClosed(c, act, found, time.Since(r.exposure.began))
 }

@@ -99,7 +99,7 @@ func TestGuardedChangeIsMadeInTimeIfStateAllowsIt(t *testing.T) {
 		{change: removalOfDeadVoter, cause: func(s *faultySite) { s.fake.Kill(3) }},
 	} {
 		for name, call := range state.change.calls {
-			assert.True(t, state.play(t, call, requestFault{op: clustertest.OpList, nth: 1, slow: true}).changed, name)
+			assert.True(t, state.play(t, call, requestFault{op: clustertest.OpList, nth: 1, kind: isSlow}).changed, name)
 		}
 	}
 }

@@ -1,0 +1,172 @@
+package member_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/cluster/clustertest"
+	"github.com/etcdjoin/etcdjoin/internal/tests/wrap"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// The table of bad states in internal/tests/model shows that no outage hides a fault. These tests show the price of
+// that rule, and what short deadlines do.
+
+// reportingRevisions returns a client for which all members report the same revision.
+func reportingRevisions(fake *clustertest.Cluster) cluster.Client {
+	fake.Put(wrap.LogEntries)
+	time.Sleep(time.Minute)
+	return &wrap.Revisions{Cluster: fake, Of: []int64{50, 50, 50, 50}}
+}
+
+func timedJoin(t *testing.T, client cluster.Client, config member.Config) (time.Duration, error) {
+	joiner, err := learner.NewJoiner(client, joinerName, config)
+	require.NoError(t, err)
+	began := time.Now()
+	_, err = joiner.Join(timeLimit(t, 2*time.Minute), newPeerURL)
+	return time.Since(began), err
+}
+
+// stepsWithin makes Steps with this deadline until one is done or fails, and returns the last one.
+func stepsWithin(t *testing.T, limit time.Duration, step func(context.Context, member.Memory) (member.StepResult, error)) (did member.StepResult, err error) {
+	for began := time.Now(); did.Did != member.DoDone && err == nil; time.Sleep(max(did.After, 200*time.Millisecond)) {
+		require.Less(t, time.Since(began), 2*time.Minute, "the Steps do not end: %v", did.Why)
+		did, err = step(timeLimit(t, limit), did.Memory)
+	}
+	return did, err
+}
+
+// A dead voter reports no revision, so a follower's status cannot forbid its removal.
+func TestRemovalOfDeadVoterDoesNotWaitForFirewalledFollower(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		client := reportingRevisions(fake)
+		fake.Silent(2, true)
+		fake.Kill(3)
+		began := time.Now()
+		require.NoError(t, member.Remove(ctx, client, 3, member.Config{}))
+		assert.Less(t, time.Since(began), 4*time.Second)
+	})
+}
+
+func TestJoinWaitsOnceAndWarnsIfAllMetricsAreDropped(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		client := reportingRevisions(fake)
+		fake.FaultAll(clustertest.OpMetrics, clustertest.Fault{Hang: true})
+		var events string
+		took, err := timedJoin(t, client, member.Config{Start: fake.Start, Observe: func(e member.Event) { events += e.Text + "\n" }})
+		require.NoError(t, err)
+		assert.InDelta(t, 9.5, took.Seconds(), 2)
+		assert.Contains(t, events, "client port of member 1: it has not responded to this host for 7.5s")
+	})
+}
+
+// After a snapshot, the client port of an idle learner opens only after 7 s.
+func TestPromotionAfterSnapshotDoesNotWaitForLearnersClientPort(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		client := reportingRevisions(fake)
+		fake.SnapshotJoin(true)
+		took, err := timedJoin(t, client, member.Config{Start: fake.Start, ReturnAt: member.Promoted})
+		require.NoError(t, err)
+		assert.Less(t, took, 4*time.Second)
+	})
+}
+
+func TestLearnerThatPublishesOtherClusterLateIsNotPromoted(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		fake.Stranger("http://10.0.0.77:2380")
+		fake.SetClientURLs(4, "http://10.0.0.77:2379")
+		fake.Timing.Publish = 3 * time.Second
+		_, err := timedJoin(t, fake, member.Config{Start: fake.Start})
+		assert.ErrorIs(t, err, cluster.ErrWrongCluster)
+		assert.Zero(t, fake.Count(clustertest.OpPromote))
+	})
+}
+
+func TestMemberThatFreezesDuringWaitForSilentPortPreventsChange(t *testing.T) {
+	for _, after := range []time.Duration{time.Second, 3 * time.Second, 6 * time.Second, 8 * time.Second} {
+		withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+			client := reportingRevisions(fake)
+			id := addStandby(t, fake, joinerName, newPeerURL)
+			fake.Silent(2, true)
+			time.AfterFunc(after, func() { fake.Pause(id) })
+			_, err := learner.Promote(timeLimit(t, time.Minute), client, id, member.Config{ReturnAt: member.Promoted})
+			require.Error(t, err, after)
+			assert.Zero(t, fake.Count(clustertest.OpPromote), after)
+		})
+		withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+			client := reportingRevisions(fake)
+			fake.Silent(2, true)
+			time.AfterFunc(after, func() { fake.Pause(2) })
+			require.Error(t, member.Remove(timeLimit(t, time.Minute), client, 3, member.Config{}), after)
+			assert.Zero(t, fake.Count(clustertest.OpRemove), after)
+		})
+	}
+}
+
+func TestRemovalSucceedsSoonAfterShortOutage(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		client := reportingRevisions(fake)
+		fake.FaultAll(clustertest.OpStatus, clustertest.Fault{At: 3, Before: errors.New("read tcp: connection reset by peer")})
+		time.AfterFunc(3*time.Second, fake.ClearFaults)
+		assert.NoError(t, member.Remove(timeLimit(t, 5*time.Second), client, 3, member.Config{}))
+	})
+}
+
+func TestCallWhoseDeadlineEndsWaitForSilentPortNamesThatPort(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		client := reportingRevisions(fake)
+		fake.Silent(3, true)
+		err := member.Remove(timeLimit(t, 5*time.Second), client, 3, member.Config{})
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		assert.ErrorContains(t, err, "needs the client port of member 3")
+		assert.Zero(t, fake.Count(clustertest.OpRemove))
+	})
+}
+
+func TestRemoveStepWithoutMemoryFinishesBesideFirewallIfItHasTenSeconds(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		client := reportingRevisions(fake)
+		fake.Silent(3, true)
+		_, err := member.RemoveStep(timeLimit(t, 10*time.Second), client, 3, member.Config{}, member.Memory{})
+		require.NoError(t, err)
+		assert.False(t, isListed(fake, 3))
+	})
+}
+
+func TestShortStepsAddUpTheirWaitsForFirewalledFollower(t *testing.T) {
+	for limit, latency := range map[time.Duration]time.Duration{3 * time.Second: 100 * time.Millisecond, 5 * time.Second: 300 * time.Millisecond} {
+		withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+			joiner, err := learner.NewJoiner(reportingRevisions(fake), joinerName, member.Config{Start: fake.Start})
+			require.NoError(t, err)
+			fake.Silent(2, true)
+			fake.FaultAll(clustertest.OpStatus, clustertest.Fault{Slow: latency})
+			var did member.StepResult
+			for began := time.Now(); fake.Count(clustertest.OpPromote) == 0 && time.Since(began) < time.Minute; time.Sleep(max(did.After, 200*time.Millisecond)) {
+				did, err = joiner.Step(timeLimit(t, limit), newPeerURL, did.Memory)
+				t.Log(limit, time.Since(began), did.Did, did.Why, did.Memory.Wait.Kind, did.Memory.Wait.Age)
+			}
+			assert.Equal(t, 1, fake.Count(clustertest.OpPromote), "%s: %v", limit, err)
+		})
+	}
+}
+
+// The port responds within EndpointTimeout, so it must never count as closed.
+func TestStepsThatAreShorterThanResponseFailAndNameTheirDeadline(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+		id := addStandby(t, fake, joinerName, newPeerURL)
+		fake.FaultAll(clustertest.OpMetrics, clustertest.Fault{At: 1, Slow: 1800 * time.Millisecond})
+		_, err := stepsWithin(t, 1500*time.Millisecond, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
+			return learner.PromoteStep(ctx, fake, id, member.Config{}, m)
+		})
+		require.ErrorIs(t, err, member.ErrNotDone)
+		assert.ErrorContains(t, err, "the Step's deadline of 1.5s")
+		assert.Zero(t, fake.Count(clustertest.OpPromote))
+	})
+}
