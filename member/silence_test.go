@@ -150,7 +150,6 @@ func TestShortStepsAddUpTheirWaitsForFirewalledFollower(t *testing.T) {
 			var did member.StepResult
 			for began := time.Now(); fake.Count(clustertest.OpPromote) == 0 && time.Since(began) < time.Minute; time.Sleep(max(did.After, 200*time.Millisecond)) {
 				did, err = joiner.Step(timeLimit(t, limit), newPeerURL, did.Memory)
-				t.Log(limit, time.Since(began), did.Did, did.Why, did.Memory.Wait.Kind, did.Memory.Wait.Age)
 			}
 			assert.Equal(t, 1, fake.Count(clustertest.OpPromote), "%s: %v", limit, err)
 		})
