@@ -90,7 +90,7 @@ func TestLearnerThatPublishesOtherClusterLateIsNotPromoted(t *testing.T) {
 }
 
 func TestMemberThatFreezesDuringWaitForSilentPortPreventsChange(t *testing.T) {
-	for _, after := range []time.Duration{time.Second, 3 * time.Second, 6 * time.Second, 8 * time.Second} {
+	for _, after := range []time.Duration{time.Second, 3 * time.Second, 6 * time.Second, 7 * time.Second} {
 		withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
 			client := reportingRevisions(fake)
 			id := addStandby(t, fake, joinerName, newPeerURL)
