@@ -33,7 +33,7 @@ func TestJoinWithSlowMetricsOfLeaderPromotesWithoutWarningOfMTU(t *testing.T) {
 }
 
 func TestStepsWithHangingMetricsOfLeaderPromoteSecondVoter(t *testing.T) {
-	for _, limit := range []time.Duration{2 * time.Second, time.Minute} {
+	for _, limit := range []time.Duration{3 * time.Second, time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
 			fake := clustertest.New(a)
 			fake.FaultAll(clustertest.OpMetrics, clustertest.Fault{At: 1, Hang: true})

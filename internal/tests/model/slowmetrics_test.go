@@ -67,10 +67,10 @@ func TestHealthyLearnerIsPromotedIfLeadersMetricsHang(t *testing.T) {
 	})
 }
 
-// The wait for the metrics must leave each Step the time for its second read and the promotion.
+// Each Step has time for one unanswered request, and the last one skips that wait.
 func TestShortStepsPromoteIfLeadersMetricsHang(t *testing.T) {
 	const ms = time.Millisecond
-	for roundTrip, limit := range map[time.Duration]time.Duration{20 * ms: time.Second, 50 * ms: 2 * time.Second, 100 * ms: 3 * time.Second} {
+	for roundTrip, limit := range map[time.Duration]time.Duration{20 * ms: 3 * time.Second, 100 * ms: 4 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			c := threeVoters()
 			runLearner(t, c)

@@ -34,7 +34,7 @@ func TestURLCheckFindsWebServerDespiteOneLostResponse(t *testing.T) {
 	}
 }
 
-func TestPeerURLCheckAndItsRetryShareOneTimeout(t *testing.T) {
+func TestPeerURLCheckAndItsRetryShareOneTimeoutIfAddressMayBeOfAnotherHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a)
 		fake.FaultAll(clustertest.OpAsk, clustertest.Fault{Hang: true})
