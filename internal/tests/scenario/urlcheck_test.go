@@ -34,12 +34,24 @@ func TestURLCheckFindsWebServerDespiteOneLostResponse(t *testing.T) {
 	}
 }
 
+func TestURLCheckFindsWebServerAtAddressOfThisHostAfterOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fake := clustertest.New(a, b, c)
+		fake.Serve(d, clustertest.Web{Status: http.StatusForbidden})
+		fake.FaultAll(clustertest.OpAsk, clustertest.Fault{Hang: true})
+		time.AfterFunc(5*time.Second, fake.ClearFaults)
+		_, err := join(t.Context(), fake, d, "new")
+		require.ErrorIs(t, err, member.ErrURLInUse)
+		assert.Zero(t, fake.Count(clustertest.OpAdd))
+	})
+}
+
 func TestPeerURLCheckAndItsRetryShareOneTimeoutIfAddressMayBeOfAnotherHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fake := clustertest.New(a)
 		fake.FaultAll(clustertest.OpAsk, clustertest.Fault{Hang: true})
 		began := time.Now()
-		_, err := join(t.Context(), fake, d, "new")
+		_, err := join(t.Context(), fake, "http://new:2380", "new")
 		require.NoError(t, err)
 		assert.Equal(t, 2, fake.Count(clustertest.OpAsk))
 		for _, call := range fake.Calls() {
