@@ -154,21 +154,20 @@ func TestVoterIsNotStartedOrStoppedIfMountHidesNewerCopy(t *testing.T) {
 	require.NoError(t, err, "the hidden copy is intact")
 }
 
-func TestVoterThatQuorumMayNeedIsStartedAlthoughMountHidesNewerCopy(t *testing.T) {
+func TestVoterThatQuorumMayNeedStaysStoppedWhileMountHidesNewerCopy(t *testing.T) {
 	v := newCoveredVoter(t, "unit", ".")
 	started := false
 	v.config = renderedHosts["unit"](v.spec, filepath.Join(t.TempDir(), "etcd.yaml"), func(bool) { started = true })
 	v.writeCurrentData()
-	v.mount("")
+	unmount := v.mount("")
 	v.writeOlderData()
 
-	warned := warningsDuring(t, func(ctx context.Context) { require.NoError(t, v.config.Start(ctx, v.start)) })
+	require.ErrorContains(t, v.config.Start(t.Context(), v.start), "hides a newer copy")
+	assert.False(t, started)
+
+	unmount()
+	require.NoError(t, v.config.Start(t.Context(), v.start))
 	assert.True(t, started)
-	assert.Regexp(t, "hides a newer copy.* It is started nevertheless", warned)
-	defer lock(t, v.spec.dataDir().database())()
-	err := v.config.HostFile.Seal(t.Context(), memberOf(v.start), hostfile.KeepRunning)
-	require.ErrorIs(t, err, hostfile.ErrUnsafeStart)
-	require.ErrorContains(t, err, "hides a newer copy")
 }
 
 // An endingContext is cancelled after its method Err has been called a number of times.
