@@ -41,6 +41,19 @@ func TestMountIsMissingOnlyIfBootMountsItOverData(t *testing.T) {
 	}
 }
 
+func TestMountIsMissingAlthoughDataDirectoryDoesNotExist(t *testing.T) {
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	require.NoError(t, err)
+	former := Fstab
+	defer func() { Fstab = former }()
+	Fstab = dir + "/fstab"
+	require.NoError(t, errors.Join(os.WriteFile(Fstab, []byte("/dev/b "+dir+"/disk ext4\n"), 0o600), os.Symlink("disk/etcd", dir+"/link")))
+	for _, d := range []Dir{{Dir: dir + "/disk/etcd"}, {Dir: dir + "/link"}, {Dir: dir + "/etcd", WALDir: dir + "/disk/wal"}} {
+		assert.Equal(t, dir+"/disk", d.MissingMount(), d)
+	}
+	assert.Empty(t, Dir{Dir: dir + "/etcd"}.MissingMount())
+}
+
 func TestOptionalMountIsMissingOnlyIfItsDeviceMayExist(t *testing.T) {
 	const bind = "DIR/my/etcd DIR/link none bind,nofail\n"
 	for fstab, missing := range map[string]bool{
