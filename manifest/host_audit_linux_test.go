@@ -13,7 +13,8 @@ import (
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
-func TestForceNewClusterOfRunningVoterFailsJoinUnlessSealIsSkipped(t *testing.T) {
+// The setting is deleted from other files than a pod's. With SkipSeal, a join changes no file of a running voter.
+func TestForceNewClusterOfRunningVoterFailsJoinOnlyIfItsPodKeepsIt(t *testing.T) {
 	const warning = "sets force-new-cluster, so each start"
 	for _, skipSeal := range []bool{false, true} {
 		for form, edit := range map[Form]*strings.Replacer{
@@ -32,7 +33,7 @@ func TestForceNewClusterOfRunningVoterFailsJoinUnlessSealIsSkipped(t *testing.T)
 				require.NoError(t, err)
 				assert.Equal(t, member.DoDone, plan.Do)
 				assert.Equal(t, 1, strings.Count(plan.String(), warning), plan)
-				if _, err := h.joiner().Join(t.Context(), sealedURL); skipSeal {
+				if _, err := h.joiner().Join(t.Context(), sealedURL); skipSeal || form != StaticPod {
 					require.NoError(t, err)
 				} else {
 					require.ErrorIs(t, err, member.ErrHook)
@@ -40,6 +41,9 @@ func TestForceNewClusterOfRunningVoterFailsJoinUnlessSealIsSkipped(t *testing.T)
 				}
 				assert.Equal(t, 1, strings.Count(h.warned, warning), h.warned)
 				assert.Equal(t, !skipSeal, h.isSealed())
+				deletes := !skipSeal && form != StaticPod
+				assert.Equal(t, deletes, !strings.Contains(read(t, h.path), "force-new-cluster"))
+				assert.Equal(t, deletes, strings.Contains(h.warned, deletedForce), h.warned)
 			})
 		}
 	}

@@ -164,7 +164,8 @@ func TestJoinSealsFileOfRunningServiceWithoutRestart(t *testing.T) {
 		require.Equal(t, pid, b.etcdPID())
 
 		b.run("echo ETCD_FORCE_NEW_CLUSTER=true >>" + envFile)
-		b.install("join", options{}).fails("error Hook: .*sets force-new-cluster")
+		b.install("join", options{}).succeeds("force-new-cluster was deleted from " + envFile)
+		require.NotContains(t, b.read(envFile), "FORCE")
 		require.Equal(t, pid, b.etcdPID())
 	})
 }

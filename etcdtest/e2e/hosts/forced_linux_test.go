@@ -1,0 +1,26 @@
+package hosts_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestJoinDeletesForceNewClusterBeforeItSplitsCluster(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		const deleted = "force-new-cluster was deleted from"
+		a := s.debianFounder()
+		b := s.debianVoter(a)
+		pid := b.etcdPID()
+		b.run("echo ETCD_FORCE_NEW_CLUSTER=true >>" + debianFile)
+		b.etcdjoin(a, joinByUnit).succeeds(deleted)
+		require.Equal(t, pid, b.etcdPID())
+		b.cyclePower()
+		s.requireCluster(a, b)
+
+		b.write(unitFile+".d/force.conf", "[Service]\nEnvironment=ETCD_FORCE_NEW_CLUSTER=true\n")
+		b.run("systemctl stop etcd; systemctl daemon-reload")
+		b.etcdjoin(b, joinByUnit).succeeds(deleted) // the quorum needs this voter
+		s.requireCluster(a, b)
+	})
+}

@@ -1,0 +1,120 @@
+package manifest
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/textfile"
+)
+
+// The supervisor starts etcd at a boot before any call, so a refusal does not keep force-new-cluster from splitting the
+// cluster. A join therefore deletes that setting. etcd reads it only at its start, so a running server is unaffected.
+
+const forceSetting = "force-new-cluster"
+
+// unforceBeforeStart deletes that setting from the files of a voter that a join starts. If it cannot be deleted, the
+// Spec replaces those files, or the later checks refuse them.
+func (h *hostFile) unforceBeforeStart(ctx context.Context, c hookCall) error {
+	if !c.joinsVoter() {
+		return nil
+	}
+	forced := h.Audit()
+	if forced == nil {
+		_ = h.supervisor.write(ctx, nil) // systemd may still have the setting after an interrupted call; the seal reports an error
+		return nil
+	}
+	switch now, found := h.settingsOf(ctx, c.start); {
+	case !found:
+		return nil
+	case h.form == StaticPod && h.current() == h.path && !unlocked(now.dataDir().database()): // the pod may run, and would be restarted
+		return forced
+	}
+	return h.unforce(ctx)
+}
+
+// unforce deletes that setting, and warns of the deletion. It returns an error only if the files are changed, but the
+// supervisor may still have their former content. [hostFile.Audit] reports a setting that remains.
+func (h *hostFile) unforce(ctx context.Context) error {
+	if h.Audit() == nil {
+		return nil
+	}
+	var files service
+	err := whileLocked(ctx, h.current(), func() (err error) {
+		if files, err = h.content.unforced(); err != nil {
+			return err
+		}
+		return h.supervisor.write(ctx, files)
+	})
+	if h.Audit() != nil {
+		return nil
+	}
+	paths := strings.Join(mapped(files, func(f managedFile) string { return f.path }), " and ")
+	hostfile.Advise(ctx, fmt.Errorf("force-new-cluster was deleted from %s, because each start with it removes all other members", paths), afterForcedStart)
+	return err
+}
+
+// unforced returns the current file without force-new-cluster.
+func (l location) unforced() (service, error) {
+	data, err := l.bytes()
+	if err != nil {
+		return nil, err
+	}
+	e, err := openEditor(l.form, data)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range e.named(forceSetting) {
+		e.remove(f)
+	}
+	_, err = e.result()
+	return service{{l.current(), e.Data, keepMode}}, err
+}
+
+// unforced includes the drop-ins. The hooks accept units that Read refuses, so it falls back on the environment file.
+func (r renderedUnit) unforced() (service, error) {
+	if files, err := (editedUnit{r.unitFile}).unforced(); err == nil {
+		return files, nil
+	}
+	return r.location.unforced()
+}
+
+// unforced returns the files of the service that have force-new-cluster, without that setting.
+func (e editedUnit) unforced() (service, error) {
+	changed := map[string]managedFile{}
+	for { // a removal can uncover an earlier value of the variable
+		files := service(mapped(slices.Sorted(maps.Keys(changed)), func(path string) managedFile { return changed[path] }))
+		u, reading, err := e.scan(files)
+		switch {
+		case err != nil || reading.Spec.get(forceSetting) != "true":
+			return files, err
+		case u.configPath != "":
+			return location{ConfigFile, u.configPath}.unforced()
+		}
+		f, found := u.without(u.get(forceSetting))
+		if !found {
+			return nil, &SourceError{File: e.unitFile, Rule: "takes " + forceSetting + " from a variable that cannot be edited"}
+		}
+		changed[f.path] = f
+	}
+}
+
+// without returns the file that has the setting f, after its removal. found is false for a setting in systemd's own
+// environment, and for a flag in a variable such as $DAEMON_ARGS.
+func (u *unitScan) without(f fileSetting) (_ managedFile, found bool) {
+	inVariable := slices.ContainsFunc(u.command, func(w textfile.Word) bool { return w.Remove == nil && strings.Contains(w.Text, f.name) })
+	if f.remove == nil || inVariable {
+		return managedFile{}, false
+	}
+	f.remove()
+	for path, b := range u.service.Files {
+		old := string(b.Data)
+		if b.Flush(); string(b.Data) != old {
+			return managedFile{path, b.Data, keepMode}, true
+		}
+	}
+	return managedFile{}, false
+}

@@ -1,0 +1,143 @@
+package manifest
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	forceVariable = "ETCD_FORCE_NEW_CLUSTER=true\n"
+	deletedForce  = "force-new-cluster was deleted from"
+)
+
+// withForce returns a rendered file of any form with force-new-cluster.
+var withForce = strings.NewReplacer(
+	"- --name=", "- --force-new-cluster\n    - --name=",
+	"\nname:", "\nforce-new-cluster: true\nname:",
+	"\nETCD_NAME=", "\n"+forceVariable+"ETCD_NAME=",
+).Replace
+
+// forcedVoter returns a stopped voter to whose file an operator has added force-new-cluster, and the file before that edit.
+func forcedVoter(t *testing.T, kind string) (v *servedVoter, original string) {
+	v = &servedVoter{t, hookSpec(t), startOf(""), filepath.Join(t.TempDir(), "etcd.yaml")}
+	v.start.Restart = true
+	withData(t, v.spec)
+	v.write(v.spec.dataDir().database(), nil)
+	_, file, err := startByJoin(t, renderedHosts[kind](v.spec, v.path, func(bool) {}), v.start)
+	require.NoError(t, err)
+	file.Served()
+	original = read(t, v.path)
+	v.write(v.path, []byte(withForce(original)))
+	require.Error(t, file.Audit())
+	return v, original
+}
+
+func TestJoinDeletesForceNewClusterAndKeepsOtherSettingsOfStoppedVoter(t *testing.T) {
+	for kind, hooks := range renderedHosts {
+		v, original := forcedVoter(t, kind)
+		v.spec.Settings = map[string]string{"log-level": "debug"}
+		started := kind == "pod"
+		warned, _, err := startByJoin(t, hooks(v.spec, v.path, func(bool) { started = read(t, v.path) == original }), v.start)
+		require.NoError(t, err, kind)
+		assert.True(t, started, kind)
+		assert.Equal(t, original, read(t, v.path), kind)
+		assert.Contains(t, warned, deletedForce, kind)
+	}
+}
+
+func TestJoinLeavesForceNewClusterInFileOfRunningPod(t *testing.T) {
+	v, original := forcedVoter(t, "pod")
+	v.run()
+	existing, err := ExistingPod(v.path)
+	require.NoError(t, err)
+	_, _, err = startByJoin(t, existing, v.start)
+	require.ErrorContains(t, err, "force-new-cluster")
+	_, _, err = startByJoin(t, v.spec.StaticPod(v.path), v.start)
+	require.ErrorContains(t, err, "force-new-cluster")
+	assert.Equal(t, withForce(original), read(t, v.path))
+}
+
+func TestJoinDeletesForceNewClusterFromEveryFileOfExistingUnit(t *testing.T) {
+	const command = "[Service]\nExecStart=DIR/etcd --data-dir=DIR/data --name=cp-2"
+	for name, files := range map[string]map[string]string{
+		"environment file": {"sample.service": packagedUnit, "sample": forceVariable},
+		"overridden value": {"sample.service": packagedUnit, "sample": forceVariable, "sample.service.d/a.conf": "[Service]\nEnvironment=" + forceVariable},
+		"flag":             {"sample.service": command + " --force-new-cluster\n"},
+		"config file":      {"sample.service": "[Service]\nExecStart=DIR/etcd --config-file DIR/etcd.yml\n", "etcd.yml": "data-dir: DIR/data\nforce-new-cluster: true\n"},
+	} {
+		unit, fake, start := unitWithFiles(t, files), &systemctl{}, startOf("")
+		start.Restart = true
+		withData(t, Spec{DataDir: filepath.Dir(unit) + "/data"})
+		config, err := ExistingUnit(t.Context(), unit, fake.run)
+		require.NoError(t, err, name)
+		warned, _, err := startByJoin(t, config, start)
+		require.NoError(t, err, name)
+		assert.Contains(t, warned, deletedForce, name)
+		assert.Regexp(t, "start --no-block sample.service$", strings.Join(fake.takeCalls(), "\n"), name)
+		for file := range files {
+			assert.NotRegexp(t, "(?i)force.new.cluster", read(t, filepath.Join(filepath.Dir(unit), file)), name)
+		}
+	}
+}
+
+func TestJoinRefusesStartIfForceNewClusterCannotBeDeleted(t *testing.T) {
+	unit, fake, start := unitWithFiles(t, map[string]string{"sample.service": packagedUnit, "sample": "DAEMON_ARGS=--force-new-cluster\n"}), &systemctl{}, startOf("")
+	start.Restart = true
+	withData(t, Spec{DataDir: filepath.Dir(unit) + "/data"})
+	config, err := ExistingUnit(t.Context(), unit, fake.run)
+	require.NoError(t, err)
+	warned, _, err := startByJoin(t, config, start)
+	require.ErrorContains(t, err, "force-new-cluster")
+	assert.NotContains(t, warned, deletedForce)
+	assert.Empty(t, fake.takeCalls())
+}
+
+// The data belongs to another member, whose recovery an operator may have begun.
+func TestJoinLeavesForceNewClusterInFilesOfOtherMember(t *testing.T) {
+	unit, start := unitWithFiles(t, map[string]string{"sample.service": packagedUnit, "sample": forceVariable}), startOf("")
+	start.Restart = true
+	start.MemberID++
+	withData(t, Spec{DataDir: filepath.Dir(unit) + "/data"})
+	config, err := ExistingUnit(t.Context(), unit, (&systemctl{}).run)
+	require.NoError(t, err)
+	_, _, err = startByJoin(t, config, start)
+	require.ErrorContains(t, err, "force-new-cluster")
+	kept, err := os.ReadFile(filepath.Join(filepath.Dir(unit), "sample"))
+	require.NoError(t, err)
+	assert.Equal(t, forceVariable, string(kept))
+}
+
+// Beside a quorum, the join checks the files before it calls the Start hook.
+func TestCheckBeforeStartAcceptsForceNewClusterOnlyForVoter(t *testing.T) {
+	unit, m := unitWithFiles(t, map[string]string{"sample.service": packagedUnit, "sample": forceVariable}), memberOf(startOf(""))
+	withData(t, Spec{DataDir: filepath.Dir(unit) + "/data"})
+	config, err := ExistingUnit(t.Context(), unit, (&systemctl{}).run)
+	require.NoError(t, err)
+	require.NoError(t, config.MayAdd(t.Context(), m))
+	m.Learner = true
+	require.ErrorContains(t, config.MayAdd(t.Context(), m), "force-new-cluster")
+	require.ErrorContains(t, config.MayAdd(t.Context(), joiner), "force-new-cluster")
+}
+
+func TestJoinStartsNoUnitUntilSystemdHasReloadedDropInWithoutForceNewCluster(t *testing.T) {
+	v, original := forcedVoter(t, "unit")
+	v.write(v.path, []byte(original))
+	v.write(v.path+".service.d/a.conf", []byte("[Service]\nEnvironment=GOGC=50 "+forceVariable))
+	v.spec.Unit.EnvironmentFile = v.path
+	fake := &systemctl{err: assert.AnError}
+	config := v.spec.Systemd(v.path+".service", fake.run)
+	_, _, err := startByJoin(t, config, v.start)
+	require.ErrorIs(t, err, assert.AnError)
+	assert.Equal(t, []string{"systemctl daemon-reload"}, fake.takeCalls())
+	assert.Equal(t, "[Service]\nEnvironment=GOGC=50\n", read(t, v.path+".service.d/a.conf"))
+
+	fake.err = nil
+	_, _, err = startByJoin(t, config, v.start)
+	require.NoError(t, err)
+	assert.Regexp(t, "^systemctl daemon-reload .* start ", strings.Join(fake.takeCalls(), " "))
+}
