@@ -22,7 +22,7 @@ func copyMismatches(path, key string, dir DataDir) (all []error) {
 	for _, original := range originals {
 		theirs, _ := location{StaticPod, original}.load() // a faulty file names no data
 		if theirs.dataDir().database() == dir.database() && !leadsTo(original, path) && !fspath.SameFile(original, path) {
-			all = append(all, reason.Advise(fmt.Errorf("%s seems to be a copy, because %s describes the same pod and data, so the hooks could not stop that pod", path, original),
+			all = append(all, reason.Advise(fmt.Errorf("%s seems to be a copy, because %s describes the same pod and data, so this call could not stop that pod", path, original),
 				"pass the file that the kubelet runs; if the kubelet does not watch "+usualPodDir+", move "+original+" away"))
 		}
 	}
