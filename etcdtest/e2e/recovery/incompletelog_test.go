@@ -85,7 +85,13 @@ func TestRestartKeepsServerRunningIfItsLogLacksFileOrBlock(t *testing.T) {
 		for _, fault := range faults {
 			fault.cause()
 			err := h.join(func(c *member.Config) { c.StallTimeout = 15 * time.Second })
-			require.ErrorContains(t, err, "no endpoint responds", "etcd exits, or runs without serving")
+			if err == nil { // without the end of its log, 3.5 responds, but skips entries up to the database's index
+				require.Contains(t, fault.refusal, "the database has applied")
+				_, err = h.dial(h).Put(kit.Within(t, 5*time.Second), "skipped", "")
+				require.Regexp(t, "deadline exceeded|timed out", err)
+			} else {
+				require.ErrorContains(t, err, "no endpoint responds", "etcd exits, or runs without serving")
+			}
 			h.stop()
 			require.NoError(t, os.RemoveAll(h.dir))
 			require.NoError(t, os.CopyFS(h.dir, os.DirFS(intact)))
