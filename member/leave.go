@@ -1,0 +1,31 @@
+package member
+
+import (
+	"context"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
+
+// Leave removes this host's member and then stops its server; see [Leave]. It takes the ID from
+// Config.DataDir, so a repeated call never removes a later member with the same name.
+// If that directory has no readable data of a member, Leave changes nothing and returns [ErrNoMember].
+func (e *Engine) Leave(ctx context.Context) error {
+	if err := e.checkCreated(); err != nil {
+		return err
+	}
+	if e.config.DataDir == nil {
+		return reason.Input("Config.DataDir", "nil", "must be set for Leave")
+	}
+	data, err := inspect(ctx, e.config.DataDir)
+	switch {
+	case err != nil:
+		err = hookFailed(ctx, err, "cannot inspect the data directory")
+	case data.Kind != cluster.DataMember: // the host's file is no evidence, because it can be a copy
+		err = reason.WithHint(reason.WithText(reason.ErrNoMember, "this host has no readable data of a member"),
+			"check the data's path and mount; if the data is lost, call Remove with the member's ID, and then stop etcd")
+	default:
+		return Leave(ctx, e.client, data.MemberID, e.config)
+	}
+	return (&JoinError{Verb: VerbLeave, Name: e.name, Step: StepCheck, Err: err}).withHint()
+}
