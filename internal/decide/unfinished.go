@@ -6,6 +6,16 @@ import "github.com/etcdjoin/etcdjoin/cluster"
 type Unfinished struct {
 	Old   cluster.ID // the voter that the new member replaces; 0 if there is none
 	Entry cluster.ID // the entry that this host was joining, even if another client added it; 0 if unknown
+	Path  string     // the file of a ready-made config's State; "" for other States
+}
+
+// abandonHint says how to give up the replacement.
+func (u Unfinished) abandonHint() string {
+	const hint = "if that replacement is obsolete, call Abort to clear the saved state"
+	if u.Path == "" {
+		return hint
+	}
+	return hint + " in " + u.Path
 }
 
 // UnfinishedIn returns what a saved intent records about a replacement by this host.
