@@ -120,7 +120,7 @@ func TestClusterInContainersGetsNewImageAndKeepsKeyAfterWipe(t *testing.T) {
 		writes.RequireStored(t, read, n3.Name)
 		require.NoError(t, manual.JoinAtBoot(ctx, client, n2.Name, n2.PeerURL, n2.hooks()))
 
-		require.NoError(t, manual.LeaveCluster(ctx, client, n3.hooks()))
+		require.NoError(t, manual.LeaveCluster(ctx, client, n3.Name, n3.hooks()))
 		left, err := n3.ctl(ctx, "ps", "--all", "--format={{.Names}}")
 		require.NoError(t, err)
 		assert.ElementsMatch(t, []string{"n1", "n2"}, strings.Fields(left))
