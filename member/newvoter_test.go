@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -108,7 +109,7 @@ func TestVotingJoinerSucceedsIfQuotaOfItsVoterSuffices(t *testing.T) {
 	})
 }
 
-// After a snapshot, the client port opens only after the promotion.
+// The metrics become readable only after the promotion. Since 3.6, the status shows the quota earlier.
 func TestJoinFailsIfTooSmallQuotaAppearsAfterPromotion(t *testing.T) {
 	withLargeDatabase(t, 50<<20, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
 		fake.SnapshotJoin(true)
@@ -120,8 +121,9 @@ func TestJoinFailsIfTooSmallQuotaAppearsAfterPromotion(t *testing.T) {
 				}
 			}
 		}).Join(ctx, newPeerURL)
-		require.Equal(t, 1, fake.Count(clustertest.OpPromote), err)
 		assert.ErrorIs(t, err, member.ErrQuota)
+		statusHasQuota := strings.HasSuffix(t.Name(), "3.6.18")
+		assert.Equal(t, statusHasQuota, fake.Count(clustertest.OpPromote) == 0, err)
 	})
 }
 
