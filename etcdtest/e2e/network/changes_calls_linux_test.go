@@ -86,6 +86,9 @@ func (n *liveNode) etcdFlags() string {
 			flags[prefix+"cert-file"], flags[prefix+"key-file"] = f.CertFile, f.KeyFile
 		}
 	}
+	for _, name := range m.Without {
+		flags[name] = ""
+	}
 	var text strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(flags)) {
 		fmt.Fprintf(&text, " --%s=%s", name, flags[name])

@@ -34,7 +34,11 @@ func TestClusterThatReplacesCertificatesByPasswordsKeepsWritesAndVoters(t *testi
 		c.etcdctl(c.dial.Endpoints, "auth enable")
 		assert.Contains(t, c.refusal(c.voters[0], "restart", dropClientCA), forceSection)
 
-		assert.Contains(t, c.forceRestart(c.voters[0], dropClientCA), "any client can connect")
+		assert.Contains(t, c.forceRestart(c.voters[0], func(n *liveNode) {
+			assert.Regexp(t, "would admit further clients.*: trusted-ca-file.*was not restarted", c.refusal(n, "restart", dropClientCA))
+			dropClientCA(n)
+			n.member.Without = []string{"trusted-ca-file"}
+		}), "any client can connect")
 		for _, n := range c.voters[1:] {
 			dropClientCA(n)
 			c.restart(n)

@@ -62,6 +62,8 @@ func addUnadvertisedHTTP(n *liveNode) {
 	n.member.ListenClient = append(n.clientURLs(), "http://0.0.0.0:4001")
 }
 
+func addAdvertisedHTTP(n *liveNode) { n.serveAt("https://%s:2379", "http://%s:4001") }
+
 // requireClosed requires that the host gives no response to a client without a certificate.
 func (c *liveCluster) requireClosed(n *liveNode) {
 	c.t.Helper()
@@ -75,7 +77,7 @@ func TestJoinAndRestartWithLostTLSSettingsKeepClusterClosed(t *testing.T) {
 		s.mutualTLS, s.spares = true, 1
 		c := startLiveCluster(t, s)
 		spare, voter := c.spares[0], c.voters[2]
-		for _, slip := range []func(*liveNode){dropClientTLS, dropClientCA, addUnadvertisedHTTP} {
+		for _, slip := range []func(*liveNode){dropClientTLS, dropClientCA, addUnadvertisedHTTP, addAdvertisedHTTP} {
 			assert.Regexp(t, "any client can connect.*Cluster not changed", c.refusal(spare, join, slip))
 			c.requireClosed(spare)
 

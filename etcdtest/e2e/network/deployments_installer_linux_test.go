@@ -60,6 +60,7 @@ type memberSettings struct {
 	Metrics                                []string
 	ClientTLS, PeerTLS                     manifest.TLS
 	Settings                               map[string]string
+	Without                                []string
 	Defaults                               bool // the Spec derives the URLs that are omitted
 }
 
@@ -134,7 +135,7 @@ func (i *installer) hooks(r request) member.Config {
 	spec := manifest.Spec{
 		Version: version.MustParse(m.Release), DataDir: filepath.Join(m.Dir, "data"), Settings: m.Settings,
 		ListenPeerURLs: m.ListenPeer, AdvertiseClientURLs: m.Client, ListenClientURLs: m.ListenClient, MetricsURLs: m.Metrics,
-		ClientTLS: m.ClientTLS, PeerTLS: m.PeerTLS, Bare: !m.Defaults,
+		ClientTLS: m.ClientTLS, PeerTLS: m.PeerTLS, Bare: !m.Defaults, Without: m.Without,
 	}
 	if !r.Remote {
 		return spec.Process(filepath.Join(m.Dir, "etcd.yaml"), i.etcd)

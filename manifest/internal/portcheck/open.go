@@ -67,10 +67,6 @@ func plainListener(ctx context.Context, port Port, voters Comparison) error {
 	if len(openport.Plain(port.advertised)) == 0 {
 		return unadvertisedListener(ctx, port.Kind, listeners, voters)
 	}
-	// No default and no lost setting results in both schemes. They undo a move to TLS that has missed an application.
-	if voters.InRestart && len(openport.Secure(openport.OnNetwork(port.advertised))) > 0 {
-		return finding.Advise(openport.WithoutTLS(listeners[0]), "remove that URL when no application needs it")
-	}
 	return reason.Advise(openport.WithoutTLS(listeners[0]), "use https with "+port.Kind.Flags())
 }
 
