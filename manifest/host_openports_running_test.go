@@ -29,7 +29,8 @@ type openVoter struct {
 	client   cluster.Client
 	id       cluster.ID
 	config   member.Config // of the existing pod
-	fromSpec member.Config
+	spec     manifest.Spec // renders that pod
+	path     string
 	warnings []string
 }
 
@@ -41,7 +42,7 @@ func newOpenVoter(t *testing.T, otherVoters ...string) *openVoter {
 	own := c.Members()[0]
 	spec := manifest.Spec{Version: version.MustParse("3.7.5"), DataDir: t.TempDir(), Pod: manifest.Pod{Image: "registry.example/etcd:3.7.5-0"}}
 	path := filepath.Join(t.TempDir(), "etcd.yaml")
-	v := &openVoter{cluster: c, client: wrap.Networked{Cluster: c}, id: own.ID, fromSpec: spec.StaticPod(path)}
+	v := &openVoter{cluster: c, client: wrap.Networked{Cluster: c}, id: own.ID, spec: spec, path: path}
 	spec, err := spec.For(member.StartSpec{Name: own.Name, MemberID: own.ID, PeerURLs: own.PeerURLs, InitialCluster: own.Name + "=" + openVoterURL})
 	require.NoError(t, err)
 	pod, err := spec.Render(manifest.StaticPod)
@@ -94,17 +95,31 @@ func TestJoinFailsAndKeepsRunningVoterWhoseExistingPodOpensPort(t *testing.T) {
 	}
 }
 
+func TestJoinFailsIfFileOfRunningVoterOpensPortFurtherThanSpec(t *testing.T) {
+	for _, ca := range []string{"/pki/ca.crt", ""} {
+		synctest.Test(t, func(t *testing.T) {
+			v := newOpenVoter(t, twoOtherVoters...)
+			v.spec.ClientTLS = manifest.TLS{CertFile: "/pki/etcd.crt", KeyFile: "/pki/etcd.key", TrustedCAFile: ca}
+			v.config = v.spec.StaticPod(v.path)
+			err := v.call(t, "learner")
+			require.ErrorIs(t, err, openport.Err)
+			assert.Regexp(t, "etcd is left running.*Next: call Restart", err)
+			assert.Len(t, v.cluster.LiveVoters(), 3)
+		})
+	}
+}
+
 func TestJoinAcceptsRunningVoterWithHTTPWithoutEvidenceOfSlip(t *testing.T) {
 	for name, tc := range map[string]struct {
 		otherVoters []string
 		change      func(*openVoter)
 		warns       bool
 	}{
-		"last host of a move to TLS":   {otherVoters: twoOtherVoters, change: func(v *openVoter) { v.cluster.SetClientURLs(v.id, "http://127.0.0.3:2379") }},
-		"only voter":                   {change: func(*openVoter) {}},
-		"a Restart may apply the Spec": {otherVoters: twoOtherVoters, change: func(v *openVoter) { v.config = v.fromSpec }},
-		"invented client URLs":         {otherVoters: twoOtherVoters, change: func(v *openVoter) { v.client = v.cluster }},
-		"SkipSeal":                     {otherVoters: twoOtherVoters, change: func(v *openVoter) { v.config.SkipSeal = true }, warns: true},
+		"last host of a move to TLS":  {otherVoters: twoOtherVoters, change: func(v *openVoter) { v.cluster.SetClientURLs(v.id, "http://127.0.0.3:2379") }},
+		"only voter":                  {change: func(*openVoter) {}},
+		"the Spec requests that port": {otherVoters: twoOtherVoters, change: func(v *openVoter) { v.config = v.spec.StaticPod(v.path) }},
+		"invented client URLs":        {otherVoters: twoOtherVoters, change: func(v *openVoter) { v.client = v.cluster }},
+		"SkipSeal":                    {otherVoters: twoOtherVoters, change: func(v *openVoter) { v.config.SkipSeal = true }, warns: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			v := newOpenVoter(t, tc.otherVoters...)

@@ -47,3 +47,22 @@ func TestJoinAcceptsRunningUnitWithoutClientCAUnlessAllOtherVotersHaveOne(t *tes
 		b.install("join", options{ExistingUnit: unitFile}).succeeds()
 	})
 }
+
+func TestJoinWithSpecReportsOpenPortUnlessSpecRequestsIt(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b, h := s.founder(), s.voter(), s.voter()
+		h.run(removeClientCA + "; systemctl restart etcd")
+		h.install("join", options{}).fails("error TLS: .*etcd is left running.*any client can connect.*Next: call Restart")
+		h.install("restart", options{}).succeeds()
+		h.install("join", options{}).succeeds()
+		h.requireOnlyMutualTLS()
+
+		s.logf("STAGE: a forced change")
+		h.spec.ClientTLS.TrustedCAFile, h.spec.Without = "", []string{"trusted-ca-file"}
+		h.run("systemctl stop etcd")
+		h.install("restart", options{}).succeeds()
+		h.spec.Settings["log-level"] = "warn"
+		h.install("join", options{}).succeeds()
+		s.requireCluster(a, b, h)
+	})
+}
