@@ -15,7 +15,8 @@ type Kind int
 // The kinds of finding. An unmarked error is Certain.
 const (
 	Certain    Kind = iota
-	Repairable      // certain, unless the caller's wrapper of the Start hook corrects the host
+	InSettings      // certain, but it matters before the start only if the call gives up a running voter
+	Repairable      // like InSettings, unless the caller's wrapper of a hook corrects the host
 	Doubtful        // possible or harmless, so it is only a warning
 )
 

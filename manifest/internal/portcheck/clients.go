@@ -72,5 +72,5 @@ func (s Server) CheckBothSchemes(running version.Version, release func() version
 	err := reason.Advise(fmt.Errorf("%s shares its port with https, which locks out the clients that use http: "+
 		"etcd serves both only from 3.4.25 and 3.5.8, and only without listen-client-http-urls", listenURL{listenClient, listeners[i]}),
 		"give https another port, or remove the http URL if no application uses it")
-	return finding.CertainIf(!running.IsZero(), finding.As(finding.Repairable, err)) // a stopped voter has no clients to lose
+	return finding.CertainIf(!running.IsZero(), finding.As(finding.InSettings, err)) // a stopped voter has no clients to lose
 }

@@ -1,0 +1,29 @@
+package manifest
+
+import (
+	"slices"
+	"strings"
+)
+
+// launchOf describes a start of the unit u, which was read with the error err.
+func (s systemdSupervisor) launchOf(u *unitScan, err error, next hostSettings) launch {
+	if err != nil || u.mayProvideFiles(next) {
+		return launch{mayWriteFiles: true}
+	}
+	return launch{}
+}
+
+// providesFiles lists the options with which a unit can create files, or show etcd other files than the host's.
+var providesFiles = strings.Fields(`ExecStartPre ExecCondition BindPaths BindReadOnlyPaths RootDirectory RootImage
+	LoadCredential LoadCredentialEncrypted SetCredential SetCredentialEncrypted ImportCredential`)
+
+// mayProvideFiles reports whether an option of the unit, a wrapper of etcd or another unit may provide the files that next names.
+func (u *unitScan) mayProvideFiles(next hostSettings) bool {
+	fileFlags := filter(pathSettings, func(name string) bool { return strings.HasSuffix(name, "-file") })
+	files := mapped(fileFlags, next.spec.get)
+	return u.hasOption(providesFiles) || mayWrapEtcd(u.command[0].Text) || u.service.StartsOtherUnit(files)
+}
+
+func (u *unitScan) hasOption(names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return len(u.service.Options(name)) > 0 })
+}
