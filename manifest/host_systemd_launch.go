@@ -3,6 +3,8 @@ package manifest
 import (
 	"slices"
 	"strings"
+
+	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
 )
 
 // launchOf describes a start of the unit u, which was read with the error err.
@@ -10,8 +12,12 @@ func (s systemdSupervisor) launchOf(u *unitScan, err error, next hostSettings) l
 	if err != nil || u.mayProvideFiles(next) {
 		return launch{mayWriteFiles: true}
 	}
-	return launch{}
+	return launch{
+		sameNetwork: s.runner.isDefault() && !u.hasOption(changesNetwork) && process.InNetworkOfSystemd(),
+	}
 }
+
+var changesNetwork = strings.Fields("PrivateNetwork NetworkNamespacePath")
 
 // providesFiles lists the options with which a unit can create files, or show etcd other files than the host's.
 var providesFiles = strings.Fields(`ExecStartPre ExecCondition BindPaths BindReadOnlyPaths RootDirectory RootImage

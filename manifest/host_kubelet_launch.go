@@ -1,0 +1,16 @@
+package manifest
+
+import (
+	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/yamltext"
+)
+
+// launch describes a start of the pod by the kubelet.
+func (p *podScan) launch() launch {
+	count := func(key string) int { return len(yamltext.Items(p.doc.Root, "spec", key)) }
+	runsAlone := count("initContainers")+count("containers") <= 1
+	return launch{
+		mayWriteFiles: !runsAlone,
+		sameNetwork:   runsAlone && yamltext.Scalar(p.doc.Root, "spec", "hostNetwork") == "true" && process.InNetworkOfSystemd(),
+	}
+}
