@@ -14,6 +14,7 @@ func (s systemdSupervisor) launchOf(u *unitScan, err error, next hostSettings) l
 	}
 	return launch{
 		sameNetwork: s.runner.isDefault() && !u.hasOption(changesNetwork) && process.InNetworkOfSystemd(),
+		user:        u.plainUser(next.keysInUse()),
 	}
 }
 
