@@ -22,7 +22,6 @@ func (customSupervisor) mismatches() []error                                { re
 func (customSupervisor) check(hookCall) error                               { return nil }
 func (customSupervisor) audit() error                                       { return nil }
 func (customSupervisor) checkSeal() error                                   { return nil }
-func (customSupervisor) launch(hostSettings) launch                         { return launch{mayWriteFiles: true} }
 func (customSupervisor) write(_ context.Context, files service) error       { return files.writeAll() }
 func (customSupervisor) seal(_ context.Context, s sealing) error            { return s.files.writeAll() }
 func (customSupervisor) exitHook() func(context.Context) *cluster.ExitError { return nil }
@@ -64,4 +63,8 @@ func (c customUnit) seal(ctx context.Context, s sealing) error { return c.write(
 
 func (c customUnit) write(ctx context.Context, files service) error {
 	return files.writeAndReload(ctx, c.at.path, func(ctx context.Context) error { return c.run(ctx, false) })
+}
+
+func (c customSupervisor) launch(hostSettings) launch {
+	return launch{mayWriteFiles: true, hasAllSettings: c.at.form == ConfigFile} // etcd ignores flags and variables beside that file
 }

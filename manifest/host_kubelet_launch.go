@@ -1,6 +1,8 @@
 package manifest
 
 import (
+	"slices"
+
 	"github.com/etcdjoin/etcdjoin/manifest/internal/process"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/yamltext"
 )
@@ -10,7 +12,8 @@ func (p *podScan) launch() launch {
 	count := func(key string) int { return len(yamltext.Items(p.doc.Root, "spec", key)) }
 	runsAlone := count("initContainers")+count("containers") <= 1
 	return launch{
-		mayWriteFiles: !runsAlone,
-		sameNetwork:   runsAlone && yamltext.Scalar(p.doc.Root, "spec", "hostNetwork") == "true" && process.InNetworkOfSystemd(),
+		mayWriteFiles:  !runsAlone,
+		sameNetwork:    runsAlone && yamltext.Scalar(p.doc.Root, "spec", "hostNetwork") == "true" && process.InNetworkOfSystemd(),
+		hasAllSettings: yamltext.Child(p.container, "envFrom") == nil && !slices.ContainsFunc(p.settings, func(f fileSetting) bool { return f.dynamic }),
 	}
 }

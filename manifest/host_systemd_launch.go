@@ -13,8 +13,9 @@ func (s systemdSupervisor) launchOf(u *unitScan, err error, next hostSettings) l
 		return launch{mayWriteFiles: true}
 	}
 	return launch{
-		sameNetwork: s.runner.isDefault() && !u.hasOption(changesNetwork) && process.InNetworkOfSystemd(),
-		user:        u.plainUser(next.keysInUse()),
+		sameNetwork:    s.runner.isDefault() && !u.hasOption(changesNetwork) && process.InNetworkOfSystemd(),
+		user:           u.plainUser(next.keysInUse()),
+		hasAllSettings: u.unreadable == nil && len(u.unresolved())+len(u.skipped) == 0,
 	}
 }
 
