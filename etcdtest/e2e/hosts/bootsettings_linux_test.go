@@ -43,7 +43,7 @@ func TestVotersBootWithSettingsOfLastSuccessfulRestartAlthoughSpecIsOutdated(t *
 
 		s.logf("STAGE: one host gets a good setting, and another fails with a bad one")
 		a.restartWithoutStoring(func() { a.spec.Settings["quota-backend-bytes"] = "1000000000" }, options{}).succeeds()
-		b.restartWithoutStoring(func() { b.spec.Settings["log-outputs"] = dataDir + "/member" }, options{}).fails("etcd may be down")
+		b.restartWithoutStoring(func() { b.spec.Settings["log-outputs"] = dataDir + "/member" }, options{SkipRevert: true}).fails("etcd may be down")
 
 		s.logf("STAGE: power cut")
 		files := map[*host]string{a: a.read(a.settingsFile()), c: c.read(c.settingsFile())}

@@ -1,0 +1,33 @@
+package hostfile
+
+import (
+	"context"
+
+	"github.com/etcdjoin/etcdjoin/version"
+)
+
+// Revertible is a [File] whose content a Restart can put back.
+type Revertible interface {
+	// Remember returns the files with which the voter of start serves now; nil if the hooks only edit existing files.
+	// If seals is true, those files are returned sealed. It changes nothing.
+	Remember(ctx context.Context, start StartSpec, seals bool) Previous
+}
+
+// Previous holds a voter's files from before the stop of a Restart. It exists only in the memory of that call, because
+// a later call cannot know what the voter has done since. The hooks use these files if [Call.Previous] is set.
+type Previous interface {
+	// Compare describes a return from the current files. The result is nil if there is nothing to take back.
+	// An error says why the voter must not return.
+	Compare(context.Context) (*Return, error)
+	// InPlace reports whether the host has these files now.
+	InPlace() bool
+}
+
+// A Return describes the change from the files with which etcd has failed to the previous ones.
+type Return struct {
+	Settings     []string        // the names of the settings that change
+	Admitting    []string        // those of them with which etcd admits further clients
+	MetricsURL   string          // the local metrics URL in the previous files; "" if there is none
+	OtherProgram bool            // the previous files name another program or image
+	Release      version.Version // the release of that program or image; zero if it is unknown
+}
