@@ -32,7 +32,7 @@ func TestEnsureKeepsRunningPodOfClusterThatIsInUseAndFailsIfItIsUnsealed(t *test
 		defer lockDatabase(t, h.spec)()
 
 		_, err := h.ensure(t.Context())
-		require.ErrorIs(t, err, hostfile.ErrNeedsRestart, state)
+		require.ErrorIs(t, err, hostfile.ErrNeedsCycle, state)
 		assert.ErrorContains(t, err, "Next: call Restart")
 		h.config.SkipSeal = true
 		_, err = h.ensure(t.Context())
@@ -76,7 +76,7 @@ func TestEnsureKeepsRunningPodThatJoinHasLeftUnsealed(t *testing.T) {
 	defer lockDatabase(t, h.spec)()
 
 	_, err := h.ensure(t.Context())
-	require.ErrorIs(t, err, hostfile.ErrNeedsRestart)
+	require.ErrorIs(t, err, hostfile.ErrNeedsCycle)
 	assert.Equal(t, twoMembers, h.file().initialCluster)
 	assert.NoFileExists(t, stoppingName(h.config.HostFile.(*hostFile).path))
 }

@@ -44,7 +44,7 @@ func (w *waiter) isUsual() bool {
 	switch {
 	case errors.As(why, &stall):
 		return stall.Progress.Still < usualStart && !hasKnownCause(stall.Progress)
-	case errors.Is(why, errRestarting):
+	case errors.Is(why, errCycling):
 		return true
 	}
 	duringStart := errors.Is(why, reason.ErrNotLive) || errors.Is(why, reason.ErrNoList) ||

@@ -95,7 +95,7 @@ func (c *Command) WatchPodStart(hooks member.Config) member.Config {
 func (h *dataHost) watchSeal(file hostfile.File) func(context.Context) {
 	var hiddenSince time.Time
 	return func(ctx context.Context) {
-		if file == nil || !file.Restarting() || !h.paths.inUse() {
+		if file == nil || !file.Cycling() || !h.paths.inUse() {
 			hiddenSince = time.Time{}
 			return
 		}
