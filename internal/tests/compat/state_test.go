@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/manifest"
 	"github.com/etcdjoin/etcdjoin/member"
 )
@@ -47,4 +49,21 @@ func TestDefaultStateCreatesDirectoryOfEnvironmentFileOnlyForRecord(t *testing.T
 	assert.NoDirExists(t, filepath.Join(dir, "etc"))
 	require.NoError(t, state.Save(t.Context(), unfinishedReplacement))
 	assert.FileExists(t, filepath.Join(dir, "etc", "etcd", ".etcd.env.state"))
+}
+
+func TestReadyMadeConfigsFindGivenUpMemberOfEarlierLibraryVersion(t *testing.T) {
+	const id = 0xfd422379fda50e48
+	saved := func() []byte {
+		dir := t.TempDir()
+		for _, config := range configsIn(dir, specIn(dir)) {
+			require.NoError(t, config.HostFile.(hostfile.Former).GiveUp(id))
+		}
+		return filesIn(t, dir)
+	}
+	forEachVersion(t, "given-up.txt", saved, func(t *testing.T, recorded []byte) {
+		dir := hostWith(t, recorded)
+		for name, config := range configsIn(dir, specIn(dir)) {
+			assert.Equal(t, cluster.ID(id), config.HostFile.(hostfile.Former).GivenUp(), name)
+		}
+	})
 }
