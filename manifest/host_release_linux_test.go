@@ -4,12 +4,14 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 	"github.com/etcdjoin/etcdjoin/version"
 )
@@ -76,7 +78,7 @@ func TestProgramOfUnitIsKnownOnlyIfLocalSystemdRunsItUnchanged(t *testing.T) {
 }
 
 func TestCheckWarnsOfRefusedStartOnlyIfThatWouldCostVoter(t *testing.T) {
-	spec := Spec{Version: version.MustParse("3.6.18"), DataDir: t.TempDir()}
+	spec := Spec{Version: version.MustParse("3.6.18"), DataDir: t.TempDir(), Pod: Pod{Image: "etcd:3.6.18"}}
 	file := spec.StaticPod(filepath.Join(t.TempDir(), "etcd.yaml")).HostFile.(*hostFile)
 	for name, tc := range map[string]struct {
 		voters                       string
@@ -87,14 +89,47 @@ func TestCheckWarnsOfRefusedStartOnlyIfThatWouldCostVoter(t *testing.T) {
 		"learner":              {"3.4.23", true, false, false},
 		"voter beside 3.5":     {"3.5.37", false, false, false},
 	} {
-		call := hookCall{member: cluster.Member{Learner: tc.learner}}
-		call.Voters.All = []cluster.Seen{{ID: 1, Status: cluster.Status{Version: tc.voters}}}
-		if tc.removesFirst {
-			call.RunningVoter = call.Voters.All[0]
-		}
-		warning := file.checkLaterStart(t.Context(), call)
-		assert.Equal(t, tc.warns, warning != nil, name)
+		warned := warningsDuring(t, func(ctx context.Context) {
+			ctx = hostfile.With(ctx, func(call *hostfile.Call) {
+				call.Voters.All = []cluster.Seen{{ID: 1, Status: cluster.Status{Version: tc.voters}}}
+				if tc.removesFirst {
+					call.RunningVoter = call.Voters.All[0]
+				}
+			})
+			assert.NoError(t, file.Check(ctx, cluster.Member{Name: joiner.Name, PeerURLs: joiner.PeerURLs, Learner: tc.learner}), name)
+		})
+		assert.Equal(t, tc.warns, strings.Contains(warned, "makes every server of 3.4 panic"), name)
 	}
+}
+
+// checkRestartBeside checks the Restart of a voter that runs etcd 3.5 beside the voter other.
+func checkRestartBeside(t *testing.T, h *hostFile, peerURL string, other cluster.ID) error {
+	own := cluster.Seen{ID: 1, Name: "own", PeerURLs: []string{peerURL}, Status: cluster.Status{Version: "3.5.37"}}
+	start := startAlone(own.Member)
+	start.ServerVersion = version.MustParse("3.5.37")
+	ctx := hostfile.With(t.Context(), func(c *hostfile.Call) {
+		c.InRestart, c.RunningVoter, c.RemainingVoters = true, own, []cluster.Seen{{ID: other}}
+	})
+	return h.CheckRestart(ctx, hostfile.StartSpec(start), true)
+}
+
+func TestRestartRefusesInstalledMinorReleaseThatIsNeitherDeclaredNorRunning(t *testing.T) {
+	spec, peerURL := specOnFreePorts(t, "http://")
+	spec.Version, spec.Pod = version.MustParse("3.6.18"), Pod{}
+	assert.ErrorIs(t, checkRestartBeside(t, fileUnderChild(t, spec, "3.7.5"), peerURL, 2), member.ErrSkew)
+	for _, installed := range []string{"3.5.37", "3.6.16"} {
+		assert.NoError(t, checkRestartBeside(t, fileUnderChild(t, spec, installed), peerURL, 2), installed)
+	}
+}
+
+// The fixture has only the bucket members_removed, with the ID 2.
+func TestUpgradeTo36IsRefusedIfDatabaseRecordsLiveVoterAsRemoved(t *testing.T) {
+	spec, peerURL := specOnFreePorts(t, "http://")
+	spec.Version, spec.Pod = version.MustParse("3.6.18"), Pod{}
+	spec.DataDir = dirWithFiles(t, map[string][]byte{database: fixture(t, "removed-2.db.gz")})
+	assert.ErrorContains(t, checkRestartBeside(t, fileUnderChild(t, spec, "3.6.18"), peerURL, 2), "wrongly records")
+	assert.NoError(t, checkRestartBeside(t, fileUnderChild(t, spec, "3.6.18"), peerURL, 3))
+	assert.NoError(t, checkRestartBeside(t, fileUnderChild(t, spec, "3.5.37"), peerURL, 2))
 }
 
 func TestSpecWithoutVersionTakesItFromBinaryOrTag(t *testing.T) {

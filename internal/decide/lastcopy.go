@@ -25,18 +25,12 @@ func MayHaveSurplus(m cluster.Seen, others []cluster.Seen) bool {
 }
 
 // Outgoing returns the member whose revisions are compared before act; 0 if there is none. That is the member which
-// act removes. Before the add of a replacement it is the old voter, because a new member that lacks its writes is never
-// promoted. The removal repeats the comparison, so the add is delayed only if the snapshot shows a difference.
+// act removes. Before the add of a replacement it is the old voter, because a new member that lacks its writes is never promoted.
 func Outgoing(c Case, act Act) cluster.ID {
-	if !act.Adds() || act.Order != AddFirst {
-		return act.Removal().ID
+	if act.Adds() && act.Order == AddFirst {
+		return c.Old
 	}
-	old, _ := c.Snapshot.ByID(c.Old)
-	exceeded := func(v cluster.Seen) bool { return revision.Exceeds(RevisionOf(old.Status), RevisionOf(v.Status)) }
-	if slices.ContainsFunc(OthersInContact(c.Snapshot, old.Member), exceeded) {
-		return old.ID
-	}
-	return 0
+	return act.Removal().ID
 }
 
 // SeemAhead returns the other voters whose status has a revision that m lacks.
