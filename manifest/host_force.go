@@ -49,7 +49,7 @@ func (h *hostFile) unforce(ctx context.Context) error {
 		}
 		return h.supervisor.write(ctx, files)
 	})
-	if h.Audit() != nil {
+	if remains := h.Audit() != nil; remains {
 		return nil
 	}
 	paths := strings.Join(mapped(files, func(f managedFile) string { return f.path }), " and ")

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/member"
 )
 
@@ -35,4 +36,25 @@ func TestHooksWarnOfMissingProgramOnlyWithDefaultRunner(t *testing.T) {
 	assert.Regexp(t, "cannot check the release of etcd: .*exit status 1", warningsOf(existing(own)), "a program that fails")
 	spec.Unit.User = "missing-user"
 	assert.Contains(t, warningsOf(spec.Systemd(rendered, own)), "this host has no user missing-user")
+}
+
+// An upgrade has deleted the old program while its server ran.
+func TestReturnToUnitIsRefusedIfOnlyPreviousProgramIsMissing(t *testing.T) {
+	spec, unit := hookSpec(t), filepath.Join(t.TempDir(), "sample.service")
+	oldProgram, newProgram := filepath.Join(t.TempDir(), "etcd"), filepath.Join(t.TempDir(), "etcd")
+	spec.Unit.Program = oldProgram
+	withData(t, spec)
+	start := startOf(twoMembers)
+	require.NoError(t, spec.Systemd(unit, new(systemctl).run).Start(t.Context(), start))
+	spec.Unit.Program = newProgram
+	file := spec.Systemd(unit, nil).HostFile.(*hostFile)
+	previous := file.Remember(t.Context(), hostfile.StartSpec(start), false)
+	ctx := hostfile.With(t.Context(), func(c *hostfile.Call) { c.InRestart, c.Previous = true, previous })
+	check := func() error { return file.CheckRestart(ctx, hostfile.StartSpec(start), false) }
+
+	assert.NoError(t, check(), "this program may see neither")
+	require.NoError(t, os.Symlink("/bin/false", newProgram))
+	assert.ErrorContains(t, check(), oldProgram)
+	require.NoError(t, os.Symlink("/bin/false", oldProgram))
+	assert.NoError(t, check())
 }

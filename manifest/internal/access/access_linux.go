@@ -40,7 +40,7 @@ func checkMode(path string, uid int, need fs.FileMode) error {
 	var stat syscall.Stat_t
 	var system syscall.Statfs_t
 	if syscall.Stat(path, &stat) != nil || syscall.Statfs(path, &system) != nil || !slices.Contains(obeysMode, uint32(system.Type)) {
-		return nil
+		return nil //nolint:nilerr // an unknown mode is no evidence
 	}
 	mode, allowing := fs.FileMode(stat.Mode).Perm(), need<<3|need
 	if int(stat.Uid) == uid {
