@@ -24,6 +24,9 @@ var asSecondEtcd = strings.NewReplacer(
 	"10.0.0.2:2380", "10.0.0.2:2480",
 )
 
+// onFirstHost gives the README's installer the name and the peer URL of the first host.
+var onFirstHost = strings.NewReplacer("node-2", "node-1", "10.0.0.2:2380", "10.0.0.1:2380")
+
 // asStaticPod changes the README's installer as its section "Without systemd" describes. It also gives it its own
 // data directory, as the error for the data of another cluster advises.
 var asStaticPod = strings.NewReplacer(
@@ -31,13 +34,14 @@ var asStaticPod = strings.NewReplacer(
 	`DataDir: "/var/lib/etcd"`, `DataDir: "/var/lib/etcd-second", Pod: manifest.Pod{Image: "`+imageRepository+"/etcd:"+etcdRelease+`"}`,
 )
 
-// addReadmePrograms builds the README's installer: as written, with the README's lines for mutual TLS, with those
-// lines as a static pod, and as a second etcd. Only the name and the addresses of the hosts are changed too.
+// addReadmePrograms builds the README's installer: as written, for the first host, with the README's lines for mutual
+// TLS, with those lines as a static pod, and as a second etcd. Only the name and the addresses of the hosts are changed too.
 func addReadmePrograms(t *testing.T) {
 	program, err := os.ReadFile(repository + "/examples/readme/main.go")
 	require.NoError(t, err)
 	for name, code := range map[string]string{
 		"readme":        string(program),
+		"readme-first":  onFirstHost.Replace(string(program)),
 		"readme-tls":    withLinesForTLS(t, string(program)),
 		"readme-pod":    asStaticPod.Replace(withLinesForTLS(t, string(program))),
 		"readme-second": asSecondEtcd.Replace(string(program)),
@@ -85,7 +89,8 @@ func (h *host) installReadmesCertificates() {
 func TestReadmesInstallerJoinsRestartsAndKeepsWipedVoterDown(t *testing.T) {
 	onSite(t, systemd, func(s *site) {
 		a, b := s.bareHost(), s.bareHost()
-		a.startWithoutLibrary("")
+		a.try("readme-first -found").succeeds()
+		a.put("before the join")
 		b.try("readme").succeeds()
 		s.requireCluster(a, b)
 		b.requireSealed("/etc/etcd/etcd.env")

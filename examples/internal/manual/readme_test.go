@@ -26,6 +26,7 @@ func TestGoBlocksOfReadmeEqualTheirFiles(t *testing.T) {
 	require.Len(t, blocks, 4)
 	installer, joiner, test := blocks[0][1], blocks[2][1], blocks[3][1]
 	assert.Equal(t, fixture.FromRepository(t, "examples/readme/main.go"), installer)
+	assert.LessOrEqual(t, strings.Count(installer, "\n"), 50, "lines of the installer")
 	assert.Contains(t, fixture.FromRepository(t, "member/joiner.go"), joiner)
 	assert.Contains(t, unindented(fixture.FromRepository(t, "examples/readme/main_test.go")), "{\n"+test+"}\n")
 }
@@ -41,7 +42,7 @@ func TestReadmeShowsRecordedError(t *testing.T) {
 
 func TestPackageCommentShowsReadmesConfigForSystemd(t *testing.T) {
 	installer := unindented(fixture.FromRepository(t, "examples/readme/main.go"))
-	parts := regexp.MustCompile(`(?s)(spec := .*?\n).*(config := .*?config\)\n)`).FindStringSubmatch(installer)
+	parts := regexp.MustCompile(`(?s)(spec := .*?\n).*(config := .*?\n)`).FindStringSubmatch(installer)
 	require.NotNil(t, parts)
 	assert.Contains(t, strings.ReplaceAll(fixture.FromRepository(t, "doc.go"), "\n//\t", "\n"), parts[1]+parts[2])
 }
