@@ -39,7 +39,7 @@ func (r row) variable(unpatched bool) string {
 func (r row) record(text string)             { os.Setenv(r.variable(original), text) }
 func (r row) recordDuration(d time.Duration) { r.record(fmt.Sprintf("%.2f s", d.Seconds())) }
 
-// reportComparison prints the table, and with -update also writes it to the docs.
+// reportComparison prints the table, and with -update also writes it to README.md.
 func reportComparison() error {
 	version, err := runGo("list", "-m", "-f", "{{.Version}}", "k8s.io/kubernetes")
 	if err != nil {
@@ -59,7 +59,7 @@ func reportComparison() error {
 	case strings.Contains(table, missing):
 		return errors.New("-update needs all rows: run all tests with ETCDJOIN_TESTS=all")
 	}
-	return replaceComparison("../../docs/kubeadm.md", table)
+	return replaceComparison("README.md", table)
 }
 
 // conditions describes the run, with a warning if the machine was overloaded.

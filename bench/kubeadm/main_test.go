@@ -23,7 +23,7 @@ const (
 )
 
 var (
-	update  = flag.Bool("update", false, "write the comparison to docs/kubeadm.md")
+	update  = flag.Bool("update", false, "write the comparison to README.md")
 	program = flag.String("program", "", "build kubeadm with the adapter to this `path`, and run no tests")
 )
 

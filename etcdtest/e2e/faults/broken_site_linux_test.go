@@ -107,7 +107,7 @@ func (b *brokenSite) joiner(s *etcdtest.Server, stallTimeout time.Duration) *lea
 	return joiner
 }
 
-// timed makes a call, and logs its result for the table in docs/faults.md.
+// timed makes a call, and logs its result for the table in bench/faults.md.
 func (b *brokenSite) timed(name string, call func() error) error {
 	began := time.Now()
 	err := call()
