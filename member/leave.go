@@ -10,6 +10,7 @@ import (
 // Leave removes this host's member and then stops its server; see [Leave]. It takes the ID from
 // Config.DataDir, so a repeated call never removes a later member with the same name.
 // If that directory has no readable data of a member, Leave changes nothing and returns [ErrNoMember].
+// The data may be a copy, so it returns [ErrOtherName] if the member runs under another name, or without that data.
 func (e *Engine) Leave(ctx context.Context) error {
 	if err := e.checkCreated(); err != nil {
 		return err
@@ -25,7 +26,7 @@ func (e *Engine) Leave(ctx context.Context) error {
 		err = reason.WithHint(reason.WithText(reason.ErrNoMember, "this host has no readable data of a member"),
 			"check the data's path and mount; if the data is lost, call Remove with the member's ID, and then stop etcd")
 	default:
-		return Leave(ctx, e.client, data.MemberID, e.config)
+		return leave(ctx, e.client, data.MemberID, e.name, e.config)
 	}
 	return (&JoinError{Verb: VerbLeave, Name: e.name, Step: StepCheck, Err: err}).withHint()
 }

@@ -3,6 +3,7 @@ package member_test
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -35,5 +36,18 @@ func TestLeaveOfJoinerWithoutDataKeepsMemberWithItsName(t *testing.T) {
 		assert.ErrorAs(t, joinerAt(t, fake, "m3", peerURL(3), unsetDataDir).Leave(ctx), new(*member.InputError))
 		assert.ErrorContains(t, member.Leave(ctx, fake, 0, bootConfig(fake.HostOf(3))), "must not be 0")
 		assert.Empty(t, fake.Writes())
+	})
+}
+
+func TestLeaveOfJoinerOnCopiedDiskKeepsOriginalVoter(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		assert.ErrorIs(t, joinerAt(t, fake, "clone", peerURL(3)).Leave(ctx), member.ErrOtherName)
+		unused := func(c *member.Config) { c.HostFile = copiedDisk{unsealable{fileOf{url: peerURL(3)}}} }
+		assert.ErrorIs(t, joinerAt(t, fake, "m3", peerURL(3), unused).Leave(ctx), member.ErrOtherName)
+		assert.Empty(t, fake.Writes())
+
+		fake.Kill(3)
+		time.Sleep(time.Minute)
+		assert.NoError(t, joinerAt(t, fake, "m3", peerURL(3), unused).Leave(ctx), "a stopped voter locks no data")
 	})
 }
