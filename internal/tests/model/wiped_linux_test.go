@@ -359,3 +359,18 @@ func TestFileIsNoEvidenceOfRemovalIfUnsealedOrOfAnotherHost(t *testing.T) {
 		})
 	})
 }
+
+func TestLateRemovalOfCancelledRejoinIsNotBlamedOnAnotherClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := withFile(t).joined()
+		h.Wipe()
+		ctx, cancel := context.WithCancel(t.Context())
+		h.c.FaultNext(clustertest.OpRemove, clustertest.Fault{OnCall: cancel, Late: 3 * time.Second})
+		require.ErrorIs(t, entryPoints["Join"](ctx, newProgram(t, h.c, h.config)), context.Canceled)
+		err := h.try(entryPoints["Join"])
+		require.ErrorContains(t, err, "an earlier call on this host has removed")
+		assert.True(t, member.Retryable(err))
+		require.NoError(t, h.try(entryPoints["Join"]))
+		h.requireNewVoter()
+	})
+}
