@@ -41,6 +41,7 @@ func TestOversizedNameOrURLIsRefusedWithShortError(t *testing.T) {
 		"Plan":            func(s string) error { return secondOf(joiner.Plan(t.Context(), s)) },
 		"Step":            func(s string) error { return secondOf(joiner.Step(t.Context(), s, member.Memory{})) },
 		"Replace":         func(s string) error { return secondOf(joiner.Replace(t.Context(), 1, s)) },
+		"ReplaceByName":   func(s string) error { return secondOf(joiner.ReplaceByName(t.Context(), s, ownURL)) },
 		"Restart":         func(s string) error { return secondOf(joiner.Restart(t.Context(), s)) },
 		"Abort":           func(s string) error { return joiner.Abort(t.Context(), s) },
 		"Dial":            func(s string) error { return secondOf(etcdjoin.Dial(etcdjoin.DialConfig{Endpoints: []string{s}})) },

@@ -78,3 +78,7 @@ func TestMatchingFindsMembersByNameIDOrURL(t *testing.T) {
 		assert.Equal(t, want, got, "%q", ref)
 	}
 }
+
+func TestSnapshotOfFailedReadIsNotHealthy(t *testing.T) {
+	assert.Len(t, cluster.Snapshot{}.Problems(), 1)
+}
