@@ -66,7 +66,7 @@ var coveredElsewhere = []struct {
 }{
 	{regexp.MustCompile(`^reason: (Unsupported|Skew|Hazard|NoVersion|TLS|Denied|BadURL|Endpoint|Closed|OtherWay|Quota)$`), // these need another kind of server, client or join method
 		"internal/tests/scenario/script_words_test.go", "TestEveryErrorReasonOccursInARecordedScenario"},
-	{regexp.MustCompile(`^reason: (OtherName|URLTaken|Removed|WrongCluster|RoleDisagrees|NotShown|TooSlow)$`), // these need other input, or are rare
+	{regexp.MustCompile(`^reason: (OtherName|URLTaken|Removed|WrongCluster|RoleDisagrees|NotShown|TooSlow|Stalled)$`), // these need other input, or are rare
 		"internal/tests/scenario/script_words_test.go", "TestEveryErrorReasonOccursInARecordedScenario"},
 	{regexp.MustCompile(`^reason: Reverted$`), // it needs the files of the ready-made hooks
 		"manifest/host_previous_linux_test.go", "TestRestartReturnsToPreviousImageAndSettingsOfPod"},
