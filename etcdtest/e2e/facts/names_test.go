@@ -34,10 +34,17 @@ func TestSecondJoinerWithSameNameIsNotPromotedIfFirstPublishesLate(t *testing.T)
 			return !released.Load() && bytes.Contains(message, []byte(first.ClientURL)) // only the request to publish has this URL
 		})
 	}
+	// The library promotes no learner without a name, but another tool may.
 	ctx, cancel := context.WithCancel(kit.Within(t, time.Minute))
 	defer cancel()
-	_, err := kit.JoinLearner(t, ctx, c, first, kit.OnEvent(member.GotVote, func(member.Event) { cancel() })) // Join would wait for the name
+	_, err := kit.JoinLearner(t, ctx, c, first, kit.OnEvent(member.Started, func(member.Event) { cancel() }),
+		func(config *member.Config) { config.OnFailure = member.Keep })
 	require.ErrorIs(t, err, context.Canceled)
+	id := kit.MemberOf(t, c, first).ID
+	require.EventuallyWithT(t, func(attempt *assert.CollectT) {
+		_, err := c.Client().MemberPromote(kit.Within(t, 5*time.Second), id)
+		assert.NoError(attempt, err)
+	}, time.Minute, 500*time.Millisecond)
 	require.False(t, kit.MemberOf(t, c, first).IsLearner)
 	require.Empty(t, kit.MemberOf(t, c, first).Name)
 
@@ -45,7 +52,7 @@ func TestSecondJoinerWithSameNameIsNotPromotedIfFirstPublishesLate(t *testing.T)
 		logEvent := config.Observe
 		config.Observe = func(e member.Event) {
 			logEvent(e)
-			if strings.Contains(e.Text, "has yet to publish its name") {
+			if strings.Contains(e.Text, "has yet to publish its name, which must be unique") {
 				released.Store(true)
 			}
 		}
