@@ -49,8 +49,8 @@ func (h *hostFile) unforce(ctx context.Context) error {
 		}
 		return h.supervisor.write(ctx, files)
 	})
-	if remains := h.Audit() != nil; remains {
-		return nil
+	if h.Audit() != nil {
+		return nil //nolint:nilerr // the checks report the setting that remains
 	}
 	paths := strings.Join(mapped(files, func(f managedFile) string { return f.path }), " and ")
 	hostfile.Advise(ctx, fmt.Errorf("force-new-cluster was deleted from %s, because each start with it removes all other members", paths), afterForcedStart)
