@@ -19,7 +19,11 @@ func (run Runner) disable(unitFile string) func(context.Context) error {
 	return func(ctx context.Context) error {
 		unit, _ := findOnHost(unitFile)
 		if hostfile.CallOf(ctx).InRestart { // systemd must start etcd after a power cut
-			return run.stopAlone(ctx, unit.Name())
+			err := run.stopAlone(ctx, unit.Name())
+			if err == nil {
+				hostfile.ReportEnded(ctx)
+			}
+			return err
 		}
 		links := unit.OwnLinks(os.DirFS("/"), hostPath(unitFile))
 		if len(links) == 0 {

@@ -22,6 +22,18 @@ func (l *Launch) RecordExit(exit *cluster.ExitError, sinceStart time.Duration) {
 	l.LastReport = exit
 }
 
+// IsStopOfOldServer reports whether exit, which may be nil, is the stop that a Restart has made until stoppedAt. systemd
+// reports whole seconds, so the time alone cannot separate that stop from a start that follows at once.
+func IsStopOfOldServer(exit *cluster.ExitError, stoppedAt time.Time) bool {
+	return exit != nil && wasStopped(*exit) && !exit.Ended.IsZero() && !exit.Ended.After(stoppedAt)
+}
+
+// wasStopped reports whether the server has ended without an error of its own, as after systemctl stop.
+func wasStopped(exit cluster.ExitError) bool {
+	const bySIGTERM = 128 + 15
+	return exit.Code == 0 || exit.Code == bySIGTERM
+}
+
 // supervisorDelay is how long a supervisor may take to notice a new run.
 const supervisorDelay = 5 * time.Second
 

@@ -18,13 +18,12 @@ func OwnVoterServes(c Case) bool {
 // the cause. unlaunched is true if the supervisor has launched no server. A server that is only slow, or that waits
 // for other voters, says nothing about its settings.
 func SettingsMayHaveFailed(err error, unlaunched bool) bool {
-	const terminated = 128 + 15 // SIGTERM, as after systemctl stop
 	otherCauses := []error{reason.ErrRemoved, reason.ErrGone, reason.ErrDataLost, reason.ErrDataDamaged}
 	if slices.ContainsFunc(otherCauses, func(cause error) bool { return errors.Is(err, cause) }) {
 		return false
 	}
 	if exit, exited := errors.AsType[*cluster.ExitError](err); exited {
-		return exit.Code != 0 && exit.Code != terminated && !exit.Removed() && !exit.LostLog()
+		return !wasStopped(*exit) && !exit.Removed() && !exit.LostLog()
 	}
 	return unlaunched
 }

@@ -19,3 +19,17 @@ func ReportNothingStopped(ctx context.Context) {
 		reported.Store(true)
 	}
 }
+
+// WithEndReport returns a context for one call of the stop hook. ended reports whether that hook has called [ReportEnded].
+func WithEndReport(ctx context.Context) (_ context.Context, ended func() bool) {
+	reported := new(atomic.Bool)
+	return With(ctx, func(c *Call) { c.ended = reported }), reported.Load
+}
+
+// ReportEnded records that the supervisor has confirmed the end of etcd's process.
+// It does nothing unless ctx comes from [WithEndReport].
+func ReportEnded(ctx context.Context) {
+	if reported := CallOf(ctx).ended; reported != nil {
+		reported.Store(true)
+	}
+}
