@@ -44,8 +44,8 @@ func interruption(ctx context.Context, err error) error {
 }
 
 func killedBySignal(err error) bool {
-	var exit *exec.ExitError
-	return errors.As(err, &exit) && !exit.Exited()
+	exit, ok := errors.AsType[*exec.ExitError](err)
+	return ok && !exit.Exited()
 }
 
 // start enables and starts the unit, or restarts it if its files have changed. A member that has run

@@ -69,8 +69,8 @@ func (op *operation) adviseOnForwardedPromotion(err error) error {
 
 // adviseOnAlarm names the NOSPACE alarm if it fails the health check of the joining server.
 func (op *operation) adviseOnAlarm(err error) error {
-	var stall *cluster.StallError
-	if !errors.As(err, &stall) || !decide.AlarmFailsHealthCheck(op.host.lastCase(), stall.Progress) {
+	stall, ok := errors.AsType[*cluster.StallError](err)
+	if !ok || !decide.AlarmFailsHealthCheck(op.host.lastCase(), stall.Progress) {
 		return err
 	}
 	return reason.WithHint(fmt.Errorf("%w; its release fails that check during the NOSPACE alarm", err),
@@ -129,8 +129,8 @@ func (s *scope) startsWithoutDataDir() bool {
 // adviseOnOwnEndpoint names the endpoints on the joining host if only these belong to another
 // cluster. Debian's package starts such a cluster when it is installed.
 func (s *scope) adviseOnOwnEndpoint(err error) error {
-	var split *cluster.EndpointsError
-	if len(s.goal.PeerURLs) == 0 || !errors.As(err, &split) || !errors.Is(split, reason.ErrWrongCluster) {
+	split, ok := errors.AsType[*cluster.EndpointsError](err)
+	if len(s.goal.PeerURLs) == 0 || !ok || !errors.Is(split, reason.ErrWrongCluster) {
 		return err
 	}
 	want, agree := s.clusterOfOtherHosts(split)

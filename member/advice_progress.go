@@ -48,8 +48,8 @@ func (r *reporter) adviseOnDeadline(err error) error {
 // mayBeBooting reports whether err is the wait for a server that has not responded yet and shows no
 // known fault. It also returns the phase of that server.
 func mayBeBooting(err error) (cluster.Phase, bool) {
-	var stall *cluster.StallError
-	if !errors.As(err, &stall) || !oneOf(stall.Progress.Phase, cluster.NotStarted, cluster.Unreachable) {
+	stall, ok := errors.AsType[*cluster.StallError](err)
+	if !ok || !oneOf(stall.Progress.Phase, cluster.NotStarted, cluster.Unreachable) {
 		return "", false
 	}
 	knownFault := hasKnownCause(stall.Progress)
@@ -68,9 +68,9 @@ var courseHints = map[watch.Course]string{
 
 // adviseOnCatchUp names the write load and the link if the deadline has ended a catch-up, unless the lag was falling.
 func (r *reporter) adviseOnCatchUp(err error) error {
-	var stall *cluster.StallError
+	stall, stalled := errors.AsType[*cluster.StallError](err)
 	watchedWholeWait := r.server != nil && !r.goal.Stepping()
-	if !watchedWholeWait || !errors.Is(err, context.DeadlineExceeded) || !errors.As(err, &stall) {
+	if !watchedWholeWait || !errors.Is(err, context.DeadlineExceeded) || !stalled {
 		return err
 	}
 	p, course := stall.Progress, r.server.Course()
@@ -97,8 +97,8 @@ func (r *reporter) adviseOnCatchUp(err error) error {
 // adviseOnOneWay names the peer port if snapshots fail and the leader could not connect to the server. Log
 // entries use the connections that the server opens itself, but a snapshot needs a connection from the leader.
 func (r *reporter) adviseOnOneWay(err error) error {
-	var stall *cluster.StallError
-	switch snapshotsFail := errors.As(err, &stall) && stall.Progress.Failed > 0; {
+	stall, ok := errors.AsType[*cluster.StallError](err)
+	switch snapshotsFail := ok && stall.Progress.Failed > 0; {
 	case snapshotsFail && r.oneWay:
 		return reason.WithHint(err, "the leader could not connect to its peer port to send a snapshot: check the firewalls and the leader's log; "+
 			"after a change of the peer URL, undo it as in docs/changes.md")
@@ -137,8 +137,8 @@ func (op *operation) hangsDuringSnapshot(err error) bool {
 
 // adviseOnInterruption gives a more exact hint if a cancellation or a deadline has ended the operation.
 func (r *reporter) adviseOnInterruption(err error) error {
-	var proof *cluster.SilenceError
-	canceledProofOfDeath := errors.Is(err, context.Canceled) && errors.As(err, &proof)
+	proof, ok := errors.AsType[*cluster.SilenceError](err)
+	canceledProofOfDeath := errors.Is(err, context.Canceled) && ok
 	promoting := r.journal.Entry.Promotion.InFlight() && r.step == StepPromote
 	switch {
 	case canceledProofOfDeath && proof.StepInterval == 0: // if Steps were too far apart, the hint of err says so

@@ -12,6 +12,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/internal/carry"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/errtype"
 	"github.com/etcdjoin/etcdjoin/internal/hostfile"
 	"github.com/etcdjoin/etcdjoin/internal/peerurl"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
@@ -33,7 +34,7 @@ func (op *operation) adviseOnUnstarted(err error) error {
 		}
 		return err
 	}
-	stalled := errors.As(err, new(*cluster.StallError))
+	stalled := errtype.Has[*cluster.StallError](err)
 	outdatedInitialCluster := strings.Contains(err.Error(), "member count is unequal")
 	if !stalled && !outdatedInitialCluster {
 		return err
@@ -57,10 +58,8 @@ func (op *operation) adviseOnPeerPorts(err error) error {
 	}
 	loopback := decide.UnreachableLoopback(op.looker.Last, op.read.survey)
 	explained := fmt.Errorf("%w; %s", err, problem)
-	var exit *cluster.ExitError
-	var stall *cluster.StallError
-	exited := errors.As(err, &exit)
-	stalled := errors.As(err, &stall)
+	exit, exited := errors.AsType[*cluster.ExitError](err)
+	stall, stalled := errors.AsType[*cluster.StallError](err)
 	switch {
 	case exited && exit.Advice() != "": // the server has failed for another cause first
 		return err
@@ -81,8 +80,8 @@ func (op *operation) adviseOnOldData(err error) error {
 	if op.config.DataDir != nil || !op.launchedButNeverJoined() {
 		return err
 	}
-	var exit *cluster.ExitError
-	if !errors.As(err, &exit) {
+	exit, ok := errors.AsType[*cluster.ExitError](err)
+	if !ok {
 		return err
 	}
 	if !exit.Removed() {
@@ -104,10 +103,10 @@ func (op *operation) adviseOnHiddenData(err error) error {
 		return err
 	}
 	const because = ", because the library cannot read its data directory"
-	var exit *cluster.ExitError
+	exit, exited := errors.AsType[*cluster.ExitError](err)
 	clusterIsDown := errors.Is(err, reason.ErrNoQuorum) || errors.Is(err, reason.ErrUnreachable)
 	switch {
-	case errors.As(err, &exit) && exit.Removed() && op.launchedButNeverJoined():
+	case exited && exit.Removed() && op.launchedButNeverJoined():
 		return reason.WithHint(err, "move etcd's old data away yourself"+because)
 	case clusterIsDown && op.verb == VerbJoin && !op.launched():
 		return reason.WithGuess(err, "if this host's member is down and still has its data, start etcd yourself"+because)
@@ -191,8 +190,8 @@ func (op *operation) adviseOnUnseenExit(err error) error {
 
 // adviseOnLostServer names the usual causes if the server has responded, and has then refused connections until the stall.
 func (op *operation) adviseOnLostServer(err error) error {
-	var stall *cluster.StallError
-	if !errors.Is(err, reason.ErrStalled) || !errors.As(err, &stall) {
+	stall, ok := errors.AsType[*cluster.StallError](err)
+	if !errors.Is(err, reason.ErrStalled) || !ok {
 		return err
 	}
 	p := stall.Progress
@@ -207,8 +206,8 @@ func (op *operation) adviseOnLostServer(err error) error {
 // adviseOnHungMember names a voter that can block the first start. A new server requests the version of each
 // member before it serves its own peer port. Before 3.6 that has no time limit, so two new servers can wait for each other.
 func (op *operation) adviseOnHungMember(err error) error {
-	var stall *cluster.StallError
-	if !errors.As(err, &stall) || !op.launchedButNeverJoined() || op.server.HasResponded() {
+	stall, ok := errors.AsType[*cluster.StallError](err)
+	if !ok || !op.launchedButNeverJoined() || op.server.HasResponded() {
 		return err
 	}
 	p := stall.Progress
@@ -230,10 +229,10 @@ func (op *operation) adviseOnHungMember(err error) error {
 // adviseOnOwnAddress names NAT if the learner has reached the cluster, but has never responded to this host
 // at a peer URL whose address this host lacks.
 func (r *reporter) adviseOnOwnAddress(err error) error {
-	var stall *cluster.StallError
+	stall, stalled := errors.AsType[*cluster.StallError](err)
 	own, _ := r.looker.Last.ByID(r.journal.Entry.ID)
 	reachedCluster := own.Learner && own.Started()
-	if !errors.As(err, &stall) || errors.As(err, new(usualWait)) || !reachedCluster || r.config.Start == nil {
+	if !stalled || errtype.Has[usualWait](err) || !reachedCluster || r.config.Start == nil {
 		return err
 	}
 	p := stall.Progress

@@ -9,6 +9,7 @@ import (
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/errtype"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -17,7 +18,7 @@ import (
 // resultsFromCancellation reports whether the only pass that had a reason to wait was canceled. Its requests
 // may have failed for no other reason.
 func (w *waiter) resultsFromCancellation(ctx context.Context) bool {
-	hasProgress := errors.As(w.current.why, new(*cluster.StallError))
+	hasProgress := errtype.Has[*cluster.StallError](w.current.why)
 	return errors.Is(ctx.Err(), context.Canceled) && w.current.count == 1 && !hasProgress
 }
 
@@ -40,9 +41,9 @@ func (w *waiter) interrupted(err error) error {
 // isUsual reports whether a healthy start has the current wait too.
 func (w *waiter) isUsual() bool {
 	why := w.current.why
-	var stall *cluster.StallError
+	stall, stalled := errors.AsType[*cluster.StallError](why)
 	switch {
-	case errors.As(why, &stall):
+	case stalled:
 		return stall.Progress.Still < usualStart && !hasKnownCause(stall.Progress)
 	case errors.Is(why, errCycling):
 		return true
@@ -65,7 +66,10 @@ func (u usualWait) Error() string {
 
 func (u usualWait) As(target any) bool {
 	stall, ok := target.(**cluster.StallError)
-	return ok && errors.As(u.why, stall)
+	if ok {
+		*stall, ok = errors.AsType[*cluster.StallError](u.why)
+	}
+	return ok
 }
 
 // gaveUp joins the error of the caller's context and the cause of the wait. The text starts with the cause.
@@ -75,7 +79,7 @@ func (u usualWait) As(target any) bool {
 func gaveUp(ctxErr, cause error) error {
 	text := strings.TrimSuffix(cause.Error(), ": "+ctxErr.Error())
 	err := reason.WithText(errors.Join(ctxErr, cause), text+"; "+contextEnd(ctxErr))
-	if errors.Is(ctxErr, context.DeadlineExceeded) && errors.As(cause, new(*cluster.SilenceError)) {
+	if errors.Is(ctxErr, context.DeadlineExceeded) && errtype.Has[*cluster.SilenceError](cause) {
 		return err // each call begins the proof that a member is dead again, so the same deadline would end it too
 	}
 	return reason.Provisional(err)

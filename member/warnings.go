@@ -39,8 +39,8 @@ func (op *operation) warnOfShortDeadline(ctx context.Context, wait decide.Act) {
 	if !limited || op.goal.Stepping() { // the next Step continues the proof
 		return
 	}
-	var proof *cluster.SilenceError
-	if !errors.As(wait.Why, &proof) || !proof.Member.Started() {
+	proof, ok := errors.AsType[*cluster.SilenceError](wait.Why)
+	if !ok || !proof.Member.Started() {
 		return
 	}
 	if remaining := proof.Needs - proof.For; time.Until(deadline) >= remaining {

@@ -170,11 +170,11 @@ func first[T any](urls []string, request func(url string) (T, error)) (T, error)
 			errs = append(errs, fmt.Errorf("%s: %w", u, err))
 		}
 	}
-	var other *otherResponse[T]
-	switch err := errors.Join(errs...); {
+	err := errors.Join(errs...)
+	switch other, responded := errors.AsType[*otherResponse[T]](err); {
 	case waiting:
 		return zero, errWait
-	case errors.As(err, &other):
+	case responded:
 		return other.answer, nil
 	case len(errs) == 1:
 		return zero, errs[0]

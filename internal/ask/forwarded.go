@@ -92,8 +92,8 @@ func dropsPackets(ctx context.Context, target string) bool {
 	if err == nil {
 		conn.Close()
 	}
-	var failure net.Error
-	return errors.As(err, &failure) && failure.Timeout()
+	failure, ok := errors.AsType[net.Error](err)
+	return ok && failure.Timeout()
 }
 
 // awaitToken calls arrived if a connection to the listener begins with the token, and then closes that connection.

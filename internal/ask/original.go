@@ -2,11 +2,11 @@ package ask
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/decide"
+	"github.com/etcdjoin/etcdjoin/internal/errtype"
 	"github.com/etcdjoin/etcdjoin/internal/pace"
 	"github.com/etcdjoin/etcdjoin/internal/probe"
 )
@@ -35,7 +35,7 @@ func (a *Cluster) FormerPort(ctx context.Context, former cluster.Target) (decide
 	switch {
 	case err == nil:
 		return decide.MemberResponds, list
-	case connected() && !errors.As(err, new(*cluster.WrongServerError)):
+	case connected() && !errtype.Has[*cluster.WrongServerError](err):
 		return decide.OnlyAccepts, cluster.List{}
 	}
 	return decide.NoSignOfMember, cluster.List{}

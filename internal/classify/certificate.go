@@ -15,12 +15,11 @@ import (
 //
 // It ignores a self-signed certificate, because members with --peer-auto-tls do not verify each other.
 func ExpiredCertificate(err error) *x509.Certificate {
-	var several each
-	if errors.As(err, &several) && slices.ContainsFunc(several, func(e error) bool { return ExpiredCertificate(e) == nil }) {
+	if several, ok := errors.AsType[each](err); ok && slices.ContainsFunc(several, func(e error) bool { return ExpiredCertificate(e) == nil }) {
 		return nil
 	}
-	var failed *tls.CertificateVerificationError
-	if !errors.As(err, &failed) || len(failed.UnverifiedCertificates) == 0 {
+	failed, ok := errors.AsType[*tls.CertificateVerificationError](err)
+	if !ok || len(failed.UnverifiedCertificates) == 0 {
 		return nil
 	}
 	if cert := failed.UnverifiedCertificates[0]; time.Now().After(cert.NotAfter) && !selfSigned(cert) {

@@ -10,6 +10,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/carry"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/errtype"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -51,14 +52,14 @@ func URLsToResolve(c Case) []string {
 // WithLoopbackName adds Case.LoopbackName to the reason of act, if a request has failed at its addresses.
 func WithLoopbackName(c Case, act Act) Act {
 	name := c.LoopbackName
-	if name.Host == "" || act.Why == nil || errors.As(act.Why, new(*cluster.ExitError)) {
+	if name.Host == "" || act.Why == nil || errtype.Has[*cluster.ExitError](act.Why) {
 		return act
 	}
 	own, _ := c.Own()
 	clientPortFails := own.Err != nil && name.explains(own.Err.Error())
-	var stall *cluster.StallError
+	stall, stalled := errors.AsType[*cluster.StallError](act.Why)
 	switch {
-	case errors.As(act.Why, &stall):
+	case stalled:
 		act.Why = &cluster.StallError{Progress: name.addTo(stall.Progress)}
 	case name.explains(act.Why.Error()), clientPortFails && errors.Is(act.Why, reason.ErrNotLive):
 		hint := reason.Hint(act.Why) + "; " + classify.LoopbackNameHint

@@ -32,8 +32,8 @@ func (c Case) vouchesForURLs() bool {
 // checkClientURLs returns an error if urlErr shows a server of another cluster at the client URLs of m. That is no
 // evidence for a loopback URL, or if the voters' URLs fail too, because this host may then see another network.
 func checkClientURLs(c Case, m cluster.Member, urlErr error) error {
-	var wrong *cluster.WrongServerError
-	otherCluster := errors.As(urlErr, &wrong) && wrong.GotCluster != 0 && wrong.GotCluster != wrong.Cluster
+	wrong, ok := errors.AsType[*cluster.WrongServerError](urlErr)
+	otherCluster := ok && wrong.GotCluster != 0 && wrong.GotCluster != wrong.Cluster
 	reachesVoter := slices.ContainsFunc(otherVoters(c.Snapshot, m), cluster.Seen.Answered)
 	sameNetwork := reachesVoter && !peerurl.OnlyLocal(m.ClientURLs, m.PeerURLs)
 	if !otherCluster || !sameNetwork {

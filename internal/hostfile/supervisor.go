@@ -4,6 +4,7 @@ import (
 	"errors"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/errtype"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
 )
 
@@ -21,7 +22,7 @@ func WithSupervisorHint(err, warning error) error {
 		return err
 	case !errors.Is(warning, ErrNotStarted): // the server was started, so the warning names only one possible cause
 		return reason.WithGuess(err, hint)
-	case errors.As(err, new(*cluster.ExitError)):
+	case errtype.Has[*cluster.ExitError](err):
 		return reason.WithHint(err, hint+"; if etcd exits again, "+reason.Hint(err))
 	default:
 		return reason.WithHint(err, hint)

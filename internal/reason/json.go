@@ -1,7 +1,5 @@
 package reason
 
-import "errors"
-
 // Encoded is the JSON form of an error. After decoding, errors.Is and [WordOf] still find the reason.
 type Encoded struct {
 	Reason Word   `json:"reason"`
@@ -17,7 +15,7 @@ func Encode(err error) *Encoded {
 	if err == nil {
 		return nil
 	}
-	if encoded := (*Encoded)(nil); errors.As(err, &encoded) && error(encoded) == err { //nolint:errorlint // a wrapped one has a different text
+	if encoded, ok := err.(*Encoded); ok { //nolint:errorlint // a wrapped one has a different text
 		return encoded
 	}
 	return &Encoded{Reason: WordOf(err), Text: Shown(err.Error()), Hint: Hint(err), Final: IsFinal(err), Provisional: IsProvisional(err)}

@@ -6,6 +6,7 @@ import (
 	"github.com/etcdjoin/etcdjoin/cluster"
 	"github.com/etcdjoin/etcdjoin/internal/carry"
 	"github.com/etcdjoin/etcdjoin/internal/classify"
+	"github.com/etcdjoin/etcdjoin/internal/errtype"
 )
 
 // loadsUnseen reports whether the server is still loading its data, although none of its ports responds to this
@@ -13,7 +14,7 @@ import (
 //
 // The leader must receive data from the server. A paused server also stays connected and keeps its ports open.
 func (t *Tracker) loadsUnseen(e Evidence) bool {
-	responds := e.Member.Liveness == cluster.Alive || e.Metrics.Live(e.Timeout) || errors.As(e.Read.Err, new(*cluster.Unready))
+	responds := e.Member.Liveness == cluster.Alive || e.Metrics.Live(e.Timeout) || errtype.Has[*cluster.Unready](e.Read.Err)
 	if responds || e.Read.Live(e.Timeout) {
 		return false
 	}

@@ -45,8 +45,8 @@ func RoundTrip(
 		},
 	})
 	resp, err := c.Do(req.WithContext(traced))
-	var failed *url.Error
-	if !errors.As(err, &failed) {
+	failed, ok := errors.AsType[*url.Error](err)
+	if !ok {
 		return resp, info, err
 	}
 	if host := unresolved.Load(); host != nil && info.Conn == nil && !classify.LookupFailed(err) {

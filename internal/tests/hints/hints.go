@@ -16,8 +16,7 @@ func Check(err error) error {
 		return nil
 	}
 	count := strings.Count(err.Error(), "Next:")
-	var join *member.JoinError
-	switch isJoinError := errors.As(err, &join); {
+	switch join, isJoinError := errors.AsType[*member.JoinError](err); {
 	case count > 1:
 		return fmt.Errorf("the error has %d hints: %w", count, err)
 	case isJoinError && (join.Hint == "" || !strings.HasSuffix(join.Error(), ". Next: "+join.Hint)):

@@ -6,11 +6,11 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/errtype"
 	"github.com/etcdjoin/etcdjoin/internal/openport"
 	"github.com/etcdjoin/etcdjoin/internal/probe"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
@@ -43,7 +43,7 @@ func (s Server) checkTrustOf(ctx context.Context, voter cluster.Member, file str
 		case lacksAuthority(verifyChain(chain, authorities, "")):
 			err = reason.Advise(fmt.Errorf("the new server would trust only %s, which lacks the CA of the peer certificate of %s", caFile, voter),
 				"keep that CA in the file until all voters have new certificates")
-		case errors.As(failed, new(tls.RecordHeaderError)):
+		case errtype.Has[tls.RecordHeaderError](failed):
 			return finding.Advise(fmt.Errorf("%s serves plain HTTP at %s, so the new server cannot connect to it", voter, peerURL),
 				"if the new server does not catch up, give all members their http peer URLs again with etcdctl member update, "+
 					"and follow docs/changes.md")
@@ -77,7 +77,7 @@ func verifyChain(chain []*x509.Certificate, authorities []byte, host string) err
 	return err
 }
 
-func lacksAuthority(err error) bool { return errors.As(err, new(x509.UnknownAuthorityError)) }
+func lacksAuthority(err error) bool { return errtype.Has[x509.UnknownAuthorityError](err) }
 
 // parseCertificates returns the certificates in a PEM file, and an error if it has another block, such as a key or a
 // revocation list. Like etcd in a CA file, it ignores the label of a block. It skips an invalid block with the label
