@@ -10,7 +10,9 @@ import (
 
 func TestSilentPortsSurviveInKindOfWait(t *testing.T) {
 	ports := decide.SilentPorts{{Member: 0x2a, Kind: decide.ClientPort}: true, {Kind: decide.PeerPort}: false}
-	assert.Equal(t, ports, decide.SilentPortsOf(ports.WaitKind()))
+	const stored = "no-response 0/peer/silent 2a/client/closed" // callers keep this text in their Memory
+	assert.Equal(t, stored, ports.WaitKind())
+	assert.Equal(t, ports, decide.SilentPortsOf(stored))
 	for _, other := range []string{"", "NotLive", "fewer-revisions 2a", "no-response x/client/closed 2a"} {
 		assert.Empty(t, decide.SilentPortsOf(other), other)
 	}
