@@ -10,7 +10,7 @@ import (
 // Leave removes this host's member and then stops its server; see [Leave]. It takes the ID from
 // Config.DataDir, so a repeated call never removes a later member with the same name.
 // If that directory has no readable data of a member, Leave changes nothing and returns [ErrNoMember].
-// The data may be a copy, so it returns [ErrOtherName] if the member runs under another name, or without that data.
+// The data may be a copy, so it returns [ErrOtherName] if the member has another name, or runs without that data.
 func (e *Engine) Leave(ctx context.Context) error {
 	if err := e.checkCreated(); err != nil {
 		return err

@@ -51,3 +51,17 @@ func TestLeaveOfJoinerOnCopiedDiskKeepsOriginalVoter(t *testing.T) {
 		assert.NoError(t, joinerAt(t, fake, "m3", peerURL(3), unused).Leave(ctx), "a stopped voter locks no data")
 	})
 }
+
+func TestLeaveOfJoinerWithAnotherNameKeepsStoppedVoter(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		fake.Kill(3)
+		time.Sleep(time.Minute)
+		err := joinerAt(t, fake, "clone", peerURL(3)).Leave(ctx)
+		require.ErrorIs(t, err, member.ErrOtherName)
+		assert.Contains(t, hintOf(t, err), "call Remove with the member's ID")
+		assert.Empty(t, fake.Writes())
+
+		require.NoError(t, joinerAt(t, fake, "m3", peerURL(3)).Leave(ctx))
+		assert.False(t, isListed(fake, 3))
+	})
+}
