@@ -200,6 +200,76 @@ func TestReplaceByNameRepeatedAfterRemovalKeepsSuccessor(t *testing.T) {
 	})
 }
 
+func (h *spareHost) join(change ...func(*member.Config)) error {
+	h.warnings = nil
+	return errorOf(h.joiner(change...).Join(h.t.Context(), newPeerURL))
+}
+
+func TestJoinAtBootLeavesInterruptedReplacementToItsRepetition(t *testing.T) {
+	for name, repeat := range map[string]func(*spareHost) error{
+		"ReplaceByName": func(h *spareHost) error { return h.replace("m3") },
+		"Replace":       func(h *spareHost) error { return errorOf(h.joiner().Replace(h.t.Context(), 3, newPeerURL)) },
+	} {
+		for _, kind := range []member.Kind{member.Adding, member.Starting, member.Promoting, member.GotVote} {
+			t.Run(name+"/"+string(kind), func(t *testing.T) {
+				withSpareHost(t, func(t *testing.T, h *spareHost) {
+					h.replaceUntil("m3", kind)
+					for range 2 {
+						require.NoError(t, h.join())
+						h.requireVoters("m1", "m2", "m3", "new")
+						assert.Regexp(t, "replacement of voter 3 .* is unfinished.*repeat the call", strings.Join(h.warnings, "\n"))
+					}
+					require.NoError(t, repeat(h))
+					h.requireVoters("m1", "m2", "new")
+					assert.False(t, pending(t, &h.state))
+				})
+			})
+		}
+	}
+}
+
+func TestReplaceByNameRepeatedAfterJoinAtBootKeepsSuccessor(t *testing.T) {
+	withSpareHost(t, func(t *testing.T, h *spareHost) {
+		h.replaceUntil("m3", member.Promoting)
+		require.NoError(t, h.join())
+		require.NoError(t, errorOf(joinerAt(t, h.fake, "m3", successorURL).Replace(t.Context(), 3, successorURL)))
+		require.NoError(t, h.replace("m3"))
+		h.requireVoters("m1", "m2", "m3", "new")
+	})
+}
+
+func TestReplaceByNameRepeatedAfterUndoneJoinKeepsSuccessor(t *testing.T) {
+	withSpareHost(t, func(t *testing.T, h *spareHost) {
+		h.replaceUntil("m3", member.Adding)
+		require.ErrorIs(t, h.join(failingStart), assert.AnError)
+		require.NoError(t, errorOf(joinerAt(t, h.fake, "m3", successorURL).Replace(t.Context(), 3, successorURL)))
+		require.ErrorContains(t, h.replace("m3"), "differs from the unfinished replacement of member 3")
+		h.requireVoters("m1", "m2", "m3")
+	})
+}
+
+func TestJoinAtBootClearsRecordOfReplacementOnceOldVoterIsRemoved(t *testing.T) {
+	withSpareHost(t, func(t *testing.T, h *spareHost) {
+		h.replaceUntil("m3", member.Promoting)
+		require.NoError(t, h.join())
+		require.NoError(t, member.Remove(t.Context(), h.fake, 3, member.Config{}))
+		require.NoError(t, h.join())
+		assert.NotContains(t, strings.Join(h.warnings, "\n"), "unfinished")
+		assert.False(t, pending(t, &h.state))
+	})
+}
+
+// The record comes from a call on the wrong host, so its repetition would only remove a voter.
+func TestJoinOfEstablishedVoterClearsRecordOfReplacementThatHasNotAddedIt(t *testing.T) {
+	withSpareHost(t, func(t *testing.T, h *spareHost) {
+		require.NoError(t, h.join())
+		saved := member.Intent{Do: member.DoRemove, Name: "new", PeerURLs: []string{successorURL}, ClusterID: clustertest.ClusterID, Removing: 3}
+		require.NoError(t, h.state.Save(t.Context(), saved))
+		require.NoError(t, h.join())
+		assert.False(t, pending(t, &h.state))
+	})
+}
+
 func TestReplaceByNameRepeatedAfterSuccessRemovesNoMember(t *testing.T) {
 	withSpareHost(t, func(t *testing.T, h *spareHost) {
 		first, err := h.joiner().ReplaceByName(t.Context(), "m3", newPeerURL)

@@ -52,3 +52,19 @@ func (h *host) store(ctx context.Context, intent Intent) error {
 	h.saved = intent.Do
 	return nil
 }
+
+// reduceState leaves only record in Config.State after a join; the zero record clears it. If that fails, the next call retries.
+func (h *host) reduceState(ctx context.Context, record Intent) {
+	if record.None() {
+		h.clearState(ctx)
+		return
+	}
+	if was := h.loaded; h.saved == "" && was.Do == record.Do && was.MemberID == record.MemberID && !was.Added {
+		return // every boot and every Step would write it again
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.ask.Reach.EndpointTimeout)
+	defer cancel()
+	if err := h.saveState(ctx, record); err != nil {
+		h.report.warn("cannot update the saved state, which still shows a pending join: " + err.Error())
+	}
+}

@@ -1,6 +1,12 @@
 package decide
 
-import "github.com/etcdjoin/etcdjoin/cluster"
+import (
+	"fmt"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/peerurl"
+	"github.com/etcdjoin/etcdjoin/internal/reason"
+)
 
 // Unfinished is the replacement that an earlier call on this host has left in Config.State.
 type Unfinished struct {
@@ -46,6 +52,32 @@ func (c Case) Replaces() cluster.ID {
 		return 0
 	}
 	return old.ID
+}
+
+// LeftToReplace returns the old voter of an earlier call's replacement if it is still listed, and this call is only a
+// join; otherwise zero. A member with this host's peer URLs has no successor beside it, so it does not count.
+func (c Case) LeftToReplace() cluster.Member {
+	old, _ := c.Snapshot.ByID(c.Unfinished.Old)
+	if c.Old != 0 || old.ID == c.Entry.ID || peerurl.Overlap(old.PeerURLs, c.PeerURLs) {
+		return cluster.Member{}
+	}
+	return old.Member
+}
+
+// RecordAfterJoin returns what Config.State must keep after the successful join of own, and the warning for that. Both are
+// zero unless own is the new member of an unfinished replacement. The record omits that this host has added own, so
+// that later calls treat it as an established member.
+func RecordAfterJoin(c Case, own cluster.Member) (_ Intent, warning error) {
+	old := c.LeftToReplace()
+	if isSuccessor := c.Unfinished.Entry == own.ID || c.Entry.Newcomer; old.ID == 0 || !isSuccessor {
+		return Intent{}, nil
+	}
+	hint := "repeat the call of Replace or ReplaceByName; to keep both members, delete the saved state"
+	if c.Unfinished.Path != "" {
+		hint += " in " + c.Unfinished.Path
+	}
+	record := Intent{Do: DoRemove, Name: c.Name, PeerURLs: c.PeerURLs, ClusterID: c.Snapshot.ClusterID, MemberID: own.ID, Removing: old.ID}
+	return record, reason.Advise(fmt.Errorf("the replacement of %s by this host is unfinished, because a join removes no old member", old), hint)
 }
 
 // Vacancy says whether a replacement has removed a voter that has no successor yet.
