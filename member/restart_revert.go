@@ -43,6 +43,9 @@ func (op *operation) rememberOldServer(ctx context.Context, c decide.Case, spec 
 
 // revert starts the voter with its previous files if the new ones have failed with e, and adds the result to e.
 func (op *operation) revert(ctx context.Context, e *JoinError) {
+	if op.oldStopped && op.launched() && errors.Is(e.Err, context.Canceled) {
+		e.Undone = "this host's etcd was stopped and started with the new settings, and may still fail; no settings were taken back"
+	}
 	if op.old.files == nil || !decide.SettingsMayHaveFailed(e.Err, op.launchedNone(ctx, e.Err)) || ctx.Err() != nil {
 		return
 	}
