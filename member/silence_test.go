@@ -169,3 +169,39 @@ func TestStepsThatAreShorterThanResponseFailAndNameTheirDeadline(t *testing.T) {
 		assert.Zero(t, fake.Count(clustertest.OpPromote))
 	})
 }
+
+func TestShortStepsBesideSilentPeerAndHTTPPortsFinishOrNameTheirDeadline(t *testing.T) {
+	for limit := time.Second; limit <= 6*time.Second; limit += 500 * time.Millisecond {
+		t.Run(limit.String(), func(t *testing.T) {
+			withVoters(t, 3, func(t *testing.T, _ context.Context, fake *clustertest.Cluster) {
+				for _, op := range []clustertest.Op{clustertest.OpPeerMembers, clustertest.OpMetrics, clustertest.OpRaftMembers} {
+					fake.FaultAll(op, clustertest.Fault{Hang: true})
+				}
+				joiner := joinerAt(t, fake, joinerName, newPeerURL)
+				_, err := stepsWithin(t, limit, func(ctx context.Context, m member.Memory) (member.StepResult, error) {
+					return joiner.Step(ctx, newPeerURL, m)
+				})
+				assert.Equal(t, fake.Count(clustertest.OpAdd), fake.Count(clustertest.OpStart), "an added learner is started")
+				if err != nil {
+					require.Less(t, limit, 3*time.Second, err)
+					assert.ErrorContains(t, err, "the Step's deadline of "+limit.String())
+				}
+			})
+		})
+	}
+}
+
+// The survey before the start has only a part of the Step's time, which suffices for a distant voter.
+func TestShortStepStartsNoLearnerIfSlowPeerPortsRejectThisHost(t *testing.T) {
+	withVoters(t, 3, func(t *testing.T, ctx context.Context, fake *clustertest.Cluster) {
+		joiner := joinerAt(t, fake, joinerName, newPeerURL)
+		require.NoError(t, errorOf(joiner.Add(ctx, newPeerURL)))
+		rejects := clustertest.Fault{Slow: 500 * time.Millisecond, Before: errors.New("remote error: tls: bad certificate")}
+		for _, op := range []clustertest.Op{clustertest.OpPeerMembers, clustertest.OpMetrics} {
+			fake.FaultAll(op, rejects)
+		}
+		_, err := joiner.Step(timeLimit(t, 3*time.Second), newPeerURL, member.Memory{})
+		assert.ErrorIs(t, err, cluster.ErrTLS)
+		assert.Zero(t, fake.Count(clustertest.OpStart))
+	})
+}
