@@ -38,6 +38,7 @@ func TestRestartReturnsToPreviousImageAndSettingsOfPod(t *testing.T) {
 		err := h.restartWithFailingLog(func(s *Spec) { s.Pod.Image = "example.invalid/etcd:" + s.Version.String() })
 		require.ErrorIs(t, err, member.ErrReverted)
 		assert.ErrorContains(t, err, "runs with the previous settings again (log-outputs, the pod's image)")
+		assert.Regexp(t, "etcd has not started with the new settings.*Next: .*if the cause was temporary, repeat the call", err)
 		assert.Equal(t, before, read(t, h.path))
 		assert.NoFileExists(t, untriedName(h.path))
 		assert.NotContains(t, h.warned, "until you call Restart")

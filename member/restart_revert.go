@@ -59,7 +59,7 @@ func (op *operation) revert(ctx context.Context, e *JoinError) {
 		return
 	}
 	names := " (" + strings.Join(change.Settings, ", ") + ")"
-	op.report.warn("the new settings" + names + " have failed, so the call tries the previous ones: " + reason.Problem(e.Err))
+	op.report.warn("etcd has not started with the new settings" + names + ", so the call tries the previous ones: " + reason.Problem(e.Err))
 	err = op.restartPrevious(ctx, change)
 	if failed, ok := errors.AsType[*JoinError](err); ok {
 		err = failed.Err
