@@ -89,8 +89,8 @@ func (r *restorable) initialCluster() string {
 	return strings.Join(members, ",")
 }
 
-// restore saves a snapshot of the first voter, and restarts all voters from it.
-func (r *restorable) restore(method restoreMethod, etcdFlags ...string) {
+// saveSnapshot returns the path of a new snapshot of the first voter.
+func (r *restorable) saveSnapshot() string {
 	cli := r.first()
 	r.requireKeysAt(cli)
 	stream, err := cli.Snapshot(kit.Within(r.t, waitTimeout))
@@ -100,6 +100,12 @@ func (r *restorable) restore(method restoreMethod, etcdFlags ...string) {
 	require.NoError(r.t, err)
 	snapshot := filepath.Join(r.t.TempDir(), "db")
 	require.NoError(r.t, os.WriteFile(snapshot, data, 0o600))
+	return snapshot
+}
+
+// restore saves a snapshot of the first voter, and restarts all voters from it.
+func (r *restorable) restore(method restoreMethod, etcdFlags ...string) {
+	snapshot := r.saveSnapshot()
 	for _, s := range r.Servers() {
 		s.Kill()
 		require.NoError(r.t, os.RemoveAll(s.Dir))
