@@ -2,7 +2,6 @@ package datadir
 
 import (
 	"context"
-	"crypto/sha1"
 	"encoding/binary"
 	"errors"
 	"io"
@@ -12,6 +11,7 @@ import (
 	"strconv"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/etcdid"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/wal"
 )
 
@@ -40,8 +40,7 @@ func (d Dir) History(ctx context.Context) (cluster.DataHistory, error) {
 
 // ClusterIDOf returns the ID of a cluster that was created with founder as its only member.
 func ClusterIDOf(founder cluster.ID) cluster.ID {
-	sum := sha1.Sum(binary.BigEndian.AppendUint64(nil, uint64(founder)))
-	return cluster.ID(binary.BigEndian.Uint64(sum[:]))
+	return etcdid.Of(binary.BigEndian.AppendUint64(nil, uint64(founder)))
 }
 
 // records holds the facts that History needs from the database and the log.
