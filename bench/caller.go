@@ -22,10 +22,12 @@ type caller struct {
 	peerPorts, clientPorts *http.Client
 }
 
+// loopback is the client for servers on this machine.
+var loopback = &http.Client{Timeout: 250 * time.Millisecond}
+
 // nearby returns a caller that reaches all servers directly and without TLS.
 func nearby(c *etcdtest.Cluster) caller {
-	web := &http.Client{Timeout: 250 * time.Millisecond}
-	return caller{cluster: c, endpoints: c.Endpoints(), etcd: c.Client(), peerPorts: web, clientPorts: web}
+	return caller{cluster: c, endpoints: c.Endpoints(), etcd: c.Client(), peerPorts: loopback, clientPorts: loopback}
 }
 
 // get returns the body of a successful response; otherwise "".

@@ -50,6 +50,9 @@ func (r *report) judge() []verdict {
 	for _, f := range r.figures(allVoting) {
 		vs = append(vs, r.judgeRelative(f.Scenario, f.What, relative{to: safe, factor: 1.05}))
 	}
+	for _, f := range r.figures(downtime) {
+		vs = append(vs, r.judgeRelative(f.Scenario, f.What, relative{to: unchecked, factor: 1.3}))
+	}
 	if r.joins(distantThird, ours).rounds() > 0 {
 		vs = append(vs, r.judgeRelative(distantThird, serveTime, relative{to: kubeadm, factor: 1.45}))
 	}
@@ -63,7 +66,7 @@ type relative struct {
 }
 
 func (l relative) describe(scenario, what string) string {
-	other := strings.Replace(l.to.name, safe.name, "the oracle", 1)
+	other := strings.NewReplacer(safe.name, "the oracle", unchecked.name, "the baseline").Replace(l.to.name)
 	text := fmt.Sprintf("%s: %s, at most %g × %s's", scenario, what, l.factor, other)
 	if l.plusMs > 0 {
 		text += " plus " + number(l.plusMs, "ms")

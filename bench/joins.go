@@ -13,7 +13,10 @@ import (
 	"github.com/etcdjoin/etcdjoin/etcdtest"
 )
 
-const emptyCluster = "empty cluster"
+const (
+	emptyCluster   = "empty cluster"
+	thousandWrites = "1,000 writes"
+)
 
 func ofSize(mib int) string { return fmt.Sprintf("%d MiB", mib) }
 
@@ -30,12 +33,13 @@ const minRounds = 12
 // snapshotIndex is a raft index at which the leader has compacted its log, so a joiner needs a snapshot.
 const snapshotIndex = 12_000
 
+// runtimeDefaults overrides etcdtest's GOMAXPROCS=1 and this program's environment.
+var runtimeDefaults = []string{"GOMAXPROCS=", "GOGC=", "GOMEMLIMIT=", "GODEBUG="}
+
 // start starts real etcd processes as in production: with fsync, and with the defaults of Go's runtime.
-// The empty variables override etcdtest's GOMAXPROCS=1 and this program's environment.
 // README.md lists the settings that still differ from etcd's defaults.
 func (b *bench) start(n int, opts ...etcdtest.Option) *etcdtest.Cluster {
-	runtimeDefaults := etcdtest.WithEnv("GOMAXPROCS=", "GOGC=", "GOMEMLIMIT=", "GODEBUG=")
-	return etcdtest.Start(b, n, append(opts, etcdtest.WithVersion(b.etcd), etcdtest.WithFsync(), runtimeDefaults)...)
+	return etcdtest.Start(b, n, append(opts, etcdtest.WithVersion(b.etcd), etcdtest.WithFsync(), etcdtest.WithEnv(runtimeDefaults...))...)
 }
 
 // startToReuse starts a cluster that accepts a removal or an add right after a promotion.
@@ -54,10 +58,19 @@ func inTurn(round int) []method {
 	return slices.Concat(compared[first:], compared[:first])
 }
 
-// runEmpty starts a new cluster for each join, which is faster than removing the joiner.
-// Adding a voter directly blocks writes for nine seconds, so that method gets only three rounds.
 func runEmpty(b *bench) {
-	for round := range b.rounds(minRounds, 20) {
+	b.roundsOnNewClusters(emptyCluster, b.rounds(minRounds, 20), func(*etcdtest.Cluster) {})
+}
+
+// runSmall has an odd number of rounds, so that the median is never the mean of a join with the publish wait and one without it.
+func runSmall(b *bench) { b.roundsOnNewClusters(thousandWrites, b.rounds(1, 9), putThousandWrites) }
+
+func putThousandWrites(c *etcdtest.Cluster) { c.PutIndex(1000) }
+
+// roundsOnNewClusters starts a new cluster for each join, which is faster than removing the joiner.
+// Adding a voter directly blocks writes for nine seconds, so that method gets only three rounds.
+func (b *bench) roundsOnNewClusters(scenario string, rounds int, loadData func(*etcdtest.Cluster)) {
+	for round := range rounds {
 		methods := inTurn(round)
 		if round < 3 {
 			methods = append(methods, old)
@@ -65,7 +78,8 @@ func runEmpty(b *bench) {
 		for _, w := range methods {
 			b.apart(func(b *bench) {
 				c := b.start(1)
-				b.join(emptyCluster, w, c, c.NewServer("joiner"))
+				loadData(c)
+				b.join(scenario, w, c, c.NewServer("joiner"))
 			})
 		}
 	}

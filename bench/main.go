@@ -1,4 +1,4 @@
-// Command bench measures joins on real servers. It compares this library with kubeadm and
+// Command bench measures joins and the other calls on real servers. It compares this library with kubeadm and
 // the other methods in README.md. Compare only figures from the same run.
 //
 //	go run . -short                                               # six minutes on two idle cores

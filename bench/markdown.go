@@ -14,7 +14,7 @@ const (
 )
 
 func (r *report) markdown() string {
-	return r.conditions() + "\n" + r.servingTable() + r.stallTable() + r.rateTable() + r.otherTable() + r.libraryTable()
+	return r.conditions() + "\n" + r.servingTable() + r.stallTable() + r.rateTable() + r.callsTable() + r.otherTable() + r.libraryTable()
 }
 
 // conditions describes the run, including its incomplete scenarios, failed joins and other machines.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -14,6 +15,7 @@ type options struct {
 	short     bool
 	runs      int
 	scenarios scenarios
+	largest   int // the largest of -sizes, in MiB
 
 	resume                      bool
 	json, from, markdown, plots string
@@ -50,7 +52,7 @@ func parse(args []string) (options, error) {
 		mibs = pick(o.short, []int{64}, []int{64, 512})
 	}
 	chosen, err := all.chosen(names, o.short)
-	o.scenarios = chosen.withSizes(mibs)
+	o.scenarios, o.largest = chosen.withSizes(mibs), slices.Max(mibs)
 	return o, err
 }
 

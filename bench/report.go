@@ -120,8 +120,12 @@ func sizeRank(scenario string) int {
 	var mib int
 	_, _ = fmt.Sscan(scenario, &mib) // the comparison below checks the result
 	switch scenario {
-	case emptyCluster, ofSize(mib):
-		return mib
+	case emptyCluster:
+		return 0
+	case thousandWrites:
+		return 1
+	case ofSize(mib):
+		return 1 + mib
 	case ordinaryLoad:
 		return math.MaxInt - 1
 	case saturatingLoad:

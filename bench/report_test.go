@@ -129,10 +129,10 @@ func TestWriteRateCoversOnlyTheJoinOrTheWholeTraceWithoutOne(t *testing.T) {
 
 func TestSizesAreSortedAndExcludeLargerClusters(t *testing.T) {
 	var res result
-	for _, scenario := range []string{saturatingLoad, ordinaryLoad, ofSize(512), fourthMember, ofSize(64), emptyCluster} {
+	for _, scenario := range []string{saturatingLoad, ordinaryLoad, ofSize(512), fourthMember, ofSize(64), thousandWrites, emptyCluster} {
 		addJoins(&res, scenario, ours, 1, 900)
 	}
-	assert.Equal(t, []string{emptyCluster, ofSize(64), ofSize(512), ordinaryLoad, saturatingLoad}, (&report{Results: []result{res}}).bySize())
+	assert.Equal(t, []string{emptyCluster, thousandWrites, ofSize(64), ofSize(512), ordinaryLoad, saturatingLoad}, (&report{Results: []result{res}}).bySize())
 }
 
 func TestWritesPlotShowsJoinWithMedianStall(t *testing.T) {

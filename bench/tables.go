@@ -54,6 +54,23 @@ func (r *report) rateTable() string {
 	return table("Write rate until the new member serves", header, rows)
 }
 
+// callsTable has a row for each call and size, and a second row for a restarted voter's downtime.
+func (r *report) callsTable() string {
+	var rows [][]string
+	for _, f := range r.figures(callTime, downtime) {
+		row := []string{pick(f.What == downtime, "↳ "+downtime, f.Scenario)}
+		for _, w := range []method{ours, unchecked} {
+			c := cell{sample: f.Samples[w.name]}
+			if waits := r.sample(f.Scenario, callWaits, w); f.What == callTime {
+				c.note = fmt.Sprintf("%.0f of %d", waits.sum(), len(waits))
+			}
+			row = append(row, c.String())
+		}
+		rows = append(rows, append(row, ratio(f.Samples[ours.name], f.Samples[unchecked.name])))
+	}
+	return table("Founding, boot, restart and replacement", []string{"median in ms (" + callWaits + ")", ours.name, unchecked.name, "ratio"}, rows)
+}
+
 func (r *report) otherTable() string {
 	t := comparison{methods: []method{ours, kubeadm, safe, none}}
 	for _, f := range r.figures(removalTime, allVoting, binarySize) {

@@ -15,20 +15,20 @@ const (
 	replayedKeys = 830_000
 )
 
-func runYoung(b *bench) { b.roundsWithHash(youngCluster, youngKeys) }
+func runYoung(b *bench) { b.roundsWithHash(youngCluster, youngKeys, b.rounds(1, 6)) }
 
 // runReplayed needs etcd 3.5, because later releases send a snapshot to a new member after about 100 entries.
 func runReplayed(b *bench) {
 	if !strings.HasPrefix(b.etcd, "3.5.") {
 		b.etcd = "3.5.37"
 	}
-	b.roundsWithHash(replayedCluster, replayedKeys)
+	b.roundsWithHash(replayedCluster, replayedKeys, b.rounds(1, 3))
 }
 
 // roundsWithHash measures the longest stall that the comparison of keys can cause: a hash takes longest with tiny values.
 // Each join gets a new cluster, because the writers soon exceed the size limit.
-func (b *bench) roundsWithHash(scenario string, keys int) {
-	for round := range b.rounds(1, 6) {
+func (b *bench) roundsWithHash(scenario string, keys, rounds int) {
+	for round := range rounds {
 		for _, w := range append(inTurn(round), none) {
 			b.apart(func(b *bench) {
 				c := b.start(1)

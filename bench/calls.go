@@ -1,0 +1,172 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/etcdtest"
+	"github.com/etcdjoin/etcdjoin/learner"
+	"github.com/etcdjoin/etcdjoin/manifest"
+	"github.com/etcdjoin/etcdjoin/member"
+)
+
+// The figures of a call.
+const (
+	callTime  = "time of the call"
+	callWaits = "calls with the publish wait"
+	downtime  = "downtime of the voter"
+)
+
+const callTimeout = 5 * time.Minute
+
+// A call is an operation that is measured with the library and with the baseline.
+type call struct {
+	title   string
+	rounds  int
+	measure func(s *site, ctx context.Context, title string, w method)
+}
+
+// calls has the replacements last, because the baseline's new hosts lack the file that a restart needs.
+var calls = []call{
+	{"Join at boot, etcd running", 5, (*site).boot},
+	{"Join at boot, etcd stopped", 3, (*site).bootStopped},
+	{"Restart of one voter", 5, (*site).restartOne},
+	{"Restart of three at once", 2, (*site).restartAll},
+	{"Replace of a running voter", 1, (*site).replace},
+	{"Replace of a dead voter", 1, (*site).replaceDead},
+	{"rejoin after a wipe", 1, (*site).rejoin},
+}
+
+func runCalls(b *bench) { b.foundAndMeasure(calls) }
+
+// foundAndMeasure also measures the founding, which has no large variant because a new cluster has no data.
+func (b *bench) foundAndMeasure(measured []call) {
+	for round := range b.rounds(1, 7) {
+		for _, w := range bothInTurn(round) {
+			b.apart(func(b *bench) { b.found(w) })
+		}
+	}
+	b.newSite(thousandWrites, putThousandWrites).measure(measured)
+}
+
+func runLargeCalls(b *bench) {
+	b.newSite(ofSize(b.largest), func(c *etcdtest.Cluster) {
+		c.PutMiB(b.largest)
+		c.PutIndex(snapshotIndex)
+	}).measure(calls)
+}
+
+// bothInTurn returns the order of the library and the baseline in a round.
+func bothInTurn(round int) []method {
+	return pick(round%2 == 0, []method{ours, unchecked}, []method{unchecked, ours})
+}
+
+func (s *site) measure(measured []call) {
+	for _, c := range measured {
+		for round := range s.rounds(1, c.rounds) {
+			for _, w := range bothInTurn(round) {
+				ctx, cancel := context.WithTimeout(s.Context(), callTimeout)
+				s.settle(ctx)
+				c.measure(s, ctx, c.title, w)
+				s.settle(ctx)
+				cancel()
+			}
+		}
+	}
+}
+
+func (b *bench) found(w method) {
+	ctx, cancel := context.WithTimeout(b.Context(), callTimeout)
+	defer cancel()
+	s := &site{bench: b, size: emptyCluster, servers: b.start(0)}
+	s.hosts = []*host{s.another(), s.another(), s.another()} // the library checks that none of them has a cluster
+	h := s.hosts[0]
+	s.timed("founding", w, s.hosts, func() error {
+		if w.name == unchecked.name {
+			return foundUnchecked(ctx, h)
+		}
+		return s.dialed(func(client cluster.Client) error {
+			_, err := manifest.Founding{Name: h.address.Name, PeerURLs: h.address.PeerURLs(), Known: client}.Ensure(ctx, h.config())
+			return err
+		})
+	})
+}
+
+func (s *site) boot(ctx context.Context, title string, w method) {
+	h := s.hosts[follower(w)]
+	s.timed(title, w, s.hosts, func() error {
+		if w.name == unchecked.name {
+			return bootUnchecked(ctx, h)
+		}
+		return s.joinOn(ctx, h)
+	})
+}
+
+func (s *site) bootStopped(ctx context.Context, title string, w method) {
+	s.must(s.hosts[follower(w)].process.Stop(ctx))
+	s.boot(ctx, title, w)
+}
+
+func (s *site) restartOne(ctx context.Context, title string, w method) {
+	h := s.hosts[follower(w)]
+	down := longestOutage(ctx, h.serves, func() { s.restart(ctx, title, w, h) })
+	s.must(context.Cause(ctx))
+	s.result.add(s.row(title), downtime, "ms", w, ms(down))
+}
+
+func (s *site) restartAll(ctx context.Context, title string, w method) {
+	s.restart(ctx, title, w, s.hosts...)
+}
+
+func (s *site) restart(ctx context.Context, title string, w method, hosts ...*host) {
+	s.timed(title, w, hosts, func() error {
+		if w.name == unchecked.name {
+			return restartUnchecked(ctx, hosts...)
+		}
+		errs := make([]error, len(hosts))
+		var wg sync.WaitGroup
+		for i, h := range hosts {
+			wg.Go(func() {
+				errs[i] = withJoiner(s, h, func(j *learner.LearnerJoiner) (member.Result, error) { return j.Restart(ctx, h.address.PeerURL) })
+			})
+		}
+		wg.Wait()
+		return errors.Join(errs...)
+	})
+}
+
+// replace replaces the method's follower with a new host. It stops the old server after the measurement.
+func (s *site) replace(ctx context.Context, title string, w method) {
+	old, h := s.hosts[follower(w)], s.another()
+	id := s.id(ctx, old)
+	s.hosts[follower(w)] = h
+	s.timed(title, w, s.hosts, func() error {
+		if w.name == unchecked.name {
+			return s.replaceUnchecked(ctx, id, old, h)
+		}
+		return withJoiner(s, h, func(j *learner.LearnerJoiner) (member.Replacement, error) {
+			return j.Replace(ctx, id, h.address.PeerURL)
+		})
+	})
+	s.wipe(ctx, old)
+}
+
+func (s *site) replaceDead(ctx context.Context, title string, w method) {
+	s.wipe(ctx, s.hosts[follower(w)])
+	s.replace(ctx, title, w)
+}
+
+func (s *site) rejoin(ctx context.Context, title string, w method) {
+	h := s.hosts[follower(w)]
+	id := s.id(ctx, h)
+	s.wipe(ctx, h)
+	s.timed(title, w, s.hosts, func() error {
+		if w.name == unchecked.name {
+			return s.replaceUnchecked(ctx, id, h, h)
+		}
+		return s.joinOn(ctx, h)
+	})
+}
