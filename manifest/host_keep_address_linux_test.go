@@ -2,7 +2,6 @@ package manifest
 
 import (
 	"context"
-	"net"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -90,16 +89,7 @@ func (v *servedVoter) listenAt(scheme, ip string) {
 
 // onHostWithNewAddress runs test for each form, with a voter whose file has TLS and lostAddress. Its Spec has the address own.
 func onHostWithNewAddress(t *testing.T, test func(t *testing.T, v *servedVoter, config func() member.Config, own string)) {
-	own := ""
-	all, _ := net.InterfaceAddrs()
-	for _, a := range all {
-		if ip := a.(*net.IPNet).IP; ip.IsGlobalUnicast() && ip.To4() != nil {
-			own = ip.String()
-		}
-	}
-	if own == "" {
-		t.Skip("this host has no network address")
-	}
+	own := ownAddress(t)
 	for kind, hooks := range renderedHosts {
 		t.Run(kind, func(t *testing.T) {
 			v := &servedVoter{t, hookSpec(t), startOf(""), filepath.Join(t.TempDir(), "etcd.yaml")}

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"io"
 	"log"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -67,6 +68,53 @@ func TestSuccessionIsRefusedOnlyIfRemainingVoterRejectsNewPeerCertificate(t *tes
 		err := refusalOf(t.Context(), hostSettings{spec: Spec{PeerTLS: tc.files}}.ports().CheckPeerTrust(t.Context(), voters))
 		if tc.refuses {
 			assert.Regexp(t, "second.* rejects that certificate", err, name)
+		} else {
+			assert.NoError(t, err, name)
+		}
+	}
+}
+
+// ownAddress returns an IPv4 address of this host that is no loopback address, or skips the test.
+func ownAddress(t *testing.T) string {
+	t.Helper()
+	all, _ := net.InterfaceAddrs()
+	for _, a := range all {
+		if ip := a.(*net.IPNet).IP; ip.IsGlobalUnicast() && ip.To4() != nil {
+			return ip.String()
+		}
+	}
+	t.Skip("this host has no network address")
+	return ""
+}
+
+// etcd closes the connection without an alert if the certificate lacks the address that it comes from.
+func TestSuccessionIsRefusedOnlyIfVoterClosesConnectionOfCertificateForOtherAddress(t *testing.T) {
+	const other, behindNAT = "203.0.113.9", "203.0.113.1"
+	own := ownAddress(t)
+	closingPort := func(auth tls.ClientAuthType) string {
+		server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }))
+		server.TLS = &tls.Config{ClientAuth: auth}
+		server.StartTLS()
+		t.Cleanup(server.Close)
+		return server.URL
+	}
+	copied, closes := selfSignedFiles(t, other, time.Hour), closingPort(tls.RequireAnyClientCert)
+	for name, tc := range map[string]struct {
+		files          TLS
+		address, voter string
+		refuses        bool
+	}{
+		"certificate of another host":    {copied, own, closes, true},
+		"voter accepts each address":     {copied, own, peerPortTrusting(t, tls.VersionTLS13, copied), false},
+		"proxy requests no certificate":  {copied, own, closingPort(tls.NoClientCert), false},
+		"program is in another network":  {copied, behindNAT, closes, false},
+		"voter stops during the request": {selfSignedFiles(t, own, time.Hour), own, closes, false},
+	} {
+		server := hostSettings{spec: Spec{PeerTLS: tc.files, AdvertisePeerURLs: []string{"https://" + tc.address + ":0"}}}
+		voters := []cluster.Seen{{ID: 1, Name: "first", PeerURLs: []string{tc.voter}}}
+		err := refusalOf(t.Context(), server.ports().CheckPeerTrust(t.Context(), voters))
+		if tc.refuses {
+			assert.Regexp(t, "lacks this host's peer address, and .*first.* closes its connection", err, name)
 		} else {
 			assert.NoError(t, err, name)
 		}

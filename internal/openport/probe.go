@@ -147,13 +147,16 @@ func unverified() *tls.Config {
 }
 
 // Handshake returns the certificates of the server at a peer URL, and whether that server requests a client certificate
-// and responds to cert with an alert.
+// and responds to cert with an alert. If it closes the connection instead, the error is a [classify.ClosedAfterHandshakeError].
 func Handshake(ctx context.Context, peerURL string, cert *tls.Certificate) (chain []*x509.Certificate, rejected bool, _ error) {
 	if !isHTTPS(peerURL) {
 		return nil, false, nil
 	}
 	var requested atomic.Bool
 	chain, err := getVersion(ctx, peerURL, cert, &requested, func(*http.Response) error { return nil })
+	if requested.Load() && ctx.Err() == nil && classify.ConnectionClosed(err) {
+		err = &classify.ClosedAfterHandshakeError{Err: err}
+	}
 	return chain, requested.Load() && classify.ClientCertRejected(err), err
 }
 

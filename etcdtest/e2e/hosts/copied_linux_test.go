@@ -33,3 +33,27 @@ func TestRejoinWithConfigurationOfOtherHostKeepsItsVoter(t *testing.T) {
 		require.Equal(t, ids, s.memberIDs())
 	})
 }
+
+func TestRestartWithCertificateOfOtherHostIsRefusedOnlyIfVotersCloseItsConnections(t *testing.T) {
+	onSite(t, systemd, func(s *site) {
+		a, b, h := s.founder(), s.voter(), s.voter()
+		pid, own, copied := h.etcdPID(), h.spec.PeerTLS, s.ca.issue(a.address)
+		const copiedCert, copiedKey = "/etc/copied.crt", "/etc/copied.key"
+		h.write(copiedCert, copied.cert)
+		h.write(copiedKey, copied.key)
+		h.spec.PeerTLS.CertFile, h.spec.PeerTLS.KeyFile = copiedCert, copiedKey
+		h.install("restart", options{}).fails("copied.crt, which lacks this host's peer address, and voter .* closes its connection.*was not restarted")
+		require.Equal(t, pid, h.etcdPID())
+
+		s.logf("STAGE: the voters accept any address, and the server only dials with the copy")
+		for _, other := range []*host{a, b} {
+			other.spec.Settings["peer-skip-client-san-verification"] = "true"
+			other.install("restart", options{}).succeeds()
+		}
+		h.spec.PeerTLS = own
+		h.spec.PeerTLS.ClientCertFile, h.spec.PeerTLS.ClientKeyFile = copiedCert, copiedKey
+		h.install("restart", options{}).succeeds()
+		require.NotEqual(t, pid, h.etcdPID())
+		s.requireCluster(a, b, h)
+	})
+}

@@ -7,13 +7,17 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"net/url"
+	"slices"
 	"time"
 
 	"github.com/etcdjoin/etcdjoin/cluster"
+	"github.com/etcdjoin/etcdjoin/internal/classify"
 	"github.com/etcdjoin/etcdjoin/internal/errtype"
 	"github.com/etcdjoin/etcdjoin/internal/openport"
 	"github.com/etcdjoin/etcdjoin/internal/probe"
 	"github.com/etcdjoin/etcdjoin/internal/reason"
+	"github.com/etcdjoin/etcdjoin/manifest/internal/address"
 	"github.com/etcdjoin/etcdjoin/manifest/internal/finding"
 )
 
@@ -40,6 +44,9 @@ func (s Server) checkTrustOf(ctx context.Context, voter cluster.Member, file str
 			err = reason.Advise(fmt.Errorf("the new server would present %s, but %s rejects that certificate", file, voter),
 				"use a peer certificate that all voters accept, with its intermediate CAs and an allowed name; "+
 					"if its CA is new, restart that voter, because etcd reads its CA file only at its start")
+		case classify.ClosedAfterHandshake(failed) && s.namesOtherAddresses(ctx, cert.Leaf):
+			err = reason.Advise(fmt.Errorf("the new server would present %s, which lacks this host's peer address, and %s closes its connection", file, voter),
+				"use this host's own peer certificate, or add that address to it")
 		case lacksAuthority(verifyChain(chain, authorities, "")):
 			err = reason.Advise(fmt.Errorf("the new server would trust only %s, which lacks the CA of the peer certificate of %s", caFile, voter),
 				"keep that CA in the file until all voters have new certificates")
@@ -54,6 +61,13 @@ func (s Server) checkTrustOf(ctx context.Context, voter cluster.Member, file str
 		}
 	}
 	return err
+}
+
+// namesOtherAddresses reports whether cert lacks the address of a peer URL that this program can bind. The program then
+// connects from etcd's network, so a voter treats both alike. etcd accepts a certificate without any name from each address.
+func (s Server) namesOtherAddresses(ctx context.Context, cert *x509.Certificate) bool {
+	lacks := func(u *url.URL) bool { return cert.VerifyHostname(u.Hostname()) != nil && isOwnAddress(ctx, u) }
+	return len(cert.IPAddresses)+len(cert.DNSNames) > 0 && slices.ContainsFunc(address.All(s.PeerURLs), lacks)
 }
 
 // verifyChain verifies the certificates of a server at host, or of any holder if host is empty, with a CA file.
