@@ -23,6 +23,12 @@ func requireLacksRevisions(t *testing.T, err error) {
 	t.Log(err)
 }
 
+func requireLastCopyIsKept(t *testing.T, err error) {
+	t.Helper()
+	require.ErrorIs(t, err, member.ErrHazard)
+	require.Regexp(t, "last-copy-of-writes.*Cluster not changed", err)
+}
+
 // compactLogs follows the error's advice for the damaged member s.
 func compactLogs(r *restorable, s *etcdtest.Server) {
 	require.NoError(r.t, member.Remove(kit.Within(r.t, time.Minute), r.client(), r.idOf(s), member.Config{}))
@@ -114,12 +120,12 @@ func TestRepeatedReplaceKeepsLastOfThreeVotersWithRestoredKeys(t *testing.T) {
 					}
 				})
 				require.Zero(t, r.keysAt(r.ClientFor(r.Servers()[1])))
-				successor := last
+				successor, requireRefusal := last, requireLacksRevisions
 				if order == "add first" {
-					successor = r.NewServer("new")
+					successor, requireRefusal = r.NewServer("new"), requireLastCopyIsKept
 				}
 				for range 2 {
-					requireLacksRevisions(t, r.replace(last, successor, giveUpSoon, rejoin))
+					requireRefusal(t, r.replace(last, successor, giveUpSoon, rejoin))
 					r.requireKeysAt(r.first())
 				}
 			})
