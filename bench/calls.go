@@ -110,7 +110,12 @@ func (s *site) bootStopped(ctx context.Context, title string, w method) {
 	s.boot(ctx, title, w)
 }
 
+// uptime precedes each restart. etcd needs a second to exit, but often less if a server has only just started.
+// That would favour the baseline, which has no checks before its stop.
+const uptime = 3 * time.Second
+
 func (s *site) restartOne(ctx context.Context, title string, w method) {
+	time.Sleep(uptime)
 	h := s.hosts[follower(w)]
 	down := longestOutage(ctx, h.serves, func() { s.restart(ctx, title, w, h) })
 	s.must(context.Cause(ctx))
@@ -118,6 +123,7 @@ func (s *site) restartOne(ctx context.Context, title string, w method) {
 }
 
 func (s *site) restartAll(ctx context.Context, title string, w method) {
+	time.Sleep(uptime)
 	s.restart(ctx, title, w, s.hosts...)
 }
 
