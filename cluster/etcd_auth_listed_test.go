@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
@@ -83,6 +84,7 @@ func TestListedAddressGetsTokenOnlyAfterItReportsClusterID(t *testing.T) {
 		"fallback": func(ctx context.Context, a *listedAddress) error {
 			_, _ = a.client.List(ctx, callerEndpoints)
 			a.endpoint.grpc.Stop()
+			synctest.Wait() // until the client has noticed the closed connection
 			_, err := a.client.List(ctx, callerEndpoints)
 			return err
 		},
